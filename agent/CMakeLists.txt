@@ -3,7 +3,8 @@ kedge_program(kedged SOURCES
   clock.c
   config.c
   consensus.c
- 
+  crashes.c
+  turn.c
   fallocate.c
   folder.c
   founding.c

@@ -39,6 +39,14 @@ struct vitals_window {
 	bool has_lease;
 };
 
+/* The current iteration of the core loop. */
+struct turn {
+	usec_t began;       /* in CPU time of the core loop; 0: the loop does not run yet */
+	uint64_t applied;   /* store_applied() then */
+	unsigned deferrals; /* incomplete iterations directly before it */
+	bool is_incomplete; /* it has deferred work */
+};
+
 struct agent {
 	uv_loop_t loop;
 	char **argv;
@@ -64,6 +72,8 @@ struct agent {
 	struct cards *cards;
 	struct refusals refusals;
 	struct hung hung;
+	struct crashes *crashes; /* NULL on a witness */
+	struct turn turn;
 	struct pki *pki;
 	uint64_t peers_known; /* store_changes() when the links were last set up */
 	usec_t next_links, next_address;
@@ -122,6 +132,31 @@ void agent_open_handles(struct agent *agent, uv_check_cb turn);
 
 /* Check and open the log, and start Raft unless the node is quarantined. */
 int agent_open_consensus(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- turn.c: the CPU time of one iteration of the core loop ---- */
+
+/* Is there time for another entry? */
+bool turn_admits_entry(const struct agent *agent);
+/* Should work that grows with the cluster wait for the next iteration? */
+bool turn_defers(struct agent *agent);
+/* Last in each iteration. */
+void turn_end(struct agent *agent);
+
+/* ---- crashes.c: kedged crashes repeatedly (docs/internals/state.md) ---- */
+
+/* Before the state is opened. */
+int crashes_open(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
+/* It has just crashed repeatedly, and stays out of Raft for a while; perhaps even without its state. */
+bool crashes_halt(const struct agent *agent);
+bool crashes_avoid_state(const struct agent *agent);
+/* As struct consensus_callbacks has it. */
+enum consensus_admission crashes_admit(void *ctx, uint64_t index, const void *entry, size_t n);
+/* At the end of each iteration. */
+void crashes_step(struct agent *agent);
+void crashes_link_up(struct agent *agent, node_id_t node);
+bool crashes_frame(struct agent *agent, node_id_t from, const uint8_t *p, size_t n);
+/* Make all nodes refuse the entry @index, on which one crashes. @force: although nodes are unreachable. */
+int crashes_skip(void *ctx, uint64_t index, bool force, bool dry_run, struct err *e);
 
 /* ---- pki.c: certificates and CA keys ---- */
 

@@ -41,6 +41,11 @@ static void applied_cb(void *ctx, uint64_t index, const void *entry, size_t n)
 		bridge_applied(bridge, index, entry, n);
 }
 
+static void wake_cb(void *ctx)
+{
+	CHECK(uv_async_send(&((struct agent *)ctx)->wake) == 0);
+}
+
 int agent_open_consensus(struct agent *agent, struct err *e)
 {
 	char dir[PATH_BYTES_MAX + 32], watermark[PATH_BYTES_MAX + 32];
@@ -63,7 +68,9 @@ int agent_open_consensus(struct agent *agent, struct err *e)
 					       .server = server_cb,
 					       .is_witness = is_witness_cb,
 					       .committed = committed_cb,
-					       .applied = applied_cb};
+					       .applied = applied_cb,
+					       .admit = crashes_admit,
+					       .wake = agent->is_witness ? NULL : wake_cb};
 	int rc;
 
 	folder_path(agent, "raft", dir);

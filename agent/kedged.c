@@ -170,25 +170,9 @@ static void timer_cb(uv_timer_t *timer)
 	(void)timer; /* the turn itself is check_cb() */
 }
 
-static void stop(struct agent *agent);
-
-static void check_cb(uv_check_t *check)
+/* Everything that follows the node's decisions. */
+static void parts_step(struct agent *agent, usec_t now)
 {
-	struct agent *agent = check->data;
-	usec_t now = clock_boottime();
-
-	if (agent->stop_by && (!marks_wind_down(agent->marks) || now >= agent->stop_by) && service_stop(agent)) {
-		stop(agent);
-		return;
-	}
-	notify_alive(now);
-	store_hold(agent->store);
-	guard_link_step(agent->guard);
-	if (node_lease_valid(agent->node) && node_knows(agent->node))
-		guard_link_renew(agent->guard);
-	consensus_step(agent->consensus);
-	bridge_begin_reads(agent->core.bridge);
-	node_step(agent->node);
 	clock_step(agent);
 	pki_step(agent->pki);
 	if (!self_is_out(agent))
@@ -223,7 +207,32 @@ static void check_cb(uv_check_t *check)
 	tell_leadership(agent);
 	vitals_step(agent);
 	service_step(agent);
+}
+
+static void stop(struct agent *agent);
+
+static void check_cb(uv_check_t *check)
+{
+	struct agent *agent = check->data;
+	usec_t now = clock_boottime();
+
+	if (agent->stop_by && (!marks_wind_down(agent->marks) || now >= agent->stop_by) && service_stop(agent)) {
+		stop(agent);
+		return;
+	}
+	notify_alive(now);
+	consensus_begin(agent->consensus);
+	store_hold(agent->store);
+	guard_link_step(agent->guard);
+	if (node_lease_valid(agent->node) && node_knows(agent->node))
+		guard_link_renew(agent->guard);
+	consensus_step(agent->consensus);
+	bridge_begin_reads(agent->core.bridge);
+	node_step(agent->node);
+	if (!turn_defers(agent))
+		parts_step(agent, now);
 	store_let_go(agent->store);
+	turn_end(agent);
 	CHECK(uv_timer_again(&agent->timer) == 0); /* it is only needed if nothing else wakes the loop */
 }
 
@@ -253,7 +262,6 @@ static void stop(struct agent *agent)
 	agent->stopping = true;
 	uv_close((uv_handle_t *)&agent->check, NULL);
 	uv_close((uv_handle_t *)&agent->timer, NULL);
-	uv_close((uv_handle_t *)&agent->wake, NULL);
 	for (size_t i = 0; i < ARRAY_LEN(agent->signals); i++)
 		uv_close((uv_handle_t *)&agent->signals[i], NULL);
 	agent->closing = 2;
@@ -261,6 +269,7 @@ static void stop(struct agent *agent)
 	if (!agent->is_witness)
 		close_rooms(agent);
 	consensus_close(agent->consensus, part_closed_cb, agent);
+	uv_close((uv_handle_t *)&agent->wake, NULL); /* after the threads that use it */
 	net_close(agent->net, part_closed_cb, agent);
 }
 
@@ -332,7 +341,7 @@ static int open_store(struct agent *agent, struct err *e)
 	int rc;
 
 	folder_path(agent, "state.db", path);
-	rc = store_open(path, &agent->store, e);
+	rc = store_open(crashes_avoid_state(agent) ? ":memory:" : path, &agent->store, e);
 	if (rc < 0)
 		return rc;
 	if (e->text[0])
@@ -366,6 +375,8 @@ static int open_state(struct agent *agent, struct err *e)
 {
 	int rc = self_open(agent, e);
 
+	if (rc == 0)
+		rc = crashes_open(agent, e);
 	if (rc == 0)
 		rc = agent_convert_storage(agent, e);
 	if (rc == 0)

@@ -18,6 +18,9 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 	} else if (id >= PEER_RAFT_FIRST) {
 		if (consensus_receive(agent->consensus, from, p, n) < 0)
 			net_peer_drop(agent->net, from, "invalid Raft message");
+	} else if (id == PEER_CRASHES) {
+		if (!crashes_frame(agent, from, p, n))
+			net_peer_drop(agent->net, from, "invalid crash report");
 	} else if (ctl_frame_is_for_core(p, n)) {
 		(void)ctl_frame(agent->ctl, from, p, n);
 	} else if (!pki_frame(agent->pki, from, p, n) && !volumes_frame(agent->volumes, p, n) &&
@@ -29,8 +32,8 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 
 static void peer_up_cb(void *ctx, node_id_t node)
 {
-	(void)ctx;
 	log_info("node %u: connected", node);
+	crashes_link_up(ctx, node);
 }
 
 static void peer_down_cb(void *ctx, node_id_t node, const char *reason)

@@ -134,6 +134,11 @@ static bool vm_may_migrate_cb(void *ctx, const struct store_vm *vm)
 	return migrations_drain_waits(api->migrations, vm) || power_spares_guests(api->power);
 }
 
+static bool defers_plan_cb(void *ctx)
+{
+	return turn_defers(ctx);
+}
+
 static void cards_cb(void *ctx, const char *vm, struct hypervisor_cards *ret)
 {
 	const struct agent *agent = ctx;
@@ -286,6 +291,7 @@ static int open_node(struct agent *agent, struct err *e)
 				     .disks_serve = disks_serve_cb,
 				     .vm_lingers = vm_lingers_cb,
 				     .vm_may_migrate = vm_may_migrate_cb,
+				     .defers_plan = defers_plan_cb,
 				     .files_progress = files_progress_cb};
 	const struct node_config config = {.self = agent->config.id,
 					   .timing = agent->config.timing,
@@ -506,6 +512,7 @@ static struct api api_of(struct agent *agent)
 			    .refused = refused_cb,
 			    .out_problem = out_problem_cb,
 			    .hint = hint_cb,
+			    .skip_entry = crashes_skip,
 			    .level_rises_at = level_rises_at_cb,
 			    .is_founding = is_founding_cb};
 }

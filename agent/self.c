@@ -481,7 +481,7 @@ struct self *self_of(const struct agent *agent)
 
 bool self_is_out(const struct agent *agent)
 {
-	return self_is_held(&agent->self->self) || agent->self->again;
+	return self_is_held(&agent->self->self) || agent->self->again || crashes_halt(agent);
 }
 
 int self_check_log(struct agent *agent, const struct consensus_config *config, struct err *e)

@@ -211,6 +211,7 @@ static void turn_cb(uv_check_t *check)
 	usec_t now = clock_boottime();
 
 	notify_alive(now);
+	consensus_begin(agent->consensus);
 	consensus_step(agent->consensus);
 	report_step(agent, now);
 	node_step(agent->node);

@@ -13,13 +13,22 @@
 #define TIMEOUT_SEC 1
 
 static const char *name;
+static void (*_Atomic crash_hook)(void);
+
+void crash_set_hook(void (*hook)(void))
+{
+	crash_hook = hook;
+}
 
 static void crashed_cb(int number)
 {
 	static const char text[] = " crashed; backtrace:\n";
+	void (*hook)(void) = crash_hook;
 	void *frames[FRAMES_MAX];
 
 	(void)alarm(TIMEOUT_SEC); /* the unwinder may need a lock that this thread holds */
+	if (hook)
+		hook();
 	(void)!write(STDERR_FILENO, name, strlen(name));
 	(void)!write(STDERR_FILENO, text, sizeof text - 1);
 	backtrace_symbols_fd(frames, backtrace(frames, FRAMES_MAX), STDERR_FILENO);

@@ -67,5 +67,6 @@
 
 #define FEATURE_LONG_EXPORTS 14 /* exports of volumes with long names, which earlier releases cannot read */
 #define FEATURE_LOST_SECTORS 14 /* the snapshot before a rollback may lack lost sectors */
+#define FEATURE_WIDTHS       14 /* the store refuses a text that is wider than its column */
 
 #endif

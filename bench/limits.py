@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The heaviest requests at the documented limits: three nodes, 64 policies, and 1000 stopped VMs with a disk each.
+"""The heaviest requests at the documented limits: three nodes, 64 policies, and 1000 stopped VMs with a disk each. The
+last row takes Raft snapshots of a state that is padded to nearly its limit, during a stream of changes.
 
 Goals: each request takes at most 10 s, without an election or a refused read, and no iteration of a core loop takes
 more than 30 ms."""
@@ -9,6 +10,8 @@ import importlib
 import json
 import os
 import pathlib
+import sqlite3
+import subprocess
 import sys
 import threading
 import time
@@ -22,6 +25,7 @@ git_server = importlib.import_module("git_server")
 
 GOAL_S, GOAL_MS, DEADLINE_S = 10, 30, 300
 READ_EVERY_S = 0.2
+SNAPSHOTS = "raft/snapshot-*.meta"
 SOURCE_VMS = 500  # a source has at most 512 documents
 CONDITIONS = [{"field": "spec.disks.replicas", "at-least": "2"}, {"field": "spec.memory", "at-most": "4GiB"},
               {"field": "spec.vcpus", "one-of": ["1", "2", "4"]}, {"field": "spec.labels.team", "is": "set"}]
@@ -102,6 +106,35 @@ class Limits:
         repo.commit({f"{name}/vms.yaml": document("network", name, {"bridge": "br0"}) for name in parts})
         self.step("prune", sync_and_wait)
 
+    def pad(self, mib: int) -> None:
+        """With stored responses, which the state's hash omits. Requests would take hours to fill every table."""
+        for node in self.c.nodes:
+            self.c.kill(node.number)
+        for node in self.c.nodes:
+            with contextlib.closing(sqlite3.connect(node.dir + "/state.db")) as db, db:
+                db.execute("WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ?)"
+                           " INSERT INTO answers SELECT 0, i, 0, hex(zeroblob(1 << 19)) FROM n", (mib,))
+            os.unlink(node.dir + "/state.db-mark")
+        for node in self.c.nodes:
+            self.c.start(node.number)
+        self.c.wait_formed(DEADLINE_S)
+
+    def snapshot(self, mib: int) -> None:
+        def change_until_taken() -> None:
+            while not all(set(pathlib.Path(node.dir).glob(SNAPSHOTS)) - earlier for node in self.c.nodes):
+                leader = self.c.node(self.c.wait_for(self.c.leader, DEADLINE_S, "there is a leader"))
+                subprocess.run([harness.BUILD + "/bench_changes", leader.listen, leader.dir + "/pki/ca.crt", cert, cert,
+                                "vm0000", "16", "1"], stdout=subprocess.DEVNULL, check=True)
+            time.sleep(2)  # for the checksum, and to free the image
+
+        cert = self.c.root + "/bench.pem"
+        self.c.command(1, "cert", "issue", "bench", "--role", "operator", "-f", cert)
+        self.apply(vm(0))
+        self.pad(mib)
+        earlier = set(pathlib.Path(self.c.root).glob("*/" + SNAPSHOTS))
+        self.iterations.write_text("")
+        self.step(f"snapshot, {mib} MiB", change_until_taken, DEADLINE_S)
+
     def run(self, n_vms: int, n_policies: int) -> None:
         vms = [vm(i) for i in range(n_vms)]
         self.c.wait_for(lambda: all(n["engine"] for n in self.c.status(1)["nodes"]), 60, "all nodes have engines")
@@ -120,6 +153,7 @@ def main() -> int:
     parser = measure.parser(__doc__)
     parser.add_argument("--vms", type=int, default=1000, metavar="N")
     parser.add_argument("--policies", type=int, default=64, metavar="N")
+    parser.add_argument("--state-mib", type=int, default=480, metavar="N")
     args = measure.parse(parser)
     harness.BUILD = measure.engines.BUILD  # type: ignore[attr-defined]
     with measure.Folder() as folder:
@@ -129,6 +163,7 @@ def main() -> int:
             cluster.witness.stop()
             limits = Limits(cluster, iterations)
             limits.run(args.vms, args.policies)
+            limits.snapshot(args.state_mib)
     return int(measure.keep(args, limits.report))
 
 

@@ -36,7 +36,7 @@ struct args {
 	const char *site;    /* the hub relays every request to it */
 	bool freeze;
 	bool encrypt, decrypt;
-	const char *to, *deadline, *replace;
+	const char *to, *deadline, *replace, *skip_entry;
 	bool no_wait, cancel;
 	bool all, keep_on;
 	const char *address; /* of a witness */

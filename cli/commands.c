@@ -35,11 +35,14 @@ const struct command core_commands[] = {
 	 "  ssh n1 kedge token | kedge join -\n"
 	 "With - the token is read from standard input, which keeps it out of the process list.",
 	 "--dir --name --listen --zone", 1, command_join},
-	{"recover", "[--dry-run] [--yes]", "continue after a majority of the voters is lost (may lose data)",
+	{"recover", "[--skip-entry N [--force]] [--dry-run] [--yes]",
+	 "continue after a majority of the voters is lost (may lose data)",
 	 "Run it on one survivor, with all other survivors up. Every node that is unreachable is removed\n"
 	 "permanently, and its VMs start elsewhere: if it is in fact running, they run TWICE. The command\n"
-	 "lists what may be lost and prompts; --dry-run only lists it. Refused while there is a quorum.",
-	 "--dry-run --yes", 0, command_recover},
+	 "lists what may be lost and prompts; --dry-run only lists it. Refused while there is a quorum.\n"
+	 "--skip-entry removes no node. It discards the one change on which kedged crashes, as named by\n"
+	 "kedge status. --force confirms that the unreachable nodes were off before the first crash.",
+	 "--skip-entry --force --dry-run --yes", 0, command_recover},
 	{"timing show", "", "show the cluster's timing profile", "", "--stale", 0, command_timing_show},
 	{"timing set", "lan|wan", "change the cluster's timing profile",
 	 "lan allows round trips of 150 ms, and fails over after 2.4 s. wan allows round trips of 950 ms\n"

@@ -39,6 +39,7 @@ static const struct option_slot core_options[] = {
 	VALUE("--expires", expires),
 	VALUE("--role", role),
 	VALUE("--replace", replace),
+	VALUE("--skip-entry", skip_entry),
 	VALUE("--address", address),
 	VALUE("--limit", limit),
 	FLAG("--stale", stale),

@@ -3,6 +3,7 @@
 #include "cli/command.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -86,6 +87,8 @@ static void print_plan(const struct msgpack_object *plan)
 	print_list("Lost nodes: ", unpack_key(plan, "lost"), "");
 	print_list("\nThese nodes are encrypted, and may only be LOCKED: ", unpack_key(plan, "may_be_locked"),
 		   ". Run kedge status on them first.\nTheir encrypted volumes cannot be salvaged after the recovery.");
+	print_list("\nkedged CRASHES repeatedly on these nodes: ", unpack_key(plan, "crashing"),
+		   ". A recovery will not help with that.");
 	(void)puts("\nThe lost nodes will be removed permanently. Make sure that they are powered off.");
 	if (text_of(plan, "last_change", time, sizeof time)[0])
 		(void)printf("  - This node has the changes up to %.19sZ. Later changes and disk writes that no "
@@ -167,7 +170,7 @@ static int recover(const struct args *args, const struct msgpack_object *plan, s
 		       "there is no quorum");
 }
 
-int command_recover(const struct args *args, struct err *e)
+static int recover_majority(const struct args *args, struct err *e)
 {
 	struct rpc_answer plan = {0};
 	int rc = ask_plan(args, &plan, e);
@@ -187,4 +190,56 @@ int command_recover(const struct args *args, struct err *e)
 	}
 	rpc_free(&plan);
 	return rc;
+}
+
+/* ---- an entry on which kedged crashes ---- */
+
+static int ask_skip(const struct args *args, uint64_t entry, bool dry_run, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_u64(&p, "entry", entry);
+	pack_kv_bool(&p, "force", args->force);
+	pack_kv_bool(&p, "dry_run", dry_run);
+	rc = ask_read(args, "recovery.skip", &p, &answer, e);
+	if (rc == 0 && !args->json)
+		(void)puts(
+			dry_run ? "No node has this change in its state. Skipping it keeps all nodes, VMs and disks.\n"
+				  "Do not skip it if the crashes began at a start of kedged: it may have been "
+				  "acknowledged."
+				: "The entry is skipped, and the nodes resume. Check kedge status, and do not "
+				  "repeat the change.");
+	else if (rc == 0 && dry_run == args->dry_run)
+		print_json(answer.result, 0);
+	(void)fflush(stdout);
+	rpc_free(&answer);
+	return rc;
+}
+
+static int skip_entry(const struct args *args, struct err *e)
+{
+	char *end;
+	uint64_t entry = strtoull(args->skip_entry, &end, 10);
+	int rc;
+
+	if (*end || entry == 0 || entry > INT64_MAX)
+		return err_set(e, PROTO_E_INVALID, "recover: invalid --skip-entry; use the number in `kedge status`");
+	rc = ask_skip(args, entry, true, e);
+	if (rc < 0 || args->dry_run)
+		return rc;
+	if (!confirmed(args, "skip"))
+		return err_set(e, PROTO_E_INVALID,
+			       "recover: not confirmed, nothing was changed (use --yes to confirm)");
+	return ask_skip(args, entry, false, e);
+}
+
+int command_recover(const struct args *args, struct err *e)
+{
+	if (args->force && !args->skip_entry)
+		return err_set(e, PROTO_E_INVALID, "recover: --force requires --skip-entry");
+	return args->skip_entry ? skip_entry(args, e) : recover_majority(args, e);
 }

@@ -3,7 +3,6 @@
 #include "consensus/consensus.h"
 
 #include "consensus/internal.h"
-#include "store/copy.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -73,8 +72,7 @@ static int start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_
 	struct consensus *c = consensus_of_io(io);
 
 	c->recv = recv;
-	c->tick = tick;
-	return c->io_start(io, msecs, election_tick, recv);
+	return c->io_start(io, msecs, tick, recv);
 }
 
 int consensus_open_on(const struct consensus_config *config, const struct consensus_callbacks *cb, struct raft_io *io,
@@ -109,6 +107,7 @@ int consensus_open_on(const struct consensus_config *config, const struct consen
 	io->snapshot_get = snapshot_get;
 	io->send = links_send;
 	watch_writes(c);
+	snapshot_attach(c);
 	election_attach(c);
 	raft_set_pre_vote(&c->raft, true);
 	consensus_set_timing(c, config->timing);
@@ -260,7 +259,7 @@ static bool is_over(struct consensus *c, const struct proposal *p, int *ret_stat
 	bool leads = c->started && raft_state(&c->raft) == RAFT_LEADER && raft_current_term(&c->raft) == p->term;
 
 	*ret_status = leads ? 0 : PROTO_E_UNKNOWN_OUTCOME;
-	return !leads || raft_last_applied(&c->raft) >= index;
+	return !leads || backlog_applied(c) >= index;
 }
 
 /* Call back for those that are over, oldest first. */
@@ -299,7 +298,6 @@ void consensus_step(struct consensus *c)
 	election_step(c);
 	quiet_step(c);
 	links_step(c);
-	store_commit_paced(c->store, c->io->time(c->io) * USEC_PER_MS);
 	proposals_step(c);
 	if (c->is_witness)
 		witness_step(c);
@@ -373,7 +371,7 @@ void consensus_view(struct consensus *c, struct consensus_view *ret)
 		ret->leader = 0;
 	ret->last_index = raft_last_index(&c->raft);
 	ret->commit = raft_commit_index(&c->raft);
-	ret->applied = raft_last_applied(&c->raft);
+	ret->applied = backlog_applied(c);
 	view_members(c, ret);
 }
 
@@ -391,6 +389,7 @@ static void closed(struct raft *raft)
 	buf_free(&c->compaction.image);
 	buf_free(&c->compaction.tail);
 	buf_free(&c->offer.image);
+	free(c->offer.work);
 	free(c);
 }
 
@@ -399,7 +398,8 @@ void consensus_close(struct consensus *c, void (*cb)(void *ctx), void *ctx)
 	c->close_cb = cb;
 	c->close_ctx = ctx;
 	c->recv = NULL;
-	links_free(c); /* sends that wait for an answer hold requests of raft */
 	c->started = false;
+	backlog_clear(c);
+	links_free(c); /* sends that wait for an answer hold requests of raft */
 	raft_close(&c->raft, closed);
 }

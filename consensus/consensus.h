@@ -3,7 +3,7 @@
  * (Raft, Ongaro 2014, by libraft), and the leases that rest on it (consensus/lease.h). No raft type shows here.
  *
  * Everything is [loop]. consensus_step() is called at least once per turn of the loop: it completes what the turn
- * began, commits what was applied, and only then calls back.
+ * began, and calls back. consensus_begin() and consensus_end() enclose the turn.
  */
 #ifndef KEDGE_CONSENSUS_CONSENSUS_H
 #define KEDGE_CONSENSUS_CONSENSUS_H
@@ -31,6 +31,8 @@ struct consensus_config {
 	const uint8_t *storage_key; /* verified; NULL: the log is not encrypted on disk */
 };
 
+enum consensus_admission { CONSENSUS_APPLY, CONSENSUS_LATER, CONSENSUS_SKIP };
+
 struct consensus_callbacks {
 	void *ctx;
 	/* Queue one frame on the link to @to: 0, or -EAGAIN, -ENOTCONN. Must not call back into consensus. */
@@ -48,6 +50,10 @@ struct consensus_callbacks {
 	void (*committed)(void *ctx, usec_t latency);
 	/* The store has applied @entry. May be NULL. */
 	void (*applied)(void *ctx, uint64_t index, const void *entry, size_t n);
+	/* What to do now with the next committed entry (L59). NULL: apply each immediately. */
+	enum consensus_admission (*admit)(void *ctx, uint64_t index, const void *entry, size_t n);
+	/* [any] Cause another turn. NULL: no threads are used. */
+	void (*wake)(void *ctx);
 };
 
 enum consensus_role { CONSENSUS_NONE, CONSENSUS_SPARE, CONSENSUS_STANDBY, CONSENSUS_VOTER };
@@ -72,7 +78,7 @@ struct consensus_view {
 	struct consensus_member members[NODES_MAX];
 };
 
-/* @status: 0: applied and committed, @result says how it went. PROTO_E_UNKNOWN_OUTCOME: leadership was lost; it may or
+/* @status: 0: committed and applied, @result says how it went. PROTO_E_UNKNOWN_OUTCOME: leadership was lost; it may or
  * may not be applied later. PROTO_E_NO_LEADER: it was not logged. */
 typedef void (*consensus_done)(void *ctx, int status, const struct store_result *result);
 
@@ -94,6 +100,11 @@ int consensus_receive(struct consensus *c, node_id_t from, const uint8_t *p, siz
 
 /* The link to @node broke: what was being sent there in pieces is given up. */
 void consensus_link_down(struct consensus *c, node_id_t node);
+
+/* First in each turn: apply committed entries that had to wait. */
+void consensus_begin(struct consensus *c);
+/* Last in each turn: commit the store. So an entry that crashes its turn does not reach the file. */
+void consensus_end(struct consensus *c);
 
 /* Once per turn, see above. */
 void consensus_step(struct consensus *c);

@@ -15,10 +15,6 @@
 #define SLOW_LEADER_FACTOR 3
 #define SLOW_SYNC_DIVISOR  3 /* of the profile's election timeout: slower syncs exhaust the lease in an election */
 #define SLOW_AFTER_MS      15000
-#define LARGE_ENTRY_BYTES  4096
-#define LARGE_ENTRY_BODIES 256
-#define LARGE_ENTRY_MS     500 /* at most */
-#define BODIES_PER_MS      5
 
 static unsigned lesser(unsigned a, unsigned b)
 {
@@ -203,28 +199,4 @@ void election_step(struct consensus *c)
 		repeat_requests(c);
 	if (c->raft.election_timeout != timeout_ms(c))
 		raft_set_election_timeout(&c->raft, timeout_ms(c));
-}
-
-/* ---- large entries ---- */
-
-/* An entry is applied in one loop iteration, first by the leader and then by the followers. Their silence is expected,
- * so the election timer starts later. */
-void election_note_entry(struct consensus *c, const struct raft_buffer *entry)
-{
-	struct command_head head;
-
-	if (entry->len >= LARGE_ENTRY_BYTES &&
-	    message_decode(&command_head_type, entry->base, entry->len, &head, NULL) == 0 &&
-	    head.bodies >= LARGE_ENTRY_BODIES)
-		c->election.busy_until = c->io->time(c->io) + lesser(head.bodies / BODIES_PER_MS, LARGE_ENTRY_MS);
-}
-
-void election_tick(struct raft_io *io)
-{
-	struct consensus *c = consensus_of_io(io);
-	raft_time now = io->time(io);
-
-	if (now < c->election.busy_until && (c->raft.state == RAFT_LEADER || election_follows_leader(c)))
-		c->raft.election_timer_start = now;
-	c->tick(io);
 }

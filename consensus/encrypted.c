@@ -59,6 +59,7 @@ static bool box_find(const uint8_t *p, size_t n, struct box *ret)
 
 void consensus_set_keys(struct consensus *c, const struct buf *current, const struct buf *const *others, size_t n)
 {
+	work_wait(c); /* a thread may be encrypting an image */
 	c->has_cipher = net_cipher_init(current, &c->cipher) == 0;
 	c->n_others = 0;
 	for (size_t i = 0; i < n && i < ARRAY_LEN(c->others); i++)
@@ -186,8 +187,12 @@ static bool replay_box(struct consensus *c, struct store *store, const struct bo
 
 	if (!plain)
 		return false;
-	rc = is_first ? store_restore(store, plain, box->plain_bytes)
-		      : store_apply(store, box->index, plain, box->plain_bytes, &ignored);
+	if (is_first)
+		rc = store_restore(store, plain, box->plain_bytes);
+	else if (c->cb.admit && c->cb.admit(c->cb.ctx, box->index, plain, box->plain_bytes) == CONSENSUS_SKIP)
+		rc = store_skip(store, box->index, plain, box->plain_bytes, &ignored);
+	else
+		rc = store_apply(store, box->index, plain, box->plain_bytes, &ignored);
 	raft_free(plain);
 	if (rc == -EPROTONOSUPPORT)
 		fsm_too_new(c, "a state snapshot");

@@ -23,28 +23,12 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 {
 	struct consensus *c = fsm->data;
 	uint64_t index = raft_last_applied(&c->raft) + 1;
-	bool is_new = index > store_applied(c->store);
-	struct store_result r;
 
 	*result = NULL;
-	if (c->is_witness) {
+	if (c->is_witness)
 		witness_apply(c, buf);
-		return 0;
-	}
-	if (store_apply(c->store, index, buf->base, buf->len, &r) < 0) {
-		char what[40];
-
-		(void)snprintf(what, sizeof what, "Raft log entry %llu", (unsigned long long)index);
-		fsm_too_new(c, what);
-	}
-	if (is_new && c->cb.applied)
-		c->cb.applied(c->cb.ctx, index, buf->base, buf->len);
-	election_note_entry(c, buf);
-	for (struct proposal *p = c->proposals; p; p = p->next)
-		if (!p->is_barrier && p->req.apply.index == index) {
-			CHECK(is_new);
-			p->result = r;
-		}
+	else if (index > store_applied(c->store))
+		backlog_add(c, index, buf);
 	return 0;
 }
 
@@ -60,12 +44,10 @@ static bool members_are_behind(const struct consensus *c)
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
 	struct consensus *c = fsm->data;
-	struct raft_buffer *b, image;
+	struct raft_buffer *b, image = {0}; /* see snapshot.c */
 
 	if (members_are_behind(c) || (c->is_witness && !witness_snapshot(c, &image)))
 		return RAFT_BUSY;
-	if (!c->is_witness)
-		store_snapshot(c->store, &image.base, &image.len);
 	b = raft_malloc(sizeof *b);
 	CHECK(b != NULL && !c->snapshotting);
 	*b = image;
@@ -81,7 +63,7 @@ static int fsm_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[
 
 	if (*bufs) {
 		CHECK(*n_bufs == 1);
-		free((*bufs)[0].base);
+		work_free(c, (*bufs)[0].base, (*bufs)[0].len);
 		raft_free(*bufs);
 	}
 	*bufs = NULL;
@@ -105,6 +87,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 		fsm_too_new(c, "a state snapshot");
 	if (rc < 0)
 		return RAFT_CORRUPT;
+	backlog_clear(c);
 	store_cluster(c->store, &mine);
 	keep = !c->started && strcmp(cluster, mine.cluster) == 0 && store_applied(c->store) >= index;
 	if (!keep && store_restore(c->store, buf->base, buf->len) < 0)

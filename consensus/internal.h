@@ -35,6 +35,7 @@ struct send_done {
 /* One message too big for a frame, on its way to or from a peer. */
 struct bulk {
 	node_id_t node;
+	bool is_encoding;
 	struct buf bytes;
 	size_t at;
 	size_t total;
@@ -65,7 +66,6 @@ struct election {
 	bool yields;        /* that campaign has a rival with a lower ID */
 	struct raft_request_vote request;
 	raft_time repeat_at;
-	raft_time busy_until;        /* the nodes may be applying a large entry */
 	bool is_lost[NODES_MAX + 1]; /* by node: the request or its response may be lost */
 };
 
@@ -78,6 +78,12 @@ struct quiet {
 		raft_time answered_at;
 		raft_index stored; /* by that answer */
 	} peers[NODES_MAX + 1];
+};
+
+/* Committed entries that are not applied yet, oldest first. */
+struct backlog {
+	struct waiting_entry *first, *last;
+	bool is_forked; /* a thread applies the first */
 };
 
 struct consensus {
@@ -102,10 +108,13 @@ struct consensus {
 	int (*io_snapshot_put)(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
 			       const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 	int (*io_snapshot_get)(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb);
+	void (*io_close)(struct raft_io *io, raft_io_close_cb cb);
 	raft_term got_term; /* of the snapshot that is being handed to libraft, else 0 */
 	raft_io_recv_cb recv;
-	raft_io_tick_cb tick;
 
+	struct backlog backlog;
+	struct consensus_work *works;
+	struct own_snapshot *own_snapshot; /* until it is handed to io */
 	struct proposal *proposals;
 	size_t bytes_in_flight;
 	struct {
@@ -131,7 +140,8 @@ struct consensus {
 	struct {
 		struct buf image;
 		uint64_t tag, not_before;
-	} offer; /* what the witness is fetching from this node */
+		struct offer_work *work; /* that prepares the next one */
+	} offer;                         /* what the witness is fetching from this node */
 
 	struct raft_change change;
 	struct raft_transfer transfer;
@@ -146,10 +156,7 @@ static inline struct consensus *consensus_of_io(struct raft_io *io)
 
 /* election.c */
 void election_attach(struct consensus *c);
-/* @entry is being logged, or has just been applied. */
-void election_note_entry(struct consensus *c, const struct raft_buffer *entry);
 bool election_follows_leader(const struct consensus *c);
-void election_tick(struct raft_io *io);
 void election_step(struct consensus *c);
 void election_sent(struct consensus *c, node_id_t to, const struct raft_message *m, bool is_queued);
 void election_received(struct consensus *c, const struct raft_message *m);
@@ -198,6 +205,8 @@ bool witness_snapshot(struct consensus *c, struct raft_buffer *ret);
 /* Forget the image and the commands since the last snapshot. */
 void witness_reset(struct consensus *c);
 void witness_step(struct consensus *c);
+/* On a node, at the end of a turn: prepare the image that the witness has asked for. */
+void witness_prepare_offer(struct consensus *c);
 /* False: the frame is not part of an image's transfer. */
 bool witness_receive(struct consensus *c, node_id_t from, const uint8_t *p, size_t n);
 
@@ -209,6 +218,29 @@ bool quiet_omits(struct consensus *c, node_id_t to, const struct raft_message *m
 
 /* watch.c: a failed write of the log or of a snapshot ends the process. */
 void watch_writes(struct consensus *c);
+
+/* work.c: call @run on a thread, and then @done, if any, in work_collect(). */
+typedef void (*work_function)(struct consensus *c, void *arg);
+void work_start(struct consensus *c, work_function run, work_function done, void *arg);
+void work_collect(struct consensus *c);
+/* Wait for all threads, without calling back. */
+void work_wait(struct consensus *c);
+/* Even free() takes long for an image. */
+void work_free(struct consensus *c, void *p, size_t n);
+
+/* backlog.c */
+void backlog_add(struct consensus *c, uint64_t index, const struct raft_buffer *entry);
+/* The index up to which the store has all entries. */
+uint64_t backlog_applied(struct consensus *c);
+void backlog_clear(struct consensus *c);
+
+/* snapshot.c: fill the empty buffer of this node's own @snapshot, and then store it. */
+void snapshot_attach(struct consensus *c);
+void snapshot_begin(struct consensus *c, unsigned trailing, struct raft_io_snapshot_put *req,
+		    const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
+void snapshot_step(struct consensus *c);
+/* A snapshot of an earlier state has yet to be pinned. */
+bool snapshot_precedes(const struct consensus *c, uint64_t index);
 
 /* fsm.c */
 _Noreturn void fsm_too_new(struct consensus *c, const char *what);

@@ -116,12 +116,45 @@ static uint64_t server_at(const struct consensus *c, node_id_t node)
 
 static bool is_withheld(struct consensus *c, node_id_t to, const struct raft_message *m)
 {
-	/* libraft repeats a snapshot while the first is still being sent. Encoding each would stall the loop. */
-	if (m->type == RAFT_INSTALL_SNAPSHOT && c->out[to].bytes.len)
+	/* libraft repeats a snapshot while the first is still being sent. */
+	if (m->type == RAFT_INSTALL_SNAPSHOT && (c->out[to].bytes.len || c->out[to].is_encoding))
 		return true;
 	if (c->is_witness ? witness_holds_back(c, m) : is_too_new(c, to, m))
 		return true;
 	return server_at(c, to) != m->server_id || (witness_at(c, to) && !c->has_cipher);
+}
+
+/* A large snapshot. libraft keeps its data until the callback. */
+struct encoding {
+	struct raft_message message;
+	bool is_for_witness;
+	struct buf frame;
+	struct raft_io_send *req;
+	raft_io_send_cb cb;
+};
+
+/* [worker] */
+static void encode_cb(struct consensus *c, void *encoding)
+{
+	struct encoding *e = encoding;
+	size_t end;
+
+	(void)(e->is_for_witness ? encrypted_encode(c, &e->message, &e->frame, &end, 1)
+				 : wire_encode(&e->message, &e->frame, &end, 1));
+}
+
+static void encoded_cb(struct consensus *c, void *encoding)
+{
+	struct encoding *e = encoding;
+	node_id_t to = server_node(e->message.server_id);
+
+	c->out[to].is_encoding = false;
+	if (is_withheld(c, to, &e->message) || witness_at(c, to) != e->is_for_witness) /* the link has changed */
+		sent_add(c, e->req, e->cb, RAFT_NOCONNECTION);
+	else
+		bulk_start(c, to, &e->frame, e->req, e->cb);
+	buf_free(&e->frame);
+	free(e);
 }
 
 int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *message, raft_io_send_cb cb)
@@ -147,6 +180,14 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 	tell_true_term(raft, &told);
 	tell_committed(raft, &told);
 	tell_snapshot_term(c, &told);
+	if (told.type == RAFT_INSTALL_SNAPSHOT && told.install_snapshot.data.len > FRAME_BYTES_MAX && c->started) {
+		struct encoding *e = xcalloc(1, sizeof *e);
+
+		*e = (struct encoding){told, witness_at(c, to), .req = req, .cb = cb};
+		c->out[to].is_encoding = true;
+		work_start(c, encode_cb, encoded_cb, e);
+		return 0;
+	}
 	n = witness_at(c, to) ? encrypted_encode(c, &told, &frames, ends, PARTS_MAX)
 			      : wire_encode(&told, &frames, ends, PARTS_MAX);
 	if (n == 1 && frames.len > RAFT_FRAME_BYTES * 3 / 2) {
@@ -167,32 +208,28 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 static void bulk_end(struct consensus *c, struct bulk *b, int status)
 {
 	sent_add(c, b->req, b->cb, status);
-	buf_free(&b->bytes);
+	work_free(c, b->bytes.data, b->bytes.len);
 	*b = (struct bulk){0};
 }
 
-/* Pieces go out while the link has room, so raft's own small messages pass between them. */
+/* One piece per step, because each is encrypted on the loop. raft's own small messages pass between them. */
 static void bulk_push(struct consensus *c, struct bulk *b)
 {
-	while (b->bytes.len && b->at < b->total) {
-		size_t n = b->total - b->at < SNAPSHOT_CHUNK_BYTES ? b->total - b->at : SNAPSHOT_CHUNK_BYTES;
-		struct wire_piece w = {b->total, b->at, {b->bytes.data + b->at, n}};
-		struct buf frame = {0};
-		int rc;
+	size_t n = b->total - b->at < SNAPSHOT_CHUNK_BYTES ? b->total - b->at : SNAPSHOT_CHUNK_BYTES;
+	struct wire_piece w = {b->total, b->at, {b->bytes.data + b->at, n}};
+	struct buf frame = {0};
+	int rc;
 
-		message_encode(&piece_type, &w, &frame);
-		rc = c->cb.send(c->cb.ctx, b->node, frame.data, frame.len);
-		buf_free(&frame);
-		if (rc == -EAGAIN)
-			return;
-		if (rc < 0) {
-			bulk_end(c, b, RAFT_NOCONNECTION);
-			return;
-		}
-		b->at += n;
-	}
-	if (b->bytes.len)
-		bulk_end(c, b, 0);
+	message_encode(&piece_type, &w, &frame);
+	rc = c->cb.send(c->cb.ctx, b->node, frame.data, frame.len);
+	buf_free(&frame);
+	if (rc == -EAGAIN)
+		return;
+	b->at += n;
+	if (rc < 0 || b->at == b->total)
+		bulk_end(c, b, rc < 0 ? RAFT_NOCONNECTION : 0);
+	else if (c->cb.wake)
+		c->cb.wake(c->cb.ctx);
 }
 
 /* libraft asks whether this was a pre-vote before it asks whether it is a candidate. If it is none, it reads another

@@ -52,8 +52,6 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 
 	*w = (struct watched){
 		.c = consensus_of_io(io), .req.append = {.data = w}, .asked.append = req, .cb.append = cb};
-	for (unsigned i = 0; i < n; i++)
-		election_note_entry(w->c, &entries[i].buf);
 	rv = check(w->c, "the Raft log", w->c->io_append(io, &w->req.append, entries, n, append_cb));
 	if (rv != 0)
 		free(w);
@@ -76,6 +74,10 @@ static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_pu
 	int rv;
 
 	*w = (struct watched){.c = consensus_of_io(io), .req.put = {.data = w}, .asked.put = req, .cb.put = cb};
+	if (!snapshot->bufs[0].base) {
+		snapshot_begin(w->c, trailing, &w->req.put, snapshot, put_cb);
+		return 0;
+	}
 	rv = check(w->c, "a state snapshot", w->c->io_snapshot_put(io, trailing, &w->req.put, snapshot, put_cb));
 	if (rv != 0)
 		free(w);

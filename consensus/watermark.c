@@ -3,6 +3,8 @@
  * worker, so that a commit still waits for only one sync. Those syncs also measure the disk. */
 #include "consensus/watermark.h"
 
+#include "consensus/internal.h"
+
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -345,28 +347,61 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 	return rv;
 }
 
+struct checksum {
+	const struct raft_snapshot *snapshot; /* NULL: the operation has failed */
+	int status;
+	uint32_t crc;
+};
+
+/* [any] */
+static void checksum_cb(struct consensus *c KEDGE_UNUSED, void *checksum)
+{
+	struct checksum *sum = checksum;
+
+	sum->crc = sum->snapshot ? snapshot_crc(sum->snapshot) : 0;
+}
+
+static void checksum_begin(struct watermark_writer *w, struct checksum *sum, work_function done)
+{
+	if (sum->snapshot && sum->snapshot->bufs[0].len > FRAME_BYTES_MAX && consensus_of_io(&w->disk->io)->started) {
+		work_start(consensus_of_io(&w->disk->io), checksum_cb, done, sum);
+	} else {
+		checksum_cb(NULL, sum);
+		done(NULL, sum);
+	}
+}
+
 struct put {
 	struct raft_io_snapshot_put req, *outer;
 	raft_io_snapshot_put_cb cb;
 	struct end end;
 	const struct raft_snapshot *snapshot;
 	bool replaces_log;
+	struct checksum sum;
 };
+
+static void put_summed_cb(struct consensus *c KEDGE_UNUSED, void *sum)
+{
+	struct put *p = CONTAINER_OF(sum, struct put, sum);
+	struct watermark_writer *w = p->end.writer;
+
+	if (p->sum.status == 0) {
+		if (p->replaces_log)
+			raise_to(&p->end);
+		w->mark.snapshot_index = p->snapshot->index;
+		w->mark.snapshot_crc = p->sum.crc;
+		save(w);
+	}
+	p->cb(p->outer, p->sum.status);
+	free(p);
+}
 
 static void put_cb(struct raft_io_snapshot_put *req, int status)
 {
 	struct put *p = req->data;
-	struct watermark_writer *w = p->end.writer;
 
-	if (status == 0) {
-		if (p->replaces_log)
-			raise_to(&p->end);
-		w->mark.snapshot_index = p->snapshot->index;
-		w->mark.snapshot_crc = snapshot_crc(p->snapshot);
-		save(w);
-	}
-	p->cb(p->outer, status);
-	free(p);
+	p->sum = (struct checksum){status == 0 ? p->snapshot : NULL, status, 0};
+	checksum_begin(p->end.writer, &p->sum, put_summed_cb);
 }
 
 static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
@@ -381,7 +416,7 @@ static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_pu
 		w->last_command = snapshot_last_command(snapshot);
 		lower(w, snapshot->index);
 	}
-	*p = (struct put){{.data = p}, req, cb, end_of(w, snapshot->term), snapshot, trailing == 0};
+	*p = (struct put){{.data = p}, req, cb, end_of(w, snapshot->term), snapshot, trailing == 0, {0}};
 	rv = w->inner.snapshot_put(io, trailing, &p->req, snapshot, put_cb);
 	if (rv != 0)
 		free(p);
@@ -392,19 +427,30 @@ struct get {
 	struct raft_io_snapshot_get req, *outer;
 	raft_io_snapshot_get_cb cb;
 	struct watermark_writer *writer;
+	struct raft_snapshot *snapshot;
+	struct checksum sum;
 };
 
 /* A snapshot that was damaged since the start must not spread to a follower. The next start detects the damage. */
+static void get_summed_cb(struct consensus *c KEDGE_UNUSED, void *sum)
+{
+	struct get *g = CONTAINER_OF(sum, struct get, sum);
+	struct watermark_writer *w = g->writer;
+
+	if (g->sum.status == RAFT_CORRUPT ||
+	    (g->snapshot && g->snapshot->index == w->mark.snapshot_index && g->sum.crc != w->mark.snapshot_crc))
+		w->cb.fatal(w->cb.ctx, "the Raft snapshot is damaged");
+	g->cb(g->outer, g->snapshot, g->sum.status);
+	free(g);
+}
+
 static void get_cb(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot, int status)
 {
 	struct get *g = req->data;
-	struct watermark_writer *w = g->writer;
 
-	if (status == RAFT_CORRUPT || (status == 0 && snapshot->index == w->mark.snapshot_index &&
-				       snapshot_crc(snapshot) != w->mark.snapshot_crc))
-		w->cb.fatal(w->cb.ctx, "the Raft snapshot is damaged");
-	g->cb(g->outer, snapshot, status);
-	free(g);
+	g->snapshot = status == 0 ? snapshot : NULL;
+	g->sum = (struct checksum){g->snapshot, status, 0};
+	checksum_begin(g->writer, &g->sum, get_summed_cb);
 }
 
 static int get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb)
@@ -412,7 +458,7 @@ static int get(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_sna
 	struct get *g = xcalloc(1, sizeof *g);
 	int rv;
 
-	*g = (struct get){{.data = g}, req, cb, writer_of(io)};
+	*g = (struct get){{.data = g}, req, cb, writer_of(io), NULL, {0}};
 	rv = g->writer->inner.snapshot_get(io, &g->req, get_cb);
 	if (rv != 0)
 		free(g);

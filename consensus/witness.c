@@ -2,6 +2,7 @@
  * What a witness does instead of applying the log: it hands the leadership over (L45), and it shortens its log with
  * encrypted images that it fetches from the leader (L48). */
 #include "consensus/internal.h"
+#include "store/background.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -77,40 +78,75 @@ static void send_image(struct consensus *c, node_id_t to, const struct message_t
 
 /* ---- on the leader ---- */
 
-static bool make_offer(struct consensus *c, uint64_t after)
+struct offer_work {
+	node_id_t witness;
+	uint64_t after, applied;
+	struct store_pin *pin; /* NULL: not begun */
+	struct buf image;
+};
+
+static void drop_offer(struct consensus *c)
 {
-	raft_time now = c->io->time(c->io);
+	work_free(c, c->offer.image.data, c->offer.image.len);
+	c->offer.image = (struct buf){0};
+}
+
+static void send_part(struct consensus *c, node_id_t to, uint64_t after, uint64_t at)
+{
+	struct wire_image part = {.after = after, .tag = c->offer.tag, .total = c->offer.image.len, .at = at};
+
+	part.bytes = (struct message_bin){c->offer.image.data + at, part.total - at};
+	if (part.bytes.n > PART_BYTES)
+		part.bytes.n = PART_BYTES;
+	send_image(c, to, &part_type, &part);
+	if (at + part.bytes.n == part.total)
+		drop_offer(c);
+}
+
+/* [worker] */
+static void prepare_cb(struct consensus *c, void *work)
+{
+	struct offer_work *w = work;
 	void *image;
 	size_t n;
 
-	if (!c->has_cipher || raft_last_applied(&c->raft) < after || now < c->offer.not_before)
-		return false;
-	store_snapshot(c->store, &image, &n);
-	buf_free(&c->offer.image);
-	encrypted_image(c, image, n, store_applied(c->store), &c->offer.image);
+	store_pin_image(w->pin, &image, &n);
+	encrypted_image(c, image, n, w->applied, &w->image);
 	free(image);
+}
+
+static void prepared_cb(struct consensus *c, void *work)
+{
+	struct offer_work *w = work;
+
+	drop_offer(c);
+	c->offer.image = w->image;
 	c->offer.tag = random_u64();
-	c->offer.not_before = now + OFFER_EVERY_MS;
-	return true;
+	c->offer.not_before = c->io->time(c->io) + OFFER_EVERY_MS;
+	c->offer.work = NULL;
+	send_part(c, w->witness, w->after, 0);
+	free(w);
+}
+
+void witness_prepare_offer(struct consensus *c)
+{
+	struct offer_work *w = c->offer.work;
+
+	if (!w || w->pin || !c->has_cipher)
+		return;
+	w->pin = store_pin(c->store);
+	w->applied = store_applied(c->store);
+	work_start(c, prepare_cb, prepared_cb, w);
 }
 
 static void receive_ask(struct consensus *c, node_id_t from, const struct wire_image *ask)
 {
-	struct wire_image part = *ask;
-
-	if (ask->tag != c->offer.tag || ask->at >= c->offer.image.len || ask->at == 0) {
-		if (!make_offer(c, ask->after))
-			return;
-		part.at = 0;
+	if (ask->tag == c->offer.tag && ask->at > 0 && ask->at < c->offer.image.len) {
+		send_part(c, from, ask->after, ask->at);
+	} else if (!c->offer.work && backlog_applied(c) >= ask->after && c->io->time(c->io) >= c->offer.not_before) {
+		c->offer.work = xcalloc(1, sizeof *c->offer.work);
+		*c->offer.work = (struct offer_work){.witness = from, .after = ask->after};
 	}
-	part.tag = c->offer.tag;
-	part.total = c->offer.image.len;
-	part.bytes = (struct message_bin){c->offer.image.data + part.at, part.total - part.at};
-	if (part.bytes.n > PART_BYTES)
-		part.bytes.n = PART_BYTES;
-	send_image(c, from, &part_type, &part);
-	if (part.at + part.bytes.n == part.total)
-		buf_free(&c->offer.image);
 }
 
 /* ---- on the witness ---- */

@@ -34,6 +34,7 @@ enum peer_id {
 	PEER_FILE_DATA,
 	PEER_FILE_BAD,           /* struct peer_file_ask: what you sent is not what its name says */
 	PEER_WAIT,               /* only inside PEER_NODE_INFO */
+	PEER_CRASHES = 49,       /* defined in agent/crashes.c */
 	PEER_SOFTWARE = 50,      /* defined in features/updates/api/reports.c */
 	PEER_DISKS = 51,         /* defined in features/disks/api/feature.c */
 	PEER_READINESS = 52,     /* defined in agent/api/controller.c */

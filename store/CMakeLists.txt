@@ -3,7 +3,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   sleep.c
   snapshots.c
   owners.c patching.c protect.c
-  bounds.c
+  background.c bounds.c unreadable.c widths.c
   findings.c
   pki.c
   cipher.c

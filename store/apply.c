@@ -38,17 +38,16 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	va_end(ap);
 	text_fit(text, is_higher ? sizeof text : REASON_BYTES_MAX, all);
 	/* Two statements cost less than RETURNING, which builds a temporary table. */
-	CHECK(sql_run(&s->q, "UPDATE meta SET event_max = event_max + 1", "") == 0);
+	sql_write(&s->q, "UPDATE meta SET event_max = event_max + 1", "");
 	st = sql_query(&s->q, "SELECT event_max FROM meta", "");
 	while (sql_row(&s->q, st))
 		id = sql_u64(st, 0);
 	if (s->level >= FEATURE_RESOURCES)
 		store_resource_event(s, id, kind, object, text);
 	else
-		CHECK(sql_run(&s->q, "INSERT INTO events VALUES(?,?,?,?,?)", "uusss", id, s->wall, kind, object,
-			      text) == 0);
+		sql_write(&s->q, "INSERT INTO events VALUES(?,?,?,?,?)", "uusss", id, s->wall, kind, object, text);
 	if (id > retained)
-		CHECK(sql_run(&s->q, "DELETE FROM events WHERE id <= ?", "u", id - retained) == 0);
+		sql_write(&s->q, "DELETE FROM events WHERE id <= ?", "u", id - retained);
 }
 
 /* Every command NAME has a struct command_NAME, a command_NAME_type and a store_apply_NAME(). */
@@ -158,6 +157,11 @@ static const struct applier {
 	void (*apply)(struct store *s, const union body *b, struct store_result *r);
 } appliers[] = {COMMANDS(ROW)};
 
+const struct message_type *store_command_type(size_t i)
+{
+	return i < ARRAY_LEN(appliers) ? appliers[i].type : NULL;
+}
+
 static const struct applier *applier_of(uint32_t id)
 {
 	for (size_t i = 0; i < ARRAY_LEN(appliers); i++)
@@ -171,7 +175,7 @@ static const struct applier *applier_of(uint32_t id)
  */
 static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size_t n, struct store_result *r)
 {
-	for (uint32_t i = 0; i < bodies && r->code == 0; i++) {
+	for (uint32_t i = 0; i < bodies && r->code == 0 && !s->q.violation[0]; i++) {
 		const struct applier *a = NULL;
 		union body body;
 		uint32_t id;
@@ -209,6 +213,7 @@ static void begin(struct store *s)
 		CHECK(sql_run(&s->q, "BEGIN IMMEDIATE", "") == 0);
 	}
 	s->uncommitted++;
+	s->q.violation[0] = '\0';
 }
 
 static void roll_back(struct store *s)
@@ -235,9 +240,15 @@ static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store
 	if (store_session_known(s, &head, r))
 		return 0;
 	CHECK(sql_run(&s->q, "SAVEPOINT command", "") == 0);
+	if (s->entry.is_skipped)
+		store_refuse(r, PROTO_E_INVALID, "this change crashes kedged, and an administrator has skipped it");
 	rc = apply_bodies(s, head.bodies, p + used, n - used, r);
 	if (rc < 0)
 		return rc;
+	if (s->q.violation[0])
+		store_refuse(r, PROTO_E_INVALID,
+			     "this change does not fit the cluster state (%s); try shorter or other names",
+			     s->q.violation);
 	store_resource_check_totals(s, r);
 	store_resource_check_references(s, r);
 	store_site_check(s, r);
@@ -267,14 +278,15 @@ static void undo(struct store *s)
 
 static void advance(struct store *s, uint64_t index)
 {
-	CHECK(sql_run(&s->q, "UPDATE meta SET applied = ?, wall = ?", "uu", index, s->wall) == 0);
+	sql_write(&s->q, "UPDATE meta SET applied = ?, wall = ?", "uu", index, s->wall);
 	s->applied = index;
 	s->changes++;
 	if (s->uncommitted >= STORE_COMMIT_ENTRIES)
 		store_commit(s);
 }
 
-int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret)
+static int apply_or_skip(struct store *s, uint64_t index, const void *entry, size_t n, bool skips,
+			 struct store_result *ret)
 {
 	int rc;
 
@@ -282,7 +294,7 @@ int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, st
 	if (index <= s->applied)
 		return 0; /* delivered again after a restart */
 	begin(s);
-	s->entry = (struct store_entry){.index = index};
+	s->entry = (struct store_entry){.index = index, .is_skipped = skips};
 	rc = apply_entry(s, entry, n, ret);
 	free(s->entry.usage_before);
 	s->entry.usage_before = NULL;
@@ -292,6 +304,16 @@ int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, st
 	}
 	advance(s, index);
 	return 0;
+}
+
+int store_apply(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret)
+{
+	return apply_or_skip(s, index, entry, n, false, ret);
+}
+
+int store_skip(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret)
+{
+	return apply_or_skip(s, index, entry, n, true, ret);
 }
 
 struct store_verdict store_last_verdict(const struct store *s)

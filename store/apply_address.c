@@ -6,7 +6,7 @@
 
 static void set_address(struct store *s, node_id_t node, const char *address)
 {
-	CHECK(sql_run(&s->q, "UPDATE nodes SET address=? WHERE node=?", "su", address, (uint64_t)node) == 0);
+	sql_write(&s->q, "UPDATE nodes SET address=? WHERE node=?", "su", address, (uint64_t)node);
 }
 
 void store_apply_node_address(struct store *s, const struct command_node_address *c, struct store_result *r)
@@ -41,15 +41,15 @@ void store_apply_vm_answers(struct store *s, const struct command_vm_answers *c,
 	store_vm_answers(s, &vm, known);
 	if (strcmp(known, c->addresses) == 0)
 		return;
-	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO addresses(tenant, vm, gen, addresses) VALUES('default',?,?,?)",
-		      "sus", c->vm, c->gen, c->addresses) == 0);
+	sql_write(&s->q, "INSERT OR REPLACE INTO addresses(tenant, vm, gen, addresses) VALUES('default',?,?,?)", "sus",
+		  c->vm, c->gen, c->addresses);
 	store_event_add(s, "vm", c->vm, "%s%s", c->addresses[0] ? "is reachable at " : "has no known IP address",
 			c->addresses);
 }
 
 void store_answers_delete(struct store *s, const char *vm)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM addresses WHERE tenant='default' AND vm=?", "s", vm) == 0);
+	sql_write(&s->q, "DELETE FROM addresses WHERE tenant='default' AND vm=?", "s", vm);
 }
 
 void store_vm_answers(struct store *s, const struct store_vm *vm, char ret[REASON_BYTES_MAX])

@@ -33,10 +33,10 @@ void store_apply_alert(struct store *s, const struct command_alert *c, struct st
 		return;
 	}
 	if (c->over)
-		CHECK(sql_run(&s->q, "DELETE FROM alerts WHERE key = ?", "s", c->key) == 0);
+		sql_write(&s->q, "DELETE FROM alerts WHERE key = ?", "s", c->key);
 	else
-		CHECK(sql_run(&s->q, "INSERT INTO alerts(key, severity, object, text, since) VALUES(?,?,?,?,?)",
-			      "sussu", c->key, (uint64_t)c->severity, c->object, c->text, s->wall) == 0);
+		sql_write(&s->q, "INSERT INTO alerts(key, severity, object, text, since) VALUES(?,?,?,?,?)", "sussu",
+			  c->key, (uint64_t)c->severity, c->object, c->text, s->wall);
 	store_event_add(s, "alert", c->object, "%s", c->text);
 }
 

@@ -11,7 +11,7 @@ static void bring_back(struct store *s, uint64_t wall)
 		"UPDATE alerts SET since = ?1 WHERE since > ?1"};
 
 	for (size_t i = 0; i < ARRAY_LEN(times); i++)
-		CHECK(sql_run(&s->q, times[i], "u", wall) == 0);
+		sql_write(&s->q, times[i], "u", wall);
 }
 
 void store_apply_clock(struct store *s, const struct command_clock *c, struct store_result *r)
@@ -23,7 +23,7 @@ void store_apply_clock(struct store *s, const struct command_clock *c, struct st
 		return;
 	}
 	/* A token that was made by the wrong time lives as long as it would have; one that was made since is right. */
-	CHECK(sql_run(&s->q, "UPDATE tokens SET expires = expires - ? WHERE expires > ?", "uu", ahead, s->wall) == 0);
+	sql_write(&s->q, "UPDATE tokens SET expires = expires - ? WHERE expires > ?", "uu", ahead, s->wall);
 	bring_back(s, c->wall);
 	s->wall = c->wall;
 	store_event_add(s, "cluster", "", "cluster time corrected; a node with a wrong clock had set it %llu s ahead",
@@ -36,11 +36,11 @@ void store_apply_clock_step(struct store *s, const struct command_clock_step *c,
 		store_refuse(r, PROTO_E_CONFLICT, "the cluster feature level is %u", s->level);
 		return;
 	}
-	CHECK(sql_run(&s->q, "DELETE FROM tokens WHERE expires <= ?", "u", c->from) == 0);
+	sql_write(&s->q, "DELETE FROM tokens WHERE expires <= ?", "u", c->from);
 	if (c->from == c->to)
 		return;
-	CHECK(sql_run(&s->q, "UPDATE tokens SET expires = expires - ? + ?", "uu", c->from, c->to) == 0);
-	CHECK(sql_run(&s->q, "UPDATE sessions SET last = last - ? + ?", "uu", c->from, c->to) == 0);
+	sql_write(&s->q, "UPDATE tokens SET expires = expires - ? + ?", "uu", c->from, c->to);
+	sql_write(&s->q, "UPDATE sessions SET last = last - ? + ?", "uu", c->from, c->to);
 	bring_back(s, c->to);
 	s->wall = c->to;
 	store_event_add(s, "cluster", "", "cluster time adjusted by %+lld s to match the majority of voters",

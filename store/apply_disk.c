@@ -9,9 +9,9 @@ static void note_use(struct store *s, const struct store_volume *v, const char *
 {
 	struct store_vm old;
 
-	CHECK(sql_run(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id) == 0);
+	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
 	if (s->level >= 2 && vm[0] == '\0' && store_vm(s, v->vm, &old))
-		CHECK(sql_run(&s->q, "INSERT INTO idle VALUES(?,?)", "su", v->id, old.since) == 0);
+		sql_write(&s->q, "INSERT INTO idle VALUES(?,?)", "su", v->id, old.since);
 }
 
 static bool is_export(const char *vm)
@@ -66,13 +66,13 @@ bool store_disks_are_led(struct store *s, const char *vm, uint32_t node)
 void store_disks_release(struct store *s, const char *vm, uint64_t since)
 {
 	if (s->level >= 2)
-		CHECK(sql_run(&s->q,
-			      "INSERT OR REPLACE INTO idle SELECT id, ? FROM volumes INDEXED BY volumes_vm WHERE "
-			      "tenant='default' AND vm=?",
-			      "us", since, vm) == 0);
+		sql_write(&s->q,
+			  "INSERT OR REPLACE INTO idle SELECT id, ? FROM volumes INDEXED BY volumes_vm WHERE "
+			  "tenant='default' AND vm=?",
+			  "us", since, vm);
 	/* Without the subquery, Debian 13's SQLite scans all volumes. */
-	CHECK(sql_run(&s->q,
-		      "UPDATE volumes SET vm='', disk=0, version=version+1 WHERE tenant='default' AND name IN"
-		      " (SELECT name FROM volumes WHERE tenant='default' AND vm=?)",
-		      "s", vm) == 0);
+	sql_write(&s->q,
+		  "UPDATE volumes SET vm='', disk=0, version=version+1 WHERE tenant='default' AND name IN"
+		  " (SELECT name FROM volumes WHERE tenant='default' AND vm=?)",
+		  "s", vm);
 }

@@ -21,14 +21,16 @@ static void end_export(struct store *s, const char *name, struct store_result *r
 static void begin_export(struct store *s, struct store_volume *v, const char *name, uint32_t node,
 			 struct store_result *r)
 {
-	if (sql_run(&s->q, "INSERT INTO vms VALUES('default',?,0,0,1,'','','',0,?,'','',?,1,?)", "ssuu", name, name,
+	const char *unique = s->level >= FEATURE_WIDTHS ? v->id : name;
+
+	if (sql_run(&s->q, "INSERT INTO vms VALUES('default',?,0,0,1,'','','',0,?,'','',?,1,?)", "ssuu", name, unique,
 		    s->wall, (uint64_t)node) < 0) {
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s' is already exported", v->name);
 		return;
 	}
-	CHECK(sql_run(&s->q, "INSERT INTO placements VALUES('default',?,0,?,1,0,1,0,0,0,?,'',0,1)", "suu", name,
-		      store_next_gen(s), s->wall) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id) == 0);
+	sql_write(&s->q, "INSERT INTO placements VALUES('default',?,0,?,1,0,1,0,0,0,?,'',0,1)", "suu", name,
+		  store_next_gen(s), s->wall);
+	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
 	(void)snprintf(v->vm, sizeof v->vm, "%s", name);
 	store_volume_put(s, v);
 }
@@ -36,10 +38,8 @@ static void begin_export(struct store *s, struct store_volume *v, const char *na
 /* It ends where it is, and is placed on the other node then. */
 static void move_export(struct store *s, const char *name, uint32_t node)
 {
-	CHECK(sql_run(&s->q, "UPDATE vms SET run=1, node=? WHERE tenant='default' AND name=?", "us", (uint64_t)node,
-		      name) == 0);
-	CHECK(sql_run(&s->q, "UPDATE placements SET end_gen=gen, deleting=0 WHERE tenant='default' AND vm=?", "s",
-		      name) == 0);
+	sql_write(&s->q, "UPDATE vms SET run=1, node=? WHERE tenant='default' AND name=?", "us", (uint64_t)node, name);
+	sql_write(&s->q, "UPDATE placements SET end_gen=gen, deleting=0 WHERE tenant='default' AND vm=?", "s", name);
 }
 
 /* May it begin, move or end? */

@@ -102,7 +102,7 @@ void store_apply_image_rm(struct store *s, const struct command_image_rm *c, str
 		store_image_release(s, c->name, r);
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q, "DELETE FROM images WHERE tenant='default' AND name=?", "s", c->name) == 0);
+	sql_write(&s->q, "DELETE FROM images WHERE tenant='default' AND name=?", "s", c->name);
 	store_event_add(s, "image", c->name, "removed by %s", s->actor);
 	store_project_remove_image(s, c->name);
 }
@@ -127,7 +127,7 @@ void store_apply_image_held(struct store *s, const struct command_image_held *c,
 		store_refuse(r, PROTO_E_CONFLICT, "the file is in use");
 		return;
 	}
-	CHECK(sql_run(&s->q, "DELETE FROM holders WHERE digest=? AND node=?", "su", c->digest, (uint64_t)c->node) == 0);
+	sql_write(&s->q, "DELETE FROM holders WHERE digest=? AND node=?", "su", c->digest, (uint64_t)c->node);
 }
 
 /* ---- the files of a VM ---- */
@@ -168,8 +168,8 @@ static void put_files(struct store *s, const struct command_vm_files *c, const c
 			     SEED_BYTES_TOTAL >> 20);
 		return;
 	}
-	CHECK(sql_run(&s->q, "INSERT INTO vm_files VALUES('default',?,?,?,?,?)", "sssss", c->vm, c->kernel, c->initrd,
-		      user_data, meta_data) == 0);
+	sql_write(&s->q, "INSERT INTO vm_files VALUES('default',?,?,?,?,?)", "sssss", c->vm, c->kernel, c->initrd,
+		  user_data, meta_data);
 	s->totals.seed_bytes += c->user_data.n + c->meta_data.n;
 }
 
@@ -193,7 +193,7 @@ void store_vm_files_release(struct store *s, const char *vm)
 	if (s->totals.knows_seeds)
 		s->totals.seed_bytes -=
 			count(s, sql_query(&s->q, SEED_BYTES " WHERE tenant='default' AND vm=?", "s", vm));
-	CHECK(sql_run(&s->q, "DELETE FROM vm_files WHERE tenant='default' AND vm=?", "s", vm) == 0);
+	sql_write(&s->q, "DELETE FROM vm_files WHERE tenant='default' AND vm=?", "s", vm);
 }
 
 /* ---- volumes from images ---- */
@@ -212,8 +212,8 @@ void store_apply_volume_image(struct store *s, const struct command_volume_image
 			     v.name, c->image, (unsigned long long)image.size);
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q, "INSERT INTO sources VALUES(?,?,?,?,0)", "ssss", c->id, image.name, image.digest,
-		      image.format) == 0);
+	sql_write(&s->q, "INSERT INTO sources VALUES(?,?,?,?,0)", "ssss", c->id, image.name, image.digest,
+		  image.format);
 }
 
 /* A compare-and-set: what another primary wrote, or this one before it was away, counts for nothing. */
@@ -232,7 +232,7 @@ void store_apply_volume_filled(struct store *s, const struct command_volume_fill
 	}
 	if (!v.filling)
 		return;
-	CHECK(sql_run(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", c->id) == 0);
+	sql_write(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", c->id);
 	store_event_add(s, "volume", v.name, "initialized from image %s", v.image);
 }
 
@@ -253,5 +253,5 @@ bool store_disk_is_filling(struct store *s, const char *vm, char ret[NAME_BYTES_
 
 void store_source_release(struct store *s, const char *id)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM sources WHERE volume=?", "s", id) == 0);
+	sql_write(&s->q, "DELETE FROM sources WHERE volume=?", "s", id);
 }

@@ -26,16 +26,16 @@ void store_openings_put(struct store *s, const struct store_volume *v)
 {
 	if (s->level < FEATURE_KEPT_REPLICAS)
 		return;
-	CHECK(sql_run(&s->q, "DELETE FROM openings WHERE volume = ?", "s", v->id) == 0);
+	sql_write(&s->q, "DELETE FROM openings WHERE volume = ?", "s", v->id);
 	for (size_t i = 0; i < v->n_members; i++) {
 		const struct store_opening *o = &v->members[i].opening;
 
 		if (o->known)
-			CHECK(sql_run(&s->q,
-				      "INSERT INTO openings(volume, node, active_epoch, promised_epoch, complete) "
-				      "VALUES(?,?,?,?,?)",
-				      "suuuu", v->id, (uint64_t)v->members[i].node, (uint64_t)o->active_epoch,
-				      (uint64_t)o->promised_epoch, (uint64_t)o->complete) == 0);
+			sql_write(&s->q,
+				  "INSERT INTO openings(volume, node, active_epoch, promised_epoch, complete) "
+				  "VALUES(?,?,?,?,?)",
+				  "suuuu", v->id, (uint64_t)v->members[i].node, (uint64_t)o->active_epoch,
+				  (uint64_t)o->promised_epoch, (uint64_t)o->complete);
 	}
 }
 

@@ -13,7 +13,7 @@ void store_apply_genesis(struct store *s, const struct command_genesis *c, struc
 		store_refuse(r, PROTO_E_EXISTS, "the cluster already exists");
 		return;
 	}
-	CHECK(sql_run(&s->q, "UPDATE meta SET cluster = ?, name = ?", "ss", c->cluster, c->name) == 0);
+	sql_write(&s->q, "UPDATE meta SET cluster = ?, name = ?", "ss", c->cluster, c->name);
 	store_event_add(s, "cluster", c->name, "cluster %s created", c->cluster);
 }
 
@@ -43,7 +43,7 @@ static bool use_token(struct store *s, const struct command_node_add *c, struct 
 			     "the token is unknown, used or expired; create a new one with `kedge token`");
 		return false;
 	}
-	CHECK(sql_run(&s->q, "UPDATE tokens SET used = 1 WHERE id = ?", "s", c->token) == 0);
+	sql_write(&s->q, "UPDATE tokens SET used = 1 WHERE id = ?", "s", c->token);
 	return true;
 }
 
@@ -74,16 +74,15 @@ void store_apply_node_add(struct store *s, const struct command_node_add *c, str
 		return;
 	}
 	if (c->node != node)
-		CHECK(sql_run(&s->q, "INSERT INTO node_numbers VALUES(?,?)", "uu", (uint64_t)node, (uint64_t)c->node) ==
-		      0);
-	CHECK(sql_run(&s->q, "UPDATE meta SET node_max = ?", "u", (uint64_t)c->node) == 0);
+		sql_write(&s->q, "INSERT INTO node_numbers VALUES(?,?)", "uu", (uint64_t)node, (uint64_t)c->node);
+	sql_write(&s->q, "UPDATE meta SET node_max = ?", "u", (uint64_t)c->node);
 	store_event_add(s, "node", c->name, "node joined at %s", c->address);
 }
 
 void store_apply_token_add(struct store *s, const struct command_token_add *c, struct store_result *r)
 {
 	if (s->level < COMMAND_CLOCK_STEP_LEVEL) /* since then only a leader that has checked its clock does it */
-		CHECK(sql_run(&s->q, "DELETE FROM tokens WHERE expires < ?", "u", s->wall) == 0);
+		sql_write(&s->q, "DELETE FROM tokens WHERE expires < ?", "u", s->wall);
 	if (sql_run(&s->q, "INSERT INTO tokens VALUES(?,?,?,?,0)", "sssu", c->id, c->secret, c->role, c->expires) < 0)
 		store_refuse(r, PROTO_E_EXISTS, "a token with this ID already exists");
 	else if (s->level >= 2)

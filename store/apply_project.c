@@ -43,14 +43,14 @@ void store_apply_project_move(struct store *s, const struct command_project_move
 			     old.owner.kind, old.owner.name);
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q,
-		      "UPDATE resources SET project=?1, revision=?2 WHERE (kind=?3 AND name=?4)"
-		      " OR (?3='vm' AND kind='volume' AND name IN (SELECT name FROM volumes WHERE vm=?4))",
-		      "suss", c->project, s->entry.index, kind, name) == 0);
-	CHECK(sql_run(&s->q,
-		      "UPDATE repositories SET project=?, version=? WHERE ?='vm' AND uuid=(SELECT uuid FROM vms WHERE "
-		      "name=?)",
-		      "suss", c->project, s->entry.index, kind, name) == 0);
+	sql_write(&s->q,
+		  "UPDATE resources SET project=?1, revision=?2 WHERE (kind=?3 AND name=?4)"
+		  " OR (?3='vm' AND kind='volume' AND name IN (SELECT name FROM volumes WHERE vm=?4))",
+		  "suss", c->project, s->entry.index, kind, name);
+	sql_write(&s->q,
+		  "UPDATE repositories SET project=?, version=? WHERE ?='vm' AND uuid=(SELECT uuid FROM vms WHERE "
+		  "name=?)",
+		  "suss", c->project, s->entry.index, kind, name);
 	store_event_add(s, kind, name, "moved to project %s by %s", c->project, s->actor);
 }
 
@@ -58,7 +58,7 @@ void store_apply_project_move(struct store *s, const struct command_project_move
 
 static void set_owner(struct store *s, const char *kind, const char *name, const char *project)
 {
-	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO project_objects VALUES(?,?,?)", "sss", kind, name, project) == 0);
+	sql_write(&s->q, "INSERT OR REPLACE INTO project_objects VALUES(?,?,?)", "sss", kind, name, project);
 }
 
 void store_project_add_image(struct store *s, const char *name)
@@ -69,7 +69,7 @@ void store_project_add_image(struct store *s, const char *name)
 
 void store_project_remove_image(struct store *s, const char *name)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM project_objects WHERE kind='image' AND name=?", "s", name) == 0);
+	sql_write(&s->q, "DELETE FROM project_objects WHERE kind='image' AND name=?", "s", name);
 }
 
 /* A policy starts a drill without naming a project. */
@@ -77,9 +77,9 @@ void store_project_add_job(struct store *s, const struct command_job_create *c)
 {
 	char project[NAME_BYTES_MAX];
 
-	CHECK(sql_run(&s->q,
-		      "DELETE FROM project_objects WHERE kind='job' AND (name=? OR name NOT IN (SELECT id FROM jobs))",
-		      "s", c->id) == 0);
+	sql_write(&s->q,
+		  "DELETE FROM project_objects WHERE kind='job' AND (name=? OR name NOT IN (SELECT id FROM jobs))", "s",
+		  c->id);
 	if (s->entry.project[0])
 		set_owner(s, "job", c->id, s->entry.project);
 	else if (strcmp(c->kind, BACKUP_JOB_PREFIX "-drill") == 0 && store_project_of(s, "vm", c->object, project))
@@ -91,12 +91,12 @@ static void add_file(struct store *s, const struct command_image_held *c)
 {
 	if (!c->held || !s->entry.project[0])
 		return;
-	CHECK(sql_run(&s->q,
-		      "DELETE FROM project_objects WHERE kind='file'"
-		      " AND substr(name, 1, 64) NOT IN (SELECT digest FROM holders)",
-		      "") == 0);
-	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO project_objects VALUES('file', ?1 || '/' || ?2, ?2)", "ss",
-		      c->digest, s->entry.project) == 0);
+	sql_write(&s->q,
+		  "DELETE FROM project_objects WHERE kind='file'"
+		  " AND substr(name, 1, 64) NOT IN (SELECT digest FROM holders)",
+		  "");
+	sql_write(&s->q, "INSERT OR REPLACE INTO project_objects VALUES('file', ?1 || '/' || ?2, ?2)", "ss", c->digest,
+		  s->entry.project);
 }
 
 /* ---- projects themselves ---- */
@@ -136,8 +136,8 @@ bool store_project_release(struct store *s, const char *project, struct store_re
 			     sqlite3_column_text(st, 0), sqlite3_column_text(st, 1));
 	if (r->code)
 		return false;
-	CHECK(sql_run(&s->q, "DELETE FROM project_objects WHERE project=?", "s", project) == 0);
-	CHECK(sql_run(&s->q, "UPDATE events SET project='' WHERE project=?", "s", project) == 0);
+	sql_write(&s->q, "DELETE FROM project_objects WHERE project=?", "s", project);
+	sql_write(&s->q, "UPDATE events SET project='' WHERE project=?", "s", project);
 	return true;
 }
 

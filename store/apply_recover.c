@@ -133,8 +133,8 @@ void store_apply_recover(struct store *s, const struct command_recover *c, struc
 		s, "cluster", "",
 		"recovered from a lost majority by %s; continuing from the state of %s, and any later changes are lost",
 		s->actor, founder.name);
-	CHECK(sql_run(&s->q, "UPDATE nodes SET server=? WHERE node=?", "uu", c->server, (uint64_t)founder.node) == 0);
-	CHECK(sql_run(&s->q, "UPDATE meta SET node_max = node_max + ?", "u", (uint64_t)LEAP) == 0);
+	sql_write(&s->q, "UPDATE nodes SET server=? WHERE node=?", "uu", c->server, (uint64_t)founder.node);
+	sql_write(&s->q, "UPDATE meta SET node_max = node_max + ?", "u", (uint64_t)LEAP);
 	for (size_t i = 0; i < n && r->code == 0; i++)
 		if (!survives(c->survivors, nodes[i].node))
 			drop_node(s, &nodes[i], r);
@@ -149,8 +149,8 @@ void store_apply_node_readmit(struct store *s, const struct command_node_readmit
 		store_refuse(r, PROTO_E_CONFLICT, "node %u was removed, or its Raft server ID has changed", c->node);
 		return;
 	}
-	CHECK(sql_run(&s->q, "UPDATE nodes SET server=? WHERE node=?", "uu", server_next(c->server, c->start),
-		      (uint64_t)c->node) == 0);
+	sql_write(&s->q, "UPDATE nodes SET server=? WHERE node=?", "uu", server_next(c->server, c->start),
+		  (uint64_t)c->node);
 	store_event_add(s, "node", node.name, "rejoining the recovered cluster");
 	store_fence_vms(s, c->node, "the cluster was recovered", r);
 }

@@ -146,7 +146,7 @@ void store_node_delete(struct store *s, uint32_t node)
 
 	store_snapshots_leave(s, node);
 	for (size_t i = 0; i < ARRAY_LEN(deletes); i++)
-		CHECK(sql_run(&s->q, deletes[i], "u", (uint64_t)node) == 0);
+		sql_write(&s->q, deletes[i], "u", (uint64_t)node);
 }
 
 void store_apply_node_remove(struct store *s, const struct command_node_remove *c, struct store_result *r)

@@ -22,22 +22,21 @@ static bool must_find(struct store *s, const struct resource_key *key, struct st
 
 void store_resource_create(struct store *s, const char *kind, const char *name)
 {
-	CHECK(sql_run(&s->q,
-		      "INSERT INTO resources(kind, name, uid, revision, project) VALUES(?1,?2,?3,?3,?4)"
-		      " ON CONFLICT(kind, name) DO UPDATE SET revision=?3 WHERE revision<>?3",
-		      "ssus", kind, name, s->entry.index,
-		      s->entry.project[0] ? s->entry.project : PROJECT_DEFAULT) == 0);
+	sql_write(&s->q,
+		  "INSERT INTO resources(kind, name, uid, revision, project) VALUES(?1,?2,?3,?3,?4)"
+		  " ON CONFLICT(kind, name) DO UPDATE SET revision=?3 WHERE revision<>?3",
+		  "ssus", kind, name, s->entry.index, s->entry.project[0] ? s->entry.project : PROJECT_DEFAULT);
 }
 
 void store_resource_refer(struct store *s, const struct resource_key *from, const struct resource_key *to)
 {
-	CHECK(sql_run(&s->q, "INSERT OR IGNORE INTO refs VALUES(?,?,?,?)", "ssss", from->kind, from->name, to->kind,
-		      to->name) == 0);
+	sql_write(&s->q, "INSERT OR IGNORE INTO refs VALUES(?,?,?,?)", "ssss", from->kind, from->name, to->kind,
+		  to->name);
 }
 
 static void clear_references(struct store *s, const char *kind, const char *name)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM refs WHERE kind=? AND name=?", "ss", kind, name) == 0);
+	sql_write(&s->q, "DELETE FROM refs WHERE kind=? AND name=?", "ss", kind, name);
 }
 
 static bool set_references(struct store *s, const struct command_resource_put *c)
@@ -140,10 +139,10 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		return;
 	}
 	store_resource_create(s, kind, name);
-	CHECK(sql_run(&s->q,
-		      "UPDATE resources SET project=?, owner_kind=?, owner_name=?, spec=ifnull(?, x''),"
-		      " secret=ifnull(?, x'') WHERE kind=? AND name=?",
-		      "sssbbss", c->project, c->owner.kind, c->owner.name, &c->spec, &c->secret, kind, name) == 0);
+	sql_write(&s->q,
+		  "UPDATE resources SET project=?, owner_kind=?, owner_name=?, spec=ifnull(?, x''),"
+		  " secret=ifnull(?, x'') WHERE kind=? AND name=?",
+		  "sssbbss", c->project, c->owner.kind, c->owner.name, &c->spec, &c->secret, kind, name);
 	if (!name_is_valid(kind) || !name_is_valid(name) || !name_is_valid(c->project) || !set_references(s, c))
 		store_refuse(r, PROTO_E_INVALID, "malformed resource command");
 	else if (c->limit)
@@ -232,8 +231,8 @@ void store_apply_resource_status(struct store *s, const struct command_resource_
 	else if (c->status.n > RESOURCE_STATUS_BYTES_MAX)
 		store_refuse(r, PROTO_E_TOO_MANY, "a status must not exceed %u bytes", RESOURCE_STATUS_BYTES_MAX);
 	else
-		CHECK(sql_run(&s->q, "UPDATE resources SET status=ifnull(?, x'') WHERE kind=? AND name=?", "bss",
-			      &c->status, c->key.kind, c->key.name) == 0);
+		sql_write(&s->q, "UPDATE resources SET status=ifnull(?, x'') WHERE kind=? AND name=?", "bss",
+			  &c->status, c->key.kind, c->key.name);
 }
 
 void store_apply_principal(struct store *s, const struct command_principal *c, struct store_result *r)
@@ -254,6 +253,6 @@ void store_resource_event(struct store *s, uint64_t id, const char *kind, const 
 		project = row.project;
 	else if (strcmp(kind, s->entry.removed.kind) == 0 && strcmp(object, s->entry.removed.name) == 0)
 		project = s->entry.removed_project;
-	CHECK(sql_run(&s->q, "INSERT INTO events VALUES(?,?,?,?,?,?,?)", "uusssss", id, s->wall, kind, object, text,
-		      actor, project) == 0);
+	sql_write(&s->q, "INSERT INTO events VALUES(?,?,?,?,?,?,?)", "uusssss", id, s->wall, kind, object, text, actor,
+		  project);
 }

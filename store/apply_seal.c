@@ -30,7 +30,7 @@ void store_seals_put(struct store *s, struct store_volume *v)
 {
 	if (s->level < COMMAND_SEAL_LEVEL)
 		return;
-	CHECK(sql_run(&s->q, "DELETE FROM seals WHERE volume = ?", "s", v->id) == 0);
+	sql_write(&s->q, "DELETE FROM seals WHERE volume = ?", "s", v->id);
 	for (size_t i = 0; i < v->n_members; i++) {
 		struct store_replica *m = &v->members[i];
 		struct store_node node;
@@ -43,11 +43,11 @@ void store_seals_put(struct store *s, struct store_volume *v)
 					"the copied replica on %s was accepted and recovers as after a power loss",
 					node.name);
 		}
-		CHECK(sql_run(&s->q,
-			      "INSERT INTO seals(volume, node, name, state, copy_epoch, synced_epoch) "
-			      "VALUES(?,?,?,?,?,?)",
-			      "suuuuu", v->id, (uint64_t)m->node, m->seal.name, (uint64_t)m->seal.state,
-			      (uint64_t)m->seal.copy_epoch, (uint64_t)m->seal.synced_epoch) == 0);
+		sql_write(&s->q,
+			  "INSERT INTO seals(volume, node, name, state, copy_epoch, synced_epoch) "
+			  "VALUES(?,?,?,?,?,?)",
+			  "suuuuu", v->id, (uint64_t)m->node, m->seal.name, (uint64_t)m->seal.state,
+			  (uint64_t)m->seal.copy_epoch, (uint64_t)m->seal.synced_epoch);
 	}
 }
 

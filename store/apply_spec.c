@@ -96,8 +96,8 @@ static void write_spec(struct store *s, const struct command_spec *c)
 	}
 	store_spec_delete(s, c->kind, c->name);
 	if (c->spec.n > 0)
-		CHECK(sql_run(&s->q, "INSERT INTO specs(tenant, kind, name, spec) VALUES('default',?,?,?)", "ssb",
-			      c->kind, c->name, &c->spec) == 0);
+		sql_write(&s->q, "INSERT INTO specs(tenant, kind, name, spec) VALUES('default',?,?,?)", "ssb", c->kind,
+			  c->name, &c->spec);
 }
 
 static uint64_t other_large_bytes(struct store *s, const struct command_spec *c)
@@ -159,7 +159,7 @@ void store_spec_delete(struct store *s, const char *kind, const char *name)
 	if (strcmp(kind, "vm") == 0 && store_is_isolated(s, name)) /* of a drill or an unsuccessful restore */
 		store_resource_remove(s, ISOLATION_KIND, name);
 	store_resource_remove(s, kind, name);
-	CHECK(sql_run(&s->q, "DELETE FROM specs WHERE tenant='default' AND kind=? AND name=?", "ss", kind, name) == 0);
+	sql_write(&s->q, "DELETE FROM specs WHERE tenant='default' AND kind=? AND name=?", "ss", kind, name);
 }
 
 static bool read_spec(struct store *s, const char *kind, const char *name, struct buf *ret)

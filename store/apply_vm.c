@@ -11,7 +11,7 @@ uint64_t store_next_gen(struct store *s)
 	sqlite3_stmt *st;
 	uint64_t gen = 0;
 
-	CHECK(sql_run(&s->q, "UPDATE meta SET gen_max = gen_max + 1", "") == 0);
+	sql_write(&s->q, "UPDATE meta SET gen_max = gen_max + 1", "");
 	st = sql_query(&s->q, "SELECT gen_max FROM meta", "");
 	while (sql_row(&s->q, st))
 		gen = sql_u64(st, 0);
@@ -31,13 +31,12 @@ uint64_t store_count_vms(struct store *s)
 /* A locally administered address made of the UUID's digits, so that it is as unique and as stable. */
 static void mac_of(const char *uuid, char ret[18])
 {
-	char digits[13] = {0};
+	char digits[] = "000000000000";
 	size_t n = 0;
 
 	for (const char *c = uuid; *c && n < 12; c++)
 		if (*c != '-')
 			digits[n++] = *c;
-	CHECK(n == 12);
 	(void)snprintf(ret, 18, "52:54:%.2s:%.2s:%.2s:%.2s", digits, digits + 2, digits + 4, digits + 6);
 }
 
@@ -76,8 +75,8 @@ static void insert(struct store *s, const struct command_vm_put *c, struct store
 		store_refuse(r, PROTO_E_EXISTS, "VM '%s': the name or UUID is already in use", c->name);
 		return;
 	}
-	CHECK(sql_run(&s->q, "INSERT INTO placements VALUES('default',?,0,?,1,0,1,0,0,0,?,'',0,1)", "suu", c->name,
-		      store_next_gen(s), s->wall) == 0);
+	sql_write(&s->q, "INSERT INTO placements VALUES('default',?,0,?,1,0,1,0,0,0,?,'',0,1)", "suu", c->name,
+		  store_next_gen(s), s->wall);
 	store_event_add(s, "vm", c->name, "defined by %s", s->actor);
 }
 
@@ -87,9 +86,9 @@ static void keep_guest_size(struct store *s, const struct store_vm *old, const s
 	bool shrinks = c->vcpus < old->spec.vcpus || c->memory_bytes < old->spec.memory_bytes;
 
 	if (s->level >= FEATURE_PROJECTS && old->owner && shrinks)
-		CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO guest_sizes VALUES(?,?,?)", "suu", c->name,
-			      (uint64_t)old->spec.vcpus + old->excess_vcpus,
-			      old->spec.memory_bytes + old->excess_memory_bytes) == 0);
+		sql_write(&s->q, "INSERT OR REPLACE INTO guest_sizes VALUES(?,?,?)", "suu", c->name,
+			  (uint64_t)old->spec.vcpus + old->excess_vcpus,
+			  old->spec.memory_bytes + old->excess_memory_bytes);
 }
 
 void store_apply_vm_put(struct store *s, const struct command_vm_put *c, struct store_result *r)
@@ -103,11 +102,11 @@ void store_apply_vm_put(struct store *s, const struct command_vm_put *c, struct 
 	if (!may_change(&old, r))
 		return;
 	keep_guest_size(s, &old, c);
-	CHECK(sql_run(&s->q,
-		      "UPDATE vms SET vcpus=?, memory=?, run=?, kernel=?, initrd=?, cmdline=?, priority=?"
-		      " WHERE tenant='default' AND name=?",
-		      "uuusssus", (uint64_t)c->vcpus, c->memory_bytes, (uint64_t)c->run, c->kernel, c->initrd,
-		      c->cmdline, (uint64_t)c->priority, c->name) == 0);
+	sql_write(&s->q,
+		  "UPDATE vms SET vcpus=?, memory=?, run=?, kernel=?, initrd=?, cmdline=?, priority=?"
+		  " WHERE tenant='default' AND name=?",
+		  "uuusssus", (uint64_t)c->vcpus, c->memory_bytes, (uint64_t)c->run, c->kernel, c->initrd, c->cmdline,
+		  (uint64_t)c->priority, c->name);
 	store_event_add(s, "vm", c->name, "definition changed by %s", s->actor);
 }
 
@@ -117,8 +116,8 @@ static void delete_row(struct store *s, const char *name)
 
 	CHECK(store_vm(s, name, &vm));
 	store_disks_release(s, name, vm.since);
-	CHECK(sql_run(&s->q, "DELETE FROM placements WHERE tenant='default' AND vm=?", "s", name) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM vms WHERE tenant='default' AND name=?", "s", name) == 0);
+	sql_write(&s->q, "DELETE FROM placements WHERE tenant='default' AND vm=?", "s", name);
+	sql_write(&s->q, "DELETE FROM vms WHERE tenant='default' AND name=?", "s", name);
 	store_vm_files_release(s, name);
 	store_spec_delete(s, "vm", name);
 	store_answers_delete(s, name);
@@ -139,8 +138,8 @@ void store_apply_vm_delete(struct store *s, const struct command_vm_delete *c, s
 		delete_row(s, c->name);
 		return;
 	}
-	CHECK(sql_run(&s->q, "UPDATE vms SET run=0 WHERE tenant='default' AND name=?", "s", c->name) == 0);
-	CHECK(sql_run(&s->q, "UPDATE placements SET deleting=1 WHERE tenant='default' AND vm=?", "s", c->name) == 0);
+	sql_write(&s->q, "UPDATE vms SET run=0 WHERE tenant='default' AND name=?", "s", c->name);
+	sql_write(&s->q, "UPDATE placements SET deleting=1 WHERE tenant='default' AND vm=?", "s", c->name);
 }
 
 void store_apply_vm_want(struct store *s, const struct command_vm_want *c, struct store_result *r)
@@ -149,10 +148,9 @@ void store_apply_vm_want(struct store *s, const struct command_vm_want *c, struc
 
 	if (!must_find(s, c->name, &vm, r) || (c->run && !may_change(&vm, r)))
 		return;
-	CHECK(sql_run(&s->q, "UPDATE vms SET run=? WHERE tenant='default' AND name=?", "us", (uint64_t)c->run,
-		      c->name) == 0);
-	CHECK(sql_run(&s->q, "UPDATE placements SET fails=0, end_hard=? WHERE tenant='default' AND vm=?", "us",
-		      (uint64_t)(!c->run && c->hard), c->name) == 0);
+	sql_write(&s->q, "UPDATE vms SET run=? WHERE tenant='default' AND name=?", "us", (uint64_t)c->run, c->name);
+	sql_write(&s->q, "UPDATE placements SET fails=0, end_hard=? WHERE tenant='default' AND vm=?", "us",
+		  (uint64_t)(!c->run && c->hard), c->name);
 	store_event_add(s, "vm", c->name, "%s by %s", c->run ? "started" : c->hard ? "killed" : "stopped", s->actor);
 }
 
@@ -167,8 +165,8 @@ void store_apply_vm_restart(struct store *s, const struct command_vm_restart *c,
 			     c->name);
 		return;
 	}
-	CHECK(sql_run(&s->q, "UPDATE placements SET end_gen=gen, end_hard=?, fails=0 WHERE tenant='default' AND vm=?",
-		      "us", (uint64_t)c->hard, c->name) == 0);
+	sql_write(&s->q, "UPDATE placements SET end_gen=gen, end_hard=?, fails=0 WHERE tenant='default' AND vm=?", "us",
+		  (uint64_t)c->hard, c->name);
 	store_event_add(s, "vm", c->name, "restart requested by %s", s->actor);
 }
 
@@ -182,8 +180,7 @@ void store_apply_vm_end(struct store *s, const struct command_vm_end *c, struct 
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is already stopping, or its generation has changed", c->vm);
 		return;
 	}
-	CHECK(sql_run(&s->q, "UPDATE placements SET end_gen=gen, end_hard=1 WHERE tenant='default' AND vm=?", "s",
-		      c->vm) == 0);
+	sql_write(&s->q, "UPDATE placements SET end_gen=gen, end_hard=1 WHERE tenant='default' AND vm=?", "s", c->vm);
 	store_event_add(s, "vm", c->vm, "stopping to move to another node: %s", c->reason);
 }
 
@@ -235,12 +232,12 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 	if (c->to && !can_go(s, c, &to, r))
 		return;
 	fails = c->failed ? store_fails_next(&vm, s->wall) : c->to || vm.spec.run ? vm.fails : 0;
-	CHECK(sql_run(&s->q,
-		      "UPDATE placements SET owner=?, gen=?, movable=1, mver=mver+1, fails=?, since=?, reason=?,"
-		      " confirmed=? WHERE tenant='default' AND vm=?",
-		      "uuuusus", (uint64_t)c->to, store_next_gen(s), fails, s->wall, c->reason, (uint64_t)c->confirmed,
-		      c->vm) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM guest_sizes WHERE vm=?", "s", c->vm) == 0);
+	sql_write(&s->q,
+		  "UPDATE placements SET owner=?, gen=?, movable=1, mver=mver+1, fails=?, since=?, reason=?,"
+		  " confirmed=? WHERE tenant='default' AND vm=?",
+		  "uuuusus", (uint64_t)c->to, store_next_gen(s), fails, s->wall, c->reason, (uint64_t)c->confirmed,
+		  c->vm);
+	sql_write(&s->q, "DELETE FROM guest_sizes WHERE vm=?", "s", c->vm);
 	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");
 	tell_move(s, c, &vm, &to);
 	store_release_detaching(s, c->vm);
@@ -260,8 +257,8 @@ void store_apply_movable(struct store *s, const struct command_movable *c, struc
 			     vm.movable ? "" : "not ", (unsigned long long)vm.mver);
 		return;
 	}
-	CHECK(sql_run(&s->q, "UPDATE placements SET movable=?, mver=mver+1 WHERE tenant='default' AND vm=?", "us",
-		      (uint64_t)c->movable, c->vm) == 0);
+	sql_write(&s->q, "UPDATE placements SET movable=?, mver=mver+1 WHERE tenant='default' AND vm=?", "us",
+		  (uint64_t)c->movable, c->vm);
 }
 
 void store_apply_want_movable(struct store *s, const struct command_want_movable *c, struct store_result *r)
@@ -270,8 +267,8 @@ void store_apply_want_movable(struct store *s, const struct command_want_movable
 
 	if (!must_find(s, c->vm, &vm, r))
 		return;
-	CHECK(sql_run(&s->q, "UPDATE placements SET want_movable=? WHERE tenant='default' AND vm=?", "us",
-		      (uint64_t)c->want, c->vm) == 0);
+	sql_write(&s->q, "UPDATE placements SET want_movable=? WHERE tenant='default' AND vm=?", "us",
+		  (uint64_t)c->want, c->vm);
 	store_event_add(s, "vm", c->vm,
 			c->want ? "can fail over to another node"
 				: "cannot fail over at present; it keeps running if its node is cut off");
@@ -323,8 +320,8 @@ void store_apply_node_renew(struct store *s, const struct command_node_renew *c,
 		store_refuse(r, PROTO_E_CONFLICT, "the Raft server ID of node %s has changed", node.name);
 		return;
 	}
-	CHECK(sql_run(&s->q, "UPDATE nodes SET server=? WHERE node=?", "uu", server_next(c->server, c->start),
-		      (uint64_t)c->node) == 0);
+	sql_write(&s->q, "UPDATE nodes SET server=? WHERE node=?", "uu", server_next(c->server, c->start),
+		  (uint64_t)c->node);
 	store_event_add(
 		s, "node", node.name,
 		c->keeps ? "nodes were restored, copied or damaged; the cluster continues from this node's state, "

@@ -30,34 +30,33 @@ static unsigned count_in_sync(const struct store_volume *v)
 
 static void put_members(struct store *s, const struct store_volume *v)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM replicas WHERE volume = ?", "s", v->id) == 0);
+	sql_write(&s->q, "DELETE FROM replicas WHERE volume = ?", "s", v->id);
 	for (size_t i = 0; i < v->n_members; i++) {
 		const struct store_replica *r = &v->members[i];
 
-		CHECK(sql_run(&s->q, "INSERT INTO replicas VALUES(?,?,?,?,?,?,?,?)", "susuuuuu", v->id,
-			      (uint64_t)r->node, r->replica, (uint64_t)r->in_sync, r->incarnation, r->reported,
-			      (uint64_t)r->lost, (uint64_t)r->leaving) == 0);
+		sql_write(&s->q, "INSERT INTO replicas VALUES(?,?,?,?,?,?,?,?)", "susuuuuu", v->id, (uint64_t)r->node,
+			  r->replica, (uint64_t)r->in_sync, r->incarnation, r->reported, (uint64_t)r->lost,
+			  (uint64_t)r->leaving);
 	}
 }
 
 static void put_growth(struct store *s, const struct store_volume *v)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM growing WHERE volume = ?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM rooms WHERE volume = ?", "s", v->id) == 0);
+	sql_write(&s->q, "DELETE FROM growing WHERE volume = ?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM rooms WHERE volume = ?", "s", v->id);
 	if (v->grow_to)
-		CHECK(sql_run(&s->q, "INSERT INTO growing VALUES(?,?)", "su", v->id, v->grow_to) == 0);
+		sql_write(&s->q, "INSERT INTO growing VALUES(?,?)", "su", v->id, v->grow_to);
 	for (size_t i = 0; i < v->n_members; i++)
 		if (v->members[i].room)
-			CHECK(sql_run(&s->q, "INSERT INTO rooms VALUES(?,?,?)", "suu", v->id,
-				      (uint64_t)v->members[i].node, v->members[i].room) == 0);
+			sql_write(&s->q, "INSERT INTO rooms VALUES(?,?,?)", "suu", v->id, (uint64_t)v->members[i].node,
+				  v->members[i].room);
 }
 
 static void put_wanted(struct store *s, const struct store_volume *v)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM wanted WHERE volume = ?", "s", v->id) == 0);
+	sql_write(&s->q, "DELETE FROM wanted WHERE volume = ?", "s", v->id);
 	for (size_t i = 0; i < REPLICAS_MAX && v->nodes[i]; i++)
-		CHECK(sql_run(&s->q, "INSERT INTO wanted VALUES(?,?,?)", "suu", v->id, (uint64_t)i,
-			      (uint64_t)v->nodes[i]) == 0);
+		sql_write(&s->q, "INSERT INTO wanted VALUES(?,?,?)", "suu", v->id, (uint64_t)i, (uint64_t)v->nodes[i]);
 }
 
 /* So whoever is in sync has room for all that may ever be written (decision 0018). */
@@ -83,12 +82,12 @@ void store_volume_put(struct store *s, struct store_volume *v)
 	if (whole && v->degraded)
 		store_event_add(s, "volume", v->name, "all %u replicas are in sync", v->replicas);
 	v->degraded = whole ? 0 : v->degraded ? v->degraded : s->wall;
-	CHECK(sql_run(&s->q,
-		      "UPDATE volumes SET size=?, replicas=?, vm=?, disk=?, version=?, epoch=?, primary_node=?,"
-		      " primary_since=?, fork=?, cold=?, vm_epoch=?, deleting=?, degraded=? WHERE id=?",
-		      "uusuuuuuuuuuus", v->size, (uint64_t)v->replicas, v->vm, (uint64_t)v->disk, v->version,
-		      (uint64_t)v->epoch, (uint64_t)v->primary, (uint64_t)v->primary_since, (uint64_t)v->fork,
-		      (uint64_t)v->cold, (uint64_t)v->vm_epoch, (uint64_t)v->deleting, v->degraded, v->id) == 0);
+	sql_write(&s->q,
+		  "UPDATE volumes SET size=?, replicas=?, vm=?, disk=?, version=?, epoch=?, primary_node=?,"
+		  " primary_since=?, fork=?, cold=?, vm_epoch=?, deleting=?, degraded=? WHERE id=?",
+		  "uusuuuuuuuuuus", v->size, (uint64_t)v->replicas, v->vm, (uint64_t)v->disk, v->version,
+		  (uint64_t)v->epoch, (uint64_t)v->primary, (uint64_t)v->primary_since, (uint64_t)v->fork,
+		  (uint64_t)v->cold, (uint64_t)v->vm_epoch, (uint64_t)v->deleting, v->degraded, v->id);
 	put_members(s, v);
 	put_growth(s, v);
 	put_wanted(s, v);
@@ -397,16 +396,16 @@ void store_apply_volume_member(struct store *s, const struct command_volume_memb
 
 void store_volume_delete(struct store *s, const struct store_volume *v)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM replicas WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM rooms WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM growing WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM wanted WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM seals WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM openings WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM findings WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM encrypted_volumes WHERE volume=?", "s", v->id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id) == 0);
+	sql_write(&s->q, "DELETE FROM replicas WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM rooms WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM growing WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM wanted WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM seals WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM openings WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM findings WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM encrypted_volumes WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id);
 	store_spec_delete(s, "volume", v->name);
 	store_event_add(s, "volume", v->name, "deleted");
 }

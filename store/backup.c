@@ -196,17 +196,17 @@ bool store_target_key_is_unsaved(struct store *s, const char *target)
 
 static void put_row(struct store *s, const struct store_repository *row)
 {
-	CHECK(sql_run(&s->q,
-		      "UPDATE repositories SET version=?, node=?, gen=?, revision=?, base=?, read_fully=?, points=?,"
-		      " newest=?, stored=?, attempted=?, collected=?, verified=?, failures=?, needs_repair=?, error=?,"
-		      " damage=?, drill_started=?, drill_passed=?, drill_restore=?, drill_boot=?, newest_point=?,"
-		      " prune_failures=?, prune_error=?, sample_started=?, sampled=? WHERE target=? AND uuid=?",
-		      "uuuusuuuuuuuuussuuuususuuss", s->entry.index, (uint64_t)row->node, row->gen, row->revision,
-		      row->base, row->read_fully, (uint64_t)row->points, row->newest, row->stored_bytes, row->attempted,
-		      row->collected, row->verified, (uint64_t)row->failures, (uint64_t)row->needs_repair, row->error,
-		      row->damage, row->drill.started, row->drill.passed, row->drill.restore_time, row->drill.boot_time,
-		      row->newest_point, (uint64_t)row->prune_failures, row->prune_error, row->sample_started,
-		      row->sampled, row->key.target, row->key.uuid) == 0);
+	sql_write(&s->q,
+		  "UPDATE repositories SET version=?, node=?, gen=?, revision=?, base=?, read_fully=?, points=?,"
+		  " newest=?, stored=?, attempted=?, collected=?, verified=?, failures=?, needs_repair=?, error=?,"
+		  " damage=?, drill_started=?, drill_passed=?, drill_restore=?, drill_boot=?, newest_point=?,"
+		  " prune_failures=?, prune_error=?, sample_started=?, sampled=? WHERE target=? AND uuid=?",
+		  "uuuusuuuuuuuuussuuuususuuss", s->entry.index, (uint64_t)row->node, row->gen, row->revision,
+		  row->base, row->read_fully, (uint64_t)row->points, row->newest, row->stored_bytes, row->attempted,
+		  row->collected, row->verified, (uint64_t)row->failures, (uint64_t)row->needs_repair, row->error,
+		  row->damage, row->drill.started, row->drill.passed, row->drill.restore_time, row->drill.boot_time,
+		  row->newest_point, (uint64_t)row->prune_failures, row->prune_error, row->sample_started, row->sampled,
+		  row->key.target, row->key.uuid);
 }
 
 static bool find_target(struct store *s, const char *name, struct store_resource *ret, struct store_result *r)
@@ -226,8 +226,8 @@ static void insert_row(struct store *s, const struct command_backup_claim *c, st
 			     REPOSITORIES_MAX);
 		return;
 	}
-	CHECK(sql_run(&s->q, "INSERT INTO repositories(target, uuid, vm, created) VALUES(?,?,?,?)", "sssu",
-		      c->key.target, c->key.uuid, c->vm, s->wall) == 0);
+	sql_write(&s->q, "INSERT INTO repositories(target, uuid, vm, created) VALUES(?,?,?,?)", "sssu", c->key.target,
+		  c->key.uuid, c->vm, s->wall);
 	row->collected = s->wall;
 }
 
@@ -252,12 +252,12 @@ void store_apply_backup_claim(struct store *s, const struct command_backup_claim
 	row.gen = c->gen;
 	row.attempted = s->wall;
 	put_row(s, &row);
-	CHECK(sql_run(&s->q,
-		      "UPDATE repositories SET project=coalesce((SELECT r.project FROM vms v JOIN resources r"
-		      " ON r.kind='vm' AND r.name=v.name WHERE v.uuid=?2), (SELECT r.project FROM volumes v"
-		      " JOIN resources r ON r.kind='volume' AND r.name=v.name WHERE v.id=substr(?2, 5)),"
-		      " project) WHERE target=?1 AND uuid=?2",
-		      "ss", c->key.target, c->key.uuid) == 0);
+	sql_write(&s->q,
+		  "UPDATE repositories SET project=coalesce((SELECT r.project FROM vms v JOIN resources r"
+		  " ON r.kind='vm' AND r.name=v.name WHERE v.uuid=?2), (SELECT r.project FROM volumes v"
+		  " JOIN resources r ON r.kind='volume' AND r.name=v.name WHERE v.id=substr(?2, 5)),"
+		  " project) WHERE target=?1 AND uuid=?2",
+		  "ss", c->key.target, c->key.uuid);
 }
 
 static void refuse_deposed(struct store_result *r)
@@ -283,10 +283,10 @@ void store_apply_backup_commit(struct store *s, const struct command_backup_comm
 		row.read_fully = c->is_full ? s->wall : row.read_fully;
 	}
 	put_row(s, &row);
-	CHECK(sql_run(&s->q,
-		      "UPDATE repositories SET state=ifnull(?, x''), tokens=iif(?, ifnull(?, x''), tokens)"
-		      " WHERE target=? AND uuid=?",
-		      "bubss", &c->state, (uint64_t)(c->base[0] != '\0'), &c->tokens, c->key.target, c->key.uuid) == 0);
+	sql_write(&s->q,
+		  "UPDATE repositories SET state=ifnull(?, x''), tokens=iif(?, ifnull(?, x''), tokens)"
+		  " WHERE target=? AND uuid=?",
+		  "bubss", &c->state, (uint64_t)(c->base[0] != '\0'), &c->tokens, c->key.target, c->key.uuid);
 }
 
 static void note_drill(struct store *s, const struct command_backup_note *c, struct store_repository *row)
@@ -355,8 +355,8 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 		return;
 	}
 	if (c->event == BACKUP_DESTROYED) {
-		CHECK(sql_run(&s->q, "DELETE FROM repositories WHERE target=? AND uuid=?", "ss", c->key.target,
-			      c->key.uuid) == 0);
+		sql_write(&s->q, "DELETE FROM repositories WHERE target=? AND uuid=?", "ss", c->key.target,
+			  c->key.uuid);
 		store_watches_tidy(s);
 		store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
 		return;
@@ -386,7 +386,7 @@ void store_apply_backup_key(struct store *s, const struct command_backup_key *c,
 
 bool store_target_release(struct store *s, const char *target, struct store_result *r)
 {
-	sqlite3_stmt *st = sql_query(&s->q, "SELECT sum(points), 0 FROM repositories WHERE target=?", "s", target);
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT total(points), 0 FROM repositories WHERE target=?", "s", target);
 
 	if (read_stamp(s, st).count > 0 && store_target_key_is_unsaved(s, target)) {
 		store_refuse(r, PROTO_E_CONFLICT,
@@ -400,7 +400,7 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 		store_refuse(r, PROTO_E_CONFLICT, TARGET_ON_HOLD, target);
 		return false;
 	}
-	CHECK(sql_run(&s->q, "DELETE FROM repositories WHERE target=?", "s", target) == 0);
+	sql_write(&s->q, "DELETE FROM repositories WHERE target=?", "s", target);
 	store_watches_tidy(s);
 	return true;
 }

@@ -38,7 +38,10 @@ static bool read_row(struct store *s, sqlite3_stmt *st, struct store_watch *ret)
 		sql_str(st, 0, ret->key.target, sizeof ret->key.target);
 		sql_str(st, 1, ret->key.uuid, sizeof ret->key.uuid);
 		sql_str(st, 3, ret->finding, sizeof ret->finding);
-		CHECK(sqlite3_column_bytes(st, 5) == RATES_BYTES && sqlite3_column_bytes(st, 6) == RATES_BYTES);
+		if (sqlite3_column_bytes(st, 5) != RATES_BYTES || sqlite3_column_bytes(st, 6) != RATES_BYTES) {
+			sql_unreadable(st, 1);
+			continue;
+		}
 		memcpy(ret->usual, sqlite3_column_blob(st, 5), RATES_BYTES);
 		memcpy(ret->unusual, sqlite3_column_blob(st, 6), RATES_BYTES);
 	}
@@ -75,16 +78,16 @@ void store_apply_backup_watch(struct store *s, const struct command_backup_watch
 		store_refuse(r, PROTO_E_NOT_FOUND, "the backups on target '%s' were deleted", w->key.target);
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q, "REPLACE INTO backup_watches VALUES(?,?,?,?,?,?,?)", "ssusubb", w->key.target, w->key.uuid,
-		      w->held_before, w->finding, (uint64_t)w->n_disks, &c->usual, &c->unusual) == 0);
+	sql_write(&s->q, "REPLACE INTO backup_watches VALUES(?,?,?,?,?,?,?)", "ssusubb", w->key.target, w->key.uuid,
+		  w->held_before, w->finding, (uint64_t)w->n_disks, &c->usual, &c->unusual);
 	if (c->event[0])
 		store_event_add(s, "vm", row.vm, "%s", c->event);
 }
 
 void store_watches_tidy(struct store *s)
 {
-	CHECK(sql_run(&s->q,
-		      "DELETE FROM backup_watches AS w WHERE NOT EXISTS"
-		      " (SELECT 1 FROM repositories r WHERE r.target=w.target AND r.uuid=w.uuid)",
-		      "") == 0);
+	sql_write(&s->q,
+		  "DELETE FROM backup_watches AS w WHERE NOT EXISTS"
+		  " (SELECT 1 FROM repositories r WHERE r.target=w.target AND r.uuid=w.uuid)",
+		  "");
 }

@@ -12,7 +12,7 @@ void store_refer_to_devices(struct store *s, const char *vm, const struct messag
 
 	if (s->level < FEATURE_DEVICES)
 		return;
-	CHECK(sql_run(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='device'", "s", vm) == 0);
+	sql_write(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='device'", "s", vm);
 	if (spec->n > 0 && unpack_open(&u, spec->p, spec->n) == 0)
 		names = unpack_key(u.root, "passthrough");
 	for (size_t i = 0; i < unpack_count(names); i++)

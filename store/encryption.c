@@ -7,14 +7,18 @@
 bool store_data_key(struct store *s, uint8_t key[STORE_DATA_KEY_BYTES])
 {
 	struct buf secret = {0};
+	bool is_valid;
 
 	if (!store_resource_part(s, STORE_DATA_KEY_KIND, STORE_ENCRYPTION_NAME, RESOURCE_SECRET, &secret))
 		return false;
-	CHECK(secret.len == STORE_DATA_KEY_BYTES);
-	memcpy(key, secret.data, secret.len);
+	is_valid = secret.len == STORE_DATA_KEY_BYTES;
+	if (is_valid)
+		memcpy(key, secret.data, secret.len);
+	else
+		store_note_unreadable("resources", secret.data, secret.len);
 	explicit_bzero(secret.data, secret.len);
 	buf_free(&secret);
-	return true;
+	return is_valid;
 }
 
 bool store_encryption_is_active(struct store *s)

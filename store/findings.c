@@ -43,8 +43,8 @@ void store_apply_volume_findings(struct store *s, const struct command_volume_fi
 	f = v.findings;
 	if (!store_findings_merge(&f, &c->findings))
 		return;
-	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO findings VALUES(?,?,?,?,?,?,?)", "suuuuuu", v.id,
-		      f.damage.undecided, f.damage.unreadable, f.damage.nodes, f.repaired, f.counter, f.counted) == 0);
+	sql_write(&s->q, "INSERT OR REPLACE INTO findings VALUES(?,?,?,?,?,?,?)", "suuuuuu", v.id, f.damage.undecided,
+		  f.damage.unreadable, f.damage.nodes, f.repaired, f.counter, f.counted);
 	if (f.repaired > v.findings.repaired)
 		store_event_add(s, "volume", v.name,
 				"corrupt or unreadable blocks rewritten: %llu, the last on %s; check that node's disk",

@@ -14,7 +14,7 @@ const struct message_type command_disk_released_type = {COMMAND_DISK_RELEASED, "
 static void release(struct store *s, struct store_volume *v)
 {
 	store_event_add(s, "volume", v->name, "detached from VM %s", v->vm);
-	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO idle VALUES(?,?)", "su", v->id, s->wall) == 0);
+	sql_write(&s->q, "INSERT OR REPLACE INTO idle VALUES(?,?)", "su", v->id, s->wall);
 	v->vm[0] = '\0';
 	v->disk = 0;
 	store_volume_put(s, v);

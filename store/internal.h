@@ -5,6 +5,7 @@
 
 #include "store/sql.h"
 #include "store/store.h"
+#include "store/unreadable.h"
 
 /* The entry that is being applied. */
 struct store_entry {
@@ -22,7 +23,7 @@ struct store_entry {
 	struct store_project *usage_before; /* NULL: no project can have grown */
 	size_t n_usage_before;
 	bool defines, ignores_quotas;
-	bool is_dry_run, took_effect;
+	bool is_dry_run, is_skipped, took_effect;
 	bool may_grow;
 	uint64_t allowed[STORE_QUOTAS]; /* if @may_grow: the limit, or a higher usage before the entry */
 	char held_vm[NAME_BYTES_MAX];   /* a standby that the entry has changed (store/site.h) */
@@ -69,6 +70,11 @@ struct store {
 		struct store_node nodes[NODES_MAX];
 		uint64_t pki_stamp, pki_revision;
 	} cache;
+	struct store_ahead { /* store_read_ahead() */
+		uint64_t stamp;
+		size_t n;
+		void *rows;
+	} ahead[STORE_VOLUMES + 1];
 };
 
 #define STORE_COMMIT_ENTRIES 1024
@@ -80,6 +86,9 @@ extern const char *const store_hashed_7[];
 extern const char *const store_hashed_8[];
 extern const char *const store_hashed_10[];
 extern const char *const store_hashed_13[];
+
+/* Every command; NULL after the last. */
+const struct message_type *store_command_type(size_t i);
 
 /* Bodies of commands: change the tables and fill @r. Everything is undone when r->code is set. */
 void store_apply_genesis(struct store *s, const struct command_genesis *c, struct store_result *r);
@@ -198,6 +207,9 @@ void store_resource_prepare(struct store *s, uint32_t command, const void *body,
  * applied. */
 void store_reads_begin(struct store *s);
 void store_reads_end(struct store *s);
+/* store.c: a connection in a read transaction, and a database in memory with a copy of an image. NULL on failure. */
+sqlite3 *store_open_reader(const char *path);
+sqlite3 *store_open_image(const void *p, size_t n);
 /* store.c: after a commit. */
 void store_keep_wal_short(struct store *s);
 /* store.c: what the store keeps in memory of the table `meta`. */
@@ -217,7 +229,7 @@ int store_unmark(const char *path, struct err *e) KEDGE_MUST_CHECK;
 /* cipher.c: replace the file @path by a database image, encrypted if this process has a key. */
 int store_write_image(const char *path, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
 
-/* touched.c: notice what is changed from now on; all may have been before. */
+/* touched.c: notice what is changed from now on. */
 void store_watch(struct store *s);
 void store_touch_all(struct store *s);
 /* After a rollback, which changes rows unnoticed. */
@@ -230,6 +242,14 @@ void store_project_suspect(struct store *s, const char *kind, const char *name);
 void store_project_accept(struct store *s);
 /* query.c: cheaper than store_vm(). */
 bool store_has_vm(struct store *s, const char *name, bool or_export);
+
+/* background.c: move a list that was read ahead into @ret, if it is still current and has at most *@n rows. */
+bool store_take_ahead(struct store *s, enum store_list list, void *ret, size_t row_bytes, size_t *n);
+void store_forget_ahead(struct store *s);
+/* Only while opening, because it would block all entries. */
+void store_compact(struct store *s);
+/* A thread is reading an image, so the write-ahead log cannot start over. */
+bool store_is_pinned(void);
 
 /* level.c: that of an open database. */
 uint32_t store_level_of(sqlite3 *db);

@@ -117,10 +117,10 @@ void store_apply_job_create(struct store *s, const struct command_job_create *c,
 		store_refuse(r, PROTO_E_EXISTS, "job '%s' already exists", c->id);
 		return;
 	}
-	CHECK(sql_run(&s->q,
-		      "DELETE FROM jobs WHERE id IN (SELECT id FROM jobs"
-		      " ORDER BY state>?, entry DESC, id LIMIT -1 OFFSET ?)",
-		      "uu", (uint64_t)JOB_RUNNING, (uint64_t)JOBS_MAX) == 0);
+	sql_write(&s->q,
+		  "DELETE FROM jobs WHERE id IN (SELECT id FROM jobs"
+		  " ORDER BY state>?, entry DESC, id LIMIT -1 OFFSET ?)",
+		  "uu", (uint64_t)JOB_RUNNING, (uint64_t)JOBS_MAX);
 	store_project_add_job(s, c);
 	store_event_add(s, "job", c->id, "%s of %s requested by %s", c->kind, c->object, s->actor);
 }
@@ -135,11 +135,11 @@ static void transition(struct store *s, struct store_job *job, const struct comm
 		job->attempt++;
 		job->node = c->node;
 	}
-	CHECK(sql_run(&s->q,
-		      "UPDATE jobs SET state=?, attempt=?, node=?, error=?, updated=?,"
-		      " spec=iif(?, x'', spec) WHERE id=?",
-		      "uuusuus", (uint64_t)to, (uint64_t)job->attempt, (uint64_t)job->node, error, s->wall,
-		      (uint64_t)(to > JOB_RUNNING), c->id) == 0);
+	sql_write(&s->q,
+		  "UPDATE jobs SET state=?, attempt=?, node=?, error=?, updated=?,"
+		  " spec=iif(?, x'', spec) WHERE id=?",
+		  "uuusuus", (uint64_t)to, (uint64_t)job->attempt, (uint64_t)job->node, error, s->wall,
+		  (uint64_t)(to > JOB_RUNNING), c->id);
 	store_event_add(s, "job", c->id, "%s of %s %s%s%s", job->kind, job->object, transitions[action].event,
 			c->error[0] ? ": " : "", c->error);
 }
@@ -158,7 +158,7 @@ void store_apply_job_update(struct store *s, const struct command_job_update *c,
 	else if (c->action != JOB_CANCEL && c->attempt != job.attempt && !PLANTED(job_unfenced))
 		store_refuse(r, PROTO_E_CONFLICT, "job '%s': attempt %u was superseded", c->id, c->attempt);
 	else if (c->action == JOB_EXPIRE)
-		CHECK(sql_run(&s->q, "DELETE FROM jobs WHERE id=?", "s", c->id) == 0);
+		sql_write(&s->q, "DELETE FROM jobs WHERE id=?", "s", c->id);
 	else
 		transition(s, &job, c);
 }

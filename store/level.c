@@ -31,19 +31,19 @@ void store_apply_level(struct store *s, const struct command_level *c, struct st
 		return;
 	}
 	if (c->level == 2)
-		CHECK(sql_run(&s->q, "ALTER TABLE meta ADD COLUMN level INTEGER NOT NULL DEFAULT 1", "") == 0);
+		sql_write(&s->q, "ALTER TABLE meta ADD COLUMN level INTEGER NOT NULL DEFAULT 1", "");
 	if (c->level == FEATURE_RESOURCES)
 		store_resource_migrate(s);
 	if (c->level == FEATURE_WITNESS)
 		store_timing_create(s);
 	if (c->level == FEATURE_BOUNDED_STATE)
 		store_sessions_migrate(s);
-	CHECK(sql_run(&s->q, "UPDATE meta SET level = ?", "u", (uint64_t)c->level) == 0);
+	sql_write(&s->q, "UPDATE meta SET level = ?", "u", (uint64_t)c->level);
 	s->level = c->level;
 	store_touch_all(s); /* what is derived from the rows may depend on the level */
 	if (strcmp(s->actor, STORE_ACTOR_INIT) == 0) {
 		/* A new cluster has no upgrade to report. The event ID is hashed state, so it is still consumed. */
-		CHECK(sql_run(&s->q, "UPDATE meta SET event_max = event_max + 1", "") == 0);
+		sql_write(&s->q, "UPDATE meta SET event_max = event_max + 1", "");
 		return;
 	}
 	store_event_add(s, "cluster", "",

@@ -80,9 +80,8 @@ void store_apply_token_replace(struct store *s, const struct command_token_repla
 	if (!must_find(s, c->name, &node, r))
 		return;
 	store_node_check_removal(s, &node, r);
-	CHECK(sql_run(&s->q, "DELETE FROM replacements WHERE token NOT IN (SELECT id FROM tokens)", "") == 0);
-	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO replacements VALUES(?,?)", "su", c->token,
-		      (uint64_t)node.number) == 0);
+	sql_write(&s->q, "DELETE FROM replacements WHERE token NOT IN (SELECT id FROM tokens)", "");
+	sql_write(&s->q, "INSERT OR REPLACE INTO replacements VALUES(?,?)", "su", c->token, (uint64_t)node.number);
 }
 
 static unsigned count_staying(const struct store_volume *v)
@@ -144,8 +143,7 @@ void store_apply_node_leave(struct store *s, const struct command_node_leave *c,
 
 	if (!must_find(s, c->name, &node, r) || node.leaving != c->cancel)
 		return;
-	CHECK(sql_run(&s->q,
-		      c->cancel ? "DELETE FROM leaving_nodes WHERE node=?" : "INSERT INTO leaving_nodes VALUES(?)", "u",
-		      (uint64_t)node.node) == 0);
+	sql_write(&s->q, c->cancel ? "DELETE FROM leaving_nodes WHERE node=?" : "INSERT INTO leaving_nodes VALUES(?)",
+		  "u", (uint64_t)node.node);
 	store_event_add(s, "node", node.name, "removal %s by %s", c->cancel ? "cancelled" : "started", s->actor);
 }

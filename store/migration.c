@@ -46,17 +46,17 @@ void store_apply_migration_begin(struct store *s, const struct command_migration
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is already being moved (kedge vm show %s)", c->vm, c->vm);
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO migrations VALUES(?,?,?,?,?,?,?,0,0,'')", "suuuuuu", c->vm,
-		      store_next_gen(s), (uint64_t)MIGRATION_QUEUED, (uint64_t)vm.owner, (uint64_t)c->target,
-		      c->time_limit, s->wall) == 0);
+	sql_write(&s->q, "INSERT OR REPLACE INTO migrations VALUES(?,?,?,?,?,?,?,0,0,'')", "suuuuuu", c->vm,
+		  store_next_gen(s), (uint64_t)MIGRATION_QUEUED, (uint64_t)vm.owner, (uint64_t)c->target, c->time_limit,
+		  s->wall);
 	store_event_add(s, "vm", c->vm, "live migration from %s to %s requested by %s", name_of(s, vm.owner, &source),
 			target.name, c->is_drain ? "a drain" : s->actor);
 }
 
 static void set_state(struct store *s, const char *vm, uint32_t state, usec_t pause, const char *reason)
 {
-	CHECK(sql_run(&s->q, "UPDATE migrations SET state=?, ended=?, pause=pause+?, failure=? WHERE vm=?", "uuuss",
-		      (uint64_t)state, state >= MIGRATION_DONE ? s->wall : 0, pause, reason, vm) == 0);
+	sql_write(&s->q, "UPDATE migrations SET state=?, ended=?, pause=pause+?, failure=? WHERE vm=?", "uuuss",
+		  (uint64_t)state, state >= MIGRATION_DONE ? s->wall : 0, pause, reason, vm);
 }
 
 void store_migration_fail(struct store *s, const struct store_vm *vm, const char *reason)
@@ -72,7 +72,7 @@ void store_migration_fail(struct store *s, const struct store_vm *vm, const char
 
 void store_migration_delete(struct store *s, const char *vm)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM migrations WHERE vm=?", "s", vm) == 0);
+	sql_write(&s->q, "DELETE FROM migrations WHERE vm=?", "s", vm);
 }
 
 /* A MOVE fails the migration, so the VM still has the generation at which it began. */
@@ -88,12 +88,12 @@ static void switch_owner(struct store *s, const struct store_vm *vm, struct stor
 		return;
 	}
 	(void)snprintf(reason, sizeof reason, "live migration from %s", name_of(s, m->source, &source));
-	CHECK(sql_run(&s->q,
-		      "UPDATE placements SET owner=?, gen=?, movable=1, mver=mver+1, fails=0, since=?, reason=?,"
-		      " confirmed=1 WHERE tenant='default' AND vm=?",
-		      "uuuss", (uint64_t)m->target, m->id, s->wall, reason, vm->spec.name) == 0);
-	CHECK(sql_run(&s->q, "UPDATE addresses SET gen=? WHERE tenant='default' AND vm=? AND gen=?", "usu", m->id,
-		      vm->spec.name, vm->gen) == 0);
+	sql_write(&s->q,
+		  "UPDATE placements SET owner=?, gen=?, movable=1, mver=mver+1, fails=0, since=?, reason=?,"
+		  " confirmed=1 WHERE tenant='default' AND vm=?",
+		  "uuuss", (uint64_t)m->target, m->id, s->wall, reason, vm->spec.name);
+	sql_write(&s->q, "UPDATE addresses SET gen=? WHERE tenant='default' AND vm=? AND gen=?", "usu", m->id,
+		  vm->spec.name, vm->gen);
 	store_event_add(s, "vm", vm->spec.name, "placed on %s: %s", target.name, reason);
 }
 

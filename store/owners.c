@@ -41,10 +41,10 @@ static bool must_find(struct store *s, const struct resource_key *key, struct st
 void store_apply_resource_own(struct store *s, const struct command_resource_own *c, struct store_result *r)
 {
 	if (must_find(s, &c->key, r) && (!c->owner.kind[0] || must_find(s, &c->owner, r)))
-		CHECK(sql_run(&s->q,
-			      "UPDATE resources SET owner_kind=?, owner_name=?, status=ifnull(?, x'') WHERE kind=? AND "
-			      "name=?",
-			      "ssbss", c->owner.kind, c->owner.name, &c->status, c->key.kind, c->key.name) == 0);
+		sql_write(&s->q,
+			  "UPDATE resources SET owner_kind=?, owner_name=?, status=ifnull(?, x'') WHERE kind=? AND "
+			  "name=?",
+			  "ssbss", c->owner.kind, c->owner.name, &c->status, c->key.kind, c->key.name);
 }
 
 void store_apply_resource_event(struct store *s, const struct command_resource_event *c, struct store_result *r)
@@ -74,8 +74,7 @@ void store_status_load(struct store *s, const char *kind, const char *name, cons
 	struct unpack u = {0};
 
 	memset(ret, 0, type->size);
-	if (store_resource_part(s, kind, name, RESOURCE_STATUS, &stored) &&
-	    unpack_open(&u, stored.data, stored.len) == 0) {
+	if (store_resource_part(s, kind, name, RESOURCE_STATUS, &stored) && store_unpack(&u, &stored)) {
 		for (const struct message_field *f = type->fields; f < type->fields + type->n_fields; f++) {
 			void *member = (char *)ret + f->offset;
 

@@ -114,9 +114,12 @@ void store_pki(struct store *s, struct store_pki *ret)
 	*ret = (struct store_pki){0};
 	if (revision == 0)
 		return;
-	CHECK(store_resource_part(s, KIND, NAME, RESOURCE_SPEC, &bytes) &&
-	      store_pki_decode(bytes.data, bytes.len, ret));
-	ret->revision = revision;
+	if (store_resource_part(s, KIND, NAME, RESOURCE_SPEC, &bytes) && store_pki_decode(bytes.data, bytes.len, ret)) {
+		ret->revision = revision;
+	} else { /* the nodes keep the record in their files */
+		store_note_unreadable("resources", bytes.data, bytes.len);
+		*ret = (struct store_pki){0};
+	}
 	buf_free(&bytes);
 }
 
@@ -141,12 +144,11 @@ void store_apply_pki(struct store *s, const struct command_pki *c, struct store_
 	if (r->code)
 		return;
 	store_resource_create(s, KIND, NAME);
-	CHECK(sql_run(&s->q, "UPDATE resources SET spec=? WHERE kind=? AND name=?", "bss", &c->record, KIND, NAME) ==
-	      0);
+	sql_write(&s->q, "UPDATE resources SET spec=? WHERE kind=? AND name=?", "bss", &c->record, KIND, NAME);
 	if (strcmp(next.ca, now.ca) != 0 || next.rotations != now.rotations) {
-		CHECK(sql_run(&s->q, "UPDATE tokens SET used=1", "") == 0);
+		sql_write(&s->q, "UPDATE tokens SET used=1", "");
 		/* admin.crt is issued again for the same key, so its revocation stays. */
-		CHECK(sql_run(&s->q, "DELETE FROM certificates WHERE NOT revoked OR name <> 'root'", "") == 0);
+		sql_write(&s->q, "DELETE FROM certificates WHERE NOT revoked OR name <> 'root'", "");
 	}
 	if (c->event[0])
 		store_event_add(s, "cluster", "", "%s", c->event);
@@ -208,8 +210,8 @@ bool store_certificate_is_revoked(struct store *s, const char *id, const char *n
 
 static void forget_expired(struct store *s)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM certificates WHERE NOT revoked AND expires + ? < ?", "uu",
-		      (uint64_t)KEEP_EXPIRED, s->wall) == 0);
+	sql_write(&s->q, "DELETE FROM certificates WHERE NOT revoked AND expires + ? < ?", "uu", (uint64_t)KEEP_EXPIRED,
+		  s->wall);
 }
 
 void store_apply_cert_record(struct store *s, const struct command_cert_record *c, struct store_result *r)
@@ -236,11 +238,10 @@ void store_apply_cert_revoke(struct store *s, const struct command_cert_revoke *
 	if (!has_level(s, r))
 		return;
 	forget_expired(s);
-	CHECK(sql_run(&s->q, "INSERT OR IGNORE INTO certificates VALUES(?,?,?,?,0,0,?)", "sssus", c->id, c->name,
-		      c->role, c->expires, c->project) == 0);
-	CHECK(sql_run(&s->q,
-		      "UPDATE certificates SET revoked=max(?3, 1) WHERE NOT revoked AND iif(?1='', name=?2, id=?1)",
-		      "ssu", c->id, c->name, s->wall) == 0);
+	sql_write(&s->q, "INSERT OR IGNORE INTO certificates VALUES(?,?,?,?,0,0,?)", "sssus", c->id, c->name, c->role,
+		  c->expires, c->project);
+	sql_write(&s->q, "UPDATE certificates SET revoked=max(?3, 1) WHERE NOT revoked AND iif(?1='', name=?2, id=?1)",
+		  "ssu", c->id, c->name, s->wall);
 	if (count_certificates(s) > STORE_REVOCATIONS_MAX)
 		store_refuse(r, PROTO_E_TOO_MANY,
 			     "the list of certificates is full at %d entries; kedge cert rotate-ca revokes them all",
@@ -269,15 +270,19 @@ static TYPE(keys, COMMAND_ACME);
 void store_acme(struct store *s, const char *name, struct store_acme *ret, struct buf *ret_bytes)
 {
 	struct command_acme order, keys;
-	size_t used;
+	size_t used, spec_bytes;
 
 	*ret = (struct store_acme){0};
 	ret_bytes->len = 0;
 	if (s->level < FEATURE_PKI || !store_resource_part(s, STORE_ACME_KIND, name, RESOURCE_SPEC, ret_bytes))
 		return;
-	CHECK(store_resource_part(s, STORE_ACME_KIND, name, RESOURCE_SECRET, ret_bytes));
-	CHECK(message_decode(&order_type, ret_bytes->data, ret_bytes->len, &order, &used) == 0);
-	CHECK(message_decode(&keys_type, ret_bytes->data + used, ret_bytes->len - used, &keys, NULL) == 0);
+	spec_bytes = ret_bytes->len;
+	if (!store_resource_part(s, STORE_ACME_KIND, name, RESOURCE_SECRET, ret_bytes) ||
+	    message_decode(&order_type, ret_bytes->data, ret_bytes->len, &order, &used) < 0 ||
+	    message_decode(&keys_type, ret_bytes->data + used, ret_bytes->len - used, &keys, NULL) < 0) {
+		store_note_unreadable("resources", ret_bytes->data, spec_bytes);
+		return;
+	}
 	*ret = order.order;
 	ret->key = keys.order.key;
 	ret->account_key = keys.order.account_key;
@@ -290,16 +295,15 @@ void store_apply_acme(struct store *s, const struct command_acme *c, struct stor
 	if (!has_level(s, r))
 		return;
 	if (c->deletes) {
-		CHECK(sql_run(&s->q, "DELETE FROM resources WHERE kind=? AND name=?", "ss", STORE_ACME_KIND, c->name) ==
-		      0);
+		sql_write(&s->q, "DELETE FROM resources WHERE kind=? AND name=?", "ss", STORE_ACME_KIND, c->name);
 		return;
 	}
 	message_encode(&order_type, c, &order);
 	message_encode(&keys_type, c, &keys);
 	store_resource_create(s, STORE_ACME_KIND, c->name);
-	CHECK(sql_run(&s->q, "UPDATE resources SET spec=?, secret=? WHERE kind=? AND name=?", "bbss",
-		      &(struct message_bin){order.data, order.len}, &(struct message_bin){keys.data, keys.len},
-		      STORE_ACME_KIND, c->name) == 0);
+	sql_write(&s->q, "UPDATE resources SET spec=?, secret=? WHERE kind=? AND name=?", "bbss",
+		  &(struct message_bin){order.data, order.len}, &(struct message_bin){keys.data, keys.len},
+		  STORE_ACME_KIND, c->name);
 	if (c->order.failures == 0)
 		store_event_add(s, "web-server", c->name, "obtained a certificate by ACME");
 	buf_free(&order);

@@ -11,7 +11,7 @@ void store_apply_image_uefi(struct store *s, const struct command_image_uefi *c,
 	if (s->level < FEATURE_PLATFORM || !store_image(s, c->name, &image))
 		store_refuse(r, PROTO_E_NOT_FOUND, "image '%s' not found", c->name);
 	else
-		CHECK(sql_run(&s->q, "INSERT OR IGNORE INTO uefi_images VALUES(?)", "s", c->name) == 0);
+		sql_write(&s->q, "INSERT OR IGNORE INTO uefi_images VALUES(?)", "s", c->name);
 }
 
 bool store_image_needs_uefi(struct store *s, const char *name)
@@ -32,7 +32,7 @@ void store_refer_to_cdroms(struct store *s, const char *vm, const struct message
 
 	if (s->level < FEATURE_PLATFORM)
 		return;
-	CHECK(sql_run(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='image'", "s", vm) == 0);
+	sql_write(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='image'", "s", vm);
 	if (spec->n > 0 && unpack_open(&u, spec->p, spec->n) == 0)
 		drives = unpack_key(u.root, "cdrom");
 	for (size_t i = 0; i < unpack_count(drives); i++)
@@ -68,5 +68,5 @@ void store_image_release(struct store *s, const char *image, struct store_result
 			     image, vm);
 	}
 	if (r->code == 0)
-		CHECK(sql_run(&s->q, "DELETE FROM uefi_images WHERE name=?", "s", image) == 0);
+		sql_write(&s->q, "DELETE FROM uefi_images WHERE name=?", "s", image);
 }

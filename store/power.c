@@ -68,7 +68,8 @@ void store_power(struct store *s, struct store_power *ret)
 	*ret = (struct store_power){0};
 	if (s->level < FEATURE_POWER || !store_resource(s, KIND, NAME, &row))
 		return;
-	CHECK(store_resource_part(s, KIND, NAME, RESOURCE_SPEC, &bytes) && decode(bytes.data, bytes.len, ret));
+	if (!store_resource_part(s, KIND, NAME, RESOURCE_SPEC, &bytes) || !decode(bytes.data, bytes.len, ret))
+		store_note_unreadable("resources", bytes.data, bytes.len);
 	ret->revision = row.revision;
 	buf_free(&bytes);
 }
@@ -88,15 +89,14 @@ void store_apply_power(struct store *s, const struct command_power *c, struct st
 	if (r->code)
 		return;
 	store_resource_create(s, KIND, NAME);
-	CHECK(sql_run(&s->q, "UPDATE resources SET spec=? WHERE kind=? AND name=?", "bss", &c->record, KIND, NAME) ==
-	      0);
+	sql_write(&s->q, "UPDATE resources SET spec=? WHERE kind=? AND name=?", "bss", &c->record, KIND, NAME);
 	if (c->ends_vms)
-		CHECK(sql_run(&s->q,
-			      "UPDATE placements SET end_gen=gen, end_hard=?1 WHERE owner<>0 AND (?1 OR end_gen<gen)"
-			      " AND vm IN (SELECT name FROM vms WHERE iif(is_export, ?3, priority) <= ?2)",
-			      "uuu", (uint64_t)c->hard, c->rank, POWER_RANK_EXPORT) == 0);
+		sql_write(&s->q,
+			  "UPDATE placements SET end_gen=gen, end_hard=?1 WHERE owner<>0 AND (?1 OR end_gen<gen)"
+			  " AND vm IN (SELECT name FROM vms WHERE iif(is_export, ?3, priority) <= ?2)",
+			  "uuu", (uint64_t)c->hard, c->rank, POWER_RANK_EXPORT);
 	/* Otherwise the next stop of a VM that was forced off at the deadline would be forced too. */
-	CHECK(sql_run(&s->q, "UPDATE placements SET end_hard=0 WHERE owner=0 AND end_hard", "") == 0);
+	sql_write(&s->q, "UPDATE placements SET end_hard=0 WHERE owner=0 AND end_hard", "");
 	if (c->event[0])
 		store_event_add(s, c->node[0] ? "node" : "cluster", c->node, "%s", c->event);
 }

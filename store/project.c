@@ -61,7 +61,7 @@ static void read_quotas(sqlite3_stmt *st, int column, struct store_project *ret)
 
 	if (sqlite3_column_bytes(st, column) > 0)
 		sql_bin(st, column, &spec);
-	if (spec.len > 0 && unpack_open(&u, spec.data, spec.len) == 0)
+	if (spec.len > 0 && store_unpack(&u, &spec))
 		for (enum quota q = 0; q < QUOTAS; q++)
 			(void)unpack_u64(unpack_key(unpack_key(u.root, "quota"), quota_name(q)), &ret->quota[q]);
 	unpack_free(&u);
@@ -93,16 +93,17 @@ static size_t read_projects(struct store *s, struct store_project **ret)
 		all = xrealloc(all, (n + 1) * sizeof *all);
 		all[strcmp(p.name, PROJECT_DEFAULT) == 0 ? 0 : n++] = p;
 	}
-	st = sql_query(&s->q,
-		       "SELECT ifnull(r.project, 'default'), count(*), sum(max(vcpus, ifnull(guest_vcpus, 0))),"
-		       " sum(max(memory, ifnull(guest_memory, 0))), 0 FROM vms v LEFT JOIN guest_sizes g ON g.vm=v.name"
-		       " LEFT JOIN resources r ON r.kind='vm' AND r.name=v.name WHERE NOT is_export GROUP BY 1"
-		       " UNION ALL SELECT ifnull(r.project, 'default'), 0, 0, 0, sum(max(v.size, ifnull(g.size, 0)))"
-		       " FROM volumes v LEFT JOIN resources r ON r.kind='volume' AND r.name=v.name"
-		       " LEFT JOIN growing g ON g.volume=v.id WHERE NOT deleting GROUP BY 1"
-		       " UNION ALL SELECT ifnull(o.project, 'default'), 0, 0, 0, sum(bytes) FROM images i"
-		       " LEFT JOIN project_objects o ON o.kind='image' AND o.name=i.name GROUP BY 1",
-		       "");
+	st = sql_query(
+		&s->q,
+		"SELECT ifnull(r.project, 'default'), count(*), total(max(vcpus, ifnull(guest_vcpus, 0))),"
+		" total(max(memory, ifnull(guest_memory, 0))), 0 FROM vms v LEFT JOIN guest_sizes g ON g.vm=v.name"
+		" LEFT JOIN resources r ON r.kind='vm' AND r.name=v.name WHERE NOT is_export GROUP BY 1"
+		" UNION ALL SELECT ifnull(r.project, 'default'), 0, 0, 0, total(max(v.size, ifnull(g.size, 0)))"
+		" FROM volumes v LEFT JOIN resources r ON r.kind='volume' AND r.name=v.name"
+		" LEFT JOIN growing g ON g.volume=v.id WHERE NOT deleting GROUP BY 1"
+		" UNION ALL SELECT ifnull(o.project, 'default'), 0, 0, 0, total(bytes) FROM images i"
+		" LEFT JOIN project_objects o ON o.kind='image' AND o.name=i.name GROUP BY 1",
+		"");
 	add_usage(s, st, all, n);
 	*ret = all;
 	return n;

@@ -23,7 +23,9 @@ static bool has_field(struct store *s, const char *kind, const char *name, const
 /* A standby cannot be edited, and follows its original. */
 static bool has_protect(struct store *s, const char *kind, const char *name)
 {
-	return s->level >= FEATURE_PROTECT && has_field(s, kind, name, "protect") &&
+	return s->level >= FEATURE_PROTECT &&
+	       (has_field(s, kind, name, "protect") ||
+		(s->level >= FEATURE_WIDTHS && !store_spec_is_readable(s, kind, name))) &&
 	       (strcmp(kind, "vm") != 0 || store_site_role(s, name) < SITE_STANDBY);
 }
 

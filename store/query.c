@@ -73,17 +73,17 @@ bool store_node(struct store *s, uint32_t node, struct store_node *ret)
 	return false;
 }
 
-#define VM_COLUMNS                                                                                                \
-	"SELECT v.name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, machine, mac, owner, gen,"   \
-	" movable, mver, end_gen, end_hard, fails, since, reason, deleting, confirmed, is_export, node, "         \
-	"want_movable, "                                                                                          \
-	"coalesce(kernel_digest, ''), coalesce(initrd_digest, ''), length(user_data) + length(meta_data),"        \
-	" m.id, m.state, m.source, m.target, m.time_limit, m.started, m.ended, m.pause, coalesce(m.failure, '')," \
-	" max(ifnull(guest_vcpus, 0) - vcpus, 0), max(ifnull(guest_memory, 0) - memory, 0)"                       \
-	" FROM vms v "                                                                                            \
-	"JOIN placements p ON p.tenant "                                                                          \
-	"= v.tenant"                                                                                              \
-	" AND p.vm = v.name LEFT JOIN vm_files f ON f.tenant = v.tenant AND f.vm = v.name"                        \
+#define VM_COLUMNS                                                                                              \
+	"SELECT v.name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, machine, mac, owner, gen," \
+	" movable, mver, end_gen, end_hard, fails, since, reason, deleting, confirmed, is_export, node, "       \
+	"want_movable, "                                                                                        \
+	"kernel_digest, initrd_digest, length(user_data) + length(meta_data),"                                  \
+	" m.id, m.state, m.source, m.target, m.time_limit, m.started, m.ended, m.pause, m.failure,"             \
+	" max(ifnull(guest_vcpus, 0) - vcpus, 0), max(ifnull(guest_memory, 0) - memory, 0)"                     \
+	" FROM vms v "                                                                                          \
+	"JOIN placements p ON p.tenant "                                                                        \
+	"= v.tenant"                                                                                            \
+	" AND p.vm = v.name LEFT JOIN vm_files f ON f.tenant = v.tenant AND f.vm = v.name"                      \
 	" LEFT JOIN migrations m ON m.vm = v.name LEFT JOIN guest_sizes g ON g.vm = v.name "
 
 static void read_placement(sqlite3_stmt *st, struct store_vm *ret)
@@ -134,7 +134,7 @@ static void read_vm(sqlite3_stmt *st, struct store_vm *ret)
 	sql_str(st, 9, v->machine, sizeof v->machine);
 	sql_str(st, 10, ret->mac, sizeof ret->mac);
 	read_placement(st, ret);
-	if (!ret->is_export) /* an export has no UUID; its name fills that unique column */
+	if (!ret->is_export) /* an export has no UUID; below FEATURE_WIDTHS, its name fills that column */
 		sql_str(st, 8, v->uuid, sizeof v->uuid);
 }
 
@@ -143,6 +143,8 @@ size_t store_vms(struct store *s, struct store_vm *ret, size_t max)
 	sqlite3_stmt *st = sql_query(&s->q, VM_COLUMNS "ORDER BY v.tenant, v.name", "");
 	size_t n = 0;
 
+	if (store_take_ahead(s, STORE_VMS, ret, sizeof *ret, &max))
+		return max;
 	while (sql_row(&s->q, st))
 		if (n < max)
 			read_vm(st, &ret[n++]);

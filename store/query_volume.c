@@ -48,7 +48,7 @@ bool store_replica_lost_power(const struct store_replica *r)
 
 #define COLUMNS                                                                                                        \
 	"SELECT id, name, volumes.size, replicas, vm, disk, version, epoch, primary_node, primary_since, fork, cold, " \
-	"vm_epoch, deleting, degraded, coalesce(image, ''), coalesce(digest, ''), coalesce(format, ''), filled, "      \
+	"vm_epoch, deleting, degraded, image, digest, format, filled, "                                                \
 	"growing.size, created, idle.since, id IN encrypted_volumes, "                                                 \
 	"undecided, unreadable, findings.nodes, repaired, counter, counted FROM volumes "                              \
 	"LEFT JOIN findings ON findings.volume = volumes.id "                                                          \
@@ -61,15 +61,14 @@ static void read_members(struct store *s, struct store_volume *v)
 		sql_query(&s->q,
 			  "SELECT replicas.node, replica, in_sync, incarnation, reported, lost, leaving, size,"
 			  " name, state, copy_epoch, synced_epoch, complete IS NOT NULL, active_epoch, promised_epoch,"
-			  " complete FROM replicas LEFT JOIN rooms USING(volume, node)"
+			  " complete, replicas.volume FROM replicas LEFT JOIN rooms USING(volume, node)"
 			  " LEFT JOIN openings USING(volume, node)"
 			  " LEFT JOIN seals USING(volume, node) WHERE volume = ? ORDER BY 1",
 			  "s", v->id);
 
-	while (sql_row(&s->q, st)) {
+	while (sql_row_within(&s->q, st, v->n_members, ENGINE_REPLICAS_MAX, 16)) {
 		struct store_replica *r = &v->members[v->n_members++];
 
-		CHECK(v->n_members <= ENGINE_REPLICAS_MAX);
 		r->node = (uint32_t)sql_u64(st, 0);
 		sql_str(st, 1, r->replica, sizeof r->replica);
 		r->in_sync = sql_u64(st, 2);
@@ -82,22 +81,21 @@ static void read_members(struct store *s, struct store_volume *v)
 		r->seal.state = (uint32_t)sql_u64(st, 9);
 		r->seal.copy_epoch = (uint32_t)sql_u64(st, 10);
 		r->seal.synced_epoch = (uint32_t)sql_u64(st, 11);
-		r->opening = (struct store_opening){.known = sql_u64(st, 12),
-						    .active_epoch = (uint32_t)sql_u64(st, 13),
-						    .promised_epoch = (uint32_t)sql_u64(st, 14),
-						    .complete = sql_u64(st, 15)};
+		r->opening.known = sql_u64(st, 12); /* one by one, so that the padding stays zero */
+		r->opening.active_epoch = (uint32_t)sql_u64(st, 13);
+		r->opening.promised_epoch = (uint32_t)sql_u64(st, 14);
+		r->opening.complete = sql_u64(st, 15);
 	}
 }
 
 static void read_wanted(struct store *s, struct store_volume *v)
 {
-	sqlite3_stmt *st = sql_query(&s->q, "SELECT node FROM wanted WHERE volume = ? ORDER BY number", "s", v->id);
+	sqlite3_stmt *st =
+		sql_query(&s->q, "SELECT node, volume FROM wanted WHERE volume = ? ORDER BY number", "s", v->id);
 	size_t n = 0;
 
-	while (sql_row(&s->q, st)) {
-		CHECK(n < REPLICAS_MAX);
+	while (sql_row_within(&s->q, st, n, REPLICAS_MAX, 1))
 		v->nodes[n++] = (uint32_t)sql_u64(st, 0);
-	}
 }
 
 static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
@@ -138,6 +136,8 @@ size_t store_volumes(struct store *s, struct store_volume *ret, size_t max)
 				     (uint64_t)VM_FIRMWARE_DISK, (uint64_t)VM_DETACHING_DISK);
 	size_t n = 0;
 
+	if (store_take_ahead(s, STORE_VOLUMES, ret, sizeof *ret, &max))
+		return max;
 	while (sql_row(&s->q, st))
 		if (n < max)
 			read_volume(st, &ret[n++]);

@@ -12,7 +12,7 @@ static void refer_to_networks(struct store *s, const char *vm, const struct mess
 	const struct msgpack_object *nics = NULL;
 	struct unpack u = {0};
 
-	CHECK(sql_run(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='network'", "s", vm) == 0);
+	sql_write(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='network'", "s", vm);
 	if (spec->n > 0 && unpack_open(&u, spec->p, spec->n) == 0)
 		nics = unpack_key(u.root, "networks");
 	for (size_t i = 0; i < unpack_count(nics); i++)
@@ -31,7 +31,7 @@ static void refer_to_secrets(struct store *s, const char *vm, const struct messa
 
 	if (s->level < FEATURE_CONTAINERS)
 		return;
-	CHECK(sql_run(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='secret'", "s", vm) == 0);
+	sql_write(&s->q, "DELETE FROM refs WHERE kind='vm' AND name=? AND to_kind='secret'", "s", vm);
 	if (spec->n > 0 && unpack_open(&u, spec->p, spec->n) == 0)
 		entries = unpack_key(unpack_key(u.root, "container"), "secrets");
 	for (size_t i = 0; i < unpack_count(entries); i++) {
@@ -52,8 +52,8 @@ void store_resource_set_spec(struct store *s, const struct command_spec *c)
 		return;
 	}
 	store_resource_create(s, c->kind, c->name);
-	CHECK(sql_run(&s->q, "UPDATE resources SET spec=ifnull(?, x'') WHERE kind=? AND name=?", "bss", &c->spec,
-		      c->kind, c->name) == 0);
+	sql_write(&s->q, "UPDATE resources SET spec=ifnull(?, x'') WHERE kind=? AND name=?", "bss", &c->spec, c->kind,
+		  c->name);
 	if (strcmp(c->kind, "vm") != 0)
 		return;
 	refer_to_networks(s, c->name, &c->spec);
@@ -66,13 +66,13 @@ void store_resource_migrate(struct store *s)
 {
 	sqlite3_stmt *st;
 
-	CHECK(sql_run(&s->q, "ALTER TABLE events ADD COLUMN actor TEXT NOT NULL DEFAULT ''", "") == 0);
-	CHECK(sql_run(&s->q, "ALTER TABLE events ADD COLUMN project TEXT NOT NULL DEFAULT ''", "") == 0);
-	CHECK(sql_run(&s->q,
-		      "INSERT INTO resources(kind, name, uid, revision)"
-		      " SELECT 'vm', name, ?1, ?1 FROM vms WHERE NOT is_export"
-		      " UNION ALL SELECT 'volume', name, ?1, ?1 FROM volumes",
-		      "u", s->entry.index) == 0);
+	sql_write(&s->q, "ALTER TABLE events ADD COLUMN actor TEXT NOT NULL DEFAULT ''", "");
+	sql_write(&s->q, "ALTER TABLE events ADD COLUMN project TEXT NOT NULL DEFAULT ''", "");
+	sql_write(&s->q,
+		  "INSERT INTO resources(kind, name, uid, revision)"
+		  " SELECT 'vm', name, ?1, ?1 FROM vms WHERE NOT is_export"
+		  " UNION ALL SELECT 'volume', name, ?1, ?1 FROM volumes",
+		  "u", s->entry.index);
 	st = sql_query(&s->q, "SELECT kind, name, spec FROM specs ORDER BY kind, name", "");
 	while (sql_row(&s->q, st)) {
 		struct command_spec c;
@@ -85,19 +85,19 @@ void store_resource_migrate(struct store *s)
 		store_resource_set_spec(s, &c);
 		buf_free(&spec);
 	}
-	CHECK(sql_run(&s->q, "DELETE FROM specs", "") == 0);
+	sql_write(&s->q, "DELETE FROM specs", "");
 }
 
 /* A disk is part of its VM's definition. */
 static void revise(struct store *s, const char *kind, const char *name)
 {
-	CHECK(sql_run(&s->q, "UPDATE resources SET revision=?1 WHERE kind=?2 AND name=?3 AND revision<>?1", "uss",
-		      s->entry.index, kind, name) == 0);
+	sql_write(&s->q, "UPDATE resources SET revision=?1 WHERE kind=?2 AND name=?3 AND revision<>?1", "uss",
+		  s->entry.index, kind, name);
 	if (strcmp(kind, "volume") == 0)
-		CHECK(sql_run(&s->q,
-			      "UPDATE resources SET revision=? WHERE kind='vm'"
-			      " AND name=(SELECT vm FROM volumes WHERE tenant='default' AND name=?)",
-			      "us", s->entry.index, name) == 0);
+		sql_write(&s->q,
+			  "UPDATE resources SET revision=? WHERE kind='vm'"
+			  " AND name=(SELECT vm FROM volumes WHERE tenant='default' AND name=?)",
+			  "us", s->entry.index, name);
 }
 
 /* Removing a node removes it from the `nodes` field of volumes. */

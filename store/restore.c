@@ -13,10 +13,9 @@ size_t store_restoring(struct store *s, const char *job, struct store_restoring 
 		job);
 	size_t n = 0;
 
-	while (sql_row(&s->q, st)) {
+	while (sql_row_within(&s->q, st, n, VM_DISKS_MAX, 0)) {
 		struct store_restoring *row = &ret[n++];
 
-		CHECK(n <= VM_DISKS_MAX);
 		*row = (struct store_restoring){
 			.disk = (uint32_t)sql_u64(st, 1), .is_new = sql_u64(st, 4) != 0, .start = sql_u64(st, 5) != 0};
 		sql_str(st, 0, row->volume, sizeof row->volume);
@@ -66,8 +65,8 @@ static bool is_current(struct store *s, const char *id, uint32_t attempt, struct
 void store_apply_backup_handoff(struct store *s, const struct command_backup_handoff *c, struct store_result *r)
 {
 	if (is_current(s, c->job, c->attempt, r))
-		CHECK(sql_run(&s->q, "UPDATE jobs SET state=?, error='', updated=? WHERE id=?", "uus",
-			      (uint64_t)JOB_PENDING, s->wall, c->job) == 0);
+		sql_write(&s->q, "UPDATE jobs SET state=?, error='', updated=? WHERE id=?", "uus",
+			  (uint64_t)JOB_PENDING, s->wall, c->job);
 }
 
 /* ---- beginning ---- */
@@ -88,7 +87,7 @@ static void take_identity(struct store *s, const struct command_restore_begin *c
 			  struct store_result *r)
 {
 	if (c->machine[0])
-		CHECK(sql_run(&s->q, "UPDATE vms SET machine=? WHERE name=?", "ss", c->machine, c->vm) == 0);
+		sql_write(&s->q, "UPDATE vms SET machine=? WHERE name=?", "ss", c->machine, c->vm);
 	if (!c->uuid[0])
 		return;
 	if (sql_run(&s->q, "UPDATE vms SET uuid=?, mac=? WHERE name=?", "sss", c->uuid, c->mac, c->vm) < 0)
@@ -120,11 +119,11 @@ void store_lock_volume(struct store *s, const char *id, const struct msgpack_obj
 		return;
 	}
 	(void)unpack_str(image, name, sizeof name);
-	CHECK(sql_run(&s->q,
-		      "INSERT INTO sources VALUES(?1,?2,'',?3,0)"
-		      " ON CONFLICT(volume) DO UPDATE SET digest='', format=?3, filled=0",
-		      "sss", id, name, BACKUP_SOURCE_FORMAT) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM restoring WHERE volume=?", "s", id) == 0);
+	sql_write(&s->q,
+		  "INSERT INTO sources VALUES(?1,?2,'',?3,0)"
+		  " ON CONFLICT(volume) DO UPDATE SET digest='', format=?3, filled=0",
+		  "sss", id, name, BACKUP_SOURCE_FORMAT);
+	sql_write(&s->q, "DELETE FROM restoring WHERE volume=?", "s", id);
 }
 
 static bool may_begin(struct store *s, const struct command_restore_begin *c, struct store_vm *ret_vm,
@@ -172,8 +171,8 @@ static void lock_disks(struct store *s, const struct command_restore_begin *c, c
 	for (size_t i = 0; i < n && r->code == 0; i++) {
 		store_lock_volume(s, disks[i], unpack_at(images.root, i), r);
 		if (r->code == 0)
-			CHECK(sql_run(&s->q, "INSERT INTO restoring VALUES(?,?,?,?,?,?,?)", "ssussuu", disks[i], c->job,
-				      (uint64_t)i, c->vm, uuid, (uint64_t)c->is_new, (uint64_t)c->start) == 0);
+			sql_write(&s->q, "INSERT INTO restoring VALUES(?,?,?,?,?,?,?)", "ssussuu", disks[i], c->job,
+				  (uint64_t)i, c->vm, uuid, (uint64_t)c->is_new, (uint64_t)c->start);
 	}
 	unpack_free(&images);
 }
@@ -225,7 +224,7 @@ void store_apply_restore_filled(struct store *s, const struct command_restore_fi
 	else if (v.primary_since != c->primary_since)
 		store_refuse(r, PROTO_E_CONFLICT, "the primary of volume '%s' changed during the restore", v.name);
 	else
-		CHECK(sql_run(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", c->volume) == 0);
+		sql_write(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", c->volume);
 }
 
 static bool find_vm(struct store *s, const struct store_restoring *row, struct store_vm *ret)
@@ -280,7 +279,7 @@ void store_apply_restore_end(struct store *s, const struct command_restore_end *
 		for (size_t i = 0; i < n && r->code == 0; i++)
 			remove_volume(s, rows[i].volume, r);
 	}
-	CHECK(sql_run(&s->q, "DELETE FROM restoring WHERE job=?", "s", c->job) == 0);
+	sql_write(&s->q, "DELETE FROM restoring WHERE job=?", "s", c->job);
 }
 
 /* ---- giving up ---- */
@@ -307,6 +306,6 @@ void store_apply_restore_unlock(struct store *s, const struct command_restore_un
 			     v.vm);
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", v.id) == 0);
+	sql_write(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", v.id);
 	store_event_add(s, "volume", v.name, "unlocked by %s; it may hold parts of two points", s->actor);
 }

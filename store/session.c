@@ -20,9 +20,9 @@ static void expire_one(struct store *s)
 		id = sql_u64(st, 0);
 		s->n_sessions--;
 	}
-	CHECK(sql_run(&s->q, "DELETE FROM answers WHERE session = ?", "u", id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM windows WHERE session = ?", "u", id) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM sessions WHERE id = ?", "u", id) == 0);
+	sql_write(&s->q, "DELETE FROM answers WHERE session = ?", "u", id);
+	sql_write(&s->q, "DELETE FROM windows WHERE session = ?", "u", id);
+	sql_write(&s->q, "DELETE FROM sessions WHERE id = ?", "u", id);
 }
 
 uint64_t store_count_sessions(struct store *s)
@@ -78,7 +78,7 @@ bool store_session_known(struct store *s, const struct command_head *head, struc
 	}
 	/* Only a session's first request may make it: a later one belongs to a session that has been forgotten. */
 	if (head->num != 1) {
-		store_refuse(r, PROTO_E_OLD_REQUEST, "unknown session; sessions expire after an hour of inactivity");
+		store_refuse(r, PROTO_E_OLD_REQUEST, "unknown session; it has expired");
 		return true;
 	}
 	max = s->level < 2 ? SESSIONS_MAX : SESSIONS_MAX_2;
@@ -98,26 +98,26 @@ void store_session_answer(struct store *s, const struct command_head *head, cons
 	if (head->session == 0)
 		return;
 	s->n_sessions += head->num == 1;
-	CHECK(sql_run(&s->q,
-		      "INSERT INTO sessions VALUES(?,?,?) ON CONFLICT(id) DO UPDATE SET last = excluded.last,"
-		      " num_max = excluded.num_max",
-		      "uuu", head->session, s->wall, head->num) == 0);
+	sql_write(&s->q,
+		  "INSERT INTO sessions VALUES(?,?,?) ON CONFLICT(id) DO UPDATE SET last = excluded.last,"
+		  " num_max = excluded.num_max",
+		  "uuu", head->session, s->wall, head->num);
 	text_fit(text, s->level < 2 ? REASON_BYTES_MAX : sizeof text, r->text); /* the first release has no more room */
-	CHECK(sql_run(&s->q, "INSERT INTO answers VALUES(?,?,?,?)", "uuus", head->session, head->num,
-		      (uint64_t)(int64_t)r->code, text) == 0);
+	sql_write(&s->q, "INSERT INTO answers VALUES(?,?,?,?)", "uuus", head->session, head->num,
+		  (uint64_t)(int64_t)r->code, text);
 	if (head->num > SESSION_ANSWERS_MAX)
-		CHECK(sql_run(&s->q, "DELETE FROM answers WHERE session = ? AND num <= ?", "uu", head->session,
-			      head->num - SESSION_ANSWERS_MAX) == 0);
+		sql_write(&s->q, "DELETE FROM answers WHERE session = ? AND num <= ?", "uu", head->session,
+			  head->num - SESSION_ANSWERS_MAX);
 	if (head->num > 1 && s->level >= FEATURE_BOUNDED_STATE)
-		CHECK(sql_run(&s->q, "INSERT OR REPLACE INTO windows(session) VALUES(?)", "u", head->session) == 0);
+		sql_write(&s->q, "INSERT OR REPLACE INTO windows(session) VALUES(?)", "u", head->session);
 }
 
 void store_sessions_migrate(struct store *s)
 {
-	CHECK(sql_run(&s->q,
-		      "INSERT INTO windows(session) SELECT id FROM sessions WHERE num_max NOT IN (0, 1) ORDER BY last, "
-		      "id",
-		      "") == 0);
+	sql_write(&s->q,
+		  "INSERT INTO windows(session) SELECT id FROM sessions WHERE num_max NOT IN (0, 1) ORDER BY last, "
+		  "id",
+		  "");
 }
 
 /* P4: the session and its num_max stay, so the retry of a request whose answer is gone is refused, not applied. */
@@ -134,10 +134,10 @@ void store_sessions_trim(struct store *s)
 			id = sql_u64(st, 0);
 		if (id == 0)
 			return;
-		CHECK(sql_run(&s->q,
-			      "DELETE FROM answers WHERE session = ?1"
-			      " AND num <> (SELECT num_max FROM sessions WHERE id = ?1)",
-			      "u", id) == 0);
-		CHECK(sql_run(&s->q, "DELETE FROM windows WHERE session = ?", "u", id) == 0);
+		sql_write(&s->q,
+			  "DELETE FROM answers WHERE session = ?1"
+			  " AND num <> (SELECT num_max FROM sessions WHERE id = ?1)",
+			  "u", id);
+		sql_write(&s->q, "DELETE FROM windows WHERE session = ?", "u", id);
 	}
 }

@@ -61,9 +61,9 @@ void store_site_vm(struct store *s, const char *vm, struct site_vm *ret)
 	while (sql_row(&s->q, st)) {
 		const void *content = sqlite3_column_blob(st, 0);
 
-		if (content)
-			CHECK(message_decode(&site_vm_type, content, (size_t)sqlite3_column_bytes(st, 0), ret, NULL) ==
-			      0);
+		if (content &&
+		    message_decode(&site_vm_type, content, (size_t)sqlite3_column_bytes(st, 0), ret, NULL) < 0)
+			sql_unreadable(st, 0);
 		ret->version = sql_u64(st, 1);
 		ret->role = (uint32_t)sql_u64(st, 2);
 		ret->request = (uint32_t)sql_u64(st, 3);
@@ -149,8 +149,8 @@ void store_site_watch(struct store *s, uint32_t command, const void *body, struc
 
 void store_site_release(struct store *s, const char *vm)
 {
-	CHECK(sql_run(&s->q, "UPDATE site_vms SET role=?, version=? WHERE vm=?", "uus", (uint64_t)SITE_ACTIVE,
-		      s->entry.index, vm) == 0);
+	sql_write(&s->q, "UPDATE site_vms SET role=?, version=? WHERE vm=?", "uus", (uint64_t)SITE_ACTIVE,
+		  s->entry.index, vm);
 }
 
 /* ---- commands ---- */
@@ -176,7 +176,7 @@ static void unlock_disks(struct store *s, const struct command_site_put *c, stru
 
 	for (size_t i = 0; i < n; i++) {
 		CHECK(store_volume_by_id(s, ids[i], &disks[i]));
-		CHECK(sql_run(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", ids[i]) == 0);
+		sql_write(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", ids[i]);
 	}
 	site_primaries_format(disks, n, primaries);
 	if (strcmp(primaries, c->primaries) != 0)
@@ -208,7 +208,7 @@ static bool add_row(struct store *s, const char *vm, bool is_valid, struct store
 	if (s->level < FEATURE_BACKUP || !is_valid || !name_is_valid(vm))
 		store_refuse(r, PROTO_E_INVALID, "malformed command");
 	else
-		CHECK(sql_run(&s->q, "INSERT OR IGNORE INTO site_vms(vm) VALUES(?)", "s", vm) == 0);
+		sql_write(&s->q, "INSERT OR IGNORE INTO site_vms(vm) VALUES(?)", "s", vm);
 	return r->code == 0;
 }
 
@@ -229,14 +229,14 @@ void store_apply_site_put(struct store *s, const struct command_site_put *c, str
 		s->entry.held_vm[0] = '\0';
 	change_vm(s, c, r);
 	message_encode(&site_vm_type, row, &content);
-	CHECK(sql_run(&s->q,
-		      "UPDATE site_vms SET content=?, version=?, role=?, request=iif(serial=?, 0, request) WHERE vm=?",
-		      "buuus", &(struct message_bin){content.data, content.len}, row->version, (uint64_t)row->role,
-		      c->answers, row->vm) == 0);
+	sql_write(&s->q,
+		  "UPDATE site_vms SET content=?, version=?, role=?, request=iif(serial=?, 0, request) WHERE vm=?",
+		  "buuus", &(struct message_bin){content.data, content.len}, row->version, (uint64_t)row->role,
+		  c->answers, row->vm);
 	buf_free(&content);
 	if (old.role != row->role) /* backup policies select only active VMs, and notice new revisions */
-		CHECK(sql_run(&s->q, "UPDATE resources SET revision=? WHERE kind='vm' AND name=?", "us", s->entry.index,
-			      row->vm) == 0);
+		sql_write(&s->q, "UPDATE resources SET revision=? WHERE kind='vm' AND name=?", "us", s->entry.index,
+			  row->vm);
 	if (c->event[0])
 		store_event_add(s, "vm", row->vm, "%s", c->event);
 }
@@ -244,12 +244,12 @@ void store_apply_site_put(struct store *s, const struct command_site_put *c, str
 void store_apply_site_ask(struct store *s, const struct command_site_ask *c, struct store_result *r)
 {
 	if (add_row(s, c->vm, c->request < SITE_REQUESTS, r))
-		CHECK(sql_run(&s->q, "UPDATE site_vms SET request=?, serial=? WHERE vm=?", "uus", (uint64_t)c->request,
-			      c->serial, c->vm) == 0);
+		sql_write(&s->q, "UPDATE site_vms SET request=?, serial=? WHERE vm=?", "uus", (uint64_t)c->request,
+			  c->serial, c->vm);
 }
 
 void store_apply_site_drop(struct store *s, const struct command_site_drop *c, struct store_result *r)
 {
 	(void)r;
-	CHECK(sql_run(&s->q, "DELETE FROM site_vms WHERE vm=? AND vm NOT IN (SELECT name FROM vms)", "s", c->vm) == 0);
+	sql_write(&s->q, "DELETE FROM site_vms WHERE vm=? AND vm NOT IN (SELECT name FROM vms)", "s", c->vm);
 }

@@ -85,10 +85,10 @@ void store_apply_node_sleep(struct store *s, const struct command_node_sleep *c,
 		store_refuse(r, PROTO_E_CONFLICT, "the node has changed meanwhile; try again");
 	if (r->code)
 		return;
-	CHECK(sql_run(&s->q, "REPLACE INTO sleeping_nodes VALUES(?,?,?,?,?,?,?,?,?,?,?,?)", "uuuuuuuuuuss",
-		      (uint64_t)node.node, s->entry.index, (uint64_t)next->phase, next->boot, s->wall, next->deadline,
-		      (uint64_t)next->is_automatic, (uint64_t)next->is_forced, (uint64_t)next->is_proven,
-		      (uint64_t)next->stands_in_for, next->macs, next->failure) == 0);
+	sql_write(&s->q, "REPLACE INTO sleeping_nodes VALUES(?,?,?,?,?,?,?,?,?,?,?,?)", "uuuuuuuuuuss",
+		  (uint64_t)node.node, s->entry.index, (uint64_t)next->phase, next->boot, s->wall, next->deadline,
+		  (uint64_t)next->is_automatic, (uint64_t)next->is_forced, (uint64_t)next->is_proven,
+		  (uint64_t)next->stands_in_for, next->macs, next->failure);
 	if (c->event[0])
 		store_event_add(s, "node", node.name, "%s", c->event);
 }

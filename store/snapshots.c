@@ -22,13 +22,11 @@ bool store_target_is_builtin(const char *target)
 size_t store_snapshot_copies(struct store *s, const char *uuid, struct snapshot_copy ret[SNAPSHOT_COPIES_MAX])
 {
 	sqlite3_stmt *st =
-		sql_query(&s->q, "SELECT number, id FROM snapshot_copies WHERE uuid=? ORDER BY 1", "s", uuid);
+		sql_query(&s->q, "SELECT number, id, uuid FROM snapshot_copies WHERE uuid=? ORDER BY 1", "s", uuid);
 	size_t n = 0;
 
-	while (sql_row(&s->q, st)) {
-		CHECK(n < SNAPSHOT_COPIES_MAX);
+	while (sql_row_within(&s->q, st, n, SNAPSHOT_COPIES_MAX, 2))
 		ret[n++] = (struct snapshot_copy){(uint32_t)sql_u64(st, 0), sql_u64(st, 1)};
-	}
 	return n;
 }
 
@@ -50,14 +48,14 @@ bool store_snapshot_copy_is_obsolete(struct store *s, const char *uuid, const st
 
 static void touch(struct store *s, const char *uuid)
 {
-	CHECK(sql_run(&s->q, "UPDATE repositories SET version=? WHERE target=? AND uuid=?", "uss", s->entry.index,
-		      BUILTIN_TARGET, uuid) == 0);
+	sql_write(&s->q, "UPDATE repositories SET version=? WHERE target=? AND uuid=?", "uss", s->entry.index,
+		  BUILTIN_TARGET, uuid);
 }
 
 static void drop(struct store *s, const char *uuid)
 {
-	CHECK(sql_run(&s->q, "DELETE FROM snapshot_copies WHERE uuid=?", "s", uuid) == 0);
-	CHECK(sql_run(&s->q, "DELETE FROM repositories WHERE target=? AND uuid=?", "ss", BUILTIN_TARGET, uuid) == 0);
+	sql_write(&s->q, "DELETE FROM snapshot_copies WHERE uuid=?", "s", uuid);
+	sql_write(&s->q, "DELETE FROM repositories WHERE target=? AND uuid=?", "ss", BUILTIN_TARGET, uuid);
 }
 
 static void set(struct store *s, const struct command_snapshot_copies *c, struct store_result *r)
@@ -70,10 +68,10 @@ static void set(struct store *s, const struct command_snapshot_copies *c, struct
 		store_refuse(r, PROTO_E_CONFLICT, "a node that holds the snapshots was removed");
 		return;
 	}
-	CHECK(sql_run(&s->q, "DELETE FROM snapshot_copies WHERE uuid=?", "s", c->uuid) == 0);
+	sql_write(&s->q, "DELETE FROM snapshot_copies WHERE uuid=?", "s", c->uuid);
 	for (size_t i = 0; i < n; i++)
-		CHECK(sql_run(&s->q, "REPLACE INTO snapshot_copies VALUES(?,?,?)", "suu", c->uuid,
-			      (uint64_t)c->copies[i].number, c->copies[i].id) == 0);
+		sql_write(&s->q, "REPLACE INTO snapshot_copies VALUES(?,?,?)", "suu", c->uuid,
+			  (uint64_t)c->copies[i].number, c->copies[i].id);
 	touch(s, c->uuid);
 }
 
@@ -87,10 +85,10 @@ void store_apply_snapshot_copies(struct store *s, const struct command_snapshot_
 	else if (c->action == SNAPSHOT_SET)
 		set(s, c, r);
 	else if (c->action == SNAPSHOT_RELEASE)
-		CHECK(sql_run(&s->q,
-			      "UPDATE repositories SET version=?1, gen=?1, node=0, failures=0, error=''"
-			      " WHERE target=?2 AND uuid=?3",
-			      "uss", s->entry.index, BUILTIN_TARGET, c->uuid) == 0);
+		sql_write(&s->q,
+			  "UPDATE repositories SET version=?1, gen=?1, node=0, failures=0, error=''"
+			  " WHERE target=?2 AND uuid=?3",
+			  "uss", s->entry.index, BUILTIN_TARGET, c->uuid);
 	else if (c->action == SNAPSHOT_DROP)
 		drop(s, c->uuid);
 	else
@@ -102,8 +100,8 @@ static void lose_copy(struct store *s, const struct store_repository *row, const
 	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
 	size_t before = store_snapshot_copies(s, row->key.uuid, copies), after;
 
-	CHECK(sql_run(&s->q, "DELETE FROM snapshot_copies WHERE uuid=? AND number=?", "su", row->key.uuid,
-		      (uint64_t)node->number) == 0);
+	sql_write(&s->q, "DELETE FROM snapshot_copies WHERE uuid=? AND number=?", "su", row->key.uuid,
+		  (uint64_t)node->number);
 	after = store_snapshot_copies(s, row->key.uuid, copies);
 	if (after == before)
 		return;

@@ -2,6 +2,9 @@
  * SQLite in the store's way. */
 #include "store/sql.h"
 
+#include "base/crash.h"
+#include "store/unreadable.h"
+
 #include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -10,8 +13,12 @@
 
 static _Noreturn void fatal(struct sql *q, const char *text)
 {
+	int code = sqlite3_errcode(q->db);
+
 	(void)fprintf(stderr, "kedge: state database: %s (%s); exiting, the state will be rebuilt from the Raft log\n",
 		      sqlite3_errmsg(q->db), text);
+	if (code != SQLITE_ERROR && code != SQLITE_TOOBIG && code != SQLITE_MISMATCH)
+		crash_set_hook(NULL); /* the disk has failed, not the entry */
 	abort();
 }
 
@@ -73,37 +80,78 @@ sqlite3_stmt *sql_query(struct sql *q, const char *text, const char *types, ...)
 	return stmt;
 }
 
+static void note_violation(struct sql *q)
+{
+	if (!q->violation[0])
+		text_fit(q->violation, sizeof q->violation, sqlite3_errmsg(q->db));
+}
+
 bool sql_row(struct sql *q, sqlite3_stmt *stmt)
 {
 	int rc = sqlite3_step(stmt);
 
 	if (rc == SQLITE_ROW)
 		return true;
-	if (rc != SQLITE_DONE)
+	if (rc == SQLITE_CONSTRAINT)
+		note_violation(q);
+	else if (rc != SQLITE_DONE)
 		fatal(q, sqlite3_sql(stmt));
 	(void)sqlite3_reset(stmt);
 	return false;
 }
 
-int sql_run(struct sql *q, const char *text, const char *types, ...)
+void sql_unreadable(sqlite3_stmt *stmt, int column)
+{
+	const void *value = sqlite3_column_blob(stmt, column);
+
+	store_note_unreadable(sqlite3_column_table_name(stmt, column), value,
+			      (size_t)sqlite3_column_bytes(stmt, column));
+}
+
+bool sql_row_within(struct sql *q, sqlite3_stmt *stmt, size_t n, size_t max, int key)
+{
+	if (!sql_row(q, stmt))
+		return false;
+	if (n < max)
+		return true;
+	sql_unreadable(stmt, key);
+	(void)sqlite3_reset(stmt);
+	return false;
+}
+
+static int run(struct sql *q, const char *text, const char *types, va_list ap)
 {
 	sqlite3_stmt *stmt = prepare(q, text);
-	va_list ap;
 	int rc;
 
 	(void)sqlite3_reset(stmt);
-	va_start(ap, types);
 	bind_all(stmt, types, SQLITE_STATIC, ap); /* each run binds all again */
-	va_end(ap);
 	rc = sqlite3_step(stmt);
-	if (rc == SQLITE_CONSTRAINT) {
-		(void)sqlite3_reset(stmt);
-		return -EEXIST;
-	}
-	if (rc != SQLITE_DONE && rc != SQLITE_ROW)
+	if (rc != SQLITE_DONE && rc != SQLITE_ROW && rc != SQLITE_CONSTRAINT)
 		fatal(q, text);
 	(void)sqlite3_reset(stmt);
-	return 0;
+	return rc == SQLITE_CONSTRAINT ? -EEXIST : 0;
+}
+
+int sql_run(struct sql *q, const char *text, const char *types, ...)
+{
+	va_list ap;
+	int rc;
+
+	va_start(ap, types);
+	rc = run(q, text, types, ap);
+	va_end(ap);
+	return rc;
+}
+
+void sql_write(struct sql *q, const char *text, const char *types, ...)
+{
+	va_list ap;
+
+	va_start(ap, types);
+	if (run(q, text, types, ap) < 0)
+		note_violation(q);
+	va_end(ap);
 }
 
 uint64_t sql_u64(sqlite3_stmt *stmt, int column)
@@ -116,7 +164,11 @@ void sql_str(sqlite3_stmt *stmt, int column, char *ret, size_t size)
 	const char *s = (const char *)sqlite3_column_text(stmt, column);
 	size_t n = s ? strlen(s) : 0;
 
-	CHECK(n < size);
+	if (n >= size) {
+		sql_unreadable(stmt, column);
+		for (n = size - 1; n > 0 && ((unsigned char)s[n] & 0xc0) == 0x80;) /* keep characters intact */
+			n--;
+	}
 	memset(ret, 0, size);
 	if (n)
 		memcpy(ret, s, n);

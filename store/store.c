@@ -16,7 +16,6 @@
 #define PAGE_BYTES     4096
 #define WAL_KEPT_BYTES 4194304 /* of a log that was emptied */
 #define WAL_BYTES_MAX  (48u << 20)
-#define COMPACT_BYTES  (8 << 20) /* a larger database is compacted if most of its pages are free */
 #define BUSY_MS        10000
 
 #define STR_(x) #x
@@ -92,6 +91,7 @@ static void opened(struct store *s)
 	s->keeps_wal = false;
 	store_read_meta(s);
 	store_watch(s);
+	store_touch_all(s);
 	store_reads_begin(s);
 }
 
@@ -143,7 +143,7 @@ static void choose_wal_limit(struct store *s)
 void store_keep_wal_short(struct store *s)
 {
 	choose_wal_limit(s);
-	if (s->wal_bytes < WAL_BYTES_MAX)
+	if (s->wal_bytes < WAL_BYTES_MAX || store_is_pinned())
 		return;
 	CHECK(pthread_mutex_lock(&checkpointing) == 0);
 	store_announce(s->path, false); /* the worker's next checkpoint marks the file */
@@ -167,6 +167,7 @@ int store_open(const char *path, struct store **ret, struct err *e)
 		return rc;
 	}
 	store_mark(path);
+	store_compact(s);
 	opened(s);
 	*ret = s;
 	return 0;
@@ -256,30 +257,42 @@ bool store_hash_known(const struct store *s, uint64_t *ret)
 	return s->known_at && s->known_at == s->applied;
 }
 
+sqlite3 *store_open_reader(const char *path)
+{
+	sqlite3 *db = NULL;
+
+	/* The first read opens the log, which may fail. */
+	if (path[0] != ':' &&
+	    sqlite3_open_v2(path, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_NOMUTEX, NULL) == SQLITE_OK &&
+	    sqlite3_busy_timeout(db, BUSY_MS) == SQLITE_OK &&
+	    sqlite3_exec(db, "PRAGMA temp_store=MEMORY; BEGIN; SELECT applied FROM meta", NULL, NULL, NULL) ==
+		    SQLITE_OK)
+		return db;
+	(void)sqlite3_close(db);
+	return NULL;
+}
+
 int store_hash_file(const char *path, uint64_t *ret_applied, uint64_t *ret_hash)
 {
 	struct store s = {0};
-	int rc;
+	int rc = -EIO;
 
 	CHECK(pthread_mutex_lock(&checkpointing) == 0);
-	rc = sqlite3_open_v2(path, &s.q.db, SQLITE_OPEN_READONLY | SQLITE_OPEN_NOMUTEX, NULL);
-	if (rc == SQLITE_OK)
-		rc = sqlite3_busy_timeout(s.q.db, BUSY_MS);
-	if (rc == SQLITE_OK) /* all reads see one state; the first opens the log, which may fail */
-		rc = sqlite3_exec(s.q.db, "BEGIN; SELECT applied FROM meta", NULL, NULL, NULL);
-	if (rc == SQLITE_OK) {
+	s.q.db = store_open_reader(path);
+	if (s.q.db) {
 		store_read_meta(&s);
 		*ret_applied = s.applied;
 		*ret_hash = hash_all(&s);
+		rc = 0;
 	}
 	sql_close(&s.q);
 	CHECK(pthread_mutex_unlock(&checkpointing) == 0);
-	return rc == SQLITE_OK ? 0 : -EIO;
+	return rc;
 }
 
 /* Open @p as a read-only database in memory; the caller closes it. The image says WAL in bytes 18 and 19 of its header,
  * which a database in memory cannot be: 1 means the rollback journal (SQLite file format, 1.3.3). */
-static sqlite3 *open_image(const void *p, size_t n)
+sqlite3 *store_open_image(const void *p, size_t n)
 {
 	sqlite3 *db = NULL;
 	unsigned char *copy;
@@ -299,37 +312,6 @@ static sqlite3 *open_image(const void *p, size_t n)
 	return db;
 }
 
-/* A snapshot includes free pages. If this fails, as on a full disk, the database stays as it is. */
-static void compact(struct store *s)
-{
-	sqlite3_int64 bytes = 0;
-
-	(void)sqlite3_serialize(s->q.db, "main", &bytes, SQLITE_SERIALIZE_NOCOPY);
-	if (bytes <= COMPACT_BYTES || (uint64_t)bytes <= 2 * store_bytes(s))
-		return;
-	store_reads_end(s);
-	(void)sqlite3_exec(s->q.db, "VACUUM", NULL, NULL, NULL);
-	store_reads_begin(s);
-}
-
-void store_snapshot(struct store *s, void **ret, size_t *ret_n)
-{
-	sqlite3_int64 n = 0;
-	unsigned char *image;
-	void *copy;
-
-	store_commit(s);
-	compact(s);
-	image = sqlite3_serialize(s->q.db, "main", &n, 0);
-	CHECK(image != NULL && n > 0);
-	copy = malloc((size_t)n);
-	CHECK(copy != NULL);
-	memcpy(copy, image, (size_t)n);
-	sqlite3_free(image);
-	*ret = copy;
-	*ret_n = (size_t)n;
-}
-
 static int image_meta(sqlite3 *db, char ret_cluster[40], uint64_t *ret_index)
 {
 	sqlite3_stmt *st = NULL;
@@ -347,7 +329,7 @@ static int image_meta(sqlite3 *db, char ret_cluster[40], uint64_t *ret_index)
 
 int store_image_index(const void *p, size_t n, char ret_cluster[40], uint64_t *ret_index)
 {
-	sqlite3 *db = open_image(p, n);
+	sqlite3 *db = store_open_image(p, n);
 	int rc = db ? image_meta(db, ret_cluster, ret_index) : -EBADMSG;
 
 	(void)sqlite3_close(db);
@@ -357,7 +339,7 @@ int store_image_index(const void *p, size_t n, char ret_cluster[40], uint64_t *r
 static void replace_memory(struct store *s, const void *p, size_t n)
 {
 	sql_close(&s->q);
-	s->q.db = open_image(p, n);
+	s->q.db = store_open_image(p, n);
 	CHECK(s->q.db != NULL);
 	/* A temporary file would hold the state unencrypted. */
 	CHECK(sqlite3_exec(s->q.db, "PRAGMA temp_store=MEMORY", NULL, NULL, NULL) == SQLITE_OK);

@@ -234,12 +234,15 @@ uint32_t store_level(const struct store *s);
 int store_apply(struct store *s, uint64_t index, const void *entry, size_t n,
 		struct store_result *ret) KEDGE_MUST_CHECK;
 
+/* [loop] The same, but the entry is refused without running its commands. So is a client's retry of it. */
+int store_skip(struct store *s, uint64_t index, const void *entry, size_t n, struct store_result *ret) KEDGE_MUST_CHECK;
+
 #define STORE_STABLE (600 * USEC_PER_SEC)
 
 /* [any] How many ends in a row are these, if @vm ends by itself at @wall? */
 uint32_t store_fails_next(const struct store_vm *vm, usec_t wall);
 
-/* [loop] Commit what was applied since the last time. Nothing may be acted on before. */
+/* [loop] Commit what was applied since the last time. */
 void store_commit(struct store *s);
 
 /* [loop] Until store_let_go(), which must come before the loop sleeps, all reads are of one transaction: one that

@@ -2,6 +2,7 @@
  * Which rows were changed. SQLite's pre-update hook reports each, so no change can be forgotten, and the file has
  * nothing of it. */
 #include "store/internal.h"
+#include "store/widths.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -213,14 +214,33 @@ static int compare_table(const void *name, const void *table)
 	return strcmp(name, ((const struct table *)table)->name);
 }
 
-static void change_cb(void *ctx, sqlite3 *db KEDGE_UNUSED, int op, const char *schema, const char *table,
+/* A wider text that an earlier release has stored must not block other changes of its row. */
+static void check_widths(const struct row *r, const char *table)
+{
+	struct sql *q = &r->s->q;
+	size_t n;
+	const struct store_width *w = store_widths(table, &n);
+
+	for (size_t i = 0; i < n && !q->violation[0]; i++) {
+		sqlite3_value *v = NULL;
+
+		CHECK(sqlite3_preupdate_new(q->db, w[i].position, &v) == SQLITE_OK);
+		if ((size_t)sqlite3_value_bytes(v) >= w[i].bytes && alters(r, w[i].position))
+			(void)snprintf(q->violation, sizeof q->violation, "%s.%s has at most %zu bytes", table,
+				       w[i].column, w[i].bytes - 1);
+	}
+}
+
+static void change_cb(void *ctx, sqlite3 *db KEDGE_UNUSED, int op, const char *schema KEDGE_UNUSED, const char *table,
 		      sqlite3_int64 old_rowid KEDGE_UNUSED, sqlite3_int64 new_rowid KEDGE_UNUSED)
 {
 	const struct table *t = bsearch(table, tables, ARRAY_LEN(tables), sizeof *tables, compare_table);
 	struct store *s = ctx;
 	struct row r = {.s = s, .op = op};
 
-	if ((t && !t->on_change) || strcmp(schema, "main") != 0) /* VACUUM fills another one */
+	if (op != SQLITE_DELETE && s->level >= FEATURE_WIDTHS)
+		check_widths(&r, table);
+	if (t && !t->on_change)
 		return;
 	s->stamps.last++;
 	r.key = t ? text_at(&r, t->key) : NULL;
@@ -235,6 +255,7 @@ void store_forget_cached(struct store *s)
 	store_usage_forget(s);
 	s->totals.knows_seeds = s->cache.has_nodes = false;
 	s->cache.pki_stamp = 0;
+	store_forget_ahead(s);
 }
 
 void store_touch_all(struct store *s)
@@ -249,7 +270,6 @@ void store_touch_all(struct store *s)
 void store_watch(struct store *s)
 {
 	(void)sqlite3_preupdate_hook(s->q.db, change_cb, s);
-	store_touch_all(s);
 }
 
 void store_take_touched(struct store *s, enum store_list list, struct store_touched *ret)

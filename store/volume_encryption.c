@@ -16,5 +16,5 @@ void store_apply_volume_encrypt(struct store *s, const struct command_volume_enc
 	else if (v.version != 1)
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s' can be encrypted only at its creation", v.name);
 	else
-		CHECK(sql_run(&s->q, "INSERT OR IGNORE INTO encrypted_volumes VALUES(?)", "s", c->id) == 0);
+		sql_write(&s->q, "INSERT OR IGNORE INTO encrypted_volumes VALUES(?)", "s", c->id);
 }

@@ -21,8 +21,8 @@ size_t store_hosts(struct store *s, struct store_node *ret, size_t max)
 
 void store_timing_create(struct store *s)
 {
-	CHECK(sql_run(&s->q, "CREATE TABLE timing(state INTEGER NOT NULL, version INTEGER NOT NULL)", "") == 0);
-	CHECK(sql_run(&s->q, "INSERT INTO timing VALUES(0,0)", "") == 0);
+	sql_write(&s->q, "CREATE TABLE timing(state INTEGER NOT NULL, version INTEGER NOT NULL)", "");
+	sql_write(&s->q, "INSERT INTO timing VALUES(0,0)", "");
 }
 
 struct command_timing store_timing(struct store *s)
@@ -67,7 +67,6 @@ void store_apply_timing(struct store *s, const struct command_timing *c, struct 
 	}
 	if (!follows(c, &now))
 		return;
-	CHECK(sql_run(&s->q, "UPDATE timing SET state = ?, version = ?", "uu", (uint64_t)c->state, s->entry.index) ==
-	      0);
+	sql_write(&s->q, "UPDATE timing SET state = ?, version = ?", "uu", (uint64_t)c->state, s->entry.index);
 	store_event_add(s, "cluster", "", "%s", events[c->state]);
 }

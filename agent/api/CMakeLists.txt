@@ -65,7 +65,7 @@ kedge_library(api SOURCES ${kinds}
   screen.c
   spec.c
   static_address.c
-  troubles.c
+  troubles.c defects.c
   findings.c
   views.c
   views_image.c

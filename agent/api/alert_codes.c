@@ -105,6 +105,18 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 			 "Kedge.",
 		.remedy = "save /var/lib/kedge/state.db from NAME and from the leader, and report the bug",
 	},
+	[ALERT_STATE_UNREADABLE] = {
+		.code = "state-unreadable", .severity = ALERT_CRITICAL,
+		.cause = "A row of the cluster state has a value that kedged cannot read completely. Its object "
+			 "still exists, but may not behave as defined. This indicates a bug in Kedge.",
+		.remedy = "apply the object's complete definition again, and report the bug with `kedge support-bundle`",
+	},
+	[ALERT_AGENT_CRASHING] = {
+		.code = "agent-crashing", .severity = ALERT_CRITICAL,
+		.cause = "The node's kedged has [crashed three times in a row](../guides/recovery.md#repeated-crashes). "
+			 "This indicates a bug in Kedge, or faulty hardware.",
+		.remedy = "report the backtraces in `journalctl -u kedged` on NAME; `kedge recover` will not help",
+	},
 	[ALERT_HYPERVISOR_NOT_READY] = {
 		.code = "hypervisor-not-ready", .legacy_key = "hypervisor", .severity = ALERT_WARNING,
 		.cause = "libvirt or QEMU is not usable on the node. This is normal for a short time after kedged "

@@ -29,6 +29,10 @@ struct vitals {
 	uint64_t lease_expirations;
 	unsigned sync_ms;
 	bool is_removed;
+	struct crash_loop {
+		bool is_crashing; /* repeatedly */
+		uint64_t entry;   /* of the Raft log, on which it does; 0: on none */
+	} crashes[NODES_MAX + 1]; /* by node */
 };
 
 /* What requests are answered from, and what they set going. All of it must stay.
@@ -90,6 +94,8 @@ struct api {
 	const char *(*peer_problem)(void *ctx, node_id_t node);
 	/* @node may be found at @address. False: it has a link, or is this node. */
 	bool (*hint)(void *ctx, node_id_t node, const char *address);
+	/* On the core loop: see crashes_skip(). */
+	int (*skip_entry)(void *ctx, uint64_t index, bool force, bool dry_run, struct err *e);
 	/* Has @node ever said a word to this one? */
 	bool (*was_heard)(void *ctx, node_id_t node);
 	/* What a round trip to @node takes, where that is too long for the timing profile; else 0. */

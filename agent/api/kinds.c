@@ -2,6 +2,7 @@
  * Finding the operations of a kind, and loading its objects. */
 #include "agent/api/kinds.h"
 #include "agent/api/feature.h"
+#include "store/unreadable.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -63,10 +64,7 @@ const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err 
 
 const struct msgpack_object *kind_open(struct unpack *u, const struct buf *stored)
 {
-	*u = (struct unpack){0};
-	if (stored->len > 0)
-		CHECK(unpack_open(u, stored->data, stored->len) == 0);
-	return u->root;
+	return store_unpack(u, stored);
 }
 
 bool kind_load(struct api *api, const struct kind_ops *ops, const char *name, void *ret)

@@ -28,7 +28,8 @@ int method_node_named(struct api *api, const struct msgpack_object *params, stru
 bool method_node_is_up(struct api *api, node_id_t node);
 
 /* methods_recover.c */
-extern const struct param params_recover[];
+extern const struct param params_recover[], params_skip[];
+int method_recovery_skip(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_recovery_plan(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_recovery_run(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
@@ -39,6 +40,8 @@ int method_recovery_run(struct api *api, const struct msgpack_object *params, st
 	 .change = method_node_evacuate}, \
 	{"recovery.plan", METHOD_NODE, VERB_ADMINISTER, "cluster", .is_strict = true, .read = method_recovery_plan, \
 	 .on_core = true}, \
+	{"recovery.skip", METHOD_NODE, VERB_ADMINISTER, "cluster", params_skip, .is_strict = true, \
+	 .read = method_recovery_skip, .on_core = true}, \
 	{"recovery.run", METHOD_NODE, VERB_ADMINISTER, "cluster", params_recover, .is_strict = true, \
 	 .read = method_recovery_run, \
 	 .on_core = true}

@@ -13,6 +13,13 @@ const struct param params_recover[] = {
 	{0},
 };
 
+const struct param params_skip[] = {
+	{"entry", PARAM_INTEGER, .help = "the Raft log entry that the alert agent-crashing names", .required = true},
+	{"force", PARAM_BOOLEAN, .help = "the unreachable nodes were off before the first crash"},
+	{"dry_run", PARAM_BOOLEAN, .help = "only check that the entry can be skipped"},
+	{0},
+};
+
 static uint64_t other_members(const struct self *self)
 {
 	uint64_t nodes = 0;
@@ -53,6 +60,16 @@ static bool has_quorum(struct api *api)
 	return linked > voters / 2 || self_follows(api->membership, raft.leader);
 }
 
+static uint64_t crashing_nodes(const struct api *api)
+{
+	uint64_t nodes = 0;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if (api->vitals.crashes[node].is_crashing)
+			nodes |= node_set_of(node);
+	return nodes;
+}
+
 /* PROTO_E_NOT_YET: it is too early to tell. */
 static int check(struct api *api, struct err *e)
 {
@@ -61,6 +78,10 @@ static int check(struct api *api, struct err *e)
 	if (!self || self->removed)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "recover: this node is a witness or was removed; run the command on another node");
+	if (crashing_nodes(api) && !(other_members(self) & ~self_reachable(self) & ~crashing_nodes(api)))
+		return err_set(e, PROTO_E_CONFLICT,
+			       "recover: this will not help, because no node is lost and kedged crashes repeatedly; "
+			       "see `kedge status`");
 	if (has_quorum(api))
 		return err_set(
 			e, PROTO_E_CONFLICT,
@@ -116,6 +137,7 @@ static void pack_members(struct api *api, struct pack *p, uint64_t survivors)
 	pack_nodes(api, p, "survivors", survivors);
 	pack_nodes(api, p, "lost", all & ~survivors & ~witnesses);
 	pack_nodes(api, p, "may_be_locked", encrypted & ~survivors);
+	pack_nodes(api, p, "crashing", crashing_nodes(api));
 	pack_nodes(api, p, "witnesses", witnesses);
 	pack_key(p, "survivor_ids");
 	pack_array(p);
@@ -292,6 +314,27 @@ int method_recovery_run(struct api *api, const struct msgpack_object *params, st
 		return rc;
 	pack_map(out);
 	pack_kv_bool(out, "done", is_done);
+	pack_end(out);
+	return 0;
+}
+
+int method_recovery_skip(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	bool force = false, dry_run = false;
+	uint64_t entry = 0;
+	int rc;
+
+	(void)unpack_u64(unpack_key(params, "entry"), &entry);
+	(void)unpack_bool(unpack_key(params, "force"), &force);
+	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
+	rc = api->skip_entry(api->ctx, entry, force, dry_run, e);
+	if (rc < 0)
+		return rc;
+	if (!dry_run)
+		log_warning("%s requested skipping Raft log entry %llu", api->caller->name, (unsigned long long)entry);
+	pack_map(out);
+	pack_kv_u64(out, "entry", entry);
+	pack_kv_bool(out, "skipped", !dry_run);
 	pack_end(out);
 	return 0;
 }

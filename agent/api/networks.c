@@ -8,6 +8,7 @@
 #include "agent/api/firewall.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
+#include "store/unreadable.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -109,7 +110,7 @@ static void read_spec(struct store *store, const char *network, struct network_s
 	struct unpack u = {0};
 
 	if (store_spec(store, "network", network, &note))
-		CHECK(unpack_open(&u, note.data, note.len) == 0);
+		(void)store_unpack(&u, &note);
 	*ret = (struct network_spec){0};
 	note_read(&network_kind, u.root, ret);
 	unpack_free(&u);
@@ -452,7 +453,7 @@ size_t networks_given_to(struct store *store, const char *vm, struct lan_given r
 	size_t n = 0;
 
 	if (store_vm(store, vm, &row) && store_spec(store, "vm", vm, &note))
-		CHECK(unpack_open(&u, note.data, note.len) == 0);
+		(void)store_unpack(&u, &note);
 	for (size_t i = 0; i < VM_CARDS_MAX && (nic = unpack_at(unpack_key(u.root, "networks"), i)); i++) {
 		struct lan_given g = {0};
 		uint64_t slot = 0;

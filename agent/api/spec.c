@@ -7,6 +7,7 @@
 #include "agent/api/hotplug.h"
 
 #include "proto/resource/resource.h"
+#include "store/unreadable.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,7 +30,7 @@ int spec_note(const struct kind *k, const struct buf *old, const struct msgpack_
 	int rc;
 
 	if (old->len > 0)
-		CHECK(unpack_open(&u, old->data, old->len) == 0);
+		(void)store_unpack(&u, old);
 	rc = note_make(k, u.root, doc, ret, m);
 	unpack_free(&u);
 	return rc;
@@ -41,7 +42,7 @@ void spec_show(struct api *api, const struct kind *k, const char *name, struct p
 	struct buf note = {0};
 
 	if (store_spec(api->store, kind_name(k), name, &note))
-		CHECK(unpack_open(&u, note.data, note.len) == 0);
+		(void)store_unpack(&u, &note);
 	note_show(k, u.root, p);
 	unpack_free(&u);
 	buf_free(&note);
@@ -59,7 +60,7 @@ static void read_note(struct store *store, const struct kind *k, const char *nam
 	if (!doc || spec_note(k, &old, doc, &new, &m) < 0)
 		buf_append(&new, old.data, old.len);
 	if (new.len > 0)
-		CHECK(unpack_open(&u, new.data, new.len) == 0);
+		(void)store_unpack(&u, &new);
 	note_read(k, u.root, spec);
 	unpack_free(&u);
 	buf_free(&old);

@@ -3,6 +3,7 @@
 #include "agent/api/troubles.h"
 
 #include "agent/api/certs.h"
+#include "agent/api/defects.h"
 #include "agent/api/feature.h"
 #include "agent/api/findings.h"
 #include "agent/api/hotplug.h"
@@ -171,7 +172,7 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 	view_look_at(l->api, node, raft, &v);
 	if (node->leaving)
 		trouble_add(l, &core_alerts[ALERT_NODE_LEAVING], node->name, "node %s is being removed", node->name);
-	if (store_node_is_off(node))
+	if (store_node_is_off(node) || l->api->vitals.crashes[node->node].is_crashing)
 		return;
 	if (strcmp(v.state, "up") != 0 && strcmp(v.state, "draining") != 0) {
 		silent_node(l, node, &v);
@@ -471,6 +472,7 @@ static void find_all(struct trouble_list *l)
 	struct consensus_view raft;
 
 	consensus_view(api->consensus, &raft);
+	defects_find_alerts(l);
 	for (size_t i = 0; i < n_nodes; i++)
 		find_of_node(l, &nodes[i], &raft);
 	find_of_links(l, nodes, n_nodes);

@@ -178,7 +178,10 @@ static void ask_engine(const struct marks *m, struct mark *k, usec_t now)
 
 	if (k->step == FINISHED)
 		return;
-	CHECK(n <= VM_DISKS_MAX);
+	if (n > VM_DISKS_MAX) {
+		fail(k, -E2BIG, "the VM has too many disks; detach one");
+		return;
+	}
 	result->id = random_u64() | 1;
 	result->wall = clock_cluster();
 	result->n_disks = n;

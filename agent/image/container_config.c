@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Writes a container's settings as records KEY=VALUE, each with a terminator. */
 #include "agent/image/container_config.h"
+#include "store/unreadable.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,7 +29,7 @@ static void add_secret(struct store *store, const struct container_pair *entry, 
 	struct unpack u = {0};
 
 	if (store_resource_part(store, "secret", name, RESOURCE_SECRET, &stored))
-		CHECK(unpack_open(&u, stored.data, stored.len) == 0);
+		(void)store_unpack(&u, &stored);
 	(void)unpack_str(unpack_key(u.root, "value"), value, FIELD_LINES_BYTES_MAX + 1);
 	buf_printf(ret, "%s=%.*s=%s", name == entry->text ? "secret" : "env", (int)strcspn(entry->text, "="),
 		   entry->text, value);

@@ -63,6 +63,8 @@ struct node_env {
 	void (*vm_fails_over)(void *ctx, const struct store_vm *vm, node_id_t to, usec_t wall, usec_t waited);
 	/* On a draining node: may @vm still leave by live migration? Otherwise it is shut down. May be NULL: never. */
 	bool (*vm_may_migrate)(void *ctx, const struct store_vm *vm);
+	/* Should planning wait for the next turn, which then follows immediately? May be NULL: never. */
+	bool (*defers_plan)(void *ctx);
 };
 
 struct node_config {

@@ -559,7 +559,8 @@ void node_leader_step(struct node *n, const struct consensus_view *raft)
 	if (!n->leader.barrier_done) /* L5 */
 		return;
 	node_timing_settle(n, raft);
-	if (now_of(n) >= n->next_plan && now_of(n) >= n->plan_rests_until)
+	if (now_of(n) >= n->next_plan && now_of(n) >= n->plan_rests_until &&
+	    !(n->env.defers_plan && n->env.defers_plan(n->env.ctx)))
 		moves_step(n, raft);
 	node_drain_leader_step(n, raft);
 	if (now_of(n) < n->next_members)

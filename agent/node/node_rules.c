@@ -4,6 +4,7 @@
 
 #include "agent/node/profiles.h"
 #include "proto/resource/resource.h"
+#include "store/unreadable.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -112,7 +113,7 @@ static void read_spec(const struct node *n, const struct kind *k, const char *na
 	struct unpack u = {0};
 	bool is_stored = store_level(n->config.store) >= FEATURE_PLACEMENT &&
 			 store_resource_part(n->config.store, k->name, name, RESOURCE_SPEC, &packed) &&
-			 unpack_open(&u, packed.data, packed.len) == 0;
+			 store_unpack(&u, &packed);
 
 	if (k == &vm_kind)
 		placement_read(is_stored ? u.root : NULL, ret);

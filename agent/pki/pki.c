@@ -120,7 +120,8 @@ static void follow_store(struct pki *p)
 	if (!is_current && (p->record.revision == 0 || revision < p->record.revision))
 		return;
 	store_pki(p->links.store, &record);
-	pki_adopt(p, &record);
+	if (record.revision)
+		pki_adopt(p, &record);
 }
 
 /* ---- the worker ---- */

@@ -9,6 +9,7 @@
 #include "features/audit/kinds/audit_target.h"
 #include "features/audit/worker/syslog.h"
 #include "proto/resource/resource.h"
+#include "store/unreadable.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -236,7 +237,7 @@ static void add(struct audit *a, const char *name)
 	(void)snprintf(t->path, sizeof t->path, "%s/forwarded-%s", a->dir, t->name);
 	(void)store_resource(a->config.store, AUDIT_TARGET_KIND, name, &t->row);
 	if (store_spec(a->config.store, AUDIT_TARGET_KIND, name, &spec))
-		CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+		(void)store_unpack(&u, &spec);
 	note_read(kind_named(AUDIT_TARGET_KIND), u.root, &t->spec);
 	unpack_free(&u);
 	buf_free(&spec);

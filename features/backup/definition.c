@@ -2,6 +2,7 @@
  * The definition of a VM inside a point: {version, uuid, mac, machine, site, vm}, where `vm` is a document in the flat
  * shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
 #include "features/backup/internal.h"
+#include "store/unreadable.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -47,7 +48,7 @@ const struct msgpack_object *definition_open_spec(struct store *store, const cha
 						  struct buf *stored, struct unpack *u)
 {
 	if (store_spec(store, kind, name, stored))
-		CHECK(unpack_open(u, stored->data, stored->len) == 0);
+		(void)store_unpack(u, stored);
 	return u->root;
 }
 

@@ -7,6 +7,7 @@
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
+#include "store/unreadable.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -39,7 +40,7 @@ static void read_secret(struct store *store, const char *kind, const char *name,
 	struct unpack u = {0};
 
 	if (store_resource_part(store, kind, name, RESOURCE_SECRET, &stored))
-		CHECK(unpack_open(&u, stored.data, stored.len) == 0);
+		(void)store_unpack(&u, &stored);
 	(void)unpack_str(unpack_key(u.root, field), ret, size);
 	unpack_free(&u);
 	buf_free(&stored);
@@ -50,9 +51,10 @@ static bool load_target(struct store *store, const char *name, struct backup_tar
 	struct buf spec = {0};
 	struct unpack u;
 
-	if (!store_spec(store, BACKUP_TARGET_KIND, name, &spec))
+	if (!store_spec_is_readable(store, BACKUP_TARGET_KIND, name) ||
+	    !store_spec(store, BACKUP_TARGET_KIND, name, &spec))
 		return false;
-	CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+	(void)store_unpack(&u, &spec);
 	note_read(&backup_target_kind, u.root, ret);
 	unpack_free(&u);
 	buf_free(&spec);

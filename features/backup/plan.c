@@ -3,6 +3,7 @@
 #include "features/backup/plan.h"
 
 #include "base/backoff.h"
+#include "store/unreadable.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -25,13 +26,16 @@ static void load_policies(struct backup_plan *plan, struct store *store)
 
 	free(plan->policies);
 	plan->n_policies = store_resource_names(store, BACKUP_POLICY_KIND, "", names, BACKUP_POLICIES_MAX);
+	for (size_t i = 0; i < plan->n_policies; i++)
+		if (!store_spec_is_readable(store, BACKUP_POLICY_KIND, names[i]))
+			plan->n_policies = 0; /* the others would prune the points that it keeps */
 	plan->policies = plan->n_policies ? xcalloc(plan->n_policies, sizeof *plan->policies) : NULL;
 	for (size_t i = 0; i < plan->n_policies; i++) {
 		struct buf spec = {0};
 		struct unpack u = {0};
 
 		if (store_spec(store, BACKUP_POLICY_KIND, names[i], &spec))
-			CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+			(void)store_unpack(&u, &spec);
 		note_read(&backup_policy_kind, u.root, &plan->policies[i]);
 		memcpy(plan->policies[i].name, names[i], NAME_BYTES_MAX);
 		unpack_free(&u);
@@ -115,8 +119,8 @@ static void match_vm(struct backup_plan *plan, struct store *store, const struct
 	struct buf spec = {0};
 	struct unpack u = {0};
 
-	if ((needs_labels || may_be_drill) && store_spec(store, "vm", vm->spec.name, &spec))
-		CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+	if ((needs_labels || may_be_drill) && store_spec(store, "vm", vm->spec.name, &spec) && !store_unpack(&u, &spec))
+		is_active = false;
 	labels = unpack_key(u.root, "labels");
 	for (size_t i = 0; i < plan->n_policies && !(may_be_drill && unpack_key(labels, BACKUP_DRILL_LABEL)); i++) {
 		plan->labels_match |= (uint32_t)has_labels(&plan->policies[i], labels) << i;

@@ -5,6 +5,7 @@
 #include "base/codec.h"
 #include "features/encryption/seal.h"
 #include "store/store.h"
+#include "store/unreadable.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -17,10 +18,11 @@ bool encryption_policy_load(struct store *store, struct encryption_policy_spec *
 	struct unpack u;
 
 	if (store_level(store) < FEATURE_ENCRYPTION ||
+	    !store_spec_is_readable(store, ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME) ||
 	    !store_resource_part(store, ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME, RESOURCE_SPEC, &stored))
 		return false;
 	*ret = (struct encryption_policy_spec){.name = ENCRYPTION_POLICY_NAME};
-	CHECK(unpack_open(&u, stored.data, stored.len) == 0);
+	(void)store_unpack(&u, &stored);
 	note_read(&encryption_policy_kind, u.root, ret);
 	unpack_free(&u);
 	buf_free(&stored);

@@ -8,6 +8,7 @@
 #include "features/metrics/kinds/metrics_target.h"
 #include "features/metrics/worker/push.h"
 #include "proto/resource/resource.h"
+#include "store/unreadable.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -241,7 +242,7 @@ static void target_add(struct metrics *m, const char *name, uint64_t revision)
 	memcpy(t->status.name, name, sizeof t->status.name);
 	t->revision = revision;
 	if (store_spec(m->config.store, METRICS_TARGET_KIND, name, &spec))
-		CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+		(void)store_unpack(&u, &spec);
 	note_read(kind_named(METRICS_TARGET_KIND), u.root, &t->spec);
 	unpack_free(&u);
 	buf_free(&spec);

@@ -114,6 +114,7 @@ static const char *const summaries[][2] = {
 	{"node.evacuate", "Move the node's replicas and images to other nodes"},
 	{"node.removal", "Read what remains to be done before the running node can be removed"},
 	{"recovery.plan", "Read what a recovery from a lost majority would lose"},
+	{"recovery.skip", "Discard a change on which kedged crashes"},
 	{"recovery.run", "Recover from a lost majority (may lose data)"},
 	{"node.fence_ack", "Confirm that the node is powered off"},
 	{"node.address", "Give the receiving node the new address of this node"},

@@ -147,6 +147,19 @@ static void open_store(struct host *h)
 		CHECK(store_restore(h->store, h->disk.image, h->disk.image_n) == 0);
 }
 
+/* L59: in every third history, the store sometimes stands still for as long as a large entry takes. */
+static enum consensus_admission admit_cb(void *host, uint64_t index, const void *entry KEDGE_UNUSED,
+					 size_t n KEDGE_UNUSED)
+{
+	struct host *h = host;
+	struct world *w = world_of(host);
+
+	if (index != h->lagging_index && sim_chance(w, 50))
+		h->lags_until = w->now + sim_random(w, 400 * USEC_PER_MS);
+	h->lagging_index = index;
+	return w->now < h->lags_until && !w->healing ? CONSENSUS_LATER : CONSENSUS_APPLY;
+}
+
 static void open_consensus(struct world *w, struct host *h, bool found)
 {
 	struct consensus_config config = {
@@ -159,6 +172,7 @@ static void open_consensus(struct world *w, struct host *h, bool found)
 	config.ca_key = w->witness && !config.is_witness ? &sim_ca_key : NULL;
 	cb.is_witness = sim_is_witness;
 	cb.applied = sim_service_applied;
+	cb.admit = w->seed % 3 == 2 ? admit_cb : NULL;
 	config.server = w->folders ? h->folder.self->server : 0;
 	h->io = sim_io_new(w, h->id);
 	CHECK(consensus_open_on(&config, &cb, h->io, sim_io_free, &h->consensus, &e) == 0);
@@ -367,6 +381,7 @@ void sim_turn(struct world *w, unsigned node)
 {
 	struct host *h = &w->hosts[node];
 
+	consensus_begin(h->consensus);
 	consensus_step(h->consensus);
 	node_step(h->node);
 	sim_migrations_turn(w, h);
@@ -376,6 +391,7 @@ void sim_turn(struct world *w, unsigned node)
 	sim_check_copy(w, node);
 	sim_check_agreement(w, node);
 	sim_service_turn(h);
+	consensus_end(h->consensus);
 }
 
 /* ---- guard ---- */

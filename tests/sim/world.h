@@ -121,6 +121,8 @@ struct host {
 	struct node *node;
 	struct sim_service *service; /* may be NULL */
 	bool in_turn;
+	uint64_t lagging_index;
+	usec_t lags_until;
 	uint64_t saving_seq;
 
 	bool guard_up;

@@ -168,7 +168,9 @@ static int open_node(struct fixture *f, struct err *e)
 static void turn(struct fixture *f)
 {
 	(void)uv_run(&f->loop, UV_RUN_ONCE);
+	consensus_begin(f->c);
 	consensus_step(f->c);
+	consensus_end(f->c);
 }
 
 static void turn_until(struct fixture *f, const int *count, int wanted)
@@ -419,6 +421,7 @@ static void send_snapshot(struct fixture *f, size_t bytes)
 	f->c->got_term = 7;
 	post(f, &m, told_cb);
 	f->c->got_term = 0;
+	consensus_begin(f->c);
 	raft_configuration_close(&m.install_snapshot.conf);
 	free(data);
 }
@@ -466,8 +469,8 @@ static void a_big_snapshot_lets_others_pass(void **state)
 	f->room = 1;
 	post(f, &vote, told_cb);
 	f->room = ROOM_ALL;
-	consensus_step(f->c);
-	consensus_step(f->c);
+	for (unsigned i = 0; i < (4u << 20) / SNAPSHOT_CHUNK_BYTES; i++)
+		consensus_step(f->c);
 	assert_int_equal(f->told, 2);
 	f->c->recv = record;
 	for (size_t i = 0; i < f->n_frames; i++) {

@@ -2,6 +2,7 @@
  * Reads recovery plans and the state of their VMs from the store. */
 #include "features/backup/site/site.h"
 #include "features/backup/kinds/recovery_plan.h"
+#include "store/unreadable.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +23,7 @@ bool site_plans_refresh(struct site_plans *plans, struct store *store)
 		struct unpack u = {0};
 
 		if (store_spec(store, SITE_PLAN_KIND, names[i], &spec))
-			CHECK(unpack_open(&u, spec.data, spec.len) == 0);
+			(void)store_unpack(&u, &spec);
 		note_read(&recovery_plan_kind, u.root, &plans->v[i]);
 		memcpy(plans->v[i].name, names[i], NAME_BYTES_MAX);
 		unpack_free(&u);

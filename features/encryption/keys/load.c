@@ -3,6 +3,7 @@
 #include "features/encryption/keys/keys.h"
 
 #include "store/store.h"
+#include "store/unreadable.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -14,10 +15,11 @@ static bool read_spec(struct store *store, const char *name, struct key_provider
 {
 	struct buf stored = {0};
 	struct unpack u = {0};
-	bool found = store_resource_part(store, KEY_PROVIDER_KIND, name, RESOURCE_SPEC, &stored);
+	bool found = store_spec_is_readable(store, KEY_PROVIDER_KIND, name) &&
+		     store_resource_part(store, KEY_PROVIDER_KIND, name, RESOURCE_SPEC, &stored);
 
 	if (found) {
-		CHECK(unpack_open(&u, stored.data, stored.len) == 0);
+		(void)store_unpack(&u, &stored);
 		note_read(&key_provider_kind, u.root, ret);
 	}
 	unpack_free(&u);
@@ -34,7 +36,7 @@ static int read_credential(struct store *store, const char *secret, char ret[KEY
 	bool is_valid;
 
 	if (store_resource_part(store, secret_kind.name, secret, RESOURCE_SECRET, &stored))
-		CHECK(unpack_open(&u, stored.data, stored.len) == 0);
+		(void)store_unpack(&u, &stored);
 	(void)unpack_str(unpack_key(u.root, "value"), ret, KEYS_CREDENTIAL_BYTES_MAX);
 	unpack_free(&u);
 	keys_buf_wipe(&stored);

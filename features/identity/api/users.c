@@ -12,6 +12,7 @@
 #include "features/identity/api/role_grants.h"
 #include "features/identity/api/shared_sessions.h"
 #include "features/identity/auth/auth.h"
+#include "store/unreadable.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -114,7 +115,8 @@ static bool load_user(struct api *api, const char *name, struct principal *ret)
 {
 	struct user_spec user;
 
-	if (!kind_load(api, &user_ops, name, &user) || user.disabled)
+	if (!kind_load(api, &user_ops, name, &user) || user.disabled ||
+	    !store_spec_is_readable(api->store, user_ops.kind->name, name))
 		return false;
 	ret->role = NET_ROLE_MEMBER;
 	text_fit(ret->name, sizeof ret->name, name);

@@ -8,6 +8,7 @@
 #include "features/balancer/api/services.h"
 #include "features/sets/api/feature.h"
 #include "features/sets/kinds/vm_set.h"
+#include "store/unreadable.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -354,9 +355,9 @@ void vm_sets_step(struct api *api)
 		memset(sets, 0, sizeof *sets);
 		sets->term = api->controllers->term;
 	}
-	if (store_resource_names(api->store, VM_SET_KIND, sets->cursor, name, 1) > 0)
-		visit(api, name[0]);
-	else
+	if (store_resource_names(api->store, VM_SET_KIND, sets->cursor, name, 1) == 0)
 		sets->next = clock_boottime() + ROUND_PAUSE;
+	else if (store_spec_is_readable(api->store, VM_SET_KIND, name[0]))
+		visit(api, name[0]);
 	memcpy(sets->cursor, name[0], sizeof sets->cursor);
 }

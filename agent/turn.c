@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Keeps the iterations of the core loop short. One that has used its CPU time leaves further entries and other large
+ * work to the next, which follows immediately. Leases and heartbeats are served in each. */
+#include "agent/agent.h"
+
+#include <time.h>
+
+#define CPU_TIME      (8 * USEC_PER_MS)
+#define DEFERRALS_MAX 4
+
+static usec_t cpu_time(void)
+{
+	struct timespec t;
+
+	CHECK(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0);
+	return (usec_t)t.tv_sec * USEC_PER_SEC + (usec_t)t.tv_nsec / 1000;
+}
+
+static bool is_long(const struct turn *t)
+{
+	return t->began && cpu_time() - t->began >= CPU_TIME;
+}
+
+bool turn_admits_entry(const struct agent *agent)
+{
+	const struct turn *t = &agent->turn;
+
+	return t->deferrals == 0 && (store_applied(agent->store) == t->applied || !is_long(t));
+}
+
+bool turn_defers(struct agent *agent)
+{
+	struct turn *t = &agent->turn;
+
+	t->is_incomplete |= t->deferrals < DEFERRALS_MAX && is_long(t);
+	return t->is_incomplete;
+}
+
+/* Entries count as survived, and are committed, only when all the work that follows from them is done (K1). */
+void turn_end(struct agent *agent)
+{
+	struct turn *t = &agent->turn;
+
+	t->deferrals = t->is_incomplete ? t->deferrals + 1 : 0;
+	t->is_incomplete = false;
+	t->applied = store_applied(agent->store);
+	if (t->deferrals > 0) {
+		CHECK(uv_async_send(&agent->wake) == 0);
+	} else {
+		crashes_step(agent);
+		consensus_end(agent->consensus);
+	}
+	t->began = cpu_time();
+}
