@@ -365,6 +365,7 @@ static int wait_for_level(const struct args *args, uint32_t level, uint32_t *kno
 		if (tries > 0)
 			(void)poll(NULL, 0, LEVEL_PAUSE_MS);
 		ask_begin(&p, &params);
+		pack_kv_bool(&p, "level_only", true);
 		rc = ask_read(args, "status", &p, &answer, e);
 		*known = (uint32_t)number_of(answer.result, "level");
 		rpc_free(&answer);

@@ -14,7 +14,7 @@
 const struct command *commands;
 size_t n_commands;
 
-static int ask_page(const struct args *args, const char *method, const char *kind, const char *after,
+static int ask_page(const struct args *args, const char *method, const char *kind, const char *after, const char *label,
 		    struct rpc_answer *ret, struct err *e)
 {
 	struct buf params = {0};
@@ -23,6 +23,8 @@ static int ask_page(const struct args *args, const char *method, const char *kin
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "kind", kind);
 	pack_kv_str(&p, "after", after);
+	if (label)
+		pack_kv_str(&p, "label", label);
 	pack_kv_u64(&p, "limit", PAGE_OBJECTS);
 	return ask_read(args, method, &p, ret, e);
 }
@@ -41,7 +43,12 @@ int ask_all_pages(const struct args *args, const char *method, const char *kind,
 		struct rpc_answer page = {0};
 		const struct msgpack_object *items;
 
-		rc = ask_page(args, method, kind, after, &page, e);
+		rc = ask_page(args, method, kind, after, args->n_labels ? args->labels[0] : NULL, &page, e);
+		if (rc == PROTO_E_INVALID && args->n_labels) { /* earlier releases cannot filter */
+			rpc_free(&page);
+			*e = (struct err){0};
+			rc = ask_page(args, method, kind, after, NULL, &page, e);
+		}
 		items = unpack_key(page.result, key);
 		for (size_t i = 0; unpack_at(items, i); i++)
 			if (labels_match(args, unpack_key(unpack_at(items, i), "spec")))

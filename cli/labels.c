@@ -2,24 +2,15 @@
  * `--label`: of a list only what has the labels. */
 #include "cli/command.h"
 
+#include "proto/resource/label.h"
+
 #include <stdio.h>
 #include <string.h>
-
-/* "shop=12", or "shop" whatever its text is. */
-static bool has(const struct msgpack_object *item, const char *wanted)
-{
-	size_t n = strcspn(wanted, "=");
-	char name[NAME_BYTES_MAX + 1], text[NAME_BYTES_MAX];
-
-	(void)snprintf(name, sizeof name, "%.*s", (int)n, wanted);
-	return unpack_str(unpack_key(unpack_key(item, "labels"), name), text, sizeof text) &&
-	       (wanted[n] == '\0' || strcmp(text, wanted + n + 1) == 0);
-}
 
 bool labels_match(const struct args *args, const struct msgpack_object *item)
 {
 	for (size_t i = 0; i < args->n_labels; i++)
-		if (!has(item, args->labels[i]))
+		if (!label_selects(args->labels[i], item))
 			return false;
 	return true;
 }

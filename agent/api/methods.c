@@ -58,10 +58,20 @@ static uint64_t get_number(const struct msgpack_object *params, const char *key,
 
 /* ---- reads ---- */
 
+static const struct param params_status[] = {
+	{"level_only", PARAM_BOOLEAN, .help = "all but the cluster feature level may be omitted"},
+	{0},
+};
+
 static int status(struct api *api, const struct msgpack_object *params, struct listing *l, struct err *e)
 {
 	(void)e;
-	return view_status(api, l, get_flag(params, "stale"), true) ? 0 : METHOD_GOES_ON;
+	if (!get_flag(params, "level_only"))
+		return view_status(api, l, get_flag(params, "stale"), true) ? 0 : METHOD_GOES_ON;
+	pack_map(&l->p);
+	pack_kv_u64(&l->p, "level", store_level(api->store));
+	pack_end(&l->p);
+	return 0;
 }
 
 static int node_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
@@ -477,7 +487,7 @@ static int vm_answers(struct api *api, const struct msgpack_object *params, stru
 /* ---- the table ---- */
 
 const struct method core_methods[] = {
-	{"status", METHOD_STATUS, VERB_READ, "cluster", .list = status, .scope = SCOPE_FILTERED},
+	{"status", METHOD_STATUS, VERB_READ, "cluster", params_status, .list = status, .scope = SCOPE_FILTERED},
 	{"api.describe", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_describe,
 	 .scope = SCOPE_FILTERED},
 	{"resource.get", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_get,

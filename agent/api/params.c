@@ -112,9 +112,7 @@ const struct param params_object[] = {
 };
 
 const struct param params_list[] = {
-	{KIND},
-	{AFTER},
-	{LIMIT},
+	{KIND}, {"label", PARAM_STRING, .help = "only objects with this label: NAME or NAME=VALUE"}, {AFTER}, {LIMIT},
 	{0},
 };
 

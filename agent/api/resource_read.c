@@ -6,6 +6,7 @@
 #include "agent/api/list_cache.h"
 #include "agent/api/readiness.h"
 #include "agent/api/scope.h"
+#include "proto/resource/label.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -182,6 +183,18 @@ static bool is_listed(struct api *api, const struct kind_ops *ops, const char *n
 	return scope_shows(api, api->caller, ops->kind->name, name);
 }
 
+/* Much cheaper than loading the object. */
+static bool has_label(struct api *api, const char *kind, const char *name, const char *label)
+{
+	struct buf stored = {0};
+	struct unpack u = {0};
+	bool has = store_spec(api->store, kind, name, &stored) && label_selects(label, kind_open(&u, &stored));
+
+	unpack_free(&u);
+	buf_free(&stored);
+	return has;
+}
+
 static void begin_page(const struct format *format, struct listing *l)
 {
 	pack_map(&l->p);
@@ -198,7 +211,7 @@ static int end_page(struct listing *l, const char *next)
 }
 
 static int fill_page(struct api *api, const struct kind_ops *ops, const struct format *format, uint64_t limit,
-		     struct listing *l, struct err *e)
+		     const char *label, struct listing *l, struct err *e)
 {
 	char names[32][NAME_BYTES_MAX];
 
@@ -212,7 +225,8 @@ static int fill_page(struct api *api, const struct kind_ops *ops, const struct f
 		/* A full page ends right after its last object, so `next` is never a hidden name. */
 		if (limit && (l->next >= limit || l->p.out->len >= PAGE_BYTES))
 			return end_page(l, l->after);
-		if (is_listed(api, ops, names[i], format))
+		if (is_listed(api, ops, names[i], format) &&
+		    (!label[0] || has_label(api, ops->kind->name, names[i], label)))
 			l->next += pack_listed(api, ops, names[i], format, &l->p);
 		memcpy(l->after, names[i], sizeof l->after);
 		if (l->p.out->len >= FRAME_BYTES_MAX)
@@ -229,17 +243,20 @@ static int list(struct api *api, const struct msgpack_object *params, const stru
 	const struct msgpack_object *after = unpack_key(params, "after");
 	const struct kind_ops *ops = kind_ops_of(params, e);
 	uint64_t limit = format->limit;
+	char label[2 * NAME_BYTES_MAX] = "";
 
 	if (!ops || scope_check_in(api->caller, VERB_READ, ops->kind->name, NULL, e) < 0)
 		return e->code;
 	if (unpack_u64(unpack_key(params, "limit"), &limit) && limit == 0)
 		return err_set(e, PROTO_E_INVALID, "limit must be at least 1");
+	if (unpack_key(params, "label") && !unpack_str(unpack_key(params, "label"), label, sizeof label))
+		return err_set(e, PROTO_E_INVALID, "label must be NAME or NAME=VALUE");
 	if (l->p.out->len == 0) {
 		if (after && !unpack_str(after, l->after, sizeof l->after))
 			return err_set(e, PROTO_E_INVALID, "after must be the value of 'next' from the previous page");
 		begin_page(format, l);
 	}
-	return fill_page(api, ops, format, limit, l, e);
+	return fill_page(api, ops, format, limit, label, l, e);
 }
 
 int resource_get(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)

@@ -101,6 +101,17 @@ static void find_selector(struct api *api, const struct condition *c, const stru
 	}
 }
 
+static void begin_document(const struct policy_object *o, struct buf *ret)
+{
+	struct pack p = {.out = ret};
+
+	if (ret->len > 0)
+		return;
+	pack_map(&p);
+	shape_pack(o->kind, o->spec, false, &p);
+	pack_end(&p);
+}
+
 static bool fill(struct api *api, const struct policy_object *o, struct fix *f)
 {
 	const struct policies *all = policies_of(api);
@@ -111,6 +122,7 @@ static bool fill(struct api *api, const struct policy_object *o, struct fix *f)
 
 		if (!supplies(p, o) || (f->policy ? f->policy[0] && strcmp(f->policy, p->name) != 0 : !p->auto_fix))
 			continue;
+		begin_document(o, &f->document);
 		for (const struct condition *c = p->conditions; c < p->conditions + p->n_conditions; c++) {
 			enum policy_fix fix =
 				is_overruled(all, i, c->field, o) ? FIX_NEEDLESS : policy_fix(c, o, &f->document);
@@ -163,13 +175,8 @@ static void find_fix(struct api *api, const struct resource_key *key, struct fix
 	void *spec = xcalloc(1, ops->kind->size);
 	const struct policy_object o = policies_load(api, ops, key->name, &f->row, spec);
 	struct resource_key *owner = &f->row.owner;
-	struct pack p = {.out = &f->document};
-	bool is_filled;
+	bool is_filled = o.spec && is_candidate(api, ops, key->name) && fill(api, &o, f);
 
-	pack_map(&p);
-	shape_pack(ops->kind, spec, false, &p);
-	pack_end(&p);
-	is_filled = is_candidate(api, ops, key->name) && fill(api, &o, f);
 	if (is_filled)
 		find_source(api, key, owner);
 	if (is_filled && owner->kind[0])

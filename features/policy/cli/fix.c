@@ -1,36 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `kedge compliance fix`. Each object is a change of its own, so a refusal does not hold up the others. */
+ * `kedge compliance fix`. Objects are changed in batches, because each log entry makes the nodes look at all VMs.
+ * A refused batch is repeated object by object, so a refusal does not hold up the others. */
 #include "features/policy/cli/compliance.h"
 
 #include "cli/apply_outcome.h"
 
 #include <stdio.h>
 
+#define BATCH_MAX 32
+
 struct round {
 	const struct args *args;
 	bool dry_run;
-	struct pack accepted, report; /* open arrays */
+	struct pack accepted, report; /* open arrays; @accepted has pairs of a fix and the result of its dry run */
 	size_t n_accepted, n_refused;
 };
 
-static void pack_single(struct pack *p, const char *key, const struct msgpack_object *item)
+static void pack_each(struct pack *p, const char *key, const struct msgpack_object *const *fixes, size_t n,
+		      const char *part)
 {
 	pack_key(p, key);
 	pack_array(p);
-	pack_copy(p, item);
+	for (size_t i = 0; i < n; i++)
+		pack_copy(p, unpack_key(fixes[i], part));
 	pack_end(p);
 }
 
-static int submit(const struct args *args, const struct msgpack_object *fix, bool dry_run, struct rpc_answer *ret,
-		  struct err *e)
+static int submit(const struct args *args, const struct msgpack_object *const *fixes, size_t n, bool dry_run,
+		  struct rpc_answer *ret, struct err *e)
 {
 	struct buf params = {0};
 	struct pack p;
 
 	ask_begin(&p, &params);
 	pack_kv_bool(&p, "dry_run", dry_run);
-	pack_single(&p, "preconditions", unpack_key(fix, "object"));
-	pack_single(&p, "documents", unpack_key(fix, "document"));
+	pack_each(&p, "preconditions", fixes, n, "object");
+	pack_each(&p, "documents", fixes, n, "document");
 	return ask_change(args, "resource.apply", &p, ret, e);
 }
 
@@ -58,7 +63,7 @@ static void try_fix(struct round *r, const struct msgpack_object *fix)
 {
 	struct rpc_answer answer = {0};
 	struct err e = {0};
-	bool is_accepted = unpack_key(fix, "document") && submit(r->args, fix, r->dry_run, &answer, &e) == 0;
+	bool is_accepted = unpack_key(fix, "document") && submit(r->args, &fix, 1, r->dry_run, &answer, &e) == 0;
 
 	if (is_accepted || !unpack_key(fix, "document"))
 		(void)text_of(fix, "note", e.text, sizeof e.text);
@@ -66,7 +71,10 @@ static void try_fix(struct round *r, const struct msgpack_object *fix)
 		r->n_refused++;
 	r->n_accepted += is_accepted;
 	if (is_accepted && r->dry_run) {
+		pack_array(&r->accepted);
 		pack_copy(&r->accepted, fix);
+		pack_copy(&r->accepted, answer.result);
+		pack_end(&r->accepted);
 		if (!r->args->json)
 			print_plan(answer.result, true);
 	}
@@ -97,6 +105,28 @@ static int plan(struct round *r, struct err *e)
 	return rc;
 }
 
+/* The preconditions ensure that each object changes as in its dry run. */
+static void apply_batch(struct round *r, const struct msgpack_object *accepted, size_t first)
+{
+	const struct msgpack_object *fixes[BATCH_MAX];
+	struct rpc_answer answer = {0};
+	struct err e = {0};
+	bool is_applied;
+	size_t n = 0;
+
+	for (; n < BATCH_MAX && first + n < unpack_count(accepted); n++)
+		fixes[n] = unpack_at(unpack_at(accepted, first + n), 0);
+	is_applied = n > 1 && submit(r->args, fixes, n, false, &answer, &e) == 0;
+	rpc_free(&answer);
+	r->n_accepted += is_applied ? n : 0;
+	for (size_t i = 0; i < n; i++)
+		if (is_applied)
+			report(r, fixes[i], unpack_at(unpack_at(accepted, first + i), 1),
+			       text_of(fixes[i], "note", e.text, sizeof e.text));
+		else
+			try_fix(r, fixes[i]);
+}
+
 static int apply(struct round *r, struct err *e)
 {
 	struct unpack u = {0};
@@ -106,8 +136,8 @@ static int apply(struct round *r, struct err *e)
 	CHECK(unpack_open(&u, r->accepted.out->data, r->accepted.out->len) == 0);
 	r->dry_run = false;
 	r->n_accepted = 0;
-	for (size_t i = 0; i < unpack_count(u.root); i++)
-		try_fix(r, unpack_at(u.root, i));
+	for (size_t i = 0; i < unpack_count(u.root); i += BATCH_MAX)
+		apply_batch(r, u.root, i);
 	unpack_free(&u);
 	return 0;
 }
