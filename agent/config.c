@@ -10,6 +10,7 @@
 
 #include "base/codec.h"
 #include "net/net.h"
+#include "base/data_dir.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -19,7 +20,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/un.h>
 
 #define OVERCOMMIT_MAX    10000
 #define GUEST_UID_FIRST   2100000000 /* above the ranges of subuid, systemd-nspawn and SSSD */
@@ -27,7 +27,6 @@
 #define GUEST_UID_MIN     1000
 #define NOBODY            65534
 #define REPLACE_AFTER_MIN (10 * USEC_PER_SEC)
-#define SOCKET_PATH_BYTES sizeof(((struct sockaddr_un *)0)->sun_path)
 
 struct reading {
 	struct config *config;
@@ -484,9 +483,9 @@ int config_folder(const char *path, char ret[PATH_BYTES_MAX], struct err *e)
 		return err_set(e, -ENAMETOOLONG, "read '%.200s...': the path is too long", path);
 	if (!realpath(dirname(copy), real))
 		return err_set(e, -errno, "read '%.200s': %s", path, strerror(errno));
-	if (strlen(real) + sizeof "/run/guard.sock" > SOCKET_PATH_BYTES)
+	if (strlen(real) > DATA_DIR_MAX)
 		return err_set(e, -ENAMETOOLONG, "read '%.200s': the data directory path is longer than %zu bytes",
-			       path, SOCKET_PATH_BYTES - sizeof "/run/guard.sock");
+			       path, DATA_DIR_MAX);
 	memcpy(ret, real, strlen(real) + 1);
 	return 0;
 }

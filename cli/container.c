@@ -3,6 +3,7 @@
 #include "cli/container.h"
 
 #include "cli/feature.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -82,10 +83,10 @@ static int find_template(const struct args *args, const char *kind, const char *
 static int find_volume(const struct args *args, const char *vm, const char *disk, uint64_t *ret_size, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	char name[2 * NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX];
 	int rc;
 
-	(void)snprintf(name, sizeof name, "%s.%s", vm, disk);
+	(void)name_of_disk(vm, disk, name);
 	rc = ask_named(args, "volume.show", name, &answer, e);
 	*ret_size = number_of(unpack_key(answer.result, "volume"), "size");
 	rpc_free(&answer);

@@ -6,6 +6,7 @@
 #include "cli/size.h"
 #include "cli/transfer.h"
 #include "cli/convert/convert.h"
+#include "base/derive.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -95,7 +96,7 @@ static int select_disks(struct export_job *x, const struct vm_spec *spec, struct
 		if (d->volume[0])
 			text_fit(x->volumes[m->n_disks], sizeof x->volumes[0], d->volume);
 		else
-			(void)snprintf(x->volumes[m->n_disks], sizeof x->volumes[0], "%s.%s", spec->name, d->name);
+			(void)name_of_disk(spec->name, d->name, x->volumes[m->n_disks]);
 		(void)snprintf(m->disks[m->n_disks++].file, PACKAGE_NAME_BYTES, "%s-disk%zu.vmdk", spec->name, i);
 	}
 	if (m->n_disks == 0)

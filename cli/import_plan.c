@@ -3,6 +3,7 @@
 #include "cli/import.h"
 
 #include "cli/size.h"
+#include "base/derive.h"
 
 #include <string.h>
 
@@ -73,8 +74,7 @@ int import_adapt(struct import *im, struct err *e)
 				return err_set(e, PROTO_E_INVALID,
 					       "two VMs are named '%s'; rename one in the descriptor", m->name);
 		for (size_t k = 0; k < m->n_disks; k++)
-			(void)snprintf(im->disks[i][k].volume, NAME_BYTES_MAX, "%.48s.disk%u", m->name,
-				       (unsigned)(k % VM_DISKS_MAX));
+			(void)name_derive(im->disks[i][k].volume, NAME_BYTES_MAX, "%s.disk%zu", m->name, k);
 		m->n_nics = im->networks[0][0] ? m->n_nics : 0;
 		m->is_encrypted = im->args.encrypt || (m->is_encrypted && !im->args.decrypt);
 		note_platform(a, m);

@@ -3,6 +3,7 @@
 #include "cli/node_find.h"
 #include "cli/service.h"
 #include "base/storage/storage.h"
+#include "base/data_dir.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -140,6 +141,8 @@ int command_init(const struct args *given, struct err *e)
 	struct args args;
 	int rc = node_find(given, &args, &found, e);
 
+	if (rc == 0)
+		rc = node_check_dir(args.dir, DATA_DIR_GUESTS_MAX, e);
 	if (rc == 0)
 		rc = make_node(&args, &f, e);
 	if (rc == 0)

@@ -2,11 +2,14 @@
  * The name and the address of this machine, for `kedge init` and `kedge join`. */
 #include "cli/node_find.h"
 
+#include "base/data_dir.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fnmatch.h>
 #include <ifaddrs.h>
 #include <stdio.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -169,6 +172,34 @@ static int find_address(const struct args *args, struct node_found *found, struc
 		       all.v[i].address, NODE_PORT);
 	(void)snprintf(found->card, sizeof found->card, "%s", all.v[i].card);
 	return 0;
+}
+
+/* kedged resolves links. The last parts of @dir may not exist yet. */
+static size_t real_length(const char *dir)
+{
+	char existing[PATH_MAX], real[PATH_MAX], *slash;
+	size_t missing = 0;
+
+	if ((size_t)snprintf(existing, sizeof existing, "%s%s", dir[0] == '/' ? "" : "./", dir) >= sizeof existing)
+		return strlen(dir);
+	while (!realpath(existing, real)) {
+		slash = strrchr(existing, '/');
+		if (!slash)
+			return missing;
+		missing += slash[1] ? strlen(slash) : 0;
+		*slash = '\0';
+	}
+	return strlen(real) + missing;
+}
+
+int node_check_dir(const char *dir, size_t max, struct err *e)
+{
+	if (real_length(dir) <= max)
+		return 0;
+	return err_set(e, PROTO_E_INVALID,
+		       "%.200s: the path is too long for the sockets in it; a node that runs VMs needs a --dir of at "
+		       "most %zu bytes",
+		       dir, DATA_DIR_GUESTS_MAX);
 }
 
 int node_find(const struct args *args, struct args *ret, struct node_found *found, struct err *e)

@@ -7,13 +7,14 @@
 #include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
 #include "hypervisor/qos_xml.h"
+#include "base/data_dir.h"
+#include "base/derive.h"
 
 #include <libxml/parser.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 
 #define PORTS_SLOT     1 /* on the first bus: the ports that network cards are behind */
 #define PORTS_PER_SLOT 8
@@ -22,6 +23,7 @@
 #define RNG_SLOT       0x1a
 #define USB_SLOT       0x1b
 #define VIDEO_SLOT     0x1d
+#define AGENT_CHANNEL  "org.qemu.guest_agent.0"
 #define AGENT_SLOT     0x1e /* the guest agent's channel */
 
 static void add_identity(xmlNodePtr domain, const struct hypervisor_vm *vm, const struct domain_place *place)
@@ -269,7 +271,7 @@ static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hype
 static void add_console(xmlNodePtr devices, const struct domain_place *place)
 {
 	xmlNodePtr node = child(devices, "serial", NULL), source = child(node, "source", NULL), file = source;
-	bool has_socket = strlen(place->typed) < sizeof((struct sockaddr_un *)0)->sun_path;
+	bool has_socket = strlen(place->typed) < SOCKET_PATH_BYTES;
 
 	attribute(node, "type", has_socket ? "unix" : "file");
 	if (has_socket) {
@@ -282,8 +284,23 @@ static void add_console(xmlNodePtr devices, const struct domain_place *place)
 	attribute(child(node, "target", NULL), "port", "0");
 }
 
+/* Where the path that libvirt chooses may be too long, the socket is next to that of the console. */
+static void add_agent_socket(xmlNodePtr channel, const struct domain_place *place)
+{
+	char path[SOCKET_PATH_BYTES];
+	xmlNodePtr source;
+
+	if (!place->root ||
+	    strlen(place->root) + sizeof "/run/qemu/channel/" LIBVIRT_GUEST_DIR "/" AGENT_CHANNEL <= sizeof path ||
+	    !name_derive(path, sizeof path, "%s.ga.sock", place->typed))
+		return;
+	source = child(channel, "source", NULL);
+	attribute(source, "mode", "bind");
+	attribute(source, "path", path);
+}
+
 /* For QEMU's guest agent. At a place that nothing else has, so that all other devices keep theirs. */
-static void add_agent(xmlNodePtr devices)
+static void add_agent(xmlNodePtr devices, const struct domain_place *place)
 {
 	xmlNodePtr node = child(devices, "controller", NULL), target;
 
@@ -292,9 +309,10 @@ static void add_agent(xmlNodePtr devices)
 	add_address(node, 0, AGENT_SLOT, 0);
 	node = child(devices, "channel", NULL);
 	attribute(node, "type", "unix");
+	add_agent_socket(node, place);
 	target = child(node, "target", NULL);
 	attribute(target, "type", "virtio");
-	attribute(target, "name", "org.qemu.guest_agent.0");
+	attribute(target, "name", AGENT_CHANNEL);
 }
 
 /* GRUB hangs without a video device if its output includes gfxterm, as in Debian's cloud images. */
@@ -399,7 +417,7 @@ static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const
 	add_console(devices, place);
 	passthrough_add_serial_ports(devices, &vm->hostdevs);
 	if (strcmp(place->type, "test") != 0)
-		add_agent(devices);
+		add_agent(devices, place);
 	node = child(devices, "memballoon", NULL);
 	attribute(node, "model", "none");
 	add_screen(devices);

@@ -193,7 +193,8 @@ static int adapt(xmlNodePtr domain, xmlNodePtr local, const struct hypervisor_vm
 	take(devices, own, "serial");
 	remove_all(devices, "console");
 	remove_all(devices, "emulator");
-	remove_all(first(devices, "channel"), "source");
+	if (first(devices, "channel"))
+		take(first(devices, "channel"), first(own, "channel"), "source");
 	remove_all(domain, "commandline");
 	platform_add_bios_uuid(domain, &vm->platform);
 	platform_add_option(domain, "-incoming", "defer");

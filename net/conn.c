@@ -35,7 +35,8 @@ void conn_session_closed(struct session *s)
 
 int net_conn_send(struct net_conn *conn, const void *p, size_t n)
 {
-	return session_send(conn->session, p, n, CTL_QUEUE_BYTES_MAX);
+	/* The limit is for clients that do not read, so an empty queue accepts a response of any size. */
+	return session_send(conn->session, p, n, n > CTL_QUEUE_BYTES_MAX ? n : CTL_QUEUE_BYTES_MAX);
 }
 
 void net_conn_close(struct net_conn *conn)

@@ -2,10 +2,14 @@
  * Reading msgpack that a stranger may have sent. */
 #include "proto/unpack.h"
 
+#include "proto/unpack_mask.h"
+
 #include <errno.h>
 #include <msgpack.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define RESPONSE_BYTES_MAX (64u << 20) /* of one text, such as the metrics; only requests have a values_max */
 
 /* What a value's first byte says: @head bytes belong to the value itself, of them the last @size hold a count when
  * @counted; @values values follow (per count, when counted), or count bytes when @is_bytes. */
@@ -89,7 +93,7 @@ static int scan_next(struct unpack_progress *at, const uint8_t *p, size_t n)
 		return -EAGAIN;
 	count = count_of(&s, p);
 	if (s.is_bytes && n - s.head < count)
-		return count > FRAME_BYTES_MAX ? -EBADMSG : -EAGAIN;
+		return count > (at->values_max ? FRAME_BYTES_MAX : RESPONSE_BYTES_MAX) ? -EBADMSG : -EAGAIN;
 	if (s.values && (count > FRAME_BYTES_MAX || at->depth == UNPACK_DEPTH_MAX))
 		return -EBADMSG;
 	if (at->values_max && ++at->values > at->values_max)
@@ -130,6 +134,32 @@ int unpack_scan(const uint8_t *p, size_t n, size_t *ret_used)
 	struct unpack_progress from_start = {0};
 
 	return unpack_scan_on(&from_start, p, n, ret_used);
+}
+
+static void mask_string(uint8_t *p, size_t n)
+{
+	for (size_t at = 0; at < n;) {
+		size_t length = p[at] < 0x80 ? 1 : text_character((const char *)p + at, n - at);
+
+		if (length == 0)
+			p[at++] = '?';
+		at += length;
+	}
+}
+
+void unpack_mask(uint8_t *p, size_t n)
+{
+	struct shape s;
+
+	for (size_t at = 0; at < n && shape_of(p[at], &s) && s.head <= n - at;) {
+		bool is_binary = p[at] >= 0xc4 && p[at] <= 0xc6;
+		uint64_t bytes = s.is_bytes ? count_of(&s, p + at) : 0;
+
+		at += s.head;
+		if (!is_binary && bytes <= n - at)
+			mask_string(p + at, bytes);
+		at += bytes;
+	}
 }
 
 int unpack_open(struct unpack *u, const uint8_t *p, size_t n)

@@ -5,13 +5,13 @@
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "proto/resource/resource.h"
+#include "base/derive.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define FIRMWARE_DISK    "firmware"
 #define REPLICAS_DEFAULT 2
 
 /* ---- detection ---- */
@@ -173,17 +173,15 @@ bool apply_firmware_is_reused(struct api *api, const struct msgpack_object *doc,
 {
 	char name[NAME_BYTES_MAX];
 
-	return snprintf(name, sizeof name, "%s." FIRMWARE_DISK, vm) < (int)sizeof name &&
-	       store_volume(api->store, name, ret) && !ret->vm[0] && wants_uefi(api, doc, vm) &&
-	       count_guest_disks(doc, true) == apply_disks_count(doc);
+	return name_of_disk(vm, FIRMWARE_DISK, name) && store_volume(api->store, name, ret) && !ret->vm[0] &&
+	       wants_uefi(api, doc, vm) && count_guest_disks(doc, true) == apply_disks_count(doc);
 }
 
 bool apply_firmware_follows(struct api *api, const struct store_volume *disk, const struct wanted *changed,
 			    struct store_volume *ret_old, struct wanted *ret)
 {
 	*ret = (struct wanted){.size = HYPERVISOR_FIRMWARE_BYTES};
-	if (!disk->vm[0] || disk->disk != 0 ||
-	    snprintf(ret->name, sizeof ret->name, "%s." FIRMWARE_DISK, disk->vm) >= (int)sizeof ret->name ||
+	if (!disk->vm[0] || disk->disk != 0 || !name_of_disk(disk->vm, FIRMWARE_DISK, ret->name) ||
 	    !store_volume(api->store, ret->name, ret_old) || ret_old->disk != VM_FIRMWARE_DISK ||
 	    strcmp(ret_old->vm, disk->vm) != 0)
 		return false;
@@ -198,7 +196,7 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 
 	if (!wants_uefi(api, doc, vm))
 		return 0;
-	if (snprintf(w.name, sizeof w.name, "%s." FIRMWARE_DISK, vm) >= (int)sizeof w.name)
+	if (!name_of_disk(vm, FIRMWARE_DISK, w.name))
 		return wanted_refuse(e, where, vm, "the name of a VM with UEFI can have at most 54 characters");
 	if (is_taken(api, &w, disks, *n) || is_of_other_vm(api, &w, vm))
 		return wanted_refuse(

@@ -5,19 +5,19 @@
 
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <string.h>
 
 void apply_disk_volume(const char *vm, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX])
 {
-	char name[NAME_BYTES_MAX] = "", whole[2 * NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX] = "";
 
 	if (unpack_str(unpack_key(disk, "volume"), ret, NAME_BYTES_MAX))
 		return;
 	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
-	(void)snprintf(whole, sizeof whole, "%s.%s", vm, name);
-	(void)snprintf(ret, NAME_BYTES_MAX, "%.*s", NAME_BYTES_MAX - 1, whole);
+	(void)name_of_disk(vm, name, ret);
 }
 
 static bool is_given(const struct apply_places *places, const char *name)

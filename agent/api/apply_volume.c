@@ -9,6 +9,7 @@
 #include "agent/api/effects.h"
 #include "agent/api/hotplug.h"
 #include "base/codec.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -357,7 +358,7 @@ static int read_disk(struct api *api, const struct apply_places *places, const s
 	*ret = (struct wanted){0};
 	if (!unpack_str(unpack_key(disk, "name"), name, sizeof name) || !name_is_valid(name) || strchr(name, '.'))
 		return wanted_refuse(e, where, vm, "invalid disk name: use letters, digits, '_' and '-'");
-	if (snprintf(ret->name, sizeof ret->name, "%s.%s", vm, name) >= (int)sizeof ret->name)
+	if (!name_of_disk(vm, name, ret->name))
 		return wanted_refuse(e, where, vm, "the VM and disk names together exceed 62 characters");
 	if (unpack_key(disk, "volume")) {
 		char own[NAME_BYTES_MAX];

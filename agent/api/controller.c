@@ -2,6 +2,7 @@
  * Carries the nodes' observations to the leader. */
 #include "agent/api/controller.h"
 #include "agent/api/feature.h"
+#include "base/derive.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -152,7 +153,7 @@ bool controller_propose(struct api *api, const struct resource_key *key, struct 
 	if (c->n_bodies > 0) {
 		change_require_level(c, FEATURE_VM_SETS);
 		head.level = c->level;
-		(void)snprintf(head.actor, sizeof head.actor, "%.16s:%.40s", key->kind, key->name);
+		(void)name_derive(head.actor, sizeof head.actor, "%s:%s", key->kind, key->name);
 		command_begin(&head, &entry);
 		buf_append(&entry, c->bodies.data, c->bodies.len);
 		is_proposed = consensus_propose_derived(api->consensus, entry.data, entry.len, done, ctx) == 0;

@@ -9,6 +9,7 @@
 #include "agent/api/list_cache.h"
 #include "agent/api/views.h"
 #include "agent/api/witness.h"
+#include "proto/unpack_mask.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -90,6 +91,7 @@ static void request_free(struct request *r)
 static void hand_out(struct request *r)
 {
 	CHECK(r->state == REQUEST_ANSWERED);
+	unpack_mask(r->response.data, r->response.len); /* a message may have been cut within a character */
 	FEATURES_WITH (on.response)
 		if (r->ctl->api->side == BRIDGE_SERVICE)
 			(*f)->on.response(r);

@@ -8,6 +8,7 @@
 
 #include "proto/resource/resource.h"
 #include "store/unreadable.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -143,11 +144,11 @@ static void of_definition(const struct command_vm_put *v, struct vm_spec *ret)
 /* The disk of @vm that the document means by @disk. What it calls it is no difference. */
 static const struct volume_spec *find_disk(struct vm_spec *vm, const struct msgpack_object *disk)
 {
-	char volume[NAME_BYTES_MAX], whole[2 * NAME_BYTES_MAX];
+	char volume[NAME_BYTES_MAX], whole[NAME_BYTES_MAX];
 
 	apply_disk_volume(vm->name, disk, volume);
 	for (size_t i = 0; i < vm->n_disks; i++) {
-		(void)snprintf(whole, sizeof whole, "%s.%s", vm->name, vm->disks[i].name);
+		(void)name_of_disk(vm->name, vm->disks[i].name, whole);
 		if (strcmp(vm->disks[i].volume[0] ? vm->disks[i].volume : whole, volume) != 0)
 			continue;
 		(void)unpack_str(unpack_key(disk, "name"), vm->disks[i].name, sizeof vm->disks[i].name);

@@ -5,6 +5,7 @@
  * is over, so a lost request or response needs no special handling. */
 #include "agent/job/attempt.h"
 #include "agent/service/service.h"
+#include "base/mask.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -159,9 +160,7 @@ static void pack_outcome(const struct slot *s, struct pack *p)
 		return;
 	}
 	text_fit(error, sizeof error, s->error.text);
-	for (char *c = error; *c; c++) /* it may quote an outside server */
-		if (*c < ' ' || *c > '~')
-			*c = '?';
+	mask_text(error, ""); /* it may quote an outside server */
 	pack_kv_str(p, "error", error);
 	pack_kv_bool(p, "permanent", s->rc == -EINVAL);
 }

@@ -4,6 +4,9 @@
 #include "features/backup/internal.h"
 #include "store/unreadable.h"
 
+#include "base/derive.h"
+#include "features/backup/subject.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -71,7 +74,7 @@ static void disk_name(const char *vm, const char *volume, size_t i, char ret[NAM
 	if (strncmp(volume, vm, n) == 0 && volume[n] == '.' && !strchr(volume + n + 1, '.'))
 		text_fit(ret, NAME_BYTES_MAX, volume + n + 1);
 	else
-		(void)snprintf(ret, NAME_BYTES_MAX, "attached-%zu", i);
+		(void)snprintf(ret, NAME_BYTES_MAX, BACKUP_ATTACHED_DISK, i);
 }
 
 static void pack_pins(struct store *store, const struct store_volume *v, struct pack *p)
@@ -200,11 +203,11 @@ const struct msgpack_object *definition_document(const struct msgpack_object *de
 /* False: the disk's volume is VM.DISK. */
 static bool find_attached(const struct msgpack_object *vm, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX])
 {
-	char owner[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "", own[2 * NAME_BYTES_MAX];
+	char owner[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "", own[NAME_BYTES_MAX];
 
 	(void)unpack_str(unpack_key(vm, "name"), owner, sizeof owner);
 	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
-	(void)snprintf(own, sizeof own, "%s.%s", owner, name);
+	(void)name_of_disk(owner, name, own);
 	return unpack_str(unpack_key(disk, "volume"), ret, NAME_BYTES_MAX) && strcmp(ret, own) != 0;
 }
 
@@ -227,14 +230,20 @@ static size_t count_serials(const struct msgpack_object *disks, const char *seri
 	return n;
 }
 
-/* An attached volume gets its name back. In a @copy it becomes an ordinary disk, with its serial number if possible. */
-static void restore_disk_name(const struct msgpack_object *vm, size_t i, const char *copy, struct pack *p)
+/* An attached volume gets its name back. In a copy it becomes an ordinary disk, with its serial number if possible.
+ * No user chooses the name of a drill's VM, so its disks are shortened to fit, beyond their serial numbers. */
+static void restore_disk_name(const struct msgpack_object *vm, size_t i, const struct definition_changes *changes,
+			      struct pack *p)
 {
 	const struct msgpack_object *disks = unpack_key(vm, "disks"), *disk = unpack_at(disks, i);
-	char volume[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	char volume[NAME_BYTES_MAX], name[NAME_BYTES_MAX] = "";
+	const char *copy = changes->name;
 
 	if (!find_attached(vm, disk, volume)) {
-		definition_copy_key(disk, "name", p);
+		(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+		if (changes->is_drill)
+			(void)name_derive(name, sizeof name - strlen(copy) - strlen("."), "%s", name);
+		pack_kv_str(p, "name", name);
 		return;
 	}
 	text_fit(name, sizeof name, serial_of(volume));
@@ -282,7 +291,7 @@ static void restore_disks(const struct msgpack_object *vm, const struct definiti
 	pack_array(&images);
 	for (size_t i = 0; i < unpack_count(disks); i++) {
 		pack_map(p);
-		restore_disk_name(vm, i, changes->name, p);
+		restore_disk_name(vm, i, changes, p);
 		restore_disk(disks, i, changes, p, &images);
 		pack_end(p);
 	}

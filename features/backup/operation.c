@@ -8,6 +8,7 @@
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
 #include "store/unreadable.h"
+#include "base/mask.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -78,6 +79,7 @@ static int locate(const struct operation *op, struct repository_location *ret)
 {
 	const struct backups_config *config = &op->task->backups->config;
 	const struct backup_source *source = &op->task->spec.source;
+	struct backup_source named = *source;
 	struct backup_target_spec target = {0};
 	char own[BACKUP_PATH_BYTES];
 	const char *path = op->path ? op->path : own;
@@ -90,7 +92,9 @@ static int locate(const struct operation *op, struct repository_location *ret)
 	if (target.as_of[0] && (needs_ownership(op) || !date_parse_rfc3339(target.as_of, &ret->as_of)))
 		return err_set(&op->task->error, -EINVAL, "backup-target '%s' has as-of, and is read-only",
 			       source->key.target);
-	backup_path_format(source, own);
+	if (op->row.version) /* a repository keeps the name that it was created with */
+		memcpy(named.vm, op->row.vm, sizeof named.vm);
+	backup_path_format(&named, own);
 	ret->target = type_of(&target);
 	memcpy(ret->url, target.path[0] ? target.path : target.url, sizeof ret->url);
 	(void)snprintf(ret->path, sizeof ret->path, "%s%s%.300s", target.prefix, target.prefix[0] && path[0] ? "/" : "",
@@ -258,9 +262,7 @@ static int conclude(struct operation *op)
 			outcome == REPOSITORY_NEEDS_FULL;
 
 	op->is_over = true;
-	for (char *c = op->result.error; *c; c++) /* it may quote an outside server */
-		if (*c < ' ' || *c > '~')
-			*c = '?';
+	mask_text(op->result.error, ""); /* it may quote an outside server */
 	if (outcome == REPOSITORY_OK)
 		return 0;
 	return err_set(&op->task->error, may_pass ? -EAGAIN : -EINVAL, "%s", op->result.error);

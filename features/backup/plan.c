@@ -103,7 +103,7 @@ static void match_others(struct backup_plan *plan, struct store *store, const st
 	match_included(plan, "configuration", subject_of_configuration());
 	for (size_t i = 0; i < n; i++)
 		if (subject_is_volume(store, &volumes[i]))
-			match_included(plan, "volumes", subject_of_volume(&volumes[i]));
+			match_included(plan, "volumes", subject_of_volume(store, &volumes[i]));
 	store_shared_files(store, &digests);
 	for (size_t at = 0; at < digests.len; at += DIGEST_BYTES_MAX)
 		match_included(plan, "images", subject_of_image((const char *)digests.data + at));

@@ -110,16 +110,19 @@ static int own_cb(struct task *t, void *arg)
 	const struct backup_query *q = &t->query;
 	struct store_repository *rows = NULL;
 	size_t n = (q->is_member || q->vm[0]) && !q->is_rebuild ? store_repositories(config->store, &rows) : 0;
+	struct backup_source current = {0};
 	struct search *s = arg;
 
 	s->found = (struct catalog){.vm = q->vm, .cluster = config->cluster, .now = clock_cluster()};
-	(void)subject_named(config->store, config->node, q->vm, s->found.current);
+	(void)subject_named(config->store, config->node, q->vm, &current);
+	memcpy(s->found.current, current.key.uuid, sizeof s->found.current);
 	s->n_targets = store_resource_names(config->store, BACKUP_TARGET_KIND, "", s->targets, BACKUP_TARGETS_MAX);
 	recall_outages(t->backups, s);
 	for (size_t i = 0; i < n; i++) {
 		struct backup_source source = {.key = rows[i].key};
+		bool is_named = is_wanted(q->vm, rows[i].vm) || strcmp(source.key.uuid, current.key.uuid) == 0;
 
-		if (rows[i].points == 0 || !is_wanted(q->vm, rows[i].vm) || !is_wanted(q->target, source.key.target) ||
+		if (rows[i].points == 0 || !is_named || !is_wanted(q->target, source.key.target) ||
 		    !project_set_has(&q->projects, rows[i].project) ||
 		    strncmp(config->cluster, q->cluster, strlen(q->cluster)) != 0)
 			continue;

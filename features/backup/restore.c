@@ -3,6 +3,8 @@
  * first the disks are created or locked, then each primary fills its own. */
 #include "features/backup/builtin/builtin.h"
 
+#include "base/derive.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -422,12 +424,12 @@ struct comparison {
 /* The volume is the one that the point was taken of, or the one that a restore has created for it. */
 static bool disk_fits(const char *vm, const struct store_volume *v, const struct msgpack_object *disk)
 {
-	char name[NAME_BYTES_MAX] = "", volume[NAME_BYTES_MAX] = "", restored[2 * NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX] = "", volume[NAME_BYTES_MAX] = "", restored[NAME_BYTES_MAX];
 	uint64_t size;
 
 	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
 	(void)unpack_str(unpack_key(disk, "volume"), volume, sizeof volume);
-	(void)snprintf(restored, sizeof restored, "%.63s.%s", vm, name);
+	(void)name_of_disk(vm, name, restored);
 	return (strcmp(v->name, volume) == 0 || strcmp(v->name, restored) == 0) &&
 	       unpack_u64(unpack_key(disk, "size"), &size) && size <= v->size;
 }

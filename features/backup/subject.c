@@ -3,6 +3,8 @@
 #include "features/backup/subject.h"
 
 #include "features/backup/plan.h"
+#include "base/derive.h"
+#include "features/backup/kinds/backup_target.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -60,15 +62,32 @@ static struct backup_source source_of(enum subject_kind kind, const char *name, 
 {
 	struct backup_source source = {0};
 
-	(void)snprintf(source.vm, sizeof source.vm, "%.7s%.*s", kinds[kind].prefix, kind == SUBJECT_IMAGE ? 12 : 56,
-		       name);
+	(void)name_derive(source.vm, sizeof source.vm, "%s%.*s", kinds[kind].prefix,
+			  kind == SUBJECT_IMAGE ? 12 : NAME_BYTES_MAX, name);
 	(void)snprintf(source.key.uuid, sizeof source.key.uuid, "%.4s%.32s", kinds[kind].tag, id);
 	return source;
 }
 
-struct backup_source subject_of_volume(const struct store_volume *v)
+/* Earlier releases cut a long name without a hash. It is part of a repository's path, so it stays. */
+struct backup_source subject_of_volume(struct store *store, const struct store_volume *v)
 {
-	return source_of(SUBJECT_VOLUME, v->name, v->id);
+	struct backup_source source = source_of(SUBJECT_VOLUME, v->name, v->id);
+	size_t prefix = strlen(kinds[SUBJECT_VOLUME].prefix), n;
+	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	struct store_repository row;
+
+	if (prefix + strlen(v->name) < sizeof source.vm)
+		return source;
+	if (store_level(store) < FEATURE_LONG_EXPORTS)
+		memcpy(source.vm + prefix, v->name, sizeof source.vm - 1 - prefix);
+	n = store_resource_names(store, BACKUP_TARGET_KIND, "", targets, ARRAY_LEN(targets));
+	for (size_t i = 0; i < n; i++) {
+		struct repository_key key = repository_key(targets[i], source.key.uuid);
+
+		if (store_repository(store, &key, &row))
+			memcpy(source.vm, row.vm, sizeof source.vm);
+	}
+	return source;
 }
 
 struct backup_source subject_of_image(const char *digest)
@@ -127,19 +146,31 @@ bool subject_exists(struct store *store, const struct node *node, const struct s
 	return subject_find(store, node, row->vm, row->key.uuid, &subject);
 }
 
-bool subject_named(struct store *store, const struct node *node, const char *name, char ret_uuid[UUID_BYTES])
+static bool find_named(struct store *store, const struct node *node, const char *name, struct backup_source *ret)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(node, &n);
+	char digest[DIGEST_BYTES_MAX];
+
+	for (size_t i = 0; i < n && kind_of_name(name) == SUBJECT_VOLUME; i++)
+		if (!volumes[i].deleting && strcmp(source_of(SUBJECT_VOLUME, volumes[i].name, "").vm, name) == 0) {
+			*ret = subject_of_volume(store, &volumes[i]);
+			return true;
+		}
+	*ret = subject_of_configuration();
+	if (kind_of_name(name) == SUBJECT_IMAGE && store_find_file(store, subject_bare_name(name), digest))
+		*ret = subject_of_image(digest);
+	return strcmp(ret->vm, name) == 0;
+}
+
+bool subject_named(struct store *store, const struct node *node, const char *name, struct backup_source *ret)
 {
 	const struct store_vm *vm = node_find_vm(node, name);
-	struct backup_source found = subject_of_configuration();
-	char digest[DIGEST_BYTES_MAX];
-	struct store_volume v;
+	struct backup_source found;
 
-	if (kind_of_name(name) == SUBJECT_VOLUME && store_volume(store, subject_bare_name(name), &v))
-		found = subject_of_volume(&v);
-	if (kind_of_name(name) == SUBJECT_IMAGE && store_find_file(store, subject_bare_name(name), digest))
-		found = subject_of_image(digest);
-	if (!vm && strcmp(found.vm, name) != 0)
+	if (!vm && !find_named(store, node, name, &found))
 		return false;
-	text_fit(ret_uuid, UUID_BYTES, vm ? vm->spec.uuid : found.key.uuid);
+	text_fit(ret->vm, sizeof ret->vm, vm ? vm->spec.name : found.vm);
+	text_fit(ret->key.uuid, sizeof ret->key.uuid, vm ? vm->spec.uuid : found.key.uuid);
 	return true;
 }

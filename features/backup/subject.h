@@ -2,13 +2,15 @@
  * What a repository holds: a VM, or from FEATURE_SITE_BACKUP a volume without a VM, an image or the configuration.
  *
  * The others stand wherever a VM does. Their names, such as "volume:data", have a colon, which no VM's name has, and
- * their IDs begin with a tag that no UUID does. A long name is truncated; the ID is what identifies a subject. */
+ * their IDs begin with a tag that no UUID does. A long name ends in a hash; the ID identifies a subject. */
 #ifndef KEDGE_BACKUP_SUBJECT_H
 #define KEDGE_BACKUP_SUBJECT_H
 
 #include "agent/node/node.h"
 #include "features/backup/spec.h"
 #include "store/backup_site.h"
+
+#define BACKUP_ATTACHED_DISK "attached-%zu" /* in a restored VM, by its position */
 
 enum subject_kind { SUBJECT_VM, SUBJECT_VOLUME, SUBJECT_IMAGE, SUBJECT_CONFIGURATION };
 
@@ -32,11 +34,13 @@ const char *subject_bare_name(const char *name);
 const char *subject_noun(const char *name);
 
 /* [any] The name and the ID, without a cluster and a target. */
-struct backup_source subject_of_volume(const struct store_volume *v);
 struct backup_source subject_of_image(const char *digest);
 struct backup_source subject_of_configuration(void);
 
-/* Everything below is [loop]. Whether @v has no VM, and is not about to be erased. */
+/* Everything below is [loop]. */
+struct backup_source subject_of_volume(struct store *store, const struct store_volume *v);
+
+/* Whether @v has no VM, and is not about to be erased. */
 bool subject_is_volume(struct store *store, const struct store_volume *v);
 
 /* False: it no longer exists. */
@@ -44,7 +48,7 @@ bool subject_find(struct store *store, const struct node *node, const char *name
 		  struct subject *ret);
 bool subject_exists(struct store *store, const struct node *node, const struct store_repository *row);
 
-/* The subject that has @name now. */
-bool subject_named(struct store *store, const struct node *node, const char *name, char ret_uuid[UUID_BYTES]);
+/* The subject that has @name now. Sets only its ID, and the name of its repositories. */
+bool subject_named(struct store *store, const struct node *node, const char *name, struct backup_source *ret);
 
 #endif

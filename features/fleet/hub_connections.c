@@ -3,6 +3,8 @@
  * connection. */
 #include "features/fleet/hub.h"
 
+#include "base/mask.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -159,13 +161,13 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 	if (fleet_decode(&fleet_ping_type, frame, &ping)) {
 		web_pipe_put(&c->channel.pipe, &fleet_ping_type, &ping);
 	} else if (fleet_decode(&fleet_report_type, frame, &report)) {
-		fleet_mask(report.versions, "");
-		fleet_mask(report.role, "");
-		fleet_mask(report.alert, "");
+		mask_text(report.versions, "");
+		mask_text(report.role, "");
+		mask_text(report.alert, "");
 		c->site->report = report;
 		c->has_reported = true;
 	} else if (fleet_decode(&fleet_result_type, frame, &result) && result.outcome < FLEET_OUTCOMES) {
-		fleet_mask(result.text, "");
+		mask_text(result.text, "");
 		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 			if (result.uid && c->hub->rollouts[i].uid == result.uid)
 				hub_progress(c->site, i)->result = result;

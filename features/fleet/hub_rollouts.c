@@ -4,6 +4,7 @@
 #include "features/fleet/hub.h"
 
 #include "features/fleet/files/rollout.h"
+#include "base/mask.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -286,7 +287,7 @@ static void decide(struct hub *h, struct rollout *r, struct census *c)
 		 c->failure.code  ? c->failure.text
 		 : c->notice.code ? c->notice.text
 				  : d.reason);
-	fleet_mask(r->reason, "");
+	mask_text(r->reason, "");
 	c->status.state = d.state;
 	c->status.ring = d.ring;
 	c->status.proven = d.state == FLEET_COMPLETE ? fleet_documents_id(r->spec.documents) : r->stored.proven;

@@ -87,18 +87,6 @@ struct message_bin fleet_state_of(struct message_bin secret)
 	return state;
 }
 
-void fleet_mask(char *text, const char *allowed)
-{
-	text_mask_c1(text, strlen(text), NULL);
-	for (char *end = text + strlen(text); text < end;) {
-		size_t n = text_character(text, (size_t)(end - text));
-
-		if (n == 0 || *text == 0x7f || ((unsigned char)*text < ' ' && !strchr(allowed, *text)))
-			*text = '?';
-		text += n ? n : 1;
-	}
-}
-
 void fleet_key_new(char ret[FLEET_KEY_BYTES])
 {
 	uint8_t bytes[FLEET_KEY_BYTES / 2];

@@ -160,8 +160,6 @@ bool fleet_decode(const struct message_type *type, struct message_bin frame, voi
 const struct msgpack_object *fleet_open(struct unpack *u, struct message_bin packed);
 /* [any] FLEET_STATE_KEY of the write-only values @secret; may be empty. */
 struct message_bin fleet_state_of(struct message_bin secret);
-/* [any] Replace invalid UTF-8, and the control characters that are not in @allowed, with question marks. */
-void fleet_mask(char *text, const char *allowed);
 /* [any] Identifies the documents that the status of a rollout calls `proven`. It is exact in JSON. */
 uint64_t fleet_documents_id(const char *documents);
 /* [any] */

@@ -2,6 +2,8 @@
  * Makes the result of a site safe for the clients of the hub, which trust their cluster. */
 #include "features/fleet/rules.h"
 
+#include "base/mask.h"
+
 #include <math.h>
 #include <stdlib.h>
 
@@ -16,7 +18,7 @@ static bool copy_scalar(const struct msgpack_object *o, const struct buf *scratc
 	size_t n;
 
 	if (unpack_str(o, (char *)scratch->data, scratch->len)) {
-		fleet_mask((char *)scratch->data, "\t\n\r");
+		mask_text((char *)scratch->data, "\t\n\r");
 		pack_str(p, (char *)scratch->data);
 		return true;
 	}

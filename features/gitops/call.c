@@ -3,6 +3,7 @@
 #include "features/gitops/protocol.h"
 
 #include "base/helper.h"
+#include "base/mask.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -48,9 +49,9 @@ static bool decode(struct buf *data, struct gitops_response *ret)
 	if (data->len == 0 || message_decode(&gitops_response_type, data->data, data->len, ret, &used) < 0)
 		return false;
 	buf_consume(data, used);
-	for (char *c = ret->error.text; *c; c++) /* it may quote the server */
-		if (*c < ' ' || *c > '~')
-			*c = *c == '\n' ? ' ' : '?';
+	mask_text(ret->error.text, "\n"); /* it may quote the server */
+	for (char *c = ret->error.text; (c = strchr(c, '\n'));)
+		*c = ' ';
 	return ret->state < GITOPS_STATES && (ret->state == GITOPS_UNREACHABLE || source_is_commit(ret->head)) &&
 	       (data->len == 0 || is_bundle(data));
 }

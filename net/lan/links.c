@@ -2,6 +2,8 @@
  * rtnetlink by libnl. */
 #include "net/lan/links.h"
 
+#include "base/derive.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <netlink/netlink.h>
@@ -283,7 +285,12 @@ int links_vlan(const char *parent, uint32_t id, char ret[IFNAMSIZ], struct err *
 	if (rc == 0)
 		nl_cache_foreach(links, look_at_link, &vlan);
 	if (rc == 0 && name[0] == '\0') {
+		char whole[NAME_BYTES_MAX];
+
+		(void)name_derive(whole, sizeof whole, "%s.%u", parent, id);
 		(void)snprintf(name, sizeof name, "%.10s.%u", parent, id);
+		if (if_nametoindex(name) != 0) /* that of another parent, whose name begins alike */
+			name_add_hash(name, sizeof name, whole);
 		rc = add_vlan(sock, &vlan);
 	}
 	nl_cache_free(links);

@@ -6,9 +6,9 @@
 #include "net/lan/filter.h"
 #include "net/lan/inspect.h"
 #include "net/lan/links.h"
+#include "net/lan/host_names.h"
 
 #include <arpa/inet.h>
-#include <ctype.h>
 #include <errno.h>
 #include <pthread.h>
 #include <signal.h>
@@ -395,31 +395,13 @@ static void make_arguments(struct managed *m, const struct managed_plan *p, cons
 	add(a, "--expand-hosts");
 }
 
-/* What a VM may be called and a host may not becomes a dash. */
-static void as_host(const char *vm, char ret[NAME_BYTES_MAX])
-{
-	size_t i = 0;
-
-	for (; vm[i] && i < NAME_BYTES_MAX - 1; i++)
-		ret[i] = isalnum((unsigned char)vm[i]) ? vm[i] : '-';
-	ret[i] = '\0';
-}
-
 /* @ret_changed: the files say something else now. */
 static int write_hosts(struct managed *m, const struct managed_plan *p, bool *ret_changed, struct err *e)
 {
 	struct buf dhcp = {0}, hosts = {0};
 	int rc = 0;
 
-	for (size_t i = 0; i < p->n_given; i++) {
-		char name[NAME_BYTES_MAX];
-
-		if (strcmp(p->given[i].network, p->network->name) != 0)
-			continue;
-		as_host(p->given[i].vm, name);
-		buf_printf(&dhcp, "%s,%s,%s\n", p->given[i].mac, p->given[i].address, name);
-		buf_printf(&hosts, "%s %s\n", p->given[i].address, name);
-	}
+	host_names_write(p->network->name, p->given, p->n_given, &dhcp, &hosts);
 	*ret_changed = !m->is_served || dhcp.len != m->told.len ||
 		       (dhcp.len > 0 && memcmp(dhcp.data, m->told.data, dhcp.len) != 0);
 	if (*ret_changed) {

@@ -7,7 +7,9 @@
 #include "agent/api/scope.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
+#include "base/derive.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -290,7 +292,7 @@ static int read_subject(struct api *api, const struct msgpack_object *params, st
 		return e->code;
 	if (ret->name[0] || !strchr(source->vm, ':'))
 		return read_vm(api, params, ret, e);
-	if (!subject_named(api->store, api->node, source->vm, source->key.uuid))
+	if (!subject_named(api->store, api->node, source->vm, source))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s not found (kedge backup ls)", source->vm);
 	if (subject_kind(source->key.uuid) == SUBJECT_CONFIGURATION) /* it holds all secrets */
 		return authorize_or_deny(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL, e);
@@ -384,9 +386,35 @@ static int plan_volume(struct api *api, const struct msgpack_object *params, str
 
 	if (subject_kind(ret->source.key.uuid) != SUBJECT_VOLUME)
 		return err_set(e, PROTO_E_INVALID, "only kedge site rebuild restores %s", ret->source.vm);
-	if (store_volume(api->store, name, &v))
+	if (store_volume(api->store, name, &v) ||
+	    (!ret->name[0] && subject_named(api->store, api->node, ret->source.vm, &(struct backup_source){0})))
 		return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists; choose another name with --as", name);
 	return read_encryption(api, params, ret, e);
+}
+
+/* The disks of a VM that no longer exists are known only to the job. An attached volume may be renamed. */
+static int check_copy_name(struct api *api, const struct backup_job *job, struct err *e)
+{
+	const struct store_vm *vm = node_find_vm(api->node, job->source.vm);
+	char volume[NAME_BYTES_MAX];
+	size_t n = 0, longest = 1;
+	const struct store_volume *disks =
+		vm && strcmp(vm->spec.uuid, job->source.key.uuid) == 0 ? node_disks(api->node, vm, &n) : NULL;
+
+	if (node_find_vm(api->node, job->name))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", job->name);
+	for (size_t i = 0; i < n; i++) {
+		const char *dot = strrchr(disks[i].name, '.'), *disk = dot ? dot + 1 : disks[i].name;
+		bool is_own = name_of_disk(job->source.vm, disk, volume) && strcmp(volume, disks[i].name) == 0;
+		size_t length =
+			strnlen(disk, is_own ? NAME_BYTES_MAX : (size_t)snprintf(NULL, 0, BACKUP_ATTACHED_DISK, i));
+
+		longest = length > longest ? length : longest;
+	}
+	if (strlen(job->name) + longest + sizeof "." <= NAME_BYTES_MAX)
+		return 0;
+	return err_set(e, PROTO_E_INVALID, "VM '%s': the name is too long for its volumes; use at most %zu characters",
+		       job->name, NAME_BYTES_MAX - sizeof "." - longest);
 }
 
 static int plan_restore(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
@@ -401,8 +429,8 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 		return err_set(e, PROTO_E_DENIED, "only an admin of the whole cluster can ignore policies");
 	if (subject_kind(ret->source.key.uuid) != SUBJECT_VM)
 		return plan_volume(api, params, ret, e);
-	if (ret->name[0] && node_find_vm(api->node, ret->name))
-		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
+	if (ret->name[0] && check_copy_name(api, ret, e) < 0)
+		return e->code;
 	if (!ret->name[0] && node_find_vm(api->node, ret->source.vm))
 		return err_set(e, PROTO_E_EXISTS,
 			       "VM '%s' already exists; restore a copy with --as NAME, or overwrite its disks with "
@@ -423,8 +451,8 @@ static int plan_clone(struct api *api, const struct msgpack_object *params, stru
 		return e->code;
 	if (!ret->name[0])
 		return err_set(e, PROTO_E_INVALID, "the name of the copy is missing");
-	if (node_find_vm(api->node, ret->name))
-		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; choose another name", ret->name);
+	if (check_copy_name(api, ret, e) < 0)
+		return e->code;
 	text_fit(ret->source.key.target, sizeof ret->source.key.target, BUILTIN_TARGET);
 	return read_encryption(api, params, ret, e);
 }

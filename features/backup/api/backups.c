@@ -10,6 +10,7 @@
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
 #include "store/backup_watch.h"
+#include "base/derive.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -36,9 +37,12 @@ int backup_read_name(const struct msgpack_object *params, const char *key, char 
 
 int backup_read_subject(const struct msgpack_object *params, char ret[NAME_BYTES_MAX], struct err *e)
 {
-	if (unpack_str(unpack_key(params, "name"), ret, NAME_BYTES_MAX) && name_is_valid(subject_bare_name(ret)))
-		return 0;
-	return backup_read_name(params, "name", ret, NAME_BYTES_MAX, e);
+	char name[2 * NAME_BYTES_MAX];
+
+	if (!unpack_str(unpack_key(params, "name"), name, sizeof name) || !name_is_valid(subject_bare_name(name)))
+		return backup_read_name(params, "name", ret, NAME_BYTES_MAX, e);
+	(void)name_derive(ret, NAME_BYTES_MAX, "%s", name);
+	return 0;
 }
 
 int backup_check_target(struct api *api, const char *name, struct err *e)

@@ -3,6 +3,7 @@
  * requests. While it starts or is busy, the answer is `pending`, and the client repeats its request. */
 #include "base/helper.h"
 #include "features/backup/internal.h"
+#include "base/mask.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -32,9 +33,7 @@ static int receive(struct task *t, const struct helper *h, usec_t patience, int 
 		return 0;
 	text[sizeof reply.error.text - 1] = '\0';
 	text[strcspn(text, "\n")] = '\0';
-	for (char *c = text; *c; c++)
-		if (*c < ' ' || *c > '~')
-			*c = '?';
+	mask_text(text, "");
 	if (reply.error.code == -ENOENT)
 		return err_set(&t->error, PROTO_E_NOT_FOUND, "%s", text);
 	return err_set(&t->error, reply.error.code == -EINVAL ? PROTO_E_INVALID : PROTO_E_CONFLICT, "%s", text);

@@ -133,7 +133,7 @@ static void pack_volumes(const struct backups *b, struct pack *p)
 
 	for (size_t i = 0; i < n; i++) {
 		struct resource_key key = resource_key("volume", volumes[i].name);
-		struct backup_source source = subject_of_volume(&volumes[i]);
+		struct backup_source source = subject_of_volume(b->config.store, &volumes[i]);
 
 		if (!subject_is_volume(b->config.store, &volumes[i]))
 			continue;

@@ -93,7 +93,7 @@ static bool is_namesake(struct store *store, const struct rebuild_item *item)
 	if (strcmp(item->key.kind, "vm") == 0)
 		return store_vm(store, item->key.name, &vm) && !definition_has_text(item->object, "uuid", vm.spec.uuid);
 	return store_volume(store, item->key.name, &v) && strcmp(v.format, BACKUP_SOURCE_FORMAT) != 0 &&
-	       !definition_has_text(item->object, "uuid", subject_of_volume(&v).key.uuid);
+	       !definition_has_text(item->object, "uuid", subject_of_volume(store, &v).key.uuid);
 }
 
 struct clash {

@@ -8,6 +8,7 @@
 #include "agent/api/spec.h"
 #include "proto/effects.h"
 #include "store/protect.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -28,9 +29,9 @@ struct completion {
 
 static bool find_disk(const struct completion *x, const char *disk, struct store_volume *ret)
 {
-	char name[2 * NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX];
 
-	(void)snprintf(name, sizeof name, "%s.%s", x->name, disk);
+	(void)name_of_disk(x->name, disk, name);
 	return store_volume(x->api->store, name, ret);
 }
 

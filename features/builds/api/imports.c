@@ -6,6 +6,7 @@
 #include "agent/api/apply.h"
 #include "agent/api/jobs.h"
 #include "agent/api/readiness.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -171,6 +172,9 @@ static int validate(struct plan *plan, struct mistake *m)
 	struct import_status status = status_of(plan->api, plan->name);
 	struct build_spec spec;
 
+	if (!status.is_done && strlen(plan->name) > UEFI_VM_NAME_MAX)
+		return mistake_set(m, NULL, "the name is too long for the VM's volumes; use at most %zu characters",
+				   UEFI_VM_NAME_MAX);
 	if (status.is_done && describe(import, &spec) != status.definition)
 		return mistake_set(m, NULL,
 				   "the import is complete; change its VM instead, or import under another name");

@@ -3,6 +3,7 @@
 #include "features/builds/worker/build.h"
 
 #include "proto/resource/resource.h"
+#include "base/derive.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -42,7 +43,7 @@ static int pack_vm(const struct build_spec *spec, struct vm_spec *vm, size_t num
 			return err_set(e, -EINVAL, "%s: %s", from, strerror(errno));
 		build_image_name(spec->id, strchr(to, '/') + 1, vm->disks[i].image);
 	}
-	(void)snprintf(to, sizeof to, "%s-%s", spec->name, vm->name);
+	(void)name_derive(to, UEFI_VM_NAME_MAX + 1, "%s-%s", spec->name, vm->name);
 	text_fit(vm->name, sizeof vm->name, count > 1 ? to : spec->name);
 	vm->run = spec->runs;
 	pack_map(p);

@@ -3,6 +3,7 @@
  * current. Connections and reports stay in that process. */
 #include "features/fleet/api/fleet.h"
 #include "features/fleet/api/feature.h"
+#include "base/mask.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -109,7 +110,7 @@ static void dispatch(struct fleet_side *side, struct message_bin frame)
 	struct fleet_save save;
 
 	if (fleet_decode(&fleet_summary_type, frame, &summary)) {
-		fleet_mask(summary.problem, "");
+		mask_text(summary.problem, "");
 		side->summary = summary;
 		side->heard = clock_boottime();
 	} else if (fleet_decode(&fleet_save_type, frame, &save)) {

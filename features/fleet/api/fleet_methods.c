@@ -4,6 +4,7 @@
 
 #include "agent/api/ctl_internal.h"
 #include "features/fleet/api/feature.h"
+#include "base/mask.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -76,7 +77,7 @@ void fleet_answer(struct fleet *f, struct fleet_reply *reply)
 		return;
 	if (reply->error && proto_error_exit(code) <= 1)
 		code = PROTO_E_INTERNAL;
-	fleet_mask(reply->text, "");
+	mask_text(reply->text, "");
 	ctl_answer(w->request, code, reply->text, &result);
 	w->request = NULL;
 }

@@ -6,6 +6,7 @@
 #include "features/audit/audit.h"
 #include "features/fleet/api/feature.h"
 #include "features/identity/api/users.h"
+#include "base/mask.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -92,7 +93,7 @@ void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
 		finish(t, PROTO_E_TIMED_OUT, "the site is busy with other requests from the hub", NULL);
 	} else {
 		(void)snprintf(who.name, sizeof who.name, "hub:%.250s", call->user);
-		fleet_mask(who.name, "");
+		mask_text(who.name, "");
 		principal_restrict(&who, "", users_role_named(link.role));
 		ctl_submit_as(side->ctl, &who, call->method, &params, called_cb, t);
 	}

@@ -5,6 +5,7 @@
 
 #include "agent/api/apply.h"
 #include "agent/api/networks.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -135,12 +136,12 @@ static void amend_disks(struct source_plan *plan, const char *vm, const struct m
 
 	pack_array(&p);
 	for (size_t i = 0; (disk = unpack_at(disks, i)); i++) {
-		char name[2 * NAME_BYTES_MAX], volume[NAME_BYTES_MAX];
+		char name[NAME_BYTES_MAX], volume[NAME_BYTES_MAX];
 		struct buf item = {0};
 		uint64_t fields;
 
 		apply_disk_volume(vm, disk, volume);
-		(void)snprintf(name, sizeof name, "%s.%s", vm, inventory_key_of(disk).name);
+		(void)name_of_disk(vm, inventory_key_of(disk).name, name);
 		name[NAME_BYTES_MAX - 1] = '\0';
 		fields = note(&plan->history, resource_key(DISK, name), disk);
 		if (fields && apply_find(plan->change.applying->places.documents, "volume", volume))

@@ -6,6 +6,7 @@
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
 #include "store/owners.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -141,7 +142,7 @@ static void pack_documents(const struct msgpack_object *fields, const char *proj
 	char name[NAME_BYTES_MAX] = MANUAL;
 
 	if (strcmp(project, PROJECT_DEFAULT) != 0)
-		(void)snprintf(name, sizeof name, MANUAL "-%.56s", project);
+		(void)name_derive(name, sizeof name, MANUAL "-%s", project);
 	pack_map(p);
 	pack_key(p, "documents");
 	pack_array(p);

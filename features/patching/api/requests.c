@@ -3,6 +3,7 @@
 #include "features/patching/api/patching.h"
 
 #include "features/scans/api/guest.h"
+#include "base/derive.h"
 
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -46,7 +47,7 @@ static void submit(const struct patch_step *s, const char *method, const struct 
 {
 	struct principal who = {.role = NET_ROLE_OPERATOR};
 
-	(void)snprintf(who.name, sizeof who.name, PATCH_PLAN_KIND ":%.50s", s->spec->name);
+	(void)name_derive(who.name, NAME_BYTES_MAX, PATCH_PLAN_KIND ":%s", s->spec->name);
 	principal_restrict(&who, s->spec->project, NET_ROLE_OPERATOR);
 	s->run->method = method;
 	s->run->is_waiting = true;

@@ -9,6 +9,7 @@
 #include "features/sets/api/feature.h"
 #include "features/sets/kinds/vm_set.h"
 #include "store/unreadable.h"
+#include "base/derive.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -199,7 +200,7 @@ static void create(struct visit *v, const char *reason)
 	}
 	sets->creates = true;
 	sets->object = resource_key("vm", "");
-	(void)snprintf(sets->object.name, NAME_BYTES_MAX, "%.*s-%u", VM_SET_NAME_MAX, v->key.name, number);
+	(void)name_derive(sets->object.name, NAME_BYTES_MAX, "%s-%u", v->key.name, number);
 	member_add_status(&v->change, &v->key, sets->object.name, &(struct member_status){number, v->version, SET_NEW});
 	controller_add_event(&v->change, &v->key, "creating %s: %s", sets->object.name, reason);
 	v->status.last_number = number;

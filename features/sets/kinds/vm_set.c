@@ -3,6 +3,7 @@
 #include "features/sets/kinds/vm_set.h"
 
 #include "proto/resource/table.h"
+#include "base/derive.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -42,7 +43,7 @@ struct vm_spec *vm_set_member(const struct vm_set_spec *set, uint32_t number, ui
 
 	*vm = set->template;
 	vm->said <<= VM_TEMPLATE_SKIPS;
-	(void)snprintf(vm->name, sizeof vm->name, "%.*s-%u", VM_SET_NAME_MAX, set->name, number);
+	(void)name_derive(vm->name, sizeof vm->name, "%s-%u", set->name, number);
 	if (vm->n_labels < LABELS_MAX) {
 		vm->labels[vm->n_labels] = (struct named_text){.name = VM_SET_KIND};
 		memcpy(vm->labels[vm->n_labels++].text, set->name, NAME_BYTES_MAX);

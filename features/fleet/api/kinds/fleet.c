@@ -6,6 +6,7 @@
 #include "agent/api/readiness.h"
 #include "agent/api/troubles.h"
 #include "features/fleet/api/feature.h"
+#include "base/mask.h"
 
 #include <string.h>
 
@@ -155,10 +156,10 @@ static void find_rollout_alerts(struct trouble_list *l, const char *name)
 	(void)store_resource_part(l->api->store, FLEET_ROLLOUT_KIND, name, RESOURCE_STATUS, &stored);
 	if (unpack_str(unpack_key(kind_open(&u, &stored), "state"), state, sizeof state) &&
 	    strcmp(state, "stopped") == 0 && unpack_str(unpack_key(u.root, "reason"), reason, sizeof reason))
-		fleet_mask(trouble_add(l, &fleet_alerts[ALERT_FLEET_ROLLOUT_STOPPED], name,
-				       "rollout %s has stopped: %s", name, reason)
-				   ->text,
-			   "");
+		mask_text(trouble_add(l, &fleet_alerts[ALERT_FLEET_ROLLOUT_STOPPED], name, "rollout %s has stopped: %s",
+				      name, reason)
+				  ->text,
+			  "");
 	else if (unpack_key(u.root, "lacks_values"))
 		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_VALUES_MISSING], name,
 				  "rollout %s skips sites that lack a value", name);

@@ -1,0 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Makes text from another program safe to store and to print. */
+#ifndef KEDGE_BASE_MASK_H
+#define KEDGE_BASE_MASK_H
+
+/* [any] Replace invalid UTF-8, and control characters that are not in @allowed, with question marks. */
+void mask_text(char *text, const char *allowed);
+
+#endif

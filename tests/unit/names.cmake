@@ -1,0 +1,1 @@
+kedge_test(unit_names SOURCES unit/test_names.c LINK kedge_lan kedge_proto)

@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Derived names fit, are unique and never change, and long or foreign texts stay readable. */
+#include "base/derive.h"
+#include "net/lan/host_names.h"
+#include "proto/unpack.h"
+#include "proto/unpack_mask.h"
+
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static void a_name_is_exact_or_ends_in_a_hash(void **state KEDGE_UNUSED)
+{
+	char a[NAME_BYTES_MAX], b[NAME_BYTES_MAX];
+
+	for (int n = 1; n < 2 * NAME_BYTES_MAX; n++) {
+		assert_int_equal(name_derive(a, sizeof a, "%0*d", n, 1), n < NAME_BYTES_MAX);
+		assert_int_equal(name_derive(b, sizeof b, "%0*d", n, 2), n < NAME_BYTES_MAX);
+		assert_int_equal(strchr(a, '-') == NULL, n < NAME_BYTES_MAX);
+		assert_true(name_is_valid(a));
+		assert_string_not_equal(a, b);
+	}
+	name_add_hash(a, 16, "a"); /* FNV-1a gives af63dc4c8601ec8c */
+	assert_string_equal(a, "000000-8601ec8c");
+	name_add_hash(b, 24, "a");
+	assert_string_equal(b, "0000000000-dc4c8601ec8c");
+}
+
+static void each_vm_has_a_host_name_of_its_own(void **state KEDGE_UNUSED)
+{
+	static const struct lan_given given[] = {{"DB-1", "shop", "m1", "a1"},   {"db.1", "shop", "m2", "a2"},
+						 {"db-1", "shop", "m3", "a3"},   {"db-1", "shop", "m4", "a4"},
+						 {"web_1", "shop", "m5", "a5"},  {"web-1", "back", "m6", "a6"},
+						 {"ignore", "shop", "m7", "a7"}, {"101", "shop", "m8", "a8"}};
+	struct buf dhcp = {0}, hosts = {0};
+
+	host_names_write("shop", given, ARRAY_LEN(given), &dhcp, &hosts);
+	assert_string_equal(
+		hosts.data,
+		"a8 101\na3 db-1\na4 db-1\na2 db-1-7c672a9fca52\na1 DB-1-e5728e5a4ec1\na7 ignore\na5 web-1\n");
+	assert_non_null(strstr((char *)dhcp.data, "m8,a8\nm3,a3,db-1\n"));
+	assert_non_null(strstr((char *)dhcp.data, "m7,a7\n"));
+	buf_free(&dhcp);
+	buf_free(&hosts);
+}
+
+static void an_error_is_one_line_of_utf8(void **state KEDGE_UNUSED)
+{
+	struct err e = {0};
+
+	(void)err_set(&e, -EINVAL, "/\xc3\xa4\n %.1s \xc2\x9b.\n", "\xc3\xa4");
+	assert_string_equal(e.text, "/\xc3\xa4? ? ??.");
+}
+
+static void only_a_response_has_texts_longer_than_a_frame(void **state KEDGE_UNUSED)
+{
+	static const uint8_t head[] = {0xdb, 0, 0x80, 0, 0};
+	struct unpack_progress request = {.values_max = REQUEST_VALUES_MAX};
+	size_t used;
+
+	assert_int_equal(unpack_scan(head, sizeof head, &used), -EAGAIN);
+	assert_int_equal(unpack_scan_on(&request, head, sizeof head, &used), -EBADMSG);
+}
+
+static void a_cut_character_is_masked_only_in_strings(void **state KEDGE_UNUSED)
+{
+	uint8_t packed[] = {0x93, 0xcc, 0xa1, 0xc4, 1, 0xc3, 0xa3, 0xc3, 0xa4, 0xc3};
+
+	unpack_mask(packed, sizeof packed);
+	assert_memory_equal(packed, "\x93\xcc\xa1\xc4\x01\xc3\xa3\xc3\xa4?", sizeof packed);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_name_is_exact_or_ends_in_a_hash),
+		cmocka_unit_test(each_vm_has_a_host_name_of_its_own),
+		cmocka_unit_test(an_error_is_one_line_of_utf8),
+		cmocka_unit_test(only_a_response_has_texts_longer_than_a_frame),
+		cmocka_unit_test(a_cut_character_is_masked_only_in_strings),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
