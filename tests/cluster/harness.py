@@ -28,6 +28,7 @@ import unittest
 
 import capabilities
 import exits
+import long_names
 import processes
 import storage_key
 from witness import Witness
@@ -137,6 +138,7 @@ class Node:
 
     def console_log(self, vm):
         """On an encrypted node it is in memory, unless the guest is older than the encryption."""
+        vm = long_names.pad(vm)
         plain = "%s/console/%s.log" % (self.dir, vm)
         if os.path.exists(plain) or not os.path.exists(self.dir + "/unlock"):
             return plain
@@ -366,9 +368,11 @@ class Cluster:
         the None that leader() returns during an election."""
         node = self.node(i or self.wait_for(self.leader, 30, "there is a leader"))
         node.wait_listening()
-        argv = node.inside([os.path.join(BUILD, "kedge"), *args])
+        kedge, text = os.path.join(BUILD, "kedge"), text and long_names.pad_documents(text)
+        argv = node.inside([kedge, *long_names.pad_command(kedge, args, self.root)])
         done = subprocess.run(argv, env={**os.environ, "KEDGE_DIR": node.dir}, input=text,
                               capture_output=True, text=True, timeout=timeout, check=False, cwd="/")
+        done.stdout, done.stderr = long_names.shorten(done.stdout), long_names.shorten(done.stderr)
         if check and done.returncode != 0:
             raise KedgeError(["kedge", *args], done)
         return done

@@ -6,6 +6,8 @@ import re
 import signal
 import time
 
+import long_names
+
 STOPPED = "Tt"
 GONE = "ZX"
 READ_BYTES = 65536
@@ -33,7 +35,7 @@ class Process:
         for flag, value in zip(self.argv, self.argv[1:]):
             if flag == "-name":
                 first = value.split(",")[0]
-                return first[len("guest="):] if first.startswith("guest=") else None
+                return long_names.shorten(first[len("guest="):]) if first.startswith("guest=") else None
         return None
 
     def __repr__(self):

@@ -4,6 +4,8 @@ import socket
 import ssl
 import struct
 
+import long_names
+
 
 class Bytes(bytes):
     """Sent as text, whatever they are."""
@@ -82,13 +84,13 @@ class Client:
             raise ConnectionError("the agent closed the connection")
         return data
 
-    def call(self, method, **params):
+    def call(self, method, /, **params):
         """[error, result]; the error is a map with symbol and text, or None."""
         self.requests += 1
-        self.socket.sendall(pack([0, self.requests, method, [params]]))
+        self.socket.sendall(pack([0, self.requests, method, [long_names.convert(params, long_names.pad)]]))
         answer = unpack(self._read)
         assert answer[:2] == [1, self.requests], answer
-        return answer[2:]
+        return long_names.convert(answer[2:], long_names.shorten)
 
     def close(self):
         self.file.close()

@@ -13,6 +13,7 @@ import ssl
 import time
 
 import harness
+import long_names
 import processes
 
 TIMEOUT_S = 90
@@ -22,7 +23,7 @@ ELECTION_S = 60
 class Response(collections.namedtuple("Response", "status headers body")):
     @property
     def json(self):
-        return json.loads(self.body)
+        return long_names.convert(json.loads(self.body), long_names.shorten)
 
     @property
     def error(self):
@@ -52,10 +53,10 @@ class Client:
         headers = {**self.headers, **(headers or {})}
         if isinstance(body, (dict, list, str)):
             headers.setdefault("Content-Type", "application/yaml" if isinstance(body, str) else "application/json")
-            body = (body if isinstance(body, str) else json.dumps(body)).encode()
+            body = long_names.pad_documents(body if isinstance(body, str) else json.dumps(body)).encode()
         connection = self.connection()
         try:
-            connection.request(method, path, body, headers)
+            connection.request(method, "/".join(map(long_names.pad, path.split("/"))), body, headers)
             response = connection.getresponse()
             return Response(response.status, response.headers, response.read())
         finally:

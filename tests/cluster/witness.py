@@ -7,6 +7,7 @@ import os
 import threading
 import time
 
+import long_names
 import processes
 
 INTERVAL_S = 0.02
@@ -156,7 +157,7 @@ class Witness:
                 entries = list(os.scandir(os.path.join(path, "console")))
             except OSError:
                 continue
-            grown += [(entry.name[:-len(".log")], node) for entry in entries
+            grown += [(long_names.shorten(entry.name[:-len(".log")]), node) for entry in entries
                       if entry.name.endswith(".log") and self._has_grown(entry.path)]
         return grown
 
