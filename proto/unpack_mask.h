@@ -3,7 +3,7 @@
 #ifndef KEDGE_PROTO_UNPACK_MASK_H
 #define KEDGE_PROTO_UNPACK_MASK_H
 
-#include "base/types.h"
+#include "base/base.h"
 
 /* [any] Replace invalid UTF-8 in all strings with question marks, in place. Binary values stay. */
 void unpack_mask(uint8_t *p, size_t n);

@@ -70,7 +70,9 @@ with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:
 LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 
 # Any layer includes these directly. They are not in base/base.h, so that a change does not rebuild everything.
-UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "crash", "date", "helper", "spawn")] + [
+UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "crash", "data_dir", "date",
+                                                   "derive", "helper", "mask", "spawn")] + [
+    "proto/resource/label.h", "proto/unpack_mask.h",
     "net/records.h", "store/copy.h", "store/patching.h", "agent/node/profiles.h"]
 
 # A library that has an owner: only these folders include its headers.

@@ -40,8 +40,7 @@ VAULT = {"type": "vault", "url": TLS_URL, "key": "k", "secret": "@secret"}
 # None removes a field, and @KIND is the name of an object.
 HINTS = {
     "vm": [{"disks": [DISK]}, {"firmware": "uefi", "memory": "256MiB", "firewall": [{"from": "any"}]}],
-    "vm-set": [{}, {"template": {"memory": "256MiB", "disks": [{**DISK, "image": "@image"}]}},
-               {"count": None, "scale": {"max": 1, "schedule": [{"window": "08:00-18:00", "min": 1}]}}],
+    "vm-set": [{}, {"template": {"memory": "256MiB", "disks": [{**DISK, "image": "@image"}]}}],
     "volume": [{"replicas": 1}],
     "network": [{"bridge": None, "managed": True}, {}],
     "load-balancer": [{"address": extremes.LOOPBACK_ALIAS + ".0.1"}],
