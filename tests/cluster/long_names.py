@@ -56,6 +56,10 @@ def pad(text):
     return USE.sub(replace, text) if padded else text
 
 
+def pad_path(path):
+    return "/".join(map(pad, path.split("/")))
+
+
 def pad_documents(text):
     """Of YAML or JSON. The names that it defines are padded from now on."""
     for document in re.split(r'^---|(?=\{"kind")', text, flags=re.M) if MODE else ():
@@ -63,7 +67,7 @@ def pad_documents(text):
                       or re.search(r'\b%s"?: *"?([^\s",}]+)' % key, document) for key in ("kind", "name"))
         if kind and name and re.fullmatch(NAME, name[1]):
             define(kind[1], name[1])
-    return pad(text)
+    return re.sub(r'\bn\d+(?="?: )', lambda node: pad(node[0]), pad(text))  # nodes are also keys
 
 
 def pad_file(path, directory):
@@ -88,8 +92,8 @@ def pad_command(kedge, args, directory):
         if match := re.search(r"%s (%s)(?: |$)" % (before, NAME), " ".join(args)):
             define(kind, match[1])
     unpadded.update(args)  # an object that Git or another command has created keeps its short name
-    return [args[0], *(pad_file(arg, directory) if before == "-f" and args[0] in ("apply", "diff") else pad(arg)
-                       for before, arg in zip(args, args[1:]))]
+    return [args[0], *(pad_file(arg, directory) if before == "-f" and args[0] in ("apply", "diff", "site")
+                       else pad(arg) for before, arg in zip(args, args[1:]))]
 
 
 def shorten(text):

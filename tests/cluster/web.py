@@ -56,7 +56,7 @@ class Client:
             body = long_names.pad_documents(body if isinstance(body, str) else json.dumps(body)).encode()
         connection = self.connection()
         try:
-            connection.request(method, "/".join(map(long_names.pad, path.split("/"))), body, headers)
+            connection.request(method, long_names.pad_path(path), body, headers)
             response = connection.getresponse()
             return Response(response.status, response.headers, response.read())
         finally:
@@ -86,6 +86,7 @@ class Client:
 
     def websocket(self, path, origin=None):
         import websocket
+        path = long_names.pad_path(path)
         return websocket.create_connection("wss://%s%s" % (self.node.listen, path), socket=self.socket(),
                                            header=self.headers, timeout=TIMEOUT_S, skip_utf8_validation=True,
                                            origin=origin or "https://" + self.node.listen)
