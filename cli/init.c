@@ -3,7 +3,6 @@
 #include "cli/node_find.h"
 #include "cli/service.h"
 #include "base/storage/storage.h"
-#include "base/data_dir.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -142,7 +141,7 @@ int command_init(const struct args *given, struct err *e)
 	int rc = node_find(given, &args, &found, e);
 
 	if (rc == 0)
-		rc = node_check_dir(args.dir, DATA_DIR_GUESTS_MAX, e);
+		rc = node_check_dir(args.dir, e);
 	if (rc == 0)
 		rc = make_node(&args, &f, e);
 	if (rc == 0)

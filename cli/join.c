@@ -5,7 +5,6 @@
 #include "cli/node_find.h"
 #include "cli/service.h"
 #include "proto/resource/resource.h"
-#include "base/data_dir.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -255,17 +254,6 @@ static int make_node(struct args *args, const struct token *token, struct joinin
 	return rc;
 }
 
-/* A token does not show whether it is for a witness, which runs no VMs. */
-static int check_dir(const char *dir, struct err *e)
-{
-	struct err warning = {0};
-	int rc = node_check_dir(dir, DATA_DIR_MAX, e);
-
-	if (rc == 0 && node_check_dir(dir, DATA_DIR_GUESTS_MAX, &warning) < 0)
-		print_warning("%s", warning.text);
-	return rc;
-}
-
 int command_join(const struct args *given, struct err *e)
 {
 	struct joining j = {0};
@@ -279,7 +267,7 @@ int command_join(const struct args *given, struct err *e)
 			       "invalid join token: copy the whole line that 'kedge token' printed");
 	rc = node_find(given, &args, &found, e);
 	if (rc == 0)
-		rc = check_dir(args.dir, e);
+		rc = node_check_dir(args.dir, e);
 	if (rc == 0)
 		rc = make_node(&args, &token, &j, e);
 	if (rc == 0)

@@ -192,14 +192,19 @@ static size_t real_length(const char *dir)
 	return strlen(real) + missing;
 }
 
-int node_check_dir(const char *dir, size_t max, struct err *e)
+int node_check_dir(const char *dir, struct err *e)
 {
-	if (real_length(dir) <= max)
-		return 0;
-	return err_set(e, PROTO_E_INVALID,
-		       "%.200s: the path is too long for the sockets in it; a node that runs VMs needs a --dir of at "
-		       "most %zu bytes",
-		       dir, DATA_DIR_GUESTS_MAX);
+	size_t length = real_length(dir);
+
+	if (length > DATA_DIR_MAX)
+		return err_set(e, PROTO_E_INVALID,
+			       "%.200s: the path is too long for the sockets in it; use a --dir of at most %zu bytes",
+			       dir, DATA_DIR_GUESTS_MAX);
+	if (length > DATA_DIR_GUESTS_MAX)
+		print_warning(
+			"%s: VMs with long names will not start on this node; they need a --dir of at most %zu bytes",
+			dir, DATA_DIR_GUESTS_MAX);
+	return 0;
 }
 
 int node_find(const struct args *args, struct args *ret, struct node_found *found, struct err *e)

@@ -20,7 +20,7 @@ struct node_found {
  * machine has several addresses it asks, on a terminal. PROTO_E_INVALID: an option is needed, and named. */
 int node_find(const struct args *args, struct args *ret, struct node_found *found, struct err *e) KEDGE_MUST_CHECK;
 
-/* PROTO_E_INVALID if the real path of @dir is longer than @max, a limit of base/data_dir.h. */
-int node_check_dir(const char *dir, size_t max, struct err *e);
+/* Refuses a path that is too long for any node, and warns of one that is too long for some VMs. */
+int node_check_dir(const char *dir, struct err *e);
 
 #endif

@@ -121,8 +121,11 @@ class DataDirectory(Case):
             self.kedge("vm", "move", name, "--to", "n%d" % ((first + step) % 3 + 1), "--wait")
             c.wait_for(lambda: self.kedge("vm", "exec", name, "--", "echo", "here"), 60, "the guest agent responds")
 
-    def test_a_longer_one_is_refused(self):
+    def test_a_longer_one_gets_a_warning_or_is_refused(self):
         path = self.c.node(1).dir + "d"
+        done = self.c.command(1, "init", "--dir", path, "--name", "x", "--listen", "127.0.0.1:9")
+        self.assertIn("at most %d" % DIRECTORY_MAX, done.stderr)
+        path += "d" * 50
         self.refused("at most %d" % DIRECTORY_MAX, "init", "--dir", path, "--name", "x", "--listen", "127.0.0.1:9")
         self.assertFalse(os.path.exists(path))
 
