@@ -162,6 +162,25 @@ static void read_vm(const struct node *n, const char name[NAME_BYTES_MAX], struc
 	node_resolve_rules(n, &placement, ret);
 }
 
+static void visit_vm_cb(void *node, const struct resource_key *key, const struct store_resource *row,
+			struct message_bin spec)
+{
+	struct node *n = node;
+	const struct store_vm *vm = node_find_vm(n, key->name);
+	struct vm_placement placement;
+	struct unpack u = {0};
+
+	if (vm && (spec.n == 0 || unpack_open(&u, spec.p, spec.n) == 0)) {
+		struct vm_rules *rules = &n->rules.vms[vm - n->vms];
+
+		memcpy(rules->name, vm->spec.name, sizeof rules->name);
+		memcpy(rules->project, row->project, sizeof rules->project);
+		placement_read(u.root, &placement);
+		node_resolve_rules(n, &placement, rules);
+	}
+	unpack_free(&u);
+}
+
 /* Reads only the VMs that are not among the first @n_kept of the previous list. Both lists are sorted by name. */
 static void relist(struct node *n, size_t n_kept)
 {
@@ -173,6 +192,8 @@ static void relist(struct node *n, size_t n_kept)
 	r->n_vms = n->n_vms;
 	r->vms = xcalloc(n->n_vms + 1, sizeof *r->vms);
 	r->linked = xrealloc(r->linked, (n->n_vms + 1) * sizeof *r->linked);
+	if (n->n_vms > 2 * n_kept && store_level(n->config.store) >= FEATURE_PLACEMENT) /* one scan is cheaper */
+		store_resources_since(n->config.store, vm_kind.name, 0, visit_vm_cb, n);
 	for (size_t i = 0; i < n->n_vms; i++) {
 		const char *name = n->vms[i].spec.name;
 
@@ -180,7 +201,7 @@ static void relist(struct node *n, size_t n_kept)
 			at++;
 		if (at < n_kept && strcmp(old[at].name, name) == 0)
 			r->vms[i] = old[at];
-		else
+		else if (!r->vms[i].name[0])
 			read_vm(n, name, &r->vms[i]);
 	}
 	free(old);
