@@ -2,7 +2,7 @@
  * Errors: a negative errno-style code for the machine, one line of text for the human. */
 #include "base/err.h"
 
-#include "base/mask.h"
+#include "base/text.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -11,11 +11,10 @@
 /* It may tell of what a user wrote, or another program said: no terminal obeys it, and no line of a log is made up. */
 static void make_one_line(char *text)
 {
-	size_t n = strlen(text);
-
-	if (n > 0 && text[n - 1] == '\n') /* many programs end their messages with it */
-		text[n - 1] = '\0';
-	mask_text(text, "");
+	text_mask_c1(text, strlen(text), NULL);
+	for (char *c = text; *c; c++)
+		if ((unsigned char)*c < ' ' || *c == 0x7f)
+			*c = c[1] || *c != '\n' ? '?' : '\0'; /* many programs end what they say by a line end */
 }
 
 int err_set(struct err *e, int code, const char *fmt, ...)

@@ -44,7 +44,7 @@ class Agents(unittest.TestCase):
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
     test_fleet = benchmark()
-    test_limits = benchmark("--vms", "2", "--policies", "2", "--state-mib", "10")
+    test_limits = benchmark("--vms", "2", "--policies", "2")
     test_many = benchmark("--nodes", "3", "--vms", "10", "--disks")
     test_witness = benchmark()
 

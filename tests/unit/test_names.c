@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Derived names fit, are unique and never change, and long or foreign texts stay readable. */
 #include "base/derive.h"
+#include "base/mask.h"
 #include "net/lan/host_names.h"
 #include "proto/unpack.h"
 #include "proto/unpack_mask.h"
@@ -47,12 +48,12 @@ static void each_vm_has_a_host_name_of_its_own(void **state KEDGE_UNUSED)
 	buf_free(&hosts);
 }
 
-static void an_error_is_one_line_of_utf8(void **state KEDGE_UNUSED)
+static void a_masked_text_is_one_line_of_utf8(void **state KEDGE_UNUSED)
 {
-	struct err e = {0};
+	char text[] = "/\xc3\xa4\n \xc3 \xc2\x9b.";
 
-	(void)err_set(&e, -EINVAL, "/\xc3\xa4\n %.1s \xc2\x9b.\n", "\xc3\xa4");
-	assert_string_equal(e.text, "/\xc3\xa4? ? ??.");
+	mask_text(text, "");
+	assert_string_equal(text, "/\xc3\xa4? ? ??.");
 }
 
 static void only_a_response_has_texts_longer_than_a_frame(void **state KEDGE_UNUSED)
@@ -78,7 +79,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_name_is_exact_or_ends_in_a_hash),
 		cmocka_unit_test(each_vm_has_a_host_name_of_its_own),
-		cmocka_unit_test(an_error_is_one_line_of_utf8),
+		cmocka_unit_test(a_masked_text_is_one_line_of_utf8),
 		cmocka_unit_test(only_a_response_has_texts_longer_than_a_frame),
 		cmocka_unit_test(a_cut_character_is_masked_only_in_strings),
 	};
