@@ -110,8 +110,9 @@ struct agent {
 	bool clock_is_wrong;   /* as last logged */
 	bool leading;          /* as last logged */
 	bool is_witness;       /* by its certificate; then only the parts that witness.c opens exist */
-	bool is_locked;        /* this process is the folder's agent */
-	usec_t stop_by;        /* after a signal, while it thaws guests; otherwise 0 */
+	bool has_logged_unreadable;
+	bool is_locked; /* this process is the folder's agent */
+	usec_t stop_by; /* after a signal, while it thaws guests; otherwise 0 */
 	bool stopping;
 	bool is_libvirt_busy; /* a thread was left inside it at the stop */
 	unsigned closing;

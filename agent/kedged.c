@@ -5,6 +5,7 @@
 #include "agent/descriptors.h"
 #include "agent/storage.h"
 #include "agent/power/power.h"
+#include "store/unreadable.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -165,6 +166,15 @@ static void tell_leadership(struct agent *agent)
 	agent->leading = leading;
 }
 
+/* Only the leader's alerts are logged, and it may never read that row. */
+static void log_unreadable(struct agent *agent)
+{
+	if (agent->has_logged_unreadable || !store_has_noted_unreadable())
+		return;
+	agent->has_logged_unreadable = true;
+	log_error("a row of the cluster state cannot be read; run `kedge status --stale` on this node");
+}
+
 static void timer_cb(uv_timer_t *timer)
 {
 	(void)timer; /* the turn itself is check_cb() */
@@ -205,6 +215,7 @@ static void parts_step(struct agent *agent, usec_t now)
 	slow_step(agent, now);
 	memory_step(agent, now);
 	tell_leadership(agent);
+	log_unreadable(agent);
 	vitals_step(agent);
 	service_step(agent);
 }

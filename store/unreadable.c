@@ -6,7 +6,6 @@
 #include "store/internal.h"
 
 #include <pthread.h>
-#include <stdio.h>
 #include <string.h>
 
 struct value {
@@ -16,7 +15,7 @@ struct value {
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct value values[STORE_UNREADABLE_MAX];
-static size_t n_noted;
+static _Atomic size_t n_noted;
 
 void store_note_unreadable(const char *table, const void *value, size_t n)
 {
@@ -29,10 +28,12 @@ void store_note_unreadable(const char *table, const void *value, size_t n)
 		is_known |= values[i].hash == v.hash && strcmp(values[i].table, v.table) == 0;
 	if (!is_known)
 		values[n_noted++ % ARRAY_LEN(values)] = v;
-	if (!is_known && n_noted <= ARRAY_LEN(values))
-		(void)fprintf(stderr, "kedge: state database: a row of table %s cannot be read; see `kedge status`\n",
-			      v.table);
 	CHECK(pthread_mutex_unlock(&lock) == 0);
+}
+
+bool store_has_noted_unreadable(void)
+{
+	return n_noted > 0;
 }
 
 const struct msgpack_object *store_unpack(struct unpack *u, const struct buf *stored)

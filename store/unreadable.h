@@ -15,8 +15,10 @@ struct store_unreadable {
 	char key[2 * NAME_BYTES_MAX];
 };
 
-/* [any] Report the row of @table that has this value in any column. Without @table, it is only logged. */
+/* [any] Report the row of @table that has this value in any column. Without @table, no row is named. */
 void store_note_unreadable(const char *table, const void *value, size_t n);
+/* [any] Since this process has started. */
+bool store_has_noted_unreadable(void);
 
 /* [any] Open a stored definition, status or secret. NULL: it is empty, or was reported. unpack_free() @u afterwards. */
 const struct msgpack_object *store_unpack(struct unpack *u, const struct buf *stored);

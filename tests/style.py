@@ -73,7 +73,8 @@ LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "crash", "data_dir", "date",
                                                    "derive", "helper", "mask", "spawn")] + [
     "proto/resource/label.h", "proto/unpack_mask.h",
-    "net/records.h", "store/copy.h", "store/patching.h", "agent/node/profiles.h"]
+    "net/records.h", "store/background.h", "store/copy.h", "store/patching.h", "store/unreadable.h",
+    "agent/node/profiles.h"]
 
 # A library that has an owner: only these folders include its headers.
 OWNED_LIBRARIES = {

@@ -85,6 +85,7 @@ class Rows(unittest.TestCase):
             self.assertEqual(c.names(), ["b"])
             (alert,) = c.wait_for(lambda: c.alerts(c.leader(), "state-unreadable"), 30, "there is an alert")
             self.assertIn("resources.spec of 'vm/b'", alert["text"])
+            c.wait_for(lambda: all(exits.log_lines(n, "cannot be read") for n in c.nodes), 30, "each node logs it")
             c.kill(1)
             c.start(1)
             c.wait_recovered()
