@@ -25,6 +25,7 @@ git_server = importlib.import_module("git_server")
 
 GOAL_S, GOAL_MS, DEADLINE_S = 10, 30, 300
 READ_EVERY_S = 0.2
+STATE_MIB = 480  # with 1000 VMs; a smaller run has less
 SNAPSHOTS = "raft/snapshot-*.meta"
 SOURCE_VMS = 500  # a source has at most 512 documents
 CONDITIONS = [{"field": "spec.disks.replicas", "at-least": "2"}, {"field": "spec.memory", "at-most": "4GiB"},
@@ -153,7 +154,6 @@ def main() -> int:
     parser = measure.parser(__doc__)
     parser.add_argument("--vms", type=int, default=1000, metavar="N")
     parser.add_argument("--policies", type=int, default=64, metavar="N")
-    parser.add_argument("--state-mib", type=int, default=480, metavar="N")
     args = measure.parse(parser)
     harness.BUILD = measure.engines.BUILD  # type: ignore[attr-defined]
     with measure.Folder() as folder:
@@ -163,7 +163,7 @@ def main() -> int:
             cluster.witness.stop()
             limits = Limits(cluster, iterations)
             limits.run(args.vms, args.policies)
-            limits.snapshot(args.state_mib)
+            limits.snapshot(1 + (STATE_MIB - 1) * args.vms // 1000)
     return int(measure.keep(args, limits.report))
 
 
