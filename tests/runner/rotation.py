@@ -12,6 +12,7 @@ import tiers
 
 PATH = "tests/runner/rotation"
 AGE_MAX = 150  # commits
+REBUILD_S = 5 * 60  # the recorded builds had warm caches, but changed code must be compiled
 LAST_START_S = 60 * 60  # of a rotating step that has not changed
 
 
@@ -53,6 +54,6 @@ def select(steps, current, changed):
                       for path in changed if path.startswith(("features/", "tests/features/"))})
     for step in sorted((s for s in rotating if s.source.startswith(features) and s.wall_s), key=lambda s: s.cpu_s):
         more = schedule.with_needs(steps, [*chosen, step])
-        if tiers.duration_s(more) <= tiers.CI_BUDGET_S:
+        if tiers.duration_s(more) <= tiers.CI_BUDGET_S - REBUILD_S:
             chosen = more
     return chosen
