@@ -8,8 +8,8 @@ trap 'rm -rf "$reports"' EXIT
 chmod 1777 "$reports"
 export ASAN_OPTIONS=log_path=$reports/report UBSAN_OPTIONS=log_path=$reports/report:print_stacktrace=1
 
-# Each agent of the cluster tests has a raised CPU share, which would starve these tests past their timeouts.
-{ [ -z "${KEDGE_TEST_RUN:-}" ] || echo -15 >/proc/self/autogroup; } 2>/dev/null
+# The CPU share of an agent in the cluster tests. A larger one would starve the daemons that these tests start.
+{ [ -z "${KEDGE_TEST_RUN:-}" ] || echo -5 >/proc/self/autogroup; } 2>/dev/null
 
 ctest --verbose -j 3 --no-tests=error --test-dir "$@"
 status=$?

@@ -300,10 +300,32 @@ pid_t engine_pid(const struct host *h)
 	return cred.pid;
 }
 
+/* While an engine is slow to start, the link starts further ones. One of them would replace the killed one. */
+static void kill_spare_engines(const struct host *h, pid_t serving)
+{
+	char wanted[PATH_BYTES_MAX], path[300];
+	int n = snprintf(wanted, sizeof wanted, "kedge-vol%c--dir%c%s", 0, 0, h->dir);
+	DIR *processes = opendir("/proc");
+
+	assert_non_null(processes);
+	for (const struct dirent *entry; (entry = readdir(processes));) {
+		pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+		struct buf command = {0};
+
+		(void)snprintf(path, sizeof path, "/proc/%s/cmdline", entry->d_name);
+		if (pid > 0 && pid != serving && file_read(path, FRAME_BYTES_MAX, &command, NULL) == 0 &&
+		    command.len > 0 && memmem(command.data, command.len, wanted, (size_t)n + 1))
+			(void)kill(pid, SIGKILL);
+		buf_free(&command);
+	}
+	(void)closedir(processes);
+}
+
 void engine_kill(const struct host *h)
 {
 	pid_t pid = engine_pid(h);
 
+	kill_spare_engines(h, pid);
 	if (pid <= 0)
 		return;
 	(void)kill(pid, SIGKILL);
