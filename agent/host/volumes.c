@@ -187,8 +187,6 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 	struct buf members = {0};
 	bool sent;
 
-	if (seal->state == ENGINE_SEAL_ACCEPTED && !node_knows(v->config.node))
-		return false; /* an old log may accept a copy that is outdated by now */
 	if (row->encrypted && !volumes_derive_key(v->config.store, row->id, key))
 		return false;
 	m.key = (struct message_bin){key, row->encrypted ? sizeof key : 0};
@@ -227,6 +225,13 @@ static bool is_current(struct volumes *v, const struct local *l, const struct st
 	       l->level == store_level(v->config.store);
 }
 
+/* V25: with such a row, the engine may create, blank or erase the files, or accept a copy. A node that replays its log
+ * passes through old rows of these kinds, so they wait for a current state, as starts do (L6). */
+static bool can_replace_files(const struct store_replica *mine)
+{
+	return !mine->in_sync || !mine->replica[0] || mine->leaving || mine->seal.state == ENGINE_SEAL_ACCEPTED;
+}
+
 static void tell(struct volumes *v, const struct store_volume *row, const struct store_replica *mine)
 {
 	struct local *l = find_or_add(v, row->id);
@@ -243,11 +248,10 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 		v->again_at = clock_boottime() + AGAIN_AFTER;
 	if (is_current(v, l, row) && l->serve == serve && l->gen == gen && l->drop == drop)
 		return;
-	/* Files are erased only by a state that is surely not an old one (as L6 has it for starts). */
-	l->is_told = !mine->leaving                ? tell_row(v, row, serve, gen)
-		     : !node_knows(v->config.node) ? false
-		     : drop                        ? engine_link_drop(v->link, row->id)
-						   : tell_row(v, row, serve, gen);
+	if (can_replace_files(mine) && !node_knows(v->config.node))
+		l->is_told = false;
+	else
+		l->is_told = drop ? engine_link_drop(v->link, row->id) : tell_row(v, row, serve, gen);
 	if (l->version != row->version)
 		l->refusals = 0;
 	l->version = row->version;

@@ -420,6 +420,7 @@ static void a_seal_waits_for_the_level_and_a_vm_for_the_seal(void **state KEDGE_
 /* A node that has gone back reads the whole log again, and with it what was accepted long ago. */
 static void an_old_state_accepts_no_copy(void **state KEDGE_UNUSED)
 {
+	report(1, 11);
 	knows = false;
 	raise_level();
 	seal(0, ENGINE_SEAL_WHOLE);
@@ -428,6 +429,30 @@ static void an_old_state_accepts_no_copy(void **state KEDGE_UNUSED)
 	knows = true;
 	volumes_step(volumes);
 	assert_int_equal(row_told.seal_state, ENGINE_SEAL_ACCEPTED);
+}
+
+static unsigned rows_sent_after_restart(node_id_t self, bool is_current)
+{
+	close_volumes();
+	knows = is_current;
+	n_rows_told = 0;
+	open_as(self);
+	return n_rows_told;
+}
+
+/* A replay passes through the rows of a new replica. With those, the engine would blank files that are in sync. */
+static void a_replayed_row_cannot_replace_files(void **state KEDGE_UNUSED)
+{
+	assert_int_equal(rows_sent_after_restart(1, false), 0);
+	assert_int_equal(rows_sent_after_restart(2, false), 0);
+	report(1, 11);
+	report(2, 22);
+	assert_int_equal(rows_sent_after_restart(1, false), 1);
+	assert_int_equal(rows_sent_after_restart(2, true), 1);
+	assert_int_equal(rows_sent_after_restart(2, false), 0);
+	knows = true;
+	volumes_step(volumes);
+	assert_int_equal(n_rows_told, 1);
 }
 
 #define ENCRYPTED_ID "ff0102030405060708090a0b0c0d0e0f"
@@ -541,6 +566,7 @@ int main(void)
 		T(what_is_kept_is_left_alone),
 		T(a_seal_waits_for_the_level_and_a_vm_for_the_seal),
 		T(an_old_state_accepts_no_copy),
+		T(a_replayed_row_cannot_replace_files),
 		T(only_a_new_volume_becomes_encrypted),
 		T(an_encrypted_row_is_sent_only_with_its_key),
 	};
