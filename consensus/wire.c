@@ -3,6 +3,7 @@
  * is the first entry of its batch: libraft's follower otherwise notes a wrong index for it. */
 #include "consensus/internal.h"
 
+#include <endian.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -240,8 +241,32 @@ static void copy_entries(const struct wire_entry *v, unsigned first, unsigned la
 	}
 }
 
+/* libraft's decoder checks no bounds, and aborts on the ID 0. Its format is a version byte and a 64-bit count, and then
+ * each server's 64-bit ID, address string and role byte. */
+static bool configuration_is_complete(const struct message_bin *bin)
+{
+	uint64_t count, id;
+	size_t at = 1 + sizeof count;
+
+	if (bin->n < at)
+		return false;
+	memcpy(&count, bin->p + 1, sizeof count);
+	for (count = le64toh(count); count > 0; count--) {
+		if (bin->n - at < sizeof id)
+			return false;
+		memcpy(&id, bin->p + at, sizeof id);
+		at += sizeof id;
+		at += strnlen((const char *)bin->p + at, bin->n - at) + 2;
+		if (id == 0 || at > bin->n)
+			return false;
+	}
+	return true;
+}
+
 static bool entry_is_sane(const struct wire_entry *e)
 {
+	if (e->type == RAFT_CHANGE && !configuration_is_complete(&e->data))
+		return false;
 	return e->type >= RAFT_COMMAND && e->type <= RAFT_CHANGE && e->data.n <= FRAME_BYTES_MAX;
 }
 
@@ -344,7 +369,7 @@ static int decode_snapshot(const struct delivery *d, const uint8_t *p, size_t n)
 	struct raft_install_snapshot *s = &m.install_snapshot;
 	struct raft_buffer conf;
 
-	if (message_decode(&snapshot_type, p, n, &w, NULL) < 0)
+	if (message_decode(&snapshot_type, p, n, &w, NULL) < 0 || !configuration_is_complete(&w.conf))
 		return -EBADMSG;
 	conf = (struct raft_buffer){(void *)w.conf.p, w.conf.n};
 	raft_configuration_init(&s->conf);

@@ -53,11 +53,11 @@ static void put_client_hello(struct buf *ret, const char *protocol)
 
 bool fuzz_seed(unsigned i, struct buf *ret)
 {
-	static const char *const names[TLS_PROTOCOLS] = {"kedge-peer/6",    "kedge-ctl/1", "kedge-join/1",
-							 "kedge-bulk/1",    "http/1.1",    "kedge-migrate/1",
-							 "kedge-snapshot/1"};
+	static const char *const names[] = {"kedge-peer/6", "kedge-ctl/1",     "kedge-join/1",     "kedge-bulk/1",
+					    "http/1.1",     "kedge-migrate/1", "kedge-snapshot/1", "kedge-fleet/1"};
 	struct buf body = {0};
 
+	_Static_assert(ARRAY_LEN(names) == TLS_PROTOCOLS, "a protocol has no seed");
 	if (i < TLS_PROTOCOLS) {
 		put_client_hello(ret, names[i]);
 	} else if (i == TLS_PROTOCOLS) {

@@ -386,13 +386,13 @@ static void nobody_is_sent_what_it_does_not_know(void **state)
 static void a_change_of_members_is_first_in_its_batch(void **state)
 {
 	struct fixture *f = *state;
-	char text[8] = {0};
+	char text[16] = {0};
 	struct raft_entry entries[] = {
 		{.term = 1, .type = RAFT_COMMAND, .buf = {text, 8}},
 		{.term = 1, .type = RAFT_COMMAND, .buf = {text, 8}},
-		{.term = 1, .type = RAFT_CHANGE, .buf = {text, 8}},
+		{.term = 1, .type = RAFT_CHANGE, .buf = {text, 16}},
 		{.term = 1, .type = RAFT_COMMAND, .buf = {text, 8}},
-		{.term = 1, .type = RAFT_CHANGE, .buf = {text, 8}},
+		{.term = 1, .type = RAFT_CHANGE, .buf = {text, 16}},
 	};
 	struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 
@@ -405,6 +405,26 @@ static void a_change_of_members_is_first_in_its_batch(void **state)
 	assert_int_equal(f->got_entries[0], 2);
 	assert_int_equal(f->got_entries[1], 2);
 	assert_int_equal(f->got_entries[2], 1);
+}
+
+static void a_truncated_configuration_is_refused(void **state)
+{
+	struct fixture *f = *state;
+	struct raft_entry entry = {.term = 1, .type = RAFT_CHANGE};
+	struct raft_message m = {.type = RAFT_APPEND_ENTRIES, .append_entries = {.entries = &entry, .n_entries = 1}};
+	struct raft_configuration members;
+
+	raft_configuration_init(&members);
+	assert_int_equal(raft_configuration_add(&members, 1, "127.0.0.1:1", RAFT_VOTER), 0);
+	assert_int_equal(raft_configuration_encode(&members, &entry.buf), 0);
+	f->c->recv = record;
+	for (size_t i = 0; entry.buf.len > 0; i++, entry.buf.len -= 8) {
+		post(f, &m, told_cb);
+		assert_int_equal(consensus_receive(f->c, 2, f->frames[i].data, f->frames[i].len), i ? -EBADMSG : 0);
+	}
+	assert_int_equal(f->n_got, 1);
+	raft_free(entry.buf.base);
+	raft_configuration_close(&members);
 }
 
 /* One snapshot of @bytes on its way to node 2; the frames are kept. */
@@ -703,6 +723,7 @@ int main(void)
 		TEST(what_raft_sends_is_copied),
 		TEST(nobody_is_sent_what_it_does_not_know),
 		TEST(a_change_of_members_is_first_in_its_batch),
+		TEST(a_truncated_configuration_is_refused),
 		TEST(a_snapshot_waits_until_ours_is_written),
 		TEST(a_snapshot_during_an_install_is_lost_and_not_leaked),
 		TEST(a_big_snapshot_lets_others_pass),
