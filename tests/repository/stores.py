@@ -7,6 +7,7 @@ import hmac
 import http.client
 import http.server
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -151,15 +152,30 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
+    def is_signed(self, path, query, body):
+        fields = dict(re.findall(r"(\w+)=([^, ]+)", self.headers["Authorization"]))
+        scope, names = fields["Credential"].removeprefix("account/"), fields["SignedHeaders"].split(";")
+        request = [self.command, path, urllib.parse.urlencode(sorted(query.items()), quote_via=urllib.parse.quote),
+                   *("%s:%s" % (name, self.headers[name]) for name in sorted(names)), "", ";".join(sorted(names)),
+                   hashlib.sha256(body).hexdigest()]
+        text = ["AWS4-HMAC-SHA256", self.headers["x-amz-date"], scope,
+                hashlib.sha256("\n".join(request).encode()).hexdigest()]
+        key = b"AWS4secret"
+        for part in (*scope.split("/"), "\n".join(text)):
+            key = hmac.digest(key, part.encode(), "sha256")
+        return "host" in names and key.hex() == fields["Signature"]
+
     def serve(self):
         url = urllib.parse.urlsplit(self.path)
-        query = dict(urllib.parse.parse_qsl(url.query))
+        query = dict(urllib.parse.parse_qsl(url.query, keep_blank_values=True))
         name = url.path.removeprefix("/bucket").lstrip("/")
         length = int(self.headers.get("Content-Length", 0))
         body = self.rfile.read(length)
         try:
             if len(body) < length:
                 raise Response(0)
+            if not self.is_signed(url.path, query, body):
+                raise Response(403, code="SignatureDoesNotMatch")
             self.server.hook(self.command if name else "LIST", name or query.get("prefix", ""))
             response = getattr(self, self.command.lower())(name, body) if name else self.list(query)
         except Response as replaced:
@@ -203,7 +219,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def list(self, query):
         root, marker = self.server.root, query.get("continuation-token", "").removeprefix("after= +")
-        prefix = query.get("prefix", "")
+        prefix, page = query.get("prefix", ""), int(query.get("max-keys", self.PAGE))
         if "list-type" not in query:
             return Response(501, code="NotImplemented")
         if "delimiter" in query:  # with the empty directories, as in a bucket with versions
@@ -213,15 +229,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
         names = [os.path.relpath(path, root) for path in supervisor.files_below(root + "/" + prefix)]
         names = [name for name in names if name > marker]
         body = "".join("<Contents><Key>%s</Key><Size>%d</Size></Contents>" % (name, os.path.getsize(root + "/" + name))
-                       for name in names[:self.PAGE])
-        if len(names) > self.PAGE:
-            body += "<NextContinuationToken>after= +%s</NextContinuationToken>" % names[self.PAGE - 1]
-        body += "<IsTruncated>%s</IsTruncated>" % str(len(names) > self.PAGE).lower()
+                       for name in names[:page])
+        if len(names) > page:
+            body += "<NextContinuationToken>after= +%s</NextContinuationToken>" % names[page - 1]
+        body += "<IsTruncated>%s</IsTruncated>" % str(len(names) > page).lower()
         return Response(200, b"<ListBucketResult>%s</ListBucketResult>" % body.encode())
 
 
 class Scripted(http.server.ThreadingHTTPServer):
-    """Keeps a bucket in @root, lists it in pages of three, and checks no signature. `hook(method, name)` runs before
+    """Keeps a bucket in @root, lists it in pages of three, and checks signatures. `hook(method, name)` runs before
     each request, and may block or raise a Response."""
     request_queue_size = 64
 

@@ -108,6 +108,19 @@ class ScriptedCase(Case):
 
 
 class FaultyServer(ScriptedCase):
+    def test_a_probe_reads_a_second_page(self):
+        pages = itertools.count(1)
+
+        def hook(method, _name):
+            if method == "LIST" and next(pages) == 2:
+                raise Response(403, code="AccessDenied")
+        self.server.hook = hook
+        self.assertIn("cannot list", self.repository.run("probe", "denied").error)
+        self.repository.run("probe")
+        self.assertEqual(self.repository.files(), [])
+        self.repository.backup({"vda": self.disk()})
+        self.assertIn("SignatureDoesNotMatch", self.repository.stranger(secret="other").run("probe", "denied").error)
+
     def test_transient_failures_are_repeated(self):
         r, disk = self.repository, self.disk()
         failures = itertools.cycle([Response(503, code="SlowDown"), None, None, None, Response(429), None, None, None,

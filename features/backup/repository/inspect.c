@@ -103,6 +103,27 @@ static int find_other_probe(struct repository *r, struct buf *seen, struct err *
 	return rc;
 }
 
+/* With a second file, the listing has a second page, as that of a large repository has. */
+static int probe_listing(struct repository *r, const struct id *first, struct err *e)
+{
+	struct id second = id_of(first, sizeof *first);
+	struct buf content = {0}, seen = {0};
+	int rc, removed;
+
+	buf_append(&content, first, sizeof *first);
+	rc = repository_put(r, "locks", &content, e);
+	buf_free(&content);
+	if (rc < 0)
+		return rc;
+	r->target.has_short_pages = true;
+	rc = target_list(&r->target, "locks", &seen, e);
+	if (rc == 0 && !(target_find(&seen, first) && target_find(&seen, &second)))
+		rc = err_set(e, -EIO, "%s does not list a file that was just written", r->location.url);
+	removed = target_remove(&r->target, target_name("locks", &second).text, rc == 0 ? e : NULL);
+	buf_free(&seen);
+	return rc < 0 ? rc : removed;
+}
+
 static int probe_writable(struct repository *r, struct err *e)
 {
 	struct buf content = {0}, seen = {0};
@@ -121,9 +142,7 @@ static int probe_writable(struct repository *r, struct err *e)
 		return rc;
 	rc = repository_get(r, "locks", &id, &seen, e);
 	if (rc == 0)
-		rc = target_list(&r->target, "locks", &seen, e);
-	if (rc == 0 && !target_find(&seen, &id))
-		rc = err_set(e, -EIO, "%s does not list a file that was just written", r->location.url);
+		rc = probe_listing(r, &id, e);
 	if (rc == 0 && r->request.previous[0])
 		rc = find_other_probe(r, &seen, e);
 	if (rc == 0 && r->request.point[0])

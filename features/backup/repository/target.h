@@ -33,6 +33,7 @@ struct target {
 	int directory;             /* -1: the path does not exist */
 	struct buf versions;       /* with as_of: struct target_version, by name */
 	bool has_versions;
+	bool has_short_pages; /* one file each */
 };
 
 /* [main] Needs root for a directory. @creates: create the location's path if it is missing. */

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A repository in an S3 bucket or an Azure container, through libcurl.
  *
- * URLs are canonical (sorted parameters, upper-case escapes), because older libcurl signs them as they are. Redirects
+ * URLs are canonical (sorted parameters, upper-case escapes), because they are signed as they are. Redirects
  * are errors: they would carry credentials to another server. */
 #include "base/date.h"
+#include "features/backup/repository/s3_signature.h"
 #include "features/backup/repository/supervisor.h"
 #include "features/backup/repository/target.h"
 #include "net/http/http.h"
@@ -27,7 +28,7 @@ struct parameter {
 struct request {
 	struct target *target;
 	const char *method, *name; /* without a name it addresses the bucket */
-	struct parameter query[5]; /* sorted */
+	struct parameter query[6]; /* sorted */
 	size_t n_query;
 	const struct buf *body;
 	uint64_t offset;
@@ -147,25 +148,17 @@ static void add_content_md5(struct request *q)
 	if (EVP_Digest(q->body->data, q->body->len, digest, &n, EVP_md5(), NULL) != 1)
 		return;
 	base64_append(digest, n, &text);
-	add_header(q, "Content-MD5: %s", (char *)text.data);
+	add_header(q, "content-md5:%s", (char *)text.data);
 	buf_free(&text);
 }
 
-static void sign_s3(struct request *q)
+static void sign_s3(struct request *q, const char *url)
 {
-	const struct repository_location *l = q->target->location;
-	struct id hash = q->body ? id_of(q->body->data, q->body->len) : id_of("", 0);
-	char provider[NAME_BYTES_MAX + 16];
-
-	(void)snprintf(provider, sizeof provider, "aws:amz:%s:s3", l->region[0] ? l->region : "us-east-1");
 	if (q->body)
 		add_content_md5(q);
-	add_header(q, "x-amz-content-sha256: %s", id_format(&hash).text);
+	s3_sign(q->target->location, q->method, url, q->body, &q->headers);
 	if (q->length)
 		add_header(q, "Range: bytes=%" PRIu64 "-%" PRIu64, q->offset, q->offset + q->length - 1);
-	SET(AWS_SIGV4, provider);
-	SET(USERNAME, l->account);
-	SET(PASSWORD, l->secret);
 }
 
 /* Shared Key: the method, eleven standard headers of which only the length is set, the x-ms- headers, the resource. */
@@ -236,9 +229,9 @@ static void address(struct request *q)
 		buf_printf(&url, "/%s%s%s", l->path, l->path[0] ? "/" : "", q->name);
 	if (is_azure(q->target))
 		sign_azure(q, (char *)url.data);
-	else
-		sign_s3(q);
 	append_query(q, &url);
+	if (!is_azure(q->target))
+		sign_s3(q, (char *)url.data);
 	SET(URL, (char *)url.data);
 	buf_free(&url);
 }
@@ -437,16 +430,12 @@ int target_subresource(struct target *t, const char *name, const char *subresour
 static struct request page_request(struct target *t, const char *prefix, bool wants_directories, const char *marker)
 {
 	const char *delimiter = wants_directories ? "/" : NULL, *below = prefix[0] ? prefix : NULL;
-	const struct parameter s3[] = {{"continuation-token", marker},
-				       {"delimiter", delimiter},
-				       {"list-type", "2"},
-				       {"prefix", below},
-				       {NULL, NULL}};
-	const struct parameter azure[] = {{"comp", "list"},
-					  {"delimiter", delimiter},
-					  {"marker", marker},
-					  {"prefix", below},
-					  {"restype", "container"}};
+	const char *page_size = t->has_short_pages ? "1" : NULL;
+	const struct parameter s3[] = {{"continuation-token", marker}, {"delimiter", delimiter}, {"list-type", "2"},
+				       {"max-keys", page_size},        {"prefix", below},        {NULL, NULL}};
+	const struct parameter azure[] = {{"comp", "list"},   {"delimiter", delimiter},
+					  {"marker", marker}, {"maxresults", page_size},
+					  {"prefix", below},  {"restype", "container"}};
 	const struct parameter *all = is_azure(t) ? azure : s3;
 	struct request q = {.target = t, .method = "GET"};
 
@@ -543,6 +532,8 @@ int target_http_open(struct target *t, struct err *e)
 		return err_set(e, -EINVAL, "invalid target URL: write it as https://HOST/BUCKET, without credentials");
 	if (!l->secret[0] || (!is_azure(t) && !l->account[0]) || strpbrk(l->account, "\r\n"))
 		return err_set(e, -EINVAL, "the target %s lacks its credentials", l->url);
+	if (strpbrk(l->region, "\r\n"))
+		return err_set(e, -EINVAL, "the region of %s has a line break", l->url);
 	if (is_azure(t) && l->account[0] && !has_key)
 		return err_set(e, -EINVAL, "the account key for %s is not base64", l->url);
 	xmlInitParser();
