@@ -4,7 +4,7 @@ kedge_program(kedged SOURCES
   config.c
   consensus.c
   crashes.c
-  turn.c
+  iteration.c
   fallocate.c
   folder.c
   founding.c

@@ -40,7 +40,7 @@ struct vitals_window {
 };
 
 /* The current iteration of the core loop. */
-struct turn {
+struct iteration {
 	usec_t began;       /* in CPU time of the core loop; 0: the loop does not run yet */
 	uint64_t applied;   /* store_applied() then */
 	unsigned deferrals; /* incomplete iterations directly before it */
@@ -73,7 +73,7 @@ struct agent {
 	struct refusals refusals;
 	struct hung hung;
 	struct crashes *crashes; /* NULL on a witness */
-	struct turn turn;
+	struct iteration iteration;
 	struct pki *pki;
 	uint64_t peers_known; /* store_changes() when the links were last set up */
 	usec_t next_links, next_address;
@@ -134,14 +134,14 @@ void agent_open_handles(struct agent *agent, uv_check_cb turn);
 /* Check and open the log, and start Raft unless the node is quarantined. */
 int agent_open_consensus(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 
-/* ---- turn.c: the CPU time of one iteration of the core loop ---- */
+/* ---- iteration.c: the CPU time of one iteration of the core loop ---- */
 
 /* Is there time for another entry? */
-bool turn_admits_entry(const struct agent *agent);
+bool iteration_admits_entry(const struct agent *agent);
 /* Should work that grows with the cluster wait for the next iteration? */
-bool turn_defers(struct agent *agent);
+bool iteration_defers(struct agent *agent);
 /* Last in each iteration. */
-void turn_end(struct agent *agent);
+void iteration_end(struct agent *agent);
 
 /* ---- crashes.c: kedged crashes repeatedly (docs/internals/state.md) ---- */
 

@@ -149,7 +149,7 @@ enum consensus_admission crashes_admit(void *ctx, uint64_t index, const void *en
 			    (unsigned long long)index);
 		return CONSENSUS_SKIP;
 	}
-	if (!turn_admits_entry(agent) || (c->series.entry.index && !agent->turn.began))
+	if (!iteration_admits_entry(agent) || (c->series.entry.index && !agent->iteration.began))
 		return CONSENSUS_LATER;
 	if (c->index && c->index < index && c->index <= c->series.entry.index)
 		return CONSENSUS_LATER;

@@ -240,10 +240,10 @@ static void check_cb(uv_check_t *check)
 	consensus_step(agent->consensus);
 	bridge_begin_reads(agent->core.bridge);
 	node_step(agent->node);
-	if (!turn_defers(agent))
+	if (!iteration_defers(agent))
 		parts_step(agent, now);
 	store_let_go(agent->store);
-	turn_end(agent);
+	iteration_end(agent);
 	CHECK(uv_timer_again(&agent->timer) == 0); /* it is only needed if nothing else wakes the loop */
 }
 

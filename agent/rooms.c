@@ -136,7 +136,7 @@ static bool vm_may_migrate_cb(void *ctx, const struct store_vm *vm)
 
 static bool defers_plan_cb(void *ctx)
 {
-	return turn_defers(ctx);
+	return iteration_defers(ctx);
 }
 
 static void cards_cb(void *ctx, const char *vm, struct hypervisor_cards *ret)

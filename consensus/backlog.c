@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Applies committed entries in order, without stalling the loop (L59). An entry waits if the turn has no time left. A
+ * Applies committed entries in order, without stalling the loop (L59). An entry waits if no time is left. A
  * large one is applied on a thread, while the loop continues with the earlier state. */
 #include "consensus/internal.h"
 
@@ -129,7 +129,7 @@ void consensus_begin(struct consensus *c)
 	if (was_forked && c->io->time(c->io) > c->backlog.first->forked_at + PATIENCE_MS)
 		work_wait(c);
 	work_collect(c);
-	if (!was_forked) /* a large entry gets a turn of its own */
+	if (!was_forked) /* a large entry gets its own iteration */
 		apply_small(c);
 }
 

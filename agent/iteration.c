@@ -16,30 +16,30 @@ static usec_t cpu_time(void)
 	return (usec_t)t.tv_sec * USEC_PER_SEC + (usec_t)t.tv_nsec / 1000;
 }
 
-static bool is_long(const struct turn *t)
+static bool is_long(const struct iteration *t)
 {
 	return t->began && cpu_time() - t->began >= CPU_TIME;
 }
 
-bool turn_admits_entry(const struct agent *agent)
+bool iteration_admits_entry(const struct agent *agent)
 {
-	const struct turn *t = &agent->turn;
+	const struct iteration *t = &agent->iteration;
 
 	return t->deferrals == 0 && (store_applied(agent->store) == t->applied || !is_long(t));
 }
 
-bool turn_defers(struct agent *agent)
+bool iteration_defers(struct agent *agent)
 {
-	struct turn *t = &agent->turn;
+	struct iteration *t = &agent->iteration;
 
 	t->is_incomplete |= t->deferrals < DEFERRALS_MAX && is_long(t);
 	return t->is_incomplete;
 }
 
 /* Entries count as survived, and are committed, only when all the work that follows from them is done (K1). */
-void turn_end(struct agent *agent)
+void iteration_end(struct agent *agent)
 {
-	struct turn *t = &agent->turn;
+	struct iteration *t = &agent->iteration;
 
 	t->deferrals = t->is_incomplete ? t->deferrals + 1 : 0;
 	t->is_incomplete = false;
