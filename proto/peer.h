@@ -191,6 +191,7 @@ struct peer_node_info {
 	uint32_t slow_sync_ms;             /* see consensus_slow_sync_ms() */
 	bool is_stalled;                   /* its service loop is */
 	bool disk_fails;                   /* the one with its replicas, again and again */
+	bool is_last_resort;               /* it is draining, but takes VMs that have no other node */
 };
 
 /* What the owner sees of an instance. */

@@ -245,8 +245,11 @@ int method_node_drain(struct api *api, const struct msgpack_object *params, stru
 
 int method_node_undrain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
+	const char *reason = power_undrain_requested(api->power);
+
 	(void)params;
-	(void)e;
+	if (reason)
+		return err_set(e, PROTO_E_CONFLICT, "node %s stays drained: %s", api->name, reason);
 	return drain(api, false, out);
 }
 

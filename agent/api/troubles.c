@@ -154,7 +154,8 @@ static void find_of_readiness(struct trouble_list *l, const struct store_node *n
 		return;
 	if (v->status.info.draining) {
 		t = trouble_add(l, &core_alerts[ALERT_NODE_DRAINED], node->name,
-				"node %s is drained and accepts no VMs", node->name);
+				"node %s is drained and accepts no VMs%s", node->name,
+				v->status.info.is_last_resort ? " that can run elsewhere" : "");
 		t->at_once = true; /* the next leader recognizes a shutdown by this record */
 	} else if (!v->status.info.runs_vms && shall_run_vms(v)) {
 		t = trouble_add(l, &core_alerts[ALERT_HYPERVISOR_NOT_READY], node->name, "node %s cannot run VMs: %s",

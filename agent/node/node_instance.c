@@ -427,7 +427,7 @@ static void give_back_without_files(struct node *n, struct instance *i, const st
 static bool is_wanted(const struct node *n, const struct instance *i, const struct judged *j)
 {
 	return !i->no_start && is_expected(j) && !is_to_end(i, j->row) && !node_disk_is_lost(n, j->row) &&
-	       !(n->draining && !j->row->is_export);
+	       (!n->draining || n->info.is_last_resort || j->row->is_export);
 }
 
 static void start(struct node *n, struct instance *i, const struct store_vm *row)

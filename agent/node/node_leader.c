@@ -361,6 +361,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.is_away = is_away(n, n->nodes[i].node, is_up) || store_node_is_vacated(&n->nodes[i]),
 			.has_slept = n->nodes[i].has_slept,
 			.is_draining = l->info.draining,
+			.is_last_resort = is_up && l->info.is_last_resort && !node_holds_vms(n),
 			.has_engine = l->info.has_engine,
 			.host = scheduler_host_of(&l->info),
 			.unsound = l->info.engine_unsound,
@@ -513,6 +514,8 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 
 	node_view(n, raft, &view, &nodes, &vms);
 	count = scheduler_plan(&view, moves, MOVES_PER_STEP);
+	if (count == 0)
+		count = scheduler_plan_last_resort(&view, moves, MOVES_PER_STEP);
 	for (size_t i = 0; i < count; i++) { /* L8: in the very turn of the decision */
 		if (moves[i].is_preemption)
 			node_shut_down(n, &n->vms[moves[i].vm], moves[i].reason);

@@ -55,6 +55,7 @@ struct power {
 };
 
 /* power.c */
+void power_refresh(struct power *p);
 void power_view(struct power *p, struct power_view *ret);
 void power_event(struct power_change *c, const char *node, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 

@@ -43,10 +43,16 @@ void power_local_open(struct power *p)
 	p->socket = path && path[0] && strlen(path) < sizeof(((struct sockaddr_un *)0)->sun_path) ? path : NULL;
 }
 
+static bool is_going_down(const struct power *p)
+{
+	return p->local.requested_at || p->sleep == SLEEP_STOPPING || p->sleep == SLEEP_ASLEEP;
+}
+
 void power_info(const struct power *p, struct peer_node_info *ret)
 {
 	ret->boot = p->boot;
 	ret->can_power = p->socket && access(p->socket, W_OK) == 0;
+	ret->is_last_resort = ret->runs_vms && power_spares_guests(p) && !is_going_down(p); /* H5 */
 }
 
 static int send_line(const char *path, const char *line)
@@ -184,18 +190,49 @@ void power_drain_requested(struct power *p)
 	p->local.has_drained = false;
 }
 
+static bool record_applies(const struct power *p)
+{
+	return store_power_is_active(&p->record) && p->record.boots[p->config.self] == p->boot;
+}
+
+/* A host that is going down must get no VMs, even if the operation has been cancelled. */
+static const char *drain_reason(const struct power *p)
+{
+	const struct store_power *r = &p->record;
+
+	if (store_power_holds_vms(r))
+		return NULL;
+	if (p->local.requested_at)
+		return "its host was asked to go down; wait for that, or reboot it";
+	if (record_applies(p) &&
+	    (r->state == POWER_DRAINING || r->state == POWER_INSTALLING || r->state == POWER_REBOOTING))
+		return r->is_update ? "it is being updated; cancel that with `kedge host-update rm`"
+				    : "it is being rebooted; cancel that with `kedge node reboot --cancel`";
+	if (!is_held(p))
+		return NULL;
+	return drains_for_sleep(p) ? "it is going to sleep; cancel that with `kedge node wake`"
+				   : "its update is unfinished; repeat it, or dismiss it with `kedge host-update rm`";
+}
+
+const char *power_undrain_requested(struct power *p)
+{
+	const char *reason;
+
+	power_refresh(p);
+	reason = drain_reason(p);
+	p->local.has_drained = reason && node_is_draining(p->config.node);
+	return reason;
+}
+
 void power_local_step(struct power *p, usec_t now)
 {
 	const struct store_power *r = &p->record;
-	bool applies = store_power_is_active(r) && r->boots[p->config.self] == p->boot;
-	bool reboots =
-		applies && (r->state == POWER_DRAINING || r->state == POWER_INSTALLING || r->state == POWER_REBOOTING);
+	bool applies = record_applies(p);
 
 	if (p->local.requested_at && now - p->local.requested_at >= GIVE_UP_AFTER)
 		p->local.requested_at = 0;
-	if (should_power_off(p, applies && !r->is_reboot, now) || (reboots && is_drained_for(p, POWER_REBOOTING)))
+	if (should_power_off(p, applies && !r->is_reboot, now) || (applies && is_drained_for(p, POWER_REBOOTING)))
 		request(p, r->is_reboot, now);
 	sleep_step(p, now);
-	/* A host that is going down must get no VMs, even if the operation has been cancelled. */
-	set_drain(p, reboots || ((p->local.requested_at || is_held(p)) && !store_power_holds_vms(r)));
+	set_drain(p, drain_reason(p) != NULL);
 }

@@ -35,7 +35,7 @@ static enum sleep_phase own_sleep(const struct power *p)
 }
 
 /* Every node times the deadline by itself: the time of day of a new leader that has just booted may be far off. */
-static void refresh(struct power *p)
+void power_refresh(struct power *p)
 {
 	uint64_t revision = p->record.revision;
 
@@ -81,7 +81,7 @@ void power_view(struct power *p, struct power_view *ret)
 	struct store_node rows[NODES_MAX];
 	size_t n = store_nodes(p->config.store, rows, NODES_MAX);
 
-	refresh(p);
+	power_refresh(p);
 	*ret = (struct power_view){.wall = clock_cluster(), .elapsed = clock_boottime() - p->timed_from};
 	for (size_t i = 0; i < n; i++)
 		view_node(p, &rows[i], &ret->nodes[rows[i].node]);
@@ -150,7 +150,7 @@ void power_step(struct power *p)
 {
 	usec_t now = clock_boottime();
 
-	refresh(p);
+	power_refresh(p);
 	power_local_step(p, now);
 	if (!store_power_is_active(&p->record) || p->is_proposing || now < p->next_decision ||
 	    !node_leads(p->config.node))

@@ -6,7 +6,7 @@
  *   reboot     checking --> draining --> rebooting --> syncing --> checking (the next node), or done
  *                                                       any of them --(a problem, the deadline)--> failed
  *   update     checking --> draining --> installing --> [rebooting] --> syncing --> confirming --> done
- *                           draining, installing --(the node has lost power)--> checking
+ *                           draining, installing --(an outage)--> checking
  *
  * The record names the boot of each node that it applies to. A node therefore never powers off or reboots twice for
  * one request, and the leader recognizes the return of the power by the new boots. Everything is [loop]. */
@@ -60,6 +60,8 @@ bool power_spares_guests(const struct power *p);
 
 /* An administrator or the host's shutdown has requested a drain. It spares no guest, and outlasts the reboot's end. */
 void power_drain_requested(struct power *p);
+/* That request is withdrawn. Returns why the node must stay drained, with a remedy, or NULL. */
+const char *power_undrain_requested(struct power *p);
 
 /* May this node install or confirm its update now, by the record with @revision? */
 bool power_update_is_due(struct power *p, uint64_t revision);

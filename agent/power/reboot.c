@@ -303,8 +303,32 @@ static void advance(const struct power *p, const struct power_view *view, struct
 	}
 }
 
-/* True: the node was removed, or a node has gone down unasked. A drain that has lost its target does not try again. */
-static bool handle_upset(const struct power_view *view, const char *what, struct power_change *c)
+static bool has_guest(struct power *p, const struct power_view *view, node_id_t node)
+{
+	char state[16], reason[ANSWER_BYTES_MAX];
+
+	for (const struct store_vm *vm = view->vms; vm < view->vms + view->n_vms; vm++) {
+		if (vm->owner != node || vm->is_export)
+			continue;
+		node_vm_status(p->config.node, vm, state, reason);
+		if (strcmp(state, "waiting") != 0)
+			return true;
+	}
+	return false;
+}
+
+/* H5. A drain that has lost its target does not try again, so the update restarts it. */
+static bool is_interrupted(struct power *p, const struct power_view *view, const struct store_power *r)
+{
+	if (r->state != POWER_INSTALLING)
+		return r->state == POWER_DRAINING && lacks_a_node(view);
+	if (lacks_a_node(view))
+		return p->finished == r->revision;
+	return !r->force && has_guest(p, view, r->node);
+}
+
+/* True: the node was removed, or a node has gone down unasked. */
+static bool handle_upset(struct power *p, const struct power_view *view, const char *what, struct power_change *c)
 {
 	struct store_power *r = &c->record;
 	const struct power_node *n = &view->nodes[r->node];
@@ -313,7 +337,7 @@ static bool handle_upset(const struct power_view *view, const char *what, struct
 
 	if (!n->exists) {
 		power_end(c, POWER_FAILED, "%s stopped at a node: it was removed from the cluster", what);
-	} else if (r->is_update && (has_restarted || (r->state == POWER_DRAINING && lacks_a_node(view)))) {
+	} else if (r->is_update && (has_restarted || is_interrupted(p, view, r))) {
 		r->state = POWER_CHECKING;
 		power_event(c, n->name, "an outage has interrupted its update, which begins again");
 	} else if (has_restarted) {
@@ -339,7 +363,7 @@ bool power_reboot_decide(struct power *p, const struct power_view *view, struct 
 	struct power_problems problems = {0}, waits = {0};
 	usec_t now = clock_boottime();
 
-	if (handle_upset(view, what, c))
+	if (handle_upset(p, view, what, c))
 		return true;
 	examine(p, view, &c->record, &problems, &waits);
 	if (problems.n == 0 && waits.n == 0) {

@@ -238,6 +238,21 @@ size_t scheduler_plan(const struct scheduler_view *v, struct scheduler_move *ret
 	return n;
 }
 
+size_t scheduler_plan_last_resort(const struct scheduler_view *v, struct scheduler_move *ret, size_t max)
+{
+	struct scheduler_node nodes[NODES_MAX];
+	struct scheduler_view widened = *v;
+	bool any = false;
+
+	for (size_t i = 0; i < v->n_nodes; i++) {
+		nodes[i] = v->nodes[i];
+		nodes[i].can_run |= nodes[i].is_last_resort;
+		any |= nodes[i].is_last_resort;
+	}
+	widened.nodes = nodes;
+	return any ? scheduler_plan(&widened, ret, max) : 0;
+}
+
 /* ---- an engine that cannot be relied on ---- */
 
 static bool may_leave(const struct scheduler_view *v, const struct scheduler_vm *vm)

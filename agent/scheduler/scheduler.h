@@ -26,6 +26,7 @@ struct scheduler_node {
 	bool can_run; /* and its hypervisor is ready */
 	bool is_away; /* silent for so long, or leaving, that its replicas are placed anew */
 	bool is_draining;
+	bool is_last_resort; /* see scheduler_plan_last_resort() */
 	bool has_engine;
 	enum scheduler_host host;
 	network_set_t lacks;  /* networks that guests cannot use there, a bit each */
@@ -163,6 +164,8 @@ uint64_t scheduler_memory_budget(uint64_t node_bytes);
 
 /* [any] What to do now, most urgent first, at most @max. Returns the number. */
 size_t scheduler_plan(const struct scheduler_view *view, struct scheduler_move *ret, size_t max);
+/* [any] When that has nothing left: the same with the nodes that Kedge has drained for its own maintenance (P6). */
+size_t scheduler_plan_last_resort(const struct scheduler_view *view, struct scheduler_move *ret, size_t max);
 
 /* [any] Which VM shall be ended where it is, since the engine of its node is unsound, and a node whose engine is sound
  * has all of its disks in sync and room for it? One that no other can take stays. One by one: none while another is on

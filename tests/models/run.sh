@@ -87,7 +87,7 @@ for switch in noindex renewfirst oneset nocheck nowait novacancy noepoch earlyre
 	run 1 holder_model $switch
 done
 run 0 update_model
-for switch in anyboot anyorder skipcurrent; do
+for switch in anyboot anyorder skipcurrent occupied norestart; do
 	run 1 update_model $switch
 done
 run 0 timing_model

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Explores H1 and H3: the update of two nodes, of which any may lose power or turn out broken, with repeated attempts.
+// Explores H1, H3 and H5: repeated updates of two nodes, of which any may lose power or turn out broken.
 //
 // usage: update_model [SWITCH]     exit: 0 holds, 1 broken, 2 unknown switch. README.md lists the switches.
 #include "explorer.hpp"
@@ -36,6 +36,8 @@ void host_steps(const State &s, int x)
 		model.step(s, "the guests leave", {{EMPTY + x, 1}});
 	else
 		model.step(s, "a guest arrives", {{EMPTY + x, 0}});
+	if (s[DOWN + 1 - x] && !(is_named && s[STEP] == REBOOTING))
+		model.step(s, "a guest has no other node", {{EMPTY + x, 0}});
 	if (s[SOFTWARE + x] == PARTIAL)
 		for (int result : {GOOD, BAD})
 			model.step(s, "the installation or its recovery ends", {{SOFTWARE + x, result}});
@@ -55,6 +57,25 @@ void begin_node(const State &s, int x)
 			   {{NODE, x}, {SAME_BOOT, 0}, {STEP, is_current ? CONFIRMING : CHECKING}});
 }
 
+const char *installation_steps(const State &s, int x, bool all_up)
+{
+	const bool is_due = s[SAME_BOOT] ? s[EMPTY + x] || model.has("occupied") : model.has("anyboot");
+
+	if (s[SOFTWARE + x] == OLD && is_due) {
+		if (!s[EMPTY + x])
+			return "an installation begins under a guest";
+		model.step(s, "install", {{SOFTWARE + x, PARTIAL}});
+	}
+	if ((all_up ? !s[EMPTY + x] : s[SOFTWARE + x] >= GOOD) && !model.has("norestart")) {
+		model.step(s, "the update begins again", {{STEP, CHECKING}});
+	} else if (s[SOFTWARE + x] >= GOOD && all_up) {
+		if (!s[EMPTY + x])
+			return "a reboot begins under a guest";
+		model.step(s, "reboot", {{STEP, REBOOTING}});
+	}
+	return nullptr;
+}
+
 const char *turn_steps(const State &s)
 {
 	const int x = s[NODE];
@@ -66,18 +87,11 @@ const char *turn_steps(const State &s)
 		model.step(s, "drained", {{STEP, INSTALLING}});
 	if ((s[STEP] == DRAINING || s[STEP] == INSTALLING) && !s[SAME_BOOT])
 		model.step(s, "the leader sees another boot", {{STEP, CHECKING}});
-	if (s[STEP] == INSTALLING && s[SOFTWARE + x] == OLD && (s[SAME_BOOT] || model.has("anyboot"))) {
-		if (!s[EMPTY + x])
-			return "an installation begins under a guest";
-		model.step(s, "install", {{SOFTWARE + x, PARTIAL}});
-	}
-	if (s[STEP] == INSTALLING && s[SOFTWARE + x] >= GOOD && all_up)
-		model.step(s, "reboot", {{STEP, REBOOTING}});
 	if (s[STEP] == REBOOTING && !s[SAME_BOOT] && !s[DOWN + x])
 		model.step(s, "it is back", {{STEP, CONFIRMING}});
 	if (s[STEP] == CONFIRMING && s[SOFTWARE + x] == GOOD)
 		model.step(s, "confirm", {{STEP, IDLE}, {CONFIRMED + x, 1}});
-	return nullptr;
+	return s[STEP] == INSTALLING ? installation_steps(s, x, all_up) : nullptr;
 }
 
 const char *visit(const State &s)
@@ -100,7 +114,7 @@ const char *visit(const State &s)
 
 int main(int argc, char **argv)
 {
-	if (!model.configure(argc, argv, {"anyboot", "anyorder", "skipcurrent"}))
+	if (!model.configure(argc, argv, {"anyboot", "anyorder", "skipcurrent", "occupied", "norestart"}))
 		return 2;
 	model.step(State{}, "start", State{});
 	return model.run(visit);

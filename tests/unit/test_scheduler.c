@@ -50,6 +50,18 @@ static void a_vm_goes_where_most_is_free(void **state KEDGE_UNUSED)
 	assert_int_equal(moves[0].to, 1);
 }
 
+static void only_a_drain_for_maintenance_yields(void **state KEDGE_UNUSED)
+{
+	struct scheduler_view v = view_of(1);
+
+	nodes[0].can_run = nodes[1].can_run = nodes[2].can_run = false;
+	assert_int_equal(scheduler_plan_last_resort(&v, moves, 4), 0);
+	nodes[2].is_last_resort = true;
+	assert_int_equal(scheduler_plan(&v, moves, 4), 0);
+	assert_int_equal(scheduler_plan_last_resort(&v, moves, 4), 1);
+	assert_int_equal(moves[0].to, 3);
+}
+
 static void emulation_is_the_last_choice(void **state KEDGE_UNUSED)
 {
 	struct scheduler_view v = view_of(1);
@@ -331,6 +343,7 @@ int main(void)
 		TEST(a_vm_moves_only_to_regain_a_carrier),
 		TEST(a_card_needs_a_network),
 		TEST(a_card_that_is_not_heard),
+		TEST(only_a_drain_for_maintenance_yields),
 		TEST(two_are_spread),
 		TEST(important_ones_first),
 		TEST(nothing_moves_without_proof),
