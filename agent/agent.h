@@ -26,6 +26,8 @@ struct hung {
 	uv_work_t work;
 	usec_t since;
 	bool is_probing;
+	bool has_failed;   /* the result of the worker */
+	unsigned failures; /* in a row */
 };
 
 /* The last minute of the core loop. */
@@ -329,8 +331,8 @@ void reserve_step(struct agent *agent, usec_t now);
 
 /* ---- hung.c: a disk that does not answer ---- */
 
-/* About once a second. True: it hangs. */
-bool hung_step(struct agent *agent, usec_t now);
+/* About once a second. */
+void hung_step(struct agent *agent, usec_t now, struct peer_node_info *ret);
 
 /* ---- slow.c: links that are too slow for the timing profile ---- */
 

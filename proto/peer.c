@@ -78,7 +78,8 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U32, slow_sync_ms),
 							     F(BOOL, is_stalled),
 							     F(BOOL, disk_fails),
-							     F(BOOL, is_last_resort)};
+							     F(BOOL, is_last_resort),
+							     F(BOOL, disk_is_dead)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

@@ -192,6 +192,7 @@ struct peer_node_info {
 	bool is_stalled;                   /* its service loop is */
 	bool disk_fails;                   /* the one with its replicas, again and again */
 	bool is_last_resort;               /* it is draining, but takes VMs that have no other node */
+	bool disk_is_dead;                 /* the one with its replicas is unreadable or read-only */
 };
 
 /* What the owner sees of an instance. */

@@ -68,7 +68,8 @@ static bool can_take(struct api *api, const struct apply_places *places, node_id
 	struct store_node row;
 
 	node_peer_status(api->node, node, &s);
-	if (!is_available(&s) || (store_node(api->store, node, &row) && store_node_is_vacated(&row)))
+	if (!is_available(&s) || s.info.disk_is_dead ||
+	    (store_node(api->store, node, &row) && store_node_is_vacated(&row)))
 		return false;
 	s.unpromised += places->freed[node];
 	*ret_full |= s.unpromised < places->bytes[node] + size;
@@ -97,6 +98,7 @@ static size_t rank(struct api *api, const struct apply_places *places, uint64_t 
 		w += (uint64_t)((places->preferred_nodes & node_set_of(node)) == 0) << 30;
 		w += (uint64_t)((places->vm.rules.own.avoided & node_set_of(node)) != 0) << 31;
 		w += (uint64_t)((places->vm.rules.own.excluded & node_set_of(node)) != 0) << 40;
+		w += (uint64_t)status.info.disk_fails << 36;
 		for (size_t k = 0; k < REPLICAS_MAX; k++)
 			if (beside[k] == node)
 				w = k;

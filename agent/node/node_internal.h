@@ -93,9 +93,10 @@ struct leader_volume {
 	usec_t silent_since; /* since when only silent replicas keep it from serving; 0: not so */
 	uint64_t open;       /* nodes whose engine has its replica open: 1 << (node - 1) each */
 	uint64_t broken;     /* nodes whose engine cannot open it */
-	node_id_t drop;      /* that shall give up its replica; 0: none */
-	usec_t drop_since;   /* since when that is so without a break */
-	usec_t next_change;  /* of its members, not before */
+	usec_t broken_since;
+	node_id_t drop;     /* that shall give up its replica; 0: none */
+	usec_t drop_since;  /* since when that is so without a break */
+	usec_t next_change; /* of its members, not before */
 	usec_t changed_at;
 	unsigned changes; /* of its members, in a row */
 };

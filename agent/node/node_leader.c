@@ -362,7 +362,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.has_slept = n->nodes[i].has_slept,
 			.is_draining = l->info.draining,
 			.is_last_resort = is_up && l->info.is_last_resort && !node_holds_vms(n),
-			.has_engine = l->info.has_engine,
+			.has_engine = l->info.has_engine && !l->info.disk_is_dead,
 			.host = scheduler_host_of(&l->info),
 			.unsound = l->info.engine_unsound,
 			.disk_fails = is_up && l->info.disk_fails,

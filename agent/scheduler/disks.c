@@ -269,7 +269,7 @@ enum scheduler_replicas scheduler_replicas(const struct scheduler_view *v, const
 			continue;
 		members++;
 		whole += is_whole(v, r);
-		present += !is_away(v, r->node);
+		present += !is_away(v, r->node) && !r->is_abandoned;
 		lasting += is_intact(v, d, r);
 	}
 	*ret_node = 0;
@@ -288,7 +288,7 @@ enum scheduler_replicas scheduler_replicas(const struct scheduler_view *v, const
 
 static bool is_staying(const struct scheduler_view *v, const struct scheduler_replica *r)
 {
-	return !r->leaving && !r->kept && !is_away(v, r->node);
+	return !r->leaving && !r->kept && !r->is_abandoned && !is_away(v, r->node);
 }
 
 /* Where @d is, or shall be: a bit for each node. Not the one that superfluous() would give up. */

@@ -58,13 +58,14 @@ enum scheduler_out {
 
 struct scheduler_replica {
 	node_id_t node;
-	bool good;       /* in sync, and it lost nothing */
-	bool lost_power; /* it was in sync when its node lost power */
-	bool in_sync;    /* by the row */
-	bool leaving;    /* its files are being erased */
-	bool closed;     /* its engine has not said yet that it is open */
-	bool broken;     /* nor can it be, for some seconds already */
-	bool kept;       /* FORCE gave up what it has: it stays as it is until an administrator decides */
+	bool good;         /* in sync, and it lost nothing */
+	bool lost_power;   /* it was in sync when its node lost power */
+	bool in_sync;      /* by the row */
+	bool leaving;      /* its files are being erased */
+	bool closed;       /* its engine has not said yet that it is open */
+	bool broken;       /* nor can it be, for some seconds already */
+	bool is_abandoned; /* and for replace-after */
+	bool kept;         /* FORCE gave up what it has: it stays as it is until an administrator decides */
 };
 
 #define SCHEDULER_REPLICAS_MAX 4

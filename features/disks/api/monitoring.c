@@ -12,7 +12,8 @@ enum { FAILING, ERRORS, FAILED, WARNING, DEGRADED, SLOW, NO_CHECKSUMS, UNKNOWN }
 const struct alert_type disks_alerts[] = {
 	[FAILING] = {.code = "disk-failing",
 		     .severity = ALERT_CRITICAL,
-		     .cause = "The disk with the node's replicas has had 32 errors. [Replicas and VMs leave "
+		     .cause = "The disk with the node's replicas is unreadable or read-only, or has had 32 errors. "
+			      "[Replicas and VMs leave "
 			      "it](../guides/disks.md#a-disk-that-keeps-failing) where they can.",
 		     .remedy = "drain the node and replace the disk; if the cause was another, run `kedge node disks "
 			       "NAME --clear`"},
@@ -124,7 +125,9 @@ static void find_of_volumes(struct trouble_list *l, const char *node, const stru
 
 	(void)unpack_str(unpack_key(report, "volumes_disk"), disk, sizeof disk);
 	(void)unpack_u64(unpack_key(report, "errors"), &errors);
-	if (is_set(report, "is_failing"))
+	if (is_set(report, "is_dead"))
+		trouble_add(l, &disks_alerts[FAILING], node, "node %s: %s is unreadable or read-only", node, disk);
+	else if (is_set(report, "is_failing"))
 		trouble_add(l, &disks_alerts[FAILING], node, "node %s: %s keeps failing (%llu errors)", node, disk,
 			    (unsigned long long)errors);
 	else if (is_set(report, "has_recent_errors"))

@@ -163,6 +163,7 @@ static long long seconds_since(const struct disk_errors *errors)
 static void pack_report(const struct disks *d, const struct probe *probe, usec_t now, struct pack *p)
 {
 	bool has_sync = d->own.sync_at && now - d->own.sync_at < SYNC_AGE_MAX;
+	bool is_dead = node_own_info(probe->api->node)->disk_is_dead;
 	char holders[REASON_BYTES_MAX];
 
 	pack_map(p);
@@ -172,7 +173,8 @@ static void pack_report(const struct disks *d, const struct probe *probe, usec_t
 	pack_text(p, "state_disk", holders);
 	pack_kv_u64(p, "errors", d->own.errors.count);
 	pack_kv_bool(p, "has_recent_errors", d->own.errors.count && seconds_since(&d->own.errors) < DAY_SECONDS);
-	pack_kv_bool(p, "is_failing", d->is_failing);
+	pack_kv_bool(p, "is_failing", d->is_failing || is_dead);
+	pack_kv_bool(p, "is_dead", is_dead);
 	pack_reading(p, "sync_us", has_sync ? (int64_t)d->own.sync : -1);
 	pack_kv_bool(p, "is_slow", has_sync && d->own.slow_syncs >= SLOW_SYNCS);
 	pack_kv_u64(p, "unchecked_bytes", probe->engine.unchecked);

@@ -29,7 +29,7 @@ function reportView({ errors, is_failing, unchecked_bytes, is_smart_stale, devic
   return [
     is_smart_stale && note('warn', 'The SMART data is outdated.'),
     h('div.spread', {}, facts([
-      ['Errors in replicas', errors ? badge(is_failing ? 'bad' : 'warn', `${errors}${is_failing ? '; the disk keeps failing' : ''}`) : 'none'],
+      ['Errors in replicas', errors || is_failing ? badge(is_failing ? 'bad' : 'warn', `${errors}${is_failing ? '; the disk keeps failing' : ''}`) : 'none'],
       ['Checksums', unchecked_bytes ? `missing for up to ${bytes(unchecked_bytes)}` : 'complete'],
     ])),
     table({
