@@ -360,7 +360,8 @@ static const struct key keys[] = {
 	 "Rollback window: the time between the upgrade of the last node and the rise of the cluster feature level. "
 	 "The leader's value applies."},
 	{"volumes", "replace-after", set_replace, FIELD(replace_after), "1h",
-	 "How long a node may be down before its replicas are rebuilt on other nodes: at least `10s`, or `never`. The "
+	 "How long a node may be down, or a replica unusable, before the replicas are rebuilt on other nodes: at least "
+	 "`10s`, or `never`. The "
 	 "leader's value applies."},
 	{"volumes", "reconnect", set_reconnect, FIELD(reconnect), "always",
 	 "How long guest I/O waits for kedge-vol to restart. After a duration of at most `1h`, or immediately with "

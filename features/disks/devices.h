@@ -18,6 +18,7 @@ struct disk_device {
 	enum disk_state state;
 	char problem[100];
 	int64_t readings[DISK_READINGS]; /* -1: unknown */
+	usec_t checked_at;               /* by smartctl, on clock_boottime(); 0: never */
 };
 
 struct disk_devices {

@@ -6,8 +6,10 @@ set -eu
 
 readonly ASLEEP=3 # smartctl has no other use for this combination of status bits
 readonly VERDICT=json.smart_status.passed
+readonly SLEEP_MAX=86400 # seconds; some disks and USB bridges always seem to be asleep
 
 cd "$1"
+IFS=. read -r now _ </proc/uptime
 for device in /sys/block/*/device; do
 	name=${device%/device}
 	name=${name##*/}
@@ -15,9 +17,18 @@ for device in /sys/block/*/device; do
 		rm -f "$name"
 		continue
 	fi
+	checked=$(grep -s '^json.kedge_checked ' "$name" | tr -dc 0-9)
+	if grep -qs 0 "/sys/block/$name/queue/rotational"; then
+		option=--log=devstat,7
+	elif [ -n "$checked" ] && [ $((now - checked)) -lt "$SLEEP_MAX" ]; then
+		option=--nocheck=standby,$ASLEEP
+	else
+		option=--nocheck=never
+	fi
 	status=0
-	timeout 60 smartctl --json=g --nocheck="standby,$ASLEEP" --info --health --attributes "/dev/$name" >.new || status=$?
+	timeout 60 smartctl --json=g "$option" --info --health --attributes "/dev/$name" >.new || status=$?
 	[ "$status" -ne "$ASLEEP" ] || continue
+	echo "json.kedge_checked = $now;" >>.new
 	if ! grep -q "$VERDICT" .new && grep -qs "$VERDICT" "$name"; then # the last verdict stays
 		{ grep -v kedge_silent "$name" && echo 'json.kedge_silent = true;'; } >.new
 	fi

@@ -150,6 +150,8 @@ static void pack_device(const struct disk_device *d, struct pack *p)
 	pack_kv_bool(p, "has_state", d->has_state);
 	pack_kv_str(p, "health", disk_state_names[d->state]);
 	pack_text(p, "problem", d->problem);
+	pack_reading(p, "health_age_sec",
+		     d->checked_at ? (int64_t)((clock_boottime() - d->checked_at) / USEC_PER_SEC) : -1);
 	for (int i = 0; i < DISK_READINGS; i++)
 		pack_reading(p, disk_reading_names[i], d->readings[i]);
 	pack_end(p);

@@ -18,7 +18,8 @@ static void add_reading(struct table *t, const struct msgpack_object *device, co
 
 static void print_report(const struct msgpack_object *report)
 {
-	static const char *const titles[] = {"DEVICE", "MODEL", "SERIAL", "HOLDS", "TEMP", "WEAR", "HEALTH", "PROBLEM"};
+	static const char *const titles[] = {"DEVICE", "MODEL",  "SERIAL", "HOLDS",  "TEMP",
+					     "WEAR",   "HEALTH", "AGE",    "PROBLEM"};
 	static const char *const holds[] = {"-", "state", "volumes", "volumes, state"};
 	const struct msgpack_object *devices = unpack_key(report, "devices");
 	uint64_t unchecked = number_of(report, "unchecked_bytes");
@@ -35,6 +36,7 @@ static void print_report(const struct msgpack_object *report)
 		add_reading(&t, device, "temperature_celsius", " C");
 		add_reading(&t, device, "wear_percent", "%");
 		table_text_cell(&t, device, "health");
+		add_reading(&t, device, "health_age_sec", " s");
 		table_text_cell(&t, device, "problem");
 	}
 	table_print(&t, "");

@@ -14,7 +14,8 @@ import harness
 
 VM, VOLUME = "till", "till.root"
 NVME = "nvme_smart_health_information_log."
-PENDING = {"ata_smart_attributes.table[3].id": 197, "ata_smart_attributes.table[3].raw.string": '"8 (0 1)"'}
+PENDING = {"ata_smart_attributes.table[3].id": 197, "ata_smart_attributes.table[3].raw.string": '"8 (0 1)"',
+           "ata_smart_attributes.table[3].name": '"Current_Pending_Sector"'}
 
 
 class Health(unittest.TestCase):

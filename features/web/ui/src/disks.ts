@@ -11,7 +11,7 @@ import { badge, card, changeButton, facts, loaded, note, Tone } from './widgets'
 
 interface Device {
   name: string; model: string | null; serial: string | null; has_volumes: boolean; has_state: boolean; health: string;
-  problem: string | null; temperature_celsius: number | null; wear_percent: number | null;
+  problem: string | null; temperature_celsius: number | null; wear_percent: number | null; health_age_sec?: number | null;
 }
 interface Report { errors: number; is_failing: boolean; unchecked_bytes: number; is_smart_stale: boolean; devices: Device[] }
 
@@ -41,6 +41,7 @@ function reportView({ errors, is_failing, unchecked_bytes, is_smart_stale, devic
         { title: 'Holds', cell: device => [device.has_volumes && 'volumes', device.has_state && 'state'].filter(Boolean).join(', '), class: 'wide' },
         { title: 'Temperature', cell: device => device.temperature_celsius !== null && `${device.temperature_celsius} °C`, class: 'number wide' },
         { title: 'Wear', cell: device => device.wear_percent !== null && `${device.wear_percent}%`, class: 'number wide' },
+        { title: 'Checked', cell: ({ health_age_sec: age }) => typeof age === 'number' && `${Math.round(age / 60)} min ago`, class: 'number wide' },
         { title: 'Health', cell: ({ health, problem }) => [badge(TONES[health] ?? 'bad', health), problem && h('small.detail', {}, capitalize(problem))], class: 'text' },
       ],
     }),
