@@ -15,7 +15,16 @@ enum path_quality { PATH_DOWN, PATH_LOSSY, PATH_CLEAN };
 
 enum path_quality path_quality(path_history_t history);
 
-/* @histories are in the order of preference. @current may be PATH_NONE, and stays while nothing is better. */
-int path_choose(const path_history_t *histories, int n, int current);
+/* Sets of paths have a bit each. */
+
+/* The paths with at most a quarter of the speed of a clean one. A speed of 0 is unknown. */
+unsigned paths_outpaced(const path_history_t *histories, const unsigned *speeds, int n);
+
+/* Does @path queue its packets while another does not? @prompt has the probes that were answered within their round. */
+bool path_lags(const path_history_t *histories, const path_history_t *prompt, int n, int path);
+
+/* @histories are in the order of preference, but those in @slow follow all others. @current may be PATH_NONE, and stays
+ * while nothing is better. */
+int path_choose(const path_history_t *histories, int n, unsigned slow, int current);
 
 #endif

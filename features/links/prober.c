@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -18,7 +19,8 @@
 #define UPKEEP_ROUNDS    25
 #define SILENT_ROUNDS    8 /* between probes of a path that does not answer */
 #define DEAD_ROUNDS      64
-#define HEADER_BYTES     28 /* of IPv4 and UDP */
+#define LAG_ROUNDS       (3600 * USEC_PER_SEC / PROBER_ROUND) /* a link shows its lag only while it is used */
+#define HEADER_BYTES     28                                   /* of IPv4 and UDP */
 #define PACKET_BYTES_MAX 9216
 
 /* Only its sender interprets the numbers, so they are in its byte order. */
@@ -87,10 +89,12 @@ static void take(struct prober *p, node_id_t from, unsigned index, struct probe 
 		p->view.peers[from].has_lan = probe.has_lan;
 		if (probe.path == PATH_LAN)
 			p->lan_round = p->round;
-		if (index == p->indexes[probe.path])
-			p->view.peers[from].histories[probe.path] |= UINT64_C(1) << age;
-		else
+		if (index != p->indexes[probe.path]) {
 			p->is_crossed = true;
+			return;
+		}
+		p->view.peers[from].histories[probe.path] |= UINT64_C(1) << age;
+		p->view.peers[from].prompt[probe.path] |= age == 0;
 	}
 }
 
@@ -126,6 +130,7 @@ static void probe_peer(struct prober *p, node_id_t node)
 			send_probe(p, node, p->indexes[path], probe,
 				   is_full ? p->mtus[path] - HEADER_BYTES : sizeof probe);
 		*history <<= 1;
+		p->view.peers[node].prompt[path] <<= 1;
 	}
 }
 
@@ -156,6 +161,25 @@ static int open_socket(struct prober *p, struct err *e)
 	return e->code;
 }
 
+/* A bridge claims the speed of its fastest port, which may be a guest's. */
+static unsigned speed_of(const char *interface)
+{
+	char path[PATH_BYTES_MAX];
+	struct buf text = {0};
+	long speed = 0;
+
+	(void)snprintf(path, sizeof path, "/sys/class/net/%s/bridge", interface);
+	if (access(path, F_OK) == 0)
+		return 0;
+	(void)snprintf(path, sizeof path, "/sys/class/net/%s/speed", interface);
+	if (file_read(path, 4096, &text, NULL) == 0) {
+		buf_append(&text, "", 1);
+		speed = strtol((char *)text.data, NULL, 10);
+	}
+	buf_free(&text);
+	return speed > 0 ? (unsigned)speed : 0;
+}
+
 /* An interface is brought up only when it appears, so an administrator can still take it down. */
 static int prepare(struct prober *p, int path, struct err *e)
 {
@@ -170,6 +194,7 @@ static int prepare(struct prober *p, int path, struct err *e)
 	else
 		rc = route_prepare_link(name, p->self, index != p->indexes[path], e);
 	p->indexes[path] = rc == 0 ? index : 0;
+	p->view.speeds[path] = speed_of(name);
 	p->mtus[path] = mtu < PACKET_BYTES_MAX ? mtu : PACKET_BYTES_MAX;
 	return rc;
 }
@@ -225,11 +250,26 @@ static void reconfigure(struct prober *p, const struct prober_config *config)
 
 /* ---- rounds ---- */
 
+/* A link that has been down may have a new cable. */
+static void judge_speeds(const struct prober *p, struct prober_peer *peer)
+{
+	peer->lagging = 0;
+	for (int path = 0; path < PATH_LAN; path++) {
+		if (!peer->histories[path])
+			peer->lags_until[path] = 0;
+		else if (path == peer->current && path_lags(peer->histories, peer->prompt, PATHS, path))
+			peer->lags_until[path] = p->round + LAG_ROUNDS;
+		peer->lagging |= (unsigned)(p->round < peer->lags_until[path]) << path;
+	}
+	peer->slow = paths_outpaced(peer->histories, p->view.speeds, PATHS) | peer->lagging;
+	peer->slow &= ~(1U << PATH_LAN); /* it comes last anyway, but before a link that lags */
+}
+
 /* The kernel drops the routes of an interface that goes down, so upkeep sets them again. */
 static void choose(struct prober *p, node_id_t node, bool is_upkeep)
 {
 	struct prober_peer *peer = &p->view.peers[node];
-	int path = path_choose(peer->histories, PATHS, peer->current);
+	int path = path_choose(peer->histories, PATHS, peer->slow, peer->current);
 
 	if (++peer->silent_rounds == DEAD_ROUNDS) { /* its links may have been removed while this node was away */
 		path = PATH_LAN;
@@ -269,6 +309,7 @@ static void run_round(struct prober *p, const struct prober_config *config)
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		if (!is_peer(p, node))
 			continue;
+		judge_speeds(p, &p->view.peers[node]);
 		choose(p, node, is_upkeep);
 		probe_peer(p, node);
 	}

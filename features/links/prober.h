@@ -20,7 +20,9 @@ struct prober_config {
 };
 
 struct prober_peer {
-	path_history_t histories[PATHS];
+	path_history_t histories[PATHS], prompt[PATHS];
+	uint64_t lags_until[PATHS]; /* a round */
+	unsigned slow, lagging;     /* sets of paths; the first includes the second */
 	int current;
 	unsigned silent_rounds; /* without an answer on any path */
 	bool has_lan;           /* it says that the LAN connects it with some node */
@@ -29,6 +31,7 @@ struct prober_peer {
 
 struct prober_view {
 	char interfaces[PATHS][IFNAMSIZ];
+	unsigned speeds[PATHS];         /* negotiated, in Mbit/s; 0: unknown */
 	char problem[REASON_BYTES_MAX]; /* in setting them up */
 	struct prober_peer peers[NODES_MAX + 1];
 };

@@ -12,7 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PORT_OFFSET   2 /* from the node's TCP port */
+#define PORT_OFFSET   2    /* from the node's TCP port */
+#define GIGABIT       1000 /* a link of this speed beside a faster path is a spare, not a fault */
 #define LOOK_EVERY    USEC_PER_SEC
 #define PROBLEM_AFTER (4 * USEC_PER_SEC) /* a path is clean after 64 rounds */
 
@@ -140,8 +141,20 @@ static void pack_paths(const char *name, const struct prober_peer *peer, const s
 		pack_kv_str(p, "interface", view->interfaces[path]);
 		pack_kv_str(p, "state", qualities[path_quality(peer->histories[path])]);
 		pack_kv_bool(p, "in_use", path == peer->current);
+		pack_kv_bool(p, "is_slow", peer->slow >> path & 1);
 		pack_end(p);
 	}
+}
+
+/* The interface of a link that is avoided for a fault, or NULL. */
+static const char *slow_link(const struct prober_view *view)
+{
+	for (const struct prober_peer *peer = view->peers; peer <= view->peers + NODES_MAX; peer++)
+		for (int path = 0; path < PATH_LAN; path++)
+			if (peer->histories[path] &&
+			    (view->speeds[path] < GIGABIT ? peer->slow : peer->lagging) >> path & 1)
+				return view->interfaces[path];
+	return NULL;
 }
 
 static bool core_report(struct api *api, struct pack *p)
@@ -162,6 +175,7 @@ static bool core_report(struct api *api, struct pack *p)
 		if (takes_part(api, s, node))
 			pack_paths(s->names[node], &view.peers[node], &view, p);
 	pack_end(p);
+	pack_kv_str(p, "slow", slow_link(&view));
 	describe_problems(api, s, &view, &problems);
 	if (problems.len == 0 || s->problem_since == 0)
 		s->problem_since = problems.len ? clock_boottime() : 0;
@@ -189,6 +203,11 @@ static const struct alert_type alerts[] = {
 	 .cause = "With five voters, one [zone](../guides/placement.md) has their majority. Three voters would "
 		  "tolerate its loss.",
 	 .remedy = "add a node to another zone, or run `kedge placement-policy set default voters=3`"},
+	{.code = "path-slow",
+	 .severity = ALERT_WARNING,
+	 .cause = "A [second link](../guides/links.md#slow-links) is much slower than another path, which takes its "
+		  "traffic.",
+	 .remedy = "check its speed with ethtool at both ends, and replace the cable"},
 	{0},
 };
 
@@ -220,10 +239,14 @@ static void find_alerts(struct trouble_list *l)
 	char problem[2 * REASON_BYTES_MAX];
 	struct store_node row;
 
-	for (node_id_t node = 1; node <= NODES_MAX; node++)
-		if (unpack_str(controller_report(l->api, node, "links", "problem"), problem, sizeof problem) &&
-		    store_node(l->api->store, node, &row))
+	for (node_id_t node = 1; node <= NODES_MAX; node++) {
+		if (!controller_report(l->api, node, "links", "paths") || !store_node(l->api->store, node, &row))
+			continue;
+		if (unpack_str(controller_report(l->api, node, "links", "problem"), problem, sizeof problem))
 			trouble_add(l, &alerts[0], row.name, "node %s: %s", row.name, problem);
+		if (unpack_str(controller_report(l->api, node, "links", "slow"), problem, sizeof problem))
+			trouble_add(l, &alerts[2], row.name, "node %s: the link %s is slow", row.name, problem);
+	}
 	find_crowded_zone(l);
 }
 

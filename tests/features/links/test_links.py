@@ -5,6 +5,7 @@ import itertools
 import json
 import re
 import subprocess
+import sys
 import unittest
 
 import disks
@@ -104,6 +105,23 @@ class Cables(harness.ClusterCase):
         self.inside(1, "ip", "link", "set", "to3", "mtu", "1500")
         self.c.command(1, "node", "undrain", "n1")
 
+    def check_a_slow_cable(self):
+        flood = ("import socket, time\nwhile True:\n time.sleep(0.002)\n"
+                 " socket.socket(type=socket.SOCK_DGRAM).sendto(bytes(1400), (%r, 9))" % self.c.node(3).host)
+        self.wait_healthy()
+        self.inside(2, *"tc qdisc add dev to3 root tbf rate 1mbit burst 4k limit 10k".split())
+        with subprocess.Popen(self.c.node(2).inside([sys.executable, "-c", flood])) as load:
+            try:
+                self.c.wait_for(lambda: "node n2: the link to3 is slow" in str(self.c.status()["alerts"]), 30,
+                                "the alert is raised", poll=0.5)
+            finally:
+                load.kill()
+        self.c.wait_for(lambda: self.way(2, 3) == "eth0", 30, "the LAN is used")
+        self.inside(2, *"tc qdisc del dev to3 root".split())
+        self.inside(2, "ip", "link", "set", "to3", "down")
+        self.c.wait_for(lambda: "path-slow" not in str(self.c.status()["alerts"]), 30, "the alert ends", poll=0.5)
+        self.inside(2, "ip", "link", "set", "to3", "up")
+
     def check_a_dead_port(self):
         def holder():
             return self.c.kedge(1, "management-address", "show", "default")["status"]["node"]
@@ -121,6 +139,7 @@ class Cables(harness.ClusterCase):
             print("survived:", name)
         c.delete(VM)
         self.check_the_host()
+        self.check_a_slow_cable()
         self.check_a_dead_port()
 
         self.switch("down")  # a power cut that the switch does not survive
