@@ -55,7 +55,8 @@ static struct holder_node describe_node(struct api *api, const struct resource_k
 	node_peer_status(api->node, node, &peer);
 	ret.is_up = peer.lease;
 	ret.is_draining = peer.info.draining;
-	ret.has_error = unpack_is_str(error_of(api, key, node));
+	ret.has_error = unpack_is_str(error_of(api, key, node)) ||
+			(peer.info.is_stalled && strcmp(key->kind, MANAGEMENT_KIND) == 0);
 	for (size_t i = 0; i < all->n; i++)
 		ret.held += all->entries[i].status.holder == node;
 	return ret;

@@ -14,6 +14,7 @@ import unittest.mock
 
 import browser
 import harness
+import stalls
 import traffic
 import web
 
@@ -112,6 +113,13 @@ class Management(harness.ClusterCase):
         self.addCleanup(self.c.command, None, "web-server", "rm", "n%d" % old)
         self.holder(but=old)
         self.until(lambda: client.once("GET", "/v1/session").status == 401, "turning HTTP off ends the sessions")
+
+    def test_it_leaves_a_node_whose_requests_stall(self):
+        old = self.holder()
+        with stalls.service(self.c.agent(old)):
+            self.until(lambda: self.c.kedge(old % 3 + 1, KIND, "show", "default", "--timeout", "2s")["status"]["node"]
+                       not in (None, "n%d" % old), "the address moves")
+            self.until(self.fingerprint, "the new holder serves it")
 
     def test_it_leaves_a_node_whose_web_server_does_not_start(self):
         c = self.c
