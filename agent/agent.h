@@ -26,8 +26,8 @@ struct hung {
 	uv_work_t work;
 	usec_t since;
 	bool is_probing;
-	bool has_failed;   /* the result of the worker */
-	unsigned failures; /* in a row */
+	bool has_failed, was_writable; /* set by the worker */
+	unsigned failures;             /* in a row */
 };
 
 /* The last minute of the core loop. */

@@ -55,16 +55,20 @@ static bool is_unreadable(const char *volumes)
 static void probe_cb(uv_work_t *work)
 {
 	struct agent *agent = work->data;
+	struct hung *h = &agent->hung;
 	char path[PATH_BYTES_MAX + 32];
+	int error;
 
 	folder_path(agent, ".probe", path);
 	(void)unlink(path);
 	folder_path(agent, "self", path);
 	(void)read_block(AT_FDCWD, path, 0);
 	folder_path(agent, "volumes/.probe", path);
-	agent->hung.has_failed = unlink(path) < 0 && (errno == EIO || errno == EROFS);
+	error = unlink(path) < 0 ? errno : 0;
+	h->was_writable |= error == ENOENT; /* a symbolic link may lead to a path that only kedged cannot write */
+	h->has_failed = error == EIO || (error == EROFS && h->was_writable);
 	folder_path(agent, "volumes", path);
-	agent->hung.has_failed |= is_unreadable(path);
+	h->has_failed |= is_unreadable(path);
 }
 
 static void probed_cb(uv_work_t *work, int status)
@@ -81,7 +85,9 @@ void hung_step(struct agent *agent, usec_t now, struct peer_node_info *ret)
 	struct hung *h = &agent->hung;
 
 	if (!h->is_probing && now >= h->since + PROBE_EVERY) {
-		*h = (struct hung){.work.data = agent, .since = now, .is_probing = true, .failures = h->failures};
+		h->work.data = agent;
+		h->since = now;
+		h->is_probing = true;
 		CHECK(uv_queue_work(&agent->loop, &h->work, probe_cb, probed_cb) == 0);
 	}
 	ret->disk_hangs = now >= h->since + HUNG_AFTER;
