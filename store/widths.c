@@ -56,7 +56,7 @@ static const struct store_width widths[] = {
 	{"placements", "vm", 1, NAME_BYTES_MAX},
 	{"placements", "reason", 11, REASON_BYTES_MAX},
 	{"project_objects", "kind", 0, NAME_BYTES_MAX},
-	{"project_objects", "name", 1, NAME_BYTES_MAX},
+	{"project_objects", "name", 1, DIGEST_BYTES_MAX + NAME_BYTES_MAX}, /* a file is DIGEST/PROJECT */
 	{"project_objects", "project", 2, NAME_BYTES_MAX},
 	{"refs", "kind", 0, NAME_BYTES_MAX},
 	{"refs", "name", 1, NAME_BYTES_MAX},

@@ -106,13 +106,31 @@ static void too_many_rows_are_reported(void **state KEDGE_UNUSED)
 	expect_report("uuid", "u/0");
 }
 
+/* Its row has the only key that is longer than a name. */
+static void a_file_of_a_project_fits(void **state KEDGE_UNUSED)
+{
+	const struct command_node_add node = {.node = 1, .name = "n1", .address = "a:1", .role = "node"};
+	const struct command_project_enter enter = {PROJECT_DEFAULT};
+	struct command_image_held file = {.node = 1, .held = true};
+	const struct body bodies[] = {{&command_project_enter_type, &enter}, {&command_image_held_type, &file}};
+
+	rise_to(FEATURE_WIDTHS);
+	memset(file.digest, 'a', sizeof file.digest - 1);
+	assert_int_equal(apply(&f, &command_node_add_type, &node), 0);
+	assert_int_equal(apply_all(&f, bodies, ARRAY_LEN(bodies)), 0);
+	expect_report(NULL, NULL);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {TEST(a_wide_text_is_refused), TEST(a_violated_constraint_is_refused),
+	const struct CMUnitTest tests[] = {TEST(a_wide_text_is_refused),
+					   TEST(a_violated_constraint_is_refused),
 					   TEST(an_earlier_wide_row_is_listed_changed_and_deleted),
-					   TEST(a_malformed_record_is_reported), TEST(too_many_rows_are_reported)};
+					   TEST(a_malformed_record_is_reported),
+					   TEST(too_many_rows_are_reported),
+					   TEST(a_file_of_a_project_fits)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
