@@ -47,6 +47,7 @@ struct iteration {
 	uint64_t applied;   /* store_applied() then */
 	unsigned deferrals; /* incomplete iterations directly before it */
 	bool is_incomplete; /* it has deferred work */
+	bool was_current;   /* the state has been current since the start (L6) */
 };
 
 struct agent {
@@ -138,6 +139,9 @@ int agent_open_consensus(struct agent *agent, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- iteration.c: the CPU time of one iteration of the core loop ---- */
 
+/* Is @agent catching up after its start? It then applies entries at once, so that no module acts on the states between.
+ */
+bool iteration_replays(void *agent);
 /* Is there time for another entry? */
 bool iteration_admits_entry(const struct agent *agent);
 /* Should work that grows with the cluster wait for the next iteration? */

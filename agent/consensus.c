@@ -70,6 +70,7 @@ int agent_open_consensus(struct agent *agent, struct err *e)
 					       .committed = committed_cb,
 					       .applied = applied_cb,
 					       .admit = crashes_admit,
+					       .replays = iteration_replays,
 					       .wake = agent->is_witness ? NULL : wake_cb};
 	int rc;
 

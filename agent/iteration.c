@@ -21,11 +21,16 @@ static bool is_long(const struct iteration *t)
 	return t->began && cpu_time() - t->began >= CPU_TIME;
 }
 
+bool iteration_replays(void *agent)
+{
+	return !((const struct agent *)agent)->iteration.was_current;
+}
+
 bool iteration_admits_entry(const struct agent *agent)
 {
 	const struct iteration *t = &agent->iteration;
 
-	return t->deferrals == 0 && (store_applied(agent->store) == t->applied || !is_long(t));
+	return !t->was_current || (t->deferrals == 0 && (store_applied(agent->store) == t->applied || !is_long(t)));
 }
 
 bool iteration_defers(struct agent *agent)
@@ -43,6 +48,7 @@ void iteration_end(struct agent *agent)
 
 	t->deferrals = t->is_incomplete ? t->deferrals + 1 : 0;
 	t->is_incomplete = false;
+	t->was_current |= node_knows(agent->node);
 	t->applied = store_applied(agent->store);
 	if (t->deferrals > 0) {
 		CHECK(uv_async_send(&agent->wake) == 0);

@@ -101,7 +101,7 @@ void backlog_add(struct consensus *c, uint64_t index, const struct raft_buffer *
 	e->n = entry->len;
 	memcpy(e->bytes, entry->base, e->n);
 	e->is_large = c->started && message_decode(&command_head_type, e->bytes, e->n, &head, NULL) == 0 &&
-		      head.bodies >= LARGE_BODIES;
+		      head.bodies >= LARGE_BODIES && !(c->cb.replays && c->cb.replays(c->cb.ctx));
 	*(c->backlog.first ? &c->backlog.last->next : &c->backlog.first) = e;
 	c->backlog.last = e;
 	if (c->backlog.first == e)

@@ -52,6 +52,8 @@ struct consensus_callbacks {
 	void (*applied)(void *ctx, uint64_t index, const void *entry, size_t n);
 	/* What to do now with the next committed entry (L59). NULL: apply each immediately. */
 	enum consensus_admission (*admit)(void *ctx, uint64_t index, const void *entry, size_t n);
+	/* True: even a large entry is applied on the loop. May be NULL. */
+	bool (*replays)(void *ctx);
 	/* [any] Cause another turn. NULL: no threads are used. */
 	void (*wake)(void *ctx);
 };

@@ -11,7 +11,7 @@ void guest_media_step(struct guests *g, struct guest *guest, const struct volume
 	struct guest_media *m = &guest->media;
 	struct hypervisor_vm vm;
 
-	if (m->drives == DRIVES_NONE || m->is_busy || !guest->resumed || now < m->next ||
+	if (m->drives == DRIVES_NONE || m->is_busy || !guest->resumed || now < m->next || !node_knows(g->node) ||
 	    (m->is_known && m->changes == store_changes(g->health.store)))
 		return;
 	m->next = now + MEDIA_EVERY;

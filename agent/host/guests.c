@@ -460,7 +460,8 @@ static void cards_turn(struct guests *g, const struct guest *i, const struct vol
 {
 	struct hypervisor_vm vm = {0};
 
-	if (now >= i->resume_until && cards_due(g->cards, i->vm, i->gen, guest_can_run(g, i, volumes), &vm))
+	if (now >= i->resume_until && node_knows(g->node) &&
+	    cards_due(g->cards, i->vm, i->gen, guest_can_run(g, i, volumes), &vm))
 		g->ops->cards(g->hypervisor, &vm, i->gen);
 }
 

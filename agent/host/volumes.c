@@ -248,7 +248,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 		v->again_at = clock_boottime() + AGAIN_AFTER;
 	if (is_current(v, l, row) && l->serve == serve && l->gen == gen && l->drop == drop)
 		return;
-	if (can_replace_files(mine) && !node_knows(v->config.node))
+	if ((can_replace_files(mine) || row->filling) && !node_knows(v->config.node))
 		l->is_told = false;
 	else
 		l->is_told = drop ? engine_link_drop(v->link, row->id) : tell_row(v, row, serve, gen);

@@ -260,7 +260,8 @@ void image_fill_step(struct images *im)
 	bool wanted = f && is_still_wanted(im, f);
 
 	if (!f) {
-		look_for_work(im);
+		if (node_knows(im->config.node)) /* an old row would overwrite a volume that is in use */
+			look_for_work(im);
 		return;
 	}
 	if (!wanted)

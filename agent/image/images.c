@@ -345,7 +345,8 @@ static void look(struct images *im)
 	n = store_files(im->config.store, files, FILES_MAX);
 	for (size_t i = 0; i < n; i++)
 		look_at(im, &files[i], all);
-	image_shadows_step(im, files, n);
+	if (node_knows(im->config.node))
+		image_shadows_step(im, files, n);
 	look_for_missing(im, files);
 	look_for_unused(im);
 	free(files);

@@ -7,6 +7,7 @@
  *
  * A check is abandoned when the term or the source changes, and its entries are never forwarded, so a deposed leader
  * applies nothing. Documents and the schedule are in memory: a new leader fetches every source. */
+#include "base/derive.h"
 #include "features/gitops/api/sources.h"
 
 #include "agent/api/apply.h"
@@ -78,8 +79,10 @@ static void propose(struct check *k, const struct change *c,
 				    .bodies = c->n_bodies + 1};
 	struct command_resource_expect unchanged = {resource_key(SOURCE_KIND, k->source->name), k->source->revision};
 	struct buf entry = {0};
+	char name[41];
 
-	(void)snprintf(head.actor, sizeof head.actor, "source:%.40s@%.12s", k->source->name,
+	(void)name_derive(name, sizeof name, "%s", k->source->name);
+	(void)snprintf(head.actor, sizeof head.actor, "source:%s@%.12s", name,
 		       k->plan.commit ? k->plan.commit->id : "");
 	command_begin(&head, &entry);
 	message_encode(&command_resource_expect_type, &unchanged, &entry);

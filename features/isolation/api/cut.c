@@ -128,11 +128,17 @@ void isolation_cut_step(struct api *api, usec_t now)
 	struct isolations *all = isolations_of(api);
 	struct buf items = {0};
 	struct pass *pass;
+	size_t cuts_end;
 
 	if (all->is_passing || now < all->next_pass || (all->n == 0 && all->pass && all->pass->n == 0))
 		return;
 	add_isolated(api, all, &items);
+	cuts_end = items.len;
 	add_reconnected(api, all->pass, &items);
+	if (items.len > cuts_end && !node_knows(api->node)) { /* an old state may predate an isolation */
+		buf_free(&items);
+		return;
+	}
 	pass = xcalloc(1, sizeof *pass);
 	*pass = (struct pass){
 		.work.data = pass, .api = api, .n = items.len / sizeof(struct item), .items = (void *)items.data};
