@@ -197,7 +197,9 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 	if (!wants_uefi(api, doc, vm))
 		return 0;
 	if (!name_of_disk(vm, FIRMWARE_DISK, w.name))
-		return wanted_refuse(e, where, vm, "the name of a VM with UEFI can have at most 54 characters");
+		return err_set(e, PROTO_E_INVALID,
+			       "%s%svm '%s': the name of a VM with UEFI can have at most 54 characters", where,
+			       where[0] ? ": " : "", vm);
 	if (is_taken(api, &w, disks, *n) || is_of_other_vm(api, &w, vm))
 		return wanted_refuse(
 			e, where, w.name,

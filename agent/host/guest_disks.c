@@ -24,7 +24,7 @@ static void collect(const struct guests *g, const struct store_vm *row, const st
 		bool is_ready =
 			!v[i].filling && volumes_serve_one(volumes, &v[i]) && volumes_seal_is_stored(volumes, &v[i]);
 
-		guest_disk_of(&v[i], is_ready ? volumes_size(volumes, &v[i]) : 0, &vm->disks[vm->n_disks++]);
+		guest_add_disk(&v[i], is_ready ? volumes_size(volumes, &v[i]) : 0, vm);
 		memcpy(ret->wanted[i], v[i].id, sizeof v[i].id);
 		ret->ready |= is_ready ? 1U << i : 0;
 	}

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The guests of this node as processes. */
 #include "agent/host/guests_internal.h"
+#include "base/derive.h"
 
 #include "agent/host/cards.h"
 #include "agent/host/guest_files.h"
@@ -330,13 +331,19 @@ void guests_info(const struct guests *g, struct peer_node_info *ret)
 /* ---- effects ---- */
 
 /* A disk is called by what stands behind the VM's name. */
-void guest_disk_of(const struct store_volume *volume, uint64_t size, struct hypervisor_disk *ret)
+void guest_add_disk(const struct store_volume *volume, uint64_t size, struct hypervisor_vm *vm)
 {
+	struct hypervisor_disk *disk = &vm->disks[vm->n_disks++];
 	const char *dot = strrchr(volume->name, '.');
+	size_t length = strlen(volume->vm);
+	bool is_own = strncmp(volume->name, volume->vm, length) == 0; /* a clone then has the same serial numbers */
 
-	memcpy(ret->volume, volume->name, sizeof ret->volume);
-	(void)snprintf(ret->serial, sizeof ret->serial, "%.20s", dot ? dot + 1 : volume->name);
-	ret->size = size;
+	memcpy(disk->volume, volume->name, sizeof disk->volume);
+	(void)snprintf(disk->serial, sizeof disk->serial, "%.20s", dot ? dot + 1 : volume->name);
+	for (const struct hypervisor_disk *earlier = vm->disks; earlier < disk; earlier++)
+		if (strcmp(earlier->serial, disk->serial) == 0)
+			name_add_hash(disk->serial, sizeof disk->serial, volume->name + (is_own ? length : 0));
+	disk->size = size;
 }
 
 static void add_disks(const struct guests *g, const struct store_vm *vm, const struct volumes *volumes,
@@ -350,7 +357,7 @@ static void add_disks(const struct guests *g, const struct store_vm *vm, const s
 			memcpy(ret->firmware_volume, disks[i].name, sizeof ret->firmware_volume);
 			continue;
 		}
-		guest_disk_of(&disks[i], volumes_size(volumes, &disks[i]), &ret->disks[ret->n_disks++]);
+		guest_add_disk(&disks[i], volumes_size(volumes, &disks[i]), ret);
 	}
 }
 
@@ -432,10 +439,9 @@ static bool has_grown(const struct guests *g, const struct guest *i, const struc
 	memcpy(ret->name, i->vm, sizeof ret->name);
 	disks = node_disks(g->node, &row, &n);
 	for (size_t k = 0; k < n && k < VM_DISKS_MAX && disks[k].disk != VM_FIRMWARE_DISK; k++) {
-		guest_disk_of(&disks[k], volumes_size(volumes, &disks[k]), &ret->disks[k]);
+		guest_add_disk(&disks[k], volumes_size(volumes, &disks[k]), ret);
 		if (ret->disks[k].size == 0)
 			return false; /* the engine has not told it yet */
-		ret->n_disks++;
 		grown |= ret->disks[k].size > i->sizes[k];
 	}
 	return grown;

@@ -165,7 +165,7 @@ void guest_platform_event(struct guests *g, const struct hypervisor_event *ev);
 /* Call after node_vm_ended(). */
 void guest_platform_exited(struct guests *g, const struct guest *guest);
 
-void guest_disk_of(const struct store_volume *volume, uint64_t size, struct hypervisor_disk *ret);
+void guest_add_disk(const struct store_volume *volume, uint64_t size, struct hypervisor_vm *vm);
 
 /* guest_disks.c */
 void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);

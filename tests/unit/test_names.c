@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Derived names fit, are unique and never change, and long or foreign texts stay readable. */
+#include "agent/host/guests_internal.h"
 #include "base/derive.h"
 #include "base/mask.h"
 #include "net/lan/host_names.h"
@@ -74,11 +75,29 @@ static void a_cut_character_is_masked_only_in_strings(void **state KEDGE_UNUSED)
 	assert_memory_equal(packed, "\x93\xcc\xa1\xc4\x01\xc3\xa3\xc3\xa4?", sizeof packed);
 }
 
+static void the_disks_of_a_vm_differ_in_their_serial_numbers(void **state KEDGE_UNUSED)
+{
+	static const struct store_volume volumes[] = {{.name = "db.postgres-data-volume-1", .vm = "db"},
+						      {.name = "db.postgres-data-volume-2", .vm = "db"},
+						      {.name = "a.data", .vm = "db"},
+						      {.name = "b.data", .vm = "db"}};
+	static struct hypervisor_vm vm;
+
+	for (size_t i = 0; i < ARRAY_LEN(volumes); i++) {
+		guest_add_disk(&volumes[i], 1, &vm);
+		for (size_t k = 0; k < i; k++)
+			assert_string_not_equal(vm.disks[k].serial, vm.disks[i].serial);
+	}
+	assert_string_equal(vm.disks[0].serial, "postgres-data-volume");
+	assert_string_equal(vm.disks[2].serial, "data");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_name_is_exact_or_ends_in_a_hash),
 		cmocka_unit_test(each_vm_has_a_host_name_of_its_own),
+		cmocka_unit_test(the_disks_of_a_vm_differ_in_their_serial_numbers),
 		cmocka_unit_test(a_masked_text_is_one_line_of_utf8),
 		cmocka_unit_test(only_a_response_has_texts_longer_than_a_frame),
 		cmocka_unit_test(a_cut_character_is_masked_only_in_strings),
