@@ -208,7 +208,7 @@ class Guest:
     # --- evidence -----------------------------------------------------------------------------------------------
 
     def console_path(self, i):
-        return pathlib.Path(self.c.node(i).dir, "console", self.name + ".log")
+        return pathlib.Path(self.c.node(i).console_log(self.name))
 
     def console_size(self, i):
         return self.console_path(i).stat().st_size if self.console_path(i).exists() else 0
