@@ -65,3 +65,17 @@ bool blocks_are_shared(int a, int b, uint32_t extent)
 
 	return locate(a, start, in_a) && locate(b, start, in_b) && memcmp(in_a, in_b, sizeof in_a) == 0;
 }
+
+bool blocks_have_sharer(int fd, uint64_t offset, uint64_t length)
+{
+	uint32_t runs = (uint32_t)(length / VOLUME_SECTOR_BYTES) + 3;
+	struct fiemap *map = xcalloc(1, sizeof *map + runs * sizeof *map->fm_extents);
+	bool ret;
+
+	*map = (struct fiemap){.fm_start = offset, .fm_length = length, .fm_extent_count = runs};
+	ret = ioctl(fd, FS_IOC_FIEMAP, map) < 0 || map->fm_mapped_extents == runs;
+	for (uint32_t i = 0; !ret && i < map->fm_mapped_extents; i++)
+		ret = map->fm_extents[i].fe_flags & FIEMAP_EXTENT_SHARED;
+	free(map);
+	return ret;
+}

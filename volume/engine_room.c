@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Volumes leave the last room of the disk to the node's log and state. What would take some of it fails as on a full
  * disk, and V13 does the rest; what is written over goes on. A volume by itself has no such neighbours. */
+#include "volume/blocks.h"
 #include "volume/engine_internal.h"
 #include "volume/view.h"
 
@@ -47,12 +48,14 @@ static void look(struct engine *g, usec_t now)
 	g->room_left = room.free > taken ? room.free - taken : 0;
 }
 
-/* Has all of it blocks? Then it takes no more. */
-static bool is_there(int fd, const struct volume_io *io)
+/* Overwriting takes no space if the blocks exist and no other file shares them (V54). */
+static bool has_own_blocks(const struct vol *v, const struct volume_io *io)
 {
+	int fd = volume_replica_data(v->replica);
 	off_t hole = lseek(fd, (off_t)io->offset, SEEK_HOLE);
 
-	return hole >= 0 && (uint64_t)hole >= io->offset + io->length;
+	return hole >= 0 && (uint64_t)hole >= io->offset + io->length &&
+	       (v->shadows.shared == 0 || !blocks_have_sharer(fd, io->offset, io->length));
 }
 
 static bool may_take_room(const struct vol *v, const struct volume_io *io)
@@ -82,7 +85,7 @@ bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, s
 		g->room_left -= io->length;
 		return false;
 	}
-	if (v->shadows.shared == 0 && is_there(volume_replica_data(v->replica), io))
+	if (has_own_blocks(v, io))
 		return false;
 	r = xcalloc(1, sizeof *r);
 	*r = (struct refusal){.job = {.run = refuse_run, .done = refuse_done}, .v = v, .io = io, .done = done};

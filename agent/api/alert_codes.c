@@ -242,9 +242,9 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_DISK_SPACE_LOW] = {
 		.code = "disk-space-low", .legacy_key = "room", .severity = ALERT_WARNING,
-		.cause = "The data directory has less than 256 MiB free (critical below 80 MiB), or volumes are "
-			 "overprovisioned and less than 10% of their space is free. Replicas on a full disk fall "
-			 "out of sync.",
+		.cause = "The data directory has less than 256 MiB free, or volumes are overprovisioned and less than 10% "
+			 "of their space is free. Either is critical below 80 MiB. Replicas on a full disk fall out of "
+			 "sync, and writes to the last one wait.",
 		.remedy = "free up space on NAME or enlarge its file system",
 	},
 	[ALERT_DISK_SLOW] = {

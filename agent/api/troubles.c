@@ -111,7 +111,14 @@ static void find_of_room(struct trouble_list *l, const struct store_node *node, 
 	uint64_t home = s->info.disk_room ? s->info.home_free : s->info.disk_free, lacking;
 
 	lacking = s->info.disk_room && s->promised > s->info.disk_room ? s->promised - s->info.disk_room : 0;
-	if (home < ROOM_LOW) {
+	if (lacking && s->info.disk_free < ROOM_NONE) {
+		struct trouble *t =
+			trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
+				    "node %s: disk is nearly full (%llu MiB free); writes to its volumes may wait",
+				    node->name, (unsigned long long)(s->info.disk_free >> 20));
+
+		t->severity = ALERT_CRITICAL;
+	} else if (home < ROOM_LOW) {
 		struct trouble *t = trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
 						"node %s: disk is nearly full (%llu MiB free)", node->name,
 						(unsigned long long)(home >> 20));

@@ -184,6 +184,53 @@ static void judge_pack(struct collection *c, const struct target_file *file, str
 	}
 }
 
+static int remove_files(struct repository *r, const char *directory, const struct buf *ids, struct err *e)
+{
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < COUNT(struct id, ids); i++)
+		rc = target_remove(&r->target, target_name(directory, ITEMS(struct id, ids) + i).text, e);
+	return rc;
+}
+
+/* B14: copies refuse a deposed owner, so they need no list. Index entries without a pack do not count (B11), and are
+ * left to the next run, as is the repacking. */
+static int delete_without_space(struct collection *c, const struct deletions *d, struct err *e)
+{
+	struct repository *r = c->r;
+	int rc;
+
+	r->state.deletions[0] = '\0';
+	rc = state_commit(r, NULL, e);
+	if (rc == 0)
+		rc = remove_files(r, "snapshots", &d->snapshots, e);
+	if (rc == 0)
+		rc = shadows_collect(r, e);
+	if (rc == 0)
+		rc = remove_files(r, "data", &d->packs, e);
+	if (rc == 0 && d->snapshots.len + d->packs.len == 0)
+		return err_set(e, -ENOSPC, "a node with the snapshots has a full disk; delete snapshots or volumes");
+	c->sparse.len = c->small.len = 0;
+	r->result.more = true;
+	return rc;
+}
+
+static int delete_unused(struct collection *c, struct err *e)
+{
+	struct deletions unused = {0};
+	int rc;
+
+	buf_append(&unused.snapshots, c->deletions.snapshots.data, c->deletions.snapshots.len);
+	buf_append(&unused.packs, c->deletions.packs.data, c->deletions.packs.len);
+	rc = c->r->lock.is_held ? deletions_run(c->r, &c->deletions, true, e) : -ENOSPC;
+	if (rc == -ENOSPC && copies_count() > 0)
+		rc = delete_without_space(c, &unused, e);
+	else if (rc == 0)
+		rc = shadows_collect(c->r, e);
+	deletions_free(&unused);
+	return rc;
+}
+
 static int collect(struct collection *c, struct err *e)
 {
 	struct repository *r = c->r;
@@ -201,10 +248,8 @@ static int collect(struct collection *c, struct err *e)
 	buf_free(&blobs);
 	rc = check_survivors(r, e);
 	if (rc == 0)
-		rc = deletions_run(r, &c->deletions, true, e);
+		rc = delete_unused(c, e);
 	r->result.forgotten = rc == 0 ? c->forgotten : 0;
-	if (rc == 0)
-		rc = shadows_collect(r, e);
 	if (COUNT(int64_t, &c->small) > SMALL_PACKS_MAX)
 		buf_append(&c->sparse, c->small.data, c->small.len);
 	if (rc < 0 || c->sparse.len == 0)

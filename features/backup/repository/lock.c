@@ -112,6 +112,8 @@ int lock_acquire(struct repository *r, bool is_exclusive, struct err *e)
 	(void)pthread_mutex_unlock(&r->lock.mutex);
 	if (!r->is_owner)
 		return 0;
+	if (rc == -ENOSPC && r->location.target == REPOSITORY_COPIES && r->request.operation == REPOSITORY_COLLECT)
+		rc = 0; /* B14: it then only deletes */
 	return rc < 0 ? rc : judge_others(r, e);
 }
 

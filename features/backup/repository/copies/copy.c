@@ -5,6 +5,7 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/file.h>
@@ -66,6 +67,17 @@ static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 	return rc == -ENOENT || rc == -EBADMSG ? err_set(e, -EIO, REPOSITORY_COPY_MISSING) : rc;
 }
 
+/* Takes no space. A write within one sector is not torn. */
+static bool overwrite_generation(const struct copy *c, uint64_t stored)
+{
+	int fd = openat(c->directory.directory, GENERATION_FILE, O_WRONLY | O_DSYNC | O_NOFOLLOW | O_CLOEXEC);
+	bool is_written = fd >= 0 && pwrite(fd, &stored, sizeof stored, 0) == sizeof stored;
+
+	if (fd >= 0)
+		(void)close(fd);
+	return is_written;
+}
+
 static int fence(struct copy *c, struct err *e)
 {
 	uint64_t found, own = htole64(c->opening.generation);
@@ -79,7 +91,7 @@ static int fence(struct copy *c, struct err *e)
 	buf_append(&content, &own, sizeof own);
 	rc = target_put(&c->directory, GENERATION_FILE, &content, e);
 	buf_free(&content);
-	return rc;
+	return rc == -ENOSPC && overwrite_generation(c, own) ? 0 : rc;
 }
 
 static int change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)

@@ -48,7 +48,14 @@ static int call_each(const struct copy_call *call, const struct buf *in, struct 
 	return has_any && !mirror.is_owner ? 0 : rc;
 }
 
-/* A pack that one node has no space for is taken back, or the copies could not be made equal again. Its name is new. */
+/* The state holds these files before they are written, so the same name may be written again. */
+static bool is_committed(const char *name)
+{
+	return strcmp(name, "config") == 0 || strncmp(name, "keys/", strlen("keys/")) == 0 ||
+	       strncmp(name, "snapshots/", strlen("snapshots/")) == 0;
+}
+
+/* A new file that one node has no space for is taken back, or the copies could not be made equal again. */
 static int put_file(struct target *t KEDGE_UNUSED, const char *name, const struct buf *content, struct err *e)
 {
 	struct copy_call call = call_of(COPY_PUT, name);
@@ -56,7 +63,7 @@ static int put_file(struct target *t KEDGE_UNUSED, const char *name, const struc
 	struct err ignored;
 
 	call.verb = COPY_REMOVE;
-	if (rc == -ENOSPC && strncmp(name, "data/", strlen("data/")) == 0 && call_each(&call, NULL, &ignored) < 0)
+	if (rc == -ENOSPC && !is_committed(name) && call_each(&call, NULL, &ignored) < 0)
 		log_debug("%s stays on some nodes: %s", name, ignored.text);
 	return rc;
 }
