@@ -376,7 +376,7 @@ static const struct key keys[] = {
 	 "Resync limit per second while guests perform I/O, or `unlimited`."},
 	{"volumes", "scrub-rate", set_rate, 0, 0, "16MiB", "Scrub limit per second, or `unlimited`."},
 	{"volumes", "scrub-every", set_days, 0, 0, "30d",
-	 "Interval between scrubs, which compare all replicas of a volume: whole days, or `never`."},
+	 "Interval between scrubs, which check all copies of volumes and snapshots: whole days, or `never`."},
 	{"volumes", "memory", set_memory, 0, 0, "256MiB",
 	 "Memory limit for in-flight requests of all volumes, at least `33MiB`. Further requests wait."},
 	{"volumes", "volume-memory", set_memory, 0, 0, "64MiB",

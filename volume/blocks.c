@@ -59,11 +59,21 @@ static bool locate(int fd, uint64_t start, uint64_t ret[SECTORS])
 	return is_known;
 }
 
-bool blocks_are_shared(int a, int b, uint32_t extent)
+void blocks_compare(int a, int b, uint32_t extent, bool *ret_shared)
 {
 	uint64_t start = (uint64_t)extent * VOLUME_EXTENT_BYTES, in_a[SECTORS] = {0}, in_b[SECTORS] = {0};
+	bool is_known = locate(a, start, in_a) && locate(b, start, in_b);
 
-	return locate(a, start, in_a) && locate(b, start, in_b) && memcmp(in_a, in_b, sizeof in_a) == 0;
+	for (size_t i = 0; i < SECTORS; i++)
+		ret_shared[i] = is_known && in_a[i] == in_b[i];
+}
+
+bool blocks_are_shared(int a, int b, uint32_t extent)
+{
+	bool shared[SECTORS];
+
+	blocks_compare(a, b, extent, shared);
+	return !memchr(shared, false, sizeof shared);
 }
 
 bool blocks_have_sharer(int fd, uint64_t offset, uint64_t length)

@@ -10,6 +10,8 @@ void blocks_match_cow(int fd, int other);
 
 /* Whether an extent of a volume has the same blocks and holes in both files. False if that is unknown. */
 bool blocks_are_shared(int a, int b, uint32_t extent);
+/* The same for each of its sectors. */
+void blocks_compare(int a, int b, uint32_t extent, bool *ret_shared);
 
 /* [any] Whether another file has any block of the range. True if that is unknown. */
 bool blocks_have_sharer(int fd, uint64_t offset, uint64_t length);

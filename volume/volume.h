@@ -4,6 +4,7 @@
 #define KEDGE_VOLUME_VOLUME_H
 
 #include "volume/nbd.h"
+#include "volume/blocks.h"
 #include "volume/cipher.h"
 #include "volume/record.h"
 #include "volume/shadow.h"

@@ -25,6 +25,8 @@ struct backups_config {
 	const struct worker_settings *settings;
 	const char *listen, *ca_cert, *cert, *key; /* for links to the built-in storage of other nodes */
 	usec_t replace_after;                      /* 0: never */
+	usec_t scrub_every;                        /* 0: never */
+	uint64_t scrub_bytes_per_sec;              /* 0: unlimited */
 	struct net *net;
 	struct store *store;
 	struct node *node;

@@ -201,7 +201,8 @@ void repository_note(struct task *t, enum backup_event event, const char *text);
 void repository_note_damage(struct task *t, const struct operation *op);
 /* Extend the Object Lock of its files. A failure is added to the task's warning. */
 int repository_protect(struct task *t);
-void repository_repair(struct task *t);
+/* A failure is logged. */
+int repository_repair(struct task *t);
 int repository_verify(struct task *t);
 /* The `run` of a scheduled verification. */
 void repository_sample(struct task *t);

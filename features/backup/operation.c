@@ -131,6 +131,7 @@ static int prepare_cb(struct task *t, void *arg)
 	op->request.generation = op->copies ? t->gen : op->row.gen;
 	store_watch_load(config->store, &source->key, &watch);
 	op->request.held_before = watch.held_before;
+	op->request.wants_digests = store_level(config->store) >= FEATURE_SHADOW_DIGESTS;
 	op->request.revision = op->row.revision;
 	op->request.state = (struct message_bin){op->state.data, op->state.len};
 	return locate(op, &preparation->location);
@@ -424,7 +425,8 @@ int operation_open(struct operation *op)
 		rc = make_cache(op);
 	if (rc < 0)
 		return rc;
-	return is_builtin ? builtin_start(op, needs_ownership(op) || op->copies)
+	return is_builtin ? builtin_start(op, needs_ownership(op) || op->copies ||
+						      op->request.operation == REPOSITORY_SCRUB)
 			  : start_outside(op, &preparation.location);
 }
 

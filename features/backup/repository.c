@@ -68,6 +68,8 @@ void repository_note_damage(struct task *t, const struct operation *op)
 {
 	if (op->result.outcome == REPOSITORY_DAMAGED && op->row.version)
 		repository_note(t, BACKUP_DAMAGED, op->result.error);
+	else if (op->result.has_damage)
+		repository_note(t, BACKUP_DAMAGED, "a node has a damaged copy of the snapshots");
 }
 
 static int is_bucket_cb(struct task *t, void *arg)
@@ -142,7 +144,7 @@ void repository_sample(struct task *t)
 }
 
 /* B13: damaged data leaves the index, and the next backup sends what the disks still have of it. */
-void repository_repair(struct task *t)
+int repository_repair(struct task *t)
 {
 	struct operation op = {
 		.task = t,
@@ -150,10 +152,14 @@ void repository_repair(struct task *t)
 	int rc = operation_run(&op);
 
 	operation_close(&op);
-	if (rc == 0 || op.result.outcome == REPOSITORY_DAMAGED)
-		repository_note(t, BACKUP_REPAIRED, "");
-	else
+	if (rc < 0 && op.result.outcome != REPOSITORY_DAMAGED) {
 		log_warning("vm %s: repair of its backups failed, ignoring: %s", t->spec.source.vm, t->error.text);
+		return rc;
+	}
+	repository_note(t, BACKUP_REPAIRED, "");
+	if (store_target_is_builtin(t->spec.source.key.target)) /* another copy may have had everything */
+		(void)repository_verify(t);
+	return 0;
 }
 
 /* ---- collection ---- */

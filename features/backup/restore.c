@@ -322,6 +322,17 @@ static int send_disks(struct operation *op, struct fill *fill)
 	return rc;
 }
 
+/* B21: reflinks read nothing, so what replaces a disk's content is verified first. */
+static void choose_checks(const struct store_repository *row, const struct fill *fill, struct repository_request *ret)
+{
+	ret->reads_changes = !row->damage[0];
+	for (size_t i = 0; i < fill->n; i++) {
+		if (row->damage[0] || fill->disks[i].holds != REPOSITORY_HOLDS_ZEROES)
+			ret->read_percent = 100;
+		ret->reads_changes &= fill->disks[i].holds == REPOSITORY_HOLDS_PREVIOUS;
+	}
+}
+
 /* The engine finds a volume by its name, so the disks are looked up again once the target is ready. */
 static int write_disks(struct task *t, struct fill *fill)
 {
@@ -332,8 +343,7 @@ static int write_disks(struct task *t, struct fill *fill)
 
 	if (rc < 0)
 		return rc;
-	if (row.damage[0] || t->spec.accept_loss) /* B18: reflinks read nothing */
-		op.request.read_percent = 100;
+	choose_checks(&row, fill, &op.request);
 	memcpy(op.request.point, t->spec.point, sizeof op.request.point);
 	memcpy(op.request.previous, fill->held.point, sizeof op.request.previous);
 	rc = operation_open(&op);

@@ -328,8 +328,8 @@ static int mark(struct task *t, struct capture *c)
 	return mark(t, c);
 }
 
-/* -ESTALE: @base turned out to be unusable. */
-static int take(struct task *t, const char *name, const char *base)
+/* -ESTALE: @base or the shadows turned out to be unusable. */
+static int take(struct task *t, const char *name, const char *base, bool may_share)
 {
 	struct operation op = {.task = t,
 			       .request = {.operation = REPOSITORY_BACKUP, .bytes_per_sec = t->rules.bandwidth},
@@ -340,7 +340,7 @@ static int take(struct task *t, const char *name, const char *base)
 
 	text_fit(op.request.point, sizeof op.request.point, base);
 	memcpy(c.request.vm, t->spec.source.vm, sizeof c.request.vm);
-	op.request.wants_shadows = t->builtin.wants_shadows = builtin_wants_shadows(t);
+	op.request.wants_shadows = t->builtin.wants_shadows = may_share && builtin_wants_shadows(t);
 	rc = operation_open(&op);
 	if (rc == 0)
 		rc = operation_await_ready(&op);
@@ -406,10 +406,10 @@ static int take_as_owner(struct task *t, const char *name, const struct store_re
 	int rc;
 
 	if (row->needs_repair)
-		repository_repair(t);
-	rc = take(t, name, may_use_base ? row->base : "");
+		(void)repository_repair(t);
+	rc = take(t, name, may_use_base ? row->base : "", true);
 	if (rc == -ESTALE)
-		rc = take(t, name, "");
+		rc = take(t, name, "", false);
 	if (rc == 0)
 		note_success(t);
 	else if (rc != -EREMOTE && !t->control.cancel)

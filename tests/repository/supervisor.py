@@ -50,7 +50,7 @@ MESSAGES = {
                    changes=b""),
     "answer": dict(committed=False),
     "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
-                   is_untouched=False, lost_bytes=0),
+                   is_untouched=False, lost_bytes=0, has_damage=False),
 }
 
 

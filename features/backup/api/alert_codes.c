@@ -29,7 +29,8 @@ const struct alert_type backup_alerts[] = {
 		.code = "backup-damaged", .severity = ALERT_WARNING,
 		.cause = "Data is missing or corrupt in the VM's repository, so some points cannot be restored. The "
 			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
-		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`",
+		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`; built-in "
+			  "snapshots are repaired once their nodes are up",
 	},
 	[ALERT_BACKUP_UNUSUAL] = {
 		.code = "backup-unusual", .severity = ALERT_CRITICAL,

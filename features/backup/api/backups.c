@@ -307,7 +307,7 @@ void backups_find_alerts(struct trouble_list *l)
 	size_t n = store_resource_names(l->api->store, BACKUP_TARGET_KIND, "", targets, BACKUP_TARGETS_MAX), first;
 	const struct backup_plan *plan;
 
-	if (n == 0 || !backup_state(l->api)->backups)
+	if (!backup_state(l->api)->backups)
 		return;
 	plan = backups_plan(backup_state(l->api)->backups);
 	for (size_t i = 0; i < n; i++)

@@ -4,8 +4,11 @@
 #include "features/backup/api/backups.h"
 #include "features/backup/api/sites.h"
 #include "features/backup/backup.h"
+#include "volume/engine.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
 
 static const struct kind_ops *const kinds[] = {&backup_target_ops, &backup_policy_ops, &recovery_plan_ops, NULL};
 
@@ -73,27 +76,39 @@ static void submit_as_drill_cb(void *ctx, const char *method, const struct buf *
 	ctl_submit_as(((struct api *)ctx)->ctl, &drill, method, params, done, done_ctx);
 }
 
+/* Snapshots are scrubbed with the settings of volumes. */
+static uint64_t engine_option(const struct api *api, const char *prefix, uint64_t fallback)
+{
+	for (size_t i = 0; i < api->config->n_engine_options; i++)
+		if (strncmp(api->config->engine_options[i], prefix, strlen(prefix)) == 0)
+			return strtoull(api->config->engine_options[i] + strlen(prefix), NULL, 10);
+	return fallback;
+}
+
 static void open_feature(struct api *api)
 {
-	const struct backups_config config = {.loop = api->loop,
-					      .dir = api->config->dir,
-					      .cluster = api->config->cluster,
-					      .self = api->self,
-					      .settings = &api->config->jobs,
-					      .listen = api->config->listen,
-					      .ca_cert = api->config->ca,
-					      .cert = api->config->cert,
-					      .key = api->config->key,
-					      .replace_after = api->config->replace_after,
-					      .net = api->net,
-					      .store = api->store,
-					      .node = api->node,
-					      .core = api->core,
-					      .jobs = api->jobs,
-					      .answer = ctl_answer,
-					      .ctx = api,
-					      .submit = api_submit,
-					      .submit_as_operator = submit_as_drill_cb};
+	const struct backups_config config = {
+		.loop = api->loop,
+		.dir = api->config->dir,
+		.cluster = api->config->cluster,
+		.self = api->self,
+		.settings = &api->config->jobs,
+		.listen = api->config->listen,
+		.ca_cert = api->config->ca,
+		.cert = api->config->cert,
+		.key = api->config->key,
+		.replace_after = api->config->replace_after,
+		.scrub_every = engine_option(api, "--scrub-every=", ENGINE_SCRUB_DAYS) * 86400 * USEC_PER_SEC,
+		.scrub_bytes_per_sec = engine_option(api, "--scrub-rate=", ENGINE_SCRUB_RATE >> 20) << 20,
+		.net = api->net,
+		.store = api->store,
+		.node = api->node,
+		.core = api->core,
+		.jobs = api->jobs,
+		.answer = ctl_answer,
+		.ctx = api,
+		.submit = api_submit,
+		.submit_as_operator = submit_as_drill_cb};
 
 	backup_state(api)->backups = backups_open(&config);
 }

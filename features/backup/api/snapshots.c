@@ -36,6 +36,17 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 		alert->severity = ALERT_CRITICAL;
 }
 
+/* With a policy, backup_health_find_alerts() reports this. */
+static void find_unverified(struct trouble_list *l, const struct backup_plan *plan, const struct store_repository *row)
+{
+	const struct alert_type *type = &backup_alerts[ALERT_BACKUP_AT_RISK];
+
+	if (!row->damage[0] && backup_verification_has_failed(row, clock_cluster()) &&
+	    !backup_plan_duty(plan, &row->key) && !has_alert(l, 0, type, row->vm))
+		(void)trouble_add(l, type, row->vm, "vm %s: the last scrub could not read all copies of its snapshots",
+				  row->vm);
+}
+
 void snapshots_find_alerts(struct trouble_list *l)
 {
 	const struct backup_plan *plan =
@@ -49,6 +60,7 @@ void snapshots_find_alerts(struct trouble_list *l)
 		if (!has_snapshots(row))
 			continue;
 		find_degraded(l, first, row);
+		find_unverified(l, plan, row);
 		vm = node_find_vm(l->api->node, row->vm);
 		if ((!vm || strcmp(vm->spec.uuid, row->key.uuid) != 0) &&
 		    !has_alert(l, first, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm))

@@ -9,6 +9,9 @@
 #define BUILTIN_NAME      "snapshots"
 #define BUILTIN_DIRECTORY "volumes/" BUILTIN_NAME /* in the data directory, on the file system of the volumes */
 
+#define FEATURE_SHADOW_DIGESTS FEATURE_LOST_SECTORS /* B21 */
+#define BUILTIN_ROWS_PER_STEP  64
+
 /* ---- copies.c ---- */
 
 struct builtin_node {
@@ -47,8 +50,8 @@ void builtin_pack_holders(struct task *t, const struct repository_key *key, stru
 
 /* ---- links.c ---- */
 
-/* Connect to the copies, and start the process of @op. An owner needs all of them, a reader any. */
-int builtin_start(struct operation *op, bool is_owner) KEDGE_MUST_CHECK;
+/* Connect to the copies, and start the process of @op. Without @needs_all, any of them will do. */
+int builtin_start(struct operation *op, bool needs_all) KEDGE_MUST_CHECK;
 /* [loop] Update what running processes must leave free. */
 void builtin_update_reserve(struct backups *b);
 /* [loop] */
@@ -63,6 +66,13 @@ int builtin_run_job(struct task *t, int (*run)(struct task *t));
 
 /* The `run` of a scheduled snapshot. */
 void builtin_take_scheduled(struct task *t);
+
+/* ---- scrub.c ---- */
+
+/* [loop] Which of the built-in @rows this node should scrub now, if any. */
+const struct store_repository *builtin_next_scrub(struct backups *b, const struct store_repository *rows, size_t n);
+/* The `run` of that task. */
+void builtin_scrub(struct task *t);
 
 /* ---- erase.c ---- */
 

@@ -144,6 +144,18 @@ static size_t count_staying(const struct copy_set *set)
 	return n;
 }
 
+/* The same option of a rollback gives up only the disks' content. */
+static bool gives_up_snapshots(const struct task *t)
+{
+	return t->spec.accept_loss && strcmp(t->job.kind, BACKUP_JOB_ROLLBACK) != 0;
+}
+
+/* Whether no holder outside the set could supply what it lacks. */
+static bool accepts_loss(const struct placement *p)
+{
+	return !(p->has_absent || p->has_doubt) || gives_up_snapshots(p->task);
+}
+
 /* Adds @node to the set if all of them can be made equal. A link carries a limited amount, so a run that has made
  * progress is continued. */
 static bool try_node(struct placement *p, const struct builtin_node *node, uint64_t growth)
@@ -154,17 +166,17 @@ static bool try_node(struct placement *p, const struct builtin_node *node, uint6
 
 	p->set.of[p->set.n++] = *node;
 	do {
-		op = (struct operation){
-			.task = t,
-			.request = {.operation = REPOSITORY_MIRROR,
-				    .quota_bytes = growth,
-				    .wants_shadows = p->is_following,
-				    .accept_loss = !(p->has_absent || p->has_doubt) || t->spec.accept_loss},
-			.copies = &p->set,
-			.shows_progress = node->is_new};
+		op = (struct operation){.task = t,
+					.request = {.operation = REPOSITORY_MIRROR,
+						    .quota_bytes = growth,
+						    .wants_shadows = p->is_following,
+						    .accept_loss = accepts_loss(p)},
+					.copies = &p->set,
+					.shows_progress = node->is_new};
 		rc = operation_run(&op);
 		operation_close(&op);
 	} while (rc == -EAGAIN && op.result.outcome == REPOSITORY_RETRY && op.result.done > 0 && !t->control.cancel);
+	repository_note_damage(t, &op);
 	if (rc == 0)
 		return true;
 	p->set.n--;
@@ -280,12 +292,50 @@ static int choose(struct placement *p)
 		       p->problem.text);
 }
 
+/* A holder whose copy is not among those @kept. */
+static const struct builtin_node *find_dropped(const struct placement *p, const struct snapshot_copy *kept, size_t n)
+{
+	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++) {
+		bool is_dropped = node->copy != 0;
+
+		for (size_t i = 0; i < n; i++)
+			is_dropped &= kept[i].number != node->row.number || kept[i].id != node->copy;
+		if (is_dropped)
+			return node;
+	}
+	return NULL;
+}
+
+/* B14: before a copy is given up, the others are read, and repaired from it if it is in the set. */
+static int verify_without(struct placement *p, const struct builtin_node *dropped)
+{
+	struct task *t = p->task;
+	struct operation op = {
+		.task = t,
+		.request = {.operation = REPOSITORY_MIRROR, .read_percent = 100, .accept_loss = accepts_loss(p)},
+		.copies = &p->set,
+		.shows_progress = true};
+	int rc;
+
+	if (!dropped || p->view.row.points == 0 || gives_up_snapshots(t))
+		return 0;
+	rc = operation_run(&op);
+	operation_close(&op);
+	repository_note_damage(t, &op);
+	if (op.result.outcome != REPOSITORY_DAMAGED || accepts_loss(p))
+		return rc;
+	return err_set(&t->error, -EINVAL,
+		       "the snapshots are damaged, and node %s may have the only intact copy; start or remove it",
+		       dropped->row.name);
+}
+
 /* Nodes without a disk of the VM, and then those that are leaving, keep their copies only while too few others have
  * one. */
 static int commit_set(struct placement *p)
 {
 	struct command_snapshot_copies command = {.action = SNAPSHOT_SET};
 	size_t n = 0;
+	int rc;
 
 	for (size_t i = 0; i < 3 * p->set.n && n < (i < p->set.n ? SNAPSHOT_COPIES_MAX : SNAPSHOT_COPIES); i++) {
 		const struct builtin_node *node = &p->set.of[i % p->set.n];
@@ -295,7 +345,8 @@ static int commit_set(struct placement *p)
 	}
 	p->task->builtin.shortage =
 		count_staying(&p->set) < p->view.wanted && p->has_refusal ? p->problem : (struct err){0};
-	return commit(p->task, &command);
+	rc = verify_without(p, find_dropped(p, command.copies, n));
+	return rc < 0 ? rc : commit(p->task, &command);
 }
 
 /* No copy is usable. Without points, or if their loss is accepted, the repository starts again. */
@@ -307,7 +358,7 @@ static int start_over(struct placement *p)
 
 	if (p->view.row.points > 0 && p->has_doubt)
 		return -EAGAIN;
-	if (p->view.row.points > 0 && p->is_last_try && !t->spec.accept_loss)
+	if (p->view.row.points > 0 && p->is_last_try && !gives_up_snapshots(t))
 		return err_set(
 			&t->error, -EAGAIN,
 			"%s; to give up all snapshots: kedge backup prune %s --target builtin --accept-data-loss",
@@ -315,7 +366,7 @@ static int start_over(struct placement *p)
 	if (p->view.row.points > 0 && !p->is_last_try)
 		return -EAGAIN;
 	rc = builtin_give_up(t, SNAPSHOT_DROP);
-	if (rc == 0 && t->spec.accept_loss)
+	if (rc == 0 && gives_up_snapshots(t))
 		return -ENOENT;
 	if (rc == 0)
 		rc = repository_claim(t);

@@ -197,7 +197,7 @@ static int listed_copies(struct task *t, struct copy_set *ret)
 }
 
 /* The process reads from the first copy, so the one on this node comes first. */
-int builtin_start(struct operation *op, bool is_owner)
+int builtin_start(struct operation *op, bool needs_all)
 {
 	struct task *t = op->task;
 	struct copy_set set = op->copies ? *op->copies : (struct copy_set){0};
@@ -216,11 +216,11 @@ int builtin_start(struct operation *op, bool is_owner)
 		set.of[0] = own;
 	}
 	links = xcalloc(set.n + 1, sizeof *links);
-	for (size_t i = 0; i < set.n && (rc == 0 || !is_owner); i++) {
+	for (size_t i = 0; i < set.n && (rc == 0 || !needs_all); i++) {
 		rc = open_link(t, &set.of[i], &links[n]);
 		n += rc == 0;
 	}
-	if (n > 0 && (rc == 0 || !is_owner))
+	if (n > 0 && (rc == 0 || !needs_all))
 		rc = start_process(op, links, n);
 	free_links(links, n);
 	return rc;

@@ -44,13 +44,13 @@ static int places_cb(struct task *t, void *arg)
 	for (const struct builtin_node *holder = view.nodes; holder < view.nodes + view.n_nodes; holder++) {
 		size_t used = strlen(ret->text);
 
-		if (!holder->copy)
+		ret->has_outsider |= holder->copy && !(holder->is_up && holder->is_in_sync);
+		if (!holder->copy || !holder->is_up) /* its engine may run, but nothing can verify its copy */
 			continue;
 		(void)snprintf(ret->text + used, sizeof ret->text - used,
 			       "%s%u:" BUILTIN_NAME "/%.39s.%llu/" REPOSITORY_SHADOWS, used ? " " : "",
 			       holder->row.node, view.row.key.uuid, (unsigned long long)holder->copy);
 		ret->nodes |= node_set_of(holder->row.node);
-		ret->has_outsider |= !holder->is_in_sync;
 	}
 	for (size_t i = 0; i < n; i++)
 		ret->has_plain_disk |= !disks[i].encrypted;

@@ -19,6 +19,14 @@ struct builtin {
 	_Atomic bool was_opened; /* a copy here, since that sweep began */
 	size_t next_row;
 	usec_t down_since[NODES_MAX + 1];
+
+	struct scrub_round {
+		char last[UUID_BYTES]; /* the repositories take turns in the order of their keys */
+		size_t n_rows;
+		uint64_t bad_blocks[NODES_MAX + 1]; /* of the volumes that have a replica there */
+		uint64_t suspects;                  /* the set of nodes where that number has risen, */
+		size_t turns_left;                  /* until each repository has had a turn since */
+	} scrub;
 };
 
 struct builtin_task {

@@ -13,9 +13,9 @@
 #define STEP_EVERY         USEC_PER_SEC
 #define SWEEP_EVERY        (60 * USEC_PER_SEC)
 #define BACKOFF_MAX        (300 * USEC_PER_SEC)
+#define DAMAGE_BACKOFF_MAX (3600 * USEC_PER_SEC) /* each attempt reads all snapshots */
 #define CLAIM_BACKOFF      (2 * USEC_PER_SEC)
 #define SMALL_REPACK_BYTES (16u << 20)
-#define ROWS_PER_STEP      64
 
 /* ---- tidying ---- */
 
@@ -68,22 +68,21 @@ static int free_space(struct task *t, const struct store_repository *row)
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
 	int rc = operation_run(&list);
 	size_t listed = list.n_points;
+	struct err unrepaired = {0};
 
 	keep_abandoned(t, &list);
 	if (rc == 0 && list.n_points == listed && listed == row->points)
 		rc = 1;
 	if (rc == 0)
 		rc = builtin_place(t);
-	if (rc == 0 && row->needs_repair) {
-		repository_repair(t);
-		(void)repository_verify(t);
-	}
+	if (rc == 0 && row->needs_repair && repository_repair(t) < 0)
+		unrepaired = t->error;
 	for (size_t i = 0; rc == 0 && i < list.n_points; i++)
 		rc = collect(t, list.points[i].id);
 	if (rc == 0 && list.n_points == 0)
 		rc = collect(t, "");
 	operation_close(&list);
-	return rc;
+	return rc == 0 && unrepaired.code ? err_set(&t->error, -EAGAIN, "%s", unrepaired.text) : rc;
 }
 
 /* It claims anew, which fences whatever this task has started before. */
@@ -323,17 +322,35 @@ static struct task *background_task(void (*run)(struct task *t))
 	return t;
 }
 
+static void start_for(struct backups *b, const struct store_repository *row, void (*run)(struct task *t))
+{
+	struct task *t = background_task(run);
+
+	t->is_writer = run == tidy_in_background;
+	t->spec.source.key = row->key;
+	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, b->config.cluster);
+	memcpy(t->spec.source.vm, row->vm, sizeof t->spec.source.vm);
+	task_start(b, t);
+}
+
+static bool is_backing_off(const struct store_repository *row, usec_t longest)
+{
+	return row->failures > 0 &&
+	       backup_age(row->attempted, clock_cluster()) < backoff_delay(USEC_PER_SEC, longest, row->failures);
+}
+
 /* The first holder that is up does it, or else the leader. */
 static bool is_due(const struct backups *b, const struct store_repository *row)
 {
-	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures);
 	struct builtin_view view;
 	struct census census;
 
-	if (row->failures > 0 && backup_age(row->attempted, clock_cluster()) < backoff)
+	if (is_backing_off(row, BACKOFF_MAX))
 		return false;
 	builtin_look(b, row->key.uuid, &view);
 	census = take_census(b, &view);
+	if (census.has_down && row->damage[0] && is_backing_off(row, DAMAGE_BACKOFF_MAX))
+		return false;
 	if (row->failures > 0 && !census.has_down && census.staying >= (row->points ? view.wanted : 0) &&
 	    backup_plan_duty(&b->plan, &row->key))
 		return false; /* tidying would forget why the scheduled snapshots fail */
@@ -345,19 +362,20 @@ static bool is_due(const struct backups *b, const struct store_repository *row)
 /* One repository at a time, and only so many are looked at in one step. */
 static void start_tidying(struct backups *b, const struct store_repository *rows, size_t n)
 {
-	for (size_t i = 0; i < n && i < ROWS_PER_STEP && !is_running(b, tidy_in_background); i++) {
+	for (size_t i = 0; i < n && i < BUILTIN_ROWS_PER_STEP && !is_running(b, tidy_in_background); i++) {
 		const struct store_repository *row = &rows[b->builtin.next_row++ % n];
-		struct task *t;
 
-		if (!is_due(b, row))
-			continue;
-		t = background_task(tidy_in_background);
-		t->is_writer = true;
-		t->spec.source.key = row->key;
-		text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, b->config.cluster);
-		memcpy(t->spec.source.vm, row->vm, sizeof t->spec.source.vm);
-		task_start(b, t);
+		if (is_due(b, row))
+			start_for(b, row, tidy_in_background);
 	}
+}
+
+static void start_scrub(struct backups *b, const struct store_repository *rows, size_t n)
+{
+	const struct store_repository *row = is_running(b, builtin_scrub) ? NULL : builtin_next_scrub(b, rows, n);
+
+	if (row)
+		start_for(b, row, builtin_scrub);
 }
 
 static void start_sweep(struct backups *b, const struct store_repository *rows, size_t n, usec_t now)
@@ -407,5 +425,6 @@ void builtin_step(struct backups *b, usec_t now)
 	rows = n ? rows + first : NULL;
 	watch_nodes(b, n > 0, now);
 	start_tidying(b, rows, n);
+	start_scrub(b, rows, n);
 	start_sweep(b, rows, n, now);
 }

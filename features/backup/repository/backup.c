@@ -398,7 +398,7 @@ static int adopt_shadows(struct backup *b, struct point *p, struct err *e)
 		if (shadow_holders(disk) != (1U << copies_count()) - 1)
 			return err_set(e, -EIO, "a node lacks the snapshot of disk %s", disk->name);
 	}
-	return 0;
+	return b->r->request.wants_digests ? shadows_identify(b->r, &b->manifest, e) : 0;
 }
 
 /* If the supervisor sends views after all, the shadows of its attempt are deleted first. */

@@ -417,6 +417,8 @@ static void print_shadow(const struct disk *d, struct buf *ret)
 	char key[2 * sizeof d->key + 1];
 
 	buf_printf(ret, ",\"shadow\":\"%s\"", id_format(&d->shadow).text);
+	if (d->has_digest)
+		buf_printf(ret, ",\"digest\":\"%s\"", id_format(&d->digest).text);
 	hex_encode(d->key, sizeof d->key, key);
 	if (d->is_encrypted)
 		buf_printf(ret, ",\"key\":\"%s\"", key);
@@ -452,6 +454,7 @@ static bool parse_disk(const json_t *json, struct disk *ret)
 	ret->chunk_bytes = (uint32_t)chunk_bytes;
 	if (text_of(json, "shadow") && !disk_set_shadow(ret, text_of(json, "shadow"), text_of(json, "key")))
 		return false;
+	ret->has_digest = id_parse(text_of(json, "digest"), &ret->digest);
 	return ret->bytes > 0 && chunk_bytes >= CHUNK_BYTES_MIN;
 }
 

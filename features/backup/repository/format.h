@@ -82,6 +82,8 @@ struct disk {
 	struct id tree;               /* not part of the manifest */
 	bool is_shadow, is_encrypted; /* B18: it has these instead of a tree */
 	struct id shadow;
+	bool has_digest;
+	struct id digest; /* of the shadow's checksums (B21) */
 	uint8_t key[ENGINE_KEY_BYTES];
 };
 

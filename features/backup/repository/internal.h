@@ -210,5 +210,7 @@ int show_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int verify_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Open the repository, and fail unless every point has its blobs. It reads no data. */
 int repository_check_points(struct repository *r, struct err *e);
+/* Of a loaded repository: the number of points that lack files. */
+int repository_count_incomplete(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Creates and opens a repository: its key file, its configuration, and files that are named by their hash. */
+#include "features/backup/repository/copies/copies.h"
 #include "features/backup/repository/internal.h"
 
 #include <errno.h>
@@ -305,6 +306,8 @@ int repository_open(struct repository *r, struct err *e)
 	rc = read_config(r, &config, e);
 	if (rc == 0)
 		rc = find_key(r, e);
+	if (rc == 0 && copies_count() > 0)
+		rc = copies_read_config(&r->key, &config, e);
 	if (rc == 0)
 		rc = check_config(r, &config, e);
 	buf_free(&config);

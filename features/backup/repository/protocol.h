@@ -60,6 +60,8 @@ enum repository_operation {
 	REPOSITORY_SERVE,  /* answers another node on the link of its only `copy`, until that closes */
 	/* Needs no password. */
 	REPOSITORY_PROTECT, /* extends the S3 Object Lock of all files, if the bucket has a default retention */
+	/* A reader of REPOSITORY_COPIES that needs all of them, and takes no lock. */
+	REPOSITORY_SCRUB, /* reads every file in every copy (B22) */
 };
 
 /* The newest point of each of so many hours, days and so on, in UTC. All zero: keep everything. Named points and the
@@ -84,13 +86,16 @@ struct repository_request {
 	/* COLLECT: forget missing and damaged points instead of applying `keep` (B13). MIRROR: do not check the points.
 	 */
 	bool accept_loss;
-	uint32_t read_percent;  /* VERIFY, REPAIR: chosen at random. RESTORE: of the shadows, before `ready` */
+	/* VERIFY, REPAIR: chosen at random. RESTORE: of the shadows, before `ready`. MIRROR: 100 repairs all copies. */
+	uint32_t read_percent;
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
 	uint64_t quota_bytes; /* BACKUP: of the repository; 0: unlimited. MIRROR: what a new copy must be able to add */
 	uint64_t repack_bytes; /* COLLECT: the most that one run rewrites; 0: 1 GiB */
 	uint32_t patience_sec; /* for a target that stalls or asks for a retry; 0: 60 */
 	bool wants_shadows;    /* BACKUP: prepare the copies for them. MIRROR: fail unless all copies can take them */
 	uint64_t held_before;  /* COLLECT: intact points with a lower number are not forgotten */
+	bool wants_digests;    /* BACKUP: of shadows (B21) */
+	bool reads_changes;    /* RESTORE: `read_percent` leaves out the blocks that are shared with `previous` */
 };
 
 enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE, REPOSITORY_COPIES };
@@ -226,7 +231,7 @@ enum repository_outcome {
 	REPOSITORY_WRONG_KEY,  /* the password opens no key */
 	REPOSITORY_NOT_FOUND,  /* no such repository (not mounted? replaced?), point or disk */
 	REPOSITORY_DAMAGED,    /* also: COLLECT is in doubt and deleted nothing */
-	REPOSITORY_NEEDS_FULL, /* BACKUP: a view is incremental but has no usable base; mark again without tokens */
+	REPOSITORY_NEEDS_FULL, /* BACKUP: a view has no usable base, or shadows differ; mark again for full views */
 };
 
 struct repository_result {
@@ -239,6 +244,7 @@ struct repository_result {
 	bool more;           /* COLLECT: repack_bytes was reached */
 	bool is_untouched;   /* RESTORE: it failed before its first write. False does not prove a write */
 	uint64_t lost_bytes; /* BACKUP: of the new point */
+	bool has_damage;     /* a copy is damaged, even if the operation has succeeded with another */
 };
 
 enum repository_message {

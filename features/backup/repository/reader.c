@@ -102,6 +102,18 @@ static int fetch_tree(struct repository *r, const struct id *pack, const struct 
 	return rc;
 }
 
+/* Only a whole pack comes from a copy that has it intact. */
+static bool read_other_copy(struct repository *r, const struct id *pack, const struct blob *b, struct buf *ret)
+{
+	struct buf content = {0};
+	struct err ignored;
+	bool is_read = r->location.copies > 1 && read_pack(r, pack, 0, 0, &content, &ignored) == 0 &&
+		       blob_open_in(&r->key, &r->codec, b, &content, ret) == 0;
+
+	buf_free(&content);
+	return is_read;
+}
+
 int read_blob(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e)
 {
 	struct buf sealed = {0};
@@ -116,7 +128,7 @@ int read_blob(struct repository *r, bool is_tree, const struct id *id, struct bu
 	if (is_tree)
 		return read_kept(r, &pack, &b, ret) ? 0 : fetch_tree(r, &pack, &b, ret, e);
 	rc = read_pack(r, &pack, b.offset, b.length, &sealed, e);
-	if (rc == 0 && blob_open(&r->key, &r->codec, &b, sealed.data, ret) < 0)
+	if (rc == 0 && blob_open(&r->key, &r->codec, &b, sealed.data, ret) < 0 && !read_other_copy(r, &pack, &b, ret))
 		rc = suspect_pack(r, b.pack, e);
 	buf_free(&sealed);
 	return rc;

@@ -336,12 +336,18 @@ static int restore_disks(struct restore *s, struct err *e)
 }
 
 /* Reflinks would pass on the damage of a single copy, so such a point is copied. */
-static int offer_shadows(struct restore *s, const struct point *point, struct err *e)
+static int offer_shadows(struct restore *s, const struct point *point, const struct point *previous, struct err *e)
 {
-	int64_t damaged = 0;
-	int rc = s->r->request.read_percent ? shadows_verify(s->r, point, &damaged, e) : 0;
+	struct shadow_checker checker = {.r = s->r};
+	int rc;
 
-	for (size_t i = 0; rc == 0 && damaged == 0 && i < s->point.n_disks; i++)
+	if (previous && s->r->request.reads_changes)
+		shadow_checker_skip(&checker, previous);
+	rc = shadows_verify(&checker, point, e);
+	shadow_checker_free(&checker);
+	if (checker.damaged)
+		copies_note_damage();
+	for (size_t i = 0; rc == 0 && checker.damaged == 0 && i < s->point.n_disks; i++)
 		if (s->point.disks[i].is_shadow)
 			inspect_send_disk(&s->point.disks[i]);
 	return rc;
@@ -361,7 +367,7 @@ static int load_points(struct restore *s, struct err *e)
 	if (previous && point_can_be_base(&previous->info) && read_point(r, previous, &s->previous, NULL, &ignored) < 0)
 		s->previous.n_disks = 0;
 	rc = read_point(r, point, &s->point, NULL, e);
-	return rc < 0 ? rc : offer_shadows(s, point, e);
+	return rc < 0 ? rc : offer_shadows(s, point, previous, e);
 }
 
 int restore_run(struct repository *r, struct err *e)

@@ -103,9 +103,8 @@ static int check_packs(struct repository *r, const struct buf *packs, struct err
 	return rc;
 }
 
-/* Returns the number of points that are damaged or missing. With @files, it reads shadows, and adds the damaged ones.
- */
-static int64_t check_points(struct repository *r, int64_t *files, struct err *e)
+/* Returns the number of points that are damaged or missing. With @checker, it reads shadows. */
+static int64_t check_points(struct repository *r, struct shadow_checker *checker, struct err *e)
 {
 	int64_t lost = (int64_t)state_count(&r->state) - (r->state.snapshot.len > 0), damaged = 0;
 	struct marks marks = {0};
@@ -118,7 +117,7 @@ static int64_t check_points(struct repository *r, int64_t *files, struct err *e)
 			continue;
 		rc = marks_add(r, &marks, &p->tree, e);
 		if (rc == 0)
-			rc = files ? shadows_verify(r, p, files, e) : shadows_check(r, p, e);
+			rc = checker ? shadows_verify(checker, p, e) : shadows_check(r, p, e);
 		p->info.damaged = rc == -EBADMSG;
 		damaged += p->info.damaged;
 		lost--;
@@ -129,6 +128,11 @@ static int64_t check_points(struct repository *r, int64_t *files, struct err *e)
 	if (lost < (int64_t)COUNT(struct id, &r->damaged_snapshots))
 		lost = (int64_t)COUNT(struct id, &r->damaged_snapshots);
 	return rc < 0 && rc != -EBADMSG ? rc : damaged + lost;
+}
+
+int repository_count_incomplete(struct repository *r, struct err *e)
+{
+	return (int)check_points(r, NULL, e);
 }
 
 int repository_check_points(struct repository *r, struct err *e)
@@ -144,13 +148,16 @@ int repository_check_points(struct repository *r, struct err *e)
 			  : (int)points;
 }
 
-static int conclude(struct repository *r, struct err *e)
+static int conclude(struct repository *r, const struct copy_damage *in_copies, struct err *e)
 {
+	struct shadow_checker checker = {.r = r};
 	int64_t files = CACHE_RUN(r->cache, "SELECT count(*) FROM packs WHERE is_damaged", "") +
 			(int64_t)COUNT(struct id, &r->damaged_indexes);
-	int64_t points = check_points(r, &files, e);
+	int64_t points = check_points(r, &checker, e);
 	int rc = points < 0 ? (int)points : 0;
 
+	files += in_copies->repairable + checker.damaged;
+	shadow_checker_free(&checker);
 	if (rc == 0 && r->is_owner)
 		rc = deletions_repair(r, e);
 	if (rc < 0 || files + points == 0)
@@ -165,11 +172,14 @@ static int conclude(struct repository *r, struct err *e)
 int verify_run(struct repository *r, struct err *e)
 {
 	struct buf sample = {0}, others = {0};
+	struct copy_damage in_copies = {0};
 	int rc;
 
 	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE suspects AS SELECT name FROM packs WHERE is_damaged", "");
 	cache_clear(r->cache);
 	rc = repository_load(r, false, e);
+	if (rc == 0 && copies_count() > 0)
+		rc = copies_check_files(r, &in_copies, e);
 	if (rc < 0)
 		return rc;
 	sample_packs(r, &sample, &others);
@@ -178,5 +188,5 @@ int verify_run(struct repository *r, struct err *e)
 		rc = check_packs(r, &others, e);
 	buf_free(&sample);
 	buf_free(&others);
-	return rc < 0 ? rc : conclude(r, e);
+	return rc < 0 ? rc : conclude(r, &in_copies, e);
 }

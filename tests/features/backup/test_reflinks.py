@@ -157,10 +157,10 @@ class Mixed(Reflinks):
         spoil(files[1], SECTOR)
         spoil(files[1], 64 * MIB + 400)  # checksums
         self.assertTrue(self.exported("db@one") == content)
+        self.assertIn("cannot be restored: 0", self.refused("backup", "verify", "db", "--target", "builtin"))
         self.run_kedge("vm", "clone", "db@one", "healed")
         with reflinks.root_disk(self.c, "healed") as disk:
             self.assertTrue(disk.pread(MIB, 0) == content[:MIB])
-        self.assertIn("cannot be restored: 0", self.refused("backup", "verify", "db", "--target", "builtin"))
         self.until(lambda: disks.same(files), "both copies are repaired")
         self.run_kedge("backup", "verify", "db", "--target", "builtin")
 
@@ -174,6 +174,7 @@ class Mixed(Reflinks):
             spoil(disks.data(self.c, i, "db.root"), MIB)
         self.run_kedge("snapshot", "rollback", "db", "one", "--accept-data-loss")  # by copying, from the intact copy
         self.assert_replicas("db.root", content)
+        self.until(lambda: disks.same(files), "what the rollback has found is repaired")
 
         for path in files:
             spoil(path, MIB)

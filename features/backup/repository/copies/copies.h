@@ -34,7 +34,7 @@ enum copy_verb {
 	COPY_ROOM, /* succeeds if `length` more bytes fit */
 	/* On the shadow `name` (B18). A range is whole sectors within one extent. */
 	COPY_SHADOW_READ,  /* verified by its checksums */
-	COPY_SHADOW_CHECK, /* the same, without sending it */
+	COPY_SHADOW_CHECK, /* the same, without sending it; see check_extent() for the payload */
 	COPY_SHADOW_MAP,   /* a bit for each extent that may have data */
 	COPY_SHADOW_USAGE, /* of the directory `name`: 8 bytes, little-endian */
 	/* Only for the owner. */
@@ -42,6 +42,8 @@ enum copy_verb {
 	COPY_SHADOW_WRITE,   /* at `offset` in the file */
 	COPY_SHADOW_SHARE,   /* take the range from the shadow whose ID is the payload */
 	COPY_SHADOW_SAVE,    /* `offset` of the `length` extents of a transfer are complete */
+	/* For readers too. */
+	COPY_SHADOW_DIGEST, /* of the checksums of `length` extents from number `offset` on (B21) */
 };
 
 struct copy_call {
@@ -89,5 +91,36 @@ int copies_prepare(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 size_t copies_count(void);
 struct copy *copies_at(size_t i);
 int mirror_run(struct repository *r, struct err *e);
+/* Replace @config if it is damaged, which only @key can show. That must stay valid. */
+int copies_read_config(const struct key *key, struct buf *config, struct err *e) KEDGE_MUST_CHECK;
+/* [any] For the result's `has_damage`. */
+void copies_note_damage(void);
+bool copies_have_damage(void);
+
+enum file_health {
+	FILE_INTACT, /* in every copy that responds, or deleted from all */
+	FILE_UNEVEN, /* a copy lacks it */
+	FILE_DAMAGED,
+	FILE_LOST, /* no copy has it intact */
+};
+
+/* Read a file in every copy. Returns the health that it had; the owner repairs it. */
+int copies_check_file(const char *name, struct err *e) KEDGE_MUST_CHECK;
+
+/* ---- scrub.c: B22. [main] ---- */
+
+/* An owner changes one copy after the other, so a reader looks again before it calls a file missing. */
+#define COPIES_SETTLE (2 * USEC_PER_SEC)
+
+/* Numbers of files. Zero-initialize. */
+struct copy_damage {
+	int64_t repairable, lost;
+};
+
+/* Check all files but shadows, and of the packs the request's sample. The index must be loaded. */
+int copies_check_files(struct repository *r, struct copy_damage *damage, struct err *e) KEDGE_MUST_CHECK;
+/* The same with shadows. */
+int copies_check_all(struct repository *r, struct copy_damage *damage, struct err *e) KEDGE_MUST_CHECK;
+int scrub_run(struct repository *r, struct err *e);
 
 #endif

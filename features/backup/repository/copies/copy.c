@@ -51,7 +51,8 @@ int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e)
 		       kept >> 20);
 }
 
-/* A directory without the file has lost its content, and must not pass for an empty repository. */
+/* A directory that has lost its content must not pass for an empty repository. One that has lost only this file may
+ * still have the last intact copy of another. */
 static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 {
 	struct buf content = {0};
@@ -64,7 +65,10 @@ static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 	buf_free(&content);
 	if (rc == -ENOENT && c->opening.is_new)
 		return 0;
-	return rc == -ENOENT || rc == -EBADMSG ? err_set(e, -EIO, REPOSITORY_COPY_MISSING) : rc;
+	if (rc != -ENOENT && rc != -EBADMSG)
+		return rc;
+	return faccessat(c->directory.directory, "config", F_OK, 0) == 0 ? 0
+									 : err_set(e, -EIO, REPOSITORY_COPY_MISSING);
 }
 
 /* Takes no space. A write within one sector is not torn. */
@@ -154,8 +158,10 @@ static int perform(struct copy *c, const struct copy_call *call, const struct bu
 		return list(c, call->name, ret, e);
 	case COPY_ROOM:
 		return copy_check_room(c, call->length, e);
+	case COPY_SHADOW_DIGEST:
+		return holder_read(c, call, in, ret, e);
 	default:
-		return call->verb >= COPY_SHADOW_PREPARE ? as_owner(c, call, in, e) : holder_read(c, call, ret, e);
+		return call->verb >= COPY_SHADOW_PREPARE ? as_owner(c, call, in, e) : holder_read(c, call, in, ret, e);
 	}
 }
 

@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define DIFFERENCES_MAX 6 /* between two damaged versions of a file; each doubles the work of joining them */
+
 /* What a file refers to comes before it. */
 static const char *const directories[] = {"keys", "data", "index", DELETION_LISTS, "snapshots"};
 
@@ -15,7 +17,8 @@ static struct {
 	struct copy copies[REPOSITORY_COPIES_MAX];
 	size_t n;
 	bool is_owner;
-	bool reads_all; /* a verification looks for damage in every copy */
+	const struct key *key; /* once it is known */
+	_Atomic bool has_damage;
 } mirror;
 
 size_t copies_count(void)
@@ -26,6 +29,16 @@ size_t copies_count(void)
 struct copy *copies_at(size_t i)
 {
 	return &mirror.copies[i];
+}
+
+void copies_note_damage(void)
+{
+	mirror.has_damage = true;
+}
+
+bool copies_have_damage(void)
+{
+	return mirror.has_damage;
 }
 
 static struct copy_call call_of(enum copy_verb verb, const char *name)
@@ -77,12 +90,23 @@ static int remove_file(struct target *t KEDGE_UNUSED, const char *name, struct e
 
 /* ---- reading ---- */
 
-/* Only a whole file whose name is its hash can be checked here. */
+static bool is_authentic(const struct buf *sealed)
+{
+	struct buf plain = {0};
+	int rc = key_unseal(mirror.key, sealed->data, sealed->len, &plain);
+
+	buf_free(&plain);
+	return rc == 0;
+}
+
+/* Only a whole file can be checked here. */
 static bool is_damaged(const struct copy_call *call, const struct buf *content)
 {
 	const char *slash = strrchr(call->name, '/');
 	struct id name, hash;
 
+	if (mirror.key && strcmp(call->name, "config") == 0)
+		return !is_authentic(content);
 	if (call->length || !slash || !id_parse(slash + 1, &name))
 		return false;
 	hash = id_of(content->data, content->len);
@@ -104,22 +128,63 @@ static void replace(struct buf *to, struct buf *from)
 	*from = old;
 }
 
-/* The owner replaces damaged files; @damaged has a bit for each copy. */
-static void heal(const char *name, const struct buf *content, unsigned damaged)
+/* @ret becomes @a, but with @b's version of each run of differing sectors whose bit is in @choice. Returns how many
+ * runs there are. */
+static unsigned splice_runs(const struct buf *a, const struct buf *b, unsigned choice, struct buf *ret)
+{
+	unsigned runs = 0;
+	bool differed = false;
+
+	ret->len = 0;
+	buf_append(ret, a->data, a->len);
+	for (size_t at = 0; at < b->len && runs <= DIFFERENCES_MAX; at += VOLUME_SECTOR_BYTES) {
+		size_t n = b->len - at < VOLUME_SECTOR_BYTES ? b->len - at : VOLUME_SECTOR_BYTES;
+		bool differs = memcmp(a->data + at, b->data + at, n) != 0;
+
+		if (differs && choice >> runs & 1)
+			memcpy(ret->data + at, b->data + at, n);
+		runs += differed && !differs;
+		differed = differs;
+	}
+	return runs + differed;
+}
+
+/* Two versions that are damaged in different places still hold the file. It then replaces @content. */
+static bool join(const struct copy_call *call, struct buf *content, const struct buf *other)
+{
+	const struct buf *longer = content->len < other->len ? other : content;
+	const struct buf *shorter = longer == other ? content : other;
+	struct buf joined = {0};
+	unsigned runs = splice_runs(longer, shorter, 0, &joined);
+	bool is_intact = false;
+
+	for (unsigned choice = 1; !is_intact && runs <= DIFFERENCES_MAX && choice < 1u << runs; choice++) {
+		(void)splice_runs(longer, shorter, choice, &joined);
+		is_intact = !is_damaged(call, &joined);
+	}
+	if (is_intact)
+		replace(content, &joined);
+	buf_free(&joined);
+	return is_intact;
+}
+
+/* @copies has a bit for each one that gets the file. */
+static int put_into(unsigned copies, const char *name, const struct buf *content, struct err *e)
 {
 	struct copy_call call = call_of(COPY_PUT, name);
-	struct err e = {0};
+	int rc = 0;
 
-	for (size_t i = 0; i < mirror.n && mirror.is_owner; i++)
-		if (damaged & 1u << i && copy_call(&mirror.copies[i], &call, content, NULL, &e) < 0)
-			log_warning("%s stays damaged: %s", name, e.text);
+	for (size_t i = 0; rc == 0 && i < mirror.n; i++)
+		if (copies & 1u << i)
+			rc = copy_call(&mirror.copies[i], &call, content, NULL, e);
+	return rc;
 }
 
 struct reading {
 	struct buf content, broken;
 	bool is_found;
-	unsigned damaged, unreadable; /* a bit for each copy */
-	struct err error;
+	unsigned damaged, unreadable, missing; /* a bit for each copy */
+	struct err error, outage;
 };
 
 /* The first intact content goes to @ret. */
@@ -130,37 +195,72 @@ static void read_copy(size_t i, const struct copy_call *call, struct reading *r,
 
 	if (copy_call(&mirror.copies[i], call, NULL, content, &problem) < 0) {
 		keep_error(&r->error, &problem);
-		r->unreadable |= (unsigned)(mirror.copies[i].failure.code == 0) << i;
+		if (mirror.copies[i].failure.code)
+			r->outage = problem;
+		else if (problem.code == -ENOENT)
+			r->missing |= 1u << i;
+		else
+			r->unreadable |= 1u << i;
 	} else if (is_damaged(call, content)) {
-		replace(&r->broken, content);
+		r->is_found = r->is_found || (r->damaged && join(call, content, &r->broken));
+		if (!r->is_found)
+			replace(&r->broken, content);
 		r->damaged |= 1u << i;
 	} else {
 		r->is_found = true;
 	}
 }
 
-/* If no copy is intact, the caller gets a damaged one and saves what it can. A verification that cannot heal a pack
- * gets it too, and so reports the damage. */
+/* If no copy is intact, the caller gets a damaged one and saves what it can. */
 static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t offset, size_t length, struct buf *ret,
 		    struct err *e)
 {
-	bool reads_all = mirror.reads_all && !length && strncmp(name, "data/", strlen("data/")) == 0;
 	struct copy_call call = call_of(COPY_GET, name);
 	struct reading r = {0};
+	struct err problem = {0};
 
 	call.offset = offset;
 	call.length = length;
-	for (size_t i = 0; i < mirror.n && (!r.is_found || reads_all); i++)
+	for (size_t i = 0; i < mirror.n && !r.is_found; i++)
 		read_copy(i, &call, &r, ret);
-	if (r.is_found && reads_all)
-		r.damaged |= r.unreadable;
-	if (r.is_found)
-		heal(name, ret, r.damaged);
-	if (r.damaged && (!r.is_found || (reads_all && !mirror.is_owner)))
+	if (r.damaged && strncmp(name, "locks/", strlen("locks/")) != 0)
+		copies_note_damage();
+	if (r.is_found && mirror.is_owner && put_into(r.damaged, name, ret, &problem) < 0)
+		log_warning("%s stays damaged: %s", name, problem.text);
+	if (r.damaged && !r.is_found)
 		replace(ret, &r.broken);
 	buf_free(&r.content);
 	buf_free(&r.broken);
 	return r.is_found || r.damaged ? 0 : err_set(e, r.error.code, "%s", r.error.text);
+}
+
+int copies_read_config(const struct key *key, struct buf *config, struct err *e)
+{
+	mirror.key = key;
+	return is_authentic(config) ? 0 : get_file(NULL, "config", 0, 0, config, e);
+}
+
+int copies_check_file(const char *name, struct err *e)
+{
+	struct copy_call call = call_of(COPY_GET, name);
+	struct buf intact = {0};
+	struct reading r = {0};
+	int rc = 0;
+
+	for (size_t i = 0; i < mirror.n; i++)
+		read_copy(i, &call, &r, &intact);
+	if (r.outage.code && (mirror.is_owner || !r.is_found))
+		rc = err_set(e, -EIO, "%s", r.outage.text);
+	else if (r.is_found && mirror.is_owner)
+		rc = put_into(r.damaged | r.unreadable | r.missing, name, &intact, e);
+	buf_free(&intact);
+	buf_free(&r.content);
+	buf_free(&r.broken);
+	if (rc < 0)
+		return rc;
+	if (r.damaged || r.unreadable)
+		return r.is_found ? FILE_DAMAGED : FILE_LOST;
+	return r.is_found && r.missing ? FILE_UNEVEN : FILE_INTACT;
 }
 
 /* ---- listing ---- */
@@ -245,13 +345,11 @@ static bool lacks(const struct buf *files, const struct target_file *file)
 /* @lacking has a bit for each copy. */
 static int spread(const char *name, unsigned lacking, struct err *e)
 {
-	struct copy_call call = call_of(COPY_PUT, name);
 	struct buf content = {0};
 	int rc = lacking ? get_file(NULL, name, 0, 0, &content, e) : 0;
 
-	for (size_t i = 0; rc == 0 && i < mirror.n; i++)
-		if (lacking & 1u << i)
-			rc = copy_call(&mirror.copies[i], &call, &content, NULL, e);
+	if (rc == 0)
+		rc = put_into(lacking, name, &content, e);
 	progress.done += rc == 0 ? content.len : 0;
 	buf_free(&content);
 	return rc;
@@ -358,7 +456,6 @@ int copies_open(struct repository *r, struct err *e)
 	while (rc == 0 && mirror.n < r->location.copies)
 		rc = receive_copy(r, reserve, e);
 	mirror.is_owner = r->is_owner;
-	mirror.reads_all = r->request.operation == REPOSITORY_VERIFY || r->request.operation == REPOSITORY_REPAIR;
 	r->target.driver = &driver;
 	r->target.location = &r->location;
 	deletions_spare_nothing();
@@ -402,9 +499,24 @@ static int check_complete(struct repository *r, struct err *e)
 	return rc < 0 || r->request.accept_loss ? rc : repository_check_points(r, e);
 }
 
+static int repair_copies(struct repository *r, struct err *e)
+{
+	struct copy_damage damage = {0};
+	int rc = shadows_load_points(r, e);
+
+	if (rc == 0)
+		rc = copies_check_all(r, &damage, e);
+	if (rc < 0 || damage.lost == 0)
+		return rc;
+	copies_note_damage();
+	return r->request.accept_loss ? 0 : err_set(e, -EBADMSG, "the snapshots are damaged on every available node");
+}
+
 int mirror_run(struct repository *r, struct err *e)
 {
 	int rc = check_complete(r, e);
 
-	return rc < 0 ? rc : shadows_equalize(r, e);
+	if (rc == 0)
+		rc = shadows_equalize(r, e);
+	return rc == 0 && r->request.read_percent ? repair_copies(r, e) : rc;
 }

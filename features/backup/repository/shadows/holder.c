@@ -67,7 +67,74 @@ static int read_open(const struct shadow *s, const struct copy_call *call, struc
 	return rc;
 }
 
-int holder_read(struct copy *c, const struct copy_call *call, struct buf *ret, struct err *e)
+/* The sectors of an extent that have the same blocks and checksums in the shadow @id. */
+static void find_shared(int at, const struct shadow *s, const struct id *id, uint64_t offset, bool *ret)
+{
+	uint32_t own[SHADOW_EXTENT_SECTORS], other[SHADOW_EXTENT_SECTORS];
+	struct shadow base;
+
+	if (shadow_open(at, target_name(REPOSITORY_SHADOWS, id).text, &base) < 0)
+		return;
+	if (shadow_get_sums(s, offset, VOLUME_EXTENT_BYTES, own) == 0 &&
+	    shadow_get_sums(&base, offset, VOLUME_EXTENT_BYTES, other) == 0) {
+		blocks_compare(s->fd, base.fd, (uint32_t)(offset / VOLUME_EXTENT_BYTES), ret);
+		for (size_t i = 0; i < SHADOW_EXTENT_SECTORS; i++)
+			ret[i] &= own[i] == other[i];
+	}
+	(void)close(base.fd);
+}
+
+/* Leaves out what is shared with @base, the payload. The answer is the number of bytes read. */
+static int check_extent(int at, const struct shadow *s, uint64_t offset, const struct id *base, struct buf *ret)
+{
+	bool is_shared[SHADOW_EXTENT_SECTORS] = {0};
+	uint64_t bytes = 0;
+	int rc = 0;
+
+	find_shared(at, s, base, offset, is_shared);
+	(void)posix_fadvise(s->fd, 0, 0, POSIX_FADV_RANDOM);
+	for (size_t first = 0, end = 0; rc == 0 && first < SHADOW_EXTENT_SECTORS; first = ++end) {
+		struct copy_call run = {.verb = COPY_SHADOW_CHECK, .offset = offset + first * VOLUME_SECTOR_BYTES};
+
+		for (; end < SHADOW_EXTENT_SECTORS && !is_shared[end]; end++)
+			run.length += VOLUME_SECTOR_BYTES;
+		rc = run.length ? read_open(s, &run, ret) : 0;
+		bytes += run.length;
+	}
+	bytes = htole64(bytes);
+	buf_append(ret, &bytes, sizeof bytes);
+	return rc;
+}
+
+/* For each extent whose checksums are not all zero: its number, and their SHA-256. */
+static int digest(const struct shadow *s, const struct copy_call *call, struct buf *ret)
+{
+	uint64_t table = shadow_sum_offset(s->extents, 0);
+	uint8_t record[SHADOW_RECORD_BYTES];
+
+	if (call->length > DIGEST_EXTENTS_MAX)
+		return -EINVAL;
+	for (uint64_t extent = call->offset; extent < s->extents; extent++) {
+		off_t at = lseek(s->fd, (off_t)(table + extent * sizeof record), SEEK_DATA);
+		struct id hash;
+
+		if (at < 0)
+			return errno == ENXIO ? 0 : -errno;
+		extent = ((uint64_t)at - table) / sizeof record;
+		if (extent >= call->offset + call->length)
+			break;
+		if (pread(s->fd, record, sizeof record, (off_t)(table + extent * sizeof record)) != sizeof record)
+			return -EIO;
+		if (memcmp(record, zeroes(), sizeof record) == 0)
+			continue;
+		hash = id_of(record, sizeof record);
+		buf_append(ret, &(uint32_t){htole32((uint32_t)extent)}, sizeof(uint32_t));
+		buf_append(ret, &hash, sizeof hash);
+	}
+	return 0;
+}
+
+int holder_read(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
 {
 	struct shadow s;
 	int rc;
@@ -79,7 +146,13 @@ int holder_read(struct copy *c, const struct copy_call *call, struct buf *ret, s
 		return usage(c, ret, e);
 	rc = shadow_open(c->directory.directory, call->name, &s);
 	if (rc == 0) {
-		rc = read_open(&s, call, ret);
+		if (call->verb == COPY_SHADOW_DIGEST)
+			rc = digest(&s, call, ret);
+		else if (call->verb == COPY_SHADOW_CHECK && call->length == VOLUME_EXTENT_BYTES &&
+			 in->len == sizeof(struct id))
+			rc = check_extent(c->directory.directory, &s, call->offset, ITEMS(struct id, in), ret);
+		else
+			rc = read_open(&s, call, ret);
 		(void)close(s.fd);
 	}
 	return rc < 0 ? fail(call, rc == -ENOENT || rc == -EIO ? -EBADMSG : rc, e) : 0;

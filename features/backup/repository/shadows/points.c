@@ -7,6 +7,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+int shadows_load_points(struct repository *r, struct err *e)
+{
+	int rc;
+
+	if (r->cache)
+		return 0;
+	rc = repository_open(r, e);
+	if (rc == 0)
+		rc = points_load(r, e);
+	return rc < 0 ? rc : index_load(r, e);
+}
+
 int shadows_prepare(struct err *e)
 {
 	const struct copy_call call = {.verb = COPY_SHADOW_PREPARE, .name = REPOSITORY_SHADOWS};

@@ -3,6 +3,7 @@
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct copy_call shadow_call(enum copy_verb verb, const struct disk *d, uint64_t offset, uint64_t length)
@@ -13,53 +14,131 @@ struct copy_call shadow_call(enum copy_verb verb, const struct disk *d, uint64_t
 	return call;
 }
 
-/* It is damaged only if every copy says so. */
-static int ask_any(const struct copy_call *call, size_t expected, struct buf *ret, struct err *e)
+static int lost(const struct disk *d, struct err *e)
 {
-	int rc = -EBADMSG;
+	return err_set(e, -EBADMSG,
+		       "%.20s is missing or damaged on every available node; use another snapshot, and run `kedge "
+		       "backup verify`",
+		       target_name(REPOSITORY_SHADOWS, &d->shadow).text);
+}
+
+/* The answer has @n bytes. A file that is missing or unreadable is damaged. */
+static int ask(struct copy *c, struct copy_call call, size_t n, void *ret, struct err *e)
+{
+	struct buf answer = {0};
+	int rc = copy_call(c, &call, NULL, &answer, e);
+
+	if (rc == 0 ? answer.len != n : call.verb == COPY_GET && c->failure.code == 0)
+		rc = err_set(e, -EBADMSG, "node %s: %s is damaged", c->node, call.name);
+	if (rc == 0 && answer.data)
+		memcpy(ret, answer.data, n);
+	buf_free(&answer);
+	return rc;
+}
+
+int shadow_fetch_sums(const struct disk *d, unsigned copies, uint64_t offset, uint64_t length, uint32_t *ret,
+		      struct err *e)
+{
+	size_t n = length / VOLUME_SECTOR_BYTES * sizeof *ret;
+
+	CHECK(copies != 0);
+	return ask(copies_at((size_t)__builtin_ctz(copies)),
+		   shadow_call(COPY_GET, d, shadow_sum_offset(volume_extents(d->bytes), offset), n), n, ret, e);
+}
+
+/* A file whose checksums are wrong or cut off may still have the data. */
+static int read_copy(const struct shadow_reader *s, size_t i, uint64_t offset, uint64_t length, uint8_t *ret,
+		     struct err *e)
+{
+	bool checks_itself = !s->matching || s->matching & 1U << i;
+	uint32_t sums[SHADOW_EXTENT_SECTORS] = {0};
+	int rc = ask(copies_at(i), shadow_call(checks_itself ? COPY_SHADOW_READ : COPY_GET, s->disk, offset, length),
+		     length, ret, e);
+
+	if (rc < 0 || checks_itself)
+		return rc;
+	rc = shadow_fetch_sums(s->disk, s->matching, offset, length, sums, e);
+	for (size_t k = 0; rc == 0 && k < length / VOLUME_SECTOR_BYTES; k++)
+		if (shadow_stored_sum(ret + k * VOLUME_SECTOR_BYTES) != sums[k])
+			rc = -EBADMSG;
+	return rc;
+}
+
+/* It is damaged only if every copy says so. */
+static int read_any(const struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret, struct err *e)
+{
+	int rc = 0;
 
 	for (size_t i = 0; i < copies_count(); i++) {
 		struct err problem;
-		int own = copy_call(copies_at(i), call, NULL, ret, &problem);
+		int own = read_copy(s, i, offset, length, ret, &problem);
 
-		if (own == 0 && ret->len == expected)
+		if (own == 0)
 			return 0;
+		if (own != -EBADMSG)
+			rc = err_set(e, own, "%s", problem.text);
+		else if (s->holders & 1U << i)
+			copies_note_damage();
+	}
+	return rc < 0 ? rc : lost(s->disk, e);
+}
+
+int shadow_fetch(const struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret, struct err *e)
+{
+	uint64_t half = length / VOLUME_SECTOR_BYTES / 2 * VOLUME_SECTOR_BYTES;
+	int rc = read_any(s, offset, length, ret, e);
+
+	if (rc != -EBADMSG || half == 0)
+		return rc;
+	rc = shadow_fetch(s, offset, half, ret, e);
+	return rc < 0 ? rc : shadow_fetch(s, offset + half, length - half, ret + half, e);
+}
+
+/* The map is that of all copies together, because one may have lost blocks. */
+static int add_copy(struct shadow_reader *s, size_t i, struct err *e)
+{
+	uint8_t *map = xcalloc(1, s->map.len);
+	int rc = ask(copies_at(i), shadow_call(COPY_SHADOW_MAP, s->disk, 0, 0), s->map.len, map, e);
+	struct id digest = s->disk->digest;
+
+	for (size_t k = 0; k < s->map.len; k++)
+		s->map.data[k] |= map[k];
+	free(map);
+	if (rc == 0 && s->disk->has_digest)
+		rc = shadow_digest(s->disk, copies_at(i), &digest, e);
+	if (rc == 0 && id_equal(&digest, &s->disk->digest))
+		s->matching |= s->holders & 1U << i;
+	return rc;
+}
+
+int shadow_reader_salvage(struct shadow_reader *s, const struct disk *d, struct err *e)
+{
+	size_t map_bytes = volume_extents(d->bytes) / 8 + 1;
+	int rc = 0;
+
+	*s = (struct shadow_reader){
+		.disk = d, .holders = shadow_holders(d), .cipher = d->is_encrypted ? cipher_new(d->key) : NULL};
+	if (d->is_encrypted && !s->cipher)
+		return err_set(e, -EBADMSG, "disk %s of the point has an invalid key", d->name);
+	memset(buf_reserve(&s->map, map_bytes), 0, map_bytes);
+	s->map.len = map_bytes;
+	for (size_t i = 0; i < copies_count(); i++) {
+		struct err problem;
+		int own = add_copy(s, i, &problem);
+
 		if (own < 0 && own != -EBADMSG)
 			rc = err_set(e, own, "%s", problem.text);
 	}
-	if (rc != -EBADMSG)
-		return rc;
-	return err_set(e, rc,
-		       "%.20s is missing or damaged on every available node; use another snapshot, and run `kedge "
-		       "backup verify`",
-		       call->name);
-}
-
-int shadow_fetch(const struct disk *d, uint64_t offset, uint64_t length, uint8_t *ret, struct err *e)
-{
-	struct copy_call call = shadow_call(COPY_SHADOW_READ, d, offset, length);
-	uint64_t half = length / VOLUME_SECTOR_BYTES / 2 * VOLUME_SECTOR_BYTES;
-	struct buf content = {0};
-	int rc = ask_any(&call, length, &content, e);
-
-	if (rc == 0 && content.data)
-		memcpy(ret, content.data, length);
-	buf_free(&content);
-	if (rc != -EBADMSG || half == 0)
-		return rc;
-	rc = shadow_fetch(d, offset, half, ret, e);
-	return rc < 0 ? rc : shadow_fetch(d, offset + half, length - half, ret + half, e);
+	if (s->matching)
+		return 0;
+	return rc < 0 || (s->holders && d->has_digest) ? rc : lost(d, e);
 }
 
 int shadow_reader_open(struct shadow_reader *s, const struct disk *d, struct err *e)
 {
-	struct copy_call call = shadow_call(COPY_SHADOW_MAP, d, 0, 0);
+	int rc = shadow_reader_salvage(s, d, e);
 
-	s->disk = d;
-	s->cipher = d->is_encrypted ? cipher_new(d->key) : NULL;
-	if (d->is_encrypted && !s->cipher)
-		return err_set(e, -EBADMSG, "disk %s of the point has an invalid key", d->name);
-	return ask_any(&call, volume_extents(d->bytes) / 8 + 1, &s->map, e);
+	return rc < 0 || s->matching ? rc : lost(d, e);
 }
 
 void shadow_reader_close(struct shadow_reader *s)
@@ -82,7 +161,7 @@ int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length
 		if (n > length - done)
 			n = length - done;
 		if (shadow_reader_has_data(s, offset + done))
-			rc = shadow_fetch(s->disk, offset + done, n, ret + done, e);
+			rc = shadow_fetch(s, offset + done, n, ret + done, e);
 		else
 			memset(ret + done, 0, n);
 	}

@@ -14,7 +14,9 @@ enum block_kind { BLOCK_ZEROES, BLOCK_SHARED, BLOCK_DATA };
 
 struct transfer {
 	struct copy *to;
-	const struct disk *disk, *base; /* which that copy has; may be NULL */
+	const struct disk *disk;
+	struct shadow_reader source, base;
+	bool may_share; /* that copy has the base */
 	uint32_t extents;
 	bool accepts_loss; /* no absent holder may have what these copies lack */
 	bool has_base;     /* of this piece */
@@ -35,22 +37,37 @@ static int send_call(const struct transfer *t, struct copy_call call, const void
 	return copy_call(t->to, &call, &(struct buf){.data = (uint8_t *)p, .len = n}, NULL, e);
 }
 
-/* A sector that is lost in all copies stays unreadable, by a checksum that its zeroes do not have. */
+/* A sector that is lost in all copies stays unreadable, by a checksum that its zeroes do not have. The point's own
+ * keeps the digest valid. */
+static int load_sector(struct transfer *t, uint64_t offset, uint8_t *ret, uint32_t *ret_sum, struct err *e)
+{
+	int rc = shadow_fetch(&t->source, offset, VOLUME_SECTOR_BYTES, ret, e);
+
+	*ret_sum = rc == 0 ? shadow_stored_sum(ret) : htole32(1);
+	if (rc != -EBADMSG)
+		return rc;
+	memset(ret, 0, VOLUME_SECTOR_BYTES);
+	if (!t->disk->has_digest || !t->source.matching)
+		return 0;
+	return shadow_fetch_sums(t->disk, t->source.matching, offset, VOLUME_SECTOR_BYTES, ret_sum, e);
+}
+
 static int load_piece(struct transfer *t, uint64_t offset, struct err *e)
 {
-	int rc = shadow_fetch(t->disk, offset, sizeof t->piece, t->piece, e);
+	int rc = shadow_fetch(&t->source, offset, sizeof t->piece, t->piece, e);
 	bool is_damaged = rc == -EBADMSG && t->accepts_loss;
 
-	for (size_t i = 0; (rc == 0 || (rc == -EBADMSG && is_damaged)) && i < ARRAY_LEN(t->sums); i++) {
+	if (is_damaged)
+		rc = 0;
+	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(t->sums); i++) {
 		uint8_t *sector = t->piece + i * VOLUME_SECTOR_BYTES;
 
 		if (is_damaged)
-			rc = shadow_fetch(t->disk, offset + i * VOLUME_SECTOR_BYTES, VOLUME_SECTOR_BYTES, sector, e);
-		if (rc < 0)
-			memset(sector, 0, VOLUME_SECTOR_BYTES);
-		t->sums[i] = rc < 0 ? htole32(1) : shadow_stored_sum(sector);
+			rc = load_sector(t, offset + i * VOLUME_SECTOR_BYTES, sector, &t->sums[i], e);
+		else
+			t->sums[i] = shadow_stored_sum(sector);
 	}
-	return rc == -EBADMSG && t->accepts_loss ? 0 : rc;
+	return rc;
 }
 
 static enum block_kind kind_at(const struct transfer *t, size_t at)
@@ -66,9 +83,10 @@ static bool load_base(struct transfer *t, uint64_t offset)
 {
 	struct err ignored;
 
-	return t->base && offset < t->base->bytes &&
-	       send_call(t, shadow_call(COPY_SHADOW_CHECK, t->base, offset, sizeof t->piece), NULL, 0, &ignored) == 0 &&
-	       shadow_fetch(t->base, offset, sizeof t->piece, t->base_piece, &ignored) == 0;
+	return t->may_share && offset < t->base.disk->bytes &&
+	       send_call(t, shadow_call(COPY_SHADOW_CHECK, t->base.disk, offset, sizeof t->piece), NULL, 0, &ignored) ==
+		       0 &&
+	       shadow_fetch(&t->base, offset, sizeof t->piece, t->base_piece, &ignored) == 0;
 }
 
 static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
@@ -83,7 +101,7 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 		while (at + n < sizeof t->piece && kind_at(t, at + n) == kind)
 			n += VOLUME_BLOCK_BYTES;
 		if (kind == BLOCK_SHARED)
-			rc = send_call(t, partial_call(t, COPY_SHADOW_SHARE, offset + at, n), &t->base->shadow,
+			rc = send_call(t, partial_call(t, COPY_SHADOW_SHARE, offset + at, n), &t->base.disk->shadow,
 				       sizeof(struct id), e);
 		else if (kind == BLOCK_DATA)
 			rc = send_call(t, partial_call(t, COPY_SHADOW_WRITE, offset + at, n), t->piece + at, n, e);
@@ -134,19 +152,28 @@ static int send_extents(struct transfer *t, const struct shadow_reader *reader, 
 /* A shadow that no copy has is left to the verification. */
 static int spread(struct transfer *t, const struct disk *d, struct err *e)
 {
-	unsigned holders = shadow_holders(d);
-	struct shadow_reader reader = {0};
-	int rc = shadow_reader_open(&reader, d, e);
+	const struct disk *base = t->disk;
+	struct err ignored;
+	bool has_base;
+	int rc;
 
-	t->base = t->disk && memcmp(&t->disk->shadow, &d->shadow, VOLUME_ID_BYTES) == 0 ? t->disk : NULL;
-	t->disk = rc == 0 ? d : NULL;
+	t->disk = d;
 	t->extents = volume_extents(d->bytes);
+	if (shadow_holders(d) == (1U << copies_count()) - 1)
+		return 0;
+	has_base = base && memcmp(&base->shadow, &d->shadow, VOLUME_ID_BYTES) == 0 &&
+		   shadow_reader_open(&t->base, base, &ignored) == 0;
+	rc = (t->accepts_loss ? shadow_reader_salvage : shadow_reader_open)(&t->source, d, e);
+	if (rc == -EBADMSG || (rc == 0 && t->source.matching != t->source.holders))
+		copies_note_damage();
 	for (size_t i = 0; rc == 0 && i < copies_count(); i++) {
 		t->to = copies_at(i);
-		if (!(holders & 1U << i))
-			rc = send_extents(t, &reader, e);
+		t->may_share = has_base && t->base.matching & 1U << i;
+		if (!(t->source.holders & 1U << i))
+			rc = send_extents(t, &t->source, e);
 	}
-	shadow_reader_close(&reader);
+	shadow_reader_close(&t->source);
+	shadow_reader_close(&t->base);
 	return rc == -EBADMSG && t->accepts_loss ? 0 : rc;
 }
 
@@ -168,19 +195,6 @@ static int differ(struct err *e)
 	return rc;
 }
 
-/* Unless the check of the points has done that. */
-static int load(struct repository *r, struct err *e)
-{
-	int rc;
-
-	if (r->cache)
-		return 0;
-	rc = repository_open(r, e);
-	if (rc == 0)
-		rc = points_load(r, e);
-	return rc < 0 ? rc : index_load(r, e);
-}
-
 /* Shadows without a point are what a failed snapshot has left, and are not worth their transfer. */
 int shadows_equalize(struct repository *r, struct err *e)
 {
@@ -190,7 +204,7 @@ int shadows_equalize(struct repository *r, struct err *e)
 
 	if (rc <= 0)
 		return rc;
-	rc = load(r, e);
+	rc = shadows_load_points(r, e);
 	if (rc < 0)
 		return rc;
 	t = xcalloc(1, sizeof *t);

@@ -2,25 +2,69 @@
  * Has each copy check its shadows against their checksums, and repairs sectors from another copy. */
 #include "features/backup/repository/shadows/shadows.h"
 
+#include <endian.h>
 #include <errno.h>
+#include <string.h>
+
+/* It is intact in these copies, except in the checker's bad extents. */
+struct checked {
+	struct id shadow;
+	unsigned copies;
+};
 
 struct check {
+	struct shadow_checker *checker;
 	const struct disk *disk;
+	struct shadow_reader reader;
+	struct checked base;
 	struct copy *copy;
-	bool repairs, is_damaged, is_lost;
+	unsigned bit, damaged; /* of that copy; of all that have damage */
+	bool is_scrub, is_lost;
 };
+
+/* ---- what need not be read again ---- */
+
+static void add_checked(struct shadow_checker *k, const struct disk *d, unsigned copies)
+{
+	buf_append(&k->checked, &(struct checked){d->shadow, copies}, sizeof(struct checked));
+}
+
+static struct checked find_base(const struct shadow_checker *k, const struct disk *d)
+{
+	for (size_t i = COUNT(struct checked, &k->checked); i-- > 0;)
+		if (memcmp(&ITEMS(struct checked, &k->checked)[i].shadow, &d->shadow, VOLUME_ID_BYTES) == 0)
+			return ITEMS(struct checked, &k->checked)[i];
+	return (struct checked){0};
+}
+
+void shadow_checker_skip(struct shadow_checker *k, const struct point *p)
+{
+	struct manifest manifest;
+	struct err ignored;
+
+	if (p->info.has_shadows && read_point(k->r, p, &manifest, NULL, &ignored) == 0)
+		for (size_t i = 0; i < manifest.n_disks; i++)
+			add_checked(k, &manifest.disks[i], ~0U);
+}
+
+void shadow_checker_free(struct shadow_checker *k)
+{
+	buf_free(&k->checked);
+	buf_free(&k->bad_extents);
+}
+
+/* ---- one copy ---- */
 
 /* Either the sector or its checksum is wrong. */
 static int repair(struct check *c, uint64_t offset, struct err *e)
 {
 	struct copy_call call = shadow_call(COPY_SHADOW_WRITE, c->disk, offset, 0);
 	uint8_t sector[VOLUME_SECTOR_BYTES];
-	int rc = shadow_fetch(c->disk, offset, sizeof sector, sector, e);
+	int rc = shadow_fetch(&c->reader, offset, sizeof sector, sector, e);
 	uint32_t sum;
 
-	c->is_damaged = true;
 	c->is_lost |= rc == -EBADMSG;
-	if (rc < 0 || !c->repairs)
+	if (rc < 0 || !c->checker->r->is_owner)
 		return rc == -EBADMSG ? 0 : rc;
 	sum = shadow_stored_sum(sector);
 	rc = copy_call(c->copy, &call, &(struct buf){.data = sector, .len = sizeof sector}, NULL, e);
@@ -29,59 +73,135 @@ static int repair(struct check *c, uint64_t offset, struct err *e)
 		      : copy_call(c->copy, &call, &(struct buf){.data = (uint8_t *)&sum, .len = sizeof sum}, NULL, e);
 }
 
-static int check_range(struct check *c, uint64_t offset, uint64_t length, struct err *e)
+static int compare_sums(const struct check *c, uint64_t offset, uint64_t length, struct err *e)
 {
-	struct copy_call call = shadow_call(COPY_SHADOW_CHECK, c->disk, offset, length);
-	int rc = copy_call(c->copy, &call, NULL, NULL, e);
+	uint32_t own[SHADOW_EXTENT_SECTORS], wanted[SHADOW_EXTENT_SECTORS];
+	int rc = shadow_fetch_sums(c->disk, c->bit, offset, length, own, e);
 
-	if (rc != -EBADMSG)
-		return rc;
-	if (length == VOLUME_SECTOR_BYTES)
-		return repair(c, offset, e);
-	rc = check_range(c, offset, length / 2, e);
-	return rc < 0 ? rc : check_range(c, offset + length / 2, length / 2, e);
+	if (rc == 0)
+		rc = shadow_fetch_sums(c->disk, c->reader.matching, offset, length, wanted, e);
+	return rc == 0 && memcmp(own, wanted, length / VOLUME_SECTOR_BYTES * sizeof *own) != 0 ? -EBADMSG : rc;
 }
 
-static int check_copy(struct check *c, const struct shadow_reader *reader, uint32_t percent, struct err *e)
+static int check_range(struct check *c, uint64_t offset, uint64_t length, bool has_base, struct err *e)
+{
+	struct copy_call call = shadow_call(COPY_SHADOW_CHECK, c->disk, offset, length);
+	struct buf base = {.data = c->base.shadow.bytes, .len = sizeof c->base.shadow}, answer = {0};
+	int rc = copy_call(c->copy, &call, has_base ? &base : NULL, &answer, e);
+	uint64_t bytes_read = htole64(length);
+
+	if (answer.len == sizeof bytes_read)
+		memcpy(&bytes_read, answer.data, sizeof bytes_read);
+	buf_free(&answer);
+	if (c->is_scrub)
+		supervisor_transfer(&progress.received, le64toh(bytes_read));
+	return rc == 0 && c->reader.matching && !(c->reader.matching & c->bit) ? compare_sums(c, offset, length, e)
+									       : rc;
+}
+
+static int repair_range(struct check *c, uint64_t offset, uint64_t length, struct err *e)
 {
 	int rc = 0;
 
-	progress.total += (uint64_t)volume_extents(c->disk->bytes) * VOLUME_EXTENT_BYTES;
-	for (uint64_t offset = 0; rc == 0 && offset < c->disk->bytes; offset += VOLUME_EXTENT_BYTES) {
-		if (shadow_reader_has_data(reader, offset) && random_u64() % 100 < percent)
-			rc = check_range(c, offset, VOLUME_EXTENT_BYTES, e);
-		progress.done += VOLUME_EXTENT_BYTES;
+	if (length == VOLUME_SECTOR_BYTES)
+		return repair(c, offset, e);
+	for (uint64_t at = offset; rc == 0 && at < offset + length; at += length / 2) {
+		rc = check_range(c, at, length / 2, false, e);
+		if (rc == -EBADMSG)
+			rc = repair_range(c, at, length / 2, e);
 	}
 	return rc;
 }
+
+/* A scrub leaves the details to the repair that follows it. */
+static int check_copy(struct check *c, struct err *e)
+{
+	uint32_t extents = volume_extents(c->disk->bytes);
+	struct buf *bad = &c->checker->bad_extents;
+	int rc = 0;
+
+	while (bad->len < extents)
+		buf_append(bad, zeroes(), VOLUME_SECTOR_BYTES);
+	for (uint32_t extent = 0; rc == 0 && extent < extents && !(c->is_scrub && c->damaged); extent++) {
+		uint64_t offset = (uint64_t)extent * VOLUME_EXTENT_BYTES;
+
+		progress.done += VOLUME_EXTENT_BYTES;
+		if (shadow_reader_has_data(&c->reader, offset) &&
+		    random_u64() % 100 < c->checker->r->request.read_percent)
+			rc = check_range(c, offset, VOLUME_EXTENT_BYTES, c->base.copies & c->bit && !bad->data[extent],
+					 e);
+		if (rc != -EBADMSG)
+			continue;
+		bad->data[extent] = true;
+		c->damaged |= c->bit;
+		rc = c->is_scrub ? 0 : repair_range(c, offset, VOLUME_EXTENT_BYTES, e);
+	}
+	return rc;
+}
+
+/* ---- all copies ---- */
 
 /* A missing file is replaced when the owner makes the copies equal. */
-static int check_disk(const struct repository *r, struct check *c, int64_t *damaged, struct err *e)
+static int check_copies(struct check *c, struct err *e)
 {
-	unsigned holders = shadow_holders(c->disk);
-	struct shadow_reader reader = {0};
-	int rc = shadow_reader_open(&reader, c->disk, e);
+	const struct repository *r = c->checker->r;
+	int rc = shadow_reader_salvage(&c->reader, c->disk, e);
 
+	c->is_lost = !c->reader.matching;
 	for (size_t i = 0; rc == 0 && i < copies_count(); i++) {
 		c->copy = copies_at(i);
-		c->is_damaged = !(holders & 1U << i) && c->copy->failure.code == 0;
-		if (holders & 1U << i)
-			rc = check_copy(c, &reader, r->request.read_percent, e);
-		*damaged += c->is_damaged;
+		c->bit = 1U << i;
+		if (c->copy->failure.code == 0)
+			c->damaged |= c->bit & ~c->reader.matching;
+		if (c->reader.holders & c->bit && r->request.read_percent) {
+			progress.total += (uint64_t)volume_extents(c->disk->bytes) * VOLUME_EXTENT_BYTES;
+			rc = check_copy(c, e);
+		} else if (r->is_owner) {
+			rc = err_set(e, -EIO, "node %s cannot read a snapshot of disk %s", c->copy->node,
+				     c->disk->name);
+		}
 	}
-	shadow_reader_close(&reader);
+	shadow_reader_close(&c->reader);
 	return rc;
 }
 
-int shadows_verify(struct repository *r, const struct point *p, int64_t *damaged, struct err *e)
+static bool was_deleted(const struct disk *d)
 {
-	struct check c = {.repairs = r->is_owner};
-	struct manifest manifest = {0};
-	int rc = p->info.has_shadows ? read_point(r, p, &manifest, NULL, e) : 0;
+	supervisor_sleep(COPIES_SETTLE);
+	return shadow_holders(d) == 0;
+}
 
-	for (c.disk = manifest.disks; rc == 0 && c.disk < manifest.disks + manifest.n_disks; c.disk++)
-		rc = check_disk(r, &c, damaged, e);
-	return rc == 0 && c.is_lost
+int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e)
+{
+	struct check c = {.checker = k,
+			  .disk = d,
+			  .base = find_base(k, d),
+			  .is_scrub = k->r->request.operation == REPOSITORY_SCRUB};
+	int rc = check_copies(&c, e);
+
+	if (rc == 0 && !c.reader.matching && k->r->is_owner) /* the repairs may have restored a copy's digest */
+		rc = check_copies(&c, e);
+	if (c.is_scrub && (rc == -EBADMSG || c.damaged) && was_deleted(d))
+		return 0;
+	k->damaged += __builtin_popcount(c.damaged);
+	if (rc == 0 && k->r->request.read_percent >= 100)
+		add_checked(k, d, c.reader.holders);
+	return rc == 0 && c.is_lost ? err_set(e, -EBADMSG, "disk %s is damaged on every node", d->name) : rc;
+}
+
+int shadows_verify(struct shadow_checker *k, const struct point *p, struct err *e)
+{
+	struct manifest manifest = {0};
+	int rc = p->info.has_shadows ? read_point(k->r, p, &manifest, NULL, e) : 0;
+	bool is_lost = false;
+
+	for (size_t i = 0; rc == 0 && i < manifest.n_disks; i++) {
+		rc = shadow_verify(k, &manifest.disks[i], e);
+		is_lost |= rc == -EBADMSG;
+		if (rc == -EBADMSG)
+			rc = 0;
+	}
+	return rc == 0 && is_lost
 		       ? err_set(e, -EBADMSG, "point %.12s is damaged on every node; use another snapshot", p->info.id)
 		       : rc;
 }

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * B22: reads every file in every copy. Each is checked by itself, so an owner may delete points meanwhile. */
+#include "features/backup/repository/shadows/shadows.h"
+
+#include <errno.h>
+
+static int check_file(const char *name, struct copy_damage *damage, struct err *e)
+{
+	int health = copies_check_file(name, e);
+
+	if (health == FILE_UNEVEN && damage->repairable == 0) {
+		supervisor_sleep(COPIES_SETTLE);
+		health = copies_check_file(name, e);
+	}
+	damage->repairable += health == FILE_UNEVEN || health == FILE_DAMAGED;
+	damage->lost += health == FILE_LOST;
+	return health < 0 ? health : 0;
+}
+
+/* A pack without an index entry may still be on its way to a copy. */
+static void sample_packs(struct repository *r, struct buf *ret)
+{
+	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++) {
+		const struct target_file *file = ITEMS(struct target_file, &r->packs) + i;
+
+		if (random_u64() % 100 < r->request.read_percent &&
+		    CACHE_RUN(r->cache, "SELECT 1 FROM packs WHERE name = ?", "h", &file->id))
+			buf_append(ret, file, sizeof *file);
+	}
+}
+
+static int check_listed(const char *directory, const struct buf *listing, struct copy_damage *damage, struct err *e)
+{
+	const struct target_file *files = ITEMS(struct target_file, listing);
+	int rc = 0;
+
+	for (size_t i = 0; i < COUNT(struct target_file, listing); i++)
+		progress.total += files[i].bytes;
+	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, listing); i++) {
+		rc = check_file(target_name(directory, &files[i].id).text, damage, e);
+		progress.done += files[i].bytes;
+	}
+	return rc;
+}
+
+int copies_check_files(struct repository *r, struct copy_damage *damage, struct err *e)
+{
+	static const char *const directories[] = {"keys", "index", "snapshots"};
+	struct buf files = {0};
+	int rc;
+
+	sample_packs(r, &files);
+	rc = check_listed("data", &files, damage, e);
+	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(directories); i++) {
+		rc = target_list(&r->target, directories[i], &files, e);
+		if (rc == 0)
+			rc = check_listed(directories[i], &files, damage, e);
+	}
+	buf_free(&files);
+	return rc < 0 ? rc : check_file("config", damage, e);
+}
+
+int copies_check_all(struct repository *r, struct copy_damage *damage, struct err *e)
+{
+	struct shadow_checker checker = {.r = r};
+	struct buf disks = {0};
+	int rc = shadows_of_points(r, &disks, e);
+
+	if (rc == 0)
+		rc = copies_check_files(r, damage, e);
+	for (size_t i = 0; rc == 0 && i < COUNT(struct disk, &disks); i++) {
+		rc = shadow_verify(&checker, ITEMS(struct disk, &disks) + i, e);
+		damage->lost += rc == -EBADMSG;
+		if (rc == -EBADMSG)
+			rc = 0;
+	}
+	damage->repairable += checker.damaged;
+	shadow_checker_free(&checker);
+	buf_free(&disks);
+	return rc;
+}
+
+int scrub_run(struct repository *r, struct err *e)
+{
+	struct copy_damage damage = {0};
+	int rc = copies_count() > 0 ? 0 : err_set(e, -EINVAL, "only the built-in storage is scrubbed");
+
+	cache_clear(r->cache);
+	if (rc == 0)
+		rc = points_load(r, e);
+	if (rc == 0)
+		rc = index_load(r, e);
+	if (rc == 0)
+		rc = repository_count_incomplete(r, e);
+	if (rc > 0)
+		return err_set(e, -EBADMSG, "a scrub has found incomplete snapshots (points: %d)", rc);
+	if (rc == 0)
+		rc = copies_check_all(r, &damage, e);
+	if (rc == 0 && damage.repairable + damage.lost > 0) {
+		copies_note_damage();
+		return err_set(e, -EBADMSG, "a scrub has found damaged snapshots");
+	}
+	for (size_t i = 0; rc == 0 && i < copies_count(); i++)
+		rc = copy_call(copies_at(i), &copies_at(i)->opening, NULL, NULL, e); /* it has responded throughout */
+	return rc;
+}
