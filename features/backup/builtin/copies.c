@@ -306,23 +306,35 @@ static const struct builtin_node *find_dropped(const struct placement *p, const 
 	return NULL;
 }
 
-/* B14: before a copy is given up, the others are read, and repaired from it if it is in the set. */
-static int verify_without(struct placement *p, const struct builtin_node *dropped)
+static int verify_set(struct task *t, const struct copy_set *set, bool accept_loss, bool *ret_is_damaged)
 {
-	struct task *t = p->task;
 	struct operation op = {
 		.task = t,
-		.request = {.operation = REPOSITORY_MIRROR, .read_percent = 100, .accept_loss = accepts_loss(p)},
-		.copies = &p->set,
+		.request = {.operation = REPOSITORY_MIRROR, .read_percent = 100, .accept_loss = accept_loss},
+		.copies = set,
 		.shows_progress = true};
+	int rc = operation_run(&op);
+
+	operation_close(&op);
+	repository_note_damage(t, &op);
+	*ret_is_damaged = op.result.outcome == REPOSITORY_DAMAGED;
+	return rc;
+}
+
+/* B14: before a copy is given up, those @kept are read, and repaired from it if it is in the set. Its own disk may be
+ * too faulty or full for that, which does not matter if they are intact. */
+static int verify_without(struct placement *p, const struct builtin_node *dropped, const struct copy_set *kept)
+{
+	struct task *t = p->task;
+	bool is_damaged;
 	int rc;
 
 	if (!dropped || p->view.row.points == 0 || gives_up_snapshots(t))
 		return 0;
-	rc = operation_run(&op);
-	operation_close(&op);
-	repository_note_damage(t, &op);
-	if (op.result.outcome != REPOSITORY_DAMAGED || accepts_loss(p))
+	rc = verify_set(t, &p->set, accepts_loss(p), &is_damaged);
+	if (rc < 0 && !is_damaged && kept->n < p->set.n && !t->control.cancel)
+		rc = verify_set(t, kept, false, &is_damaged);
+	if (!is_damaged || accepts_loss(p))
 		return rc;
 	return err_set(&t->error, -EINVAL,
 		       "the snapshots are damaged, and node %s may have the only intact copy; start or remove it",
@@ -334,18 +346,21 @@ static int verify_without(struct placement *p, const struct builtin_node *droppe
 static int commit_set(struct placement *p)
 {
 	struct command_snapshot_copies command = {.action = SNAPSHOT_SET};
+	struct copy_set kept = {0};
 	size_t n = 0;
 	int rc;
 
 	for (size_t i = 0; i < 3 * p->set.n && n < (i < p->set.n ? SNAPSHOT_COPIES_MAX : SNAPSHOT_COPIES); i++) {
 		const struct builtin_node *node = &p->set.of[i % p->set.n];
 
-		if ((node->row.leaving ? 2U : !node->has_disk) == i / p->set.n)
-			command.copies[n++] = (struct snapshot_copy){node->row.number, node->copy};
+		if ((node->row.leaving ? 2U : !node->has_disk) != i / p->set.n)
+			continue;
+		kept.of[kept.n++] = *node;
+		command.copies[n++] = (struct snapshot_copy){node->row.number, node->copy};
 	}
 	p->task->builtin.shortage =
 		count_staying(&p->set) < p->view.wanted && p->has_refusal ? p->problem : (struct err){0};
-	rc = verify_without(p, find_dropped(p, command.copies, n));
+	rc = verify_without(p, find_dropped(p, command.copies, n), &kept);
 	return rc < 0 ? rc : commit(p->task, &command);
 }
 

@@ -92,6 +92,8 @@ class Moving(Decay):
         content = self.small("web")
         self.snapshot("web", "good")
         spoil(self.shadows("web", 1)[0], MIB)
+        spoil(self.shadows("web", 2)[0], EXTENT)
+        subprocess.run(["chattr", "+i", self.shadows("web", 2)[0]], check=True)  # it takes no repair itself
         self.run_kedge("vm", "set", "web", "disks=[{name: root, size: 32MiB, replicas: 2, nodes: [n1, n3]}]")
         self.until(lambda: sorted((r["node"], r["state"]) for r in disks.volume(self.c, None, "web.root")["replicas"])
                    == [("n1", "in-sync"), ("n3", "in-sync")], "the replica has moved")
@@ -193,6 +195,14 @@ class Alone(Decay):
         self.snapshot("web", "good")
         self.rot(1, self.shadows("web", 1)[0], MIB)
         self.assertIn("disks are unchanged", self.refused("snapshot", "rollback", "web", "good"))
+
+    def test_intact_data_restores_its_checksums(self) -> None:
+        content = self.small("sums", "n1")
+        self.snapshot("sums", "good")
+        spoil(self.shadows("sums", 1)[0], SIZE)
+        self.assertIn("damaged", self.refused("backup", "verify", "sums", "--target", "builtin"))
+        self.await_repair("sums")
+        self.assertTrue(self.exported("sums@good") == content)
 
     def test_snapshots_are_scrubbed_without_a_policy(self) -> None:
         for vm in "intact", "decayed", "gone":

@@ -44,6 +44,7 @@ enum copy_verb {
 	COPY_SHADOW_SAVE,    /* `offset` of the `length` extents of a transfer are complete */
 	/* For readers too. */
 	COPY_SHADOW_DIGEST, /* of the checksums of `length` extents from number `offset` on (B21) */
+	COPY_HASH,          /* the SHA-256 of the file `name` */
 };
 
 struct copy_call {

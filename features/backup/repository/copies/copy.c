@@ -136,6 +136,19 @@ static int list(struct copy *c, const char *directory, struct buf *ret, struct e
 	return rc;
 }
 
+static int hash(struct copy *c, const char *name, struct buf *ret, struct err *e)
+{
+	int rc = target_get(&c->directory, name, 0, 0, ret, e);
+	struct id id;
+
+	if (rc < 0)
+		return rc;
+	id = id_of(ret->data, ret->len);
+	ret->len = 0;
+	buf_append(ret, &id, sizeof id);
+	return 0;
+}
+
 static int perform(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
 {
 	bool is_lock = strncmp(call->name, "locks/", strlen("locks/")) == 0;
@@ -156,6 +169,8 @@ static int perform(struct copy *c, const struct copy_call *call, const struct bu
 		return target_get(&c->directory, call->name, call->offset, call->length, ret, e);
 	case COPY_LIST:
 		return list(c, call->name, ret, e);
+	case COPY_HASH:
+		return hash(c, call->name, ret, e);
 	case COPY_ROOM:
 		return copy_check_room(c, call->length, e);
 	case COPY_SHADOW_DIGEST:

@@ -3,6 +3,7 @@
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
+#include <string.h>
 
 static int check_file(const char *name, struct copy_damage *damage, struct err *e)
 {
@@ -29,6 +30,23 @@ static void sample_packs(struct repository *r, struct buf *ret)
 	}
 }
 
+/* Each holder hashes its own file, because a link carries at most 256 GiB. One from before 0.9.1 refuses that. */
+static bool is_intact_everywhere(const char *name, const struct target_file *file)
+{
+	struct copy_call call = {.verb = COPY_HASH};
+	struct buf hash = {0};
+	bool is_intact = true;
+
+	text_fit(call.name, sizeof call.name, name);
+	for (size_t i = 0; is_intact && i < copies_count(); i++)
+		is_intact = copy_call(copies_at(i), &call, NULL, &hash, &(struct err){0}) == 0 &&
+			    hash.len == sizeof file->id && memcmp(hash.data, &file->id, hash.len) == 0;
+	if (copies_at(0)->link.record) /* no local read has applied the rate */
+		supervisor_transfer(&progress.received, file->bytes);
+	buf_free(&hash);
+	return is_intact;
+}
+
 static int check_listed(const char *directory, const struct buf *listing, struct copy_damage *damage, struct err *e)
 {
 	const struct target_file *files = ITEMS(struct target_file, listing);
@@ -37,7 +55,9 @@ static int check_listed(const char *directory, const struct buf *listing, struct
 	for (size_t i = 0; i < COUNT(struct target_file, listing); i++)
 		progress.total += files[i].bytes;
 	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, listing); i++) {
-		rc = check_file(target_name(directory, &files[i].id).text, damage, e);
+		const struct target_name name = target_name(directory, &files[i].id);
+
+		rc = is_intact_everywhere(name.text, &files[i]) ? 0 : check_file(name.text, damage, e);
 		progress.done += files[i].bytes;
 	}
 	return rc;

@@ -2,7 +2,20 @@
  * B21: a point holds the digest of each shadow's checksums, because a file can agree with itself and still be wrong. */
 #include "features/backup/repository/shadows/shadows.h"
 
+#include <endian.h>
 #include <errno.h>
+#include <string.h>
+
+void shadow_digest_add(uint32_t extent, const void *sums, struct buf *ret)
+{
+	struct id hash;
+
+	if (memcmp(sums, zeroes(), SHADOW_RECORD_BYTES) == 0)
+		return;
+	hash = id_of(sums, SHADOW_RECORD_BYTES);
+	buf_append(ret, &(uint32_t){htole32(extent)}, sizeof extent);
+	buf_append(ret, &hash, sizeof hash);
+}
 
 int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct err *e)
 {
@@ -19,6 +32,59 @@ int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct e
 		*ret = id_of(all.data, all.len);
 	buf_free(&all);
 	buf_free(&part);
+	return rc;
+}
+
+/* Adds the checksums of the data at @offset to @digest, or stores them if that is NULL. */
+static int compute_extent(const struct disk *d, struct copy *c, uint64_t offset, struct buf *digest, struct err *e)
+{
+	struct copy_call call = shadow_call(COPY_GET, d, offset, VOLUME_EXTENT_BYTES);
+	uint32_t sums[SHADOW_EXTENT_SECTORS] = {0};
+	struct buf data = {0};
+	int rc = copy_call(c, &call, NULL, &data, e);
+
+	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(sums) && i < data.len / VOLUME_SECTOR_BYTES; i++)
+		sums[i] = shadow_stored_sum(data.data + i * VOLUME_SECTOR_BYTES);
+	buf_free(&data);
+	if (digest)
+		shadow_digest_add((uint32_t)(offset / VOLUME_EXTENT_BYTES), sums, digest);
+	if (rc < 0 || digest)
+		return rc;
+	call = shadow_call(COPY_SHADOW_WRITE, d, shadow_sum_offset(volume_extents(d->bytes), offset), 0);
+	return copy_call(c, &call, &(struct buf){.data = (uint8_t *)sums, .len = sizeof sums}, NULL, e);
+}
+
+static int compute_all(const struct shadow_reader *s, struct copy *c, struct buf *digest, struct err *e)
+{
+	int rc = 0;
+
+	for (uint64_t offset = 0; rc == 0 && offset < s->disk->bytes; offset += VOLUME_EXTENT_BYTES)
+		if (shadow_reader_has_data(s, offset))
+			rc = compute_extent(s->disk, c, offset, digest, e);
+	return rc;
+}
+
+static bool has_intact_data(const struct shadow_reader *s, struct copy *c)
+{
+	struct buf all = {0};
+	int rc = compute_all(s, c, &all, &(struct err){0});
+	struct id digest = id_of(all.data, all.len);
+
+	buf_free(&all);
+	return rc == 0 && id_equal(&digest, &s->disk->digest);
+}
+
+int shadow_restore_sums(const struct disk *d, struct err *e)
+{
+	struct shadow_reader s;
+	int rc = shadow_reader_salvage(&s, d, e);
+
+	for (size_t i = 0; rc == 0 && !s.matching && i < copies_count(); i++)
+		if (has_intact_data(&s, copies_at(i))) {
+			rc = compute_all(&s, copies_at(i), NULL, e);
+			break;
+		}
+	shadow_reader_close(&s);
 	return rc;
 }
 

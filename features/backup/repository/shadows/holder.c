@@ -106,7 +106,6 @@ static int check_extent(int at, const struct shadow *s, uint64_t offset, const s
 	return rc;
 }
 
-/* For each extent whose checksums are not all zero: its number, and their SHA-256. */
 static int digest(const struct shadow *s, const struct copy_call *call, struct buf *ret)
 {
 	uint64_t table = shadow_sum_offset(s->extents, 0);
@@ -116,7 +115,6 @@ static int digest(const struct shadow *s, const struct copy_call *call, struct b
 		return -EINVAL;
 	for (uint64_t extent = call->offset; extent < s->extents; extent++) {
 		off_t at = lseek(s->fd, (off_t)(table + extent * sizeof record), SEEK_DATA);
-		struct id hash;
 
 		if (at < 0)
 			return errno == ENXIO ? 0 : -errno;
@@ -125,11 +123,7 @@ static int digest(const struct shadow *s, const struct copy_call *call, struct b
 			break;
 		if (pread(s->fd, record, sizeof record, (off_t)(table + extent * sizeof record)) != sizeof record)
 			return -EIO;
-		if (memcmp(record, zeroes(), sizeof record) == 0)
-			continue;
-		hash = id_of(record, sizeof record);
-		buf_append(ret, &(uint32_t){htole32((uint32_t)extent)}, sizeof(uint32_t));
-		buf_append(ret, &hash, sizeof hash);
+		shadow_digest_add((uint32_t)extent, record, ret);
 	}
 	return 0;
 }

@@ -49,6 +49,10 @@ int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length
 		       struct err *e) KEDGE_MUST_CHECK;
 
 /* digest.c: B21 */
+/* Unless the checksums of @extent are all zero: append its number and their SHA-256. */
+void shadow_digest_add(uint32_t extent, const void *sums, struct buf *ret);
+/* For the owner: compute the checksums of each copy from its data, and store the first that have the point's digest. */
+int shadow_restore_sums(const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
 int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
 /* Give the disks of a new point their digests. -ENODATA: the copies differ, and the shadows were deleted. */
 int shadows_identify(struct repository *r, struct manifest *m, struct err *e) KEDGE_MUST_CHECK;

@@ -179,8 +179,10 @@ int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e)
 			  .is_scrub = k->r->request.operation == REPOSITORY_SCRUB};
 	int rc = check_copies(&c, e);
 
-	if (rc == 0 && !c.reader.matching && k->r->is_owner) /* the repairs may have restored a copy's digest */
-		rc = check_copies(&c, e);
+	if (rc == 0 && !c.reader.matching && k->r->is_owner) { /* the repairs or the data may restore a copy's digest */
+		rc = shadow_restore_sums(d, e);
+		rc = rc < 0 ? rc : check_copies(&c, e);
+	}
 	if (c.is_scrub && (rc == -EBADMSG || c.damaged) && was_deleted(d))
 		return 0;
 	k->damaged += __builtin_popcount(c.damaged);
