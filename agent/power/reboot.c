@@ -339,7 +339,8 @@ static bool handle_upset(struct power *p, const struct power_view *view, const c
 		power_end(c, POWER_FAILED, "%s stopped at a node: it was removed from the cluster", what);
 	} else if (r->is_update && (has_restarted || is_interrupted(p, view, r))) {
 		r->state = POWER_CHECKING;
-		power_event(c, n->name, "an outage has interrupted its update, which begins again");
+		power_event(c, n->name, "%s has interrupted its update, which begins again",
+			    has_restarted || lacks_a_node(view) ? "an outage" : "a VM");
 	} else if (has_restarted) {
 		power_end(c, POWER_FAILED, "reboot stopped at %s: it restarted while it was being drained", n->name);
 	} else {

@@ -238,11 +238,23 @@ size_t scheduler_plan(const struct scheduler_view *v, struct scheduler_move *ret
 	return n;
 }
 
+/* Its victims are shutting down already. */
+static bool can_preempt(const struct scheduler_view *v, const struct scheduler_vm *vm)
+{
+	struct claims claims;
+	struct layout l;
+
+	layout_init(v, &l);
+	claims_init(v, &claims);
+	return claims_are_due(v, vm) && claims_add(&claims, &l, vm);
+}
+
 size_t scheduler_plan_last_resort(const struct scheduler_view *v, struct scheduler_move *ret, size_t max)
 {
 	struct scheduler_node nodes[NODES_MAX];
 	struct scheduler_view widened = *v;
 	bool any = false;
+	size_t kept = 0;
 
 	for (size_t i = 0; i < v->n_nodes; i++) {
 		nodes[i] = v->nodes[i];
@@ -250,7 +262,10 @@ size_t scheduler_plan_last_resort(const struct scheduler_view *v, struct schedul
 		any |= nodes[i].is_last_resort;
 	}
 	widened.nodes = nodes;
-	return any ? scheduler_plan(&widened, ret, max) : 0;
+	for (size_t i = 0, n = any ? scheduler_plan(&widened, ret, max) : 0; i < n; i++)
+		if (!ret[i].to || !can_preempt(v, &v->vms[ret[i].vm]))
+			ret[kept++] = ret[i];
+	return kept;
 }
 
 /* ---- an engine that cannot be relied on ---- */
