@@ -65,10 +65,10 @@ static void probe_cb(uv_work_t *work)
 	(void)read_block(AT_FDCWD, path, 0);
 	folder_path(agent, "volumes/.probe", path);
 	error = unlink(path) < 0 ? errno : 0;
-	h->was_writable |= error == ENOENT; /* a symbolic link may lead to a path that only kedged cannot write */
-	h->has_failed = error == EIO || (error == EROFS && h->was_writable);
 	folder_path(agent, "volumes", path);
-	h->has_failed |= is_unreadable(path);
+	/* A symbolic link may lead to a path that is read-only just in the sandbox of kedged. */
+	h->was_writable |= error == ENOENT || readlink(path, &(char){0}, 1) < 0;
+	h->has_failed = error == EIO || (error == EROFS && h->was_writable) || is_unreadable(path);
 }
 
 static void probed_cb(uv_work_t *work, int status)
