@@ -279,6 +279,7 @@ bool node_disk_is_lost(const struct node *n, const struct store_vm *row);
 void node_disks_view(struct node *n, const struct scheduler_view *view);
 /* Mark the replicas of @d that must not take over yet as broken. */
 void node_doubt_replicas(const struct node *n, const struct store_volume *v, struct scheduler_disk *d);
+void node_abandon_broken(const struct node *n, struct leader_volume *m, usec_t now, struct scheduler_disk *d);
 /* Choose the nodes on which the disks of each VM belong; @view needs its VMs only if they have rules. */
 void node_disks_gather(struct node *n, const struct scheduler_view *view);
 void node_disks_of(const struct node *n, const struct store_vm *row, struct scheduler_vm *ret);

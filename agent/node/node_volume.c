@@ -271,16 +271,6 @@ static bool can_wait(const struct node *n, const struct scheduler_view *view, co
 	return false;
 }
 
-/* Like the silence of a node, this is timed by the current leader. */
-static void abandon_broken(const struct node *n, struct leader_volume *m, usec_t now, struct scheduler_disk *d)
-{
-	if (!m->broken || !m->broken_since)
-		m->broken_since = m->broken ? now : 0;
-	for (struct scheduler_replica *r = d->replicas; r < d->replicas + d->n_replicas; r++)
-		r->is_abandoned =
-			r->broken && n->config.replace_after && now - m->broken_since >= n->config.replace_after;
-}
-
 /* COLD_WAIT counts while nothing but the silence of others keeps a volume from serving. */
 void node_disks_view(struct node *n, const struct scheduler_view *view)
 {
@@ -288,7 +278,7 @@ void node_disks_view(struct node *n, const struct scheduler_view *view)
 		struct leader_volume *m = memory_of(n, &n->volumes[i]);
 		struct scheduler_disk d = view_of(&n->volumes[i], m);
 
-		abandon_broken(n, m, view->now, &d);
+		node_abandon_broken(n, m, view->now, &d);
 		node_doubt_replicas(n, &n->volumes[i], &d);
 		if (!scheduler_waits_for_silent(view, &d))
 			m->silent_since = 0;

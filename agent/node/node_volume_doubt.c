@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Replicas that are good according to the store, but must not become the primary until their engine confirms it. */
+ * Replicas that the store has, but that the leader does not rely on until their engine confirms them. */
 #include "agent/node/node_internal.h"
 
 /* Its node may have returned with other files. A takeover would put the absent primary out of sync, which may have the
@@ -36,4 +36,14 @@ void node_doubt_replicas(const struct node *n, const struct store_volume *v, str
 		doubt_unopened(d);
 	if (store_level(n->config.store) >= FEATURE_KEPT_REPLICAS)
 		doubt_unreported(n, v, d);
+}
+
+/* Like the silence of a node, this is timed by the current leader. */
+void node_abandon_broken(const struct node *n, struct leader_volume *m, usec_t now, struct scheduler_disk *d)
+{
+	if (!m->broken || !m->broken_since)
+		m->broken_since = m->broken ? now : 0;
+	for (struct scheduler_replica *r = d->replicas; r < d->replicas + d->n_replicas; r++)
+		r->is_abandoned =
+			r->broken && n->config.replace_after && now - m->broken_since >= n->config.replace_after;
 }
