@@ -8,6 +8,7 @@
  *	progress NAME                of its scrub: "on|done BYTES SIZE WRONG UNDECIDED LOST SKIPPED PASSES"
  *	shadow|restore ID PRIMARY_SINCE SPEC   see shadow_order.c
  */
+#include "base/listen.h"
 #include "volume/engine_internal.h"
 #include "volume/shadow_engine.h"
 #include "volume/view.h"
@@ -16,7 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
 #define LINE_MAX_BYTES 512
 #define ASKERS_MAX     16
@@ -34,6 +35,7 @@ struct asker {
 struct ask {
 	struct engine *g;
 	uv_pipe_t listener;
+	char path[PATH_BYTES_MAX + 32];
 	struct asker *askers;
 	unsigned open;
 	void (*closed)(void *ctx);
@@ -295,23 +297,21 @@ static void connection_cb(uv_stream_t *listener, int rc)
 
 int ask_new(struct engine *g, struct ask **ret, struct err *e)
 {
-	char path[PATH_BYTES_MAX + 32];
 	struct ask *a = xcalloc(1, sizeof *a);
-	int rc;
+	int fd, rc;
 
 	a->g = g;
 	a->open = 1;
-	(void)snprintf(path, sizeof path, "%s/run/volctl.sock", g->dir);
-	(void)uv_fs_unlink(NULL, &(uv_fs_t){0}, path, NULL);
+	(void)snprintf(a->path, sizeof a->path, "%s/run/volctl.sock", g->dir);
 	CHECK(uv_pipe_init(g->loop, &a->listener, 0) == 0);
 	a->listener.data = a;
-	rc = uv_pipe_bind(&a->listener, path);
-	if (rc == 0 && chmod(path, 0600) < 0)
-		rc = -errno;
-	if (rc == 0)
-		rc = uv_listen((uv_stream_t *)&a->listener, ASKERS_MAX, connection_cb);
 	*ret = a;
-	return rc < 0 ? err_set(e, rc, "listen on '%s': %s", path, uv_strerror(rc)) : 0;
+	fd = listen_unix(a->path, SOCK_STREAM, 0600, ASKERS_MAX, e);
+	if (fd < 0)
+		return fd;
+	CHECK(uv_pipe_open(&a->listener, fd) == 0);
+	rc = uv_listen((uv_stream_t *)&a->listener, ASKERS_MAX, connection_cb);
+	return rc < 0 ? err_set(e, rc, "listen on '%s': %s", a->path, uv_strerror(rc)) : 0;
 }
 
 static void listener_closed(uv_handle_t *handle)
@@ -325,5 +325,6 @@ void ask_close(struct ask *a, void (*cb)(void *ctx), void *ctx)
 	a->closed_ctx = ctx;
 	for (struct asker *k = a->askers; k; k = k->next)
 		asker_end(k);
+	(void)unlink(a->path);
 	uv_close((uv_handle_t *)&a->listener, listener_closed);
 }

@@ -2,6 +2,7 @@
  * `run/vol.sock`: whoever has the node's key hands over links there, and in cluster mode kedged says what is to be. */
 #include "volume/engine_internal.h"
 
+#include "base/listen.h"
 #include "proto/proto.h"
 #include "volume/view.h"
 
@@ -10,8 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #define DATAGRAMS_PER_TURN 64
@@ -201,25 +200,17 @@ static void listen_cb(uv_poll_t *poll, int status, int events)
 
 int sock_new(struct engine *g, struct sock **ret, struct err *e)
 {
-	struct sockaddr_un at = {.sun_family = AF_UNIX};
-	struct sock *s = xcalloc(1, sizeof *s);
+	char path[PATH_BYTES_MAX + 32];
+	struct sock *s;
+	int fd;
 
+	(void)snprintf(path, sizeof path, "%s/run/vol.sock", g->dir);
+	fd = listen_unix(path, SOCK_SEQPACKET | SOCK_NONBLOCK, 0600, 4, e);
+	if (fd < 0)
+		return fd;
+	s = xcalloc(1, sizeof *s);
 	s->g = g;
-	if ((size_t)snprintf(at.sun_path, sizeof at.sun_path, "%s/run/vol.sock", g->dir) >= sizeof at.sun_path) {
-		free(s);
-		return err_set(e, -ENAMETOOLONG, "%s: the path is too long for a Unix socket", g->dir);
-	}
-	s->listener = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	(void)unlink(at.sun_path);
-	if (s->listener < 0 || bind(s->listener, (struct sockaddr *)&at, sizeof at) < 0 ||
-	    chmod(at.sun_path, 0600) < 0 || listen(s->listener, 4) < 0) {
-		int rc = -errno;
-
-		if (s->listener >= 0)
-			(void)close(s->listener);
-		free(s);
-		return err_set(e, rc, "listen on '%s': %s", at.sun_path, strerror(-rc));
-	}
+	s->listener = fd;
 	CHECK(uv_poll_init(g->loop, &s->poll, s->listener) == 0);
 	s->poll.data = s;
 	CHECK(uv_poll_start(&s->poll, UV_READABLE, listen_cb) == 0);

@@ -2,11 +2,12 @@
  * The NBD server itself: its socket, its turn, its deadlines and its end. */
 #include "volume/nbd_internal.h"
 
+#include "base/listen.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #define ACCEPTS_IN_TURN 16
@@ -216,28 +217,6 @@ static bool limits_are_valid(const struct nbd_limits *l)
 	return l->connections > 0 && l->requests > 0 && l->connection_bytes >= largest && l->shared_bytes >= largest;
 }
 
-static int listen_at(const char *path, unsigned mode, struct err *e)
-{
-	struct sockaddr_un at = {.sun_family = AF_UNIX};
-	size_t n = strlen(path);
-	int fd, rc;
-
-	if (n >= sizeof at.sun_path)
-		return err_set(e, -ENAMETOOLONG, "NBD socket '%s': the path is longer than %zu bytes", path,
-			       sizeof at.sun_path - 1);
-	memcpy(at.sun_path, path, n);
-	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (fd < 0)
-		return err_set(e, -errno, "NBD socket '%s': %s", path, strerror(errno));
-	(void)unlink(path);
-	/* before it has a name, so that nobody connects who may not */
-	if (fchmod(fd, mode) == 0 && bind(fd, (struct sockaddr *)&at, sizeof at) == 0 && listen(fd, BACKLOG) == 0)
-		return fd;
-	rc = err_set(e, -errno, "NBD socket '%s': %s", path, strerror(errno));
-	(void)close(fd);
-	return rc;
-}
-
 static uint64_t tick_ms(const struct nbd_limits *l)
 {
 	usec_t shortest = l->handshake < l->stall ? l->handshake : l->stall;
@@ -279,7 +258,7 @@ int nbd_server_new(struct uv_loop_s *loop, const char *path, const struct nbd_ca
 		limits = &nbd_limits_default;
 	if (!limits_are_valid(limits))
 		return err_set(e, -EINVAL, "NBD limits: too low for the largest request of %u bytes", NBD_PAYLOAD_MAX);
-	fd = listen_at(path, limits->mode, e);
+	fd = listen_unix(path, SOCK_STREAM | SOCK_NONBLOCK, limits->mode, BACKLOG, e);
 	if (fd < 0)
 		return fd;
 	s = xcalloc(1, sizeof *s);

@@ -2,29 +2,16 @@
  * Serves a point over NBD, read-only, until its job is cancelled. */
 #include "features/backup/internal.h"
 
+#include "base/listen.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #define BACKLOG 16
-
-static int listen_on(const struct sockaddr_un *address, struct err *e)
-{
-	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), rc;
-
-	(void)unlink(address->sun_path);
-	if (fd >= 0 && bind(fd, (const struct sockaddr *)address, sizeof *address) == 0 &&
-	    chmod(address->sun_path, 0600) == 0 && listen(fd, BACKLOG) == 0)
-		return fd;
-	rc = err_set(e, -EINVAL, "listen on %s: %s", address->sun_path, strerror(errno));
-	if (fd >= 0)
-		(void)close(fd);
-	return rc;
-}
 
 static int read_size(struct task *t, uint64_t *ret)
 {
@@ -41,10 +28,10 @@ static int read_size(struct task *t, uint64_t *ret)
 /* The job's progress is complete from the moment that clients can connect. */
 static int serve(struct operation *op, const struct sockaddr_un *address, uint64_t bytes)
 {
-	int fd = listen_on(address, &op->task->error), rc;
+	int fd = listen_unix(address->sun_path, SOCK_STREAM, 0600, BACKLOG, &op->task->error), rc;
 
 	if (fd < 0)
-		return fd;
+		return op->task->error.code = -EINVAL; /* not worth a retry */
 	rc = operation_send(op, &repository_start_type, &(struct repository_point){0}, fd);
 	(void)close(fd);
 	op->task->control.done = bytes;

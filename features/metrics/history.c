@@ -283,12 +283,13 @@ int history_replace_file(const char *path, const struct buf *content, struct err
 {
 	char temporary[FILE_BYTES];
 	bool is_written;
-	FILE *file;
+	int fd;
 
 	(void)snprintf(temporary, sizeof temporary, "%s.new", path);
-	file = fopen(temporary, "we");
-	is_written = file && fwrite(content->data, content->len, 1, file) == 1;
-	if (!file || fclose(file) != 0 || !is_written || rename(temporary, path) < 0)
+	fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	errno = fd < 0 ? errno : ENOSPC; /* of a short write */
+	is_written = fd >= 0 && write(fd, content->data, content->len) == (ssize_t)content->len;
+	if (fd < 0 || close(fd) != 0 || !is_written || rename(temporary, path) < 0)
 		return err_set(e, -EIO, "write %s: %s", path, strerror(errno));
 	return 0;
 }

@@ -8,6 +8,7 @@
 #include "hypervisor/firmware/firmware.h"
 
 #include "base/confine.h"
+#include "base/listen.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -54,16 +55,13 @@ static int take_lock(const char *path, int *ret, struct err *e)
 
 static int listen_at(const char *path, uid_t uid, gid_t group, int *ret, struct err *e)
 {
-	struct sockaddr_un address = {.sun_family = AF_UNIX};
-
-	if (strlen(path) >= sizeof address.sun_path)
+	if (strlen(path) >= sizeof((struct sockaddr_un *)0)->sun_path)
 		return err_set(e, -ENAMETOOLONG,
 			       "the path of the data directory is too long for UEFI; use a shorter one");
-	memcpy(address.sun_path, path, strlen(path));
-	(void)unlink(path);
-	*ret = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (*ret < 0 || bind(*ret, (struct sockaddr *)&address, sizeof address) < 0 ||
-	    chown(path, uid ? uid : (uid_t)-1, group) < 0 || chmod(path, uid ? 0600 : 0660) < 0 || listen(*ret, 1) < 0)
+	*ret = listen_unix(path, SOCK_STREAM, 0600, 1, e);
+	if (*ret < 0)
+		return *ret;
+	if (chown(path, uid ? uid : (uid_t)-1, group) < 0 || chmod(path, uid ? 0600 : 0660) < 0)
 		return err_set(e, -EIO, "listen on %s: %s", path, strerror(errno));
 	return 0;
 }

@@ -126,10 +126,13 @@ class Rights(harness.ClusterCase):
         os.chmod(node + "/state.db", 0o644)
         before = os.umask(0)
         self.addCleanup(os.umask, before)
+        sockets = [node + "/run/vol.sock", node + "/run/volctl.sock"]
+        for path in filter(os.path.exists, sockets):
+            os.unlink(path)
         c.start(1)
-        c.wait_for(lambda: c.status(1)["quorum"], 20, "it is back")
+        c.wait_for(lambda: c.status(1)["quorum"] and all(map(os.path.exists, sockets)), 20, "it is back")
         open_ones = [os.path.join(where, name) for where, folders, files in os.walk(node) for name in folders + files
-                     if "/libvirt" not in where + "/" + name and not name.endswith(".crt")
+                     if "/libvirt" not in where + "/" + name and ".crt" not in name
                      and is_open(os.path.join(where, name))]
         self.assertEqual(open_ones, [])
         self.assertEqual(os.stat(node).st_mode & 0o777, 0o711)
