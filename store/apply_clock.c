@@ -5,10 +5,12 @@
 /* What was noted at a time that is not there yet happened now at the latest. */
 static void bring_back(struct store *s, uint64_t wall)
 {
-	static const char *const times[] = {
-		"UPDATE sessions SET last = ?1 WHERE last > ?1", "UPDATE placements SET since = ?1 WHERE since > ?1",
-		"UPDATE volumes SET degraded = ?1 WHERE degraded > ?1", "UPDATE idle SET since = ?1 WHERE since > ?1",
-		"UPDATE alerts SET since = ?1 WHERE since > ?1"};
+	static const char *const times[] = {"UPDATE sessions SET last = ?1 WHERE last > ?1",
+					    "UPDATE placements SET since = ?1 WHERE since > ?1",
+					    "UPDATE volumes SET degraded = ?1 WHERE degraded > ?1",
+					    "UPDATE doubts SET since = ?1 WHERE since > ?1",
+					    "UPDATE idle SET since = ?1 WHERE since > ?1",
+					    "UPDATE alerts SET since = ?1 WHERE since > ?1"};
 
 	for (size_t i = 0; i < ARRAY_LEN(times); i++)
 		sql_write(&s->q, times[i], "u", wall);

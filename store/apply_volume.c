@@ -242,6 +242,8 @@ void store_apply_volume_change(struct store *s, const struct command_volume_chan
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s': node %u may not request this change", v.name, c->from);
 		return;
 	}
+	if (c->kind == CHANGE_BUMP && c->node && s->level >= FEATURE_DOUBTS)
+		store_record_doubt(s, &v, c->node);
 	if (c->kind == CHANGE_BUMP)
 		v.epoch++;
 	else if (c->kind == CHANGE_REMOVE)
@@ -403,6 +405,7 @@ void store_volume_delete(struct store *s, const struct store_volume *v)
 	sql_write(&s->q, "DELETE FROM seals WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM openings WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM findings WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM doubts WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM encrypted_volumes WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id);

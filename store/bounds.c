@@ -32,6 +32,7 @@ const struct store_bound store_bounds[] = {
 	{"growing", VOLUMES_MAX, 64},
 	{"encrypted_volumes", VOLUMES_MAX, 64},
 	{"idle", VOLUMES_MAX, 64},
+	{"doubts", VOLUMES_MAX, 64},
 	{"findings", VOLUMES_MAX, 96},
 	{"sources", VOLUMES_MAX, 192},
 	{"restoring", VOLUMES_MAX + JOBS_MAX *VM_DISKS_MAX, 256},

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Records what the primary of a volume has found (V42). */
+ * Records what the primary of a volume has found (V42, V46). */
 #include "store/internal.h"
 
 #include <string.h>
@@ -62,4 +62,23 @@ bool store_volume_is_decided(const struct store_volume *v, struct store_result *
 		     "decide first with `kedge volume verify %s --primary-wins`",
 		     v->name, v->name);
 	return false;
+}
+
+void store_record_doubt(struct store *s, const struct store_volume *v, node_id_t joiner)
+{
+	struct store_node node;
+
+	sql_write(&s->q, "INSERT OR REPLACE INTO doubts VALUES(?,?)", "su", v->id, s->wall);
+	store_event_add(s, "volume", v->name, "sectors that are unverified since a crash replace other content on %s",
+			store_node(s, joiner, &node) ? node.name : "a removed node");
+}
+
+uint64_t store_volume_unverified_at(struct store *s, const struct store_volume *v)
+{
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT since FROM doubts WHERE volume=?", "s", v->id);
+	uint64_t since = 0;
+
+	while (sql_row(&s->q, st))
+		since = sql_u64(st, 0);
+	return since;
 }

@@ -3,6 +3,7 @@
 #ifndef KEDGE_STORE_INTERNAL_H
 #define KEDGE_STORE_INTERNAL_H
 
+#include "store/doubts.h"
 #include "store/sql.h"
 #include "store/store.h"
 #include "store/unreadable.h"
@@ -86,6 +87,7 @@ extern const char *const store_hashed_7[];
 extern const char *const store_hashed_8[];
 extern const char *const store_hashed_10[];
 extern const char *const store_hashed_13[];
+extern const char *const store_hashed_14[];
 
 /* Every command; NULL after the last. */
 const struct message_type *store_command_type(size_t i);
@@ -308,6 +310,7 @@ void store_bounds_watch(struct store *s, uint32_t command, const void *body);
 void store_bounds_check(struct store *s, struct store_result *r);
 
 /* findings.c */
+void store_record_doubt(struct store *s, const struct store_volume *v, node_id_t joiner);
 void store_apply_volume_findings(struct store *s, const struct command_volume_findings *c, struct store_result *r);
 /* False: any replica of @v may have the only correct copy of a block, and @r refuses to remove one. */
 bool store_volume_is_decided(const struct store_volume *v, struct store_result *r);

@@ -117,6 +117,8 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS findings(volume TEXT PRIMARY KEY, undecided INTEGER NOT NULL,"
 	" unreadable INTEGER NOT NULL, nodes INTEGER NOT NULL, repaired INTEGER NOT NULL, counter INTEGER NOT NULL,"
 	" counted INTEGER NOT NULL) WITHOUT ROWID;"
+	/* store/doubts.h (level 14). */
+	"CREATE TABLE IF NOT EXISTS doubts(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* When volumes that nobody uses were used last (level 2). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
@@ -214,5 +216,10 @@ const char *const store_hashed_10[] = {
 const char *const store_hashed_13[] = {
 	"SELECT node, revision, phase, boot, proven, macs FROM sleeping_nodes ORDER BY 1",
 	"SELECT target, uuid, held_before FROM backup_watches WHERE held_before ORDER BY 1, 2",
+	NULL,
+};
+
+const char *const store_hashed_14[] = {
+	"SELECT volume, since FROM doubts ORDER BY 1",
 	NULL,
 };

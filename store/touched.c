@@ -184,6 +184,7 @@ static const struct table {
 	{"growing", 0, on_growth},
 	{"guest_sizes", 0, on_guest_size},
 	{"idle", 0, on_volume_part},
+	{"doubts", 0, on_volume_part},
 	{"images", 1, on_image},
 	{"leaving_nodes", 0, on_node},
 	{"meta", 0, NULL},

@@ -35,6 +35,7 @@ static const struct store_width widths[] = {
 	{"guest_sizes", "vm", 0, NAME_BYTES_MAX},
 	{"holders", "digest", 0, DIGEST_BYTES_MAX},
 	{"idle", "volume", 0, VOLUME_NAME_ID},
+	{"doubts", "volume", 0, VOLUME_NAME_ID},
 	{"images", "name", 1, NAME_BYTES_MAX},
 	{"images", "digest", 2, DIGEST_BYTES_MAX},
 	{"images", "format", 5, FIELD(store_image, format)},

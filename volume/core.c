@@ -107,6 +107,7 @@ void volume_core_proposed(struct volume_core *c, const struct volume_change *cha
 	if (!c->asking || change->kind != c->asked.kind || change->epoch != c->asked.epoch)
 		return;
 	c->asking = false;
+	c->repair.is_recorded |= rc == 0 && change->kind == VOLUME_BUMP && change->node;
 	c->ask_again = c->now + (rc == 0 ? REPLICA_PING : PROPOSE_AGAIN);
 	core_step(c);
 }

@@ -48,7 +48,7 @@ enum volume_change_kind { VOLUME_REMOVE, VOLUME_ADD, VOLUME_BUMP };
 struct volume_change {
 	enum volume_change_kind kind;
 	uint32_t epoch;
-	node_id_t node;       /* REMOVE, ADD */
+	node_id_t node;       /* REMOVE, ADD; BUMP, if not 0: doubted sectors differ from its copy (V46) */
 	uint64_t incarnation; /* ADD */
 };
 
@@ -117,17 +117,20 @@ enum volume_io_kind {
 	VOLUME_IO_HASH,
 	VOLUME_IO_SALVAGE,
 	VOLUME_IO_CLONE,
+	VOLUME_IO_CONFIRM,
 };
 
 /* Embedded in what waits for it. WRITE: done when the data is in the kernel or the device. ZERO and TRIM leave zeroes
  * (V10). SYNC: fdatasync of everything that was done before. HASH: into @hash. READ and HASH fail on a
- * checksum mismatch. SALVAGE: a READ of each sector of @data that does not match its checksum already (V44). */
+ * checksum mismatch. SALVAGE: a READ of each sector of @data that does not match its checksum already (V44).
+ * CONFIRM: the doubts end for the sectors that equal those of @data (V46). */
 struct volume_io {
 	enum volume_io_kind kind;
 	bool is_copy;    /* nobody here asked for these bytes: they need not stay in a cache */
 	bool hurries;    /* a SYNC comes soon, most likely */
 	bool adopts;     /* SALVAGE: it leaves the sectors that are bad or doubted here (V45) */
-	bool is_doubted; /* result of HASH (V45) */
+	bool accepts;    /* CONFIRM: the other doubts end too */
+	bool is_doubted; /* result of HASH and READ (V45); of CONFIRM: a doubted sector differs */
 	uint32_t *sums;  /* HASH, if set: zeroes, which become the checksums of the sectors */
 	uint64_t offset, length;
 	void *data;
@@ -155,15 +158,16 @@ struct volume_request {
 /* ---- what a scrub or a failed read found ---- */
 
 enum volume_verdict {
-	VOLUME_WRONG,      /* the copy at @node is not what the others have: it gets their data */
-	VOLUME_UNDECIDED,  /* the copies differ, and nobody can tell whose is right: nothing is done */
-	VOLUME_LOST,       /* no copy can be read */
-	VOLUME_UNREPAIRED, /* the copy at @node is still bad after it was rewritten */
+	VOLUME_WRONG,       /* the copy at @node is not what the others have: it gets their data */
+	VOLUME_UNDECIDED,   /* the copies differ, and nobody can tell whose is right: nothing is done */
+	VOLUME_LOST,        /* no copy can be read */
+	VOLUME_UNREPAIRED,  /* the copy at @node is still bad after it was rewritten */
+	VOLUME_UNCONFIRMED, /* doubted sectors replace other content at @node (V46) */
 };
 
 struct volume_finding {
 	enum volume_verdict verdict;
-	node_id_t node;  /* WRONG, UNREPAIRED */
+	node_id_t node;  /* WRONG, UNREPAIRED, UNCONFIRMED */
 	bool unreadable; /* WRONG: an I/O error, not other data */
 	uint64_t offset, length;
 };
@@ -335,6 +339,9 @@ void volume_core_status(const struct volume_core *c, struct volume_core_status *
 
 /* Bytes that a guest may use: the row's, as far as there is room. */
 uint64_t volume_core_size(const struct volume_core *c);
+
+/* V46: for a map_write() that begins now. */
+bool volume_core_keeps_doubts(const struct volume_core *c);
 
 /* Two of its fields, for little. */
 enum volume_role volume_core_role(const struct volume_core *c);

@@ -92,6 +92,7 @@ void copy_io(struct volume_core *c, struct op *op, enum volume_io_kind kind)
 	op->step = OP_IO;
 	op->io = (struct volume_io){.kind = kind,
 				    .adopts = op->adopts,
+				    .accepts = op->accepts,
 				    .offset = op->offset,
 				    .length = op->length,
 				    .data = op->buffer,
@@ -168,6 +169,10 @@ static void compare(struct volume_core *c, struct op *op)
 		copy_end(c, op);
 		return;
 	}
+	if (doubt_is_open(c, op)) {
+		doubt_fetch(c, op);
+		return;
+	}
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		if (!(op->targets >> i & 1))
 			continue;
@@ -220,13 +225,28 @@ static bool begins_with_zeroes(struct volume_core *c, struct op *op)
 	return first;
 }
 
-/* V39. A run does not show which block has failed, so the rest of its extent is compared block by block. */
-static void source_failed(struct volume_core *c, struct op *op)
+/* V39, V46. A run does not show which block has failed or is doubted, so the rest of its extent is compared block by
+ * block. */
+static void split_run(struct volume_core *c, struct op *op, int rc)
 {
 	bit_set(c->restamped, op->offset / VOLUME_EXTENT_BYTES);
-	if (run_blocks(op->length) == 1)
+	if (rc < 0 && run_blocks(op->length) == 1)
 		repair_want(c, op->offset / VOLUME_BLOCK_BYTES);
 	copy_end(c, op);
+}
+
+/* The I/O that has looked at fetched data. */
+static void fetch_checked(struct volume_core *c, struct op *op, int rc)
+{
+	if (op->io.kind == VOLUME_IO_SALVAGE) {
+		if (!salvage_end(c, op, rc))
+			judge(c, op);
+	} else if (rc == 0 && doubt_end(c, op)) {
+		op->step = OP_HASH;
+		compare(c, op);
+	} else {
+		copy_end(c, op);
+	}
 }
 
 static void read_done(struct volume_core *c, struct volume_io *io, int rc)
@@ -237,17 +257,17 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 		guest_op_free(c, op);
 		return;
 	}
-	if (io->kind == VOLUME_IO_SALVAGE) {
-		if (!salvage_end(c, op, rc))
-			judge(c, op);
+	if (io->kind == VOLUME_IO_SALVAGE || io->kind == VOLUME_IO_CONFIRM) {
+		fetch_checked(c, op, rc);
 		return;
 	}
 	if (op->scrub && io->kind == VOLUME_IO_READ) {
 		scrub_sector_read(c, op, rc);
 		return;
 	}
-	if (rc < 0 && !op->scrub) {
-		source_failed(c, op);
+	op->is_doubted = io->is_doubted;
+	if ((rc < 0 && !op->scrub) || (op->direct && doubt_is_open(c, op))) {
+		split_run(c, op, rc);
 		return;
 	}
 	if (rc < 0 && io->kind == VOLUME_IO_WRITE) {
@@ -271,7 +291,6 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 	if (rc == 0)
 		memcpy(op->hash, io->hash, sizeof op->hash);
 	op->has_hash = true;
-	op->is_doubted = io->is_doubted;
 	compare(c, op);
 }
 
@@ -472,7 +491,7 @@ static bool may_begin(const struct volume_core *c)
 
 void copy_step(struct volume_core *c)
 {
-	if (c->copies >= c->config.copies_max)
+	if (doubt_holds_copies(c) || c->copies >= c->config.copies_max)
 		return;
 	copy_for_guest(c);
 	for (unsigned i = 0; i < PEERS_MAX; i++)

@@ -45,6 +45,7 @@ struct op {
 	bool repair;      /* with @scrub: begun because a read failed, not by a pass */
 	bool piecewise;   /* OP_READ: it has failed, and is repeated block by block */
 	bool is_doubted;  /* OP_COPY: our copy is (V45) */
+	bool accepts;     /* with @is_doubted: it may replace other content (V46) */
 	bool adopts;      /* with @repair: the fetched block replaces only what is not verified here */
 	uint8_t asked;    /* with @scrub: for a salvage (V44) */
 	uint8_t compared; /* with @asked: the targets before that */
@@ -158,8 +159,10 @@ struct repair {
 	uint32_t extents; /* for which the sets have room; 0 while nothing was found */
 	uint64_t nodes;
 	bool is_complete;
-	uint64_t held;      /* 1 + the block whose repair waits for writes, so that no more begin; 0: none */
-	uint64_t rewritten; /* 1 + the block that is to be read back; 0: none */
+	uint64_t held;       /* 1 + the block whose repair waits for writes, so that no more begin; 0: none */
+	uint64_t rewritten;  /* 1 + the block that is to be read back; 0: none */
+	node_id_t differing; /* V46: its copy of a doubted sector is not ours; 0: none */
+	bool is_recorded;    /* the store knows that */
 };
 
 struct volume_core {
@@ -416,6 +419,13 @@ bool repair_prefers_peer(const struct volume_core *c, const struct op *op); /* V
 /* ---- core_salvage.c ---- */
 bool salvage_begin(struct volume_core *c, struct op *op);       /* false: there is no need, or no peer left to ask */
 bool salvage_end(struct volume_core *c, struct op *op, int rc); /* false: it has failed */
+
+/* ---- core_doubt.c ---- */
+bool doubt_is_open(const struct volume_core *c, const struct op *op);
+void doubt_fetch(struct volume_core *c, struct op *op);
+bool doubt_fetched(struct volume_core *c, const struct volume_frame *f); /* false: it answers another FETCH */
+bool doubt_end(struct volume_core *c, struct op *op);                    /* false: the block may not be copied yet */
+bool doubt_holds_copies(struct volume_core *c);                          /* and asks the store, while it does */
 
 /* ---- core_clear.c ---- */
 void clear_step(struct volume_core *c);

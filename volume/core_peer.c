@@ -501,7 +501,7 @@ void peer_frame(struct volume_core *c, unsigned slot, const struct volume_frame 
 		p->syncing_at = c->now;
 	else if (f->kind == VOLUME_F_HASHED && p->hello == HELLO_DONE)
 		copy_hashed(c, slot, f);
-	else if (f->kind == VOLUME_F_FETCHED && p->hello == HELLO_DONE)
+	else if (f->kind == VOLUME_F_FETCHED && p->hello == HELLO_DONE && !doubt_fetched(c, f))
 		scrub_fetched(c, f);
 }
 

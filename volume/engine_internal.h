@@ -26,6 +26,7 @@ enum vol_step {
 struct map_job {
 	struct map_job *next;
 	uint32_t extent;
+	bool keeps_doubts;
 	struct volume_ballot stamps[VOLUME_EXTENT_BLOCKS];
 };
 

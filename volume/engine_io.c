@@ -181,12 +181,21 @@ static void io_done(void *ctx, struct volume_io *io, int rc)
 		finish(x);
 }
 
+static void confirm(struct checked_io *x)
+{
+	sums_compute(x->io->data, x->io->length, x->values);
+	x->range.action = x->io->accepts ? SUMS_ACCEPT : SUMS_CONFIRM;
+	block(x);
+}
+
 static void start(struct checked_io *x)
 {
 	struct vol *v = x->v;
 
 	if (x->io->kind == VOLUME_IO_SALVAGE)
 		block(x);
+	else if (x->io->kind == VOLUME_IO_CONFIRM)
+		confirm(x);
 	else if (x->io->kind == VOLUME_IO_CLONE)
 		clone_begin(v, x->io, io_done, x);
 	else

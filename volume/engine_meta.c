@@ -33,7 +33,7 @@ static int write_sums(struct meta_job *m, struct sums *sums)
 	int rc = 0;
 
 	for (const struct map_job *map = m->maps; map && rc == 0; map = map->next)
-		rc = sums_save_extent(sums, map->extent);
+		rc = sums_save_extent(sums, map->extent, map->keeps_doubts);
 	if (rc == 0)
 		rc = sums_sync(sums);
 	return rc < 0 ? err_set(&m->e, rc, "write the checksums: %s", strerror(-rc)) : 0;
@@ -235,6 +235,7 @@ void meta_map(struct vol *v, uint32_t extent, const struct volume_ballot *stamps
 	uint64_t first = (uint64_t)extent * VOLUME_EXTENT_BLOCKS, blocks = volume_blocks(v->room) - first;
 
 	map->extent = extent;
+	map->keeps_doubts = volume_core_keeps_doubts(v->core);
 	memcpy(map->stamps, stamps, (blocks < VOLUME_EXTENT_BLOCKS ? blocks : VOLUME_EXTENT_BLOCKS) * sizeof *stamps);
 	*v->meta.maps_end = map;
 	v->meta.maps_end = &map->next;

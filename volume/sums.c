@@ -25,6 +25,15 @@ static uint64_t page_end(uint64_t sector, uint64_t end)
 
 /* ---- sectors ---- */
 
+static void confirm(struct sums_slot *slot, struct sums_range *range, uint32_t i, bool matches)
+{
+	if (!volume_bit(slot->page.doubted, i))
+		return;
+	range->is_doubted |= !matches;
+	volume_bit_set(slot->page.doubted, i, !matches && range->action == SUMS_CONFIRM);
+	slot->is_dirty = true;
+}
+
 /* False: a mismatch. */
 static bool apply(struct sums *s, struct sums_slot *slot, struct sums_range *range, uint64_t sector)
 {
@@ -34,6 +43,10 @@ static bool apply(struct sums *s, struct sums_slot *slot, struct sums_range *ran
 	bool is_known = !volume_bit(page->unknown, i), is_equal = page->values[i] == value;
 	bool is_doubted = range->action == SUMS_VERIFY && volume_bit(page->doubted, i) && (is_known || !is_equal);
 
+	if (range->action == SUMS_CONFIRM || range->action == SUMS_ACCEPT) {
+		confirm(slot, range, i, is_known && is_equal);
+		return true;
+	}
 	range->is_doubted |= is_doubted;
 	if (range->action == SUMS_MATCH || (range->action == SUMS_VERIFY && is_known))
 		return (is_known && is_equal) || PLANTED(sums_not_verified);
@@ -202,8 +215,8 @@ int sums_sync(struct sums *s)
 	return rc;
 }
 
-/* All in-sync replicas are equal in the extent (V15), so its doubts end. */
-int sums_save_extent(struct sums *s, uint32_t extent)
+/* All in-sync replicas are equal in the extent (V15), so its doubts end, unless this is the only one (V46). */
+int sums_save_extent(struct sums *s, uint32_t extent, bool keeps_doubts)
 {
 	uint64_t end = (extent + 1) * EXTENT_SECTORS;
 	int rc = 0;
@@ -213,7 +226,7 @@ int sums_save_extent(struct sums *s, uint32_t extent)
 
 		if (sums_page_get(s, page_of(at), IF_WRITTEN, &slot) < 0)
 			continue;
-		for (uint64_t sector = at, stop = page_end(at, end); sector < stop; sector += 8) {
+		for (uint64_t sector = at, stop = page_end(at, end); !keeps_doubts && sector < stop; sector += 8) {
 			uint8_t *doubted = &slot->page.doubted[sector % SUMS_PAGE_SECTORS / 8];
 
 			slot->is_dirty |= *doubted != 0;

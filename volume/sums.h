@@ -45,17 +45,19 @@ int sums_open(const struct sums_files *files, const struct sums_options *options
 struct sums *sums_free(struct sums *s);
 
 enum sums_action {
-	SUMS_RECORD, /* the sectors were written */
-	SUMS_FORGET, /* their write failed */
-	SUMS_VERIFY, /* they were read */
-	SUMS_MATCH,  /* the values are from another replica: an unknown checksum is a mismatch */
+	SUMS_RECORD,  /* the sectors were written */
+	SUMS_FORGET,  /* their write failed */
+	SUMS_VERIFY,  /* they were read */
+	SUMS_MATCH,   /* the values are from another replica: an unknown checksum is a mismatch */
+	SUMS_CONFIRM, /* the values are from another replica: a doubt ends where they match (V46) */
+	SUMS_ACCEPT,  /* likewise, but all doubts end */
 };
 
 struct sums_range {
 	enum sums_action action;
 	uint64_t first, n;      /* sectors */
 	const uint32_t *values; /* their checksums; NULL: all sectors are zeroes, whose checksum is 0 */
-	bool is_doubted;        /* result of SUMS_VERIFY */
+	bool is_doubted;        /* result of SUMS_VERIFY; of SUMS_CONFIRM and SUMS_ACCEPT: a doubted sector differs */
 };
 
 /* -EBADMSG: a mismatch. -EAGAIN: repeat the call with @may_block. */
@@ -68,7 +70,7 @@ void sums_get(struct sums *s, uint64_t first, uint64_t n, uint32_t *ret);
 uint64_t sums_next_nonzero(struct sums *s, uint64_t first, uint64_t end);
 
 /* Before an intent is cleared, its extent must be saved and then synced. After a failed sync, all later ones fail. */
-int sums_save_extent(struct sums *s, uint32_t extent) KEDGE_MUST_CHECK;
+int sums_save_extent(struct sums *s, uint32_t extent, bool keeps_doubts) KEDGE_MUST_CHECK;
 int sums_sync(struct sums *s) KEDGE_MUST_CHECK;
 
 /* All I/O has ended: the next opening in this incarnation may trust everything. */

@@ -303,6 +303,16 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 			  "with --accept-data-loss, it overwrites lost sectors with zeroes",
 		.object_kind = "volume",
 	},
+	[ALERT_VOLUME_UNVERIFIED] = {
+		.code = "volume-unverified", .severity = ALERT_WARNING,
+		.cause = "A replica crashed and continued alone. Sectors that changed around the crash differ from "
+			 "those of the replica that joined later, and have replaced them. They are almost always the "
+			 "guest's last writes, but [corruption](guarantees.md#limits-of-p9) looks the same. The alert "
+			 "ends after a day.",
+		.remedy = "check the guest's file systems and recent data; if they are damaged, restore a backup",
+		.resolved = "the warning about unverified sectors has expired",
+		.object_kind = "volume",
+	},
 	[ALERT_STATE_NEARLY_FULL] = {
 		.code = "state-nearly-full", .severity = ALERT_WARNING,
 		.cause = "The cluster state has reached 80% of one of its [limits](limits.md#cluster-state). At the "

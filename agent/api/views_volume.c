@@ -3,6 +3,7 @@
 #include "agent/api/views.h"
 
 #include "agent/api/findings.h"
+#include "store/doubts.h"
 #include "agent/api/methods.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
@@ -114,6 +115,7 @@ static void pack_volume(struct api *api, struct pack *p, const struct store_volu
 {
 	const struct store_findings findings = findings_of(api, v);
 	char problem[REASON_BYTES_MAX], since[32];
+	uint64_t unverified_at = store_volume_unverified_at(api->store, v);
 	struct engine_status s = {0};
 	bool told = node_volume_status(api->node, v, &s);
 	struct store_node room;
@@ -156,6 +158,8 @@ static void pack_volume(struct api *api, struct pack *p, const struct store_volu
 	pack_kv_u64(p, "undecided_blocks", findings.damage.undecided);
 	pack_kv_u64(p, "unreadable_blocks", findings.damage.unreadable);
 	pack_kv_u64(p, "repaired_blocks", findings.repaired);
+	clock_format(unverified_at, since, sizeof since);
+	pack_kv_str(p, "unverified_at", unverified_at ? since : NULL);
 	if (told)
 		pack_scrub(p, &s);
 	spec_show(api, &volume_kind, v->name, p);

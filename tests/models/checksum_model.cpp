@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Explores the checksums of one sector on two replicas (V43 to V45), with rot, power cuts, takeovers and joins.
+// Explores the checksums of one sector on two replicas (V43 to V46), with rot, power cuts, takeovers and joins.
 //
 // usage: checksum_model [SWITCH]     exit: 0 holds, 1 broken, 2 unknown switch. README.md lists the switches.
 #include "explorer.hpp"
@@ -10,7 +10,7 @@ namespace
 // Values of the sector, each its own checksum. Writes count up from FIRST.
 constexpr int ROT = 0, FIRST = 1, LAST = 3;
 
-enum Field { // the first seven: one per replica
+enum Field { // the first eight: one per replica
 	DATA = 0,
 	DURABLE = 2,
 	SUM = 4,
@@ -18,10 +18,12 @@ enum Field { // the first seven: one per replica
 	INTENT = 8,
 	DOUBTED = 10,
 	CRASHED = 12, // with its intent, and not compared since
-	PRIMARY = 14,
+	STORED_DOUBT = 14,
+	PRIMARY = 16,
 	PEER,    // enum Peer
 	WRITTEN, // the newest value
 	FLUSHED, // no older one may be read
+	FINDING, // the store has recorded that a doubted sector was not confirmed
 	FIELDS,
 };
 
@@ -43,10 +45,10 @@ State written(State s, int x, int value)
 	return s;
 }
 
-// The limit of P9: rot that a crash hides is found only by comparison with an in-sync replica that can verify its copy.
+// The limit of P9: rot that a crash hides is found only by comparison with a replica that can verify its copy.
 bool may_hide_rot(const State &s, int x)
 {
-	return x != s[PRIMARY] || (s[PEER] != OUT && !s[CRASHED + 1 - x] && is_good(s, 1 - x));
+	return x != s[PRIMARY] || s[PEER] == OUT || (!s[CRASHED + 1 - x] && is_good(s, 1 - x));
 }
 
 bool hides_rot(const State &s, int x)
@@ -61,8 +63,9 @@ void crash(const State &s, int x, bool loses_power)
 	if (loses_power)
 		t[DATA + x] = s[DURABLE + x];
 	t[SUM + x] = s[STORED_SUM + x];
+	t[DOUBTED + x] = s[STORED_DOUBT + x];
 	if (s[INTENT + x] && !model.has("trustcrashed")) {
-		t[DOUBTED + x] = t[DATA + x] != t[SUM + x];
+		t[DOUBTED + x] = t[DATA + x] != t[SUM + x] || t[DOUBTED + x];
 		t[SUM + x] = t[DATA + x];
 		t[CRASHED + x] = 1;
 	}
@@ -76,7 +79,9 @@ void crash(const State &s, int x, bool loses_power)
 
 void faults(const State &s, int p, int x)
 {
-	if (hides_rot(s, p))
+	if (hides_rot(s, p) && s[PEER] == UNSETTLED)
+		model.step(s, "P removes its peer before settling", {{PEER, OUT}});
+	if (hides_rot(s, p) && s[PEER] != OUT)
 		return;
 	for (int r : {p, x}) {
 		model.step(s, "a sector rots", {{DATA + r, ROT}, {DURABLE + r, ROT}});
@@ -93,6 +98,13 @@ void repairs(const State &s, int p, int x)
 
 	if (s[PEER] != OUT && is_good(s, x) && (adopts || !is_good(s, p))) {
 		model.step(s, "P fetches the sector", written(s, p, s[DATA + x]));
+	} else if (s[PEER] == OUT && s[DOUBTED + p] && is_good(s, p) && !model.has("nofinding")) {
+		if (s[DATA + x] == s[DATA + p] && s[DATA + p] == ROT)
+			return; // two disks do not decay to the same bytes
+		if (s[DATA + x] == s[DATA + p] || s[FINDING])
+			model.step(s, "the doubt ends", {{DOUBTED + p, 0}});
+		else
+			model.step(s, "the store records the difference", {{FINDING, 1}});
 	} else if (is_good(s, p)) {
 		State t = written(s, x, s[DATA + p]);
 
@@ -116,7 +128,10 @@ void guest(const State &s, int p, int x)
 	for (int r : {p, s[PEER] == OUT ? p : x}) {
 		write = written(write, r, write[WRITTEN]);
 		flush[DURABLE + r] = s[DATA + r];
-		flush[INTENT + r] = flush[DOUBTED + r] = 0;
+		flush[INTENT + r] = 0;
+		if (s[PEER] != OUT || model.has("doubtends"))
+			flush[DOUBTED + r] = 0;
+		flush[STORED_DOUBT + r] = flush[DOUBTED + r];
 		if (!model.has("clearfirst"))
 			flush[STORED_SUM + r] = s[SUM + r];
 	}
@@ -128,8 +143,12 @@ void guest(const State &s, int p, int x)
 const char *visit(const State &s)
 {
 	const int p = s[PRIMARY], x = 1 - p;
+	// The limit of P9: a crashed replica that continues alone serves what it has.
+	const bool is_excused = hides_rot(s, p) && (s[FINDING] || (s[PEER] == OUT && s[CRASHED + p]));
 
-	if (s[PEER] != UNSETTLED && is_good(s, p) && s[DATA + p] < s[FLUSHED])
+	if (hides_rot(s, p) && s[PEER] == SETTLED)
+		return s[FINDING] ? nullptr : "rot has replaced the peer's copy without a finding";
+	if (s[PEER] != UNSETTLED && is_good(s, p) && s[DATA + p] < s[FLUSHED] && !is_excused)
 		return "the guest reads rotten or outdated data";
 	for (int r : {p, x})
 		if (!is_good(s, r) && s[DATA + r] != ROT)
@@ -147,7 +166,8 @@ int main(int argc, char **argv)
 	State first = {FIRST, FIRST, FIRST, FIRST, FIRST, FIRST, FIRST, FIRST};
 
 	if (!model.configure(argc, argv,
-			     {"noverify", "trustcrashed", "clearfirst", "blindsalvage", "doubtwins", "peerstays"}))
+			     {"noverify", "trustcrashed", "clearfirst", "blindsalvage", "doubtwins", "peerstays",
+			      "doubtends", "nofinding"}))
 		return 2;
 	first[WRITTEN] = first[FLUSHED] = FIRST;
 	model.step(first, "P starts", first);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The real checksums over a virtual file that power cuts tear, sectors that rot silently, and check C: a mismatch is
- * reported only for a rotten sector. A sector's value serves as its own checksum. */
+ * reported only for a rotten sector, and no doubted sector replaces a joiner's without a finding. A sector's value
+ * serves as its own checksum. */
 #include "tests/volume_sim/vsim.h"
 
 #include <errno.h>
@@ -66,13 +67,15 @@ void vs_sums_start(struct vsim *s, struct vs_node *n)
 	volume_core_has_checksums(n->core, sums_status(n->sums->open).has_stale);
 }
 
-/* Rot around a crash is outside this simulation; the repair model and the tests of real engines cover V45. */
+/* Only writes cause doubts here. The checksum model and the tests of real engines cover rot around a crash. */
 void vs_sums_crash(struct vs_node *n)
 {
 	if (!n->sums)
 		return;
 	n->sums->open = sums_free(n->sums->open);
 	memset(n->disk.rotten, 0, sizeof n->disk.rotten);
+	memset(n->sums->doubted, 0, sizeof n->sums->doubted);
+	n->sums->has_finding = false;
 }
 
 void vs_sums_power(struct vsim *s, struct vs_node *n)
@@ -83,11 +86,38 @@ void vs_sums_power(struct vsim *s, struct vs_node *n)
 	}
 }
 
-void vs_sums_save(struct vsim *s, struct vs_node *n, uint32_t extent)
+static bool is_alone(const struct vs_node *n)
+{
+	struct volume_core_status st;
+
+	volume_core_status(n->core, &st);
+	for (size_t i = 0; i < st.n_peers; i++)
+		if (st.peers[i].in_sync)
+			return false;
+	return st.role != VOLUME_IDLE;
+}
+
+/* V46. Doubts are tracked only while no in-sync peer could have settled them. */
+void vs_sums_sent(struct vsim *s, struct vs_node *n, unsigned to, const struct volume_frame *f)
+{
+	if (!n->sums || n->sums->has_finding || !memchr(n->sums->doubted, true, HOT))
+		return;
+	if (!is_alone(n))
+		memset(n->sums->doubted, 0, sizeof n->sums->doubted);
+	for (uint64_t i = 0; f->kind == VOLUME_F_COPY && !f->same && i < f->length / SECTOR; i++) {
+		int hot = vs_disk_hot(f->offset / SECTOR + i);
+
+		if (hot >= 0 && n->sums->doubted[hot])
+			vs_violate(s, "C", "%u sends a doubted sector at %llu to %u without a finding", n->id,
+				   (unsigned long long)f->offset, to);
+	}
+}
+
+void vs_sums_save(struct vsim *s, struct vs_node *n, const struct vs_pending *map)
 {
 	if (!n->sums)
 		return;
-	CHECK(sums_save_extent(n->sums->open, extent) == 0 && sums_sync(n->sums->open) == 0);
+	CHECK(sums_save_extent(n->sums->open, map->extent, map->keeps_doubts) == 0 && sums_sync(n->sums->open) == 0);
 	if (vs_chance(s, 100)) {
 		(void)sums_next_unknown(n->sums->open, 0, SIZE / SECTOR);
 		sums_tidy(n->sums->open);
@@ -140,6 +170,42 @@ static int salvage(const struct vs_node *n, const struct volume_io *io)
 	return rc;
 }
 
+/* A save that began while a peer was in sync may still end doubts. */
+static bool is_saving(const struct vs_node *n)
+{
+	for (unsigned i = 0; i < IOS_MAX; i++)
+		if (n->ios[i].used && n->ios[i].kind == W_MAP)
+			return true;
+	return false;
+}
+
+static void track_doubts(struct vs_node *n, const struct sums_range *range)
+{
+	bool has_new = range->action == SUMS_VERIFY && range->is_doubted && is_alone(n) && !is_saving(n);
+
+	for (uint64_t i = 0; i < range->n && (has_new || range->action != SUMS_VERIFY); i++) {
+		int hot = vs_disk_hot(range->first + i);
+
+		if (hot >= 0 && has_new)
+			n->sums->doubted[hot] |= is_doubted(n, range->first + i);
+		else if (hot >= 0 && range->values[i] == n->disk.cached[hot]) /* written, or confirmed */
+			n->sums->doubted[hot] = false;
+	}
+}
+
+static int confirm(struct vs_node *n, struct volume_io *io)
+{
+	struct sums_range range = {.action = io->accepts ? SUMS_ACCEPT : SUMS_CONFIRM,
+				   .first = io->offset / SECTOR,
+				   .n = io->length / SECTOR,
+				   .values = io->data};
+	int rc = sums_apply(n->sums->open, &range, true);
+
+	io->is_doubted = range.is_doubted;
+	track_doubts(n, &range);
+	return rc;
+}
+
 int vs_sums_io(struct vsim *s, struct vs_node *n, struct volume_io *io, int rc)
 {
 	bool reads = io->kind == VOLUME_IO_READ || io->kind == VOLUME_IO_HASH;
@@ -148,6 +214,8 @@ int vs_sums_io(struct vsim *s, struct vs_node *n, struct volume_io *io, int rc)
 
 	if (io->kind == VOLUME_IO_SALVAGE)
 		return salvage(n, io);
+	if (io->kind == VOLUME_IO_CONFIRM)
+		return confirm(n, io);
 	if (!n->sums || io->kind == VOLUME_IO_SYNC || (reads && rc < 0))
 		return rc;
 	for (uint64_t i = 0; i < range.n; i++) {
@@ -163,5 +231,6 @@ int vs_sums_io(struct vsim *s, struct vs_node *n, struct volume_io *io, int rc)
 	if (rc == -EBADMSG && vs_disk_can_read(n, io->offset, io->length))
 		vs_violate(s, "C", "node %u reports a false mismatch at %llu", n->id, (unsigned long long)io->offset);
 	io->is_doubted = range.is_doubted;
+	track_doubts(n, &range);
 	return rc;
 }

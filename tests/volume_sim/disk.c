@@ -153,7 +153,7 @@ static void done_event(struct vsim *s, struct vs_event *e)
 		volume_core_intents_written(n->core, rc);
 		break;
 	case W_MAP:
-		vs_sums_save(s, n, was.extent);
+		vs_sums_save(s, n, &was);
 		volume_core_map_written(n->core, was.extent, rc);
 		break;
 	}

@@ -75,6 +75,8 @@ static const char *const bugs[] = {
 	"sums_not_synced",
 	"sums_trusted_after_crash",
 	"sums_salvage_unchecked",
+	"sums_doubts_forgotten",
+	"sums_doubts_unrecorded",
 };
 
 static void end(struct vsim *s)

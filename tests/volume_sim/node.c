@@ -46,6 +46,7 @@ static void fx_map_write(void *ctx, uint32_t extent, const struct volume_ballot 
 	struct vs_pending *p = vs_disk_pending(sim_of(ctx), n, W_MAP);
 
 	p->extent = extent;
+	p->keeps_doubts = volume_core_keeps_doubts(((struct vs_node *)ctx)->core);
 	for (unsigned i = 0; i < VOLUME_EXTENT_BLOCKS; i++)
 		if (extent * VOLUME_EXTENT_BLOCKS + i < BLOCKS)
 			p->stamps[i] = stamps[i];
@@ -185,6 +186,7 @@ static void transmit(void *ctx, node_id_t to, const struct volume_frame *f)
 
 static void fx_send(void *ctx, node_id_t to, const struct volume_frame *f)
 {
+	vs_sums_sent(sim_of(ctx), ctx, to, f);
 	if (!sim_of(ctx)->quiet_handshake || !is_handshake_ping(ctx, to, f))
 		transmit(ctx, to, f);
 }
@@ -335,7 +337,7 @@ static void fx_found(void *ctx, const struct volume_finding *f)
 {
 	if (sim_of(ctx)->decays && (f->unreadable || f->verdict == VOLUME_LOST))
 		vs_decay_found(sim_of(ctx), ctx, f);
-	else
+	else if (f->verdict != VOLUME_UNCONFIRMED)
 		vs_violate(sim_of(ctx), "D", "a scrub by %u finds the block at %llu wrong at %u", id_of(ctx),
 			   (unsigned long long)f->offset, f->node);
 }

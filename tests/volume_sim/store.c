@@ -144,7 +144,9 @@ static int apply(struct vsim *s, unsigned from, const struct volume_change *c)
 		store_committed(s, "ADD");
 	} else {
 		next_epoch(s);
-		store_committed(s, "BUMP");
+		if (c->node)
+			s->nodes[from].sums->has_finding = true;
+		store_committed(s, c->node ? "BUMP, with a finding" : "BUMP");
 	}
 	return 0;
 }

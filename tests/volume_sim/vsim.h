@@ -54,6 +54,8 @@ struct vs_disk {
 
 struct vs_sums {
 	struct sums *open;
+	bool doubted[HOT]; /* as reads have shown since the start, and nothing has settled since */
+	bool has_finding;  /* the store has recorded one since the start */
 	uint8_t cached[SUMS_PAGES][VOLUME_PAGE_BYTES], durable[SUMS_PAGES][VOLUME_PAGE_BYTES];
 };
 
@@ -73,6 +75,7 @@ struct vs_pending {
 	uint64_t seq;
 	uint8_t intents[8 * ((EXTENTS + 63) / 64)];
 	uint32_t extent;
+	bool keeps_doubts;
 	struct volume_ballot stamps[VOLUME_EXTENT_BLOCKS];
 	uint64_t upto; /* SYNC: covers writes with a number up to this */
 };
@@ -271,7 +274,8 @@ struct vs_pending *vs_disk_pending(struct vsim *s, struct vs_node *n, enum vs_wr
 void vs_sums_start(struct vsim *s, struct vs_node *n);
 void vs_sums_crash(struct vs_node *n);
 void vs_sums_power(struct vsim *s, struct vs_node *n);
-void vs_sums_save(struct vsim *s, struct vs_node *n, uint32_t extent);
+void vs_sums_save(struct vsim *s, struct vs_node *n, const struct vs_pending *map);
+void vs_sums_sent(struct vsim *s, struct vs_node *n, unsigned to, const struct volume_frame *f);
 bool vs_sums_rot(struct vs_node *n, unsigned hot);                               /* false: the sector has no checksum */
 int vs_sums_io(struct vsim *s, struct vs_node *n, struct volume_io *io, int rc); /* the disk has completed @io */
 uint32_t vs_disk_read(const struct vs_node *n, uint64_t sector);

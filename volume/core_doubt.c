@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * V46: a primary that has continued alone after a crash compares its doubted sectors with those of a joiner. It
+ * overwrites one that differs only after the store has recorded that. */
+#include "volume/core_internal.h"
+
+#include <string.h>
+
+static bool is_alone(const struct volume_core *c)
+{
+	return c->row.primary == c->config.self && !core_in_sync(c);
+}
+
+bool volume_core_keeps_doubts(const struct volume_core *c)
+{
+	return is_alone(c) && !PLANTED(sums_doubts_forgotten);
+}
+
+/* A peer that cannot salvage has no checksums, and so no verified sector. */
+bool doubt_is_open(const struct volume_core *c, const struct op *op)
+{
+	return op->is_doubted && is_alone(c) && c->peers[c->joiner].salvages;
+}
+
+void doubt_fetch(struct volume_core *c, struct op *op)
+{
+	struct volume_frame f = {
+		.kind = VOLUME_F_FETCH, .seq = op->seq, .offset = op->offset, .length = op->length, .salvages = true};
+
+	op->step = OP_FETCH;
+	peer_send(c, c->joiner, &f);
+}
+
+/* The only other member is new, so there is nothing to compare with. */
+static bool is_first_copy(const struct volume_core *c)
+{
+	return c->row.n_members == 2 && c->peers[c->joiner].active.epoch == 0;
+}
+
+bool doubt_fetched(struct volume_core *c, const struct volume_frame *f)
+{
+	struct op *op = c->ops;
+
+	while (op && !(op->kind == OP_COPY && !op->scrub && op->step == OP_FETCH && op->seq == f->seq))
+		op = op->next;
+	if (!op || f->length != op->length || !f->data)
+		return false;
+	memcpy(op->buffer, f->data, data_bytes(c, op->length));
+	op->accepts = c->repair.is_recorded || is_first_copy(c) || PLANTED(sums_doubts_unrecorded);
+	copy_io(c, op, VOLUME_IO_CONFIRM);
+	return true;
+}
+
+bool doubt_end(struct volume_core *c, struct op *op)
+{
+	struct volume_finding f = {.verdict = VOLUME_UNCONFIRMED,
+				   .node = c->peers[c->joiner].node,
+				   .offset = op->offset,
+				   .length = op->length};
+
+	if (op->io.is_doubted && !op->accepts) {
+		c->repair.differing = f.node;
+		return false;
+	}
+	if (op->io.is_doubted && c->repair.is_recorded)
+		c->fx.found(c->fx.ctx, &f);
+	op->is_doubted = false;
+	return true;
+}
+
+bool doubt_holds_copies(struct volume_core *c)
+{
+	if (!c->repair.differing || c->repair.is_recorded || !is_alone(c))
+		return false;
+	(void)core_ask(c, VOLUME_BUMP, c->repair.differing, 0);
+	return true;
+}
