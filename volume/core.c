@@ -389,10 +389,10 @@ void core_step(struct volume_core *c)
 
 void volume_core_tick(struct volume_core *c, usec_t now)
 {
-	bool was_late = now > c->now + TICK_LATE;
+	usec_t stall = now > c->now + TICK_LATE ? now - c->now - TICK_LATE / 2 : 0;
 
 	c->now = now;
-	peers_tick(c, was_late);
+	peers_tick(c, stall);
 	core_step(c);
 }
 

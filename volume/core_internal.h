@@ -365,7 +365,7 @@ void peers_row(struct volume_core *c);
 void peers_step(struct volume_core *c);
 void peers_forget(struct volume_core *c);
 void peers_reballot(struct volume_core *c);
-void peers_tick(struct volume_core *c, bool was_late);
+void peers_tick(struct volume_core *c, usec_t stall);
 int peer_slot(const struct volume_core *c, node_id_t node);
 bool peer_connected(const struct peer *p);
 void peer_frame(struct volume_core *c, unsigned slot, const struct volume_frame *f);

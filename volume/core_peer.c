@@ -566,15 +566,17 @@ void peers_step(struct volume_core *c)
 	join_step(c);
 }
 
-void peers_tick(struct volume_core *c, bool was_late)
+void peers_tick(struct volume_core *c, usec_t stall)
 {
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		struct peer *p = &c->peers[i];
 		struct volume_frame f = {.kind = VOLUME_F_PING};
 
+		if (p->hello == HELLO_SENT && p->away_since) /* its answer may be waiting for us */
+			p->away_since += stall;
 		if (!p->node || !p->linked || p->hello == HELLO_NONE || !core_acting(c))
 			continue;
-		if (was_late)
+		if (stall)
 			p->heard_at = c->now;
 		if (c->now - p->heard_at > REPLICA_LOST) {
 			peer_lost(c, i);
