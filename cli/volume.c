@@ -9,10 +9,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#define LOOK_EVERY (200 * USEC_PER_MS)
-#define SERVED_MAX "5s"
-#define BEGIN_MAX  (10 * USEC_PER_SEC) /* until the primary's engine has begun */
-#define ASK_AGAIN  (5 * USEC_PER_SEC)  /* a pass is known after some 2 s: its node and its engine tell each second */
+#define LOOK_EVERY  (200 * USEC_PER_MS)
+#define SERVED_MAX  "5s"
+#define REPORT_WAIT (5 * USEC_PER_SEC)
+#define BEGIN_MAX   (10 * USEC_PER_SEC) /* until the primary's engine has begun */
+#define ASK_AGAIN   (5 * USEC_PER_SEC)  /* a pass is known after some 2 s: its node and its engine tell each second */
 
 static void describe_replica(const struct msgpack_object *r, struct buf *ret)
 {
@@ -214,7 +215,7 @@ struct scrub {
 	uint64_t unrepaired;
 };
 
-static int look(const struct args *args, const char *method, struct scrub *ret, struct err *e)
+static int look_once(const struct args *args, const char *method, struct scrub *ret, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	const struct msgpack_object *volume, *scrub;
@@ -243,6 +244,20 @@ static int look(const struct args *args, const char *method, struct scrub *ret, 
 				      .at = number_of(scrub, "at_bytes"),
 				      .size = number_of(volume, "size")};
 	rpc_free(&answer);
+	return rc;
+}
+
+/* A new leader has no report from the primary yet. */
+static int look(const struct args *args, const char *method, struct scrub *ret, struct err *e)
+{
+	usec_t end = clock_boottime() + REPORT_WAIT;
+	int rc = look_once(args, method, ret, e);
+
+	while (rc == PROTO_E_CONFLICT && clock_boottime() < end) {
+		pause_for(LOOK_EVERY);
+		*e = (struct err){0};
+		rc = look_once(args, "volume.show", ret, e);
+	}
 	return rc;
 }
 

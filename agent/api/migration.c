@@ -2,6 +2,7 @@
  * The methods and the view of live migrations. */
 #include "agent/api/migration.h"
 
+#include "agent/api/controller.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -98,6 +99,8 @@ int method_vm_move(struct api *api, const struct msgpack_object *params, struct 
 	if (unpack_key(params, "to") && wish.to == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", to);
 	target = plan(api, vm, wish, reason);
+	if (target == 0 && !controller_is_informed(api))
+		return err_set(e, PROTO_E_NO_LEADER, "the leader has just changed; repeat the request");
 	if (target == 0)
 		return err_set(e, PROTO_E_CONFLICT, "cannot move VM '%s': %s", vm->spec.name, reason);
 	begin(vm, (struct command_migration_begin){.target = target, .time_limit = seconds * USEC_PER_SEC}, c);
