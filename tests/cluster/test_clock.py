@@ -66,7 +66,7 @@ class Alone(Clocks):
         lasting = c.token(1)
         self.set_clock(1, 2)
         self.wait_ahead(2)
-        short = c.token(1, "--expires", "1s")
+        short = c.wait_for(lambda: c.token(1, "--expires", "1s"), 20, "a token is issued before it expires")
         c.holds_for(lambda: c.token(1), 1.2, "the token's second passes")
         self.set_clock(1, 0)
         self.wait_ahead(0)

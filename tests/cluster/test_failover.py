@@ -66,7 +66,7 @@ class Failover(harness.ClusterCase):
 
     def test_node_without_vms_dies_unnoticed(self):
         owner = self.create("calm")
-        leader = self.c.leader()
+        leader = self.c.wait_for(self.c.leader, 30, "there is a leader")
         victim = next(n.number for n in self.c.nodes if n.number not in (owner, leader))
         before, count = self.c.snapshot("calm", owner)
         since = time.monotonic()
@@ -78,7 +78,7 @@ class Failover(harness.ClusterCase):
 
     def test_leader_dies_and_the_guests_of_others_go_on(self):
         vm, owner = self.on_a_node(lambda i: i != self.c.leader())
-        leader = self.c.leader()
+        leader = self.c.wait_for(self.c.leader, 30, "there is a leader")
         before, count = self.c.snapshot(vm, owner)
         since = time.monotonic()
         self.c.kill_node(leader)

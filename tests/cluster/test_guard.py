@@ -15,7 +15,7 @@ TAKEOVER_S = 15
 PROGRAMS = ("kedged", "kedge-guard", "kedge-vol")
 
 
-class Guard(harness.ClusterCase):
+class Case(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         """The nodes are on tmpfs: kedged must restart within a lease, which a busy disk's fsync can outlast."""
@@ -79,6 +79,12 @@ class Guard(harness.ClusterCase):
         self.assertEqual(self.c.wait_for(lambda: self.c.runs_on(self.vm), 10, "the other one counts"), to)
         self.assertEqual(self.c.snapshot(self.vm, to)[0], before)
 
+
+class Brief(Case):
+    """These faults take half of a lease, and a stall caused by other tests could take the rest."""
+
+    step_lane = "alone"
+
     def test_agent_killed_and_back_within_the_lease(self):
         before, count = self.c.snapshot(self.vm, self.owner)
         self.c.kill(self.owner)
@@ -86,6 +92,16 @@ class Guard(harness.ClusterCase):
         self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 4 * LEASE_S, "one QEMU")
         self.assert_unnoticed(before, count, 4 * LEASE_S)
 
+    def test_agent_hangs_shortly(self):
+        before, count = self.c.snapshot(self.vm, self.owner)
+        pid = self.c.stop(self.owner)
+        time.sleep(1.0)  # well within the lease
+        harness.processes.send(pid, signal.SIGCONT)  # cont() would search /proc first
+        self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 2 * LEASE_S, "one QEMU")
+        self.assert_unnoticed(before, count, 2 * LEASE_S)
+
+
+class Guard(Case):
     def test_agent_killed_again_and_again(self):
         before, count = self.c.snapshot(self.vm, self.owner)
         for _ in range(5):
@@ -108,14 +124,6 @@ class Guard(harness.ClusterCase):
         to = self.taken_over()
         self.c.cont(self.owner)
         self.ended_here(to)
-
-    def test_agent_hangs_shortly(self):
-        before, count = self.c.snapshot(self.vm, self.owner)
-        pid = self.c.stop(self.owner)
-        time.sleep(1.0)  # well within the lease
-        harness.processes.send(pid, signal.SIGCONT)  # cont() would search /proc first
-        self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 2 * LEASE_S, "one QEMU")
-        self.assert_unnoticed(before, count, 2 * LEASE_S)
 
     def test_state_is_damaged_under_a_guest(self):
         """It is made anew from the log; nothing is ended because its row is not there yet."""

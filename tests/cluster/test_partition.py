@@ -10,7 +10,7 @@ FREEZE_S = 2.1 + 0.3
 TAKEOVER_S = 15
 
 
-class Partition(harness.ClusterCase):
+class Case(harness.ClusterCase):
     namespaces = True
 
     def setUp(self):
@@ -87,11 +87,19 @@ class Partition(harness.ClusterCase):
         self.assertEqual(self.c.snapshot(self.vm, self.owner)[0], self.before)
         self.assertLess(self.c.witness.stopped_for(self.vm, "n%d" % self.owner, self.since), frozen_s)
 
+
+class Brief(Case):
+    """This fault takes half of a lease, and a stall caused by other tests could take the rest."""
+
+    step_lane = "alone"
+
     def test_short_partition_is_not_noticed(self):
         self.interrupt(self.owner, 1)  # well within the lease
         self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 1 + 2 * FREEZE_S, "one QEMU")
         self.assert_undisturbed(0.3)
 
+
+class Partition(Case):
     def test_taken_over_while_cut_off(self):
         self.partition(self.owner)
         to = self.c.wait_for(lambda: self.c.runs_on(self.vm, but=(self.owner,)), TAKEOVER_S, "it runs elsewhere")
@@ -146,7 +154,8 @@ class Partition(harness.ClusterCase):
         self.assertIsNone(self.c.vm(1, "minor"))
 
     def test_cut_off_bystander_changes_nothing_for_the_guest(self):
-        bystander = next(i for i in self.others if i != self.c.leader())
+        leader = self.c.wait_for(self.c.leader, 30, "there is a leader")
+        bystander = next(i for i in self.others if i != leader)
         self.partition(bystander)
         self.c.holds_for(lambda: len(self.c.qemus(self.vm)) == 1, 5, "one QEMU")
         self.heal()
@@ -155,6 +164,7 @@ class Partition(harness.ClusterCase):
 
 
 class Losses(harness.ClusterCase):
+    step_lane = "alone"  # it allows no election
     namespaces = True
 
     def test_large_packets_are_lost(self):

@@ -137,7 +137,7 @@ class Interruptions(Site):
         """The record of a drain outlasts it by 5 s. Until then, a new leader takes the node's crash for a shutdown."""
         def have_ended():
             texts = [e["text"] for e in self.c.events() if e["kind"] == "alert"]
-            return sum(text.endswith("is drained and accepts no VMs") for text in texts) == texts.count("drain ended")
+            return sum("is drained and accepts no VMs" in text for text in texts) == texts.count("drain ended")
 
         self.c.wait_for(have_ended, 60, "no drain is on record")
 

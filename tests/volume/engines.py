@@ -280,7 +280,7 @@ class Engines:
         """The primary has compared itself with all others, and none lacks anything: what is on the disks is the same.
         The store alone does not tell, since members stay in sync there across a restart or a cold start."""
         status = json.loads(self.vol("--status", self.dir(int(self.row(name)["primary"]))).stdout)
-        peers = next(v for v in status["volumes"] if v["name"] == name).get("peers", [])
+        peers = next((v for v in status["volumes"] if v["name"] == name), {}).get("peers", [])
         return len(peers) == self.n - 1 and all(p["in_sync"] and p["known"] and not p["needs_bytes"] for p in peers)
 
     def wait_settled(self, name):
@@ -302,6 +302,8 @@ class Engines:
         return self.run(BUILD + "/kedge-vol", *argv, check=check)
 
     def propose(self, *words, check=True):
+        if check and words[0] == "takeover":  # a stall may have removed it
+            wait_for(lambda: int(words[2]) in self.in_sync(words[1]), 1, "the new primary is in sync")
         return self.vol("--propose", self.file, *words, check=check)
 
     def create(self, name, size, *nodes):

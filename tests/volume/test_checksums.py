@@ -92,6 +92,7 @@ class Case(unittest.TestCase):
         return tuple(json.loads(output)[count] for count in ("wrong", "undecided", "lost"))
 
     def fail_over(self):
+        self.settle()
         old = self.primary()
         self.e.kill(old)
         self.e.propose("takeover", "disk", str(3 - old))

@@ -49,11 +49,12 @@ class Durable(unittest.TestCase):
         """What both synced and wrote during @act, all intents being set. Again where the machine took so long that extents
         were let go meanwhile, which is no steady state."""
         for _ in range(5):
-            began = time.monotonic()
+            self.e.wait_settled("disk")
+            began, epoch = time.monotonic(), self.e.row("disk")["epoch"]
             set_intents(c, SIZE)
             with Witness(self.e, 1) as primary, Witness(self.e, 2) as replica:
                 act()
-            if time.monotonic() - began < LET_GO_S:
+            if time.monotonic() - began < LET_GO_S and self.e.row("disk")["epoch"] == epoch:
                 return primary, replica
         return self.skipTest("too slow a machine to stay in a steady state")
 

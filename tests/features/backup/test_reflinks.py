@@ -50,6 +50,9 @@ class Reflinks(test_snapshots.Snapshots):
         return bytes(after)
 
     def snapshot(self, vm: str, name: str, is_reflink: bool = True) -> None:
+        if is_reflink:  # a stall may have removed a replica
+            wanted = disks.volume(self.c, None, vm + ".root")["replicas_wanted"]
+            self.until(lambda: len(disks.in_sync(self.c, None, vm + ".root")) >= wanted, "the replicas are in sync")
         self.run_kedge("snapshot", "create", vm, name)
         self.assertEqual({row["snapshot"]: row["reflink"] for row in self.snapshots(vm)}[name], is_reflink)
 

@@ -70,7 +70,8 @@ class Builds(harness.ClusterCase):
         c.wait_for(lambda: c.has_room() and cls.admin.is_up(), 60, "the node is ready")
 
     def serve(self, respond):
-        return self.enterContext(stand_in.Server(respond, self.c.ca, self.c.root + "/registry/key.pem"))
+        """It outlives the case: a later server on its port would get the cached results."""
+        return self.enterClassContext(stand_in.Server(respond, self.c.ca, self.c.root + "/registry/key.pem"))
 
     @staticmethod
     def login(server):

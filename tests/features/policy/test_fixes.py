@@ -70,7 +70,7 @@ class Fixes(test_policies.Case):
         self.assertRegex(done.stderr, "(?s)policy 'rule' denies.*source 'git' defines it")
         c.command(1, "policy", "rm", "rule")
         self.until(lambda: "policy-fix-blocked" not in str(c.status()["alerts"]), "the alert clears")
-        self.assertIn("filled", self.text("denied"))
+        self.until(lambda: "filled" in self.text("denied"), "it is fixed")
         c.command(1, "source", "rm", "git")
 
     def test_auto_fix_puts_no_copy_into_production(self):

@@ -27,7 +27,7 @@ class Selftest(unittest.TestCase):
 
     def test_faults_are_found(self):
         c = self.c = self.enterContext(test_slow_syncs.SlowCluster(2, namespaces=True, name="selftest"))
-        c.wait_for(c.has_room, 60, "the nodes are ready")
+        c.wait_for(lambda: c.has_room() and all(n["accel"] for n in c.status()["nodes"]), 60, "the nodes are ready")
         results = self.results()
         for node in c.status()["nodes"]:
             self.assertEqual({results[node["name"], check] for check in (*STEPS, "mtu", "speed")}, {"ok"})

@@ -24,7 +24,7 @@ class Faults(test_sleep.Case):
         self.sleep(self.spare)
         c.deaf.add(self.number)
         self.assertIn("did not wake", self.refusal("node", "wake", self.spare, "--deadline", "2s"))
-        self.assertEqual(sorted(c.alerts()), ["node-down", "node-wake-failed"])
+        c.wait_for(lambda: sorted(c.alerts()) == ["node-down", "node-wake-failed"], 30, "there are only these alerts")
         c.power_on(self.number)
         self.wait_well()
         self.assertFalse(c.kedge(1, "node", "wake", self.spare)["wake_tested"])
@@ -33,7 +33,7 @@ class Faults(test_sleep.Case):
         c = self.c
         c.ignores.add(self.number)
         self.assertIn("has not powered off", self.refusal("node", "sleep", self.spare, "--force", "--deadline", "10s"))
-        self.assertEqual(c.alerts(), ["node-sleep-failed"])
+        c.wait_for(lambda: c.alerts() == ["node-sleep-failed"], 30, "there is only this alert")
         c.ignores.clear()
         c.cut(self.number)
         self.wait_well()
@@ -44,7 +44,7 @@ class Faults(test_sleep.Case):
     def test_the_stand_in_of_a_voter_gets_its_vote(self):
         c = self.c
         self.sleep(self.spare)
-        c.cut(c.leader())
+        c.cut(c.wait_for(c.leader, 30, "there is a leader"))
         c.wait_for(lambda: self.spare in c.named(role="voter", state="up"), 120, "it votes", poll=1)
 
 
@@ -241,7 +241,7 @@ class Guest(harness.ClusterCase):
         c.command(1, "node", "sleep", f"n{spare}", "--force", timeout=300)
         node = c.wait_for(lambda: c.runs_on("web"), 60, "it runs elsewhere")
         self.assertEqual((c.console("web", node)[-1].boot, c.off), (boot, {spare}))
-        self.assertTrue(disks.is_whole(c, 1, "web.root"))
+        c.wait_for(lambda: disks.is_whole(c, 1, "web.root"), 30, "its disk is in sync")
 
 
 if __name__ == "__main__":
