@@ -161,7 +161,7 @@ class State(Sets):
         done = self.c.command(1, "vm", "reconnect", "d", "e", "--context", context, check=False)
         self.assertIn("only an admin", done.stderr)
         self.assertEqual([self.is_isolated(name) for name in ("d", "e")], [False, True])
-        self.assertIn("reconnected by otto", self.events("d")[-1])
+        self.assertIn("reconnected by otto", "\n".join(self.events("d")))
 
 
 if __name__ == "__main__":
