@@ -46,7 +46,7 @@ static usec_t wall_cb(void *ctx)
 static void send_cb(void *ctx, node_id_t to, const void *p, size_t n)
 {
 	struct agent *agent = ctx;
-	int rc = net_peer_send(agent->net, to, p, n);
+	int rc = to == agent->config.id ? volumes_frame(agent->volumes, p, n) : net_peer_send(agent->net, to, p, n);
 
 	(void)rc; /* may be lost: whoever needs an answer asks again */
 }

@@ -98,7 +98,13 @@ struct leader_volume {
 	usec_t drop_since;  /* since when that is so without a break */
 	usec_t next_change; /* of its members, not before */
 	usec_t changed_at;
-	unsigned changes; /* of its members, in a row */
+	unsigned changes;             /* of its members, in a row */
+	struct {                      /* while it has more members than it needs */
+		node_set_t new_nodes; /* that had never been in sync */
+		node_id_t primary;    /* which must count */
+		uint64_t passes;      /* so many scrubs */
+		usec_t ask_at;
+	} scrub;
 };
 
 /* Where in what a node told of its volumes, or VMs, each of them stands, in the order of their names. */
@@ -266,7 +272,7 @@ uint64_t node_started_gen(const struct node *n, const char *vm);
 /* Saves what is not durable yet, without what cannot matter any more. */
 void node_started_step(struct node *n);
 
-/* node_volume.c, node_volume_doubt.c */
+/* node_volume.c, node_volume_doubt.c node_volume_drop.c */
 /* Reads what was changed. @is_first: nothing is known yet. @vms_are_new: their list is another one. */
 void node_volumes_refresh(struct node *n, bool is_first, bool vms_are_new);
 void node_volumes_gained(struct node *n);
@@ -282,6 +288,8 @@ void node_doubt_replicas(const struct node *n, const struct store_volume *v, str
 void node_abandon_broken(const struct node *n, struct leader_volume *m, usec_t now, struct scheduler_disk *d);
 /* Choose the nodes on which the disks of each VM belong; @view needs its VMs only if they have rules. */
 void node_disks_gather(struct node *n, const struct scheduler_view *view);
+/* In every step. False: @m->drop must wait for a scrub, which this requests. */
+bool node_drop_is_verified(struct node *n, const struct store_volume *v, struct leader_volume *m, usec_t now);
 void node_disks_of(const struct node *n, const struct store_vm *row, struct scheduler_vm *ret);
 /* [loop] Which disk keeps @row from starting on its node, and why; "": none. */
 void node_explain_disks(const struct node *n, const struct store_vm *row, char ret[REASON_BYTES_MAX]);

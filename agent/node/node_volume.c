@@ -552,15 +552,15 @@ static void back_off(struct leader_volume *m, usec_t now)
 	}
 }
 
-static bool is_lasting(const struct node *n, struct leader_volume *m, enum scheduler_replicas what, node_id_t node,
-		       usec_t now)
+static bool is_due(struct node *n, size_t i, enum scheduler_replicas what, node_id_t node, usec_t now)
 {
+	struct leader_volume *m = memory_of(n, &n->volumes[i]);
 	node_id_t drop = what == SCHEDULER_DROP ? node : 0;
 
-	if (m->drop != drop)
-		m->drop_since = now;
+	m->drop_since = m->drop == drop ? m->drop_since : now;
 	m->drop = drop;
-	return what == SCHEDULER_ADD || (drop && now - m->drop_since >= DROP_AFTER(n->config.timing));
+	return node_drop_is_verified(n, &n->volumes[i], m, now) &&
+	       (what == SCHEDULER_ADD || (drop && now - m->drop_since >= DROP_AFTER(n->config.timing)));
 }
 
 static bool place_replicas(struct node *n, const struct scheduler_view *view, size_t i)
@@ -575,7 +575,7 @@ static bool place_replicas(struct node *n, const struct scheduler_view *view, si
 	if (n->volumes[i].deleting)
 		return false;
 	what = scheduler_replicas(view, &n->disk_views[i], &node);
-	if (!is_lasting(n, m, what, node, view->now) || view->now < m->next_change)
+	if (!is_due(n, i, what, node, view->now) || view->now < m->next_change)
 		return false;
 	back_off(m, view->now);
 	if (what == SCHEDULER_DROP) {
