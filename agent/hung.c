@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Notices that the node's disk hangs or is dead. An idle agent writes nothing, so it would go on as if all were well
- * while its guests wait. The probe writes nothing either: it must not wear an SD card. */
+ * while its guests wait. The probe writes its file only once: it must not wear an SD card. */
 #include "agent/agent.h"
 
 #include <dirent.h>
@@ -28,12 +28,26 @@ static int read_block(int directory, const char *path, off_t index)
 	return error;
 }
 
+/* A disk without replicas needs something to read. An ext4 that has aborted shows it only when a file is opened for
+ * writing. Returns 0 or an errno. */
+static int try_own_file(const char *path)
+{
+	_Alignas(BLOCK_BYTES) uint8_t block[BLOCK_BYTES] = {1};
+	int fd = open(path, O_RDWR | O_CREAT | O_DIRECT | O_NOFOLLOW | O_CLOEXEC, 0600), error = 0;
+
+	if (fd < 0)
+		return errno;
+	if (pread(fd, block, sizeof block, 0) != sizeof block && pwrite(fd, block, sizeof block, 0) < 0)
+		error = errno;
+	(void)close(fd);
+	return error;
+}
+
 /* One readable block of any replica shows that the disk has only bad sectors. */
-static bool is_unreadable(const char *volumes)
+static bool is_unreadable(const char *volumes, unsigned failures)
 {
 	DIR *directory = opendir(volumes);
 	const struct dirent *entry;
-	unsigned failures = 0;
 	int error = ENOENT;
 
 	if (!directory)
@@ -57,7 +71,7 @@ static void probe_cb(uv_work_t *work)
 	struct agent *agent = work->data;
 	struct hung *h = &agent->hung;
 	char path[PATH_BYTES_MAX + 32];
-	int error;
+	int error, own;
 
 	folder_path(agent, ".probe", path);
 	(void)unlink(path);
@@ -65,10 +79,13 @@ static void probe_cb(uv_work_t *work)
 	(void)read_block(AT_FDCWD, path, 0);
 	folder_path(agent, "volumes/.probe", path);
 	error = unlink(path) < 0 ? errno : 0;
+	folder_path(agent, "volumes/.check", path);
+	own = try_own_file(path);
 	folder_path(agent, "volumes", path);
 	/* A symbolic link may lead to a path that is read-only just in the sandbox of kedged. */
 	h->was_writable |= error == ENOENT || readlink(path, &(char){0}, 1) < 0;
-	h->has_failed = error == EIO || (error == EROFS && h->was_writable) || is_unreadable(path);
+	h->has_failed = error == EIO || ((error == EROFS || own == EROFS) && h->was_writable) ||
+			is_unreadable(path, own == EIO);
 }
 
 static void probed_cb(uv_work_t *work, int status)

@@ -30,6 +30,15 @@ static void look_at_disks(const struct backups_config *config, struct builtin_vi
 	}
 }
 
+/* Only the leader hears the nodes' reports, but all have its alerts. */
+static bool has_failing_disk(struct store *store, const struct store_node *node)
+{
+	char key[ALERT_KEY_BYTES_MAX];
+
+	(void)snprintf(key, sizeof key, "disk-failing:%s", node->name);
+	return store_has_alert(store, key);
+}
+
 void builtin_look(const struct backups *b, const char *uuid, struct builtin_view *ret)
 {
 	const struct backups_config *config = &b->config;
@@ -50,6 +59,7 @@ void builtin_look(const struct backups *b, const char *uuid, struct builtin_view
 		for (size_t k = 0; k < n_copies; k++)
 			if (copies[k].number == hosts[i].number)
 				node->copy = copies[k].id;
+		node->row.leaving |= node->copy && has_failing_disk(config->store, &hosts[i]);
 		ret->wanted += !hosts[i].leaving && ret->wanted < SNAPSHOT_COPIES;
 	}
 	look_at_disks(config, ret);
