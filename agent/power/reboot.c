@@ -299,7 +299,9 @@ static void advance(const struct power *p, const struct power_view *view, struct
 	} else if (r->state == POWER_CONFIRMING) {
 		power_end(c, POWER_DONE, "node %s is up to date", n->name);
 	} else if (!take_next(p, view, r)) {
-		power_end(c, POWER_DONE, "reboot complete: every node is back and its replicas are in sync");
+		power_end(c, POWER_DONE, "reboot complete: %s",
+			  lacks_a_node(view) ? "another node is down; see `kedge status`"
+					     : "every node is back and its replicas are in sync");
 	}
 }
 
