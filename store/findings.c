@@ -69,7 +69,7 @@ void store_record_doubt(struct store *s, const struct store_volume *v, node_id_t
 	struct store_node node;
 
 	sql_write(&s->q, "INSERT OR REPLACE INTO doubts VALUES(?,?)", "su", v->id, s->wall);
-	store_event_add(s, "volume", v->name, "sectors that are unverified since a crash replace other content on %s",
+	store_event_add(s, "volume", v->name, "sectors that are unverified since a crash will replace those on %s",
 			store_node(s, joiner, &node) ? node.name : "a removed node");
 }
 

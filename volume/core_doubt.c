@@ -30,10 +30,18 @@ void doubt_fetch(struct volume_core *c, struct op *op)
 	peer_send(c, c->joiner, &f);
 }
 
-/* The only other member is new, so there is nothing to compare with. */
-static bool is_first_copy(const struct volume_core *c)
+static bool was_in_sync(const struct volume_core *c, unsigned slot)
 {
-	return c->row.n_members == 2 && c->peers[c->joiner].active.epoch == 0;
+	return c->peers[slot].node && core_member(c, c->peers[slot].node)->incarnation != 0;
+}
+
+/* Another absent member that has held data; 0: none. The joiner may be older, and agree with a lost write. */
+static node_id_t other_holder(const struct volume_core *c)
+{
+	for (unsigned i = 0; i < PEERS_MAX; i++)
+		if (i != c->joiner && was_in_sync(c, i))
+			return c->peers[i].node;
+	return 0;
 }
 
 bool doubt_fetched(struct volume_core *c, const struct volume_frame *f)
@@ -44,8 +52,13 @@ bool doubt_fetched(struct volume_core *c, const struct volume_frame *f)
 		op = op->next;
 	if (!op || f->length != op->length || !f->data)
 		return false;
+	if (other_holder(c) && !c->repair.is_recorded && !PLANTED(sums_doubts_unrecorded)) {
+		c->repair.differing = other_holder(c);
+		copy_end(c, op);
+		return true;
+	}
 	memcpy(op->buffer, f->data, data_bytes(c, op->length));
-	op->accepts = c->repair.is_recorded || is_first_copy(c) || PLANTED(sums_doubts_unrecorded);
+	op->accepts = c->repair.is_recorded || !was_in_sync(c, c->joiner) || PLANTED(sums_doubts_unrecorded);
 	copy_io(c, op, VOLUME_IO_CONFIRM);
 	return true;
 }
@@ -61,7 +74,7 @@ bool doubt_end(struct volume_core *c, struct op *op)
 		c->repair.differing = f.node;
 		return false;
 	}
-	if (op->io.is_doubted && c->repair.is_recorded)
+	if ((op->io.is_doubted || other_holder(c)) && c->repair.is_recorded)
 		c->fx.found(c->fx.ctx, &f);
 	op->is_doubted = false;
 	return true;

@@ -94,6 +94,7 @@ struct peer {
 	bool lost_power; /* it told another incarnation than the store's: to be removed (V26) */
 	bool active_sent;
 	bool is_corrupt; /* a scrub has found what it needs to be wrong */
+	bool was_stuck;  /* its join has given way to another in this ballot (V41) */
 	bool in_order;   /* its FLUSHes wait for the writes that they name; an older release's do not */
 	bool salvages;   /* it understands V44 */
 	usec_t heard_at, away_since, pinged_at;
@@ -161,7 +162,7 @@ struct repair {
 	bool is_complete;
 	uint64_t held;       /* 1 + the block whose repair waits for writes, so that no more begin; 0: none */
 	uint64_t rewritten;  /* 1 + the block that is to be read back; 0: none */
-	node_id_t differing; /* V46: its copy of a doubted sector is not ours; 0: none */
+	node_id_t differing; /* V46: its copy of a doubted sector may differ; 0: none */
 	bool is_recorded;    /* the store knows that */
 };
 
@@ -410,6 +411,7 @@ void repair_set(struct volume_core *c, enum block_set set, uint64_t block, bool 
 void repair_want(struct volume_core *c, uint64_t block);
 void repair_retry(struct volume_core *c, uint64_t offset, uint64_t length);
 void repair_record(struct volume_core *c, uint64_t block, uint8_t bad_copies);
+bool repair_needs_joiner(const struct volume_core *c, unsigned slot);
 uint8_t repair_joiner(const struct volume_core *c, uint64_t block); /* its bit, if it has the block */
 bool repair_begin(struct volume_core *c);                           /* false: there is nothing to repair */
 void repair_judge(struct volume_core *c, struct op *op);

@@ -207,7 +207,7 @@ void peers_reballot(struct volume_core *c)
 		if (!p->node)
 			continue;
 		disconnect(c, i);
-		p->lost_power = false;
+		p->lost_power = p->was_stuck = false;
 		p->away_since = c->now;
 		if (!is_in_sync(c, i))
 			forget(c, p);
@@ -229,7 +229,7 @@ static bool may_greet(const struct volume_core *c, unsigned slot)
 		return false;
 	if (!grow_may_join(c, core_member(c, p->node)))
 		return false;
-	return c->join == JOIN_NONE ? core_all_known(c) : c->joiner == slot; /* V24 */
+	return c->join == JOIN_NONE ? core_all_known(c) : c->joiner == slot || repair_needs_joiner(c, slot); /* V24 */
 }
 
 static void greet(struct volume_core *c, unsigned slot)
@@ -372,6 +372,10 @@ static void welcome(struct volume_core *c, unsigned slot, const struct volume_fr
 	p->hello_until = 0;
 	if (p->hello != HELLO_SENT || !core_acting(c) || !f->intents)
 		return;
+	if (!is_in_sync(c, slot) && repair_needs_joiner(c, slot)) {
+		c->peers[c->joiner].was_stuck = true;
+		join_abandon(c);
+	}
 	theirs = frame_intents(c, f);
 	p->active = f->active;
 	p->in_order = f->in_order;

@@ -86,6 +86,21 @@ uint8_t repair_joiner(const struct volume_core *c, uint64_t block)
 	return c->join != JOIN_NONE && peer_connected(p) && has_block ? (uint8_t)(1U << c->joiner) : 0;
 }
 
+/* V41: the joiner needs a lost block, so it cannot finish. @slot may have that block, and shall join instead. */
+bool repair_needs_joiner(const struct volume_core *c, unsigned slot)
+{
+	const struct need *failed = &c->repair.sets[BLOCKS_FAILED];
+
+	if (c->join != JOIN_COPYING || slot == c->joiner || c->peers[slot].was_stuck || c->repair.sets[BLOCKS_DUE].n)
+		return false;
+	for (uint64_t i = 0, block = 0; i < failed->n; i++, block++) {
+		block = need_next(failed, c->repair.extents, block);
+		if (need_has(&c->peers[c->joiner].need, block))
+			return true;
+	}
+	return false;
+}
+
 /* False: not now. */
 static bool find_sources(const struct volume_core *c, uint64_t block, uint8_t *ret)
 {

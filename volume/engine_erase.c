@@ -99,6 +99,26 @@ int erase_aside(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
 	return move_files(dir, id, true);
 }
 
+void erase_reuse_data(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
+{
+	char name[VOLUME_ID_TEXT], from[VOLUME_ID_TEXT + sizeof ERASE_ASIDE "/data"];
+	int parent = open_parent(dir), folder, fd;
+
+	if (parent < 0)
+		return;
+	volume_id_text(id, name);
+	(void)snprintf(from, sizeof from, "%s" ERASE_ASIDE "/data", name);
+	fd = openat(parent, from, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+	folder = openat(parent, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (fd >= 0 && close(fd) == 0 && renameat(parent, from, folder, "data") == 0)
+		(void)fsync(folder);
+	if (folder >= 0)
+		(void)close(folder);
+	*strchr(from, '/') = '\0';
+	(void)remove_folder(parent, from);
+	(void)close(parent);
+}
+
 /* ---- a volume's ---- */
 
 struct erase_job {

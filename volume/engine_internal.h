@@ -148,6 +148,7 @@ struct vol_checksums {
 struct vol_health {
 	uint32_t errors;
 	usec_t fastest_sync;
+	usec_t full_at;   /* a write last found no space */
 	uint32_t bad[64]; /* blocks, which count only once until they are repaired */
 	unsigned n_bad;
 };
@@ -376,6 +377,8 @@ void erase_leftovers(struct engine *g);
 #define ERASE_ASIDE ".damaged"
 int erase_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES]); /* [worker] 0 also where there are none */
 int erase_aside(const char *dir, const uint8_t id[VOLUME_ID_BYTES]); /* [worker] they stay, as ID.damaged, until then */
+/* Remove what was moved aside, but give its `data` to the new replica, which is then a lost one (V25). */
+void erase_reuse_data(const char *dir, const uint8_t id[VOLUME_ID_BYTES]);
 
 /* engine_sock.c: `run/vol.sock` */
 int sock_new(struct engine *g, struct sock **ret, struct err *e);

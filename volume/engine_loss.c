@@ -50,6 +50,8 @@ void loss_count(struct vol_health *h, const struct volume_io *io, int rc)
 	uint32_t block = (uint32_t)(io->offset / VOLUME_BLOCK_BYTES);
 	unsigned i = 0;
 
+	if (rc == -ENOSPC || rc == -EDQUOT)
+		h->full_at = clock_boottime();
 	if (io->kind != VOLUME_IO_HASH && !(io->is_copy && rc == 0))
 		return;
 	while (i < h->n_bad && h->bad[i] != block)

@@ -139,8 +139,8 @@ void scrub_found(struct vol *v, const struct volume_finding *f)
 
 	switch (f->verdict) {
 	case VOLUME_UNCONFIRMED: /* no scrub has found it, and the store knows */
-		log_warning("%s: the block at %llu has unverified sectors, and replaces other content on node %u",
-			    v->name, offset, f->node);
+		log_warning("%s: the block at %llu has unverified sectors, and is copied to node %u", v->name, offset,
+			    f->node);
 		return;
 	case VOLUME_WRONG:
 		log_error("%s: the block at %llu %s on node %u; repairing it from the other replicas", v->name, offset,

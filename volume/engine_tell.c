@@ -92,6 +92,8 @@ static void add_core(const struct vol *v, usec_t now, struct engine_status *ret,
 	ret->has_checksums = v->checksums.sums != NULL;
 	ret->unchecked = checksums_missing(v);
 	ret->waiting = st.waiting;
+	if (ret->leads && !ret->problem[0] && v->health.full_at && now < v->health.full_at + 2 * STATUS_EVERY)
+		text_fit(ret->problem, sizeof ret->problem, "a write is waiting for disk space; free some on its node");
 	ret->scrubbing = st.scrub.on;
 	ret->scrub_at = st.scrub.block * VOLUME_BLOCK_BYTES;
 	ret->scrub_bad = st.scrub.wrong + st.scrub.undecided + st.scrub.lost;

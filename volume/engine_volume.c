@@ -307,12 +307,11 @@ static int open_or_make(struct open_job *o)
 
 	vol_path(o->v, path);
 	rc = volume_replica_open(path, &options, &o->replica, &o->e);
-	if (is_damaged(rc) && o->is_spared && access(path, F_OK) == 0) {
-		log_warning("%s: %s; rebuilding it from another replica", o->v->name, o->e.text);
-		rc = erase_files(o->v->g->dir, o->v->id);
-		rc = rc < 0 ? err_set(&o->e, rc, "remove the damaged replica '%s': %s", path, strerror(-rc)) : -ENOENT;
-	} else if (is_damaged(rc) && o->is_forced && access(path, F_OK) == 0) {
-		log_warning("%s: %s; moved aside to %s" ERASE_ASIDE, o->v->name, o->e.text, path);
+	if (is_damaged(rc) && (o->is_spared || o->is_forced) && access(path, F_OK) == 0) {
+		if (o->is_spared)
+			log_warning("%s: %s; rebuilding it from another replica", o->v->name, o->e.text);
+		else
+			log_warning("%s: %s; moved aside to %s" ERASE_ASIDE, o->v->name, o->e.text, path);
 		rc = erase_aside(o->v->g->dir, o->v->id);
 		rc = rc < 0 ? err_set(&o->e, rc, "move the damaged replica '%s' aside: %s", path, strerror(-rc))
 			    : -ENOENT;
@@ -320,6 +319,8 @@ static int open_or_make(struct open_job *o)
 	if (rc != -ENOENT)
 		return rc;
 	rc = make(o, path);
+	if (rc == 0 && o->is_spared)
+		erase_reuse_data(o->v->g->dir, o->v->id);
 	return rc < 0 ? rc : volume_replica_open(path, &options, &o->replica, &o->e);
 }
 

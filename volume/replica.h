@@ -149,9 +149,9 @@ int volume_replica_grow(struct volume_replica *r, uint64_t size, struct err *e) 
  * process, and needs no more: over a power cut the boot id tells. */
 void volume_replica_mark_failed(const struct volume_replica *r);
 
-/* [worker] V25: throw away data, stamps and intents of a replica that is not in sync, before it joins: all zeroes,
- * active (0,0), a fresh incarnation; `promised` stays (V1). No I/O may run on `data`. A crash in between leaves it
- * `lost`, and it must be blanked again. -EIO: poisoned. */
+/* [worker] V25: throw away the stamps of a replica that is not in sync, before it joins. Its data stays, under intents,
+ * for V44. It gets active (0,0), a fresh incarnation; `promised` stays (V1). No I/O may run on `data`. A crash in
+ * between leaves it `lost`, and it must be blanked again. -EIO: poisoned. */
 int volume_replica_blank(struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
 
 /* [worker] An administrator says that a lost replica whose files were copied or restored is the right one all the same

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What changes on the disk of an open replica, each step durable before the next. */
 #include "volume/replica_internal.h"
+#include "volume/sums_file.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -239,37 +240,47 @@ void volume_replica_poison(struct volume_replica *r)
 	atomic_store(&r->poisoned, true);
 }
 
-static int truncate_to_zeroes(struct volume_replica *r, int fd, uint64_t bytes, const char *what, struct err *e)
+static int resize(struct volume_replica *r, int fd, uint64_t bytes, const char *what, struct err *e)
 {
-	if (r->sys->ftruncate(fd, 0) < 0 || r->sys->ftruncate(fd, (off_t)bytes) < 0 || r->sys->fsync(fd) < 0)
+	if (r->sys->ftruncate(fd, (off_t)bytes) < 0 || r->sys->fsync(fd) < 0)
 		return replica_poison(r, e, -errno, what);
 	return 0;
+}
+
+static void mark_data(const struct volume_replica *r, uint8_t *bits)
+{
+	for (uint64_t at = 0; (at = sums_next_data(NULL, r->data, at, r->super.size)) < r->super.size;
+	     at += VOLUME_EXTENT_BYTES - at % VOLUME_EXTENT_BYTES)
+		volume_bit_set(bits, (uint32_t)(at / VOLUME_EXTENT_BYTES), true);
 }
 
 int volume_replica_blank(struct volume_replica *r, struct err *e)
 {
 	struct volume_state s = r->state;
-	uint8_t *no_bits = calloc(1, volume_bits_bytes(r->super.size));
+	uint8_t *bits = calloc(1, volume_bits_bytes(r->super.size));
 	int rc;
 
-	if (!no_bits)
+	if (!bits)
 		return failed(r, e, -ENOMEM, "erase");
-	s.lost = true; /* until all is gone: a crash must not leave old blocks without stamps */
+	s.lost = true; /* a crash must not leave old blocks without stamps or intents */
 	s.closed = s.seal = 0;
 	s.history = r->history;
 	s.active = never;
 	s.incarnation = replica_fresh_incarnation(s.incarnation);
 	rc = replica_put_state(r, &s, e);
 	if (rc == 0)
-		rc = truncate_to_zeroes(r, r->data, r->super.size, "erase data", e);
+		rc = resize(r, r->data, r->super.size, "resize data", e);
 	if (rc == 0)
-		rc = truncate_to_zeroes(r, r->epochs, (uint64_t)r->extents * VOLUME_PAGE_BYTES, "erase epochs", e);
+		rc = resize(r, r->epochs, 0, "erase epochs", e);
 	if (rc == 0)
-		rc = volume_replica_write_intents(r, no_bits, e);
+		rc = resize(r, r->epochs, (uint64_t)r->extents * VOLUME_PAGE_BYTES, "erase epochs", e);
+	mark_data(r, bits);
+	if (rc == 0)
+		rc = volume_replica_write_intents(r, bits, e);
 	s.lost = false;
 	if (rc == 0)
 		rc = replica_put_state(r, &s, e);
-	free(no_bits);
+	free(bits);
 	return rc;
 }
 

@@ -305,8 +305,8 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_VOLUME_UNVERIFIED] = {
 		.code = "volume-unverified", .severity = ALERT_WARNING,
-		.cause = "A replica crashed and continued alone. Sectors that changed around the crash differ from "
-			 "those of the replica that joined later, and have replaced them. They are almost always the "
+		.cause = "A replica crashed and continued alone. Sectors that changed around the crash were not "
+			 "confirmed by the other replicas, and replace their copies. They are almost always the "
 			 "guest's last writes, but [corruption](guarantees.md#limits-of-p9) looks the same. The alert "
 			 "ends after a day.",
 		.remedy = "check the guest's file systems and recent data; if they are damaged, restore a backup",

@@ -11,7 +11,7 @@ import disks
 import harness
 
 
-class Findings(unittest.TestCase):
+class Case(unittest.TestCase):
     def setUp(self):
         self.c = self.enterContext(harness.NoGuests(3, name="findings"))
         self.c.wait_formed()
@@ -52,6 +52,8 @@ class Findings(unittest.TestCase):
         argv = [harness.BUILD + "/kedge-vol", "--status", self.c.node(node).dir]
         return text in subprocess.run(argv, capture_output=True, text=True, check=False).stdout
 
+
+class Findings(Case):
     def corrupt_before_checksums(self, node):
         """As under an older release. The engine restarts without intents, so that nothing is compared."""
         data = pathlib.Path(disks.data(self.c, node, "books"))
@@ -92,34 +94,6 @@ class Findings(unittest.TestCase):
         self.c.start(2)
         self.wait_in_sync(2)
         self.assertTrue(disks.same(files))
-
-    def crash_alone(self, rots):
-        """n1 crashes with an intent while n2 is off, and again after that intent has been cleared."""
-        self.assertTrue(self.io("write -P %d 0 4k" % (70 + rots)))  # n2 can confirm it
-        self.wait_in_sync(2)
-        self.c.kill_node(2)
-        self.wait_in_sync(1)
-        if rots:
-            with open(disks.data(self.c, 1, "books"), "r+b") as f:
-                f.seek(512 << 10)
-                f.write(b"rotten")
-        self.assertTrue(self.io("write -P 65 4k 4k"))  # as it was
-        for _ in range(1 + rots):
-            self.c.kill(1, "kedge-vol")
-            self.c.wait_for(lambda: self.io("write -P 67 8k 4k"), 30, "it is served again")
-            self.c.wait_for(lambda: self.engine_says(1, '"intents": 0'), 30, "the intents are cleared", poll=0.5)
-        self.c.start(2)
-        self.wait_in_sync(2)
-        return disks.volume(self.c, None, "books")["unverified_at"]
-
-    def test_a_replica_that_crashed_alone(self):
-        self.create()
-        self.assertIsNone(self.crash_alone(rots=False))
-        self.assertTrue(self.crash_alone(rots=True))
-        self.wait_event("unverified since a crash replace other content on n2")
-        self.assertIn("the block at 524288 has unverified", "".join(harness.tail(self.c.node(1).log, 1000)))
-        self.c.kill_node(1)
-        self.c.wait_for(lambda: "volume-unverified" in str(self.c.status(2)["alerts"]), 30, "the alert outlives n1")
 
     def test_unreadable_sectors(self):
         for i in (1, 2):

@@ -185,8 +185,8 @@ static void test_copied_files_are_a_lost_replica(void **arg)
 	assert_int_equal(volume_replica_state(r)->promised.epoch, 4);
 	assert_int_equal(volume_ballot_compare(volume_replica_state(r)->active, never), 0);
 	assert_int_equal(pread(volume_replica_data(r), &byte, 1, 100), 1);
-	assert_int_equal(byte, 0);
-	assert_int_equal(volume_replica_next_map(r, 0), EXTENTS);
+	assert_true(byte != 0 && volume_bit(volume_replica_intents(r), 0));
+	assert_int_equal(volume_replica_next_map(r, 1), EXTENTS);
 	assert_false(volume_bit(volume_replica_intents(r), 5));
 	r = volume_replica_close(r);
 }

@@ -97,12 +97,20 @@ static bool is_alone(const struct vs_node *n)
 	return st.role != VOLUME_IDLE;
 }
 
+static bool has_had_peer(struct vsim *s, const struct vs_node *n)
+{
+	for (size_t i = 0; i < s->row.n_members; i++)
+		if (s->row.members[i].node != n->id && s->row.members[i].incarnation)
+			return true;
+	return false;
+}
+
 /* V46. Doubts are tracked only while no in-sync peer could have settled them. */
 void vs_sums_sent(struct vsim *s, struct vs_node *n, unsigned to, const struct volume_frame *f)
 {
 	if (!n->sums || n->sums->has_finding || !memchr(n->sums->doubted, true, HOT))
 		return;
-	if (!is_alone(n))
+	if (!is_alone(n) || !has_had_peer(s, n))
 		memset(n->sums->doubted, 0, sizeof n->sums->doubted);
 	for (uint64_t i = 0; f->kind == VOLUME_F_COPY && !f->same && i < f->length / SECTOR; i++) {
 		int hot = vs_disk_hot(f->offset / SECTOR + i);

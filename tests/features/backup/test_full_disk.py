@@ -72,6 +72,7 @@ class SharedBlocks(FullDisk):
             shared = begin(DATA - SECTOR)
             self.run_kedge("snapshot", "rm", "web", "older")
             self.assertEqual(len(self.shadows("web", 1)), 1)
+            self.until(lambda: "a write is waiting" in str(self.c.status(1)["alerts"]), "the write is an alert")
             self.assertFalse(has_ended(shared), "a write has taken the headroom")
             self.run_kedge("snapshot", "rm", "web", "newer")
             self.until(lambda: has_ended(shared), "the write continues")
