@@ -206,7 +206,7 @@ int volume_replica_drop_sums(struct volume_replica *r, struct err *e) KEDGE_MUST
 int volume_replica_read_map(struct volume_replica *r, uint32_t extent, struct volume_ballot *ret,
 			    struct err *e) KEDGE_MUST_CHECK;
 
-/* [any worker, beside other calls] The first extent from @from on whose map on the disk is not a hole, or the number of
+/* [any worker, beside other calls] The first extent from @from on whose map or data is not a hole, or the number of
  * extents: all between have (0,0) there. */
 uint32_t volume_replica_next_map(struct volume_replica *r, uint32_t from);
 
