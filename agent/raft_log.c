@@ -35,8 +35,8 @@ static void remove_log_files(const struct agent *agent)
 
 void raft_log_remove(const struct agent *agent)
 {
-	static const char *const files[] = {"state.db", "state.db-wal", "state.db-shm", "state.db-mark",
-					    RAFT_LOG_WATERMARK};
+	static const char *const files[] = {"state.db",      "state.db-wal", "state.db-shm",
+					    "state.db-mark", "state.db-sum", RAFT_LOG_WATERMARK};
 
 	for (size_t i = 0; i < ARRAY_LEN(files); i++)
 		remove_file(agent, files[i]);

@@ -5,6 +5,7 @@
  * damages nothing else (docs/internals/storage-encryption.md). */
 #include "base/storage/storage.h"
 #include "store/internal.h"
+#include "store/sum.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -341,7 +342,8 @@ static int encrypt_file(const char *path, bool is_live, struct err *e)
 /* A rollback journal exists only while an empty or a just restored database switches to the WAL. */
 static bool is_disposable(const char *name)
 {
-	return ends_with(name, ".new") || ends_with(name, "-shm") || ends_with(name, "-journal");
+	return ends_with(name, ".new") || ends_with(name, "-shm") || ends_with(name, "-journal") ||
+	       ends_with(name, STORE_SUM_SUFFIX);
 }
 
 static int convert_entry(const char *live, const char *suffix, struct err *e)

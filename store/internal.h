@@ -220,6 +220,9 @@ void store_read_meta(struct store *s);
 /* look.c: -EPROTONOSUPPORT: the file @path is of a newer release, and was not touched. -EUCLEAN: it was damaged or
  * changed by others, and is put aside. */
 int store_look(const char *path, struct err *e) KEDGE_MUST_CHECK;
+
+/* 0 if it cannot be read. */
+uint64_t store_applied_of(sqlite3 *db);
 /* look.c: the file @path was written to by this process, and is to be known again. */
 void store_mark(const char *path);
 /* Before this process writes to the file @path or @replaces it, because it may be killed before store_mark(). */

@@ -9,6 +9,7 @@
  * the state survives a kill, and a later copy is still noticed. The inode is 0 while the file is being replaced. */
 #include "store/internal.h"
 #include "base/storage/storage.h"
+#include "store/sum.h"
 
 #include <errno.h>
 #include <libgen.h>
@@ -37,6 +38,12 @@ static int first_text(sqlite3 *db, const char *query, char *ret, size_t size)
 	return rc;
 }
 
+/* Other I/O errors, such as those of a full disk, say nothing about the content. */
+static bool is_unreadable(int code)
+{
+	return code == SQLITE_IOERR_READ || code == SQLITE_IOERR_SHORT_READ || code == SQLITE_IOERR_CORRUPTFS;
+}
+
 /* Closing must not write: a newer release's file stays as it is. */
 static bool is_damaged(sqlite3 *db, char *ret_why, size_t size)
 {
@@ -45,7 +52,15 @@ static bool is_damaged(sqlite3 *db, char *ret_why, size_t size)
 	if (rc == SQLITE_ROW)
 		return strcmp(ret_why, "ok") != 0;
 	(void)snprintf(ret_why, size, "%s", sqlite3_errmsg(db));
-	return rc == SQLITE_CORRUPT || rc == SQLITE_NOTADB;
+	return rc == SQLITE_CORRUPT || rc == SQLITE_NOTADB || is_unreadable(sqlite3_extended_errcode(db));
+}
+
+uint64_t store_applied_of(sqlite3 *db)
+{
+	char text[24] = "";
+
+	(void)first_text(db, "SELECT applied FROM meta", text, sizeof text);
+	return strtoull(text, NULL, 10);
 }
 
 static bool mark_of(const char *path, char ret[MARK_BYTES_MAX])
@@ -88,6 +103,7 @@ void store_announce(const char *path, bool replaces)
 		from = (uint64_t)st.st_ctim.tv_sec;
 	(void)snprintf(text, sizeof text, WRITING "%llu %llu\n", replaces ? 0 : (unsigned long long)st.st_ino,
 		       (unsigned long long)from + WRITING_SEC);
+	store_sum_forget(path);
 	put_mark(path, text);
 }
 
@@ -152,20 +168,26 @@ int store_look(const char *path, struct err *e)
 {
 	uint32_t level = 1;
 	bool damaged = false;
+	uint64_t applied = 0;
 	sqlite3 *db = NULL;
 	char why[200] = "damaged: ";
 	const size_t n = strlen(why);
 
 	if (access(path, F_OK) < 0)
 		return 0;
+	if (store_sum_differs(path))
+		return put_aside(path, "damaged: its checksum is wrong", e);
 	if (sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, NULL) == SQLITE_OK &&
 	    sqlite3_db_config(db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL) == SQLITE_OK) {
 		level = store_level_of(db);
 		damaged = level <= CLUSTER_LEVEL && is_damaged(db, why + n, sizeof why - n);
+		applied = store_applied_of(db);
 	}
 	(void)sqlite3_close(db);
 	if (damaged)
 		return put_aside(path, why, e);
+	if (applied > 0 && applied < store_sum_applied(path))
+		return put_aside(path, "damaged: its write-ahead log is incomplete", e);
 	if (level <= CLUSTER_LEVEL)
 		return is_foreign(path) ? put_aside(path, "modified externally", e) : 0;
 	return err_set(e, -EPROTONOSUPPORT,

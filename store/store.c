@@ -3,7 +3,9 @@
 #include "store/store.h"
 
 #include "base/codec.h"
+#include "base/crash.h"
 #include "store/internal.h"
+#include "store/sum.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -173,15 +175,28 @@ int store_open(const char *path, struct store **ret, struct err *e)
 	return 0;
 }
 
+/* The next checksum would cover the damage. */
+static void exit_if_decayed(const char *path)
+{
+	if (!store_sum_differs(path))
+		return;
+	(void)fputs("kedge: state database: wrong checksum; exiting, the state will be rebuilt from the Raft log\n",
+		    stderr);
+	crash_set_hook(NULL); /* the disk has failed, not the entry */
+	abort();
+}
+
 struct store *store_close(struct store *s)
 {
 	if (!s)
 		return NULL;
 	store_commit(s);
 	store_forget_cached(s);
+	exit_if_decayed(s->path);
 	store_announce(s->path, false);
 	sql_close(&s->q); /* writes what the log has into the file */
 	store_mark(s->path);
+	store_sum_record(s->path, 0);
 	free(s);
 	return NULL;
 }
@@ -412,17 +427,23 @@ int store_restore(struct store *s, const void *p, size_t n)
 int store_checkpoint(const char *path)
 {
 	sqlite3 *db = NULL;
-	int rc;
+	uint64_t applied = 0;
+	int rc, frames = 0, moved = 0;
 
 	CHECK(pthread_mutex_lock(&checkpointing) == 0);
+	exit_if_decayed(path);
 	store_announce(path, false);
 	rc = sqlite3_open_v2(path, &db, SQLITE_OPEN_READWRITE, NULL);
 	if (rc == SQLITE_OK)
 		rc = sqlite3_exec(db, "SELECT applied FROM meta", NULL, NULL, NULL);
-	if (rc == SQLITE_OK)
-		rc = sqlite3_wal_checkpoint_v2(db, NULL, SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
+	if (rc == SQLITE_OK) {
+		applied = store_applied_of(db);
+		rc = sqlite3_wal_checkpoint_v2(db, NULL, SQLITE_CHECKPOINT_PASSIVE, &frames, &moved);
+	}
 	(void)sqlite3_close(db);
 	store_mark(path);
+	if (rc == SQLITE_OK && moved == frames) /* SQLite syncs the file only then */
+		store_sum_record(path, applied);
 	CHECK(pthread_mutex_unlock(&checkpointing) == 0);
 	return rc == SQLITE_OK || rc == SQLITE_BUSY ? 0 : -EIO;
 }

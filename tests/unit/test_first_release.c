@@ -55,6 +55,8 @@ static struct store *open_node(unsigned node)
 	assert_int_equal(unlink(path), 0);
 	(void)snprintf(path, sizeof path, "%s/state.db-mark", folder);
 	assert_int_equal(unlink(path), 0);
+	(void)snprintf(path, sizeof path, "%s/state.db-sum", folder);
+	assert_int_equal(unlink(path), 0);
 	assert_int_equal(rmdir(folder), 0);
 	assert_int_equal(store_open(":memory:", &memory, &e), 0);
 	assert_int_equal(store_restore(memory, image, n), 0);

@@ -327,8 +327,8 @@ static void a_commit_is_durable(void **state KEDGE_UNUSED)
 	assert_true(store_vm(f.s, "a", &v));
 	assert_true(store_hash(f.s) == hash && store_applied(f.s) == f.index);
 	f.s = store_close(f.s);
-	for (size_t i = 0; i < 4; i++) {
-		(void)snprintf(wal, sizeof wal, "%s%s", path, (const char *[]){"", "-wal", "-shm", "-mark"}[i]);
+	for (size_t i = 0; i < 5; i++) {
+		(void)snprintf(wal, sizeof wal, "%s%s", path, (const char *[]){"", "-wal", "-shm", "-mark", "-sum"}[i]);
 		(void)unlink(wal);
 	}
 }
@@ -358,8 +358,9 @@ static void a_worker_hashes_the_same_state(void **state KEDGE_UNUSED)
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &before), 0);
 	assert_int_equal(store_hash_file(path, &applied, &hash), 0);
 	f.s = store_close(f.s);
-	for (size_t i = 0; i < 4; i++) {
-		(void)snprintf(side, sizeof side, "%s%s", path, (const char *[]){"", "-wal", "-shm", "-mark"}[i]);
+	for (size_t i = 0; i < 5; i++) {
+		(void)snprintf(side, sizeof side, "%s%s", path,
+			       (const char *[]){"", "-wal", "-shm", "-mark", "-sum"}[i]);
 		(void)unlink(side);
 	}
 }

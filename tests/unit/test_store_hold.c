@@ -27,7 +27,7 @@ static int set_up(void **state)
 
 static int tear_down(void **state)
 {
-	static const char *const ends[] = {"", "-wal", "-shm", "-mark"};
+	static const char *const ends[] = {"", "-wal", "-shm", "-mark", "-sum"};
 
 	(void)state;
 	f.s = store_close(f.s);

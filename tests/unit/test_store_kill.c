@@ -106,6 +106,24 @@ static void a_copy_after_such_a_kill_is_noticed(void **state KEDGE_UNUSED)
 	assert_false(is_kept());
 }
 
+static void a_log_that_is_cut_before_its_checkpoint_is_noticed(void **state KEDGE_UNUSED)
+{
+	pid_t child = fork();
+	int status;
+
+	if (child == 0) {
+		CHECK(store_open(path, &f.s, NULL) == 0);
+		change();
+		shell("cp state.db-wal state.db-short");
+		change();
+		_exit(store_checkpoint(path));
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+	shell("mv state.db-short state.db-wal");
+	assert_false(is_kept());
+}
+
 static int set_up(void **state KEDGE_UNUSED)
 {
 	(void)snprintf(dir, sizeof dir, "/tmp/kt-kill-XXXXXX");
@@ -123,7 +141,8 @@ static int tear_down(void **state KEDGE_UNUSED)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test(the_state_survives_a_kill_before_any_mark),
-					   cmocka_unit_test(a_copy_after_such_a_kill_is_noticed)};
+					   cmocka_unit_test(a_copy_after_such_a_kill_is_noticed),
+					   cmocka_unit_test(a_log_that_is_cut_before_its_checkpoint_is_noticed)};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
