@@ -443,6 +443,7 @@ struct self_file {
 	uint32_t number_max;
 	bool removed;
 	struct self_recovery recovery;
+	struct message_bin crc; /* empty in the files of earlier releases */
 };
 
 struct self_heard {
@@ -469,7 +470,8 @@ static const struct message_field file_fields[] = {F(U64, server),
 						   F(U64, recovery.survivors),
 						   F(BOOL, recovery.is_founder),
 						   F(STR, recovery.requester),
-						   F(U64, recovery.rolled_back)};
+						   F(U64, recovery.rolled_back),
+						   F(BIN, crc)};
 static const struct message_type file_type = {1, "self", sizeof(T), ARRAY_LEN(file_fields), file_fields};
 #undef T
 #define T struct self_heard
@@ -478,8 +480,25 @@ static const struct message_field heard_fields[] = {F(U32, node),    F(STR, addr
 static const struct message_type heard_type = {2, "heard", sizeof(T), ARRAY_LEN(heard_fields), heard_fields};
 #undef T
 
+/* Little-endian, of all @n bytes except its own at @crc. */
+static uint32_t checksum(const uint8_t *p, size_t n, const uint8_t *crc)
+{
+	size_t before = (size_t)(crc - p), after = before + sizeof(uint32_t);
+
+	return htole32(crc32c(crc32c(0, p, before), p + after, n - after));
+}
+
+static bool is_intact(const uint8_t *p, size_t n, struct message_bin crc)
+{
+	if (crc.n != sizeof(uint32_t))
+		return crc.n == 0;
+	return memcmp(crc.p, &(uint32_t){checksum(p, n, crc.p)}, crc.n) == 0;
+}
+
 void self_encode(const struct self *s, struct buf *ret)
 {
+	size_t start = ret->len, crc_at;
+	uint32_t crc = 0;
 	const struct self_file file = {s->server,
 				       s->state,
 				       s->closed,
@@ -491,9 +510,11 @@ void self_encode(const struct self *s, struct buf *ret)
 				       s->damaged,
 				       s->number_max,
 				       s->removed,
-				       s->recovery};
+				       s->recovery,
+				       {(const uint8_t *)&crc, sizeof crc}};
 
 	message_encode(&file_type, &file, ret);
+	crc_at = ret->len - sizeof crc; /* the last field */
 	for (uint32_t i = 1; i <= NODES_MAX; i++) {
 		struct self_heard heard = {.node = i,
 					   .server = s->peers[i].server,
@@ -506,6 +527,8 @@ void self_encode(const struct self *s, struct buf *ret)
 		if (heard.server || heard.address[0] || heard.number)
 			message_encode(&heard_type, &heard, ret);
 	}
+	crc = checksum(ret->data + start, ret->len - start, ret->data + crc_at);
+	memcpy(ret->data + crc_at, &crc, sizeof crc);
 }
 
 int self_decode(struct self *s, const uint8_t *p, size_t n)
@@ -515,7 +538,7 @@ int self_decode(struct self *s, const uint8_t *p, size_t n)
 	size_t at, used;
 
 	if (message_decode(&file_type, p, n, &file, &at) < 0 || file.starts.n > sizeof s->starts ||
-	    file.state > SELF_BACK || server_node(file.server) != s->node)
+	    file.state > SELF_BACK || server_node(file.server) != s->node || !is_intact(p, n, file.crc))
 		return -EBADMSG;
 	s->server = file.server;
 	s->state = (enum self_state)file.state;

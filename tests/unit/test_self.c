@@ -367,8 +367,12 @@ static void a_damaged_file_is_refused(void **state)
 	assert_int_equal(self_decode(&f->node[3], file.data, file.len), -EBADMSG); /* another node's */
 	self_init(&f->node[3], 2);
 	for (size_t n = 0; n < file.len; n++)
-		if (self_decode(&f->node[3], file.data, n) == 0)
-			assert_true(n > file.len / 4); /* whole but for the last peers */
+		assert_int_equal(self_decode(&f->node[3], file.data, n), -EBADMSG);
+	for (size_t bit = 0; bit < 8 * file.len; bit++) {
+		file.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
+		assert_int_equal(self_decode(&f->node[3], file.data, file.len), -EBADMSG);
+		file.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
+	}
 	assert_int_equal(self_decode(&f->node[3], file.data, file.len), 0);
 	buf_free(&file);
 }
