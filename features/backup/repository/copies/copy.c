@@ -51,28 +51,41 @@ int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e)
 		       kept >> 20);
 }
 
+/* Little-endian. Earlier releases read and write only the value. */
+struct generation {
+	uint64_t value, complement;
+};
+
+/* 0 if it is damaged: a value that is too high would refuse every owner. */
+static uint64_t decode_generation(const struct buf *content)
+{
+	struct generation g = {0};
+
+	if (content->len != sizeof g && content->len != sizeof g.value)
+		return 0;
+	memcpy(&g, content->data, content->len);
+	return content->len < sizeof g || g.complement == ~g.value ? le64toh(g.value) : 0;
+}
+
 /* A directory that has lost its content must not pass for an empty repository. One that has lost only this file may
  * still have the last intact copy of another. */
 static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 {
 	struct buf content = {0};
-	int rc = target_get(&c->directory, GENERATION_FILE, 0, sizeof *ret, &content, e);
+	int rc = target_get(&c->directory, GENERATION_FILE, 0, 0, &content, e);
 
-	*ret = 0;
-	if (rc == 0)
-		memcpy(ret, content.data, sizeof *ret);
-	*ret = le64toh(*ret);
+	*ret = rc == 0 ? decode_generation(&content) : 0;
 	buf_free(&content);
 	if (rc == -ENOENT && c->opening.is_new)
 		return 0;
-	if (rc != -ENOENT && rc != -EBADMSG)
+	if (*ret > 0 || rc == -EACCES)
 		return rc;
 	return faccessat(c->directory.directory, "config", F_OK, 0) == 0 ? 0
 									 : err_set(e, -EIO, REPOSITORY_COPY_MISSING);
 }
 
 /* Takes no space. A write within one sector is not torn. */
-static bool overwrite_generation(const struct copy *c, uint64_t stored)
+static bool overwrite_generation(const struct copy *c, struct generation stored)
 {
 	int fd = openat(c->directory.directory, GENERATION_FILE, O_WRONLY | O_DSYNC | O_NOFOLLOW | O_CLOEXEC);
 	bool is_written = fd >= 0 && pwrite(fd, &stored, sizeof stored, 0) == sizeof stored;
@@ -84,7 +97,8 @@ static bool overwrite_generation(const struct copy *c, uint64_t stored)
 
 static int fence(struct copy *c, struct err *e)
 {
-	uint64_t found, own = htole64(c->opening.generation);
+	const struct generation own = {htole64(c->opening.generation), ~htole64(c->opening.generation)};
+	uint64_t found;
 	struct buf content = {0};
 	int rc = read_generation(c, &found, e);
 
