@@ -286,6 +286,9 @@ void node_disks_view(struct node *n, const struct scheduler_view *view);
 /* Mark the replicas of @d that must not take over yet as broken. */
 void node_doubt_replicas(const struct node *n, const struct store_volume *v, struct scheduler_disk *d);
 void node_abandon_broken(const struct node *n, struct leader_volume *m, usec_t now, struct scheduler_disk *d);
+/* Should the leader report a new incarnation for the broken replica @r, and with which capacity? */
+bool node_should_report_broken(const struct scheduler_view *view, const struct store_volume *v,
+			       const struct scheduler_disk *d, const struct store_replica *r, uint64_t *ret_room);
 /* Choose the nodes on which the disks of each VM belong; @view needs its VMs only if they have rules. */
 void node_disks_gather(struct node *n, const struct scheduler_view *view);
 /* In every step. False: @m->drop must wait for a scrub, which this requests. */

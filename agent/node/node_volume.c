@@ -507,11 +507,11 @@ static bool report_broken(struct node *n, const struct scheduler_view *view, siz
 
 	for (size_t k = 0; broken && k < v->n_members; k++) {
 		const struct store_replica *r = &v->members[k];
-		struct command_volume_report c = {.node = r->node, .incarnation = random_u64() | 2, .room = r->room};
+		struct command_volume_report c = {.node = r->node, .incarnation = random_u64() | 2};
 		struct buf bodies = {0};
 
-		if (!(broken & node_bit(r->node)) || !store_replica_is_good(r) || !node_lease_is_fresh(n, r->node) ||
-		    !scheduler_spares(view, &n->disk_views[i], r->node))
+		if (!(broken & node_bit(r->node)) || !node_lease_is_fresh(n, r->node) ||
+		    !node_should_report_broken(view, v, &n->disk_views[i], r, &c.room))
 			continue;
 		memcpy(c.id, v->id, sizeof c.id);
 		memcpy(c.replica, r->replica, sizeof c.replica);

@@ -47,3 +47,16 @@ void node_abandon_broken(const struct node *n, struct leader_volume *m, usec_t n
 		r->is_abandoned =
 			r->broken && n->config.replace_after && now - m->broken_since >= n->config.replace_after;
 }
+
+/* A damaged replica is rebuilt once the primary greets it, which it does not if the replica has missed a growth. Its
+ * capacity therefore becomes unknown. An ADD still needs its own report. */
+bool node_should_report_broken(const struct scheduler_view *view, const struct store_volume *v,
+			       const struct scheduler_disk *d, const struct store_replica *r, uint64_t *ret_room)
+{
+	bool is_too_small = !r->in_sync && !r->leaving && !store_replica_is_kept(r) && r->room > 0 && r->room < v->size;
+
+	if (!is_too_small && !(store_replica_is_good(r) && scheduler_spares(view, d, r->node)))
+		return false;
+	*ret_room = is_too_small ? 0 : r->room;
+	return true;
+}
