@@ -5,6 +5,8 @@
  */
 #include "consensus/internal.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define ELECTION_SYNCS     4    /* term and vote, on the candidate and on a voter */
@@ -59,8 +61,20 @@ bool election_note_sync(struct consensus *c, unsigned ms)
 
 /* ---- term and vote ---- */
 
+/* A failure ends the process, because libraft drops the error. */
+static void require_stored(struct consensus *c, int rv)
+{
+	char why[RAFT_ERRMSG_BUF_SIZE + 64];
+
+	if (rv == 0)
+		return;
+	(void)snprintf(why, sizeof why, "cannot store the Raft term and vote: %s", c->io->errmsg);
+	c->cb.fatal(c->cb.ctx, why);
+	abort();
+}
+
 /* libraft stores both whenever it touches either. Besides the cost, storing the same term again would erase the vote on
- * disk for a moment. A failure ends the process, because libraft drops the error. */
+ * disk for a moment. */
 static int set_term(struct raft_io *io, raft_term term)
 {
 	struct consensus *c = consensus_of_io(io);
@@ -68,7 +82,7 @@ static int set_term(struct raft_io *io, raft_term term)
 
 	if (term == c->election.term)
 		return 0;
-	CHECK(c->io_set_term(io, term) == 0);
+	require_stored(c, c->io_set_term(io, term));
 	c->election.term = term;
 	c->election.vote = 0;
 	(void)election_note_sync(c, (unsigned)(io->time(io) - began));
@@ -90,7 +104,7 @@ static int set_vote(struct raft_io *io, raft_id id)
 
 	if (id == c->election.vote)
 		return 0;
-	CHECK(c->io_set_vote(io, id) == 0);
+	require_stored(c, c->io_set_vote(io, id));
 	c->election.vote = id;
 	(void)election_note_sync(c, (unsigned)(io->time(io) - began));
 	if (id == c->raft.id)
