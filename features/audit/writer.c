@@ -15,13 +15,19 @@ static int load_segment(const char *dir, struct writer *w, struct segment s, str
 	int fd = segment_open(dir, &s, O_RDONLY, e), rc;
 	struct buf line = {0};
 	struct entry last;
+	bool is_synced;
 
 	if (fd < 0)
 		return fd;
 	/* The previous process may have died between writing and syncing. */
-	rc = fdatasync(fd) < 0 ? -errno : segment_read_end(fd, &s, &line);
+	is_synced = fdatasync(fd) == 0;
+	rc = is_synced ? segment_read_end(fd, &s, &line) : -errno;
 	(void)close(fd);
-	if (rc < 0) {
+	if (is_synced && rc == -EIO) { /* the chain continues from an earlier file; verification reports this one */
+		w->end = w->end.order ? w->end : s;
+		line.len = 0;
+		rc = 0;
+	} else if (rc < 0) {
 		(void)err_set(e, rc, "read the newest file in %s: %s", dir, strerror(-rc));
 	} else if (s.bytes == 0) {
 		segment_remove(dir, &s);
