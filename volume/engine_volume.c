@@ -2,6 +2,7 @@
  * One volume of the engine: its replica opened and closed, the effects of its core performed. */
 #include "base/backoff.h"
 #include "volume/engine_internal.h"
+#include "volume/engine_stamps.h"
 #include "volume/pages.h"
 #include "volume/shadow_engine.h"
 #include "volume/view.h"
@@ -348,38 +349,6 @@ static int blank_if_lost(struct open_job *o)
 	return volume_replica_drop_sums(o->replica, &o->e) < 0 ? -EIO : volume_replica_blank(o->replica, &o->e);
 }
 
-/* A damaged page of the map is no damage of the data: with its intent set it does not count, and the extent is compared
- * (V30). */
-static int load_stamps(struct open_job *o)
-{
-	uint32_t extents = volume_extents(volume_replica_super(o->replica)->size), damaged = 0;
-	size_t bytes = volume_bits_bytes(volume_replica_super(o->replica)->size);
-	struct volume_ballot page[VOLUME_EXTENT_BLOCKS];
-	uint8_t *intents = xcalloc(1, bytes);
-	int rc = 0;
-
-	memcpy(intents, volume_replica_intents(o->replica), bytes);
-	o->stamps = volume_stamps_new(extents);
-	for (uint32_t e = volume_replica_next_map(o->replica, 0); rc == 0 && e < extents;
-	     e = volume_replica_next_map(o->replica, e + 1)) {
-		if (volume_bit(intents, e))
-			continue; /* V30: those do not count */
-		rc = volume_replica_read_map(o->replica, e, page, &o->e);
-		if (rc == 0)
-			volume_stamps_load(o->stamps, e, page);
-		if (rc != -EBADMSG)
-			continue;
-		log_warning("%s: %s; comparing the extent with the other replicas", o->v->name, o->e.text);
-		volume_bit_set(intents, e, true);
-		damaged++;
-		rc = 0;
-	}
-	if (rc == 0 && damaged)
-		rc = volume_replica_write_intents(o->replica, intents, &o->e);
-	free(intents);
-	return rc;
-}
-
 static void open_run(struct job *j)
 {
 	struct open_job *o = CONTAINER_OF(j, struct open_job, job);
@@ -395,9 +364,9 @@ static void open_run(struct job *j)
 	if (o->rc == 0)
 		o->rc = blank_if_lost(o);
 	if (o->rc == 0)
-		o->rc = load_stamps(o);
-	if (o->rc == 0)
 		o->rc = checksums_open(v, o->replica, o->wants_sums, &o->sums, &o->e);
+	if (o->rc == 0) /* only now: the intents that it sets say nothing against the checksums */
+		o->rc = stamps_open(v, o->replica, o->sums, &o->stamps, &o->e);
 	if (o->rc == 0)
 		o->rc = v->g->store->report(v, o->replica, &o->e);
 	if (o->rc == 0)

@@ -197,23 +197,6 @@ int volume_replica_clear(struct volume_replica *r, const struct volume_map_write
 	return rc;
 }
 
-/* The first extent from @from on that is not a hole in @fd, which has @bytes for each. */
-static uint32_t next_allocated(const struct volume_replica *r, int fd, off_t bytes, uint32_t from)
-{
-	off_t at = from < r->extents ? lseek(fd, (off_t)from * bytes, SEEK_DATA) : -1;
-
-	if (from >= r->extents || (at < 0 && errno == ENXIO))
-		return r->extents;
-	return at < 0 ? from : (uint32_t)(at / bytes); /* where it cannot tell: no hole */
-}
-
-/* Zeroes stand for an extent that was never written, so resyncs and backups would skip its data. */
-static bool is_map_lost(const struct volume_replica *r, uint32_t extent, const uint8_t *page)
-{
-	return page[0] == 0 && memcmp(page, page + 1, VOLUME_PAGE_BYTES - 1) == 0 &&
-	       next_allocated(r, r->data, VOLUME_EXTENT_BYTES, extent) == extent;
-}
-
 int volume_replica_read_map(struct volume_replica *r, uint32_t extent, struct volume_ballot *ret, struct err *e)
 {
 	uint64_t at = (uint64_t)extent * VOLUME_PAGE_BYTES;
@@ -225,18 +208,23 @@ int volume_replica_read_map(struct volume_replica *r, uint32_t extent, struct vo
 	if (rc < 0)
 		return rc;
 	rc = sys_read_all(r->sys, r->epochs, page, sizeof page, at);
-	if (rc < 0)
-		fault = VOLUME_FAULT_READ;
-	else if (is_map_lost(r, extent, page))
-		fault = VOLUME_FAULT_EMPTY;
-	else
-		fault = volume_map_decode(page, extent, r->super.replica, ret);
+	fault = rc < 0 ? VOLUME_FAULT_READ : volume_map_decode(page, extent, r->super.replica, ret);
 	if (!fault)
 		return 0;
 	return err_set(e, -EBADMSG,
 		       "replica '%s': epochs: the page of extent %u (offset %llu) %s (its blocks must be compared with "
 		       "the other replicas: set its intent and restamp it)",
 		       r->label, extent, (unsigned long long)at, volume_fault_text(fault));
+}
+
+/* The first extent from @from on that is not a hole in @fd, which has @bytes for each. */
+static uint32_t next_allocated(const struct volume_replica *r, int fd, off_t bytes, uint32_t from)
+{
+	off_t at = from < r->extents ? lseek(fd, (off_t)from * bytes, SEEK_DATA) : -1;
+
+	if (from >= r->extents || (at < 0 && errno == ENXIO))
+		return r->extents;
+	return at < 0 ? from : (uint32_t)(at / bytes); /* where it cannot tell: no hole */
 }
 
 uint32_t volume_replica_next_map(struct volume_replica *r, uint32_t from)
