@@ -4,6 +4,7 @@
 
 The disk is a stream-optimized VMDK, half random and half compressible. qemu-img writes a raw file and syncs it. The
 import also verifies the manifest and creates the VM, on a single node with one replica."""
+import glob
 import hashlib
 import importlib
 import os
@@ -60,7 +61,7 @@ def kedge_import(c: Any, directory: str, *target: str) -> tuple[float, float]:
     seen = timed(directory, harness.BUILD + "/kedge", "import", "a.ova", "--yes", *target)
     c.delete("bench")
     c.command(1, "volume", "rm", "bench.disk0")
-    c.wait_for(lambda: not os.listdir(c.node(1).dir + "/volumes"), 60, "the volume is deleted")
+    c.wait_for(lambda: not glob.glob(c.node(1).dir + "/volumes/*"), 60, "the volume is deleted")
     return seen
 
 

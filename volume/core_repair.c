@@ -56,6 +56,8 @@ void repair_retry(struct volume_core *c, uint64_t offset, uint64_t length)
 
 void repair_record(struct volume_core *c, uint64_t block, uint8_t bad_copies)
 {
+	for (unsigned i = 0; bad_copies && !repair_has(c, BLOCKS_UNREADABLE, block) && i < PEERS_MAX; i++)
+		c->peers[i].was_stuck = false; /* it may have this one */
 	repair_set(c, BLOCKS_DUE, block, false);
 	repair_set(c, BLOCKS_FAILED, block, bad_copies >> SELF & 1);
 	repair_set(c, BLOCKS_UNREADABLE, block, bad_copies != 0);

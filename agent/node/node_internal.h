@@ -99,11 +99,11 @@ struct leader_volume {
 	usec_t next_change; /* of its members, not before */
 	usec_t changed_at;
 	unsigned changes;             /* of its members, in a row */
-	struct {                      /* while it has more members than it needs */
-		node_set_t new_nodes; /* that had never been in sync */
-		node_id_t primary;    /* which must count */
-		uint64_t passes;      /* so many scrubs */
-		usec_t ask_at;
+	struct {                      /* before @drop (V47) */
+		node_set_t new_nodes; /* that have never been in sync */
+		usec_t valid_until;   /* the join of one counts as a scrub */
+		node_id_t primary;    /* which must count more than */
+		uint64_t passes;
 	} scrub;
 };
 
@@ -116,6 +116,7 @@ struct told_index {
 
 struct leader_node {
 	uint32_t number; /* of the node that this describes */
+	usec_t scrub_at; /* it is asked for no scrub before */
 	usec_t info_at;  /* 0: never */
 	struct peer_node_info info;
 	struct buf volumes, waits, networks, doubts, devices;

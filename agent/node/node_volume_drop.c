@@ -5,7 +5,8 @@
 
 #include <string.h>
 
-#define ASK_AGAIN (3 * USEC_PER_SEC)
+#define EVIDENCE_FOR (600 * USEC_PER_SEC)
+#define ASK_AGAIN    (3 * USEC_PER_SEC)
 
 static void request_scrub(struct node *n, const struct store_volume *v)
 {
@@ -27,38 +28,48 @@ static bool is_recorded(const struct store_volume *v, const struct engine_status
 	return memcmp(&merged.damage, &v->findings.damage, sizeof merged.damage) == 0;
 }
 
+/* Each node gets one request at a time, because these scrubs run at full speed. */
 static bool is_scrubbed(struct node *n, const struct store_volume *v, struct leader_volume *m, usec_t now)
 {
+	usec_t *ask_at = &n->leader_nodes[v->primary].scrub_at;
 	struct engine_status s = {0};
 
-	if (!node_volume_status(n, v, &s))
+	if (!node_told_find(n, v->primary, v->id, &s))
 		return false;
 	if (!s.has_checksums)
 		return true;
-	if (m->scrub.primary != v->primary || s.scrub_passes + 2 < m->scrub.passes) {
+	if (m->scrub.primary != v->primary || s.scrub_passes < m->scrub.passes) {
 		m->scrub.primary = v->primary;
-		m->scrub.passes = s.scrub_passes + 1 + s.scrubbing; /* one that runs may have begun days ago */
+		m->scrub.passes = s.scrub_passes;
 	}
-	if (s.scrub_passes >= m->scrub.passes)
+	if (s.scrub_passes > m->scrub.passes)
 		return is_recorded(v, &s);
-	if (s.leads && !s.scrubbing && now >= m->scrub.ask_at) {
-		m->scrub.ask_at = now + ASK_AGAIN;
+	if (s.scrubbing) {
+		*ask_at = now + ASK_AGAIN;
+	} else if (s.leads && now >= *ask_at) {
+		*ask_at = now + ASK_AGAIN;
 		request_scrub(n, v);
 	}
 	return false;
 }
 
-/* A replica that has just joined for the first time has received every block, verified. */
 bool node_drop_is_verified(struct node *n, const struct store_volume *v, struct leader_volume *m, usec_t now)
 {
-	bool has_surplus = v->n_members > v->replicas, was_copied = false;
+	node_set_t never_synced = 0, in_sync = 0;
+	size_t members = 0;
 
-	if (!has_surplus)
-		memset(&m->scrub, 0, sizeof m->scrub);
-	for (const struct store_replica *r = v->members; has_surplus && r < v->members + v->n_members; r++) {
-		if (r->incarnation == 0)
-			m->scrub.new_nodes |= node_set_of(r->node);
-		was_copied |= r->in_sync && (m->scrub.new_nodes & node_set_of(r->node));
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
+		members += !r->leaving && !store_replica_is_kept(r);
+		never_synced |= r->incarnation ? 0 : node_set_of(r->node);
+		in_sync |= r->in_sync ? node_set_of(r->node) : 0;
 	}
-	return !m->drop || !store_volume_on(v, m->drop)->in_sync || was_copied || is_scrubbed(n, v, m, now);
+	if (in_sync & m->scrub.new_nodes) /* it has just received every block, verified */
+		m->scrub.valid_until = now + EVIDENCE_FOR;
+	m->scrub.new_nodes = never_synced;
+	if (members <= v->replicas)
+		m->scrub.valid_until = 0;
+	if (m->drop && (in_sync & node_set_of(m->drop)))
+		return now < m->scrub.valid_until || is_scrubbed(n, v, m, now);
+	m->scrub.primary = 0;
+	return true;
 }

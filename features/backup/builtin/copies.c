@@ -39,6 +39,20 @@ static bool has_failing_disk(struct store *store, const struct store_node *node)
 	return store_has_alert(store, key);
 }
 
+/* Copies leave failing disks if enough other nodes can take them. */
+static void avoid_failing_disks(struct store *store, struct builtin_view *view)
+{
+	bool is_failing[NODES_MAX] = {0};
+	size_t others = 0;
+
+	for (size_t i = 0; i < view->n_nodes; i++) {
+		is_failing[i] = has_failing_disk(store, &view->nodes[i].row);
+		others += !is_failing[i] && !view->nodes[i].row.leaving;
+	}
+	for (size_t i = 0; others >= view->wanted && i < view->n_nodes; i++)
+		view->nodes[i].row.leaving |= is_failing[i];
+}
+
 void builtin_look(const struct backups *b, const char *uuid, struct builtin_view *ret)
 {
 	const struct backups_config *config = &b->config;
@@ -59,9 +73,9 @@ void builtin_look(const struct backups *b, const char *uuid, struct builtin_view
 		for (size_t k = 0; k < n_copies; k++)
 			if (copies[k].number == hosts[i].number)
 				node->copy = copies[k].id;
-		node->row.leaving |= node->copy && has_failing_disk(config->store, &hosts[i]);
 		ret->wanted += !hosts[i].leaving && ret->wanted < SNAPSHOT_COPIES;
 	}
+	avoid_failing_disks(config->store, ret);
 	look_at_disks(config, ret);
 }
 
