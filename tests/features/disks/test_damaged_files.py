@@ -91,11 +91,12 @@ class Files(test_storage_faults.Faults):
 
     def test_a_wrong_generation_does_not_block_a_vm(self):
         with self.c:
-            self.place(1)
+            self.place(1, 3)
             self.c.obey(1, "poweroff")
             started = self.dir / "started"
             started.write_text(started.read_text().replace("linked ", "linked 90"))
             self.boot()
+            self.place(1)
             self.check(self.vm)
 
 

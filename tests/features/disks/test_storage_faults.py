@@ -17,10 +17,12 @@ import concurrent.futures
 import contextlib
 import fnmatch
 import itertools
+import json
 import os
 import pathlib
 import random
 import re
+import subprocess
 import time
 import unittest
 
@@ -47,7 +49,8 @@ EXEMPT = {
 }
 IN_SYNC = {"in-sync", "damaged"}
 ANY_NODE = "Any one node may fail."
-LASTING_ALERTS = {"disk-errors", "disk-slow", "link-slow"}  # of repairs, and of a busy machine
+# Of past faults, and of a busy machine.
+LASTING_ALERTS = {"disk-errors", "vm-restarting", "disk-slow", "volumes-disk-slow", "link-slow"}
 
 
 class WrongData(Exception):
@@ -374,7 +377,15 @@ class Faults(unittest.TestCase):
             if (row["size"] != len(vm.content) or (len(states) != len(vm.nodes) and not has_spare)
                     or set(states.values()) - IN_SYNC or any(r["lost_power"] for r in row["replicas"])):
                 return disks.Degraded((vm.name, row["size"], states, row["problem"]))
-        return all(self.c.is_formed(i) for i in NODES)
+        return all(self.c.is_formed(i) for i in NODES) and all(self.is_replicating(rows[vm.volume]) for vm in self.vms)
+
+    def is_replicating(self, row):
+        """After a quick reboot, the row calls a replica in sync until its node has reported."""
+        argv = [harness.BUILD + "/kedge-vol", "--status", self.c.node(row["primary"]).dir]
+        volumes = json.loads(subprocess.run(argv, capture_output=True, check=False).stdout)["volumes"]
+        (own,) = [volume for volume in volumes if volume["name"] == row["name"]]
+        peers = [peer for peer in own["peers"] if peer["in_sync"] and peer["connected"] and not peer["needs_bytes"]]
+        return own["serves"] and own["epoch"] == row["epoch"] and len(peers) == len(row["replicas"]) - 1
 
     def settle(self):
         self.until(self.is_settled, "all nodes are up, and all replicas in sync")
@@ -425,6 +436,9 @@ class Faults(unittest.TestCase):
 
     def has_no_alert(self):
         alerts = [alert for alert in self.kedge("status")["alerts"] if alert["code"] not in LASTING_ALERTS]
+        for vm in self.vms:  # a scrub that has missed a node is repeated only after minutes
+            if any((alert["code"], alert["object"]) == ("backup-at-risk", vm.name) for alert in alerts):
+                self.verify(vm)
         return disks.Degraded(alerts) if alerts else True
 
     # --- steps ---
