@@ -22,6 +22,13 @@ static _Noreturn void fatal(struct sql *q, const char *text)
 	abort();
 }
 
+void sql_exit_damaged(const char *why)
+{
+	(void)fprintf(stderr, "kedge: state database: %s; exiting, the state will be rebuilt from the Raft log\n", why);
+	crash_set_hook(NULL);
+	abort();
+}
+
 static sqlite3_stmt *prepare(struct sql *q, const char *text)
 {
 	uint16_t *at = &q->recent[((uintptr_t)text * 0x9e3779b97f4a7c15ULL >> 40) % ARRAY_LEN(q->recent)];

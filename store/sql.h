@@ -45,6 +45,9 @@ void sql_unreadable(sqlite3_stmt *stmt, int column);
 /* Append the bytes of a blob. */
 void sql_bin(sqlite3_stmt *stmt, int column, struct buf *ret);
 
+/* Ends the process without counting a crash (K2). */
+_Noreturn void sql_exit_damaged(const char *why);
+
 /* Finalise every statement, close the database. */
 void sql_close(struct sql *q);
 

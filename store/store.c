@@ -3,7 +3,6 @@
 #include "store/store.h"
 
 #include "base/codec.h"
-#include "base/crash.h"
 #include "store/internal.h"
 #include "store/sum.h"
 
@@ -178,12 +177,8 @@ int store_open(const char *path, struct store **ret, struct err *e)
 /* The next checksum would cover the damage. */
 static void exit_if_decayed(const char *path)
 {
-	if (!store_sum_differs(path))
-		return;
-	(void)fputs("kedge: state database: wrong checksum; exiting, the state will be rebuilt from the Raft log\n",
-		    stderr);
-	crash_set_hook(NULL); /* the disk has failed, not the entry */
-	abort();
+	if (store_sum_differs(path))
+		sql_exit_damaged("wrong checksum");
 }
 
 struct store *store_close(struct store *s)
