@@ -138,22 +138,44 @@ static int fetch_range(struct job *j)
 	return rc;
 }
 
+/* Only a whole pack comes from a copy that has it intact. */
+static bool fetch_from_other_copy(struct job *j)
+{
+	struct repository *r = j->restore->r;
+	struct err ignored;
+
+	if (r->location.copies < 2 || read_pack(r, &j->range.pack, 0, 0, &j->sealed, &ignored) < 0 ||
+	    j->sealed.len < j->range.start)
+		return false;
+	buf_consume(&j->sealed, j->range.start);
+	return true;
+}
+
+/* Appends it to the plaintext. */
+static bool open_piece(struct job *j, const struct piece *p)
+{
+	size_t before = j->plain.len, offset = p->blob.offset - j->range.start;
+
+	if (offset + p->blob.length <= j->sealed.len &&
+	    blob_open(&j->restore->r->key, &j->codec, &p->blob, j->sealed.data + offset, &j->plain) == 0 &&
+	    j->plain.len == before + disk_chunk_length(j->restore->disks[p->disk], p->chunk))
+		return true;
+	j->plain.len = before;
+	return false;
+}
+
 static int run_job(struct task *t)
 {
 	struct job *j = CONTAINER_OF(t, struct job, task);
 	struct restore *s = j->restore;
 	const struct piece *first = j->pieces, *end = j->pieces + j->n;
-	uint32_t start = first->blob.offset;
 	int rc = fetch_range(j);
 
 	j->plain.len = 0;
 	for (const struct piece *p = first; rc == 0 && p < end; p++) {
 		const struct disk *disk = s->disks[p->disk];
-		size_t expected = j->plain.len + disk_chunk_length(disk, p->chunk), offset = p->blob.offset - start;
 
-		if (offset + p->blob.length > j->sealed.len ||
-		    blob_open(&s->r->key, &j->codec, &p->blob, j->sealed.data + offset, &j->plain) < 0 ||
-		    j->plain.len != expected)
+		if (!open_piece(j, p) && !(fetch_from_other_copy(j) && open_piece(j, p)))
 			return damaged_pack(&j->range.pack, &t->e);
 		if (p + 1 < end && follows(p, p + 1) && j->plain.len < WRITE_BYTES)
 			continue;

@@ -81,6 +81,18 @@ class Files(test_storage_faults.Faults):
             self.until(lambda: [self.snapshot(self.vm, self.rng)], "another snapshot")
             self.check(self.vm)
 
+    def test_a_clone_takes_a_damaged_pack_from_the_other_copy(self):
+        with self.c:
+            vm = test_storage_faults.Vm("copied", bytes(test_storage_faults.SIZE), [3, 2])
+            self.create(vm)
+            for pack in self.dir.parent.glob("n?/volumes/snapshots/*/data/*/*"):
+                if pack.stat().st_size > 16 * SECTOR:  # in another place in each copy, whichever is read first
+                    test_reflinks.spoil(str(pack), 2 * SECTOR * int(pack.parts[-7][1]))
+            self.kedge("vm", "clone", "copied@" + min(vm.snapshots), "twin")
+            twin = test_storage_faults.Vm("twin", vm.content, vm.nodes)
+            self.define(twin)
+            self.read(twin)
+
     def test_status_does_not_count_on_a_useless_disk(self):
         with self.c:
             for outage in self.dead_disk, self.full_disk:

@@ -436,6 +436,8 @@ class Faults(unittest.TestCase):
 
     def has_no_alert(self):
         alerts = [alert for alert in self.kedge("status")["alerts"] if alert["code"] not in LASTING_ALERTS]
+        for job in [alert["object"] for alert in alerts if alert["code"] == "job-failed"]:  # it was repeated
+            self.kedge("job", "cancel", job)
         for vm in self.vms:  # a scrub that has missed a node is repeated only after minutes
             if any((alert["code"], alert["object"]) == ("backup-at-risk", vm.name) for alert in alerts):
                 self.verify(vm)
