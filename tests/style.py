@@ -71,9 +71,9 @@ LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 
 # Any layer includes these directly. They are not in base/base.h, so that a change does not rebuild everything.
 UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "crash", "data_dir", "date",
-                                                   "derive", "helper", "mask", "spawn")] + [
+                                                   "derive", "helper", "listen", "mask", "spawn")] + [
     "proto/resource/label.h", "proto/unpack_mask.h",
-    "net/records.h", "store/background.h", "store/copy.h", "store/patching.h", "store/unreadable.h",
+    "net/records.h", "store/background.h", "store/copy.h", "store/doubts.h", "store/patching.h", "store/unreadable.h",
     "agent/node/profiles.h"]
 
 # A library that has an owner: only these folders include its headers.

@@ -235,6 +235,11 @@ static void split_run(struct volume_core *c, struct op *op, int rc)
 	copy_end(c, op);
 }
 
+static bool must_split(const struct volume_core *c, const struct op *op, int rc)
+{
+	return rc < 0 ? !op->scrub : op->direct && doubt_is_open(c, op);
+}
+
 /* The I/O that has looked at fetched data. */
 static void fetch_checked(struct volume_core *c, struct op *op, int rc)
 {
@@ -266,7 +271,7 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 		return;
 	}
 	op->is_doubted = io->is_doubted;
-	if ((rc < 0 && !op->scrub) || (op->direct && doubt_is_open(c, op))) {
+	if (must_split(c, op, rc)) {
 		split_run(c, op, rc);
 		return;
 	}
