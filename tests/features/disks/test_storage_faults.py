@@ -522,7 +522,7 @@ class Campaign(Faults):
             self.until(self.remove_leftovers, "unused VMs are deleted")
             self.until(self.has_no_alert, "the alerts have ended")
             other = self.rng.choice([i for i in NODES if i != self.victim])
-            if self.counts["round"] % 3:
+            if self.counts["round"] % 3 or not any(self.victim in vm.nodes for vm in self.vms):
                 self.prove(other, random.Random(self.rng.random()))
             else:
                 self.challenge(next(outages), other)
