@@ -209,7 +209,7 @@ class Faults(unittest.TestCase):
         point, name = rng.choice([None, *vm.snapshots]), "clone%d" % next(self.numbers)
         self.kedge("vm", "clone", vm.name + "@" + point if point else vm.name, name)
         self.vms[2:] = [Vm(name, vm.snapshots.get(point, vm.content), vm.nodes)]
-        self.define(self.vms[2])
+        self.follow(self.vms[2])
 
     def grow(self, vm, rng):
         vm.content += bytes(min(rng.choice((SECTOR, MIB, EXTENT)), max(SECTOR, SIZE_MAX - len(vm.content))))
