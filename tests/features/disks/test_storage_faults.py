@@ -50,7 +50,7 @@ EXEMPT = {
 IN_SYNC = {"in-sync", "damaged"}
 ANY_NODE = "Any one node may fail."
 # Of past faults, and of a busy machine.
-LASTING_ALERTS = {"disk-errors", "vm-restarting", "disk-slow", "volumes-disk-slow", "link-slow"}
+LASTING_ALERTS = {"disk-errors", "volume-unverified", "vm-restarting", "disk-slow", "volumes-disk-slow", "link-slow"}
 
 
 class WrongData(Exception):
