@@ -51,7 +51,7 @@ class Reflinks(test_snapshots.Snapshots):
 
     def snapshot(self, vm: str, name: str, is_reflink: bool = True) -> None:
         if is_reflink:  # a stall may have removed a replica
-            wanted = disks.volume(self.c, None, vm + ".root")["replicas_wanted"]
+            wanted = min(disks.volume(self.c, None, vm + ".root")["replicas_wanted"], len(self.c.nodes))
             self.until(lambda: len(disks.in_sync(self.c, None, vm + ".root")) >= wanted, "the replicas are in sync")
         self.run_kedge("snapshot", "create", vm, name)
         self.assertEqual({row["snapshot"]: row["reflink"] for row in self.snapshots(vm)}[name], is_reflink)
