@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Selects the steps of a CI run, from the number in tests/runner/rotation and the changes since the number before.
+"""Selects the steps of a CI run, from the number in tests/runner/rotation and the changes since the commit beside it.
 
 Each submission increases the number by one. Unlike a date or a commit hash, it skips no slice, and the same slice can
 be run before submitting.
@@ -21,14 +21,21 @@ def git(*args):
     return subprocess.run(["git", *args], capture_output=True, errors="replace", check=False).stdout.splitlines()
 
 
+def words():
+    return pathlib.Path(PATH).read_text("utf-8").split()
+
+
 def number():
-    return int(pathlib.Path(PATH).read_text("utf-8"))
+    return int(words()[0])
+
+
+def number_at(commit):
+    return next((int(line.split()[0]) for line in git("show", "%s:%s" % (commit, PATH))), None)
 
 
 def commit_of(wanted):
     """The commit that set this number, if it is one of the last two."""
-    return next((commit for commit in git("log", "-2", "--format=%H", "--", PATH)
-                 if git("show", "%s:%s" % (commit, PATH)) == [str(wanted)]), None)
+    return next((commit for commit in git("log", "-2", "--format=%H", "--", PATH) if number_at(commit) == wanted), None)
 
 
 def problems():
@@ -40,7 +47,9 @@ def problems():
 
 
 def changed_files():
-    base = commit_of(number() - 1) or commit_of(number())
+    """Without a valid last commit of the previous submission, the one that set its number selects more tests."""
+    base = next((commit for commit in words()[1:] if number_at(commit) == number() - 1), None)
+    base = base or commit_of(number() - 1) or commit_of(number())
     return {*git("diff", "--name-only", base), *git("ls-files", "-o", "--exclude-standard")} if base else set()
 
 
