@@ -65,8 +65,16 @@
 #define FEATURE_ANOMALIES   13 /* unusual backups hold the earlier points */
 #define FEATURE_NODE_SLEEP  13 /* nodes that sleep and wake, and their power draw */
 
-#define FEATURE_LONG_EXPORTS 14 /* exports of volumes with long names, which earlier releases cannot read */
-#define FEATURE_LOST_SECTORS 14 /* the snapshot before a rollback may lack lost sectors */
-#define FEATURE_WIDTHS       14 /* the store refuses a text that is wider than its column */
+#define FEATURE_LONG_EXPORTS   14 /* exports of volumes with long names, which earlier releases cannot read */
+#define FEATURE_LOST_SECTORS   14 /* the snapshot before a rollback may lack lost sectors */
+#define FEATURE_WIDTHS         14 /* the store refuses a text that is wider than its column */
+#define FEATURE_DOUBTS         14 /* a finding for unverified sectors that replace others (V46) */
+#define FEATURE_SHADOW_DIGESTS 14 /* digests of reflink snapshots (B21) */
+
+#define FEATURE_SHUTDOWN_TIMEOUT 15 /* shutdown timeouts, and the record of a forced stop */
+#define FEATURE_DOCKER_RULES     15 /* exact arguments of containers, their declared volumes and HEALTHCHECK */
+#define FEATURE_PATCH_WINDOWS    15 /* patch runs keep to a window, drain load balancers and pass over unchanged guests \
+				     */
+#define FEATURE_LOCAL_RETENTION 15  /* retention counts days in the schedule's time zone */
 
 #endif

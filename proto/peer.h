@@ -110,8 +110,9 @@ struct peer_stopped {
 	uint64_t gen;
 	bool failed; /* it ended by itself, or never came up: restart it with back-off */
 	char reason[REASON_BYTES_MAX];
-	bool elsewhere; /* it cannot be started here: rather on another node */
-	bool stays_off; /* the guest powered itself off, and has on-shutdown: stop */
+	bool elsewhere;  /* it cannot be started here: rather on another node */
+	bool stays_off;  /* the guest powered itself off, and has on-shutdown: stop */
+	bool was_forced; /* it was to shut down, but had to be killed */
 };
 
 /* Owner to leader: the guard watches @vm, make it movable at @mver (L20). */

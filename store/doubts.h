@@ -5,8 +5,6 @@
 
 #include "store/store.h"
 
-#define FEATURE_DOUBTS FEATURE_LOST_SECTORS
-
 /* When that last happened, as wall time; 0: never. */
 uint64_t store_volume_unverified_at(struct store *s, const struct store_volume *v);
 

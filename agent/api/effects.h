@@ -15,6 +15,7 @@ enum effect {
 	EFFECT_NO_FAILOVER,
 	EFFECT_BLOCKED,
 	EFFECT_POLICY,
+	EFFECT_WARNING,
 };
 
 /* The text continues "KIND NAME". @effects may be NULL. */

@@ -7,16 +7,16 @@
 
 #define HEALTH_PATH_BYTES_MAX 256
 
-enum health_type { HEALTH_NONE, HEALTH_AGENT, HEALTH_TCP, HEALTH_HTTP };
+enum health_type { HEALTH_NONE, HEALTH_AGENT, HEALTH_TCP, HEALTH_HTTP, HEALTH_IMAGE };
 
-/* A VM's ha.check. */
+/* A VM's ha.check, or the HEALTHCHECK of its container image. */
 struct health_check {
 	enum health_type type;
 	uint16_t port;
 	char path[HEALTH_PATH_BYTES_MAX];
 	char host[NAME_BYTES_MAX]; /* for the Host header; "": the address */
 	usec_t interval, timeout, start_period;
-	uint32_t failures;
+	uint32_t failures; /* that restart the VM; 0: it is never restarted */
 };
 
 /* Of the results for a guest's several addresses, the greatest applies. */

@@ -55,6 +55,7 @@ struct field {
 	bool is_secret; /* a write-only top-level string (proto/resource/write_only.h); instead of in_specs */
 	bool is_computed;      /* the server chooses a value if it is omitted; implied by @stays */
 	bool is_column;        /* shown by the generic `kedge KIND ls` */
+	bool is_exact;         /* TEXT: kept byte for byte, and an empty one differs from none */
 	bool by_name;          /* LIST: an item may be a text alone, which is its first field */
 	bool by_key;           /* LIST: written as a mapping from the first field to the others, as a list too */
 	const char *refers_to; /* NAME, NAMES: the kind of thing that is named, as in `kedge node ls` */
@@ -87,6 +88,8 @@ struct kind {
 	int (*check)(const void *spec, const struct msgpack_object *root, struct mistake *m);
 	/* Only for a kind that creates VMs from its field `template`: the spec of such a VM. free() it. */
 	struct vm_spec *(*sample_vm)(const void *spec);
+	/* Optional: the level that the values of @spec require beyond those of the fields, or 0. */
+	uint32_t (*level)(const void *spec, const char **ret_field);
 	bool writes_blocks; /* its multi-line fields are written as YAML block scalars */
 };
 

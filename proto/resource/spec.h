@@ -152,6 +152,7 @@ struct vm_spec {
 	bool run, protect, filter_ping;
 	uint32_t hardware; /* version */
 	char devices[12], firmware[8], clock[8], on_shutdown[8];
+	usec_t shutdown_timeout;
 	bool secure_boot, tpm, hyperv, rng, find_loader;
 	uint32_t n_cdrom;
 	char cdrom[VM_CDROMS_MAX][NAME_BYTES_MAX]; /* an image or CDROM_EMPTY for each drive */

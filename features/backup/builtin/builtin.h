@@ -9,8 +9,7 @@
 #define BUILTIN_NAME      "snapshots"
 #define BUILTIN_DIRECTORY "volumes/" BUILTIN_NAME /* in the data directory, on the file system of the volumes */
 
-#define FEATURE_SHADOW_DIGESTS FEATURE_LOST_SECTORS /* B21 */
-#define BUILTIN_ROWS_PER_STEP  64
+#define BUILTIN_ROWS_PER_STEP 64
 
 /* ---- copies.c ---- */
 
