@@ -17,6 +17,7 @@ struct health_check {
 	char host[NAME_BYTES_MAX]; /* for the Host header; "": the address */
 	usec_t interval, timeout, start_period;
 	uint32_t failures; /* that restart the VM; 0: it is never restarted */
+	bool is_optional;  /* HEALTH_IMAGE: the image may have none, so a guest that does not respond passes */
 };
 
 /* Of the results for a guest's several addresses, the greatest applies. */

@@ -27,7 +27,7 @@ struct vm_container {
 	uint64_t said;
 	char image[256]; /* "": the VM is not a container */
 	char digest[72];
-	char declares[512], healthcheck[8];
+	char healthcheck[8];
 	char entrypoint[256], user[NAME_BYTES_MAX], workdir[256];
 	uint64_t space;
 	uint32_t n_command, n_env, n_secrets, n_mounts;
@@ -48,10 +48,8 @@ const char *container_secret_of(const struct container_pair *entry);
 /* The disk that an entry of `mounts` names. Returns its path. */
 const char *container_mount_of(const struct container_pair *entry, char ret_disk[NAME_BYTES_MAX]);
 bool container_mounts(const struct vm_container *c, const char *disk);
-/* Whether the image has a HEALTHCHECK that is not turned off. */
-bool container_has_check(const struct vm_container *c);
-/* The volumes in @declares that no mount of @c covers, with ", " between them. False: there are none. */
-bool container_unmounted(const struct vm_container *c, const char *declares, char *ret, size_t size);
+/* Those of the @paths, separated by spaces, that no mount of @c covers. False: there are none. */
+bool container_unmounted(const struct vm_container *c, const char *paths, char *ret, size_t size);
 /* The rules that concern only the group. 0 or mistake_set(). */
 int container_check(const struct vm_container *c, const struct msgpack_object *group, struct mistake *m);
 
