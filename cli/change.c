@@ -4,6 +4,7 @@
 #include "cli/apply_outcome.h"
 #include "cli/feature.h"
 #include "cli/placement.h"
+#include "cli/shutdown.h"
 #include "cli/size.h"
 #include "proto/resource/resource.h"
 
@@ -25,6 +26,10 @@ static int change_named(const struct args *args, const char *method, const char 
 	ask_begin(&p, &params);
 	pack_kv_str(&p, "name", args->words[0]);
 	pack_kv_bool(&p, "hard", args->hard);
+	if (shutdown_pack_timeout(args, &p, e) < 0) {
+		buf_free(&params);
+		return e->code;
+	}
 	rc = ask_change(args, method, &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -36,31 +41,36 @@ static int change_named(const struct args *args, const char *method, const char 
 	return rc == 0 && args->wait ? wait_until_so(args, "vm", args->words[0], e) : rc;
 }
 
-/* The generation of a VM or 0, or PROTO_E_NOT_FOUND once the VM or volume is gone. */
-static int look_up(const struct args *args, const char *kind, const char *name, uint64_t *ret, struct err *e)
+/* PROTO_E_NOT_FOUND once the VM or volume is gone. */
+static int look_up(const struct args *args, const char *kind, const char *name, struct rpc_answer *ret, struct err *e)
 {
-	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show", PARAMS({"name", name}),
-			  &answer, e);
+	rpc_free(ret);
+	return ask_call(args, ASK_READ, strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show", PARAMS({"name", name}),
+			ret, e);
+}
 
-	*ret = number_of(unpack_key(answer.result, "vm"), "generation");
-	rpc_free(&answer);
-	return rc;
+static uint64_t generation_in(const struct rpc_answer *answer)
+{
+	return number_of(unpack_key(answer->result, "vm"), "generation");
 }
 
 static int wait_beyond(const struct args *args, const char *kind, const char *name, uint64_t generation, struct err *e)
 {
-	usec_t end = wait_end(args, WAIT_MAX);
-	uint64_t current;
+	usec_t end = wait_end(args, WAIT_MAX), allowance = 0;
+	struct rpc_answer answer = {0};
 	int rc;
 
-	while ((rc = look_up(args, kind, name, &current, e)) == 0 && current <= generation) {
-		if (clock_boottime() >= end)
-			return err_set(e, PROTO_E_NOT_YET,
-				       "%s %s: timed out; the change is committed (kedge %s show %s)", kind, name, kind,
-				       name);
+	while ((rc = look_up(args, kind, name, &answer, e)) == 0 && generation_in(&answer) <= generation) {
+		shutdown_allow_for(args, unpack_key(answer.result, "vm"), &allowance);
+		if (clock_boottime() >= end + allowance) {
+			rc = err_set(e, PROTO_E_NOT_YET, "%s %s: timed out; the change is committed (kedge %s show %s)",
+				     kind, name, kind, name);
+			break;
+		}
 		(void)poll(NULL, 0, POLL_MS);
 	}
+	shutdown_warn_if_forced(unpack_key(answer.result, "vm"));
+	rpc_free(&answer);
 	return rc;
 }
 
@@ -71,7 +81,7 @@ int command_vm_start(const struct args *args, struct err *e)
 
 int command_vm_stop(const struct args *args, struct err *e)
 {
-	return change_named(args, "vm.stop", "ACPI shutdown requested; it is forced off after 30 s", e);
+	return change_named(args, "vm.stop", "ACPI shutdown requested; it is forced off after its shutdown timeout", e);
 }
 
 int command_vm_kill(const struct args *args, struct err *e)
@@ -82,9 +92,11 @@ int command_vm_kill(const struct args *args, struct err *e)
 int command_vm_restart(const struct args *args, struct err *e)
 {
 	const char *name = args->words[0];
-	uint64_t generation = 0;
-	int rc = args->wait ? look_up(args, "vm", name, &generation, e) : 0;
+	struct rpc_answer answer = {0};
+	int rc = args->wait ? look_up(args, "vm", name, &answer, e) : 0;
+	uint64_t generation = generation_in(&answer);
 
+	rpc_free(&answer);
 	if (rc == 0)
 		rc = change_named(args, "vm.restart", "restart requested", e);
 	if (rc == 0 && args->wait)

@@ -112,7 +112,7 @@ const struct command core_commands[] = {
 	 "--all --cancel --force --deadline --no-wait --yes", 1 | MAY_LACK_LAST, command_node_reboot},
 	{"site shutdown", "[--keep-on] [--deadline 5m] [--no-wait] [--yes]",
 	 "shut down all VMs and power off all nodes",
-	 "VMs get an ACPI shutdown, the lowest priority first, and are forced off after 30 s or at the\n"
+	 "VMs get an ACPI shutdown, the lowest priority first, and are forced off at their timeout or the\n"
 	 "deadline. They start again when the nodes are powered on. A witness stays on. With --keep-on all\n"
 	 "nodes do, and the VMs stay stopped until kedge site resume or a power cut.",
 	 "--keep-on --deadline --no-wait --yes", 0, command_site_shutdown},
@@ -193,15 +193,16 @@ const struct command core_commands[] = {
 	 "The medium is removed even if the guest has locked the drive.", "", 2 | MAY_LACK_LAST, command_vm_eject},
 	{"vm start", "NAME...|--label LABEL [--wait]", "start a VM", "", "--label --wait", 1 | FOR_EACH | WAITS_LAST,
 	 command_vm_start},
-	{"vm stop", "NAME...|--label LABEL [--wait]", "shut a VM down; it stays stopped",
-	 "Sends an ACPI shutdown and forces the VM off after 30 s.", "--label --wait", 1 | FOR_EACH | WAITS_LAST,
-	 command_vm_stop},
+	{"vm stop", "NAME...|--label LABEL [--shutdown-timeout 3m] [--wait]", "shut a VM down; it stays stopped",
+	 "Sends an ACPI shutdown. The VM is forced off after its shutdown-timeout, or that of the option.",
+	 "--label --shutdown-timeout --wait", 1 | FOR_EACH | WAITS_LAST, command_vm_stop},
 	{"vm kill", "NAME...|--label LABEL [--wait]", "force a VM off; it stays stopped", "", "--label --wait",
 	 1 | FOR_EACH | WAITS_LAST, command_vm_kill},
-	{"vm restart", "NAME...|--label LABEL [--hard] [--wait]", "shut a VM down and start it again",
+	{"vm restart", "NAME...|--label LABEL [--hard] [--shutdown-timeout 3m] [--wait]",
+	 "shut a VM down and start it again",
 	 "--hard forces the VM off instead of sending an ACPI shutdown. With --wait, VMs restart one after\n"
 	 "the other, until one fails to become ready.",
-	 "--label --hard --wait", 1 | FOR_EACH, command_vm_restart},
+	 "--label --hard --shutdown-timeout --wait", 1 | FOR_EACH, command_vm_restart},
 	{"vm move", "NAME...|--label LABEL [--to NODE] [--deadline 10m] [--no-wait] [--cancel]",
 	 "migrate a running VM to another node",
 	 "  kedge vm move web --to n2\n"

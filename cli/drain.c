@@ -2,12 +2,16 @@
  * `kedge node drain` and `undrain`. */
 #include "cli/command.h"
 
+#include "cli/shutdown.h"
+#include "cli/size.h"
+
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #define ASK_EVERY  (200 * USEC_PER_MS)
-#define MOVE_WAITS (3 * USEC_PER_SEC) /* for others to take what has ended: what none of them can run stays */
+#define MOVE_WAITS (3 * USEC_PER_SEC)  /* for others to take what has ended: what none of them can run stays */
+#define EXIT_WAIT  (50 * USEC_PER_SEC) /* after the last guest should have been forced off */
 
 static int ask(const struct args *args, const char *method, struct rpc_answer *answer, struct err *e)
 {
@@ -157,9 +161,19 @@ static bool is_settled(const struct msgpack_object *result)
 	return number_of(result, "ended") == 0 && !recording;
 }
 
+/* A QEMU that hangs must not hold up its host's shutdown. */
+static bool is_overdue(const struct args *args, usec_t began, usec_t allowance)
+{
+	uint64_t seconds;
+
+	if (args->timeout || !args->deadline || !duration_parse(args->deadline, &seconds))
+		return deadline_passed();
+	return clock_boottime() >= began + seconds * USEC_PER_SEC + allowance + EXIT_WAIT;
+}
+
 static int drain(const struct args *args, struct rpc_answer *answer, struct told *told, struct err *e)
 {
-	usec_t ended_at = 0;
+	usec_t began = clock_boottime(), ended_at = 0, allowance = 0;
 
 	for (;; (void)usleep(ASK_EVERY)) {
 		int rc = ask(args, "node.drain", answer, e);
@@ -173,7 +187,8 @@ static int drain(const struct args *args, struct rpc_answer *answer, struct told
 			ended_at = clock_boottime();
 		if (ended_at && (is_settled(answer->result) || clock_boottime() >= ended_at + MOVE_WAITS))
 			return 0;
-		if (deadline_passed())
+		shutdown_allow_for(args, answer->result, &allowance);
+		if (is_overdue(args, began, allowance))
 			return ended_at ? 0
 					: err_set(e, PROTO_E_NOT_YET,
 						  "timed out while VMs are leaving; the drain continues (see "

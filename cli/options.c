@@ -45,6 +45,7 @@ static const struct option_slot core_options[] = {
 	FLAG("--stale", stale),
 	FLAG("--dry-run", dry_run),
 	FLAG("--hard", hard),
+	{"--shutdown-timeout", .type = OPTION_VALUE, .is_of_feature = true},
 	FLAG("--follow", follow),
 	VALUE("--node", node),
 	FLAG("--primary-wins", primary_wins),

@@ -4,6 +4,7 @@
 
 #include "cli/apply_outcome.h"
 #include "cli/feature.h"
+#include "cli/shutdown.h"
 #include "cli/size.h"
 #include "proto/resource/resource.h"
 
@@ -32,6 +33,8 @@ static bool vm_is_so(const struct msgpack_object *shown, char *ret_state, size_t
 	(void)snprintf(ret_state, size, "%s%s%s", state, reason[0] ? ": " : "", reason);
 	if (strcmp(want, state) != 0)
 		return false;
+	if (strcmp(state, "stopped") == 0)
+		shutdown_warn_if_forced(vm);
 	if (!unpack_str(unpack_at(unpack_key(shown, "detaching"), 0), volume, sizeof volume))
 		return true;
 	(void)snprintf(ret_state, size, "waiting for its guest to release the removed disk %s", text_plain(volume));
@@ -61,13 +64,14 @@ static bool volume_is_so(const struct msgpack_object *v, char *ret_state, size_t
 }
 
 /* 1: it is so. 0: not yet. */
-static int look(const struct args *args, const char *kind, const char *name, char *ret_state, size_t size,
-		struct err *e)
+static int look(const struct args *args, const char *kind, const char *name, usec_t *allowance, char *ret_state,
+		size_t size, struct err *e)
 {
 	bool is_vm = strcmp(kind, "vm") == 0;
 	struct rpc_answer answer = {0};
 	int rc = ask_call(args, ASK_READ, is_vm ? "vm.show" : "volume.show", PARAMS({"name", name}), &answer, e);
 
+	shutdown_allow_for(args, unpack_key(answer.result, "vm"), allowance);
 	if (rc == 0)
 		rc = is_vm ? vm_is_so(answer.result, ret_state, size)
 			   : volume_is_so(unpack_key(answer.result, "volume"), ret_state, size);
@@ -97,11 +101,11 @@ int wait_until_so(const struct args *args, const char *kind, const char *name, s
 {
 	const struct timespec pause = {.tv_nsec = LOOK_EVERY_MS * 1000000L};
 	char state[REASON_BYTES_MAX + 32] = "", told[sizeof state] = "";
-	usec_t end = wait_end(args, WAIT_USUAL);
+	usec_t end = wait_end(args, WAIT_USUAL), allowance = 0;
 	int rc;
 
-	while ((rc = look(args, kind, name, state, sizeof state, e)) == 0) {
-		if (clock_boottime() >= end)
+	while ((rc = look(args, kind, name, &allowance, state, sizeof state, e)) == 0) {
+		if (clock_boottime() >= end + allowance)
 			return err_set(e, PROTO_E_NOT_YET,
 				       "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,
 				       name, state, kind, name);
@@ -127,7 +131,7 @@ static int await_health(const struct args *args, const char *kind, const char *n
 			struct err *e)
 {
 	unsigned seconds = cli_kind_of(kind_named(kind))->wait_sec;
-	usec_t end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL);
+	usec_t end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL), allowance = 0;
 	char state[16], reason[ANSWER_BYTES_MAX], told[sizeof reason] = "";
 
 	for (;; (void)usleep(LOOK_EVERY_MS * USEC_PER_MS)) {
@@ -143,7 +147,8 @@ static int await_health(const struct args *args, const char *kind, const char *n
 		    unpack_is_str(unpack_key(health, "needs")))
 			return 0;
 		(void)text_of(health, "reason", reason, sizeof reason);
-		if (clock_boottime() >= end)
+		shutdown_allow_for(args, unpack_key(ret->result, "status"), &allowance);
+		if (clock_boottime() >= end + allowance)
 			return err_set(e, PROTO_E_NOT_YET,
 				       "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,
 				       name, reason, kind, name);

@@ -3,6 +3,7 @@
 #include "store/internal.h"
 #include "store/backup_watch.h"
 #include "store/copy.h"
+#include "store/shutdown.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -59,6 +60,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(vm_delete)        \
 	X(vm_want)          \
 	X(vm_restart)       \
+	X(vm_shutdown)      \
 	X(move)             \
 	X(movable)          \
 	X(want_movable)     \

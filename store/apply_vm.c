@@ -2,6 +2,8 @@
  * Commands about VMs and their placements. */
 #include "store/internal.h"
 
+#include "store/shutdown.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -102,6 +104,8 @@ void store_apply_vm_put(struct store *s, const struct command_vm_put *c, struct 
 	if (!may_change(&old, r))
 		return;
 	keep_guest_size(s, &old, c);
+	if (c->run && !old.spec.run)
+		store_shutdown_forget(s, c->name);
 	sql_write(&s->q,
 		  "UPDATE vms SET vcpus=?, memory=?, run=?, kernel=?, initrd=?, cmdline=?, priority=?"
 		  " WHERE tenant='default' AND name=?",
@@ -122,6 +126,7 @@ static void delete_row(struct store *s, const char *name)
 	store_spec_delete(s, "vm", name);
 	store_answers_delete(s, name);
 	store_migration_delete(s, name);
+	store_shutdown_forget(s, name);
 	store_site_release(s, name);
 	store_event_add(s, "vm", name, "deleted");
 }
@@ -148,6 +153,8 @@ void store_apply_vm_want(struct store *s, const struct command_vm_want *c, struc
 
 	if (!must_find(s, c->name, &vm, r) || (c->run && !may_change(&vm, r)))
 		return;
+	if (c->run && !vm.spec.run)
+		store_shutdown_forget(s, c->name);
 	sql_write(&s->q, "UPDATE vms SET run=? WHERE tenant='default' AND name=?", "us", (uint64_t)c->run, c->name);
 	sql_write(&s->q, "UPDATE placements SET fails=0, end_hard=? WHERE tenant='default' AND vm=?", "us",
 		  (uint64_t)(!c->run && c->hard), c->name);
@@ -238,6 +245,7 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 		  "uuuusus", (uint64_t)c->to, store_next_gen(s), fails, s->wall, c->reason, (uint64_t)c->confirmed,
 		  c->vm);
 	sql_write(&s->q, "DELETE FROM guest_sizes WHERE vm=?", "s", c->vm);
+	store_shutdown_forget(s, c->vm);
 	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");
 	tell_move(s, c, &vm, &to);
 	store_release_detaching(s, c->vm);

@@ -25,6 +25,7 @@ const struct store_bound store_bounds[] = {
 	{"placements", VMS_MAX, 512},
 	{"addresses", VMS_MAX, sizeof(struct command_vm_answers) + 32},
 	{"guest_sizes", VMS_MAX, 96},
+	{"shutdowns", VMS_MAX, 96},
 	{"migrations", VMS_MAX, 512},
 	{"vm_files", VMS_MAX, 256},
 	{"site_vms", SITE_VMS_MAX, sizeof(struct site_vm) + 256},

@@ -88,6 +88,7 @@ extern const char *const store_hashed_8[];
 extern const char *const store_hashed_10[];
 extern const char *const store_hashed_13[];
 extern const char *const store_hashed_14[];
+extern const char *const store_hashed_15[];
 
 /* Every command; NULL after the last. */
 const struct message_type *store_command_type(size_t i);

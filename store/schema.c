@@ -119,6 +119,9 @@ const char store_schema[] =
 	" counted INTEGER NOT NULL) WITHOUT ROWID;"
 	/* store/doubts.h (level 14). */
 	"CREATE TABLE IF NOT EXISTS doubts(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
+	/* store/shutdown.h (level 15). */
+	"CREATE TABLE IF NOT EXISTS shutdowns(vm TEXT PRIMARY KEY, timeout INTEGER NOT NULL, forced INTEGER NOT NULL)"
+	" WITHOUT ROWID;"
 	/* When volumes that nobody uses were used last (level 2). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
@@ -221,5 +224,10 @@ const char *const store_hashed_13[] = {
 
 const char *const store_hashed_14[] = {
 	"SELECT volume, since FROM doubts ORDER BY 1",
+	NULL,
+};
+
+const char *const store_hashed_15[] = {
+	"SELECT vm, timeout, forced FROM shutdowns ORDER BY 1",
 	NULL,
 };

@@ -243,7 +243,8 @@ static uint64_t hash_all(struct store *s)
 	hash = s->level >= FEATURE_ENCRYPTION ? fold_tables(s, hash, store_hashed_8) : hash;
 	hash = s->level >= FEATURE_DISK_HEALTH ? fold_tables(s, hash, store_hashed_10) : hash;
 	hash = s->level >= FEATURE_NODE_SLEEP ? fold_tables(s, hash, store_hashed_13) : hash;
-	return s->level >= FEATURE_DOUBTS ? fold_tables(s, hash, store_hashed_14) : hash;
+	hash = s->level >= FEATURE_DOUBTS ? fold_tables(s, hash, store_hashed_14) : hash;
+	return s->level >= FEATURE_SHUTDOWN_TIMEOUT ? fold_tables(s, hash, store_hashed_15) : hash;
 }
 
 uint64_t store_hash(struct store *s)

@@ -200,6 +200,7 @@ static const struct table {
 	{"rooms", 0, on_volume_part},
 	{"seals", 0, on_volume_part},
 	{"sessions", 0, NULL},
+	{"shutdowns", 0, on_vm_part},
 	{"sleeping_nodes", 0, on_node},
 	{"sources", 0, on_volume_part},
 	{"specs", 2, on_old_spec},

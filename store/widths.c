@@ -86,6 +86,7 @@ static const struct store_width widths[] = {
 	{"restoring", "uuid", 4, UUID_BYTES},
 	{"rooms", "volume", 0, VOLUME_NAME_ID},
 	{"seals", "volume", 0, VOLUME_NAME_ID},
+	{"shutdowns", "vm", 0, NAME_BYTES_MAX},
 	{"site_vms", "vm", 0, NAME_BYTES_MAX},
 	{"sleeping_nodes", "macs", 10, SLEEP_MACS_BYTES},
 	{"sleeping_nodes", "failure", 11, REASON_BYTES_MAX},

@@ -63,6 +63,7 @@ kedge_library(api SOURCES ${kinds}
   routine.c
   scope.c
   screen.c
+  shutdown.c
   spec.c
   static_address.c
   troubles.c defects.c

@@ -18,6 +18,7 @@
 #include "agent/api/readiness.h"
 #include "agent/api/scope.h"
 #include "agent/api/screen.h"
+#include "agent/api/shutdown.h"
 #include "agent/api/views.h"
 #include "agent/api/witness.h"
 #include "base/codec.h"
@@ -138,8 +139,7 @@ static int vm_start(struct api *api, const struct msgpack_object *params, struct
 
 static int vm_stop(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	(void)api;
-	return vm_want(params, c, false, false, e);
+	return vm_want(params, c, false, false, e) < 0 ? e->code : shutdown_plan_timeout(api, params, c, e);
 }
 
 static int vm_kill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -153,10 +153,9 @@ static int vm_restart(struct api *api, const struct msgpack_object *params, stru
 	struct command_vm_restart body = {.hard = get_flag(params, "hard")};
 	int rc = get_name(params, body.name, e);
 
-	(void)api;
 	if (rc == 0)
 		change_add(c, &command_vm_restart_type, &body);
-	return rc;
+	return rc < 0 ? rc : shutdown_plan_timeout(api, params, c, e);
 }
 
 /* ---- tokens ---- */
@@ -571,7 +570,7 @@ const struct method core_methods[] = {
 	{"vm.answers", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = vm_answers, .on_core = true},
 	{"vm.start", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_start,
 	 .is_derived = placement_is_enforced, .scope = SCOPE_NAMED},
-	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_stop, .scope = SCOPE_NAMED},
+	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_stop, .change = vm_stop, .scope = SCOPE_NAMED},
 	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill, .scope = SCOPE_NAMED},
 	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart, .scope = SCOPE_NAMED},
 	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address, .on_core = true},

@@ -2,6 +2,7 @@
  * What an administrator says of a node: that it is off, or that it is no member any more. */
 #include "agent/api/members.h"
 #include "agent/api/routine.h"
+#include "agent/node/shutdown.h"
 #include "agent/power/power.h"
 
 #include <stdlib.h>
@@ -224,6 +225,7 @@ static int drain(struct api *api, bool draining, struct pack *out)
 	pack_kv_str(out, "node", api->name);
 	pack_kv_u64(out, "vms", left.here);
 	pack_kv_u64(out, "ended", left.ended);
+	pack_kv_u64(out, "shutdown_timeout_sec", node_longest_shutdown(api->node) / USEC_PER_SEC);
 	pack_kv_bool(out, "recording", routine_drain_is_unrecorded(api));
 	migrations_drain_pack(api->migrations, out);
 	pack_end(out);

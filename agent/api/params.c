@@ -2,19 +2,29 @@
  * The parameter tables of the public methods. */
 #include "agent/api/params.h"
 
-#define NAME  "name", PARAM_STRING, "the object's name", .required = true
-#define KIND  "kind", PARAM_STRING, "a resource kind", .required = true
-#define AFTER "after", PARAM_STRING, .help = "the value of 'next' from the previous page"
-#define LIMIT "limit", PARAM_INTEGER, .help = "the maximum number of objects in the page"
+#include "agent/api/shutdown.h"
+
+#define NAME             "name", PARAM_STRING, "the object's name", .required = true
+#define KIND             "kind", PARAM_STRING, "a resource kind", .required = true
+#define AFTER            "after", PARAM_STRING, .help = "the value of 'next' from the previous page"
+#define LIMIT            "limit", PARAM_INTEGER, .help = "the maximum number of objects in the page"
+#define SHUTDOWN_TIMEOUT "shutdown_timeout_sec", PARAM_INTEGER, .help = "replaces the VM's shutdown-timeout this time"
 
 const struct param params_name[] = {
 	{NAME},
 	{0},
 };
 
+const struct param params_stop[] = {
+	{NAME},
+	{SHUTDOWN_TIMEOUT},
+	{0},
+};
+
 const struct param params_restart[] = {
 	{NAME},
 	{"hard", PARAM_BOOLEAN, .help = "kill the guest instead of shutting it down"},
+	{SHUTDOWN_TIMEOUT},
 	{0},
 };
 

@@ -9,6 +9,7 @@
 #include "agent/api/routine.h"
 #include "agent/api/placement.h"
 #include "agent/api/scope.h"
+#include "agent/api/shutdown.h"
 #include "agent/api/spec.h"
 #include "agent/api/troubles.h"
 #include "agent/api/vm_nics.h"
@@ -273,8 +274,10 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_u64(p, "priority", vm->spec.priority);
 	pack_kv_str(p, "uuid", vm->spec.uuid);
 	pack_kv_str(p, "mac", vm->mac);
-	if (is_detailed)
+	if (is_detailed) {
 		vm_nics_pack_macs(api, vm->spec.name, p);
+		shutdown_pack(api, vm, p);
+	}
 	pack_kv_str(p, "machine", vm->spec.machine);
 	store_vm_answers(api->store, vm, answers);
 	pack_kv_str(p, "answers_at", answers[0] ? answers : NULL);

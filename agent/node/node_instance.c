@@ -276,14 +276,17 @@ static void end_step(struct node *n, struct instance *i, const struct store_vm *
 	bool hard = row->end_hard && is_to_end(i, row);
 
 	i->asked_to_end = true;
-	if (hard || !runs || !i->resumed || (i->shutdown && now_of(n) >= i->end_by)) {
+	if (!i->shutdown)
+		i->first_press = i->next_press = now_of(n);
+	if (!i->killed && (now_of(n) >= i->next_press || now_of(n) >= i->end_by)) /* the timeout may have changed */
+		i->end_by = i->first_press + node_shutdown_timeout(n, i->vm);
+	if (hard || !runs || !i->resumed || now_of(n) >= i->end_by) {
+		i->was_forced |= i->resumed && !i->killed && (!hard || node_holds_vms(n));
 		kill_once(n, i);
 		return;
 	}
 	if (now_of(n) < i->next_press)
 		return;
-	if (!i->shutdown)
-		i->end_by = now_of(n) + SHUTDOWN_WAIT;
 	i->shutdown = true;
 	i->next_press = now_of(n) + PRESS_EVERY; /* a guest that still boots has not heard the last one */
 	n->env.vm_shutdown(n->env.ctx, i->vm, i->gen);
@@ -385,7 +388,7 @@ static void exported_step(struct node *n, struct instance *i, const struct judge
 /* L16: process gone, `started` saved: STOPPED until the generation changes. */
 static void tell_stopped(struct node *n, struct instance *i, const struct judged *j)
 {
-	struct peer_stopped m = {.gen = i->gen};
+	struct peer_stopped m = {.gen = i->gen, .was_forced = i->was_forced};
 
 	if (!j->mine || !j->raft->leader || now_of(n) < i->next_stopped)
 		return;

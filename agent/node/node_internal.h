@@ -4,11 +4,12 @@
 #define KEDGE_NODE_NODE_INTERNAL_H
 
 #include "agent/node/node.h"
+#include "agent/node/shutdown.h"
 
 #define MOVES_PER_STEP 8                   /* a start-rate limit: a dead node's VMs do not start all at once */
 #define STOPPED_EVERY  (300 * USEC_PER_MS) /* a lost STOPPED is sent again */
 #define INFO_EVERY     (1000 * USEC_PER_MS)
-#define SHUTDOWN_WAIT  (30 * USEC_PER_SEC) /* a guest that ignores its power button is ended then */
+#define PREEMPT_WAIT   (30 * USEC_PER_SEC) /* for a guest to shut down while a failover needs its capacity */
 #define PRESS_EVERY    (3 * USEC_PER_SEC)
 #define KILL_WAIT      (5 * USEC_PER_SEC) /* a process that is there still hangs in the kernel */
 #define PLAN_EVERY     (10 * USEC_PER_MS)
@@ -41,12 +42,12 @@ struct instance {
 	int32_t pid;
 	bool resumed;  /* `cont` was given */
 	bool shutdown; /* the power button was pressed; end it at @end_by */
-	usec_t end_by, next_press;
+	usec_t first_press, end_by, next_press;
 	bool killed;
 	usec_t killed_at;
 	usec_t guarded_at, next_ask; /* L20: since when the guard shall watch it */
 	bool asked_to_end;
-	bool stays_off; /* see struct peer_stopped */
+	bool stays_off, was_forced; /* see struct peer_stopped */
 	usec_t next_stopped;
 	char reason[REASON_BYTES_MAX];
 	char told[16]; /* state last told to the leader */
@@ -73,7 +74,7 @@ struct leader_vm {
 	char name[NAME_BYTES_MAX];
 	uint64_t busy; /* number of the command in flight, 0: none */
 	uint64_t stopped_gen;
-	bool failed, elsewhere;
+	bool failed, elsewhere, was_forced;
 	char why[REASON_BYTES_MAX]; /* it failed, in its node's words */
 	usec_t not_before;
 	uint64_t not_before_gen;
@@ -355,7 +356,10 @@ network_set_t node_unplugged(const struct node *n, node_id_t node);
 /* As leader: shut down a VM whose uplink has no carrier, so that it starts on a node that has one. */
 void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved);
 /* As leader: end the current instance of @row by ACPI shutdown. */
-void node_shut_down(struct node *n, const struct store_vm *row, const char *reason);
+void node_shut_down(struct node *n, const struct store_vm *row, const char *reason, usec_t timeout_max);
+/* Append @move to an entry, and the record of a shutdown that was forced. */
+void node_add_move(struct node *n, const struct store_vm *row, const struct command_move *move,
+		   struct command_head *head, struct buf *bodies);
 /* Make n->vm_networks right for @lacking. */
 void node_networks_know(struct node *n, network_set_t lacking);
 

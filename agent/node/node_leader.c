@@ -121,6 +121,7 @@ static void receive_stopped(struct node *n, node_id_t from, const struct peer_st
 	n->next_plan = 0;
 	v->stopped_gen = PLANTED(nocas) ? row->gen : m->gen;
 	v->failed = m->failed;
+	v->was_forced = m->was_forced;
 	memcpy(v->why, m->reason, sizeof v->why);
 	v->elsewhere = m->elsewhere;
 	if (v->not_before_gen != row->gen) {
@@ -303,10 +304,9 @@ static void submit(struct node *n, const struct store_vm *row, const struct sche
 		node_takeovers_alone(n, row, move->to, c.confirmed);
 	else if (move->to)
 		head.bodies = node_takeovers(n, row, move->to, c.confirmed, c.reason, &bodies);
-	head.bodies++;
+	node_add_move(n, row, &c, &head, &bodies);
 	command_begin(&head, &entry);
 	buf_append(&entry, bodies.data, bodies.len);
-	message_encode(&command_move_type, &c, &entry);
 	buf_free(&bodies);
 	node_leader_propose(n, row, &entry);
 	v->bound_for = move->to;
@@ -518,7 +518,7 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 		count = scheduler_plan_last_resort(&view, moves, MOVES_PER_STEP);
 	for (size_t i = 0; i < count; i++) { /* L8: in the very turn of the decision */
 		if (moves[i].is_preemption)
-			node_shut_down(n, &n->vms[moves[i].vm], moves[i].reason);
+			node_shut_down(n, &n->vms[moves[i].vm], moves[i].reason, PREEMPT_WAIT);
 		else
 			submit(n, &n->vms[moves[i].vm], &moves[i]);
 		if (n->rules.is_used) /* a migration must not switch over against this move */

@@ -146,23 +146,6 @@ network_set_t node_unplugged(const struct node *n, node_id_t node)
 	return reported(n, &n->leader_nodes[node].networks, true) | reported(n, &n->leader_nodes[node].doubts, true);
 }
 
-/* The first command checks the generation and records the reason; the second makes the stop an ACPI shutdown. */
-void node_shut_down(struct node *n, const struct store_vm *row, const char *reason)
-{
-	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 2};
-	struct command_vm_end end = {.gen = row->gen};
-	struct command_vm_restart restart = {.hard = false};
-	struct buf entry = {0};
-
-	memcpy(end.vm, row->spec.name, sizeof end.vm);
-	memcpy(end.reason, reason, sizeof end.reason);
-	memcpy(restart.name, row->spec.name, sizeof restart.name);
-	command_begin(&head, &entry);
-	message_encode(&command_vm_end_type, &end, &entry);
-	message_encode(&command_vm_restart_type, &restart, &entry);
-	node_leader_propose(n, row, &entry);
-}
-
 /* Nodes of older releases do not report their carrier, so nothing moves before all are upgraded. */
 void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved)
 {
@@ -176,5 +159,5 @@ void node_carrier_step(struct node *n, const struct scheduler_view *view, bool h
 	n->carrier_seen = view->now;
 	if (verdict == SCHEDULER_CARRIER_MOVE && !has_moved && view->now >= n->carrier_since + CARRIER_DELAY &&
 	    !node_leader_vm(n, &n->vms[move.vm])->busy)
-		node_shut_down(n, &n->vms[move.vm], move.reason);
+		node_shut_down(n, &n->vms[move.vm], move.reason, USEC_INFINITY);
 }

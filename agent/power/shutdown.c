@@ -7,8 +7,8 @@
 
 #include <stdio.h>
 
-#define LAST_CALL  (30 * USEC_PER_SEC) /* before the deadline, all remaining guests are asked to shut down */
-#define KILL_GRACE (10 * USEC_PER_SEC) /* after it, nothing is waited for: a hung disk can keep a killed QEMU */
+#define KILL_GRACE (10 * USEC_PER_SEC) /* after the deadline, nothing is awaited: a hung disk can keep a killed QEMU \
+					*/
 
 static bool takes_part(const struct power_node *n)
 {
@@ -143,11 +143,11 @@ static size_t count_unasked(const struct power_view *view, uint64_t rank, bool h
 	return count;
 }
 
+/* The order holds for half of the time, so that slow guests leave the other half to the most important ones. */
 static bool end_wave(const struct power_view *view, uint64_t rank, struct power_change *c)
 {
 	const struct store_power *r = &c->record;
-	usec_t last_call = r->duration / 2 < LAST_CALL ? r->duration / 2 : LAST_CALL;
-	bool is_late = view->elapsed + last_call >= r->duration, hard = view->elapsed >= r->duration;
+	bool is_late = view->elapsed >= r->duration / 2, hard = view->elapsed >= r->duration;
 	size_t count = count_unasked(view, is_late ? POWER_RANK_EXPORT : rank, hard);
 
 	if (count == 0)

@@ -254,13 +254,16 @@ static void a_stop_that_was_taken_back_is_over(void **state KEDGE_UNUSED)
 	after(1);
 	node_instance_state(n, node_instance(n, "a"), shown);
 	assert_string_equal(shown, "running");
-	after(SHUTDOWN_WAIT);
+	after(node_shutdown_timeout(n, "a"));
 	want(false);
 	after(1);
 	assert_int_equal(presses, 2);
 	assert_int_equal(kills, 0);
-	after(SHUTDOWN_WAIT);
+	after(179 * USEC_PER_SEC);
+	assert_int_equal(kills, 0);
+	after(USEC_PER_SEC);
 	assert_int_equal(kills, 1);
+	assert_true(node_instance(n, "a")->was_forced);
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

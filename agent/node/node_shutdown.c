@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The timeouts of shutdowns, and the record of those that had to be forced. */
+#include "agent/node/node_internal.h"
+
+#include "proto/resource/resource.h"
+#include "store/shutdown.h"
+#include "store/unreadable.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+usec_t node_shutdown_timeout(const struct node *n, const char *vm)
+{
+	usec_t timeout = store_vm_shutdown(n->config.store, vm).timeout;
+	struct buf stored = {0};
+	struct unpack u = {0};
+	struct vm_spec *spec;
+
+	if (timeout)
+		return timeout;
+	spec = xcalloc(1, sizeof *spec);
+	if (store_spec(n->config.store, "vm", vm, &stored))
+		(void)store_unpack(&u, &stored);
+	note_read(&vm_kind, u.root, spec);
+	timeout = spec->shutdown_timeout;
+	unpack_free(&u);
+	buf_free(&stored);
+	free(spec);
+	return timeout;
+}
+
+usec_t node_longest_shutdown(const struct node *n)
+{
+	usec_t longest = 0;
+
+	for (size_t i = 0; i < n->n_instances; i++) {
+		usec_t timeout = node_shutdown_timeout(n, n->instances[i].vm);
+
+		longest = timeout > longest ? timeout : longest;
+	}
+	return longest;
+}
+
+void node_vm_forced_off(struct node *n, const char *vm)
+{
+	struct instance *i = node_instance(n, vm);
+
+	if (i && i->asked_to_end)
+		i->was_forced = true;
+}
+
+static void add_record(struct node *n, const struct store_vm *row, struct command_vm_shutdown record,
+		       struct command_head *head, struct buf *bodies)
+{
+	if (store_level(n->config.store) < FEATURE_SHUTDOWN_TIMEOUT)
+		return;
+	memcpy(record.vm, row->spec.name, sizeof record.vm);
+	message_encode(&command_vm_shutdown_type, &record, bodies);
+	head->level = FEATURE_SHUTDOWN_TIMEOUT;
+	head->bodies++;
+}
+
+void node_add_move(struct node *n, const struct store_vm *row, const struct command_move *move,
+		   struct command_head *head, struct buf *bodies)
+{
+	bool was_forced = row->owner && move->confirmed && node_leader_vm(n, row)->was_forced;
+	struct command_move c = *move;
+
+	if (was_forced)
+		(void)snprintf(c.reason, sizeof c.reason, "%.100s; the guest did not shut down, and was forced off",
+			       move->reason);
+	message_encode(&command_move_type, &c, bodies);
+	head->bodies++;
+	if (was_forced)
+		add_record(n, row, (struct command_vm_shutdown){.was_forced = true}, head, bodies);
+}
+
+/* The first command checks the generation and records the reason; the second makes the stop an ACPI shutdown. */
+void node_shut_down(struct node *n, const struct store_vm *row, const char *reason, usec_t timeout_max)
+{
+	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 2};
+	struct command_vm_end end = {.gen = row->gen};
+	struct command_vm_restart restart = {.hard = false};
+	struct buf entry = {0}, bodies = {0};
+
+	memcpy(end.vm, row->spec.name, sizeof end.vm);
+	memcpy(end.reason, reason, sizeof end.reason);
+	memcpy(restart.name, row->spec.name, sizeof restart.name);
+	message_encode(&command_vm_end_type, &end, &bodies);
+	message_encode(&command_vm_restart_type, &restart, &bodies);
+	if (node_shutdown_timeout(n, row->spec.name) > timeout_max)
+		add_record(n, row, (struct command_vm_shutdown){.timeout = timeout_max}, &head, &bodies);
+	command_begin(&head, &entry);
+	buf_append(&entry, bodies.data, bodies.len);
+	buf_free(&bodies);
+	node_leader_propose(n, row, &entry);
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * How long a guest may take to shut down. Everything is [loop]. */
+#ifndef KEDGE_AGENT_NODE_SHUTDOWN_H
+#define KEDGE_AGENT_NODE_SHUTDOWN_H
+
+#include "agent/node/node.h"
+
+/* That of the current stop, or else the VM's shutdown-timeout. */
+usec_t node_shutdown_timeout(const struct node *n, const char *vm);
+/* The longest one among the guests on this node. */
+usec_t node_longest_shutdown(const struct node *n);
+/* The guest has killed its own program, which ignored the shutdown. */
+void node_vm_forced_off(struct node *n, const char *vm);
+
+#endif

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The shutdown timeout on the command line. */
+#include "cli/shutdown.h"
+
+#include "cli/feature.h"
+#include "cli/size.h"
+
+int shutdown_pack_timeout(const struct args *args, struct pack *p, struct err *e)
+{
+	const char *text = option_value(args, "--shutdown-timeout");
+	struct rpc_answer status = {0};
+	struct buf params = {0};
+	struct pack query;
+	uint64_t seconds;
+	int rc;
+
+	if (!text)
+		return 0;
+	if (args->hard)
+		return err_set(e, PROTO_E_INVALID, "--hard skips the shutdown; remove it or --shutdown-timeout");
+	if (!duration_parse(text, &seconds))
+		return err_set(e, PROTO_E_INVALID,
+			       "--shutdown-timeout: invalid duration '%.40s': use a value such as 30s or 20m", text);
+	pack_kv_u64(p, "shutdown_timeout_sec", seconds);
+	ask_begin(&query, &params);
+	pack_kv_bool(&query, "level_only", true);
+	rc = ask_read(args, "status", &query, &status, e);
+	if (rc == 0 && number_of(status.result, "level") < FEATURE_SHUTDOWN_TIMEOUT) /* it may be ignored */
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "--shutdown-timeout requires cluster feature level %d; upgrade all nodes",
+			     FEATURE_SHUTDOWN_TIMEOUT);
+	rpc_free(&status);
+	return rc;
+}
+
+void shutdown_allow_for(const struct args *args, const struct msgpack_object *status, usec_t *allowance)
+{
+	usec_t timeout = number_of(status, "shutdown_timeout_sec") * USEC_PER_SEC;
+
+	if (!args->timeout && timeout > *allowance)
+		*allowance = timeout;
+}
+
+void shutdown_warn_if_forced(const struct msgpack_object *vm)
+{
+	char name[NAME_BYTES_MAX];
+
+	if (flag_of(vm, "forced_off"))
+		print_warning("vm %s did not shut down, and was forced off; check its data, and its shutdown-timeout",
+			      text_of(vm, "name", name, sizeof name));
+}

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What commands that stop a VM, or wait for that, have in common. */
+#ifndef KEDGE_CLI_SHUTDOWN_H
+#define KEDGE_CLI_SHUTDOWN_H
+
+#include "cli/command.h"
+
+/* Pack --shutdown-timeout, if it is given. */
+int shutdown_pack_timeout(const struct args *args, struct pack *p, struct err *e);
+/* Raise @allowance to the time that the guests in @status may still take, unless there is a --timeout. */
+void shutdown_allow_for(const struct args *args, const struct msgpack_object *status, usec_t *allowance);
+void shutdown_warn_if_forced(const struct msgpack_object *vm);
+
+#endif
