@@ -57,6 +57,7 @@ static void add_nic(const struct vm_card *nic, struct buf *ret)
 void container_config_write(struct store *store, const char *vm, const struct vm_spec *spec, struct buf *ret)
 {
 	const struct vm_container *c = &spec->container;
+	bool runs_command_alone = !c->entrypoint[0] && kind_said(&container_kind, c, "entrypoint");
 	char root[NAME_BYTES_MAX];
 	size_t padding;
 
@@ -64,10 +65,11 @@ void container_config_write(struct store *store, const char *vm, const struct vm
 	add(ret, "hostname", vm);
 	add(ret, "root", root);
 	add(ret, "entrypoint", c->entrypoint);
+	add(ret, "healthcheck", c->healthcheck);
 	add(ret, "user", c->user);
 	add(ret, "workdir", c->workdir);
 	for (size_t i = 0; i < c->n_command; i++)
-		add_even_empty(ret, "command", c->command[i].text);
+		add_even_empty(ret, runs_command_alone ? "entrypoint" : "command", c->command[i].text);
 	for (size_t i = 0; i < c->n_env; i++)
 		add(ret, "env", c->env[i].text);
 	for (size_t i = 0; i < c->n_secrets; i++)

@@ -6,16 +6,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#define DIGEST_DIGITS 64
-#define AT_START      .counts = COUNTS_NEXT_START
+#define DIGEST_DIGITS  64
+#define COMMAND_MAX_14 16
+#define AT_START       .counts = COUNTS_NEXT_START
 
 #define S struct container_word
 static const struct field argument_fields[] = {
-	{"argument", "one word of the command", TEXT(text), .required = true, AT_START, .example = "--verbose"},
+	{"argument", "one word of the command", TEXT(text), .is_exact = true, .required = true, AT_START,
+	 .example = "--verbose"},
 };
 static const struct kind argument_kind = {"argument", "an argument", "an argument", FIELDS(argument_fields)};
 static const struct field variable_fields[] = {
-	{"variable", "NAME=VALUE", TEXT(text), .required = true, AT_START, .example = "TZ=UTC"},
+	{"variable", "NAME=VALUE", TEXT(text), .is_exact = true, .required = true, AT_START, .example = "TZ=UTC"},
 };
 static const struct kind variable_kind = {"variable", "a variable", "an environment variable", FIELDS(variable_fields)};
 #undef S
@@ -32,14 +34,47 @@ static const struct field mount_fields[] = {
 static const struct kind mount_kind = {"mount", "a mount", "a data volume", FIELDS(mount_fields)};
 #undef S
 
+static bool clears_entrypoint(const struct vm_container *c)
+{
+	return !c->entrypoint[0] && kind_said(&container_kind, c, "entrypoint");
+}
+
+static bool is_one_line(const char *text)
+{
+	return !strpbrk(text, "\t\n") && !text_mistake(text);
+}
+
+static bool are_lines(const struct container_word *words, size_t n)
+{
+	while (n > 0 && words[n - 1].text[0] && is_one_line(words[n - 1].text))
+		n--;
+	return n == 0;
+}
+
+/* Earlier releases would run the container with other values. */
+static uint32_t level_of(const void *spec, const char **ret_field)
+{
+	const struct vm_container *c = spec;
+
+	if (c->n_command > COMMAND_MAX_14)
+		*ret_field = "a command of over 16 arguments";
+	else if (clears_entrypoint(c) || !is_one_line(c->entrypoint) || !are_lines(c->command, c->n_command) ||
+		 !are_lines(c->env, c->n_env))
+		*ret_field = "an empty argument, a tab or a line break in container";
+	else
+		return 0;
+	return FEATURE_DOCKER_RULES;
+}
+
 #define S struct vm_container
 static const struct field fields[] = {
 	{"image", "the image in a registry", TEXT(image), .required = true, AT_START,
 	 .example = "docker://docker.io/library/nginx:1.27"},
 	{"digest", "pins the image; if omitted, the tag is resolved once, and again by kedge vm pull", TEXT(digest),
 	 .is_computed = true, AT_START},
-	{"entrypoint", "a program that replaces the image's entry point and command", TEXT(entrypoint), AT_START,
-	 .example = "/bin/sh"},
+	{"entrypoint",
+	 "a program that replaces the image's entry point and command; an empty one runs the command alone",
+	 TEXT(entrypoint), .is_exact = true, AT_START, .example = "/bin/sh"},
 	{"command", "arguments that replace the image's command", LIST(command, argument_kind), .by_name = true,
 	 AT_START, .example = "[nginx, -g, daemon off;]"},
 	{"env", "environment variables, visible to viewers", LIST(env, variable_kind), .by_name = true, AT_START,
@@ -51,11 +86,13 @@ static const struct field fields[] = {
 	{"user", "USER or USER:GROUP, by name or number; the image's if omitted", TEXT(user), AT_START,
 	 .example = "1000"},
 	{"workdir", "the working directory; the image's if omitted", TEXT(workdir), AT_START, .example = "/srv"},
+	{"healthcheck", "what a failing HEALTHCHECK of the image causes, unless there is an ha.check",
+	 ENUM(healthcheck, "report", "restart", "none"), .preset = "report", AT_START, .level = FEATURE_DOCKER_RULES},
 	{"space", "free space in the root file system when an image is installed", SIZE(space), .min = 1 << 20,
 	 .max = 1ULL << 40, .preset = "512MiB", AT_START},
 };
-const struct kind container_kind = {"container", "a container", "a container image that runs as the VM",
-				    FIELDS(fields)};
+const struct kind container_kind = {"container", "a container", "a container image that runs as the VM", FIELDS(fields),
+				    .level = level_of};
 
 bool container_digest_is_valid(const char *digest)
 {
@@ -141,6 +178,9 @@ int container_check(const struct vm_container *c, const struct msgpack_object *g
 				   "container.digest: expected " CONTAINER_DIGEST_PREFIX " and 64 hexadecimal digits");
 	if (c->workdir[0] && c->workdir[0] != '/')
 		return mistake_set(m, unpack_key(group, "workdir"), "container.workdir must be an absolute path");
+	if (clears_entrypoint(c) && c->n_command == 0)
+		return mistake_set(m, unpack_key(group, "entrypoint"),
+				   "an empty container.entrypoint needs a command; omit it to use the image's");
 	return check_lists(c, group, m);
 }
 
@@ -152,4 +192,35 @@ bool container_mounts(const struct vm_container *c, const char *disk)
 		if (container_mount_of(&c->mounts[i], name) && strcmp(name, disk) == 0)
 			return true;
 	return false;
+}
+
+static bool is_mounted(const struct vm_container *c, const char *path, size_t length)
+{
+	char disk[NAME_BYTES_MAX];
+
+	for (size_t i = 0; i < c->n_mounts; i++) {
+		const char *mount = container_mount_of(&c->mounts[i], disk);
+		size_t n = strlen(mount);
+
+		while (n > 0 && mount[n - 1] == '/')
+			n--;
+		if (n <= length && memcmp(path, mount, n) == 0 && (n == length || path[n] == '/'))
+			return true;
+	}
+	return false;
+}
+
+bool container_unmounted(const struct vm_container *c, const char *paths, char *ret, size_t size)
+{
+	ret[0] = '\0';
+	for (size_t n; *paths; paths += n + strspn(paths + n, " ")) {
+		size_t used = strlen(ret);
+
+		n = strcspn(paths, " ");
+		while (paths[n] && paths[n + 1] != '/') /* a space within a path */
+			n += 1 + strcspn(paths + n + 1, " ");
+		if (!is_mounted(c, paths, n))
+			(void)snprintf(ret + used, size - used, "%s%.*s", used ? " " : "", (int)n, paths);
+	}
+	return ret[0] != '\0';
 }

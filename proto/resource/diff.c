@@ -87,6 +87,8 @@ void value_add(const struct field *f, const void *spec, struct buf *ret)
 			add_item(f->of, &MEMBER_AT(char, spec, f->offset), ret);
 		break;
 	default:
+		if (f->is_exact && memcmp(&MEMBER_AT(char, spec, f->offset), EXACT_EMPTY, sizeof EXACT_EMPTY) == 0)
+			buf_printf(ret, "\"\"");
 		buf_printf(ret, "%s", &MEMBER_AT(char, spec, f->offset));
 	}
 }

@@ -7,6 +7,9 @@
 
 #define MEMBER_AT(type, spec, at) (*(type *)((char *)(uintptr_t)(spec) + (at)))
 
+/* The member of an exact field that was given as "". It reads as empty, but differs from one that was omitted. */
+#define EXACT_EMPTY "\0="
+
 /* The name and the text of the @i-th entry of a map. */
 #define ENTRY_BYTES(f)         ((f)->size / (f)->max)
 #define ENTRY_NAME(f, spec, i) (&MEMBER_AT(char, spec, (f)->offset + (i)*ENTRY_BYTES(f)))

@@ -157,6 +157,22 @@ static int set_text(const struct reader *r, const char *what, size_t size, const
 	return 0;
 }
 
+static int set_exact(const struct reader *r, const struct field *f, const struct msgpack_object *o, const char *text,
+		     char *ret)
+{
+	size_t n = strlen(text);
+
+	if (n >= f->size)
+		return mistake_set(r->m, o, "%s is longer than %zu bytes", f->name, f->size - 1);
+	for (size_t at = 0, bytes; at < n; at += bytes) {
+		bytes = text_character(text + at, n - at);
+		if (bytes == 0)
+			return mistake_set(r->m, o, "%s must be UTF-8", f->name);
+	}
+	memcpy(ret, n ? text : EXACT_EMPTY, n ? n + 1 : sizeof EXACT_EMPTY);
+	return 0;
+}
+
 static int set_path(const struct reader *r, const struct field *f, const struct msgpack_object *o, const char *text,
 		    char *ret)
 {
@@ -234,6 +250,8 @@ static int set_scalar(const struct reader *r, const struct field *f, const struc
 	case FIELD_NAME:
 		return set_name(r, f, o, text, &MEMBER_AT(char, spec, f->offset));
 	case FIELD_TEXT:
+		if (f->is_exact)
+			return set_exact(r, f, o, text, &MEMBER_AT(char, spec, f->offset));
 		return set_text(r, f->name, f->size, o, text, &MEMBER_AT(char, spec, f->offset));
 	case FIELD_PATH:
 		return set_path(r, f, o, text, &MEMBER_AT(char, spec, f->offset));

@@ -35,6 +35,13 @@ static uint32_t level_of(const struct field *f, const void *spec)
 
 static void find_highest(const struct kind *k, const void *spec, uint32_t *level, const char **field)
 {
+	const char *by_value = NULL;
+	uint32_t of_values = k->level ? k->level(spec, &by_value) : 0;
+
+	if (of_values > *level) {
+		*level = of_values;
+		*field = by_value;
+	}
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
 		if (level_of(f, spec) > *level && value_is_used(f, spec)) {
 			*level = level_of(f, spec);

@@ -61,8 +61,8 @@ static void write_text(const char *text, struct buf *ret)
 	while (*text) {
 		size_t n = special(text);
 
-		if (*text == '\n')
-			buf_printf(ret, "\\n");
+		if (*text == '\n' || *text == '\t')
+			buf_printf(ret, *text == '\n' ? "\\n" : "\\t");
 		else if (n > 0)
 			buf_printf(ret, "\\u%04x", code_of(text, n));
 		else if (*text == '"' || *text == '\\')
