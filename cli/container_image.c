@@ -88,7 +88,8 @@ int container_find_project(const struct args *args, char ret[NAME_BYTES_MAX], st
 	return rc;
 }
 
-static int find_image(const struct args *args, const char *wanted, uint64_t *ret_size, struct err *e)
+static int find_image(const struct args *args, const char *wanted, uint64_t *ret_size, bool *ret_has_volumes,
+		      struct err *e)
 {
 	const struct msgpack_object *images;
 	struct rpc_answer answer = {0};
@@ -98,32 +99,23 @@ static int find_image(const struct args *args, const char *wanted, uint64_t *ret
 	images = unpack_key(answer.result, "images");
 	*ret_size = 0;
 	for (size_t i = 0; i < unpack_count(images); i++)
-		if (strcmp(text_of(unpack_at(images, i), "name", name, sizeof name), wanted) == 0)
+		if (strcmp(text_of(unpack_at(images, i), "name", name, sizeof name), wanted) == 0) {
 			*ret_size = number_of(unpack_at(images, i), "size");
+			*ret_has_volumes = unpack_key(unpack_at(images, i), "volumes") != NULL;
+		}
 	rpc_free(&answer);
 	return rc;
 }
 
-static bool is_on_a_volume(const struct vm_container *c, const char *path)
+/* The cluster warns if it knows the image's volumes. A pinned image must also work without its registry. */
+static void warn_of_volumes(const struct vm_container *c)
 {
-	char disk[NAME_BYTES_MAX];
+	char declared[PATH_BYTES_MAX], paths[PATH_BYTES_MAX];
 
-	for (size_t i = 0; i < c->n_mounts; i++) {
-		const char *mount = container_mount_of(&c->mounts[i], disk);
-		size_t n = strlen(mount) - (mount[strlen(mount) - 1] == '/');
-
-		if (strncmp(path, mount, n) == 0 && (path[n] == '\0' || path[n] == '/'))
-			return true;
-	}
-	return false;
-}
-
-static void warn_of_volumes(const struct vm_container *c, char *paths)
-{
-	for (char *rest, *path = strtok_r(paths, " ", &rest); path; path = strtok_r(NULL, " ", &rest))
-		if (!is_on_a_volume(c, path))
-			print_warning("the image keeps data in %s, which an update discards; mount a volume there",
-				      path);
+	if (run_helper((const char *[4]){"volumes", c->image, c->digest}, declared, sizeof declared,
+		       &(struct err){0}) == 0 &&
+	    container_unmounted(c, text_plain(declared), paths, sizeof paths))
+		print_warning("the image keeps data in %s, which an update discards; mount a disk there", paths);
 }
 
 /* The helper writes through /proc to a file without a name, so that an interrupt leaves nothing behind. */
@@ -131,7 +123,7 @@ static int make_file(const struct vm_container *c, FILE **ret, struct err *e)
 {
 	const char *directory = getenv("TMPDIR");
 	char path[PATH_MAX], line[PATH_BYTES_MAX];
-	int fd, rc;
+	int fd;
 
 	(void)snprintf(path, sizeof path, "%s/kedge-container-XXXXXX",
 		       directory && directory[0] ? directory : "/var/tmp");
@@ -142,30 +134,36 @@ static int make_file(const struct vm_container *c, FILE **ret, struct err *e)
 	if (!c)
 		return run_helper((const char *[4]){"volume", path}, line, sizeof line, e);
 	(void)fprintf(stderr, "pulling %s (%.19s)\n", c->image, c->digest);
-	rc = run_helper((const char *[4]){"root", c->image, c->digest, path}, line, sizeof line, e);
+	return run_helper((const char *[4]){"root", c->image, c->digest, path}, line, sizeof line, e);
+}
+
+static int upload(const struct args *args, const struct vm_container *c, const char *name, struct err *e)
+{
+	struct upload u = {.label = name, .image = name, .copies = IMAGE_COPIES};
+	struct rpc_answer answer = {0};
+	int rc = make_file(c, &u.file, e);
+
 	if (rc == 0)
-		warn_of_volumes(c, line);
-	return rc;
+		rc = upload_send(args, &u, &answer, e);
+	if (u.file)
+		(void)fclose(u.file);
+	rpc_free(&answer);
+	if (rc == 0 || rc == PROTO_E_EXISTS) /* another client may have been faster */
+		return 0;
+	return err_wrap(e, rc, "%s", c ? c->image : name);
 }
 
 int container_add_image(const struct args *args, const struct vm_container *c, uint64_t *ret_size, struct err *e)
 {
 	char name[NAME_BYTES_MAX];
-	struct upload u = {.label = name, .image = name, .copies = IMAGE_COPIES};
-	struct rpc_answer answer = {0};
+	bool has_volumes = false;
 	int rc;
 
 	container_image_name(args->project, c ? c->digest : NULL, name);
-	rc = find_image(args, name, ret_size, e);
-	if (rc < 0 || *ret_size || args->dry_run)
-		return rc;
-	rc = make_file(c, &u.file, e);
-	if (rc == 0)
-		rc = upload_send(args, &u, &answer, e);
-	if (rc == 0 || rc == PROTO_E_EXISTS) /* another client may have been faster */
-		rc = find_image(args, name, ret_size, e);
-	if (u.file)
-		(void)fclose(u.file);
-	rpc_free(&answer);
-	return rc < 0 ? err_wrap(e, rc, "%s", c ? c->image : name) : 0;
+	rc = find_image(args, name, ret_size, &has_volumes, e);
+	if (rc == 0 && *ret_size == 0 && !args->dry_run)
+		rc = upload(args, c, name, e) < 0 ? e->code : find_image(args, name, ret_size, &has_volumes, e);
+	if (rc == 0 && c && !has_volumes)
+		warn_of_volumes(c);
+	return rc;
 }

@@ -53,6 +53,7 @@ const struct store_bound store_bounds[] = {
 	{"snapshot_copies", (uint64_t)REPOSITORIES_MAX *SNAPSHOT_COPIES_MAX, 64},
 	{"images", IMAGES_MAX, 192},
 	{"uefi_images", IMAGES_MAX, 96},
+	{"declarations", IMAGES_MAX + VOLUMES_MAX, 352},
 	{"holders", FILES_MAX, 96},
 	{"alerts", ALERTS_MAX, 384},
 	{"events", EVENTS_MAX, EVENT_BYTES_MAX + PRINCIPAL_BYTES_MAX + 192},

@@ -122,6 +122,9 @@ const char store_schema[] =
 	/* store/shutdown.h (level 15). */
 	"CREATE TABLE IF NOT EXISTS shutdowns(vm TEXT PRIMARY KEY, timeout INTEGER NOT NULL, forced INTEGER NOT NULL)"
 	" WITHOUT ROWID;"
+	/* store/declaration.h (level 15). */
+	"CREATE TABLE IF NOT EXISTS declarations(digest TEXT PRIMARY KEY, has_check INTEGER NOT NULL,"
+	" volumes TEXT NOT NULL) WITHOUT ROWID;"
 	/* When volumes that nobody uses were used last (level 2). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
@@ -229,5 +232,6 @@ const char *const store_hashed_14[] = {
 
 const char *const store_hashed_15[] = {
 	"SELECT vm, timeout, forced FROM shutdowns ORDER BY 1",
+	"SELECT digest, has_check FROM declarations ORDER BY 1",
 	NULL,
 };

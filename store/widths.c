@@ -2,6 +2,7 @@
  * The width of every text column. A width decides the result of entries, so changing one needs a feature level. */
 #include "store/widths.h"
 
+#include "store/declaration.h"
 #include "store/store.h"
 
 #include <stdlib.h>
@@ -24,6 +25,8 @@ static const struct store_width widths[] = {
 	{"certificates", "name", 1, NAME_BYTES_MAX},
 	{"certificates", "role", 2, FIELD(store_node, role)},
 	{"certificates", "project", 6, NAME_BYTES_MAX},
+	{"declarations", "digest", 0, DIGEST_BYTES_MAX},
+	{"declarations", "volumes", 2, DECLARED_VOLUMES_BYTES},
 	{"doubts", "volume", 0, VOLUME_NAME_ID},
 	{"encrypted_volumes", "volume", 0, VOLUME_NAME_ID},
 	{"events", "kind", 2, NAME_BYTES_MAX},

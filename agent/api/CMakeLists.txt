@@ -16,6 +16,7 @@ kedge_library(api SOURCES ${kinds}
   apply_spec.c
   apply_taken.c
   apply_volume.c
+  apply_warnings.c
   authorize.c
   certs.c
   certs_view.c
@@ -28,6 +29,7 @@ kedge_library(api SOURCES ${kinds}
   ctl_response.c
   ctl_submit.c
   ctl_work.c
+  declared_volumes.c
   disk_stream.c
   feature.c
   firewall.c

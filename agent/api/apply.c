@@ -8,6 +8,7 @@
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
 #include "agent/api/apply_volume.h"
+#include "agent/api/apply_warnings.h"
 #include "agent/api/effects.h"
 #include "agent/api/feature.h"
 #include "agent/api/kinds.h"
@@ -320,8 +321,10 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 		if (a->is_silent)
 			tell_networks(doc, p);
 		pack_end(p);
-		if (changed)
+		if (changed) {
 			add_vm(&v, c);
+			apply_warn(api, doc, &v, a->places.effects);
+		}
 		propose(api, &v, changed, a);
 		append(c, &rest);
 	}

@@ -5,6 +5,7 @@
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
 #include "agent/api/scope.h"
+#include "store/declaration.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -232,6 +233,7 @@ int method_job_progress(struct api *api, const struct msgpack_object *params, st
 /* The effect is encoded again, because a command that nodes cannot decode would stop them. */
 static int add_effect(struct api *api, const struct message_bin *effect, struct change *c, struct err *e)
 {
+	struct command_image_declaration declaration;
 	struct command_image_uefi uefi;
 	struct command_image_add add = {0}, next;
 	struct command_resource_put put;
@@ -245,6 +247,10 @@ static int add_effect(struct api *api, const struct message_bin *effect, struct 
 			change_add(c, &command_image_add_type, &add);
 		} else if (message_decode(&command_image_uefi_type, p, n, &uefi, &used) == 0) {
 			apply_image_needs_uefi(api, add.name, c);
+		} else if (message_decode(&command_image_declaration_type, p, n, &declaration, &used) == 0) {
+			memcpy(declaration.digest, add.digest, sizeof add.digest);
+			change_add(c, &command_image_declaration_type, &declaration);
+			change_require_level(c, FEATURE_DOCKER_RULES);
 		} else if (message_decode(&command_resource_put_type, p, n, &put, &used) == 0) {
 			change_add(c, &command_resource_put_type, &put);
 		} else {

@@ -6,6 +6,7 @@
 #include "agent/api/apply_files.h"
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
+#include "agent/api/declared_volumes.h"
 #include "agent/api/findings.h"
 #include "agent/api/hotplug.h"
 #include "agent/api/jobs.h"
@@ -453,6 +454,7 @@ static int image_add(struct api *api, const struct msgpack_object *params, struc
 		change_add(c, &command_image_add_type, &body);
 	if (rc == 0 && unpack_bool(unpack_key(params, "needs_uefi"), &needs_uefi) && needs_uefi)
 		apply_image_needs_uefi(api, body.name, c);
+	declared_record(api, params, c);
 	return rc;
 }
 

@@ -3,6 +3,7 @@
  * elsewhere from the applied state and the own links. */
 #include "agent/api/views.h"
 
+#include "agent/api/declared_volumes.h"
 #include "agent/api/methods.h"
 #include "agent/api/migration.h"
 #include "agent/api/power.h"
@@ -277,6 +278,7 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	if (is_detailed) {
 		vm_nics_pack_macs(api, vm->spec.name, p);
 		shutdown_pack(api, vm, p);
+		declared_pack(api, vm, p);
 	}
 	pack_kv_str(p, "machine", vm->spec.machine);
 	store_vm_answers(api->store, vm, answers);

@@ -3,6 +3,7 @@
 #include "agent/api/views.h"
 
 #include "agent/api/scope.h"
+#include "store/declaration.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@ static void pack_image(struct api *api, struct pack *p, const struct store_image
 		       size_t n_nodes)
 {
 	uint64_t holders = store_holders(api->store, image->digest);
+	struct command_image_declaration declaration;
 	char created[32];
 
 	clock_format(image->created, created, sizeof created);
@@ -29,6 +31,8 @@ static void pack_image(struct api *api, struct pack *p, const struct store_image
 			pack_str(p, nodes[i].name);
 	pack_end(p);
 	pack_kv_str(p, "created", created);
+	if (store_image_declaration(api->store, image->name, &declaration))
+		pack_kv_str(p, "volumes", declaration.volumes);
 	pack_end(p);
 }
 

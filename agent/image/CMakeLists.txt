@@ -11,7 +11,7 @@ kedge_library(image SOURCES
   images.c
   login.c
   network_config.c
-  container_config.c seed.c
+  container_config.c declaration.c seed.c
   seed_file.c
   vendor_data.c
   LINK kedge_host kedge_resource)

@@ -4,6 +4,7 @@
 #ifndef KEDGE_IMAGE_IMAGE_FILE_H
 #define KEDGE_IMAGE_IMAGE_FILE_H
 
+#include "agent/image/declaration.h"
 #include "net/net.h"
 
 #include <stdatomic.h>
@@ -16,7 +17,8 @@ struct image_writer;
 struct image_info {
 	char format[8]; /* raw | qcow2 */
 	uint64_t size;  /* of the disk in it */
-	bool needs_uefi;
+	bool needs_uefi, is_container;
+	struct command_image_declaration declaration;
 };
 
 /* [any] */

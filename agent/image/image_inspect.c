@@ -211,6 +211,7 @@ int image_inspect(const char *path, const _Atomic bool *cancel, struct image_inf
 		rc = err_set(e, -errno, "read %s: %s", path, strerror(errno));
 	} else {
 		rc = inspect_head(path, fd, head, (size_t)n, (uint64_t)st.st_size, cancel, &info, e);
+		info.is_container = declaration_read(fd, &info.declaration);
 	}
 	if (fd >= 0)
 		(void)close(fd);

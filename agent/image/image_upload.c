@@ -126,6 +126,10 @@ static void pack_what(struct pack *p, const struct image_upload *u, uint64_t byt
 		pack_kv_u64(p, "copies", u->copies);
 		pack_kv_bool(p, "needs_uefi", u->info.needs_uefi);
 	}
+	if (u->name[0] && u->info.is_container) {
+		pack_kv_bool(p, "has_check", u->info.declaration.has_check);
+		pack_kv_str(p, "volumes", u->info.declaration.volumes);
+	}
 }
 
 static void logged(void *ctx, const uint8_t *response, size_t n)

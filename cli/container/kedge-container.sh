@@ -3,7 +3,8 @@
 # Turns container images into the parts of a VM. `kedge run` and `kedge apply` call it; see docs/internals/containers.md.
 #
 # usage: kedge-container resolve IMAGE             print the digest of docker://REGISTRY/NAME:TAG
-#        kedge-container root IMAGE DIGEST FILE    write the image's file system to FILE, and print its volumes
+#        kedge-container volumes IMAGE DIGEST      print the volumes that it declares
+#        kedge-container root IMAGE DIGEST FILE    write the image's file system to FILE
 #        kedge-container unpack                    the same from ./image to ./root.img; the caller confines it
 #        kedge-container volume FILE               write an empty file system to FILE
 #        kedge-container kernel                    download the guest's kernel, and print its directory
@@ -18,6 +19,7 @@ self=$(readlink -f "$0")
 config=$HOME/.config/containers
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/kedge/container
 modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng virtio_balloon tun fuse)
+volume_paths='.config.Volumes // {} | keys | map(sub("^/*"; "/")) | join(" ")'
 work=
 
 die() {
@@ -103,26 +105,41 @@ unpack() {
 	mkdir disk
 	jq -r '.layers[].digest | sub(".*:"; "image/")' image/manifest.json >layers
 	mapfile -t layers <layers
-	jq -j '.config // {} | (.Entrypoint // [] | .[] | "entrypoint=" + .), (.Cmd // [] | .[] | "command=" + .),
+	jq -j '.config // {} | (.Entrypoint // [] | select(. != [""]) | .[] | "entrypoint=" + .), (.Cmd // [] | .[] | "command=" + .),
 		(.Env // [] | .[] | "env=" + .), ({user: .User, workdir: .WorkingDir, "stop-signal": .StopSignal} | to_entries[] |
 		select(.value // "" | length > 0) | .key + "=" + .value) | . + "\u0000"' "$blob" >disk/config
+	jq -j '.config // {} | (.Shell // ["/bin/sh", "-c"]) as $shell | .Healthcheck // {} |
+		(.Test // [] | if .[0] == "CMD" then .[1:] elif .[0] == "CMD-SHELL" then $shell + .[1:] else [] end | "check=" + .[]),
+		({interval: .Interval, timeout: .Timeout, "start-period": .StartPeriod, "start-interval": .StartInterval} |
+		to_entries[] | select(.value > 0) | "check-\(.key)=\(.value / 1e9 | ceil)"),
+		(select(.Retries > 0) | "check-retries=\(.Retries)") | . + "\u0000"' "$blob" >>disk/config
 	"${self%/*}/kedge-layers" root.img disk "${layers[@]}" &
 	keep_space $!
-	jq -r '.config.Volumes // {} | keys | join(" ")' "$blob"
+	# ext4 leaves its first 1024 bytes unused.
+	jq -j "$volume_paths" "$blob" >volumes
+	printf '\0kedge-container%d%s' "$(grep -zcm 1 ^check= disk/config)" "$(head -c 512 volumes)" 1<>root.img
 	rm -r image
 }
 
-root() {
+pinned() { # IMAGE DIGEST
 	local name=${1%@*}
-	need skopeo:skopeo bwrap:bubblewrap jq:jq mke2fs:e2fsprogs
 	[[ ${name##*/} != *:* ]] || name=${name%:*}
-	registry copy --quiet --remove-signatures "$name@$2" dir:image
+	echo "$name@$2"
+}
+
+volumes() {
+	need skopeo:skopeo bwrap:bubblewrap jq:jq
+	registry --command-timeout 20s inspect --config "$(pinned "$1" "$2")" | confine --unshare-net jq -r "$volume_paths"
+}
+
+root() {
+	need skopeo:skopeo bwrap:bubblewrap jq:jq mke2fs:e2fsprogs
+	registry copy --quiet --remove-signatures "$(pinned "$1" "$2")" dir:image
 	confine --unshare-net --ro-bind "$self" /script --ro-bind /etc/mke2fs.conf /etc/mke2fs.conf --proc /proc \
-		--ro-bind "${self%/*}/kedge-layers" /kedge-layers bash /script unpack >"$work/volumes" 2>"$work/error" ||
+		--ro-bind "${self%/*}/kedge-layers" /kedge-layers bash /script unpack 2>"$work/error" ||
 		die "cannot unpack the image: $(head -n 1 "$work/error")"
 	[ ! -L "$work/box/root.img" ] || die "cannot unpack the image"
 	cp --sparse=always "$work/box/root.img" "$3"
-	tail -n 1 "$work/volumes"
 }
 
 # The guest grows it to the size of its volume.
@@ -218,7 +235,7 @@ login)
 	mkdir -p "$config"
 	exec skopeo login --authfile "${REGISTRY_AUTH_FILE:-$config/auth.json}" "$@"
 	;;
-resolve | root | volume | kernel | download-kernel | boot)
+resolve | volumes | root | volume | kernel | download-kernel | boot)
 	mkdir -p "$cache"
 	# A process that was killed has left its directory unlocked.
 	find "$cache" -maxdepth 1 -name 'work.*' -mmin +1 -exec flock -n {} rm -rf {} \; 2>/dev/null || true

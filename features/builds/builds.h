@@ -29,6 +29,7 @@ struct build_spec {
 	/* JOB_PULL */
 	bool is_trusted; /* an admin has named the registry */
 	bool is_insecure;
+	bool records_declaration; /* the cluster has FEATURE_DOCKER_RULES */
 	char user[256], password[3072];
 	char nodes[2048]; /* their addresses, separated by spaces */
 	/* JOB_IMPORT */

@@ -52,6 +52,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	int pair[2], rc;
 
 	(void)image_head_needs_uefi(p, n);
+	(void)declaration_parse(p, n, &(struct command_image_declaration){0});
 	if (n == 0 || n > INPUT_BYTES_MAX)
 		return 0;
 	buf_append(&s.variables, p, n);

@@ -4,6 +4,7 @@
 #include "features/builds/api/feature.h"
 
 #include "agent/api/scope.h"
+#include "agent/image/declaration.h"
 #include "agent/job/attempt.h"
 
 #include <dirent.h>
@@ -79,9 +80,10 @@ static size_t read_own(int directory, const char *name, void *ret, size_t size)
 	return n < 0 ? 0 : (size_t)n;
 }
 
-static int add_output(struct job_attempt *a, int fd, const char *image, uint32_t copies, struct err *e)
+static int add_output(struct job_attempt *a, int fd, const char *image, const struct build_spec *spec, struct err *e)
 {
 	uint8_t *chunk = xcalloc(1, CHUNK_BYTES);
+	struct command_image_declaration declaration = {0}; /* the leader fills in the digest */
 	struct image_writer *writer = NULL;
 	int rc = image_writer_open(images_folder(a->config->core->images), &writer, e);
 	ssize_t n;
@@ -92,13 +94,15 @@ static int add_output(struct job_attempt *a, int fd, const char *image, uint32_t
 	if (rc == 0)
 		rc = image_writer_finish(writer, NULL, e);
 	if (rc == 0)
-		rc = job_add_image(a, writer, image, copies, e);
+		rc = job_add_image(a, writer, image, spec->copies, e);
+	if (rc == 0 && spec->records_declaration && declaration_read(fd, &declaration))
+		message_encode(&command_image_declaration_type, &declaration, &a->effect);
 	(void)image_writer_free(writer);
 	free(chunk);
 	return rc;
 }
 
-static int add_outputs(struct job_attempt *a, int directory, uint32_t copies, struct err *e)
+static int add_outputs(struct job_attempt *a, int directory, const struct build_spec *spec, struct err *e)
 {
 	DIR *outputs = fdopendir(openat(directory, BUILD_OUTPUTS, O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 	const struct dirent *entry;
@@ -114,7 +118,7 @@ static int add_outputs(struct job_attempt *a, int directory, uint32_t copies, st
 			continue;
 		(void)unlinkat(dirfd(outputs), entry->d_name, 0);
 		build_image_name(a->job.id, entry->d_name, image);
-		rc = add_output(a, fd, strcmp(a->job.kind, JOB_CATALOG) == 0 ? a->job.object : image, copies, e);
+		rc = add_output(a, fd, strcmp(a->job.kind, JOB_CATALOG) == 0 ? a->job.object : image, spec, e);
 		(void)close(fd);
 	}
 	(void)closedir(outputs);
@@ -151,7 +155,7 @@ static int build(struct job_attempt *a, int directory, struct err *e)
 		a->result[0] = '\0';
 	if (strcmp(a->job.kind, JOB_IMPORT) == 0)
 		add_plan(a, directory);
-	return add_outputs(a, directory, spec.copies, e);
+	return add_outputs(a, directory, &spec, e);
 }
 
 static int run(struct job_attempt *a, struct err *e)

@@ -3,6 +3,7 @@
 #include "features/builds/api/template.h"
 
 #include "agent/api/apply.h"
+#include "agent/api/declared_volumes.h"
 #include "features/builds/api/feature.h"
 
 #include <errno.h>
@@ -109,8 +110,8 @@ static int add_defaults(struct api *api, struct vm_spec *t, struct mistake *m)
 		       : 0;
 }
 
-int builds_complete_template(struct plan *plan, struct vm_spec *t, const struct vm_spec *old,
-			     char kernel[DIGEST_BYTES_MAX], char initrd[DIGEST_BYTES_MAX], struct mistake *m)
+static int complete(struct plan *plan, struct vm_spec *t, const struct vm_spec *old, char kernel[DIGEST_BYTES_MAX],
+		    char initrd[DIGEST_BYTES_MAX], struct mistake *m)
 {
 	struct err e = {0};
 	struct store_job pull = {0};
@@ -130,4 +131,15 @@ int builds_complete_template(struct plan *plan, struct vm_spec *t, const struct 
 		take_boot_file(plan->api, &pull, "initrd", t->boot.initrd, initrd);
 	}
 	return add_defaults(plan->api, t, m);
+}
+
+int builds_complete_template(struct plan *plan, struct vm_spec *t, const struct vm_spec *old,
+			     char kernel[DIGEST_BYTES_MAX], char initrd[DIGEST_BYTES_MAX], struct mistake *m)
+{
+	const struct resource_key key = resource_key("vm-set", plan->name);
+	int rc = complete(plan, t, old, kernel, initrd, m);
+
+	if (rc == 0 && t->container.image[0])
+		declared_warn(plan->api, &key, t->disks[0].image, &t->container, plan->places->effects);
+	return rc;
 }

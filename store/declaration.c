@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The declarations of container images: their command and their queries. */
+#include "store/declaration.h"
+
+#include "base/derive.h"
+#include "store/internal.h"
+
+#define F(kind, field) MESSAGE_FIELD(struct command_image_declaration, kind, field)
+static const struct message_field fields[] = {F(STR, digest), F(BOOL, has_check), F(STR, volumes)};
+const struct message_type command_image_declaration_type = {COMMAND_IMAGE_DECLARATION, "command_image_declaration",
+							    sizeof(struct command_image_declaration), ARRAY_LEN(fields),
+							    fields};
+
+void store_apply_image_declaration(struct store *s, const struct command_image_declaration *c,
+				   struct store_result *r KEDGE_UNUSED)
+{
+	if (s->level < FEATURE_DOCKER_RULES || !c->digest[0])
+		return;
+	sql_write(&s->q, "INSERT OR REPLACE INTO declarations VALUES(?,?,?)", "sus", c->digest, (uint64_t)c->has_check,
+		  c->volumes);
+	sql_write(&s->q,
+		  "DELETE FROM declarations WHERE digest NOT IN"
+		  " (SELECT digest FROM images UNION SELECT digest FROM sources)",
+		  "");
+}
+
+static bool find(struct store *s, const char *digest, struct command_image_declaration *ret)
+{
+	sqlite3_stmt *st =
+		sql_query(&s->q, "SELECT digest, has_check, volumes FROM declarations WHERE digest=?", "s", digest);
+	bool found = false;
+
+	while (sql_row(&s->q, st)) {
+		sql_str(st, 0, ret->digest, sizeof ret->digest);
+		ret->has_check = sql_u64(st, 1);
+		sql_str(st, 2, ret->volumes, sizeof ret->volumes);
+		found = true;
+	}
+	return found;
+}
+
+bool store_image_declaration(struct store *s, const char *image, struct command_image_declaration *ret)
+{
+	struct store_image row;
+
+	return store_image(s, image, &row) && find(s, row.digest, ret);
+}
+
+bool store_disk_declaration(struct store *s, const char *vm, const char *disk, struct command_image_declaration *ret)
+{
+	char name[NAME_BYTES_MAX];
+	struct store_volume v;
+
+	return name_of_disk(vm, disk, name) && store_volume(s, name, &v) && find(s, v.digest, ret);
+}
