@@ -42,6 +42,10 @@ int folder_make(const struct agent *agent, struct err *e)
 		close_to_others(path);
 	}
 	close_to_others(agent->config.dir);
+	/* Builds run there as another user. */
+	(void)snprintf(path, sizeof path, "%s/images", agent->config.dir);
+	if (rc == 0 && chmod(path, 0711) < 0)
+		log_warning("chmod %s, ignoring: %s", path, strerror(errno));
 	return rc;
 }
 

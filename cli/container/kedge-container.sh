@@ -18,7 +18,9 @@ PATH=$PATH:/usr/sbin:/sbin
 self=$(readlink -f "$0")
 config=$HOME/.config/containers
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/kedge/container
-modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng virtio_balloon tun fuse)
+installed=/usr/share/kedge/container # a kernel for machines without APT
+modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng virtio_balloon tun fuse
+	virtio_console ptp_kvm)
 volume_paths='.config.Volumes // {} | keys | map(sub("^/*"; "/")) | join(" ")'
 work=
 
@@ -184,21 +186,33 @@ download_kernel() { # PACKAGE
 	mv -T "$work/result" "$cache/$1"
 }
 
+newest_in() { # DIRECTORY
+	[ ! -d "$1" ] || find "$1" -mindepth 1 -maxdepth 1 -name 'linux-image-*' | sort -V | tail -n 1
+}
+
 # Without a network, the newest one in the cache will do.
 kernel() {
 	local package newest
-	need apt-get:apt cpio:cpio depmod:kmod xz:xz-utils
+	newest=$(newest_in "$installed")
+	if [ -n "$newest" ]; then
+		mkdir -p "$cache/installed"
+		ln -sf "$newest"/{vmlinuz,base.cpio} "$cache/installed"
+		echo "$cache/installed"
+		return
+	fi
 	package=$(apt-cache depends linux-image-cloud-amd64 2>/dev/null | grep -om 1 'linux-image-[0-9].*-cloud-amd64$' || true)
 	if [ -n "$package" ] && ! grep -qsx "${modules[*]}" "$cache/$package/modules"; then
+		need cpio:cpio depmod:kmod xz:xz-utils
 		"$self" download-kernel "$package" 2>/dev/null || "$self" download-kernel "$package" 2>/dev/null || true
 	fi
-	newest=$(find "$cache" -mindepth 1 -maxdepth 1 -name 'linux-image-*' | sort -V | tail -n 1)
-	[ -n "$newest" ] || die "cannot download the package linux-image-cloud-amd64; run apt-get update on Debian, or copy $cache from a machine that has it"
+	newest=$(newest_in "$cache")
+	[ -n "$newest" ] || die "cannot download the package linux-image-cloud-amd64; update Debian's package lists, or copy $cache from a machine that has it"
 	echo "$newest"
 }
 
 boot() {
 	local directory
+	need cpio:cpio
 	directory=$(kernel)
 	mkdir "$work/init"
 	install -m 755 "${self%/*}/kedge-init" "$work/init/init"
