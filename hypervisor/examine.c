@@ -103,6 +103,25 @@ static void check_agent(virDomainPtr dom, const struct health_check *check, stru
 	free(response);
 }
 
+/* kedge-init runs the check. While the program is starting, the result stays HEALTH_SKIPPED. */
+static void check_image(virDomainPtr dom, const struct health_check *check, struct hypervisor_event *ev)
+{
+	char *response = virDomainQemuAgentCommand(dom, "{\"execute\": \"kedge-health\"}",
+						   (int)(check->timeout / USEC_PER_SEC), 0);
+
+	if (response ? strstr(response, "\"healthy\"") != NULL : check->is_optional) {
+		ev->health = HEALTH_PASSED;
+	} else if (!response && !job_agent_is_unresponsive()) {
+		ev->health = HEALTH_UNAVAILABLE;
+		hypervisor_error(ev->text, sizeof ev->text);
+	} else if (!response || strstr(response, "\"unhealthy\"")) {
+		ev->health = HEALTH_FAILED;
+		(void)snprintf(ev->text, sizeof ev->text, "the image's HEALTHCHECK %s",
+			       response ? "fails" : "has no result");
+	}
+	free(response);
+}
+
 static enum health_result probe_address(const struct hypervisor *h, const struct hypervisor_vm *vm,
 					const struct hypervisor_card *nic, const char *address, struct err *e)
 {
@@ -176,6 +195,8 @@ void job_examine(struct hypervisor *h, const struct hypervisor_vm *vm, struct hy
 	} else if (vm->check.type != HEALTH_NONE && is_executing(dom)) {
 		if (vm->check.type == HEALTH_AGENT)
 			check_agent(dom, &vm->check, ev);
+		else if (vm->check.type == HEALTH_IMAGE)
+			check_image(dom, &vm->check, ev);
 		else
 			check_service(h, vm, ev);
 	}

@@ -2,12 +2,16 @@
  * Validates a VM's ha.check and converts it for the node that runs the VM. */
 #include "agent/api/health_check.h"
 
+#include "agent/api/declared_volumes.h"
 #include "agent/api/spec.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#define HTTP_PORT 80
+#define HTTP_PORT         80
+#define IMAGE_QUERY_EVERY (5 * USEC_PER_SEC)
+#define IMAGE_BOOT_MAX    (120 * USEC_PER_SEC) /* until kedge-init responds */
+#define IMAGE_FAILURES    3
 
 _Static_assert(CHECK_PATH_BYTES_MAX == HEALTH_PATH_BYTES_MAX, "a path is never truncated");
 
@@ -47,6 +51,21 @@ const char *health_check_validate(const struct vm_spec *vm)
 	return vm->n_networks == 0 ? "the VM has no NIC; add one or use type: agent" : NULL;
 }
 
+/* The guest applies the image's own intervals and retries. What a restored disk declares is not known. */
+static void use_image_check(struct store *store, const char *vm, const struct vm_container *c, struct health_check *ret)
+{
+	struct command_image_declaration declaration;
+	bool is_known = declared_by_root(store, vm, c, &declaration);
+
+	if (strcmp(c->healthcheck, "none") == 0 || (is_known && !declaration.has_check))
+		return;
+	ret->type = HEALTH_IMAGE;
+	ret->is_optional = !is_known;
+	ret->interval = is_known ? IMAGE_QUERY_EVERY : ret->interval;
+	ret->start_period = is_known ? IMAGE_BOOT_MAX : 0;
+	ret->failures = strcmp(c->healthcheck, "restart") == 0 ? IMAGE_FAILURES : 0;
+}
+
 /* An isolated guest would fail its check, and a restart would destroy the evidence in its memory. */
 void health_check_of(struct store *store, const char *vm, struct health_check *ret)
 {
@@ -62,4 +81,6 @@ void health_check_of(struct store *store, const char *vm, struct health_check *r
 				     .failures = check->failures};
 	memcpy(ret->host, check->host, sizeof ret->host);
 	(void)snprintf(ret->path, sizeof ret->path, "%s", check->path[0] ? check->path : "/");
+	if (spec.container.image[0] && !check->type[0] && !store_is_isolated(store, vm))
+		use_image_check(store, vm, &spec.container, ret);
 }

@@ -3,6 +3,8 @@
  * controls that text, so only a number is taken from it. */
 #include "agent/host/guests_internal.h"
 
+#include "agent/node/shutdown.h"
+
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +13,7 @@
 #include <unistd.h>
 
 #define INIT_PREFIX "kedge-init: "
+#define NOT_STOPPED "the program did not stop"
 #define TAIL_BYTES  2048
 #define NUMBER_MAX  255
 
@@ -76,6 +79,8 @@ void guest_container_explain_exit(const struct guest *guest, char reason[REASON_
 	char text[TAIL_BYTES + 1];
 	const char *line = guest->container.is_one ? read_last_line(guest, text) : "";
 
+	if (strncmp(line, NOT_STOPPED, strlen(NOT_STOPPED)) == 0)
+		node_vm_forced_off(guest->all->node, guest->vm);
 	if (strncmp(line, "error: ", strlen("error: ")) == 0)
 		text_fit(reason, REASON_BYTES_MAX, "the program could not be started (kedge vm logs)");
 	for (size_t i = 0; i < ARRAY_LEN(endings); i++) {

@@ -44,7 +44,7 @@ bool health_probe_finished(struct health_state *s, const struct health_check *ch
 	if (s->is_stale)
 		return false;
 	if (result == HEALTH_FAILED && !health_is_booting(s, check))
-		return ++s->failures >= check->failures;
+		return ++s->failures >= check->failures && check->failures > 0;
 	s->failures = 0;
 	if (result == HEALTH_PASSED)
 		s->has_passed = true;

@@ -12,8 +12,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#define DISK_WAIT_MS 10000
-#define POLL_MS      10
+#define DEVICE_WAIT_MS 10000
+#define POLL_MS        10
 
 /* The names of the modules sort in the order of their dependencies. */
 static void load_modules(void)
@@ -24,7 +24,8 @@ static void load_modules(void)
 	for (size_t i = 0; i < found.gl_pathc; i++) {
 		int fd = open(found.gl_pathv[i], O_RDONLY | O_CLOEXEC);
 
-		if (fd < 0 || (syscall(SYS_finit_module, fd, "", 0) < 0 && errno != EEXIST && errno != ENODEV))
+		if (fd < 0 || (syscall(SYS_finit_module, fd, "", 0) < 0 && errno != EEXIST && errno != ENODEV &&
+			       errno != EOPNOTSUPP))
 			fail("load %s", found.gl_pathv[i]);
 		(void)close(fd);
 		(void)unlink(found.gl_pathv[i]);
@@ -76,17 +77,31 @@ static char *find(const char *directory, const char *attribute, const char *want
 	return name;
 }
 
+static const char *await(const char *directory, const char *attribute, const char *wanted)
+{
+	const char *name = NULL;
+
+	for (unsigned waited = 0; waited < DEVICE_WAIT_MS && !(name = find(directory, attribute, wanted));
+	     waited += POLL_MS)
+		(void)usleep(POLL_MS * 1000);
+	return name;
+}
+
 char *devices_find_disk(const char *serial)
 {
-	for (unsigned waited = 0; waited < DISK_WAIT_MS; waited += POLL_MS) {
-		const char *name = find("/sys/block", "serial", serial);
+	const char *name = await("/sys/block", "serial", serial);
 
-		if (name)
-			return text("/dev/%s", name);
-		(void)usleep(POLL_MS * 1000);
-	}
 	errno = 0;
-	fail("the VM has no disk '%s'", serial);
+	if (!name)
+		fail("the VM has no disk '%s'", serial);
+	return text("/dev/%s", name);
+}
+
+int devices_open_channel(void)
+{
+	const char *name = await("/sys/class/virtio-ports", "name", "org.qemu.guest_agent.0");
+
+	return name ? open(text("/dev/%s", name), O_RDWR | O_NONBLOCK | O_CLOEXEC) : -1;
 }
 
 char *devices_find_nic(const char *mac)

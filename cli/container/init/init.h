@@ -39,6 +39,8 @@ char *devices_find_disk(const char *serial);
 char *devices_find_nic(const char *mac);
 /* A descriptor that becomes readable when the power button is pressed, or -1. */
 int devices_open_button(void);
+/* The channel of the guest agent, or -1. */
+int devices_open_channel(void);
 
 /* ---- root.c ---- */
 
@@ -58,5 +60,26 @@ void network_begin(const char *settings);
 pid_t program_start(const char *image, const char *settings);
 /* Send it the stop signal of its image. */
 void program_stop(pid_t pid, const char *image);
+/* A first process gets only the signals that it catches or waits for. */
+bool program_can_stop(pid_t pid, const char *image);
+/* Run the image's health check beside the program, in a process group of its own. -1 on failure. */
+pid_t program_start_check(const char *image, const char *settings);
+
+/* ---- clock.c ---- */
+
+/* Seconds since the boot. */
+long clock_uptime(void);
+/* Correct the time of day by the node's. */
+void clock_follow_node(void);
+
+/* ---- health.c ---- */
+
+/* Returns the channel on which the node asks for the result, or -1 if there is no check. */
+int health_begin(const char *image, const char *settings);
+/* Call it every second. */
+void health_step(void);
+void health_child_exited(pid_t pid, int status);
+/* The channel is readable. False: the node is not connected. */
+bool health_respond(int channel);
 
 #endif

@@ -17,7 +17,9 @@
 #include <termios.h>
 #include <unistd.h>
 
-#define STOP_SECONDS  15 /* kedged forces the VM off after 30 */
+#define STOP_SECONDS  15 /* for a program that cannot get its stop signal; others have the VM's shutdown-timeout */
+#define BUSY_TICK_MS  1000
+#define IDLE_TICK_MS  10000
 #define ARGUMENTS_MAX 24
 #define NAME          "kedge-init: "
 
@@ -99,6 +101,7 @@ static bool has_ended(pid_t program)
 	int status;
 
 	for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
+		health_child_exited(pid, status);
 		if (pid != program)
 			continue;
 		if (WIFSIGNALED(status))
@@ -110,21 +113,31 @@ static bool has_ended(pid_t program)
 	return false;
 }
 
-static void supervise(pid_t program, int signals, const char *image)
+static void supervise(pid_t program, int signals, int channel, const char *image)
 {
-	struct pollfd fds[] = {{.fd = signals, .events = POLLIN}, {.fd = devices_open_button(), .events = POLLIN}};
+	enum { SIGNALS, BUTTON, CHANNEL, DESCRIPTORS };
+	struct pollfd fds[] = {{signals, POLLIN, 0}, {devices_open_button(), POLLIN, 0}, {channel, POLLIN, 0}};
 	struct signalfd_siginfo info = {0};
+	bool is_stopping = false;
 
-	while (!has_ended(program) && poll(fds, 2, -1) >= 0) {
-		if (fds[0].revents && read(signals, &info, sizeof info) > 0 && info.ssi_signo == SIGALRM) {
+	while (!has_ended(program) &&
+	       poll(fds, DESCRIPTORS, is_stopping || channel >= 0 ? BUSY_TICK_MS : IDLE_TICK_MS) >= 0) {
+		if (fds[SIGNALS].revents && read(signals, &info, sizeof info) > 0 && info.ssi_signo == SIGALRM) {
 			say("the program did not stop within %d s", STOP_SECONDS);
 			return;
 		}
-		if (fds[1].revents) {
-			fds[1].fd = -1;
+		if (fds[BUTTON].revents) {
+			fds[BUTTON].fd = -1;
+			is_stopping = true;
+			(void)alarm(program_can_stop(program, image) ? 0 : STOP_SECONDS);
 			program_stop(program, image);
-			(void)alarm(STOP_SECONDS);
 		}
+		fds[CHANNEL].fd = !fds[CHANNEL].revents || health_respond(channel) ? channel : -1;
+		clock_follow_node();
+		if (is_stopping)
+			sync(); /* the VM may be forced off at any moment */
+		else
+			health_step();
 	}
 }
 
@@ -132,7 +145,7 @@ int main(void)
 {
 	const char *settings, *image;
 	sigset_t wanted;
-	int signals;
+	int signals, channel;
 
 	if (getpid() != 1) {
 		say("this program runs only as the first process of a container's VM");
@@ -149,6 +162,8 @@ int main(void)
 	signals = sigprocmask(SIG_BLOCK, &wanted, NULL) == 0 ? signalfd(-1, &wanted, SFD_CLOEXEC) : -1;
 	if (signals < 0)
 		fail("watch for signals");
-	supervise(program_start(image, settings), signals, image);
+	clock_follow_node();
+	channel = health_begin(image, settings);
+	supervise(program_start(image, settings), signals, channel, image);
 	power_off();
 }

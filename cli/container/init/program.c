@@ -15,13 +15,16 @@
 #include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
-#define ARGUMENTS_MAX 1024
-#define GROUPS_MAX    64
-#define FILES_MAX     1048576
-#define EXIT_NOT_RUN  127
-#define DEFAULT_PATH  "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#define ARGUMENTS_MAX   1024
+#define GROUPS_MAX      64
+#define FILES_MAX       1048576
+#define SAMPLES         5
+#define SAMPLE_PAUSE_US 20000
+#define EXIT_NOT_RUN    127
+#define DEFAULT_PATH    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 struct account {
 	const char *name, *home;
@@ -97,7 +100,7 @@ static void become(const char *wanted)
 
 	find_user(n ? text("%.*s", (int)n, wanted) : "0", &a);
 	find_groups(wanted[n] ? wanted + n + 1 : "", &a);
-	if (setenv("HOME", a.home, 0) < 0 || fchown(STDOUT_FILENO, a.uid, a.gid) < 0 ||
+	if (setenv("HOME", a.home, 0) < 0 || (isatty(STDOUT_FILENO) && fchown(STDOUT_FILENO, a.uid, a.gid) < 0) ||
 	    setgroups(a.n_groups, a.groups) < 0 || setgid(a.gid) < 0 || setuid(a.uid) < 0)
 		give_up("become the user", wanted);
 }
@@ -127,13 +130,12 @@ static void make_directory(const char *path)
 }
 
 /* Reopened through the container's /dev, so that /dev/stdout leads there. */
-static void open_streams(void)
+static void open_streams(const char *output)
 {
-	int null = open("/dev/null", O_RDONLY | O_CLOEXEC),
-	    console = open("/dev/console", O_WRONLY | O_CLOEXEC | O_NOCTTY);
+	int null = open("/dev/null", O_RDONLY | O_CLOEXEC), console = open(output, O_WRONLY | O_CLOEXEC | O_NOCTTY);
 
 	if (dup2(null, STDIN_FILENO) < 0 || dup2(console, STDOUT_FILENO) < 0 || dup2(console, STDERR_FILENO) < 0)
-		give_up("open", "/dev/console");
+		give_up("open", output);
 }
 
 /* Unlike a plain chroot(), this lets the program create user namespaces. */
@@ -143,19 +145,14 @@ static bool enter_root(void)
 	       chroot(".") == 0 && mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV, NULL) == 0;
 }
 
-static _Noreturn void execute(const char *image, const char *settings)
+static _Noreturn void execute(const char *image, const char *settings, char **argv, const char *output)
 {
 	const char *workdir = records_find(settings, "workdir", records_find(image, "workdir", "/"));
-	bool has_entrypoint = records_find(settings, "entrypoint", NULL) != NULL;
-	bool has_command = has_entrypoint || records_find(settings, "command", NULL);
-	static char *argv[ARGUMENTS_MAX + 1];
-	size_t n = add_arguments(argv, 0, has_entrypoint ? settings : image, "entrypoint");
 	sigset_t none;
 
-	n = add_arguments(argv, n, has_command ? settings : image, "command");
 	if (sigemptyset(&none) < 0 || sigprocmask(SIG_SETMASK, &none, NULL) < 0 || setsid() < 0 || !enter_root())
 		give_up("enter", "the image");
-	open_streams();
+	open_streams(output);
 	(void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILES_MAX, FILES_MAX});
 	(void)clearenv();
 	(void)setenv("PATH", DEFAULT_PATH, 1);
@@ -167,7 +164,7 @@ static _Noreturn void execute(const char *image, const char *settings)
 		give_up("change to the directory", workdir);
 	become(records_find(settings, "user", records_find(image, "user", "")));
 	errno = 0;
-	if (n == 0)
+	if (!argv[0])
 		give_up("run an image without a command; set", "container.command");
 	(void)execvp(argv[0], argv);
 	give_up("run", argv[0]);
@@ -176,13 +173,30 @@ static _Noreturn void execute(const char *image, const char *settings)
 /* Images expect to be the first process of a PID namespace. */
 pid_t program_start(const char *image, const char *settings)
 {
+	bool has_entrypoint = records_find(settings, "entrypoint", NULL) != NULL;
+	bool has_command = has_entrypoint || records_find(settings, "command", NULL);
+	static char *argv[ARGUMENTS_MAX + 1];
+	size_t n = add_arguments(argv, 0, has_entrypoint ? settings : image, "entrypoint");
 	pid_t pid = unshare(CLONE_NEWPID) == 0 ? fork() : -1;
 
 	if (pid < 0)
 		fail("start the program");
+	(void)add_arguments(argv, n, has_command ? settings : image, "command");
 	if (pid == 0)
-		execute(image, settings);
+		execute(image, settings, argv, "/dev/console");
 	return pid;
+}
+
+/* Every later child is in the program's PID namespace. */
+pid_t program_start_check(const char *image, const char *settings)
+{
+	static char *argv[ARGUMENTS_MAX + 1];
+	pid_t pid = fork();
+
+	if (pid != 0)
+		return pid;
+	(void)add_arguments(argv, 0, image, "check");
+	execute(image, settings, argv, "/dev/null");
 }
 
 static int stop_signal(const char *image)
@@ -203,4 +217,33 @@ static int stop_signal(const char *image)
 void program_stop(pid_t pid, const char *image)
 {
 	(void)kill(pid, stop_signal(image));
+}
+
+/* The number after @key at the start of a line of the process's @file, or 0. */
+static unsigned long long read_number(pid_t pid, const char *file, const char *key, int base)
+{
+	FILE *f = fopen(text("/proc/%d/%s", (int)pid, file), "re");
+	unsigned long long number = 0;
+	char line[PATH_BYTES];
+
+	while (f && fgets(line, sizeof line, f))
+		if (strncmp(line, key, strlen(key)) == 0)
+			number = strtoull(line + strlen(key), NULL, base);
+	if (f)
+		(void)fclose(f);
+	return number;
+}
+
+/* sigtimedwait(), which tini uses, hides the signals that it waits for. The two reads may fall on either side of it. */
+bool program_can_stop(pid_t pid, const char *image)
+{
+	unsigned long long bit = 1ULL << ((unsigned)(stop_signal(image) - 1) % 64);
+
+	for (int i = 0; i < SAMPLES; i++) {
+		if ((read_number(pid, "status", "SigCgt:", 16) | read_number(pid, "status", "SigBlk:", 16)) & bit ||
+		    read_number(pid, "syscall", "", 10) == SYS_rt_sigtimedwait)
+			return true;
+		(void)usleep(SAMPLE_PAUSE_US);
+	}
+	return false;
 }

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Runs the image's HEALTHCHECK by Docker's rules, and gives the node its result in the guest agent's protocol. */
+#include "cli/container/init/init.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define REQUEST_BYTES 128 /* the rest of a longer one is dropped */
+#define SETTING_MAX   100000000
+
+enum state { STARTING, HEALTHY, UNHEALTHY };
+static const char *const state_names[] = {"starting", "healthy", "unhealthy"};
+
+/* Times are in seconds. */
+static struct {
+	const char *image, *settings;
+	long interval, start_interval, timeout, retries;
+	enum state state;
+	pid_t probe;      /* 0: none is running */
+	long due;         /* the next probe, or the timeout of the current one */
+	long counts_from; /* while it is starting, an earlier failure does not count */
+	long failures;
+} check;
+
+static long setting(const char *key, const char *otherwise)
+{
+	long value = strtol(records_find(check.image, key, otherwise), NULL, 10);
+
+	return value < SETTING_MAX ? value : SETTING_MAX;
+}
+
+int health_begin(const char *image, const char *settings)
+{
+	int channel;
+
+	if (!records_find(image, "check", NULL) || strcmp(records_find(settings, "healthcheck", ""), "none") == 0)
+		return -1;
+	channel = devices_open_channel();
+	if (channel < 0)
+		say("this kernel cannot report the health check; pull the image again, or set "
+		    "container.healthcheck=none");
+	check.image = image;
+	check.settings = settings;
+	check.interval = setting("check-interval", "30");
+	check.start_interval = setting("check-start-interval", "5");
+	if (check.start_interval > check.interval)
+		check.start_interval = check.interval;
+	check.timeout = setting("check-timeout", "30");
+	check.retries = setting("check-retries", "3");
+	check.due = clock_uptime() + check.start_interval;
+	check.counts_from = clock_uptime() + setting("check-start-period", "0") + check.interval;
+	return channel;
+}
+
+static void conclude(bool has_passed)
+{
+	enum state before = check.state;
+	long now = clock_uptime();
+
+	if (has_passed) {
+		check.failures = 0;
+		check.state = HEALTHY;
+	} else if (check.state != STARTING || now >= check.counts_from) {
+		check.counts_from = now + check.interval;
+		if (++check.failures >= check.retries)
+			check.state = UNHEALTHY;
+	}
+	check.probe = 0;
+	check.due = now + (check.state == STARTING ? check.start_interval : check.interval);
+	if (check.state != before)
+		say("the program is %s", state_names[check.state]);
+}
+
+void health_step(void)
+{
+	if (!check.image || clock_uptime() < check.due)
+		return;
+	if (check.probe) {
+		(void)kill(-check.probe, SIGKILL);
+		conclude(false);
+		return;
+	}
+	check.probe = program_start_check(check.image, check.settings);
+	check.due = clock_uptime() + check.timeout + 1; /* the current second has begun */
+	if (check.probe < 0)
+		conclude(false);
+}
+
+void health_child_exited(pid_t pid, int status)
+{
+	if (pid == check.probe)
+		conclude(status == 0);
+}
+
+/* libvirt sends guest-sync before a command. */
+static void respond(int channel, const char *request)
+{
+	const char *id = strstr(request, "\"id\":");
+
+	if (strstr(request, "\"guest-sync\"") && id)
+		(void)dprintf(channel, "{\"return\":%llu}\n", strtoull(strchr(id, ':') + 1, NULL, 10));
+	else if (strstr(request, "\"kedge-health\""))
+		(void)dprintf(channel, "{\"return\":\"%s\"}\n", state_names[check.state]);
+	else
+		(void)dprintf(channel, "{\"error\":{\"class\":\"CommandNotFound\","
+				       "\"desc\":\"a container has no guest agent\"}}\n");
+}
+
+bool health_respond(int channel)
+{
+	static char request[REQUEST_BYTES + 1];
+	static size_t length;
+	char input[BUFSIZ];
+	ssize_t n = read(channel, input, sizeof input);
+
+	for (ssize_t i = 0; i < n; i++) {
+		if (input[i] == '\n') {
+			request[length] = '\0';
+			respond(channel, request);
+			length = 0;
+		} else if (length < REQUEST_BYTES) {
+			request[length++] = input[i];
+		}
+	}
+	return n > 0;
+}
