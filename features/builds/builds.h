@@ -30,7 +30,7 @@ struct build_spec {
 	bool is_trusted; /* an admin has named the registry */
 	bool is_insecure;
 	bool records_declaration; /* the cluster has FEATURE_DOCKER_RULES */
-	char user[256], password[3072];
+	char user[256], password[4096 + 1];
 	char nodes[2048]; /* their addresses, separated by spaces */
 	/* JOB_IMPORT */
 	char networks[VM_CARDS_MAX * NAME_BYTES_MAX], configuration[128];

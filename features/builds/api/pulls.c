@@ -46,26 +46,46 @@ static bool find_registry(struct api *api, const struct apply_places *places, co
 	return false;
 }
 
-static void describe(struct api *api, const struct apply_places *places, const char *host, struct build_spec *ret)
+/* The first line, or all of a JSON key such as Google's. */
+static int read_password(struct api *api, const struct apply_places *places, const char *secret, struct build_spec *ret,
+			 struct err *e)
+{
+	const struct msgpack_object *value =
+		unpack_key(apply_find(places->documents, secret_kind.name, secret), "value");
+	char text[FIELD_LINES_BYTES_MAX + 1] = "";
+	size_t n;
+
+	if (!is_admin(api) || !unpack_str(value, text, sizeof text) || !text[0] || strcmp(text, VALUE_KEPT) == 0)
+		kind_load_secret(api, secret_kind.name, secret, "value", text, sizeof text);
+	n = strcspn(text, "\r\n");
+	if (n == 1 && text[0] == '{')
+		n = strlen(text);
+	if (n < sizeof ret->password)
+		memcpy(ret->password, text, n);
+	explicit_bzero(text, sizeof text);
+	if (n >= sizeof ret->password)
+		return err_set(e, PROTO_E_INVALID,
+			       "secret '%s' is too long: a registry's password has at most %zu bytes", secret,
+			       sizeof ret->password - 1);
+	return 0;
+}
+
+static int describe(struct api *api, const struct apply_places *places, const char *host, struct build_spec *ret,
+		    struct err *e)
 {
 	struct store_node nodes[NODES_MAX];
 	size_t n = store_nodes(api->store, nodes, NODES_MAX);
 	struct registry_spec registry;
 	bool is_defined = find_registry(api, places, host, &registry);
-	const struct msgpack_object *value;
 
 	for (size_t i = 0, used = 0; i < n && used < sizeof ret->nodes; i++)
 		used += (size_t)snprintf(ret->nodes + used, sizeof ret->nodes - used, "%s ", nodes[i].address);
 	ret->is_trusted = is_defined || is_admin(api);
 	if (!is_defined)
-		return;
+		return 0;
 	ret->is_insecure = registry.insecure;
 	memcpy(ret->user, registry.user, sizeof ret->user);
-	value = unpack_key(apply_find(places->documents, secret_kind.name, registry.secret), "value");
-	if (!is_admin(api) || !unpack_str(value, ret->password, sizeof ret->password) || !ret->password[0] ||
-	    strcmp(ret->password, VALUE_KEPT) == 0)
-		kind_load_secret(api, secret_kind.name, registry.secret, "value", ret->password, sizeof ret->password);
-	ret->password[strcspn(ret->password, "\r\n")] = '\0';
+	return read_password(api, places, registry.secret, ret, e);
 }
 
 static bool has_images(struct api *api, const struct store_job *job)
@@ -113,18 +133,20 @@ static const struct store_job *find_job(struct api *api, const char *project, co
 	return NULL;
 }
 
-static void start(struct api *api, const struct apply_places *places, const char *host, const char *summary,
-		  struct build_spec *spec)
+static int start(struct api *api, const struct apply_places *places, const char *host, const char *summary,
+		 struct build_spec *spec, struct err *e)
 {
 	struct builds_state *state = feature_state(api, builds_feature);
 
-	describe(api, places, host, spec);
+	if (describe(api, places, host, spec, e) < 0)
+		return e->code;
 	change_free(&state->wanted);
 	state->wanted_by = resource_key("vm", spec->name);
 	builds_add_job(api, JOB_PULL, summary,
 		       store_project_exists(api->store, places->project) ? places->project : PROJECT_DEFAULT, spec,
 		       &state->wanted);
 	explicit_bzero(spec->password, sizeof spec->password);
+	return 0;
 }
 
 static int find_or_start(struct api *api, const struct applying *a, const char *vm,
@@ -155,8 +177,8 @@ static int find_or_start(struct api *api, const struct applying *a, const char *
 	text_fit(spec.name, sizeof spec.name, vm);
 	text_fit(spec.url, sizeof spec.url, container->image);
 	text_fit(spec.digest, sizeof spec.digest, container->digest);
-	if (!job && !a->dry_run)
-		start(api, places, image.host, summary, &spec);
+	if (!job && !a->dry_run && start(api, places, image.host, summary, &spec, e) < 0)
+		return e->code;
 	return err_set(e, PROTO_E_NOT_YET, "a node is pulling %.100s (job %s), so nothing has changed yet%s%s", summary,
 		       job ? job->id : spec.id, job && job->error[0] ? ". The last attempt has failed: " : "",
 		       job ? job->error : "");

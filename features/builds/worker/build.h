@@ -41,8 +41,9 @@ int tool_start(const char **argv, bool is_confined, char ret_line[PATH_BYTES_MAX
 struct fetch {
 	const struct worker *worker;
 	const struct build_spec *spec;
-	char origin[300];     /* the registry's URL */
-	char challenge[2048]; /* of a response with the status 401 */
+	char origin[300];                     /* the registry's URL */
+	char challenge[2048];                 /* of a response with the status 401 */
+	char challenger[BUILD_URL_BYTES_MAX]; /* its URL, if that is not on the origin */
 };
 
 /* GET @url, following redirects, but only to addresses that the job's author may reach. @authorization is a header's

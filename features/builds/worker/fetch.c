@@ -174,12 +174,17 @@ static CURLcode request(struct transfer *t, const char *url, const char *authori
 static int explain_status(const struct transfer *t)
 {
 	struct curl_header *challenge = NULL;
+	char *url = NULL;
 	long status = status_of(t);
 	int rc = status >= 500 || status == 408 || status == 429 ? -EAGAIN : -EINVAL;
 
-	if (status == 401 && is_same(t->server, server_of(t->fetch->origin)) &&
-	    curl_easy_header(t->curl, "WWW-Authenticate", 0, CURLH_HEADER, -1, &challenge) == CURLHE_OK)
+	if (status == 401 &&
+	    curl_easy_header(t->curl, "WWW-Authenticate", 0, CURLH_HEADER, -1, &challenge) == CURLHE_OK &&
+	    curl_easy_getinfo(t->curl, CURLINFO_EFFECTIVE_URL, &url) == CURLE_OK) {
 		text_fit(t->fetch->challenge, sizeof t->fetch->challenge, challenge->value);
+		text_fit(t->fetch->challenger, sizeof t->fetch->challenger,
+			 is_same(t->server, server_of(t->fetch->origin)) ? "" : url);
+	}
 	if (status == 401 || status == 403)
 		return err_set(t->e, -EACCES, "access denied: check the name, and the login in the container-registry");
 	if (status == 404)

@@ -16,6 +16,7 @@
 #define HELPER         "kedge-container"
 #define MANIFEST       "image/manifest.json"
 #define JSON_BYTES_MAX (4u << 20)
+#define INDEXES_MAX    4 /* inside each other */
 #define LAYERS_MAX     256
 
 struct pull {
@@ -46,12 +47,13 @@ static int download(struct pull *p, const char *url, const char *digest, uint64_
 	return rc;
 }
 
+/* A host that the registry redirects to gets no password, and neither does its login service. */
 static void use_password(struct pull *p)
 {
 	struct buf login = {0};
 
 	buf_free(&p->authorization);
-	if (!p->fetch.spec->user[0])
+	if (!p->fetch.spec->user[0] || p->fetch.challenger[0])
 		return;
 	buf_printf(&login, "%s:%s", p->fetch.spec->user, p->fetch.spec->password);
 	buf_printf(&p->authorization, "Basic ");
@@ -62,7 +64,7 @@ static void use_password(struct pull *p)
 
 static int use_token(struct pull *p, struct err *e)
 {
-	char realm[1024], service[256];
+	char realm[1024], service[256], scope[512];
 	json_auto_t *response = NULL;
 	struct buf url = {0};
 	const char *token;
@@ -70,7 +72,10 @@ static int use_token(struct pull *p, struct err *e)
 
 	challenge_parameter(p->fetch.challenge, "realm", realm, sizeof realm);
 	challenge_parameter(p->fetch.challenge, "service", service, sizeof service);
-	buf_printf(&url, "%s%cscope=repository:%s:pull", realm, strchr(realm, '?') ? '&' : '?', p->image.repository);
+	challenge_parameter(p->fetch.challenge, "scope", scope, sizeof scope);
+	if (!p->fetch.challenger[0] || !scope[0])
+		(void)snprintf(scope, sizeof scope, "repository:%s:pull", p->image.repository);
+	buf_printf(&url, "%s%cscope=%s", realm, strchr(realm, '?') ? '&' : '?', scope);
 	form_add(&url, "service", service);
 	rc = download(p, (const char *)url.data, "", JSON_BYTES_MAX, "token", e);
 	response = json_load_file("token", 0, NULL);
@@ -96,6 +101,8 @@ static int get(struct pull *p, const char *type, const char *version, uint64_t b
 	if (rc != -EACCES)
 		return rc;
 	use_password(p);
+	if (p->fetch.challenger[0])
+		memcpy(url, p->fetch.challenger, sizeof url);
 	rc = strncasecmp(p->fetch.challenge, "Bearer ", strlen("Bearer ")) == 0 ? use_token(p, e) : 0;
 	if (rc == 0)
 		rc = download(p, url, version, bytes_max, path, e);
@@ -115,20 +122,36 @@ static int get_part(struct pull *p, const json_t *descriptor, bool is_manifest, 
 			   : get(p, "blobs", digest, (uint64_t)size, path, e);
 }
 
+/* Higher is better, and 0 does not fit. The plain variant runs on every node's CPU. A nested index needs no platform.
+ */
+static int rank_of(const json_t *descriptor)
+{
+	const json_t *platform = json_object_get(descriptor, "platform");
+	const char *variant = text_at(platform, "variant");
+
+	if (!platform)
+		return 1;
+	if (strcmp(text_at(platform, "os"), "linux") != 0 || strcmp(text_at(platform, "architecture"), "amd64") != 0)
+		return 0;
+	return !variant[0] || strcmp(variant, "v1") == 0 ? 4 : strcmp(variant, "v2") == 0 ? 3 : 2;
+}
+
 /* Replaces an index by its manifest for this platform. */
-static int choose_platform(struct pull *p, struct err *e)
+static int choose_platform(struct pull *p, unsigned depth, struct err *e)
 {
 	json_auto_t *index = json_load_file(MANIFEST, 0, NULL);
-	const json_t *all = json_object_get(index, "manifests");
+	const json_t *all = json_object_get(index, "manifests"), *best = json_array_get(all, 0);
+	int rc;
 
-	for (size_t i = 0; i < json_array_size(all); i++) {
-		const json_t *platform = json_object_get(json_array_get(all, i), "platform");
-
-		if (strcmp(text_at(platform, "os"), "linux") == 0 &&
-		    strcmp(text_at(platform, "architecture"), "amd64") == 0)
-			return get_part(p, json_array_get(all, i), true, e);
-	}
-	return all ? err_set(e, -EINVAL, "the image is not for linux/amd64") : 0;
+	if (!all)
+		return 0;
+	for (size_t i = 1; i < json_array_size(all); i++)
+		if (rank_of(json_array_get(all, i)) > rank_of(best))
+			best = json_array_get(all, i);
+	if (!best || rank_of(best) == 0 || depth == INDEXES_MAX)
+		return err_set(e, -EINVAL, "the image is not for linux/amd64");
+	rc = get_part(p, best, true, e);
+	return rc < 0 ? rc : choose_platform(p, depth + 1, e);
 }
 
 static int get_blobs(struct pull *p, struct err *e)
@@ -195,7 +218,7 @@ int pull_run(const struct worker *w, const struct build_spec *spec, struct err *
 	if (rc == 0)
 		rc = file_replace(BUILD_RESULT, p.digest, strlen(p.digest), 0600, e);
 	if (rc == 0)
-		rc = choose_platform(&p, e);
+		rc = choose_platform(&p, 0, e);
 	if (rc == 0)
 		rc = build_common_parts(e);
 	if (rc == 0)
