@@ -7,5 +7,7 @@
 
 /* [any] Append what cloud-init makes @login of; nothing where no key was named. */
 void login_write(const struct vm_login *login, struct buf *ret);
+/* [any] Append the shell commands that complete the account once cloud-init has created its users. */
+void login_write_script(const struct vm_login *login, struct buf *ret);
 
 #endif

@@ -6,7 +6,7 @@
 
 /* A failover shortly after the first boot would lose the ssh host keys, which are still in the guest's page cache.
  * This is a script because a runcmd in user-data replaces a runcmd in vendor-data. */
-static const char sync_script[] = "#!/bin/sh\nsync\n";
+static const char sync_command[] = "sync\n";
 
 static void write_part(const char *type, const char *content, struct buf *ret)
 {
@@ -21,10 +21,14 @@ static void write_part(const char *type, const char *content, struct buf *ret)
 
 void vendor_data_write(const struct vm_login *login, bool has_network_config, struct buf *ret)
 {
-	struct buf config = {0};
+	struct buf script = {0}, config = {0};
 
 	buf_printf(ret, "#cloud-config-archive\n");
-	write_part("text/x-shellscript", sync_script, ret);
+	buf_printf(&script, "#!/bin/sh\n");
+	login_write_script(login, &script);
+	buf_append(&script, sync_command, sizeof sync_command);
+	write_part("text/x-shellscript", (const char *)script.data, ret);
+	buf_free(&script);
 	if (login->n_ssh_keys == 0 && !has_network_config)
 		return;
 	buf_printf(&config, "#cloud-config\n");

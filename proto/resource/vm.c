@@ -67,7 +67,8 @@ static const struct kind ssh_key_kind = {"ssh-key", "an SSH key", "a public key"
 
 #define S struct vm_login
 static const struct field login_fields[] = {
-	{"user", "user to create, with passwordless sudo", NAME(user), .preset = "admin", .counts = COUNTS_NEXT_START},
+	{"user", "user to create, with passwordless sudo or doas", NAME(user), .preset = "admin",
+	 .counts = COUNTS_NEXT_START},
 	{"ssh-keys", "SSH public keys authorized for this user", LIST(ssh_keys, ssh_key_kind), .max_10 = 8,
 	 .by_name = true, .counts = COUNTS_NEXT_START, .example = "[ssh-ed25519 AAAAC3... otto]"},
 };
@@ -246,7 +247,9 @@ static const struct field vm_fields[] = {
 	{"scaling", "change vcpus and memory while the VM runs", GROUP(scaling, scaling_kind), .in_specs = true,
 	 .level = FEATURE_QOS},
 	{"cloud-init", "cloud-init data for the first boot", GROUP(cloud_init, cloud_init_kind)},
-	{"login", "login account that cloud-init creates at the first boot; users in user-data take precedence",
+	{"login",
+	 "login account that cloud-init creates at the first boot; a user that the user-data defines gets only its "
+	 "keys",
 	 GROUP(login, login_kind), .in_specs = true, .stays = true},
 	{"container", "run a container image; the kernel and the root disk are then added",
 	 GROUP(container, container_kind), .in_specs = true, .level = FEATURE_CONTAINERS},
