@@ -2,6 +2,8 @@
  * kedge cert ls, revoke, pin and rotate-ca. */
 #include "cli/cert_manage.h"
 
+#include "cli/input.h"
+
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -92,7 +94,7 @@ static int pack_certificate(struct pack *p, const struct buf *text)
 static int pack_file(struct pack *p, const char *path, struct err *e)
 {
 	struct buf text = {0};
-	int rc = file_read(path, CONF_BYTES_MAX, &text, e) < 0 ? PROTO_E_INVALID : 0;
+	int rc = input_read_file(path, CONF_BYTES_MAX, &text, e) < 0 ? PROTO_E_INVALID : 0;
 
 	if (rc == 0 && pack_certificate(p, &text) < 0)
 		rc = err_set(e, PROTO_E_INVALID, "%s contains no PEM certificate", path);

@@ -70,6 +70,8 @@ int context_read(const char *path, struct rpc_target *t, struct err *e)
 	if (rc < 0)
 		return rc;
 	buf_append(&text, "", 1);
+	if (text.data[0] >= 0xfe) /* its certificates are read from the same file */
+		rc = err_set(e, PROTO_E_INVALID, "%.300s is in UTF-16; save it as UTF-8", path);
 	(void)snprintf(copy, sizeof copy, "%s", path);
 	directory = dirname(copy);
 	for (line = strtok_r((char *)text.data, "\r\n", &save); rc == 0 && line; line = strtok_r(NULL, "\r\n", &save)) {

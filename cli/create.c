@@ -3,6 +3,7 @@
 #include "cli/command.h"
 
 #include "cli/cdrom.h"
+#include "cli/input.h"
 #include "cli/size.h"
 
 #include <errno.h>
@@ -76,7 +77,7 @@ static int add_keys(const char *path, struct buf *ret, struct err *e)
 	size_t n = 0;
 	int rc = 0;
 
-	if (file_read(path, KEY_BYTES, &text, e) < 0) {
+	if (input_read_file(path, KEY_BYTES, &text, e) < 0) {
 		buf_free(&text);
 		return PROTO_E_INVALID;
 	}

@@ -2,6 +2,7 @@
  * kedge join: make an own key, show the token, get a certificate; trust the CA only by the token's fingerprint. */
 #include "base/codec.h"
 #include "cli/feature.h"
+#include "cli/input.h"
 #include "cli/node_find.h"
 #include "cli/service.h"
 #include "proto/resource/resource.h"
@@ -73,7 +74,7 @@ static bool read_token(const char *word, struct token *ret)
 
 	if (strcmp(word, "-") != 0)
 		(void)snprintf(line, sizeof line, "%s", word);
-	else if (!fgets(line, sizeof line, stdin))
+	else if (!input_read_line(line, sizeof line))
 		return false;
 	is_token = parse_token(text_line(line), ret);
 	explicit_bzero(line, sizeof line);

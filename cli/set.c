@@ -4,6 +4,7 @@
  * The document is modified as a JSON tree, so a value can never be read as YAML syntax by accident. */
 #include "cli/set.h"
 
+#include "cli/input.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -114,6 +115,8 @@ static json_t *descend(const struct field *f, json_t *object, char **path)
 	return mapping_in(object, f->name);
 }
 
+#define INPUT_BYTES ((size_t)5 * FIELD_LINES_BYTES_MAX) /* too long for every field, also in UTF-16 with CRLF */
+
 /* This keeps a secret out of the process list and the shell's history. */
 static int read_value(const struct field *f, struct buf *ret, struct err *e)
 {
@@ -124,11 +127,12 @@ static int read_value(const struct field *f, struct buf *ret, struct err *e)
 	if (typed)
 		buf_printf(&input, "%s", typed);
 	else if (!reader)
-		input.len = fread(buf_reserve(&input, FIELD_LINES_BYTES_MAX + 2), 1, FIELD_LINES_BYTES_MAX + 2, stdin);
+		input.len = fread(buf_reserve(&input, INPUT_BYTES), 1, INPUT_BYTES, stdin);
 	else if (reader != f)
 		return err_set(e, PROTO_E_INVALID, "only one field can be read from standard input");
 	reader = f;
 	buf_append(ret, input.data, input.len);
+	input_normalize(ret);
 	buf_append(ret, "", 1);
 	if (ret->len == 1 || strlen((char *)ret->data) + 1 < ret->len || text_mistake((char *)ret->data))
 		return err_set(e, PROTO_E_INVALID, "standard input is empty, or is not text");

@@ -2,6 +2,7 @@
  * kedge site rebuild: defines the target, shows the plan, and follows the job. */
 #include "features/backup/cli/backup.h"
 
+#include "cli/input.h"
 #include "cli/job.h"
 #include "features/backup/kinds/backup_target.h"
 #include "proto/resource/resource.h"
@@ -28,7 +29,7 @@ static const struct document *find(const struct document *docs, size_t n, const 
 static int read_key(const char *path, struct backup_target_spec *ret, struct err *e)
 {
 	struct buf key = {0};
-	int rc = path ? file_read(path, sizeof ret->key - 1, &key, e) : 0;
+	int rc = path ? input_read_file(path, sizeof ret->key - 1, &key, e) : 0;
 
 	buf_append(&key, "", 1);
 	if (path) {

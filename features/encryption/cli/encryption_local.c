@@ -4,6 +4,7 @@
 
 #include "base/storage/storage.h"
 #include "cli/feature.h"
+#include "cli/input.h"
 #include "features/encryption/encryption.h"
 
 #include <errno.h>
@@ -74,11 +75,12 @@ static void prompt(const char *id, struct buf *ret)
 static int read_key_text(const struct args *args, const char *id, struct buf *ret, struct err *e)
 {
 	if (args->file && strcmp(args->file, "-") != 0)
-		return file_read(args->file, INPUT_BYTES_MAX, ret, e) < 0 ? PROTO_E_INVALID : 0;
+		return input_read_file(args->file, INPUT_BYTES_MAX, ret, e) < 0 ? PROTO_E_INVALID : 0;
 	if (tcgetattr(STDIN_FILENO, &saved_terminal) == 0)
 		prompt(id, ret);
 	else
 		read_input(ret, false);
+	input_normalize(ret);
 	return 0;
 }
 

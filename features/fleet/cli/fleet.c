@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge fleet token, kedge fleet enrol and --site. */
 #include "cli/feature.h"
+#include "cli/input.h"
 #include "cli/size.h"
 #include "features/fleet/cli/fleet.h"
 #include "features/fleet/kinds/fleet.h"
@@ -167,7 +168,7 @@ static int command_fleet_enrol(const struct args *args, struct err *e)
 	char line[PATH_BYTES_MAX];
 	int rc;
 
-	if (strcmp(args->words[0], "-") != 0 || !fgets(line, sizeof line, stdin))
+	if (strcmp(args->words[0], "-") != 0 || !input_read_line(line, sizeof line))
 		text_fit(line, sizeof line, args->words[0]);
 	text_fit(link.role, sizeof link.role, args->role ? args->role : "viewer");
 	rc = fleet_parse_token(text_line(line), &link, e);

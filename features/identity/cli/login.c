@@ -3,6 +3,7 @@
  * The node talks to the provider, so this program needs neither an HTTP library nor the provider's settings. */
 #include "features/identity/cli/login.h"
 
+#include "cli/input.h"
 #include "cli/size.h"
 
 #include <jansson.h>
@@ -60,7 +61,7 @@ static int find_cluster(struct login *l, struct err *e)
 	if (args->fingerprint)
 		rc = login_server_fetch_ca(&l->server, args->fingerprint, e);
 	else if (ca_file[0])
-		rc = file_read(ca_file, CONF_BYTES_MAX, &l->server.ca, e) < 0 ? PROTO_E_INVALID : 0;
+		rc = input_read_file(ca_file, CONF_BYTES_MAX, &l->server.ca, e) < 0 ? PROTO_E_INVALID : 0;
 	else
 		rc = err_set(e, PROTO_E_INVALID,
 			     "the cluster must be authenticated first: add --fingerprint SHA256, which an "

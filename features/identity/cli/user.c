@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge user token and kedge user password. */
 #include "features/identity/cli/login.h"
+#include "cli/input.h"
 #include "cli/size.h"
 
 #include <signal.h>
@@ -9,7 +10,6 @@
 #include <termios.h>
 #include <unistd.h>
 
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
 #define HTTP_START_TIME (30 * USEC_PER_SEC)
 #define HTTP_POLL_EVERY (50 * USEC_PER_MS)
 
@@ -78,15 +78,6 @@ int command_user_token(const struct args *args, struct err *e)
 	return rc;
 }
 
-static void read_line(char ret[PASSWORD_LINE_BYTES])
-{
-	if (!fgets(ret, PASSWORD_LINE_BYTES, stdin))
-		ret[0] = '\0';
-	ret[strcspn(ret, "\r\n")] = '\0';
-	if (strncmp(ret, BYTE_ORDER_MARK, strlen(BYTE_ORDER_MARK)) == 0)
-		memmove(ret, ret + strlen(BYTE_ORDER_MARK), strlen(ret) - strlen(BYTE_ORDER_MARK) + 1);
-}
-
 static void restore_and_exit(int number)
 {
 	(void)tcsetattr(STDIN_FILENO, TCSANOW, &saved_terminal);
@@ -98,7 +89,7 @@ void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTE
 	struct termios mode;
 
 	if (tcgetattr(STDIN_FILENO, &saved_terminal) < 0) {
-		read_line(ret);
+		(void)input_read_line(ret, PASSWORD_LINE_BYTES);
 		return;
 	}
 	mode = saved_terminal;
@@ -108,7 +99,7 @@ void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTE
 	(void)signal(SIGINT, restore_and_exit);
 	(void)tcsetattr(STDIN_FILENO, TCSANOW, &mode);
 	(void)fputs(prompt, stderr);
-	read_line(ret);
+	(void)input_read_line(ret, PASSWORD_LINE_BYTES);
 	(void)tcsetattr(STDIN_FILENO, TCSANOW, &saved_terminal);
 	(void)signal(SIGINT, SIG_DFL);
 	deadline_restart();

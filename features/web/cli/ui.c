@@ -3,6 +3,7 @@
 #include "features/web/cli/ui.h"
 
 #include "cli/feature.h"
+#include "cli/input.h"
 #include "features/web/kinds/web_server.h"
 #include "proto/resource/resource.h"
 
@@ -93,10 +94,10 @@ static int set_certificate(const struct args *args, struct err *e)
 	struct update u = {.name = args->node ? args->node : WEB_SERVER_DEFAULT};
 	usec_t expires = 0;
 	char time[32];
-	int rc = file_read(option_value(args, "--certificate"), PEM_BYTES_MAX, &u.cert, e);
+	int rc = input_read_file(option_value(args, "--certificate"), PEM_BYTES_MAX, &u.cert, e);
 
 	if (rc == 0)
-		rc = file_read(option_value(args, "--key"), PEM_BYTES_MAX, &u.key, e);
+		rc = input_read_file(option_value(args, "--key"), PEM_BYTES_MAX, &u.key, e);
 	if (rc == 0 && net_pki_inspect(&u.cert, &u.key, &expires, e) < 0)
 		rc = err_wrap(e, PROTO_E_INVALID, "%.200s", option_value(args, "--certificate"));
 	buf_append(&u.cert, "", 1);
