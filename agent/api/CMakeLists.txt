@@ -20,6 +20,7 @@ kedge_library(api SOURCES ${kinds}
   authorize.c
   certs.c
   certs_view.c
+  changed_fields.c
   controller.c
   ctl.c
   ctl_conn.c

@@ -2,6 +2,7 @@
  * An apply request as a whole: all of its documents become one log entry, or none does. */
 #include "agent/api/apply.h"
 #include "agent/api/apply_networks.h"
+#include "agent/api/changed_fields.h"
 #include "agent/api/ctl_internal.h"
 #include "agent/api/effects.h"
 #include "agent/api/kinds.h"
@@ -202,6 +203,8 @@ static int finish(struct api *api, struct change *c, struct err *e)
 	if (!c->is_split &&
 	    c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
 		return too_large(e);
+	if (!c->applying->dry_run)
+		changed_fields_record(api, c, APPLY_BYTES_MAX);
 	/* The nodes' files include the CA key, which would outlast a role grant or a login. */
 	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
 		     ? 0

@@ -5,6 +5,7 @@
  * and only the symbol from an error. Everything else may hold a secret. */
 #include "features/audit/api/audit.h"
 
+#include "agent/api/changed_fields.h"
 #include "agent/api/ctl_internal.h"
 #include "agent/api/kinds.h"
 #include "features/audit/api/feature.h"
@@ -173,6 +174,21 @@ static void describe_credential(const struct request *r, int code, char ret[AUDI
 	unpack_free(&opened);
 }
 
+static void describe_changes(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
+{
+	char fields[AUDIT_DETAIL_BYTES_MAX / 2] = "";
+	struct unpack opened = {0};
+	struct err e = {0};
+	const struct msgpack_object *changes =
+		unpack_key(ctl_open_response(&opened, r->response.data, r->response.len, &e), "changes");
+
+	for (size_t i = 0; i < unpack_count(changes); i++)
+		changed_fields_add(unpack_at(changes, i), fields, sizeof fields);
+	if (fields[0])
+		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "fields", "=", fields);
+	unpack_free(&opened);
+}
+
 static const char *via_of(const struct request *r, char ret[VALUE_BYTES_MAX])
 {
 	struct store_node node = {0};
@@ -251,6 +267,8 @@ void audit_request(const struct request *r)
 		return;
 	describe_params(r, detail);
 	describe_credential(r, code, detail);
+	if (class == AUDIT_CHANGE)
+		describe_changes(r, detail);
 	event = event_of(&r->who, via_of(r, via), r->method->name, code);
 	event.text[AUDIT_DETAIL] = detail;
 	record_objects(r, class, event);

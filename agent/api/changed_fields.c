@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Takes the names of changed fields from the result of an apply. */
+#include "agent/api/changed_fields.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define PATH_BYTES 256
+
+/* The length of @path up to its first field that is no group. What follows may be a value, such as a variable. */
+static size_t name_length(const struct kind *k, const char *path)
+{
+	size_t n = strcspn(path, ".");
+	char name[NAME_BYTES_MAX];
+	const struct field *f;
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)n, path);
+	f = k ? kind_field(k, name) : NULL;
+	return f && f->type == FIELD_GROUP && path[n] ? n + 1 + name_length(f->of, path + n + 1) : n;
+}
+
+static bool is_listed(const char *list, const char *name)
+{
+	for (size_t n; *list; list += n + (list[n] == ',')) {
+		n = strcspn(list, ",");
+		if (n == strlen(name) && memcmp(list, name, n) == 0)
+			return true;
+	}
+	return false;
+}
+
+void changed_fields_add(const struct msgpack_object *change, char *list, size_t size)
+{
+	const struct msgpack_object *field;
+	char kind[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(change, "kind"), kind, sizeof kind);
+	for (size_t i = 0; (field = unpack_at(unpack_key(change, "fields"), i)); i++) {
+		size_t used = strlen(list);
+		char path[PATH_BYTES];
+
+		if (!unpack_str(unpack_key(field, "field"), path, sizeof path))
+			continue;
+		path[name_length(kind_named(kind), path)] = '\0';
+		if (is_listed(list, path))
+			continue;
+		if (used > 0 && used + 1 < size)
+			list[used++] = ',';
+		(void)snprintf(list + used, size - used, "%s", path);
+	}
+}
+
+void changed_fields_record(struct api *api, struct change *c, size_t bytes_max)
+{
+	const struct msgpack_object *change;
+	struct unpack u = {0};
+
+	if (c->n_bodies == 0 || store_level(api->store) < FEATURE_VM_SETS ||
+	    unpack_open(&u, c->result.data, c->result.len) < 0)
+		return;
+	for (size_t i = 0; (change = unpack_at(unpack_key(u.root, "changes"), i)); i++) {
+		struct command_resource_event event = {.text = "changed fields: "};
+		size_t used = strlen(event.text);
+
+		changed_fields_add(change, event.text + used, sizeof event.text - used);
+		(void)unpack_str(unpack_key(change, "kind"), event.key.kind, sizeof event.key.kind);
+		(void)unpack_str(unpack_key(change, "name"), event.key.name, sizeof event.key.name);
+		if (!event.text[used] || c->bodies.len + 2 * sizeof event > bytes_max ||
+		    !store_resource(api->store, event.key.kind, event.key.name, &(struct store_resource){0}))
+			continue;
+		change_add(c, &command_resource_event_type, &event);
+		change_require_level(c, FEATURE_VM_SETS);
+	}
+	unpack_free(&u);
+}
