@@ -102,6 +102,15 @@ int command_image_add(const struct args *args, struct err *e)
 	return rc;
 }
 
+/* The cluster stores an ISO as a raw image. The web UI also goes by the name. */
+static const char *format_of(const struct msgpack_object *image, char *text, size_t size)
+{
+	const char *suffix = strrchr(text_of(image, "name", text, size), '.');
+	bool is_iso = suffix && strcasecmp(suffix, ".iso") == 0;
+
+	return strcmp(text_of(image, "format", text, size), "raw") == 0 && is_iso ? "ISO" : text;
+}
+
 static void add_row(struct table *t, const struct msgpack_object *image)
 {
 	const struct msgpack_object *nodes = unpack_key(image, "nodes");
@@ -121,7 +130,7 @@ static void add_row(struct table *t, const struct msgpack_object *image)
 	table_cell(t, "%s", text_of(image, "name", text, sizeof text));
 	size_format(number_of(image, "size"), size, sizeof size);
 	table_cell(t, "%s", size);
-	table_cell(t, "%s", text_of(image, "format", text, sizeof text));
+	table_cell(t, "%s", format_of(image, text, sizeof text));
 	size_format(number_of(image, "bytes"), size, sizeof size);
 	table_cell(t, "%s", size);
 	table_cell(t, "%.190s", (char *)list.data);

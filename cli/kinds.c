@@ -119,6 +119,23 @@ static void add_cell(struct table *t, const struct msgpack_object *value)
 	buf_free(&text);
 }
 
+/* NULL for a default that does not apply: another field replaces it, or it is the zero that stands for no limit. */
+static const struct msgpack_object *applicable(const struct kind *k, const struct msgpack_object *map, const char *key)
+{
+	const struct msgpack_object *value = unpack_key(map, key);
+	const struct field *f = k ? kind_field(k, key) : NULL;
+	char text[sizeof "0s"];
+
+	if (!f || !f->preset)
+		return value;
+	if (f->instead && unpack_key(map, f->instead))
+		return NULL;
+	if (f->type == FIELD_SIZE)
+		return strcmp(f->preset, "0") == 0 && number_of(map, key) == 0 ? NULL : value;
+	return strcmp(f->preset, "0s") == 0 && unpack_str(value, text, sizeof text) && strcmp(text, "0s") == 0 ? NULL
+													       : value;
+}
+
 static void print_table(const struct kind *k, const struct msgpack_object *objects)
 {
 	const char *keys[TABLE_COLUMNS_MAX] = {"name"}, *titles[TABLE_COLUMNS_MAX];
@@ -144,7 +161,7 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 		for (size_t column = 0; column < n; column++) {
 			const char *part = column > 0 && column <= n_status ? "status" : "spec";
 
-			add_cell(&t, unpack_key(unpack_key(unpack_at(objects, i), part), keys[column]));
+			add_cell(&t, applicable(k, unpack_key(unpack_at(objects, i), part), keys[column]));
 		}
 	table_add_projects(&t, objects);
 	table_print(&t, "");
@@ -176,13 +193,13 @@ static void print_value(const char *title, const struct msgpack_object *value)
 	buf_free(&text);
 }
 
-static void print_map(const struct msgpack_object *map)
+static void print_map(const struct kind *k, const struct msgpack_object *map)
 {
 	const struct msgpack_object *key, *value;
 	char title[NAME_BYTES_MAX];
 
 	for (size_t i = 0; unpack_pair(map, i, &key, &value); i++)
-		if (unpack_str(key, title, sizeof title))
+		if (unpack_str(key, title, sizeof title) && applicable(k, map, title))
 			print_value(text_plain(title), value);
 }
 
@@ -195,14 +212,14 @@ static int show(const struct args *args, struct err *e)
 	if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0) {
-		print_map(unpack_key(answer.result, "spec"));
+		print_map(args->kind, unpack_key(answer.result, "spec"));
 		if (!unpack_key(unpack_key(answer.result, "spec"), "project"))
 			print_value("project", unpack_key(answer.result, "project"));
 		print_value("revision", unpack_key(answer.result, "revision"));
 		print_value("health", unpack_key(answer.result, "health"));
 		print_value("owner", unpack_key(answer.result, "owner"));
 		print_value("used by", unpack_key(answer.result, "used_by"));
-		print_map(unpack_key(answer.result, "status"));
+		print_map(NULL, unpack_key(answer.result, "status"));
 	}
 	rpc_free(&answer);
 	return rc;

@@ -27,7 +27,8 @@ void platform_of(struct store *store, struct images *images, const char *vm, str
 					    .is_uefi = strcmp(spec->firmware, "uefi") == 0,
 					    .has_secure_boot = spec->secure_boot,
 					    .has_tpm = spec->tpm,
-					    .has_local_clock = strcmp(spec->clock, "local") == 0,
+					    .has_local_clock =
+						    strcmp(spec->clock, "local") == 0 && !spec->container.image[0],
 					    .has_hyperv = spec->hyperv,
 					    .has_rng = spec->rng,
 					    .finds_loader = spec->find_loader,

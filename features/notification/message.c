@@ -23,7 +23,10 @@ void notice_title(const struct notice *n, char *ret, size_t size)
 
 	if (n->n_firing > 1)
 		(void)snprintf(more, sizeof more, " and %zu more", n->n_firing - 1);
-	if (n->status == NOTICE_FIRING)
+	if (n->status == NOTICE_FIRING && strcmp(first->code, "job-failed") == 0) /* its object is only an ID */
+		(void)snprintf(ret, size, "[%s] %s: %s %s%s (%s)", n->cluster, severity_name(first), first->code,
+			       first->object, more, first->text);
+	else if (n->status == NOTICE_FIRING)
 		(void)snprintf(ret, size, "[%s] %s: %s%s%s%s", n->cluster, severity_name(first), first->code,
 			       first->object[0] ? " " : "", first->object, more);
 	else if (n->status != NOTICE_RESOLVED)

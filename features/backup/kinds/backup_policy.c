@@ -86,7 +86,7 @@ static const struct field fields[] = {
 	{"include", "also back up any of: configuration, volumes (those without a VM), images", NAMES(include),
 	 .in_specs = true, .level = FEATURE_SITE_BACKUP, .example = "[configuration, volumes, images]"},
 	{"interval", "time between points, unless there is a schedule", DURATION(interval), .min = USEC_PER_SEC,
-	 .max = 366 * DAY, .preset = "1h", .in_specs = true, .is_column = true},
+	 .max = 366 * DAY, .preset = "1h", .instead = "schedule", .in_specs = true, .is_column = true},
 	{"schedule", "days, times and a time zone (UTC if omitted), instead of interval", TEXT(schedule),
 	 .in_specs = true, .is_column = true, .level = FEATURE_CALENDAR, .example = "daily at 02:00 Europe/Berlin"},
 	{"max-age",
