@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of the performance page, one at a time, and writes their output into the page.
+"""Runs the commands of the benchmarks page, one at a time, and writes their output into the page.
 
 Run it as root on an idle machine, after tests/run.sh --ci has installed the rivals. The page changes only if
-every command succeeds. After a failure, --resume keeps the output of those that did."""
+every command succeeds. After a failure, --resume keeps the output of those that did. Afterwards, update the summary
+in docs/reference/performance.md."""
 import argparse
 import json
 import os
@@ -44,7 +45,7 @@ def main() -> None:
     parser.add_argument("--build", type=pathlib.Path, metavar="DIR",
                         default=os.environ.get("KEDGE_BUILD", ROOT / "build/package"),
                         help="the programs to measure (default: those of the package, in build/package)")
-    parser.add_argument("--page", type=pathlib.Path, default=ROOT / "docs/reference/performance.md", metavar="FILE")
+    parser.add_argument("--page", type=pathlib.Path, default=ROOT / "docs/internals/benchmarks.md", metavar="FILE")
     parser.add_argument("--resume", action="store_true", help="keep the output of the previous run")
     args = parser.parse_args()
     build = args.build.resolve()
