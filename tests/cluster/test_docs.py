@@ -4,6 +4,7 @@
 import functools
 import glob
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -44,7 +45,7 @@ class Text(unittest.TestCase):
     def test_every_page_is_in_an_index(self):
         indexes = ("docs/README.md", "docs/decisions/README.md")
         listed = {path for index in indexes for path, _ in PAGES[index].links()}
-        self.assertEqual({path for path in PAGES if path.startswith("docs/")} - listed, {"docs/README.md"})
+        self.assertEqual({path for path in PAGES if path.startswith("docs/")} - listed - {indexes[0]}, set())
 
     def test_commands_and_options_exist(self):
         self.assertEqual([line for page in PAGES.values() for line in unknown_commands(page)], [])
@@ -54,6 +55,25 @@ class Text(unittest.TestCase):
                  if re.fullmatch(r"[a-z]+/[a-z0-9_/*-]+\.(c|h|cpp|py|sh)", span)]
         self.assertTrue(named)
         self.assertEqual([pair for pair in named if not glob.glob(pair[1], root_dir=harness.ROOT)], [])
+
+    def test_the_performance_page_summarizes_the_last_run(self) -> None:
+        summary, output = PAGES["docs/reference/performance.md"], PAGES["docs/internals/benchmarks.md"]
+        self.assertLess(len(summary.text.split()), 1000)
+        (machine,) = re.findall(r"^Measured with .*$", output.text, re.M)
+        self.assertIn(machine, summary.text.splitlines(), "update the summary from the new output")
+        commands = {"$ " + span for span in summary.code_spans() if span.startswith("bench/")}
+        self.assertTrue(commands)
+        self.assertEqual(commands - set(output.text.splitlines()), set())
+
+    def test_troubleshooting_quotes_real_messages_and_alerts(self) -> None:
+        prose = " ".join(PAGES["docs/guides/troubleshooting.md"].prose.split())
+        quoted = re.findall(r'"([^"]+)"', prose)
+        codes = [f'.code = "{code}"' for code in re.findall(r"[Aa]lert `([^`]+)`", prose)]
+        self.assertTrue(quoted and codes)
+        source = "".join(path.read_text("utf-8") for top in ("agent", "cli", "features", "net")
+                         for path in pathlib.Path(harness.ROOT, top).rglob("*.[ch]"))
+        source = re.sub(r'"\s+"', "", source)  # joins adjacent literals
+        self.assertEqual([text for text in quoted + codes if text not in source], [])
 
     def test_a_faulty_page_is_detected(self):
         page = manual.Page("x.md", "# A `b`\n[1](#a-b) [2](#c) [3](y.md) `kedge vm ls --stale` `kedge vm fly`\n"
