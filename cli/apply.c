@@ -202,11 +202,15 @@ void print_effects(const struct msgpack_object *result)
 	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX], effect[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
 	const struct msgpack_object *o;
 
-	for (size_t i = 0; (o = unpack_at(unpack_key(result, "effects"), i)); i++)
-		if (strcmp(text_of(o, "effect", effect, sizeof effect), "restart") != 0 ||
-		    !unpack_key(result, "changes"))
-			(void)printf("! %s %s %s\n", text_of(o, "kind", kind, sizeof kind),
-				     text_of(o, "name", name, sizeof name), text_of(o, "text", text, sizeof text));
+	for (size_t i = 0; (o = unpack_at(unpack_key(result, "effects"), i)); i++) {
+		(void)text_of(o, "kind", kind, sizeof kind);
+		(void)text_of(o, "name", name, sizeof name);
+		(void)text_of(o, "text", text, sizeof text);
+		if (strcmp(text_of(o, "effect", effect, sizeof effect), "warning") == 0)
+			print_warning("%s %s %s", kind, name, text);
+		else if (strcmp(effect, "restart") != 0 || !unpack_key(result, "changes"))
+			(void)printf("! %s %s %s\n", kind, name, text);
+	}
 	if (number_of(result, "effects_omitted"))
 		(void)printf("! and %u more effects\n", (unsigned)number_of(result, "effects_omitted"));
 }

@@ -51,7 +51,9 @@ static void write_yaml(const json_t *doc, struct buf *ret)
 		size_t n = text_character((const char *)c, strnlen((const char *)c, 4));
 
 		CHECK(n > 0);
-		if (n == 2)
+		if (*c == 0x7f)
+			buf_printf(ret, "\\u007f");
+		else if (n == 2)
 			buf_printf(ret, "\\u%04x", (c[0] & 0x1fu) << 6 | (c[1] & 0x3fu));
 		else if (n == 3)
 			buf_printf(ret, "\\u%04x", (c[0] & 0xfu) << 12 | (c[1] & 0x3fu) << 6 | (c[2] & 0x3fu));

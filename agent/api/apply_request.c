@@ -204,7 +204,7 @@ static int finish(struct api *api, struct change *c, struct err *e)
 	    c->bodies.len > (store_level(api->store) >= FEATURE_HIGHER_LIMITS ? APPLY_BYTES_MAX : APPLY_BYTES_MAX_5))
 		return too_large(e);
 	if (!c->applying->dry_run)
-		changed_fields_record(api, c, APPLY_BYTES_MAX);
+		changed_fields_record(api, c, APPLY_BYTES_MAX / 2); /* a source adds further commands */
 	/* The nodes' files include the CA key, which would outlast a role grant or a login. */
 	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
 		     ? 0

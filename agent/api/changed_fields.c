@@ -50,26 +50,39 @@ void changed_fields_add(const struct msgpack_object *change, char *list, size_t 
 	}
 }
 
+static void add_event(const struct msgpack_object *object, const char *title, const char *text, struct change *c,
+		      size_t bytes_max)
+{
+	struct command_resource_event event = {0};
+	size_t used = (size_t)snprintf(event.text, sizeof event.text, "%s: ", title);
+
+	if (!text[0] || c->bodies.len > bytes_max)
+		return;
+	text_fit(event.text + used, sizeof event.text - used, text);
+	(void)unpack_str(unpack_key(object, "kind"), event.key.kind, sizeof event.key.kind);
+	(void)unpack_str(unpack_key(object, "name"), event.key.name, sizeof event.key.name);
+	change_add(c, &command_resource_event_type, &event);
+	change_require_level(c, FEATURE_VM_SETS);
+}
+
+/* Nobody reads the result of a source or a rollout, so warnings become events too. */
 void changed_fields_record(struct api *api, struct change *c, size_t bytes_max)
 {
-	const struct msgpack_object *change;
+	const struct msgpack_object *item;
+	char text[ANSWER_BYTES_MAX];
 	struct unpack u = {0};
 
 	if (c->n_bodies == 0 || store_level(api->store) < FEATURE_VM_SETS ||
 	    unpack_open(&u, c->result.data, c->result.len) < 0)
 		return;
-	for (size_t i = 0; (change = unpack_at(unpack_key(u.root, "changes"), i)); i++) {
-		struct command_resource_event event = {.text = "changed fields: "};
-		size_t used = strlen(event.text);
-
-		changed_fields_add(change, event.text + used, sizeof event.text - used);
-		(void)unpack_str(unpack_key(change, "kind"), event.key.kind, sizeof event.key.kind);
-		(void)unpack_str(unpack_key(change, "name"), event.key.name, sizeof event.key.name);
-		if (!event.text[used] || c->bodies.len + 2 * sizeof event > bytes_max ||
-		    !store_resource(api->store, event.key.kind, event.key.name, &(struct store_resource){0}))
-			continue;
-		change_add(c, &command_resource_event_type, &event);
-		change_require_level(c, FEATURE_VM_SETS);
+	for (size_t i = 0; (item = unpack_at(unpack_key(u.root, "changes"), i)); i++) {
+		text[0] = '\0';
+		changed_fields_add(item, text, sizeof text);
+		add_event(item, "changed fields", text, c, bytes_max);
 	}
+	for (size_t i = 0; (item = unpack_at(unpack_key(u.root, "effects"), i)); i++)
+		if (unpack_str(unpack_key(item, "effect"), text, sizeof text) && strcmp(text, "warning") == 0 &&
+		    unpack_str(unpack_key(item, "text"), text, sizeof text))
+			add_event(item, "warning", text, c, bytes_max);
 	unpack_free(&u);
 }

@@ -7,7 +7,8 @@
 
 /* [any] Add those of one item of the result's `changes` to @list, each once, with commas. It is cut to @size. */
 void changed_fields_add(const struct msgpack_object *change, char *list, size_t size);
-/* [loop] Add an event for each object that the planned @c updates, as far as @bytes_max of its commands allow. */
+/* [loop] Add an event for each object that the planned @c updates and for each warning, as far as @bytes_max of its
+ * commands allow. */
 void changed_fields_record(struct api *api, struct change *c, size_t bytes_max);
 
 #endif

@@ -16,7 +16,7 @@ bool declaration_parse(const uint8_t *head, size_t n, struct command_image_decla
 		return false;
 	memcpy(text, head, HEAD_BYTES);
 	ret->has_check = text[sizeof MAGIC - 1] == '1';
-	text_fit(ret->volumes, sizeof ret->volumes, text_plain(text + sizeof MAGIC));
+	text_fit(ret->volumes, sizeof ret->volumes, text + sizeof MAGIC);
 	return !text_mistake(ret->volumes);
 }
 

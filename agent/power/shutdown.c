@@ -7,8 +7,8 @@
 
 #include <stdio.h>
 
-#define KILL_GRACE (10 * USEC_PER_SEC) /* after the deadline, nothing is awaited: a hung disk can keep a killed QEMU \
-					*/
+/* So long after the deadline, nothing is waited for: a hung disk can keep a killed QEMU. */
+#define KILL_GRACE (10 * USEC_PER_SEC)
 
 static bool takes_part(const struct power_node *n)
 {

@@ -88,7 +88,9 @@ static void test_the_deadline_bounds_everything(void **state KEDGE_UNUSED)
 {
 	begin(POWER_STOPPING, 3);
 	view.nodes[2].applied = 0;
-	view.elapsed = 70 * SEC;
+	view.elapsed = 49 * SEC;
+	expect_wave(100, false);
+	view.elapsed = 50 * SEC;
 	expect_wave(POWER_RANK_EXPORT, false);
 	view.elapsed = 100 * SEC;
 	expect_wave(POWER_RANK_EXPORT, true);

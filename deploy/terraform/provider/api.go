@@ -44,6 +44,7 @@ type applyResult struct {
 	Restart bool
 	Fields  []struct{ Field string }
 	Taken   []struct{ Volume string }
+	prediction
 }
 
 func resourcePath(plural, name string) string { return "/v1/" + plural + "/" + url.PathEscape(name) }
@@ -105,11 +106,15 @@ func (c *client) list(plural string) ([]*resource, error) {
 }
 
 func (c *client) apply(p *applyParams) (applyResult, error) {
-	var response struct{ Changes []applyResult }
+	var response struct {
+		Changes []applyResult
+		prediction
+	}
 	err := c.post("/v1/apply", p, &response)
 	if err != nil || len(response.Changes) == 0 {
 		return applyResult{}, err
 	}
+	response.Changes[0].prediction = response.prediction
 	return response.Changes[0], nil
 }
 

@@ -68,6 +68,12 @@ func (ch *change) submit(c *client) error {
 	if status := statusOf(err); err != nil && (status == 0 || status >= http.StatusInternalServerError) {
 		return fmt.Errorf("%w\n\nThe change may have been applied. If a new object exists, import it", err)
 	}
+	// A plan cannot know the volumes of an image that no node has pulled yet.
+	for _, e := range result.Effects {
+		if e.Effect == "warning" {
+			ch.warn("Check the definition", "%s %s %s", e.Kind, e.Name, e.Text)
+		}
+	}
 	if result.Restart {
 		ch.warn("Restart required", "Some changes take effect at the next start: kedge vm restart %s", ch.name())
 	}

@@ -149,6 +149,14 @@ static int start(struct api *api, const struct apply_places *places, const char 
 	return 0;
 }
 
+static void summarize(const struct vm_container *container, char ret[JOB_TEXT_BYTES_MAX])
+{
+	if (container->digest[0])
+		(void)snprintf(ret, JOB_TEXT_BYTES_MAX, "%.180s (%s)", container->image, container->digest);
+	else
+		text_fit(ret, JOB_TEXT_BYTES_MAX, container->image);
+}
+
 static int find_or_start(struct api *api, const struct applying *a, const char *vm,
 			 const struct vm_container *container, struct store_job *ret, struct err *e)
 {
@@ -163,10 +171,7 @@ static int find_or_start(struct api *api, const struct applying *a, const char *
 		return err_set(e, PROTO_E_INVALID, "container.image: expected docker://HOST/NAME:TAG");
 	if (!store_project_exists(api->store, places->project) && !is_admin(api))
 		return err_set(e, PROTO_E_DENIED, "only an admin can create a project");
-	if (container->digest[0])
-		(void)snprintf(summary, sizeof summary, "%.180s (%s)", container->image, container->digest);
-	else
-		text_fit(summary, sizeof summary, container->image);
+	summarize(container, summary);
 	job = find_job(api, places->project, vm, summary, container->digest);
 	if (job && job->state == JOB_SUCCEEDED) {
 		*ret = *job;

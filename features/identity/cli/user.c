@@ -123,7 +123,7 @@ int command_user_password(const struct args *args, struct err *e)
 	int rc;
 
 	if (!isatty(STDIN_FILENO))
-		read_line(password);
+		(void)input_read_line(password, PASSWORD_LINE_BYTES);
 	else if (prompt_twice(password, e) < 0)
 		return e->code;
 	begin(args, &p, &params);
