@@ -71,10 +71,10 @@ LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 
 # Any layer includes these directly. They are not in base/base.h, so that a change does not rebuild everything.
 UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "crash", "data_dir", "date",
-                                                   "derive", "helper", "listen", "mask", "spawn")] + [
+                                                   "derive", "helper", "listen", "mask", "spawn", "utf16")] + [
     "proto/resource/label.h", "proto/unpack_mask.h",
     "net/records.h", "store/background.h", "store/copy.h", "store/doubts.h", "store/patching.h", "store/unreadable.h",
-    "agent/node/profiles.h"]
+    "store/declaration.h", "store/shutdown.h", "agent/node/profiles.h", "agent/node/shutdown.h"]
 
 # A library that has an owner: only these folders include its headers.
 OWNED_LIBRARIES = {
@@ -335,7 +335,7 @@ def rule_banned(tree):
         for line, m in s.find(call):
             if not (m.group(1) in ("time", "gettimeofday") and s.path == WALL_CLOCK_FILE):
                 yield s.path, line, "%s() is banned" % m.group(1)
-        if s.path != WALL_CLOCK_FILE:
+        if s.path not in (WALL_CLOCK_FILE, "cli/container/init/clock.c"):  # the latter sets a guest's clock
             for line, m in s.find(r"\bCLOCK_REALTIME\w*"):
                 yield s.path, line, "the wall clock is read in %s only" % WALL_CLOCK_FILE
         for line, m in s.find(r"(?<!PLANTED\()\bvolatile\b(?!\s+sig_atomic_t)"):

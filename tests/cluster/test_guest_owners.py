@@ -194,7 +194,7 @@ class Plans(harness.ClusterCase):
                 text = run(encoding, KEY + "\n", "vm", "create", "x", "--image", "x", "--disk", "1GiB", "--ssh-key",
                            "/dev/stdin", "--dry-run")
                 self.assertEqual(yaml.safe_load(text)["login"]["ssh-keys"], [KEY])
-                run(encoding, "correct horse battery\n", "user", "passwd", encoding, "--role", "viewer")
+                run(encoding, "correct horse battery\n", "user", "password", "otto", "--role", "viewer")
 
 
 if __name__ == "__main__":
