@@ -103,12 +103,15 @@ static void check_agent(virDomainPtr dom, const struct health_check *check, stru
 	free(response);
 }
 
-/* kedge-init runs the check. While the program is starting, the result stays HEALTH_SKIPPED. */
+/* kedge-init runs the check. While the program is starting, the result stays HEALTH_SKIPPED. The event has a text
+ * unless an optional check got no response. */
 static void check_image(virDomainPtr dom, const struct health_check *check, struct hypervisor_event *ev)
 {
 	char *response = virDomainQemuAgentCommand(dom, "{\"execute\": \"kedge-health\"}",
 						   (int)(check->timeout / USEC_PER_SEC), 0);
 
+	if (response)
+		text_fit(ev->text, sizeof ev->text, "kedge-init");
 	if (response ? strstr(response, "\"healthy\"") != NULL : check->is_optional) {
 		ev->health = HEALTH_PASSED;
 	} else if (!response && !job_agent_is_unresponsive()) {

@@ -246,6 +246,8 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 		  c->vm);
 	sql_write(&s->q, "DELETE FROM guest_sizes WHERE vm=?", "s", c->vm);
 	store_shutdown_forget(s, c->vm);
+	if (vm.end_hard && s->level >= FEATURE_SHUTDOWN_TIMEOUT) /* a kill concerns one generation */
+		sql_write(&s->q, "UPDATE placements SET end_hard=0 WHERE tenant='default' AND vm=?", "s", c->vm);
 	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");
 	tell_move(s, c, &vm, &to);
 	store_release_detaching(s, c->vm);

@@ -74,10 +74,20 @@ static void warn_of_firmware(struct api *api, const char *vm, const char *volume
 	}
 }
 
+static void warn_of_container(struct api *api, const char *vm, const char *image, const struct vm_container *c,
+			      struct buf *effects)
+{
+	const struct resource_key key = resource_key("vm", vm);
+
+	declared_warn(api, &key, image, c, effects);
+	if (!c->entrypoint[0] && c->n_command == 0 && kind_said(&container_kind, c, "entrypoint"))
+		effect_add(effects, EFFECT_WARNING, "vm", vm,
+			   "runs its image's entry point, because an empty entrypoint needs a command");
+}
+
 void apply_warn(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v, struct buf *effects)
 {
 	const struct msgpack_object *first = unpack_at(unpack_key(doc, "disks"), 0);
-	const struct resource_key key = resource_key("vm", v->name);
 	char image[NAME_BYTES_MAX] = "", volume[NAME_BYTES_MAX] = "";
 	struct vm_spec *old, *spec;
 
@@ -94,7 +104,7 @@ void apply_warn(struct api *api, const struct msgpack_object *doc, const struct 
 	if (old->container.digest[0] && strcmp(old->container.digest, spec->container.digest) != 0)
 		declared_warn_of_update(api, v->name, &old->container, effects);
 	if (spec->container.image[0])
-		declared_warn(api, &key, image, &spec->container, effects);
+		warn_of_container(api, v->name, image, &spec->container, effects);
 	if (strcmp(spec->cpu, "baseline") == 0 && strcmp(image, NEEDS_X86_64_V3) == 0)
 		effect_add(effects, EFFECT_WARNING, "vm", v->name,
 			   "cannot boot %s, which needs x86-64-v3, with cpu: baseline; use cpu: host", image);

@@ -42,6 +42,7 @@ static void load_check(struct guests *g, struct guest *guest)
 	h->is_loaded = true;
 	h->changes = store_vm_stamp(g->health.store, guest->vm);
 	g->health.check_of(g->health.store, guest->vm, &h->check);
+	h->check.is_optional &= old.type != HEALTH_IMAGE || old.is_optional;
 	if (old.interval != h->check.interval)
 		h->next_check = 0;
 	if (old.type == h->check.type && old.port == h->check.port && strcmp(old.path, h->check.path) == 0 &&
@@ -223,6 +224,8 @@ static void examined(struct guests *g, struct guest *guest, const struct hypervi
 	load_check(g, guest);
 	health_tick(&h->state, guests_is_running(g, guest->vm, guest->gen) && (has_crashed || now >= h->stopping_until),
 		    now);
+	if (h->check.is_optional && ev->text[0]) /* it has a check after all */
+		h->check.is_optional = h->state.has_passed = false;
 	if (!h->state.is_stale)
 		report(g, guest, ev);
 	if (ev->health == HEALTH_PASSED)

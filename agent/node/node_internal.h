@@ -357,6 +357,8 @@ network_set_t node_unplugged(const struct node *n, node_id_t node);
 void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved);
 /* As leader: end the current instance of @row by ACPI shutdown. */
 void node_shut_down(struct node *n, const struct store_vm *row, const char *reason, usec_t timeout_max);
+/* Shorten the shutdowns that a failover waits for. */
+void node_hurry_step(struct node *n, const struct scheduler_view *view);
 /* Append @move to an entry, and the record of a shutdown that was forced. */
 void node_add_move(struct node *n, const struct store_vm *row, const struct command_move *move,
 		   struct command_head *head, struct buf *bodies);

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-usec_t node_shutdown_timeout(const struct node *n, const char *vm)
+static usec_t own_timeout(const struct node *n, const char *vm)
 {
 	usec_t timeout = store_vm_shutdown(n->config.store, vm).timeout;
 	struct buf stored = {0};
@@ -28,6 +28,16 @@ usec_t node_shutdown_timeout(const struct node *n, const char *vm)
 	buf_free(&stored);
 	free(spec);
 	return timeout;
+}
+
+/* The leader enforces a site's deadline, but a node on battery may lose its leader. */
+usec_t node_shutdown_timeout(const struct node *n, const char *vm)
+{
+	usec_t timeout = store_level(n->config.store) < FEATURE_SHUTDOWN_TIMEOUT ? PREEMPT_WAIT : own_timeout(n, vm);
+	struct store_power site;
+
+	store_power(n->config.store, &site);
+	return store_power_holds_vms(&site) && site.duration < timeout ? site.duration : timeout;
 }
 
 usec_t node_longest_shutdown(const struct node *n)
@@ -76,13 +86,23 @@ void node_add_move(struct node *n, const struct store_vm *row, const struct comm
 		add_record(n, row, (struct command_vm_shutdown){.was_forced = true}, head, bodies);
 }
 
+static void propose(struct node *n, const struct store_vm *row, const struct command_head *head, struct buf *bodies)
+{
+	struct buf entry = {0};
+
+	command_begin(head, &entry);
+	buf_append(&entry, bodies->data, bodies->len);
+	buf_free(bodies);
+	node_leader_propose(n, row, &entry);
+}
+
 /* The first command checks the generation and records the reason; the second makes the stop an ACPI shutdown. */
 void node_shut_down(struct node *n, const struct store_vm *row, const char *reason, usec_t timeout_max)
 {
 	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 2};
 	struct command_vm_end end = {.gen = row->gen};
 	struct command_vm_restart restart = {.hard = false};
-	struct buf entry = {0}, bodies = {0};
+	struct buf bodies = {0};
 
 	memcpy(end.vm, row->spec.name, sizeof end.vm);
 	memcpy(end.reason, reason, sizeof end.reason);
@@ -91,8 +111,39 @@ void node_shut_down(struct node *n, const struct store_vm *row, const char *reas
 	message_encode(&command_vm_restart_type, &restart, &bodies);
 	if (node_shutdown_timeout(n, row->spec.name) > timeout_max)
 		add_record(n, row, (struct command_vm_shutdown){.timeout = timeout_max}, &head, &bodies);
-	command_begin(&head, &entry);
-	buf_append(&entry, bodies.data, bodies.len);
-	buf_free(&bodies);
-	node_leader_propose(n, row, &entry);
+	propose(n, row, &head, &bodies);
+}
+
+/* VMs leave an unhealthy volume engine one at a time, and preemption prefers those that are stopping anyway. */
+static bool delays_failover(const struct scheduler_view *view, const struct scheduler_vm *vm)
+{
+	for (size_t i = 0; vm->run && i < view->n_nodes; i++)
+		if (view->nodes[i].node == vm->owner && view->nodes[i].unsound)
+			return true;
+	for (size_t i = 0; vm->rules.is_preemptible && i < view->n_vms; i++) {
+		const struct scheduler_vm *other = &view->vms[i];
+
+		if (other->run && other->out == SCHEDULER_LAPSED && !other->busy &&
+		    other->rules.project == vm->rules.project && other->priority > vm->priority)
+			return true;
+	}
+	return false;
+}
+
+void node_hurry_step(struct node *n, const struct scheduler_view *view)
+{
+	for (size_t i = 0; i < view->n_vms; i++) {
+		const struct scheduler_vm *vm = &view->vms[i];
+
+		if (vm->owner && (vm->ending || !vm->run) && vm->out == SCHEDULER_IN && !n->leader_vms[i].busy &&
+		    !n->vms[i].end_hard && delays_failover(view, vm) &&
+		    node_shutdown_timeout(n, vm->name) > PREEMPT_WAIT) {
+			struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "leader"};
+			struct buf bodies = {0};
+
+			add_record(n, &n->vms[i], (struct command_vm_shutdown){.timeout = PREEMPT_WAIT}, &head,
+				   &bodies);
+			propose(n, &n->vms[i], &head, &bodies);
+		}
+	}
 }

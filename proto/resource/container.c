@@ -36,7 +36,7 @@ static const struct kind mount_kind = {"mount", "a mount", "a data volume", FIEL
 
 static bool clears_entrypoint(const struct vm_container *c)
 {
-	return !c->entrypoint[0] && kind_said(&container_kind, c, "entrypoint");
+	return !c->entrypoint[0] && c->n_command > 0 && kind_said(&container_kind, c, "entrypoint");
 }
 
 static bool is_one_line(const char *text)
@@ -77,8 +77,8 @@ static const struct field fields[] = {
 	 TEXT(entrypoint), .is_exact = true, AT_START, .example = "/bin/sh"},
 	{"command", "arguments that replace the image's command", LIST(command, argument_kind), .by_name = true,
 	 AT_START, .example = "[nginx, -g, daemon off;]"},
-	{"env", "environment variables, visible to viewers", LIST(env, variable_kind), .by_name = true, AT_START,
-	 .example = "[TZ=UTC]"},
+	{"env", "environment variables, visible to viewers; use secrets for longer values", LIST(env, variable_kind),
+	 .by_name = true, AT_START, .example = "[TZ=UTC]"},
 	{"secrets", "secrets, as environment variables or files", LIST(secrets, secret_use_kind), .by_name = true,
 	 AT_START, .example = "[PASSWORD=db-password]"},
 	{"mounts", "where the VM's disks are mounted; they outlive an image update", LIST(mounts, mount_kind),
@@ -178,9 +178,6 @@ int container_check(const struct vm_container *c, const struct msgpack_object *g
 				   "container.digest: expected " CONTAINER_DIGEST_PREFIX " and 64 hexadecimal digits");
 	if (c->workdir[0] && c->workdir[0] != '/')
 		return mistake_set(m, unpack_key(group, "workdir"), "container.workdir must be an absolute path");
-	if (clears_entrypoint(c) && c->n_command == 0)
-		return mistake_set(m, unpack_key(group, "entrypoint"),
-				   "an empty container.entrypoint needs a command; omit it to use the image's");
 	return check_lists(c, group, m);
 }
 

@@ -548,7 +548,7 @@ class Cluster:
     def delete(self, vm):
         i = self.leader() or 1
         self.command(i, "delete", "vm", vm)
-        self.wait_for(lambda: not self.qemus(vm), 30, "%s has no QEMU any more" % vm)
+        self.wait_for(lambda: not self.qemus(vm), 200, "%s has no QEMU any more" % vm)
         self.wait_for(lambda: self.vm(self.leader() or i, vm) is None, 30, "%s is deleted" % vm)
 
     # --- network ------------------------------------------------------------------------------------------------

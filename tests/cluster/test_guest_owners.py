@@ -48,6 +48,13 @@ class Shutdown(harness.ClusterCase):
         self.assertNotIn("forced", self.run_waiting("stop", "clean") + events(self.c, "clean"))
         self.assertNotIn("forced_off", self.show("clean"))
 
+    def test_a_kill_does_not_outlast_its_guest(self):
+        self.start("killed")
+        self.run_waiting("restart", "killed", "--hard")
+        self.c.command(1, "vm", "set", "killed", "run=false")
+        self.c.holds_for(lambda: self.c.qemus("killed"), 2, "the guest has time")
+        self.assertNotIn("forced", self.run_waiting("kill", "killed"))
+
     def test_every_forced_stop_is_reported(self):
         name = "f" * 58
         self.start(name, shutdown_timeout="1s")

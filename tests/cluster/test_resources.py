@@ -243,7 +243,8 @@ class Resources(Requests):
         self.assertTrue(fields["network"]["subnet"]["x-kedge-computed"])
         self.assertTrue(fields["secret"]["value"]["x-kedge-secret"])
         methods = {m["name"]: m for m in self.ok("api.describe")["methods"]}
-        self.assertEqual([p["name"] for p in methods["vm.restart"]["parameters"]], ["name", "hard", "session", "num"])
+        self.assertEqual([p["name"] for p in methods["vm.restart"]["parameters"]],
+                         ["name", "hard", "shutdown_timeout_sec", "session", "num"])
         viewer = self.client("viewer")
         for name, method in methods.items():
             error, _ = viewer.call(name)

@@ -259,7 +259,7 @@ static void a_stop_that_was_taken_back_is_over(void **state KEDGE_UNUSED)
 	after(1);
 	assert_int_equal(presses, 2);
 	assert_int_equal(kills, 0);
-	after(179 * USEC_PER_SEC);
+	after(node_shutdown_timeout(n, "a") - USEC_PER_SEC);
 	assert_int_equal(kills, 0);
 	after(USEC_PER_SEC);
 	assert_int_equal(kills, 1);

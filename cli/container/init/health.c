@@ -36,9 +36,13 @@ int health_begin(const char *image, const char *settings)
 {
 	int channel;
 
-	if (!records_find(image, "check", NULL) || strcmp(records_find(settings, "healthcheck", ""), "none") == 0)
+	if (!records_find(image, "check", NULL))
 		return -1;
 	channel = devices_open_channel();
+	if (strcmp(records_find(settings, "healthcheck", ""), "none") == 0) {
+		check.state = HEALTHY; /* the node asks as soon as that setting changes */
+		return channel;
+	}
 	if (channel < 0)
 		say("this kernel cannot report the health check; pull the image again, or set "
 		    "container.healthcheck=none");

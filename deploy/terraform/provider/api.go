@@ -165,6 +165,7 @@ var errWaitTimeout = errors.New("wait_timeout")
 // await polls an object until obstacle, which receives nil if it does not exist, returns "".
 func (c *client) await(plural, name string, obstacle func(*resource) string) error {
 	deadline := time.Now().Add(c.waitTimeout)
+	var shutdown time.Duration
 	for {
 		current, err := c.get(plural, name)
 		if err != nil {
@@ -174,7 +175,12 @@ func (c *client) await(plural, name string, obstacle func(*resource) string) err
 		if reason == "" {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if current != nil {
+			if d, _ := time.ParseDuration(fmt.Sprint(current.Status["shutdown_timeout_sec"], "s")); d > shutdown {
+				shutdown = d
+			}
+		}
+		if time.Now().After(deadline.Add(shutdown)) {
 			return fmt.Errorf("the change is committed, but after %v (%w), '%s' is %s", c.waitTimeout, errWaitTimeout,
 				name, reason)
 		}

@@ -90,8 +90,7 @@ class Documents(test_containers.Containers):
             stored = self.c.vm(1, "text")["container"]
             self.assertEqual({"entrypoint": stored["entrypoint"], "command": [a["argument"] for a in stored["command"]],
                               "env": [v["variable"] for v in stored["env"]]}, settings)
-        self.assertIn("needs a command",
-                      self.refused("apply", "-f", "-", text=json.dumps(container("text", image, {"entrypoint": ""}))))
+        self.assertIn("needs a command", self.apply(container("text", image, {"entrypoint": ""})))
 
     def test_an_unmounted_volume_is_always_named(self):
         volumes = {"/data/db": {}, "/database": {}, "/data/my files": {}}
