@@ -41,6 +41,17 @@ void shutdown_allow_for(const struct args *args, const struct msgpack_object *st
 		*allowance = timeout;
 }
 
+void shutdown_allow_for_object(const struct args *args, const struct msgpack_object *object, usec_t *allowance)
+{
+	const struct msgpack_object *template = unpack_key(unpack_key(object, "spec"), "template");
+	uint64_t seconds, members = number_of(unpack_key(object, "status"), "desired") + 1;
+	char text[NAME_BYTES_MAX];
+
+	shutdown_allow_for(args, unpack_key(object, "status"), allowance);
+	if (!args->timeout && duration_parse(text_of(template, "shutdown-timeout", text, sizeof text), &seconds))
+		*allowance = members * seconds * USEC_PER_SEC;
+}
+
 void shutdown_warn_if_forced(const struct msgpack_object *vm)
 {
 	char name[NAME_BYTES_MAX];

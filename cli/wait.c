@@ -147,7 +147,7 @@ static int await_health(const struct args *args, const char *kind, const char *n
 		    unpack_is_str(unpack_key(health, "needs")))
 			return 0;
 		(void)text_of(health, "reason", reason, sizeof reason);
-		shutdown_allow_for(args, unpack_key(ret->result, "status"), &allowance);
+		shutdown_allow_for_object(args, ret->result, &allowance);
 		if (clock_boottime() >= end + allowance)
 			return err_set(e, PROTO_E_NOT_YET,
 				       "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,

@@ -8,6 +8,7 @@ import tempfile
 
 import yaml
 
+import disks
 import harness
 import test_guest_config
 
@@ -93,6 +94,23 @@ class Shutdown(harness.ClusterCase):
         c.command(1, "vm", "stop", "capped")
         self.assertEqual(self.show("capped")["shutdown_timeout_sec"], 180)
         self.assertIn("was forced off", self.run_waiting("stop", "capped", "--shutdown-timeout", "1s"))
+
+
+class Failover(harness.ClusterCase):
+    def test_a_slow_shutdown_yields_its_capacity(self):
+        c = self.c
+        c.wait_for(c.has_room, 60, "the nodes are ready")
+        memory = "%dMiB" % (c.status(c.leader())["nodes"][0]["memory_bytes"] * 0.55 / 2 ** 20)
+        c.apply(1, document("slow", memory=memory, ha={"priority": 1}, shutdown_timeout="1h",
+                            disks=[{**DISK, "nodes": ["n2"]}], placement={"preemptible": True}))
+        c.wait_for(lambda: c.vm(1, "slow")["state"] == "running", 90, "the slow guest runs")
+        c.apply(1, document("till", memory=memory, disks=[{**DISK, "replicas": 2, "nodes": ["n3", "n2"]}]))
+        c.wait_for(lambda: c.vm(1, "till")["state"] == "running" and disks.is_whole(c, 1, "till.root"), 90, "it runs")
+        c.command(1, "vm", "stop", "slow")
+        c.holds_for(lambda: c.kedge(1, "vm", "show", "slow")["vm"]["shutdown_timeout_sec"] == 3600, 2, "it has time")
+        c.kill_node(3)
+        c.wait_for(lambda: c.vm(1, "till")["node"] == "n2", 90, "the failover does not wait for an hour", poll=1)
+        self.assertIn("was forced off", events(c, "slow"))
 
 
 class Login(harness.ClusterCase):
