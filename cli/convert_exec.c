@@ -22,11 +22,12 @@ static int run_helper(const struct args *args, struct err *e)
 
 int command_import(const struct args *args, struct err *e)
 {
+	static const char *const of_azure[] = {".json", ".jsonc", ".bicep", ".bicepparam", ".zip"};
 	const char *extension = strrchr(args->words[0], '.');
 
-	if (extension && !strstr(args->words[0], "://") &&
-	    (strcasecmp(extension, ".json") == 0 || strcasecmp(extension, ".jsonc") == 0))
-		return cli_import_template(args, e);
+	for (size_t i = 0; extension && !strstr(args->words[0], "://") && i < ARRAY_LEN(of_azure); i++)
+		if (strcasecmp(extension, of_azure[i]) == 0)
+			return cli_import_template(args, e);
 	if (option_value(args, "--parameters") || args->image || args->address)
 		return err_set(e, PROTO_E_INVALID,
 			       "--parameters, --image and --address need an Azure template, FILE.json");

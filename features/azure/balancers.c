@@ -144,6 +144,22 @@ static void add_route(struct conversion *c, const struct route *r, json_t *docum
 					      "target", (int)r->target));
 }
 
+/* No VM needs a rule, so an error in one only leaves it out. */
+static const char *try_route(struct conversion *c, struct route *r)
+{
+	const char *why = read_route(c, r);
+
+	if (!why) {
+		(void)convert_probe(c, r->rule);
+		(void)azure_value(c, r->rule, r->rule->body, "properties.loadDistribution");
+	}
+	if (c->a->error.code)
+		why = arm_format(c->a, "of %s", c->a->error.text);
+	if (arm_spend(c->a, 0))
+		c->a->error = (struct err){0};
+	return why;
+}
+
 void azure_add_balancer(struct conversion *c, struct item *balancer)
 {
 	json_t *documents = arm_keep(c->a, json_object());
@@ -154,7 +170,7 @@ void azure_add_balancer(struct conversion *c, struct item *balancer)
 
 		if (item->type != AZ_BALANCER_RULE)
 			continue;
-		why = read_route(c, &route);
+		why = try_route(c, &route);
 		if (why || !c->options.address) {
 			item->label = arm_format(c->a, "%s, because %s", item->label,
 						 why ? why : "it needs a free address on the LAN: --address IP");

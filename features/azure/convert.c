@@ -9,7 +9,7 @@
 static const char whole[] =
 	" id name type others tags etag description provisioningState resourceGuid vmSize capacity tier imageReference"
 	" osType createOption creationData diskSizeGB lun adminUsername customData ssh disablePasswordAuthentication"
-	" availabilitySet uefiSettings primary subnet privateIPAllocationMethod privateIPAddress"
+	" availabilitySet uefiSettings hyperVGeneration primary subnet privateIPAllocationMethod privateIPAddress"
 	" networkSecurityGroup applicationSecurityGroups loadBalancerBackendAddressPools addressSpace addressPrefix"
 	" addressPrefixes subnets securityRules backendAddressPools frontendIPConfigurations loadBalancingRules probes"
 	" frontendIPConfiguration backendAddressPool probe protocol frontendPort backendPort loadDistribution port"
@@ -93,6 +93,8 @@ static void check_definitions(struct conversion *c, struct item *item)
 {
 	json_t *others = arm_at(item->body, "others");
 
+	if (!item->is_used && item->type != AZ_VM && item->type != AZ_SET)
+		return;
 	for (size_t i = 0; i < json_array_size(others) && !c->a->error.code; i++) {
 		json_t *other = json_array_get(others, i), *security = security_of(c->a, item->type, other);
 
@@ -117,7 +119,7 @@ static void check_orphan(struct conversion *c, struct item *item)
 		return;
 	name = arm_format(c->a, "%.*s", (int)strcspn(name, "/"), name);
 	for (const struct item *other = c->items; other < c->end && arm_spend(c->a, 1); other++)
-		if (other->type == parent && arm_is(arm_at(other->body, "name"), name))
+		if (other->type == parent && other->is_used && arm_is(arm_at(other->body, "name"), name))
 			arm_fail(c->a, "%s: it is in another resource group than %s: use the resource group kedge",
 				 item->label, other->label);
 }
@@ -147,9 +149,17 @@ static void add_balancer(struct conversion *c, struct item *item)
 static const struct step {
 	void (*run)(struct conversion *c, struct item *item);
 	bool is_for_machines;
-} steps[] = {{check_definitions, false}, {check_orphan, false},   {find_machine, false},
-	     {azure_add_machine, true},  {azure_read_nics, true}, {azure_add_nics, true},
-	     {azure_add_firewall, true}, {add_balancer, false},   {report, false}};
+} steps[] = {{find_machine, false},
+	     {azure_add_machine, true},
+	     {azure_read_nics, true},
+	     {azure_reserve_addresses, false},
+	     {azure_keep_addresses, true},
+	     {azure_add_nics, true},
+	     {azure_add_firewall, true},
+	     {add_balancer, false},
+	     {check_definitions, false},
+	     {check_orphan, false},
+	     {report, false}};
 
 static bool is_needed(const char *type)
 {

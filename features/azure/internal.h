@@ -3,6 +3,7 @@
 #ifndef KEDGE_FEATURES_AZURE_INTERNAL_H
 #define KEDGE_FEATURES_AZURE_INTERNAL_H
 
+#include "features/azure/arm/span.h"
 #include "features/azure/azure.h"
 #include "proto/resource/spec.h"
 
@@ -27,22 +28,6 @@ enum azure_type {
 	AZ_TYPES
 };
 
-/* IPv4 addresses. */
-struct span {
-	uint32_t first, last;
-};
-#define SPAN_ALL ((struct span){0, UINT32_MAX})
-
-static inline bool span_covers(struct span outer, struct span inner)
-{
-	return outer.first <= inner.first && inner.last <= outer.last;
-}
-
-static inline bool span_overlaps(struct span one, struct span other)
-{
-	return one.first <= other.last && other.first <= one.last;
-}
-
 struct item {
 	enum azure_type type;
 	json_t *body;
@@ -56,6 +41,7 @@ struct item {
 	bool has_set;            /* subnet or network: the members of a set take any address of the network */
 	json_t *addresses;       /* network: those of its VMs, as numbers */
 	struct machine *machine; /* of a VM or a set */
+	const struct item *user; /* of a NIC */
 };
 
 struct nic {
@@ -77,6 +63,7 @@ struct conversion {
 	struct azure_options options;
 	struct azure_result result;
 	json_t *index, *names;
+	json_t *stated; /* its keys are the private addresses in the template */
 	struct item *items, *end;
 };
 
@@ -100,12 +87,12 @@ void azure_need(struct conversion *c, const char *kind, const char *name);
 
 /* ---- networks.c ---- */
 
-bool span_parse(const char *text, struct span *ret);
-const char *span_text(struct arm *a, struct span prefix);
 /* The address prefixes of a subnet or a rule: those in @key and in its plural. */
 json_t *azure_one_or_more(struct conversion *c, const struct item *item, const char *key, const char *plural);
 void azure_read_nics(struct conversion *c, struct item *item);
-/* Once all NICs are read. */
+void azure_reserve_addresses(struct conversion *c, struct item *item);
+/* Each once the previous one is done for all items. */
+void azure_keep_addresses(struct conversion *c, struct item *item);
 void azure_add_nics(struct conversion *c, struct item *item);
 
 /* ---- firewall.c: once all NICs are added ---- */

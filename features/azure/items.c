@@ -59,10 +59,59 @@ static void adopt(struct conversion *c, struct item *item)
 	}
 }
 
+static void report_skipped(struct arm *a)
+{
+	json_t *entry;
+
+	for (size_t i = 0; (entry = json_array_get(a->skipped, i)); i++) {
+		const char *name = arm_text(arm_at(entry, "type")), *why = arm_text(arm_at(entry, "why"));
+		enum azure_type type = azure_type_of(name);
+
+		if (type == AZ_VM || type == AZ_SET)
+			arm_fail(a, "%s", why);
+		else if (type == AZ_OTHER)
+			arm_note(a, "%s", name);
+		else
+			arm_note(a, "%s, because of %s", basename(name), why);
+	}
+}
+
+/* A part of every ID that a skipped resource may define or restrict. NULL: a VM can do without it. */
+static const char *reach_of(struct arm *a, json_t *skipped)
+{
+	enum azure_type type = azure_type_of(arm_text(arm_at(skipped, "type")));
+	enum azure_type top = type == AZ_RULE ? AZ_GROUP : type == AZ_SUBNET ? AZ_NETWORK : type;
+	const char *name = arm_text(arm_at(skipped, "name"));
+	int n = (int)strcspn(name, "/");
+
+	if (type == AZ_OTHER || type == AZ_AVAILABILITY_SET || type >= AZ_BALANCER)
+		return NULL;
+	if (n == 0)
+		return types[top];
+	if (type == AZ_SUBNET && name[n] && name[n + 1])
+		return arm_format(a, "%s/%.*s/subnets%s/", types[top], n, name, name + n);
+	return arm_format(a, "%s/%.*s/", types[top], n, name);
+}
+
+static void check_skipped(struct arm *a, const char *id)
+{
+	json_t *entry;
+
+	id = arm_format(a, "%s/", id);
+	for (size_t i = 0; (entry = json_array_get(a->skipped, i)) && arm_spend(a, strlen(id)); i++) {
+		const char *reach = reach_of(a, entry);
+
+		if (reach && strcasestr(id, reach))
+			arm_fail(a, "%s", arm_text(arm_at(entry, "why")));
+	}
+}
+
 void azure_load_items(struct conversion *c)
 {
 	json_t *all = c->a->resources;
 
+	report_skipped(c->a);
+	c->stated = arm_keep(c->a, json_object());
 	c->index = arm_keep(c->a, json_object());
 	c->items = c->end = xcalloc(json_object_size(all) + 1, sizeof *c->items);
 	for (void *at = json_object_iter(all); at; at = json_object_iter_next(all, at), c->end++) {
@@ -85,6 +134,7 @@ struct item *azure_find(struct conversion *c, const struct item *user, json_t *r
 
 	if (arm_why(id))
 		arm_fail(c->a, "%s: its reference to %s: %s", user->label, basename(types[type]), arm_why(id));
+	check_skipped(c->a, arm_text(id));
 	if (!item || item->type != type)
 		return NULL;
 	item->is_used = true;

@@ -5,6 +5,7 @@
 #include "base/codec.h"
 #include "proto/resource/cloud_init.h"
 
+#include <fnmatch.h>
 #include <string.h>
 
 #define LINUX_DISK_GIB   30 /* of most marketplace images */
@@ -39,13 +40,40 @@ static bool is_windows(json_t *profile)
 	       strcasestr(offer, "-ws20");
 }
 
+/* The generation belongs to the image, so a template shows it only indirectly. */
+static bool is_generation_2(struct conversion *c, const struct item *item)
+{
+	static const char *const patterns[] = {"*gen2*",          "*[-_]g2",
+					       "*[-_]g2[-_]*",    "*gensecond*",
+					       "*azure-edition*", "windowsserver:*-gs",
+					       "*:win11-*",       "ubuntu-[2-9][0-9]_*"};
+	json_t *profile = item->machine->profile, *image = arm_at(profile, "storageProfile.imageReference");
+	json_t *security = arm_at(profile, "securityProfile.securityType");
+	const struct item *disk = azure_find(c, item, arm_at(profile, "storageProfile.osDisk.managedDisk"), AZ_DISK);
+	json_t *stated = disk ? arm_at(disk->body, "properties.hyperVGeneration") : NULL;
+	const char *sku = arm_text(arm_at(image, "sku")),
+		   *name = arm_format(c->a, "%.100s:%.100s", arm_text(arm_at(image, "offer")), sku);
+
+	if (arm_is(security, "TrustedLaunch") || arm_is(security, "ConfidentialVM") || arm_is(stated, "V2"))
+		return true;
+	if (arm_is(stated, "V1") || strcasestr(sku, "gen1"))
+		return false;
+	for (size_t i = 0; i < ARRAY_LEN(patterns); i++)
+		if (fnmatch(patterns[i], name, FNM_CASEFOLD) == 0)
+			return true;
+	if (!sku[0])
+		arm_note(c->a, "%s: the generation of its image; add firmware: uefi for generation 2", item->label);
+	return false;
+}
+
 static void add_platform(struct conversion *c, const struct item *item)
 {
 	const struct machine *m = item->machine;
 	json_t *uefi = azure_value(c, item, m->profile, "securityProfile.uefiSettings");
 
-	if (uefi) {
+	if (uefi || is_generation_2(c, item))
 		azure_set(m->fields, "firmware", "s", "uefi");
+	if (uefi) {
 		azure_set(m->fields, "secure-boot", "b", azure_flag(c, item, uefi, "secureBootEnabled"));
 		azure_set(m->fields, "tpm", "b", azure_flag(c, item, uefi, "vTpmEnabled"));
 	}
@@ -116,6 +144,23 @@ static void add_disks(struct conversion *c, const struct item *item)
 
 /* ---- the guest ---- */
 
+/* The first key in @text, which may be wrapped. */
+static const char *unwrap_key(struct arm *a, const char *text)
+{
+	const char *key = "";
+
+	for (size_t n; *(text += strspn(text, " \t\r\n")) && arm_spend(a, 0); text += n) {
+		bool is_next_word = key[0] && !strchr(key, ' ');
+
+		n = strcspn(text, "\r\n");
+		if (ssh_key_is_valid(key) &&
+		    strcspn(text, "-@") < strcspn(text, " \r\n")) /* a comment or another key */
+			break;
+		key = arm_format(a, "%s%s%.*s", key, is_next_word ? " " : "", (int)n, text);
+	}
+	return key;
+}
+
 static void add_login(struct conversion *c, const struct item *item, json_t *os)
 {
 	json_t *listed = arm_at(os, "linuxConfiguration.ssh.publicKeys"), *keys = arm_keep(c->a, json_array());
@@ -123,7 +168,7 @@ static void add_login(struct conversion *c, const struct item *item, json_t *os)
 
 	for (size_t i = 0; i < json_array_size(listed); i++) {
 		const char *text = arm_text(arm_at(json_array_get(listed, i), "keyData"));
-		const char *key = arm_format(c->a, "%.*s", (int)strcspn(text, "\r\n"), text);
+		const char *key = unwrap_key(c->a, text);
 
 		if (ssh_key_is_valid(key) && !text_mistake(key))
 			(void)json_array_append_new(keys, json_string(key));
@@ -175,7 +220,10 @@ static void add_placement(struct conversion *c, const struct item *item)
 	json_t *set = arm_at(item->machine->profile, "availabilitySet");
 	const char *id = arm_text(arm_at(set, "id"));
 
-	(void)azure_find(c, item, set, AZ_AVAILABILITY_SET);
+	if (arm_why(arm_at(set, "id")))
+		arm_note(c->a, "%s: availabilitySet: %s", item->label, arm_why(arm_at(set, "id")));
+	else
+		(void)azure_find(c, item, set, AZ_AVAILABILITY_SET);
 	if (id[0])
 		azure_set(item->machine->fields, "placement", "{s{ss ss}}", "anti-affinity", "group",
 			  azure_name(c, NULL, basename(id)), "mode", "soft");

@@ -3,41 +3,11 @@
  * share one. Each VM gets a fixed address in its subnet, so that rules about subnets keep their meaning. */
 #include "features/azure/internal.h"
 
-#include <arpa/inet.h>
-#include <ctype.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #define RESERVED       4     /* by Azure, at the start of a subnet */
 #define SMALLEST_HOSTS 0xffu /* the host bits of a managed network */
 #define LARGEST_HOSTS  0xffffffu
-
-bool span_parse(const char *text, struct span *ret)
-{
-	char address[INET_ADDRSTRLEN + 1], *end = NULL;
-	size_t n = strcspn(text, "/");
-	unsigned long bits = text[n] ? strtoul(text + n + 1, &end, 10) : 32;
-	struct in_addr in;
-	uint32_t hosts;
-
-	(void)snprintf(address, sizeof address, "%.*s", (int)n, text);
-	if (bits > 32 || (end && (*end || !isdigit((unsigned char)text[n + 1]))) ||
-	    inet_pton(AF_INET, address, &in) != 1)
-		return false;
-	hosts = (uint32_t)((1ULL << (32 - bits)) - 1);
-	*ret = (struct span){ntohl(in.s_addr) & ~hosts, ntohl(in.s_addr) | hosts};
-	return true;
-}
-
-const char *span_text(struct arm *a, struct span prefix)
-{
-	int bits = 32 - __builtin_popcount(prefix.last - prefix.first);
-	char address[INET_ADDRSTRLEN];
-
-	CHECK(inet_ntop(AF_INET, &(struct in_addr){htonl(prefix.first)}, address, sizeof address) != NULL);
-	return bits == 32 ? arm_format(a, "%s", address) : arm_format(a, "%s/%d", address, bits);
-}
 
 json_t *azure_one_or_more(struct conversion *c, const struct item *item, const char *key, const char *plural)
 {
@@ -197,9 +167,56 @@ void azure_read_nics(struct conversion *c, struct item *item)
 			arm_note(c->a, "%s: NIC %zu, which is not in the template", item->label, i + 1);
 			continue;
 		}
+		if (nic->owner != item && nic->owner->user)
+			arm_fail(c->a, "%s: both %s and %s use it: give each its own NIC", nic->owner->label,
+				 nic->owner->user->label, item->label);
+		nic->owner->user = item;
 		nic->properties = arm_at(nic->owner == item ? one : nic->owner->body, "properties");
 		read_nic(c, item, nic);
 		m->n_nics++;
+	}
+}
+
+static void reserve(struct conversion *c, json_t *configuration)
+{
+	arm_put(c->stated, arm_text(arm_at(configuration, "properties.privateIPAddress")), json_true());
+}
+
+/* A rule may name the address of something that is left out. No VM must inherit what it allows. */
+void azure_reserve_addresses(struct conversion *c, struct item *item)
+{
+	json_t *ips = arm_at(item->body, "properties.ipConfigurations");
+
+	reserve(c, item->body);
+	for (size_t i = 0; i < json_array_size(ips); i++)
+		reserve(c, json_array_get(ips, i));
+}
+
+static void make_space_for_nodes(struct item *network, uint32_t address)
+{
+	for (uint32_t hosts = network->span.last - network->span.first;
+	     is_of_node(network, address) && hosts < LARGEST_HOSTS;) {
+		hosts = hosts << 1 | 1;
+		network->span = (struct span){address & ~hosts, address | hosts};
+	}
+}
+
+/* An exported template has the current addresses with the method Dynamic, and its rules rely on them. */
+void azure_keep_addresses(struct conversion *c, struct item *item)
+{
+	struct machine *m = item->machine;
+
+	for (struct nic *nic = m->nics; nic < m->nics + m->n_nics && item->type == AZ_VM; nic++) {
+		const char *text = arm_text(arm_at(nic->ip, "privateIPAddress"));
+		struct span stated;
+
+		if (!nic->network)
+			continue;
+		if (nic->own.first != nic->own.last && text[0] &&
+		    !(span_parse(text, &stated) && claim(c, nic, stated.first)))
+			arm_note(c->a, "%s: privateIPAddress %.40s, which is not free in its subnet", nic->owner->label,
+				 text);
+		make_space_for_nodes(nic->network, nic->own.first);
 	}
 }
 
@@ -208,8 +225,12 @@ static void assign(struct conversion *c, struct nic *nic)
 	struct item *subnet = nic->subnet;
 
 	while (nic->own.first != nic->own.last &&
-	       RESERVED + subnet->assigned < subnet->span.last - subnet->span.first && !c->a->error.code)
-		(void)claim(c, nic, subnet->span.first + RESERVED + subnet->assigned++);
+	       RESERVED + subnet->assigned < subnet->span.last - subnet->span.first && !c->a->error.code) {
+		uint32_t address = subnet->span.first + RESERVED + subnet->assigned++;
+
+		if (!json_object_get(c->stated, span_text(c->a, (struct span){address, address})))
+			(void)claim(c, nic, address);
+	}
 	if (nic->own.first != nic->own.last || is_of_node(nic->network, nic->own.first))
 		arm_fail(c->a, "%s: its address must lie in its subnet, and below the last %d of %s, which nodes use",
 			 nic->owner->label, NODES_MAX + 1, span_text(c->a, nic->network->span));

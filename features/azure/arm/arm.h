@@ -22,13 +22,17 @@ struct arm {
 	/* Append a linked template. @path is relative to the main one, and stays below its directory. May be NULL. */
 	int (*read)(const char *directory, const char *path, struct buf *ret, struct err *e);
 	const char *directory;
-	bool (*is_needed)(const char *type); /* such a resource must not be skipped */
+	bool (*is_needed)(const char *type); /* such a child is entered even if it is inline */
 
 	json_t *resources; /* by lower-case ID; each has its `id`, full `type` and full `name` */
+	json_t *skipped;   /* those that may exist: `type`, as much of the `name` as is known, and `why` */
 	json_t *notes;     /* its keys say what is left out */
 	struct err error;  /* the first */
 
 	json_t *pool, *names, *earlier; /* private */
+	json_t *guids;
+	size_t n_guids;
+	usec_t now;
 	size_t work;
 	unsigned depth;
 	bool has_references;

@@ -20,7 +20,8 @@ struct parser {
 
 static const struct arm_function *find_function(const char *name)
 {
-	const struct arm_function *const tables[] = {arm_scope_functions, arm_text_functions, arm_value_functions};
+	const struct arm_function *const tables[] = {arm_scope_functions, arm_text_functions,   arm_value_functions,
+						     arm_azure_functions, arm_lambda_functions, arm_span_functions};
 
 	for (size_t i = 0; i < ARRAY_LEN(tables); i++)
 		for (const struct arm_function *f = tables[i]; f->name; f++)
@@ -112,17 +113,23 @@ static json_t *parse_call(struct parser *p, const char *name)
 {
 	const struct arm_function *f = find_function(name);
 	struct arm_call c = {.a = p->a, .scope = p->scope};
+	const char *last = NULL;
 	json_t *value;
 
 	expect(p, '(');
 	while (!p->is_invalid && !takes(p, ')')) {
 		if (c.n > 0)
 			expect(p, ',');
+		last = p->at;
 		c.v[c.n++] = parse_expression(p);
 		p->is_invalid |= c.n == ARM_ARGUMENTS_MAX;
 	}
-	if (!f)
-		return arm_unknown(p->a, "the function %.60s() is not supported", name);
+	if (!f) {
+		value = p->is_invalid ? NULL : arm_call_own(&c, name);
+		return value ? value : arm_unknown(p->a, "the function %.60s() is not supported", name);
+	}
+	if (last && !p->is_invalid && strcmp(f->name, "lambda") == 0) /* its body is evaluated later */
+		c.v[c.n - 1] = arm_string(p->a, last, (size_t)(p->at - 1 - last));
 	value = p->is_invalid ? NULL : run(f, &c);
 	return value ? value : arm_unknown(p->a, "%s() has invalid or unsupported arguments", f->name);
 }

@@ -56,15 +56,20 @@ static json_t *check_parameter(struct arm *a, const char *name, json_t *declared
 static json_t *find_parameter(const struct arm_scope *s, const char *name)
 {
 	json_t *declared = arm_member(arm_at(s->template, "parameters"), name), *given = arm_member(s->given, name);
+	json_t *preset = arm_member(declared, "defaultValue");
 
 	if (arm_at(given, "value"))
 		return check_parameter(s->a, name, declared, arm_at(given, "value"));
 	if (arm_at(given, "reference"))
 		return arm_unknown(s->a, "the parameter %.60s is in a key vault: give its value in --parameters", name);
-	if (arm_member(declared, "defaultValue"))
-		return arm_evaluate(s, arm_member(declared, "defaultValue"));
+	if (json_is_string(preset) && !arm_text(preset)[0] && json_integer_value(arm_at(declared, "minLength")) > 0)
+		preset = NULL;
+	if (preset)
+		return arm_evaluate(s, preset);
 	if (json_is_true(arm_at(declared, "nullable")))
 		return json_null();
+	if (!declared)
+		return arm_unknown(s->a, "the parameter %.60s is not defined", name);
 	return arm_unknown(s->a, "the parameter %.60s has no value: give it in --parameters", name);
 }
 
@@ -103,7 +108,7 @@ static json_t *copy_index(const struct arm_call *c)
 
 	while (loop && !(is_named ? arm_is(c->v[0], loop->name) : loop->is_default))
 		loop = loop->outer;
-	if (!loop || __builtin_add_overflow(loop->index, json_integer_value(c->v[is_named]), &index))
+	if (!loop || loop->index < 0 || __builtin_add_overflow(loop->index, json_integer_value(c->v[is_named]), &index))
 		return NULL;
 	return arm_keep(c->a, json_integer(index));
 }
@@ -172,7 +177,7 @@ static json_t *resource_id(const struct arm_call *c)
 
 const char *arm_alias(const struct arm_scope *s, const char *name)
 {
-	return arm_lower(s->a, arm_format(s->a, "%s %s", s->deployment, name));
+	return arm_lower(s->a, arm_format(s->a, "%s %s", s->path, name));
 }
 
 /* It sees what the template declares, as of the previous pass. */
@@ -194,7 +199,8 @@ static json_t *surroundings(const struct arm_call *c)
 	json_t *value;
 
 	if (c->variant == 'd')
-		value = json_pack("{ss s{s{ss}}}", "name", s->deployment, "properties", "templateLink", "uri", s->uri);
+		value = json_pack("{ss ss s{s{ss}}}", "name", s->deployment, "location", "local", "properties",
+				  "templateLink", "uri", s->uri);
 	else if (c->variant == 's')
 		value = json_pack("{ss ss+}", "subscriptionId", s->subscription, "id", "/subscriptions/",
 				  s->subscription);

@@ -212,6 +212,36 @@ static json_t *shallow_merge(const struct arm_call *c)
 	return result;
 }
 
+static json_t *flatten(const struct arm_call *c)
+{
+	json_t *all = arm_keep(c->a, json_array());
+
+	for (size_t i = 0; i < json_array_size(c->v[0]); i++)
+		if (json_array_extend(all, json_array_get(c->v[0], i)) < 0)
+			return NULL;
+	return all;
+}
+
+/* In alphabetical order. */
+static json_t *list_members(const struct arm_call *c)
+{
+	json_t *keys = arm_keep(c->a, json_array()), *items = arm_keep(c->a, json_array());
+
+	for (void *at = json_object_iter(c->v[0]);
+	     at && arm_spend(c->a, json_array_size(keys) * json_object_iter_key_len(at));
+	     at = json_object_iter_next(c->v[0], at)) {
+		json_t *key = arm_string(c->a, json_object_iter_key(at), json_object_iter_key_len(at));
+		size_t i = json_array_size(keys);
+
+		while (i > 0 && strcasecmp(arm_text(json_array_get(keys, i - 1)), arm_text(key)) > 0)
+			i--;
+		(void)json_array_insert(keys, i, key);
+		(void)json_array_insert_new(items, i,
+					    json_pack("{sO sO}", "key", key, "value", json_object_iter_value(at)));
+	}
+	return !json_is_object(c->v[0]) ? NULL : c->variant == 'k' ? keys : items;
+}
+
 const struct arm_function arm_value_functions[] = {
 	{"true", "", constant, true},
 	{"false", "", constant, false},
@@ -243,5 +273,9 @@ const struct arm_function arm_value_functions[] = {
 	{"tryGet", "xv*", try_get, 0},
 	{"union", "xx*", unite, 0},
 	{"shallowMerge", "x", shallow_merge, 0},
+	{"flatten", "a", flatten, 0},
+	{"items", "x", list_members, 0},
+	{"objectKeys", "x", list_members, 'k'},
+	{"lambda", "ss*", create_array, 0},
 	{0},
 };

@@ -11,8 +11,8 @@
 struct arm_loop {
 	const struct arm_loop *outer;
 	const char *name;
-	json_int_t index;
-	bool is_default; /* for copyIndex() without a name: that of a resource or an output */
+	json_int_t index; /* negative: unknown */
+	bool is_default;  /* for copyIndex() without a name: that of a resource or an output */
 };
 
 struct arm_scope {
@@ -20,6 +20,9 @@ struct arm_scope {
 	json_t *template, *given;
 	json_t *known; /* the parameters and variables that were evaluated */
 	const char *subscription, *group, *deployment, *uri;
+	const char *path;  /* unlike its name, this identifies the deployment */
+	const char *doubt; /* why it is unknown whether or where its resources are created; or NULL */
+	json_t *bound;     /* the variables of the enclosing lambdas */
 	const struct arm_loop *loop;
 };
 
@@ -41,7 +44,8 @@ struct arm_function {
 };
 
 /* Each ends with an empty row. */
-extern const struct arm_function arm_scope_functions[], arm_text_functions[], arm_value_functions[];
+extern const struct arm_function arm_scope_functions[], arm_text_functions[], arm_value_functions[],
+	arm_azure_functions[], arm_lambda_functions[], arm_span_functions[];
 
 /* expression.c: @value with its expressions and copy loops replaced. NULL only for NULL. */
 json_t *arm_evaluate(const struct arm_scope *s, json_t *value);
@@ -51,6 +55,9 @@ json_t *arm_count(const struct arm_scope *s, json_t *copy);
 json_t *arm_copies(const struct arm_scope *s, json_t *copy);
 /* A property or an element; NULL if it is missing. */
 json_t *arm_select(struct arm *a, json_t *value, json_t *key);
+
+/* functions_lambda.c: call NAMESPACE.MEMBER of the template. NULL: it has none of that name. */
+json_t *arm_call_own(const struct arm_call *c, const char *name);
 
 /* functions_scope.c */
 const char *arm_id(const struct arm_scope *s, const char *type, const char *name);

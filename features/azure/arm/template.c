@@ -25,14 +25,20 @@ static void put_text(struct arm *a, json_t *object, const char *key, const char 
 	arm_put(object, key, arm_string(a, text, strlen(text)));
 }
 
-static void skip(struct arm *a, const char *type, const char *what, const json_t *value)
+static const char *explain(struct arm *a, const char *what, const char *type, const char *name, const json_t *value)
 {
-	const char *why = arm_why(value) ? arm_why(value) : "it is invalid";
+	return arm_format(a, "the %s of %.60s%s%.60s: %s", what, basename(type), name[0] ? " " : "", name,
+			  arm_why(value) ? arm_why(value) : "it is empty or invalid");
+}
 
-	if (!type[0] || strcasecmp(type, DEPLOYMENT) == 0 || a->is_needed(type))
-		arm_fail(a, "the %s of %s: %s", what, type[0] ? type : "a resource", why);
-	else
-		arm_note(a, "%s", type);
+static void skip(struct arm *a, const char *type, const char *name, const char *why)
+{
+	json_t *entry = arm_keep(a, json_object());
+
+	put_text(a, entry, "type", type);
+	put_text(a, entry, "name", name);
+	put_text(a, entry, "why", why);
+	(void)json_array_append(a->skipped, entry);
 }
 
 /* Further definitions of a resource are listed in `others` of the first. */
@@ -68,17 +74,17 @@ static void enter_inline(const struct arm_scope *target, json_t *parent, const c
 {
 	struct arm *a = target->a;
 	json_t *items = arm_at(arm_at(parent, "properties"), key), *item;
-	const char *type = below(a, parent, "type", key);
+	const char *type = below(a, parent, "type", key), *owner = arm_text(arm_at(parent, "name"));
 
 	if (!a->is_needed(type))
 		return;
 	if (items && !json_is_array(items))
-		skip(a, type, "list", items);
+		skip(a, type, owner, explain(a, "list", type, owner, items));
 	for (size_t i = 0; (item = json_array_get(items, i)); i++) {
 		json_t *name = arm_at(item, "name"), *child;
 
 		if (!arm_text(name)[0] || strchr(arm_text(name), '/')) {
-			skip(a, type, "name", name);
+			skip(a, type, owner, explain(a, "name", type, "", name));
 			continue;
 		}
 		child = arm_keep(a, json_copy(item));
@@ -110,11 +116,38 @@ static void check_given(const struct arm_scope *s)
 	}
 }
 
+static json_t *read_file(struct arm *a, const char *path, struct err *e)
+{
+	struct buf text = {0};
+	json_t *template = a->read(a->directory, path, &text, e) < 0 ? NULL : arm_parse(a, text.data, text.len);
+
+	buf_free(&text);
+	return template;
+}
+
+/* A repository's templates link each other by URL. The longest end of its path that is another file stands for it. */
+static json_t *read_copy(struct arm_scope *inner)
+{
+	const char *wanted = inner->uri;
+	struct arm *a = inner->a;
+
+	for (const char *path = inner->uri;
+	     (path = strchr(path, '/')) && arm_spend(a, PATH_BYTES_MAX + strlen(path));) {
+		json_t *template = read_file(a, ++path, &(struct err){0});
+
+		if (template && !json_equal(template, inner->template)) {
+			arm_note(a, "%.150s; the local file %.100s is used instead", inner->uri, path);
+			return template;
+		}
+		wanted = strchr(path, '/') ? path : wanted;
+	}
+	return arm_unknown(a, "it is not a local file: save it as %.100s in the template's directory", wanted);
+}
+
 static json_t *read_link(struct arm_scope *inner, json_t *link)
 {
 	json_t *relative = arm_at(link, "relativePath"), *uri = relative ? relative : arm_at(link, "uri"), *template;
 	struct arm *a = inner->a;
-	struct buf text = {0};
 	struct err e = {0};
 	const char *path;
 
@@ -122,16 +155,13 @@ static json_t *read_link(struct arm_scope *inner, json_t *link)
 		return uri;
 	path = relative ? arm_uri(a, inner->uri, arm_text(uri)) : arm_text(uri);
 	inner->uri = arm_format(a, "%.*s", (int)strcspn(path, "?"), path);
-	if (!a->read || strncmp(inner->uri, ARM_LOCAL_URI, strlen(ARM_LOCAL_URI)) != 0 || strstr(inner->uri, "/../"))
+	if (!a->read || !strchr(inner->uri, '/') || strstr(inner->uri, "/../"))
 		return arm_unknown(
-			a, "it is not a local file: save %.80s beside the template, and link it with relativePath",
-			basename(inner->uri));
-	if (a->read(a->directory, inner->uri + strlen(ARM_LOCAL_URI), &text, &e) < 0)
-		template = arm_unknown(a, "%s", e.text);
-	else
-		template = arm_parse(a, text.data, text.len);
-	buf_free(&text);
-	return template;
+			a, "it is not a local file: save it beside the template, and link it with relativePath");
+	if (strncmp(inner->uri, ARM_LOCAL_URI, strlen(ARM_LOCAL_URI)) != 0)
+		return read_copy(inner);
+	template = read_file(a, inner->uri + strlen(ARM_LOCAL_URI), &e);
+	return template ? template : arm_unknown(a, "%s", e.text);
 }
 
 static json_t *evaluate_outputs(const struct arm_scope *s, json_t *declared)
@@ -164,7 +194,7 @@ static json_t *deploy_nested(const struct arm_scope *outer, struct arm_scope inn
 	inner.known = arm_keep(a, json_object());
 	inner.loop = NULL;
 	if (!json_is_object(inner.template) || arm_why(inner.template)) {
-		skip(a, DEPLOYMENT, "template", inner.template);
+		arm_fail(a, "%s", explain(a, "template", DEPLOYMENT, inner.deployment, inner.template));
 		return result;
 	}
 	expand_list(s, arm_at(inner.template, "resources"), (struct place){.target = &inner});
@@ -174,14 +204,22 @@ static json_t *deploy_nested(const struct arm_scope *outer, struct arm_scope inn
 
 /* ---- resources ---- */
 
-static void retarget(const struct arm_scope *s, json_t *source, const char *key, const char **text)
+/* Returns the doubt, or NULL. */
+static const char *retarget(const struct arm_scope *s, json_t *source, const char *type, const char *name,
+			    struct arm_scope *target)
 {
-	json_t *value = arm_evaluate(s, arm_at(source, key));
+	static const char *const keys[] = {"subscriptionId", "resourceGroup"};
+	const char **texts[] = {&target->subscription, &target->group};
 
-	if (arm_why(value))
-		skip(s->a, arm_text(arm_at(source, "type")), key, value);
-	else if (arm_text(value)[0])
-		*text = arm_text(value);
+	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+		json_t *value = arm_evaluate(s, arm_at(source, keys[i]));
+
+		if (arm_why(value))
+			return explain(s->a, keys[i], type, name, value);
+		if (arm_text(value)[0])
+			*texts[i] = arm_text(value);
+	}
+	return target->doubt;
 }
 
 static void create(const struct arm_scope *s, json_t *source, json_t *resource, struct arm_scope target)
@@ -190,8 +228,14 @@ static void create(const struct arm_scope *s, json_t *source, json_t *resource, 
 
 	target.deployment = arm_text(arm_at(resource, "name"));
 	if (arm_is(arm_at(resource, "type"), DEPLOYMENT)) {
-		arm_put(resource, "properties", deploy_nested(s, target, arm_at(source, "properties")));
+		json_t *result = deploy_nested(s, target, arm_at(source, "properties"));
+
+		arm_put(resource, "properties", target.doubt ? arm_unknown(s->a, "%s", target.doubt) : result);
 		arm_put(s->a->names, arm_lower(s->a, arm_text(arm_at(resource, "id"))), resource);
+		return;
+	}
+	if (target.doubt) {
+		skip(s->a, arm_text(arm_at(resource, "type")), target.deployment, target.doubt);
 		return;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
@@ -211,7 +255,17 @@ static bool is_relative(const struct place *place, const char *type)
 	return place->parent && !strchr(type, '.');
 }
 
-/* A condition does not apply to the children. */
+static void add_alias(const struct arm_scope *s, const char *name, json_t *resource)
+{
+	json_t *other = json_object_get(s->a->names, arm_alias(s, name));
+
+	if (arm_why(other) || (json_equal(arm_at(other, "type"), arm_at(resource, "type")) &&
+			       !json_equal(arm_at(other, "id"), arm_at(resource, "id"))))
+		resource = arm_unknown(s->a, "several resources are named %.60s: refer to one with resourceId()", name);
+	arm_put(s->a->names, arm_alias(s, name), resource);
+}
+
+/* A condition does not apply to the children. The content of a module does not depend on its name being known. */
 static void expand_one(const struct arm_scope *s, json_t *source, const char *type, struct place place)
 {
 	json_t *name = arm_evaluate(s, arm_at(source, "name")), *resource = arm_keep(s->a, json_object());
@@ -224,19 +278,20 @@ static void expand_one(const struct arm_scope *s, json_t *source, const char *ty
 		type = below(s->a, place.parent, "type", type);
 		full_name = below(s->a, place.parent, "name", full_name);
 	}
-	if (condition && !arm_boolean(condition, &is_wanted))
-		skip(s->a, type, "condition", condition);
-	is_wanted &= !json_is_true(arm_at(source, "existing"));
-	if (is_wanted) {
-		retarget(s, source, "subscriptionId", &target.subscription);
-		retarget(s, source, "resourceGroup", &target.group);
+	target.doubt = retarget(s, source, type, full_name, &target);
+	if (condition && !arm_boolean(condition, &is_wanted)) {
+		target.doubt = explain(s->a, "condition", type, full_name, condition);
+		is_wanted = true;
 	}
+	if (!full_name[0] && strcasecmp(type, DEPLOYMENT) == 0)
+		full_name = arm_format(s->a, "module-%zu", json_object_size(s->a->names));
+	else if (!target.doubt && (!arm_text(name)[0] || full_name[0] == '/'))
+		target.doubt = explain(s->a, "name", type, "", name);
 	identify(&target, resource, type, full_name);
-	if (is_wanted && (!arm_text(name)[0] || full_name[0] == '/')) {
-		skip(s->a, type, "name", name);
-	} else if (is_wanted) {
+	target.path = arm_alias(&target, place.symbol ? place.symbol : arm_text(arm_at(resource, "id")));
+	if (is_wanted && !json_is_true(arm_at(source, "existing"))) {
 		create(s, source, resource, target);
-		arm_put(s->a->names, arm_alias(s, place.symbol ? place.symbol : full_name), resource);
+		add_alias(s, place.symbol ? place.symbol : full_name, resource);
 	}
 	expand_list(s, arm_at(source, "resources"), (struct place){place.target, .parent = resource});
 }
@@ -247,15 +302,19 @@ static void expand(const struct arm_scope *s, json_t *source, struct place place
 	json_t *count = copy ? arm_count(s, copy) : NULL;
 	struct arm_loop loop = {s->loop, arm_text(arm_evaluate(s, arm_at(copy, "name"))), .is_default = true};
 	const char *symbol = place.symbol;
-	struct arm_scope inner = *s;
+	struct arm_scope inner = *s, target = *place.target;
 
 	inner.loop = &loop;
-	if (!arm_text(type)[0])
-		skip(s->a, "", "type", type);
-	else if (arm_why(count))
-		skip(s->a, is_relative(&place, arm_text(type)) ? "" : arm_text(type), "number", count);
-	else if (!copy)
+	if (!arm_text(type)[0]) {
+		arm_fail(s->a, "%s", explain(s->a, "type", "a resource", "", type));
+	} else if (arm_why(count)) {
+		loop.index = -1;
+		target.doubt = explain(s->a, "number", arm_text(type), loop.name, count);
+		expand_one(&inner, source, arm_text(type), (struct place){&target, place.parent, symbol});
+		return;
+	} else if (!copy) {
 		expand_one(s, source, arm_text(type), place);
+	}
 	for (; loop.index < json_integer_value(count) && arm_spend(s->a, ARM_VALUE_BYTES * json_object_size(source));
 	     loop.index++) {
 		place.symbol = symbol ? arm_format(s->a, "%s[%lld]", symbol, loop.index) : NULL;
@@ -286,14 +345,19 @@ void arm_deploy(struct arm *a, json_t *template, json_t *parameters)
 			      .subscription = "local",
 			      .group = "kedge",
 			      .deployment = "azuredeploy",
+			      .path = "",
 			      .uri = ARM_LOCAL_URI "azuredeploy.json"};
 
+	a->guids = arm_keep(a, json_array());
+	a->now = clock_wall();
 	for (int pass = 0; pass < PASSES_MAX && arm_spend(a, 0); pass++) {
 		a->error = (struct err){0};
 		a->earlier = a->names;
 		a->names = arm_keep(a, json_object());
 		a->resources = arm_keep(a, json_object());
 		a->notes = arm_keep(a, json_object());
+		a->skipped = arm_keep(a, json_array());
+		a->n_guids = 0;
 		s.known = arm_keep(a, json_object());
 		check_given(&s);
 		expand_list(&s, arm_at(template, "resources"), (struct place){.target = &s});

@@ -23,10 +23,28 @@ static int read_linked(const char *directory, const char *name, struct buf *ret,
 	return file_read(path, ARM_FILE_BYTES_MAX, ret, e);
 }
 
+static int check_format(const char *path, struct err *e)
+{
+	static const char *const steps[][2] = {
+		{".bicep", "compile it with `az bicep build --file FILE`, and import the JSON file"},
+		{".bicepparam",
+		 "compile it with `az bicep build-params --file FILE`, and pass the JSON file to --parameters"},
+		{".zip", "unpack it, and import its .ovf or .vmx file; for an export from the Azure portal, run `kedge "
+			 "import template.json --parameters parameters.json`"}};
+	const char *extension = strrchr(path, '.');
+
+	for (size_t i = 0; extension && i < ARRAY_LEN(steps); i++)
+		if (strcasecmp(extension, steps[i][0]) == 0)
+			return err_set(e, -EINVAL, "%s: %s", path, steps[i][1]);
+	return 0;
+}
+
 static json_t *read_json(struct arm *a, const char *path, struct err *e)
 {
 	struct buf text = {0};
-	json_t *value = file_read(path, ARM_FILE_BYTES_MAX, &text, e) < 0 ? NULL : arm_parse(a, text.data, text.len);
+	json_t *value = check_format(path, e) < 0 || file_read(path, ARM_FILE_BYTES_MAX, &text, e) < 0
+				? NULL
+				: arm_parse(a, text.data, text.len);
 
 	buf_free(&text);
 	if (!value || (json_is_object(value) && !arm_why(value)))

@@ -54,6 +54,17 @@ def group(name, rules):
                     securityRules=[{"name": f"r{i}", "properties": rule} for i, rule in enumerate(rules)])
 
 
+def module(name, template, **more):
+    return {**resource("Microsoft.Resources/deployments", name, template=template,
+                       expressionEvaluationOptions={"scope": "inner"}), **more}
+
+
+def exported_nic(name, address):
+    card = {**nic("one"), "type": NETWORK + "networkInterfaces", "name": name}
+    card["properties"]["ipConfigurations"][0]["properties"]["privateIPAddress"] = address
+    return card
+
+
 def guarded(name):
     return {"networkSecurityGroup": ref("networkSecurityGroups", name)}
 
@@ -134,7 +145,7 @@ class Templates(unittest.TestCase):
             "disks": [{"name": "root", "size": "1GiB", "image": "debian-12"}, {"name": "lun0", "size": "1GiB"},
                       {"name": "lun1", "size": "1GiB"}],
             "login": {"user": "otto", "ssh-keys": [KEY]}, "cloud-init": {"user-data": "db-2.vm.user-data"},
-            "placement": {"anti-affinity": {"group": "db", "mode": "soft"}},
+            "placement": {"anti-affinity": {"group": "db", "mode": "soft"}}, "firmware": "uefi",
             "networks": [{"network": "shop", "address": "10.40.1.5"}]})
         self.assertEqual(found["web"]["template"]["firewall"], [
             {"from": "0.0.0.0/0", "ports": [80]}, {"from": "10.40.0.0/16"},
@@ -188,6 +199,13 @@ class Templates(unittest.TestCase):
             "createArray(indexOf('abAB', 'B'), lastIndexOf('abAB', 'b'), indexOf('a', 'x'))": [1, 3, -1],
             "createArray(contains('a', 'A'), endsWith('ab', 'B'), startsWith('a', 'ab'))": [False, True, False],
             "coalesce(tryGet(resourceGroup(), 'x'), last('ab'))": "b", "length(uniqueString('a'))": 13,
+            "map(filter(range(1, 3), lambda('n', less(1, lambdaVariables('n')))), lambda('n', 'i', "
+            "flatten(map(array(0), lambda('m', createArray(lambdaVariables('n'), lambdaVariables('i')))))))":
+                [[2, 0], [3, 1]],
+            "toObject(items(createObject('a', 'b')), lambda('x', lambdaVariables('x').value)).b.key": "a",
+            "objectKeys(createObject('B', 1, 'a', 2))": ["a", "B"], "equals(newGuid(), newGuid())": False,
+            "cidrHost(cidrSubnet('10.1.0.0/20', 24, 3), 0)": "10.1.3.1", "parseCidr('10.1.0.0/20').cidr": 20,
+            "length(concat(guid('a'), utcNow(), utcNow('yy-MM')))": 57,
             "base64ToString(base64(join(createArray('a', int('2')), '-')))": "a-2", "not(bool(empty(null())))": False}
         self.convert([vm(f"v{i}", osProfile={"customData": f"[base64(string(createArray({case})))]"})
                       for i, case in enumerate(cases)], "--to", ".")
@@ -217,9 +235,66 @@ class Templates(unittest.TestCase):
             deployment("c", "unused", template=inner), vm("Outer_"),
             vm("[last(reference('b').outputs.all.value)]")]}, n="outer")
         self.assertEqual(list(found), ["inner-next", "inner", "outer", "outer-2", "copy2"])
-        for link in {"uri": "https://example.org/inner.json"}, {"relativePath": f"../{self.dir.name}/inner.json"}:
+        found, left_out = self.convert([deployment("a", "x", templateLink={"uri": "https://a.example/inner.json?sas"})])
+        self.assertIn("inner.json; the local file inner.json is used", left_out)
+        for link in {"uri": "https://example.org/t.json"}, {"relativePath": f"../{self.dir.name}/inner.json"}:
             self.refuses([vm(), deployment("a", "x", templateLink=link)], "not a local file")
         self.refuses([deployment("a", "x", templateLink={"relativePath": "t.json"})], "levels")
+
+    def test_exported_addresses_stay(self):
+        found, left_out = self.convert([network(), exported_nic("spare", "10.0.0.5"), vm("new", nic("one")), *(
+            vm(name, exported_nic(name, f"10.0.0.{host}")) for name, host in (("a", 4), ("twin", 4), ("high", 250)))])
+        self.assertEqual(found.pop("net")["subnet"], "10.0.0.0/23")
+        self.assertEqual([d["networks"][0]["address"] for d in found.values()], [f"10.0.0.{i}" for i in (6, 4, 7, 250)])
+        self.assertIn("twin: privateIPAddress 10.0.0.4", left_out)
+        machines = [vm("a"), vm("b")]
+        for machine in machines:
+            machine["properties"]["networkProfile"] = {"networkInterfaces": [ref("networkInterfaces", "n")]}
+        self.refuses([network(), exported_nic("n", ""), *machines], "its own NIC")
+
+    def test_modules_of_one_name_keep_their_outputs(self):
+        inner = {"functions": [{"namespace": "my", "members": {"id": {
+                     "parameters": [{"name": "x"}], "output": {"value": "[parameters('x')]"}}}}],
+                 "resources": {"m": module("m", {"outputs": {"o": {"value": "[resourceGroup().name]"}}}),
+                               "vm": vm("[my.id(reference('m').outputs.o.value)]")}}
+        modules = {name: module("same", inner, resourceGroup=name) for name in ("db", "web")}
+        for resources in modules, list(modules.values()):
+            self.assertEqual(list(self.convert({"resources": resources})[0]), ["db", "web"])
+
+    def test_generations_and_wrapped_keys(self):
+        skus = {"12": None, "12-gen2": "uefi", "2022-datacenter-g2": "uefi", "win11-23h2-pro": "uefi"}
+        keys = [{"keyData": KEY[:40] + "\r\n" + KEY[40:] + "\r\n" + KEY}]
+        machines = [vm(sku, osProfile={"adminUsername": "u", "linuxConfiguration": {"ssh": {"publicKeys": keys}}})
+                    for sku in skus]
+        for machine in machines:
+            machine["properties"]["storageProfile"]["imageReference"] = {"offer": "o", "sku": machine["name"]}
+        found, left_out = self.convert([*machines, vm("own"),
+                                        vm("t", securityProfile={"securityType": "TrustedLaunch"})])
+        self.assertEqual({name: d.get("firmware") for name, d in found.items()}, {**skus, "own": None, "t": "uefi"})
+        self.assertIn("own: the generation", left_out)
+        self.assertEqual(found["12"]["login"]["ssh-keys"], [KEY])
+
+    def test_only_what_a_vm_needs_refuses_a_template(self):
+        def parts(own_group, subnet):
+            return [group(own_group, []), resource(NETWORK + "virtualNetworks/subnets", "net/" + subnet),
+                    resource(NETWORK + "networkSecurityGroups/securityRules", own_group + "/deny", **DENY)]
+
+        base, unknown = [network(), group("g", []), vm("a", nic("one", **guarded("g")))], "[listKeys()]"
+        spare = [*parts("other", "two"), resource(NETWORK + "loadBalancers", unknown), resource("A.B/c", unknown)]
+        for doubt in {"condition": unknown}, {"copy": {"count": unknown}}, {"resourceGroup": unknown}:
+            found, _ = self.convert([*base, module(unknown, {"resources": spare}, **doubt)])
+            self.assertEqual(found, self.convert(base)[0])
+            for part in *parts("g", "one"), vm("b"):
+                self.refuses([*base, module("m", {"resources": [part]}, **doubt)], "of deployments")
+                self.refuses([*base, {**part, **doubt}], "listKeys()")
+        self.assertIn("b", self.convert([module(unknown, {"resources": [vm("b")]})])[0])
+        self.convert([*base, group("other", []), group("other", [DENY])])
+
+    def test_other_formats_name_the_next_step(self):
+        self.refuses([vm()], "az bicep build-params", "--parameters", "main.bicepparam")
+        for name, step in ("main.bicep", "az bicep build "), ("Export.ZIP", "template.json"):
+            self.assertIn(step, subprocess.run([harness.BUILD + "/kedge", "import", name, "--parameters", "p.json"],
+                                               capture_output=True, text=True, check=False).stderr)
 
     def test_mistakes_and_limits(self):
         self.refuses(b'{\n/*\n*/ "resources": [}', "line 3")
@@ -227,7 +302,7 @@ class Templates(unittest.TestCase):
         self.refuses(SHOP.read_bytes(), "'Standard_NC6' is not supported", size="Standard_NC6")
         self.refuses(SHOP.read_bytes(), "from 0 to 800", databases=801)
         self.refuses(SHOP.read_bytes(), "must lie in its subnet", databases=12)
-        self.refuses([vm("[parameters('n')]")], "n has no value")
+        self.refuses({"parameters": {"n": {}}, "resources": [vm("[parameters('n')]")]}, "n has no value")
         self.refuses([vm("[concat('a',)]")], "invalid at character")
         self.refuses([vm("[" + "not(" * 10000 + "]")], "levels")
         self.refuses({"variables": {"v": "[variables('v')]"}, "resources": [vm("[variables('v')]")]}, "itself")
@@ -246,7 +321,7 @@ class Templates(unittest.TestCase):
         self.refuses(choice, "allowedValues", p="clsoed")
         self.refuses(choice, "its type", p=True)
         for key in DENY:
-            self.refuses([*machine, group("g", [{**DENY, key: "[newGuid()]"}])], "newGuid() is not supported")
+            self.refuses([*machine, group("g", [{**DENY, key: "[listKeys()]"}])], "listKeys() is not supported")
         self.refuses([*machine, group("g", []), group("G", [DENY])], "defined twice")
         self.refuses([*machine, group("g", []), network(**guarded("g"))], "defined twice")
         for child in (resource(NETWORK + "networkSecurityGroups/securityRules", "G/deny", **DENY),
