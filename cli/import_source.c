@@ -2,6 +2,7 @@
  * Finds and reads the descriptor that kedge import was given. */
 #include "cli/import.h"
 
+#include "base/utf16.h"
 #include "cli/transfer.h"
 
 #include <ctype.h>
@@ -52,6 +53,19 @@ static int read_url(struct import *im, const char *url, struct err *e)
 	return 0;
 }
 
+static void read_line(char *ret, size_t size)
+{
+	struct buf text = {0};
+
+	for (int c; text.len < 2 * size && (c = getchar()) != EOF && c != '\n';)
+		buf_append(&text, &(char){(char)c}, 1);
+	utf16_normalize(&text);
+	buf_append(&text, "", 1);
+	(void)snprintf(ret, size, "%.*s", (int)strcspn((char *)text.data, "\r"), (char *)text.data);
+	explicit_bzero(text.data, text.len);
+	buf_free(&text);
+}
+
 static int read_password(struct import *im, struct err *e)
 {
 	const char *typed;
@@ -61,8 +75,8 @@ static int read_password(struct import *im, struct err *e)
 		(void)fprintf(stderr, "Password of %s on %s", im->user, im->host);
 		typed = getpass(": ");
 		text_fit(im->password, sizeof im->password, typed ? typed : "");
-	} else if (fgets(im->password, sizeof im->password, stdin)) {
-		im->password[strcspn(im->password, "\r\n")] = '\0';
+	} else {
+		read_line(im->password, sizeof im->password);
 	}
 	deadline_restart();
 	if (im->password[0] == '\0')
@@ -87,9 +101,9 @@ static int open_package(struct import *im, const char *source, struct err *e)
 		return package_from_ova(source, transfer_watch, &im->package, e);
 	if (package_has_suffix(source, ".ovf") || package_has_suffix(source, ".vmx"))
 		return package_from_directory(source, transfer_watch, &im->package, e);
-	return err_set(
-		e, PROTO_E_INVALID,
-		"expected an .ova, .ovf or .vmx file; for a single disk, use kedge image add and kedge vm create");
+	return err_set(e, PROTO_E_INVALID,
+		       "expected an .ova, .ovf or .vmx file, or an Azure template's .json; for a single disk, use "
+		       "kedge image add and kedge vm create");
 }
 
 /* A dry run needs no disks, so it leaves the size of a missing one unknown. */
