@@ -37,6 +37,7 @@ struct request {
 	/* private */
 	CURL *curl;
 	struct curl_slist *headers;
+	long *ret_status; /* may be NULL */
 	struct buf failure;
 	size_t uploaded;
 	bool was_challenged; /* by the proxy, since the upload began */
@@ -379,6 +380,8 @@ static int perform(struct request q, struct err *e)
 	configure_transport(&q);
 	configure(&q);
 	rc = explain(&q, curl_easy_perform(q.curl), e);
+	if (q.ret_status)
+		*q.ret_status = status_of(&q);
 	return_handle(q.curl);
 	curl_slist_free_all(q.headers);
 	buf_free(&q.failure);
@@ -410,12 +413,14 @@ static int remove_object(struct target *t, const char *name, struct err *e)
 int target_subresource(struct target *t, const char *name, const char *subresource, const struct buf *body,
 		       struct buf *ret, struct err *e)
 {
+	long status = 0;
 	const struct request q = {.target = t,
 				  .method = body ? "PUT" : "GET",
 				  .name = name,
 				  .query = {{subresource, ""}},
 				  .n_query = 1,
 				  .body = body,
+				  .ret_status = &status,
 				  .response = ret};
 	struct target_retry retry = {0};
 	int rc;
@@ -424,7 +429,7 @@ int target_subresource(struct target *t, const char *name, const char *subresour
 		ret->len = 0;
 		rc = perform(q, e);
 	} while (target_retries(t, &retry, rc));
-	return rc;
+	return rc < 0 && status < 300 ? -EAGAIN : rc; /* a timeout is no refusal */
 }
 
 static struct request page_request(struct target *t, const char *prefix, bool wants_directories, const char *marker)
