@@ -5,6 +5,7 @@
 #include "base/backoff.h"
 #include "store/unreadable.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -173,6 +174,7 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 	if (plan->changes == store_changes(store))
 		return;
 	plan->changes = store_changes(store);
+	plan->has_local_retention = store_level(store) >= FEATURE_LOCAL_RETENTION;
 	if ((plan->n_policies > 0 || store_resource_names(store, BACKUP_POLICY_KIND, "", first, 1) > 0) &&
 	    update_stamp(&plan->policies_stamp, store_policies_stamp(store))) {
 		load_policies(plan, store);
@@ -244,19 +246,17 @@ static uint64_t stricter(uint64_t a, uint64_t b)
 	return a && (a < b || !b) ? a : b;
 }
 
-static struct calendar window_of(const struct backup_policy_spec *policy)
+/* Without its time zone, a window does not apply: a backup at the wrong hour is better than none. */
+static bool has_window(const struct backup_policy_spec *policy, struct calendar *ret)
 {
-	struct calendar window;
-
-	(void)calendar_parse_window(policy->window, &window, NULL);
-	return window;
+	return policy->window[0] && calendar_parse_window(policy->window, ret, NULL) == 0;
 }
 
 static usec_t closed_for(const struct backup_policy_spec *policy)
 {
-	struct calendar window = window_of(policy);
+	struct calendar window;
 
-	return policy->window[0] ? calendar_longest_gap(&window) : 0;
+	return has_window(policy, &window) ? calendar_longest_gap(&window) : 0;
 }
 
 /* The longest time between two runs. */
@@ -305,6 +305,16 @@ static bool add_keep(struct backup_keep *sum, const struct backup_keep *keep)
 	return (keep->last | keep->hourly | keep->daily | keep->weekly | keep->monthly | keep->yearly) != 0;
 }
 
+static void add_zone(struct backup_rules *rules, const struct backup_policy_spec *policy)
+{
+	struct calendar schedule, window;
+
+	rules->lacks_zone |= calendar_parse_schedule(policy->schedule, &schedule, NULL) == -ENOENT;
+	rules->lacks_zone |= calendar_parse_window(policy->window, &window, NULL) == -ENOENT;
+	if (!rules->zone)
+		rules->zone = schedule.zone ? schedule.zone : window.zone;
+}
+
 struct backup_rules backup_plan_rules(const struct backup_plan *plan, const struct backup_duty *duty)
 {
 	struct backup_rules rules = {0};
@@ -316,6 +326,7 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		if (!(duty->policies & 1u << i))
 			continue;
 		keeps_all |= !add_keep(&rules.keep, &policy->keep);
+		add_zone(&rules, policy);
 		rules.bandwidth = stricter(rules.bandwidth, policy->bandwidth);
 		rules.max_age = stricter(rules.max_age, max_age_of(policy) + pause_of(duty));
 		rules.closed_for = larger(rules.closed_for, closed_for(policy));
@@ -329,7 +340,9 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		rules.freeze |= policy->freeze;
 		add_drill(&rules.drill, &policy->drill);
 	}
-	if (keeps_all)
+	if (!plan->has_local_retention)
+		rules.zone = NULL;
+	if (keeps_all || rules.lacks_zone)
 		rules.keep = (struct backup_keep){0};
 	return rules;
 }
@@ -343,9 +356,9 @@ usec_t backup_age(usec_t then, usec_t wall)
 
 static usec_t next_open(const struct backup_policy_spec *policy, usec_t wall)
 {
-	struct calendar window = window_of(policy);
+	struct calendar window;
 
-	return policy->window[0] ? calendar_next_open(&window, wall) : wall;
+	return has_window(policy, &window) ? calendar_next_open(&window, wall) : wall;
 }
 
 static bool applies(const struct backup_plan *plan, const struct backup_duty *duty, size_t policy, usec_t wall)
@@ -362,7 +375,8 @@ static usec_t run_after(const char *schedule, usec_t interval, usec_t last, usec
 		return 0;
 	if (!schedule[0])
 		return last + interval;
-	(void)calendar_parse_schedule(schedule, &calendar, NULL);
+	if (calendar_parse_schedule(schedule, &calendar, NULL) < 0)
+		return last + calendar_longest_gap(&calendar);
 	return calendar_next(&calendar, last);
 }
 
@@ -370,9 +384,9 @@ static usec_t run_after(const char *schedule, usec_t interval, usec_t last, usec
 static usec_t expiry_of(const struct backup_policy_spec *policy, usec_t newest, usec_t wall)
 {
 	usec_t expiry = run_after(policy->schedule, policy->interval, newest, wall), end;
-	struct calendar window = window_of(policy);
+	struct calendar window;
 
-	if (!expiry || policy->schedule[0] || !policy->window[0])
+	if (!expiry || policy->schedule[0] || !has_window(policy, &window))
 		return expiry;
 	end = calendar_previous(&window, newest) + policy->interval - (window.zone ? CLOCK_CHANGE : 0);
 	return stricter(expiry, calendar_next(&window, larger(end - 1, newest)));

@@ -28,6 +28,7 @@ struct backup_plan {
 	uint32_t labels_match; /* a bit for each policy whose match-labels fit a VM with disks, also a standby */
 	usec_t changed;        /* cluster time at which this node last saw the duties change */
 	usec_t configured;     /* and the configuration */
+	bool has_local_retention;
 
 	uint64_t changes; /* private */
 	struct store_stamp policies_stamp, configuration_stamp, rows_stamp;
@@ -36,6 +37,8 @@ struct backup_plan {
 /* The policies of a duty, combined so that each is satisfied. */
 struct backup_rules {
 	struct backup_keep keep;
+	const struct calendar_zone *zone; /* of @keep: that of the first policy with one */
+	bool lacks_zone;                  /* this node lacks one that a policy names */
 	uint64_t bandwidth;
 	bool freeze, hold_unusual;
 	usec_t max_age, prune_interval, verify_interval;

@@ -277,6 +277,18 @@ static int send_image(struct operation *op, const char *digest)
 	return rc;
 }
 
+/* The leader's alert covers only its own time zones. */
+static void add_local_time(struct task *t, struct repository_point *point)
+{
+	int32_t offset = calendar_zone_offset(t->rules.zone, (int64_t)(point->time / USEC_PER_SEC));
+
+	if (offset)
+		(void)snprintf(point->utc_offset, sizeof point->utc_offset, "%d", offset % 86400);
+	if (t->rules.lacks_zone)
+		task_warn(t, "its node lacks the policy's time zone: install tzdata-legacy there, or use the zone's "
+			     "current name");
+}
+
 /* A stopped VM has nothing to freeze, and its mark has no text. */
 static int send_point(struct operation *op, const struct capture *c, const char *name)
 {
@@ -295,6 +307,7 @@ static int send_point(struct operation *op, const struct capture *c, const char 
 		(void)snprintf(t->warning, sizeof t->warning, FREEZE_FAILED ": %s", reason);
 		log_warning("vm %s: %s", c->request.vm, t->warning);
 	}
+	add_local_time(t, &start);
 	text_fit(start.vm, sizeof start.vm, t->spec.source.vm);
 	text_fit(start.name, sizeof start.name, name);
 	text_fit(start.note, sizeof start.note, t->job.id);
@@ -397,7 +410,8 @@ static void note_success(struct task *t)
 	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0;
 
 	if (!t->control.cancel)
-		repository_note(t, BACKUP_SUCCEEDED, is_unlocked || t->rules.freeze ? t->warning : "");
+		repository_note(t, BACKUP_SUCCEEDED,
+				is_unlocked || t->rules.freeze || t->rules.lacks_zone ? t->warning : "");
 }
 
 static int take_as_owner(struct task *t, const char *name, const struct store_repository *row)

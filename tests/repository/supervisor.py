@@ -26,12 +26,12 @@ DEADLINE_S = 300
 PASSWORD = "0123456789abcdef-not-random-0123456789abcdef"
 EPOCH = 1767571200  # Monday, 2026-01-05, 00:00 UTC
 
-OPERATIONS = "- backup collect repair destroy list show restore verify export probe browse".split()
+OPERATIONS = "- backup collect repair destroy list show restore verify export probe browse mirror serve protect".split()
 OUTCOMES = "ok retry invalid denied full locked deposed wrong-key not-found damaged needs-full".split()
 DIRECTORY, S3, AZURE = 1, 2, 3
 ZEROES, ANYTHING, PREVIOUS = 0, 1, 2
 POINT = dict(id="", number=0, time=0, vm="", name="", note="", frozen=False, bytes=0, added_bytes=0, damaged=False,
-             freeze_failed=False, has_shadows=False, lost_bytes=0)
+             freeze_failed=False, has_shadows=False, lost_bytes=0, utc_offset="")
 MESSAGES = {
     "request": dict(operation=0, cache="", generation=0, revision=0, state=b"", point="", previous="", spare="", last=0,
                     hourly=0, daily=0, weekly=0, monthly=0, yearly=0, within_sec=0, accept_loss=False, read_percent=0,

@@ -337,6 +337,8 @@ int point_print(const struct point *p, struct buf *ret)
 		rc |= json_array_append_new(tags, json_sprintf("name=%s", info->name));
 	if (info->note[0])
 		rc |= json_array_append_new(tags, json_sprintf("note=%s", info->note));
+	if (info->utc_offset[0])
+		rc |= json_array_append_new(tags, json_sprintf("utc-offset=%s", info->utc_offset));
 	if (info->frozen)
 		rc |= json_array_append_new(tags, json_string("frozen"));
 	if (info->freeze_failed)
@@ -402,6 +404,7 @@ int point_parse(json_t *json, struct point *ret)
 	(void)snprintf(info->vm, sizeof info->vm, "%s", vm ? vm : "");
 	(void)snprintf(info->name, sizeof info->name, "%s", tag_value(tags, "name="));
 	(void)snprintf(info->note, sizeof info->note, "%s", tag_value(tags, "note="));
+	(void)snprintf(info->utc_offset, sizeof info->utc_offset, "%s", tag_value(tags, "utc-offset="));
 	return info->number < UINT32_MAX ? 0 : -EBADMSG;
 }
 

@@ -42,7 +42,7 @@ TYPE(repository_file, REPOSITORY_FILE, F(STR, name), F(U64, bytes));
 #define POINT_FIELDS                                                                                                \
 	F(STR, id), F(U64, number), F(U64, time), F(STR, vm), F(STR, name), F(STR, note), F(BOOL, frozen),          \
 		F(U64, bytes), F(U64, added_bytes), F(BOOL, damaged), F(BOOL, freeze_failed), F(BOOL, has_shadows), \
-		F(U64, lost_bytes)
+		F(U64, lost_bytes), F(STR, utc_offset)
 TYPE(repository_start, REPOSITORY_START, POINT_FIELDS);
 TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #undef T

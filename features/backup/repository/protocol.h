@@ -64,8 +64,8 @@ enum repository_operation {
 	REPOSITORY_SCRUB, /* reads every file in every copy (B22) */
 };
 
-/* The newest point of each of so many hours, days and so on, in UTC. All zero: keep everything. Named points and the
- * newest point are always kept. */
+/* The newest point of each of so many hours, days and so on, in local time. All zero: keep everything. Named points and
+ * the newest point are always kept. */
 struct repository_keep {
 	uint32_t last, hourly, daily, weekly, monthly, yearly;
 	uint64_t within_sec; /* before the third newest point */
@@ -177,6 +177,7 @@ struct repository_point {
 	bool freeze_failed;          /* the VM was running, and a freeze was requested */
 	bool has_shadows;
 	uint64_t lost_bytes; /* were unreadable, and are stored as zeroes (B20) */
+	char utc_offset[8];  /* of the policy's time zone at `time`, in seconds, such as "-28800"; "": UTC */
 };
 
 /* Whether its chunks are exactly what the disks held. */

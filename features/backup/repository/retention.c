@@ -7,9 +7,11 @@
 
 enum period { EACH, HOUR, DAY, WEEK, MONTH, YEAR, PERIODS };
 
-static uint64_t period_of(const struct point *p, enum period period)
+static uint64_t period_of(const struct point *p, enum period period, bool is_local)
 {
-	time_t seconds = (time_t)(p->info.time / USEC_PER_SEC);
+	long offset = is_local ? strtol(p->info.utc_offset, NULL, 10) : 0;
+	/* An hour that the clocks repeat counts twice. */
+	time_t seconds = (time_t)(p->info.time / USEC_PER_SEC) + (period == HOUR ? offset % 3600 : offset);
 	struct tm tm = {0};
 
 	(void)gmtime_r(&seconds, &tm);
@@ -47,23 +49,24 @@ static int by_period(const void *a, const void *b)
 
 /* The latest periods of the calendar stay, and so do those that were written last. They differ only if a clock was
  * wrong, and nothing shows which one was. */
-static void keep_periods(const struct point *points, size_t n, enum period period, uint32_t count, bool *ret)
+static void keep_periods(const struct point *points, size_t n, enum period period, uint32_t count, bool is_local,
+			 bool *ret)
 {
 	struct dated *v = xcalloc(n + 1, sizeof *v);
 	size_t all = 0, distinct = 0;
 
 	for (size_t i = 0; i < n; i++)
 		if (is_scheduled(&points[i]))
-			v[all++] = (struct dated){period_of(&points[i], period), i};
+			v[all++] = (struct dated){period_of(&points[i], period, is_local), i};
 	qsort(v, all, sizeof *v, by_period);
 	for (size_t i = 0; i < all; i++)
 		if (distinct == 0 || v[i].period != v[distinct - 1].period)
 			v[distinct++] = v[i];
 	for (size_t i = 0; i < distinct && i < count; i++)
-		ret[v[i].index] = true;
+		ret[v[i].index] |= is_local || !points[v[i].index].info.utc_offset[0];
 	qsort(v, distinct, sizeof *v, by_commit);
 	for (size_t i = 0; i < distinct && i < count; i++)
-		ret[v[i].index] = true;
+		ret[v[i].index] |= is_local || !points[v[i].index].info.utc_offset[0];
 	free(v);
 }
 
@@ -86,6 +89,9 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 
 		ret[i] = !has_rule || i == n - 1 || !is_scheduled(&points[i]) || age_sec < keep->within_sec;
 	}
-	for (int period = 0; period < PERIODS; period++)
-		keep_periods(points, n, (enum period)period, counts[period], ret);
+	/* Points from before the policy had a time zone also stay for as long as they would have in UTC. */
+	for (int period = 0; period < PERIODS; period++) {
+		keep_periods(points, n, (enum period)period, counts[period], true, ret);
+		keep_periods(points, n, (enum period)period, counts[period], false, ret);
+	}
 }
