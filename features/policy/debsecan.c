@@ -4,10 +4,12 @@
 
 #include "base/codec.h"
 #include "features/policy/policy.h"
+#include "features/policy/versions.h"
 
 #include <errno.h>
 #include <ftw.h>
 #include <glob.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,6 +26,7 @@
 struct debsecan_feed {
 	char suite[NAME_BYTES_MAX];
 	struct debsecan_version version;
+	json_t *listed;
 	struct err problem;
 };
 
@@ -87,6 +90,10 @@ int debsecan_open(struct debsecan *d, struct err *e)
 
 void debsecan_close(struct debsecan *d)
 {
+	const struct debsecan_feed *feeds = (const void *)d->feeds.data;
+
+	for (size_t i = 0; i < d->feeds.len / sizeof *feeds; i++)
+		json_decref(feeds[i].listed);
 	remove_dir(d->dir);
 	buf_free(&d->feeds);
 }
@@ -105,11 +112,11 @@ static time_t latest_time(const char *names, const char *end)
 }
 
 /* An empty line ends each section. The second lists the affected packages: without any, every system would pass. */
-static int check_feed(const char *path, time_t modified, struct debsecan_version *ret, struct err *e)
+static int check_feed(const char *path, time_t modified, struct debsecan_feed *ret, struct err *e)
 {
 	char *text = xcalloc(1, DEBSECAN_FEED_BYTES_MAX + 1);
 	uLongf n = DEBSECAN_FEED_BYTES_MAX;
-	const char *gap = NULL;
+	char *gap = NULL;
 	struct buf packed = {0};
 	int rc = file_read(path, DEBSECAN_FEED_BYTES_MAX, &packed, e);
 
@@ -120,8 +127,9 @@ static int check_feed(const char *path, time_t modified, struct debsecan_version
 	if (rc == 0 && gap) {
 		time_t latest = latest_time(text, gap), made_by = modified < latest ? modified : latest;
 
-		ret->digest = fnv64(FNV64_START, text, n);
-		ret->made_by = made_by > 0 ? (usec_t)made_by * USEC_PER_SEC : 0;
+		ret->version.digest = fnv64(FNV64_START, text, n);
+		ret->version.made_by = made_by > 0 ? (usec_t)made_by * USEC_PER_SEC : 0;
+		ret->listed = versions_index(gap + 2);
 	}
 	buf_free(&packed);
 	free(text);
@@ -154,16 +162,39 @@ static struct debsecan_feed feed_of(struct debsecan *d, const char *suite)
 	(void)snprintf(path, sizeof path, "%s/%s", d->dir, suite);
 	(void)snprintf(url, sizeof url, "%s%s/%s", d->source[0] == '/' ? DEBSECAN_FILE_SCHEME : "", d->source, suite);
 	if (d->download(d->ctx, url, path, &feed.problem) == 0)
-		(void)check_feed(path, time_of(url, path), &feed.version, &feed.problem);
+		(void)check_feed(path, time_of(url, path), &feed, &feed.problem);
 	buf_append(&d->feeds, &feed, sizeof feed);
 	return feed;
 }
 
-static int fetch_feed(struct debsecan *d, const char *suite, struct err *e)
+/* The end of long-term support, as in Debian's distro-info-data. */
+static int check_support(const char *suite, struct err *e)
+{
+	static const char *const ends[][2] = {{"stretch", "2022-06-30"},
+					      {"buster", "2024-06-30"},
+					      {"bullseye", "2026-08-31"},
+					      {"bookworm", "2028-06-30"},
+					      {"trixie", "2030-06-30"}};
+	char today[32];
+
+	clock_format(clock_wall(), today, sizeof today);
+	for (size_t i = 0; i < ARRAY_LEN(ends); i++)
+		if (strcmp(suite, ends[i][0]) == 0 && strncmp(today, ends[i][1], strlen(ends[i][1])) > 0)
+			return err_set(e, PROTO_E_INVALID,
+				       "security support for Debian %s ended on %s: upgrade to a newer release", suite,
+				       ends[i][1]);
+	return 0;
+}
+
+static int fetch_feed(struct debsecan *d, const char *suite, const json_t **ret_listed, struct err *e)
 {
 	const struct debsecan_feed feed = feed_of(d, suite);
 
 	d->feed = feed.version;
+	text_fit(d->suite, sizeof d->suite, suite);
+	*ret_listed = feed.listed;
+	if (feed.problem.code && check_support(suite, e) < 0)
+		return e->code;
 	return feed.problem.code ? err_set(e, feed.problem.code, "no feed for %s: %s", suite, feed.problem.text) : 0;
 }
 
@@ -171,14 +202,15 @@ int debsecan_run(struct debsecan *d, const char *release, const char *status, st
 {
 	char suite[NAME_BYTES_MAX], path[PATH_BYTES_MAX], source[PATH_BYTES_MAX];
 	struct buf packages = {0};
+	const json_t *listed;
 	int rc;
 
 	if (!packages_suite(release, suite) || !strstr(status, "Package: "))
 		return err_set(e, PROTO_E_INVALID, "it is not a Debian system");
 	(void)snprintf(path, sizeof path, "%s/dpkg-status", d->dir);
 	(void)snprintf(source, sizeof source, "file://%s/", d->dir);
-	packages_normalize(status, &packages);
-	rc = fetch_feed(d, suite, e);
+	rc = fetch_feed(d, suite, &listed, e);
+	packages_normalize(release, status, listed, &packages);
 	if (rc == 0)
 		rc = file_replace(path, packages.data, packages.len - 1, 0600, e);
 	if (rc == 0)
@@ -189,14 +221,14 @@ int debsecan_run(struct debsecan *d, const char *release, const char *status, st
 	return rc;
 }
 
-int debsecan_check_age(const struct debsecan_version *feed, struct err *e)
+int debsecan_check_age(const struct debsecan *d, const struct debsecan_version *feed, struct err *e)
 {
 	usec_t now = clock_wall();
 	unsigned days = now > feed->made_by ? (unsigned)((now - feed->made_by) / USEC_PER_SEC / 86400) : 0;
 
 	return days > FEED_DAYS_MAX
 		       ? err_set(e, PROTO_E_INVALID, "the feed is at least %u days old: download a current one", days)
-		       : 0;
+		       : check_support(d->suite, e);
 }
 
 char *debsecan_next(char **output)

@@ -21,21 +21,24 @@ struct debsecan {
 	struct debsecan_version feed; /* of the last run; @download may give its file the server's time */
 	/* private */
 	char dir[64];
-	struct buf feeds; /* the outcome for each release that was tried */
+	char suite[NAME_BYTES_MAX]; /* of the last run */
+	struct buf feeds;           /* the outcome for each release that was tried */
 };
 
 int debsecan_open(struct debsecan *d, struct err *e) KEDGE_MUST_CHECK;
 void debsecan_close(struct debsecan *d);
 
-/* Append its output for the contents of os-release and of dpkg's status file, as a string. */
+/* Append its output for the contents of os-release with /proc/version, and of dpkg's status file, as a string. */
 int debsecan_run(struct debsecan *d, const char *release, const char *status, struct buf *ret,
 		 struct err *e) KEDGE_MUST_CHECK;
 
-/* An old feed proves a finding, but not that there is none. Fails if @feed is too old for that. */
-int debsecan_check_age(const struct debsecan_version *feed, struct err *e) KEDGE_MUST_CHECK;
+/* Fails if the last run does not prove that there are no further findings: @feed is too old, or the release is out of
+ * support. */
+int debsecan_check_age(const struct debsecan *d, const struct debsecan_version *feed, struct err *e) KEDGE_MUST_CHECK;
 
 /* The next finding in that output, or NULL. It reads "CVE-2030-1234 PACKAGE (fixed, high urgency)". */
 char *debsecan_next(char **output);
 #define DEBSECAN_FIXABLE " (fixed"
+#define DEBSECAN_URGENT  "high urgency"
 
 #endif

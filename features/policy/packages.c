@@ -2,14 +2,17 @@
  * Reads the files that say what a Debian system has installed. A guest's are untrusted. */
 #include "features/policy/policy.h"
 
+#include "features/policy/versions.h"
+
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 
-#define INSTALLED "Status: install ok installed\n"
+#define WORD "%127[-A-Za-z0-9.+~:]"
 
 struct package {
-	char name[2 * NAME_BYTES_MAX], version[NAME_BYTES_MAX];
-	bool is_present, is_signed_kernel;
+	char name[128], version[128], source[128], source_version[128];
+	bool is_present;
 };
 
 static const char *next_line(const char *line)
@@ -60,21 +63,51 @@ static bool is_present(const char *status)
 
 static void read_field(const char *line, struct package *p)
 {
-	if (strncmp(line, "Package: ", 9) == 0)
-		text_fit(p->name, sizeof p->name, line + 9);
-	else if (strncmp(line, "Version: ", 9) == 0)
-		text_fit(p->version, sizeof p->version, line + 9);
-	else if (strncmp(line, "Status: ", 8) == 0)
+	(void)sscanf(line, "Package: " WORD, p->name);
+	(void)sscanf(line, "Version: " WORD, p->version);
+	(void)sscanf(line, "Source: " WORD " (" WORD, p->source, p->source_version);
+	if (strncmp(line, "Status: ", 8) == 0)
 		p->is_present = is_present(line);
-	else
-		p->is_signed_kernel |= strncmp(line, "Source: linux-signed-", 21) == 0;
 }
 
-/* The tracker lists the kernel under its source linux, but signed kernels are built from another one. Only the newest
- * counts, because an update leaves its predecessor installed. */
-void packages_normalize(const char *status, struct buf *ret)
+/* "Linux version 6.1.0-40-amd64 (BUILDER) (COMPILER) #1 SMP Debian 6.1.153-1 (DATE)". False: it is not Debian's. */
+static bool read_running_kernel(const char *system, struct package *ret)
 {
-	struct package p = {0}, kernel = {0};
+	const char *line = strstr(system, "Linux version "), *build = line ? strstr(line, " #") : NULL;
+	const char *vendor = build ? strstr(build, " Debian ") : NULL;
+	char release[sizeof ret->name];
+
+	if (!vendor || vendor >= next_line(line) || sscanf(line, "Linux version " WORD, release) != 1 ||
+	    sscanf(vendor, " Debian " WORD, ret->version) != 1)
+		return false;
+	(void)snprintf(ret->name, sizeof ret->name, "linux-image-%.100s", release);
+	return true;
+}
+
+/* An update leaves its predecessor installed. */
+static bool is_of_one_kernel(const struct package *p)
+{
+	return fnmatch("linux-*-[0-9]*", p->name, 0) == 0 &&
+	       (strcmp(p->source, "linux") == 0 || fnmatch("linux-signed-*", p->source, 0) == 0);
+}
+
+static void add_package(const struct package *p, const struct json_t *listed, struct buf *ret)
+{
+	const char *source = p->source[0] ? p->source : p->name;
+
+	if (p->name[0] && p->version[0])
+		buf_printf(ret, "Package: %s\nStatus: install ok installed\nSource: %s (%s)\nVersion: %s\n\n", p->name,
+			   source,
+			   versions_as_listed(listed, source, p->source_version[0] ? p->source_version : p->version),
+			   p->version);
+}
+
+/* The kernel that runs counts, or else the newest. The tracker lists it under the source linux, but signed kernels are
+ * built from another one. */
+void packages_normalize(const char *system, const char *status, const struct json_t *listed, struct buf *ret)
+{
+	struct package p = {0}, kernel = {.source = "linux"};
+	bool is_running = read_running_kernel(system, &kernel);
 	struct buf filtered = {0};
 
 	packages_filter(status, &filtered);
@@ -82,20 +115,18 @@ void packages_normalize(const char *status, struct buf *ret)
 		const char *line = strsep(&rest, "\n");
 
 		read_field(line, &p);
-		if (strncmp(line, "Status: ", 8) == 0 && p.is_present)
-			buf_printf(ret, INSTALLED);
-		else if (line[0] || p.name[0])
-			buf_printf(ret, "%s\n", line);
-		if (line[0])
+		if (line[0] && rest)
 			continue;
-		if (p.is_present && p.is_signed_kernel && strncmp(p.name, "linux-image-", 12) == 0 &&
-		    strverscmp(p.version, kernel.version) > 0)
-			kernel = p;
+		if (p.is_present && !is_of_one_kernel(&p)) {
+			add_package(&p, listed, ret);
+		} else if (p.is_present && !is_running && strncmp(p.name, "linux-image-", 12) == 0 &&
+			   versions_compare(p.version, kernel.version) > 0) {
+			memcpy(kernel.name, p.name, sizeof p.name);
+			memcpy(kernel.version, p.version, sizeof p.version);
+		}
 		p = (struct package){0};
 	}
-	if (kernel.name[0])
-		buf_printf(ret, "Package: %s\n" INSTALLED "Source: linux\nVersion: %s\n\n", kernel.name,
-			   kernel.version);
+	add_package(&kernel, listed, ret);
 	buf_append(ret, "", 1);
 	buf_free(&filtered);
 }

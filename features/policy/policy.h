@@ -7,6 +7,7 @@
 #include "features/policy/kinds/policy.h"
 
 #define PACKAGES_RELEASE_PATH   "/etc/os-release"
+#define PACKAGES_KERNEL_PATH    "/proc/version"
 #define PACKAGES_STATUS_PATH    "/var/lib/dpkg/status"
 #define PACKAGES_FILE_BYTES_MAX (16u << 20)
 
@@ -53,7 +54,9 @@ bool packages_suite(const char *release, char ret[NAME_BYTES_MAX]);
 
 /* Append what debsecan reads of dpkg's status file, as a string. */
 void packages_filter(const char *status, struct buf *ret);
-/* The same, with the packages that debsecan would overlook in a form that it recognizes. */
-void packages_normalize(const char *status, struct buf *ret);
+/* The same, in a form that debsecan judges correctly. @system may have the line of PACKAGES_KERNEL_PATH. @listed is
+ * from versions_index(), or NULL. */
+struct json_t;
+void packages_normalize(const char *system, const char *status, const struct json_t *listed, struct buf *ret);
 
 #endif

@@ -9,6 +9,8 @@
 #define SCAN_KIND "vulnerability-scan" /* of the resource, its job and the worker's task */
 #define SCAN_NAME "default"
 
+#define FEATURE_UNFIXED_FINDINGS FEATURE_PATCH_WINDOWS
+
 #define SCAN_RESULTS_BYTES_MAX (RESOURCE_LARGE_BYTES_MAX - 1024)
 #define SCAN_RECORD_BYTES_MAX  (REASON_BYTES_MAX + 96) /* without its text */
 #define SCAN_FINDINGS_MAX      20                      /* that are listed for one system */
@@ -21,6 +23,7 @@ enum severity { SEVERITY_HIGH, SEVERITY_MEDIUM, SEVERITY_UNRATED, SEVERITY_LOW, 
 struct scan_job {
 	uint64_t uid; /* of the definition */
 	char source[PATH_BYTES_MAX];
+	bool rates_unfixed;
 	/* Set for the worker. */
 	uint32_t n_systems;
 	usec_t time;
@@ -33,7 +36,7 @@ struct scan_record {
 	char error[REASON_BYTES_MAX];
 	usec_t time; /* of the rest; 0: it was never assessed */
 	struct debsecan_version feed;
-	uint32_t fixable[SEVERITIES], unfixed;
+	uint32_t fixable[SEVERITIES], unfixed, unfixed_high;
 	/* Lines of "SEVERITY ID PACKAGE", worst first. To the worker, unless skipped: os-release and the package list.
 	 */
 	struct message_bin text;

@@ -45,7 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	CHECK(unpack_open(&filled, doc.data, doc.len) == 0);
 	(void)qos_parse_cpus(value, &cpus);
 	CHECK(!packages_suite(value, suite) || !strpbrk(suite, "./-"));
-	packages_normalize(value, &out);
+	packages_normalize(value, value, NULL, &out);
 	unpack_free(&filled);
 	buf_free(&input);
 	buf_free(&out);

@@ -3,7 +3,9 @@
 #include "features/policy/api/policies.h"
 #include "features/policy/api/feature.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <sys/utsname.h>
 #include <uv.h>
 
 struct reading {
@@ -22,6 +24,17 @@ static const char *read_text(const char *path, struct buf *text, struct err *e)
 	return (const char *)text->data;
 }
 
+/* As in PACKAGES_KERNEL_PATH, which a sandbox may hide. */
+static void pack_kernel(struct pack *p)
+{
+	struct utsname system = {0};
+	char line[sizeof system];
+
+	(void)uname(&system);
+	(void)snprintf(line, sizeof line, "Linux version %s %s\n", system.release, system.version);
+	pack_kv_str(p, "kernel", line);
+}
+
 static void read_cb(uv_work_t *work)
 {
 	struct reading *r = CONTAINER_OF(work, struct reading, work);
@@ -32,6 +45,7 @@ static void read_cb(uv_work_t *work)
 	pack_map(&p);
 	pack_kv_str(&p, "release", read_text(PACKAGES_RELEASE_PATH, &release, &r->error));
 	pack_kv_str(&p, "packages", (const char *)packages.data);
+	pack_kernel(&p);
 	pack_end(&p);
 	if (r->result.len > FRAME_BYTES_MAX / 2)
 		(void)err_set(&r->error, PROTO_E_INVALID,

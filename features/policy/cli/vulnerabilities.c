@@ -43,7 +43,9 @@ static int scan_node(struct scan *s, const char *name, struct buf *ret, struct e
 	struct rpc_answer answer = {0};
 	int rc = ask_call(s->args, ASK_READ, "node.packages", PARAMS({"node", name}), &answer, e);
 
-	(void)unpack_str(unpack_key(answer.result, "release"), release, FRAME_BYTES_MAX);
+	(void)unpack_str(unpack_key(answer.result, "kernel"), release, FRAME_BYTES_MAX);
+	(void)unpack_str(unpack_key(answer.result, "release"), release + strlen(release),
+			 FRAME_BYTES_MAX - strlen(release));
 	(void)unpack_str(unpack_key(answer.result, "packages"), packages, FRAME_BYTES_MAX);
 	if (rc == 0)
 		rc = debsecan_run(&s->debsecan, release, packages, ret, e);
@@ -57,6 +59,10 @@ static int scan_guest(struct scan *s, const char *name, struct buf *ret, struct 
 	struct buf release = {0}, status = {0};
 	int rc = guest_read_file(s->args, name, PACKAGES_RELEASE_PATH, PACKAGES_FILE_BYTES_MAX, &release, e);
 
+	if (rc == 0) {
+		release.data[release.len - 1] = '\n';
+		rc = guest_read_file(s->args, name, PACKAGES_KERNEL_PATH, PACKAGES_FILE_BYTES_MAX, &release, e);
+	}
 	if (rc == 0)
 		rc = guest_read_file(s->args, name, PACKAGES_STATUS_PATH, PACKAGES_FILE_BYTES_MAX, &status, e);
 	if (rc == 0)
@@ -66,8 +72,14 @@ static int scan_guest(struct scan *s, const char *name, struct buf *ret, struct 
 	return rc;
 }
 
+static bool is_vulnerable(const char *output)
+{
+	return strstr(output, DEBSECAN_FIXABLE) || strstr(output, DEBSECAN_URGENT);
+}
+
 static void pack_findings(char *lines, struct pack *p)
 {
+	const char *result = is_vulnerable(lines) ? "violated" : "passed";
 	size_t fixable = 0, all = 0;
 	char text[CELL_BYTES];
 
@@ -85,7 +97,7 @@ static void pack_findings(char *lines, struct pack *p)
 	}
 	pack_end(p);
 	(void)snprintf(text, sizeof text, "known vulnerabilities: %zu, with an available fix: %zu", all, fixable);
-	pack_kv_str(p, "result", fixable ? "violated" : "passed");
+	pack_kv_str(p, "result", result);
 	pack_kv_str(p, "evidence", text);
 }
 
@@ -102,7 +114,7 @@ static void scan_one(struct scan *s, const char *kind, const struct msgpack_obje
 	if (isatty(STDERR_FILENO))
 		(void)fprintf(stderr, "Checking %s %s\n", kind, name);
 	if ((strcmp(kind, "node") == 0 ? scan_node : scan_guest)(s, name, &output, &e) == 0 &&
-	    (strstr((char *)output.data, DEBSECAN_FIXABLE) || debsecan_check_age(&s->debsecan.feed, &e) == 0)) {
+	    (is_vulnerable((char *)output.data) || debsecan_check_age(&s->debsecan, &s->debsecan.feed, &e) == 0)) {
 		pack_findings((char *)output.data, s->out);
 	} else {
 		pack_kv_str(s->out, "result", "unchecked");

@@ -44,7 +44,7 @@ static void add_job(struct api *api, const char *id, struct change *c)
 	const struct resource_key key = resource_key(SCAN_KIND, SCAN_NAME);
 	const struct scan_view *v = scans_view(api);
 	struct command_job_create create = {.kind = SCAN_KIND, .object = SCAN_NAME, .summary = "nodes and guests"};
-	struct scan_job job = {.uid = v->row.uid};
+	struct scan_job job = {.uid = v->row.uid, .rates_unfixed = store_level(api->store) >= FEATURE_UNFIXED_FINDINGS};
 	struct buf spec = {0};
 
 	text_fit(create.id, sizeof create.id, id);
@@ -74,6 +74,15 @@ static int method_scan(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
+/* Without its time zone, a schedule gives only an interval. */
+static usec_t run_after(const char *text, usec_t last)
+{
+	struct calendar schedule;
+
+	return calendar_parse_schedule(text, &schedule, NULL) < 0 ? last + calendar_longest_gap(&schedule)
+								  : calendar_next(&schedule, last);
+}
+
 /* A clock that was set back must not postpone the scans. */
 static bool is_due(struct api *api)
 {
@@ -82,7 +91,7 @@ static bool is_due(struct api *api)
 	struct scan_status status;
 
 	store_status_load(api->store, SCAN_KIND, SCAN_NAME, &status_type, &status);
-	return status.revision != v->row.revision || calendar_previous(&v->schedule, wall) > status.started ||
+	return status.revision != v->row.revision || run_after(v->spec.schedule, status.started) <= wall ||
 	       wall + CLOCK_DIFFERS < status.started;
 }
 

@@ -17,8 +17,9 @@
 #define POLL_EVERY     (10 * USEC_PER_MS)
 #define GUEST_PATIENCE (60 * USEC_PER_SEC)
 #define ATTEMPTS       3
-#define LIST_SCRIPT \
-	"cat " PACKAGES_RELEASE_PATH " && grep -E '^(Package|Status|Version|Source): |^$' " PACKAGES_STATUS_PATH
+#define LIST_SCRIPT                                           \
+	"cat " PACKAGES_KERNEL_PATH " " PACKAGES_RELEASE_PATH \
+	" && grep -E '^(Package|Status|Version|Source): |^$' " PACKAGES_STATUS_PATH
 
 struct scan {
 	struct job_attempt *attempt;
@@ -95,7 +96,7 @@ static const struct msgpack_object *call(struct scan *s, const char *method, str
 
 static int read_node(struct scan *s, const char *name, struct buf *ret, struct err *e)
 {
-	static const char *const keys[] = {"release", "packages"};
+	static const char *const keys[] = {"kernel", "release", "packages"};
 	struct pack p = {.out = &(struct buf){0}};
 	const struct msgpack_object *result;
 

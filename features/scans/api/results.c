@@ -11,7 +11,7 @@
 
 #define NAMES_SHOWN 3 /* in an alert */
 
-enum { ALERT_HIGH, ALERT_FOUND, ALERT_UNKNOWN, ALERT_NONE };
+enum { ALERT_HIGH, ALERT_FOUND, ALERT_UNKNOWN, ALERT_UNFIXED, ALERT_NONE };
 enum { METRIC_FIXABLE, METRIC_UNKNOWN };
 enum verdict { CLEAN, VULNERABLE, UNKNOWN, VERDICTS };
 
@@ -22,17 +22,23 @@ const struct alert_type scans_alerts[] = {
 	[ALERT_HIGH] = {
 		.code = "vulnerabilities-high", .severity = ALERT_CRITICAL,
 		.cause = "The last [scan](../guides/vulnerabilities.md) found a system that lacks a fix of high severity.",
-		.remedy = "update the systems in `kedge compliance vulnerabilities`, and scan again",
+		.remedy = "update and reboot the systems in `kedge compliance vulnerabilities`, and scan again",
 	},
 	[ALERT_FOUND] = {
 		.code = "vulnerabilities-found", .severity = ALERT_WARNING,
 		.cause = "The last scan found a system that lacks a fix of lower severity, down to `alert-from`.",
-		.remedy = "update the systems in `kedge compliance vulnerabilities`, and scan again",
+		.remedy = "update and reboot the systems in `kedge compliance vulnerabilities`, and scan again",
 	},
 	[ALERT_UNKNOWN] = {
 		.code = "vulnerabilities-unknown", .severity = ALERT_WARNING,
-		.cause = "A node or a running VM could not be scanned, or has no result that is newer than `max-age`.",
+		.cause = "A node or a running VM could not be scanned, is out of support, or has no result that is "
+			 "newer than `max-age`.",
 		.remedy = "see the reason in `kedge compliance vulnerabilities`; exclude other guests with match-labels",
+	},
+	[ALERT_UNFIXED] = {
+		.code = "vulnerabilities-unfixed", .severity = ALERT_WARNING,
+		.cause = "The last scan found a vulnerability of high severity for which Debian has no fix yet.",
+		.remedy = "see `kedge compliance vulnerabilities --json`; remove the package, or limit access to it",
 	},
 	{0},
 };
@@ -117,9 +123,11 @@ const struct scan_view *scans_view(struct api *api)
 	v->is_defined = store_resource(api->store, SCAN_KIND, SCAN_NAME, &v->row) &&
 			kind_load(api, kind_ops_named(SCAN_KIND), SCAN_NAME, &v->spec);
 	if (v->is_defined) {
-		(void)calendar_parse_schedule(v->spec.schedule, &v->schedule, &(struct err){0});
+		struct calendar schedule;
+
+		(void)calendar_parse_schedule(v->spec.schedule, &schedule, NULL); /* the gap needs no zone */
 		if (!v->spec.max_age)
-			v->spec.max_age = 2 * calendar_longest_gap(&v->schedule);
+			v->spec.max_age = 2 * calendar_longest_gap(&schedule);
 		load_systems(api, v);
 		load_records(api, v);
 	}
@@ -153,9 +161,14 @@ static const char *why_unknown(const struct scan_view *v, const struct scan_syst
 }
 
 /* The findings of the last scan stay at any age, and those of a system that it has missed until max-age. */
+static bool has_findings(const struct scan_view *v, const struct scan_system *s)
+{
+	return s->record.time == v->time || !is_expired(v, s->record.time);
+}
+
 static uint32_t fixable_of(const struct scan_view *v, const struct scan_system *s, enum severity severity)
 {
-	return s->record.time == v->time || !is_expired(v, s->record.time) ? s->record.fixable[severity] : 0;
+	return has_findings(v, s) ? s->record.fixable[severity] : 0;
 }
 
 /* SEVERITIES: it lacks no fix. */
@@ -172,7 +185,7 @@ static enum verdict verdict_of(const struct scan_view *v, const struct scan_syst
 {
 	if (why_unknown(v, s))
 		return UNKNOWN;
-	return worst_of(v, s) < SEVERITIES ? VULNERABLE : CLEAN;
+	return worst_of(v, s) < SEVERITIES || s->record.unfixed_high > 0 ? VULNERABLE : CLEAN;
 }
 
 /* ---- showing ---- */
@@ -184,6 +197,7 @@ static void pack_findings(const struct scan_record *r, struct pack *p)
 	for (enum severity s = 0; s < SEVERITIES; s++)
 		pack_kv_u64(p, severity_names[s], r->fixable[s]);
 	pack_kv_u64(p, "unfixed", r->unfixed);
+	pack_kv_u64(p, "unfixed_high", r->unfixed_high);
 	buf_append(&text, r->text.p, r->text.n);
 	buf_append(&text, "", 1);
 	pack_key(p, "findings");
@@ -260,6 +274,8 @@ static bool raises(const struct scan_view *v, const struct scan_system *s, int a
 
 	if (alert == ALERT_UNKNOWN)
 		return s->has_record && !s->obstacle && why_unknown(v, s);
+	if (alert == ALERT_UNFIXED)
+		return has_findings(v, s) && s->record.unfixed_high > 0;
 	if (alert == ALERT_HIGH)
 		return worst == SEVERITY_HIGH;
 	if (worst == SEVERITY_LOW)
@@ -271,7 +287,8 @@ static bool raises(const struct scan_view *v, const struct scan_system *s, int a
 void scans_find_alerts(struct trouble_list *l)
 {
 	static const char *const texts[] = {"security fixes of high severity are missing", "security fixes are missing",
-					    "vulnerabilities are unknown"};
+					    "vulnerabilities are unknown",
+					    "vulnerabilities of high severity have no fix yet"};
 	const struct scan_view *v = scans_view(l->api);
 
 	for (int alert = 0; alert < ALERT_NONE; alert++) {

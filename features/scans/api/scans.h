@@ -24,7 +24,6 @@ struct scan_view {
 	bool is_defined;
 	struct store_resource row;
 	struct scan_spec spec;
-	struct calendar schedule;
 	usec_t time; /* of the results; 0: there are none */
 	struct buf stored;
 	struct scan_system *systems;

@@ -51,30 +51,33 @@ static enum severity severity_of(const char *notes)
 	return SEVERITY_UNRATED;
 }
 
-/* Count all findings, and list as many of the worst as fit. */
-static void summarize(char *output, size_t bytes_max, struct scan_record *r, struct buf *ret)
+/* Count all findings, and list as many of the worst as fit. Of those without a fix, only the high ones are listed. */
+static void summarize(const struct assessment *a, char *output, struct scan_record *r, struct buf *ret)
 {
 	const char *worst[SEVERITIES][SCAN_FINDINGS_MAX] = {0};
-	size_t listed = 0;
+	size_t listed = 0, n[SEVERITIES] = {0};
 
 	for (char *line; (line = debsecan_next(&output));) {
-		char *notes = strstr(line, DEBSECAN_FIXABLE);
-		enum severity s;
+		enum severity s = severity_of(strchrnul(line, '('));
 
-		if (!notes) {
+		if (strstr(line, DEBSECAN_FIXABLE)) {
+			r->fixable[s]++;
+		} else {
 			r->unfixed++;
-			continue;
+			if (s != SEVERITY_HIGH || !a->job.rates_unfixed)
+				continue;
+			r->unfixed_high++;
 		}
-		s = severity_of(notes);
-		*notes = '\0';
-		if (r->fixable[s] < SCAN_FINDINGS_MAX)
-			worst[s][r->fixable[s]] = line;
-		r->fixable[s]++;
+		if (n[s] < SCAN_FINDINGS_MAX)
+			worst[s][n[s]++] = line;
 	}
 	for (enum severity s = 0; s < SEVERITIES; s++)
-		for (size_t i = 0; i < r->fixable[s] && listed++ < SCAN_FINDINGS_MAX; i++) {
-			buf_printf(ret, "%s %.100s\n", severity_names[s], worst[s][i]);
-			if (ret->len <= bytes_max)
+		for (size_t i = 0; i < n[s] && worst[s][i] && listed++ < SCAN_FINDINGS_MAX; i++) {
+			const char *line = worst[s][i];
+
+			buf_printf(ret, "%s %.*s%s\n", severity_names[s], (int)strcspn(line, "(") - 1, line,
+				   strstr(line, DEBSECAN_FIXABLE) ? "" : " (no fix yet)");
+			if (ret->len <= a->text_bytes_max)
 				r->text.n = ret->len;
 		}
 	r->text.p = ret->data;
@@ -88,14 +91,14 @@ static void date_feed(struct message_bin earlier, struct debsecan_version *feed)
 			feed->made_by = r.feed.made_by;
 }
 
-static void check_age(struct scan_record *r)
+static void check_age(const struct debsecan *d, struct scan_record *r)
 {
 	struct err e = {0};
 
 	for (enum severity s = 0; s < SEVERITIES; s++)
 		if (r->fixable[s] > 0)
 			return;
-	if (debsecan_check_age(&r->feed, &e) < 0)
+	if (debsecan_check_age(d, &r->feed, &e) < 0)
 		text_fit(r->error, sizeof r->error, e.text);
 }
 
@@ -114,9 +117,9 @@ static bool assess(struct assessment *a, struct scan_record *r, struct buf *find
 		text_fit(r->error, sizeof r->error, e->text);
 	} else {
 		*r = (struct scan_record){.id = r->id, .time = a->job.time, .feed = a->debsecan.feed};
-		summarize((char *)output.data, a->text_bytes_max, r, findings);
+		summarize(a, (char *)output.data, r, findings);
 		date_feed(a->input, &r->feed);
-		check_age(r);
+		check_age(&a->debsecan, r);
 	}
 	buf_free(&text);
 	buf_free(&output);

@@ -87,6 +87,16 @@ class Feeds(Case):
         self.assertIn("40 days old", self.results("scan")["n1"].get("reason") or "a new copy of it is accepted")
         self.assertIn("days old", self.report(write_feed(self, year=2020)))
 
+    def test_an_urgent_finding_without_a_fix(self):
+        feed = write_feed(self)
+        for file in pathlib.Path(feed).iterdir():
+            file.write_bytes(zlib.compress(zlib.decompress(file.read_bytes()).replace(b"SL  ", b"SHR ")))
+        self.define(feed)
+        node = self.results("scan")["n1"]
+        self.assertEqual((node["result"], node["findings"], list(self.alerts())),
+                         ("vulnerable", ["high CVE-2030-0031 bash (no fix yet)"], ["unfixed"]))
+        self.assertIn("'result': 'violated'", self.report(feed))
+
     def test_an_empty_or_damaged_feed(self):
         feed = pathlib.Path(write_feed(self))
         for content in (zlib.compress(b"VERSION 1\n\n\n\n"), zlib.compress(b"VERSION 1\nCVE-2030-1,,a\n\n\na,b\n"),
@@ -129,11 +139,17 @@ class Scans(Case):
 
     def check_the_kernel(self):
         """Debian's tracker does not know the source package of signed kernels, and replaced ones stay installed."""
-        self.in_guest(PACKAGES % 98 + KERNEL % (9, "half-configured", 9) + KERNEL % (100, "config-files", 100))
+        self.in_guest(PACKAGES % 98 + KERNEL % (101, "installed", 101))
+        self.in_guest("echo 'Linux version 6.1 #1 Debian 6.1-1' >/own; mount -o bind /own /proc/version")
         self.define(write_feed(self, "linux"))
+        self.assertRegex(self.results("scan")["till"]["findings"][0], r"linux-image-\d+\.\d+")
+        self.in_guest("echo Linux version 9-own >/own")
+        self.in_guest(PACKAGES % 98 + KERNEL % (9, "half-configured", 9) + KERNEL % (100, "config-files", 100))
         self.assertEqual(self.results("scan")["till"]["findings"][:1], ["high CVE-2030-0030 linux-image-9"])
         self.in_guest(":" + KERNEL % (101, "installed", 101) + KERNEL % (8, "installed", 8))
         self.assertEqual(self.results("scan")["till"]["result"], "clean")
+        self.in_guest("sed -i s/sid/buster/ /etc/os-release")
+        self.assertIn("support for Debian buster ended", self.results("scan")["till"]["reason"])
 
     def test_results_alerts_and_the_hub(self):
         c, feed = self.c, write_feed(self)
