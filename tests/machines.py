@@ -44,7 +44,8 @@ def is_well(machine) -> bool:
     """There is no alert, except that a test machine may lack KVM."""
     report = machine.sh("kedge status --check", check=False)
     problems = re.search(r"(\d+) problems?\b", report)
-    return "All is well" in report or bool(problems and int(problems[1]) == report.count("emulates its guests"))
+    expected = report.count("emulates its guests") + report.count("from Debian 12's backports")
+    return "All is well" in report or bool(problems and int(problems[1]) == expected)
 
 
 def wait_for(condition, seconds, what):

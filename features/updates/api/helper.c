@@ -136,6 +136,7 @@ static void report(struct api *api, const struct updates *u)
 	s.security = get_number(&lines, "security");
 	s.checked_age = age_of(get_number(&lines, "checked"));
 	s.security_age = age_of(get_number(&lines, "exposed"));
+	s.has_backported_qemu = get(&lines, "backported_qemu", text, sizeof text)[0] != '\0';
 	s.knows_security = get(&lines, "security", text, sizeof text)[0] != '\0';
 	s.needs_reboot = strcmp(get(&lines, "reboot", text, sizeof text), "yes") == 0;
 	buf_free(&lines);

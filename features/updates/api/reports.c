@@ -8,10 +8,22 @@
 #define OVERDUE_SEC    (14 * DAY_SEC)
 
 #define F(kind, field) MESSAGE_FIELD(struct software, kind, field)
-static const struct message_field fields[] = {
-	F(STR, version),       F(STR, available),    F(STR, os),          F(STR, kernel),       F(STR, qemu),
-	F(U64, pending),       F(U64, security),     F(U64, checked_age), F(U64, security_age), F(BOOL, knows_security),
-	F(BOOL, needs_reboot), F(BOOL, is_checking), F(STR, problem),     F(U64, task),         F(STR, error)};
+static const struct message_field fields[] = {F(STR, version),
+					      F(STR, available),
+					      F(STR, os),
+					      F(STR, kernel),
+					      F(STR, qemu),
+					      F(U64, pending),
+					      F(U64, security),
+					      F(U64, checked_age),
+					      F(U64, security_age),
+					      F(BOOL, knows_security),
+					      F(BOOL, needs_reboot),
+					      F(BOOL, is_checking),
+					      F(STR, problem),
+					      F(U64, task),
+					      F(STR, error),
+					      F(BOOL, has_backported_qemu)};
 static const struct message_type software_type = {PEER_SOFTWARE, "peer_software", sizeof(struct software),
 						  ARRAY_LEN(fields), fields};
 
@@ -109,7 +121,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 
 /* ---- alerts ---- */
 
-enum { FAILED, BLOCKED, OVERDUE, REBOOT, STALE };
+enum { FAILED, BLOCKED, OVERDUE, REBOOT, STALE, BACKPORT };
 
 const struct alert_type updates_alerts[] = {
 	[FAILED] =
@@ -135,6 +147,12 @@ const struct alert_type updates_alerts[] = {
 		   .severity = ALERT_WARNING,
 		   .cause = "The node could reach its repositories before, but has not for three days.",
 		   .remedy = "check its network and repositories, then run `kedge node versions --refresh`"},
+	/* With this prefix, it does not stop the rollout that reveals it. */
+	[BACKPORT] = {.code = "vulnerabilities-qemu",
+		      .severity = ALERT_WARNING,
+		      .cause = "The node's QEMU is from [Debian 12's "
+			       "backports](../guides/install.md#backports-on-debian-12), which get no security fixes.",
+		      .remedy = "upgrade NAME to Debian 13"},
 	{0},
 };
 
@@ -144,6 +162,10 @@ static void find_of_node(struct trouble_list *l, const char *name, const struct 
 		(void)trouble_add(l, &updates_alerts[OVERDUE], name,
 				  "node %s has had pending security fixes for %u days", name,
 				  (unsigned)(s->security_age / DAY_SEC));
+	if (s->has_backported_qemu)
+		(void)trouble_add(l, &updates_alerts[BACKPORT], name,
+				  "node %s has QEMU %s from Debian 12's backports, which gets no security fixes", name,
+				  s->qemu);
 	if (s->needs_reboot)
 		(void)trouble_add(l, &updates_alerts[REBOOT], name, "node %s needs a reboot for its updates", name);
 	if (s->checked_age >= STALE_SEC && s->problem[0])

@@ -39,7 +39,7 @@ struct software {
 	char version[NAME_BYTES_MAX], available[NAME_BYTES_MAX];
 	char os[NAME_BYTES_MAX], kernel[NAME_BYTES_MAX], qemu[NAME_BYTES_MAX];
 	uint64_t pending, security, checked_age, security_age;
-	bool knows_security, needs_reboot, is_checking;
+	bool knows_security, needs_reboot, is_checking, has_backported_qemu;
 	char problem[REASON_BYTES_MAX]; /* of the last check */
 	uint64_t task;                  /* the last one that has ended in this boot, */
 	char error[REASON_BYTES_MAX];   /* and why it failed */

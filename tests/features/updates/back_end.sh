@@ -16,6 +16,7 @@ status)
 	printf 'version=%s\navailable=%s\npending=0\n' "$version" "$available"
 	if [ "$version" = "$available" ]; then echo security=0; else echo security=2; fi
 	[ ! -e staged ] || echo reboot=yes
+	[ ! -e backport ] || echo backported_qemu=yes
 	;;
 install)
 	if [ -e reboots ] && [ "$2" != "$version" ]; then echo "$2" >staged; else echo "$2" >version; fi
