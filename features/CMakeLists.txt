@@ -12,8 +12,8 @@ set(KEDGE_FEATURES
   notification
   policy
   scans
-  patching
   balancer
+  patching
   builds
   selftest
   sets

@@ -9,11 +9,12 @@
 #define KIND "patch-plan"
 
 struct progress {
-	uint64_t phase;
+	uint64_t phase, is_drained;
 	char vm[NAME_BYTES_MAX];
 };
 
 static const struct message_field fields[] = {MESSAGE_FIELD(struct progress, U64, phase),
+					      MESSAGE_FIELD(struct progress, U64, is_drained),
 					      MESSAGE_FIELD(struct progress, STR, vm)};
 static const struct message_type progress_type = {0, "patch_progress", sizeof(struct progress), ARRAY_LEN(fields),
 						  fields};
@@ -39,4 +40,17 @@ bool store_is_being_patched(struct store *s, const char *vm)
 bool store_is_being_rolled_back(struct store *s, const char *vm)
 {
 	return is_between(s, vm, PATCH_STOPPING, PATCH_RESTORING);
+}
+
+void store_drained_for_patching(struct store *s, char ret[PATCH_PLANS_MAX][NAME_BYTES_MAX])
+{
+	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+	struct progress p;
+
+	memset(ret, 0, sizeof names);
+	for (size_t i = 0, n = store_resource_names(s, KIND, "", names, PATCH_PLANS_MAX); i < n; i++) {
+		store_status_load(s, KIND, names[i], &progress_type, &p);
+		if (p.is_drained)
+			memcpy(*ret++, p.vm, sizeof p.vm);
+	}
 }

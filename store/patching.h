@@ -25,6 +25,7 @@ enum patch_phase {
 	PATCH_RESTORING,
 	PATCH_STARTING,
 	PATCH_RECHECKING,
+	PATCH_DRAINING, /* precedes PATCH_SNAPSHOT */
 	PATCH_PHASES,
 };
 
@@ -32,5 +33,7 @@ enum patch_phase {
 bool store_is_being_patched(struct store *s, const char *vm);
 /* Does a plan need @vm to stay stopped? */
 bool store_is_being_rolled_back(struct store *s, const char *vm);
+/* The VMs that load balancers shall avoid. The remaining names are zeroed. */
+void store_drained_for_patching(struct store *s, char ret[PATCH_PLANS_MAX][NAME_BYTES_MAX]);
 
 #endif

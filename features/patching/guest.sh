@@ -24,8 +24,12 @@ finish() {
 	exit 0
 }
 
+# dpkg gives the cause in the line after its error.
 fail() {
-	finish failed "$1: $(grep -m 1 -E '^(E:|W: Failed|dpkg: error)' "$dir/output" || tail -n 1 "$dir/output")"
+	! grep -q 'correct your GRUB install devices' "$dir/output" ||
+		finish failed "GRUB has no boot disk: run 'dpkg --configure grub-pc' in the guest, and choose it"
+	finish failed "$1: $(sed -n -E '/^dpkg: error.*:$/ {N; s/\n */ /; s, /[^ ]*/([^ ]*\.deb), \1,; s/\): .*: /): /}
+		/^(E:|W: Failed|dpkg: error)/ {p; q}' "$dir/output" | grep . || tail -n 1 "$dir/output")"
 }
 
 # apt's own DPkg::Lock::Timeout covers only one of its locks.
@@ -44,7 +48,7 @@ when_unlocked() {
 }
 
 upgrade() {
-	when_unlocked apt-get upgrade -q -y --with-new-pkgs --fix-broken --no-remove \
+	when_unlocked apt-get upgrade -q -y --with-new-pkgs --fix-broken --no-remove -o Dpkg::Use-Pty=0 \
 		-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
@@ -61,12 +65,30 @@ needs_reboot() {
 	[ -e /run/reboot-required ] || grep -q -s -E ' r-xp .* /(usr|lib|bin|sbin|opt)/.* \(deleted\)$' /proc/[0-9]*/maps
 }
 
-# What keeps the guest from being up to date after apt's last run.
+# What keeps the guest from being up to date. apt 2.6 also lists a phased update as kept back, although it is not due.
 remaining() {
-	held=$(sed -n '/ have been kept back:$/,/^[^ ]/ s/^  *//p' "$dir/output" | xargs)
+	held=$(apt-get upgrade --simulate --with-new-pkgs -o APT::Get::Always-Include-Phased-Updates=true |
+		sed -n '/ have been kept back:$/,/^[^ ]/ s/^  *//p' | xargs)
 	text=${held:+apt holds back $held}
 	[ "$reboot" != never ] || ! needs_reboot || text="a reboot is required${text:+; $text}"
 	echo "$text"
+}
+
+# apt protects the running kernel, the newest one, and those that were installed by name.
+remove_old_kernels() {
+	old=$(apt-get --simulate --fix-broken autoremove |
+		awk '$1 == "Remv" && $2 ~ /^linux-.*-[0-9]+\.[0-9]+\.[0-9]/ {print $2}' | grep -v -F "$(uname -r)")
+	# shellcheck disable=SC2086
+	[ -z "$old" ] || when_unlocked dpkg --purge $old
+}
+
+# grub-pc fails in the middle of its update if the disk that it remembers is gone, as after an import.
+check_grub() {
+	grep -q '^Inst grub-pc ' "$dir/output" && [ -e /boot/grub/i386-pc/core.img ] || return 0
+	! debconf-show grub-pc | grep -q 'cloud_style_installation: true' || return 0
+	for disk in $(debconf-show grub-pc | sed -n 's,.* grub-pc/install_devices:,,p' | tr -d ,); do
+		[ -e "$disk" ] || finish failed "GRUB's boot disk $disk is gone: run 'dpkg-reconfigure grub-pc' in the guest"
+	done
 }
 
 failed_units() {
@@ -82,6 +104,7 @@ step_prepare() {
 	! grep -q -E '^W: (Failed|Some index)' "$dir/output" || fail "apt-get update"
 	grep -q -E '^(Hit|Get):' "$dir/output" || finish failed "the guest has no package sources"
 	upgrade --simulate || fail "apt-get upgrade"
+	check_grub
 	if grep -q -E '^(Inst|Conf) ' "$dir/output"; then
 		upgrade --download-only || grep -q 'dpkg was interrupted' "$dir/output" || fail "download"
 	elif [ "$reboot" = never ] || ! needs_reboot; then
@@ -92,11 +115,13 @@ step_prepare() {
 }
 
 step_install() {
+	remove_old_kernels
 	# This completes an interrupted installation. What it cannot repair is left to apt.
 	when_unlocked dpkg --force-confdef --force-confold --configure -a
 	upgrade || fail "apt-get upgrade"
 	rm -f "$run/reboot"
 	outcome=$(summary)
+	when_unlocked apt-get clean
 	rest=$(remaining)
 	if [ "$reboot" = always ] || { [ "$reboot" != never ] && needs_reboot; }; then
 		touch "$run/reboot"

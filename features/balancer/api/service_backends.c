@@ -76,6 +76,25 @@ static void find_nodes(struct selection *s)
 	}
 }
 
+/* Without a @report, the other backend may be unhealthy. */
+static bool has_other(const struct lan_balancer *b, const char *vm, const struct msgpack_object *report)
+{
+	for (const struct lan_backend *other = b->backends; other < b->backends + b->n_backends; other++)
+		if (strcmp(other->vm, vm) != 0 && !other->is_withheld && other->addresses[0] &&
+		    !service_target_is(report, other->vm, "down"))
+			return true;
+	return false;
+}
+
+/* Withholding the last backend would only prolong the outage. */
+static void withhold_patched(const struct services *all, struct lan_balancer *b)
+{
+	for (size_t k = 0; k < PATCH_PLANS_MAX && all->patched[k][0]; k++)
+		for (size_t i = 0; i < b->n_backends; i++)
+			if (strcmp(b->backends[i].vm, all->patched[k]) == 0 && has_other(b, all->patched[k], NULL))
+				b->backends[i].is_withheld = true;
+}
+
 void backends_select(struct api *api, struct service_entry *entry, struct lan_balancer *b)
 {
 	struct selection *s = xcalloc(1, sizeof *s);
@@ -103,6 +122,7 @@ void backends_select(struct api *api, struct service_entry *entry, struct lan_ba
 		unpack_free(&u);
 		buf_free(&stored);
 	}
+	withhold_patched(balancer_state(api)->services, b);
 	free(s);
 }
 
@@ -114,7 +134,7 @@ static bool selects(const struct lan_service *plan, const char *vm)
 	return false;
 }
 
-struct backend_verdict backend_verdict(struct api *api, const char *vm)
+static struct backend_verdict judge(struct api *api, const char *vm, bool needs_other)
 {
 	const struct services *all = balancer_state(api)->services;
 	struct backend_verdict verdict = {0};
@@ -126,6 +146,8 @@ struct backend_verdict backend_verdict(struct api *api, const char *vm)
 		if (!selects(&all->plans[i], vm))
 			continue;
 		report = service_report(api, &entry->key, &entry->status);
+		if (needs_other && !has_other(&all->plans[i].balancer, vm, report))
+			continue;
 		if (service_target_is(report, vm, "up"))
 			verdict.is_used = true;
 		else if (service_target_is(report, vm, "down"))
@@ -136,4 +158,14 @@ struct backend_verdict backend_verdict(struct api *api, const char *vm)
 			verdict.drain = entry->drain;
 	}
 	return verdict;
+}
+
+struct backend_verdict backend_verdict(struct api *api, const char *vm)
+{
+	return judge(api, vm, false);
+}
+
+struct backend_verdict backend_verdict_if_spare(struct api *api, const char *vm)
+{
+	return judge(api, vm, true);
 }

@@ -112,6 +112,18 @@ static void add_missing(struct api *api, struct services *all, const char *kind,
 	}
 }
 
+static void follow_patching(struct api *api, struct services *all)
+{
+	char patched[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+
+	store_drained_for_patching(api->store, patched);
+	if (memcmp(patched, all->patched, sizeof patched) == 0)
+		return;
+	memcpy(all->patched, patched, sizeof patched);
+	for (size_t i = 0; i < all->n; i++)
+		all->entries[i].selected_at = 0;
+}
+
 static void reload(struct api *api, struct services *all)
 {
 	struct store_resource row;
@@ -132,6 +144,7 @@ static void reload(struct api *api, struct services *all)
 	add_missing(api, all, BALANCER_KIND, BALANCERS_MAX);
 	add_missing(api, all, VPN_KIND, VPNS_MAX);
 	add_missing(api, all, MANAGEMENT_KIND, 1);
+	follow_patching(api, all);
 	for (size_t i = 0; i < all->n; i++) {
 		struct service_entry *entry = &all->entries[i];
 		struct lan_service *plan = &all->plans[i];

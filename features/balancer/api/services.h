@@ -6,6 +6,7 @@
 
 #include "agent/api/controller.h"
 #include "features/balancer/holder.h"
+#include "store/patching.h"
 
 struct readiness;
 struct trouble_list;
@@ -33,6 +34,7 @@ struct services {
 	size_t n, cursor;
 	struct service_entry entries[HELD_MAX];
 	struct lan_service plans[HELD_MAX];
+	char patched[PATCH_PLANS_MAX][NAME_BYTES_MAX]; /* see store_drained_for_patching() */
 };
 
 /* ---- services.c ---- */
@@ -60,6 +62,8 @@ struct backend_verdict {
 	usec_t drain;
 };
 struct backend_verdict backend_verdict(struct api *api, const char *vm);
+/* The same over those that have another healthy backend. */
+struct backend_verdict backend_verdict_if_spare(struct api *api, const char *vm);
 
 /* ---- service_holders.c ---- */
 

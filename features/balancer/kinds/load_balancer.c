@@ -118,8 +118,8 @@ static const struct field fields[] = {
 	{"algorithm", "source-hash sends a client to the same VM while the healthy VMs stay the same",
 	 ENUM(algorithm, "round-robin", "source-hash"), .preset = "round-robin", .in_specs = true},
 	{"check", "decides which VMs get new connections", GROUP(check, check_kind), .in_specs = true},
-	{"drain", "time for open connections before a VM set shuts a member down", DURATION(drain),
-	 .max = 86400 * USEC_PER_SEC, .preset = "30s", .in_specs = true},
+	{"drain", "time for open connections before a VM set shuts a member down, or a backend is patched",
+	 DURATION(drain), .max = 86400 * USEC_PER_SEC, .preset = "30s", .in_specs = true},
 	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "the shop's web site"},
 	{"labels", "for filtering lists", MAP(labels), .in_specs = true, .example = "{shop: 12}"},
 };

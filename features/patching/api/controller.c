@@ -25,7 +25,10 @@ static void follow_schedule(struct patch_step *s)
 	bool is_due = hash && hash == t->schedule && wall >= t->due;
 	struct calendar schedule;
 
-	(void)calendar_parse_schedule(text, &schedule, &(struct err){0});
+	if (calendar_parse_schedule(text, &schedule, NULL) < 0 && hash) {
+		t->due = USEC_INFINITY;
+		return;
+	}
 	/* A clock that is set back a little does not repeat a run. */
 	if (is_due || hash != t->schedule || (hash && t->due > calendar_next(&schedule, wall + LATE_MAX)))
 		t->due = hash ? calendar_next(&schedule, wall) : 0;
@@ -109,8 +112,9 @@ static void lead_plan(struct api *api, const char *name, usec_t now)
 	if (!patch_load(api, name, &plan) || (!plan.spec.schedule[0] && !plan.status.due && !plan.status.token))
 		return;
 	if (patch_is_running(&plan.status)) {
-		all->next_step = now + STEP_EVERY;
 		advance(&s);
+		if (!s.run || !s.run->awaits_window)
+			all->next_step = now + STEP_EVERY;
 	}
 	follow_schedule(&s);
 	controller_add_status(api, &s.change, &s.key, &patch_status_type, &plan.status);

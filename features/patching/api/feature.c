@@ -8,7 +8,7 @@ enum { ALERT_FAILED, ALERT_INCOMPLETE };
 static const struct alert_type alerts[] = {
 	[ALERT_FAILED] = {
 		.code = "patch-failed", .severity = ALERT_WARNING, .object_kind = PATCH_PLAN_KIND,
-		.cause = "The last run of a [patch plan](../guides/patching.md#failures) has stopped, or was missed.",
+		.cause = "The last run of a [patch plan](../guides/patching.md#failures) has stopped, could not patch a VM, or was missed.",
 		.remedy = "correct the cause and use `kedge patch-plan run NAME`, or dismiss it with `cancel`",
 	},
 	[ALERT_INCOMPLETE] = {
@@ -34,8 +34,13 @@ static void find_alerts(struct trouble_list *l)
 		const struct patch_status s = patch_status_of(l->api, names[i]);
 
 		if (s.error[0])
-			(void)trouble_add(l, &alerts[ALERT_FAILED], names[i], PATCH_PLAN_KIND " %s has stopped: %s",
-					  names[i], s.error);
+			(void)trouble_add(l, &alerts[ALERT_FAILED], names[i], PATCH_PLAN_KIND " %s has %s: %s",
+					  names[i], s.failed && s.phase == PATCH_FAILED ? "failed" : "stopped",
+					  s.error);
+		else if (s.failed && patch_is_running(&s))
+			(void)trouble_add(l, &alerts[ALERT_FAILED], names[i],
+					  PATCH_PLAN_KIND " %s continues after a failure: %s", names[i],
+					  s.first_failure);
 		else if (s.schedule && patch_is_incomplete(&s))
 			(void)trouble_add(l, &alerts[ALERT_INCOMPLETE], names[i],
 					  PATCH_PLAN_KIND " %s is incomplete: %s", names[i], s.remaining);

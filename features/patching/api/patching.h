@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Guest patching in kedged. The leader takes the VMs of a plan through these phases, in the order of their names:
  *
- *   choosing -> checking -> preparing -> snapshot -> installing -> rebooting -> verifying -> pruning -> choosing
+ *   choosing -> checking -> preparing -> draining -> snapshot -> installing -> rebooting -> verifying -> pruning
  *   after a failure, with rollback: stopping -> restoring -> starting -> rechecking
  *
  * Each phase is stored with a random token before it acts. The token is the session of its requests and the ID of its
@@ -14,15 +14,21 @@
 #include "features/patching/kinds/patch_plan.h"
 #include "store/patching.h"
 
+#define PATCH_TEXT_BYTES 280
+
 struct patch_status {
 	uint64_t phase, token;
-	uint64_t schedule, due; /* the schedule's hash, and its next time */
+	uint64_t schedule, due; /* the schedule's hash, and its next time (infinite without the time zone) */
 	uint64_t started, patched, current, skipped, incomplete;
 	uint64_t uid;                     /* of @vm */
 	uint64_t is_incomplete;           /* the update of @vm */
 	char request[16];                 /* that started the run */
 	char remaining[REASON_BYTES_MAX]; /* in the first VM that is incomplete */
 	char vm[NAME_BYTES_MAX], snapshot[NAME_BYTES_MAX], error[400];
+	char previous[NAME_BYTES_MAX];        /* the VM before @vm */
+	uint64_t is_drained, was_serving;     /* load balancers avoid @vm; it passed their checks before */
+	uint64_t failed;                      /* VMs that the run has passed over, */
+	char first_failure[PATCH_TEXT_BYTES]; /* and why */
 };
 
 struct patch_plan {
@@ -34,10 +40,10 @@ struct patch_plan {
 struct patch_run {
 	char plan[NAME_BYTES_MAX];
 	uint64_t token, term;
-	usec_t since, healthy_since, next_request;
+	usec_t since, healthy_since, drained_since, next_request;
 	uint64_t gen;       /* of the VM, at @healthy_since */
 	const char *method; /* of the request in progress, or of @response; NULL: none */
-	bool is_waiting, has_reached_guest;
+	bool is_waiting, awaits_window, has_reached_guest;
 	struct buf response;
 	struct unpack opened;
 	int64_t pid;
@@ -106,7 +112,6 @@ void patch_free(struct api *api);
 struct patch_run *patch_find_run(struct api *api, const char *plan); /* NULL: there is none */
 
 /* phases.c */
-#define PATCH_TEXT_BYTES 280
 /* The phase of a running plan in words. @detail may be empty. */
 void patch_describe(const struct patch_status *s, const char *detail, char ret[PATCH_TEXT_BYTES]);
 void patch_enter(struct patch_status *s, enum patch_phase phase);

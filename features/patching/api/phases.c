@@ -2,6 +2,7 @@
  * The phases of a run. Each returns the next one, PROTO_E_NOT_YET, or the error that stops the run. */
 #include "features/patching/api/patching.h"
 
+#include "features/balancer/api/services.h"
 #include "features/scans/api/guest.h"
 #include "store/protect.h"
 
@@ -16,6 +17,8 @@ void patch_enter(struct patch_status *s, enum patch_phase phase)
 {
 	s->phase = phase;
 	s->token = random_u64() | 1;
+	if (phase <= PATCH_CHOOSING || phase == PATCH_PRUNING)
+		s->is_drained = s->was_serving = false;
 }
 
 static void add_event(struct patch_step *s, const char *what, const char *detail)
@@ -26,6 +29,11 @@ static void add_event(struct patch_step *s, const char *what, const char *detail
 static int wait_for(const struct patch_step *s, const char *text)
 {
 	return err_set(&s->run->delay, PROTO_E_NOT_YET, "%s", text);
+}
+
+static bool has_windows(const struct patch_step *s)
+{
+	return store_level(s->api->store) >= FEATURE_PATCH_WINDOWS;
 }
 
 /* ---- before the update ---- */
@@ -43,10 +51,41 @@ static bool is_taken(struct api *api, const char *vm)
 	return false;
 }
 
+static int check_window(const struct patch_step *s, struct err *e)
+{
+	usec_t wall = clock_cluster();
+	struct calendar window;
+	char time[32];
+
+	if (calendar_parse_window(s->spec->window, &window, e) < 0)
+		return PROTO_E_NOT_YET;
+	if (calendar_is_open(&window, wall))
+		return 0;
+	clock_format(calendar_next(&window, wall), time, sizeof time);
+	return err_set(e, PROTO_E_NOT_YET, "waiting for its window, which opens at %s", time);
+}
+
+/* The window may close during any phase before the installation. The VM then starts over in the next one. */
+static int in_window(struct patch_step *s, enum patch_phase next)
+{
+	if (check_window(s, &(struct err){0}) == 0)
+		return (int)next;
+	add_event(s, "postponed, because the window has closed", "");
+	memcpy(s->status->vm, s->status->previous, sizeof s->status->vm);
+	return PATCH_CHOOSING;
+}
+
 static int conclude(struct patch_step *s, struct err *e)
 {
-	const struct patch_status *t = s->status;
+	struct patch_status *t = s->status;
 
+	if (t->failed > 0) {
+		(void)snprintf(t->error, sizeof t->error, "%s (%u failed, %u patched, %u up to date, %u incomplete)",
+			       t->first_failure, (unsigned)t->failed, (unsigned)t->patched, (unsigned)t->current,
+			       (unsigned)t->incomplete);
+		controller_add_event(&s->change, &s->key, "finished with failures: %s", t->error);
+		return PATCH_FAILED;
+	}
 	if (patch_check_selection(s->api, s->spec, e) < 0)
 		return e->code;
 	if (t->patched + t->current + t->incomplete == 0)
@@ -64,12 +103,19 @@ static int choose(struct patch_step *s, struct err *e)
 
 	if (!vm)
 		return conclude(s, e);
+	s->run->awaits_window = check_window(s, &s->run->delay) < 0;
+	if (s->run->awaits_window) {
+		s->run->since = s->now;
+		return PROTO_E_NOT_YET;
+	}
 	store_power(s->api->store, &power);
 	if (store_power_is_active(&power))
 		return wait_for(s, "the nodes are rebooting or shutting down (kedge site status)");
 	if (is_taken(s->api, vm->spec.name))
 		return wait_for(s, "another plan is patching it");
 	(void)store_resource(s->api->store, "vm", vm->spec.name, &row);
+	if (has_windows(s))
+		memcpy(s->status->previous, s->status->vm, sizeof s->status->previous);
 	memcpy(s->status->vm, vm->spec.name, sizeof s->status->vm);
 	s->status->uid = row.uid;
 	s->status->snapshot[0] = '\0';
@@ -110,9 +156,20 @@ static void count(struct patch_status *t, uint64_t *complete)
 	(*(t->is_incomplete ? &t->incomplete : complete))++;
 }
 
-static int prepare(struct patch_step *s, struct err *e)
+static int begin_update(struct patch_step *s)
 {
 	time_t now = (time_t)(clock_cluster() / USEC_PER_SEC);
+
+	if (!s->spec->snapshot)
+		return in_window(s, PATCH_INSTALLING);
+	(void)strftime(s->status->snapshot, sizeof s->status->snapshot, PATCH_SNAPSHOT_PREFIX "%Y%m%dT%H%M%SZ",
+		       gmtime_r(&now, &(struct tm){0}));
+	return in_window(s, PATCH_SNAPSHOT);
+}
+
+static int prepare(struct patch_step *s, struct err *e)
+{
+	struct backend_verdict verdict;
 	int rc = patch_run_script(s, "prepare", e);
 
 	if (rc < 0)
@@ -123,11 +180,21 @@ static int prepare(struct patch_step *s, struct err *e)
 		count(s->status, &s->status->current);
 		return PATCH_CHOOSING;
 	}
-	if (!s->spec->snapshot)
-		return PATCH_INSTALLING;
-	(void)strftime(s->status->snapshot, sizeof s->status->snapshot, PATCH_SNAPSHOT_PREFIX "%Y%m%dT%H%M%SZ",
-		       gmtime_r(&now, &(struct tm){0}));
-	return PATCH_SNAPSHOT;
+	verdict = backend_verdict_if_spare(s->api, s->status->vm);
+	if (!has_windows(s) || !(verdict.is_used || verdict.is_unknown))
+		return begin_update(s);
+	s->status->is_drained = true;
+	s->status->was_serving = !verdict.is_down && !verdict.is_unknown;
+	return in_window(s, PATCH_DRAINING);
+}
+
+static int drain(struct patch_step *s, struct err *e KEDGE_UNUSED)
+{
+	const struct backend_verdict verdict = backend_verdict_if_spare(s->api, s->status->vm);
+
+	if (verdict.is_used || !s->run->drained_since)
+		s->run->drained_since = s->now;
+	return s->now - s->run->drained_since > verdict.drain ? begin_update(s) : PROTO_E_NOT_YET;
 }
 
 static int then(int rc, enum patch_phase next)
@@ -137,7 +204,9 @@ static int then(int rc, enum patch_phase next)
 
 static int snapshot(struct patch_step *s, struct err *e)
 {
-	return then(patch_take_snapshot(s, e), PATCH_INSTALLING);
+	int rc = patch_take_snapshot(s, e);
+
+	return rc < 0 ? rc : in_window(s, PATCH_INSTALLING);
 }
 
 /* ---- the update ---- */
@@ -168,13 +237,20 @@ static usec_t soak_of(const struct patch_step *s, struct health_check *ret_check
 	return probes > s->spec->soak ? probes : s->spec->soak;
 }
 
+static int check_balancers(const struct patch_step *s)
+{
+	return s->status->was_serving && backend_verdict_if_spare(s->api, s->status->vm).is_down
+		       ? wait_for(s, "the check of its load balancer fails")
+		       : 0;
+}
+
 static int verify(struct patch_step *s, struct err *e)
 {
 	struct patch_run *r = s->run;
 	struct health_check probe;
 	int rc;
 
-	if (check_health(s) < 0 || r->gen != s->vm->gen) {
+	if (check_health(s) < 0 || check_balancers(s) < 0 || r->gen != s->vm->gen) {
 		r->healthy_since = s->now;
 		r->gen = s->vm->gen;
 		return PROTO_E_NOT_YET;
@@ -253,6 +329,7 @@ static const struct {
 	[PATCH_CHOOSING] = {"choosing the next VM", choose},
 	[PATCH_CHECKING] = {"checking health before the update", check},
 	[PATCH_PREPARING] = {"downloading updates", prepare},
+	[PATCH_DRAINING] = {"draining its connections", drain},
 	[PATCH_SNAPSHOT] = {"taking a snapshot", snapshot},
 	[PATCH_INSTALLING] = {"installing updates", install},
 	[PATCH_REBOOTING] = {"rebooting if needed", reboot_guest},
@@ -277,11 +354,30 @@ void patch_describe(const struct patch_status *s, const char *detail, char ret[P
 	buf_free(&text);
 }
 
+/* No update has harmed the guest, so nothing speaks against patching the next one. */
+static enum patch_phase pass_over(struct patch_step *s, const char *why)
+{
+	struct patch_status *t = s->status;
+	char text[PATCH_TEXT_BYTES];
+
+	patch_describe(t, why, text);
+	controller_add_event(&s->change, &s->key, "failed: %s", text);
+	if (t->phase == PATCH_CHOOSING || !has_windows(s)) {
+		text_fit(t->error, sizeof t->error, text);
+		return PATCH_FAILED;
+	}
+	if (t->failed++ == 0)
+		text_fit(t->first_failure, sizeof t->first_failure, text);
+	return PATCH_CHOOSING;
+}
+
 /* Without s->vm, somebody has intervened, and the VM is left as it is. */
 static enum patch_phase fail(struct patch_step *s, const char *why)
 {
 	struct patch_status *t = s->status;
 
+	if (t->phase < PATCH_INSTALLING || t->phase == PATCH_DRAINING || t->phase == PATCH_PRUNING)
+		return pass_over(s, why);
 	if (t->phase >= PATCH_STARTING) {
 		add_to_error(s, t->phase == PATCH_STARTING ? "not started: " : "not recovered: ", why);
 		return PATCH_HALTED;
@@ -293,8 +389,6 @@ static enum patch_phase fail(struct patch_step *s, const char *why)
 	}
 	patch_describe(t, why, t->error);
 	controller_add_event(&s->change, &s->key, "failed: %s", t->error);
-	if (t->phase < PATCH_INSTALLING || t->phase == PATCH_PRUNING)
-		return PATCH_FAILED;
 	if (t->snapshot[0] && s->spec->rollback && s->vm)
 		return PATCH_STOPPING;
 	if (t->snapshot[0])
@@ -314,10 +408,18 @@ static int find_vm(struct patch_step *s, struct err *e)
 		return err_set(e, PROTO_E_NOT_FOUND, "the VM has left the plan's project");
 	if (store_is_isolated(s->api->store, s->status->vm))
 		return err_set(e, PROTO_E_CONFLICT, "the VM was isolated");
-	if (!vm->spec.run && (s->status->phase < PATCH_PRUNING || s->status->phase == PATCH_RECHECKING))
+	if (!vm->spec.run && (s->status->phase < PATCH_PRUNING || s->status->phase >= PATCH_RECHECKING))
 		return err_set(e, PROTO_E_CONFLICT, "the VM was stopped");
 	s->vm = vm;
 	return 0;
+}
+
+static usec_t time_to_shut_down(const struct patch_step *s)
+{
+	struct vm_spec spec;
+
+	spec_of_vm(s->api->store, s->status->vm, &spec);
+	return spec.shutdown_timeout;
 }
 
 static usec_t time_limit(const struct patch_step *s)
@@ -328,8 +430,13 @@ static usec_t time_limit(const struct patch_step *s)
 	case PATCH_PREPARING:
 		return s->run->has_reached_guest || s->spec->step_timeout < AGENT_PATIENCE ? s->spec->step_timeout
 											   : AGENT_PATIENCE;
-	case PATCH_CHECKING:
+	case PATCH_DRAINING:
+		return s->spec->step_timeout + backend_verdict(s->api, s->status->vm).drain;
+	case PATCH_STOPPING:
+		return s->spec->step_timeout + time_to_shut_down(s);
 	case PATCH_REBOOTING:
+		return health + time_to_shut_down(s);
+	case PATCH_CHECKING:
 	case PATCH_RECHECKING:
 		return health;
 	case PATCH_VERIFYING:

@@ -10,9 +10,11 @@
 
 #define F(kind, field) MESSAGE_FIELD(struct patch_status, kind, field)
 static const struct message_field fields[] = {
-	F(U64, phase),   F(U64, token),      F(U64, schedule),      F(U64, due),      F(U64, started), F(U64, patched),
-	F(U64, current), F(U64, skipped),    F(U64, uid),           F(STR, request),  F(STR, vm),      F(STR, snapshot),
-	F(STR, error),   F(U64, incomplete), F(U64, is_incomplete), F(STR, remaining)};
+	F(U64, phase),        F(U64, token),    F(U64, schedule),   F(U64, due),         F(U64, started),
+	F(U64, patched),      F(U64, current),  F(U64, skipped),    F(U64, uid),         F(STR, request),
+	F(STR, vm),           F(STR, snapshot), F(STR, error),      F(U64, incomplete),  F(U64, is_incomplete),
+	F(STR, remaining),    F(STR, previous), F(U64, is_drained), F(U64, was_serving), F(U64, failed),
+	F(STR, first_failure)};
 const struct message_type patch_status_type = {0, "patch_status", sizeof(struct patch_status), ARRAY_LEN(fields),
 					       fields};
 
@@ -145,11 +147,12 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_kv_str(p, "state", state_of(&s));
 	pack_kv_str(p, "progress", progress[0] ? progress : NULL);
 	pack_time(p, "started", s.started);
-	pack_time(p, "next_run", s.phase == PATCH_HALTED ? 0 : s.due);
+	pack_time(p, "next_run", s.phase == PATCH_HALTED || s.due == USEC_INFINITY ? 0 : s.due);
 	pack_kv_u64(p, "patched", s.patched);
 	pack_kv_u64(p, "up_to_date", s.current);
 	pack_kv_u64(p, "skipped", s.skipped);
 	pack_kv_u64(p, "incomplete", s.incomplete);
+	pack_kv_u64(p, "failed", s.failed);
 	pack_kv_str(p, "remaining", s.remaining[0] ? s.remaining : NULL);
 	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
 	pack_end(p);

@@ -20,7 +20,7 @@ static int request_plan(const struct args *args, struct pack *p, struct rpc_answ
 
 static int request_vms(const struct args *args, struct pack *p, struct rpc_answer *ret, struct err *e)
 {
-	static const char *const texts[] = {"--reboot", "--soak", "--health-timeout", "--step-timeout"};
+	static const char *const texts[] = {"--reboot", "--soak", "--health-timeout", "--step-timeout", "--window"};
 
 	pack_key(p, "plan");
 	pack_map(p);
@@ -184,12 +184,13 @@ static int plan_cancel(const struct args *args, struct err *e)
 static const struct command patch_commands[] = {
 	{"vm patch",
 	 "NAME...|--label NAME=VALUE [--reboot if-needed|always|never] [--rollback|--no-snapshot] [--soak 30s] "
-	 "[--health-timeout 10m] [--step-timeout 1h] [--dry-run] [--no-wait] [--yes]",
+	 "[--health-timeout 10m] [--step-timeout 1h] [--window TIMES] [--dry-run] [--no-wait] [--yes]",
 	 "update the packages of Debian guests, VM by VM",
 	 "Takes a snapshot, runs apt through the guest agent, reboots if needed and checks the VM's health.\n"
-	 "The run stops at the first failure. --rollback then discards that VM's writes since the snapshot.\n"
+	 "The run stops when an update fails. --rollback then discards that VM's writes since the snapshot.\n"
 	 "The command defines and runs the patch-plan 'manual', or 'manual-PROJECT'.",
-	 "--label --reboot --rollback --no-snapshot --soak --health-timeout --step-timeout --dry-run --no-wait --yes",
+	 "--label --reboot --rollback --no-snapshot --soak --health-timeout --step-timeout --window --dry-run "
+	 "--no-wait --yes",
 	 1 | MAY_LACK_LAST | MAY_LACK_REST, vm_patch},
 	{PATCH_PLAN_KIND " run", "NAME [--dry-run] [--no-wait] [--yes]", "run a patch plan now", "",
 	 "--dry-run --no-wait --yes", 1, plan_run},
@@ -202,6 +203,7 @@ static const struct cli_group groups[] = {{patch_commands, .before = "vm move"},
 static const struct cli_option options[] = {{.name = "--reboot", .has_value = true},
 					    {.name = "--rollback"},
 					    {.name = "--no-snapshot"},
+					    {.name = "--window", .has_value = true},
 					    {.name = "--soak", .has_value = true},
 					    {.name = "--health-timeout", .has_value = true},
 					    {.name = "--step-timeout", .has_value = true},

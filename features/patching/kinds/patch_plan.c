@@ -19,6 +19,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		return mistake_set(m, unpack_key(root, "rollback"), "rollback requires a snapshot");
 	if (s->schedule[0] && calendar_parse_schedule(s->schedule, &schedule, &e) < 0)
 		return mistake_set(m, unpack_key(root, "schedule"), "%s", e.text);
+	if (calendar_parse_window(s->window, &schedule, &e) < 0)
+		return mistake_set(m, unpack_key(root, "window"), "%s", e.text);
 	return 0;
 }
 
@@ -33,6 +35,8 @@ static const struct field fields[] = {
 	 .in_specs = true, .example = "{patch: weekly}"},
 	{"schedule", "days, times and a time zone; if omitted, the plan runs only on request", TEXT(schedule),
 	 .in_specs = true, .is_column = true, .example = "Sun 03:00 Europe/Berlin"},
+	{"window", "installations begin only between these times; the remaining VMs wait for the next window",
+	 TEXT(window), .level = FEATURE_PATCH_WINDOWS, .in_specs = true, .example = "Sun 03:00-05:00 Europe/Berlin"},
 	{"reboot", "whether a guest reboots after its update", ENUM(reboot, "if-needed", "always", "never"),
 	 .preset = "if-needed", .in_specs = true},
 	{"snapshot", "take a snapshot before the update", BOOL(snapshot), .preset = "true", .in_specs = true},

@@ -15,7 +15,7 @@ struct patch_plan_spec {
 	uint32_t n_vms, n_match_labels;
 	char vms[64][NAME_BYTES_MAX];
 	struct named_text match_labels[4];
-	char schedule[CALENDAR_BYTES_MAX], reboot[16];
+	char schedule[CALENDAR_BYTES_MAX], window[CALENDAR_BYTES_MAX], reboot[16];
 	bool snapshot, rollback;
 	usec_t soak, health_timeout, step_timeout;
 	char description[DESCRIPTION_BYTES_MAX];

@@ -16,7 +16,7 @@ guest*) "$@" ;;
 	echo "old.service loaded failed"
 	[ "$(get installed)" != bad ] || echo "shop.service loaded failed"
 	;;
-systemctl*) ;;
+systemctl* | *clean*) ;;
 *update*"(offline)") printf 'Hit:1 a\nW: Failed to fetch \033[2J\377<b>\n' ;;
 *update*)
 	if [ "$mode" = reboot ] && mkdir /was-locked; then
