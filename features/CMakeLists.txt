@@ -21,6 +21,7 @@ set(KEDGE_FEATURES
   sleep
   fleet
   gitops
+  schedules
   azure
   web
 )

@@ -8,14 +8,16 @@
 #include <errno.h>
 #include <math.h>
 
+/* A period in an unknown time zone may be now. */
 static uint32_t scheduled_minimum(const struct vm_set_scale *scale, usec_t wall)
 {
 	uint32_t min = 0;
 
 	for (const struct vm_set_period *p = scale->schedule; p < scale->schedule + scale->n_schedule; p++) {
 		struct calendar window;
+		int rc = vm_set_period_parse(p, &window, NULL);
 
-		if (p->min > min && vm_set_period_parse(p, &window, NULL) != -EINVAL && calendar_is_open(&window, wall))
+		if (p->min > min && (rc == -ENOENT || (rc == 0 && calendar_is_open(&window, wall))))
 			min = p->min;
 	}
 	return min;
@@ -60,8 +62,7 @@ usec_t vm_set_next_period(const struct vm_set_scale *scale, usec_t wall)
 	struct calendar window;
 
 	for (size_t i = 0; i < scale->n_schedule; i++)
-		if (vm_set_period_parse(&scale->schedule[i], &window, NULL) != -EINVAL &&
-		    calendar_next(&window, wall) < next)
+		if (vm_set_period_parse(&scale->schedule[i], &window, NULL) == 0 && calendar_next(&window, wall) < next)
 			next = calendar_next(&window, wall);
 	return next;
 }
