@@ -73,8 +73,8 @@
 
 #define FEATURE_SHUTDOWN_TIMEOUT 15 /* shutdown timeouts, and the record of a forced stop */
 #define FEATURE_DOCKER_RULES     15 /* exact arguments of containers, their declared volumes and HEALTHCHECK */
-#define FEATURE_PATCH_WINDOWS    15 /* patch runs keep to a window, drain load balancers and pass over unchanged guests \
-				     */
-#define FEATURE_LOCAL_RETENTION 15  /* retention counts days in the schedule's time zone */
+#define FEATURE_PATCH_WINDOWS    15 /* patch runs keep to a window, drain backends and pass over unchanged guests */
+#define FEATURE_UNFIXED_FINDINGS 15 /* scans count serious flaws that have no fix */
+#define FEATURE_LOCAL_RETENTION  15 /* retention counts days in the schedule's time zone */
 
 #endif

@@ -9,8 +9,6 @@
 #define SCAN_KIND "vulnerability-scan" /* of the resource, its job and the worker's task */
 #define SCAN_NAME "default"
 
-#define FEATURE_UNFIXED_FINDINGS FEATURE_PATCH_WINDOWS
-
 #define SCAN_RESULTS_BYTES_MAX (RESOURCE_LARGE_BYTES_MAX - 1024)
 #define SCAN_RECORD_BYTES_MAX  (REASON_BYTES_MAX + 96) /* without its text */
 #define SCAN_FINDINGS_MAX      20                      /* that are listed for one system */

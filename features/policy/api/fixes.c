@@ -267,6 +267,7 @@ static bool read_response(struct fixer *f, const uint8_t *response, size_t n)
 
 	for (size_t i = 0; changes && (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
 		if (!is_text(unpack_key(effect, "effect"), "policy") &&
+		    !is_text(unpack_key(effect, "effect"), "warning") &&
 		    !is_text(unpack_key(effect, "effect"), "no-failover"))
 			changes = !unpack_str(unpack_key(effect, "text"), e.text, sizeof e.text);
 	if (e.text[0] && !f->problem.code)
