@@ -10,6 +10,7 @@
 #   --revision N       the version is the package's, a hyphen and N; by default the date and time
 #   --out OUT          build/os by default
 #   --include LIST     further Debian packages, separated by commas
+#   --drivers LIST     further kernel modules that the boot disk needs, separated by commas
 #   --files DIR        further files, copied over the root
 #   --cmdline WORDS    further kernel parameters, such as console=ttyS0,115200
 #   --cache DIR        keep Debian's packages there; later builds reuse them, without new security fixes
@@ -20,7 +21,7 @@ set -euo pipefail
 umask 022
 
 here=$(cd "$(dirname "$0")" && pwd)
-package='' key='' url='' include='' files='' cmdline='' cache='' installer=1
+package='' key='' url='' include='' drivers='' files='' cmdline='' cache='' installer=1
 revision=$(date -u +%Y%m%d%H%M) out=$here/../../build/os
 SLOT_BYTES=$((2 << 30)) # as in kedge_os/disks.py
 
@@ -75,15 +76,25 @@ install_kedge() {
 	inside "$tree" apt-get install -qy --reinstall --allow-downgrades --no-install-recommends ./kedge.deb
 }
 
+# A node has no APT to download it with.
+download_container_kernel() {
+	inside "$tree" env HOME=/root /usr/libexec/kedge/kedge-container kernel
+}
+
+# It has every driver of local disks, but none that would load a NIC's. The installer refuses disks that need others.
 build_initrd() {
 	cp -r "$here/initrd" "$work/"
 	inside "$tree" dracut -q --force --no-hostonly --early-microcode --nostrip --compress 'zstd -3' --kver "$kernel" \
 		--modules 'base systemd systemd-initrd systemd-udevd systemd-journald systemd-veritysetup dracut-systemd dm
 			udev-rules rootfs-block fs-lib kernel-modules' \
-		--drivers 'dm-verity erofs xfs overlay efivarfs crc32c_generic nvme vmd ahci ata_piix sd_mod xhci-pci ehci-pci
-			usb-storage uas mmc_block sdhci-pci sdhci-acpi megaraid_sas mpt3sas mpi3mr smartpqi hpsa aacraid
-			virtio_pci virtio_blk virtio_scsi vmw_pvscsi hv_storvsc' \
+		--drivers 'dm-verity erofs xfs overlay efivarfs crc32c_generic =drivers/ata =drivers/scsi =drivers/message
+			=drivers/ufs =drivers/mmc =drivers/usb/host =drivers/usb/storage =drivers/pci/controller
+			nvme mtip32xx virtio_pci virtio_mmio virtio_blk xen-blkfront' \
+		--omit-drivers 'bnx2fc bnx2i cxgb3i cxgb4i libcxgbi csiostor qedf qedi' --add-drivers "${drivers//,/ }" \
 		--filesystems erofs --install 'grep mkdir readlink' --include /mnt/initrd / /var/cache/initrd
+	inside "$tree" lsinitrd /var/cache/initrd
+	sed -nE 's|.*/([^/]+)\.ko(\.[a-z]+)?$|\1|p' "$work/log" | tr - _ >"$tree/var/cache/boot-drivers"
+	grep -qx nvme "$tree/var/cache/boot-drivers" || die "the initrd lacks its disk drivers: $(tail -c 3000 "$work/log")"
 }
 
 check_accounts() {
@@ -100,8 +111,9 @@ configure_root() {
 	cp -a "$tree/etc" "$root/"
 	cp -r --remove-destination "$here/root/." "$root/"
 	install -D -m 644 -t "$root/usr/lib/python3/dist-packages/kedge_os" "$here"/kedge_os/*.py
-	mkdir -p "$root"/{etc/kedge,etc/kedge-os,usr/share/kedge-os}
-	cp -al "$tree/var/lib/dpkg" "$root/usr/share/kedge-os/"
+	mkdir -p "$root"/{etc/kedge,etc/kedge-os,usr/share/kedge-os,usr/share/kedge/container}
+	cp -al "$tree"/var/{lib/dpkg,cache/boot-drivers} "$root/usr/share/kedge-os/"
+	cp -al "$tree"/root/.cache/kedge/container/linux-image-* "$root/usr/share/kedge/container/"
 	{
 		echo 'L /var/lib/dpkg - - - - /usr/share/kedge-os/dpkg'
 		find "$tree/var" -mindepth 2 -regex '.*/\(dpkg\|apt\|systemd\|journal\|machines\|portables\|dbus\|private\)' -prune -o \
@@ -177,14 +189,14 @@ publish() {
 
 while [ $# -gt 0 ]; do
 	case "$1" in
-	--package | --key | --url | --revision | --out | --include | --files | --cmdline | --cache)
+	--package | --key | --url | --revision | --out | --include | --drivers | --files | --cmdline | --cache)
 		[ $# -gt 1 ] || die "$1 needs a value (see --help)"
 		printf -v "${1#--}" %s "$2"
 		shift
 		;;
 	--no-installer) installer='' ;;
 	-h | --help)
-		sed -n '3,18s/^# \{0,1\}//p' "$0"
+		sed -n '3,19s/^# \{0,1\}//p' "$0"
 		exit 0
 		;;
 	*) die "unknown option '$1' (see --help)" ;;
@@ -211,8 +223,9 @@ fi
 
 cached install_debian "$here"/{packages,accounts.conf} <(echo "$include")
 kernel=$(ls "$tree/usr/lib/modules")
-cached build_initrd <(find "$here/initrd" -type f -exec cat {} +)
+cached build_initrd <(find "$here/initrd" -type f -exec cat {} +) <(echo "$drivers")
 cached install_kedge "$package"
+cached download_container_kernel "$tree/usr/libexec/kedge/kedge-container"
 check_accounts
 say "build version $version"
 configure_root

@@ -10,6 +10,7 @@ from .host import Failure, Record
 
 DATA = "kedge-data"
 SIZE_MIN = 16 << 30
+BOOT_DRIVERS = "/usr/share/kedge-os/boot-drivers"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -23,6 +24,12 @@ class Disk:
 
     def is_blank(self) -> bool:
         return not host.run("wipefs", "--no-act", "--noheadings", self.path).strip()
+
+    def missing_drivers(self) -> list[str]:
+        """The modules between the system bus and the disk that are neither built in nor in the initrd."""
+        device = host.path("/sys/block/" + os.path.basename(self.path)).resolve()
+        modules = [(parent / "driver/module").resolve() for parent in device.parents]
+        return sorted({m.name for m in modules if (m / "initstate").exists()} - set(host.read(BOOT_DRIVERS).split()))
 
     def __str__(self) -> str:
         return f"{self.path} ({self.size / 2**30:.0f} GiB, {self.model or 'no model'}, serial {self.serial or 'none'})"
@@ -52,6 +59,9 @@ def select(disks: list[Disk], name: str) -> Disk:
         raise Failure(f"disk {disk} holds the installer: name another disk")
     if disk.size < SIZE_MIN:
         raise Failure(f"disk {disk} is too small: use one with at least {SIZE_MIN >> 30} GiB")
+    if missing := disk.missing_drivers():
+        raise Failure(f"this image cannot boot from disk {disk}: name another disk, or build the image with "
+                      "--drivers " + ",".join(missing))
     for other in disks:
         if other != disk and DATA in other.partitions:  # its root could have the same UUID
             raise Failure(f"disk {other} has another Kedge installation: install on it, or remove it")

@@ -75,11 +75,19 @@ def load(name: str) -> Network:
     return parse(fields.load(host.path(name).read_bytes(), name))
 
 
+def start(interface: str) -> str:
+    """Returns the error, if any. Many drivers load their firmware only now."""
+    done = host.attempt("ip", "link", "set", interface, "up")
+    return f"cannot start ({done.stderr.strip()})" if done.returncode else ""
+
+
 def check_interfaces(net: Network) -> None:
     present = host.interfaces()
     for name in net.interfaces:
         if name not in present:
             raise Failure(f"interface {name} does not exist: use one of {', '.join(present)}")
+        if error := start(name):
+            raise Failure(f"interface {name} {error}: use another one, or add its firmware to the image with --include")
 
 
 def check_unused(net: Network, device: str) -> None:

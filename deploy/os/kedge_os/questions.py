@@ -25,7 +25,8 @@ def until_valid(step: Callable[[], T]) -> T:
 
 def ask_network() -> network.Network:
     for name, mac in host.interfaces().items():
-        print(f"  {name}  {mac}  {'connected' if host.read(f'/sys/class/net/{name}/carrier') == '1' else 'no link'}")
+        link = "connected" if host.read(f"/sys/class/net/{name}/carrier") == "1" else "no link"
+        print(f"  {name}  {mac}  {network.start(name) or link}")
     net = network.parse({"interfaces": ask("LAN interfaces (several form a bond)").replace(",", " ").split(),
                          "address": ask("Address, such as 10.0.12.1/24"),
                          "gateway": ask("Gateway (optional)"),
@@ -70,9 +71,10 @@ def ask_password() -> str:
 def interview(present: list[disks.Disk]) -> Plan:
     for disk in present:
         if not disk.holds_root:
-            print(f"  {disk}: {'blank' if disk.is_blank() else 'HAS DATA'}")
+            print(f"  {disk}: {'blank' if disk.is_blank() else 'HAS DATA'}"
+                  + (", cannot be booted" if disk.missing_drivers() else ""))
     for name in host.interfaces():  # to detect their links
-        host.attempt("ip", "link", "set", name, "up")
+        network.start(name)
     disk = disks.select(present, ask("Disk to install on"))
     net = until_valid(ask_network)
     name = until_valid(lambda: ask_name(net))
