@@ -9,7 +9,7 @@ import re
 import sys
 import tempfile
 
-from . import fields, host, network
+from . import fields, host, names, network
 from .host import Failure
 from .network import Network
 
@@ -54,6 +54,7 @@ def restore() -> None:
     saved = network.load(network.SAVED)
     if not host.path(ACTIVE).exists():
         write_files(saved)
+        names.restore()
     elif network.load(ACTIVE) != saved or host.path(INCOMPLETE).exists():
         activate(saved)
 
