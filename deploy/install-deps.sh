@@ -3,7 +3,7 @@
 #
 # usage: deploy/install-deps.sh [build] [run] [test] [package] [machines] [lint]      (default: all of them)
 #   build     compiler, CMake, the -dev packages
-#   run       libvirt with the embedded QEMU driver, QEMU, the parts of the demo guest
+#   run       libvirt with the embedded QEMU driver, QEMU, the tools for images and containers, the parts of the quickstart
 #   test-basic  what tests/run.sh needs without options; test includes it
 #   test      clang, pmccabe, python3 and the foreign tools that the tests set against ours
 #   package   what deploy/package.sh and deploy/repository.sh need
@@ -39,7 +39,7 @@ build_packages=(build-essential cmake ninja-build pkg-config git ca-certificates
 backported_sources='src:libvirt src:qemu src:raft src:ipxe src:seabios'
 build_backports=(libraft-dev libvirt-dev python3-virt-firmware)
 run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps python3 qemu-utils xz-utils
-	ovmf swtpm swtpm-tools tzdata)
+	ovmf swtpm swtpm-tools tzdata ca-certificates zstd bzip2 jq e2fsprogs skopeo bubblewrap slirp4netns mount)
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
 basic_test_packages=(python3-yaml python3-aiosmtpd python3-cryptography python3-websocket python3-jsonschema python3-libnbd
 	python3-selenium openssl openssh-client nftables strace libnbd-bin nbdkit e2fsprogs mount debsecan restic

@@ -7,9 +7,11 @@
 #        deploy/quickstart.sh --stop [--dir DIR]     stop and remove everything
 #
 # DIR defaults to /var/tmp/kedge-quickstart. Each node runs in its own network namespace, attached to a bridge
-# through which this machine can reach the guest. A second run
-# reuses the cluster. Guests are emulated (no KVM needed); KEDGE_ACCEL=kvm or auto changes that.
+# through which this machine can reach the guest. The nodes download images through slirp4netns, so this machine's
+# forwarding and firewall stay as they are. A second run reuses the cluster.
+# Guests are emulated (no KVM needed); KEDGE_ACCEL=kvm or auto changes that.
 set -euo pipefail
+umask 022
 
 source_dir=$(cd "$(dirname "$0")/.." && pwd)
 bin=$source_dir/build/release
@@ -17,6 +19,7 @@ dir=/var/tmp/kedge-quickstart
 action=start
 port=7443
 nodes=(1 2 3)
+uplink=10.89.88 # slirp4netns has the gateway at .2, and DNS at .3
 vm=demo
 patience=60 # seconds for the guest to count elsewhere
 
@@ -29,7 +32,7 @@ while [ $# -gt 0 ]; do
 		shift
 		;;
 	-h | --help)
-		sed -n '3,10s/^# \{0,1\}//p' "$0"
+		sed -n '3,12s/^# \{0,1\}//p' "$0"
 		exit 0
 		;;
 	*)
@@ -64,7 +67,7 @@ pids_below() { # DIRECTORY [PROGRAM]
 		[ ${#argv[@]} -gt 0 ] || continue
 		program=${argv[0]##*/}
 		case "$program" in
-		kedged | kedge-guard | kedge-spare | kedge-vol | kedge-firewall | kedge-web | busybox | qemu-system-*) ;;
+		kedged | kedge-guard | kedge-spare | kedge-vol | kedge-firewall | kedge-web | busybox | slirp4netns | qemu-system-*) ;;
 		*) continue ;;
 		esac
 		[ -z "${2:-}" ] || [ "$program" = "$2" ] || continue
@@ -181,6 +184,19 @@ make_network() {
 	done
 }
 
+has_uplink() { [ -n "$(ip -n "$tag-n$1" route show default)" ]; }
+uplink_has_settled() { has_uplink "$1" || ! kill -0 "$2" 2>/dev/null; } # N PID
+
+connect_uplink() { # N
+	has_uplink "$1" && return 0
+	ln -sf "/run/netns/$tag-n$1" "$dir/n$1.netns" # so that pids_below finds the process
+	setsid nohup slirp4netns --configure --cidr "$uplink.0/24" --disable-host-loopback --netns-type path \
+		"$dir/n$1.netns" uplink </dev/null >>"$dir/n$1.log" 2>&1 &
+	disown
+	wait_until 30 "n$1 has its uplink" uplink_has_settled "$1" $!
+	has_uplink "$1" || say "warning: n$1 cannot download images, because slirp4netns has failed (log: $dir/n$1.log)"
+}
+
 # For a guest that asks for an address, as from the router of a shop.
 serve_dhcp() {
 	[ -z "$(pids_below "$dir" busybox)" ] || return 0
@@ -216,10 +232,27 @@ answers() {
 
 runs() { [ -n "$(pids_below "$dir/n$1" kedged)" ]; }
 
+# Downloads, pulls and imports run as another user, who cannot enter a clone below /root.
+copy_programs() {
+	mkdir -p "$dir/bin"
+	cp -au --remove-destination "$bin"/kedge* "$bin/ui" "$dir/bin/"
+	chmod -R a+rX "$dir/bin"
+	if setpriv --reuid nobody --regid nogroup --clear-groups test -x "$dir/bin/kedge-container"; then
+		bin=$dir/bin
+	else
+		say "warning: other users cannot run programs in $dir, so catalog images, pulls and imports may fail: choose another --dir"
+	fi
+}
+
 start_node() { # N
+	connect_uplink "$1"
 	runs "$1" && return 0
 	say "starting node n$1"
-	setsid nohup nsenter --net="/run/netns/$tag-n$1" "$bin/kedged" --config "$dir/n$1/kedge.conf" </dev/null >>"$dir/n$1.log" 2>&1 &
+	# This machine's resolver may listen only on its loopback interface.
+	echo "nameserver $uplink.3" >"$dir/resolv.conf"
+	# shellcheck disable=SC2016
+	setsid nohup unshare --mount --propagation slave sh -c 'mount --bind "$0" /etc/resolv.conf; exec "$@"' "$dir/resolv.conf" \
+		nsenter --net="/run/netns/$tag-n$1" "$bin/kedged" --config "$dir/n$1/kedge.conf" </dev/null >>"$dir/n$1.log" 2>&1 &
 	disown
 }
 
@@ -239,6 +272,7 @@ form_cluster() {
 	say "creating a cluster in $dir"
 	mkdir -p "$dir"
 	touch "$marker"
+	copy_programs
 	make_network
 	"$bin/kedge" init --dir "$dir/n1" --name n1 --listen "$(node_ip 1):$port"
 	set_accel 1
@@ -270,6 +304,7 @@ cluster() {
 	fi
 	if [ -e "$dir/.formed" ]; then
 		say "reusing the cluster in $dir"
+		copy_programs
 		make_network
 		for n in "${nodes[@]}"; do start_node "$n"; done
 	else
@@ -387,10 +422,8 @@ fi
 trap 'echo; echo "quickstart: interrupted; $0 --stop cleans up" >&2; exit 130' INT TERM
 build
 cluster
-if [ "$vm" = debian ]; then
-	serve_dhcp
-	add_image
-fi
+serve_dhcp
+[ "$vm" != debian ] || add_image
 apply_vm
 [ "$vm" != debian ] || show_console
 say "simulating a power loss: killing all processes on the node of '$vm'"
