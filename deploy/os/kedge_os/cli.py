@@ -5,7 +5,7 @@ import json
 import os
 import sys
 
-from . import console, fields, host, install, network, network_change, update
+from . import console, fields, host, install, network, network_change, plan, update
 
 
 def show_status(args: argparse.Namespace) -> None:
@@ -31,6 +31,11 @@ def try_network(args: argparse.Namespace) -> None:
     except host.Failure as error:
         print(error)  # to the journal, because the session may be gone
         raise
+
+
+def check_seed(args: argparse.Namespace) -> None:
+    nodes = plan.check_seed(args.file.read())
+    print(json.dumps({"nodes": nodes}) if args.json else f"{args.file.name} is valid, and installs {', '.join(nodes)}")
 
 
 def show_update(_: argparse.Namespace) -> None:
@@ -72,6 +77,9 @@ def main(argv: list[str]) -> int:
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     commands.add_parser("status", parents=[output], help="show what the console shows").set_defaults(run=show_status)
     add_network(commands.add_parser("network", help="show or change the LAN settings"), output)
+    check = commands.add_parser("check-seed", parents=[output], help="check a seed file for the installer's stick")
+    check.add_argument("file", type=argparse.FileType("rb"), help="- is standard input")
+    check.set_defaults(run=check_seed)
     add_update(commands.add_parser("update"))
     commands.add_parser("install").set_defaults(run=lambda _: install.install())
     commands.add_parser("console").set_defaults(run=lambda _: console.watch())

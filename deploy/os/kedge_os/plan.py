@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """What to install, and how a seed file specifies it."""
 import dataclasses
+import itertools
 import json
+import re
+import tempfile
 
 from . import disks, fields, host, network
 from .host import Failure, Record
@@ -23,46 +26,93 @@ class Plan:
     update_url: str = ""
 
 
+@dataclasses.dataclass(frozen=True)
+class Node:
+    """A node of a seed file. @given has its host settings."""
+    name: str
+    mac: str
+    serial: str
+    given: Record
+
+
 def checked_seed(seed: Record) -> str:
-    content, name = json.dumps(seed), "/run/kedge-os/seed.yaml"
-    host.write(name, content, 0o600)
-    host.run("kedge", "seed", "--dry-run", str(host.path(name)))
+    content = json.dumps(seed)
+    with tempfile.NamedTemporaryFile(dir="/dev/shm", buffering=0) as file:
+        file.write(content.encode())
+        done = host.attempt("kedge", "seed", "--dry-run", file.name)
+    if done.returncode != 0:  # the position is not that in the user's file
+        raise Failure(re.sub(f".*{file.name}[:\\d]* ", "", done.stderr).strip())
     return content
 
 
-def find_self(seed: Record) -> tuple[Record, Record]:
-    """This machine's node and its host settings. Removes all host settings from @seed."""
+def read_nodes(content: bytes) -> tuple[list[Node], str]:
+    """Also returns the seed without its host settings."""
+    seed = fields.mapping(fields.load(content, "seed.yaml"), "seed.yaml",
+                          ("cluster", "secret", "nodes", "fleet", "host"))
     common = fields.mapping(seed.pop("host", {}), "host", HOST_KEYS)
-    by_mac = {mac: name for name, mac in host.interfaces().items()}
-    own_serial = host.read("/sys/class/dmi/id/product_serial")
-    found = []
+    nodes = []
     for node in seed.get("nodes", []):
         fields.mapping(node, "a node", ("name", "listen", "zone", "host"))
         given = common | fields.mapping(node.pop("host", {}), "a node's host", HOST_KEYS)
         mac = fields.text(given, "mac", r"(?i)([\da-f]{2}:){5}[\da-f]{2}", "the form 52:54:00:12:34:56").lower()
         serial = fields.text(given, "serial", ".+", "the machine's serial number")
-        if (mac or serial) and mac in ("", *by_mac) and serial in ("", own_serial):
-            found.append((node, {"interfaces": [by_mac[mac]] if mac else []} | given))
-    if len(found) != 1:
-        raise Failure(f"this machine matches {len(found)} nodes of seed.yaml: give exactly one the serial "
-                      f"'{own_serial}' or the mac {' or '.join(by_mac)}")
-    return found[0]
+        nodes.append(Node(node.get("name"), mac, serial, given | node))
+    return nodes, checked_seed(seed)
+
+
+def network_of(node: Node, interface_with_mac: str) -> network.Network:
+    prefix = fields.text(node.given, "prefix", r"\d\d?", "the LAN's prefix length, such as 24", True)
+    return network.parse({"interfaces": [interface_with_mac] if node.mac else []} |
+                         {key: node.given[key] for key in network.KEYS if key in node.given} |
+                         {"address": node.given["listen"].rpartition(":")[0] + "/" + prefix})
+
+
+def login_of(node: Node) -> tuple[str, list[str]]:
+    password_hash = fields.text(node.given, "password-hash", r"\$\w+\$[\w./$=]+", "the output of openssl passwd -6")
+    ssh_keys = fields.texts(node.given, "ssh-keys", SSH_KEY, "public keys such as ssh-ed25519 AAAA...")
+    if not password_hash and not ssh_keys:
+        raise Failure("seed.yaml allows no login: set ssh-keys or password-hash")
+    return password_hash, ssh_keys
+
+
+def disk_of(node: Node) -> tuple[str, bool]:
+    return (fields.text(node.given, "disk", ".+", "a serial number or a device", True),
+            fields.text(node.given, "erase", "true|false", "true or false") == "true")
+
+
+def update_url_of(node: Node) -> str:
+    return fields.text(node.given, "update-url", r"https?://\S+", "an HTTP or HTTPS URL")
+
+
+def check_seed(content: bytes) -> list[str]:
+    """Checks all that does not depend on the machines. Returns the names of the nodes that the stick installs."""
+    nodes = [node for node in read_nodes(content)[0] if node.mac or node.serial]
+    if not nodes:
+        raise Failure("seed.yaml matches no machine: set mac or serial in each node's host")
+    for a, b in itertools.permutations(nodes, 2):
+        if a.mac in ("", b.mac) and a.serial in ("", b.serial):
+            raise Failure(f"nodes {a.name} and {b.name} match the same machine: give each its own mac or serial")
+    for node in nodes:
+        try:
+            network_of(node, "unknown")
+            login_of(node)
+            disk_of(node)
+            update_url_of(node)
+        except Failure as error:
+            raise Failure(f"node {node.name}: {error}") from None
+    return [node.name for node in nodes]
 
 
 def from_seed(content: bytes, present: list[disks.Disk]) -> Plan:
-    seed = fields.mapping(fields.load(content, "seed.yaml"), "seed.yaml",
-                          ("cluster", "secret", "nodes", "fleet", "host"))
-    node, given = find_self(seed)
-    for_kedge = checked_seed(seed)
-    prefix = fields.text(given, "prefix", r"\d\d?", "the LAN's prefix length, such as 24", True)
-    net = network.parse({key: given[key] for key in network.KEYS if key in given} |
-                        {"address": node["listen"].rpartition(":")[0] + "/" + prefix})
+    nodes, for_kedge = read_nodes(content)
+    by_mac = {mac: name for name, mac in host.interfaces().items()}
+    serial = host.read("/sys/class/dmi/id/product_serial")
+    found = [n for n in nodes if (n.mac or n.serial) and n.mac in ("", *by_mac) and n.serial in ("", serial)]
+    if len(found) != 1:
+        raise Failure(f"this machine matches {len(found)} nodes of seed.yaml: give exactly one the serial "
+                      f"'{serial}' or the mac {' or '.join(by_mac)}")
+    node = found[0]
+    net = network_of(node, by_mac.get(node.mac, ""))
     network.check_interfaces(net)
-    password_hash = fields.text(given, "password-hash", r"\$\w+\$[\w./$=]+", "the output of openssl passwd -6")
-    ssh_keys = fields.texts(given, "ssh-keys", SSH_KEY, "public keys such as ssh-ed25519 AAAA...")
-    if not password_hash and not ssh_keys:
-        raise Failure("seed.yaml allows no login: set ssh-keys or password-hash")
-    disk = disks.select_unattended(present, fields.text(given, "disk", ".+", "a serial number or a device", True),
-                                   fields.text(given, "erase", "true|false", "true or false") == "true")
-    return Plan(node["name"], disk, net, password_hash, ssh_keys, seed=for_kedge,
-                update_url=fields.text(given, "update-url", r"https?://\S+", "an HTTP or HTTPS URL"))
+    return Plan(node.name, disks.select_unattended(present, *disk_of(node)), net, *login_of(node), seed=for_kedge,
+                update_url=update_url_of(node))

@@ -50,6 +50,20 @@ static int check(const struct seed_file *s, const struct msgpack_object *root, s
 	return 0;
 }
 
+/* Only the host image's installer has the rules for these settings. It removes them from the file that it passes on. */
+static int refuse_host(const struct msgpack_object *root, struct mistake *m)
+{
+	const struct msgpack_object *nodes = unpack_key(root, "nodes"), *host = unpack_key(root, "host");
+
+	for (size_t i = 0; !host && i < unpack_count(nodes); i++)
+		host = unpack_key(unpack_at(nodes, i), "host");
+	if (!host)
+		return 0;
+	return mistake_set(m, host,
+			   "host is only for the host image's installer: check this file with deploy/os/kedge-os "
+			   "check-seed FILE, or remove host");
+}
+
 static int take(void *arg, const struct yaml_value *v)
 {
 	struct seed_file *s = arg;
@@ -57,7 +71,7 @@ static int take(void *arg, const struct yaml_value *v)
 
 	if (s->said)
 		return yaml_say(v->source, yaml_find(v, v->root), "a seed file has one document");
-	if (kind_read(&table, v->root, "/", s, &m) < 0 || check(s, v->root, &m) < 0)
+	if (refuse_host(v->root, &m) < 0 || kind_read(&table, v->root, "/", s, &m) < 0 || check(s, v->root, &m) < 0)
 		return yaml_say(v->source, yaml_find(v, m.at), m.text);
 	return 0;
 }

@@ -112,6 +112,72 @@ class HostImage(unittest.TestCase):
             with self.refused(reason):
                 self.plan(old, new)
 
+    def test_seed_is_checked_without_its_machines(self):
+        shutil.rmtree(host.path("/sys"))
+        for encoding in ("utf-8", "utf-8-sig", "utf-16"):
+            self.assertEqual(plan.check_seed(SEED.replace("\n", "\r\n").encode(encoding)), ["n1", "n2", "n3"])
+        for old, new, reason in (("erase: true", "erase: yes", "node n3: erase"), ("01" * 32, "short", "^secret must"),
+                                 ("PC2X42", "PC2X41", "n2 and n3 match the same"), ("12.2:", "13.2:", "n2: gateway"),
+                                 ("interfaces", "#", "node n2: interfaces"), (", host:", "} #", "matches no machine")):
+            with self.refused(reason):
+                plan.check_seed(SEED.replace(old, new).encode())
+
+    def test_kedge_seed_names_the_check(self):
+        file = host.path("/seed.yaml")
+        for text in ("nodes: [x, {host: {}}]", SEED):
+            file.write_text(text)
+            self.assertIn("deploy/os/kedge-os check-seed", real_attempt(KEDGE, "seed", "--dry-run", file).stderr)
+        done = real_attempt("env", "PATH=" + os.path.dirname(KEDGE), ROOT / "deploy/os/kedge-os", "check-seed", file)
+        self.assertIn("installs n1, n2, n3", done.stdout, done.stderr)
+
+    def test_disk_needs_its_drivers_in_the_initrd(self):
+        device = host.path("/sys/devices")
+        for module in ("built_in", "bridge", "nvme"):
+            host.write(f"/sys/module/{module}/" + ("uevent" if module == "built_in" else "initstate"), "")
+            device /= "child"
+            (device / "driver").mkdir(parents=True)
+            (device / "driver/module").symlink_to(host.path("/sys/module/" + module))
+        host.path("/sys/block").mkdir()
+        host.path("/sys/block/nvme0n1").symlink_to(device / "nvme0n1")
+        host.write(disks.BOOT_DRIVERS, "nvme\n")
+        with self.refused("cannot boot.*--drivers bridge$"):
+            self.plan()
+        host.write(disks.BOOT_DRIVERS, "bridge\nnvme\n")
+        self.plan()
+
+    def test_interface_without_firmware(self):
+        self.replies["ip link set enp2s0 up"] = None
+        with self.refused("enp2s0 cannot start.*firmware"):
+            self.plan()
+
+    def boot_with(self, **cards):
+        """Takes and returns the last digit of each interface's MAC address."""
+        net = host.path("/sys/class/net")
+        shutil.rmtree(net)
+        shutil.rmtree(host.path("/run"))
+        for name, digit in cards.items():
+            host.write(f"/sys/class/net/{name}/device", "")
+            host.write(f"/sys/class/net/{name}/address", f"52:54:00:12:34:0{digit}")
+        self.replies["ip link set dev"] = lambda argv: str((net / argv[4]).rename(net / argv[6]))
+        network_change.restore()
+        return {name: int(mac[-1]) for name, mac in host.interfaces().items()}
+
+    def test_interfaces_keep_their_names(self):
+        usual = {"enp1s0": 1, "enp2s0": 2}
+        self.assertEqual(self.boot_with(enp2s0=1, enp3s0=2), usual)
+        self.assertEqual(self.boot_with(enp1s0=2), {"enp2s0": 2})
+        for _ in range(2):
+            self.assertEqual(self.boot_with(enp1s0=3, enp2s0=1, enp3s0=2), usual | {"nic525400123403": 3})
+        for unchanged in ({"eth0": 1, "own": 2}, {"enp5s0": 1, "enp6s0": 1}, usual, usual | {"enp1s0": 4}):
+            self.assertEqual(self.boot_with(**unchanged), unchanged)
+        self.assertEqual(self.boot_with(enp2s0=4, enp1s0=2), usual | {"enp1s0": 4})
+
+    def test_image_and_quickstart_have_what_the_package_recommends(self):
+        recommended = set(re.search(r"Recommends: (.*)", (ROOT / "debian/control").read_text())[1].split(", "))
+        self.assertEqual(recommended - set((ROOT / "deploy/os/packages").read_text().split()), set())
+        quickstart = re.search(r"run_packages=\(([^)]*)", (ROOT / "deploy/install-deps.sh").read_text())[1]
+        self.assertEqual(recommended - set(quickstart.split()), {"smartmontools", "wireguard-tools"})
+
     def test_disk_must_be_named_exactly(self):
         self.devices += [block_device("sdc", "TWIN", size=1 << 30), block_device("sdd", "TWIN")]
         for name, reason in (("", "matches 0"), ("/dev/nvme*", "matches 0"), ("012", "matches 0"),
