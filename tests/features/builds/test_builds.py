@@ -25,10 +25,10 @@ import web
 class TokenRegistry:
     """Logs in like Docker Hub: https://distribution.github.io/distribution/spec/auth/token/"""
 
-    def __init__(self, *layers):
+    def __init__(self, *layers, **settings):
         self.files, self.blobs_at, self.gate = {}, None, threading.Event()
         self.gate.set()
-        config = {"os": "linux", "architecture": "amd64", "config": {"Cmd": ["/bin/sh"]}}
+        config = {"os": "linux", "architecture": "amd64", "config": {"Cmd": ["/bin/sh"], **settings}}
         manifest = self.add("manifest.v1+json", {"config": self.add("config.v1+json", config),
                                                  "layers": [self.add("layer.v1.tar", data) for data in layers]})
         index = self.add("index.v1+json", {"manifests": [
@@ -271,8 +271,7 @@ class Catalog(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = harness.NoGuests(1, name=cls.__name__)
-        for directory in (c.root, c.node(1).dir + "/images"):  # the worker has no privileges
-            pathlib.Path(directory).chmod(0o711)
+        os.chmod(c.root, 0o711)  # the worker has no privileges
         subprocess.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mirror "
                        "-addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out ca.crt".split(),
                        cwd=c.root, capture_output=True, check=True)

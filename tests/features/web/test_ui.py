@@ -455,6 +455,7 @@ class Pages(UiCase):
             b.submit("Save")  # changes nothing
         for button, image in (("Insert CD-ROM", "setup"), ("Change", "drivers")):
             b.click(button)
+            b.click(selector='[name="others"]')
             b.fill("image", image)
             b.click("Insert", "dialog button")
             b.shows("CD-ROM " + image, "main")

@@ -44,9 +44,8 @@ def boot_sector(text):
     return (code.ljust(510, b"\0") + b"\x55\xaa").ljust(1 << 20, b"\0")
 
 
-class WizardCase:
-    step_needs = ("container-kernel", "servers")
-    long_needs = ("guestfs",)
+class Wizards:
+    step_needs = ("container-kernel",)
 
     @classmethod
     def create_cluster(cls):
@@ -124,3 +123,8 @@ class WizardCase:
         logs = [pathlib.Path(node.console_log(vm)) for node in self.c.nodes]
         self.c.wait_for(lambda: any(log.exists() and text.encode() in log.read_bytes() for log in logs), 240,
                         "%s prints %r" % (vm, text), poll=0.2)
+
+
+class WizardCase(Wizards):
+    step_needs = ("container-kernel", "servers")
+    long_needs = ("guestfs",)

@@ -33,6 +33,10 @@ interface Wording {
 
 const isOn = (vm: Vm): boolean => vm.want === 'running' && !vm.deleting;
 
+export function shutdownTimeout(vm: Vm): string {
+  return String(vm['shutdown-timeout'] ?? kindNamed('vm')?.schema.properties?.['shutdown-timeout']?.default ?? '');
+}
+
 function moveFields(names: string[]): Record<string, Schema> {
   const vms = state.status?.vms.filter(vm => names.includes(vm.name)) ?? [];
   const targets = state.status?.nodes.filter(node =>
@@ -40,10 +44,19 @@ function moveFields(names: string[]): Record<string, Schema> {
   return { to: { enum: targets.map(node => node.name), 'x-kedge-computed': true } };
 }
 
+function shutdownFields(names: string[]): Record<string, Schema> {
+  const own = names.length === 1 && state.status?.vms.find(vm => vm.name === names[0]);
+  const description = `for this shutdown only; if blank, ${own ? shutdownTimeout(own) : 'each VM’s own timeout'}`;
+  return { shutdown_timeout_sec: { title: 'Timeout in seconds', description } };
+}
+
 const WORDINGS: Record<string, Wording> = {
   'vm.start': { isImmediate: true, applies: (vm: Vm) => vm.want !== 'running' && !vm.deleting },
-  'vm.stop': { label: 'Shut down', applies: isOn, text: 'The guest gets an ACPI shutdown, and is forced off after 30 s. It stays stopped.' },
-  'vm.restart': { applies: isOn, text: 'The guest shuts down and boots again, with any pending changes.' },
+  'vm.stop': {
+    label: 'Shut down', applies: isOn, fields: shutdownFields,
+    text: 'The guest gets an ACPI shutdown, and is forced off if it exceeds its timeout. It stays stopped.',
+  },
+  'vm.restart': { applies: isOn, fields: shutdownFields, text: 'The guest shuts down and boots again, with any pending changes.' },
   'vm.move': {
     applies: (vm: Vm) => vm.state === 'running' && isOn(vm) && !isMoving(vm), fields: moveFields,
     text: 'The guest keeps running while its memory is copied to another node, and then pauses briefly.',

@@ -9,7 +9,7 @@ import { changeView } from './editor';
 import { words } from './format';
 import { merge } from './merge';
 import { checkIdentity } from './namesake';
-import { effectsView } from './outcome';
+import { effectsView, unseenWarnings } from './outcome';
 import { askFor, Fields, Operation } from './prompt';
 import { reload } from './query';
 import { invalidate } from './state';
@@ -49,7 +49,7 @@ export async function save({ kind, name, uid, spec }: Subject, fields: Doc, acce
     try {
       const plan = await call<Preview>('PUT', `${url}?dry_run=true`, options);
       if (!accepts(plan)) return plan;
-      await call('PUT', url, options);
+      for (const text of unseenWarnings(await call<Plan>('PUT', url, options), plan)) toast(text, true);
       await reload(kind, name); // the next dialog starts from it
       invalidate();
       toast(`Updated ${words(kind.kind)} ${name}`, false, url);

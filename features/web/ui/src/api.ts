@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Requests to the REST API of the node that served the page.
+import { progressText, withoutHint } from './format';
 import { Doc } from './types';
 
 const TIMEOUT_MS = 30e3;
@@ -65,7 +66,7 @@ function failure(status: number, body: string): ApiError {
   if (status === 401) onUnauthorized();
   try {
     const { error } = JSON.parse(body) as { error: { symbol: string; text: string } };
-    return new ApiError(status, error.symbol, error.text.includes('node does not support the method') ? UPGRADE_ADVICE : forSite(error.text));
+    return new ApiError(status, error.symbol, error.text.includes('node does not support the method') ? UPGRADE_ADVICE : forSite(withoutHint(error.text)));
   } catch {
     return new ApiError(status, 'internal', `The server responded with HTTP status ${status}.`);
   }
@@ -102,7 +103,7 @@ export async function send(method: string, url: string, options: Options = {}): 
     } catch (error) {
       if (!(error instanceof ApiError) || ![503, 504].includes(error.status) || Date.now() > deadline) throw error;
       if (error.symbol === 'not-yet' && method !== 'GET') {
-        if (pause !== JOB_POLL_MS) onWaiting(error.message);
+        if (pause !== JOB_POLL_MS) onWaiting(progressText(error.message));
         pause = JOB_POLL_MS;
         deadline = Infinity;
       } else {

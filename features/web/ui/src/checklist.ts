@@ -18,9 +18,13 @@ function exists(name: string, test: (object: Resource) => unknown = () => true):
   return kind && definitions(kind)?.some(test);
 }
 
+function isAdminWithPassword({ spec }: Resource): boolean {
+  return spec.role === 'admin' && !!spec['password-hash'] && !spec.disabled;
+}
+
 function steps(): Step[] {
   return [
-    ['Password', 'Log in without a one-time link.', exists('user', user => user.spec['password-hash']) || exists('identity-provider'), taskButton('add-user')],
+    ['Password', 'Log in as an admin without a one-time link.', exists('user', isAdminWithPassword) || exists('identity-provider'), taskButton('add-user', {}, { role: 'admin' })],
     ['Image', 'A cloud image or an ISO for your VMs.', images().data?.some(Boolean), h('a.button', { href: listOf('image') }, 'Add an image')],
     ['Backups', 'Keep copies outside the cluster.', exists('backup-policy'), taskButton('set-up-backups')],
     ['Alerts', 'Get a message when something fails.', exists('notification'), taskButton('set-up-alerts')],

@@ -38,12 +38,19 @@ export function toDraft(value: Json, schema: Schema = {}): Json {
   return typeof value === 'number' && isSize(full) ? exactBytes(value) : value;
 }
 
+/** Fields of a container in which an empty text is a value. */
+const MAY_BE_EMPTY = ['entrypoint', 'argument', 'variable'];
+
+export function isEmptyValue(name: string, value: Json): boolean {
+  return value === '' && MAY_BE_EMPTY.includes(name);
+}
+
 /** Drops blank fields. Empty lists and computed groups stay, because omitting them can mean "unchanged". */
 export function fromDraft(value: Json, schema: Schema = {}): Json {
   const full = fullForm(schema);
   if (Array.isArray(value)) return value.map(item => fromDraft(item, full.items)).filter(item => item !== undefined);
   if (!isDoc(value)) return value === '' ? undefined : value;
-  const doc = full.properties ? mapValues(value, (item, key) => fromDraft(item, full.properties?.[key])) : value;
+  const doc = full.properties ? mapValues(value, (item, key) => isEmptyValue(key, item) ? item : fromDraft(item, full.properties?.[key])) : value;
   return Object.keys(doc).length > 0 || full['x-kedge-computed'] ? doc : undefined;
 }
 
@@ -73,7 +80,8 @@ export function singletonName({ schema }: Kind): string | undefined {
 function scalar(value: Json): string {
   const isPlain = typeof value === 'string' && /^([a-z/]|\d+[KMGT]iB$)[\w./-]*$/i.test(value) &&
     !/^(true|false|null|yes|no|on|off)$/i.test(value);
-  return isPlain ? value : JSON.stringify(value); // JSON is valid YAML
+  // JSON is valid YAML, except for these characters.
+  return isPlain ? value : JSON.stringify(value ?? null).replace(/[\x7f-\x9f\u2028\u2029]/g, c => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 function yamlLines(value: Json): string[] {

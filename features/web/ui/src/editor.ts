@@ -10,7 +10,7 @@ import { words } from './format';
 import { formView, labelled, Slot, VM_MAIN_FIELDS } from './form';
 import { merge } from './merge';
 import { checkIdentity } from './namesake';
-import { effectsView } from './outcome';
+import { effectsView, unseenWarnings } from './outcome';
 import { namesOf } from './query';
 import { go, listOf, pageOf } from './route';
 import { invalidate, obstacle } from './state';
@@ -123,6 +123,8 @@ export class Review {
     this.error = this.fault = undefined;
     try {
       const { changes, ...plan } = await this.target.submit(isDryRun);
+      const warnings = isDryRun ? [] : unseenWarnings(plan, this.plan);
+      if (warnings.length > 0) toast(warnings.join(' '), true);
       this.plan = plan;
       this.changes = isDryRun ? changes : undefined;
       this.reviewed = content;

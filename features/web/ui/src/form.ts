@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Forms generated from a JSON Schema. They edit a draft in place; the server validates it.
 import { forSite } from './api';
-import { fieldsOf, fromDraft, fullForm, isDoc, KEPT } from './document';
+import { fieldsOf, fromDraft, fullForm, isDoc, isEmptyValue, KEPT } from './document';
 import { Child, h, Props, VNode } from './dom';
 import { Fault } from './fault';
 import { capitalize, title, words } from './format';
+import { imagesFor } from './images';
 import { namesOf } from './query';
 import { Doc, Json, Schema } from './types';
 import { button, icon } from './widgets';
@@ -59,7 +60,8 @@ function select(slot: Slot, props: Props, options: [string, Json][]): VNode {
   }, all.map(([text, option]) => h('option', { key: text, value: String(option ?? '') }, text)));
 }
 
-function placeholder({ schema, value }: Slot): string {
+function placeholder({ name, schema, value }: Slot): string {
+  if (isEmptyValue(name, value)) return 'empty';
   if (value === KEPT) return 'unchanged';
   if (schema['x-kedge-computed']) return 'automatic';
   if (schema.default !== undefined) return String(schema.default);
@@ -75,10 +77,11 @@ function textControl(slot: Slot, props: Props, form: Form): VNode {
     autocomplete: schema.writeOnly ? 'new-password' : 'off',
     oninput: ({ target: { value } }) => {
       if (value === '' && schema.writeOnly && !form.isNew) slot.set(KEPT);
+      else if (isEmptyValue(slot.name, value) && slot.name !== 'argument') slot.set(undefined);
       else slot.set(isNumber && /^(0|[1-9]\d{0,14})$/.test(value) ? Number(value) : value);
     },
   };
-  if (schema['x-kedge-multiline'] || text.includes('\n')) return h('textarea', { ...common, rows: 4 });
+  if (schema['x-kedge-multiline'] || /[\r\n]/.test(text)) return h('textarea', { ...common, rows: 4 });
   return h('input', { ...common, type: schema.writeOnly ? 'password' : 'text', inputmode: isNumber && 'numeric' });
 }
 
@@ -90,11 +93,15 @@ function secretControl(slot: Slot, choice: VNode): VNode {
   return h('div.joined', {}, choice, canOpen('new-secret') && button('New…', create, { 'aria-label': `New secret for ${words(slot.name)}` }));
 }
 
+function choicesOf(kind: string, { path }: Slot): string[] {
+  return kind === 'image' ? imagesFor(path.includes('cdrom')).map(image => image.name) : namesOf(kind);
+}
+
 function control(slot: Slot, form: Form, extra: Props = {}): VNode {
   const { schema } = slot;
   const props = { ...attributes(slot, form), ...extra };
   const target = schema['x-kedge-refers-to'] ?? form.refersTo?.[slot.name] ?? (slot.name === 'network' ? slot.name : ''); // NICs lack the annotation
-  const choices = schema.enum ?? (target ? namesOf(target) : undefined);
+  const choices = schema.enum ?? (target ? choicesOf(target, slot) : undefined);
   const choice = choices && select(slot, props, choices.map(name => [name, name]));
   if (choice) return target === 'secret' ? secretControl(slot, choice) : choice;
   if (schema.type !== 'boolean') return textControl(slot, props, form);
@@ -163,6 +170,7 @@ function mapping(slot: Slot): VNode {
 /** The values that a new value of the field `name` makes obsolete: a NIC's addresses belong to its network, and a VM's size is a preset. */
 function obsoletedBy(name: string, { properties = {} }: Schema): Doc {
   if (name === 'network' && properties.mac) return { address: undefined, prefix: undefined, gateway: undefined, dns: undefined, search: undefined };
+  if (['vcpus', 'memory'].includes(name) && properties.size) return { size: undefined };
   return name === 'size' && properties.vcpus ? { vcpus: undefined, memory: undefined } : {};
 }
 

@@ -58,6 +58,20 @@ export function withLocalTimes(text: string): string {
   return text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, time => moment(time));
 }
 
+/** The pages show what that command prints. */
+export function withoutHint(text: string): string {
+  return text.replace(/ \((see )?kedge status\)/g, '');
+}
+
+/** A refusal that only means "not yet", as a report of progress. */
+export function progressText(message: string): string {
+  return withLocalTimes(message).replace(/^document \d+: ([\w-]+ '[^']*': )?| \(job \w+\), so nothing has changed yet/g, '');
+}
+
+export function labelOf([name, value]: [string, unknown]): string {
+  return value ? `${name}=${value}` : name;
+}
+
 export function count(n: number, noun: string): string {
   return `${n} ${noun}${n === 1 ? '' : 's'}`;
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the status means: states with their tone, and alerts with their remedies.
 import { Child, h, VNode } from './dom';
-import { age, count, groupBy, withLocalTimes } from './format';
+import { age, count, groupBy, withLocalTimes, withoutHint } from './format';
 import { remedyView } from './remedies';
 import { collectionOf, href, pageOf } from './route';
 import { state } from './state';
@@ -37,7 +37,7 @@ export function vmState(vm: Vm, status: Status): State {
 
 /** Why the VM is not simply running or stopped. */
 export function vmReason(vm: Vm): string {
-  return vm.settled || vm.state === 'stopped' ? '' : vm.reason;
+  return vm.settled || vm.state === 'stopped' ? '' : withoutHint(vm.reason);
 }
 
 /** Whether it cannot respond, on purpose or not. */
@@ -54,7 +54,7 @@ export function nodeState(node: ClusterNode, status: Status): State {
 
 export function volumeState(volume: Volume, status: Status): State {
   const inSync = volume.replicas.filter(replica => replica.state === 'in-sync').length;
-  const text = `${inSync} of ${volume.replicas_wanted} in sync`;
+  const text = inSync > volume.replicas_wanted ? `${inSync} in sync, ${volume.replicas_wanted} needed` : `${inSync} of ${volume.replicas_wanted} in sync`;
   if (!status.quorum) return ['off', 'unknown'];
   if (volume.filling) return ['busy', 'initializing'];
   if (inSync >= volume.replicas_wanted && !volume.problem) return ['good', text];

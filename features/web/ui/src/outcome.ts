@@ -1,19 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 // The effects that the cluster predicts for a change, and the health of an object afterwards.
 import { Child, h } from './dom';
-import { capitalize, words } from './format';
-import { Plan, Resource } from './types';
+import { capitalize, withoutHint, words } from './format';
+import { Effect, Plan, Resource } from './types';
 import { badge, note, soft } from './widgets';
+
+function effectText({ kind, name, text }: Effect): string {
+  return `${capitalize(words(kind))} ${name} ${withoutHint(text)}.`;
+}
+
+/** A dry run pulls no image, so some warnings come only with the result. */
+export function unseenWarnings(result: Plan = {}, preview: Plan = {}): string[] {
+  const seen = preview.effects?.map(effectText) ?? [];
+  return (result.effects ?? []).filter(({ effect }) => effect === 'warning').map(effectText).filter(text => !seen.includes(text));
+}
 
 export function effectsView({ effects = [], effects_omitted: omitted, warning }: Plan = {}): Child {
   return (effects.length > 0 || !!warning) && note('warn', [
     warning && h('div', {}, `${capitalize(warning)}.`),
-    effects.map(({ kind, name, text }) => h('div', {}, `${capitalize(words(kind))} ${name} ${text}.`)),
+    effects.map(effect => h('div', {}, effectText(effect))),
     !!omitted && h('div', {}, `There are ${omitted} more effects.`),
   ]);
 }
 
 export function healthView(object: Resource | undefined): Child {
   const health = object?.health, tones = { ready: 'good', progressing: 'busy', failed: 'bad' } as const;
-  return health && [badge(tones[health.state], health.state), health.reason && soft(` ${health.reason}`)];
+  return health && [badge(tones[health.state], health.state), health.reason && soft(` ${withoutHint(health.reason)}`)];
 }

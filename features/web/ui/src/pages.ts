@@ -2,7 +2,7 @@
 // Which page an address shows.
 import { singletonName } from './document';
 import { auditPage } from './pages/audit';
-import { backupsPage, policiesPage, repositoriesPage, repositoryPage, targetPage, targetsPage } from './pages/backups';
+import { backupsPage, policiesPage, policyPage, repositoriesPage, repositoryPage, targetPage, targetsPage } from './pages/backups';
 import { certificatesPage } from './pages/certificates';
 import { compliancePage } from './pages/compliance';
 import { encryptionPage } from './pages/encryption';
@@ -32,7 +32,7 @@ import { notFound } from './widgets';
 /** Kinds with pages of their own. All others get the generic ones. */
 const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
   ['vm', [vmsPage, vmPage]], ['volume', [volumesPage, volumePage]], ['network', [networksPage, networkPage]],
-  ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, objectPage]], ['recovery-plan', [sitePage, objectPage]],
+  ['backup-target', [targetsPage, targetPage]], ['backup-policy', [policiesPage, policyPage]], ['recovery-plan', [sitePage, objectPage]],
   ['project', [projectsPage, projectPage]], ['vm-set', [listPage, setPage]], ['fleet-site', [listPage, fleetSitePage]],
   ['host-update', [updatesPage, objectPage]], ['patch-plan', [patchingPage, objectPage]],
 ]);

@@ -2,7 +2,7 @@
 // The cards that explain a VM's placement and predict failures. Only the leader can answer, so they need a quorum.
 import { rpc } from './api';
 import { Child, h } from './dom';
-import { bytes } from './format';
+import { bytes, withoutHint } from './format';
 import { query } from './query';
 import { state } from './state';
 import { table } from './table';
@@ -22,14 +22,14 @@ function leaderCard<T>(title: string, method: string, parameters: Doc, view: (da
 
 function outcomeText({ outcome, to, reason }: Outcome): string {
   const target = outcome === 'preempted' ? `, restarts on ${to}` : ` on ${to}`;
-  return `${outcome}${to ? target : ''}${reason ? `: ${reason}` : ''}`;
+  return `${outcome}${to ? target : ''}${reason ? `: ${withoutHint(reason)}` : ''}`;
 }
 
 export function placementCard(name: string): Child {
   return leaderCard<Explanation>('Placement', 'vm.explain', { name }, ({ failover, nodes }) => facts([
     ['If its node fails', failover && outcomeText(failover)],
     ...nodes.map(({ name: node, eligible, reason }): [string, Child] =>
-      [node, eligible ? ['eligible', reason && soft(`, but ${reason}`)] : soft(reason)]),
+      [node, eligible ? ['eligible', reason && soft(`, but ${reason}`)] : soft(withoutHint(reason ?? ''))]),
   ]));
 }
 

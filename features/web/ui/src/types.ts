@@ -28,6 +28,7 @@ export interface Vm {
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
   networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;
   firmware?: string | null; 'secure-boot'?: boolean | null; tpm?: boolean | null; devices?: string | null;
+  'shutdown-timeout'?: string | null;
   cdrom?: string[] | null; passthrough?: string[] | null; container?: { image?: string; digest?: string } | null;
 }
 
@@ -93,7 +94,8 @@ export interface Resource {
   health?: { state: 'ready' | 'progressing' | 'failed'; reason: string | null };
 }
 
-export interface Plan { effects?: { effect: string; kind: string; name: string; text: string }[]; effects_omitted?: number; warning?: string }
+export interface Effect { effect: string; kind: string; name: string; text: string }
+export interface Plan { effects?: Effect[]; effects_omitted?: number; warning?: string }
 
 export interface Change {
   kind: string; name: string; action: 'create' | 'update' | 'none'; restart?: boolean; networks?: string[];

@@ -2,7 +2,7 @@
 // Small elements that many views share.
 import { forSite } from './api';
 import { Child, h, Props, VNode } from './dom';
-import { duration, moment } from './format';
+import { duration, labelOf, moment, withoutHint } from './format';
 import { Query } from './query';
 import { href, pageOf } from './route';
 import { obstacle, state } from './state';
@@ -88,7 +88,7 @@ export function meter(used: number, total: number, label: string, warnAbove = 0.
 
 export function labels(values: Labels | null | undefined): Child {
   const entries = Object.entries(values ?? {});
-  return entries.length > 0 && entries.map(([name, value]) => h('span.chip', {}, `${name}=${value}`));
+  return entries.length > 0 && entries.map(entry => h('span.chip', {}, labelOf(entry)));
 }
 
 export function labelText(values: Labels | null | undefined): string {
@@ -159,5 +159,5 @@ export function segmented<T>(label: string, options: [T, string][], current: T, 
 
 /** Server messages put commands in backticks. */
 export function withCode(text: string): Child {
-  return forSite(text).split('`').map((part, i) => i % 2 ? h('code', {}, part) : part);
+  return forSite(withoutHint(text)).split('`').map((part, i) => i % 2 ? h('code', {}, part) : part);
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialogs that start backup jobs, and the download of a target's key.
 import { call, messageOf, path, rpc } from '../api';
-import { toast } from '../dialog';
-import { Child, h } from '../dom';
+import { STAY_OPEN, toast } from '../dialog';
+import { Child, h, redraw } from '../dom';
 import { count, moment } from '../format';
 import { runJob } from '../jobs';
 import { askFor, checkConfirmation, confirmationField, Fields } from '../prompt';
@@ -141,21 +141,32 @@ function stopNote(vm: Vm): Child {
     : note('warn', `${vm.name} must be stopped first.`, h('div.actions', {}, changeButton('Shut down', stop)));
 }
 
+/** The empty string if the rollback is possible once the VM has stopped, or if an older release cannot tell. */
+function rollbackObstacle(point: Point): Promise<string> {
+  return rpc('backup.rollback', { ...addressOf(point), dry_run: true }).then(
+    () => '', error => /unknown parameter 'dry_run'|dry_run requires/.test(messageOf(error)) ? '' : messageOf(error));
+}
+
 export function rollBack(point: Point): void {
+  let obstacle: string | undefined;
+  const check = (): Promise<string> => rollbackObstacle(point).then(text => obstacle = text).finally(redraw);
+  void check();
   askFor({
-    title: `Roll back ${point.vm}`, confirm: 'Roll back', isDestructive: true,
+    title: `Roll back ${point.vm}`, confirm: () => obstacle ? 'Check again' : 'Roll back', isDestructive: true,
     text: () => {
       const vm = vmNamed(point.vm);
+      if (obstacle) return note('bad', `${point.vm} cannot be rolled back to ${describe(point)}: ${obstacle}`);
       return [
         h('p', {}, h('strong', {}, `All disks of ${point.vm} return to ${describe(point)}.`), ' The definition does not change.'),
         h('p', {}, 'Their current content is first saved as a snapshot named before-rollback-…, so you can undo this. ',
           'The VM stays stopped, and cannot start until the rollback has succeeded.'),
-        vm && !isStopped(vm) && stopNote(vm),
+        vm && !isStopped(vm) && (obstacle === undefined ? note('busy', 'Checking that the rollback is possible…') : stopNote(vm)),
       ];
     },
     submit: async () => {
+      if (obstacle) return check().then(() => STAY_OPEN);
       if (!isStopped(vmNamed(point.vm))) throw new Error(`${point.vm} is not stopped yet.`);
-      await runJob(`Rollback of ${point.vm}`, 'backup.rollback', addressOf(point));
+      return runJob(`Rollback of ${point.vm}`, 'backup.rollback', addressOf(point));
     },
   });
 }

@@ -9,7 +9,7 @@ import { backupTable, clusterCell, jobsCard, pointsCard, refreshButton } from '.
 import { noTarget } from '../backup/vm';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
-import { bytes, capitalize, count, sum, title } from '../format';
+import { bytes, capitalize, count, labelOf, sum, title } from '../format';
 import { alertList } from '../health';
 import { href, Page, pageOf } from '../route';
 import { standbys } from '../site/data';
@@ -103,7 +103,7 @@ export function targetPage(kind: Kind, name: string, tab: string): Page {
 }
 
 function selection({ spec }: Resource): string {
-  const labels = Object.entries(spec['match-labels'] ?? {}).map(entry => entry.join('=')).join(' and ');
+  const labels = Object.entries(spec['match-labels'] ?? {}).map(labelOf).join(' and ');
   return [...(spec.vms ?? []) as string[], labels].filter(Boolean).join(', ') || 'all';
 }
 
@@ -118,6 +118,19 @@ function withZone(text: string): string {
 
 function timing({ schedule, interval }: Doc): string {
   return schedule ? withZone(String(schedule)) : `every ${interval}`;
+}
+
+function policyWording(policy: Resource): Record<string, Child> {
+  const { spec } = policy, include = (spec.include ?? []) as string[], drill = spec.drill as Doc | undefined;
+  return {
+    vms: selection(policy), 'match-labels': false, include: include.length > 0 && `the VMs, and also ${include.join(', ')}`,
+    schedule: timing(spec), interval: false, keep: retention(policy), 'max-age': spec['max-age'] === '0s' ? 'automatic' : undefined,
+    drill: drill ? `${timing(drill)}; waits ${drill.timeout} for ${drill.console ? `“${drill.console}” on the console` : 'the guest agent'}` : 'none',
+  };
+}
+
+export function policyPage(kind: Kind, name: string, tab: string): Page {
+  return objectPage(kind, name, tab, undefined, policyWording);
 }
 
 export function policiesPage(kind: Kind): Page {

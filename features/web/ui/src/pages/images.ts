@@ -5,6 +5,7 @@ import { messageOf, path, rpc, site, upload } from '../api';
 import { ask, toast } from '../dialog';
 import { Child, h, redraw } from '../dom';
 import { bytes } from '../format';
+import { isIso } from '../images';
 import { jobTable, progress } from '../jobs';
 import { images, jobs, namesOf } from '../query';
 import { Page } from '../route';
@@ -30,11 +31,6 @@ export function imageNameOf(file: File | undefined): string {
 /** Looks for the first volume descriptor of ISO 9660 or UDF. */
 export async function isIsoFile(file: File): Promise<boolean> {
   return ['CD001', 'BEA01'].includes(await file.slice(32769, 32774).text());
-}
-
-/** The cluster stores an ISO as a raw image, so without the suffix the answer is undefined. */
-export function isIso({ name, format }: Image): boolean | undefined {
-  return format === 'raw' && (/\.iso$/i.test(name) || undefined);
 }
 
 export function uploadImage(name: string, file: File, project: Json, signal: AbortSignal, report: (sent: number) => void): Promise<boolean> {

@@ -18,6 +18,14 @@ import { projectTable } from './projects';
 /** With more VMs on a node, each is a square without a name. */
 const NAMED_VMS_MAX = 16;
 
+/** The reserve is an estimate: all the memory that the largest node offers to VMs. */
+function memoryTile({ nodes, vms }: Status): VNode {
+  const hosts = nodes.filter(node => node.state === 'up' && node.role !== 'witness');
+  const budgets = hosts.map(node => node.memory_free_bytes + sum(vms.filter(vm => vm.node === node.name), vm => vm.memory_bytes));
+  const free = sum(hosts, node => node.memory_free_bytes), reserve = hosts.length > 1 ? Math.min(free, Math.max(...budgets)) : 0;
+  return tile(listOf('node'), 'Memory', bytes(free - reserve), `free for VMs${reserve ? `, and ${bytes(reserve)} for a failover` : ''}`);
+}
+
 function tiles(status: Status): VNode {
   const up = status.nodes.filter(node => node.state === 'up' || node.state === 'draining');
   const asleep = status.nodes.filter(node => node.state === 'asleep' || node.state === 'waking').length;
@@ -32,7 +40,7 @@ function tiles(status: Status): VNode {
     tile(listOf('vm'), 'VMs', `${running.length} of ${wanted.length}`, stopped ? `running, ${stopped} stopped` : 'running',
       has('vm-not-running') && 'bad'),
     tile(listOf('volume'), 'Volumes', `${healthy.length} of ${status.volumes.length}`, 'in sync', has('volume-degraded') && 'warn'),
-    !isMember() && tile(listOf('node'), 'Memory', bytes(sum(up, node => node.memory_free_bytes)), 'free for VMs'));
+    !isMember() && memoryTile(status));
 }
 
 function vmChips(vms: Vm[], status: Status): VNode {

@@ -42,6 +42,8 @@ function plainText(value: Json): string {
 function valueView(value: Json, schema: Schema | undefined): Child {
   const target = schema?.['x-kedge-refers-to'];
   if (value === KEPT) return soft('set, not shown');
+  const meaningOfZero = /\b0s? means ([^,;]+)$/.exec(schema?.description ?? '')?.[1];
+  if (meaningOfZero && (value === 0 || value === '0s')) return meaningOfZero;
   return target && typeof value === 'string' ? link(target, value) : withLocalTimes(plainText(toDraft(value, schema)));
 }
 
@@ -110,19 +112,23 @@ function statusTable(kind: Kind, object: Resource): Child {
   }));
 }
 
-function details(kind: Kind, object: Resource): Child {
+/** Replaces the values of fields. False omits a field. */
+type Wording = (object: Resource) => Record<string, Child>;
+
+function details(kind: Kind, object: Resource, wording?: Wording): Child {
+  const worded = wording?.(object) ?? {};
   const status = Object.entries(object.status).filter(([name]) => name !== STATUS_TABLES[kind.kind]?.[0]);
   return h('div.columns', {},
     card('Details', null, facts([
       ['Health', healthView(object)],
-      ...fieldsOf(kind.schema).map(([name, schema]): [string, Child] => [title(name), nestedView(object.spec[name], schema)]),
+      ...fieldsOf(kind.schema).map(([name, schema]): [string, Child] => [title(name), worded[name] ?? nestedView(object.spec[name], schema)]),
       ...status.map(([name, value]): [string, Child] => [title(name), withLocalTimes(plainText(value))]),
       ['Used by', object.used_by.length > 0 && joined(object.used_by.map(user => link(user.kind, user.name)))],
     ])),
     card('Events', null, eventsAbout(kind.kind, object.name)));
 }
 
-export function objectPage(kind: Kind, name: string, tab: string, moreActions?: (object: Resource) => Child): Page {
+export function objectPage(kind: Kind, name: string, tab: string, moreActions?: (object: Resource) => Child, wording?: Wording): Page {
   const definition = definitionTab(kind, name, tab);
   return {
     title: name,
@@ -136,7 +142,7 @@ export function objectPage(kind: Kind, name: string, tab: string, moreActions?: 
         }),
         alertsAbout(kind.kind, name, status),
         tabs(pageOf(kind.kind, name), tab, [['', 'Overview'], definition.label]),
-        tab === 'edit' ? definition.view() : loaded(object, data => [statusTable(kind, data), details(kind, data)]),
+        tab === 'edit' ? definition.view() : loaded(object, data => [statusTable(kind, data), details(kind, data, wording)]),
       ];
     },
   };

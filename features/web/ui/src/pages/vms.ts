@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of VMs, and the page of one.
-import { actionButtons, canWrite, createButton, deleteButton } from '../actions';
+import { actionButtons, canWrite, createButton, deleteButton, shutdownTimeout } from '../actions';
 import { amend, pick, Subject, subjectOf } from '../amend';
 import { backupsTab, restoreProgress } from '../backup/vm';
 import { charts } from '../charts';
@@ -34,6 +34,13 @@ function consoleLinks({ name, state }: Vm): Child {
   return state === 'running' && canWrite('vm') && [shortcut('screen', 'vms', 'Screen'), shortcut('console', 'terminal', 'Serial console')];
 }
 
+/** A running guest may keep its former size until the next start. */
+function sizeCell(vm: Vm, field: 'vcpus' | 'memory'): Child {
+  const [wanted, unit, format] = field === 'memory' ? [vm.memory_bytes, 2 ** 20, bytes] : [vm.vcpus, 1, String];
+  const current = new RegExp(`\\b${field} (\\d+) ->`).exec(vm.next_start ?? '')?.[1];
+  return current ? [format(Number(current) * unit), soft(` → ${format(wanted)}`)] : format(wanted);
+}
+
 export function vmTable(id: string, vms: Vm[], status: Status): Child {
   const cpu = cpuUsage('vms');
   return table({
@@ -42,11 +49,14 @@ export function vmTable(id: string, vms: Vm[], status: Status): Child {
     columns: [
       { title: 'Name', cell: vm => link('vm', vm.name), value: vm => vm.name },
       ...projectColumns(vms),
-      { title: 'State', cell: vm => stateBadge(vmState(vm, status)), value: vm => vmState(vm, status)[1] },
+      {
+        title: 'State', cell: vm => [stateBadge(vmState(vm, status)), vm.next_start && h('small.detail', {}, 'restart pending')],
+        value: vm => vmState(vm, status)[1] + (vm.next_start ? ' restart pending' : ''),
+      },
       { title: 'Node', cell: vm => [link('node', vm.node), isMoving(vm) && soft(` → ${vm.migration?.to}`)], value: vm => vm.node ?? '' },
       { title: 'CPU', cell: vm => vm.state === 'running' && percent(cpu.get(vm.name)), value: vm => cpu.get(vm.name) ?? 0, class: 'number wide' },
-      { title: 'vCPUs', cell: vm => vm.vcpus, value: vm => vm.vcpus, class: 'number wide' },
-      { title: 'Memory', cell: vm => bytes(vm.memory_bytes), value: vm => vm.memory_bytes, class: 'number wide' },
+      { title: 'vCPUs', cell: vm => sizeCell(vm, 'vcpus'), value: vm => vm.vcpus, class: 'number wide' },
+      { title: 'Memory', cell: vm => sizeCell(vm, 'memory'), value: vm => vm.memory_bytes, class: 'number wide' },
       { title: 'Address', cell: vm => vm.answers_at, value: vm => vm.answers_at ?? '', class: 'wide' },
       {
         title: 'Description', cell: vm => [soft(vmReason(vm) || vm.description), labels(vm.labels)], class: 'wide text',
@@ -74,7 +84,8 @@ function editDetails(subject: Subject): void {
   amend(subject, {
     title: `Details of ${subject.name}`, initial: subject.spec, change: values => values,
     fields: () => pick(subject.kind.schema, {
-      description: { description: '' }, 'on-shutdown': {}, protect: { 'x-kedge-computed': false, description: 'refuse to delete the VM or detach its disks' },
+      description: { description: '' }, 'on-shutdown': {}, 'shutdown-timeout': {},
+      protect: { 'x-kedge-computed': false, description: 'refuse to delete the VM or detach its disks' },
       labels: { description: 'backup policies and load balancers select VMs by their labels' },
     }),
   });
@@ -91,11 +102,11 @@ function summary(kind: Kind, vm: Vm, status: Status): Child {
         ['Health', healthView(object)],
         ['Last exit', image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],
         ['Project', vm.project !== 'default' && vm.project],
-        ['Address', vm.answers_at], ['vCPUs', vm.vcpus], ['Memory', bytes(vm.memory_bytes)],
+        ['Address', vm.answers_at], ['vCPUs', sizeCell(vm, 'vcpus')], ['Memory', sizeCell(vm, 'memory')],
         ['Image', image], ['Digest', image && h('code', {}, digest)], ['Firmware', !image && firmwareText(vm)],
         ['CD-ROM', vm.cdrom?.filter(medium => medium !== 'none').join(', ')], ['NICs', nics.length > 0 ? nics : soft('none')],
         ['Firewall', object && h('a', { href: pageOf('vm', vm.name, 'firewall') }, firewallSummary(object.spec))],
-        ['HA priority', vm.priority], ['Labels', labels(vm.labels)],
+        ['HA priority', vm.priority], ['Shutdown timeout', shutdownTimeout(vm)], ['Labels', labels(vm.labels)],
       ])),
       placementCard(vm.name),
       migrationResult(vm)),
@@ -103,6 +114,12 @@ function summary(kind: Kind, vm: Vm, status: Status): Child {
       charts('vm', vm.name, history.map(failover => failover.time)),
       card('Disks', null, volumeTable('disks', status.volumes.filter(volume => volume.vm === vm.name), status)),
       history.length > 0 && card('Latest failover', null, timeline(history.slice(0, 1)))));
+}
+
+function forcedOffNote(kind: Kind, vm: Vm): Child {
+  return !vm.deleting && !!resource(kind, vm.name).data?.status.forced_off && note('warn',
+    'The last shutdown timed out, so the guest was forced off and may have lost data. ',
+    'Check that it reacts to the power button, or raise its shutdown timeout under Details.');
 }
 
 function vmTabs({ name, container }: Vm, tab: string): Child {
@@ -149,7 +166,8 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
           mark: [stateBadge(vmState(vm, status)), vm.node && soft('on ', link('node', vm.node))],
           actions: [actionButtons('vm', [vm]), !vm.deleting && deleteButton('vm', name)],
         }),
-        alertsAbout('vm', name, status) || (vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vm.reason}`))),
+        alertsAbout('vm', name, status) || (vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vmReason(vm)}`))),
+        !tab && forcedOffNote(kind, vm),
         migrationProgress(vm),
         standbyNote(vm),
         tab !== 'backups' && restoreProgress(vm, status),

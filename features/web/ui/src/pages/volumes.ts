@@ -5,6 +5,7 @@ import { charts } from '../charts';
 import { Child, h } from '../dom';
 import { bytes, count, duration, percent } from '../format';
 import { alertsAbout, byUrgency, stateBadge, volumeState } from '../health';
+import { visibleImage } from '../images';
 import { listOf, Page, pageOf } from '../route';
 import { Column, projectColumns, table } from '../table';
 import { Kind, Replica, Status, Volume } from '../types';
@@ -81,7 +82,7 @@ function details(volume: Volume): Child {
       card('Details', null, facts([
         ['Size', bytes(volume.size) + (volume.grow_to ? `, growing to ${bytes(volume.grow_to)}` : '')],
         ['Encrypted', encryption(volume)],
-        ['Used by', user(volume)], ['Image', link('image', volume.image)], ['Scrub', scrubText(volume)],
+        ['Used by', user(volume)], ['Image', link('image', visibleImage(volume.image))], ['Scrub', scrubText(volume)],
         ['Labels', labels(volume.labels)],
       ])),
       card('Events', null, eventsAbout('volume', volume.name))));

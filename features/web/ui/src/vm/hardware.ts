@@ -2,11 +2,12 @@
 // The tab Hardware of a VM: one row and one small dialog for each part.
 import { amend, pick, replaced, save, Subject } from '../amend';
 import { toast } from '../dialog';
-import { itemsOf, valueAt } from '../document';
+import { isEqual, itemsOf, valueAt } from '../document';
 import { Child, h } from '../dom';
 import { errorText } from '../fault';
-import { bytes, count, words } from '../format';
+import { bytes, count } from '../format';
 import { stateBadge, volumeState } from '../health';
+import { imagesFor, isIso, visibleImage } from '../images';
 import { Fields } from '../prompt';
 import { images, networks } from '../query';
 import { pageOf } from '../route';
@@ -16,6 +17,7 @@ import { badge, card, empty, joined, link, note, soft } from '../widgets';
 import { addButton, rowButtons } from './controls';
 
 const NO_MEDIUM = 'none';
+const USUAL_BOOT_ORDER = [{ device: 'disk' }, { device: 'cdrom' }];
 const NOT_COMPUTED = { 'x-kedge-computed': false };
 
 type Row = [name: Child, value: Child, buttons: Child];
@@ -33,19 +35,27 @@ export function firmwareText(vm: Vm): string {
   return [vm.firmware === 'uefi' ? 'UEFI' : 'BIOS', vm['secure-boot'] && 'secure boot', vm.tpm && 'TPM 2.0'].filter(Boolean).join(', ');
 }
 
+/** Only the edited fields. Other processors or memory replace a named size. */
+function systemChange(initial: Doc, values: Doc): Doc {
+  const edited = Object.fromEntries(Object.entries(values).filter(([name, value]) => !isEqual(value, initial[name])));
+  return 'vcpus' in edited || 'memory' in edited ? { ...edited, size: undefined } : edited;
+}
+
 function systemRows(subject: Subject, vm: Vm): (Row | false)[] {
   const { spec, kind } = subject, isMachine = !vm.container?.image;
+  const order = itemsOf(spec, 'boot-order').length > 0 ? itemsOf(spec, 'boot-order') : USUAL_BOOT_ORDER, initial = { ...spec, 'boot-order': order };
   const row = (name: string, value: Child, fields: Fields): Row => [name, value, rowButtons(name.toLowerCase(), {
-    Edit: () => amend(subject, { title: `${name} of ${vm.name}`, initial: spec, required: ['memory'], fields: () => pick(kind.schema, fields), change: values => values }),
+    Edit: () => amend(subject, {
+      title: `${name} of ${vm.name}`, initial, required: ['memory'], fields: () => pick(kind.schema, fields), change: values => systemChange(initial, values),
+    }),
   })];
-  const order = itemsOf(spec, 'boot-order').map(({ device }) => words(String(device))).join(', ');
   return [
     row('Processors', dotted(count(vm.vcpus, 'vCPU'), `${spec.cpu} model`), { vcpus: {}, sockets: {}, cpu: { title: 'Model' } }),
     row('Memory', bytes(vm.memory_bytes), { memory: { ...NOT_COMPUTED, description: 'with a unit, such as 512MiB or 4GiB' } }),
     isMachine && row('Firmware', firmwareText(vm),
       { firmware: { ...NOT_COMPUTED, description: 'an installed system usually boots with only one of them' }, 'secure-boot': {}, tpm: {} }),
     isMachine && row('Devices', vm.devices === 'compatible' ? 'SATA and e1000e' : 'virtio', { devices: {}, clock: {}, hyperv: {}, rng: {} }),
-    !spec.boot && row('Boot order', order || 'disk, CD-ROM', { 'boot-order': {} }),
+    !spec.boot && row('Boot order', order.map(({ device }) => device === 'cdrom' ? 'CD-ROM' : device).join(', '), { 'boot-order': {} }),
     row('Passthrough', vm.passthrough?.length ? joined(vm.passthrough.map(name => link('device', name))) : soft('none'),
       { passthrough: { description: 'devices from Nodes, Devices. The VM runs only where all of them are. Stop it to change them.' } }),
   ];
@@ -74,7 +84,7 @@ function diskRows(subject: Subject, status: Status): Row[] {
     const name = String(disk.name), volume = status.volumes.find(other => other.name === (disk.volume ?? `${subject.name}.${name}`));
     return [
       volume ? h('a', { href: pageOf('volume', volume.name) }, name) : name,
-      volume && dotted(bytes(volume.grow_to ?? volume.size), stateBadge(volumeState(volume, status)), volume.encrypted && 'encrypted', volume.image && `from ${volume.image}`),
+      volume && dotted(bytes(volume.grow_to ?? volume.size), stateBadge(volumeState(volume, status)), volume.encrypted && 'encrypted', visibleImage(volume.image) && `from ${volume.image}`),
       rowButtons(`disk ${name}`, {
         Edit: () => amend(subject, {
           title: `Disk ${name} of ${subject.name}`, initial: disk, required: ['size'],
@@ -93,11 +103,13 @@ function diskRows(subject: Subject, status: Status): Row[] {
 function driveRows(subject: Subject): Row[] {
   const media = (subject.spec.cdrom ?? []) as string[];
   const withMedium = (drive: number, image: string): Doc => ({ cdrom: Object.assign([...media], { [drive]: image }) });
-  const choices = (): string[] | undefined => images().data?.filter(image => image.format === 'raw').map(image => image.name);
   const insert = (drive: number): void => amend(subject, {
     title: `Insert a CD-ROM into ${subject.name}`, confirm: 'Insert', required: ['image'],
-    text: () => choices()?.length === 0 && note('warn', 'There is no ISO file yet. Add one under Storage, Images.'),
-    fields: () => ({ image: { enum: choices() ?? [], description: 'an ISO file' } }),
+    text: () => images().data && imagesFor(true).length === 0 && note('warn', 'There is no ISO file yet. Add one under Storage, Images.'),
+    fields: ({ others }) => ({
+      image: { enum: imagesFor(true).filter(image => others || isIso(image)).map(image => image.name), description: 'an ISO file' },
+      others: !imagesFor(true).every(isIso) && { type: 'boolean', title: 'List all raw images', description: 'for an ISO whose name does not end in .iso' },
+    }),
     change: ({ image }) => withMedium(drive, String(image)),
   });
   const eject = (drive: number): unknown => save(subject, withMedium(drive, NO_MEDIUM), () => true).catch(error => toast(errorText(error), true));

@@ -19,6 +19,10 @@ const NAMES_SHOWN = 8;
 const STORAGE: Option[] = [['s3', 'S3', 'AWS, MinIO or compatible'], ['azure', 'Azure', 'Blob Storage'], ['directory', 'Directory', 'A share that all nodes mount']];
 const EXISTING: Option = ['existing', 'Existing target', 'Add a schedule to it'];
 const DAYS: Option[] = [['daily', 'Every day'], ['Mon-Fri', 'Monday to Friday'], ['Sun', 'Every Sunday'], ['hourly', 'Every hour']];
+const INCLUDES: Option[] = [
+  ['configuration', 'the cluster’s configuration', 'Needed to rebuild the site after the loss of all nodes.'],
+  ['volumes', 'volumes without a VM'], ['images', 'images and ISO files'],
+];
 const RETENTIONS: Record<string, Doc> = {
   'A week': { daily: 7 }, 'A month': { daily: 7, weekly: 5 }, 'A year': { daily: 7, weekly: 5, monthly: 12 },
 };
@@ -123,10 +127,22 @@ function* selectionQuestions(answers: Answers, vm: string | undefined): Question
     };
     if (answers.label) yield h('p.help', {}, `Matches now: ${listText(selected(answers))}`);
   }
+}
+
+function* protectionQuestions(answers: Answers): Questions {
+  const initial = answers.scope === 'all' ? YES : '';
+  for (const [name, text, help] of INCLUDES) yield { name, label: `Include ${text}`, type: 'check', initial, help };
   yield {
-    name: 'configuration', label: 'Include the cluster’s configuration', type: 'check', initial: answers.scope === 'all' ? YES : '',
-    help: 'Needed to rebuild the site after the loss of all nodes.',
+    name: 'hold', label: 'Watch for ransomware', type: 'check', initial: YES, blame: /hold-unusual/,
+    help: 'An unusual backup raises an alert, and all earlier ones are kept.',
   };
+  yield { name: 'drill', label: 'Test the backups every week', type: 'check', initial, help: 'A drill boots a copy of each VM without a network.' };
+  if (answers.drill) {
+    yield {
+      name: 'console', label: 'Text on the serial console', initial: 'login:', isOptional: true, blame: /^drill/,
+      help: 'Every guest must print it to pass. If it is blank, the QEMU guest agent must respond instead.',
+    };
+  }
   yield { name: 'freeze', label: 'Freeze file systems for a moment', type: 'check', help: 'Gives cleaner backups of guests that run the QEMU guest agent.' };
 }
 
@@ -140,12 +156,19 @@ function storageDocuments(answers: Answers): Doc[] {
   return [...secret ? [secret] : [], { kind: 'backup-target', name, type, path, url: urlOf(answers), prefix, region, account, secret: secret?.name, key }];
 }
 
-function policyDocument({ name, target, existing, vms, label, days, time, zone, retention = '', configuration, freeze }: Answers): Doc {
+function included(answers: Answers): Option[] {
+  return INCLUDES.filter(([name]) => answers[name]);
+}
+
+function policyDocument(answers: Answers): Doc {
+  const { name, target, existing, vms, label, days, time, zone, retention = '', freeze, hold, drill, console } = answers;
+  const include = included(answers).map(([part]) => part);
   const [key = '', ...value] = label?.split('=') ?? [];
   return {
     kind: 'backup-policy', name, target: target ?? existing, vms: linesOf(vms), 'match-labels': label && { [key]: value.join('=') },
     ...time ? { schedule: `${days} at ${time}, ${zone}` } : { interval: '1h' },
-    keep: { ...!time && { hourly: 24 }, ...RETENTIONS[retention] }, include: configuration && ['configuration'], freeze: freeze && true,
+    keep: { ...!time && { hourly: 24 }, ...RETENTIONS[retention] }, ...include.length > 0 && { include }, freeze: freeze && true,
+    'hold-unusual': hold && true, drill: drill && { interval: '7d', console },
   };
 }
 
@@ -155,7 +178,8 @@ function review(answers: Answers): Review {
     summary: [
       ['Storage', answers.existing ?? answers.path ?? urlOf(answers)], ['Schedule', String(policy.schedule ?? 'every hour')],
       ['Keeps', keepText(policy.keep as Doc)], ['VMs', answers.vms ? listText(names) : `${answers.label ?? 'all'} (now ${listText(names)})`],
-      ['Also', answers.configuration && 'the cluster’s configuration'],
+      ['Also', included(answers).map(([, text]) => text).join(', ')], ['Drills', answers.drill ? 'every week' : 'none'],
+      ['Ransomware', answers.hold ? 'an unusual backup holds the earlier ones' : 'not watched for'],
     ],
     definition: { documents: [...storageDocuments(answers), policy] },
     after: ['Test the storage from every node; if that fails, nothing is kept', 'Take the first backups now'],
@@ -196,6 +220,7 @@ export function setUpBackups({ vm }: Answers): Wizard {
       yield* storageQuestions(answers);
       yield* scheduleQuestions(answers);
       yield* selectionQuestions(answers, vm);
+      yield* protectionQuestions(answers);
     },
     plan: answers => dryRun({ documents: [...storageDocuments(answers), policyDocument(answers)] }),
   };

@@ -4,7 +4,7 @@ import { namesOf } from '../query';
 import { pageOf } from '../route';
 import { hasRole } from '../state';
 import { button } from '../widgets';
-import { Answers, linesOf, optionsOf } from './fields';
+import { Answers, optionsOf } from './fields';
 import { ENCRYPTED, settingQuestions, sizeQuestions, sizeText, Source, vmDocument, vmSummary } from './machine';
 import { newSecret } from './secret';
 import { openWizard, Questions } from './wizard';
@@ -32,7 +32,10 @@ function definition(answers: Answers): Definition {
   for (let i = 0; answers[`secret${i}`]; i++) secrets.push(`${answers[`variable${i}`]}=${answers[`secret${i}`]}`);
   return {
     documents: [vmDocument(answers, {
-      container: { image: imageOf(answers), command: linesOf(command), env: linesOf(env), ...secrets.length > 0 && { secrets }, mounts: mount && [`data:${mount}`] },
+      container: {
+        image: imageOf(answers), command: command?.trim() ? command.replace(/\n$/, '').split('\n') : undefined,
+        env: env?.split('\n').map(line => line.trimStart()).filter(Boolean), ...secrets.length > 0 && { secrets }, mounts: mount && [`data:${mount}`],
+      },
       disks: mount && [{ name: 'data', size: data, encrypted: answers.encrypted && true }],
     })],
   };
@@ -52,11 +55,14 @@ export function containerSource(typed: Answers): Source {
       if (answers.mount) yield { name: 'data', label: 'Data disk', type: 'size', initial: '10GiB', isHalf: true, blame: /\bdisks?\b|\bsize\b|space/ };
       if (answers.mount) yield ENCRYPTED;
       yield {
-        name: 'env', label: 'Environment variables', type: 'lines', example: 'TZ=Europe/Berlin', isOptional: true, blame: /^container.env/,
+        name: 'env', label: 'Environment variables', type: 'lines', example: 'TZ=Europe/Berlin', isOptional: true, isExact: true, blame: /^container.env/,
         help: 'One per line. Viewers can read them, so put passwords in secrets.',
       };
       if (hasRole('admin', true)) yield* secretQuestions(answers, typed);
-      yield { name: 'command', label: 'Command', type: 'lines', isOptional: true, isAdvanced: true, help: 'One argument per line.', blame: /^container.command/ };
+      yield {
+        name: 'command', label: 'Command', type: 'lines', isOptional: true, isExact: true, isAdvanced: true, blame: /^container.command/,
+        help: 'One argument per line, exactly as typed. A blank line is an empty argument.',
+      };
     },
     plan: answers => dryRun(definition(answers)),
     review: answers => ({

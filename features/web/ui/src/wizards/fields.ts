@@ -23,6 +23,8 @@ export interface Field {
   action?: Child;
   autocomplete?: string;
   isOptional?: boolean;
+  /** Keeps the white space around the answer. */
+  isExact?: boolean;
   isHalf?: boolean;
   /** Folded under "More options". */
   isAdvanced?: boolean;

@@ -2,11 +2,11 @@
 // The image or ISO of a new VM: one that the cluster has, a file to upload, or an entry of the catalog.
 import { rpc, site } from '../api';
 import { bytes } from '../format';
+import { imagesFor } from '../images';
 import { progress } from '../jobs';
-import { imageNameOf, isIso, isIsoFile, uploadImage } from '../pages/images';
-import { images, namesOf, query } from '../query';
+import { imageNameOf, isIsoFile, uploadImage } from '../pages/images';
+import { namesOf, query } from '../query';
 import { hasRole } from '../state';
-import { Image } from '../types';
 import { Answers, checkUrl, nameField, Option } from './fields';
 import { Questions } from './wizard';
 import { Work } from './work';
@@ -14,10 +14,8 @@ import { Work } from './work';
 /** Not a valid name. */
 const UPLOAD = '_upload';
 
-/** The images of pulls and imports are internal. A raw image of unknown content is offered for both uses. */
 export function imageOptions(wantsIso: boolean): Option[] {
-  const fits = (image: Image): boolean => (isIso(image) ?? wantsIso) === wantsIso && !/^job-[\da-f]+-/.test(image.name);
-  return (images().data ?? []).filter(fits).map(({ name, size }) => [name, `${name} (${bytes(size)})`]);
+  return imagesFor(wantsIso).map(({ name, size }) => [name, `${name} (${bytes(size)})`]);
 }
 
 export function mediumOf(answers: Answers): string | undefined {

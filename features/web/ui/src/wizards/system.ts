@@ -2,7 +2,7 @@
 // A new VM whose system comes from a disk image or an installer.
 import { h } from '../dom';
 import { bytes } from '../format';
-import { isIso } from '../pages/images';
+import { isIso } from '../images';
 import { images } from '../query';
 import { pageOf } from '../route';
 import { Doc, Image } from '../types';

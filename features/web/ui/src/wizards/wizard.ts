@@ -6,6 +6,7 @@ import { toast } from '../dialog';
 import { KEPT } from '../document';
 import { Child, h, redraw, VNode } from '../dom';
 import { capitalize, withLocalTimes, words } from '../format';
+import { unseenWarnings } from '../outcome';
 import { go } from '../route';
 import { invalidate, obstacle } from '../state';
 import { button, icon, note, withCode } from '../widgets';
@@ -79,7 +80,7 @@ class WizardDialog {
       }
       step?.items.push(item);
       if (item instanceof VNode) continue;
-      const isSecret = item.type === 'password', value = (isSecret ? this.textOf(item) : this.textOf(item).trim()) || undefined;
+      const isSecret = item.type === 'password', value = (isSecret || item.isExact ? this.textOf(item) : this.textOf(item).trim()) || undefined;
       step?.fields.push(item);
       answers[item.name] = value;
       masked[item.name] = value && (isSecret ? KEPT : item.mask?.(value) ?? value);
@@ -140,10 +141,14 @@ class WizardDialog {
     this.phase = 'asking';
   }
 
+  private warnings(): VNode[] {
+    return unseenWarnings(this.work.result, this.reviewed?.plan).map(text => note('warn', text));
+  }
+
   private async run(form: Form): Promise<void> {
     const outcome = this.outcome = await this.wizard.run(form.answers, this.work);
     invalidate();
-    if (outcome.view) return this.show(this.position);
+    if (outcome.view || this.warnings().length > 0) return this.show(this.position);
     if (outcome.message) toast(outcome.message);
     this.close();
   }
@@ -197,7 +202,7 @@ class WizardDialog {
 
   private body({ steps, answers, masked }: Form): Child {
     const { outcome, reviewed, work } = this, step = steps[this.position];
-    if (outcome) return [h('h3.wizard-result', {}, outcome.message), outcome.view?.()];
+    if (outcome) return [h('h3.wizard-result', {}, outcome.message), this.warnings(), outcome.view?.()];
     if (!reviewed?.review) return step && this.stepView(step);
     if (this.phase === 'running') return h('div.wizard-progress', {}, h('b', { role: 'status' }, `${work.activity}…`), h('div', {}, work.detail));
     return reviewView(reviewed.review, reviewed.plan, Object.keys(answers).some(name => answers[name] !== masked[name]));

@@ -2,7 +2,7 @@
 // The requests with which a wizard plans and creates its objects. None of them changes an object that it has not created.
 import { ApiError, call, path, rpc } from '../api';
 import { Child, redraw } from '../dom';
-import { capitalize, withLocalTimes } from '../format';
+import { capitalize, progressText } from '../format';
 import { isActive, jobDetail } from '../jobs';
 import { Change, Doc, Job, Plan, Resource } from '../types';
 
@@ -49,6 +49,8 @@ export class Work {
   detail: Child;
   /** Exists while the current activity can be stopped. */
   abort?: AbortController;
+  /** Of the request that last created objects. */
+  result?: Plan;
   /** The objects of a failed trial that are not deleted yet. */
   readonly leftovers: Doc[] = [];
 
@@ -76,7 +78,7 @@ export class Work {
         if (result) return result;
       } catch (error) {
         if (!isTransient(error)) throw error;
-        this.report(capitalize(withLocalTimes(error.message)));
+        this.report(capitalize(progressText(error.message)));
       }
     }
     throw new Error('Stopped at your request.');
@@ -102,12 +104,12 @@ export class Work {
   }
 
   async create(definition: Definition): Promise<void> {
-    await rpc('resource.apply', request(definition));
+    this.result = await rpc<Plan>('resource.apply', request(definition));
   }
 
   /** The server refuses a container until a job has pulled its image. */
   async createAfterPull(definition: Definition): Promise<void> {
-    await this.poll(() => call('POST', path('rpc', 'resource.apply'), { json: request(definition), isUnrepeatable: true }));
+    this.result = await this.poll(() => call<Plan>('POST', path('rpc', 'resource.apply'), { json: request(definition), isUnrepeatable: true }));
   }
 
   /** Creates objects, and deletes them again unless `test` succeeds. */
