@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A step of install.py: a container pull and an import in the sandbox of the packaged unit."""
+"""Steps of install.py: pulls, imports and other everyday tasks in the sandbox of the packaged unit."""
 import hashlib
 import io
 import json
@@ -7,6 +7,7 @@ import pathlib
 import shutil
 import tarfile
 
+import everyday
 import install_gitops
 from cluster import appliances
 from machines import ROOT, Lab, run, wait_for
@@ -60,6 +61,14 @@ def publish(srv: pathlib.Path) -> None:
         {"kind": "vm", "name": "app", "memory": "128MiB", "run": False, "networks": [],
          "container": {"image": f"docker://{HOST}/app:v1", "space": "1MiB"}},
         {"kind": "ova-import", "name": "wall", "url": f"http://{HOST}/{ova}", "sha256": ova[7:]}])))
+
+
+def everyday_tasks(lab: Lab, *_: str) -> None:
+    """Follows build_on_a_node(), which provides the containers' kernel."""
+    run("ip", "-n", lab.netns, "link", "set", "lo", "up")
+    run("ip", "-n", lab.netns, "addr", "add", "10.77.0.253/24", "dev", "br0")
+    everyday.perform(lab.machines[1].sh, "10.77.0.1:7443", "10.77.0.253:8084", ("ip", "netns", "exec", lab.netns))
+    run("ip", "-n", lab.netns, "addr", "del", "10.77.0.253/24", "dev", "br0")
 
 
 def build_on_a_node(lab: Lab, *_: str) -> None:

@@ -99,9 +99,15 @@ class Builder:
             self.registry = Registry(self.root + "/registry")
             self.ca, = map(str, pathlib.Path(self.root, "registry").rglob("ca.crt"))
         harness.set_option(node.dir + "/kedge.conf", "jobs", "ca-file", self.ca)
-        shutil.copytree(CACHE + "/kedge", node.dir + "/images/build-cache/kedge", dirs_exist_ok=True)
-        subprocess.run("chown -R kedge-worker . 2>/dev/null || chown -R nobody .", shell=True, check=True,
-                       cwd=node.dir + "/images/build-cache")
+        provide_kernel(node.dir)
+
+
+def provide_kernel(data_directory):
+    """As if the node's worker had downloaded it. It is for kedged to let the worker into `images`."""
+    os.makedirs(data_directory + "/images", 0o700, exist_ok=True)
+    shutil.copytree(CACHE + "/kedge", data_directory + "/images/build-cache/kedge", dirs_exist_ok=True)
+    subprocess.run("chown -R kedge-worker . 2>/dev/null || chown -R nobody .", shell=True, check=True,
+                   cwd=data_directory + "/images/build-cache")
 
 
 def layer(files, links=None, owner=0):

@@ -111,7 +111,6 @@ def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), **opt
 
 
 def installations():
-    quickstart = 'q="deploy/quickstart.sh --dir /tmp/kt-$KEDGE_TEST_RUN-q"; $q && $q && $q --stop'
     containers = ("guest", "container-kernel")
     return [on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", *containers)),
             on_host("systemd" + discovery.LONG_SUFFIX, "tests/install.py", needs=("build", *containers)),
@@ -131,7 +130,7 @@ def installations():
             on_host("ansible", "tests/playbook.py"),
             on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
             on_host("debian13", "tests/debian13.sh", needs=(), timeout_s=14400, kind="check"),
-            on_host("quickstart", "sh", "-c", quickstart, needs=(), kind="check")]
+            on_host("quickstart", "tests/quickstart.py", needs=("container-kernel",), kind="check")]
 
 
 def fuzzers(seconds, seed=0):

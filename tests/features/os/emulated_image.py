@@ -14,9 +14,10 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests"))
+import everyday  # noqa: E402
 import machines  # noqa: E402
 from machines import run  # noqa: E402
-from uefi_machine import ADDRESS, CABLE, GATEWAY, MACS, NICS, Machine, wire  # noqa: E402
+from uefi_machine import ADDRESS, CABLE, GATEWAY, MACS, NICS, PATIENCE_S, Machine, wire  # noqa: E402
 
 BUILD = os.environ.get("KEDGE_BUILD", str(ROOT / "build/dev"))
 EMULATION = ("console=ttyS0 no_timer_check mitigations=off norandmaps cryptomgr.notests init_on_alloc=0 nosoftlockup "
@@ -109,6 +110,10 @@ def run_vm(m):
     (m.dir / "identity").write_text(identity(m))
 
 
+def everyday_tasks(m):
+    everyday.perform(m.sh, ADDRESS + ":7443", GATEWAY + ":8084", patience_s=PATIENCE_S)
+
+
 def lose_bond_link(m):
     for _ in range(2):
         active = m.sh("cat /sys/class/net/bond0/bonding/active_slave")
@@ -162,7 +167,7 @@ def fall_back(m):
         m.start()
         m.until(lambda: counter in run("mdir", "-i", "target@@1M", "::EFI/Linux", cwd=m.dir, check=False), counter, 2)
     m.cut_power()
-    m.start()
+    m.start(first_slot=6)  # as after a new card: udev gives each NIC the name of the next one
     m.expect("kedged.service has failed")
     m.expect(f"Kedge {good} on n1")
     m.eventually("kedge node ls | grep -w up")
@@ -172,6 +177,7 @@ def fall_back(m):
 
 
 def keep_data(m):
+    m.prints(f"cat /sys/class/net/{NICS[2]}/address", MACS[2])
     assert identity(m) == (m.dir / "identity").read_text()
     m.sh("kedge vm start counter")
     m.eventually("kedge vm logs counter | grep boots=2")
@@ -220,8 +226,8 @@ def boot_without_switch(m):
     m.until(lambda: has_lease(m), "a lease through the cable")
 
 
-STEPS = (install_from_seed, form_cluster, run_vm, lose_bond_link, change_network, refuse_unsigned, update, fall_back,
-         keep_data, install_by_questions, boot_without_switch)
+STEPS = (install_from_seed, form_cluster, run_vm, everyday_tasks, lose_bond_link, change_network, refuse_unsigned,
+         update, fall_back, keep_data, install_by_questions, boot_without_switch)
 
 
 def serve(work):

@@ -34,7 +34,7 @@ class Machine:
         run("truncate", "-s", "20G", "target", "bystander", cwd=self.dir)
         run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "key", cwd=self.dir)
 
-    def start(self, first=None):
+    def start(self, first=None, first_slot=5):
         """The stick is always plugged in. Without a @first disk, the firmware's own order applies."""
         argv = """qemu-system-x86_64 -accel tcg -M q35 -cpu qemu64,-svm -m 3072 -nodefaults -display none
             -qmp unix:qmp,server,nowait -chardev socket,id=c,path=serial,server=on,wait=off,logfile=console
@@ -46,7 +46,7 @@ class Machine:
             argv += ["-drive", f"if=none,id={name},file={name},format=raw,cache=unsafe,discard=unmap"]
         for i, mac in enumerate(MACS):
             argv += ["-netdev", f"tap,id=tap{i},ifname=tap{i},script=no,downscript=no",
-                     "-device", f"virtio-net-pci,id={NICS[i]},netdev=tap{i},mac={mac},addr={5 + i},romfile="]
+                     "-device", f"virtio-net-pci,id={NICS[i]},netdev=tap{i},mac={mac},addr={first_slot + i:x},romfile="]
         (self.dir / "console").write_text("")
         self.seen = 0
         self.qemu = subprocess.Popen(argv, cwd=self.dir, stdin=subprocess.DEVNULL)
