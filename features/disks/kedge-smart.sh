@@ -18,15 +18,21 @@ for device in /sys/block/*/device; do
 		continue
 	fi
 	checked=$(grep -s '^json.kedge_checked ' "$name" | tr -dc 0-9)
+	type=auto
 	if grep -qs 0 "/sys/block/$name/queue/rotational"; then
 		option=--log=devstat,7
 	elif [ -n "$checked" ] && [ $((now - checked)) -lt "$SLEEP_MAX" ]; then
 		option=--nocheck=standby,$ASLEEP
+		# To detect this type, smartctl would send IDENTIFY DEVICE, which wakes some disks.
+		if grep -qsx 'ATA *' "$device/vendor" && grep -qF 'json.device.type = "sat";' "$name"; then
+			type=sat
+		fi
 	else
 		option=--nocheck=never
 	fi
 	status=0
-	timeout 60 smartctl --json=g "$option" --info --health --attributes "/dev/$name" >.new || status=$?
+	timeout 60 smartctl --json=g --device="$type" "$option" --info --health --attributes "/dev/$name" >.new ||
+		status=$?
 	[ "$status" -ne "$ASLEEP" ] || continue
 	echo "json.kedge_checked = $now;" >>.new
 	if ! grep -q "$VERDICT" .new && grep -qs "$VERDICT" "$name"; then # the last verdict stays

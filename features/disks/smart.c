@@ -13,7 +13,9 @@
 #define ATA_ATTRIBUTES_MAX 30
 #define ATA_REALLOCATED    5
 #define ATA_PENDING        197
+#define ATA_UNCORRECTABLE  198
 #define WORN_PERCENT       90
+#define REALLOCATED_MANY   100 /* on a hard disk; an SSD retires blocks as it wears */
 
 void disk_judge(struct disk_device *device, enum disk_state state, const char *format, ...)
 {
@@ -55,26 +57,34 @@ static const char *value_of(const char *text, const char *path)
 	return found + (*found == '"');
 }
 
+static int64_t as_number(const char *value)
+{
+	return *value >= '0' && *value <= '9' ? strtoll(value, NULL, 10) : -1;
+}
+
 static int64_t number_at(const char *text, const char *path)
 {
-	const char *value = value_of(text, path);
+	return as_number(value_of(text, path));
+}
 
-	return *value >= '0' && *value <= '9' ? strtoll(value, NULL, 10) : -1;
+static const char *ata_value(const char *text, int row, const char *field)
+{
+	char path[64];
+
+	(void)snprintf(path, sizeof path, "ata_smart_attributes.table[%d].%s", row, field);
+	return value_of(text, path);
 }
 
 /* @field of the attribute @id, if smartctl's drive database calls it @name or that is NULL. Vendors reuse the IDs. */
 static int64_t ata_field(const char *text, int id, const char *name, const char *field)
 {
-	char path[64], found[NAME_BYTES_MAX] = "";
+	char found[NAME_BYTES_MAX] = "";
 
 	for (int i = 0; i < ATA_ATTRIBUTES_MAX; i++) {
-		(void)snprintf(path, sizeof path, "ata_smart_attributes.table[%d].id", i);
-		if (number_at(text, path) != id)
+		if (as_number(ata_value(text, i, "id")) != id)
 			continue;
-		(void)snprintf(path, sizeof path, "ata_smart_attributes.table[%d].name", i);
-		disk_copy_label(value_of(text, path), found);
-		(void)snprintf(path, sizeof path, "ata_smart_attributes.table[%d].%s", i, field);
-		return !name || strcmp(found, name) == 0 ? number_at(text, path) : -1;
+		disk_copy_label(ata_value(text, i, "name"), found);
+		return !name || strcmp(found, name) == 0 ? as_number(ata_value(text, i, field)) : -1;
 	}
 	return -1;
 }
@@ -85,16 +95,28 @@ static int64_t ata_count(const char *text, int id, const char *name)
 	return ata_field(text, id, name, "raw.string");
 }
 
-/* Their normalized value is the remaining life in percent, or 0 if it is not implemented. */
+enum raw_life {
+	RAW_UNRELATED,
+	RAW_USED, /* percent, or erase cycles */
+	RAW_LEFT, /* on some firmware, which may have the wear in the normalized value */
+};
+
+/* Their normalized value is the remaining life in percent. */
 static const struct {
 	const char *name;
 	int id;
-	bool may_be_raw; /* some firmware has it there, and the wear in the normalized value */
+	enum raw_life raw;
 } life_attributes[] = {
-	{"Percent_Lifetime_Remain", 202, false}, {"SSD_Life_Left", 231, true},
-	{"Remaining_Lifetime_Perc", 169, true},  {"Wear_Leveling_Count", 177, false},
-	{"Media_Wearout_Indicator", 233, false},
+	{"Percent_Lifetime_Remain", 202, RAW_USED},      {"SSD_Life_Left", 231, RAW_LEFT},
+	{"Remaining_Lifetime_Perc", 169, RAW_LEFT},      {"Wear_Leveling_Count", 177, RAW_USED},
+	{"Media_Wearout_Indicator", 233, RAW_UNRELATED},
 };
+
+/* A normalized 0 can also mean that the attribute is not implemented, so the raw value must agree. */
+static bool is_used_up(enum raw_life meaning, int64_t raw)
+{
+	return meaning == RAW_USED ? raw >= 100 : meaning == RAW_LEFT && raw == 0;
+}
 
 /* For a model that is not in the database, the names are guesses. */
 static int64_t vendor_wear(const char *text)
@@ -103,8 +125,10 @@ static int64_t vendor_wear(const char *text)
 		int64_t left = ata_field(text, life_attributes[i].id, life_attributes[i].name, "value");
 		int64_t raw = ata_count(text, life_attributes[i].id, life_attributes[i].name);
 
+		if (left == 0 && is_used_up(life_attributes[i].raw, raw))
+			return 100;
 		if (left > 0 && left <= 100)
-			return 100 - (life_attributes[i].may_be_raw && raw > left && raw <= 100 ? raw : left);
+			return 100 - (life_attributes[i].raw == RAW_LEFT && raw > left && raw <= 100 ? raw : left);
 	}
 	return -1;
 }
@@ -127,12 +151,43 @@ static int64_t either(int64_t first, int64_t second)
 	return first >= 0 ? first : second;
 }
 
+static void judge_sectors(const char *text, struct disk_device *device)
+{
+	int64_t pending = either(ata_count(text, ATA_PENDING, "Current_Pending_Sector"),
+				 ata_count(text, ATA_PENDING, "Pending_Sector_Count"));
+	int64_t unreadable = pending > 0 ? pending : ata_count(text, ATA_UNCORRECTABLE, "Offline_Uncorrectable");
+
+	if (unreadable > 0)
+		disk_judge(device, DISK_WARNING, "has unreadable sectors (%lld)", (long long)unreadable);
+	if (number_at(text, "rotation_rate") > 0 && device->readings[DISK_BAD_SECTORS] >= REALLOCATED_MANY)
+		disk_judge(device, DISK_WARNING, "has reallocated %lld sectors",
+			   (long long)device->readings[DISK_BAD_SECTORS]);
+}
+
+/* Bit 5 of smartctl's status would also blame a disk that is merely old, or was once too warm. */
+static void judge_thresholds(const char *text, struct disk_device *device)
+{
+	for (int i = 0; i < ATA_ATTRIBUTES_MAX; i++) {
+		char name[NAME_BYTES_MAX] = "";
+
+		if (*ata_value(text, i, "when_failed") != 'n' || *ata_value(text, i, "flags.prefailure") != 't')
+			continue;
+		disk_copy_label(ata_value(text, i, "name"), name);
+		disk_judge(device, DISK_WARNING, "has reached the failure threshold of %s", name);
+	}
+}
+
+/* A RAID volume or a virtual disk passes whatever its state. Unlike a SAS disk, it measures nothing. */
+static bool is_logical(const char *text, const struct disk_device *device)
+{
+	return strncmp(value_of(text, "device.protocol"), "SCSI", strlen("SCSI")) == 0 &&
+	       device->readings[DISK_TEMPERATURE] <= 0 && device->readings[DISK_WEAR_PERCENT] < 0;
+}
+
 void disk_read_smart(const char *text, struct disk_device *device)
 {
 	const char *passed = value_of(text, "smart_status.passed");
 	int64_t warning = number_at(text, NVME_LOG "critical_warning"), wear = read_wear(text);
-	int64_t pending = either(ata_count(text, ATA_PENDING, "Current_Pending_Sector"),
-				 ata_count(text, ATA_PENDING, "Pending_Sector_Count"));
 
 	device->checked_at = *passed ? (usec_t)either(number_at(text, "kedge_checked"), 0) * USEC_PER_SEC : 0;
 	disk_copy_label(value_of(text, "model_name"), device->model);
@@ -149,12 +204,12 @@ void disk_read_smart(const char *text, struct disk_device *device)
 			   (unsigned long long)warning);
 	else if (*passed == 'f')
 		disk_judge(device, DISK_FAILED, "fails its SMART health check");
-	else if (*passed == 't')
+	else if (*passed == 't' && !is_logical(text, device))
 		disk_judge(device, DISK_OK, "%s", "");
 	if (*value_of(text, "kedge_silent"))
 		disk_judge(device, DISK_WARNING, "no longer answers SMART queries");
-	if (pending > 0)
-		disk_judge(device, DISK_WARNING, "has unreadable sectors (%lld)", (long long)pending);
+	judge_sectors(text, device);
 	if (wear >= WORN_PERCENT)
 		disk_judge(device, DISK_WARNING, "has used %lld%% of its rated writes", (long long)wear);
+	judge_thresholds(text, device);
 }

@@ -7,9 +7,12 @@
 
 #include <cmocka.h>
 
-#define PASSED "json = {};\njson.smart_status.passed = true;\n"
-#define KNOWN  PASSED "json.in_smartctl_database = true;\n"
-#define ROW    "json.ata_smart_attributes.table[2]."
+#define PASSED                   "json = {};\njson.smart_status.passed = true;\n"
+#define KNOWN                    PASSED "json.in_smartctl_database = true;\n"
+#define SCSI                     PASSED "json.device.protocol = \"SCSI\";\n"
+#define SPINS                    PASSED "json.rotation_rate = 7200;\n"
+#define FAILED(when, prefailure) ROW "when_failed = \"" when "\";\n" ROW "flags.prefailure = " prefailure ";\n"
+#define ROW                      "json.ata_smart_attributes.table[2]."
 #define ATTRIBUTE(id, name, value, raw)                                                                           \
 	ROW "id = " #id ";\n" ROW "name = \"" name "\";\n" ROW "value = " #value ";\n" ROW "raw.string = \"" #raw \
 	    "\";\n"
@@ -32,6 +35,19 @@ static void only_a_worn_or_damaged_disk_is_blamed(void **state KEDGE_UNUSED)
 		{KNOWN ATTRIBUTE(231, "SSD_Life_Left", 0, 1), -1, DISK_OK},
 		{KNOWN ATTRIBUTE(197, "Current_Pending_ECC_Cnt", 100, 1), -1, DISK_OK},
 		{PASSED ATTRIBUTE(197, "Current_Pending_Sector", 100, 1), -1, DISK_WARNING},
+		{KNOWN ATTRIBUTE(202, "Percent_Lifetime_Remain", 0, 100), 100, DISK_WARNING},
+		{KNOWN ATTRIBUTE(177, "Wear_Leveling_Count", 0, 3012), 100, DISK_WARNING},
+		{KNOWN ATTRIBUTE(177, "Wear_Leveling_Count", 0, 0), -1, DISK_OK},
+		{KNOWN ATTRIBUTE(231, "SSD_Life_Left", 0, 0), 100, DISK_WARNING},
+		{PASSED ATTRIBUTE(198, "Offline_Uncorrectable", 100, 8), -1, DISK_WARNING},
+		{KNOWN ATTRIBUTE(198, "Host_Reads_GiB", 100, 8), -1, DISK_OK},
+		{SPINS ATTRIBUTE(5, "Reallocated_Sector_Ct", 90, 4000), -1, DISK_WARNING},
+		{SPINS ATTRIBUTE(5, "Reallocated_Sector_Ct", 100, 8), -1, DISK_OK},
+		{PASSED FAILED("now", "true"), -1, DISK_WARNING},
+		{PASSED FAILED("now", "false"), -1, DISK_OK},
+		{PASSED FAILED("past", "true"), -1, DISK_OK},
+		{SCSI "json.temperature.current = 0;\n", -1, DISK_UNKNOWN},
+		{SCSI "json.temperature.current = 31;\n", -1, DISK_OK},
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
