@@ -40,6 +40,17 @@ static int compare_tsc(const json_t *source, const json_t *target, struct err *e
 		       offered / 1000000, needed / 1000000);
 }
 
+/* Firmware puts PCI devices at the top of the address space that it has seen. */
+static int compare_width(const json_t *source, const json_t *target, struct err *e)
+{
+	long long needed = number_of(source, "address_bits"), offered = number_of(target, "address_bits");
+
+	if (offered >= needed)
+		return 0;
+	return err_set(e, -ENOTSUP, "the CPU has %lld physical address bits, but the guest has %lld" REMEDY, offered,
+		       needed);
+}
+
 int cpu_compare(const json_t *source, const json_t *target, struct err *e)
 {
 	const json_t *needed = json_object_get(source, "words"), *offered = json_object_get(target, "words");
@@ -58,5 +69,5 @@ int cpu_compare(const json_t *source, const json_t *target, struct err *e)
 				       (unsigned long long)missing,
 				       (unsigned long long)number_of(word, "cpuid-input-eax"));
 	}
-	return compare_tsc(source, target, e);
+	return compare_width(source, target, e) < 0 ? -ENOTSUP : compare_tsc(source, target, e);
 }

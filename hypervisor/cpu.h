@@ -8,8 +8,8 @@
 #include <jansson.h>
 
 /* [any] Each CPU is {vendor, words}, with QEMU's properties `vendor` and `feature-words`. -ENOTSUP: @target lacks
- * something that a guest on @source may be using. With KVM they also have tsc_hz and scales_tsc, except from
- * earlier releases. */
+ * something that a guest on @source may be using. Except from earlier releases, they also have address_bits, and
+ * with KVM tsc_hz and scales_tsc. */
 int cpu_compare(const json_t *source, const json_t *target, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

@@ -76,17 +76,34 @@ static void add_cpu_features(xmlNodePtr cpu, const char *policy, const char *con
 	}
 }
 
+static bool is_intel(void)
+{
+#ifdef __x86_64__
+	return __builtin_cpu_is("intel");
+#else
+	return false;
+#endif
+}
+
+/* KVM emulates Intel's ARCH_CAPABILITIES register on AMD too, where Windows does not expect it and can crash. */
+static void add_host_cpu(xmlNodePtr domain)
+{
+	static const char *const intel_only[] = {"arch-capabilities", NULL};
+	xmlNodePtr cpu = child(domain, "cpu", NULL);
+
+	attribute(cpu, "mode", "host-passthrough");
+	attribute(cpu, "migratable", "on");
+	if (!is_intel())
+		add_cpu_features(cpu, "disable", intel_only);
+}
+
 /* What current microcode offers on the vendor's older CPUs too. A guest never migrates between vendors. */
 static const char *const *speculation_controls(void)
 {
 	static const char *const amd[] = {"ibpb", "virt-ssbd", NULL};
-#ifdef __x86_64__
 	static const char *const intel[] = {"spec-ctrl", "ssbd", "md-clear", NULL};
 
-	if (__builtin_cpu_is("intel"))
-		return intel;
-#endif
-	return amd;
+	return is_intel() ? intel : amd;
 }
 
 /* x86-64-v2. libvirt's own check would trip over svm, which its definition of qemu64 has and QEMU's has not. Without
@@ -122,16 +139,14 @@ static void add_topology(xmlNodePtr cpu, const struct hypervisor_vm *vm)
 /* ACPI and APIC: without them virtio disks hang in the guest, and the power button reaches nobody. */
 static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool is_kvm)
 {
-	xmlNodePtr features = child(domain, "features", NULL), cpu, clock;
+	xmlNodePtr features = child(domain, "features", NULL), clock;
 
 	(void)child(features, "acpi", NULL);
 	(void)child(features, "apic", NULL);
 	if (vm->has_baseline_cpu) {
 		add_baseline_cpu(domain, vm->platform.is_version_3, is_kvm);
 	} else if (is_kvm) {
-		cpu = child(domain, "cpu", NULL);
-		attribute(cpu, "mode", "host-passthrough");
-		attribute(cpu, "migratable", "on");
+		add_host_cpu(domain);
 	} else {
 		add_emulated_cpu(domain);
 	}

@@ -101,7 +101,7 @@ bool migrate_is_idle(virDomainPtr dom)
 
 static json_t *cpu_of(virDomainPtr dom, struct err *e)
 {
-	json_t *cpus = ask(dom, "query-cpus-fast", NULL, e), *vendor, *words, *tsc;
+	json_t *cpus = ask(dom, "query-cpus-fast", NULL, e), *vendor, *words, *tsc, *bits;
 	const char *path = text_in(json_array_get(cpus, 0), "qom-path");
 
 	if (!cpus)
@@ -109,10 +109,12 @@ static json_t *cpu_of(virDomainPtr dom, struct err *e)
 	vendor = ask(dom, "qom-get", json_pack("{s:s, s:s}", "path", path, "property", "vendor"), e);
 	words = ask(dom, "qom-get", json_pack("{s:s, s:s}", "path", path, "property", "feature-words"), e);
 	tsc = ask(dom, "qom-get", json_pack("{s:s, s:s}", "path", path, "property", "tsc-frequency"), NULL);
+	bits = ask(dom, "qom-get", json_pack("{s:s, s:s}", "path", path, "property", "phys-bits"), e);
 	json_decref(cpus);
-	if (vendor && words)
-		return json_pack("{s:o, s:o, s:o*, s:b}", "vendor", vendor, "words", words, "tsc_hz", tsc, "scales_tsc",
-				 json_integer_value(tsc) > 0 && probe_tsc_scaling());
+	if (vendor && words && bits)
+		return json_pack("{s:o, s:o, s:o, s:o*, s:b}", "vendor", vendor, "words", words, "address_bits", bits,
+				 "tsc_hz", tsc, "scales_tsc", json_integer_value(tsc) > 0 && probe_tsc_scaling());
+	json_decref(bits);
 	json_decref(tsc);
 	json_decref(vendor);
 	json_decref(words);

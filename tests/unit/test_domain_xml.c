@@ -61,7 +61,10 @@ static void test_definition(void **state KEDGE_UNUSED)
 	xml = domain_xml(&vm, &place);
 	assert_non_null(strstr(xml, "<seclabel type=\"none\" model=\"dac\"/>"));
 	assert_non_null(strstr(xml, "<domain type=\"kvm\">"));
-	assert_non_null(strstr(xml, "<cpu mode=\"host-passthrough\" migratable=\"on\"/>"));
+	assert_non_null(strstr(xml, "<cpu mode=\"host-passthrough\" migratable=\"on\""));
+#ifdef __x86_64__
+	assert_int_equal(strstr(xml, "\"disable\" name=\"arch-capabilities\"") != NULL, !__builtin_cpu_is("intel"));
+#endif
 	assert_true(!strstr(xml, "initrd") && !strstr(xml, "cmdline"));
 	free(xml);
 }

@@ -207,6 +207,19 @@ static void the_tsc_keeps_its_rate(void **state KEDGE_UNUSED)
 	assert_true(accepts_tsc(0, 3000, false));
 }
 
+static void the_address_space_must_not_shrink(void **state KEDGE_UNUSED)
+{
+	json_t *wide = json_pack("{s:i}", "address_bits", 46), *narrow = json_pack("{s:i}", "address_bits", 39);
+	json_t *earlier_release = json_object();
+
+	assert_true(cpu_compare(wide, narrow, NULL) < 0);
+	assert_int_equal(cpu_compare(narrow, wide, NULL), 0);
+	assert_int_equal(cpu_compare(earlier_release, narrow, NULL), 0);
+	json_decref(wide);
+	json_decref(narrow);
+	json_decref(earlier_release);
+}
+
 static void the_target_needs_every_cpu_feature(void **state KEDGE_UNUSED)
 {
 	struct err e = {0};
@@ -220,6 +233,15 @@ static void the_target_needs_every_cpu_feature(void **state KEDGE_UNUSED)
 
 #define DOMAIN(devices) "<domain><os/><devices>" devices "</devices></domain>"
 #define NIC(mac)        "<interface type='ethernet'><mac address='" mac "'/></interface>"
+
+static void a_running_guest_keeps_its_cpu(void **state KEDGE_UNUSED)
+{
+	static const char local[] = "<domain><cpu><feature name='arch-capabilities'/></cpu><devices/></domain>";
+	char *xml = incoming_xml("<domain><cpu/><devices/></domain>", local, &(struct hypervisor_vm){0}, NULL);
+
+	assert_non_null(strstr(xml, "<cpu/>"));
+	free(xml);
+}
 
 static void a_definition_that_lacks_a_device_is_refused(void **state KEDGE_UNUSED)
 {
@@ -246,6 +268,8 @@ int main(void)
 		cmocka_unit_test(other_cpus_need_the_baseline),
 		cmocka_unit_test(room_is_reserved_against_migrations_but_not_failovers),
 		cmocka_unit_test(the_tsc_keeps_its_rate),
+		cmocka_unit_test(the_address_space_must_not_shrink),
+		cmocka_unit_test(a_running_guest_keeps_its_cpu),
 		cmocka_unit_test(the_target_needs_every_cpu_feature),
 		cmocka_unit_test(a_definition_that_lacks_a_device_is_refused),
 	};
