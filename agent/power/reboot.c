@@ -329,6 +329,46 @@ static bool is_interrupted(struct power *p, const struct power_view *view, const
 	return !r->force && has_guest(p, view, r->node);
 }
 
+static bool is_waiting(const struct scheduler_view *view, size_t vm)
+{
+	char reason[REASON_BYTES_MAX];
+
+	scheduler_explain(view, vm, reason);
+	return reason[0] != '\0';
+}
+
+/* A VM of another node that stays down only because @node is drained; NULL: none. */
+static const char *find_blocked_failover(struct power *p, node_id_t node)
+{
+	const struct scheduler_view *view = node_view_to_explain(p->config.node);
+	struct scheduler_view undrained = *view;
+	struct scheduler_node nodes[NODES_MAX];
+
+	for (size_t i = 0; i < view->n_nodes; i++) {
+		nodes[i] = view->nodes[i];
+		nodes[i].can_run |= nodes[i].node == node && nodes[i].is_up && nodes[i].is_draining;
+	}
+	undrained.nodes = nodes;
+	for (size_t i = 0; i < view->n_vms; i++)
+		if (view->vms[i].out != SCHEDULER_IN && view->vms[i].owner != node && is_waiting(view, i) &&
+		    !is_waiting(&undrained, i))
+			return view->vms[i].name;
+	return NULL;
+}
+
+/* P6. A forced drain would shut such a VM down again, and --force has not accepted that. */
+static bool yield_to_failover(struct power *p, const struct power_view *view, struct power_change *c)
+{
+	const struct store_power *r = &c->record;
+	const char *vm =
+		r->force && !r->is_update && r->state == POWER_DRAINING ? find_blocked_failover(p, r->node) : NULL;
+
+	if (vm)
+		power_end(c, POWER_FAILED, "reboot stopped at %s: vm %s must fail over to it",
+			  view->nodes[r->node].name, vm);
+	return vm != NULL;
+}
+
 /* True: the node was removed, or a node has gone down unasked. */
 static bool handle_upset(struct power *p, const struct power_view *view, const char *what, struct power_change *c)
 {
@@ -366,7 +406,7 @@ bool power_reboot_decide(struct power *p, const struct power_view *view, struct 
 	struct power_problems problems = {0}, waits = {0};
 	usec_t now = clock_boottime();
 
-	if (handle_upset(p, view, what, c))
+	if (handle_upset(p, view, what, c) || yield_to_failover(p, view, c))
 		return true;
 	examine(p, view, &c->record, &problems, &waits);
 	if (problems.n == 0 && waits.n == 0) {
