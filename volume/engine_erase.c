@@ -13,10 +13,12 @@
 
 #define GONE        ".gone"
 #define ERASE_AGAIN (USEC_PER_SEC)
+#define SPARE       "%s/volumes/.spare"
+#define SPARE_BYTES (1 << 20) /* XFS creates no file without a few hundred KiB */
 
 /* ---- files ---- */
 
-static int remove_files(int folder)
+static int remove_files(int folder, const char *except)
 {
 	DIR *d = fdopendir(folder);
 	const struct dirent *entry;
@@ -28,7 +30,8 @@ static int remove_files(int folder)
 		return rc;
 	}
 	while (rc == 0 && (entry = readdir(d))) {
-		if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)
+		if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
+		    strcmp(entry->d_name, except) == 0)
 			continue;
 		if (unlinkat(dirfd(d), entry->d_name, 0) < 0 && errno != ENOENT)
 			rc = -errno;
@@ -44,7 +47,7 @@ static int remove_folder(int parent, const char *name)
 
 	if (fd < 0)
 		return errno == ENOENT ? 0 : -errno;
-	rc = remove_files(fd);
+	rc = remove_files(fd, "");
 	if (rc == 0 && unlinkat(parent, name, AT_REMOVEDIR) < 0 && errno != ENOENT)
 		rc = -errno;
 	return rc;
@@ -97,6 +100,37 @@ int erase_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
 int erase_aside(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
 {
 	return move_files(dir, id, true);
+}
+
+void erase_keep_spare(const char *dir)
+{
+	char path[PATH_BYTES_MAX + 32];
+	struct room_size room;
+	int fd;
+
+	(void)snprintf(path, sizeof path, SPARE, dir);
+	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return;
+	if (lseek(fd, 0, SEEK_END) < SPARE_BYTES && room_look(path, &room) &&
+	    room.free > room_kept(room.total) + SPARE_BYTES)
+		(void)fallocate(fd, 0, 0, SPARE_BYTES);
+	(void)close(fd);
+}
+
+void erase_make_room(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
+{
+	char name[VOLUME_ID_TEXT], path[PATH_BYTES_MAX + 64];
+	int fd;
+
+	volume_id_text(id, name);
+	(void)snprintf(path, sizeof path, "%s/volumes/%s" ERASE_ASIDE, dir, name);
+	fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	(void)remove_files(fd, "data");
+	(void)snprintf(path, sizeof path, SPARE, dir);
+	(void)unlink(path);
 }
 
 void erase_reuse_data(const char *dir, const uint8_t id[VOLUME_ID_BYTES])

@@ -379,6 +379,9 @@ int erase_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES]); /* [worker]
 int erase_aside(const char *dir, const uint8_t id[VOLUME_ID_BYTES]); /* [worker] they stay, as ID.damaged, until then */
 /* Remove what was moved aside, but give its `data` to the new replica, which is then a lost one (V25). */
 void erase_reuse_data(const char *dir, const uint8_t id[VOLUME_ID_BYTES]);
+/* [worker] Before that: on a full disk, the new metadata needs the space of the old, and of a spare file. */
+void erase_make_room(const char *dir, const uint8_t id[VOLUME_ID_BYTES]);
+void erase_keep_spare(const char *dir);
 
 /* engine_sock.c: `run/vol.sock` */
 int sock_new(struct engine *g, struct sock **ret, struct err *e);

@@ -319,6 +319,8 @@ static int open_or_make(struct open_job *o)
 	}
 	if (rc != -ENOENT)
 		return rc;
+	if (o->is_spared)
+		erase_make_room(o->v->g->dir, o->v->id);
 	rc = make(o, path);
 	if (rc == 0 && o->is_spared)
 		erase_reuse_data(o->v->g->dir, o->v->id);
@@ -375,6 +377,8 @@ static void open_run(struct job *j)
 		o->rc = seal_make(v, o->replica, &o->seal, &o->e);
 	if (o->rc == 0)
 		closed_set(v->g, v->id, 0);
+	if (o->rc == 0 && v->g->agent_store)
+		erase_keep_spare(v->g->dir);
 }
 
 static void core_begin(struct vol *v, struct open_job *o)
