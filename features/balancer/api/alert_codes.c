@@ -23,7 +23,7 @@ const struct alert_type balancer_alerts[] = {
 	},
 	[ALERT_MANAGEMENT_DOWN] = {
 		.code = "management-address-down", .severity = ALERT_WARNING,
-		.cause = "No node can hold the management address.",
+		.cause = "No node can hold the management address, or HTTP is off on all that can.",
 		.remedy = "use a node's own address, and see `kedge management-address show default`",
 	},
 	{0},

@@ -114,6 +114,11 @@ void services_find_alerts(struct trouble_list *l)
 			(void)trouble_add(l, code, key->name, "%s %s: %u of %u %s are down", key->kind, key->name,
 					  (unsigned)s->down, (unsigned)(s->up + s->down),
 					  is_vpn ? "peers" : "backends");
+		else if (s->holder <= NODES_MAX && all->entries[i].is_avoided[s->holder])
+			(void)trouble_add(
+				l, code, key->name,
+				"%s %s: HTTP is off on its node, so it serves only the CLI (kedge web-server ls)",
+				key->kind, key->name);
 		else if (!is_vpn && !is_management && s->holder && s->up == 0)
 			(void)trouble_add(l, &balancer_alerts[ALERT_BALANCER_DEGRADED], key->name,
 					  "%s %s: no ready VM has its match-labels", key->kind, key->name);

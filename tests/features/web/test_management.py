@@ -114,6 +114,12 @@ class Management(harness.ClusterCase):
         self.holder(but=old)
         self.until(lambda: client.once("GET", "/v1/session").status == 401, "turning HTTP off ends the sessions")
 
+    def test_http_off_everywhere_is_an_alert(self):
+        self.apply({"kind": "web-server", "name": "default", "enabled": False})
+        self.addCleanup(self.apply, {"kind": "web-server", "name": "default", "enabled": True})
+        self.until(lambda: any(alert["code"] == "management-address-down" and "HTTP is off" in alert["text"]
+                               for alert in self.c.status()["alerts"]), "the alert is raised")
+
     def test_it_leaves_a_node_whose_requests_stall(self):
         old = self.holder()
         with stalls.service(self.c.agent(old)):
