@@ -7,12 +7,23 @@
 #include <stdio.h>
 #include <string.h>
 
-#define BACKLOG_MAX  8 /* so that users can still start jobs */
-#define BACKLOG_POLL (100 * USEC_PER_MS)
+#define BACKLOG_MAX     8 /* so that users can still start jobs */
+#define BACKLOG_POLL    (100 * USEC_PER_MS)
+#define VERIFY_ATTEMPTS 5 /* 30 s of pauses */
 
 static int take(struct task *t)
 {
 	return take_point(t, t->spec.name);
+}
+
+/* The later pauses between attempts take minutes, which suits only the outage of an outside target. */
+static int verify(struct task *t)
+{
+	int rc = repository_verify(t);
+
+	return rc < 0 && store_target_is_builtin(t->spec.source.key.target) && t->job.attempt >= VERIFY_ATTEMPTS
+		       ? -EINVAL
+		       : rc;
 }
 
 static const struct backup_kind {
@@ -27,7 +38,7 @@ static const struct backup_kind {
 	{BACKUP_JOB_DESTROY, destroy_run, true},
 	{BACKUP_JOB_FORGET, repository_forget, true},
 	{BACKUP_JOB_ROLLBACK, restore_roll_back, true},
-	{BACKUP_JOB_VERIFY, repository_verify, false},
+	{BACKUP_JOB_VERIFY, verify, false},
 	{BACKUP_JOB_RESTORE, restore_run, false},
 	{BACKUP_JOB_DRILL, drill_run, false},
 	{BACKUP_JOB_EXPORT, export_run, false},

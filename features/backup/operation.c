@@ -260,7 +260,7 @@ static int conclude(struct operation *op)
 {
 	uint32_t outcome = op->result.outcome;
 	bool may_pass = outcome == REPOSITORY_RETRY || outcome == REPOSITORY_LOCKED || outcome == REPOSITORY_DEPOSED ||
-			outcome == REPOSITORY_NEEDS_FULL;
+			outcome == REPOSITORY_NEEDS_FULL || outcome == REPOSITORY_NO_COPY;
 
 	op->is_over = true;
 	mask_text(op->result.error, ""); /* it may quote an outside server */

@@ -27,7 +27,7 @@ PASSWORD = "0123456789abcdef-not-random-0123456789abcdef"
 EPOCH = 1767571200  # Monday, 2026-01-05, 00:00 UTC
 
 OPERATIONS = "- backup collect repair destroy list show restore verify export probe browse mirror serve protect".split()
-OUTCOMES = "ok retry invalid denied full locked deposed wrong-key not-found damaged needs-full".split()
+OUTCOMES = "ok retry invalid denied full locked deposed wrong-key not-found damaged needs-full no-copy".split()
 DIRECTORY, S3, AZURE = 1, 2, 3
 ZEROES, ANYTHING, PREVIOUS = 0, 1, 2
 POINT = dict(id="", number=0, time=0, vm="", name="", note="", frozen=False, bytes=0, added_bytes=0, damaged=False,

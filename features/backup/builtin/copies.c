@@ -207,7 +207,7 @@ static bool try_node(struct placement *p, const struct builtin_node *node, uint6
 	if (!p->is_full && (node->is_up || !p->has_refusal))
 		p->problem = t->error;
 	p->has_refusal |= node->is_up;
-	p->has_doubt |= node->is_up && !node->is_new && !strstr(t->error.text, REPOSITORY_COPY_MISSING);
+	p->has_doubt |= node->is_up && !node->is_new && op.result.outcome != REPOSITORY_NO_COPY;
 	p->is_full |= op.result.outcome == REPOSITORY_FULL;
 	p->may_change |= op.result.outcome != REPOSITORY_FULL;
 	return false;

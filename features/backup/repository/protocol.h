@@ -35,9 +35,8 @@
 #define REPOSITORY_COPIES_MAX         4
 #define REPOSITORY_FILES_MAX          16
 #define REPOSITORY_FILE_BYTES_MAX     (1u << 30)
-#define REPOSITORY_PASSWORD_BYTES_MIN 32 /* it must be random: the key derivation is cheap */
-#define REPOSITORY_COPY_MISSING       "its copy of the snapshots is missing" /* in the error, if that is certain */
-#define REPOSITORY_SHADOWS            "shadows"                              /* a directory in each copy */
+#define REPOSITORY_PASSWORD_BYTES_MIN 32        /* it must be random: the key derivation is cheap */
+#define REPOSITORY_SHADOWS            "shadows" /* a directory in each copy */
 #define REPOSITORY_SILENCE            (120 * USEC_PER_SEC)
 
 enum repository_operation {
@@ -233,6 +232,7 @@ enum repository_outcome {
 	REPOSITORY_NOT_FOUND,  /* no such repository (not mounted? replaced?), point or disk */
 	REPOSITORY_DAMAGED,    /* also: COLLECT is in doubt and deleted nothing */
 	REPOSITORY_NEEDS_FULL, /* BACKUP: a view has no usable base, or shadows differ; mark again for full views */
+	REPOSITORY_NO_COPY,    /* a holder certainly lacks its copy of a built-in repository */
 };
 
 struct repository_result {

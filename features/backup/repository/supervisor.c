@@ -40,6 +40,7 @@ static const struct {
 	{-ENOENT, REPOSITORY_NOT_FOUND},
 	{-EBADMSG, REPOSITORY_DAMAGED},
 	{-ENODATA, REPOSITORY_NEEDS_FULL},
+	{-ENOMEDIUM, REPOSITORY_NO_COPY},
 };
 
 static int send_message(const struct message_type *type, const void *message, int fd, bool waits)

@@ -24,6 +24,8 @@ int link_receive(struct link *l, bool may_idle, const struct message_type *type,
 
 /* ---- copy.c: one directory, here or on another node ---- */
 
+#define COPY_MISSING "its copy of the snapshots is missing" /* with -ENOMEDIUM */
+
 /* The numbers are on the wire. */
 enum copy_verb {
 	COPY_OPEN = 1, /* always first; `name` is the directory */

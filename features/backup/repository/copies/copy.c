@@ -80,8 +80,7 @@ static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 		return 0;
 	if (*ret > 0 || rc == -EACCES)
 		return rc;
-	return faccessat(c->directory.directory, "config", F_OK, 0) == 0 ? 0
-									 : err_set(e, -EIO, REPOSITORY_COPY_MISSING);
+	return faccessat(c->directory.directory, "config", F_OK, 0) == 0 ? 0 : err_set(e, -ENOMEDIUM, COPY_MISSING);
 }
 
 /* Takes no space. A write within one sector is not torn. */
@@ -133,7 +132,7 @@ static int as_owner(struct copy *c, const struct copy_call *call, const struct b
 	if (!c->opening.generation)
 		return err_set(e, -EACCES, "only the owner may change the repository");
 	if (flock(c->directory.directory, LOCK_EX) < 0)
-		return err_set(e, -EIO, REPOSITORY_COPY_MISSING);
+		return err_set(e, -ENOMEDIUM, COPY_MISSING);
 	rc = fence(c, e);
 	if (rc == 0 && call->verb != COPY_OPEN)
 		rc = change(c, call, in, e);

@@ -16,7 +16,7 @@ static const char *const directories[] = {"keys", "data", "index", DELETION_LIST
 static struct {
 	struct copy copies[REPOSITORY_COPIES_MAX];
 	size_t n;
-	bool is_owner;
+	bool is_owner, is_verifying;
 	const struct key *key; /* once it is known */
 	_Atomic bool has_damage;
 } mirror;
@@ -211,6 +211,19 @@ static void read_copy(size_t i, const struct copy_call *call, struct reading *r,
 	}
 }
 
+static bool is_lock(const char *name)
+{
+	return strncmp(name, "locks/", strlen("locks/")) == 0;
+}
+
+/* A bad sector outlasts any retry. An owner still takes it for an outage, because it would drop damaged data (B13). */
+static int read_failure(const char *name, const struct reading *r, struct err *e)
+{
+	bool is_damage = r->error.code == -EIO && !r->outage.code && (mirror.is_verifying || is_lock(name));
+
+	return err_set(e, is_damage ? -EBADMSG : r->error.code, "%s", r->error.text);
+}
+
 /* If no copy is intact, the caller gets a damaged one and saves what it can. */
 static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t offset, size_t length, struct buf *ret,
 		    struct err *e)
@@ -223,7 +236,7 @@ static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t of
 	call.length = length;
 	for (size_t i = 0; i < mirror.n && !r.is_found; i++)
 		read_copy(i, &call, &r, ret);
-	if (r.damaged && strncmp(name, "locks/", strlen("locks/")) != 0)
+	if (r.damaged && !is_lock(name))
 		copies_note_damage();
 	if (r.is_found && mirror.is_owner && put_into(r.damaged, name, ret, &problem) < 0)
 		log_warning("%s stays damaged: %s", name, problem.text);
@@ -231,7 +244,7 @@ static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t of
 		replace(ret, &r.broken);
 	buf_free(&r.content);
 	buf_free(&r.broken);
-	return r.is_found || r.damaged ? 0 : err_set(e, r.error.code, "%s", r.error.text);
+	return r.is_found || r.damaged ? 0 : read_failure(name, &r, e);
 }
 
 int copies_read_config(const struct key *key, struct buf *config, struct err *e)
@@ -456,6 +469,7 @@ int copies_open(struct repository *r, struct err *e)
 	while (rc == 0 && mirror.n < r->location.copies)
 		rc = receive_copy(r, reserve, e);
 	mirror.is_owner = r->is_owner;
+	mirror.is_verifying = r->request.operation == REPOSITORY_VERIFY || r->request.operation == REPOSITORY_SCRUB;
 	r->target.driver = &driver;
 	r->target.location = &r->location;
 	deletions_spare_nothing();
@@ -494,7 +508,7 @@ static int check_complete(struct repository *r, struct err *e)
 		return 0;
 	rc = target_list(&r->target, "snapshots", &files, e);
 	if (rc == 0 && files.len == 0)
-		rc = err_set(e, -EIO, "a node has no files: " REPOSITORY_COPY_MISSING);
+		rc = err_set(e, -ENOMEDIUM, "a node has no files: " COPY_MISSING);
 	buf_free(&files);
 	return rc < 0 || r->request.accept_loss ? rc : repository_check_points(r, e);
 }
