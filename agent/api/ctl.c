@@ -207,6 +207,15 @@ static void run_local(struct request *r)
 	images_request(r->ctl->api->images, r, r->conn ? r->conn : r->uploader, r->method->name, r->params);
 }
 
+/* A change with a `local` handler is checked by the node that was asked, which may take long. It goes on to the leader
+ * if that handler answers with neither an error nor a result. */
+static bool begins_locally(const struct request *r)
+{
+	if (is_change(r))
+		return r->method->local && !r->from && !r->is_routed;
+	return r->method->kind == METHOD_LOCAL && !r->method->catches_up;
+}
+
 void ctl_request_begin(struct request *r)
 {
 	char text[80];
@@ -227,7 +236,7 @@ void ctl_request_begin(struct request *r)
 	r->lease = node_lease_valid(r->ctl->api->node) ? node_lease_deadline(r->ctl->api->node) : 0;
 	if (r->ctl->api->side == BRIDGE_CORE && !r->is_routed && !(r->method->on_core && r->who.role == NET_ROLE_NODE))
 		ctl_hand_over(r);
-	else if (r->method->kind == METHOD_LOCAL && !r->method->catches_up)
+	else if (begins_locally(r))
 		run_local(r);
 }
 
@@ -443,10 +452,14 @@ void ctl_answer(struct request *r, int code, const char *text, const struct buf 
 	static const struct buf nothing;
 
 	CHECK(r->state == REQUEST_LOCAL);
-	if (code < 0)
+	if (code < 0) {
 		ctl_fail(r, code, text);
-	else
+	} else if (is_change(r) && (!result || result->len == 0)) {
+		r->deadline = clock_boottime() + REQUEST_MAX_TIME;
+		ctl_move(r, REQUEST_LOOKING);
+	} else {
 		ctl_succeed(r, result ? result : &nothing);
+	}
 }
 
 struct ctl *ctl_new(struct api *api)

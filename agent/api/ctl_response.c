@@ -15,7 +15,7 @@ void ctl_move(struct request *r, enum request_state to)
 				     [REQUEST_LOOKING] = true,
 				     [REQUEST_ANSWERED] = true},
 		[REQUEST_PROPOSED] = {[REQUEST_LOOKING] = true, [REQUEST_ANSWERED] = true},
-		[REQUEST_LOCAL] = {[REQUEST_ANSWERED] = true},
+		[REQUEST_LOCAL] = {[REQUEST_LOOKING] = true, [REQUEST_ANSWERED] = true},
 		[REQUEST_FORWARDED] = {[REQUEST_LOOKING] = true, [REQUEST_ANSWERED] = true},
 	};
 

@@ -29,6 +29,7 @@ kedge_library(backup SOURCES
   rebuild/survey.c
   repository.c
   restore.c
+  rollback_check.c
   runner.c
   site/define.c
   site/job.c

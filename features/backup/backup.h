@@ -76,6 +76,10 @@ void backups_plan_rebuild(struct backups *b, struct request *r, const struct bac
 void backups_read_files(struct backups *b, struct request *r, const struct backup_job *job,
 			const struct files_request *request);
 
+/* Compare the point of @job with its VM as of the log entry @index. Only a dry run that passes gets a result. */
+void backups_check_rollback(struct backups *b, struct request *r, const struct backup_job *job, uint64_t index,
+			    bool is_dry_run);
+
 /* Whether @row is of a deleted VM that is named like a member of the existing set @ret. */
 bool backups_find_set(const struct backups *b, const struct store_repository *row, char ret[NAME_BYTES_MAX]);
 

@@ -329,6 +329,14 @@ int restore_roll_back(struct task *t);
 int drill_run(struct task *t);
 int export_run(struct task *t);
 
+/* ---- rollback_check.c ---- */
+
+/* [loop] -EINVAL: the task's VM is gone, or its disks are not those of the point. */
+int rollback_compare_cb(struct task *t, void *opened_point);
+/* The `run` of a query. */
+void rollback_admit(struct task *t);
+void rollback_dry_run(struct task *t);
+
 /* ---- job.c ---- */
 
 /* The `run` of a job. */

@@ -3,8 +3,6 @@
  * first the disks are created or locked, then each primary fills its own. */
 #include "features/backup/builtin/builtin.h"
 
-#include "base/derive.h"
-
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -425,24 +423,11 @@ int restore_run(struct task *t)
 /* ---- rollback ---- */
 
 struct comparison {
-	const struct msgpack_object *disks; /* of the point */
+	struct opened_point *point;
 	struct command_restore_begin begin;
 	struct held *held;
 	bool is_incomplete;
 };
-
-/* The volume is the one that the point was taken of, or the one that a restore has created for it. */
-static bool disk_fits(const char *vm, const struct store_volume *v, const struct msgpack_object *disk)
-{
-	char name[NAME_BYTES_MAX] = "", volume[NAME_BYTES_MAX] = "", restored[NAME_BYTES_MAX];
-	uint64_t size;
-
-	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
-	(void)unpack_str(unpack_key(disk, "volume"), volume, sizeof volume);
-	(void)name_of_disk(vm, name, restored);
-	return (strcmp(v->name, volume) == 0 || strcmp(v->name, restored) == 0) &&
-	       unpack_u64(unpack_key(disk, "size"), &size) && size <= v->size;
-}
 
 static int compare_cb(struct task *t, void *arg)
 {
@@ -450,27 +435,20 @@ static int compare_cb(struct task *t, void *arg)
 	const struct store_vm *vm = node_find_vm(node, t->spec.source.vm);
 	const struct store_volume *disks;
 	struct comparison *c = arg;
-	bool fits;
 	size_t n;
 
-	if (!vm || strcmp(vm->spec.uuid, t->spec.source.key.uuid) != 0)
-		return err_set(&t->error, -EINVAL, "the VM was deleted");
+	if (rollback_compare_cb(t, c->point) < 0)
+		return -EINVAL;
 	if (vm->owner || vm->spec.run)
 		return err_set(&t->error, -EINVAL, "the VM was started; stop it and repeat the command");
 	disks = node_disks(node, vm, &n);
-	fits = n == unpack_count(c->disks) && n <= VM_DISKS_MAX;
-	for (size_t i = 0; fits && i < n; i++) {
-		fits = disk_fits(vm->spec.name, &disks[i], unpack_at(c->disks, i));
-		if (fits && encrypted_disk(unpack_at(c->disks, i)) && !disks[i].encrypted)
-			return err_set(&t->error, -EINVAL,
-				       "volume '%s' is not encrypted, but was in the point; use kedge restore --as",
-				       disks[i].name);
+	for (size_t i = 0; i < n; i++) {
 		c->held->primary_since[i] = disks[i].primary_since;
 		c->is_incomplete |= store_volume_is_restoring(&disks[i]);
 		memcpy(c->begin.volumes + strlen(c->begin.volumes), disks[i].id, VOLUME_NAME_ID);
 	}
 	c->begin.gen = vm->gen;
-	return fits ? 0 : err_set(&t->error, -EINVAL, "the VM has other disks than the point; use kedge restore --as");
+	return 0;
 }
 
 /* B20: a sector is lost only if every replica could have supplied it. */
@@ -534,7 +512,7 @@ static int lock_disks(struct task *t, struct held *ret_held, bool *ret_were_inta
 	int rc = point_open(t, &point);
 	unsigned long long lost_bytes = point.show.n_points ? point.show.points[0].lost_bytes : 0;
 
-	c.disks = unpack_key(unpack_key(point.definition.root, "vm"), "disks");
+	c.point = &point;
 	if (rc == 0)
 		rc = task_call(t, compare_cb, &c);
 	point_close(&point);

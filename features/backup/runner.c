@@ -381,8 +381,8 @@ void backups_step(struct backups *b)
 	}
 }
 
-void backups_start_query(struct backups *b, struct request *r, const struct backup_query *query,
-			 void (*run)(struct task *t))
+static void start_query(struct backups *b, struct request *r, const struct backup_query *query,
+			const struct backup_job *spec, void (*run)(struct task *t))
 {
 	struct task *t;
 
@@ -396,8 +396,21 @@ void backups_start_query(struct backups *b, struct request *r, const struct back
 	t->run = run;
 	t->request = r;
 	t->query = *query;
+	t->spec = *spec;
 	t->deadline = clock_boottime() + (query->time_max ? query->time_max : QUERY_TIME_MAX);
 	task_start(b, t);
+}
+
+void backups_start_query(struct backups *b, struct request *r, const struct backup_query *query,
+			 void (*run)(struct task *t))
+{
+	start_query(b, r, query, &(struct backup_job){0}, run);
+}
+
+void backups_check_rollback(struct backups *b, struct request *r, const struct backup_job *job, uint64_t index,
+			    bool is_dry_run)
+{
+	start_query(b, r, &(struct backup_query){.index = index}, job, is_dry_run ? rollback_dry_run : rollback_admit);
 }
 
 void backups_query(struct backups *b, struct request *r, const struct backup_query *query)

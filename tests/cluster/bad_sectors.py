@@ -9,14 +9,15 @@ import unittest
 SECTOR = 4096
 
 
-def mount(case, directory):
+def mount(case, directory, *options):
     """Put the replicas of the node in @directory on Btrfs until the end of @case."""
     image, volumes = directory + "/btrfs", directory + "/volumes"
     with open(image, "wb") as f:
         f.truncate(160 << 20)
     os.makedirs(volumes, exist_ok=True)
     subprocess.run(["mkfs.btrfs", "-q", "--mixed", image], check=True, capture_output=True)
-    if subprocess.run(["mount", "-o", "loop", image, volumes], check=False, capture_output=True).returncode:
+    argv = ["mount", "-o", ",".join(["loop", *options]), image, volumes]
+    if subprocess.run(argv, check=False, capture_output=True).returncode:
         raise unittest.SkipTest("this kernel cannot mount Btrfs")
     case.addCleanup(subprocess.run, ["umount", "--lazy", volumes], check=False)
 
@@ -46,6 +47,6 @@ def spoil(data, offset):
     content = read(data, offset)
     with open(data.rsplit("/volumes/", 1)[0] + "/btrfs", "r+b") as f, mmap.mmap(f.fileno(), 0) as image:
         for at in allocated_sectors(f.fileno()):
-            if image[at:at + SECTOR] == content:
+            if image[at:at + len(content)] == content:
                 image[at] ^= 1
     assert read(data, offset) is None, "the sector is still readable"

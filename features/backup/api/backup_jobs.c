@@ -3,6 +3,7 @@
 #include "features/backup/api/backups.h"
 
 #include "agent/api/apply_spec.h"
+#include "agent/api/ctl_internal.h"
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
 #include "features/backup/api/feature.h"
@@ -47,6 +48,7 @@ const struct param params_backup_point[] = {POINT_PARAMS, {0}};
 const struct param params_backup_rollback[] = {
 	POINT_PARAMS,
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "do not save the current content as a snapshot first"},
+	{"dry_run", PARAM_BOOLEAN, .help = "only check that the point fits the VM, which may still be running"},
 	{0},
 };
 
@@ -462,7 +464,7 @@ int method_backup_clone(struct api *api, const struct msgpack_object *params, st
 	return backup_create_job(api, params, BUILTIN_JOB_CLONE, plan_clone, c, e);
 }
 
-static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+static int read_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	const char *name = ret->source.vm;
 	const struct store_vm *vm;
@@ -478,6 +480,49 @@ static int plan_rollback(struct api *api, const struct msgpack_object *params, s
 		return err_set(e, PROTO_E_CONFLICT,
 			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",
 			       name);
+	return 0;
+}
+
+static bool is_dry_run(const struct msgpack_object *params)
+{
+	bool dry_run = false;
+
+	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
+	return dry_run;
+}
+
+/* What this node's state rules out is left to the leader, and so is a repeated request. */
+void method_backup_check_rollback(struct api *api, struct request *r)
+{
+	const struct principal *caller = api->caller;
+	struct backup_job job = {0};
+	struct consensus_view raft;
+	char id[NAME_BYTES_MAX];
+	int rc;
+
+	api->caller = &r->who;
+	rc = read_rollback(api, r->params, &job, &(struct err){0});
+	api->caller = caller;
+	jobs_derive_id(r->params, id);
+	consensus_view(api->consensus, &raft);
+	if (rc < 0 || store_job(api->store, id, &(struct store_job){0}))
+		ctl_answer(r, 0, "", NULL);
+	else
+		backups_check_rollback(backup_state(api)->backups, r, &job, raft.leader ? raft.last_index : 0,
+				       is_dry_run(r->params));
+}
+
+static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	const char *name = ret->source.vm;
+	const struct store_vm *vm;
+
+	if (read_rollback(api, params, ret, e) < 0)
+		return e->code;
+	if (is_dry_run(params))
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s': the node was not ready to check the point; try again",
+			       name);
+	vm = node_find_vm(api->node, name);
 	if (vm->owner && !vm->spec.run)
 		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is still shutting down; repeat the command in a moment",
 			       name);

@@ -35,6 +35,7 @@ int method_backup_drill(struct api *api, const struct msgpack_object *params, st
 int method_backup_restore(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 extern const struct param params_backup_clone[];
 int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+void method_backup_check_rollback(struct api *api, struct request *r);
 int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_forget(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_export(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

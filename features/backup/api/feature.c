@@ -27,7 +27,7 @@ static const struct method methods[] = {
 	BACKUP_JOB_METHOD(drill, VERB_OPERATE, FILTERED, params_backup_drill),
 	BACKUP_JOB_METHOD(restore, VERB_WRITE, FILTERED, params_backup_restore),
 	BACKUP_JOB_METHOD(clone, VERB_WRITE, NAMED, params_backup_clone),
-	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, params_backup_rollback),
+	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, params_backup_rollback, .local = method_backup_check_rollback),
 	BACKUP_JOB_METHOD(forget, VERB_WRITE, FILTERED, params_backup_point),
 	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, CLUSTER, params_backup_export),
 	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,

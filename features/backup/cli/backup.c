@@ -285,6 +285,21 @@ int command_snapshot_rm(const struct args *args, struct err *e)
 		       e);
 }
 
+static int check_rollback(const struct args *args, const struct point *point, struct pack *p, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc;
+
+	pack_kv_bool(p, "dry_run", true);
+	rc = ask_change(args, "backup.rollback", p, &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("vm %s: its disks would return to %s\n", point->vm, point->time);
+	rpc_free(&answer);
+	return rc;
+}
+
 int command_snapshot_rollback(const struct args *args, struct err *e)
 {
 	struct buf params = {0};
@@ -300,6 +315,8 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 	backup_begin_for_point(&point, &p, &params);
 	if (args->accept_data_loss)
 		pack_kv_bool(&p, "accept_data_loss", true);
+	if (args->dry_run)
+		return check_rollback(args, &point, &p, e);
 	return run_job(args, "backup.rollback", &p, point.vm, done, e);
 }
 

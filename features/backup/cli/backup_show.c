@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PATIENCE (3600 * USEC_PER_SEC)
+#define PATIENCE      (3600 * USEC_PER_SEC)
+#define VOLUME_PREFIX "volume:"
 
 int backup_ask_patiently(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret,
 			 struct err *e)
@@ -213,6 +214,30 @@ static void print_points(const struct msgpack_object *points)
 	print_table(&t, points, has_failed);
 }
 
+/* A name without a repository is a mistake, unless such a VM or volume exists. */
+static int list_points(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
+{
+	int rc = backup_ask_points(args, name, NULL, ret, e);
+	struct rpc_answer answer = {0};
+	struct args local = *args;
+	bool is_volume;
+
+	if (rc < 0 || !name || unpack_count(unpack_key(ret->result, "repositories")) > 0)
+		return rc;
+	is_volume = strncmp(name, VOLUME_PREFIX, strlen(VOLUME_PREFIX)) == 0;
+	if (!is_volume && strchr(name, ':'))
+		return 0;
+	name += is_volume ? strlen(VOLUME_PREFIX) : 0;
+	local.stale = true; /* a listing needs no quorum */
+	rc = ask_call(&local, ASK_READ, is_volume ? "volume.show" : "vm.show", PARAMS({"name", name}), &answer,
+		      &(struct err){0});
+	rpc_free(&answer);
+	if (rc != PROTO_E_NOT_FOUND)
+		return 0;
+	return err_set(e, rc, "%s '%s' not found, and no backup has that name (kedge backup ls)",
+		       is_volume ? "volume" : "VM", name);
+}
+
 int command_backup_ls(const struct args *args, struct err *e)
 {
 	const char *vm = args->n_words ? args->words[0] : NULL;
@@ -222,7 +247,7 @@ int command_backup_ls(const struct args *args, struct err *e)
 
 	if (!vm && !option_value(args, "--target") && !args->cluster)
 		return list_summary(args, e);
-	rc = backup_ask_points(args, vm, NULL, &answer, e);
+	rc = list_points(args, vm, &answer, e);
 	rows = unpack_key(answer.result, vm ? "points" : "repositories");
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -302,7 +327,7 @@ static void print_snapshots(const struct msgpack_object *points)
 int command_snapshot_ls(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = backup_ask_points(args, args->words[0], NULL, &answer, e);
+	int rc = list_points(args, args->words[0], &answer, e);
 	struct buf packed = {0};
 	struct unpack u;
 

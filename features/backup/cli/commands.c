@@ -138,11 +138,12 @@ static const struct command backup_commands[] = {
 	 "deleted, also after kedge vm rm.",
 	 "--label --target --freeze --detach", 2 | FOR_EACH, command_snapshot_create},
 	{"snapshot ls", "VM [--target NAME]", "list the snapshots of a VM", "", "--target", 1, command_snapshot_ls},
-	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--accept-data-loss] [--detach]",
+	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--accept-data-loss] [--dry-run] [--detach]",
 	 "return the disks of a stopped VM to a snapshot or point",
 	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"
-	 "not change. --accept-data-loss skips that snapshot, for storage that is full or read-only.",
-	 "--target --cluster --accept-data-loss --detach", 2, command_snapshot_rollback},
+	 "not change. --accept-data-loss skips that snapshot, for storage that is full or read-only.\n"
+	 "--dry-run checks that the VM has the point's disks, also while it runs.",
+	 "--target --cluster --accept-data-loss --dry-run --detach", 2, command_snapshot_rollback},
 	{"snapshot rm", "VM NAME [--target NAME] [--detach]", "delete a snapshot",
 	 "An administrator can also delete any other point by its ID.", "--target --detach", 2 | ERASES,
 	 command_snapshot_rm},

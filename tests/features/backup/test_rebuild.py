@@ -185,7 +185,7 @@ class Parts(test_backups.StoppedVms):
         shutil.rmtree(self.nas + "/" + self.summary("gone")["repository"])
         self.assertIn("--accept-data-loss", self.refused("backup", "rm", "gone", "--yes"))
         self.run_kedge("backup", "rm", "gone", "--yes", "--accept-data-loss")
-        self.assertEqual(self.points("gone"), [])
+        self.assertIn("no backup has that name", self.refused("backup", "ls", "gone"))
 
     def test_only_erased_members_expire(self):
         c = self.c
