@@ -4,7 +4,6 @@
  * at a time; what was noted of a peer is on the disk before the peer is answered. */
 #include "agent/agent.h"
 #include "agent/raft_log.h"
-#include "agent/started.h"
 #include "base/codec.h"
 
 #include <errno.h>
@@ -136,7 +135,7 @@ int self_open(struct agent *agent, struct err *e)
 {
 	const struct config *c = &agent->config;
 	int rc = net_own_number(c->ca, c->cert, c->key, &agent->number, e);
-	bool fits = true, lost_starts = started_is_damaged(agent);
+	bool fits = true;
 	struct own *s;
 
 	if (rc < 0)
@@ -155,12 +154,9 @@ int self_open(struct agent *agent, struct err *e)
 	if (s->self.n_starts > 0 && !s->self.closed)
 		notify_relax();
 	self_begin(&s->self, fits, random_u64());
-	if (lost_starts)
-		self_damaged(&s->self);
 	if (self_is_held(&s->self))
 		log_warning("%s", out_problem(agent));
-	rc = save_now(s, e);
-	return rc == 0 && lost_starts ? started_remove(agent, e) : rc;
+	return save_now(s, e);
 }
 
 static void save_cb(uv_work_t *work)

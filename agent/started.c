@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The file `started`: which generation of each VM this node has begun (L13). Written aside by a worker, one at a time.
  */
-#include "agent/started.h"
+#include "agent/agent.h"
+#include "agent/node/started.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define STARTED_BYTES_MAX (1u << 20)
 #define HEAD_BYTES        12
@@ -96,24 +96,12 @@ static int read_file(const struct agent *agent, struct node *node, struct err *e
 
 int started_load(struct agent *agent, struct err *e)
 {
-	return read_file(agent, agent->node, e);
-}
-
-bool started_is_damaged(const struct agent *agent)
-{
-	struct err e = {0};
-	int rc = read_file(agent, NULL, &e);
+	struct err damage = {0};
+	int rc = read_file(agent, NULL, &damage);
 
 	if (rc != -EUCLEAN && rc != -EIO)
-		return false;
-	log_warning("%s; this node rejoins as after damage to its Raft log; check its disk", e.text);
-	return true;
-}
-
-int started_remove(const struct agent *agent, struct err *e)
-{
-	char path[PATH_BYTES_MAX + 32];
-
-	folder_path(agent, "started", path);
-	return unlink(path) == 0 ? 0 : err_set(e, -errno, "remove '%s': %s", path, strerror(errno));
+		return read_file(agent, agent->node, e);
+	log_warning("%s; rebuilding it from the cluster state; check this node's disk", damage.text);
+	node_started_lost(agent->node);
+	return 0;
 }

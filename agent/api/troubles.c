@@ -17,6 +17,7 @@
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "agent/api/views.h"
+#include "agent/node/risk.h"
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
 
@@ -25,9 +26,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SILENT    (1500 * USEC_PER_MS)
-#define ROOM_LOW  (256ULL << 20) /* bytes, of the file system with a node's folder: log and state need some of it */
-#define ROOM_NONE (80ULL << 20)  /* volumes leave the last 64 MiB alone */
+#define SILENT   (1500 * USEC_PER_MS)
+#define ROOM_LOW (256ULL << 20) /* bytes, of the file system with a node's folder: log and state need some of it */
 
 struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *code, const char *object, const char *fmt,
 			    ...)
@@ -111,7 +111,7 @@ static void find_of_room(struct trouble_list *l, const struct store_node *node, 
 	uint64_t home = s->info.disk_room ? s->info.home_free : s->info.disk_free, lacking;
 
 	lacking = s->info.disk_room && s->promised > s->info.disk_room ? s->promised - s->info.disk_room : 0;
-	if (lacking && s->info.disk_free < ROOM_NONE) {
+	if (node_disk_is_full(s)) {
 		struct trouble *t =
 			trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
 				    "node %s: disk is nearly full (%llu MiB free); writes to its volumes may wait",
@@ -123,12 +123,16 @@ static void find_of_room(struct trouble_list *l, const struct store_node *node, 
 						"node %s: disk is nearly full (%llu MiB free)", node->name,
 						(unsigned long long)(home >> 20));
 
-		if (home < ROOM_NONE)
+		if (home < NODE_ROOM_NONE)
 			t->severity = ALERT_CRITICAL;
 	} else if (lacking && s->info.disk_free < s->info.disk_room / 10) {
 		trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
 			    "node %s: disk is nearly full (%llu MiB free) and overprovisioned by %llu MiB", node->name,
 			    (unsigned long long)(s->info.disk_free >> 20), (unsigned long long)(lacking >> 20));
+	} else if (s->info.disk_free < NODE_ROOM_NONE) {
+		trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
+			    "node %s: the disk for replicas and snapshots is nearly full (%llu MiB free)", node->name,
+			    (unsigned long long)(s->info.disk_free >> 20));
 	}
 }
 
@@ -547,30 +551,15 @@ static void pack_alert(struct pack *p, const struct trouble *t, const struct sto
 	pack_end(p);
 }
 
-/* What may fail now, in a sentence; only the leader knows. */
+/* Only the leader knows what may fail. */
 static void pack_tolerance(struct api *api, struct pack *p)
 {
-	struct node_tolerance t;
-	struct store_node node = {0};
-	char text[400];
-	size_t n = store_nodes(api->store, (struct store_node[NODES_MAX]){0}, NODES_MAX);
+	char text[NODE_TOLERANCE_BYTES];
+	bool is_known = node_leads(api->node) && !scope_is_member(api->caller);
 
-	if (!node_leads(api->node) || scope_is_member(api->caller)) {
-		pack_kv_str(p, "may_fail", NULL);
-		return;
-	}
-	node_tolerance(api->node, &t);
-	if (t.any_one)
-		(void)snprintf(text, sizeof text, "Any one node may fail.");
-	else if (t.not == 0)
-		(void)snprintf(text, sizeof text, "No node may fail%s.",
-			       n == 1   ? ": add two more"
-			       : n == 2 ? ": add a third"
-					: " now");
-	else if (store_node(api->store, t.not, &node))
-		(void)snprintf(text, sizeof text, "If node %s fails, vm %s stops: %s.", node.name, t.vm,
-			       scheduler_fate_text(t.fate));
-	pack_kv_str(p, "may_fail", text);
+	if (is_known)
+		node_describe_tolerance(api->node, text);
+	pack_kv_str(p, "may_fail", is_known ? text : NULL);
 }
 
 void troubles_pack(struct api *api, struct pack *p, bool quorum)

@@ -537,7 +537,7 @@ enum node_incoming node_incoming(struct node *n, const struct store_vm *row, cha
 	struct instance *i = node_instance(n, row->spec.name);
 	uint64_t gen = row->migration.id;
 
-	if (!i && node_started_gen(n, row->spec.name) < gen) {
+	if (!i && !node_has_started(n, row->spec.name, gen)) {
 		node_started_load(n, row->spec.name, gen);
 		add(n, row->spec.name, gen, INSTANCE_SAVING)->save_seq = ++n->save_seq;
 		node_started_step(n);
@@ -555,6 +555,7 @@ enum node_incoming node_incoming(struct node *n, const struct store_vm *row, cha
 
 void node_instances_step(struct node *n, const struct consensus_view *raft)
 {
+	node_started_recover(n, raft);
 	for (size_t i = 0; i < n->n_instances;)
 		if (!instance_tick(n, &n->instances[i], raft))
 			i++;

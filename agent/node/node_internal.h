@@ -212,6 +212,7 @@ struct node {
 	uint64_t save_seq;  /* of the last change of `started` */
 	uint64_t saved_seq; /* durable up to here */
 	bool saving;
+	bool lost_starts; /* until node_started_recover() */
 	uint64_t saving_seq;
 
 	usec_t raise_to;  /* a deadline accepted while the old one was past: raised once all are held (L11); 0: none */
@@ -271,6 +272,8 @@ void node_instance_state(const struct node *n, const struct instance *i, char re
 /* node_started.c */
 /* 0: none. */
 uint64_t node_started_gen(const struct node *n, const char *vm);
+/* Before anything is begun: replace a damaged `started`, once the state is current (L13). */
+void node_started_recover(struct node *n, const struct consensus_view *raft);
 /* Saves what is not durable yet, without what cannot matter any more. */
 void node_started_step(struct node *n);
 
@@ -291,6 +294,14 @@ void node_abandon_broken(const struct node *n, struct leader_volume *m, usec_t n
 /* Should the leader report a new incarnation for the broken replica @r, and with which capacity? */
 bool node_should_report_broken(const struct scheduler_view *view, const struct store_volume *v,
 			       const struct scheduler_disk *d, const struct store_replica *r, uint64_t *ret_room);
+/* Where @v is in sync, and open in that incarnation, as of node_disks_view(). */
+node_set_t node_confirmed_replicas(const struct node *n, const struct store_volume *v);
+bool node_disk_is_dead(const struct node *n, node_id_t node);
+/* The next step in moving @v off a dead disk on which it was never opened. Returns the number of bodies. */
+uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view *view, const struct store_volume *v,
+			       struct buf *bodies);
+/* REMOVE where it is in sync, then MEMBER -x. Returns the number of bodies. */
+uint32_t node_add_drop(const struct store_volume *v, node_id_t node, struct buf *bodies);
 /* Choose the nodes on which the disks of each VM belong; @view needs its VMs only if they have rules. */
 void node_disks_gather(struct node *n, const struct scheduler_view *view);
 /* In every step. False: @m->drop must wait for a scrub, which this requests. */

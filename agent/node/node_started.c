@@ -3,6 +3,8 @@
  * section 1). */
 #include "agent/node/node_internal.h"
 
+#include "agent/node/started.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -40,7 +42,32 @@ uint64_t node_started_gen(const struct node *n, const char *vm)
 
 bool node_has_started(const struct node *n, const char *vm, uint64_t gen)
 {
-	return node_started_gen(n, vm) >= gen;
+	return n->lost_starts || node_started_gen(n, vm) >= gen;
+}
+
+void node_started_lost(struct node *n)
+{
+	n->lost_starts = true;
+}
+
+/* A current state (L6) has every generation that can have been begun here. None was begun after one that still has an
+ * instance, and node_recall() relies on finding that one. */
+void node_started_recover(struct node *n, const struct consensus_view *raft)
+{
+	if (!n->lost_starts || !lease_node_knows(&n->lease, raft->applied))
+		return;
+	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++) {
+		const struct instance *i = node_instance(n, vm->spec.name);
+
+		if (i)
+			node_started_load(n, vm->spec.name, i->gen);
+		else if (vm->owner == n->config.self)
+			node_started_load(n, vm->spec.name, vm->gen);
+		else if (vm->migration.target == n->config.self)
+			node_started_load(n, vm->spec.name, vm->migration.id);
+	}
+	n->lost_starts = false;
+	n->save_seq++;
 }
 
 bool node_started(const struct node *n, size_t i, const char **ret_vm, uint64_t *ret_gen)

@@ -3,6 +3,8 @@
  * waits. */
 #include "agent/node/node_internal.h"
 
+#include "agent/node/risk.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -101,6 +103,94 @@ void node_tolerance(struct node *n, struct node_tolerance *ret)
 		ret->not = 0;
 	free(nodes);
 	free(vms);
+}
+
+bool node_disk_is_full(const struct node_peer_status *s)
+{
+	return s->info.disk_room && s->promised > s->info.disk_room && s->info.disk_free < NODE_ROOM_NONE;
+}
+
+/* What the scheduler's forecast does not see. */
+struct node_risk {
+	node_id_t node;            /* whose failure would stop */
+	const struct store_vm *vm; /* this VM or export */
+	const char *reason;
+};
+
+static bool is_several(node_set_t nodes)
+{
+	return (nodes & (nodes - 1)) != 0;
+}
+
+/* @hosts can run VMs. */
+static struct node_risk risk_of(const struct node *n, const struct store_vm *vm, node_set_t hosts, node_set_t full)
+{
+	size_t count;
+	const struct store_volume *disks = node_disks(n, vm, &count);
+	node_set_t in_sync = vm->is_export ? ~(node_set_t)0 : hosts | node_set_of(vm->owner), usable;
+	struct node_risk risk = {.node = vm->owner, .vm = vm};
+
+	for (size_t i = 0; i < count; i++)
+		in_sync &= node_confirmed_replicas(n, &disks[i]);
+	usable = in_sync & ~full;
+	if (count > 0 && !is_several(usable)) {
+		risk.node = usable ? (node_id_t)__builtin_ctzll(usable) + 1 : vm->owner;
+		risk.reason = is_several(in_sync) ? "its other replicas are on full disks"
+						  : "no other replica is known to be in sync";
+	} else if (!vm->movable && !vm->is_export) { /* L21 */
+		risk.reason = "its failover is not armed yet";
+	}
+	return risk;
+}
+
+static bool find_risk(struct node *n, struct node_risk *ret)
+{
+	node_set_t hosts = 0, full = 0;
+
+	for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes; row++) {
+		struct node_peer_status s;
+
+		node_peer_status(n, row->node, &s);
+		hosts |= s.info.runs_vms ? node_set_of(row->node) : 0;
+		full |= node_disk_is_full(&s) ? node_set_of(row->node) : 0;
+	}
+	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++) {
+		struct node_risk risk;
+
+		if (!vm->owner || !vm->spec.run || n->rules.vms[vm - n->vms].own.is_preemptible)
+			continue;
+		risk = risk_of(n, vm, hosts, full);
+		if (risk.reason) {
+			*ret = risk;
+			return true;
+		}
+	}
+	return false;
+}
+
+void node_describe_tolerance(struct node *n, char ret[NODE_TOLERANCE_BYTES])
+{
+	struct store_node node = {0};
+	struct node_tolerance t;
+	struct node_risk risk;
+
+	node_tolerance(n, &t);
+	if (t.not ) {
+		risk = (struct node_risk){t.not, node_find_vm(n, t.vm), scheduler_fate_text(t.fate)};
+	} else if (!t.any_one) {
+		(void)snprintf(ret, NODE_TOLERANCE_BYTES, "No node may fail%s.",
+			       n->n_nodes == 1   ? ": add two more"
+			       : n->n_nodes == 2 ? ": add a third"
+						 : " now");
+		return;
+	} else if (!find_risk(n, &risk)) {
+		text_fit(ret, NODE_TOLERANCE_BYTES, "Any one node may fail.");
+		return;
+	}
+	(void)store_node(n->config.store, risk.node, &node);
+	(void)snprintf(ret, NODE_TOLERANCE_BYTES, "If node %s fails, %s %s stops: %s.", node.name,
+		       risk.vm->is_export ? "volume" : "vm",
+		       risk.vm->spec.name + (risk.vm->is_export ? strlen(STORE_EXPORT) : 0), risk.reason);
 }
 
 /* What the owner told last about this generation; false: nothing. */

@@ -3,6 +3,7 @@
  * COLD); as owner of a VM, whether its disks are still good. */
 #include "agent/node/node_internal.h"
 
+#include "agent/scheduler/disks.h"
 #include "base/backoff.h"
 
 #include <stdio.h>
@@ -460,38 +461,40 @@ static bool lead_elsewhere(struct node *n, const struct scheduler_view *view, si
 }
 
 /* An initialization from an image would start again on another primary, and ends by itself. */
-static bool should_unite(const struct store_volume *disks, size_t count)
+static bool should_unite(const struct node *n, struct disk_range range)
 {
-	bool is_split = false;
+	bool is_misplaced = false;
 
-	for (size_t i = 0; i < count; i++) {
-		if (disks[i].deleting || (disks[i].filling && disks[i].digest[0]))
+	for (size_t i = range.first; i < range.first + range.n; i++) {
+		const struct store_volume *v = &n->volumes[i];
+
+		if (v->deleting || (v->filling && v->digest[0]))
 			return false;
-		is_split |= disks[i].primary != disks[0].primary;
+		is_misplaced |= v->primary != n->volumes[range.first].primary ||
+				(v->nodes[0] && !v->filling && scheduler_is_displaced(&n->disk_views[i], v->primary));
 	}
-	return is_split;
+	return is_misplaced;
 }
 
-/* B1 needs one engine for all disks, also of a stopped VM. A restore may still be writing through the old primary,
- * which then counts as not having confirmed its stop. */
+/* Unused disks get one primary (B1), on a node that keeps its replicas. A restore may still be writing through the old
+ * primary, which then counts as not having confirmed its stop. */
 static bool lead_together(struct node *n, const struct scheduler_view *view, size_t i)
 {
 	const struct store_volume *v = &n->volumes[i];
 	const struct store_vm *row = v->vm[0] ? node_find_vm(n, v->vm) : NULL;
-	const struct disk_range *range;
+	struct disk_range range = row ? n->disks[row - n->vms] : (struct disk_range){i, 1};
 	struct command_volume_takeover c;
 	struct buf bodies = {0};
 	node_id_t to;
 
-	if (!row || row->owner || n->leader_vms[row - n->vms].busy)
+	if ((row && (row->owner || n->leader_vms[row - n->vms].busy)) || !should_unite(n, range))
 		return false;
-	range = &n->disks[row - n->vms];
-	if (!should_unite(&n->volumes[range->first], range->n))
-		return false;
-	to = scheduler_common_primary(view, &n->disk_views[range->first], range->n);
+	to = scheduler_common_primary(view, &n->disk_views[range.first], range.n);
 	if (to == 0 || to == v->primary)
 		return false;
-	c = takeover_of(n, i, to, row->confirmed && !v->filling, "its VM's disks need one primary");
+	c = takeover_of(n, i, to, (!row || row->confirmed) && !v->filling,
+			scheduler_is_displaced(&n->disk_views[i], v->primary) ? "its replicas are moving"
+									      : "its VM's disks need one primary");
 	message_encode(&command_volume_takeover_type, &c, &bodies);
 	submit(n, i, &bodies, 1);
 	return true;
@@ -504,11 +507,16 @@ static bool report_broken(struct node *n, const struct scheduler_view *view, siz
 {
 	const struct store_volume *v = &n->volumes[i];
 	uint64_t broken = memory_of(n, v)->broken;
+	struct buf bodies = {0};
+	uint32_t count = node_replace_unopened(n, view, v, &bodies);
 
+	if (count > 0) {
+		submit(n, i, &bodies, count);
+		return true;
+	}
 	for (size_t k = 0; broken && k < v->n_members; k++) {
 		const struct store_replica *r = &v->members[k];
 		struct command_volume_report c = {.node = r->node, .incarnation = random_u64() | 2};
-		struct buf bodies = {0};
 
 		if (!(broken & node_bit(r->node)) || !node_lease_is_fresh(n, r->node) ||
 		    !node_should_report_broken(view, v, &n->disk_views[i], r, &c.room))
@@ -520,21 +528,6 @@ static bool report_broken(struct node *n, const struct scheduler_view *view, siz
 		return true;
 	}
 	return false;
-}
-
-/* REMOVE where it is in sync, then MEMBER -x. */
-static uint32_t add_drop(const struct store_volume *v, node_id_t node, struct buf *bodies)
-{
-	struct command_volume_change out = {.from = v->primary, .epoch = v->epoch, .node = node};
-	struct command_volume_member leave = {.node = node, .reason = "enough other replicas exist"};
-	bool in_sync = store_volume_on(v, node)->in_sync;
-
-	memcpy(out.id, v->id, sizeof out.id);
-	memcpy(leave.id, v->id, sizeof leave.id);
-	if (in_sync)
-		message_encode(&command_volume_change_type, &out, bodies);
-	message_encode(&command_volume_member_type, &leave, bodies);
-	return 1 + in_sync;
 }
 
 /* The first changes in a row follow each other at once; then each waits twice as long as the one before, whatever makes
@@ -579,7 +572,7 @@ static bool place_replicas(struct node *n, const struct scheduler_view *view, si
 		return false;
 	back_off(m, view->now);
 	if (what == SCHEDULER_DROP) {
-		count = add_drop(&n->volumes[i], node, &bodies);
+		count = node_add_drop(&n->volumes[i], node, &bodies);
 	} else {
 		memcpy(c.id, n->volumes[i].id, sizeof c.id);
 		c.node = node;

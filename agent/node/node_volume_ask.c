@@ -166,6 +166,12 @@ static bool describe_member(const struct node *n, const struct store_volume *v, 
 			describe_last(n, v, node, ret);
 			return true;
 		}
+		if (!v->members[i].leaving && node_disk_is_dead(n, node)) {
+			(void)snprintf(ret, REASON_BYTES_MAX,
+				       "%.63s cannot use its replica: the disk is unreadable or read-only",
+				       name_of(n, node));
+			return true;
+		}
 		if (!v->members[i].leaving && node_replica_status(n, v, node, &s) && s.broken) {
 			(void)snprintf(ret, REASON_BYTES_MAX, "%.30s cannot use its replica: %.100s", name_of(n, node),
 				       s.problem);
@@ -173,6 +179,15 @@ static bool describe_member(const struct node *n, const struct store_volume *v, 
 		}
 	}
 	return false;
+}
+
+static const char *how_to_move(const struct node *n, const struct store_volume *v)
+{
+	const struct store_vm *user = node_find_vm(n, v->vm);
+
+	if (!user || !user->owner)
+		return "waiting for a listed node to have all disks";
+	return user->is_export ? "export it on another node to move it" : "restart the VM to move it";
 }
 
 /* Of one that should be whole. */
@@ -192,10 +207,7 @@ static void describe_replicas(const struct node *n, const struct store_volume *v
 	else if (members > v->replicas && is_unwanted(v, v->primary))
 		(void)snprintf(ret, REASON_BYTES_MAX,
 			       "the replica on %.40s is removed once it is no longer the primary; %s",
-			       name_of(n, v->primary),
-			       v->vm[0] && strncmp(v->vm, STORE_EXPORT, strlen(STORE_EXPORT)) != 0
-				       ? "restart the VM to move it"
-				       : "export it on another node to move it");
+			       name_of(n, v->primary), how_to_move(n, v));
 }
 
 void node_volume_problem(struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])

@@ -2,6 +2,12 @@
  * Replicas that the store has, but that the leader does not rely on until their engine confirms them. */
 #include "agent/node/node_internal.h"
 
+#include "agent/scheduler/disks.h"
+
+#include <string.h>
+
+#define CHANGE_ADD 1 /* as the engine numbers it */
+
 /* Its node may have returned with other files. A takeover would put the absent primary out of sync, which may have the
  * only data (P6). */
 static void doubt_unopened(struct scheduler_disk *d)
@@ -38,6 +44,18 @@ void node_doubt_replicas(const struct node *n, const struct store_volume *v, str
 		doubt_unreported(n, v, d);
 }
 
+/* After a quick reboot, the row calls a replica good until its node has reported the new incarnation. */
+node_set_t node_confirmed_replicas(const struct node *n, const struct store_volume *v)
+{
+	const struct scheduler_disk *d = &n->disk_views[v - n->volumes];
+	node_set_t nodes = 0;
+
+	for (const struct scheduler_replica *r = d->replicas; r < d->replicas + d->n_replicas; r++)
+		if (r->good && !r->broken && node_lease_is_fresh(n, r->node) && is_confirmed(n, v, r))
+			nodes |= node_set_of(r->node);
+	return nodes;
+}
+
 /* Like the silence of a node, this is timed by the current leader. */
 void node_abandon_broken(const struct node *n, struct leader_volume *m, usec_t now, struct scheduler_disk *d)
 {
@@ -59,4 +77,62 @@ bool node_should_report_broken(const struct scheduler_view *view, const struct s
 		return false;
 	*ret_room = is_too_small ? 0 : r->room;
 	return true;
+}
+
+bool node_disk_is_dead(const struct node *n, node_id_t node)
+{
+	return n->leader_nodes[node].info.disk_is_dead && n->leader.leading && node_lease_is_fresh(n, node);
+}
+
+/* ---- a volume that was created on a dead disk ---- */
+
+/* By V2, nothing was written before the primary's first REPORT. */
+static bool is_unwritten(const struct store_volume *v)
+{
+	for (size_t i = 0; i < v->n_members; i++)
+		if (v->members[i].incarnation)
+			return false;
+	return v->primary && !v->deleting && !v->fork && !v->cold;
+}
+
+/* The primary gets an incarnation that it cannot have, so that it never leads beside @heir. */
+static uint32_t add_heir(const struct node *n, const struct store_volume *v, const struct store_replica *heir,
+			 struct buf *bodies)
+{
+	struct command_volume_change add = {.kind = CHANGE_ADD,
+					    .from = v->primary,
+					    .epoch = v->epoch,
+					    .node = heir->node,
+					    .incarnation = heir->reported};
+	struct command_volume_report report = {.node = v->primary, .incarnation = random_u64() | 2};
+
+	memcpy(add.id, v->id, sizeof add.id);
+	memcpy(report.id, v->id, sizeof report.id);
+	message_encode(&command_volume_change_type, &add, bodies);
+	message_encode(command_volume_report_at(store_level(n->config.store)), &report, bodies);
+	return 2;
+}
+
+/* The log must be idle: a REPORT in flight does not change the epoch, so the ADD would not notice it. */
+uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view *view, const struct store_volume *v,
+			       struct buf *bodies)
+{
+	struct command_volume_member join = {.add = true, .reason = "the primary's disk is dead"};
+
+	if (!is_unwritten(v) || !node_disk_is_dead(n, v->primary) || !consensus_is_idle(n->config.consensus))
+		return 0;
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
+		struct engine_status s = {0};
+
+		if (r->leaving || node_disk_is_dead(n, r->node) || !node_lease_is_fresh(n, r->node))
+			continue;
+		(void)node_told_find(n, r->node, v->id, &s);
+		return s.partial && s.incarnation == r->reported && r->room >= v->size ? add_heir(n, v, r, bodies) : 0;
+	}
+	join.node = scheduler_substitute(view, &n->disk_views[v - n->volumes]);
+	if (!join.node)
+		return 0;
+	memcpy(join.id, v->id, sizeof join.id);
+	message_encode(&command_volume_member_type, &join, bodies);
+	return 1;
 }

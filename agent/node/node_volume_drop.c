@@ -73,3 +73,17 @@ bool node_drop_is_verified(struct node *n, const struct store_volume *v, struct 
 	m->scrub.primary = 0;
 	return true;
 }
+
+uint32_t node_add_drop(const struct store_volume *v, node_id_t node, struct buf *bodies)
+{
+	struct command_volume_change out = {.from = v->primary, .epoch = v->epoch, .node = node};
+	struct command_volume_member leave = {.node = node, .reason = "enough other replicas exist"};
+	bool in_sync = store_volume_on(v, node)->in_sync;
+
+	memcpy(out.id, v->id, sizeof out.id);
+	memcpy(leave.id, v->id, sizeof leave.id);
+	if (in_sync)
+		message_encode(&command_volume_change_type, &out, bodies);
+	message_encode(&command_volume_member_type, &leave, bodies);
+	return 1 + in_sync;
+}

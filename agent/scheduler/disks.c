@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Disks: who shall lead one, how many replicas it has, and where. */
-#include "agent/scheduler/scheduler.h"
+#include "agent/scheduler/disks.h"
 
 static uint64_t node_bit(node_id_t node)
 {
@@ -184,6 +184,16 @@ static node_id_t room_for(const struct scheduler_view *v, const struct scheduler
 			best = n;
 	}
 	return best ? best->node : 0;
+}
+
+node_id_t scheduler_substitute(const struct scheduler_view *v, const struct scheduler_disk *d)
+{
+	return d->n_replicas < SCHEDULER_REPLICAS_MAX ? room_for(v, d, false) : 0;
+}
+
+bool scheduler_is_displaced(const struct scheduler_disk *d, node_id_t node)
+{
+	return d->wanted > 0 && d->nodes[d->wanted - 1] && !scheduler_is_named(d, node) && !d->disputed && !d->damaged;
 }
 
 /* Could everybody read all of it there now (P3)? What is in sync on a node that is silent may be gone for good, and
@@ -386,30 +396,40 @@ void scheduler_gather(const struct scheduler_view *v, struct scheduler_disk *dis
 		}
 }
 
-static bool can_lead_all(const struct scheduler_view *v, const struct scheduler_disk *disks, size_t n, node_id_t node)
+static bool can_lead_all(const struct scheduler_view *v, const struct scheduler_disk *disks, size_t n, node_id_t node,
+			 bool must_stay)
 {
 	for (size_t i = 0; i < n; i++) {
 		const struct scheduler_replica *r = replica_on(&disks[i], node);
 
-		if (!r || !is_lasting(v, r))
+		if (!r || !is_lasting(v, r) || (must_stay && scheduler_is_displaced(&disks[i], node)))
 			return false;
 	}
 	return !node_of(v, node)->unsound;
 }
 
+static node_id_t find_primary(const struct scheduler_view *v, const struct scheduler_disk *disks, size_t n,
+			      bool must_stay)
+{
+	for (size_t i = 0; i < n; i++)
+		if (can_lead_all(v, disks, n, disks[i].primary, must_stay))
+			return disks[i].primary;
+	for (size_t i = 0; n > 0 && i < disks[0].n_replicas; i++)
+		if (can_lead_all(v, disks, n, disks[0].replicas[i].node, must_stay))
+			return disks[0].replicas[i].node;
+	return 0;
+}
+
 node_id_t scheduler_common_primary(const struct scheduler_view *v, const struct scheduler_disk *disks, size_t n)
 {
+	node_id_t staying;
+
 	for (size_t i = 0; i < n; i++) {
 		const struct scheduler_replica *r = replica_on(&disks[i], disks[i].primary);
 
 		if (!r || !is_whole(v, r))
 			return 0;
 	}
-	for (size_t i = 0; i < n; i++)
-		if (can_lead_all(v, disks, n, disks[i].primary))
-			return disks[i].primary;
-	for (size_t i = 0; n > 0 && i < disks[0].n_replicas; i++)
-		if (can_lead_all(v, disks, n, disks[0].replicas[i].node))
-			return disks[0].replicas[i].node;
-	return 0;
+	staying = find_primary(v, disks, n, true);
+	return staying ? staying : find_primary(v, disks, n, false);
 }

@@ -52,6 +52,16 @@ def files_below(directory):
     return [path for path in paths if os.path.isfile(path) and not os.path.islink(path)]
 
 
+def fill(filler):
+    with open(filler, "ab", buffering=0) as f:
+        for step in max(MIB, shutil.disk_usage(filler).free - 16 * MIB), MIB, SECTOR:
+            try:
+                while True:
+                    os.posix_fallocate(f.fileno(), filler.stat().st_size, step)
+            except OSError as e:
+                assert e.errno == errno.ENOSPC, e
+
+
 class Disk:
     def __init__(self, home, path, kind):
         self.image, self.path, self.filler = home + "/volumes/image", path, pathlib.Path(path, "filler")
@@ -76,13 +86,7 @@ class Disk:
             fcntl.ioctl(fd, SHUTDOWN, struct.pack("I", WITHOUT_LOG_FLUSH))
 
     def fill(self):
-        with open(self.filler, "ab", buffering=0) as f:
-            for step in shutil.disk_usage(self.path).free - 16 * MIB, MIB, SECTOR:
-                try:
-                    while True:
-                        os.posix_fallocate(f.fileno(), self.filler.stat().st_size, step)
-                except OSError as e:
-                    assert e.errno == errno.ENOSPC, e
+        fill(self.filler)
 
     def overwrite(self, address, data):
         """Below the file system: no timestamp changes, and all files that share the block are affected."""

@@ -17,12 +17,10 @@ import concurrent.futures
 import contextlib
 import fnmatch
 import itertools
-import json
 import os
 import pathlib
 import random
 import re
-import subprocess
 import time
 import unittest
 
@@ -46,6 +44,8 @@ EXEMPT = {
     "kedge.conf": "the administrator's file; a changed value is a valid setting",
     "libvirt/*": "the stand-ins do not use it",
     "pki/*": "the node's identity has no second copy; without it, the node must be replaced",
+    "reserve": "it has no content; if the disk fills up before it is restored, kedged exits as P7 requires",
+    "volumes/.spare": "it has no content",
 }
 IN_SYNC = {"in-sync", "damaged"}
 ANY_NODE = "Any one node may fail."
@@ -368,6 +368,8 @@ class Faults(unittest.TestCase):
     # --- checks ---
 
     def is_settled(self):
+        if not all(self.c.is_formed(i) for i in NODES):
+            return disks.Degraded("a node is missing")
         status = self.kedge("status")
         rows = {row["name"]: row for row in status["volumes"]}
         for vm in self.vms:
@@ -377,15 +379,9 @@ class Faults(unittest.TestCase):
             if (row["size"] != len(vm.content) or (len(states) != len(vm.nodes) and not has_spare)
                     or set(states.values()) - IN_SYNC or any(r["lost_power"] for r in row["replicas"])):
                 return disks.Degraded((vm.name, row["size"], states, row["problem"]))
-        return all(self.c.is_formed(i) for i in NODES) and all(self.is_replicating(rows[vm.volume]) for vm in self.vms)
-
-    def is_replicating(self, row):
-        """After a quick reboot, the row calls a replica in sync until its node has reported."""
-        argv = [harness.BUILD + "/kedge-vol", "--status", self.c.node(row["primary"]).dir]
-        volumes = json.loads(subprocess.run(argv, capture_output=True, check=False).stdout)["volumes"]
-        (own,) = [volume for volume in volumes if volume["name"] == row["name"]]
-        peers = [peer for peer in own["peers"] if peer["in_sync"] and peer["connected"] and not peer["needs_bytes"]]
-        return own["serves"] and own["epoch"] == row["epoch"] and len(peers) == len(row["replicas"]) - 1
+        if status["may_fail"] != ANY_NODE and all(len(vm.nodes) > 1 for vm in self.vms):
+            return disks.Degraded(status["may_fail"])
+        return True
 
     def settle(self):
         self.until(self.is_settled, "all nodes are up, and all replicas in sync")
@@ -485,7 +481,8 @@ class Faults(unittest.TestCase):
             self.note("challenge", "%s on n%d, for n%d: %s" % (outage.__name__, self.victim, i, status["may_fail"]))
             if status["may_fail"] == ANY_NODE:
                 for vm in self.cut_as_claimed(i, status):
-                    self.read(vm)  # on a full disk, writes may wait, as the alert says
+                    self.read(vm)
+                    self.write(vm, random.Random(next(self.numbers)))
                 self.c.power_on(i)
         self.settle()
 
