@@ -2,7 +2,7 @@
  * Finds and reads the descriptor that kedge import was given. */
 #include "cli/import.h"
 
-#include "base/utf16.h"
+#include "cli/input.h"
 #include "cli/transfer.h"
 
 #include <ctype.h>
@@ -53,19 +53,6 @@ static int read_url(struct import *im, const char *url, struct err *e)
 	return 0;
 }
 
-static void read_line(char *ret, size_t size)
-{
-	struct buf text = {0};
-
-	for (int c; text.len < 2 * size && (c = getchar()) != EOF && c != '\n';)
-		buf_append(&text, &(char){(char)c}, 1);
-	utf16_normalize(&text);
-	buf_append(&text, "", 1);
-	(void)snprintf(ret, size, "%.*s", (int)strcspn((char *)text.data, "\r"), (char *)text.data);
-	explicit_bzero(text.data, text.len);
-	buf_free(&text);
-}
-
 static int read_password(struct import *im, struct err *e)
 {
 	const char *typed;
@@ -76,7 +63,7 @@ static int read_password(struct import *im, struct err *e)
 		typed = getpass(": ");
 		text_fit(im->password, sizeof im->password, typed ? typed : "");
 	} else {
-		read_line(im->password, sizeof im->password);
+		(void)input_read_line(im->password, sizeof im->password);
 	}
 	deadline_restart();
 	if (im->password[0] == '\0')

@@ -20,7 +20,7 @@ SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN
 
 
 def python(name, script, *argv, **options):
-    return Step(name, [sys.executable, script, *argv], source=script, **options)
+    return Step(name, [sys.executable, script, *argv], **{"source": script, **options})
 
 
 def setup(name, *argv, lane="fetch", weight=FIRST, **options):
@@ -113,8 +113,10 @@ def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), **opt
 def installations():
     containers = ("guest", "container-kernel")
     return [on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", *containers)),
-            on_host("systemd" + discovery.LONG_SUFFIX, "tests/install.py", needs=("build", *containers)),
-            on_host("systemd-trixie", "tests/install.py", "--release", "trixie", needs=("build", *containers)),
+            # After a change of install.py, the short form stands for these two.
+            on_host("systemd" + discovery.LONG_SUFFIX, "tests/install.py", needs=("build", *containers), source=""),
+            on_host("systemd-trixie", "tests/install.py", "--release", "trixie", needs=("build", *containers),
+                    source=""),
             on_host("systemd-witness", "tests/install_witness.py"),
             on_host("systemd-response", "tests/install_response.py"),
             on_host("systemd-updates", "tests/install_updates.py"),

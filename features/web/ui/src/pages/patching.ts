@@ -21,6 +21,7 @@ function askForPatch(vm?: string): void {
     fields: () => ({
       vm: !vm && { type: 'string', 'x-kedge-refers-to': 'vm' },
       reboot: { enum: ['if-needed', 'always', 'never'], default: 'if-needed' },
+      window: { type: 'string', description: 'wait for these times, such as 22:00-06:00 Europe/Berlin' },
       snapshot: { type: 'boolean', default: true, description: 'take a snapshot first' },
       rollback: { type: 'boolean', default: false, description: 'after a failure, discard all writes since the snapshot' },
     }),
@@ -49,6 +50,7 @@ function planTable({ resources }: { resources: Resource[] }): Child {
       { title: 'Name', cell: plan => link(KIND, plan.name), value: plan => plan.name },
       { title: 'State', cell: ({ status }) => badge(TONES[String(status.state)] ?? 'off', String(status.state)) },
       { title: 'Schedule', cell: ({ spec }) => String(spec.schedule ?? ''), class: 'wide' },
+      { title: 'Window', cell: ({ spec }) => String(spec.window ?? ''), class: 'wide' },
       { title: 'Note', cell: noteOf, class: 'text long' },
     ],
   });
