@@ -13,6 +13,8 @@
 #define STEP_SOON            (30 * USEC_PER_MS) /* after a proposal, which may have assigned a job */
 #define PROGRESS_EVERY       (500 * USEC_PER_MS)
 #define QUERY_TIME_MAX       (120 * USEC_PER_SEC)
+#define DRY_RUN_TIME_MAX     (20 * USEC_PER_SEC) /* of a rollback; less than a client waits */
+#define ADMIT_TIME_MAX       (10 * USEC_PER_SEC) /* after that, only its job checks it */
 #define QUERIES_MAX          16
 #define VIEWER_QUERIES_MAX   12 /* a restore needs a listing too */
 #define SCHEDULED_PER_TARGET 3  /* limits are per target, so that one that hangs does not delay the others */
@@ -410,7 +412,9 @@ void backups_start_query(struct backups *b, struct request *r, const struct back
 void backups_check_rollback(struct backups *b, struct request *r, const struct backup_job *job, uint64_t index,
 			    bool is_dry_run)
 {
-	start_query(b, r, &(struct backup_query){.index = index}, job, is_dry_run ? rollback_dry_run : rollback_admit);
+	const struct backup_query query = {.index = index, .time_max = is_dry_run ? DRY_RUN_TIME_MAX : ADMIT_TIME_MAX};
+
+	start_query(b, r, &query, job, is_dry_run ? rollback_dry_run : rollback_admit);
 }
 
 void backups_query(struct backups *b, struct request *r, const struct backup_query *query)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialogs that start backup jobs, and the download of a target's key.
-import { call, messageOf, path, rpc } from '../api';
+import { ApiError, call, messageOf, path, rpc } from '../api';
 import { STAY_OPEN, toast } from '../dialog';
 import { Child, h, redraw } from '../dom';
 import { count, moment } from '../format';
@@ -141,10 +141,10 @@ function stopNote(vm: Vm): Child {
     : note('warn', `${vm.name} must be stopped first.`, h('div.actions', {}, changeButton('Shut down', stop)));
 }
 
-/** The empty string if the rollback is possible once the VM has stopped, or if an older release cannot tell. */
+/** The empty string if the rollback is possible once the VM has stopped, or if an older release or a slow target cannot tell. */
 function rollbackObstacle(point: Point): Promise<string> {
   return rpc('backup.rollback', { ...addressOf(point), dry_run: true }).then(
-    () => '', error => /unknown parameter 'dry_run'|dry_run requires/.test(messageOf(error)) ? '' : messageOf(error));
+    () => '', error => error instanceof ApiError && ['conflict', 'denied', 'not-found'].includes(error.symbol) ? messageOf(error) : '');
 }
 
 export function rollBack(point: Point): void {
