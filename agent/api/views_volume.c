@@ -46,7 +46,7 @@ static void pack_own_words(struct api *api, struct pack *p, const struct store_v
 	bool told = node_replica_status(api->node, v, r->node, &s);
 
 	pack_kv_bool(p, "kept", node_replica_is_kept(r));
-	pack_kv_bool(p, "complete", r->in_sync || (r->incarnation != 0 && !s.partial));
+	pack_kv_bool(p, "complete", r->in_sync || (r->incarnation != 0 && r->replica[0] && !s.partial));
 	pack_key(p, "has_bytes");
 	if (told && s.partial)
 		pack_u64(p, s.has);

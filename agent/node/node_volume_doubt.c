@@ -118,8 +118,9 @@ uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view
 			       struct buf *bodies)
 {
 	struct command_volume_member join = {.add = true, .reason = "the primary's disk is dead"};
+	bool has_candidate = false;
 
-	if (!is_unwritten(v) || !node_disk_is_dead(n, v->primary) || !consensus_is_idle(n->config.consensus))
+	if (!is_unwritten(v) || !node_disk_is_dead(n, v->primary) || !node_is_settled(n))
 		return 0;
 	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
 		struct engine_status s = {0};
@@ -127,9 +128,11 @@ uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view
 		if (r->leaving || node_disk_is_dead(n, r->node) || !node_lease_is_fresh(n, r->node))
 			continue;
 		(void)node_told_find(n, r->node, v->id, &s);
-		return s.partial && s.incarnation == r->reported && r->room >= v->size ? add_heir(n, v, r, bodies) : 0;
+		if (s.partial && s.incarnation == r->reported && r->room >= v->size)
+			return add_heir(n, v, r, bodies);
+		has_candidate = true;
 	}
-	join.node = scheduler_substitute(view, &n->disk_views[v - n->volumes]);
+	join.node = has_candidate ? 0 : scheduler_substitute(view, &n->disk_views[v - n->volumes]);
 	if (!join.node)
 		return 0;
 	memcpy(join.id, v->id, sizeof join.id);
