@@ -26,6 +26,8 @@
 #define AGENT_CHANNEL  "org.qemu.guest_agent.0"
 #define AGENT_SLOT     0x1e /* the guest agent's channel */
 
+#define BASELINE_ADDRESS_BITS 39
+
 static void add_identity(xmlNodePtr domain, const struct hypervisor_vm *vm, const struct domain_place *place)
 {
 	xmlNodePtr memory;
@@ -125,6 +127,19 @@ static void add_baseline_cpu(xmlNodePtr domain, bool is_version_3, bool is_kvm)
 		add_cpu_features(cpu, "require", speculation_controls());
 }
 
+/* QEMU's default of 40 bits exceeds what many Core and Atom CPUs have, and it reports 40 on those too. */
+static void limit_address_width(xmlNodePtr cpu, const struct hypervisor_vm *vm)
+{
+	const uint64_t memory_max = 1ULL << (BASELINE_ADDRESS_BITS - 2);
+	xmlNodePtr width;
+
+	if (vm->memory_bytes > memory_max || vm->platform.qos.max_memory > memory_max || vm->hostdevs.n > 0)
+		return;
+	width = child(cpu, "maxphysaddr", NULL);
+	attribute(width, "mode", "emulate");
+	number_attribute(width, "bits", BASELINE_ADDRESS_BITS);
+}
+
 /* Desktop editions of Windows use one or two sockets. The cores include those that can be hot-plugged. */
 static void add_topology(xmlNodePtr cpu, const struct hypervisor_vm *vm)
 {
@@ -145,6 +160,7 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 	(void)child(features, "apic", NULL);
 	if (vm->has_baseline_cpu) {
 		add_baseline_cpu(domain, vm->platform.is_version_3, is_kvm);
+		limit_address_width(find_child(domain, "cpu"), vm);
 	} else if (is_kvm) {
 		add_host_cpu(domain);
 	} else {
