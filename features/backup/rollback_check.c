@@ -83,8 +83,8 @@ static int check(struct task *t)
 	if (rc == -ECANCELED)
 		(void)err_set(&t->error, rc, "the point could not be read in time; try again");
 	if (rc < 0)
-		(void)err_wrap(&t->error, rc == -EINVAL ? PROTO_E_CONFLICT : PROTO_E_TIMED_OUT, "roll back VM '%s'",
-			       t->spec.source.vm);
+		(void)err_wrap(&t->error, rc == -ECANCELED || rc == -EAGAIN ? PROTO_E_TIMED_OUT : PROTO_E_CONFLICT,
+			       "roll back VM '%s'", t->spec.source.vm);
 	return rc;
 }
 

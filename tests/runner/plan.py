@@ -20,7 +20,7 @@ SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN
 
 
 def python(name, script, *argv, **options):
-    return Step(name, [sys.executable, script, *argv], **{"source": script, **options})
+    return Step(name, [sys.executable, script, *argv], source=script, **options)
 
 
 def setup(name, *argv, lane="fetch", weight=FIRST, **options):
@@ -107,7 +107,7 @@ def simulations(preset, seeds, volume_seeds, suffix="", offset=0, **options):
 def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), **options):
     """Needs the package mirror or the host's cgroups, and creates its own namespaces."""
     return Step(name, [sys.executable] * script.endswith(".py") + [script, *argv], lane="alone", needs=needs,
-                isolated=False, timeout_s=timeout_s, source=script, **options)
+                isolated=False, timeout_s=timeout_s, **{"source": script, **options})
 
 
 def installations():

@@ -8,7 +8,8 @@ import re
 
 from . import host
 
-KNOWN = "/etc/kedge-os/interfaces"
+KNOWN = "/etc/kedge-os/interfaces"  # NAME MAC, and the name that udev gave it last, if that differs
+LINKS = "/run/systemd/network"
 
 
 def named_by_position() -> dict[str, str]:
@@ -28,16 +29,24 @@ def rename(old: str, new: str) -> None:
 
 
 def restore() -> None:
-    """Runs at boot, before a bond changes MAC addresses. A new interface takes over the name of an absent one."""
+    """Runs at boot, before a bond changes MAC addresses. A new interface in an absent one's place gets its name."""
     host.attempt("udevadm", "settle", "--timeout=30")
-    known = dict(re.findall(r"(?m)^(\S+) (\S+)$", host.read(KNOWN)))
-    present = named_by_position()
+    present, known, places = named_by_position(), {}, {}
+    for name, mac, place in re.findall(r"(?m)^(\S+) (\S+) ?(\S*)$", host.read(KNOWN)):
+        known[name], places[name] = mac, place or name
+    for name, place in places.items():
+        if known[name] not in present.values() and place in present and present[place] not in known.values():
+            known[name] = present[place]
     moved = {name: mac for name, mac in known.items() if mac in present.values() and present.get(name) != mac}
     for name, mac in present.items():
         if name in moved or mac in moved.values():
             rename(name, spare_name(mac))
     for name, mac in moved.items():
         rename(spare_name(mac), name)
-    new = {name: mac for name, mac in present.items() if name not in moved and mac not in known.values()}
-    if new:
-        host.write(KNOWN, "".join(f"{name} {mac}\n" for name, mac in (known | new).items()))
+        # For a driver that is loaded again.
+        host.write(f"{LINKS}/10-kedge-{name}.link", f"[Match]\nPermanentMACAddress={mac}\n[Link]\nName={name}\n")
+    known |= {name: mac for name, mac in present.items() if name not in moved and mac not in known.values()}
+    places |= {name: place for place, mac in present.items() for name in known if known[name] == mac}
+    text = "\n".join(f"{name} {mac} {places[name]}".removesuffix(" " + name) for name, mac in known.items())
+    if text != host.read(KNOWN):
+        host.write(KNOWN, text + "\n")

@@ -172,6 +172,11 @@ class HostImage(unittest.TestCase):
             self.assertEqual(self.boot_with(**unchanged), unchanged)
         self.assertEqual(self.boot_with(enp2s0=4, enp1s0=2), usual | {"enp1s0": 4})
 
+    def test_a_replacement_after_a_renumbering_gets_the_name(self):
+        self.boot_with(enp2s0=1, enp3s0=2)
+        self.assertEqual(self.boot_with(enp2s0=5, enp3s0=6), {"enp1s0": 5, "enp2s0": 6})
+        self.assertIn("34:05\n[Link]\nName=enp1s0", host.read("/run/systemd/network/10-kedge-enp1s0.link"))
+
     def test_image_and_quickstart_have_what_the_package_recommends(self):
         recommended = set(re.search(r"Recommends: (.*)", (ROOT / "debian/control").read_text())[1].split(", "))
         self.assertEqual(recommended - set((ROOT / "deploy/os/packages").read_text().split()), set())
