@@ -43,6 +43,11 @@ bool consensus_is_idle(const struct consensus *c KEDGE_UNUSED)
 	return !done;
 }
 
+bool node_is_settled(const struct node *node KEDGE_UNUSED)
+{
+	return !done;
+}
+
 bool lease_leader_may_take(const struct lease_leader *l KEDGE_UNUSED, const struct consensus_view *raft KEDGE_UNUSED,
 			   node_id_t owner, usec_t at KEDGE_UNUSED)
 {
