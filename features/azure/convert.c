@@ -149,17 +149,12 @@ static void add_balancer(struct conversion *c, struct item *item)
 static const struct step {
 	void (*run)(struct conversion *c, struct item *item);
 	bool is_for_machines;
-} steps[] = {{find_machine, false},
-	     {azure_add_machine, true},
-	     {azure_read_nics, true},
-	     {azure_reserve_addresses, false},
-	     {azure_keep_addresses, true},
-	     {azure_add_nics, true},
-	     {azure_add_firewall, true},
-	     {add_balancer, false},
-	     {check_definitions, false},
-	     {check_orphan, false},
-	     {report, false}};
+} steps[] = {{find_machine, false},        {azure_add_machine, true},
+	     {azure_read_nics, true},      {azure_reserve_addresses, false},
+	     {azure_keep_addresses, true}, {azure_add_nics, true},
+	     {azure_add_firewall, true},   {azure_note_vacant_peers, false},
+	     {add_balancer, false},        {check_definitions, false},
+	     {check_orphan, false},        {report, false}};
 
 static bool is_needed(const char *type)
 {

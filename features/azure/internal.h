@@ -40,6 +40,7 @@ struct item {
 	uint32_t assigned;       /* subnet: its dynamic addresses so far */
 	bool has_set;            /* subnet or network: the members of a set take any address of the network */
 	json_t *addresses;       /* network: those of its VMs, as numbers */
+	const char *widened_for; /* network: the address that nodes would have had, and its NIC */
 	struct machine *machine; /* of a VM or a set */
 	const struct item *user; /* of a NIC */
 };
@@ -94,6 +95,8 @@ void azure_reserve_addresses(struct conversion *c, struct item *item);
 /* Each once the previous one is done for all items. */
 void azure_keep_addresses(struct conversion *c, struct item *item);
 void azure_add_nics(struct conversion *c, struct item *item);
+/* Once the firewalls are added. */
+void azure_note_vacant_peers(struct conversion *c, struct item *item);
 
 /* ---- firewall.c: once all NICs are added ---- */
 

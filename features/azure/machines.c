@@ -48,13 +48,12 @@ static bool is_generation_2(struct conversion *c, const struct item *item)
 					       "*azure-edition*", "windowsserver:*-gs",
 					       "*:win11-*",       "ubuntu-[2-9][0-9]_*"};
 	json_t *profile = item->machine->profile, *image = arm_at(profile, "storageProfile.imageReference");
-	json_t *security = arm_at(profile, "securityProfile.securityType");
 	const struct item *disk = azure_find(c, item, arm_at(profile, "storageProfile.osDisk.managedDisk"), AZ_DISK);
 	json_t *stated = disk ? arm_at(disk->body, "properties.hyperVGeneration") : NULL;
 	const char *sku = arm_text(arm_at(image, "sku")),
 		   *name = arm_format(c->a, "%.100s:%.100s", arm_text(arm_at(image, "offer")), sku);
 
-	if (arm_is(security, "TrustedLaunch") || arm_is(security, "ConfidentialVM") || arm_is(stated, "V2"))
+	if (arm_is(stated, "V2"))
 		return true;
 	if (arm_is(stated, "V1") || strcasestr(sku, "gen1"))
 		return false;
@@ -70,13 +69,15 @@ static void add_platform(struct conversion *c, const struct item *item)
 {
 	const struct machine *m = item->machine;
 	json_t *uefi = azure_value(c, item, m->profile, "securityProfile.uefiSettings");
+	json_t *security = arm_at(m->profile, "securityProfile.securityType");
+	bool is_trusted = arm_is(security, "TrustedLaunch") || arm_is(security, "ConfidentialVM");
+	static const char *const flags[][2] = {{"secure-boot", "secureBootEnabled"}, {"tpm", "vTpmEnabled"}};
 
-	if (uefi || is_generation_2(c, item))
+	if (uefi || is_trusted || is_generation_2(c, item))
 		azure_set(m->fields, "firmware", "s", "uefi");
-	if (uefi) {
-		azure_set(m->fields, "secure-boot", "b", azure_flag(c, item, uefi, "secureBootEnabled"));
-		azure_set(m->fields, "tpm", "b", azure_flag(c, item, uefi, "vTpmEnabled"));
-	}
+	for (size_t i = 0; i < ARRAY_LEN(flags) && (uefi || is_trusted); i++)
+		azure_set(m->fields, flags[i][0], "b",
+			  arm_at(uefi, flags[i][1]) ? azure_flag(c, item, uefi, flags[i][1]) : is_trusted);
 	if (is_windows(m->profile))
 		azure_set(m->fields, "hyperv", "b", true);
 }

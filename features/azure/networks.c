@@ -47,6 +47,13 @@ static void use_subnet(struct conversion *c, struct item *subnet)
 		arm_fail(c->a, "%s: the subnets with VMs must lie within one /8", network->label);
 }
 
+static const char *describe(struct arm *a, const struct item *network)
+{
+	return network->widened_for ? arm_format(a, "%s (widened to %s for %s)", network->label,
+						 span_text(a, network->span), network->widened_for)
+				    : network->label;
+}
+
 static void add_network(struct conversion *c, struct item *network)
 {
 	json_t *document = json_pack("{ss ss sb ss}", "kind", "network", "name", network->name, "managed", true,
@@ -54,7 +61,8 @@ static void add_network(struct conversion *c, struct item *network)
 
 	for (const struct item *other = c->items; other < c->end; other++)
 		if (other->type == AZ_NETWORK && other->is_used && span_overlaps(other->span, network->span))
-			arm_fail(c->a, "%s overlaps %s: give it other addresses", network->label, other->label);
+			arm_fail(c->a, "%s overlaps %s: give it other addresses", describe(c->a, network),
+				 describe(c->a, other));
 	azure_need(c, "the unused subnet", span_text(c->a, network->span));
 	CHECK(json_array_insert_new(c->result.documents, 0, document) == 0);
 	network->is_used = true;
@@ -66,18 +74,21 @@ static bool is_of_node(const struct item *network, uint32_t address)
 	return address >= network->span.last - NODES_MAX;
 }
 
+static bool is_taken(struct conversion *c, const struct item *network, uint32_t address)
+{
+	for (size_t i = 0; i < json_array_size(network->addresses); i++)
+		if (!arm_spend(c->a, 1) || json_integer_value(json_array_get(network->addresses, i)) == address)
+			return true;
+	return false;
+}
+
 static bool claim(struct conversion *c, struct nic *nic, uint32_t address)
 {
-	json_t *taken = nic->network->addresses;
-
 	if (address <= nic->subnet->span.first + 1 || address >= nic->subnet->span.last ||
-	    !arm_spend(c->a, json_array_size(taken)))
+	    is_taken(c, nic->network, address))
 		return false;
-	for (size_t i = 0; i < json_array_size(taken); i++)
-		if (json_integer_value(json_array_get(taken, i)) == address)
-			return false;
 	nic->own = (struct span){address, address};
-	return json_array_append_new(taken, json_integer(address)) == 0;
+	return json_array_append_new(nic->network->addresses, json_integer(address)) == 0;
 }
 
 /* ---- NICs ---- */
@@ -182,23 +193,67 @@ static void reserve(struct conversion *c, json_t *configuration)
 	arm_put(c->stated, arm_text(arm_at(configuration, "properties.privateIPAddress")), json_true());
 }
 
+/* Visits the single hosts that @rule allows as peers. An unknown value is an error only once a VM uses the rule. */
+static void visit_peers(struct conversion *c, const struct item *rule,
+			void (*visit)(struct conversion *c, const struct item *rule, struct span host))
+{
+	json_t *properties = arm_at(rule->body, "properties");
+	bool is_inbound = arm_is(arm_at(properties, "direction"), "Inbound");
+	json_t *one = arm_at(properties, is_inbound ? "sourceAddressPrefix" : "destinationAddressPrefix");
+	json_t *more = arm_at(properties, is_inbound ? "sourceAddressPrefixes" : "destinationAddressPrefixes");
+	struct span peer;
+
+	if (rule->type != AZ_RULE || !arm_is(arm_at(properties, "access"), "Allow"))
+		return;
+	for (size_t i = 0; i <= json_array_size(more) && arm_spend(c->a, 1); i++)
+		if (span_parse(arm_text(i ? json_array_get(more, i - 1) : one), &peer) && peer.first == peer.last)
+			visit(c, rule, peer);
+}
+
+static void reserve_peer(struct conversion *c, const struct item *rule KEDGE_UNUSED, struct span host)
+{
+	arm_put(c->stated, span_text(c->a, host), json_true());
+}
+
+static void note_if_vacant(struct conversion *c, const struct item *rule, struct span host)
+{
+	for (const struct item *item = c->items; item < c->end && arm_spend(c->a, 1); item++)
+		if (item->addresses && span_covers(item->span, host) && !is_taken(c, item, host.first))
+			arm_note(c->a, "%s: the host %s, which it allows; no VM has that address", rule->label,
+				 span_text(c->a, host));
+}
+
+void azure_note_vacant_peers(struct conversion *c, struct item *item)
+{
+	if (item->is_used)
+		visit_peers(c, item, note_if_vacant);
+}
+
 /* A rule may name the address of something that is left out. No VM must inherit what it allows. */
 void azure_reserve_addresses(struct conversion *c, struct item *item)
 {
 	json_t *ips = arm_at(item->body, "properties.ipConfigurations");
 
+	visit_peers(c, item, reserve_peer);
 	reserve(c, item->body);
 	for (size_t i = 0; i < json_array_size(ips); i++)
 		reserve(c, json_array_get(ips, i));
 }
 
-static void make_space_for_nodes(struct item *network, uint32_t address)
+static void make_space_for_nodes(struct arm *a, const struct nic *nic)
 {
+	struct item *network = nic->network;
+	uint32_t address = nic->own.first;
+
+	if (!is_of_node(network, address))
+		return;
 	for (uint32_t hosts = network->span.last - network->span.first;
 	     is_of_node(network, address) && hosts < LARGEST_HOSTS;) {
 		hosts = hosts << 1 | 1;
 		network->span = (struct span){address & ~hosts, address | hosts};
 	}
+	network->widened_for = arm_format(a, "%s of %s", span_text(a, nic->own), nic->owner->label);
+	arm_note(a, "%s: its size, because nodes use the last %d addresses", describe(a, network), NODES_MAX + 1);
 }
 
 /* An exported template has the current addresses with the method Dynamic, and its rules rely on them. */
@@ -207,16 +262,19 @@ void azure_keep_addresses(struct conversion *c, struct item *item)
 	struct machine *m = item->machine;
 
 	for (struct nic *nic = m->nics; nic < m->nics + m->n_nics && item->type == AZ_VM; nic++) {
-		const char *text = arm_text(arm_at(nic->ip, "privateIPAddress"));
+		json_t *address = arm_at(nic->ip, "privateIPAddress");
+		const char *text = arm_text(address);
 		struct span stated;
 
 		if (!nic->network)
 			continue;
+		if (arm_why(address))
+			arm_note(c->a, "%s: privateIPAddress: %s", nic->owner->label, arm_why(address));
 		if (nic->own.first != nic->own.last && text[0] &&
 		    !(span_parse(text, &stated) && claim(c, nic, stated.first)))
 			arm_note(c->a, "%s: privateIPAddress %.40s, which is not free in its subnet", nic->owner->label,
 				 text);
-		make_space_for_nodes(nic->network, nic->own.first);
+		make_space_for_nodes(c->a, nic);
 	}
 }
 

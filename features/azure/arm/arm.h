@@ -31,6 +31,7 @@ struct arm {
 
 	json_t *pool, *names, *earlier; /* private */
 	json_t *guids;
+	json_t *copies; /* the URL that each local file stands for */
 	size_t n_guids;
 	usec_t now;
 	size_t work;

@@ -66,14 +66,17 @@ static json_t *subnet(const struct arm_call *c)
 static json_t *describe(const struct arm_call *c)
 {
 	struct arm *a = c->a;
+	uint32_t reserved;
 	struct span s;
 
-	if (!span_parse(arm_text(c->v[0]), &s) || s.last - s.first < 2)
+	if (!span_parse(arm_text(c->v[0]), &s))
 		return NULL;
+	reserved = s.last - s.first > 1; /* at each end (RFC 3021) */
 	return arm_keep(a, json_pack("{ss ss ss ss ss si}", "network", address_text(a, s.first), "netmask",
 				     address_text(a, ~(s.last - s.first)), "broadcast", address_text(a, s.last),
-				     "firstUsable", address_text(a, s.first + 1), "lastUsable",
-				     address_text(a, s.last - 1), "cidr", 32 - __builtin_popcount(s.last - s.first)));
+				     "firstUsable", address_text(a, s.first + reserved), "lastUsable",
+				     address_text(a, s.last - reserved), "cidr",
+				     32 - __builtin_popcount(s.last - s.first)));
 }
 
 const struct arm_function arm_span_functions[] = {

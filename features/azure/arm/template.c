@@ -136,6 +136,14 @@ static json_t *read_copy(struct arm_scope *inner)
 		json_t *template = read_file(a, ++path, &(struct err){0});
 
 		if (template && !json_equal(template, inner->template)) {
+			const char *other = arm_text(json_object_get(a->copies, path));
+
+			if (other[0] && strcmp(strchr(other, '/'), strchr(inner->uri, '/')) != 0)
+				return arm_unknown(a,
+						   "it is not a local file: save it as %.100s in the template's "
+						   "directory, because %.60s stands for another URL",
+						   wanted, path);
+			arm_put(a->copies, path, arm_string(a, inner->uri, strlen(inner->uri)));
 			arm_note(a, "%.150s; the local file %.100s is used instead", inner->uri, path);
 			return template;
 		}
@@ -357,6 +365,7 @@ void arm_deploy(struct arm *a, json_t *template, json_t *parameters)
 		a->resources = arm_keep(a, json_object());
 		a->notes = arm_keep(a, json_object());
 		a->skipped = arm_keep(a, json_array());
+		a->copies = arm_keep(a, json_object());
 		a->n_guids = 0;
 		s.known = arm_keep(a, json_object());
 		check_given(&s);

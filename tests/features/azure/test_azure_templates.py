@@ -59,8 +59,8 @@ def module(name, template, **more):
                        expressionEvaluationOptions={"scope": "inner"}), **more}
 
 
-def exported_nic(name, address):
-    card = {**nic("one"), "type": NETWORK + "networkInterfaces", "name": name}
+def exported_nic(name, address, subnet="one"):
+    card = {**nic(subnet), "type": NETWORK + "networkInterfaces", "name": name}
     card["properties"]["ipConfigurations"][0]["properties"]["privateIPAddress"] = address
     return card
 
@@ -205,6 +205,7 @@ class Templates(unittest.TestCase):
             "toObject(items(createObject('a', 'b')), lambda('x', lambdaVariables('x').value)).b.key": "a",
             "objectKeys(createObject('B', 1, 'a', 2))": ["a", "B"], "equals(newGuid(), newGuid())": False,
             "cidrHost(cidrSubnet('10.1.0.0/20', 24, 3), 0)": "10.1.3.1", "parseCidr('10.1.0.0/20').cidr": 20,
+            "parseCidr('10.1.0.4/32').firstUsable": "10.1.0.4", "parseCidr('10.1.0.4/31').lastUsable": "10.1.0.5",
             "length(concat(guid('a'), utcNow(), utcNow('yy-MM')))": 57,
             "base64ToString(base64(join(createArray('a', int('2')), '-')))": "a-2", "not(bool(empty(null())))": False}
         self.convert([vm(f"v{i}", osProfile={"customData": f"[base64(string(createArray({case})))]"})
@@ -237,6 +238,11 @@ class Templates(unittest.TestCase):
         self.assertEqual(list(found), ["inner-next", "inner", "outer", "outer-2", "copy2"])
         found, left_out = self.convert([deployment("a", "x", templateLink={"uri": "https://a.example/inner.json?sas"})])
         self.assertIn("inner.json; the local file inner.json is used", left_out)
+        twins = [deployment(n, n, templateLink={"uri": f"https://a.example/{n}/inner.json"}) for n in ("web", "db")]
+        self.refuses(twins, "save it as db/inner.json")
+        (self.dir / "db").mkdir()
+        (self.dir / "db/inner.json").write_text(json.dumps({**inner, "resources": [vm("own")]}))
+        self.assertIn("own", self.convert(twins)[0])
         for link in {"uri": "https://example.org/t.json"}, {"relativePath": f"../{self.dir.name}/inner.json"}:
             self.refuses([vm(), deployment("a", "x", templateLink=link)], "not a local file")
         self.refuses([deployment("a", "x", templateLink={"relativePath": "t.json"})], "levels")
@@ -247,10 +253,24 @@ class Templates(unittest.TestCase):
         self.assertEqual(found.pop("net")["subnet"], "10.0.0.0/23")
         self.assertEqual([d["networks"][0]["address"] for d in found.values()], [f"10.0.0.{i}" for i in (6, 4, 7, 250)])
         self.assertIn("twin: privateIPAddress 10.0.0.4", left_out)
+        widened = "widened to 10.0.0.0/23 for 10.0.0.250 of virtualMachines high"
+        self.assertIn(widened, left_out)
+        other = json.loads(json.dumps([network(), vm("b", nic("two"))]).replace('net/', 'far/'))
+        other[0]["name"] = "far"
+        self.refuses([network(), vm("high", exported_nic("n", "10.0.0.250")), *other], widened)
         machines = [vm("a"), vm("b")]
         for machine in machines:
             machine["properties"]["networkProfile"] = {"networkInterfaces": [ref("networkInterfaces", "n")]}
         self.refuses([network(), exported_nic("n", ""), *machines], "its own NIC")
+
+    def test_no_vm_inherits_the_address_of_an_allowed_peer(self):
+        allow = {**DENY, "access": "Allow"}
+        rules = [{**allow, "sourceAddressPrefix": "10.0.0.4", "destinationAddressPrefix": "10.0.1.4"},
+                 {**allow, "direction": "Outbound", "destinationAddressPrefixes": ["10.0.0.5/32"]}]
+        found, left_out = self.convert([network(), group("g", rules), vm("a", exported_nic("n", "[listKeys()]")),
+                                        vm("db", nic("two", **guarded("g")))])
+        self.assertEqual([found[name]["networks"][0]["address"] for name in ("a", "db")], ["10.0.0.6", "10.0.1.4"])
+        self.assertRegex(left_out, "(?s)a: privateIPAddress: .*the host 10.0.0.4.*the host 10.0.0.5")
 
     def test_modules_of_one_name_keep_their_outputs(self):
         inner = {"functions": [{"namespace": "my", "members": {"id": {
@@ -271,6 +291,7 @@ class Templates(unittest.TestCase):
         found, left_out = self.convert([*machines, vm("own"),
                                         vm("t", securityProfile={"securityType": "TrustedLaunch"})])
         self.assertEqual({name: d.get("firmware") for name, d in found.items()}, {**skus, "own": None, "t": "uefi"})
+        self.assertTrue(found["t"]["tpm"] and found["t"]["secure-boot"])
         self.assertIn("own: the generation", left_out)
         self.assertEqual(found["12"]["login"]["ssh-keys"], [KEY])
 
@@ -339,7 +360,8 @@ class Templates(unittest.TestCase):
             chance, is_exact = random.Random(seed), seed % 2 == 0
             groups = [random_rules(chance, is_exact) for _ in "gh"]
             done = self.run_import([network(**guarded("g")), *map(group, "gh", groups), *[members][is_exact:],
-                                    vm("b", nic("two")), vm("a", nic("one", **guarded("h")))], "--json")
+                                    vm("b", exported_nic("b", fixed[0], "two")),
+                                    vm("a", nic("one", **guarded("h")))], "--json")
             if "more than 64 firewall rules" in done.stderr:
                 continue
             compared += 1
