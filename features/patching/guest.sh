@@ -95,23 +95,38 @@ failed_units() {
 	systemctl list-units --state=failed,auto-restart --plain --no-legend | cut -d ' ' -f 1
 }
 
+# Without Error-Mode, which older releases ignore, an unreachable repository is only a warning.
+refresh() {
+	when_unlocked apt-get update -q -o APT::Update::Error-Mode=any && ! grep -q -E '^W: (Failed|Some index)' "$dir/output"
+}
+
+download() {
+	upgrade --download-only || grep -q 'dpkg was interrupted' "$dir/output"
+}
+
+# Earlier downloads may have filled the disk.
+retry_with_space() {
+	"$1" && return
+	when_unlocked apt-get clean
+	"$1"
+}
+
 step_prepare() {
 	command -v apt-get || finish failed "the guest has no apt-get"
 	date >"$log"
-	{ echo none && failed_units; } >"$failed_before"
-	# Without Error-Mode, which older releases ignore, an unreachable repository is only a warning.
-	when_unlocked apt-get update -q -o APT::Update::Error-Mode=any || fail "apt-get update"
-	! grep -q -E '^W: (Failed|Some index)' "$dir/output" || fail "apt-get update"
+	when_unlocked apt-get autoclean
+	retry_with_space refresh || fail "apt-get update"
 	grep -q -E '^(Hit|Get):' "$dir/output" || finish failed "the guest has no package sources"
 	upgrade --simulate || fail "apt-get upgrade"
 	check_grub
 	if grep -q -E '^(Inst|Conf) ' "$dir/output"; then
-		upgrade --download-only || grep -q 'dpkg was interrupted' "$dir/output" || fail "download"
+		retry_with_space download || fail "download"
 	elif [ "$reboot" = never ] || ! needs_reboot; then
 		rest=$(remaining)
 		[ -z "$rest" ] || finish incomplete "$rest"
 		finish current "$(summary)"
 	fi
+	{ echo none && failed_units; } >"$failed_before"
 }
 
 step_install() {

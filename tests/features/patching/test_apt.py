@@ -66,8 +66,8 @@ class Apt(unittest.TestCase):
     def install(self, names: str) -> None:
         self.sh("apt-get update; apt-get install -y " + names)
 
-    def step(self, name: str) -> str:
-        self.sh(f"sh {harness.ROOT}/features/patching/guest.sh work 1 {name} always 0")
+    def step(self, name: str, before: str = "") -> str:
+        self.sh(f"{before}sh {harness.ROOT}/features/patching/guest.sh work 1 {name} always 0")
         return (self.dir / "run/kedge-patch/1/result").read_text().strip()
 
     def test_only_old_kernels_and_downloads_are_removed(self) -> None:
@@ -80,6 +80,15 @@ class Apt(unittest.TestCase):
         self.assertRegex(self.step("prepare") + self.step("install"), "okok 1 upgraded")
         self.assertEqual(self.sh("dpkg-query -W -f '${Version}' 'linux-image-5*' unused"), "2341")
         self.assertEqual(list(self.dir.glob("cache/apt/archives/*.deb")), [])
+
+    def test_a_disk_full_of_downloads_is_cleaned(self) -> None:
+        self.publish("shop", 1)
+        self.install("shop")
+        self.publish("shop", 2)
+        for name in "obsolete", "shop":
+            fill = ("mount -n -t tmpfs -o size=1m full /var/cache/apt/archives; "
+                    f"fallocate -l 1M /var/cache/apt/archives/{name}_1_all.deb; ")
+            self.assertEqual(self.step("prepare", fill), "ok")
 
     def test_phased_held_and_failing_updates(self) -> None:
         self.publish("shop", 1)
