@@ -25,7 +25,8 @@ enum patch_phase {
 	PATCH_RESTORING,
 	PATCH_STARTING,
 	PATCH_RECHECKING,
-	PATCH_DRAINING, /* precedes PATCH_SNAPSHOT */
+	PATCH_DRAINING,   /* precedes PATCH_SNAPSHOT */
+	PATCH_DISCARDING, /* the snapshot of an update that is postponed */
 	PATCH_PHASES,
 };
 

@@ -76,23 +76,36 @@ static void find_nodes(struct selection *s)
 	}
 }
 
-/* Without a @report, the other backend may be unhealthy. */
-static bool has_other(const struct lan_balancer *b, const char *vm, const struct msgpack_object *report)
+static bool is_among(char patched[PATCH_PLANS_MAX][NAME_BYTES_MAX], const char *vm)
 {
-	for (const struct lan_backend *other = b->backends; other < b->backends + b->n_backends; other++)
-		if (strcmp(other->vm, vm) != 0 && !other->is_withheld && other->addresses[0] &&
-		    !service_target_is(report, other->vm, "down"))
+	for (size_t i = 0; i < PATCH_PLANS_MAX && patched[i][0]; i++)
+		if (strcmp(patched[i], vm) == 0)
 			return true;
 	return false;
 }
 
-/* Withholding the last backend would only prolong the outage. */
-static void withhold_patched(const struct services *all, struct lan_balancer *b)
+static bool needs_patched(struct services *all, const struct lan_service_state *state)
 {
-	for (size_t k = 0; k < PATCH_PLANS_MAX && all->patched[k][0]; k++)
-		for (size_t i = 0; i < b->n_backends; i++)
-			if (strcmp(b->backends[i].vm, all->patched[k]) == 0 && has_other(b, all->patched[k], NULL))
-				b->backends[i].is_withheld = true;
+	for (const struct lan_target *t = state->targets; t < state->targets + state->n; t++)
+		if (strcmp(t->state, "up") == 0 && !is_among(all->patched, t->name))
+			return false;
+	return state->n > 0;
+}
+
+void backends_follow_probes(struct services *all)
+{
+	struct lan_service_state state;
+
+	for (size_t k = 0; all->patched[0][0] && lan_services_state(all->lan, k, &state); k++)
+		for (size_t i = 0; i < all->n && !state.is_vpn; i++) {
+			struct service_entry *entry = &all->entries[i];
+
+			if (!all->plans[i].is_vpn && strcmp(all->plans[i].name, state.name) == 0 &&
+			    entry->needs_patched != needs_patched(all, &state)) {
+				entry->needs_patched = !entry->needs_patched;
+				entry->selected_at = 0;
+			}
+		}
 }
 
 void backends_select(struct api *api, struct service_entry *entry, struct lan_balancer *b)
@@ -122,7 +135,8 @@ void backends_select(struct api *api, struct service_entry *entry, struct lan_ba
 		unpack_free(&u);
 		buf_free(&stored);
 	}
-	withhold_patched(balancer_state(api)->services, b);
+	for (size_t i = 0; i < b->n_backends && b->n_backends > 1 && !entry->needs_patched; i++)
+		b->backends[i].is_withheld |= is_among(balancer_state(api)->services->patched, b->backends[i].vm);
 	free(s);
 }
 
@@ -130,6 +144,20 @@ static bool selects(const struct lan_service *plan, const char *vm)
 {
 	for (size_t i = 0; !plan->is_vpn && i < plan->balancer.n_backends; i++)
 		if (strcmp(plan->balancer.backends[i].vm, vm) == 0)
+			return true;
+	return false;
+}
+
+/* The @report may predate a drain that another plan has just begun. */
+static bool has_spare(struct api *api, const struct lan_balancer *b, const char *vm,
+		      const struct msgpack_object *report)
+{
+	char patched[PATCH_PLANS_MAX][NAME_BYTES_MAX];
+
+	store_drained_for_patching(api->store, patched);
+	for (const struct lan_backend *other = b->backends; other < b->backends + b->n_backends; other++)
+		if (strcmp(other->vm, vm) != 0 && !other->is_withheld && !is_among(patched, other->vm) &&
+		    service_target_is(report, other->vm, "up"))
 			return true;
 	return false;
 }
@@ -143,11 +171,12 @@ static struct backend_verdict judge(struct api *api, const char *vm, bool needs_
 		const struct service_entry *entry = &all->entries[i];
 		const struct msgpack_object *report;
 
-		if (!selects(&all->plans[i], vm))
+		if (!selects(&all->plans[i], vm) || (needs_other && all->plans[i].balancer.n_backends == 1))
 			continue;
 		report = service_report(api, &entry->key, &entry->status);
-		if (needs_other && !has_other(&all->plans[i].balancer, vm, report))
-			continue;
+		verdict.is_selected = true;
+		verdict.is_last |= needs_other && !service_target_is(report, vm, "down") &&
+				   !has_spare(api, &all->plans[i].balancer, vm, report);
 		if (service_target_is(report, vm, "up"))
 			verdict.is_used = true;
 		else if (service_target_is(report, vm, "down"))
@@ -165,7 +194,7 @@ struct backend_verdict backend_verdict(struct api *api, const char *vm)
 	return judge(api, vm, false);
 }
 
-struct backend_verdict backend_verdict_if_spare(struct api *api, const char *vm)
+struct backend_verdict backend_verdict_if_shared(struct api *api, const char *vm)
 {
 	return judge(api, vm, true);
 }

@@ -187,6 +187,8 @@ void services_step(struct api *api)
 
 	if (all->changes != store_changes(api->store))
 		reload(api, all);
+	if (api->side == BRIDGE_CORE)
+		backends_follow_probes(all);
 	if (node_changes(api->node) == all->changes)
 		select_next(api, all);
 	if (api->side != BRIDGE_CORE)

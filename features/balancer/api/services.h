@@ -20,6 +20,7 @@ struct service_entry {
 	uint64_t selected_at; /* store_any_vm_stamp() when the backends were selected for @revision, or 0 */
 	size_t n_selected;    /* may exceed BACKENDS_MAX */
 	bool is_management;
+	bool needs_patched;             /* on the holder: no backend is up but those that patching drains */
 	bool is_avoided[NODES_MAX + 1]; /* like a draining node */
 	/* On the leader: */
 	uint64_t seen_term, seen_epoch;
@@ -54,16 +55,20 @@ int balancer_claim_address(const struct plan *plan, const char *address, struct 
 /* ---- service_backends.c ---- */
 
 void backends_select(struct api *api, struct service_entry *entry, struct lan_balancer *b);
+/* On the core loop. Updates @needs_patched. */
+void backends_follow_probes(struct services *all);
 
 /* Over all load balancers that select a VM. Leader only. */
 struct backend_verdict {
 	bool is_down, is_unknown;
 	bool is_used; /* for new connections */
+	bool is_selected;
+	bool is_last; /* one of them may depend on it: no other backend is up and undrained */
 	usec_t drain;
 };
 struct backend_verdict backend_verdict(struct api *api, const char *vm);
-/* The same over those that have another healthy backend. */
-struct backend_verdict backend_verdict_if_spare(struct api *api, const char *vm);
+/* The same over those that have further backends. Only this sets @is_last. */
+struct backend_verdict backend_verdict_if_shared(struct api *api, const char *vm);
 
 /* ---- service_holders.c ---- */
 

@@ -16,6 +16,20 @@ void patch_begin(struct patch_status *s)
 	patch_enter(s, PATCH_CHOOSING);
 }
 
+/* A run that has only waited for its first window does all that the scheduled one would. */
+static void note_overrun(struct patch_step *s)
+{
+	struct patch_status *t = s->status;
+
+	if (!patch_is_running(t) || !s->spec->window[0] ||
+	    (t->patched + t->current + t->incomplete + t->failed == 0 && !t->postponed))
+		return;
+	t->overran = true;
+	text_fit(t->remaining, sizeof t->remaining,
+		 "a scheduled run was left out, because the previous one had not finished: widen the window");
+	controller_add_event(&s->change, &s->key, "%s", t->remaining);
+}
+
 static void follow_schedule(struct patch_step *s)
 {
 	const char *text = s->spec->schedule;
@@ -25,20 +39,22 @@ static void follow_schedule(struct patch_step *s)
 	bool is_due = hash && hash == t->schedule && wall >= t->due;
 	struct calendar schedule;
 
-	if (calendar_parse_schedule(text, &schedule, NULL) < 0 && hash) {
-		t->due = USEC_INFINITY;
+	if (calendar_parse_schedule(text, &schedule, NULL) < 0 && hash)
 		return;
-	}
 	/* A clock that is set back a little does not repeat a run. */
 	if (is_due || hash != t->schedule || (hash && t->due > calendar_next(&schedule, wall + LATE_MAX)))
 		t->due = hash ? calendar_next(&schedule, wall) : 0;
 	t->schedule = hash;
-	if (!is_due || t->phase >= PATCH_HALTED)
+	if (!is_due)
+		return;
+	note_overrun(s);
+	if (t->phase >= PATCH_HALTED)
 		return;
 	patch_begin(t);
 	if (wall - calendar_previous(&schedule, wall) > LATE_MAX) {
 		t->phase = PATCH_FAILED;
-		text_fit(t->error, sizeof t->error, "the cluster was unavailable at the scheduled time");
+		text_fit(t->error, sizeof t->error,
+			 "the cluster was unavailable at the scheduled time, or lacked its time zone");
 	}
 	controller_add_event(&s->change, &s->key, "%s", t->error[0] ? t->error : "started on schedule");
 }

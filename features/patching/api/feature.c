@@ -13,8 +13,8 @@ static const struct alert_type alerts[] = {
 	},
 	[ALERT_INCOMPLETE] = {
 		.code = "patch-incomplete", .severity = ALERT_WARNING, .object_kind = PATCH_PLAN_KIND,
-		.cause = "A plan with a schedule has left a guest with updates that apt holds back, or without a reboot that it needs.",
-		.remedy = "finish the update and use `kedge patch-plan run NAME`, or dismiss it with `cancel`",
+		.cause = "A plan with a schedule has left a guest with updates that apt holds back, or without a reboot that it needs. Or a run has lasted into the next scheduled one.",
+		.remedy = "finish the update or widen the window, and use `kedge patch-plan run NAME`, or dismiss it with `cancel`",
 	},
 	{0},
 };
@@ -41,7 +41,7 @@ static void find_alerts(struct trouble_list *l)
 			(void)trouble_add(l, &alerts[ALERT_FAILED], names[i],
 					  PATCH_PLAN_KIND " %s continues after a failure: %s", names[i],
 					  s.first_failure);
-		else if (s.schedule && patch_is_incomplete(&s))
+		else if (s.schedule && (patch_is_incomplete(&s) || (s.overran && patch_is_running(&s))))
 			(void)trouble_add(l, &alerts[ALERT_INCOMPLETE], names[i],
 					  PATCH_PLAN_KIND " %s is incomplete: %s", names[i], s.remaining);
 	}

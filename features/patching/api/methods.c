@@ -73,8 +73,9 @@ static int start(struct api *api, const struct msgpack_object *params, struct pa
 	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
 	if (patch_is_running(&plan->status) && strcmp(request, plan->status.request) != 0)
 		return err_set(e, PROTO_E_CONFLICT,
-			       PATCH_PLAN_KIND " '%s' is already running (kedge " PATCH_PLAN_KIND " show %s)", name,
-			       name);
+			       PATCH_PLAN_KIND " '%s' is already running: wait, or use kedge " PATCH_PLAN_KIND
+					       " cancel %s",
+			       name, name);
 	if (patch_check_selection(api, &plan->spec, e) < 0)
 		return e->code;
 	c->result.len = 0;

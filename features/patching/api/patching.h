@@ -2,6 +2,7 @@
  * Guest patching in kedged. The leader takes the VMs of a plan through these phases, in the order of their names:
  *
  *   choosing -> checking -> preparing -> draining -> snapshot -> installing -> rebooting -> verifying -> pruning
+ *   if the update must wait after its snapshot: discarding -> choosing
  *   after a failure, with rollback: stopping -> restoring -> starting -> rechecking
  *
  * Each phase is stored with a random token before it acts. The token is the session of its requests and the ID of its
@@ -18,7 +19,7 @@
 
 struct patch_status {
 	uint64_t phase, token;
-	uint64_t schedule, due; /* the schedule's hash, and its next time (infinite without the time zone) */
+	uint64_t schedule, due; /* the schedule's hash, and its next time */
 	uint64_t started, patched, current, skipped, incomplete;
 	uint64_t uid;                     /* of @vm */
 	uint64_t is_incomplete;           /* the update of @vm */
@@ -29,6 +30,8 @@ struct patch_status {
 	uint64_t is_drained, was_serving;     /* load balancers avoid @vm; it passed their checks before */
 	uint64_t failed;                      /* VMs that the run has passed over, */
 	char first_failure[PATCH_TEXT_BYTES]; /* and why */
+	uint64_t postponed;                   /* the hash of the name of the VM that was last postponed */
+	uint64_t overran;                     /* a scheduled run was left out for this one */
 };
 
 struct patch_plan {
@@ -84,7 +87,7 @@ static inline bool patch_is_running(const struct patch_status *s)
 
 static inline bool patch_is_incomplete(const struct patch_status *s)
 {
-	return s->phase == PATCH_DONE && s->incomplete > 0;
+	return s->phase == PATCH_DONE && (s->incomplete > 0 || s->overran);
 }
 
 /* plans.c */
@@ -128,6 +131,7 @@ int patch_set_power(struct patch_step *s, const char *method, struct err *e);
 int patch_take_snapshot(struct patch_step *s, struct err *e);
 int patch_find_snapshot(struct patch_step *s, struct err *e);
 int patch_roll_back(struct patch_step *s, struct err *e);
+int patch_discard_snapshot(struct patch_step *s, struct err *e);
 int patch_delete_old_snapshot(struct patch_step *s, struct err *e);
 
 #endif

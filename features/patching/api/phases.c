@@ -2,6 +2,7 @@
  * The phases of a run. Each returns the next one, PROTO_E_NOT_YET, or the error that stops the run. */
 #include "features/patching/api/patching.h"
 
+#include "base/codec.h"
 #include "features/balancer/api/services.h"
 #include "features/scans/api/guest.h"
 #include "store/protect.h"
@@ -12,12 +13,16 @@
 
 #define AGENT_PATIENCE (120 * USEC_PER_SEC) /* for a guest that may have none */
 #define REPORT_DELAY   (3 * USEC_PER_SEC)   /* from a probe to the leader */
+#define WINDOW_CLOSED  "the window has closed"
+#define NO_SPARE       "no other backend of its load balancer is up"
 
 void patch_enter(struct patch_status *s, enum patch_phase phase)
 {
 	s->phase = phase;
 	s->token = random_u64() | 1;
-	if (phase <= PATCH_CHOOSING || phase == PATCH_PRUNING)
+	if (s->error[0]) /* both would exceed RESOURCE_STATUS_BYTES_MAX */
+		s->first_failure[0] = '\0';
+	if (phase <= PATCH_CHOOSING || phase == PATCH_PRUNING || phase == PATCH_DISCARDING)
 		s->is_drained = s->was_serving = false;
 }
 
@@ -65,14 +70,28 @@ static int check_window(const struct patch_step *s, struct err *e)
 	return err_set(e, PROTO_E_NOT_YET, "waiting for its window, which opens at %s", time);
 }
 
-/* The window may close during any phase before the installation. The VM then starts over in the next one. */
-static int in_window(struct patch_step *s, enum patch_phase next)
+static bool is_open(const struct patch_step *s)
 {
-	if (check_window(s, &(struct err){0}) == 0)
-		return (int)next;
-	add_event(s, "postponed, because the window has closed", "");
-	memcpy(s->status->vm, s->status->previous, sizeof s->status->vm);
+	return check_window(s, &(struct err){0}) == 0;
+}
+
+/* The VM starts over, but only once: it may never fit into the window. */
+static int postpone(struct patch_step *s, const char *why, struct err *e)
+{
+	struct patch_status *t = s->status;
+	uint64_t hash = fnv64(FNV64_START, t->vm, strlen(t->vm));
+
+	if (t->postponed == hash)
+		return err_set(e, PROTO_E_TIMED_OUT, "%s, and it was postponed before", why);
+	add_event(s, "postponed, because ", why);
+	t->postponed = hash;
+	memcpy(t->vm, t->previous, sizeof t->vm);
 	return PATCH_CHOOSING;
+}
+
+static int in_window(struct patch_step *s, enum patch_phase next, struct err *e)
+{
+	return is_open(s) ? (int)next : postpone(s, WINDOW_CLOSED, e);
 }
 
 static int conclude(struct patch_step *s, struct err *e)
@@ -156,20 +175,19 @@ static void count(struct patch_status *t, uint64_t *complete)
 	(*(t->is_incomplete ? &t->incomplete : complete))++;
 }
 
-static int begin_update(struct patch_step *s)
+static int begin_update(struct patch_step *s, struct err *e)
 {
 	time_t now = (time_t)(clock_cluster() / USEC_PER_SEC);
 
 	if (!s->spec->snapshot)
-		return in_window(s, PATCH_INSTALLING);
+		return in_window(s, PATCH_INSTALLING, e);
 	(void)strftime(s->status->snapshot, sizeof s->status->snapshot, PATCH_SNAPSHOT_PREFIX "%Y%m%dT%H%M%SZ",
 		       gmtime_r(&now, &(struct tm){0}));
-	return in_window(s, PATCH_SNAPSHOT);
+	return in_window(s, PATCH_SNAPSHOT, e);
 }
 
 static int prepare(struct patch_step *s, struct err *e)
 {
-	struct backend_verdict verdict;
 	int rc = patch_run_script(s, "prepare", e);
 
 	if (rc < 0)
@@ -180,21 +198,29 @@ static int prepare(struct patch_step *s, struct err *e)
 		count(s->status, &s->status->current);
 		return PATCH_CHOOSING;
 	}
-	verdict = backend_verdict_if_spare(s->api, s->status->vm);
-	if (!has_windows(s) || !(verdict.is_used || verdict.is_unknown))
-		return begin_update(s);
-	s->status->is_drained = true;
-	s->status->was_serving = !verdict.is_down && !verdict.is_unknown;
-	return in_window(s, PATCH_DRAINING);
+	if (has_windows(s) && backend_verdict_if_shared(s->api, s->status->vm).is_selected)
+		return in_window(s, PATCH_DRAINING, e);
+	return begin_update(s, e);
 }
 
-static int drain(struct patch_step *s, struct err *e KEDGE_UNUSED)
+/* The phase is entered twice: to wait for another backend, and to drain. So two plans never drain the last two. */
+static int drain(struct patch_step *s, struct err *e)
 {
-	const struct backend_verdict verdict = backend_verdict_if_spare(s->api, s->status->vm);
+	const struct backend_verdict verdict = backend_verdict_if_shared(s->api, s->status->vm);
 
+	if (verdict.is_last || verdict.is_unknown) {
+		s->run->drained_since = s->now;
+		return wait_for(s, verdict.is_unknown ? "its load balancer has not checked it" : NO_SPARE);
+	}
+	s->run->delay.code = 0;
+	if (!s->status->is_drained) {
+		s->status->is_drained = true;
+		s->status->was_serving = !verdict.is_down;
+		return in_window(s, PATCH_DRAINING, e);
+	}
 	if (verdict.is_used || !s->run->drained_since)
 		s->run->drained_since = s->now;
-	return s->now - s->run->drained_since > verdict.drain ? begin_update(s) : PROTO_E_NOT_YET;
+	return s->now - s->run->drained_since > verdict.drain ? begin_update(s, e) : PROTO_E_NOT_YET;
 }
 
 static int then(int rc, enum patch_phase next)
@@ -206,7 +232,18 @@ static int snapshot(struct patch_step *s, struct err *e)
 {
 	int rc = patch_take_snapshot(s, e);
 
-	return rc < 0 ? rc : in_window(s, PATCH_INSTALLING);
+	if (rc < 0)
+		return rc;
+	if (!is_open(s) || (s->status->is_drained && backend_verdict_if_shared(s->api, s->status->vm).is_last))
+		return PATCH_DISCARDING;
+	return PATCH_INSTALLING;
+}
+
+static int discard(struct patch_step *s, struct err *e)
+{
+	int rc = patch_discard_snapshot(s, e);
+
+	return rc < 0 ? rc : postpone(s, is_open(s) ? NO_SPARE : WINDOW_CLOSED, e);
 }
 
 /* ---- the update ---- */
@@ -239,9 +276,12 @@ static usec_t soak_of(const struct patch_step *s, struct health_check *ret_check
 
 static int check_balancers(const struct patch_step *s)
 {
-	return s->status->was_serving && backend_verdict_if_spare(s->api, s->status->vm).is_down
-		       ? wait_for(s, "the check of its load balancer fails")
-		       : 0;
+	const struct backend_verdict verdict = backend_verdict_if_shared(s->api, s->status->vm);
+
+	if (!s->status->was_serving || !(verdict.is_down || verdict.is_unknown))
+		return 0;
+	return wait_for(s, verdict.is_down ? "the check of its load balancer fails"
+					   : "its load balancer has not checked it");
 }
 
 static int verify(struct patch_step *s, struct err *e)
@@ -331,6 +371,7 @@ static const struct {
 	[PATCH_PREPARING] = {"downloading updates", prepare},
 	[PATCH_DRAINING] = {"draining its connections", drain},
 	[PATCH_SNAPSHOT] = {"taking a snapshot", snapshot},
+	[PATCH_DISCARDING] = {"deleting the unused snapshot", discard},
 	[PATCH_INSTALLING] = {"installing updates", install},
 	[PATCH_REBOOTING] = {"rebooting if needed", reboot_guest},
 	[PATCH_VERIFYING] = {"checking health after the update", verify},
@@ -376,7 +417,8 @@ static enum patch_phase fail(struct patch_step *s, const char *why)
 {
 	struct patch_status *t = s->status;
 
-	if (t->phase < PATCH_INSTALLING || t->phase == PATCH_DRAINING || t->phase == PATCH_PRUNING)
+	if (t->phase < PATCH_INSTALLING || t->phase == PATCH_DRAINING || t->phase == PATCH_DISCARDING ||
+	    t->phase == PATCH_PRUNING)
 		return pass_over(s, why);
 	if (t->phase >= PATCH_STARTING) {
 		add_to_error(s, t->phase == PATCH_STARTING ? "not started: " : "not recovered: ", why);

@@ -9,12 +9,14 @@
 #include <string.h>
 
 #define F(kind, field) MESSAGE_FIELD(struct patch_status, kind, field)
-static const struct message_field fields[] = {
-	F(U64, phase),        F(U64, token),    F(U64, schedule),   F(U64, due),         F(U64, started),
-	F(U64, patched),      F(U64, current),  F(U64, skipped),    F(U64, uid),         F(STR, request),
-	F(STR, vm),           F(STR, snapshot), F(STR, error),      F(U64, incomplete),  F(U64, is_incomplete),
-	F(STR, remaining),    F(STR, previous), F(U64, is_drained), F(U64, was_serving), F(U64, failed),
-	F(STR, first_failure)};
+static const struct message_field fields[] = {F(U64, phase),       F(U64, token),      F(U64, schedule),
+					      F(U64, due),         F(U64, started),    F(U64, patched),
+					      F(U64, current),     F(U64, skipped),    F(U64, uid),
+					      F(STR, request),     F(STR, vm),         F(STR, snapshot),
+					      F(STR, error),       F(U64, incomplete), F(U64, is_incomplete),
+					      F(STR, remaining),   F(STR, previous),   F(U64, is_drained),
+					      F(U64, was_serving), F(U64, failed),     F(STR, first_failure),
+					      F(U64, postponed),   F(U64, overran)};
 const struct message_type patch_status_type = {0, "patch_status", sizeof(struct patch_status), ARRAY_LEN(fields),
 					       fields};
 
@@ -134,6 +136,14 @@ static const char *state_of(const struct patch_status *s)
 	return s->phase < ARRAY_LEN(states) ? states[s->phase] : "running";
 }
 
+static bool has_usable_schedule(struct api *api, const char *name)
+{
+	struct patch_plan plan;
+
+	return patch_load(api, name, &plan) &&
+	       calendar_parse_schedule(plan.spec.schedule, &(struct calendar){0}, NULL) == 0;
+}
+
 static void status(struct api *api, const char *name, struct pack *p)
 {
 	const struct patch_status s = patch_status_of(api, name);
@@ -147,7 +157,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_kv_str(p, "state", state_of(&s));
 	pack_kv_str(p, "progress", progress[0] ? progress : NULL);
 	pack_time(p, "started", s.started);
-	pack_time(p, "next_run", s.phase == PATCH_HALTED || s.due == USEC_INFINITY ? 0 : s.due);
+	pack_time(p, "next_run", s.phase == PATCH_HALTED || !has_usable_schedule(api, name) ? 0 : s.due);
 	pack_kv_u64(p, "patched", s.patched);
 	pack_kv_u64(p, "up_to_date", s.current);
 	pack_kv_u64(p, "skipped", s.skipped);

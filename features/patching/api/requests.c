@@ -238,6 +238,13 @@ int patch_roll_back(struct patch_step *s, struct err *e)
 	return rc == 0 ? run_on_point(s, "backup.rollback", e) : rc;
 }
 
+int patch_discard_snapshot(struct patch_step *s, struct err *e)
+{
+	int rc = s->run->point[0] ? 0 : find_point(s, false, e);
+
+	return rc == 0 ? run_on_point(s, "backup.forget", e) : rc;
+}
+
 int patch_delete_old_snapshot(struct patch_step *s, struct err *e)
 {
 	int rc = s->run->point[0] ? 0 : find_point(s, true, e);

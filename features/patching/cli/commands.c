@@ -118,7 +118,7 @@ static int follow(const struct args *args, struct rpc_answer *answer, struct err
 	int rc;
 
 	(void)text_of(answer->result, "plan", name, sizeof name);
-	if (args->no_wait) {
+	if (args->no_wait || option_value(args, "--window")) {
 		(void)fprintf(stderr, "started; for its progress: kedge " PATCH_PLAN_KIND " show %s\n", name);
 		return 0;
 	}
@@ -188,7 +188,7 @@ static const struct command patch_commands[] = {
 	 "update the packages of Debian guests, VM by VM",
 	 "Takes a snapshot, runs apt through the guest agent, reboots if needed and checks the VM's health.\n"
 	 "The run stops when an update fails. --rollback then discards that VM's writes since the snapshot.\n"
-	 "The command defines and runs the patch-plan 'manual', or 'manual-PROJECT'.",
+	 "The command defines and runs the patch-plan 'manual', or 'manual-PROJECT'. With --window, it does not wait.",
 	 "--label --reboot --rollback --no-snapshot --soak --health-timeout --step-timeout --window --dry-run "
 	 "--no-wait --yes",
 	 1 | MAY_LACK_LAST | MAY_LACK_REST, vm_patch},

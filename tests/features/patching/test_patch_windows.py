@@ -31,7 +31,7 @@ class Windows(test_patching.Case):
         self.sh("b", "guest put mode slow")
         self.until(lambda: self.backends() == ["up", "up"], "both serve")
 
-        self.assertEqual(self.patch("a", "b", "--no-wait", "--no-snapshot", "--window", closed), "")
+        self.assertEqual(self.patch("a", "b", "--no-snapshot", "--window", closed), "")
         self.reach("waiting for its window")
         c.command(1, "patch-plan", "set", "manual", "window=daily")
         self.reach("vm b: draining")
@@ -47,9 +47,29 @@ class Windows(test_patching.Case):
         c.command(1, "patch-plan", "set", "manual", "window=daily")
         self.sh("b", "cat /installs")
         self.assertEqual(self.backends(), ["up", "withheld"])
+        c.command(1, "vm", "isolate", "a", "--no-snapshot")
+        self.until(lambda: self.backends() == ["withheld", "up"], "b stands in")
         self.sh("b", "touch /proceed")
         self.assertRegex(self.outcome()["error"], r"vm a: .*no apt-get \(1 failed, 1 patched")
+
+        self.sh("b", "guest put installed old")
+        self.assertEqual(self.patch("b", "--no-wait"), "")
+        self.reach("no other backend")
+        self.assertIn("patch-plan cancel manual", self.patch("b"))
+        c.command(1, "patch-plan", "set", "manual", "step-timeout=1s")
+        self.assertRegex(self.outcome()["error"], "no other backend.*1 failed, 0 patched")
+        c.command(1, "vm", "reconnect", "a")
         self.until(lambda: self.backends() == ["up", "up"], "both serve again")
+
+        self.assertEqual(self.patch("b", "--window", closed), "")
+        for _ in range(2):
+            self.reach("waiting for its window")
+            c.command(1, "load-balancer", "set", "front", "drain=10m")
+            c.command(1, "patch-plan", "set", "manual", "window=daily")
+            self.reach("vm b: draining")
+            c.command(1, "patch-plan", "set", "manual", "window=" + closed)
+            c.command(1, "load-balancer", "set", "front", "drain=1s")
+        self.assertIn("postponed before", self.outcome()["error"])
 
 
 if __name__ == "__main__":
