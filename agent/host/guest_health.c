@@ -108,6 +108,8 @@ static enum health_result result_of(const struct guest_health *h)
 {
 	if (h->check.type == HEALTH_NONE || ((h->state.has_passed || h->check.is_optional) && h->state.failures == 0))
 		return HEALTH_PASSED;
+	if (h->state.failures > 0 && h->check.failures == 0) /* it is past its start, and no restart will follow */
+		return HEALTH_CRASHED;
 	return h->unavailable ? HEALTH_UNAVAILABLE : HEALTH_FAILED;
 }
 
@@ -175,22 +177,6 @@ static void record_event(struct guests *g, const char *text)
 	buf_free(&params);
 }
 
-static void report_failure(struct guests *g, struct guest *guest, const char *reason)
-{
-	struct guest_health *h = &guest->health;
-	char text[REASON_BYTES_MAX];
-
-	if (h->check.failures > 0) {
-		log_warning("vm %s: health check failure %u of %u: %s", guest->vm, h->state.failures + 1,
-			    h->check.failures, reason);
-	} else if (clock_boottime() >= h->next_report) {
-		h->next_report = clock_boottime() + REPORT_EVERY;
-		(void)snprintf(text, sizeof text, "vm %s is unhealthy: %.70s", guest->vm, reason);
-		log_warning("%s", text);
-		record_event(g, text);
-	}
-}
-
 static void report(struct guests *g, struct guest *guest, const struct hypervisor_event *ev)
 {
 	struct guest_health *h = &guest->health;
@@ -200,8 +186,9 @@ static void report(struct guests *g, struct guest *guest, const struct hyperviso
 		log_info("vm %s: health check passed", guest->vm);
 	if (health_is_booting(&h->state, &h->check))
 		return;
-	if (ev->health == HEALTH_FAILED)
-		report_failure(g, guest, ev->text);
+	if (ev->health == HEALTH_FAILED && h->check.failures > 0)
+		log_warning("vm %s: health check failure %u of %u: %s", guest->vm, h->state.failures + 1,
+			    h->check.failures, ev->text);
 	h->unavailable = ev->health == HEALTH_UNAVAILABLE ? h->unavailable + 1 : 0;
 	if (h->unavailable < UNAVAILABLE_PROBES || clock_boottime() < h->next_report)
 		return;

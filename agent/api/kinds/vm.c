@@ -57,6 +57,9 @@ static void judge_guest(struct api *api, const struct store_vm *vm, struct readi
 	} else if (report.text[0]) {
 		readiness_wait(r, NEEDS_RESTART, "waiting for a restart (%s)", report.text);
 		r->in_effect = report.started;
+	} else if (report.check == HEALTH_CRASHED) {
+		readiness_fail(r, NEEDS_NOTHING, "unhealthy by its image's HEALTHCHECK");
+		r->in_effect = r->revision;
 	} else if (is_detailed && report.check != HEALTH_PASSED) {
 		readiness_wait(r, report.check == HEALTH_UNAVAILABLE ? NEEDS_OTHERS : NEEDS_NOTHING, "waiting for %s",
 			       report.check == HEALTH_SKIPPED ? "its guest to run" : "ha.check to pass");

@@ -97,9 +97,30 @@ const struct alert_type builds_alerts[] = {
 	{.code = "import-failed", .severity = ALERT_WARNING,
 	 .cause = "The VMs of an import were not created.",
 	 .remedy = "see `kedge ova-import show NAME`; then correct the import, or delete it and apply it again"},
+	{.code = "vm-unhealthy", .severity = ALERT_WARNING, .object_kind = "vm",
+	 .cause = "The HEALTHCHECK of a container's image fails. Load balancers send it no connections.",
+	 .remedy = "read `kedge vm logs NAME`; then restart it, or set container.healthcheck to restart or none"},
 	{0},
 };
 /* clang-format on */
+
+static void find_alerts(struct trouble_list *l)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(l->api->node, &n);
+
+	imports_find_alerts(l);
+	for (const struct store_vm *vm = vms; n > 0; vm++, n--) {
+		struct peer_wait report;
+
+		if (!vm->owner || !vm->spec.run || !vm->spec.kernel[0])
+			continue;
+		report = node_report_of(l->api->node, vm->owner, vm->spec.name);
+		if (report.gen == vm->gen && report.check == HEALTH_CRASHED)
+			(void)trouble_add(l, &builds_alerts[1], vm->spec.name,
+					  "vm %s: the HEALTHCHECK of its image fails", vm->spec.name);
+	}
+}
 
 const struct feature builds_feature[] = {{
 	.state_bytes = sizeof(struct builds_state),
@@ -107,7 +128,7 @@ const struct feature builds_feature[] = {{
 	.methods = methods,
 	.alerts = builds_alerts,
 	.jobs = builds_jobs,
-	.find_alerts = imports_find_alerts,
+	.find_alerts = find_alerts,
 	.step = builds_step,
 	.free = release,
 	.objects.complete_vm = builds_complete_vm,

@@ -56,7 +56,7 @@ static enum set_condition judge_guest(struct api *api, struct member_vm *m)
 		 result == HEALTH_UNAVAILABLE ? "ha.check cannot run" : "ha.check has not passed");
 	if (result == HEALTH_SKIPPED)
 		text_fit(m->reason, sizeof m->reason, "waiting for its node's report");
-	return result == HEALTH_FAILED || m->status.phase == SET_NEW ||
+	return result == HEALTH_FAILED || result == HEALTH_CRASHED || m->status.phase == SET_NEW ||
 			       (result == HEALTH_SKIPPED && is_restarting(m->vm))
 		       ? SET_FAILING
 		       : SET_EXCUSED;

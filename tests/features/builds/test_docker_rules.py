@@ -50,7 +50,7 @@ class Guest(test_containers.Containers):
         self.assertEqual(base64.b64decode(re.search(r"got (\S+)", log)[1]).decode().split("|"),
                          [*AWKWARD, *AWKWARD, "".join(AWKWARD), ""])
         generation = c.vm(1, "app")["generation"]
-        c.wait_for(lambda: "vm app is unhealthy" in self.run_kedge("events"), 120, "the check fails", poll=1)
+        c.wait_for(lambda: "vm-unhealthy" in [a["code"] for a in c.status(1)["alerts"]], 120, "it fails", poll=1)
         self.assertAlmostEqual(int(re.findall(r"time (\d+)\.", self.run_kedge("vm", "logs", "app"))[-1]), time.time(),
                                delta=120)
         self.assertIn("no guest agent", self.refused("vm", "exec", "app", "--", "true"))
