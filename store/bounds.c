@@ -3,6 +3,8 @@
  * refuses only an entry that defines something and increases the usage, so deletions and failovers always work. */
 #include "store/internal.h"
 
+#include "store/declaration.h"
+
 #include <string.h>
 
 #define RESOURCES_MAX       16384
@@ -53,7 +55,7 @@ const struct store_bound store_bounds[] = {
 	{"snapshot_copies", (uint64_t)REPOSITORIES_MAX *SNAPSHOT_COPIES_MAX, 64},
 	{"images", IMAGES_MAX, 192},
 	{"uefi_images", IMAGES_MAX, 96},
-	{"declarations", IMAGES_MAX + VOLUMES_MAX, 352},
+	{"declarations", DECLARATIONS_MAX, 352},
 	{"holders", FILES_MAX, 96},
 	{"alerts", ALERTS_MAX, 384},
 	{"events", EVENTS_MAX, EVENT_BYTES_MAX + PRINCIPAL_BYTES_MAX + 192},

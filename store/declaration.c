@@ -22,6 +22,8 @@ void store_apply_image_declaration(struct store *s, const struct command_image_d
 		  "DELETE FROM declarations WHERE digest NOT IN"
 		  " (SELECT digest FROM images UNION SELECT digest FROM sources)",
 		  "");
+	sql_write(&s->q, "DELETE FROM declarations WHERE digest=? AND (SELECT count(*) FROM declarations) > ?", "su",
+		  c->digest, (uint64_t)DECLARATIONS_MAX);
 }
 
 static bool find(struct store *s, const char *digest, struct command_image_declaration *ret)

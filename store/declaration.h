@@ -7,6 +7,7 @@
 
 #define COMMAND_IMAGE_DECLARATION 206
 #define DECLARED_VOLUMES_BYTES    256
+#define DECLARATIONS_MAX          640 /* those of further images stay unknown */
 
 struct store;
 struct store_result;

@@ -51,7 +51,8 @@ static unsigned code_of(const char *c, size_t n)
 			: (u[0] & 0xfu) << 12 | (u[1] & 0x3fu) << 6 | (u[2] & 0x3fu);
 }
 
-static void write_text(const char *text, struct buf *ret)
+/* The version of a set's template is a hash of this text, so other fields keep their spelling of a tab. */
+static void write_text(const char *text, bool is_exact, struct buf *ret)
 {
 	if (is_plain(text)) {
 		buf_printf(ret, "%s", text);
@@ -61,7 +62,7 @@ static void write_text(const char *text, struct buf *ret)
 	while (*text) {
 		size_t n = special(text);
 
-		if (*text == '\n' || *text == '\t')
+		if (*text == '\n' || (*text == '\t' && is_exact))
 			buf_printf(ret, *text == '\n' ? "\\n" : "\\t");
 		else if (n > 0)
 			buf_printf(ret, "\\u%04x", code_of(text, n));
@@ -78,7 +79,7 @@ static void write_names(const struct field *f, const void *spec, struct buf *ret
 {
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, spec, f->count); i++) {
 		buf_printf(ret, i ? ", " : "[");
-		write_text(&MEMBER_AT(char, spec, f->offset + i * NAME_BYTES_MAX), ret);
+		write_text(&MEMBER_AT(char, spec, f->offset + i * NAME_BYTES_MAX), f->is_exact, ret);
 	}
 	buf_printf(ret, "]");
 }
@@ -87,9 +88,9 @@ static void write_entries(const struct field *f, const void *spec, struct buf *r
 {
 	for (uint32_t i = 0; i < MEMBER_AT(uint32_t, spec, f->count); i++) {
 		buf_printf(ret, i ? ", " : "{");
-		write_text(ENTRY_NAME(f, spec, i), ret);
+		write_text(ENTRY_NAME(f, spec, i), f->is_exact, ret);
 		buf_printf(ret, ": ");
-		write_text(ENTRY_TEXT(f, spec, i), ret);
+		write_text(ENTRY_TEXT(f, spec, i), f->is_exact, ret);
 	}
 	buf_printf(ret, "}");
 }
@@ -109,7 +110,7 @@ static void write_value(const struct field *f, const void *spec, struct buf *ret
 	else if (f->type == FIELD_MAP)
 		write_entries(f, spec, ret);
 	else if (field_is_string(f))
-		write_text(&MEMBER_AT(char, spec, f->offset), ret);
+		write_text(&MEMBER_AT(char, spec, f->offset), f->is_exact, ret);
 	else
 		value_add(f, spec, ret);
 }

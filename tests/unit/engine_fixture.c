@@ -342,8 +342,8 @@ size_t files_below(const struct host *h, const char *folder)
 
 	(void)snprintf(path, sizeof path, "%s/%s", h->dir, folder);
 	d = opendir(path);
-	while (d && readdir(d))
-		n++;
+	for (const struct dirent *entry; d && (entry = readdir(d));)
+		n += strcmp(entry->d_name, ".spare") != 0; /* the engine's reserve belongs to no volume */
 	if (d)
 		(void)closedir(d);
 	return n > 2 ? n - 2 : 0;
