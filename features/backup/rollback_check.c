@@ -82,9 +82,10 @@ static int check(struct task *t)
 	point_close(&point);
 	if (rc == -ECANCELED)
 		(void)err_set(&t->error, rc, "the point could not be read in time; try again");
-	if (rc < 0)
-		(void)err_wrap(&t->error, rc == -ECANCELED || rc == -EAGAIN ? PROTO_E_TIMED_OUT : PROTO_E_CONFLICT,
-			       "roll back VM '%s'", t->spec.source.vm);
+	if (rc < 0) {
+		(void)err_wrap(&t->error, rc, "roll back VM '%s'", t->spec.source.vm);
+		t->error.code = rc == -ECANCELED || rc == -EAGAIN ? PROTO_E_TIMED_OUT : PROTO_E_CONFLICT;
+	}
 	return rc;
 }
 
