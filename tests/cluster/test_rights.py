@@ -134,8 +134,8 @@ class Rights(harness.ClusterCase):
         open_ones = [os.path.join(where, name) for where, folders, files in os.walk(node) for name in folders + files
                      if "/libvirt" not in where + "/" + name and ".crt" not in name
                      and is_open(os.path.join(where, name))]
-        self.assertEqual(open_ones, [])
-        self.assertEqual(os.stat(node).st_mode & 0o777, 0o711)
+        self.assertEqual(open_ones, [node + "/images"])  # the build worker passes through, as in the package
+        self.assertEqual([os.stat(path).st_mode & 0o777 for path in (node, node + "/images")], [0o711, 0o711])
 
     def test_who_did_it(self):
         """The name on the certificate, and where it was used from."""
