@@ -77,4 +77,10 @@
 #define FEATURE_UNFIXED_FINDINGS 15 /* scans count serious flaws that have no fix */
 #define FEATURE_LOCAL_RETENTION  15 /* retention counts days in the schedule's time zone */
 
+#define FEATURE_OWNERS         16 /* alerts, events, locks and generated objects record an ID and a project */
+#define FEATURE_CHANGED_FIELDS 16 /* events name the changed fields, and sources record the values that they set */
+#define FEATURE_DISK_NAMES     16 /* an attached volume keeps the name of its disk */
+#define FEATURE_EVIDENCE       16 /* the disks of an isolated VM are not replaced or erased */
+#define FEATURE_ERROR_CODES    16 /* stored reasons and results have codes */
+
 #endif
