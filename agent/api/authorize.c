@@ -77,19 +77,17 @@ bool authorize_is_permanent(const struct principal *who)
 	return !who->is_temporary && !identity_is_provider_user(who);
 }
 
-/* Each of these could keep a role after its grant has expired, or the provider has withdrawn it. A join token gets its
- * holder the CA key. */
+/* A join token, which has no documents, gets its holder the CA key. */
 static bool would_outlast(const struct principal *who, enum verb verb, const char *kind)
 {
-	static const char *const kinds[] = {"fleet-link", "identity-provider", "role-grant", "source", "token",
-					    "user",       "user-token"};
+	const struct kind_ops *ops;
 
 	if (verb != VERB_WRITE || !kind || authorize_is_permanent(who))
 		return false;
-	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
-		if (strcmp(kinds[i], kind) == 0)
-			return true;
-	return false;
+	ops = kind_ops_named(kind);
+	if (strcmp(kind, "source") == 0 || strcmp(kind, "fleet-link") == 0)
+		return true;
+	return ops ? ops->outlasts_grant : strcmp(kind, "token") == 0;
 }
 
 bool authorize(const struct principal *who, enum verb verb, const char *kind, const char *object)

@@ -47,6 +47,14 @@ bool kinds_own_vms(struct api *api)
 	return false;
 }
 
+const struct msgpack_object *kind_vm_selector(const struct kind_ops *ops, const struct msgpack_object *spec)
+{
+	if (ops->selects_vms == SELECTS_NEVER ||
+	    (ops->selects_vms == SELECTS_WITH_SCHEDULE && !unpack_key(spec, "schedule")))
+		return NULL;
+	return unpack_key(spec, "match-labels");
+}
+
 const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "";

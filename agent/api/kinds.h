@@ -30,6 +30,9 @@ struct plan {
 	struct buf packed, secret, refs; /* private */
 };
 
+/* When a label that matches a kind's `match-labels` gives a VM of its project clients, or has it rebooted. */
+enum vm_selection { SELECTS_NEVER, SELECTS_ALWAYS, SELECTS_WITH_SCHEDULE };
+
 /* Only @kind, @access and @limit are required. */
 struct kind_ops {
 	const struct kind *kind;
@@ -38,6 +41,11 @@ struct kind_ops {
 	uint32_t limit_10;        /* below FEATURE_AUTOMATION, if that is lower */
 	bool is_planned_last;     /* it depends on what other kinds allocate in the same request */
 	const char *deleted_with; /* a kind: deleting one of its objects deletes those of this kind that refer to it */
+	bool outlasts_grant;      /* its author could use it to keep a temporary role: only permanent admins write it */
+	bool gives_access;        /* to the cluster or its networks: a site rebuild restores it only on request */
+	bool is_one_time;         /* an operation that would run again without its status: a site rebuild keeps that */
+	bool keeps_status;        /* so does a rebuild for this kind, whose status does not describe the lost nodes */
+	enum vm_selection selects_vms;
 	/* Check what the field table cannot express, and choose computed values. 0 or mistake_set(). */
 	int (*validate)(struct plan *plan, struct mistake *m);
 	/* Pack the references, which @validate has authorized, instead of those in the field table. */
@@ -79,6 +87,8 @@ const struct kind_ops *kind_ops_at(size_t i);
 const struct kind_ops *kind_ops_named(const char *name);
 /* Does an object exist that creates VMs? */
 bool kinds_own_vms(struct api *api);
+/* The `match-labels` of a stored @spec, if they take effect without a request (kind_ops.selects_vms); else NULL. */
+const struct msgpack_object *kind_vm_selector(const struct kind_ops *ops, const struct msgpack_object *spec);
 /* For the `kind` key of @map. NULL: @e says why. */
 const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err *e);
 

@@ -3,6 +3,8 @@
  * network can no longer give it, and what only an admin may set. */
 #include "features/backup/internal.h"
 
+#include "agent/api/kinds.h"
+
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,24 +39,21 @@ static void evade(const struct msgpack_object *selector, const struct inquiry *q
 			drop_label(q->changes, name);
 }
 
-/* A patch plan without a schedule acts only on request. */
-static void evade_all(struct task *t, const char *kind, bool needs_schedule, const struct inquiry *q)
+static void evade_all(struct task *t, const struct kind_ops *ops, const struct inquiry *q)
 {
+	const char *kind = ops->kind->name;
 	char after[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX], project[NAME_BYTES_MAX] = "", other[NAME_BYTES_MAX];
 	struct store *store = t->backups->config.store;
 
 	(void)store_project_of(store, "job", t->job.id, project);
 	while (store_resource_names(store, kind, after, next, 1) > 0) {
-		const struct msgpack_object *spec;
 		struct buf stored = {0};
 		struct unpack u = {0};
 
 		memcpy(after, next[0], sizeof after);
 		if (project[0] && store_project_of(store, kind, after, other) && strcmp(project, other) != 0)
 			continue;
-		spec = definition_open_spec(store, kind, after, &stored, &u);
-		if (!needs_schedule || unpack_key(spec, "schedule"))
-			evade(unpack_key(spec, "match-labels"), q);
+		evade(kind_vm_selector(ops, definition_open_spec(store, kind, after, &stored, &u)), q);
 		unpack_free(&u);
 		buf_free(&stored);
 	}
@@ -66,8 +65,9 @@ static int labels_cb(struct task *t, void *arg)
 
 	if (unpack_key(unpack_key(q->vm, "labels"), BACKUP_SET_KIND))
 		drop_label(q->changes, BACKUP_SET_KIND);
-	evade_all(t, "load-balancer", false, q);
-	evade_all(t, "patch-plan", true, q);
+	for (size_t i = 0; kind_ops_at(i); i++)
+		if (kind_ops_at(i)->selects_vms)
+			evade_all(t, kind_ops_at(i), q);
 	if (q->changes->dropped_labels[0])
 		task_warn(t, "the copy lacks the labels%sso that it gets no clients or patches of its original",
 			  q->changes->dropped_labels);

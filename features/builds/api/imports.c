@@ -246,6 +246,7 @@ void imports_find_alerts(struct trouble_list *l)
 /* Only for admins: the URL makes a node connect somewhere. */
 const struct kind_ops import_ops = {.kind = &import_kind,
 				    .limit = IMPORTS_MAX,
+				    .is_one_time = true,
 				    .validate = validate,
 				    .release = release,
 				    .readiness = find_readiness,

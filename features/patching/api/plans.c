@@ -176,6 +176,7 @@ const struct kind_ops patch_plan_ops = {
 		   .use = NET_ROLE_OPERATOR,
 		   .grants = ACCESS_OWNED},
 	.limit = PATCH_PLANS_MAX,
+	.selects_vms = SELECTS_WITH_SCHEDULE,
 	.check_delete = patch_check_cancel,
 	.readiness = readiness,
 	.status = status,

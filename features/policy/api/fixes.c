@@ -71,30 +71,28 @@ static bool is_text(const struct msgpack_object *value, const char *wanted)
 	return unpack_str(value, text, sizeof text) && strcmp(text, wanted) == 0;
 }
 
-/* A load balancer sends clients to what it selects, and a patch plan with a schedule reboots it. */
 static void find_selector(struct api *api, const struct condition *c, const struct policy_object *o,
 			  struct resource_key *ret)
 {
-	static const char *const kinds[] = {"load-balancer", "patch-plan"};
 	const char *path = condition_spec_path(c);
 
 	if (o->kind != &vm_kind || strncmp(path, LABELS, strlen(LABELS)) != 0)
 		return;
-	for (size_t i = 0; i < ARRAY_LEN(kinds); i++) {
+	for (size_t i = 0; kind_ops_at(i); i++) {
+		const struct kind_ops *ops = kind_ops_at(i);
+		const char *kind = ops->kind->name;
 		char name[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 
-		while (store_resource_names(api->store, kinds[i], name, next, 1)) {
+		while (ops->selects_vms && store_resource_names(api->store, kind, name, next, 1)) {
 			struct buf stored = {0};
 			struct unpack u;
 
 			memcpy(name, next[0], sizeof name);
-			(void)store_spec(api->store, kinds[i], name, &stored);
-			if (is_text(unpack_key(unpack_key(kind_open(&u, &stored), "match-labels"),
-					       path + strlen(LABELS)),
+			(void)store_spec(api->store, kind, name, &stored);
+			if (is_text(unpack_key(kind_vm_selector(ops, kind_open(&u, &stored)), path + strlen(LABELS)),
 				    c->equals) &&
-			    (i == 0 || unpack_key(u.root, "schedule")) &&
-			    store_project_of(api->store, kinds[i], name, project) && strcmp(project, o->project) == 0)
-				*ret = resource_key(kinds[i], name);
+			    store_project_of(api->store, kind, name, project) && strcmp(project, o->project) == 0)
+				*ret = resource_key(kind, name);
 			unpack_free(&u);
 			buf_free(&stored);
 		}

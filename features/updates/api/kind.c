@@ -222,6 +222,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 const struct kind_ops host_update_ops = {.kind = &host_update_kind,
 					 .access.read = NET_ROLE_VIEWER,
 					 .limit = UPDATES_MAX,
+					 .is_one_time = true,
 					 .validate = validate,
 					 .readiness = readiness,
 					 .status = status};

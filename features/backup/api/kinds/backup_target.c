@@ -83,6 +83,7 @@ const struct kind_ops backup_target_ops = {
 	.kind = &backup_target_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = BACKUP_TARGETS_MAX,
+	.keeps_status = true,
 	.validate = validate,
 	.check_delete = check_delete,
 	.status = status,

@@ -100,6 +100,7 @@ const struct kind_ops load_balancer_ops = {
 		   .use = NET_ROLE_OPERATOR,
 		   .grants = ACCESS_OWNED},
 	.limit = BALANCERS_MAX,
+	.selects_vms = SELECTS_ALWAYS,
 	.limit_10 = 16,
 	.is_planned_last = true,
 	.validate = validate,

@@ -52,6 +52,7 @@ const struct kind_ops vpn_ops = {
 	.kind = &vpn_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = VPNS_MAX,
+	.gives_access = true,
 	.is_planned_last = true,
 	.validate = validate,
 	.status = pack_status,

@@ -18,5 +18,8 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
-const struct kind_ops identity_provider_ops = {
-	.kind = &identity_provider_kind, .limit = IDENTITY_PROVIDERS_MAX, .status = status};
+const struct kind_ops identity_provider_ops = {.kind = &identity_provider_kind,
+					       .limit = IDENTITY_PROVIDERS_MAX,
+					       .outlasts_grant = true,
+					       .gives_access = true,
+					       .status = status};

@@ -26,5 +26,9 @@ static int validate(struct plan *plan, struct mistake *m)
 			   grant->expires, text);
 }
 
-const struct kind_ops role_grant_ops = {
-	.kind = &role_grant_kind, .limit = ROLE_GRANTS_MAX, .deleted_with = KIND_ANY, .validate = validate};
+const struct kind_ops role_grant_ops = {.kind = &role_grant_kind,
+					.limit = ROLE_GRANTS_MAX,
+					.outlasts_grant = true,
+					.gives_access = true,
+					.deleted_with = KIND_ANY,
+					.validate = validate};

@@ -25,6 +25,15 @@ static void amend_yaml(struct api *api KEDGE_UNUSED, const void *spec, struct bu
 		buf_printf(text, "role: viewer\n");
 }
 
-const struct kind_ops user_ops = {.kind = &user_kind, .limit = 256, .validate = validate, .amend_yaml = amend_yaml};
+const struct kind_ops user_ops = {.kind = &user_kind,
+				  .limit = 256,
+				  .outlasts_grant = true,
+				  .gives_access = true,
+				  .validate = validate,
+				  .amend_yaml = amend_yaml};
 
-const struct kind_ops user_token_ops = {.kind = &user_token_kind, .limit = USER_TOKENS_MAX, .deleted_with = "user"};
+const struct kind_ops user_token_ops = {.kind = &user_token_kind,
+					.limit = USER_TOKENS_MAX,
+					.outlasts_grant = true,
+					.gives_access = true,
+					.deleted_with = "user"};

@@ -161,6 +161,7 @@ const struct kind_ops vm_set_ops = {
 		   .use = NET_ROLE_OPERATOR,
 		   .grants = ACCESS_OWNED},
 	.limit = VM_SETS_MAX,
+	.keeps_status = true,
 	.is_planned_last = true,
 	.validate = vm_set_validate,
 	.references = vm_set_pack_references,
