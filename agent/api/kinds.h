@@ -66,6 +66,9 @@ struct kind_ops {
 	void (*status)(struct api *api, const char *name, struct pack *p);
 	/* Append every input of @status that is not in the store, or nothing if unknown. Lets lists use a cache. */
 	void (*live)(struct api *api, const char *name, struct buf *ret);
+	/* [any] For a rebuild that keeps the status @old, which may be NULL: pack one with which nothing runs again,
+	 * and that names no lost node. NULL: @old is such a status. */
+	void (*restore_status)(const void *spec, const struct msgpack_object *old, struct buf *ret);
 
 	/* The rest is for the kinds that predate FEATURE_RESOURCES. */
 	uint32_t legacy_level; /* from this level on, COMMAND_SPEC can store it */

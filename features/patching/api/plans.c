@@ -168,6 +168,26 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
+/* A halted plan stays halted. A run in progress does not continue, and the schedule is computed again. */
+static void restore_status(const void *spec KEDGE_UNUSED, const struct msgpack_object *old, struct buf *ret)
+{
+	static const char *const kept[] = {"phase",  "started", "patched",   "current",   "skipped",
+					   "failed", "error",   "remaining", "incomplete"};
+	struct pack p = {.out = ret};
+	uint64_t phase = PATCH_IDLE;
+
+	if (!unpack_u64(unpack_key(old, "phase"), &phase) || phase > PATCH_HALTED)
+		return;
+	pack_map(&p);
+	for (size_t i = 0; i < ARRAY_LEN(kept); i++) {
+		if (!unpack_key(old, kept[i]))
+			continue;
+		pack_key(&p, kept[i]);
+		pack_copy(&p, unpack_key(old, kept[i]));
+	}
+	pack_end(&p);
+}
+
 /* An operator can already run any command in the project's guests. */
 const struct kind_ops patch_plan_ops = {
 	.kind = &patch_plan_kind,
@@ -176,6 +196,8 @@ const struct kind_ops patch_plan_ops = {
 		   .use = NET_ROLE_OPERATOR,
 		   .grants = ACCESS_OWNED},
 	.limit = PATCH_PLANS_MAX,
+	.keeps_status = true,
+	.restore_status = restore_status,
 	.selects_vms = SELECTS_WITH_SCHEDULE,
 	.check_delete = patch_check_cancel,
 	.readiness = readiness,

@@ -219,10 +219,30 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_end(p);
 }
 
+/* An update that continued would reboot the new nodes during the recovery. */
+static void restore_status(const void *spec, const struct msgpack_object *old, struct buf *ret)
+{
+	const struct host_update_spec *update = spec;
+	struct update_status s = {0};
+
+	(void)unpack_u64(unpack_key(old, "digest"), &s.digest);
+	(void)unpack_u64(unpack_key(old, "attempt"), &s.attempt);
+	(void)unpack_u64(unpack_key(old, "phase"), &s.phase);
+	(void)unpack_str(unpack_key(old, "target"), s.target, sizeof s.target);
+	if (s.phase != UPDATE_DONE || s.digest != digest_of(update) || s.attempt < update->attempt)
+		s = (struct update_status){
+			.digest = digest_of(update),
+			.attempt = update->attempt,
+			.phase = UPDATE_FAILED,
+			.error = "not complete at the lost site's last backup; raise attempt to run it, or delete it"};
+	store_status_pack(&update_status_type, &s, ret);
+}
+
 const struct kind_ops host_update_ops = {.kind = &host_update_kind,
 					 .access.read = NET_ROLE_VIEWER,
 					 .limit = UPDATES_MAX,
 					 .is_one_time = true,
+					 .restore_status = restore_status,
 					 .validate = validate,
 					 .readiness = readiness,
 					 .status = status};
