@@ -22,8 +22,9 @@ enum method_kind {
 struct change {
 	struct buf bodies;
 	uint32_t n_bodies;
-	uint32_t level;    /* of the cluster that they need; 0: 1 */
-	struct buf result; /* one packed value; empty: {} */
+	uint32_t level;      /* of the cluster that they need; 0: 1 */
+	struct buf result;   /* one packed value; empty: {} */
+	struct buf *effects; /* for effect_add() in a dry run (agent/api/dry_run.h); NULL in a real one */
 
 	char project[NAME_BYTES_MAX]; /* of what apply creates, whatever the documents say; or "" */
 	struct applying *applying;    /* how far apply is; free() it */
@@ -114,7 +115,8 @@ const struct method *method_at(size_t i);
 /* method_check.c: authorize a call and check its parameters; the method api.describe. */
 int method_check(struct api *api, const struct method *m, const struct principal *who,
 		 const struct msgpack_object *params, struct err *e) KEDGE_MUST_CHECK;
-/* The part of that which needs no parameters. @name is only for the message, and may be NULL. */
+bool method_has_param(const struct method *m, const char *name);
+/* The part of method_check() that needs no parameters. @name is only for the message, and may be NULL. */
 int method_authorize(const struct method *m, const struct principal *who, const char *name,
 		     struct err *e) KEDGE_MUST_CHECK;
 /* The part that depends on the state, for the node that serves the call. */
@@ -124,6 +126,8 @@ int method_describe(struct api *api, const struct msgpack_object *params, struct
 
 /* methods_node.c: what an administrator says of a node. */
 int method_node_drain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* @ret_seconds: 0 if none is given. */
+int method_drain_deadline(const struct msgpack_object *params, uint64_t *ret_seconds, struct err *e) KEDGE_MUST_CHECK;
 int method_node_undrain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_node_fence_ack(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_node_remove(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

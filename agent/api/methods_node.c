@@ -232,13 +232,23 @@ static int drain(struct api *api, bool draining, struct pack *out)
 	return 0;
 }
 
-int method_node_drain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+int method_drain_deadline(const struct msgpack_object *params, uint64_t *ret_seconds, struct err *e)
 {
 	uint64_t seconds = 0;
 
 	if (unpack_key(params, "deadline_sec") && (!unpack_u64(unpack_key(params, "deadline_sec"), &seconds) ||
 						   seconds < 1 || seconds > MIGRATION_TIME_LIMIT_MAX / USEC_PER_SEC))
 		return err_set(e, PROTO_E_INVALID, "the deadline must be from 1 s to 24 h");
+	*ret_seconds = seconds;
+	return 0;
+}
+
+int method_node_drain(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	uint64_t seconds = 0;
+
+	if (method_drain_deadline(params, &seconds, e) < 0)
+		return e->code;
 	if (seconds)
 		migrations_drain_limit(api->migrations, seconds * USEC_PER_SEC);
 	power_drain_requested(api->power);
