@@ -7,7 +7,7 @@ kedge_library(cli SOURCES apply.c apply_files.c ask.c cert.c change.c console.c 
   cdrom.c confirm.c each.c guest_files.c vm_items.c
   feature.c options.c
   devices.c
-  csv.c input.c shutdown.c
+  csv.c dry_run.c input.c shutdown.c
   project.c
   recover.c remove.c
   container.c container_commands.c container_image.c

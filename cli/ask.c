@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Asking, and what every answer needs for being shown. */
 #include "cli/command.h"
+#include "cli/dry_run.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -63,6 +64,8 @@ int ask_read(const struct args *args, const char *method, struct pack *p, struct
 
 int ask_change(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e)
 {
+	if (args->previews)
+		return dry_run_finish(args, method, p, ret, e);
 	pack_kv_u64(p, "session", random_u64());
 	pack_kv_u64(p, "num", 1);
 	return ask_within(args, method, p, TIMEOUT_USUAL, ret, e);

@@ -13,6 +13,7 @@
 #define WAITS_LAST    0x800  /* with FOR_EACH: --wait begins when all VMs have got the request */
 #define ERASES        0x1000 /* on a terminal, its last word must be typed again */
 #define ASKS_FIRST    0x2000 /* with FOR_EACH: it runs with --no-wait for all VMs, and then again for each */
+#define PREVIEWS      0x4000 /* --dry-run is that of cli/dry_run.h */
 #define WORDS_MASK    0xff
 #define LABELS_ASKED  16
 
@@ -52,6 +53,7 @@ struct args {
 	struct repeated option_names, option_values; /* of features: see option_value() */
 	char **argv;                                 /* as given to main() */
 	bool is_quiet;                               /* apply_text() neither prints nor waits */
+	bool previews;                               /* --dry-run, for a command with PREVIEWS */
 	bool must_be_new;                            /* apply_text() refuses to change an existing resource */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Runs a command for several objects, which are named or selected by --label. */
 #include "cli/command.h"
+#include "cli/dry_run.h"
 #include "proto/resource/resource.h"
 
 #include <jansson.h>
@@ -15,8 +16,20 @@ struct object {
 	char *output; /* with --json */
 };
 
+/* There is nothing to confirm. */
+static int preview(const struct command *c, struct args args, struct err *e)
+{
+	int rc;
+
+	args.previews = args.yes = true;
+	rc = c->run(&args, e);
+	return rc == DRY_RUN_DONE ? 0 : rc;
+}
+
 static int run_one(const struct command *c, const struct args *args, struct err *e)
 {
+	if ((c->n_words & PREVIEWS) && args->dry_run)
+		return preview(c, *args, e);
 	if ((c->n_words & ERASES) && confirm_is_wanted(args)) {
 		const char *name = args->words[args->n_words - 1];
 
@@ -115,7 +128,7 @@ static void ask_first(const struct command *c, struct args one, const struct obj
 {
 	int rc = 0;
 
-	if (!(c->n_words & ASKS_FIRST) || one.no_wait)
+	if (!(c->n_words & ASKS_FIRST) || one.no_wait || one.dry_run)
 		return;
 	one.no_wait = true;
 	for (size_t i = 0; i < n && rc != PROTO_E_TIMED_OUT && rc != PROTO_E_NO_LEADER; i++) {
@@ -146,7 +159,7 @@ static int run_for_all(const struct command *c, const struct args *args, struct 
 			run_for(c, &one, o);
 		has_stopped |= o->rc < 0 && (one.wait || o->rc == PROTO_E_TIMED_OUT || o->rc == PROTO_E_NO_LEADER);
 	}
-	for (struct object *o = objects; o < objects + n && args->wait && !one.wait; o++)
+	for (struct object *o = objects; o < objects + n && args->wait && !one.wait && !args->dry_run; o++)
 		if (o->rc == 0)
 			o->rc = wait_until_so(args, "vm", o->name, &o->error);
 	return report(args, objects, n);
