@@ -21,7 +21,7 @@ static bool has_field(struct store *s, const char *kind, const char *name, const
 }
 
 /* A standby cannot be edited, and follows its original. */
-static bool has_protect(struct store *s, const char *kind, const char *name)
+bool store_has_protect(struct store *s, const char *kind, const char *name)
 {
 	return s->level >= FEATURE_PROTECT &&
 	       (has_field(s, kind, name, "protect") ||
@@ -36,7 +36,7 @@ bool store_is_isolated(struct store *s, const char *vm)
 
 int store_check_unprotected(struct store *s, const char *kind, const char *name, struct err *e)
 {
-	if (has_protect(s, kind, name))
+	if (store_has_protect(s, kind, name))
 		return err_set(e, PROTO_E_CONFLICT, "%s '%s' is protected: apply it with protect: false first", kind,
 			       name);
 	if (strcmp(kind, "vm") == 0 && store_is_isolated(s, name))
@@ -57,6 +57,20 @@ bool store_protects_disk(struct store *s, const struct store_volume *v)
 	       (v->disk != 0 || !has_field(s, "vm", v->vm, "container"));
 }
 
+bool store_is_evidence(struct store *s, const struct store_volume *v)
+{
+	return store_is_isolated(s, v->vm) &&
+	       (store_protects_disk(s, v) ||
+		(s->level >= FEATURE_EVIDENCE && v->disk == 0 && store_site_role(s, v->vm) < SITE_STANDBY));
+}
+
+bool store_has_isolated(struct store *s, const char *name, const char *uuid)
+{
+	struct store_vm vm;
+
+	return store_is_isolated(s, name) && store_vm(s, name, &vm) && strcmp(vm.spec.uuid, uuid) == 0;
+}
+
 static void watch_deletion(struct store *s, const char *kind, const char *name, struct store_result *r)
 {
 	struct err e = {0};
@@ -70,10 +84,13 @@ static void watch_disk(struct store *s, const struct command_disk *c, struct sto
 	struct store_volume v;
 
 	if (!c->from[0] || (strcmp(c->from, c->vm) == 0 && c->disk != VM_DETACHING_DISK) ||
-	    !store_is_protected(s, "vm", c->from) || !store_volume(s, c->volume, &v) || !store_protects_disk(s, &v))
+	    !store_is_protected(s, "vm", c->from) || !store_volume(s, c->volume, &v))
 		return;
-	store_refuse(r, PROTO_E_CONFLICT, has_protect(s, "vm", c->from) ? PROTECTED_DISK : ISOLATED_DISK, c->from,
-		     c->volume);
+	if (store_protects_disk(s, &v))
+		store_refuse(r, PROTO_E_CONFLICT, store_has_protect(s, "vm", c->from) ? PROTECTED_DISK : ISOLATED_DISK,
+			     c->from, c->volume);
+	else if (store_is_evidence(s, &v))
+		store_refuse(r, PROTO_E_CONFLICT, ISOLATED_DISK, c->from, c->volume);
 }
 
 void store_protect_watch(struct store *s, uint32_t command, const void *body, struct store_result *r)

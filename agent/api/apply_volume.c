@@ -435,7 +435,7 @@ static int detach_rest(struct api *api, const char *where, const char *vm, const
 			continue;
 		if (places->is_protected && store_protects_disk(api->store, &v[i]))
 			return err_set(e, PROTO_E_CONFLICT, PROTECTED_DISK, vm, v[i].name);
-		if (store_is_isolated(api->store, vm) && store_protects_disk(api->store, &v[i]))
+		if (store_is_evidence(api->store, &v[i]))
 			return err_set(e, PROTO_E_CONFLICT, ISOLATED_DISK, vm, v[i].name);
 		effect_add(places->effects, EFFECT_DETACH, "volume", v[i].name,
 			   "is detached from vm %s, and keeps its data", vm);

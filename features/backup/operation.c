@@ -131,6 +131,8 @@ static int prepare_cb(struct task *t, void *arg)
 	op->request.generation = op->copies ? t->gen : op->row.gen;
 	store_watch_load(config->store, &source->key, &watch);
 	op->request.held_before = watch.held_before;
+	if (store_has_isolated(config->store, source->vm, source->key.uuid)) /* its points are evidence */
+		op->request.keep = (struct repository_keep){0};
 	op->request.wants_digests = store_level(config->store) >= FEATURE_SHADOW_DIGESTS;
 	op->request.revision = op->row.revision;
 	op->request.state = (struct message_bin){op->state.data, op->state.len};

@@ -45,6 +45,17 @@ static int compare_disk(const struct store_volume *v, const struct msgpack_objec
 	return 0;
 }
 
+/* A rollback saves the current content first, unless the caller waives that or an earlier one has overwritten it. */
+static bool would_destroy_evidence(const struct task *t, const struct opened_point *point,
+				   const struct store_volume *disks, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (store_volume_is_restoring(&disks[i]))
+			return false;
+	return t->spec.accept_loss && !(point->show.n_points > 0 && point->show.points[0].lost_bytes) &&
+	       store_is_isolated(t->backups->config.store, t->spec.source.vm);
+}
+
 int rollback_compare_cb(struct task *t, void *opened_point)
 {
 	const struct opened_point *point = opened_point;
@@ -56,6 +67,10 @@ int rollback_compare_cb(struct task *t, void *opened_point)
 	if (!vm || strcmp(vm->spec.uuid, t->spec.source.key.uuid) != 0)
 		return err_set(&t->error, -EINVAL, "the VM was deleted");
 	disks = node_disks(t->backups->config.node, vm, &n);
+	if (would_destroy_evidence(t, point, disks, n))
+		return err_set(
+			&t->error, -EINVAL,
+			"the VM is isolated, and its disks are evidence; omit --accept-data-loss, or reconnect it");
 	for (size_t i = 0; i < n; i++)
 		if (!is_in_point(&disks[i], saved))
 			return err_set(&t->error, -EINVAL, "disk '%s' is not in the point; %s, or " OTHERWISE,

@@ -46,7 +46,7 @@ enum site_state {
 /* A row, together with what the cluster says about its VM. */
 struct site_view {
 	struct site_vm row; /* reset, if it belongs to an earlier VM of this name */
-	bool exists, is_stopped;
+	bool exists, is_stopped, is_isolated;
 	bool is_intact; /* the disks equal row.point */
 	enum site_state state;
 };

@@ -93,6 +93,7 @@ void site_view_load(struct store *store, const struct node *node, const char *na
 		site_disks_format(disks, n, now);
 		ret->is_intact = ret->row.point[0] && strcmp(now, ret->row.disks) == 0;
 		ret->is_stopped = !vm->owner && !vm->spec.run;
+		ret->is_isolated = store_is_isolated(store, name);
 	}
 	ret->state = state_of(ret);
 }
@@ -102,6 +103,22 @@ const char *site_state_name(enum site_state state)
 	static const char *const names[] = {"active", "conflict", "leaving", "missing", "syncing", "ready", "testing"};
 
 	return names[state];
+}
+
+/* Both a handover and the end of a test let the other site's version overwrite the disks. */
+static int check_isolation(const struct site_view *v, enum site_action action, struct err *e)
+{
+	if (v->is_isolated && action == SITE_HAND_OVER)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "vm %s is isolated, and would not be at the other site: reconnect it, or remove it from "
+			       "the plan",
+			       v->row.vm);
+	if (v->is_isolated && v->state == SITE_IS_TESTING && action != SITE_BEGIN_TEST && action != SITE_SYNC)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "vm %s is isolated, and the end of its test would erase its changes: clone it if you "
+			       "need them, and run kedge vm reconnect",
+			       v->row.vm);
+	return 0;
 }
 
 int site_check_action(const struct site_view *v, const char *plan, enum site_action action, struct err *e)
@@ -126,5 +143,5 @@ int site_check_action(const struct site_view *v, const char *plan, enum site_act
 	if (action == SITE_KEEP_LOCAL && v->row.role >= SITE_STANDBY && !v->row.is_own)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "VM '%s' has the other site's version; to start that, use --unplanned instead", vm);
-	return 0;
+	return check_isolation(v, action, e);
 }
