@@ -11,6 +11,6 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   platform.c
   volume_encryption.c
   apply_project.c project.c
-  devices.c hotplug.c
+  devices.c disk_names.c hotplug.c
   LINK kedge_proto kedge_storage PkgConfig::SQLITE)
 set_source_files_properties(touched.c PROPERTIES COMPILE_DEFINITIONS SQLITE_ENABLE_PREUPDATE_HOOK)

@@ -20,6 +20,61 @@ void apply_disk_volume(const char *vm, const struct msgpack_object *disk, char r
 	(void)name_of_disk(vm, name, ret);
 }
 
+static const struct msgpack_object *restored(const struct api *api, const struct msgpack_object *disk, const char *key)
+{
+	return unpack_key(disk, key) && api->caller->role == NET_ROLE_NODE ? unpack_key(disk, key) : NULL;
+}
+
+/* The serial number by which a guest may already know the disk @d, or "". Only a restore states one. */
+static void find_serial(struct api *api, const struct msgpack_object *disk, const struct disk_name *d,
+			const struct disk_name *present, char ret[DISK_SERIAL_BYTES])
+{
+	const struct disk_name record = present ? *present : store_disk_record(api->store, d->vm, d->volume);
+
+	if (!unpack_str(restored(api, disk, "serial"), ret, DISK_SERIAL_BYTES))
+		text_fit(ret, DISK_SERIAL_BYTES, present || strcmp(record.name, d->name) == 0 ? record.serial : "");
+}
+
+static const struct disk_name *find_present(const struct disk_name *all, size_t n, const char *volume)
+{
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(all[i].volume, volume) == 0)
+			return &all[i];
+	return NULL;
+}
+
+/* The disks that the VM keeps choose first. */
+size_t apply_name_disks(struct api *api, const struct msgpack_object *disks, const char *vm,
+			struct disk_name ret[VM_DISKS_MAX])
+{
+	const struct store_vm *row = node_find_vm(api->node, vm);
+	size_t n = unpack_count(disks), n_present = 0;
+	const struct store_volume *volumes = row ? node_disks(api->node, row, &n_present) : NULL;
+	struct disk_name present[VM_DISKS_MAX];
+	char serial[DISK_SERIAL_BYTES];
+
+	n_present = store_disk_names(api->store, volumes, n_present, present);
+	for (size_t i = 0; i < n; i++) {
+		const struct msgpack_object *disk = unpack_at(disks, i);
+		const struct msgpack_object *name = restored(api, disk, "disk_name");
+
+		ret[i] = (struct disk_name){0};
+		text_fit(ret[i].vm, sizeof ret[i].vm, vm);
+		apply_disk_volume(vm, disk, ret[i].volume);
+		(void)unpack_str(name ? name : unpack_key(disk, "name"), ret[i].name, sizeof ret[i].name);
+	}
+	for (size_t turn = 0; turn < 2 * n; turn++) {
+		size_t i = turn % n;
+		const struct disk_name *kept = find_present(present, n_present, ret[i].volume);
+
+		if ((turn < n) != (kept != NULL))
+			continue;
+		find_serial(api, unpack_at(disks, i), &ret[i], kept, serial);
+		disk_choose_serial(ret, n, i, serial);
+	}
+	return n;
+}
+
 static bool is_given(const struct apply_places *places, const char *name)
 {
 	for (size_t i = 0; i < places->n_given; i++)

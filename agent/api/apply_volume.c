@@ -366,7 +366,7 @@ static int read_disk(struct api *api, const struct apply_places *places, const s
 		memcpy(own, ret->name, sizeof own);
 		if (!unpack_str(unpack_key(disk, "volume"), ret->name, sizeof ret->name) || !name_is_valid(ret->name))
 			return wanted_refuse(e, where, own, "volume must be the name of a volume (kedge volume ls)");
-		if (strcmp(own, ret->name) != 0 && !is_recreated(api, disk) &&
+		if ((strcmp(own, ret->name) != 0 || !unpack_key(disk, "size")) && !is_recreated(api, disk) &&
 		    apply_find_given(api, places, where, ret->name, &ret->size, e) < 0)
 			return e->code;
 	}
@@ -498,6 +498,27 @@ static int read_disks(struct api *api, const struct apply_places *places, const 
 	return rc;
 }
 
+static void record_names(struct api *api, const struct msgpack_object *disks, const char *vm, struct change *c)
+{
+	struct disk_name names[VM_DISKS_MAX];
+	size_t n = apply_name_disks(api, disks, vm, names);
+	uint32_t changed = disk_names_to_record(api->store, names, n);
+
+	for (size_t i = 0; i < n; i++) {
+		struct buf status = {0};
+
+		if (!(changed & 1U << i))
+			continue;
+		store_status_pack(&disk_name_type, &names[i], &status);
+		attach(names[i].volume, vm, vm, VM_DISK_NUMBER(i), c); /* which gives the VM a new revision */
+		add_body(c, &command_resource_own_type,
+			 &(struct command_resource_own){resource_key("volume", names[i].volume),
+							.status = {status.data, status.len}});
+		change_require_level(c, FEATURE_DISK_NAMES);
+		buf_free(&status);
+	}
+}
+
 int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
 		struct apply_places *places, struct change *c, bool *ret_changed, struct err *e)
 {
@@ -523,6 +544,8 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 				e);
 	if (rc == 0)
 		rc = detach_rest(api, where, vm, w, n, places, c, e);
+	if (rc == 0 && store_level(api->store) >= FEATURE_DISK_NAMES)
+		record_names(api, disks, vm, c);
 	*ret_changed = c->n_bodies > before;
 	return rc;
 }

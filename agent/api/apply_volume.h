@@ -60,6 +60,10 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 /* [any] The whole name of the volume that a VM's document means by @disk. */
 void apply_disk_volume(const char *vm, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX]);
 
+/* [loop] The names and serial numbers that the valid @disks of a document will have. Returns their number. */
+size_t apply_name_disks(struct api *api, const struct msgpack_object *disks, const char *vm,
+			struct disk_name ret[VM_DISKS_MAX]);
+
 /* [loop] A volume is made once in a request, or given to one VM: the store would refuse the rest, without its place,
  * and
  * --dry-run would not tell. 0 or PROTO_E_INVALID. */

@@ -89,46 +89,22 @@ static void of_volume(struct api *api, const struct store_volume *v, const char 
 	read_note(api->store, &disk_kind, v->name, NULL, ret);
 }
 
-/* One that was made elsewhere is called by the volume's name, and says which that is. */
-static void of_disk(struct api *api, const char *vm, const struct store_volume *v, struct volume_spec *ret)
+static void of_disk(struct api *api, const struct store_volume *v, const struct disk_name *d, struct volume_spec *ret)
 {
-	size_t n = strlen(vm);
-
-	if (strncmp(v->name, vm, n) == 0 && v->name[n] == '.' && !strchr(v->name + n + 1, '.')) {
-		of_volume(api, v, v->name + n + 1, ret);
-		return;
-	}
-	of_volume(api, v, v->name, ret);
-	memcpy(ret->volume, v->name, sizeof ret->volume);
-	for (char *dot = strchr(ret->name, '.'); dot; dot = strchr(dot, '.'))
-		*dot = '-';
-}
-
-/* Could a file call the disk @d so? No other disk has that name, and there is room for it behind the VM's. */
-static bool can_be_called(const struct vm_spec *vm, const struct volume_spec *d, const char *name)
-{
-	for (size_t i = 0; i < vm->n_disks; i++)
-		if (&vm->disks[i] != d && strcmp(vm->disks[i].name, name) == 0)
-			return false;
-	return strlen(vm->name) + 1 + strlen(name) < NAME_BYTES_MAX;
+	of_volume(api, v, d->name, ret);
+	if (!disk_name_is_own(d))
+		memcpy(ret->volume, v->name, sizeof ret->volume);
 }
 
 static void of_vm(struct api *api, const struct store_vm *vm, struct vm_spec *ret)
 {
+	struct disk_name names[VM_DISKS_MAX];
 	size_t n;
 	const struct store_volume *disks = node_disks(api->node, vm, &n);
 
-	for (size_t i = 0; i < n && i < VM_DISKS_MAX && disks[i].disk != VM_FIRMWARE_DISK; i++)
-		of_disk(api, vm->spec.name, &disks[i], &ret->disks[ret->n_disks++]);
-	for (struct volume_spec *d = ret->disks; d < ret->disks + ret->n_disks; d++) {
-		char letter[2] = "a";
-
-		if (!d->volume[0] || can_be_called(ret, d, d->name))
-			continue;
-		while (!can_be_called(ret, d, letter) && letter[0] < 'z')
-			letter[0]++;
-		memcpy(d->name, letter, sizeof letter);
-	}
+	n = store_disk_names(api->store, disks, n, names);
+	for (size_t i = 0; i < n; i++)
+		of_disk(api, &disks[i], &names[i], &ret->disks[ret->n_disks++]);
 }
 
 static void of_definition(const struct command_vm_put *v, struct vm_spec *ret)
@@ -141,7 +117,7 @@ static void of_definition(const struct command_vm_put *v, struct vm_spec *ret)
 	memcpy(ret->boot.cmdline, v->cmdline, sizeof ret->boot.cmdline);
 }
 
-/* The disk of @vm that the document means by @disk. What it calls it is no difference. */
+/* The disk of @vm that the document means by @disk. It gets the document's name, so that the two are compared. */
 static const struct volume_spec *find_disk(struct vm_spec *vm, const struct msgpack_object *disk)
 {
 	char volume[NAME_BYTES_MAX], whole[NAME_BYTES_MAX];
@@ -193,7 +169,10 @@ static void of_disks(struct api *api, const struct msgpack_object *disks, struct
 
 		apply_disk_volume(old->name, disk, volume);
 		if (!before && store_volume(api->store, volume, &v)) {
-			of_disk(api, old->name, &v, &taken);
+			struct disk_name d = store_disk_record(api->store, old->name, volume);
+
+			(void)unpack_str(unpack_key(disk, "name"), d.name, sizeof d.name);
+			of_disk(api, &v, &d, &taken);
 			before = &taken;
 		}
 		of_document(api, disk, volume, before, &ret->disks[ret->n_disks]);
@@ -246,7 +225,7 @@ static void name_seed(struct api *api, const struct msgpack_object *doc, struct 
 	buf_free(&meta_data);
 }
 
-static bool tell(const struct kind *k, const void *from, const void *to, struct pack *p)
+static void tell(const struct kind *k, const void *from, const void *to, struct pack *p)
 {
 	bool next_start;
 
@@ -254,17 +233,40 @@ static bool tell(const struct kind *k, const void *from, const void *to, struct 
 	pack_array(p);
 	(void)kind_diff(k, from, to, p, &next_start);
 	pack_end(p);
-	return next_start;
+}
+
+/* @from has the new names, from find_disk(). The guest does not notice them. */
+static void tell_disk_names(struct api *api, const struct store_vm *old, const struct vm_spec *from, struct pack *p)
+{
+	struct disk_name names[VM_DISKS_MAX];
+	char path[2 * NAME_BYTES_MAX];
+	size_t n;
+	const struct store_volume *disks = node_disks(api->node, old, &n);
+
+	n = store_level(api->store) >= FEATURE_DISK_NAMES ? store_disk_names(api->store, disks, n, names) : 0;
+	for (size_t i = 0; i < n; i++) {
+		if (strcmp(names[i].name, from->disks[i].name) == 0)
+			continue;
+		(void)snprintf(path, sizeof path, "disks.%.63s.name", names[i].name);
+		pack_map(p);
+		pack_kv_str(p, "field", path);
+		pack_kv_str(p, "from", names[i].name);
+		pack_kv_str(p, "to", from->disks[i].name);
+		pack_kv_str(p, "counts", "at once");
+		pack_end(p);
+	}
 }
 
 /* Whether the list of disks can change immediately depends on the VM. A new CD-ROM drive needs a start. */
-static bool tell_vm(const struct vm_spec *from, const struct vm_spec *to, bool can_hotplug, struct pack *p)
+static bool tell_vm(struct api *api, const struct store_vm *old, const struct vm_spec *from, const struct vm_spec *to,
+		    struct pack *p)
 {
 	struct field fields[KIND_FIELDS_MAX];
 	struct kind k = vm_kind;
+	bool next_start;
 
 	memcpy(fields, k.fields, k.n * sizeof *fields);
-	if (can_hotplug)
+	if (hotplug_is_possible(api, old))
 		fields[kind_field(&vm_kind, "disks") - vm_kind.fields].counts = COUNTS_AT_ONCE;
 	if (to->n_cdrom > from->n_cdrom)
 		fields[kind_field(&vm_kind, "cdrom") - vm_kind.fields].counts = COUNTS_NEXT_START;
@@ -273,7 +275,12 @@ static bool tell_vm(const struct vm_spec *from, const struct vm_spec *to, bool c
 	if (from->scaling.max_memory)
 		fields[kind_field(&vm_kind, "memory") - vm_kind.fields].counts = COUNTS_AT_ONCE;
 	k.fields = fields;
-	return tell(&k, from, to, p);
+	pack_key(p, "fields");
+	pack_array(p);
+	(void)kind_diff(&k, from, to, p, &next_start);
+	tell_disk_names(api, old, from, p);
+	pack_end(p);
+	return next_start;
 }
 
 bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
@@ -294,8 +301,8 @@ bool spec_tell_vm(struct api *api, const struct msgpack_object *doc, const struc
 	name_content(unpack_key(doc, "kernel_digest"), old->kernel_digest, from.boot.kernel, to.boot.kernel);
 	name_content(unpack_key(doc, "initrd_digest"), old->initrd_digest, from.boot.initrd, to.boot.initrd);
 	name_seed(api, doc, &from, &to);
-	next_start = tell_vm(&from, &to, hotplug_is_possible(api, old), p->out->len > TOLD_BYTES_MAX ? &aside : p) &&
-		     old->owner != 0 && v->run;
+	next_start =
+		tell_vm(api, old, &from, &to, p->out->len > TOLD_BYTES_MAX ? &aside : p) && old->owner != 0 && v->run;
 	pack_kv_bool(p, "restart", next_start);
 	buf_free(&untold);
 	return next_start;
@@ -309,13 +316,13 @@ void spec_tell_volume(struct api *api, const struct msgpack_object *doc, const s
 		return;
 	of_volume(api, old, old->name, &from);
 	of_document(api, doc, old->name, &from, &to);
-	(void)tell(&disk_kind, &from, &to, p);
+	tell(&disk_kind, &from, &to, p);
 }
 
 void spec_tell(const struct kind *k, const void *from, const void *to, struct pack *p)
 {
 	if (p->out->len <= TOLD_BYTES_MAX)
-		(void)tell(k, from, to, p);
+		tell(k, from, to, p);
 }
 
 /* ---- results ---- */

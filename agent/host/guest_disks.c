@@ -38,6 +38,23 @@ static void collect(const struct guests *g, const struct store_vm *row, const st
 	ret->n_detaching = (uint32_t)vm->n_detaching;
 }
 
+/* A disk that replaces another is not plugged in until the guest has released their serial number. */
+static void add_serials(const struct guests *g, const struct store_vm *row, struct hypervisor_vm *vm)
+{
+	struct disk_name old[VM_DISKS_MAX];
+	size_t n;
+	const struct store_volume *detaching;
+
+	guest_set_serials(g, node_disks(g->node, row, &n), vm);
+	detaching = node_detaching(g->node, row, &n);
+	for (size_t k = 0; k < n; k++) {
+		(void)store_disk_names(g->health.store, &detaching[k], 1, old);
+		for (size_t i = 0; i < vm->n_disks; i++)
+			if (strcmp(vm->disks[i].serial, old->serial) == 0)
+				vm->disks[i].size = 0;
+	}
+}
+
 static bool has_changed(const struct guest_disks *d, const struct disk_set *now)
 {
 	return (d->missing[0] && now->ready != d->set.ready) ||
@@ -79,6 +96,7 @@ void guest_disks_step(struct guests *g, struct guest *guest, const struct volume
 	d->set = set;
 	d->is_busy = true;
 	memcpy(vm.name, guest->vm, sizeof vm.name);
+	add_serials(g, row, &vm);
 	g->ops->disks(g->hypervisor, &vm, guest->gen);
 }
 

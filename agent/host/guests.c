@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The guests of this node as processes. */
 #include "agent/host/guests_internal.h"
-#include "base/derive.h"
 
 #include "agent/host/cards.h"
 #include "agent/host/guest_files.h"
@@ -330,20 +329,20 @@ void guests_info(const struct guests *g, struct peer_node_info *ret)
 
 /* ---- effects ---- */
 
-/* A disk is called by what stands behind the VM's name. */
 void guest_add_disk(const struct store_volume *volume, uint64_t size, struct hypervisor_vm *vm)
 {
 	struct hypervisor_disk *disk = &vm->disks[vm->n_disks++];
-	const char *dot = strrchr(volume->name, '.');
-	size_t length = strlen(volume->vm);
-	bool is_own = strncmp(volume->name, volume->vm, length) == 0; /* a clone then has the same serial numbers */
 
 	memcpy(disk->volume, volume->name, sizeof disk->volume);
-	(void)snprintf(disk->serial, sizeof disk->serial, "%.20s", dot ? dot + 1 : volume->name);
-	for (const struct hypervisor_disk *earlier = vm->disks; earlier < disk; earlier++)
-		if (strcmp(earlier->serial, disk->serial) == 0)
-			name_add_hash(disk->serial, sizeof disk->serial, volume->name + (is_own ? length : 0));
 	disk->size = size;
+}
+
+void guest_set_serials(const struct guests *g, const struct store_volume *disks, struct hypervisor_vm *vm)
+{
+	struct disk_name names[VM_DISKS_MAX];
+
+	for (size_t i = 0, n = store_disk_names(g->health.store, disks, vm->n_disks, names); i < n; i++)
+		memcpy(vm->disks[i].serial, names[i].serial, sizeof vm->disks[i].serial);
 }
 
 static void add_disks(const struct guests *g, const struct store_vm *vm, const struct volumes *volumes,
@@ -359,6 +358,7 @@ static void add_disks(const struct guests *g, const struct store_vm *vm, const s
 		}
 		guest_add_disk(&disks[i], volumes_size(volumes, &disks[i]), ret);
 	}
+	guest_set_serials(g, disks, ret);
 }
 
 void guests_start(struct guests *g, const struct store_vm *vm, const struct guests_start *how,

@@ -166,6 +166,8 @@ void guest_platform_event(struct guests *g, const struct hypervisor_event *ev);
 void guest_platform_exited(struct guests *g, const struct guest *guest);
 
 void guest_add_disk(const struct store_volume *volume, uint64_t size, struct hypervisor_vm *vm);
+/* For the @disks that were added to @vm. */
+void guest_set_serials(const struct guests *g, const struct store_volume *disks, struct hypervisor_vm *vm);
 
 /* guest_disks.c */
 void guest_disks_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The definition of a VM inside a point: {version, uuid, mac, machine, site, vm}, where `vm` is a document in the flat
- * shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
+ * The definition of a VM inside a point: {version, uuid, mac, machine, site, disk_names, vm}, where `vm` is a document
+ * in the flat shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
 #include "features/backup/internal.h"
 #include "store/unreadable.h"
 
@@ -139,6 +139,22 @@ static void pack_lineage(struct store *store, const struct store_vm *vm, struct 
 	pack_end(p);
 }
 
+/* Outside the document, which earlier releases would pass on. */
+static void pack_disk_names(struct store *store, const struct store_volume *disks, size_t n, struct pack *p)
+{
+	pack_key(p, "disk_names");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++) {
+		const struct disk_name d = store_disk_record(store, disks[i].vm, disks[i].name);
+
+		pack_map(p);
+		pack_kv_str(p, "name", d.name);
+		pack_kv_str(p, "serial", d.serial);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret)
 {
 	struct buf user_data = {0}, meta_data = {0};
@@ -153,6 +169,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_kv_str(&p, "mac", vm->mac);
 	pack_kv_str(&p, "machine", vm->spec.machine);
 	pack_lineage(config->store, vm, &p);
+	pack_disk_names(config->store, disks, n_disks, &p);
 	pack_key(&p, "vm");
 	pack_map(&p);
 	pack_kv_str(&p, "kind", "vm");
@@ -211,7 +228,42 @@ static bool find_attached(const struct msgpack_object *vm, const struct msgpack_
 	return unpack_str(unpack_key(disk, "volume"), ret, NAME_BYTES_MAX) && strcmp(ret, own) != 0;
 }
 
-/* The guest sees the last part of a volume's name as the disk's serial number. */
+/* The disks as the VM of a point had them. */
+struct saved_disks {
+	size_t n;
+	struct disk_name names[VM_DISKS_MAX];
+	bool is_recorded[VM_DISKS_MAX];
+};
+
+static void read_disk_names(const struct msgpack_object *definition, struct saved_disks *ret)
+{
+	const struct msgpack_object *vm = unpack_key(definition, "vm"), *disks = unpack_key(vm, "disks");
+
+	*ret = (struct saved_disks){0};
+	for (; ret->n < unpack_count(disks) && ret->n < VM_DISKS_MAX; ret->n++) {
+		const struct msgpack_object *record = unpack_at(unpack_key(definition, "disk_names"), ret->n);
+		struct disk_name *d = &ret->names[ret->n];
+
+		(void)unpack_str(unpack_key(vm, "name"), d->vm, sizeof d->vm);
+		(void)unpack_str(unpack_key(unpack_at(disks, ret->n), "volume"), d->volume, sizeof d->volume);
+		(void)unpack_str(unpack_key(record, "name"), d->name, sizeof d->name);
+		(void)unpack_str(unpack_key(record, "serial"), d->serial, sizeof d->serial);
+		ret->is_recorded[ret->n] = name_is_valid(d->name) && name_is_valid(d->serial);
+		if (!ret->is_recorded[ret->n])
+			d->name[0] = d->serial[0] = '\0';
+	}
+	disk_names_derive(ret->names, ret->n);
+}
+
+static bool has_record_named(const struct saved_disks *saved, const char *name)
+{
+	for (size_t i = 0; i < saved->n; i++)
+		if (saved->is_recorded[i] && strcmp(saved->names[i].name, name) == 0)
+			return true;
+	return false;
+}
+
+/* The last part of a volume's name. */
 static const char *serial_of(const char *volume)
 {
 	const char *dot = strrchr(volume, '.');
@@ -230,35 +282,52 @@ static size_t count_serials(const struct msgpack_object *disks, const char *seri
 	return n;
 }
 
-/* An attached volume gets its name back. In a copy it becomes an ordinary disk, with its serial number if possible.
- * No user chooses the name of a drill's VM, so its disks are shortened to fit, beyond their serial numbers. */
-static void restore_disk_name(const struct msgpack_object *vm, size_t i, const struct definition_changes *changes,
-			      struct pack *p)
+static bool fits_copy(const char *copy, const char *disk)
+{
+	return copy[0] && name_is_valid(disk) && strlen(copy) + 1 + strlen(disk) < NAME_BYTES_MAX;
+}
+
+/* In a copy, an attached volume without a recorded name is named after its serial number, if possible. */
+static void name_attached(const struct msgpack_object *disks, const struct saved_disks *saved, size_t i,
+			  const char *copy, char ret[NAME_BYTES_MAX])
+{
+	text_fit(ret, NAME_BYTES_MAX, serial_of(saved->names[i].volume));
+	if (fits_copy(copy, ret) && count_serials(disks, ret) == 1 && !has_record_named(saved, ret))
+		return;
+	do {
+		(void)snprintf(ret, NAME_BYTES_MAX, BACKUP_ATTACHED_DISK, i);
+		i += VM_DISKS_MAX;
+	} while (count_serials(disks, ret) > 0 || has_record_named(saved, ret));
+}
+
+/* An attached volume gets its name back, and in a copy it becomes an ordinary disk. Each disk keeps its serial number.
+ * No user chooses the name of a drill's VM, so its disks are shortened to fit. */
+static void restore_disk_name(const struct msgpack_object *vm, const struct saved_disks *saved, size_t i,
+			      const struct definition_changes *changes, struct pack *p)
 {
 	const struct msgpack_object *disks = unpack_key(vm, "disks"), *disk = unpack_at(disks, i);
 	char volume[NAME_BYTES_MAX], name[NAME_BYTES_MAX] = "";
+	bool is_attached = find_attached(vm, disk, volume);
 	const char *copy = changes->name;
 
-	if (!find_attached(vm, disk, volume)) {
-		(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
-		if (changes->is_drill)
-			(void)name_derive(name, sizeof name - strlen(copy) - strlen("."), "%s", name);
-		pack_kv_str(p, "name", name);
-		return;
-	}
-	text_fit(name, sizeof name, serial_of(volume));
-	if (!copy[0] || !name_is_valid(name) || count_serials(disks, name) > 1 ||
-	    strlen(copy) + 1 + strlen(name) >= NAME_BYTES_MAX) {
-		do {
-			(void)snprintf(name, sizeof name, "attached-%zu", i);
-			i += VM_DISKS_MAX;
-		} while (count_serials(disks, name) > 0);
-	}
+	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+	if (saved->is_recorded[i] && fits_copy(copy, saved->names[i].name))
+		memcpy(name, saved->names[i].name, sizeof name);
+	else if (is_attached)
+		name_attached(disks, saved, i, copy, name);
+	else if (changes->is_drill)
+		(void)name_derive(name, sizeof name - strlen(copy) - strlen("."), "%s", name);
 	pack_kv_str(p, "name", name);
+	if (name_is_valid(saved->names[i].serial))
+		pack_kv_str(p, "serial", saved->names[i].serial);
 	if (copy[0])
 		return;
-	pack_kv_str(p, "volume", volume);
-	pack_kv_bool(p, "recreate", true);
+	if (name_is_valid(saved->names[i].name))
+		pack_kv_str(p, "disk_name", saved->names[i].name);
+	if (is_attached) {
+		pack_kv_str(p, "volume", volume);
+		pack_kv_bool(p, "recreate", true);
+	}
 }
 
 /* The replica count is left to the default where the cluster is too small for it. */
@@ -272,7 +341,7 @@ static void restore_disk(const struct msgpack_object *disks, size_t i, const str
 	(void)unpack_u64(unpack_key(disk, "replicas"), &replicas);
 	(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
 	pack_str(images, name_is_valid(image) ? image : "");
-	definition_copy(disk, " name replicas image volume nodes encrypted ", p);
+	definition_copy(disk, " name serial disk_name replicas image volume nodes encrypted ", p);
 	definition_copy_key(unpack_at(unpack_key(changes->own, "disks"), i), "nodes", p);
 	if (changes->encryption == BACKUP_ENCRYPT || (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
 		pack_kv_bool(p, "encrypted", true);
@@ -280,18 +349,20 @@ static void restore_disk(const struct msgpack_object *disks, size_t i, const str
 		pack_kv_u64(p, "replicas", changes->is_drill ? 1 : replicas);
 }
 
-static void restore_disks(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p,
-			  struct buf *ret_images)
+static void restore_disks(const struct msgpack_object *definition, const struct definition_changes *changes,
+			  struct pack *p, struct buf *ret_images)
 {
-	const struct msgpack_object *disks = unpack_key(vm, "disks");
+	const struct msgpack_object *vm = unpack_key(definition, "vm"), *disks = unpack_key(vm, "disks");
 	struct pack images = {.out = ret_images};
+	struct saved_disks saved;
 
+	read_disk_names(definition, &saved);
 	pack_key(p, "disks");
 	pack_array(p);
 	pack_array(&images);
-	for (size_t i = 0; i < unpack_count(disks); i++) {
+	for (size_t i = 0; i < saved.n; i++) {
 		pack_map(p);
-		restore_disk_name(vm, i, changes, p);
+		restore_disk_name(vm, &saved, i, changes, p);
 		restore_disk(disks, i, changes, p, &images);
 		pack_end(p);
 	}
@@ -427,7 +498,7 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 		return err_set(e, -EINVAL, "a newer release has written the point; upgrade this cluster");
 	if (unpack_key(definition, "volume"))
 		return restore_volume(unpack_key(definition, "volume"), changes, p, ret, ret_images);
-	if (!read_identity(definition, ret))
+	if (!read_identity(definition, ret) || unpack_count(unpack_key(vm, "disks")) > VM_DISKS_MAX)
 		return err_set(e, -EINVAL, "the point has no valid VM definition");
 	if (changes->name[0]) {
 		text_fit(ret->vm, sizeof ret->vm, changes->name);
@@ -441,7 +512,7 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 	pack_kv_bool(p, "run", false);
 	restore_fields(vm, changes, p);
 	restore_nics(unpack_key(vm, "networks"), changes, p);
-	restore_disks(vm, changes, p, ret_images);
+	restore_disks(definition, changes, p, ret_images);
 	pack_end(p);
 	ret->images = (struct message_bin){ret_images->data, ret_images->len};
 	return 0;

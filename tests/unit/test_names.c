@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Derived names fit, are unique and never change, and long or foreign texts stay readable. */
-#include "agent/host/guests_internal.h"
 #include "base/derive.h"
 #include "base/mask.h"
 #include "net/lan/host_names.h"
 #include "proto/unpack.h"
 #include "proto/unpack_mask.h"
+#include "store/store.h"
 
 #include <errno.h>
 #include <setjmp.h>
@@ -77,19 +77,17 @@ static void a_cut_character_is_masked_only_in_strings(void **state KEDGE_UNUSED)
 
 static void the_disks_of_a_vm_differ_in_their_serial_numbers(void **state KEDGE_UNUSED)
 {
-	static const struct store_volume volumes[] = {{.name = "db.postgres-data-volume-1", .vm = "db"},
-						      {.name = "db.postgres-data-volume-2", .vm = "db"},
-						      {.name = "a.data", .vm = "db"},
-						      {.name = "b.data", .vm = "db"}};
-	static struct hypervisor_vm vm;
+	struct disk_name disks[] = {{.volume = "db.postgres-data-volume-1", .vm = "db"},
+				    {.volume = "db.postgres-data-volume-2", .vm = "db"},
+				    {.volume = "a.data", .vm = "db"},
+				    {.volume = "b.data", .vm = "db"}};
 
-	for (size_t i = 0; i < ARRAY_LEN(volumes); i++) {
-		guest_add_disk(&volumes[i], 1, &vm);
+	disk_names_derive(disks, ARRAY_LEN(disks));
+	for (size_t i = 0; i < ARRAY_LEN(disks); i++)
 		for (size_t k = 0; k < i; k++)
-			assert_string_not_equal(vm.disks[k].serial, vm.disks[i].serial);
-	}
-	assert_string_equal(vm.disks[0].serial, "postgres-data-volume");
-	assert_string_equal(vm.disks[2].serial, "data");
+			assert_string_not_equal(disks[k].serial, disks[i].serial);
+	assert_string_equal(disks[0].serial, "postgres-data-volume");
+	assert_string_equal(disks[2].serial, "data");
 }
 
 int main(void)

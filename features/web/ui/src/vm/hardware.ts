@@ -67,6 +67,10 @@ function addDisk(subject: Subject, vm: Vm, status: Status): void {
     state.status?.volumes.filter(volume => !volume.vm && !volume.exported && volume.project === vm.project).map(volume => volume.name) ?? [];
   const name = disks.map((_, i) => `disk${i + 2}`).find(free => !disks.some(disk => disk.name === free)) ?? 'disk1';
   const isNew = ({ volume = NEW_VOLUME }: Doc): boolean => volume === NEW_VOLUME;
+  const nameFor = (volume: string): string => {
+    const last = volume.slice(volume.lastIndexOf('.') + 1);
+    return /^[a-z0-9]/i.test(last) && vm.name.length + last.length < 63 && !disks.some(disk => disk.name === last) ? last : name;
+  };
   amend(subject, {
     title: `Add a disk to ${vm.name}`, confirm: 'Add', required: ['name', 'size'],
     initial: { name, size: '10GiB', replicas: disks[0]?.replicas ?? Math.min(2, status.nodes.length) },
@@ -74,7 +78,7 @@ function addDisk(subject: Subject, vm: Vm, status: Status): void {
       volume: (unused().length > 0 || !isNew(values)) && { enum: [NEW_VOLUME, ...unused()], default: NEW_VOLUME, description: 'an unused volume is attached with its data' },
       ...isNew(values) && { name: { description: 'unique in this VM' }, size: {}, replicas: {}, image: { description: 'the initial content; without one, the disk is blank' } },
     }),
-    change: values => ({ disks: [...disks, isNew(values) ? { ...values, volume: undefined } : { name, ...values }] }),
+    change: values => ({ disks: [...disks, isNew(values) ? { ...values, volume: undefined } : { ...values, name: nameFor(String(values.volume)) }] }),
   });
 }
 
