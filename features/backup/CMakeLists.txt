@@ -24,6 +24,7 @@ kedge_library(backup SOURCES
   points.c
   probe.c
   rebuild/configuration.c
+  rebuild/guards.c
   rebuild/job.c
   rebuild/objects.c
   rebuild/survey.c

@@ -2,6 +2,7 @@
  * Restores and rollbacks (docs/internals/backups.md). An attempt learns from the replicated state what is left to do:
  * first the disks are created or locked, then each primary fills its own. */
 #include "features/backup/builtin/builtin.h"
+#include "features/backup/rebuild/rebuild.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -162,6 +163,7 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	task_pack_commands(files, &p);
 	if (holders)
 		pack_kv_u64(&p, "preferred_nodes", holders);
+	definition_copy_key(point->definition.root, "isolation", &p);
 	pack_key(&p, "documents");
 	pack_array(&p);
 	rc = definition_restore(point->definition.root, changes, &p, &begin, &images, &t->error);
@@ -186,6 +188,8 @@ static int create_vm(struct task *t, struct definition_changes *changes, bool ca
 	if (rc == 0 && changes->encryption != BACKUP_DECRYPT)
 		rc = encrypted_check_cluster(point.definition.root, can_encrypt,
 					     "restore to plain volumes with --decrypt", &t->error);
+	if (rc == 0)
+		rc = guards_adopt_for_job(t, &point);
 	if (rc == 0)
 		rc = conflicts_find(t, &point, changes);
 	if (rc == 0)
@@ -397,7 +401,7 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 }
 
 /* A copy keeps the TPM, because its disks may be encrypted with it. */
-static int warn_of_tpm_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int warn_of_copy_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct buf spec = {0};
 	struct unpack u = {0};
@@ -406,6 +410,11 @@ static int warn_of_tpm_cb(struct task *t, void *arg KEDGE_UNUSED)
 	if (store_spec(t->backups->config.store, "vm", t->spec.name, &spec) &&
 	    unpack_open(&u, spec.data, spec.len) == 0)
 		(void)unpack_bool(unpack_key(u.root, "tpm"), &has_tpm);
+	if (strcmp(t->spec.network, BACKUP_NO_NETWORK) != 0 &&
+	    store_has_isolated(t->backups->config.store, t->spec.source.vm, t->spec.source.key.uuid))
+		task_warn(t,
+			  "the original is isolated, but the copy is not; run kedge vm isolate %s before you start it",
+			  t->spec.name);
 	if (has_tpm)
 		task_warn(t, "the copy has the same TPM keys as its original (kedge vm clone --help)");
 	unpack_free(&u);
@@ -417,7 +426,7 @@ int restore_run(struct task *t)
 {
 	int rc = restore_vm(t, &(struct definition_changes){.name = t->spec.name, .network = t->spec.network});
 
-	return rc == 0 && t->spec.name[0] ? task_call(t, warn_of_tpm_cb, NULL) : rc;
+	return rc == 0 && t->spec.name[0] ? task_call(t, warn_of_copy_cb, NULL) : rc;
 }
 
 /* ---- rollback ---- */

@@ -28,14 +28,17 @@ static const struct message_field fields[] = {
 	F(U32, encryption),
 	F(BOOL, with_access),
 	F(BOOL, ignores_policies),
+	F(STR, configuration),
+	F(STR, configuration_target),
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 
-/* Nodes reject a spec with fields that they do not know, so the last three are sent only if they are used. */
+/* Nodes reject a spec with fields that they do not know, so the last five are sent only if they are used. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;
-	const bool is_used[] = {job->encryption != BACKUP_AS_SOURCE, job->with_access, job->ignores_policies};
+	const bool is_used[] = {job->encryption != BACKUP_AS_SOURCE, job->with_access, job->ignores_policies,
+				job->configuration[0] != '\0', job->configuration_target[0] != '\0'};
 
 	for (size_t i = ARRAY_LEN(is_used); i > 0 && !is_used[i - 1]; i--)
 		type.n_fields--;

@@ -49,6 +49,8 @@ struct backup_job {
 	uint32_t encryption; /* enum backup_encryption */
 	bool with_access;    /* of a rebuild, whose @name is the time of its points */
 	bool ignores_policies;
+	/* Of a rebuild's restore: the point that has the protection and the isolation (FEATURE_EVIDENCE). */
+	char configuration[DIGEST_BYTES_MAX], configuration_target[NAME_BYTES_MAX];
 };
 
 extern const struct message_type backup_job_type; /* for decoding */

@@ -36,7 +36,10 @@ static void tick(struct hub *h, usec_t now)
 			s->credential.key[0] && !site_is_online(s) && now > (s->seen ? s->seen : s->added) + HUB_GRACE;
 	}
 	web_pipe_put(&h->kedged, &fleet_summary_type, &summary);
-	if (!h->is_listing && hub_step_rollouts(h, now))
+	if (h->is_listing)
+		return;
+	hub_inherit(h);
+	if (hub_step_rollouts(h, now))
 		h->settled = h->listed;
 }
 

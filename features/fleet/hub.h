@@ -61,11 +61,13 @@ struct rollout_status {
 	char culprit[NAME_BYTES_MAX];           /* the site that has stopped it, */
 	uint64_t culprit_digest;                /* and with what */
 	uint64_t proven;                        /* fleet_documents_id() of the last that completed, in any version */
+	uint64_t inherited; /* of the version and the secrets with which it had completed before the hub was rebuilt */
 };
 
 struct rollout {
 	struct fleet_rollout_spec spec;
-	uint64_t uid; /* 0: the slot is free */
+	uint64_t uid;     /* 0: the slot is free */
+	uint64_t created; /* the log index */
 	uint64_t revision, listing, version;
 	uint64_t stamp;             /* changes with the spec and the secrets */
 	struct buf secrets, parsed; /* packed: a map, and the result of fleet_check_documents() */
@@ -118,6 +120,8 @@ struct progress *hub_progress(struct site *s, size_t slot);
 enum fleet_outcome hub_outcome(const struct progress *p);
 
 /* hub_versions.c */
+/* Count the sites that are unchanged since a rebuild as having passed the rollouts that were complete. */
+void hub_inherit(struct hub *h);
 void hub_take_rollout(struct hub *h, const struct fleet_row *row);
 void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_status *s, usec_t now);
 const char *hub_state_name(enum fleet_state state);

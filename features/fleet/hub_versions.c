@@ -36,7 +36,7 @@ static void read_spec(struct rollout *r, const struct fleet_row *row)
 	buf_free(&r->secrets);
 	buf_free(&r->parsed);
 	buf_printf(&input, "%llu %s", (unsigned long long)row->uid, row->name); /* one apply gives all the same uid */
-	*r = (struct rollout){.uid = hub_digest(&input), .revision = row->revision};
+	*r = (struct rollout){.uid = hub_digest(&input), .created = row->uid, .revision = row->revision};
 	note_read(&fleet_rollout_kind, fleet_open(&u, row->spec), &r->spec);
 	unpack_free(&u);
 	if (r->spec.revert) {
@@ -53,6 +53,46 @@ static void read_spec(struct rollout *r, const struct fleet_row *row)
 	(void)fleet_check_documents(r->spec.documents, &r->parsed, &r->mistake);
 }
 
+static uint64_t inheritance_of(const struct rollout *r)
+{
+	struct buf input = {0};
+
+	buf_printf(&input, "%llu\n", (unsigned long long)r->version);
+	buf_append(&input, r->secrets.data, r->secrets.len);
+	return hub_digest(&input);
+}
+
+/* A rebuild gives a rollout a new ID, for which the sites have no results. It must not be sent to them again. */
+static void read_rebuilt(struct rollout *r, const char *state)
+{
+	if (strcmp(state, "complete") == 0) {
+		r->stored.inherited = inheritance_of(r);
+		return;
+	}
+	r->stored.state = FLEET_STOPPED;
+	text_fit(r->reason, sizeof r->reason, "it was not complete when the hub was rebuilt");
+}
+
+void hub_inherit(struct hub *h)
+{
+	for (struct rollout *r = h->rollouts; r < h->rollouts + FLEET_ROLLOUTS_MAX; r++) {
+		if (!r->uid || !r->stored.inherited || r->stored.inherited != inheritance_of(r))
+			continue;
+		for (size_t i = 0; i < h->n_sites; i++) {
+			struct site *s = h->sites[i];
+
+			if (s->revision < r->created && s->credential.key[0] &&
+			    fleet_selects(&r->spec, s->spec.labels, s->spec.n_labels))
+				*hub_progress(s, (size_t)(r - h->rollouts)) = (struct progress){
+					.rollout_stamp = r->stamp,
+					.site_revision = s->revision,
+					.wanted = r->stored.inherited,
+					.result = {
+						.uid = r->uid, .digest = r->stored.inherited, .outcome = FLEET_PASSED}};
+		}
+	}
+}
+
 static void read_status(struct rollout *r, const struct msgpack_object *status)
 {
 	struct rollout_status *s = &r->stored;
@@ -61,8 +101,11 @@ static void read_status(struct rollout *r, const struct msgpack_object *status)
 
 	*s = (struct rollout_status){0};
 	(void)unpack_u64(unpack_key(status, "proven"), &s->proven);
+	if (r->revision == r->created && unpack_str(unpack_key(status, "rebuilt"), state, sizeof state))
+		read_rebuilt(r, state);
 	if (!unpack_u64(unpack_key(status, "version"), &version) || version != r->version)
 		return;
+	(void)unpack_u64(unpack_key(status, "inherited"), &s->inherited);
 	(void)unpack_u64(unpack_key(status, "revision"), &s->revision);
 	(void)unpack_str(unpack_key(status, "state"), state, sizeof state);
 	(void)unpack_u64(unpack_key(status, "ring"), &ring);
@@ -137,6 +180,8 @@ void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_stat
 	pack_kv_u64(&p, "version", r->version);
 	pack_kv_u64(&p, "revision", r->revision);
 	pack_kv_u64(&p, "proven", s->proven);
+	if (r->stored.inherited == inheritance_of(r))
+		pack_kv_u64(&p, "inherited", r->stored.inherited);
 	pack_key(&p, "digests");
 	pack_array(&p);
 	while (rings > 0 && !s->contents[rings])

@@ -4,7 +4,7 @@
 
 #include "agent/api/apply.h"
 #include "agent/api/kinds.h"
-#include "features/backup/backup.h"
+#include "features/backup/internal.h"
 #include "store/backup_watch.h"
 
 #include <stdlib.h>
@@ -109,7 +109,31 @@ static bool skips_policies(struct store *store, const char *id)
 					      (backup_job_load(store, id, &spec) && spec.ignores_policies));
 }
 
-/* The VM's files, its definition and the lock on its disks form one entry, so that it never exists unlocked. */
+/* The snapshot and the confirmation were those of the lost site. */
+static void add_isolation(const struct msgpack_object *params, const char *vm, struct change *c)
+{
+	struct command_resource_put put = {resource_key(ISOLATION_KIND, vm), .project = PROJECT_DEFAULT};
+	struct message_bin saved;
+	struct buf status = {0};
+	struct pack p = {.out = &status};
+	struct unpack u = {0};
+
+	if (!unpack_bin(unpack_key(params, "isolation"), &saved.p, &saved.n))
+		return;
+	pack_map(&p);
+	if (saved.n <= RESOURCE_STATUS_BYTES_MAX && unpack_open(&u, saved.p, saved.n) == 0)
+		definition_copy(u.root, " snapshot job confirmed ", &p);
+	pack_end(&p);
+	change_add(c, &command_resource_put_type, &put);
+	change_add(c, &command_resource_own_type,
+		   &(struct command_resource_own){put.key, .status = {status.data, status.len}});
+	change_require_level(c, FEATURE_EVIDENCE);
+	unpack_free(&u);
+	buf_free(&status);
+}
+
+/* The VM's files, its definition, its isolation and the lock on its disks form one entry, so that it never exists
+ * unlocked or connected. */
 int method_backup_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
@@ -129,7 +153,9 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 		rc = backup_begin_definition(api, params, begin.vm, true, c, e);
 	if (rc == 0)
 		rc = apply_documents(api, params, c, e);
-	if (rc == 0)
-		change_add(c, &command_restore_begin_type, &begin);
-	return rc;
+	if (rc != 0)
+		return rc;
+	add_isolation(params, begin.vm, c);
+	change_add(c, &command_restore_begin_type, &begin);
+	return 0;
 }

@@ -187,6 +187,7 @@ static void pack_files(const struct backups *b, struct pack *p)
 void configuration_pack(const struct backups *b, struct pack *p)
 {
 	pack_kv_u64(p, "level", store_level(b->config.store));
+	guards_pack(b->config.store, p);
 	pack_key(p, "objects");
 	pack_array(p);
 	for (size_t i = 0; kind_at(i); i++)

@@ -2,8 +2,11 @@
  * Restores one object of a configuration. */
 #include "features/backup/rebuild/rebuild.h"
 
+#include "agent/api/kinds.h"
+
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -32,12 +35,34 @@ static void restore_needs(struct rebuild *r, const struct rebuild_item *item)
 
 /* ---- definitions ---- */
 
-static void add_status(const struct rebuild_item *item, struct resource_key owner, struct buf *ret)
+static void add_status(const struct rebuild_item *item, struct resource_key owner, struct message_bin status,
+		       struct buf *ret)
 {
-	struct command_resource_own own = {item->key, owner, survey_part(item, "status")};
+	if (status.n <= RESOURCE_STATUS_BYTES_MAX)
+		message_encode(&command_resource_own_type, &(struct command_resource_own){item->key, owner, status},
+			       ret);
+}
 
-	if (own.status.n <= RESOURCE_STATUS_BYTES_MAX)
-		message_encode(&command_resource_own_type, &own, ret);
+static const struct msgpack_object *open_part(const struct rebuild_item *item, const char *key, struct unpack *u)
+{
+	struct message_bin part = survey_part(item, key);
+
+	return part.n > 0 && unpack_open(u, part.p, part.n) == 0 ? u->root : NULL;
+}
+
+static void add_amended_status(const struct kind_ops *ops, const struct rebuild_item *item, struct buf *ret)
+{
+	void *spec = xcalloc(1, ops->kind->size);
+	struct unpack fields = {0}, old = {0};
+	struct buf status = {0};
+
+	note_read(ops->kind, open_part(item, "spec", &fields), spec);
+	ops->restore_status(spec, open_part(item, "status", &old), &status);
+	add_status(item, (struct resource_key){0}, (struct message_bin){status.data, status.len}, ret);
+	buf_free(&status);
+	unpack_free(&old);
+	unpack_free(&fields);
+	free(spec);
 }
 
 /* A set gets its members in the entry that creates it. The status of most kinds describes the lost nodes. */
@@ -45,6 +70,7 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 {
 	struct command_resource_put put = {item->key, .spec = survey_part(item, "spec"),
 					   .secret = survey_part(item, "secret")};
+	const struct kind_ops *ops = kind_ops_named(item->key.kind);
 	bool is_set = strcmp(item->key.kind, BACKUP_SET_KIND) == 0;
 	struct buf refs = {0};
 
@@ -55,22 +81,27 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 	message_encode(&command_resource_expect_type, &(struct command_resource_expect){.key = item->key}, ret);
 	message_encode(&command_resource_put_type, &put, ret);
 	buf_free(&refs);
-	if (is_set || strcmp(item->key.kind, BACKUP_TARGET_KIND) == 0 || strcmp(item->key.kind, "ova-import") == 0)
-		add_status(item, (struct resource_key){0}, ret);
+	if (ops && ops->restore_status)
+		add_amended_status(ops, item, ret);
+	else if (ops && (ops->is_one_time || ops->keeps_status))
+		add_status(item, (struct resource_key){0}, survey_part(item, "status"), ret);
 	for (size_t i = 0; is_set && i < r->n_items; i++)
 		if (r->items[i].action == REBUILD_KEEP &&
 		    definition_has_text(r->items[i].object, "set", item->key.name))
-			add_status(&r->items[i], item->key, ret);
+			add_status(&r->items[i], item->key, survey_part(&r->items[i], "status"), ret);
 }
 
-static int define_diskless(struct task *t, const struct rebuild_item *item)
+static int define_diskless(const struct rebuild *r, const struct rebuild_item *item)
 {
+	struct task *t = r->task;
 	struct definition_changes changes = {.name = "", .network = ""};
 	struct message_bin definition = survey_part(item, "definition");
 	struct opened_point point = {0};
 	int rc = definition.n > 0 ? unpack_open(&point.definition, definition.p, definition.n) : 0;
 
 	memcpy(t->spec.source.vm, item->key.name, sizeof t->spec.source.vm);
+	if (rc == 0 && r->restores_guards)
+		rc = guards_adopt(t, &r->configuration, &point);
 	if (rc == 0)
 		rc = conflicts_find(t, &point, &changes);
 	if (rc == 0)
@@ -150,9 +181,13 @@ static int restore(struct rebuild *r, struct rebuild_item *item)
 
 	t->spec = (struct backup_job){.source = item->point.source, .ignores_policies = true};
 	memcpy(t->spec.point, item->point.id, sizeof t->spec.point);
+	if (r->restores_guards) {
+		memcpy(t->spec.configuration, r->request.point, sizeof t->spec.configuration);
+		memcpy(t->spec.configuration_target, r->request.source.key.target, sizeof t->spec.configuration_target);
+	}
 	if (item->stage == STAGE_DATA)
 		return item->point.id[0] ? backup_job_start(t, BACKUP_JOB_RESTORE, &t->spec, item->job)
-					 : define_diskless(t, item);
+					 : define_diskless(r, item);
 	if (unpack_key(item->object, "digest"))
 		rc = add_file(t, item, &commands);
 	else

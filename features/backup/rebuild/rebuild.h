@@ -44,6 +44,7 @@ struct rebuild {
 	struct opened_point configuration;
 	struct rebuild_item *items;
 	size_t n_items, n_targets;
+	bool restores_guards; /* the configuration has them, and this cluster's level allows it */
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
 };
 
@@ -62,6 +63,17 @@ void survey_decide(struct rebuild_item *item, enum rebuild_action action, const 
 
 /* [any] A packed map of the object; empty if it is missing or malformed. */
 struct message_bin survey_part(const struct rebuild_item *item, const char *key);
+
+/* ---- guards.c ---- */
+
+/* [loop] Pack the key `guards` of a configuration. */
+void guards_pack(struct store *store, struct pack *p);
+/* [any] What @configuration records about @name under @part: "vm", "volume" or "isolated". NULL: nothing. */
+const struct msgpack_object *guards_find(const struct opened_point *configuration, const char *part, const char *name);
+/* Amend the definition in @point, which is of the task's VM or volume. */
+int guards_adopt(struct task *t, const struct opened_point *configuration, struct opened_point *point) KEDGE_MUST_CHECK;
+/* The same with the configuration that the task's job names, if any. */
+int guards_adopt_for_job(struct task *t, struct opened_point *point) KEDGE_MUST_CHECK;
 
 /* ---- objects.c ---- */
 

@@ -2,6 +2,8 @@
  * Decides what a rebuild does with each object. The dry run and the job share this. */
 #include "features/backup/rebuild/rebuild.h"
 
+#include "agent/api/kinds.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,33 +11,31 @@
 #define ROUTINE_BYTES_MAX (FRAME_BYTES_MAX / 2) /* of a plan; the rest is for what is lost or blocked */
 #define PLAN_BYTES_MAX    (FRAME_BYTES_MAX - (64u << 10))
 
-/* Other kinds are settings. */
+#define NO_GUARDS "which VMs were isolated, protection that is newer than their points, "
+#define NOT_INCLUDED                                                                                         \
+	"the CA and its certificates, logins, the nodes and their kedge.conf, the timing profile, built-in " \
+	"snapshots, events, metrics and the audit trail"
+
+/* The order of a rebuild. Other kinds are settings. */
 static const struct rule {
 	const char *kind;
 	enum rebuild_stage stage;
-	bool gives_access;
 	const char *note;
 } rules[] = {
-	{"encryption-policy", .stage = STAGE_ENCRYPTION,
-	 .note = "needs its key providers; the recovery key stays the same"},
+	{"encryption-policy", STAGE_ENCRYPTION, "needs its key providers; the recovery key stays the same"},
 	{"image", .stage = STAGE_IMAGES},
 	{REBUILD_FILE, .stage = STAGE_ON_DEMAND},
 	{"vm", .stage = STAGE_DATA},
 	{"volume", .stage = STAGE_DATA},
 	{BACKUP_POLICY_KIND, .stage = STAGE_CONTROLLERS},
 	{BACKUP_SET_KIND, .stage = STAGE_CONTROLLERS},
-	{SITE_PLAN_KIND, .stage = STAGE_CONTROLLERS, .note = "change peer at the other site to this cluster's ID"},
+	{SITE_PLAN_KIND, STAGE_CONTROLLERS, "change peer at the other site to this cluster's ID"},
 	{"placement-policy", .stage = STAGE_CONTROLLERS},
 	{"policy", .stage = STAGE_CONTROLLERS},
-	{"user", STAGE_SETTINGS, .gives_access = true},
-	{"user-token", STAGE_SETTINGS, .gives_access = true},
-	{"role-grant", STAGE_SETTINGS, .gives_access = true},
-	{"identity-provider", STAGE_SETTINGS, .gives_access = true},
-	{"vpn", STAGE_SETTINGS, .gives_access = true},
-	{"source", STAGE_CONTROLLERS, .gives_access = true},
-	{"fleet-link", STAGE_CONTROLLERS, .gives_access = true, .note = "the site may have to join its hub again"},
-	{"fleet-site", STAGE_CONTROLLERS, .gives_access = true, .note = "the site may have to join again"},
-	{"fleet-rollout", STAGE_CONTROLLERS, .gives_access = true, .note = "starts from its first ring"},
+	{"source", .stage = STAGE_CONTROLLERS},
+	{"fleet-link", STAGE_CONTROLLERS, "the site may have to join its hub again"},
+	{"fleet-site", STAGE_CONTROLLERS, "the site may have to join again"},
+	{"fleet-rollout", .stage = STAGE_CONTROLLERS},
 };
 
 static struct rule rule_of(const char *kind)
@@ -129,35 +129,66 @@ static bool has_clash(struct store *store, const struct rebuild_item *item)
 	return c.is_found;
 }
 
+static bool gives_access(const struct kind_ops *ops)
+{
+	return ops && (ops->gives_access || strcmp(ops->kind->name, "source") == 0);
+}
+
+static bool is_isolated(const struct rebuild *r, const struct rebuild_item *item)
+{
+	return strcmp(item->key.kind, "vm") == 0 && guards_find(&r->configuration, "isolated", item->key.name);
+}
+
+static const char *note_of(const struct rebuild *r, const struct rebuild_item *item, const struct kind_ops *ops)
+{
+	const char *note = rule_of(item->key.kind).note;
+	bool is_protected = false;
+
+	if (r->restores_guards)
+		(void)unpack_bool(guards_find(&r->configuration, item->key.kind, item->key.name), &is_protected);
+	if (is_isolated(r, item))
+		return is_protected ? "stays protected and isolated, and is not started"
+				    : "stays isolated, and is not started";
+	if (is_protected)
+		return "stays protected";
+	if (ops && ops->is_one_time)
+		return "does not run again";
+	return note ? note : "";
+}
+
 static void judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)
 {
-	struct rule rule = rule_of(item->key.kind);
+	const struct kind_ops *ops = kind_ops_named(item->key.kind);
 
-	item->stage = rule.stage;
+	item->stage = rule_of(item->key.kind).stage;
 	if (is_namesake(store, item))
 		survey_decide(item, REBUILD_BLOCKED, "another one has its name; delete that, with its volumes");
 	else if (exists(store, &item->key))
 		survey_decide(item, REBUILD_KEEP, "");
-	else if (rule.gives_access && !r->request.with_access)
+	else if (gives_access(ops) && !r->request.with_access)
 		survey_decide(item, REBUILD_WITHHOLD, "gives access that may have been revoked; add --restore-access");
 	else if (unpack_key(item->object, "second_site"))
 		survey_decide(item, REBUILD_WITHHOLD,
 			      "the second site may be running it; fail back, or use kedge restore");
 	else if (strcmp(item->key.kind, "network") == 0 && has_clash(store, item))
 		survey_decide(item, REBUILD_BLOCKED, "another managed network has its number or subnet; delete that");
+	else if (is_isolated(r, item) && !r->restores_guards)
+		survey_decide(item, REBUILD_BLOCKED, "would lose its isolation; finish the upgrade of this cluster");
 	else
-		survey_decide(item, REBUILD_RESTORE, rule.note ? rule.note : "");
+		survey_decide(item, REBUILD_RESTORE, note_of(r, item, ops));
 }
 
 static int judge_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
-	const struct rebuild *r = arg;
+	struct rebuild *r = arg;
 	uint64_t level = UINT64_MAX;
 
 	(void)unpack_u64(unpack_key(r->configuration.definition.root, "level"), &level);
 	if (level > store_level(store))
 		return err_set(&t->error, -EINVAL, "a newer release has written the point; upgrade this cluster");
+	r->restores_guards =
+		unpack_key(r->configuration.definition.root, "guards") && store_level(store) >= FEATURE_EVIDENCE;
 	for (size_t i = 0; i < r->n_items; i++)
 		judge(r, store, &r->items[i]);
 	return 0;
@@ -248,7 +279,9 @@ static void choose_point(const struct rebuild *r, struct rebuild_item *item)
 		survey_decide(item, REBUILD_LOST,
 			      unpack_key(item->object, "set") ? "never backed up; its set creates a new member"
 							      : "never backed up");
-	else if (rc < 0)
+	else if (rc == -EINPROGRESS && item->reason[0])
+		(void)err_wrap(&r->task->error, rc, "%s", item->reason);
+	if (rc < 0 && item->action != REBUILD_LOST)
 		survey_decide(item, rc == -EINPROGRESS ? REBUILD_RESTORE : REBUILD_BLOCKED, r->task->error.text);
 }
 
@@ -304,9 +337,7 @@ static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 	pack_kv_str(p, "repository", path);
 	pack_kv_str(p, "point", r->request.point);
 	pack_time(time, p);
-	pack_kv_str(p, "not_included",
-		    "the CA and its certificates, logins, the nodes and their kedge.conf, the timing profile, built-in "
-		    "snapshots, events, metrics and the audit trail");
+	pack_kv_str(p, "not_included", r->restores_guards ? NOT_INCLUDED : NO_GUARDS NOT_INCLUDED);
 	pack_key(p, "objects");
 	pack_array(p);
 	for (const struct rebuild_item *item = r->items; item < r->items + r->n_items; item++) {

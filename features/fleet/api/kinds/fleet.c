@@ -196,11 +196,25 @@ static void add_site_effects(struct api *api, const char *name, struct buf *effe
 			   "loses its key, and can only be enrolled again at the site");
 }
 
+/* The hub takes it from there: see read_rebuilt(). */
+static void restore_rollout(const void *spec KEDGE_UNUSED, const struct msgpack_object *old, struct buf *ret)
+{
+	char state[NAME_BYTES_MAX] = "running";
+	struct pack p = {.out = ret};
+
+	(void)unpack_str(unpack_key(old, unpack_key(old, "rebuilt") ? "rebuilt" : "state"), state, sizeof state);
+	pack_map(&p);
+	pack_kv_str(&p, "rebuilt", state);
+	pack_kv_u64(&p, "proven", number_in(old, "proven"));
+	pack_end(&p);
+}
+
 /* Using a site means calling it, with no more than the caller's own role. */
 const struct kind_ops fleet_site_ops = {
 	.kind = &fleet_site_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_VIEWER},
 	.limit = FLEET_SITES_MAX,
+	.gives_access = true,
 	.status = pack_site,
 	.readiness = judge_site,
 	.deletion_effects = add_site_effects,
@@ -212,7 +226,10 @@ const struct kind_ops fleet_rollout_ops = {
 	.access = {.read = NET_ROLE_ADMIN, .write = NET_ROLE_ADMIN},
 	.limit = FLEET_ROLLOUTS_MAX,
 	.limit_10 = FLEET_ROLLOUTS_MAX_10,
+	.gives_access = true,
+	.is_one_time = true,
 	.validate = validate_rollout,
+	.restore_status = restore_rollout,
 	.readiness = judge_rollout,
 };
 
@@ -220,6 +237,8 @@ const struct kind_ops fleet_link_ops = {
 	.kind = &fleet_link_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = 1,
+	.outlasts_grant = true,
+	.gives_access = true,
 	.status = pack_link,
 	.readiness = judge_link,
 };

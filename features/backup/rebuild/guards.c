@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Protection and isolation in a rebuild. A point has the definition of its own time and no isolation, so the
+ * configuration records both: `guards` is {vm: {NAME: protect}, volume: {NAME: protect}, isolated: {NAME: status}}. */
+#include "features/backup/rebuild/rebuild.h"
+
+#include <errno.h>
+#include <string.h>
+
+/* ---- recording ---- */
+
+static void pack_protection(struct store *store, const char *kind, struct pack *p)
+{
+	char name[1][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = "";
+
+	pack_key(p, kind);
+	pack_map(p);
+	while (store_resource_names(store, kind, after, name, 1) > 0) {
+		memcpy(after, name[0], sizeof after);
+		pack_kv_bool(p, after, store_has_protect(store, kind, after));
+	}
+	pack_end(p);
+}
+
+void guards_pack(struct store *store, struct pack *p)
+{
+	char name[1][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = "";
+
+	pack_key(p, "guards");
+	pack_map(p);
+	pack_protection(store, "vm", p);
+	pack_protection(store, "volume", p);
+	pack_key(p, "isolated");
+	pack_map(p);
+	while (store_resource_names(store, ISOLATION_KIND, after, name, 1) > 0) {
+		struct buf status = {0};
+
+		memcpy(after, name[0], sizeof after);
+		(void)store_resource_part(store, ISOLATION_KIND, after, RESOURCE_STATUS, &status);
+		pack_key(p, after);
+		pack_bin(p, status.data, status.len);
+		buf_free(&status);
+	}
+	pack_end(p);
+	pack_end(p);
+}
+
+/* ---- restoring ---- */
+
+const struct msgpack_object *guards_find(const struct opened_point *configuration, const char *part, const char *name)
+{
+	return unpack_key(unpack_key(unpack_key(configuration->definition.root, "guards"), part), name);
+}
+
+static usec_t time_of(const struct opened_point *point)
+{
+	return point->show.n_points > 0 ? point->show.points[0].time : 0;
+}
+
+struct adoption {
+	const struct opened_point *configuration;
+	bool is_point_newer; /* then its own protection stays too */
+	struct pack p;
+};
+
+static void pack_protect(struct adoption *a, const struct msgpack_object *object, const char *kind, const char *key)
+{
+	char name[NAME_BYTES_MAX] = "";
+	bool own = false, configured;
+
+	(void)unpack_str(unpack_key(object, key), name, sizeof name);
+	(void)unpack_bool(unpack_key(object, "protect"), &own);
+	if (unpack_bool(guards_find(a->configuration, kind, name), &configured))
+		own = configured || (own && a->is_point_newer);
+	if (own)
+		pack_kv_bool(&a->p, "protect", true);
+}
+
+static void pack_disks(struct adoption *a, const struct msgpack_object *disks)
+{
+	pack_key(&a->p, "disks");
+	pack_array(&a->p);
+	for (size_t i = 0; i < unpack_count(disks); i++) {
+		pack_map(&a->p);
+		definition_copy(unpack_at(disks, i), " protect ", &a->p);
+		pack_protect(a, unpack_at(disks, i), "volume", "volume");
+		pack_end(&a->p);
+	}
+	pack_end(&a->p);
+}
+
+/* Booting would change the evidence. */
+static void pack_definition(struct adoption *a, const struct msgpack_object *definition, const char *name)
+{
+	const struct msgpack_object *document = definition_document(definition);
+	bool is_vm = !unpack_key(definition, "volume");
+	const struct msgpack_object *isolation = is_vm ? guards_find(a->configuration, "isolated", name) : NULL;
+
+	pack_map(&a->p);
+	definition_copy(definition, " vm volume isolation ", &a->p);
+	if (isolation) {
+		pack_key(&a->p, "isolation");
+		pack_copy(&a->p, isolation);
+	}
+	pack_key(&a->p, is_vm ? "vm" : "volume");
+	pack_map(&a->p);
+	definition_copy(document, isolation ? " disks protect run " : " disks protect ", &a->p);
+	if (isolation)
+		pack_kv_bool(&a->p, "run", false);
+	if (is_vm)
+		pack_protect(a, document, "vm", "name");
+	pack_disks(a, unpack_key(document, "disks"));
+	pack_end(&a->p);
+	pack_end(&a->p);
+}
+
+int guards_adopt(struct task *t, const struct opened_point *configuration, struct opened_point *point)
+{
+	struct buf encoded = {0};
+	struct adoption a = {configuration, time_of(point) > time_of(configuration), {.out = &encoded}};
+
+	pack_definition(&a, point->definition.root, t->spec.source.vm);
+	unpack_free(&point->definition);
+	buf_free(&point->encoded);
+	point->encoded = encoded;
+	if (unpack_open(&point->definition, encoded.data, encoded.len) < 0)
+		return err_set(&t->error, -EINVAL, "the point has no valid VM definition");
+	return 0;
+}
+
+int guards_adopt_for_job(struct task *t, struct opened_point *point)
+{
+	const struct backup_job job = t->spec;
+	struct opened_point configuration;
+	int rc;
+
+	if (!job.configuration[0])
+		return 0;
+	t->spec.source = subject_of_configuration();
+	memcpy(t->spec.source.cluster, job.source.cluster, sizeof job.source.cluster);
+	memcpy(t->spec.source.key.target, job.configuration_target, sizeof job.configuration_target);
+	memcpy(t->spec.point, job.configuration, sizeof job.configuration);
+	rc = point_open(t, &configuration);
+	t->spec = job;
+	if (rc == 0)
+		rc = guards_adopt(t, &configuration, point);
+	point_close(&configuration);
+	return rc;
+}
