@@ -2,6 +2,7 @@
  * The methods that begin, show, confirm and end an isolation. */
 #include "features/isolation/api/isolation.h"
 
+#include "agent/api/effects.h"
 #include "store/owners.h"
 
 #include <stdio.h>
@@ -61,6 +62,9 @@ static int isolate(struct api *api, const struct msgpack_object *params, struct 
 		controller_add_status(api, c, &put.key, &isolation_type, &i);
 		return 0;
 	}
+	if (!i.since)
+		effect_add(c->effects, EFFECT_STOP, "vm", vm->spec.name,
+			   "loses its network traffic, and keeps running");
 	i.since = i.since ? i.since : clock_cluster();
 	i.needs_admin = is_admin(api);
 	text_fit(i.by, sizeof i.by, api->caller->name);

@@ -119,11 +119,11 @@ static int reconnect(const struct args *args, struct err *e)
 }
 
 static const struct command isolation_commands[] = {
-	{"vm isolate", "NAME...|--label LABEL [--no-snapshot] [--no-wait]",
+	{"vm isolate", "NAME...|--label LABEL [--no-snapshot] [--no-wait] [--dry-run]",
 	 "cut a VM's network traffic and take a snapshot",
 	 "Open connections are cut too. The guest keeps running, with its consoles and guest agent.\n"
 	 "Only kedge vm reconnect ends the isolation.",
-	 "--label --no-snapshot --no-wait", 1 | FOR_EACH | ASKS_FIRST, isolate},
+	 "--label --no-snapshot --no-wait --dry-run", 1 | FOR_EACH | ASKS_FIRST | PREVIEWS, isolate},
 	{"vm reconnect", "NAME...|--label LABEL", "end the isolation of a VM", "", "--label", 1 | FOR_EACH, reconnect},
 	{0},
 };
