@@ -137,13 +137,68 @@ static int choose_project(struct api *api, const struct msgpack_object *fields, 
 	return scope_choose_project(api->caller, PATCH_PLAN_KIND, named, ret, e);
 }
 
-static void pack_documents(const struct msgpack_object *fields, const char *project, struct pack *p)
+/* A halt concerns one VM, which may still be broken. Only a run that patches that VM again may end it. */
+static bool may_replace(struct api *api, const struct patch_plan *old, const struct patch_plan_spec *wanted)
+{
+	const struct store_vm *vm = node_find_vm(api->node, old->status.vm);
+	struct store_resource row;
+
+	if (old->status.phase != PATCH_HALTED)
+		return true;
+	if (!vm || !store_resource(api->store, "vm", old->status.vm, &row) || row.uid != old->status.uid)
+		return old->status.vm[0] != '\0'; /* it was deleted; a rebuilt site does not know which it was */
+	return patch_selects(api, wanted, old->status.vm) && !patch_obstacle(api, vm);
+}
+
+/* In ascending order of preference. A project has one manual run at a time, and a retry must find its own. */
+enum fitness { FIT_NOT, FIT_FREE, FIT_IDLE, FIT_RESUMES, FIT_RUNNING, FIT_REPEATED };
+
+static enum fitness fitness_of(struct api *api, const char *name, const struct patch_plan_spec *wanted,
+			       const char *request)
+{
+	struct patch_plan old;
+
+	if (!patch_load(api, name, &old))
+		return FIT_FREE;
+	if (strcmp(old.spec.project, wanted->project) != 0 || old.spec.schedule[0])
+		return FIT_NOT;
+	if (strcmp(old.status.request, request) == 0)
+		return FIT_REPEATED;
+	if (patch_is_running(&old.status))
+		return FIT_RUNNING;
+	if (!may_replace(api, &old, wanted))
+		return FIT_NOT;
+	return old.status.phase == PATCH_HALTED ? FIT_RESUMES : FIT_IDLE;
+}
+
+/* "manual" or "manual-PROJECT", with ".2" and so on if necessary. There are more such names than plans. */
+static void choose_name(struct api *api, const struct msgpack_object *params, struct patch_plan_spec *spec)
+{
+	bool is_default = strcmp(spec->project, PROJECT_DEFAULT) == 0;
+	char request[NAME_BYTES_MAX];
+	enum fitness best = FIT_NOT;
+
+	jobs_derive_id(params, request);
+	for (unsigned i = 1; i <= PATCH_PLANS_MAX + 1; i++) {
+		char name[NAME_BYTES_MAX], number[16] = "";
+		enum fitness fitness;
+
+		if (i > 1)
+			(void)snprintf(number, sizeof number, ".%u", i);
+		(void)name_derive(name, sizeof name, MANUAL "%s%s%s", is_default ? "" : "-",
+				  is_default ? "" : spec->project, number);
+		fitness = fitness_of(api, name, spec, request);
+		if (fitness > best) {
+			best = fitness;
+			memcpy(spec->name, name, sizeof name);
+		}
+	}
+}
+
+static void pack_documents(const struct msgpack_object *fields, const char *name, const char *project, struct pack *p)
 {
 	const struct msgpack_object *key, *value;
-	char name[NAME_BYTES_MAX] = MANUAL;
 
-	if (strcmp(project, PROJECT_DEFAULT) != 0)
-		(void)name_derive(name, sizeof name, MANUAL "-%s", project);
 	pack_map(p);
 	pack_key(p, "documents");
 	pack_array(p);
@@ -160,22 +215,31 @@ static void pack_documents(const struct msgpack_object *fields, const char *proj
 	pack_end(p);
 }
 
+static int read_spec(const struct msgpack_object *fields, const char *project, struct patch_plan_spec *ret,
+		     struct err *e)
+{
+	struct buf request = {0};
+	struct mistake m;
+	struct unpack u;
+	int rc = 0;
+
+	pack_documents(fields, MANUAL, project, &(struct pack){.out = &request});
+	if (kind_read(&patch_plan_kind, unpack_at(unpack_key(kind_open(&u, &request), "documents"), 0), "/", ret, &m) <
+		    0 ||
+	    patch_plan_kind.check(ret, NULL, &m) < 0)
+		rc = err_set(e, PROTO_E_INVALID, "%s", m.text);
+	unpack_free(&u);
+	buf_free(&request);
+	return rc;
+}
+
 static int define(struct api *api, const struct msgpack_object *request, struct patch_plan *ret, struct change *c,
 		  struct err *e)
 {
-	struct mistake m;
-
-	if (kind_read(&patch_plan_kind, unpack_at(unpack_key(request, "documents"), 0), "/", &ret->spec, &m) < 0 ||
-	    patch_plan_kind.check(&ret->spec, NULL, &m) < 0)
-		return err_set(e, PROTO_E_INVALID, "%s", m.text);
 	c->until = USEC_INFINITY;
 	if (apply_resources(api, request, c, e) < 0 || patch_check_selection(api, &ret->spec, e) < 0)
 		return e->code;
 	ret->status = patch_status_of(api, ret->spec.name);
-	if (ret->status.schedule)
-		return err_set(e, PROTO_E_EXISTS,
-			       PATCH_PLAN_KIND " '%s' has a schedule, and would be replaced: give it another name",
-			       ret->spec.name);
 	for (size_t i = 0; i < ret->spec.n_vms; i++) {
 		const struct store_vm *vm = node_find_vm(api->node, ret->spec.vms[i]);
 
@@ -199,9 +263,10 @@ static int method_patch(struct api *api, const struct msgpack_object *params, st
 	for (size_t i = 0; i < ARRAY_LEN(reserved); i++)
 		if (unpack_key(fields, reserved[i]))
 			return err_set(e, PROTO_E_INVALID, "plan must not have the field %s", reserved[i]);
-	if (choose_project(api, fields, project, e) < 0)
+	if (choose_project(api, fields, project, e) < 0 || read_spec(fields, project, &plan.spec, e) < 0)
 		return e->code;
-	pack_documents(fields, project, &(struct pack){.out = &request});
+	choose_name(api, params, &plan.spec);
+	pack_documents(fields, plan.spec.name, project, &(struct pack){.out = &request});
 	rc = define(api, kind_open(&u, &request), &plan, c, e);
 	unpack_free(&u);
 	buf_free(&request);

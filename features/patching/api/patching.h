@@ -96,6 +96,8 @@ extern const struct message_type patch_status_type;
 bool patch_load(struct api *api, const char *name, struct patch_plan *ret);
 struct patch_status patch_status_of(struct api *api, const char *name);
 size_t patch_names(struct api *api, char ret[PATCH_PLANS_MAX][NAME_BYTES_MAX]);
+/* By name or labels, in whichever project. */
+bool patch_selects(struct api *api, const struct patch_plan_spec *spec, const char *vm);
 /* The first selected VM whose name sorts after @after, or NULL. */
 const struct store_vm *patch_next_vm(struct api *api, const struct patch_plan_spec *spec, const char *after);
 /* As guest_obstacle(). */

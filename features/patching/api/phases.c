@@ -43,14 +43,14 @@ static bool has_windows(const struct patch_step *s)
 
 /* ---- before the update ---- */
 
-static bool is_taken(struct api *api, const char *vm)
+static bool is_taken(struct api *api, const char *vm, uint64_t uid)
 {
 	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
 
 	for (size_t i = 0, n = patch_names(api, names); i < n; i++) {
 		const struct patch_status other = patch_status_of(api, names[i]);
 
-		if (other.phase > PATCH_CHOOSING && strcmp(other.vm, vm) == 0)
+		if (other.phase > PATCH_CHOOSING && strcmp(other.vm, vm) == 0 && other.uid == uid)
 			return true;
 	}
 	return false;
@@ -130,9 +130,9 @@ static int choose(struct patch_step *s, struct err *e)
 	store_power(s->api->store, &power);
 	if (store_power_is_active(&power))
 		return wait_for(s, "the nodes are rebooting or shutting down (kedge site status)");
-	if (is_taken(s->api, vm->spec.name))
-		return wait_for(s, "another plan is patching it");
 	(void)store_resource(s->api->store, "vm", vm->spec.name, &row);
+	if (is_taken(s->api, vm->spec.name, row.uid))
+		return wait_for(s, "another plan is patching it");
 	if (has_windows(s))
 		memcpy(s->status->previous, s->status->vm, sizeof s->status->previous);
 	memcpy(s->status->vm, vm->spec.name, sizeof s->status->vm);

@@ -49,7 +49,7 @@ static bool is_in_project(struct api *api, const struct patch_plan_spec *spec, c
 	return store_project_of(api->store, "vm", vm, project) && strcmp(project, spec->project) == 0;
 }
 
-static bool selects(struct api *api, const struct patch_plan_spec *spec, const char *vm)
+bool patch_selects(struct api *api, const struct patch_plan_spec *spec, const char *vm)
 {
 	for (size_t i = 0; i < spec->n_vms; i++)
 		if (strcmp(spec->vms[i], vm) == 0)
@@ -66,7 +66,7 @@ const struct store_vm *patch_next_vm(struct api *api, const struct patch_plan_sp
 		const char *name = vms[i].spec.name;
 
 		if (strcmp(name, after) > 0 && (!next || strcmp(name, next->spec.name) < 0) &&
-		    selects(api, spec, name) && is_in_project(api, spec, name))
+		    patch_selects(api, spec, name) && is_in_project(api, spec, name))
 			next = &vms[i];
 	}
 	return next;

@@ -188,7 +188,8 @@ static const struct command patch_commands[] = {
 	 "update the packages of Debian guests, VM by VM",
 	 "Takes a snapshot, runs apt through the guest agent, reboots if needed and checks the VM's health.\n"
 	 "The run stops when an update fails. --rollback then discards that VM's writes since the snapshot.\n"
-	 "The command defines and runs the patch-plan 'manual', or 'manual-PROJECT'. With --window, it does not wait.",
+	 "The command defines and runs the patch-plan 'manual', or 'manual-PROJECT'. It adds a number if that plan is\n"
+	 "another project's, has a schedule, or has halted at another VM. With --window, it does not wait.",
 	 "--label --reboot --rollback --no-snapshot --soak --health-timeout --step-timeout --window --dry-run "
 	 "--no-wait --yes",
 	 1 | MAY_LACK_LAST | MAY_LACK_REST, vm_patch},
