@@ -24,6 +24,8 @@ bool store_has_alert(struct store *s, const char *key)
 
 void store_apply_alert(struct store *s, const struct command_alert *c, struct store_result *r)
 {
+	char project[NAME_BYTES_MAX];
+
 	if (store_has_alert(s, c->key) != c->over) {
 		store_refuse(r, PROTO_E_CONFLICT, "the alert is %s", c->over ? "already resolved" : "already active");
 		return;
@@ -38,6 +40,8 @@ void store_apply_alert(struct store *s, const struct command_alert *c, struct st
 		sql_write(&s->q, "INSERT INTO alerts(key, severity, object, text, since) VALUES(?,?,?,?,?)", "sussu",
 			  c->key, (uint64_t)c->severity, c->object, c->text, s->wall);
 	store_event_add(s, "alert", c->object, "%s", c->text);
+	store_project_of_alert(s, c->key, project);
+	store_event_assign(s, project);
 }
 
 size_t store_alerts(struct store *s, struct store_alert *ret, size_t max)

@@ -297,6 +297,7 @@ static void note_drill(struct store *s, const struct command_backup_note *c, str
 	store_event_add(s, "vm", row->vm, "drill passed: point %.12s from %s restored in %llu ms, booted in %llu ms",
 			c->text, row->key.target, (unsigned long long)(c->restore_time / USEC_PER_MS),
 			(unsigned long long)(c->boot_time / USEC_PER_MS));
+	store_event_assign(s, row->project);
 }
 
 static void note(struct store *s, const struct command_backup_note *c, struct store_repository *row)
@@ -359,6 +360,7 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 			  c->key.uuid);
 		store_watches_tidy(s);
 		store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
+		store_event_assign(s, row.project);
 		return;
 	}
 	note(s, c, &row);

@@ -80,8 +80,10 @@ void store_apply_backup_watch(struct store *s, const struct command_backup_watch
 		return;
 	sql_write(&s->q, "REPLACE INTO backup_watches VALUES(?,?,?,?,?,?,?)", "ssusubb", w->key.target, w->key.uuid,
 		  w->held_before, w->finding, (uint64_t)w->n_disks, &c->usual, &c->unusual);
-	if (c->event[0])
-		store_event_add(s, "vm", row.vm, "%s", c->event);
+	if (!c->event[0])
+		return;
+	store_event_add(s, "vm", row.vm, "%s", c->event);
+	store_event_assign(s, row.project);
 }
 
 void store_watches_tidy(struct store *s)

@@ -87,12 +87,15 @@ void store_job_spec(struct store *s, const char *id, struct buf *ret)
 		sql_bin(st, 0, ret);
 }
 
+/* The backups of a deleted VM stay in its project, so jobs of two projects can have the same name for two objects. */
 static void check_active(struct store *s, const struct command_job_create *c, struct store_result *r)
 {
+	const char *project = s->level >= FEATURE_OWNERS && store_job_is_backup(c->kind) ? s->entry.project : "";
 	sqlite3_stmt *st = sql_query(&s->q,
-				     "SELECT count(*), min(CASE WHEN kind=? AND object=? THEN id END)"
-				     " FROM jobs WHERE state<=?",
-				     "ssu", c->kind, c->object, (uint64_t)JOB_RUNNING);
+				     "SELECT count(*), min(CASE WHEN j.kind=?1 AND object=?2"
+				     " AND ?4 IN ('', ifnull(o.project, ?4)) THEN id END) FROM jobs j"
+				     " LEFT JOIN project_objects o ON o.kind='job' AND o.name=id WHERE state<=?3",
+				     "ssus", c->kind, c->object, (uint64_t)JOB_RUNNING, project);
 
 	while (sql_row(&s->q, st))
 		if (sqlite3_column_text(st, 1))

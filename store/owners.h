@@ -3,7 +3,7 @@
 #ifndef KEDGE_STORE_OWNERS_H
 #define KEDGE_STORE_OWNERS_H
 
-#include "store/resource.h"
+#include "store/project.h"
 
 enum { COMMAND_RESOURCE_OWN = 210, COMMAND_RESOURCE_EVENT };
 
@@ -27,6 +27,24 @@ size_t store_resource_owned(struct store *s, const struct resource_key *owner, c
 /* [loop] A status is a map with the fields of @type, which are strings and 64-bit numbers. Missing ones are zero. */
 void store_status_load(struct store *s, const char *kind, const char *name, const struct message_type *type, void *ret);
 void store_status_pack(const struct message_type *type, const void *status, struct buf *ret);
+
+/* ---- project.c: everything is [loop]. @kinds are those that projects own, each between spaces. ---- */
+
+/* Does a resource of another kind, such as a backup target or a project, refer to the object? */
+bool store_is_used_beyond(struct store *s, const char *kinds, const char *kind, const char *name);
+/* store_events() for what @projects own. An @after of 0 selects the last @max. */
+size_t store_owned_events(struct store *s, const char *kinds, const struct project_set *projects, uint64_t after,
+			  struct store_event *ret, size_t max);
+/* For the store: the last event belongs to @project, whoever has its object's name now. */
+void store_event_assign(struct store *s, const char *project);
+/* For the store: before an object moves to @project, its backups and their jobs do. */
+void store_project_take_along(struct store *s, const struct resource_key *key, const char *project);
+
+/* From FEATURE_OWNERS on, the key of an alert about an object of a project ends with this and a hash of the project. */
+#define ALERT_PROJECT_MARK '@'
+uint64_t store_project_hash(const char *project);
+/* The project that @key names; "" if there is none, or it was deleted. */
+void store_project_of_alert(struct store *s, const char *key, char ret[NAME_BYTES_MAX]);
 
 struct vm_set_status {
 	uint64_t revision; /* of the definition that it describes */

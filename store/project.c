@@ -2,6 +2,8 @@
  * Projects: command formats and queries. */
 #include "store/internal.h"
 
+#include "base/codec.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -184,24 +186,71 @@ bool store_project_may_use(struct store *s, const char *project, const char *kin
 				    "sss", project, kind, name));
 }
 
-bool store_is_used_by_cluster(struct store *s, const char *kind, const char *name)
+bool store_is_used_beyond(struct store *s, const char *kinds, const char *kind, const char *name)
 {
 	return has_row(s, sql_query(&s->q,
-				    "SELECT 1 FROM refs WHERE to_kind=? AND to_name=? "
-				    "AND kind NOT IN ('vm', 'vm-set', 'load-balancer') LIMIT 1",
-				    "ss", kind, name));
+				    "SELECT 1 FROM refs WHERE to_kind=? AND to_name=?"
+				    " AND NOT instr(?, ' ' || kind || ' ') LIMIT 1",
+				    "sss", kind, name, kinds));
+}
+
+/* The repositories of the object ?1 ?2, and those that a VM's disks have from their time as unattached volumes. */
+#define ITS_REPOSITORIES                                                       \
+	"(uuid IN (SELECT uuid FROM vms WHERE ?1='vm' AND name=?2) OR uuid IN" \
+	" (SELECT '" BACKUP_VOLUME_ID                                          \
+	"' || id FROM volumes WHERE iif(?1='vm', vm, name)=?2 AND ?1 IN ('vm', 'volume')))"
+
+void store_project_take_along(struct store *s, const struct resource_key *key, const char *project)
+{
+	struct store_resource old;
+
+	if (s->level < FEATURE_OWNERS || !store_resource(s, key->kind, key->name, &old))
+		return;
+	sql_write(&s->q,
+		  "UPDATE project_objects SET project=?3 WHERE kind='job' AND project=?4 AND name IN"
+		  " (SELECT id FROM jobs WHERE entry>?5 AND kind LIKE '" BACKUP_JOB_PREFIX "%' AND"
+		  " ((?1='vm' AND object=?2) OR object IN (SELECT vm FROM repositories WHERE " ITS_REPOSITORIES ")))",
+		  "ssssu", key->kind, key->name, project, old.project, old.uid);
+	sql_write(&s->q, "UPDATE repositories SET project=?3, version=?4 WHERE " ITS_REPOSITORIES, "sssu", key->kind,
+		  key->name, project, s->entry.index);
+}
+
+/* ---- alerts ---- */
+
+uint64_t store_project_hash(const char *project)
+{
+	return fnv64(FNV64_START, project, strlen(project));
+}
+
+void store_project_of_alert(struct store *s, const char *key, char ret[NAME_BYTES_MAX])
+{
+	const char *mark = strrchr(key, ALERT_PROJECT_MARK);
+	sqlite3_stmt *st;
+
+	ret[0] = '\0';
+	if (!mark)
+		return;
+	st = sql_query(&s->q, "SELECT 'default' UNION ALL SELECT name FROM resources WHERE kind='project'", "");
+	while (sql_row(&s->q, st))
+		if (store_project_hash((const char *)sqlite3_column_text(st, 0)) == strtoull(mark + 1, NULL, 16))
+			sql_str(st, 0, ret, NAME_BYTES_MAX);
 }
 
 /* ---- events ---- */
 
-/* Resources that no project owns have the project "default" in their events, so the kind decides too. */
-#define OWNED_EVENTS                                                                                              \
-	"SELECT id, wall, kind, object, text, actor, project FROM events WHERE id>?1 AND project<>''"             \
-	" AND instr(?2, ' ' || project || ' ') AND kind IN ('vm', 'volume', 'image', 'network', 'secret', 'job'," \
-	" 'vm-set', 'load-balancer')"
+void store_event_assign(struct store *s, const char *project)
+{
+	if (s->level >= FEATURE_OWNERS)
+		sql_write(&s->q, "UPDATE events SET project=? WHERE id=(SELECT event_max FROM meta)", "s", project);
+}
 
-size_t store_project_events(struct store *s, const struct project_set *projects, uint64_t after,
-			    struct store_event *ret, size_t max)
+/* Resources that no project owns have the project "default" in their events, so the kind decides too. */
+#define OWNED_EVENTS                                                                                  \
+	"SELECT id, wall, kind, object, text, actor, project FROM events WHERE id>?1 AND project<>''" \
+	" AND instr(?2, ' ' || project || ' ') AND (kind='alert' OR instr(?4, ' ' || kind || ' '))"
+
+size_t store_owned_events(struct store *s, const char *kinds, const struct project_set *projects, uint64_t after,
+			  struct store_event *ret, size_t max)
 {
 	const char *query = after ? OWNED_EVENTS " ORDER BY id LIMIT ?3"
 				  : "SELECT * FROM (" OWNED_EVENTS " ORDER BY id DESC LIMIT ?3) ORDER BY id";
@@ -212,7 +261,8 @@ size_t store_project_events(struct store *s, const struct project_set *projects,
 	for (size_t i = 0; i < projects->n; i++)
 		buf_printf(&names, " %s", projects->names[i]);
 	buf_append(&names, " ", sizeof " ");
-	n = store_read_events(s, sql_query(&s->q, query, "usu", after, (const char *)names.data, (uint64_t)max), ret);
+	n = store_read_events(s, sql_query(&s->q, query, "usus", after, (const char *)names.data, (uint64_t)max, kinds),
+			      ret);
 	buf_free(&names);
 	return n;
 }

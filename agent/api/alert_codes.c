@@ -2,6 +2,7 @@
  * The alerts of the core, and the lookup of all alerts. After a change, run `unit_reference --write`. */
 #include "agent/api/alert_codes.h"
 #include "agent/api/feature.h"
+#include "base/codec.h"
 
 #include <pthread.h>
 #include <stdio.h>
@@ -356,6 +357,24 @@ static const char *key_prefix(const struct alert_type *code)
 void alert_key(const struct alert_type *code, const char *instance, char ret[ALERT_KEY_BYTES_MAX])
 {
 	(void)snprintf(ret, ALERT_KEY_BYTES_MAX, "%s:%s", key_prefix(code), instance);
+}
+
+void alert_key_of_object(const struct alert_type *code, const char *object, uint64_t id, const char *project,
+			 char ret[ALERT_KEY_BYTES_MAX])
+{
+	uint64_t hash = fnv64(FNV64_START, object, strlen(object)) ^ id;
+
+	(void)snprintf(ret, ALERT_KEY_BYTES_MAX, "%.31s:%.24s#%016llx%c%016llx", key_prefix(code), object,
+		       (unsigned long long)hash, ALERT_PROJECT_MARK, (unsigned long long)store_project_hash(project));
+}
+
+void alert_project(struct store *store, const char *key, const char *object, char ret[NAME_BYTES_MAX])
+{
+	const struct alert_type *code = alert_code_of_key(key);
+
+	if (!code || !code->object_kind || strchr(key, ALERT_PROJECT_MARK) ||
+	    !store_project_of(store, code->object_kind, object, ret))
+		store_project_of_alert(store, key, ret);
 }
 
 void alert_remedy(const struct alert_type *code, const char *object, char ret[ALERT_REMEDY_BYTES_MAX])

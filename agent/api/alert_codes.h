@@ -82,6 +82,13 @@ const struct alert_type *alert_type_at(size_t i);
 /* The key that identifies the alert @code about @instance in the replicated state. */
 void alert_key(const struct alert_type *code, const char *instance, char ret[ALERT_KEY_BYTES_MAX]);
 
+/* The same for an alert with an object_kind, from FEATURE_OWNERS on. @id tells objects of the same name apart. */
+void alert_key_of_object(const struct alert_type *code, const char *object, uint64_t id, const char *project,
+			 char ret[ALERT_KEY_BYTES_MAX]);
+
+/* [loop] The project of a stored alert, or "". If its key has only a name, that of the object with this name. */
+void alert_project(struct store *store, const char *key, const char *object, char ret[NAME_BYTES_MAX]);
+
 /* The code of a stored key; NULL if this release does not recognize it. */
 const struct alert_type *alert_code_of_key(const char *key);
 

@@ -107,7 +107,7 @@ static bool is_offline(const struct alert_type *code)
 static bool is_wanted(struct api *api, const struct store_alert *known)
 {
 	const struct alert_type *code = alert_code_of_key(known->key);
-	const char *name = strchr(known->key, ':') + 1;
+	const char *name = known->object;
 	struct store_volume volume;
 	struct store_vm vm;
 
@@ -118,12 +118,22 @@ static bool is_wanted(struct api *api, const struct store_alert *known)
 	return !is_offline(code) || method_find_node(api, name);
 }
 
+/* The object has moved to another project, or another one has its name. */
+static bool is_superseded(struct api *api, const struct alert_type *code, const struct store_alert *known)
+{
+	char recorded[NAME_BYTES_MAX], owner[NAME_BYTES_MAX];
+
+	alert_project(api->store, known->key, known->object, recorded);
+	return code->object_kind && store_project_of(api->store, code->object_kind, known->object, owner) &&
+	       strcmp(owner, recorded) != 0;
+}
+
 /* The words are those of the kind of trouble; it is not there any more to be asked. */
 static void end(struct api *api, const struct store_alert *known, struct command_head *head, struct buf *bodies)
 {
 	const struct alert_type *code = alert_code_of_key(known->key);
 	struct command_alert c = {.severity = known->severity, .over = true};
-	const char *words = code && is_wanted(api, known) ? code->resolved : NULL;
+	const char *words = code && is_wanted(api, known) && !is_superseded(api, code, known) ? code->resolved : NULL;
 
 	memcpy(c.key, known->key, sizeof c.key);
 	memcpy(c.object, known->object, sizeof c.object);
@@ -155,7 +165,7 @@ static void compare(struct alerts *a, usec_t now, struct command_head *head, str
 
 	for (size_t i = 0; i < n && head->bodies < TOLD_AT_ONCE; i++)
 		if (!v[i].is_expected && !is_known(known, n_known, v[i].key) &&
-		    (changed_for(a, v[i].key, now) >= LASTS || v[i].at_once))
+		    (changed_for(a, v[i].key, now) >= LASTS || v[i].at_once) && !find(v, i, v[i].key))
 			begin(&v[i], head, bodies);
 	for (size_t i = 0; i < n_known && head->bodies < TOLD_AT_ONCE; i++)
 		if (!find(v, n, known[i].key) &&

@@ -103,6 +103,22 @@ bool authorize_has_projects(const char *kind)
 	return access_of(kind).grants != ACCESS_CLUSTER;
 }
 
+static void add_if_owned(const char *kind, struct buf *ret)
+{
+	if (access_of(kind).grants == ACCESS_OWNED)
+		buf_printf(ret, " %s", kind);
+}
+
+const char *authorize_owned_kinds(struct buf *ret)
+{
+	for (size_t i = 0; i < ARRAY_LEN(others); i++)
+		add_if_owned(others[i].kind, ret);
+	for (size_t i = 0; kind_at(i); i++)
+		add_if_owned(kind_at(i)->name, ret);
+	buf_append(ret, " ", sizeof " ");
+	return (const char *)ret->data;
+}
+
 bool authorize_grants_count(enum verb verb, const char *kind)
 {
 	if (verb == VERB_REPORT || verb == VERB_JOIN || verb == VERB_ADMINISTER)

@@ -72,6 +72,8 @@ bool authorize_is_permanent(const struct principal *who);
 
 /* [any] Does a project limit who sees the objects of @kind? */
 bool authorize_has_projects(const char *kind);
+/* [any] The kinds with ACCESS_OWNED, each between spaces. The text is in @ret. */
+const char *authorize_owned_kinds(struct buf *ret);
 /* [any] Can a role in a project allow this at all? */
 bool authorize_grants_count(enum verb verb, const char *kind);
 

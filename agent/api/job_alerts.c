@@ -8,17 +8,24 @@
 
 #define PULL_ALERT_LASTS (600 * USEC_PER_SEC)
 
+static bool shares_project(struct api *api, const struct store_job *job, const char *kind, const char *name)
+{
+	char own[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
+
+	return store_project_of(api->store, "job", job->id, own) && store_project_of(api->store, kind, name, other) &&
+	       (!own[0] || !other[0] || strcmp(own, other) == 0);
+}
+
 /* A later job has replaced it, or the image was added in another way. A pull is repeated while anyone wants it. */
 static bool is_obsolete(struct api *api, const struct store_job *job, const struct store_job *end)
 {
-	struct store_image image;
-
 	if (strcmp(job->kind, "container-pull") == 0 && clock_cluster() > job->updated + PULL_ALERT_LASTS)
 		return true;
 	for (const struct store_job *later = job + 1; later < end; later++)
-		if (strcmp(later->object, job->object) == 0 && strcmp(later->kind, job->kind) == 0)
+		if (strcmp(later->object, job->object) == 0 && strcmp(later->kind, job->kind) == 0 &&
+		    shares_project(api, job, "job", later->id))
 			return true;
-	return strncmp(job->kind, "image-", strlen("image-")) == 0 && store_image(api->store, job->object, &image);
+	return strncmp(job->kind, "image-", strlen("image-")) == 0 && shares_project(api, job, "image", job->object);
 }
 
 void jobs_find_alerts(struct trouble_list *l)

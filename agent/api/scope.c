@@ -55,11 +55,22 @@ bool scope_shows(struct api *api, const struct principal *who, const char *kind,
 	return false;
 }
 
-bool scope_shows_alert(struct api *api, const struct principal *who, const struct alert_type *code, const char *object)
+bool scope_shows_alert(struct api *api, const struct principal *who, const struct alert_type *code, const char *object,
+		       const char *project)
 {
+	struct project_set projects;
+	char owner[NAME_BYTES_MAX];
+
 	if (sees_all(who) || code == &core_alerts[ALERT_NO_QUORUM])
 		return true;
-	return code && code->object_kind && scope_shows(api, who, code->object_kind, object);
+	if (!code || !code->object_kind)
+		return false;
+	scope_projects(who, &projects);
+	if (project_set_has(&projects, project))
+		return true;
+	/* An object that its project shares, such as a network, unless the alert is about an earlier one. */
+	return store_project_of(api->store, code->object_kind, object, owner) && strcmp(owner, project) == 0 &&
+	       scope_shows(api, who, code->object_kind, object);
 }
 
 void scope_pack_project(struct api *api, const char *kind, const char *name, struct pack *p)
@@ -93,6 +104,16 @@ int scope_check_in(const struct principal *who, enum verb verb, const char *kind
 		       role_name(authorize_weakest_role(verb, kind)), project);
 }
 
+/* Such as the password of a backup target, or a network that other projects use. */
+static bool is_used_by_cluster(struct api *api, const char *kind, const char *name)
+{
+	struct buf kinds = {0};
+	bool is_used = store_is_used_beyond(api->store, authorize_owned_kinds(&kinds), kind, name);
+
+	buf_free(&kinds);
+	return is_used;
+}
+
 int scope_check(struct api *api, const struct principal *who, enum verb verb, const char *kind, const char *name,
 		struct err *e)
 {
@@ -107,8 +128,7 @@ int scope_check(struct api *api, const struct principal *who, enum verb verb, co
 		return 0;
 	if (!store_project_of(api->store, kind, name, owner))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", kind, name, kind);
-	/* Such as the password of a backup target, or a network that other projects use. */
-	if (strcmp(kind, "vm") != 0 && store_is_used_by_cluster(api->store, kind, name))
+	if (strcmp(kind, "vm") != 0 && is_used_by_cluster(api, kind, name))
 		return authorize_or_deny(who, verb, kind, name, e);
 	return scope_check_in(who, verb, kind, owner, e);
 }

@@ -12,7 +12,9 @@ void scope_projects(const struct principal *who, struct project_set *ret);
 /* Is it kept from the nodes' details, and from all else that belongs to no project? */
 bool scope_is_member(const struct principal *who);
 bool scope_shows(struct api *api, const struct principal *who, const char *kind, const char *name);
-bool scope_shows_alert(struct api *api, const struct principal *who, const struct alert_type *code, const char *object);
+/* @project is that of the alert, which may outlive its object. */
+bool scope_shows_alert(struct api *api, const struct principal *who, const struct alert_type *code, const char *object,
+		       const char *project);
 
 /* May @who apply @verb to this object? PROTO_E_DENIED, or PROTO_E_NOT_FOUND for one that it does not see. */
 int scope_check(struct api *api, const struct principal *who, enum verb verb, const char *kind, const char *name,

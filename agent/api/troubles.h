@@ -17,7 +17,8 @@ struct trouble {
 	char key[ALERT_KEY_BYTES_MAX]; /* the same trouble has the same key */
 	const struct alert_type *code;
 	enum alert_severity severity;
-	char object[NAME_BYTES_MAX]; /* whose name `kedge` commands take; "": the cluster */
+	char object[NAME_BYTES_MAX];  /* whose name `kedge` commands take; "": the cluster */
+	char project[NAME_BYTES_MAX]; /* of the object, if its code has an object_kind */
 	char text[400];
 	char remedy[ALERT_REMEDY_BYTES_MAX]; /* "": the text says it */
 	bool at_once;                        /* an event as soon as it is seen; others must last */
@@ -35,6 +36,9 @@ struct trouble_list {
 /* Append an alert with the severity and remedy of @code. The caller may adjust the result until the next call. */
 struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *code, const char *object, const char *fmt,
 			    ...) KEDGE_PRINTF(4, 5);
+
+/* An alert belongs to the object that has its name now. Call this for one that can outlive its object. */
+void trouble_set_owner(const struct trouble_list *l, struct trouble *t, uint64_t id, const char *project);
 
 /* In a fixed order; the caller free()s @ret. */
 size_t troubles_find(struct api *api, bool quorum, struct trouble **ret);

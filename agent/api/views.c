@@ -430,13 +430,15 @@ void view_events(struct api *api, struct pack *p, uint64_t after, uint64_t limit
 {
 	struct store_event *events = xcalloc(limit + 1, sizeof *events);
 	struct project_set projects;
+	struct buf kinds = {0};
 	size_t n;
 
 	scope_projects(api->caller, &projects);
 	if (projects.is_all)
 		n = store_events(api->store, after ? after : store_events_tail(api->store, limit), events, limit);
 	else
-		n = store_project_events(api->store, &projects, after, events, limit);
+		n = store_owned_events(api->store, authorize_owned_kinds(&kinds), &projects, after, events, limit);
+	buf_free(&kinds);
 	pack_map(p);
 	pack_key(p, "events");
 	pack_array(p);

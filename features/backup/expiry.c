@@ -21,7 +21,8 @@ bool backups_find_set(const struct backups *b, const struct store_repository *ro
 	    store_target_is_builtin(row->key.target) || subject_exists(b->config.store, b->config.node, row))
 		return false;
 	(void)snprintf(ret, NAME_BYTES_MAX, "%.*s", (int)(hyphen - row->vm), row->vm);
-	return store_resource(b->config.store, BACKUP_SET_KIND, ret, &set);
+	return store_resource(b->config.store, BACKUP_SET_KIND, ret, &set) &&
+	       (!row->project[0] || strcmp(row->project, set.project) == 0);
 }
 
 struct round {

@@ -66,7 +66,7 @@ void metrics_vm_resumes(struct metrics *m, const char *vm, uint64_t gen);
 /* What the sender of @r may see. It must outlive the request; NULL shows everything. A filter hides the nodes. */
 struct metrics_filter {
 	bool (*shows)(struct request *r, const char *kind, const char *name); /* "vm", "volume" or "project" */
-	bool (*shows_alert)(struct request *r, const char *code, const char *object);
+	bool (*shows_alert)(struct request *r, const char *code, const char *object, const char *key);
 };
 
 void metrics_export(struct metrics *m, struct request *r, const struct metrics_filter *filter);

@@ -51,7 +51,7 @@ void view_narrow(struct view *v, const struct metrics_filter *filter, struct req
 	v->n_projects = keep_shown(filter, r, PROJECT_KIND, v->projects, v->n_projects, sizeof *v->projects,
 				   offsetof(struct store_project, name));
 	for (size_t i = 0; i < v->n_alerts; i++)
-		if (filter->shows_alert(r, v->alerts[i].code, v->alerts[i].object))
+		if (filter->shows_alert(r, v->alerts[i].code, v->alerts[i].object, v->alerts[i].key))
 			v->alerts[n_alerts++] = v->alerts[i];
 	v->n_alerts = n_alerts;
 }

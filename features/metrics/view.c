@@ -220,6 +220,7 @@ void view_take_alerts(struct metrics *m, struct view *v)
 		v->alerts[i].code = alert_code_name(rows[i].key);
 		v->alerts[i].is_critical = rows[i].severity == ALERT_CRITICAL;
 		memcpy(v->alerts[i].object, rows[i].object, NAME_BYTES_MAX);
+		memcpy(v->alerts[i].key, rows[i].key, ALERT_KEY_BYTES_MAX);
 	}
 	if (!v->has_quorum)
 		v->alerts[v->n_alerts++] = (struct view_alert){.code = "no-quorum", .is_critical = true};

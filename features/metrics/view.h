@@ -55,7 +55,7 @@ struct view_volume {
 struct view_alert {
 	const char *code; /* static */
 	bool is_critical;
-	char object[NAME_BYTES_MAX];
+	char object[NAME_BYTES_MAX], key[ALERT_KEY_BYTES_MAX];
 };
 
 /* A passthrough device on one node. */

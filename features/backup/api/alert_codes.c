@@ -10,12 +10,14 @@ const struct alert_type backup_alerts[] = {
 			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed.",
 		.remedy = "start or remove the node that is down, or free space (kedge snapshot ls NAME)",
 		.resolved = "has all copies of its snapshots again",
+		.object_kind = "vm",
 	},
 	[ALERT_SNAPSHOTS_ORPHANED] = {
 		.code = "snapshots-orphaned", .severity = ALERT_WARNING,
 		.cause = "The VM was deleted. Its snapshots stay in the cluster until they are deleted too.",
 		.remedy = "restore the VM, or run `kedge backup rm NAME --target builtin`",
 		.resolved = "no longer has snapshots without a VM",
+		.object_kind = "vm",
 	},
 	[ALERT_BACKUP_OVERDUE] = {
 		.code = "backup-overdue", .severity = ALERT_WARNING,
@@ -31,6 +33,7 @@ const struct alert_type backup_alerts[] = {
 			 "alert clears when a verification succeeds; see [damaged backups](../guides/backups.md#damaged-backups).",
 		.remedy = "run `kedge backup run NAME` to send the data again, then `kedge backup verify`; built-in "
 			  "snapshots are repaired once their nodes are up",
+		.object_kind = "vm",
 	},
 	[ALERT_BACKUP_UNUSUAL] = {
 		.code = "backup-unusual", .severity = ALERT_CRITICAL,

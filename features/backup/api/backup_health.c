@@ -5,6 +5,7 @@
 #include "agent/api/ctl_internal.h"
 #include "agent/api/troubles.h"
 #include "features/backup/api/feature.h"
+#include "features/backup/api/ownership.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
 
@@ -41,14 +42,22 @@ void method_backup_probe(struct api *api, struct request *r)
 
 /* ---- one repository ---- */
 
+static bool is_job_of(struct api *api, const struct store_job *job, const struct store_repository *row)
+{
+	char project[NAME_BYTES_MAX];
+
+	return strcmp(job->object, row->vm) == 0 && backup_job_has_target(job, row->key.target) &&
+	       store_project_of(api->store, "job", job->id, project) &&
+	       (!project[0] || strcmp(project, row->project) == 0);
+}
+
 static const struct store_job *last_drill(struct api *api, const struct store_repository *row)
 {
 	size_t n;
 	const struct store_job *jobs = jobs_all(api->jobs, &n);
 
 	while (n-- > 0)
-		if (strcmp(jobs[n].kind, BACKUP_JOB_DRILL) == 0 && strcmp(jobs[n].object, row->vm) == 0 &&
-		    backup_job_has_target(&jobs[n], row->key.target))
+		if (strcmp(jobs[n].kind, BACKUP_JOB_DRILL) == 0 && is_job_of(api, &jobs[n], row))
 			return &jobs[n];
 	return NULL;
 }
@@ -107,6 +116,7 @@ static void find_at_risk(struct trouble_list *l, const struct backup_plan *plan)
 		reported = duty->vm;
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_AT_RISK], duty->vm, "%s%s on target %s: %s",
 				  subject_noun(duty->vm), duty->vm, duty->key.target, problem.text);
+		backup_own_alert(l, l->n - 1, &duty->key);
 	}
 }
 

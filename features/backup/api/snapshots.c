@@ -3,6 +3,7 @@
 #include "features/backup/api/backups.h"
 #include "agent/api/troubles.h"
 #include "features/backup/api/feature.h"
+#include "features/backup/api/ownership.h"
 #include "features/backup/backup.h"
 
 #include <string.h>
@@ -12,28 +13,20 @@ static bool has_snapshots(const struct store_repository *row)
 	return row->points > 0 && store_target_is_builtin(row->key.target);
 }
 
-static bool has_alert(const struct trouble_list *l, size_t first, const struct alert_type *code, const char *vm)
-{
-	for (size_t i = first; i < l->n; i++)
-		if (l->v[i].code == code && strcmp(l->v[i].object, vm) == 0)
-			return true;
-	return false;
-}
-
 static void find_degraded(struct trouble_list *l, size_t first, const struct store_repository *row)
 {
 	struct builtin_holders holders;
 	struct trouble *alert;
 
 	builtin_holders(backup_state(l->api)->backups, row->key.uuid, &holders);
-	if (holders.n_available >= holders.wanted ||
-	    has_alert(l, first, &backup_alerts[ALERT_SNAPSHOTS_DEGRADED], row->vm))
+	if (holders.n_available >= holders.wanted)
 		return;
 	alert = trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_DEGRADED], row->vm,
 			    "vm %s: %zu of %zu copies of its snapshots are available%s%s", row->vm, holders.n_available,
 			    holders.wanted, row->error[0] ? ": " : "", row->error);
 	if (holders.n_available == 0)
 		alert->severity = ALERT_CRITICAL;
+	backup_own_alert(l, first, &row->key);
 }
 
 /* With a policy, backup_health_find_alerts() reports this. */
@@ -41,10 +34,12 @@ static void find_unverified(struct trouble_list *l, const struct backup_plan *pl
 {
 	const struct alert_type *type = &backup_alerts[ALERT_BACKUP_AT_RISK];
 
-	if (!row->damage[0] && backup_verification_has_failed(row, clock_cluster()) &&
-	    !backup_plan_duty(plan, &row->key) && !has_alert(l, 0, type, row->vm))
-		(void)trouble_add(l, type, row->vm, "vm %s: the last scrub could not read all copies of its snapshots",
-				  row->vm);
+	if (row->damage[0] || !backup_verification_has_failed(row, clock_cluster()) ||
+	    backup_plan_duty(plan, &row->key))
+		return;
+	(void)trouble_add(l, type, row->vm, "vm %s: the last scrub could not read all copies of its snapshots",
+			  row->vm);
+	backup_own_alert(l, 0, &row->key);
 }
 
 void snapshots_find_alerts(struct trouble_list *l)
@@ -62,11 +57,12 @@ void snapshots_find_alerts(struct trouble_list *l)
 		find_degraded(l, first, row);
 		find_unverified(l, plan, row);
 		vm = node_find_vm(l->api->node, row->vm);
-		if ((!vm || strcmp(vm->spec.uuid, row->key.uuid) != 0) &&
-		    !has_alert(l, first, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm))
-			(void)trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm,
-					  "vm %s was deleted, but its snapshots still take %llu MiB per copy", row->vm,
-					  (unsigned long long)(row->stored_bytes >> 20));
+		if (vm && strcmp(vm->spec.uuid, row->key.uuid) == 0)
+			continue;
+		(void)trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm,
+				  "vm %s was deleted, but its snapshots still take %llu MiB per copy", row->vm,
+				  (unsigned long long)(row->stored_bytes >> 20));
+		backup_own_alert(l, first, &row->key);
 	}
 }
 

@@ -30,14 +30,16 @@ static bool shows(struct request *r, const char *kind, const char *name)
 	return scope_shows(r->ctl->api, &r->who, kind, name);
 }
 
-static bool shows_alert(struct request *r, const char *name, const char *object)
+static bool shows_alert(struct request *r, const char *name, const char *object, const char *key)
 {
 	const struct alert_type *code;
+	char project[NAME_BYTES_MAX];
 
 	for (size_t i = 0; (code = alert_type_at(i)); i++)
 		if (strcmp(code->code, name) == 0)
 			break;
-	return scope_shows_alert(r->ctl->api, &r->who, code, object);
+	alert_project(r->ctl->api->store, key, object, project);
+	return scope_shows_alert(r->ctl->api, &r->who, code, object, project);
 }
 
 static const struct metrics_filter *filter_of(const struct request *r)

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds the owners of backups by the ID of their subject. */
+#include "features/backup/api/ownership.h"
+
+#include "base/codec.h"
+#include "features/backup/subject.h"
+
+#include <string.h>
+
+void backup_project_of(struct api *api, const struct repository_key *key, const char *name, char ret[NAME_BYTES_MAX])
+{
+	struct store_repository row;
+	struct subject subject;
+
+	if (subject_find(api->store, api->node, name, key->uuid, &subject) && (subject.vm || subject.disks) &&
+	    store_project_of(api->store, subject.vm ? "vm" : "volume", subject.vm ? name : subject.disks->name, ret))
+		return;
+	(void)store_repository(api->store, key, &row);
+	memcpy(ret, row.project, NAME_BYTES_MAX);
+}
+
+void backup_own_alert(struct trouble_list *l, size_t first, const struct repository_key *key)
+{
+	struct trouble *last = &l->v[l->n - 1];
+	char project[NAME_BYTES_MAX];
+
+	backup_project_of(l->api, key, last->object, project);
+	trouble_set_owner(l, last, fnv64(FNV64_START, key->uuid, strlen(key->uuid)), project);
+	for (const struct trouble *t = l->v + first; t < last; t++)
+		if (strcmp(t->key, last->key) == 0 && strcmp(t->project, project) == 0) {
+			l->n--;
+			return;
+		}
+}
