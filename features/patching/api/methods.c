@@ -3,6 +3,7 @@
 #include "features/patching/api/patching.h"
 
 #include "agent/api/apply.h"
+#include "agent/api/effects.h"
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
 #include "store/owners.h"
@@ -122,6 +123,7 @@ static int method_cancel(struct api *api, const struct msgpack_object *params, s
 	patch_enter(&plan.status, PATCH_IDLE);
 	plan.status.error[0] = '\0';
 	add_status(api, &plan, "cancelled", c);
+	effect_add(c->effects, EFFECT_STOP, PATCH_PLAN_KIND, plan.spec.name, "ends its run, or forgets its failure");
 	return 0;
 }
 

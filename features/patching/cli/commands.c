@@ -195,8 +195,9 @@ static const struct command patch_commands[] = {
 	 1 | MAY_LACK_LAST | MAY_LACK_REST, vm_patch},
 	{PATCH_PLAN_KIND " run", "NAME [--dry-run] [--no-wait] [--yes]", "run a patch plan now", "",
 	 "--dry-run --no-wait --yes", 1, plan_run},
-	{PATCH_PLAN_KIND " cancel", "NAME", "stop a run, or dismiss its failure",
-	 "An installation that has begun still finishes in the guest. The schedule resumes.", "", 1, plan_cancel},
+	{PATCH_PLAN_KIND " cancel", "NAME [--dry-run]", "stop a run, or dismiss its failure",
+	 "An installation that has begun still finishes in the guest. The schedule resumes.", "--dry-run", 1 | PREVIEWS,
+	 plan_cancel},
 	{0},
 };
 
