@@ -52,7 +52,7 @@ test_packages=("${basic_test_packages[@]}" ccache clang clang-format pmccabe pyt
 	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
 	node-typescript chromium chromium-driver
-	bc bison flex libelf-dev lz4 nettle-dev)
+	bc bison flex libelf-dev lz4 nettle-dev syslinux syslinux-common dropbear-bin)
 terraform_packages=(golang-go golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev
 	golang-github-vmihailenco-msgpack.v5-dev)
 package_packages=(debhelper apt-utils gnupg)

@@ -10,6 +10,7 @@
 # through which this machine can reach the guest. The nodes download images through slirp4netns, so this machine's
 # forwarding and firewall stay as they are. A second run reuses the cluster.
 # Guests are emulated (no KVM needed); KEDGE_ACCEL=kvm or auto changes that.
+# --programs DIR builds nothing: it uses the programs in that directory, and the guest or image in build/.
 set -euo pipefail
 umask 022
 
@@ -17,6 +18,7 @@ source_dir=$(cd "$(dirname "$0")/.." && pwd)
 bin=$source_dir/build/release
 dir=/var/tmp/kedge-quickstart
 action=start
+is_built=false
 port=7443
 nodes=(1 2 3)
 uplink=10.89.88 # slirp4netns has the gateway at .2, and DNS at .3
@@ -31,8 +33,12 @@ while [ $# -gt 0 ]; do
 		dir=${2:?--dir needs a directory}
 		shift
 		;;
+	--programs)
+		bin=$(realpath "${2:?--programs needs a directory}") is_built=true
+		shift
+		;;
 	-h | --help)
-		sed -n '3,12s/^# \{0,1\}//p' "$0"
+		sed -n '3,13s/^# \{0,1\}//p' "$0"
 		exit 0
 		;;
 	*)
@@ -420,7 +426,7 @@ fi
 [ "$(id -u)" -eq 0 ] || die "must run as root: the guests' QEMU is started as root here"
 [ ${#dir} -le 40 ] || die "$dir is too long: the paths of Unix sockets below it would not fit (at most 40 characters)"
 trap 'echo; echo "quickstart: interrupted; $0 --stop cleans up" >&2; exit 130' INT TERM
-build
+$is_built || build
 cluster
 serve_dhcp
 [ "$vm" != debian ] || add_image

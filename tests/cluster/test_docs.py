@@ -8,12 +8,18 @@ import pathlib
 import re
 import shutil
 import subprocess
+import sys
+import tempfile
 import unittest
 
 import yaml
 
 import harness
 import manual
+import ssh_image
+
+sys.path.append(os.path.join(harness.ROOT, "tests"))
+import cache  # noqa: E402
 
 PAGES = manual.read(harness.ROOT)
 
@@ -64,6 +70,13 @@ class Text(unittest.TestCase):
         commands = {"$ " + span for span in summary.code_spans() if span.startswith("bench/")}
         self.assertTrue(commands)
         self.assertEqual(commands - set(output.text.splitlines()), set())
+
+    def test_the_readme_repeats_figures_of_the_performance_page(self) -> None:
+        section = PAGES["README.md"].text.split("## Performance")[1].split("\n## ")[0]
+        number = r"\d+(?:[.,]\d+)*"
+        figures = set(re.findall(number, section))
+        self.assertGreaterEqual(len(figures), 3)
+        self.assertEqual(figures - set(re.findall(number, PAGES["docs/reference/performance.md"].text)), set())
 
     def test_troubleshooting_quotes_real_messages_and_alerts(self) -> None:
         prose = " ".join(PAGES["docs/guides/troubleshooting.md"].prose.split())
@@ -145,34 +158,53 @@ class Examples(harness.ClusterCase):
 
 
 class Tutorial(unittest.TestCase):
-    def run_script(self, c, script):
-        environment = {**os.environ, "LAB": c.root, "PATH": harness.BUILD + ":" + os.environ["PATH"]}
-        done = subprocess.run(["timeout", "900", "bash", "-euvo", "pipefail", "-c", script], cwd=harness.ROOT,
-                              env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+    """The first block builds Kedge and an image, and sets LAB; the test provides these. All others run verbatim.
+    Only the long form has a real Debian."""
+
+    long_needs = ("debian-image",)
+
+    def setUp(self):
+        self.lab = "/tmp/%s%s-lab" % (harness.PREFIX, harness.RUN)
+        self.home = home = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix=harness.PREFIX)))
+        for name in ("build", "bin", ".ssh"):
+            (home / name).mkdir()
+        (home / "deploy").symlink_to(harness.ROOT + "/deploy")
+        if harness.LONG:
+            (home / "build/debian.qcow2").symlink_to(cache.DEBIAN_IMAGE)
+        else:
+            ssh_image.build(f"{home}/build/debian.qcow2")
+        # ssh ignores HOME, and would ask about the first host key.
+        (home / "bin/ssh").write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} -F none -i ~/.ssh/id_ed25519 '
+                                      '-oUserKnownHostsFile=~/known -oStrictHostKeyChecking=accept-new "$@"\n'
+                                      .replace("~", str(home)))
+        (home / "bin/ssh").chmod(0o755)
+
+    def run_script(self, script):
+        environment = {**os.environ, "LAB": self.lab, "HOME": str(self.home),
+                       "PATH": f"{self.home}/bin:" + os.environ["PATH"]}
+        done = subprocess.run(["timeout", "2400" if harness.LONG else "900", "bash", "-euvo", "pipefail", "-c", script],
+                              cwd=self.home, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, text=True, check=False)
-        self.assertEqual(done.returncode, 0, done.stdout)
+        print(done.stdout)
+        self.assertEqual(done.returncode, 0)
         return done.stdout
 
     def test_commands_have_the_described_results(self):
-        """The first block builds Kedge and sets PATH and LAB, which the test does itself. All others run verbatim."""
-        _, *steps, cleanup = PAGES["docs/tutorial.md"].blocks("sh")
-        with harness.Cluster(3, form=False, name="Tutorial") as c:
-            output = self.run_script(c, "".join(steps) + "{ declare -f; declare -p NS; } >session\n")
-            boots = re.findall(r"^kedge-guest boot=(\w+)$", output, re.M)
-            self.assertEqual(len(set(boots)), 2, output)
-            wrote, found = (int(re.search(r"boot=\w+ %s=(\d+)" % word, output).group(1)) for word in ("wrote", "found"))
-            self.assertGreaterEqual(found, wrote)
+        page = PAGES["docs/tutorial.md"]
+        _, *steps, cleanup = page.blocks("sh")
+        self.addCleanup(self.run_script, cleanup)
+        self.run_script(f'{harness.ROOT}/deploy/quickstart.sh --dir "$LAB" --programs {harness.BUILD}')
+        output = self.run_script("".join(steps))
 
-            owner = c.wait_for(lambda: c.runs_on("demo"), 60, "demo runs")
-            self.assertEqual(c.console("demo", owner)[-1].boot, boots[-1], "the replacement restarted the VM")
-            self.assertEqual(sorted(node["id"] for node in c.status()["nodes"]), [1, owner, 4])
-            c.wait_for(lambda: [r["state"] for r in c.status()["volumes"][0]["replicas"]] == ["in-sync"] * 2, 60,
-                       "two replicas are in sync")
-            c.witness.check()
+        def results(text):
+            return re.findall(r"^(?:web|order \d.*|vm web: (?:snapshot created|backed up))$", text, re.M)
 
-            self.run_script(c, 'source "$LAB/session"\n' + cleanup)
-            self.assertEqual(harness.processes.below(c.root), [])
-            self.assertEqual(glob.glob(c.root) + glob.glob("/run/netns/%s-*" % c.tag), [])
+        self.assertEqual(results(output), results("".join(page.blocks("text"))))
+        self.assertEqual(results(output)[-2:], ["order 1: 12 apples", "order 2: 5 pears"])
+
+        self.run_script(cleanup)
+        self.assertEqual(harness.processes.below(self.lab), [])
+        self.assertFalse(os.path.exists(self.lab))
 
 
 if __name__ == "__main__":
