@@ -235,6 +235,7 @@ struct node {
 	usec_t next_transfer;               /* of the leadership, on a draining node */
 	usec_t members_calm_since;          /* no change of members since then; 0: one is under way */
 	usec_t carrier_since, carrier_seen; /* when a move to regain a carrier became possible, and last was */
+	usec_t carrier_moved;               /* when the last such move was ordered */
 };
 
 /* node.c */

@@ -9,7 +9,8 @@
 #define LAN "lan"
 
 /* A link that flaps, or a switch whose ports come up one by one, must not restart VMs. */
-#define CARRIER_DELAY (10 * USEC_PER_SEC)
+#define CARRIER_DELAY    (10 * USEC_PER_SEC)
+#define CARRIER_PATIENCE (30 * USEC_PER_SEC) /* for one guest to shut down, before the next is moved too */
 
 void node_set_networks(struct node *n, const void *p, size_t len)
 {
@@ -157,7 +158,11 @@ void node_carrier_step(struct node *n, const struct scheduler_view *view, bool h
 	if (verdict == SCHEDULER_CARRIER_NONE || view->now > n->carrier_seen + CARRIER_DELAY / 2)
 		n->carrier_since = view->now;
 	n->carrier_seen = view->now;
-	if (verdict == SCHEDULER_CARRIER_MOVE && !has_moved && view->now >= n->carrier_since + CARRIER_DELAY &&
-	    !node_leader_vm(n, &n->vms[move.vm])->busy)
+	if (verdict == SCHEDULER_CARRIER_WAIT && view->now < n->carrier_moved + CARRIER_PATIENCE)
+		return;
+	if (verdict != SCHEDULER_CARRIER_NONE && !has_moved && view->now >= n->carrier_since + CARRIER_DELAY &&
+	    !node_leader_vm(n, &n->vms[move.vm])->busy) {
+		n->carrier_moved = view->now;
 		node_shut_down(n, &n->vms[move.vm], move.reason, USEC_INFINITY);
+	}
 }

@@ -333,6 +333,16 @@ static node_id_t connected_node(const struct scheduler_view *v, const struct sch
 	return to && !is_unplugged(v, vm, to) && all_in_sync_on(vm, to) ? to : 0;
 }
 
+static node_id_t refuge_of(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct layout *l)
+{
+	return vm->run && is_unplugged(v, vm, vm->owner) ? connected_node(v, vm, l) : 0;
+}
+
+static bool is_moving(const struct scheduler_vm *vm)
+{
+	return vm->busy || vm->ending || vm->out != SCHEDULER_IN;
+}
+
 enum scheduler_carrier scheduler_carrier(const struct scheduler_view *v, struct scheduler_move *ret)
 {
 	const struct scheduler_vm *first = NULL;
@@ -342,13 +352,17 @@ enum scheduler_carrier scheduler_carrier(const struct scheduler_view *v, struct 
 	layout_init(v, &l);
 	for (size_t i = 0; i < v->n_vms; i++) {
 		const struct scheduler_vm *vm = &v->vms[i];
-		node_id_t to = vm->run && is_unplugged(v, vm, vm->owner) ? connected_node(v, vm, &l) : 0;
+		node_id_t to = is_moving(vm) ? refuge_of(v, vm, &l) : 0;
 
-		if (to == 0)
-			continue;
-		if (vm->busy || vm->ending || vm->out != SCHEDULER_IN) {
-			any_moving = true;
-		} else if (!first || vm->priority > first->priority) {
+		any_moving |= to != 0;
+		if (to != 0 && !vm->bound_for)
+			layout_move(&l, vm, to);
+	}
+	for (size_t i = 0; i < v->n_vms; i++) {
+		const struct scheduler_vm *vm = &v->vms[i];
+		node_id_t to = is_moving(vm) ? 0 : refuge_of(v, vm, &l);
+
+		if (to != 0 && (!first || vm->priority > first->priority)) {
 			first = vm;
 			*ret = (struct scheduler_move){.vm = i, .to = to, .reason = "its uplink has no carrier"};
 		}

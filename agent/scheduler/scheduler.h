@@ -175,7 +175,7 @@ bool scheduler_leave(const struct scheduler_view *view, struct scheduler_move *r
 
 enum scheduler_carrier {
 	SCHEDULER_CARRIER_NONE, /* no VM would gain from a move */
-	SCHEDULER_CARRIER_WAIT, /* one would, after the VM that is already moving */
+	SCHEDULER_CARRIER_WAIT, /* one would, and fits in addition to those that are already moving */
 	SCHEDULER_CARRIER_MOVE,
 };
 

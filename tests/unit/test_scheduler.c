@@ -321,6 +321,20 @@ static void a_vm_moves_only_to_regain_a_carrier(void **state KEDGE_UNUSED)
 	assert_int_equal(scheduler_carrier(&v, moves), SCHEDULER_CARRIER_NONE);
 }
 
+static void a_vm_that_is_leaving_keeps_its_place(void **state KEDGE_UNUSED)
+{
+	struct scheduler_view v = view_of(2);
+
+	vms[0].owner = vms[1].owner = 1;
+	vms[0].networks = vms[1].networks = 1;
+	vms[1].ending = true;
+	nodes[0].unplugged = nodes[0].doubts = nodes[1].unplugged = nodes[1].doubts = 1;
+	assert_int_equal(scheduler_carrier(&v, moves), SCHEDULER_CARRIER_WAIT);
+	assert_int_equal(moves[0].vm, 0);
+	nodes[2].memory_bytes = GIB * 3 / 2;
+	assert_int_equal(scheduler_carrier(&v, moves), SCHEDULER_CARRIER_NONE);
+}
+
 static void replicas_leave_a_failing_disk_only_for_two_healthy_ones(void **state KEDGE_UNUSED)
 {
 	struct scheduler_node three[3];
@@ -339,6 +353,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup(f, set_up)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(replicas_leave_a_failing_disk_only_for_two_healthy_ones),
+		TEST(a_vm_that_is_leaving_keeps_its_place),
 		TEST(a_vm_goes_where_most_is_free),
 		TEST(a_vm_moves_only_to_regain_a_carrier),
 		TEST(a_card_needs_a_network),
