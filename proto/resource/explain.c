@@ -83,7 +83,7 @@ static void add_type(const struct field *f, struct buf *ret)
 }
 
 /* NULL: it is about the fields inside, or nothing can change. */
-static const char *when_it_counts(const struct field *f)
+static const char *when_it_counts(const struct kind *k, const struct field *f)
 {
 	static const char *const words[] = {
 		[COUNTS_AT_ONCE] = "immediately",
@@ -91,12 +91,18 @@ static const char *when_it_counts(const struct field *f)
 		[COUNTS_NEVER] = "never (fixed at creation)",
 	};
 
+	for (size_t i = 0; f->counts == COUNTS_AT_ONCE && i < k->n; i++) /* it acts like the field that it replaces */
+		if (k->fields[i].counts == COUNTS_NEXT_START && k->fields[i].instead &&
+		    strcmp(k->fields[i].instead, f->name) == 0)
+			return words[COUNTS_NEXT_START];
 	return f->type == FIELD_GROUP || f->type == FIELD_KIND ? NULL : words[f->counts];
 }
 
 static void add_default(const struct kind *k, const struct field *f, struct buf *ret)
 {
-	buf_printf(ret, "%s%s", f->required ? "required" : f->preset ? "default " : "", f->preset ? f->preset : "");
+	const char *preset = f->stays && f->levels ? "the latest" : f->preset;
+
+	buf_printf(ret, "%s%s", f->required ? "required" : preset ? "default " : "", preset ? preset : "");
 	if (f->instead && kind_field(k, f->instead))
 		buf_printf(ret, ", or %s", f->instead);
 }
@@ -129,8 +135,8 @@ static void explain_field(const struct kind *k, const struct field *f, const cha
 	buf_printf(ret, "\n");
 	if (f->example)
 		buf_printf(ret, "  for example %s: %s\n", f->name, f->example);
-	if (when_it_counts(f))
-		buf_printf(ret, "  a change takes effect: %s\n", when_it_counts(f));
+	if (when_it_counts(k, f))
+		buf_printf(ret, "  a change takes effect: %s\n", when_it_counts(k, f));
 	if (f->of)
 		list_fields(f->of, path, ret);
 }
@@ -206,7 +212,7 @@ static void add_rows(const struct kind *k, const char *path, struct buf *ret)
 		add_type(f, ret);
 		buf_printf(ret, " | ");
 		add_default(k, f, ret);
-		buf_printf(ret, " | %s | %s |\n", when_it_counts(f) ? when_it_counts(f) : "",
+		buf_printf(ret, " | %s | %s |\n", when_it_counts(k, f) ? when_it_counts(k, f) : "",
 			   f->type == FIELD_KIND ? "" : f->help);
 		(void)snprintf(inner, sizeof inner, "%s%s%s.", path, f->name, f->type == FIELD_LIST ? "[]" : "");
 		if (f->of && f->of != &vm_template_kind) /* that would repeat the table of the VM */
