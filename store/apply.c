@@ -5,6 +5,7 @@
 #include "store/copy.h"
 #include "store/declaration.h"
 #include "store/shutdown.h"
+#include "store/trial.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -177,7 +178,8 @@ static const struct applier *applier_of(uint32_t id)
 /* All bodies, until one is refused. -EPROTONOSUPPORT: one is of a kind, or has a field, that only a newer release
  * knows.
  */
-static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size_t n, struct store_result *r)
+static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size_t n, bool is_trial,
+			struct store_result *r)
 {
 	for (uint32_t i = 0; i < bodies && r->code == 0 && !s->q.violation[0]; i++) {
 		const struct applier *a = NULL;
@@ -200,6 +202,8 @@ static int apply_bodies(struct store *s, uint32_t bodies, const uint8_t *p, size
 		n -= used;
 		if (s->entry.is_dry_run && !store_affects_quotas(id))
 			continue;
+		if (is_trial && id == COMMAND_VM_FILES)
+			body.vm_files.kernel[0] = body.vm_files.initrd[0] = '\0';
 		store_bounds_watch(s, id, &body);
 		store_resource_prepare(s, id, &body, r);
 		store_site_watch(s, id, &body, r);
@@ -226,6 +230,20 @@ static void roll_back(struct store *s)
 	store_forget_cached(s);
 }
 
+/* The rules that hold after the last body. */
+static void check_entry(struct store *s, struct store_result *r)
+{
+	if (s->q.violation[0])
+		store_refuse(r, PROTO_E_INVALID,
+			     "this change does not fit the cluster state (%s); try shorter or other names",
+			     s->q.violation);
+	store_resource_check_totals(s, r);
+	store_resource_check_references(s, r);
+	store_site_check(s, r);
+	store_project_check(s, r);
+	store_bounds_check(s, r);
+}
+
 static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store_result *r)
 {
 	struct command_head head;
@@ -246,18 +264,10 @@ static int apply_entry(struct store *s, const uint8_t *p, size_t n, struct store
 	CHECK(sql_run(&s->q, "SAVEPOINT command", "") == 0);
 	if (s->entry.is_skipped)
 		store_refuse(r, PROTO_E_INVALID, "this change crashes kedged, and an administrator has skipped it");
-	rc = apply_bodies(s, head.bodies, p + used, n - used, r);
+	rc = apply_bodies(s, head.bodies, p + used, n - used, false, r);
 	if (rc < 0)
 		return rc;
-	if (s->q.violation[0])
-		store_refuse(r, PROTO_E_INVALID,
-			     "this change does not fit the cluster state (%s); try shorter or other names",
-			     s->q.violation);
-	store_resource_check_totals(s, r);
-	store_resource_check_references(s, r);
-	store_site_check(s, r);
-	store_project_check(s, r);
-	store_bounds_check(s, r);
+	check_entry(s, r);
 	s->entry.took_effect = r->code == 0;
 	if (r->code)
 		roll_back(s);
@@ -335,7 +345,7 @@ static void replay_entry(struct store *s, const uint8_t *p, size_t n)
 	if (head.wall > s->wall)
 		s->wall = head.wall;
 	s->actor = head.actor;
-	CHECK(apply_bodies(s, head.bodies, p + used, n - used, &(struct store_result){0}) == 0);
+	CHECK(apply_bodies(s, head.bodies, p + used, n - used, false, &(struct store_result){0}) == 0);
 	store_project_accept(s);
 	free(s->entry.usage_before);
 	s->entry.usage_before = NULL;
@@ -373,19 +383,26 @@ void store_commit(struct store *s)
 	store_reads_begin(s);
 }
 
-/* Other bodies are skipped and other refusals dropped, because a dry run has uploaded no file and stopped no VM. */
-void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret)
+/* With @only_quotas, other bodies are skipped and other refusals dropped. */
+static void try_entry(struct store *s, uint32_t n, const struct buf *bodies, bool only_quotas, struct store_result *ret)
 {
 	struct store_touched *touched = xcalloc(1, sizeof s->touched);
 	struct store_result other = {0};
+	uint8_t suspects[sizeof s->suspects];
+	struct store_project *usage = NULL; /* without it, each trial would add up all VMs again */
+	size_t n_usage = store_has_projects(s) ? store_projects(s, &usage) : 0;
 
 	*ret = (struct store_result){0};
 	memcpy(touched, s->touched, sizeof s->touched);
+	memcpy(suspects, &s->suspects, sizeof suspects);
 	begin(s);
-	s->entry = (struct store_entry){.index = s->applied + 1, .is_dry_run = true};
+	s->entry = (struct store_entry){.index = s->applied + 1, .is_dry_run = only_quotas};
 	s->actor = "";
 	CHECK(sql_run(&s->q, "SAVEPOINT command", "") == 0);
-	if (apply_bodies(s, n, bodies->data, bodies->len, &other) == 0 && other.code == 0)
+	(void)apply_bodies(s, n, bodies->data, bodies->len, true, only_quotas ? &other : ret);
+	if (!only_quotas)
+		check_entry(s, ret);
+	else if (other.code == 0)
 		store_project_check_quotas(s, ret);
 	roll_back(s);
 	CHECK(sql_run(&s->q, "RELEASE command", "") == 0);
@@ -393,9 +410,22 @@ void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, str
 	s->entry = (struct store_entry){.index = s->applied};
 	s->actor = NULL;
 	memcpy(s->touched, touched, sizeof s->touched);
+	memcpy(&s->suspects, suspects, sizeof suspects);
+	s->totals.usage = usage;
+	s->totals.n_usage = n_usage;
 	free(touched);
 	if (--s->uncommitted > 0)
 		return;
 	CHECK(sql_run(&s->q, "ROLLBACK", "") == 0);
 	store_reads_begin(s);
+}
+
+void store_try(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret)
+{
+	try_entry(s, n, bodies, false, ret);
+}
+
+void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret)
+{
+	try_entry(s, n, bodies, true, ret);
 }

@@ -15,6 +15,7 @@ kedge_library(api SOURCES ${kinds}
   apply_request.c
   apply_spec.c
   apply_taken.c
+  apply_trial.c
   apply_volume.c
   apply_warnings.c
   authorize.c

@@ -287,6 +287,8 @@ static void tell_update(struct api *api, const struct msgpack_object *doc, const
 			   "needs a restart for the change to take effect");
 	if (old->spec.run && !v->run)
 		effect_add(a->places.effects, EFFECT_STOP, "vm", v->name, "is shut down");
+	if (!old->spec.run && v->run)
+		effect_add(a->places.effects, EFFECT_START, "vm", v->name, "is started");
 	if (v->run)
 		vm_nics_add_effects(api, v->name, doc, a->places.effects);
 }

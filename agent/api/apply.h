@@ -13,6 +13,13 @@ enum apply_defaults {
 	DEFAULTS_ALL,   /* the same of all policies */
 };
 
+/* Plans a request in place of apply. @step returns as a method does. */
+struct apply_delegate {
+	void *ctx;
+	int (*step)(void *ctx, struct change *c, struct err *e);
+	void (*free)(void *ctx);
+};
+
 /* The progress of one request. */
 struct applying {
 	size_t next;
@@ -32,13 +39,12 @@ struct applying {
 	/* Optional: pack a replacement for the flat @doc, whose project is known by then. */
 	void (*amend)(void *ctx, const struct msgpack_object *doc, struct buf *ret);
 	void *amend_ctx;
+	struct apply_delegate delegate;
 };
 
 /* apply_request.c: the method apply, which accepts both shapes, and resource.apply, for the documented one only. */
 int apply_documents(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int apply_resources(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
-/* Would the store refuse the planned @c for a quota? */
-int apply_check_quotas(struct api *api, const struct change *c, struct err *e);
 /* NULL is allowed; returns NULL. */
 struct applying *applying_free(struct applying *a);
 /* The number of @documents that define this object. */
@@ -48,6 +54,14 @@ size_t apply_count(const struct msgpack_object *documents, const char *kind, con
 const struct msgpack_object *apply_find(const struct msgpack_object *documents, const char *kind, const char *name);
 /* Does the entry of this request delete the object? */
 bool apply_deletes(const struct apply_places *places, const char *kind, const char *name);
+
+/* apply_trial.c: would the store refuse the planned @c? */
+int apply_try(struct api *api, const struct change *c, struct err *e);
+/* The same, but only for a quota, which costs less. */
+int apply_check_quotas(struct api *api, const struct change *c, struct err *e);
+void apply_add_lost_protections(struct api *api, const struct change *c, struct buf *effects);
+/* Decode the next command of @type in @c, from the offset *@at, which starts at 0. False: there is none. */
+bool apply_next_body(const struct change *c, const struct message_type *type, size_t *at, void *ret);
 
 /* apply_read.c: pack the @i-th document of @params in the flat shape. */
 int apply_read(const struct msgpack_object *params, size_t i, bool allow_flat, struct pack *out, struct err *e);

@@ -5,6 +5,7 @@
 #include "agent/api/changed_fields.h"
 #include "agent/api/ctl_internal.h"
 #include "agent/api/effects.h"
+#include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/placement.h"
 
@@ -97,6 +98,8 @@ struct applying *applying_free(struct applying *a)
 {
 	if (!a)
 		return NULL;
+	if (a->delegate.free)
+		a->delegate.free(a->delegate.ctx);
 	nic_index_free(&a->places.existing);
 	buf_free(&a->effects);
 	free(a->proposals);
@@ -160,30 +163,10 @@ static int plan_document(struct api *api, size_t i, enum pass pass, struct chang
 	return apply_in_project(api, ops, doc, where, c, e);
 }
 
-static bool defines_project(const struct msgpack_object *documents)
-{
-	char kind[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < unpack_count(documents); i++)
-		if (unpack_str(unpack_key(unpack_at(documents, i), "kind"), kind, sizeof kind) &&
-		    strcasecmp(kind, PROJECT_KIND) == 0)
-			return true;
-	return false;
-}
-
-int apply_check_quotas(struct api *api, const struct change *c, struct err *e)
-{
-	struct store_result r = {0};
-
-	if (c->n_bodies > 0 && (store_has_projects(api->store) || defines_project(c->applying->places.documents)))
-		store_try_quotas(api->store, c->n_bodies, &c->bodies, &r);
-	return r.code ? err_set(e, r.code, "%s", r.text) : 0;
-}
-
-/* The entry is dropped, so the refusal of a quota must come from here. */
+/* The entry is dropped, so the store's refusal must come from here. */
 static int end_dry_run(struct api *api, struct change *c, struct err *e)
 {
-	int rc = apply_check_quotas(api, c, e);
+	int rc = apply_try(api, c, e);
 
 	c->n_bodies = 0;
 	return rc;
@@ -198,6 +181,7 @@ static int finish(struct api *api, struct change *c, struct err *e)
 			     &c->applying->p, &c->applying->effects, e);
 	if (rc < 0)
 		return rc;
+	apply_add_lost_protections(api, c, c->applying->places.effects);
 	effects_pack(&c->applying->effects, &c->applying->p);
 	pack_end(&c->applying->p);
 	if (!c->is_split &&
@@ -209,8 +193,24 @@ static int finish(struct api *api, struct change *c, struct err *e)
 	rc = authorize(api->caller, VERB_ADMINISTER, "node", NULL) && authorize_is_permanent(api->caller)
 		     ? 0
 		     : ctl_files_check(api, c->parsed.root, e);
-	/* A source adds its deletions first, and then checks the quotas itself. */
+	/* A source adds its deletions first, and then tries the entry itself. */
 	return rc == 0 && c->applying->dry_run && !c->is_split ? end_dry_run(api, c, e) : rc;
+}
+
+/* False: the request is an ordinary one. */
+static bool begin_delegate(struct api *api, const struct msgpack_object *params, struct change *c)
+{
+	bool dry_run = false;
+
+	if (!unpack_bool(unpack_key(params, "dry_run"), &dry_run) || !dry_run ||
+	    !unpack_is_str(unpack_key(params, "directory")))
+		return false;
+	c->applying = xcalloc(1, sizeof *c->applying);
+	FEATURES_WITH (objects.preview_directory)
+		if ((*f)->objects.preview_directory(api, params, c->applying))
+			return true;
+	c->applying = applying_free(c->applying);
+	return false;
 }
 
 static int run(struct api *api, const struct msgpack_object *params, bool allow_flat, struct change *c, struct err *e)
@@ -221,8 +221,10 @@ static int run(struct api *api, const struct msgpack_object *params, bool allow_
 
 	if (!unpack_is_array(documents) || n == 0 || n > APPLY_DOCUMENTS_MAX)
 		return err_set(e, PROTO_E_INVALID, "apply: expected 1 to %d documents", APPLY_DOCUMENTS_MAX);
-	if (!c->applying)
+	if (!c->applying && !begin_delegate(api, params, c))
 		rc = begin(api, params, c, e);
+	if (c->applying->delegate.step)
+		return c->applying->delegate.step(c->applying->delegate.ctx, c, e);
 	c->applying->is_documented = !allow_flat;
 	while (rc == 0) {
 		size_t step = c->applying->next++, pass = step / n;

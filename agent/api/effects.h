@@ -16,6 +16,8 @@ enum effect {
 	EFFECT_BLOCKED,
 	EFFECT_POLICY,
 	EFFECT_WARNING,
+	EFFECT_START,
+	EFFECT_UNPROTECT,
 };
 
 /* The text continues "KIND NAME". @effects may be NULL. */

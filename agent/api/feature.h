@@ -75,6 +75,8 @@ struct feature {
 		/* Add what the VM @doc needs from a job, or leave @ret empty. PROTO_E_NOT_YET: the job is not done. */
 		int (*complete_vm)(struct api *api, struct change *c, const struct msgpack_object *doc, struct buf *ret,
 				   struct err *e);
+		/* True: it has set the delegate of @a, which plans this dry run of a directory. */
+		bool (*preview_directory)(struct api *api, const struct msgpack_object *params, struct applying *a);
 		/* What has this IP address, in the store or in @documents, such as "a load balancer"; or NULL. */
 		const char *(*address_user)(struct api *api, const struct msgpack_object *documents,
 					    const char *address);
