@@ -217,7 +217,15 @@ void print_effects(const struct msgpack_object *result)
 
 void print_plan(const struct msgpack_object *result, bool dry_run)
 {
+	const struct msgpack_object *prunes = unpack_key(result, "prunes");
+	char text[2 * NAME_BYTES_MAX];
+
+	if (unpack_key(result, "source"))
+		(void)printf("as source %s would apply it%s:\n", text_of(result, "source", text, sizeof text),
+			     prunes ? "" : ", except for pruning, which needs its whole directory in a git checkout");
 	print_changes(unpack_key(result, "changes"), dry_run);
+	for (size_t i = 0; i < unpack_count(prunes); i++)
+		(void)printf("%s: would be pruned\n", text_copy(unpack_at(prunes, i), text, sizeof text));
 	print_effects(result);
 }
 
@@ -238,14 +246,15 @@ static int wait_for_all(const struct args *args, const struct msgpack_object *ch
 	return rc;
 }
 
-static bool is_changed(const struct msgpack_object *changes)
+static bool is_changed(const struct msgpack_object *result)
 {
+	const struct msgpack_object *changes = unpack_key(result, "changes");
 	char action[16];
 
 	for (size_t i = 0; i < unpack_count(changes); i++)
 		if (strcmp(text_of(unpack_at(changes, i), "action", action, sizeof action), "none") != 0)
 			return true;
-	return false;
+	return unpack_count(unpack_key(result, "prunes")) > 0;
 }
 
 static void pack_precondition(struct pack *p, const struct document *docs, size_t n, uint64_t revision)
@@ -328,7 +337,7 @@ static int send_request(const struct args *args, struct pack *p, bool *ret_chang
 	}
 	pack_kv_bool(p, "dry_run", args->dry_run);
 	rc = ask_after_pull(args, p, &answer, e);
-	*ret_changed = rc == 0 && is_changed(unpack_key(answer.result, "changes"));
+	*ret_changed = rc == 0 && is_changed(answer.result);
 	print_admission_warning(args, answer.result);
 	if (rc == 0 && !args->is_quiet)
 		rc = report(args, answer.result, e);
@@ -464,8 +473,9 @@ static bool is_directory(const char *path)
 	return strcmp(path, "-") != 0 && stat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-static int apply_directory(const struct args *args, bool *ret_changed, struct err *e)
+static int apply_directory(const struct args *args, bool as_source, bool *ret_changed, struct err *e)
 {
+	char below[PATH_BYTES_MAX];
 	struct buf bundle = {0}, params = {0};
 	uint32_t level = 0;
 	struct pack p;
@@ -477,16 +487,18 @@ static int apply_directory(const struct args *args, bool *ret_changed, struct er
 		return err_set(e, PROTO_E_CONFLICT,
 			       "a directory requires cluster feature level %d: name a file, or upgrade all nodes",
 			       FEATURE_GITOPS);
-	if (cli_read_directory(args->file, &bundle, e) < 0)
+	if (cli_read_directory(args->file, &bundle, below, e) < 0)
 		return PROTO_E_INVALID;
 	ask_begin(&p, &params);
+	if (as_source)
+		pack_kv_str(&p, "directory", below);
 	pack_key(&p, "documents");
 	pack_raw(&p, bundle.data, bundle.len);
 	buf_free(&bundle);
 	return send_request(args, &p, ret_changed, e);
 }
 
-static int apply(const struct args *args, bool *ret_changed, struct err *e)
+static int apply(const struct args *args, bool as_source, bool *ret_changed, struct err *e)
 {
 	char folder[PATH_MAX];
 	struct buf text = {0};
@@ -495,7 +507,7 @@ static int apply(const struct args *args, bool *ret_changed, struct err *e)
 	if (!args->file)
 		return err_set(e, PROTO_E_INVALID, "-f FILE is missing (- for standard input)");
 	if (is_directory(args->file))
-		return apply_directory(args, ret_changed, e);
+		return apply_directory(args, as_source, ret_changed, e);
 	rc = read_file(args->file, &text, folder, e);
 	if (rc == 0)
 		rc = apply_text(args, strcmp(args->file, "-") == 0 ? "<stdin>" : args->file, folder, &text, ret_changed,
@@ -508,7 +520,7 @@ int command_apply(const struct args *args, struct err *e)
 {
 	bool changed;
 
-	return apply(args, &changed, e);
+	return apply(args, false, &changed, e);
 }
 
 int command_diff(const struct args *args, struct err *e)
@@ -518,7 +530,7 @@ int command_diff(const struct args *args, struct err *e)
 	int rc;
 
 	dry.dry_run = true;
-	rc = apply(&dry, &changed, e);
+	rc = apply(&dry, true, &changed, e);
 	return rc < 0 ? rc : changed ? EXIT_DIFFERS : 0;
 }
 
@@ -562,12 +574,13 @@ static void print_objects(const struct buf *packed)
 
 int command_validate(const struct args *args, struct err *e)
 {
+	char below[PATH_BYTES_MAX];
 	struct buf packed = {0};
 	int n;
 
 	if (!args->file)
 		return err_set(e, PROTO_E_INVALID, "-f FILE is missing (- for standard input)");
-	n = is_directory(args->file) ? cli_read_directory(args->file, &packed, e)
+	n = is_directory(args->file) ? cli_read_directory(args->file, &packed, below, e)
 				     : validate_file(args->file, &packed, e);
 	if (n >= 0 && args->json)
 		print_objects(&packed);

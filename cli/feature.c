@@ -41,11 +41,11 @@ int cli_explain_failure(const struct rpc_target *target, bool was_refused, struc
 	return PROTO_E_UNREACHABLE;
 }
 
-int cli_read_directory(const char *path, struct buf *ret, struct err *e)
+int cli_read_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX], struct err *e)
 {
 	for (const struct cli_feature *const *f = registered_cli; *f; f++)
 		if ((*f)->read_directory)
-			return (*f)->read_directory(path, ret, e);
+			return (*f)->read_directory(path, ret, ret_below, e);
 	return unsupported("directories", e);
 }
 

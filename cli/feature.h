@@ -49,7 +49,7 @@ struct cli_feature {
 	/* No node could be reached. Returns the error to report. @was_refused: a TLS handshake failed. */
 	int (*explain_failure)(const struct rpc_target *target, bool was_refused, struct err *e);
 	/* Pack the documents of a directory as an array. Returns their number. */
-	int (*read_directory)(const char *path, struct buf *ret, struct err *e);
+	int (*read_directory)(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX], struct err *e);
 	/* Before and after the files of a node that joins an encrypted cluster are written. */
 	int (*prepare_join)(const char *dir, const char *recovery_public_key, struct err *e);
 	void (*confirm_join)(const struct args *args, bool is_running);
@@ -63,7 +63,7 @@ int cli_select_site(const struct command *c, const struct args *args, struct err
 int cli_forecast(const struct args *args, struct err *e);
 int cli_import_template(const struct args *args, struct err *e);
 int cli_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e);
-int cli_read_directory(const char *path, struct buf *ret, struct err *e);
+int cli_read_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX], struct err *e);
 int cli_prepare_join(const char *dir, const char *recovery_public_key, struct err *e);
 void cli_confirm_join(const struct args *args, bool is_running);
 

@@ -43,8 +43,10 @@ struct gitops_tree {
 int gitops_bundle(const struct gitops_tree *tree, const char *directory, struct buf *ret,
 		  struct err *e) KEDGE_MUST_CHECK;
 
-/* [worker] working_copy.c: the same for a local directory, whose tree starts at the nearest ancestor with .git. */
-int gitops_bundle_directory(const char *path, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
+/* [worker] working_copy.c: the same for a local directory, whose tree starts at the nearest ancestor with .git.
+ * @ret_below: its path in that tree; empty if there is no such ancestor. */
+int gitops_bundle_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX],
+			    struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- rules.c ---- */
 

@@ -51,6 +51,7 @@ static int read_file(const void *root, const char *path, struct buf *ret, struct
 	return file_read(real, YAML_BYTES_MAX, ret, e);
 }
 
+/* 0: it is in no repository. */
 static size_t root_length(const char *directory)
 {
 	char marker[PATH_MAX + sizeof "/.git"];
@@ -60,17 +61,20 @@ static size_t root_length(const char *directory)
 		if ((!directory[n] || directory[n] == '/') && access(marker, F_OK) == 0)
 			return n;
 	}
-	return strlen(directory);
+	return 0;
 }
 
-int gitops_bundle_directory(const char *path, struct buf *ret, struct err *e)
+int gitops_bundle_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX], struct err *e)
 {
 	char root[PATH_MAX], *below;
+	size_t n;
 
 	if (!realpath(path, root))
 		return err_set(e, -EINVAL, "read %s: %s", path, strerror(errno));
-	below = root + root_length(root);
+	n = root_length(root);
+	below = root + (n > 0 ? n : strlen(root));
 	if (*below)
 		*below++ = '\0';
+	text_fit(ret_below, PATH_BYTES_MAX, n > 0 && !*below ? "." : below);
 	return gitops_bundle(&(struct gitops_tree){root, list_files, read_file}, below, ret, e);
 }

@@ -32,6 +32,10 @@ def effects(result):
     return {(e["effect"], e["name"]) for e in result.get("effects", [])}
 
 
+def changed_fields(result):
+    return {(c["kind"], c["name"], f["field"]) for c in result.get("changes", []) for f in c.get("fields", [])}
+
+
 def call(node, method, **params):
     """The result, or None after an error. Cheaper than the CLI."""
     with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:

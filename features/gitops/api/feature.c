@@ -23,6 +23,7 @@ const struct feature gitops_feature[] = {{
 	.find_alerts = sources_find_alerts,
 	.metrics = gitops_metrics,
 	.collect = gitops_collect,
+	.objects.preview_directory = source_diff_begin,
 	.step = sources_step,
 	.close = sources_close,
 	.free = sources_free,

@@ -33,4 +33,8 @@ bool sources_step(struct api *api);
 void sources_close(struct api *api);
 void sources_free(struct api *api);
 
+/* ---- source_diff.c ---- */
+
+bool source_diff_begin(struct api *api, const struct msgpack_object *params, struct applying *a);
+
 #endif

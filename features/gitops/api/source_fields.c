@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Some fields keep their value when a document omits them. If the source had set one, it gets the value of a new
- * object instead, as it has at a site that missed that commit. */
+ * Some fields keep their value when a document omits them. If one still has the value that the source set, it gets
+ * that of a new object instead, as it has at a site that missed that commit. */
 #include "features/gitops/api/source_plan.h"
 
 #include "agent/api/apply.h"
 #include "agent/api/networks.h"
+#include "agent/api/spec.h"
 #include "base/derive.h"
 
 #include <stdio.h>
@@ -32,6 +33,9 @@ static const char *const names[KEPT_FIELDS] = {"run",      "networks", "protect"
 struct stated {
 	struct resource_key key;
 	uint64_t fields;
+	uint64_t values[KEPT_FIELDS]; /* numbers, or checksums */
+	bool has_values;
+	struct resource_key object; /* which has the fields; not stored */
 };
 
 static void sort(struct buf *all)
@@ -53,37 +57,177 @@ void fields_load(struct source_history *h)
 	const struct msgpack_object *records = unpack_key(h->own.root, "stated"), *record;
 
 	for (size_t i = 0; (record = unpack_at(records, i)); i++) {
-		struct stated s = {0};
+		const struct msgpack_object *values = unpack_at(record, 3);
+		struct stated s = {.has_values = values != NULL};
+		size_t n = 0;
 
 		(void)unpack_str(unpack_at(record, 0), s.key.kind, sizeof s.key.kind);
 		(void)unpack_str(unpack_at(record, 1), s.key.name, sizeof s.key.name);
 		(void)unpack_u64(unpack_at(record, 2), &s.fields);
+		for (enum kept f = 0; f < KEPT_FIELDS; f++)
+			if (s.fields >> f & 1)
+				(void)unpack_u64(unpack_at(values, n++), &s.values[f]);
 		buf_append(&h->stated_before, &s, sizeof s);
 	}
 	sort(&h->stated_before);
 }
 
-bool fields_was_stated(const struct source_history *h, const char *vm, const char *field)
+/* A record of an object that has left the source never gets values. */
+bool fields_are_outdated(const struct source_history *h)
 {
-	const struct stated *s = find(&h->stated_before, resource_key("vm", vm));
+	const struct stated *now = (const void *)h->stated.data;
 
-	for (enum kept f = 0; s && f < KEPT_FIELDS; f++)
+	for (size_t i = 0; i < h->stated.len / sizeof *now; i++) {
+		const struct stated *before = find(&h->stated_before, now[i].key);
+
+		if (before && now[i].has_values && !before->has_values)
+			return true;
+	}
+	return !unpack_key(h->own.root, "stated");
+}
+
+/* ---- values ---- */
+
+static uint64_t add_name(uint64_t checksum, const char *name)
+{
+	return crc32c((uint32_t)checksum, name, strlen(name) + 1);
+}
+
+/* Equal values are stored as equal bytes, and defaults not at all. */
+static void read_spec(struct message_bin spec, uint64_t ret[KEPT_FIELDS])
+{
+	const struct msgpack_object *map = NULL;
+	struct unpack u = {0};
+
+	if (spec.n > 0 && unpack_open(&u, spec.p, spec.n) == 0)
+		map = unpack_key(u.root, "template") ? unpack_key(u.root, "template") : u.root;
+	for (enum kept f = 0; f < KEPT_FIELDS; f++) {
+		struct buf value = {0};
+
+		if (f == KEPT_RUN || f == KEPT_REPLICAS || f == KEPT_NODES)
+			continue;
+		if (unpack_key(map, names[f]))
+			unpack_copy(unpack_key(map, names[f]), &value);
+		ret[f] = value.len > 0 ? crc32c(0, value.data, value.len) : 0;
+		buf_free(&value);
+	}
+	unpack_free(&u);
+}
+
+static void read_stored_spec(struct api *api, const struct resource_key *object, uint64_t ret[KEPT_FIELDS])
+{
+	struct buf spec = {0};
+
+	(void)store_spec(api->store, object->kind, object->name, &spec);
+	read_spec((struct message_bin){spec.data, spec.len}, ret);
+	buf_free(&spec);
+}
+
+/* The fields that have columns of their own, which take a document's values as they are. */
+static void read_document(const struct msgpack_object *map, uint64_t ret[KEPT_FIELDS])
+{
+	char node[NAME_BYTES_MAX];
+	bool run = false;
+
+	(void)unpack_bool(unpack_key(map, "run"), &run);
+	ret[KEPT_RUN] = run;
+	(void)unpack_u64(unpack_key(map, "replicas"), &ret[KEPT_REPLICAS]);
+	for (size_t i = 0; unpack_str(unpack_at(unpack_key(map, "nodes"), i), node, sizeof node); i++)
+		ret[KEPT_NODES] = add_name(ret[KEPT_NODES], node);
+}
+
+static void read_object(struct api *api, const struct resource_key *object, uint64_t ret[KEPT_FIELDS])
+{
+	const struct store_vm *vm = strcmp(object->kind, "vm") == 0 ? node_find_vm(api->node, object->name) : NULL;
+	struct volume_spec volume;
+
+	read_stored_spec(api, object, ret);
+	ret[KEPT_RUN] = vm && vm->spec.run;
+	if (strcmp(object->kind, "volume") != 0 || !spec_load_volume(api, object->name, &volume))
+		return;
+	ret[KEPT_REPLICAS] = volume.replicas;
+	for (size_t i = 0; i < volume.n_nodes; i++)
+		ret[KEPT_NODES] = add_name(ret[KEPT_NODES], volume.nodes[i]);
+}
+
+/* Those of @fields that the record of @key has, and that @object still has as the source set them. */
+static uint64_t find_unchanged(const struct source_history *h, struct resource_key key, struct resource_key object,
+			       uint64_t fields)
+{
+	const struct stated *before = find(&h->stated_before, key);
+	uint64_t values[KEPT_FIELDS] = {0};
+
+	fields &= before ? before->fields : 0;
+	if (fields == 0 || !before->has_values)
+		return fields;
+	read_object(h->api, &object, values);
+	for (enum kept f = 0; f < KEPT_FIELDS; f++)
+		if (values[f] != before->values[f])
+			fields &= ~(1ULL << f);
+	return fields;
+}
+
+bool fields_is_from_source(const struct source_history *h, const char *vm, const char *field)
+{
+	const struct resource_key key = resource_key("vm", vm);
+
+	for (enum kept f = 0; f < KEPT_FIELDS; f++)
 		if (strcmp(names[f], field) == 0)
-			return (s->fields >> f & 1) != 0;
+			return find_unchanged(h, key, key, 1ULL << f) != 0;
 	return false;
 }
 
-/* Returns the fields that @map no longer states. */
-static uint64_t note(struct source_history *h, struct resource_key key, const struct msgpack_object *map)
+/* Returns the fields to reset. */
+static uint64_t note(struct source_history *h, struct resource_key key, struct resource_key object,
+		     const struct msgpack_object *map)
 {
-	const struct stated *before = find(&h->stated_before, key);
-	struct stated now = {.key = key};
+	struct stated now = {.key = key, .object = object};
 
 	for (enum kept f = 0; f < KEPT_FIELDS; f++)
 		now.fields |= (uint64_t)(unpack_key(map, names[f]) != NULL) << f;
+	now.has_values = now.fields && store_level(h->api->store) >= FEATURE_CHANGED_FIELDS;
+	if (now.has_values) {
+		read_document(map, now.values);
+		read_stored_spec(h->api, &object, now.values);
+	}
 	buf_append(&h->stated, &now, sizeof now);
-	return before ? before->fields & ~now.fields : 0;
+	return find_unchanged(h, key, object, ~now.fields);
 }
+
+struct planned {
+	struct resource_key key;
+	struct message_bin spec;
+};
+
+/* Planning completes some values, such as the slots and addresses of NICs, so they are read from its commands. */
+void fields_finish(struct source_plan *plan)
+{
+	struct stated *now = (void *)plan->history.stated.data;
+	struct command_resource_put put;
+	struct command_spec spec;
+	struct buf all = {0};
+	size_t n;
+
+	for (size_t at = 0; apply_next_body(&plan->change, &command_spec_type, &at, &spec);)
+		buf_append(&all, &(struct planned){resource_key(spec.kind, spec.name), spec.spec},
+			   sizeof(struct planned));
+	for (size_t at = 0; apply_next_body(&plan->change, &command_resource_put_type, &at, &put);)
+		buf_append(&all, &(struct planned){put.key, put.spec}, sizeof(struct planned));
+	n = all.len / sizeof(struct planned);
+	if (n == 0)
+		return;
+	qsort(all.data, n, sizeof(struct planned), inventory_compare_keys);
+	for (size_t i = 0; i < plan->history.stated.len / sizeof *now; i++) {
+		const struct planned *found =
+			bsearch(&now[i].object, all.data, n, sizeof *found, inventory_compare_keys);
+
+		if (found && now[i].has_values)
+			read_spec(found->spec, now[i].values);
+	}
+	buf_free(&all);
+}
+
+/* ---- resetting ---- */
 
 /* @fresh has the defaults of policies. */
 static void pack_default(const struct source_plan *plan, enum kept f, const struct msgpack_object *fresh,
@@ -143,7 +287,7 @@ static void amend_disks(struct source_plan *plan, const char *vm, const struct m
 		apply_disk_volume(vm, disk, volume);
 		(void)name_of_disk(vm, inventory_key_of(disk).name, name);
 		name[NAME_BYTES_MAX - 1] = '\0';
-		fields = note(&plan->history, resource_key(DISK, name), disk);
+		fields = note(&plan->history, resource_key(DISK, name), resource_key("volume", volume), disk);
 		if (fields && apply_find(plan->change.applying->places.documents, "volume", volume))
 			fields = 0; /* they may have moved to that document */
 		reset(plan, fields, disk, unpack_at(fresh, i), &item);
@@ -158,7 +302,8 @@ static void amend_disks(struct source_plan *plan, const char *vm, const struct m
 static void amend_set(struct source_plan *plan, const struct msgpack_object *set, struct buf *ret)
 {
 	static const char *const parts[] = {"member", "template"};
-	uint64_t fields = note(&plan->history, inventory_key_of(set), unpack_key(set, "member")) & 1U << KEPT_NETWORKS;
+	const struct resource_key key = inventory_key_of(set);
+	uint64_t fields = note(&plan->history, key, key, unpack_key(set, "member")) & 1U << KEPT_NETWORKS;
 
 	unpack_copy(set, ret);
 	for (size_t i = 0; fields && i < ARRAY_LEN(parts); i++) {
@@ -178,7 +323,7 @@ static void amend_object(struct source_plan *plan, const struct msgpack_object *
 
 	apply_fill_defaults(plan->api, &plan->change, DEFAULTS_ALL, doc, &filled);
 	fresh = filled.len > 0 ? kind_open(&u, &filled) : doc;
-	reset(plan, note(&plan->history, key, doc), doc, fresh, ret);
+	reset(plan, note(&plan->history, key, key, doc), doc, fresh, ret);
 	if (unpack_key(doc, "disks"))
 		amend_disks(plan, key.name, unpack_key(doc, "disks"), unpack_key(fresh, "disks"), ret);
 	unpack_free(&u);
@@ -209,6 +354,13 @@ static void pack_record(const struct stated *s, struct buf *ret)
 	pack_str(&p, s->key.kind);
 	pack_str(&p, s->key.name);
 	pack_u64(&p, s->fields);
+	if (s->has_values) {
+		pack_array(&p);
+		for (enum kept f = 0; f < KEPT_FIELDS; f++)
+			if (s->fields >> f & 1)
+				pack_u64(&p, s->values[f]);
+		pack_end(&p);
+	}
 	pack_end(&p);
 }
 

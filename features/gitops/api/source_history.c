@@ -77,6 +77,7 @@ void history_begin(struct source_plan *plan)
 
 		s->root = inventory_open(plan->api, names[i], &s->bytes, &s->opened);
 	}
+	h->api = plan->api;
 	fields_load(h);
 	plan->change.applying->amend = amend_cb;
 	plan->change.applying->amend_ctx = plan;

@@ -9,6 +9,7 @@
 struct source_plan;
 
 struct source_history {
+	struct api *api;
 	struct stored_inventory {
 		struct buf bytes;
 		struct unpack opened;
@@ -31,10 +32,14 @@ void history_copy(struct buf *map, const char *key, const struct msgpack_object 
 /* ---- source_fields.c ---- */
 
 void fields_load(struct source_history *h);
-/* Note what the packed @doc states, and reset the fields that it no longer does. */
+/* Note what the packed @doc states, and reset the fields that it no longer does, unless they were changed by hand. */
 void fields_amend(struct source_plan *plan, struct buf *doc);
-/* Did the applied commit state this field of a VM? */
-bool fields_was_stated(const struct source_history *h, const char *vm, const char *field);
+/* After the last document: note the values that the planned commands give to those fields. */
+void fields_finish(struct source_plan *plan);
+/* Did the applied commit state this field of a VM, and does the VM still have that value? */
+bool fields_is_from_source(const struct source_history *h, const char *vm, const char *field);
+/* Did an earlier release write the stored records? */
+bool fields_are_outdated(const struct source_history *h);
 /* The records to store. */
 void fields_pack(struct source_plan *plan, struct buf *ret);
 

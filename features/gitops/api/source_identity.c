@@ -47,13 +47,13 @@ static void pack_kept_fields(const struct source_history *h, const struct store_
 	pack_map(p);
 	pack_kv_u64(p, "hardware", spec->hardware);
 	pack_kv_str(p, "firmware", spec->firmware);
-	if (!vm->spec.run && !fields_was_stated(h, vm->spec.name, "run"))
+	if (!vm->spec.run && !fields_is_from_source(h, vm->spec.name, "run"))
 		pack_kv_bool(p, "run", false);
-	if (!fields_was_stated(h, vm->spec.name, "networks")) {
+	if (!fields_is_from_source(h, vm->spec.name, "networks")) {
 		pack_key(p, "networks");
 		field_pack(kind_field(&vm_kind, "networks"), spec, p);
 	}
-	if (spec->login.n_ssh_keys > 0 && !fields_was_stated(h, vm->spec.name, "login")) {
+	if (spec->login.n_ssh_keys > 0 && !fields_is_from_source(h, vm->spec.name, "login")) {
 		pack_key(p, "login");
 		field_pack(kind_field(&vm_kind, "login"), spec, p);
 	}

@@ -3,6 +3,7 @@
 #include "features/gitops/api/source_plan.h"
 
 #include "agent/api/apply.h"
+#include "agent/api/changed_fields.h"
 #include "agent/api/effects.h"
 #include "agent/api/scope.h"
 #include "features/audit/api/feature.h"
@@ -14,8 +15,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FIELDS_SHOWN  6
-#define OBJECTS_SHOWN 64
+#define FIELDS_SHOWN      6
+#define OBJECTS_SHOWN     64
+#define CHANGES_BYTES_MAX (32U << 10)
 
 #define IRREVERSIBLE(what) "not pruned, because a revert would not restore its " what ": delete it by hand"
 
@@ -114,6 +116,7 @@ static void sort_changes(struct source_plan *plan, bool applies)
 	if (plan->applied.len == 0) {
 		plan->change.bodies.len = 0;
 		plan->change.n_bodies = 0;
+		plan->change.applying->effects.len = 0;
 	}
 }
 
@@ -244,8 +247,10 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 /* ---- the plan ---- */
 
 /* A refusal by the store would cost a log entry. Trying deletions costs more than that. */
-static int check_quotas(const struct source_plan *plan, struct err *e)
+static int try_change(const struct source_plan *plan, struct err *e)
 {
+	if (plan->is_preview && plan->change.bodies.len <= APPLY_BYTES_MAX)
+		return apply_try(plan->api, &plan->change, e);
 	return plan->is_preview || plan->pruned.len == 0 ? apply_check_quotas(plan->api, &plan->change, e) : 0;
 }
 
@@ -256,7 +261,7 @@ static void save(struct source_plan *plan, const struct inventory *next, bool ha
 
 	fields_pack(plan, &stated);
 	identity_pack(&plan->history, &pruned);
-	if (has_changed || (stated.len > 0 && !unpack_key(plan->history.own.root, "stated")))
+	if (has_changed || (stated.len > 0 && fields_are_outdated(&plan->history)))
 		inventory_put(plan->api, plan->spec->name, next, &stated, &pruned, &plan->change);
 	buf_free(&stated);
 	buf_free(&pruned);
@@ -273,11 +278,12 @@ static int complete(struct source_plan *plan, const struct inventory *old, struc
 	*next = *old;
 	if (list_objects(plan, next, e) < 0 || (is_new && check_other_sources(plan, next, e) < 0))
 		return e->code;
+	fields_finish(plan);
 	sort_changes(plan, applies);
 	identity_finish(plan);
 	if (applies)
 		next->applied_index = 0;
-	if (prune(plan, old, next, e) < 0 || check_quotas(plan, e) < 0)
+	if (prune(plan, old, next, e) < 0 || try_change(plan, e) < 0)
 		return e->code;
 	memcpy(next->commit, commit->id, sizeof next->commit);
 	memcpy(next->directory, commit->directory, sizeof next->directory);
@@ -294,7 +300,10 @@ int source_plan_step(struct source_plan *plan, usec_t until, struct err *e)
 
 	if (is_first) {
 		(void)kind_open(&plan->params, &plan->commit->params);
-		set_principal(plan);
+		if (plan->caller)
+			plan->who = *plan->caller;
+		else
+			set_principal(plan);
 		plan->change.is_split = true;
 	}
 	plan->change.until = is_first ? 0 : until; /* the first step only reads a document */
@@ -380,6 +389,60 @@ static void pack_keys(const char *name, const struct buf *keys, struct pack *p)
 	pack_end(p);
 }
 
+void source_plan_pack_prunes(const struct source_plan *plan, struct pack *p)
+{
+	pack_keys("prunes", &plan->pruned, p);
+}
+
+static void copy_key(const struct msgpack_object *map, const char *key, struct pack *p)
+{
+	pack_key(p, key);
+	pack_copy(p, unpack_key(map, key));
+}
+
+/* Like the drift, it has no values. */
+static void pack_change(const struct msgpack_object *change, struct pack *p)
+{
+	const struct msgpack_object *field;
+
+	pack_map(p);
+	copy_key(change, "kind", p);
+	copy_key(change, "name", p);
+	copy_key(change, "action", p);
+	pack_key(p, "fields");
+	pack_array(p);
+	for (size_t i = 0; (field = unpack_at(unpack_key(change, "fields"), i)); i++) {
+		pack_map(p);
+		copy_key(field, "field", p);
+		copy_key(field, "counts", p);
+		pack_end(p);
+	}
+	pack_end(p);
+	pack_end(p);
+}
+
+/* Those of the first items of `applies`, in the same order. */
+static void pack_changes(const struct source_plan *plan, struct pack *p)
+{
+	struct unpack u;
+	const struct msgpack_object *changes = unpack_key(kind_open(&u, &plan->change.result), "changes");
+	size_t end = p->out->len + CHANGES_BYTES_MAX, n = plan->applied.len > 0 ? OBJECTS_SHOWN : 0;
+
+	pack_key(p, "changes");
+	pack_array(p);
+	for (size_t i = 0; i < unpack_count(changes) && n > 0 && p->out->len < end; i++) {
+		char action[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "action"), action, sizeof action);
+		if (strcmp(action, "none") == 0)
+			continue;
+		pack_change(unpack_at(changes, i), p);
+		n--;
+	}
+	pack_end(p);
+	unpack_free(&u);
+}
+
 void source_plan_describe(const struct source_plan *plan, const char *error, struct buf *ret)
 {
 	struct pack p = {.out = ret};
@@ -390,14 +453,16 @@ void source_plan_describe(const struct source_plan *plan, const char *error, str
 	if (!error) {
 		pack_kv_str(&p, "commit", plan->commit->id);
 		pack_keys("applies", &plan->applied, &p);
-		pack_keys("prunes", &plan->pruned, &p);
+		pack_changes(plan, &p);
+		source_plan_pack_prunes(plan, &p);
 		if (plan->change.n_bodies > 0)
 			effects_pack(&plan->change.applying->effects, &p);
 	}
 	pack_end(&p);
 }
 
-static void audit_objects(const struct source_plan *plan, const char *action, const struct buf *keys, int code)
+static void audit_objects(const struct source_plan *plan, const char *action, const struct buf *keys,
+			  const char *fields, int code)
 {
 	char objects[AUDIT_OBJECT_BYTES_MAX], detail[AUDIT_DETAIL_BYTES_MAX];
 	const struct audit_event event = {{[AUDIT_USER] = plan->who.name,
@@ -409,7 +474,7 @@ static void audit_objects(const struct source_plan *plan, const char *action, co
 					   [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}};
 	struct resource_key key;
 
-	(void)snprintf(detail, sizeof detail, "commit=%s", plan->commit->id);
+	(void)snprintf(detail, sizeof detail, "commit=%s%s%s", plan->commit->id, fields[0] ? " fields=" : "", fields);
 	for (size_t at = 0; at < keys->len;) {
 		for (size_t n = 0; at < keys->len && n + sizeof key < sizeof objects; at += sizeof key) {
 			memcpy(&key, keys->data + at, sizeof key);
@@ -422,8 +487,15 @@ static void audit_objects(const struct source_plan *plan, const char *action, co
 
 void source_plan_audit(const struct source_plan *plan, int code)
 {
-	audit_objects(plan, "apply", &plan->applied, code);
-	audit_objects(plan, "resource.delete", &plan->pruned, code);
+	char fields[AUDIT_DETAIL_BYTES_MAX / 2] = "";
+	struct unpack u;
+	const struct msgpack_object *changes = unpack_key(kind_open(&u, &plan->change.result), "changes");
+
+	for (size_t i = 0; code == 0 && i < unpack_count(changes); i++)
+		changed_fields_add(unpack_at(changes, i), fields, sizeof fields);
+	unpack_free(&u);
+	audit_objects(plan, "apply", &plan->applied, fields, code);
+	audit_objects(plan, "resource.delete", &plan->pruned, "", code);
 }
 
 void source_plan_reset(struct source_plan *plan)
@@ -439,5 +511,6 @@ void source_plan_reset(struct source_plan *plan)
 				     .spec = plan->spec,
 				     .commit = plan->commit,
 				     .corrects_drift = plan->corrects_drift,
-				     .is_preview = plan->is_preview};
+				     .is_preview = plan->is_preview,
+				     .caller = plan->caller};
 }

@@ -16,12 +16,13 @@ struct source_commit {
 	bool has_failed;
 };
 
-/* Zero-initialize, and set the first five members. */
+/* Zero-initialize, and set the first six members. */
 struct source_plan {
 	struct api *api;
 	const struct source_spec *spec;
 	struct source_commit *commit;
 	bool corrects_drift, is_preview;
+	const struct principal *caller; /* NULL: the source's own rights */
 
 	struct principal who;
 	struct change change; /* without bodies, there is nothing to log */
@@ -40,9 +41,11 @@ int source_plan_step(struct source_plan *plan, usec_t until, struct err *e) KEDG
 bool source_plan_split(struct source_plan *plan);
 /* Pack a finished plan, or its @error, as a map. */
 void source_plan_describe(const struct source_plan *plan, const char *error, struct buf *ret);
+/* Pack `prunes` into an open map. */
+void source_plan_pack_prunes(const struct source_plan *plan, struct pack *p);
 /* Record the change in the audit trail, with the outcome @code. */
 void source_plan_audit(const struct source_plan *plan, int code);
-/* Free the results, and keep the first four members. */
+/* Free the results, and keep the first six members. */
 void source_plan_reset(struct source_plan *plan);
 
 #endif

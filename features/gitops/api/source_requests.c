@@ -34,6 +34,7 @@ int method_source_sync(struct api *api, const struct msgpack_object *params, str
 		return err_set(e, PROTO_E_NOT_YET, "source '%s' has not been checked yet: try again", name);
 	if (dry_run) {
 		s->wants_preview = true;
+		s->previews_correction = force;
 	} else if (s) { /* otherwise its first check is about to start */
 		s->due = 0;
 		s->must_correct |= force;

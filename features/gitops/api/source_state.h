@@ -13,7 +13,7 @@ struct source {
 	usec_t due; /* 0: a check was requested */
 	usec_t checked;
 	unsigned failures;
-	bool must_correct, wants_preview;
+	bool must_correct, wants_preview, previews_correction;
 	uint32_t missed; /* commits before the head that may still be tried */
 	struct buf preview;
 	struct source_commit head, applied;

@@ -28,6 +28,9 @@
 #define PLAN_SLICE    (2 * USEC_PER_MS) /* per event loop iteration */
 #define RESTARTS_MAX  20
 
+#define TRIES_MISSED "; a sync would then try the commits before it"
+#define TOO_LARGE    "the change is too large: split it into several pushes"
+
 /* 0: this node is not the leader. */
 static uint64_t leading_term(struct api *api)
 {
@@ -148,8 +151,11 @@ static void end_preview(struct check *k, const char *error)
 /* The head, or a missed commit, cannot be applied. */
 static void fall_back(struct check *k)
 {
+	char text[sizeof k->status.error.text + sizeof TRIES_MISSED];
+
 	if (k->is_preview) {
-		end_preview(k, k->status.error.text);
+		(void)snprintf(text, sizeof text, "%s%s", k->status.error.text, k->source->missed ? TRIES_MISSED : "");
+		end_preview(k, text);
 	} else if (k->request.back < k->source->missed && k->request.back < GITOPS_MISSED_MAX && !k->cancel) {
 		k->request.back++;
 		start_fetch(k);
@@ -262,6 +268,14 @@ static void plan_refused(struct check *k, const char *why)
 	}
 }
 
+/* A split leaves only the first part of the plan. */
+static void conclude_preview(struct check *k)
+{
+	end_preview(k, NULL);
+	if (k->plan.change.bodies.len > APPLY_BYTES_MAX && !source_plan_split(&k->plan))
+		plan_failed(k, TOO_LARGE);
+}
+
 /* Any other change of the store takes precedence, and restarts the plan. */
 static void continue_plan(struct check *k)
 {
@@ -282,11 +296,11 @@ static void continue_plan(struct check *k)
 	else if (rc < 0)
 		plan_refused(k, e.text);
 	else if (k->is_preview)
-		end_preview(k, NULL);
+		conclude_preview(k);
 	else if (c->n_bodies == 0)
 		plan_succeeded(k);
 	else if (c->bodies.len > APPLY_BYTES_MAX && !source_plan_split(&k->plan))
-		plan_failed(k, "the change is too large: split it into several pushes");
+		plan_failed(k, TOO_LARGE);
 	else if (!k->is_requested && clock_boottime() < k->plan.commit->retry_at)
 		plan_failed(k, k->plan.commit->refusal.text);
 	else
@@ -391,7 +405,8 @@ static void start_check(struct api *api, struct source *s)
 	k->is_requested = s->due == 0 || k->is_preview;
 	k->plan = (struct source_plan){.api = api,
 				       .spec = spec,
-				       .corrects_drift = spec->correct_drift || s->must_correct,
+				       .corrects_drift = spec->correct_drift || s->must_correct ||
+							 (k->is_preview && s->previews_correction),
 				       .is_preview = k->is_preview};
 	if (k->is_preview) {
 		s->wants_preview = false;

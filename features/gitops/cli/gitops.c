@@ -80,9 +80,20 @@ static int print_outcome(const struct args *args, const struct msgpack_object *s
 	return 0;
 }
 
+/* "  applies vm till: memory, run" */
+static void print_applied(const struct msgpack_object *object, const struct msgpack_object *change)
+{
+	const struct msgpack_object *field;
+	char text[REASON_BYTES_MAX];
+
+	(void)printf("  applies %s", text_copy(object, text, sizeof text));
+	for (size_t i = 0; (field = unpack_at(unpack_key(change, "fields"), i)); i++)
+		(void)printf("%s %s", i ? "," : ":", text_of(field, "field", text, sizeof text));
+	(void)printf("\n");
+}
+
 static int print_preview(const struct args *args, const struct msgpack_object *plan, struct err *e)
 {
-	static const char *const lists[] = {"applies", "prunes"};
 	const struct msgpack_object *item;
 	char text[sizeof e->text];
 
@@ -95,9 +106,10 @@ static int print_preview(const struct args *args, const struct msgpack_object *p
 	}
 	(void)printf("source %s: the plan for commit %.12s\n", args->words[0],
 		     text_of(plan, "commit", text, sizeof text));
-	for (size_t k = 0; k < ARRAY_LEN(lists); k++)
-		for (size_t i = 0; (item = unpack_at(unpack_key(plan, lists[k]), i)); i++)
-			(void)printf("  %s %s\n", lists[k], text_copy(item, text, sizeof text));
+	for (size_t i = 0; (item = unpack_at(unpack_key(plan, "applies"), i)); i++)
+		print_applied(item, unpack_at(unpack_key(plan, "changes"), i));
+	for (size_t i = 0; (item = unpack_at(unpack_key(plan, "prunes"), i)); i++)
+		(void)printf("  prunes %s\n", text_copy(item, text, sizeof text));
 	print_effects(plan);
 	return 0;
 }
