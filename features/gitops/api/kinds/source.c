@@ -93,6 +93,8 @@ const struct kind_ops source_ops = {
 	.kind = &source_kind,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = SOURCES_MAX,
+	.outlasts_grant = true,
+	.gives_access = true,
 	.validate = validate,
 	.readiness = judge,
 	.status = pack_status,
