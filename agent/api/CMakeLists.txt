@@ -33,6 +33,7 @@ kedge_library(api SOURCES ${kinds}
   ctl_work.c
   declared_volumes.c
   disk_stream.c
+  dry_run.c
   feature.c
   firewall.c
   health_check.c

@@ -7,6 +7,7 @@
 
 #include "agent/api/changed_fields.h"
 #include "agent/api/ctl_internal.h"
+#include "agent/api/dry_run.h"
 #include "agent/api/kinds.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
@@ -219,6 +220,7 @@ static bool classify(const struct request *r, int code, enum audit_class *ret)
 	bool is_logged = r->method->kind == METHOD_CHANGE || r->method->kind == METHOD_DERIVED, is_dry_run = false;
 
 	(void)unpack_bool(unpack_key(r->params, "dry_run"), &is_dry_run);
+	is_dry_run |= method_is_dry_run(r->method);
 	*ret = code == PROTO_E_DENIED ? AUDIT_DENIAL : is_logged && !is_dry_run ? AUDIT_CHANGE : AUDIT_ACCESS;
 	if (code == PROTO_E_DENIED)
 		return true;
