@@ -83,6 +83,16 @@ static void try_fix(struct round *r, const struct msgpack_object *fix)
 	rpc_free(&answer);
 }
 
+/* The role is checked before the documents, so a request without any tells a viewer from a policy's denial. */
+static int check_role(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = submit(args, NULL, 0, true, &answer, e);
+
+	rpc_free(&answer);
+	return rc == PROTO_E_INVALID ? 0 : rc;
+}
+
 static int plan(struct round *r, struct err *e)
 {
 	const char *policy = r->args->n_words ? r->args->words[0] : NULL;
@@ -152,7 +162,9 @@ int command_compliance_fix(const struct args *args, struct err *e)
 	pack_map(&r.report);
 	pack_key(&r.report, "objects");
 	pack_array(&r.report);
-	rc = plan(&r, e);
+	rc = check_role(args, e);
+	if (rc == 0)
+		rc = plan(&r, e);
 	if (rc == 0 && r.n_accepted > 0 && !args->dry_run)
 		rc = apply(&r, e);
 	pack_end(&r.report);
