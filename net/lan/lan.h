@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Guests as machines of the network that the node itself is in, without a bridge and without a change to the node's own
  * card: each guest's card is a macvtap on it, and the node reaches its guests by a macvlan of its own. Where the node's
- * address is on a bridge, libvirt makes taps there. docs/guides/networks.md says why, and what the traps are. */
+ * address is on a bridge, libvirt makes taps there. docs/internals/networking.md explains why. */
 #ifndef KEDGE_LAN_LAN_H
 #define KEDGE_LAN_LAN_H
 

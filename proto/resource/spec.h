@@ -137,7 +137,7 @@ struct boot_device {
 };
 
 #define VM_HARDWARE_FIXED_LAYOUT 2 /* the first hardware version with reserved NIC slots and a network-config */
-#define VM_HARDWARE_ONE_SOCKET   3 /* the first whose vCPUs are cores; docs/guides/vms.md lists its other changes */
+#define VM_HARDWARE_ONE_SOCKET   3 /* the first whose vCPUs are cores; see docs/reference/hardware-versions.md */
 #define VM_HARDWARE_LATEST       3
 
 /* [any] The hardware version of a new VM at the cluster feature level @level. */
