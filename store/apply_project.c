@@ -43,6 +43,7 @@ void store_apply_project_move(struct store *s, const struct command_project_move
 			     old.owner.kind, old.owner.name);
 	if (r->code)
 		return;
+	store_project_take_along(s, &c->key, c->project);
 	sql_write(&s->q,
 		  "UPDATE resources SET project=?1, revision=?2 WHERE (kind=?3 AND name=?4)"
 		  " OR (?3='vm' AND kind='volume' AND name IN (SELECT name FROM volumes WHERE vm=?4))",

@@ -58,11 +58,5 @@ void store_try_quotas(struct store *s, uint32_t n, const struct buf *bodies, str
 bool store_project_of(struct store *s, const char *kind, const char *name, char ret[NAME_BYTES_MAX]);
 /* Does the object belong to @project, or to PROJECT_DEFAULT and is listed in the definition of @project? */
 bool store_project_may_use(struct store *s, const char *project, const char *kind, const char *name);
-/* Does a resource that no project owns, such as a backup target or a project, refer to the object? */
-bool store_is_used_by_cluster(struct store *s, const char *kind, const char *name);
-
-/* store_events() for the objects that @projects own. An @after of 0 selects the last @max. */
-size_t store_project_events(struct store *s, const struct project_set *projects, uint64_t after,
-			    struct store_event *ret, size_t max);
 
 #endif
