@@ -85,8 +85,6 @@ static bool would_outlast(const struct principal *who, enum verb verb, const cha
 	if (verb != VERB_WRITE || !kind || authorize_is_permanent(who))
 		return false;
 	ops = kind_ops_named(kind);
-	if (strcmp(kind, "source") == 0 || strcmp(kind, "fleet-link") == 0)
-		return true;
 	return ops ? ops->outlasts_grant : strcmp(kind, "token") == 0;
 }
 

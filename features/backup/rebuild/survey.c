@@ -131,7 +131,7 @@ static bool has_clash(struct store *store, const struct rebuild_item *item)
 
 static bool gives_access(const struct kind_ops *ops)
 {
-	return ops && (ops->gives_access || strcmp(ops->kind->name, "source") == 0);
+	return ops && ops->gives_access;
 }
 
 static bool is_isolated(const struct rebuild *r, const struct rebuild_item *item)
