@@ -249,12 +249,14 @@ static void vm_waits_cb(void *ctx, const struct store_vm *vm, struct peer_wait *
 		restart_explain(
 			&args, vm,
 			restart_live_size(vm, &platform.qos, guests_live_size(agent->guests, vm->spec.name, vm->gen)),
-			missing ? NULL : disks, missing ? 0 : n, nic_failure != NULL, ret);
+			missing ? NULL : disks, missing ? 0 : n, nic_failure != NULL, report);
+		restart_add(report->nic_failure, nic_failure);
+		restart_add(report->qos_failure, guests_qos_problem(agent->guests, vm->spec.name, vm->gen));
 		restart_add(ret, nic_failure);
 		restart_add(ret, missing);
-		restart_add(ret, guests_qos_problem(agent->guests, vm->spec.name, vm->gen));
+		restart_add(ret, report->qos_failure);
 		restart_add(ret, guests_missing_usb(agent->guests, vm->spec.name, vm->gen));
-		restart_explain_platform(&args, &platform, ret);
+		restart_explain_platform(&args, &platform, report);
 		if (guests_use_kvm(agent->guests))
 			restart_explain_emulation(&args, ret);
 		spec_of_vm(agent->store, vm->spec.name, &spec);

@@ -203,6 +203,17 @@ struct peer_vm_state {
 	char state[16]; /* starting | running | frozen | stopping | stopped */
 };
 
+/* The beginnings of reasons that are stored with a VM and decide something, so they must stay. */
+#define REASON_FAILOVER "failover: "
+#define REASON_PROGRAM  "the program " /* of a container has ended */
+
+/* What a running guest lacks of its definition. The text names more, but may be truncated. */
+enum peer_pending {
+	PENDING_REPORTED = 1 << 0, /* not by an earlier release, which has only the text */
+	PENDING_NETWORKS = 1 << 1,
+	PENDING_SECURE_BOOT = 1 << 2,
+};
+
 /* What a VM or a volume waits for on this node, or what is wrong with a network there, in words. */
 struct peer_wait {
 	char object[NAME_BYTES_MAX]; /* a VM's or a network's name, or a volume's id */
@@ -213,6 +224,8 @@ struct peer_wait {
 	uint64_t compared; /* the revision of the VM that @text is about */
 	uint64_t started;  /* the one that the guest was started with; 0: unknown */
 	uint32_t check;    /* enum health_result */
+	uint32_t pending;  /* enum peer_pending */
+	char nic_failure[REASON_BYTES_MAX], qos_failure[REASON_BYTES_MAX];
 };
 
 /* Send what the file @digest has at @offset: one piece, then it is asked for the next. */

@@ -4,6 +4,7 @@
 
 #include "agent/api/apply_spec.h"
 #include "agent/api/apply_volume.h"
+#include "agent/api/restart.h"
 #include "agent/api/spec.h"
 #include "agent/api/troubles.h"
 #include "proto/resource/resource.h"
@@ -125,14 +126,13 @@ int method_volume_released(struct api *api, const struct msgpack_object *params,
 
 static void find_nic_alert(struct trouble_list *l, const struct store_vm *vm)
 {
-	char pending[REASON_BYTES_MAX] = "";
-	const char *failure;
+	struct peer_wait report = {0};
 
 	if (vm->owner)
-		node_wait(l->api->node, vm->owner, vm->spec.name, pending);
-	failure = strstr(pending, CARDS_FAILED);
-	if (failure)
-		trouble_add(l, &core_alerts[ALERT_NIC_NOT_APPLIED], vm->spec.name, "vm %s: %s", vm->spec.name, failure);
+		report = restart_complete(node_report_of(l->api->node, vm->owner, vm->spec.name));
+	if (report.nic_failure[0])
+		trouble_add(l, &core_alerts[ALERT_NIC_NOT_APPLIED], vm->spec.name, "vm %s: %s", vm->spec.name,
+			    report.nic_failure);
 }
 
 void hotplug_find_alerts(struct trouble_list *l)

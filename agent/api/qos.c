@@ -3,6 +3,7 @@
 #include "agent/api/qos.h"
 
 #include "agent/api/feature.h"
+#include "agent/api/restart.h"
 #include "agent/api/troubles.h"
 #include "proto/resource/resource.h"
 
@@ -124,14 +125,12 @@ void qos_find_alerts(struct trouble_list *l)
 	const struct store_vm *vms = node_vms(l->api->node, &n);
 
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++) {
-		char pending[REASON_BYTES_MAX] = "";
-		const char *problem;
+		struct peer_wait report = {0};
 
 		if (vm->owner)
-			node_wait(l->api->node, vm->owner, vm->spec.name, pending);
-		problem = strstr(pending, GUEST_QOS_FAILED);
-		if (problem)
+			report = restart_complete(node_report_of(l->api->node, vm->owner, vm->spec.name));
+		if (report.qos_failure[0])
 			(void)trouble_add(l, &core_alerts[ALERT_QOS_NOT_APPLIED], vm->spec.name, "vm %s: %s",
-					  vm->spec.name, problem);
+					  vm->spec.name, report.qos_failure);
 	}
 }

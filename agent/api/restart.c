@@ -9,6 +9,11 @@
 #define STAMP       " kedge.settings="
 #define STAMP_BYTES (sizeof STAMP + 8)
 
+static const struct {
+	const char *field;
+	enum peer_pending bit;
+} bits[] = {{"networks", PENDING_NETWORKS}, {"secure-boot", PENDING_SECURE_BOOT}};
+
 /* The argument behind @option; NULL: it is not there. */
 static const char *value_of(const struct buf *args, const char *option)
 {
@@ -31,6 +36,39 @@ void restart_add(char text[REASON_BYTES_MAX], const char *what)
 {
 	if (what && what[0])
 		add(text, what);
+}
+
+void restart_add_field(struct peer_wait *report, const char *field)
+{
+	for (size_t i = 0; i < ARRAY_LEN(bits); i++) {
+		if (strcmp(field, bits[i].field) != 0)
+			continue;
+		if (report->pending & bits[i].bit)
+			return;
+		report->pending |= bits[i].bit;
+	}
+	add(report->text, field);
+}
+
+static void find_failure(const char *text, const char *prefix, char ret[REASON_BYTES_MAX])
+{
+	const char *failure = strstr(text, prefix);
+
+	text_fit(ret, REASON_BYTES_MAX, failure ? failure : "");
+}
+
+struct peer_wait restart_complete(struct peer_wait report)
+{
+	bool is_full = strlen(report.text) == REASON_BYTES_MAX - 1;
+
+	if (report.pending & PENDING_REPORTED)
+		return report;
+	for (size_t i = 0; i < ARRAY_LEN(bits); i++)
+		if (is_full || strstr(report.text, bits[i].field))
+			report.pending |= bits[i].bit;
+	find_failure(report.text, "cannot change ", report.nic_failure);
+	find_failure(report.text, "cannot apply ", report.qos_failure);
+	return report;
 }
 
 /* libvirt gives whole MiB, and writes them as size=98304k. */
@@ -112,11 +150,13 @@ static bool has_value(const struct buf *args, const char *key, const char *value
 }
 
 void restart_explain(const struct buf *args, const struct store_vm *vm, struct vm_size live,
-		     const struct store_volume *disks, size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX])
+		     const struct store_volume *disks, size_t n_disks, bool lacks_cards, struct peer_wait *report)
 {
+	char *ret = report->text;
 	size_t known = 0;
 
 	ret[0] = '\0';
+	report->pending = PENDING_REPORTED;
 	if (args->len == 0 || args->data[args->len - 1] != '\0')
 		return;
 	if (n_disks > 0 && disks[n_disks - 1].disk == VM_FIRMWARE_DISK) /* QEMU does not open it */
@@ -133,11 +173,10 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, struct v
 	if (disks && (known != n_disks || known != count(args, "\"export\":\"")))
 		add(ret, "disks");
 	if (lacks_cards)
-		add(ret, "networks");
+		restart_add_field(report, "networks");
 }
 
-void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
-			      char ret[REASON_BYTES_MAX])
+void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform, struct peer_wait *ret)
 {
 	char topology[32], uuid[64];
 	const struct {
@@ -165,12 +204,12 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 	has_compatible = has_value(args, "driver", "ide-hd") || has_value(args, "driver", "e1000e");
 	has_virtio = count(args, "\"werror\":\"stop\"") > 0 || has_value(args, "driver", "virtio-net-pci");
 	if (platform->is_compatible ? has_virtio && !has_compatible : has_compatible)
-		add(ret, "devices");
+		add(ret->text, "devices");
 	for (size_t i = 0; i < ARRAY_LEN(signs); i++)
 		if ((count(args, signs[i].argument) > 0) != signs[i].is_wanted)
-			add(ret, signs[i].field);
+			restart_add_field(ret, signs[i].field);
 	if (count(args, "\"driver\":\"ide-cd\"") < platform->n_drives)
-		add(ret, "cdrom");
+		add(ret->text, "cdrom");
 }
 
 void restart_explain_emulation(const struct buf *args, char ret[REASON_BYTES_MAX])

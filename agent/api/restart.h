@@ -13,7 +13,7 @@
  * its network cards could not be changed. Without @disks, they are not compared. @live replaces the size in @args
  * unless it is zero. */
 void restart_explain(const struct buf *args, const struct store_vm *vm, struct vm_size live,
-		     const struct store_volume *disks, size_t n_disks, bool lacks_cards, char ret[REASON_BYTES_MAX]);
+		     const struct store_volume *disks, size_t n_disks, bool lacks_cards, struct peer_wait *report);
 
 /* [any] @live for the above. The arguments omit what was hot-plugged, so a resizable guest needs no restart before it
  * has been @measured. */
@@ -22,9 +22,16 @@ struct vm_size restart_live_size(const struct store_vm *vm, const struct hypervi
 /* [any] Add @what to such a @text, unless it is NULL or empty. */
 void restart_add(char text[REASON_BYTES_MAX], const char *what);
 
+/* [any] Add the name of a @field to the text of @report, and set its bit if it has one. */
+void restart_add_field(struct peer_wait *report, const char *field);
+
+/* [any] Derive the bits and failures from the text, if an earlier release sent @report. A text that may be truncated
+ * sets all bits. */
+struct peer_wait restart_complete(struct peer_wait report);
+
 /* [any] Add to @ret what the same @args lack of @platform. */
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform,
-			      char ret[REASON_BYTES_MAX]);
+			      struct peer_wait *ret);
 
 /* [any] For a node with KVM: add to @ret if the same @args are those of an emulated guest. */
 void restart_explain_emulation(const struct buf *args, char ret[REASON_BYTES_MAX]);

@@ -148,7 +148,6 @@ void start_stamp_compare(struct store *store, const char *dir, const struct stor
 	if (ret->started == ret->compared)
 		return;
 	for (size_t i = 0, n = list_settings(store, vm->spec.name, spec, settings); i < n; i++)
-		if ((strstr(stamp, settings[i].mark) != NULL) == settings[i].is_unset &&
-		    (strcmp(settings[i].field, "networks") != 0 || !strstr(ret->text, "networks")))
-			restart_add(ret->text, settings[i].field);
+		if ((strstr(stamp, settings[i].mark) != NULL) == settings[i].is_unset)
+			restart_add_field(ret, settings[i].field);
 }

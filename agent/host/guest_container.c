@@ -75,14 +75,15 @@ static const char *read_last_line(const struct guest *guest, char text[TAIL_BYTE
 
 void guest_container_explain_exit(const struct guest *guest, char reason[REASON_BYTES_MAX])
 {
-	static const char *const endings[] = {"the program exited with status ", "the program was ended by signal "};
+	static const char *const endings[] = {REASON_PROGRAM "exited with status ",
+					      REASON_PROGRAM "was ended by signal "};
 	char text[TAIL_BYTES + 1];
 	const char *line = guest->container.is_one ? read_last_line(guest, text) : "";
 
 	if (strncmp(line, NOT_STOPPED, strlen(NOT_STOPPED)) == 0)
 		node_vm_forced_off(guest->all->node, guest->vm);
 	if (strncmp(line, "error: ", strlen("error: ")) == 0)
-		text_fit(reason, REASON_BYTES_MAX, "the program could not be started (kedge vm logs)");
+		text_fit(reason, REASON_BYTES_MAX, REASON_PROGRAM "could not be started (kedge vm logs)");
 	for (size_t i = 0; i < ARRAY_LEN(endings); i++) {
 		unsigned long number;
 

@@ -5,8 +5,7 @@
 
 #include <string.h>
 
-#define OF_CONTAINER "the program "     /* begins a reason that has an exit status */
-#define CAUSE_WAIT   (3 * USEC_PER_SEC) /* libvirt's event races with the exit of the process */
+#define CAUSE_WAIT (3 * USEC_PER_SEC) /* libvirt's event races with the exit of the process */
 
 void node_vm_powered_off(struct node *n, const char *vm)
 {
@@ -38,7 +37,7 @@ bool node_leave_off(struct node *n, const struct store_vm *row, const struct pee
 		return false;
 	if (!n->leader.barrier_done) /* L5; the owner repeats the message */
 		return true;
-	if (strncmp(m->reason, OF_CONTAINER, strlen(OF_CONTAINER)) == 0)
+	if (strncmp(m->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0)
 		text_fit(move.reason, sizeof move.reason, m->reason);
 	memcpy(move.vm, row->spec.name, sizeof move.vm);
 	memcpy(want.name, row->spec.name, sizeof want.name);

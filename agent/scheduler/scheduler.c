@@ -3,6 +3,7 @@
 #include "agent/scheduler/internal.h"
 
 #include "base/backoff.h"
+#include "proto/proto.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -168,7 +169,7 @@ static const char *why(const struct scheduler_view *v, const struct scheduler_vm
 	if (vm->owner == 0)
 		return "start requested";
 	if (vm->out == SCHEDULER_LAPSED)
-		return "failover: the previous node's lease has expired";
+		return REASON_FAILOVER "the previous node's lease has expired";
 	if (owner && owner->is_draining && !vm->failed)
 		return "the previous node was drained or shut down";
 	if (vm->elsewhere)

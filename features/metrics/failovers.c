@@ -17,7 +17,6 @@
 #define WATCH_FOR        (600 * USEC_PER_SEC)
 #define SAVE_AFTER       (5 * USEC_PER_SEC) /* without changes */
 #define LOOKUPS_PER_TURN 16
-#define REASON_PREFIX    "failover:" /* of the placement, from the scheduler */
 
 enum stage { STAGE_PROPOSED, STAGE_COMMITTED, STAGE_STARTING, STAGE_BOOTING, STAGE_OVER };
 
@@ -177,7 +176,7 @@ void metrics_vm_starts(struct metrics *m, const struct store_vm *vm)
 {
 	struct watch *w;
 
-	if (strncmp(vm->reason, REASON_PREFIX, strlen(REASON_PREFIX)) != 0)
+	if (strncmp(vm->reason, REASON_FAILOVER, strlen(REASON_FAILOVER)) != 0)
 		return;
 	w = watch_add(m, vm, STAGE_STARTING, vm->since, m->config.self);
 	w->part.is_started = true;

@@ -36,11 +36,11 @@ static int set_up(void **state KEDGE_UNUSED)
 static void due(size_t n_disks, const char *text)
 {
 	struct buf args = {0};
-	char said[REASON_BYTES_MAX];
+	struct peer_wait said = {0};
 
 	buf_append(&args, ARGS, sizeof ARGS);
-	restart_explain(&args, &vm, (struct vm_size){0}, disks, n_disks, lacks_cards, said);
-	assert_string_equal(said, text);
+	restart_explain(&args, &vm, (struct vm_size){0}, disks, n_disks, lacks_cards, &said);
+	assert_string_equal(said.text, text);
 	buf_free(&args);
 }
 
@@ -85,10 +85,10 @@ static void other_disks(void **state KEDGE_UNUSED)
 static void nothing_is_known(void **state KEDGE_UNUSED)
 {
 	struct buf args = {0};
-	char said[REASON_BYTES_MAX];
+	struct peer_wait said = {0};
 
-	restart_explain(&args, &vm, (struct vm_size){0}, disks, 1, false, said); /* a process that has ended */
-	assert_string_equal(said, "");
+	restart_explain(&args, &vm, (struct vm_size){0}, disks, 1, false, &said); /* a process that has ended */
+	assert_string_equal(said.text, "");
 }
 
 static void unmeasured_size(void **state KEDGE_UNUSED)
@@ -112,6 +112,34 @@ static void still_emulated(void **state KEDGE_UNUSED)
 	assert_string_equal(text, "emulation -> KVM");
 }
 
+static void a_full_text_hides_no_field(void **state KEDGE_UNUSED)
+{
+	uint8_t plain[] = "qemu\0-accel\0kvm";
+	const struct buf args = {.data = plain, .len = sizeof plain};
+
+	for (size_t n = 0; n < REASON_BYTES_MAX; n++) {
+		struct peer_wait report = {.pending = PENDING_REPORTED}, old = {0};
+
+		memset(report.text, 'x', n);
+		restart_explain_platform(&args, &(struct hypervisor_platform){.has_secure_boot = true}, &report);
+		assert_int_equal(restart_complete(report).pending, PENDING_REPORTED | PENDING_SECURE_BOOT);
+		memcpy(old.text, report.text, sizeof old.text);
+		assert_true(restart_complete(old).pending & PENDING_SECURE_BOOT);
+	}
+}
+
+static void only_an_earlier_release_is_judged_by_its_text(void **state KEDGE_UNUSED)
+{
+	struct peer_wait report = {.text = "networks, cannot apply the limit"};
+
+	assert_int_equal(restart_complete(report).pending, PENDING_NETWORKS);
+	assert_string_equal(restart_complete(report).qos_failure, "cannot apply the limit");
+	assert_string_equal(restart_complete(report).nic_failure, "");
+	report.pending = PENDING_REPORTED;
+	assert_int_equal(restart_complete(report).pending, PENDING_REPORTED);
+	assert_string_equal(restart_complete(report).qos_failure, "");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -122,6 +150,8 @@ int main(void)
 		cmocka_unit_test_setup(nothing_is_known, set_up),
 		cmocka_unit_test_setup(unmeasured_size, set_up),
 		cmocka_unit_test(still_emulated),
+		cmocka_unit_test(a_full_text_hides_no_field),
+		cmocka_unit_test(only_an_earlier_release_is_judged_by_its_text),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,6 +3,7 @@
 #include "features/policy/api/policies.h"
 
 #include "agent/api/readiness.h"
+#include "agent/api/restart.h"
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
 #include "features/policy/api/feature.h"
@@ -65,10 +66,10 @@ static bool is_filtered(const struct vm_spec *vm)
 }
 
 /* A field is in effect if the whole definition is, or if a restart is needed only for others. */
-static bool is_in_effect(const struct store_vm *vm, const struct readiness *r, const char *field)
+static bool is_in_effect(struct api *api, const struct store_vm *vm, const struct readiness *r, enum peer_pending field)
 {
 	if (r->need == NEEDS_RESTART)
-		return !strstr(r->reason, field);
+		return !(restart_complete(node_report_of(api->node, vm->owner, vm->spec.name)).pending & field);
 	return !vm->owner || r->in_effect == r->revision;
 }
 
@@ -78,8 +79,8 @@ static void pack_protection(struct api *api, const struct store_vm *vm, const st
 	size_t n;
 	const struct store_volume *disks = node_disks(api->node, vm, &n);
 
-	pack_kv_bool(p, "inbound_filtered", is_filtered(spec) && is_in_effect(vm, &r, "networks"));
-	pack_kv_bool(p, "secure_boot_in_effect", spec->secure_boot && is_in_effect(vm, &r, "secure-boot"));
+	pack_kv_bool(p, "inbound_filtered", is_filtered(spec) && is_in_effect(api, vm, &r, PENDING_NETWORKS));
+	pack_kv_bool(p, "secure_boot_in_effect", spec->secure_boot && is_in_effect(api, vm, &r, PENDING_SECURE_BOOT));
 	pack_key(p, "replicas_in_sync");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++) {
