@@ -29,10 +29,16 @@ die() {
 	exit 1
 }
 
+# The fault is this machine's, so a job is tried again on another node.
+lacks() {
+	echo "$*" >&2
+	exit 75
+}
+
 need() { # PROGRAM:PACKAGE...
 	local item
 	for item; do
-		command -v "${item%:*}" >/dev/null || die "containers need the package ${item#*:} on this machine"
+		command -v "${item%:*}" >/dev/null || lacks "containers need the package ${item#*:} on this machine"
 	done
 }
 
@@ -92,7 +98,7 @@ resolve() {
 # A layer can expand without bound, and this machine may be a node.
 keep_space() { # PID
 	while kill -0 "$1" 2>/dev/null; do
-		(($(stat -f -c '%a * %S' .) > 1 << 30)) || die "less than 1 GiB is left; set XDG_CACHE_HOME"
+		(($(stat -f -c '%a * %S' .) > 1 << 30)) || lacks "less than 1 GiB is left; set XDG_CACHE_HOME"
 		sleep 0.1
 	done
 	wait "$1"

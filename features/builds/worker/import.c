@@ -20,6 +20,8 @@ static int convert(const struct build_spec *spec, struct err *e)
 	char line[PATH_BYTES_MAX];
 	size_t n = 7;
 
+	if (access("/usr/bin/qemu-img", X_OK) < 0)
+		return err_set(e, -EAGAIN, "cannot run qemu-img; install the package qemu-utils on this node");
 	if (spec->encrypts)
 		argv[n++] = "--encrypt";
 	if (spec->configuration[0]) {

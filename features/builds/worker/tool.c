@@ -22,6 +22,7 @@
 #define PATIENCE         (USEC_PER_SEC * 6 * 3600)
 #define POLL_MS          100
 #define EXIT_NOT_STARTED 126
+#define EXIT_OF_NODE     75 /* of kedge-container: the machine lacks a package or space */
 #define ACCESS_ALL       ((LANDLOCK_ACCESS_FS_REFER << 1) - 1)
 #define ACCESS_FILE      (LANDLOCK_ACCESS_FS_READ_FILE | LANDLOCK_ACCESS_FS_EXECUTE)
 
@@ -124,8 +125,7 @@ static int follow(int out, struct buf *text, struct err *e)
 /* Bad input fails on every node, but another node may have a missing package or more space. */
 static int explain(int status, bool is_confined, const char *line, struct err *e)
 {
-	bool is_of_node =
-		!is_confined || status == EXIT_NOT_STARTED || strstr(line, "the package") || strstr(line, "is left");
+	bool is_of_node = !is_confined || status == EXIT_NOT_STARTED || status == EXIT_OF_NODE;
 
 	return err_set(e, is_of_node ? -EAGAIN : -EINVAL, "%s", line[0] ? line : "the conversion has failed");
 }
