@@ -6,4 +6,8 @@
 /* [any] Replace invalid UTF-8, and control characters that are not in @allowed, with question marks. */
 void mask_text(char *text, const char *allowed);
 
+/* [any] Replace with asterisks what @text quotes of @secret: all of it, or any eight bytes in a row, also in
+ * Base64. That hides a truncated, wrapped or partly escaped quotation too. */
+void mask_secret(char *text, const char *secret);
+
 #endif

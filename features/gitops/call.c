@@ -64,6 +64,7 @@ void gitops_fetch(const struct gitops_request *request, const _Atomic bool *canc
 	message_encode(&gitops_request_type, request, &message);
 	if (exchange(&message, cancel, &data, &e) == 0 && decode(&data, ret)) {
 		ret->bundle = data;
+		mask_secret(ret->error.text, request->token);
 	} else {
 		*ret = (struct gitops_response){.state = GITOPS_UNREACHABLE, .error = e};
 		buf_free(&data);

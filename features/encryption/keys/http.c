@@ -2,6 +2,7 @@
  * JSON over HTTP and HTTPS, through libcurl. */
 #include "features/encryption/keys/internal.h"
 
+#include "base/mask.h"
 #include "net/http/http.h"
 
 #include <errno.h>
@@ -127,10 +128,12 @@ int http_send(const struct task *t, struct http_request *r, json_t **ret, struct
 int http_error(const struct task *t, long status, const char *reason, struct err *e)
 {
 	bool is_temporary = status >= 500 || status == 408 || status == 412 || status == 429;
-	bool can_quote = reason && reason[0] && !(t->provider.credential[0] && strstr(reason, t->provider.credential));
+	char quoted[2 * REASON_BYTES_MAX];
 
 	if (status / 100 == 3)
 		return err_set(e, -EAGAIN, "the server redirects (HTTP %ld): set url to the final address", status);
+	text_fit(quoted, sizeof quoted, reason ? reason : "");
+	mask_secret(quoted, t->provider.credential);
 	return err_set(e, is_temporary ? -EAGAIN : -EINVAL, "the server returned HTTP %ld%s%.160s", status,
-		       can_quote ? ": " : "", can_quote ? reason : "");
+		       quoted[0] ? ": " : "", quoted);
 }

@@ -2,6 +2,7 @@
  * Vault's transit and KV version 2 engines, with an AppRole or a token. */
 #include "features/encryption/keys/internal.h"
 
+#include "base/mask.h"
 #include "base/codec.h"
 
 #include <errno.h>
@@ -108,7 +109,10 @@ static int call(struct vault *v, struct http_request *r, json_t **ret, struct er
 		return err_set(e, -EINVAL,
 			       "permission denied for %s: check that it exists and that the policy allows it",
 			       strstr(r->url, "/v1/") + strlen("/v1/"));
-	return http_error(v->task, r->status, reason_of(*ret), e);
+	rc = http_error(v->task, r->status, reason_of(*ret), e);
+	if (e)
+		mask_secret(e->text, v->token);
+	return rc;
 }
 
 static json_t *base64(const void *p, size_t n)
