@@ -2,6 +2,7 @@
  * Errors: a negative errno-style code for the machine, one line of text for the human. */
 #include "base/err.h"
 
+#include "base/name.h"
 #include "base/text.h"
 
 #include <stdarg.h>
@@ -27,6 +28,7 @@ int err_set(struct err *e, int code, const char *fmt, ...)
 	va_start(ap, fmt);
 	(void)vsnprintf(e->text, sizeof e->text, fmt, ap);
 	va_end(ap);
+	e->keys = (struct err_keys){0};
 	make_one_line(e->text);
 	return code;
 }
@@ -49,4 +51,32 @@ int err_wrap(struct err *e, int code, const char *fmt, ...)
 	if (!e->code)
 		e->code = code;
 	return e->code;
+}
+
+int err_detail(struct err *e, int code, const char *detail)
+{
+	if (e && code)
+		text_fit(e->keys.detail, sizeof e->keys.detail, detail);
+	return code;
+}
+
+int err_field(struct err *e, int code, const char *fmt, ...)
+{
+	char field[ERR_FIELD_BYTES];
+	va_list ap;
+	int n;
+
+	if (!e || !code)
+		return code;
+	va_start(ap, fmt);
+	n = vsnprintf(field, sizeof field, fmt, ap);
+	va_end(ap);
+	text_fit(e->keys.field, sizeof e->keys.field, n < (int)sizeof field ? field : "");
+	make_one_line(e->keys.field);
+	return code;
+}
+
+bool err_is(const struct err *e, const char *detail)
+{
+	return strcmp(e->keys.detail, detail) == 0;
 }

@@ -5,11 +5,20 @@
 
 #include "base/types.h"
 
+#define ERR_FIELD_BYTES 128
+
+/* What a program decides by, besides the code. Either may be empty. */
+struct err_keys {
+	char detail[32];             /* one of proto/error.h, or of a newer release */
+	char field[ERR_FIELD_BYTES]; /* the path in the document, such as disks.0.size */
+};
+
 /* A caller that wants the text passes a struct err (zeroed), one that does not passes NULL.
  * The text reads "what: why (what to do)"; code is negative, 0 while nothing failed. */
 struct err {
 	int code;
 	char text[480];
+	struct err_keys keys;
 };
 
 /* [any] Set @e (may be NULL) and return @code, so that `return err_set(e, -EINVAL, "...")` is one line. */
@@ -17,5 +26,12 @@ int err_set(struct err *e, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 
 /* [any] Put "context: " before the text that is there; @e may be NULL. Returns e->code, or @code when @e is NULL. */
 int err_wrap(struct err *e, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
+
+/* [any] Add a key to the error that is there, unless @code is 0, and return @code; @e may be NULL.
+ * err_set() clears the keys, and err_wrap() keeps them. */
+int err_detail(struct err *e, int code, const char *detail);
+int err_field(struct err *e, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
+
+bool err_is(const struct err *e, const char *detail);
 
 #endif

@@ -13,6 +13,7 @@
 
 const char help_options[] =
 	"  --json               print the result as JSON\n"
+	"  --json-errors        print an error as one line of JSON on stderr, with its code, detail and field\n"
 	"  --dir DIR            the local node's data directory (default: KEDGE_DIR, then /var/lib/kedge)\n"
 	"  --context NAME|FILE  connect to a remote cluster (see kedge context --help)\n"
 	"  --project NAME       show and change only this project, and create objects in it\n"

@@ -48,7 +48,7 @@ static int check_cluster(struct import *im, struct err *e)
 	}
 	if (rc == 0)
 		rc = apply_machines(im, true, e);
-	if (rc < 0 && !im->args.encrypt && strstr(e->text, "encrypted"))
+	if (rc < 0 && !im->args.encrypt && err_is(e, DETAIL_ENCRYPTION_OFF))
 		return err_wrap(e, rc,
 				"the VM was exported from encrypted volumes (--decrypt imports it to plain ones)");
 	return rc;

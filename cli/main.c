@@ -89,9 +89,30 @@ static int exit_of(const struct command *c, const struct args *args, int rc)
 	return c->run == command_diff ? 1 : proto_error_exit(rc);
 }
 
-static int fail(int rc, const struct err *e)
+static void print_json_error(int rc, const struct err *e)
 {
-	(void)fprintf(stderr, "kedge: %s\n", e->text[0] ? e->text : proto_error_text(rc));
+	struct buf packed = {0}, text = {0};
+	struct pack p = {.out = &packed};
+	struct unpack u;
+
+	pack_map(&p);
+	pack_key(&p, "error");
+	proto_error_pack(&p, rc, e->text, &e->keys);
+	pack_end(&p);
+	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
+	unpack_json(u.root, -1, &text);
+	(void)fprintf(stderr, "%.*s\n", (int)text.len, (const char *)text.data);
+	unpack_free(&u);
+	buf_free(&packed);
+	buf_free(&text);
+}
+
+static int fail(const struct line *line, int rc, const struct err *e)
+{
+	if (line->json_errors)
+		print_json_error(rc, e);
+	else
+		(void)fprintf(stderr, "kedge: %s\n", e->text[0] ? e->text : proto_error_text(rc));
 	return proto_error_exit(rc);
 }
 
@@ -115,7 +136,7 @@ static int no_command(const struct args *args, const struct line *line)
 	} else {
 		(void)aliases_suggest(args, &e);
 	}
-	return fail(PROTO_E_INVALID, &e);
+	return fail(line, PROTO_E_INVALID, &e);
 }
 
 int main(int argc, char **argv)
@@ -149,6 +170,6 @@ int main(int argc, char **argv)
 	else if (rc == 0)
 		rc = command_run_all(c, &args, &e);
 	if (rc < 0)
-		(void)fail(rc, &e);
+		(void)fail(&line, rc, &e);
 	return rc < 0 ? exit_of(c, &args, rc) : rc;
 }

@@ -218,6 +218,8 @@ void options_parse(int argc, char **argv, struct args *args, struct line *line)
 			only_words = true;
 		else if (!only_words && (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0))
 			line->help = true;
+		else if (!only_words && strcmp(argv[i], "--json-errors") == 0)
+			line->json_errors = true;
 		else if (!only_words && argv[i][0] == '-' && argv[i][1])
 			take_option(argc, argv, &i, args, line);
 		else if (args->n_words == ARGS_MAX)

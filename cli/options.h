@@ -7,7 +7,7 @@
 
 /* A command line as it was typed: options may stand before, between and behind the words. */
 struct line {
-	bool help;
+	bool help, json_errors;
 	const char *unknown;  /* an option that no command knows */
 	const char *no_value; /* one that stands last and needs a value */
 	bool too_many;

@@ -59,17 +59,14 @@ static int receive(struct net_client *client, struct waiting *w, struct buf *ret
 
 static int take_error(const struct msgpack_object *error, struct err *e)
 {
-	char text[ANSWER_BYTES_MAX + PATH_BYTES_MAX];
-	int64_t code = PROTO_E_INTERNAL;
+	struct err told;
+	int code = proto_error_read(error, &told);
 
-	(void)unpack_i64(unpack_key(error, "code"), &code);
-	if (!unpack_str(unpack_key(error, "text"), text, sizeof text))
-		(void)err_set(e, (int)code, "%s", proto_error_text((int)code));
-	else if (code == PROTO_E_UNKNOWN_METHOD)
-		(void)err_set(e, (int)code, "%.200s: upgrade all nodes to use this command", text);
-	else
-		(void)err_set(e, (int)code, "%s", text);
-	return code < 0 ? (int)code : PROTO_E_INTERNAL;
+	if (code == PROTO_E_UNKNOWN_METHOD)
+		(void)err_set(e, code, "%.200s: upgrade all nodes to use this command", told.text);
+	else if (e)
+		*e = told;
+	return code < 0 ? code : PROTO_E_INTERNAL;
 }
 
 /* kedged closes the connection on such a request, which would look like a failure worth retrying. */

@@ -258,6 +258,7 @@ int set_apply(const struct args *args, const char *verb, json_t *doc, int rc, st
 	original = *e;
 	if (strncmp(original.text, LABEL, strlen(LABEL)) == 0 && strstr(original.text, ": "))
 		(void)err_set(e, original.code, "%s %s%s", args->kind->name, verb, strstr(original.text, ": "));
+	e->keys = original.keys;
 	json_decref(doc);
 	buf_free(&text);
 	return rc;

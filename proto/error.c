@@ -3,6 +3,12 @@
 #include "proto/error.h"
 
 #include "base/base.h"
+#include "proto/pack.h"
+#include "proto/unpack.h"
+
+#include <string.h>
+
+#define TEXT_BYTES_MAX (ANSWER_BYTES_MAX + PATH_BYTES_MAX)
 
 static const struct {
 	int code;
@@ -44,4 +50,75 @@ int proto_error_exit(int code)
 	if (code == 0)
 		return 0;
 	return i < 0 ? 1 : errors[i].exit_code;
+}
+
+/* An empty key is nil, because an absent one stands for an earlier release. */
+void proto_error_pack(struct pack *p, int code, const char *text, const struct err_keys *keys)
+{
+	pack_map(p);
+	pack_key(p, "code");
+	pack_i64(p, code);
+	pack_kv_str(p, "symbol", proto_error_symbol(code));
+	pack_kv_str(p, "text", text[0] ? text : proto_error_text(code));
+	pack_kv_str(p, "detail", keys && keys->detail[0] ? keys->detail : NULL);
+	pack_kv_str(p, "field", keys && keys->field[0] ? keys->field : NULL);
+	pack_end(p);
+}
+
+int proto_error_reference(struct err *e, int code, const char *field)
+{
+	return err_field(e, err_detail(e, code, DETAIL_REFERENCE), "%s", field);
+}
+
+struct err_keys proto_error_guess(int code, const char *text)
+{
+	static const struct {
+		int code;
+		const char *phrase, *detail;
+	} of_level_15[] = {
+		{PROTO_E_CONFLICT, " since revision ", DETAIL_MODIFIED},
+		{PROTO_E_INVALID, "not found", DETAIL_REFERENCE},
+		{PROTO_E_DENIED, "policy '", DETAIL_POLICY},
+		{PROTO_E_INVALID, "unknown kind", DETAIL_UNKNOWN_KIND},
+		{PROTO_E_INVALID, "encrypted requires", DETAIL_ENCRYPTION_OFF},
+	};
+	struct err e = {0};
+
+	for (size_t i = 0; i < ARRAY_LEN(of_level_15); i++)
+		if (code == of_level_15[i].code && strstr(text, of_level_15[i].phrase))
+			(void)err_detail(&e, code, of_level_15[i].detail);
+	return e.keys;
+}
+
+static int read_code_and_text(const struct msgpack_object *error, char ret[TEXT_BYTES_MAX])
+{
+	int64_t code = PROTO_E_INTERNAL;
+
+	(void)unpack_i64(unpack_key(error, "code"), &code);
+	if (!unpack_str(unpack_key(error, "text"), ret, TEXT_BYTES_MAX))
+		text_fit(ret, TEXT_BYTES_MAX, proto_error_text((int)code));
+	return (int)code;
+}
+
+struct err_keys proto_error_keys(const struct msgpack_object *error)
+{
+	char text[TEXT_BYTES_MAX];
+	struct err_keys keys = {0};
+
+	if (!unpack_key(error, "detail"))
+		return proto_error_guess(read_code_and_text(error, text), text);
+	(void)unpack_str(unpack_key(error, "detail"), keys.detail, sizeof keys.detail);
+	(void)unpack_str(unpack_key(error, "field"), keys.field, sizeof keys.field);
+	return keys;
+}
+
+int proto_error_read(const struct msgpack_object *error, struct err *e)
+{
+	char text[TEXT_BYTES_MAX];
+	int code = read_code_and_text(error, text);
+
+	(void)err_set(e, code, "%s", text);
+	if (e)
+		e->keys = proto_error_keys(error);
+	return code;
 }

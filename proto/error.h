@@ -3,6 +3,8 @@
 #ifndef KEDGE_PROTO_ERROR_H
 #define KEDGE_PROTO_ERROR_H
 
+#include "base/err.h"
+
 /* X(name, code, symbol, exit code, text) */
 #define PROTO_ERRORS(X)                                                                                       \
 	X(INVALID, -1001, "invalid", 2, "invalid request")                                                    \
@@ -26,6 +28,31 @@ enum proto_error {
 	PROTO_ERRORS(X)
 #undef X
 };
+
+/* Details tell apart the errors that have one code (docs/guides/api.md). */
+#define DETAIL_MODIFIED       "modified"       /* the object no longer has the revision of the precondition */
+#define DETAIL_REFERENCE      "reference"      /* the request refers to another object, which does not exist */
+#define DETAIL_POLICY         "policy"         /* a policy denies the object */
+#define DETAIL_UNKNOWN_KIND   "unknown-kind"   /* this release has no such kind */
+#define DETAIL_ENCRYPTION_OFF "encryption-off" /* the request requires encryption at rest */
+
+struct msgpack_object;
+struct pack;
+
+/* [any] Pack the map {code, symbol, text, detail, field}. @keys may be NULL. */
+void proto_error_pack(struct pack *p, int code, const char *text, const struct err_keys *keys);
+
+/* [any] Set @e, which may be NULL, from such a map, and return the code. */
+int proto_error_read(const struct msgpack_object *error, struct err *e);
+
+/* [any] The keys of such a map. */
+struct err_keys proto_error_keys(const struct msgpack_object *error);
+
+/* [any] Add DETAIL_REFERENCE and @field to the error that is there, and return @code. */
+int proto_error_reference(struct err *e, int code, const char *field);
+
+/* [any] The keys for an error from a release that sends none. */
+struct err_keys proto_error_guess(int code, const char *text);
 
 /* [any] "not-found" for PROTO_E_NOT_FOUND; "internal" for what is not in the table. */
 const char *proto_error_symbol(int code);

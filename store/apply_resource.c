@@ -208,6 +208,7 @@ void store_check_revision(struct store *s, const struct command_resource_expect 
 
 	if (!is_enabled(s, r) || now.revision == c->revision)
 		return;
+	r->is_modified = c->revision != 0;
 	if (c->revision == 0)
 		store_refuse(r, PROTO_E_EXISTS, "%s '%s' already exists", c->key.kind, c->key.name);
 	else

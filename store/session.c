@@ -4,7 +4,8 @@
 
 #include <string.h>
 
-#define TRIMS_MAX 4 /* per entry, so that what an older release has accumulated does not stall the loop */
+#define ANSWER_MODIFIED (-2004) /* stored for PROTO_E_CONFLICT with DETAIL_MODIFIED */
+#define TRIMS_MAX       4       /* per entry, so that what an older release has accumulated does not stall the loop */
 
 /* Only the one that is idle for longest, and only when its room is needed: to a leader whose clock is hours ahead all
  * seem idle, and what is forgotten is a new request when it is retried. Each command of an administrator is a session,
@@ -47,6 +48,23 @@ static bool find(struct store *s, uint64_t id, uint64_t *ret_num_max)
 	return found;
 }
 
+const struct err_keys *store_result_keys(const struct store_result *r)
+{
+	static const struct err_keys modified = {.detail = DETAIL_MODIFIED}, none;
+
+	return r->code == PROTO_E_CONFLICT && r->is_modified ? &modified : &none;
+}
+
+/* Only an answer that was stored at an earlier level has to be recognized by its text. */
+static void decode_answer(const struct store *s, struct store_result *r)
+{
+	r->is_modified = r->code == ANSWER_MODIFIED ||
+			 (s->level < FEATURE_ERROR_CODES &&
+			  strcmp(proto_error_guess(r->code, r->text).detail, DETAIL_MODIFIED) == 0);
+	if (r->is_modified)
+		r->code = PROTO_E_CONFLICT;
+}
+
 static bool answered(struct store *s, const struct command_head *head, struct store_result *r)
 {
 	sqlite3_stmt *st = sql_query(&s->q, "SELECT code, text FROM answers WHERE session = ? AND num = ?", "uu",
@@ -56,6 +74,7 @@ static bool answered(struct store *s, const struct command_head *head, struct st
 	while (sql_row(&s->q, st)) {
 		r->code = sqlite3_column_int(st, 0);
 		sql_str(st, 1, r->text, sizeof r->text);
+		decode_answer(s, r);
 		found = true;
 	}
 	return found;
@@ -93,6 +112,7 @@ bool store_session_known(struct store *s, const struct command_head *head, struc
 
 void store_session_answer(struct store *s, const struct command_head *head, const struct store_result *r)
 {
+	int code = s->level >= FEATURE_ERROR_CODES && store_result_keys(r)->detail[0] ? ANSWER_MODIFIED : r->code;
 	char text[ANSWER_BYTES_MAX];
 
 	if (head->session == 0)
@@ -104,7 +124,7 @@ void store_session_answer(struct store *s, const struct command_head *head, cons
 		  "uuu", head->session, s->wall, head->num);
 	text_fit(text, s->level < 2 ? REASON_BYTES_MAX : sizeof text, r->text); /* the first release has no more room */
 	sql_write(&s->q, "INSERT INTO answers VALUES(?,?,?,?)", "uuus", head->session, head->num,
-		  (uint64_t)(int64_t)r->code, text);
+		  (uint64_t)(int64_t)code, text);
 	if (head->num > SESSION_ANSWERS_MAX)
 		sql_write(&s->q, "DELETE FROM answers WHERE session = ? AND num <= ?", "uu", head->session,
 			  head->num - SESSION_ANSWERS_MAX);

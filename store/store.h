@@ -32,7 +32,11 @@ struct store;
 struct store_result {
 	int code; /* 0 or a PROTO_E_* */
 	char text[ANSWER_BYTES_MAX];
+	bool is_modified; /* the conflict is a failed precondition */
 };
+
+/* [any] Never NULL. */
+const struct err_keys *store_result_keys(const struct store_result *r);
 
 struct store_node {
 	uint32_t node;

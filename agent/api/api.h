@@ -176,6 +176,8 @@ void api_submit(void *api, const char *method, const struct buf *params, submit_
 /* What images_request() asks for in the name of who sent @r, and its answer, as struct images_config has them. */
 void ctl_submit_for(struct request *r, const char *method, const struct buf *params, submit_done done, void *ctx);
 void ctl_answer(struct request *r, int code, const char *text, const struct buf *result);
+/* Instead of that, an error with its @keys, which may be NULL. */
+void ctl_fail_with(struct request *r, int code, const char *text, const struct err_keys *keys);
 
 /* ctl_submit.c: the result of a response, or NULL with the error in @e. unpack_free() @opened afterwards. */
 const struct msgpack_object *ctl_open_response(struct unpack *opened, const uint8_t *response, size_t n, struct err *e);

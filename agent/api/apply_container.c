@@ -78,7 +78,9 @@ static int check_secrets(struct api *api, const struct apply_places *places, con
 		if (rc < 0)
 			return rc;
 		if (!exists && apply_count(places->documents, "secret", name) == 0)
-			return err_set(e, PROTO_E_NOT_FOUND, "secret '%s' not found (kedge secret ls)", name);
+			return err_detail(
+				e, err_set(e, PROTO_E_NOT_FOUND, "secret '%s' not found (kedge secret ls)", name),
+				DETAIL_REFERENCE);
 		if (!has_value(api, places, name))
 			return err_set(e, PROTO_E_CONFLICT,
 				       "secret '%s' has not been read from Vault yet: apply it first, and check "
@@ -132,7 +134,8 @@ int apply_check_container(struct api *api, const struct applying *a, const struc
 			"the command line installs container images; use kedge run, kedge apply or kedge vm pull, "
 			"or finish the upgrade");
 	rc = check_mounts(api, a, name, c, disks, e);
-	return rc < 0 ? rc : check_secrets(api, &a->places, c, e);
+	return rc < 0 ? err_field(e, rc, "container.mounts")
+		      : err_field(e, check_secrets(api, &a->places, c, e), "container.secrets");
 }
 
 bool apply_is_container_root(struct api *api, const struct store_volume *v)

@@ -58,12 +58,14 @@ int encrypted_create(struct api *api, const struct wanted *w, const char *id, co
 	if (!w->encrypted)
 		return 0;
 	if (apply_check_level(api, FEATURE_ENCRYPTION, "volume", w->name, "encrypted", where, e) < 0)
-		return e->code;
-	if (!store_encryption_is_active(api->store))
-		return wanted_refuse(
+		return err_detail(e, e->code, DETAIL_ENCRYPTION_OFF);
+	if (!store_encryption_is_active(api->store)) {
+		(void)wanted_refuse(
 			e, where, w->name,
 			"encrypted requires encryption at rest; run kedge encryption enable, and wait until "
 			"the encryption-policy is active");
+		return err_detail(e, e->code, DETAIL_ENCRYPTION_OFF);
+	}
 	memcpy(body.id, id, sizeof body.id);
 	message_encode(&command_volume_encrypt_type, &body, &c->bodies);
 	c->n_bodies++;

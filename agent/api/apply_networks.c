@@ -22,7 +22,8 @@
 
 static int refuse(struct err *e, const char *where, const char *vm, const char *what)
 {
-	return err_set(e, PROTO_E_INVALID, "%s%svm '%s': networks: %s", where, where[0] ? ": " : "", vm, what);
+	(void)err_set(e, PROTO_E_INVALID, "%s%svm '%s': networks: %s", where, where[0] ? ": " : "", vm, what);
+	return err_field(e, PROTO_E_INVALID, "networks");
 }
 
 /* As other programs show them: 52-54-00-AA-BB-CC, FD00::5. */
@@ -108,17 +109,27 @@ static const char *check_address(struct api *api, const char *address)
 	return NULL;
 }
 
-static const char *check(struct api *api, const struct msgpack_object *documents, const struct vm_spec *new,
-			 char text[REASON_BYTES_MAX])
+static int check_networks(struct api *api, const struct msgpack_object *documents, const struct vm_spec *new,
+			  const char *where, const char *vm, struct err *e)
+{
+	char text[REASON_BYTES_MAX];
+
+	for (size_t i = 0; i < new->n_networks; i++) {
+		if (is_network(api, documents, new->networks[i].network))
+			continue;
+		(void)snprintf(text, sizeof text, "'%s': network not found (kedge network ls)",
+			       new->networks[i].network);
+		(void)err_detail(e, refuse(e, where, vm, text), DETAIL_REFERENCE);
+		return err_field(e, PROTO_E_INVALID, "networks.%zu.network", i);
+	}
+	return 0;
+}
+
+static const char *check(struct api *api, const struct vm_spec *new)
 {
 	for (size_t i = 0; i < new->n_networks; i++) {
 		const struct vm_card *c = &new->networks[i];
 
-		if (!is_network(api, documents, c->network)) {
-			(void)snprintf(text, REASON_BYTES_MAX, "'%s': network not found (kedge network ls)",
-				       c->network);
-			return text;
-		}
 		if (c->address[0] && check_address(api, c->address))
 			return check_address(api, c->address);
 		if (c->mac[0] && !is_mac(c->mac))
@@ -359,8 +370,10 @@ int apply_firewall(const struct msgpack_object *doc, const char *where, const ch
 	else
 		(void)firewall_rules(spec, rules, &wrong);
 	free(spec);
-	return wrong ? err_set(e, PROTO_E_INVALID, "%s%svm '%s': firewall: %s", where, where[0] ? ": " : "", vm, wrong)
-		     : 0;
+	if (!wrong)
+		return 0;
+	(void)err_set(e, PROTO_E_INVALID, "%s%svm '%s': firewall: %s", where, where[0] ? ": " : "", vm, wrong);
+	return err_field(e, PROTO_E_INVALID, "firewall");
 }
 
 /* The hardware version, which determines the NIC slots, is chosen when the VM is created. */
@@ -393,7 +406,9 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	tidy(&new);
 	spec_of_vm(api->store, vm, &old);
 	choose_slots(&old, &new);
-	wrong = check(api, places->documents, &new, taken);
+	if (check_networks(api, places->documents, &new, where, vm, e) < 0)
+		return PROTO_E_INVALID;
+	wrong = check(api, &new);
 	if (!wrong)
 		wrong = check_static(api, places, &new);
 	if (!wrong && (find_taken(api, places, vm, &new, taken) || find_user(api, places, vm, &old, &new, taken) ||

@@ -57,7 +57,8 @@ static int check_medium(struct api *api, const char *name, struct err *e)
 	if (strcmp(name, CDROM_EMPTY) == 0)
 		return 0;
 	if (!store_image(api->store, name, &image))
-		return err_set(e, PROTO_E_INVALID, "cdrom: image '%s' not found (kedge image ls)", name);
+		return err_detail(e, err_set(e, PROTO_E_INVALID, "cdrom: image '%s' not found (kedge image ls)", name),
+				  DETAIL_REFERENCE);
 	if (strcmp(image.format, "raw") != 0)
 		return err_set(e, PROTO_E_INVALID, "cdrom: image '%s' is a %s disk; add an ISO file instead", name,
 			       image.format);
@@ -103,7 +104,7 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 			"virtio",
 			VM_SATA_PORTS);
 	for (size_t i = 0; i < spec->n_cdrom && rc == 0; i++)
-		rc = check_medium(api, spec->cdrom[i], e);
+		rc = err_field(e, check_medium(api, spec->cdrom[i], e), "cdrom.%zu", i);
 	return rc;
 }
 

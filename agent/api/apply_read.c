@@ -60,7 +60,9 @@ static int check_boot_files(const struct attachments *a, const struct vm_spec *v
 
 	for (size_t i = 0; i < ARRAY_LEN(paths); i++)
 		if (is_relative(paths[i]) && !find(a, "digests", paths[i]))
-			return mistake_set(m, NULL, "upload %.200s and add it to 'digests'", paths[i] + 1);
+			return mistake_field(
+				m, mistake_set(m, NULL, "upload %.200s and add it to 'digests'", paths[i] + 1),
+				i ? "boot.initrd" : "boot.kernel");
 	return 0;
 }
 
@@ -98,7 +100,7 @@ static int convert(const struct kind *k, const struct msgpack_object *params, co
 		rc = k->check(spec, u.root, &m);
 	if (rc == 0 && k == &vm_kind)
 		rc = check_boot_files(&attachments, spec, &m);
-	rc = rc < 0 ? err_set(e, PROTO_E_INVALID, "%s", m.text) : shape_pack_flat(k, spec, &files, out, e);
+	rc = rc < 0 ? mistake_report(&m, u.root, PROTO_E_INVALID, e) : shape_pack_flat(k, spec, &files, out, e);
 	unpack_free(&u);
 	buf_free(&fields);
 	free(spec);

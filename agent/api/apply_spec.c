@@ -82,7 +82,8 @@ static int check_document(struct api *api, uint32_t leader_level, const struct m
 		return apply_check_level(api, FEATURE_RESOURCES, kind, name,
 					 shape_has_flat(k) ? "a nested or unknown key" : k->article, where, e);
 	if (leader_level < FEATURE_ENCRYPTION && asks_for_encryption(doc))
-		return apply_check_level(api, FEATURE_ENCRYPTION, kind, name, "encrypted", where, e);
+		return err_detail(e, apply_check_level(api, FEATURE_ENCRYPTION, kind, name, "encrypted", where, e),
+				  DETAIL_ENCRYPTION_OFF);
 	level = required_level(k, doc, &field);
 	for (size_t i = 0; i < unpack_count(disks) && !field[0]; i++)
 		field = unpack_key(unpack_at(disks, i), "volume") ? DISK_VOLUME
@@ -114,7 +115,8 @@ int apply_spec(struct api *api, const struct kind *k, const char *name, const st
 	rc = spec_note(k, &old, doc, &new, &m);
 	*ret_changed = rc == 0 && (old.len != new.len || (new.len > 0 && memcmp(old.data, new.data, new.len) != 0));
 	if (rc < 0) {
-		rc = err_set(e, PROTO_E_INVALID, "%s%s%s '%s': %s", where, where[0] ? ": " : "", kind, name, m.text);
+		rc = err_wrap(e, mistake_report(&m, doc, PROTO_E_INVALID, e), "%s%s%s '%s'", where,
+			      where[0] ? ": " : "", kind, name);
 	} else if (*ret_changed) {
 		const char *field;
 		uint32_t level = required_level(k, doc, &field);

@@ -117,7 +117,7 @@ static bool is_stale(const struct request *r)
 }
 
 /* Somebody tries what his role does not allow: that is for the log too. */
-static void deny(struct request *r, const char *text)
+static void log_denial(struct request *r)
 {
 	char from[ADDRESS_BYTES_MAX], what[160];
 
@@ -127,15 +127,20 @@ static void deny(struct request *r, const char *text)
 		text_fit(from, sizeof from, r->who.source);
 	(void)snprintf(what, sizeof what, "%s:%s requested %s", role_name(r->who.role), r->actor, r->method->name);
 	r->ctl->api->refused(r->ctl->api->ctx, r->conn ? net_conn_host(r->conn) : r->host ? r->host : from, what);
-	ctl_fail(r, PROTO_E_DENIED, text);
 }
 
 void ctl_reject(struct request *r, int code, const char *text)
 {
 	if (code == PROTO_E_DENIED)
-		deny(r, text);
-	else
-		ctl_fail(r, code, text);
+		log_denial(r);
+	ctl_fail(r, code, text);
+}
+
+void ctl_refuse(struct request *r, int code, const struct err *e)
+{
+	if (code == PROTO_E_DENIED)
+		log_denial(r);
+	ctl_fail_with(r, code, e->text, &e->keys);
 }
 
 /* A new cluster rises through all feature levels, and a node that has just joined replays that. */
@@ -182,7 +187,7 @@ static bool parse(struct request *r)
 		if (e.code == PROTO_E_CONFLICT && is_level_pending(r->ctl->api))
 			(void)err_set(&e, PROTO_E_NO_LEADER,
 				      "this node is still creating or joining its cluster; retry");
-		ctl_reject(r, e.code, e.text);
+		ctl_refuse(r, e.code, &e);
 	} else if (is_change(r) && !method_session(r->params, &session, &num)) {
 		ctl_fail(r, PROTO_E_INVALID, "a write request requires session and num");
 	}
@@ -296,7 +301,7 @@ static void look_for_leader(struct request *r)
 	if (!raft.leader || raft.leader == api->self) /* a new leader first commits its barrier */
 		return;
 	if (apply_check_leader(api, raft.leader, r->params, &e) < 0) {
-		ctl_fail(r, e.code, e.text);
+		ctl_refuse(r, e.code, &e);
 	} else {
 		ctl_forward(r, raft.leader);
 	}

@@ -103,6 +103,7 @@ void ctl_fail(struct request *r, int code, const char *text);
 void ctl_succeed(struct request *r, const struct buf *result);
 /* ctl_fail(), which also logs a denial. */
 void ctl_reject(struct request *r, int code, const char *text);
+void ctl_refuse(struct request *r, int code, const struct err *e);
 void ctl_move(struct request *r, enum request_state to);
 
 /* ctl_work.c. The first is for what this node may answer now; the second tells what it knows without a leader; the

@@ -34,27 +34,32 @@ void ctl_begin_result(struct pack *p)
 	pack_map(p);
 }
 
-void ctl_pack_error(struct buf *out, uint64_t msgid, int code, const char *text)
+static void pack_error(struct buf *out, uint64_t msgid, int code, const char *text, const struct err_keys *keys)
 {
 	struct pack p = {.out = out};
 
 	pack_array(&p);
 	pack_u64(&p, 1);
 	pack_u64(&p, msgid);
-	pack_map(&p);
-	pack_key(&p, "code");
-	pack_i64(&p, code);
-	pack_kv_str(&p, "symbol", proto_error_symbol(code));
-	pack_kv_str(&p, "text", text[0] ? text : proto_error_text(code));
-	pack_end(&p);
+	proto_error_pack(&p, code, text, keys);
 	pack_nil(&p);
 	pack_end(&p);
 }
 
+void ctl_pack_error(struct buf *out, uint64_t msgid, int code, const char *text)
+{
+	pack_error(out, msgid, code, text, NULL);
+}
+
+void ctl_fail_with(struct request *r, int code, const char *text, const struct err_keys *keys)
+{
+	pack_error(&r->response, r->msgid, code, text, keys);
+	ctl_move(r, REQUEST_ANSWERED);
+}
+
 void ctl_fail(struct request *r, int code, const char *text)
 {
-	ctl_pack_error(&r->response, r->msgid, code, text);
-	ctl_move(r, REQUEST_ANSWERED);
+	ctl_fail_with(r, code, text, NULL);
 }
 
 /* @result: one packed value, or nothing for {}. */

@@ -59,14 +59,10 @@ void ctl_submit_for(struct request *r, const char *method, const struct buf *par
 const struct msgpack_object *ctl_open_response(struct unpack *opened, const uint8_t *response, size_t n, struct err *e)
 {
 	const struct msgpack_object *error;
-	char text[2 * ANSWER_BYTES_MAX] = "";
-	int64_t code = PROTO_E_INTERNAL;
 
 	error = unpack_open(opened, response, n) == 0 ? unpack_at(opened->root, 2) : NULL;
 	if (error && unpack_is_nil(error))
 		return unpack_at(opened->root, 3);
-	(void)unpack_i64(unpack_key(error, "code"), &code);
-	(void)unpack_str(unpack_key(error, "text"), text, sizeof text);
-	(void)err_set(e, (int)code, "%s", text);
+	(void)proto_error_read(error, e);
 	return NULL;
 }

@@ -202,6 +202,14 @@ static const char *choose(struct api *api, const char *name, struct apply_places
 	return is_taken ? "the subnet overlaps that of another network" : NULL;
 }
 
+static bool names_other_node(struct api *api, const struct network_spec *s)
+{
+	for (size_t i = 0; i < s->n_nodes; i++)
+		if (!has_node(api->store, s->nodes[i].node))
+			return true;
+	return false;
+}
+
 static int validate(struct plan *plan, struct mistake *m)
 {
 	struct network_spec *spec = plan->spec;
@@ -212,7 +220,7 @@ static int validate(struct plan *plan, struct mistake *m)
 			m, NULL,
 			"lan is built in and cannot be defined; it uses the interface with the node's IP address");
 	if (check(plan->api, spec, m->text) < 0)
-		return -EINVAL;
+		return names_other_node(plan->api, spec) ? mistake_reference(m, -EINVAL, "nodes") : -EINVAL;
 	if (level_of(spec) == LEVEL_VLAN) {
 		plan->level = LEVEL_VLAN;
 		plan->feature = "the VLAN of a bridge";
@@ -222,7 +230,7 @@ static int validate(struct plan *plan, struct mistake *m)
 			spec->encrypt = lan_can_encrypt();
 		wrong = choose(plan->api, plan->name, plan->places, spec);
 		if (wrong)
-			return mistake_set(m, NULL, "%s", wrong);
+			return mistake_field(m, mistake_set(m, NULL, "%s", wrong), "subnet");
 		plan_set(plan, "subnet");
 		plan_set(plan, "number");
 		plan_set(plan, "encrypt");

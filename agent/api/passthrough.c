@@ -42,7 +42,9 @@ static int check_device(struct api *api, const char *vm, const char *name, const
 	const struct store_device *d = find_device(api, name);
 
 	if (!d && apply_count(documents, device_kind.name, name) == 0)
-		return err_set(e, PROTO_E_INVALID, "passthrough: device '%s' not found (kedge device ls)", name);
+		return proto_error_reference(
+			e, err_set(e, PROTO_E_INVALID, "passthrough: device '%s' not found (kedge device ls)", name),
+			"passthrough");
 	if (d && d->vm[0] && !scope_shows(api, api->caller, "vm", d->vm))
 		return err_set(e, PROTO_E_CONFLICT, "passthrough: device '%s' belongs to a VM of another project",
 			       name);

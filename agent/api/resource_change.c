@@ -115,7 +115,10 @@ static int check_immutable(const struct plan *plan, struct mistake *m)
 		(void)unpack_str(unpack_key(unpack_at(list, i), "counts"), counts, sizeof counts);
 		(void)unpack_str(unpack_key(unpack_at(list, i), "field"), field, sizeof field);
 		if (strcmp(counts, "never") == 0)
-			rc = mistake_set(m, NULL, "%s is immutable: delete the object and create it again", field);
+			rc = mistake_field(
+				m,
+				mistake_set(m, NULL, "%s is immutable: delete the object and create it again", field),
+				field);
 	}
 	unpack_free(&u);
 	buf_free(&differences);
@@ -128,6 +131,7 @@ static int check_reference(const struct plan *plan, const struct msgpack_object 
 	const struct msgpack_object *documents = plan->places->documents;
 	struct store_resource row;
 	struct resource_key to;
+	struct mistake m;
 
 	CHECK(unpack_str(unpack_at(ref, 0), to.kind, sizeof to.kind));
 	CHECK(unpack_str(unpack_at(ref, 1), to.name, sizeof to.name));
@@ -137,7 +141,9 @@ static int check_reference(const struct plan *plan, const struct msgpack_object 
 	    (strcmp(to.kind, "network") == 0 && strcmp(to.name, "lan") == 0) ||
 	    (strcmp(to.kind, PROJECT_KIND) == 0 && strcmp(to.name, PROJECT_DEFAULT) == 0))
 		return 0;
-	return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", to.kind, to.name, to.kind);
+	(void)mistake_set(&m, kind_find_reference(plan->kind, plan->doc, to.kind, to.name),
+			  "%s '%s' not found (kedge %s ls)", to.kind, to.name, to.kind);
+	return mistake_report(&m, plan->doc, mistake_reference(&m, PROTO_E_NOT_FOUND, ""), e);
 }
 
 static int collect_references(const struct kind_ops *ops, struct plan *plan, struct err *e)
@@ -164,17 +170,17 @@ static int prepare(const struct kind_ops *ops, struct plan *plan, const struct m
 		   struct err *e)
 {
 	const char *field = NULL;
-	struct mistake m;
+	struct mistake m = {0};
 	uint32_t level;
 
 	/* Networks allow such changes while they are unused, and check that themselves. A set replaces its members. */
 	if (merge(ops, plan, doc, ret_changed, &m) < 0 ||
 	    (plan->old && !ops->legacy_level && !ops->kind->sample_vm && check_immutable(plan, &m) < 0))
-		return err_set(e,
-			       plan->is_denied    ? PROTO_E_DENIED
-			       : plan->awaits_job ? PROTO_E_NOT_YET
-						  : PROTO_E_INVALID,
-			       "%s", m.text);
+		return mistake_report(&m, doc,
+				      plan->is_denied    ? PROTO_E_DENIED
+				      : plan->awaits_job ? PROTO_E_NOT_YET
+							 : PROTO_E_INVALID,
+				      e);
 	level = kind_level(plan->kind, plan->spec, &field);
 	if (level > plan->level) {
 		plan->level = level;
@@ -252,6 +258,7 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 		rc = prepare(ops, &plan, doc, &changed, e);
 	} else {
 		rc = err_set(e, PROTO_E_INVALID, "invalid name: use at most 63 letters, digits, '.', '_' and '-'");
+		(void)err_field(e, rc, "name");
 	}
 	if (rc < 0)
 		(void)err_wrap(e, rc, "%s%s%s '%s'", where, where[0] ? ": " : "", k->name, name);
@@ -312,7 +319,7 @@ int resource_expect(struct api *api, const struct msgpack_object *condition, boo
 	if (dry_run || store_level(api->store) < FEATURE_RESOURCES)
 		store_check_revision(api->store, &body, &result);
 	if (result.code < 0)
-		return err_set(e, result.code, "%s", result.text);
+		return err_detail(e, err_set(e, result.code, "%s", result.text), store_result_keys(&result)->detail);
 	change_add(c, &command_resource_expect_type, &body);
 	change_require_level(c, FEATURE_RESOURCES);
 	return 0;

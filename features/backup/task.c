@@ -134,8 +134,6 @@ int task_request(struct task *t, submit_fn submit, const char *method, const str
 {
 	struct submission submission = {.submit = submit, .method = method, .params = params};
 	const struct msgpack_object *error;
-	char text[2 * ANSWER_BYTES_MAX] = "";
-	int64_t code = PROTO_E_INTERNAL;
 	int rc = task_call(t, submit_cb, &submission);
 
 	if (rc < 0)
@@ -146,9 +144,7 @@ int task_request(struct task *t, submit_fn submit, const char *method, const str
 	*ret_result = unpack_at(u->root, 3);
 	if (unpack_is_nil(error))
 		return 0;
-	(void)unpack_i64(unpack_key(error, "code"), &code);
-	(void)unpack_str(unpack_key(error, "text"), text, sizeof text);
-	return err_set(&t->error, (int)code, "%s", text);
+	return proto_error_read(error, &t->error);
 }
 
 /* A node that is cut off for good must still be able to cancel the task. */

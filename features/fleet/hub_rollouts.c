@@ -121,6 +121,13 @@ static void explain_delay(const struct rollout *r, const struct site *s, const s
 	(void)err_set(ret, PROTO_E_NOT_YET, "site %s: %.280s%s%s", s->spec.name, p->result.text, note, time);
 }
 
+static bool lacks_value(const struct progress *p)
+{
+	return hub_outcome(p) == FLEET_REFUSED &&
+	       (p->result.cause == FLEET_CAUSE_UNKNOWN ? strstr(p->result.text, FLEET_VALUE_MISSING) != NULL
+						       : p->result.cause == FLEET_CAUSE_VALUE);
+}
+
 static void count_site(struct rollout *r, const struct site *s, const struct progress *p, usec_t now, struct census *c)
 {
 	struct fleet_ring *ring = &r->rings[s->spec.ring];
@@ -128,7 +135,7 @@ static void count_site(struct rollout *r, const struct site *s, const struct pro
 	if (p->result.digest == p->wanted && hub_outcome(p) <= FLEET_SOAKING && p->result.text[0] &&
 	    c->notice.code != PROTO_E_NOT_YET)
 		explain_delay(r, s, p, &c->notice);
-	if (needs_upgrade(s, p) || (hub_outcome(p) == FLEET_REFUSED && strstr(p->result.text, FLEET_VALUE_MISSING))) {
+	if (needs_upgrade(s, p) || lacks_value(p)) {
 		ring->incomplete++;
 		c->status.lacks_values = true;
 		if (!c->notice.code)
@@ -293,16 +300,28 @@ static void decide(struct hub *h, struct rollout *r, struct census *c)
 	c->status.proven = d.state == FLEET_COMPLETE ? fleet_documents_id(r->spec.documents) : r->stored.proven;
 }
 
+static void assess(struct hub *h, struct rollout *r, usec_t now, struct census *c)
+{
+	count(h, r, now, c);
+	if (stays_stopped(h, r)) {
+		c->status = r->stored;
+		c->status.lacks_values = false; /* it is not the cause */
+	} else {
+		decide(h, r, c);
+	}
+}
+
 static bool step(struct hub *h, struct rollout *r, usec_t now)
 {
 	struct census c = {.status.lacks_sites = true, .failure = r->mistake};
 
-	count(h, r, now, &c);
-	if (stays_stopped(h, r)) {
-		c.status = r->stored;
-		c.status.lacks_values = false; /* it is not the cause */
-	} else {
+	if (fleet_check_secrets(&r->spec, &r->parsed, &c.failure) < 0) {
+		/* No site counts, because a result from before the upgrade of the hub may quote the secret. As with a
+		 * rival, the rollout resumes once the cause is gone. */
+		c.status = (struct rollout_status){.has_rival = true};
 		decide(h, r, &c);
+	} else {
+		assess(h, r, now, &c);
 	}
 	if (!is_stored(r, &c.status)) {
 		hub_save_status(h, r, &c.status, now);

@@ -16,7 +16,8 @@
 TYPE(call, FLEET_CALL, F(U64, id), F(STR, site), F(STR, user), F(U32, role), F(STR, method), F(BIN, params));
 #undef S
 #define S struct fleet_reply
-TYPE(reply, FLEET_REPLY, F(U64, id), F(U32, error), F(STR, text), F(BIN, result));
+TYPE(reply, FLEET_REPLY, F(U64, id), F(U32, error), F(STR, text), F(BIN, result), F(BOOL, has_keys),
+     F(STR, keys.detail), F(STR, keys.field));
 #undef S
 #define S struct fleet_ping
 TYPE(ping, FLEET_PING, F(U32, reserved));
@@ -36,7 +37,8 @@ TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, so
      F(BIN, context));
 #undef S
 #define S struct fleet_result
-TYPE(result, FLEET_RESULT, F(U64, uid), F(U64, digest), F(U32, outcome), F(STR, text), F(BOOL, wants_permit));
+TYPE(result, FLEET_RESULT, F(U64, uid), F(U64, digest), F(U32, outcome), F(STR, text), F(BOOL, wants_permit),
+     F(U32, cause));
 #undef S
 #define S struct fleet_permit
 TYPE(permit, FLEET_PERMIT, F(U64, uid), F(U64, digest));
@@ -57,7 +59,7 @@ TYPE(credential, FLEET_CREDENTIAL, F(STR, token), F(STR, key), F(U64, expires), 
 #undef S
 #define S struct fleet_record
 TYPE(record, FLEET_RECORD, F(U64, result.uid), F(U64, result.digest), F(U32, result.outcome), F(STR, result.text),
-     F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven), F(STR, objects));
+     F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven), F(STR, objects), F(U32, result.cause));
 #undef S
 
 #define LATER_FIELDS_MAX 80 /* that a later release may add to a message */
@@ -97,7 +99,7 @@ void fleet_key_new(char ret[FLEET_KEY_BYTES])
 
 struct fleet_reply fleet_failure(uint64_t id, int code, const char *text)
 {
-	struct fleet_reply reply = {.id = id, .error = (uint32_t)-code};
+	struct fleet_reply reply = {.id = id, .error = (uint32_t)-code, .has_keys = true};
 
 	text_fit(reply.text, sizeof reply.text, text);
 	return reply;

@@ -38,6 +38,8 @@ enum fleet_message {
 	FLEET_PERMIT,
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
+/* Of a refusal. An earlier release leaves it unknown. */
+enum fleet_cause { FLEET_CAUSE_UNKNOWN, FLEET_CAUSE_OTHER, FLEET_CAUSE_VALUE };
 
 /* ---- between a hub and a site ---- */
 
@@ -55,6 +57,8 @@ struct fleet_reply {
 	uint32_t error; /* a PROTO_E_*, negated */
 	char text[ANSWER_BYTES_MAX];
 	struct message_bin result;
+	bool has_keys; /* false from a release without them */
+	struct err_keys keys;
 };
 
 struct fleet_ping {
@@ -94,6 +98,7 @@ struct fleet_result {
 	uint32_t outcome;
 	char text[ANSWER_BYTES_MAX];
 	bool wants_permit;
+	uint32_t cause; /* enum fleet_cause */
 };
 
 /* The site may restart one VM of this version within FLEET_PERMIT_TIME. */

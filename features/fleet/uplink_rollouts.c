@@ -281,7 +281,7 @@ static void begin(struct uplink *u, struct fleet_record *r, const struct fleet_o
 {
 	bool is_new = r->result.digest != offer->digest;
 
-	r->result = (struct fleet_result){.uid = offer->uid, .digest = offer->digest};
+	r->result = (struct fleet_result){.uid = offer->uid, .digest = offer->digest, .cause = FLEET_CAUSE_OTHER};
 	r->soak = offer->soak;
 	note_alerts(alerts, r->before);
 	if (!r->is_unproven)
@@ -316,6 +316,7 @@ static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const 
 	if (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT)
 		return false;
 	u->soaks[r - u->records] = (struct soak){.began = clock_boottime(), .applied = clock_boottime()};
+	r->result.cause = err_is(&e, FLEET_DETAIL_VALUE) ? FLEET_CAUSE_VALUE : FLEET_CAUSE_OTHER;
 	conclude(u, r, rc < 0 ? FLEET_REFUSED : FLEET_SOAKING, e.text);
 	return true;
 }

@@ -101,5 +101,5 @@ int policy_admit(const struct policy_spec *p, const struct policy_object *old, c
 	}
 	buf_free(&failed);
 	buf_free(&failed_before);
-	return rc;
+	return err_detail(e, rc, DETAIL_POLICY);
 }

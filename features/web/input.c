@@ -106,7 +106,7 @@ static int check_yaml(const struct yaml_value *v)
 	if (rc == 0 && k->check)
 		rc = k->check(spec, v->root, &m);
 	free(spec);
-	return rc < 0 ? yaml_say(v->source, yaml_find(v, m.at), m.text) : 0;
+	return rc < 0 ? yaml_report(v, &m) : 0;
 }
 
 struct yaml_documents {
@@ -128,6 +128,16 @@ static int take_yaml(void *arg, const struct yaml_value *v)
 	return 0;
 }
 
+/* jansson quotes the text at the fault, which may be a password. */
+static const char *without_excerpt(char *problem)
+{
+	char *excerpt = strstr(problem, " near '");
+
+	if (excerpt)
+		*excerpt = '\0';
+	return problem;
+}
+
 /* YAML yields an array of documents. */
 static json_t *parse(const struct buf *body, bool is_yaml, struct err *e)
 {
@@ -142,7 +152,7 @@ static json_t *parse(const struct buf *body, bool is_yaml, struct err *e)
 		value = json_loadb((const char *)body->data, body->len, JSON_REJECT_DUPLICATES, &error);
 		if (!value)
 			(void)err_set(e, PROTO_E_INVALID, "body:%d:%d: invalid JSON: %s", error.line, error.column,
-				      error.text);
+				      without_excerpt(error.text));
 		return value;
 	}
 	all.array = json_array();

@@ -80,6 +80,7 @@ struct reply {
 	int status; /* HTTP */
 	int code;   /* 0 or a PROTO_E_* */
 	const char *text;
+	struct err_keys keys;
 	const struct msgpack_object *result;
 };
 

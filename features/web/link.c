@@ -127,6 +127,7 @@ static void deliver(const struct waiting *w, const struct web_reply *msg)
 	} else {
 		(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
 		reply.code = (int)code;
+		reply.keys = proto_error_keys(unpack_at(u.root, 2));
 		reply.status = msg->is_unauthenticated ? 401 : status_of(reply.code);
 		if (!unpack_str(unpack_key(unpack_at(u.root, 2), "text"), text, sizeof text))
 			reply.text = proto_error_text(reply.code);

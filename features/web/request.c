@@ -39,7 +39,13 @@ void request_succeed(struct request *r, int status, const char *headers, const s
 	buf_free(&text);
 }
 
-static void fail_with(struct request *r, int status, const char *headers, int code, const char *text)
+static const char *headers_for(int status)
+{
+	return status == 401 ? "WWW-Authenticate: Bearer\r\n" : status == 503 ? "Retry-After: 1\r\n" : "";
+}
+
+static void fail_with(struct request *r, int status, const char *headers, int code, const char *text,
+		      const struct err_keys *keys)
 {
 	struct buf packed = {0};
 	struct pack p = {.out = &packed};
@@ -51,12 +57,7 @@ static void fail_with(struct request *r, int status, const char *headers, int co
 	}
 	pack_map(&p);
 	pack_key(&p, "error");
-	pack_map(&p);
-	pack_key(&p, "code");
-	pack_i64(&p, code);
-	pack_kv_str(&p, "symbol", proto_error_symbol(code));
-	pack_kv_str(&p, "text", text);
-	pack_end(&p);
+	proto_error_pack(&p, code, text, keys);
 	pack_end(&p);
 	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
 	request_succeed(r, status, headers, u.root);
@@ -72,17 +73,13 @@ void request_fail(struct request *r, int status, int code, const char *fmt, ...)
 	va_start(ap, fmt);
 	(void)vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
-	fail_with(r, status,
-		  status == 401   ? "WWW-Authenticate: Bearer\r\n"
-		  : status == 503 ? "Retry-After: 1\r\n"
-				  : "",
-		  code, text);
+	fail_with(r, status, headers_for(status), code, text, NULL);
 }
 
 bool request_failed(struct request *r, const struct reply *reply)
 {
 	if (reply->code)
-		request_fail(r, reply->status, reply->code, "%s", reply->text);
+		fail_with(r, reply->status, headers_for(reply->status), reply->code, reply->text, &reply->keys);
 	return reply->code != 0;
 }
 
@@ -293,7 +290,8 @@ static void serve_unrouted(struct request *r, enum http_method verb, const char 
 		if (allowed & 1U << m)
 			buf_printf(&allow, "%s%s", allow.len ? ", " : "Allow: ", http_method_name(m));
 	buf_append(&allow, "\r\n", sizeof "\r\n");
-	fail_with(r, 405, (const char *)allow.data, PROTO_E_INVALID, "this path does not support the HTTP method");
+	fail_with(r, 405, (const char *)allow.data, PROTO_E_INVALID, "this path does not support the HTTP method",
+		  NULL);
 	buf_free(&allow);
 }
 

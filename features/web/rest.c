@@ -72,7 +72,7 @@ static void send_change(struct request *r, const struct msgpack_object *result)
 static bool is_failed_precondition(const struct request *r, const struct reply *reply)
 {
 	if (r->headers.if_match[0])
-		return reply->code == PROTO_E_CONFLICT && strstr(reply->text, " since revision ");
+		return strcmp(reply->keys.detail, DETAIL_MODIFIED) == 0;
 	return r->headers.if_none_match[0] && reply->code == PROTO_E_EXISTS;
 }
 
@@ -86,12 +86,13 @@ static void send_call(struct request *r)
 static void called_cb(void *ctx, const struct reply *reply)
 {
 	struct request *r = ctx;
+	struct reply failure = *reply;
 
+	if (is_failed_precondition(r, reply))
+		failure.status = 412;
 	if (reply->code == PROTO_E_UNKNOWN_OUTCOME && method_is_change(r->route->method) && r->retries++ < RETRIES_MAX)
 		send_call(r);
-	else if (is_failed_precondition(r, reply))
-		request_fail(r, 412, reply->code, "%s", reply->text);
-	else if (request_failed(r, reply))
+	else if (request_failed(r, &failure))
 		return;
 	else if (r->route->type == ROUTE_GET)
 		send_resource(r, reply->result);
@@ -141,7 +142,8 @@ static bool read_params(struct request *r)
 		rc = input_pack(r->route->method, r->params, &r->packed, &e);
 	buf_free(&r->body);
 	if (rc < 0)
-		request_fail(r, 400, PROTO_E_INVALID, "%s", e.text);
+		(void)request_failed(
+			r, &(struct reply){.status = 400, .code = PROTO_E_INVALID, .text = e.text, .keys = e.keys});
 	return rc == 0;
 }
 

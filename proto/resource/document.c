@@ -79,7 +79,7 @@ static int take(void *arg, const struct yaml_value *v)
 		rc = check_whole(r, doc, v->root, &m);
 	if (rc < 0) {
 		free(doc);
-		return yaml_say(v->source, yaml_find(v, m.at), m.text);
+		return yaml_report(v, &m);
 	}
 	if (r->visit) {
 		r->has_visited = true;

@@ -6,6 +6,7 @@
 #include "proto/resource/size.h"
 #include "proto/resource/spec.h"
 #include "proto/resource/write.h"
+#include "proto/resource/write_only.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -29,6 +30,7 @@ int mistake_set(struct mistake *m, const struct msgpack_object *at, const char *
 	va_list ap;
 
 	m->at = at;
+	m->keys = (struct err_keys){0};
 	va_start(ap, fmt);
 	(void)vsnprintf(m->text, sizeof m->text, fmt, ap);
 	va_end(ap);
@@ -519,8 +521,9 @@ static int check_required(const struct reader *r, const struct kind *k, const st
 
 		if (!f->required || kind_said(k, spec, f->name) || (other && kind_said(k, spec, f->instead)))
 			continue;
-		return mistake_set(r->m, o, "%s needs the key '%s'%s%s%s", k->article, f->name, other ? ", or '" : "",
-				   other ? f->instead : "", other ? "'" : "");
+		(void)mistake_set(r->m, o, "%s needs the key '%s'%s%s%s", k->article, f->name, other ? ", or '" : "",
+				  other ? f->instead : "", other ? "'" : "");
+		return mistake_field(r->m, -EINVAL, f->name);
 	}
 	return 0;
 }
@@ -531,6 +534,8 @@ static int read_fields(const struct reader *r, const struct kind *k, const struc
 
 	if (!unpack_is_map(o))
 		return mistake_set(r->m, o, "%s must be a mapping of keys to values", k->article);
+	if (!r->is_stored && write_only_check_keys(k, o, r->m) < 0)
+		return -EINVAL;
 	for (size_t i = 0; unpack_pair(o, i, &key, &value); i++)
 		if (read_pair(r, k, key, value, ret) < 0)
 			return -EINVAL;

@@ -97,6 +97,7 @@ struct kind {
 struct mistake {
 	const struct msgpack_object *at;
 	char text[300];
+	struct err_keys keys; /* its field is relative to @at, or without that to the document */
 };
 
 /* [any] Read a spec. Every scalar may be a text, as in a file. Paths are relative to @folder. -EINVAL, and @m says why.
@@ -132,5 +133,24 @@ const struct kind *kind_at(size_t i);
 
 /* [any] Say what is wrong with @at; returns -EINVAL. */
 int mistake_set(struct mistake *m, const struct msgpack_object *at, const char *fmt, ...) KEDGE_PRINTF(3, 4);
+
+/* [any] Add the field to the mistake that is there, where no value can stand for it; returns @code. */
+int mistake_field(struct mistake *m, int code, const char *field);
+
+/* [any] Mark the mistake that is there as a reference to a missing object; returns @code. */
+int mistake_reference(struct mistake *m, int code, const char *field);
+
+/* [any] Set @m to an error that was found in @field; returns -EINVAL. */
+int mistake_from(struct mistake *m, const struct err *e, const char *field);
+
+/* [any] The keys of @m, with the whole path of its field in the document @root. */
+struct err_keys mistake_keys(const struct mistake *m, const struct msgpack_object *root);
+
+/* [any] The value in the document @o of @k that names this object, or NULL. */
+const struct msgpack_object *kind_find_reference(const struct kind *k, const struct msgpack_object *o, const char *kind,
+						 const char *name);
+
+/* [any] Set @e to @m, and return @code. */
+int mistake_report(const struct mistake *m, const struct msgpack_object *root, int code, struct err *e);
 
 #endif

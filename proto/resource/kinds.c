@@ -58,6 +58,7 @@ int kind_unknown(const char *name, const struct msgpack_object *at, struct mista
 		buf_printf(&names, "%s, ", kind_at(i)->name);
 	(void)mistake_set(m, at, "unknown kind '%.40s': expected %.*sor another kind from kedge explain", name,
 			  (int)names.len, (const char *)names.data);
+	text_fit(m->keys.detail, sizeof m->keys.detail, DETAIL_UNKNOWN_KIND);
 	buf_free(&names);
 	return -EINVAL;
 }

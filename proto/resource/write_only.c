@@ -41,7 +41,7 @@ static int merge_field(const struct field *f, const struct msgpack_object *store
 		rc = mistake_set(m, NULL, "%s must not be empty", f->name);
 	}
 	free(old);
-	return rc;
+	return rc < 0 ? mistake_field(m, rc, f->name) : 0;
 }
 
 int write_only_merge(const struct kind *k, const struct msgpack_object *stored, const struct msgpack_object *doc,
@@ -69,4 +69,25 @@ int write_only_merge(const struct kind *k, const struct msgpack_object *stored, 
 	if (ret->len == empty)
 		ret->len = start;
 	return rc;
+}
+
+int write_only_check_keys(const struct kind *k, const struct msgpack_object *doc, struct mistake *m)
+{
+	const struct msgpack_object *key, *value, *previous = NULL;
+	const struct field *before = NULL;
+
+	for (size_t i = 0; unpack_pair(doc, i, &key, &value); i++) {
+		char name[NAME_BYTES_MAX];
+		const struct field *f = unpack_str(key, name, sizeof name) ? kind_field(k, name) : NULL;
+
+		if (!f && before && before->is_secret)
+			return mistake_set(
+				m, previous,
+				"unknown key after %s, which may be a part of it: quote the value, or correct the "
+				"key (kedge explain %s)",
+				before->name, k->name);
+		before = f;
+		previous = value;
+	}
+	return 0;
 }

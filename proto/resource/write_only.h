@@ -14,4 +14,8 @@ void write_only_mask(const struct kind *k, const struct msgpack_object *stored, 
 int write_only_merge(const struct kind *k, const struct msgpack_object *stored, const struct msgpack_object *doc,
 		     void *spec, struct buf *ret, struct mistake *m) KEDGE_MUST_CHECK;
 
+/* [any] Refuse an unknown key of @doc that follows a write-only field, without quoting it: YAML ends an unquoted value
+ * at a comma or a line break, and reads the rest of it as a key. */
+int write_only_check_keys(const struct kind *k, const struct msgpack_object *doc, struct mistake *m) KEDGE_MUST_CHECK;
+
 #endif

@@ -331,6 +331,15 @@ struct yaml_place yaml_find(const struct yaml_value *v, const struct msgpack_obj
 	return v->places[count_to(v->root, at, &n) ? n : 0];
 }
 
+int yaml_report(const struct yaml_value *v, const struct mistake *m)
+{
+	int rc = yaml_say(v->source, yaml_find(v, m->at), m->text);
+
+	if (v->source->e)
+		v->source->e->keys = mistake_keys(m, v->root);
+	return rc;
+}
+
 static bool is_empty(const yaml_node_t *node)
 {
 	return node->type == YAML_SCALAR_NODE && node->data.scalar.length == 0 &&

@@ -30,6 +30,10 @@ int yaml_each(const struct yaml_source *s, int (*take)(void *arg, const struct y
 /* [any] Say in the source's error what is wrong, and where. Returns -EINVAL. */
 int yaml_say(const struct yaml_source *s, struct yaml_place place, const char *what);
 
+/* [any] The same for a mistake in @v, with its field. */
+struct mistake;
+int yaml_report(const struct yaml_value *v, const struct mistake *m);
+
 /* [any] Where @at stands, a value or key below @v->root. */
 struct yaml_place yaml_find(const struct yaml_value *v, const struct msgpack_object *at);
 

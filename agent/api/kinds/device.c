@@ -46,7 +46,8 @@ static int validate(struct plan *plan, struct mistake *m)
 
 	for (const struct device_node *entry = spec->nodes; entry < spec->nodes + spec->n_nodes; entry++)
 		if (!method_find_node(plan->api, entry->node) && !(plan->old && device_spec_on(plan->old, entry->node)))
-			return mistake_set(m, NULL, "node '%s' not found (kedge node ls)", entry->node);
+			return mistake_reference(
+				m, mistake_set(m, NULL, "node '%s' not found (kedge node ls)", entry->node), "nodes");
 	for (size_t i = 0; i < n && rc == 0; i++)
 		if (strcmp(all[i].name, plan->name) != 0)
 			rc = check_overlap(plan, all[i].name, m);

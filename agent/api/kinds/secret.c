@@ -8,7 +8,7 @@ static int validate(struct plan *plan, struct mistake *m)
 	struct secret_spec *spec = plan->spec;
 
 	if (!spec->vault.provider[0])
-		return spec->value[0] ? 0 : mistake_set(m, NULL, "value must not be empty");
+		return spec->value[0] ? 0 : mistake_field(m, mistake_set(m, NULL, "value must not be empty"), "value");
 	FEATURES_WITH (objects.check_secret)
 		return (*f)->objects.check_secret(plan, m);
 	return 0;

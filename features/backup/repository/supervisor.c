@@ -80,7 +80,7 @@ _Noreturn void supervisor_exit(struct repository_result *result, const struct er
 
 static _Noreturn void cancel(void)
 {
-	supervisor_exit(NULL, &(struct err){-ECANCELED, "cancelled"});
+	supervisor_exit(NULL, &(struct err){.code = -ECANCELED, .text = "cancelled"});
 }
 
 void supervisor_send(const struct message_type *type, const void *message, int fd)

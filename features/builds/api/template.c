@@ -76,7 +76,7 @@ static int take_pull(struct plan *plan, struct vm_spec *t, struct store_job *ret
 	rc = pulls_resolve(plan->api, plan->request, plan->name, &t->container, ret, &e);
 	plan->awaits_job = rc == PROTO_E_NOT_YET;
 	if (rc < 0)
-		return mistake_set(m, NULL, "%s", e.text);
+		return mistake_from(m, &e, "template.container");
 	container_root_name(t->container.digest, t->disks[0].name);
 	for (size_t i = 0; i < t->n_disks; i++)
 		if (is_blank(t, i) && pulls_output(plan->api, ret, i == 0 ? "root" : "volume", &image))
@@ -106,7 +106,8 @@ static int add_defaults(struct api *api, struct vm_spec *t, struct mistake *m)
 	if (!t->boot.kernel[0] || !t->boot.cmdline[0])
 		text_fit(t->boot.cmdline, sizeof t->boot.cmdline, t->boot.kernel[0] ? CONTAINER_CMDLINE : "");
 	return t->disks[0].size > kind_field(&disk_kind, "size")->max
-		       ? mistake_set(m, NULL, "container.space is too large")
+		       ? mistake_field(m, mistake_set(m, NULL, "container.space is too large"),
+				       "template.container.space")
 		       : 0;
 }
 
@@ -122,7 +123,7 @@ static int complete(struct plan *plan, struct vm_spec *t, const struct vm_spec *
 		return mistake_set(m, NULL, "a container can have at most %d disks besides its image",
 				   VM_DISKS_MAX - 1);
 	if (old && lists_root(t) && pulls_check_digest(plan->request, &t->container, &old->container, &e) < 0)
-		return mistake_set(m, NULL, "%s", e.text);
+		return mistake_from(m, &e, "template.container");
 	reset_root(t);
 	if (!keep_images(t, old) && take_pull(plan, t, &pull, m) < 0)
 		return -EINVAL;

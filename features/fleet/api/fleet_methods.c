@@ -78,7 +78,14 @@ void fleet_answer(struct fleet *f, struct fleet_reply *reply)
 	if (reply->error && proto_error_exit(code) <= 1)
 		code = PROTO_E_INTERNAL;
 	mask_text(reply->text, "");
-	ctl_answer(w->request, code, reply->text, &result);
+	if (!reply->has_keys)
+		reply->keys = proto_error_guess(code, reply->text);
+	mask_text(reply->keys.detail, "");
+	mask_text(reply->keys.field, "");
+	if (code < 0)
+		ctl_fail_with(w->request, code, reply->text, &reply->keys);
+	else
+		ctl_answer(w->request, 0, "", &result);
 	w->request = NULL;
 }
 

@@ -29,34 +29,41 @@ static struct ticket *ticket_new(struct fleet_side *side, uint64_t id)
 	return t;
 }
 
-static void finish(struct ticket *t, int code, const char *text, const struct buf *result)
+static void send_reply(struct ticket *t, const struct fleet_reply *reply)
 {
-	struct fleet_reply reply = fleet_failure(t->id, code, text);
-
-	if (result)
-		reply.result = fleet_view(result);
 	if (t->side->process.is_running && t->side->starts == t->start)
-		web_pipe_put(&t->side->process.pipe, &fleet_reply_type, &reply);
+		web_pipe_put(&t->side->process.pipe, &fleet_reply_type, reply);
 	t->side->busy--;
 	free(t);
+}
+
+static void finish(struct ticket *t, int code, const char *text)
+{
+	const struct fleet_reply reply = fleet_failure(t->id, code, text);
+
+	send_reply(t, &reply);
 }
 
 static void called_cb(void *ctx, const uint8_t *response, size_t n)
 {
 	const struct msgpack_object *result;
 	struct unpack opened = {0};
+	struct ticket *t = ctx;
+	struct fleet_reply reply;
 	struct buf packed = {0};
 	struct err e = {0};
 
 	if (n + 2 * sizeof(struct fleet_reply) > FLEET_FRAME_BYTES_MAX) {
-		finish(ctx, PROTO_E_TOO_MANY, "the response is too large for the hub: run the command at the site",
-		       NULL);
+		finish(t, PROTO_E_TOO_MANY, "the response is too large for the hub: run the command at the site");
 		return;
 	}
 	result = ctl_open_response(&opened, response, n, &e);
 	if (result)
 		unpack_copy(result, &packed);
-	finish(ctx, e.code, e.text, &packed);
+	reply = fleet_failure(t->id, e.code, e.text);
+	reply.result = fleet_view(&packed);
+	reply.keys = e.keys;
+	send_reply(t, &reply);
 	unpack_free(&opened);
 	buf_free(&packed);
 }
@@ -85,12 +92,12 @@ void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
 	struct fleet_link_spec link;
 
 	if (!is_valid(call) || !kind_load(side->api, &fleet_link_ops, FLEET_LINK_NAME, &link)) {
-		finish(t, PROTO_E_INVALID, "invalid request from the hub", NULL);
+		finish(t, PROTO_E_INVALID, "invalid request from the hub");
 	} else if (is_direct_only(call->method)) {
-		finish(t, PROTO_E_DENIED, "uploads, logins and relays do not pass through the hub: connect to the site",
-		       NULL);
+		finish(t, PROTO_E_DENIED,
+		       "uploads, logins and relays do not pass through the hub: connect to the site");
 	} else if (side->busy > BUSY_MAX || side->process.pipe.out.len > CTL_QUEUE_BYTES_MAX) {
-		finish(t, PROTO_E_TIMED_OUT, "the site is busy with other requests from the hub", NULL);
+		finish(t, PROTO_E_TIMED_OUT, "the site is busy with other requests from the hub");
 	} else {
 		(void)snprintf(who.name, sizeof who.name, "hub:%.250s", call->user);
 		mask_text(who.name, "");
@@ -143,7 +150,7 @@ static void saved_cb(void *ctx, int status, const struct store_result *result)
 	(void)snprintf(object, sizeof object, FLEET_SITE_KIND "/%s", t->enrols);
 	if (code == 0 && t->enrols[0])
 		audit_record(audit_state(t->side->api)->audit, AUDIT_CHANGE, &event);
-	finish(t, code, "", NULL);
+	finish(t, code, "");
 }
 
 static bool is_status(struct message_bin value)
@@ -172,7 +179,7 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 	if (side->busy > BUSY_MAX || save->value.n > RESOURCE_LARGE_BYTES_MAX ||
 	    !store_resource(side->api->store, key.kind, key.name, &row) ||
 	    (save->revision && save->revision != row.revision) || (save->is_rollout && !is_status(save->value))) {
-		finish(t, PROTO_E_CONFLICT, "", NULL);
+		finish(t, PROTO_E_CONFLICT, "");
 		return;
 	}
 	command_begin(&head, &c.bodies);
@@ -185,6 +192,6 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 	if (ops == &fleet_site_ops)
 		memcpy(t->enrols, key.name, sizeof t->enrols);
 	if (consensus_propose(side->api->consensus, c.bodies.data, c.bodies.len, saved_cb, t) != 0)
-		finish(t, PROTO_E_NO_LEADER, "", NULL);
+		finish(t, PROTO_E_NO_LEADER, "");
 	change_free(&c);
 }

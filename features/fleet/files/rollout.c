@@ -47,12 +47,15 @@ static int replace(struct renderer *r, const struct msgpack_object *o, char **at
 	if (!**at)
 		return mistake_set(&r->mistake, o, "a placeholder lacks its closing brace");
 	**at = '\0';
-	if (!r->values)
+	if (!r->values) {
 		buf_printf(out, "${%s}", name);
-	else if (unpack_str(unpack_key(r->values, name), r->value, sizeof r->value))
+	} else if (unpack_str(unpack_key(r->values, name), r->value, sizeof r->value)) {
 		buf_append(out, r->value, strlen(r->value));
-	else
-		return mistake_set(&r->mistake, o, "${%.80s" FLEET_VALUE_MISSING " (kedge edit fleet-site)", name);
+	} else {
+		(void)mistake_set(&r->mistake, o, "${%.80s" FLEET_VALUE_MISSING " (kedge edit fleet-site)", name);
+		r->mistake.keys = (struct err_keys){.detail = FLEET_DETAIL_VALUE};
+		return -EINVAL;
+	}
 	return out->len > APPLY_BYTES_MAX ? mistake_set(&r->mistake, o, "the values make this text too long") : 0;
 }
 
@@ -114,7 +117,7 @@ static int add_file(struct renderer *r, const struct msgpack_object *root)
 static int check_keys(const struct kind *k, const struct msgpack_object *o, struct mistake *m)
 {
 	const struct msgpack_object *key, *value;
-	int rc = 0;
+	int rc = write_only_check_keys(k, o, m);
 
 	for (size_t i = 0; rc == 0 && unpack_at(o, i); i++)
 		rc = check_keys(k, unpack_at(o, i), m);
@@ -150,7 +153,7 @@ static int take(void *arg, const struct yaml_value *v)
 		if (rc == 0)
 			rc = render_value(r, v->root);
 	}
-	return rc < 0 ? yaml_say(v->source, yaml_find(v, r->mistake.at), r->mistake.text) : 0;
+	return rc < 0 ? yaml_report(v, &r->mistake) : 0;
 }
 
 int fleet_render(struct message_bin yaml, const struct msgpack_object *values, struct pack *p, struct err *e)
@@ -199,11 +202,15 @@ int fleet_check_documents(const char *yaml, struct buf *ret, struct err *e)
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct msgpack_object *at = unpack_key(root, "documents");
+	const struct fleet_rollout_spec *r = spec;
+	struct buf parsed = {0};
 	struct err e = {0};
+	int rc = fleet_check_documents(r->documents, &parsed, &e);
 
-	if (fleet_check_documents(((const struct fleet_rollout_spec *)spec)->documents, NULL, &e) < 0)
-		return mistake_set(m, at ? at : root, "%s", e.text);
-	return 0;
+	if (rc == 0)
+		rc = fleet_check_secrets(r, &parsed, &e);
+	buf_free(&parsed);
+	return rc < 0 ? mistake_set(m, at ? at : root, "%s", e.text) : 0;
 }
 
 const struct document_rule fleet_files[] = {{&fleet_rollout_kind, check}};

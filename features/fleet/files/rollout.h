@@ -5,7 +5,8 @@
 
 #include "proto/proto.h"
 
-/* Part of the error for a missing value. Hubs recognize it in the refusals of sites of any release. */
+#define FLEET_DETAIL_VALUE "missing-value"
+/* Part of that error's text, by which hubs and sites of earlier releases recognize it. */
 #define FLEET_VALUE_MISSING "} is not set for this site"
 
 /* Pack `documents` and `files` for resource.apply into an open map. Placeholders are replaced in the parsed strings,
@@ -15,5 +16,10 @@ int fleet_render(struct message_bin yaml, const struct msgpack_object *values, s
 /* Check what does not depend on a site: the syntax, the kinds and the names of fields. @ret, which may be NULL, gets
  * the same map with the placeholders. */
 int fleet_check_documents(const char *yaml, struct buf *ret, struct err *e);
+
+/* Refuse a rollout that puts one of its secrets into a field that is not write-only. Such a field is shown to viewers,
+ * and quoted in errors, events and alerts. @parsed is from fleet_check_documents(). */
+struct fleet_rollout_spec;
+int fleet_check_secrets(const struct fleet_rollout_spec *r, const struct buf *parsed, struct err *e);
 
 #endif
