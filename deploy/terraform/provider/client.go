@@ -52,6 +52,7 @@ type request struct {
 type apiError struct {
 	status       int
 	Symbol, Text string
+	Detail       json.RawMessage // a string or null; empty from an earlier release
 }
 
 func (e *apiError) Error() string {
@@ -79,6 +80,16 @@ func isTransient(err error) bool {
 func awaitsJob(err error) bool {
 	var failure *apiError
 	return errors.As(err, &failure) && failure.Symbol == "not-yet"
+}
+
+// lacksObject reports whether the object of the request, or one that it refers to, does not exist.
+func lacksObject(err error) bool {
+	var failure *apiError
+	if !errors.As(err, &failure) {
+		return false
+	}
+	return failure.status == http.StatusNotFound || string(failure.Detail) == `"reference"` ||
+		len(failure.Detail) == 0 && strings.Contains(failure.Text, "not found")
 }
 
 func isUntrusted(err error) bool {

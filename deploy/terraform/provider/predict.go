@@ -7,7 +7,6 @@ package main
 
 import (
 	"fmt"
-	"net/http"
 	"reflect"
 	"strings"
 )
@@ -41,8 +40,7 @@ func (ch *change) predict(c *client) {
 	var lines []string
 	err := ch.fetchPrediction(once, &result)
 	// What is not found is usually created by the same plan, and what uses an object is destroyed before it.
-	if status := statusOf(err); !isTransient(err) && err != nil && status != http.StatusNotFound &&
-		!strings.Contains(err.Error(), "not found") && !ch.destroysPrior() {
+	if !isTransient(err) && err != nil && !lacksObject(err) && !ch.destroysPrior() {
 		lines = append(lines, "The cluster would refuse this now: "+err.Error())
 	}
 	for _, e := range result.Effects {

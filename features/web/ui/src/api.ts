@@ -23,8 +23,8 @@ export function forSite(text: string): string {
 export const UPGRADE_ADVICE = `This needs a newer release of Kedge. Upgrade all nodes${site && ` of the site ${site}`}.`;
 
 export class ApiError extends Error {
-  /** `status` is 0 if there was no response. */
-  constructor(readonly status: number, readonly symbol: string, text: string) {
+  /** `status` is 0 if there was no response. `field` is a path in the document, such as `disks.0.size`. */
+  constructor(readonly status: number, readonly symbol: string, text: string, readonly detail = '', readonly field = '') {
     super(text);
   }
 }
@@ -49,6 +49,14 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+export function hasDetail(error: unknown, detail: string): boolean {
+  return error instanceof ApiError && error.detail === detail;
+}
+
+export function fieldOf(error: unknown): string {
+  return error instanceof ApiError ? error.field : '';
+}
+
 export function path(...segments: string[]): string {
   return '/v1/' + segments.map(encodeURIComponent).join('/');
 }
@@ -65,8 +73,9 @@ export function socketUrl(...segments: string[]): string {
 function failure(status: number, body: string): ApiError {
   if (status === 401) onUnauthorized();
   try {
-    const { error } = JSON.parse(body) as { error: { symbol: string; text: string } };
-    return new ApiError(status, error.symbol, error.text.includes('node does not support the method') ? UPGRADE_ADVICE : forSite(withoutHint(error.text)));
+    const { error } = JSON.parse(body) as { error: { symbol: string; text: string; detail?: string | null; field?: string | null } };
+    const text = error.symbol === 'unknown-method' ? UPGRADE_ADVICE : forSite(withoutHint(error.text));
+    return new ApiError(status, error.symbol, text, error.detail ?? '', error.field ?? '');
   } catch {
     return new ApiError(status, 'internal', `The server responded with HTTP status ${status}.`);
   }

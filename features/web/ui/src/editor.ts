@@ -274,7 +274,7 @@ export class Editor {
   }
 
   private conflictView(error: unknown): Child {
-    const isConflict = error instanceof ApiError && (error.status === 412 || /since revision/.test(error.message));
+    const isConflict = error instanceof ApiError && (error.status === 412 || error.detail === 'modified');
     return isConflict && !!this.name && note('warn',
       h('p', {}, h('strong', {}, `${this.name} was changed after you opened it. `), 'Nothing was applied. ',
         this.isYamlEdited() ? 'Your text replaces the whole definition, so check the preview for changes that it would undo.'

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the field that an error is about. The server's messages name a field, but not its path.
-import { ApiError, messageOf } from './api';
+// Finds the field that an error is about.
+import { ApiError, fieldOf, messageOf } from './api';
 import { fieldsOf, fullForm, isDoc, isEqual, valueAt } from './document';
 import { capitalize, words } from './format';
 import { Doc, Json, Schema } from './types';
@@ -20,7 +20,10 @@ function leafPaths(value: Json, schema: Schema, path: string[]): string[] {
   return Array.isArray(value) ? value.flatMap((item, i) => leafPaths(item, fullForm(schema.items ?? {}), [...path, String(i)])) : [path.join('.')];
 }
 
-/** Considers the fields that differ from `base`, and those that the message demands. Undefined if several fit equally well. */
+/**
+ * Considers the fields that differ from `base`, and those that are missing. Where the error has no field, or only a whole group,
+ * the words of its message choose among them. Undefined if several fit equally well.
+ */
 export function locate(error: unknown, draft: Doc, base: Doc, schema: Schema): Fault | undefined {
   if (error instanceof ApiError && ![400, 404, 409, 500].includes(error.status)) return undefined;
   const text = errorText(error), message = ` ${words(text).toLowerCase().replace(/\W+/g, ' ')} `;
@@ -33,6 +36,9 @@ export function locate(error: unknown, draft: Doc, base: Doc, schema: Schema): F
     if (at < 0 || !(isEdited || isDemanded)) return 0;
     return 2 * Number(isDemanded) + names.filter(parent => position(parent) >= 0 || position(parent.slice(0, -1)) >= 0).length + 1 / (2 + at);
   };
-  const [best, next] = leafPaths(draft, schema, []).map(path => ({ path, score: score(path) })).sort((a, b) => b.score - a.score);
+  const all = leafPaths(draft, schema, []), field = fieldOf(error), named = all.filter(path => `${path}.`.startsWith(`${field}.`));
+  const [only = ''] = named;
+  if (named.length === 1 && !(valueAt(draft, only) && isEqual(valueAt(draft, only), valueAt(base, only)))) return { path: only, text };
+  const [best, next] = (named.length > 0 ? named : all).map(path => ({ path, score: score(path) })).sort((a, b) => b.score - a.score);
   return best && best.score > (next?.score ?? 0) ? { path: best.path, text } : undefined;
 }

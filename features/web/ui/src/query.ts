@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Data that the watch stream lacks. A view calls these functions each time it is drawn and gets the latest response;
 // they request it again after an event or after a time. Nothing is requested for views that are not shown.
-import { call, messageOf, path, rpc, UPGRADE_ADVICE } from './api';
+import { call, hasDetail, messageOf, path, rpc, UPGRADE_ADVICE } from './api';
 import { redraw } from './dom';
 import { canRead, kindNamed, state } from './state';
 import { Doc, Failover, Image, Job, Kind, Network, Project, Resource, Top } from './types';
@@ -26,7 +26,7 @@ async function refresh(entry: Entry, load: () => Promise<unknown>, maxAgeMs: num
     entry.data = await load();
     entry.error = undefined;
   } catch (error) {
-    entry.error = messageOf(error).startsWith('unknown kind') ? UPGRADE_ADVICE : messageOf(error); // the kinds are those of the page's node
+    entry.error = hasDetail(error, 'unknown-kind') ? UPGRADE_ADVICE : messageOf(error); // the kinds are those of the page's node
   }
   entry.loadedAt = Date.now();
   for (const [key, other] of cache) if (entry.loadedAt - other.usedAt > UNUSED_MS) cache.delete(key);

@@ -100,7 +100,7 @@ function summary(kind: Kind, vm: Vm, status: Status): Child {
       card('Details', object && canWrite('vm') && changeButton('Edit', () => editDetails(subjectOf(kind, object)), { class: 'small' }), facts([
         ['Node', vm.node && [vm.node, soft(` for ${age(vm.since)}`)]],
         ['Health', healthView(object)],
-        ['Last exit', image && vm.reason.startsWith('the program ') && capitalize(vm.reason)],
+        ['Last exit', image && (vm.program_ended ?? vm.reason.startsWith('the program ')) && capitalize(vm.reason)],
         ['Project', vm.project !== 'default' && vm.project],
         ['Address', vm.answers_at], ['vCPUs', sizeCell(vm, 'vcpus')], ['Memory', sizeCell(vm, 'memory')],
         ['Image', image], ['Digest', image && h('code', {}, digest)], ['Firmware', !image && firmwareText(vm)],

@@ -18,10 +18,11 @@ function checkAddresses(text: string): string | false {
 }
 
 function* mailQuestions(answers: Answers): Questions {
-  yield { name: 'to', label: 'To', example: 'ops@example.com, boss@example.com', isHalf: true, check: checkAddresses, blame: /^to |RCPT|recipient/ };
-  yield { name: 'from', label: 'From', example: 'kedge@example.com', isHalf: true, check: checkAddresses, blame: /^from |MAIL failed/ };
+  yield { name: 'to', label: 'To', example: 'ops@example.com, boss@example.com', isHalf: true, check: checkAddresses,
+    about: /^to$/, blame: /^to |RCPT|recipient/ };
+  yield { name: 'from', label: 'From', example: 'kedge@example.com', isHalf: true, check: checkAddresses, about: /^from$/, blame: /^from |MAIL failed/ };
   yield {
-    name: 'host', label: 'SMTP server', example: 'mail.example.com', blame: /^url |resolve|connect|certificate/i,
+    name: 'host', label: 'SMTP server', example: 'mail.example.com', about: /^url$/, blame: /^url |resolve|connect|certificate/i,
     check: host => !/^([\w.-]+|\[[\da-f:]+\])$/i.test(host) && 'Enter only a host name or an IP address.',
   };
   yield {
@@ -35,7 +36,8 @@ function* mailQuestions(answers: Answers): Questions {
 
 function* webhookQuestions(): Questions {
   yield {
-    name: 'url', label: 'Webhook URL', example: 'https://hooks.slack.com/services/…', check: checkUrl, blame: /^url |resolve|connect|certificate|HTTP/i,
+    name: 'url', label: 'Webhook URL', example: 'https://hooks.slack.com/services/…', check: checkUrl,
+    about: /^url$/, blame: /^url |resolve|connect|certificate|HTTP/i,
     mask: url => url.replace(/^(\w+:\/\/[^/?]+).+/, '$1/…'), // the path is the credential of most services
   };
   yield { name: 'format', label: 'Format', options: FORMATS, isOptional: true, isHalf: true };

@@ -30,7 +30,9 @@ export interface Field {
   isAdvanced?: boolean;
   /** Returns what is wrong with an answer that is not blank. */
   check?(value: string): string | false | undefined;
-  /** Matches the server's errors that concern this field. */
+  /** Matches the `field` of the server's errors that concern this one. */
+  about?: RegExp;
+  /** Matches the text of errors that have no such field: those of outside services, of placement and of earlier releases. */
   blame?: RegExp;
   /** Removes credentials from the answer, for the review. Passwords need none. */
   mask?(value: string): string;

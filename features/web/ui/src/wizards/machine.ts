@@ -33,8 +33,9 @@ export function* sizeQuestions(vcpus: string, memory: string): Questions {
   const free = Math.max(0, ...(state.status?.nodes ?? []).map(node => node.state === 'up' && node.memory_free_bytes || 0));
   yield 'Machine';
   yield vmNameField();
-  yield { name: 'vcpus', label: 'vCPUs', type: 'number', initial: vcpus, isHalf: true, blame: /vcpus/i };
-  yield { name: 'memory', label: 'Memory', type: 'size', initial: memory, isHalf: true, blame: /memory/, help: free > 0 && `Up to ${bytes(free)} is free on one node.` };
+  yield { name: 'vcpus', label: 'vCPUs', type: 'number', initial: vcpus, isHalf: true, about: /^vcpus$/, blame: /vcpus/i };
+  yield { name: 'memory', label: 'Memory', type: 'size', initial: memory, isHalf: true,
+    about: /^memory$/, blame: /memory/, help: free > 0 && `Up to ${bytes(free)} is free on one node.` };
 }
 
 export function networkOptions(): Option[] {
@@ -49,7 +50,7 @@ export function networkField(): Field {
   const usable = networks().data?.filter(({ nodes }) => nodes.length === 0 || nodes.some(node => !node.problem)).map(({ name }) => name);
   return {
     name: 'network', label: 'Network', options: networkOptions(), initial: usable && (usable.includes('lan') ? 'lan' : usable[0] ?? NO_NETWORK),
-    isHalf: true, blame: /network ''/,
+    isHalf: true, about: /^networks\.\d+\.network$/, blame: /network ''/,
   };
 }
 
@@ -95,7 +96,7 @@ export function* settingQuestions(answers: Answers, isConfigured: boolean): Ques
     yield { ...advanced, name: 'gateway', label: 'Gateway', blame: /gateway/ };
     yield { ...advanced, name: 'dns', label: 'DNS servers', example: '192.168.1.1, 192.168.1.2', blame: /\bdns\b/i };
   }
-  yield { ...advanced, name: 'description', label: 'Description', blame: /^description/ };
+  yield { ...advanced, name: 'description', label: 'Description', about: /^description$/, blame: /^description/ };
 }
 
 export function vmDocument(answers: Answers, rest: Doc): Doc {

@@ -35,7 +35,7 @@ export function addUser(): Wizard {
       const projects = namesOf('project').map((name): Option => [name, `Project ${name}`]);
       yield 'Account';
       yield nameField('user', { label: 'User name', isHalf: true });
-      yield { name: 'description', label: 'Full name', isOptional: true, isHalf: true, blame: /^description/ };
+      yield { name: 'description', label: 'Full name', isOptional: true, isHalf: true, about: /^description$/, blame: /^description/ };
       yield* passwordQuestions(answers, 'Password');
       yield { name: 'role', label: 'Role', type: 'cards', options: ROLES, initial: 'viewer' };
       if (projects.length > 1) yield { name: 'project', label: 'Limit the role', options: [['', 'The whole cluster'], ...projects], isOptional: true };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialog that leads through a wizard's steps. The answers are kept here, so they outlast errors, a lost connection
 // and a new login.
-import { messageOf } from '../api';
+import { fieldOf, messageOf } from '../api';
 import { toast } from '../dialog';
 import { KEPT } from '../document';
 import { Child, h, redraw, VNode } from '../dom';
@@ -115,13 +115,14 @@ class WizardDialog {
     });
   }
 
-  /** Marks the field that the message mentions first. Quoted names and URLs could match any pattern, so they do not count. */
+  /** Marks the error's field, or else the one that its message mentions first. Quoted names and URLs could match any pattern. */
   private fail(error: unknown): void {
     const message = withLocalTimes(messageOf(error)).replace(/^document \d+: /, '');
     const bare = message.replace(/\B'[^']*'/g, "''").replace(/^\S+ '': (?!already)|\w+:\/\/\S+/g, '');
+    const rank = ({ about, blame }: Field): number => about?.test(fieldOf(error)) ? 0.5 : blame ? bare.search(blame) + 1 : 0;
     const [culprit] = this.form().steps
-      .flatMap(({ fields }, position) => fields.map(({ name, blame }) => ({ name, position, at: blame ? bare.search(blame) : -1 })))
-      .filter(({ at }) => at >= 0).sort((a, b) => a.at - b.at);
+      .flatMap(({ fields }, position) => fields.map(field => ({ name: field.name, position, at: rank(field) })))
+      .filter(({ at }) => at > 0).sort((a, b) => a.at - b.at);
     if (culprit) this.errors[culprit.name] = capitalize(message.replace(/^(vm '\S+': )?([a-z.-]+: )?/, ''));
     else this.failure = capitalize(message);
     this.show(culprit?.position ?? this.position);

@@ -38,7 +38,7 @@ async function onceReplicated<T>(test: () => Promise<T>): Promise<T> {
     try {
       return await test();
     } catch (error) {
-      const isUnknown = error instanceof ApiError && (error.symbol === 'not-found' || /' not found|has no backup target/.test(error.message));
+      const isUnknown = error instanceof ApiError && (error.symbol === 'not-found' || error.detail === 'reference');
       if (!isUnknown || Date.now() > end) throw error;
     }
   }
