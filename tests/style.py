@@ -132,11 +132,33 @@ SINGLE_IMPLEMENTATIONS = [
     (r"\b2 \* [\w>.-]*(?:backoff|retry|pause|delay)|(?:backoff|retry|pause|delay) \*=? 2\b", "base/backoff.h", []),
     (r"\bcurl_easy_init\b", "net/http/http.c", []),
 ]
+# Searches in messages that are allowed: by file, parts of the expressions, and the reason.
+EARLIER_RELEASE = "only for an earlier release, which sends no code"
+STORED_REASON = "a stored reason, whose beginning is a shared constant"
+OTHER_PROGRAM = "the text of another program"
+OWN_PREFIX = "only shortens the text by a prefix"
+MESSAGE_SEARCHES = {
+    "agent/api/views.c": (["REASON_PROGRAM"], STORED_REASON),
+    "agent/node/node_power_off.c": (["REASON_PROGRAM"], STORED_REASON),
+    "features/metrics/failovers.c": (["REASON_FAILOVER"], STORED_REASON),
+    "deploy/terraform/provider/client.go": (["not found"], EARLIER_RELEASE),
+    "features/fleet/hub_rollouts.c": (["FLEET_VALUE_MISSING"], EARLIER_RELEASE),
+    "features/web/ui/src/pages/vms.ts": (["the program "], EARLIER_RELEASE),
+    "cli/import_volume.c": (['": "', "<import>:", "error while reading"], OWN_PREFIX + ", or is qemu-img's"),
+    "cli/set.c": (['": "', "LABEL"], OWN_PREFIX),
+    "volume/engine_volume.c": (["open replica"], OWN_PREFIX),
+    "features/encryption/keys/vault.c": (["source address"], OTHER_PROGRAM),
+    "features/gitops/git.c": (["returned error"], OTHER_PROGRAM),
+    "features/policy/packages.c": (["Linux version"], OTHER_PROGRAM),
+    "net/http/http.c": (["Unsupported proxy"], OTHER_PROGRAM),
+    "net/lan/nft.c": (["flags dynamic"], OTHER_PROGRAM),
+}
 WALL_CLOCK_FILE = "base/clock.c"
 CLANG_FORMAT_MAJOR = 14  # other releases format a little differently
 
 ME = "tests/style.py"
-TEXT_SUFFIXES = (".c", ".h", ".py", ".sh", ".cmake", ".txt", ".md", ".conf", ".yaml", ".json", ".service", "/run", "/init")
+TEXT_SUFFIXES = (".c", ".h", ".py", ".sh", ".cmake", ".txt", ".md", ".conf", ".yaml", ".json", ".service", "/run", "/init",
+                 ".ts", ".go")
 
 
 def layer_of(path):
@@ -352,6 +374,34 @@ def rule_copy(tree):
                     yield s.path, line, "'%s': use %s" % (m.group(0), owner)
 
 
+def message_searches(s, sentences):
+    """Searches for a constant in what is named like a message, and in C for a phrase of one of `sentences`."""
+    if s.is_c:
+        message = r"(?:\b(?:e|err|error|why|reply|result|report|original|problem)(?:\.|->)text|\w*reason)"
+        search = r"\b(?:strstr|strcasestr|strn?cmp)\("
+        yield from s.find(search + r"[^,;()]*" + message + r',\s*(?:"[^"]*"|[A-Z_]{4,})', s.text)
+        for line, m in s.find(search + r'[^,;]*,\s*"([^"]*[a-z]{2} [a-z]{2}[^"]*)"', s.text):
+            if any(m.group(1) in sentence and m.group(1) != sentence for sentence in sentences):
+                yield line, m
+    elif s.path.endswith(".ts"):
+        message = r"(?:\b(?:message|reason|error\.text)|messageOf\(\w+\))"
+        yield from s.find(message + r"\.(?:includes|startsWith|endsWith|match|search)\([\'/`][^)]*|/\.test\([\w.]*" + message)
+    elif s.path.endswith(".go"):
+        yield from s.find(r'strings\.(?:Contains|HasPrefix|HasSuffix)\([\w.]*\.(?:Error\(\)|Text|Reason), "[^"]*"')
+    elif s.path.startswith("deploy/ansible/") and s.path.endswith(".py"):
+        yield from s.find(r'"[^"\n]*" (?:not )?in (?:\w+\.)?(?:err|error|stderr|msg)\b')
+
+
+def rule_message(tree):
+    """A text can be reworded or truncated, so decisions rest on codes."""
+    product = [s for s in tree.sources if not s.is_test]
+    sentences = {m.group(1) for s in product if s.is_c for m in re.finditer(r'"((?:\\.|[^"\\\n])*)"', s.text)}
+    for s in product:
+        for line, m in message_searches(s, sentences):
+            if not any(part in m.group(0) for part in MESSAGE_SEARCHES.get(s.path, [[]])[0]):
+                yield s.path, line, "'%s': decide by a code or a detail (proto/error.h)" % " ".join(m.group(0).split())
+
+
 def rule_compiler(tree):
     """What the compiler sees better than a pattern does: the flags must be on."""
     flags = next((s for s in tree.sources if s.path == "deploy/cmake/targets.cmake"), None)
@@ -410,7 +460,7 @@ def rule_guard(tree):
 
 
 RULES = [rule_format, rule_layer, rule_library, rule_sentence, rule_alone, rule_length, rule_complexity, rule_banned,
-         rule_copy, rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
+         rule_copy, rule_message, rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
 
 # --- positive controls: a tree that no rule objects to, and single changes of it that one rule must catch ----------
 
@@ -460,6 +510,13 @@ def planted():
     yield rule_banned, "a banned call in a test", {"tests/x.c": function("test_x", "\ta = atoi(s);\n")}
     for copy in ("fork()", '"/proc/self/exe"', "setuid(1)", "0x100000001B3", "strptime(s)", "2 * p->backoff", "curl_easy_init()"):
         yield rule_copy, copy, {"net/x.c": function("net_x", "\ta = %s;\n" % copy)}
+    for search in ('strstr(e->text, "busy")', "strncmp(vm->reason, PREFIX, 4)",
+                   'strstr(line, "the package") && puts("install the package")'):
+        yield rule_message, search, {"net/x.c": function("net_x", "\ta = %s;\n" % search)}
+    yield rule_message, "in the UI", {"features/web/x.ts": "const x = /not found/.test(error.message);\n"}
+    yield rule_message, "a reason in the UI", {"features/web/x.ts": "const x = vm.reason.startsWith('the ');\n"}
+    yield rule_message, "in Go", {"deploy/x.go": 'var x = strings.Contains(err.Error(), "not found")\n'}
+    yield rule_message, "in Ansible", {"deploy/ansible/x.py": 'x = "not found" in err\n'}
     yield rule_compiler, "no -Wvla", {"deploy/cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wshadow)\n"}
     yield rule_leftover, "a note to oneself", {"base/x.c": HEAD + "/* TODO: all of it */\n"}
     yield rule_leftover, "a note in a script", {"deploy/x.sh": "# FIXME\n"}
