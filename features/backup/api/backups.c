@@ -7,6 +7,7 @@
 #include "agent/api/scope.h"
 #include "agent/api/troubles.h"
 #include "features/backup/api/feature.h"
+#include "features/backup/api/ownership.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/backup_target.h"
 #include "store/backup_watch.h"
@@ -191,7 +192,7 @@ int method_backup_list(struct api *api, const struct msgpack_object *params, str
 		    store_repository(api->store, &plan->duties[i].key, &row))
 			continue;
 		memcpy(row.vm, plan->duties[i].vm, sizeof row.vm);
-		(void)store_project_of(api->store, "vm", row.vm, row.project);
+		backup_project_of(api, &row.key, row.vm, row.project);
 		pack_row(api, &row, &plan->duties[i], &l->p);
 	}
 	pack_end(&l->p);
@@ -230,14 +231,6 @@ int method_backup_key_applied(struct api *api, const struct msgpack_object *para
 
 /* ---- alerts: at most one of each code for a VM ---- */
 
-static bool has_alert(const struct trouble_list *l, size_t first, const char *vm)
-{
-	for (size_t i = l->n; i > first; i--)
-		if (strcmp(l->v[i - 1].object, vm) == 0)
-			return true;
-	return false;
-}
-
 static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 {
 	size_t first = l->n;
@@ -248,13 +241,14 @@ static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 		const struct store_repository *row = backup_plan_row(plan, &duty->key);
 		char newest[32];
 
-		if (!backup_is_overdue(plan, duty, wall) || has_alert(l, l->n > first ? l->n - 1 : first, duty->vm))
+		if (!backup_is_overdue(plan, duty, wall))
 			continue;
 		clock_format(row->newest, newest, sizeof newest);
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_OVERDUE], duty->vm,
 				  "%s%s has no backup on %s %s%s%s%s", subject_noun(duty->vm), duty->vm,
 				  duty->key.target, row->newest ? "since " : "yet", row->newest ? newest : "",
 				  row->failures ? ": " : "", row->failures ? row->error : "");
+		backup_own_alert(l, l->n > first + 1 ? l->n - 2 : first, &duty->key);
 	}
 }
 
@@ -265,11 +259,12 @@ static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan
 	for (size_t i = 0; i < plan->n_rows; i++) {
 		const struct store_repository *row = &plan->rows[i];
 
-		if (row->prune_failures >= PRUNE_FAILURES_ALERT && backup_plan_duty(plan, &row->key) &&
-		    !has_alert(l, first, row->vm))
-			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_PRUNE_FAILING], row->vm,
-					  "%s%s: its backups on %s cannot be pruned: %s", subject_noun(row->vm),
-					  row->vm, row->key.target, row->prune_error);
+		if (row->prune_failures < PRUNE_FAILURES_ALERT || !backup_plan_duty(plan, &row->key))
+			continue;
+		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_PRUNE_FAILING], row->vm,
+				  "%s%s: its backups on %s cannot be pruned: %s", subject_noun(row->vm), row->vm,
+				  row->key.target, row->prune_error);
+		backup_own_alert(l, first, &row->key);
 	}
 }
 
@@ -279,12 +274,14 @@ static void find_unusual(struct trouble_list *l)
 	size_t first = l->n;
 
 	for (struct store_watch w = {0}; store_next_hold(l->api->store, &w);)
-		if (store_repository(l->api->store, &w.key, &row) && !has_alert(l, first, row.vm))
+		if (store_repository(l->api->store, &w.key, &row)) {
 			trouble_add(l, &backup_alerts[ALERT_BACKUP_UNUSUAL], row.vm,
 				    "%s%s%s has an unusual backup on %s: %s",
 				    subject_exists(l->api->store, l->api->node, &row) ? "" : "deleted ",
 				    subject_noun(row.vm), row.vm, w.key.target, w.finding)
 				->at_once = true;
+			backup_own_alert(l, first, &w.key);
+		}
 }
 
 void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *info)
@@ -322,9 +319,11 @@ void backups_find_alerts(struct trouble_list *l)
 	for (size_t i = 0; i < plan->n_rows; i++) {
 		const struct store_repository *row = &plan->rows[i];
 
-		if (row->damage[0] && !has_alert(l, first, row->vm))
-			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_DAMAGED], row->vm,
-					  "%s%s has damaged backups on %s: %s", subject_noun(row->vm), row->vm,
-					  row->key.target, row->damage);
+		if (!row->damage[0])
+			continue;
+		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_DAMAGED], row->vm,
+				  "%s%s has damaged backups on %s: %s", subject_noun(row->vm), row->vm, row->key.target,
+				  row->damage);
+		backup_own_alert(l, first, &row->key);
 	}
 }
