@@ -154,6 +154,17 @@ static bool check_framing(struct request *r, struct lws *wsi, enum http_method v
 	return true;
 }
 
+static bool check_path(struct request *r, struct lws *wsi)
+{
+	char *path;
+	int length;
+
+	if (lws_http_get_uri_and_method(wsi, &path, &length) < 0 || length < URI_BYTES_MAX)
+		return true;
+	request_fail(r, 414, PROTO_E_INVALID, "the path exceeds %d bytes", URI_BYTES_MAX - 1);
+	return false;
+}
+
 static bool check_origin(struct request *r, struct lws *wsi)
 {
 	char own[URI_BYTES_MAX];
@@ -366,8 +377,8 @@ void request_begin(struct request *r, struct lws *wsi, bool is_upgrade)
 	unsigned allowed;
 
 	r->route = routes_find(server_routes(), verb, path, r->name, &allowed);
-	if (!check_framing(r, wsi, verb) || !check_origin(r, wsi) || !check_upgrade(r, wsi, is_upgrade) ||
-	    !read_options(r, wsi))
+	if (!check_framing(r, wsi, verb) || !check_path(r, wsi) || !check_origin(r, wsi) ||
+	    !check_upgrade(r, wsi, is_upgrade) || !read_options(r, wsi))
 		return;
 	if (!r->route) {
 		serve_unrouted(r, verb, path, allowed);
