@@ -3,7 +3,7 @@
 #ifndef KEDGE_PROTO_ERROR_H
 #define KEDGE_PROTO_ERROR_H
 
-#include "base/err.h"
+#include "base/base.h"
 
 /* X(name, code, symbol, exit code, text) */
 #define PROTO_ERRORS(X)                                                                                       \

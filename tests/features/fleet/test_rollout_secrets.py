@@ -44,6 +44,10 @@ def enrol(hub, site):
     site.command(1, "fleet", "enrol", "--role", "admin", "-", text=fleets.token(hub, "a"), timeout=90)
 
 
+def lacks_values(hub):
+    return "lacks_values" in (hub.kedge(1, "fleet-rollout", "show", "r")["status"] or {})
+
+
 class OwnSite(test_fleet.HubCase):
     nodes = 1
 
@@ -97,11 +101,12 @@ class OwnSite(test_fleet.HubCase):
         self.assertIn("site a: refused", self.wait_rollout(state="stopped")["reason"])
         self.assert_hidden()
 
-    def test_only_a_missing_value_skips_a_site(self):
+    def test_only_a_missing_value_counts_as_one(self):
         self.c.apply(1, documents(rollout({"kind": "project", "name": "${values.absent}"})))
-        self.c.wait_for(lambda: "fleet-values-missing" in str(self.c.status(1)["alerts"]), 60, "the site is skipped")
+        self.c.wait_for(lambda: lacks_values(self.c), 60, "the site lacks a value")
         self.c.apply(1, documents(rollout({"kind": "project", "name": "} is not set for this site"})))
-        self.assertIn("invalid name", self.wait_rollout(state="stopped")["reason"])
+        self.c.wait_for(lambda: "invalid name" in self.wait_rollout(state="stopped")["reason"], 60, "it is refused")
+        self.assertFalse(lacks_values(self.c))
 
     def test_the_keys_of_an_error_pass_through_the_hub(self):
         error = self.admin.request("PUT", "/v1/vms/a?site=a", {"memory": "64MiB", "cdrom": ["absent"]}).error
@@ -119,7 +124,7 @@ class PreviousRelease(test_fleet.HubCase):
         admin = web.client(self.c)
         self.assertEqual(admin.request("PUT", "/v1/secrets/s?site=a", {"value": "a"}, {"If-Match": '"1"'}).status, 412)
         self.c.apply(1, documents(rollout({"kind": "project", "name": "${values.absent}"}, secrets=[])))
-        self.c.wait_for(lambda: "fleet-values-missing" in str(self.c.status(1)["alerts"]), 60, "the site is skipped")
+        self.c.wait_for(lambda: lacks_values(self.c), 60, "the site lacks a value")
 
         def shown():
             return json.dumps([old.kedge(1, "fleet", "status"), old.status(1)["alerts"]])
