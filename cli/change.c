@@ -2,6 +2,7 @@
  * The commands that change something: delete, a VM's life, tokens. */
 #include "cli/command.h"
 #include "cli/apply_outcome.h"
+#include "cli/dry_run.h"
 #include "cli/feature.h"
 #include "cli/placement.h"
 #include "cli/shutdown.h"
@@ -107,9 +108,17 @@ int command_vm_restart(const struct args *args, struct err *e)
 static int plan_deletion(const struct args *args, const char *kind, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "resource.impact", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer,
-			  e);
+	struct buf params = {0};
+	struct pack p;
+	int rc;
 
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "kind", kind);
+	pack_kv_str(&p, "name", args->words[1]);
+	rc = dry_run_ask(args, "delete", &p, &answer, e);
+	if (rc == PROTO_E_UNKNOWN_METHOD) /* earlier releases check less */
+		rc = ask_call(args, ASK_READ, "resource.impact", PARAMS({"kind", kind}, {"name", args->words[1]}),
+			      &answer, e);
 	if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0) {

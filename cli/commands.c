@@ -72,50 +72,53 @@ const struct command core_commands[] = {
 	 "Shows the values that a device resource needs (kedge explain device). DEVICE is the resource that\n"
 	 "selects the hardware, if it is usable. NODE defaults to this machine.",
 	 "", 1 | MAY_LACK_LAST, command_node_devices},
-	{"node drain", "[NODE] [--deadline DURATION] [--force]", "move a node's VMs to other nodes, for maintenance",
+	{"node drain", "[NODE] [--deadline DURATION] [--force] [--dry-run]",
+	 "move a node's VMs to other nodes, for maintenance",
 	 "  kedge node drain n2 && ssh n2 reboot\n"
 	 "VMs migrate live. One that cannot, or is still there after --deadline, is named, shut down and\n"
 	 "started elsewhere. The drain is refused if a VM would have nowhere to run; with --force that VM\n"
 	 "stays down until a node can run it. NODE defaults to this machine. The node accepts VMs again\n"
 	 "after kedged restarts, or after kedge node undrain.",
-	 "--force --deadline", 1 | MAY_LACK_LAST, command_node_drain},
+	 "--force --deadline --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, command_node_drain},
 	{"node undrain", "[NODE]", "let a drained node accept VMs again", "", "", 1 | MAY_LACK_LAST,
 	 command_node_undrain},
-	{"node remove", "NODE [--yes] [--cancel]", "remove a node from the cluster",
+	{"node remove", "NODE [--yes] [--cancel] [--dry-run]", "remove a node from the cluster",
 	 "A running node is emptied first: its replicas and images are rebuilt on other nodes, and it is\n"
 	 "drained. If you interrupt this, run the command again, or keep the node with --cancel.\n"
 	 "A dead node's replicas are discarded and rebuilt afterwards. That is refused while a VM is placed\n"
 	 "on the node, if it has the only copy of any data, or if the remaining nodes would have no quorum.\n"
 	 "To reuse the machine, run kedge node reset on it and join again.",
-	 "--yes --cancel", 1, command_node_remove},
-	{"node reset", "[--dir DIR] [--force] [--yes]", "erase this node so that it can join again (destroys data)",
+	 "--yes --cancel --dry-run", 1 | PREVIEWS, command_node_remove},
+	{"node reset", "[--dir DIR] [--force] [--yes] [--dry-run]",
+	 "erase this node so that it can join again (destroys data)",
 	 "Stops Kedge and its guests on this machine, then erases the node's replicas, images, keys and\n"
 	 "cluster state. The configuration is saved as kedge.conf.old. Refused without --force while the\n"
 	 "node is an active member of a cluster with other nodes: run kedge node remove first.\n"
 	 "  kedge node reset && kedge join TOKEN",
-	 "--force --yes", 0, command_node_reset},
-	{"node fence-ack", "NODE [--yes]", "confirm that a node is powered off",
+	 "--force --yes --dry-run", PREVIEWS, command_node_reset},
+	{"node fence-ack", "NODE [--yes] [--dry-run]", "confirm that a node is powered off",
 	 "Normal failover does not need this. Use it before kedge volume force, for VMs that only that\n"
 	 "node could run. If the node is in fact running, its VMs run TWICE.",
-	 "--yes", 1, command_node_fence_ack},
+	 "--yes --dry-run", 1 | PREVIEWS, command_node_fence_ack},
 	{"node address", "NODE IP:PORT", "give this node the new address of another node",
 	 "Needed only if the addresses of all nodes changed together. Run it on one node, once for each\n"
 	 "other node. A node's own address is `listen` in its kedge.conf.",
 	 "", 2, command_node_address},
-	{"node reboot", "NODE|--all|--cancel [--force] [--deadline 1h] [--no-wait] [--yes]",
+	{"node reboot", "NODE|--all|--cancel [--force] [--deadline 1h] [--no-wait] [--yes] [--dry-run]",
 	 "drain and reboot one node, or all nodes in turn",
 	 "  kedge node reboot --all\n"
 	 "Each node is drained and rebooted, and must be back with all replicas in sync within --deadline,\n"
 	 "before the next one begins. The first lasting problem stops the reboot. It is refused without\n"
 	 "--force if a VM, an export or the quorum would be interrupted, or if a node or replica is missing.\n"
 	 "The cluster continues without this command; to follow it again: kedge site status --wait",
-	 "--all --cancel --force --deadline --no-wait --yes", 1 | MAY_LACK_LAST, command_node_reboot},
-	{"site shutdown", "[--keep-on] [--deadline 5m] [--no-wait] [--yes]",
+	 "--all --cancel --force --deadline --no-wait --yes --dry-run", 1 | MAY_LACK_LAST | PREVIEWS,
+	 command_node_reboot},
+	{"site shutdown", "[--keep-on] [--deadline 5m] [--no-wait] [--yes] [--dry-run]",
 	 "shut down all VMs and power off all nodes",
 	 "VMs get an ACPI shutdown, the lowest priority first, and are forced off at their timeout or the\n"
 	 "deadline. They start again when the nodes are powered on. A witness stays on. With --keep-on all\n"
 	 "nodes do, and the VMs stay stopped until kedge site resume or a power cut.",
-	 "--keep-on --deadline --no-wait --yes", 0, command_site_shutdown},
+	 "--keep-on --deadline --no-wait --yes --dry-run", PREVIEWS, command_site_shutdown},
 	{"site resume", "", "cancel a site shutdown and start the VMs again", "", "", 0, command_site_resume},
 	{"site status", "[--wait] [--stale]", "show the current or last site shutdown or reboot",
 	 "--wait follows it, and fails unless it succeeds.", "--wait --stale", 0, command_site_status},
@@ -185,31 +188,33 @@ const struct command core_commands[] = {
 	 "The first rule with from blocks all other inbound connections, and the first with to all other\n"
 	 "outbound ones. rm must match exactly one rule.",
 	 "--dry-run --wait", MAY_LACK_REST, command_vm_firewall},
-	{"vm insert", "NAME IMAGE", "put an ISO image into a VM's CD-ROM drive",
+	{"vm insert", "NAME IMAGE [--dry-run]", "put an ISO image into a VM's CD-ROM drive",
 	 "Uses the first empty drive, or else replaces the medium in the first drive. A running guest sees\n"
 	 "the change immediately. A VM without a drive gets one at its next start.",
-	 "", 2, command_vm_insert},
-	{"vm eject", "NAME [IMAGE]", "empty a VM's CD-ROM drives, or the one that holds IMAGE",
-	 "The medium is removed even if the guest has locked the drive.", "", 2 | MAY_LACK_LAST, command_vm_eject},
+	 "--dry-run", 2, command_vm_insert},
+	{"vm eject", "NAME [IMAGE] [--dry-run]", "empty a VM's CD-ROM drives, or the one that holds IMAGE",
+	 "The medium is removed even if the guest has locked the drive.", "--dry-run", 2 | MAY_LACK_LAST,
+	 command_vm_eject},
 	{"vm start", "NAME...|--label LABEL [--wait]", "start a VM", "", "--label --wait", 1 | FOR_EACH | WAITS_LAST,
 	 command_vm_start},
-	{"vm stop", "NAME...|--label LABEL [--shutdown-timeout 3m] [--wait]", "shut a VM down; it stays stopped",
+	{"vm stop", "NAME...|--label LABEL [--shutdown-timeout 3m] [--wait] [--dry-run]",
+	 "shut a VM down; it stays stopped",
 	 "Sends an ACPI shutdown. The VM is forced off after its shutdown-timeout, or that of the option.",
-	 "--label --shutdown-timeout --wait", 1 | FOR_EACH | WAITS_LAST, command_vm_stop},
-	{"vm kill", "NAME...|--label LABEL [--wait]", "force a VM off; it stays stopped", "", "--label --wait",
-	 1 | FOR_EACH | WAITS_LAST, command_vm_kill},
-	{"vm restart", "NAME...|--label LABEL [--hard] [--shutdown-timeout 3m] [--wait]",
+	 "--label --shutdown-timeout --wait --dry-run", 1 | FOR_EACH | WAITS_LAST | PREVIEWS, command_vm_stop},
+	{"vm kill", "NAME...|--label LABEL [--wait] [--dry-run]", "force a VM off; it stays stopped", "",
+	 "--label --wait --dry-run", 1 | FOR_EACH | WAITS_LAST | PREVIEWS, command_vm_kill},
+	{"vm restart", "NAME...|--label LABEL [--hard] [--shutdown-timeout 3m] [--wait] [--dry-run]",
 	 "shut a VM down and start it again",
 	 "--hard forces the VM off instead of sending an ACPI shutdown. With --wait, VMs restart one after\n"
 	 "the other, until one fails to become ready.",
-	 "--label --hard --shutdown-timeout --wait", 1 | FOR_EACH, command_vm_restart},
-	{"vm move", "NAME...|--label LABEL [--to NODE] [--deadline 10m] [--no-wait] [--cancel]",
+	 "--label --hard --shutdown-timeout --wait --dry-run", 1 | FOR_EACH | PREVIEWS, command_vm_restart},
+	{"vm move", "NAME...|--label LABEL [--to NODE] [--deadline 10m] [--no-wait] [--cancel] [--dry-run]",
 	 "migrate a running VM to another node",
 	 "  kedge vm move web --to n2\n"
 	 "The guest keeps running, except for a brief pause. A target without a replica of its disks gets\n"
 	 "one first. If the memory cannot be copied within --deadline, or anything fails, the guest stays\n"
 	 "where it is and kedge exits with 1. Ctrl-C only stops waiting; --cancel ends the move.",
-	 "--label --to --deadline --wait --no-wait --cancel", 1 | FOR_EACH, command_vm_move},
+	 "--label --to --deadline --wait --no-wait --cancel --dry-run", 1 | FOR_EACH | PREVIEWS, command_vm_move},
 	{"vm explain", "NAME", "show which nodes can run a VM, and where it would fail over", "", "", 1,
 	 command_vm_explain},
 	{"vm rm", "NAME...|--label LABEL [--dry-run] [--wait]", "delete a VM; its disks remain as volumes",
@@ -280,25 +285,25 @@ const struct command core_commands[] = {
 	 "The export NAME is served on that node's socket DIR/run/nbd.sock:\n"
 	 "  nbdinfo \"nbd+unix:///NAME?socket=DIR/run/nbd.sock\"",
 	 "--node --wait", 1, command_volume_export},
-	{"volume unexport", "NAME", "stop an NBD export and disconnect its clients", "", "", 1,
-	 command_volume_unexport},
+	{"volume unexport", "NAME [--dry-run]", "stop an NBD export and disconnect its clients", "", "--dry-run",
+	 1 | PREVIEWS, command_volume_unexport},
 	{"volume resync", "NAME...|--label LABEL", "wait until all replicas of a volume are in sync",
 	 "Replicas resync automatically. This command only shows the progress.", "--label", 1 | FOR_EACH,
 	 command_volume_resync},
-	{"volume verify", "NAME...|--label LABEL [--primary-wins] [--accept-data-loss]",
+	{"volume verify", "NAME...|--label LABEL [--primary-wins] [--accept-data-loss] [--dry-run]",
 	 "scrub a volume: compare its replicas and repair them",
 	 "Bad blocks are found by checksum or by majority, and repaired. If neither decides, --primary-wins\n"
 	 "selects the primary's data. If no replica can read a block, --accept-data-loss overwrites its\n"
 	 "unreadable sectors with zeroes, and accepts those that only fail their checksums.",
-	 "--label --primary-wins --accept-data-loss", 1 | FOR_EACH, command_volume_verify},
-	{"volume force", "NAME --node NODE --accept-data-loss [--yes]",
+	 "--label --primary-wins --accept-data-loss --dry-run", 1 | FOR_EACH | PREVIEWS, command_volume_verify},
+	{"volume force", "NAME --node NODE --accept-data-loss [--yes] [--dry-run]",
 	 "choose the replica to continue with (discards data)",
 	 "Use this when every in-sync replica is permanently lost. It shows what would be lost and asks\n"
 	 "for confirmation. For a VM's disk, first confirm that the VM's node is off: kedge node fence-ack\n"
 	 "NODE.\n"
 	 "A replica that returns later is kept. Run the command again with that replica's node to switch\n"
 	 "to it, or with the primary's node to discard it.",
-	 "--node --accept-data-loss --yes", 1, command_volume_force},
+	 "--node --accept-data-loss --yes --dry-run", 1 | PREVIEWS, command_volume_force},
 	{"volume rm", "NAME...|--label LABEL [--dry-run] [--wait]", "delete a volume and its data", "",
 	 "--label --dry-run --wait", 1 | FOR_EACH, command_rm},
 	{"image add", "NAME [FILE|URL|-] [--copies N] [--mirror URL] [--sha256 SUM] [--download WHERE] [--detach]",
@@ -313,13 +318,13 @@ const struct command core_commands[] = {
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2",
 	 "--copies --sha256 --download --detach --mirror", 2 | MAY_LACK_LAST, command_image_add},
 	{"image ls", "[--stale]", "list the images and the nodes that store them", "", "--stale", 0, command_image_ls},
-	{"image rm", "NAME...", "remove an image", "Volumes created from the image are unaffected.", "",
-	 1 | FOR_EACH | ERASES, command_image_rm},
+	{"image rm", "NAME... [--dry-run]", "remove an image", "Volumes created from the image are unaffected.",
+	 "--dry-run", 1 | FOR_EACH | ERASES | PREVIEWS, command_image_rm},
 	{"job ls", "[--stale]", "list the background jobs", "", "--stale", 0, command_job_ls},
 	{"job show", "JOB [--wait] [--stale]", "show a job",
 	 "--wait waits for the job to finish, and fails unless it succeeds.", "--wait --stale", 1, command_job_show},
-	{"job cancel", "JOB...", "cancel a job", "Cancelling a failed job clears its alert.", "", 1 | FOR_EACH,
-	 command_job_cancel},
+	{"job cancel", "JOB... [--dry-run]", "cancel a job", "Cancelling a failed job clears its alert.", "--dry-run",
+	 1 | FOR_EACH | PREVIEWS, command_job_cancel},
 	{"network ls", "[--stale]", "list the networks available to VMs",
 	 "\"lan\" is the network on the interface that has the node's IP address. To define others, see\n"
 	 "kedge explain network.",
@@ -388,15 +393,17 @@ const struct command core_commands[] = {
 	{"cert ls", "[--stale]", "list the CA and the certificates of members and users",
 	 "Certificates that an earlier release issued are not listed, but can be revoked.", "--stale", 0,
 	 command_cert_ls},
-	{"cert revoke", "[ID] [--name NAME] [-f FILE]", "revoke a user's certificate, and end its connections",
+	{"cert revoke", "[ID] [--name NAME] [-f FILE] [--dry-run]",
+	 "revoke a user's certificate, and end its connections",
 	 "  kedge cert revoke --name otto\n"
 	 "Specify an ID from kedge cert ls, a context file or PEM certificate, or a name. A name revokes\n"
 	 "all its existing certificates, including unlisted ones; those that you issue later are valid.",
-	 "--name -f", 1 | MAY_LACK_LAST, command_cert_revoke},
-	{"cert rotate-ca", "[--force] [--no-wait] [--yes]", "replace the cluster's CA while VMs keep running",
+	 "--name -f --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, command_cert_revoke},
+	{"cert rotate-ca", "[--force] [--no-wait] [--yes] [--dry-run]",
+	 "replace the cluster's CA while VMs keep running",
 	 "Run it on a node, after removing any stolen node. All context files and join tokens stop working\n"
 	 "immediately. --force proceeds although members are down; they get the new CA when they return.",
-	 "--force --no-wait --yes", 0, command_cert_rotate_ca},
+	 "--force --no-wait --yes --dry-run", PREVIEWS, command_cert_rotate_ca},
 	{"cert pin", "NODE -f FILE", "readmit an unpinned member that missed a CA rotation",
 	 "FILE is a copy of the member's pki/node.crt. Only a member that has not been connected since the\n"
 	 "upgrade to this release, or since it joined, needs this.",
@@ -419,7 +426,7 @@ const struct command core_commands[] = {
 	 "KEDGE_DIR, KEDGE_CONTEXT, then this default. init, join and node reset always act on this\n"
 	 "machine.",
 	 "", 1, command_context_use},
-	{"context rm", "NAME", "delete a saved context", "", "", 1, command_context_rm},
+	{"context rm", "NAME [--dry-run]", "delete a saved context", "", "--dry-run", 1 | PREVIEWS, command_context_rm},
 	{"version", "", "print the version of this program",
 	 "kedge node show NODE prints the versions that a node runs.", "", 0, command_version},
 	{"completion", "[bash|zsh]", "print a shell completion script",

@@ -5,6 +5,7 @@
 #include "base/storage/storage.h"
 
 #include "cli/command.h"
+#include "cli/dry_run.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -161,6 +162,8 @@ int command_context_rm(const struct args *args, struct err *e)
 
 	if (rc < 0)
 		return rc;
+	if (args->previews)
+		return dry_run_report_one(args, "erase", "context", args->words[0], "is erased, with its key", e);
 	if (unlink(path) < 0)
 		return err_set(e, PROTO_E_INVALID, "remove %s: %s", path, strerror(errno));
 	context_store_default(current);

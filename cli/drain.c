@@ -2,6 +2,7 @@
  * `kedge node drain` and `undrain`. */
 #include "cli/command.h"
 
+#include "cli/dry_run.h"
 #include "cli/shutdown.h"
 #include "cli/size.h"
 
@@ -29,7 +30,7 @@ static int ask(const struct args *args, const char *method, struct rpc_answer *a
 		buf_free(&params);
 		return rc;
 	}
-	rc = ask_read(args, method, &p, answer, e);
+	rc = args->previews ? dry_run_finish(args, method, &p, answer, e) : ask_read(args, method, &p, answer, e);
 	if (rc == PROTO_E_TIMED_OUT && args->n_words > 0)
 		return err_set(e, rc, "timed out waiting for node %s: check that it is up (kedge node ls)",
 			       args->words[0]);
@@ -213,10 +214,25 @@ static int drain_and_show(const struct args *args, struct err *e)
 	return rc;
 }
 
+/* The leader answers a dry run, so it needs the name of this node. */
+static int preview_here(const struct args *args, struct err *e)
+{
+	struct rpc_answer status = {0};
+	struct args named = *args;
+	char name[NAME_BYTES_MAX];
+	int rc = ask_local_status(args, &status, e);
+
+	named.words[named.n_words++] = text_of(status.result, "node", name, sizeof name);
+	rpc_free(&status);
+	return rc < 0 ? rc : drain_and_show(&named, e);
+}
+
 int command_node_drain(const struct args *args, struct err *e)
 {
 	int rc = args->force ? 0 : check(args, e);
 
+	if (rc == 0 && args->previews && args->n_words == 0 && !context_is_remote(args))
+		return preview_here(args, e);
 	return rc < 0 ? rc : drain_and_show(args, e);
 }
 

@@ -4,6 +4,7 @@
  * kedge.conf is renamed first and the Raft log is erased last. After an interruption the node does not start, init and
  * join refuse the directory, and the command can be repeated. Only Kedge's own entries are erased. */
 #include "cli/command.h"
+#include "cli/dry_run.h"
 #include "cli/node_stop.h"
 #include "base/storage/storage.h"
 
@@ -171,6 +172,17 @@ static void report(const struct args *args, bool erased)
 		(void)printf("No node data found, so nothing was erased. Next: kedge join TOKEN, or kedge init\n");
 }
 
+static int preview(const struct args *args, int fd, struct err *e)
+{
+	struct buf effects = {0};
+
+	if (has_node(fd)) {
+		dry_run_add(&effects, "stop", "node", args->dir, "is stopped, and its guests are killed");
+		dry_run_add(&effects, "erase", "node", args->dir, "loses all its replicas, images, snapshots and keys");
+	}
+	return dry_run_report_effects(args, &effects, e);
+}
+
 static int reset(const struct args *args, int fd, struct err *e)
 {
 	int rc = args->force ? 0 : check_not_member(args, e);
@@ -179,6 +191,8 @@ static int reset(const struct args *args, int fd, struct err *e)
 		rc = check_no_links(fd, args->dir, e);
 	if (rc < 0)
 		return rc;
+	if (args->previews)
+		return preview(args, fd, e);
 	if (!args->yes)
 		print_warning("this kills the node's guests and ERASES all replicas, images and keys in %s. Data that "
 			      "no other node has is lost.",

@@ -2,6 +2,7 @@
  * The commands about volumes. */
 #include "cli/command.h"
 
+#include "cli/dry_run.h"
 #include "cli/size.h"
 
 #include <stdio.h>
@@ -227,7 +228,8 @@ static int look_once(const struct args *args, const char *method, struct scrub *
 	pack_kv_str(&p, "name", args->words[0]);
 	pack_kv_bool(&p, "primary_wins", args->primary_wins);
 	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
-	rc = ask_read(args, method, &p, &answer, e);
+	rc = args->previews && strcmp(method, "volume.verify") == 0 ? dry_run_finish(args, method, &p, &answer, e)
+								    : ask_read(args, method, &p, &answer, e);
 	volume = rc < 0 ? NULL : unpack_key(answer.result, "volume");
 	scrub = volume ? unpack_key(volume, "scrub") : NULL;
 	if (rc == 0 && !scrub)

@@ -5,7 +5,9 @@
 
 #include "agent/api/apply.h"
 #include "agent/api/apply_place.h"
+#include "agent/api/dry_run.h"
 #include "agent/api/views.h"
+#include "store/trial.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -144,7 +146,7 @@ void ctl_forget_change(struct request *r)
 static bool is_derived(const struct request *r)
 {
 	return r->method->kind != METHOD_CHANGE || r->who.n_grants > 0 || r->who.project[0] ||
-	       (r->method->is_derived && r->method->is_derived(r->ctl->api));
+	       method_is_dry_run(r->method) || (r->method->is_derived && r->method->is_derived(r->ctl->api));
 }
 
 /* It was not logged: another entry came first (S3), the log is full, or this node no longer leads. */
@@ -220,6 +222,36 @@ static void propose(struct request *r, bool derived)
 		r->not_before = clock_boottime() + RESEND_EVERY;
 }
 
+int ctl_try(const struct request *r, const struct change *c, struct err *e)
+{
+	struct store_result result;
+
+	store_try(r->ctl->api->store, c->n_bodies, &c->bodies, &result);
+	return result.code ? err_set(e, result.code, "%s", result.text) : 0;
+}
+
+/* Leaves a change without bodies, whose result names the effects. */
+static int plan_dry_run(struct request *r, struct err *e)
+{
+	struct buf effects = {0}, result = {0};
+	struct api *api = r->ctl->api;
+	int rc;
+
+	r->change.effects = &effects;
+	rc = r->method->change(api, r->params, &r->change, e);
+	CHECK(rc != METHOD_GOES_ON); /* only apply does, which has its own dry run */
+	if (rc == 0)
+		rc = ctl_try(r, &r->change, e);
+	if (rc == 0 && r->change.n_bodies > 0)
+		dry_run_describe(api, method_real(r->method)->name, r->params, &effects);
+	if (rc == 0)
+		dry_run_pack(&effects, &r->change.result, &(struct pack){.out = &result});
+	ctl_forget_change(r);
+	r->change.result = result;
+	buf_free(&effects);
+	return rc;
+}
+
 /* True: the refused change is planned again shortly. */
 static bool awaits_node(struct request *r)
 {
@@ -251,7 +283,8 @@ static bool change(struct request *r, bool derived)
 	}
 	r->change.until = until == USEC_INFINITY ? clock_boottime() + LONG_TURN : until;
 	r->ctl->api->caller = &r->who;
-	rc = r->method->change(r->ctl->api, r->params, &r->change, &e);
+	rc = method_is_dry_run(r->method) ? plan_dry_run(r, &e)
+					  : r->method->change(r->ctl->api, r->params, &r->change, &e);
 	r->ctl->api->caller = NULL;
 	if (rc == METHOD_GOES_ON) {
 		r->goes_on = r->ctl->goes_on = true;

@@ -2,8 +2,10 @@
  * What follows from a method's table row: who may call it, with which parameters, and its description. */
 #include "agent/api/kinds.h"
 
+#include "agent/api/dry_run.h"
 #include "agent/api/scope.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static const char *const type_names[] = {
@@ -23,6 +25,19 @@ static bool has_param(const struct param *table, const char *name)
 		if (strcmp(p->name, name) == 0)
 			return true;
 	return false;
+}
+
+bool method_has_param(const struct method *m, const char *name)
+{
+	return has_param(m->params, name);
+}
+
+static bool has_dry_run(const struct method *m)
+{
+	char name[2 * NAME_BYTES_MAX];
+
+	(void)snprintf(name, sizeof name, DRY_RUN "%s", m->name);
+	return method_find(name) != NULL;
 }
 
 static bool has_type(const struct msgpack_object *value, enum param_type type)
@@ -71,7 +86,12 @@ static int check_values(struct api *api, const struct method *m, const struct ms
 static int check_keys(const struct method *m, const struct msgpack_object *params, struct err *e)
 {
 	const struct msgpack_object *key, *value;
+	bool is_dry_run = false;
 
+	(void)unpack_bool(unpack_key(params, "dry_run"), &is_dry_run);
+	if (is_dry_run && !method_has_param(m, "dry_run")) /* ignoring it would make the change */
+		return err_set(e, PROTO_E_INVALID, "%s: unknown parameter 'dry_run'%s%s", m->name,
+			       has_dry_run(m) ? "; call the method " DRY_RUN : "", has_dry_run(m) ? m->name : "");
 	for (size_t i = 0; m->is_strict && unpack_pair(params, i, &key, &value); i++) {
 		char name[NAME_BYTES_MAX] = "";
 
@@ -138,7 +158,7 @@ static int check_project(struct api *api, const struct principal *who, const str
 int method_check(struct api *api, const struct method *m, const struct principal *who,
 		 const struct msgpack_object *params, struct err *e)
 {
-	const char *key = m->kind == METHOD_NODE ? "node" : "name";
+	const char *key = method_real(m)->kind == METHOD_NODE ? "node" : "name";
 	char name[NAME_BYTES_MAX];
 	bool is_named = m->target && unpack_str(unpack_key(params, key), name, sizeof name);
 
@@ -146,7 +166,7 @@ int method_check(struct api *api, const struct method *m, const struct principal
 		return PROTO_E_DENIED;
 	if (check_project(api, who, params, e) < 0)
 		return e->code;
-	return check_keys(m, params, e) < 0 ? PROTO_E_INVALID : check_values(api, m, params, e);
+	return check_keys(m, params, e) < 0 ? PROTO_E_INVALID : check_values(api, method_real(m), params, e);
 }
 
 static void describe_params(const struct param *table, struct pack *out)
@@ -179,6 +199,7 @@ int method_describe(struct api *api, const struct msgpack_object *params, struct
 		pack_kv_str(out, "role", role_name(authorize_weakest_role(m->verb, m->target)));
 		pack_kv_bool(out, "projects", m->scope != SCOPE_CLUSTER);
 		pack_kv_bool(out, "internal", m->is_internal);
+		pack_kv_bool(out, "dry_run", has_dry_run(m));
 		pack_key(out, "parameters");
 		pack_array(out);
 		describe_params(m->params, out);

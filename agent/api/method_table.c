@@ -2,6 +2,7 @@
  * All methods: those of methods.c, those that other headers of the core declare, and those of the features. */
 #include "agent/api/certs.h"
 #include "agent/api/disk_stream.h"
+#include "agent/api/dry_run.h"
 #include "agent/api/feature.h"
 #include "agent/api/members.h"
 #include "agent/api/migration.h"
@@ -11,12 +12,14 @@
 #include "agent/api/witness.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <string.h>
 
 /* clang-format off */
 static const struct method further_methods[] = {
 	CERTS_METHODS,
 	DISK_STREAM_METHODS,
+	DRY_RUN_METHODS,
 	MEMBERS_METHODS,
 	MIGRATION_METHODS,
 	PLACEMENT_METHODS,
@@ -29,10 +32,39 @@ static const struct method further_methods[] = {
 
 static struct registry methods;
 
+/* They are found by name, but not listed. A row of a table replaces the generated one. */
+static struct dry_run {
+	struct method method;
+	char name[32];
+} dry_runs[128];
+static size_t n_dry_runs;
+
+static struct dry_run *add_dry_run(const struct method *m)
+{
+	CHECK(n_dry_runs < ARRAY_LEN(dry_runs));
+	dry_runs[n_dry_runs].method = *m;
+	return &dry_runs[n_dry_runs++];
+}
+
+/* Every public change has one, unless it has the parameter instead. */
+static void generate_dry_run(const struct method *m)
+{
+	struct dry_run *d;
+
+	if (!m->change || m->is_internal || method_has_param(m, "dry_run"))
+		return;
+	d = add_dry_run(m);
+	CHECK(snprintf(d->name, sizeof d->name, DRY_RUN "%s", m->name) < (int)sizeof d->name);
+	d->method.name = d->name;
+}
+
 static void register_table(const struct method *table)
 {
 	for (const struct method *m = table; m->name; m++)
-		registry_add(&methods, m, m->name, m->after);
+		if (method_is_dry_run(m))
+			(void)add_dry_run(m);
+		else
+			registry_add(&methods, m, m->name, m->after);
 	registry_end_table(&methods);
 }
 
@@ -43,6 +75,8 @@ static void register_all(void)
 	FEATURES_WITH (methods)
 		register_table((*f)->methods);
 	registry_sort(&methods);
+	for (size_t i = 0; registry_at(&methods, i); i++)
+		generate_dry_run(registry_at(&methods, i));
 }
 
 const struct method *method_at(size_t i)
@@ -59,6 +93,9 @@ const struct method *method_find(const char *name)
 
 	for (size_t i = 0; (m = method_at(i)); i++)
 		if (strcmp(m->name, name) == 0)
-			break;
-	return m;
+			return m;
+	for (size_t i = 0; i < n_dry_runs; i++)
+		if (strcmp(dry_runs[i].method.name, name) == 0)
+			return &dry_runs[i].method;
+	return NULL;
 }

@@ -80,6 +80,9 @@ void backups_read_files(struct backups *b, struct request *r, const struct backu
 void backups_check_rollback(struct backups *b, struct request *r, const struct backup_job *job, uint64_t index,
 			    bool is_dry_run);
 
+/* Answer @r with the points that @job would delete: its point, or without one those that a prune would. */
+void backups_foresee(struct backups *b, struct request *r, const struct backup_job *job);
+
 /* Whether @row is of a deleted VM that is named like a member of the existing set @ret. */
 bool backups_find_set(const struct backups *b, const struct store_repository *row, char ret[NAME_BYTES_MAX]);
 

@@ -208,6 +208,8 @@ int repository_verify(struct task *t);
 void repository_sample(struct task *t);
 int repository_prune(struct task *t);
 int repository_forget(struct task *t);
+/* The dry run of either, as a query. */
+void repository_foresee(struct task *t);
 
 /* ---- destroy.c, expiry.c, caches.c ---- */
 

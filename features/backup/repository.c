@@ -8,6 +8,7 @@
 
 #define CLAIM_TRIES  3
 #define LOCKED_GRACE (86400 * USEC_PER_SEC) /* for readers that delay a collection */
+#define FORESEEN_MAX 2000                   /* points that a dry run names */
 #define NOTE_BACKOFF (500 * USEC_PER_MS)
 
 /* ---- the row ---- */
@@ -252,10 +253,11 @@ int repository_prune(struct task *t)
 	return rc;
 }
 
-int repository_forget(struct task *t)
+/* 1: the job's point exists, and may be deleted. 0: it does not exist. */
+static int check_forget(struct task *t)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
-	bool exists = false, is_snapshot = false, more;
+	bool exists = false, is_snapshot = false;
 	int rc = operation_run(&list);
 
 	for (size_t i = 0; i < list.n_points; i++) {
@@ -265,9 +267,80 @@ int repository_forget(struct task *t)
 		is_snapshot = list.points[i].name[0] != '\0';
 	}
 	operation_close(&list);
-	if (rc < 0 || !exists) /* an earlier attempt may have removed it */
+	if (rc < 0 || !exists)
 		return rc;
 	if (!is_snapshot && t->spec.is_restricted)
 		return err_set(&t->error, -EINVAL, "only an administrator may delete a point that is not a snapshot");
-	return collect(t, t->spec.point, &more);
+	return 1;
+}
+
+/* An earlier attempt may have removed the point. */
+int repository_forget(struct task *t)
+{
+	int rc = check_forget(t);
+	bool more;
+
+	return rc > 0 ? collect(t, t->spec.point, &more) : rc;
+}
+
+/* ---- dry runs ---- */
+
+static void pack_loss(const char *kind, const char *name, const char *text, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "effect", "erase");
+	pack_kv_str(p, "kind", kind);
+	pack_kv_str(p, "name", name);
+	pack_kv_str(p, "text", text);
+	pack_end(p);
+}
+
+static void pack_losses(const struct operation *op, struct pack *p)
+{
+	const struct backup_source *source = &op->task->spec.source;
+	char time[32], text[REASON_BYTES_MAX + 2 * NAME_BYTES_MAX];
+
+	pack_map(p);
+	pack_kv_bool(p, "dry_run", true);
+	pack_key(p, "effects");
+	pack_array(p);
+	for (size_t i = 0; i < op->n_points && i < FORESEEN_MAX; i++) {
+		const struct repository_point *point = &op->points[i];
+		bool is_snapshot = name_is_valid(point->name);
+
+		clock_format(point->time, time, sizeof time);
+		(void)snprintf(text, sizeof text, "of %s, taken at %s, is erased from %s", source->vm, time,
+			       source->key.target);
+		pack_loss(is_snapshot ? "snapshot" : "point", is_snapshot ? point->name : point->id, text, p);
+	}
+	if (op->result.forgotten > op->n_points) {
+		(void)snprintf(text, sizeof text, "forgets %zu points that are missing or unreadable on %s",
+			       op->result.forgotten - op->n_points, source->key.target);
+		pack_loss("backup", source->vm, text, p);
+	}
+	pack_end(p);
+	if (op->n_points > FORESEEN_MAX)
+		pack_kv_u64(p, "effects_omitted", op->n_points - FORESEEN_MAX);
+	pack_end(p);
+}
+
+/* PROTO_E_INVALID is the code with which the command reports a failed job. */
+void repository_foresee(struct task *t)
+{
+	struct operation op = {.task = t,
+			       .request = {.operation = REPOSITORY_FORESEE, .accept_loss = t->spec.accept_loss}};
+	int rc = t->spec.point[0] ? check_forget(t) : task_call(t, retention_cb, &op.request.keep);
+
+	text_fit(op.request.point, sizeof op.request.point, t->spec.point);
+	if (rc >= 0)
+		rc = task_call(t, spare_cb, &op.request);
+	if (rc == 0)
+		rc = operation_run(&op);
+	if (rc == 0)
+		pack_losses(&op, &(struct pack){.out = &t->answer});
+	else if (t->control.cancel)
+		(void)err_set(&t->error, PROTO_E_TIMED_OUT, "the backups could not be read in time; try again");
+	else
+		t->error.code = PROTO_E_INVALID;
+	operation_close(&op);
 }

@@ -417,6 +417,11 @@ void backups_check_rollback(struct backups *b, struct request *r, const struct b
 	start_query(b, r, &query, job, is_dry_run ? rollback_dry_run : rollback_admit);
 }
 
+void backups_foresee(struct backups *b, struct request *r, const struct backup_job *job)
+{
+	start_query(b, r, &(struct backup_query){0}, job, repository_foresee);
+}
+
 void backups_query(struct backups *b, struct request *r, const struct backup_query *query)
 {
 	backups_start_query(b, r, query, points_run);

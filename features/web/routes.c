@@ -266,6 +266,17 @@ static bool is_offered(const json_t *method)
 	       strcmp(name, "user.link") != 0;
 }
 
+static void add_dry_run(struct routes *routes, const json_t *method)
+{
+	json_t *copy = json_deep_copy(method);
+	struct route *r = add(routes, HTTP_POST, ROUTE_CALL, copy);
+
+	CHECK(json_object_set_new(copy, "name", json_sprintf("dry_run.%s", member_text(method, "name"))) == 0);
+	CHECK(json_array_append_new(routes->dry_runs, copy) == 0);
+	(void)snprintf(r->path, sizeof r->path, "/v1/rpc/%s", member_text(copy, "name"));
+	r->summary = "Check the request and list its effects, without changing anything";
+}
+
 static void add_method(struct routes *routes, const json_t *method)
 {
 	const char *name = member_text(method, "name"), *dot = strchr(name, '.');
@@ -276,11 +287,13 @@ static void add_method(struct routes *routes, const json_t *method)
 	(void)snprintf(noun, sizeof noun, "%.*s", (int)strcspn(name, "."), name);
 	if (dot && (kind_named(noun) || is_collection(noun)))
 		add_object_route(routes, method, noun, dot + 1);
+	if (json_is_true(json_object_get(method, "dry_run")))
+		add_dry_run(routes, method);
 }
 
 void routes_build(json_t *description, struct routes *ret)
 {
-	*ret = (struct routes){.description = description};
+	*ret = (struct routes){.description = description, .dry_runs = json_array()};
 	for (size_t i = 0; i < ARRAY_LEN(fixed); i++) {
 		const json_t *method = find_named(all_methods(ret), fixed[i].method);
 		struct route *r;
@@ -301,6 +314,7 @@ void routes_build(json_t *description, struct routes *ret)
 void routes_free(struct routes *routes)
 {
 	json_decref(routes->description);
+	json_decref(routes->dry_runs);
 	free(routes->v);
 	*routes = (struct routes){0};
 }

@@ -49,6 +49,7 @@ struct route {
 
 struct routes {
 	json_t *description; /* as in struct web_setup */
+	json_t *dry_runs;    /* the methods of their routes, which api.describe does not list */
 	struct route *v;
 	size_t n;
 };

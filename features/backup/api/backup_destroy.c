@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The method that deletes the backups of a deleted VM. */
 #include "features/backup/api/backups.h"
+#include "agent/api/effects.h"
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
 #include "features/backup/api/feature.h"
@@ -97,6 +98,8 @@ int method_backup_destroy(struct api *api, const struct msgpack_object *params, 
 		return e->code;
 	job.source.key = row.key;
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &job.accept_loss);
+	effect_add(c->effects, EFFECT_ERASE, "backup", row.vm, "is erased from %s, with its %u points and snapshots",
+		   row.key.target, row.points);
 	scope_enter(api, row.project, c);
 	backup_job_create(id, BACKUP_JOB_DESTROY, &job, &c->bodies);
 	c->n_bodies++;

@@ -2,6 +2,7 @@
  * The method that releases the hold after an unusual backup. */
 #include "features/backup/api/backups.h"
 
+#include "agent/api/effects.h"
 #include "features/backup/anomaly.h"
 #include "features/backup/backup.h"
 
@@ -39,6 +40,8 @@ int method_backup_release(struct api *api, const struct msgpack_object *params, 
 		memcpy(uuid, w.key.uuid, sizeof uuid);
 		(void)snprintf(event, sizeof event, "hold on %s released by %.63s%s", w.key.target, api->caller->name,
 			       is_expected ? "; the change was expected" : "");
+		effect_add(c->effects, EFFECT_ERASE, "backup", row.vm,
+			   "may lose its points from before the unusual backup at the next prune of %s", w.key.target);
 		anomaly_release(&w, is_expected);
 		store_watch_encode(&w, event, &c->bodies);
 		c->n_bodies++;

@@ -3,7 +3,6 @@
 #include "features/backup/api/backups.h"
 
 #include "agent/api/apply_spec.h"
-#include "agent/api/ctl_internal.h"
 #include "agent/api/jobs.h"
 #include "agent/api/scope.h"
 #include "features/backup/api/feature.h"
@@ -79,14 +78,29 @@ const struct param params_backup_export[] = {
 
 /* ---- projects ---- */
 
-/* False: this cluster knows neither the VM nor its repository. */
+/* NULL: @source is not of an existing volume. */
+static const struct store_volume *find_volume(struct api *api, const struct backup_source *source)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(api->node, &n);
+
+	for (size_t i = 0; i < n && subject_kind(source->key.uuid) == SUBJECT_VOLUME; i++)
+		if (strcmp(subject_of_volume(api->store, &volumes[i]).key.uuid, source->key.uuid) == 0)
+			return &volumes[i];
+	return NULL;
+}
+
+/* False: this cluster knows neither the subject nor its repository. */
 static bool find_project(struct api *api, const struct backup_source *source, char ret[NAME_BYTES_MAX])
 {
 	const struct store_vm *vm = node_find_vm(api->node, source->vm);
+	const struct store_volume *volume = find_volume(api, source);
 	struct store_repository row;
 
 	if (vm && strcmp(vm->spec.uuid, source->key.uuid) == 0)
 		return store_project_of(api->store, "vm", source->vm, ret);
+	if (volume)
+		return store_project_of(api->store, "volume", volume->name, ret);
 	if (strcmp(source->cluster, api->cluster) != 0 || !store_repository(api->store, &source->key, &row) ||
 	    strcmp(row.vm, source->vm) != 0)
 		return false;
@@ -285,20 +299,30 @@ static int read_vm(struct api *api, const struct msgpack_object *params, struct 
 	return 0;
 }
 
-/* Only VMs have snapshots. */
+/* Only VMs have snapshots. Besides VMs, a project has only volumes to back up. */
 static int read_subject(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
-	struct backup_source *source = &ret->source;
+	struct backup_source *source = &ret->source, found = {0};
+	const struct store_volume *volume;
+	bool exists;
 
 	if (read_names(api, params, source, e) < 0)
 		return e->code;
 	if (ret->name[0] || !strchr(source->vm, ':'))
-		return read_vm(api, params, ret, e);
-	if (!subject_named(api->store, api->node, source->vm, source))
+		return scope_check(api, api->caller, VERB_OPERATE, "vm", source->vm, e) < 0
+			       ? e->code
+			       : read_vm(api, params, ret, e);
+	exists = subject_named(api->store, api->node, source->vm, &found);
+	volume = exists ? find_volume(api, &found) : NULL;
+	if (!exists || (volume ? !scope_shows(api, api->caller, "volume", volume->name) : scope_is_member(api->caller)))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s not found (kedge backup ls)", source->vm);
+	memcpy(source->vm, found.vm, sizeof source->vm);
+	memcpy(source->key.uuid, found.key.uuid, sizeof source->key.uuid);
+	if (volume)
+		return scope_check(api, api->caller, VERB_OPERATE, "volume", volume->name, e);
 	if (subject_kind(source->key.uuid) == SUBJECT_CONFIGURATION) /* it holds all secrets */
 		return authorize_or_deny(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL, e);
-	return 0;
+	return authorize_or_deny(api->caller, VERB_OPERATE, "vm", NULL, e);
 }
 
 static int plan_run(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
@@ -325,7 +349,7 @@ int method_backup_run(struct api *api, const struct msgpack_object *params, stru
 				 plan_run, c, e);
 }
 
-static int plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+int backup_plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	struct store_repository row;
 
@@ -335,12 +359,12 @@ static int plan_maintenance(struct api *api, const struct msgpack_object *params
 
 int method_backup_verify(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return backup_create_job(api, params, BACKUP_JOB_VERIFY, plan_maintenance, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_VERIFY, backup_plan_maintenance, c, e);
 }
 
 int method_backup_prune(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return backup_create_job(api, params, BACKUP_JOB_PRUNE, plan_maintenance, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_PRUNE, backup_plan_maintenance, c, e);
 }
 
 int method_backup_drill(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -464,80 +488,7 @@ int method_backup_clone(struct api *api, const struct msgpack_object *params, st
 	return backup_create_job(api, params, BUILTIN_JOB_CLONE, plan_clone, c, e);
 }
 
-static int read_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
-{
-	const char *name = ret->source.vm;
-	const struct store_vm *vm;
-
-	if (backup_read_point(api, params, ret, e) < 0)
-		return e->code;
-	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
-	vm = node_find_vm(api->node, name);
-	if (!vm)
-		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found; recreate it with `kedge restore %s`", name,
-			       name);
-	if (strcmp(vm->spec.uuid, ret->source.key.uuid) != 0)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",
-			       name);
-	return 0;
-}
-
-static bool is_dry_run(const struct msgpack_object *params)
-{
-	bool dry_run = false;
-
-	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
-	return dry_run;
-}
-
-/* What this node's state rules out is left to the leader, and so is a repeated request. */
-void method_backup_check_rollback(struct api *api, struct request *r)
-{
-	const struct principal *caller = api->caller;
-	struct backup_job job = {0};
-	struct consensus_view raft;
-	char id[NAME_BYTES_MAX];
-	int rc;
-
-	api->caller = &r->who;
-	rc = read_rollback(api, r->params, &job, &(struct err){0});
-	api->caller = caller;
-	jobs_derive_id(r->params, id);
-	consensus_view(api->consensus, &raft);
-	if (rc < 0 || store_job(api->store, id, &(struct store_job){0}))
-		ctl_answer(r, 0, "", NULL);
-	else
-		backups_check_rollback(backup_state(api)->backups, r, &job, raft.leader ? raft.last_index : 0,
-				       is_dry_run(r->params));
-}
-
-static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
-{
-	const char *name = ret->source.vm;
-	const struct store_vm *vm;
-
-	if (read_rollback(api, params, ret, e) < 0)
-		return e->code;
-	if (is_dry_run(params))
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s': the node was not ready to check the point; try again",
-			       name);
-	vm = node_find_vm(api->node, name);
-	if (vm->owner && !vm->spec.run)
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is still shutting down; repeat the command in a moment",
-			       name);
-	if (vm->spec.run)
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' must be stopped for a rollback: kedge vm stop %s", name,
-			       name);
-	return 0;
-}
-
-int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
-{
-	return backup_create_job(api, params, BACKUP_JOB_ROLLBACK, plan_rollback, c, e);
-}
-
-static int plan_forget(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+int backup_plan_forget(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	struct store_repository row;
 
@@ -556,7 +507,7 @@ static int plan_forget(struct api *api, const struct msgpack_object *params, str
 
 int method_backup_forget(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	return backup_create_job(api, params, BACKUP_JOB_FORGET, plan_forget, c, e);
+	return backup_create_job(api, params, BACKUP_JOB_FORGET, backup_plan_forget, c, e);
 }
 
 static int plan_export(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)

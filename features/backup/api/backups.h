@@ -36,6 +36,11 @@ int method_backup_restore(struct api *api, const struct msgpack_object *params, 
 extern const struct param params_backup_clone[];
 int method_backup_clone(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 void method_backup_check_rollback(struct api *api, struct request *r);
+void method_backup_foresee_prune(struct api *api, struct request *r);
+void method_backup_foresee_forget(struct api *api, struct request *r);
+int backup_plan_maintenance(struct api *api, const struct msgpack_object *params, struct backup_job *ret,
+			    struct err *e);
+int backup_plan_forget(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
 int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_forget(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_export(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

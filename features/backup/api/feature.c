@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Registers backups and recovery sites with kedged. */
 #include "features/backup/api/feature.h"
+#include "agent/api/dry_run.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/api/sites.h"
 #include "features/backup/backup.h"
@@ -20,7 +21,7 @@ static const struct kind_ops *const kinds[] = {&backup_target_ops, &backup_polic
 	{"site." #name, METHOD_CHANGE, VERB_ADMINISTER, "recovery-plan", params, .is_strict = true, \
 	 .change = method_site_##name}
 static const struct method methods[] = {
-	BACKUP_JOB_METHOD(run, VERB_OPERATE, NAMED, params_backup_run, .after = "audit.copy"),
+	BACKUP_JOB_METHOD(run, VERB_OPERATE, FILTERED, params_backup_run, .after = "audit.copy"),
 	BACKUP_JOB_METHOD(verify, VERB_OPERATE, FILTERED, params_backup_verify),
 	BACKUP_JOB_METHOD(prune, VERB_ADMINISTER, CLUSTER, params_backup_prune),
 	BACKUP_JOB_METHOD(destroy, VERB_ADMINISTER, CLUSTER, params_backup_destroy),
@@ -30,6 +31,12 @@ static const struct method methods[] = {
 	BACKUP_JOB_METHOD(rollback, VERB_WRITE, FILTERED, params_backup_rollback, .local = method_backup_check_rollback),
 	BACKUP_JOB_METHOD(forget, VERB_WRITE, FILTERED, params_backup_point),
 	BACKUP_JOB_METHOD(export, VERB_ADMINISTER, CLUSTER, params_backup_export),
+	{DRY_RUN "backup.prune", METHOD_LOCAL, VERB_ADMINISTER, "vm", params_backup_prune, .is_strict = true,
+	 .catches_up = true, .local = method_backup_foresee_prune},
+	{DRY_RUN "backup.forget", METHOD_LOCAL, VERB_WRITE, "vm", params_backup_point, .is_strict = true,
+	 .catches_up = true, .local = method_backup_foresee_forget, .scope = SCOPE_FILTERED},
+	{DRY_RUN "backup.rollback", METHOD_CHANGE, VERB_WRITE, "vm", params_backup_rollback, .is_strict = true,
+	 .local = method_backup_check_rollback, .change = method_backup_rollback, .scope = SCOPE_FILTERED},
 	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,
 	 .change = method_backup_release},
 	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true,

@@ -4,6 +4,7 @@
 
 #include "agent/api/apply.h"
 #include "features/backup/api/backups.h"
+#include "agent/api/effects.h"
 #include "agent/api/jobs.h"
 #include "agent/api/troubles.h"
 #include "features/backup/api/feature.h"
@@ -239,7 +240,19 @@ void sites_find_alerts(struct trouble_list *l)
 
 /* ---- jobs ---- */
 
-static int check_plan(struct api *api, const char *name, enum site_action action, struct err *e)
+static void add_effect(const char *vm, enum site_action action, struct buf *effects)
+{
+	if (action == SITE_HAND_OVER)
+		effect_add(effects, EFFECT_STOP, "vm", vm, "is shut down where it is active, and becomes a standby");
+	else if (action == SITE_END_TEST)
+		effect_add(effects, EFFECT_ERASE, "vm", vm, "is stopped, and loses what the test has written");
+	else if (action == SITE_FAIL_OVER_UNPLANNED || action == SITE_FAIL_OVER_WITHOUT_SYNC)
+		effect_add(effects, EFFECT_ERASE, "vm", vm, "is taken over without the writes since its newest point");
+	else if (action == SITE_KEEP_LOCAL)
+		effect_add(effects, EFFECT_ERASE, "vm", vm, "continues without the writes of the other site");
+}
+
+static int check_plan(struct api *api, const char *name, enum site_action action, struct buf *effects, struct err *e)
 {
 	struct site_plans plans = {0};
 	const struct recovery_plan_spec *plan;
@@ -254,6 +267,7 @@ static int check_plan(struct api *api, const char *name, enum site_action action
 
 		site_view_load(api->store, api->node, plan->vms[i], &v);
 		rc = site_check_action(&v, name, action, e);
+		add_effect(plan->vms[i], action, effects);
 		if (rc == 0 && action == SITE_HAND_OVER && store_is_isolated(api->store, plan->vms[i]))
 			rc = err_set(e, PROTO_E_CONFLICT,
 				     "vm %s is isolated, and would not be at the other site: reconnect it, or remove "
@@ -287,7 +301,8 @@ static int create_job(struct api *api, const struct msgpack_object *params, enum
 	change_require_level(c, FEATURE_BACKUP);
 	if (store_job(api->store, id, &repeated))
 		return 0;
-	if (backup_read_name(params, "name", name, sizeof name, e) < 0 || check_plan(api, name, action, e) < 0)
+	if (backup_read_name(params, "name", name, sizeof name, e) < 0 ||
+	    check_plan(api, name, action, c->effects, e) < 0)
 		return e->code;
 	site_job_create(id, name, action, flag(params, "no_start"), &c->bodies);
 	c->n_bodies++;

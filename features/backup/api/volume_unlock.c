@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The last resort for a volume whose restore cannot be completed. */
 #include "features/backup/api/backups.h"
+#include "agent/api/effects.h"
 
 const struct param params_volume_unlock[] = {
 	{"name", PARAM_STRING, "the volume", .required = true, .level = FEATURE_BACKUP},
@@ -20,6 +21,7 @@ int method_volume_unlock(struct api *api, const struct msgpack_object *params, s
 		return err_set(
 			e, PROTO_E_INVALID,
 			"the volume may hold parts of two points; repeat the rollback, or add --accept-data-loss");
+	effect_add(c->effects, EFFECT_WARNING, "volume", body.volume, "becomes usable with parts of two points");
 	change_add(c, &command_restore_unlock_type, &body);
 	change_require_level(c, FEATURE_BACKUP);
 	return 0;

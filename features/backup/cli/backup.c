@@ -2,6 +2,7 @@
  * The commands that start a backup job and follow it. */
 #include "features/backup/cli/backup.h"
 
+#include "cli/dry_run.h"
 #include "cli/job.h"
 #include "features/backup/kinds/backup_target.h"
 #include "proto/resource/resource.h"
@@ -285,17 +286,37 @@ int command_snapshot_rm(const struct args *args, struct err *e)
 		       e);
 }
 
-static int check_rollback(const struct args *args, const struct point *point, struct pack *p, struct err *e)
+static void begin_rollback(const struct args *args, const struct point *point, struct pack *p, struct buf *params)
+{
+	backup_begin_for_point(point, p, params);
+	if (args->accept_data_loss)
+		pack_kv_bool(p, "accept_data_loss", true);
+}
+
+/* The first request proves that the point can be read, which the job would find out. Earlier releases have only that.
+ */
+static int check_rollback(const struct args *args, const struct point *point, struct err *e)
 {
 	struct rpc_answer answer = {0};
+	struct args plain = *args;
+	struct buf params = {0};
+	struct pack p;
 	int rc;
 
-	pack_kv_bool(p, "dry_run", true);
-	rc = ask_change(args, "backup.rollback", p, &answer, e);
-	if (rc == 0 && args->json)
-		print_json(answer.result, 0);
-	else if (rc == 0)
-		(void)printf("vm %s: its disks would return to %s\n", point->vm, point->time);
+	plain.previews = false;
+	begin_rollback(args, point, &p, &params);
+	pack_kv_bool(&p, "dry_run", true);
+	rc = ask_change(&plain, "backup.rollback", &p, &answer, e);
+	if (rc == 0) {
+		begin_rollback(args, point, &p, &params);
+		rc = dry_run_ask(args, "backup.rollback", &p, &answer, e);
+	}
+	if (rc == 0 || rc == PROTO_E_UNKNOWN_METHOD) {
+		if (!args->json)
+			(void)printf("vm %s: its disks would return to %s\n", point->vm, point->time);
+		rc = rc == 0 ? dry_run_report(args, answer.result, e)
+			     : dry_run_report_effects(args, &(struct buf){0}, e);
+	}
 	rpc_free(&answer);
 	return rc;
 }
@@ -312,11 +333,9 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 		return rc;
 	(void)snprintf(done, sizeof done, "rolled back to %s%s", point.time,
 		       args->accept_data_loss ? "" : "; the snapshot before-rollback-* has the previous content");
-	backup_begin_for_point(&point, &p, &params);
-	if (args->accept_data_loss)
-		pack_kv_bool(&p, "accept_data_loss", true);
 	if (args->dry_run)
-		return check_rollback(args, &point, &p, e);
+		return check_rollback(args, &point, e);
+	begin_rollback(args, &point, &p, &params);
 	return run_job(args, "backup.rollback", &p, point.vm, done, e);
 }
 

@@ -11,11 +11,12 @@ static const struct command site_commands[] = {
 	{"site sync", "PLAN [--detach]", "update the standbys of a recovery plan now",
 	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.", "--detach", 1,
 	 command_site_sync},
-	{"site handover", "PLAN [--yes] [--detach]", "stop a recovery plan's VMs so that the other site can take over",
+	{"site handover", "PLAN [--yes] [--detach] [--dry-run]",
+	 "stop a recovery plan's VMs so that the other site can take over",
 	 "The VMs are shut down in reverse order and saved as snapshots handover-*. They then become\n"
 	 "standbys for the other site, where kedge site failover starts them.",
-	 "--yes --detach", 1, command_site_handover},
-	{"site failover", "PLAN [--from CONTEXT | --unplanned | --test | --end-test | --keep-local]",
+	 "--yes --detach --dry-run", 1 | PREVIEWS, command_site_handover},
+	{"site failover", "PLAN [--from CONTEXT | --unplanned | --test | --end-test | --keep-local] [--dry-run]",
 	 "start a recovery plan's VMs at this site",
 	 "  kedge site failover shop --from shop12    # planned: stops them at the other site first\n"
 	 "  kedge site failover shop                  # planned, after kedge site handover there\n"
@@ -24,13 +25,14 @@ static const struct command site_commands[] = {
 	 "A planned failover loses no write. An unplanned one starts the newest points; with --skip-sync,\n"
 	 "those that this site already has. --keep-local continues with the version that this site has\n"
 	 "written, after a conflict or a handover. --no-start leaves the VMs stopped.",
-	 "--from --unplanned --skip-sync --test --end-test --keep-local --no-start --yes --detach", 1,
-	 command_site_failover},
-	{"site failback", "PLAN [--from CONTEXT | --unplanned]", "return a recovery plan's VMs to this site",
+	 "--from --unplanned --skip-sync --test --end-test --keep-local --no-start --yes --detach --dry-run",
+	 1 | PREVIEWS, command_site_failover},
+	{"site failback", "PLAN [--from CONTEXT | --unplanned] [--dry-run]",
+	 "return a recovery plan's VMs to this site",
 	 "  kedge site failback shop --from headquarters\n"
 	 "It is a failover to this site. If the VMs are still active here, they are first shut down and\n"
 	 "kept as snapshots handover-*. Only the blocks that differ are copied.",
-	 "--from --unplanned --skip-sync --no-start --yes --detach", 1, command_site_failback},
+	 "--from --unplanned --skip-sync --no-start --yes --detach --dry-run", 1 | PREVIEWS, command_site_failback},
 	{"site rebuild",
 	 "TARGET [-f FILE --key FILE] [--cluster ID] [--at TIME] [--restore-access] [--dry-run] [--yes]",
 	 "recreate a lost cluster's configuration, VMs and volumes here",
@@ -61,9 +63,9 @@ static const struct command vm_commands[] = {
 };
 
 static const struct command volume_commands[] = {
-	{"volume unlock", "NAME --accept-data-loss", "use a volume whose rollback cannot be completed",
+	{"volume unlock", "NAME --accept-data-loss [--dry-run]", "use a volume whose rollback cannot be completed",
 	 "The volume may hold parts of two points, so check its file systems. Prefer another rollback.",
-	 "--accept-data-loss", 1, command_volume_unlock},
+	 "--accept-data-loss --dry-run", 1 | PREVIEWS, command_volume_unlock},
 	{0},
 };
 
@@ -81,21 +83,22 @@ static const struct command backup_commands[] = {
 	 "--target --cluster", 1 | MAY_LACK_LAST, command_backup_ls},
 	{"backup verify", "VM [--target NAME] [--detach]", "read and check all backups of a VM", "",
 	 "--target --detach", 1, command_backup_verify},
-	{"backup prune", "VM [--target NAME] [--accept-data-loss] [--detach]",
+	{"backup prune", "VM [--target NAME] [--accept-data-loss] [--detach] [--dry-run]",
 	 "apply the retention to a VM's backups now",
 	 "Policies also do this, by default once a day. Nothing is deleted while points are missing or\n"
 	 "damaged; --accept-data-loss forgets those points.",
-	 "--target --accept-data-loss --detach", 1, command_backup_prune},
-	{"backup release", "VM|REPOSITORY [--target NAME] [--expected] [--yes]", "end the hold after an unusual backup",
+	 "--target --accept-data-loss --detach --dry-run", 1 | PREVIEWS, command_backup_prune},
+	{"backup release", "VM|REPOSITORY [--target NAME] [--expected] [--yes] [--dry-run]",
+	 "end the hold after an unusual backup",
 	 "The retention then applies to the earlier points again. With --expected, so much change becomes\n"
 	 "the usual amount for these disks.",
-	 "--target --expected --yes", 1, command_backup_release},
-	{"backup rm", "VM|REPOSITORY [--target NAME] [--accept-data-loss] [--yes] [--detach]",
+	 "--target --expected --yes --dry-run", 1 | PREVIEWS, command_backup_release},
+	{"backup rm", "VM|REPOSITORY [--target NAME] [--accept-data-loss] [--yes] [--detach] [--dry-run]",
 	 "delete all backups of a deleted VM",
 	 "This deletes the VM's points and snapshots from one target, and cannot be undone. If several\n"
 	 "deleted VMs had the name, give the repository that kedge backup ls --json shows.\n"
 	 "--accept-data-loss forgets a repository that has vanished from its target.",
-	 "--target --accept-data-loss --yes --detach", 1, command_backup_rm},
+	 "--target --accept-data-loss --yes --detach --dry-run", 1 | PREVIEWS, command_backup_rm},
 	{"backup drill", "VM [--target NAME] [--console TEXT] [--detach]", "test that a VM's newest point boots",
 	 "Restores a temporary copy without NICs, and waits until it prints TEXT on its serial console, or\n"
 	 "else until its guest agent responds. kedge backup ls and kedge events show the measured times.",
@@ -143,10 +146,10 @@ static const struct command backup_commands[] = {
 	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"
 	 "not change. --accept-data-loss skips that snapshot, for storage that is full or read-only.\n"
 	 "--dry-run checks that the VM has the point's disks, also while it runs.",
-	 "--target --cluster --accept-data-loss --dry-run --detach", 2, command_snapshot_rollback},
-	{"snapshot rm", "VM NAME [--target NAME] [--detach]", "delete a snapshot",
-	 "An administrator can also delete any other point by its ID.", "--target --detach", 2 | ERASES,
-	 command_snapshot_rm},
+	 "--target --cluster --accept-data-loss --dry-run --detach", 2 | PREVIEWS, command_snapshot_rollback},
+	{"snapshot rm", "VM NAME [--target NAME] [--detach] [--dry-run]", "delete a snapshot",
+	 "An administrator can also delete any other point by its ID.", "--target --detach --dry-run",
+	 2 | ERASES | PREVIEWS, command_snapshot_rm},
 	{0},
 };
 

@@ -2,6 +2,7 @@
  * The commands that move a recovery plan between two sites. */
 #include "features/backup/cli/site.h"
 
+#include "cli/dry_run.h"
 #include "cli/job.h"
 
 #include <stdio.h>
@@ -293,12 +294,46 @@ static int check_obstacles(const struct args *args, struct err *e)
 	return rc;
 }
 
+static int try_step(const struct args *args, const char *method, struct buf *effects, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	ask_begin(&p, &params);
+	pack_kv_str(&p, "name", args->words[0]);
+	rc = dry_run_ask(args, method, &p, &answer, e);
+	dry_run_add_all(effects, answer.result);
+	rpc_free(&answer);
+	return rc;
+}
+
+/* The failover itself cannot be tried before a handover that precedes it. */
+static int preview(const struct args *args, const struct args *there, bool gives_way, struct err *e)
+{
+	struct buf effects = {0};
+	int rc;
+
+	if (!gives_way && !there->context)
+		return run_step(args, "site.failover", "", true, e);
+	rc = try_step(args, gives_way ? "site.handover" : "site.sync", &effects, e);
+	if (rc == 0 && there->context && !option_flag(args, "--no-start"))
+		rc = check_obstacles(args, e);
+	if (rc == 0 && there->context)
+		rc = try_step(there, "site.handover", &effects, e);
+	if (rc == 0)
+		return dry_run_report_effects(args, &effects, e);
+	buf_free(&effects);
+	return rc;
+}
+
 /* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
 static int take_over(const struct args *args, bool is_failback, struct err *e)
 {
 	struct args there = *args;
 	bool gives_way = false;
-	int rc = is_failback && !option_flag(args, "--skip-sync")
+	int rc = is_failback && !option_flag(args, "--skip-sync") && !args->previews
 			 ? run_step(args, "site.sync", "checking the other site", false, e)
 			 : 0;
 
@@ -306,6 +341,8 @@ static int take_over(const struct args *args, bool is_failback, struct err *e)
 	there.dir = NULL;
 	if (rc == 0)
 		rc = prepare(args, &there, is_failback, &gives_way, e);
+	if (rc == 0 && args->previews)
+		return preview(args, &there, gives_way, e);
 	if (rc == 0 && gives_way)
 		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
 			      e);

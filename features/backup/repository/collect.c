@@ -21,6 +21,7 @@ struct collection {
 	struct marks marks;
 	struct deletions deletions;
 	struct buf sparse, small; /* rows of packs */
+	struct buf foreseen;      /* the forgotten points of a dry run */
 	uint64_t budget;
 	uint32_t forgotten;
 };
@@ -37,7 +38,7 @@ static int check_points(struct repository *r, struct err *e)
 	}
 	if (r->request.state.n == 0)
 		return err_set(e, -EBADMSG, DOUBT ": the cluster has no record of this repository; run a backup first");
-	if (r->has_adopted) {
+	if (r->has_adopted && r->is_owner) {
 		int rc = state_commit(r, NULL, e);
 
 		return rc < 0 ? rc
@@ -66,6 +67,8 @@ static void forget(struct collection *c, const bool *keeps)
 		} else {
 			buf_append(&c->deletions.snapshots, &points[i].id, sizeof points[i].id);
 			c->forgotten++;
+			if (c->r->request.operation == REPOSITORY_FORESEE && points[i].info.number)
+				buf_append(&c->foreseen, &points[i].info, sizeof points[i].info);
 		}
 	c->r->points.len = kept * sizeof *points;
 	state_set_live(&c->r->state, &c->r->points);
@@ -286,6 +289,28 @@ int collect_run(struct repository *r, struct err *e)
 	deletions_free(&c.deletions);
 	buf_free(&c.sparse);
 	buf_free(&c.small);
+	return rc;
+}
+
+int foresee_run(struct repository *r, struct err *e)
+{
+	struct collection c = {.r = r};
+	int rc = repository_load(r, false, e);
+	uint64_t before = state_count(&r->state);
+
+	if (rc == 0 && r->request.point[0])
+		rc = check_forgettable(r, e);
+	if (rc == 0 && !r->request.accept_loss)
+		rc = check_points(r, e);
+	if (rc == 0)
+		rc = choose_points(&c, e);
+	for (size_t i = 0; rc == 0 && i < COUNT(struct repository_point, &c.foreseen); i++)
+		supervisor_send(&repository_point_type, ITEMS(struct repository_point, &c.foreseen) + i, -1);
+	if (rc == 0 && before > state_count(&r->state))
+		r->result.forgotten = (uint32_t)(before - state_count(&r->state));
+	marks_free(&c.marks);
+	deletions_free(&c.deletions);
+	buf_free(&c.foreseen);
 	return rc;
 }
 

@@ -199,6 +199,7 @@ void inspect_send_disk(const struct disk *d);
 /* The operations. */
 int backup_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int browse_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int foresee_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int collect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int destroy_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int export_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;

@@ -33,7 +33,7 @@ static const struct operation {
 	{REPOSITORY_EXPORT, export_run, false, true},   {REPOSITORY_PROBE, probe_run, false, false},
 	{REPOSITORY_BROWSE, browse_run, false, false},  {REPOSITORY_MIRROR, mirror_run, true, false},
 	{REPOSITORY_SERVE, serve_run, false, false},    {REPOSITORY_PROTECT, protect_run, false, false},
-	{REPOSITORY_SCRUB, scrub_run, false, true},
+	{REPOSITORY_SCRUB, scrub_run, false, true},     {REPOSITORY_FORESEE, foresee_run, false, true},
 };
 
 /* The lock lasts until the process exits, and keeps kedged from removing the directory.

@@ -61,6 +61,8 @@ enum repository_operation {
 	REPOSITORY_PROTECT, /* extends the S3 Object Lock of all files, if the bucket has a default retention */
 	/* A reader of REPOSITORY_COPIES that needs all of them, and takes no lock. */
 	REPOSITORY_SCRUB, /* reads every file in every copy (B22) */
+	/* A reader. */
+	REPOSITORY_FORESEE, /* fails as COLLECT would; otherwise sends each point that COLLECT would forget */
 };
 
 /* The newest point of each of so many hours, days and so on, in local time. All zero: keep everything. Named points and

@@ -28,10 +28,10 @@ static const struct command encryption_commands[] = {
 	 "Run it after rotating a provider's key, and retire the old key only after it has succeeded. It\n"
 	 "also makes the nodes try a rejected credential once more.",
 	 "--no-wait", 0, command_encryption_rewrap},
-	{"encryption recovery-key", "[-f FILE] [--no-wait] [--yes]", "replace the recovery key",
+	{"encryption recovery-key", "[-f FILE] [--no-wait] [--yes] [--dry-run]", "replace the recovery key",
 	 "The new key is printed once, or written to FILE. A node that is down needs the old key until it\n"
 	 "has returned.",
-	 "-f --no-wait --yes", 0, command_encryption_recovery_key},
+	 "-f --no-wait --yes --dry-run", PREVIEWS, command_encryption_recovery_key},
 	{0},
 };
 

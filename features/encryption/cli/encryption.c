@@ -2,6 +2,7 @@
  * kedge encryption enable, status, rewrap and recovery-key. */
 #include "features/encryption/cli/encryption.h"
 
+#include "cli/dry_run.h"
 #include "features/encryption/encryption.h"
 
 #include <errno.h>
@@ -271,6 +272,7 @@ void encryption_confirm_join(const struct args *args, bool is_running)
 static int replace_key(const struct args *args, const char *key, const char *old, bool dry_run, struct err *e)
 {
 	struct rpc_answer answer = {0};
+	struct args plain = *args;
 	struct buf params = {0};
 	struct pack p;
 	int rc;
@@ -279,8 +281,12 @@ static int replace_key(const struct args *args, const char *key, const char *old
 	pack_kv_bool(&p, "dry_run", dry_run);
 	pack_kv_str(&p, "public_key", key);
 	pack_kv_str(&p, "replaces", old);
-	rc = ask_change(args, "encryption.recovery_key", &p, &answer, e);
+	plain.previews = false; /* the method has its own dry run */
+	rc = ask_change(&plain, "encryption.recovery_key", &p, &answer, e);
 	rpc_free(&answer);
+	if (rc == 0 && args->previews)
+		return dry_run_report_one(args, "replace", ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME,
+					  "gets a new recovery key; the old one no longer unlocks the nodes", e);
 	return rc;
 }
 

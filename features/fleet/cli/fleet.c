@@ -194,8 +194,9 @@ static const struct command fleet_commands[] = {
 	 "Each selected site makes a dry run. Sites in the file take precedence over the stored ones.\n"
 	 "Exits with 2 if a site refuses the documents or is offline.",
 	 "-f", 1 | MAY_LACK_LAST, command_fleet_plan},
-	{"fleet revert", "ROLLOUT [--wait]", "return to the last earlier documents that completed",
-	 "Sets revert: true. The next apply of the rollout's file clears it.", "--wait", 1, command_fleet_revert},
+	{"fleet revert", "ROLLOUT [--wait] [--dry-run]", "return to the last earlier documents that completed",
+	 "Sets revert: true. The next apply of the rollout's file clears it.", "--wait --dry-run", 1,
+	 command_fleet_revert},
 	{"fleet token", "SITE [--address HOST:PORT,...] [--expires 7d]", "print a token for enrolling one site",
 	 "Creates the site if necessary. The token can be used once; treat it like a password. Specify\n"
 	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"

@@ -7,6 +7,7 @@
 #include "features/identity/api/logins.h"
 
 #include "agent/api/ctl_internal.h"
+#include "agent/api/effects.h"
 #include "agent/api/kinds.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
@@ -455,8 +456,10 @@ int method_login_revoke(struct api *api, const struct msgpack_object *params, st
 		normalize_user(api, wanted);
 	rows = load_rows(api, &n);
 	for (size_t i = 0; i < n; i++)
-		if (strcmp(id ? rows[i].id : rows[i].user, wanted) == 0)
+		if (strcmp(id ? rows[i].id : rows[i].user, wanted) == 0) {
 			add_deletion(&rows[i], c);
+			effect_add(c->effects, EFFECT_REMOVE, LOGIN_KIND, rows[i].id, "of %s is revoked", rows[i].user);
+		}
 	free(rows);
 	if (c->n_bodies == 0 && (id || !strchr(wanted, IDENTITY_SEPARATOR) || !provider_of(api, wanted)))
 		return err_set(e, PROTO_E_NOT_FOUND,
@@ -464,8 +467,10 @@ int method_login_revoke(struct api *api, const struct msgpack_object *params, st
 	pack_map(&out);
 	pack_kv_u64(&out, "revoked", c->n_bodies);
 	pack_end(&out);
-	if (user)
+	if (user) {
 		end_web_sessions(api, wanted, c);
+		effect_add(c->effects, EFFECT_REMOVE, "user", wanted, "loses any web sessions");
+	}
 	return 0;
 }
 

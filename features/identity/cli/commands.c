@@ -18,9 +18,9 @@ static const struct command identity_commands[] = {
 	 "--role --expires", 1, command_user_token},
 	{"login ls", "[--stale]", "list the active logins, and print the command that users log in with",
 	 "Sessions of the web UI are not listed.", "--stale", 0, command_login_ls},
-	{"login rm", "[ID] [--user NAME]", "revoke one login, or all logins and web sessions of a user",
-	 "The user can log in again, unless the identity provider or its rules prevent that.", "--user",
-	 1 | MAY_LACK_LAST, command_login_rm},
+	{"login rm", "[ID] [--user NAME] [--dry-run]", "revoke one login, or all logins and web sessions of a user",
+	 "The user can log in again, unless the identity provider or its rules prevent that.", "--user --dry-run",
+	 1 | MAY_LACK_LAST | PREVIEWS, command_login_rm},
 	/* After its subcommands, because the first match is used. */
 	{"login",
 	 "[ADDRESS] [--fingerprint SHA256 | --ca FILE] [--provider NAME] [--user NAME] [--expires 8h] "
@@ -33,7 +33,8 @@ static const struct command identity_commands[] = {
 	 "unless you specify --name. --force replaces a context that is not a login to this cluster.\n"
 	 "--browser logs in through a browser on this computer instead of with a code.",
 	 "--fingerprint --ca --provider --user --expires --browser --name --force", 1 | MAY_LACK_LAST, command_login},
-	{"logout", "", "revoke the selected context's login, and delete its key", "", "", 0, command_logout},
+	{"logout", "[--dry-run]", "revoke the selected context's login, and delete its key", "", "--dry-run", PREVIEWS,
+	 command_logout},
 	{"grant", "[PROVIDER/]NAME [--group] --role viewer|operator|admin --expires 2h --reason TEXT",
 	 "give a user or a group a role for a limited time",
 	 "  kedge grant anna --role admin --expires 2h --reason 'ticket 4711'\n"

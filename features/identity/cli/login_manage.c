@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge logout, login ls and login rm, and the errors of a login that has ended. */
 #include "features/identity/cli/login.h"
+#include "cli/dry_run.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -107,6 +108,8 @@ int command_logout(const struct args *args, struct err *e)
 	    !login_describe(&target, &id, &expires))
 		return err_set(e, PROTO_E_INVALID,
 			       "the selected context is not from kedge login: specify --context (kedge context ls)");
+	if (args->previews)
+		return dry_run_report_one(args, "erase", "login", id.name, "is revoked, and its key is erased", e);
 	rc = login_revoke(&target, LOGOUT_TIME, e);
 	if (remove_key(target.key, e) < 0)
 		return PROTO_E_INVALID;

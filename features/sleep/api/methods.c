@@ -2,6 +2,7 @@
  * The requests that put a node to sleep and wake it. Each can be repeated. */
 #include "features/sleep/api/sleep.h"
 
+#include "agent/api/dry_run.h"
 #include "agent/api/members.h"
 #include "agent/api/params.h"
 #include "features/sleep/wol.h"
@@ -84,6 +85,8 @@ static int method_sleep(struct api *api, const struct msgpack_object *params, st
 		return e->code;
 	(void)unpack_bool(unpack_key(params, "force"), &next.record.is_forced);
 	(void)snprintf(next.event, sizeof next.event, "sleep requested by %.63s", api->caller->name);
+	effect_add(c->effects, EFFECT_STOP, "node", node.name, "is emptied and powered off");
+	dry_run_evacuate(api, &node, c->effects);
 	sleep_add_change(&node, &next, c);
 	return 0;
 }

@@ -88,11 +88,12 @@ static int node_wake(const struct args *args, struct err *e)
 }
 
 static const struct command sleep_commands[] = {
-	{"node sleep", "NODE [--force] [--deadline 5m] [--no-wait] [--yes]", "empty a spare node and power it off",
+	{"node sleep", "NODE [--force] [--deadline 5m] [--no-wait] [--yes] [--dry-run]",
+	 "empty a spare node and power it off",
 	 "Its replicas, snapshots and VMs move to other nodes, and the cluster wakes it when it is needed.\n"
 	 "A step fails after --deadline without progress. --force accepts an interface that does not report\n"
 	 "Wake-on-LAN.",
-	 "--force --deadline --no-wait --yes", 1, node_sleep},
+	 "--force --deadline --no-wait --yes --dry-run", 1 | PREVIEWS, node_sleep},
 	{"node wake", "NODE [--deadline 5m] [--no-wait]", "power on a sleeping node by Wake-on-LAN",
 	 "The node must be back within --deadline. For a node that is still on, this cancels its sleep.",
 	 "--deadline --no-wait", 1, node_wake},

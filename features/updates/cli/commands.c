@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge node update`, `kedge node versions` and `kedge node logs`. */
 #include "cli/feature.h"
+#include "cli/dry_run.h"
 #include "cli/placement.h"
 #include "cli/size.h"
 #include "features/updates/kinds/host_update.h"
@@ -130,6 +131,31 @@ static int get_update(const struct args *args, struct rpc_answer *ret, struct er
 	return ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", HOST_UPDATE_KIND}, {"name", MANUAL}), ret, e);
 }
 
+/* Which nodes need a restart is only known once they have installed their updates. */
+static int preview(const struct args *args, struct pack *p, struct err *e)
+{
+	const struct msgpack_object *node;
+	struct rpc_answer answer = {0};
+	char name[NAME_BYTES_MAX];
+	struct buf effects = {0};
+	int rc = dry_run_ask(args, "resource.apply", p, &answer, e);
+
+	dry_run_add_all(&effects, answer.result);
+	if (rc == 0)
+		rc = ask_call(args, ASK_READ, "site.versions", NULL, &answer, e);
+	for (size_t i = 0; rc == 0 && (node = unpack_at(unpack_key(answer.result, "nodes"), i)); i++) {
+		(void)text_of(node, "name", name, sizeof name);
+		if (args->all || strcmp(name, args->words[0]) == 0)
+			dry_run_add(&effects, "restart", "node", name,
+				    "is drained, updated and, if necessary, rebooted (kedge node drain --dry-run)");
+	}
+	if (rc == 0)
+		rc = dry_run_report_effects(args, &effects, e);
+	buf_free(&effects);
+	rpc_free(&answer);
+	return rc;
+}
+
 static int start(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
 	const struct ask_param *fields =
@@ -156,7 +182,7 @@ static int start(const struct args *args, struct rpc_answer *answer, struct err 
 	pack_kv_u64(&p, "attempt", attempt + 1);
 	pack_end(&p);
 	pack_end(&p);
-	return ask_change(args, "resource.apply", &p, answer, e);
+	return args->previews ? preview(args, &p, e) : ask_change(args, "resource.apply", &p, answer, e);
 }
 
 /* PROTO_E_NOT_YET: it is in progress. The update also restarts the node that is asked. */
@@ -257,12 +283,14 @@ static const struct command update_commands[] = {
 	{"node versions", "[--refresh]", "show the software and pending updates of the nodes",
 	 "Nodes fetch the list of updates daily; --refresh fetches it now.", "--refresh", 0, node_versions},
 	{"node update",
-	 "NODE|--all [--to VERSION] [--window WINDOW] [--allow-restart] [--deadline 2h] [--no-wait] [--yes]",
+	 "NODE|--all [--to VERSION] [--window WINDOW] [--allow-restart] [--deadline 2h] [--no-wait] [--yes] "
+	 "[--dry-run]",
 	 "update the operating system and Kedge, node by node",
 	 "VMs migrate live, and the update stops at the first failure. --allow-restart proceeds although VMs\n"
 	 "or the quorum are interrupted. The command applies the host-update '" MANUAL "'. To cancel it:\n"
 	 "  kedge host-update rm " MANUAL,
-	 "--all --to --window --allow-restart --deadline --no-wait --yes", 1 | MAY_LACK_LAST, node_update},
+	 "--all --to --window --allow-restart --deadline --no-wait --yes --dry-run", 1 | MAY_LACK_LAST | PREVIEWS,
+	 node_update},
 	{"node logs", "NODE [kedge|updates|kernel|system] [--limit 200]", "print the end of a node's journal",
 	 "The default is the log of Kedge's services. Through a hub:\n"
 	 "  kedge --site shop-12 node logs n1 kernel",

@@ -208,6 +208,8 @@ static int check_options(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "to set a certificate, specify both --certificate and --key");
 	if (option_flag(args, "--off") + !!option_value(args, "--key") + !!args->listen > 1)
 		return err_set(e, PROTO_E_INVALID, "specify only one of --off, --certificate and --listen");
+	if (args->dry_run && !option_flag(args, "--off") && !option_value(args, "--key"))
+		return err_set(e, PROTO_E_INVALID, "--dry-run requires --off or --certificate");
 	if (args->listen && !context_is_remote(args))
 		return err_set(e, PROTO_E_INVALID, "--listen is for the proxy, which needs --context");
 	return 0;
@@ -232,14 +234,14 @@ static int command_ui(const struct args *args, struct err *e)
 }
 
 static const struct command web_commands[] = {
-	{"ui", "[--listen 127.0.0.1:PORT] [--off] [--certificate FILE --key FILE [--node NODE]]",
+	{"ui", "[--listen 127.0.0.1:PORT] [--off] [--certificate FILE --key FILE [--node NODE]] [--dry-run]",
 	 "print a login link for the web UI",
 	 "  kedge ui                      # on a node: a one-time HTTPS link to that node\n"
 	 "  kedge ui --context shop-12    # elsewhere: a proxy on 127.0.0.1, until Ctrl-C\n"
 	 "The proxy causes no certificate warning, and switches to another node if one fails. If HTTP is\n"
 	 "off, an admin's kedge ui turns it on for the whole cluster; --off turns it off. --certificate and\n"
 	 "--key set your own PEM server certificate, for all nodes or for NODE.",
-	 "--listen --off --certificate --key --node", 0, command_ui},
+	 "--listen --off --certificate --key --node --dry-run", PREVIEWS, command_ui},
 	{0},
 };
 

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The method that starts a rollback, and its checks. */
+#include "features/backup/api/backups.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/effects.h"
+#include "agent/api/jobs.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+
+#include <string.h>
+
+static int read_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	const char *name = ret->source.vm;
+	const struct store_vm *vm;
+
+	if (backup_read_point(api, params, ret, e) < 0)
+		return e->code;
+	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
+	vm = node_find_vm(api->node, name);
+	if (!vm)
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found; recreate it with `kedge restore %s`", name,
+			       name);
+	if (strcmp(vm->spec.uuid, ret->source.key.uuid) != 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",
+			       name);
+	return 0;
+}
+
+static bool is_dry_run(const struct msgpack_object *params)
+{
+	bool dry_run = false;
+
+	(void)unpack_bool(unpack_key(params, "dry_run"), &dry_run);
+	return dry_run;
+}
+
+/* What this node's state rules out is left to the leader, and so is a repeated request. */
+void method_backup_check_rollback(struct api *api, struct request *r)
+{
+	const struct principal *caller = api->caller;
+	struct backup_job job = {0};
+	struct consensus_view raft;
+	char id[NAME_BYTES_MAX];
+	int rc;
+
+	api->caller = &r->who;
+	rc = read_rollback(api, r->params, &job, &(struct err){0});
+	api->caller = caller;
+	jobs_derive_id(r->params, id);
+	consensus_view(api->consensus, &raft);
+	if (rc < 0 || store_job(api->store, id, &(struct store_job){0}))
+		ctl_answer(r, 0, "", NULL);
+	else
+		backups_check_rollback(backup_state(api)->backups, r, &job, raft.leader ? raft.last_index : 0,
+				       is_dry_run(r->params));
+}
+
+static int check_stopped(const struct store_vm *vm, struct err *e)
+{
+	const char *name = vm->spec.name;
+
+	if (vm->owner && !vm->spec.run)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is still shutting down; repeat the command in a moment",
+			       name);
+	if (vm->spec.run)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' must be stopped for a rollback: kedge vm stop %s", name,
+			       name);
+	return 0;
+}
+
+static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	if (read_rollback(api, params, ret, e) < 0)
+		return e->code;
+	if (is_dry_run(params))
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s': the node was not ready to check the point; try again",
+			       ret->source.vm);
+	return check_stopped(node_find_vm(api->node, ret->source.vm), e);
+}
+
+/* A dry run accepts a running VM, so that it need not be stopped for a rollback that would be refused. */
+int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	int rc = backup_create_job(api, params, BACKUP_JOB_ROLLBACK, c->effects ? read_rollback : plan_rollback, c, e);
+	struct backup_job job = {0};
+
+	if (rc < 0 || !c->effects || read_rollback(api, params, &job, e) < 0)
+		return rc;
+	if (check_stopped(node_find_vm(api->node, job.source.vm), NULL) < 0)
+		effect_add(c->effects, EFFECT_BLOCKED, "vm", job.source.vm, "must be stopped first");
+	effect_add(c->effects, job.accept_loss ? EFFECT_ERASE : EFFECT_REPLACE, "vm", job.source.vm,
+		   "has its disks overwritten; their content %s", job.accept_loss ? "is lost" : "is saved first");
+	return 0;
+}

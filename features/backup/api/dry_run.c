@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The dry runs of jobs that delete points. Only the repository shows which points those are, so the node that is asked
+ * plans the job from its own state, and then reads the repository. */
+#include "features/backup/api/backups.h"
+
+#include "agent/api/ctl_internal.h"
+#include "agent/api/dry_run.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+
+static void foresee(struct api *api, struct request *r, method_change create, job_planner plan)
+{
+	const struct principal *caller = api->caller;
+	struct backup_job job = {0};
+	struct change change = {0};
+	struct err e = {0};
+	int rc;
+
+	api->caller = &r->who;
+	rc = create(api, r->params, &change, &e);
+	if (rc == 0)
+		rc = ctl_try(r, &change, &e);
+	if (rc == 0)
+		rc = plan(api, r->params, &job, &e);
+	api->caller = caller;
+	change_free(&change);
+	if (rc < 0)
+		ctl_answer(r, rc, e.text, NULL);
+	else
+		backups_foresee(backup_state(api)->backups, r, &job);
+}
+
+void method_backup_foresee_prune(struct api *api, struct request *r)
+{
+	foresee(api, r, method_backup_prune, backup_plan_maintenance);
+}
+
+void method_backup_foresee_forget(struct api *api, struct request *r)
+{
+	foresee(api, r, method_backup_forget, backup_plan_forget);
+}

@@ -1,0 +1,237 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Every command that erases or stops something has --dry-run, which changes nothing and agrees with the real run."""
+import glob
+import json
+import os
+import pathlib
+import re
+import subprocess
+import unittest
+from typing import Any
+from unittest import mock
+
+import first_release
+import harness
+import stand_ins
+import web
+
+READS = """
+    advise, audit verify, backup fetch, backup files, backup key, backup-target test, balance, capacity, completion,
+    compliance report, compliance vulnerabilities, diff, encryption status, events, explain, failovers, fleet plan,
+    fleet status, get, history, image catalog, key-provider test, list, manual, metrics, node devices, node logs,
+    node versions, notify test, schema, simulate fail, site status, site vms, status, support-bundle, top, validate,
+    version, vm explain, vm logs, vm screenshot, vm-set wait, volume resync, wait"""
+ADD_OR_START = """
+    backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
+    encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,
+    node undrain, node wake, registry login, restore, site resume, snapshot create, token, user token, vm clone,
+    vm reconnect, vm start, volume export"""
+KEEP_GUESTS_AND_DATA = "encryption enable, encryption rewrap, node disks, site sync, timing set, usage, user password"
+REMOVE_ONLY_THEIR_OWN = "backup drill, selftest"
+ACT_INSIDE_THE_GUEST = "vm console, vm cp, vm exec, vm screen, vm ssh"
+HARMLESS = {name.strip() for names in (READS, ADD_OR_START, KEEP_GUESTS_AND_DATA, REMOVE_ONLY_THEIR_OWN,
+                                       ACT_INSIDE_THE_GUEST) for name in names.split(",")}
+
+
+def kedge(*args: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([harness.BUILD + "/kedge", *args], capture_output=True, text=True, check=False)
+
+
+class Table(unittest.TestCase):
+    def test_every_command_is_harmless_or_has_a_dry_run(self) -> None:
+        usages = dict(re.findall(r"^### kedge (.*)\n\n(.*)", kedge("manual", "markdown").stdout, re.M))
+        self.assertGreater(len(usages), 250)
+        self.assertEqual(HARMLESS - set(usages), set(), "these commands do not exist")
+        accepts = {name for name in usages if kedge(*name.split(), "--dry-run", "--help").returncode == 0}
+        self.assertEqual({name for name in set(usages) - accepts if not name.endswith((" ls", " show"))}, HARMLESS)
+        self.assertEqual({name for name in accepts if "--dry-run" not in usages[name]}, set(), "it is not documented")
+
+
+class Case(unittest.TestCase):
+    c: harness.Cluster
+
+    def ask(self, *args: str) -> Any:
+        return self.c.kedge(1, *args)
+
+    def state(self) -> Any:
+        status = self.c.status(1)
+        return {"vms": [(vm["name"], vm["want"], vm["generation"]) for vm in status["vms"]],
+                "volumes": [(v["name"], v["vm"]) for v in status["volumes"]],
+                "nodes": [(node["name"], node["state"] == "up") for node in status["nodes"]],
+                "jobs": [job["id"] for job in self.ask("job", "ls")["jobs"]],
+                "orders": [event["text"] for event in self.ask("events", "--limit", "1000")["events"]
+                           if re.search(r"\bby root", event["text"])],
+                "files": sorted(glob.glob(self.c.root + "/nas/*/*/snapshots/*"))}
+
+    def dry(self, line: str) -> subprocess.CompletedProcess[str]:
+        """On the last running node, which is usually not the leader."""
+        before = self.state()
+        number = max(node.number for node in self.c.nodes if node.is_running)
+        done: subprocess.CompletedProcess[str] = self.c.command(number, *line.split(), "--dry-run", "--json",
+                                                                check=False)
+        self.assertEqual(self.state(), before, line)
+        return done
+
+    def real(self, line: str) -> subprocess.CompletedProcess[str]:
+        words = line.split()
+        confirms = "--yes" in kedge(*words[:2], "--help").stdout.split("\n\n")[0]
+        done: subprocess.CompletedProcess[str] = self.c.command(1, *words, *["--yes"] * confirms, check=False)
+        return done
+
+    def effects(self, line: str) -> set[str]:
+        done = self.dry(line)
+        self.assertEqual(done.returncode, 0, (line, done.stderr))
+        return {"%(effect)s %(kind)s %(name)s" % e for e in json.loads(done.stdout).get("effects", [])}
+
+    def accepted(self, line: str, *effects: str) -> None:
+        self.assertEqual(self.effects(line), set(effects), line)
+        done = self.real(line)
+        self.assertEqual(done.returncode, 0, (line, done.stderr))
+
+    def refused(self, line: str, reason: str) -> None:
+        dry, real = self.dry(line), self.real(line)
+        self.assertRegex(dry.stderr, reason, line)
+        self.assertNotEqual(dry.returncode, 0, line)
+        last = [re.sub(r"job \S+ failed: ", "", done.stderr.splitlines()[-1]) for done in (dry, real)]
+        self.assertEqual((dry.returncode, last[0]), (real.returncode, last[1]), line)
+
+    def context(self, role: str) -> str:
+        path = "%s/%s.kedge" % (self.c.root, role)
+        self.c.command(1, "cert", "issue", role, "--role", role, "-f", path)
+        return " --context " + path
+
+
+class Commands(Case):
+    def test_vms_volumes_and_nodes(self) -> None:
+        c = self.c = self.enterContext(stand_ins.Cluster(3, name="dry-runs"))
+        pinned = {"placement": {"nodes": ["n2"]}, "disks": []}
+        c.apply(1, stand_ins.text_of(stand_ins.vm("web", **pinned), stand_ins.vm("db", protect=True, **pinned),
+                                     {"kind": "volume", "name": "data", "size": "1MiB", "replicas": 3}), True, "--wait")
+        pathlib.Path(c.root, "image").write_bytes(os.urandom(4096))
+        c.command(1, "image", "add", "noise", c.root + "/image")
+        c.command(1, "volume", "export", "data", "--node", "n1", "--wait")
+        viewer = self.context("viewer")
+
+        for line in ("vm stop web", "vm kill web", "vm restart web", "vm move web", "vm isolate web", "vm rm web",
+                     "delete volume data", "volume unexport data", "volume verify data --primary-wins", "image rm noise",
+                     "volume force data --node n1 --accept-data-loss", "volume unlock data --accept-data-loss",
+                     "node drain n3", "node remove n3", "node fence-ack n3", "node reboot n3", "node sleep n3",
+                     "site shutdown --keep-on", "job cancel x", "cert revoke --name viewer", "login rm x",
+                     "backup prune web", "backup rm web", "backup release web", "patch-plan cancel x", "ui --off"):
+            self.refused(line + viewer, "permission denied")
+        for line in ("vm stop x", "vm kill x", "vm restart x", "vm move x", "vm isolate x", "vm rm x", "image rm x",
+                     "volume unexport x", "volume verify x", "volume unlock x --accept-data-loss", "node drain x",
+                     "node drain x --force", "node remove x", "node fence-ack x", "node reboot x", "node sleep x",
+                     "job cancel x", "patch-plan cancel x", "site handover x", "site failover x", "context rm x",
+                     "site failover x --end-test", "fleet revert x", "vm eject x"):
+            self.refused(line, "not found")
+        self.refused("vm rm db", "protected")
+        self.refused("volume rm data", "export")
+        self.refused("node fence-ack n3", "is up")
+        self.refused("node drain n2", "no other node can run")
+        self.refused("node drain n3 --deadline 30h", "24 h")
+        self.refused("node reboot --all", "nothing was rebooted")
+        self.refused("vm stop web --shutdown-timeout 30h", "24 h")
+        self.refused("volume force data --node n2 --accept-data-loss", "data")
+
+        self.assertEqual(self.effects("node drain n2 --force"), {"stop vm web", "stop vm db"})
+        self.assertEqual(self.effects("node drain"), set())
+        self.assertEqual(self.effects("node remove n3"), {"remove node n3", "erase volume data"})
+        self.assertEqual(self.effects("cert rotate-ca"), {"replace certificate ca"})
+        self.assertIn("erase node " + c.node(3).dir, self.effects("node reset --force"))
+        guests = {"stop vm web", "stop vm db", "stop volume data"}
+        self.assertEqual(self.effects("site shutdown"), guests | {"stop node n1", "stop node n2", "stop node n3"})
+        self.assertEqual(c.command(1, "vm", "kill", "web", "db", "--wait", "--dry-run").stdout.count("forced off"), 2)
+
+        self.accepted("volume verify data --primary-wins", "erase volume data")
+        self.accepted("volume unexport data", "stop volume data")
+        self.accepted("image rm noise", "erase image noise")
+        self.accepted("cert revoke --name viewer", "remove user viewer")
+        self.accepted("vm isolate db", "stop vm db")
+        self.accepted("vm restart web --wait", "restart vm web")
+        self.accepted("vm kill web --wait", "stop vm web")
+        self.accepted("vm stop web")
+        self.refused("vm restart web", "is stopped")
+        self.accepted("vm rm web --wait", "remove vm web")
+        self.accepted("site shutdown --keep-on", "stop vm db")
+
+
+class Backups(Case):
+    def points(self) -> list[str]:
+        return [point["id"] for point in self.ask("backup", "ls", "web", "--target", "nas")["points"]]
+
+    def test_points_and_snapshots(self) -> None:
+        c = self.c = self.enterContext(harness.NoGuests(1, name="dry-runs"))
+        os.mkdir(c.root + "/nas")
+        c.wait_ready()
+        c.apply(1, stand_ins.text_of({"kind": "backup-target", "name": "nas", "type": "directory", "path": c.root + "/nas"},
+                                     stand_ins.vm("web", run=False, labels={"a": "b"},
+                                                  disks=[stand_ins.disk("root", replicas=1)])), True, "--wait")
+        for _ in range(4):
+            c.command(1, "backup", "run", "web")
+        c.command(1, "snapshot", "create", "web", "one")
+        points = self.points()
+
+        self.refused("snapshot rm web " + points[0] + self.context("operator"), "only an administrator")
+        self.refused("snapshot rollback web one" + self.context("viewer"), "permission denied")
+        self.refused("snapshot rm web two", "two")
+        self.refused("backup rm web --target nas", "still exists")
+        self.refused("backup release web", "no points on hold")
+        self.accepted("backup prune web")
+        self.accepted("snapshot rm web " + points[0], "erase point " + points[0])
+        self.accepted("snapshot rollback web one --accept-data-loss", "erase vm web")
+        self.accepted("snapshot rm web one", "erase snapshot one")
+
+        c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "few", "target": "nas", "match-labels": {"a": "b"},
+                                      "keep": {"last": 1}}))
+        expired = c.wait_for(lambda: self.effects("backup prune web"), 30, "the policy is in effect")
+        self.assertEqual(expired, {"erase point " + point for point in points[1:3]})
+        lost, = glob.glob("%s/nas/*/*/snapshots/%s" % (c.root, points[1]))
+        os.rename(lost, c.root + "/lost")
+        self.refused("backup prune web", "nothing was deleted")
+        self.assertEqual(self.effects("backup prune web --accept-data-loss"), {"erase backup web"})
+        os.rename(c.root + "/lost", lost)
+        self.accepted("backup prune web", *expired)
+        self.assertEqual(self.points(), points[3:])
+
+        c.command(1, "vm", "rm", "web", "--wait")
+        self.accepted("backup rm web --target nas", "erase backup web")
+
+
+class Http(Case):
+    def test_the_method_changes_nothing_and_the_parameter_is_refused(self) -> None:
+        c = self.c = self.enterContext(harness.NoGuests(1, name="dry-runs"))
+        c.apply(1, stand_ins.text_of(stand_ins.vm("web", disks=[])))
+        admin = web.client(c)
+        before = self.state()
+        self.assertEqual(stand_ins.effects(admin.ok("POST", "/v1/rpc/dry_run.vm.kill", {"name": "web"})),
+                         {("stop", "web")})
+        self.assertEqual(set(admin.ok("POST", "/v1/rpc/dry_run.token.create", {})), {"dry_run"})
+        self.assertIsNone(stand_ins.call(c.node(1), "vm.kill", name="web", dry_run=True, session=1, num=1))
+        self.assertEqual(self.state(), before)
+        self.assertIsNotNone(stand_ins.call(c.node(1), "vm.kill", name="web", session=1, num=1))
+        self.assertNotEqual(self.state(), before)
+
+
+class Level15(Case):
+    step_needs = ("release-89b78be",)
+
+    def test_an_earlier_leader_executes_nothing(self) -> None:
+        with mock.patch.object(first_release.Cluster, "configure", harness.NoGuests.configure):
+            c = self.c = self.enterContext(first_release.Cluster(3, "dry-runs", first_release.LEVEL_15))
+        c.apply(1, stand_ins.text_of(stand_ins.vm("web", disks=[])))
+        for is_mixed in False, True:
+            if is_mixed:
+                c.kill(3)
+                c.wait_for(lambda: c.leader_of([1, 2]), 30, "an earlier release leads")
+                first_release.install(c.node(3), harness.BUILD)
+                c.start(3)
+                c.wait_formed()
+            for line in "vm kill web", "node drain n2", "site shutdown --keep-on":
+                self.assertIn("too old for --dry-run", self.dry(line).stderr, line)
+            self.assertEqual(self.effects("vm rm web"), {"remove vm web"})
+
+
+if __name__ == "__main__":
+    harness.main()
