@@ -115,6 +115,14 @@ int file_read(const char *path, size_t bytes_max, struct buf *ret, struct err *e
 	if (rc == 0)
 		return 0;
 	ret->len = before;
+	if (rc == -EFBIG) {
+		unsigned shift = bytes_max % (1u << 20) == 0 ? 20 : bytes_max % (1u << 10) == 0 ? 10 : 0;
+
+		return err_set(e, rc, "read '%s': the file is too large; the limit is %zu %s", path, bytes_max >> shift,
+			       shift == 20 ? "MiB"
+			       : shift     ? "KiB"
+					   : "bytes");
+	}
 	return err_set(e, rc, "read '%s': %s", path, strerror(-rc));
 }
 

@@ -143,13 +143,19 @@ static void append_name(char to[PATH_MAX], const char *path)
 static int create_in_guest(const struct copy *c, mode_t mode, struct err *e)
 {
 	char script[80];
+	json_t *pong;
 	const struct args command = {.words = {c->vm, "sh", "-c", script, "sh", c->path}, .n_words = 6};
 
 	if (S_ISDIR(mode))
 		return err_set(e, PROTO_E_INVALID, "vm cp: %.200s is a directory; copy an archive of it", c->local);
 	(void)snprintf(script, sizeof script, "umask %03o; exec 2>/dev/null; : >>\"$1\"", (~mode & 0777) | 022);
-	if (c->path[1] != ':' && guest_run(&c->guest, &command, &(struct err){0}) < 0)
-		print_warning("vm %s: cannot run sh there, so a new file would be writable by all its users", c->vm);
+	if (c->path[1] == ':' || guest_run(&c->guest, &command, &(struct err){0}) >= 0)
+		return 0;
+	pong = ask_guest(&c->guest, "guest-ping", NULL, e);
+	if (!pong)
+		return e->code;
+	json_decref(pong);
+	print_warning("vm %s: cannot run sh there, so a new file would be writable by all its users", c->vm);
 	return 0;
 }
 

@@ -88,7 +88,8 @@ static const struct kind_ops *const kinds[] = {&import_ops, &registry_ops, NULL}
 
 /* clang-format off */
 static const struct method methods[] = {
-	{"image.catalog", METHOD_READ, VERB_READ, "image", .read = list_catalog, .after = "image.download"},
+	{"image.catalog", METHOD_READ, VERB_READ, "image", .read = list_catalog, .scope = SCOPE_FILTERED,
+	 .after = "image.download"},
 	{"image.install", METHOD_CHANGE, VERB_WRITE, "image", params_install, .is_strict = true, .change = install},
 	{0},
 };

@@ -50,16 +50,17 @@ static void check_clock(struct selftest *t, const char *node, usec_t time)
 			detail, is_close && is_synced ? NULL : "run timedatectl set-ntp true on both");
 }
 
-static void check_hardware(struct selftest *t, const char *node)
+/* Fails only for a role that may not run the self-test, which could not remove its snapshot either. */
+static int check_hardware(struct selftest *t, const char *node, struct err *e)
 {
 	char check[NAME_BYTES_MAX], result[NAME_BYTES_MAX], detail[ANSWER_BYTES_MAX], remedy[ANSWER_BYTES_MAX];
 	const struct msgpack_object *item;
 	struct rpc_answer answer = {0};
-	struct err e = {0};
+	int rc = ask_call(t->args, ASK_READ, "node.selftest", PARAMS({"node", node}), &answer, e);
 
-	if (ask_call(t->args, ASK_READ, "node.selftest", PARAMS({"node", node}), &answer, &e) < 0)
-		selftest_report(t, node, "node", "failed", e.text, "see kedge status");
-	else
+	if (rc < 0 && rc != PROTO_E_DENIED)
+		selftest_report(t, node, "node", "failed", e->text, "see kedge status");
+	else if (rc == 0)
 		check_clock(t, node, number_of(answer.result, "time_us"));
 	for (size_t i = 0; (item = unpack_at(unpack_key(answer.result, "checks"), i)); i++)
 		selftest_report(t, node, text_of(item, "check", check, sizeof check),
@@ -67,6 +68,7 @@ static void check_hardware(struct selftest *t, const char *node)
 				text_of(item, "detail", detail, sizeof detail),
 				text_of(item, "remedy", remedy, sizeof remedy)[0] ? remedy : NULL);
 	rpc_free(&answer);
+	return rc == PROTO_E_DENIED ? rc : 0;
 }
 
 static bool has_text(const struct msgpack_object *map, const char *key, const char *text)
@@ -89,8 +91,7 @@ static const char *find_target(const struct msgpack_object *nodes, size_t source
 	return NULL;
 }
 
-/* Returns the number of nodes. */
-static unsigned check_nodes(struct selftest *t, const struct msgpack_object *nodes)
+static int check_nodes(struct selftest *t, const struct msgpack_object *nodes, struct err *e)
 {
 	char name[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
 	const struct msgpack_object *node;
@@ -110,7 +111,8 @@ static unsigned check_nodes(struct selftest *t, const struct msgpack_object *nod
 			selftest_report(t, name, "node", "unknown", "it is asleep", "run kedge node wake");
 			continue;
 		}
-		check_hardware(t, name);
+		if (check_hardware(t, name, e) < 0)
+			return PROTO_E_DENIED;
 		if (!has_text(node, "state", "up"))
 			selftest_report(t, name, "boot", "unknown", text_of(node, "state", other, sizeof other),
 					"undrain the node, or see kedge status");
@@ -120,7 +122,7 @@ static unsigned check_nodes(struct selftest *t, const struct msgpack_object *nod
 		else
 			trial_run(t, name, find_target(nodes, i, other));
 	}
-	return n;
+	return n ? 0 : err_set(e, PROTO_E_NOT_FOUND, "selftest: no such node runs VMs (kedge node ls)");
 }
 
 static void print_summary(const struct selftest *t)
@@ -146,8 +148,8 @@ static int selftest(const struct args *args, struct err *e)
 	pack_map(&t.report);
 	pack_key(&t.report, "checks");
 	pack_array(&t.report);
-	if (rc == 0 && check_nodes(&t, unpack_key(answer.result, "nodes")) == 0)
-		rc = err_set(e, PROTO_E_NOT_FOUND, "selftest: no such node runs VMs (kedge node ls)");
+	if (rc == 0)
+		rc = check_nodes(&t, unpack_key(answer.result, "nodes"), e);
 	if (t.has_stopped)
 		selftest_report(&t, "-", "selftest", "failed", "it was interrupted or has timed out", "run it again");
 	trial_finish(&t);
@@ -167,7 +169,7 @@ static const struct command selftest_commands[] = {
 	 "on each node, lets it write, takes a snapshot, migrates it to the next node and removes it, also\n"
 	 "after Ctrl-C. Other guests are left alone. Exits with 1 if a check has failed.\n"
 	 "A sync fails above 50 ms and warns above 10 ms, a clock fails beyond 2 s, and a link warns below\n"
-	 "1 Gbit/s.",
+	 "1 Gbit/s. It requires an admin.",
 	 "", 1 | MAY_LACK_LAST, selftest},
 	{0},
 };

@@ -147,7 +147,7 @@ export function imagesPage(): Page {
         heading({
           title: 'Images', lead: 'Disk images and installer ISOs for new VMs.',
           actions: [hasRole('admin') && changeButton('Download from URL', askForUrl),
-            canWrite('image') && changeButton('Add from catalog', () => askForCatalogImage().catch(error => toast(messageOf(error), true))),
+            hasRole('operator') && changeButton('Add from catalog', () => askForCatalogImage().catch(error => toast(messageOf(error), true))),
             canWrite('image') && !site && changeButton('Upload image', askForFile, { class: 'primary' })],
         }),
         downloads.length > 0 && card('Downloads', null, jobTable('downloads', downloads)),

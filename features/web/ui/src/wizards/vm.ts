@@ -25,7 +25,8 @@ export function createVm(typed: Answers): Wizard {
     title: 'Create VM', confirm: 'Create VM',
     *questions(answers) {
       yield 'Source';
-      yield { name: 'source', label: 'Start from', type: 'cards', options: SOURCES.filter(([id]) => id !== 'ova' || hasRole('admin')), initial: 'catalog' };
+      const options = SOURCES.filter(([id]) => (id !== 'ova' || hasRole('admin')) && (id !== 'catalog' || hasRole('operator')));
+      yield { name: 'source', label: 'Start from', type: 'cards', options, initial: hasRole('operator') ? 'catalog' : 'image' };
       yield* sourceOf(answers).questions(answers);
     },
     plan: async answers => sourceOf(answers).plan?.(answers),
