@@ -48,11 +48,21 @@ static bool has_writer(const struct backups *b, const struct repository_key *key
 	return false;
 }
 
+/* Two projects can have backups of the same name. */
+static bool are_of_two_projects(struct store *store, const struct store_job *a, const struct store_job *b)
+{
+	char first[NAME_BYTES_MAX], second[NAME_BYTES_MAX];
+
+	return store_project_of(store, "job", a->id, first) && store_project_of(store, "job", b->id, second) &&
+	       first[0] && second[0] && strcmp(first, second) != 0;
+}
+
 /* This includes a cancelled job whose process may still be writing to the VM's disks. */
 static bool has_task_like(const struct backups *b, const struct store_job *job)
 {
 	for (const struct task *t = b->tasks; t; t = t->next)
-		if (strcmp(t->job.kind, job->kind) == 0 && strcmp(t->job.object, job->object) == 0)
+		if (strcmp(t->job.kind, job->kind) == 0 && strcmp(t->job.object, job->object) == 0 &&
+		    !are_of_two_projects(b->config.store, &t->job, job))
 			return true;
 	return false;
 }

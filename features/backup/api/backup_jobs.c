@@ -499,7 +499,7 @@ int backup_plan_forget(struct api *api, const struct msgpack_object *params, str
 		return err_set(e, PROTO_E_CONFLICT,
 			       "this cluster does not own the point's repository, and only reads it");
 	ret->is_restricted = !authorize(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL);
-	if (ret->is_restricted && store_is_isolated(api->store, row.vm))
+	if (ret->is_restricted && store_is_isolated(api->store, row.vm) && subject_exists(api->store, api->node, &row))
 		return err_set(e, PROTO_E_DENIED, "VM '%s' is isolated, so only an admin can delete its snapshots",
 			       row.vm);
 	return 0;
