@@ -126,7 +126,7 @@ const struct command core_commands[] = {
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",
 	 "--stale --label", 0, command_vm_ls},
-	{"run", "NAME docker://IMAGE [OPTIONS] [-- COMMAND...]", "run a container image as a VM",
+	{"run", "NAME docker://IMAGE [OPTIONS] [--dry-run] [-- COMMAND...]", "run a container image as a VM",
 	 "  kedge run web docker://docker.io/library/nginx:1.27\n"
 	 "  kedge run db docker://docker.io/library/postgres:17 --memory 1GiB \\\n"
 	 "      --secret POSTGRES_PASSWORD=db-password --volume data:/var/lib/postgresql/data:20GiB\n"
@@ -135,7 +135,8 @@ const struct command core_commands[] = {
 	 "encrypts all its volumes.",
 	 "--memory --vcpus --network --env --secret --volume --entrypoint --user --encrypt --dry-run --wait",
 	 MAY_LACK_REST, command_run},
-	{"vm pull", "NAME [docker://IMAGE]", "update a container to the current image of its tag, or to another",
+	{"vm pull", "NAME [docker://IMAGE] [--dry-run]",
+	 "update a container to the current image of its tag, or to another",
 	 "If the image differs, the container is restarted with it. Its data volumes are kept.", "--dry-run --wait",
 	 2 | MAY_LACK_LAST, command_vm_pull},
 	{"vm logs", "NAME [--follow] [--node NODE]", "print what a container or VM has written to its serial console",
