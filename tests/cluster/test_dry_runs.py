@@ -7,6 +7,7 @@ import os
 import pathlib
 import re
 import subprocess
+import time
 import unittest
 from typing import Any
 from unittest import mock
@@ -32,6 +33,7 @@ REMOVE_ONLY_THEIR_OWN = "backup drill, selftest"
 ACT_INSIDE_THE_GUEST = "vm console, vm cp, vm exec, vm screen, vm ssh"
 HARMLESS = {name.strip() for names in (READS, ADD_OR_START, KEEP_GUESTS_AND_DATA, REMOVE_ONLY_THEIR_OWN,
                                        ACT_INSIDE_THE_GUEST) for name in names.split(",")}
+WEB = stand_ins.vm("web", run=False, disks=[stand_ins.disk("root", replicas=1)])
 
 
 def kedge(*args: str) -> subprocess.CompletedProcess[str]:
@@ -105,7 +107,7 @@ class Case(unittest.TestCase):
 class Commands(Case):
     def test_vms_volumes_and_nodes(self) -> None:
         c = self.c = self.enterContext(stand_ins.Cluster(3, name="dry-runs"))
-        pinned = {"placement": {"nodes": ["n2"]}, "disks": []}
+        pinned = {"placement": {"nodes": ["n2"]}, "disks": [stand_ins.disk("root", replicas=1, nodes=["n2"])]}
         c.apply(1, stand_ins.text_of(stand_ins.vm("web", **pinned), stand_ins.vm("db", protect=True, **pinned),
                                      {"kind": "volume", "name": "data", "size": "1MiB", "replicas": 3}), True, "--wait")
         pathlib.Path(c.root, "image").write_bytes(os.urandom(4096))
@@ -148,12 +150,12 @@ class Commands(Case):
         self.accepted("volume unexport data", "stop volume data")
         self.accepted("image rm noise", "erase image noise")
         self.accepted("cert revoke --name viewer", "remove user viewer")
-        self.accepted("vm isolate db", "stop vm db")
+        self.accepted("vm isolate db --no-snapshot", "stop vm db")
         self.accepted("vm restart web --wait", "restart vm web")
         self.accepted("vm kill web --wait", "stop vm web")
         self.accepted("vm stop web")
         self.refused("vm restart web", "is stopped")
-        self.accepted("vm rm web --wait", "remove vm web")
+        self.accepted("vm rm web --wait", "remove vm web", "detach volume web.root")
         self.accepted("site shutdown --keep-on", "stop vm db")
 
 
@@ -183,8 +185,9 @@ class Backups(Case):
         self.accepted("snapshot rollback web one --accept-data-loss", "erase vm web")
         self.accepted("snapshot rm web one", "erase snapshot one")
 
+        closed = (time.gmtime().tm_hour + 12) % 24  # so that the policy itself does nothing
         c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "few", "target": "nas", "match-labels": {"a": "b"},
-                                      "keep": {"last": 1}}))
+                                      "keep": {"last": 1}, "window": "%02d:00-%02d:01" % (closed, closed)}))
         expired = c.wait_for(lambda: self.effects("backup prune web"), 30, "the policy is in effect")
         self.assertEqual(expired, {"erase point " + point for point in points[1:3]})
         lost, = glob.glob("%s/nas/*/*/snapshots/%s" % (c.root, points[1]))
@@ -202,11 +205,13 @@ class Backups(Case):
 class Http(Case):
     def test_the_method_changes_nothing_and_the_parameter_is_refused(self) -> None:
         c = self.c = self.enterContext(harness.NoGuests(1, name="dry-runs"))
-        c.apply(1, stand_ins.text_of(stand_ins.vm("web", disks=[])))
+        c.wait_ready()
+        c.apply(1, stand_ins.text_of(WEB))
         admin = web.client(c)
         before = self.state()
-        self.assertEqual(stand_ins.effects(admin.ok("POST", "/v1/rpc/dry_run.vm.kill", {"name": "web"})),
-                         {("stop", "web")})
+        self.assertEqual(stand_ins.effects(admin.ok("POST", "/v1/rpc/dry_run.delete", {"kind": "vm", "name": "web"})),
+                         {("remove", "web"), ("detach", "web.root")})
+        self.assertEqual(admin.ok("POST", "/v1/rpc/dry_run.vm.kill", {"name": "web"}), {"dry_run": True})
         self.assertEqual(set(admin.ok("POST", "/v1/rpc/dry_run.token.create", {})), {"dry_run"})
         self.assertIsNone(stand_ins.call(c.node(1), "vm.kill", name="web", dry_run=True, session=1, num=1))
         self.assertEqual(self.state(), before)
@@ -220,7 +225,8 @@ class Level15(Case):
     def test_an_earlier_leader_executes_nothing(self) -> None:
         with mock.patch.object(first_release.Cluster, "configure", harness.NoGuests.configure):
             c = self.c = self.enterContext(first_release.Cluster(3, "dry-runs", first_release.LEVEL_15))
-        c.apply(1, stand_ins.text_of(stand_ins.vm("web", disks=[])))
+        c.wait_ready()
+        c.apply(1, stand_ins.text_of(WEB))
         for is_mixed in False, True:
             if is_mixed:
                 c.kill(3)
@@ -230,7 +236,7 @@ class Level15(Case):
                 c.wait_formed()
             for line in "vm kill web", "node drain n2", "site shutdown --keep-on":
                 self.assertIn("too old for --dry-run", self.dry(line).stderr, line)
-            self.assertEqual(self.effects("vm rm web"), {"remove vm web"})
+            self.assertEqual(self.effects("vm rm web"), {"remove vm web", "detach volume web.root"})
 
 
 if __name__ == "__main__":

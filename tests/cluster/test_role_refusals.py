@@ -48,7 +48,7 @@ class Refusals(unittest.TestCase):
             self.assertEqual(self.run_as("shop", "backup run %s --target nas" % subject).returncode, NOT_FOUND)
 
     def test_a_command_above_the_role_is_refused_as_a_whole(self) -> None:
-        self.c.apply(1, "{kind: policy, name: ha, effect: default, conditions: [{field: spec.ha.priority, equals: '7'}]}")
+        self.c.apply(1, "{kind: policy, name: tag, effect: default, conditions: [{field: spec.labels.a, equals: b}]}")
         self.assertIn("1 object would be fixed", self.run_as("operator", "compliance fix --dry-run").stdout)
         for user, line in (("operator", "selftest"), ("viewer", "compliance fix --dry-run"),
                            ("shop", "image add debian-13")):
