@@ -329,6 +329,22 @@ static int preview(const struct args *args, const struct args *there, bool gives
 }
 
 /* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
+static int run_steps(const struct args *args, const struct args *there, bool gives_way, struct err *e)
+{
+	int rc = 0;
+
+	if (gives_way)
+		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
+			      e);
+	if (rc == 0 && there->context)
+		rc = run_step(args, "site.sync", "updating the standbys", false, e);
+	if (rc == 0 && there->context && !option_flag(args, "--no-start"))
+		rc = check_obstacles(args, e);
+	if (rc == 0 && there->context)
+		rc = run_step(there, "site.handover", "stopping the VMs at the other site", false, e);
+	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);
+}
+
 static int take_over(const struct args *args, bool is_failback, struct err *e)
 {
 	struct args there = *args;
@@ -341,18 +357,7 @@ static int take_over(const struct args *args, bool is_failback, struct err *e)
 	there.dir = NULL;
 	if (rc == 0)
 		rc = prepare(args, &there, is_failback, &gives_way, e);
-	if (rc == 0 && args->previews)
-		return preview(args, &there, gives_way, e);
-	if (rc == 0 && gives_way)
-		rc = run_step(args, "site.handover", "stopping this site's version and keeping it as snapshots", false,
-			      e);
-	if (rc == 0 && option_value(args, "--from"))
-		rc = run_step(args, "site.sync", "updating the standbys", false, e);
-	if (rc == 0 && there.context && !option_flag(args, "--no-start"))
-		rc = check_obstacles(args, e);
-	if (rc == 0 && option_value(args, "--from"))
-		rc = run_step(&there, "site.handover", "stopping the VMs at the other site", false, e);
-	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);
+	return rc < 0 ? rc : (args->previews ? preview : run_steps)(args, &there, gives_way, e);
 }
 
 int command_site_failover(const struct args *args, struct err *e)
