@@ -116,7 +116,8 @@ class Commands(Case):
         viewer = self.context("viewer")
 
         for line in ("vm stop web", "vm kill web", "vm restart web", "vm move web", "vm isolate web", "vm rm web",
-                     "delete volume data", "volume unexport data", "volume verify data --primary-wins", "image rm noise",
+                     "delete volume data", "volume unexport data", "volume verify data --primary-wins",
+                     "image rm noise",
                      "volume force data --node n1 --accept-data-loss", "volume unlock data --accept-data-loss",
                      "node drain n3", "node remove n3", "node fence-ack n3", "node reboot n3", "node sleep n3",
                      "site shutdown --keep-on", "job cancel x", "cert revoke --name viewer", "login rm x",
@@ -167,9 +168,8 @@ class Backups(Case):
         c = self.c = self.enterContext(harness.NoGuests(1, name="dry-runs"))
         os.mkdir(c.root + "/nas")
         c.wait_ready()
-        c.apply(1, stand_ins.text_of({"kind": "backup-target", "name": "nas", "type": "directory", "path": c.root + "/nas"},
-                                     stand_ins.vm("web", run=False, labels={"a": "b"},
-                                                  disks=[stand_ins.disk("root", replicas=1)])), True, "--wait")
+        c.command(1, "backup-target", "create", "nas", "type=directory", "path=%s/nas" % c.root)
+        c.apply(1, stand_ins.text_of(WEB), True, "--wait")
         for _ in range(4):
             c.command(1, "backup", "run", "web")
         c.command(1, "snapshot", "create", "web", "one")
@@ -186,7 +186,7 @@ class Backups(Case):
         self.accepted("snapshot rm web one", "erase snapshot one")
 
         closed = (time.gmtime().tm_hour + 12) % 24  # so that the policy itself does nothing
-        c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "few", "target": "nas", "match-labels": {"a": "b"},
+        c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "few", "target": "nas",
                                       "keep": {"last": 1}, "window": "%02d:00-%02d:01" % (closed, closed)}))
         expired = c.wait_for(lambda: self.effects("backup prune web"), 30, "the policy is in effect")
         self.assertEqual(expired, {"erase point " + point for point in points[1:3]})

@@ -298,7 +298,7 @@ class Api(harness.ClusterCase):
         for verb, path, op in self.operations():
             if "x-kedge-method" not in op or path == "/v1/watch":
                 continue
-            is_read = verbs[op["x-kedge-method"]] == "read"
+            is_read = verbs[op["x-kedge-method"].removeprefix("dry_run.")] == "read"
             is_relay = op["x-kedge-method"] == "fleet-site.call"  # the site authorizes the method that it carries
             self.assertTrue(is_read or is_relay or op["x-kedge-role"] != "viewer", path)
             self.assertTrue(is_read or verb != "GET" or "101" in op["responses"], path)
