@@ -134,6 +134,8 @@ int http_error(const struct task *t, long status, const char *reason, struct err
 		return err_set(e, -EAGAIN, "the server redirects (HTTP %ld): set url to the final address", status);
 	text_fit(quoted, sizeof quoted, reason ? reason : "");
 	mask_secret(quoted, t->provider.credential);
+	if (reason && strncmp(quoted, reason, strlen(quoted)) != 0) /* it repeats the request */
+		quoted[0] = '\0';
 	return err_set(e, is_temporary ? -EAGAIN : -EINVAL, "the server returned HTTP %ld%s%.160s", status,
 		       quoted[0] ? ": " : "", quoted);
 }
