@@ -156,9 +156,9 @@ bool apply_network_is_managed(struct api *api, const struct apply_places *places
 	return network_on(api->store, name, "", &network) && network.number != 0;
 }
 
-static const char *check_static(struct api *api, const struct apply_places *places, const struct vm_spec *new)
+static const char *check_nics(struct api *api, const struct apply_places *places, const struct vm_spec *new)
 {
-	const char *wrong = NULL;
+	const char *wrong = check(api, new);
 
 	for (size_t i = 0; i < new->n_networks && !wrong; i++)
 		wrong = static_address_check(&new->networks[i],
@@ -408,9 +408,7 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	choose_slots(&old, &new);
 	if (check_networks(api, places->documents, &new, where, vm, e) < 0)
 		return PROTO_E_INVALID;
-	wrong = check(api, &new);
-	if (!wrong)
-		wrong = check_static(api, places, &new);
+	wrong = check_nics(api, places, &new);
 	if (!wrong && (find_taken(api, places, vm, &new, taken) || find_user(api, places, vm, &old, &new, taken) ||
 		       is_mac_taken(api, places, vm, &new, taken) || !network_choose(api, places, &old, &new, taken)))
 		wrong = taken;
