@@ -35,7 +35,7 @@ bool ctl_admit(struct request *r)
 
 	if (method_check_object(r->ctl->api, r->method, &r->who, r->params, &e) == 0)
 		return true;
-	ctl_reject(r, e.code, e.text);
+	ctl_refuse(r, e.code, &e);
 	return false;
 }
 
@@ -50,7 +50,7 @@ static void run_read(struct request *r, method_read read)
 	rc = read(r->ctl->api, r->params, &p, &e);
 	r->ctl->api->caller = NULL;
 	if (rc < 0)
-		ctl_reject(r, rc, e.text);
+		ctl_refuse(r, rc, &e);
 	else
 		ctl_succeed(r, &result);
 	buf_free(&result);
@@ -90,7 +90,7 @@ static void run_list(struct request *r)
 	if (rc == METHOD_GOES_ON)
 		r->goes_on = r->ctl->goes_on = true;
 	else if (rc < 0)
-		ctl_reject(r, rc, e.text);
+		ctl_refuse(r, rc, &e);
 	else
 		ctl_succeed(r, &r->listed);
 }
@@ -173,7 +173,7 @@ static void request_applied(void *ctx, int status, const struct store_result *re
 	else if (status != 0)
 		ctl_fail(r, status, "");
 	else if (result->code != 0)
-		ctl_fail(r, result->code, result->text);
+		ctl_fail_with(r, result->code, result->text, store_result_keys(result));
 	else if (r->method->applied)
 		run_read(r, r->method->applied);
 	else
@@ -294,7 +294,7 @@ static bool change(struct request *r, bool derived)
 		return true;
 	r->change.applying = applying_free(r->change.applying);
 	if (rc < 0)
-		ctl_reject(r, rc, e.text);
+		ctl_refuse(r, rc, &e);
 	else if (r->change.n_bodies == 0)
 		ctl_succeed(r, &r->change.result);
 	else
