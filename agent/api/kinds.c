@@ -65,7 +65,7 @@ const struct kind_ops *kind_ops_of(const struct msgpack_object *map, struct err 
 	ops = kind_ops_named(name);
 	if (!ops) {
 		(void)kind_unknown(name, NULL, &m);
-		(void)err_set(e, PROTO_E_INVALID, "%s", m.text);
+		(void)mistake_report(&m, map, PROTO_E_INVALID, e);
 	}
 	return ops;
 }

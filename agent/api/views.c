@@ -260,6 +260,9 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_str(p, "state", live.state);
 	pack_kv_str(p, "node", node_name(api, vm->owner, &room));
 	pack_kv_str(p, "reason", live.waits[0] ? live.waits : vm->deleting ? "being deleted" : vm->reason);
+	pack_kv_bool(p, "program_ended",
+		     !live.waits[0] && !vm->deleting &&
+			     strncmp(vm->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0);
 	pack_kv_bool(p, "settled", live.is_settled);
 	pack_kv_bool(p, "deleting", vm->deleting);
 	if (store_is_isolated(api->store, vm->spec.name))

@@ -145,7 +145,7 @@ static int submit_definition(struct task *t, struct pack *p)
 {
 	int rc = task_change(t, "backup.define", p);
 
-	if (rc == PROTO_E_DENIED && strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0 && strstr(t->error.text, "policy '"))
+	if (rc == PROTO_E_DENIED && strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0 && err_is(&t->error, DETAIL_POLICY))
 		(void)err_wrap(&t->error, rc, "needs an admin's kedge restore --ignore-policies");
 	return as_permanent(rc);
 }

@@ -180,7 +180,9 @@ static int validate(struct plan *plan, struct mistake *m)
 				   "the import is complete; change its VM instead, or import under another name");
 	if (!store_project_exists(plan->api->store, import->vm_project) &&
 	    apply_count(plan->places->documents, PROJECT_KIND, import->vm_project) == 0)
-		return mistake_set(m, NULL, "project '%s' not found (kedge project ls)", import->vm_project);
+		return mistake_reference(
+			m, mistake_set(m, NULL, "project '%s' not found (kedge project ls)", import->vm_project),
+			"vm-project");
 	return 0;
 }
 

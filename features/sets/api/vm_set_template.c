@@ -249,7 +249,7 @@ static int try_member(struct plan *plan, const struct vm_set_private *private, s
 	buf_free(&doc);
 	change_free(&c);
 	plan->is_denied = rc == PROTO_E_DENIED;
-	return rc < 0 ? mistake_set(m, NULL, "%s", e.text) : 0;
+	return rc < 0 ? mistake_from(m, &e, "template") : 0;
 }
 
 /* The stored template cannot tell an omitted field from its default, so omissions are resolved now, as for a VM. */
