@@ -71,6 +71,7 @@ kedge_library(api SOURCES ${kinds}
   shutdown.c
   spec.c
   static_address.c
+  trouble_list.c
   troubles.c defects.c
   findings.c
   views.c
