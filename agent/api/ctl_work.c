@@ -227,7 +227,9 @@ int ctl_try(const struct request *r, const struct change *c, struct err *e)
 	struct store_result result;
 
 	store_try(r->ctl->api->store, c->n_bodies, &c->bodies, &result);
-	return result.code ? err_set(e, result.code, "%s", result.text) : 0;
+	if (result.code == 0)
+		return 0;
+	return err_detail(e, err_set(e, result.code, "%s", result.text), store_result_keys(&result)->detail);
 }
 
 /* Leaves a change without bodies, whose result names the effects. */
