@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """A stand-in for a cloud image, which boots in a fraction of Debian's CPU time: the demo guest with an SSH server.
-It accepts the keys of its cloud-init disk for the user admin, and keeps /home and its host key on its disk."""
+It accepts the keys of its cloud-init disk for the user admin, and keeps /data and its host key on its disk."""
 import pathlib
 import re
 import shutil
@@ -18,17 +18,17 @@ mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 mount -t devtmpfs devtmpfs /dev
 while read -r module; do insmod "/lib/modules/$module"; done </lib/modules/order
-mkdir -p /home /etc
-mount /dev/vda2 /home
-echo 'admin:x:1000:1000::/home/admin:/bin/sh' >/etc/passwd
-if [ ! -e /home/host-key ]; then
-    mkdir -p /home/admin/.ssh
-    strings /dev/vdb | grep -o 'ssh-ed25519 [A-Za-z0-9+/=]*' >/home/admin/.ssh/authorized_keys
-    chown -R 1000 /home/admin
-    dropbearkey -t ed25519 -f /home/host-key
+mkdir -p /data /etc
+mount /dev/vda2 /data
+echo 'admin:x:1000:1000::/data/admin:/bin/sh' >/etc/passwd
+if [ ! -e /data/host-key ]; then
+    mkdir -p /data/admin/.ssh
+    strings /dev/vdb | grep -o 'ssh-ed25519 [A-Za-z0-9+/=]*' >/data/admin/.ssh/authorized_keys
+    chown -R 1000 /data/admin
+    dropbearkey -t ed25519 -f /data/host-key
 fi
 hostname "$(strings /dev/vdb | sed -n 's/^local-hostname: *"*\\([^"]*\\).*/\\1/p')"
-dropbear -s -r /home/host-key
+dropbear -s -r /data/host-key
 printf '#!/bin/sh\\n[ "$1" != bound ] || ip address replace "$ip/$mask" dev eth0\\n' >/bin/lease
 chmod 755 /bin/lease
 ip link set eth0 up
