@@ -64,7 +64,7 @@ static void serve(struct site *s, bool is_due)
 	while (web_pipe_next(&s->hub.pipe, FLEET_FRAME_BYTES_MAX, &frame) == 0)
 		if (fleet_decode(&fleet_offer_type, frame, &offer))
 			web_pipe_put(&s->hub.pipe, &fleet_result_type,
-				     &(struct fleet_result){offer.uid, offer.digest, FLEET_PASSED, "", false});
+				     &(struct fleet_result){offer.uid, offer.digest, FLEET_PASSED, "", false, 0});
 	if (is_alive && channel_flush(&s->hub))
 		return;
 	channel_close(&s->hub);
