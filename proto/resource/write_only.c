@@ -71,6 +71,19 @@ int write_only_merge(const struct kind *k, const struct msgpack_object *stored, 
 	return rc;
 }
 
+/* The write-only field that @key runs on from, as in "value:abc", or NULL. */
+static const struct field *find_joined(const struct kind *k, const struct msgpack_object *key)
+{
+	const struct field *f = NULL;
+	char name[NAME_BYTES_MAX];
+
+	if (unpack_str(key, name, sizeof name)) {
+		name[strcspn(name, ":= ")] = '\0';
+		f = kind_field(k, name);
+	}
+	return f && f->is_secret ? f : NULL;
+}
+
 int write_only_check_keys(const struct kind *k, const struct msgpack_object *doc, struct mistake *m)
 {
 	const struct msgpack_object *key, *value, *previous = NULL;
@@ -79,7 +92,10 @@ int write_only_check_keys(const struct kind *k, const struct msgpack_object *doc
 	for (size_t i = 0; unpack_pair(doc, i, &key, &value); i++) {
 		char name[NAME_BYTES_MAX];
 		const struct field *f = unpack_str(key, name, sizeof name) ? kind_field(k, name) : NULL;
+		const struct field *joined = f ? NULL : find_joined(k, key);
 
+		if (joined)
+			return mistake_set(m, key, "expected a colon and a space after %s", joined->name);
 		if (!f && before && before->is_secret)
 			return mistake_set(
 				m, previous,

@@ -64,6 +64,12 @@ class ErrorKeys(harness.ClusterCase):
                                           {"If-Match": '"1"', "Idempotency-Key": "same"})
             self.assertEqual((response.status, response.error["detail"]), (412, "modified"))
 
+    def test_a_value_that_is_joined_to_its_key_is_not_quoted(self):
+        for text in ("{kind: secret, name: a, value:%s}", "{kind: secret, name: a, value=%s}"):
+            done = self.c.command(1, "apply", "-f", "-", text=text % MARK, check=False)
+            self.assertIn("a colon and a space after value", done.stderr)
+            self.assertNotIn(MARK, done.stderr)
+
     def test_no_error_quotes_a_write_only_value(self):
         schemas, refusals = kind_samples.schemas(self.c), 0
         for sample in kind_samples.documents(self.c, "marked"):
