@@ -194,6 +194,7 @@ class Backups(Case):
         os.rename(lost, c.root + "/lost")
         self.refused("backup prune web", "nothing was deleted")
         self.assertEqual(self.effects("backup prune web --accept-data-loss"), {"erase backup web"})
+        self.assertIn("warning vm web", self.effects("snapshot rollback web " + points[3]))
         os.rename(c.root + "/lost", lost)
         self.accepted("backup prune web", *expired)
         self.assertEqual(self.points(), points[3:])

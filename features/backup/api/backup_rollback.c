@@ -86,6 +86,7 @@ int method_backup_rollback(struct api *api, const struct msgpack_object *params,
 {
 	int rc = backup_create_job(api, params, BACKUP_JOB_ROLLBACK, c->effects ? read_rollback : plan_rollback, c, e);
 	struct backup_job job = {0};
+	struct store_repository row;
 
 	if (rc < 0 || !c->effects || read_rollback(api, params, &job, e) < 0)
 		return rc;
@@ -93,5 +94,9 @@ int method_backup_rollback(struct api *api, const struct msgpack_object *params,
 		effect_add(c->effects, EFFECT_BLOCKED, "vm", job.source.vm, "must be stopped first");
 	effect_add(c->effects, job.accept_loss ? EFFECT_ERASE : EFFECT_REPLACE, "vm", job.source.vm,
 		   "has its disks overwritten; their content %s", job.accept_loss ? "is lost" : "is saved first");
+	if (strcmp(job.source.cluster, api->cluster) == 0 && store_repository(api->store, &job.source.key, &row) &&
+	    row.damage[0])
+		effect_add(c->effects, EFFECT_WARNING, "vm", job.source.vm,
+			   "has damaged backups on %s, so the rollback may fail: %s", row.key.target, row.damage);
 	return 0;
 }
