@@ -93,7 +93,8 @@ int method_backup_rollback(struct api *api, const struct msgpack_object *params,
 	if (check_stopped(node_find_vm(api->node, job.source.vm), NULL) < 0)
 		effect_add(c->effects, EFFECT_BLOCKED, "vm", job.source.vm, "must be stopped first");
 	effect_add(c->effects, job.accept_loss ? EFFECT_ERASE : EFFECT_REPLACE, "vm", job.source.vm,
-		   "has its disks overwritten; their content %s", job.accept_loss ? "is lost" : "is saved first");
+		   "has its disks overwritten; their content %s",
+		   job.accept_loss ? "may be lost, and sectors that the point lacks become zeroes" : "is saved first");
 	if (strcmp(job.source.cluster, api->cluster) == 0 && store_repository(api->store, &job.source.key, &row) &&
 	    row.damage[0])
 		effect_add(c->effects, EFFECT_WARNING, "vm", job.source.vm,
