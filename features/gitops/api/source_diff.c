@@ -77,6 +77,27 @@ static bool is_same_directory(const char *a, const char *b)
 	return !*next_component(b);
 }
 
+/* For a commit that replaces every object. The root of a checkout could be that of any repository. */
+static bool find_by_directory(struct api *api, const struct msgpack_object *params, char ret[NAME_BYTES_MAX])
+{
+	char names[SOURCES_MAX][NAME_BYTES_MAX], directory[SOURCE_TEXT_BYTES_MAX] = "";
+	size_t n = store_resource_names(api->store, SOURCE_KIND, "", names, SOURCES_MAX), found = 0;
+	struct source_spec *spec;
+
+	if (!unpack_str(unpack_key(params, "directory"), directory, sizeof directory) || !*next_component(directory))
+		return false;
+	spec = xcalloc(1, sizeof *spec);
+	for (size_t i = 0; i < n; i++) {
+		if (scope_shows(api, api->caller, SOURCE_KIND, names[i]) &&
+		    kind_load(api, &source_ops, names[i], spec) && is_same_directory(directory, spec->directory)) {
+			memcpy(ret, names[i], NAME_BYTES_MAX);
+			found++;
+		}
+	}
+	free(spec);
+	return found == 1;
+}
+
 static struct diff *begin(struct api *api, const char *source, const struct msgpack_object *params)
 {
 	struct diff *d = xcalloc(1, sizeof *d);
@@ -135,7 +156,7 @@ bool source_diff_begin(struct api *api, const struct msgpack_object *params, str
 {
 	char source[NAME_BYTES_MAX];
 
-	if (!find_source(api, unpack_key(params, "documents"), source))
+	if (!find_source(api, unpack_key(params, "documents"), source) && !find_by_directory(api, params, source))
 		return false;
 	a->delegate = (struct apply_delegate){begin(api, source, params), step_cb, free_cb};
 	return true;

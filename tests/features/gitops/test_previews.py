@@ -89,6 +89,11 @@ class Previews(harness.ClusterCase):
                                     for e in workstation.audit_entries(self.c, 1, "--user", "source:git")),
                         30, "the audit trail names the fields")
 
+    def test_a_commit_that_replaces_every_object(self) -> None:
+        self.follow(vm("replaced", run=False, disks=[]))
+        self.commit(vm("successor", run=False, disks=[]))
+        self.assertEqual([self.diff(DIFFERS).get("prunes"), self.sync("--dry-run")["prunes"]], [["vm replaced"]] * 2)
+
     def test_a_plan_names_drift_only_if_it_is_corrected(self) -> None:
         self.follow(bare("drifts", run=True))
         self.c.command(1, "vm", "set", "drifts", "run=false")
