@@ -498,12 +498,15 @@ static int read_disks(struct api *api, const struct apply_places *places, const 
 	return rc;
 }
 
-static void record_names(struct api *api, const struct msgpack_object *disks, const char *vm, struct change *c)
+/* Of the first @n @disks. A restore lists the firmware behind them, which must not become one of the guest's. */
+static void record_names(struct api *api, const struct msgpack_object *disks, size_t n, const char *vm,
+			 struct change *c)
 {
 	struct disk_name names[VM_DISKS_MAX];
-	size_t n = apply_name_disks(api, disks, vm, names);
-	uint32_t changed = disk_names_to_record(api->store, names, n);
+	uint32_t changed;
 
+	(void)apply_name_disks(api, disks, vm, names);
+	changed = disk_names_to_record(api->store, names, n);
 	for (size_t i = 0; i < n; i++) {
 		struct buf status = {0};
 
@@ -545,7 +548,7 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 	if (rc == 0)
 		rc = detach_rest(api, where, vm, w, n, places, c, e);
 	if (rc == 0 && store_level(api->store) >= FEATURE_DISK_NAMES)
-		record_names(api, disks, vm, c);
+		record_names(api, disks, n - (size_t)has_firmware, vm, c);
 	*ret_changed = c->n_bodies > before;
 	return rc;
 }

@@ -232,7 +232,7 @@ static bool find_attached(const struct msgpack_object *vm, const struct msgpack_
 struct saved_disks {
 	size_t n;
 	struct disk_name names[VM_DISKS_MAX];
-	bool is_recorded[VM_DISKS_MAX];
+	char recorded[VM_DISKS_MAX][NAME_BYTES_MAX]; /* or ""; unlike in @names, it can equal the firmware's */
 };
 
 static void read_disk_names(const struct msgpack_object *definition, struct saved_disks *ret)
@@ -248,9 +248,9 @@ static void read_disk_names(const struct msgpack_object *definition, struct save
 		(void)unpack_str(unpack_key(unpack_at(disks, ret->n), "volume"), d->volume, sizeof d->volume);
 		(void)unpack_str(unpack_key(record, "name"), d->name, sizeof d->name);
 		(void)unpack_str(unpack_key(record, "serial"), d->serial, sizeof d->serial);
-		ret->is_recorded[ret->n] = name_is_valid(d->name) && name_is_valid(d->serial);
-		if (!ret->is_recorded[ret->n])
+		if (!name_is_valid(d->name) || !name_is_valid(d->serial))
 			d->name[0] = d->serial[0] = '\0';
+		memcpy(ret->recorded[ret->n], d->name, sizeof d->name);
 	}
 	disk_names_derive(ret->names, ret->n);
 }
@@ -258,7 +258,7 @@ static void read_disk_names(const struct msgpack_object *definition, struct save
 static bool has_record_named(const struct saved_disks *saved, const char *name)
 {
 	for (size_t i = 0; i < saved->n; i++)
-		if (saved->is_recorded[i] && strcmp(saved->names[i].name, name) == 0)
+		if (saved->recorded[i][0] && strcmp(saved->names[i].name, name) == 0)
 			return true;
 	return false;
 }
@@ -291,13 +291,17 @@ static bool fits_copy(const char *copy, const char *disk)
 static void name_attached(const struct msgpack_object *disks, const struct saved_disks *saved, size_t i,
 			  const char *copy, char ret[NAME_BYTES_MAX])
 {
-	text_fit(ret, NAME_BYTES_MAX, serial_of(saved->names[i].volume));
+	const struct disk_name *d = &saved->names[i];
+
+	text_fit(ret, NAME_BYTES_MAX, serial_of(d->volume));
 	if (fits_copy(copy, ret) && count_serials(disks, ret) == 1 && !has_record_named(saved, ret))
 		return;
 	do {
 		(void)snprintf(ret, NAME_BYTES_MAX, BACKUP_ATTACHED_DISK, i);
 		i += VM_DISKS_MAX;
 	} while (count_serials(disks, ret) > 0 || has_record_named(saved, ret));
+	if (!copy[0] && !fits_copy(d->vm, ret) && name_is_valid(d->name)) /* the disk's own name always fits */
+		memcpy(ret, d->name, sizeof d->name);
 }
 
 /* An attached volume gets its name back, and in a copy it becomes an ordinary disk. Each disk keeps its serial number.
@@ -311,7 +315,7 @@ static void restore_disk_name(const struct msgpack_object *vm, const struct save
 	const char *copy = changes->name;
 
 	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
-	if (saved->is_recorded[i] && fits_copy(copy, saved->names[i].name))
+	if (saved->recorded[i][0] && fits_copy(copy, saved->names[i].name))
 		memcpy(name, saved->names[i].name, sizeof name);
 	else if (is_attached)
 		name_attached(disks, saved, i, copy, name);
@@ -323,7 +327,7 @@ static void restore_disk_name(const struct msgpack_object *vm, const struct save
 	if (copy[0])
 		return;
 	if (name_is_valid(saved->names[i].name))
-		pack_kv_str(p, "disk_name", saved->names[i].name);
+		pack_kv_str(p, "disk_name", saved->recorded[i][0] ? saved->recorded[i] : saved->names[i].name);
 	if (is_attached) {
 		pack_kv_str(p, "volume", volume);
 		pack_kv_bool(p, "recreate", true);

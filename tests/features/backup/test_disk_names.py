@@ -90,6 +90,22 @@ class Names(test_backups.StoppedVms):
         run(c, "vm", "disk", "add", "twin", "cidata", "size=1MiB", "replicas=1")
         self.assertRegex(" ".join(serials(c, "twin")[2:]), r"^other rescue cidata-\w+$")
 
+    def test_a_restore_keeps_the_firmware_and_fits_the_longest_names(self):
+        c, longest = self.c, "v" * 58
+        c.apply(1, text_of(volume("blobs"), volume("w" * 63),
+                           stand_ins.vm("efi", run=False, memory="128MiB", firmware="uefi",
+                                        disks=[own("root"), {"name": "firmware", "volume": "blobs"}]),
+                           stand_ins.vm(longest, run=False, disks=[own("root"), {"name": "data", "volume": "w" * 63}])))
+        for name in ("efi", longest):
+            with self.subTest(name):
+                before = names(c, name)
+                c.wait_for(lambda name=name: run(c, "backup", "run", name), 60, "it is backed up")
+                self.erase(name)
+                run(c, "restore", name)
+                self.assertEqual(names(c, name), before)
+        run(c, "vm", "clone", "efi", "efi-copy")
+        self.assertEqual(len(names(c, "efi-copy")), 2)
+
     def test_a_replacement_waits_for_its_serial_number(self):
         c = self.c
         c.apply(1, text_of(volume("next"), volume("third")))
