@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* An alert that was recorded under its name alone keeps that key, so that an upgrade does not announce it again. */
+/* An alert that was recorded under its name alone keeps that key, so that an upgrade does not announce it again.
+ * The name tells no project if it is that of a deleted VM, or of a volume's backups. */
 void trouble_set_owner(const struct trouble_list *l, struct trouble *t, uint64_t id, const char *project)
 {
 	struct store *store = l->api->store;
@@ -20,7 +21,7 @@ void trouble_set_owner(const struct trouble_list *l, struct trouble *t, uint64_t
 		return;
 	if (store_has_alert(store, t->key)) {
 		alert_project(store, t->key, t->object, recorded);
-		if (strcmp(recorded, project) == 0)
+		if (!recorded[0] || strcmp(recorded, project) == 0)
 			return;
 	}
 	alert_key_of_object(t->code, t->object, id, project, t->key);
