@@ -169,7 +169,9 @@ static void judge(const struct rebuild *r, struct store *store, struct rebuild_i
 		survey_decide(item, REBUILD_WITHHOLD, "gives access that may have been revoked; add --restore-access");
 	else if (unpack_key(item->object, "second_site"))
 		survey_decide(item, REBUILD_WITHHOLD,
-			      "the second site may be running it; fail back, or use kedge restore");
+			      is_isolated(r, item)
+				      ? "was isolated, but its standby is not; use kedge restore --network none"
+				      : "the second site may be running it; fail back, or use kedge restore");
 	else if (strcmp(item->key.kind, "network") == 0 && has_clash(store, item))
 		survey_decide(item, REBUILD_BLOCKED, "another managed network has its number or subnet; delete that");
 	else if (is_isolated(r, item) && !r->restores_guards)

@@ -60,6 +60,9 @@ class Guards(Case):
         one = [disk("root", replicas=1)]
         c.apply(1, text_of(vm("erp", disks=one, networks=["lan"]), vm("freed", disks=one, run=False, protect=True),
                            vm("router", disks=[], networks=["lan"], run=False), vm("plain", disks=one),
+                           vm("paired", disks=[], run=False),
+                           {"kind": "recovery-plan", "name": "pair", "target": "nas", "vms": ["paired"],
+                            "peer": "00000000-0000-4000-8000-000000000000"},
                            {"kind": "volume", "name": "books", "size": "1MiB", "replicas": 1}))
         for name in ("erp", "freed", "plain", "volume:books"):
             c.wait_for(lambda name=name: run(c, "backup", "run", name), 60, "it is backed up")
@@ -72,14 +75,15 @@ class Guards(Case):
         run(c, "vm", "set", "erp", "protect=true", "disks.root.protect=true")
         run(c, "vm", "set", "freed", "protect=false")
         run(c, "volume", "set", "books", "protect=true")
-        for name in ("erp", "router"):
+        for name in ("erp", "router", "paired"):
             run(c, "vm", "isolate", name, "--no-snapshot")
         new, notes = self.rebuild(c, make=stand_ins.Cluster)
 
         self.assertEqual([notes[name] for name in ("erp", "router", "books", "freed")],
                          ["stays protected and isolated, and is not started", "stays isolated, and is not started",
                           "stays protected", None])
-        self.assertEqual({o["name"] for o in self.plan["objects"] if o["action"] == "withhold"}, {"git", "s"})
+        self.assertEqual({o["name"] for o in self.plan["objects"] if o["action"] == "withhold"}, {"git", "s", "paired"})
+        self.assertIn("was isolated", notes["paired"])
         self.assertEqual(status(new, "patch-plan", "once")["state"], "failed")
         self.assertEqual([run(new, "get", kind, name).count("protect: true")
                           for kind, name in (("vm", "erp"), ("volume", "books"), ("vm", "freed"))], [2, 1, 0])
