@@ -220,7 +220,7 @@ int consensus_propose(struct consensus *c, const void *entry, size_t n, consensu
 	CHECK(n > 0 && n <= ENTRY_BYTES_MAX);
 	if (c->proxy)
 		return c->proxy->propose(c->proxy->ctx, (struct message_bin){entry, n}, false, done, ctx);
-	if (raft_state(&c->raft) != RAFT_LEADER)
+	if (raft_state(&c->raft) != RAFT_LEADER || raft_transferee(&c->raft) != 0) /* libraft would leak the entry */
 		return PROTO_E_NO_LEADER;
 	if (c->bytes_in_flight + padded > APPLY_IN_FLIGHT_BYTES)
 		return -EAGAIN;
