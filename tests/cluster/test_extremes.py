@@ -121,6 +121,17 @@ class Site:
         if lines:
             raise Fault(lines)
 
+    def reconnect(self):
+        """A child of the killed kedged can still hold its socket, until it executes its program."""
+        try:
+            self.client = Client(self.node)
+            return self.client.call("node.list")
+        except OSError as e:
+            self.client.close()
+            if self.node.kedged.poll() is not None:
+                raise Fault("kedged does not start") from e
+            return None
+
     def restart(self):
         self.client.close()
         if exits.has_crashed(self.node):
@@ -128,10 +139,7 @@ class Site:
         self.node.kedged.kill()
         self.node.kedged.wait()
         self.c.start(1)
-        try:
-            self.client = Client(self.node)
-        except OSError as e:
-            raise Fault("kedged does not start") from e
+        self.c.wait_for(self.reconnect, 30, "kedged responds")
         self.c.wait_for(lambda: self.call("node.list")["nodes"][0]["engine"], 30, "the node is ready")
         self.check()
 
