@@ -171,7 +171,13 @@ class Seeded(harness.ClusterCase):
             document = {"kind": "fleet-rollout", "name": name, "soak": "1s", "secrets": ["pw"],
                         "documents": text_of(stand_ins.vm(name, **wrong))}
             self.run_kedge("fleet", "plan", "-f", "-", text=text_of(document))
-            if self.apply(document):
+            if name == "wrong":  # the CLI refuses it; the API leaves that to the hub, which reads the documents
+                self.assertIsNone(self.perform("apply", "-f", "-", text=text_of(document)))
+                is_stored = stand_ins.call(self.c.node(1), "resource.apply", documents=[document],
+                                           session=random.getrandbits(60), num=1)
+            else:
+                is_stored = self.apply(document)
+            if is_stored:
                 self.assertIsNone(self.run_kedge("wait", "fleet-rollout", name))
                 self.until(lambda n=name: any(a["object"] == n for a in self.call("status")["alerts"]), "its alert")
         self.search_cluster()
