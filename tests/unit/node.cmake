@@ -17,7 +17,8 @@ kedge_test(unit_ctl_files SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_ctl_files.c ${s
 kedge_test(unit_store_hold SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_hold.c ${store_help} LINK kedge_store)
 kedge_test(unit_told SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_told.c ${CMAKE_SOURCE_DIR}/agent/node/node_told.c LINK kedge_proto)
 target_link_options(unit_told PRIVATE -Wl,--wrap=message_decode)
-kedge_test(unit_turns SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_turns.c ${CMAKE_SOURCE_DIR}/agent/api/ctl.c
+kedge_test(unit_turns SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_turns.c ${CMAKE_CURRENT_LIST_DIR}/turns_dry_run.c
+  ${CMAKE_SOURCE_DIR}/agent/api/ctl.c
   ${CMAKE_SOURCE_DIR}/agent/api/ctl_response.c ${CMAKE_SOURCE_DIR}/agent/api/ctl_peer.c
   ${CMAKE_SOURCE_DIR}/agent/api/ctl_work.c ${CMAKE_SOURCE_DIR}/store/command.c LINK kedge_proto)
 target_link_options(unit_turns PRIVATE -Wl,--wrap=clock_boottime)

@@ -4,12 +4,10 @@
 #include "agent/api/apply_spec.h"
 #include "agent/api/apply_place.h"
 #include "agent/api/ctl_internal.h"
-#include "agent/api/dry_run.h"
 #include "agent/api/feature.h"
 #include "agent/api/list_cache.h"
 #include "agent/api/views.h"
 #include "agent/api/witness.h"
-#include "store/trial.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -323,29 +321,6 @@ const struct message_type command_principal_type;
 bool store_node(struct store *s KEDGE_UNUSED, node_id_t node KEDGE_UNUSED, struct store_node *ret KEDGE_UNUSED)
 {
 	return true;
-}
-
-const struct err_keys *store_result_keys(const struct store_result *r KEDGE_UNUSED)
-{
-	static const struct err_keys none;
-
-	return &none;
-}
-
-void store_try(struct store *s KEDGE_UNUSED, uint32_t n KEDGE_UNUSED, const struct buf *bodies KEDGE_UNUSED,
-	       struct store_result *ret)
-{
-	*ret = (struct store_result){0};
-}
-
-void dry_run_describe(struct api *a KEDGE_UNUSED, const char *name KEDGE_UNUSED,
-		      const struct msgpack_object *params KEDGE_UNUSED, struct buf *effects KEDGE_UNUSED)
-{
-}
-
-void dry_run_pack(const struct buf *effects KEDGE_UNUSED, const struct buf *planned KEDGE_UNUSED,
-		  struct pack *out KEDGE_UNUSED)
-{
 }
 
 uint32_t store_level(const struct store *s KEDGE_UNUSED)

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Stand-ins for dry runs and error keys, which test_turns.c links but does not use. */
+#include "agent/api/dry_run.h"
+#include "store/trial.h"
+
+const struct err_keys *store_result_keys(const struct store_result *r KEDGE_UNUSED)
+{
+	static const struct err_keys none;
+
+	return &none;
+}
+
+void store_try(struct store *s KEDGE_UNUSED, uint32_t n KEDGE_UNUSED, const struct buf *bodies KEDGE_UNUSED,
+	       struct store_result *ret)
+{
+	*ret = (struct store_result){0};
+}
+
+void dry_run_describe(struct api *a KEDGE_UNUSED, const char *name KEDGE_UNUSED,
+		      const struct msgpack_object *params KEDGE_UNUSED, struct buf *effects KEDGE_UNUSED)
+{
+}
+
+void dry_run_pack(const struct buf *effects KEDGE_UNUSED, const struct buf *planned KEDGE_UNUSED,
+		  struct pack *out KEDGE_UNUSED)
+{
+}
