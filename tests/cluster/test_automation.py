@@ -339,7 +339,8 @@ class Seeded(harness.ClusterCase):
 
     def check_events(self, after, existing):
         told = {(e["kind"], e["object"], top_level(field))
-                for e in self.call("events", after=after, limit=1000)["events"] if e["text"].startswith("changed fields")
+                for e in self.call("events", after=after, limit=1000)["events"]
+                if e["text"].startswith("changed fields")
                 for field in e["text"].partition(": ")[2].split(",")}
         self.assertEqual({t for t in told if t[0] != "vm" or t[1] in existing}, self.fields)
 
