@@ -102,7 +102,8 @@ class Sources(harness.ClusterCase):
         self.assertIn("contains no SSH public key", create(b"# mine\n").stderr)
         done = c.command(1, "vm", "create", "web", "--image", "x", "--dry-run", "--user", "otto", check=False)
         self.assertIn("--user otto requires --ssh-key", done.stderr)
-        for wrong in (b"\xff\xfe" + key.decode().encode("utf-16-le"), b"~/.ssh/id_ed25519.pub\n"):
+        self.assertEqual(create(b"\xff\xfe" + key.decode().encode("utf-16-le")).stdout, clean)
+        for wrong in (key[:40] + b"\n", b"~/.ssh/id_ed25519.pub\n"):
             self.assertIn("invalid or truncated SSH public key", create(wrong).stderr)
         done = c.apply(1, "kind: vm\nname: web\nmemory: 64MiB\nrun: false\ndisks: [{name: root, size: 1MiB}]\n"
                        "login: {ssh-keys: [~/.ssh/id_ed25519.pub]}\n", False, "--dry-run")
