@@ -59,7 +59,7 @@ class Case(unittest.TestCase):
     def state(self) -> Any:
         status = self.c.status(1)
         return {"vms": [(vm["name"], vm["want"], vm["generation"]) for vm in status["vms"]],
-                "volumes": [(v["name"], v["vm"]) for v in status["volumes"]],
+                "volumes": {v["name"]: v["vm"] for v in status["volumes"]},
                 "nodes": [(node["name"], node["state"] == "up") for node in status["nodes"]],
                 "jobs": [job["id"] for job in self.ask("job", "ls")["jobs"]],
                 "orders": [event["text"] for event in self.ask("events", "--limit", "1000")["events"]
