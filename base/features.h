@@ -83,4 +83,6 @@
 #define FEATURE_EVIDENCE       16 /* the disks of an isolated VM are not replaced or erased */
 #define FEATURE_ERROR_CODES    16 /* stored reasons and results have codes */
 
+#define FEATURE_EVENT_IDS 17 /* an event records the ID of its object */
+
 #endif
