@@ -1,0 +1,1 @@
+kedge_test(unit_call SOURCES unit/test_call.c LINK kedge_proto)
