@@ -52,6 +52,7 @@ kedge_library(api SOURCES ${kinds}
   methods_leave.c
   methods_node.c
   methods_recover.c
+  methods_token.c
   migration.c
   networks.c
   nic_index.c nic_options.c

@@ -35,16 +35,16 @@ int method_recovery_run(struct api *api, const struct msgpack_object *params, st
 
 /* clang-format off */
 #define MEMBERS_METHODS \
-	{"node.removal", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_node_removal}, \
+	{"node.removal", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_node_removal, \
+	 .summary = "Read what remains to be done before the running node can be removed"}, \
 	{"node.evacuate", METHOD_DERIVED, VERB_DELETE, "node", params_evacuate, .is_strict = true, \
-	 .change = method_node_evacuate}, \
+	 .change = method_node_evacuate, .summary = "Move the node's replicas and images to other nodes"}, \
 	{"recovery.plan", METHOD_NODE, VERB_ADMINISTER, "cluster", .is_strict = true, .read = method_recovery_plan, \
-	 .on_core = true}, \
+	 .on_core = true, .summary = "Read what a recovery from a lost majority would lose"}, \
 	{"recovery.skip", METHOD_NODE, VERB_ADMINISTER, "cluster", params_skip, .is_strict = true, \
-	 .read = method_recovery_skip, .on_core = true}, \
+	 .read = method_recovery_skip, .on_core = true, .summary = "Discard a change on which kedged crashes"}, \
 	{"recovery.run", METHOD_NODE, VERB_ADMINISTER, "cluster", params_recover, .is_strict = true, \
-	 .read = method_recovery_run, \
-	 .on_core = true}
+	 .read = method_recovery_run, .on_core = true, .summary = "Recover from a lost majority (may lose data)"}
 /* clang-format on */
 
 #endif

@@ -200,6 +200,8 @@ int method_describe(struct api *api, const struct msgpack_object *params, struct
 		pack_kv_bool(out, "projects", m->scope != SCOPE_CLUSTER);
 		pack_kv_bool(out, "internal", m->is_internal);
 		pack_kv_bool(out, "dry_run", has_dry_run(m));
+		pack_kv_str(out, "summary", m->summary);
+		pack_kv_str(out, "route", m->route);
 		pack_key(out, "parameters");
 		pack_array(out);
 		describe_params(m->params, out);

@@ -27,9 +27,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define EVENTS_LIMIT_MAX    1000
-#define TOKEN_SECONDS_MAX   (7 * 24 * 3600)
-#define TOKEN_SECONDS_USUAL 3600
+#define EVENTS_LIMIT_MAX 1000
 
 bool method_session(const struct msgpack_object *params, uint64_t *ret_session, uint64_t *ret_num)
 {
@@ -157,53 +155,6 @@ static int vm_restart(struct api *api, const struct msgpack_object *params, stru
 	if (rc == 0)
 		change_add(c, &command_vm_restart_type, &body);
 	return rc < 0 ? rc : shutdown_plan_timeout(api, params, c, e);
-}
-
-/* ---- tokens ---- */
-
-static void token_id(const struct msgpack_object *params, char ret[40])
-{
-	uint64_t session = 0, num = 0;
-
-	(void)method_session(params, &session, &num);
-	(void)snprintf(ret, 40, "%016llx%llx", (unsigned long long)session, (unsigned long long)num);
-}
-
-static int token_create(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
-{
-	struct command_token_add body = {.role = "node"};
-	uint64_t seconds = get_number(params, "expires_sec", TOKEN_SECONDS_USUAL);
-	uint8_t secret[32];
-
-	if (witness_token_role(api, params, body.role, c, e) < 0)
-		return e->code;
-	if (seconds < 1 || seconds > TOKEN_SECONDS_MAX)
-		return err_set(e, PROTO_E_INVALID, "token: the lifetime must be from 1 s to %d days",
-			       TOKEN_SECONDS_MAX / (24 * 3600));
-	token_id(params, body.id); /* a request that is sent again finds the secret of the first */
-	random_bytes(secret, sizeof secret);
-	hex_encode(secret, sizeof secret, body.secret);
-	body.expires = clock_cluster() + seconds * USEC_PER_SEC;
-	return method_token_add(api, params, &body, c, e);
-}
-
-static int token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	char id[40], text[400], expires[32];
-	struct command_token_add token;
-	struct store_node node = {0};
-
-	token_id(params, id);
-	if (!store_token(api->store, id, clock_cluster(), &token) || !store_node(api->store, api->self, &node))
-		return err_set(e, PROTO_E_NOT_FOUND, "token: already used or expired");
-	(void)snprintf(text, sizeof text, "kedge-join:%s:%s:%s:%s", node.address, id, token.secret,
-		       api->ca_fingerprint);
-	clock_format(token.expires, expires, sizeof expires);
-	pack_map(out);
-	pack_kv_str(out, "token", text);
-	pack_kv_str(out, "expires", expires);
-	pack_end(out);
-	return 0;
 }
 
 /* ---- volumes ---- */
@@ -488,37 +439,50 @@ static int vm_answers(struct api *api, const struct msgpack_object *params, stru
 /* ---- the table ---- */
 
 const struct method core_methods[] = {
-	{"status", METHOD_STATUS, VERB_READ, "cluster", params_status, .list = status, .scope = SCOPE_FILTERED},
+	{"status", METHOD_STATUS, VERB_READ, "cluster", params_status, .list = status, .scope = SCOPE_FILTERED,
+	 .route = "GET /v1/status", .summary = "Read the cluster's health, nodes, VMs and volumes"},
 	{"api.describe", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_describe,
-	 .scope = SCOPE_FILTERED},
+	 .scope = SCOPE_FILTERED, .summary = "Describe the methods"},
 	{"resource.get", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_get,
-	 .scope = SCOPE_FILTERED},
+	 .scope = SCOPE_FILTERED, .summary = "Read a resource"},
 	{"resource.list", METHOD_READ, VERB_READ, NULL, params_list, .is_strict = true, .list = resource_list,
-	 .scope = SCOPE_FILTERED},
+	 .scope = SCOPE_FILTERED, .summary = "List the resources of a kind"},
 	{"resource.health", METHOD_READ, VERB_READ, "cluster", params_health, .is_strict = true,
-	 .read = resource_health, .scope = SCOPE_FILTERED},
+	 .read = resource_health, .scope = SCOPE_FILTERED, .summary = "Read whether resources are in effect"},
 	{"resource.impact", METHOD_READ, VERB_READ, NULL, params_object, .is_strict = true, .read = resource_impact,
-	 .scope = SCOPE_FILTERED},
+	 .scope = SCOPE_FILTERED, .summary = "List the effects of deleting a resource"},
 	{"resource.apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .is_strict = true, .change = apply_resources,
-	 .scope = SCOPE_FILTERED},
-	{"node.list", METHOD_READ, VERB_READ, "node", .read = node_list, .scope = SCOPE_FILTERED},
-	{"node.show", METHOD_READ, VERB_READ, "node", params_name, .read = node_show},
-	{"vm.list", METHOD_READ, VERB_READ, "vm", .list = vm_list, .scope = SCOPE_FILTERED},
-	{"get", METHOD_READ, VERB_READ, NULL, params_get, .list = resource_get_yaml, .scope = SCOPE_FILTERED},
-	{"vm.show", METHOD_READ, VERB_READ, "vm", params_name, .read = vm_show, .scope = SCOPE_NAMED},
-	{"volume.list", METHOD_READ, VERB_READ, "volume", .list = volume_list, .scope = SCOPE_FILTERED},
-	{"volume.show", METHOD_READ, VERB_READ, "volume", params_name, .read = volume_show, .scope = SCOPE_NAMED},
+	 .scope = SCOPE_FILTERED, .summary = "Create or update resources"},
+	{"node.list", METHOD_READ, VERB_READ, "node", .read = node_list, .scope = SCOPE_FILTERED,
+	 .summary = "List the nodes"},
+	{"node.show", METHOD_READ, VERB_READ, "node", params_name, .read = node_show, .summary = "Read a node"},
+	{"vm.list", METHOD_READ, VERB_READ, "vm", .list = vm_list, .scope = SCOPE_FILTERED, .summary = "List the VMs"},
+	{"get", METHOD_READ, VERB_READ, NULL, params_get, .list = resource_get_yaml, .scope = SCOPE_FILTERED,
+	 .summary = "Read resources as YAML"},
+	{"vm.show", METHOD_READ, VERB_READ, "vm", params_name, .read = vm_show, .scope = SCOPE_NAMED,
+	 .summary = "Read a VM"},
+	{"volume.list", METHOD_READ, VERB_READ, "volume", .list = volume_list, .scope = SCOPE_FILTERED,
+	 .summary = "List the volumes"},
+	{"volume.show", METHOD_READ, VERB_READ, "volume", params_name, .read = volume_show, .scope = SCOPE_NAMED,
+	 .summary = "Read a volume"},
 	{"volume.verify", METHOD_READ, VERB_OPERATE, "volume", params_verify, .read = volume_verify,
-	 .scope = SCOPE_NAMED, .on_core = true},
-	{"volume.export", METHOD_DERIVED, VERB_OPERATE, "volume", params_export, .change = volume_export},
-	{"volume.unexport", METHOD_DERIVED, VERB_OPERATE, "volume", params_name, .change = volume_unexport},
-	{"volume.force", METHOD_DERIVED, VERB_ADMINISTER, "volume", params_force, .change = method_volume_force},
-	{"node.fence_ack", METHOD_DERIVED, VERB_ADMINISTER, "node", params_name, .change = method_node_fence_ack},
-	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .read = method_node_drain, .on_core = true},
-	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain, .on_core = true},
+	 .scope = SCOPE_NAMED, .on_core = true, .summary = "Compare the replicas and repair them"},
+	{"volume.export", METHOD_DERIVED, VERB_OPERATE, "volume", params_export, .change = volume_export,
+	 .summary = "Export the volume over NBD on one node"},
+	{"volume.unexport", METHOD_DERIVED, VERB_OPERATE, "volume", params_name, .change = volume_unexport,
+	 .summary = "Stop the NBD export"},
+	{"volume.force", METHOD_DERIVED, VERB_ADMINISTER, "volume", params_force, .change = method_volume_force,
+	 .summary = "Choose the replica to continue with (discards data)"},
+	{"node.fence_ack", METHOD_DERIVED, VERB_ADMINISTER, "node", params_name, .change = method_node_fence_ack,
+	 .summary = "Confirm that the node is powered off"},
+	{"node.drain", METHOD_NODE, VERB_OPERATE, "node", params_drain, .read = method_node_drain, .on_core = true,
+	 .summary = "Restart the node's VMs on other nodes"},
+	{"node.undrain", METHOD_NODE, VERB_OPERATE, "node", params_node, .read = method_node_undrain, .on_core = true,
+	 .summary = "Let the node accept VMs again"},
 	{"node.devices", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .local = method_node_devices,
-	 .on_core = true},
-	{"node.remove", METHOD_DERIVED, VERB_DELETE, "node", params_name, .change = method_node_remove},
+	 .on_core = true, .summary = "List the node's USB and PCI hardware"},
+	{"node.remove", METHOD_DERIVED, VERB_DELETE, "node", params_name, .change = method_node_remove,
+	 .summary = "Remove a dead or evacuated node from the cluster"},
 	{"volume.change", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_change,
 	 .on_core = true, .is_urgent = true},
 	{"volume.report", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_report,
@@ -532,50 +496,62 @@ const struct method core_methods[] = {
 	{"volume.released", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = method_volume_released,
 	 .on_core = true},
 	{"project.list", METHOD_READ, VERB_READ, PROJECT_KIND, .is_strict = true, .read = method_project_list,
-	 .scope = SCOPE_FILTERED},
-	{"network.list", METHOD_READ, VERB_READ, "network", .read = network_list, .scope = SCOPE_FILTERED},
-	{"job.list", METHOD_READ, VERB_READ, "job", .is_strict = true, .read = method_job_list,
-	 .scope = SCOPE_FILTERED},
+	 .scope = SCOPE_FILTERED, .summary = "List the projects, including default, with their usage and quotas"},
+	{"network.list", METHOD_READ, VERB_READ, "network", .read = network_list, .scope = SCOPE_FILTERED,
+	 .summary = "List the networks"},
+	{"job.list", METHOD_READ, VERB_READ, "job", .is_strict = true, .read = method_job_list, .scope = SCOPE_FILTERED,
+	 .summary = "List the background jobs"},
 	{"job.show", METHOD_READ, VERB_READ, "job", params_name, .is_strict = true, .read = method_job_show,
-	 .scope = SCOPE_NAMED},
+	 .scope = SCOPE_NAMED, .summary = "Read a job"},
 	{"job.cancel", METHOD_CHANGE, VERB_OPERATE, "job", params_name, .is_strict = true, .change = method_job_cancel,
-	 .scope = SCOPE_NAMED},
+	 .scope = SCOPE_NAMED, .summary = "Cancel the job"},
 	{"job.progress", METHOD_READ, VERB_REPORT, "job", .is_internal = true, .read = method_job_progress},
 	{"job.finish", METHOD_CHANGE, VERB_REPORT, "job", .is_internal = true, .change = method_job_finish},
 	{"image.download", METHOD_CHANGE, VERB_ADMINISTER, "image", params_download, .is_strict = true,
-	 .change = method_image_download},
-	{"image.list", METHOD_READ, VERB_READ, "image", .read = image_list, .scope = SCOPE_FILTERED},
-	{"image.have", METHOD_READ, VERB_USE, "image", params_have, .read = image_have, .scope = SCOPE_FILTERED},
-	{"image.rm", METHOD_CHANGE, VERB_DELETE, "image", params_name, .change = image_rm, .scope = SCOPE_NAMED},
+	 .change = method_image_download, .summary = "Make the cluster download an image"},
+	{"image.list", METHOD_READ, VERB_READ, "image", .read = image_list, .scope = SCOPE_FILTERED,
+	 .summary = "List the images"},
+	{"image.have", METHOD_READ, VERB_USE, "image", params_have, .read = image_have, .scope = SCOPE_FILTERED,
+	 .summary = "Count the copies of files"},
+	{"image.rm", METHOD_CHANGE, VERB_DELETE, "image", params_name, .change = image_rm, .scope = SCOPE_NAMED,
+	 .summary = "Remove an image"},
 	{"image.add", METHOD_CHANGE, VERB_WRITE, "image", .is_internal = true, .change = image_add,
 	 .scope = SCOPE_FILTERED},
 	{"image.held", METHOD_CHANGE, VERB_WRITE, "image", .is_internal = true, .change = image_held,
 	 .scope = SCOPE_FILTERED, .on_core = true},
 	{"volume.filled", METHOD_CHANGE, VERB_REPORT, "volume", .is_internal = true, .change = volume_filled,
 	 .on_core = true},
-	{"upload.begin", METHOD_LOCAL, VERB_WRITE, "image", .params = NULL, .scope = SCOPE_FILTERED, .on_core = true},
+	{"upload.begin", METHOD_LOCAL, VERB_WRITE, "image", .params = NULL, .scope = SCOPE_FILTERED, .on_core = true,
+	 .summary = "Begin an upload"},
 	{"upload.data", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_data, .scope = SCOPE_FILTERED,
-	 .on_core = true},
+	 .on_core = true, .summary = "Send a part of an upload"},
 	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end, .scope = SCOPE_FILTERED,
-	 .on_core = true},
-	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events, .scope = SCOPE_FILTERED},
-	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = token_create,
-	 .applied = token_created},
-	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED},
+	 .on_core = true, .summary = "Complete an upload"},
+	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events, .scope = SCOPE_FILTERED,
+	 .summary = "Read the event log"},
+	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = method_token_create,
+	 .applied = method_token_created, .summary = "Create a join token"},
+	{"apply", METHOD_DERIVED, VERB_WRITE, NULL, params_apply, .change = apply_documents, .scope = SCOPE_FILTERED,
+	 .summary = "Create or update resources, in either shape"},
 	{"delete", METHOD_CHANGE, VERB_DELETE, NULL, params_delete, .change = resource_delete,
-	 .is_derived = kinds_own_vms, .scope = SCOPE_FILTERED},
+	 .is_derived = kinds_own_vms, .scope = SCOPE_FILTERED, .summary = "Delete a resource"},
 	{"vm.console", METHOD_GUEST, VERB_OPERATE, "vm", params_console, .local = method_vm_console,
-	 .scope = SCOPE_NAMED, .on_core = true},
-	{"vm.agent", METHOD_GUEST, VERB_OPERATE, "vm", .params = params_agent, .scope = SCOPE_NAMED, .on_core = true},
+	 .scope = SCOPE_NAMED, .on_core = true, .summary = "Read or write the serial console"},
+	{"vm.agent", METHOD_GUEST, VERB_OPERATE, "vm", .params = params_agent, .scope = SCOPE_NAMED, .on_core = true,
+	 .summary = "Send a command to the QEMU guest agent"},
 	{"vm.screen", METHOD_GUEST, VERB_OPERATE, "vm", params_screen, .is_strict = true, .local = method_vm_screen,
-	 .scope = SCOPE_NAMED, .on_core = true},
+	 .scope = SCOPE_NAMED, .on_core = true, .summary = "Exchange RFB data with the screen"},
 	{"vm.answers", METHOD_CHANGE, VERB_REPORT, "vm", .is_internal = true, .change = vm_answers, .on_core = true},
 	{"vm.start", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_start,
-	 .is_derived = placement_is_enforced, .scope = SCOPE_NAMED},
-	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_stop, .change = vm_stop, .scope = SCOPE_NAMED},
-	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill, .scope = SCOPE_NAMED},
-	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart, .scope = SCOPE_NAMED},
-	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address, .on_core = true},
+	 .is_derived = placement_is_enforced, .scope = SCOPE_NAMED, .summary = "Start the VM"},
+	{"vm.stop", METHOD_CHANGE, VERB_OPERATE, "vm", params_stop, .change = vm_stop, .scope = SCOPE_NAMED,
+	 .summary = "Shut the VM down; it stays stopped"},
+	{"vm.kill", METHOD_CHANGE, VERB_OPERATE, "vm", params_name, .change = vm_kill, .scope = SCOPE_NAMED,
+	 .summary = "Force the VM off; it stays stopped"},
+	{"vm.restart", METHOD_CHANGE, VERB_OPERATE, "vm", params_restart, .change = vm_restart, .scope = SCOPE_NAMED,
+	 .summary = "Shut the VM down and start it again"},
+	{"node.address", METHOD_READ, VERB_WRITE, "node", params_address, .read = method_node_address, .on_core = true,
+	 .summary = "Give the receiving node the new address of this node"},
 	{"node.event", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_event,
 	 .on_core = true},
 	{"node.moved", METHOD_CHANGE, VERB_REPORT, "node", .is_internal = true, .change = method_node_moved,

@@ -101,7 +101,9 @@ struct method {
 	/* METHOD_LOCAL, METHOD_GUEST or METHOD_NODE: runs on the node that answers, and calls ctl_answer() now or later
 	 */
 	void (*local)(struct api *api, struct request *r);
-	const char *after; /* see registry_add() */
+	const char *summary; /* one line for the OpenAPI document */
+	const char *route;   /* such as "GET /v1/capacity", besides those derived from @name; may be NULL */
+	const char *after;   /* see registry_add() */
 };
 
 extern const struct method core_methods[];
@@ -136,6 +138,10 @@ int method_node_event(struct api *api, const struct msgpack_object *params, stru
 int method_node_address(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 /* A join can be said again: whoever has the name or the address of @add, and never came, is removed before it. */
 void method_node_make_way(struct api *api, const struct command_node_add *add, struct change *c);
+
+/* methods_token.c */
+int method_token_create(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* methods_force.c */
 int method_volume_force(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

@@ -21,7 +21,8 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 	 .is_strict = true,                                                                                          \
 	 .change = method_vm_move,                                                                                   \
 	 .applied = method_vm_moving,                                                                                \
-	 .scope = SCOPE_NAMED},                                                                                      \
+	 .scope = SCOPE_NAMED,                                                                                       \
+	 .summary = "Migrate the VM to another node"},                                                               \
 		{"vm.cancel_move",                                                                                   \
 		 METHOD_DERIVED,                                                                                     \
 		 VERB_OPERATE,                                                                                       \
@@ -29,7 +30,8 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 		 params_name,                                                                                        \
 		 .is_strict = true,                                                                                  \
 		 .change = method_vm_cancel_move,                                                                    \
-		 .scope = SCOPE_NAMED},                                                                              \
+		 .scope = SCOPE_NAMED,                                                                               \
+		 .summary = "Cancel the migration"},                                                                 \
 	{                                                                                                            \
 		"vm.evacuate", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_evacuate, \
 								  .on_core = true                                    \

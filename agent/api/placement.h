@@ -18,10 +18,12 @@ int method_capacity_simulate(struct api *api, const struct msgpack_object *param
 /* clang-format off */
 #define PLACEMENT_METHODS \
 	{"vm.explain", METHOD_READ, VERB_READ, "vm", params_name, .is_strict = true, .read = method_vm_explain, \
-	 .scope = SCOPE_NAMED}, \
-	{"capacity.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .read = method_capacity_show}, \
+	 .scope = SCOPE_NAMED, .summary = "Explain which nodes can run the VM"}, \
+	{"capacity.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .read = method_capacity_show, \
+	 .route = "GET /v1/capacity", .summary = "Read the capacity, and what each failure would cost"}, \
 	{"capacity.simulate", METHOD_READ, VERB_READ, "node", params_simulate, .is_strict = true, \
-	 .read = method_capacity_simulate}
+	 .read = method_capacity_simulate, .route = "GET /v1/capacity/simulate", \
+	 .summary = "Predict a failure of nodes or zones"}
 /* clang-format on */
 
 /* "zone" and "labels", inside a map. */

@@ -19,19 +19,18 @@ int method_cancel_reboot(struct api *api, const struct msgpack_object *params, s
 /* The rows of the method table. */
 /* clang-format off */
 #define POWER_METHODS \
-	{"site.show", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_site_show}, \
+	{"site.show", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_site_show, \
+	 .summary = "Read the current or last site shutdown or reboot"}, \
 	{"site.shutdown", METHOD_DERIVED, VERB_ADMINISTER, "cluster", params_site_shutdown, .is_strict = true, \
-	 .change = method_site_shutdown, \
-	 .on_core = true}, \
-	{"site.resume", METHOD_DERIVED, VERB_ADMINISTER, "cluster", .is_strict = true, .change = method_site_resume}, \
+	 .change = method_site_shutdown, .on_core = true, .summary = "Shut down all VMs and power off all nodes"}, \
+	{"site.resume", METHOD_DERIVED, VERB_ADMINISTER, "cluster", .is_strict = true, .change = method_site_resume, \
+	 .summary = "Cancel the site shutdown"}, \
 	{"site.reboot", METHOD_DERIVED, VERB_ADMINISTER, "cluster", params_site_reboot, .is_strict = true, \
-	 .change = method_site_reboot, \
-	 .on_core = true}, \
+	 .change = method_site_reboot, .on_core = true, .summary = "Drain and reboot all nodes in turn"}, \
 	{"site.cancel_reboot", METHOD_DERIVED, VERB_ADMINISTER, "cluster", .is_strict = true, \
-	 .change = method_cancel_reboot}, \
+	 .change = method_cancel_reboot, .summary = "Cancel the reboot"}, \
 	{"node.reboot", METHOD_DERIVED, VERB_ADMINISTER, "node", params_node_reboot, .is_strict = true, \
-	 .change = method_node_reboot, \
-	 .on_core = true}
+	 .change = method_node_reboot, .on_core = true, .summary = "Drain and reboot the node"}
 /* clang-format on */
 
 /* "power": the current or last operation, or nil, inside a map. */

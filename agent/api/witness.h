@@ -13,9 +13,11 @@ int method_timing_set(struct api *api, const struct msgpack_object *params, stru
 /* The rows of the method table. */
 /* clang-format off */
 #define TIMING_METHODS \
-	{"timing.show", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_timing_show}, \
+	{"timing.show", METHOD_READ, VERB_READ, "cluster", .is_strict = true, .read = method_timing_show, \
+	 .route = "GET /v1/timing", .summary = "Read the timing profile"}, \
 	{"timing.set", METHOD_CHANGE, VERB_ADMINISTER, "cluster", params_timing, .is_strict = true, \
-	 .change = method_timing_set, .applied = method_timing_show}
+	 .change = method_timing_set, .applied = method_timing_show, .route = "POST /v1/timing", \
+	 .summary = "Change the timing profile"}
 /* clang-format on */
 
 /* Read the parameter `role` of a join token into @ret, which holds the default. */

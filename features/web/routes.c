@@ -8,7 +8,7 @@
 
 #define NAME_SEGMENT "{name}"
 
-/* A route whose method kedged lacks is left out. */
+/* Routes that are more than a call of their method. One whose method kedged lacks is left out. */
 static const struct {
 	enum http_method verb;
 	enum route_type type;
@@ -25,32 +25,7 @@ static const struct {
 	{HTTP_DELETE, ROUTE_LOGOUT, "/v1/session", NULL, "Log out"},
 	{HTTP_GET, ROUTE_SCHEMA, "/v1/schema", NULL, "Describe the resource kinds"},
 	{HTTP_GET, ROUTE_OPENAPI, "/v1/openapi.json", NULL, "Describe this API"},
-	{HTTP_GET, ROUTE_CALL, "/v1/status", "status", "Read the cluster's health, nodes, VMs and volumes"},
-	{HTTP_GET, ROUTE_CALL, "/v1/capacity", "capacity.show", "Read the capacity, and what each failure would cost"},
-	{HTTP_GET, ROUTE_CALL, "/v1/capacity/simulate", "capacity.simulate", "Predict a failure of nodes or zones"},
-	{HTTP_GET, ROUTE_CALL, "/v1/capacity/forecast", "capacity.forecast",
-	 "Forecast the use of CPUs, memory and disks"},
-	{HTTP_GET, ROUTE_CALL, "/v1/balance", "balance.show", "List the migrations that would balance the load"},
-	{HTTP_GET, ROUTE_CALL, "/v1/compliance", "compliance.summary", "Count the violations of policies"},
-	{HTTP_GET, ROUTE_CALL, "/v1/compliance/results", "compliance.results", "Check objects against a policy"},
-	{HTTP_GET, ROUTE_CALL, "/v1/compliance/fixes", "compliance.fixes", "List the documents that apply defaults"},
-	{HTTP_GET, ROUTE_CALL, "/v1/compliance/vulnerabilities", "compliance.vulnerabilities",
-	 "Read the results of the last scan"},
-	{HTTP_POST, ROUTE_CALL, "/v1/compliance/scan", "compliance.scan", "Scan for vulnerabilities"},
-	{HTTP_POST, ROUTE_CALL, "/v1/patch", "vm.patch", "Update the packages of guests"},
-	{HTTP_GET, ROUTE_CALL, "/v1/advice", "advice.list", "List wrongly sized VMs and unused storage"},
-	{HTTP_GET, ROUTE_CALL, "/v1/usage", "usage.report", "Report resource hours, cost and availability"},
-	{HTTP_GET, ROUTE_CALL, "/v1/timing", "timing.show", "Read the timing profile"},
-	{HTTP_POST, ROUTE_CALL, "/v1/timing", "timing.set", "Change the timing profile"},
-	{HTTP_GET, ROUTE_CALL, "/v1/certificates", "cert.list", "List the CA and the certificates"},
-	{HTTP_POST, ROUTE_CALL, "/v1/certificates/revoke", "cert.revoke", "Revoke certificates by ID or by name"},
-	{HTTP_POST, ROUTE_CALL, "/v1/certificates/rotate-ca", "cert.rotate_ca", "Replace the cluster's CA"},
-	{HTTP_GET, ROUTE_CALL, "/v1/encryption", "encryption.status", "Read the state of encryption at rest"},
-	{HTTP_POST, ROUTE_CALL, "/v1/encryption/rewrap", "encryption.rewrap", "Wrap every node's key again"},
-	{HTTP_GET, ROUTE_CALL, "/v1/fleet", "fleet.status", "Read the reports of the sites and the state of rollouts"},
 	{HTTP_GET, ROUTE_EVENTS, "/v1/events", "events", "Read the event log, or follow it as server-sent events"},
-	{HTTP_GET, ROUTE_CALL, "/v1/audit", "audit.list", "Read the audit trail"},
-	{HTTP_GET, ROUTE_CALL, "/v1/audit/verify", "audit.verify", "Verify the audit trail"},
 	{HTTP_GET, ROUTE_WATCH, "/v1/watch", "status", "Follow the status and new events on a WebSocket"},
 	{HTTP_POST, ROUTE_APPLY, "/v1/apply", "resource.apply", "Create or update several resources atomically"},
 	{HTTP_PUT, ROUTE_UPLOAD, "/v1/images/{name}", "upload.end", "Upload a raw or qcow2 image"},
@@ -73,67 +48,6 @@ static const struct {
 
 /* Objects that have methods but no documents. */
 static const char *const collections[] = {"node", "image", "job"};
-
-/* A method without an entry is described by its name. */
-static const char *const summaries[][2] = {
-	{"vm.start", "Start the VM"},
-	{"vm.stop", "Shut the VM down; it stays stopped"},
-	{"vm.kill", "Force the VM off; it stays stopped"},
-	{"vm.restart", "Shut the VM down and start it again"},
-	{"vm.isolate", "Cut the VM's network traffic and take a snapshot"},
-	{"vm.reconnect", "End the VM's isolation"},
-	{"vm.isolation", "Read whether the VM's isolation is in effect"},
-	{"vm.explain", "Explain which nodes can run the VM"},
-	{"vm.agent", "Send a command to the QEMU guest agent"},
-	{"patch-plan.run", "Run the patch plan now"},
-	{"patch-plan.cancel", "Stop the run, or dismiss its failure"},
-	{"volume.verify", "Compare the replicas and repair them"},
-	{"volume.export", "Export the volume over NBD on one node"},
-	{"volume.unexport", "Stop the NBD export"},
-	{"volume.force", "Choose the replica to continue with (discards data)"},
-	{"node.list", "List the nodes"},
-	{"node.show", "Read a node"},
-	{"node.drain", "Restart the node's VMs on other nodes"},
-	{"node.undrain", "Let the node accept VMs again"},
-	{"node.disks", "Read the health of the node's disks"},
-	{"node.clear_disk_errors", "Reset the count of the node's disk errors"},
-	{"node.selftest", "Check the node's KVM, disks and network"},
-	{"node.check_updates", "Fetch the node's list of updates"},
-	{"node.logs", "Read the end of the node's journal"},
-	{"site.versions", "List the software and the pending updates of the nodes"},
-	{"node.reboot", "Drain and reboot the node"},
-	{"node.sleep", "Empty the node and power it off"},
-	{"node.wake", "Power on the node by Wake-on-LAN"},
-	{"node.power", "Read the progress of the node's sleep"},
-	{"site.show", "Read the current or last site shutdown or reboot"},
-	{"site.shutdown", "Shut down all VMs and power off all nodes"},
-	{"site.resume", "Cancel the site shutdown"},
-	{"site.reboot", "Drain and reboot all nodes in turn"},
-	{"site.cancel_reboot", "Cancel the reboot"},
-	{"node.remove", "Remove a dead or evacuated node from the cluster"},
-	{"node.evacuate", "Move the node's replicas and images to other nodes"},
-	{"node.removal", "Read what remains to be done before the running node can be removed"},
-	{"recovery.plan", "Read what a recovery from a lost majority would lose"},
-	{"recovery.skip", "Discard a change on which kedged crashes"},
-	{"recovery.run", "Recover from a lost majority (may lose data)"},
-	{"node.fence_ack", "Confirm that the node is powered off"},
-	{"node.address", "Give the receiving node the new address of this node"},
-	{"project.list", "List the projects, including default, with their usage and quotas"},
-	{"image.list", "List the images"},
-	{"image.rm", "Remove an image"},
-	{"image.download", "Make the cluster download an image"},
-	{"image.catalog", "List the images that can be installed by name"},
-	{"image.install", "Make the cluster download an image of the catalog"},
-	{"job.list", "List the background jobs"},
-	{"job.show", "Read a job"},
-	{"job.cancel", "Cancel the job"},
-	{"source.sync", "Check the repository now"},
-	{"fleet-site.call", "Call a method at the site"},
-	{"fleet-site.token", "Create an enrolment token"},
-	{"user.token", "Create a bearer token"},
-	{"user.change_password", "Change your own password"},
-	{"user.password", "Set the password"},
-};
 
 const char *member_text(const json_t *object, const char *key)
 {
@@ -277,6 +191,15 @@ static void add_dry_run(struct routes *routes, const json_t *method)
 	r->summary = "Check the request and list its effects, without changing anything";
 }
 
+static void add_own_route(struct routes *routes, const json_t *method)
+{
+	const char *route = member_text(method, "route"), *path = strchr(route, '/');
+
+	for (enum http_method verb = HTTP_GET; path && verb < HTTP_OTHER; verb++)
+		if (strncmp(route, http_method_name(verb), strlen(http_method_name(verb))) == 0)
+			(void)snprintf(add(routes, verb, ROUTE_CALL, method)->path, ROUTE_PATH_BYTES_MAX, "%s", path);
+}
+
 static void add_method(struct routes *routes, const json_t *method)
 {
 	const char *name = member_text(method, "name"), *dot = strchr(name, '.');
@@ -304,6 +227,8 @@ void routes_build(json_t *description, struct routes *ret)
 		(void)snprintf(r->path, sizeof r->path, "%s", fixed[i].path);
 		r->summary = fixed[i].summary;
 	}
+	for (size_t i = 0; i < json_array_size(all_methods(ret)); i++)
+		add_own_route(ret, json_array_get(all_methods(ret), i));
 	for (size_t i = 0; kind_at(i); i++)
 		add_kind(ret, kind_at(i));
 	for (size_t i = 0; i < json_array_size(all_methods(ret)); i++)
@@ -382,12 +307,7 @@ const char *route_role(const struct routes *routes, const struct route *route)
 
 const char *route_summary(const struct route *route)
 {
-	const char *name = member_text(route->method, "name");
-
-	for (size_t i = 0; !route->summary && i < ARRAY_LEN(summaries); i++)
-		if (strcmp(summaries[i][0], name) == 0)
-			return summaries[i][1];
-	return route->summary ? route->summary : name;
+	return route->summary ? route->summary : member_text(route->method, "summary");
 }
 
 static bool is_scalar(const json_t *param)

@@ -12,8 +12,9 @@ static const struct kind_ops *const kinds[] = {&audit_target_ops, NULL};
 static const struct method methods[] = {
 	{"audit.list", METHOD_LOCAL, VERB_READ, "audit", params_audit_list, .is_strict = true,
 	 .local = method_audit_list,
-	 .after = "node.add"},
-	{"audit.verify", METHOD_LOCAL, VERB_READ, "audit", .is_strict = true, .local = method_audit_verify},
+	 .after = "node.add", .route = "GET /v1/audit", .summary = "Read the audit trail"},
+	{"audit.verify", METHOD_LOCAL, VERB_READ, "audit", .is_strict = true, .local = method_audit_verify,
+	 .route = "GET /v1/audit/verify", .summary = "Verify the audit trail"},
 	{"audit.search", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_search},
 	{"audit.check", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_check},
 	{"audit.copy", METHOD_NODE, VERB_REPORT, "audit", .is_internal = true, .local = method_audit_copy},

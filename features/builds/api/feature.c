@@ -89,8 +89,9 @@ static const struct kind_ops *const kinds[] = {&import_ops, &registry_ops, NULL}
 /* clang-format off */
 static const struct method methods[] = {
 	{"image.catalog", METHOD_READ, VERB_READ, "image", .read = list_catalog, .scope = SCOPE_FILTERED,
-	 .after = "image.download"},
-	{"image.install", METHOD_CHANGE, VERB_WRITE, "image", params_install, .is_strict = true, .change = install},
+	 .after = "image.download", .summary = "List the images that can be installed by name"},
+	{"image.install", METHOD_CHANGE, VERB_WRITE, "image", params_install, .is_strict = true, .change = install,
+	 .summary = "Make the cluster download an image of the catalog"},
 	{0},
 };
 

@@ -66,9 +66,10 @@ static int method_clear(struct api *api, const struct msgpack_object *params KED
 }
 
 static const struct method methods[] = {
-	{"node.disks", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .read = method_show},
+	{"node.disks", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .read = method_show,
+	 .summary = "Read the health of the node's disks"},
 	{"node.clear_disk_errors", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true,
-	 .read = method_clear},
+	 .read = method_clear, .summary = "Reset the count of the node's disk errors"},
 	{0},
 };
 

@@ -9,13 +9,14 @@ static const struct kind_ops *const kinds[] = {&fleet_site_ops, &fleet_rollout_o
 static const struct method methods[] = {
 	{"fleet.status", METHOD_READ, VERB_READ, FLEET_SITE_KIND, params_fleet_status, .is_strict = true,
 	 .local = method_fleet_status,
-	 .after = "encryption.report"},
+	 .after = "encryption.report", .route = "GET /v1/fleet",
+	 .summary = "Read the reports of the sites and the state of rollouts"},
 	{"fleet-site.call", METHOD_READ, VERB_USE, FLEET_SITE_KIND, params_fleet_call, .is_strict = true,
-	 .local = method_fleet_call},
+	 .local = method_fleet_call, .summary = "Call a method at the site"},
 	{"fleet-site.token", METHOD_DERIVED, VERB_WRITE, FLEET_SITE_KIND, params_fleet_token, .is_strict = true,
-	 .change = method_fleet_token, .applied = method_fleet_token_created},
+	 .change = method_fleet_token, .applied = method_fleet_token_created, .summary = "Create an enrolment token"},
 	{"token.seed", METHOD_DERIVED, VERB_WRITE, "token", params_token_seed, .is_strict = true,
-	 .change = method_token_seed},
+	 .change = method_token_seed, .summary = "Create the seed of a new node"},
 	{0},
 };
 /* clang-format on */

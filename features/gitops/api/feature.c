@@ -10,7 +10,7 @@ static const struct kind_ops *const kinds[] = {&source_ops, NULL};
 static const struct method methods[] = {
 	{"source.sync", METHOD_READ, VERB_OPERATE, SOURCE_KIND, params_source_sync, .is_strict = true,
 	 .read = method_source_sync,
-	 .after = "site.define"},
+	 .after = "site.define", .summary = "Check the repository now"},
 	{0},
 };
 /* clang-format on */

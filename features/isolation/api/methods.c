@@ -145,9 +145,12 @@ static const struct param params_isolate[] = {
 
 #define NAMED .is_strict = true, .scope = SCOPE_NAMED
 const struct method isolation_methods[] = {
-	{"vm.isolate", METHOD_DERIVED, VERB_OPERATE, "vm", params_isolate, NAMED, .change = isolate},
-	{"vm.reconnect", METHOD_DERIVED, VERB_OPERATE, "vm", params_name, NAMED, .change = reconnect},
-	{"vm.isolation", METHOD_READ, VERB_READ, "vm", params_name, NAMED, .read = show},
+	{"vm.isolate", METHOD_DERIVED, VERB_OPERATE, "vm", params_isolate, NAMED, .change = isolate,
+	 .summary = "Cut the VM's network traffic and take a snapshot"},
+	{"vm.reconnect", METHOD_DERIVED, VERB_OPERATE, "vm", params_name, NAMED, .change = reconnect,
+	 .summary = "End the VM's isolation"},
+	{"vm.isolation", METHOD_READ, VERB_READ, "vm", params_name, NAMED, .read = show,
+	 .summary = "Read whether the VM's isolation is in effect"},
 	{"isolation.confirm", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = confirm},
 	{0},
 };

@@ -10,13 +10,13 @@ static const struct kind_ops *const kinds[] = {&metrics_target_ops, NULL};
 static const struct method methods[] = {
 	{"metrics", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true,
 	 .local = method_metrics, .scope = SCOPE_FILTERED,
-	 .after = "recovery.run"},
+	 .after = "recovery.run", .summary = "Read the metrics"},
 	{"metrics.top", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true,
-	 .local = method_metrics_top, .scope = SCOPE_FILTERED},
+	 .local = method_metrics_top, .scope = SCOPE_FILTERED, .summary = "Read the current load of VMs and nodes"},
 	{"metrics.history", METHOD_LOCAL, VERB_READ, "cluster", params_history, .is_strict = true,
-	 .local = method_metrics_history, .scope = SCOPE_FILTERED},
+	 .local = method_metrics_history, .scope = SCOPE_FILTERED, .summary = "Read the past load of an object"},
 	{"failover.list", METHOD_LOCAL, VERB_READ, "event", params_failovers, .is_strict = true,
-	 .local = method_failover_list, .scope = SCOPE_FILTERED},
+	 .local = method_failover_list, .scope = SCOPE_FILTERED, .summary = "List the recent failovers"},
 	{0},
 };
 /* clang-format on */

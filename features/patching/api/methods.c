@@ -277,10 +277,10 @@ static int method_patch(struct api *api, const struct msgpack_object *params, st
 
 const struct method patch_methods[] = {
 	{"vm.patch", METHOD_DERIVED, VERB_OPERATE, "vm", params_patch, .is_strict = true, .change = method_patch,
-	 .scope = SCOPE_FILTERED},
+	 .scope = SCOPE_FILTERED, .route = "POST /v1/patch", .summary = "Update the packages of guests"},
 	{"patch-plan.run", METHOD_DERIVED, VERB_OPERATE, PATCH_PLAN_KIND, params_run, .is_strict = true,
-	 .change = method_run, .scope = SCOPE_NAMED},
+	 .change = method_run, .scope = SCOPE_NAMED, .summary = "Run the patch plan now"},
 	{"patch-plan.cancel", METHOD_DERIVED, VERB_OPERATE, PATCH_PLAN_KIND, params_name, .is_strict = true,
-	 .change = method_cancel, .scope = SCOPE_NAMED},
+	 .change = method_cancel, .scope = SCOPE_NAMED, .summary = "Stop the run, or dismiss its failure"},
 	{0},
 };

@@ -11,13 +11,16 @@ static const struct kind_ops *const kinds[] = {&price_list_ops, &budget_ops, NUL
 /* clang-format off */
 static const struct method methods[] = {
 	{"capacity.forecast", METHOD_LOCAL, VERB_READ, "node", .is_strict = true, .local = method_capacity_forecast,
-	 .after = "capacity.simulate"},
+	 .after = "capacity.simulate", .route = "GET /v1/capacity/forecast",
+	 .summary = "Forecast the use of CPUs, memory and disks"},
 	{"advice.list", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_advice_list,
-	 .scope = SCOPE_FILTERED},
+	 .scope = SCOPE_FILTERED, .route = "GET /v1/advice", .summary = "List wrongly sized VMs and unused storage"},
 	{"usage.report", METHOD_LOCAL, VERB_READ, "cluster", params_usage, .is_strict = true,
-	 .local = method_usage_report, .scope = SCOPE_FILTERED},
+	 .local = method_usage_report, .scope = SCOPE_FILTERED, .route = "GET /v1/usage",
+	 .summary = "Report resource hours, cost and availability"},
 	{"vm.balance", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_balance},
-	{"balance.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .local = method_balance_show},
+	{"balance.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .local = method_balance_show,
+	 .route = "GET /v1/balance", .summary = "List the migrations that would balance the load"},
 	{0},
 };
 /* clang-format on */

@@ -176,8 +176,10 @@ static const struct job_kind *const jobs[] = {&scan_job_kind, NULL};
 
 static const struct method methods[] = {
 	{"compliance.vulnerabilities", METHOD_READ, VERB_READ, "vm", .is_strict = true, .read = scans_list,
-	 .scope = SCOPE_FILTERED},
-	{"compliance.scan", METHOD_DERIVED, VERB_OPERATE, SCAN_KIND, .is_strict = true, .change = method_scan},
+	 .scope = SCOPE_FILTERED, .route = "GET /v1/compliance/vulnerabilities",
+	 .summary = "Read the results of the last scan"},
+	{"compliance.scan", METHOD_DERIVED, VERB_OPERATE, SCAN_KIND, .is_strict = true, .change = method_scan,
+	 .route = "POST /v1/compliance/scan", .summary = "Scan for vulnerabilities"},
 	{0},
 };
 

@@ -98,7 +98,8 @@ static void method_selftest(struct api *api, struct request *request)
 }
 
 static const struct method methods[] = {
-	{"node.selftest", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true, .local = method_selftest},
+	{"node.selftest", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true, .local = method_selftest,
+	 .summary = "Check the node's KVM, disks and network"},
 	{0},
 };
 

@@ -135,10 +135,11 @@ static int method_arm(struct api *api, const struct msgpack_object *params KEDGE
 
 const struct method sleep_methods[] = {
 	{"node.sleep", METHOD_DERIVED, VERB_ADMINISTER, "node", params_sleep, .is_strict = true, .change = method_sleep,
-	 .applied = method_power},
+	 .applied = method_power, .summary = "Empty the node and power it off"},
 	{"node.wake", METHOD_DERIVED, VERB_ADMINISTER, "node", params_wake, .is_strict = true, .change = method_wake,
-	 .applied = method_power},
-	{"node.power", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_power},
+	 .applied = method_power, .summary = "Power on the node by Wake-on-LAN"},
+	{"node.power", METHOD_READ, VERB_READ, "node", params_name, .is_strict = true, .read = method_power,
+	 .summary = "Read the progress of the node's sleep"},
 	{"node.arm", METHOD_NODE, VERB_REPORT, "node", .is_internal = true, .read = method_arm},
 	{0},
 };
