@@ -424,8 +424,10 @@ static int keep_server(struct managed *m, const struct managed_plan *p, const st
 	bool changed;
 	int rc;
 
-	(void)snprintf(m->dhcp, sizeof m->dhcp, "%s/net%u.dhcp", p->run, m->number);
-	(void)snprintf(m->hosts, sizeof m->hosts, "%s/net%u.hosts", p->run, m->number);
+	if (!m->is_served) { /* the server's thread reads them */
+		(void)snprintf(m->dhcp, sizeof m->dhcp, "%s/net%u.dhcp", p->run, m->number);
+		(void)snprintf(m->hosts, sizeof m->hosts, "%s/net%u.hosts", p->run, m->number);
+	}
 	rc = write_hosts(m, p, &changed, e);
 	if (rc < 0 || !changed)
 		return rc;

@@ -264,6 +264,14 @@ static void start_and_check(void)
 		check_entries();
 }
 
+/* libuv is not built for ThreadSanitizer, which therefore does not see how its threads hand over descriptors. */
+const char *__tsan_default_suppressions(void);
+
+const char *__tsan_default_suppressions(void)
+{
+	return "race:^epoll_ctl$\n";
+}
+
 /* ---- the parent ---- */
 
 static void shell(const char *script)
