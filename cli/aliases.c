@@ -2,6 +2,7 @@
  * Alternative spellings of commands, and suggestions for unknown ones. Suggestions are never executed. */
 #include "cli/aliases.h"
 
+#include "cli/field_options.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -10,7 +11,7 @@
 #define WORDS_BYTES 64
 #define MOVE_HINT   "use kedge vm move VM --to NODE"
 #define COPY_HINT   "use kedge snapshot create VM NAME"
-#define RESIZE_HINT "use kedge vm set VM disks.DISK.size=SIZE, or kedge volume set NAME size=SIZE"
+#define JOIN_HINT   "run kedge token here, then kedge join TOKEN on the new machine"
 
 /* Commands of other VM managers. */
 static const struct {
@@ -31,7 +32,11 @@ static const struct {
 	{"vm destroy", "kedge vm kill NAME forces a VM off; kedge vm rm NAME deletes it"},
 	{"vm info", "use kedge vm show NAME"},
 	{"vm status", "use kedge vm show NAME"},
-	{"node add", "run kedge token here, then kedge join TOKEN on the new machine"},
+	{"vm template", "keep a stopped VM, and use kedge vm clone VM NAME"},
+	{"volume move", "use kedge volume set NAME nodes=NODE,NODE, or kedge vm set VM disks.DISK.nodes=NODE,NODE"},
+	{"node maintenance", "use kedge node drain NODE, and kedge node undrain NODE afterwards"},
+	{"node create", JOIN_HINT},
+	{"node add", JOIN_HINT},
 	{"node uncordon", "use kedge node undrain NODE"},
 };
 
@@ -56,6 +61,8 @@ static const char *singular(const char *word)
 	if (n < 2 || n >= sizeof stem || word[n - 1] != 's')
 		return word;
 	(void)snprintf(stem, sizeof stem, "%.*s", (int)n - 1, word);
+	if (!is_noun(stem) && n > 3 && word[n - 2] == 'e') /* "policies", "management-addresses" */
+		(void)snprintf(stem, sizeof stem, "%.*s%c", (int)n - 3, word, word[n - 3] == 'i' ? 'y' : word[n - 3]);
 	return is_noun(stem) ? stem : word;
 }
 
@@ -70,12 +77,36 @@ bool aliases_is_rm(const char *verb)
 	return is(verb, "rm") || is(verb, "delete") || is(verb, "remove");
 }
 
+bool aliases_is_add(const char *verb)
+{
+	return is(verb, "add") || is(verb, "create");
+}
+
+/* The verb by which objects of @noun are made, or NULL. */
+static const char *verb_that_adds(const char *noun)
+{
+	size_t n = strlen(noun);
+
+	if (is(noun, "backup"))
+		return "run";
+	if (is(noun, "cert"))
+		return "issue";
+	for (const struct command *c = commands; c < commands + n_commands; c++)
+		if (strncmp(c->words, noun, n) == 0 && c->words[n] == ' ' && aliases_is_add(c->words + n + 1))
+			return c->words + n + 1;
+	return NULL;
+}
+
 static void resolve_verb(struct args *args, const char *noun, const char *verb)
 {
 	bool deletes = aliases_is_rm(verb);
 
 	if (is(verb, "list"))
 		set_words(args, noun, "ls");
+	else if (aliases_is_add(verb) && verb_that_adds(noun))
+		set_words(args, noun, verb_that_adds(noun));
+	else if (is(noun, "backup") && is(verb, "restore"))
+		memmove(args->words, args->words + 1, --args->n_words * sizeof *args->words);
 	else if (deletes && help_is_group(noun))
 		set_words(args, noun, is(noun, "node") ? "remove" : "rm");
 	else if (deletes)
@@ -92,6 +123,8 @@ void aliases_resolve(struct args *args)
 		return;
 	if (is(args->words[0], "list") && is_noun(singular(args->words[1])))
 		set_words(args, singular(args->words[1]), "ls");
+	else if (is(args->words[0], "get") && kind_named(singular(args->words[1])))
+		args->words[1] = singular(args->words[1]);
 	else if (is_noun(args->words[0]))
 		resolve_verb(args, args->words[0], args->words[1]);
 }
@@ -180,10 +213,18 @@ int aliases_suggest(const struct args *args, struct err *e)
 
 const char *aliases_suggest_option(const struct command *c, const char *typed)
 {
+	static char field[WORDS_BYTES];
+	const struct kind *kind = command_fields(c);
 	struct match best = {0};
 	const char *name;
 	bool has_value;
 
+	for (size_t i = 0; kind && i < kind->n; i++)
+		consider(&best, typed + strspn(typed, "-"), kind->fields[i].name, kind->fields[i].name);
+	if (best.name) {
+		(void)snprintf(field, sizeof field, "--%s", best.name);
+		best.name = field;
+	}
 	for (size_t i = 0; (name = option_at(i, &has_value)) != NULL; i++)
 		if (option_is_accepted(c, i))
 			consider(&best, typed, name, name);

@@ -2,6 +2,7 @@
  * Asking, and what every answer needs for being shown. */
 #include "cli/command.h"
 #include "cli/dry_run.h"
+#include "cli/times.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -180,8 +181,9 @@ void table_cell(struct table *t, const char *fmt, ...)
 		t->cells = xrealloc(t->cells, t->cap * sizeof *t->cells);
 	}
 	va_start(ap, fmt);
-	(void)vsnprintf(t->cells[t->at++], CELL_BYTES, fmt, ap);
+	(void)vsnprintf(t->cells[t->at], CELL_BYTES, fmt, ap);
 	va_end(ap);
+	(void)time_localize(t->cells[t->at++], CELL_BYTES);
 }
 
 void table_print(struct table *t, const char *indent)

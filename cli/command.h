@@ -219,12 +219,19 @@ int ask_and_maybe_print(const struct args *args, const char *method, struct rpc_
 int labels_check(const struct args *args, struct err *e);
 /* Does @item have all labels of the command line? */
 bool labels_match(const struct args *args, const struct msgpack_object *item);
-/* Leave in the lists of an answer only what has all labels of the command line. */
+/* Leave in the lists of an answer only what has all labels of the command line, and is on its --node. */
 void labels_narrow(const struct args *args, struct rpc_answer *answer);
 
 /* Every field of @map on its own line. */
 void print_fields(const struct msgpack_object *map);
-void print_field(const char *name, const struct msgpack_object *value, bool is_size);
+/* Append @value as print_fields() shows it. */
+void describe_value(const struct msgpack_object *value, bool is_size, struct buf *ret);
+/* The same as print_fields() with --all, else without what is internal or does not apply. */
+void print_details(const struct args *args, const struct msgpack_object *map);
+/* PROTO_E_NOT_FOUND unless the method @noun.list has an item @name. */
+int check_listed(const struct args *args, const char *noun, const char *name, struct err *e);
+/* Show the item that the first word names, from the list @noun.list. */
+int show_listed(const struct args *args, const char *noun, struct err *e);
 /* The disks of the VM named by the first word, in the same layout. */
 int print_vm_disks(const struct args *args, struct err *e);
 
@@ -288,6 +295,7 @@ int command_node_undrain(const struct args *args, struct err *e);
 int command_volume_resync(const struct args *args, struct err *e);
 int command_volume_verify(const struct args *args, struct err *e);
 int command_image_add(const struct args *args, struct err *e);
+int command_image_show(const struct args *args, struct err *e);
 int command_image_ls(const struct args *args, struct err *e);
 int command_image_rm(const struct args *args, struct err *e);
 int command_explain(const struct args *args, struct err *e);

@@ -12,6 +12,8 @@
 #include "cli/power.h"
 #include "cli/screen.h"
 
+#define ALL_HELP "--all prints every value, including internal ones, under its name in the JSON output."
+
 const struct command core_commands[] = {
 	{"init", "[--dir DIR] [--name NODE] [--listen HOST:PORT] [--zone Z] [--cluster NAME]",
 	 "create a new cluster and its first node",
@@ -67,7 +69,7 @@ const struct command core_commands[] = {
 	 "FREE MEM is the memory available for more VMs. PROVISIONED is the total size of the node's\n"
 	 "replicas relative to its capacity.",
 	 "--stale", 0, command_node_ls},
-	{"node show", "NODE", "show the details of a node", "", "--stale", 1, command_node_show},
+	{"node show", "NODE [--all]", "show the details of a node", ALL_HELP, "--stale --all", 1, command_node_show},
 	{"node devices", "[NODE]", "list a node's USB and PCI hardware, for passthrough",
 	 "Shows the values that a device resource needs (kedge explain device). DEVICE is the resource that\n"
 	 "selects the hardware, if it is usable. NODE defaults to this machine.",
@@ -122,10 +124,10 @@ const struct command core_commands[] = {
 	{"site resume", "", "cancel a site shutdown and start the VMs again", "", "", 0, command_site_resume},
 	{"site status", "[--wait] [--stale]", "show the current or last site shutdown or reboot",
 	 "--wait follows it, and fails unless it succeeds.", "--wait --stale", 0, command_site_status},
-	{"vm ls", "[--label NAME[=VALUE]] [--stale]", "list the VMs",
+	{"vm ls", "[--label NAME[=VALUE]] [--node NODE] [--stale]", "list the VMs",
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",
-	 "--stale --label", 0, command_vm_ls},
+	 "--stale --label --node", 0, command_vm_ls},
 	{"run", "NAME docker://IMAGE [OPTIONS] [--dry-run] [-- COMMAND...]", "run a container image as a VM",
 	 "  kedge run web docker://docker.io/library/nginx:1.27\n"
 	 "  kedge run db docker://docker.io/library/postgres:17 --memory 1GiB \\\n"
@@ -147,10 +149,11 @@ const struct command core_commands[] = {
 	 "The password is asked for, or read from standard input. Logins of podman and docker work too. The\n"
 	 "cluster never sees them.",
 	 "--user", 1, command_registry_login},
-	{"vm show", "NAME", "show the details of a VM, with its disks and NICs", "", "--stale", 1, command_vm_show},
+	{"vm show", "NAME [--all]", "show the details of a VM, with its disks and NICs", ALL_HELP, "--stale --all", 1,
+	 command_vm_show},
 	{"vm create",
 	 "NAME --image IMAGE|--cdrom IMAGE [--windows] [--disk SIZE] [--size small] [--memory 1GiB] [--vcpus N] "
-	 "[--network lan] [--ssh-key FILE] [--user NAME] [--encrypt] [--dry-run] [--wait]",
+	 "[--network lan] [--ssh-key FILE] [--user NAME] [--encrypt] [FIELD=VALUE...] [--dry-run] [--wait]",
 	 "create a VM from an image or an installer ISO",
 	 "  kedge image add debian-13\n"
 	 "  kedge vm create web --image debian-13 --disk 10GiB --ssh-key ~/.ssh/id_ed25519.pub\n"
@@ -159,12 +162,14 @@ const struct command core_commands[] = {
 	 "  kedge vm create office --windows --cdrom windows --cdrom virtio --disk 80GiB\n"
 	 "--cdrom can be given twice; the first drive boots while the disk is empty. --windows selects UEFI,\n"
 	 "secure boot, a TPM and devices that need no drivers, and defaults to 2 vCPUs, 4GiB of memory and\n"
-	 "a disk of 64GiB. The command then answers the installer's \"Press any key to boot from CD\".",
+	 "a disk of 64GiB. The command then answers the installer's \"Press any key to boot from CD\".\n"
+	 "Other fields are given as for kedge vm set, such as ha.priority=200 or --firmware uefi.",
 	 "--image --cdrom --windows --disk --size --memory --vcpus --network --ssh-key --user --encrypt --dry-run "
 	 "--wait",
-	 1, command_vm_create},
+	 MAY_LACK_REST, command_vm_create},
 	{"vm set", "NAME...|--label LABEL FIELD=VALUE... [--dry-run] [--wait]", "change fields of a VM",
 	 "  kedge vm set web memory=2GiB vcpus=2\n"
+	 "  kedge vm set web --memory 2GiB --protect\n"
 	 "  kedge vm set web disks.root.size=20GiB labels.shop=12 'networks=[lan, back]'\n"
 	 "All changes are applied together. A list item is selected by its name or its index, from 0. An\n"
 	 "empty value removes the field, as if it were omitted from a file. kedge explain vm lists the\n"
@@ -281,7 +286,8 @@ const struct command core_commands[] = {
 	{"volume ls", "[--label NAME[=VALUE]] [--stale]", "list the volumes and their replicas",
 	 "--label filters by label. If it is repeated, all labels must match.", "--stale --label", 0,
 	 command_volume_ls},
-	{"volume show", "NAME", "show the details of a volume", "", "--stale", 1, command_volume_show},
+	{"volume show", "NAME [--all]", "show the details of a volume", ALL_HELP, "--stale --all", 1,
+	 command_volume_show},
 	{"volume export", "NAME --node NODE [--wait]", "export a volume over NBD on one node",
 	 "The export NAME is served on that node's socket DIR/run/nbd.sock:\n"
 	 "  nbdinfo \"nbd+unix:///NAME?socket=DIR/run/nbd.sock\"",
@@ -319,6 +325,7 @@ const struct command core_commands[] = {
 	 "  kedge image add debian-13 debian-13-genericcloud-amd64.qcow2",
 	 "--copies --sha256 --download --detach --mirror", 2 | MAY_LACK_LAST, command_image_add},
 	{"image ls", "[--stale]", "list the images and the nodes that store them", "", "--stale", 0, command_image_ls},
+	{"image show", "NAME [--stale]", "show an image", "", "--stale", 1, command_image_show},
 	{"image rm", "NAME... [--dry-run]", "remove an image", "Volumes created from the image are unaffected.",
 	 "--dry-run", 1 | FOR_EACH | ERASES | PREVIEWS, command_image_rm},
 	{"job ls", "[--stale]", "list the background jobs", "", "--stale", 0, command_job_ls},

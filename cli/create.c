@@ -4,6 +4,7 @@
 
 #include "cli/cdrom.h"
 #include "cli/input.h"
+#include "cli/set.h"
 #include "cli/size.h"
 
 #include <errno.h>
@@ -133,14 +134,9 @@ static void write_size(const struct args *args, struct buf *ret)
 	}
 }
 
-static int write_document(const struct args *args, uint64_t size, struct buf *ret, struct err *e)
+static void write_disk(const struct args *args, uint64_t size, struct buf *ret)
 {
-	int rc = 0;
-
-	buf_printf(ret, "kind: vm\nname: ");
-	add_text(args->words[0], strlen(args->words[0]), ret);
-	write_size(args, ret);
-	buf_printf(ret, "\ndisks: [{name: root, size: ");
+	buf_printf(ret, "disks: [{name: root, size: ");
 	if (args->disk)
 		add_text(args->disk, strlen(args->disk), ret);
 	else
@@ -150,6 +146,18 @@ static int write_document(const struct args *args, uint64_t size, struct buf *re
 		add_text(args->image, strlen(args->image), ret);
 	}
 	buf_printf(ret, "%s}]\n", args->encrypt ? ", encrypted: true" : "");
+}
+
+static int write_document(const struct args *args, uint64_t size, struct buf *ret, struct err *e)
+{
+	int rc = 0;
+
+	buf_printf(ret, "kind: vm\nname: ");
+	add_text(args->words[0], strlen(args->words[0]), ret);
+	write_size(args, ret);
+	buf_printf(ret, "\n");
+	if (args->image || args->disk || args->windows)
+		write_disk(args, size, ret);
 	write_platform(args, ret);
 	if (args->network) {
 		buf_printf(ret, "networks: [");
@@ -167,7 +175,7 @@ static int write_document(const struct args *args, uint64_t size, struct buf *re
 		rc = add_keys(args->ssh_key, ret, e);
 		buf_printf(ret, "]}\n");
 	}
-	return rc;
+	return rc == 0 && args->n_words > 1 ? set_amend(args, ret, e) : rc;
 }
 
 /* ---- how to get in ---- */
@@ -253,30 +261,84 @@ static int tell(const struct args *args, usec_t began, struct err *e)
 	return 0;
 }
 
+/* image=IMAGE means --image IMAGE, and so on. The other words stay. */
+static struct args take_options(const struct args *given)
+{
+	struct args args = *given;
+	const struct {
+		const char *key, **value;
+	} options[] = {{"image=", &args.image},     {"disk=", &args.disk},   {"size=", &args.size},
+		       {"memory=", &args.memory},   {"vcpus=", &args.vcpus}, {"network=", &args.network},
+		       {"ssh-key=", &args.ssh_key}, {"user=", &args.user}};
+
+	args.n_words = 1;
+	for (const char *const *word = given->words + 1; word < given->words + given->n_words; word++) {
+		size_t i = 0;
+
+		while (i < ARRAY_LEN(options) && strncmp(*word, options[i].key, strlen(options[i].key)) != 0)
+			i++;
+		if (i < ARRAY_LEN(options))
+			*options[i].value = *word + strlen(options[i].key);
+		else
+			args.words[args.n_words++] = *word;
+	}
+	return args;
+}
+
+/* Does a field say what the VM starts from? */
+static bool has_medium(const struct args *args)
+{
+	static const char *const fields[] = {"disks=", "cdrom=", "boot=", "boot.", "container=", "container."};
+
+	for (size_t i = 1; i < args->n_words; i++)
+		for (size_t k = 0; k < ARRAY_LEN(fields); k++)
+			if (strncmp(args->words[i], fields[k], strlen(fields[k])) == 0)
+				return true;
+	return false;
+}
+
 static int check_options(const struct args *args, struct err *e)
 {
-	if (!args->image && args->n_cdroms == 0)
+	if (strchr(args->words[0], '='))
+		return err_set(e, PROTO_E_INVALID, "the name is missing: kedge vm create NAME --image IMAGE");
+	if (args->encrypt && !args->image && !args->disk && !args->windows && has_medium(args))
+		return err_set(e, PROTO_E_INVALID, "--encrypt requires --image or --disk; else set encrypted in disks");
+	if (!args->image && args->n_cdroms == 0 && !has_medium(args))
 		return err_set(e, PROTO_E_INVALID,
 			       "--image is missing, or --cdrom for an installer (kedge image ls; other VMs: kedge "
 			       "apply --help)");
 	if (args->n_cdroms > VM_CDROMS_MAX)
 		return err_set(e, PROTO_E_INVALID, "--cdrom can be given at most %d times", VM_CDROMS_MAX);
-	if (!args->image && !args->disk && !args->windows)
+	if (!args->image && !args->disk && !args->windows && !has_medium(args))
 		return err_set(e, PROTO_E_INVALID, "--cdrom requires --disk SIZE, the disk to install to");
 	if (args->user && !args->ssh_key)
 		return err_set(e, PROTO_E_INVALID, "--user %.63s requires --ssh-key FILE", args->user);
 	return 0;
 }
 
+static bool is_to_run(const struct args *args)
+{
+	struct rpc_answer answer = {0};
+	char want[NAME_BYTES_MAX];
+
+	(void)ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, &(struct err){0});
+	(void)text_of(unpack_key(answer.result, "vm"), "want", want, sizeof want);
+	rpc_free(&answer);
+	return strcmp(want, "stopped") != 0;
+}
+
 static int follow(const struct args *args, usec_t began, struct err *e)
 {
-	if (!args->image)
+	if (args->n_words > 1 && !is_to_run(args))
+		return 0;
+	if (!args->image && args->n_cdroms > 0)
 		return cdrom_follow_installer(args, e);
 	return !args->json && wait_is_wanted(args) ? tell(args, began, e) : 0;
 }
 
-int command_vm_create(const struct args *args, struct err *e)
+int command_vm_create(const struct args *given, struct err *e)
 {
+	const struct args taken = take_options(given), *args = &taken;
 	usec_t began = clock_boottime();
 	char folder[PATH_MAX];
 	struct buf text = {0};

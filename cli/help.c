@@ -23,8 +23,12 @@ const char help_options[] =
 	"  --help               show help for a command or group: kedge vm --help\n";
 
 const char help_conventions[] =
-	"Options may precede or follow the command. `list` is an alias for `ls`; `delete` and `remove` are\n"
-	"aliases for `rm`. --stale reads the node's local state, which works without a quorum.\n"
+	"Options may precede or follow the command, and --NAME=VALUE is the same as --NAME VALUE. `list` is an\n"
+	"alias for `ls`, `delete` and `remove` for `rm`, and `add` and `create` for each other.\n"
+	"Wherever FIELD=VALUE works, so does --FIELD VALUE, unless the command has an option of that name.\n"
+	"--FIELD alone means true. --stale reads the node's local state, which works without a quorum.\n"
+	"A terminal shows times in the local zone; pipes and JSON get UTC. Times that you give are in UTC,\n"
+	"unless they have seconds and an offset, as in 2026-03-01T19:34:00+01:00.\n"
 	"Without --timeout, each request is retried for 30 s. With it, a request in progress gets up to 4 s\n"
 	"more, and the clock restarts after a prompt or an editor. A timeout never undoes a committed change.\n"
 	"On a terminal, a command prompts before it erases data or detaches a disk.\n"

@@ -159,6 +159,11 @@ int command_image_ls(const struct args *args, struct err *e)
 	return rc < 0 ? rc : 0;
 }
 
+int command_image_show(const struct args *args, struct err *e)
+{
+	return show_listed(args, "image", e);
+}
+
 int command_image_rm(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};

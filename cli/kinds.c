@@ -2,6 +2,7 @@
  * `kedge KIND ls|show|create|set|rm` for every registered kind that has no command of its own, and paginated reads. */
 #include "cli/command.h"
 #include "cli/feature.h"
+#include "cli/times.h"
 #include "proto/resource/resource.h"
 
 #include <ctype.h>
@@ -9,7 +10,9 @@
 #include <string.h>
 
 #define PAGE_OBJECTS 500
-#define FIELDS_HELP  "kedge explain KIND lists the fields, and kedge vm set --help has the syntax."
+#define FIELDS_HELP                                                                              \
+	"A field can also be given as --FIELD VALUE. kedge explain KIND lists the fields, and\n" \
+	"kedge vm set --help has the syntax."
 
 const struct command *commands;
 size_t n_commands;
@@ -88,7 +91,7 @@ static void write_value(const struct msgpack_object *value, struct buf *text)
 	char *string = (char *)buf_reserve(text, FIELD_LINES_BYTES_MAX + 1);
 
 	if (unpack_str(value, string, FIELD_LINES_BYTES_MAX + 1) && !strchr(string, '\n')) {
-		text->len += strlen(string);
+		text->len += strlen(time_localize(string, FIELD_LINES_BYTES_MAX + 1));
 	} else if (unpack_is_map(value)) {
 		write_map(value, text);
 	} else if (unpack_is_array(value)) {
@@ -209,7 +212,9 @@ static int show(const struct args *args, struct err *e)
 	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", args->kind->name}, {"name", args->words[0]}),
 			  &answer, e);
 
-	if (rc == 0 && args->json) {
+	if (rc == PROTO_E_NOT_FOUND && args->kind == &network_kind) { /* the default network has no document */
+		rc = show_listed(args, "network", e);
+	} else if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0) {
 		print_map(args->kind, unpack_key(answer.result, "spec"));

@@ -3,6 +3,7 @@
 #include "cli/command.h"
 
 #include "proto/resource/label.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -29,20 +30,27 @@ int labels_check(const struct args *args, struct err *e)
 	return 0;
 }
 
+static bool is_on_node(const struct args *args, const struct msgpack_object *item)
+{
+	char node[NAME_BYTES_MAX];
+
+	return !args->node || strcmp(text_of(item, "node", node, sizeof node), args->node) == 0;
+}
+
 void labels_narrow(const struct args *args, struct rpc_answer *answer)
 {
 	const struct msgpack_object *key, *list;
 	struct buf packed = {0};
 	struct pack p = {.out = &packed};
 
-	if (args->n_labels == 0)
+	if (args->n_labels == 0 && !(args->node && args->kind == &vm_kind && args->n_words == 0))
 		return;
 	pack_map(&p);
 	for (size_t i = 0; unpack_pair(answer->result, i, &key, &list); i++) {
 		pack_copy(&p, key);
 		pack_array(&p);
 		for (size_t k = 0; k < unpack_count(list); k++)
-			if (labels_match(args, unpack_at(list, k)))
+			if (labels_match(args, unpack_at(list, k)) && is_on_node(args, unpack_at(list, k)))
 				pack_copy(&p, unpack_at(list, k));
 		pack_end(&p);
 	}

@@ -4,6 +4,7 @@
 #include "cli/aliases.h"
 #include "cli/command.h"
 #include "cli/feature.h"
+#include "cli/field_options.h"
 #include "cli/options.h"
 #include "proto/resource/resource.h"
 
@@ -52,13 +53,15 @@ static bool takes(const struct command *c, const struct args *args)
 
 static int unknown_option(const struct command *c, const char *option, struct err *e)
 {
-	const char *closest = aliases_suggest_option(c, option);
+	const char *closest;
+	char typed[41];
 
+	(void)snprintf(typed, sizeof typed, "%.*s", (int)strcspn(option, "="), option); /* its value may be secret */
+	closest = aliases_suggest_option(c, typed);
 	if (closest)
-		return err_set(e, PROTO_E_INVALID, "%s: unknown option '%.40s': did you mean '%s'?", c->words, option,
+		return err_set(e, PROTO_E_INVALID, "%s: unknown option '%s': did you mean '%s'?", c->words, typed,
 			       closest);
-	return err_set(e, PROTO_E_INVALID, "%s: unknown option '%.40s' (see kedge %s --help)", c->words, option,
-		       c->words);
+	return err_set(e, PROTO_E_INVALID, "%s: unknown option '%s' (see kedge %s --help)", c->words, typed, c->words);
 }
 
 static int check(const struct command *c, const struct args *args, const struct line *line, struct err *e)
@@ -139,6 +142,31 @@ static int no_command(const struct args *args, const struct line *line)
 	return fail(line, PROTO_E_INVALID, &e);
 }
 
+static const struct command *parse(int argc, char **argv, struct args *args, struct line *line)
+{
+	*args = (struct args){.argv = args->argv};
+	*line = (struct line){0};
+	options_parse(argc, argv, args, line);
+	if (args->n_words > 0 && strcmp(args->words[0], "help") == 0) {
+		drop_words(args, 1);
+		line->help = true;
+	}
+	aliases_resolve(args);
+	return find_command(args);
+}
+
+/* Which options are fields is known only with the command. */
+static int parse_fields(const struct command *c, struct args *args, struct line *line, struct err *e)
+{
+	const struct kind *kind = command_fields(c);
+	char **argv;
+	int argc = kind ? field_options_rewrite(c, kind, args->argv + 1, &argv, e) : 0;
+
+	if (argc > 0 && parse(argc, argv, args, line) != c)
+		return err_set(e, PROTO_E_INVALID, "%s: fields must follow the command", c->words);
+	return argc < 0 ? argc : 0;
+}
+
 int main(int argc, char **argv)
 {
 	struct args args = {.argv = argv};
@@ -151,16 +179,12 @@ int main(int argc, char **argv)
 	if (argc == 2 && strcmp(argv[1], "--version") == 0)
 		return command_version(&args, &e);
 	commands_init();
-	options_parse(argc - 1, argv + 1, &args, &line);
-	if (args.n_words > 0 && strcmp(args.words[0], "help") == 0) {
-		drop_words(&args, 1);
-		line.help = true;
-	}
-	aliases_resolve(&args);
-	c = find_command(&args);
+	c = parse(argc - 1, argv + 1, &args, &line);
 	if (!c)
 		return no_command(&args, &line);
-	rc = check(c, &args, &line, &e);
+	rc = parse_fields(c, &args, &line, &e);
+	if (rc == 0)
+		rc = check(c, &args, &line, &e);
 	if (rc == 0 && args.site && !line.help)
 		rc = cli_select_site(c, &args, &e);
 	if (rc == 0)

@@ -113,9 +113,9 @@ bool option_is_accepted(const struct command *c, size_t option)
 
 static size_t find_option(const char *name)
 {
-	size_t i = 0;
+	size_t i = 0, length = strcspn(name, "=");
 
-	while (i < n_options && strcmp(options[i].name, name) != 0)
+	while (i < n_options && (strncmp(options[i].name, name, length) != 0 || options[i].name[length]))
 		i++;
 	return i;
 }
@@ -170,7 +170,7 @@ static void add_option(const struct cli_option *o)
 
 static void collect_options(void)
 {
-	options = xcalloc(1, sizeof core_options);
+	options = xrealloc(options, sizeof core_options);
 	memcpy(options, core_options, sizeof core_options);
 	n_options = ARRAY_LEN(core_options);
 	for (const struct cli_feature *const *f = registered_cli; *f; f++)
@@ -178,34 +178,43 @@ static void collect_options(void)
 			add_option(o);
 }
 
+static void set_option(const struct option_slot *o, const char *value, struct args *args, struct line *line)
+{
+	char *member = (char *)args + o->offset;
+
+	if (o->is_of_feature)
+		line->too_many |= !option_set(args, o->name, o->type == OPTION_FLAG ? "" : value);
+	else if (o->type == OPTION_FLAG)
+		*(bool *)member = true;
+	else if (o->type == OPTION_VALUE)
+		*(const char **)(void *)member = value;
+	else if (o->type == OPTION_CDROM)
+		args->cdroms[args->n_cdroms++ % VM_CDROMS_MAX] = value;
+	else if (o->type == OPTION_REPEATED)
+		line->too_many |= !repeat((struct repeated *)(void *)member, value);
+	else if (args->n_labels == LABELS_ASKED)
+		line->too_many = true;
+	else
+		args->labels[args->n_labels++] = value;
+}
+
 /* The option at argv[*at], with its value. */
 static void take_option(int argc, char **argv, int *at, struct args *args, struct line *line)
 {
 	size_t i = find_option(argv[*at]);
-	char *member;
+	const char *attached = strchr(argv[*at], '='), *value = attached ? attached + 1 : NULL;
 
-	if (i == n_options) {
+	if (i == n_options || (attached && options[i].type == OPTION_FLAG)) {
 		line->unknown = line->unknown ? line->unknown : argv[*at];
 		return;
 	}
 	options[i].is_used = true;
-	member = (char *)args + options[i].offset;
-	if (options[i].type != OPTION_FLAG && *at + 1 >= argc)
+	if (!attached && options[i].type != OPTION_FLAG && *at + 1 < argc)
+		value = argv[++*at];
+	if (options[i].type != OPTION_FLAG && !value)
 		line->no_value = argv[*at];
-	else if (options[i].is_of_feature)
-		line->too_many |= !option_set(args, options[i].name, options[i].type == OPTION_FLAG ? "" : argv[++*at]);
-	else if (options[i].type == OPTION_FLAG)
-		*(bool *)member = true;
-	else if (options[i].type == OPTION_VALUE)
-		*(const char **)(void *)member = argv[++*at];
-	else if (options[i].type == OPTION_CDROM)
-		args->cdroms[args->n_cdroms++ % VM_CDROMS_MAX] = argv[++*at];
-	else if (options[i].type == OPTION_REPEATED)
-		line->too_many |= !repeat((struct repeated *)(void *)member, argv[++*at]);
-	else if (args->n_labels == LABELS_ASKED)
-		line->too_many = true;
 	else
-		args->labels[args->n_labels++] = argv[++*at];
+		set_option(&options[i], value, args, line);
 }
 
 void options_parse(int argc, char **argv, struct args *args, struct line *line)

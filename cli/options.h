@@ -13,7 +13,7 @@ struct line {
 	bool too_many;
 };
 
-/* Call it once, before any other use of options. */
+/* Call it before any other use of options. */
 void options_parse(int argc, char **argv, struct args *args, struct line *line);
 
 /* An option of the command line that @c does not accept, or NULL. */

@@ -44,7 +44,7 @@ static json_t *parse_yaml(const char *label, const struct buf *text, struct err 
 /* JSON is valid YAML except for a few characters below U+10000, and YAML rejects escaped surrogate pairs. */
 static void write_yaml(const json_t *doc, struct buf *ret)
 {
-	char *text = json_dumps(doc, 0);
+	char *text = json_dumps(doc, JSON_ENCODE_ANY);
 
 	CHECK(text != NULL);
 	for (const unsigned char *c = (unsigned char *)text; *c;) {
@@ -270,6 +270,23 @@ static int assign_all(const struct args *args, json_t *doc, struct err *e)
 
 	for (size_t i = 1; i < args->n_words && rc == 0; i++)
 		rc = set_assign(args->kind, doc, args->words[i], e);
+	return rc;
+}
+
+int set_amend(const struct args *args, struct buf *text, struct err *e)
+{
+	json_t *doc = parse_yaml(LABEL, text, e), *value;
+	int rc = doc ? assign_all(args, doc, e) : PROTO_E_INVALID;
+	const char *key;
+
+	text->len = 0;
+	json_object_foreach(doc, key, value)
+	{
+		buf_printf(text, "%s: ", key);
+		write_yaml(value, text);
+		buf_printf(text, "\n");
+	}
+	json_decref(doc);
 	return rc;
 }
 

@@ -13,5 +13,7 @@ json_t *set_fetch(struct args *args, const char *name, struct err *e);
 int set_assign(const struct kind *kind, json_t *object, const char *word, struct err *e);
 /* Takes @doc, and applies it unless @rc is an error. Errors about the document begin with "KIND @verb". */
 int set_apply(const struct args *args, const char *verb, json_t *doc, int rc, struct err *e);
+/* Assign the words after the first one in the document @text, which then has one line for each field. */
+int set_amend(const struct args *args, struct buf *text, struct err *e);
 
 #endif

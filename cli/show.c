@@ -3,6 +3,7 @@
 #include "cli/command.h"
 
 #include "cli/size.h"
+#include "cli/times.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -98,7 +99,7 @@ int command_node_show(const struct args *args, struct err *e)
 	int rc = ask_and_maybe_print(args, "node.show", &answer, e);
 
 	if (rc > 0)
-		print_fields(unpack_key(answer.result, "node"));
+		print_details(args, unpack_key(answer.result, "node"));
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }
@@ -145,10 +146,13 @@ static void print_vms(const struct msgpack_object *vms, const char *indent)
 int command_vm_ls(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_and_maybe_print(args, "vm.list", &answer, e);
+	int rc = args->node ? check_listed(args, "node", args->node, e) : 0;
 
-	if (rc > 0 && args->n_labels > 0 && unpack_count(unpack_key(answer.result, "vms")) == 0)
-		(void)printf("no VM has these labels\n");
+	if (rc == 0)
+		rc = ask_and_maybe_print(args, "vm.list", &answer, e);
+	if (rc > 0 && (args->n_labels > 0 || args->node) && unpack_count(unpack_key(answer.result, "vms")) == 0)
+		(void)printf("no VM %s%s\n", args->node ? "on this node" : "has these labels",
+			     args->node && args->n_labels ? " has these labels" : "");
 	else if (rc > 0)
 		print_vms(unpack_key(answer.result, "vms"), "");
 	rpc_free(&answer);
@@ -162,7 +166,7 @@ int command_vm_show(const struct args *args, struct err *e)
 	int rc = ask_and_maybe_print(args, "vm.show", &answer, e);
 
 	if (rc > 0)
-		print_fields(unpack_key(answer.result, "vm"));
+		print_details(args, unpack_key(answer.result, "vm"));
 	if (rc > 0 && print_vm_disks(args, e) < 0)
 		print_warning("cannot list the disks: %s", e->text);
 	if (rc > 0 && strcmp(text_of(unpack_key(answer.result, "vm"), "state", state, sizeof state), "running") == 0)
@@ -218,7 +222,7 @@ static int check(const struct msgpack_object *s, bool quiet)
 		(void)printf("  %s", text_of(a, "text", text, sizeof text));
 		is_dated = strcmp(text_of(a, "code", text, sizeof text), "volume-degraded") == 0; /* in its text */
 		if (!is_dated && text_of(a, "since", text, sizeof text)[0])
-			(void)printf(", since %s", text);
+			(void)printf(", since %s", time_localize(text, sizeof text));
 		if (text_of(a, "remedy", text, sizeof text)[0])
 			(void)printf(": %s", text);
 		(void)printf("\n");
@@ -250,7 +254,8 @@ static void print_status(const struct msgpack_object *s)
 	if (flag_of(unpack_key(s, "power"), "active"))
 		(void)printf("in progress: %s\n", text_of(unpack_key(s, "power"), "text", text, sizeof text));
 	if (text_of(s, "level_rises", text, sizeof text)[0])
-		(void)printf("upgrade: rollback to the previous release is possible until %s\n", text);
+		(void)printf("upgrade: rollback to the previous release is possible until %s\n",
+			     time_localize(text, sizeof text));
 }
 
 int command_status(const struct args *args, struct err *e)

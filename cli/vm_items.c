@@ -140,7 +140,7 @@ static int change(const struct args *args, const struct items *items, struct err
 	json_t *described = json_array(), *before = json_copy(items->list);
 	int rc = describe(args, items->field, described, e);
 
-	if (rc == 0 && strcmp(args->words[0], "add") == 0)
+	if (rc == 0 && aliases_is_add(args->words[0]))
 		add_item(items, json_array_get(described, 0));
 	else if (rc == 0)
 		rc = remove_item(args, items, json_array_get(described, 0), e);
@@ -151,24 +151,91 @@ static int change(const struct args *args, const struct items *items, struct err
 	return rc;
 }
 
-static int list_items(const struct args *args, const char *field, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", "vm"}, {"name", args->words[1]}), &answer, e);
-	const struct msgpack_object *list = unpack_key(unpack_key(answer.result, "spec"), field);
-	char index[24];
+/* ---- ls ---- */
 
+/* Without a value that says nothing, such as "no" or 0. */
+static const char *format_cell(const struct field *f, const struct msgpack_object *item, char ret[CELL_BYTES])
+{
+	struct buf text = {0};
+
+	describe_value(unpack_key(item, f->name), f->type == FIELD_SIZE, &text);
+	buf_append(&text, "", 1);
+	text_fit(ret, CELL_BYTES, (char *)text.data);
+	buf_free(&text);
+	if ((f->type == FIELD_BOOL && !flag_of(item, f->name)) || (f->type == FIELD_U32 && !number_of(item, f->name)))
+		ret[0] = '\0';
+	return ret;
+}
+
+/* @vm is a result of vm.show, for NICs. It knows the addresses of a guest, but not which NIC has which. */
+static const char *cell_of(const struct field *f, const struct msgpack_object *list, size_t i,
+			   const struct msgpack_object *vm, char ret[CELL_BYTES])
+{
+	if (*format_cell(f, unpack_at(list, i), ret))
+		return ret;
+	if (strcmp(f->name, "mac") == 0)
+		return text_copy(unpack_at(unpack_key(vm, "macs"), i), ret, CELL_BYTES);
+	return strcmp(f->name, "address") == 0 && unpack_count(list) == 1 ? text_of(vm, "answers_at", ret, CELL_BYTES)
+									  : ret;
+}
+
+static bool is_column(const struct field *f, const struct msgpack_object *list, const struct msgpack_object *vm)
+{
+	char cell[CELL_BYTES];
+
+	for (size_t i = 0; i < unpack_count(list); i++)
+		if (*cell_of(f, list, i, vm, cell))
+			return true;
+	return strcmp(f->name, "address") == 0;
+}
+
+static void print_items(const struct kind *kind, const struct msgpack_object *list, const struct msgpack_object *vm)
+{
+	char upper[TABLE_COLUMNS_MAX][NAME_BYTES_MAX] = {{0}}, cell[CELL_BYTES];
+	const char *titles[TABLE_COLUMNS_MAX] = {"INDEX"};
+	const struct field *columns[TABLE_COLUMNS_MAX];
+	struct table t;
+	size_t n = 1;
+
+	for (const struct field *f = kind->fields; f < kind->fields + kind->n && n < TABLE_COLUMNS_MAX; f++) {
+		if (!is_column(f, list, vm))
+			continue;
+		for (size_t i = 0; f->name[i]; i++)
+			upper[n][i] = (char)toupper((unsigned char)f->name[i]);
+		titles[n] = upper[n];
+		columns[n++] = f;
+	}
+	table_begin(&t, n, titles);
+	for (size_t i = 0; i < unpack_count(list); i++) {
+		table_cell(&t, "%zu", i);
+		for (size_t k = 1; k < n; k++)
+			table_cell(&t, "%s", *cell_of(columns[k], list, i, vm, cell) ? cell : "-");
+	}
+	table_print(&t, "");
+	if (unpack_count(list) > 1 && *text_of(vm, "answers_at", cell, sizeof cell))
+		(void)printf("The guest responds at %s.\n", cell);
+}
+
+static int list_items(const struct args *args, const struct field *f, struct err *e)
+{
+	struct rpc_answer answer = {0}, state = {0};
+	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", "vm"}, {"name", args->words[1]}), &answer, e);
+	const struct msgpack_object *list = unpack_key(unpack_key(answer.result, "spec"), f->name);
+
+	if (rc == 0 && !args->json && strcmp(f->name, "networks") == 0)
+		rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[1]}), &state, e);
 	if (rc == 0 && unpack_count(list) == 0)
 		(void)puts(args->json ? "[]" : "none");
 	else if (rc == 0 && args->json)
 		print_json(list, 0);
-	for (size_t i = 0; i < unpack_count(list) && !args->json; i++) {
-		(void)snprintf(index, sizeof index, "%zu", i);
-		print_field(index, unpack_at(list, i), false);
-	}
+	else if (rc == 0)
+		print_items(f->of, list, unpack_key(state.result, "vm"));
 	rpc_free(&answer);
+	rpc_free(&state);
 	return rc;
 }
+
+/* ---- the commands ---- */
 
 static int run(const struct args *args, const char *command, const char *field, struct err *e)
 {
@@ -178,8 +245,10 @@ static int run(const struct args *args, const char *command, const char *field, 
 	json_t *doc;
 
 	if ((strcmp(verb, "ls") == 0 || strcmp(verb, "list") == 0) && args->n_words == 2)
-		return list_items(args, field, e);
-	if ((strcmp(verb, "add") != 0 && !aliases_is_rm(verb)) || args->n_words < 3)
+		return list_items(args, items.field, e);
+	if (strcmp(command, "disk") == 0 && (strcmp(verb, "resize") == 0 || strcmp(verb, "grow") == 0))
+		return err_set(e, PROTO_E_INVALID, "unknown command 'vm disk %s': " RESIZE_HINT, verb);
+	if ((!aliases_is_add(verb) && !aliases_is_rm(verb)) || args->n_words < 3)
 		return err_set(e, PROTO_E_INVALID,
 			       "usage: kedge vm %s add|rm VM ITEM, or ls VM (see kedge vm %s --help)", command,
 			       command);

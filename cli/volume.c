@@ -96,7 +96,7 @@ int command_volume_show(const struct args *args, struct err *e)
 	int rc = ask_and_maybe_print(args, "volume.show", &answer, e);
 
 	if (rc > 0)
-		print_fields(unpack_key(answer.result, "volume"));
+		print_details(args, unpack_key(answer.result, "volume"));
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }

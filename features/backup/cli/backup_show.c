@@ -3,8 +3,10 @@
 #include "features/backup/cli/backup.h"
 
 #include "cli/size.h"
+#include "cli/times.h"
 #include "features/backup/kinds/backup_target.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -19,8 +21,11 @@ int backup_ask_patiently(const struct args *args, const char *method, struct pac
 
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
-	const char *const optional[][2] = {
-		{"name", vm}, {"at", at}, {"target", option_value(args, "--target")}, {"cluster", args->cluster}};
+	char utc[TIME_BYTES];
+	const char *const optional[][2] = {{"name", vm},
+					   {"at", time_in_utc(at, utc)},
+					   {"target", option_value(args, "--target")},
+					   {"cluster", args->cluster}};
 	const struct msgpack_object *warnings;
 	struct buf params = {0};
 	struct pack p;
@@ -262,19 +267,42 @@ int command_backup_ls(const struct args *args, struct err *e)
 	return rc;
 }
 
-static void pack_snapshots(const struct msgpack_object *points, struct buf *ret)
+static int pack_snapshots_of(const struct args *args, const char *name, struct pack *p, struct err *e)
 {
-	struct pack p = {.out = ret};
+	struct rpc_answer answer = {0};
+	int rc = args->n_words ? list_points(args, name, &answer, e) : backup_ask_points(args, name, NULL, &answer, e);
+	const struct msgpack_object *point;
 
-	pack_map(&p);
-	pack_key(&p, "snapshots");
-	pack_array(&p);
-	for (size_t i = 0; i < unpack_count(points); i++)
-		if (unpack_is_str(unpack_key(unpack_at(points, i), "snapshot")) ||
-		    unpack_key(unpack_at(points, i), "holders"))
-			pack_copy(&p, unpack_at(points, i));
-	pack_end(&p);
-	pack_end(&p);
+	for (size_t i = 0; (point = unpack_at(unpack_key(answer.result, "points"), i)); i++)
+		if (unpack_is_str(unpack_key(point, "snapshot")) || unpack_key(point, "holders"))
+			pack_copy(p, point);
+	rpc_free(&answer);
+	return rc;
+}
+
+/* Of every VM and volume that has points, deleted ones included. */
+static int pack_all_snapshots(const struct args *args, struct pack *p, struct err *e)
+{
+	const char *wanted = option_value(args, "--target");
+	char name[2 * NAME_BYTES_MAX], target[NAME_BYTES_MAX];
+	struct rpc_answer answer = {0};
+	const struct msgpack_object *row;
+	json_t *listed = json_object();
+	int rc = wanted ? backup_ask_points(args, NULL, NULL, &answer, e) : 0; /* does the target exist? */
+
+	rpc_free(&answer);
+	if (rc == 0)
+		rc = ask_call(args, ASK_READ, "backup.list", NULL, &answer, e);
+	for (size_t i = 0; rc == 0 && (row = unpack_at(unpack_key(answer.result, "backups"), i)); i++) {
+		if (json_object_get(listed, text_of(row, "vm", name, sizeof name)) || number_of(row, "points") == 0 ||
+		    (wanted && strcmp(text_of(row, "target", target, sizeof target), wanted) != 0))
+			continue;
+		CHECK(json_object_set_new(listed, name, json_true()) == 0);
+		rc = pack_snapshots_of(args, name, p, e);
+	}
+	json_decref(listed);
+	rpc_free(&answer);
+	return rc;
 }
 
 static void add_holders(struct table *t, const struct msgpack_object *holders)
@@ -302,16 +330,19 @@ static void add_snapshot(struct table *t, const struct msgpack_object *point)
 		table_cell(t, "%.12s", text_of(point, "id", id, sizeof id));
 }
 
-static void print_snapshots(const struct msgpack_object *points)
+static void print_snapshots(const struct msgpack_object *points, bool names_vms)
 {
-	static const char *const titles[] = {"SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", "VM", "TARGET", "COPIES"};
+	const char *const titles[] = {
+		"VM", "SNAPSHOT", "TIME", "FROZEN", "SIZE", "ADDED", names_vms ? "UUID" : "VM", "TARGET", "COPIES"};
 	bool has_failed = false;
 	struct table t;
 
-	table_begin(&t, ARRAY_LEN(titles), titles);
+	table_begin(&t, ARRAY_LEN(titles) - !names_vms, titles + !names_vms);
 	for (size_t i = 0; i < unpack_count(points); i++) {
 		const struct msgpack_object *point = unpack_at(points, i);
 
+		if (names_vms)
+			add_text(&t, point, "vm", CELL_BYTES);
 		add_snapshot(&t, point);
 		add_text(&t, point, "time", CELL_BYTES);
 		has_failed |= add_frozen(&t, point);
@@ -326,22 +357,26 @@ static void print_snapshots(const struct msgpack_object *points)
 
 int command_snapshot_ls(const struct args *args, struct err *e)
 {
-	struct rpc_answer answer = {0};
-	int rc = list_points(args, args->words[0], &answer, e);
 	struct buf packed = {0};
+	struct pack p = {.out = &packed};
 	struct unpack u;
+	int rc;
 
-	pack_snapshots(unpack_key(answer.result, "points"), &packed);
+	pack_map(&p);
+	pack_key(&p, "snapshots");
+	pack_array(&p);
+	rc = args->n_words ? pack_snapshots_of(args, args->words[0], &p, e) : pack_all_snapshots(args, &p, e);
+	pack_end(&p);
+	pack_end(&p);
 	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
 	if (rc == 0 && args->json)
 		print_json(u.root, 0);
 	else if (rc == 0 && unpack_count(unpack_key(u.root, "snapshots")) == 0)
 		(void)printf("no snapshots\n");
 	else if (rc == 0)
-		print_snapshots(unpack_key(u.root, "snapshots"));
+		print_snapshots(unpack_key(u.root, "snapshots"), args->n_words == 0);
 	unpack_free(&u);
 	buf_free(&packed);
-	rpc_free(&answer);
 	return rc;
 }
 

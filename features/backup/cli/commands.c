@@ -140,7 +140,8 @@ static const struct command backup_commands[] = {
 	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
 	 "deleted, also after kedge vm rm.",
 	 "--label --target --freeze --detach", 2 | FOR_EACH, command_snapshot_create},
-	{"snapshot ls", "VM [--target NAME]", "list the snapshots of a VM", "", "--target", 1, command_snapshot_ls},
+	{"snapshot ls", "[VM] [--target NAME]", "list the snapshots of one VM, or of all", "", "--target",
+	 1 | MAY_LACK_LAST, command_snapshot_ls},
 	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--accept-data-loss] [--dry-run] [--detach]",
 	 "return the disks of a stopped VM to a snapshot or point",
 	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"

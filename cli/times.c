@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Converts times between UTC and the local zone. */
+#include "cli/times.h"
+
+#include "base/base.h"
+#include "base/date.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define OFFSET_LENGTH (sizeof "+01:00" - 1)
+
+/* Is all of @text a time with seconds? @ret_zone is what follows them and their fraction. */
+static bool parse(const char *text, usec_t *ret, const char **ret_zone)
+{
+	const size_t seconds_end = sizeof "2026-01-01T00:00:00" - 1;
+
+	if (!isdigit((unsigned char)text[0]) || strlen(text) <= seconds_end || !date_parse_rfc3339(text, ret))
+		return false;
+	*ret_zone = text + seconds_end + strspn(text + seconds_end, ".0123456789");
+	return true;
+}
+
+char *time_localize(char *text, size_t size)
+{
+	char local[TIME_BYTES];
+	const char *zone;
+	struct tm tm;
+	usec_t wall;
+
+	if (size < TIME_BYTES || !parse(text, &wall, &zone) || strcmp(zone, "Z") != 0 || !isatty(STDOUT_FILENO))
+		return text;
+	tzset();
+	if (localtime_r(&(time_t){(time_t)(wall / USEC_PER_SEC)}, &tm) &&
+	    strftime(local, sizeof local, DATE_SECOND, &tm))
+		(void)snprintf(text, size, "%.19s%c%02u:%02u", local, tm.tm_gmtoff < 0 ? '-' : '+',
+			       (unsigned)labs(tm.tm_gmtoff) / 3600 % 24, (unsigned)labs(tm.tm_gmtoff) / 60 % 60);
+	return text;
+}
+
+const char *time_in_utc(const char *given, char ret[TIME_BYTES])
+{
+	const char *zone;
+	usec_t wall;
+
+	if (!given || !parse(given, &wall, &zone) || !strchr("+-", zone[0]) || strlen(zone) != OFFSET_LENGTH)
+		return given;
+	if (strchr(given, '.'))
+		clock_format(wall, ret, TIME_BYTES);
+	else
+		(void)date_format(wall, DATE_UTC, ret, TIME_BYTES);
+	return ret;
+}
