@@ -7,27 +7,16 @@
 
 #define TELL_EVERY USEC_PER_SEC
 
-static void told_cb(void *ctx, const uint8_t *response, size_t n)
+static void told_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
 {
-	(void)response;
-	(void)n;
 	((struct agent *)ctx)->is_telling_address = false;
 }
 
 static void tell(struct agent *agent, node_id_t node, const char *address)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64() | 1);
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_u64(&p, "node", node);
-	pack_kv_str(&p, "address", address);
-	pack_end(&p);
 	agent->is_telling_address = true;
-	ctl_submit(agent->ctl, "node.moved", &params, told_cb, agent);
-	buf_free(&params);
+	call_change(api_caller(&agent->api), "node.moved", ARGS(ARG_U64("node", node), ARG_STR("address", address)),
+		    told_cb, agent);
 }
 
 const char *address_own(const struct agent *agent)

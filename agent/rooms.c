@@ -202,11 +202,6 @@ static void vm_forget_cb(void *ctx, const char *vm, uint64_t gen)
 
 /* ---- what volumes and images ask for ---- */
 
-static void submit_cb(void *ctx, const char *method, const struct buf *params, submit_done done, void *done_ctx)
-{
-	ctl_submit(((struct agent *)ctx)->ctl, method, params, done, done_ctx);
-}
-
 static bool excludes_cb(void *ctx, uint32_t number)
 {
 	return self_admits(self_of(ctx), number) != NET_WELCOME;
@@ -317,8 +312,7 @@ static int open_node(struct agent *agent, struct err *e)
 					     .health = {.node = agent->config.name,
 							.store = agent->store,
 							.check_of = health_check_of,
-							.submit = submit_cb,
-							.ctx = agent},
+							.caller = api_caller(&agent->api)},
 					     .platform_of = platform_cb,
 					     .hostdevs_of = hostdevs_cb,
 					     .ctx = agent,
@@ -355,7 +349,7 @@ static int open_volumes(struct agent *agent, struct err *e)
 					.store = agent->store,
 					.node = agent->node,
 					.net = agent->net,
-					.submit = submit_cb,
+					.caller = api_caller(&agent->api),
 					.ctx = agent};
 
 	if (net_records_load(&missing) < 0)
@@ -390,8 +384,8 @@ static struct images *open_images(struct agent *agent)
 					     .net = agent->net,
 					     .volumes = agent->volumes,
 					     .ctx = agent,
-					     .submit = submit_cb,
-					     .submit_for = ctl_submit_for,
+					     .caller = api_caller(&agent->api),
+					     .caller_for = ctl_caller_for,
 					     .answer = ctl_answer,
 					     .vm_waits = vm_waits_cb};
 
@@ -411,9 +405,7 @@ static struct migrations *open_migrations(struct agent *agent)
 						 .node = agent->node,
 						 .net = agent->net,
 						 .guests = agent->guests,
-						 .submit = submit_cb,
-						 .open_response = ctl_open_response,
-						 .ctx = agent};
+						 .caller = api_caller(&agent->api)};
 
 	return migrations_open(&config);
 }
@@ -448,7 +440,7 @@ static struct cards *open_cards(struct agent *agent)
 					    .addresses = addresses_cb,
 					    .of_vm = cards_cb,
 					    .changes = changes_cb,
-					    .submit = submit_cb,
+					    .caller = api_caller(&agent->api),
 					    .ctx = agent};
 
 	(void)snprintf(root, sizeof root, "%.900s/libvirt", agent->config.dir); /* as guests.c has it */

@@ -114,7 +114,7 @@ static struct jobs *open_jobs(struct api *api)
 					   .node = api->node,
 					   .core = api->core,
 					   .ctx = api,
-					   .submit = api_submit,
+					   .caller = api_caller(api),
 					   .find_kind = features_job_kind};
 
 	return jobs_open(&config);

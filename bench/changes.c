@@ -5,7 +5,7 @@
  *
  * usage: bench_changes ADDRESS CA CERT KEY VM CLIENTS SECONDS     VM: one that is not to run; it is told so again */
 #include "net/net.h"
-#include "proto/proto.h"
+#include "proto/call.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -32,20 +32,11 @@ struct asker {
 
 static void pack_request(const struct asker *a, uint64_t num, struct buf *ret)
 {
-	struct pack p = {.out = ret};
+	struct buf params = {0};
 
-	pack_array(&p);
-	pack_u64(&p, 0);
-	pack_u64(&p, num);
-	pack_str(&p, "vm.stop");
-	pack_array(&p);
-	pack_map(&p);
-	pack_kv_str(&p, "name", a->vm);
-	pack_kv_u64(&p, "session", a->session);
-	pack_kv_u64(&p, "num", num);
-	pack_end(&p);
-	pack_end(&p);
-	pack_end(&p);
+	call_params(ARGS(ARG_STR("name", a->vm), ARG_SESSION(a->session, num)), &params);
+	call_request(num, "vm.stop", &params, ret);
+	buf_free(&params);
 }
 
 static int receive(struct asker *a)
@@ -59,8 +50,7 @@ static int receive(struct asker *a)
 	while ((rc = unpack_scan_on(&seen, answer.data, answer.len, &used)) == -EAGAIN && a->error.code == 0)
 		if (net_client_recv(a->conn, clock_boottime() + PATIENCE, &answer, &a->error) == 0)
 			(void)err_set(&a->error, -ECONNRESET, "the agent closed the connection");
-	if (a->error.code == 0 &&
-	    (rc < 0 || unpack_open(&u, answer.data, answer.len) < 0 || !unpack_is_nil(unpack_at(u.root, 2))))
+	if (a->error.code == 0 && (rc < 0 || call_open(&u, answer.data, answer.len, &(struct reply){0}) < 0))
 		(void)err_set(&a->error, -EPROTO, "a change was refused");
 	unpack_free(&u);
 	buf_free(&answer);

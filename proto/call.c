@@ -81,15 +81,55 @@ int call_open(struct unpack *opened, const uint8_t *response, size_t n, struct r
 	*ret = (struct reply){.raw = {response, n}};
 	if (unpack_open(opened, response, n) < 0 || !unpack_is_array(opened->root) || unpack_count(opened->root) != 4)
 		return err_set(&ret->error, PROTO_E_INTERNAL, "invalid response from kedged");
-	if (unpack_is_nil(unpack_at(opened->root, 2)))
+	if (unpack_is_nil(unpack_at(opened->root, 2))) {
 		ret->result = unpack_at(opened->root, 3);
-	else if (proto_error_read(unpack_at(opened->root, 2), &ret->error) >= 0)
+		return 0;
+	}
+	ret->failure = unpack_at(opened->root, 2);
+	if (proto_error_read(ret->failure, &ret->error) >= 0)
 		ret->error.code = PROTO_E_INTERNAL;
 	return ret->error.code;
+}
+
+void call_deliver(const struct buf *response, reply_fn done, void *ctx)
+{
+	struct unpack opened;
+	struct reply reply;
+
+	(void)call_open(&opened, response->data, response->len, &reply);
+	done(ctx, &reply);
+	unpack_free(&opened);
 }
 
 bool call_is_transient(int code)
 {
 	return code == PROTO_E_NO_LEADER || code == PROTO_E_UNKNOWN_OUTCOME || code == PROTO_E_TIMED_OUT ||
 	       code == PROTO_E_UNREACHABLE;
+}
+
+/* ---- calls inside kedged ---- */
+
+static void ignore_cb(void *ctx KEDGE_UNUSED, const struct reply *reply KEDGE_UNUSED)
+{
+	/* A request without a callback would count as abandoned. */
+}
+
+void call_packed(struct caller caller, const char *method, const struct buf *params, reply_fn done, void *ctx)
+{
+	caller.is_raw |= !done;
+	caller.send(&caller, method, params, done ? done : ignore_cb, ctx);
+}
+
+void call_send(struct caller caller, const char *method, const struct arg *args, reply_fn done, void *ctx)
+{
+	struct buf params = {0};
+
+	call_params(args, &params);
+	call_packed(caller, method, &params, done, ctx);
+	buf_free(&params);
+}
+
+void call_change(struct caller caller, const char *method, const struct arg *args, reply_fn done, void *ctx)
+{
+	call_send(caller, method, ARGS(ARG_ALL(args), ARG_NEW_SESSION), done, ctx);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The calling side of the control API, without I/O: parameters, sessions, requests and responses. All of it is [any].
+ * The calling side of the control API, without I/O: parameters, sessions, requests and responses.
  *
  *   call_params(ARGS(ARG_STR("name", name), ARG_IF(force, ARG_BOOL("force", true)), ARG_NEW_SESSION), &params); */
 #ifndef KEDGE_PROTO_CALL_H
@@ -69,9 +69,10 @@ void call_request(uint64_t id, const char *method, const struct buf *params, str
 
 /* A response. */
 struct reply {
-	struct err error;                    /* its code is 0 on success */
-	const struct msgpack_object *result; /* NULL on failure */
-	struct message_bin raw;              /* all of it, for a relay */
+	struct err error;                     /* its code is 0 on success */
+	const struct msgpack_object *result;  /* NULL on failure */
+	const struct msgpack_object *failure; /* the packed error, whose text may be longer than @error holds */
+	struct message_bin raw;               /* all of it, for a relay */
 };
 
 /* @reply is valid during the call. */
@@ -81,7 +82,28 @@ typedef void (*reply_fn)(void *ctx, const struct reply *reply);
  * @ret points into @response and @opened. unpack_free() @opened in any case. */
 int call_open(struct unpack *opened, const uint8_t *response, size_t n, struct reply *ret);
 
+/* Open @response, and pass it to @done. */
+void call_deliver(const struct buf *response, reply_fn done, void *ctx);
+
 /* Can a retry with the same session succeed? True for no-leader, unknown-outcome, timed-out and unreachable. */
 bool call_is_transient(int code);
+
+/* ---- calls inside kedged: [loop] ---- */
+
+/* Who sends a request, and how. It finds the leader, or the node that the method needs. */
+struct caller {
+	void (*send)(const struct caller *caller, const char *method, const struct buf *params, reply_fn done,
+		     void *ctx);
+	void *ctx;
+	const void *principal; /* for @send */
+	bool is_raw;           /* only reply.raw is set, so that a long list is not parsed */
+};
+
+/* Send a request. @done may be NULL. It is called once, never from inside, unless kedged stops first. */
+void call_send(struct caller caller, const char *method, const struct arg *args, reply_fn done, void *ctx);
+/* The same in a new session. */
+void call_change(struct caller caller, const char *method, const struct arg *args, reply_fn done, void *ctx);
+/* As call_send(), with one packed map. */
+void call_packed(struct caller caller, const char *method, const struct buf *params, reply_fn done, void *ctx);
 
 #endif

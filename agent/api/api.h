@@ -163,24 +163,18 @@ void ctl_link_down(struct ctl *ctl, node_id_t node);
 /* Once per turn, after node_step(). True: there is more to do, at once. */
 bool ctl_step(struct ctl *ctl);
 
-/* A request with the rights of @who, which must not be a node. Use this for everything that comes from outside. */
-void ctl_submit_as(struct ctl *ctl, const struct principal *who, const char *method, const struct buf *params,
-		   submit_done done, void *ctx);
+/* Requests with the rights of @who, which must not be a node, and must last as long as the caller. Use this for
+ * everything that comes from outside. */
+struct caller ctl_caller_as(struct ctl *ctl, const struct principal *who);
+/* Requests in the name of who sent @r. */
+struct caller ctl_caller_for(struct request *r);
+/* Reports of this node itself. Only for internal methods. */
+struct caller api_caller(struct api *api);
 
-/* A report of this node itself, as submit_fn has it. Only for internal methods. */
-void ctl_submit(struct ctl *ctl, const char *method, const struct buf *params, submit_done done, void *ctx);
-
-/* The same as a submit_fn, whose @api is a struct api. */
-void api_submit(void *api, const char *method, const struct buf *params, submit_done done, void *ctx);
-
-/* What images_request() asks for in the name of who sent @r, and its answer, as struct images_config has them. */
-void ctl_submit_for(struct request *r, const char *method, const struct buf *params, submit_done done, void *ctx);
+/* The answer to @r, as struct images_config has it. */
 void ctl_answer(struct request *r, int code, const char *text, const struct buf *result);
 /* Instead of that, an error with its @keys, which may be NULL. */
 void ctl_fail_with(struct request *r, int code, const char *text, const struct err_keys *keys);
-
-/* ctl_submit.c: the result of a response, or NULL with the error in @e. unpack_free() @opened afterwards. */
-const struct msgpack_object *ctl_open_response(struct unpack *opened, const uint8_t *response, size_t n, struct err *e);
 
 /* Open a successful response with the msgid 0, up to its result map. */
 void ctl_begin_result(struct pack *p);

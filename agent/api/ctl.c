@@ -99,8 +99,10 @@ static void hand_out(struct request *r)
 		net_conn_close(r->conn);
 	if (r->from)
 		ctl_send_back(r);
-	if (r->done)
-		r->done(r->ctx, r->response.data, r->response.len);
+	if (r->done && r->is_raw)
+		r->done(r->ctx, &(struct reply){.raw = {r->response.data, r->response.len}});
+	else if (r->done)
+		call_deliver(&r->response, r->done, r->ctx);
 }
 
 static bool is_change(const struct request *r)

@@ -21,13 +21,12 @@ static void answered_cb(void *recipient, const void *number, struct message_bin 
 			&(struct peer_answer){.id = *(const uint64_t *)number, .response = response});
 }
 
-static void served_cb(void *ctx, const uint8_t *response, size_t n)
+static void served_cb(void *ctx, const struct reply *reply)
 {
 	const struct request *r = ctx;
 	const struct api *api = r->ctl->api;
 
-	bridge_post(api->core->bridge, !api->side, answered_cb, &r->handed_number, sizeof r->handed_number,
-		    (struct message_bin){response, n});
+	bridge_post(api->core->bridge, !api->side, answered_cb, &r->handed_number, sizeof r->handed_number, reply->raw);
 }
 
 static void received_cb(void *recipient, const void *head, struct message_bin raw)
@@ -44,6 +43,7 @@ static void received_cb(void *recipient, const void *head, struct message_bin ra
 	r->uploader = h->uploader;
 	r->done = served_cb;
 	r->ctx = r;
+	r->is_raw = true;
 	buf_append(&r->raw, raw.p, raw.n);
 	ctl_request_begin(r);
 }

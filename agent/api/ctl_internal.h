@@ -30,8 +30,9 @@ struct request {
 	uint64_t handed_number; /* on the other loop */
 	bool is_routed;         /* the service loop has found that this node serves it */
 	bool in_parts;          /* it takes a long answer in parts */
-	submit_done done;
+	reply_fn done;
 	void *ctx;
+	bool is_raw;          /* with @done: as in struct caller */
 	const char *host;     /* with @done: the address of an HTTP client, for the log; or NULL */
 	const void *uploader; /* with @done: stands for the connection in an upload */
 
@@ -80,7 +81,7 @@ struct request *ctl_request_new(struct ctl *ctl, const struct principal *who, co
 void ctl_request_begin(struct request *r);
 
 /* ctl_submit.c: the same for a request that originates in this process. */
-void ctl_request_submit(struct request *r, const char *method, const struct buf *params, submit_done done, void *ctx);
+void ctl_request_submit(struct request *r, const char *method, const struct buf *params, reply_fn done, void *ctx);
 /* ctl_work.c: must @r wait before it, or its response, is queued for @node? Leases and Raft share that link. */
 bool ctl_must_yield(const struct request *r, node_id_t node);
 /* ctl_work.c: authorize @r for its object, by the state that is about to serve it. False: it has been refused. */

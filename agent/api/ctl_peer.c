@@ -77,10 +77,8 @@ static void receive_forward(struct ctl *ctl, node_id_t from, const struct peer_f
 static bool says_no_leader(const struct peer_answer *a)
 {
 	struct unpack u;
-	int64_t code = 0;
+	int code = call_open(&u, a->response.p, a->response.n, &(struct reply){0});
 
-	if (unpack_open(&u, a->response.p, a->response.n) == 0)
-		(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
 	unpack_free(&u);
 	return code == PROTO_E_NO_LEADER;
 }

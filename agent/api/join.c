@@ -132,18 +132,13 @@ static void signed_cb(uv_work_t *work, int status)
 
 /* ---- adding ---- */
 
-static void added(void *ctx, const uint8_t *response, size_t n)
+static void added(void *ctx, const struct reply *reply)
 {
+	const struct msgpack_object *result = reply->result;
 	struct join *j = ctx;
-	struct unpack u;
-	const struct msgpack_object *error, *result;
-	char text[256] = "the node could not be added";
-	int64_t code = PROTO_E_INTERNAL;
 
-	CHECK(j->state == JOIN_ADDING && unpack_open(&u, response, n) == 0);
-	error = unpack_at(u.root, 2);
-	result = unpack_at(u.root, 3);
-	if (unpack_is_nil(error) && unpack_u64(unpack_key(result, "node"), &j->node) &&
+	CHECK(j->state == JOIN_ADDING);
+	if (unpack_u64(unpack_key(result, "node"), &j->node) &&
 	    unpack_str(unpack_key(result, "role"), j->role, sizeof j->role) &&
 	    unpack_str(unpack_key(result, "cluster_name"), j->cluster_name, sizeof j->cluster_name)) {
 		(void)unpack_str(unpack_key(result, "name"), j->name, sizeof j->name);
@@ -152,36 +147,27 @@ static void added(void *ctx, const uint8_t *response, size_t n)
 		j->state = JOIN_SIGNING;
 		j->work.data = j;
 		CHECK(service_queue_work(j->ctl->api->loop, &j->work, sign_cb, signed_cb) == 0);
+	} else if (result) {
+		refuse(j, PROTO_E_INTERNAL, "the node could not be added");
 	} else {
-		(void)unpack_i64(unpack_key(error, "code"), &code);
-		(void)unpack_str(unpack_key(error, "text"), text, sizeof text);
-		refuse(j, (int)code, text);
+		refuse(j, reply->error.code, reply->error.text);
 	}
-	unpack_free(&u);
 }
 
 static void add_node(struct join *j, const struct msgpack_object *asked)
 {
 	struct principal holder = {.role = NET_ROLE_NONE, .name = "join token", .is_relayed = true};
-	static const char *const keys[] = {"name", "address", "zone"};
-	struct buf params = {0};
-	struct pack p = {.out = &params};
+	char name[ADDRESS_BYTES_MAX] = "", address[ADDRESS_BYTES_MAX] = "", zone[ADDRESS_BYTES_MAX] = "";
 
-	pack_map(&p);
-	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
-		char text[ADDRESS_BYTES_MAX] = "";
-
-		(void)unpack_str(unpack_key(asked, keys[i]), text, sizeof text);
-		pack_kv_str(&p, keys[i], text);
-	}
-	pack_kv_str(&p, "token", j->token);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_end(&p);
+	(void)unpack_str(unpack_key(asked, "name"), name, sizeof name);
+	(void)unpack_str(unpack_key(asked, "address"), address, sizeof address);
+	(void)unpack_str(unpack_key(asked, "zone"), zone, sizeof zone);
 	j->state = JOIN_ADDING;
 	text_fit(holder.source, sizeof holder.source, net_conn_host(j->conn));
-	ctl_submit_as(j->ctl, &holder, "node.add", &params, added, j);
-	buf_free(&params);
+	call_change(ctl_caller_as(j->ctl, &holder), "node.add",
+		    ARGS(ARG_STR("name", name), ARG_STR("address", address), ARG_STR("zone", zone),
+			 ARG_STR("token", j->token)),
+		    added, j);
 }
 
 /* The first release does not say what it knows. */

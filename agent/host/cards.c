@@ -158,18 +158,14 @@ struct told {
 	uint64_t gen;
 };
 
-static void told_cb(void *ctx, const uint8_t *response, size_t n)
+static void told_cb(void *ctx, const struct reply *reply)
 {
 	struct told *t = ctx;
 	struct watched *w = find(t->all, t->vm);
-	struct unpack u;
-	int64_t code = 0;
+	int code = reply->error.code;
 
 	if (w && w->gen == t->gen) {
 		w->asking = false;
-		if (unpack_open(&u, response, n) == 0)
-			(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
-		unpack_free(&u);
 		if (code < 0 && code != PROTO_E_CONFLICT && code != PROTO_E_UNKNOWN_METHOD) {
 			w->is_new = true;
 			w->not_before = clock_boottime() + AGAIN_AFTER;
@@ -182,8 +178,6 @@ static void tell(struct cards *c, struct watched *w, usec_t now)
 {
 	char addresses[ADDRESSES_MAX * (LAN_ADDRESS_BYTES_MAX + 2)] = "", text[REASON_BYTES_MAX];
 	struct told *t = xcalloc(1, sizeof *t);
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	for (size_t i = 0; i < w->n; i++)
 		(void)snprintf(addresses + strlen(addresses), sizeof addresses - strlen(addresses), "%s%s",
@@ -194,15 +188,8 @@ static void tell(struct cards *c, struct watched *w, usec_t now)
 	w->not_before = now + TELL_EVERY;
 	*t = (struct told){.all = c, .gen = w->gen};
 	memcpy(t->vm, w->vm, sizeof t->vm);
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "name", w->vm);
-	pack_kv_u64(&p, "gen", w->gen);
-	pack_kv_str(&p, "addresses", text);
-	pack_end(&p);
-	c->config.submit(c->config.ctx, "vm.answers", &params, told_cb, t);
-	buf_free(&params);
+	call_change(c->config.caller, "vm.answers",
+		    ARGS(ARG_STR("name", w->vm), ARG_U64("gen", w->gen), ARG_STR("addresses", text)), told_cb, t);
 }
 
 void cards_step(struct cards *c)
@@ -465,7 +452,7 @@ struct cards *cards_open(const struct cards_config *config)
 	c->config = *config;
 	(void)snprintf(c->root, sizeof c->root, "%s", config->root);
 	c->config.root = c->root;
-	c->repairs = (struct repairs){.node = config->node, .submit = config->submit, .ctx = config->ctx};
+	c->repairs = (struct repairs){.node = config->node, .caller = config->caller};
 	CHECK(uv_async_init(config->loop, &c->wake, wake_cb) == 0);
 	c->wake.data = c;
 	c->lan = lan_open(config->root, config->listen, notify, c);

@@ -3,9 +3,8 @@
 #ifndef KEDGE_HOST_CARDS_H
 #define KEDGE_HOST_CARDS_H
 
-#include "agent/host/submit.h"
 #include "hypervisor/hypervisor.h"
-#include "proto/proto.h"
+#include "proto/call.h"
 #include "store/store.h"
 
 struct cards;
@@ -23,8 +22,8 @@ struct cards_config {
 	void (*of_vm)(void *ctx, const char *vm, struct hypervisor_cards *ret);
 	/* Counts up with each change of the state. */
 	uint64_t (*changes)(void *ctx);
-	submit_fn submit;
 	void *ctx;
+	struct caller caller;
 };
 
 struct cards *cards_open(const struct cards_config *config);

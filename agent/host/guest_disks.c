@@ -100,24 +100,11 @@ void guest_disks_step(struct guests *g, struct guest *guest, const struct volume
 	g->ops->disks(g->hypervisor, &vm, guest->gen);
 }
 
-static void reported_cb(void *ctx KEDGE_UNUSED, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
-{
-	/* The report is repeated for as long as the volume is detaching. */
-}
-
+/* The report is repeated for as long as the volume is detaching. */
 static void report_release(struct guests *g, const char *id, uint64_t version)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "id", id);
-	pack_kv_u64(&p, "version", version);
-	pack_end(&p);
-	g->health.submit(g->health.ctx, "volume.released", &params, reported_cb, NULL);
-	buf_free(&params);
+	call_change(g->health.caller, "volume.released", ARGS(ARG_STR("id", id), ARG_U64("version", version)), NULL,
+		    NULL);
 }
 
 static uint32_t all_of(uint32_t n)

@@ -155,26 +155,14 @@ void guest_health_stopping(struct guest *guest)
 	guest->health.stopping_until = clock_boottime() + STOPPING_FOR;
 }
 
-static void event_recorded_cb(void *ctx KEDGE_UNUSED, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
-{
-	/* A lost event is repeated after REPORT_EVERY. */
-}
-
+/* A lost event is repeated after REPORT_EVERY. */
 static void record_event(struct guests *g, const char *text)
 {
 	char fitted[REASON_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	text_fit(fitted, sizeof fitted, text);
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "name", g->health.node);
-	pack_kv_str(&p, "text", fitted);
-	pack_end(&p);
-	g->health.submit(g->health.ctx, "node.event", &params, event_recorded_cb, NULL);
-	buf_free(&params);
+	call_change(g->health.caller, "node.event", ARGS(ARG_STR("name", g->health.node), ARG_STR("text", fitted)),
+		    NULL, NULL);
 }
 
 static void report(struct guests *g, struct guest *guest, const struct hypervisor_event *ev)

@@ -81,33 +81,19 @@ void guest_qos_step(struct guests *g, struct guest *guest, const struct volumes 
 
 /* ---- automatic resizing ---- */
 
-static void resized_cb(void *ctx KEDGE_UNUSED, const uint8_t *response, size_t n)
+static void resized_cb(void *ctx KEDGE_UNUSED, const struct reply *reply)
 {
-	char text[ANSWER_BYTES_MAX];
-	struct unpack u = {0};
-
-	if (unpack_open(&u, response, n) == 0 &&
-	    unpack_str(unpack_key(unpack_at(u.root, 2), "text"), text, sizeof text))
-		log_warning("an automatic resize was refused: %s", text);
-	unpack_free(&u);
+	if (reply->error.code)
+		log_warning("an automatic resize was refused: %s", reply->error.text);
 }
 
 static void submit_resize(struct guests *g, const struct guest *guest, const struct sizing_advice *advice)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "name", guest->vm);
-	pack_kv_u64(&p, "revision", guest->qos.revision);
-	pack_kv_u64(&p, "vcpus", advice->size.vcpus);
-	pack_kv_u64(&p, "memory", advice->size.memory_bytes);
-	pack_kv_str(&p, "reason", advice->reason);
-	pack_end(&p);
-	g->health.submit(g->health.ctx, "vm.resize", &params, resized_cb, NULL);
-	buf_free(&params);
+	call_change(g->health.caller, "vm.resize",
+		    ARGS(ARG_STR("name", guest->vm), ARG_U64("revision", guest->qos.revision),
+			 ARG_U64("vcpus", advice->size.vcpus), ARG_U64("memory", advice->size.memory_bytes),
+			 ARG_STR("reason", advice->reason)),
+		    resized_cb, NULL);
 }
 
 /* A resource that has not followed the last resize is not resized further in that direction. */

@@ -5,9 +5,9 @@
 
 #include "hypervisor/health/health.h"
 #include "agent/host/guard_link.h"
-#include "agent/host/submit.h"
 #include "hypervisor/hypervisor.h"
 #include "agent/node/node.h"
+#include "proto/call.h"
 
 struct uv_loop_s;
 struct cards;
@@ -23,8 +23,7 @@ struct guests_health_config {
 	const char *node; /* this node's name */
 	struct store *store;
 	void (*check_of)(struct store *store, const char *vm, struct health_check *ret);
-	submit_fn submit;
-	void *ctx;
+	struct caller caller;
 };
 
 struct guests_config {

@@ -14,7 +14,6 @@
 #include "agent/host/shadows.h"
 #include "agent/host/spawn.h"
 #include "agent/host/strays.h"
-#include "agent/host/submit.h"
 #include "agent/host/volumes.h"
 
 #endif

@@ -3,7 +3,6 @@
 #include "agent/host/repairs.h"
 
 #include "base/backoff.h"
-#include "proto/proto.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -24,16 +23,11 @@ void repairs_add(struct repairs *r, const char *what)
 }
 
 /* A leader of an older release does not have the method. */
-static void submitted_cb(void *ctx, const uint8_t *response, size_t n)
+static void submitted_cb(void *ctx, const struct reply *reply)
 {
 	struct repairs *r = ctx;
-	struct unpack u;
-	int64_t code = 0;
 
-	if (unpack_open(&u, response, n) == 0)
-		(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
-	unpack_free(&u);
-	if (code == 0 || code == PROTO_E_UNKNOWN_METHOD) {
+	if (reply->error.code == 0 || reply->error.code == PROTO_E_UNKNOWN_METHOD) {
 		r->n -= r->n_submitted;
 		memmove(r->pending, r->pending + r->n_submitted, r->n * sizeof r->pending[0]);
 	}
@@ -54,20 +48,11 @@ static size_t describe(const struct repairs *r, char ret[REASON_BYTES_MAX])
 void repairs_step(struct repairs *r, usec_t now)
 {
 	char text[REASON_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	if (r->n == 0 || r->n_submitted > 0 || now < r->not_before)
 		return;
 	r->pause = backoff_next(PAUSE_MIN, PAUSE_MAX, now > r->not_before + QUIET ? 0 : r->pause);
 	r->not_before = now + r->pause;
 	r->n_submitted = describe(r, text);
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "name", r->node);
-	pack_kv_str(&p, "text", text);
-	pack_end(&p);
-	r->submit(r->ctx, "node.event", &params, submitted_cb, r);
-	buf_free(&params);
+	call_change(r->caller, "node.event", ARGS(ARG_STR("name", r->node), ARG_STR("text", text)), submitted_cb, r);
 }

@@ -5,15 +5,14 @@
 #define KEDGE_HOST_REPAIRS_H
 
 #include "base/base.h"
-#include "agent/host/submit.h"
+#include "proto/call.h"
 
 #define REPAIRS_MAX 16 /* awaiting an event; further ones are only logged */
 
-/* Set the first three members and zero the rest. It must outlive its requests. */
+/* Set the first two members and zero the rest. It must outlive its requests. */
 struct repairs {
 	const char *node;
-	submit_fn submit;
-	void *ctx;
+	struct caller caller;
 	/* private */
 	char pending[REPAIRS_MAX][NAME_BYTES_MAX + 32];
 	size_t n, n_submitted;

@@ -5,9 +5,9 @@
 #define KEDGE_HOST_VOLUMES_H
 
 #include "agent/host/spawn.h"
-#include "agent/host/submit.h"
 #include "net/net.h"
 #include "agent/node/node.h"
+#include "proto/call.h"
 
 struct uv_loop_s;
 struct engine_link;
@@ -28,8 +28,8 @@ struct volumes_config {
 	struct net *net;
 	/* Refuses a node that the store still has (M18, M20). Called with @ctx; may be NULL. */
 	bool (*excludes)(void *ctx, uint32_t number);
-	submit_fn submit; /* called with @ctx */
 	void *ctx;
+	struct caller caller;
 };
 
 /* Find the engine of this node, or start one. */

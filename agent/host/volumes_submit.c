@@ -17,37 +17,25 @@ struct asked {
 	bool report, erased, seal;
 };
 
-/* [1, msgid, error, result] */
-static int outcome_of(const uint8_t *response, size_t n)
+static int outcome_of(int code)
 {
-	struct unpack u;
-	int64_t code = PROTO_E_INTERNAL;
-	int rc = -ETIMEDOUT;
-
-	if (unpack_open(&u, response, n) == 0) {
-		const struct msgpack_object *error = unpack_at(u.root, 2);
-
-		if (unpack_is_nil(error))
-			rc = 0;
-		else if (unpack_i64(unpack_key(error, "code"), &code) && code == PROTO_E_CONFLICT)
-			rc = -EAGAIN;
-		else if (code == PROTO_E_INVALID || code == PROTO_E_NOT_FOUND)
-			rc = -EINVAL;
-	}
-	unpack_free(&u);
-	return rc;
+	if (code == PROTO_E_CONFLICT)
+		return -EAGAIN;
+	if (code == PROTO_E_INVALID || code == PROTO_E_NOT_FOUND)
+		return -EINVAL;
+	return code == 0 ? 0 : -ETIMEDOUT;
 }
 
-static void answered(void *ctx, const uint8_t *response, size_t n)
+static void answered(void *ctx, const struct reply *reply)
 {
 	struct asked *a = ctx;
 	struct local *l = volumes_local(a->v, a->id);
 
 	a->v->n_in_flight--;
 	if (a->seq && a->v->link)
-		engine_link_proposed(a->v->link, a->seq, outcome_of(response, n));
+		engine_link_proposed(a->v->link, a->seq, outcome_of(reply->error.code));
 	if (l && a->report) {
-		int rc = outcome_of(response, n);
+		int rc = outcome_of(reply->error.code);
 
 		l->refusals = rc != -EAGAIN && rc != -EINVAL ? 0
 			      : l->refusals < REFUSALS_MAX   ? l->refusals + 1
@@ -63,25 +51,15 @@ static void answered(void *ctx, const uint8_t *response, size_t n)
 	free(a);
 }
 
-static void begin(struct pack *p, struct buf *params, const char *id)
-{
-	*p = (struct pack){.out = params};
-	pack_map(p);
-	pack_kv_u64(p, "session", random_u64() | 1); /* only a leader of the first release looks at these */
-	pack_kv_u64(p, "num", 1);
-	pack_kv_str(p, "id", id);
-}
-
-static struct asked *submit(struct volumes *v, const char *method, struct pack *p, const char *id, uint64_t seq)
+/* Only a leader of the first release looks at the session. */
+static struct asked *submit(struct volumes *v, const char *method, const char *id, uint64_t seq, const struct arg *args)
 {
 	struct asked *a = xcalloc(1, sizeof *a);
 
-	pack_end(p);
 	*a = (struct asked){.v = v, .seq = seq};
 	memcpy(a->id, id, sizeof a->id);
 	v->n_in_flight++;
-	v->config.submit(v->config.ctx, method, p->out, answered, a);
-	buf_free(p->out);
+	call_change(v->config.caller, method, ARGS(ARG_STR("id", id), ARG_ALL(args)), answered, a);
 	return a;
 }
 
@@ -96,24 +74,19 @@ static bool defer(struct volumes *v, const struct local *l, bool *ret_deferred)
 static void report(struct volumes *v, struct local *l)
 {
 	const struct engine_opened *m = &l->opened;
-	struct buf params = {0};
-	struct pack p;
+	const struct arg *found =
+		ARGS(ARG_U64("active_epoch", m->found.active_epoch), ARG_U64("promised_epoch", m->found.promised_epoch),
+		     ARG_U64("closed_incarnation", m->found.closed_incarnation),
+		     ARG_U64("closed_seal", m->found.closed_seal));
 
 	if (defer(v, l, &l->deferred.report) || l->is_apart)
 		return;
 	l->reported_at = clock_boottime();
-	begin(&p, &params, m->id);
-	pack_kv_u64(&p, "node", v->config.self);
-	pack_kv_str(&p, "replica", m->replica);
-	pack_kv_u64(&p, "incarnation", m->incarnation);
-	pack_kv_u64(&p, "room", m->size);
-	if (m->found.known) {
-		pack_kv_u64(&p, "active_epoch", m->found.active_epoch);
-		pack_kv_u64(&p, "promised_epoch", m->found.promised_epoch);
-		pack_kv_u64(&p, "closed_incarnation", m->found.closed_incarnation);
-		pack_kv_u64(&p, "closed_seal", m->found.closed_seal);
-	}
-	submit(v, "volume.report", &p, m->id, 0)->report = true;
+	submit(v, "volume.report", m->id, 0,
+	       ARGS(ARG_U64("node", v->config.self), ARG_STR("replica", m->replica),
+		    ARG_U64("incarnation", m->incarnation), ARG_U64("room", m->size),
+		    ARG_IF(m->found.known, ARG_ALL(found))))
+		->report = true;
 }
 
 /* REPORT: again only when something changed, or it was not taken for a while. */
@@ -143,8 +116,6 @@ static bool awaits_report(const struct local *l)
 void volumes_submit_seal(struct volumes *v, struct local *l)
 {
 	const struct engine_status *s = &l->status;
-	struct buf params = {0};
-	struct pack p;
 
 	l->deferred.seal = false;
 	if (s->incarnation == 0 && s->seal == 0) /* the files may come yet */
@@ -153,14 +124,11 @@ void volumes_submit_seal(struct volumes *v, struct local *l)
 	    !store_seal_changes(&l->seal, s->seal, s->seal_state) || defer(v, l, &l->deferred.seal))
 		return;
 	l->sealing = true;
-	begin(&p, &params, l->id);
-	pack_kv_u64(&p, "node", v->config.self);
-	pack_kv_u64(&p, "was", l->seal.name);
-	pack_kv_u64(&p, "seal", s->seal);
-	pack_kv_u64(&p, "state", s->seal_state);
-	pack_kv_u64(&p, "copy_epoch", s->copy_epoch);
-	pack_kv_u64(&p, "copy_wall", s->copy_wall);
-	submit(v, "volume.seal", &p, l->id, 0)->seal = true;
+	submit(v, "volume.seal", l->id, 0,
+	       ARGS(ARG_U64("node", v->config.self), ARG_U64("was", l->seal.name), ARG_U64("seal", s->seal),
+		    ARG_U64("state", s->seal_state), ARG_U64("copy_epoch", s->copy_epoch),
+		    ARG_U64("copy_wall", s->copy_wall)))
+		->seal = true;
 }
 
 /* V42. Repeated until the state has them. */
@@ -168,10 +136,9 @@ void volumes_submit_findings(struct volumes *v, struct local *l)
 {
 	struct command_volume_findings c = {.epoch = l->status.epoch, .findings = l->status.findings};
 	struct store_findings merged = l->findings;
-	struct buf params = {0}, command = {0};
+	struct buf command = {0};
 	usec_t now = clock_boottime();
 	bool is_urgent;
-	struct pack p;
 
 	if (!l->status.leads || store_level(v->config.store) < FEATURE_DISK_HEALTH ||
 	    !store_findings_merge(&merged, &c.findings))
@@ -182,38 +149,24 @@ void volumes_submit_findings(struct volumes *v, struct local *l)
 	l->findings_at = now;
 	memcpy(c.id, l->id, sizeof c.id);
 	message_encode(&command_volume_findings_type, &c, &command);
-	begin(&p, &params, l->id);
-	pack_key(&p, "command");
-	pack_bin(&p, command.data, command.len);
+	submit(v, "volume.findings", l->id, 0, ARGS(ARG_BIN("command", command.data, command.len)));
 	buf_free(&command);
-	submit(v, "volume.findings", &p, l->id, 0);
 }
 
 void volumes_propose_cb(void *ctx, const struct engine_propose *m)
 {
 	struct volumes *v = ctx;
-	struct buf params = {0};
-	struct pack p;
 
-	begin(&p, &params, m->id);
-	pack_kv_u64(&p, "from", v->config.self);
-	pack_kv_u64(&p, "kind", m->kind);
-	pack_kv_u64(&p, "epoch", m->epoch);
-	pack_kv_u64(&p, "node", m->node);
-	pack_kv_u64(&p, "incarnation", m->incarnation);
-	submit(v, "volume.change", &p, m->id, m->seq);
+	submit(v, "volume.change", m->id, m->seq,
+	       ARGS(ARG_U64("from", v->config.self), ARG_U64("kind", m->kind), ARG_U64("epoch", m->epoch),
+		    ARG_U64("node", m->node), ARG_U64("incarnation", m->incarnation)));
 }
 
 static void report_erased(struct volumes *v, struct local *l)
 {
-	struct buf params = {0};
-	struct pack p;
-
 	if (defer(v, l, &l->deferred.erased))
 		return;
-	begin(&p, &params, l->id);
-	pack_kv_u64(&p, "node", v->config.self);
-	submit(v, "volume.erased", &p, l->id, 0)->erased = true;
+	submit(v, "volume.erased", l->id, 0, ARGS(ARG_U64("node", v->config.self)))->erased = true;
 }
 
 void volumes_dropped_cb(void *ctx, const struct engine_drop *m)

@@ -196,28 +196,22 @@ static void look_for_work(struct images *im)
 	}
 }
 
-static void told_cb(void *ctx, const uint8_t *response, size_t n)
+/* Whatever the reply is, the applied state tells whether to say it again. */
+static void told_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
 {
 	struct image_fill *f = ctx;
 
-	(void)response; /* whatever it says: the applied state tells whether to say it again */
-	(void)n;
 	f->not_before = clock_boottime() + AGAIN_AFTER;
 	move(f, FILL_DONE);
 }
 
 static void tell(struct images *im, struct image_fill *f)
 {
-	struct buf params = {0};
-	struct pack p;
-
 	move(f, FILL_TELLING);
-	image_params(im, &p, &params);
-	pack_kv_str(&p, "id", f->id);
-	pack_kv_u64(&p, "primary_since", f->primary_since);
-	pack_end(&p);
-	im->config.submit(im->config.ctx, "volume.filled", &params, told_cb, f);
-	buf_free(&params);
+	call_change(im->config.caller, "volume.filled",
+		    ARGS(ARG_U64("node", im->config.self), ARG_STR("id", f->id),
+			 ARG_U64("primary_since", f->primary_since)),
+		    told_cb, f);
 }
 
 static void working(struct images *im, struct image_fill *f)

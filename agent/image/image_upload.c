@@ -132,27 +132,18 @@ static void pack_what(struct pack *p, const struct image_upload *u, uint64_t byt
 	}
 }
 
-static void logged(void *ctx, const uint8_t *response, size_t n)
+static void logged(void *ctx, const struct reply *reply)
 {
 	struct image_upload *u = ctx;
 	struct buf result = {0};
 	struct pack p = {.out = &result};
-	char text[300] = "";
-	int64_t code = 0;
-	struct unpack o;
 
-	if (unpack_open(&o, response, n) < 0)
-		code = PROTO_E_INTERNAL;
-	else
-		(void)unpack_i64(unpack_key(unpack_at(o.root, 2), "code"), &code);
-	(void)unpack_str(unpack_key(unpack_at(o.root, 2), "text"), text, sizeof text);
-	unpack_free(&o);
 	pack_map(&p);
 	pack_what(&p, u, image_writer_bytes(u->writer));
 	pack_kv_str(&p, "node", u->job.im->config.name);
 	pack_end(&p);
 	u->busy = false;
-	answer(u->job.im, u, (int)code, text, &result);
+	answer(u->job.im, u, reply->error.code, reply->error.text, &result);
 	buf_free(&result);
 	release(u->job.im, u);
 }
@@ -163,7 +154,7 @@ static void end_done(struct image_job *j)
 	struct image_upload *u = (struct image_upload *)(void *)j;
 	struct images *im = j->im;
 	struct buf params = {0};
-	struct pack p;
+	struct pack p = {.out = &params};
 
 	if (u->rc < 0 || atomic_load(&im->closing)) {
 		u->busy = false;
@@ -172,14 +163,12 @@ static void end_done(struct image_job *j)
 		return;
 	}
 	(void)image_arrived(im, u->digest);
-	image_params(im, &p, &params);
+	pack_map(&p);
 	pack_what(&p, u, image_writer_bytes(u->writer));
-	if (u->project[0])
-		pack_kv_str(&p, "project", u->project);
-	if (!u->name[0])
-		pack_kv_bool(&p, "held", true);
+	call_pack(&p, ARGS(ARG_U64("node", im->config.self), ARG_IF(u->project[0], ARG_STR("project", u->project)),
+			   ARG_IF(!u->name[0], ARG_BOOL("held", true)), ARG_NEW_SESSION));
 	pack_end(&p);
-	im->config.submit_for(u->request, u->name[0] ? "image.add" : "image.held", &params, logged, u);
+	call_packed(im->config.caller_for(u->request), u->name[0] ? "image.add" : "image.held", &params, logged, u);
 	buf_free(&params);
 }
 

@@ -172,15 +172,6 @@ void image_check(struct images *im, struct image *i)
 
 /* ---- telling ---- */
 
-void image_params(struct images *im, struct pack *p, struct buf *params)
-{
-	*p = (struct pack){.out = params};
-	pack_map(p);
-	pack_kv_u64(p, "session", random_u64() | 1); /* only a leader of the first release looks at these */
-	pack_kv_u64(p, "num", 1);
-	pack_kv_u64(p, "node", im->config.self);
-}
-
 struct told {
 	struct images *im;
 	char digest[DIGEST_BYTES_MAX];
@@ -189,20 +180,17 @@ struct told {
 };
 
 /* It goes only once everybody knows that it is not here: nobody asks for it then, and it was not in use. */
-static void told_cb(void *ctx, const uint8_t *response, size_t n)
+static void told_cb(void *ctx, const struct reply *reply)
 {
 	struct told *t = ctx;
 	struct image *i = image_find(t->im, t->digest);
-	struct unpack u;
 
 	if (i) {
 		i->asking = false;
-		if (unpack_open(&u, response, n) == 0 && t->unused && t->used == i->used &&
-		    unpack_is_nil(unpack_at(u.root, 2))) {
+		if (reply->error.code == 0 && t->unused && t->used == i->used) {
 			log_info("removed unused file %.16s...", t->digest);
 			drop(t->im, i);
 		}
-		unpack_free(&u);
 	}
 	free(t);
 }
@@ -210,20 +198,15 @@ static void told_cb(void *ctx, const uint8_t *response, size_t n)
 static void tell(struct images *im, const char *digest, bool held, bool unused)
 {
 	struct told *t = xcalloc(1, sizeof *t);
-	struct buf params = {0};
-	struct pack p;
 
 	t->im = im;
 	t->unused = unused;
 	t->used = image_find(im, digest) ? image_find(im, digest)->used : 0;
 	memcpy(t->digest, digest, sizeof t->digest);
-	image_params(im, &p, &params);
-	pack_kv_str(&p, "digest", digest);
-	pack_kv_bool(&p, "held", held);
-	pack_kv_bool(&p, "unused", unused);
-	pack_end(&p);
-	im->config.submit(im->config.ctx, "image.held", &params, told_cb, t);
-	buf_free(&params);
+	call_change(im->config.caller, "image.held",
+		    ARGS(ARG_U64("node", im->config.self), ARG_STR("digest", digest), ARG_BOOL("held", held),
+			 ARG_BOOL("unused", unused)),
+		    told_cb, t);
 }
 
 /* ---- what is wanted here ---- */

@@ -26,10 +26,8 @@ struct images_config {
 	struct volumes *volumes;
 
 	void *ctx;
-	submit_fn submit;
-	/* The same in the name of who sent @r. */
-	void (*submit_for)(struct request *r, const char *method, const struct buf *params, submit_done done,
-			   void *done_ctx);
+	struct caller caller;
+	struct caller (*caller_for)(struct request *r); /* in the name of who sent @r */
 	/* The answer to @r, once, also from inside images_request(): 0 with one packed value (NULL: {}), or a
 	 * PROTO_E_*. */
 	void (*answer)(struct request *r, int code, const char *text, const struct buf *result);

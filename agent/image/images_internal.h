@@ -72,8 +72,6 @@ struct image *image_find(struct images *im, const char *digest);
 struct image *image_arrived(struct images *im, const char *digest);
 /* Read it again; what is damaged is dropped, and had anew where it is wanted. */
 void image_check(struct images *im, struct image *i);
-/* A change of this node's: begun, to be filled and ended by pack_end(). */
-void image_params(struct images *im, struct pack *p, struct buf *params);
 
 /* image_upload.c: those that wait for an answer that does not come any more. */
 void image_uploads_free(struct images *im);

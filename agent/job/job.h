@@ -20,7 +20,7 @@ struct jobs_config {
 	struct node *node;
 	const struct core *core;
 	void *ctx;
-	submit_fn submit;
+	struct caller caller;
 	const struct job_kind *(*find_kind)(const char *name);
 };
 

@@ -123,66 +123,49 @@ static void ensure_started(struct jobs *jobs, const struct store_job *job)
 	CHECK(service_queue_work(jobs->config.loop, &s->work, work_cb, worked_cb) == 0);
 }
 
-static void progress_sent_cb(void *ctx, const uint8_t *response, size_t n)
+static void progress_sent_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
 {
-	(void)response;
-	(void)n;
 	((struct slot *)ctx)->is_sending = false;
 }
 
 /* A refused effect, such as an image name that was taken meanwhile, fails the job. */
-static void outcome_sent_cb(void *ctx, const uint8_t *response, size_t n)
+static void outcome_sent_cb(void *ctx, const struct reply *reply)
 {
+	int code = reply->error.code;
 	struct slot *s = ctx;
-	struct unpack u;
-	const struct msgpack_object *error = unpack_open(&u, response, n) == 0 ? unpack_at(u.root, 2) : NULL;
-	int64_t code = 0;
 
-	(void)unpack_i64(unpack_key(error, "code"), &code);
 	if (s->rc == 0 && (code == PROTO_E_EXISTS || code == PROTO_E_INVALID || code == PROTO_E_TOO_MANY)) {
 		s->rc = -EINVAL;
-		(void)unpack_str(unpack_key(error, "text"), s->error.text, sizeof s->error.text);
+		s->error = reply->error;
 	}
-	unpack_free(&u);
 	s->is_sending = false;
 }
 
-static void pack_outcome(const struct slot *s, struct pack *p)
+static void report_outcome(const struct jobs *jobs, struct slot *s, const struct arg *progress)
 {
+	const struct buf *effect = &s->attempt.effect;
 	char error[JOB_TEXT_BYTES_MAX];
 
-	pack_kv_u64(p, "session", random_u64() | 1);
-	pack_kv_u64(p, "num", 1);
-	if (s->rc == 0) {
-		pack_kv_str(p, "error", s->attempt.result);
-		pack_key(p, "effect");
-		pack_bin(p, s->attempt.effect.data, s->attempt.effect.len);
-		return;
-	}
 	text_fit(error, sizeof error, s->error.text);
 	mask_text(error, ""); /* it may quote an outside server */
-	pack_kv_str(p, "error", error);
-	pack_kv_bool(p, "permanent", s->rc == -EINVAL);
+	call_change(jobs->config.caller, "job.finish",
+		    ARGS(ARG_ALL(progress), ARG_STR("error", s->rc == 0 ? s->attempt.result : error),
+			 s->rc == 0 ? ARG_BIN("effect", effect->data, effect->len)
+				    : ARG_BOOL("permanent", s->rc == -EINVAL)),
+		    outcome_sent_cb, s);
 }
 
 static void report(const struct jobs *jobs, struct slot *s)
 {
-	bool is_final = s->state == SLOT_REPORTING;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
+	const struct job_attempt *a = &s->attempt;
+	const struct arg *progress = ARGS(ARG_STR("name", a->job.id), ARG_U64("attempt", a->job.attempt),
+					  ARG_U64("done", a->control.done), ARG_U64("total", a->control.total));
 
-	pack_map(&p);
-	pack_kv_str(&p, "name", s->attempt.job.id);
-	pack_kv_u64(&p, "attempt", s->attempt.job.attempt);
-	pack_kv_u64(&p, "done", s->attempt.control.done);
-	pack_kv_u64(&p, "total", s->attempt.control.total);
-	if (is_final)
-		pack_outcome(s, &p);
-	pack_end(&p);
 	s->is_sending = true;
-	jobs->config.submit(jobs->config.ctx, is_final ? "job.finish" : "job.progress", &params,
-			    is_final ? outcome_sent_cb : progress_sent_cb, s);
-	buf_free(&params);
+	if (s->state == SLOT_REPORTING)
+		report_outcome(jobs, s, progress);
+	else
+		call_send(jobs->config.caller, "job.progress", progress, progress_sent_cb, s);
 }
 
 static void release(struct slot *s)

@@ -86,43 +86,29 @@ void migrations_drain_limit(struct migrations *m, usec_t limit)
 	m->drain.limit = limit;
 }
 
-static void asked_cb(void *ctx, const uint8_t *response, size_t n)
+static void asked_cb(void *ctx, const struct reply *reply)
 {
 	struct asking *asking = ctx;
 	struct migrations *m = asking->all;
 	struct drained *v = find(&m->drain, asking->vm.vm, asking->vm.gen);
-	struct unpack opened;
-	struct err e = {0};
-	bool is_taken = m->config.open_response(&opened, response, n, &e) != NULL;
+	const struct err *e = &reply->error;
 
 	if (v) {
 		v->is_asking = false;
 		v->next_ask = clock_boottime() + ASK_EVERY;
-		if (is_taken)
+		if (e->code == 0)
 			v->patient_until = clock_boottime() + patience(m);
-		else if (!v->gave_up && e.code == PROTO_E_INVALID)
-			give_up(v, e.text);
-		else if (!v->gave_up && e.code == PROTO_E_CONFLICT)
-			text_fit(v->reason, sizeof v->reason, e.text);
+		else if (!v->gave_up && e->code == PROTO_E_INVALID)
+			give_up(v, e->text);
+		else if (!v->gave_up && e->code == PROTO_E_CONFLICT)
+			text_fit(v->reason, sizeof v->reason, e->text);
 	}
-	unpack_free(&opened);
 	free(asking);
 }
 
-void migration_ask_evacuation(submit_fn submit, void *submit_ctx, const char *vm, uint64_t gen, submit_done done,
-			      void *ctx)
+void migration_ask_evacuation(struct caller caller, const char *vm, uint64_t gen, reply_fn done, void *ctx)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "name", vm);
-	pack_kv_u64(&p, "gen", gen);
-	pack_end(&p);
-	submit(submit_ctx, "vm.evacuate", &params, done, ctx);
-	buf_free(&params);
+	call_change(caller, "vm.evacuate", ARGS(ARG_STR("name", vm), ARG_U64("gen", gen)), done, ctx);
 }
 
 static void ask(struct migrations *m, struct drained *v)
@@ -131,7 +117,7 @@ static void ask(struct migrations *m, struct drained *v)
 
 	*asking = (struct asking){m, *v};
 	v->is_asking = true;
-	migration_ask_evacuation(m->config.submit, m->config.ctx, v->vm, v->gen, asked_cb, asking);
+	migration_ask_evacuation(m->config.caller, v->vm, v->gen, asked_cb, asking);
 }
 
 static void count_failure(struct drained *v, const struct store_migration *last, usec_t now)

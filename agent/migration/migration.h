@@ -21,11 +21,7 @@ struct migrations_config {
 	struct node *node;
 	struct net *net;
 	struct guests *guests;
-	submit_fn submit;
-	/* The result of a response to @submit, or NULL and its error. */
-	const struct msgpack_object *(*open_response)(struct unpack *opened, const uint8_t *response, size_t n,
-						      struct err *e);
-	void *ctx;
+	struct caller caller;
 };
 
 struct migrations *migrations_open(const struct migrations_config *config);
@@ -50,7 +46,6 @@ void migrations_close(struct migrations *m);
 struct migrations *migrations_free(struct migrations *m);
 
 /* [any loop] Ask the leader to migrate this generation of a local VM to a node that has its disks. */
-void migration_ask_evacuation(submit_fn submit, void *submit_ctx, const char *vm, uint64_t gen, submit_done done,
-			      void *ctx);
+void migration_ask_evacuation(struct caller caller, const char *vm, uint64_t gen, reply_fn done, void *ctx);
 
 #endif

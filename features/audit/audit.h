@@ -26,10 +26,7 @@ struct audit_config {
 	struct store *store;
 	struct net *net;
 	guests_answer answer;
-	const struct msgpack_object *(*open_response)(struct unpack *opened, const uint8_t *response, size_t n,
-						      struct err *e);
-	void *ctx;
-	submit_fn submit;
+	struct caller caller;
 };
 
 struct audit *audit_open(const struct audit_config *config);

@@ -55,24 +55,21 @@ static void retry_later(struct follower *f)
 	f->is_busy = false;
 }
 
-static void copied_cb(void *ctx, const uint8_t *response, size_t n)
+static void copied_cb(void *ctx, const struct reply *reply)
 {
 	struct follower *f = ctx;
-	struct unpack opened = {0};
-	struct err e = {0};
 	uint64_t bytes;
 
-	if (unpack_u64(unpack_key(f->audit->config.open_response(&opened, response, n, &e), "bytes"), &bytes)) {
+	if (unpack_u64(unpack_key(reply->result, "bytes"), &bytes)) {
 		/* A copy that accepts nothing differs from the segment. That is for kedge audit verify to report. */
 		f->at.bytes = bytes == f->at.bytes ? SEGMENT_BYTES_MAX : bytes;
 		f->cursors[f->at.stream] = f->at;
 		f->has_failed = false;
 		f->is_busy = false;
 	} else {
-		log_debug("cannot copy the audit trail to node %u: %s", f->node, e.text);
+		log_debug("cannot copy the audit trail to node %u: %s", f->node, reply->error.text);
 		retry_later(f);
 	}
-	unpack_free(&opened);
 }
 
 /* The first transfer of a segment is short, because the follower usually has it already. So is a retry:
@@ -88,21 +85,13 @@ static void read_cb(uv_work_t *work)
 
 static void send_lines(struct follower *f, const char *node)
 {
-	const struct audit_config *config = &f->audit->config;
 	char file[SEGMENT_NAME_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	segment_name(&f->at, file);
-	pack_map(&p);
-	pack_kv_str(&p, "node", node);
-	pack_kv_str(&p, "file", file);
-	pack_kv_u64(&p, "offset", f->at.bytes);
-	pack_key(&p, "lines");
-	pack_bin(&p, f->lines.data, f->lines.len);
-	pack_end(&p);
-	config->submit(config->ctx, "audit.copy", &params, copied_cb, f);
-	buf_free(&params);
+	call_send(f->audit->config.caller, "audit.copy",
+		  ARGS(ARG_STR("node", node), ARG_STR("file", file), ARG_U64("offset", f->at.bytes),
+		       ARG_BIN("lines", f->lines.data, f->lines.len)),
+		  copied_cb, f);
 }
 
 static void was_read_cb(uv_work_t *work, int status)

@@ -97,25 +97,20 @@ static void take_check(struct gather *g, struct respondent *m, const struct msgp
 
 static void advance(struct gather *g);
 
-static void answered_cb(void *ctx, const uint8_t *response, size_t n)
+static void answered_cb(void *ctx, const struct reply *reply)
 {
 	struct respondent *m = ctx;
 	struct gather *g = m->gather;
-	struct unpack opened = {0};
-	struct err e = {0};
-	const struct msgpack_object *result;
 
 	m->is_asked = false;
 	if (m->error[0]) /* too late */
 		return;
-	result = g->audit->config.open_response(&opened, response, n, &e);
-	if (!result)
-		text_fit(m->error, sizeof m->error, e.text[0] ? e.text : "invalid response");
+	if (!reply->result)
+		text_fit(m->error, sizeof m->error, reply->error.text[0] ? reply->error.text : "invalid response");
 	else if (g->round == ROUND_SEARCH)
-		take_lines(g, result);
+		take_lines(g, reply->result);
 	else
-		take_check(g, m, result);
-	unpack_free(&opened);
+		take_check(g, m, reply->result);
 	advance(g);
 }
 
@@ -143,7 +138,7 @@ static void ask(struct gather *g, struct respondent *m, const struct msgpack_obj
 	}
 	pack_end(&p);
 	m->is_asked = true;
-	config->submit(config->ctx, filter ? "audit.search" : "audit.check", &params, answered_cb, m);
+	call_packed(config->caller, filter ? "audit.search" : "audit.check", &params, answered_cb, m);
 	buf_free(&params);
 }
 

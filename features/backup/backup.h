@@ -33,9 +33,8 @@ struct backups_config {
 	const struct core *core;
 	struct jobs *jobs;
 	guests_answer answer;
-	void *ctx;
-	submit_fn submit;
-	submit_fn submit_as_operator; /* for the console and the agent of a drill's guest */
+	struct caller caller;
+	struct caller drill_caller; /* for the console and the agent of a drill's guest */
 };
 
 /* Empty members do not restrict the result. Without @vm, repositories are listed instead of points. */

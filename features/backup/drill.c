@@ -63,26 +63,21 @@ static bool console_shows(const char *wanted, struct drill *d, const struct msgp
 static bool is_alive(struct task *t, struct drill *d)
 {
 	const struct msgpack_object *result = NULL;
+	struct caller caller = t->backups->config.drill_caller;
 	const char *console = t->spec.console;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 	struct unpack u = {0};
 	bool alive;
 
-	pack_map(&p);
-	pack_kv_str(&p, "name", d->vm);
-	if (console[0]) {
-		pack_kv_u64(&p, "node", d->owner);
-		pack_kv_u64(&p, "after", d->read);
-	} else {
-		pack_kv_str(&p, "command", "{\"execute\":\"guest-ping\"}");
-	}
-	pack_end(&p);
-	alive = task_request(t, t->backups->config.submit_as_operator, console[0] ? "vm.console" : "vm.agent", &params,
-			     &u, &result) == 0 &&
-		(!console[0] || console_shows(console, d, result));
+	if (console[0])
+		alive = task_request(t, caller, "vm.console",
+				     ARGS(ARG_STR("name", d->vm), ARG_U64("node", d->owner), ARG_U64("after", d->read)),
+				     &u, &result) == 0 &&
+			console_shows(console, d, result);
+	else
+		alive = task_request(t, caller, "vm.agent",
+				     ARGS(ARG_STR("name", d->vm), ARG_STR("command", "{\"execute\":\"guest-ping\"}")),
+				     &u, &result) == 0;
 	unpack_free(&u);
-	buf_free(&params);
 	return alive;
 }
 

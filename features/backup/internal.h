@@ -128,19 +128,16 @@ int task_cancelled(struct task *t);
 /* [any] Add to the warning that is reported with a job's success. */
 void task_warn(struct task *t, const char *format, ...) KEDGE_PRINTF(2, 3);
 /* Send one request. Returns 0 or a PROTO_E_*. @ret_result is valid until the next request; unpack_free() @u. */
-int task_request(struct task *t, submit_fn submit, const char *method, const struct buf *params, struct unpack *u,
+int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args, struct unpack *u,
 		 const struct msgpack_object **ret_result) KEDGE_MUST_CHECK;
 /* Wait until this node has applied the log entry @index. */
 int task_await_entry(struct task *t, uint64_t index) KEDGE_MUST_CHECK;
-/* Call an internal method with the map that @p has begun, and free that. It is repeated until the leader accepts or
- * refuses it, and on success this node has applied it. */
-int task_change(struct task *t, const char *method, struct pack *p) KEDGE_MUST_CHECK;
+/* Call an internal method. It is repeated in one session until the leader accepts or refuses it, and on success this
+ * node has applied it. */
+int task_change(struct task *t, const char *method, const struct arg *args) KEDGE_MUST_CHECK;
 /* The same for encoded commands, as one log entry. */
 int task_commit(struct task *t, const struct buf *commands) KEDGE_MUST_CHECK;
 int task_commit_one(struct task *t, const struct message_type *type, const void *command) KEDGE_MUST_CHECK;
-/* [any] Begin the parameters of backup.report. */
-void task_pack_commands(const struct buf *commands, struct pack *p);
-void task_pack_session(struct pack *p);
 
 /* ---- operation.c: one run of kedge-backup ---- */
 

@@ -71,20 +71,14 @@ static int hosts_cb(struct task *t, void *arg)
 static int ask_node(struct task *t, const char *node, const char *token)
 {
 	const struct msgpack_object *result;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 	struct unpack u = {0};
 	int rc;
 
-	pack_map(&p);
-	pack_kv_str(&p, "node", node);
-	pack_kv_str(&p, "name", t->query.target);
-	pack_kv_str(&p, "token", token);
-	pack_kv_u64(&p, "index", t->query.index);
-	pack_end(&p);
-	rc = task_request(t, t->backups->config.submit, "backup.probe", &params, &u, &result);
+	rc = task_request(t, t->backups->config.caller, "backup.probe",
+			  ARGS(ARG_STR("node", node), ARG_STR("name", t->query.target), ARG_STR("token", token),
+			       ARG_U64("index", t->query.index)),
+			  &u, &result);
 	unpack_free(&u);
-	buf_free(&params);
 	return rc;
 }
 

@@ -141,9 +141,9 @@ int point_import_files(struct task *t, const struct opened_point *point, const c
 	return rc < 0 ? rc : import_file(t, point, FILE_INITRD, "initrd_digest", initrd, ret);
 }
 
-static int submit_definition(struct task *t, struct pack *p)
+static int submit_definition(struct task *t, const struct arg *args)
 {
-	int rc = task_change(t, "backup.define", p);
+	int rc = task_change(t, "backup.define", args);
 
 	if (rc == PROTO_E_DENIED && strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0 && err_is(&t->error, DETAIL_POLICY))
 		(void)err_wrap(&t->error, rc, "needs an admin's kedge restore --ignore-policies");
@@ -154,26 +154,23 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 		   const struct buf *files)
 {
 	struct command_restore_begin begin = {.attempt = t->job.attempt};
-	struct buf params = {0}, images = {0}, encoded = {0};
-	struct pack p = {.out = &params};
+	struct buf documents = {0}, images = {0}, encoded = {0};
+	struct pack p = {.out = &documents};
 	node_set_t holders = builtin_shadow_nodes(t, point);
 	int rc;
 
 	memcpy(begin.job, t->job.id, sizeof begin.job);
-	task_pack_commands(files, &p);
-	if (holders)
-		pack_kv_u64(&p, "preferred_nodes", holders);
-	definition_copy_key(point->definition.root, "isolation", &p);
-	pack_key(&p, "documents");
 	pack_array(&p);
 	rc = definition_restore(point->definition.root, changes, &p, &begin, &images, &t->error);
 	pack_end(&p);
 	message_encode(&command_restore_begin_type, &begin, &encoded);
-	pack_key(&p, "begin");
-	pack_bin(&p, encoded.data, encoded.len);
 	if (rc == 0)
-		rc = submit_definition(t, &p);
-	buf_free(&params);
+		rc = submit_definition(t, ARGS(ARG_BIN("commands", files->data, files->len),
+					       ARG_IF(holders, ARG_U64("preferred_nodes", holders)),
+					       ARG_COPY("isolation", unpack_key(point->definition.root, "isolation")),
+					       ARG_PACKED("documents", &documents),
+					       ARG_BIN("begin", encoded.data, encoded.len)));
+	buf_free(&documents);
 	buf_free(&images);
 	buf_free(&encoded);
 	return rc;

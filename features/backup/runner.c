@@ -87,28 +87,12 @@ static void reap(struct backups *b)
 	}
 }
 
-static void ignore_cb(void *ctx, const uint8_t *response, size_t n)
-{
-	(void)ctx;
-	(void)response;
-	(void)n;
-}
-
 static void send_progress(const struct backups *b, struct task *t)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	pack_map(&p);
-	pack_kv_str(&p, "name", t->job.id);
-	pack_kv_u64(&p, "attempt", t->job.attempt);
-	pack_kv_u64(&p, "done", t->control.done);
-	pack_kv_u64(&p, "total", t->control.total);
-	if (t->point_time)
-		pack_kv_u64(&p, "point_time", t->point_time);
-	pack_end(&p);
-	b->config.submit(b->config.ctx, "job.progress", &params, ignore_cb, NULL);
-	buf_free(&params);
+	call_send(b->config.caller, "job.progress",
+		  ARGS(ARG_STR("name", t->job.id), ARG_U64("attempt", t->job.attempt), ARG_U64("done", t->control.done),
+		       ARG_U64("total", t->control.total), ARG_IF(t->point_time, ARG_U64("point_time", t->point_time))),
+		  NULL, NULL);
 }
 
 static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
@@ -136,12 +120,10 @@ static void watch(const struct backups *b, struct task *t, usec_t now)
 
 /* ---- proposals: one at a time; whatever the outcome, a later step decides again ---- */
 
-static void proposed_cb(void *ctx, const uint8_t *response, size_t n)
+static void proposed_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
 {
 	struct backups *b = ctx;
 
-	(void)response;
-	(void)n;
 	b->is_proposing = false;
 	b->next_step = clock_boottime() + STEP_SOON;
 }
@@ -149,15 +131,9 @@ static void proposed_cb(void *ctx, const uint8_t *response, size_t n)
 /* Frees @commands. */
 static void propose(struct backups *b, struct buf *commands)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	task_pack_commands(commands, &p);
-	task_pack_session(&p);
-	pack_end(&p);
 	b->is_proposing = true;
-	b->config.submit(b->config.ctx, "backup.report", &params, proposed_cb, b);
-	buf_free(&params);
+	call_change(b->config.caller, "backup.report", ARGS(ARG_BIN("commands", commands->data, commands->len)),
+		    proposed_cb, b);
 	buf_free(commands);
 }
 

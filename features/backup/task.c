@@ -100,20 +100,20 @@ int task_sleep(struct task *t, usec_t duration)
 /* ---- requests ---- */
 
 struct submission {
-	submit_fn submit;
+	struct caller caller;
 	const char *method;
-	const struct buf *params;
+	const struct arg *args;
 	bool is_sent;
 };
 
-static void responded_cb(void *ctx, const uint8_t *response, size_t n)
+static void responded_cb(void *ctx, const struct reply *reply)
 {
 	struct task *t = ctx;
 
 	if (t->backups->is_closing) /* the thread no longer waits */
 		return;
 	t->thread.response.len = 0;
-	buf_append(&t->thread.response, response, n);
+	buf_append(&t->thread.response, reply->raw.p, reply->raw.n);
 	t->thread.has_response = true;
 }
 
@@ -124,27 +124,24 @@ static int submit_cb(struct task *t, void *arg)
 	if (!s->is_sent) {
 		s->is_sent = true;
 		t->thread.has_response = false;
-		s->submit(t->backups->config.ctx, s->method, s->params, responded_cb, t);
+		s->caller.is_raw = true;
+		call_send(s->caller, s->method, s->args, responded_cb, t);
 	}
 	return t->thread.has_response ? 0 : CALL_AGAIN;
 }
 
-int task_request(struct task *t, submit_fn submit, const char *method, const struct buf *params, struct unpack *u,
+int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args, struct unpack *u,
 		 const struct msgpack_object **ret_result)
 {
-	struct submission submission = {.submit = submit, .method = method, .params = params};
-	const struct msgpack_object *error;
-	int rc = task_call(t, submit_cb, &submission);
+	int rc = task_call(t, submit_cb, &(struct submission){.caller = caller, .method = method, .args = args});
+	struct reply reply;
 
 	if (rc < 0)
 		return rc;
-	if (unpack_open(u, t->thread.response.data, t->thread.response.len) < 0)
-		return err_set(&t->error, PROTO_E_INTERNAL, "%s: malformed response", method);
-	error = unpack_at(u->root, 2);
-	*ret_result = unpack_at(u->root, 3);
-	if (unpack_is_nil(error))
-		return 0;
-	return proto_error_read(error, &t->error);
+	if (call_open(u, t->thread.response.data, t->thread.response.len, &reply) < 0)
+		t->error = reply.error;
+	*ret_result = reply.result;
+	return reply.error.code;
 }
 
 /* A node that is cut off for good must still be able to cancel the task. */
@@ -160,51 +157,26 @@ int task_await_entry(struct task *t, uint64_t index)
 	return task_call(t, applied_cb, &index);
 }
 
-static bool is_undecided(int rc)
+int task_change(struct task *t, const char *method, const struct arg *args)
 {
-	return rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT ||
-	       rc == PROTO_E_UNREACHABLE;
-}
-
-void task_pack_session(struct pack *p)
-{
-	pack_kv_u64(p, "session", random_u64());
-	pack_kv_u64(p, "num", 1);
-}
-
-int task_change(struct task *t, const char *method, struct pack *p)
-{
+	const struct arg *request = ARGS(ARG_ALL(args), ARG_NEW_SESSION);
 	uint64_t index = 0;
 	int rc;
 
-	task_pack_session(p);
-	pack_end(p);
 	do {
 		const struct msgpack_object *result = NULL;
 		struct unpack u = {0};
 
-		rc = task_request(t, t->backups->config.submit, method, p->out, &u, &result);
+		rc = task_request(t, t->backups->config.caller, method, request, &u, &result);
 		(void)unpack_u64(unpack_key(result, "index"), &index);
 		unpack_free(&u);
-	} while (is_undecided(rc) && task_sleep(t, REPEAT_AFTER) == 0);
-	buf_free(p->out);
+	} while (call_is_transient(rc) && task_sleep(t, REPEAT_AFTER) == 0);
 	return rc < 0 ? rc : task_await_entry(t, index);
-}
-
-void task_pack_commands(const struct buf *commands, struct pack *p)
-{
-	pack_map(p);
-	pack_key(p, "commands");
-	pack_bin(p, commands->data, commands->len);
 }
 
 int task_commit(struct task *t, const struct buf *commands)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	task_pack_commands(commands, &p);
-	return task_change(t, "backup.report", &p);
+	return task_change(t, "backup.report", ARGS(ARG_BIN("commands", commands->data, commands->len)));
 }
 
 int task_commit_one(struct task *t, const struct message_type *type, const void *command)

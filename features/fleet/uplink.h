@@ -6,6 +6,7 @@
 #include "features/fleet/channel.h"
 #include "features/fleet/rules.h"
 #include "net/net.h"
+#include "proto/call.h"
 
 struct uplink_answer {
 	struct buf bytes;

@@ -101,9 +101,7 @@ static void restart(struct uplink *u, struct verdict *vm)
 	struct pack p = {.out = &params};
 
 	pack_map(&p);
-	pack_kv_str(&p, "name", vm->name);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
+	call_pack(&p, ARGS(ARG_STR("name", vm->name), ARG_NEW_SESSION));
 	(void)uplink_call(u, "rollout", NET_ROLE_OPERATOR, "vm.restart", &p, &answer);
 	text_fit(vm->reason, sizeof vm->reason, answer.error.code ? answer.error.text : "restarting");
 	vm->rank = answer.error.code == PROTO_E_DENIED ? RANK_FAILED : RANK_BUSY;

@@ -200,10 +200,7 @@ static const struct msgpack_object *submit(struct uplink *u, const struct fleet_
 		buf_free(&params);
 		return NULL;
 	}
-	if (is_dry_run)
-		pack_kv_bool(&p, "dry_run", true);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
+	call_pack(&p, ARGS(ARG_IF(is_dry_run, ARG_BOOL("dry_run", true)), ARG_NEW_SESSION));
 	(void)snprintf(user, sizeof user, "rollout:%s", offer->rollout);
 	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
 }
@@ -313,7 +310,7 @@ static bool take_offer(struct uplink *u, const struct fleet_offer *offer, const 
 		return r->result.wants_permit;
 	}
 	r->result.wants_permit = false;
-	if (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT)
+	if (call_is_transient(rc) && rc != PROTO_E_UNREACHABLE)
 		return false;
 	u->soaks[r - u->records] = (struct soak){.began = clock_boottime(), .applied = clock_boottime()};
 	r->result.cause = err_is(&e, FLEET_DETAIL_VALUE) ? FLEET_CAUSE_VALUE : FLEET_CAUSE_OTHER;

@@ -238,7 +238,7 @@ static void start_move(const struct balancing *b, const struct balance_move *mov
 
 	describe(b, move, reason);
 	if (vm && vm->gen == b->vms[move->vm].gen)
-		planning_move_vm(config->api->ctl, vm->spec.name, name_of(b, move->to), reason);
+		planning_move_vm(config->api, vm->spec.name, name_of(b, move->to), reason);
 }
 
 static void conclude(const struct balancing *b, struct planning *p)

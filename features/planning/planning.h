@@ -50,6 +50,6 @@ void planning_receive(struct metrics *m, node_id_t from, const uint8_t *p, size_
 void planning_close(struct metrics *m);
 void planning_free(struct planning *p);
 
-void planning_move_vm(struct ctl *ctl, const char *vm, const char *to, const char *reason);
+void planning_move_vm(struct api *api, const char *vm, const char *to, const char *reason);
 
 #endif

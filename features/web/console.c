@@ -27,24 +27,19 @@ static bool is_screen(const struct request *r)
 	return r->route->type == ROUTE_SCREEN;
 }
 
-static void begin_params(const struct request *r, struct pack *p)
+static void send_params(struct request *r, const struct arg *args, link_reply_fn done)
 {
 	const struct console *c = r->state;
+	struct buf params = {0};
 
-	pack_map(p);
-	pack_kv_str(p, "name", r->name);
-	if (c->is_open)
-		pack_kv_u64(p, is_screen(r) ? "stream" : "node", c->source);
-}
-
-static void send_params(struct request *r, struct pack *p, reply_fn done)
-{
-	pack_end(p);
-	request_invoke(r, member_text(r->route->method, "name"), p->out, done);
+	call_params(ARGS(ARG_STR("name", r->name),
+			 ARG_IF(c->is_open, ARG_U64(is_screen(r) ? "stream" : "node", c->source)), ARG_ALL(args)),
+		    &params);
+	request_invoke(r, member_text(r->route->method, "name"), &params, done);
 }
 
 /* True: the call has failed, and the stream is either closed or will retry. */
-static bool has_failed(struct request *r, const struct reply *reply)
+static bool has_failed(struct request *r, const struct link_reply *reply)
 {
 	struct console *c = r->state;
 
@@ -57,7 +52,7 @@ static bool has_failed(struct request *r, const struct reply *reply)
 
 static void advance(struct request *r);
 
-static void read_cb(void *ctx, const struct reply *reply)
+static void read_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 	struct console *c = r->state;
@@ -80,7 +75,7 @@ static void read_cb(void *ctx, const struct reply *reply)
 }
 
 /* Input that was refused is sent again; input that may have arrived is not. */
-static void written_cb(void *ctx, const struct reply *reply)
+static void written_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 	struct console *c = r->state;
@@ -95,30 +90,21 @@ static void written_cb(void *ctx, const struct reply *reply)
 static void advance(struct request *r)
 {
 	struct console *c = r->state;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	conn_pause(r, r->body.len >= BUFFER_BYTES);
 	if (!stream_is_open(r) || clock_boottime() < c->retry_at)
 		return;
 	if (!c->is_reading && !stream_is_congested(r)) {
 		c->is_reading = true;
-		begin_params(r, &p);
-		if (c->is_open) {
-			pack_kv_u64(&p, "after", c->after);
-			pack_kv_u64(&p, "wait_ms", WAIT_MS);
-		}
-		send_params(r, &p, read_cb);
+		send_params(r, c->is_open ? ARGS(ARG_U64("after", c->after), ARG_U64("wait_ms", WAIT_MS)) : NULL,
+			    read_cb);
 	}
 	if (c->is_open && !c->is_writing && r->body.len > 0) {
 		size_t most = is_screen(r) ? BUFFER_BYTES : INPUT_BYTES;
 
 		c->is_writing = true;
 		c->in_flight = r->body.len < most ? r->body.len : most;
-		begin_params(r, &p);
-		pack_key(&p, "input");
-		pack_bin(&p, r->body.data, c->in_flight);
-		send_params(r, &p, written_cb);
+		send_params(r, ARGS(ARG_BIN("input", r->body.data, c->in_flight)), written_cb);
 	}
 }
 
@@ -131,19 +117,14 @@ static void tick(struct request *r, usec_t now)
 static void end(struct request *r)
 {
 	struct console *c = r->state;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
-	if (is_screen(r) && c->is_open) {
-		begin_params(r, &p);
-		pack_kv_bool(&p, "close", true);
-		send_params(r, &p, NULL);
-	}
+	if (is_screen(r) && c->is_open)
+		send_params(r, ARGS(ARG_BOOL("close", true)), NULL);
 	n_consoles--;
 	free(c);
 }
 
-static void authorized_cb(void *ctx, const struct reply *reply)
+static void authorized_cb(void *ctx, const struct link_reply *reply)
 {
 	static const struct request_ops ops = {.input = advance, .drained = advance, .tick = tick, .end = end};
 	struct request *r = ctx;

@@ -61,15 +61,9 @@ static void send_text(struct subscriber *s, const void *p, size_t n)
 
 static void pack_events_query(uint64_t after, uint64_t limit, const char *project, struct buf *ret)
 {
-	struct pack p = {.out = ret};
-
-	pack_map(&p);
-	pack_kv_u64(&p, "after", after);
-	pack_kv_u64(&p, "limit", limit);
-	if (project[0])
-		pack_kv_str(&p, "project", project);
-	pack_kv_bool(&p, "stale", true);
-	pack_end(&p);
+	call_params(ARGS(ARG_U64("after", after), ARG_U64("limit", limit),
+			 ARG_IF(project[0], ARG_STR("project", project)), ARG_BOOL("stale", true)),
+		    ret);
 }
 
 /* 0 for an empty list. */
@@ -106,7 +100,7 @@ static void send_events(struct subscriber *s, const struct msgpack_object *resul
 
 static void advance(struct request *r);
 
-static void fetched_cb(void *ctx, const struct reply *reply)
+static void fetched_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 	struct subscriber *s = r->state;
@@ -199,7 +193,7 @@ static void note_caller(struct subscriber *s, const struct msgpack_object *calle
 		status_reset(&s->own);
 }
 
-static void checked_cb(void *ctx, const struct reply *reply)
+static void checked_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 	struct subscriber *s = r->state;
@@ -233,7 +227,7 @@ static void end(struct request *r)
 	free(s);
 }
 
-static void subscribe_cb(void *ctx, const struct reply *reply)
+static void subscribe_cb(void *ctx, const struct link_reply *reply)
 {
 	static const struct request_ops ops = {.drained = advance, .tick = tick, .end = end};
 	struct request *r = ctx;
@@ -308,7 +302,7 @@ static void append_essence(const struct msgpack_object *map, struct buf *ret)
 		append_essence(unpack_at(nodes, i), ret);
 }
 
-static void status_cb(void *ctx, const struct reply *reply)
+static void status_cb(void *ctx, const struct link_reply *reply)
 {
 	struct status_poll *status = ctx;
 	usec_t now = clock_boottime();
@@ -332,7 +326,7 @@ static void status_cb(void *ctx, const struct reply *reply)
 	advance_all();
 }
 
-static void newest_cb(void *ctx, const struct reply *reply)
+static void newest_cb(void *ctx, const struct link_reply *reply)
 {
 	uint64_t newest = last_id(reply->result);
 

@@ -4,6 +4,7 @@
 #define KEDGE_WEB_INTERNAL_H
 
 #include "features/web/input.h"
+#include "proto/call.h"
 
 #include <libwebsockets.h>
 
@@ -76,7 +77,7 @@ struct call {
 	uint64_t upload;
 };
 
-struct reply {
+struct link_reply {
 	int status; /* HTTP */
 	int code;   /* 0 or a PROTO_E_* */
 	const char *text;
@@ -84,17 +85,17 @@ struct reply {
 	const struct msgpack_object *result;
 };
 
-typedef void (*reply_fn)(void *ctx, const struct reply *reply);
+typedef void (*link_reply_fn)(void *ctx, const struct link_reply *reply);
 
 int link_open(struct lws_vhost *vhost, int control) KEDGE_MUST_CHECK;
 int link_callback(struct lws *wsi, enum lws_callback_reasons why, void *user, void *in, size_t n);
 /* @done, which may be NULL, is called once unless link_cancel(@ctx) comes first. */
-void link_call(const struct credential *who, const struct call *call, reply_fn done, void *ctx);
+void link_call(const struct credential *who, const struct call *call, link_reply_fn done, void *ctx);
 void link_cancel(const void *ctx);
 /* Send the queued calls. False: kedged has closed the link. */
 bool link_flush(void);
 /* Is it an error that a retry can outlast? */
-bool reply_is_transient(const struct reply *reply);
+bool reply_is_transient(const struct link_reply *reply);
 
 /* ---- overflow.c ---- */
 
@@ -147,13 +148,13 @@ void request_free(struct request *r);
 /* Respond with an error, or close the stream with it. */
 void request_fail(struct request *r, int status, int code, const char *fmt, ...) KEDGE_PRINTF(4, 5);
 /* The same for a failed reply. True: it had failed. */
-bool request_failed(struct request *r, const struct reply *reply);
+bool request_failed(struct request *r, const struct link_reply *reply);
 void request_succeed(struct request *r, int status, const char *headers, const struct msgpack_object *result);
 /* Ask kedged whether the caller may use the route. */
-void request_authorize(struct request *r, reply_fn done);
+void request_authorize(struct request *r, link_reply_fn done);
 /* Call @method here, or at the request's site. request_invoke() also frees @params. */
-void request_call(struct request *r, const char *method, const struct buf *params, reply_fn done);
-void request_invoke(struct request *r, const char *method, struct buf *params, reply_fn done);
+void request_call(struct request *r, const char *method, const struct buf *params, link_reply_fn done);
+void request_invoke(struct request *r, const char *method, struct buf *params, link_reply_fn done);
 
 /* ---- the handlers ---- */
 

@@ -13,7 +13,7 @@
 struct waiting {
 	struct waiting *next;
 	uint64_t id;
-	reply_fn done;
+	link_reply_fn done;
 	void *ctx;
 };
 
@@ -98,19 +98,16 @@ static int status_of(int code)
 		return 429;
 	case PROTO_E_UNKNOWN_METHOD:
 		return 501;
-	case PROTO_E_NO_LEADER:
 	case PROTO_E_NOT_YET:
-	case PROTO_E_UNKNOWN_OUTCOME:
-	case PROTO_E_UNREACHABLE:
 		return 503;
 	case PROTO_E_TIMED_OUT:
 		return 504;
 	default:
-		return 500;
+		return call_is_transient(code) ? 503 : 500;
 	}
 }
 
-bool reply_is_transient(const struct reply *reply)
+bool reply_is_transient(const struct link_reply *reply)
 {
 	return reply->status == 429 || reply->status == 503 || reply->status == 504;
 }
@@ -118,18 +115,16 @@ bool reply_is_transient(const struct reply *reply)
 static void deliver(const struct waiting *w, const struct web_reply *msg)
 {
 	char text[ANSWER_BYTES_MAX + PATH_BYTES_MAX] = "";
-	struct reply reply = {.status = 200, .text = text};
-	int64_t code = PROTO_E_INTERNAL;
+	struct link_reply reply = {.status = 200, .text = text};
+	struct reply response;
 	struct unpack u;
 
-	if (unpack_open(&u, msg->response.p, msg->response.n) == 0 && unpack_is_nil(unpack_at(u.root, 2))) {
-		reply.result = unpack_at(u.root, 3);
-	} else {
-		(void)unpack_i64(unpack_key(unpack_at(u.root, 2), "code"), &code);
-		reply.code = (int)code;
-		reply.keys = proto_error_keys(unpack_at(u.root, 2));
+	reply.code = call_open(&u, msg->response.p, msg->response.n, &response);
+	reply.result = response.result;
+	reply.keys = response.error.keys;
+	if (reply.code) {
 		reply.status = msg->is_unauthenticated ? 401 : status_of(reply.code);
-		if (!unpack_str(unpack_key(unpack_at(u.root, 2), "text"), text, sizeof text))
+		if (!unpack_str(unpack_key(response.failure, "text"), text, sizeof text))
 			reply.text = proto_error_text(reply.code);
 	}
 	w->done(w->ctx, &reply);
@@ -206,7 +201,7 @@ bool link_flush(void)
 	return true;
 }
 
-void link_call(const struct credential *who, const struct call *call, reply_fn done, void *ctx)
+void link_call(const struct credential *who, const struct call *call, link_reply_fn done, void *ctx)
 {
 	struct web_call msg = {.id = ++kedged.ids,
 			       .operation = call->operation,

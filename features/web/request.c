@@ -76,7 +76,7 @@ void request_fail(struct request *r, int status, int code, const char *fmt, ...)
 	fail_with(r, status, headers_for(status), code, text, NULL);
 }
 
-bool request_failed(struct request *r, const struct reply *reply)
+bool request_failed(struct request *r, const struct link_reply *reply)
 {
 	if (reply->code)
 		fail_with(r, reply->status, headers_for(reply->status), reply->code, reply->text, &reply->keys);
@@ -308,26 +308,21 @@ static void serve_unrouted(struct request *r, enum http_method verb, const char 
 
 /* ---- dispatch ---- */
 
-void request_authorize(struct request *r, reply_fn done)
+void request_authorize(struct request *r, link_reply_fn done)
 {
 	const char *method = r->site[0] ? RELAY_METHOD : member_text(r->route->method, "name");
 
 	link_call(&r->credential, &(struct call){WEB_AUTHORIZE, .method = method}, done, r);
 }
 
-void request_call(struct request *r, const char *method, const struct buf *params, reply_fn done)
+void request_call(struct request *r, const char *method, const struct buf *params, link_reply_fn done)
 {
 	struct call call = {WEB_INVOKE, method, .params = params};
 	struct buf wrapped = {0};
-	struct pack p = {.out = &wrapped};
 
 	if (r->site[0]) {
-		pack_map(&p);
-		pack_kv_str(&p, "name", r->site);
-		pack_kv_str(&p, "method", method);
-		pack_key(&p, "params");
-		pack_raw(&p, params->data, params->len);
-		pack_end(&p);
+		call_params(ARGS(ARG_STR("name", r->site), ARG_STR("method", method), ARG_PACKED("params", params)),
+			    &wrapped);
 		call.method = RELAY_METHOD;
 		call.params = &wrapped;
 	}
@@ -335,7 +330,7 @@ void request_call(struct request *r, const char *method, const struct buf *param
 	buf_free(&wrapped);
 }
 
-void request_invoke(struct request *r, const char *method, struct buf *params, reply_fn done)
+void request_invoke(struct request *r, const char *method, struct buf *params, link_reply_fn done)
 {
 	request_call(r, method, params, done);
 	buf_free(params);
@@ -360,7 +355,7 @@ static void advance(struct request *r)
 		conn_continue(r);
 }
 
-static void admitted_cb(void *ctx, const struct reply *reply)
+static void admitted_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 

@@ -69,24 +69,24 @@ static void send_change(struct request *r, const struct msgpack_object *result)
 }
 
 /* Other conflicts, such as deleting an object that is in use, have the same code. */
-static bool is_failed_precondition(const struct request *r, const struct reply *reply)
+static bool is_failed_precondition(const struct request *r, const struct link_reply *reply)
 {
 	if (r->headers.if_match[0])
 		return strcmp(reply->keys.detail, DETAIL_MODIFIED) == 0;
 	return r->headers.if_none_match[0] && reply->code == PROTO_E_EXISTS;
 }
 
-static void called_cb(void *ctx, const struct reply *reply);
+static void called_cb(void *ctx, const struct link_reply *reply);
 
 static void send_call(struct request *r)
 {
 	request_call(r, method_of(r), &r->packed, called_cb);
 }
 
-static void called_cb(void *ctx, const struct reply *reply)
+static void called_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
-	struct reply failure = *reply;
+	struct link_reply failure = *reply;
 
 	if (is_failed_precondition(r, reply))
 		failure.status = 412;
@@ -143,7 +143,8 @@ static bool read_params(struct request *r)
 	buf_free(&r->body);
 	if (rc < 0)
 		(void)request_failed(
-			r, &(struct reply){.status = 400, .code = PROTO_E_INVALID, .text = e.text, .keys = e.keys});
+			r,
+			&(struct link_reply){.status = 400, .code = PROTO_E_INVALID, .text = e.text, .keys = e.keys});
 	return rc == 0;
 }
 
@@ -175,7 +176,7 @@ static void send_compressed(struct request *r, json_t *value)
 	json_decref(value);
 }
 
-static void document_cb(void *ctx, const struct reply *reply)
+static void document_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 	json_t *document;
@@ -222,7 +223,7 @@ static void send_with_cookie(struct request *r, const char *value, json_t *body)
 }
 
 /* Scripts never see the session: it is only in the cookie. */
-static void login_cb(void *ctx, const struct reply *reply)
+static void login_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 	json_t *result, *session;
@@ -244,7 +245,7 @@ void rest_login(struct request *r)
 		link_call(&r->credential, &(struct call){WEB_LOGIN, .params = &r->packed}, login_cb, r);
 }
 
-static void login_step_cb(void *ctx, const struct reply *reply)
+static void login_step_cb(void *ctx, const struct link_reply *reply)
 {
 	if (!request_failed(ctx, reply))
 		request_succeed(ctx, 200, "", reply->result);
@@ -258,7 +259,7 @@ void rest_login_step(struct request *r)
 		link_call(&r->credential, &(struct call){WEB_LOGIN, step, .params = &r->packed}, login_step_cb, r);
 }
 
-static void logout_cb(void *ctx, const struct reply *reply)
+static void logout_cb(void *ctx, const struct link_reply *reply)
 {
 	if (!request_failed(ctx, reply))
 		send_with_cookie(ctx, "", json_object());
@@ -269,7 +270,7 @@ void rest_logout(struct request *r)
 	link_call(&r->credential, &(struct call){.operation = WEB_LOGOUT}, logout_cb, r);
 }
 
-static void health_cb(void *ctx, const struct reply *reply)
+static void health_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 	bool is_ready = false;

@@ -19,17 +19,18 @@ struct upload {
 	usec_t headers_until;
 };
 
-static void send_step(struct request *r, const char *method, struct pack *p, reply_fn done)
+static void send_step(struct request *r, const char *method, const struct arg *args, link_reply_fn done)
 {
 	struct upload *u = r->state;
+	struct buf params = {0};
 
-	pack_end(p);
+	call_params(args, &params);
 	u->is_waiting = true;
-	link_call(&r->credential, &(struct call){WEB_INVOKE, method, p->out, u->id}, done, r);
-	buf_free(p->out);
+	link_call(&r->credential, &(struct call){WEB_INVOKE, method, &params, u->id}, done, r);
+	buf_free(&params);
 }
 
-static void finished_cb(void *ctx, const struct reply *reply)
+static void finished_cb(void *ctx, const struct link_reply *reply)
 {
 	if (!request_failed(ctx, reply))
 		request_succeed(ctx, 201, "", reply->result);
@@ -43,40 +44,30 @@ static void finish(struct request *r)
 	unsigned char hash[EVP_MAX_MD_SIZE];
 	struct upload *u = r->state;
 	char digest[DIGEST_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	CHECK(EVP_DigestFinal_ex(u->digest, hash, NULL) == 1);
 	hex_encode(hash, DIGEST_BYTES_MAX / 2, digest);
-	pack_map(&p);
-	pack_kv_str(&p, "digest", json_object_get(r->params, "digest") ? expected : digest);
-	if (r->name[0])
-		pack_kv_str(&p, "name", r->name);
-	if (json_object_get(r->params, "project"))
-		pack_kv_str(&p, "project", member_text(r->params, "project"));
-	if (copies)
-		pack_kv_u64(&p, "copies", (uint64_t)json_integer_value(copies));
 	conn_extend(r, FINISH_TIME);
-	send_step(r, "upload.end", &p, finished_cb);
+	send_step(r, "upload.end",
+		  ARGS(ARG_STR("digest", json_object_get(r->params, "digest") ? expected : digest),
+		       ARG_IF(r->name[0], ARG_STR("name", r->name)),
+		       ARG_IF(json_object_get(r->params, "project"),
+			      ARG_STR("project", member_text(r->params, "project"))),
+		       ARG_IF(copies, ARG_U64("copies", (uint64_t)json_integer_value(copies)))),
+		  finished_cb);
 }
 
-static void stored_cb(void *ctx, const struct reply *reply);
+static void stored_cb(void *ctx, const struct link_reply *reply);
 
 static void send_chunk(struct request *r)
 {
 	size_t n = r->body.len < UPLOAD_CHUNK_BYTES ? r->body.len : UPLOAD_CHUNK_BYTES;
 	struct upload *u = r->state;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	CHECK(EVP_DigestUpdate(u->digest, r->body.data, n) == 1);
-	pack_map(&p);
-	pack_kv_u64(&p, "offset", u->sent);
-	pack_key(&p, "data");
-	pack_bin(&p, r->body.data, n);
+	send_step(r, "upload.data", ARGS(ARG_U64("offset", u->sent), ARG_BIN("data", r->body.data, n)), stored_cb);
 	buf_consume(&r->body, n);
 	u->sent += n;
-	send_step(r, "upload.data", &p, stored_cb);
 }
 
 static void advance(struct request *r)
@@ -92,7 +83,7 @@ static void advance(struct request *r)
 	conn_pause(r, is_complete || !r->is_admitted || r->body.len >= UPLOAD_CHUNK_BYTES);
 }
 
-static void stored_cb(void *ctx, const struct reply *reply)
+static void stored_cb(void *ctx, const struct link_reply *reply)
 {
 	struct request *r = ctx;
 
@@ -127,8 +118,6 @@ void upload_start(struct request *r)
 {
 	static const struct request_ops ops = {.input = advance, .tick = tick, .end = end};
 	static uint64_t ids;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 	struct upload *u;
 
 	if (r->headers.if_match[0] || r->headers.if_none_match[0]) {
@@ -141,6 +130,5 @@ void upload_start(struct request *r)
 	CHECK(u->digest && EVP_DigestInit_ex(u->digest, EVP_sha256(), NULL) == 1);
 	r->ops = &ops;
 	r->state = u;
-	pack_map(&p);
-	send_step(r, "upload.begin", &p, stored_cb);
+	send_step(r, "upload.begin", NULL, stored_cb);
 }

@@ -347,23 +347,19 @@ bool method_session(const struct msgpack_object *params KEDGE_UNUSED, uint64_t *
 /* ---- the cases ---- */
 
 /* All rows of a list must tell of one state. */
-static void answered(void *ctx, const uint8_t *p, size_t n)
+static void answered(void *ctx, const struct reply *reply)
 {
-	struct unpack u;
-	const struct msgpack_object *rows;
+	const struct msgpack_object *rows = reply->result;
 	uint64_t first, row;
 
-	assert_int_equal(unpack_open(&u, p, n), 0);
 	n_answers++;
 	n_of_nodes += ctx != NULL;
-	n_errors += !unpack_is_nil(unpack_at(u.root, 2));
-	rows = unpack_at(u.root, 3);
+	n_errors += reply->error.code != 0;
 	rows_told = (unsigned)unpack_count(rows);
 	for (size_t i = 0; i < rows_told && unpack_is_array(rows); i++) {
 		assert_true(unpack_u64(unpack_at(rows, 0), &first) && unpack_u64(unpack_at(rows, i), &row));
 		assert_int_equal(row, first);
 	}
-	unpack_free(&u);
 }
 
 static void ask_on(struct net_conn *conn, enum net_role role, const char *method)

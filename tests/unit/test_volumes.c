@@ -25,7 +25,7 @@ static uint8_t key_told[ENGINE_KEY_BYTES];
 static unsigned n_members_told;
 static unsigned n_rows_told, n_drops, n_submits;
 static char submitted[32];
-static submit_done done;
+static reply_fn done;
 static void *done_ctx;
 
 /* ---- the engine's end ---- */
@@ -106,8 +106,8 @@ struct engine_link *engine_link_close(struct engine_link *l KEDGE_UNUSED)
 
 /* ---- the cluster ---- */
 
-static void submit(void *ctx KEDGE_UNUSED, const char *method, const struct buf *params KEDGE_UNUSED, submit_done cb,
-		   void *cb_ctx)
+static void submit(const struct caller *caller KEDGE_UNUSED, const char *method, const struct buf *params KEDGE_UNUSED,
+		   reply_fn cb, void *cb_ctx)
 {
 	assert_null(done); /* one at a time */
 	(void)snprintf(submitted, sizeof submitted, "%s", method);
@@ -119,7 +119,7 @@ static void submit(void *ctx KEDGE_UNUSED, const char *method, const struct buf 
 /* The leader's answer, or, with an error, that there is none. */
 static void answer(bool taken)
 {
-	submit_done cb = done;
+	reply_fn cb = done;
 	struct buf b = {0};
 	struct pack p = {.out = &b};
 
@@ -137,7 +137,7 @@ static void answer(bool taken)
 	pack_nil(&p);
 	pack_end(&p);
 	done = NULL;
-	cb(done_ctx, b.data, b.len);
+	call_deliver(&b, cb, done_ctx);
 	buf_free(&b);
 }
 
@@ -185,7 +185,8 @@ void node_set_volumes(struct node *n KEDGE_UNUSED, const void *p KEDGE_UNUSED, s
 
 static void open_as(node_id_t self)
 {
-	const struct volumes_config config = {.dir = ".", .self = self, .memfd = -1, .store = f.s, .submit = submit};
+	const struct volumes_config config = {
+		.dir = ".", .self = self, .memfd = -1, .store = f.s, .caller.send = submit};
 
 	assert_int_equal(volumes_open(&config, &volumes, NULL), 0);
 	engine.connected(engine.ctx);
@@ -515,12 +516,12 @@ static void an_encrypted_row_is_sent_only_with_its_key(void **state KEDGE_UNUSED
 
 #define MANY 200
 static struct {
-	submit_done done;
+	reply_fn done;
 	void *ctx;
 } requests[MANY];
 
-static void submit_many(void *ctx KEDGE_UNUSED, const char *method KEDGE_UNUSED, const struct buf *params KEDGE_UNUSED,
-			submit_done cb, void *cb_ctx)
+static void submit_many(const struct caller *caller KEDGE_UNUSED, const char *method KEDGE_UNUSED,
+			const struct buf *params KEDGE_UNUSED, reply_fn cb, void *cb_ctx)
 {
 	assert_true(n_submits < MANY);
 	requests[n_submits].done = cb;
@@ -529,7 +530,8 @@ static void submit_many(void *ctx KEDGE_UNUSED, const char *method KEDGE_UNUSED,
 
 static void many_reports_are_sent_a_few_at_a_time(void **state KEDGE_UNUSED)
 {
-	const struct volumes_config config = {.dir = ".", .self = 1, .memfd = -1, .store = f.s, .submit = submit_many};
+	const struct volumes_config config = {
+		.dir = ".", .self = 1, .memfd = -1, .store = f.s, .caller.send = submit_many};
 
 	close_volumes();
 	assert_int_equal(volumes_open(&config, &volumes, NULL), 0);

@@ -21,7 +21,7 @@ void audit_http_logout(struct api *api, const struct principal *who);
 /* The user that a login names; empty unless there is such a user. */
 void audit_login_user(struct api *api, const struct msgpack_object *params, char ret[NAME_BYTES_MAX]);
 /* @response is that of users_login(). */
-void audit_http_login(struct api *api, const char *user, const char *source, const uint8_t *response, size_t n);
+void audit_http_login(struct api *api, const char *user, const char *source, const struct reply *reply);
 
 /* ---- audit.c ---- */
 

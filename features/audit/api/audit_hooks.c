@@ -158,9 +158,8 @@ static bool describe_certificate(const struct request *r, char ret[AUDIT_DETAIL_
 static void describe_credential(const struct request *r, int code, char ret[AUDIT_DETAIL_BYTES_MAX])
 {
 	static const char *const methods[] = {"cert.record", "cert.revoke", "login.revoke"};
-	const struct msgpack_object *result;
-	struct unpack opened = {0};
-	struct err e = {0};
+	struct unpack opened;
+	struct reply reply;
 	bool is_credential = false;
 
 	for (size_t i = 0; i < ARRAY_LEN(methods); i++)
@@ -168,8 +167,8 @@ static void describe_credential(const struct request *r, int code, char ret[AUDI
 	if (!is_credential || code == PROTO_E_DENIED || code == PROTO_E_INVALID || code == PROTO_E_NOT_FOUND ||
 	    describe_certificate(r, ret))
 		return;
-	result = ctl_open_response(&opened, r->response.data, r->response.len, &e);
-	add_text(result, "name", ret);
+	(void)call_open(&opened, r->response.data, r->response.len, &reply);
+	add_text(reply.result, "name", ret);
 	add_text(r->params, "user", ret);
 	add_text(r->params, "id", ret);
 	unpack_free(&opened);
@@ -178,11 +177,12 @@ static void describe_credential(const struct request *r, int code, char ret[AUDI
 static void describe_changes(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
 {
 	char fields[AUDIT_DETAIL_BYTES_MAX / 2] = "";
-	struct unpack opened = {0};
-	struct err e = {0};
-	const struct msgpack_object *changes =
-		unpack_key(ctl_open_response(&opened, r->response.data, r->response.len, &e), "changes");
+	const struct msgpack_object *changes;
+	struct unpack opened;
+	struct reply reply;
 
+	(void)call_open(&opened, r->response.data, r->response.len, &reply);
+	changes = unpack_key(reply.result, "changes");
 	for (size_t i = 0; i < unpack_count(changes); i++)
 		changed_fields_add(unpack_at(changes, i), fields, sizeof fields);
 	if (fields[0])
@@ -325,11 +325,10 @@ void audit_login_user(struct api *api, const struct msgpack_object *params, char
 		ret[0] = '\0';
 }
 
-void audit_http_login(struct api *api, const char *user, const char *source, const uint8_t *response, size_t n)
+void audit_http_login(struct api *api, const char *user, const char *source, const struct reply *reply)
 {
+	const struct msgpack_object *session = reply->result;
 	struct unpack opened = {0};
-	struct err e = {0};
-	const struct msgpack_object *session = ctl_open_response(&opened, response, n, &e);
 	struct principal who = {0};
 	struct audit_event event = event_of(&who, "http", "login", 0);
 	char role[SYMBOL_BYTES_MAX] = "";
@@ -341,13 +340,15 @@ void audit_http_login(struct api *api, const char *user, const char *source, con
 		event.text[AUDIT_SOURCE] = source;
 		audit_record(audit_state(api)->audit, AUDIT_ACCESS, &event);
 	} else {
-		const struct msgpack_object *refusal = unpack_at(opened.root, 3); /* from users_refuse() */
-		char detail[sizeof e.text] = "";
+		const struct msgpack_object *refusal = /* from users_refuse() */
+			unpack_open(&opened, reply->raw.p, reply->raw.n) == 0 ? unpack_at(opened.root, 3) : NULL;
+		char detail[sizeof reply->error.text] = "";
 
 		(void)unpack_str(unpack_key(refusal, "user"), who.name, sizeof who.name);
 		(void)unpack_str(unpack_key(refusal, "detail"), detail, sizeof detail);
-		record_invalid(api, "login", unpack_is_map(refusal) ? who.name : user, source, detail, e.code);
-		if (e.code != PROTO_E_UNREACHABLE)
+		record_invalid(api, "login", unpack_is_map(refusal) ? who.name : user, source, detail,
+			       reply->error.code);
+		if (reply->error.code != PROTO_E_UNREACHABLE)
 			audit_count_failed_login(audit_state(api)->audit, source);
 	}
 	unpack_free(&opened);

@@ -33,9 +33,7 @@ static void open_feature(struct api *api)
 					    .store = api->store,
 					    .net = api->net,
 					    .answer = ctl_answer,
-					    .open_response = ctl_open_response,
-					    .ctx = api,
-					    .submit = api_submit};
+					    .caller = api_caller(api)};
 
 	audit_state(api)->audit = audit_open(&config);
 	metrics_report_audit(metrics_state(api)->metrics, audit_status(audit_state(api)->audit));

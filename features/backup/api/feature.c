@@ -81,14 +81,6 @@ static const struct method methods[] = {
 };
 /* clang-format on */
 
-static void submit_as_drill_cb(void *ctx, const char *method, const struct buf *params, submit_done done,
-			       void *done_ctx)
-{
-	static const struct principal drill = {.role = NET_ROLE_OPERATOR, .name = "drill"};
-
-	ctl_submit_as(((struct api *)ctx)->ctl, &drill, method, params, done, done_ctx);
-}
-
 /* Snapshots are scrubbed with the settings of volumes. */
 static uint64_t engine_option(const struct api *api, const char *prefix, uint64_t fallback)
 {
@@ -100,6 +92,7 @@ static uint64_t engine_option(const struct api *api, const char *prefix, uint64_
 
 static void open_feature(struct api *api)
 {
+	static const struct principal drill = {.role = NET_ROLE_OPERATOR, .name = "drill"};
 	const struct backups_config config = {
 		.loop = api->loop,
 		.dir = api->config->dir,
@@ -119,9 +112,8 @@ static void open_feature(struct api *api)
 		.core = api->core,
 		.jobs = api->jobs,
 		.answer = ctl_answer,
-		.ctx = api,
-		.submit = api_submit,
-		.submit_as_operator = submit_as_drill_cb};
+		.caller = api_caller(api),
+		.drill_caller = ctl_caller_as(api->ctl, &drill)};
 
 	backup_state(api)->backups = backups_open(&config);
 }

@@ -248,13 +248,11 @@ static int pack_document(struct pass *pass, const struct local *local, bool is_t
 static int submit(struct pass *pass, const struct local *local, const struct buf *files, struct command_site_put *put,
 		  bool is_test)
 {
-	struct buf params = {0}, images = {0}, encoded = {0};
+	struct buf documents = {0}, images = {0}, encoded = {0};
 	struct command_restore_begin identity = {0};
-	struct pack p = {.out = &params};
+	struct pack p = {.out = &documents};
 	int rc;
 
-	task_pack_commands(files, &p);
-	pack_key(&p, "documents");
 	pack_array(&p);
 	rc = pack_document(pass, local, is_test, &identity, &images, &p);
 	pack_end(&p);
@@ -265,11 +263,11 @@ static int submit(struct pass *pass, const struct local *local, const struct buf
 	put->images = identity.images;
 	pass_prepare(pass, put);
 	message_encode(&command_site_put_type, put, &encoded);
-	pack_key(&p, "put");
-	pack_bin(&p, encoded.data, encoded.len);
 	if (rc == 0)
-		rc = task_change(pass->task, "site.define", &p);
-	buf_free(&params);
+		rc = task_change(pass->task, "site.define",
+				 ARGS(ARG_BIN("commands", files->data, files->len), ARG_PACKED("documents", &documents),
+				      ARG_BIN("put", encoded.data, encoded.len)));
+	buf_free(&documents);
 	buf_free(&images);
 	buf_free(&encoded);
 	return rc;

@@ -8,7 +8,7 @@
 #define RETRY_EVERY (600 * USEC_PER_SEC) /* of migrations that have failed */
 
 /* A refusal leaves the VM where it is, and the alert says what to do. */
-static void asked_cb(void *ctx, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
+static void asked_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
 {
 	((struct disks *)ctx)->evacuation.is_asking = false;
 }
@@ -41,7 +41,7 @@ void disks_evacuation_step(struct api *api, usec_t now)
 		if (vm->migration.state == MIGRATION_FAILED)
 			d->evacuation.next_retry = now + RETRY_EVERY;
 		d->evacuation.is_asking = true;
-		migration_ask_evacuation(api_submit, api, vm->spec.name, vm->gen, asked_cb, d);
+		migration_ask_evacuation(api_caller(api), vm->spec.name, vm->gen, asked_cb, d);
 		return;
 	}
 }

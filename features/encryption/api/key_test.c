@@ -101,22 +101,18 @@ void key_test_step(struct api *api, bool is_closing)
 		finish(t, err_set(&t->error, PROTO_E_CONFLICT, "has not received the latest changes: try again"));
 }
 
-static void status_cb(void *ctx, const uint8_t *response, size_t n)
+static void status_cb(void *ctx, const struct reply *reply)
 {
 	struct key_test *t = ctx;
-	struct unpack opened = {0};
-	const struct msgpack_object *status = ctl_open_response(&opened, response, n, &t->error);
 
+	t->error = reply->error;
 	t->deadline = clock_boottime() + CATCH_UP_TIME;
-	if (!unpack_u64(unpack_key(status, "applied"), &t->applied) || t->applied == 0)
+	if (!unpack_u64(unpack_key(reply->result, "applied"), &t->applied) || t->applied == 0)
 		finish(t, t->error.code ? t->error.code : PROTO_E_INTERNAL);
-	unpack_free(&opened);
 }
 
 void method_key_provider_test(struct api *api, struct request *r)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 	struct key_test *t;
 
 	if (encryption_state(api)->key_test) {
@@ -127,8 +123,5 @@ void method_key_provider_test(struct api *api, struct request *r)
 	t->api = api;
 	t->request = r;
 	(void)unpack_str(unpack_key(r->params, "name"), t->name, sizeof t->name);
-	pack_map(&p);
-	pack_end(&p);
-	ctl_submit_as(r->ctl, &r->who, "status", &params, status_cb, t);
-	buf_free(&params);
+	call_send(ctl_caller_as(r->ctl, &r->who), "status", NULL, status_cb, t);
 }

@@ -17,30 +17,20 @@ struct keys_options agent_keys_options(const struct config *config)
 	return (struct keys_options){.proxy = jobs->proxy, .no_proxy = jobs->no_proxy, .ca_file = jobs->ca_file};
 }
 
-static void reported_cb(void *ctx, const uint8_t *response, size_t n)
+static void reported_cb(void *ctx, const struct reply *reply)
 {
-	struct unpack opened = {0};
-
-	encryption_reported(ctx, ctl_open_response(&opened, response, n, NULL) != NULL);
-	unpack_free(&opened);
+	encryption_reported(ctx, reply->error.code == 0);
 }
 
 static void report_cb(void *ctx, const struct buf *report)
 {
 	static uint64_t session, num;
 	struct api *api = ctx;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
-	session = session ? session : random_u64();
-	pack_map(&p);
-	pack_kv_u64(&p, "session", session);
-	pack_kv_u64(&p, "num", ++num);
-	pack_key(&p, "report");
-	pack_bin(&p, report->data, report->len);
-	pack_end(&p);
-	ctl_submit(api->ctl, "encryption.report", &params, reported_cb, encryption_state(api)->encryption);
-	buf_free(&params);
+	session = session ? session : call_new_session();
+	call_send(api_caller(api), "encryption.report",
+		  ARGS(ARG_SESSION(session, ++num), ARG_BIN("report", report->data, report->len)), reported_cb,
+		  encryption_state(api)->encryption);
 }
 
 static bool is_up_cb(void *ctx, node_id_t node)

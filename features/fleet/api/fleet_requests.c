@@ -44,27 +44,22 @@ static void finish(struct ticket *t, int code, const char *text)
 	send_reply(t, &reply);
 }
 
-static void called_cb(void *ctx, const uint8_t *response, size_t n)
+static void called_cb(void *ctx, const struct reply *response)
 {
-	const struct msgpack_object *result;
-	struct unpack opened = {0};
 	struct ticket *t = ctx;
 	struct fleet_reply reply;
 	struct buf packed = {0};
-	struct err e = {0};
 
-	if (n + 2 * sizeof(struct fleet_reply) > FLEET_FRAME_BYTES_MAX) {
+	if (response->raw.n + 2 * sizeof(struct fleet_reply) > FLEET_FRAME_BYTES_MAX) {
 		finish(t, PROTO_E_TOO_MANY, "the response is too large for the hub: run the command at the site");
 		return;
 	}
-	result = ctl_open_response(&opened, response, n, &e);
-	if (result)
-		unpack_copy(result, &packed);
-	reply = fleet_failure(t->id, e.code, e.text);
+	if (response->result)
+		unpack_copy(response->result, &packed);
+	reply = fleet_failure(t->id, response->error.code, response->error.text);
 	reply.result = fleet_view(&packed);
-	reply.keys = e.keys;
+	reply.keys = response->error.keys;
 	send_reply(t, &reply);
-	unpack_free(&opened);
 	buf_free(&packed);
 }
 
@@ -102,7 +97,7 @@ void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
 		(void)snprintf(who.name, sizeof who.name, "hub:%.250s", call->user);
 		mask_text(who.name, "");
 		principal_restrict(&who, "", users_role_named(link.role));
-		ctl_submit_as(side->ctl, &who, call->method, &params, called_cb, t);
+		call_packed(ctl_caller_as(side->ctl, &who), call->method, &params, called_cb, t);
 	}
 }
 

@@ -273,7 +273,7 @@ void directory_check(struct api *api, const struct identity_provider *provider, 
 struct session_request {
 	struct api *api;
 	char from[ADDRESS_BYTES_MAX];
-	submit_done done;
+	reply_fn done;
 	void *ctx;
 };
 
@@ -312,8 +312,7 @@ static const struct identity_provider *find_provider(struct api *api, const stru
 	return n == 1 ? last : NULL;
 }
 
-bool directory_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done,
-		     void *ctx)
+bool directory_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx)
 {
 	const struct identity_provider *p = find_provider(api, params);
 	struct session_request *s;

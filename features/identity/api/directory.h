@@ -19,8 +19,7 @@ void directory_check(struct api *api, const struct identity_provider *provider, 
 		     const char *from, void (*done)(void *ctx, const struct directory_result *result), void *ctx);
 
 /* users_login() for a user of a directory. False: @params do not name one, and @done is not called. */
-bool directory_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done,
-		     void *ctx);
+bool directory_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx);
 
 /* Once per second: the leader checks the domain controllers. */
 void directory_step(struct api *api);

@@ -31,7 +31,7 @@ static const struct throttle_rate per_address = {500 * USEC_PER_MS, 20}, per_nod
 struct exchange {
 	struct api *api;
 	struct ctl *ctl;
-	submit_done done;
+	reply_fn done;
 	void *ctx;
 	char from[ADDRESS_BYTES_MAX];
 	char request[TEXT_BYTES_MAX];
@@ -48,9 +48,11 @@ struct exchange {
 
 /* ---- responses ---- */
 
-static void respond(struct exchange *x, const uint8_t *response, size_t n)
+static void respond(void *ctx, const struct reply *reply)
 {
-	x->done(x->ctx, response, n);
+	struct exchange *x = ctx;
+
+	x->done(x->ctx, reply);
 	if (x->ca_key.data)
 		explicit_bzero(x->ca_key.data, x->ca_key.len);
 	buf_free(&x->ca_key);
@@ -59,12 +61,12 @@ static void respond(struct exchange *x, const uint8_t *response, size_t n)
 	free(x);
 }
 
-static void audit_and_respond(void *ctx, const uint8_t *response, size_t n)
+static void audit_and_respond(void *ctx, const struct reply *reply)
 {
 	struct exchange *x = ctx;
 
-	audit_http_login(x->api, "", x->from, response, n);
-	respond(x, response, n);
+	audit_http_login(x->api, "", x->from, reply);
+	respond(x, reply);
 }
 
 /* A refused login, which is audited. */
@@ -79,7 +81,7 @@ static void fail(struct exchange *x, const struct err *e)
 	struct buf response = {0};
 
 	ctl_pack_error(&response, 0, e->code, e->text);
-	respond(x, response.data, response.len);
+	call_deliver(&response, respond, x);
 	buf_free(&response);
 }
 
@@ -87,10 +89,7 @@ static void send_result(struct exchange *x, struct pack *p, bool is_login)
 {
 	pack_end(p);
 	pack_end(p);
-	if (is_login)
-		audit_and_respond(x, p->out->data, p->out->len);
-	else
-		respond(x, p->out->data, p->out->len);
+	call_deliver(p->out, is_login ? audit_and_respond : respond, x);
 	buf_free(p->out);
 }
 
@@ -145,13 +144,13 @@ static void signed_cb(uv_work_t *work, int status KEDGE_UNUSED)
 	send_result(x, &p, true);
 }
 
-static void added_cb(void *ctx, const uint8_t *response, size_t n)
+static void added_cb(void *ctx, const struct reply *reply)
 {
 	struct exchange *x = ctx;
-	struct unpack opened = {0};
 	uint64_t index = 0;
 
-	if (unpack_u64(unpack_key(ctl_open_response(&opened, response, n, &x->error), "index"), &index)) {
+	x->error = reply->error;
+	if (unpack_u64(unpack_key(reply->result, "index"), &index)) {
 		(void)snprintf(x->name, sizeof x->name, "%s.%llu", x->id, (unsigned long long)index);
 		buf_append(&x->ca_cert, x->api->ca_cert->data, x->api->ca_cert->len);
 		buf_append(&x->ca_key, x->api->ca_key->data, x->api->ca_key->len);
@@ -164,7 +163,6 @@ static void added_cb(void *ctx, const uint8_t *response, size_t n)
 			x->error.code = PROTO_E_CONFLICT;
 		fail(x, &x->error);
 	}
-	unpack_free(&opened);
 }
 
 static void issue(struct exchange *x, const struct identity *identity)
@@ -430,7 +428,7 @@ static int begin(struct exchange *x, const struct msgpack_object *params, struct
 }
 
 void logins_exchange(struct api *api, struct ctl *ctl, const struct msgpack_object *params, const char *from,
-		     submit_done done, void *ctx)
+		     reply_fn done, void *ctx)
 {
 	struct exchange *x = xcalloc(1, sizeof *x);
 	struct err e = {0};

@@ -238,34 +238,19 @@ enum login_admission logins_admit(struct api *api, struct net_conn *conn, const 
 
 /* ---- adding ---- */
 
-static void begin_change(struct pack *p, const char *id)
-{
-	pack_map(p);
-	pack_kv_u64(p, "session", random_u64());
-	pack_kv_u64(p, "num", 1);
-	pack_kv_str(p, "id", id);
-}
-
 void logins_add(struct ctl *ctl, const struct principal *who, const char *id, const struct identity *identity,
-		usec_t lifetime, submit_done done, void *ctx)
+		usec_t lifetime, reply_fn done, void *ctx)
 {
 	struct principal relayed = *who;
-	struct buf params = {0}, encoded = {0};
-	struct pack p = {.out = &params};
+	struct buf encoded = {0};
 
 	relayed.is_relayed = true;
 	message_encode(&identity_type, identity, &encoded);
-	begin_change(&p, id);
-	pack_kv_u64(&p, "lifetime", lifetime);
-	pack_key(&p, "secret");
-	pack_map(&p);
-	pack_key(&p, "identity");
-	pack_bin(&p, encoded.data, encoded.len);
-	pack_end(&p);
-	pack_end(&p);
-	ctl_submit_as(ctl, &relayed, "login.add", &params, done, ctx);
+	call_change(ctl_caller_as(ctl, &relayed), "login.add",
+		    ARGS(ARG_STR("id", id), ARG_U64("lifetime", lifetime),
+			 ARG_MAP("secret", ARGS(ARG_BIN("identity", encoded.data, encoded.len)))),
+		    done, ctx);
 	buf_free(&encoded);
-	buf_free(&params);
 }
 
 static void add_deletion(const struct row *row, struct change *c)
@@ -474,12 +459,10 @@ int method_login_revoke(struct api *api, const struct msgpack_object *params, st
 	return 0;
 }
 
-static void ended_cb(void *ctx, const uint8_t *response, size_t n)
+static void ended_cb(void *ctx, const struct reply *reply)
 {
 	struct request *r = ctx;
-	struct unpack opened = {0};
-	struct err e = {0};
-	int code = ctl_open_response(&opened, response, n, &e) || e.code == PROTO_E_NOT_FOUND ? 0 : e.code;
+	int code = reply->error.code == PROTO_E_NOT_FOUND ? 0 : reply->error.code;
 
 	audit_record(audit_state(r->ctl->api)->audit, AUDIT_ACCESS,
 		     &(struct audit_event){{[AUDIT_USER] = r->who.name,
@@ -488,14 +471,11 @@ static void ended_cb(void *ctx, const uint8_t *response, size_t n)
 					    [AUDIT_VIA] = "tls",
 					    [AUDIT_ACTION] = "logout",
 					    [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}});
-	ctl_answer(r, code, e.text, NULL);
-	unpack_free(&opened);
+	ctl_answer(r, code, reply->error.text, NULL);
 }
 
 void method_login_end(struct api *api KEDGE_UNUSED, struct request *r)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 	char id[LOGIN_ID_BYTES];
 
 	if (!r->conn || !net_identity_is_login(net_conn_identity(r->conn))) {
@@ -503,8 +483,5 @@ void method_login_end(struct api *api KEDGE_UNUSED, struct request *r)
 		return;
 	}
 	(void)parse_name(net_conn_identity(r->conn), id);
-	begin_change(&p, id);
-	pack_end(&p);
-	ctl_submit_for(r, "login.delete", &params, ended_cb, r);
-	buf_free(&params);
+	call_change(ctl_caller_for(r), "login.delete", ARGS(ARG_STR("id", id)), ended_cb, r);
 }

@@ -30,7 +30,7 @@ bool logins_session_has_ended(struct api *api, const char *user, usec_t created,
 
 /* Log the row @id for @identity, whose principal is @who. The result is {index}. */
 void logins_add(struct ctl *ctl, const struct principal *who, const char *id, const struct identity *identity,
-		usec_t lifetime, submit_done done, void *ctx);
+		usec_t lifetime, reply_fn done, void *ctx);
 
 /* Pack the key "addresses" with those of the nodes, this one's first. */
 void logins_pack_addresses(struct api *api, struct pack *p);
@@ -48,6 +48,6 @@ void method_login_end(struct api *api, struct request *r);
 /* One step of POST /v1/session/certificate (docs/internals/wire.md), with audit entries. @done is called like
  * users_login()'s. */
 void logins_exchange(struct api *api, struct ctl *ctl, const struct msgpack_object *params, const char *from,
-		     submit_done done, void *ctx);
+		     reply_fn done, void *ctx);
 
 #endif

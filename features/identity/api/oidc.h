@@ -40,7 +40,7 @@ void oidc_node_nonce(const struct api *api, char ret[DIGEST_BYTES_MAX]);
 
 /* Is it {provider, id_token} or {ticket, state, authorization_code, iss}? */
 bool oidc_is_login(const struct msgpack_object *params);
-void oidc_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx);
+void oidc_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx);
 
 /* The steps before a login, which pack their result into an open map: {providers}, and {url, ticket} for
  * {provider, redirect_uri}. */

@@ -14,7 +14,7 @@ struct login {
 	struct api *api;
 	char provider[NAME_BYTES_MAX]; /* empty unless it exists */
 	char from[ADDRESS_BYTES_MAX];
-	submit_done done;
+	reply_fn done;
 	void *ctx;
 };
 
@@ -220,7 +220,7 @@ bool oidc_is_login(const struct msgpack_object *params)
 	return unpack_key(params, "id_token") || unpack_key(params, "authorization_code");
 }
 
-void oidc_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx)
+void oidc_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx)
 {
 	char *credential = xcalloc(1, OIDC_TOKEN_BYTES_MAX);
 	struct login *l = xcalloc(1, sizeof *l);

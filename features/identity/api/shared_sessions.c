@@ -51,21 +51,6 @@ static bool is_changing(struct api *api, const char *id)
 	return c != NULL;
 }
 
-static void submitted_cb(void *ctx KEDGE_UNUSED, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
-{
-	/* The applied state shows the outcome. */
-}
-
-/* Closes and frees the open map @p. */
-static void submit(struct api *api, const char *method, struct pack *p)
-{
-	pack_kv_u64(p, "session", random_u64());
-	pack_kv_u64(p, "num", 1);
-	pack_end(p);
-	ctl_submit(api->ctl, method, p->out, submitted_cb, NULL);
-	buf_free(p->out);
-}
-
 void shared_sessions_enable(struct api *api, bool is_enabled)
 {
 	identity_state(api)->shares_sessions = is_enabled;
@@ -73,8 +58,7 @@ void shared_sessions_enable(struct api *api, bool is_enabled)
 
 void shared_sessions_add(struct api *api, struct auth_session s, usec_t lifetime, shared_sessions_done done, void *ctx)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
+	struct buf row = {0};
 	struct session_change *c;
 
 	if (!identity_state(api)->shares_sessions || !node_lease_valid(api->node)) {
@@ -85,11 +69,9 @@ void shared_sessions_add(struct api *api, struct auth_session s, usec_t lifetime
 	auth_secret_new(c->random);
 	id_of(c->random, c->id);
 	s.expires = clock_cluster() + lifetime;
-	pack_map(&p);
-	pack_kv_str(&p, "id", c->id);
-	pack_key(&p, "secret");
-	session_row_pack(&s, &p);
-	submit(api, "session.add", &p);
+	session_row_pack(&s, &(struct pack){.out = &row});
+	call_change(api_caller(api), "session.add", ARGS(ARG_STR("id", c->id), ARG_PACKED("secret", &row)), NULL, NULL);
+	buf_free(&row);
 }
 
 int shared_sessions_find(struct api *api, const char *secret, struct auth_session *ret, struct identity *room)
@@ -105,20 +87,20 @@ int shared_sessions_find(struct api *api, const char *secret, struct auth_sessio
 											  : PROTO_E_DENIED;
 }
 
+/* The applied state shows the outcome. */
 static void submit_deletions(struct api *api)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
+	struct buf ids = {0};
+	struct pack p = {.out = &ids};
 
 	identity_state(api)->next_session_deletion = clock_boottime() + RETRY_EVERY;
-	pack_map(&p);
-	pack_key(&p, "ids");
 	pack_array(&p);
 	for (const struct session_change *c = identity_state(api)->session_changes; c; c = c->next)
 		if (!c->random[0])
 			pack_str(&p, c->id);
 	pack_end(&p);
-	submit(api, "session.delete", &p);
+	call_change(api_caller(api), "session.delete", ARGS(ARG_PACKED("ids", &ids)), NULL, NULL);
+	buf_free(&ids);
 }
 
 void shared_sessions_end(struct api *api, const char *secret, shared_sessions_done done, void *ctx)

@@ -124,21 +124,17 @@ void user_credentials_step(struct api *api, usec_t now)
 }
 
 /* The response waits for this node's state, so that the caller can use the new credential immediately. */
-static void applied_cb(void *ctx, const uint8_t *response, size_t n)
+static void applied_cb(void *ctx, const struct reply *reply)
 {
 	struct credential_update *u = ctx;
-	struct unpack opened = {0};
-	struct err e = {0};
 
-	(void)ctl_open_response(&opened, response, n, &e);
-	if (e.code != 0 || is_applied_here(u)) {
-		finish(u, e.code, e.text);
+	if (reply->error.code != 0 || is_applied_here(u)) {
+		finish(u, reply->error.code, reply->error.text);
 	} else {
 		u->deadline = clock_boottime() + APPLY_PATIENCE;
 		u->next = identity_state(u->api)->updates;
 		identity_state(u->api)->updates = u;
 	}
-	unpack_free(&opened);
 }
 
 static bool is_grant_in(const struct msgpack_object *grant, const char *project)
@@ -216,8 +212,7 @@ static void apply(struct credential_update *u, const struct msgpack_object *user
 
 	(void)unpack_u64(unpack_key(user, "revision"), &u->replaced);
 	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
+	call_pack(&p, ARGS(ARG_NEW_SESSION));
 	pack_key(&p, "documents");
 	pack_array(&p);
 	if (!user || u->hash[0])
@@ -234,7 +229,7 @@ static void apply(struct credential_update *u, const struct msgpack_object *user
 	pack_end(&p);
 	pack_end(&p);
 	pack_end(&p);
-	ctl_submit_as(u->request->ctl, &u->who, "resource.apply", &params, applied_cb, u);
+	call_packed(ctl_caller_as(u->request->ctl, &u->who), "resource.apply", &params, applied_cb, u);
 	buf_free(&params);
 }
 
@@ -259,12 +254,11 @@ static enum net_role held_role(const struct credential_update *u, const struct m
 	return who.role;
 }
 
-static void read_cb(void *ctx, const uint8_t *response, size_t n)
+static void read_cb(void *ctx, const struct reply *reply)
 {
 	struct credential_update *u = ctx;
-	struct unpack opened = {0};
-	struct err e = {0};
-	const struct msgpack_object *user = ctl_open_response(&opened, response, n, &e);
+	struct err e = reply->error;
+	const struct msgpack_object *user = reply->result;
 	enum net_role held = user ? held_role(u, unpack_key(user, "spec")) : NET_ROLE_VIEWER;
 
 	if (u->role == NET_ROLE_NONE)
@@ -277,20 +271,12 @@ static void read_cb(void *ctx, const uint8_t *response, size_t n)
 		apply(u, user);
 	else
 		finish(u, e.code, e.text);
-	unpack_free(&opened);
 }
 
 static void read_user(struct credential_update *u)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	pack_map(&p);
-	pack_kv_str(&p, "kind", user_kind.name);
-	pack_kv_str(&p, "name", u->user);
-	pack_end(&p);
-	ctl_submit_as(u->request->ctl, &u->who, "resource.get", &params, read_cb, u);
-	buf_free(&params);
+	call_send(ctl_caller_as(u->request->ctl, &u->who), "resource.get",
+		  ARGS(ARG_STR("kind", user_kind.name), ARG_STR("name", u->user)), read_cb, u);
 }
 
 /* NULL: the request has been refused. */

@@ -36,7 +36,7 @@ struct users {
 struct login {
 	uv_work_t work;
 	struct api *api;
-	submit_done done;
+	reply_fn done;
 	void *ctx;
 	char from[ADDRESS_BYTES_MAX];
 	struct auth_session session;
@@ -47,7 +47,7 @@ struct login {
 /* A login or a logout that waits for the cluster. */
 struct waiting {
 	struct api *api;
-	submit_done done;
+	reply_fn done;
 	void *ctx;
 	struct auth_session session;
 	enum net_role role;
@@ -234,17 +234,17 @@ void users_end_sessions(struct api *api)
 
 /* ---- logging in and out ---- */
 
-static void refuse(submit_done done, void *ctx, int code, const char *text)
+static void refuse(reply_fn done, void *ctx, int code, const char *text)
 {
 	struct buf response = {0};
 
 	ctl_pack_error(&response, 0, code, text);
-	done(ctx, response.data, response.len);
+	call_deliver(&response, done, ctx);
 	buf_free(&response);
 }
 
 /* The result is for the audit trail. Clients only get the error. */
-void users_refuse(const struct err *e, const char *user, const char *detail, submit_done done, void *ctx)
+void users_refuse(const struct err *e, const char *user, const char *detail, reply_fn done, void *ctx)
 {
 	struct buf response = {0};
 	struct pack p = {.out = &response};
@@ -255,7 +255,7 @@ void users_refuse(const struct err *e, const char *user, const char *detail, sub
 	pack_kv_str(&p, "user", user);
 	pack_kv_str(&p, "detail", detail);
 	pack_end(&p);
-	done(ctx, response.data, response.len);
+	call_deliver(&response, done, ctx);
 	buf_free(&response);
 }
 
@@ -264,7 +264,7 @@ static void respond(struct waiting *w, struct pack *p)
 {
 	pack_end(p);
 	pack_end(p);
-	w->done(w->ctx, p->out->data, p->out->len);
+	call_deliver(p->out, w->done, w->ctx);
 	buf_free(p->out);
 	free(w);
 }
@@ -278,7 +278,7 @@ static void ended_cb(void *ctx, const char *secret KEDGE_UNUSED)
 	respond(ctx, &p);
 }
 
-void users_logout(struct api *api, const char *secret, submit_done done, void *ctx)
+void users_logout(struct api *api, const char *secret, reply_fn done, void *ctx)
 {
 	const struct auth_session *local = find_session(api, secret, false);
 	struct auth_session shared;
@@ -320,7 +320,7 @@ static void begun_cb(void *ctx, const char *shared)
 }
 
 static void begin_session(struct api *api, struct auth_session session, enum net_role role, usec_t lifetime,
-			  submit_done done, void *ctx)
+			  reply_fn done, void *ctx)
 {
 	struct waiting *w = xcalloc(1, sizeof *w);
 
@@ -330,12 +330,12 @@ static void begin_session(struct api *api, struct auth_session session, enum net
 	shared_sessions_add(api, session, lifetime, begun_cb, w);
 }
 
-static void admit(struct api *api, struct auth_session session, submit_done done, void *ctx)
+static void admit(struct api *api, struct auth_session session, reply_fn done, void *ctx)
 {
 	begin_session(api, session, role_of_session(api, &session), SESSION_LIFETIME, done, ctx);
 }
 
-bool users_admit_identity(struct api *api, const struct identity *id, const char *from, submit_done done, void *ctx)
+bool users_admit_identity(struct api *api, const struct identity *id, const char *from, reply_fn done, void *ctx)
 {
 	struct auth_session session = {.created = clock_cluster(), .index = store_applied(api->store)};
 	struct principal who;
@@ -354,7 +354,7 @@ bool users_admit_identity(struct api *api, const struct identity *id, const char
 	return true;
 }
 
-static void redeem_code(struct api *api, const struct msgpack_object *value, submit_done done, void *ctx)
+static void redeem_code(struct api *api, const struct msgpack_object *value, reply_fn done, void *ctx)
 {
 	char code[AUTH_SECRET_BYTES];
 	const struct auth_session *found = unpack_str(value, code, sizeof code) ? find_session(api, code, true) : NULL;
@@ -431,7 +431,7 @@ void users_refund(struct api *api, const char *from, const char *user)
 		throttle_refund(&identity_state(api)->users->names, per_user, user);
 }
 
-void users_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx)
+void users_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx)
 {
 	struct err e = {0};
 	struct login *l;

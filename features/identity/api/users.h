@@ -21,7 +21,7 @@ int users_authenticate(struct api *api, const char *secret, const char *from, st
 /* Exchange {user, password} or {code} for {session, user, role, expires}. @from is the client's IP address.
  * @done receives a msgpack-rpc response with ID 0, exactly once and possibly before this function returns.
  * PROTO_E_DENIED: wrong credentials. PROTO_E_TOO_MANY: rate-limited. */
-void users_login(struct api *api, const struct msgpack_object *params, const char *from, submit_done done, void *ctx);
+void users_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx);
 
 /* Charge an attempt to the login limits before it is checked, and refund it unless it was wrong. @user is NULL if it is
  * not known in advance. PROTO_E_TOO_MANY: rate-limited. */
@@ -30,14 +30,14 @@ void users_refund(struct api *api, const char *from, const char *user);
 
 /* Complete a login that an identity provider has confirmed: respond like users_login(), with a session or with the
  * reason why @id has no rights. True: there is a session. */
-bool users_admit_identity(struct api *api, const struct identity *id, const char *from, submit_done done, void *ctx);
+bool users_admit_identity(struct api *api, const struct identity *id, const char *from, reply_fn done, void *ctx);
 
 /* Respond to a login with the error @e. The audit trail records @user and @detail, which may be empty. Unless the code
  * is PROTO_E_UNREACHABLE, this counts as a failed login. */
-void users_refuse(const struct err *e, const char *user, const char *detail, submit_done done, void *ctx);
+void users_refuse(const struct err *e, const char *user, const char *detail, reply_fn done, void *ctx);
 
 /* End a session. Anything else is ignored. @done is called as by users_login(). */
-void users_logout(struct api *api, const char *secret, submit_done done, void *ctx);
+void users_logout(struct api *api, const char *secret, reply_fn done, void *ctx);
 
 /* End all sessions and one-time codes that this node accepts. */
 void users_end_sessions(struct api *api);

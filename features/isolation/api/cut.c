@@ -55,26 +55,17 @@ static void run(uv_work_t *work)
 	}
 }
 
-static void confirmed_cb(void *all, const uint8_t *response KEDGE_UNUSED, size_t n KEDGE_UNUSED)
+static void confirmed_cb(void *all, const struct reply *reply KEDGE_UNUSED)
 {
 	((struct isolations *)all)->confirming--;
 }
 
 static void confirm(struct api *api, struct isolations *all, const struct item *item)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_str(&p, "name", item->vm);
-	pack_kv_u64(&p, "since", item->since);
-	pack_kv_u64(&p, "gen", item->gen);
-	pack_end(&p);
 	all->confirming++;
-	api_submit(api, "isolation.confirm", &params, confirmed_cb, all);
-	buf_free(&params);
+	call_change(api_caller(api), "isolation.confirm",
+		    ARGS(ARG_STR("name", item->vm), ARG_U64("since", item->since), ARG_U64("gen", item->gen)),
+		    confirmed_cb, all);
 }
 
 static void done(uv_work_t *work, int status KEDGE_UNUSED)

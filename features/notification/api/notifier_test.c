@@ -87,22 +87,16 @@ void notifier_test_step(struct api *api, bool is_closing)
 	}
 }
 
-static void read_cb(void *ctx, const uint8_t *response, size_t n)
+static void read_cb(void *ctx, const struct reply *reply)
 {
 	struct notifier_test *t = ctx;
-	struct unpack opened = {0};
-	struct err e = {0};
-	const struct msgpack_object *object = ctl_open_response(&opened, response, n, &e);
 
-	if (!unpack_u64(unpack_key(object, "revision"), &t->revision))
-		finish(t, e.code ? e.code : PROTO_E_INTERNAL, e.text);
-	unpack_free(&opened);
+	if (!unpack_u64(unpack_key(reply->result, "revision"), &t->revision))
+		finish(t, reply->error.code ? reply->error.code : PROTO_E_INTERNAL, reply->error.text);
 }
 
 void method_notification_test(struct api *api, struct request *r)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 	struct notifier_test *t;
 
 	if (notification_state(api)->notifier_test) {
@@ -112,10 +106,6 @@ void method_notification_test(struct api *api, struct request *r)
 	t = notification_state(api)->notifier_test = xcalloc(1, sizeof *t);
 	*t = (struct notifier_test){.api = api, .request = r, .deadline = clock_boottime() + TEST_TIME};
 	(void)unpack_str(unpack_key(r->params, "name"), t->spec.name, sizeof t->spec.name);
-	pack_map(&p);
-	pack_kv_str(&p, "kind", notification_kind.name);
-	pack_kv_str(&p, "name", t->spec.name);
-	pack_end(&p);
-	ctl_submit_as(r->ctl, &r->who, "resource.get", &params, read_cb, t);
-	buf_free(&params);
+	call_send(ctl_caller_as(r->ctl, &r->who), "resource.get",
+		  ARGS(ARG_STR("kind", notification_kind.name), ARG_STR("name", t->spec.name)), read_cb, t);
 }

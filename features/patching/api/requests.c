@@ -12,11 +12,11 @@
 
 #define PAUSE_MAX (15 * USEC_PER_SEC)
 
-static void responded_cb(void *ctx, const uint8_t *response, size_t n)
+static void responded_cb(void *ctx, const struct reply *reply)
 {
 	struct patch_run *r = ctx;
 
-	buf_append(&r->response, response, n);
+	buf_append(&r->response, reply->raw.p, reply->raw.n);
 	r->is_waiting = false;
 }
 
@@ -39,8 +39,7 @@ static int ask_again(const struct patch_step *s)
 
 static bool is_transient(int code)
 {
-	return code == PROTO_E_NO_LEADER || code == PROTO_E_UNKNOWN_OUTCOME || code == PROTO_E_TIMED_OUT ||
-	       code == PROTO_E_UNREACHABLE || code == PROTO_E_NOT_YET;
+	return call_is_transient(code) || code == PROTO_E_NOT_YET;
 }
 
 static void submit(const struct patch_step *s, const char *method, const struct buf *params)
@@ -51,7 +50,7 @@ static void submit(const struct patch_step *s, const char *method, const struct 
 	principal_restrict(&who, s->spec->project, NET_ROLE_OPERATOR);
 	s->run->method = method;
 	s->run->is_waiting = true;
-	ctl_submit_as(s->api->ctl, &who, method, params, responded_cb, s->run);
+	call_packed(ctl_caller_as(s->api->ctl, &who), method, params, responded_cb, s->run);
 }
 
 /* Ends the map of @p and frees it. The response stays until it is forgotten, because the step's entry may be refused.
@@ -60,6 +59,7 @@ static int ask(const struct patch_step *s, const char *method, struct pack *p, c
 	       struct err *e)
 {
 	struct patch_run *r = s->run;
+	struct reply reply;
 
 	pack_end(p);
 	if (!r->method && s->now >= r->next_request)
@@ -68,18 +68,18 @@ static int ask(const struct patch_step *s, const char *method, struct pack *p, c
 	if (!r->method || r->is_waiting)
 		return PROTO_E_NOT_YET;
 	unpack_free(&r->opened);
-	*ret = ctl_open_response(&r->opened, r->response.data, r->response.len, e);
+	(void)call_open(&r->opened, r->response.data, r->response.len, &reply);
+	*ret = reply.result;
 	if (*ret)
 		return 0;
-	r->delay = *e;
+	r->delay = *e = reply.error;
 	return is_transient(e->code) && strcmp(method, "vm.agent") != 0 ? ask_again(s) : e->code;
 }
 
 static void begin_change(const struct patch_step *s, struct pack *p)
 {
 	pack_map(p);
-	pack_kv_u64(p, "session", s->status->token);
-	pack_kv_u64(p, "num", 1);
+	call_pack(p, ARGS(ARG_SESSION(s->status->token, 1)));
 }
 
 /* ---- the guest ---- */

@@ -141,35 +141,16 @@ void planning_find_alerts(struct trouble_list *l)
 	}
 }
 
-static void submitted_cb(void *ctx KEDGE_UNUSED, const uint8_t *response, size_t n)
+static void submitted_cb(void *ctx KEDGE_UNUSED, const struct reply *reply)
 {
-	struct unpack opened = {0};
-	struct err e = {0};
-
-	if (!ctl_open_response(&opened, response, n, &e))
-		log_info("an automatic change was refused: %s", e.text);
-	unpack_free(&opened);
+	if (reply->error.code)
+		log_info("an automatic change was refused: %s", reply->error.text);
 }
 
-static void begin_change(struct pack *p, const char *name)
+void planning_move_vm(struct api *api, const char *vm, const char *to, const char *reason)
 {
-	pack_map(p);
-	pack_kv_u64(p, "session", random_u64());
-	pack_kv_u64(p, "num", 1);
-	pack_kv_str(p, "name", name);
-}
-
-void planning_move_vm(struct ctl *ctl, const char *vm, const char *to, const char *reason)
-{
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
-	begin_change(&p, vm);
-	pack_kv_str(&p, "to", to);
-	pack_kv_str(&p, "reason", reason);
-	pack_end(&p);
-	ctl_submit(ctl, "vm.balance", &params, submitted_cb, NULL);
-	buf_free(&params);
+	call_change(api_caller(api), "vm.balance",
+		    ARGS(ARG_STR("name", vm), ARG_STR("to", to), ARG_STR("reason", reason)), submitted_cb, NULL);
 }
 
 /* vm.move, with an event that gives the reason. */

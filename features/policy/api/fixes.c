@@ -255,12 +255,10 @@ int method_compliance_fixes(struct api *api, const struct msgpack_object *params
 /* ---- auto-fix ---- */
 
 /* True: the request changes the object, and has no further effect. */
-static bool read_response(struct fixer *f, const uint8_t *response, size_t n)
+static bool read_response(struct fixer *f, const struct reply *reply)
 {
-	struct unpack u = {0};
-	struct err e = {0};
-	const struct msgpack_object *result = ctl_open_response(&u, response, n, &e);
-	const struct msgpack_object *effect;
+	const struct msgpack_object *result = reply->result, *effect;
+	struct err e = reply->error;
 	bool changes = is_text(unpack_key(unpack_at(unpack_key(result, "changes"), 0), "action"), "update");
 
 	for (size_t i = 0; changes && (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
@@ -270,18 +268,17 @@ static bool read_response(struct fixer *f, const uint8_t *response, size_t n)
 			changes = !unpack_str(unpack_key(effect, "text"), e.text, sizeof e.text);
 	if (e.text[0] && !f->problem.code)
 		(void)err_set(&f->problem, PROTO_E_CONFLICT, "%s %s: %.250s", f->at.kind, f->at.name, e.text);
-	unpack_free(&u);
 	return changes;
 }
 
-static void planned_cb(void *ctx, const uint8_t *response, size_t n)
+static void planned_cb(void *ctx, const struct reply *reply)
 {
-	((struct fixer *)ctx)->state = read_response(ctx, response, n) ? FIXER_APPROVED : FIXER_IDLE;
+	((struct fixer *)ctx)->state = read_response(ctx, reply) ? FIXER_APPROVED : FIXER_IDLE;
 }
 
-static void applied_cb(void *ctx, const uint8_t *response, size_t n)
+static void applied_cb(void *ctx, const struct reply *reply)
 {
-	(void)read_response(ctx, response, n);
+	(void)read_response(ctx, reply);
 	((struct fixer *)ctx)->state = FIXER_IDLE;
 }
 
@@ -292,9 +289,7 @@ static void submit(struct api *api, struct fixer *f, bool dry_run)
 	struct pack p = {.out = &params};
 
 	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64() | 1);
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_bool(&p, "dry_run", dry_run);
+	call_pack(&p, ARGS(ARG_BOOL("dry_run", dry_run), ARG_NEW_SESSION));
 	pack_key(&p, "preconditions");
 	pack_array(&p);
 	pack_precondition(&f->at, f->revision, &p);
@@ -305,7 +300,7 @@ static void submit(struct api *api, struct fixer *f, bool dry_run)
 	pack_end(&p);
 	pack_end(&p);
 	f->state = FIXER_WAITING;
-	ctl_submit_as(api->ctl, &self, "resource.apply", &params, dry_run ? planned_cb : applied_cb, f);
+	call_packed(ctl_caller_as(api->ctl, &self), "resource.apply", &params, dry_run ? planned_cb : applied_cb, f);
 	buf_free(&params);
 }
 

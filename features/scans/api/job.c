@@ -32,12 +32,12 @@ struct scan {
 
 /* ---- on the loop ---- */
 
-static void responded_cb(void *ctx, const uint8_t *response, size_t n)
+static void responded_cb(void *ctx, const struct reply *reply)
 {
 	struct scan_mailbox *m = ctx;
 
 	m->response.len = 0;
-	buf_append(&m->response, response, n);
+	buf_append(&m->response, reply->raw.p, reply->raw.n);
 	m->state = MAILBOX_IDLE;
 }
 
@@ -50,9 +50,9 @@ void scans_serve_mailbox(struct api *api)
 		return;
 	m->state = MAILBOX_SENT;
 	if (m->method)
-		ctl_submit_as(api->ctl, &scanner, m->method, &m->params, responded_cb, m);
+		call_packed(ctl_caller_as(api->ctl, &scanner), m->method, &m->params, responded_cb, m);
 	else
-		responded_cb(m, scans_view(api)->stored.data, scans_view(api)->stored.len);
+		responded_cb(m, &(struct reply){.raw = {scans_view(api)->stored.data, scans_view(api)->stored.len}});
 }
 
 /* ---- on the job's thread ---- */
@@ -83,13 +83,17 @@ static bool exchange(struct scan *s, const char *method, const struct buf *param
 static const struct msgpack_object *call(struct scan *s, const char *method, struct pack *p, struct err *e)
 {
 	struct scan_mailbox *m = s->mailbox;
+	struct reply reply;
 	bool has_response;
 
 	pack_end(p);
 	has_response = exchange(s, method, p->out);
 	buf_free(p->out);
-	if (has_response)
-		return ctl_open_response(&s->response, m->response.data, m->response.len, e);
+	if (has_response) {
+		if (call_open(&s->response, m->response.data, m->response.len, &reply) < 0)
+			*e = reply.error;
+		return reply.result;
+	}
 	(void)err_set(e, -ECANCELED, "cancelled");
 	return NULL;
 }

@@ -24,32 +24,23 @@ void sleep_add_change(const struct store_node *node, const struct sleep_change *
 	change_require_level(c, FEATURE_NODE_SLEEP);
 }
 
-static void armed_cb(void *ctx, const uint8_t *response, size_t n)
+static void armed_cb(void *ctx, const struct reply *reply)
 {
 	struct sleep_arming *a = ctx;
-	struct unpack opened = {0};
-	const struct msgpack_object *result = ctl_open_response(&opened, response, n, &(struct err){0});
+	const struct msgpack_object *result = reply->result;
 
 	if (unpack_str(unpack_key(result, "macs"), a->macs, sizeof a->macs) &&
 	    unpack_str(unpack_key(result, "problem"), a->problem, sizeof a->problem) && (a->macs[0] || a->problem[0]))
 		a->answered = a->asked;
 	a->is_pending = false;
-	unpack_free(&opened);
 }
 
 static void request_arming(struct api *api, const struct sleep_node *n, struct sleep_arming *a)
 {
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-
 	if (n->record.phase != SLEEP_ARMING || n->macs || a->is_pending)
 		return;
 	*a = (struct sleep_arming){.asked = n->record.revision, .is_pending = true};
-	pack_map(&p);
-	pack_kv_str(&p, "node", n->name);
-	pack_end(&p);
-	api_submit(api, "node.arm", &params, armed_cb, a);
-	buf_free(&params);
+	call_send(api_caller(api), "node.arm", ARGS(ARG_STR("node", n->name)), armed_cb, a);
 }
 
 static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)

@@ -68,12 +68,12 @@ static void reply_result(struct web_gateway *g, const struct web_call *call, str
 	buf_free(p->out);
 }
 
-static void done_cb(void *ctx, const uint8_t *response, size_t n)
+static void done_cb(void *ctx, const struct reply *response)
 {
 	struct pending *p = ctx, **at = &p->gateway->pending;
 
 	if (p->id)
-		reply(p->gateway, p->id, false, response, n);
+		reply(p->gateway, p->id, false, response->raw.p, response->raw.n);
 	while (*at != p)
 		at = &(*at)->next;
 	*at = p->next;
@@ -231,6 +231,7 @@ static void invoke(struct web_gateway *g, const struct web_call *call, const str
 	r = ctl_request_new(g->ctl, who, actor);
 	r->host = p->host;
 	r->uploader = upload;
+	r->is_raw = true;
 	ctl_request_submit(r, call->method, &params, done_cb, p);
 }
 
@@ -254,12 +255,12 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 	reply_result(g, call, &p);
 }
 
-static void logged_in_cb(void *ctx, const uint8_t *response, size_t n)
+static void logged_in_cb(void *ctx, const struct reply *response)
 {
 	struct pending *p = ctx;
 
-	audit_http_login(p->gateway->api, p->user, p->host, response, n);
-	done_cb(p, response, n);
+	audit_http_login(p->gateway->api, p->user, p->host, response);
+	done_cb(p, response);
 }
 
 static void login(struct web_gateway *g, const struct web_call *call)
