@@ -2,15 +2,15 @@
  * `kedge vm insert` and `kedge vm eject`, and the first moments of an installer. */
 #include "cli/cdrom.h"
 
+#include "cli/follow.h"
 #include "proto/resource/resource.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
-#define PROMPT        "Press any key to boot from CD"
-#define PROMPT_WAIT   (60 * USEC_PER_SEC)
-#define LOOK_EVERY_MS 200
+#define PROMPT      "Press any key to boot from CD"
+#define PROMPT_WAIT (60 * USEC_PER_SEC)
+#define LOOK_EVERY  (200 * USEC_PER_MS)
 
 struct drives {
 	size_t n;
@@ -102,6 +102,7 @@ int command_vm_eject(const struct args *args, struct err *e)
 struct console {
 	uint64_t node, after;
 	struct buf text; /* since the last key */
+	bool has_pressed;
 };
 
 /* Send @key, or without one read on. Errors are ignored: the caller tries again. */
@@ -134,25 +135,28 @@ static void exchange(const struct args *args, struct console *c, const char *key
 }
 
 /* The first read may return the prompt of a deleted VM with the same name, so the search continues after it. */
+static int look_for_prompt(struct follow *f, struct err *e KEDGE_UNUSED)
+{
+	struct console *c = f->ctx;
+	bool is_first = c->node == 0;
+
+	exchange(f->args, c, NULL);
+	if (c->text.len == 0 || !memmem(c->text.data, c->text.len, PROMPT, strlen(PROMPT)))
+		return PROTO_E_NOT_YET;
+	exchange(f->args, c, "\r");
+	c->has_pressed |= c->text.len == 0;
+	return c->text.len == 0 && !is_first ? 0 : PROTO_E_NOT_YET;
+}
+
 static bool answer_prompt(const struct args *args)
 {
-	usec_t end = wait_end(args, PROMPT_WAIT);
 	struct console c = {0};
-	bool has_pressed = false, is_done = false;
+	struct follow f = {args, .look = look_for_prompt, .ctx = &c, .every = LOOK_EVERY,
+			   .end = wait_end(args, PROMPT_WAIT)};
 
-	while (!is_done && clock_boottime() < end) {
-		bool is_first = c.node == 0;
-
-		exchange(args, &c, NULL);
-		if (c.text.len > 0 && memmem(c.text.data, c.text.len, PROMPT, strlen(PROMPT))) {
-			exchange(args, &c, "\r");
-			has_pressed |= c.text.len == 0;
-			is_done = c.text.len == 0 && !is_first;
-		}
-		(void)poll(NULL, 0, LOOK_EVERY_MS);
-	}
+	(void)cli_follow(&f, &(struct err){0});
 	buf_free(&c.text);
-	return has_pressed;
+	return c.has_pressed;
 }
 
 int cdrom_follow_installer(const struct args *args, struct err *e)

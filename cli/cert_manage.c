@@ -2,11 +2,11 @@
  * kedge cert ls, revoke, pin and rotate-ca. */
 #include "cli/cert_manage.h"
 
+#include "cli/follow.h"
 #include "cli/input.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define POLL_EVERY    (100 * USEC_PER_MS)
 #define ROTATION_WAIT (120 * USEC_PER_SEC)
@@ -220,29 +220,26 @@ static void print_rotation(const struct msgpack_object *result)
 	}
 }
 
+static int look_at_rotation(struct follow *f, struct err *e)
+{
+	if (ask_list(f->args, f->answer, e) == 0 && !has(unpack_key(f->answer->result, "ca"), "rotation", "replacing"))
+		return 0;
+	return err_set(e, PROTO_E_NOT_YET, "timed out while waiting; the rotation continues (kedge cert ls)");
+}
+
 static int follow_rotation(const struct args *args, struct err *e)
 {
-	usec_t end = wait_end(args, ROTATION_WAIT);
 	struct rpc_answer answer = {0};
-	int rc;
+	struct follow f = {args, .look = look_at_rotation, .answer = &answer, .every = POLL_EVERY,
+			   .end = wait_end(args, ROTATION_WAIT)};
+	int rc = cli_follow(&f, e);
 
-	for (;; (void)usleep(POLL_EVERY)) {
-		rpc_free(&answer);
-		rc = ask_list(args, &answer, e);
-		if (rc == 0 && !has(unpack_key(answer.result, "ca"), "rotation", "replacing"))
-			break;
-		if (clock_boottime() >= end) {
-			rpc_free(&answer);
-			return err_set(e, PROTO_E_NOT_YET,
-				       "timed out while waiting; the rotation continues (kedge cert ls)");
-		}
-	}
-	if (args->json)
+	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
-	else
+	else if (rc == 0)
 		print_rotation(answer.result);
 	rpc_free(&answer);
-	return 0;
+	return rc;
 }
 
 int command_cert_rotate_ca(const struct args *args, struct err *e)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands that change something: delete, a VM's life, tokens. */
 #include "cli/command.h"
+#include "cli/follow.h"
 #include "cli/apply_outcome.h"
 #include "cli/dry_run.h"
 #include "cli/feature.h"
@@ -9,12 +10,11 @@
 #include "cli/size.h"
 #include "proto/resource/resource.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
-#define WAIT_MAX (600 * USEC_PER_SEC)
-#define POLL_MS  300
+#define WAIT_MAX   (600 * USEC_PER_SEC)
+#define POLL_EVERY (300 * USEC_PER_MS)
 
 /* Print {} or the result with --json, else @fmt with the name. */
 static int change_named(const struct args *args, const char *method, const char *done, struct err *e)
@@ -42,34 +42,34 @@ static int change_named(const struct args *args, const char *method, const char 
 	return rc == 0 && args->wait ? wait_until_so(args, "vm", args->words[0], e) : rc;
 }
 
-/* PROTO_E_NOT_FOUND once the VM or volume is gone. */
-static int look_up(const struct args *args, const char *kind, const char *name, struct rpc_answer *ret, struct err *e)
-{
-	rpc_free(ret);
-	return ask_call(args, ASK_READ, strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show", PARAMS({"name", name}),
-			ret, e);
-}
-
 static uint64_t generation_in(const struct rpc_answer *answer)
 {
 	return number_of(unpack_key(answer->result, "vm"), "generation");
 }
 
+static int look_beyond(struct follow *f, struct err *e KEDGE_UNUSED)
+{
+	shutdown_allow_for(f->args, unpack_key(f->result, "vm"), &f->allowance);
+	return generation_in(f->answer) > *(uint64_t *)f->ctx ? 0 : PROTO_E_NOT_YET;
+}
+
+/* PROTO_E_NOT_FOUND once the VM or volume is gone. */
 static int wait_beyond(const struct args *args, const char *kind, const char *name, uint64_t generation, struct err *e)
 {
-	usec_t end = wait_end(args, WAIT_MAX), allowance = 0;
 	struct rpc_answer answer = {0};
-	int rc;
+	struct follow f = {args,
+			   strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show",
+			   PARAMS({"name", name}),
+			   look_beyond,
+			   &generation,
+			   &answer,
+			   .every = POLL_EVERY,
+			   .end = wait_end(args, WAIT_MAX)};
+	int rc = cli_follow(&f, e);
 
-	while ((rc = look_up(args, kind, name, &answer, e)) == 0 && generation_in(&answer) <= generation) {
-		shutdown_allow_for(args, unpack_key(answer.result, "vm"), &allowance);
-		if (clock_boottime() >= end + allowance) {
-			rc = err_set(e, PROTO_E_NOT_YET, "%s %s: timed out; the change is committed (kedge %s show %s)",
-				     kind, name, kind, name);
-			break;
-		}
-		(void)poll(NULL, 0, POLL_MS);
-	}
+	if (rc == PROTO_E_NOT_YET)
+		(void)err_set(e, rc, "%s %s: timed out; the change is committed (kedge %s show %s)", kind, name, kind,
+			      name);
 	shutdown_warn_if_forced(unpack_key(answer.result, "vm"));
 	rpc_free(&answer);
 	return rc;
@@ -94,7 +94,7 @@ int command_vm_restart(const struct args *args, struct err *e)
 {
 	const char *name = args->words[0];
 	struct rpc_answer answer = {0};
-	int rc = args->wait ? look_up(args, "vm", name, &answer, e) : 0;
+	int rc = args->wait ? ask_call(args, ASK_READ, "vm.show", PARAMS({"name", name}), &answer, e) : 0;
 	uint64_t generation = generation_in(&answer);
 
 	rpc_free(&answer);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge run, kedge vm pull, kedge vm logs and kedge registry login. */
 #include "cli/container.h"
+#include "cli/follow.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -226,24 +227,28 @@ static bool may_pass(const struct args *args, int rc)
 				rc == PROTO_E_UNKNOWN_OUTCOME);
 }
 
+static int print_more(struct follow *f, struct err *e)
+{
+	const struct args *args = f->args;
+	struct rpc_answer answer = {0};
+	struct position *at = f->ctx;
+	int rc = ask_log(args, at, args->follow ? FOLLOW_WAIT_MS : 0, &answer, e);
+	bool is_away = at->node && may_pass(args, rc), has_more = true;
+
+	f->every = is_away ? RETRY_AFTER : 0;
+	if (rc == 0)
+		has_more = print_piece(answer.result, at) || args->follow;
+	else if (rc == PROTO_E_CONFLICT && !at->node)
+		rc = find_last_node(args, at, e);
+	rpc_free(&answer);
+	return is_away || (rc == 0 && has_more) ? PROTO_E_NOT_YET : rc;
+}
+
 static int print_log(const struct args *args, struct position *at, struct err *e)
 {
-	bool has_more = true;
-	int rc = 0;
+	int rc = cli_follow(&(struct follow){args, .look = print_more, .ctx = at}, e);
 
-	while (rc == 0 && (has_more || args->follow) && !deadline_passed()) {
-		struct rpc_answer answer = {0};
-
-		rc = ask_log(args, at, args->follow ? FOLLOW_WAIT_MS : 0, &answer, e);
-		if (rc == 0)
-			has_more = print_piece(answer.result, at);
-		else if (rc == PROTO_E_CONFLICT && !at->node)
-			rc = find_last_node(args, at, e);
-		else if (at->node && may_pass(args, rc))
-			rc = usleep(RETRY_AFTER);
-		rpc_free(&answer);
-	}
-	return rc;
+	return rc == PROTO_E_NOT_YET ? 0 : rc;
 }
 
 int command_vm_logs(const struct args *args, struct err *e)

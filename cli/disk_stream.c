@@ -2,6 +2,7 @@
  * A thread relays the bytes of an NBD session between a socket pair and disk.io. */
 #include "cli/disk_stream.h"
 
+#include "cli/follow.h"
 #include "cli/transfer.h"
 #include "net/records.h"
 
@@ -110,21 +111,26 @@ static void choose_window(struct disk_stream *s)
 	rpc_free(&answer);
 }
 
+static int look(struct follow *f, struct err *e)
+{
+	int rc = advance(f->ctx, f->kind, f->name, e);
+
+	if (rc == PROTO_E_NOT_YET)
+		forget(f->ctx);
+	return rc == 0 ? PROTO_E_NOT_YET : rc;
+}
+
 int disk_stream_open(struct disk_stream *s, const char *kind, const char *name, struct err *e)
 {
-	usec_t end = clock_boottime() + OPEN_MAX;
+	struct follow f = {s->args,      .look = look,
+			   .ctx = s,     .kind = kind,
+			   .name = name, .progress = "the disks did not become available (kedge volume ls)"};
 	int rc;
 
 	net_records_use(&kedge_records);
 	rc = ask_connect_bulk(s->args, &s->client, e);
-	if (rc == 0) /* unless the node gives a reason */
-		(void)err_set(e, PROTO_E_TIMED_OUT, "the disks did not become available (kedge volume ls)");
-	while (rc == 0 && (rc = advance(s, kind, name, e)) != 1) {
-		if (rc == PROTO_E_NOT_YET)
-			forget(s);
-		if (rc == 0 || rc == PROTO_E_NOT_YET)
-			rc = transfer_pause(end, e);
-	}
+	if (rc == 0)
+		rc = transfer_follow(&f, OPEN_MAX, e);
 	if (rc > 0)
 		choose_window(s);
 	return rc < 0 ? rc : 0;

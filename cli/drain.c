@@ -3,12 +3,12 @@
 #include "cli/command.h"
 
 #include "cli/dry_run.h"
+#include "cli/follow.h"
 #include "cli/shutdown.h"
 #include "cli/size.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define ASK_EVERY  (200 * USEC_PER_MS)
 #define MOVE_WAITS (3 * USEC_PER_SEC)  /* for others to take what has ended: what none of them can run stays */
@@ -47,13 +47,12 @@ static void show(const struct args *args, const struct rpc_answer *answer, const
 		(void)printf("%s: %s\n", text_of(answer->result, "node", node, sizeof node), done);
 }
 
-/* What the user knows so far. */
-struct told {
-	uint64_t left;
-	struct buf restarted; /* names, each between newlines */
+struct drain {
+	usec_t ended_at;      /* since when no VM is left; 0: some are */
+	struct buf restarted; /* names that the user was told, each between newlines */
 };
 
-static void tell_restarts(const struct msgpack_object *restarted, struct told *told)
+static void tell_restarts(const struct msgpack_object *restarted, struct drain *told)
 {
 	for (size_t i = 0; i < unpack_count(restarted); i++) {
 		char vm[NAME_BYTES_MAX], line[NAME_BYTES_MAX + 2], reason[REASON_BYTES_MAX];
@@ -65,17 +64,6 @@ static void tell_restarts(const struct msgpack_object *restarted, struct told *t
 		print_warning("vm %s is restarted instead of migrated: %s", vm,
 			      text_of(unpack_at(restarted, i), "reason", reason, sizeof reason));
 	}
-}
-
-static void tell(const struct msgpack_object *result, struct told *told)
-{
-	uint64_t left = number_of(result, "vms");
-
-	tell_restarts(unpack_key(result, "restarted"), told);
-	if (left > 0 && left != told->left && isatty(STDERR_FILENO))
-		(void)fprintf(stderr, "VMs left on the node: %llu (Ctrl-C stops waiting; the drain continues)\n",
-			      (unsigned long long)left);
-	told->left = left;
 }
 
 static void show_migrated(const struct args *args, const struct msgpack_object *migrated)
@@ -162,49 +150,55 @@ static bool is_settled(const struct msgpack_object *result)
 	return number_of(result, "ended") == 0 && !recording;
 }
 
-/* A QEMU that hangs must not hold up its host's shutdown. */
-static bool is_overdue(const struct args *args, usec_t began, usec_t allowance)
+static int look(struct follow *f, struct err *e)
 {
-	uint64_t seconds;
+	struct drain *d = f->ctx;
+	int rc = ask(f->args, "node.drain", f->answer, e);
+	const struct msgpack_object *result = f->answer->result;
+	unsigned long long left = number_of(result, "vms");
 
-	if (args->timeout || !args->deadline || !duration_parse(args->deadline, &seconds))
-		return deadline_passed();
-	return clock_boottime() >= began + seconds * USEC_PER_SEC + allowance + EXIT_WAIT;
+	if (rc < 0)
+		return rc;
+	tell_restarts(unpack_key(result, "restarted"), d);
+	shutdown_allow_for(f->args, result, &f->allowance);
+	if (left > 0) {
+		d->ended_at = 0;
+		return err_set(e, PROTO_E_NOT_YET,
+			       "VMs left on the node: %llu (Ctrl-C stops waiting; the drain continues)", left);
+	}
+	if (d->ended_at == 0)
+		d->ended_at = clock_boottime();
+	return is_settled(result) || clock_boottime() >= d->ended_at + MOVE_WAITS ? 0 : PROTO_E_NOT_YET;
 }
 
-static int drain(const struct args *args, struct rpc_answer *answer, struct told *told, struct err *e)
+static int drain(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	usec_t began = clock_boottime(), ended_at = 0, allowance = 0;
+	struct drain d = {0};
+	struct follow f = {args,
+			   .look = look,
+			   .ctx = &d,
+			   .answer = answer,
+			   .every = ASK_EVERY,
+			   .display = FOLLOW_LINES_ON_TERMINAL};
+	uint64_t seconds;
+	int rc;
 
-	for (;; (void)usleep(ASK_EVERY)) {
-		int rc = ask(args, "node.drain", answer, e);
-
-		if (rc < 0)
-			return rc;
-		tell(answer->result, told);
-		if (number_of(answer->result, "vms") > 0)
-			ended_at = 0;
-		else if (ended_at == 0)
-			ended_at = clock_boottime();
-		if (ended_at && (is_settled(answer->result) || clock_boottime() >= ended_at + MOVE_WAITS))
-			return 0;
-		shutdown_allow_for(args, answer->result, &allowance);
-		if (is_overdue(args, began, allowance))
-			return ended_at ? 0
-					: err_set(e, PROTO_E_NOT_YET,
-						  "timed out while VMs are leaving; the drain continues (see "
-						  "kedge vm ls)");
-		rpc_free(answer);
-	}
+	/* A QEMU that hangs must not hold up its host's shutdown. */
+	if (!args->timeout && args->deadline && duration_parse(args->deadline, &seconds))
+		f.end = clock_boottime() + seconds * USEC_PER_SEC + EXIT_WAIT;
+	rc = cli_follow(&f, e);
+	buf_free(&d.restarted);
+	if (rc != PROTO_E_NOT_YET)
+		return rc;
+	return d.ended_at ? 0
+			  : err_set(e, rc, "timed out while VMs are leaving; the drain continues (see kedge vm ls)");
 }
 
 static int drain_and_show(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct told told = {0};
-	int rc = drain(args, &answer, &told, e);
+	int rc = drain(args, &answer, e);
 
-	buf_free(&told.restarted);
 	if (rc == 0) {
 		show_migrated(args, unpack_key(answer.result, "migrated"));
 		warn_of_unplaced(args, &answer);

@@ -5,6 +5,7 @@
 
 #include "base/backoff.h"
 #include "base/codec.h"
+#include "cli/follow.h"
 #include "cli/size.h"
 
 #include <jansson.h>
@@ -13,10 +14,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#define EXCHANGE      (15 * USEC_PER_SEC)
-#define LOOK_FIRST_MS 20
-#define LOOK_LAST_MS  500
-#define SIGNALLED     128 /* added to the signal's number, as shells do */
+#define EXCHANGE   (15 * USEC_PER_SEC)
+#define LOOK_FIRST (10 * USEC_PER_MS) /* doubled before each pause */
+#define LOOK_LAST  (500 * USEC_PER_MS)
+#define SIGNALLED  128 /* added to the signal's number, as shells do */
 
 static int guest_open(struct guest *g, const struct args *args, struct err *e)
 {
@@ -93,42 +94,41 @@ static int begin(const struct guest *g, const struct args *args, json_int_t *ret
 	return *ret_pid ? 0 : e->code;
 }
 
+struct process {
+	const struct guest *guest;
+	json_int_t pid;
+};
+
 /* Its exit code, or a negative error. */
-static int wait_for(const struct guest *g, json_int_t pid, struct err *e)
+static int look(struct follow *f, struct err *e)
 {
-	unsigned pause_ms = LOOK_FIRST_MS;
-	int code = -1;
+	const struct process *p = f->ctx;
+	json_t *status = ask_guest(p->guest, "guest-exec-status", json_pack("{s:I}", "pid", p->pid), e);
+	const json_t *by = json_object_get(status, "signal");
+	int code = status ? PROTO_E_NOT_YET : e->code;
 
-	while (code < 0) {
-		json_t *status = ask_guest(g, "guest-exec-status", json_pack("{s:I}", "pid", pid), e);
-
-		if (!status)
-			return e->code;
-		if (json_is_true(json_object_get(status, "exited"))) {
-			const json_t *by = json_object_get(status, "signal");
-
-			write_said(status, "out-data", stdout);
-			write_said(status, "err-data", stderr);
-			code = by ? SIGNALLED + (int)json_integer_value(by)
-				  : (int)json_integer_value(json_object_get(status, "exitcode"));
-		}
-		json_decref(status);
-		if (code < 0 && deadline_passed())
-			return err_set(e, PROTO_E_TIMED_OUT,
-				       "vm %s: timed out; the command is still running in the guest", g->vm);
-		if (code < 0)
-			(void)usleep(pause_ms * 1000);
-		pause_ms = (unsigned)backoff_delay(pause_ms, LOOK_LAST_MS, 1);
+	if (json_is_true(json_object_get(status, "exited"))) {
+		write_said(status, "out-data", stdout);
+		write_said(status, "err-data", stderr);
+		code = by ? SIGNALLED + (int)json_integer_value(by)
+			  : (int)json_integer_value(json_object_get(status, "exitcode"));
 	}
+	json_decref(status);
+	f->every = backoff_delay(f->every, LOOK_LAST, 1);
 	return code;
 }
 
 int guest_run(const struct guest *g, const struct args *args, struct err *e)
 {
-	json_int_t pid = 0;
-	int rc = begin(g, args, &pid, e);
+	struct process p = {.guest = g};
+	int rc = begin(g, args, &p.pid, e);
 
-	return rc == 0 ? wait_for(g, pid, e) : rc;
+	if (rc == 0)
+		rc = cli_follow(&(struct follow){args, .look = look, .ctx = &p, .every = LOOK_FIRST}, e);
+	if (rc == PROTO_E_NOT_YET)
+		return err_set(e, PROTO_E_TIMED_OUT, "vm %s: timed out; the command is still running in the guest",
+			       g->vm);
+	return rc;
 }
 
 int command_vm_exec(const struct args *args, struct err *e)

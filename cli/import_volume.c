@@ -3,6 +3,7 @@
 #include "cli/import.h"
 
 #include "cli/disk_stream.h"
+#include "cli/follow.h"
 #include "cli/transfer.h"
 
 #include <string.h>
@@ -80,21 +81,26 @@ int import_check_absent(const struct import *im, const char *kind, const char *n
 
 typedef bool (*volume_test)(const struct msgpack_object *volume, struct placement *place);
 
+struct awaited {
+	volume_test test;
+	struct placement *place;
+};
+
+static int look(struct follow *f, struct err *e)
+{
+	const struct awaited *a = f->ctx;
+
+	if (a->test(unpack_key(f->result, "volume"), a->place))
+		return 0;
+	return err_set(e, PROTO_E_NOT_YET, "timed out waiting for volume '%s' (kedge status)", f->name);
+}
+
 static int wait_for(const struct import *im, const char *name, volume_test test, struct placement *place, struct err *e)
 {
-	usec_t end = clock_boottime() + WAIT_MAX;
-	struct rpc_answer answer = {0};
-	int rc;
+	struct follow f = {&im->args,   "volume.show", PARAMS({"name", name}), look, &(struct awaited){test, place},
+			   .name = name};
 
-	while ((rc = show(im, "volume.show", name, &answer, e)) == 0 &&
-	       !test(unpack_key(answer.result, "volume"), place)) {
-		(void)err_set(e, PROTO_E_TIMED_OUT, "timed out waiting for volume '%s' (kedge status)", name);
-		rc = transfer_pause(end, e);
-		if (rc < 0)
-			break;
-	}
-	rpc_free(&answer);
-	return rc;
+	return transfer_follow(&f, WAIT_MAX, e);
 }
 
 /* Also completes @place. The contacted node is the best writer, because the data passes through it anyway. */

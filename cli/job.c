@@ -2,9 +2,10 @@
  * The commands for background jobs. */
 #include "cli/job.h"
 
+#include "cli/follow.h"
+
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define POLL_FIRST (20 * USEC_PER_MS)
 #define POLL_EVERY (300 * USEC_PER_MS)
@@ -124,52 +125,41 @@ static void report_point(const struct args *args, const struct msgpack_object *j
 	told->attempt = number_of(job, "attempt");
 }
 
-static int follow(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], char ret_warning[TEXT_BYTES],
-		  struct err *e)
+struct job_view {
+	const char *id;
+	char node[NAME_BYTES_MAX], warning[TEXT_BYTES];
+	struct fixed_point told;
+};
+
+static int look(struct follow *f, struct err *e)
 {
-	bool shows_progress = isatty(STDERR_FILENO);
-	struct fixed_point told = {0};
+	const struct msgpack_object *job = unpack_key(f->result, "job");
+	struct job_view *view = f->ctx;
 
-	for (usec_t pause = POLL_FIRST;; pause += pause < POLL_EVERY ? pause / 16 : 0) {
-		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		struct pack p;
-		int rc;
-
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "name", id);
-		rc = ask_read(args, "job.show", &p, &answer, e);
-		if (rc == 0) {
-			(void)text_of(unpack_key(answer.result, "job"), "node", ret_node, NAME_BYTES_MAX);
-			(void)text_of(unpack_key(answer.result, "job"), "warning", ret_warning, TEXT_BYTES);
-			rc = outcome_of(unpack_key(answer.result, "job"), id, e);
-		} else if (rc != PROTO_E_NOT_FOUND) {
-			(void)err_wrap(e, rc, "cannot follow job %s, which may still be running", id);
-		}
-		if (shows_progress)
-			(void)fputs("\r\033[K", stderr);
-		report_point(args, unpack_key(answer.result, "job"), &told);
-		rpc_free(&answer);
-		if (rc != PROTO_E_NOT_YET)
-			return rc;
-		if (deadline_passed())
-			return err_wrap(e, rc, "timed out while waiting");
-		if (shows_progress)
-			(void)fprintf(stderr, "%.79s", e->text);
-		(void)usleep((useconds_t)pause);
-	}
+	f->every += f->every < POLL_EVERY ? f->every / 16 : 0;
+	(void)text_of(job, "node", view->node, sizeof view->node);
+	(void)text_of(job, "warning", view->warning, sizeof view->warning);
+	report_point(f->args, job, &view->told);
+	return outcome_of(job, view->id, e);
 }
 
 int job_wait_collecting(const struct args *args, const char *id, char ret_node[NAME_BYTES_MAX], struct buf *warnings,
 			struct err *e)
 {
-	char warning[TEXT_BYTES] = "";
-	int rc = follow(args, id, ret_node, warning, e);
+	struct job_view view = {.id = id};
+	struct follow f = {args,  "job.show",          PARAMS({"name", id}),      look,
+			   &view, .every = POLL_FIRST, .display = FOLLOW_ONE_LINE};
+	int rc = cli_follow(&f, e);
 
-	if (warning[0])
-		print_warning("%s", warning);
-	if (warning[0] && warnings)
-		buf_printf(warnings, "%s%s", warnings->len ? "; " : "", warning);
+	if (rc == PROTO_E_NOT_YET)
+		(void)err_wrap(e, rc, "timed out while waiting");
+	else if (f.has_failed_request && rc != PROTO_E_NOT_FOUND)
+		(void)err_wrap(e, rc, "cannot follow job %s, which may still be running", id);
+	memcpy(ret_node, view.node, sizeof view.node);
+	if (view.warning[0])
+		print_warning("%s", view.warning);
+	if (view.warning[0] && warnings)
+		buf_printf(warnings, "%s%s", warnings->len ? "; " : "", view.warning);
 	return rc;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge vm move`. */
 #include "cli/command.h"
+#include "cli/follow.h"
 #include "cli/size.h"
 
 #include <stdio.h>
@@ -24,23 +25,30 @@ int pack_deadline(const struct args *args, struct pack *p, struct err *e)
 	return 0;
 }
 
-/* A terminal gets one line that changes; a file gets a line for each state. */
-static void show_progress(const char *vm, const struct msgpack_object *migration, char shown[16])
-{
-	char state[16], to[NAME_BYTES_MAX];
-	bool is_terminal = isatty(STDERR_FILENO);
+struct move {
+	uint64_t id;
+	char shown[16]; /* the state */
+};
 
-	(void)text_of(migration, "state", state, sizeof state);
-	if (is_terminal || strcmp(state, shown) != 0)
-		(void)fprintf(stderr, "%svm %s: moving to %s: %s, %llu%%%s", is_terminal ? "\r\033[K" : "", vm,
-			      text_of(migration, "to", to, sizeof to), state,
-			      (unsigned long long)number_of(migration, "percent"), is_terminal ? "" : "\n");
-	memcpy(shown, state, sizeof state);
+/* A terminal gets one line that changes; a file gets a line for each state. */
+static int describe(const struct follow *f, const struct msgpack_object *migration, struct err *e)
+{
+	struct move *move = f->ctx;
+	char state[sizeof move->shown], to[NAME_BYTES_MAX];
+
+	if (strcmp(text_of(migration, "state", state, sizeof state), move->shown) == 0 && f->display == FOLLOW_LINES)
+		return PROTO_E_NOT_YET;
+	memcpy(move->shown, state, sizeof state);
+	return err_set(e, PROTO_E_NOT_YET, "vm %s: moving to %s: %s, %llu%%", f->args->words[0],
+		       text_of(migration, "to", to, sizeof to), state,
+		       (unsigned long long)number_of(migration, "percent"));
 }
 
-/* PROTO_E_NOT_YET while it is active. */
-static int conclude(const struct args *args, const struct msgpack_object *migration, uint64_t id, struct err *e)
+static int look(struct follow *f, struct err *e)
 {
+	const struct msgpack_object *migration = unpack_key(unpack_key(f->result, "vm"), "migration");
+	const struct args *args = f->args;
+	uint64_t id = ((struct move *)f->ctx)->id;
 	char state[16], from[NAME_BYTES_MAX], to[NAME_BYTES_MAX], reason[REASON_BYTES_MAX];
 	const char *vm = args->words[0];
 	bool is_done = strcmp(text_of(migration, "state", state, sizeof state), "done") == 0;
@@ -49,9 +57,7 @@ static int conclude(const struct args *args, const struct msgpack_object *migrat
 		return err_set(e, PROTO_E_CONFLICT, "vm %s: another move has begun; kedge events has this one's result",
 			       vm);
 	if (number_of(migration, "id") < id || (!is_done && strcmp(state, "failed") != 0))
-		return PROTO_E_NOT_YET;
-	if (isatty(STDERR_FILENO))
-		(void)fputs("\r\033[K", stderr);
+		return describe(f, migration, e);
 	if (args->json)
 		print_json(migration, 0);
 	if (!is_done) {
@@ -69,37 +75,20 @@ static int conclude(const struct args *args, const struct msgpack_object *migrat
 
 static int follow(const struct args *args, uint64_t id, struct err *e)
 {
-	usec_t answered_at = clock_boottime();
-	char shown[16] = "";
+	const char *vm = args->words[0];
+	struct follow f = {args,
+			   "vm.show",
+			   PARAMS({"name", vm}),
+			   look,
+			   &(struct move){.id = id},
+			   .every = POLL_EVERY,
+			   .outage_max = OUTAGE_MAX,
+			   .display = isatty(STDERR_FILENO) ? FOLLOW_ONE_LINE : FOLLOW_LINES};
+	int rc = cli_follow(&f, e);
 
-	for (;; (void)usleep(POLL_EVERY)) {
-		const struct msgpack_object *migration;
-		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		struct pack p;
-		int rc;
-
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "name", args->words[0]);
-		rc = ask_read(args, "vm.show", &p, &answer, e);
-		migration = unpack_key(unpack_key(answer.result, "vm"), "migration");
-		if (rc == 0) {
-			answered_at = clock_boottime();
-			rc = conclude(args, migration, id, e);
-			if (rc == PROTO_E_NOT_YET)
-				show_progress(args->words[0], migration, shown);
-		} else if (rc != PROTO_E_NOT_FOUND && clock_boottime() < answered_at + OUTAGE_MAX) {
-			rc = PROTO_E_NOT_YET;
-		} else {
-			(void)err_wrap(e, rc, "cannot follow the move of %s", args->words[0]);
-		}
-		rpc_free(&answer);
-		if (rc != PROTO_E_NOT_YET)
-			return rc;
-		if (deadline_passed())
-			return err_set(e, rc, "timed out while waiting; the move continues (kedge vm show %s)",
-				       args->words[0]);
-	}
+	if (rc == PROTO_E_NOT_YET)
+		return err_set(e, rc, "timed out while waiting; the move continues (kedge vm show %s)", vm);
+	return f.has_failed_request ? err_wrap(e, rc, "cannot follow the move of %s", vm) : rc;
 }
 
 static int request(const struct args *args, struct rpc_answer *answer, struct err *e)

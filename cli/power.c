@@ -2,19 +2,15 @@
  * `kedge site` and `kedge node reboot`. The cluster does the work; these commands start it and follow it. */
 #include "cli/power.h"
 
+#include "cli/follow.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define POLL_EVERY (250 * USEC_PER_MS)
 #define OUTAGE_MAX (900 * USEC_PER_SEC) /* without a response during a reboot */
 #define ID_BYTES   24
-
-static int ask_power(const struct args *args, struct rpc_answer *ret, struct err *e)
-{
-	return ask_call(args, ASK_READ, "site.show", NULL, ret, e);
-}
 
 static bool has(const struct msgpack_object *power, const char *key, const char *value)
 {
@@ -44,12 +40,12 @@ struct following {
 	char id[ID_BYTES];
 	bool is_reboot;
 	bool keep_on; /* a shutdown is complete in the state "stopped" */
-	char shown[CELL_BYTES];
 };
 
-/* 0: it has succeeded. PROTO_E_NOT_YET: it is in progress. */
-static int outcome_of(const struct following *f, const struct msgpack_object *power, struct err *e)
+static int look(struct follow *follow, struct err *e)
 {
+	const struct msgpack_object *power = unpack_key(follow->result, "power");
+	const struct following *f = follow->ctx;
 	char text[CELL_BYTES];
 
 	(void)text_of(power, "text", text, sizeof text);
@@ -61,41 +57,24 @@ static int outcome_of(const struct following *f, const struct msgpack_object *po
 	return err_set(e, flag_of(power, "active") ? PROTO_E_NOT_YET : -ECANCELED, "%s", text);
 }
 
-static bool is_outage(int rc)
-{
-	return rc == PROTO_E_UNREACHABLE || rc == PROTO_E_NO_LEADER || rc == PROTO_E_TIMED_OUT;
-}
-
-static void show_progress(struct following *f, const char *text)
-{
-	if (strncmp(f->shown, text, sizeof f->shown - 1) != 0)
-		(void)fprintf(stderr, "%s\n", text);
-	(void)snprintf(f->shown, sizeof f->shown, "%.199s", text);
-}
-
 /* A reboot takes the contacted node away for a while. The caller of a shutdown must learn of a failure soon. */
 static int follow(const struct args *args, struct following *f, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	usec_t answered_at = clock_boottime();
-	int rc;
+	struct follow follow = {args,
+				"site.show",
+				NULL,
+				look,
+				f,
+				&answer,
+				.every = POLL_EVERY,
+				.outage_max = f->is_reboot ? OUTAGE_MAX : 0,
+				.display = FOLLOW_LINES};
+	int rc = cli_follow(&follow, e);
 
-	for (;; (void)usleep(POLL_EVERY)) {
-		rpc_free(&answer);
-		rc = ask_power(args, &answer, e);
-		if (rc == 0) {
-			answered_at = clock_boottime();
-			rc = outcome_of(f, unpack_key(answer.result, "power"), e);
-		} else if (f->is_reboot && is_outage(rc) && clock_boottime() < answered_at + OUTAGE_MAX) {
-			rc = err_set(e, PROTO_E_NOT_YET, "waiting for the cluster to respond");
-		} else {
-			(void)err_wrap(e, rc, "cannot follow the operation, which may continue (kedge site status)");
-		}
-		if (rc != PROTO_E_NOT_YET || deadline_passed())
-			break;
-		show_progress(f, e->text);
-	}
-	if (rc == PROTO_E_NOT_YET)
+	if (follow.has_failed_request)
+		(void)err_wrap(e, rc, "cannot follow the operation, which may continue (kedge site status)");
+	else if (rc == PROTO_E_NOT_YET)
 		(void)err_wrap(e, rc, "timed out while waiting; it continues (kedge site status)");
 	else if (rc == 0 || (args->json && answer.result))
 		print_power(args, answer.result);
@@ -106,7 +85,7 @@ static int follow(const struct args *args, struct following *f, struct err *e)
 int command_site_status(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_power(args, &answer, e);
+	int rc = ask_call(args, ASK_READ, "site.show", NULL, &answer, e);
 	const struct msgpack_object *power = unpack_key(answer.result, "power");
 	struct following f = {.is_reboot = has(power, "operation", "reboot"), .keep_on = flag_of(power, "keep_on")};
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge recover`: states what a recovery from a lost majority may lose, prompts, and sees it through. */
-#include "cli/command.h"
+#include "cli/follow.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,22 +13,14 @@
 /* The node has to be without a leader for some seconds first. */
 static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	usec_t end = wait_end(args, WAIT_USUAL);
+	struct follow f = {args, "recovery.plan", .answer = ret, .every = ASK_EVERY, .end = wait_end(args, WAIT_USUAL)};
+	int rc = cli_follow(&f, e);
 
-	for (;; (void)usleep(ASK_EVERY)) {
-		struct buf params = {0};
-		struct pack p;
-		int rc;
-
-		ask_begin(&p, &params);
-		rc = ask_read(args, "recovery.plan", &p, ret, e);
-		if (rc != PROTO_E_NOT_YET)
-			return rc;
-		if (clock_boottime() >= end)
-			return err_set(e, PROTO_E_CONFLICT,
-				       "recover: this node has just started, or a leader is still reachable; nothing "
-				       "was changed");
-	}
+	if (rc == PROTO_E_NOT_YET)
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"recover: this node has just started, or a leader is still reachable; nothing was changed");
+	return rc;
 }
 
 /* ---- the plan ---- */
@@ -152,22 +144,34 @@ static bool are_all_up(const struct args *args)
 	return are;
 }
 
-static int recover(const struct args *args, const struct msgpack_object *plan, struct err *e)
-{
-	usec_t end = wait_end(args, WAIT_USUAL);
-	int rc = 0;
+struct recovery {
+	const struct msgpack_object *survivor_ids;
+	int ordered; /* the result of order() */
+};
 
-	if (isatty(STDERR_FILENO))
-		(void)fputs("Restarting the cluster with the survivors...\n", stderr);
-	for (; clock_boottime() < end; (void)usleep(ASK_EVERY)) {
-		if (rc == 0)
-			rc = order(args, unpack_key(plan, "survivor_ids"), e);
-		if (rc < 0 || (rc > 0 && are_all_up(args)))
-			return rc < 0 ? rc : 0;
-	}
+static int look(struct follow *f, struct err *e)
+{
+	struct recovery *r = f->ctx;
+
+	if (r->ordered == 0)
+		r->ordered = order(f->args, r->survivor_ids, e);
+	if (r->ordered < 0)
+		return r->ordered;
+	if (r->ordered > 0 && are_all_up(f->args))
+		return 0;
 	return err_set(e, PROTO_E_NOT_YET,
 		       "recover: timed out waiting for the survivors; see `kedge status`, and run the command again if "
 		       "there is no quorum");
+}
+
+static int recover(const struct args *args, const struct msgpack_object *plan, struct err *e)
+{
+	struct recovery r = {.survivor_ids = unpack_key(plan, "survivor_ids")};
+	struct follow f = {args, .look = look, .ctx = &r, .every = ASK_EVERY, .end = wait_end(args, WAIT_USUAL)};
+
+	if (isatty(STDERR_FILENO))
+		(void)fputs("Restarting the cluster with the survivors...\n", stderr);
+	return cli_follow(&f, e);
 }
 
 static int recover_majority(const struct args *args, struct err *e)

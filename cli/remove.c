@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge node remove`. A running node is emptied first; the leader reports each step (docs/internals/members.md, M25).
  */
-#include "cli/command.h"
+#include "cli/follow.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -11,20 +11,18 @@
 #define REPORT_EVERY (2 * USEC_PER_SEC)
 #define DOWN_AFTER   (15 * USEC_PER_SEC) /* longer than an election or a restart of kedged */
 
-static int ask_removal(const struct args *args, struct rpc_answer *ret, struct err *e)
+static int look_for_certainty(struct follow *f, struct err *e KEDGE_UNUSED)
 {
-	return ask_call(args, ASK_READ, "node.removal", PARAMS({"name", args->words[0]}), ret, e);
+	return flag_of(f->result, "up") || flag_of(f->result, "down") || deadline_passed() ? 0 : PROTO_E_NOT_YET;
 }
 
 /* Whether the node is running decides how it is removed. */
 static int ask_until_certain(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	for (;; (void)usleep(ASK_EVERY)) {
-		int rc = ask_removal(args, ret, e);
+	struct follow f = {args,          "node.removal",    PARAMS({"name", args->words[0]}), look_for_certainty,
+			   .answer = ret, .every = ASK_EVERY};
 
-		if (rc < 0 || flag_of(ret->result, "up") || flag_of(ret->result, "down") || deadline_passed())
-			return rc;
-	}
+	return cli_follow(&f, e);
 }
 
 static int change(const struct args *args, const char *method, struct err *e)
@@ -62,7 +60,7 @@ static int run_aside(int (*command)(const struct args *, struct err *), const st
 static int cancel(const struct args *args, struct err *e)
 {
 	struct rpc_answer removal = {0};
-	int rc = ask_removal(args, &removal, e);
+	int rc = ask_call(args, ASK_READ, "node.removal", PARAMS({"name", args->words[0]}), &removal, e);
 
 	if (rc == 0 && !flag_of(removal.result, "leaving"))
 		rc = err_set(e, PROTO_E_CONFLICT, "node '%s' is not being removed", args->words[0]);
@@ -188,25 +186,28 @@ static int advance(const struct args *args, const struct msgpack_object *removal
 	return strcmp(text, "remove") == 0 ? remove_emptied(args, e) : 0;
 }
 
+static int look(struct follow *f, struct err *e)
+{
+	int rc = advance(f->args, f->result, f->ctx, e);
+
+	if (rc == 0)
+		return err_set(e, PROTO_E_NOT_YET,
+			       "timed out while node '%s' is being emptied; run the command again to finish",
+			       f->args->words[0]);
+	return rc < 0 ? rc : 0;
+}
+
 static int remove_running(const struct args *args, struct err *e)
 {
-	struct progress progress = {.up_at = clock_boottime()};
-	struct rpc_answer removal = {0};
+	struct follow f = {args,
+			   "node.removal",
+			   PARAMS({"name", args->words[0]}),
+			   look,
+			   &(struct progress){.up_at = clock_boottime()},
+			   .every = ASK_EVERY};
 	int rc = change(args, "node.evacuate", e);
 
-	while (rc == 0) {
-		rc = ask_removal(args, &removal, e);
-		if (rc == 0)
-			rc = advance(args, removal.result, &progress, e);
-		rpc_free(&removal);
-		if (rc == 0 && deadline_passed())
-			rc = err_set(e, PROTO_E_NOT_YET,
-				     "timed out while node '%s' is being emptied; run the command again to finish",
-				     args->words[0]);
-		if (rc == 0)
-			(void)usleep(ASK_EVERY);
-	}
-	return rc < 0 ? rc : 0;
+	return rc < 0 ? rc : cli_follow(&f, e);
 }
 
 static void print_removed(const struct args *args, const struct msgpack_object *running)

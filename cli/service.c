@@ -2,16 +2,17 @@
  * The node as a service: whether it is one, and until it has begun. */
 #include "cli/service.h"
 
+#include "cli/follow.h"
+
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
-#define LOOK_EVERY_MS 100
-#define PATIENCE      (60 * USEC_PER_SEC) /* a slow disk, and the cluster's other nodes */
-#define SETTLING      (5 * USEC_PER_SEC)  /* a node that has just begun becomes a voter, and tries its hypervisor */
-#define PLAIN         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@" /* to a shell */
-#define WITNESSES     NODE_DIR "-witness/"
+#define LOOK_EVERY (100 * USEC_PER_MS)
+#define PATIENCE   (60 * USEC_PER_SEC) /* a slow disk, and the cluster's other nodes */
+#define SETTLING   (5 * USEC_PER_SEC)  /* a node that has just begun becomes a voter, and tries its hypervisor */
+#define PLAIN      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+@" /* to a shell */
+#define WITNESSES  NODE_DIR "-witness/"
 
 bool service_has(const char *dir)
 {
@@ -66,28 +67,28 @@ static bool is_up(const struct msgpack_object *status, const char *name)
 	return false;
 }
 
+static int look(struct follow *f, struct err *e)
+{
+	const struct args *args = f->args;
+	usec_t *up = f->ctx;
+
+	if (ask_call(args, ASK_READ, "status", NULL, f->answer, e) == 0 && is_up(f->answer->result, args->name)) {
+		*up = *up ? *up : clock_boottime();
+		if (unpack_count(unpack_key(f->answer->result, "problems")) == 0 ||
+		    clock_boottime() >= *up + SETTLING || deadline_passed())
+			return 0;
+	}
+	rpc_free(f->answer);
+	return err_set(
+		e, PROTO_E_NOT_YET,
+		"%s is configured, but kedged is not ready yet: see systemctl status kedged and journalctl -u kedged",
+		args->name);
+}
+
 int service_wait(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	const struct timespec pause = {.tv_nsec = LOOK_EVERY_MS * 1000000L};
-	usec_t end = deadline_or(PATIENCE), up = 0;
+	struct follow f = {args,          .look = look,        .ctx = &(usec_t){0},
+			   .answer = ret, .every = LOOK_EVERY, .end = deadline_or(PATIENCE)};
 
-	for (;;) {
-		struct buf params = {0};
-		struct pack p;
-
-		ask_begin(&p, &params);
-		if (ask_read(args, "status", &p, ret, e) == 0 && is_up(ret->result, args->name)) {
-			up = up ? up : clock_boottime();
-			if (unpack_count(unpack_key(ret->result, "problems")) == 0 ||
-			    clock_boottime() >= up + SETTLING || deadline_passed())
-				return 0;
-		}
-		rpc_free(ret);
-		if (clock_boottime() >= end)
-			return err_set(e, PROTO_E_NOT_YET,
-				       "%s is configured, but kedged is not ready yet: see systemctl status kedged and "
-				       "journalctl -u kedged",
-				       args->name);
-		(void)nanosleep(&pause, NULL);
-	}
+	return cli_follow(&f, e);
 }

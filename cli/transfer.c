@@ -2,17 +2,16 @@
  * Progress and cancellation of imports and exports. */
 #include "cli/transfer.h"
 
-#include "cli/command.h"
+#include "cli/follow.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #define SHOW_EVERY (200 * USEC_PER_MS)
-#define PAUSE_MS   20
+#define LOOK_EVERY (20 * USEC_PER_MS)
 #define ATTEMPTS   3
 
 static volatile sig_atomic_t is_interrupted;
@@ -63,10 +62,17 @@ int transfer_watch(unsigned percent, struct err *e)
 	return 0;
 }
 
-int transfer_pause(usec_t end, struct err *e)
+int transfer_follow(struct follow *f, usec_t limit, struct err *e)
 {
-	(void)poll(NULL, 0, PAUSE_MS);
-	return clock_boottime() >= end ? PROTO_E_TIMED_OUT : transfer_watch(0, e);
+	int rc;
+
+	f->every = LOOK_EVERY;
+	f->end = clock_boottime() + limit;
+	f->watch = transfer_watch;
+	rc = cli_follow(f, e);
+	if (rc != PROTO_E_NOT_YET)
+		return rc;
+	return deadline_passed() ? transfer_watch(0, e) : err_set(e, PROTO_E_TIMED_OUT, "%s", f->progress);
 }
 
 static void erase_line(void)

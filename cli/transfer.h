@@ -14,8 +14,9 @@ void transfer_step(const char *fmt, ...) KEDGE_PRINTF(1, 2);
 /* A watch_fn that shows the progress on a terminal. */
 int transfer_watch(unsigned percent, struct err *e);
 
-/* transfer_watch() and a short pause, for polling. At @end it fails with PROTO_E_TIMED_OUT, and leaves @e unchanged. */
-int transfer_pause(usec_t end, struct err *e);
+struct follow;
+/* cli_follow() with short pauses and transfer_watch(), for at most @limit. Then it fails with PROTO_E_TIMED_OUT. */
+int transfer_follow(struct follow *f, usec_t limit, struct err *e);
 
 /* After the failure @rc of attempt number @attempt, from 1: should another one follow? If so, warns. */
 bool transfer_may_retry(int rc, unsigned attempt, struct err *e);

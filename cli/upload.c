@@ -2,13 +2,13 @@
  * Sending files to the cluster: piece by piece on one connection. */
 #include "cli/upload.h"
 
+#include "cli/follow.h"
 #include "cli/size.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #define PIECE_MAX_TIME (60 * USEC_PER_SEC)
@@ -198,29 +198,32 @@ int upload_copies(const struct args *args, const char *const *digests, size_t n,
 	return rc;
 }
 
-static bool are_enough(const uint64_t *copies, size_t n, uint64_t wanted)
+struct wanted_copies {
+	const char *const *digests;
+	size_t n;
+	uint64_t count, *found;
+};
+
+static int look_for_copies(struct follow *f, struct err *e)
 {
-	for (size_t i = 0; i < n; i++)
-		if (copies[i] < wanted)
-			return false;
-	return true;
+	const struct wanted_copies *w = f->ctx;
+	uint64_t nodes;
+
+	if (upload_copies(f->args, w->digests, w->n, w->found, &nodes, e) < 0)
+		return PROTO_E_NOT_YET;
+	for (size_t i = 0; i < w->n; i++)
+		if (w->found[i] < w->count && w->found[i] < nodes)
+			return PROTO_E_NOT_YET;
+	return 0;
 }
 
 bool upload_wait(const struct args *args, const char *const *digests, size_t n, uint64_t wanted)
 {
-	const struct timespec pause = {.tv_nsec = (long)(LOOK_EVERY * 1000)};
-	usec_t end = clock_boottime() + COPIES_MAX;
-	uint64_t *copies = xcalloc(n, sizeof *copies), nodes = 0;
-	struct err ignored = {0};
-	bool enough = false;
+	struct wanted_copies w = {digests, n, wanted, xcalloc(n, sizeof *w.found)};
+	struct follow f = {args, .look = look_for_copies, .ctx = &w, .every = LOOK_EVERY,
+			   .end = clock_boottime() + COPIES_MAX};
+	bool enough = cli_follow(&f, &(struct err){0}) == 0;
 
-	while (!enough) {
-		enough = upload_copies(args, digests, n, copies, &nodes, &ignored) == 0 &&
-			 are_enough(copies, n, wanted < nodes ? wanted : nodes);
-		if (enough || deadline_passed() || clock_boottime() >= end)
-			break;
-		(void)nanosleep(&pause, NULL);
-	}
-	free(copies);
+	free(w.found);
 	return enough;
 }

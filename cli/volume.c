@@ -3,11 +3,11 @@
 #include "cli/command.h"
 
 #include "cli/dry_run.h"
+#include "cli/follow.h"
 #include "cli/size.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define LOOK_EVERY  (200 * USEC_PER_MS)
@@ -142,13 +142,6 @@ int command_volume_unexport(const struct args *args, struct err *e)
 
 /* ---- resync ---- */
 
-static void pause_for(usec_t usec)
-{
-	struct timespec t = {.tv_nsec = (long)usec * 1000};
-
-	(void)nanosleep(&t, NULL);
-}
-
 static unsigned count_in_sync(const struct msgpack_object *replicas)
 {
 	unsigned n = 0;
@@ -175,36 +168,27 @@ static bool show_resync(const struct args *args, const struct msgpack_object *v)
 	return done;
 }
 
+static int look_at_resync(struct follow *f, struct err *e)
+{
+	const struct msgpack_object *volume = unpack_key(f->result, "volume");
+	const char *name = f->args->words[0];
+
+	if (show_resync(f->args, volume)) {
+		if (f->args->json)
+			print_json(f->result, 0);
+		return 0;
+	}
+	if (number_of(volume, "unreadable_blocks"))
+		return err_set(e, PROTO_E_CONFLICT, "volume %s has unreadable blocks; see kedge status", name);
+	return err_set(e, PROTO_E_NOT_YET, "volume %s: not all replicas are in sync yet (kedge volume show %s)", name,
+		       name);
+}
+
 int command_volume_resync(const struct args *args, struct err *e)
 {
-	usec_t end = wait_end(args, UINT64_MAX / 2); /* as long as it takes */
-	bool done = false;
-	int rc = 0;
+	struct follow f = {args, "volume.show", PARAMS({"name", args->words[0]}), look_at_resync, .every = LOOK_EVERY};
 
-	while (rc == 0 && !done) {
-		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		struct pack p;
-
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "name", args->words[0]);
-		rc = ask_read(args, "volume.show", &p, &answer, e);
-		if (rc == 0)
-			done = show_resync(args, unpack_key(answer.result, "volume"));
-		if (rc == 0 && !done && number_of(unpack_key(answer.result, "volume"), "unreadable_blocks"))
-			rc = err_set(e, PROTO_E_CONFLICT, "volume %s has unreadable blocks; see kedge status",
-				     args->words[0]);
-		if (done && args->json)
-			print_json(answer.result, 0);
-		rpc_free(&answer);
-		if (rc == 0 && !done && clock_boottime() >= end)
-			return err_set(e, PROTO_E_NOT_YET,
-				       "volume %s: not all replicas are in sync yet (kedge volume show %s)",
-				       args->words[0], args->words[0]);
-		if (!done)
-			pause_for(LOOK_EVERY);
-	}
-	return rc;
+	return cli_follow(&f, e);
 }
 
 /* ---- verify ---- */
@@ -249,70 +233,80 @@ static int look_once(const struct args *args, const char *method, struct scrub *
 	return rc;
 }
 
-/* A new leader has no report from the primary yet. */
-static int look(const struct args *args, const char *method, struct scrub *ret, struct err *e)
-{
-	usec_t end = clock_boottime() + REPORT_WAIT;
-	int rc = look_once(args, method, ret, e);
+struct pass {
+	struct scrub *scrub;
+	uint64_t before; /* passes */
+	usec_t begun, next_ask, reported_at;
+	bool is_seen;
+};
 
-	while (rc == PROTO_E_CONFLICT && clock_boottime() < end) {
-		pause_for(LOOK_EVERY);
-		*e = (struct err){0};
-		rc = look_once(args, "volume.show", ret, e);
-	}
-	return rc;
+/* A new leader has no report from the primary yet. */
+static int read_scrub(struct follow *f, const char *method, struct err *e)
+{
+	struct pass *p = f->ctx;
+	int rc = look_once(f->args, method, p->scrub, e);
+
+	if (rc == 0)
+		p->reported_at = clock_boottime();
+	if (rc != PROTO_E_CONFLICT || clock_boottime() >= p->reported_at + REPORT_WAIT || deadline_passed())
+		return rc;
+	*e = (struct err){0};
+	return PROTO_E_NOT_YET;
 }
 
-static void show_progress(const struct scrub *s)
+static int look_for_report(struct follow *f, struct err *e)
 {
-	if (!isatty(STDERR_FILENO) || !s->size)
-		return;
-	(void)fprintf(stderr, "\r\033[K");
-	if (s->running)
-		(void)fprintf(stderr, "%3llu %% ", (unsigned long long)(s->at * 100 / s->size));
+	return read_scrub(f, "volume.show", e);
 }
 
 /* The request may be lost between two nodes: it is said again when no pass is seen. Not before one can be seen: the
  * next pass would find what the first one has repaired, and nobody would be told. */
-static int wait_for_pass(const struct args *args, struct scrub *s, struct err *e)
+static int look_at_pass(struct follow *f, struct err *e)
 {
-	uint64_t before = s->passes;
-	usec_t begun = clock_boottime(), next_ask = begun, end = wait_end(args, UINT64_MAX / 2);
-	bool seen = s->running;
-	int rc = 0;
+	const char *name = f->args->words[0];
+	struct pass *p = f->ctx;
+	const struct scrub *s = p->scrub;
+	bool asks = !p->is_seen && clock_boottime() >= p->next_ask;
+	int rc;
 
-	while (rc == 0 && (s->passes == before || s->running)) {
-		bool asks = !seen && clock_boottime() >= next_ask;
+	if (asks)
+		p->next_ask = clock_boottime() + ASK_AGAIN;
+	rc = read_scrub(f, asks ? "volume.verify" : "volume.show", e);
+	if (rc < 0 || (s->passes != p->before && !s->running))
+		return rc;
+	p->is_seen |= s->running;
+	if (!p->is_seen && clock_boottime() - p->begun > BEGIN_MAX)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "volume %s: the primary did not start the scrub (kedge volume show %s)", name, name);
+	if (!s->running || !s->size)
+		return PROTO_E_NOT_YET;
+	return err_set(e, PROTO_E_NOT_YET, "%3llu %% ", (unsigned long long)(s->at * 100 / s->size));
+}
 
-		if (asks)
-			next_ask = clock_boottime() + ASK_AGAIN;
-		else
-			pause_for(LOOK_EVERY);
-		rc = look(args, asks ? "volume.verify" : "volume.show", s, e);
-		seen |= s->running || s->passes != before;
-		if (rc == 0 && !seen && clock_boottime() - begun > BEGIN_MAX)
-			return err_set(e, PROTO_E_CONFLICT,
-				       "volume %s: the primary did not start the scrub (kedge volume show %s)",
-				       args->words[0], args->words[0]);
-		show_progress(s);
-		if (rc == 0 && s->running && clock_boottime() >= end)
-			return err_set(e, PROTO_E_NOT_YET,
-				       "volume %s: timed out at %llu%%; the scrub continues in the background",
-				       args->words[0], (unsigned long long)(s->at * 100 / s->size));
-	}
+static int follow_scrub(const struct args *args, int (*look)(struct follow *f, struct err *e), struct scrub *s,
+			struct err *e)
+{
+	struct pass p = {s, s->passes, .begun = clock_boottime(), .reported_at = clock_boottime(),
+			 .is_seen = s->running};
+	int rc = cli_follow(
+		&(struct follow){args, .look = look, .ctx = &p, .every = LOOK_EVERY, .display = FOLLOW_ONE_LINE}, e);
+
+	if (rc == PROTO_E_NOT_YET)
+		(void)err_set(e, rc, "volume %s: timed out at %llu%%; the scrub continues in the background",
+			      args->words[0], (unsigned long long)(s->running && s->size ? s->at * 100 / s->size : 0));
 	return rc;
 }
 
 int command_volume_verify(const struct args *args, struct err *e)
 {
-	struct scrub s;
-	int rc = look(args, "volume.show", &s, e);
+	struct scrub s = {0};
+	int rc = follow_scrub(args, look_for_report, &s, e);
 
 	if (rc == 0 && s.running &&
 	    (args->primary_wins || args->accept_data_loss || s.unrepaired)) /* the one under way decides nothing */
-		rc = wait_for_pass(args, &s, e);
+		rc = follow_scrub(args, look_at_pass, &s, e);
 	if (rc == 0)
-		rc = wait_for_pass(args, &s, e);
+		rc = follow_scrub(args, look_at_pass, &s, e);
 	if (rc < 0)
 		return rc;
 	if (args->json)

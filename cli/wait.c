@@ -4,41 +4,39 @@
 
 #include "cli/apply_outcome.h"
 #include "cli/feature.h"
+#include "cli/follow.h"
 #include "cli/shutdown.h"
 #include "cli/size.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
-#define LOOK_EVERY_MS 300
-#define WAIT_USUAL    (600 * USEC_PER_SEC) /* an image of some GiB is filled by then */
+#define LOOK_EVERY (300 * USEC_PER_MS)
+#define WAIT_USUAL (600 * USEC_PER_SEC) /* an image of some GiB is filled by then */
 
 bool wait_is_wanted(const struct args *args)
 {
 	return args->wait || (isatty(STDOUT_FILENO) && !args->json);
 }
 
-/* Is it so? @ret_state: what it is instead. */
-static bool vm_is_so(const struct msgpack_object *shown, char *ret_state, size_t size)
+static int look_at_vm(struct follow *f, struct err *e)
 {
-	const struct msgpack_object *vm = unpack_key(shown, "vm");
+	const struct msgpack_object *vm = unpack_key(f->result, "vm");
 	char want[16], state[16], reason[REASON_BYTES_MAX], volume[NAME_BYTES_MAX];
 
+	shutdown_allow_for(f->args, vm, &f->allowance);
 	(void)text_of(vm, "want", want, sizeof want);
 	(void)text_of(vm, "state", state, sizeof state);
 	(void)text_of(vm, "reason", reason, sizeof reason);
-	(void)snprintf(ret_state, size, "%s%s%s", state, reason[0] ? ": " : "", reason);
 	if (strcmp(want, state) != 0)
-		return false;
+		return err_set(e, PROTO_E_NOT_YET, "%s%s%s", state, reason[0] ? ": " : "", reason);
 	if (strcmp(state, "stopped") == 0)
 		shutdown_warn_if_forced(vm);
-	if (!unpack_str(unpack_at(unpack_key(shown, "detaching"), 0), volume, sizeof volume))
-		return true;
-	(void)snprintf(ret_state, size, "waiting for its guest to release the removed disk %s", text_plain(volume));
-	return false;
+	if (!unpack_str(unpack_at(unpack_key(f->result, "detaching"), 0), volume, sizeof volume))
+		return 0;
+	return err_set(e, PROTO_E_NOT_YET, "waiting for its guest to release the removed disk %s", text_plain(volume));
 }
 
 /* By the node that shall: while an export moves, the one before serves on, and is still heard of a little later. */
@@ -51,40 +49,32 @@ static bool is_served(const struct msgpack_object *v)
 		       0;
 }
 
-static bool volume_is_so(const struct msgpack_object *v, char *ret_state, size_t size)
+static int look_at_volume(struct follow *f, struct err *e)
 {
+	const struct msgpack_object *v = unpack_key(f->result, "volume");
 	char problem[REASON_BYTES_MAX];
-	bool is_so = flag_of(v, "exported") ? is_served(v) : !flag_of(v, "filling");
 
+	if (flag_of(v, "exported") ? is_served(v) : !flag_of(v, "filling"))
+		return 0;
 	(void)text_of(v, "problem", problem, sizeof problem);
-	(void)snprintf(ret_state, size, "%s%s%s",
+	return err_set(e, PROTO_E_NOT_YET, "%s%s%s",
 		       flag_of(v, "filling") ? "initializing from its image" : "waiting for its export",
 		       problem[0] ? ": " : "", problem);
-	return is_so;
 }
 
-/* 1: it is so. 0: not yet. */
-static int look(const struct args *args, const char *kind, const char *name, usec_t *allowance, char *ret_state,
-		size_t size, struct err *e)
+static int follow_object(struct follow *f, const char *kind, const char *name, struct err *e)
 {
-	bool is_vm = strcmp(kind, "vm") == 0;
-	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, is_vm ? "vm.show" : "volume.show", PARAMS({"name", name}), &answer, e);
+	int rc;
 
-	shutdown_allow_for(args, unpack_key(answer.result, "vm"), allowance);
-	if (rc == 0)
-		rc = is_vm ? vm_is_so(answer.result, ret_state, size)
-			   : volume_is_so(unpack_key(answer.result, "volume"), ret_state, size);
-	rpc_free(&answer);
+	f->kind = kind;
+	f->name = name;
+	f->every = LOOK_EVERY;
+	f->display = FOLLOW_LINES_ON_TERMINAL;
+	rc = cli_follow(f, e);
+	if (rc == PROTO_E_NOT_YET)
+		(void)err_set(e, rc, "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,
+			      name, f->progress, kind, name);
 	return rc;
-}
-
-static void tell(const char *kind, const char *name, const char *state, char *told, size_t size)
-{
-	if (strcmp(state, told) == 0 || !isatty(STDERR_FILENO))
-		return;
-	(void)fprintf(stderr, "%s %s: %s\n", kind, name, state);
-	(void)snprintf(told, size, "%s", state);
 }
 
 usec_t wait_end(const struct args *args, usec_t usual)
@@ -99,20 +89,11 @@ usec_t wait_end(const struct args *args, usec_t usual)
 
 int wait_until_so(const struct args *args, const char *kind, const char *name, struct err *e)
 {
-	const struct timespec pause = {.tv_nsec = LOOK_EVERY_MS * 1000000L};
-	char state[REASON_BYTES_MAX + 32] = "", told[sizeof state] = "";
-	usec_t end = wait_end(args, WAIT_USUAL), allowance = 0;
-	int rc;
+	bool is_vm = strcmp(kind, "vm") == 0;
+	struct follow f = {args, is_vm ? "vm.show" : "volume.show", PARAMS({"name", name}),
+			   is_vm ? look_at_vm : look_at_volume, .end = wait_end(args, WAIT_USUAL)};
 
-	while ((rc = look(args, kind, name, &allowance, state, sizeof state, e)) == 0) {
-		if (clock_boottime() >= end + allowance)
-			return err_set(e, PROTO_E_NOT_YET,
-				       "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,
-				       name, state, kind, name);
-		tell(kind, name, state, told, sizeof told);
-		(void)nanosleep(&pause, NULL);
-	}
-	return rc < 0 ? rc : 0;
+	return follow_object(&f, kind, name, e);
 }
 
 /* ---- any kind ---- */
@@ -126,34 +107,31 @@ static int wait_without_health(const struct args *args, const char *kind, const 
 	return row->wait ? row->wait(args, name, e) : 0;
 }
 
+static int look_at_health(struct follow *f, struct err *e)
+{
+	const struct msgpack_object *health = unpack_key(f->result, "health");
+	char text[ANSWER_BYTES_MAX];
+
+	if (!health || strcmp(text_of(health, "state", text, sizeof text), "ready") == 0 ||
+	    unpack_is_str(unpack_key(health, "needs")))
+		return 0;
+	shutdown_allow_for_object(f->args, f->result, &f->allowance);
+	return err_set(e, PROTO_E_NOT_YET, "%s", text_of(health, "reason", text, sizeof text));
+}
+
 /* @ret is the object as it was last read. */
 static int await_health(const struct args *args, const char *kind, const char *name, struct rpc_answer *ret,
 			struct err *e)
 {
 	unsigned seconds = cli_kind_of(kind_named(kind))->wait_sec;
-	usec_t end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL), allowance = 0;
-	char state[16], reason[ANSWER_BYTES_MAX], told[sizeof reason] = "";
+	struct follow f = {
+		args,           "resource.get", PARAMS({"kind", kind}, {"name", name}),
+		look_at_health, .answer = ret,  .end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL)};
+	int rc = follow_object(&f, kind, name, e);
 
-	for (;; (void)usleep(LOOK_EVERY_MS * USEC_PER_MS)) {
-		const struct msgpack_object *health;
-		int rc;
-
-		rpc_free(ret);
-		rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", kind}, {"name", name}), ret, e);
-		health = unpack_key(ret->result, "health");
-		if (!health)
-			return rc == 0 || rc == PROTO_E_UNKNOWN_METHOD ? wait_without_health(args, kind, name, e) : rc;
-		if (strcmp(text_of(health, "state", state, sizeof state), "ready") == 0 ||
-		    unpack_is_str(unpack_key(health, "needs")))
-			return 0;
-		(void)text_of(health, "reason", reason, sizeof reason);
-		shutdown_allow_for_object(args, ret->result, &allowance);
-		if (clock_boottime() >= end + allowance)
-			return err_set(e, PROTO_E_NOT_YET,
-				       "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,
-				       name, reason, kind, name);
-		tell(kind, name, reason, told, sizeof told);
-	}
+	if (rc == PROTO_E_UNKNOWN_METHOD || (rc == 0 && !unpack_key(ret->result, "health")))
+		return wait_without_health(args, kind, name, e);
+	return rc;
 }
 
 int wait_until_ready(const struct args *args, const char *kind, const char *name, struct err *e)

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The commands for witnesses and the timing profile. */
-#include "cli/command.h"
+#include "cli/follow.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define RELAY_MAX  (60 * USEC_PER_SEC)
 #define DIAL_EVERY (500 * USEC_PER_MS)
@@ -95,12 +94,26 @@ static const char *cut_address(char *address)
 	return at + 1;
 }
 
+struct invitation {
+	const char *node; /* its address */
+	int64_t before;   /* the previous witness */
+};
+
+static int relay_join(struct follow *f, struct err *e)
+{
+	const struct invitation *i = f->ctx;
+	int64_t id = net_client_relay(f->args->address, i->node, RELAY_MAX, e) == 0 ? find_witness(f->args) : 0;
+
+	if (id > 0 && id != i->before)
+		return 0;
+	return e->text[0] ? PROTO_E_NOT_YET : err_set(e, PROTO_E_NOT_YET, "the join was refused");
+}
+
 int witness_invite(const struct args *args, const struct msgpack_object *created, uint64_t seconds, struct err *e)
 {
 	char token[512] = "", expires[40], *node = token + strlen(TOKEN_PREFIX);
-	usec_t end = deadline_or(seconds * USEC_PER_SEC);
-	int64_t before = find_witness(args);
-	struct err last = {0};
+	struct follow f = {args, .look = relay_join, .ctx = &(struct invitation){node, find_witness(args)},
+			   .every = DIAL_EVERY, .end = deadline_or(seconds * USEC_PER_SEC)};
 	const char *rest;
 
 	(void)text_of(created, "token", token, sizeof token);
@@ -112,19 +125,12 @@ int witness_invite(const struct args *args, const struct msgpack_object *created
 		(void)printf(TOKEN_PREFIX_RELAYED "%s:%s\n", args->address, rest);
 	(void)fflush(stdout);
 	(void)fprintf(stderr, "Run `kedge join TOKEN` on the witness. Waiting for it at %s ...\n", args->address);
-	while (clock_boottime() < end) {
-		last = (struct err){0};
-		int64_t id = net_client_relay(args->address, node, RELAY_MAX, &last) == 0 ? find_witness(args) : 0;
-
-		if (id > 0 && id != before) {
-			(void)fprintf(stderr, "The witness has joined.\n");
-			return 0;
-		}
-		(void)usleep(DIAL_EVERY);
-	}
-	return err_set(e, PROTO_E_UNREACHABLE,
-		       "no witness joined at %s (%s); check its firewall, and create a new token", args->address,
-		       last.text[0] ? last.text : "the join was refused");
+	if (cli_follow(&f, e) < 0)
+		return err_set(e, PROTO_E_UNREACHABLE,
+			       "no witness joined at %s (%s); check its firewall, and create a new token",
+			       args->address, f.progress);
+	(void)fprintf(stderr, "The witness has joined.\n");
+	return 0;
 }
 
 /* ---- `kedge status` on the witness ---- */

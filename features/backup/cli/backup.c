@@ -3,6 +3,7 @@
 #include "features/backup/cli/backup.h"
 
 #include "cli/dry_run.h"
+#include "cli/follow.h"
 #include "cli/job.h"
 #include "features/backup/kinds/backup_target.h"
 #include "proto/resource/resource.h"
@@ -341,24 +342,18 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 
 /* ---- exports ---- */
 
-/* 1: not yet. An export reports its size as progress once it accepts clients. */
-static int poll_export(const struct args *args, const char *id, struct err *e)
+/* Ready once the job reports the size. */
+static int look_at_export(struct follow *f, struct err *e)
 {
-	const struct msgpack_object *job;
-	struct rpc_answer answer = {0};
+	const struct msgpack_object *job = unpack_key(f->result, "job");
 	char state[16], node[NAME_BYTES_MAX];
-	bool is_ready;
-	int rc = ask_call(args, ASK_READ, "job.show", PARAMS({"name", id}), &answer, e);
 
-	job = unpack_key(answer.result, "job");
+	if (number_of(job, "total_bytes") > 0)
+		return 0;
 	(void)text_of(job, "state", state, sizeof state);
-	is_ready = number_of(job, "total_bytes") > 0;
-	rpc_free(&answer);
-	if (rc < 0 || is_ready)
-		return rc;
 	if (deadline_passed() || (strcmp(state, "pending") != 0 && strcmp(state, "running") != 0))
-		return job_wait(args, id, node, e);
-	return 1;
+		return job_wait(f->args, f->ctx, node, e);
+	return err_set(e, PROTO_E_NOT_YET, "timed out while waiting: job %s is %s", (char *)f->ctx, state);
 }
 
 int command_backup_export(const struct args *args, struct err *e)
@@ -377,8 +372,10 @@ int command_backup_export(const struct args *args, struct err *e)
 	backup_begin_for_point(&point, &p, &params);
 	pack_kv_str(&p, "node", args->node);
 	rc = submit(args, "backup.export", &p, id, e);
-	while (rc >= 0 && (rc = poll_export(args, id, e)) > 0)
-		(void)usleep(POLL_EVERY);
+	if (rc == 0)
+		rc = cli_follow(&(struct follow){args, "job.show", PARAMS({"name", id}), look_at_export, id,
+						 .every = POLL_EVERY},
+				e);
 	if (rc == 0 && args->json)
 		(void)printf("{\"id\": \"%s\", \"socket\": \"run/backup-%s.sock\"}\n", id, id);
 	else if (rc == 0)

@@ -2,6 +2,7 @@
  * kedge backup files and kedge backup fetch. */
 #include "features/backup/cli/backup.h"
 
+#include "cli/follow.h"
 #include "cli/size.h"
 #include "features/backup/browse/protocol.h"
 
@@ -15,36 +16,46 @@
 
 typedef int (*page_handler)(const struct msgpack_object *page, void *ctx, struct err *e);
 
+struct pages {
+	const char *method;
+	page_handler handle;
+	void *ctx;
+	struct point point;
+	uint64_t offset;
+};
+
+static int read_page(struct follow *f, struct err *e)
+{
+	struct pages *pages = f->ctx;
+	struct rpc_answer answer = {0};
+	struct buf params = {0};
+	struct pack p;
+	int rc;
+
+	backup_begin_for_point(&pages->point, &p, &params);
+	pack_kv_str(&p, "path", f->args->n_words > 1 ? f->args->words[1] : "/");
+	pack_kv_u64(&p, "offset", pages->offset);
+	rc = backup_ask_patiently(f->args, pages->method, &p, &answer, e);
+	f->every = flag_of(answer.result, "pending") ? POLL_EVERY : 0;
+	if (f->every)
+		rc = err_set(e, PROTO_E_NOT_YET, "opening %s@%s...", pages->point.vm, pages->point.time);
+	if (rc == 0)
+		rc = pages->handle(answer.result, pages->ctx, e);
+	if (rc == 0 && unpack_u64(unpack_key(answer.result, "next"), &pages->offset))
+		rc = PROTO_E_NOT_YET;
+	rpc_free(&answer);
+	return rc;
+}
+
 static int read_pages(const struct args *args, const char *method, page_handler handle, void *ctx, struct err *e)
 {
-	bool has_more = true, is_announced = !isatty(STDERR_FILENO);
-	uint64_t offset = 0;
-	struct point point;
-	int rc = backup_find_named_point(args, &point, e);
+	struct pages pages = {method, handle, .ctx = ctx};
+	struct follow f = {args, .look = read_page, .ctx = &pages, .display = FOLLOW_LINES_ON_TERMINAL};
+	int rc = backup_find_named_point(args, &pages.point, e);
 
 	rpc_keep_connection(true);
-	while (rc == 0 && has_more) {
-		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		struct pack p;
-
-		backup_begin_for_point(&point, &p, &params);
-		pack_kv_str(&p, "path", args->n_words > 1 ? args->words[1] : "/");
-		pack_kv_u64(&p, "offset", offset);
-		rc = backup_ask_patiently(args, method, &p, &answer, e);
-		if (rc == 0 && !flag_of(answer.result, "pending")) {
-			has_more = unpack_u64(unpack_key(answer.result, "next"), &offset);
-			rc = handle(answer.result, ctx, e);
-		} else if (rc == 0) {
-			if (!is_announced)
-				(void)fprintf(stderr, "opening %s@%s...\n", point.vm, point.time);
-			is_announced = true;
-			(void)usleep(POLL_EVERY);
-		}
-		if (rc == 0 && has_more && deadline_passed())
-			rc = err_set(e, PROTO_E_NOT_YET, "timed out while reading the point; raise --timeout");
-		rpc_free(&answer);
-	}
+	if (rc == 0 && (rc = cli_follow(&f, e)) == PROTO_E_NOT_YET)
+		(void)err_set(e, rc, "timed out while reading the point; raise --timeout");
 	rpc_keep_connection(false);
 	return rc;
 }

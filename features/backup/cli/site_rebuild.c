@@ -2,6 +2,7 @@
  * kedge site rebuild: defines the target, shows the plan, and follows the job. */
 #include "features/backup/cli/backup.h"
 
+#include "cli/follow.h"
 #include "cli/input.h"
 #include "cli/job.h"
 #include "features/backup/kinds/backup_target.h"
@@ -92,6 +93,12 @@ static uint64_t revision_of_target(const struct args *args, bool is_local)
 	return revision;
 }
 
+/* The contacted node makes the plan, and may lag behind the leader. */
+static int look_for_target(struct follow *f, struct err *e KEDGE_UNUSED)
+{
+	return revision_of_target(f->args, true) < revision_of_target(f->args, false) ? PROTO_E_NOT_YET : 0;
+}
+
 static int define_target(const struct args *args, struct err *e)
 {
 	struct document *docs = NULL;
@@ -106,10 +113,10 @@ static int define_target(const struct args *args, struct err *e)
 		rc = apply_target(args, docs, n, e);
 	free(docs);
 	buf_free(&text);
-	/* The contacted node makes the plan, and may lag behind the leader. */
-	for (usec_t end = clock_boottime() + APPLY_WAIT;
-	     rc == 0 && clock_boottime() < end && revision_of_target(args, true) < revision_of_target(args, false);)
-		(void)usleep(POLL_EVERY);
+	if (rc == 0)
+		(void)cli_follow(&(struct follow){args, .look = look_for_target, .every = POLL_EVERY,
+						  .end = clock_boottime() + APPLY_WAIT},
+				 &(struct err){0});
 	return rc;
 }
 

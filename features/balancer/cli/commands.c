@@ -2,43 +2,46 @@
  * Load balancers and VPNs in the commands for all kinds. */
 #include "cli/feature.h"
 
+#include "cli/follow.h"
 #include "features/balancer/kinds/load_balancer.h"
 #include "features/balancer/kinds/management.h"
 #include "features/balancer/kinds/vpn.h"
 
-#include <poll.h>
-
-#define POLL_MS    500
+#define POLL_EVERY (500 * USEC_PER_MS)
 #define WAIT_USUAL (120 * USEC_PER_SEC)
 #define ERROR_LAG  (10 * USEC_PER_SEC) /* the error may predate the change, or its network may be starting */
+
+static int look(struct follow *f, struct err *e)
+{
+	const struct msgpack_object *status = unpack_key(f->result, "status");
+	usec_t now = clock_boottime(), errors_count = *(usec_t *)f->ctx;
+	char text[ANSWER_BYTES_MAX];
+
+	if (text_of(status, "error", text, sizeof text)[0])
+		return err_set(e, now < errors_count && now < f->end ? PROTO_E_NOT_YET : PROTO_E_CONFLICT, "%s %s: %s",
+			       f->kind, f->name, text);
+	if (text_of(status, "node", text, sizeof text)[0])
+		return 0;
+	return err_set(e, PROTO_E_NOT_YET, "%s %s has no node yet (timed out; kedge %s show %s)", f->kind, f->name,
+		       f->kind, f->name);
+}
 
 /* Fails if no node can hold it. Backends and peers may be set up later, so they do not count. */
 static int wait_until_held(const struct args *args, const char *kind, const char *name, struct err *e)
 {
-	usec_t end = wait_end(args, WAIT_USUAL), errors_count = clock_boottime() + ERROR_LAG;
-	char node[NAME_BYTES_MAX], error[ANSWER_BYTES_MAX];
+	usec_t errors_count = clock_boottime() + ERROR_LAG;
+	struct follow f = {args,
+			   "resource.get",
+			   PARAMS({"kind", kind}, {"name", name}),
+			   look,
+			   &errors_count,
+			   .every = POLL_EVERY,
+			   .pauses_first = true,
+			   .end = wait_end(args, WAIT_USUAL),
+			   .kind = kind,
+			   .name = name};
 
-	do {
-		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		struct pack p;
-		int rc;
-
-		(void)poll(NULL, 0, POLL_MS);
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "kind", kind);
-		pack_kv_str(&p, "name", name);
-		rc = ask_read(args, "resource.get", &p, &answer, e);
-		(void)text_of(unpack_key(answer.result, "status"), "node", node, sizeof node);
-		(void)text_of(unpack_key(answer.result, "status"), "error", error, sizeof error);
-		rpc_free(&answer);
-		if (rc < 0 || (node[0] && !error[0]))
-			return rc;
-	} while (clock_boottime() < end && (!error[0] || clock_boottime() < errors_count));
-	if (error[0])
-		return err_set(e, PROTO_E_CONFLICT, "%s %s: %s", kind, name, error);
-	return err_set(e, PROTO_E_NOT_YET, "%s %s has no node yet (timed out; kedge %s show %s)", kind, name, kind,
-		       name);
+	return cli_follow(&f, e);
 }
 
 static int wait_for_balancer(const struct args *args, const char *name, struct err *e)

@@ -3,6 +3,7 @@
 #include "features/encryption/cli/encryption.h"
 
 #include "cli/dry_run.h"
+#include "cli/follow.h"
 #include "features/encryption/encryption.h"
 
 #include <errno.h>
@@ -189,7 +190,24 @@ static enum progress progress_of(const struct msgpack_object *status, enum goal 
 	return all;
 }
 
+struct effort {
+	enum goal goal;
+	unsigned stuck; /* polls in a row */
+};
+
 /* A node that converts restarts kedged, so failed requests are repeated, and a node may look down for a moment. */
+static int look_at_goal(struct follow *f, struct err *e)
+{
+	struct effort *effort = f->ctx;
+	enum progress progress =
+		ask_status(f->args, f->answer, e) == 0 ? progress_of(f->answer->result, effort->goal) : PROGRESS_MOVING;
+
+	effort->stuck = progress == PROGRESS_STUCK ? effort->stuck + 1 : 0;
+	if (effort->stuck == STUCK_POLLS_MAX)
+		return PROTO_E_CONFLICT;
+	return progress == PROGRESS_DONE ? 0 : PROTO_E_NOT_YET;
+}
+
 static int wait_for(const struct args *args, enum goal goal, struct rpc_answer *status, struct err *e)
 {
 	static const char *const remaining[] = {
@@ -197,16 +215,15 @@ static int wait_for(const struct args *args, enum goal goal, struct rpc_answer *
 		[GOAL_WRAPPED] =
 			"not every node has wrapped its key with every provider yet: keep the providers' old keys",
 		[GOAL_RECOVERY_KEY] = "not every node has the new recovery key yet: keep the old one too"};
-	usec_t end = wait_end(args, WAIT_USUAL);
+	struct follow f = {args,
+			   .look = look_at_goal,
+			   .ctx = &(struct effort){.goal = goal},
+			   .answer = status,
+			   .every = POLL_EVERY,
+			   .end = wait_end(args, WAIT_USUAL)};
 
-	for (unsigned stuck = 0; stuck < STUCK_POLLS_MAX && clock_boottime() < end; (void)usleep(POLL_EVERY)) {
-		enum progress progress =
-			ask_status(args, status, e) == 0 ? progress_of(status->result, goal) : PROGRESS_MOVING;
-
-		if (progress == PROGRESS_DONE)
-			return 0;
-		stuck = progress == PROGRESS_STUCK ? stuck + 1 : 0;
-	}
+	if (cli_follow(&f, e) == 0)
+		return 0;
 	return err_set(e, PROTO_E_NOT_YET, "%s (kedge encryption status)", remaining[goal]);
 }
 
@@ -240,31 +257,47 @@ int command_encryption_rewrap(const struct args *args, struct err *e)
 	return rc < 0 ? rc : follow(args, GOAL_WRAPPED, e);
 }
 
+struct joined {
+	bool can_unlock;
+	char problem[TEXT_BYTES];
+};
+
+static int look_at_joined(struct follow *f, struct err *e)
+{
+	const struct msgpack_object *node;
+	struct joined *j = f->ctx;
+
+	(void)ask_status(f->args, f->answer, e);
+	for (size_t i = 0; (node = unpack_at(unpack_key(f->answer->result, "nodes"), i)); i++) {
+		if (!has(node, "name", f->args->name))
+			continue;
+		j->can_unlock = flag_of(node, "can_unlock");
+		(void)text_of(node, "problem", j->problem, sizeof j->problem);
+		if (flag_of(node, "checked"))
+			return 0;
+	}
+	return PROTO_E_NOT_YET;
+}
+
 void encryption_confirm_join(const struct args *args, bool is_running)
 {
-	usec_t end = is_running ? deadline_or(JOIN_WAIT) : 0;
-	char problem[TEXT_BYTES] = "";
 	struct rpc_answer status = {0};
-	bool can_unlock = false;
+	struct joined j = {0};
+	struct follow f = {args,
+			   .look = look_at_joined,
+			   .ctx = &j,
+			   .answer = &status,
+			   .every = POLL_EVERY,
+			   .end = deadline_or(JOIN_WAIT)};
 
-	for (bool is_checked = false; !is_checked && clock_boottime() < end; (void)usleep(POLL_EVERY)) {
-		const struct msgpack_object *nodes =
-			ask_status(args, &status, &(struct err){0}) == 0 ? unpack_key(status.result, "nodes") : NULL;
-
-		for (size_t i = 0; i < unpack_count(nodes); i++) {
-			if (!has(unpack_at(nodes, i), "name", args->name))
-				continue;
-			is_checked = flag_of(unpack_at(nodes, i), "checked");
-			can_unlock = flag_of(unpack_at(nodes, i), "can_unlock");
-			(void)text_of(unpack_at(nodes, i), "problem", problem, sizeof problem);
-		}
-	}
+	if (is_running)
+		(void)cli_follow(&f, &(struct err){0});
 	rpc_free(&status);
-	if (!can_unlock)
+	if (!j.can_unlock)
 		print_warning(
 			"%s is encrypted, and needs the recovery key after a reboot until kedged has reached the key "
 			"providers (kedge encryption status)%s%s",
-			args->name, problem[0] ? ": " : "", problem);
+			args->name, j.problem[0] ? ": " : "", j.problem);
 }
 
 /* ---- changing the policy ---- */

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge fleet token, kedge fleet enrol and --site. */
 #include "cli/feature.h"
+#include "cli/follow.h"
 #include "cli/input.h"
 #include "cli/size.h"
 #include "features/fleet/cli/fleet.h"
 #include "features/fleet/kinds/fleet.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 
-#define POLL_MS    200
+#define POLL_EVERY (200 * USEC_PER_MS)
 #define ENROL_TIME (60 * USEC_PER_SEC)
 
 int fleet_select_site(const struct command *c, const struct args *args, struct err *e)
@@ -138,28 +138,33 @@ int fleet_create_link(const struct args *args, const struct fleet_link_spec *lin
 	return rc;
 }
 
+static int look_at_link(struct follow *f, struct err *e)
+{
+	const struct msgpack_object *status = unpack_key(f->result, "status");
+	char text[REASON_BYTES_MAX];
+
+	if (strcmp(text_of(status, "state", text, sizeof text), "connected") == 0)
+		return 0;
+	if (text_of(status, "error", text, sizeof text)[0] && strcmp(text, f->progress) != 0 && !f->args->json)
+		print_warning("%s; retrying", text);
+	return err_set(e, PROTO_E_NOT_YET, "%s", text[0] ? text : "the hub has not responded");
+}
+
 static int await_hub(const struct args *args, struct err *e)
 {
-	char state[NAME_BYTES_MAX], problem[REASON_BYTES_MAX] = "", text[REASON_BYTES_MAX];
-	usec_t end = wait_end(args, ENROL_TIME);
+	struct follow f = {args,
+			   "resource.get",
+			   PARAMS({"kind", FLEET_LINK_KIND}, {"name", FLEET_LINK_NAME}),
+			   look_at_link,
+			   .every = POLL_EVERY,
+			   .pauses_first = true,
+			   .end = wait_end(args, ENROL_TIME)};
+	int rc = cli_follow(&f, e);
 
-	do {
-		struct rpc_answer answer = {0};
-		int rc;
-
-		(void)poll(NULL, 0, POLL_MS);
-		rc = get_link(args, &answer, e);
-		(void)text_of(unpack_key(answer.result, "status"), "state", state, sizeof state);
-		(void)text_of(unpack_key(answer.result, "status"), "error", text, sizeof text);
-		rpc_free(&answer);
-		if (rc < 0 || strcmp(state, "connected") == 0)
-			return rc;
-		if (text[0] && strcmp(text, problem) != 0 && !args->json)
-			print_warning("%s; retrying", text);
-		memcpy(problem, text, sizeof problem);
-	} while (clock_boottime() < end);
-	return err_set(e, PROTO_E_NOT_YET, "%s; the site keeps trying (kedge fleet-link show " FLEET_LINK_NAME ")",
-		       problem[0] ? problem : "the hub has not responded");
+	if (rc == PROTO_E_NOT_YET)
+		(void)err_set(e, rc, "%s; the site keeps trying (kedge fleet-link show " FLEET_LINK_NAME ")",
+			      f.progress);
+	return rc;
 }
 
 static int command_fleet_enrol(const struct args *args, struct err *e)

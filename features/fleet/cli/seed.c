@@ -2,18 +2,18 @@
  * kedge seed: init or join without a person. Every machine derives the same single-use join tokens from the file, and
  * the first node registers them. Each step can be repeated after a crash. */
 #include "features/fleet/cli/fleet.h"
+#include "cli/follow.h"
 #include "features/fleet/files/seed.h"
 
 #include <netdb.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#define RETRY_MS  2000
-#define PROBE_SEC 2
-#define SEED_TIME (3600 * USEC_PER_SEC)
-#define ID_BYTES  40
+#define RETRY_EVERY (2 * USEC_PER_SEC)
+#define PROBE_SEC   2
+#define SEED_TIME   (3600 * USEC_PER_SEC)
+#define ID_BYTES    40
 
 /* Is @node's address one of this machine, or else does something listen there? */
 static bool probe(const struct seed_node *node, bool as_own)
@@ -124,24 +124,32 @@ static int complete(const struct args *args, const struct seed_file *s, const st
 	return rc == PROTO_E_EXISTS ? 0 : rc;
 }
 
+struct seeding {
+	const struct seed_file *file;
+	const struct fleet_link_spec *link;
+};
+
+static int try_set_up(struct follow *f, struct err *e)
+{
+	const struct seeding *s = f->ctx;
+	int rc = node_files_absent(f->args->dir, NULL) == 0 ? create_node(f->args, s->file, e) : 0;
+
+	(void)fflush(stdout);
+	if (rc == 0)
+		rc = complete(f->args, s->file, s->link, e);
+	if (rc == 0 || rc == PROTO_E_INVALID || rc == PROTO_E_EXISTS || clock_boottime() >= f->end)
+		return rc;
+	if (strcmp(f->progress, e->text) != 0)
+		print_warning("%s; retrying", e->text);
+	return PROTO_E_NOT_YET;
+}
+
 static int set_up(const struct args *args, const struct seed_file *s, const struct fleet_link_spec *link, struct err *e)
 {
-	usec_t end = deadline_or(SEED_TIME);
-	struct err last = {0};
+	struct follow f = {args, .look = try_set_up, .ctx = &(struct seeding){s, link}, .every = RETRY_EVERY,
+			   .end = deadline_or(SEED_TIME)};
 
-	for (;;) {
-		int rc = node_files_absent(args->dir, NULL) == 0 ? create_node(args, s, e) : 0;
-
-		(void)fflush(stdout);
-		if (rc == 0)
-			rc = complete(args, s, link, e);
-		if (rc == 0 || rc == PROTO_E_INVALID || rc == PROTO_E_EXISTS || clock_boottime() >= end)
-			return rc;
-		if (strcmp(last.text, e->text) != 0)
-			print_warning("%s; retrying", e->text);
-		last = *e;
-		(void)poll(NULL, 0, RETRY_MS);
-	}
+	return cli_follow(&f, e);
 }
 
 static int read_seed(const char *path, struct seed_file *s, struct fleet_link_spec *link, struct err *e)

@@ -3,11 +3,11 @@
  * The node talks to the provider, so this program needs neither an HTTP library nor the provider's settings. */
 #include "features/identity/cli/login.h"
 
+#include "cli/follow.h"
 #include "cli/input.h"
 #include "cli/size.h"
 
 #include <jansson.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -186,30 +186,40 @@ static usec_t seconds_of(const json_t *flow, const char *key)
 }
 
 /* An outage of the node or the provider does not end the wait. */
+static int look_for_approval(struct follow *f, struct err *e)
+{
+	struct login *l = f->ctx;
+	int rc;
+
+	if (deadline_passed())
+		return PROTO_E_NOT_YET;
+	json_decref(l->result);
+	l->result = NULL;
+	rc = login_server_call(&l->server, l->request, &l->result, e);
+	if (rc == 0 ? !json_object_get(l->result, "pending") : rc != PROTO_E_UNREACHABLE && rc != PROTO_E_TOO_MANY)
+		return rc;
+	if (rc == PROTO_E_TOO_MANY || json_is_true(json_object_get(l->result, "slow_down")))
+		f->every += SLOW_DOWN_SEC * USEC_PER_SEC;
+	if (rc != PROTO_E_UNREACHABLE)
+		*e = (struct err){0};
+	else if (!f->progress[0])
+		print_warning("still trying: %s", e->text);
+	return PROTO_E_NOT_YET;
+}
+
 static int poll_for_approval(struct login *l, const json_t *flow, struct err *e)
 {
-	usec_t interval = seconds_of(flow, "interval"), end = clock_boottime() + seconds_of(flow, "expires_in");
-	bool has_warned = false;
+	struct follow f = {.look = look_for_approval,
+			   .ctx = l,
+			   .every = seconds_of(flow, "interval"),
+			   .pauses_first = true,
+			   .end = clock_boottime() + seconds_of(flow, "expires_in")};
+	int rc = cli_follow(&f, e);
 
-	while (clock_boottime() < end) {
-		int rc;
-
-		(void)poll(NULL, 0, (int)(interval / USEC_PER_MS));
-		if (deadline_passed())
-			return err_set(e, PROTO_E_TIMED_OUT, "timed out waiting for the login (see --timeout)");
-		json_decref(l->result);
-		l->result = NULL;
-		rc = login_server_call(&l->server, l->request, &l->result, e);
-		if (rc == 0 ? !json_object_get(l->result, "pending")
-			    : rc != PROTO_E_UNREACHABLE && rc != PROTO_E_TOO_MANY)
-			return rc;
-		if (rc == PROTO_E_UNREACHABLE && !has_warned)
-			print_warning("still trying: %s", e->text);
-		has_warned |= rc == PROTO_E_UNREACHABLE;
-		if (rc == PROTO_E_TOO_MANY || json_is_true(json_object_get(l->result, "slow_down")))
-			interval += SLOW_DOWN_SEC * USEC_PER_SEC;
-	}
-	return err_set(e, PROTO_E_DENIED, "the code has expired: run kedge login again");
+	if (rc != PROTO_E_NOT_YET)
+		return rc;
+	return deadline_passed() ? err_set(e, PROTO_E_TIMED_OUT, "timed out waiting for the login (see --timeout)")
+				 : err_set(e, PROTO_E_DENIED, "the code has expired: run kedge login again");
 }
 
 static int log_in_with_oidc(struct login *l, struct err *e)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedge user token and kedge user password. */
 #include "features/identity/cli/login.h"
+#include "cli/follow.h"
 #include "cli/input.h"
 #include "cli/size.h"
 
@@ -23,27 +24,28 @@ static void begin(const struct args *args, struct pack *p, struct buf *params)
 		pack_kv_str(p, "role", args->role);
 }
 
+static int look_at_http(struct follow *f, struct err *e KEDGE_UNUSED)
+{
+	/* Without settings, it is off only until the node has applied the change. */
+	bool is_off = !flag_of(f->result, "enabled") && unpack_is_str(unpack_key(f->result, "settings"));
+
+	return is_off || flag_of(f->result, "ready") || unpack_is_str(unpack_key(f->result, "problem"))
+		       ? 0
+		       : PROTO_E_NOT_YET;
+}
+
 /* The first user turns HTTP on, and a script uses its credential immediately. A failure to start is an alert. */
 static void await_http(const struct args *args)
 {
-	usec_t end = clock_boottime() + HTTP_START_TIME;
-	bool is_starting = true;
+	struct follow f = {args,
+			   "web.show",
+			   NULL,
+			   look_at_http,
+			   .every = HTTP_POLL_EVERY,
+			   .end = clock_boottime() + HTTP_START_TIME};
 
 	(void)fflush(stdout);
-	while (is_starting && clock_boottime() < end && !deadline_passed()) {
-		struct rpc_answer answer = {0};
-		struct err ignored = {0};
-		int rc = ask_call(args, ASK_READ, "web.show", NULL, &answer, &ignored);
-		const struct msgpack_object *server = answer.result;
-		/* Without settings, it is off only until the node has applied the change. */
-		bool is_off = !flag_of(server, "enabled") && unpack_is_str(unpack_key(server, "settings"));
-
-		is_starting = rc == 0 && !is_off && !flag_of(server, "ready") &&
-			      !unpack_is_str(unpack_key(server, "problem"));
-		rpc_free(&answer);
-		if (is_starting)
-			(void)usleep(HTTP_POLL_EVERY);
-	}
+	(void)cli_follow(&f, &(struct err){0});
 }
 
 int command_user_token(const struct args *args, struct err *e)

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge vm isolate` and `kedge vm reconnect`. */
 #include "cli/feature.h"
+#include "cli/follow.h"
 #include "cli/job.h"
 #include "features/backup/kinds/backup_target.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define POLL_EVERY (100 * USEC_PER_MS)
 #define WAIT_FOR   (60 * USEC_PER_SEC)
@@ -17,14 +17,17 @@ static int fetch(const struct args *args, struct rpc_answer *answer, struct err 
 	return ask_call(args, ASK_READ, "vm.isolation", PARAMS({"name", args->words[0]}), answer, e);
 }
 
-/* NULL: nothing. */
-static const char *awaited(const struct msgpack_object *state)
+static int look(struct follow *f, struct err *e)
 {
-	if (!flag_of(state, "in_effect"))
-		return "its node has not confirmed the isolation; kedge vm kill stops the guest";
-	if (unpack_is_str(unpack_key(state, "snapshot")) && !unpack_is_str(unpack_key(state, "job")))
-		return "isolated, but its snapshot waits for other jobs (kedge job ls)";
-	return NULL;
+	const char *vm = f->args->words[0];
+
+	if (!flag_of(f->result, "in_effect"))
+		return err_set(e, PROTO_E_NOT_YET,
+			       "vm %s: its node has not confirmed the isolation; kedge vm kill stops the guest", vm);
+	if (unpack_is_str(unpack_key(f->result, "snapshot")) && !unpack_is_str(unpack_key(f->result, "job")))
+		return err_set(e, PROTO_E_NOT_YET,
+			       "vm %s: isolated, but its snapshot waits for other jobs (kedge job ls)", vm);
+	return 0;
 }
 
 /* After a repeated command the job may have expired, and the snapshot may have been deleted since. */
@@ -60,14 +63,15 @@ static int await_isolation(const struct args *args, struct rpc_answer *answer, s
 {
 	char job[NAME_BYTES_MAX], snapshot[NAME_BYTES_MAX];
 	const char *vm = args->words[0];
-	usec_t end = wait_end(args, WAIT_FOR);
-	int rc;
+	struct follow f = {args,
+			   "vm.isolation",
+			   PARAMS({"name", vm}),
+			   look,
+			   .answer = answer,
+			   .every = POLL_EVERY,
+			   .end = wait_end(args, WAIT_FOR)};
+	int rc = cli_follow(&f, e);
 
-	while ((rc = fetch(args, answer, e)) == 0 && awaited(answer->result)) {
-		if (clock_boottime() >= end)
-			return err_set(e, PROTO_E_NOT_YET, "vm %s: %s", vm, awaited(answer->result));
-		(void)usleep(POLL_EVERY);
-	}
 	if (rc < 0)
 		return rc;
 	if (!args->json)

@@ -2,6 +2,7 @@
  * The commands top, metrics, history and failovers. */
 #include "cli/feature.h"
 
+#include "cli/follow.h"
 #include "cli/size.h"
 
 #include <ctype.h>
@@ -120,24 +121,24 @@ static void print_top(const struct msgpack_object *top, bool is_screen)
 		(void)puts("no running VMs");
 }
 
+static int refresh_top(struct follow *f, struct err *e)
+{
+	bool is_screen = !f->args->json && isatty(STDOUT_FILENO);
+	struct rpc_answer answer = {0};
+	int rc = ask_and_maybe_print(f->args, "metrics.top", &answer, e);
+
+	if (rc > 0)
+		print_top(answer.result, is_screen);
+	rpc_free(&answer);
+	(void)fflush(stdout);
+	return rc < 0 ? rc : is_screen ? PROTO_E_NOT_YET : 0;
+}
+
 static int command_top(const struct args *args, struct err *e)
 {
-	bool is_screen = !args->json && isatty(STDOUT_FILENO);
+	int rc = cli_follow(&(struct follow){args, .look = refresh_top, .every = REFRESH_EVERY}, e);
 
-	for (;;) {
-		struct rpc_answer answer = {0};
-		int rc = ask_and_maybe_print(args, "metrics.top", &answer, e);
-
-		if (rc > 0)
-			print_top(answer.result, is_screen);
-		rpc_free(&answer);
-		if (rc < 0 || !is_screen)
-			return rc < 0 ? rc : 0;
-		(void)fflush(stdout);
-		(void)usleep(REFRESH_EVERY);
-		if (deadline_passed())
-			return 0;
-	}
+	return rc == PROTO_E_NOT_YET ? 0 : rc;
 }
 
 /* ---- the others ---- */

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge vm patch`, and the commands that run and cancel a patch plan. */
 #include "cli/feature.h"
+#include "cli/follow.h"
 #include "features/patching/kinds/patch_plan.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define POLL_EVERY (300 * USEC_PER_MS)
 
@@ -77,21 +77,13 @@ static void print_selection(const struct msgpack_object *result, FILE *to)
 		(void)fprintf(to, "A VM that fails is rolled back, and loses its writes since the snapshot.\n");
 }
 
-/* PROTO_E_NOT_YET: it is running. */
-static int poll_plan(const struct args *args, const char *name, struct rpc_answer *answer, struct err *e)
+static int look(struct follow *f, struct err *e)
 {
+	const struct msgpack_object *status = unpack_key(f->result, "status");
 	char state[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
-	const struct msgpack_object *status;
-	int rc;
 
-	rpc_free(answer);
-	rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", PATCH_PLAN_KIND}, {"name", name}), answer, e);
-	status = unpack_key(answer->result, "status");
-	if (rc == PROTO_E_UNREACHABLE || rc == PROTO_E_NO_LEADER || rc == PROTO_E_TIMED_OUT)
-		return err_set(e, PROTO_E_NOT_YET, "waiting for the cluster to respond");
-	if (rc < 0 || strcmp(text_of(status, "state", state, sizeof state), "done") == 0 ||
-	    strcmp(state, "incomplete") == 0)
-		return rc;
+	if (strcmp(text_of(status, "state", state, sizeof state), "done") == 0 || strcmp(state, "incomplete") == 0)
+		return 0;
 	if (strcmp(state, "running") == 0)
 		return err_set(e, PROTO_E_NOT_YET, "%s", text_of(status, "progress", text, sizeof text));
 	return err_set(e, -ECANCELED, "%s",
@@ -114,7 +106,14 @@ static void print_counts(const struct msgpack_object *status)
 static int follow(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
 	char name[NAME_BYTES_MAX];
-	struct err shown = {0};
+	struct follow f = {args,
+			   "resource.get",
+			   PARAMS({"kind", PATCH_PLAN_KIND}, {"name", name}),
+			   look,
+			   .answer = answer,
+			   .every = POLL_EVERY,
+			   .outage_max = USEC_INFINITY,
+			   .display = FOLLOW_LINES};
 	int rc;
 
 	(void)text_of(answer->result, "plan", name, sizeof name);
@@ -122,15 +121,9 @@ static int follow(const struct args *args, struct rpc_answer *answer, struct err
 		(void)fprintf(stderr, "started; for its progress: kedge " PATCH_PLAN_KIND " show %s\n", name);
 		return 0;
 	}
-	while ((rc = poll_plan(args, name, answer, e)) == PROTO_E_NOT_YET) {
-		if (deadline_passed())
-			return err_wrap(e, rc,
-					"timed out while waiting; the run continues (kedge " PATCH_PLAN_KIND " ls)");
-		if (strcmp(shown.text, e->text) != 0)
-			(void)fprintf(stderr, "%s\n", e->text);
-		shown = *e;
-		(void)usleep(POLL_EVERY);
-	}
+	rc = cli_follow(&f, e);
+	if (rc == PROTO_E_NOT_YET)
+		return err_wrap(e, rc, "timed out while waiting; the run continues (kedge " PATCH_PLAN_KIND " ls)");
 	if (rc == 0 && !args->json)
 		print_counts(unpack_key(answer->result, "status"));
 	return rc;

@@ -2,6 +2,7 @@
  * The throwaway VM of a self-test, driven by the ordinary commands. Its guest is one boot sector, so that nothing
  * has to be downloaded. */
 #include "cli/transfer.h"
+#include "cli/follow.h"
 #include "features/selftest/cli/selftest.h"
 #include "proto/resource/resource.h"
 
@@ -108,33 +109,43 @@ static unsigned occurrences(const char *text, char wanted)
 	return n;
 }
 
+struct awaited {
+	const char *vm;
+	char wanted;
+	unsigned n;
+	bool may_boot;
+};
+
+static int look_at_log(struct follow *f, struct err *e)
+{
+	const struct awaited *a = f->ctx;
+	char *log = NULL;
+	int rc;
+
+	(void)run(f->args, WORDS("vm logs", a->vm), &log, e);
+	rc = occurrences(log, a->wanted) >= a->n ? 0 : PROTO_E_NOT_YET;
+	if (strchr(log, WRONG))
+		rc = err_set(e, PROTO_E_CONFLICT, "the guest got a disk error or wrong data");
+	else if (occurrences(log, BOOTED) > a->may_boot)
+		rc = err_set(e, PROTO_E_CONFLICT, "the guest has restarted");
+	free(log);
+	return rc;
+}
+
 /* Until the guest has printed @wanted @n times on its node. */
 static int await(const struct trial *x, char wanted, unsigned n, bool may_boot, struct err *e)
 {
-	usec_t end = clock_boottime() + STEP_SECONDS * USEC_PER_SEC;
-	int rc = 0;
+	struct follow f = {&x->args, .look = look_at_log, .ctx = &(struct awaited){x->vm, wanted, n, may_boot}};
+	int rc = transfer_follow(&f, STEP_SECONDS * USEC_PER_SEC, e);
+	struct rpc_answer shown = {0};
+	char reason[REASON_BYTES_MAX];
 
-	for (bool is_done = false; rc == 0 && !is_done;) {
-		struct rpc_answer shown = {0};
-		char reason[REASON_BYTES_MAX], *log = NULL;
-
-		(void)run(&x->args, WORDS("vm logs", x->vm), &log, e);
-		is_done = occurrences(log, wanted) >= n;
-		if (strchr(log, WRONG))
-			rc = err_set(e, PROTO_E_CONFLICT, "the guest got a disk error or wrong data");
-		else if (occurrences(log, BOOTED) > may_boot)
-			rc = err_set(e, PROTO_E_CONFLICT, "the guest has restarted");
-		else if (!is_done)
-			rc = transfer_pause(end, e);
-		if (rc == PROTO_E_TIMED_OUT &&
-		    ask_call(&x->args, ASK_READ, "vm.show", PARAMS({"name", x->vm}), &shown, e) == 0)
-			(void)err_set(e, rc, "timed out: %s",
-				      text_of(unpack_key(shown.result, "vm"), "reason", reason, sizeof reason)[0]
-					      ? reason
-					      : "the guest is silent");
-		rpc_free(&shown);
-		free(log);
-	}
+	if (rc == PROTO_E_TIMED_OUT && ask_call(&x->args, ASK_READ, "vm.show", PARAMS({"name", x->vm}), &shown, e) == 0)
+		(void)err_set(e, rc, "timed out: %s",
+			      text_of(unpack_key(shown.result, "vm"), "reason", reason, sizeof reason)[0]
+				      ? reason
+				      : "the guest is silent");
+	rpc_free(&shown);
 	return rc;
 }
 

@@ -4,18 +4,17 @@
 
 #include "cli/apply_outcome.h"
 #include "cli/container.h"
+#include "cli/follow.h"
 #include "cli/placement.h"
 #include "features/sets/kinds/vm_set.h"
 #include "proto/resource/resource.h"
 
 #include <ctype.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#define POLL_MS    500
+#define POLL_EVERY (500 * USEC_PER_MS)
 #define WAIT_USUAL (3600 * USEC_PER_SEC)
 
 static int fetch(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
@@ -75,44 +74,41 @@ static int show(const struct args *args, struct err *e)
 	return rc;
 }
 
-/* 1: there is nothing to wait for. */
-static int look(const struct args *args, const char *name, char ret_progress[CELL_BYTES], struct err *e)
+static int look(struct follow *f, struct err *e)
 {
-	char state[NAME_BYTES_MAX], error[ANSWER_BYTES_MAX];
-	const struct msgpack_object *status;
-	struct rpc_answer answer = {0};
-	int rc = fetch(args, name, &answer, e);
+	const struct msgpack_object *status = unpack_key(f->result, "status");
+	char state[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
 
-	status = unpack_key(answer.result, "status");
-	describe_progress(status, ret_progress);
-	(void)text_of(status, "state", state, sizeof state);
-	if (strcmp(state, "halted") == 0)
-		rc = err_set(e, PROTO_E_CONFLICT,
-			     "vm-set %s: a new member failed, and the update is halted (kedge vm-set show %s)", name,
-			     name);
-	else if (strcmp(state, "refused") == 0)
-		rc = err_set(e, PROTO_E_CONFLICT, "vm-set %s: %s", name, text_of(status, "error", error, sizeof error));
-	rpc_free(&answer);
-	return rc < 0 ? rc : strcmp(state, "ready") == 0 || strcmp(state, "paused") == 0;
+	if (strcmp(text_of(status, "state", state, sizeof state), "halted") == 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "vm-set %s: a new member failed, and the update is halted (kedge vm-set show %s)",
+			       f->name, f->name);
+	if (strcmp(state, "refused") == 0)
+		return err_set(e, PROTO_E_CONFLICT, "vm-set %s: %s", f->name,
+			       text_of(status, "error", text, sizeof text));
+	if (strcmp(state, "ready") == 0 || strcmp(state, "paused") == 0)
+		return 0;
+	describe_progress(status, text);
+	return err_set(e, PROTO_E_NOT_YET, "%s", text);
 }
 
 /* Until all members are ready and updated, with progress on a terminal. Fails if the set is halted or refused. */
 static int vm_set_wait(const struct args *args, const char *name, struct err *e)
 {
-	char progress[CELL_BYTES], shown[CELL_BYTES] = "";
-	usec_t end = wait_end(args, WAIT_USUAL);
-	int rc;
+	struct follow f = {args,
+			   "resource.get",
+			   PARAMS({"kind", VM_SET_KIND}, {"name", name}),
+			   look,
+			   .every = POLL_EVERY,
+			   .end = wait_end(args, WAIT_USUAL),
+			   .display = FOLLOW_LINES_ON_TERMINAL,
+			   .kind = VM_SET_KIND,
+			   .name = name};
+	int rc = cli_follow(&f, e);
 
-	while ((rc = look(args, name, progress, e)) == 0) {
-		if (clock_boottime() >= end)
-			return err_set(e, PROTO_E_NOT_YET, "vm-set %s is still %s (timed out; kedge vm-set show %s)",
-				       name, progress, name);
-		if (isatty(STDERR_FILENO) && strcmp(progress, shown) != 0)
-			(void)fprintf(stderr, "vm-set %s: %s\n", name, progress);
-		memcpy(shown, progress, sizeof shown);
-		(void)poll(NULL, 0, POLL_MS);
-	}
-	return rc < 0 ? rc : 0;
+	if (rc == PROTO_E_NOT_YET)
+		(void)err_set(e, rc, "vm-set %s is still %s (timed out; kedge vm-set show %s)", name, f.progress, name);
+	return rc;
 }
 
 static int command_wait(const struct args *args, struct err *e)

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge node sleep` and `kedge node wake`. The cluster does the work; these commands start it and follow it. */
 #include "cli/feature.h"
+#include "cli/follow.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define POLL_EVERY (500 * USEC_PER_MS)
 
-/* PROTO_E_NOT_YET: it is in progress. */
-static int outcome_of(const char *node, const struct msgpack_object *power, const char *goal, struct err *e)
+static int look(struct follow *f, struct err *e)
 {
+	const char *node = f->args->words[0], *goal = *(const char **)f->ctx;
+	const struct msgpack_object *power = f->answer->result;
 	char phase[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
 
+	f->method = "node.power";
 	if (strcmp(text_of(power, "sleep", phase, sizeof phase), goal) == 0)
 		return 0;
 	if (text_of(power, "failure", text, sizeof text)[0])
@@ -28,23 +30,24 @@ static int outcome_of(const char *node, const struct msgpack_object *power, cons
 	return err_set(e, PROTO_E_NOT_YET, "%s: %s%s%s", node, phase, text[0] ? ": " : "", text);
 }
 
+/* The first look is at the response to the change. */
 static int follow(const struct args *args, const char *goal, struct rpc_answer *answer, struct err *e)
 {
-	struct err shown = {0};
-	int rc;
+	struct follow f = {args,
+			   NULL,
+			   PARAMS({"name", args->words[0]}),
+			   look,
+			   &goal,
+			   answer,
+			   .every = POLL_EVERY,
+			   .display = FOLLOW_LINES};
+	int rc = cli_follow(&f, e);
 
-	while ((rc = outcome_of(args->words[0], answer->result, goal, e)) == PROTO_E_NOT_YET) {
-		if (deadline_passed())
-			return err_wrap(e, rc, "timed out while waiting; it continues");
-		if (strcmp(shown.text, e->text) != 0)
-			(void)fprintf(stderr, "%s\n", e->text);
-		shown = *e;
-		(void)usleep(POLL_EVERY);
-		rc = ask_call(args, ASK_READ, "node.power", PARAMS({"name", args->words[0]}), answer, e);
-		if (rc < 0)
-			return err_wrap(e, rc, "cannot follow the operation; run `kedge node ls` on another node");
-	}
-	return rc;
+	if (rc == PROTO_E_NOT_YET)
+		return err_wrap(e, rc, "timed out while waiting; it continues");
+	return f.has_failed_request
+		       ? err_wrap(e, rc, "cannot follow the operation; run `kedge node ls` on another node")
+		       : rc;
 }
 
 static int run(const struct args *args, const char *method, const char *goal, struct err *e)

@@ -2,6 +2,7 @@
  * `kedge node update`, `kedge node versions` and `kedge node logs`. */
 #include "cli/feature.h"
 #include "cli/dry_run.h"
+#include "cli/follow.h"
 #include "cli/placement.h"
 #include "cli/size.h"
 #include "features/updates/kinds/host_update.h"
@@ -11,7 +12,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #define MANUAL     "manual" /* the host-update of `kedge node update` */
 #define POLL_EVERY (500 * USEC_PER_MS)
@@ -92,17 +92,17 @@ static int require_checked(const struct args *args KEDGE_UNUSED, const char *nam
 					    : 0;
 }
 
+static int look_at_checks(struct follow *f, struct err *e)
+{
+	return each_node(f->args, require_checked, e);
+}
+
 static int check_all(const struct args *args, struct err *e)
 {
+	struct follow f = {args, .look = look_at_checks, .every = POLL_EVERY, .pauses_first = true};
 	int rc = each_node(args, start_check, e);
 
-	if (rc < 0)
-		return rc;
-	do {
-		(void)usleep(POLL_EVERY);
-		rc = each_node(args, require_checked, e);
-	} while (rc == PROTO_E_NOT_YET && !deadline_passed());
-	return rc;
+	return rc < 0 ? rc : cli_follow(&f, e);
 }
 
 static int node_versions(const struct args *args, struct err *e)
@@ -185,34 +185,32 @@ static int start(const struct args *args, struct rpc_answer *answer, struct err 
 	return args->previews ? preview(args, &p, e) : ask_change(args, "resource.apply", &p, answer, e);
 }
 
-/* PROTO_E_NOT_YET: it is in progress. The update also restarts the node that is asked. */
-static int poll_update(const struct args *args, struct rpc_answer *answer, struct err *e)
+static int look_at_update(struct follow *f, struct err *e)
 {
-	int rc = get_update(args, answer, e);
-	const struct msgpack_object *health = unpack_key(answer->result, "health");
+	const struct msgpack_object *health = unpack_key(f->result, "health");
 	char state[NAME_BYTES_MAX], reason[ANSWER_BYTES_MAX];
 
-	if (rc == PROTO_E_UNREACHABLE || rc == PROTO_E_NO_LEADER || rc == PROTO_E_TIMED_OUT)
-		return err_set(e, PROTO_E_NOT_YET, "waiting for the cluster to respond");
-	if (rc < 0 || strcmp(text_of(health, "state", state, sizeof state), "ready") == 0)
-		return rc;
+	if (strcmp(text_of(health, "state", state, sizeof state), "ready") == 0)
+		return 0;
 	return err_set(e, strcmp(state, "failed") == 0 ? -ECANCELED : PROTO_E_NOT_YET, "%s",
 		       text_of(health, "reason", reason, sizeof reason));
 }
 
+/* The update also restarts the node that is asked. */
 static int follow(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	struct err shown = {0};
-	int rc;
+	struct follow f = {args,
+			   "resource.get",
+			   PARAMS({"kind", HOST_UPDATE_KIND}, {"name", MANUAL}),
+			   look_at_update,
+			   .answer = answer,
+			   .every = POLL_EVERY,
+			   .outage_max = USEC_INFINITY,
+			   .display = FOLLOW_LINES};
+	int rc = cli_follow(&f, e);
 
-	while ((rc = poll_update(args, answer, e)) == PROTO_E_NOT_YET) {
-		if (deadline_passed())
-			return err_wrap(e, rc, "timed out while waiting; the update continues (kedge host-update ls)");
-		if (strcmp(shown.text, e->text) != 0)
-			(void)fprintf(stderr, "%s\n", e->text);
-		shown = *e;
-		(void)usleep(POLL_EVERY);
-	}
+	if (rc == PROTO_E_NOT_YET)
+		(void)err_wrap(e, rc, "timed out while waiting; the update continues (kedge host-update ls)");
 	return rc;
 }
 

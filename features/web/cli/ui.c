@@ -3,6 +3,7 @@
 #include "features/web/cli/ui.h"
 
 #include "cli/feature.h"
+#include "cli/follow.h"
 #include "cli/input.h"
 #include "features/web/kinds/web_server.h"
 #include "proto/resource/resource.h"
@@ -10,7 +11,6 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define START_TIME    (60 * USEC_PER_SEC)
 #define POLL_EVERY    50000 /* microseconds */
@@ -122,10 +122,26 @@ static int turn_off(const struct args *args, struct err *e)
 	return rc;
 }
 
+static int look_at_server(struct follow *f, struct err *e)
+{
+	char problem[REASON_BYTES_MAX];
+
+	if (flag_of(f->result, "ready"))
+		return 0;
+	return err_set(e, PROTO_E_NOT_YET, "the web server has not started: %s",
+		       text_of(f->result, "problem", problem, sizeof problem)[0] ? problem : "see the kedged log");
+}
+
 /* Needs no quorum if HTTP is on already. */
 static int turn_on(const struct args *args, struct rpc_answer *server, struct err *e)
 {
-	usec_t end = deadline_or(START_TIME);
+	struct follow f = {args,
+			   "web.show",
+			   NULL,
+			   look_at_server,
+			   .answer = server,
+			   .every = POLL_EVERY,
+			   .end = deadline_or(START_TIME)};
 	char problem[REASON_BYTES_MAX];
 	int rc = ask_plain(args, "web.show", server, e);
 
@@ -135,15 +151,8 @@ static int turn_on(const struct args *args, struct rpc_answer *server, struct er
 			return err_wrap(e, rc, "HTTP is off and could not be turned on");
 		(void)fprintf(stderr, "HTTP is now on, on the cluster's port of every node. To undo: kedge ui --off\n");
 	}
-	while (rc == 0 && !flag_of(server->result, "ready")) {
-		if (clock_boottime() >= end)
-			return err_set(e, PROTO_E_NOT_YET, "the web server has not started: %s",
-				       text_of(server->result, "problem", problem, sizeof problem)[0]
-					       ? problem
-					       : "see the kedged log");
-		(void)usleep(POLL_EVERY);
-		rc = ask_plain(args, "web.show", server, e);
-	}
+	if (rc == 0 && !flag_of(server->result, "ready"))
+		rc = cli_follow(&f, e);
 	if (rc == 0 && text_of(server->result, "problem", problem, sizeof problem)[0])
 		print_warning("%s", problem);
 	return rc;

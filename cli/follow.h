@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The polling loop of every command that waits. */
+#ifndef KEDGE_CLI_FOLLOW_H
+#define KEDGE_CLI_FOLLOW_H
+
+#include "cli/command.h"
+
+/* How progress is shown on stderr. */
+enum follow_display {
+	FOLLOW_SILENT,
+	FOLLOW_LINES,             /* a line for each change */
+	FOLLOW_LINES_ON_TERMINAL, /* the same, but not in a file */
+	FOLLOW_ONE_LINE,          /* a line that is overwritten, and only on a terminal */
+};
+
+struct follow {
+	const struct args *args;
+	const char *method; /* is read before each look; NULL: the look makes its own requests */
+	const struct ask_param *params;
+	/* PROTO_E_NOT_YET: pending, with any progress in @e. Anything else is the outcome. It may change @every. */
+	int (*look)(struct follow *f, struct err *e);
+	void *ctx;
+	struct rpc_answer *answer; /* optional: keeps the last response, which the caller frees */
+
+	usec_t every;
+	bool pauses_first;
+	usec_t end, allowance; /* waiting ends at their sum, unless @end is 0, and at --timeout */
+	usec_t outage_max;     /* for so long, an outage counts as pending */
+	int (*watch)(unsigned percent, struct err *e); /* optional: an error from it ends the wait */
+
+	enum follow_display display;
+	const char *kind, *name; /* optional: precede the progress */
+
+	/* Set by cli_follow(). */
+	const struct msgpack_object *result;             /* of @method, during a look */
+	char progress[sizeof((struct err *)NULL)->text]; /* the latest; the caller may preset it */
+	bool has_failed_request;                         /* the outcome is an error of @method */
+};
+
+/* [worker] Look until there is an outcome, and return it. PROTO_E_NOT_YET: the time is over; @e has the progress. */
+int cli_follow(struct follow *f, struct err *e);
+
+#endif
