@@ -3,6 +3,7 @@
 #include "cli/command.h"
 
 #include "cli/cdrom.h"
+#include "cli/follow.h"
 #include "cli/input.h"
 #include "cli/set.h"
 #include "cli/size.h"
@@ -14,7 +15,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/time.h>
-#include <time.h>
 #include <unistd.h>
 
 #define MEMORY_USUAL   "1GiB"
@@ -22,6 +22,7 @@
 #define WINDOWS_VCPUS  "2"
 #define WINDOWS_DISK   (64ULL << 30)
 #define KEY_BYTES      8192
+#define LOOK_EVERY     (300 * USEC_PER_MS)
 #define ANSWER_MAX     (180 * USEC_PER_SEC)
 
 /* Is there such a VM? 0: no. Else a negative code. */
@@ -180,33 +181,26 @@ static int write_document(const struct args *args, uint64_t size, struct buf *re
 
 /* ---- how to get in ---- */
 
-/* @ret: where it answers, or "" where it has no card, or nothing is known after some minutes. */
-static int wait_for_answer(const struct args *args, char *ret, size_t size, struct err *e)
+static int look_for_address(struct follow *f, struct err *e KEDGE_UNUSED)
 {
-	const struct timespec pause = {.tv_nsec = 300 * 1000000L};
-	usec_t end = deadline_or(ANSWER_MAX);
-	bool has_card = true;
-	int rc = 0;
+	const struct msgpack_object *vm = unpack_key(f->result, "vm");
 
-	while (rc == 0 && has_card && ret[0] == '\0' && clock_boottime() < end) {
-		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		const struct msgpack_object *vm;
-		struct pack p;
+	return text_of(vm, "answers_at", f->ctx, REASON_BYTES_MAX)[0] || unpack_count(unpack_key(vm, "networks")) == 0
+		       ? 0
+		       : PROTO_E_NOT_YET;
+}
 
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "name", args->words[0]);
-		rc = ask_read(args, "vm.show", &p, &answer, e);
-		vm = unpack_key(answer.result, "vm");
-		(void)text_of(vm, "answers_at", ret, size);
-		has_card = unpack_count(unpack_key(vm, "networks")) > 0;
-		rpc_free(&answer);
-		if (ret[0] == '\0')
-			(void)nanosleep(&pause, NULL);
-	}
-	if (rc == 0 && has_card && ret[0] == '\0')
-		(void)fprintf(stderr, "%s: no IP address detected yet (kedge network ls)\n", args->words[0]);
-	return rc;
+/* @ret: where it answers, or "" where it has no card, or nothing is known after some minutes. */
+static int wait_for_answer(const struct args *args, char ret[REASON_BYTES_MAX], struct err *e)
+{
+	struct follow f = {args, "vm.show",           PARAMS({"name", args->words[0]}), look_for_address,
+			   ret,  .every = LOOK_EVERY, .end = deadline_or(ANSWER_MAX)};
+	int rc = cli_follow(&f, e);
+
+	if (rc != PROTO_E_NOT_YET)
+		return rc;
+	(void)fprintf(stderr, "%s: no IP address detected yet (kedge network ls)\n", args->words[0]);
+	return 0;
 }
 
 /* Has the guest an address, and no ssh server yet? Who cannot reach it from here does not wait. */
@@ -230,22 +224,25 @@ static bool is_booting(const char *address)
 	return ret;
 }
 
+static int look_for_ssh(struct follow *f, struct err *e KEDGE_UNUSED)
+{
+	return is_booting(f->ctx) ? PROTO_E_NOT_YET : 0;
+}
+
 static void wait_for_ssh(const char *at)
 {
-	const struct timespec pause = {.tv_nsec = 300 * 1000000L};
-	usec_t end = deadline_or(ANSWER_MAX);
 	char first[REASON_BYTES_MAX];
+	struct follow f = {.look = look_for_ssh, .ctx = first, .every = LOOK_EVERY, .end = deadline_or(ANSWER_MAX)};
 
 	(void)snprintf(first, sizeof first, "%.*s", (int)strcspn(at, ","), at);
-	while (clock_boottime() < end && is_booting(first))
-		(void)nanosleep(&pause, NULL);
+	(void)cli_follow(&f, &(struct err){0});
 }
 
 static int tell(const struct args *args, usec_t began, struct err *e)
 {
 	const char *name = args->words[0];
 	char at[REASON_BYTES_MAX] = "";
-	int rc = wait_for_answer(args, at, sizeof at, e);
+	int rc = wait_for_answer(args, at, e);
 
 	if (rc < 0)
 		return rc;

@@ -2,10 +2,10 @@
  * `kedge events`. */
 #include "cli/command.h"
 
+#include "cli/follow.h"
 #include "cli/size.h"
 
 #include <stdio.h>
-#include <time.h>
 
 #define MESSAGE_BYTES 1024
 #define EVENTS_USUAL  50
@@ -47,23 +47,22 @@ static uint64_t print_events(const struct args *args, const struct msgpack_objec
 	return last;
 }
 
+static int print_new_events(struct follow *f, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	uint64_t *last = f->ctx;
+	int rc = ask_events(f->args, *last ? *last : 1, EVENTS_USUAL, &answer, e);
+
+	*last = print_events(f->args, unpack_key(answer.result, "events"), *last);
+	rpc_free(&answer);
+	return rc < 0 ? rc : PROTO_E_NOT_YET;
+}
+
 static int follow(const struct args *args, uint64_t last, struct err *e)
 {
-	const struct timespec pause = {0, (long)(FOLLOW_EVERY * 1000)};
+	int rc = cli_follow(&(struct follow){args, .look = print_new_events, .ctx = &last, .every = FOLLOW_EVERY}, e);
 
-	while (!deadline_passed()) {
-		struct rpc_answer answer = {0};
-		int rc = ask_events(args, last ? last : 1, EVENTS_USUAL, &answer, e);
-
-		if (rc < 0) {
-			rpc_free(&answer);
-			return rc;
-		}
-		last = print_events(args, unpack_key(answer.result, "events"), last);
-		rpc_free(&answer);
-		(void)nanosleep(&pause, NULL);
-	}
-	return 0;
+	return rc == PROTO_E_NOT_YET ? 0 : rc;
 }
 
 int command_events(const struct args *args, struct err *e)
