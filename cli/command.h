@@ -39,6 +39,7 @@ struct args {
 	bool encrypt, decrypt;
 	const char *to, *deadline, *replace, *skip_entry;
 	bool no_wait, cancel;
+	bool insists_on_waiting; /* --wait, even if that is the default */
 	bool all, keep_on;
 	const char *address; /* of a witness */
 	bool windows;
@@ -174,7 +175,7 @@ int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err
 int apply_text(const struct args *args, const char *file, const char *folder, const struct buf *text, bool *ret_changed,
 	       struct err *e);
 
-/* wait.c: --wait, or somebody looks on. */
+/* wait.c: --wait, or somebody looks on without --no-wait. */
 bool wait_is_wanted(const struct args *args);
 /* Until when to wait: as --timeout says, without it for @usual. */
 usec_t wait_end(const struct args *args, usec_t usual);

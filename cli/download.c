@@ -35,9 +35,9 @@ static int check_options(const struct args *args, struct err *e)
 	if (args->download && !is_mode(args, "cluster") && !is_mode(args, "client"))
 		return err_set(e, PROTO_E_INVALID, "--download: expected cluster or client");
 	if (requires_cluster(args) && !prefers_cluster(args))
-		return err_set(
-			e, PROTO_E_INVALID,
-			"--detach and --download cluster require a URL and --sha256, and exclude --download client");
+		return err_set(e, PROTO_E_INVALID,
+			       "--no-wait, --detach and --download cluster require a URL and --sha256, and exclude "
+			       "--download client");
 	return 0;
 }
 

@@ -31,6 +31,7 @@ const char help_conventions[] =
 	"unless they have seconds and an offset, as in 2026-03-01T19:34:00+01:00.\n"
 	"Without --timeout, each request is retried for 30 s. With it, a request in progress gets up to 4 s\n"
 	"more, and the clock restarts after a prompt or an editor. A timeout never undoes a committed change.\n"
+	"A command with one of --wait, --no-wait and --detach accepts all three; the last two are the same.\n"
 	"On a terminal, a command prompts before it erases data or detaches a disk.\n"
 	"NAME... stands for several names, or for --label NAME[=VALUE]. The command then runs for each object\n"
 	"in turn, and exits with the code of the first failure. --json then prints `results`, a list of\n"

@@ -185,6 +185,7 @@ int main(int argc, char **argv)
 	rc = parse_fields(c, &args, &line, &e);
 	if (rc == 0)
 		rc = check(c, &args, &line, &e);
+	options_settle_waiting(c, &args);
 	if (rc == 0 && args.site && !line.help)
 		rc = cli_select_site(c, &args, &e);
 	if (rc == 0)

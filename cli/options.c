@@ -99,16 +99,29 @@ const char *option_at(size_t i, bool *ret_has_value)
 	return options[i].name;
 }
 
-bool option_is_accepted(const struct command *c, size_t option)
+static bool is_in(const char *list, const char *name)
 {
-	const char *name = options[option].name, *at;
-
-	if (option < COMMON_OPTIONS)
-		return true;
-	for (at = strstr(c->options, name); at; at = strstr(at + 1, name))
-		if ((at == c->options || at[-1] == ' ') && (at[strlen(name)] == ' ' || at[strlen(name)] == '\0'))
+	for (const char *at = strstr(list, name); at; at = strstr(at + 1, name))
+		if ((at == list || at[-1] == ' ') && (at[strlen(name)] == ' ' || at[strlen(name)] == '\0'))
 			return true;
 	return false;
+}
+
+/* A command that lists one spelling of waiting accepts them all. */
+bool option_is_accepted(const struct command *c, size_t option)
+{
+	const char *name = options[option].name;
+
+	if (is_in("--wait --no-wait --detach", name))
+		return is_in(c->options, "--wait") || is_in(c->options, "--no-wait") || is_in(c->options, "--detach");
+	return option < COMMON_OPTIONS || is_in(c->options, name);
+}
+
+void options_settle_waiting(const struct command *c, struct args *args)
+{
+	args->no_wait = args->detach = args->no_wait || args->detach;
+	args->insists_on_waiting = args->wait && !args->no_wait;
+	args->wait = args->insists_on_waiting && is_in(c->options, "--wait");
 }
 
 static size_t find_option(const char *name)

@@ -19,4 +19,8 @@ void options_parse(int argc, char **argv, struct args *args, struct line *line);
 /* An option of the command line that @c does not accept, or NULL. */
 const char *options_refused(const struct command *c);
 
+/* --detach is --no-wait, which overrides --wait. A command that does not list --wait waits by default, and does not
+ * see that option. */
+void options_settle_waiting(const struct command *c, struct args *args);
+
 #endif

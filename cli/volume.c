@@ -125,8 +125,10 @@ int command_volume_export(const struct args *args, struct err *e)
 	if (!args->node)
 		return err_set(e, PROTO_E_INVALID, "volume export: --node NODE is missing");
 	rc = change(args, "volume.export", "exported on ", e);
-	if (rc < 0 || wait_is_wanted(args))
-		return rc < 0 ? rc : wait_until_so(args, "volume", args->words[0], e);
+	if (rc < 0 || args->no_wait)
+		return rc;
+	if (wait_is_wanted(args))
+		return wait_until_so(args, "volume", args->words[0], e);
 	/* A script's next line connects to it. Where it takes longer, the change stands all the same. */
 	(void)fflush(stdout);
 	brief.timeout = args->timeout ? args->timeout : SERVED_MAX;

@@ -18,7 +18,7 @@
 
 bool wait_is_wanted(const struct args *args)
 {
-	return args->wait || (isatty(STDOUT_FILENO) && !args->json);
+	return args->wait || (isatty(STDOUT_FILENO) && !args->json && !args->no_wait);
 }
 
 static int look_at_vm(struct follow *f, struct err *e)

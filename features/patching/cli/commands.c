@@ -117,7 +117,7 @@ static int follow(const struct args *args, struct rpc_answer *answer, struct err
 	int rc;
 
 	(void)text_of(answer->result, "plan", name, sizeof name);
-	if (args->no_wait || option_value(args, "--window")) {
+	if (args->no_wait || (option_value(args, "--window") && !args->insists_on_waiting)) {
 		(void)fprintf(stderr, "started; for its progress: kedge " PATCH_PLAN_KIND " show %s\n", name);
 		return 0;
 	}

@@ -229,7 +229,7 @@ static int confirm(const struct args *args, struct err *e)
 
 static int node_update(const struct args *args, struct err *e)
 {
-	bool waits = !args->no_wait && !option_value(args, "--window");
+	bool waits = args->insists_on_waiting || (!args->no_wait && !option_value(args, "--window"));
 	struct rpc_answer answer = {0};
 	char version[NAME_BYTES_MAX];
 	int rc = confirm(args, e);
