@@ -10,6 +10,7 @@
 #include <string.h>
 
 #define TIMEOUT_USUAL (30 * USEC_PER_SEC)
+#define TIMEOUT_SLOW  (3600 * USEC_PER_SEC)
 
 /* ---- asking ---- */
 
@@ -67,32 +68,40 @@ int ask_change(const struct args *args, const char *method, struct pack *p, stru
 {
 	if (args->previews)
 		return dry_run_finish(args, method, p, ret, e);
-	pack_kv_u64(p, "session", random_u64());
-	pack_kv_u64(p, "num", 1);
+	call_pack(p, ARGS(ARG_NEW_SESSION));
 	return ask_within(args, method, p, TIMEOUT_USUAL, ret, e);
 }
 
-int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct ask_param *params,
+int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct arg *params,
 	     struct rpc_answer *ret, struct err *e)
 {
 	struct buf packed = {0};
 	struct pack p;
 
 	ask_begin(&p, &packed);
-	for (; params && params->key; params++)
-		if (params->value)
-			pack_kv_str(&p, params->key, params->value);
-	return mode == ASK_CHANGE ? ask_change(args, method, &p, ret, e) : ask_read(args, method, &p, ret, e);
+	call_pack(&p, params);
+	if (mode == ASK_SLOW)
+		return ask_within(args, method, &p, TIMEOUT_SLOW, ret, e);
+	if (mode == ASK_DRY_RUN)
+		return dry_run_ask(args, method, &p, ret, e);
+	if (mode == ASK_CHANGE || (mode == ASK_ACTION && args->previews))
+		return ask_change(args, method, &p, ret, e);
+	return ask_read(args, method, &p, ret, e);
+}
+
+const struct arg *ask_strings(const char *const (*pairs)[2], struct arg *ret)
+{
+	for (size_t i = 0; pairs[i][0]; i++)
+		ret[i] = ARG_STR(pairs[i][0], pairs[i][1]);
+	return ret;
 }
 
 int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
+	struct args local = *args;
 
-	ask_begin(&p, &params);
-	pack_kv_bool(&p, "stale", true);
-	return ask_within(args, "status", &p, TIMEOUT_USUAL, ret, e);
+	local.stale = true;
+	return ask_call(&local, ASK_READ, "status", NULL, ret, e);
 }
 
 /* ---- showing ---- */

@@ -21,7 +21,7 @@ static int read_drives(const struct args *args, struct drives *ret, struct err *
 {
 	const struct msgpack_object *list;
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	list = unpack_key(unpack_key(answer.result, "vm"), "cdrom");
 	for (ret->n = 0; ret->n < unpack_count(list) && ret->n < VM_CDROMS_MAX; ret->n++)
@@ -109,22 +109,16 @@ struct console {
 static void exchange(const struct args *args, struct console *c, const char *key)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	struct err e = {0};
 	const uint8_t *data;
-	struct pack p;
 	size_t n;
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (key) {
-		pack_key(&p, "input");
-		pack_bin(&p, key, strlen(key));
-	} else if (c->node) {
-		pack_kv_u64(&p, "node", c->node);
-		pack_kv_u64(&p, "after", c->after);
-	}
-	if (ask_read(args, "vm.console", &p, &answer, &e) == 0 && key) {
+	if (ask_call(args, ASK_READ, "vm.console",
+		     ARGS(ARG_STR("name", args->words[0]), ARG_IF(key, ARG_BIN("input", key, strlen(key))),
+			  ARG_IF(!key && c->node, ARG_U64("node", c->node)),
+			  ARG_IF(!key && c->node, ARG_U64("after", c->after))),
+		     &answer, &e) == 0 &&
+	    key) {
 		c->text.len = 0;
 	} else if (!key && unpack_bin(unpack_key(answer.result, "data"), &data, &n)) {
 		buf_append(&c->text, data, n);

@@ -115,13 +115,9 @@ static int check(const struct args *args, struct issue *i, struct err *e)
 static void print_result(const char *path, unsigned days)
 {
 	struct buf text = {0};
-	struct pack p;
 	struct unpack u;
 
-	ask_begin(&p, &text);
-	pack_kv_str(&p, "file", path);
-	pack_kv_u64(&p, "days", days);
-	pack_end(&p);
+	call_params(ARGS(ARG_STR("file", path), ARG_U64("days", days)), &text);
 	CHECK(unpack_open(&u, text.data, text.len) == 0);
 	print_json(u.root, 0);
 	unpack_free(&u);

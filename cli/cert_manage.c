@@ -74,32 +74,27 @@ int command_cert_ls(const struct args *args, struct err *e)
 }
 
 /* Only the first certificate is sent: a context file also has a private key. */
-static int pack_certificate(struct pack *p, const struct buf *text)
+static int extract_certificate(const struct buf *text, struct buf *ret)
 {
 	const uint8_t *begin = text->len ? memmem(text->data, text->len, PEM_BEGIN, strlen(PEM_BEGIN)) : NULL;
 	const uint8_t *end =
 		begin ? memmem(begin, text->len - (size_t)(begin - text->data), PEM_END, strlen(PEM_END)) : NULL;
-	struct buf pem = {0};
 
 	if (!end)
 		return PROTO_E_INVALID;
-	buf_append(&pem, begin, (size_t)(end - begin));
-	buf_append(&pem, PEM_END "\n", sizeof(PEM_END "\n"));
-	pack_kv_str(p, "certificate", (const char *)pem.data);
-	buf_free(&pem);
+	buf_append(ret, begin, (size_t)(end - begin));
+	buf_append(ret, PEM_END "\n", sizeof(PEM_END "\n"));
 	return 0;
 }
 
 /* On failure, the parameters are freed. */
-static int pack_file(struct pack *p, const char *path, struct err *e)
+static int read_certificate(const char *path, struct buf *ret, struct err *e)
 {
 	struct buf text = {0};
 	int rc = input_read_file(path, CONF_BYTES_MAX, &text, e) < 0 ? PROTO_E_INVALID : 0;
 
-	if (rc == 0 && pack_certificate(p, &text) < 0)
+	if (rc == 0 && extract_certificate(&text, ret) < 0)
 		rc = err_set(e, PROTO_E_INVALID, "%s contains no PEM certificate", path);
-	if (rc < 0)
-		buf_free(p->out);
 	buf_free(&text);
 	return rc;
 }
@@ -108,14 +103,14 @@ void cert_record(const struct args *args, const struct buf *cert, bool has_quoru
 {
 	struct err e = {.text = "the cluster has no quorum"};
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
+	struct buf pem = {0};
 	int rc = PROTO_E_NO_LEADER;
 
 	if (has_quorum) {
-		ask_begin(&p, &params);
-		CHECK(pack_certificate(&p, cert) == 0);
-		rc = ask_change(args, "cert.record", &p, &answer, &e);
+		CHECK(extract_certificate(cert, &pem) == 0);
+		rc = ask_call(args, ASK_CHANGE, "cert.record", ARGS(ARG_STR("certificate", (char *)pem.data)), &answer,
+			      &e);
+		buf_free(&pem);
 	}
 	if (rc < 0)
 		print_warning(
@@ -153,18 +148,18 @@ int command_cert_revoke(const struct args *args, struct err *e)
 {
 	char id[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
+	struct buf pem = {0};
 	int rc;
 
 	if (args->n_words + !!args->name + !!args->file != 1)
 		return err_set(e, PROTO_E_INVALID, "cert revoke: specify one of ID, --name NAME and -f FILE");
-	ask_begin(&p, &params);
-	if (!args->file)
-		pack_kv_str(&p, args->name ? "name" : "id", args->name ? args->name : args->words[0]);
-	else if (pack_file(&p, args->file, e) < 0)
+	if (args->file && read_certificate(args->file, &pem, e) < 0)
 		return PROTO_E_INVALID;
-	rc = ask_change(args, "cert.revoke", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "cert.revoke",
+		      ARGS(ARG_STR("name", args->name), ARG_IF(args->n_words, ARG_STR("id", args->words[0])),
+			   ARG_STR("certificate", (char *)pem.data)),
+		      &answer, e);
+	buf_free(&pem);
 	(void)text_of(answer.result, "name", name, sizeof name);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -181,17 +176,16 @@ int command_cert_revoke(const struct args *args, struct err *e)
 int command_cert_pin(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
+	struct buf pem = {0};
 	int rc;
 
 	if (!args->file)
 		return err_set(e, PROTO_E_INVALID, "cert pin: specify a copy of the member's pki/node.crt with -f");
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (pack_file(&p, args->file, e) < 0)
+	if (read_certificate(args->file, &pem, e) < 0)
 		return PROTO_E_INVALID;
-	rc = ask_change(args, "cert.pin", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "cert.pin",
+		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("certificate", (char *)pem.data)), &answer, e);
+	buf_free(&pem);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -245,8 +239,6 @@ static int follow_rotation(const struct args *args, struct err *e)
 int command_cert_rotate_ca(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (context_is_remote(args))
@@ -257,10 +249,8 @@ int command_cert_rotate_ca(const struct args *args, struct err *e)
 	if (!confirmed(args, "rotate"))
 		return err_set(e, PROTO_E_INVALID,
 			       "cert rotate-ca: not confirmed, nothing was changed (use --yes to confirm)");
-	ask_begin(&p, &params);
-	pack_kv_bool(&p, "confirm", true);
-	pack_kv_bool(&p, "force", args->force);
-	rc = ask_change(args, "cert.rotate_ca", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "cert.rotate_ca",
+		      ARGS(ARG_BOOL("confirm", true), ARG_BOOL("force", args->force)), &answer, e);
 	if (rc == 0 && !args->no_wait)
 		rc = follow_rotation(args, e);
 	else if (rc == 0 && args->json)

@@ -20,18 +20,13 @@
 static int change_named(const struct args *args, const char *method, const char *done, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	struct arg timeout = ARG_ALL(NULL);
+	int rc = shutdown_parse_timeout(args, &timeout, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_bool(&p, "hard", args->hard);
-	if (shutdown_pack_timeout(args, &p, e) < 0) {
-		buf_free(&params);
-		return e->code;
-	}
-	rc = ask_change(args, method, &p, &answer, e);
+	if (rc < 0)
+		return rc;
+	rc = ask_call(args, ASK_CHANGE, method,
+		      ARGS(ARG_STR("name", args->words[0]), ARG_BOOL("hard", args->hard), timeout), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -59,7 +54,7 @@ static int wait_beyond(const struct args *args, const char *kind, const char *na
 	struct rpc_answer answer = {0};
 	struct follow f = {args,
 			   strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show",
-			   PARAMS({"name", name}),
+			   ARGS(ARG_STR("name", name)),
 			   look_beyond,
 			   &generation,
 			   &answer,
@@ -94,7 +89,7 @@ int command_vm_restart(const struct args *args, struct err *e)
 {
 	const char *name = args->words[0];
 	struct rpc_answer answer = {0};
-	int rc = args->wait ? ask_call(args, ASK_READ, "vm.show", PARAMS({"name", name}), &answer, e) : 0;
+	int rc = args->wait ? ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", name)), &answer, e) : 0;
 	uint64_t generation = generation_in(&answer);
 
 	rpc_free(&answer);
@@ -108,17 +103,12 @@ int command_vm_restart(const struct args *args, struct err *e)
 static int plan_deletion(const struct args *args, const char *kind, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_DRY_RUN, "delete", ARGS(ARG_STR("kind", kind), ARG_STR("name", args->words[1])),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", kind);
-	pack_kv_str(&p, "name", args->words[1]);
-	rc = dry_run_ask(args, "delete", &p, &answer, e);
 	if (rc == PROTO_E_UNKNOWN_METHOD) /* earlier releases check less */
-		rc = ask_call(args, ASK_READ, "resource.impact", PARAMS({"kind", kind}, {"name", args->words[1]}),
-			      &answer, e);
+		rc = ask_call(args, ASK_READ, "resource.impact",
+			      ARGS(ARG_STR("kind", kind), ARG_STR("name", args->words[1])), &answer, e);
 	if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0) {
@@ -136,8 +126,8 @@ static int plan_deletion(const struct args *args, const char *kind, struct err *
 static int confirm_deletion(const struct args *args, const char *kind, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "resource.impact", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer,
-			  e);
+	int rc = ask_call(args, ASK_READ, "resource.impact",
+			  ARGS(ARG_STR("kind", kind), ARG_STR("name", args->words[1])), &answer, e);
 
 	if (rc == 0)
 		rc = confirm_plan(args, answer.result, args->words[1], e);
@@ -172,7 +162,8 @@ int command_delete(const struct args *args, struct err *e)
 		return plan_deletion(args, kind, e);
 	rc = confirm_is_wanted(args) ? confirm_deletion(args, kind, e) : 0;
 	if (rc == 0)
-		rc = ask_call(args, ASK_CHANGE, "delete", PARAMS({"kind", kind}, {"name", args->words[1]}), &answer, e);
+		rc = ask_call(args, ASK_CHANGE, "delete", ARGS(ARG_STR("kind", kind), ARG_STR("name", args->words[1])),
+			      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -193,8 +184,8 @@ int command_node_address(const struct args *args, struct err *e)
 	int rc;
 
 	local.stale = true;
-	rc = ask_call(&local, ASK_READ, "node.address", PARAMS({"name", args->words[0]}, {"address", args->words[1]}),
-		      &answer, e);
+	rc = ask_call(&local, ASK_READ, "node.address",
+		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("address", args->words[1])), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -208,9 +199,7 @@ int command_node_address(const struct args *args, struct err *e)
 int command_token(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	uint64_t seconds = 3600;
-	struct pack p;
 	char token[512];
 	int rc;
 
@@ -219,12 +208,10 @@ int command_token(const struct args *args, struct err *e)
 			       "--expires: invalid duration '%.40s': use a value such as 30m, 1h or 2d", args->expires);
 	if (witness_check_address(args, e) < 0)
 		return e->code;
-	ask_begin(&p, &params);
-	pack_kv_u64(&p, "expires_sec", seconds);
-	pack_kv_str(&p, "role", args->role ? args->role : "node");
-	if (args->replace)
-		pack_kv_str(&p, "replace", args->replace);
-	rc = ask_change(args, "token.create", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "token.create",
+		      ARGS(ARG_U64("expires_sec", seconds), ARG_STR("role", args->role ? args->role : "node"),
+			   ARG_STR("replace", args->replace)),
+		      &answer, e);
 	if (rc == 0 && args->address)
 		rc = witness_invite(args, answer.result, seconds, e);
 	else if (rc == 0 && args->json)

@@ -150,23 +150,26 @@ int command_capture(const struct command *c, const struct args *args, char **ret
 
 /* ask.c */
 
-/* Ask the agent that the options name. Adds `stale`, and for a change session and number, to the map that the caller
- * has begun: @p stands inside it. 0 or a negative code. */
+enum ask_mode {
+	ASK_READ,    /* adds `stale` */
+	ASK_CHANGE,  /* adds a session; with --dry-run it is dry_run_finish() */
+	ASK_ACTION,  /* ASK_READ for a method that acts; with --dry-run it is dry_run_finish() */
+	ASK_DRY_RUN, /* dry_run_ask() */
+	ASK_SLOW,    /* adds nothing, and may take an hour */
+};
+/* Ask the agent that the options name. @params is ARGS(...), or NULL. 0 or a negative code. */
+int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct arg *params,
+	     struct rpc_answer *ret, struct err *e);
+#define PARAMS(...) ask_strings((const char *const[][2]){__VA_ARGS__, {0}}, (struct arg[8]){0})
+const struct arg *ask_strings(const char *const (*pairs)[2], struct arg *ret);
+
+/* The same in steps, for nested parameters. @p stands inside the map that ask_begin() has begun. */
 void ask_begin(struct pack *p, struct buf *params);
 int ask_read(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e);
 int ask_change(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret, struct err *e);
 /* Like those, but it adds neither stale nor a session, and @timeout is the default. */
 int ask_within(const struct args *args, const char *method, struct pack *p, usec_t timeout, struct rpc_answer *ret,
 	       struct err *e);
-
-enum ask_mode { ASK_READ, ASK_CHANGE };
-struct ask_param {
-	const char *key, *value; /* it is omitted if the value is NULL */
-};
-#define PARAMS(...) ((const struct ask_param[]){__VA_ARGS__, {0}})
-/* The same in one call, if all parameters are strings. @params is PARAMS({"name", name}), or NULL. */
-int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct ask_param *params,
-	     struct rpc_answer *ret, struct err *e);
 
 /* The status as the contacted node knows it. Needs no quorum. */
 int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err *e);
@@ -183,8 +186,9 @@ usec_t wait_end(const struct args *args, usec_t usual);
  */
 int wait_until_so(const struct args *args, const char *kind, const char *name, struct err *e);
 
-/* move.c: add --deadline, if it was given, to a request as deadline_sec. */
-int pack_deadline(const struct args *args, struct pack *p, struct err *e);
+/* move.c: read --deadline; 0 if it was not given. */
+int parse_deadline(const struct args *args, uint64_t *ret_sec, struct err *e);
+#define ARG_DEADLINE(sec) ARG_IF(sec, ARG_U64("deadline_sec", sec))
 
 /* exec.c: print what the agent inside the VM says of it, if there is one. */
 void print_inside(const struct args *args);

@@ -32,34 +32,12 @@ static int ask_console(const struct session *s, struct net_client *client, uint6
 		       const char *typed, size_t n, struct rpc_answer *ret, struct err *e)
 {
 	usec_t limit = deadline_request(EXCHANGE);
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-	int rc;
 
-	pack_map(&p);
-	pack_kv_str(&p, "name", s->args->words[0]);
-	if (node) {
-		pack_kv_u64(&p, "node", node);
-		pack_kv_u64(&p, "after", after);
-	}
-	if (typed) {
-		pack_key(&p, "input");
-		pack_bin(&p, typed, n);
-	} else if (s->shown) {
-		pack_kv_u64(&p, "wait_ms", WAIT_MS);
-	}
-	pack_end(&p);
-	rc = rpc_exchange(client, "vm.console", &params, clock_boottime() + (limit < EXCHANGE ? limit : EXCHANGE), ret,
-			  e);
-	buf_free(&params);
-	return rc;
-}
-
-/* Where it ran may be gone, and the VM starts elsewhere: that is waited for. */
-static bool passes(int rc)
-{
-	return rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNREACHABLE || rc == PROTO_E_TIMED_OUT ||
-	       rc == PROTO_E_UNKNOWN_OUTCOME;
+	return rpc_exchange(client, "vm.console",
+			    ARGS(ARG_STR("name", s->args->words[0]), ARG_IF(node, ARG_U64("node", node)),
+				 ARG_IF(node, ARG_U64("after", after)), ARG_IF(typed, ARG_BIN("input", typed, n)),
+				 ARG_IF(!typed && s->shown, ARG_U64("wait_ms", WAIT_MS))),
+			    clock_boottime() + (limit < EXCHANGE ? limit : EXCHANGE), ret, e);
 }
 
 static void show(struct session *s, const struct rpc_answer *answer)
@@ -99,7 +77,8 @@ static void *reader_main(void *ctx)
 		} else {
 			client = net_client_close(client);
 			s->error = e;
-			if (!passes(rc) || !s->shown)
+			/* Where it ran may be gone, and the VM starts elsewhere: that is waited for. */
+			if (!call_is_transient(rc) || !s->shown)
 				s->over = true;
 			else
 				(void)usleep(TRY_EVERY);
@@ -122,7 +101,7 @@ static int type(struct session *s, struct net_client **client, const char *text,
 	rpc_free(&answer);
 	if (rc < 0)
 		*client = net_client_close(*client);
-	return passes(rc) ? 0 : rc;
+	return call_is_transient(rc) ? 0 : rc;
 }
 
 /* Until Ctrl-], or the end of what is read from a file and of what the guest says to it. */
@@ -186,7 +165,7 @@ int command_vm_console(const struct args *args, struct err *e)
 		(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &before);
 		(void)fprintf(stderr, "\n");
 	}
-	if (rc == 0 && s.error.code < 0 && (!passes(s.error.code) || !s.shown)) {
+	if (rc == 0 && s.error.code < 0 && (!call_is_transient(s.error.code) || !s.shown)) {
 		*e = s.error;
 		rc = e->code;
 	} else if (rc == 0 && !s.shown && deadline_passed()) {

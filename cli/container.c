@@ -26,16 +26,9 @@ struct existing {
 static int ask_named(const struct args *args, const char *method, const char *name, struct rpc_answer *ret,
 		     struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", name);
-	if (strstr(method, ".show"))
-		return ask_read(args, method, &p, ret, e);
-	if (strcmp(method, "delete") == 0)
-		pack_kv_str(&p, "kind", "volume");
-	return ask_change(args, method, &p, ret, e);
+	return ask_call(args, strstr(method, ".show") ? ASK_READ : ASK_CHANGE, method,
+			ARGS(ARG_STR("name", name), ARG_IF(strcmp(method, "delete") == 0, ARG_STR("kind", "volume"))),
+			ret, e);
 }
 
 static int request(const struct args *args, const char *method, const char *name, struct err *e)
@@ -69,7 +62,8 @@ static int find_template(const struct args *args, const char *kind, const char *
 {
 	const struct msgpack_object *container;
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", kind}, {"name", set}), &answer, e);
+	int rc =
+		ask_call(args, ASK_READ, "resource.get", ARGS(ARG_STR("kind", kind), ARG_STR("name", set)), &answer, e);
 
 	container = unpack_key(unpack_key(unpack_key(answer.result, "spec"), "template"), "container");
 	(void)text_of(container, "image", ret->image, sizeof ret->image);
@@ -321,16 +315,13 @@ static void delete_older(const struct args *args, const struct container_update 
 	char previous[NAME_BYTES_MAX], prefix[2 * NAME_BYTES_MAX], name[NAME_BYTES_MAX], user[NAME_BYTES_MAX];
 	const struct msgpack_object *volumes;
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	struct err ignored;
-	struct pack p;
 
 	container_image_name(u->project, u->old_digest, name);
 	(void)request(args, "image.rm", name, &ignored);
 	container_root_name(u->old_digest, previous);
 	(void)snprintf(prefix, sizeof prefix, "%s." CONTAINER_ROOT_PREFIX, u->vm);
-	ask_begin(&p, &params);
-	(void)ask_read(args, "volume.list", &p, &answer, &ignored);
+	(void)ask_call(args, ASK_READ, "volume.list", NULL, &answer, &ignored);
 	volumes = unpack_key(answer.result, "volumes");
 	for (size_t i = 0; i < unpack_count(volumes); i++) {
 		const struct msgpack_object *v = unpack_at(volumes, i);

@@ -92,7 +92,7 @@ static void write_document(const struct args *args, struct buf *ret)
 static int refuse_existing(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	rpc_free(&answer);
 	if (rc == 0)
@@ -168,18 +168,11 @@ static bool print_piece(const struct msgpack_object *result, struct position *at
 static int ask_log(const struct args *args, const struct position *at, uint64_t wait_ms, struct rpc_answer *ret,
 		   struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_u64(&p, "node", at->node);
-	pack_kv_u64(&p, "after", at->after);
-	pack_kv_bool(&p, "log", true);
-	if (at->is_pinned)
-		pack_kv_bool(&p, "pinned", true);
-	pack_kv_u64(&p, "wait_ms", wait_ms);
-	return ask_read(args, "vm.console", &p, ret, e);
+	return ask_call(args, ASK_READ, "vm.console",
+			ARGS(ARG_STR("name", args->words[0]), ARG_U64("node", at->node), ARG_U64("after", at->after),
+			     ARG_BOOL("log", true), ARG_IF(at->is_pinned, ARG_BOOL("pinned", true)),
+			     ARG_U64("wait_ms", wait_ms)),
+			ret, e);
 }
 
 static bool may_have_log(const struct args *args, const struct msgpack_object *node)
@@ -220,20 +213,14 @@ static int find_last_node(const struct args *args, struct position *ret, struct 
 	return rc;
 }
 
-/* While it follows, the VM may restart or fail over. */
-static bool may_pass(const struct args *args, int rc)
-{
-	return args->follow && (rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNREACHABLE || rc == PROTO_E_TIMED_OUT ||
-				rc == PROTO_E_UNKNOWN_OUTCOME);
-}
-
 static int print_more(struct follow *f, struct err *e)
 {
 	const struct args *args = f->args;
 	struct rpc_answer answer = {0};
 	struct position *at = f->ctx;
 	int rc = ask_log(args, at, args->follow ? FOLLOW_WAIT_MS : 0, &answer, e);
-	bool is_away = at->node && may_pass(args, rc), has_more = true;
+	/* While it follows, the VM may restart or fail over. */
+	bool is_away = at->node && args->follow && call_is_transient(rc), has_more = true;
 
 	f->every = is_away ? RETRY_AFTER : 0;
 	if (rc == 0)

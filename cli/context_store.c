@@ -234,9 +234,9 @@ int command_context_ls(const struct args *args, struct err *e KEDGE_UNUSED)
 {
 	struct buf packed = {0};
 	struct unpack u;
-	struct pack p;
+	struct pack p = {.out = &packed};
 
-	ask_begin(&p, &packed);
+	pack_map(&p);
 	pack_contexts(&p);
 	pack_end(&p);
 	CHECK(unpack_open(&u, packed.data, packed.len) == 0);

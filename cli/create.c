@@ -30,7 +30,7 @@ static int check_name(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	bool deleting;
-	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	deleting = flag_of(unpack_key(answer.result, "vm"), "deleting");
 	rpc_free(&answer);
@@ -193,7 +193,7 @@ static int look_for_address(struct follow *f, struct err *e KEDGE_UNUSED)
 /* @ret: where it answers, or "" where it has no card, or nothing is known after some minutes. */
 static int wait_for_answer(const struct args *args, char ret[REASON_BYTES_MAX], struct err *e)
 {
-	struct follow f = {args, "vm.show",           PARAMS({"name", args->words[0]}), look_for_address,
+	struct follow f = {args, "vm.show",           ARGS(ARG_STR("name", args->words[0])), look_for_address,
 			   ret,  .every = LOOK_EVERY, .end = deadline_or(ANSWER_MAX)};
 	int rc = cli_follow(&f, e);
 
@@ -318,7 +318,7 @@ static bool is_to_run(const struct args *args)
 	struct rpc_answer answer = {0};
 	char want[NAME_BYTES_MAX];
 
-	(void)ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, &(struct err){0});
+	(void)ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", args->words[0])), &answer, &(struct err){0});
 	(void)text_of(unpack_key(answer.result, "vm"), "want", want, sizeof want);
 	rpc_free(&answer);
 	return strcmp(want, "stopped") != 0;

@@ -27,14 +27,9 @@ static void print_hardware(const struct msgpack_object *list)
 int command_node_devices(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "node.devices",
+			  ARGS(ARG_IF(args->n_words > 0, ARG_STR("node", args->words[0]))), &answer, e);
 
-	ask_begin(&p, &params);
-	if (args->n_words > 0)
-		pack_kv_str(&p, "node", args->words[0]);
-	rc = ask_read(args, "node.devices", &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

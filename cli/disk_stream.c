@@ -23,51 +23,31 @@
 #define GATHER_MS   1
 #define CARRIED_MAX (64ULL << 30) /* then the connection is replaced: see net/records.h */
 
-static void begin(const struct disk_stream *s, struct pack *p, struct buf *params)
-{
-	ask_begin(p, params);
-	if (s->node[0])
-		pack_kv_str(p, "node", s->node);
-	if (s->id)
-		pack_kv_u64(p, "stream", s->id);
-}
+#define STREAM_ARGS(s) ARG_IF((s)->node[0], ARG_STR("node", (s)->node)), ARG_IF((s)->id, ARG_U64("stream", (s)->id))
 
-static int call(struct disk_stream *s, const char *method, struct pack *p, usec_t patience, struct rpc_answer *ret,
-		struct err *e)
+static int call(struct disk_stream *s, const char *method, const struct arg *params, usec_t patience,
+		struct rpc_answer *ret, struct err *e)
 {
-	int rc;
-
-	pack_end(p);
-	rpc_free(ret);
-	rc = rpc_exchange(s->client, method, p->out, clock_boottime() + patience, ret, e);
-	buf_free(p->out);
-	return rc;
+	return rpc_exchange(s->client, method, params, clock_boottime() + patience, ret, e);
 }
 
 static void forget(struct disk_stream *s)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 
 	if (!s->id)
 		return;
-	begin(s, &p, &params);
-	(void)call(s, "disk.close", &p, CLOSE_MAX, &answer, NULL); /* it also expires */
+	(void)call(s, "disk.close", ARGS(STREAM_ARGS(s)), CLOSE_MAX, &answer, NULL); /* it also expires */
 	rpc_free(&answer);
 	s->id = 0;
 }
 
+/* No stream has the ID 0. */
 int disk_stream_check_access(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "disk.close", ARGS(ARG_U64("stream", 0)), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_u64(&p, "stream", 0); /* no stream has this ID */
-	rc = ask_read(args, "disk.close", &p, &answer, e);
 	rpc_free(&answer);
 	return rc;
 }
@@ -75,18 +55,14 @@ int disk_stream_check_access(const struct args *args, struct err *e)
 /* One request towards an open stream. 1: it is ready. */
 static int advance(struct disk_stream *s, const char *kind, const char *name, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
-	begin(s, &p, &params);
 	if (s->id) {
-		rc = call(s, "disk.status", &p, CALL_MAX, &s->status, e);
+		rc = call(s, "disk.status", ARGS(STREAM_ARGS(s)), CALL_MAX, &s->status, e);
 		return rc < 0 ? rc : flag_of(s->status.result, "ready");
 	}
-	pack_kv_str(&p, kind, name);
-	pack_kv_bool(&p, "freeze", s->args->freeze);
-	rc = call(s, "disk.open", &p, CALL_MAX, &s->status, e);
+	rc = call(s, "disk.open", ARGS(STREAM_ARGS(s), ARG_STR(kind, name), ARG_BOOL("freeze", s->args->freeze)),
+		  CALL_MAX, &s->status, e);
 	if (rc == 0) {
 		s->id = number_of(s->status.result, "stream");
 		(void)text_of(s->status.result, "node", s->node, sizeof s->node);
@@ -99,13 +75,9 @@ static int advance(struct disk_stream *s, const char *kind, const char *name, st
 static void choose_window(struct disk_stream *s)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	uint64_t window;
-	struct pack p;
 
-	ask_begin(&p, &params);
-	pack_kv_u64(&p, "stream", s->id);
-	(void)call(s, "disk.status", &p, CALL_MAX, &answer, NULL);
+	(void)call(s, "disk.status", ARGS(ARG_U64("stream", s->id)), CALL_MAX, &answer, NULL);
 	window = number_of(answer.result, "window");
 	s->window = window > WINDOW_MAX ? WINDOW_MAX : window ? window : 1;
 	rpc_free(&answer);
@@ -182,17 +154,12 @@ static int send_call(struct relay *r)
 	struct disk_stream *s = r->stream;
 	size_t unsent = r->input.len - r->sent, n = unsent < chunk_bytes(s) ? unsent : chunk_bytes(s);
 	struct buf params = {0};
-	struct pack p;
 	int rc;
 
-	begin(s, &p, &params);
-	pack_kv_u64(&p, "disk", s->disk);
-	pack_kv_u64(&p, "call", s->calls);
-	if (s->window > 1)
-		pack_kv_u64(&p, "offset", s->taken + r->sent - r->confirmed);
-	pack_key(&p, "input");
-	pack_bin(&p, r->input.data + r->sent, n);
-	pack_end(&p);
+	call_params(ARGS(STREAM_ARGS(s), ARG_U64("disk", s->disk), ARG_U64("call", s->calls),
+			 ARG_IF(s->window > 1, ARG_U64("offset", s->taken + r->sent - r->confirmed)),
+			 ARG_BIN("input", r->input.data + r->sent, n)),
+		    &params);
 	rc = rpc_send(s->client, "disk.io", &params, &s->error);
 	s->carried += params.len;
 	buf_free(&params);

@@ -45,22 +45,15 @@ static int start(const struct args *args, uint64_t copies, char ret_id[NAME_BYTE
 {
 	char sha256[DIGEST_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	for (size_t i = 0; args->sha256 && i < sizeof sha256; i++)
 		sha256[i] = (char)tolower((unsigned char)args->sha256[i]);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (args->sha256) {
-		pack_kv_str(&p, "url", args->words[1]);
-		pack_kv_str(&p, "sha256", sha256);
-	} else if (option_value(args, "--mirror")) {
-		pack_kv_str(&p, "mirror", option_value(args, "--mirror"));
-	}
-	pack_kv_u64(&p, "copies", copies);
-	rc = ask_change(args, args->sha256 ? "image.download" : "image.install", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, args->sha256 ? "image.download" : "image.install",
+		      ARGS(ARG_STR("name", args->words[0]), ARG_IF(args->sha256, ARG_STR("url", args->words[1])),
+			   ARG_IF(args->sha256, ARG_STR("sha256", sha256)),
+			   ARG_STR("mirror", option_value(args, "--mirror")), ARG_U64("copies", copies)),
+		      &answer, e);
 	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
 	if (rc == 0 && args->json && args->detach)
 		print_json(answer.result, 0);

@@ -2,7 +2,6 @@
  * `kedge node drain` and `undrain`. */
 #include "cli/command.h"
 
-#include "cli/dry_run.h"
 #include "cli/follow.h"
 #include "cli/shutdown.h"
 #include "cli/size.h"
@@ -16,21 +15,16 @@
 
 static int ask(const struct args *args, const char *method, struct rpc_answer *answer, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
+	uint64_t seconds;
 	int rc;
 
 	if (args->n_words == 0 && context_is_remote(args))
 		return err_set(e, PROTO_E_INVALID, "%s: specify the node name (kedge node ls)", method);
-	ask_begin(&p, &params);
-	if (args->n_words > 0)
-		pack_kv_str(&p, "node", args->words[0]);
-	rc = pack_deadline(args, &p, e);
-	if (rc < 0) {
-		buf_free(&params);
-		return rc;
-	}
-	rc = args->previews ? dry_run_finish(args, method, &p, answer, e) : ask_read(args, method, &p, answer, e);
+	if (parse_deadline(args, &seconds, e) < 0)
+		return e->code;
+	rc = ask_call(args, ASK_ACTION, method,
+		      ARGS(ARG_IF(args->n_words > 0, ARG_STR("node", args->words[0])), ARG_DEADLINE(seconds)), answer,
+		      e);
 	if (rc == PROTO_E_TIMED_OUT && args->n_words > 0)
 		return err_set(e, rc, "timed out waiting for node %s: check that it is up (kedge node ls)",
 			       args->words[0]);
@@ -81,7 +75,7 @@ static int check_placement(const struct args *args, const char *name, bool can_f
 	struct buf names = {0};
 	struct rpc_answer answer = {0};
 	char text[REASON_BYTES_MAX];
-	int rc = ask_call(args, ASK_READ, "node.show", PARAMS({"name", name}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "node.show", ARGS(ARG_STR("name", name)), &answer, e);
 
 	blockers = unpack_key(answer.result, "drain_blockers");
 	for (size_t i = 0; i < unpack_count(blockers); i++)

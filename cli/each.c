@@ -123,6 +123,12 @@ static int report(const struct args *args, const struct object *objects, size_t 
 	return status;
 }
 
+/* The next object would wait in vain as well. A node that is down fails at once, and may concern only one object. */
+static bool is_stalled(int rc)
+{
+	return call_is_transient(rc) && rc != PROTO_E_UNREACHABLE;
+}
+
 /* The second run reports any failure. */
 static void ask_first(const struct command *c, struct args one, const struct object *objects, size_t n)
 {
@@ -131,7 +137,7 @@ static void ask_first(const struct command *c, struct args one, const struct obj
 	if (!(c->n_words & ASKS_FIRST) || one.no_wait || one.dry_run)
 		return;
 	one.no_wait = true;
-	for (size_t i = 0; i < n && rc != PROTO_E_TIMED_OUT && rc != PROTO_E_NO_LEADER; i++) {
+	for (size_t i = 0; i < n && !is_stalled(rc); i++) {
 		char *output = NULL;
 
 		one.words[0] = objects[i].name;
@@ -157,7 +163,7 @@ static int run_for_all(const struct command *c, const struct args *args, struct 
 			o->rc = err_set(&o->error, PROTO_E_CONFLICT, "skipped after a failure");
 		else
 			run_for(c, &one, o);
-		has_stopped |= o->rc < 0 && (one.wait || o->rc == PROTO_E_TIMED_OUT || o->rc == PROTO_E_NO_LEADER);
+		has_stopped |= o->rc < 0 && (one.wait || is_stalled(o->rc));
 	}
 	for (struct object *o = objects; o < objects + n && args->wait && !one.wait && !args->dry_run; o++)
 		if (o->rc == 0)

@@ -47,7 +47,7 @@ int edit_fetch(struct args *args, const char *kind, const char *name, struct buf
 
 	if (!name_is_valid(name))
 		return err_set(e, PROTO_E_INVALID, "invalid name '%.80s'", name);
-	rc = ask_call(args, ASK_READ, "get", PARAMS({"kind", kind}, {"name", name}), &answer, e);
+	rc = ask_call(args, ASK_READ, "get", ARGS(ARG_STR("kind", kind), ARG_STR("name", name)), &answer, e);
 	documents = unpack_key(answer.result, "documents");
 	args->revision = number_of(unpack_at(documents, 0), "revision");
 	if (rc == 0 && unpack_str(unpack_key(unpack_at(documents, 0), "text"), text, FRAME_BYTES_MAX))

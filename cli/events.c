@@ -22,13 +22,7 @@ static void print_event(const struct msgpack_object *ev)
 
 static int ask_events(const struct args *args, uint64_t after, uint64_t limit, struct rpc_answer *answer, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	pack_kv_u64(&p, "after", after);
-	pack_kv_u64(&p, "limit", limit);
-	return ask_read(args, "events", &p, answer, e);
+	return ask_call(args, ASK_READ, "events", ARGS(ARG_U64("after", after), ARG_U64("limit", limit)), answer, e);
 }
 
 /* Print what came; returns the highest id. */

@@ -32,16 +32,10 @@ json_t *ask_guest(const struct guest *g, const char *command, json_t *arguments,
 	static char said[FRAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
 	json_t *whole, *ret = NULL;
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 
 	CHECK(question && text);
-	pack_map(&p);
-	pack_kv_str(&p, "name", g->vm);
-	pack_kv_str(&p, "command", text);
-	pack_end(&p);
-	if (rpc_exchange(g->client, "vm.agent", &params, clock_boottime() + deadline_request(EXCHANGE), &answer, e) ==
-		    0 &&
+	if (rpc_exchange(g->client, "vm.agent", ARGS(ARG_STR("name", g->vm), ARG_STR("command", text)),
+			 clock_boottime() + deadline_request(EXCHANGE), &answer, e) == 0 &&
 	    unpack_str(unpack_key(answer.result, "answer"), said, sizeof said)) {
 		whole = json_loads(said, 0, NULL);
 		ret = json_incref(json_object_get(whole, "return"));
@@ -49,7 +43,6 @@ json_t *ask_guest(const struct guest *g, const char *command, json_t *arguments,
 		if (!ret)
 			(void)err_set(e, PROTO_E_INVALID, "vm %s: guest agent error: %.300s", g->vm, said);
 	}
-	buf_free(&params);
 	rpc_free(&answer);
 	free(text);
 	json_decref(question);

@@ -142,7 +142,7 @@ static int read_status(struct export_job *x, struct err *e)
 	struct rpc_answer answer = {0};
 	struct machine *m = &x->machine;
 	char state[16];
-	int rc = ask_call(x->args, ASK_READ, "vm.show", PARAMS({"name", m->name}), &answer, e);
+	int rc = ask_call(x->args, ASK_READ, "vm.show", ARGS(ARG_STR("name", m->name)), &answer, e);
 
 	vm = unpack_key(answer.result, "vm");
 	nics = unpack_key(vm, "networks");

@@ -52,11 +52,6 @@ static int look(struct follow *f, struct err *e)
 	return rc;
 }
 
-static bool is_outage(int rc)
-{
-	return rc == PROTO_E_UNREACHABLE || rc == PROTO_E_NO_LEADER || rc == PROTO_E_TIMED_OUT;
-}
-
 static bool is_over(const struct follow *f)
 {
 	return deadline_passed() || (f->end && clock_boottime() >= f->end + f->allowance);
@@ -77,7 +72,7 @@ int cli_follow(struct follow *f, struct err *e)
 
 		if (rc == PROTO_E_NOT_YET)
 			answered_at = clock_boottime();
-		else if (is_outage(rc) && clock_boottime() - answered_at < f->outage_max)
+		else if (call_is_transient(rc) && clock_boottime() - answered_at < f->outage_max)
 			(void)err_set(e, PROTO_E_NOT_YET, "waiting for the cluster to respond");
 		else
 			return rc;

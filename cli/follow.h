@@ -16,7 +16,7 @@ enum follow_display {
 struct follow {
 	const struct args *args;
 	const char *method; /* is read before each look; NULL: the look makes its own requests */
-	const struct ask_param *params;
+	const struct arg *params;
 	/* PROTO_E_NOT_YET: pending, with any progress in @e. Anything else is the outcome. It may change @every. */
 	int (*look)(struct follow *f, struct err *e);
 	void *ctx;

@@ -94,7 +94,7 @@ static int say_what_is_lost(const struct args *args, struct buf *ret_done, struc
 	struct rpc_answer answer = {0};
 	struct buf list = {0}, loss = {0};
 	const struct msgpack_object *v;
-	int rc = ask_call(args, ASK_READ, "volume.show", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "volume.show", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	if (rc == 0) {
 		v = unpack_key(answer.result, "volume");
@@ -116,16 +116,11 @@ static int say_what_is_lost(const struct args *args, struct buf *ret_done, struc
 static int change(const struct args *args, const char *method, const char *done, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, method,
+			  ARGS(ARG_STR("name", args->words[0]), ARG_STR("node", args->node),
+			       ARG_BOOL("accept_data_loss", args->accept_data_loss)),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (args->node)
-		pack_kv_str(&p, "node", args->node);
-	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
-	rc = ask_change(args, method, &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

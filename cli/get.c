@@ -18,15 +18,11 @@ static void print_documents(const struct msgpack_object *documents)
 int command_get(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (args->n_words > 1) {
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "kind", args->words[0]);
-		pack_kv_str(&p, "name", args->words[1]);
-		rc = ask_read(args, "get", &p, &answer, e);
+		rc = ask_call(args, ASK_READ, "get",
+			      ARGS(ARG_STR("kind", args->words[0]), ARG_STR("name", args->words[1])), &answer, e);
 	} else {
 		rc = ask_all_pages(args, "get", args->words[0], "documents", &answer, e);
 	}

@@ -167,7 +167,7 @@ int command_image_show(const struct args *args, struct err *e)
 int command_image_rm(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, "image.rm", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_CHANGE, "image.rm", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);

@@ -26,7 +26,7 @@ struct placement {
 static int show(const struct import *im, const char *method, const char *name, struct rpc_answer *ret, struct err *e)
 {
 	rpc_free(ret);
-	return ask_call(&im->args, ASK_READ, method, PARAMS({"name", name}), ret, e);
+	return ask_call(&im->args, ASK_READ, method, ARGS(ARG_STR("name", name)), ret, e);
 }
 
 /* @key may be NULL. */
@@ -34,15 +34,9 @@ static int change(const struct import *im, const char *method, const char *name,
 		  struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(&im->args, ASK_CHANGE, method, ARGS(ARG_STR("name", name), ARG_IF(key, ARG_STR(key, value))),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", name);
-	if (key)
-		pack_kv_str(&p, key, value);
-	rc = ask_change(&im->args, method, &p, &answer, e);
 	rpc_free(&answer);
 	return rc;
 }
@@ -97,8 +91,9 @@ static int look(struct follow *f, struct err *e)
 
 static int wait_for(const struct import *im, const char *name, volume_test test, struct placement *place, struct err *e)
 {
-	struct follow f = {&im->args,   "volume.show", PARAMS({"name", name}), look, &(struct awaited){test, place},
-			   .name = name};
+	struct follow f = {
+		&im->args,   "volume.show", ARGS(ARG_STR("name", name)), look, &(struct awaited){test, place},
+		.name = name};
 
 	return transfer_follow(&f, WAIT_MAX, e);
 }
@@ -168,7 +163,7 @@ static int create(const struct import *im, struct import_disk *d, uint64_t size,
 	rc = import_apply(im, &text, false, e);
 	buf_free(&text);
 	d->is_created = rc == 0;
-	if (rc == PROTO_E_TIMED_OUT || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_UNREACHABLE)
+	if (call_is_transient(rc) && rc != PROTO_E_NO_LEADER)
 		print_warning("the empty volume '%s' may have been created (kedge volume rm %s)", d->volume, d->volume);
 	return rc < 0 ? rc : wait_for(im, d->volume, is_placed, place, e);
 }

@@ -74,7 +74,7 @@ int command_job_show(const struct args *args, struct err *e)
 int command_job_cancel(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, "job.cancel", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_CHANGE, "job.cancel", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -147,7 +147,7 @@ int job_wait_collecting(const struct args *args, const char *id, char ret_node[N
 			struct err *e)
 {
 	struct job_view view = {.id = id};
-	struct follow f = {args,  "job.show",          PARAMS({"name", id}),      look,
+	struct follow f = {args,  "job.show",          ARGS(ARG_STR("name", id)), look,
 			   &view, .every = POLL_FIRST, .display = FOLLOW_ONE_LINE};
 	int rc = cli_follow(&f, e);
 

@@ -133,24 +133,15 @@ static int ask(struct joining *j, const struct args *args, struct net_client *cl
 	       struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p = {.out = &params};
-	int rc;
+	const struct arg *params =
+		ARGS(ARG_STR("name", args->name), ARG_STR("address", token->is_relayed ? token->address : args->listen),
+		     ARG_STR("zone", args->zone ? args->zone : ""), ARG_STR("ca", token->fingerprint),
+		     ARG_U64("level", CLUSTER_LEVEL), ARG_BIN("request", j->request.data, j->request.len));
+	int rc = rpc_exchange(client, "join", params, clock_boottime() + deadline_request(JOIN_MAX_TIME), &answer, e);
 
-	pack_map(&p);
-	pack_kv_str(&p, "name", args->name);
-	pack_kv_str(&p, "address", token->is_relayed ? token->address : args->listen);
-	pack_kv_str(&p, "zone", args->zone ? args->zone : "");
-	pack_kv_str(&p, "ca", token->fingerprint);
-	pack_kv_u64(&p, "level", CLUSTER_LEVEL);
-	pack_key(&p, "request");
-	pack_bin(&p, j->request.data, j->request.len);
-	pack_end(&p);
-	rc = rpc_exchange(client, "join", &params, clock_boottime() + deadline_request(JOIN_MAX_TIME), &answer, e);
 	if (rc == 0)
 		rc = take_result(j, answer.result, token, e);
 	rpc_free(&answer);
-	buf_free(&params);
 	return rc;
 }
 

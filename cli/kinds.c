@@ -20,16 +20,10 @@ size_t n_commands;
 static int ask_page(const struct args *args, const char *method, const char *kind, const char *after, const char *label,
 		    struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", kind);
-	pack_kv_str(&p, "after", after);
-	if (label)
-		pack_kv_str(&p, "label", label);
-	pack_kv_u64(&p, "limit", PAGE_OBJECTS);
-	return ask_read(args, method, &p, ret, e);
+	return ask_call(args, ASK_READ, method,
+			ARGS(ARG_STR("kind", kind), ARG_STR("after", after), ARG_STR("label", label),
+			     ARG_U64("limit", PAGE_OBJECTS)),
+			ret, e);
 }
 
 int ask_all_pages(const struct args *args, const char *method, const char *kind, const char *key,
@@ -209,8 +203,8 @@ static void print_map(const struct kind *k, const struct msgpack_object *map)
 static int show(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", args->kind->name}, {"name", args->words[0]}),
-			  &answer, e);
+	int rc = ask_call(args, ASK_READ, "resource.get",
+			  ARGS(ARG_STR("kind", args->kind->name), ARG_STR("name", args->words[0])), &answer, e);
 
 	if (rc == PROTO_E_NOT_FOUND && args->kind == &network_kind) { /* the default network has no document */
 		rc = show_listed(args, "network", e);

@@ -11,17 +11,13 @@
 #define POLL_EVERY (100 * USEC_PER_MS)
 #define OUTAGE_MAX (60 * USEC_PER_SEC) /* without an answer, while following */
 
-int pack_deadline(const struct args *args, struct pack *p, struct err *e)
+int parse_deadline(const struct args *args, uint64_t *ret_sec, struct err *e)
 {
-	uint64_t seconds;
-
-	if (!args->deadline)
-		return 0;
-	if (!duration_parse(args->deadline, &seconds) || seconds == 0)
+	*ret_sec = 0;
+	if (args->deadline && (!duration_parse(args->deadline, ret_sec) || *ret_sec == 0))
 		return err_set(e, PROTO_E_INVALID,
 			       "--deadline '%.40s': use a duration of at least 1s, such as 30s, 10m or 1h",
 			       args->deadline);
-	pack_kv_u64(p, "deadline_sec", seconds);
 	return 0;
 }
 
@@ -78,7 +74,7 @@ static int follow(const struct args *args, uint64_t id, struct err *e)
 	const char *vm = args->words[0];
 	struct follow f = {args,
 			   "vm.show",
-			   PARAMS({"name", vm}),
+			   ARGS(ARG_STR("name", vm)),
 			   look,
 			   &(struct move){.id = id},
 			   .every = POLL_EVERY,
@@ -93,22 +89,15 @@ static int follow(const struct args *args, uint64_t id, struct err *e)
 
 static int request(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
+	uint64_t seconds;
 	int rc;
 
 	if (args->cancel && (args->to || args->deadline))
 		return err_set(e, PROTO_E_INVALID, "vm move: --cancel cannot be combined with --to or --deadline");
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (args->to)
-		pack_kv_str(&p, "to", args->to);
-	rc = pack_deadline(args, &p, e);
-	if (rc < 0) {
-		buf_free(&params);
-		return rc;
-	}
-	rc = ask_change(args, args->cancel ? "vm.cancel_move" : "vm.move", &p, answer, e);
+	if (parse_deadline(args, &seconds, e) < 0)
+		return e->code;
+	rc = ask_call(args, ASK_CHANGE, args->cancel ? "vm.cancel_move" : "vm.move",
+		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("to", args->to), ARG_DEADLINE(seconds)), answer, e);
 	if (rc == PROTO_E_UNKNOWN_METHOD)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "live migration requires cluster feature level %d; upgrade all nodes and wait for the "

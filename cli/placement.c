@@ -16,18 +16,12 @@ void print_admission_warning(const struct args *args, const struct msgpack_objec
 		print_warning("%s", text);
 }
 
-int ask_and_print(const struct args *args, const char *method, const char *key, const char *value,
+int ask_and_print(const struct args *args, const char *method, const struct arg *params,
 		  void (*print)(const struct msgpack_object *result), struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, method, params, &answer, e);
 
-	ask_begin(&p, &params);
-	if (key)
-		pack_kv_str(&p, key, value);
-	rc = ask_read(args, method, &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -85,7 +79,7 @@ static void print_explanation(const struct msgpack_object *result)
 
 int command_vm_explain(const struct args *args, struct err *e)
 {
-	return ask_and_print(args, "vm.explain", "name", args->words[0], print_explanation, e);
+	return ask_and_print(args, "vm.explain", ARGS(ARG_STR("name", args->words[0])), print_explanation, e);
 }
 
 static void failure_cell(struct table *t, const struct msgpack_object *row)
@@ -149,7 +143,7 @@ int command_capacity(const struct args *args, struct err *e)
 {
 	if (args->forecast)
 		return cli_forecast(args, e);
-	return ask_and_print(args, "capacity.show", NULL, NULL, print_capacity, e);
+	return ask_and_print(args, "capacity.show", NULL, print_capacity, e);
 }
 
 static void print_simulation(const struct msgpack_object *result)
@@ -182,7 +176,8 @@ int command_simulate_fail(const struct args *args, struct err *e)
 	for (size_t i = 0; i < args->n_words; i++)
 		buf_printf(&list, "%s%s", i ? "," : "", args->words[i]);
 	buf_append(&list, "", 1);
-	rc = ask_and_print(args, "capacity.simulate", "fail", (const char *)list.data, print_simulation, e);
+	rc = ask_and_print(args, "capacity.simulate", ARGS(ARG_STR("fail", (const char *)list.data)), print_simulation,
+			   e);
 	buf_free(&list);
 	return rc;
 }

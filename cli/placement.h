@@ -13,7 +13,7 @@ int command_simulate_fail(const struct args *args, struct err *e);
 void print_admission_warning(const struct args *args, const struct msgpack_object *result);
 
 /* Call @method, with the parameter @key unless that is NULL. --json replaces @print. */
-int ask_and_print(const struct args *args, const char *method, const char *key, const char *value,
+int ask_and_print(const struct args *args, const char *method, const struct arg *params,
 		  void (*print)(const struct msgpack_object *result), struct err *e);
 /* The text under @key in @row, or "-". */
 void table_text_cell(struct table *t, const struct msgpack_object *row, const char *key);

@@ -97,19 +97,18 @@ int command_site_status(const struct args *args, struct err *e)
 	return rc;
 }
 
-/* @p stands inside the parameters. */
-static int start(const struct args *args, const char *method, struct pack *p, struct following *f, struct err *e)
+static int start(const struct args *args, const char *method, const struct arg *params, struct following *f,
+		 struct err *e)
 {
 	const struct msgpack_object *manual, *warnings;
 	struct rpc_answer answer = {0};
 	char text[CELL_BYTES];
-	int rc = pack_deadline(args, p, e);
+	uint64_t seconds;
+	int rc = parse_deadline(args, &seconds, e);
 
-	if (rc < 0) {
-		buf_free(p->out);
+	if (rc < 0)
 		return rc;
-	}
-	rc = ask_change(args, method, p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, method, ARGS(ARG_ALL(params), ARG_DEADLINE(seconds)), &answer, e);
 	manual = unpack_key(answer.result, "manual");
 	warnings = unpack_key(answer.result, "warnings");
 	for (size_t i = 0; i < unpack_count(manual); i++)
@@ -131,8 +130,6 @@ static int start(const struct args *args, const char *method, struct pack *p, st
 int command_site_shutdown(const struct args *args, struct err *e)
 {
 	struct following f = {.keep_on = args->keep_on};
-	struct buf params = {0};
-	struct pack p;
 
 	if (!args->yes)
 		(void)fprintf(stderr, "All VMs will be shut down%s.\n",
@@ -141,10 +138,7 @@ int command_site_shutdown(const struct args *args, struct err *e)
 	if (!confirmed(args, "shutdown"))
 		return err_set(e, PROTO_E_INVALID,
 			       "site shutdown: not confirmed, nothing was changed (use --yes to confirm)");
-	ask_begin(&p, &params);
-	pack_kv_bool(&p, "confirm", true);
-	pack_kv_bool(&p, "keep_on", args->keep_on);
-	return start(args, "site.shutdown", &p, &f, e);
+	return start(args, "site.shutdown", ARGS(ARG_BOOL("confirm", true), ARG_BOOL("keep_on", args->keep_on)), &f, e);
 }
 
 static int cancel(const struct args *args, const char *method, const char *nothing, struct err *e)
@@ -181,8 +175,6 @@ static int confirm_reboot(const struct args *args, struct err *e)
 int command_node_reboot(const struct args *args, struct err *e)
 {
 	struct following f = {.is_reboot = true};
-	struct buf params = {0};
-	struct pack p;
 
 	if (args->n_words + args->all + args->cancel != 1)
 		return err_set(e, PROTO_E_INVALID, "node reboot: specify one of NODE, --all and --cancel");
@@ -190,11 +182,8 @@ int command_node_reboot(const struct args *args, struct err *e)
 		return cancel(args, "site.cancel_reboot", "no reboot is in progress", e);
 	if (confirm_reboot(args, e) < 0)
 		return e->code;
-	ask_begin(&p, &params);
-	if (args->all)
-		pack_kv_bool(&p, "confirm", true);
-	else
-		pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_bool(&p, "force", args->force);
-	return start(args, args->all ? "site.reboot" : "node.reboot", &p, &f, e);
+	return start(args, args->all ? "site.reboot" : "node.reboot",
+		     ARGS(args->all ? ARG_BOOL("confirm", true) : ARG_STR("name", args->words[0]),
+			  ARG_BOOL("force", args->force)),
+		     &f, e);
 }

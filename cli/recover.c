@@ -107,18 +107,8 @@ static void print_plan(const struct msgpack_object *plan)
 static int order(const struct args *args, const struct msgpack_object *ids, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	uint64_t id;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "recovery.run", ARGS(ARG_COPY("survivor_ids", ids)), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_key(&p, "survivor_ids");
-	pack_array(&p);
-	for (size_t i = 0; unpack_u64(unpack_at(ids, i), &id); i++)
-		pack_u64(&p, id);
-	pack_end(&p);
-	rc = ask_read(args, "recovery.run", &p, &answer, e);
 	if (rc == 0)
 		rc = flag_of(answer.result, "done");
 	rpc_free(&answer);
@@ -129,14 +119,11 @@ static bool are_all_up(const struct args *args)
 {
 	const struct msgpack_object *nodes;
 	struct rpc_answer status = {0};
-	struct buf params = {0};
 	struct err ignored = {0};
 	char state[16];
-	struct pack p;
 	bool are;
 
-	ask_begin(&p, &params);
-	are = ask_read(args, "status", &p, &status, &ignored) == 0 && flag_of(status.result, "quorum");
+	are = ask_call(args, ASK_READ, "status", NULL, &status, &ignored) == 0 && flag_of(status.result, "quorum");
 	nodes = unpack_key(status.result, "nodes");
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		are &= strcmp(text_of(unpack_at(nodes, i), "state", state, sizeof state), "up") == 0;
@@ -201,15 +188,10 @@ static int recover_majority(const struct args *args, struct err *e)
 static int ask_skip(const struct args *args, uint64_t entry, bool dry_run, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "recovery.skip",
+			  ARGS(ARG_U64("entry", entry), ARG_BOOL("force", args->force), ARG_BOOL("dry_run", dry_run)),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_u64(&p, "entry", entry);
-	pack_kv_bool(&p, "force", args->force);
-	pack_kv_bool(&p, "dry_run", dry_run);
-	rc = ask_read(args, "recovery.skip", &p, &answer, e);
 	if (rc == 0 && !args->json)
 		(void)puts(
 			dry_run ? "No node has this change in its state. Skipping it keeps all nodes, VMs and disks.\n"

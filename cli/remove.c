@@ -19,7 +19,7 @@ static int look_for_certainty(struct follow *f, struct err *e KEDGE_UNUSED)
 /* Whether the node is running decides how it is removed. */
 static int ask_until_certain(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct follow f = {args,          "node.removal",    PARAMS({"name", args->words[0]}), look_for_certainty,
+	struct follow f = {args,          "node.removal",    ARGS(ARG_STR("name", args->words[0])), look_for_certainty,
 			   .answer = ret, .every = ASK_EVERY};
 
 	return cli_follow(&f, e);
@@ -28,15 +28,10 @@ static int ask_until_certain(const struct args *args, struct rpc_answer *ret, st
 static int change(const struct args *args, const char *method, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, method,
+			  ARGS(ARG_STR("name", args->words[0]), ARG_IF(args->cancel, ARG_BOOL("cancel", true))),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (args->cancel)
-		pack_kv_bool(&p, "cancel", true);
-	rc = ask_change(args, method, &p, &answer, e);
 	rpc_free(&answer);
 	return rc;
 }
@@ -60,7 +55,7 @@ static int run_aside(int (*command)(const struct args *, struct err *), const st
 static int cancel(const struct args *args, struct err *e)
 {
 	struct rpc_answer removal = {0};
-	int rc = ask_call(args, ASK_READ, "node.removal", PARAMS({"name", args->words[0]}), &removal, e);
+	int rc = ask_call(args, ASK_READ, "node.removal", ARGS(ARG_STR("name", args->words[0])), &removal, e);
 
 	if (rc == 0 && !flag_of(removal.result, "leaving"))
 		rc = err_set(e, PROTO_E_CONFLICT, "node '%s' is not being removed", args->words[0]);
@@ -201,7 +196,7 @@ static int remove_running(const struct args *args, struct err *e)
 {
 	struct follow f = {args,
 			   "node.removal",
-			   PARAMS({"name", args->words[0]}),
+			   ARGS(ARG_STR("name", args->words[0])),
 			   look,
 			   &(struct progress){.up_at = clock_boottime()},
 			   .every = ASK_EVERY};

@@ -57,18 +57,6 @@ static int receive(struct net_client *client, struct waiting *w, struct buf *ret
 	return rc == 0 ? 0 : err_set(e, PROTO_E_INTERNAL, "invalid response from kedged: not MessagePack");
 }
 
-static int take_error(const struct msgpack_object *error, struct err *e)
-{
-	struct err told;
-	int code = proto_error_read(error, &told);
-
-	if (code == PROTO_E_UNKNOWN_METHOD)
-		(void)err_set(e, code, "%.200s: upgrade all nodes to use this command", told.text);
-	else if (e)
-		*e = told;
-	return code < 0 ? code : PROTO_E_INTERNAL;
-}
-
 /* kedged closes the connection on such a request, which would look like a failure worth retrying. */
 static bool is_too_large(const struct buf *request)
 {
@@ -85,33 +73,16 @@ void rpc_relay_to(const char *site)
 	relay_site = site;
 }
 
-static void pack_call(struct pack *p, const char *method, const struct buf *params)
-{
-	pack_str(p, relay_site ? "fleet-site.call" : method);
-	pack_array(p);
-	if (relay_site) {
-		pack_map(p);
-		pack_kv_str(p, "name", relay_site);
-		pack_kv_str(p, "method", method);
-		pack_key(p, "params");
-	}
-	pack_raw(p, params->data, params->len);
-	if (relay_site)
-		pack_end(p);
-	pack_end(p);
-}
-
 int rpc_send(struct net_client *client, const char *method, const struct buf *params, struct err *e)
 {
-	struct buf request = {0};
-	struct pack p = {.out = &request};
+	struct buf request = {0}, relayed = {0};
 	int rc;
 
-	pack_array(&p);
-	pack_u64(&p, 0);
-	pack_u64(&p, 1);
-	pack_call(&p, method, params);
-	pack_end(&p);
+	if (relay_site)
+		call_params(ARGS(ARG_STR("name", relay_site), ARG_STR("method", method), ARG_PACKED("params", params)),
+			    &relayed);
+	call_request(1, relay_site ? "fleet-site.call" : method, relay_site ? &relayed : params, &request);
+	buf_free(&relayed);
 	if (is_too_large(&request)) {
 		buf_free(&request);
 		return err_set(e, PROTO_E_TOO_MANY, "%s: the request exceeds %u MiB or %u values: split the file",
@@ -126,12 +97,15 @@ int rpc_send(struct net_client *client, const char *method, const struct buf *pa
 
 static int decode(struct rpc_answer *ret, struct err *e)
 {
-	if (unpack_open(&ret->unpacked, ret->bytes.data, ret->bytes.len) < 0 || unpack_count(ret->unpacked.root) != 4)
-		return err_set(e, PROTO_E_INTERNAL, "invalid response from kedged");
-	if (!unpack_is_nil(unpack_at(ret->unpacked.root, 2)))
-		return take_error(unpack_at(ret->unpacked.root, 2), e);
-	ret->result = unpack_at(ret->unpacked.root, 3);
-	return 0;
+	struct reply reply;
+	int rc = call_open(&ret->unpacked, ret->bytes.data, ret->bytes.len, &reply);
+
+	ret->result = reply.result;
+	if (rc == PROTO_E_UNKNOWN_METHOD)
+		(void)err_set(e, rc, "%.200s: upgrade all nodes to use this command", reply.error.text);
+	else if (rc < 0 && e)
+		*e = reply.error;
+	return rc;
 }
 
 int rpc_receive(struct net_client *client, struct buf *unread, usec_t deadline, struct rpc_answer *ret, struct err *e)
@@ -157,12 +131,17 @@ static int exchange(struct net_client *client, const char *method, const struct 
 	return rc < 0 ? rc : decode(ret, e);
 }
 
-int rpc_exchange(struct net_client *client, const char *method, const struct buf *params, usec_t deadline,
+int rpc_exchange(struct net_client *client, const char *method, const struct arg *params, usec_t deadline,
 		 struct rpc_answer *ret, struct err *e)
 {
-	struct waiting w = {.deadline = deadline};
+	struct buf packed = {0};
+	int rc;
 
-	return exchange(client, method, params, &w, ret, e);
+	rpc_free(ret);
+	call_params(params, &packed);
+	rc = exchange(client, method, &packed, &(struct waiting){.deadline = deadline}, ret, e);
+	buf_free(&packed);
+	return rc;
 }
 
 /* The first node that answers. One that is off must not use up the time of the others. */
@@ -209,29 +188,17 @@ static void tell_quorum(const struct rpc_target *to)
 {
 	usec_t deadline = clock_boottime() + STATUS_TIMEOUT;
 	struct rpc_answer status = {0};
-	struct buf params = {0};
-	struct pack p = {.out = &params};
 	struct net_client *client = NULL;
 	bool quorum = true;
 	int rc = rpc_connect(to, deadline, &client, NULL);
 
-	pack_map(&p);
-	pack_kv_bool(&p, "stale", true);
-	pack_end(&p);
 	if (rc == 0)
-		rc = rpc_exchange(client, "status", &params, deadline, &status, NULL);
+		rc = rpc_exchange(client, "status", ARGS(ARG_BOOL("stale", true)), deadline, &status, NULL);
 	if (rc == 0 && unpack_bool(unpack_key(status.result, "quorum"), &quorum) && !quorum)
 		(void)fprintf(stderr,
 			      "kedge: no quorum, retrying (for this node's local state: kedge status --stale)\n");
 	rpc_free(&status);
-	buf_free(&params);
 	client = net_client_close(client);
-}
-
-static bool passes(int rc)
-{
-	return rc == PROTO_E_NO_LEADER || rc == PROTO_E_UNKNOWN_OUTCOME || rc == PROTO_E_TIMED_OUT ||
-	       rc == PROTO_E_UNREACHABLE;
 }
 
 static void tell_site(usec_t *at, int rc)
@@ -303,7 +270,7 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 			no_leader = *e;
 		if (rc == PROTO_E_TIMED_OUT && no_leader.code)
 			*e = no_leader;
-		if (!passes(rc) || clock_boottime() + AGAIN_AFTER >= w.deadline)
+		if (!call_is_transient(rc) || clock_boottime() + AGAIN_AFTER >= w.deadline)
 			return rc == PROTO_E_TIMED_OUT && no_leader.code ? no_leader.code : rc;
 		tell_site(&tell_site_at, rc);
 		(void)nanosleep(&pause, NULL);

@@ -4,7 +4,7 @@
 #define KEDGE_CLI_RPC_H
 
 #include "net/net.h"
-#include "proto/proto.h"
+#include "proto/call.h"
 
 #define RPC_ADDRESSES_MAX 8
 
@@ -41,8 +41,8 @@ void rpc_relay_to(const char *site);
 /* [worker] A connection for rpc_exchange(). */
 int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e) KEDGE_MUST_CHECK;
 
-/* [worker] The same once, on a connection that is there. */
-int rpc_exchange(struct net_client *client, const char *method, const struct buf *params, usec_t deadline,
+/* [worker] The same once, on a connection that is there. @params is ARGS(...), or NULL. */
+int rpc_exchange(struct net_client *client, const char *method, const struct arg *params, usec_t deadline,
 		 struct rpc_answer *ret, struct err *e) KEDGE_MUST_CHECK;
 
 /* [worker] Its two halves, for several requests in flight. @unread keeps what follows a response for the next call. */

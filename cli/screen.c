@@ -19,23 +19,17 @@
 
 /* ---- the stream ---- */
 
-static void begin(const struct screen *s, struct pack *p, struct buf *params)
-{
-	ask_begin(p, params);
-	pack_kv_str(p, "name", s->args->words[0]);
-	pack_kv_u64(p, "stream", s->id);
-}
-
-static int exchange(struct screen *s, struct pack *p, struct buf *ret_data, struct err *e)
+static int exchange(struct screen *s, const struct arg *params, struct buf *ret_data, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc = s->client ? 0 : ask_connect(s->args, &s->client, e);
 	const uint8_t *data;
 	size_t n;
 
-	pack_end(p);
 	if (rc == 0)
-		rc = rpc_exchange(s->client, "vm.screen", p->out, clock_boottime() + EXCHANGE, &answer, e);
+		rc = rpc_exchange(s->client, "vm.screen",
+				  ARGS(ARG_STR("name", s->args->words[0]), ARG_U64("stream", s->id), ARG_ALL(params)),
+				  clock_boottime() + EXCHANGE, &answer, e);
 	if (rc == 0)
 		s->id = number_of(answer.result, "stream");
 	if (rc == 0 && ret_data && unpack_bin(unpack_key(answer.result, "data"), &data, &n) && n > 0) {
@@ -43,53 +37,31 @@ static int exchange(struct screen *s, struct pack *p, struct buf *ret_data, stru
 		s->received += n;
 	}
 	rpc_free(&answer);
-	buf_free(p->out);
 	return rc;
 }
 
 int screen_open(const struct args *args, struct screen *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
 	*ret = (struct screen){.args = args};
-	begin(ret, &p, &params);
-	return exchange(ret, &p, NULL, e);
+	return exchange(ret, NULL, NULL, e);
 }
 
 int screen_send(struct screen *s, const void *input, size_t n, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	begin(s, &p, &params);
-	pack_key(&p, "input");
-	pack_bin(&p, input, n);
-	return exchange(s, &p, NULL, e);
+	return exchange(s, ARGS(ARG_BIN("input", input, n)), NULL, e);
 }
 
 int screen_receive(struct screen *s, struct buf *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	begin(s, &p, &params);
-	pack_kv_u64(&p, "after", s->received);
-	pack_kv_u64(&p, "wait_ms", WAIT_MS);
-	return exchange(s, &p, ret, e);
+	return exchange(s, ARGS(ARG_U64("after", s->received), ARG_U64("wait_ms", WAIT_MS)), ret, e);
 }
 
 void screen_close(struct screen *s)
 {
-	struct buf params = {0};
 	struct err ignored = {0};
-	struct pack p;
 
-	if (s->id) {
-		begin(s, &p, &params);
-		pack_kv_bool(&p, "close", true);
-		(void)exchange(s, &p, NULL, &ignored); /* the node also closes an idle stream */
-	}
+	if (s->id) /* the node also closes an idle stream */
+		(void)exchange(s, ARGS(ARG_BOOL("close", true)), NULL, &ignored);
 	s->client = net_client_close(s->client);
 }
 

@@ -13,16 +13,12 @@
 
 int ask_and_maybe_print(const struct args *args, const char *method, struct rpc_answer *answer, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
 	int rc = labels_check(args, e);
 
 	if (rc < 0)
 		return rc;
-	ask_begin(&p, &params);
-	if (args->n_words > 0)
-		pack_kv_str(&p, "name", args->words[0]);
-	rc = ask_read(args, method, &p, answer, e);
+	rc = ask_call(args, ASK_READ, method, ARGS(ARG_IF(args->n_words > 0, ARG_STR("name", args->words[0]))), answer,
+		      e);
 	if (rc == 0)
 		labels_narrow(args, answer);
 	if (rc < 0 || !args->json)

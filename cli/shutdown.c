@@ -5,12 +5,10 @@
 #include "cli/feature.h"
 #include "cli/size.h"
 
-int shutdown_pack_timeout(const struct args *args, struct pack *p, struct err *e)
+int shutdown_parse_timeout(const struct args *args, struct arg *ret, struct err *e)
 {
 	const char *text = option_value(args, "--shutdown-timeout");
 	struct rpc_answer status = {0};
-	struct buf params = {0};
-	struct pack query;
 	uint64_t seconds;
 	int rc;
 
@@ -21,10 +19,8 @@ int shutdown_pack_timeout(const struct args *args, struct pack *p, struct err *e
 	if (!duration_parse(text, &seconds))
 		return err_set(e, PROTO_E_INVALID,
 			       "--shutdown-timeout: invalid duration '%.40s': use a value such as 30s or 20m", text);
-	pack_kv_u64(p, "shutdown_timeout_sec", seconds);
-	ask_begin(&query, &params);
-	pack_kv_bool(&query, "level_only", true);
-	rc = ask_read(args, "status", &query, &status, e);
+	*ret = ARG_U64("shutdown_timeout_sec", seconds);
+	rc = ask_call(args, ASK_READ, "status", ARGS(ARG_BOOL("level_only", true)), &status, e);
 	if (rc == 0 && number_of(status.result, "level") < FEATURE_SHUTDOWN_TIMEOUT) /* it may be ignored */
 		rc = err_set(e, PROTO_E_CONFLICT,
 			     "--shutdown-timeout requires cluster feature level %d; upgrade all nodes",

@@ -5,8 +5,8 @@
 
 #include "cli/command.h"
 
-/* Pack --shutdown-timeout, if it is given. */
-int shutdown_pack_timeout(const struct args *args, struct pack *p, struct err *e);
+/* Read --shutdown-timeout, if it is given, as a parameter. */
+int shutdown_parse_timeout(const struct args *args, struct arg *ret, struct err *e);
 /* Raise @allowance to the time that the guests in @status may still take, unless there is a --timeout. */
 void shutdown_allow_for(const struct args *args, const struct msgpack_object *status, usec_t *allowance);
 /* The same for the result of resource.get. The members of a set stop in turn. */

@@ -16,7 +16,7 @@ static int find(const struct args *args, char *ret_to, size_t size, char *ret_al
 	char at[REASON_BYTES_MAX], user[NAME_BYTES_MAX], state[16], uuid[40];
 	const struct msgpack_object *vm;
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	vm = unpack_key(answer.result, "vm");
 	(void)text_of(vm, "answers_at", at, sizeof at);

@@ -36,7 +36,7 @@ static int add_response(struct support_bundle *b, const char *file, int rc, stru
 	if (rc == 0)
 		support_bundle_add_json(b, file, response->result);
 	rpc_free(response);
-	if (rc == PROTO_E_UNREACHABLE || rc == PROTO_E_TIMED_OUT || rc == PROTO_E_NO_LEADER)
+	if (call_is_transient(rc))
 		return rc;
 	if (rc < 0)
 		support_bundle_add_error(b, file, e->text);
@@ -45,13 +45,8 @@ static int add_response(struct support_bundle *b, const char *file, int rc, stru
 
 static int ask_query(const struct args *args, const char *method, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	if (strcmp(method, "events") == 0)
-		pack_kv_u64(&p, "limit", EVENTS_LIMIT);
-	return ask_read(args, method, &p, ret, e);
+	return ask_call(args, ASK_READ, method,
+			ARGS(ARG_IF(strcmp(method, "events") == 0, ARG_U64("limit", EVENTS_LIMIT))), ret, e);
 }
 
 /* Fails only if not even the status is available. */
@@ -84,17 +79,12 @@ static int add_log(struct support_bundle *b, const struct args *args, const char
 	static char text[FRAME_BYTES_MAX];
 	struct rpc_answer response = {0};
 	char file[2 * NAME_BYTES_MAX];
-	struct buf params = {0};
 	struct err e = {0};
-	struct pack p;
 	int rc;
 
 	(void)snprintf(file, sizeof file, "nodes/%s/%s.txt", node, log);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "node", node);
-	pack_kv_str(&p, "log", log);
-	pack_kv_u64(&p, "limit", LOG_LINES);
-	rc = ask_read(args, "node.logs", &p, &response, &e);
+	rc = ask_call(args, ASK_READ, "node.logs",
+		      ARGS(ARG_STR("node", node), ARG_STR("log", log), ARG_U64("limit", LOG_LINES)), &response, &e);
 	if (rc < 0)
 		support_bundle_add_error(b, file, e.text);
 	else if (unpack_str(unpack_key(response.result, "text"), text, sizeof text))

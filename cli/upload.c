@@ -84,40 +84,25 @@ int upload_digest(const char *path, char ret[DIGEST_BYTES_MAX], struct err *e)
 	return rc;
 }
 
-/* One request; the map in @p is ended. */
-static int exchange(struct net_client *client, const char *method, struct pack *p, usec_t patience,
+static int exchange(struct net_client *client, const char *method, const struct arg *params, usec_t patience,
 		    struct rpc_answer *ret, struct err *e)
 {
-	int rc;
-
-	pack_end(p);
-	rpc_free(ret);
 	if (deadline_passed())
-		rc = err_set(e, PROTO_E_TIMED_OUT, "the upload timed out (see --timeout)");
-	else
-		rc = rpc_exchange(client, method, p->out, clock_boottime() + deadline_request(patience), ret, e);
-	buf_free(p->out);
-	return rc;
+		return err_set(e, PROTO_E_TIMED_OUT, "the upload timed out (see --timeout)");
+	return rpc_exchange(client, method, params, clock_boottime() + deadline_request(patience), ret, e);
 }
 
 static int send_all(struct net_client *client, const struct upload *u, struct net_digest *sum,
 		    struct progress *progress, struct rpc_answer *answer, struct err *e)
 {
 	uint8_t *room = xcalloc(1, UPLOAD_CHUNK_BYTES);
-	struct buf params = {0};
-	struct pack p;
 	size_t n = 0;
-	int rc;
+	int rc = exchange(client, "upload.begin", NULL, PIECE_MAX_TIME, answer, e);
 
-	ask_begin(&p, &params);
-	rc = exchange(client, "upload.begin", &p, PIECE_MAX_TIME, answer, e);
 	while (rc == 0 && (n = fread(room, 1, UPLOAD_CHUNK_BYTES, u->file)) > 0) {
 		net_digest_add(sum, room, n);
-		ask_begin(&p, &params);
-		pack_kv_u64(&p, "offset", progress->done);
-		pack_key(&p, "data");
-		pack_bin(&p, room, n);
-		rc = exchange(client, "upload.data", &p, PIECE_MAX_TIME, answer, e);
+		rc = exchange(client, "upload.data", ARGS(ARG_U64("offset", progress->done), ARG_BIN("data", room, n)),
+			      PIECE_MAX_TIME, answer, e);
 		progress->done += n;
 		tell(progress, NULL);
 	}
@@ -131,19 +116,12 @@ static int send_end(struct net_client *client, const char *project, const struct
 		    struct rpc_answer *answer, struct err *e)
 {
 	char digest[DIGEST_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
 
 	net_digest_end(sum, digest);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "digest", digest);
-	if (project)
-		pack_kv_str(&p, "project", project);
-	if (u->image) {
-		pack_kv_str(&p, "name", u->image);
-		pack_kv_u64(&p, "copies", u->copies);
-	}
-	return exchange(client, "upload.end", &p, END_MAX_TIME, answer, e);
+	return exchange(client, "upload.end",
+			ARGS(ARG_STR("digest", digest), ARG_STR("project", project), ARG_STR("name", u->image),
+			     ARG_IF(u->image, ARG_U64("copies", u->copies))),
+			END_MAX_TIME, answer, e);
 }
 
 int upload_send(const struct args *args, const struct upload *u, struct rpc_answer *ret, struct err *e)

@@ -219,11 +219,12 @@ static void print_items(const struct kind *kind, const struct msgpack_object *li
 static int list_items(const struct args *args, const struct field *f, struct err *e)
 {
 	struct rpc_answer answer = {0}, state = {0};
-	int rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", "vm"}, {"name", args->words[1]}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "resource.get", ARGS(ARG_STR("kind", "vm"), ARG_STR("name", args->words[1])),
+			  &answer, e);
 	const struct msgpack_object *list = unpack_key(unpack_key(answer.result, "spec"), f->name);
 
 	if (rc == 0 && !args->json && strcmp(f->name, "networks") == 0)
-		rc = ask_call(args, ASK_READ, "vm.show", PARAMS({"name", args->words[1]}), &state, e);
+		rc = ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", args->words[1])), &state, e);
 	if (rc == 0 && unpack_count(list) == 0)
 		(void)puts(args->json ? "[]" : "none");
 	else if (rc == 0 && args->json)

@@ -2,7 +2,6 @@
  * The commands about volumes. */
 #include "cli/command.h"
 
-#include "cli/dry_run.h"
 #include "cli/follow.h"
 #include "cli/size.h"
 
@@ -106,7 +105,8 @@ int command_volume_show(const struct args *args, struct err *e)
 static int change(const struct args *args, const char *method, const char *done, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, method, PARAMS({"name", args->words[0]}, {"node", args->node}), &answer, e);
+	int rc = ask_call(args, ASK_CHANGE, method, ARGS(ARG_STR("name", args->words[0]), ARG_STR("node", args->node)),
+			  &answer, e);
 
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -188,7 +188,8 @@ static int look_at_resync(struct follow *f, struct err *e)
 
 int command_volume_resync(const struct args *args, struct err *e)
 {
-	struct follow f = {args, "volume.show", PARAMS({"name", args->words[0]}), look_at_resync, .every = LOOK_EVERY};
+	struct follow f = {args, "volume.show", ARGS(ARG_STR("name", args->words[0])), look_at_resync,
+			   .every = LOOK_EVERY};
 
 	return cli_follow(&f, e);
 }
@@ -206,16 +207,11 @@ static int look_once(const struct args *args, const char *method, struct scrub *
 {
 	struct rpc_answer answer = {0};
 	const struct msgpack_object *volume, *scrub;
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, strcmp(method, "volume.verify") == 0 ? ASK_ACTION : ASK_READ, method,
+			  ARGS(ARG_STR("name", args->words[0]), ARG_BOOL("primary_wins", args->primary_wins),
+			       ARG_BOOL("accept_data_loss", args->accept_data_loss)),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_bool(&p, "primary_wins", args->primary_wins);
-	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
-	rc = args->previews && strcmp(method, "volume.verify") == 0 ? dry_run_finish(args, method, &p, &answer, e)
-								    : ask_read(args, method, &p, &answer, e);
 	volume = rc < 0 ? NULL : unpack_key(answer.result, "volume");
 	scrub = volume ? unpack_key(volume, "scrub") : NULL;
 	if (rc == 0 && !scrub)

@@ -36,7 +36,7 @@ int command_timing_show(const struct args *args, struct err *e)
 int command_timing_set(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, "timing.set", PARAMS({"profile", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_CHANGE, "timing.set", ARGS(ARG_STR("profile", args->words[0])), &answer, e);
 
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -66,13 +66,10 @@ static int64_t find_witness(const struct args *args)
 {
 	struct rpc_answer answer = {0};
 	char text[ADDRESS_BYTES_MAX];
-	struct buf params = {0};
 	struct err ignored = {0};
-	struct pack p;
 	int64_t id;
 
-	ask_begin(&p, &params);
-	id = ask_read(args, "node.list", &p, &answer, &ignored);
+	id = ask_call(args, ASK_READ, "node.list", NULL, &answer, &ignored);
 	for (size_t i = 0; id == 0 && i < unpack_count(unpack_key(answer.result, "nodes")); i++) {
 		const struct msgpack_object *node = unpack_at(unpack_key(answer.result, "nodes"), i);
 

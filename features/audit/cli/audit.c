@@ -8,24 +8,22 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define TIME_BYTES 32
+
 #define TEXT_BYTES 2048
 
 enum { VERIFY_INTACT, VERIFY_DAMAGED, VERIFY_INCOMPLETE = 13 /* the exit code of PROTO_E_UNREACHABLE */ };
 
 /* A duration means that long ago. The node checks anything else. */
-static void pack_time(struct pack *p, const char *key, const char *given)
+static const char *time_of(const char *given, char ret[TIME_BYTES])
 {
 	uint64_t seconds;
-	char time[32];
 
-	if (!given)
-		return;
-	if (!strchr(given, '-') && duration_parse(given, &seconds)) {
-		clock_format(seconds < clock_wall() / USEC_PER_SEC ? clock_wall() - seconds * USEC_PER_SEC : 0, time,
-			     sizeof time);
-		given = time;
-	}
-	pack_kv_str(p, key, given);
+	if (!given || strchr(given, '-') || !duration_parse(given, &seconds))
+		return given;
+	clock_format(seconds < clock_wall() / USEC_PER_SEC ? clock_wall() - seconds * USEC_PER_SEC : 0, ret,
+		     TIME_BYTES);
+	return ret;
 }
 
 /* Only a warning, because a later release may record other outcomes. */
@@ -42,28 +40,22 @@ static void warn_of_unknown_outcome(const char *outcome)
 
 static int ask_entries(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	const char *const filters[][2] = {{"node", args->node},
-					  {"user", args->user},
-					  {"source", option_value(args, "--source")},
-					  {"action", option_value(args, "--action")},
-					  {"object", option_value(args, "--object")},
-					  {"outcome", option_value(args, "--outcome")}};
-	struct buf params = {0};
-	struct pack p;
+	char since[TIME_BYTES], before[TIME_BYTES];
 	char *end = NULL;
 	uint64_t limit = args->limit ? strtoull(args->limit, &end, 10) : 0;
 
 	if (args->limit && (*end || limit == 0))
 		return err_set(e, PROTO_E_INVALID, "--limit: expected a number from 1 to 1000");
-	ask_begin(&p, &params);
-	for (size_t i = 0; i < ARRAY_LEN(filters); i++)
-		if (filters[i][1])
-			pack_kv_str(&p, filters[i][0], filters[i][1]);
-	pack_time(&p, "since", option_value(args, "--since"));
-	pack_time(&p, "before", option_value(args, "--before"));
-	if (limit)
-		pack_kv_u64(&p, "limit", limit);
-	return ask_read(args, "audit.list", &p, ret, e);
+	return ask_call(args, ASK_READ, "audit.list",
+			ARGS(ARG_STR("node", args->node), ARG_STR("user", args->user),
+			     ARG_STR("source", option_value(args, "--source")),
+			     ARG_STR("action", option_value(args, "--action")),
+			     ARG_STR("object", option_value(args, "--object")),
+			     ARG_STR("outcome", option_value(args, "--outcome")),
+			     ARG_STR("since", time_of(option_value(args, "--since"), since)),
+			     ARG_STR("before", time_of(option_value(args, "--before"), before)),
+			     ARG_IF(limit, ARG_U64("limit", limit))),
+			ret, e);
 }
 
 static size_t warn_of_unreachable(const struct msgpack_object *result)

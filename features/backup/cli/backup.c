@@ -16,11 +16,11 @@
 
 /* ---- jobs ---- */
 
-static int submit(const struct args *args, const char *method, struct pack *p, char ret_id[NAME_BYTES_MAX],
+static int submit(const struct args *args, const char *method, const struct arg *params, char ret_id[NAME_BYTES_MAX],
 		  struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_change(args, method, p, &answer, e);
+	int rc = ask_call(args, ASK_CHANGE, method, params, &answer, e);
 
 	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
 	rpc_free(&answer);
@@ -47,12 +47,12 @@ static void print_job(const char *id, struct buf *warnings)
 
 /* Start a job and wait for it. @vm and @done describe its success. @warnings are those of the command's earlier jobs.
  */
-static int run_last_job(const struct args *args, const char *method, struct pack *p, const char *vm, const char *done,
-			struct buf *warnings, struct err *e)
+static int run_last_job(const struct args *args, const char *method, const struct arg *params, const char *vm,
+			const char *done, struct buf *warnings, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
 	const char *noun = strchr(vm, ':') ? "" : "vm ";
-	int rc = submit(args, method, p, id, e);
+	int rc = submit(args, method, params, id, e);
 
 	if (rc == 0 && !args->detach)
 		rc = job_wait_collecting(args, id, node, warnings, e);
@@ -67,38 +67,26 @@ static int run_last_job(const struct args *args, const char *method, struct pack
 	return 0;
 }
 
-static int run_job(const struct args *args, const char *method, struct pack *p, const char *vm, const char *done,
-		   struct err *e)
+static int run_job(const struct args *args, const char *method, const struct arg *params, const char *vm,
+		   const char *done, struct err *e)
 {
 	struct buf warnings = {0};
-	int rc = run_last_job(args, method, p, vm, done, &warnings, e);
+	int rc = run_last_job(args, method, params, vm, done, &warnings, e);
 
 	buf_free(&warnings);
 	return rc;
 }
 
-static void pack_optional(struct pack *p, const char *key, const char *value)
-{
-	if (value)
-		pack_kv_str(p, key, value);
-}
-
-static void begin_for_vm(const struct args *args, struct pack *p, struct buf *params)
-{
-	ask_begin(p, params);
-	pack_kv_str(p, "name", args->words[0]);
-	pack_optional(p, "target", option_value(args, "--target"));
-}
+#define VM_ARGS(args)        ARG_STR("name", (args)->words[0]), ARG_STR("target", option_value(args, "--target"))
+#define ENCRYPTION_ARG(args) ARG_IF((args)->encrypt || (args)->decrypt, ARG_BOOL("encrypted", (args)->encrypt))
+#define ROLLBACK_ARGS(args, point) \
+	POINT_ARGS(point), ARG_IF((args)->accept_data_loss, ARG_BOOL("accept_data_loss", true))
 
 static int take(const struct args *args, const char *snapshot, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	begin_for_vm(args, &p, &params);
-	pack_optional(&p, "snapshot", snapshot);
-	pack_kv_bool(&p, "freeze", args->freeze);
-	return run_job(args, "backup.run", &p, args->words[0], snapshot ? "snapshot created" : "backed up", e);
+	return run_job(args, "backup.run",
+		       ARGS(VM_ARGS(args), ARG_STR("snapshot", snapshot), ARG_BOOL("freeze", args->freeze)),
+		       args->words[0], snapshot ? "snapshot created" : "backed up", e);
 }
 
 int command_backup_run(const struct args *args, struct err *e)
@@ -113,31 +101,19 @@ int command_snapshot_create(const struct args *args, struct err *e)
 
 int command_backup_verify(const struct args *args, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	begin_for_vm(args, &p, &params);
-	return run_job(args, "backup.verify", &p, args->words[0], "all points are intact", e);
+	return run_job(args, "backup.verify", ARGS(VM_ARGS(args)), args->words[0], "all points are intact", e);
 }
 
 int command_backup_prune(const struct args *args, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	begin_for_vm(args, &p, &params);
-	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
-	return run_job(args, "backup.prune", &p, args->words[0], "backups pruned", e);
+	return run_job(args, "backup.prune", ARGS(VM_ARGS(args), ARG_BOOL("accept_data_loss", args->accept_data_loss)),
+		       args->words[0], "backups pruned", e);
 }
 
 int command_backup_drill(const struct args *args, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	begin_for_vm(args, &p, &params);
-	pack_optional(&p, "console", option_value(args, "--console"));
-	return run_job(args, "backup.drill", &p, args->words[0], "drill passed (kedge backup ls)", e);
+	return run_job(args, "backup.drill", ARGS(VM_ARGS(args), ARG_STR("console", option_value(args, "--console"))),
+		       args->words[0], "drill passed (kedge backup ls)", e);
 }
 
 /* ---- commands about one point ---- */
@@ -180,26 +156,10 @@ int backup_find_named_point(const struct args *args, struct point *ret, struct e
 	return find_point(args, vm, at ? at + 1 : "latest", ret, e);
 }
 
-void backup_begin_for_point(const struct point *point, struct pack *p, struct buf *params)
-{
-	ask_begin(p, params);
-	pack_kv_str(p, "target", point->target);
-	pack_kv_str(p, "repository", point->repository);
-	pack_kv_str(p, "point", point->id);
-}
-
-static void pack_encryption(const struct args *args, struct pack *p)
-{
-	if (args->encrypt || args->decrypt)
-		pack_kv_bool(p, "encrypted", args->encrypt);
-}
-
 static int restore(const struct args *args, const char *copy, struct buf *warnings, struct err *e)
 {
-	struct buf params = {0};
 	struct point point;
 	char done[300];
-	struct pack p;
 	int rc = backup_find_named_point(args, &point, e);
 
 	if (rc < 0)
@@ -209,14 +169,11 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 	else
 		(void)snprintf(done, sizeof done, "restored from %s@%s%s%.63s", point.vm, point.time,
 			       copy ? "; to start it: kedge vm start " : "", copy ? copy : "");
-	backup_begin_for_point(&point, &p, &params);
-	pack_optional(&p, "as", copy);
-	pack_optional(&p, "network", args->network);
-	pack_encryption(args, &p);
-	if (option_flag(args, "--ignore-policies"))
-		pack_kv_bool(&p, "ignore_policies", true);
-	return run_last_job(args, "backup.restore", &p, copy && !strchr(point.vm, ':') ? copy : point.vm, done,
-			    warnings, e);
+	return run_last_job(args, "backup.restore",
+			    ARGS(POINT_ARGS(&point), ARG_STR("as", copy), ARG_STR("network", args->network),
+				 ENCRYPTION_ARG(args),
+				 ARG_IF(option_flag(args, "--ignore-policies"), ARG_BOOL("ignore_policies", true))),
+			    copy && !strchr(point.vm, ':') ? copy : point.vm, done, warnings, e);
 }
 
 int command_restore(const struct args *args, struct err *e)
@@ -230,36 +187,28 @@ int command_restore(const struct args *args, struct err *e)
 
 static int clone_inside(const struct args *args, struct err *e)
 {
-	struct buf params = {0};
 	char done[300];
-	struct pack p;
 
 	(void)snprintf(done, sizeof done, "cloned from %.63s; to start it: kedge vm start %.63s", args->words[0],
 		       args->words[1]);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_str(&p, "as", args->words[1]);
-	pack_optional(&p, "network", args->network);
-	pack_kv_bool(&p, "freeze", args->freeze);
-	pack_encryption(args, &p);
-	return run_job(args, "backup.clone", &p, args->words[1], done, e);
+	return run_job(args, "backup.clone",
+		       ARGS(ARG_STR("name", args->words[0]), ARG_STR("as", args->words[1]),
+			    ARG_STR("network", args->network), ARG_BOOL("freeze", args->freeze), ENCRYPTION_ARG(args)),
+		       args->words[1], done, e);
 }
 
 /* With an outside target, the point that was just taken is the newest on it. */
 int command_vm_clone(const struct args *args, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
-	struct buf params = {0}, warnings = {0};
-	struct pack p;
+	struct buf warnings = {0};
 	int rc = 0;
 
 	if (!strchr(args->words[0], '@')) {
 		if (!option_value(args, "--target") ||
 		    strcmp(option_value(args, "--target"), BACKUP_TARGET_BUILTIN) == 0)
 			return clone_inside(args, e);
-		begin_for_vm(args, &p, &params);
-		pack_kv_bool(&p, "freeze", args->freeze);
-		rc = submit(args, "backup.run", &p, id, e);
+		rc = submit(args, "backup.run", ARGS(VM_ARGS(args), ARG_BOOL("freeze", args->freeze)), id, e);
 		if (rc == 0)
 			rc = job_wait_collecting(args, id, node, &warnings, e);
 	}
@@ -272,9 +221,7 @@ int command_vm_clone(const struct args *args, struct err *e)
 int command_snapshot_rm(const struct args *args, struct err *e)
 {
 	const char *name = args->words[1];
-	struct buf params = {0};
 	struct point point;
-	struct pack p;
 	int rc = find_point(args, args->words[0], name, &point, e);
 
 	if (rc < 0)
@@ -282,16 +229,8 @@ int command_snapshot_rm(const struct args *args, struct err *e)
 	if (strcmp(point.snapshot, name) != 0 && strncmp(point.id, name, strlen(name)) != 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' has no snapshot '%s' (kedge snapshot ls %s)", point.vm,
 			       name, point.vm);
-	backup_begin_for_point(&point, &p, &params);
-	return run_job(args, "backup.forget", &p, point.vm, point.snapshot[0] ? "snapshot deleted" : "point deleted",
-		       e);
-}
-
-static void begin_rollback(const struct args *args, const struct point *point, struct pack *p, struct buf *params)
-{
-	backup_begin_for_point(point, p, params);
-	if (args->accept_data_loss)
-		pack_kv_bool(p, "accept_data_loss", true);
+	return run_job(args, "backup.forget", ARGS(POINT_ARGS(&point)), point.vm,
+		       point.snapshot[0] ? "snapshot deleted" : "point deleted", e);
 }
 
 /* The first request proves that the point can be read, which the job would find out. Earlier releases have only that.
@@ -300,17 +239,13 @@ static int check_rollback(const struct args *args, const struct point *point, st
 {
 	struct rpc_answer answer = {0};
 	struct args plain = *args;
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	plain.previews = false;
-	begin_rollback(args, point, &p, &params);
-	pack_kv_bool(&p, "dry_run", true);
-	rc = ask_change(&plain, "backup.rollback", &p, &answer, e);
+	rc = ask_call(&plain, ASK_CHANGE, "backup.rollback",
+		      ARGS(ROLLBACK_ARGS(args, point), ARG_BOOL("dry_run", true)), &answer, e);
 	if (rc == 0) {
-		begin_rollback(args, point, &p, &params);
-		rc = dry_run_ask(args, "backup.rollback", &p, &answer, e);
+		rc = ask_call(args, ASK_DRY_RUN, "backup.rollback", ARGS(ROLLBACK_ARGS(args, point)), &answer, e);
 	}
 	if (rc == 0 || rc == PROTO_E_UNKNOWN_METHOD) {
 		if (!args->json)
@@ -324,10 +259,8 @@ static int check_rollback(const struct args *args, const struct point *point, st
 
 int command_snapshot_rollback(const struct args *args, struct err *e)
 {
-	struct buf params = {0};
 	struct point point;
 	char done[200];
-	struct pack p;
 	int rc = find_point(args, args->words[0], args->words[1], &point, e);
 
 	if (rc < 0)
@@ -336,8 +269,7 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 		       args->accept_data_loss ? "" : "; the snapshot before-rollback-* has the previous content");
 	if (args->dry_run)
 		return check_rollback(args, &point, e);
-	begin_rollback(args, &point, &p, &params);
-	return run_job(args, "backup.rollback", &p, point.vm, done, e);
+	return run_job(args, "backup.rollback", ARGS(ROLLBACK_ARGS(args, &point)), point.vm, done, e);
 }
 
 /* ---- exports ---- */
@@ -359,9 +291,7 @@ static int look_at_export(struct follow *f, struct err *e)
 int command_backup_export(const struct args *args, struct err *e)
 {
 	char id[NAME_BYTES_MAX];
-	struct buf params = {0};
 	struct point point;
-	struct pack p;
 	int rc;
 
 	if (!args->node)
@@ -369,11 +299,9 @@ int command_backup_export(const struct args *args, struct err *e)
 	rc = backup_find_named_point(args, &point, e);
 	if (rc < 0)
 		return rc;
-	backup_begin_for_point(&point, &p, &params);
-	pack_kv_str(&p, "node", args->node);
-	rc = submit(args, "backup.export", &p, id, e);
+	rc = submit(args, "backup.export", ARGS(POINT_ARGS(&point), ARG_STR("node", args->node)), id, e);
 	if (rc == 0)
-		rc = cli_follow(&(struct follow){args, "job.show", PARAMS({"name", id}), look_at_export, id,
+		rc = cli_follow(&(struct follow){args, "job.show", ARGS(ARG_STR("name", id)), look_at_export, id,
 						 .every = POLL_EVERY},
 				e);
 	if (rc == 0 && args->json)

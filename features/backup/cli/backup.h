@@ -12,11 +12,8 @@ struct point {
 
 /* The first word is VM or VM@POINT. */
 int backup_find_named_point(const struct args *args, struct point *ret, struct err *e);
-void backup_begin_for_point(const struct point *point, struct pack *p, struct buf *params);
-
-/* ask_read() for a method that may take minutes. */
-int backup_ask_patiently(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret,
-			 struct err *e);
+#define POINT_ARGS(point) \
+	ARG_STR("target", (point)->target), ARG_STR("repository", (point)->repository), ARG_STR("point", (point)->id)
 
 /* backup.c: commands that start a job. */
 int command_backup_run(const struct args *args, struct err *e);

@@ -28,14 +28,12 @@ static int read_page(struct follow *f, struct err *e)
 {
 	struct pages *pages = f->ctx;
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(f->args, ASK_SLOW, pages->method,
+			  ARGS(POINT_ARGS(&pages->point),
+			       ARG_STR("path", f->args->n_words > 1 ? f->args->words[1] : "/"),
+			       ARG_U64("offset", pages->offset)),
+			  &answer, e);
 
-	backup_begin_for_point(&pages->point, &p, &params);
-	pack_kv_str(&p, "path", f->args->n_words > 1 ? f->args->words[1] : "/");
-	pack_kv_u64(&p, "offset", pages->offset);
-	rc = backup_ask_patiently(f->args, pages->method, &p, &answer, e);
 	f->every = flag_of(answer.result, "pending") ? POLL_EVERY : 0;
 	if (f->every)
 		rc = err_set(e, PROTO_E_NOT_YET, "opening %s@%s...", pages->point.vm, pages->point.time);

@@ -11,8 +11,6 @@ int command_backup_rm(const struct args *args, struct err *e)
 	const char *word = args->words[0];
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (!args->yes && !args->json)
@@ -20,13 +18,11 @@ int command_backup_rm(const struct args *args, struct err *e)
 	if (!confirmed(args, word))
 		return err_set(e, PROTO_E_INVALID,
 			       "backup rm: not confirmed, nothing was changed (use --yes to confirm)");
-	ask_begin(&p, &params);
-	pack_kv_str(&p, strchr(word, '/') ? "repository" : "name", word);
-	if (option_value(args, "--target"))
-		pack_kv_str(&p, "target", option_value(args, "--target"));
-	if (args->accept_data_loss)
-		pack_kv_bool(&p, "accept_data_loss", true);
-	rc = ask_change(args, "backup.destroy", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "backup.destroy",
+		      ARGS(ARG_STR(strchr(word, '/') ? "repository" : "name", word),
+			   ARG_STR("target", option_value(args, "--target")),
+			   ARG_IF(args->accept_data_loss, ARG_BOOL("accept_data_loss", true))),
+		      &answer, e);
 	(void)text_of(answer.result, "id", id, sizeof id);
 	rpc_free(&answer);
 	if (rc == 0 && !args->detach)

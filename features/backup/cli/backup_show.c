@@ -10,32 +10,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#define PATIENCE      (3600 * USEC_PER_SEC)
 #define VOLUME_PREFIX "volume:"
-
-int backup_ask_patiently(const struct args *args, const char *method, struct pack *p, struct rpc_answer *ret,
-			 struct err *e)
-{
-	return ask_within(args, method, p, PATIENCE, ret, e);
-}
 
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
 	char utc[TIME_BYTES];
-	const char *const optional[][2] = {{"name", vm},
-					   {"at", time_in_utc(at, utc)},
-					   {"target", option_value(args, "--target")},
-					   {"cluster", args->cluster}};
 	const struct msgpack_object *warnings;
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "backup.points",
+			  ARGS(ARG_STR("name", vm), ARG_STR("at", time_in_utc(at, utc)),
+			       ARG_STR("target", option_value(args, "--target")), ARG_STR("cluster", args->cluster)),
+			  ret, e);
 
-	ask_begin(&p, &params);
-	for (size_t i = 0; i < ARRAY_LEN(optional); i++)
-		if (optional[i][1])
-			pack_kv_str(&p, optional[i][0], optional[i][1]);
-	rc = ask_read(args, "backup.points", &p, ret, e);
 	warnings = unpack_key(ret->result, "warnings");
 	for (size_t i = 0; i < unpack_count(warnings); i++) {
 		char text[sizeof e->text];
@@ -234,7 +219,7 @@ static int list_points(const struct args *args, const char *name, struct rpc_ans
 		return 0;
 	name += is_volume ? strlen(VOLUME_PREFIX) : 0;
 	local.stale = true; /* a listing needs no quorum */
-	rc = ask_call(&local, ASK_READ, is_volume ? "volume.show" : "vm.show", PARAMS({"name", name}), &answer,
+	rc = ask_call(&local, ASK_READ, is_volume ? "volume.show" : "vm.show", ARGS(ARG_STR("name", name)), &answer,
 		      &(struct err){0});
 	rpc_free(&answer);
 	if (rc != PROTO_E_NOT_FOUND)
@@ -404,7 +389,7 @@ int command_backup_key(const struct args *args, struct err *e)
 
 	if (strcmp(args->words[0], "export") != 0)
 		return err_set(e, PROTO_E_INVALID, "usage: kedge backup key export TARGET");
-	rc = ask_call(args, ASK_CHANGE, "backup.export_key", PARAMS({"name", args->words[1]}), &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "backup.export_key", ARGS(ARG_STR("name", args->words[1])), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

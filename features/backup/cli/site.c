@@ -148,20 +148,15 @@ static int run_step(const struct args *args, const char *method, const char *pro
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	const struct arg *failover = ARGS(ARG_BOOL("unplanned", option_flag(args, "--unplanned")),
+					  ARG_BOOL("skip_sync", option_flag(args, "--skip-sync")),
+					  ARG_BOOL("keep_local", option_flag(args, "--keep-local")));
+	int rc = ask_call(args, ASK_CHANGE, method,
+			  ARGS(ARG_STR("name", args->words[0]),
+			       ARG_IF(strcmp(method, "site.failover") == 0, ARG_ALL(failover)),
+			       ARG_IF(option_flag(args, "--no-start") && is_last, ARG_BOOL("no_start", true))),
+			  &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (strcmp(method, "site.failover") == 0) {
-		pack_kv_bool(&p, "unplanned", option_flag(args, "--unplanned"));
-		pack_kv_bool(&p, "skip_sync", option_flag(args, "--skip-sync"));
-		pack_kv_bool(&p, "keep_local", option_flag(args, "--keep-local"));
-	}
-	if (option_flag(args, "--no-start") && is_last)
-		pack_kv_bool(&p, "no_start", true);
-	rc = ask_change(args, method, &p, &answer, e);
 	(void)text_of(answer.result, "id", id, sizeof id);
 	rpc_free(&answer);
 	if (rc == 0 && !args->json)
@@ -223,8 +218,8 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 		rpc_free(&other);
 		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
 	}
-	rc = ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", "recovery-plan"}, {"name", args->words[0]}),
-		      &plan, e);
+	rc = ask_call(args, ASK_READ, "resource.get",
+		      ARGS(ARG_STR("kind", "recovery-plan"), ARG_STR("name", args->words[0])), &plan, e);
 	if (rc == 0 && !has_text(unpack_key(plan.result, "spec"), "peer",
 				 text_of(other.result, "cluster", cluster, sizeof cluster)))
 		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
@@ -297,13 +292,8 @@ static int check_obstacles(const struct args *args, struct err *e)
 static int try_step(const struct args *args, const char *method, struct buf *effects, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_DRY_RUN, method, ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	rc = dry_run_ask(args, method, &p, &answer, e);
 	dry_run_add_all(effects, answer.result);
 	rpc_free(&answer);
 	return rc;

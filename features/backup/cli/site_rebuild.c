@@ -87,7 +87,8 @@ static uint64_t revision_of_target(const struct args *args, bool is_local)
 
 	reader.stale = is_local;
 	(void)ask_call(&reader, ASK_READ, "resource.get",
-		       PARAMS({"kind", backup_target_kind.name}, {"name", args->words[0]}), &answer, &ignored);
+		       ARGS(ARG_STR("kind", backup_target_kind.name), ARG_STR("name", args->words[0])), &answer,
+		       &ignored);
 	revision = number_of(answer.result, "revision");
 	rpc_free(&answer);
 	return revision;
@@ -122,24 +123,14 @@ static int define_target(const struct args *args, struct err *e)
 
 /* ---- the plan ---- */
 
-static void begin_request(const struct args *args, struct pack *p, struct buf *params)
-{
-	ask_begin(p, params);
-	pack_kv_str(p, "target", args->words[0]);
-	pack_kv_bool(p, "restore_access", option_flag(args, "--restore-access"));
-	if (option_value(args, "--at"))
-		pack_kv_str(p, "at", option_value(args, "--at"));
-}
+#define REBUILD_ARGS(args)                                                                                      \
+	ARG_STR("target", (args)->words[0]), ARG_BOOL("restore_access", option_flag(args, "--restore-access")), \
+		ARG_STR("at", option_value(args, "--at"))
 
 static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct buf params = {0};
-	struct pack p;
-
-	begin_request(args, &p, &params);
-	if (args->cluster)
-		pack_kv_str(&p, "cluster", args->cluster);
-	return backup_ask_patiently(args, "site.rebuild_plan", &p, ret, e);
+	return ask_call(args, ASK_SLOW, "site.rebuild_plan",
+			ARGS(REBUILD_ARGS(args), ARG_STR("cluster", args->cluster)), ret, e);
 }
 
 static void print_plan(const struct msgpack_object *plan)
@@ -183,20 +174,17 @@ static int rebuild(const struct args *args, const struct msgpack_object *plan, c
 		   struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	char text[CELL_BYTES];
-	struct pack p;
 	int rc;
 
 	(void)fflush(stdout);
 	if (!confirmed(args, "rebuild"))
 		return err_set(e, PROTO_E_INVALID,
 			       "site rebuild: not confirmed, nothing was restored (use --yes to confirm)");
-	begin_request(args, &p, &params);
-	pack_kv_str(&p, "repository", text_of(plan, "repository", text, sizeof text));
-	pack_kv_str(&p, "point", text_of(plan, "point", text, sizeof text));
-	pack_kv_bool(&p, "accept_data_loss", args->accept_data_loss);
-	rc = ask_change(args, "site.rebuild", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "site.rebuild",
+		      ARGS(REBUILD_ARGS(args), ARG_COPY("repository", unpack_key(plan, "repository")),
+			   ARG_COPY("point", unpack_key(plan, "point")),
+			   ARG_BOOL("accept_data_loss", args->accept_data_loss)),
+		      &answer, e);
 	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
 	rpc_free(&answer);
 	return rc < 0 || args->detach ? rc : follow(args, ret_id, e);

@@ -32,7 +32,7 @@ static int wait_until_held(const struct args *args, const char *kind, const char
 	usec_t errors_count = clock_boottime() + ERROR_LAG;
 	struct follow f = {args,
 			   "resource.get",
-			   PARAMS({"kind", kind}, {"name", name}),
+			   ARGS(ARG_STR("kind", kind), ARG_STR("name", name)),
 			   look,
 			   &errors_count,
 			   .every = POLL_EVERY,

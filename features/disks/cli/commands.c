@@ -58,8 +58,8 @@ static int node_disks(const struct args *args, struct err *e)
 	const char *node = args->n_words > 0 ? args->words[0] : NULL;
 
 	if (option_flag(args, "--clear"))
-		return ask_and_print(args, "node.clear_disk_errors", node ? "node" : NULL, node, print_cleared, e);
-	return ask_and_print(args, "node.disks", node ? "node" : NULL, node, print_report, e);
+		return ask_and_print(args, "node.clear_disk_errors", ARGS(ARG_STR("node", node)), print_cleared, e);
+	return ask_and_print(args, "node.disks", ARGS(ARG_STR("node", node)), print_report, e);
 }
 
 static const struct command disk_commands[] = {

@@ -306,16 +306,12 @@ static int replace_key(const struct args *args, const char *key, const char *old
 {
 	struct rpc_answer answer = {0};
 	struct args plain = *args;
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
-	ask_begin(&p, &params);
-	pack_kv_bool(&p, "dry_run", dry_run);
-	pack_kv_str(&p, "public_key", key);
-	pack_kv_str(&p, "replaces", old);
 	plain.previews = false; /* the method has its own dry run */
-	rc = ask_change(&plain, "encryption.recovery_key", &p, &answer, e);
+	rc = ask_call(&plain, ASK_CHANGE, "encryption.recovery_key",
+		      ARGS(ARG_BOOL("dry_run", dry_run), ARG_STR("public_key", key), ARG_STR("replaces", old)), &answer,
+		      e);
 	rpc_free(&answer);
 	if (rc == 0 && args->previews)
 		return dry_run_report_one(args, "replace", ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME,

@@ -39,21 +39,16 @@ static int command_fleet_token(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	char token[PATH_BYTES_MAX];
-	struct buf params = {0};
 	uint64_t seconds = 0;
-	struct pack p;
 	int rc;
 
 	if (args->expires && !duration_parse(args->expires, &seconds))
 		return err_set(e, PROTO_E_INVALID, "--expires: invalid duration '%.40s': use a value such as 1h or 30d",
 			       args->expires);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (args->expires)
-		pack_kv_u64(&p, "expires_sec", seconds);
-	if (args->address)
-		pack_kv_str(&p, "address", args->address);
-	rc = ask_change(args, "fleet-site.token", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "fleet-site.token",
+		      ARGS(ARG_STR("name", args->words[0]), ARG_IF(args->expires, ARG_U64("expires_sec", seconds)),
+			   ARG_STR("address", args->address)),
+		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -88,27 +83,13 @@ int fleet_parse_proxy(const char *proxy, struct fleet_link_spec *ret, struct err
 	return 0;
 }
 
-static void pack_link_key(struct pack *p)
-{
-	pack_kv_str(p, "kind", FLEET_LINK_KIND);
-	pack_kv_str(p, "name", FLEET_LINK_NAME);
-}
-
-static int get_link(const struct args *args, struct rpc_answer *ret, struct err *e)
-{
-	struct buf params = {0};
-	struct pack p;
-
-	ask_begin(&p, &params);
-	pack_link_key(&p);
-	return ask_read(args, "resource.get", &p, ret, e);
-}
+#define LINK_ARGS ARG_STR("kind", FLEET_LINK_KIND), ARG_STR("name", FLEET_LINK_NAME)
 
 int fleet_create_link(const struct args *args, const struct fleet_link_spec *link, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
-	int rc = get_link(args, &answer, e);
+	int rc = ask_call(args, ASK_READ, "resource.get", ARGS(LINK_ARGS), &answer, e);
 	struct pack p;
 
 	rpc_free(&answer);
@@ -121,16 +102,10 @@ int fleet_create_link(const struct args *args, const struct fleet_link_spec *lin
 	pack_key(&p, "documents");
 	pack_array(&p);
 	pack_map(&p);
-	pack_link_key(&p);
-	pack_kv_str(&p, "where", "enrol");
-	pack_kv_str(&p, "site", link->site);
-	pack_kv_str(&p, "addresses", link->addresses);
-	pack_kv_str(&p, "token", link->token);
-	pack_kv_str(&p, "role", link->role);
-	if (link->proxy[0])
-		pack_kv_str(&p, "proxy", link->proxy);
-	if (link->proxy_login[0])
-		pack_kv_str(&p, "proxy-login", link->proxy_login);
+	call_pack(&p, ARGS(LINK_ARGS, ARG_STR("where", "enrol"), ARG_STR("site", link->site),
+			   ARG_STR("addresses", link->addresses), ARG_STR("token", link->token),
+			   ARG_STR("role", link->role), ARG_IF(link->proxy[0], ARG_STR("proxy", link->proxy)),
+			   ARG_IF(link->proxy_login[0], ARG_STR("proxy-login", link->proxy_login))));
 	pack_end(&p);
 	pack_end(&p);
 	rc = ask_change(args, "resource.apply", &p, &answer, e);
@@ -154,7 +129,7 @@ static int await_hub(const struct args *args, struct err *e)
 {
 	struct follow f = {args,
 			   "resource.get",
-			   PARAMS({"kind", FLEET_LINK_KIND}, {"name", FLEET_LINK_NAME}),
+			   ARGS(LINK_ARGS),
 			   look_at_link,
 			   .every = POLL_EVERY,
 			   .pauses_first = true,

@@ -17,12 +17,10 @@ static int fetch(const struct args *args, struct pack *out, struct err *e)
 	pack_array(out);
 	do {
 		const struct msgpack_object *site;
-		struct buf params = {0};
-		struct pack p;
 
-		ask_begin(&p, &params);
-		pack_kv_str(&p, args->n_words ? "name" : "after", args->n_words ? args->words[0] : after);
-		rc = ask_read(args, "fleet.status", &p, &answer, e);
+		rc = ask_call(args, ASK_READ, "fleet.status",
+			      ARGS(ARG_STR(args->n_words ? "name" : "after", args->n_words ? args->words[0] : after)),
+			      &answer, e);
 		for (size_t i = 0; (site = unpack_at(unpack_key(answer.result, "sites"), i)); i++)
 			if (labels_match(args, site))
 				pack_copy(out, site);

@@ -92,9 +92,7 @@ static int try_at_site(const struct args *args, const struct fleet_rollout_spec 
 	pack_kv_str(&p, "method", "resource.apply");
 	pack_key(&p, "params");
 	pack_map(&p);
-	pack_kv_u64(&p, "session", random_u64());
-	pack_kv_u64(&p, "num", 1);
-	pack_kv_bool(&p, "dry_run", true);
+	call_pack(&p, ARGS(ARG_NEW_SESSION, ARG_BOOL("dry_run", true)));
 	rc = fleet_render((struct message_bin){(const uint8_t *)r->documents, strlen(r->documents)}, u.root, &p, e);
 	unpack_free(&u);
 	buf_free(&values);
@@ -111,7 +109,7 @@ static int check_online(const struct args *args, const char *site, struct err *e
 {
 	struct rpc_answer answer = {0};
 	char health[NAME_BYTES_MAX];
-	int rc = ask_call(args, ASK_READ, "fleet.status", PARAMS({"name", site}), &answer, e);
+	int rc = ask_call(args, ASK_READ, "fleet.status", ARGS(ARG_STR("name", site)), &answer, e);
 
 	if (strcmp(text_of(unpack_at(unpack_key(answer.result, "sites"), 0), "health", health, sizeof health),
 		   "offline") == 0)

@@ -98,7 +98,7 @@ static int invite(const struct args *args, const struct seed_file *s, const char
 		if (strcmp(text_of(unpack_at(members, i), "name", name, sizeof name), node) == 0)
 			return 0;
 	derive(s, node, id, secret);
-	rc = ask_call(args, ASK_CHANGE, "token.seed", PARAMS({"id", id}, {"secret", secret}), &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "token.seed", ARGS(ARG_STR("id", id), ARG_STR("secret", secret)), &answer, e);
 	rpc_free(&answer);
 	return rc;
 }

@@ -29,7 +29,7 @@ static int look(struct follow *f, struct err *e)
 	struct rpc_answer answer = {0};
 	char other[NAME_BYTES_MAX];
 	/* With a name, it lists at most one site. */
-	int rc = ask_call(f->args, ASK_READ, "fleet.status", PARAMS({"name", f->name}), &answer, e);
+	int rc = ask_call(f->args, ASK_READ, "fleet.status", ARGS(ARG_STR("name", f->name)), &answer, e);
 
 	if (rc == 0)
 		rc = f->progress[0] ? PROTO_E_NOT_YET : err_set(e, PROTO_E_NOT_YET, "starting");
@@ -45,7 +45,7 @@ int wait_for_rollout(const struct args *args, const char *name, struct err *e)
 {
 	struct follow f = {args,
 			   "resource.get",
-			   PARAMS({"kind", FLEET_ROLLOUT_KIND}, {"name", name}),
+			   ARGS(ARG_STR("kind", FLEET_ROLLOUT_KIND), ARG_STR("name", name)),
 			   look,
 			   .every = POLL_EVERY,
 			   .end = wait_end(args, WAIT_USUAL),

@@ -92,15 +92,11 @@ static void print_grant(const struct args *args, const struct terms *t)
 static void warn_of_changeable_names(const struct args *args, const char *provider)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	struct err ignored = {0};
 	char claim[32];
-	struct pack p;
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", "identity-provider");
-	pack_kv_str(&p, "name", provider);
-	if (ask_read(args, "resource.get", &p, &answer, &ignored) == 0) {
+	if (ask_call(args, ASK_READ, "resource.get",
+		     ARGS(ARG_STR("kind", "identity-provider"), ARG_STR("name", provider)), &answer, &ignored) == 0) {
 		const struct msgpack_object *oidc = unpack_key(unpack_key(answer.result, "spec"), "oidc");
 
 		if (unpack_is_str(unpack_key(oidc, "issuer"))) {

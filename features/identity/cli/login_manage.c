@@ -77,12 +77,10 @@ int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e)
 	struct rpc_answer answer = {0};
 	struct net_identity id;
 	usec_t expires;
-	struct pack p;
 	int rc = 0;
 
 	if (login_describe(target, &id, &expires) && clock_wall() < expires && read_without_key(target->key, &text)) {
-		ask_begin(&p, &params);
-		pack_end(&p);
+		call_params(NULL, &params);
 		rc = rpc_call(target, "login.end", &params, deadline_request(timeout), &answer, e);
 	}
 	rpc_free(&answer);
@@ -150,15 +148,15 @@ int command_login_ls(const struct args *args, struct err *e)
 
 static void warn_of_no_match(const struct args *args)
 {
-	struct buf params = {0}, users = {0};
+	struct buf users = {0};
 	const struct msgpack_object *logins;
 	struct rpc_answer answer = {0};
 	struct err ignored = {0};
-	struct pack p;
 
 	print_warning("no CLI login matches '%s'; only web sessions with this name, if any, have ended", args->user);
-	ask_begin(&p, &params);
-	logins = ask_read(args, "login.list", &p, &answer, &ignored) == 0 ? unpack_key(answer.result, "logins") : NULL;
+	logins = ask_call(args, ASK_READ, "login.list", NULL, &answer, &ignored) == 0
+			 ? unpack_key(answer.result, "logins")
+			 : NULL;
 	for (size_t i = 0; i < unpack_count(logins); i++) {
 		char user[CELL_BYTES], line[CELL_BYTES + 4];
 
@@ -175,15 +173,12 @@ static void warn_of_no_match(const struct args *args)
 int command_login_rm(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if ((args->n_words > 0) == (args->user != NULL))
 		return err_set(e, PROTO_E_INVALID, "specify either an ID or --user (kedge login ls)");
-	ask_begin(&p, &params);
-	pack_kv_str(&p, args->user ? "user" : "id", args->user ? args->user : args->words[0]);
-	rc = ask_change(args, "login.revoke", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "login.revoke",
+		      ARGS(ARG_STR(args->user ? "user" : "id", args->user ? args->user : args->words[0])), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

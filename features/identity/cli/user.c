@@ -16,14 +16,6 @@
 
 static struct termios saved_terminal;
 
-static void begin(const struct args *args, struct pack *p, struct buf *params)
-{
-	ask_begin(p, params);
-	pack_kv_str(p, "name", args->words[0]);
-	if (args->role)
-		pack_kv_str(p, "role", args->role);
-}
-
 static int look_at_http(struct follow *f, struct err *e KEDGE_UNUSED)
 {
 	/* Without settings, it is off only until the node has applied the change. */
@@ -52,18 +44,16 @@ int command_user_token(const struct args *args, struct err *e)
 {
 	char token[256], id[NAME_BYTES_MAX], role[16], expires[32];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	uint64_t seconds = 0;
-	struct pack p;
 	int rc;
 
 	if (args->expires && (!duration_parse(args->expires, &seconds) || seconds == 0))
 		return err_set(e, PROTO_E_INVALID,
 			       "--expires: invalid duration '%.40s': use a value such as 12h or 90d", args->expires);
-	begin(args, &p, &params);
-	if (seconds)
-		pack_kv_u64(&p, "expires_sec", seconds);
-	rc = ask_change(args, "user.token", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "user.token",
+		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("role", args->role),
+			   ARG_IF(seconds, ARG_U64("expires_sec", seconds))),
+		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -120,17 +110,15 @@ int command_user_password(const struct args *args, struct err *e)
 {
 	char password[PASSWORD_LINE_BYTES], role[16];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (!isatty(STDIN_FILENO))
 		(void)input_read_line(password, PASSWORD_LINE_BYTES);
 	else if (prompt_twice(password, e) < 0)
 		return e->code;
-	begin(args, &p, &params);
-	pack_kv_str(&p, "password", password);
-	rc = ask_change(args, "user.password", &p, &answer, e);
+	rc = ask_call(args, ASK_CHANGE, "user.password",
+		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("role", args->role), ARG_STR("password", password)),
+		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

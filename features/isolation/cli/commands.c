@@ -14,7 +14,7 @@
 static int fetch(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
 	rpc_free(answer);
-	return ask_call(args, ASK_READ, "vm.isolation", PARAMS({"name", args->words[0]}), answer, e);
+	return ask_call(args, ASK_READ, "vm.isolation", ARGS(ARG_STR("name", args->words[0])), answer, e);
 }
 
 static int look(struct follow *f, struct err *e)
@@ -42,8 +42,8 @@ static int await_snapshot(const struct args *args, const char *job, const char *
 
 	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
 		return err_wrap(e, rc, "vm %s is isolated, but has no snapshot", vm);
-	rc = ask_call(args, ASK_READ, "backup.points", PARAMS({"name", vm}, {"target", BACKUP_TARGET_BUILTIN}), &answer,
-		      e);
+	rc = ask_call(args, ASK_READ, "backup.points",
+		      ARGS(ARG_STR("name", vm), ARG_STR("target", BACKUP_TARGET_BUILTIN)), &answer, e);
 	for (size_t i = 0; rc == 0 && (point = unpack_at(unpack_key(answer.result, "points"), i)); i++)
 		exists |= strcmp(text_of(point, "snapshot", name, sizeof name), snapshot) == 0;
 	rpc_free(&answer);
@@ -65,7 +65,7 @@ static int await_isolation(const struct args *args, struct rpc_answer *answer, s
 	const char *vm = args->words[0];
 	struct follow f = {args,
 			   "vm.isolation",
-			   PARAMS({"name", vm}),
+			   ARGS(ARG_STR("name", vm)),
 			   look,
 			   .answer = answer,
 			   .every = POLL_EVERY,
@@ -87,14 +87,11 @@ static int await_isolation(const struct args *args, struct rpc_answer *answer, s
 static int isolate(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(
+		args, ASK_CHANGE, "vm.isolate",
+		ARGS(ARG_STR("name", args->words[0]), ARG_BOOL("no_snapshot", option_flag(args, "--no-snapshot"))),
+		&answer, e);
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_bool(&p, "no_snapshot", option_flag(args, "--no-snapshot"));
-	rc = ask_change(args, "vm.isolate", &p, &answer, e);
 	if (rc == 0)
 		rc = args->no_wait ? fetch(args, &answer, e) : await_isolation(args, &answer, e);
 	if (rc == 0 && args->json)
@@ -113,7 +110,7 @@ static int reconnect(const struct args *args, struct err *e)
 
 	rpc_free(&answer);
 	if (rc == 0)
-		rc = ask_call(args, ASK_CHANGE, "vm.reconnect", PARAMS({"name", args->words[0]}), &answer, e);
+		rc = ask_call(args, ASK_CHANGE, "vm.reconnect", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

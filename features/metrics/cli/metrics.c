@@ -201,20 +201,16 @@ static void print_history(const struct msgpack_object *history)
 static int command_history(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	uint64_t range_sec = 0;
-	struct pack p;
 	int rc;
 
 	if (args->n_words > 2 && !duration_parse(args->words[2], &range_sec))
 		return err_set(e, PROTO_E_INVALID, "invalid range '%.40s': use a value such as 30m, 24h or 90d",
 			       args->words[2]);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "kind", args->words[0]);
-	pack_kv_str(&p, "name", args->words[1]);
-	if (args->n_words > 2)
-		pack_kv_u64(&p, "range_sec", range_sec);
-	rc = ask_read(args, "metrics.history", &p, &answer, e);
+	rc = ask_call(args, ASK_READ, "metrics.history",
+		      ARGS(ARG_STR("kind", args->words[0]), ARG_STR("name", args->words[1]),
+			   ARG_IF(args->n_words > 2, ARG_U64("range_sec", range_sec))),
+		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
@@ -251,14 +247,9 @@ static void print_failovers(const struct msgpack_object *failovers)
 static int command_failovers(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
+	int rc = ask_call(args, ASK_READ, "failover.list",
+			  ARGS(ARG_IF(args->n_words > 0, ARG_STR("vm", args->words[0]))), &answer, e);
 
-	ask_begin(&p, &params);
-	if (args->n_words > 0)
-		pack_kv_str(&p, "vm", args->words[0]);
-	rc = ask_read(args, "failover.list", &p, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0 && unpack_count(unpack_key(answer.result, "failovers")) == 0)

@@ -10,53 +10,46 @@
 
 #define POLL_EVERY (300 * USEC_PER_MS)
 
-typedef int (*request_fn)(const struct args *args, struct pack *p, struct rpc_answer *ret, struct err *e);
+typedef int (*request_fn)(const struct args *args, bool dry_run, struct rpc_answer *ret, struct err *e);
 
-static int request_plan(const struct args *args, struct pack *p, struct rpc_answer *ret, struct err *e)
+static int request_plan(const struct args *args, bool dry_run, struct rpc_answer *ret, struct err *e)
 {
-	pack_kv_str(p, "name", args->words[0]);
-	return ask_change(args, "patch-plan.run", p, ret, e);
+	return ask_call(args, ASK_CHANGE, "patch-plan.run",
+			ARGS(ARG_BOOL("dry_run", dry_run), ARG_STR("name", args->words[0])), ret, e);
 }
 
-static int request_vms(const struct args *args, struct pack *p, struct rpc_answer *ret, struct err *e)
+static int request_vms(const struct args *args, bool dry_run, struct rpc_answer *ret, struct err *e)
 {
 	static const char *const texts[] = {"--reboot", "--soak", "--health-timeout", "--step-timeout", "--window"};
+	struct buf params = {0};
+	struct pack p;
 
-	pack_key(p, "plan");
-	pack_map(p);
-	pack_key(p, "vms");
-	pack_array(p);
+	ask_begin(&p, &params);
+	pack_kv_bool(&p, "dry_run", dry_run);
+	pack_key(&p, "plan");
+	pack_map(&p);
+	pack_key(&p, "vms");
+	pack_array(&p);
 	for (size_t i = 0; i < args->n_words; i++)
-		pack_str(p, args->words[i]);
-	pack_end(p);
-	pack_key(p, "match-labels");
-	pack_map(p);
+		pack_str(&p, args->words[i]);
+	pack_end(&p);
+	pack_key(&p, "match-labels");
+	pack_map(&p);
 	for (size_t i = 0; i < args->n_labels; i++) {
 		size_t n = strcspn(args->labels[i], "=");
 		char name[2 * NAME_BYTES_MAX];
 
 		(void)snprintf(name, sizeof name, "%.*s", (int)n, args->labels[i]);
-		pack_kv_str(p, name, args->labels[i] + n + 1);
+		pack_kv_str(&p, name, args->labels[i] + n + 1);
 	}
-	pack_end(p);
+	pack_end(&p);
 	for (size_t i = 0; i < ARRAY_LEN(texts); i++)
 		if (option_value(args, texts[i]))
-			pack_kv_str(p, texts[i] + strlen("--"), option_value(args, texts[i]));
-	pack_kv_bool(p, "snapshot", !option_flag(args, "--no-snapshot"));
-	pack_kv_bool(p, "rollback", option_flag(args, "--rollback"));
-	pack_end(p);
-	return ask_change(args, "vm.patch", p, ret, e);
-}
-
-static int submit(const struct args *args, request_fn request, bool dry_run, struct rpc_answer *ret, struct err *e)
-{
-	struct buf params = {0};
-	struct pack p;
-
-	rpc_free(ret);
-	ask_begin(&p, &params);
-	pack_kv_bool(&p, "dry_run", dry_run);
-	return request(args, &p, ret, e);
+			pack_kv_str(&p, texts[i] + strlen("--"), option_value(args, texts[i]));
+	pack_kv_bool(&p, "snapshot", !option_flag(args, "--no-snapshot"));
+	pack_kv_bool(&p, "rollback", option_flag(args, "--rollback"));
+	pack_end(&p);
+	return ask_change(args, "vm.patch", &p, ret, e);
 }
 
 static void print_selection(const struct msgpack_object *result, FILE *to)
@@ -108,7 +101,7 @@ static int follow(const struct args *args, struct rpc_answer *answer, struct err
 	char name[NAME_BYTES_MAX];
 	struct follow f = {args,
 			   "resource.get",
-			   PARAMS({"kind", PATCH_PLAN_KIND}, {"name", name}),
+			   ARGS(ARG_STR("kind", PATCH_PLAN_KIND), ARG_STR("name", name)),
 			   look,
 			   .answer = answer,
 			   .every = POLL_EVERY,
@@ -132,14 +125,14 @@ static int follow(const struct args *args, struct rpc_answer *answer, struct err
 static int run(const struct args *args, request_fn request, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = submit(args, request, true, &answer, e);
+	int rc = request(args, true, &answer, e);
 
 	if (rc == 0) {
 		print_selection(answer.result, args->dry_run && !args->json ? stdout : stderr);
 		rc = confirm_on_terminal(args, "patch", e);
 	}
 	if (rc == 0 && !args->dry_run)
-		rc = submit(args, request, false, &answer, e) < 0 ? e->code : follow(args, &answer, e);
+		rc = request(args, false, &answer, e) < 0 ? e->code : follow(args, &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	rpc_free(&answer);
@@ -164,7 +157,7 @@ static int plan_run(const struct args *args, struct err *e)
 static int plan_cancel(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, "patch-plan.cancel", PARAMS({"name", args->words[0]}), &answer, e);
+	int rc = ask_call(args, ASK_CHANGE, "patch-plan.cancel", ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);

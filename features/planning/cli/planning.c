@@ -120,7 +120,7 @@ static void print_forecast(const struct msgpack_object *result)
 
 static int command_capacity_forecast(const struct args *args, struct err *e)
 {
-	return ask_and_print(args, "capacity.forecast", NULL, NULL, print_forecast, e);
+	return ask_and_print(args, "capacity.forecast", NULL, print_forecast, e);
 }
 
 /* ---- balance ---- */
@@ -175,7 +175,7 @@ static void print_balance(const struct msgpack_object *result)
 
 static int command_balance(const struct args *args, struct err *e)
 {
-	return ask_and_print(args, "balance.show", NULL, NULL, print_balance, e);
+	return ask_and_print(args, "balance.show", NULL, print_balance, e);
 }
 
 /* ---- advise ---- */
@@ -196,7 +196,7 @@ static void print_advice(const struct msgpack_object *result)
 
 static int command_advise(const struct args *args, struct err *e)
 {
-	return ask_and_print(args, "advice.list", NULL, NULL, print_advice, e);
+	return ask_and_print(args, "advice.list", NULL, print_advice, e);
 }
 
 /* ---- usage ---- */
@@ -289,23 +289,17 @@ static void print_usage_csv(const struct msgpack_object *result)
 
 static int command_usage(const struct args *args, struct err *e)
 {
-	const char *const options[][2] = {{"month", args->n_words ? args->words[0] : NULL},
-					  {"since", option_value(args, "--since")},
-					  {"before", option_value(args, "--before")},
-					  {"by", option_value(args, "--by")},
-					  {"target", option_value(args, "--target")}};
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
 	int rc;
 
 	if (option_flag(args, "--csv") && args->json)
 		return err_set(e, PROTO_E_INVALID, "specify either --csv or --json");
-	ask_begin(&p, &params);
-	for (size_t i = 0; i < ARRAY_LEN(options); i++)
-		if (options[i][1])
-			pack_kv_str(&p, options[i][0], options[i][1]);
-	rc = ask_read(args, "usage.report", &p, &answer, e);
+	rc = ask_call(args, ASK_READ, "usage.report",
+		      ARGS(ARG_STR("month", args->n_words ? args->words[0] : NULL),
+			   ARG_STR("since", option_value(args, "--since")),
+			   ARG_STR("before", option_value(args, "--before")), ARG_STR("by", option_value(args, "--by")),
+			   ARG_STR("target", option_value(args, "--target"))),
+		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)

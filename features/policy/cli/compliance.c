@@ -28,13 +28,9 @@ static int add_results(const struct args *args, const char *policy, struct pack 
 	do {
 		const struct msgpack_object *row;
 		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		struct pack p;
 
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "policy", policy);
-		pack_kv_str(&p, "after", after);
-		rc = ask_read(args, "compliance.results", &p, &answer, e);
+		rc = ask_call(args, ASK_READ, "compliance.results",
+			      ARGS(ARG_STR("policy", policy), ARG_STR("after", after)), &answer, e);
 		for (size_t i = 0; (row = unpack_at(unpack_key(answer.result, "results"), i)); i++)
 			pack_copy(out, row);
 		(void)text_of(answer.result, "next", after, sizeof after);

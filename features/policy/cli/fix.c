@@ -104,8 +104,8 @@ static int plan(struct round *r, struct err *e)
 		const struct msgpack_object *fix;
 		struct rpc_answer page = {0};
 
-		rc = ask_call(r->args, ASK_READ, "compliance.fixes", PARAMS({"policy", policy}, {"after", after}),
-			      &page, e);
+		rc = ask_call(r->args, ASK_READ, "compliance.fixes",
+			      ARGS(ARG_STR("policy", policy), ARG_STR("after", after)), &page, e);
 		for (size_t i = 0; (fix = unpack_at(unpack_key(page.result, "fixes"), i)); i++)
 			try_fix(r, fix);
 		(void)text_of(page.result, "next", after, sizeof after);

@@ -41,7 +41,7 @@ static int scan_node(struct scan *s, const char *name, struct buf *ret, struct e
 {
 	char *release = xcalloc(2, FRAME_BYTES_MAX), *packages = release + FRAME_BYTES_MAX;
 	struct rpc_answer answer = {0};
-	int rc = ask_call(s->args, ASK_READ, "node.packages", PARAMS({"node", name}), &answer, e);
+	int rc = ask_call(s->args, ASK_READ, "node.packages", ARGS(ARG_STR("node", name)), &answer, e);
 
 	(void)unpack_str(unpack_key(answer.result, "kernel"), release, FRAME_BYTES_MAX);
 	(void)unpack_str(unpack_key(answer.result, "release"), release + strlen(release),

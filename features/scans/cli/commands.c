@@ -44,7 +44,7 @@ static void print_systems(const struct msgpack_object *result)
 
 static int list(const struct args *args, struct err *e)
 {
-	return ask_and_print(args, "compliance.vulnerabilities", NULL, NULL, print_systems, e);
+	return ask_and_print(args, "compliance.vulnerabilities", NULL, print_systems, e);
 }
 
 static int scan(const struct args *args, struct err *e)

@@ -56,7 +56,7 @@ static int check_hardware(struct selftest *t, const char *node, struct err *e)
 	char check[NAME_BYTES_MAX], result[NAME_BYTES_MAX], detail[ANSWER_BYTES_MAX], remedy[ANSWER_BYTES_MAX];
 	const struct msgpack_object *item;
 	struct rpc_answer answer = {0};
-	int rc = ask_call(t->args, ASK_READ, "node.selftest", PARAMS({"node", node}), &answer, e);
+	int rc = ask_call(t->args, ASK_READ, "node.selftest", ARGS(ARG_STR("node", node)), &answer, e);
 
 	if (rc < 0 && rc != PROTO_E_DENIED)
 		selftest_report(t, node, "node", "failed", e->text, "see kedge status");

@@ -140,7 +140,8 @@ static int await(const struct trial *x, char wanted, unsigned n, bool may_boot, 
 	struct rpc_answer shown = {0};
 	char reason[REASON_BYTES_MAX];
 
-	if (rc == PROTO_E_TIMED_OUT && ask_call(&x->args, ASK_READ, "vm.show", PARAMS({"name", x->vm}), &shown, e) == 0)
+	if (rc == PROTO_E_TIMED_OUT &&
+	    ask_call(&x->args, ASK_READ, "vm.show", ARGS(ARG_STR("name", x->vm)), &shown, e) == 0)
 		(void)err_set(e, rc, "timed out: %s",
 			      text_of(unpack_key(shown.result, "vm"), "reason", reason, sizeof reason)[0]
 				      ? reason

@@ -19,7 +19,8 @@
 
 static int fetch(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
 {
-	return ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", VM_SET_KIND}, {"name", name}), ret, e);
+	return ask_call(args, ASK_READ, "resource.get", ARGS(ARG_STR("kind", VM_SET_KIND), ARG_STR("name", name)), ret,
+			e);
 }
 
 static void describe_progress(const struct msgpack_object *status, char ret[CELL_BYTES])
@@ -97,7 +98,7 @@ static int vm_set_wait(const struct args *args, const char *name, struct err *e)
 {
 	struct follow f = {args,
 			   "resource.get",
-			   PARAMS({"kind", VM_SET_KIND}, {"name", name}),
+			   ARGS(ARG_STR("kind", VM_SET_KIND), ARG_STR("name", name)),
 			   look,
 			   .every = POLL_EVERY,
 			   .end = wait_end(args, WAIT_USUAL),

@@ -35,7 +35,7 @@ static int follow(const struct args *args, const char *goal, struct rpc_answer *
 {
 	struct follow f = {args,
 			   NULL,
-			   PARAMS({"name", args->words[0]}),
+			   ARGS(ARG_STR("name", args->words[0])),
 			   look,
 			   &goal,
 			   answer,
@@ -54,18 +54,15 @@ static int run(const struct args *args, const char *method, const char *goal, st
 {
 	struct rpc_answer answer = {0};
 	char phase[NAME_BYTES_MAX];
-	struct buf params = {0};
-	struct pack p;
+	uint64_t seconds;
 	int rc;
 
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	if (args->force)
-		pack_kv_bool(&p, "force", true);
-	rc = pack_deadline(args, &p, e);
-	if (rc == 0)
-		rc = ask_change(args, method, &p, &answer, e);
-	buf_free(&params);
+	if (parse_deadline(args, &seconds, e) < 0)
+		return e->code;
+	rc = ask_call(args, ASK_CHANGE, method,
+		      ARGS(ARG_STR("name", args->words[0]), ARG_IF(args->force, ARG_BOOL("force", true)),
+			   ARG_DEADLINE(seconds)),
+		      &answer, e);
 	if (rc == 0 && !args->no_wait)
 		rc = follow(args, goal, &answer, e);
 	if (rc == 0 && args->json)

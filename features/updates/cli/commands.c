@@ -78,8 +78,9 @@ static bool has_report(const struct msgpack_object *node)
 static int start_check(const struct args *args, const char *name, const struct msgpack_object *node, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = has_report(node) ? ask_call(args, ASK_READ, "node.check_updates", PARAMS({"node", name}), &answer, e)
-				  : 0;
+	int rc = has_report(node)
+			 ? ask_call(args, ASK_READ, "node.check_updates", ARGS(ARG_STR("node", name)), &answer, e)
+			 : 0;
 
 	rpc_free(&answer);
 	return rc;
@@ -109,7 +110,7 @@ static int node_versions(const struct args *args, struct err *e)
 {
 	int rc = option_flag(args, "--refresh") ? check_all(args, e) : 0;
 
-	return rc < 0 ? rc : ask_and_print(args, "site.versions", NULL, NULL, print_versions, e);
+	return rc < 0 ? rc : ask_and_print(args, "site.versions", NULL, print_versions, e);
 }
 
 /* ---- node update ---- */
@@ -128,7 +129,8 @@ static int require_report(const struct args *args KEDGE_UNUSED, const char *name
 static int get_update(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	rpc_free(ret);
-	return ask_call(args, ASK_READ, "resource.get", PARAMS({"kind", HOST_UPDATE_KIND}, {"name", MANUAL}), ret, e);
+	return ask_call(args, ASK_READ, "resource.get",
+			ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", MANUAL)), ret, e);
 }
 
 /* Which nodes need a restart is only known once they have installed their updates. */
@@ -158,10 +160,10 @@ static int preview(const struct args *args, struct pack *p, struct err *e)
 
 static int start(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	const struct ask_param *fields =
-		PARAMS({"kind", HOST_UPDATE_KIND}, {"name", MANUAL}, {"where", "node update"},
-		       {"node", args->all ? NULL : args->words[0]}, {"version", args->to},
-		       {"window", option_value(args, "--window")}, {"deadline", args->deadline});
+	const struct arg *fields =
+		ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", MANUAL), ARG_STR("where", "node update"),
+		     ARG_STR("node", args->all ? NULL : args->words[0]), ARG_STR("version", args->to),
+		     ARG_STR("window", option_value(args, "--window")), ARG_STR("deadline", args->deadline));
 	int rc = get_update(args, answer, e);
 	uint64_t attempt = rc == 0;
 	struct buf params = {0};
@@ -175,9 +177,7 @@ static int start(const struct args *args, struct rpc_answer *answer, struct err 
 	pack_key(&p, "documents");
 	pack_array(&p);
 	pack_map(&p);
-	for (; fields->key; fields++)
-		if (fields->value)
-			pack_kv_str(&p, fields->key, fields->value);
+	call_pack(&p, fields);
 	pack_kv_bool(&p, "allow-restart", option_flag(args, "--allow-restart"));
 	pack_kv_u64(&p, "attempt", attempt + 1);
 	pack_end(&p);
@@ -201,7 +201,7 @@ static int follow(const struct args *args, struct rpc_answer *answer, struct err
 {
 	struct follow f = {args,
 			   "resource.get",
-			   PARAMS({"kind", HOST_UPDATE_KIND}, {"name", MANUAL}),
+			   ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", MANUAL)),
 			   look_at_update,
 			   .answer = answer,
 			   .every = POLL_EVERY,
@@ -255,20 +255,15 @@ static int node_logs(const struct args *args, struct err *e)
 {
 	static char text[FRAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	struct buf params = {0};
 	uint64_t limit = 0;
-	struct pack p;
 	int rc;
 
 	if (args->limit && !size_parse(args->limit, &limit))
 		return err_set(e, PROTO_E_INVALID, "--limit: invalid number '%.40s'", args->limit);
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "node", args->words[0]);
-	if (args->n_words > 1)
-		pack_kv_str(&p, "log", args->words[1]);
-	if (args->limit)
-		pack_kv_u64(&p, "limit", limit);
-	rc = ask_read(args, "node.logs", &p, &answer, e);
+	rc = ask_call(args, ASK_READ, "node.logs",
+		      ARGS(ARG_STR("node", args->words[0]), ARG_IF(args->n_words > 1, ARG_STR("log", args->words[1])),
+			   ARG_IF(args->limit, ARG_U64("limit", limit))),
+		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0 && unpack_str(unpack_key(answer.result, "text"), text, sizeof text))
