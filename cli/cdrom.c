@@ -145,8 +145,8 @@ static int look_for_prompt(struct follow *f, struct err *e KEDGE_UNUSED)
 static bool answer_prompt(const struct args *args)
 {
 	struct console c = {0};
-	struct follow f = {args, .look = look_for_prompt, .ctx = &c, .every = LOOK_EVERY,
-			   .end = wait_end(args, PROMPT_WAIT)};
+	struct follow f =
+		FOLLOW(args, look_for_prompt, .ctx = &c, .every = LOOK_EVERY, .end = wait_end(args, PROMPT_WAIT));
 
 	(void)cli_follow(&f, &(struct err){0});
 	buf_free(&c.text);

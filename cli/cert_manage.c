@@ -224,8 +224,8 @@ static int look_at_rotation(struct follow *f, struct err *e)
 static int follow_rotation(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct follow f = {args, .look = look_at_rotation, .answer = &answer, .every = POLL_EVERY,
-			   .end = wait_end(args, ROTATION_WAIT)};
+	struct follow f = FOLLOW(args, look_at_rotation, .answer = &answer, .every = POLL_EVERY,
+				 .end = wait_end(args, ROTATION_WAIT));
 	int rc = cli_follow(&f, e);
 
 	if (rc == 0 && args->json)

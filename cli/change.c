@@ -52,14 +52,9 @@ static int look_beyond(struct follow *f, struct err *e KEDGE_UNUSED)
 static int wait_beyond(const struct args *args, const char *kind, const char *name, uint64_t generation, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct follow f = {args,
-			   strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show",
-			   ARGS(ARG_STR("name", name)),
-			   look_beyond,
-			   &generation,
-			   &answer,
-			   .every = POLL_EVERY,
-			   .end = wait_end(args, WAIT_MAX)};
+	struct follow f = FOLLOW(args, look_beyond, .method = strcmp(kind, "vm") == 0 ? "vm.show" : "volume.show",
+				 .params = ARGS(ARG_STR("name", name)), .ctx = &generation, .answer = &answer,
+				 .every = POLL_EVERY, .end = wait_end(args, WAIT_MAX));
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

@@ -233,7 +233,7 @@ static int print_more(struct follow *f, struct err *e)
 
 static int print_log(const struct args *args, struct position *at, struct err *e)
 {
-	int rc = cli_follow(&(struct follow){args, .look = print_more, .ctx = at}, e);
+	int rc = cli_follow(&FOLLOW(args, print_more, .ctx = at), e);
 
 	return rc == PROTO_E_NOT_YET ? 0 : rc;
 }

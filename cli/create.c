@@ -193,8 +193,9 @@ static int look_for_address(struct follow *f, struct err *e KEDGE_UNUSED)
 /* @ret: where it answers, or "" where it has no card, or nothing is known after some minutes. */
 static int wait_for_answer(const struct args *args, char ret[REASON_BYTES_MAX], struct err *e)
 {
-	struct follow f = {args, "vm.show",           ARGS(ARG_STR("name", args->words[0])), look_for_address,
-			   ret,  .every = LOOK_EVERY, .end = deadline_or(ANSWER_MAX)};
+	struct follow f =
+		FOLLOW(args, look_for_address, .method = "vm.show", .params = ARGS(ARG_STR("name", args->words[0])),
+		       .ctx = ret, .every = LOOK_EVERY, .end = deadline_or(ANSWER_MAX));
 	int rc = cli_follow(&f, e);
 
 	if (rc != PROTO_E_NOT_YET)
@@ -232,7 +233,7 @@ static int look_for_ssh(struct follow *f, struct err *e KEDGE_UNUSED)
 static void wait_for_ssh(const char *at)
 {
 	char first[REASON_BYTES_MAX];
-	struct follow f = {.look = look_for_ssh, .ctx = first, .every = LOOK_EVERY, .end = deadline_or(ANSWER_MAX)};
+	struct follow f = FOLLOW(NULL, look_for_ssh, .ctx = first, .every = LOOK_EVERY, .end = deadline_or(ANSWER_MAX));
 
 	(void)snprintf(first, sizeof first, "%.*s", (int)strcspn(at, ","), at);
 	(void)cli_follow(&f, &(struct err){0});

@@ -94,9 +94,8 @@ static int look(struct follow *f, struct err *e)
 
 int disk_stream_open(struct disk_stream *s, const char *kind, const char *name, struct err *e)
 {
-	struct follow f = {s->args,      .look = look,
-			   .ctx = s,     .kind = kind,
-			   .name = name, .progress = "the disks did not become available (kedge volume ls)"};
+	struct follow f = FOLLOW(s->args, look, .ctx = s, .kind = kind, .name = name,
+				 .progress = "the disks did not become available (kedge volume ls)");
 	int rc;
 
 	net_records_use(&kedge_records);

@@ -168,12 +168,8 @@ static int look(struct follow *f, struct err *e)
 static int drain(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
 	struct drain d = {0};
-	struct follow f = {args,
-			   .look = look,
-			   .ctx = &d,
-			   .answer = answer,
-			   .every = ASK_EVERY,
-			   .display = FOLLOW_LINES_ON_TERMINAL};
+	struct follow f = FOLLOW(args, look, .ctx = &d, .answer = answer, .every = ASK_EVERY,
+				 .display = FOLLOW_LINES_ON_TERMINAL);
 	uint64_t seconds;
 	int rc;
 

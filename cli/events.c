@@ -54,7 +54,7 @@ static int print_new_events(struct follow *f, struct err *e)
 
 static int follow(const struct args *args, uint64_t last, struct err *e)
 {
-	int rc = cli_follow(&(struct follow){args, .look = print_new_events, .ctx = &last, .every = FOLLOW_EVERY}, e);
+	int rc = cli_follow(&FOLLOW(args, print_new_events, .ctx = &last, .every = FOLLOW_EVERY), e);
 
 	return rc == PROTO_E_NOT_YET ? 0 : rc;
 }

@@ -37,6 +37,9 @@ struct follow {
 	bool has_failed_request;                         /* the outcome is an error of @method */
 };
 
+/* Further members follow as designated initializers. Without @look_fn, the wait ends when @method succeeds. */
+#define FOLLOW(command_args, look_fn, ...) ((struct follow){.args = (command_args), .look = (look_fn), __VA_ARGS__})
+
 /* [worker] Look until there is an outcome, and return it. PROTO_E_NOT_YET: the time is over; @e has the progress. */
 int cli_follow(struct follow *f, struct err *e);
 

@@ -91,9 +91,8 @@ static int look(struct follow *f, struct err *e)
 
 static int wait_for(const struct import *im, const char *name, volume_test test, struct placement *place, struct err *e)
 {
-	struct follow f = {
-		&im->args,   "volume.show", ARGS(ARG_STR("name", name)), look, &(struct awaited){test, place},
-		.name = name};
+	struct follow f = FOLLOW(&im->args, look, .method = "volume.show", .params = ARGS(ARG_STR("name", name)),
+				 .ctx = &(struct awaited){test, place}, .name = name);
 
 	return transfer_follow(&f, WAIT_MAX, e);
 }

@@ -147,8 +147,8 @@ int job_wait_collecting(const struct args *args, const char *id, char ret_node[N
 			struct err *e)
 {
 	struct job_view view = {.id = id};
-	struct follow f = {args,  "job.show",          ARGS(ARG_STR("name", id)), look,
-			   &view, .every = POLL_FIRST, .display = FOLLOW_ONE_LINE};
+	struct follow f = FOLLOW(args, look, .method = "job.show", .params = ARGS(ARG_STR("name", id)), .ctx = &view,
+				 .every = POLL_FIRST, .display = FOLLOW_ONE_LINE);
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

@@ -72,14 +72,9 @@ static int look(struct follow *f, struct err *e)
 static int follow(const struct args *args, uint64_t id, struct err *e)
 {
 	const char *vm = args->words[0];
-	struct follow f = {args,
-			   "vm.show",
-			   ARGS(ARG_STR("name", vm)),
-			   look,
-			   &(struct move){.id = id},
-			   .every = POLL_EVERY,
-			   .outage_max = OUTAGE_MAX,
-			   .display = isatty(STDERR_FILENO) ? FOLLOW_ONE_LINE : FOLLOW_LINES};
+	struct follow f = FOLLOW(args, look, .method = "vm.show", .params = ARGS(ARG_STR("name", vm)),
+				 .ctx = &(struct move){.id = id}, .every = POLL_EVERY, .outage_max = OUTAGE_MAX,
+				 .display = isatty(STDERR_FILENO) ? FOLLOW_ONE_LINE : FOLLOW_LINES);
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

@@ -61,15 +61,9 @@ static int look(struct follow *follow, struct err *e)
 static int follow(const struct args *args, struct following *f, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct follow follow = {args,
-				"site.show",
-				NULL,
-				look,
-				f,
-				&answer,
-				.every = POLL_EVERY,
-				.outage_max = f->is_reboot ? OUTAGE_MAX : 0,
-				.display = FOLLOW_LINES};
+	struct follow follow =
+		FOLLOW(args, look, .method = "site.show", .ctx = f, .answer = &answer, .every = POLL_EVERY,
+		       .outage_max = f->is_reboot ? OUTAGE_MAX : 0, .display = FOLLOW_LINES);
 	int rc = cli_follow(&follow, e);
 
 	if (follow.has_failed_request)

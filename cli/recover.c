@@ -13,7 +13,8 @@
 /* The node has to be without a leader for some seconds first. */
 static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct follow f = {args, "recovery.plan", .answer = ret, .every = ASK_EVERY, .end = wait_end(args, WAIT_USUAL)};
+	struct follow f = FOLLOW(args, NULL, .method = "recovery.plan", .answer = ret, .every = ASK_EVERY,
+				 .end = wait_end(args, WAIT_USUAL));
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)
@@ -154,7 +155,7 @@ static int look(struct follow *f, struct err *e)
 static int recover(const struct args *args, const struct msgpack_object *plan, struct err *e)
 {
 	struct recovery r = {.survivor_ids = unpack_key(plan, "survivor_ids")};
-	struct follow f = {args, .look = look, .ctx = &r, .every = ASK_EVERY, .end = wait_end(args, WAIT_USUAL)};
+	struct follow f = FOLLOW(args, look, .ctx = &r, .every = ASK_EVERY, .end = wait_end(args, WAIT_USUAL));
 
 	if (isatty(STDERR_FILENO))
 		(void)fputs("Restarting the cluster with the survivors...\n", stderr);

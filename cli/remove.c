@@ -19,8 +19,8 @@ static int look_for_certainty(struct follow *f, struct err *e KEDGE_UNUSED)
 /* Whether the node is running decides how it is removed. */
 static int ask_until_certain(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct follow f = {args,          "node.removal",    ARGS(ARG_STR("name", args->words[0])), look_for_certainty,
-			   .answer = ret, .every = ASK_EVERY};
+	struct follow f = FOLLOW(args, look_for_certainty, .method = "node.removal",
+				 .params = ARGS(ARG_STR("name", args->words[0])), .answer = ret, .every = ASK_EVERY);
 
 	return cli_follow(&f, e);
 }
@@ -194,12 +194,8 @@ static int look(struct follow *f, struct err *e)
 
 static int remove_running(const struct args *args, struct err *e)
 {
-	struct follow f = {args,
-			   "node.removal",
-			   ARGS(ARG_STR("name", args->words[0])),
-			   look,
-			   &(struct progress){.up_at = clock_boottime()},
-			   .every = ASK_EVERY};
+	struct follow f = FOLLOW(args, look, .method = "node.removal", .params = ARGS(ARG_STR("name", args->words[0])),
+				 .ctx = &(struct progress){.up_at = clock_boottime()}, .every = ASK_EVERY);
 	int rc = change(args, "node.evacuate", e);
 
 	return rc < 0 ? rc : cli_follow(&f, e);

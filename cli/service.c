@@ -87,8 +87,8 @@ static int look(struct follow *f, struct err *e)
 
 int service_wait(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct follow f = {args,          .look = look,        .ctx = &(usec_t){0},
-			   .answer = ret, .every = LOOK_EVERY, .end = deadline_or(PATIENCE)};
+	struct follow f = FOLLOW(args, look, .ctx = &(usec_t){0}, .answer = ret, .every = LOOK_EVERY,
+				 .end = deadline_or(PATIENCE));
 
 	return cli_follow(&f, e);
 }

@@ -198,8 +198,8 @@ static int look_for_copies(struct follow *f, struct err *e)
 bool upload_wait(const struct args *args, const char *const *digests, size_t n, uint64_t wanted)
 {
 	struct wanted_copies w = {digests, n, wanted, xcalloc(n, sizeof *w.found)};
-	struct follow f = {args, .look = look_for_copies, .ctx = &w, .every = LOOK_EVERY,
-			   .end = clock_boottime() + COPIES_MAX};
+	struct follow f =
+		FOLLOW(args, look_for_copies, .ctx = &w, .every = LOOK_EVERY, .end = clock_boottime() + COPIES_MAX);
 	bool enough = cli_follow(&f, &(struct err){0}) == 0;
 
 	free(w.found);

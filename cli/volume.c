@@ -188,8 +188,8 @@ static int look_at_resync(struct follow *f, struct err *e)
 
 int command_volume_resync(const struct args *args, struct err *e)
 {
-	struct follow f = {args, "volume.show", ARGS(ARG_STR("name", args->words[0])), look_at_resync,
-			   .every = LOOK_EVERY};
+	struct follow f = FOLLOW(args, look_at_resync, .method = "volume.show",
+				 .params = ARGS(ARG_STR("name", args->words[0])), .every = LOOK_EVERY);
 
 	return cli_follow(&f, e);
 }
@@ -286,8 +286,7 @@ static int follow_scrub(const struct args *args, int (*look)(struct follow *f, s
 {
 	struct pass p = {s, s->passes, .begun = clock_boottime(), .reported_at = clock_boottime(),
 			 .is_seen = s->running};
-	int rc = cli_follow(
-		&(struct follow){args, .look = look, .ctx = &p, .every = LOOK_EVERY, .display = FOLLOW_ONE_LINE}, e);
+	int rc = cli_follow(&FOLLOW(args, look, .ctx = &p, .every = LOOK_EVERY, .display = FOLLOW_ONE_LINE), e);
 
 	if (rc == PROTO_E_NOT_YET)
 		(void)err_set(e, rc, "volume %s: timed out at %llu%%; the scrub continues in the background",

@@ -90,8 +90,8 @@ usec_t wait_end(const struct args *args, usec_t usual)
 int wait_until_so(const struct args *args, const char *kind, const char *name, struct err *e)
 {
 	bool is_vm = strcmp(kind, "vm") == 0;
-	struct follow f = {args, is_vm ? "vm.show" : "volume.show", ARGS(ARG_STR("name", name)),
-			   is_vm ? look_at_vm : look_at_volume, .end = wait_end(args, WAIT_USUAL)};
+	struct follow f = FOLLOW(args, is_vm ? look_at_vm : look_at_volume, .method = is_vm ? "vm.show" : "volume.show",
+				 .params = ARGS(ARG_STR("name", name)), .end = wait_end(args, WAIT_USUAL));
 
 	return follow_object(&f, kind, name, e);
 }
@@ -124,9 +124,9 @@ static int await_health(const struct args *args, const char *kind, const char *n
 			struct err *e)
 {
 	unsigned seconds = cli_kind_of(kind_named(kind))->wait_sec;
-	struct follow f = {
-		args,           "resource.get", ARGS(ARG_STR("kind", kind), ARG_STR("name", name)),
-		look_at_health, .answer = ret,  .end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL)};
+	struct follow f = FOLLOW(args, look_at_health, .method = "resource.get",
+				 .params = ARGS(ARG_STR("kind", kind), ARG_STR("name", name)), .answer = ret,
+				 .end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL));
 	int rc = follow_object(&f, kind, name, e);
 
 	if (rc == PROTO_E_UNKNOWN_METHOD || (rc == 0 && !unpack_key(ret->result, "health")))

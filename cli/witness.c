@@ -109,8 +109,8 @@ static int relay_join(struct follow *f, struct err *e)
 int witness_invite(const struct args *args, const struct msgpack_object *created, uint64_t seconds, struct err *e)
 {
 	char token[512] = "", expires[40], *node = token + strlen(TOKEN_PREFIX);
-	struct follow f = {args, .look = relay_join, .ctx = &(struct invitation){node, find_witness(args)},
-			   .every = DIAL_EVERY, .end = deadline_or(seconds * USEC_PER_SEC)};
+	struct follow f = FOLLOW(args, relay_join, .ctx = &(struct invitation){node, find_witness(args)},
+				 .every = DIAL_EVERY, .end = deadline_or(seconds * USEC_PER_SEC));
 	const char *rest;
 
 	(void)text_of(created, "token", token, sizeof token);

@@ -301,8 +301,8 @@ int command_backup_export(const struct args *args, struct err *e)
 		return rc;
 	rc = submit(args, "backup.export", ARGS(POINT_ARGS(&point), ARG_STR("node", args->node)), id, e);
 	if (rc == 0)
-		rc = cli_follow(&(struct follow){args, "job.show", ARGS(ARG_STR("name", id)), look_at_export, id,
-						 .every = POLL_EVERY},
+		rc = cli_follow(&FOLLOW(args, look_at_export, .method = "job.show", .params = ARGS(ARG_STR("name", id)),
+					.ctx = id, .every = POLL_EVERY),
 				e);
 	if (rc == 0 && args->json)
 		(void)printf("{\"id\": \"%s\", \"socket\": \"run/backup-%s.sock\"}\n", id, id);

@@ -48,7 +48,7 @@ static int read_page(struct follow *f, struct err *e)
 static int read_pages(const struct args *args, const char *method, page_handler handle, void *ctx, struct err *e)
 {
 	struct pages pages = {method, handle, .ctx = ctx};
-	struct follow f = {args, .look = read_page, .ctx = &pages, .display = FOLLOW_LINES_ON_TERMINAL};
+	struct follow f = FOLLOW(args, read_page, .ctx = &pages, .display = FOLLOW_LINES_ON_TERMINAL);
 	int rc = backup_find_named_point(args, &pages.point, e);
 
 	rpc_keep_connection(true);

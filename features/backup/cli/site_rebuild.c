@@ -115,9 +115,9 @@ static int define_target(const struct args *args, struct err *e)
 	free(docs);
 	buf_free(&text);
 	if (rc == 0)
-		(void)cli_follow(&(struct follow){args, .look = look_for_target, .every = POLL_EVERY,
-						  .end = clock_boottime() + APPLY_WAIT},
-				 &(struct err){0});
+		(void)cli_follow(
+			&FOLLOW(args, look_for_target, .every = POLL_EVERY, .end = clock_boottime() + APPLY_WAIT),
+			&(struct err){0});
 	return rc;
 }
 

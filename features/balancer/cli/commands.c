@@ -30,16 +30,10 @@ static int look(struct follow *f, struct err *e)
 static int wait_until_held(const struct args *args, const char *kind, const char *name, struct err *e)
 {
 	usec_t errors_count = clock_boottime() + ERROR_LAG;
-	struct follow f = {args,
-			   "resource.get",
-			   ARGS(ARG_STR("kind", kind), ARG_STR("name", name)),
-			   look,
-			   &errors_count,
-			   .every = POLL_EVERY,
-			   .pauses_first = true,
-			   .end = wait_end(args, WAIT_USUAL),
-			   .kind = kind,
-			   .name = name};
+	struct follow f = FOLLOW(args, look, .method = "resource.get",
+				 .params = ARGS(ARG_STR("kind", kind), ARG_STR("name", name)), .ctx = &errors_count,
+				 .every = POLL_EVERY, .pauses_first = true, .end = wait_end(args, WAIT_USUAL),
+				 .kind = kind, .name = name);
 
 	return cli_follow(&f, e);
 }

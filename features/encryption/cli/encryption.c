@@ -215,12 +215,8 @@ static int wait_for(const struct args *args, enum goal goal, struct rpc_answer *
 		[GOAL_WRAPPED] =
 			"not every node has wrapped its key with every provider yet: keep the providers' old keys",
 		[GOAL_RECOVERY_KEY] = "not every node has the new recovery key yet: keep the old one too"};
-	struct follow f = {args,
-			   .look = look_at_goal,
-			   .ctx = &(struct effort){.goal = goal},
-			   .answer = status,
-			   .every = POLL_EVERY,
-			   .end = wait_end(args, WAIT_USUAL)};
+	struct follow f = FOLLOW(args, look_at_goal, .ctx = &(struct effort){.goal = goal}, .answer = status,
+				 .every = POLL_EVERY, .end = wait_end(args, WAIT_USUAL));
 
 	if (cli_follow(&f, e) == 0)
 		return 0;
@@ -283,12 +279,8 @@ void encryption_confirm_join(const struct args *args, bool is_running)
 {
 	struct rpc_answer status = {0};
 	struct joined j = {0};
-	struct follow f = {args,
-			   .look = look_at_joined,
-			   .ctx = &j,
-			   .answer = &status,
-			   .every = POLL_EVERY,
-			   .end = deadline_or(JOIN_WAIT)};
+	struct follow f = FOLLOW(args, look_at_joined, .ctx = &j, .answer = &status, .every = POLL_EVERY,
+				 .end = deadline_or(JOIN_WAIT));
 
 	if (is_running)
 		(void)cli_follow(&f, &(struct err){0});

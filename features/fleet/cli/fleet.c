@@ -127,13 +127,8 @@ static int look_at_link(struct follow *f, struct err *e)
 
 static int await_hub(const struct args *args, struct err *e)
 {
-	struct follow f = {args,
-			   "resource.get",
-			   ARGS(LINK_ARGS),
-			   look_at_link,
-			   .every = POLL_EVERY,
-			   .pauses_first = true,
-			   .end = wait_end(args, ENROL_TIME)};
+	struct follow f = FOLLOW(args, look_at_link, .method = "resource.get", .params = ARGS(LINK_ARGS),
+				 .every = POLL_EVERY, .pauses_first = true, .end = wait_end(args, ENROL_TIME));
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

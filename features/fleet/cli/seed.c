@@ -146,8 +146,8 @@ static int try_set_up(struct follow *f, struct err *e)
 
 static int set_up(const struct args *args, const struct seed_file *s, const struct fleet_link_spec *link, struct err *e)
 {
-	struct follow f = {args, .look = try_set_up, .ctx = &(struct seeding){s, link}, .every = RETRY_EVERY,
-			   .end = deadline_or(SEED_TIME)};
+	struct follow f = FOLLOW(args, try_set_up, .ctx = &(struct seeding){s, link}, .every = RETRY_EVERY,
+				 .end = deadline_or(SEED_TIME));
 
 	return cli_follow(&f, e);
 }

@@ -43,15 +43,10 @@ static int look(struct follow *f, struct err *e)
 
 int wait_for_rollout(const struct args *args, const char *name, struct err *e)
 {
-	struct follow f = {args,
-			   "resource.get",
-			   ARGS(ARG_STR("kind", FLEET_ROLLOUT_KIND), ARG_STR("name", name)),
-			   look,
-			   .every = POLL_EVERY,
-			   .end = wait_end(args, WAIT_USUAL),
-			   .display = FOLLOW_LINES_ON_TERMINAL,
-			   .kind = "rollout",
-			   .name = name};
+	struct follow f = FOLLOW(args, look, .method = "resource.get",
+				 .params = ARGS(ARG_STR("kind", FLEET_ROLLOUT_KIND), ARG_STR("name", name)),
+				 .every = POLL_EVERY, .end = wait_end(args, WAIT_USUAL),
+				 .display = FOLLOW_LINES_ON_TERMINAL, .kind = "rollout", .name = name);
 	int rc = cli_follow(&f, e);
 
 	return rc == PROTO_E_NOT_YET

@@ -209,11 +209,8 @@ static int look_for_approval(struct follow *f, struct err *e)
 
 static int poll_for_approval(struct login *l, const json_t *flow, struct err *e)
 {
-	struct follow f = {.look = look_for_approval,
-			   .ctx = l,
-			   .every = seconds_of(flow, "interval"),
-			   .pauses_first = true,
-			   .end = clock_boottime() + seconds_of(flow, "expires_in")};
+	struct follow f = FOLLOW(NULL, look_for_approval, .ctx = l, .every = seconds_of(flow, "interval"),
+				 .pauses_first = true, .end = clock_boottime() + seconds_of(flow, "expires_in"));
 	int rc = cli_follow(&f, e);
 
 	if (rc != PROTO_E_NOT_YET)

@@ -29,12 +29,8 @@ static int look_at_http(struct follow *f, struct err *e KEDGE_UNUSED)
 /* The first user turns HTTP on, and a script uses its credential immediately. A failure to start is an alert. */
 static void await_http(const struct args *args)
 {
-	struct follow f = {args,
-			   "web.show",
-			   NULL,
-			   look_at_http,
-			   .every = HTTP_POLL_EVERY,
-			   .end = clock_boottime() + HTTP_START_TIME};
+	struct follow f = FOLLOW(args, look_at_http, .method = "web.show", .every = HTTP_POLL_EVERY,
+				 .end = clock_boottime() + HTTP_START_TIME);
 
 	(void)fflush(stdout);
 	(void)cli_follow(&f, &(struct err){0});

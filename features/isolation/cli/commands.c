@@ -63,13 +63,8 @@ static int await_isolation(const struct args *args, struct rpc_answer *answer, s
 {
 	char job[NAME_BYTES_MAX], snapshot[NAME_BYTES_MAX];
 	const char *vm = args->words[0];
-	struct follow f = {args,
-			   "vm.isolation",
-			   ARGS(ARG_STR("name", vm)),
-			   look,
-			   .answer = answer,
-			   .every = POLL_EVERY,
-			   .end = wait_end(args, WAIT_FOR)};
+	struct follow f = FOLLOW(args, look, .method = "vm.isolation", .params = ARGS(ARG_STR("name", vm)),
+				 .answer = answer, .every = POLL_EVERY, .end = wait_end(args, WAIT_FOR));
 	int rc = cli_follow(&f, e);
 
 	if (rc < 0)

@@ -136,7 +136,7 @@ static int refresh_top(struct follow *f, struct err *e)
 
 static int command_top(const struct args *args, struct err *e)
 {
-	int rc = cli_follow(&(struct follow){args, .look = refresh_top, .every = REFRESH_EVERY}, e);
+	int rc = cli_follow(&FOLLOW(args, refresh_top, .every = REFRESH_EVERY), e);
 
 	return rc == PROTO_E_NOT_YET ? 0 : rc;
 }

@@ -99,14 +99,10 @@ static void print_counts(const struct msgpack_object *status)
 static int follow(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
 	char name[NAME_BYTES_MAX];
-	struct follow f = {args,
-			   "resource.get",
-			   ARGS(ARG_STR("kind", PATCH_PLAN_KIND), ARG_STR("name", name)),
-			   look,
-			   .answer = answer,
-			   .every = POLL_EVERY,
-			   .outage_max = USEC_INFINITY,
-			   .display = FOLLOW_LINES};
+	struct follow f =
+		FOLLOW(args, look, .method = "resource.get",
+		       .params = ARGS(ARG_STR("kind", PATCH_PLAN_KIND), ARG_STR("name", name)), .answer = answer,
+		       .every = POLL_EVERY, .outage_max = USEC_INFINITY, .display = FOLLOW_LINES);
 	int rc;
 
 	(void)text_of(answer->result, "plan", name, sizeof name);

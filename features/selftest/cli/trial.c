@@ -135,7 +135,7 @@ static int look_at_log(struct follow *f, struct err *e)
 /* Until the guest has printed @wanted @n times on its node. */
 static int await(const struct trial *x, char wanted, unsigned n, bool may_boot, struct err *e)
 {
-	struct follow f = {&x->args, .look = look_at_log, .ctx = &(struct awaited){x->vm, wanted, n, may_boot}};
+	struct follow f = FOLLOW(&x->args, look_at_log, .ctx = &(struct awaited){x->vm, wanted, n, may_boot});
 	int rc = transfer_follow(&f, STEP_SECONDS * USEC_PER_SEC, e);
 	struct rpc_answer shown = {0};
 	char reason[REASON_BYTES_MAX];

@@ -96,15 +96,10 @@ static int look(struct follow *f, struct err *e)
 /* Until all members are ready and updated, with progress on a terminal. Fails if the set is halted or refused. */
 static int vm_set_wait(const struct args *args, const char *name, struct err *e)
 {
-	struct follow f = {args,
-			   "resource.get",
-			   ARGS(ARG_STR("kind", VM_SET_KIND), ARG_STR("name", name)),
-			   look,
-			   .every = POLL_EVERY,
-			   .end = wait_end(args, WAIT_USUAL),
-			   .display = FOLLOW_LINES_ON_TERMINAL,
-			   .kind = VM_SET_KIND,
-			   .name = name};
+	struct follow f = FOLLOW(args, look, .method = "resource.get",
+				 .params = ARGS(ARG_STR("kind", VM_SET_KIND), ARG_STR("name", name)),
+				 .every = POLL_EVERY, .end = wait_end(args, WAIT_USUAL),
+				 .display = FOLLOW_LINES_ON_TERMINAL, .kind = VM_SET_KIND, .name = name);
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

@@ -33,14 +33,8 @@ static int look(struct follow *f, struct err *e)
 /* The first look is at the response to the change. */
 static int follow(const struct args *args, const char *goal, struct rpc_answer *answer, struct err *e)
 {
-	struct follow f = {args,
-			   NULL,
-			   ARGS(ARG_STR("name", args->words[0])),
-			   look,
-			   &goal,
-			   answer,
-			   .every = POLL_EVERY,
-			   .display = FOLLOW_LINES};
+	struct follow f = FOLLOW(args, look, .params = ARGS(ARG_STR("name", args->words[0])), .ctx = &goal,
+				 .answer = answer, .every = POLL_EVERY, .display = FOLLOW_LINES);
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

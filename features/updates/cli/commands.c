@@ -100,7 +100,7 @@ static int look_at_checks(struct follow *f, struct err *e)
 
 static int check_all(const struct args *args, struct err *e)
 {
-	struct follow f = {args, .look = look_at_checks, .every = POLL_EVERY, .pauses_first = true};
+	struct follow f = FOLLOW(args, look_at_checks, .every = POLL_EVERY, .pauses_first = true);
 	int rc = each_node(args, start_check, e);
 
 	return rc < 0 ? rc : cli_follow(&f, e);
@@ -199,14 +199,10 @@ static int look_at_update(struct follow *f, struct err *e)
 /* The update also restarts the node that is asked. */
 static int follow(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
-	struct follow f = {args,
-			   "resource.get",
-			   ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", MANUAL)),
-			   look_at_update,
-			   .answer = answer,
-			   .every = POLL_EVERY,
-			   .outage_max = USEC_INFINITY,
-			   .display = FOLLOW_LINES};
+	struct follow f =
+		FOLLOW(args, look_at_update, .method = "resource.get",
+		       .params = ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", MANUAL)), .answer = answer,
+		       .every = POLL_EVERY, .outage_max = USEC_INFINITY, .display = FOLLOW_LINES);
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

@@ -135,13 +135,8 @@ static int look_at_server(struct follow *f, struct err *e)
 /* Needs no quorum if HTTP is on already. */
 static int turn_on(const struct args *args, struct rpc_answer *server, struct err *e)
 {
-	struct follow f = {args,
-			   "web.show",
-			   NULL,
-			   look_at_server,
-			   .answer = server,
-			   .every = POLL_EVERY,
-			   .end = deadline_or(START_TIME)};
+	struct follow f = FOLLOW(args, look_at_server, .method = "web.show", .answer = server, .every = POLL_EVERY,
+				 .end = deadline_or(START_TIME));
 	char problem[REASON_BYTES_MAX];
 	int rc = ask_plain(args, "web.show", server, e);
 
