@@ -133,3 +133,38 @@ void call_change(struct caller caller, const char *method, const struct arg *arg
 {
 	call_send(caller, method, ARGS(ARG_ALL(args), ARG_NEW_SESSION), done, ctx);
 }
+
+static void arrived_cb(void *ctx, const struct reply *reply)
+{
+	struct pending_call *c = ctx;
+
+	buf_append(&c->response, reply->raw.p, reply->raw.n);
+	c->is_waiting = false;
+}
+
+void pending_call_start(struct pending_call *c, struct caller caller, const char *method, const struct arg *args)
+{
+	CHECK(!c->is_waiting);
+	pending_call_forget(c);
+	c->is_started = c->is_waiting = caller.is_raw = true;
+	call_send(caller, method, args, arrived_cb, c);
+}
+
+int pending_call_read(struct pending_call *c, const struct msgpack_object **ret_result, struct err *e)
+{
+	struct reply reply;
+
+	CHECK(c->is_started && !c->is_waiting);
+	unpack_free(&c->opened);
+	if (call_open(&c->opened, c->response.data, c->response.len, &reply) < 0)
+		*e = reply.error;
+	*ret_result = reply.result;
+	return reply.error.code;
+}
+
+void pending_call_forget(struct pending_call *c)
+{
+	unpack_free(&c->opened);
+	buf_free(&c->response);
+	*c = (struct pending_call){0};
+}

@@ -106,4 +106,21 @@ void call_change(struct caller caller, const char *method, const struct arg *arg
 /* As call_send(), with one packed map. */
 void call_packed(struct caller caller, const char *method, const struct buf *params, reply_fn done, void *ctx);
 
+/* One request of a controller, which polls it. Zero-initialize, and keep it in place while it waits. */
+struct pending_call {
+	bool is_started; /* and not forgotten */
+	bool is_waiting; /* for its response */
+	/* private */
+	struct buf response;
+	struct unpack opened;
+};
+
+/* Forget the previous response, and send a request. */
+void pending_call_start(struct pending_call *c, struct caller caller, const char *method, const struct arg *args);
+/* Read the response that has arrived, as often as needed. Returns 0 or a PROTO_E_*.
+ * @ret_result is NULL on failure, and otherwise valid until @c is used again. */
+int pending_call_read(struct pending_call *c, const struct msgpack_object **ret_result, struct err *e) KEDGE_MUST_CHECK;
+/* Free the response. While it waits, this is allowed only after the loop has ended. */
+void pending_call_forget(struct pending_call *c);
+
 #endif

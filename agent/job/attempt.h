@@ -9,6 +9,7 @@
 
 struct job_attempt {
 	const struct jobs_config *config;
+	struct job_gate *gate;
 	struct store_job job;
 	struct buf spec;
 	struct buf effect;               /* log commands that commit together with the success */

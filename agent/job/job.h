@@ -4,6 +4,7 @@
 #define KEDGE_JOB_JOB_H
 
 #include "agent/image/image.h"
+#include "agent/job/call.h"
 #include "agent/job/leader.h"
 #include "agent/job/process.h"
 #include "agent/service/service.h"

@@ -28,6 +28,7 @@ struct slot {
 
 struct jobs {
 	struct jobs_config config;
+	struct job_gate *gate;
 	struct store_job *rows;
 	size_t n_rows;
 	uint64_t changes; /* store_changes() when @rows was read */
@@ -117,6 +118,7 @@ static void ensure_started(struct jobs *jobs, const struct store_job *job)
 	if (!s)
 		return;
 	*s = (struct slot){.state = SLOT_WORKING, .work.data = s, .attempt = {.config = &jobs->config, .job = *job}};
+	s->attempt.gate = jobs->gate;
 	s->kind = jobs->config.find_kind(job->kind);
 	store_job_spec(jobs->config.store, job->id, &s->attempt.spec);
 	log_info("job %s: starting %s of %s, attempt %u", job->id, job->kind, job->object, job->attempt);
@@ -241,6 +243,7 @@ void jobs_step(struct jobs *jobs)
 	struct buf entry = {0};
 	size_t n;
 
+	job_gate_serve(jobs->gate);
 	if (now < jobs->next_step)
 		return;
 	jobs->next_step = now + STEP_EVERY;
@@ -266,6 +269,7 @@ struct jobs *jobs_open(const struct jobs_config *config)
 
 	jobs->config = *config;
 	jobs->changes = UINT64_MAX;
+	jobs->gate = job_gate_open(config->loop);
 	return jobs;
 }
 
@@ -273,6 +277,7 @@ void jobs_close(struct jobs *jobs)
 {
 	for (size_t i = 0; i < JOBS_PER_NODE; i++)
 		jobs->slots[i].attempt.control.cancel = true;
+	job_gate_close(jobs->gate);
 }
 
 struct jobs *jobs_free(struct jobs *jobs)
@@ -281,6 +286,7 @@ struct jobs *jobs_free(struct jobs *jobs)
 		return NULL;
 	for (size_t i = 0; i < JOBS_PER_NODE; i++)
 		release(&jobs->slots[i]);
+	job_gate_free(jobs->gate);
 	buf_free(&jobs->kept);
 	free(jobs->rows);
 	free(jobs);

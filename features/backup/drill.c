@@ -65,20 +65,15 @@ static bool is_alive(struct task *t, struct drill *d)
 	const struct msgpack_object *result = NULL;
 	struct caller caller = t->backups->config.drill_caller;
 	const char *console = t->spec.console;
-	struct unpack u = {0};
-	bool alive;
 
-	if (console[0])
-		alive = task_request(t, caller, "vm.console",
-				     ARGS(ARG_STR("name", d->vm), ARG_U64("node", d->owner), ARG_U64("after", d->read)),
-				     &u, &result) == 0 &&
-			console_shows(console, d, result);
-	else
-		alive = task_request(t, caller, "vm.agent",
-				     ARGS(ARG_STR("name", d->vm), ARG_STR("command", "{\"execute\":\"guest-ping\"}")),
-				     &u, &result) == 0;
-	unpack_free(&u);
-	return alive;
+	if (!console[0])
+		return task_request(t, caller, "vm.agent",
+				    ARGS(ARG_STR("name", d->vm), ARG_STR("command", "{\"execute\":\"guest-ping\"}")),
+				    &result) == 0;
+	return task_request(t, caller, "vm.console",
+			    ARGS(ARG_STR("name", d->vm), ARG_U64("node", d->owner), ARG_U64("after", d->read)),
+			    &result) == 0 &&
+	       console_shows(console, d, result);
 }
 
 static int fail(struct task *t, const struct drill *d)

@@ -42,9 +42,7 @@ struct backups {
 	struct backup_plan plan;
 	struct builtin builtin;
 	struct task *tasks;
-	pthread_mutex_t mutex; /* guards the calls of all tasks */
-	pthread_cond_t called;
-	struct uv_async_s *wake; /* the loop, for a call */
+	struct job_gate *gate; /* for the calls of all tasks */
 	_Atomic bool is_closing;
 	usec_t next_step, next_lead, next_sweep, next_probes;
 	size_t swept_rows; /* the number of repositories at the last step */
@@ -63,8 +61,6 @@ struct backups {
 };
 
 /* ---- task.c ---- */
-
-#define CALL_AGAIN 1
 
 /* [loop] Returns 0, a negative code with the text in t->error, or CALL_AGAIN to be called again in the next turn. */
 typedef int (*task_function)(struct task *t, void *arg);
@@ -104,18 +100,12 @@ struct task {
 	struct task_thread { /* private to task.c */
 		pthread_t id;
 		_Atomic bool has_ended;
-		task_function function;
-		void *arg;
-		int rc;
-		bool has_response;
-		struct buf response;
+		struct pending_call call;
 	} thread;
 };
 
 /* [loop] Start the thread of the new @t, and add it to the list. */
 void task_start(struct backups *b, struct task *t);
-/* [loop] Run the pending calls. */
-void tasks_serve(struct backups *b);
 /* [loop] Wait for the thread, and free the task. */
 void task_free(struct task *t);
 
@@ -127,8 +117,8 @@ int task_sleep(struct task *t, usec_t duration);
 int task_cancelled(struct task *t);
 /* [any] Add to the warning that is reported with a job's success. */
 void task_warn(struct task *t, const char *format, ...) KEDGE_PRINTF(2, 3);
-/* Send one request. Returns 0 or a PROTO_E_*. @ret_result is valid until the next request; unpack_free() @u. */
-int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args, struct unpack *u,
+/* As job_call(). Cancelling the task does not abandon the request. */
+int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args,
 		 const struct msgpack_object **ret_result) KEDGE_MUST_CHECK;
 /* Wait until this node has applied the log entry @index. */
 int task_await_entry(struct task *t, uint64_t index) KEDGE_MUST_CHECK;

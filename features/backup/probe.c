@@ -71,15 +71,11 @@ static int hosts_cb(struct task *t, void *arg)
 static int ask_node(struct task *t, const char *node, const char *token)
 {
 	const struct msgpack_object *result;
-	struct unpack u = {0};
-	int rc;
 
-	rc = task_request(t, t->backups->config.caller, "backup.probe",
-			  ARGS(ARG_STR("node", node), ARG_STR("name", t->query.target), ARG_STR("token", token),
-			       ARG_U64("index", t->query.index)),
-			  &u, &result);
-	unpack_free(&u);
-	return rc;
+	return task_request(t, t->backups->config.caller, "backup.probe",
+			    ARGS(ARG_STR("node", node), ARG_STR("name", t->query.target), ARG_STR("token", token),
+				 ARG_U64("index", t->query.index)),
+			    &result);
 }
 
 /* Nodes of an earlier release leave hosts->up. */

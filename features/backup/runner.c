@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <uv.h>
 
 #define STEP_EVERY           (200 * USEC_PER_MS)
 #define STEP_SOON            (30 * USEC_PER_MS) /* after a proposal, which may have assigned a job */
@@ -342,7 +341,7 @@ void backups_step(struct backups *b)
 	bool has_drill;
 
 	if (b->tasks) {
-		tasks_serve(b);
+		job_gate_serve(b->gate);
 		reap(b);
 	}
 	if (now < b->next_step || store_level(config->store) < FEATURE_BACKUP)
@@ -424,25 +423,20 @@ struct backups *backups_open(const struct backups_config *config)
 
 	b->config = *config;
 	b->plan.changes = UINT64_MAX;
-	b->wake = xcalloc(1, sizeof *b->wake);
-	CHECK(uv_async_init(config->loop, b->wake, NULL) == 0);
-	CHECK(pthread_mutex_init(&b->mutex, NULL) == 0 && pthread_cond_init(&b->called, NULL) == 0);
+	b->gate = job_gate_open(config->loop);
 	return b;
 }
 
 void backups_close(struct backups *b)
 {
-	CHECK(pthread_mutex_lock(&b->mutex) == 0);
 	b->is_closing = true;
-	uv_close((uv_handle_t *)b->wake, NULL);
 	for (struct task *t = b->tasks; t; t = t->next) {
 		t->control.cancel = true;
 		if (t->request)
 			b->config.answer(t->request, PROTO_E_UNREACHABLE, "kedged is stopping on this node", NULL);
 		t->request = NULL;
 	}
-	CHECK(pthread_cond_broadcast(&b->called) == 0);
-	CHECK(pthread_mutex_unlock(&b->mutex) == 0);
+	job_gate_close(b->gate);
 }
 
 struct backups *backups_free(struct backups *b)
@@ -453,11 +447,10 @@ struct backups *backups_free(struct backups *b)
 		b->tasks = t->next;
 		task_free(t);
 	}
-	free(b->wake);
+	job_gate_free(b->gate);
 	sites_free(b);
 	builtin_free(b);
 	backup_plan_free(&b->plan);
-	CHECK(pthread_mutex_destroy(&b->mutex) == 0 && pthread_cond_destroy(&b->called) == 0);
 	free(b);
 	return NULL;
 }

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include <uv.h>
 
 #define SLEEP_STEP   (50 * USEC_PER_MS)
 #define REPEAT_AFTER (200 * USEC_PER_MS)
@@ -35,23 +34,8 @@ void task_free(struct task *t)
 	CHECK(pthread_join(t->thread.id, NULL) == 0);
 	buf_free(&t->effect);
 	buf_free(&t->answer);
-	buf_free(&t->thread.response);
+	pending_call_forget(&t->thread.call);
 	free(t);
-}
-
-void tasks_serve(struct backups *b)
-{
-	CHECK(pthread_mutex_lock(&b->mutex) == 0);
-	for (struct task *t = b->tasks; t; t = t->next) {
-		if (!t->thread.function)
-			continue;
-		t->thread.rc = t->thread.function(t, t->thread.arg);
-		if (t->thread.rc == CALL_AGAIN)
-			continue;
-		t->thread.function = NULL;
-		CHECK(pthread_cond_broadcast(&b->called) == 0);
-	}
-	CHECK(pthread_mutex_unlock(&b->mutex) == 0);
 }
 
 int task_cancelled(struct task *t)
@@ -71,22 +55,22 @@ void task_warn(struct task *t, const char *format, ...)
 	va_end(ap);
 }
 
+struct invocation {
+	struct task *task;
+	task_function function;
+	void *arg;
+};
+
+static int invoke_cb(void *arg)
+{
+	const struct invocation *i = arg;
+
+	return i->function(i->task, i->arg);
+}
+
 int task_call(struct task *t, task_function function, void *arg)
 {
-	struct backups *b = t->backups;
-	int rc;
-
-	CHECK(pthread_mutex_lock(&b->mutex) == 0);
-	t->thread.function = function;
-	t->thread.arg = arg;
-	if (!b->is_closing)
-		CHECK(uv_async_send(b->wake) == 0);
-	while (t->thread.function && !b->is_closing)
-		CHECK(pthread_cond_wait(&b->called, &b->mutex) == 0);
-	rc = t->thread.function ? task_cancelled(t) : t->thread.rc;
-	t->thread.function = NULL;
-	CHECK(pthread_mutex_unlock(&b->mutex) == 0);
-	return rc;
+	return job_on_loop(t->backups->gate, invoke_cb, &(struct invocation){t, function, arg}, &t->error);
 }
 
 int task_sleep(struct task *t, usec_t duration)
@@ -99,49 +83,12 @@ int task_sleep(struct task *t, usec_t duration)
 
 /* ---- requests ---- */
 
-struct submission {
-	struct caller caller;
-	const char *method;
-	const struct arg *args;
-	bool is_sent;
-};
-
-static void responded_cb(void *ctx, const struct reply *reply)
-{
-	struct task *t = ctx;
-
-	if (t->backups->is_closing) /* the thread no longer waits */
-		return;
-	t->thread.response.len = 0;
-	buf_append(&t->thread.response, reply->raw.p, reply->raw.n);
-	t->thread.has_response = true;
-}
-
-static int submit_cb(struct task *t, void *arg)
-{
-	struct submission *s = arg;
-
-	if (!s->is_sent) {
-		s->is_sent = true;
-		t->thread.has_response = false;
-		s->caller.is_raw = true;
-		call_send(s->caller, s->method, s->args, responded_cb, t);
-	}
-	return t->thread.has_response ? 0 : CALL_AGAIN;
-}
-
-int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args, struct unpack *u,
+int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args,
 		 const struct msgpack_object **ret_result)
 {
-	int rc = task_call(t, submit_cb, &(struct submission){.caller = caller, .method = method, .args = args});
-	struct reply reply;
+	const struct job_client client = {.gate = t->backups->gate, .caller = caller, .call = &t->thread.call};
 
-	if (rc < 0)
-		return rc;
-	if (call_open(u, t->thread.response.data, t->thread.response.len, &reply) < 0)
-		t->error = reply.error;
-	*ret_result = reply.result;
-	return reply.error.code;
+	return job_call(&client, method, args, ret_result, &t->error);
 }
 
 /* A node that is cut off for good must still be able to cancel the task. */
@@ -160,17 +107,14 @@ int task_await_entry(struct task *t, uint64_t index)
 int task_change(struct task *t, const char *method, const struct arg *args)
 {
 	const struct arg *request = ARGS(ARG_ALL(args), ARG_NEW_SESSION);
+	const struct msgpack_object *result;
 	uint64_t index = 0;
 	int rc;
 
-	do {
-		const struct msgpack_object *result = NULL;
-		struct unpack u = {0};
-
-		rc = task_request(t, t->backups->config.caller, method, request, &u, &result);
-		(void)unpack_u64(unpack_key(result, "index"), &index);
-		unpack_free(&u);
-	} while (call_is_transient(rc) && task_sleep(t, REPEAT_AFTER) == 0);
+	do
+		rc = task_request(t, t->backups->config.caller, method, request, &result);
+	while (call_is_transient(rc) && task_sleep(t, REPEAT_AFTER) == 0);
+	(void)unpack_u64(unpack_key(result, "index"), &index);
 	return rc < 0 ? rc : task_await_entry(t, index);
 }
 

@@ -77,8 +77,8 @@ static bool is_current(struct api *api, const struct patch_run *r)
 static void release_runs(struct api *api, struct patch_run *runs)
 {
 	for (size_t i = 0; runs && i < PATCH_PLANS_MAX; i++)
-		if (runs[i].plan[0] && !runs[i].is_waiting && !is_current(api, &runs[i])) {
-			patch_forget_response(&runs[i]);
+		if (runs[i].plan[0] && !runs[i].call.is_waiting && !is_current(api, &runs[i])) {
+			pending_call_forget(&runs[i].call);
 			runs[i] = (struct patch_run){0};
 		}
 }
@@ -156,6 +156,6 @@ void patch_free(struct api *api)
 	struct patch_run *runs = patching_of(api)->runs;
 
 	for (size_t i = 0; runs && i < PATCH_PLANS_MAX; i++)
-		patch_forget_response(&runs[i]);
+		pending_call_forget(&runs[i].call);
 	free(runs);
 }

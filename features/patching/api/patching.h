@@ -44,11 +44,9 @@ struct patch_run {
 	char plan[NAME_BYTES_MAX];
 	uint64_t token, term;
 	usec_t since, healthy_since, drained_since, next_request;
-	uint64_t gen;       /* of the VM, at @healthy_since */
-	const char *method; /* of the request in progress, or of @response; NULL: none */
-	bool is_waiting, awaits_window, has_reached_guest;
-	struct buf response;
-	struct unpack opened;
+	uint64_t gen; /* of the VM, at @healthy_since */
+	bool awaits_window, has_reached_guest;
+	struct pending_call call;
 	int64_t pid;
 	char repository[PATH_BYTES_MAX], point[DIGEST_BYTES_MAX];
 	struct err delay; /* what it waits for, if that is unusual */
@@ -126,7 +124,6 @@ void patch_advance(struct patch_step *s);
 #define PATCH_SNAPSHOT_PREFIX "before-patch-"
 #define PATCH_NOTHING         1 /* there was nothing to do */
 #define PATCH_INCOMPLETE      2 /* the step has succeeded, but the guest is not up to date */
-void patch_forget_response(struct patch_run *r);
 /* On success too, @e has the guest's text. */
 int patch_run_script(struct patch_step *s, const char *step, struct err *e);
 int patch_set_power(struct patch_step *s, const char *method, struct err *e);

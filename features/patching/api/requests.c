@@ -8,78 +8,46 @@
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define PAUSE_MAX (15 * USEC_PER_SEC)
-
-static void responded_cb(void *ctx, const struct reply *reply)
-{
-	struct patch_run *r = ctx;
-
-	buf_append(&r->response, reply->raw.p, reply->raw.n);
-	r->is_waiting = false;
-}
-
-void patch_forget_response(struct patch_run *r)
-{
-	unpack_free(&r->opened);
-	buf_free(&r->response);
-	r->method = NULL;
-}
 
 /* The pauses grow, because the audit trail records each request. */
 static int ask_again(const struct patch_step *s)
 {
 	usec_t pause = (s->now - s->run->since) / 8;
 
-	patch_forget_response(s->run);
+	pending_call_forget(&s->run->call);
 	s->run->next_request = s->now + (pause < PAUSE_MAX ? pause : PAUSE_MAX);
 	return PROTO_E_NOT_YET;
 }
 
-static bool is_transient(int code)
-{
-	return call_is_transient(code) || code == PROTO_E_NOT_YET;
-}
-
-static void submit(const struct patch_step *s, const char *method, const struct buf *params)
+static void submit(const struct patch_step *s, const char *method, const struct arg *args)
 {
 	struct principal who = {.role = NET_ROLE_OPERATOR};
 
 	(void)name_derive(who.name, NAME_BYTES_MAX, PATCH_PLAN_KIND ":%s", s->spec->name);
 	principal_restrict(&who, s->spec->project, NET_ROLE_OPERATOR);
-	s->run->method = method;
-	s->run->is_waiting = true;
-	call_packed(ctl_caller_as(s->api->ctl, &who), method, params, responded_cb, s->run);
+	pending_call_start(&s->run->call, ctl_caller_as(s->api->ctl, &who), method, args);
 }
 
-/* Ends the map of @p and frees it. The response stays until it is forgotten, because the step's entry may be refused.
- */
-static int ask(const struct patch_step *s, const char *method, struct pack *p, const struct msgpack_object **ret,
-	       struct err *e)
+/* The response stays until it is forgotten, because the step's entry may be refused. */
+static int ask(const struct patch_step *s, const char *method, const struct arg *args,
+	       const struct msgpack_object **ret, struct err *e)
 {
 	struct patch_run *r = s->run;
-	struct reply reply;
+	int rc;
 
-	pack_end(p);
-	if (!r->method && s->now >= r->next_request)
-		submit(s, method, p->out);
-	buf_free(p->out);
-	if (!r->method || r->is_waiting)
+	if (!r->call.is_started && s->now >= r->next_request)
+		submit(s, method, args);
+	if (!r->call.is_started || r->call.is_waiting)
 		return PROTO_E_NOT_YET;
-	unpack_free(&r->opened);
-	(void)call_open(&r->opened, r->response.data, r->response.len, &reply);
-	*ret = reply.result;
-	if (*ret)
+	rc = pending_call_read(&r->call, ret, e);
+	if (rc == 0)
 		return 0;
-	r->delay = *e = reply.error;
-	return is_transient(e->code) && strcmp(method, "vm.agent") != 0 ? ask_again(s) : e->code;
-}
-
-static void begin_change(const struct patch_step *s, struct pack *p)
-{
-	pack_map(p);
-	call_pack(p, ARGS(ARG_SESSION(s->status->token, 1)));
+	r->delay = *e;
+	return (call_is_transient(rc) || rc == PROTO_E_NOT_YET) && strcmp(method, "vm.agent") != 0 ? ask_again(s) : rc;
 }
 
 /* ---- the guest ---- */
@@ -103,20 +71,18 @@ static int read_output(char *output, struct err *e)
 int patch_run_script(struct patch_step *s, const char *step, struct err *e)
 {
 	const struct msgpack_object *result = NULL;
-	struct buf params = {0}, output = {0};
-	struct pack p = {.out = &params};
+	struct buf output = {0};
 	struct patch_run *r = s->run;
-	char id[24], lock_sec[24];
+	char id[24], lock_sec[24], *command;
 	int rc;
 
 	(void)snprintf(id, sizeof id, "%" PRIx64, s->status->token);
 	(void)snprintf(lock_sec, sizeof lock_sec, "%u", (unsigned)(s->spec->step_timeout / USEC_PER_SEC / 4));
-	pack_map(&p);
-	guest_pack_request(s->status->vm,
-			   (const char *const[]){"-c", "eval \"$0\"", patch_script, "poll", id, step, s->spec->reboot,
-						 lock_sec, NULL},
-			   r->pid, &p);
-	rc = ask(s, "vm.agent", &p, &result, e);
+	command = guest_command((const char *const[]){"-c", "eval \"$0\"", patch_script, "poll", id, step,
+						      s->spec->reboot, lock_sec, NULL},
+				r->pid);
+	rc = ask(s, "vm.agent", ARGS(ARG_STR("name", s->status->vm), ARG_STR("command", command)), &result, e);
+	free(command);
 	if (rc == PROTO_E_NOT_YET)
 		return rc;
 	if (rc == 0)
@@ -137,25 +103,22 @@ int patch_run_script(struct patch_step *s, const char *step, struct err *e)
 
 int patch_set_power(struct patch_step *s, const char *method, struct err *e)
 {
-	struct pack p = {.out = &(struct buf){0}};
 	const struct msgpack_object *result;
 
-	begin_change(s, &p);
-	pack_kv_str(&p, "name", s->status->vm);
-	return ask(s, method, &p, &result, e);
+	return ask(s, method, ARGS(ARG_STR("name", s->status->vm), ARG_SESSION(s->status->token, 1)), &result, e);
 }
 
 /* ---- snapshots ---- */
 
-static int run_job(const struct patch_step *s, const char *method, struct pack *p, struct err *e)
+static int run_job(const struct patch_step *s, const char *method, const struct arg *args, struct err *e)
 {
 	const struct msgpack_object *result = NULL;
 	char id[NAME_BYTES_MAX] = "";
 	struct store_job job;
 	int rc;
 
-	pack_kv_str(p, "target", BUILTIN_TARGET);
-	rc = ask(s, method, p, &result, e);
+	rc = ask(s, method, ARGS(ARG_ALL(args), ARG_STR("target", BUILTIN_TARGET), ARG_SESSION(s->status->token, 1)),
+		 &result, e);
 	if (rc < 0)
 		return rc;
 	(void)unpack_str(unpack_key(result, "id"), id, sizeof id);
@@ -173,13 +136,10 @@ static int run_job(const struct patch_step *s, const char *method, struct pack *
 
 int patch_take_snapshot(struct patch_step *s, struct err *e)
 {
-	struct pack p = {.out = &(struct buf){0}};
-
-	begin_change(s, &p);
-	pack_kv_str(&p, "name", s->status->vm);
-	pack_kv_str(&p, "snapshot", s->status->snapshot);
-	pack_kv_bool(&p, "freeze", true);
-	return run_job(s, "backup.run", &p, e);
+	return run_job(s, "backup.run",
+		       ARGS(ARG_STR("name", s->status->vm), ARG_STR("snapshot", s->status->snapshot),
+			    ARG_BOOL("freeze", true)),
+		       e);
 }
 
 /* A snapshot that a user has named before-patch-tuesday is not one of ours. */
@@ -196,19 +156,16 @@ static bool is_wanted(const struct patch_step *s, const struct msgpack_object *p
 static int find_point(const struct patch_step *s, bool is_old, struct err *e)
 {
 	const struct msgpack_object *result = NULL, *point;
-	struct pack p = {.out = &(struct buf){0}};
 	struct patch_run *r = s->run;
 	int rc;
 
-	pack_map(&p);
-	pack_kv_str(&p, "name", s->status->vm);
-	pack_kv_str(&p, "target", BUILTIN_TARGET);
-	rc = ask(s, "backup.points", &p, &result, e);
+	rc = ask(s, "backup.points", ARGS(ARG_STR("name", s->status->vm), ARG_STR("target", BUILTIN_TARGET)), &result,
+		 e);
 	for (size_t i = 0; rc == 0 && (point = unpack_at(unpack_key(result, "points"), i)); i++)
 		if (is_wanted(s, point, is_old)) {
 			(void)unpack_str(unpack_key(point, "repository"), r->repository, sizeof r->repository);
 			(void)unpack_str(unpack_key(point, "id"), r->point, sizeof r->point);
-			patch_forget_response(r);
+			pending_call_forget(&r->call);
 			return 0;
 		}
 	return rc < 0 ? rc : PATCH_NOTHING;
@@ -216,12 +173,7 @@ static int find_point(const struct patch_step *s, bool is_old, struct err *e)
 
 static int run_on_point(const struct patch_step *s, const char *method, struct err *e)
 {
-	struct pack p = {.out = &(struct buf){0}};
-
-	begin_change(s, &p);
-	pack_kv_str(&p, "repository", s->run->repository);
-	pack_kv_str(&p, "point", s->run->point);
-	return run_job(s, method, &p, e);
+	return run_job(s, method, ARGS(ARG_STR("repository", s->run->repository), ARG_STR("point", s->run->point)), e);
 }
 
 int patch_find_snapshot(struct patch_step *s, struct err *e)

@@ -134,7 +134,6 @@ static bool step(struct api *api)
 	struct scans *s = scans_of(api);
 	usec_t now = clock_boottime();
 
-	scans_serve_mailbox(api);
 	if (!s->is_proposing && now >= s->next_decision && controller_is_informed(api)) {
 		s->next_decision = now + DECIDE_EVERY;
 		lead(api, s);
@@ -147,8 +146,7 @@ static void release(struct api *api)
 	struct scans *s = scans_of(api);
 
 	scans_free_view(&s->view);
-	buf_free(&s->mailbox.params);
-	buf_free(&s->mailbox.response);
+	pending_call_forget(&s->call);
 }
 
 static void readiness(struct api *api, const char *name KEDGE_UNUSED, struct readiness *ret)

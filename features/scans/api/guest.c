@@ -58,7 +58,7 @@ static json_t *start_command(const char *const *args)
 			 list, "capture-output", 1);
 }
 
-void guest_pack_request(const char *vm, const char *const *args, int64_t pid, struct pack *p)
+char *guest_command(const char *const *args, int64_t pid)
 {
 	json_t *command =
 		pid ? json_pack("{s:s, s:{s:I}}", "execute", "guest-exec-status", "arguments", "pid", (json_int_t)pid)
@@ -66,10 +66,8 @@ void guest_pack_request(const char *vm, const char *const *args, int64_t pid, st
 	char *text = json_dumps(command, JSON_COMPACT);
 
 	CHECK(text);
-	pack_kv_str(p, "name", vm);
-	pack_kv_str(p, "command", text);
-	free(text);
 	json_decref(command);
+	return text;
 }
 
 static int read_outcome(const json_t *status, struct buf *ret, struct err *e)

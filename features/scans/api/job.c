@@ -23,97 +23,25 @@
 
 struct scan {
 	struct job_attempt *attempt;
-	struct scan_mailbox *mailbox;
+	struct job_client client;
 	struct scan_job job;
-	struct unpack response; /* the latest */
-	struct buf earlier;     /* the stored records */
+	struct buf earlier; /* the stored records */
 	int lists;
 };
-
-/* ---- on the loop ---- */
-
-static void responded_cb(void *ctx, const struct reply *reply)
-{
-	struct scan_mailbox *m = ctx;
-
-	m->response.len = 0;
-	buf_append(&m->response, reply->raw.p, reply->raw.n);
-	m->state = MAILBOX_IDLE;
-}
-
-void scans_serve_mailbox(struct api *api)
-{
-	static const struct principal scanner = {.role = NET_ROLE_OPERATOR, .name = SCAN_KIND ":" SCAN_NAME};
-	struct scan_mailbox *m = &scans_of(api)->mailbox;
-
-	if (m->state != MAILBOX_POSTED)
-		return;
-	m->state = MAILBOX_SENT;
-	if (m->method)
-		call_packed(ctl_caller_as(api->ctl, &scanner), m->method, &m->params, responded_cb, m);
-	else
-		responded_cb(m, &(struct reply){.raw = {scans_view(api)->stored.data, scans_view(api)->stored.len}});
-}
-
-/* ---- on the job's thread ---- */
-
-static bool await_idle(const struct scan *s)
-{
-	while (s->mailbox->state != MAILBOX_IDLE && !s->attempt->control.cancel)
-		(void)usleep(POLL_EVERY);
-	return !s->attempt->control.cancel;
-}
-
-/* False: the job was cancelled. */
-static bool exchange(struct scan *s, const char *method, const struct buf *params)
-{
-	struct scan_mailbox *m = s->mailbox;
-
-	unpack_free(&s->response);
-	if (!await_idle(s))
-		return false;
-	m->method = method;
-	m->params.len = 0;
-	buf_append(&m->params, params->data, params->len);
-	m->state = MAILBOX_POSTED;
-	return await_idle(s);
-}
-
-/* Ends the map of @p and frees it. The result is valid until the next call; NULL: @e says why. */
-static const struct msgpack_object *call(struct scan *s, const char *method, struct pack *p, struct err *e)
-{
-	struct scan_mailbox *m = s->mailbox;
-	struct reply reply;
-	bool has_response;
-
-	pack_end(p);
-	has_response = exchange(s, method, p->out);
-	buf_free(p->out);
-	if (has_response) {
-		if (call_open(&s->response, m->response.data, m->response.len, &reply) < 0)
-			*e = reply.error;
-		return reply.result;
-	}
-	(void)err_set(e, -ECANCELED, "cancelled");
-	return NULL;
-}
 
 static int read_node(struct scan *s, const char *name, struct buf *ret, struct err *e)
 {
 	static const char *const keys[] = {"kernel", "release", "packages"};
-	struct pack p = {.out = &(struct buf){0}};
 	const struct msgpack_object *result;
+	int rc = job_call(&s->client, "node.packages", ARGS(ARG_STR("node", name)), &result, e);
 
-	pack_map(&p);
-	pack_kv_str(&p, "node", name);
-	result = call(s, "node.packages", &p, e);
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
 		char *end = (char *)buf_reserve(ret, FRAME_BYTES_MAX);
 
 		if (unpack_str(unpack_key(result, keys[i]), end, FRAME_BYTES_MAX))
 			ret->len += strlen(end);
 	}
-	return result ? 0 : e->code;
+	return rc;
 }
 
 static int read_guest(struct scan *s, const char *name, struct buf *ret, struct err *e)
@@ -122,14 +50,14 @@ static int read_guest(struct scan *s, const char *name, struct buf *ret, struct 
 	int64_t pid = 0;
 
 	for (unsigned i = 2; clock_boottime() < end; i++) {
-		struct pack p = {.out = &(struct buf){0}};
+		char *command = guest_command((const char *const[]){"-c", LIST_SCRIPT, NULL}, pid);
 		const struct msgpack_object *result;
-		int rc;
+		int rc = job_call(&s->client, "vm.agent", ARGS(ARG_STR("name", name), ARG_STR("command", command)),
+				  &result, e);
 
-		pack_map(&p);
-		guest_pack_request(name, (const char *const[]){"-c", LIST_SCRIPT, NULL}, pid, &p);
-		result = call(s, "vm.agent", &p, e);
-		rc = result ? guest_read_result(result, &pid, ret, e) : e->code;
+		free(command);
+		if (rc == 0)
+			rc = guest_read_result(result, &pid, ret, e);
 		if (rc != PROTO_E_NOT_YET)
 			return rc;
 		(void)usleep((useconds_t)backoff_delay(POLL_EVERY, USEC_PER_SEC, i));
@@ -175,19 +103,25 @@ static int add_system(struct scan *s, const struct msgpack_object *system, struc
 	return rc;
 }
 
+/* [loop] */
+static int load_earlier_cb(void *arg)
+{
+	struct scan *s = arg;
+	const struct buf *stored = &scans_view(s->attempt->config->ctx)->stored;
+
+	buf_append(&s->earlier, stored->data, stored->len);
+	return 0;
+}
+
 static int collect(struct scan *s, struct err *e)
 {
 	const struct msgpack_object *result, *systems, *system;
-	struct pack p = {.out = &(struct buf){0}};
 	struct buf copy = {0};
 	struct unpack u;
 	int rc = 0;
 
-	if (exchange(s, NULL, p.out))
-		buf_append(&s->earlier, s->mailbox->response.data, s->mailbox->response.len);
-	pack_map(&p);
-	result = call(s, "compliance.vulnerabilities", &p, e);
-	if (!result)
+	if (job_on_loop(s->client.gate, load_earlier_cb, s, e) < 0 ||
+	    job_call(&s->client, "compliance.vulnerabilities", NULL, &result, e) < 0)
 		return -EAGAIN;
 	unpack_copy(result, &copy);
 	systems = unpack_key(kind_open(&u, &copy), "systems");
@@ -234,19 +168,22 @@ static int assess(const struct scan *s, struct err *e)
 
 static int run(struct job_attempt *a, struct err *e)
 {
-	struct scan s = {.attempt = a, .mailbox = &scans_of(a->config->ctx)->mailbox};
+	static const struct principal scanner = {.role = NET_ROLE_OPERATOR, .name = SCAN_KIND ":" SCAN_NAME};
+	struct api *api = a->config->ctx;
+	struct scans *all = scans_of(api);
+	struct scan s = {.attempt = a,
+			 .client = {a->gate, ctl_caller_as(api->ctl, &scanner), &all->call, &a->control.cancel}};
 	int rc;
 
 	if (message_decode(&scan_job_type, a->spec.data, a->spec.len, &s.job, NULL) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
 	s.job.time = a->job.updated;
-	if (atomic_exchange(&s.mailbox->is_taken, true))
+	if (atomic_exchange(&all->is_collecting, true))
 		return err_set(e, -EAGAIN, "an earlier scan is still stopping");
 	s.lists = open(images_folder(a->config->core->images), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	rc = s.lists < 0 ? err_set(e, -EIO, "create a temporary file: %s", strerror(errno)) : collect(&s, e);
-	unpack_free(&s.response);
 	buf_free(&s.earlier);
-	s.mailbox->is_taken = false;
+	all->is_collecting = false;
 	if (rc == 0)
 		rc = assess(&s, e);
 	if (s.lists >= 0)

@@ -30,17 +30,10 @@ struct scan_view {
 	size_t n;
 };
 
-/* Carries one request from the job's thread to the loop, which owns the rest while it is posted or sent. */
-struct scan_mailbox {
-	_Atomic bool is_taken; /* by a thread; that of a cancelled job may still have it */
-	_Atomic enum { MAILBOX_IDLE, MAILBOX_POSTED, MAILBOX_SENT } state;
-	const char *method; /* NULL: the response is the stored records */
-	struct buf params, response;
-};
-
 struct scans {
 	struct scan_view view;
-	struct scan_mailbox mailbox;
+	_Atomic bool is_collecting; /* a thread has @call; that of a cancelled job may still have it */
+	struct pending_call call;
 	usec_t next_decision;
 	bool is_proposing;
 };
@@ -54,7 +47,6 @@ static inline struct scans *scans_of(struct api *api)
 
 /* job.c */
 extern const struct job_kind scan_job_kind;
-void scans_serve_mailbox(struct api *api);
 
 /* results.c */
 extern const struct alert_type scans_alerts[];
