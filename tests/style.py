@@ -154,6 +154,16 @@ MESSAGE_SEARCHES = {
     "net/http/http.c": (["Unsupported proxy"], OTHER_PROGRAM),
     "net/lan/nft.c": (["flags dynamic"], OTHER_PROGRAM),
 }
+# The one client of the control API, and the files that do a part of its job, with the reason.
+CALL_FILE = "proto/call.c"
+OWN_SESSIONS = {
+    "features/web/rest.c": "its parameters are JSON, and an Idempotency-Key determines the session",
+}
+OWN_ERROR_READERS = {
+    "proto/error.c": "it implements the error's map",
+    "features/audit/api/audit_hooks.c": "it scans only the head of each response, because the result can be long",
+}
+OWN_TRANSIENT_SETS = {}
 WALL_CLOCK_FILE = "base/clock.c"
 CLANG_FORMAT_MAJOR = 14  # other releases format a little differently
 
@@ -403,6 +413,49 @@ def rule_message(tree):
                 yield s.path, line, "'%s': decide by a code or a detail (proto/error.h)" % " ".join(m.group(0).split())
 
 
+def outside_client(tree, exceptions, search, remedy):
+    """What `search` finds outside the client and the exceptions, and each exception that is no longer needed."""
+    for s in tree.c:
+        if s.is_test or s.path == CALL_FILE:
+            continue
+        lines = list(search(s))
+        if s.path not in exceptions:
+            yield from ((s.path, line, remedy) for line in lines)
+        elif not lines:
+            yield s.path, 1, "no longer needs its exception in %s" % ME
+
+
+def rule_session(tree):
+    def search(s):
+        packed = r'\b(?:pack_kv_[ui]64\([^,;]+,|pack_key\([^,;]+,|ARG_U64\()\s*"session"|"session",\s*json_integer'
+        return (line for line, _ in s.find(packed, s.text))
+
+    return outside_client(tree, OWN_SESSIONS, search, "packs a session: use ARG_SESSION or ARG_NEW_SESSION")
+
+
+def rule_response(tree):
+    """The error is the element 2 of a response. It is a map or nil, so reading a scalar there is something else."""
+    def search(s):
+        element = r"(unpack_(?:str|u64|i64|bool|bin|double)\(\s*)?unpack_at\((?:[^(),;]|\([^();]*\))+,\s*2\)"
+        yield from (line for line, m in s.find(element) if not m.group(1))
+        yield from (line for line, _ in s.find(r'unpack_i64\(\s*unpack_key\([^;]*?"code"\)', s.text))
+
+    return outside_client(tree, OWN_ERROR_READERS, search, "takes a response apart: use call_open()")
+
+
+def rule_transient(tree):
+    def search(s):
+        code = r"PROTO_E_(NO_LEADER|UNKNOWN_OUTCOME|TIMED_OUT|UNREACHABLE)\b"
+        compared = r"(?:[=!]=|\bcase)\s*%s|%s\s*[=!]=|(?:^|,)\s*%s(?=\s*(?:,|$))" % (code, code, code)
+        for expression in re.finditer(r"[^;{}]+", s.code) if "PROTO_E_" in s.code else []:
+            found = list(re.finditer(compared, expression.group(0)))
+            if len({m.group(m.lastindex) for m in found}) > 1:
+                yield s.code.count("\n", 0, expression.start() + found[0].end()) + 1
+
+    return outside_client(tree, OWN_TRANSIENT_SETS, search,
+                          "lists transient errors: use call_is_transient(), and state the difference")
+
+
 def rule_compiler(tree):
     """What the compiler sees better than a pattern does: the flags must be on."""
     flags = next((s for s in tree.sources if s.path == "deploy/cmake/targets.cmake"), None)
@@ -461,7 +514,8 @@ def rule_guard(tree):
 
 
 RULES = [rule_format, rule_layer, rule_library, rule_sentence, rule_alone, rule_length, rule_complexity, rule_banned,
-         rule_copy, rule_message, rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
+         rule_copy, rule_message, rule_session, rule_response, rule_transient,
+         rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
 
 # --- positive controls: a tree that no rule objects to, and single changes of it that one rule must catch ----------
 
@@ -518,6 +572,16 @@ def planted():
     yield rule_message, "a reason in the UI", {"features/web/x.ts": "const x = vm.reason.startsWith('the ');\n"}
     yield rule_message, "in Go", {"deploy/x.go": 'var x = strings.Contains(err.Error(), "not found")\n'}
     yield rule_message, "in Ansible", {"deploy/ansible/x.py": 'x = "not found" in err\n'}
+    for rule, code in ((rule_session, 'pack_kv_u64(&p, "session", 1)'), (rule_session, 'ARG_U64("session", 1)'),
+                       (rule_session, 'pack_key(p, "session")'),
+                       (rule_response, "unpack_is_nil(unpack_at(u.root, 2))"), (rule_response, "unpack_at(root(u), 2)"),
+                       (rule_response, 'unpack_i64(unpack_key(error, "code"), &code)'),
+                       (rule_transient, "a == PROTO_E_NO_LEADER ||\n a == PROTO_E_TIMED_OUT"),
+                       (rule_transient, "PROTO_E_UNREACHABLE != a && a != PROTO_E_UNKNOWN_OUTCOME"),
+                       (rule_transient, "(int[]){PROTO_E_NO_LEADER, PROTO_E_UNREACHABLE}"),
+                       (rule_transient, "0; switch (a) { case PROTO_E_NO_LEADER: case PROTO_E_TIMED_OUT: a++; }")):
+        yield rule, code, {"cli/x.c": function("cli_x", "\ta = %s;\n" % code)}
+    yield rule_session, "an exception that is not needed", {"features/web/rest.c": function("rest_x", "")}
     yield rule_compiler, "no -Wvla", {"deploy/cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wshadow)\n"}
     yield rule_leftover, "a note to oneself", {"base/x.c": HEAD + "/* TODO: all of it */\n"}
     yield rule_leftover, "a note in a script", {"deploy/x.sh": "# FIXME\n"}
