@@ -14,6 +14,18 @@
 
 /* ---- asking ---- */
 
+static bool has_contact;
+
+bool ask_has_contact(void)
+{
+	return has_contact;
+}
+
+void ask_lose_contact(void)
+{
+	has_contact = false;
+}
+
 void ask_begin(struct pack *p, struct buf *params)
 {
 	*p = (struct pack){.out = params};
@@ -31,6 +43,7 @@ int ask_within(const struct args *args, const char *method, struct pack *p, usec
 		rc = context_find(args, &target, e);
 	if (rc == 0)
 		rc = rpc_call(&target, method, p->out, deadline_request(timeout), ret, e);
+	has_contact |= rc == 0;
 	buf_free(p->out);
 	return rc;
 }

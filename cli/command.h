@@ -171,6 +171,10 @@ int ask_change(const struct args *args, const char *method, struct pack *p, stru
 int ask_within(const struct args *args, const char *method, struct pack *p, usec_t timeout, struct rpc_answer *ret,
 	       struct err *e);
 
+/* Has a request succeeded, since the start or since ask_lose_contact()? */
+bool ask_has_contact(void);
+void ask_lose_contact(void);
+
 /* The status as the contacted node knows it. Needs no quorum. */
 int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err *e);
 

@@ -94,7 +94,8 @@ static int look(struct follow *f, struct err *e)
 
 int disk_stream_open(struct disk_stream *s, const char *kind, const char *name, struct err *e)
 {
-	struct follow f = FOLLOW(s->args, look, .ctx = s, .kind = kind, .name = name,
+	/* It has only this connection. */
+	struct follow f = FOLLOW(s->args, look, .outage_max = FOLLOW_OUTAGE_NONE, .ctx = s, .kind = kind, .name = name,
 				 .progress = "the disks did not become available (kedge volume ls)");
 	int rc;
 

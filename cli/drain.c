@@ -153,6 +153,7 @@ static int look(struct follow *f, struct err *e)
 
 	if (rc < 0)
 		return rc;
+	f->outage_max = 0;
 	tell_restarts(unpack_key(result, "restarted"), d);
 	shutdown_allow_for(f->args, result, &f->allowance);
 	if (left > 0) {
@@ -168,8 +169,9 @@ static int look(struct follow *f, struct err *e)
 static int drain(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
 	struct drain d = {0};
-	struct follow f = FOLLOW(args, look, .ctx = &d, .answer = answer, .every = ASK_EVERY,
-				 .display = FOLLOW_LINES_ON_TERMINAL);
+	/* The first request begins the drain, so there is nothing to wait for if it fails. */
+	struct follow f = FOLLOW(args, look, .outage_max = FOLLOW_OUTAGE_NONE, .ctx = &d, .answer = answer,
+				 .every = ASK_EVERY, .display = FOLLOW_LINES_ON_TERMINAL);
 	uint64_t seconds;
 	int rc;
 

@@ -117,7 +117,9 @@ int guest_run(const struct guest *g, const struct args *args, struct err *e)
 	int rc = begin(g, args, &p.pid, e);
 
 	if (rc == 0)
-		rc = cli_follow(&FOLLOW(args, look, .ctx = &p, .every = LOOK_FIRST), e);
+		/* The guest reports the exit only once, so a lost response cannot be requested again. */
+		rc = cli_follow(&FOLLOW(args, look, .outage_max = FOLLOW_OUTAGE_NONE, .ctx = &p, .every = LOOK_FIRST),
+				e);
 	if (rc == PROTO_E_NOT_YET)
 		return err_set(e, PROTO_E_TIMED_OUT, "vm %s: timed out; the command is still running in the guest",
 			       g->vm);

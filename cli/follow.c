@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #define COLUMNS_USUAL 80
+#define RETRY_AFTER   (200 * USEC_PER_MS) /* at least, in an outage */
+#define OUTAGE_TEXT   "waiting for the cluster to respond"
 
 static void erase_line(const struct follow *f)
 {
@@ -62,19 +64,35 @@ static void pause_for(usec_t duration)
 	(void)poll(NULL, 0, (int)(duration / USEC_PER_MS));
 }
 
+/* PROTO_E_NOT_YET: look again. */
+static int ride_out(struct follow *f, int rc, usec_t answered_at, struct err *e)
+{
+	usec_t now = clock_boottime(), usual = ask_has_contact() ? FOLLOW_OUTAGE_USUAL : 0;
+
+	if (now - answered_at >= (f->outage_max ? f->outage_max : usual) || (!f->outage_max && is_over(f))) {
+		if (f->outage_max != FOLLOW_OUTAGE_NONE)
+			ask_lose_contact(); /* the command's other waits must not take as long again */
+		return rc;
+	}
+	if (f->outage_at < answered_at && !is_over(f))
+		(void)fputs(OUTAGE_TEXT "\n", stderr);
+	f->outage_at = now;
+	return err_set(e, PROTO_E_NOT_YET, OUTAGE_TEXT);
+}
+
 int cli_follow(struct follow *f, struct err *e)
 {
 	usec_t answered_at = clock_boottime();
 
 	for (pause_for(f->pauses_first ? f->every : 0);; pause_for(f->every)) {
 		int rc = look(f, e);
-		bool has_changed;
+		bool is_outage = call_is_transient(rc), has_changed;
 
-		if (rc == PROTO_E_NOT_YET)
-			answered_at = clock_boottime();
-		else if (call_is_transient(rc) && clock_boottime() - answered_at < f->outage_max)
-			(void)err_set(e, PROTO_E_NOT_YET, "waiting for the cluster to respond");
+		if (is_outage)
+			rc = ride_out(f, rc, answered_at, e);
 		else
+			answered_at = clock_boottime();
+		if (rc != PROTO_E_NOT_YET)
 			return rc;
 		f->has_failed_request = false;
 		has_changed = e->text[0] && strcmp(e->text, f->progress) != 0;
@@ -84,6 +102,14 @@ int cli_follow(struct follow *f, struct err *e)
 			return err_set(e, PROTO_E_NOT_YET, "%s", f->progress);
 		if (f->watch && (rc = f->watch(0, e)) < 0)
 			return rc;
-		show(f, has_changed);
+		if (!is_outage)
+			show(f, has_changed);
+		else if (f->every < RETRY_AFTER)
+			pause_for(RETRY_AFTER - f->every);
 	}
+}
+
+bool follow_has_lasted(const struct follow *f, usec_t since, usec_t duration)
+{
+	return clock_boottime() >= (since > f->outage_at ? since : f->outage_at) + duration;
 }

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The polling loop of every command that waits. */
+ * The polling loop of every command that waits.
+ *
+ * A look that fails with a transient error is an outage. Once the cluster has responded to the command, an outage is
+ * waited out for FOLLOW_OUTAGE_USUAL. If it lasts longer, or until the deadline, its error is the outcome. */
 #ifndef KEDGE_CLI_FOLLOW_H
 #define KEDGE_CLI_FOLLOW_H
 
 #include "cli/command.h"
+
+#define FOLLOW_OUTAGE_USUAL (120 * USEC_PER_SEC)
+#define FOLLOW_OUTAGE_NONE  1
 
 /* How progress is shown on stderr. */
 enum follow_display {
@@ -25,7 +31,7 @@ struct follow {
 	usec_t every;
 	bool pauses_first;
 	usec_t end, allowance; /* waiting ends at their sum, unless @end is 0, and at --timeout */
-	usec_t outage_max;     /* for so long, an outage counts as pending */
+	usec_t outage_max;     /* optional: another limit, within which an outage counts as pending */
 	int (*watch)(unsigned percent, struct err *e); /* optional: an error from it ends the wait */
 
 	enum follow_display display;
@@ -34,6 +40,7 @@ struct follow {
 	/* Set by cli_follow(). */
 	const struct msgpack_object *result;             /* of @method, during a look */
 	char progress[sizeof((struct err *)NULL)->text]; /* the latest; the caller may preset it */
+	usec_t outage_at;                                /* when one was last seen */
 	bool has_failed_request;                         /* the outcome is an error of @method */
 };
 
@@ -42,5 +49,8 @@ struct follow {
 
 /* [worker] Look until there is an outcome, and return it. PROTO_E_NOT_YET: the time is over; @e has the progress. */
 int cli_follow(struct follow *f, struct err *e);
+
+/* Has @duration passed both since @since and since the last outage? */
+bool follow_has_lasted(const struct follow *f, usec_t since, usec_t duration);
 
 #endif

@@ -32,6 +32,7 @@ const char help_conventions[] =
 	"Without --timeout, each request is retried for 30 s. With it, a request in progress gets up to 4 s\n"
 	"more, and the clock restarts after a prompt or an editor. A timeout never undoes a committed change.\n"
 	"A command with one of --wait, --no-wait and --detach accepts all three; the last two are the same.\n"
+	"A command that waits continues through a change of leader, and through an outage of up to 2 minutes.\n"
 	"On a terminal, a command prompts before it erases data or detaches a disk.\n"
 	"NAME... stands for several names, or for --label NAME[=VALUE]. The command then runs for each object\n"
 	"in turn, and exits with the code of the first failure. --json then prints `results`, a list of\n"

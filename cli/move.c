@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #define POLL_EVERY (100 * USEC_PER_MS)
-#define OUTAGE_MAX (60 * USEC_PER_SEC) /* without an answer, while following */
 
 int parse_deadline(const struct args *args, uint64_t *ret_sec, struct err *e)
 {
@@ -72,9 +71,10 @@ static int look(struct follow *f, struct err *e)
 static int follow(const struct args *args, uint64_t id, struct err *e)
 {
 	const char *vm = args->words[0];
-	struct follow f = FOLLOW(args, look, .method = "vm.show", .params = ARGS(ARG_STR("name", vm)),
-				 .ctx = &(struct move){.id = id}, .every = POLL_EVERY, .outage_max = OUTAGE_MAX,
-				 .display = isatty(STDERR_FILENO) ? FOLLOW_ONE_LINE : FOLLOW_LINES);
+	struct follow f =
+		FOLLOW(args, look, .method = "vm.show", .params = ARGS(ARG_STR("name", vm)),
+		       .ctx = &(struct move){.id = id}, .every = POLL_EVERY, .outage_max = FOLLOW_OUTAGE_USUAL,
+		       .display = isatty(STDERR_FILENO) ? FOLLOW_ONE_LINE : FOLLOW_LINES);
 	int rc = cli_follow(&f, e);
 
 	if (rc == PROTO_E_NOT_YET)

@@ -8,9 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define POLL_EVERY (250 * USEC_PER_MS)
-#define OUTAGE_MAX (900 * USEC_PER_SEC) /* without a response during a reboot */
-#define ID_BYTES   24
+#define POLL_EVERY          (250 * USEC_PER_MS)
+#define REBOOT_OUTAGE_MAX   (900 * USEC_PER_SEC)
+#define SHUTDOWN_OUTAGE_MAX (15 * USEC_PER_SEC)
+#define ID_BYTES            24
 
 static bool has(const struct msgpack_object *power, const char *key, const char *value)
 {
@@ -63,7 +64,7 @@ static int follow(const struct args *args, struct following *f, struct err *e)
 	struct rpc_answer answer = {0};
 	struct follow follow =
 		FOLLOW(args, look, .method = "site.show", .ctx = f, .answer = &answer, .every = POLL_EVERY,
-		       .outage_max = f->is_reboot ? OUTAGE_MAX : 0, .display = FOLLOW_LINES);
+		       .outage_max = f->is_reboot ? REBOOT_OUTAGE_MAX : SHUTDOWN_OUTAGE_MAX, .display = FOLLOW_LINES);
 	int rc = cli_follow(&follow, e);
 
 	if (follow.has_failed_request)

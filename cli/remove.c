@@ -110,6 +110,7 @@ static int confirm(const struct args *args, const struct msgpack_object *running
 struct progress {
 	char text[ANSWER_BYTES_MAX];
 	usec_t reported_at, up_at, refused_at;
+	bool has_asked_to_remove;
 };
 
 static void report(const struct args *args, const struct msgpack_object *removal, struct progress *p)
@@ -158,8 +159,11 @@ static int drain(const struct args *args, struct progress *p, struct err *e)
 }
 
 /* Returns as remove_emptied(). */
-static int advance(const struct args *args, const struct msgpack_object *removal, struct progress *p, struct err *e)
+static int advance(const struct follow *f, struct err *e)
 {
+	const struct msgpack_object *removal = f->result;
+	const struct args *args = f->args;
+	struct progress *p = f->ctx;
 	char text[ANSWER_BYTES_MAX];
 
 	if (!flag_of(removal, "leaving"))
@@ -167,7 +171,7 @@ static int advance(const struct args *args, const struct msgpack_object *removal
 	if (text_of(removal, "obstacle", text, sizeof text)[0])
 		return err_set(e, PROTO_E_CONFLICT, "%s", text);
 	if (!flag_of(removal, "up"))
-		return clock_boottime() < p->up_at + DOWN_AFTER
+		return !follow_has_lasted(f, p->up_at, DOWN_AFTER)
 			       ? 0
 			       : err_set(e, PROTO_E_CONFLICT,
 					 "node '%s' went down before it was empty; start it, or run the command again "
@@ -178,12 +182,15 @@ static int advance(const struct args *args, const struct msgpack_object *removal
 	(void)text_of(removal, "step", text, sizeof text);
 	if (strcmp(text, "drain") == 0)
 		return drain(args, p, e);
-	return strcmp(text, "remove") == 0 ? remove_emptied(args, e) : 0;
+	if (strcmp(text, "remove") != 0)
+		return 0;
+	p->has_asked_to_remove = true;
+	return remove_emptied(args, e);
 }
 
 static int look(struct follow *f, struct err *e)
 {
-	int rc = advance(f->args, f->result, f->ctx, e);
+	int rc = advance(f, e);
 
 	if (rc == 0)
 		return err_set(e, PROTO_E_NOT_YET,
@@ -194,11 +201,14 @@ static int look(struct follow *f, struct err *e)
 
 static int remove_running(const struct args *args, struct err *e)
 {
+	struct progress progress = {.up_at = clock_boottime()};
 	struct follow f = FOLLOW(args, look, .method = "node.removal", .params = ARGS(ARG_STR("name", args->words[0])),
-				 .ctx = &(struct progress){.up_at = clock_boottime()}, .every = ASK_EVERY);
+				 .ctx = &progress, .every = ASK_EVERY);
 	int rc = change(args, "node.evacuate", e);
 
-	return rc < 0 ? rc : cli_follow(&f, e);
+	if (rc == 0)
+		rc = cli_follow(&f, e);
+	return rc == PROTO_E_NOT_FOUND && progress.has_asked_to_remove ? 0 : rc; /* the response was lost */
 }
 
 static void print_removed(const struct args *args, const struct msgpack_object *running)

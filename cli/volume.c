@@ -246,7 +246,7 @@ static int read_scrub(struct follow *f, const char *method, struct err *e)
 
 	if (rc == 0)
 		p->reported_at = clock_boottime();
-	if (rc != PROTO_E_CONFLICT || clock_boottime() >= p->reported_at + REPORT_WAIT || deadline_passed())
+	if (rc != PROTO_E_CONFLICT || follow_has_lasted(f, p->reported_at, REPORT_WAIT) || deadline_passed())
 		return rc;
 	*e = (struct err){0};
 	return PROTO_E_NOT_YET;
@@ -273,7 +273,7 @@ static int look_at_pass(struct follow *f, struct err *e)
 	if (rc < 0 || (s->passes != p->before && !s->running))
 		return rc;
 	p->is_seen |= s->running;
-	if (!p->is_seen && clock_boottime() - p->begun > BEGIN_MAX)
+	if (!p->is_seen && follow_has_lasted(f, p->begun, BEGIN_MAX))
 		return err_set(e, PROTO_E_CONFLICT,
 			       "volume %s: the primary did not start the scrub (kedge volume show %s)", name, name);
 	if (!s->running || !s->size)

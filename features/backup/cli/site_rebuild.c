@@ -11,11 +11,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#define POLL_EVERY   (250 * USEC_PER_MS)
-#define RESTART_WAIT (120 * USEC_PER_SEC)
-#define APPLY_WAIT   (10 * USEC_PER_SEC)
+#define POLL_EVERY (250 * USEC_PER_MS)
+#define APPLY_WAIT (10 * USEC_PER_SEC)
 
 /* ---- the target ---- */
 
@@ -157,23 +155,11 @@ static void print_plan(const struct msgpack_object *plan)
 
 /* ---- the job ---- */
 
-/* Turning encryption on restarts every kedged. */
-static int follow(const struct args *args, const char *id, struct err *e)
-{
-	char node[NAME_BYTES_MAX];
-	int rc = job_wait(args, id, node, e);
-
-	for (unsigned i = 0; rc == PROTO_E_UNREACHABLE && i < RESTART_WAIT / POLL_EVERY && !deadline_passed(); i++) {
-		(void)usleep(POLL_EVERY);
-		rc = job_wait(args, id, node, e);
-	}
-	return rc;
-}
-
 static int rebuild(const struct args *args, const struct msgpack_object *plan, char ret_id[NAME_BYTES_MAX],
 		   struct err *e)
 {
 	struct rpc_answer answer = {0};
+	char node[NAME_BYTES_MAX];
 	int rc;
 
 	(void)fflush(stdout);
@@ -187,7 +173,7 @@ static int rebuild(const struct args *args, const struct msgpack_object *plan, c
 		      &answer, e);
 	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
 	rpc_free(&answer);
-	return rc < 0 || args->detach ? rc : follow(args, ret_id, e);
+	return rc < 0 || args->detach ? rc : job_wait(args, ret_id, node, e);
 }
 
 static void print_outcome(const struct args *args, const struct msgpack_object *plan, const char *id)
