@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Commands that wait: the spellings of waiting, and the loss of the node that they ask."""
+import functools
 import os
 import pty
 import re
@@ -94,12 +95,13 @@ class Waiting(test_jobs.JobCase):
         self.pinned_vm("leaving", drained, "--wait")
         body = test_jobs.DISK + bytes(512)  # no other case has stored it
         server = self.server(*["stall"] * 10, body=body)
-        waits = [OnTerminal(self, leader, "image", "add", "slow", *server.source, "--copies", "1").showing(" is running"),
-                 OnTerminal(self, leader, "job", "show", self.job("slow")["id"], "--wait").showing(" is running"),
-                 OnTerminal(self, leader, "vm", "start", "blocked", "--wait").showing("start requested\r\nvm blocked: "),
-                 OnTerminal(self, leader, "wait", "vm", "blocked").showing("vm blocked: ")]
-        events = OnTerminal(self, leader, "events", "--follow").showing("blocked")
-        drain = OnTerminal(self, leader, "node", "drain", f"n{drained}", "--force").showing("VMs left")
+        start = functools.partial(OnTerminal, self, leader)
+        waits = [start("image", "add", "slow", *server.source, "--copies", "1").showing(" is running"),
+                 start("job", "show", self.job("slow")["id"], "--wait").showing(" is running"),
+                 start("vm", "start", "blocked", "--wait").showing("start requested\r\nvm blocked: "),
+                 start("wait", "vm", "blocked").showing("vm blocked: ")]
+        events = start("events", "--follow").showing("blocked")
+        drain = start("node", "drain", f"n{drained}", "--force").showing("VMs left")
 
         self.c.kill(leader)
         self.c.wait_for(lambda: self.c.leader_of((closed, drained)) in (closed, drained), 60, "there is a new leader")
