@@ -244,6 +244,14 @@ static void close_or_keep(struct net_client *client, int rc)
 	}
 }
 
+/* It explains a later timeout. */
+static bool names_cause(int rc)
+{
+	if (rc == PROTO_E_UNREACHABLE)
+		return relay_site != NULL;
+	return rc == PROTO_E_NO_LEADER;
+}
+
 int rpc_call(const struct rpc_target *to, const char *method, const struct buf *params, usec_t timeout,
 	     struct rpc_answer *ret, struct err *e)
 {
@@ -266,7 +274,7 @@ int rpc_call(const struct rpc_target *to, const char *method, const struct buf *
 			rc = exchange(client, method, params, &w, ret, e);
 		}
 		close_or_keep(client, rc);
-		if (rc == PROTO_E_NO_LEADER || (rc == PROTO_E_UNREACHABLE && relay_site))
+		if (names_cause(rc))
 			no_leader = *e;
 		if (rc == PROTO_E_TIMED_OUT && no_leader.code)
 			*e = no_leader;
