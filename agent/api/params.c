@@ -142,6 +142,8 @@ const struct param params_apply[] = {
 	{"dry_run", PARAM_BOOLEAN, .help = "report the changes without making them"},
 	{"directory", PARAM_STRING,
 	 .help = "with dry_run: plan as the source of these objects would; their path in its repository, or empty"},
+	{"repository", PARAM_STRING,
+	 .help = "with directory: the last component of the repository's URL, without .git"},
 	{"files", PARAM_OBJECT, .help = "the text of cloud-init files, by path"},
 	{"digests", PARAM_OBJECT, .help = "the SHA-256 of uploaded kernels and initrds, by path"},
 	{"preconditions", PARAM_ARRAY, .help = "{kind, name, revision} each; revision 0: must not exist",
