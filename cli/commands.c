@@ -55,10 +55,14 @@ const struct command core_commands[] = {
 	 "--check is for monitoring: it prints only the alerts and exits with 0 (OK), 1 (warning), 2\n"
 	 "(critical) or 3 (unknown).",
 	 "--check --stale", 0, command_status},
-	{"events", "[--follow] [--limit N]", "show the event log",
-	 "Prints the last 50 events, or up to 1000 with --limit. --follow continues until Ctrl-C or\n"
-	 "--timeout.",
-	 "--follow --limit --stale", 0, command_events},
+	{"events", "[KIND[/NAME]] [--since TIME] [--until TIME] [--follow] [--limit N]", "show the event log",
+	 "Prints the last 50 events, or up to 1000 with --limit. --follow continues until Ctrl-C,\n"
+	 "--until or --timeout.\n"
+	 "KIND/NAME, or KIND NAME, selects the object that has the name now, with its alerts. If none has,\n"
+	 "it selects the deleted ones. TIME is UTC, such as 2026-03-01T08:00, or a duration before now.\n"
+	 "--until, or --before, excludes its time.\n"
+	 "  kedge events vm/web --since 2h",
+	 "--since --until --before --follow --limit --stale", 1 | MAY_LACK_LAST | MAY_LACK_REST, command_events},
 	{"support-bundle", "[--to FILE|-] [--stale]",
 	 "collect logs and cluster state for a bug report, without secrets",
 	 "Writes a .tar.gz file, by default in the current directory. It needs neither a quorum nor kedged.\n"

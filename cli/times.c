@@ -4,6 +4,7 @@
 
 #include "base/base.h"
 #include "base/date.h"
+#include "cli/size.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -53,5 +54,16 @@ const char *time_in_utc(const char *given, char ret[TIME_BYTES])
 		clock_format(wall, ret, TIME_BYTES);
 	else
 		(void)date_format(wall, DATE_UTC, ret, TIME_BYTES);
+	return ret;
+}
+
+const char *time_or_age_in_utc(const char *given, char ret[TIME_BYTES])
+{
+	usec_t now = clock_wall();
+	uint64_t seconds;
+
+	if (!given || strchr(given, '-') || !duration_parse(given, &seconds))
+		return time_in_utc(given, ret);
+	clock_format(seconds < now / USEC_PER_SEC ? now - seconds * USEC_PER_SEC : 0, ret, TIME_BYTES);
 	return ret;
 }

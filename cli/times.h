@@ -12,5 +12,7 @@ char *time_localize(char *text, size_t size);
 
 /* @given in UTC if it is a time with an offset, else @given itself, which may be NULL. */
 const char *time_in_utc(const char *given, char ret[TIME_BYTES]);
+/* The same, but a duration means that long ago. */
+const char *time_or_age_in_utc(const char *given, char ret[TIME_BYTES]);
 
 #endif

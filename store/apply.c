@@ -46,7 +46,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	while (sql_row(&s->q, st))
 		id = sql_u64(st, 0);
 	if (s->level >= FEATURE_RESOURCES)
-		store_resource_event(s, id, kind, object, text);
+		store_event_insert(s, id, kind, object, text);
 	else
 		sql_write(&s->q, "INSERT INTO events VALUES(?,?,?,?,?)", "uusss", id, s->wall, kind, object, text);
 	if (id > retained)

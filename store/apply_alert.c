@@ -22,10 +22,17 @@ bool store_has_alert(struct store *s, const char *key)
 	return found;
 }
 
+static void insert(struct store *s, const struct command_alert *c)
+{
+	sql_write(&s->q, "INSERT INTO alerts(key, severity, object, text, since) VALUES(?,?,?,?,?)", "sussu", c->key,
+		  (uint64_t)c->severity, c->object, c->text, s->wall);
+	if (s->level >= FEATURE_EVENT_IDS && c->object_kind[0])
+		sql_write(&s->q, "UPDATE alerts SET object_kind=?, uid=? WHERE key=?", "sus", c->object_kind, c->uid,
+			  c->key);
+}
+
 void store_apply_alert(struct store *s, const struct command_alert *c, struct store_result *r)
 {
-	char project[NAME_BYTES_MAX];
-
 	if (store_has_alert(s, c->key) != c->over) {
 		store_refuse(r, PROTO_E_CONFLICT, "the alert is %s", c->over ? "already resolved" : "already active");
 		return;
@@ -34,14 +41,12 @@ void store_apply_alert(struct store *s, const struct command_alert *c, struct st
 		store_refuse(r, PROTO_E_TOO_MANY, "the limit of %d alerts is reached", ALERTS_MAX);
 		return;
 	}
+	if (!c->over)
+		insert(s, c);
+	store_event_add(s, "alert", c->object, "%s", c->text);
+	store_event_assign_to_alert(s, c->key);
 	if (c->over)
 		sql_write(&s->q, "DELETE FROM alerts WHERE key = ?", "s", c->key);
-	else
-		sql_write(&s->q, "INSERT INTO alerts(key, severity, object, text, since) VALUES(?,?,?,?,?)", "sussu",
-			  c->key, (uint64_t)c->severity, c->object, c->text, s->wall);
-	store_event_add(s, "alert", c->object, "%s", c->text);
-	store_project_of_alert(s, c->key, project);
-	store_event_assign(s, project);
 }
 
 size_t store_alerts(struct store *s, struct store_alert *ret, size_t max)

@@ -82,6 +82,8 @@ void store_resource_check_references(struct store *s, struct store_result *r)
 			     sqlite3_column_text(st, 3));
 }
 
+/* This list and that of the references decide the result of an entry, so they cannot follow from the kinds of a build.
+ * An addition needs a feature level. tests/unit/test_kind_lists.c finds a kind that is missing. */
 static bool is_large(const struct store *s, const char *kind)
 {
 	return s->level >= FEATURE_AUTOMATION &&
@@ -170,12 +172,13 @@ bool store_resource_is_unused(struct store *s, const char *kind, const char *nam
 
 void store_resource_remove(struct store *s, const char *kind, const char *name)
 {
-	sqlite3_stmt *st =
-		sql_query(&s->q, "DELETE FROM resources WHERE kind=? AND name=? RETURNING project", "ss", kind, name);
+	sqlite3_stmt *st = sql_query(&s->q, "DELETE FROM resources WHERE kind=? AND name=? RETURNING project, uid",
+				     "ss", kind, name);
 
 	while (sql_row(&s->q, st)) {
 		s->entry.removed = resource_key(kind, name);
-		sql_str(st, 0, s->entry.removed_project, sizeof s->entry.removed_project);
+		sql_str(st, 0, s->entry.removed_row.project, sizeof s->entry.removed_row.project);
+		s->entry.removed_row.uid = sql_u64(st, 1);
 	}
 	clear_references(s, kind, name);
 }
@@ -240,20 +243,4 @@ void store_apply_principal(struct store *s, const struct command_principal *c, s
 {
 	if (is_enabled(s, r))
 		memcpy(s->entry.principal, c->name, sizeof s->entry.principal);
-}
-
-void store_resource_event(struct store *s, uint64_t id, const char *kind, const char *object, const char *text)
-{
-	const char *actor = s->entry.principal[0] ? s->entry.principal : s->actor, *project = "";
-	bool is_rowless = strcmp(kind, "image") == 0 || strcmp(kind, "job") == 0;
-	struct store_resource row;
-
-	if (is_rowless)
-		store_project_of_object(s, kind, object, row.project);
-	if (is_rowless || store_resource(s, kind, object, &row))
-		project = row.project;
-	else if (strcmp(kind, s->entry.removed.kind) == 0 && strcmp(object, s->entry.removed.name) == 0)
-		project = s->entry.removed_project;
-	sql_write(&s->q, "INSERT INTO events VALUES(?,?,?,?,?,?,?)", "uusssss", id, s->wall, kind, object, text, actor,
-		  project);
 }

@@ -124,7 +124,7 @@ void store_repository_state(struct store *s, const struct repository_key *key, s
 	}
 }
 
-static struct store_stamp read_stamp(struct store *s, sqlite3_stmt *st)
+struct store_stamp store_read_stamp(struct store *s, sqlite3_stmt *st)
 {
 	struct store_stamp stamp = {0};
 
@@ -135,13 +135,14 @@ static struct store_stamp read_stamp(struct store *s, sqlite3_stmt *st)
 
 struct store_stamp store_repositories_stamp(struct store *s)
 {
-	return read_stamp(s, sql_query(&s->q, "SELECT count(*), max(version) FROM repositories", ""));
+	return store_read_stamp(s, sql_query(&s->q, "SELECT count(*), max(version) FROM repositories", ""));
 }
 
 struct store_stamp store_policies_stamp(struct store *s)
 {
-	return read_stamp(s, sql_query(&s->q, "SELECT count(*), max(revision) FROM resources WHERE kind IN ('vm', ?)",
-				       "s", BACKUP_POLICY_KIND));
+	return store_read_stamp(s, sql_query(&s->q,
+					     "SELECT count(*), max(revision) FROM resources WHERE kind IN ('vm', ?)",
+					     "s", BACKUP_POLICY_KIND));
 }
 
 size_t store_repositories(struct store *s, struct store_repository **ret)
@@ -174,7 +175,7 @@ bool store_target_is_used(struct store *s, const char *target)
 {
 	sqlite3_stmt *st = sql_query(&s->q, "SELECT count(*), 0 FROM repositories WHERE target=?", "s", target);
 
-	return read_stamp(s, st).count > 0;
+	return store_read_stamp(s, st).count > 0;
 }
 
 bool store_target_key_is_unsaved(struct store *s, const char *target)
@@ -297,7 +298,7 @@ static void note_drill(struct store *s, const struct command_backup_note *c, str
 	store_event_add(s, "vm", row->vm, "drill passed: point %.12s from %s restored in %llu ms, booted in %llu ms",
 			c->text, row->key.target, (unsigned long long)(c->restore_time / USEC_PER_MS),
 			(unsigned long long)(c->boot_time / USEC_PER_MS));
-	store_event_assign(s, row->project);
+	store_event_assign_to_backups(s, row);
 }
 
 static void note(struct store *s, const struct command_backup_note *c, struct store_repository *row)
@@ -360,7 +361,7 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 			  c->key.uuid);
 		store_watches_tidy(s);
 		store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
-		store_event_assign(s, row.project);
+		store_event_assign_to_backups(s, &row);
 		return;
 	}
 	note(s, c, &row);
@@ -390,7 +391,7 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 {
 	sqlite3_stmt *st = sql_query(&s->q, "SELECT total(points), 0 FROM repositories WHERE target=?", "s", target);
 
-	if (read_stamp(s, st).count > 0 && store_target_key_is_unsaved(s, target)) {
+	if (store_read_stamp(s, st).count > 0 && store_target_key_is_unsaved(s, target)) {
 		store_refuse(r, PROTO_E_CONFLICT,
 			     "backup-target '%s' has the only copy of the key to its backups; run `kedge backup key "
 			     "export %s` first",
@@ -398,7 +399,7 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 		return false;
 	}
 	st = sql_query(&s->q, "SELECT count(*), 0 FROM backup_watches WHERE target=? AND held_before", "s", target);
-	if (read_stamp(s, st).count > 0) {
+	if (store_read_stamp(s, st).count > 0) {
 		store_refuse(r, PROTO_E_CONFLICT, TARGET_ON_HOLD, target);
 		return false;
 	}

@@ -83,7 +83,7 @@ void store_apply_backup_watch(struct store *s, const struct command_backup_watch
 	if (!c->event[0])
 		return;
 	store_event_add(s, "vm", row.vm, "%s", c->event);
-	store_event_assign(s, row.project);
+	store_event_assign_to_backups(s, &row);
 }
 
 void store_watches_tidy(struct store *s)

@@ -239,8 +239,8 @@ TYPE(command_timing, COMMAND_TIMING);
 #undef T
 
 #define T struct command_alert
-static const struct message_field command_alert_fields[] = {F(STR, key), F(U32, severity), F(STR, object), F(STR, text),
-							    F(BOOL, over)};
+static const struct message_field command_alert_fields[] = {
+	F(STR, key), F(U32, severity), F(STR, object), F(STR, text), F(BOOL, over), F(STR, object_kind), F(U64, uid)};
 TYPE(command_alert, COMMAND_ALERT);
 #undef T
 

@@ -334,6 +334,8 @@ struct command_alert {
 	char object[NAME_BYTES_MAX];
 	char text[REASON_BYTES_MAX];
 	bool over;
+	char object_kind[NAME_BYTES_MAX]; /* or ""; this and @uid are sent only from FEATURE_EVENT_IDS on */
+	uint64_t uid;                     /* 0: the object was deleted */
 };
 
 /* Where the instance @gen of a VM answers, ", " between them. Level 2. */

@@ -19,7 +19,7 @@ struct store_entry {
 	} totals[16];
 	size_t n_totals;
 	struct resource_key removed; /* the last deleted object, for the event that follows */
-	char removed_project[NAME_BYTES_MAX];
+	struct store_resource removed_row;
 	char project[NAME_BYTES_MAX];       /* of COMMAND_PROJECT_ENTER, or "" */
 	struct store_project *usage_before; /* NULL: no project can have grown */
 	size_t n_usage_before;
@@ -175,8 +175,17 @@ bool store_resource_is_unused(struct store *s, const char *kind, const char *nam
 /* After the last body: refuse the entry if it exceeded the limits of a kind, or left a dangling reference. */
 void store_resource_check_totals(struct store *s, struct store_result *r);
 void store_resource_check_references(struct store *s, struct store_result *r);
-/* Insert an event with its actor and project. */
-void store_resource_event(struct store *s, uint64_t id, const char *kind, const char *object, const char *text);
+
+/* backup.c: the result of a query for a count and a maximum. */
+struct store_stamp store_read_stamp(struct store *s, sqlite3_stmt *st);
+
+/* events.c */
+void store_events_migrate(struct store *s);
+/* Insert an event with its actor, and with the project and the ID of the object that has the name now. */
+void store_event_insert(struct store *s, uint64_t id, const char *kind, const char *object, const char *text);
+/* The last event is about the object of a stored alert, or about the subject of backups, whatever has its name now. */
+void store_event_assign_to_alert(struct store *s, const char *key);
+void store_event_assign_to_backups(struct store *s, const struct store_repository *row);
 
 /* apply_project.c. The watch comes before each body, and the check after the last. */
 void store_apply_project_enter(struct store *s, const struct command_project_enter *c, struct store_result *r);
@@ -194,8 +203,6 @@ void store_project_refer_to_images(struct store *s, const struct command_resourc
 bool store_project_release(struct store *s, const char *project, struct store_result *r);
 /* project.c: the project of an image or a job, whether or not it still exists. */
 void store_project_of_object(struct store *s, const char *kind, const char *name, char ret[NAME_BYTES_MAX]);
-/* query.c: the rows of a query for all columns of events. */
-size_t store_read_events(struct store *s, sqlite3_stmt *st, struct store_event *ret);
 
 /* resource.c: the VMs that refer to an object. */
 size_t store_resource_vms(struct store *s, const char *kind, const char *name, char (*ret)[NAME_BYTES_MAX], size_t max);

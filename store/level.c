@@ -38,6 +38,8 @@ void store_apply_level(struct store *s, const struct command_level *c, struct st
 		store_timing_create(s);
 	if (c->level == FEATURE_BOUNDED_STATE)
 		store_sessions_migrate(s);
+	if (c->level == FEATURE_EVENT_IDS)
+		store_events_migrate(s);
 	sql_write(&s->q, "UPDATE meta SET level = ?", "u", (uint64_t)c->level);
 	s->level = c->level;
 	store_touch_all(s); /* what is derived from the rows may depend on the level */

@@ -32,11 +32,6 @@ void store_status_pack(const struct message_type *type, const void *status, stru
 
 /* Does a resource of another kind, such as a backup target or a project, refer to the object? */
 bool store_is_used_beyond(struct store *s, const char *kinds, const char *kind, const char *name);
-/* store_events() for what @projects own. An @after of 0 selects the last @max. */
-size_t store_owned_events(struct store *s, const char *kinds, const struct project_set *projects, uint64_t after,
-			  struct store_event *ret, size_t max);
-/* For the store: the last event belongs to @project, whoever has its object's name now. */
-void store_event_assign(struct store *s, const char *project);
 /* For the store: before an object moves to @project, its backups and their jobs do. */
 void store_project_take_along(struct store *s, const struct resource_key *key, const char *project);
 

@@ -235,34 +235,3 @@ void store_project_of_alert(struct store *s, const char *key, char ret[NAME_BYTE
 		if (store_project_hash((const char *)sqlite3_column_text(st, 0)) == strtoull(mark + 1, NULL, 16))
 			sql_str(st, 0, ret, NAME_BYTES_MAX);
 }
-
-/* ---- events ---- */
-
-void store_event_assign(struct store *s, const char *project)
-{
-	if (s->level >= FEATURE_OWNERS)
-		sql_write(&s->q, "UPDATE events SET project=? WHERE id=(SELECT event_max FROM meta)", "s", project);
-}
-
-/* Resources that no project owns have the project "default" in their events, so the kind decides too. */
-#define OWNED_EVENTS                                                                                  \
-	"SELECT id, wall, kind, object, text, actor, project FROM events WHERE id>?1 AND project<>''" \
-	" AND instr(?2, ' ' || project || ' ') AND (kind='alert' OR instr(?4, ' ' || kind || ' '))"
-
-size_t store_owned_events(struct store *s, const char *kinds, const struct project_set *projects, uint64_t after,
-			  struct store_event *ret, size_t max)
-{
-	const char *query = after ? OWNED_EVENTS " ORDER BY id LIMIT ?3"
-				  : "SELECT * FROM (" OWNED_EVENTS " ORDER BY id DESC LIMIT ?3) ORDER BY id";
-	struct buf names = {0};
-	size_t n;
-
-	CHECK(!projects->is_all && s->level >= FEATURE_PROJECTS);
-	for (size_t i = 0; i < projects->n; i++)
-		buf_printf(&names, " %s", projects->names[i]);
-	buf_append(&names, " ", sizeof " ");
-	n = store_read_events(s, sql_query(&s->q, query, "usus", after, (const char *)names.data, (uint64_t)max, kinds),
-			      ret);
-	buf_free(&names);
-	return n;
-}

@@ -110,7 +110,7 @@ static void lose_copy(struct store *s, const struct store_repository *row, const
 		return;
 	drop(s, row->key.uuid);
 	store_event_add(s, "vm", row->vm, "%u snapshots are lost: %s had the last copy", row->points, node->name);
-	store_event_assign(s, row->project);
+	store_event_assign_to_backups(s, row);
 }
 
 void store_snapshots_leave(struct store *s, uint32_t node)

@@ -11,6 +11,7 @@
 #include "store/command.h"
 #include "store/devices.h"
 #include "store/encryption.h"
+#include "store/events.h"
 #include "store/findings.h"
 #include "store/job.h"
 #include "store/members.h"
@@ -178,6 +179,7 @@ struct store_alert {
 struct store_event {
 	uint64_t id;
 	uint64_t wall;
+	uint64_t uid;                    /* of the object (store/events.h); 0: unknown */
 	char actor[PRINCIPAL_BYTES_MAX]; /* "": logged below FEATURE_RESOURCES */
 	char project[NAME_BYTES_MAX];    /* "": likewise, or the object belongs to no project */
 	char kind[NAME_BYTES_MAX];
@@ -371,7 +373,5 @@ size_t store_alerts(struct store *s, struct store_alert *ret, size_t max);
 bool store_has_alert(struct store *s, const char *key);
 /* Events with an id above @after, oldest first. */
 size_t store_events(struct store *s, uint64_t after, struct store_event *ret, size_t max);
-/* [loop] The @after that selects the last @count events. IDs may have gaps. */
-uint64_t store_events_tail(struct store *s, uint64_t count);
 
 #endif

@@ -226,6 +226,8 @@ static void check_widths(const struct row *r, const char *table)
 	for (size_t i = 0; i < n && !q->violation[0]; i++) {
 		sqlite3_value *v = NULL;
 
+		if (w[i].position >= sqlite3_preupdate_count(q->db)) /* a later level adds the column */
+			continue;
 		CHECK(sqlite3_preupdate_new(q->db, w[i].position, &v) == SQLITE_OK);
 		if ((size_t)sqlite3_value_bytes(v) >= w[i].bytes && alters(r, w[i].position))
 			(void)snprintf(q->violation, sizeof q->violation, "%s.%s has at most %zu bytes", table,

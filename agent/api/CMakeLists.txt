@@ -34,6 +34,7 @@ kedge_library(api SOURCES ${kinds}
   declared_volumes.c
   disk_stream.c
   dry_run.c
+  events.c
   feature.c
   firewall.c
   health_check.c

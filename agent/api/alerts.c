@@ -87,15 +87,29 @@ static bool is_known(const struct store_alert *v, size_t n, const char *key)
 	return false;
 }
 
-static void begin(const struct trouble *t, struct command_head *head, struct buf *bodies)
+/* Nodes of earlier releases stop at fields that they do not know. */
+static void add(const struct command_alert *c, struct command_head *head, struct buf *bodies)
 {
-	struct command_alert c = {.severity = t->severity};
+	struct message_type type = command_alert_type;
+
+	if (c->object_kind[0])
+		head->level = FEATURE_EVENT_IDS;
+	else
+		type.n_fields -= 2;
+	message_encode(&type, c, bodies);
+	head->bodies++;
+}
+
+static void begin(struct api *api, const struct trouble *t, struct command_head *head, struct buf *bodies)
+{
+	struct command_alert c = {.severity = t->severity, .uid = t->uid};
 
 	memcpy(c.key, t->key, sizeof c.key);
 	memcpy(c.object, t->object, sizeof c.object);
 	text_fit(c.text, sizeof c.text, t->begins ? t->begins : t->text);
-	message_encode(&command_alert_type, &c, bodies);
-	head->bodies++;
+	if (t->object_kind && store_level(api->store) >= FEATURE_EVENT_IDS)
+		text_fit(c.object_kind, sizeof c.object_kind, t->object_kind);
+	add(&c, head, bodies);
 }
 
 static bool is_offline(const struct alert_type *code)
@@ -145,8 +159,7 @@ static void end(struct api *api, const struct store_alert *known, struct command
 		(void)snprintf(text, sizeof text, "resolved: %s", known->text);
 		text_fit(c.text, sizeof c.text, text);
 	}
-	message_encode(&command_alert_type, &c, bodies);
-	head->bodies++;
+	add(&c, head, bodies);
 }
 
 static void told(void *ctx, int status, const struct store_result *result)
@@ -166,7 +179,7 @@ static void compare(struct alerts *a, usec_t now, struct command_head *head, str
 	for (size_t i = 0; i < n && head->bodies < TOLD_AT_ONCE; i++)
 		if (!v[i].is_expected && !is_known(known, n_known, v[i].key) &&
 		    (changed_for(a, v[i].key, now) >= LASTS || v[i].at_once) && !find(v, i, v[i].key))
-			begin(&v[i], head, bodies);
+			begin(a->api, &v[i], head, bodies);
 	for (size_t i = 0; i < n_known && head->bodies < TOLD_AT_ONCE; i++)
 		if (!find(v, n, known[i].key) &&
 		    (changed_for(a, known[i].key, now) >= LASTS || is_offline(alert_code_of_key(known[i].key))))

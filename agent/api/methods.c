@@ -9,6 +9,7 @@
 #include "agent/api/declared_volumes.h"
 #include "agent/api/findings.h"
 #include "agent/api/hotplug.h"
+#include "agent/api/events.h"
 #include "agent/api/jobs.h"
 #include "agent/api/kinds.h"
 #include "agent/api/members.h"
@@ -26,8 +27,6 @@
 
 #include <stdio.h>
 #include <string.h>
-
-#define EVENTS_LIMIT_MAX 1000
 
 bool method_session(const struct msgpack_object *params, uint64_t *ret_session, uint64_t *ret_num)
 {
@@ -108,15 +107,6 @@ static int vm_show(struct api *api, const struct msgpack_object *params, struct 
 	if (rc < 0)
 		return rc;
 	return view_vm(api, out, name) ? 0 : err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found", name);
-}
-
-static int events(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	uint64_t limit = get_number(params, "limit", 100);
-
-	(void)e;
-	view_events(api, out, get_number(params, "after", 0), limit < EVENTS_LIMIT_MAX ? limit : EVENTS_LIMIT_MAX);
-	return 0;
 }
 
 /* ---- changes ---- */
@@ -527,7 +517,7 @@ const struct method core_methods[] = {
 	 .on_core = true, .summary = "Send a part of an upload"},
 	{"upload.end", METHOD_LOCAL, VERB_WRITE, "image", .params = params_upload_end, .scope = SCOPE_FILTERED,
 	 .on_core = true, .summary = "Complete an upload"},
-	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = events, .scope = SCOPE_FILTERED,
+	{"events", METHOD_READ, VERB_READ, "event", params_events, .read = method_events, .scope = SCOPE_FILTERED,
 	 .summary = "Read the event log"},
 	{"token.create", METHOD_CHANGE, VERB_WRITE, "token", params_token, .change = method_token_create,
 	 .applied = method_token_created, .summary = "Create a join token"},

@@ -104,6 +104,11 @@ const struct param params_upload_end[] = {
 const struct param params_events[] = {
 	{"after", PARAM_INTEGER, .help = "the last event id that the client has"},
 	{"limit", PARAM_INTEGER, .help = "the maximum number of events"},
+	{"kind", PARAM_STRING, .help = "only events about objects of this kind"},
+	{"name", PARAM_STRING, .help = "only about the object that has this name, or else about all that had it"},
+	{"uid", PARAM_INTEGER, .help = "instead, about the object of this name with this uid; 0: about all of them"},
+	{"since", PARAM_STRING, .help = "only events from this UTC time on"},
+	{"until", PARAM_STRING, .help = "only events before this UTC time"},
 	{0},
 };
 

@@ -34,6 +34,8 @@ static void find_owner(const struct trouble_list *l, struct trouble *t)
 	if (!store_resource(l->api->store, t->code->object_kind, t->object, &row) &&
 	    !store_project_of(l->api->store, t->code->object_kind, t->object, row.project))
 		row.project[0] = '\0';
+	t->object_kind = t->code->object_kind;
+	t->uid = row.uid;
 	trouble_set_owner(l, t, row.uid, row.project);
 }
 

@@ -19,6 +19,8 @@ struct trouble {
 	enum alert_severity severity;
 	char object[NAME_BYTES_MAX];  /* whose name `kedge` commands take; "": the cluster */
 	char project[NAME_BYTES_MAX]; /* of the object, if its code has an object_kind */
+	const char *object_kind;      /* likewise; else NULL */
+	uint64_t uid;                 /* 0: the object was deleted */
 	char text[400];
 	char remedy[ALERT_REMEDY_BYTES_MAX]; /* "": the text says it */
 	bool at_once;                        /* an event as soon as it is seen; others must last */

@@ -29,6 +29,5 @@ bool view_vm(struct api *api, struct pack *p, const char *name);
 void view_vm_live(struct api *api, const char *name, struct buf *ret);
 bool view_volume(struct api *api, struct pack *p, const char *name);
 void view_images(struct api *api, struct pack *p);
-void view_events(struct api *api, struct pack *p, uint64_t after, uint64_t limit);
 
 #endif

@@ -330,7 +330,7 @@ bool route_has_query(const struct route *route, const json_t *param)
 	if (route->type == ROUTE_CALL || route->type == ROUTE_ACTION) {
 		if (route->verb == HTTP_POST) /* secrets do not belong in URLs */
 			return false;
-	} else if (strcmp(name, "kind") == 0 || strcmp(name, "revision") == 0) {
+	} else if (route->type != ROUTE_EVENTS && (strcmp(name, "kind") == 0 || strcmp(name, "revision") == 0)) {
 		return false;
 	}
 	return is_scalar(param);

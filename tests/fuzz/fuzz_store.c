@@ -215,7 +215,7 @@ static void read_lists(struct store *s, void *out)
 	(void)store_files(s, out, ROWS);
 	(void)store_networks(s, out, ROWS);
 	(void)store_alerts(s, out, ROWS);
-	(void)store_events(s, store_events_tail(s, ROWS), out, ROWS);
+	(void)store_events_select(s, &(struct store_event_filter){0}, out, ROWS);
 	(void)store_devices(s, out);
 	(void)store_data_key(s, out);
 	(void)store_timing(s);

@@ -146,14 +146,15 @@ static uint64_t retained_after(unsigned n)
 {
 	const struct command_spec network = {"network", "events", BIN("\x80")};
 	struct body bodies[1000];
-	struct store_event oldest;
+	struct store_event oldest, newest;
 
 	for (size_t i = 0; i < ARRAY_LEN(bodies); i++)
 		bodies[i] = (struct body){&command_spec_type, &network};
 	for (unsigned i = 0; i < n; i += ARRAY_LEN(bodies))
 		assert_int_equal(apply_all(&f, bodies, ARRAY_LEN(bodies)), 0);
 	assert_int_equal(store_events(f.s, 0, &oldest, 1), 1);
-	return store_events_tail(f.s, 0) - oldest.id + 1;
+	assert_int_equal(store_events_select(f.s, &(struct store_event_filter){0}, &newest, 1), 1);
+	return newest.id - oldest.id + 1;
 }
 
 /* Older releases apply the same entries until the level rises. */

@@ -19,11 +19,23 @@ void backup_project_of(struct api *api, const struct repository_key *key, const 
 	memcpy(ret, row.project, NAME_BYTES_MAX);
 }
 
+static void identify(struct api *api, const struct repository_key *key, struct trouble *t)
+{
+	struct store_resource row = {0};
+	struct subject subject;
+
+	t->object_kind = subject_kind(key->uuid) == SUBJECT_VOLUME ? "volume" : "vm";
+	if (subject_find(api->store, api->node, t->object, key->uuid, &subject) && (subject.vm || subject.disks))
+		(void)store_resource(api->store, t->object_kind, subject.vm ? t->object : subject.disks->name, &row);
+	t->uid = row.uid;
+}
+
 void backup_own_alert(struct trouble_list *l, size_t first, const struct repository_key *key)
 {
 	struct trouble *last = &l->v[l->n - 1];
 	char project[NAME_BYTES_MAX];
 
+	identify(l->api, key, last);
 	backup_project_of(l->api, key, last->object, project);
 	trouble_set_owner(l, last, fnv64(FNV64_START, key->uuid, strlen(key->uuid)), project);
 	for (const struct trouble *t = l->v + first; t < last; t++)

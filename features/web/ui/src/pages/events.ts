@@ -2,7 +2,7 @@
 // The event log, and the list of failovers.
 import { Child, h } from '../dom';
 import { count, withLocalTimes } from '../format';
-import { failovers } from '../query';
+import { failovers, query, read } from '../query';
 import { Page } from '../route';
 import { allEvents, kindNamed } from '../state';
 import { table } from '../table';
@@ -11,6 +11,7 @@ import { ClusterEvent } from '../types';
 import { button, empty, heading, link, loaded, soft, time } from '../widgets';
 
 const FAILOVERS_SHOWN = 30;
+const REFRESH_MS = 60e3;
 
 function objectOf({ kind, object }: ClusterEvent): Child {
   return kind === 'node' || kind === 'image' || kindNamed(kind) ? link(kind, object) : object;
@@ -24,8 +25,12 @@ export function eventList(events: ClusterEvent[], limit: number, showsObject = t
       showsObject && !event.text.includes(`${event.object}:`) && [h('b', {}, objectOf(event)), ' '], withLocalTimes(event.text)))));
 }
 
+/** The node selects by the object's ID. One of an earlier release ignores the parameters, and returns no `selection`. */
 export function eventsAbout(kind: string, name: string, limit = 12): Child {
-  return eventList(allEvents().filter(event => event.object === name && [kind, 'alert'].includes(event.kind)), limit, false);
+  const result = query(`events ${kind}/${name} ${limit}`, REFRESH_MS,
+    () => read<{ events: ClusterEvent[]; selection?: unknown }>('events', { kind, name, limit }));
+  const byName = () => allEvents().filter(event => event.object === name && [kind, 'alert'].includes(event.kind));
+  return loaded(result, ({ events, selection }) => eventList(selection ? events : byName(), limit, false));
 }
 
 export function eventsPage(): Page {

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The method `events`. */
+#ifndef KEDGE_AGENT_API_EVENTS_H
+#define KEDGE_AGENT_API_EVENTS_H
+
+#include "agent/api/methods.h"
+
+/* [loop] PROTO_E_NOT_FOUND: neither the state nor the log has the object, as far as the caller may see them. */
+int method_events(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+
+#endif
