@@ -6,16 +6,18 @@
 
 struct store_stamp store_configuration_stamp(struct store *s)
 {
-	sqlite3_stmt *st = sql_query(&s->q,
-				     "SELECT count(*) + (SELECT count(*) << 32 FROM images),"
-				     " max(revision) + (SELECT ifnull(max(created), 0) FROM images) FROM resources"
-				     " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?)",
-				     "s", STORE_ENCRYPTED_NODE_KIND);
-	struct store_stamp stamp = {0};
+	return store_read_stamp(s,
+				sql_query(&s->q,
+					  "SELECT count(*) + (SELECT count(*) << 32 FROM images),"
+					  " max(revision) + (SELECT ifnull(max(created), 0) FROM images) FROM resources"
+					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?)",
+					  "s", STORE_ENCRYPTED_NODE_KIND));
+}
 
-	while (sql_row(&s->q, st))
-		stamp = (struct store_stamp){sql_u64(st, 0), sql_u64(st, 1)};
-	return stamp;
+struct store_stamp store_isolations_stamp(struct store *s)
+{
+	return store_read_stamp(
+		s, sql_query(&s->q, "SELECT count(*), max(revision) FROM resources WHERE kind=?", "s", ISOLATION_KIND));
 }
 
 void store_shared_files(struct store *s, struct buf *ret)

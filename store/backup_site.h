@@ -8,6 +8,8 @@
 
 /* Of all definitions and images. */
 struct store_stamp store_configuration_stamp(struct store *s);
+/* Of the isolations among them. */
+struct store_stamp store_isolations_stamp(struct store *s);
 
 /* Append the digests, DIGEST_BYTES_MAX each, of the files that no point of a VM holds: images, and the boot files of
  * VM sets and of VMs without disks. */

@@ -9,13 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MINUTE        (60 * USEC_PER_SEC)
-#define DAY           (CALENDAR_DAY_MINUTES * MINUTE)
-#define CLOCK_CHANGE  (60 * MINUTE)
-#define CHANGES_APART MINUTE /* points that follow changes of the configuration */
-#define BACKOFF_MAX   (5 * MINUTE)
-#define SAMPLE_RETRY  (60 * MINUTE)
-#define CHECK_GRACE   (2 * DAY) /* a verification or drill waits for those of other VMs */
+#define MINUTE           (60 * USEC_PER_SEC)
+#define DAY              (CALENDAR_DAY_MINUTES * MINUTE)
+#define CLOCK_CHANGE     (60 * MINUTE)
+#define CHANGES_APART    MINUTE             /* points that follow changes of the configuration */
+#define ISOLATIONS_APART (5 * USEC_PER_SEC) /* without that point, a rebuild would connect the VM */
+#define BACKOFF_MAX      (5 * MINUTE)
+#define SAMPLE_RETRY     (60 * MINUTE)
+#define CHECK_GRACE      (2 * DAY) /* a verification or drill waits for those of other VMs */
 
 _Static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
 
@@ -182,6 +183,8 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 	}
 	if (includes_more(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
 		plan->configured = clock_cluster();
+		if (update_stamp(&plan->isolations_stamp, store_isolations_stamp(store)))
+			plan->isolated = plan->configured;
 		load_duties(plan, store, node);
 	}
 	if (update_stamp(&plan->rows_stamp, store_repositories_stamp(store))) {
@@ -402,9 +405,10 @@ usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty 
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
 	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures), next = 0;
 	usec_t earliest = larger(wall, run_after("", pause_of(duty), row->newest, wall));
+	usec_t apart = is_superseded(row, plan->isolated, wall) ? ISOLATIONS_APART : CHANGES_APART;
 
 	if (subject_kind(duty->key.uuid) == SUBJECT_CONFIGURATION && is_superseded(row, plan->configured, wall))
-		next = larger(wall, run_after("", larger(backoff, CHANGES_APART), row->attempted, wall));
+		next = larger(wall, run_after("", larger(backoff, apart), row->attempted, wall));
 	for (size_t i = 0; i < plan->n_policies; i++) {
 		const struct backup_policy_spec *policy = &plan->policies[i];
 		usec_t due;

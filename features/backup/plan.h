@@ -28,10 +28,11 @@ struct backup_plan {
 	uint32_t labels_match; /* a bit for each policy whose match-labels fit a VM with disks, also a standby */
 	usec_t changed;        /* cluster time at which this node last saw the duties change */
 	usec_t configured;     /* and the configuration */
+	usec_t isolated;       /* and which VMs are isolated */
 	bool has_local_retention;
 
 	uint64_t changes; /* private */
-	struct store_stamp policies_stamp, configuration_stamp, rows_stamp;
+	struct store_stamp policies_stamp, configuration_stamp, isolations_stamp, rows_stamp;
 };
 
 /* The policies of a duty, combined so that each is satisfied. */

@@ -73,6 +73,10 @@ static void a_schedule_runs_once_a_day(void **state KEDGE_UNUSED)
 	row.key = duty.key = subject_of_configuration().key;
 	plan.configured = AT(23, 5);
 	assert_true(backup_is_due(&plan, &duty, AT(23, 5)));
+	row.newest = row.attempted = AT(23, 5) - 10 * USEC_PER_SEC;
+	assert_false(backup_is_due(&plan, &duty, AT(23, 5)));
+	plan.isolated = plan.configured;
+	assert_true(backup_is_due(&plan, &duty, AT(23, 5)));
 }
 
 static void check_saved(const struct kind *k)
