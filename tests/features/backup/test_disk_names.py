@@ -139,6 +139,9 @@ class Names(test_backups.StoppedVms):
         old.wait_for(lambda: old.status(1)["level"] == first_release.current_level(), 60, "the level has risen")
         define(old, "aged", *disks)
         self.assertEqual((names(old, "aged"), serials(old, "aged")), (["root", "rescue", "data"], before))
+        define(old, "aged", *disks[:2])
+        define(old, "aged", *disks)
+        self.assertEqual(serials(old, "aged"), before)
 
 
 if __name__ == "__main__":
