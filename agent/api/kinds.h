@@ -33,6 +33,16 @@ struct plan {
 /* When a label that matches a kind's `match-labels` gives a VM of its project clients, or has it rebooted. */
 enum vm_selection { SELECTS_NEVER, SELECTS_ALWAYS, SELECTS_WITH_SCHEDULE };
 
+/* When a site rebuild restores a kind. An object follows those that it refers to, whatever their stage. */
+enum rebuild_stage {
+	STAGE_SETTINGS,
+	STAGE_ENCRYPTION, /* before the settings, so that no other secret reaches a disk in plain text */
+	STAGE_IMAGES,
+	STAGE_DATA,
+	STAGE_CONTROLLERS, /* they would refuse the VMs, or create blank ones */
+	STAGE_ON_DEMAND,   /* nodes erase a file that nothing refers to */
+};
+
 /* Only @kind, @access and @limit are required. */
 struct kind_ops {
 	const struct kind *kind;
@@ -43,9 +53,11 @@ struct kind_ops {
 	const char *deleted_with; /* a kind: deleting one of its objects deletes those of this kind that refer to it */
 	bool outlasts_grant;      /* its author could use it to keep a temporary role: only permanent admins write it */
 	bool gives_access;        /* to the cluster or its networks: a site rebuild restores it only on request */
-	bool is_one_time;         /* an operation that would run again without its status: a site rebuild keeps that */
-	bool keeps_status;        /* so does a rebuild for this kind, whose status does not describe the lost nodes */
+	bool is_one_time;         /* an operation that would run again in a site rebuild without @restore_status */
+	bool keeps_status; /* a rebuild restores it for this kind, whose status does not describe the lost nodes */
 	enum vm_selection selects_vms;
+	enum rebuild_stage rebuild_stage;
+	const char *rebuild_note; /* in the plan: what the administrator must know about a restored object */
 	/* Check what the field table cannot express, and choose computed values. 0 or mistake_set(). */
 	int (*validate)(struct plan *plan, struct mistake *m);
 	/* Pack the references, which @validate has authorized, instead of those in the field table. */

@@ -96,6 +96,7 @@ static void add_live(struct api *api, const char *name, struct buf *ret)
 
 const struct kind_ops vm_ops = {
 	.kind = &vm_kind,
+	.rebuild_stage = STAGE_DATA,
 	.access = {.read = NET_ROLE_VIEWER,
 		   .write = NET_ROLE_OPERATOR,
 		   .use = NET_ROLE_OPERATOR,

@@ -55,6 +55,7 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 
 const struct kind_ops volume_ops = {
 	.kind = &volume_kind,
+	.rebuild_stage = STAGE_DATA,
 	.access = {.read = NET_ROLE_VIEWER,
 		   .write = NET_ROLE_OPERATOR,
 		   .use = NET_ROLE_OPERATOR,

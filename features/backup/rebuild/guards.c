@@ -51,6 +51,68 @@ const struct msgpack_object *guards_find(const struct opened_point *configuratio
 	return unpack_key(unpack_key(unpack_key(configuration->definition.root, "guards"), part), name);
 }
 
+int guards_open(struct rebuild *r)
+{
+	struct chosen_point newest;
+	struct task *t = r->task;
+	int rc;
+
+	r->own_guards.point = &r->configuration;
+	memcpy(r->own_guards.id, r->request.point, sizeof r->own_guards.id);
+	t->query = (struct backup_query){.is_rebuild = true, .at = BACKUP_LATEST};
+	memcpy(t->query.vm, r->request.source.vm, sizeof r->request.source.vm);
+	rc = points_select(t, &r->request.source, &newest);
+	t->spec = r->request;
+	if (rc < 0 || strcmp(newest.id, r->request.point) == 0)
+		return rc;
+	memcpy(t->spec.point, newest.id, sizeof t->spec.point);
+	memcpy(r->newest_guards.id, newest.id, sizeof r->newest_guards.id);
+	rc = point_open(t, &r->newest);
+	if (rc == -EAGAIN || rc == -ECANCELED)
+		return rc;
+	/* Its damage may be the reason for choosing an earlier one. */
+	r->lacks_newest = rc < 0;
+	r->newest_guards.point = rc < 0 ? NULL : &r->newest;
+	t->error = (struct err){0};
+	return 0;
+}
+
+/* A VM without disks has it only in its definition. */
+static void read_uuid(const struct msgpack_object *object, char ret[UUID_BYTES])
+{
+	struct message_bin definition;
+	struct unpack u = {0};
+
+	if (unpack_bin(unpack_key(object, "definition"), &definition.p, &definition.n) &&
+	    unpack_open(&u, definition.p, definition.n) == 0)
+		object = u.root;
+	if (!unpack_str(unpack_key(object, "uuid"), ret, UUID_BYTES))
+		ret[0] = '\0';
+	unpack_free(&u);
+}
+
+/* A volume that has been attached since is no object of its own any more. */
+const struct rebuild_guards *guards_choose(const struct rebuild *r, const struct rebuild_item *item)
+{
+	const struct msgpack_object *objects = unpack_key(r->newest.definition.root, "objects");
+	char own[UUID_BYTES], other[UUID_BYTES];
+
+	if (item->stage != STAGE_DATA || !r->newest_guards.point ||
+	    !guards_find(&r->newest, item->key.kind, item->key.name))
+		return &r->own_guards;
+	read_uuid(item->object, own);
+	for (size_t i = 0; i < unpack_count(objects); i++) {
+		const struct msgpack_object *object = unpack_at(objects, i);
+
+		if (!definition_has_text(object, "name", item->key.name) ||
+		    !definition_has_text(object, "kind", item->key.kind))
+			continue;
+		read_uuid(object, other);
+		return strcmp(own, other) == 0 ? &r->newest_guards : &r->own_guards;
+	}
+	return strcmp(item->key.kind, "volume") == 0 ? &r->newest_guards : &r->own_guards;
+}
+
 static usec_t time_of(const struct opened_point *point)
 {
 	return point->show.n_points > 0 ? point->show.points[0].time : 0;

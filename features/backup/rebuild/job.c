@@ -108,6 +108,9 @@ int rebuild_run(struct task *t)
 
 	if (rc == 0)
 		rc = survey_open(&r);
+	if (r.lacks_newest)
+		task_warn(t,
+			  "the newest configuration is unreadable; check which VMs were protected or isolated later");
 	if (rc == 0)
 		rc = restore_settings(&r);
 	if (rc == 0)

@@ -2,8 +2,6 @@
  * Restores one object of a configuration. */
 #include "features/backup/rebuild/rebuild.h"
 
-#include "agent/api/kinds.h"
-
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -56,6 +54,7 @@ static void add_amended_status(const struct kind_ops *ops, const struct rebuild_
 	struct unpack fields = {0}, old = {0};
 	struct buf status = {0};
 
+	memcpy(kind_spec_name(ops->kind, spec), item->key.name, sizeof item->key.name);
 	note_read(ops->kind, open_part(item, "spec", &fields), spec);
 	ops->restore_status(spec, open_part(item, "status", &old), &status);
 	add_status(item, (struct resource_key){0}, (struct message_bin){status.data, status.len}, ret);
@@ -101,7 +100,7 @@ static int define_diskless(const struct rebuild *r, const struct rebuild_item *i
 
 	memcpy(t->spec.source.vm, item->key.name, sizeof t->spec.source.vm);
 	if (rc == 0 && r->restores_guards)
-		rc = guards_adopt(t, &r->configuration, &point);
+		rc = guards_adopt(t, item->guards->point, &point);
 	if (rc == 0)
 		rc = conflicts_find(t, &point, &changes);
 	if (rc == 0)
@@ -182,7 +181,7 @@ static int restore(struct rebuild *r, struct rebuild_item *item)
 	t->spec = (struct backup_job){.source = item->point.source, .ignores_policies = true};
 	memcpy(t->spec.point, item->point.id, sizeof t->spec.point);
 	if (r->restores_guards) {
-		memcpy(t->spec.configuration, r->request.point, sizeof t->spec.configuration);
+		memcpy(t->spec.configuration, item->guards->id, sizeof t->spec.configuration);
 		memcpy(t->spec.configuration_target, r->request.source.key.target, sizeof t->spec.configuration_target);
 	}
 	if (item->stage == STAGE_DATA)

@@ -2,8 +2,6 @@
  * Decides what a rebuild does with each object. The dry run and the job share this. */
 #include "features/backup/rebuild/rebuild.h"
 
-#include "agent/api/kinds.h"
-
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,38 +10,40 @@
 #define PLAN_BYTES_MAX    (FRAME_BYTES_MAX - (64u << 10))
 
 #define NO_GUARDS "which VMs were isolated, protection that is newer than their points, "
+#define NO_NEWEST "later protection and isolation (the newest configuration is unreadable), "
 #define NOT_INCLUDED                                                                                         \
 	"the CA and its certificates, logins, the nodes and their kedge.conf, the timing profile, built-in " \
 	"snapshots, events, metrics and the audit trail"
 
-/* The order of a rebuild. Other kinds are settings. */
+/* Kinds whose attributes do not state their stage and note. */
 static const struct rule {
 	const char *kind;
 	enum rebuild_stage stage;
 	const char *note;
 } rules[] = {
 	{"encryption-policy", STAGE_ENCRYPTION, "needs its key providers; the recovery key stays the same"},
-	{"image", .stage = STAGE_IMAGES},
-	{REBUILD_FILE, .stage = STAGE_ON_DEMAND},
-	{"vm", .stage = STAGE_DATA},
-	{"volume", .stage = STAGE_DATA},
-	{BACKUP_POLICY_KIND, .stage = STAGE_CONTROLLERS},
-	{BACKUP_SET_KIND, .stage = STAGE_CONTROLLERS},
 	{SITE_PLAN_KIND, STAGE_CONTROLLERS, "change peer at the other site to this cluster's ID"},
-	{"placement-policy", .stage = STAGE_CONTROLLERS},
-	{"policy", .stage = STAGE_CONTROLLERS},
-	{"source", .stage = STAGE_CONTROLLERS},
 	{"fleet-link", STAGE_CONTROLLERS, "the site may have to join its hub again"},
 	{"fleet-site", STAGE_CONTROLLERS, "the site may have to join again"},
 	{"fleet-rollout", .stage = STAGE_CONTROLLERS},
 };
 
-static struct rule rule_of(const char *kind)
+static struct rule rule_of(const struct kind_ops *ops)
 {
 	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
-		if (strcmp(rules[i].kind, kind) == 0)
+		if (strcmp(rules[i].kind, ops->kind->name) == 0)
 			return rules[i];
-	return (struct rule){kind, .stage = STAGE_SETTINGS};
+	return (struct rule){ops->kind->name, ops->rebuild_stage, ops->rebuild_note};
+}
+
+/* Images and files are not registered kinds. */
+static enum rebuild_stage stage_of(const char *kind, const struct kind_ops *ops)
+{
+	if (strcmp(kind, "image") == 0)
+		return STAGE_IMAGES;
+	if (strcmp(kind, REBUILD_FILE) == 0)
+		return STAGE_ON_DEMAND;
+	return ops ? rule_of(ops).stage : STAGE_SETTINGS;
 }
 
 struct rebuild_item *survey_find(const struct rebuild *r, struct resource_key key)
@@ -134,33 +134,38 @@ static bool gives_access(const struct kind_ops *ops)
 	return ops && ops->gives_access;
 }
 
-static bool is_isolated(const struct rebuild *r, const struct rebuild_item *item)
+static bool is_isolated_in(const struct rebuild_guards *guards, const struct rebuild_item *item)
 {
-	return strcmp(item->key.kind, "vm") == 0 && guards_find(&r->configuration, "isolated", item->key.name);
+	return strcmp(item->key.kind, "vm") == 0 && guards_find(guards->point, "isolated", item->key.name);
+}
+
+static bool is_isolated(const struct rebuild_item *item)
+{
+	return is_isolated_in(item->guards, item);
 }
 
 static const char *note_of(const struct rebuild *r, const struct rebuild_item *item, const struct kind_ops *ops)
 {
-	const char *note = rule_of(item->key.kind).note;
 	bool is_protected = false;
 
 	if (r->restores_guards)
-		(void)unpack_bool(guards_find(&r->configuration, item->key.kind, item->key.name), &is_protected);
-	if (is_isolated(r, item))
+		(void)unpack_bool(guards_find(item->guards->point, item->key.kind, item->key.name), &is_protected);
+	if (is_isolated(item))
 		return is_protected ? "stays protected and isolated, and is not started"
 				    : "stays isolated, and is not started";
+	if (is_isolated_in(&r->own_guards, item))
+		return "was isolated at that time, but is not any more";
 	if (is_protected)
 		return "stays protected";
 	if (ops && ops->is_one_time)
 		return "does not run again";
-	return note ? note : "";
+	return ops && rule_of(ops).note ? rule_of(ops).note : "";
 }
 
 static void judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)
 {
 	const struct kind_ops *ops = kind_ops_named(item->key.kind);
 
-	item->stage = rule_of(item->key.kind).stage;
 	if (is_namesake(store, item))
 		survey_decide(item, REBUILD_BLOCKED, "another one has its name; delete that, with its volumes");
 	else if (exists(store, &item->key))
@@ -169,12 +174,12 @@ static void judge(const struct rebuild *r, struct store *store, struct rebuild_i
 		survey_decide(item, REBUILD_WITHHOLD, "gives access that may have been revoked; add --restore-access");
 	else if (unpack_key(item->object, "second_site"))
 		survey_decide(item, REBUILD_WITHHOLD,
-			      is_isolated(r, item)
+			      is_isolated(item)
 				      ? "was isolated, but its standby is not; use kedge restore --network none"
 				      : "the second site may be running it; fail back, or use kedge restore");
 	else if (strcmp(item->key.kind, "network") == 0 && has_clash(store, item))
 		survey_decide(item, REBUILD_BLOCKED, "another managed network has its number or subnet; delete that");
-	else if (is_isolated(r, item) && !r->restores_guards)
+	else if (is_isolated(item) && !r->restores_guards)
 		survey_decide(item, REBUILD_BLOCKED, "would lose its isolation; finish the upgrade of this cluster");
 	else
 		survey_decide(item, REBUILD_RESTORE, note_of(r, item, ops));
@@ -190,7 +195,8 @@ static int judge_cb(struct task *t, void *arg)
 	if (level > store_level(store))
 		return err_set(&t->error, -EINVAL, "a newer release has written the point; upgrade this cluster");
 	r->restores_guards =
-		unpack_key(r->configuration.definition.root, "guards") && store_level(store) >= FEATURE_EVIDENCE;
+		unpack_key((r->newest_guards.point ? &r->newest : &r->configuration)->definition.root, "guards") &&
+		store_level(store) >= FEATURE_EVIDENCE;
 	for (size_t i = 0; i < r->n_items; i++)
 		judge(r, store, &r->items[i]);
 	return 0;
@@ -203,6 +209,8 @@ int survey_open(struct rebuild *r)
 
 	r->task->spec = r->request;
 	rc = point_open(r->task, &r->configuration);
+	if (rc == 0)
+		rc = guards_open(r);
 	if (rc < 0)
 		return rc;
 	objects = unpack_key(r->configuration.definition.root, "objects");
@@ -216,6 +224,8 @@ int survey_open(struct rebuild *r)
 		(void)unpack_str(unpack_key(item->object, "name"), item->key.name, sizeof item->key.name);
 		if (!name_is_valid(item->key.kind) || !name_is_valid(item->key.name))
 			return err_set(&r->task->error, -EINVAL, "the point has no valid configuration");
+		item->stage = stage_of(item->key.kind, kind_ops_named(item->key.kind));
+		item->guards = guards_choose(r, item);
 	}
 	return task_call(r->task, judge_cb, r);
 }
@@ -223,6 +233,7 @@ int survey_open(struct rebuild *r)
 void survey_close(struct rebuild *r)
 {
 	point_close(&r->configuration);
+	point_close(&r->newest);
 	free(r->items);
 }
 
@@ -326,6 +337,13 @@ static void pack_time(usec_t time, struct pack *p)
 	pack_kv_str(p, "time", time ? text : NULL);
 }
 
+static const char *not_included(const struct rebuild *r)
+{
+	if (!r->restores_guards)
+		return NO_GUARDS NOT_INCLUDED;
+	return r->lacks_newest ? NO_NEWEST NOT_INCLUDED : NOT_INCLUDED;
+}
+
 static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 {
 	static const char *const actions[] = {"restore", "keep", "withhold", "lost", "blocked"};
@@ -339,7 +357,7 @@ static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 	pack_kv_str(p, "repository", path);
 	pack_kv_str(p, "point", r->request.point);
 	pack_time(time, p);
-	pack_kv_str(p, "not_included", r->restores_guards ? NOT_INCLUDED : NO_GUARDS NOT_INCLUDED);
+	pack_kv_str(p, "not_included", not_included(r));
 	pack_key(p, "objects");
 	pack_array(p);
 	for (const struct rebuild_item *item = r->items; item < r->items + r->n_items; item++) {

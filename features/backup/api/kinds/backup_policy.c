@@ -20,6 +20,7 @@ static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
 /* Retention deletes backups, so only administrators may define it. */
 const struct kind_ops backup_policy_ops = {
 	.kind = &backup_policy_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = BACKUP_POLICIES_MAX,
 	.validate = validate,

@@ -91,6 +91,7 @@ void sources_find_alerts(struct trouble_list *l)
 /* A source makes the leader contact any URL, and gives its signers a role. */
 const struct kind_ops source_ops = {
 	.kind = &source_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = SOURCES_MAX,
 	.outlasts_grant = true,

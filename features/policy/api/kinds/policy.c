@@ -87,6 +87,7 @@ static void redact(struct api *api, void *spec)
 
 const struct kind_ops policy_ops = {
 	.kind = &policy_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .grants = ACCESS_SHOWN},
 	.limit = POLICIES_MAX,
 	.validate = validate,

@@ -156,6 +156,7 @@ void vm_sets_find_alerts(struct trouble_list *l)
 
 const struct kind_ops vm_set_ops = {
 	.kind = &vm_set_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
 	.access = {.read = NET_ROLE_VIEWER,
 		   .write = NET_ROLE_OPERATOR,
 		   .use = NET_ROLE_OPERATOR,
