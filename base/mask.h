@@ -7,7 +7,7 @@
 void mask_text(char *text, const char *allowed);
 
 /* [any] Replace with asterisks what @text quotes of @secret: all of it, or any eight bytes in a row, also in
- * Base64. That hides a truncated, wrapped or partly escaped quotation too. */
+ * Base64 and with the escapes of URLs or JSON. That hides a truncated or wrapped quotation too. */
 void mask_secret(char *text, const char *secret);
 
 #endif

@@ -2,6 +2,8 @@
  * Turns an error response into a line that is safe to show. */
 #include "net/http/http.h"
 
+#include "base/mask.h"
+
 #include <ctype.h>
 #include <jansson.h>
 #include <stdlib.h>
@@ -41,8 +43,7 @@ static bool is_secret(const char *word, size_t n, const char *const *secrets)
 static void mask(char *text, const char *const *secrets)
 {
 	for (const char *const *secret = secrets; *secret; secret++)
-		for (char *at = text; **secret && (at = strstr(at, *secret)); at += strlen(*secret))
-			memset(at, '*', strlen(*secret));
+		mask_secret(text, *secret);
 	for (size_t n; *text; text += n ? n : 1) {
 		n = word_length(text);
 		if (is_secret(text, n, secrets))

@@ -57,6 +57,37 @@ static void a_masked_text_is_one_line_of_utf8(void **state KEDGE_UNUSED)
 	assert_string_equal(text, "/\xc3\xa4? ? ??.");
 }
 
+static void a_secret_is_masked_in_each_encoding(void **state KEDGE_UNUSED)
+{
+	static const struct {
+		const char *secret, *quoted;
+	} cases[] = {
+		{"ab/cd+ef=gh", "ab%2Fcd%2bef%3Dgh"},
+		{"ab/cd+ef=gh", "ab%252Fcd%252Bef%253Dgh"},
+		{"ab/cd+ef=gh", "ab\\/cd\\u002Bef\\u003dgh"},
+		{"long-start/end", "long-start%2Fend"},
+		{"a\"b\\c\td", "a\\\"b\\\\c\\td"},
+		{"p\xc3\xa4ss", "p\\u00e4ss"},
+		{"one two", "one+two"},
+		{"100%25", "100%25"},
+		{"100%25", "100%2525"},
+		{"abc", "YWJj"},
+		{"\?\?\?>>>\?\?\?", "Pz8%2FPj4%2BPz8%2F"},
+	};
+
+	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+		char text[80] = "bad %zz \\u12 '";
+		size_t start = strlen(text), n = strlen(cases[i].quoted);
+
+		memcpy(text + start, cases[i].quoted, n);
+		memcpy(text + start + n, "' %", 3);
+		mask_secret(text, cases[i].secret);
+		assert_memory_equal(text, "bad %zz \\u12 '", start);
+		assert_int_equal(strspn(text + start, "*"), n);
+		assert_string_equal(text + start + n, "' %");
+	}
+}
+
 static void only_a_response_has_texts_longer_than_a_frame(void **state KEDGE_UNUSED)
 {
 	static const uint8_t head[] = {0xdb, 0, 0x80, 0, 0};
@@ -97,6 +128,7 @@ int main(void)
 		cmocka_unit_test(each_vm_has_a_host_name_of_its_own),
 		cmocka_unit_test(the_disks_of_a_vm_differ_in_their_serial_numbers),
 		cmocka_unit_test(a_masked_text_is_one_line_of_utf8),
+		cmocka_unit_test(a_secret_is_masked_in_each_encoding),
 		cmocka_unit_test(only_a_response_has_texts_longer_than_a_frame),
 		cmocka_unit_test(a_cut_character_is_masked_only_in_strings),
 	};
