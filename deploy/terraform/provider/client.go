@@ -52,6 +52,7 @@ type request struct {
 type apiError struct {
 	status       int
 	Symbol, Text string
+	Field        string          // the path in the document, such as disks.0.size
 	Detail       json.RawMessage // a string or null; empty from an earlier release
 }
 

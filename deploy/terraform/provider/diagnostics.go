@@ -9,11 +9,18 @@ import "fmt"
 type diagnostics []*diagnostic
 
 func (d *diagnostics) warn(summary, format string, args ...any) {
-	*d = append(*d, &diagnostic{severityWarning, summary, fmt.Sprintf(format, args...)})
+	*d = append(*d, &diagnostic{severityWarning, summary, fmt.Sprintf(format, args...), nil})
 }
 
 func (d *diagnostics) fail(summary, format string, args ...any) {
-	*d = append(*d, &diagnostic{severityError, summary, fmt.Sprintf(format, args...)})
+	*d = append(*d, &diagnostic{severityError, summary, fmt.Sprintf(format, args...), nil})
+}
+
+// pointAt makes Terraform quote the source of an attribute with each of d.
+func (d diagnostics) pointAt(path *attributePath) {
+	for _, each := range d {
+		each.Attribute = path
+	}
 }
 
 // report adds err, unless it is nil.

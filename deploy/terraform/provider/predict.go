@@ -51,5 +51,6 @@ func (ch *change) predict(c *client) {
 	}
 	if len(lines) > 0 {
 		ch.warn(fmt.Sprintf("Effects of %s '%s'", ch.kind.name, ch.name()), "%s", strings.Join(lines, "\n"))
+		ch.diagnostics[len(ch.diagnostics)-1:].pointAt(ch.refusedAttribute(err))
 	}
 }

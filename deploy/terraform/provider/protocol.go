@@ -22,17 +22,20 @@ type rawState struct {
 }
 
 type diagnostic struct {
-	Severity int32  `protobuf:"varint,1,opt,name=severity,proto3"`
-	Summary  string `protobuf:"bytes,2,opt,name=summary,proto3"`
-	Detail   string `protobuf:"bytes,3,opt,name=detail,proto3"`
+	Severity  int32          `protobuf:"varint,1,opt,name=severity,proto3"`
+	Summary   string         `protobuf:"bytes,2,opt,name=summary,proto3"`
+	Detail    string         `protobuf:"bytes,3,opt,name=detail,proto3"`
+	Attribute *attributePath `protobuf:"bytes,4,opt,name=attribute,proto3"`
 }
 
 type attributePath struct {
 	Steps []*pathStep `protobuf:"bytes,1,rep,name=steps,proto3"`
 }
 
+// A pathStep has one of its fields. The pointer lets the index 0 be sent.
 type pathStep struct {
 	Attribute string `protobuf:"bytes,1,opt,name=attribute,proto3"`
+	Index     *int64 `protobuf:"varint,3,opt,name=index"`
 }
 
 type blockSchema struct {

@@ -83,7 +83,13 @@ func (s *server) schema(*emptyMessage) (*schemaResponse, error) {
 func (s *server) validate(in *valueRequest) (*diagnosticsResponse, error) {
 	out := &diagnosticsResponse{}
 	config, err := in.Value.decode()
-	s.kinds[in.TypeName].spec.validate(in.TypeName, config, &out.Diagnostics)
+	spec := s.kinds[in.TypeName].spec
+	for _, f := range spec.fields {
+		var found diagnostics
+		f.validate(in.TypeName+"."+f.name, config[f.name], &found)
+		found.pointAt(spec.attributeAt(f.key, config))
+		out.Diagnostics = append(out.Diagnostics, found...)
+	}
 	return out, err
 }
 
@@ -152,7 +158,7 @@ func (s *server) plan(in *changeRequest) (*planResponse, error) {
 	}
 	out := &planResponse{Planned: encode(ch.planned), Private: in.Private, Diagnostics: ch.diagnostics}
 	for _, name := range ch.replace {
-		out.Replace = append(out.Replace, &attributePath{[]*pathStep{{name}}})
+		out.Replace = append(out.Replace, &attributePath{[]*pathStep{{Attribute: name}}})
 	}
 	return out, nil
 }
@@ -173,7 +179,9 @@ func (s *server) apply(in *changeRequest) (*applyResponse, error) {
 			state = nil
 		}
 	}
+	before := len(ch.diagnostics)
 	ch.report(fmt.Sprintf("Cannot %s %s '%s'", verb, ch.kind.name, ch.name()), err)
+	ch.diagnostics[before:].pointAt(ch.refusedAttribute(err))
 	return &applyResponse{State: encode(state), Private: []byte(revision), Diagnostics: ch.diagnostics}, nil
 }
 
