@@ -18,19 +18,34 @@ static void make_one_line(char *text)
 			*c = c[1] || *c != '\n' ? '?' : '\0'; /* many programs end what they say by a line end */
 }
 
+KEDGE_PRINTF(3, 0) static void set(struct err *e, int code, const char *fmt, va_list ap)
+{
+	if (!e)
+		return;
+	e->code = code;
+	(void)vsnprintf(e->text, sizeof e->text, fmt, ap);
+	e->keys = (struct err_keys){0};
+	make_one_line(e->text);
+}
+
 int err_set(struct err *e, int code, const char *fmt, ...)
 {
 	va_list ap;
 
-	if (!e)
-		return code;
-	e->code = code;
 	va_start(ap, fmt);
-	(void)vsnprintf(e->text, sizeof e->text, fmt, ap);
+	set(e, code, fmt, ap);
 	va_end(ap);
-	e->keys = (struct err_keys){0};
-	make_one_line(e->text);
 	return code;
+}
+
+int err_set_in(struct err *e, int code, const char *field, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	set(e, code, fmt, ap);
+	va_end(ap);
+	return err_field(e, code, "%s", field);
 }
 
 int err_wrap(struct err *e, int code, const char *fmt, ...)
@@ -74,6 +89,19 @@ int err_field(struct err *e, int code, const char *fmt, ...)
 	text_fit(e->keys.field, sizeof e->keys.field, n < (int)sizeof field ? field : "");
 	make_one_line(e->keys.field);
 	return code;
+}
+
+int err_within(struct err *e, int code, const char *fmt, ...)
+{
+	char outer[ERR_FIELD_BYTES];
+	va_list ap;
+
+	if (!e || !code)
+		return code;
+	va_start(ap, fmt);
+	(void)vsnprintf(outer, sizeof outer, fmt, ap);
+	va_end(ap);
+	return err_field(e, code, "%s%s%s", outer, outer[0] && e->keys.field[0] ? "." : "", e->keys.field);
 }
 
 bool err_is(const struct err *e, const char *detail)

@@ -7,10 +7,11 @@
 
 #define ERR_FIELD_BYTES 128
 
-/* What a program decides by, besides the code. Either may be empty. */
+/* What a program decides by, besides the code. Each may be empty. */
 struct err_keys {
 	char detail[32];             /* one of proto/error.h, or of a newer release */
 	char field[ERR_FIELD_BYTES]; /* the path in the document, such as disks.0.size */
+	uint32_t line;               /* in the text that was parsed, from 1 */
 };
 
 /* A caller that wants the text passes a struct err (zeroed), one that does not passes NULL.
@@ -31,6 +32,12 @@ int err_wrap(struct err *e, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
  * err_set() clears the keys, and err_wrap() keeps them. */
 int err_detail(struct err *e, int code, const char *detail);
 int err_field(struct err *e, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
+
+/* [any] err_set() for an error that @field causes. */
+int err_set_in(struct err *e, int code, const char *field, const char *fmt, ...) KEDGE_PRINTF(4, 5);
+
+/* [any] Like err_field(), but put the path of a group or an item before the field that is there. */
+int err_within(struct err *e, int code, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 
 bool err_is(const struct err *e, const char *detail);
 

@@ -62,6 +62,8 @@ void proto_error_pack(struct pack *p, int code, const char *text, const struct e
 	pack_kv_str(p, "text", text[0] ? text : proto_error_text(code));
 	pack_kv_str(p, "detail", keys && keys->detail[0] ? keys->detail : NULL);
 	pack_kv_str(p, "field", keys && keys->field[0] ? keys->field : NULL);
+	if (keys && keys->line)
+		pack_kv_u64(p, "line", keys->line);
 	pack_end(p);
 }
 

@@ -39,7 +39,7 @@ enum proto_error {
 struct msgpack_object;
 struct pack;
 
-/* [any] Pack the map {code, symbol, text, detail, field}. @keys may be NULL. */
+/* [any] Pack the map {code, symbol, text, detail, field}, with line if there is one. @keys may be NULL. */
 void proto_error_pack(struct pack *p, int code, const char *text, const struct err_keys *keys);
 
 /* [any] Set @e, which may be NULL, from such a map, and return the code. */

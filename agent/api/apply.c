@@ -141,8 +141,12 @@ static int check_room(struct api *api, const struct command_vm_put *v, const cha
 {
 	if (!v->run || some_node_could_hold(api, v))
 		return 0;
-	return err_set(e, PROTO_E_INVALID, "%s%svm '%s': no node has %llu MiB of memory and %u vCPUs", where,
-		       where[0] ? ": " : "", v->name, (unsigned long long)(v->memory_bytes >> 20), v->vcpus);
+	return err_set_in(e, PROTO_E_INVALID,
+			  some_node_could_hold(api, &(struct command_vm_put){.memory_bytes = v->memory_bytes})
+				  ? "vcpus"
+				  : "memory",
+			  "%s%svm '%s': no node has %llu MiB of memory and %u vCPUs", where, where[0] ? ": " : "",
+			  v->name, (unsigned long long)(v->memory_bytes >> 20), v->vcpus);
 }
 
 /* A volume that the request creates is not in the store yet. The plan has its values with the policies' defaults. */

@@ -61,7 +61,7 @@ int encrypted_create(struct api *api, const struct wanted *w, const char *id, co
 		return err_detail(e, e->code, DETAIL_ENCRYPTION_OFF);
 	if (!store_encryption_is_active(api->store)) {
 		(void)wanted_refuse(
-			e, where, w->name,
+			e, where, w->name, "encrypted",
 			"encrypted requires encryption at rest; run kedge encryption enable, and wait until "
 			"the encryption-policy is active");
 		return err_detail(e, e->code, DETAIL_ENCRYPTION_OFF);
@@ -77,7 +77,7 @@ int encrypted_check_unchanged(const struct wanted *w, const struct store_volume 
 {
 	if (!w->has_encrypted || w->encrypted == old->encrypted)
 		return 0;
-	return wanted_refuse(e, where, w->name,
+	return wanted_refuse(e, where, w->name, "encrypted",
 			     old->encrypted ? "encrypted cannot change after creation; remove encrypted: false, or "
 					      "copy the data to a new volume"
 					    : "encrypted cannot change after creation; remove encrypted: true, or "

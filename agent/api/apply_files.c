@@ -55,7 +55,10 @@ static int read_seeds(const struct msgpack_object *doc, const char *where, const
 {
 	if (!read_seed(doc, "user_data", user_data, &f->user_data) ||
 	    !read_seed(doc, "meta_data", meta_data, &f->meta_data) || f->user_data.n + f->meta_data.n > SEED_BYTES_MAX)
-		return refuse(e, where, f->vm, "user-data and meta-data must be strings of at most 64 KiB in total");
+		return err_field(
+			e,
+			refuse(e, where, f->vm, "user-data and meta-data must be strings of at most 64 KiB in total"),
+			"cloud-init");
 	return 0;
 }
 
@@ -71,7 +74,7 @@ int apply_files(struct api *api, const struct msgpack_object *doc, const char *w
 			 f.kernel) ||
 	    !read_digest(doc, "initrd_digest", vm->initrd, old ? old->spec.initrd : "", old ? old->initrd_digest : "",
 			 f.initrd))
-		return refuse(e, where, vm->name, "a digest must have 64 hexadecimal digits");
+		return err_field(e, refuse(e, where, vm->name, "a digest must have 64 hexadecimal digits"), "boot");
 	(void)store_vm_seed(api->store, f.vm, &user_data, &meta_data);
 	rc = read_seeds(doc, where, &user_data, &meta_data, &f, e);
 	*ret_changed = strcmp(f.kernel, old ? old->kernel_digest : "") != 0 ||

@@ -35,9 +35,9 @@ static void read_result(struct store *store, const struct msgpack_object *doc, c
 static int check_network_config(const struct vm_spec *spec, struct err *e)
 {
 	if (spec->cloud_init.network_config[0] && network_config_is_required(spec))
-		return err_set(e, PROTO_E_INVALID,
-			       "cloud-init.network-config replaces the prefix, gateway, dns and search of all NICs; "
-			       "remove one or the other");
+		return err_set_in(e, PROTO_E_INVALID, "cloud-init.network-config",
+				  "cloud-init.network-config replaces the prefix, gateway, dns and search of all NICs; "
+				  "remove one or the other");
 	return 0;
 }
 
@@ -57,8 +57,16 @@ static int check_addresses(struct api *api, struct applying *a, const char *vm, 
 	for (const struct vm_card *nic = spec->networks; nic < spec->networks + spec->n_networks; nic++)
 		if (nic->address[0] && !apply_network_is_managed(api, &a->places, nic->network) &&
 		    !had_address(api, vm, nic->address) && apply_check_address(api, &a->places, nic->address, e) < 0)
-			return e->code;
+			return err_field(e, e->code, "networks.%td.address", nic - spec->networks);
 	return 0;
+}
+
+static int check_container(struct api *api, struct applying *a, const struct msgpack_object *doc,
+			   const struct vm_spec *spec, struct err *e)
+{
+	int rc = apply_check_container(api, a, doc, spec, e);
+
+	return rc < 0 && !e->keys.field[0] ? err_field(e, rc, "container") : rc;
 }
 
 int apply_guest(struct api *api, struct applying *a, const struct msgpack_object *doc, const char *where,
@@ -72,12 +80,12 @@ int apply_guest(struct api *api, struct applying *a, const struct msgpack_object
 	node_resolve_rules(api->node, &spec->placement, &a->places.vm.rules);
 	a->places.is_protected = spec->protect;
 	error = health_check_validate(spec);
-	rc = error ? err_set(e, PROTO_E_INVALID, "ha.check: %s", error) : check_network_config(spec, e);
+	rc = error ? err_set_in(e, PROTO_E_INVALID, "ha.check", "ha.check: %s", error) : check_network_config(spec, e);
 	if (rc == 0)
 		rc = apply_check_platform(api, doc, spec, e);
 	if (rc == 0)
 		rc = passthrough_check(api, vm, spec, a->places.documents, e);
-	rc = rc < 0 ? PROTO_E_INVALID : apply_check_container(api, a, doc, spec, e);
+	rc = rc < 0 ? PROTO_E_INVALID : check_container(api, a, doc, spec, e);
 	if (rc == 0)
 		rc = check_addresses(api, a, vm, spec, e);
 	free(spec);

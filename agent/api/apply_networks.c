@@ -26,6 +26,11 @@ static int refuse(struct err *e, const char *where, const char *vm, const char *
 	return err_field(e, PROTO_E_INVALID, "networks");
 }
 
+static int refuse_nic(struct err *e, const char *where, const char *vm, size_t i, const char *field, const char *what)
+{
+	return err_field(e, refuse(e, where, vm, what), "networks.%zu.%s", i, field);
+}
+
 /* As other programs show them: 52-54-00-AA-BB-CC, FD00::5. */
 static void tidy(struct vm_spec *vm)
 {
@@ -119,30 +124,31 @@ static int check_networks(struct api *api, const struct msgpack_object *document
 			continue;
 		(void)snprintf(text, sizeof text, "'%s': network not found (kedge network ls)",
 			       new->networks[i].network);
-		(void)err_detail(e, refuse(e, where, vm, text), DETAIL_REFERENCE);
-		return err_field(e, PROTO_E_INVALID, "networks.%zu.network", i);
+		return err_detail(e, refuse_nic(e, where, vm, i, "network", text), DETAIL_REFERENCE);
 	}
 	return 0;
 }
 
-static const char *check(struct api *api, const struct vm_spec *new)
+static const char *check(struct api *api, const struct vm_spec *new, size_t i, const char **ret_field)
 {
-	for (size_t i = 0; i < new->n_networks; i++) {
-		const struct vm_card *c = &new->networks[i];
+	const struct vm_card *c = &new->networks[i];
 
-		if (c->address[0] && check_address(api, c->address))
-			return check_address(api, c->address);
-		if (c->mac[0] && !is_mac(c->mac))
-			return "invalid MAC address; expected a unicast address such as 52:54:00:12:34:56";
-		for (size_t k = 0; k < i; k++) {
-			if (c->mac[0] && strcmp(c->mac, new->networks[k].mac) == 0)
-				return "two NICs have the same MAC address";
-			if (c->address[0] && strcmp(c->address, new->networks[k].address) == 0)
-				return "two NICs have the same address";
-			if (c->slot == new->networks[k].slot)
-				return "two NICs have the same slot";
-		}
-	}
+	*ret_field = "address";
+	if (c->address[0] && check_address(api, c->address))
+		return check_address(api, c->address);
+	for (size_t k = 0; k < i; k++)
+		if (c->address[0] && strcmp(c->address, new->networks[k].address) == 0)
+			return "two NICs have the same address";
+	*ret_field = "mac";
+	if (c->mac[0] && !is_mac(c->mac))
+		return "invalid MAC address; expected a unicast address such as 52:54:00:12:34:56";
+	for (size_t k = 0; k < i; k++)
+		if (c->mac[0] && strcmp(c->mac, new->networks[k].mac) == 0)
+			return "two NICs have the same MAC address";
+	*ret_field = "slot";
+	for (size_t k = 0; k < i; k++)
+		if (c->slot == new->networks[k].slot)
+			return "two NICs have the same slot";
 	return NULL;
 }
 
@@ -156,14 +162,19 @@ bool apply_network_is_managed(struct api *api, const struct apply_places *places
 	return network_on(api->store, name, "", &network) && network.number != 0;
 }
 
-static const char *check_nics(struct api *api, const struct apply_places *places, const struct vm_spec *new)
+static int check_nics(struct api *api, const struct apply_places *places, const struct vm_spec *new, const char *where,
+		      const char *vm, struct err *e)
 {
-	const char *wrong = check(api, new);
+	for (size_t i = 0; i < new->n_networks; i++) {
+		const struct vm_card *nic = &new->networks[i];
+		const char *field, *wrong = check(api, new, i, &field);
 
-	for (size_t i = 0; i < new->n_networks && !wrong; i++)
-		wrong = static_address_check(&new->networks[i],
-					     apply_network_is_managed(api, places, new->networks[i].network));
-	return wrong;
+		if (!wrong)
+			wrong = static_address_check(nic, apply_network_is_managed(api, places, nic->network), &field);
+		if (wrong)
+			return refuse_nic(e, where, vm, i, field, wrong);
+	}
+	return 0;
 }
 
 static void copy_without(const struct msgpack_object *doc, struct pack *p)
@@ -221,7 +232,7 @@ bool apply_has_lan(struct api *api)
 
 /* The VM that was given an address of @new already; false: none. */
 static bool find_taken(struct api *api, struct apply_places *places, const char *vm, const struct vm_spec *new,
-		       char ret[REASON_BYTES_MAX])
+		       size_t *ret_nic, char ret[REASON_BYTES_MAX])
 {
 	struct nic_index *index = &places->existing;
 	char text[SCOPE_VM_TEXT_BYTES];
@@ -230,6 +241,7 @@ static bool find_taken(struct api *api, struct apply_places *places, const char 
 	for (size_t k = 0; k < new->n_networks; k++) {
 		if (new->networks[k].address[0] == '\0')
 			continue;
+		*ret_nic = k;
 		user = features_address_user(api, places->documents, new->networks[k].address);
 		if (user) {
 			(void)snprintf(ret, REASON_BYTES_MAX, "%s already has the address %s", user,
@@ -260,7 +272,7 @@ static bool has_address(const struct vm_spec *vm, const char *address)
 
 /* A guest that has by DHCP what another VM is given now would be silenced. */
 static bool find_user(struct api *api, struct apply_places *places, const char *vm, const struct vm_spec *old,
-		      const struct vm_spec *new, char ret[REASON_BYTES_MAX])
+		      const struct vm_spec *new, size_t *ret_nic, char ret[REASON_BYTES_MAX])
 {
 	struct nic_index *index = &places->existing;
 	char text[SCOPE_VM_TEXT_BYTES];
@@ -271,6 +283,7 @@ static bool find_user(struct api *api, struct apply_places *places, const char *
 
 		if (address[0] == '\0' || has_address(old, address))
 			continue;
+		*ret_nic = k;
 		(void)snprintf(wanted, sizeof wanted, " %.45s,", address);
 		nic_index_load_observed(index, api);
 		for (size_t i = 0; i < index->n_observed; i++) {
@@ -329,7 +342,7 @@ static void find_mac(struct api *api, struct nic_index *index, const char *but, 
 
 /* Does another VM, of the state or of this request, have a hardware address of @new? Two would cut off each other. */
 static bool is_mac_taken(struct api *api, struct apply_places *places, const char *vm, const struct vm_spec *new,
-			 char ret[REASON_BYTES_MAX])
+			 size_t *ret_nic, char ret[REASON_BYTES_MAX])
 {
 	for (size_t i = 0; i < new->n_networks; i++) {
 		const char *mac = new->networks[i].mac;
@@ -339,6 +352,7 @@ static bool is_mac_taken(struct api *api, struct apply_places *places, const cha
 
 		if (mac[0] == '\0')
 			continue;
+		*ret_nic = i;
 		for (size_t k = 0; k < places->n_macs; k++)
 			found |= places->macs[k] == number;
 		find_mac(api, &places->existing, vm, mac, other);
@@ -392,12 +406,12 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	char taken[REASON_BYTES_MAX];
 	struct mistake m = {0};
 	bool is_latest = gets_latest_hardware(api, vm);
-	const char *wrong;
+	size_t nic = 0;
 
 	if (!said && !has_lan && !is_latest)
 		return 0;
 	if (kind_read_specs(&vm_kind, doc, false, &new, &m) < 0)
-		return refuse(e, where, vm, m.text);
+		return err_field(e, refuse(e, where, vm, m.text), "%s", mistake_keys(&m, doc).field);
 	new.hardware = is_latest ? vm_hardware_latest(store_level(api->store)) : 0;
 	if (!said && has_lan) {
 		new.n_networks = 1;
@@ -406,14 +420,15 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	tidy(&new);
 	spec_of_vm(api->store, vm, &old);
 	choose_slots(&old, &new);
-	if (check_networks(api, places->documents, &new, where, vm, e) < 0)
+	if (check_networks(api, places->documents, &new, where, vm, e) < 0 ||
+	    check_nics(api, places, &new, where, vm, e) < 0)
 		return PROTO_E_INVALID;
-	wrong = check_nics(api, places, &new);
-	if (!wrong && (find_taken(api, places, vm, &new, taken) || find_user(api, places, vm, &old, &new, taken) ||
-		       is_mac_taken(api, places, vm, &new, taken) || !network_choose(api, places, &old, &new, taken)))
-		wrong = taken;
-	if (wrong)
-		return refuse(e, where, vm, wrong);
+	if (find_taken(api, places, vm, &new, &nic, taken) || find_user(api, places, vm, &old, &new, &nic, taken))
+		return refuse_nic(e, where, vm, nic, "address", taken);
+	if (is_mac_taken(api, places, vm, &new, &nic, taken))
+		return refuse_nic(e, where, vm, nic, "mac", taken);
+	if (!network_choose(api, places, &old, &new, &nic, taken))
+		return refuse_nic(e, where, vm, nic, new.networks[nic].address[0] ? "address" : "network", taken);
 	write_document(doc, &new, ret);
 	return nic_options_check(api, places->documents, &old, &new, where, e);
 }

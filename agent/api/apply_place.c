@@ -10,9 +10,9 @@
 
 #define REPORT_WAIT (4 * USEC_PER_SEC) /* for unavailable nodes, before a change that needs them is refused */
 
-int wanted_refuse(struct err *e, const char *where, const char *name, const char *what)
+int wanted_refuse(struct err *e, const char *where, const char *name, const char *field, const char *what)
 {
-	return err_set(e, PROTO_E_INVALID, "%s%svolume '%s': %s", where, where[0] ? ": " : "", name, what);
+	return err_set_in(e, PROTO_E_INVALID, field, "%s%svolume '%s': %s", where, where[0] ? ": " : "", name, what);
 }
 
 void apply_places_begin(struct api *api, struct apply_places *ret)
@@ -56,10 +56,10 @@ bool place_awaits_node(struct api *api, usec_t *deadline)
 }
 
 static int refuse_place(struct api *api, struct apply_places *places, const struct wanted *w, const char *where,
-			const char *why, struct err *e)
+			const char *field, const char *why, struct err *e)
 {
 	places->awaits_node |= lacks_node(api);
-	return wanted_refuse(e, where, w->name, why);
+	return wanted_refuse(e, where, w->name, field, why);
 }
 
 static bool can_take(struct api *api, const struct apply_places *places, node_id_t node, uint64_t size, bool *ret_full)
@@ -178,12 +178,12 @@ int place_replicas(struct api *api, const struct wanted *w, const char *where, c
 			       "%u replicas of %llu MiB requested, but only %zu nodes are up with enough space%s",
 			       w->replicas, (unsigned long long)(w->size >> 20), n,
 			       full ? FULL : "; reduce replicas or add a node");
-		return refuse_place(api, places, w, where, why, e);
+		return refuse_place(api, places, w, where, full ? "size" : "replicas", why, e);
 	}
 	if (places->vm.rules.own.spreads_replicas && !beside[0])
 		spread_over_zones(api, &places->vm.rules.own, nodes, n);
 	if (!put_named_first(api, places, w, nodes, &n, why))
-		return refuse_place(api, places, w, where, why, e);
+		return refuse_place(api, places, w, where, "nodes", why, e);
 	for (size_t i = 0; i < w->replicas && i < n; i++) {
 		ret[i] = nodes[i];
 		places->replicas[nodes[i]]++;
@@ -221,7 +221,7 @@ int place_check_named(struct api *api, const struct wanted *w, const char *where
 		(void)snprintf(why, sizeof why, "cannot place a replica on %.40s: the node %s",
 			       store_node(api->store, node, &row) ? row.name : "a node",
 			       full ? "has too little free space" FULL : "is down or has no volume engine");
-		return refuse_place(api, places, w, where, why, e);
+		return refuse_place(api, places, w, where, "nodes", why, e);
 	}
 	return 0;
 }

@@ -20,8 +20,8 @@ struct wanted {
 	const struct msgpack_object *doc;
 };
 
-/* Returns PROTO_E_INVALID. */
-int wanted_refuse(struct err *e, const char *where, const char *name, const char *what);
+/* Returns PROTO_E_INVALID. @field is relative to the volume or the disk. */
+int wanted_refuse(struct err *e, const char *where, const char *name, const char *field, const char *what);
 
 /* Choose nodes for a new volume, preferring those in @beside, and account for them in @places. */
 int place_replicas(struct api *api, const struct wanted *w, const char *where, const uint32_t *beside,

@@ -70,8 +70,8 @@ static int check_boot_order(const struct vm_spec *spec, struct err *e)
 	for (size_t i = 0; i < spec->n_boot_order; i++)
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(spec->boot_order[i].device, spec->boot_order[k].device) == 0)
-				return err_set(e, PROTO_E_INVALID, "boot-order lists %s twice",
-					       spec->boot_order[i].device);
+				return err_set_in(e, PROTO_E_INVALID, "boot-order", "boot-order lists %s twice",
+						  spec->boot_order[i].device);
 	return 0;
 }
 
@@ -91,15 +91,17 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 	bool is_uefi = strcmp(spec->firmware, "uefi") == 0;
 	int rc = check_boot_order(spec, e);
 	uint64_t vcpus = vm_spec_vcpus(spec);
+	struct mistake m;
 
 	(void)unpack_u64(unpack_key(doc, "vcpus"), &vcpus);
-	if (vm_spec_hardware_mistake(spec, (uint32_t)vcpus))
-		return err_set(e, PROTO_E_INVALID, "%s", vm_spec_hardware_mistake(spec, (uint32_t)vcpus));
+	if (vm_spec_check_hardware(spec, (uint32_t)vcpus, NULL, &m) < 0)
+		return mistake_report(&m, NULL, PROTO_E_INVALID, e);
 	if (!is_uefi && (spec->secure_boot || spec->tpm))
-		return err_set(e, PROTO_E_INVALID, "%s requires firmware: uefi", spec->tpm ? "tpm" : "secure-boot");
+		return err_set_in(e, PROTO_E_INVALID, spec->tpm ? "tpm" : "secure-boot", "%s requires firmware: uefi",
+				  spec->tpm ? "tpm" : "secure-boot");
 	if (strcmp(spec->devices, "compatible") == 0 && count_guest_disks(doc, is_uefi) + spec->n_cdrom > VM_SATA_PORTS)
-		return err_set(
-			e, PROTO_E_INVALID,
+		return err_set_in(
+			e, PROTO_E_INVALID, "devices",
 			"devices: compatible allows at most %d disks and CD-ROM drives together; remove some, or use "
 			"virtio",
 			VM_SATA_PORTS);
@@ -198,22 +200,22 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 	if (!wants_uefi(api, doc, vm))
 		return 0;
 	if (!name_of_disk(vm, FIRMWARE_DISK, w.name))
-		return err_set(e, PROTO_E_INVALID,
-			       "%s%svm '%s': the name of a VM with UEFI can have at most 54 characters", where,
-			       where[0] ? ": " : "", vm);
+		return err_set_in(e, PROTO_E_INVALID, "name",
+				  "%s%svm '%s': the name of a VM with UEFI can have at most 54 characters", where,
+				  where[0] ? ": " : "", vm);
 	if (is_taken(api, &w, disks, *n) || is_of_other_vm(api, &w, vm))
 		return wanted_refuse(
-			e, where, w.name,
+			e, where, w.name, "disks",
 			"a VM with UEFI keeps its variables under this name; use another one for the disk");
 	if (*n > 0 && strcmp(disks[*n - 1].name, w.name) == 0)
 		return 1;
 	if (*n > 0 && is_left_over(api, &w, &disks[0]))
 		return wanted_refuse(
-			e, where, w.name,
+			e, where, w.name, "name",
 			"holds the UEFI variables and the TPM of an earlier VM; rename the new VM, or delete it with "
 			"`kedge volume rm` if no disk is encrypted with that TPM");
 	if (*n == VM_DISKS_MAX)
-		return wanted_refuse(e, where, w.name, "a VM with UEFI can have at most 15 other disks");
+		return wanted_refuse(e, where, w.name, "disks", "a VM with UEFI can have at most 15 other disks");
 	if (*n > 0)
 		follow(api, &disks[0], &w);
 	disks[(*n)++] = w;

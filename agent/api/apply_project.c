@@ -6,6 +6,7 @@
  * an object of another project. */
 #include "agent/api/apply.h"
 #include "agent/api/apply_files.h"
+#include "agent/api/apply_volume.h"
 #include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/networks.h"
@@ -32,9 +33,10 @@ static int read_project(struct api *api, const struct subject *s, char ret[NAME_
 	if (!value || unpack_is_nil(value))
 		return 0;
 	if (!unpack_str(value, ret, NAME_BYTES_MAX) || !name_is_valid(ret))
-		return err_set(e, PROTO_E_INVALID, "invalid project name (kedge project ls)");
+		return err_set_in(e, PROTO_E_INVALID, "project", "invalid project name (kedge project ls)");
 	if (limit[0] && strcmp(limit, ret) != 0)
-		return err_set(e, PROTO_E_INVALID, "its project '%s' differs from --project %s", ret, limit);
+		return err_set_in(e, PROTO_E_INVALID, "project", "its project '%s' differs from --project %s", ret,
+				  limit);
 	return 0;
 }
 
@@ -47,10 +49,10 @@ static int keep_or_move(struct api *api, const struct subject *s, const char *na
 	int rc = scope_check(api, who, VERB_WRITE, s->kind, s->name, e);
 
 	if (rc == PROTO_E_NOT_FOUND)
-		return err_set(e, PROTO_E_EXISTS, "another project uses this name; choose another");
+		return err_set_in(e, PROTO_E_EXISTS, "name", "another project uses this name; choose another");
 	if (rc == 0 && moves && !authorize(who, VERB_ADMINISTER, s->kind, s->name))
-		return err_set(e, PROTO_E_DENIED, "only an admin of the whole cluster can move it out of project '%s'",
-			       s->from);
+		return err_set_in(e, PROTO_E_DENIED, "project",
+				  "only an admin of the whole cluster can move it out of project '%s'", s->from);
 	text_fit(ret, NAME_BYTES_MAX, moves ? named : s->from);
 	return rc;
 }
@@ -66,10 +68,15 @@ static int find_owner(struct api *api, struct subject *s, struct change *c, stru
 	if (rc == 0 && s->from[0])
 		rc = keep_or_move(api, s, named, places->project, e);
 	else if (rc == 0)
-		rc = scope_choose_project(api->caller, s->kind, c->project[0] ? c->project : named, places->project, e);
+		rc = err_field(e,
+			       scope_choose_project(api->caller, s->kind, c->project[0] ? c->project : named,
+						    places->project, e),
+			       "project");
 	if (rc == 0 && !store_project_exists(api->store, places->project) &&
 	    apply_count(places->documents, PROJECT_KIND, places->project) == 0)
-		return err_set(e, PROTO_E_NOT_FOUND, "project '%s' not found (kedge project ls)", places->project);
+		return proto_error_reference(
+			e, err_set(e, PROTO_E_NOT_FOUND, "project '%s' not found (kedge project ls)", places->project),
+			"project");
 	return rc;
 }
 
@@ -144,9 +151,11 @@ static int check_volume(struct api *api, const struct apply_places *places, cons
 	struct store_volume v;
 
 	if (store_volume(api->store, name, &v))
-		return !vm || strcmp(v.vm, vm) == 0 ? 0 : check_use(api, places, "volume", name, e);
-	return unpack_str(unpack_key(doc, "image"), image, sizeof image) ? check_use(api, places, "image", image, e)
-									 : 0;
+		return !vm || strcmp(v.vm, vm) == 0 ? 0
+						    : err_field(e, check_use(api, places, "volume", name, e), "volume");
+	return unpack_str(unpack_key(doc, "image"), image, sizeof image)
+		       ? err_field(e, check_use(api, places, "image", image, e), "image")
+		       : 0;
 }
 
 static int check_fields(struct api *api, const struct apply_places *places, const struct vm_spec *vm, struct err *e)
@@ -154,13 +163,17 @@ static int check_fields(struct api *api, const struct apply_places *places, cons
 	int rc = 0;
 
 	for (size_t i = 0; i < vm->n_networks && rc == 0; i++)
-		rc = check_use(api, places, "network", vm->networks[i].network, e);
+		rc = err_field(e, check_use(api, places, "network", vm->networks[i].network, e), "networks.%zu.network",
+			       i);
 	for (size_t i = 0; i < vm->n_passthrough && rc == 0; i++)
-		rc = check_use(api, places, "device", vm->passthrough[i], e);
+		rc = err_field(e, check_use(api, places, "device", vm->passthrough[i], e), "passthrough");
 	for (size_t i = 0; i < vm->n_cdrom && rc == 0; i++)
-		rc = strcmp(vm->cdrom[i], CDROM_EMPTY) == 0 ? 0 : check_use(api, places, "image", vm->cdrom[i], e);
+		rc = strcmp(vm->cdrom[i], CDROM_EMPTY) == 0
+			     ? 0
+			     : err_field(e, check_use(api, places, "image", vm->cdrom[i], e), "cdrom.%zu", i);
 	for (size_t i = 0; i < vm->container.n_secrets && rc == 0; i++)
-		rc = check_use(api, places, "secret", container_secret_of(&vm->container.secrets[i]), e);
+		rc = err_field(e, check_use(api, places, "secret", container_secret_of(&vm->container.secrets[i]), e),
+			       "container.secrets");
 	return rc;
 }
 
@@ -169,14 +182,14 @@ static int check_vm(struct api *api, const struct subject *s, const struct apply
 	const struct msgpack_object *disks = unpack_key(s->doc, "disks");
 	struct vm_spec *vm = xcalloc(1, sizeof *vm);
 	struct mistake m;
-	int rc = kind_read_specs(&vm_kind, s->doc, false, vm, &m) < 0 ? err_set(e, PROTO_E_INVALID, "%s", m.text)
+	int rc = kind_read_specs(&vm_kind, s->doc, false, vm, &m) < 0 ? mistake_report(&m, s->doc, PROTO_E_INVALID, e)
 								      : check_fields(api, places, vm, e);
 
 	for (size_t i = 0; i < unpack_count(disks) && rc == 0; i++) {
 		char volume[NAME_BYTES_MAX];
 
 		apply_disk_volume(s->name, unpack_at(disks, i), volume);
-		rc = check_volume(api, places, s->name, volume, unpack_at(disks, i), e);
+		rc = err_within(e, check_volume(api, places, s->name, volume, unpack_at(disks, i), e), "disks.%zu", i);
 	}
 	free(vm);
 	return rc;
@@ -191,9 +204,9 @@ static int check_files(struct api *api, const struct subject *s, struct err *e)
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		if (unpack_str(unpack_key(s->doc, keys[i][1]), digest, sizeof digest) &&
 		    !apply_file_is_usable(api, digest))
-			return err_set(e, PROTO_E_DENIED,
-				       "your project does not have its %s; upload the file, or use kedge apply",
-				       keys[i][0]);
+			return err_set_in(e, PROTO_E_DENIED, "boot",
+					  "your project does not have its %s; upload the file, or use kedge apply",
+					  keys[i][0]);
 	return 0;
 }
 
@@ -206,11 +219,11 @@ static int check_network(struct api *api, const struct subject *s, struct err *e
 	int rc = 0;
 
 	if (kind_read_specs(&network_kind, s->doc, false, wanted, &m) < 0)
-		rc = err_set(e, PROTO_E_INVALID, "%s", m.text);
+		rc = mistake_report(&m, s->doc, PROTO_E_INVALID, e);
 	else if (!wanted->managed || (exists && !old->managed) || (wanted->number && wanted->number != old->number) ||
 		 (wanted->subnet[0] && strcmp(wanted->subnet, old->subnet) != 0))
-		rc = err_set(
-			e, PROTO_E_DENIED,
+		rc = err_set_in(
+			e, PROTO_E_DENIED, wanted->managed ? "subnet" : "managed",
 			"a role in a project allows only managed networks with an automatic subnet; other networks "
 			"require the role operator in the whole cluster");
 	free(old);
@@ -366,6 +379,8 @@ int apply_in_project(struct api *api, const struct kind_ops *ops, const struct m
 		rc = move_and_plan(api, &s, where, c, e);
 	else
 		rc = plan(api, &s, where, c, e);
+	if (rc < 0 && completed.len > 0)
+		apply_renumber_disk(s.doc, doc, e);
 	unpack_free(&u);
 	buf_free(&filled);
 	unpack_free(&opened);

@@ -11,7 +11,8 @@
 /* The request's `digests` and `files`, by path. The server never opens a path of a document. */
 struct attachments {
 	const struct msgpack_object *params;
-	char *digest; /* holds the last result of find_digest() */
+	char *digest;      /* holds the last result of find_digest() */
+	const char *group; /* what precedes the fields of the VM in a path */
 };
 
 /* kind_read() prefixes relative paths with this directory, and drops their own "./". */
@@ -46,10 +47,12 @@ static int find_text(const void *ctx, const char *key, const char *path, struct 
 {
 	char *text = (char *)buf_reserve(ret, SEED_BYTES_MAX + 1);
 
-	(void)key;
 	if (!unpack_str(find(ctx, "files", path), text, SEED_BYTES_MAX + 1))
-		return err_set(e, PROTO_E_INVALID, "'files' must contain the text of %s (at most %u KiB)",
-			       path + is_relative(path), SEED_BYTES_MAX >> 10);
+		return err_field(e,
+				 err_set(e, PROTO_E_INVALID, "'files' must contain the text of %s (at most %u KiB)",
+					 path + is_relative(path), SEED_BYTES_MAX >> 10),
+				 "%scloud-init.%s", ((const struct attachments *)ctx)->group,
+				 strcmp(key, "user_data") == 0 ? "user-data" : "meta-data");
 	ret->len = strlen(text);
 	return 0;
 }
@@ -86,7 +89,7 @@ static int convert(const struct kind *k, const struct msgpack_object *params, co
 		   struct pack *out, struct err *e)
 {
 	char digest[DIGEST_BYTES_MAX];
-	const struct attachments attachments = {params, digest};
+	const struct attachments attachments = {params, digest, k->sample_vm ? "template." : ""};
 	const struct shape_files files = {&attachments, find_digest, find_text};
 	void *spec = xcalloc(1, k->size);
 	struct buf fields = {0};

@@ -94,9 +94,9 @@ struct new_volume *apply_new_volume(const struct apply_places *places, const cha
 int apply_give(struct apply_places *places, const char name[NAME_BYTES_MAX], const char *where, struct err *e)
 {
 	if (is_given(places, name) || places->n_given == VOLUMES_MAX)
-		return err_set(e, PROTO_E_INVALID,
-			       "%s%svolume '%s': another document in this file creates or attaches it", where,
-			       where[0] ? ": " : "", name);
+		return err_set_in(e, PROTO_E_INVALID, "name",
+				  "%s%svolume '%s': another document in this file creates or attaches it", where,
+				  where[0] ? ": " : "", name);
 	memcpy(places->given[places->n_given++], name, NAME_BYTES_MAX);
 	return 0;
 }
@@ -113,10 +113,10 @@ int apply_find_given(struct api *api, const struct apply_places *places, const c
 		return 0;
 	}
 	if (!store_volume(api->store, name, &old))
-		return err_set(e, PROTO_E_NOT_FOUND, "%s%svolume '%s' does not exist %s", where, where[0] ? ": " : "",
-			       name,
-			       is_given(places, name) ? "yet; apply its document first, in a separate file"
-						      : "(kedge volume ls)");
+		return err_set_in(e, PROTO_E_NOT_FOUND, "volume", "%s%svolume '%s' does not exist %s", where,
+				  where[0] ? ": " : "", name,
+				  is_given(places, name) ? "yet; apply its document first, in a separate file"
+							 : "(kedge volume ls)");
 	*ret_size = old.grow_to ? old.grow_to : old.size;
 	return 0;
 }
@@ -133,7 +133,8 @@ int apply_refuse_used(struct api *api, const struct store_volume *v, const char 
 			       "attached to VM '%s', which is being deleted; try again when that is complete", v->vm);
 	else
 		(void)snprintf(why, sizeof why, "attached to VM '%s'; detach the disk or delete that VM first", v->vm);
-	return err_set(e, PROTO_E_INVALID, "%s%svolume '%s': %s", where, where[0] ? ": " : "", v->name, why);
+	return err_set_in(e, PROTO_E_INVALID, "volume", "%s%svolume '%s': %s", where, where[0] ? ": " : "", v->name,
+			  why);
 }
 
 int apply_check_idle(struct api *api, const struct store_volume *v, const char *where, struct err *e)

@@ -44,13 +44,14 @@ static int check_image(struct api *api, const struct wanted *w, const char *wher
 		return 0;
 	if (!store_image(api->store, w->image, &image)) {
 		(void)snprintf(why, sizeof why, "image '%s' not found (kedge image ls)", w->image);
-		return err_set(e, PROTO_E_NOT_FOUND, "%s%svolume '%s': %s", where, where[0] ? ": " : "", w->name, why);
+		(void)err_set(e, PROTO_E_NOT_FOUND, "%s%svolume '%s': %s", where, where[0] ? ": " : "", w->name, why);
+		return proto_error_reference(e, PROTO_E_NOT_FOUND, "image");
 	}
 	if (image.size <= w->size)
 		return 0;
 	(void)snprintf(why, sizeof why, "too small for image '%s', which needs %llu MiB", w->image,
 		       (unsigned long long)((image.size + (1 << 20) - 1) >> 20));
-	return wanted_refuse(e, where, w->name, why);
+	return wanted_refuse(e, where, w->name, "size", why);
 }
 
 static void add_image(const struct wanted *w, const char *id, struct change *c)
@@ -135,7 +136,7 @@ static int check_room(struct api *api, const struct store_volume *old, uint64_t 
 			       store_node(api->store, node, &row) ? row.name : "a node",
 			       (unsigned long long)(s.unpromised >> 20),
 			       (unsigned long long)(places->bytes[node] >> 20));
-		return wanted_refuse(e, where, old->name, why);
+		return wanted_refuse(e, where, old->name, "size", why);
 	}
 	return 0;
 }
@@ -153,12 +154,12 @@ static int grow(struct api *api, const struct wanted *w, const char *where, cons
 		(void)snprintf(why, sizeof why,
 			       "cannot shrink below its size of %s; copy the data to a smaller volume%s", size,
 			       old->vm[0] ? "" : ", or delete it first");
-		return wanted_refuse(e, where, w->name, why);
+		return wanted_refuse(e, where, w->name, "size", why);
 	}
 	if (w->size == has)
 		return 0;
 	if (old->filling && !store_volume_is_restoring(old))
-		return wanted_refuse(e, where, w->name,
+		return wanted_refuse(e, where, w->name, "size",
 				     "still initializing from its image; try again when that is complete");
 	rc = check_room(api, old, w->size - has, where, places, e);
 	if (rc < 0)
@@ -184,10 +185,11 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 	int rc;
 
 	if (old->deleting)
-		return wanted_refuse(e, where, w->name, "deletion is in progress; try again when it is complete");
+		return wanted_refuse(e, where, w->name, "name",
+				     "deletion is in progress; try again when it is complete");
 	if (w->image[0] && strcmp(w->image, old->image) != 0)
 		return wanted_refuse(
-			e, where, w->name,
+			e, where, w->name, "image",
 			"already exists and was not created from that image; delete it first, or omit image");
 	rc = encrypted_check_unchanged(w, old, where, e);
 	if (rc == 0)
@@ -196,7 +198,7 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 		return rc;
 	if (!w->has_nodes && replicas < place_count_named(old->nodes))
 		return wanted_refuse(
-			e, where, w->name,
+			e, where, w->name, "replicas",
 			"pinned to more nodes than it would have replicas; set nodes too ([] for any node)");
 	if (place_count_named(w->nodes) > replicas)
 		replicas = place_count_named(w->nodes);
@@ -222,7 +224,8 @@ static node_id_t node_named(struct api *api, const char *name)
 	return found;
 }
 
-static const char *read_nodes(struct api *api, const struct msgpack_object *doc, struct wanted *ret)
+static const char *read_nodes(struct api *api, const struct msgpack_object *doc, struct wanted *ret,
+			      bool *ret_is_unknown)
 {
 	const struct msgpack_object *list = unpack_key(doc, "nodes");
 	size_t n = unpack_count(list);
@@ -238,7 +241,8 @@ static const char *read_nodes(struct api *api, const struct msgpack_object *doc,
 		if (!unpack_str(unpack_at(list, i), name, sizeof name))
 			return "nodes must be a list of names (kedge node ls)";
 		ret->nodes[i] = node_named(api, name);
-		if (ret->nodes[i] == 0)
+		*ret_is_unknown = ret->nodes[i] == 0;
+		if (*ret_is_unknown)
 			return "nodes lists an unknown node or a witness (kedge node ls)";
 		for (size_t k = 0; k < i; k++)
 			if (ret->nodes[k] == ret->nodes[i])
@@ -258,23 +262,31 @@ static bool read_size(const struct msgpack_object *doc, uint64_t *ret)
 	       (unpack_u64(size, ret) && *ret && *ret % SECTOR_BYTES == 0 && *ret <= VOLUME_BYTES_MAX);
 }
 
-static const char *read_wanted(struct api *api, const struct msgpack_object *doc, struct wanted *ret)
+static int read_wanted(struct api *api, const struct msgpack_object *doc, const char *where, struct wanted *ret,
+		       struct err *e)
 {
 	const char *wrong = encrypted_read(doc, ret);
 	uint64_t replicas = REPLICAS_USUAL;
+	bool is_unknown = false;
 
 	ret->doc = doc;
 	if (!read_size(doc, &ret->size))
-		return "size must be a multiple of 4 KiB, at most 64 TiB";
+		return wanted_refuse(e, where, ret->name, "size", "size must be a multiple of 4 KiB, at most 64 TiB");
 	ret->has_replicas = unpack_key(doc, "replicas") && !unpack_is_nil(unpack_key(doc, "replicas"));
 	if (ret->has_replicas &&
 	    (!unpack_u64(unpack_key(doc, "replicas"), &replicas) || replicas < 1 || replicas > REPLICAS_MAX))
-		return "replicas must be from 1 to 3";
+		return wanted_refuse(e, where, ret->name, "replicas", "replicas must be from 1 to 3");
 	ret->replicas = (uint32_t)replicas;
 	if (unpack_key(doc, "image") && !unpack_is_nil(unpack_key(doc, "image")) &&
 	    (!unpack_str(unpack_key(doc, "image"), ret->image, sizeof ret->image) || !name_is_valid(ret->image)))
-		return "image must be the name of an image (kedge image ls)";
-	return wrong ? wrong : read_nodes(api, doc, ret);
+		return wanted_refuse(e, where, ret->name, "image",
+				     "image must be the name of an image (kedge image ls)");
+	if (wrong)
+		return wanted_refuse(e, where, ret->name, "encrypted", wrong);
+	wrong = read_nodes(api, doc, ret, &is_unknown);
+	return wrong ? err_detail(e, wanted_refuse(e, where, ret->name, "nodes", wrong),
+				  is_unknown ? DETAIL_REFERENCE : "")
+		     : 0;
 }
 
 static int change_with_firmware(struct api *api, const struct wanted *w, const char *where,
@@ -286,7 +298,7 @@ static int change_with_firmware(struct api *api, const struct wanted *w, const c
 	int rc;
 
 	if (old->vm[0] && old->disk == VM_FIRMWARE_DISK && w->size != old->size)
-		return wanted_refuse(e, where, w->name, "the size of a firmware volume cannot change");
+		return wanted_refuse(e, where, w->name, "size", "the size of a firmware volume cannot change");
 	rc = change(api, w, where, old, places, c, e);
 	if (rc == 0 && apply_firmware_follows(api, old, w, &firmware, &follower))
 		rc = change(api, &follower, where, &firmware, places, c, e);
@@ -299,15 +311,15 @@ int apply_volume(struct api *api, const struct msgpack_object *doc, const char *
 	uint32_t beside[REPLICAS_MAX] = {0}, before = c->n_bodies;
 	struct wanted w = {0};
 	struct store_volume old;
-	const char *wrong;
 	bool exists;
 	int rc;
 
 	if (!unpack_str(unpack_key(doc, "name"), w.name, sizeof w.name) || !name_is_valid(w.name))
-		return wanted_refuse(e, where, "?", "invalid name: use at most 63 letters, digits, '.', '_' and '-'");
-	wrong = read_wanted(api, doc, &w);
-	if (wrong)
-		return wanted_refuse(e, where, w.name, wrong);
+		return wanted_refuse(e, where, "?", "name",
+				     "invalid name: use at most 63 letters, digits, '.', '_' and '-'");
+	rc = read_wanted(api, doc, where, &w, e);
+	if (rc < 0)
+		return rc;
 	exists = store_volume(api->store, w.name, &old);
 	rc = exists ? change_with_firmware(api, &w, where, &old, places, c, e)
 		    : create(api, &w, where, beside, places, c, e);
@@ -326,6 +338,23 @@ int apply_volume(struct api *api, const struct msgpack_object *doc, const char *
 size_t apply_disks_count(const struct msgpack_object *doc)
 {
 	return unpack_count(unpack_key(doc, "disks"));
+}
+
+void apply_renumber_disk(const struct msgpack_object *planned, const struct msgpack_object *given, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "", other[NAME_BYTES_MAX], *rest;
+	const struct msgpack_object *disk;
+
+	if (strncmp(e->keys.field, "disks.", strlen("disks.")) != 0)
+		return;
+	disk = unpack_at(unpack_key(planned, "disks"), strtoul(e->keys.field + strlen("disks."), &rest, 10));
+	(void)unpack_str(unpack_key(disk, "name"), name, sizeof name);
+	for (size_t i = 0; (disk = unpack_at(unpack_key(given, "disks"), i)); i++)
+		if (unpack_str(unpack_key(disk, "name"), other, sizeof other) && strcmp(other, name) == 0) {
+			(void)err_field(e, e->code, "disks.%zu%s", i, rest);
+			return;
+		}
+	(void)err_field(e, e->code, "container");
 }
 
 /* A restore creates an attached volume under its former name, in the entry that defines the VM. */
@@ -357,23 +386,24 @@ static int read_disk(struct api *api, const struct apply_places *places, const s
 
 	*ret = (struct wanted){0};
 	if (!unpack_str(unpack_key(disk, "name"), name, sizeof name) || !name_is_valid(name) || strchr(name, '.'))
-		return wanted_refuse(e, where, vm, "invalid disk name: use letters, digits, '_' and '-'");
+		return wanted_refuse(e, where, vm, "name", "invalid disk name: use letters, digits, '_' and '-'");
 	if (!name_of_disk(vm, name, ret->name))
-		return wanted_refuse(e, where, vm, "the VM and disk names together exceed 62 characters");
+		return wanted_refuse(e, where, vm, "name", "the VM and disk names together exceed 62 characters");
 	if (unpack_key(disk, "volume")) {
 		char own[NAME_BYTES_MAX];
 
 		memcpy(own, ret->name, sizeof own);
 		if (!unpack_str(unpack_key(disk, "volume"), ret->name, sizeof ret->name) || !name_is_valid(ret->name))
-			return wanted_refuse(e, where, own, "volume must be the name of a volume (kedge volume ls)");
+			return wanted_refuse(e, where, own, "volume",
+					     "volume must be the name of a volume (kedge volume ls)");
 		if ((strcmp(own, ret->name) != 0 || !unpack_key(disk, "size")) && !is_recreated(api, disk) &&
 		    apply_find_given(api, places, where, ret->name, &ret->size, e) < 0)
-			return e->code;
+			return err_detail(e, e->code, DETAIL_REFERENCE);
 	}
-	wrong = read_wanted(api, disk, ret);
-	if (!wrong && apply_new_volume(places, ret->name))
-		wrong = inherit(apply_new_volume(places, ret->name), ret);
-	return wrong ? wanted_refuse(e, where, ret->name, wrong) : 0;
+	if (read_wanted(api, disk, where, ret, e) < 0)
+		return PROTO_E_INVALID;
+	wrong = apply_new_volume(places, ret->name) ? inherit(apply_new_volume(places, ret->name), ret) : NULL;
+	return wrong ? wanted_refuse(e, where, ret->name, "volume", wrong) : 0;
 }
 
 static void attach(const char *volume, const char *from, const char *vm, size_t number, struct change *c)
@@ -488,12 +518,13 @@ static int read_disks(struct api *api, const struct apply_places *places, const 
 	int rc = 0;
 
 	if (n > VM_DISKS_MAX)
-		return wanted_refuse(e, where, vm, "a VM can have at most 16 disks");
+		return wanted_refuse(e, where, vm, "disks", "a VM can have at most 16 disks");
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		rc = read_disk(api, places, unpack_at(disks, i), where, vm, &w[i], e);
 		for (size_t k = 0; k < i && rc == 0; k++)
 			if (strcmp(w[k].name, w[i].name) == 0)
-				rc = wanted_refuse(e, where, w[i].name, "duplicate disk name");
+				rc = wanted_refuse(e, where, w[i].name, "name", "duplicate disk name");
+		(void)err_within(e, rc, "disks.%zu", i);
 	}
 	return rc;
 }
@@ -537,16 +568,18 @@ int apply_disks(struct api *api, const struct msgpack_object *doc, const char *w
 	if (n > VM_DISKS_MAX_10 && apply_check_level(api, FEATURE_AUTOMATION, "vm", vm, "a ninth disk", where, e) < 0)
 		return e->code;
 	encrypted_imply(api, vm, w, n, has_firmware);
-	rc = hotplug_check_list(api, vm, w, n, where, e);
+	rc = err_field(e, hotplug_check_list(api, vm, w, n, where, e), "disks");
 	find_beside(api, vm, beside);
 	for (size_t i = 0; i < n && rc == 0; i++) /* and those of what it takes up */
 		add_nodes_of(api, w[i].name, apply_new_volume(places, w[i].name), beside);
-	for (size_t i = 0; i < n && rc == 0; i++)
-		rc = apply_disk(api, &w[i], where, vm,
-				has_firmware && i + 1 == n ? VM_FIRMWARE_DISK : VM_DISK_NUMBER(i), beside, places, c,
-				e);
+	for (size_t i = 0; i < n - (size_t)has_firmware && rc == 0; i++)
+		rc = err_within(e, apply_disk(api, &w[i], where, vm, VM_DISK_NUMBER(i), beside, places, c, e),
+				"disks.%zu", i);
+	if (rc == 0 && has_firmware)
+		rc = err_field(e, apply_disk(api, &w[n - 1], where, vm, VM_FIRMWARE_DISK, beside, places, c, e),
+			       "firmware");
 	if (rc == 0)
-		rc = detach_rest(api, where, vm, w, n, places, c, e);
+		rc = err_field(e, detach_rest(api, where, vm, w, n, places, c, e), "disks");
 	if (rc == 0 && store_level(api->store) >= FEATURE_DISK_NAMES)
 		record_names(api, disks, n - (size_t)has_firmware, vm, c);
 	*ret_changed = c->n_bodies > before;

@@ -89,4 +89,8 @@ void apply_tell_taken(struct api *api, const struct msgpack_object *doc, const c
 /* [any] How many disks does the document name? */
 size_t apply_disks_count(const struct msgpack_object *doc);
 
+/* [any] A container gets disks that its document does not list. Make the field of @e, which is about the document
+ * @planned, a path in the document @given. */
+void apply_renumber_disk(const struct msgpack_object *planned, const struct msgpack_object *given, struct err *e);
+
 #endif

@@ -104,7 +104,7 @@ int hotplug_check_list(struct api *api, const char *vm, const struct wanted *dis
 	    apply_check_level(api, FEATURE_AUTOMATION, "vm", vm, "a ninth disk", where, e) < 0)
 		return e->code;
 	if (total > VM_DISKS_MAX)
-		return wanted_refuse(e, where, vm,
+		return wanted_refuse(e, where, vm, "disks",
 				     "a VM can have at most 16 disks, including those that its guest has not released "
 				     "yet; remove disks in a separate step");
 	return 0;

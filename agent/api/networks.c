@@ -31,14 +31,13 @@ static bool is_device(const char *name)
 	return strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
 }
 
-/* What is wrong, or NULL. */
-static const char *check_place(const char *bridge, const char *uplink)
+static int check_place(const char *bridge, const char *uplink, struct err *e)
 {
 	if (bridge[0] && uplink[0])
-		return "bridge and uplink are mutually exclusive";
+		return err_set_in(e, -EINVAL, "uplink", "bridge and uplink are mutually exclusive");
 	if (!is_device(bridge) || !is_device(uplink))
-		return "invalid interface name (ip link)";
-	return NULL;
+		return err_set_in(e, -EINVAL, bridge[0] ? "bridge" : "uplink", "invalid interface name (ip link)");
+	return 0;
 }
 
 static bool has_node(struct store *store, const char *name)
@@ -52,44 +51,43 @@ static bool has_node(struct store *store, const char *name)
 	return false;
 }
 
-/* What is wrong with its place on the @i-th node that it names, or NULL. */
-static const char *check_node(struct api *api, const struct network_spec *s, size_t i)
+/* Its place on the @i-th node that it names. */
+static int check_node(struct api *api, const struct network_spec *s, size_t i, struct err *e)
 {
 	const struct network_node *n = &s->nodes[i];
 
 	for (size_t k = 0; k < i; k++)
 		if (strcmp(s->nodes[k].node, n->node) == 0)
-			return "listed twice";
-	return has_node(api->store, n->node) ? check_place(n->bridge, n->uplink) : "node not found (kedge node ls)";
+			return err_set_in(e, -EINVAL, "node", "listed twice");
+	if (!has_node(api->store, n->node))
+		return proto_error_reference(e, err_set(e, -EINVAL, "node not found (kedge node ls)"), "node");
+	return check_place(n->bridge, n->uplink, e);
 }
 
-static const char *check_managed(const struct network_spec *s)
+static int check_managed(const struct network_spec *s, struct err *e)
 {
 	uint32_t first, last;
 
 	if (s->bridge[0] || s->uplink[0] || s->vlan || s->n_nodes)
-		return "a managed network creates its own interface; omit bridge, uplink, vlan and nodes";
+		return err_set_in(e, -EINVAL, "managed",
+				  "a managed network creates its own interface; omit bridge, uplink, vlan and nodes");
 	if (s->subnet[0] && !lan_subnet(s->subnet, &first, &last))
-		return "invalid subnet; expected a form such as 10.9.0.0/24, with a prefix from /8 to /24";
-	return NULL;
+		return err_set_in(e, -EINVAL, "subnet",
+				  "invalid subnet; expected a form such as 10.9.0.0/24, with a prefix from /8 to /24");
+	return 0;
 }
 
-static int check(struct api *api, const struct network_spec *s, char ret[REASON_BYTES_MAX])
+static int check(struct api *api, const struct network_spec *s, struct err *e)
 {
-	const char *wrong = s->managed ? check_managed(s) : check_place(s->bridge, s->uplink);
-	size_t i;
+	int rc = s->managed ? check_managed(s, e) : check_place(s->bridge, s->uplink, e);
 
-	if (!wrong && !s->managed && !s->bridge[0] && !s->uplink[0] && s->n_nodes == 0)
-		wrong = "specify a bridge or an uplink: the host interface that VMs attach to";
-	if (wrong) {
-		(void)snprintf(ret, REASON_BYTES_MAX, "%s", wrong);
-		return -1;
-	}
-	for (i = 0; i < s->n_nodes && !wrong; i++)
-		wrong = check_node(api, s, i);
-	if (wrong)
-		(void)snprintf(ret, REASON_BYTES_MAX, "node %.40s: %s", s->nodes[i - 1].node, wrong);
-	return wrong ? -1 : 0;
+	if (rc == 0 && !s->managed && !s->bridge[0] && !s->uplink[0] && s->n_nodes == 0)
+		return err_set_in(e, -EINVAL, "bridge",
+				  "specify a bridge or an uplink: the host interface that VMs attach to");
+	for (size_t i = 0; i < s->n_nodes && rc == 0; i++)
+		if (check_node(api, s, i, e) < 0)
+			rc = err_within(e, err_wrap(e, -EINVAL, "node %.40s", s->nodes[i].node), "nodes.%zu", i);
+	return rc;
 }
 
 /* Nodes of the level before take a VLAN for that of an uplink, and put guests into the bridge without it. */
@@ -202,25 +200,18 @@ static const char *choose(struct api *api, const char *name, struct apply_places
 	return is_taken ? "the subnet overlaps that of another network" : NULL;
 }
 
-static bool names_other_node(struct api *api, const struct network_spec *s)
-{
-	for (size_t i = 0; i < s->n_nodes; i++)
-		if (!has_node(api->store, s->nodes[i].node))
-			return true;
-	return false;
-}
-
 static int validate(struct plan *plan, struct mistake *m)
 {
 	struct network_spec *spec = plan->spec;
+	struct err e = {0};
 	const char *wrong;
 
 	if (strcmp(plan->name, LAN) == 0)
-		return mistake_set(
-			m, NULL,
+		return mistake_in(
+			m, NULL, "name",
 			"lan is built in and cannot be defined; it uses the interface with the node's IP address");
-	if (check(plan->api, spec, m->text) < 0)
-		return names_other_node(plan->api, spec) ? mistake_reference(m, -EINVAL, "nodes") : -EINVAL;
+	if (check(plan->api, spec, &e) < 0)
+		return mistake_from(m, &e, "");
 	if (level_of(spec) == LEVEL_VLAN) {
 		plan->level = LEVEL_VLAN;
 		plan->feature = "the VLAN of a bridge";
@@ -236,9 +227,9 @@ static int validate(struct plan *plan, struct mistake *m)
 		plan_set(plan, "encrypt");
 	}
 	if (is_moved(plan->api, plan->name, spec))
-		return mistake_set(m, NULL,
-				   "managed, subnet and number cannot change while VMs use the network; move them to "
-				   "another network first");
+		return mistake_in(m, NULL, spec->managed ? "subnet" : "managed",
+				  "managed, subnet and number cannot change while VMs use the network; move them to "
+				  "another network first");
 	return 0;
 }
 
@@ -311,7 +302,7 @@ static const char *check_address(const struct apply_places *places, const char *
 }
 
 bool network_choose(struct api *api, struct apply_places *places, const struct vm_spec *old, struct vm_spec *new,
-		    char ret[REASON_BYTES_MAX])
+		    size_t *ret_nic, char ret[REASON_BYTES_MAX])
 {
 	for (size_t i = 0; i < new->n_networks; i++) {
 		struct vm_card *card = &new->networks[i];
@@ -320,6 +311,7 @@ bool network_choose(struct api *api, struct apply_places *places, const struct v
 		const char *wrong = card->address[0] ? check_address(places, card->address, first, last) : NULL;
 		struct in_addr in;
 
+		*ret_nic = i;
 		if (wrong) {
 			(void)snprintf(ret, REASON_BYTES_MAX, "%s %s", wrong, card->address);
 			return false;

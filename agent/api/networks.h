@@ -13,9 +13,9 @@ struct vm_spec;
 #define LAN "lan" /* the network of the node's own card: it needs no definition */
 
 /* Choose an address for each card of @new, VM @vm's, in a network that the cluster makes and has none: the one that its
- * card in @old had, or a free one. False: @ret says which network is full. */
+ * card in @old had, or a free one. False: @ret says what is wrong with the card @ret_nic. */
 bool network_choose(struct api *api, struct apply_places *places, const struct vm_spec *old, struct vm_spec *new,
-		    char ret[REASON_BYTES_MAX]);
+		    size_t *ret_nic, char ret[REASON_BYTES_MAX]);
 
 /* A method_read. */
 int network_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);

@@ -4,6 +4,7 @@
 
 #include "agent/api/networks.h"
 
+#include <stdio.h>
 #include <string.h>
 
 _Static_assert(TRUNK_RANGES_MAX == LAN_TRUNK_RANGES_MAX, "each range is passed on");
@@ -67,14 +68,18 @@ int nic_options_check(struct api *api, const struct msgpack_object *documents, c
 		      const struct vm_spec *vm, const char *where, struct err *e)
 {
 	for (const struct vm_card *nic = vm->networks; nic < vm->networks + vm->n_networks; nic++) {
+		char field[ERR_FIELD_BYTES];
+
 		if (is_granted(old, nic))
 			continue;
+		(void)snprintf(field, sizeof field, "networks.%td.%s", nic - vm->networks,
+			       nic->n_trunk ? "trunk" : "any-mac");
 		if (api->caller && !authorize(api->caller, VERB_ADMINISTER, "node", NULL))
-			return err_set(e, PROTO_E_DENIED,
-				       "%s: only an admin of the whole cluster can set trunk or any-mac", where);
+			return err_set_in(e, PROTO_E_DENIED, field,
+					  "%s: only an admin of the whole cluster can set trunk or any-mac", where);
 		if (!has_bridge(api, documents, nic->network))
-			return err_set(
-				e, PROTO_E_INVALID,
+			return err_set_in(
+				e, PROTO_E_INVALID, field,
 				"%s: trunk and any-mac require a network with the field bridge, which '%s' lacks",
 				where, nic->network);
 	}

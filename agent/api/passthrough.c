@@ -46,14 +46,14 @@ static int check_device(struct api *api, const char *vm, const char *name, const
 			e, err_set(e, PROTO_E_INVALID, "passthrough: device '%s' not found (kedge device ls)", name),
 			"passthrough");
 	if (d && d->vm[0] && !scope_shows(api, api->caller, "vm", d->vm))
-		return err_set(e, PROTO_E_CONFLICT, "passthrough: device '%s' belongs to a VM of another project",
-			       name);
+		return err_set_in(e, PROTO_E_CONFLICT, "passthrough",
+				  "passthrough: device '%s' belongs to a VM of another project", name);
 	if (d && d->vm[0] && strcmp(d->vm, vm) != 0)
-		return err_set(e, PROTO_E_CONFLICT,
-			       "passthrough: device '%s' belongs to VM '%s'; remove it there first", name, d->vm);
+		return err_set_in(e, PROTO_E_CONFLICT, "passthrough",
+				  "passthrough: device '%s' belongs to VM '%s'; remove it there first", name, d->vm);
 	if (count_mentions(documents, name) > 1)
-		return err_set(e, PROTO_E_INVALID, "passthrough: device '%s' is listed twice; only one VM can use it",
-			       name);
+		return err_set_in(e, PROTO_E_INVALID, "passthrough",
+				  "passthrough: device '%s' is listed twice; only one VM can use it", name);
 	return 0;
 }
 
@@ -81,8 +81,9 @@ int passthrough_check(struct api *api, const char *vm, const struct vm_spec *spe
 	for (size_t i = 0; i < spec->n_passthrough && rc == 0; i++)
 		rc = check_device(api, vm, spec->passthrough[i], documents, e);
 	if (rc == 0 && row && row->owner && !is_unchanged(api, vm, spec))
-		return err_set(e, PROTO_E_CONFLICT,
-			       "passthrough cannot change while the VM is running; run `kedge vm stop %s` first", vm);
+		return err_set_in(e, PROTO_E_CONFLICT, "passthrough",
+				  "passthrough cannot change while the VM is running; run `kedge vm stop %s` first",
+				  vm);
 	return rc;
 }
 

@@ -103,7 +103,8 @@ int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n, co
 		return rc;
 	describe(api, &a, text);
 	if (a.shortfall_bytes > 0 && placement_is_enforced(api))
-		return err_set(e, PROTO_E_CONFLICT, "refused by the placement policy: %s", text);
+		return err_set_in(e, PROTO_E_CONFLICT, documents && n == 1 ? "memory" : "",
+				  "refused by the placement policy: %s", text);
 	supposed = suppose_profiles(api, documents);
 	if (supposed) {
 		resolve_again(supposed, documents, proposals, n);

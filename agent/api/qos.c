@@ -57,7 +57,7 @@ int qos_plan_size(struct api *api, const struct vm_spec *spec, struct command_vm
 	struct mistake m;
 
 	if (qos_check(spec, v->vcpus, v->memory_bytes, NULL, &m) < 0)
-		return err_set(e, PROTO_E_INVALID, "vm '%s': %s", v->name, m.text);
+		return err_set_in(e, PROTO_E_INVALID, m.keys.field, "vm '%s': %s", v->name, m.text);
 	if (!s->automatic || !store_vm(api->store, v->name, &old))
 		return 0;
 	spec_of_vm(api->store, v->name, &before);

@@ -135,8 +135,10 @@ static int check_reference(const struct plan *plan, const struct msgpack_object 
 
 	CHECK(unpack_str(unpack_at(ref, 0), to.kind, sizeof to.kind));
 	CHECK(unpack_str(unpack_at(ref, 1), to.name, sizeof to.name));
-	if (authorize_or_deny(plan->api->caller, VERB_USE, to.kind, to.name, e) < 0)
-		return PROTO_E_DENIED;
+	if (authorize_or_deny(plan->api->caller, VERB_USE, to.kind, to.name, e) < 0) {
+		(void)mistake_set(&m, kind_find_reference(plan->kind, plan->doc, to.kind, to.name), "%s", e->text);
+		return mistake_report(&m, plan->doc, PROTO_E_DENIED, e);
+	}
 	if (store_resource(plan->api->store, to.kind, to.name, &row) || apply_count(documents, to.kind, to.name) > 0 ||
 	    (strcmp(to.kind, "network") == 0 && strcmp(to.name, "lan") == 0) ||
 	    (strcmp(to.kind, PROJECT_KIND) == 0 && strcmp(to.name, PROJECT_DEFAULT) == 0))

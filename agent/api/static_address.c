@@ -68,20 +68,28 @@ static const char *check_dns(const struct vm_card *nic)
 	return NULL;
 }
 
-const char *static_address_check(const struct vm_card *nic, bool is_managed)
+const char *static_address_check(const struct vm_card *nic, bool is_managed, const char **ret_field)
 {
-	const char *error;
+	const char *error = NULL;
 
-	if (nic->prefix == 0 && nic->gateway[0] == '\0')
-		return check_dns(nic);
-	if (is_managed)
-		return "a managed network configures its guests by DHCP; remove the prefix length and gateway";
-	if (nic->prefix == 0 || nic->address[0] == '\0')
-		return "a static configuration requires an address with a prefix length, such as 192.168.1.50/24";
-	error = check_ipv4(nic);
-	if (!error && nic->gateway[0])
+	*ret_field = "address";
+	if (nic->prefix || nic->gateway[0]) {
+		if (is_managed)
+			return "a managed network configures its guests by DHCP; remove the prefix length and gateway";
+		if (nic->prefix == 0 || nic->address[0] == '\0')
+			return "a static configuration requires an address with a prefix length, such as "
+			       "192.168.1.50/24";
+		error = check_ipv4(nic);
+	}
+	if (!error && nic->gateway[0]) {
+		*ret_field = "gateway";
 		error = check_gateway(nic);
-	return error ? error : check_dns(nic);
+	}
+	if (!error) {
+		*ret_field = "dns";
+		error = check_dns(nic);
+	}
+	return error;
 }
 
 static void pack_list(const char *key, const struct dns_entry *entries, size_t n, struct pack *p)

@@ -114,18 +114,18 @@ static int check_rules(const struct draft *d, struct err *e)
 		if (!d->proposals[i])
 			continue;
 		if (is_too_large(d, i, false) || is_too_large(d, i, true))
-			return err_set(e, PROTO_E_INVALID,
-				       "vm '%s': a placement group can have at most %d VMs; split the group",
-				       d->named[i].name, GROUP_VMS_MAX);
+			return err_set_in(e, PROTO_E_INVALID, "placement",
+					  "vm '%s': a placement group can have at most %d VMs; split the group",
+					  d->named[i].name, GROUP_VMS_MAX);
 		if (is_contradictory(&d->named[i]))
-			return err_set(
-				e, PROTO_E_INVALID,
+			return err_set_in(
+				e, PROTO_E_INVALID, "placement.anti-affinity",
 				"vm '%s': affinity and anti-affinity for group '%s' contradict each other; remove one",
 				d->named[i].name, d->named[i].affinity);
 		if (starts_after_itself(d, i))
-			return err_set(e, PROTO_E_INVALID,
-				       "vm '%s': placement.after forms a cycle; remove one of its dependencies",
-				       d->named[i].name);
+			return err_set_in(e, PROTO_E_INVALID, "placement.after",
+					  "vm '%s': placement.after forms a cycle; remove one of its dependencies",
+					  d->named[i].name);
 	}
 	return 0;
 }

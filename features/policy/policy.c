@@ -3,6 +3,7 @@
 #include "features/policy/policy.h"
 #include "features/policy/kinds/policy.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static bool has_label(const struct policy_object *o, const struct named_text *wanted)
@@ -81,6 +82,38 @@ static bool take_line(char *lines, const char *line)
 	return false;
 }
 
+/* The length of @path up to its first list, whose items a condition does not number. */
+static int length_to_list(const struct kind *k, const char *path)
+{
+	for (const char *at = path; k && *at; at += *at == '.') {
+		char name[NAME_BYTES_MAX];
+		const struct field *f;
+
+		(void)snprintf(name, sizeof name, "%.*s", (int)strcspn(at, "."), at);
+		at += strcspn(at, ".");
+		f = kind_field(k, name);
+		if (f && f->type == FIELD_LIST)
+			return (int)(at - path);
+		k = f ? f->of : NULL;
+	}
+	return (int)strlen(path);
+}
+
+/* Add the field of the condition that fails with @line. */
+static void name_field(const struct policy_spec *p, const struct policy_object *o, const char *line, struct err *e)
+{
+	for (const struct condition *c = p->conditions; c < p->conditions + p->n_conditions; c++) {
+		const char *path = condition_spec_path(c);
+		struct buf failed = {0};
+
+		condition_test(c, o->kind, o->spec, o->status, NULL, &failed);
+		buf_append(&failed, "", 1);
+		if (path && take_line((char *)failed.data, line))
+			(void)err_field(e, PROTO_E_DENIED, "%.*s", length_to_list(o->kind, path), path);
+		buf_free(&failed);
+	}
+}
+
 int policy_admit(const struct policy_spec *p, const struct policy_object *old, const struct policy_object *o,
 		 usec_t wall, struct err *e)
 {
@@ -95,9 +128,11 @@ int policy_admit(const struct policy_spec *p, const struct policy_object *old, c
 	while (rest[0] && rc == 0) {
 		const char *line = strsep(&rest, "\n");
 
-		if (!take_line(known, line))
-			rc = err_set(e, PROTO_E_DENIED, "policy '%s' denies %s '%s': %s%s%s", p->name, o->kind->name,
-				     o->name, line, p->description[0] ? ": " : "", p->description);
+		if (take_line(known, line))
+			continue;
+		rc = err_set(e, PROTO_E_DENIED, "policy '%s' denies %s '%s': %s%s%s", p->name, o->kind->name, o->name,
+			     line, p->description[0] ? ": " : "", p->description);
+		name_field(p, o, line, e);
 	}
 	buf_free(&failed);
 	buf_free(&failed_before);

@@ -150,9 +150,11 @@ static json_t *parse(const struct buf *body, bool is_yaml, struct err *e)
 		return json_object();
 	if (!is_yaml) {
 		value = json_loadb((const char *)body->data, body->len, JSON_REJECT_DUPLICATES, &error);
-		if (!value)
+		if (!value) {
 			(void)err_set(e, PROTO_E_INVALID, "body:%d:%d: invalid JSON: %s", error.line, error.column,
 				      without_excerpt(error.text));
+			e->keys.line = error.line > 0 ? (uint32_t)error.line : 0;
+		}
 		return value;
 	}
 	all.array = json_array();
@@ -168,7 +170,8 @@ static json_t *parse(const struct buf *body, bool is_yaml, struct err *e)
 static int imply(json_t *object, const char *key, const char *value, struct err *e)
 {
 	if (json_object_get(object, key) && strcmp(member_text(object, key), value) != 0)
-		return err_set(e, PROTO_E_INVALID, "'%s' in the body must be \"%s\", as in the path", key, value);
+		return err_set_in(e, PROTO_E_INVALID, key, "'%s' in the body must be \"%s\", as in the path", key,
+				  value);
 	CHECK(json_object_set_new(object, key, json_string(value)) == 0);
 	return 0;
 }
@@ -182,8 +185,8 @@ static int take_document(const struct route *route, const char *name, json_t *bo
 	if (imply(doc, "kind", route->kind->name, e) < 0 || (name[0] && imply(doc, "name", name, e) < 0))
 		return PROTO_E_INVALID;
 	if (!name_is_valid(member_text(doc, "name")))
-		return err_set(e, PROTO_E_INVALID,
-			       "'name' must be a string of at most 63 letters, digits, '.', '_' and '-'");
+		return err_set_in(e, PROTO_E_INVALID, "name",
+				  "'name' must be a string of at most 63 letters, digits, '.', '_' and '-'");
 	CHECK(json_object_set_new(params, "documents", json_pack("[O]", doc)) == 0);
 	return 0;
 }
@@ -213,6 +216,37 @@ static int take_params(const struct route *route, const char *name, json_t *body
 	return name[0] ? imply(params, method_name_key(route->method), name, e) : 0;
 }
 
+static int pack_value(json_t *value, struct pack *p, struct err *e);
+
+/* kedged cannot apply the rules that need a YAML parser. It reports all other mistakes. */
+static int check_rule(json_t *doc, struct err *e)
+{
+	const struct kind *k = kind_named(member_text(doc, "kind"));
+	const struct document_rule *rule = document_rule_of(k);
+	struct buf packed = {0};
+	struct unpack u = {0};
+	struct mistake m = {0};
+	json_t *fields;
+	void *spec;
+	int rc = 0;
+
+	if (!rule)
+		return 0;
+	fields = json_copy(doc);
+	(void)json_object_del(fields, "where");
+	spec = xcalloc(1, k->size);
+	if (pack_value(fields, &(struct pack){.out = &packed}, NULL) == 0 &&
+	    unpack_open(&u, packed.data, packed.len) == 0 && kind_read(k, u.root, "/.", spec, &m) == 0 &&
+	    rule->check(spec, u.root, &m) < 0)
+		rc = err_wrap(e, mistake_report(&m, u.root, PROTO_E_INVALID, e), "%s '%s'", k->name,
+			      kind_spec_name(k, spec));
+	unpack_free(&u);
+	buf_free(&packed);
+	free(spec);
+	json_decref(fields);
+	return rc;
+}
+
 int input_body(const struct route *route, const char *name, const struct buf *body, bool is_yaml, json_t *params,
 	       struct err *e)
 {
@@ -226,6 +260,10 @@ int input_body(const struct route *route, const char *name, const struct buf *bo
 	else
 		rc = take_params(route, name, value, params, e);
 	json_decref(value);
+	value = json_object_get(params, "documents");
+	for (size_t i = 0; rc == 0 && i < json_array_size(value); i++)
+		if (check_rule(json_array_get(value, i), e) < 0)
+			rc = err_wrap(e, PROTO_E_INVALID, "document %zu", i + 1);
 	return rc;
 }
 
@@ -266,8 +304,6 @@ int input_conditions(const struct route *route, const char *if_match, const char
 }
 
 /* ---- packing ---- */
-
-static int pack_value(json_t *value, struct pack *p, struct err *e);
 
 static int pack_container(json_t *value, struct pack *p, struct err *e)
 {

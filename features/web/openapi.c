@@ -14,7 +14,7 @@ static const char fixed_schemas[] =
 	"{'Error': {'type': 'object', 'required': ['error'], 'properties': {'error': {'type': 'object',"
 	"  'required': ['code', 'symbol', 'text'], 'properties': {'code': {'type': 'integer'},"
 	"  'symbol': {'type': 'string'}, 'text': {'type': 'string'}, 'detail': {'type': ['string', 'null']},"
-	"  'field': {'type': ['string', 'null']}}}}},"
+	"  'field': {'type': ['string', 'null']}, 'line': {'type': 'integer'}}}}},"
 	" 'Result': {'type': 'object', 'description': 'The result of the method, as in docs/internals/wire.md'},"
 	" 'Reference': {'type': ['object', 'null'], 'required': ['kind', 'name'],"
 	"  'properties': {'kind': {'type': 'string'}, 'name': {'type': 'string'}}},"

@@ -26,6 +26,15 @@ const char *document_name(const struct document *doc)
 
 extern const struct document_rule *const registered_files[];
 
+const struct document_rule *document_rule_of(const struct kind *k)
+{
+	const struct document_rule *const *rule = registered_files;
+
+	while (*rule && (*rule)->kind != k)
+		rule++;
+	return *rule;
+}
+
 const struct vm_spec *document_vm(const struct document *doc)
 {
 	if (doc->kind->sample_vm)
@@ -50,9 +59,8 @@ static int check_whole(const struct reader *r, const struct document *doc, const
 					   doc->kind->name, document_name(doc));
 	if (r->n == DOCUMENTS_MAX)
 		return mistake_set(m, root, "more than %d documents: split the file", DOCUMENTS_MAX);
-	for (const struct document_rule *const *rule = registered_files; *rule && rc == 0; rule++)
-		if ((*rule)->kind == doc->kind)
-			rc = (*rule)->check(doc->spec, root, m);
+	if (document_rule_of(doc->kind))
+		rc = document_rule_of(doc->kind)->check(doc->spec, root, m);
 	if (rc == 0 && doc->kind->check)
 		rc = doc->kind->check(doc->spec, root, m);
 	return rc == 0 && r->check ? r->check(doc, root, m) : rc;

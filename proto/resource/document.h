@@ -47,4 +47,7 @@ struct document_rule {
 	int (*check)(const void *spec, const struct msgpack_object *root, struct mistake *m);
 };
 
+/* [any] The rule for documents of @k, or NULL. */
+const struct document_rule *document_rule_of(const struct kind *k);
+
 #endif

@@ -5,6 +5,9 @@
 
 #include "proto/resource/kind.h"
 
+/* What follows one of these in a key may be a value that has run into it, as in "value:abc". No error quotes that. */
+#define KEY_JOINTS ":= "
+
 #define MEMBER_AT(type, spec, at) (*(type *)((char *)(uintptr_t)(spec) + (at)))
 
 /* The member of an exact field that was given as "". It reads as empty, but differs from one that was omitted. */

@@ -485,13 +485,19 @@ static unsigned distance(const char *a, const char *b)
 static int unknown_key(const struct reader *r, const struct kind *k, const struct msgpack_object *key, const char *text)
 {
 	const char *nearest = k->fields[0].name;
+	size_t n = strcspn(text, KEY_JOINTS);
+	char shown[41];
 
+	if (text[n])
+		(void)snprintf(shown, sizeof shown, "%.*s...", n < 36 ? (int)n + 1 : 37, text);
+	else
+		(void)snprintf(shown, sizeof shown, "%.40s", text);
 	for (size_t i = 1; i < k->n; i++)
 		if (distance(text, k->fields[i].name) < distance(text, nearest))
 			nearest = k->fields[i].name;
 	if (distance(text, nearest) <= 3)
-		return mistake_set(r->m, key, "unknown key '%.40s'; did you mean '%s'?", text, nearest);
-	return mistake_set(r->m, key, "unknown key '%.40s'", text);
+		return mistake_set(r->m, key, "unknown key '%s'; did you mean '%s'?", shown, nearest);
+	return mistake_set(r->m, key, "unknown key '%s'", shown);
 }
 
 static int read_pair(const struct reader *r, const struct kind *k, const struct msgpack_object *key,

@@ -134,13 +134,17 @@ const struct kind *kind_at(size_t i);
 /* [any] Say what is wrong with @at; returns -EINVAL. */
 int mistake_set(struct mistake *m, const struct msgpack_object *at, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 
+/* [any] The same for the field at @path in @group, even if that omits it. A NULL @group stands for the document. */
+int mistake_in(struct mistake *m, const struct msgpack_object *group, const char *path, const char *fmt, ...)
+	KEDGE_PRINTF(4, 5);
+
 /* [any] Add the field to the mistake that is there, where no value can stand for it; returns @code. */
 int mistake_field(struct mistake *m, int code, const char *field);
 
 /* [any] Mark the mistake that is there as a reference to a missing object; returns @code. */
 int mistake_reference(struct mistake *m, int code, const char *field);
 
-/* [any] Set @m to an error that was found in @field; returns -EINVAL. */
+/* [any] Set @m to an error that was found in the group @field, or with "" in the document; returns -EINVAL. */
 int mistake_from(struct mistake *m, const struct err *e, const char *field);
 
 /* [any] The keys of @m, with the whole path of its field in the document @root. */

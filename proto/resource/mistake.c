@@ -3,7 +3,10 @@
 #include "proto/resource/kind.h"
 
 #include "base/mask.h"
+#include "proto/resource/internal.h"
 
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 /* Append ".KEY" or ".INDEX" for each step from @o to @at, which is a value or a key. False: it is not below @o. */
@@ -18,7 +21,7 @@ static bool find_path(const struct msgpack_object *o, const struct msgpack_objec
 		if (!unpack_pair(o, i, &key, &value))
 			buf_printf(path, ".%zu", i);
 		else if (unpack_str(key, name, sizeof name))
-			buf_printf(path, ".%s", name);
+			buf_printf(path, ".%.*s", (int)strcspn(name, KEY_JOINTS), name);
 		else
 			continue;
 		if (key == at || find_path(value, at, path))
@@ -26,6 +29,18 @@ static bool find_path(const struct msgpack_object *o, const struct msgpack_objec
 		path->len = length;
 	}
 	return o == at;
+}
+
+int mistake_in(struct mistake *m, const struct msgpack_object *group, const char *path, const char *fmt, ...)
+{
+	const struct msgpack_object *value = unpack_key(group, path);
+	char text[sizeof m->text];
+	va_list ap;
+
+	va_start(ap, fmt);
+	(void)vsnprintf(text, sizeof text, fmt, ap);
+	va_end(ap);
+	return mistake_field(m, mistake_set(m, value ? value : group, "%s", text), value ? "" : path);
 }
 
 int mistake_field(struct mistake *m, int code, const char *field)
@@ -43,9 +58,11 @@ int mistake_reference(struct mistake *m, int code, const char *field)
 int mistake_from(struct mistake *m, const struct err *e, const char *field)
 {
 	int rc = mistake_set(m, NULL, "%s", e->text);
+	struct err inner = *e;
 
-	m->keys = e->keys;
-	return (e->code == PROTO_E_NOT_FOUND ? mistake_reference : mistake_field)(m, rc, field);
+	(void)err_within(&inner, rc, "%s", field);
+	m->keys = inner.keys;
+	return e->code == PROTO_E_NOT_FOUND ? mistake_reference(m, rc, inner.keys.field) : rc;
 }
 
 struct err_keys mistake_keys(const struct mistake *m, const struct msgpack_object *root)

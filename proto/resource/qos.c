@@ -124,13 +124,16 @@ int qos_check(const struct vm_spec *vm, uint32_t vcpus, uint64_t memory, const s
 	cpu_set_t cpus;
 
 	if (text)
-		return mistake_set(m, unpack_key(root, "scaling"), "%s", text);
+		return mistake_in(m, root, "scaling", "%s", text);
 	if (!qos_parse_cpus(q->cpu_pins, &cpus))
-		return mistake_set(m, unpack_key(root, "qos"), "qos.cpu-pins must list CPUs below %d, such as 2-3,6",
-				   CPU_SETSIZE);
+		return mistake_in(m, root, "qos.cpu-pins", "qos.cpu-pins must list CPUs below %d, such as 2-3,6",
+				  CPU_SETSIZE);
 	if ((q->disk_bandwidth && q->disk_bandwidth < BANDWIDTH_MIN) ||
 	    (q->network_bandwidth && q->network_bandwidth < BANDWIDTH_MIN))
-		return mistake_set(m, unpack_key(root, "qos"), "a bandwidth limit must be at least 128KiB");
+		return mistake_in(m, root,
+				  q->disk_bandwidth && q->disk_bandwidth < BANDWIDTH_MIN ? "qos.disk-bandwidth"
+											 : "qos.network-bandwidth",
+				  "a bandwidth limit must be at least 128KiB");
 	if (vm->size[0] && !vm->scaling.automatic && (vcpus != vcpus_of(vm->size) || memory != memory_of(vm->size)))
 		return mistake_set(m, unpack_key(root, "size"),
 				   "size %s means vcpus: %u and memory: %uMiB; remove either size or those two",

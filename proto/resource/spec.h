@@ -214,8 +214,9 @@ extern const struct kind disk_kind;
 /* [any] False: @range is neither a VLAN nor two with a hyphen. */
 bool vlan_range_parse(const struct vlan_range *range, uint16_t ret[2]);
 
-/* [any] What is wrong with the BIOS UUID, the sockets or the trunks; NULL: nothing. */
-const char *vm_spec_hardware_mistake(const struct vm_spec *vm, uint32_t vcpus);
+/* [any] Check the BIOS UUID, the sockets and the trunks. @root may be NULL. */
+int vm_spec_check_hardware(const struct vm_spec *vm, uint32_t vcpus, const struct msgpack_object *root,
+			   struct mistake *m);
 
 /* [any] The `check` of vm_kind. */
 int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m);

@@ -4,6 +4,7 @@
 #include "proto/resource/spec.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -63,30 +64,37 @@ static bool is_uuid(const char *text)
 	return *text == '\0';
 }
 
-const char *vm_spec_hardware_mistake(const struct vm_spec *vm, uint32_t vcpus)
+int vm_spec_check_hardware(const struct vm_spec *vm, uint32_t vcpus, const struct msgpack_object *root,
+			   struct mistake *m)
 {
 	if (vm->bios_uuid[0] && !is_uuid(vm->bios_uuid))
-		return "bios-uuid must look like 01004d56-0302-0504-0607-08090a0b0c0d";
+		return mistake_in(m, root, "bios-uuid",
+				  "bios-uuid must look like 01004d56-0302-0504-0607-08090a0b0c0d");
 	if (vm->sockets > 1 && (vm->scaling.max_vcpus ? vm->scaling.max_vcpus : vcpus) % vm->sockets != 0)
-		return "sockets must divide vcpus, or scaling.max-vcpus if that is set";
-	for (const struct vm_card *nic = vm->networks; nic < vm->networks + vm->n_networks; nic++) {
+		return mistake_in(m, root, "sockets", "sockets must divide vcpus, or scaling.max-vcpus if that is set");
+	for (size_t n = 0; n < vm->n_networks; n++) {
+		const struct vm_card *nic = &vm->networks[n];
+		char path[ERR_FIELD_BYTES];
+
+		(void)snprintf(path, sizeof path, "networks.%zu.trunk", n);
 		if (nic->n_trunk > 0 && (vm->n_firewall > 0 || nic->address[0]))
-			return "firewall and address do not apply to tagged frames; remove them or trunk";
+			return mistake_in(m, root, path,
+					  "firewall and address do not apply to tagged frames; remove them or trunk");
 		for (size_t i = 0; i < nic->n_trunk; i++)
 			if (!vlan_range_parse(&nic->trunk[i], (uint16_t[2]){0}))
-				return "trunk must list VLANs from 1 to 4094, such as [10, 20-29]";
+				return mistake_in(m, root, path,
+						  "trunk must list VLANs from 1 to 4094, such as [10, 20-29]");
 	}
-	return NULL;
+	return 0;
 }
 
 int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct vm_spec *vm = spec;
 	int rc = check_disks(vm, unpack_key(root, "disks"), m);
-	const char *wrong = vm_spec_hardware_mistake(vm, vm_spec_vcpus(vm));
 
-	if (rc == 0 && wrong)
-		rc = mistake_set(m, root, "%s", wrong);
+	if (rc == 0)
+		rc = vm_spec_check_hardware(vm, vm_spec_vcpus(vm), root, m);
 	if (rc == 0)
 		rc = check_ssh_keys(&vm->login, unpack_key(root, "login"), m);
 	if (rc == 0)

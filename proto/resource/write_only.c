@@ -74,13 +74,13 @@ int write_only_merge(const struct kind *k, const struct msgpack_object *stored, 
 /* The write-only field that @key runs on from, as in "value:abc", or NULL. */
 static const struct field *find_joined(const struct kind *k, const struct msgpack_object *key)
 {
-	const struct field *f = NULL;
-	char name[NAME_BYTES_MAX];
+	char *name = xcalloc(1, 2 * FIELD_LINES_BYTES_MAX);
+	const struct field *f;
 
-	if (unpack_str(key, name, sizeof name)) {
-		name[strcspn(name, ":= ")] = '\0';
-		f = kind_field(k, name);
-	}
+	(void)unpack_str(key, name, 2 * FIELD_LINES_BYTES_MAX);
+	name[strcspn(name, KEY_JOINTS)] = '\0';
+	f = kind_field(k, name);
+	free(name);
 	return f && f->is_secret ? f : NULL;
 }
 

@@ -28,6 +28,8 @@ int yaml_say(const struct yaml_source *s, struct yaml_place place, const char *w
 
 	(void)err_set(s->e, -EINVAL, "%s%s:%zu:%zu: %s", is_long ? "..." : "",
 		      is_long ? s->file + n - FILE_BYTES_SHOWN : s->file, place.line + 1, place.column + 1, what);
+	if (s->e)
+		s->e->keys.line = (uint32_t)place.line + 1;
 	return -EINVAL;
 }
 
@@ -334,9 +336,13 @@ struct yaml_place yaml_find(const struct yaml_value *v, const struct msgpack_obj
 int yaml_report(const struct yaml_value *v, const struct mistake *m)
 {
 	int rc = yaml_say(v->source, yaml_find(v, m->at), m->text);
+	struct err *e = v->source->e;
+	struct err_keys keys = mistake_keys(m, v->root);
 
-	if (v->source->e)
-		v->source->e->keys = mistake_keys(m, v->root);
+	if (e) {
+		keys.line = e->keys.line;
+		e->keys = keys;
+	}
 	return rc;
 }
 

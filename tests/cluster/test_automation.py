@@ -25,6 +25,7 @@ import git_server
 import harness
 import stand_ins
 import traffic
+import web
 from stand_ins import changed_fields, disk, effects, text_of
 
 SEED = int(os.environ.get("KEDGE_TEST_SEED", time.time() if harness.LONG else 1))
@@ -62,6 +63,7 @@ class Seeded(harness.ClusterCase):
             "kind": "source", "name": "git", "url": self.repo.url, "ca": self.repo.ca, "signers": self.repo.signers,
             "prune": True, "paused": True}, {"kind": "secret", "name": "pw", "value": SECRET}))
         self.c.command(None, "fleet", "enrol", "--role", "admin", fleets.token(self.c, "self"))
+        self.token = web.token(self.c)
 
     def run_kedge(self, *args, text=""):
         """The result, or None after a refusal."""
@@ -122,9 +124,11 @@ class Seeded(harness.ClusterCase):
     def apply(self, document):
         diff = self.run_kedge("diff", "-f", "-", text=text_of(document))
         error = self.error
-        in_ui = stand_ins.call(self.c.node(1), "resource.apply", documents=[document], dry_run=True,
-                               session=random.getrandbits(60), num=1)
-        self.search("results", str(in_ui))
+        with traffic.inside(self.c.hub):
+            api = web.client(self.c, bearer=self.token)
+            response = api.request("POST", "/v1/apply?dry_run=true", {"documents": [document]})
+        self.search("results", response.body.decode())
+        in_ui = response.json if response.status == 200 else None
         result = self.perform("apply", "-f", "-", text=text_of(document))
         self.assertEqual(outline(diff) if diff else error, outline(result) if result else self.error)
         self.assertEqual(in_ui and outline(in_ui), result and outline(result))
@@ -161,7 +165,7 @@ class Seeded(harness.ClusterCase):
         self.perform("delete", "vm", "control")
 
     def do_secret(self):
-        """A rollout puts the secret, and then the decoy, into a field that the site refuses."""
+        """A rollout that puts the secret into a readable field is refused. The site quotes the decoy from there."""
         self.apply({"kind": "secret", "name": "pw", "value": "%s-%d" % (SECRET, self.counts["secret"])})
         self.until(lambda: fleets.sites(self.c)["self"]["health"] != "offline", "the site is online")
         field = self.pick("networks", "image", "passthrough", "memory")
@@ -171,18 +175,13 @@ class Seeded(harness.ClusterCase):
             document = {"kind": "fleet-rollout", "name": name, "soak": "1s", "secrets": ["pw"],
                         "documents": text_of(stand_ins.vm(name, **wrong))}
             self.run_kedge("fleet", "plan", "-f", "-", text=text_of(document))
-            if name == "wrong":  # the CLI refuses it; the API leaves that to the hub, which reads the documents
-                self.assertIsNone(self.perform("apply", "-f", "-", text=text_of(document)))
-                is_stored = stand_ins.call(self.c.node(1), "resource.apply", documents=[document],
-                                           session=random.getrandbits(60), num=1)
-            else:
-                is_stored = self.apply(document)
+            is_stored = self.apply(document)
+            self.assertEqual(is_stored, name == DECOY, self.error)
             if is_stored:
                 self.assertIsNone(self.run_kedge("wait", "fleet-rollout", name))
                 self.until(lambda n=name: any(a["object"] == n for a in self.call("status")["alerts"]), "its alert")
         self.search_cluster()
-        for name in ("wrong", DECOY):
-            self.run_kedge("delete", "fleet-rollout", name)
+        self.run_kedge("delete", "fleet-rollout", DECOY)
 
     def do_set(self):
         document = {"kind": "vm-set", "name": "web", "project": "shop", "count": self.pick(0, 1, 2, 2),

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Errors have a detail and a field for programs, and never quote a write-only value. No guest runs."""
+import itertools
 import json
 
 import harness
@@ -40,7 +41,7 @@ class ErrorKeys(harness.ClusterCase):
                 (vm(passthrough=["absent"]), "passthrough", "reference"),
                 ({"kind": "vm-set", "name": "a", "template": {"memory": "64MiB", "networks": ["absent"],
                                                               "disks": [{"name": "a", "size": "1MiB"}]}},
-                 "template", "reference"),
+                 "template.networks.0.network", "reference"),
                 ({"kind": "container-registry", "name": "a", "host": "example.org", "user": "a", "secret": "absent"},
                  "secret", "reference"),
                 ({"kind": "secret", "name": "a", "value": "(kept)"}, "value", None)):
@@ -65,10 +66,20 @@ class ErrorKeys(harness.ClusterCase):
             self.assertEqual((response.status, response.error["detail"]), (412, "modified"))
 
     def test_a_value_that_is_joined_to_its_key_is_not_quoted(self):
-        for text in ("{kind: secret, name: a, value:%s}", "{kind: secret, name: a, value=%s}"):
-            done = self.c.command(1, "apply", "-f", "-", text=text % MARK, check=False)
-            self.assertIn("a colon and a space after value", done.stderr)
-            self.assertNotIn(MARK, done.stderr)
+        """Not in the key `field` either, and not if the kind is missing."""
+        for kind, joint, length in itertools.product(("kind: secret, ", ""), ":= ", (1, 10, 100, 5000)):
+            text = "{%sname: a, value%s%s}" % (kind, joint, MARK * length)
+            done = self.c.command(1, "apply", "-f", "-", "--json-errors", text=text, check=False)
+            for error in (done.stderr, self.admin.request("POST", "/v1/apply", text).body.decode()):
+                self.assertNotIn(MARK, error)
+                if kind and length < 5000:
+                    self.assertIn("a colon and a space after value", error)
+
+    def test_the_line_of_a_mistake(self):
+        for text, line in (("kind: vm\nname: a\nmemory: much\n", 3), ("kind: vm\n\tname: a\n", 2)):
+            done = self.c.command(1, "apply", "-f", "-", "--json-errors", text=text, check=False)
+            self.assertEqual(json.loads(done.stderr)["error"]["line"], line)
+            self.assertEqual(self.admin.request("POST", "/v1/apply", text).error["line"], line)
 
     def test_no_error_quotes_a_write_only_value(self):
         schemas, refusals = kind_samples.schemas(self.c), 0

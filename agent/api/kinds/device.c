@@ -28,10 +28,10 @@ static int check_overlap(struct plan *plan, const char *other, struct mistake *m
 	(void)devices_load(plan->api->store, other, theirs);
 	for (size_t i = 0; i < spec->n_nodes && rc == 0; i++)
 		if (overlap(&spec->nodes[i], device_spec_on(theirs, spec->nodes[i].node)))
-			rc = mistake_set(m, NULL,
-					 "node %s: device '%s' may select the same hardware; give both a different "
-					 "serial, port or address",
-					 spec->nodes[i].node, other);
+			rc = mistake_in(m, NULL, "nodes",
+					"node %s: device '%s' may select the same hardware; give both a different "
+					"serial, port or address",
+					spec->nodes[i].node, other);
 	free(theirs);
 	return rc;
 }

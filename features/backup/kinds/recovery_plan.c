@@ -24,7 +24,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		return mistake_set(m, unpack_key(root, "peer"),
 				   "peer must be a whole cluster ID, as kedge site vms prints it");
 	if (p->n_vms == 0)
-		return mistake_set(m, unpack_key(root, "vms"), "vms must name at least one VM");
+		return mistake_in(m, root, "vms", "vms must name at least one VM");
 	for (size_t i = 0; i < p->n_vms; i++)
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(p->vms[i], p->vms[k]) == 0)

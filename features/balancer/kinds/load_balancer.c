@@ -63,7 +63,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (rc < 0)
 		return rc;
 	if (b->n_ports == 0 || b->n_match_labels == 0)
-		return mistake_set(m, root, "ports and match-labels must not be empty");
+		return mistake_in(m, root, b->n_ports == 0 ? "ports" : "match-labels",
+				  "ports and match-labels must not be empty");
 	if (b->check.path[0] && (!is_path(b->check.path) || strcmp(b->check.type, "http") != 0))
 		return mistake_set(m, unpack_key(root, "check"),
 				   "check.path needs type: http, and must be a percent-encoded path such as /healthz");

@@ -289,7 +289,8 @@ static int complete(struct completion *x, struct buf *ret, struct err *e)
 	int rc = 0;
 
 	if (store_vm(x->api->store, x->name, &x->vm) && !x->old.image[0])
-		return err_set(e, PROTO_E_EXISTS, "the VM exists and is not a container; choose another name");
+		return err_set_in(e, PROTO_E_EXISTS, "name",
+				  "the VM exists and is not a container; choose another name");
 	if (!x->old.digest[0] || !find_disk(x, x->root, &(struct store_volume){0}) || has_blank_disk(x))
 		rc = obtain_image(x, e);
 	if (rc == 0 && is_update(x))

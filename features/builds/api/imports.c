@@ -173,8 +173,9 @@ static int validate(struct plan *plan, struct mistake *m)
 	struct build_spec spec;
 
 	if (!status.is_done && strlen(plan->name) > UEFI_VM_NAME_MAX)
-		return mistake_set(m, NULL, "the name is too long for the VM's volumes; use at most %zu characters",
-				   UEFI_VM_NAME_MAX);
+		return mistake_in(m, NULL, "name",
+				  "the name is too long for the VM's volumes; use at most %zu characters",
+				  UEFI_VM_NAME_MAX);
 	if (status.is_done && describe(import, &spec) != status.definition)
 		return mistake_set(m, NULL,
 				   "the import is complete; change its VM instead, or import under another name");

@@ -168,9 +168,10 @@ static int find_or_start(struct api *api, const struct applying *a, const char *
 	const struct store_job *job;
 
 	if (!image_reference_parse(container->image, &image))
-		return err_set(e, PROTO_E_INVALID, "container.image: expected docker://HOST/NAME:TAG");
+		return err_set_in(e, PROTO_E_INVALID, "container.image",
+				  "container.image: expected docker://HOST/NAME:TAG");
 	if (!store_project_exists(api->store, places->project) && !is_admin(api))
-		return err_set(e, PROTO_E_DENIED, "only an admin can create a project");
+		return err_set_in(e, PROTO_E_DENIED, "project", "only an admin can create a project");
 	summarize(container, summary);
 	job = find_job(api, places->project, vm, summary, container->digest);
 	if (job && job->state == JOB_SUCCEEDED) {
@@ -178,7 +179,8 @@ static int find_or_start(struct api *api, const struct applying *a, const char *
 		return 0;
 	}
 	if (job && job->state == JOB_FAILED)
-		return err_set(e, PROTO_E_INVALID, "cannot pull %.100s: %s (job %s)", summary, job->error, job->id);
+		return err_set_in(e, PROTO_E_INVALID, "container.image", "cannot pull %.100s: %s (job %s)", summary,
+				  job->error, job->id);
 	text_fit(spec.name, sizeof spec.name, vm);
 	text_fit(spec.url, sizeof spec.url, container->image);
 	text_fit(spec.digest, sizeof spec.digest, container->digest);
@@ -217,5 +219,6 @@ int pulls_check_digest(const struct applying *a, const struct vm_container *c, c
 	if (!a->is_documented || !c->digest[0] || strcmp(c->image, old->image) == 0 ||
 	    strcmp(c->digest, old->digest) != 0)
 		return 0;
-	return err_set(e, PROTO_E_INVALID, "container.digest is still that of the previous image; remove or change it");
+	return err_set_in(e, PROTO_E_INVALID, "container.digest",
+			  "container.digest is still that of the previous image; remove or change it");
 }

@@ -72,11 +72,11 @@ static int take_pull(struct plan *plan, struct vm_spec *t, struct store_job *ret
 	int rc;
 
 	if (!store_project_exists(plan->api->store, plan->places->project))
-		return mistake_set(m, NULL, "its image needs the project; create that in an earlier change");
+		return mistake_in(m, NULL, "project", "its image needs the project; create that in an earlier change");
 	rc = pulls_resolve(plan->api, plan->request, plan->name, &t->container, ret, &e);
 	plan->awaits_job = rc == PROTO_E_NOT_YET;
 	if (rc < 0)
-		return mistake_from(m, &e, "template.container");
+		return mistake_from(m, &e, "template");
 	container_root_name(t->container.digest, t->disks[0].name);
 	for (size_t i = 0; i < t->n_disks; i++)
 		if (is_blank(t, i) && pulls_output(plan->api, ret, i == 0 ? "root" : "volume", &image))
@@ -120,10 +120,10 @@ static int complete(struct plan *plan, struct vm_spec *t, const struct vm_spec *
 	if (!t->container.image[0] || store_level(plan->api->store) < FEATURE_BUILDS || !choose_digest(plan, t, old))
 		return 0;
 	if (t->n_disks == VM_DISKS_MAX && !lists_root(t))
-		return mistake_set(m, NULL, "a container can have at most %d disks besides its image",
-				   VM_DISKS_MAX - 1);
+		return mistake_in(m, NULL, "template.disks", "a container can have at most %d disks besides its image",
+				  VM_DISKS_MAX - 1);
 	if (old && lists_root(t) && pulls_check_digest(plan->request, &t->container, &old->container, &e) < 0)
-		return mistake_from(m, &e, "template.container");
+		return mistake_from(m, &e, "template");
 	reset_root(t);
 	if (!keep_images(t, old) && take_pull(plan, t, &pull, m) < 0)
 		return -EINVAL;

@@ -13,7 +13,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (!r->host[0] || strpbrk(r->host, "/@ "))
 		return mistake_set(m, unpack_key(root, "host"),
 				   "host must be HOST or HOST:PORT, as in the image's name");
-	return !r->user[0] == !r->secret[0] ? 0 : mistake_set(m, root, "user and secret require each other");
+	return !r->user[0] == !r->secret[0]
+		       ? 0
+		       : mistake_in(m, root, r->user[0] ? "secret" : "user", "user and secret require each other");
 }
 
 #define S struct registry_spec

@@ -65,7 +65,7 @@ static int check_secret(struct plan *plan, struct mistake *m)
 
 	if (authorize(plan->api->caller, VERB_USE, KEY_PROVIDER_KIND, spec->vault.provider) &&
 	    is_other_type(plan->api, spec->vault.provider))
-		return mistake_set(m, NULL, "vault.provider must be a key provider of the type vault");
+		return mistake_in(m, NULL, "vault.provider", "vault.provider must be a key provider of the type vault");
 	keys_buf_wipe(&plan->secret);
 	if (store_resource_part(plan->api->store, secret_kind.name, plan->name, RESOURCE_SECRET, &plan->secret))
 		text_fit(spec->value, sizeof spec->value, VALUE_KEPT);

@@ -76,7 +76,8 @@ static int check_vault(const struct key_provider_spec *p, const struct msgpack_o
 					   "invalid %s: use letters, digits and ._-@+=, without a '/' at either end",
 					   paths[i][0]);
 	if (!p->secret[0] && (p->role_id[0] || p->n_node_roles == 0))
-		return mistake_set(m, root, "the type vault needs a secret that holds the secret ID or a token");
+		return mistake_in(m, root, "secret",
+				  "the type vault needs a secret that holds the secret ID or a token");
 	return 0;
 }
 
@@ -116,7 +117,7 @@ static int check_fields(const struct type *t, const void *spec, const struct msg
 
 		if (is_listed(t->required, f->name)) {
 			if (!is_set)
-				return mistake_set(m, root, "the type %s needs the key '%s'", t->name, f->name);
+				return mistake_in(m, root, f->name, "the type %s needs the key '%s'", t->name, f->name);
 		} else if (is_set && !is_listed(t->optional, f->name) &&
 			   !is_listed(" kind name type description labels ", f->name)) {
 			return mistake_set(m, unpack_key(root, f->name), "%s does not apply to the type %s: remove it",

@@ -84,13 +84,14 @@ static int check_rule(const struct identity_provider_spec *p, const struct ident
 static int check_oidc(const struct identity_oidc *oidc, const struct msgpack_object *at, struct mistake *m)
 {
 	if (strpbrk(oidc->issuer, "?#"))
-		return mistake_set(m, at, "issuer must not have a query or a fragment");
+		return mistake_in(m, at, "issuer", "issuer must not have a query or a fragment");
 	if (strstr(oidc->issuer, "/.well-known/"))
-		return mistake_set(m, at, "issuer must end before /.well-known/");
+		return mistake_in(m, at, "issuer", "issuer must end before /.well-known/");
 	if (!oidc->client_id[0] || !oidc->user_claim[0])
-		return mistake_set(m, at, "client-id and user-claim must not be empty");
+		return mistake_in(m, at, oidc->client_id[0] ? "user-claim" : "client-id",
+				  "client-id and user-claim must not be empty");
 	if (!identity_has_word(oidc->scopes, "openid"))
-		return mistake_set(m, at, "scopes must include openid; separate scopes with spaces");
+		return mistake_in(m, at, "scopes", "scopes must include openid; separate scopes with spaces");
 	return 0;
 }
 
@@ -100,9 +101,10 @@ static int check_ldap(const struct identity_ldap *ldap, const struct msgpack_obj
 
 	for (size_t i = 0; i < ldap->n_urls; i++)
 		if (strpbrk(ldap->urls[i].url + strlen("ldaps://"), "/?#,"))
-			return mistake_set(m, at, "each url must be ldaps://HOST or ldaps://HOST:PORT, without a path");
+			return mistake_in(m, at, "urls",
+					  "each url must be ldaps://HOST or ldaps://HOST:PORT, without a path");
 	if (!ldap->domain[0] || ldap->domain[strspn(ldap->domain, dns)])
-		return mistake_set(m, at, "domain must be a DNS name, such as corp.example.com");
+		return mistake_in(m, at, "domain", "domain must be a DNS name, such as corp.example.com");
 	return 0;
 }
 
@@ -111,7 +113,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	const struct identity_provider_spec *p = spec;
 
 	if (!p->oidc.issuer[0] == !p->ldap.n_urls)
-		return mistake_set(m, root, "an identity provider needs either oidc, or ldap with at least one url");
+		return mistake_in(m, root, unpack_key(root, "ldap") ? "ldap" : "oidc",
+				  "an identity provider needs either oidc, or ldap with at least one url");
 	if (strstr(p->ca, "PRIVATE KEY"))
 		return mistake_set(m, unpack_key(root, "ca"), "ca contains a private key: specify only certificates");
 	if (p->ca[0] && !strstr(p->ca, "-----BEGIN CERTIFICATE-----"))

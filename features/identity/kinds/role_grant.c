@@ -22,7 +22,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	const struct role_grant_spec *g = spec;
 
 	if (!!g->user[0] + !!g->provider_user[0] + !!g->provider_group[0] != 1 || !g->user[0] == !g->provider[0])
-		return mistake_set(m, root, "specify either user, or provider with provider-user or provider-group");
+		return mistake_in(m, root, g->provider[0] ? "provider" : "user",
+				  "specify either user, or provider with provider-user or provider-group");
 	if (role_grant_expiry(g) == 0)
 		return mistake_set(m, unpack_key(root, "expires"),
 				   "expires must be a UTC time such as 2030-01-01T00:00:00Z");

@@ -45,9 +45,10 @@ static int check_mail(const struct notification_spec *n, const struct msgpack_ob
 	if (n->secret[0] && !n->user[0])
 		return mistake_set(m, unpack_key(root, "secret"), "for SMTP, secret requires a user");
 	if (!is_address(n->from, strlen(n->from)))
-		return mistake_set(m, root, "from must be a plain address such as kedge@example.com");
+		return mistake_in(m, root, "from", "from must be a plain address such as kedge@example.com");
 	if (!is_address_list(n->to))
-		return mistake_set(m, root, "to must be plain addresses such as ops@example.com, separated by commas");
+		return mistake_in(m, root, "to",
+				  "to must be plain addresses such as ops@example.com, separated by commas");
 	return 0;
 }
 
@@ -56,14 +57,16 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	const struct notification_spec *n = spec;
 
 	if (!n->url[0] && !n->heartbeat[0])
-		return mistake_set(m, root, "a notification needs a url, a heartbeat or both");
+		return mistake_in(m, root, "url", "a notification needs a url, a heartbeat or both");
 	if (n->user[0] && !n->secret[0])
 		return mistake_set(m, unpack_key(root, "user"), "user requires a secret that holds the password");
 	if (notification_is_mail(n->url))
 		return check_mail(n, root, m);
 	if (n->oauth2.token_url[0])
 		return mistake_set(m, unpack_key(root, "oauth2"), "oauth2 requires an smtp or smtps url");
-	return n->from[0] || n->to[0] ? mistake_set(m, root, "from and to require an smtp or smtps url") : 0;
+	return n->from[0] || n->to[0]
+		       ? mistake_in(m, root, n->from[0] ? "from" : "to", "from and to require an smtp or smtps url")
+		       : 0;
 }
 
 #define S struct notification_oauth2

@@ -14,7 +14,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	struct err e = {0};
 
 	if (s->n_vms == 0 && s->n_match_labels == 0)
-		return mistake_set(m, root, "a patch plan needs vms or match-labels");
+		return mistake_in(m, root, "vms", "a patch plan needs vms or match-labels");
 	if (s->rollback && !s->snapshot)
 		return mistake_set(m, unpack_key(root, "rollback"), "rollback requires a snapshot");
 	if (s->schedule[0] && calendar_parse_schedule(s->schedule, &schedule, &e) < 0)

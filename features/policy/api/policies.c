@@ -175,7 +175,8 @@ int policies_admit(struct api *api, const struct change *c, const struct kind_op
 			predict_audit(p, &o, c->applying->places.effects);
 		if (policy_admit(p, &old, &o, clock_cluster(), &denial) < 0 &&
 		    !(c->applying && is_lifted(&c->applying->places, p->name, &old, &o)))
-			rc = err_detail(e, err_set(e, denial.code, "%s", denial.text), denial.keys.detail);
+			rc = err_detail(e, err_set_in(e, denial.code, denial.keys.field, "%s", denial.text),
+					denial.keys.detail);
 	}
 	free(stored);
 	return rc;

@@ -143,7 +143,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (k == &policy_kind)
 		return mistake_set(m, unpack_key(root, "applies-to"), "a policy cannot apply to policies");
 	if (policy->n_conditions == 0)
-		return mistake_set(m, root, "a policy needs conditions");
+		return mistake_in(m, root, "conditions", "a policy needs conditions");
 	for (size_t i = 0; i < policy->n_exemptions; i++)
 		if (!policy_exemption_end(&policy->exemptions[i]))
 			return mistake_set(

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The template of a VM set: its files, its author, and the documents of its members. */
 #include "agent/api/apply.h"
+#include "agent/api/apply_volume.h"
 #include "agent/api/effects.h"
 #include "agent/api/networks.h"
 #include "agent/api/placement.h"
@@ -243,6 +244,8 @@ static int try_member(struct plan *plan, const struct vm_set_private *private, s
 	memcpy(c.project, plan->places->project, sizeof c.project);
 	pack_member(plan->spec, private, member_next_number(plan->api, plan->name, 0), &(struct pack){.out = &doc});
 	rc = apply_in_project(plan->api, &vm_ops, kind_open(&u, &doc), "template", &c, &e);
+	if (rc < 0)
+		apply_renumber_disk(u.root, unpack_key(plan->doc, "member"), &e);
 	*ret = member_needs_of(c.applying);
 	plan->places->awaits_node |= c.applying->places.awaits_node;
 	unpack_free(&u);
@@ -310,17 +313,17 @@ static int take_template(struct plan *plan, struct vm_set_private *private, stru
 	const int taken[] = {take_digest(unpack_key(member, "kernel_digest"), paths[0], private->kernel),
 			     take_digest(unpack_key(member, "initrd_digest"), paths[1], private->initrd),
 			     take_text(unpack_key(member, "user_data"), paths[2], &private->user_data)};
-	static const char *const names[] = {"boot.kernel", "boot.initrd", "cloud-init.user-data"};
+	static const char *const names[] = {"template.boot.kernel", "template.boot.initrd",
+					    "template.cloud-init.user-data"};
 
 	complete(plan, member, t);
 	plan_set(plan, "template");
 	private->version = version_of(t, private);
 	for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
 		if (taken[i] < 0)
-			return mistake_set(
-				m, NULL,
-				"template.%s is neither uploaded nor stored: name the file and use kedge apply",
-				names[i]);
+			return mistake_in(m, NULL, names[i],
+					  "%s is neither uploaded nor stored: name the file and use kedge apply",
+					  names[i]);
 		if (taken[i]) /* for the list of changes */
 			text_fit(paths[i], PATH_BYTES_MAX, VALUE_NEW);
 	}
@@ -384,7 +387,7 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 		return rc;
 	if (store_project_of(plan->api->store, VM_SET_KIND, plan->name, project) &&
 	    strcmp(project, plan->places->project) != 0)
-		return mistake_set(m, NULL, "a set cannot move to another project: create a new one there");
+		return mistake_in(m, NULL, "project", "a set cannot move to another project: create a new one there");
 	vm_set_load_private(plan->api, plan->name, &private);
 	old_version = private.version;
 	rc = builds_complete_template(plan, &set->template, old ? &old->template : NULL, private.kernel, private.initrd,

@@ -76,21 +76,28 @@ static const char *find_exclusive(const struct vm_spec *vm)
 static int check_template(const struct vm_set_spec *set, const struct msgpack_object *at, struct mistake *m)
 {
 	const struct vm_spec *template = &set->template;
+	const char *exclusive = find_exclusive(template);
 	struct vm_spec *member;
 	int rc;
 
-	if (find_exclusive(template))
-		return mistake_set(m, at, "members cannot share template.%s: remove it", find_exclusive(template));
+	if (exclusive) {
+		char group[NAME_BYTES_MAX];
+
+		(void)snprintf(group, sizeof group, "%.*s", (int)strcspn(exclusive, "."), exclusive);
+		return mistake_in(m, at, group, "members cannot share template.%s: remove it", exclusive);
+	}
 	if (template->protect)
-		return mistake_set(
-			m, at, "a set must be able to remove its members: use keep-disks instead of template.protect");
+		return mistake_in(
+			m, at, "protect",
+			"a set must be able to remove its members: use keep-disks instead of template.protect");
 	if (!template->run)
-		return mistake_set(m, at, "template.run must be true: use count: 0 for a set without running members");
+		return mistake_in(m, at, "run",
+				  "template.run must be true: use count: 0 for a set without running members");
 	for (size_t i = 0; i < template->n_labels; i++)
 		if (i + 1 == LABELS_MAX || strcmp(template->labels[i].name, VM_SET_KIND) == 0)
-			return mistake_set(m, at,
-					   "template.labels: the set adds " VM_SET_KIND "; use at most %d others",
-					   LABELS_MAX - 1);
+			return mistake_in(m, at, "labels",
+					  "template.labels: the set adds " VM_SET_KIND "; use at most %d others",
+					  LABELS_MAX - 1);
 	member = vm_set_member(set, VM_SET_NUMBER_MAX, 0);
 	rc = vm_spec_check(member, at, m);
 	free(member);
@@ -127,7 +134,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 				   "the name becomes part of host names: use at most %d letters, digits and '-'",
 				   VM_SET_NAME_MAX);
 	if (set->min_ready >= set->ready_timeout)
-		return mistake_set(m, root, "ready-timeout must be longer than min-ready");
+		return mistake_in(m, root, "ready-timeout", "ready-timeout must be longer than min-ready");
 	if (set->scale.max && set->count != 1)
 		return mistake_set(m, unpack_key(root, "count"), "specify either count or scale");
 	if (set->scale.max || set->scale.cpu || set->scale.n_schedule || set->scale.min != 1 || set->scale.forecast)

@@ -60,7 +60,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	const S *s = spec;
 
 	if (!s->certificate[0] != !s->private_key[0])
-		return mistake_set(m, root, "specify both certificate and private-key, or neither");
+		return mistake_in(m, root, s->certificate[0] ? "private-key" : "certificate",
+				  "specify both certificate and private-key, or neither");
 	if (strstr(s->certificate, "PRIVATE KEY"))
 		return mistake_set(
 			m, unpack_key(root, "certificate"),

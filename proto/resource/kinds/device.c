@@ -68,7 +68,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	const struct device_spec *d = spec;
 
 	if (strcmp(d->type, "serial") == 0 && d->n_nodes == 0)
-		return mistake_set(m, root, "a serial port needs a path on at least one node");
+		return mistake_in(m, root, "nodes", "a serial port needs a path on at least one node");
 	if (strcmp(d->type, "pci") != 0 && d->auto_failover)
 		return mistake_set(m, unpack_key(root, "auto-failover"),
 				   "auto-failover applies only to PCI devices; others never prevent a failover");

@@ -5,12 +5,14 @@ import gzip
 import json
 import os
 import pathlib
+import random
 import subprocess
 
 import first_release
 import fleets
 import harness
 import kind_samples
+import stand_ins
 import test_fleet
 import web
 from test_fleet import documents
@@ -84,11 +86,24 @@ class OwnSite(test_fleet.HubCase):
                 count += 1
         self.assertGreater(count, 100)
 
-    def test_the_hub_stops_what_the_cli_has_not_seen(self):
+    def test_the_rest_api_refuses_what_the_cli_does(self):
+        wrong = rollout(MISPLACED)
+        refusal = self.c.command(1, "apply", "-f", "-", text=documents(wrong), check=False).stderr
+        for method, path, body in (("POST", "/v1/apply", {"documents": [{**wrong, "where": "here"}]}),
+                                   ("POST", "/v1/apply?dry_run=true", documents(wrong)),
+                                   ("POST", "/v1/rpc/resource.apply", {"documents": [wrong]}),
+                                   ("PUT", "/v1/fleet-rollouts/r", wrong)):
+            error = self.admin.request(method, path, body).error
+            self.assertEqual((error["symbol"], error["field"]), ("invalid", "documents"))
+            self.assertIn(error["text"].removeprefix("document 1: fleet-rollout 'r': "), refusal)
+        self.assertEqual(self.admin.request("GET", "/v1/fleet-rollouts/r").status, 404)
+
+    def test_the_hub_stops_what_no_parser_has_seen(self):
         escaped = 'kind: secret\nname: s\nvalue: a\ndescription: "\\x24{values.pw}"'
         for text, field in ((documents(MISPLACED), "secret"), (escaped, "description"),
                             (documents({"kind": "project", "name": "${values.pw}"}), "name")):
-            self.admin.ok("POST", "/v1/apply", {"documents": [rollout(documents=text)]})
+            self.assertTrue(stand_ins.call(self.c.node(1), "resource.apply", documents=[rollout(documents=text)],
+                                           session=random.getrandbits(60), num=1))
             self.c.wait_for(lambda f=field: "the field %s of" % f in str(self.c.status(1)["alerts"]), 60, "it stops")
         self.assert_hidden()
         self.c.apply(1, documents({"kind": "fleet-site", "name": "a", "values": {"pw": "plain"}},

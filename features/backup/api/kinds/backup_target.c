@@ -31,11 +31,12 @@ static int replace_key(const struct plan *plan, const char *key, struct buf *ret
 	struct pack p = {.out = ret};
 
 	if (strlen(key) < BACKUP_KEY_BYTES_MIN)
-		return mistake_set(m, NULL,
-				   "key must have at least %d random characters; omit it to have one generated",
-				   BACKUP_KEY_BYTES_MIN);
+		return mistake_in(m, NULL, "key",
+				  "key must have at least %d random characters; omit it to have one generated",
+				  BACKUP_KEY_BYTES_MIN);
 	if (store_target_is_used(plan->api->store, plan->name))
-		return mistake_set(m, NULL, "the key of a target that is in use cannot change; define another target");
+		return mistake_in(m, NULL, "key",
+				  "the key of a target that is in use cannot change; define another target");
 	pack_map(&p);
 	pack_kv_str(&p, "key", key);
 	pack_end(&p);

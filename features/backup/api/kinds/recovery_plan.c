@@ -14,14 +14,15 @@ static int validate(struct plan *plan, struct mistake *m)
 	int rc = 0;
 
 	if (strcmp(spec->peer, plan->api->cluster) == 0)
-		return mistake_set(m, NULL, "peer is the ID of this cluster; run kedge site vms at the other site");
+		return mistake_in(m, NULL, "peer",
+				  "peer is the ID of this cluster; run kedge site vms at the other site");
 	(void)site_plans_refresh(&plans, plan->api->store);
 	for (size_t i = 0; i < spec->n_vms && rc == 0; i++) {
 		const struct recovery_plan_spec *other = site_plan_of(&plans, spec->vms[i]);
 
 		if (other && strcmp(other->name, spec->name) != 0)
-			rc = mistake_set(m, NULL, "VM '%s' is already in recovery plan '%s'", spec->vms[i],
-					 other->name);
+			rc = mistake_in(m, NULL, "vms", "VM '%s' is already in recovery plan '%s'", spec->vms[i],
+					other->name);
 	}
 	site_plans_free(&plans);
 	return rc;

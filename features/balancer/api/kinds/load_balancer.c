@@ -48,7 +48,7 @@ int balancer_claim_address(const struct plan *plan, const char *address, struct 
 {
 	const char *user = plan->old ? NULL : find_user(plan, address);
 
-	return user ? mistake_set(m, NULL, "%s has the address %s: choose another", user, address) : 0;
+	return user ? mistake_in(m, NULL, "address", "%s has the address %s: choose another", user, address) : 0;
 }
 
 /* Where the same request may change the answer, the store decides. */
@@ -68,13 +68,17 @@ static int validate(struct plan *plan, struct mistake *m)
 	struct err e = {0};
 
 	if (!may_use(plan, b->network) || !may_use(plan, b->backend_network))
-		return mistake_set(m, NULL, "project '%s' has no network '%s' (kedge network ls)",
-				   plan->places->project, may_use(plan, b->network) ? b->backend_network : b->network);
+		return mistake_reference(m,
+					 mistake_set(m, NULL, "project '%s' has no network '%s' (kedge network ls)",
+						     plan->places->project,
+						     may_use(plan, b->network) ? b->backend_network : b->network),
+					 may_use(plan, b->network) ? "backend-network" : "network");
 	if (apply_network_is_managed(plan->api, plan->places, b->network))
-		return mistake_set(m, NULL, "the address cannot be in a managed network: name that as backend-network");
+		return mistake_in(m, NULL, "network",
+				  "the address cannot be in a managed network: name that as backend-network");
 	plan->is_denied = !plan->old && apply_check_address(plan->api, plan->places, b->address, &e) < 0;
 	if (plan->is_denied)
-		return mistake_set(m, NULL, "%s", e.text);
+		return mistake_in(m, NULL, "address", "%s", e.text);
 	return balancer_claim_address(plan, b->address, m);
 }
 

@@ -23,17 +23,21 @@ static int validate(struct plan *plan, struct mistake *m)
 
 	(void)snprintf(port, sizeof port, "%u", vpn->port);
 	if (!network_find_subnet(plan->api, plan->places, vpn->network, &first, &last))
-		return mistake_set(m, NULL, "'%s' is not a managed network (kedge network ls)", vpn->network);
+		return mistake_reference(
+			m, mistake_set(m, NULL, "'%s' is not a managed network (kedge network ls)", vpn->network),
+			"network");
 	hidden = vpn_subnet_within(vpn, first, last);
 	if (hidden)
-		return mistake_set(m, NULL,
-				   "subnets must be the networks behind the peer, but %s is part of network '%s'",
-				   hidden, vpn->network);
+		return mistake_in(m, NULL, "peers",
+				  "subnets must be the networks behind the peer, but %s is part of network '%s'",
+				  hidden, vpn->network);
 	if (service_value_is_taken(plan->api, plan->places->documents, &key, "network", vpn->network))
-		return mistake_set(m, NULL, "network '%s' already has a VPN: add the peers there", vpn->network);
+		return mistake_in(m, NULL, "network", "network '%s' already has a VPN: add the peers there",
+				  vpn->network);
 	if (vpn->port == listen || vpn->port == listen + 1 || vpn->port == VXLAN_PORT ||
 	    service_value_is_taken(plan->api, plan->places->documents, &key, "port", port))
-		return mistake_set(m, NULL, "managed networks or another VPN use port %s: set another port", port);
+		return mistake_in(m, NULL, "port", "managed networks or another VPN use port %s: set another port",
+				  port);
 	return 0;
 }
 

@@ -41,16 +41,16 @@ static int check_providers(const struct plan *plan, struct key_provider_spec *pr
 			if (!load_provider(plan, g->any_of[i], provider))
 				continue;
 			if (!key_provider_can_wrap(provider))
-				return mistake_set(m, NULL, "key provider '%s' cannot wrap keys: set its key",
-						   g->any_of[i]);
+				return mistake_in(m, NULL, "require", "key provider '%s' cannot wrap keys: set its key",
+						  g->any_of[i]);
 			is_on_node |= key_provider_is_on_node(provider);
 		}
 		needs_network |= !is_on_node;
 	}
 	if (!needs_network)
-		return mistake_set(m, NULL,
-				   "a stolen node could unlock itself, because every group has a provider on the node: "
-				   "require a group of network providers only, such as tang");
+		return mistake_in(m, NULL, "require",
+				  "a stolen node could unlock itself, because every group has a provider on the node: "
+				  "require a group of network providers only, such as tang");
 	return 0;
 }
 
@@ -65,11 +65,12 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (rc < 0 || (old && strcmp(old->recovery_public_key, policy->recovery_public_key) == 0))
 		return rc;
 	if (old) /* a saved document must not bring a retired key back */
-		return mistake_set(m, NULL,
-				   "recovery-public-key differs from the cluster's: omit it, or replace the key with "
-				   "kedge encryption recovery-key");
+		return mistake_in(m, NULL, "recovery-public-key",
+				  "recovery-public-key differs from the cluster's: omit it, or replace the key with "
+				  "kedge encryption recovery-key");
 	if (!recovery_seal(policy->recovery_public_key, (const uint8_t[UNLOCK_KEY_BYTES]){0}, &sealed))
-		rc = mistake_set(m, NULL, "recovery-public-key is missing or unusable: run kedge encryption enable");
+		rc = mistake_in(m, NULL, "recovery-public-key",
+				"recovery-public-key is missing or unusable: run kedge encryption enable");
 	buf_free(&sealed);
 	return rc;
 }

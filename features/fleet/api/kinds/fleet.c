@@ -138,8 +138,8 @@ static int validate_rollout(struct plan *plan, struct mistake *m)
 		pack_end(&p);
 	}
 	if (spec->revert && plan->secret.len == 0)
-		return mistake_set(
-			m, NULL,
+		return mistake_in(
+			m, NULL, "revert",
 			"cannot revert, because no earlier documents have completed: correct the documents instead");
 	if (is_replaced && spec->revert)
 		effect_add(plan->places->effects, EFFECT_BLOCKED, FLEET_ROLLOUT_KIND, plan->name,

@@ -16,14 +16,15 @@ static int validate(struct plan *plan, struct mistake *m)
 	char text[32];
 
 	if (provider && !identity_provider_is_oidc(provider) && strpbrk(grant->provider_user, "@\\"))
-		return mistake_set(m, NULL, "name a user of %s by the sAMAccountName without a domain, as in %s/otto",
-				   grant->provider, grant->provider);
+		return mistake_in(m, NULL, "provider-user",
+				  "name a user of %s by the sAMAccountName without a domain, as in %s/otto",
+				  grant->provider, grant->provider);
 	if (role_grant_expiry(grant) > now)
 		return 0;
 	clock_format(now, text, sizeof text);
-	return mistake_set(m, NULL,
-			   "the grant expired at %s, and the cluster's time is %.19sZ: remove it, or set a later time",
-			   grant->expires, text);
+	return mistake_in(m, NULL, "expires",
+			  "the grant expired at %s, and the cluster's time is %.19sZ: remove it, or set a later time",
+			  grant->expires, text);
 }
 
 const struct kind_ops role_grant_ops = {.kind = &role_grant_kind,

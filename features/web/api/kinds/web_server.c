@@ -31,7 +31,7 @@ static int validate(struct plan *plan, struct mistake *m)
 
 	web_server_key(&plan->secret, &key);
 	if (cert.len > 0 && net_pki_inspect(&cert, &key, &expires, &e) < 0)
-		rc = mistake_set(m, NULL, "%.200s", e.text);
+		rc = mistake_in(m, NULL, "certificate", "%.200s", e.text);
 	buf_free(&key);
 	return rc;
 }
