@@ -23,8 +23,8 @@ export function forSite(text: string): string {
 export const UPGRADE_ADVICE = `This needs a newer release of Kedge. Upgrade all nodes${site && ` of the site ${site}`}.`;
 
 export class ApiError extends Error {
-  /** `status` is 0 if there was no response. `field` is a path in the document, such as `disks.0.size`. */
-  constructor(readonly status: number, readonly symbol: string, text: string, readonly detail = '', readonly field = '') {
+  /** `status` is 0 if there was no response. `field` is a path in the document, such as `disks.0.size`, and `line` counts from 1. */
+  constructor(readonly status: number, readonly symbol: string, text: string, readonly detail = '', readonly field = '', readonly line = 0) {
     super(text);
   }
 }
@@ -57,6 +57,13 @@ export function fieldOf(error: unknown): string {
   return error instanceof ApiError ? error.field : '';
 }
 
+/** For a request that is no document: rethrows its error with the field that `fields` gives for the error's symbol. */
+export function withField(fields: Record<string, string>): (error: unknown) => never {
+  return error => {
+    throw error instanceof ApiError ? new ApiError(error.status, error.symbol, error.message, error.detail, fields[error.symbol]) : error;
+  };
+}
+
 export function path(...segments: string[]): string {
   return '/v1/' + segments.map(encodeURIComponent).join('/');
 }
@@ -73,9 +80,9 @@ export function socketUrl(...segments: string[]): string {
 function failure(status: number, body: string): ApiError {
   if (status === 401) onUnauthorized();
   try {
-    const { error } = JSON.parse(body) as { error: { symbol: string; text: string; detail?: string | null; field?: string | null } };
+    const { error } = JSON.parse(body) as { error: { symbol: string; text: string; detail?: string | null; field?: string | null; line?: number } };
     const text = error.symbol === 'unknown-method' ? UPGRADE_ADVICE : forSite(withoutHint(error.text));
-    return new ApiError(status, error.symbol, text, error.detail ?? '', error.field ?? '');
+    return new ApiError(status, error.symbol, text, error.detail ?? '', error.field ?? '', error.line);
   } catch {
     return new ApiError(status, 'internal', `The server responded with HTTP status ${status}.`);
   }

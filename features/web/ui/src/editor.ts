@@ -80,8 +80,8 @@ function reveal(element: HTMLElement): void {
 }
 
 /** Selects the line of the YAML text that an error names. */
-function revealError(element: HTMLElement): void {
-  const line = Number(/^Line (\d+):/.exec(element.textContent ?? '')?.[1]), input = document.querySelector<HTMLTextAreaElement>('textarea.yaml');
+function revealError(element: HTMLElement, error: unknown): void {
+  const line = error instanceof ApiError ? error.line : 0, input = document.querySelector<HTMLTextAreaElement>('textarea.yaml');
   reveal(element);
   if (!line || !input) return;
   const text = input.value.split('\n').slice(0, line).join('\n');
@@ -151,7 +151,7 @@ export class Review {
     const apply = (event: MouseEvent): unknown => event.detail < 2 && this.run(false);
     return h('form.editor', { onsubmit: () => this.run(true), novalidate: true },
       inputs,
-      !!this.error && !this.fault && h('div', { tabindex: -1, mount: revealError },
+      !!this.error && !this.fault && h('div', { tabindex: -1, mount: element => revealError(element, this.error) },
         this.target.recover?.(this.error) || note('bad', errorText(this.error))),
       changes && h('section.review', { tabindex: -1, 'aria-label': 'Preview', mount: reveal }, changes.map(changeView),
         effectsView(this.plan)),

@@ -19,25 +19,25 @@ function checkAddresses(text: string): string | false {
 
 function* mailQuestions(answers: Answers): Questions {
   yield { name: 'to', label: 'To', example: 'ops@example.com, boss@example.com', isHalf: true, check: checkAddresses,
-    about: /^to$/, blame: /^to |RCPT|recipient/ };
-  yield { name: 'from', label: 'From', example: 'kedge@example.com', isHalf: true, check: checkAddresses, about: /^from$/, blame: /^from |MAIL failed/ };
+    about: /^to$/, outside: /RCPT|recipient/ };
+  yield { name: 'from', label: 'From', example: 'kedge@example.com', isHalf: true, check: checkAddresses, about: /^from$/, outside: /MAIL failed/ };
   yield {
-    name: 'host', label: 'SMTP server', example: 'mail.example.com', about: /^url$/, blame: /^url |resolve|connect|certificate/i,
+    name: 'host', label: 'SMTP server', example: 'mail.example.com', about: /^url$/, outside: /resolve|connect|certificate/i,
     check: host => !/^([\w.-]+|\[[\da-f:]+\])$/i.test(host) && 'Enter only a host name or an IP address.',
   };
   yield {
     name: 'security', label: 'Encryption', options: [['starttls', 'STARTTLS'], ['tls', 'TLS'], ['none', 'None']], initial: 'starttls', isHalf: true,
-    blame: /STARTTLS|wrong version/,
+    outside: /STARTTLS|wrong version/,
   };
   yield { name: 'port', label: 'Port', type: 'number', initial: PORTS[answers.security ?? ''], isHalf: true, check: port => Number(port) > 65535 && 'The highest port is 65535.' };
-  yield { name: 'user', label: 'User name', isOptional: true, isHalf: true, blame: /requires a user/ };
-  yield credentialField({ name: 'password', label: 'Password', isOptional: !answers.user, blame: /login denied|authenticat/i });
+  yield { name: 'user', label: 'User name', isOptional: true, isHalf: true, about: /^(user|secret)$/ };
+  yield credentialField({ name: 'password', label: 'Password', isOptional: !answers.user, outside: /login denied|authenticat/i });
 }
 
 function* webhookQuestions(): Questions {
   yield {
     name: 'url', label: 'Webhook URL', example: 'https://hooks.slack.com/services/…', check: checkUrl,
-    about: /^url$/, blame: /^url |resolve|connect|certificate|HTTP/i,
+    about: /^url$/, outside: /resolve|connect|certificate|HTTP/i,
     mask: url => url.replace(/^(\w+:\/\/[^/?]+).+/, '$1/…'), // the path is the credential of most services
   };
   yield { name: 'format', label: 'Format', options: FORMATS, isOptional: true, isHalf: true };

@@ -31,21 +31,21 @@ function* bucketQuestions(answers: Answers): Questions {
   const isS3 = answers.storage === 's3';
   yield {
     name: 'endpoint', label: 'Endpoint', example: isS3 ? 'https://s3.eu-central-1.amazonaws.com' : 'https://ACCOUNT.blob.core.windows.net',
-    isHalf: true, check: checkUrl, about: /^url$/, blame: /^url |resolve|connect|certificate/i,
+    isHalf: true, check: checkUrl, about: /^url$/, outside: /resolve|connect|certificate/i,
   };
-  yield { name: 'bucket', label: isS3 ? 'Bucket' : 'Container', example: 'backups', isHalf: true, blame: /NoSuchBucket|InvalidBucket|ContainerNotFound/ };
+  yield { name: 'bucket', label: isS3 ? 'Bucket' : 'Container', example: 'backups', isHalf: true, outside: /NoSuchBucket|InvalidBucket|ContainerNotFound/ };
   yield {
     name: 'account', label: isS3 ? 'Access key ID' : 'Account', isOptional: !isS3, isHalf: true, help: !isS3 && 'Leave it blank for a SAS token.',
-    blame: /InvalidAccessKeyId/,
+    outside: /InvalidAccessKeyId/,
   };
   yield credentialField({
     name: 'secret', label: isS3 ? 'Secret access key' : 'Account key or SAS token',
-    blame: /SignatureDoesNotMatch|AccessDenied|Auth\w+Fail|base64/,
+    outside: /SignatureDoesNotMatch|AccessDenied|Auth\w+Fail|base64/,
   });
   if (!isS3) return;
   yield {
     name: 'region', label: 'Region', initial: /\bs3[.-]([a-z]+-[a-z-]+-\d+)\./.exec(answers.endpoint ?? '')?.[1], example: 'us-east-1',
-    isOptional: true, isHalf: true, about: /^region$/, blame: /region|AuthorizationHeaderMalformed/,
+    isOptional: true, isHalf: true, about: /^region$/, outside: /region|AuthorizationHeaderMalformed/,
   };
 }
 
@@ -59,16 +59,16 @@ function* storageQuestions(answers: Answers): Questions {
   }
   if (answers.storage === 'directory') {
     yield {
-      name: 'path', label: 'Directory', example: '/mnt/backups', about: /^path$/, blame: /path|directory|same files/,
+      name: 'path', label: 'Directory', example: '/mnt/backups', about: /^path$/, outside: /path|directory|same files/,
       help: 'Mount it on every node first, below /mnt, /media, /srv or /var/backups/kedge.',
     };
   } else {
     yield* bucketQuestions(answers);
   }
-  yield nameField('backup-target', { name: 'target', label: 'Name of this target', initial: freeName('backup-target', answers.storage ?? ''), isHalf: true });
-  yield { name: 'prefix', label: 'Subdirectory', isOptional: true, isAdvanced: true, isHalf: true, about: /^prefix$/, blame: /^prefix/ };
+  yield nameField('backup-target', { name: 'target', label: 'Name of this target', about: undefined, initial: freeName('backup-target', answers.storage ?? ''), isHalf: true });
+  yield { name: 'prefix', label: 'Subdirectory', isOptional: true, isAdvanced: true, isHalf: true, about: /^prefix$/ };
   yield {
-    name: 'key', label: 'Encryption key', type: 'password', isOptional: true, isAdvanced: true, isHalf: true, about: /^key$/, blame: /^key/,
+    name: 'key', label: 'Encryption key', type: 'password', isOptional: true, isAdvanced: true, isHalf: true, about: /^key$/,
     help: 'Only to read existing backups. Otherwise a key is generated.',
   };
 }
@@ -84,7 +84,7 @@ function* scheduleQuestions(answers: Answers): Questions {
     yield { name: 'time', label: 'Time', type: 'time', initial: '02:00', isHalf: true };
     yield {
       name: 'zone', label: 'Time zone', initial: Intl.DateTimeFormat().resolvedOptions().timeZone, isHalf: true,
-      about: /^schedule$/, blame: /time zone|schedule/,
+      about: /^schedule$/,
       suggestions: (Intl as { supportedValuesOf?(key: string): string[] }).supportedValuesOf?.('timeZone'),
     };
   }
@@ -93,7 +93,7 @@ function* scheduleQuestions(answers: Answers): Questions {
     options: Object.entries(RETENTIONS).map(([name, keep]) => [name, name, keepText(keep)]),
   };
   const usual: Answers = { hourly: 'hourly', Sun: 'weekly' };
-  yield nameField('backup-policy', { label: 'Name of this schedule', initial: freeName('backup-policy', usual[answers.days ?? ''] ?? 'nightly') });
+  yield nameField('backup-policy', { label: 'Name of this schedule', about: undefined, initial: freeName('backup-policy', usual[answers.days ?? ''] ?? 'nightly') });
 }
 
 function vmsWithDisks(): Vm[] {
@@ -120,11 +120,11 @@ function* selectionQuestions(answers: Answers, vm: string | undefined): Question
     options: [['all', 'All VMs', 'Including future ones'], ['label', 'By label', 'Whichever VMs have it'], ['names', 'Selected VMs', 'A fixed list']],
   };
   if (answers.scope === 'names') {
-    yield { name: 'vms', label: 'VMs', type: 'checks', options: optionsOf(selected({})), initial: vm, about: /^vms(\.|$)/, blame: /^vms/ };
+    yield { name: 'vms', label: 'VMs', type: 'checks', options: optionsOf(selected({})), initial: vm, about: /^vms(\.|$)/ };
   } else if (answers.scope === 'label') {
     yield {
       name: 'label', label: 'Label', example: 'tier=gold', suggestions: [...new Set(vmsWithDisks().flatMap(labelsOf))],
-      check: label => !/^[^=\s]+=/.test(label) && 'Use the form NAME=VALUE.', about: /^match-labels(\.|$)/, blame: /^match-labels/,
+      check: label => !/^[^=\s]+=/.test(label) && 'Use the form NAME=VALUE.', about: /^match-labels(\.|$)/,
     };
     if (answers.label) yield h('p.help', {}, `Matches now: ${listText(selected(answers))}`);
   }
@@ -134,13 +134,13 @@ function* protectionQuestions(answers: Answers): Questions {
   const initial = answers.scope === 'all' ? YES : '';
   for (const [name, text, help] of INCLUDES) yield { name, label: `Include ${text}`, type: 'check', initial, help };
   yield {
-    name: 'hold', label: 'Watch for ransomware', type: 'check', initial: YES, about: /^hold-unusual$/, blame: /hold-unusual/,
+    name: 'hold', label: 'Watch for ransomware', type: 'check', initial: YES, about: /^hold-unusual$/,
     help: 'An unusual backup raises an alert, and all earlier ones are kept.',
   };
   yield { name: 'drill', label: 'Test the backups every week', type: 'check', initial, help: 'A drill boots a copy of each VM without a network.' };
   if (answers.drill) {
     yield {
-      name: 'console', label: 'Text on the serial console', initial: 'login:', isOptional: true, about: /^drill(\.|$)/, blame: /^drill/,
+      name: 'console', label: 'Text on the serial console', initial: 'login:', isOptional: true, about: /^drill(\.|$)/,
       help: 'Every guest must print it to pass. If it is blank, the QEMU guest agent must respond instead.',
     };
   }

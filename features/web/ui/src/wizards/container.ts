@@ -24,7 +24,7 @@ function* secretQuestions(answers: Answers, typed: Answers): Questions {
     yield { name, label: i ? 'Another secret' : 'Secret', options: [['', 'None'], ...optionsOf(namesOf('secret'))], isOptional: true, isHalf: true, action: button('New…', create) };
     if (!answers[name]) return;
     yield { name: `variable${i}`, label: 'As the variable', initial: answers[name]?.toUpperCase().replace(/\W/g, '_'), isHalf: true,
-      about: /^container\.secrets(\.|$)/, blame: /^container.secrets/ };
+      about: /^container\.secrets(\.|$)/ };
   }
 }
 
@@ -46,26 +46,26 @@ export function containerSource(typed: Answers): Source {
   return {
     *questions(answers) {
       yield {
-        name: 'reference', label: 'Container image', example: 'nginx:1.27', about: /^container\.image$/, blame: /^container.image|pull|registry|manifest/,
+        name: 'reference', label: 'Container image', example: 'nginx:1.27', about: /^container\.image$/,
         help: 'From Docker Hub, unless the name begins with another registry.',
       };
       yield* sizeQuestions('1', '512MiB');
       yield* settingQuestions(answers, true);
       yield 'Container';
       yield { name: 'mount', label: 'Data directory', example: '/var/lib/app', isOptional: true, help: 'It gets a disk that survives image updates.',
-        about: /^container\.mounts(\.|$)/, blame: /^container.mounts/ };
+        about: /^container\.mounts(\.|$)/ };
       if (answers.mount) yield { name: 'data', label: 'Data disk', type: 'size', initial: '10GiB', isHalf: true,
-        about: /^disks\.\d+\.size$/, blame: /\bdisks?\b|\bsize\b|space/ };
+        about: /^disks\.\d+\.size$/ };
       if (answers.mount) yield ENCRYPTED;
       yield {
         name: 'env', label: 'Environment variables', type: 'lines', example: 'TZ=Europe/Berlin', isOptional: true, isExact: true,
-        about: /^container\.env(\.|$)/, blame: /^container.env/,
+        about: /^container\.env(\.|$)/,
         help: 'One per line. Viewers can read them, so put passwords in secrets.',
       };
       if (hasRole('admin', true)) yield* secretQuestions(answers, typed);
       yield {
         name: 'command', label: 'Command', type: 'lines', isOptional: true, isExact: true, isAdvanced: true,
-        about: /^container\.command(\.|$)/, blame: /^container.command/,
+        about: /^container\.command(\.|$)/,
         help: 'One argument per line, exactly as typed. A blank line is an empty argument.',
       };
     },

@@ -57,11 +57,11 @@ export const ovaSource: Source = {
   *questions() {
     yield {
       name: 'url', label: 'URL of the OVA file', example: 'https://files.example.org/appliance.ova', check: checkUrl,
-      about: /^url$/, blame: /^url |HTTP|resolve|connect|certificate/,
+      about: /^url$/, outside: /HTTP|resolve|connect|certificate/,
       mask: url => url.replace(/\?.*/, '?…'), help: ['A node downloads it. For a file on this computer, run ', h('code', {}, 'kedge import FILE'), site && ' with a direct connection to the site', '.'],
     };
     yield {
-      name: 'sha256', label: 'SHA-256 checksum', about: /^sha256$/, blame: /checksum|sha256/, help: 'From the vendor’s download page.',
+      name: 'sha256', label: 'SHA-256 checksum', about: /^sha256$/, outside: /checksum|sha256/, help: 'From the vendor’s download page.',
       check: text => !/^[\da-f]{64}$/i.test(text) && 'Enter 64 hexadecimal digits.',
     };
     yield 'Machine';

@@ -32,8 +32,8 @@ export interface Field {
   check?(value: string): string | false | undefined;
   /** Matches the `field` of the server's errors that concern this one. */
   about?: RegExp;
-  /** Matches the text of errors that have no such field: those of outside services, of placement and of earlier releases. */
-  blame?: RegExp;
+  /** Matches what the failure of a test or a download quotes from an outside server or its client library. That has no keys. */
+  outside?: RegExp;
   /** Removes credentials from the answer, for the review. Passwords need none. */
   mask?(value: string): string;
   onfile?(file: File): Promise<void>;
@@ -65,7 +65,7 @@ export function freeName(kind: string, wanted: string): string {
 export function nameField(kind: string, rest: Partial<Field> = {}): Field {
   const taken = namesOf(kind);
   return {
-    name: 'name', label: 'Name', blame: new RegExp(`^${kind} '' already exists`, 'i'), ...rest,
+    name: 'name', label: 'Name', about: /^name$/, ...rest,
     check: name => {
       if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(name)) return 'Use at most 63 letters, digits, ".", "_" and "-", and begin with a letter or digit.';
       return taken.includes(name) ? `The ${words(kind)} ${name} already exists. Choose another name.` : rest.check?.(name);

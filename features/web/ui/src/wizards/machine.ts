@@ -15,13 +15,13 @@ export type Source = Required<Pick<Wizard, 'questions' | 'review' | 'run'>> & Pi
 export const NO_NETWORK = 'none';
 export const START: Field = { name: 'start', label: 'Start it after creation', type: 'check', initial: YES };
 export const ENCRYPTED: Field = {
-  name: 'encrypted', label: 'Encrypt the disk', type: 'check', isAdvanced: true, blame: /encrypt/,
+  name: 'encrypted', label: 'Encrypt the disk', type: 'check', isAdvanced: true, about: /(^|\.)encrypt(ed)?$/,
   help: 'Requires an encryption policy, and cannot be changed later.',
 };
 
 export function vmNameField(initial?: string): Field {
   return nameField('vm', {
-    initial, blame: /^name|(vm|volume|ova-import) '':? already exists/i,
+    initial,
     check: name => {
       const left = state.status?.volumes.find(volume => !volume.vm && volume.name.startsWith(`${name}.`));
       return left && `The volume ${left.name} still exists. Choose another name, or delete the volume.`;
@@ -33,9 +33,9 @@ export function* sizeQuestions(vcpus: string, memory: string): Questions {
   const free = Math.max(0, ...(state.status?.nodes ?? []).map(node => node.state === 'up' && node.memory_free_bytes || 0));
   yield 'Machine';
   yield vmNameField();
-  yield { name: 'vcpus', label: 'vCPUs', type: 'number', initial: vcpus, isHalf: true, about: /^vcpus$/, blame: /vcpus/i };
+  yield { name: 'vcpus', label: 'vCPUs', type: 'number', initial: vcpus, isHalf: true, about: /^vcpus$/ };
   yield { name: 'memory', label: 'Memory', type: 'size', initial: memory, isHalf: true,
-    about: /^memory$/, blame: /memory/, help: free > 0 && `Up to ${bytes(free)} is free on one node.` };
+    about: /^memory$/, help: free > 0 && `Up to ${bytes(free)} is free on one node.` };
 }
 
 export function networkOptions(): Option[] {
@@ -50,7 +50,7 @@ export function networkField(): Field {
   const usable = networks().data?.filter(({ nodes }) => nodes.length === 0 || nodes.some(node => !node.problem)).map(({ name }) => name);
   return {
     name: 'network', label: 'Network', options: networkOptions(), initial: usable && (usable.includes('lan') ? 'lan' : usable[0] ?? NO_NETWORK),
-    isHalf: true, about: /^networks\.\d+\.network$/, blame: /network ''/,
+    isHalf: true, about: /^networks(\.\d+(\.network)?)?$/,
   };
 }
 
@@ -88,15 +88,15 @@ export function* settingQuestions(answers: Answers, isConfigured: boolean): Ques
   yield START;
   if (isConfigured && answers.network !== NO_NETWORK) {
     yield {
-      ...advanced, name: 'address', label: 'Static IP address', example: '192.168.1.50/24', help: 'Without one, the guest uses DHCP.', blame: /(?<=networks: .*)address/,
+      ...advanced, name: 'address', label: 'Static IP address', example: '192.168.1.50/24', help: 'Without one, the guest uses DHCP.', about: /^networks\.\d+\.address$/,
       check: address => !/\/\d+$/.test(address) && 'Add the prefix length, such as /24.',
     };
   }
   if (answers.address) {
-    yield { ...advanced, name: 'gateway', label: 'Gateway', blame: /gateway/ };
-    yield { ...advanced, name: 'dns', label: 'DNS servers', example: '192.168.1.1, 192.168.1.2', blame: /\bdns\b/i };
+    yield { ...advanced, name: 'gateway', label: 'Gateway', about: /^networks\.\d+\.gateway$/ };
+    yield { ...advanced, name: 'dns', label: 'DNS servers', example: '192.168.1.1, 192.168.1.2', about: /^networks\.\d+\.dns(\.|$)/ };
   }
-  yield { ...advanced, name: 'description', label: 'Description', about: /^description$/, blame: /^description/ };
+  yield { ...advanced, name: 'description', label: 'Description', about: /^description$/ };
 }
 
 export function vmDocument(answers: Answers, rest: Doc): Doc {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The image or ISO of a new VM: one that the cluster has, a file to upload, or an entry of the catalog.
-import { rpc, site } from '../api';
+import { rpc, site, withField } from '../api';
 import { bytes } from '../format';
 import { imagesFor } from '../images';
 import { progress } from '../jobs';
@@ -34,7 +34,7 @@ export function* catalogQuestions(answers: Answers): Questions {
   if (!hasRole('admin') || !isMissing(answers)) return;
   yield {
     name: 'mirror', label: 'Mirror', isOptional: true, isAdvanced: true, check: checkUrl, help: 'The URL of a copy of the vendor’s directory.',
-    blame: /mirror|server returned|resolve|connect to|checksum/,
+    outside: /mirror|server returned|resolve|connect to|checksum/,
   };
 }
 
@@ -50,11 +50,11 @@ export class Medium {
     const options = imageOptions(wantsIso);
     yield {
       name: 'image', label: wantsIso ? 'Installer ISO' : 'Image', options: site ? options : [...options, [UPLOAD, 'Upload a file…']],
-      initial: options.length === 0 ? UPLOAD : undefined, blame: /image '' (not|does not|belongs)/,
+      initial: options.length === 0 ? UPLOAD : undefined, about: /^(disks\.\d+\.image|cdrom\.0)$/,
     };
     if (answers.image !== UPLOAD) return;
     yield {
-      name: 'file', label: wantsIso ? 'ISO file' : 'Raw or qcow2 file', type: 'file', isHalf: true, blame: /qcow2|compressed|archive|truncated/,
+      name: 'file', label: wantsIso ? 'ISO file' : 'Raw or qcow2 file', type: 'file', isHalf: true, about: /^file$/,
       check: () => this.isIso !== wantsIso && (wantsIso ? 'This file is not an ISO.' : 'This file is an ISO. Choose “Installer ISO” or “Windows” above.'),
       onfile: async file => {
         this.isIso = await isIsoFile(file);
@@ -62,7 +62,7 @@ export class Medium {
         this.typed.image = UPLOAD;
       },
     };
-    yield nameField('image', { name: 'upload', label: 'Store it as', initial: imageNameOf(this.file), isHalf: true });
+    yield nameField('image', { name: 'upload', label: 'Store it as', about: /^upload$/, initial: imageNameOf(this.file), isHalf: true });
   }
 
   plan(answers: Answers): string[] {
@@ -77,7 +77,8 @@ export class Medium {
       await work.runJob('image.install', { name: system, mirror, project });
     } else if (upload && file && upload !== this.uploadedAs) {
       work.begin(`Uploading ${file.name}`);
-      const isComplete = await uploadImage(upload, file, project, work.allowStop(), sent => work.report(progress(sent, file.size)));
+      const isComplete = await uploadImage(upload, file, project, work.allowStop(), sent => work.report(progress(sent, file.size)))
+        .catch(withField({ invalid: 'file', exists: 'upload' }));
       if (!isComplete) throw new Error('The upload was stopped.');
       this.typed.image = this.uploadedAs = upload;
     }

@@ -10,5 +10,5 @@ import { Questions } from './wizard';
 export function* projectQuestion(role: Role): Questions {
   const names = namesOf('project').filter(name => hasRole(role) || [role, 'admin'].includes(state.session?.projects[name] ?? ''));
   if (names.every(name => name === 'default')) return;
-  yield { name: 'project', label: 'Project', options: optionsOf(names), initial: names.includes('default') ? 'default' : names[0], isHalf: true };
+  yield { name: 'project', label: 'Project', options: optionsOf(names), initial: names.includes('default') ? 'default' : names[0], isHalf: true, about: /^(vm-)?project$/ };
 }

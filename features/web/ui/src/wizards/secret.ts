@@ -25,7 +25,7 @@ export function newSecret(typed: Answers): Wizard {
       yield nameField('secret');
       yield* projectQuestion('admin');
       yield { name: 'value', label: 'Value', type: typed.multiline ? 'lines' : 'password', help: 'It cannot be displayed again.',
-        about: /^value$/, blame: /^value/ };
+        about: /^value$/ };
       yield { name: 'multiline', label: 'The value has several lines, such as a private key', type: 'check' };
     },
     async run({ name, project }, work) {

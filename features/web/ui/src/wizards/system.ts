@@ -35,7 +35,7 @@ function* machineQuestions(answers: Answers): Questions {
   yield {
     name: 'disk', label: 'Disk', type: 'size', initial: `${Math.max(isWindows ? 64 : 10, Math.ceil(needed / 2 ** 30))}GiB`, isHalf: true,
     help: 'It can grow later, but not shrink.',
-    about: /^disks\.\d+\.size$/, blame: /\bdisks?\b|\bsize\b|space/, check: size => sizeInBytes(size) < needed && `The image needs ${bytes(needed)}.`,
+    about: /^disks\.\d+\.size$/, check: size => sizeInBytes(size) < needed && `The image needs ${bytes(needed)}.`,
   };
   yield* settingQuestions(answers, !hasInstaller(answers));
   if (!isWindows) yield { name: 'firmware', label: 'Firmware', options: FIRMWARE, isOptional: true, isAdvanced: true, isHalf: true };
@@ -45,13 +45,13 @@ function* machineQuestions(answers: Answers): Questions {
 function* loginQuestions(): Questions {
   yield 'Login';
   yield h('p', {}, 'At the first boot, cloud-init creates this account with sudo rights. Give it an SSH key, a password or both.');
-  yield { name: 'user', label: 'User name', initial: 'admin', isHalf: true, about: /^login\.user$/, blame: /^login.user|^user\b/ };
+  yield { name: 'user', label: 'User name', initial: 'admin', isHalf: true, about: /^login\.user$/ };
   yield {
     name: 'password', label: 'Console password', type: 'password', isOptional: true, isHalf: true, help: 'Only its hash is stored.',
     check: password => password.length > PASSWORD_MAX && `Use at most ${PASSWORD_MAX} characters.`,
   };
   yield {
-    name: 'keys', label: 'SSH public keys', type: 'lines', isOptional: true, example: 'ssh-ed25519 AAAA…', about: /^login\.ssh-keys(\.|$)/, blame: /ssh-keys/,
+    name: 'keys', label: 'SSH public keys', type: 'lines', isOptional: true, example: 'ssh-ed25519 AAAA…', about: /^login\.ssh-keys(\.|$)/,
     help: 'One per line, from a file such as ~/.ssh/id_ed25519.pub.',
     check: keys => keys.includes('PRIVATE KEY') && 'This is a private key. Use the file that ends in .pub.',
   };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Adds a user, and changes the password of the one who is logged in.
-import { rpc } from '../api';
+import { rpc, withField } from '../api';
 import { namesOf } from '../query';
 import { pageOf } from '../route';
 import { logIn, state } from '../state';
@@ -10,6 +10,7 @@ import { Questions, Wizard } from './wizard';
 import { dryRun } from './work';
 
 const PASSWORD_LENGTH_MIN = 8;
+const PASSWORD_BYTES_MAX = 1024;
 const ROLES: Option[] = [
   ['viewer', 'Viewer', 'Sees the state, and changes nothing'],
   ['operator', 'Operator', 'Creates, runs and restores VMs'],
@@ -18,8 +19,9 @@ const ROLES: Option[] = [
 
 function* passwordQuestions(answers: Answers, label: string): Questions {
   yield {
-    name: 'password', label, type: 'password', isHalf: true, help: `At least ${PASSWORD_LENGTH_MIN} characters.`, blame: /password (must|needs|has)/,
-    check: password => password.length < PASSWORD_LENGTH_MIN && 'The password is too short.',
+    name: 'password', label, type: 'password', isHalf: true, help: `At least ${PASSWORD_LENGTH_MIN} characters.`,
+    check: password => password.length < PASSWORD_LENGTH_MIN ? 'The password is too short.'
+      : new Blob([password]).size > PASSWORD_BYTES_MAX && 'The password is too long.',
   };
   yield { name: 'repeated', label: 'Confirmation', type: 'password', isHalf: true, check: text => text !== answers.password && 'The passwords differ.' };
 }
@@ -35,7 +37,7 @@ export function addUser(): Wizard {
       const projects = namesOf('project').map((name): Option => [name, `Project ${name}`]);
       yield 'Account';
       yield nameField('user', { label: 'User name', isHalf: true });
-      yield { name: 'description', label: 'Full name', isOptional: true, isHalf: true, about: /^description$/, blame: /^description/ };
+      yield { name: 'description', label: 'Full name', isOptional: true, isHalf: true, about: /^description$/ };
       yield* passwordQuestions(answers, 'Password');
       yield { name: 'role', label: 'Role', type: 'cards', options: ROLES, initial: 'viewer' };
       if (projects.length > 1) yield { name: 'project', label: 'Limit the role', options: [['', 'The whole cluster'], ...projects], isOptional: true };
@@ -63,11 +65,11 @@ export function changePassword(): Wizard {
     title: 'Change password', confirm: 'Change password',
     *questions(answers) {
       yield 'Password';
-      yield { name: 'current', label: 'Current password', type: 'password', autocomplete: 'current-password', blame: /current password/ };
+      yield { name: 'current', label: 'Current password', type: 'password', autocomplete: 'current-password', about: /^current$/ };
       yield* passwordQuestions(answers, 'New password');
     },
     async run({ current, password = '' }) {
-      await rpc('user.change_password', { current, password });
+      await rpc('user.change_password', { current, password }).catch(withField({ invalid: 'current' }));
       await logIn({ user, password }).catch(() => {}); // the change has ended the session; the login page is the fallback
       return { name: user, message: 'Changed your password. Your other sessions have ended.' };
     },

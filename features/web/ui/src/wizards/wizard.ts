@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialog that leads through a wizard's steps. The answers are kept here, so they outlast errors, a lost connection
 // and a new login.
-import { fieldOf, messageOf } from '../api';
+import { ApiError, fieldOf, messageOf } from '../api';
 import { toast } from '../dialog';
 import { KEPT } from '../document';
 import { Child, h, redraw, VNode } from '../dom';
@@ -115,11 +115,12 @@ class WizardDialog {
     });
   }
 
-  /** Marks the error's field, or else the one that its message mentions first. Quoted names and URLs could match any pattern. */
+  /** Marks the error's field, or else the one that an outside server complains of. Quoted names and URLs could match any pattern. */
   private fail(error: unknown): void {
     const message = withLocalTimes(messageOf(error)).replace(/^document \d+: /, '');
-    const bare = message.replace(/\B'[^']*'/g, "''").replace(/^\S+ '': (?!already)|\w+:\/\/\S+/g, '');
-    const rank = ({ about, blame }: Field): number => about?.test(fieldOf(error)) ? 0.5 : blame ? bare.search(blame) + 1 : 0;
+    const bare = message.replace(/\B'[^']*'/g, "''").replace(/^\S+ '': |\w+:\/\/\S+/g, '');
+    const key = fieldOf(error) || (error instanceof ApiError && error.symbol === 'exists' ? 'name' : '');
+    const rank = ({ about, outside }: Field): number => key ? Number(!!about?.test(key)) : outside ? bare.search(outside) + 1 : 0;
     const [culprit] = this.form().steps
       .flatMap(({ fields }, position) => fields.map(field => ({ name: field.name, position, at: rank(field) })))
       .filter(({ at }) => at > 0).sort((a, b) => a.at - b.at);
