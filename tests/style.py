@@ -15,6 +15,8 @@ import subprocess
 import sys
 import tempfile
 
+import style_cli
+
 # Which other folders' public header (folder/folder.h) a folder may include: only such as stand above it here, so that
 # there is no circle. None: anything.
 LAYERS = {
@@ -514,7 +516,7 @@ def rule_guard(tree):
 
 
 RULES = [rule_format, rule_layer, rule_library, rule_sentence, rule_alone, rule_length, rule_complexity, rule_banned,
-         rule_copy, rule_message, rule_session, rule_response, rule_transient,
+         rule_copy, rule_message, rule_session, rule_response, rule_transient, *style_cli.RULES,
          rule_compiler, rule_leftover, rule_size, rule_machine, rule_logging, rule_guard]
 
 # --- positive controls: a tree that no rule objects to, and single changes of it that one rule must catch ----------
@@ -582,6 +584,7 @@ def planted():
                        (rule_transient, "0; switch (a) { case PROTO_E_NO_LEADER: case PROTO_E_TIMED_OUT: a++; }")):
         yield rule, code, {"cli/x.c": function("cli_x", "\ta = %s;\n" % code)}
     yield rule_session, "an exception that is not needed", {"features/web/rest.c": function("rest_x", "")}
+    yield from style_cli.planted(function)
     yield rule_compiler, "no -Wvla", {"deploy/cmake/targets.cmake": "add_compile_options(-Wall -Wextra -Werror -Wshadow)\n"}
     yield rule_leftover, "a note to oneself", {"base/x.c": HEAD + "/* TODO: all of it */\n"}
     yield rule_leftover, "a note in a script", {"deploy/x.sh": "# FIXME\n"}
