@@ -59,10 +59,19 @@ static void send_text(struct subscriber *s, const void *p, size_t n)
 	s->sent_at = clock_boottime();
 }
 
-static void pack_events_query(uint64_t after, uint64_t limit, const char *project, struct buf *ret)
+/* @given: the parameters of a subscriber's request, or NULL. */
+static void pack_events_query(uint64_t after, uint64_t limit, const json_t *given, struct buf *ret)
 {
+	const json_t *uid = json_object_get(given, "uid");
+	const char *project = member_text(given, "project");
+
 	call_params(ARGS(ARG_U64("after", after), ARG_U64("limit", limit),
-			 ARG_IF(project[0], ARG_STR("project", project)), ARG_BOOL("stale", true)),
+			 ARG_IF(project[0], ARG_STR("project", project)),
+			 ARG_STR("kind", json_string_value(json_object_get(given, "kind"))),
+			 ARG_STR("name", json_string_value(json_object_get(given, "name"))),
+			 ARG_IF(uid, ARG_U64("uid", (uint64_t)json_integer_value(uid))),
+			 ARG_STR("since", json_string_value(json_object_get(given, "since"))),
+			 ARG_STR("until", json_string_value(json_object_get(given, "until"))), ARG_BOOL("stale", true)),
 		    ret);
 }
 
@@ -132,8 +141,7 @@ static void fetch(struct subscriber *s)
 
 	s->is_fetching = true;
 	feed.n_fetches++;
-	pack_events_query(s->cursor, s->has_cursor ? EVENTS_PAGE : first, member_text(s->request->params, "project"),
-			  &params);
+	pack_events_query(s->cursor, s->has_cursor ? EVENTS_PAGE : first, s->request->params, &params);
 	request_invoke(s->request, "events", &params, fetched_cb);
 }
 
@@ -373,7 +381,7 @@ void feed_step(usec_t now)
 	struct buf params = {0};
 
 	if (who && is_due(&feed.events, now, EVENTS_EVERY)) {
-		pack_events_query(0, 1, "", &params);
+		pack_events_query(0, 1, NULL, &params);
 		link_call(who, &(struct call){WEB_INVOKE, "events", .params = &params}, newest_cb, &feed.events);
 		buf_free(&params);
 	}
