@@ -493,6 +493,16 @@ static int take_skipping_lost(struct task *t, const char *name)
 				 "another replica may have the unreadable sectors; check kedge volume ls");
 }
 
+/* The disks of an isolated VM are evidence, so its snapshot cannot be skipped. */
+static int explain_unsaved_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	if (store_is_isolated(t->backups->config.store, t->spec.source.vm))
+		return err_wrap(&t->error, -EINVAL,
+				"save the isolated VM's content (kedge restore --as leaves it alone)");
+	return err_wrap(&t->error, -EINVAL, "save the current content%s",
+			t->spec.accept_loss ? "" : " (--accept-data-loss skips that)");
+}
+
 /* The point may come from another cluster; the snapshot goes to this one's repository. A retry finds
  * it by its name, unless the VM has run in between. */
 static int take_safety_snapshot(struct task *t, uint64_t gen)
@@ -505,9 +515,7 @@ static int take_safety_snapshot(struct task *t, uint64_t gen)
 	text_fit(t->spec.source.cluster, sizeof t->spec.source.cluster, t->backups->config.cluster);
 	rc = take_skipping_lost(t, name);
 	memcpy(t->spec.source.cluster, source.cluster, sizeof source.cluster);
-	return rc == -EINVAL ? err_wrap(&t->error, rc, "save the current content%s",
-					t->spec.accept_loss ? "" : " (--accept-data-loss skips that)")
-			     : rc;
+	return rc == -EINVAL ? task_call(t, explain_unsaved_cb, NULL) : rc;
 }
 
 /* @ret_were_intact: no earlier rollback has left the disks incomplete. */
