@@ -326,6 +326,8 @@ int builds_complete_vm(struct api *api, struct change *c, const struct msgpack_o
 		rc = x->lists_root ? pulls_check_digest(c->applying, &x->container, &x->old, e) : 0;
 		if (rc == 0 && is_incomplete)
 			rc = complete(x, ret, e);
+		else if (rc == 0 && is_update(x))
+			delete_older_roots(x);
 	}
 	free(spec);
 	free(x);
