@@ -152,7 +152,7 @@ static void a_rebuild_starts_nothing_early_or_again(void **state KEDGE_UNUSED)
 			assert_int_equal(ops->rebuild_stage, STAGE_CONTROLLERS);
 		if (ops->is_one_time && ops->restore_status)
 			ops->restore_status(spec, NULL, &status);
-		if (ops->is_one_time && ops->restore_status && status.len == 0)
+		if (ops->is_one_time && status.len == 0)
 			fail_msg("a rebuild would run a %s that has no status yet", ops->kind->name);
 		buf_free(&status);
 		free(spec);

@@ -82,7 +82,7 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 	buf_free(&refs);
 	if (ops && ops->restore_status)
 		add_amended_status(ops, item, ret);
-	else if (ops && (ops->is_one_time || ops->keeps_status))
+	else if (ops && ops->keeps_status)
 		add_status(item, (struct resource_key){0}, survey_part(item, "status"), ret);
 	for (size_t i = 0; is_set && i < r->n_items; i++)
 		if (r->items[i].action == REBUILD_KEEP &&

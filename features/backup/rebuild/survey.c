@@ -15,27 +15,6 @@
 	"the CA and its certificates, logins, the nodes and their kedge.conf, the timing profile, built-in " \
 	"snapshots, events, metrics and the audit trail"
 
-/* Kinds whose attributes do not state their stage and note. */
-static const struct rule {
-	const char *kind;
-	enum rebuild_stage stage;
-	const char *note;
-} rules[] = {
-	{"encryption-policy", STAGE_ENCRYPTION, "needs its key providers; the recovery key stays the same"},
-	{SITE_PLAN_KIND, STAGE_CONTROLLERS, "change peer at the other site to this cluster's ID"},
-	{"fleet-link", STAGE_CONTROLLERS, "the site may have to join its hub again"},
-	{"fleet-site", STAGE_CONTROLLERS, "the site may have to join again"},
-	{"fleet-rollout", .stage = STAGE_CONTROLLERS},
-};
-
-static struct rule rule_of(const struct kind_ops *ops)
-{
-	for (size_t i = 0; i < ARRAY_LEN(rules); i++)
-		if (strcmp(rules[i].kind, ops->kind->name) == 0)
-			return rules[i];
-	return (struct rule){ops->kind->name, ops->rebuild_stage, ops->rebuild_note};
-}
-
 /* Images and files are not registered kinds. */
 static enum rebuild_stage stage_of(const char *kind, const struct kind_ops *ops)
 {
@@ -43,7 +22,7 @@ static enum rebuild_stage stage_of(const char *kind, const struct kind_ops *ops)
 		return STAGE_IMAGES;
 	if (strcmp(kind, REBUILD_FILE) == 0)
 		return STAGE_ON_DEMAND;
-	return ops ? rule_of(ops).stage : STAGE_SETTINGS;
+	return ops ? ops->rebuild_stage : STAGE_SETTINGS;
 }
 
 struct rebuild_item *survey_find(const struct rebuild *r, struct resource_key key)
@@ -159,7 +138,7 @@ static const char *note_of(const struct rebuild *r, const struct rebuild_item *i
 		return "stays protected";
 	if (ops && ops->is_one_time)
 		return "does not run again";
-	return ops && rule_of(ops).note ? rule_of(ops).note : "";
+	return ops && ops->rebuild_note ? ops->rebuild_note : "";
 }
 
 static void judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)

@@ -246,10 +246,27 @@ void imports_find_alerts(struct trouble_list *l)
 	}
 }
 
+/* The job of an unfinished import was lost with its site. */
+static void restore_status(const void *spec, const struct msgpack_object *old, struct buf *ret)
+{
+	struct import_status status = {0};
+	struct build_spec build;
+
+	(void)unpack_u64(unpack_key(old, "is_done"), &status.is_done);
+	(void)unpack_u64(unpack_key(old, "definition"), &status.definition);
+	if (!status.is_done)
+		status = (struct import_status){
+			.definition = describe(spec, &build),
+			.error =
+				"not complete at the lost site's last backup; delete it, and apply it again to run it"};
+	store_status_pack(&status_type, &status, ret);
+}
+
 /* Only for admins: the URL makes a node connect somewhere. */
 const struct kind_ops import_ops = {.kind = &import_kind,
 				    .limit = IMPORTS_MAX,
 				    .is_one_time = true,
+				    .restore_status = restore_status,
 				    .validate = validate,
 				    .release = release,
 				    .readiness = find_readiness,

@@ -49,6 +49,8 @@ class Newest(test_rebuild_state.Case):
         self.assertEqual(isolated(new), {"erp", "gone", "reused"})
         self.assertEqual([name for name in ("erp", "freed", "reused") if "protect: true" in run(new, "get", "vm", name)],
                          ["erp"])
+        self.assertEqual((notes["ova"], status(new, "ova-import", "ova")["job"]), ("does not run again", None))
+        self.assertIn("not complete at the lost site", status(new, "ova-import", "ova")["error"])
 
     def test_a_damaged_newest_configuration_does_not_prevent_an_earlier_time(self) -> None:
         c = self.open_site(harness.NoGuests)

@@ -31,6 +31,8 @@ static int validate(struct plan *plan, struct mistake *m)
 /* A plan makes the cluster create VMs from definitions that another cluster has written. */
 const struct kind_ops recovery_plan_ops = {
 	.kind = &recovery_plan_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
+	.rebuild_note = "change peer at the other site to this cluster's ID",
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = RECOVERY_PLANS_MAX,
 	.validate = validate,

@@ -85,6 +85,8 @@ static void status(struct api *api, const char *name, struct pack *p)
 
 const struct kind_ops encryption_policy_ops = {
 	.kind = &encryption_policy_kind,
+	.rebuild_stage = STAGE_ENCRYPTION,
+	.rebuild_note = "needs its key providers; the recovery key stays the same",
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = 1,
 	.validate = validate,

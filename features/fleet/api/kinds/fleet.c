@@ -212,6 +212,8 @@ static void restore_rollout(const void *spec KEDGE_UNUSED, const struct msgpack_
 /* Using a site means calling it, with no more than the caller's own role. */
 const struct kind_ops fleet_site_ops = {
 	.kind = &fleet_site_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
+	.rebuild_note = "the site may have to join again",
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN, .use = NET_ROLE_VIEWER},
 	.limit = FLEET_SITES_MAX,
 	.gives_access = true,
@@ -223,6 +225,7 @@ const struct kind_ops fleet_site_ops = {
 /* Its documents may contain secrets, and are applied with the whole role that a site has granted. */
 const struct kind_ops fleet_rollout_ops = {
 	.kind = &fleet_rollout_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
 	.access = {.read = NET_ROLE_ADMIN, .write = NET_ROLE_ADMIN},
 	.limit = FLEET_ROLLOUTS_MAX,
 	.limit_10 = FLEET_ROLLOUTS_MAX_10,
@@ -235,6 +238,8 @@ const struct kind_ops fleet_rollout_ops = {
 
 const struct kind_ops fleet_link_ops = {
 	.kind = &fleet_link_kind,
+	.rebuild_stage = STAGE_CONTROLLERS,
+	.rebuild_note = "the site may have to join its hub again",
 	.access = {.read = NET_ROLE_VIEWER, .write = NET_ROLE_ADMIN},
 	.limit = 1,
 	.outlasts_grant = true,
