@@ -92,15 +92,14 @@ void store_event_assign_to_backups(struct store *s, const struct store_repositor
 /* ---- reading ---- */
 
 /* The table `log` has the same columns at every level. */
-#define LOG(columns)                                                                                   \
+#define LOG(columns, query)                                                                            \
 	"WITH log(id, wall, kind, object, text, actor, project, uid, object_kind) AS NOT MATERIALIZED" \
-	" (SELECT id, wall, kind, object, text, " columns " FROM events) "
-#define KIND_BY_DEFAULT "iif(kind='alert', '', kind)"
-#define AT_EVERY_LEVEL(query)                                                                      \
-	{                                                                                          \
-		LOG("'', '', NULL, " KIND_BY_DEFAULT)                                              \
-		query, LOG("actor, project, NULL, " KIND_BY_DEFAULT) query,                        \
-			LOG("actor, project, uid, ifnull(object_kind, " KIND_BY_DEFAULT ")") query \
+	" (SELECT id, wall, kind, object, text, " columns " FROM events) " query ""
+#define OWN_KIND "iif(kind='alert', '', kind)"
+#define AT_EVERY_LEVEL(query)                                                                         \
+	{                                                                                             \
+		LOG("'', '', NULL, " OWN_KIND, query), LOG("actor, project, NULL, " OWN_KIND, query), \
+			LOG("actor, project, uid, ifnull(object_kind, " OWN_KIND ")", query)          \
 	}
 
 static size_t variant(const struct store *s)

@@ -30,7 +30,8 @@ static bool parse_time(const char *text, usec_t *ret)
 	n -= text[n - 1] == 'Z';
 	if (n >= sizeof full - 1 || strspn(text, "0123456789-T:.") < n)
 		return false;
-	memcpy(full, text, n);
+	for (size_t i = 0; i < n; i++)
+		full[i] = text[i];
 	return date_parse_rfc3339(full, ret);
 }
 

@@ -27,7 +27,8 @@ class Newest(test_rebuild_state.Case):
         c.apply(1, text_of(vm("erp", disks=[disk("root", replicas=1)], networks=["lan"]),
                            *(vm(name, disks=[], run=False, protect=name == "freed")
                              for name in ("freed", "cleaned", "gone", "reused")),
-                           {"kind": "ova-import", "name": "ova", "url": "https://127.0.0.1:1/a.ova", "sha256": "0" * 64}))
+                           {"kind": "ova-import", "name": "ova", "url": "https://127.0.0.1:1/a.ova",
+                            "sha256": "0" * 64}))
         c.wait_for(lambda: run(c, "backup", "run", "erp"), DEADLINE, "it is backed up")
         for name in ("cleaned", "gone", "reused"):
             run(c, "vm", "isolate", name, "--no-snapshot")
@@ -47,8 +48,8 @@ class Newest(test_rebuild_state.Case):
                          ["stays protected and isolated, and is not started", None,
                           "stays isolated, and is not started", "was isolated at that time, but is not any more"])
         self.assertEqual(isolated(new), {"erp", "gone", "reused"})
-        self.assertEqual([name for name in ("erp", "freed", "reused") if "protect: true" in run(new, "get", "vm", name)],
-                         ["erp"])
+        self.assertEqual(["protect: true" in run(new, "get", "vm", name) for name in ("erp", "freed", "reused")],
+                         [True, False, False])
         self.assertEqual((notes["ova"], status(new, "ova-import", "ova")["job"]), ("does not run again", None))
         self.assertIn("not complete at the lost site", status(new, "ova-import", "ova")["error"])
 
