@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Events belong to the ID of their object, and are selected by object and time. No guest runs."""
 import datetime
+import itertools
 import json
 import pathlib
 import subprocess
@@ -11,6 +12,7 @@ from typing import Any
 import first_release
 import harness
 import test_project_names
+import web
 from stand_ins import text_of
 from test_project_names import DEADLINE, NEW, OLD, disks, vm
 
@@ -87,6 +89,13 @@ class Selection(test_project_names.Case):
                             (["vm/"], 2), (["/web"], 2), (["vm/a", "b"], 2), (["vm", "n" * 64], 2),
                             (["--since", "yesterday"], 2), (["--until", "2026-02-30"], 2), (["--since", ""], 2)):
             self.assertEqual(c.command(1, "events", *words, check=False).returncode, code, words)
+
+    def test_a_stream_selects_too(self) -> None:
+        stream = web.EventStream(web.client(self.c), "?kind=vm&name=only-lab")
+        self.addCleanup(stream.close)
+        for name in ("only-shop", "only-lab"):
+            self.ok("admin", "vm.stop", name=name)
+        self.assertEqual([event["object"] for event in itertools.islice(stream, 2)], ["only-lab"] * 2)
 
     def test_times_and_following(self) -> None:
         def followed() -> list[str]:

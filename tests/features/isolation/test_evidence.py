@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """No ordinary operation destroys the disks or the points of an isolated VM. No guest runs."""
+import subprocess
 import sys
 
 import harness
@@ -31,6 +32,16 @@ class Points(test_backups.StoppedVms):
         saved = c.kedge(1, "snapshot", "ls", "till")["snapshots"][-1]["snapshot"]
         self.run_kedge("snapshot", "rollback", "till", saved, "--yes")
         self.assertEqual(self.content_of(c, "till.root")[:8], b"evidence")
+
+    def test_a_rollback_that_cannot_save_the_disks_suggests_only_what_is_allowed(self):
+        self.define("safe")
+        self.run_kedge("backup", "run", "safe")
+        rollback = "snapshot", "rollback", "safe", self.points("safe")[0]["id"], "--yes"
+        subprocess.run(["mount", "--bind", "-o", "ro", self.nas, self.nas], check=True)
+        self.addCleanup(subprocess.run, ["umount", "-l", self.nas], check=True)
+        self.assertIn("--accept-data-loss skips", self.refused(*rollback))
+        self.isolate("safe")
+        self.assertRegex(self.refused(*rollback), "^(?!.*accept-data-loss).*kedge restore --as")
 
     def test_the_retention_rests(self):
         self.define("erp")
