@@ -4,8 +4,8 @@
 import first_release
 import fleets
 import harness
+import stand_ins
 import test_ui
-import web
 
 
 class Fleet(test_ui.UiCase):
@@ -21,7 +21,8 @@ class Fleet(test_ui.UiCase):
         self.b.shows("No sites", "main")
         with fleets.Peer(self.c, "site:shop", fleets.enrol(self.c, "shop")) as peer:
             peer.report("<b>markup</b>", (3, 2, 0))
-            web.client(self.c, role="admin").request("PUT", "/v1/fleet-rollouts/tills", {"documents": "kind: ["})
+            stand_ins.call(self.c.node(1), "resource.apply", session=1, num=1,
+                           documents=[{"kind": "fleet-rollout", "name": "tills", "documents": "kind: ["}])
             for text in ("<b>markup</b>", "2 violations", "0.5.0", "stopped"):
                 self.b.shows(text, "main")
         self.b.shows("Last seen", "main")
