@@ -185,7 +185,7 @@ struct wanted_copies {
 static int look_for_copies(struct follow *f, struct err *e)
 {
 	const struct wanted_copies *w = f->ctx;
-	uint64_t nodes;
+	uint64_t nodes = 0;
 
 	if (upload_copies(f->args, w->digests, w->n, w->found, &nodes, e) < 0)
 		return PROTO_E_NOT_YET;
