@@ -102,13 +102,6 @@ int ask_call(const struct args *args, enum ask_mode mode, const char *method, co
 	return ask_read(args, method, &p, ret, e);
 }
 
-const struct arg *ask_strings(const char *const (*pairs)[2], struct arg *ret)
-{
-	for (size_t i = 0; pairs[i][0]; i++)
-		ret[i] = ARG_STR(pairs[i][0], pairs[i][1]);
-	return ret;
-}
-
 int ask_local_status(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	struct args local = *args;

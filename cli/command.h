@@ -160,8 +160,6 @@ enum ask_mode {
 /* Ask the agent that the options name. @params is ARGS(...), or NULL. 0 or a negative code. */
 int ask_call(const struct args *args, enum ask_mode mode, const char *method, const struct arg *params,
 	     struct rpc_answer *ret, struct err *e);
-#define PARAMS(...) ask_strings((const char *const[][2]){__VA_ARGS__, {0}}, (struct arg[8]){0})
-const struct arg *ask_strings(const char *const (*pairs)[2], struct arg *ret);
 
 /* The same in steps, for nested parameters. @p stands inside the map that ask_begin() has begun. */
 void ask_begin(struct pack *p, struct buf *params);
