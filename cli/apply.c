@@ -254,7 +254,7 @@ static bool is_changed(const struct msgpack_object *result)
 	for (size_t i = 0; i < unpack_count(changes); i++)
 		if (strcmp(text_of(unpack_at(changes, i), "action", action, sizeof action), "none") != 0)
 			return true;
-	return unpack_count(unpack_key(result, "prunes")) > 0;
+	return unpack_count(unpack_key(result, "prunes")) > 0 || flag_of(result, "partial");
 }
 
 static void pack_precondition(struct pack *p, const struct document *docs, size_t n, uint64_t revision)
@@ -475,7 +475,7 @@ static bool is_directory(const char *path)
 
 static int apply_directory(const struct args *args, bool as_source, bool *ret_changed, struct err *e)
 {
-	char below[PATH_BYTES_MAX];
+	char below[PATH_BYTES_MAX], repository[PATH_BYTES_MAX];
 	struct buf bundle = {0}, params = {0};
 	uint32_t level = 0;
 	struct pack p;
@@ -490,8 +490,11 @@ static int apply_directory(const struct args *args, bool as_source, bool *ret_ch
 	if (cli_read_directory(args->file, &bundle, below, e) < 0)
 		return PROTO_E_INVALID;
 	ask_begin(&p, &params);
-	if (as_source)
+	if (as_source) {
+		cli_name_checkout(args->file, repository);
 		pack_kv_str(&p, "directory", below);
+		pack_kv_str(&p, "repository", repository);
+	}
 	pack_key(&p, "documents");
 	pack_raw(&p, bundle.data, bundle.len);
 	buf_free(&bundle);

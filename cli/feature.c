@@ -49,6 +49,14 @@ int cli_read_directory(const char *path, struct buf *ret, char ret_below[PATH_BY
 	return unsupported("directories", e);
 }
 
+void cli_name_checkout(const char *path, char ret[PATH_BYTES_MAX])
+{
+	ret[0] = '\0';
+	for (const struct cli_feature *const *f = registered_cli; *f; f++)
+		if ((*f)->name_checkout)
+			(*f)->name_checkout(path, ret);
+}
+
 int cli_prepare_join(const char *dir, const char *recovery_public_key, struct err *e)
 {
 	for (const struct cli_feature *const *f = registered_cli; *f; f++)

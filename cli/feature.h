@@ -50,6 +50,8 @@ struct cli_feature {
 	int (*explain_failure)(const struct rpc_target *target, bool was_refused, struct err *e);
 	/* Pack the documents of a directory as an array. Returns their number. */
 	int (*read_directory)(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX], struct err *e);
+	/* The name of the repository that @path is a checkout of, or empty. */
+	void (*name_checkout)(const char *path, char ret[PATH_BYTES_MAX]);
 	/* Before and after the files of a node that joins an encrypted cluster are written. */
 	int (*prepare_join)(const char *dir, const char *recovery_public_key, struct err *e);
 	void (*confirm_join)(const struct args *args, bool is_running);
@@ -64,6 +66,7 @@ int cli_forecast(const struct args *args, struct err *e);
 int cli_import_template(const struct args *args, struct err *e);
 int cli_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e);
 int cli_read_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX], struct err *e);
+void cli_name_checkout(const char *path, char ret[PATH_BYTES_MAX]);
 int cli_prepare_join(const char *dir, const char *recovery_public_key, struct err *e);
 void cli_confirm_join(const struct args *args, bool is_running);
 

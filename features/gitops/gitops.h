@@ -48,8 +48,13 @@ int gitops_bundle(const struct gitops_tree *tree, const char *directory, struct 
 int gitops_bundle_directory(const char *path, struct buf *ret, char ret_below[PATH_BYTES_MAX],
 			    struct err *e) KEDGE_MUST_CHECK;
 
+/* [worker] The name of the repository from which the checkout around @path was cloned, or empty. */
+void gitops_checkout_name(const char *path, char ret[PATH_BYTES_MAX]);
+
 /* ---- rules.c ---- */
 
+/* [any] The last component of a git URL, without ".git". It is the same for every protocol, and for most forks. */
+void gitops_repository_name(const char *url, char ret[PATH_BYTES_MAX]);
 /* [any] May a source define, or delete, objects of @kind? */
 bool gitops_may_define(const char *kind);
 bool gitops_may_prune(const char *kind);

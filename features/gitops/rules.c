@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The kinds that sources must leave alone, whatever their role. */
+ * The kinds that sources must leave alone, whatever their role, and the names of repositories. */
 #include "features/gitops/gitops.h"
 #include "features/encryption/kinds/encryption_policy.h"
 #include "features/encryption/kinds/key_provider.h"
@@ -7,6 +7,25 @@
 #include "features/identity/kinds/identity_provider.h"
 #include "features/identity/kinds/role_grant.h"
 #include "features/identity/kinds/user.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define SUFFIX ".git"
+
+void gitops_repository_name(const char *url, char ret[PATH_BYTES_MAX])
+{
+	size_t end = strcspn(url, "?#"), start;
+
+	while (end > 0 && url[end - 1] == '/')
+		end--;
+	if (end >= strlen(SUFFIX) && memcmp(url + end - strlen(SUFFIX), SUFFIX, strlen(SUFFIX)) == 0)
+		end -= strlen(SUFFIX);
+	start = end;
+	while (start > 0 && !strchr("/:@", url[start - 1]))
+		start--;
+	(void)snprintf(ret, PATH_BYTES_MAX, "%.*s", (int)(end - start), url + start);
+}
 
 /* These give lasting access, or control the keys of the nodes. */
 bool gitops_may_define(const char *kind)

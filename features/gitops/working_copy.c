@@ -78,3 +78,65 @@ int gitops_bundle_directory(const char *path, struct buf *ret, char ret_below[PA
 	text_fit(ret_below, PATH_BYTES_MAX, n > 0 && !*below ? "." : below);
 	return gitops_bundle(&(struct gitops_tree){root, list_files, read_file}, below, ret, e);
 }
+
+/* If the file @name in @directory is @prefix and a path, go there. */
+static void follow(char directory[PATH_MAX], const char *name, const char *prefix)
+{
+	char path[2 * PATH_MAX];
+	struct buf text = {0};
+
+	(void)snprintf(path, sizeof path, "%s/%s", directory, name);
+	if (file_read(path, PATH_MAX, &text, NULL) == 0 && text.len > strlen(prefix) &&
+	    memcmp(text.data, prefix, strlen(prefix)) == 0) {
+		const char *to;
+
+		buf_append(&text, "", 1);
+		to = (const char *)text.data + strlen(prefix);
+		(void)snprintf(path, sizeof path, "%s/%.*s", to[0] == '/' ? "" : directory, (int)strcspn(to, "\r\n"),
+			       to);
+		text_fit(directory, PATH_MAX, path);
+	}
+	buf_free(&text);
+}
+
+/* In a linked worktree or a submodule, .git is a file that names the git directory. */
+static FILE *open_config(char root[PATH_MAX])
+{
+	char path[PATH_MAX + sizeof "/.git/config"];
+	FILE *f;
+
+	(void)snprintf(path, sizeof path, "%s/.git/config", root);
+	f = fopen(path, "re");
+	if (f)
+		return f;
+	follow(root, ".git", "gitdir: ");
+	follow(root, "commondir", "");
+	(void)snprintf(path, sizeof path, "%s/config", root);
+	return fopen(path, "re");
+}
+
+/* That of the first remote. Pipelines often have no git program. */
+void gitops_checkout_name(const char *path, char ret[PATH_BYTES_MAX])
+{
+	char root[PATH_MAX], line[PATH_MAX];
+	bool is_remote = false;
+	FILE *f;
+
+	ret[0] = '\0';
+	if (!realpath(path, root) || root_length(root) == 0)
+		return;
+	root[root_length(root)] = '\0';
+	f = open_config(root);
+	if (!f)
+		return;
+	while (!ret[0] && fgets(line, sizeof line, f)) {
+		const char *at = line + strspn(line, " \t");
+
+		line[strcspn(line, "\r\n")] = '\0';
+		if (*at == '[')
+			is_remote = strncmp(at, "[remote ", strlen("[remote ")) == 0;
+		else if (is_remote && strncmp(at, "url = ", strlen("url = ")) == 0)
+			gitops_repository_name(at + strlen("url = "), ret);
+	}
+	(void)fclose(f);
+}

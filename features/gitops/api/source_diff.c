@@ -77,19 +77,27 @@ static bool is_same_directory(const char *a, const char *b)
 	return !*next_component(b);
 }
 
-/* For a commit that replaces every object. The root of a checkout could be that of any repository. */
-static bool find_by_directory(struct api *api, const struct msgpack_object *params, char ret[NAME_BYTES_MAX])
+/* For a commit that replaces every object. @by_name: the repository's name must match too. Without that, the root of a
+ * checkout could be that of any repository. */
+static bool find_by_directory(struct api *api, const struct msgpack_object *params, bool by_name,
+			      char ret[NAME_BYTES_MAX])
 {
 	char names[SOURCES_MAX][NAME_BYTES_MAX], directory[SOURCE_TEXT_BYTES_MAX] = "";
+	char wanted[PATH_BYTES_MAX] = "", repository[PATH_BYTES_MAX];
 	size_t n = store_resource_names(api->store, SOURCE_KIND, "", names, SOURCES_MAX), found = 0;
 	struct source_spec *spec;
 
-	if (!unpack_str(unpack_key(params, "directory"), directory, sizeof directory) || !*next_component(directory))
+	(void)unpack_str(unpack_key(params, "repository"), wanted, sizeof wanted);
+	if (!unpack_str(unpack_key(params, "directory"), directory, sizeof directory) || !directory[0] ||
+	    !*(by_name ? wanted : next_component(directory)))
 		return false;
 	spec = xcalloc(1, sizeof *spec);
 	for (size_t i = 0; i < n; i++) {
-		if (scope_shows(api, api->caller, SOURCE_KIND, names[i]) &&
-		    kind_load(api, &source_ops, names[i], spec) && is_same_directory(directory, spec->directory)) {
+		if (!scope_shows(api, api->caller, SOURCE_KIND, names[i]) ||
+		    !kind_load(api, &source_ops, names[i], spec) || !is_same_directory(directory, spec->directory))
+			continue;
+		gitops_repository_name(spec->url, repository);
+		if (!by_name || strcmp(repository, wanted) == 0) {
 			memcpy(ret, names[i], NAME_BYTES_MAX);
 			found++;
 		}
@@ -135,6 +143,8 @@ static void pack_result(const struct diff *d, struct buf *ret)
 	pack_copy(&p, unpack_key(kind_open(&u, &d->plan.change.result), "changes"));
 	if (d->commit.directory[0] || !d->spec.prune)
 		source_plan_pack_prunes(&d->plan, &p);
+	if (d->plan.hides_prunes)
+		pack_kv_bool(&p, "partial", true);
 	effects_pack(&d->plan.change.applying->effects, &p);
 	pack_end(&p);
 	unpack_free(&u);
@@ -156,7 +166,8 @@ bool source_diff_begin(struct api *api, const struct msgpack_object *params, str
 {
 	char source[NAME_BYTES_MAX];
 
-	if (!find_source(api, unpack_key(params, "documents"), source) && !find_by_directory(api, params, source))
+	if (!find_source(api, unpack_key(params, "documents"), source) &&
+	    !find_by_directory(api, params, true, source) && !find_by_directory(api, params, false, source))
 		return false;
 	a->delegate = (struct apply_delegate){begin(api, source, params), step_cb, free_cb};
 	return true;

@@ -22,11 +22,8 @@
 #define IRREVERSIBLE(what) "not pruned, because a revert would not restore its " what ": delete it by hand"
 
 /* Like a temporary admin, a source can neither create lasting access nor name a file on a node. */
-static void set_principal(struct source_plan *plan)
+static void set_principal(const struct source_spec *spec, struct principal *who)
 {
-	const struct source_spec *spec = plan->spec;
-	struct principal *who = &plan->who;
-
 	*who = (struct principal){.role = NET_ROLE_MEMBER, .is_temporary = true};
 	(void)snprintf(who->name, sizeof who->name, "source:%s", spec->name);
 	memcpy(who->project, spec->project, sizeof who->project);
@@ -143,14 +140,15 @@ static int add_deletion(struct source_plan *plan, const struct resource_key *key
 }
 
 /* Only a signed commit may delete objects, so a change of the directory does not. */
-static bool may_delete(const struct source_plan *plan, const struct inventory *old, const struct resource_key *key)
+static bool may_delete(const struct source_plan *plan, const struct principal *who, const struct inventory *old,
+		       const struct resource_key *key)
 {
 	struct store_resource row;
 
 	return plan->spec->prune && strcmp(old->directory, plan->commit->directory) == 0 &&
 	       gitops_may_prune(key->kind) && store_resource(plan->api->store, key->kind, key->name, &row) &&
 	       row.uid <= old->applied_index &&
-	       scope_check(plan->api, &plan->who, VERB_DELETE, key->kind, key->name, &(struct err){0}) == 0;
+	       scope_check(plan->api, who, VERB_DELETE, key->kind, key->name, &(struct err){0}) == 0;
 }
 
 /* A source cannot upload one, so a revert could not create the object again. The command line uploads one
@@ -210,7 +208,7 @@ static int announce_deletions(struct source_plan *plan, struct err *e)
 
 	for (const struct resource_key *key = old->objects; key < old->objects + old->n && rc == 0; key++)
 		if (!bsearch(key, next->objects, next->n, sizeof *key, inventory_compare_keys) &&
-		    may_delete(plan, old, key) && !obstacle(plan->api, key))
+		    may_delete(plan, &plan->who, old, key) && !obstacle(plan->api, key))
 			buf_append(&plan->prunable, key, sizeof *key);
 	plan->change.applying->places.deleted = &plan->prunable;
 	plan->change.applying->dry_run = plan->is_preview;
@@ -229,7 +227,7 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 		const char *why;
 
 		if (bsearch(key, next->objects, n_defined, sizeof *key, inventory_compare_keys) ||
-		    !may_delete(plan, old, key))
+		    !may_delete(plan, &plan->who, old, key))
 			continue;
 		why = obstacle(plan->api, key);
 		if (!why && strcmp(key->kind, "vm") == 0 && !identity_remember(plan, key->name))
@@ -242,6 +240,22 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 		}
 	}
 	return rc;
+}
+
+/* The caller may not know these objects, so neither their names nor their number are given. */
+static void note_hidden_prunes(struct source_plan *plan, const struct inventory *old, const struct inventory *defined)
+{
+	struct principal source;
+
+	set_principal(plan->spec, &source);
+	for (const struct resource_key *key = old->objects; key < old->objects + old->n && !plan->hides_prunes; key++)
+		plan->hides_prunes = !bsearch(key, defined->objects, defined->n, sizeof *key, inventory_compare_keys) &&
+				     may_delete(plan, &source, old, key) && !may_delete(plan, &plan->who, old, key) &&
+				     !obstacle(plan->api, key);
+	if (plan->hides_prunes)
+		effect_add(&plan->change.applying->effects, EFFECT_WARNING, SOURCE_KIND, plan->spec->name,
+			   "would also prune objects that you may not delete, so this plan is partial; an admin's "
+			   "kedge diff lists them");
 }
 
 /* ---- the plan ---- */
@@ -281,6 +295,8 @@ static int complete(struct source_plan *plan, const struct inventory *old, struc
 	fields_finish(plan);
 	sort_changes(plan, applies);
 	identity_finish(plan);
+	if (plan->caller)
+		note_hidden_prunes(plan, old, next);
 	if (applies)
 		next->applied_index = 0;
 	if (prune(plan, old, next, e) < 0 || try_change(plan, e) < 0)
@@ -303,7 +319,7 @@ int source_plan_step(struct source_plan *plan, usec_t until, struct err *e)
 		if (plan->caller)
 			plan->who = *plan->caller;
 		else
-			set_principal(plan);
+			set_principal(plan->spec, &plan->who);
 		plan->change.is_split = true;
 	}
 	plan->change.until = is_first ? 0 : until; /* the first step only reads a document */

@@ -28,7 +28,8 @@ struct source_plan {
 	struct change change; /* without bodies, there is nothing to log */
 	struct buf drift;     /* a zero-terminated line for each object that differs after the change */
 	size_t n_drifted;
-	bool is_partial; /* see source_plan_split() */
+	bool is_partial;   /* see source_plan_split() */
+	bool hides_prunes; /* the source would prune objects that @caller may not delete */
 
 	struct unpack params;                 /* private */
 	struct buf applied, prunable, pruned; /* arrays of struct resource_key */

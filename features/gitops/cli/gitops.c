@@ -150,4 +150,5 @@ const struct cli_feature gitops_cli[] = {{
 	.sections = cli_sections,
 	.kinds = cli_kinds,
 	.read_directory = gitops_bundle_directory,
+	.name_checkout = gitops_checkout_name,
 }};

@@ -94,6 +94,35 @@ class Previews(harness.ClusterCase):
         self.commit(vm("successor", run=False, disks=[]))
         self.assertEqual([self.diff(DIFFERS).get("prunes"), self.sync("--dry-run")["prunes"]], [["vm replaced"]] * 2)
 
+    def test_the_root_of_a_checkout_is_recognized_by_its_remote(self) -> None:
+        self.follow(vm("first", run=False, disks=[]), directory=".")
+        self.commit(vm("second", run=False, disks=[]))
+        self.repo.git("remote", "add", "origin", "https://git.example.test/shops/other.git")
+        self.assertNotIn("source", self.diff(DIFFERS, "."))
+        for url in self.repo.url, "git@git.example.test:work.git", "https://ci:token@git.example.test/fork/work.git/":
+            self.repo.git("remote", "set-url", "origin", url)
+            self.assertEqual(self.diff(DIFFERS, ".").get("prunes"), ["vm first"], url)
+        self.repo.git("worktree", "add", "../branch")
+        self.assertEqual(self.diff(DIFFERS, "../branch").get("prunes"), ["vm first"])
+        self.assertEqual(self.sync("--dry-run")["prunes"], ["vm first"])
+
+    def test_a_member_learns_that_its_plan_is_partial(self) -> None:
+        def diff() -> Any:
+            return self.c.command(1, "diff", "-f", str(self.repo.work / "site"), "--context", context, check=False)
+
+        own, context = vm("own", project="lab", run=False, disks=[]), self.c.root + "/lab.kedge"
+        self.c.command(1, "project", "create", "lab")
+        self.c.command(1, "cert", "issue", "lab", "--role", "operator", "--project", "lab", "-f", context)
+        self.follow(own, vm("hidden", run=False, disks=[]))
+        self.commit(own)
+        done = diff()
+        self.assertIn("this plan is partial", done.stderr)
+        self.assertNotIn("hidden", done.stdout + done.stderr)
+        self.assertEqual(done.returncode, DIFFERS)
+        self.assertEqual([self.diff(DIFFERS).get(key) for key in ("prunes", "partial")], [["vm hidden"], None])
+        self.sync()
+        self.assertEqual((diff().returncode, diff().stderr), (0, ""))
+
     def test_a_plan_names_drift_only_if_it_is_corrected(self) -> None:
         self.follow(bare("drifts", run=True))
         self.c.command(1, "vm", "set", "drifts", "run=false")
