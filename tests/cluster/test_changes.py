@@ -131,15 +131,16 @@ class Changes(harness.ClusterCase):
         repo = self.source(vm("git", run=False, disks=[]))
         victim = 2 if self.c.leader() == 3 else 3
         self.apply(vm_set("wide", placement={"nodes": ["n1"]}, **wide))
-        began = time.monotonic()
         self.c.kill_node(victim)
         try:
-            self.c.wait_for(lambda: not self.c.has_room(), 30, "the node is missed")
+            self.c.wait_for(lambda: self.c.kedge(1, "volume", "create", "probe", "size=1MiB", "replicas=3", "--dry-run",
+                                                 check=False) is None, 30, "the node gets no more replicas")
+            began = time.monotonic()
             self.c.command(1, "vm", "rm", "wide-1")
             self.c.wait_for(lambda: self.get("vm-set", "wide")["health"]["state"] == "failed", 30, "the set fails")
             self.assertGreater(time.monotonic() - began, NODE_WAIT)
+            began = time.monotonic()  # a periodic check may find the commit first
             repo.commit({"b.yaml": text_of(vm("wide", **wide))})
-            began = time.monotonic()
             self.assertIn("only 2 nodes are up", self.c.command(1, "source", "sync", "git", check=False).stderr)
             self.assertGreater(time.monotonic() - began, NODE_WAIT)
         finally:
@@ -179,7 +180,8 @@ class Changes(harness.ClusterCase):
         self.assertEqual(self.plan(vm("ha", description="new")), set())
         self.assertIn(("no-failover", "ha.root"), self.plan(vm("ha", disks=[disk("root", replicas=1)])))
         node = self.c.vm(1, "ha")["node"]
-        self.assertIn(("no-failover", node), self.plan(vm("ha", placement={"nodes": [node]})))
+        self.c.wait_for(lambda: ("no-failover", node) in self.plan(vm("ha", placement={"nodes": [node]})), 60,
+                        "the loss is predicted, once the planner has the reports that allow a failover")
 
     def test_node_profiles_are_part_of_the_prediction(self):
         def profile(node, zone="a"):
@@ -190,7 +192,8 @@ class Changes(harness.ClusterCase):
         self.apply(zoned)
         node = self.c.vm(1, "zoned")["node"]
         spare, loss = "n2" if node == "n1" else "n1", {("no-failover", node)}
-        self.assertEqual(self.plan(profile(spare), vm("zoned", placement={"nodes": [node]})), loss)
+        self.c.wait_for(lambda: self.plan(profile(spare), vm("zoned", placement={"nodes": [node]})) == loss, 60,
+                        "the loss is predicted, once the planner has the reports that allow a failover")
         self.assertEqual(self.plan(profile(spare, "b")), loss)
         self.assertEqual(effects(self.c.kedge(1, "delete", "node-profile", spare, "--dry-run")), loss)
         self.assertEqual(self.plan(profile("n1", "b"), profile("n2", "b"), vm("zoned", placement={"zones": ["b"]})),
@@ -248,8 +251,13 @@ class Changes(harness.ClusterCase):
         for kind in ("vm", "load-balancer"):
             self.addCleanup(self.c.command, 1, "delete", kind, "named")
         backend.settimeout(60)
-        with backend.accept()[0] as probe:
-            self.assertIn(b"Host: shop.test:80\r\n", probe.recv(4096))
+
+        def receive():
+            """A check that times out may close its connection before it has sent anything."""
+            with backend.accept()[0] as probe:
+                return probe.recv(4096)
+
+        self.assertIn(b"Host: shop.test:80\r\n", self.c.wait_for(receive, 60, "a check sends its request"))
 
     def test_load_balancers_wait_until_their_addresses_are_free(self):
         harness.ip("-n", self.c.hub, "addr", "add", "10.77.0.100/24", "dev", "br0")
