@@ -240,19 +240,51 @@ void sites_find_alerts(struct trouble_list *l)
 
 /* ---- jobs ---- */
 
-static void add_effect(const char *vm, enum site_action action, struct buf *effects)
+static bool takes_over(enum site_action action)
 {
-	if (action == SITE_HAND_OVER)
-		effect_add(effects, EFFECT_STOP, "vm", vm, "is shut down where it is active, and becomes a standby");
-	else if (action == SITE_END_TEST)
-		effect_add(effects, EFFECT_ERASE, "vm", vm, "is stopped, and loses what the test has written");
-	else if (action == SITE_FAIL_OVER_UNPLANNED || action == SITE_FAIL_OVER_WITHOUT_SYNC)
-		effect_add(effects, EFFECT_ERASE, "vm", vm, "is taken over without the writes since its newest point");
-	else if (action == SITE_KEEP_LOCAL)
-		effect_add(effects, EFFECT_ERASE, "vm", vm, "continues without the writes of the other site");
+	return action >= SITE_FAIL_OVER && action <= SITE_KEEP_LOCAL;
 }
 
-static int check_plan(struct api *api, const char *name, enum site_action action, struct buf *effects, struct err *e)
+/* What the action does to the VM's data, or NULL. */
+static const char *loss_of(const struct site_view *v, enum site_action action)
+{
+	if (v->state == SITE_IS_ACTIVE || action == SITE_HAND_OVER || action == SITE_END_TEST)
+		return NULL;
+	if (action == SITE_KEEP_LOCAL)
+		return "continues without the writes of the other site";
+	if (action == SITE_FAIL_OVER_UNPLANNED || action == SITE_FAIL_OVER_WITHOUT_SYNC)
+		return "is taken over without the writes since its newest point";
+	return v->exists && v->row.role == SITE_STANDBY
+		       ? "has the disks of its standby overwritten with the other site's newest point"
+		       : NULL;
+}
+
+static bool starts(const struct site_view *v, enum site_action action)
+{
+	if (v->state == SITE_IS_TESTING && takes_over(action))
+		return true;
+	return (takes_over(action) || action == SITE_BEGIN_TEST) && v->state != SITE_IS_ACTIVE &&
+	       (!v->exists || v->is_stopped);
+}
+
+static void add_effects(const char *vm, const struct site_view *v, enum site_action action, bool no_start,
+			struct buf *effects)
+{
+	if (action == SITE_HAND_OVER && v->exists && v->row.role <= SITE_LEAVING)
+		effect_add(effects, EFFECT_STOP, "vm", vm, "is shut down where it is active, and becomes a standby");
+	if (v->state == SITE_IS_TESTING && (action == SITE_END_TEST || takes_over(action)))
+		effect_add(effects, EFFECT_ERASE, "vm", vm, "is stopped, and loses what the test has written");
+	if (loss_of(v, action))
+		effect_add(effects, EFFECT_ERASE, "vm", vm, "%s", loss_of(v, action));
+	if (!no_start && starts(v, action))
+		effect_add(effects, EFFECT_START, "vm", vm, "is started here%s",
+			   action == SITE_FAIL_OVER && !v->row.is_released
+				   ? ", but only if the other site has handed it over by then"
+				   : "");
+}
+
+static int check_plan(struct api *api, const char *name, enum site_action action, bool no_start, struct buf *effects,
+		      struct err *e)
 {
 	struct site_plans plans = {0};
 	const struct recovery_plan_spec *plan;
@@ -267,12 +299,7 @@ static int check_plan(struct api *api, const char *name, enum site_action action
 
 		site_view_load(api->store, api->node, plan->vms[i], &v);
 		rc = site_check_action(&v, name, action, e);
-		add_effect(plan->vms[i], action, effects);
-		if (rc == 0 && action == SITE_HAND_OVER && store_is_isolated(api->store, plan->vms[i]))
-			rc = err_set(e, PROTO_E_CONFLICT,
-				     "vm %s is isolated, and would not be at the other site: reconnect it, or remove "
-				     "it from the plan",
-				     plan->vms[i]);
+		add_effects(plan->vms[i], &v, action, no_start, effects);
 	}
 	site_plans_free(&plans);
 	return rc;
@@ -302,7 +329,7 @@ static int create_job(struct api *api, const struct msgpack_object *params, enum
 	if (store_job(api->store, id, &repeated))
 		return 0;
 	if (backup_read_name(params, "name", name, sizeof name, e) < 0 ||
-	    check_plan(api, name, action, c->effects, e) < 0)
+	    check_plan(api, name, action, flag(params, "no_start"), c->effects, e) < 0)
 		return e->code;
 	site_job_create(id, name, action, flag(params, "no_start"), &c->bodies);
 	c->n_bodies++;

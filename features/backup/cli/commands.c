@@ -8,9 +8,9 @@ static const struct command site_commands[] = {
 	{"site vms", "[--stale]", "list the VMs of recovery plans and their state at this site",
 	 "It also prints the cluster's ID, which the other site's plan needs as its peer.", "--stale", 0,
 	 command_site_vms},
-	{"site sync", "PLAN [--detach]", "update the standbys of a recovery plan now",
-	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.", "--detach", 1,
-	 command_site_sync},
+	{"site sync", "PLAN [--detach] [--dry-run]", "update the standbys of a recovery plan now",
+	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.", "--detach --dry-run",
+	 1 | PREVIEWS, command_site_sync},
 	{"site handover", "PLAN [--yes] [--detach] [--dry-run]",
 	 "stop a recovery plan's VMs so that the other site can take over",
 	 "The VMs are shut down in reverse order and saved as snapshots handover-*. They then become\n"
