@@ -23,7 +23,7 @@ const struct command core_commands[] = {
 	 "yourself.\n"
 	 "  kedge init --dir /srv/n1 --name n1 --listen 10.0.0.1:7443",
 	 "--dir --name --listen --zone --cluster", 0, command_init},
-	{"token", "[--expires 1h] [--role node|witness] [--address IP:PORT] [--replace NODE]",
+	{"token", "[--expires 1h] [--role node|witness] [--address IP:PORT] [--replace NODE] [--dry-run]",
 	 "print a token for adding one node",
 	 "The token can be used once. Treat it like a password.\n"
 	 "With --replace, the machine that joins takes the name and the replicas of a dead node, which is\n"
@@ -31,7 +31,7 @@ const struct command core_commands[] = {
 	 "A witness only votes. If it cannot connect to the nodes, specify the address at which they reach\n"
 	 "it. The command then keeps running, and connects to the witness when you run kedge join there.\n"
 	 "  kedge token --role witness --address 203.0.113.5:7443",
-	 "--expires --role --address --replace", 0, command_token},
+	 "--expires --role --address --replace --dry-run", PREVIEWS, command_token},
 	{"join", "[--dir DIR] [--name NODE] [--listen HOST:PORT] [--zone Z] TOKEN|-", "join this machine to a cluster",
 	 "The name, address and data directory have the same defaults as for kedge init.\n"
 	 "  ssh n1 kedge token | kedge join -\n"
@@ -248,12 +248,12 @@ const struct command core_commands[] = {
 	 "Needs qemu-guest-agent in the guest, but no network. The command runs as root without standard\n"
 	 "input, and kedge exits with its exit code. It keeps running after Ctrl-C or --timeout.",
 	 "", MAY_LACK_REST, command_vm_exec},
-	{"vm cp", "FILE|- VM:PATH | VM:PATH FILE|-", "copy a file to or from a VM through the guest agent",
+	{"vm cp", "FILE|- VM:PATH | VM:PATH FILE|- [--dry-run]", "copy a file to or from a VM through the guest agent",
 	 "  kedge vm cp nginx.conf web:/etc/nginx/\n"
 	 "  kedge vm cp web:/var/log/syslog .\n"
 	 "Needs qemu-guest-agent in the guest, but no network; use SSH for large files. A local file is\n"
 	 "replaced only by a complete copy. A file in the guest is overwritten in place.",
-	 "", 2, command_vm_cp},
+	 "--dry-run", 2 | PREVIEWS, command_vm_cp},
 	{"vm console", "NAME", "connect to the serial console of a VM",
 	 "Starts with the most recent output. Ctrl-] or --timeout disconnects. Several clients can be\n"
 	 "connected. Piped input is sent to the guest:\n"

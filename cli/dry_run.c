@@ -4,8 +4,12 @@
 
 #include "cli/apply_outcome.h"
 
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define TIMEOUT (30 * USEC_PER_SEC)
 
@@ -97,4 +101,19 @@ int dry_run_report_one(const struct args *args, const char *effect, const char *
 
 	dry_run_add(&effects, effect, kind, name, text);
 	return dry_run_report_effects(args, &effects, e);
+}
+
+int dry_run_create_file(const char *path)
+{
+	char copy[PATH_MAX];
+	struct stat st;
+
+	if (lstat(path, &st) == 0) {
+		errno = EEXIST;
+		return -1;
+	}
+	if (errno != ENOENT)
+		return -1;
+	text_fit(copy, sizeof copy, path);
+	return access(dirname(copy), W_OK | X_OK);
 }

@@ -26,4 +26,7 @@ int dry_run_report_effects(const struct args *args, struct buf *effects, struct 
 int dry_run_report_one(const struct args *args, const char *effect, const char *kind, const char *name,
 		       const char *text, struct err *e);
 
+/* Would creating the local file @path succeed? 0, or -1 with errno, which is EEXIST if it exists. */
+int dry_run_create_file(const char *path);
+
 #endif

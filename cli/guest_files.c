@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Files inside a guest, through its agent: `kedge vm cp`. */
 #include "base/codec.h"
+#include "cli/dry_run.h"
 #include "cli/exec.h"
 #include "cli/transfer.h"
 
@@ -19,6 +20,7 @@ struct copy {
 	struct guest guest;
 	char vm[NAME_BYTES_MAX], path[PATH_MAX], local[PATH_MAX];
 	FILE *file;
+	const struct args *args;
 	uint64_t bytes, total; /* @total: 0 if unknown */
 };
 
@@ -139,24 +141,67 @@ static void append_name(char to[PATH_MAX], const char *path)
 		       path);
 }
 
+static int ping(const struct copy *c, struct err *e)
+{
+	json_t *pong = ask_guest(&c->guest, "guest-ping", NULL, e);
+
+	json_decref(pong);
+	return pong ? 0 : failure(e);
+}
+
 /* The agent would create a file that every user of the guest may write. Windows has neither that mode nor a shell. */
 static int create_in_guest(const struct copy *c, mode_t mode, struct err *e)
 {
 	char script[80];
-	json_t *pong;
 	const struct args command = {.words = {c->vm, "sh", "-c", script, "sh", c->path}, .n_words = 6};
 
-	if (S_ISDIR(mode))
-		return err_set(e, PROTO_E_INVALID, "vm cp: %.200s is a directory; copy an archive of it", c->local);
 	(void)snprintf(script, sizeof script, "umask %03o; exec 2>/dev/null; : >>\"$1\"", (~mode & 0777) | 022);
 	if (c->path[1] == ':' || guest_run(&c->guest, &command, &(struct err){0}) >= 0)
 		return 0;
-	pong = ask_guest(&c->guest, "guest-ping", NULL, e);
-	if (!pong)
+	if (ping(c, e) < 0)
 		return e->code;
-	json_decref(pong);
 	print_warning("vm %s: cannot run sh there, so a new file would be writable by all its users", c->vm);
 	return 0;
+}
+
+static int try_reading(const struct copy *c, struct err *e)
+{
+	json_t *handle =
+		ask_guest(&c->guest, "guest-file-open", json_pack("{s:s, s:s}", "path", c->path, "mode", "rb"), e);
+
+	if (!handle)
+		return failure(e);
+	json_decref(ask_guest(&c->guest, "guest-file-close", json_pack("{s:o}", "handle", handle), &(struct err){0}));
+	return 0;
+}
+
+/* @replaced: the file that the copy overwrites, or NULL. */
+static int report_preview(const struct copy *c, const char *replaced, struct err *e)
+{
+	return replaced ? dry_run_report_one(c->args, "erase", "file", replaced, "is overwritten", e)
+			: dry_run_report_effects(c->args, &(struct buf){0}, e);
+}
+
+static int preview_upload(const struct copy *c, struct err *e)
+{
+	char name[sizeof c->vm + sizeof c->path];
+
+	if (ping(c, e) < 0)
+		return e->code;
+	(void)snprintf(name, sizeof name, "%s:%s", c->vm, c->path);
+	return report_preview(c, try_reading(c, &(struct err){0}) == 0 ? name : NULL, e);
+}
+
+static int preview_download(const struct copy *c, struct err *e)
+{
+	struct stat st;
+
+	if (strcmp(c->local, "-") != 0 && dry_run_create_file(c->local) < 0 && errno != EEXIST)
+		return local_error(c, e);
+	if (try_reading(c, e) < 0)
+		return e->code;
+	return report_preview(
+		c, strcmp(c->local, "-") != 0 && lstat(c->local, &st) == 0 && S_ISREG(st.st_mode) ? c->local : NULL, e);
 }
 
 static int upload(struct copy *c, struct err *e)
@@ -171,7 +216,10 @@ static int upload(struct copy *c, struct err *e)
 	c->total = (uint64_t)st.st_size;
 	if (strchr("/\\", c->path[strlen(c->path) - 1]) && c->file != stdin)
 		append_name(c->path, c->local);
-	rc = create_in_guest(c, st.st_mode, e);
+	if (S_ISDIR(st.st_mode))
+		rc = err_set(e, PROTO_E_INVALID, "vm cp: %.200s is a directory; copy an archive of it", c->local);
+	else
+		rc = c->args->previews ? preview_upload(c, e) : create_in_guest(c, st.st_mode, e);
 	if (rc == 0)
 		rc = transfer(c, true, e);
 	(void)fclose(c->file);
@@ -207,6 +255,8 @@ static int download(struct copy *c, struct err *e)
 		append_name(c->local, c->path);
 	if (realpath(c->local, resolved))
 		text_fit(c->local, sizeof c->local, resolved);
+	if (c->args->previews)
+		return preview_download(c, e);
 	c->file = open_target(c, temporary);
 	if (!c->file)
 		return local_error(c, e);
@@ -230,7 +280,7 @@ int command_vm_cp(const struct args *args, struct err *e)
 {
 	bool uploads = is_remote(args->words[1]);
 	const char *remote = args->words[uploads], *local = args->words[!uploads], *colon = strchr(remote, ':');
-	struct copy c = {.guest.vm = c.vm};
+	struct copy c = {.guest.vm = c.vm, .args = args};
 	int rc;
 
 	if (!colon || is_remote(args->words[0]) == uploads || !colon[1] || text_mistake(remote))

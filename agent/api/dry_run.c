@@ -190,6 +190,19 @@ static void node_remove(const struct call *c)
 	add_replicas(c->api, &node, "", c->effects);
 }
 
+static void token_create(const struct call *c)
+{
+	char name[NAME_BYTES_MAX];
+	struct store_node node;
+
+	if (!unpack_str(unpack_key(c->params, "replace"), name, sizeof name) ||
+	    !store_node_named(c->api->store, name, &node))
+		return;
+	effect_add(c->effects, EFFECT_REMOVE, "node", name, "is removed when a machine joins with the token");
+	fail_over(c, &node);
+	add_replicas(c->api, &node, "", c->effects);
+}
+
 static void node_evacuate(const struct call *c)
 {
 	struct store_node node;
@@ -280,6 +293,7 @@ void dry_run_describe(struct api *api, const char *name, const struct msgpack_ob
 		{"node.remove", node_remove},
 		{"site.reboot", site_reboot},
 		{"site.shutdown", site_shutdown},
+		{"token.create", token_create},
 		{"vm.cancel_move", vm_cancel_move},
 		{"vm.kill", vm_kill},
 		{"vm.restart", vm_restart},

@@ -9,11 +9,19 @@
 
 void effect_add(struct buf *effects, enum effect effect, const char *kind, const char *name, const char *fmt, ...)
 {
-	static const char *const names[] = {
-		[EFFECT_RESTART] = "restart",         [EFFECT_STOP] = "stop",       [EFFECT_REPLACE] = "replace",
-		[EFFECT_REMOVE] = "remove",           [EFFECT_DETACH] = "detach",   [EFFECT_ERASE] = "erase",
-		[EFFECT_NO_FAILOVER] = "no-failover", [EFFECT_BLOCKED] = "blocked", [EFFECT_POLICY] = "policy",
-		[EFFECT_WARNING] = "warning",         [EFFECT_START] = "start",     [EFFECT_UNPROTECT] = "unprotect"};
+	static const char *const names[] = {[EFFECT_RESTART] = "restart",
+					    [EFFECT_STOP] = "stop",
+					    [EFFECT_REPLACE] = "replace",
+					    [EFFECT_REMOVE] = "remove",
+					    [EFFECT_DETACH] = "detach",
+					    [EFFECT_ERASE] = "erase",
+					    [EFFECT_NO_FAILOVER] = "no-failover",
+					    [EFFECT_BLOCKED] = "blocked",
+					    [EFFECT_POLICY] = "policy",
+					    [EFFECT_WARNING] = "warning",
+					    [EFFECT_START] = "start",
+					    [EFFECT_UNPROTECT] = "unprotect",
+					    [EFFECT_MOVE] = "move"};
 	char all[2 * ANSWER_BYTES_MAX], text[ANSWER_BYTES_MAX];
 	struct pack p = {.out = effects};
 	va_list ap;

@@ -18,6 +18,7 @@ enum effect {
 	EFFECT_WARNING,
 	EFFECT_START,
 	EFFECT_UNPROTECT,
+	EFFECT_MOVE,
 };
 
 /* The text continues "KIND NAME". @effects may be NULL. */

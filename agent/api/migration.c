@@ -2,6 +2,7 @@
  * The methods and the view of live migrations. */
 #include "agent/api/migration.h"
 
+#include "agent/api/effects.h"
 #include "agent/api/controller.h"
 #include "proto/resource/resource.h"
 
@@ -87,6 +88,7 @@ int method_vm_move(struct api *api, const struct msgpack_object *params, struct 
 	uint64_t seconds = MIGRATION_TIME_LIMIT / USEC_PER_SEC;
 	char to[NAME_BYTES_MAX] = "", reason[ANSWER_BYTES_MAX];
 	struct node_migration_wish wish = {0};
+	struct store_node node;
 	node_id_t target;
 
 	if (!vm)
@@ -104,6 +106,8 @@ int method_vm_move(struct api *api, const struct msgpack_object *params, struct 
 	if (target == 0)
 		return err_set(e, PROTO_E_CONFLICT, "cannot move VM '%s': %s", vm->spec.name, reason);
 	begin(vm, (struct command_migration_begin){.target = target, .time_limit = seconds * USEC_PER_SEC}, c);
+	if (store_node(api->store, target, &node))
+		effect_add(c->effects, EFFECT_MOVE, "vm", vm->spec.name, "is migrated live to %s", node.name);
 	return 0;
 }
 

@@ -9,11 +9,14 @@ import re
 import subprocess
 import time
 import unittest
+from collections.abc import Set
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from unittest import mock
 
 import first_release
 import harness
+import registry
 import stand_ins
 import web
 
@@ -26,11 +29,11 @@ READS = """
 ADD_OR_START = """
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
     encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,
-    node undrain, node wake, registry login, restore, site resume, snapshot create, token, user token, vm clone,
-    vm reconnect, vm start, volume export"""
-KEEP_GUESTS_AND_DATA = "encryption enable, encryption rewrap, node disks, site sync, timing set, usage, user password"
+    node undrain, node wake, registry login, restore, site resume, snapshot create, user token, vm clone, vm reconnect,
+    vm start, volume export"""
+KEEP_GUESTS_AND_DATA = "encryption rewrap, timing set, usage, user password"
 REMOVE_ONLY_THEIR_OWN = "backup drill, selftest"
-ACT_INSIDE_THE_GUEST = "vm console, vm cp, vm exec, vm screen, vm ssh"
+ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm screen, vm ssh"
 HARMLESS = {name.strip() for names in (READS, ADD_OR_START, KEEP_GUESTS_AND_DATA, REMOVE_ONLY_THEIR_OWN,
                                        ACT_INSIDE_THE_GUEST) for name in names.split(",")}
 WEB = stand_ins.vm("web", run=False, disks=[stand_ins.disk("root", replicas=1)])
@@ -38,6 +41,10 @@ WEB = stand_ins.vm("web", run=False, disks=[stand_ins.disk("root", replicas=1)])
 
 def kedge(*args: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([harness.BUILD + "/kedge", *args], capture_output=True, text=True, check=False)
+
+
+def named_effects(plan: Any) -> set[str]:
+    return {"%(effect)s %(kind)s %(name)s" % e for e in plan.get("effects", [])}
 
 
 class Table(unittest.TestCase):
@@ -59,6 +66,7 @@ class Case(unittest.TestCase):
     def state(self) -> Any:
         status = self.c.status(1)
         return {"vms": [(vm["name"], vm["want"], vm["generation"]) for vm in status["vms"]],
+                "definitions": self.c.command(1, "get", "vm").stdout,
                 "volumes": {v["name"]: v["vm"] for v in status["volumes"]},
                 "nodes": [(node["name"], node["state"] == "up") for node in status["nodes"]],
                 "jobs": [job["id"] for job in self.ask("job", "ls")["jobs"]],
@@ -77,19 +85,31 @@ class Case(unittest.TestCase):
 
     def real(self, line: str) -> subprocess.CompletedProcess[str]:
         words = line.split()
-        confirms = "--yes" in kedge(*words[:2], "--help").stdout.split("\n\n")[0]
+        confirms = kedge(*words[:2], "--yes", "--help").returncode == 0
         done: subprocess.CompletedProcess[str] = self.c.command(1, *words, *["--yes"] * confirms, check=False)
         return done
 
-    def effects(self, line: str) -> set[str]:
+    def plan(self, line: str) -> Any:
         done = self.dry(line)
         self.assertEqual(done.returncode, 0, (line, done.stderr))
-        return {"%(effect)s %(kind)s %(name)s" % e for e in json.loads(done.stdout).get("effects", [])}
+        return json.loads(done.stdout)
+
+    def effects(self, line: str) -> set[str]:
+        return named_effects(self.plan(line))
 
     def accepted(self, line: str, *effects: str) -> None:
         self.assertEqual(self.effects(line), set(effects), line)
         done = self.real(line)
         self.assertEqual(done.returncode, 0, (line, done.stderr))
+
+    def applied(self, line: str, *effects: str, unforeseen: Set[tuple[str, str, str]] = frozenset()) -> None:
+        """Like accepted(), for a command that prints the fields that it changes."""
+        plan = self.plan(line)
+        self.assertEqual(named_effects(plan), set(effects), line)
+        done = self.real(line + " --json")
+        self.assertEqual(done.returncode, 0, (line, done.stderr))
+        self.assertEqual(stand_ins.changed_fields(plan), stand_ins.changed_fields(json.loads(done.stdout)) - unforeseen,
+                         line)
 
     def refused(self, line: str, reason: str) -> None:
         dry, real = self.dry(line), self.real(line)
@@ -121,17 +141,20 @@ class Commands(Case):
                      "volume force data --node n1 --accept-data-loss", "volume unlock data --accept-data-loss",
                      "node drain n3", "node remove n3", "node fence-ack n3", "node reboot n3", "node sleep n3",
                      "site shutdown --keep-on", "job cancel x", "cert revoke --name viewer", "login rm x",
-                     "backup prune web", "backup rm web", "backup release web", "patch-plan cancel x", "ui --off"):
+                     "backup prune web", "backup rm web", "backup release web", "patch-plan cancel x", "ui --off",
+                     "token --replace n3", "node disks n1 --clear", "site sync x", "vm insert web noise"):
             self.refused(line + viewer, "permission denied")
         for line in ("vm stop x", "vm kill x", "vm restart x", "vm move x", "vm isolate x", "vm rm x", "image rm x",
                      "volume unexport x", "volume verify x", "volume unlock x --accept-data-loss", "node drain x",
                      "node drain x --force", "node remove x", "node fence-ack x", "node reboot x", "node sleep x",
                      "job cancel x", "patch-plan cancel x", "site handover x", "site failover x", "context rm x",
-                     "site failover x --end-test", "fleet revert x", "vm eject x"):
+                     "site failover x --end-test", "fleet revert x", "vm eject x", "vm insert web x", "site sync x",
+                     "token --replace x", "node disks x --clear"):
             self.refused(line, "not found")
         self.refused("vm rm db", "protected")
         self.refused("volume rm data", "export")
         self.refused("node fence-ack n3", "is up")
+        self.refused("token --replace n3", "is up")
         self.refused("node drain n2", "no other node can run")
         self.refused("node drain n3 --deadline 30h", "24 h")
         self.refused("node reboot --all", "nothing was rebooted")
@@ -148,6 +171,7 @@ class Commands(Case):
         self.assertEqual(c.command(1, "vm", "kill", "web", "db", "--wait", "--dry-run").stdout.count("forced off"), 2)
 
         self.accepted("volume verify data --primary-wins", "erase volume data")
+        self.accepted("node disks n2 --clear", "erase node n2")
         self.accepted("volume unexport data", "stop volume data")
         self.accepted("image rm noise", "erase image noise")
         self.accepted("cert revoke --name viewer", "remove user viewer")
@@ -158,6 +182,113 @@ class Commands(Case):
         self.refused("vm restart web", "is stopped")
         self.accepted("vm rm web --wait", "remove vm web", "detach volume web.root")
         self.accepted("site shutdown --keep-on", "stop vm db")
+
+
+class Nodes(Case):
+    def test_nodes_are_drained_and_removed(self) -> None:
+        c = self.c = self.enterContext(stand_ins.Cluster(3, name="dry-runs"))
+        c.apply(1, stand_ins.text_of({"kind": "volume", "name": "data", "size": "1MiB", "replicas": 3}), True, "--wait")
+        self.accepted("node drain n2")
+        c.command(1, "node", "undrain", "n2")
+        c.kill_node(3)
+        c.wait_for(lambda: c.kedge(1, "token", "--replace", "n3", "--dry-run") and
+                   ("n3", False) in self.state()["nodes"], 60, "n3 counts as dead")
+        self.assertNotIn("kedge-join", self.dry("token --replace n3").stdout)
+        self.accepted("token --replace n3", "remove node n3", "erase volume data")
+        self.accepted("node fence-ack n3")
+        self.accepted("node remove n3", "remove node n3", "erase volume data")
+
+
+class Guests(Case):
+    needs_linux = True
+
+    def test_files_media_and_a_move(self) -> None:
+        c = self.c = self.enterContext(harness.Cluster(2, name="dry-runs"))
+        c.wait_ready()
+        local, copy = pathlib.Path(c.root, "local"), pathlib.Path(c.root, "copy")
+        local.write_bytes(os.urandom(4096))
+        c.command(1, "image", "add", "tools", str(local))
+        c.apply(1, c.with_agent(c.vm_yaml("web", run=False, extra="networks: []\n")))
+        self.refused("vm cp %s web:/file" % local, "is stopped")
+        c.command(1, "vm", "start", "web", "--wait")
+        c.wait_for(lambda: c.command(1, "vm", "exec", "web", "true"), 120, "its agent answers", poll=0.5)
+
+        for line, reason in (("%s web:/file" % copy, "No such file"), ("%s web:/file" % c.root, "is a directory"),
+                             ("web:/file %s" % copy, "/file")):
+            self.refused("vm cp " + line, reason)
+        self.accepted("vm cp %s web:/file" % local)
+        self.refused("vm cp web:/file %s/absent/copy" % c.root, "No such file")
+        copy.write_text("kept")
+        self.assertEqual(self.effects("vm cp %s web:/file" % copy), {"erase file web:/file"})
+        self.assertEqual(self.effects("vm cp web:/file %s" % copy), {"erase file %s" % copy})
+        self.assertEqual(copy.read_text(), "kept")
+        copy.unlink()
+        self.accepted("vm cp web:/file %s" % copy)
+        self.assertEqual(copy.read_bytes(), local.read_bytes())
+
+        plan = self.plan("vm move web")
+        self.accepted("vm move web", "move vm web")
+        self.assertRegex(plan["effects"][0]["text"], "to %s$" % c.vm(1, "web")["node"])
+        self.applied("vm insert web tools", "restart vm web")
+
+
+class Containers(Case):
+    def test_a_new_image(self) -> None:
+        c = self.c = self.enterContext(stand_ins.Cluster(1, name="dry-runs"))
+        images = registry.Registry(c.root + "/registry")
+        self.addCleanup(images.close)
+        self.enterContext(mock.patch.dict(os.environ, images.environment))
+        c.wait_for(images.listens, 60, "the registry listens")
+        c.command(1, "registry", "login", images.host, "--user", registry.USER, text=registry.PASSWORD)
+        roots = []
+        for version in range(3):
+            image = images.push("app:%d" % version, [registry.layer({"a": b"%d" % version})], Cmd=["/a"])
+            path = pathlib.Path(c.root, "app.yaml")
+            path.write_text(stand_ins.text_of(stand_ins.vm("app", memory="64MiB", disks=[], container={"image": image},
+                                                           boot={"kernel": "/bin/true"})))
+            expected = ["restart vm app", "detach volume " + roots[-1]] if roots else []
+            self.applied("apply -f %s --wait" % path, *expected, *["erase volume " + root for root in roots[:-1]],
+                         unforeseen={("vm", "app", "run")})  # the command stops it first
+            roots.append("app.image-" + c.vm(1, "app")["container"]["digest"][7:19])
+        c.wait_for(lambda: set(self.state()["volumes"]) == set(roots[1:]), 30, "the oldest root is erased")
+        self.refused("vm pull app %s0" % image, "not found")
+
+
+class Trouble(Case):
+    def test_the_leader_changes_during_the_requests(self) -> None:
+        c = self.c = self.enterContext(stand_ins.Cluster(3, name="dry-runs"))
+        leader = c.wait_for(c.leader, 30, "there is a leader")
+        other = leader % 3 + 1
+        c.apply(1, stand_ins.text_of(stand_ins.vm("web", run=False, protect=True),
+                                     {"kind": "volume", "name": "data", "size": "1MiB", "replicas": 3}), True, "--wait")
+        lines = {"vm isolate web --no-snapshot": {("stop", "web")}, "volume rm data": {("erase", "data")},
+                 "vm set web protect=false": {("unprotect", "web")}, "node drain n%d" % other: set(),
+                 "cert rotate-ca --force": {("replace", "ca")}}
+        before = self.state()
+        c.stop(leader)  # so that it receives the forwarded requests, and handles them after it has lost its office
+        with ThreadPoolExecutor(len(lines)) as pool:
+            plans = pool.map(lambda line: stand_ins.effects(c.kedge(other, *line.split(), "--dry-run")), lines)
+            self.assertEqual(list(plans), list(lines.values()))
+        c.cont(leader)
+        c.wait_formed()
+        self.assertEqual(self.state(), before)
+
+    def test_a_full_disk(self) -> None:
+        c = self.c = self.enterContext(harness.NoGuests(1, name="dry-runs", form=False))
+        os.mkdir(c.node(1).dir)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200M,mode=700", "none", c.node(1).dir], check=True)
+        c.form()
+        c.wait_ready()
+        c.apply(1, stand_ins.text_of(WEB), True, "--wait")
+        with open(c.node(1).dir + "/filler", "wb", 0) as filler, self.assertRaisesRegex(OSError, "No space"):
+            while True:
+                filler.write(bytes(1 << 16))
+        create = "volume create more size=50MiB replicas=1"
+        c.wait_for(lambda: self.dry(create).returncode, 30, "the node has noticed")
+        self.refused(create, "space")
+        self.applied("vm set web description=full")
+        self.accepted("vm rm web --wait", "remove vm web", "detach volume web.root")
+        self.accepted("volume rm web.root --wait", "erase volume web.root")
 
 
 class Backups(Case):

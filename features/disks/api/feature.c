@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The methods of disk health, and the exchange of reports between nodes. */
+#include "agent/api/dry_run.h"
 #include "agent/api/params.h"
 #include "features/disks/api/disks.h"
 
@@ -65,11 +66,26 @@ static int method_clear(struct api *api, const struct msgpack_object *params KED
 	return 0;
 }
 
+static int method_try_clear(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+			    struct err *e KEDGE_UNUSED)
+{
+	struct buf effects = {0};
+
+	effect_add(&effects, EFFECT_ERASE, "node", api->name,
+		   "loses its count of %llu disk errors, so that its disk no longer counts as failing",
+		   (unsigned long long)disks_of(api)->own.errors.count);
+	dry_run_pack(&effects, NULL, out);
+	buf_free(&effects);
+	return 0;
+}
+
 static const struct method methods[] = {
 	{"node.disks", METHOD_NODE, VERB_READ, "node", params_node, .is_strict = true, .read = method_show,
 	 .summary = "Read the health of the node's disks"},
 	{"node.clear_disk_errors", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true,
 	 .read = method_clear, .summary = "Reset the count of the node's disk errors"},
+	{DRY_RUN "node.clear_disk_errors", METHOD_NODE, VERB_OPERATE, "node", params_node, .is_strict = true,
+	 .read = method_try_clear},
 	{0},
 };
 

@@ -53,20 +53,31 @@ static void print_cleared(const struct msgpack_object *result)
 	(void)printf("errors cleared: %" PRIu64 "\n", number_of(result, "cleared"));
 }
 
+static int preview_clear(const struct args *args, const char *node, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_CHANGE, "node.clear_disk_errors", ARGS(ARG_STR("node", node)), &answer, e);
+
+	rpc_free(&answer);
+	return rc;
+}
+
 static int node_disks(const struct args *args, struct err *e)
 {
 	const char *node = args->n_words > 0 ? args->words[0] : NULL;
 
+	if (option_flag(args, "--clear") && args->previews)
+		return preview_clear(args, node, e);
 	if (option_flag(args, "--clear"))
 		return ask_and_print(args, "node.clear_disk_errors", ARGS(ARG_STR("node", node)), print_cleared, e);
 	return ask_and_print(args, "node.disks", ARGS(ARG_STR("node", node)), print_report, e);
 }
 
 static const struct command disk_commands[] = {
-	{"node disks", "[NODE] [--clear]", "show the health of a node's disks",
+	{"node disks", "[NODE] [--clear [--dry-run]]", "show the health of a node's disks",
 	 "The health is unknown without smartmontools, and for disks without SMART. --clear resets the count\n"
 	 "of errors, so that a node whose disk kept failing gets replicas again.",
-	 "--clear", 1 | MAY_LACK_LAST, node_disks},
+	 "--clear --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, node_disks},
 	{0},
 };
 

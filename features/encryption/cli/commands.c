@@ -12,12 +12,12 @@ static const struct command key_provider_commands[] = {
 };
 
 static const struct command encryption_commands[] = {
-	{"encryption enable", "PROVIDER[,PROVIDER...]... [-f FILE] [--no-wait] [--yes]",
+	{"encryption enable", "PROVIDER[,PROVIDER...]... [-f FILE] [--no-wait] [--yes] [--dry-run]",
 	 "encrypt the state and the keys on every node",
 	 "  kedge encryption enable tpm tang-site,vault-hq\n"
 	 "Each argument is a group of key providers. After a reboot, a node needs one provider of every\n"
 	 "group. The recovery key is printed once, or written to FILE. Encryption cannot be turned off.",
-	 "-f --no-wait --yes", 1 | MAY_LACK_REST, command_encryption_enable},
+	 "-f --no-wait --yes --dry-run", 1 | MAY_LACK_REST | PREVIEWS, command_encryption_enable},
 	{"encryption status", "[--stale]", "show whether each node is encrypted and could unlock", "", "--stale", 0,
 	 command_encryption_status},
 	{"encryption unlock", "[-f FILE]", "unlock this machine's node with the recovery key",
