@@ -6,24 +6,24 @@
 #include "cli/command.h"
 #include "cli/container.h"
 #include "cli/feature.h"
+#include "cli/follow.h"
 #include "cli/placement.h"
 #include "cli/size.h"
 
 #include <errno.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define PULL_TIME    (3600 * USEC_PER_SEC)
-#define PULL_POLL_MS 3000
+#define PULL_TIME  (3600 * USEC_PER_SEC)
+#define PULL_EVERY (3 * USEC_PER_SEC)
 
-#define LEVEL_TRIES    5
-#define LEVEL_PAUSE_MS 200
-#define EXIT_DIFFERS   2
+#define LEVEL_TRIES  5
+#define LEVEL_EVERY  (200 * USEC_PER_MS)
+#define EXIT_DIFFERS 2
 
 static int read_all(FILE *f, const char *name, struct buf *ret, struct err *e)
 {
@@ -280,28 +280,31 @@ static int report(const struct args *args, const struct msgpack_object *result, 
 	return !args->dry_run && wait_is_wanted(args) ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
 }
 
-/* The cluster refuses a container until a node has pulled its image. */
+static int look_at_apply(struct follow *f, struct err *e)
+{
+	const struct pack *request = f->ctx;
+	struct pack copy = *request;
+	struct buf params = {0};
+
+	buf_append(&params, request->out->data, request->out->len);
+	copy.out = &params;
+	return ask_change(f->args, "apply", &copy, f->answer, e);
+}
+
+/* The cluster refuses a container until a node has pulled its image. No other failure is repeated, since each request
+ * has a new session. */
 static int ask_after_pull(const struct args *args, struct pack *p, struct rpc_answer *ret, struct err *e)
 {
-	usec_t end = wait_end(args, PULL_TIME);
-	struct err shown = {0};
-	int rc;
+	struct follow f = {.args = args,
+			   .look = look_at_apply,
+			   .ctx = p,
+			   .answer = ret,
+			   .every = PULL_EVERY,
+			   .end = wait_end(args, PULL_TIME),
+			   .outage_max = FOLLOW_OUTAGE_NONE,
+			   .display = FOLLOW_LINES};
+	int rc = cli_follow(&f, e);
 
-	for (;;) {
-		struct buf params = {0};
-		struct pack copy = *p;
-
-		buf_append(&params, p->out->data, p->out->len);
-		copy.out = &params;
-		rc = ask_change(args, "apply", &copy, ret, e);
-		if (rc != PROTO_E_NOT_YET || clock_boottime() > end)
-			break;
-		if (strcmp(shown.text, e->text) != 0)
-			(void)fprintf(stderr, "%s\n", e->text);
-		shown = *e;
-		rpc_free(ret);
-		(void)poll(NULL, 0, PULL_POLL_MS);
-	}
 	buf_free(p->out);
 	if (rc == PROTO_E_NOT_YET)
 		rc = e->code = PROTO_E_TIMED_OUT; /* the other exit code promises a commit */
@@ -365,25 +368,34 @@ static int send_documents(const struct args *args, const struct document *docs, 
 	return send_request(args, &p, ret_changed, e);
 }
 
+struct level_wait {
+	uint32_t wanted, known;
+	unsigned tries;
+};
+
+static int look_at_level(struct follow *f, struct err *e KEDGE_UNUSED)
+{
+	struct level_wait *w = f->ctx;
+
+	w->known = (uint32_t)number_of(f->result, "level");
+	return w->known < w->wanted && ++w->tries < LEVEL_TRIES ? PROTO_E_NOT_YET : 0;
+}
+
 /* A new cluster reaches its feature level a moment after it has a leader. */
 static int wait_for_level(const struct args *args, uint32_t level, uint32_t *known, struct err *e)
 {
-	int rc = 0;
+	struct level_wait w = {.wanted = level, .known = *known};
+	struct follow f = {.args = args,
+			   .method = "status",
+			   .params = ARGS(ARG_BOOL("level_only", true)),
+			   .look = look_at_level,
+			   .ctx = &w,
+			   .every = LEVEL_EVERY,
+			   .outage_max = FOLLOW_OUTAGE_NONE};
+	int rc = *known < level ? cli_follow(&f, e) : 0;
 
-	for (unsigned tries = 0; rc == 0 && *known < level && tries < LEVEL_TRIES; tries++) {
-		struct rpc_answer answer = {0};
-		struct buf params = {0};
-		struct pack p;
-
-		if (tries > 0)
-			(void)poll(NULL, 0, LEVEL_PAUSE_MS);
-		ask_begin(&p, &params);
-		pack_kv_bool(&p, "level_only", true);
-		rc = ask_read(args, "status", &p, &answer, e);
-		*known = (uint32_t)number_of(answer.result, "level");
-		rpc_free(&answer);
-	}
-	return rc;
+	*known = w.known;
+	return rc == PROTO_E_NOT_YET ? 0 : rc;
 }
 
 /* The level of a kind's name is that of the kind itself. */

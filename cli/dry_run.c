@@ -20,10 +20,7 @@ int dry_run_ask(const struct args *args, const char *method, struct pack *p, str
 	int rc;
 
 	(void)snprintf(name, sizeof name, "%s%s", is_apply ? "" : "dry_run.", method);
-	if (is_apply)
-		pack_kv_bool(p, "dry_run", true);
-	pack_kv_u64(p, "session", random_u64());
-	pack_kv_u64(p, "num", 1);
+	call_pack(p, ARGS(ARG_IF(is_apply, ARG_BOOL("dry_run", true)), ARG_NEW_SESSION));
 	rc = ask_within(args, name, p, TIMEOUT, ret, e);
 	if (rc == PROTO_E_UNKNOWN_METHOD)
 		(void)err_set(e, rc,

@@ -2,61 +2,51 @@
  * kedge source sync. */
 #include "cli/feature.h"
 #include "cli/apply_outcome.h"
+#include "cli/follow.h"
 #include "features/gitops/gitops.h"
 #include "features/gitops/kinds/source.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#define POLL_MS   100
-#define SYNC_TIME (330 * USEC_PER_SEC)
+#define POLL_EVERY (100 * USEC_PER_MS)
+#define SYNC_TIME  (330 * USEC_PER_SEC)
 
-static int request_sync(const struct args *args, struct err *e)
+static int request_sync(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	struct rpc_answer answer = {0};
-	struct buf params = {0};
-	struct pack p;
-	int rc;
-
-	ask_begin(&p, &params);
-	pack_kv_str(&p, "name", args->words[0]);
-	pack_kv_bool(&p, "force", args->force);
-	if (args->dry_run)
-		pack_kv_bool(&p, "dry_run", true);
-	rc = ask_read(args, "source.sync", &p, &answer, e);
-	rpc_free(&answer);
-	return rc;
+	return ask_call(args, ASK_READ, "source.sync",
+			ARGS(ARG_STR("name", args->words[0]), ARG_BOOL("force", args->force),
+			     ARG_IF(args->dry_run, ARG_BOOL("dry_run", true))),
+			ret, e);
 }
 
-static bool is_in_progress(const struct msgpack_object *status)
+static int look_at_check(struct follow *f, struct err *e KEDGE_UNUSED)
 {
+	const struct msgpack_object *status = unpack_key(f->result, "status");
 	char state[NAME_BYTES_MAX];
 
-	return flag_of(status, "syncing") || strcmp(text_of(status, "state", state, sizeof state), "pending") == 0;
+	return flag_of(status, "syncing") || strcmp(text_of(status, "state", state, sizeof state), "pending") == 0
+		       ? PROTO_E_NOT_YET
+		       : 0;
 }
 
 static int await_check(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	usec_t end = wait_end(args, SYNC_TIME);
+	const char *name = args->words[0];
+	struct follow f = {.args = args,
+			   .method = "resource.get",
+			   .params = ARGS(ARG_STR("kind", SOURCE_KIND), ARG_STR("name", name)),
+			   .look = look_at_check,
+			   .answer = ret,
+			   .every = POLL_EVERY,
+			   .pauses_first = true,
+			   .end = wait_end(args, SYNC_TIME)};
+	int rc = cli_follow(&f, e);
 
-	do {
-		struct buf params = {0};
-		struct pack p;
-		int rc;
-
-		(void)poll(NULL, 0, POLL_MS);
-		rpc_free(ret);
-		ask_begin(&p, &params);
-		pack_kv_str(&p, "kind", SOURCE_KIND);
-		pack_kv_str(&p, "name", args->words[0]);
-		rc = ask_read(args, "resource.get", &p, ret, e);
-		if (rc < 0 || !is_in_progress(unpack_key(ret->result, "status")))
-			return rc;
-	} while (clock_boottime() < end);
-	return err_set(e, PROTO_E_NOT_YET, "source %s: the check is still in progress (kedge source show %s)",
-		       args->words[0], args->words[0]);
+	if (rc == PROTO_E_NOT_YET)
+		return err_set(e, rc, "source %s: the check is still in progress (kedge source show %s)", name, name);
+	return rc;
 }
 
 static int print_outcome(const struct args *args, const struct msgpack_object *status, struct err *e)
@@ -117,7 +107,7 @@ static int print_preview(const struct args *args, const struct msgpack_object *p
 static int command_source_sync(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = request_sync(args, e);
+	int rc = request_sync(args, &answer, e);
 
 	if (rc == 0 && isatty(STDERR_FILENO))
 		(void)fprintf(stderr, "the leader is fetching the branch; kedge events lists the changes\n");
