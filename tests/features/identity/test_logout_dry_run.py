@@ -31,12 +31,14 @@ class Logout(test_dry_runs.Case):
     def log_in(self) -> str:
         process = self.laptop.start(*self.laptop.login_arguments(1))
         self.addCleanup(process.kill)
-        self.idp.approve(re.findall(r"the code (\S+)", process.stderr.readline() + process.stderr.readline())[0], "anna")
+        shown = process.stderr.readline() + process.stderr.readline()
+        self.idp.approve(re.findall(r"the code (\S+)", shown)[0], "anna")
         self.laptop.finish(process).check_returncode()
         return str(self.state()[0][0])
 
     def state(self) -> Any:
-        return [login["id"] for login in self.ask("login", "ls")["logins"]], pathlib.Path(self.laptop.context).read_text()
+        context = pathlib.Path(self.laptop.context).read_text(encoding="ascii")
+        return [login["id"] for login in self.ask("login", "ls")["logins"]], context
 
     def test_a_login_ends_only_in_the_real_run(self) -> None:
         logout = "logout --context " + self.laptop.context
