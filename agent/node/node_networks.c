@@ -10,7 +10,7 @@
 
 /* A link that flaps, or a switch whose ports come up one by one, must not restart VMs. */
 #define CARRIER_DELAY    (10 * USEC_PER_SEC)
-#define CARRIER_PATIENCE (30 * USEC_PER_SEC) /* for one guest to shut down, before the next is moved too */
+#define CARRIER_TIMEOUT (30 * USEC_PER_SEC) /* for one guest to shut down, before the next is moved too */
 
 void node_set_networks(struct node *n, const void *p, size_t len)
 {
@@ -158,7 +158,7 @@ void node_carrier_step(struct node *n, const struct scheduler_view *view, bool h
 	if (verdict == SCHEDULER_CARRIER_NONE || view->now > n->carrier_seen + CARRIER_DELAY / 2)
 		n->carrier_since = view->now;
 	n->carrier_seen = view->now;
-	if (verdict == SCHEDULER_CARRIER_WAIT && view->now < n->carrier_moved + CARRIER_PATIENCE)
+	if (verdict == SCHEDULER_CARRIER_WAIT && view->now < n->carrier_moved + CARRIER_TIMEOUT)
 		return;
 	if (verdict != SCHEDULER_CARRIER_NONE && !has_moved && view->now >= n->carrier_since + CARRIER_DELAY &&
 	    !node_leader_vm(n, &n->vms[move.vm])->busy) {

@@ -334,7 +334,7 @@ static node_id_t connected_node(const struct scheduler_view *v, const struct sch
 	return to && !is_unplugged(v, vm, to) && all_in_sync_on(vm, to) ? to : 0;
 }
 
-static node_id_t refuge_of(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct layout *l)
+static node_id_t carrier_target(const struct scheduler_view *v, const struct scheduler_vm *vm, const struct layout *l)
 {
 	return vm->run && is_unplugged(v, vm, vm->owner) ? connected_node(v, vm, l) : 0;
 }
@@ -353,7 +353,7 @@ enum scheduler_carrier scheduler_carrier(const struct scheduler_view *v, struct 
 	layout_init(v, &l);
 	for (size_t i = 0; i < v->n_vms; i++) {
 		const struct scheduler_vm *vm = &v->vms[i];
-		node_id_t to = is_moving(vm) ? refuge_of(v, vm, &l) : 0;
+		node_id_t to = is_moving(vm) ? carrier_target(v, vm, &l) : 0;
 
 		any_moving |= to != 0;
 		if (to != 0 && !vm->bound_for)
@@ -361,7 +361,7 @@ enum scheduler_carrier scheduler_carrier(const struct scheduler_view *v, struct 
 	}
 	for (size_t i = 0; i < v->n_vms; i++) {
 		const struct scheduler_vm *vm = &v->vms[i];
-		node_id_t to = is_moving(vm) ? 0 : refuge_of(v, vm, &l);
+		node_id_t to = is_moving(vm) ? 0 : carrier_target(v, vm, &l);
 
 		if (to != 0 && (!first || vm->priority > first->priority)) {
 			first = vm;
