@@ -9,6 +9,7 @@ import subprocess
 
 import harness
 import rpc
+import web
 
 
 class Example(harness.ClusterCase):
@@ -39,6 +40,18 @@ class Example(harness.ClusterCase):
             self.assertEqual(subprocess.check_output(bare, text=True), "%d\n" % count)
             self.assertEqual([a["code"] for a in self.c.status()["alerts"]].count("chores-open"), count)
             self.assertIn("\nkedge_chores_open %d\n" % count, self.c.command(1, "metrics").stdout)
+
+    def test_its_route_and_its_waiting_command(self):
+        self.kedge("apply", "-f", "-", text="{kind: chore, name: dust, done: false}")
+        client = web.client(self.c)
+        self.assertEqual(client.ok("GET", "/v1/open-chores"), {"open": 1})
+        self.assertEqual(client.ok("GET", "/v1/openapi.json")["paths"]["/v1/open-chores"]["get"]["summary"],
+                         "Count the unfinished chores")
+        argv = [os.path.join(harness.BUILD, "example-kedge"), "chore", "wait", "--timeout", "60s"]
+        with subprocess.Popen([*argv, "--dir", self.c.node(1).dir], stderr=subprocess.PIPE, text=True) as waiting:
+            self.assertIn("1 open", waiting.stderr.readline())
+            self.kedge("chore", "set", "dust", "--done")
+            self.assertEqual(waiting.wait(), 0)
 
 
 if __name__ == "__main__":

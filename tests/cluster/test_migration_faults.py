@@ -18,7 +18,7 @@ import moves
 import processes
 
 SEED = int(os.environ.get("KEDGE_TEST_SEED", "1"))
-MOVES = 200 if harness.LONG else 30
+MOVES = int(os.environ.get("KEDGE_TEST_MOVES", "200")) if harness.LONG else 30
 CALM_EVERY = 2           # attempts; these measure how long the phases take
 REPEATS_MAX = 4          # of an outcome that only starvation explains
 ENGINE_KILLS_MAX = 2     # per node: after three crashes, Kedge avoids the node

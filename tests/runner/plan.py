@@ -16,7 +16,8 @@ FIRST = 1000  # the weight of steps that others wait for
 FILLER = {"lane": "cpu", "nice": 15}  # nothing waits for these
 FUZZ_S = 10
 # The soak tests, within tiers.STEP_BUDGET_S. Their own defaults apply to --long.
-SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN_MINUTES": "5"}
+SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN_MINUTES": "5",
+               "KEDGE_TEST_MOVES": "60"}
 
 
 def python(name, script, *argv, **options):

@@ -30,7 +30,8 @@ static int method_count(struct api *api, const struct msgpack_object *params KED
 }
 
 static const struct method methods[] = {
-	{"chore.count", METHOD_READ, VERB_READ, "chore", .is_strict = true, .read = method_count},
+	{"chore.count", METHOD_READ, VERB_READ, "chore", .is_strict = true, .read = method_count,
+	 .route = "GET /v1/open-chores", .summary = "Count the unfinished chores"},
 	{0},
 };
 
