@@ -149,6 +149,11 @@ static void write_disk(const struct args *args, uint64_t size, struct buf *ret)
 	buf_printf(ret, "%s}]\n", args->encrypt ? ", encrypted: true" : "");
 }
 
+static bool has_root_disk(const struct args *args)
+{
+	return args->image || args->disk || args->windows;
+}
+
 static int write_document(const struct args *args, uint64_t size, struct buf *ret, struct err *e)
 {
 	int rc = 0;
@@ -157,7 +162,7 @@ static int write_document(const struct args *args, uint64_t size, struct buf *re
 	add_text(args->words[0], strlen(args->words[0]), ret);
 	write_size(args, ret);
 	buf_printf(ret, "\n");
-	if (args->image || args->disk || args->windows)
+	if (has_root_disk(args))
 		write_disk(args, size, ret);
 	write_platform(args, ret);
 	if (args->network) {
@@ -299,7 +304,7 @@ static int check_options(const struct args *args, struct err *e)
 {
 	if (strchr(args->words[0], '='))
 		return err_set(e, PROTO_E_INVALID, "the name is missing: kedge vm create NAME --image IMAGE");
-	if (args->encrypt && !args->image && !args->disk && !args->windows && has_medium(args))
+	if (args->encrypt && !has_root_disk(args) && has_medium(args))
 		return err_set(e, PROTO_E_INVALID, "--encrypt requires --image or --disk; else set encrypted in disks");
 	if (!args->image && args->n_cdroms == 0 && !has_medium(args))
 		return err_set(e, PROTO_E_INVALID,
@@ -307,7 +312,7 @@ static int check_options(const struct args *args, struct err *e)
 			       "apply --help)");
 	if (args->n_cdroms > VM_CDROMS_MAX)
 		return err_set(e, PROTO_E_INVALID, "--cdrom can be given at most %d times", VM_CDROMS_MAX);
-	if (!args->image && !args->disk && !args->windows && !has_medium(args))
+	if (!has_root_disk(args) && !has_medium(args))
 		return err_set(e, PROTO_E_INVALID, "--cdrom requires --disk SIZE, the disk to install to");
 	if (args->user && !args->ssh_key)
 		return err_set(e, PROTO_E_INVALID, "--user %.63s requires --ssh-key FILE", args->user);

@@ -5,7 +5,6 @@
 #include "agent/api/members.h"
 #include "agent/api/witness.h"
 #include "base/codec.h"
-#include "proto/unpack.h"
 
 #include <stdio.h>
 

@@ -317,6 +317,12 @@ static bool is_scalar(const json_t *param)
 	return strcmp(type, "string") == 0 || strcmp(type, "integer") == 0 || strcmp(type, "boolean") == 0;
 }
 
+static bool is_upload_query(const char *name, bool is_image)
+{
+	return strcmp(name, "digest") == 0 ||
+	       (is_image && (strcmp(name, "copies") == 0 || strcmp(name, "project") == 0));
+}
+
 bool route_has_query(const struct route *route, const json_t *param)
 {
 	const char *name = member_text(param, "name");
@@ -325,8 +331,7 @@ bool route_has_query(const struct route *route, const json_t *param)
 	if (route_is_websocket(route) || param_is_implicit(param) || (key && strcmp(key, name) == 0))
 		return false;
 	if (route->type == ROUTE_UPLOAD)
-		return strcmp(name, "digest") == 0 ||
-		       (key && (strcmp(name, "copies") == 0 || strcmp(name, "project") == 0));
+		return is_upload_query(name, key != NULL);
 	if (route->type == ROUTE_CALL || route->type == ROUTE_ACTION) {
 		if (route->verb == HTTP_POST) /* secrets do not belong in URLs */
 			return false;

@@ -3,28 +3,15 @@
 #include "cli/feature.h"
 
 #include "cli/size.h"
+#include "cli/times.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define TIME_BYTES 32
-
 #define TEXT_BYTES 2048
 
 enum { VERIFY_INTACT, VERIFY_DAMAGED, VERIFY_INCOMPLETE = 13 /* the exit code of PROTO_E_UNREACHABLE */ };
-
-/* A duration means that long ago. The node checks anything else. */
-static const char *time_of(const char *given, char ret[TIME_BYTES])
-{
-	uint64_t seconds;
-
-	if (!given || strchr(given, '-') || !duration_parse(given, &seconds))
-		return given;
-	clock_format(seconds < clock_wall() / USEC_PER_SEC ? clock_wall() - seconds * USEC_PER_SEC : 0, ret,
-		     TIME_BYTES);
-	return ret;
-}
 
 /* Only a warning, because a later release may record other outcomes. */
 static void warn_of_unknown_outcome(const char *outcome)
@@ -52,8 +39,8 @@ static int ask_entries(const struct args *args, struct rpc_answer *ret, struct e
 			     ARG_STR("action", option_value(args, "--action")),
 			     ARG_STR("object", option_value(args, "--object")),
 			     ARG_STR("outcome", option_value(args, "--outcome")),
-			     ARG_STR("since", time_of(option_value(args, "--since"), since)),
-			     ARG_STR("before", time_of(option_value(args, "--before"), before)),
+			     ARG_STR("since", (option_value(args, "--since"), since)),
+			     ARG_STR("before", (option_value(args, "--before"), before)),
 			     ARG_IF(limit, ARG_U64("limit", limit))),
 			ret, e);
 }
@@ -91,6 +78,15 @@ static void add_row(struct table *t, const struct msgpack_object *entry)
 	buf_free(&rest);
 }
 
+/* A removed node may still have entries. The trail can be read without a quorum. */
+static int check_node(const struct args *args, struct err *e)
+{
+	struct args local = *args;
+
+	local.stale = true;
+	return check_listed(&local, "node", args->node, e);
+}
+
 static int command_audit_ls(const struct args *args, struct err *e)
 {
 	static const char *const titles[] = {"TIME", "NODE", "USER", "SOURCE", "VIA", "ACTION", "OUTCOME", "OBJECT"};
@@ -99,6 +95,8 @@ static int command_audit_ls(const struct args *args, struct err *e)
 	const struct msgpack_object *entries = unpack_key(answer.result, "entries");
 	struct table t;
 
+	if (rc == 0 && args->node && unpack_count(entries) == 0)
+		rc = check_node(args, e);
 	if (rc == 0 && args->json) {
 		print_json(answer.result, 0);
 	} else if (rc == 0 && unpack_count(entries) == 0) {

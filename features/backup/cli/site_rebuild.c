@@ -5,6 +5,7 @@
 #include "cli/follow.h"
 #include "cli/input.h"
 #include "cli/job.h"
+#include "cli/times.h"
 #include "features/backup/kinds/backup_target.h"
 #include "proto/resource/resource.h"
 
@@ -123,7 +124,7 @@ static int define_target(const struct args *args, struct err *e)
 
 #define REBUILD_ARGS(args)                                                                                      \
 	ARG_STR("target", (args)->words[0]), ARG_BOOL("restore_access", option_flag(args, "--restore-access")), \
-		ARG_STR("at", option_value(args, "--at"))
+		ARG_STR("at", time_in_utc(option_value(args, "--at"), (char[TIME_BYTES]){0}))
 
 static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
 {

@@ -214,6 +214,8 @@ static int confirm(const struct args *args, struct err *e)
 {
 	if (args->n_words + args->all != 1)
 		return err_set(e, PROTO_E_INVALID, "node update: specify either NODE or --all");
+	if (!args->all && check_listed(args, "node", args->words[0], e) < 0)
+		return e->code;
 	if (!args->yes)
 		(void)fprintf(stderr, "%s will be drained, updated and, if necessary, rebooted.\n",
 			      args->all ? "One node after another" : args->words[0]);
