@@ -36,11 +36,17 @@ struct cli_kind {
 	unsigned wait_sec; /* how long apply --wait waits; 0: as for a VM */
 };
 
+/* A method without parameters, whose result a support bundle holds. It must show no secret. */
+struct cli_report {
+	const char *file, *method;
+};
+
 struct cli_feature {
 	const struct cli_group *groups;
 	const struct cli_option *options;
 	const struct cli_section *sections;
 	const struct cli_kind *kinds;
+	const struct cli_report *reports;
 
 	/* Optional parts of the core's commands. Each has one provider. Errors are PROTO_E_*. */
 	int (*select_site)(const struct command *c, const struct args *args, struct err *e); /* --site */

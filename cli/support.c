@@ -2,6 +2,7 @@
  * `kedge support-bundle`: collects whatever is available, because it is needed when parts of a cluster have failed. */
 #include "base/date.h"
 #include "cli/convert.h"
+#include "cli/feature.h"
 #include "cli/support/support.h"
 #include "proto/resource/resource.h"
 
@@ -15,19 +16,10 @@
 #define LOG_LINES       5000
 #define MACHINE_TIMEOUT (120 * USEC_PER_SEC)
 
-static const struct query {
-	const char *file, *method;
-} queries[] = {
-	{"cluster/status.json", "status"},
-	{"cluster/events.json", "events"},
-	{"cluster/jobs.json", "job.list"},
-	{"cluster/images.json", "image.list"},
-	{"cluster/backups.json", "backup.list"},
-	{"cluster/certificates.json", "cert.list"},
-	{"cluster/encryption.json", "encryption.status"},
-	{"cluster/failovers.json", "failover.list"},
-	{"cluster/load.json", "metrics.top"},
-	{"cluster/versions.json", "site.versions"},
+static const struct cli_report core_reports[] = {
+	{"cluster/status.json", "status"},          {"cluster/events.json", "events"},
+	{"cluster/jobs.json", "job.list"},          {"cluster/images.json", "image.list"},
+	{"cluster/certificates.json", "cert.list"}, {0},
 };
 
 /* Frees @response. Returns a negative code only if further requests would fail too. */
@@ -49,6 +41,20 @@ static int ask_query(const struct args *args, const char *method, struct rpc_ans
 			ARGS(ARG_IF(strcmp(method, "events") == 0, ARG_U64("limit", EVENTS_LIMIT))), ret, e);
 }
 
+static int add_reports(struct support_bundle *b, const struct args *args, const struct cli_report *reports,
+		       struct err *e)
+{
+	int rc = 0;
+
+	for (const struct cli_report *r = reports; rc == 0 && r && r->file; r++) {
+		struct rpc_answer response = {0};
+
+		rc = ask_query(args, r->method, &response, e);
+		rc = add_response(b, r->file, rc, &response, e);
+	}
+	return rc;
+}
+
 /* Fails only if not even the status is available. */
 static int add_cluster(struct support_bundle *b, const struct args *given, struct err *e)
 {
@@ -58,10 +64,10 @@ static int add_cluster(struct support_bundle *b, const struct args *given, struc
 
 	args.stale |= flag_of(response.result, "stale") || !flag_of(response.result, "quorum");
 	rpc_free(&response);
-	for (size_t i = 0; rc == 0 && i < ARRAY_LEN(queries); i++) {
-		rc = ask_query(&args, queries[i].method, &response, e);
-		rc = add_response(b, queries[i].file, rc, &response, e);
-	}
+	if (rc == 0)
+		rc = add_reports(b, &args, core_reports, e);
+	for (const struct cli_feature *const *f = registered_cli; rc == 0 && *f; f++)
+		rc = add_reports(b, &args, (*f)->reports, e);
 	for (size_t i = 0; rc == 0 && kind_at(i); i++) {
 		char file[2 * NAME_BYTES_MAX];
 

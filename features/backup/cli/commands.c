@@ -186,8 +186,11 @@ static const struct cli_section cli_sections[] = {
 	{0},
 };
 
+static const struct cli_report reports[] = {{"cluster/backups.json", "backup.list"}, {0}};
+
 const struct cli_feature backup_cli[] = {{
 	.groups = cli_groups,
 	.options = cli_options,
 	.sections = cli_sections,
+	.reports = reports,
 }};

@@ -43,9 +43,12 @@ static const struct cli_group cli_groups[] = {
 
 static const struct cli_section cli_sections[] = {{"Encryption", " encryption encryption-policy key-provider "}, {0}};
 
+static const struct cli_report reports[] = {{"cluster/encryption.json", "encryption.status"}, {0}};
+
 const struct cli_feature encryption_cli[] = {{
 	.groups = cli_groups,
 	.sections = cli_sections,
 	.prepare_join = encryption_prepare_join,
 	.confirm_join = encryption_confirm_join,
+	.reports = reports,
 }};

@@ -282,7 +282,11 @@ static const struct cli_section cli_sections[] = {
 	{0},
 };
 
+static const struct cli_report reports[] = {
+	{"cluster/failovers.json", "failover.list"}, {"cluster/load.json", "metrics.top"}, {0}};
+
 const struct cli_feature metrics_cli[] = {{
 	.groups = cli_groups,
 	.sections = cli_sections,
+	.reports = reports,
 }};

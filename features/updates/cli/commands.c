@@ -295,4 +295,7 @@ static const struct cli_option options[] = {
 static const struct cli_section sections[] = {{"Nodes", " " HOST_UPDATE_KIND " "}, {0}};
 static const struct cli_kind kinds[] = {{&host_update_kind, {"state", "target", "error"}, .wait_sec = 86400}, {0}};
 
-const struct cli_feature updates_cli[] = {{.groups = groups, .options = options, .sections = sections, .kinds = kinds}};
+static const struct cli_report reports[] = {{"cluster/versions.json", "site.versions"}, {0}};
+
+const struct cli_feature updates_cli[] = {
+	{.groups = groups, .options = options, .sections = sections, .kinds = kinds, .reports = reports}};
