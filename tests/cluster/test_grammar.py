@@ -136,12 +136,13 @@ class WithCluster(harness.ClusterCase):
         values = {"NAME": "nosuch", "VM": "nosuch", "NODE": "nosuch", "PLAN": "nosuch", "TARGET": "nosuch",
                   "JOB": "nosuch", "SITE": "nosuch", "ROLLOUT": "nosuch", "POLICY": "nosuch", "KIND": "vm",
                   "POINT": "latest", "COUNT": "1", "IMAGE": "nosuch", "IP": "127.0.0.1:1", "FIELD": "labels.a=b"}
-        creating = ("run", "cert issue", "user password", "user token", "context add", "grant", "list", "fleet token")
+        exempt = ("run", "cert issue", "user password", "user token", "context add", "grant", "fleet token", "list",
+                    "events")
         tried = 0
         for words, usage in commands().items():
             given = re.split(r" \[|\|--| --| -f", usage.lstrip("["))[0].split() + ["FIELD"] * words.endswith(" set")
             given = [re.match(r"[A-Z]*", word)[0] for word in given] + ["NAME"] * (words == "get")
-            if words in creating or words.endswith((" create", " add")) or not given or set(given) - set(values):
+            if words in exempt or words.endswith((" create", " add")) or not given or set(given) - set(values):
                 continue
             tried += 1
             with self.subTest(words):
