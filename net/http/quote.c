@@ -40,15 +40,25 @@ static bool is_secret(const char *word, size_t n, const char *const *secrets)
 	return n >= TOKEN_BYTES_MIN && strcspn(word, "0123456789") < n;
 }
 
+/* Each rule reads the original, because it would miss what another one has masked in part. */
 static void mask(char *text, const char *const *secrets)
 {
-	for (const char *const *secret = secrets; *secret; secret++)
-		mask_secret(text, *secret);
-	for (size_t n; *text; text += n ? n : 1) {
-		n = word_length(text);
-		if (is_secret(text, n, secrets))
-			memset(text, '*', n);
+	size_t size = strlen(text) + 1;
+	char *original = memcpy(xcalloc(2, size), text, size), *masked = original + size;
+
+	for (const char *const *secret = secrets; *secret; secret++) {
+		mask_secret(memcpy(masked, original, size), *secret);
+		for (size_t i = 0; i < size; i++)
+			if (masked[i] == '*')
+				text[i] = '*';
 	}
+	for (size_t at = 0, n; original[at]; at += n ? n : 1) {
+		n = word_length(original + at);
+		if (is_secret(original + at, n, secrets))
+			memset(text + at, '*', n);
+	}
+	explicit_bzero(original, 2 * size);
+	free(original);
 }
 
 static void append_line(const char *text, struct err *e)

@@ -100,7 +100,7 @@ class Receivers(harness.ClusterCase):
 
         with stand_in.Server(refuse) as server:
             done = self.send(url=server.url + "/hidden-path?sig=abcdefgh", user="me", secret="key")
-        self.assertIn("status 400: Unknown name at /*?sig=*, *, Basic *", done.stderr)
+        self.assertIn("status 400: Unknown name at *, *, Basic *", done.stderr)
 
     def exchange(self):
         context, box = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), Exchange()
