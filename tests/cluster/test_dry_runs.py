@@ -190,6 +190,11 @@ class Nodes(Case):
         c.apply(1, stand_ins.text_of({"kind": "volume", "name": "data", "size": "1MiB", "replicas": 3}), True, "--wait")
         self.accepted("node drain n2")
         c.command(1, "node", "undrain", "n2")
+        with mock.patch.dict(os.environ, XDG_CONFIG_HOME=c.root + "/config"):
+            c.command(1, "context", "add", "shop", self.context("viewer").split()[1])
+            self.accepted("context rm shop", "erase context shop")
+        c.command(1, "ui")
+        self.accepted("ui --off")
         c.kill_node(3)
         c.wait_for(lambda: c.kedge(1, "token", "--replace", "n3", "--dry-run") and
                    ("n3", False) in self.state()["nodes"], 60, "n3 counts as dead")
@@ -230,6 +235,7 @@ class Guests(Case):
         self.accepted("vm move web", "move vm web")
         self.assertRegex(plan["effects"][0]["text"], "to %s$" % c.vm(1, "web")["node"])
         self.applied("vm insert web tools", "restart vm web")
+        self.applied("vm eject web")
 
 
 class Containers(Case):
