@@ -19,7 +19,7 @@ class Hosts(test_dry_runs.Case):
         c.put("available", "0.8.1")
         c.wait_for(lambda: all(node["version"] for node in c.versions()), 60, "all nodes report", poll=0.5)
         self.refused("node update n2" + self.context("viewer"), "permission denied")
-        for words, reason in (("x", "does not exist"), ("", "either NODE or --all"), ("n2 --window never", "window")):
+        for words, reason in (("x", "not found"), ("", "either NODE or --all"), ("n2 --window never", "window")):
             self.refused("node update " + words, reason)
         self.assertEqual(self.effects("node update --all"), {"restart node n%d" % i for i in (1, 2, 3)})
         self.accepted("node update n2", "restart node n2")

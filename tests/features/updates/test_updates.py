@@ -143,7 +143,7 @@ class Site(harness.ClusterCase):
     def test_what_prevents_an_installation(self):
         c = self.c
         c.hosts[3].put("fail-download", "the disk is full")
-        for args, text in ((["--all", "--to", "0.8 -o x"], "invalid version"), (["n9"], "does not exist"),
+        for args, text in ((["--all", "--to", "0.8 -o x"], "invalid version"), (["n9"], "not found"),
                            (["--all", "--to", "0.10.0"], "cannot go from"), (["--all"], "n3: the disk is full")):
             self.assertIn(text, self.update(*args, check=False).stderr)
         c.remove_files("fail-*")
