@@ -123,7 +123,8 @@ void aliases_resolve(struct args *args)
 		return;
 	if (is(args->words[0], "list") && is_noun(singular(args->words[1])))
 		set_words(args, singular(args->words[1]), "ls");
-	else if (is(args->words[0], "get") && kind_named(singular(args->words[1])))
+	else if ((is(args->words[0], "get") || is(args->words[0], "events") || is(args->words[0], "wait")) &&
+		 kind_named(singular(args->words[1])))
 		args->words[1] = singular(args->words[1]);
 	else if (is_noun(args->words[0]))
 		resolve_verb(args, args->words[0], args->words[1]);

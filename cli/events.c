@@ -62,7 +62,7 @@ static int ask_events(const struct args *args, const struct reader *r, struct rp
 
 	if (rc == 0 && (r->kind || r->since || r->until) && !unpack_key(ret->result, "selection"))
 		return err_set(e, PROTO_E_CONFLICT,
-			       "events: the node that responded cannot select by object or time; upgrade it to 0.9.4, "
+			       "events: the leader cannot select by object or time; upgrade all nodes to 0.9.4, "
 			       "or omit the selection");
 	return rc;
 }

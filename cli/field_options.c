@@ -54,16 +54,13 @@ static const struct field *field_at(const struct kind *kind, const char *path)
 	return f;
 }
 
+/* These are never taken for the name of an object. */
 static bool is_truth(const char *word)
 {
-	return word && (strcmp(word, "true") == 0 || strcmp(word, "false") == 0);
-}
+	static const char *const words[] = {"true", "false", "yes", "no", "on", "off", "0", "1"};
 
-/* Is there an assignment to the same field as @word? */
-static bool is_repeated(char **assignments, size_t n, const char *word)
-{
-	for (size_t i = 0; i < n; i++)
-		if (strncmp(assignments[i], word, strcspn(word, "=") + 1) == 0)
+	for (size_t i = 0; word && i < ARRAY_LEN(words); i++)
+		if (strcasecmp(word, words[i]) == 0)
 			return true;
 	return false;
 }
@@ -99,39 +96,76 @@ static const struct field *field_of_option(const struct kind *kind, char ***at)
 	return strncmp(**at, "--", 2) == 0 ? field_at(kind, **at + 2) : NULL;
 }
 
+/* Do @a and @b name the same field? Each is a word of the command line, or an assignment. */
+static bool is_same_field(const char *a, const char *b)
+{
+	size_t length;
+
+	a += strspn(a, "-");
+	b += strspn(b, "-");
+	length = strcspn(a, "=");
+	return strcspn(b, "=") == length && strncmp(a, b, length) == 0;
+}
+
+/* Does an option of every command have the name of a field? --project also sets its field for a new object. */
+static bool hides_field(const struct kind *kind, const char *option)
+{
+	static const char *const common[] = {"project", "dir", "context", "timeout", "site"};
+
+	for (size_t i = 0; i < ARRAY_LEN(common); i++) {
+		if (!is_same_field(option, common[i]) || !kind_field(kind, common[i]))
+			continue;
+		if (i > 0)
+			print_warning("--%s is an option of every command; to set the field, write %s=VALUE", common[i],
+				      common[i]);
+		return true;
+	}
+	return false;
+}
+
+/* @given has the options, and the words that assign. The last of two such words counts, and some options repeat. */
+static int check_repetitions(const struct command *c, char *const *given, size_t n, struct err *e)
+{
+	for (size_t i = 0; i < n; i++) {
+		bool has_value, may_repeat = is_own_option(c, given[i], &has_value);
+
+		for (size_t k = 0; k < n && given[i][0] == '-'; k++)
+			if (k != i && is_same_field(given[i], given[k]) && !(may_repeat && given[k][0] == '-'))
+				return err_set(e, PROTO_E_INVALID,
+					       "%.*s is given twice; the items of a list are separated by commas",
+					       (int)strcspn(given[i], "="), given[i]);
+	}
+	return 0;
+}
+
 int field_options_rewrite(const struct command *c, const struct kind *kind, char **argv, char ***ret, struct err *e)
 {
-	static char **lists; /* the result, the assignments and a copy of @argv */
-	size_t argc = 0, n = 0, n_assignments = 0;
-	char **assignments, **at;
+	static char **lists; /* the result, the assignments, the list for check_repetitions(), and a copy of @argv */
+	size_t argc = 0, n = 0, n_assignments = 0, n_given = 0;
+	char **assignments, **given, **at;
 
 	while (argv[argc])
 		argc++;
-	*ret = lists = xcalloc(3 * argc + 1, sizeof *lists);
+	*ret = lists = xcalloc(4 * argc + 1, sizeof *lists);
 	assignments = lists + argc;
-	for (at = memcpy(lists + 2 * argc, argv, argc * sizeof *argv); *at && strcmp(*at, "--") != 0; at++) {
+	given = lists + 2 * argc;
+	for (at = memcpy(lists + 3 * argc, argv, argc * sizeof *argv); *at && strcmp(*at, "--") != 0; at++) {
 		bool has_value, is_own = is_own_option(c, *at, &has_value);
 		const struct field *f = is_own ? NULL : field_of_option(kind, &at);
-		const char *option = *at;
+		char *word = *at;
 
-		if (!f) {
-			lists[n++] = *at;
-			if (is_own && has_value && !strchr(*at, '=') && at[1])
-				lists[n++] = *++at;
-			continue;
-		}
-		assignments[n_assignments] = assignment(f, &at);
-		if (!assignments[n_assignments])
-			return err_set(e, PROTO_E_INVALID, "%.80s requires a value (see kedge %s --help)", option,
+		if (is_own ? !hides_field(kind, word) : f || strchr(word, '='))
+			given[n_given++] = word;
+		if (!f)
+			lists[n++] = word;
+		else if (!(assignments[n_assignments++] = assignment(f, &at)))
+			return err_set(e, PROTO_E_INVALID, "%.80s requires a value (see kedge %s --help)", word,
 				       c->words);
-		if (is_repeated(assignments, n_assignments, assignments[n_assignments]))
-			return err_set(e, PROTO_E_INVALID,
-				       "%.*s is given twice: separate the items of a list with commas",
-				       (int)strcspn(option, "="), option);
-		n_assignments++;
+		if (is_own && has_value && !strchr(word, '=') && at[1])
+			lists[n++] = *++at;
 	}
 	while (*at)
 		lists[n++] = *at++;
 	memmove(lists + n, assignments, n_assignments * sizeof *lists);
-	return (int)(n + n_assignments);
+	return check_repetitions(c, given, n_given, e) < 0 ? PROTO_E_INVALID : (int)(n + n_assignments);
 }

@@ -28,7 +28,7 @@ const char help_conventions[] =
 	"Wherever FIELD=VALUE works, so does --FIELD VALUE, unless the command has an option of that name.\n"
 	"--FIELD alone means true. --stale reads the node's local state, which works without a quorum.\n"
 	"A terminal shows times in the local zone; pipes and JSON get UTC. Times that you give are in UTC,\n"
-	"unless they have seconds and an offset, as in 2026-03-01T19:34:00+01:00.\n"
+	"unless they have an offset, as in 2026-03-01T19:34+01:00.\n"
 	"Without --timeout, each request is retried for 30 s. With it, a request in progress gets up to 4 s\n"
 	"more, and the clock restarts after a prompt or an editor. A timeout never undoes a committed change.\n"
 	"A command with one of --wait, --no-wait and --detach accepts all three; the last two are the same.\n"

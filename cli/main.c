@@ -58,6 +58,8 @@ static int unknown_option(const struct command *c, const char *option, struct er
 
 	(void)snprintf(typed, sizeof typed, "%.*s", (int)strcspn(option, "="), option); /* its value may be secret */
 	closest = aliases_suggest_option(c, typed);
+	if (closest && strcmp(closest, typed) == 0)
+		return err_set(e, PROTO_E_INVALID, "%s: %s takes no value", c->words, typed);
 	if (closest)
 		return err_set(e, PROTO_E_INVALID, "%s: unknown option '%s': did you mean '%s'?", c->words, typed,
 			       closest);
@@ -164,7 +166,7 @@ static int parse_fields(const struct command *c, struct args *args, struct line 
 
 	if (argc > 0 && parse(argc, argv, args, line) != c)
 		return err_set(e, PROTO_E_INVALID, "%s: fields must follow the command", c->words);
-	return argc < 0 ? argc : 0;
+	return argc < 0 && !line->help ? argc : 0;
 }
 
 int main(int argc, char **argv)

@@ -43,17 +43,25 @@ char *time_localize(char *text, size_t size)
 	return text;
 }
 
+/* The precision is kept, because a time also stands for its whole minute or second. */
 const char *time_in_utc(const char *given, char ret[TIME_BYTES])
 {
+	const size_t minutes_end = sizeof "2026-01-01T00:00" - 1;
+	size_t n = given ? strlen(given) : 0;
 	const char *zone;
+	char full[TIME_BYTES];
 	usec_t wall;
 
-	if (!given || !parse(given, &wall, &zone) || !strchr("+-", zone[0]) || strlen(zone) != OFFSET_LENGTH)
+	if (n < minutes_end + OFFSET_LENGTH || n > TIME_BYTES - sizeof ":00" || !strchr("+-", given[n - OFFSET_LENGTH]))
+		return given;
+	n -= OFFSET_LENGTH;
+	(void)snprintf(full, sizeof full, "%.*s%s%s", (int)n, given, n == minutes_end ? ":00" : "", given + n);
+	if (!parse(full, &wall, &zone) || strlen(zone) != OFFSET_LENGTH)
 		return given;
 	if (strchr(given, '.'))
 		clock_format(wall, ret, TIME_BYTES);
 	else
-		(void)date_format(wall, DATE_UTC, ret, TIME_BYTES);
+		(void)date_format(wall, n == minutes_end ? DATE_DAY "T%H:%MZ" : DATE_UTC, ret, TIME_BYTES);
 	return ret;
 }
 

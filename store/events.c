@@ -2,8 +2,8 @@
  * The event log.
  *
  * From FEATURE_EVENT_IDS on, a row has the uid of its object: NULL if it is unknown, and 0 if the object had been
- * deleted before. The events of alerts and backups also have the object's kind, which is empty for an alert that names
- * none. */
+ * deleted before. The events of alerts, backups and their jobs also have the object's kind, which is empty for an alert
+ * that names none. */
 #include "store/internal.h"
 
 #include <string.h>
@@ -89,6 +89,20 @@ void store_event_assign_to_backups(struct store *s, const struct store_repositor
 			  "ss", is_volume ? "volume" : "vm", row->key.uuid);
 }
 
+/* A job on the points of a deleted VM has its name, which another project may have reused. */
+void store_event_assign_to_job(struct store *s, const char *id, const char *job_kind, const char *object)
+{
+	char project[NAME_BYTES_MAX];
+	struct store_resource vm;
+
+	if (s->level < FEATURE_EVENT_IDS || strncmp(job_kind, BACKUP_JOB_PREFIX, strlen(BACKUP_JOB_PREFIX)) != 0 ||
+	    !store_resource(s, "vm", object, &vm))
+		return;
+	store_project_of_object(s, "job", id, project);
+	if (strcmp(project, vm.project) == 0)
+		sql_write(&s->q, "UPDATE events SET object_kind='vm', uid=?" LAST_EVENT, "u", vm.uid);
+}
+
 /* ---- reading ---- */
 
 /* The table `log` has the same columns at every level. */
@@ -133,7 +147,7 @@ enum plain_alerts { THOSE_OF_NO_PROJECT, THOSE_OF_PROJECTS, NO_PLAIN_ALERTS };
 	"SELECT * FROM log WHERE id>?1 AND wall>=?2 AND (?3=0 OR wall<?3)"                              \
 	" AND (?4='' OR (project<>'' AND instr(?4, ' ' || project || ' ')"                              \
 	" AND (kind='alert' OR instr(?5, ' ' || kind || ' '))))"                                        \
-	" AND (?7='' OR object=?7 OR object=?6 || ':' || ?7)"                                           \
+	" AND (?7='' OR object=?7 OR object=?6 || ':' || ?7 OR (kind='job' AND uid=?9))"                \
 	" AND (?6='' OR kind=?6 OR object_kind=?6 OR (object_kind='' AND ?7<>'' AND (project<>'')=?8))" \
 	" AND (?9=0 OR ifnull(uid=?9, id>?10))"
 

@@ -185,6 +185,7 @@ void store_events_migrate(struct store *s);
 void store_event_insert(struct store *s, uint64_t id, const char *kind, const char *object, const char *text);
 /* The last event is about the object of a stored alert, or about the subject of backups, whatever has its name now. */
 void store_event_assign_to_alert(struct store *s, const char *key);
+void store_event_assign_to_job(struct store *s, const char *id, const char *job_kind, const char *object);
 void store_event_assign_to_backups(struct store *s, const struct store_repository *row);
 
 /* apply_project.c. The watch comes before each body, and the check after the last. */

@@ -126,6 +126,7 @@ void store_apply_job_create(struct store *s, const struct command_job_create *c,
 		  "uu", (uint64_t)JOB_RUNNING, (uint64_t)JOBS_MAX);
 	store_project_add_job(s, c);
 	store_event_add(s, "job", c->id, "%s of %s requested by %s", c->kind, c->object, s->actor);
+	store_event_assign_to_job(s, c->id, c->kind, c->object);
 }
 
 static void transition(struct store *s, struct store_job *job, const struct command_job_update *c)
@@ -145,6 +146,7 @@ static void transition(struct store *s, struct store_job *job, const struct comm
 		  (uint64_t)(to > JOB_RUNNING), c->id);
 	store_event_add(s, "job", c->id, "%s of %s %s%s%s", job->kind, job->object, transitions[action].event,
 			c->error[0] ? ": " : "", c->error);
+	store_event_assign_to_job(s, c->id, job->kind, job->object);
 }
 
 void store_apply_job_update(struct store *s, const struct command_job_update *c, struct store_result *r)

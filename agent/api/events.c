@@ -70,6 +70,8 @@ static int read_filter(const struct msgpack_object *params, struct store_event_f
 	if (read_time(params, "since", &ret->since, e) < 0 || read_time(params, "until", &ret->until, e) < 0 ||
 	    read_word(params, "kind", ret->kind, e) < 0 || read_word(params, "name", ret->name, e) < 0)
 		return PROTO_E_INVALID;
+	if (ret->until && ret->since > ret->until)
+		return err_set(e, PROTO_E_INVALID, "events: 'since' is later than 'until'");
 	if (ret->name[0] && !ret->kind[0])
 		return err_set(e, PROTO_E_INVALID, "events: a name requires a kind, such as vm");
 	if (unpack_key(params, "uid") && !(ret->name[0] && unpack_u64(unpack_key(params, "uid"), &ret->uid)))

@@ -75,8 +75,9 @@ class Table(unittest.TestCase):
         for typed, hint in (("node maintenance n1", "kedge node drain"), ("vm template a", "kedge vm clone"),
                             ("volume move a", "nodes=NODE"), ("vm disk resize a root", "disks.DISK.size"),
                             ("volume create a --replica 2", "'--replicas'"), ("volume create a --size", "a value"),
-                            ("volume create a --size --wait", "a value"), ("status --json=yes", "unknown option"),
-                            ("volume create a --nodes n1 --nodes n2", "twice")):
+                            ("volume create a --size --wait", "a value"), ("status --json=yes", "takes no value"),
+                            ("volume create a --nodes n1 --nodes n2", "twice"), ("vm set a vcpus=1 --vcpus 2", "twice"),
+                            ("vm create a --memory 1GiB memory=2GiB", "twice")):
             code, _, error = kedge(*typed.split())
             self.assertEqual((code, hint in error), (INVALID, True), error)
         self.assertNotIn("hunter2", kedge("secret", "create", "a", "--valeu=hunter2")[2])
@@ -126,9 +127,10 @@ class WithCluster(harness.ClusterCase):
         self.do("volume create one size=8MiB replicas=1 protect=true labels.shop=12 description=a=b")
         self.do("volume add --size 8MiB --protect two --replicas=1 --label shop=12 --description a=b")
         self.assertEqual(self.spec("volume", "one"), self.spec("volume", "two"))
-        self.do("volume set one two --protect false --labels.till 3")
+        self.do("volume set one two --protect off --labels.till 3")
         self.assertRegex(self.spec("volume", "two"), "till")
         self.do("volume rm one two")
+        self.assertIn("timeout=VALUE", self.run_kedge("recovery-plan", "create", "a", "--timeout", "7m")[2])
         self.assertEqual(self.do("vm create a --disk 1MiB --cdrom x --ha.priority 7 --tpm --firmware uefi --dry-run"),
                          self.do("vm create a disk=1MiB --cdrom x ha.priority=7 tpm=true firmware=uefi --dry-run"))
 
@@ -185,6 +187,12 @@ class WithCluster(harness.ClusterCase):
         self.assertEqual([(point["vm"], point["snapshot"]) for point in listed], [("a", "of-a"), ("b", "of-b")])
         shown = re.search(r"^a +of-a +(\S+\+05:30) ", self.on_terminal("snapshot ls"), re.M)[1]
         self.do("snapshot rollback a %s --dry-run" % shown)
+        self.do("snapshot rollback a %s --dry-run" % (shown[:16] + shown[19:]))
+        self.assertIn("backup-snapshot of a succeeded", self.do("events vm a --since " + shown))
+        self.assertNotIn("of b ", self.do("events vm a"))
+        self.assertIn("backup.run", self.do("audit ls --since " + (shown[:11] + "00:00" + shown[19:])))
+        self.assertEqual(self.do("audit ls --since 2099-01-01T00:00+05:30"), "no entries\n")
+        self.assertIn("job started", self.do("vm clone a c --no-wait"))
         earlier = (datetime.datetime.fromisoformat(shown) - datetime.timedelta(seconds=1)).isoformat()
         self.assertEqual(self.run_kedge("snapshot", "rollback", "a", earlier, "--dry-run")[0], NOT_FOUND)
 

@@ -39,8 +39,8 @@ static int ask_entries(const struct args *args, struct rpc_answer *ret, struct e
 			     ARG_STR("action", option_value(args, "--action")),
 			     ARG_STR("object", option_value(args, "--object")),
 			     ARG_STR("outcome", option_value(args, "--outcome")),
-			     ARG_STR("since", (option_value(args, "--since"), since)),
-			     ARG_STR("before", (option_value(args, "--before"), before)),
+			     ARG_STR("since", time_or_age_in_utc(option_value(args, "--since"), since)),
+			     ARG_STR("before", time_or_age_in_utc(option_value(args, "--before"), before)),
 			     ARG_IF(limit, ARG_U64("limit", limit))),
 			ret, e);
 }

@@ -47,7 +47,8 @@ static const struct command site_commands[] = {
 };
 
 static const struct command vm_commands[] = {
-	{"vm clone", "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze] [--encrypt|--decrypt]",
+	{"vm clone",
+	 "VM[@POINT] NAME [--target NAME] [--network NAME|none] [--freeze] [--encrypt|--decrypt] [--detach]",
 	 "copy a VM, or one of its snapshots",
 	 "  kedge vm clone web web-test\n"
 	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
@@ -58,7 +59,7 @@ static const struct command vm_commands[] = {
 	 "  kedge vm set web-test firmware=bios secure-boot=false tpm=false\n"
 	 "  kedge volume rm web-test.firmware\n"
 	 "  kedge vm set web-test firmware=uefi secure-boot=true tpm=true",
-	 "--target --network --freeze --encrypt --decrypt", 2, command_vm_clone},
+	 "--target --network --freeze --encrypt --decrypt --detach", 2, command_vm_clone},
 	{0},
 };
 

@@ -65,7 +65,9 @@ static void check(struct cache *c, int rc)
 	if (rc == SQLITE_OK)
 		return;
 	if (rc == SQLITE_FULL) {
-		(void)err_set(&e, -ENOSPC, "no space for the backup index in this node's data directory");
+		(void)err_set(&e, -ENOSPC,
+			      "no space for the backup index in the data directory of a node; free some there (kedge "
+			      "status names the node)");
 	} else {
 		(void)err_set(&e, -EIO,
 			      "the local copy of the backup index failed and is rebuilt at the next attempt: %s",
