@@ -143,19 +143,26 @@ static int confirm(const struct args *args, const char *consequence, struct err 
 		       : err_set(e, PROTO_E_INVALID, "not confirmed, nothing was changed (use --yes to confirm)");
 }
 
+static int ask_step(const struct args *args, enum ask_mode mode, const char *method, bool is_last,
+		    struct rpc_answer *ret, struct err *e)
+{
+	const struct arg *failover = ARGS(ARG_BOOL("unplanned", option_flag(args, "--unplanned")),
+					  ARG_BOOL("skip_sync", option_flag(args, "--skip-sync")),
+					  ARG_BOOL("keep_local", option_flag(args, "--keep-local")));
+
+	return ask_call(args, mode, method,
+			ARGS(ARG_STR("name", args->words[0]),
+			     ARG_IF(strcmp(method, "site.failover") == 0, ARG_ALL(failover)),
+			     ARG_IF(option_flag(args, "--no-start") && is_last, ARG_BOOL("no_start", true))),
+			ret, e);
+}
+
 /* @progress describes the step. Only the last one can be detached, and prints the result. */
 static int run_step(const struct args *args, const char *method, const char *progress, bool is_last, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	const struct arg *failover = ARGS(ARG_BOOL("unplanned", option_flag(args, "--unplanned")),
-					  ARG_BOOL("skip_sync", option_flag(args, "--skip-sync")),
-					  ARG_BOOL("keep_local", option_flag(args, "--keep-local")));
-	int rc = ask_call(args, ASK_CHANGE, method,
-			  ARGS(ARG_STR("name", args->words[0]),
-			       ARG_IF(strcmp(method, "site.failover") == 0, ARG_ALL(failover)),
-			       ARG_IF(option_flag(args, "--no-start") && is_last, ARG_BOOL("no_start", true))),
-			  &answer, e);
+	int rc = ask_step(args, ASK_CHANGE, method, is_last, &answer, e);
 
 	(void)text_of(answer.result, "id", id, sizeof id);
 	rpc_free(&answer);
@@ -207,8 +214,15 @@ static int check_options(const struct args *args, struct err *e)
 	return 0;
 }
 
+/* Is it the dry run of a command that would begin with a sync, which may reveal a takeover? */
+static bool omits_sync(const struct args *args, bool is_failback)
+{
+	return args->previews && is_failback && !option_flag(args, "--skip-sync");
+}
+
 /* Nothing is stopped at a third site, nor at a site that has taken over unnoticed. */
-static int check_peer(const struct args *args, const struct rpc_answer *here, const struct args *there, struct err *e)
+static int check_peer(const struct args *args, const struct rpc_answer *here, const struct args *there,
+		      bool is_failback, struct err *e)
 {
 	struct rpc_answer other = {0}, plan = {0};
 	char cluster[NAME_BYTES_MAX];
@@ -223,7 +237,7 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 	if (rc == 0 && !has_text(unpack_key(plan.result, "spec"), "peer",
 				 text_of(other.result, "cluster", cluster, sizeof cluster)))
 		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
-	if (rc == 0 && count(args, here, "active", &other) > 0)
+	if (rc == 0 && !omits_sync(args, is_failback) && count(args, here, "active", &other) > 0)
 		rc = err_set(e, PROTO_E_CONFLICT,
 			     "a VM is active at both sites, and no backup shows yet which took over; run `kedge backup "
 			     "run` for it at "
@@ -257,7 +271,7 @@ static int prepare(const struct args *args, const struct args *there, bool is_fa
 	has_conflict = count(args, &here, "conflict", NULL) > 0;
 	*ret_gives_way = has_conflict && is_failback;
 	if (rc == 0 && option_value(args, "--from"))
-		rc = check_peer(args, &here, there, e);
+		rc = check_peer(args, &here, there, is_failback, e);
 	rpc_free(&here);
 	if (rc == 0 && has_conflict && !is_failback && !option_flag(args, "--keep-local"))
 		return err_set(e, PROTO_E_CONFLICT,
@@ -292,26 +306,53 @@ static int check_obstacles(const struct args *args, struct err *e)
 static int try_step(const struct args *args, const char *method, struct buf *effects, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_DRY_RUN, method, ARGS(ARG_STR("name", args->words[0])), &answer, e);
+	int rc = ask_step(args, ASK_DRY_RUN, method, strcmp(method, "site.failover") == 0, &answer, e);
 
 	dry_run_add_all(effects, answer.result);
 	rpc_free(&answer);
 	return rc;
 }
 
-/* The failover itself cannot be tried before a handover that precedes it. */
-static int preview(const struct args *args, const struct args *there, bool gives_way, struct err *e)
+/* What the cluster cannot try: the failover after its own handover, and the result of a sync. */
+static int add_later_effects(const struct args *args, bool is_failback, bool gives_way, struct buf *effects,
+			     struct err *e)
+{
+	struct rpc_answer here = {0};
+	const struct msgpack_object *row;
+	char name[NAME_BYTES_MAX];
+	int rc = ask_vms(args, &here, e);
+
+	for (size_t i = 0; (row = unpack_at(unpack_key(here.result, "vms"), i)); i++) {
+		if (!is_listed(args, row))
+			continue;
+		(void)text_of(row, "name", name, sizeof name);
+		if (gives_way)
+			dry_run_add(effects, "erase", "vm", name,
+				    "is replaced by the other site's version; a snapshot keeps this site's");
+		if (gives_way && !option_flag(args, "--no-start"))
+			dry_run_add(effects, "start", "vm", name, "is started here");
+		if (!gives_way && omits_sync(args, is_failback) && has_text(row, "state", "active"))
+			dry_run_add(effects, "warning", "vm", name,
+				    "is active here, and is shut down and replaced if the other site's newest point "
+				    "shows a takeover; to find out, run kedge site sync first");
+	}
+	rpc_free(&here);
+	return rc;
+}
+
+static int preview(const struct args *args, const struct args *there, bool is_failback, bool gives_way, struct err *e)
 {
 	struct buf effects = {0};
-	int rc;
+	int rc = gives_way ? try_step(args, "site.handover", &effects, e) : 0;
 
-	if (!gives_way && !there->context)
-		return run_step(args, "site.failover", "", true, e);
-	rc = try_step(args, gives_way ? "site.handover" : "site.sync", &effects, e);
 	if (rc == 0 && there->context && !option_flag(args, "--no-start"))
 		rc = check_obstacles(args, e);
 	if (rc == 0 && there->context)
 		rc = try_step(there, "site.handover", &effects, e);
+	if (rc == 0 && !gives_way)
+		rc = try_step(args, "site.failover", &effects, e);
+	if (rc == 0)
+		rc = add_later_effects(args, is_failback, gives_way, &effects, e);
 	if (rc == 0)
 		return dry_run_report_effects(args, &effects, e);
 	buf_free(&effects);
@@ -347,7 +388,10 @@ static int take_over(const struct args *args, bool is_failback, struct err *e)
 	there.dir = NULL;
 	if (rc == 0)
 		rc = prepare(args, &there, is_failback, &gives_way, e);
-	return rc < 0 ? rc : (args->previews ? preview : run_steps)(args, &there, gives_way, e);
+	if (rc < 0)
+		return rc;
+	return args->previews ? preview(args, &there, is_failback, gives_way, e)
+			      : run_steps(args, &there, gives_way, e);
 }
 
 int command_site_failover(const struct args *args, struct err *e)

@@ -297,17 +297,11 @@ void encryption_confirm_join(const struct args *args, bool is_running)
 static int replace_key(const struct args *args, const char *key, const char *old, bool dry_run, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	struct args plain = *args;
-	int rc;
+	int rc = ask_call(args, ASK_CHANGE, "encryption.recovery_key",
+			  ARGS(ARG_BOOL("dry_run", dry_run), ARG_STR("public_key", key), ARG_STR("replaces", old)),
+			  &answer, e);
 
-	plain.previews = false; /* the method has its own dry run */
-	rc = ask_call(&plain, ASK_CHANGE, "encryption.recovery_key",
-		      ARGS(ARG_BOOL("dry_run", dry_run), ARG_STR("public_key", key), ARG_STR("replaces", old)), &answer,
-		      e);
 	rpc_free(&answer);
-	if (rc == 0 && args->previews)
-		return dry_run_report_one(args, "replace", ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME,
-					  "gets a new recovery key; the old one no longer unlocks the nodes", e);
 	return rc;
 }
 
@@ -341,6 +335,12 @@ static int create_policy(const struct args *args, const struct encryption_policy
 	return rc;
 }
 
+static int refuse_file(const char *path, struct err *e)
+{
+	return err_set(e, errno == EEXIST ? PROTO_E_EXISTS : PROTO_E_INVALID, "create %s: %s; nothing was changed",
+		       path, strerror(errno));
+}
+
 /* Never replaces a file, which may hold the key that is still needed. */
 static int save_key(const char *path, const char *text, const char *id, struct err *e)
 {
@@ -348,8 +348,7 @@ static int save_key(const char *path, const char *text, const char *id, struct e
 	char content[RECOVERY_TEXT_BYTES + 64];
 
 	if (fd < 0)
-		return err_set(e, errno == EEXIST ? PROTO_E_EXISTS : PROTO_E_INVALID,
-			       "create %s: %s; nothing was changed", path, strerror(errno));
+		return refuse_file(path, e);
 	(void)close(fd);
 	(void)snprintf(content, sizeof content, "# Kedge recovery key %s\n%s\n", id, text);
 	rc = file_replace(path, content, strlen(content), 0600, e);
@@ -384,6 +383,27 @@ static int show_key(const struct args *args, const struct recovery_key *key, con
 	return rc;
 }
 
+/* The methods have their own dry run. With --dry-run, the command ends after it. */
+static int try_new_key(const struct args *args, const struct encryption_policy_spec *policy, const char *old,
+		       struct err *e)
+{
+	struct args plain = *args;
+	int rc;
+
+	plain.previews = false;
+	rc = old ? replace_key(&plain, policy->recovery_public_key, old, true, e)
+		 : create_policy(&plain, policy, true, e);
+	if (rc < 0 || !args->previews)
+		return rc;
+	if (args->file && strcmp(args->file, "-") != 0 && dry_run_create_file(args->file) < 0)
+		return refuse_file(args->file, e);
+	return dry_run_report_one(
+		args, old ? "replace" : "restart", ENCRYPTION_POLICY_KIND, ENCRYPTION_POLICY_NAME,
+		old ? "gets a new recovery key; the old one no longer unlocks the nodes"
+		    : "restarts kedged on one node after the other, and cannot be turned off; VMs keep running",
+		e);
+}
+
 /* The key is handed out before the change is requested, so that no outcome of the request can lose it. With
  * the public key @old, only the key of the existing policy is replaced. */
 static int set_new_key(const struct args *args, struct encryption_policy_spec *policy, const char *old, struct err *e)
@@ -395,7 +415,7 @@ static int set_new_key(const struct args *args, struct encryption_policy_spec *p
 	recovery_generate(&key);
 	recovery_public(&key, policy->recovery_public_key);
 	(void)snprintf(id, sizeof id, "%.*s", RECOVERY_ID_DIGITS, policy->recovery_public_key);
-	rc = old ? replace_key(args, policy->recovery_public_key, old, true, e) : create_policy(args, policy, true, e);
+	rc = try_new_key(args, policy, old, e);
 	if (rc == 0 && !old && !args->yes)
 		(void)fputs("Encryption cannot be turned off. After a reboot, a node starts only with its key "
 			    "providers or\n"

@@ -95,6 +95,16 @@ int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e)
 			(int)strcspn(id.name, "."), id.name);
 }
 
+static int preview_logout(const struct args *args, const struct rpc_target *target, const char *login, struct err *e)
+{
+	struct buf text = {0}, effects = {0};
+
+	if (read_without_key(target->key, &text))
+		dry_run_add(&effects, "erase", "login", login, "is revoked, and its key is erased");
+	buf_free(&text);
+	return dry_run_report_effects(args, &effects, e);
+}
+
 int command_logout(const struct args *args, struct err *e)
 {
 	struct rpc_target target = {0};
@@ -107,7 +117,7 @@ int command_logout(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID,
 			       "the selected context is not from kedge login: specify --context (kedge context ls)");
 	if (args->previews)
-		return dry_run_report_one(args, "erase", "login", id.name, "is revoked, and its key is erased", e);
+		return preview_logout(args, &target, id.name, e);
 	rc = login_revoke(&target, LOGOUT_TIME, e);
 	if (remove_key(target.key, e) < 0)
 		return PROTO_E_INVALID;
