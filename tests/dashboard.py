@@ -7,6 +7,8 @@ import subprocess
 import tempfile
 import unittest
 
+import harness
+
 DASHBOARD = pathlib.Path(__file__).parent.parent / "deploy/monitoring/dashboard.json"
 PACKAGES = ["@grafana/schema@11", "typescript@5"]
 # The schema has enums where the file has strings and numbers.
@@ -37,4 +39,4 @@ class Dashboard(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    harness.main()
