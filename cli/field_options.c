@@ -138,6 +138,11 @@ static int check_repetitions(const struct command *c, char *const *given, size_t
 	return 0;
 }
 
+static bool is_value_next(char *const *option)
+{
+	return !strchr(option[0], '=') && option[1];
+}
+
 int field_options_rewrite(const struct command *c, const struct kind *kind, char **argv, char ***ret, struct err *e)
 {
 	static char **lists; /* the result, the assignments, the list for check_repetitions(), and a copy of @argv */
@@ -161,7 +166,7 @@ int field_options_rewrite(const struct command *c, const struct kind *kind, char
 		else if (!(assignments[n_assignments++] = assignment(f, &at)))
 			return err_set(e, PROTO_E_INVALID, "%.80s requires a value (see kedge %s --help)", word,
 				       c->words);
-		if (is_own && has_value && !strchr(word, '=') && at[1])
+		if (is_own && has_value && is_value_next(at))
 			lists[n++] = *++at;
 	}
 	while (*at)
