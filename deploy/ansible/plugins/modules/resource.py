@@ -233,7 +233,7 @@ def delete_one(kedge: Kedge, kind: str, name: str) -> dict[str, Any]:
     found = kedge.run("get", kind, name, missing_ok=True)
     if not found:
         return {"kind": kind, "name": name, "action": "none"}
-    code, plan, _ = kedge.module.run_command([*kedge.command, "delete", kind, name, "--dry-run"])
+    code, plan = kedge.module.run_command([*kedge.command, "delete", kind, name, "--dry-run"])[:2]
     if code == 0:  # an older kedge has no --dry-run
         kedge.effects += json.loads(plan).get("effects", [])
     if not kedge.module.check_mode:
