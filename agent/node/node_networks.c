@@ -9,7 +9,7 @@
 #define LAN "lan"
 
 /* A link that flaps, or a switch whose ports come up one by one, must not restart VMs. */
-#define CARRIER_DELAY    (10 * USEC_PER_SEC)
+#define CARRIER_DELAY   (10 * USEC_PER_SEC)
 #define CARRIER_TIMEOUT (30 * USEC_PER_SEC) /* for one guest to shut down, before the next is moved too */
 
 void node_set_networks(struct node *n, const void *p, size_t len)
