@@ -3,6 +3,7 @@
 #include "cli/apply_outcome.h"
 
 #include "cli/placement.h"
+#include "cli/size.h"
 
 #include <stdio.h>
 #include <string.h>
