@@ -237,7 +237,13 @@ static void vouch(State &s, int p, int i)
 	s.m[i].f.back = s.m[i].f.copied = 0; s.m[i].f.mending = 1;
 	s.m[p].f.seen[i] = {s.m[i].f.life, s.m[i].name};
 }
-static void mended(State &s, Machine &m) { if (m.f.mending) { m.f.mending = 0; s.gone[m.f.node] = 0; } }
+/* The log makes up for all but a forgotten start. The peer that heard of it will refuse the link, so the node is not whole. */
+static void mended(State &s, Machine &m)
+{
+	if (!m.f.mending) return;
+	m.f.mending = 0; s.gone[m.f.node] = 0;
+	for (int p = 0; p < 3; p++) if (p != m.f.node && !remembers(m.f, s.m[p].f.seen[m.f.node])) s.gone[m.f.node] = 2;
+}
 static bool better(const Folder &a, const Folder &b) { return newer(a, b) || (!newer(b, a) && a.lost < b.lost); }
 static int best(const State &s) { int b = -1; for (int i = 0; i < 3; i++) if (s.m[i].up && (b < 0 || better(s.m[i].f, s.m[b].f))) b = i; return b; }
 /* All members answer, and nobody leads, for a minute in truth: nobody else can know more. The best log is continued. */
