@@ -189,7 +189,8 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 				     "deletion is in progress; try again when it is complete");
 	if (w->image[0] && strcmp(w->image, old->image) != 0)
 		return wanted_refuse(
-			e, where, w->name, "image",
+			e, where, w->name,
+			where[0] && !old->vm[0] ? "name" : "image", /* a new disk takes a used name */
 			"already exists and was not created from that image; delete it first, or omit image");
 	rc = encrypted_check_unchanged(w, old, where, e);
 	if (rc == 0)

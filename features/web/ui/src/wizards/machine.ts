@@ -21,7 +21,7 @@ export const ENCRYPTED: Field = {
 
 export function vmNameField(initial?: string): Field {
   return nameField('vm', {
-    initial,
+    initial, about: /^(disks\.\d+\.)?name$/,
     check: name => {
       const left = state.status?.volumes.find(volume => !volume.vm && volume.name.startsWith(`${name}.`));
       return left && `The volume ${left.name} still exists. Choose another name, or delete the volume.`;
