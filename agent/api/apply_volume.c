@@ -190,7 +190,8 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 	if (w->image[0] && strcmp(w->image, old->image) != 0)
 		return wanted_refuse(
 			e, where, w->name,
-			where[0] && !old->vm[0] ? "name" : "image", /* a new disk takes a used name */
+			!unpack_key(w->doc, "kind") && !old->vm[0] ? "name"
+								   : "image", /* a new disk takes a used name */
 			"already exists and was not created from that image; delete it first, or omit image");
 	rc = encrypted_check_unchanged(w, old, where, e);
 	if (rc == 0)
