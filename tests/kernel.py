@@ -15,7 +15,7 @@ TESTS = ("unit_lan", "unit_lan_vhost", "unit_lan_places", "unit_managed", "unit_
 PROGRAMS = ("ip", "bridge", "nft", "wg", "dnsmasq", "sh") # that of busybox would take its own ip
 MODULES = ("8021q", "bridge", "veth", "macvlan", "macvtap", "tun", "vxlan", "nf_tables", "nft_chain_nat", "nft_ct", "nft_masq",
            "nf_tables_netdev", "wireguard", "virtio_pci", "af_packet", "nft_nat", "nft_numgen", "nft_hash",
-           "nft_limit", "vhost_net")
+           "nft_limit", "nft_objref", "vhost_net")
 PATIENCE_S = 900
 
 INIT = """#!/bin/busybox sh
