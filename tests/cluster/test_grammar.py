@@ -139,7 +139,7 @@ class WithCluster(harness.ClusterCase):
                   "JOB": "nosuch", "SITE": "nosuch", "ROLLOUT": "nosuch", "POLICY": "nosuch", "KIND": "vm",
                   "POINT": "latest", "COUNT": "1", "IMAGE": "nosuch", "IP": "127.0.0.1:1", "FIELD": "labels.a=b"}
         exempt = ("run", "cert issue", "user password", "user token", "context add", "grant", "fleet token", "list",
-                    "events")
+                  "events")
         tried = 0
         for words, usage in commands().items():
             given = re.split(r" \[|\|--| --| -f", usage.lstrip("["))[0].split() + ["FIELD"] * words.endswith(" set")

@@ -80,7 +80,7 @@ static void a_secret_is_masked_in_each_encoding(void **state KEDGE_UNUSED)
 		size_t start = strlen(text), n = strlen(cases[i].quoted);
 
 		memcpy(text + start, cases[i].quoted, n);
-		memcpy(text + start + n, "' %", 3);
+		memcpy(text + start + n, "' %", sizeof "' %");
 		mask_secret(text, cases[i].secret);
 		assert_memory_equal(text, "bad %zz \\u12 '", start);
 		assert_int_equal(strspn(text + start, "*"), n);
