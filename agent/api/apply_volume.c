@@ -176,6 +176,12 @@ static void predict_replicas(const struct store_volume *old, uint32_t replicas, 
 			   "keeps only one replica, and cannot fail over");
 }
 
+/* A new disk that meets an unattached volume has the wrong name rather than the wrong image. */
+static const char *field_of_other_image(const struct wanted *w, const struct store_volume *old)
+{
+	return unpack_key(w->doc, "kind") || old->vm[0] ? "image" : "name";
+}
+
 /* What can change of one that is there. */
 static int change(struct api *api, const struct wanted *w, const char *where, const struct store_volume *old,
 		  struct apply_places *places, struct change *c, struct err *e)
@@ -189,9 +195,7 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 				     "deletion is in progress; try again when it is complete");
 	if (w->image[0] && strcmp(w->image, old->image) != 0)
 		return wanted_refuse(
-			e, where, w->name,
-			!unpack_key(w->doc, "kind") && !old->vm[0] ? "name"
-								   : "image", /* a new disk takes a used name */
+			e, where, w->name, field_of_other_image(w, old),
 			"already exists and was not created from that image; delete it first, or omit image");
 	rc = encrypted_check_unchanged(w, old, where, e);
 	if (rc == 0)
