@@ -131,11 +131,11 @@ class Changes(harness.ClusterCase):
         repo = self.source(vm("git", run=False, disks=[]))
         victim = 2 if self.c.leader() == 3 else 3
         self.apply(vm_set("wide", placement={"nodes": ["n1"]}, **wide))
+        began = time.monotonic()  # a set waits from the loss of the node on
         self.c.kill_node(victim)
         try:
             self.c.wait_for(lambda: self.c.kedge(1, "volume", "create", "probe", "size=1MiB", "replicas=3", "--dry-run",
                                                  check=False) is None, 30, "the node gets no more replicas")
-            began = time.monotonic()
             self.c.command(1, "vm", "rm", "wide-1")
             self.c.wait_for(lambda: self.get("vm-set", "wide")["health"]["state"] == "failed", 30, "the set fails")
             self.assertGreater(time.monotonic() - began, NODE_WAIT)
