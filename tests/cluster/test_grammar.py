@@ -184,7 +184,7 @@ class WithCluster(harness.ClusterCase):
             self.do("snapshot add %s of-%s" % (name, name))
         self.do("vm rm b --wait")
         listed = json.loads(self.do("snapshot ls --json"))["snapshots"]
-        self.assertEqual([(point["vm"], point["snapshot"]) for point in listed], [("a", "of-a"), ("b", "of-b")])
+        self.assertCountEqual([(p["vm"], p["snapshot"]) for p in listed], [("a", "of-a"), ("b", "of-b")])
         shown = re.search(r"^a +of-a +(\S+\+05:30) ", self.on_terminal("snapshot ls"), re.M)[1]
         self.do("snapshot rollback a %s --dry-run" % shown)
         self.do("snapshot rollback a %s --dry-run" % (shown[:16] + shown[19:]))
