@@ -275,6 +275,10 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 		split_run(c, op, rc);
 		return;
 	}
+	if (doubt_forbids_copy(c, op)) {
+		copy_end(c, op);
+		return;
+	}
 	if (rc < 0 && io->kind == VOLUME_IO_WRITE) {
 		core_break(c, rc); /* V13 */
 		return;
