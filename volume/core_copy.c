@@ -275,7 +275,7 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 		split_run(c, op, rc);
 		return;
 	}
-	if (doubt_forbids_copy(c, op)) {
+	if (doubt_forbids_copy(c, op, io->kind == VOLUME_IO_READ)) {
 		copy_end(c, op);
 		return;
 	}

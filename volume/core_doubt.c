@@ -21,12 +21,15 @@ bool doubt_is_open(const struct volume_core *c, const struct op *op)
 	return op->is_doubted && is_alone(c) && c->peers[c->joiner].salvages;
 }
 
-/* A copy can outlast the removal of the peer that it was to settle. That peer's join compares the block again. */
-bool doubt_forbids_copy(const struct volume_core *c, const struct op *op)
+/* A copy can outlast the removal of the last in-sync peer. A join then compares the block again. @is_sending: the
+ * comparison is over. */
+bool doubt_forbids_copy(const struct volume_core *c, const struct op *op, bool is_sending)
 {
 	bool is_for_joiner = c->join != JOIN_NONE && (op->targets >> c->joiner & 1);
 
-	return op->is_doubted && !op->scrub && is_alone(c) && !is_for_joiner;
+	if (op->scrub)
+		return false;
+	return is_for_joiner ? is_sending && doubt_is_open(c, op) : op->is_doubted && is_alone(c);
 }
 
 void doubt_fetch(struct volume_core *c, struct op *op)

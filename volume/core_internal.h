@@ -424,7 +424,7 @@ bool salvage_end(struct volume_core *c, struct op *op, int rc); /* false: it has
 
 /* ---- core_doubt.c ---- */
 bool doubt_is_open(const struct volume_core *c, const struct op *op);
-bool doubt_forbids_copy(const struct volume_core *c, const struct op *op);
+bool doubt_forbids_copy(const struct volume_core *c, const struct op *op, bool is_sending);
 void doubt_fetch(struct volume_core *c, struct op *op);
 bool doubt_fetched(struct volume_core *c, const struct volume_frame *f); /* false: it answers another FETCH */
 bool doubt_end(struct volume_core *c, struct op *op);                    /* false: the block may not be copied yet */
