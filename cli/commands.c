@@ -307,7 +307,8 @@ const struct command core_commands[] = {
 	 "The export NAME is served on that node's socket DIR/run/nbd.sock:\n"
 	 "  nbdinfo \"nbd+unix:///NAME?socket=DIR/run/nbd.sock\"",
 	 "--node --wait", 1, command_volume_export},
-	{"volume unexport", "NAME [--dry-run]", "stop an NBD export and disconnect its clients", "", "--dry-run",
+	{"volume unexport", "NAME [--dry-run]", "stop an NBD export and disconnect its clients",
+	 "It waits until the node has released the volume, and warns after 5 s or --timeout.", "--dry-run",
 	 1 | PREVIEWS, command_volume_unexport},
 	{"volume resync", "NAME...|--label LABEL", "wait until all replicas of a volume are in sync",
 	 "Replicas resync automatically. This command only shows the progress.", "--label", 1 | FOR_EACH,

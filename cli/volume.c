@@ -12,6 +12,7 @@
 
 #define LOOK_EVERY  (200 * USEC_PER_MS)
 #define SERVED_MAX  "5s"
+#define RELEASE_MAX (5 * USEC_PER_SEC)
 #define REPORT_WAIT (5 * USEC_PER_SEC)
 #define BEGIN_MAX   (10 * USEC_PER_SEC) /* until the primary's engine has begun */
 #define ASK_AGAIN   (5 * USEC_PER_SEC)  /* a pass is known after some 2 s: its node and its engine tell each second */
@@ -176,9 +177,27 @@ int command_volume_export(const struct args *args, struct err *e)
 	return 0;
 }
 
+static int look_at_export(struct follow *f, struct err *e KEDGE_UNUSED)
+{
+	return flag_of(unpack_key(f->result, "volume"), "exported") ? PROTO_E_NOT_YET : 0;
+}
+
 int command_volume_unexport(const struct args *args, struct err *e)
 {
-	return change(args, "volume.unexport", "no longer exported", e);
+	const char *name = args->words[0];
+	struct follow f = FOLLOW(args, look_at_export, .method = "volume.show", .params = ARGS(ARG_STR("name", name)),
+				 .every = LOOK_EVERY, .outage_max = RELEASE_MAX);
+	struct err why = {0};
+	int rc = change(args, "volume.unexport", "no longer exported", e);
+
+	if (rc < 0)
+		return rc;
+	/* A script's next line deletes or attaches it, which is refused until the export's node has released it. */
+	(void)fflush(stdout);
+	f.end = wait_end(args, RELEASE_MAX);
+	if (cli_follow(&f, &why) == PROTO_E_NOT_YET)
+		print_warning("volume %s: its node has not released the export yet (kedge volume show %s)", name, name);
+	return 0;
 }
 
 /* ---- resync ---- */

@@ -43,7 +43,8 @@ class Capture(test_backups.Backups):
         self.run_kedge("volume", "export", volume, "--node", "n2", "--wait")
         subprocess.run(["nbdcopy", "--flush", "--connections=1", c.root + "/content",
                         f"nbd+unix:///{volume}?socket={c.node(2).dir}/run/nbd.sock"], check=True)
-        self.run_kedge("volume", "unexport", volume)
+        self.run_kedge("volume", "unexport", volume, "--timeout", "60s")
+        self.assertFalse(disks.volume(c, 1, volume)["exported"])
 
     def define(self, vm: str, **fields: Any) -> None:
         """Its first disk has CONTENT, on the second node."""
@@ -52,7 +53,7 @@ class Capture(test_backups.Backups):
                             "project": project}))
         self.write(vm + ".root", CONTENT)
         both = [{"name": "root", "volume": vm + ".root"}, disk("data", replicas=1, nodes=["n2"])]
-        c.wait_for(lambda: c.apply(1, text_of(stand_ins.vm(vm, run=False, disks=both, **fields))), 30, "it is defined")
+        c.apply(1, text_of(stand_ins.vm(vm, run=False, disks=both, **fields)))
 
     def instantiate(self, image: str) -> bytes:
         c, vm = self.c, "from-" + image
