@@ -56,6 +56,8 @@ def differing(found, expected):
 
 
 class Skipped(test_backups.StoppedVms):
+    step_needs = ("release-a2d25d4",)
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()

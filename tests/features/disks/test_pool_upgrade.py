@@ -12,6 +12,8 @@ from pools import DEADLINE, Pool, Writer
 
 
 class Upgrade(unittest.TestCase):
+    step_needs = ("release-aa6213a", "release-a2d25d4")
+
     def install(self, i, source, way_back):
         self.c.kill_node(i)
         first_release.install(self.c.node(i), source)

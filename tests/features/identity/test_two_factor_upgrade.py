@@ -16,6 +16,8 @@ DEADLINE = 60
 
 
 class Lifetime(test_rebuild_state.Case):
+    step_needs = ("release-a2d25d4",)
+
     def check_login(self, c: harness.Cluster, app: authenticator.App) -> None:
         client = web.client(c)
         self.assertEqual(client.log_in(user="anna", password=PASSWORD).error["field"], "totp")

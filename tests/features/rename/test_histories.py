@@ -101,6 +101,8 @@ class Histories(test_backups.StoppedVms):
 
 
 class Upgrade(unittest.TestCase):
+    step_needs = ("release-a2d25d4",)
+
     def test_it_waits_for_all_nodes_and_outlasts_the_leader(self) -> None:
         def upgrade(i: int) -> None:
             c.kill_node(i)
