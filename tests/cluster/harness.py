@@ -46,6 +46,7 @@ BIOS_GUEST = os.path.join(ROOT, "build", "bios-guest")
 # main() selects BIOS_GUEST for each class that does not set `needs_linux`, and for the programs that it starts.
 GUEST = os.environ.get("KEDGE_TEST_GUEST", LINUX_GUEST)
 SEED = int(os.environ.get("KEDGE_TEST_SEED", "1"))
+RETRIED = "RETRIED "  # the runner names a step with such a line as flaky
 EXIT_LATE = 75  # tests/runner repeats the step
 LOGS = os.path.join(ROOT, "build", "test-logs")
 CAPABILITIES = os.path.join(ROOT, "build", "qemu-capabilities")
@@ -417,9 +418,11 @@ class Cluster:
         except KedgeError as e:
             if e.code != EXIT_INVALID:
                 raise
-            print("    trying again once the nodes are ready: %s" % e.stderr.strip(), flush=True)
+            refusal = e.stderr.strip()
         self.wait_ready()
-        return self.command(i, "apply", "-f", path, *args)
+        done = self.command(i, "apply", "-f", path, *args)
+        print(RETRIED + refusal, flush=True)
+        return done
 
     @staticmethod
     def vm_yaml(name, run=True, cmdline=CMDLINE, memory="128MiB", extra="", guest=None):

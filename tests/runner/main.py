@@ -82,7 +82,7 @@ def omissions(args, known, steps):
         return []
     groups = [(left.count("ci"), "of every CI run: lint, sanitizers, the package, guarantees and upgrades", "ci"),
               (sum(tier in tiers.SLICES for tier in left), "that CI runs in rotation", "all"),
-              (left.count("release"), "that are too long for CI", "all")]
+              (left.count("release"), "that are too long for CI, and run in rotation before submissions", "all")]
     return ["%d steps %s (tests/run.sh --%s)" % group for group in groups if group[0]]
 
 
@@ -122,8 +122,9 @@ def run(args, known, steps):
         report.step(outcome)
         if args.record:
             table = tiers.read()
-            tiers.record(table, known, [outcome], args.words)
-            tiers.write(table)
+            tiers.record(table, known, [outcome], args.words, rotation.number())
+            with report.despite_failure(tiers.PATH):
+                tiers.write(table)
 
     for number in STOP_SIGNALS:
         signal.signal(number, interrupted)

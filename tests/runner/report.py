@@ -14,6 +14,15 @@ CAUSE = re.compile("FAILED|FAIL:|ERROR|[Ee]rror:|Late:|, in test|election on")
 BEGAN = time.monotonic()
 
 
+@contextlib.contextmanager
+def despite_failure(path):
+    """A run on a full disk still ends with its summary."""
+    try:
+        yield
+    except OSError as e:
+        log("warning: cannot write %s: %s" % (path, e.strerror))
+
+
 class Journal:
     """The outcomes of one command line, each written as it arrives."""
 
@@ -21,10 +30,11 @@ class Journal:
         self.path = pathlib.Path(path)
 
     def clear(self):
-        self.path.write_text("", "utf-8")
+        with despite_failure(self.path):
+            self.path.write_text("", "utf-8")
 
     def add(self, outcome):
-        with self.path.open("a", encoding="utf-8") as f:
+        with despite_failure(self.path), self.path.open("a", encoding="utf-8") as f:
             f.write("\n" + json.dumps(dataclasses.asdict(outcome)))
 
     def passed(self):
@@ -66,7 +76,7 @@ def step(outcome):
 
 
 def summarize(outcomes, omissions):
-    with open(LOGS + "/times.tsv", "w", encoding="utf-8") as f:
+    with despite_failure(LOGS + "/times.tsv"), open(LOGS + "/times.tsv", "w", encoding="utf-8") as f:
         f.write("step\twall_s\tcpu_s\n")
         f.writelines("%s\t%.1f\t%.1f\n" % (o.name, o.wall_s, o.cpu_s)
                      for o in sorted(outcomes, key=lambda o: -o.wall_s))
@@ -79,6 +89,8 @@ def summarize(outcomes, omissions):
         if outcome.was_repeated and not outcome.failed:
             log("flaky: %s missed a deadline, and then passed alone; see %s/%s.first.log"
                 % (outcome.name, LOGS, outcome.name))
+        for refusal in outcome.retries:
+            log("flaky: %s repeated a refused apply: %s" % (outcome.name, refusal))
     broken = [o for o in outcomes if o.failed]
     for outcome in broken:
         if outcome.wall_s:  # repeated here, because CI services often show only the end of the output

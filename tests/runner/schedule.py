@@ -19,6 +19,7 @@ import itertools
 import os
 import time
 
+from janitor import Janitor
 from step import Outcome, Running
 
 WINDOW_S = 3
@@ -110,6 +111,7 @@ def run(steps, limits, logs, report):
     """Calls @report with each outcome, and returns them all. An exception stops the steps that still run."""
     waiting, tags, began = sorted(steps, key=order), itertools.count(), time.monotonic()
     running, done, headroom, cores = [], {}, Headroom(), len(os.sched_getaffinity(0))
+    janitor = Janitor()
 
     def finish(outcome):
         done[outcome.name] = outcome
@@ -120,6 +122,8 @@ def run(steps, limits, logs, report):
             running.append(Running(step, logs, "%d.%d" % (os.getpid(), next(tags))))
         except OSError as e:
             finish(Outcome(step.name, failed=1, problem="cannot start: %s" % e))
+        else:
+            janitor.watch(running[-1].tag, running[-1].process.pid)
 
     try:
         while waiting or running:
@@ -145,6 +149,7 @@ def run(steps, limits, logs, report):
                 if not outcome:
                     continue
                 running.remove(one)
+                janitor.forget(one.tag)
                 if outcome.may_repeat:
                     waiting.append(dataclasses.replace(one.step, lane="alone", is_repeat=True, last_start_s=None))
                 else:
@@ -155,4 +160,6 @@ def run(steps, limits, logs, report):
         for one in running:
             while one.process.returncode is None and not one.poll():
                 time.sleep(0.1)
+            janitor.forget(one.tag)
+        janitor.close()
     return list(done.values())

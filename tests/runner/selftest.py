@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Positive controls for the test runner: every way in which a step can fail is counted, and budgets hold."""
 import contextlib
+import glob
 import os
 import pathlib
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 
 import harness
@@ -42,6 +44,16 @@ harness.build_guest, harness.Cluster.describe, harness.LOGS = str, lambda _: "",
 os.chdir(sys.argv.pop())
 harness.main()
 """
+# A run of the shell commands among its arguments, in the given directory. Every second one is isolated.
+RUN = """import os, sys, report, schedule, step
+report.LOGS = sys.argv[1]
+journal = report.Journal(report.LOGS + "/journal")
+journal.clear()
+steps = [step.Step(str(i), ["sh", "-c", script], isolated=i % 2) for i, script in enumerate(sys.argv[2:])]
+outcomes = schedule.run(steps, schedule.lanes(4, 2), report.LOGS, lambda o: (journal.add(o), report.step(o)))
+sys.exit(report.summarize(outcomes, []))
+"""
+ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
 LATE = "c.wait_for(bool, 0, 'never')"
 
 
@@ -104,6 +116,35 @@ class Runner(Case):
         self.run_steps(shell("daemon", "setsid -f tail -F %s/file; %s" % (self.dir, PASS)))
         self.assertEqual(processes.below(self.dir), [])
 
+    def test_nothing_outlives_a_killed_runner(self):
+        def wait_until(condition):
+            deadline = time.monotonic() + 120
+            while not condition():
+                self.assertLess(time.monotonic(), deadline)
+                time.sleep(0.1)
+
+        script = "mkdir /tmp/%s$KEDGE_TEST_RUN-0 && tail -F %s/file" % (harness.PREFIX, self.dir)
+        with subprocess.Popen([sys.executable, "-c", RUN, self.dir, script, script], env=ENVIRONMENT) as runner:
+            made = "/tmp/%s%d.*" % (harness.PREFIX, runner.pid)
+            try:
+                wait_until(lambda: all("tail" in "".join(map(pathlib.Path.read_text, pathlib.Path(self.dir).glob(log)))
+                                       for log in ("0.log", "1.log")))
+                self.assertEqual(len(glob.glob(made)), 2)
+            finally:
+                runner.kill()
+        wait_until(lambda: not processes.below(self.dir) and not glob.glob(made))
+
+    def test_a_run_on_a_full_disk_ends_with_its_summary(self):
+        fill = 'mount -t tmpfs -o size=4k none "$0" && ! cp /dev/zero "$0" && exec "$@"'
+        done = subprocess.run(["unshare", "--mount", "sh", "-c", fill, self.dir, sys.executable, "-c", RUN, self.dir,
+                               PASS], env=ENVIRONMENT, capture_output=True, text=True, check=False)
+        self.assertRegex(done.stdout, r"(?s)journal: No space left.*\n0 passed, 1 failed\n$")
+
+    def test_a_repeated_apply_is_named_as_flaky(self):
+        output = subprocess.check_output([sys.executable, "-c", RUN, self.dir,
+                                          "echo %s no room; %s" % (harness.RETRIED, PASS)], env=ENVIRONMENT, text=True)
+        self.assertIn("flaky: 0 repeated a refused apply: no room\n", output)
+
     def test_selection_includes_prerequisites(self):
         steps = [shell("build", ""), shell("cluster-networks.Lan", "", needs=("build",)), shell("other", "")]
         self.assertEqual(schedule.select(steps, ["networks"]), steps[:2])
@@ -153,9 +194,12 @@ class Tiers(unittest.TestCase):
 
     def test_each_rule_can_fail(self):
         problems = self.problems(gone=("ci", 1, 1), count=tiers.NEW, symbols=("ci", None, None),
-                                 unit=("default", 1, 900), style=("7/12", 1, 3600))
+                                 unit=("default", 1, 900), style=("7/12", 1, 3600), lint=("release", 1, 1),
+                                 kvm=("release@%d" % rotation.number(), 1, 1),
+                                 readme=("release@%d" % (rotation.number() + 13), 1, 1))
         for text in ("gone does not exist", "count has no valid tier", "symbols is due, but has no measured time",
-                     "the default run takes", "CI with rotation 7 takes", "style takes over"):
+                     "the default run takes", "CI with rotation 7 takes", "style takes over",
+                     "lint is not in the rotation", "readme is not in the rotation", "kvm must pass before"):
             self.assertIn(text, problems)
 
     def test_any_twelve_runs_reach_every_slice(self):
@@ -171,8 +215,18 @@ class Tiers(unittest.TestCase):
     def test_a_new_step_joins_the_shortest_run(self):
         table = {str(k): tiers.Row("%d/12" % k, 50, 50) for k in range(1, 13) if k != 5}
         steps = tiers.annotate([shell(name, "") for name in (*table, "new", "broken")], table)
-        tiers.record(table, steps, [Outcome("new", 1, wall_s=3, cpu_s=2), Outcome("broken", 1, 1)], [])
+        tiers.record(table, steps, [Outcome("new", 1, wall_s=3, cpu_s=2), Outcome("broken", 1, 1)], [], 1)
         self.assertEqual((table["new"][:3], "broken" in table), (("5/12", 3, 2), False))
+
+    def test_only_a_due_release_step_that_passed_moves_to_the_next_cycle(self):
+        cases = {"due": (20, Outcome("due", 1), 32), "late": (7, Outcome("late", 1), 31),
+                 "early": (21, Outcome("early", 1), 21), "failed": (20, Outcome("failed", 1, 1), 20),
+                 "skipped": (20, Outcome("skipped", skipped=["x"]), 20)}
+        table = {name: tiers.Row("release@%d" % before, 1, 1) for name, (before, _, _) in cases.items()}
+        steps = tiers.annotate([shell(name, "") for name in table], table)
+        tiers.record(table, steps, [outcome for _, outcome, _ in cases.values()], [], 20)
+        self.assertEqual({name: row.tier for name, row in table.items()},
+                         {name: "release@%d" % after for name, (_, _, after) in cases.items()})
 
     def test_changes_add_steps(self):
         steps = [shell(name, "", tier=tier, source="tests/features/%s.py" % name, wall_s=1, cpu_s=cpu_s)

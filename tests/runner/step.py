@@ -2,14 +2,15 @@
 """One step of a test run: a command in its own namespaces, with its log, case counts and times."""
 import dataclasses
 import os
+import re
 import signal
 import subprocess
 import time
 
 import count
 import harness
+from janitor import GRACE_S, signal_group
 
-GRACE_S = 15
 # The shell stays as process 1, so it reaps orphans, and every process of the step is killed when it exits.
 ISOLATED = ["unshare", "--net", "--pid", "--mount", "--fork", "--mount-proc", "--kill-child", "bash", "-ec", """
 ip link set lo up
@@ -38,7 +39,8 @@ class Step:
     env: dict = dataclasses.field(default_factory=dict)
     source: str = ""        # CI runs the step when this file has changed,
     more_sources: tuple = ()  # or one of these
-    tier: str = ""          # this and the times are from steps.tsv
+    tier: str = ""          # this, the number and the times are from steps.tsv
+    due_number: int = None  # of a release step: the rotation number that needs its next run
     wall_s: float = None
     cpu_s: float = None
     last_start_s: float = None  # later in the run, it is left out
@@ -60,6 +62,7 @@ class Outcome:
     problem: str = ""
     may_repeat: bool = False  # only a deadline of wait_for() has expired
     was_repeated: bool = False
+    retries: list = dataclasses.field(default_factory=list)  # refusals that did not recur
     revision: int = 0  # a checksum of the sources
 
 
@@ -86,7 +89,7 @@ class Running:
         """SIGTERM now; poll() sends SIGKILL after the grace period."""
         if self.stopped_at is None:
             self.stopped_at = time.monotonic()
-            self._signal(signal.SIGTERM)
+            signal_group(self.process.pid, signal.SIGTERM)
 
     def poll(self):
         """The outcome, or None while the step runs."""
@@ -96,10 +99,10 @@ class Running:
             if now > self.deadline:
                 self.stop()
             if self.stopped_at is not None and now - self.stopped_at > GRACE_S:
-                self._signal(signal.SIGKILL)
+                signal_group(self.process.pid, signal.SIGKILL)
             return None
         self.process.returncode = os.waitstatus_to_exitcode(status)
-        self._signal(signal.SIGKILL)
+        signal_group(self.process.pid, signal.SIGKILL)
         harness.sweep(self.tag)
         return self._judge(Outcome(self.step.name, wall_s=now - self.began, cpu_s=usage.ru_utime + usage.ru_stime))
 
@@ -110,6 +113,7 @@ class Running:
                 text = log.read()
             outcome.passed, outcome.failed = count.count(text)
             outcome.skipped = count.skipped(text)
+            outcome.retries = re.findall("^%s(.*)" % harness.RETRIED, text, re.MULTILINE)
         if self.stopped_at is not None:
             outcome.problem = "timed out"
         elif self.process.returncode != 0:
@@ -122,9 +126,3 @@ class Running:
         if outcome.problem:
             outcome.failed = max(outcome.failed, 1)
         return outcome
-
-    def _signal(self, number):
-        try:
-            os.killpg(self.process.pid, number)
-        except ProcessLookupError:
-            pass

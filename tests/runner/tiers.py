@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """The table steps.tsv, which has each step's tier and measured times, and the budgets of the tiers.
 
-    default   in every run
-    ci        in every CI run
-    K/N       in the CI runs whose rotation number is K modulo N
-    release   too long for CI: only with --all, --long or its full name
-    setup     whenever a step needs it
+    default     in every run
+    ci          in every CI run
+    K/N         in the CI runs whose rotation number is K modulo N
+    release@N   too long for CI: it must pass, by its full name, before the rotation number N is submitted
+    setup       whenever a step needs it
 
-Tiers are edited by hand. Times are written by `tests/run.sh --record`; `-` means not yet measured.
+Tiers are edited by hand. `tests/run.sh --record` writes the times, and moves the N of a passed step to the next cycle.
+The time `-` means not yet measured.
 Budgets apply to two AMD EPYC cores, so each row also has the slowdown of the machine that measured it.
 """
 import collections
 import pathlib
+import re
 
 import schedule
 
@@ -38,7 +40,12 @@ def read(path=PATH):
 def write(table, path=PATH):
     lines = ["\t".join([name, tier, *("-" if time is None else "%.1f" % time for time in times)]) + "\n"
              for name, (tier, *times) in sorted(table.items())]
-    path.write_text("step\ttier\twall_s\tcpu_s\tslowdown\n" + "".join(lines), "utf-8")
+    new = path.with_suffix(".new")
+    try:
+        new.write_text("step\ttier\twall_s\tcpu_s\tslowdown\n" + "".join(lines), "utf-8")
+        new.replace(path)
+    finally:
+        new.unlink(missing_ok=True)
 
 
 def own_slowdown():
@@ -50,6 +57,8 @@ def annotate(steps, table):
     """With the times of the reference machine. Waiting takes as long there."""
     for step in steps:
         step.tier, wall_s, cpu_s, slowdown = table.get(step.name, NEW)
+        if release := re.fullmatch(r"release@(\d+)", step.tier):
+            step.tier, step.due_number = "release", int(release[1])
         if wall_s is not None:
             step.cpu_s = cpu_s / slowdown
             step.wall_s = max(wall_s - cpu_s + step.cpu_s, wall_s / slowdown)
@@ -94,6 +103,10 @@ def problems(default_steps, ci_steps, table, number):
     for name, step in steps.items():
         if step.tier not in (("setup",) if step.kind == "setup" else ("default", "ci", "release", *SLICES)):
             yield "%s has no valid tier: run tests/run.sh --record %s" % (name, name)
+        elif step.tier == "release" and (step.due_number is None or step.due_number > number + CYCLE):
+            yield "%s is not in the rotation: set its tier to release@N, with N up to %d" % (name, number + CYCLE)
+        elif step.tier == "release" and step.due_number <= number:
+            yield "%s must pass before this submission: run tests/run.sh --record %s" % (name, name)
         elif step.tier in SLICES and ((step.cpu_s if step.is_background else step.wall_s) or 0) > STEP_BUDGET_S:
             yield "%s takes over %d s: split or shorten it" % (name, STEP_BUDGET_S)
     for name in {step.name for step in due(default_steps, None) + due(ci_steps, number) if step.wall_s is None}:
@@ -103,7 +116,7 @@ def problems(default_steps, ci_steps, table, number):
         yield from run_problems(due(ci_steps, each), "CI with rotation %d" % each, CI_BUDGET_S)
 
 
-def record(table, steps, outcomes, words):
+def record(table, steps, outcomes, words, number):
     """A new step joins the shortest run. A setup step may have had nothing to do, so it changes only if it is named."""
     by_name = {step.name: step for step in steps}
     for outcome in outcomes:
@@ -112,7 +125,9 @@ def record(table, steps, outcomes, words):
             is_valid, tier = row.wall_s is None or step.name in words, "setup"
         else:
             is_valid, tier = outcome.passed, row.tier or "%d/%d" % (
-                min(range(1, CYCLE + 1), key=lambda number: duration_s(due(steps, number))), CYCLE)
+                min(range(1, CYCLE + 1), key=lambda each: duration_s(due(steps, each))), CYCLE)
+        if step.due_number is not None and step.due_number <= number:  # it keeps its place in the cycle
+            tier = "release@%d" % (number + CYCLE - (number - step.due_number) % CYCLE)
         if is_valid and not outcome.failed:
             table[step.name] = Row(tier, outcome.wall_s, outcome.cpu_s, own_slowdown())
             annotate([step], table)
