@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A process that outlives a killed runner, ends the steps that were running, and removes what they made.
+"""A process that outlives a killed runner, stops the steps that were running, and removes what they created.
 
 Its input has the line `TAG GROUP` when a step starts, and `TAG` when it has been cleaned up. The input ends with the
 runner, whatever ends that.
@@ -15,7 +15,7 @@ GRACE_S = 15
 
 
 def signal_group(group, number):
-    """Does it still exist?"""
+    """Returns whether the group still exists."""
     try:
         os.killpg(group, number)
     except ProcessLookupError:
@@ -62,7 +62,7 @@ def main():
         if group:
             groups[tag] = int(group[0])
         else:
-            del groups[tag]
+            groups.pop(tag, None)  # the runner may have been interrupted before watch()
     if groups:
         clean_up(groups)
 

@@ -108,24 +108,28 @@ def run(args, known, steps):
     revision = zlib.crc32(repr(rotation.git("rev-parse", "HEAD") + rotation.git("diff", "HEAD")).encode())
     key = zlib.crc32(repr(sorted(args.words)).encode())
     journal = report.Journal("%s/%s-%08x.journal" % (report.LOGS, args.mode or "default", key))
-    if not args.resume or args.mode == "coverage":  # its counters are reset
+    passed = journal.passed() if args.resume and args.mode != "coverage" else {}  # its counters are reset
+    if not passed:
         journal.clear()
-    passed = journal.passed()
     earlier = [passed[step.name] for step in steps if step.name in passed]
     if earlier:
         steps = schedule.with_needs(steps, [s for s in steps if s.kind != "setup" and s.name not in passed])
         report.log("resuming: %d steps have passed before, and are not run again" % len(earlier))
 
+    def record(outcomes):
+        if args.record:
+            table = tiers.read()
+            tiers.record(table, known, outcomes, args.words, rotation.number())
+            with report.despite_failure(tiers.PATH):
+                tiers.write(table)
+
     def finished(outcome):
         outcome.revision = revision
         journal.add(outcome)
         report.step(outcome)
-        if args.record:
-            table = tiers.read()
-            tiers.record(table, known, [outcome], args.words, rotation.number())
-            with report.despite_failure(tiers.PATH):
-                tiers.write(table)
+        record([outcome])
 
+    record([outcome for outcome in earlier if outcome.revision == revision])
     for number in STOP_SIGNALS:
         signal.signal(number, interrupted)
     report.log("%d steps%s" % (len(steps), ", rotation %d" % rotation.number() if args.mode == "ci" else ""))

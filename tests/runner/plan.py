@@ -72,10 +72,10 @@ def unit(name, preset, built_by="build"):
                 timeout_s=2700)
 
 
-def static_checks():
+def static_checks(*more_self_tests):
     return [python("count", "tests/count.py", "--self-test"),
             python("runner", "tests/runner/selftest.py", "__main__.Runner.", "__main__.Tiers."),
-            python("runner-ci", "tests/runner/selftest.py", "__main__.Ci.", needs=("build",)),
+            python("runner-ci", "tests/runner/selftest.py", "__main__.Ci.", *more_self_tests, needs=("build",)),
             python("style", "tests/style.py", timeout_s=3600, **FILLER),
             python("symbols", "tests/symbols.py", needs=("build",)),
             python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, weight=1, **FILLER)]
@@ -150,8 +150,8 @@ def fuzzers(seconds, seed=0):
 
 def functional(preset, table):
     scripts = installations()
-    return [*basics(preset), *fixtures(), *static_checks(), unit("unit", preset), build("build-asan", "unit"),
-            unit("unit-asan", "unit", "build-asan"), *injected_bugs(preset), *scripts,
+    return [*basics(preset), *fixtures(), *static_checks("__main__.Submission."), unit("unit", preset),
+            build("build-asan", "unit"), unit("unit-asan", "unit", "build-asan"), *injected_bugs(preset), *scripts,
             *discovery.steps(table, but={step.source for step in scripts})]
 
 

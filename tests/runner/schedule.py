@@ -107,9 +107,15 @@ def order(step):
     return step.lane == "alone", -step.weight, step.lane != "disk", -cost(step).wall_s
 
 
+def new_tags():
+    """A run inside a step has process IDs of its own, but shares /tmp. The cleanup of that step includes its tags."""
+    outer = os.environ.get("KEDGE_TEST_RUN")
+    return ("%s%d.%d" % (outer + "-" if outer else "", os.getpid(), i) for i in itertools.count())
+
+
 def run(steps, limits, logs, report):
     """Calls @report with each outcome, and returns them all. An exception stops the steps that still run."""
-    waiting, tags, began = sorted(steps, key=order), itertools.count(), time.monotonic()
+    waiting, tags, began = sorted(steps, key=order), new_tags(), time.monotonic()
     running, done, headroom, cores = [], {}, Headroom(), len(os.sched_getaffinity(0))
     janitor = Janitor()
 
@@ -119,7 +125,7 @@ def run(steps, limits, logs, report):
 
     def start(step):
         try:
-            running.append(Running(step, logs, "%d.%d" % (os.getpid(), next(tags))))
+            running.append(Running(step, logs, next(tags)))
         except OSError as e:
             finish(Outcome(step.name, failed=1, problem="cannot start: %s" % e))
         else:
@@ -158,8 +164,10 @@ def run(steps, limits, logs, report):
         for one in running:
             one.stop()
         for one in running:
-            while one.process.returncode is None and not one.poll():
-                time.sleep(0.1)
-            janitor.forget(one.tag)
+            while one.process.returncode is None:  # if poll() was interrupted in its cleanup, the janitor repeats that
+                if one.poll():
+                    janitor.forget(one.tag)
+                else:
+                    time.sleep(0.1)
         janitor.close()
     return list(done.values())

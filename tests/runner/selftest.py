@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Positive controls for the test runner: every way in which a step can fail is counted, and budgets hold."""
+import argparse
 import contextlib
 import glob
+import io
 import os
 import pathlib
 import subprocess
@@ -9,8 +11,10 @@ import sys
 import tempfile
 import time
 import unittest
+from unittest import mock
 
 import harness
+import main
 import plan
 import processes
 import report
@@ -53,12 +57,16 @@ steps = [step.Step(str(i), ["sh", "-c", script], isolated=i % 2) for i, script i
 outcomes = schedule.run(steps, schedule.lanes(4, 2), report.LOGS, lambda o: (journal.add(o), report.step(o)))
 sys.exit(report.summarize(outcomes, []))
 """
-ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "KEDGE_TEST_RUN": harness.RUN}
 LATE = "c.wait_for(bool, 0, 'never')"
 
 
 def shell(name, script, **options):
     return Step(name, ["sh", "-c", script], **options)
+
+
+def all_steps(table):
+    return [plan.everything(preset, table, 1) for preset in ("release", plan.PACKAGE)]
 
 
 class Case(unittest.TestCase):
@@ -67,6 +75,15 @@ class Case(unittest.TestCase):
 
     def run_steps(self, *steps):
         return {o.name: o for o in schedule.run(steps, schedule.lanes(4, 2), self.dir, lambda _: None)}
+
+    def run_journaled(self, step, table, resume=False, record=False, sources="first"):
+        """With the rotation number 20, and @table for steps.tsv."""
+        args = argparse.Namespace(words=[], mode=None, jobs=1, resume=resume, record=record)
+        with (mock.patch.object(report, "LOGS", self.dir), mock.patch.object(main, "STOP_SIGNALS", ()),
+              mock.patch.multiple(rotation, number=lambda: 20, git=lambda *_: [sources]),
+              mock.patch.multiple(tiers, read=table.copy, write=table.update),
+              contextlib.redirect_stdout(io.StringIO())):
+            return main.run(args, tiers.annotate([step], table), [step])[0]
 
 
 class Runner(Case):
@@ -125,7 +142,7 @@ class Runner(Case):
 
         script = "mkdir /tmp/%s$KEDGE_TEST_RUN-0 && tail -F %s/file" % (harness.PREFIX, self.dir)
         with subprocess.Popen([sys.executable, "-c", RUN, self.dir, script, script], env=ENVIRONMENT) as runner:
-            made = "/tmp/%s%d.*" % (harness.PREFIX, runner.pid)
+            made = "/tmp/%s%s-%d.*" % (harness.PREFIX, harness.RUN, runner.pid)
             try:
                 wait_until(lambda: all("tail" in "".join(map(pathlib.Path.read_text, pathlib.Path(self.dir).glob(log)))
                                        for log in ("0.log", "1.log")))
@@ -134,11 +151,17 @@ class Runner(Case):
                 runner.kill()
         wait_until(lambda: not processes.below(self.dir) and not glob.glob(made))
 
+    def test_an_interrupted_cleanup_is_completed(self):
+        step = shell("brief", "mktemp -d /tmp/%s$KEDGE_TEST_RUN-XXX" % harness.PREFIX)
+        with mock.patch.object(harness, "sweep", side_effect=SystemExit):
+            self.assertRaises(SystemExit, self.run_steps, step)
+        self.assertRaises(FileNotFoundError, os.rmdir, pathlib.Path(self.dir, "brief.log").read_text().strip())
+
     def test_a_run_on_a_full_disk_ends_with_its_summary(self):
         fill = 'mount -t tmpfs -o size=4k none "$0" && ! cp /dev/zero "$0" && exec "$@"'
         done = subprocess.run(["unshare", "--mount", "sh", "-c", fill, self.dir, sys.executable, "-c", RUN, self.dir,
                                PASS], env=ENVIRONMENT, capture_output=True, text=True, check=False)
-        self.assertRegex(done.stdout, r"(?s)journal: No space left.*\n0 passed, 1 failed\n$")
+        self.assertRegex(done.stdout, r"(?s)journal: No space left.*its log is full.*\n0 passed, 1 failed\n$")
 
     def test_a_repeated_apply_is_named_as_flaky(self):
         output = subprocess.check_output([sys.executable, "-c", RUN, self.dir,
@@ -181,26 +204,46 @@ class Runner(Case):
             journal.add(outcome)
         self.assertEqual(journal.passed(), {"good": Outcome("good", 2), "fixed": Outcome("fixed", 1)})
 
+    def test_a_journal_that_cannot_be_cleared_skips_nothing(self):
+        self.run_journaled(shell("step", PASS), {})
+        with mock.patch.object(pathlib.Path, "write_text", side_effect=OSError):
+            self.assertEqual(self.run_journaled(shell("step", "false"), {}).failed, 1)
+
+    def test_a_resumed_run_records_what_has_passed_with_the_same_sources(self):
+        table = {"long": tiers.Row("release@20", None, None)}
+        self.run_journaled(shell("long", PASS), table)
+        for sources, tier in (("second", "release@20"), ("first", "release@32")):
+            self.run_journaled(shell("long", "false"), table, resume=True, record=True, sources=sources)
+            self.assertEqual(table["long"].tier, tier)
+
 
 class Tiers(unittest.TestCase):
-    def problems(self, **rows):
-        table = {name: tiers.Row(*row) for name, row in {**tiers.read(), **rows}.items()}
-        return "\n".join(tiers.problems(*(plan.everything(preset, table, 1) for preset in ("release", plan.PACKAGE)),
-                                        table, rotation.number()))
-
     def test_every_step_has_a_tier_and_every_run_fits_its_budget(self):
-        problems = self.problems()
+        table = tiers.read()
+        problems = "\n".join(tiers.problems(*all_steps(table), table))
         self.assertFalse(problems, "\n" + problems)
 
     def test_each_rule_can_fail(self):
-        problems = self.problems(gone=("ci", 1, 1), count=tiers.NEW, symbols=("ci", None, None),
-                                 unit=("default", 1, 900), style=("7/12", 1, 3600), lint=("release", 1, 1),
-                                 kvm=("release@%d" % rotation.number(), 1, 1),
-                                 readme=("release@%d" % (rotation.number() + 13), 1, 1))
+        rows = dict(gone=("ci", 1, 1), count=tiers.NEW, symbols=("ci", None, None), unit=("default", 1, 900),
+                    style=("7/12", 1, 3600), lint=("release", 1, 1), kvm=("release@20", 1, 1),
+                    readme=("release@33", 1, 1))
+        table = {name: tiers.Row(*row) for name, row in {**tiers.read(), **rows}.items()}
+        steps = all_steps(table)
+        problems = "\n".join([*tiers.problems(*steps, table), *tiers.submission_problems(*steps, 20)])
         for text in ("gone does not exist", "count has no valid tier", "symbols is due, but has no measured time",
                      "the default run takes", "CI with rotation 7 takes", "style takes over",
                      "lint is not in the rotation", "readme is not in the rotation", "kvm must pass before"):
             self.assertIn(text, problems)
+
+    def test_the_runs_inside_release_steps_pass_while_those_are_due(self):
+        """readme contains the default run, and debian13 the quick one."""
+        def checks_submission(steps):
+            return any("__main__.Submission." in step.argv for step in steps)
+
+        steps = plan.everything(plan.PACKAGE, tiers.read(), 1)
+        self.assertFalse(checks_submission(tiers.due(steps, None)))
+        self.assertFalse(checks_submission(plan.quick()))
+        self.assertTrue(checks_submission(tiers.due(steps, 1)))
 
     def test_any_twelve_runs_reach_every_slice(self):
         for first in range(1, 30):
@@ -235,11 +278,19 @@ class Tiers(unittest.TestCase):
         self.assertEqual(rotation.select(steps, 4, {steps[1].source, "features/c/x.c"}), steps[:3])
 
 
-class Ci(Case):
-    """These need clang, or concern only a submission."""
+class Submission(unittest.TestCase):
+    """These depend on the rotation number, and fail until a submission is ready."""
 
     def test_the_rotation_is_current(self):
         self.assertEqual(list(rotation.problems()), [])
+
+    def test_the_due_steps_have_been_recorded(self):
+        problems = "\n".join(tiers.submission_problems(*all_steps(tiers.read()), rotation.number()))
+        self.assertFalse(problems, "\n" + problems)
+
+
+class Ci(Case):
+    """These need clang, or concern only CI."""
 
     def test_changes_count_from_the_previous_number(self):
         def commit(path, text):

@@ -3,6 +3,7 @@
 import dataclasses
 import os
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -125,4 +126,6 @@ class Running:
             outcome.problem = "ran no cases"
         if outcome.problem:
             outcome.failed = max(outcome.failed, 1)
+            if os.path.exists(self.log) and not shutil.disk_usage(self.log).free:
+                outcome.problem += "; the disk of its log is full"
         return outcome

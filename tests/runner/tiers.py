@@ -95,7 +95,7 @@ def run_problems(steps, title, budget_s):
                % (title, duration_s(steps), budget_s))
 
 
-def problems(default_steps, ci_steps, table, number):
+def problems(default_steps, ci_steps, table):
     """The arguments are all steps, as the default run and as CI would build them."""
     steps = {step.name: step for step in default_steps + ci_steps}
     for name in table.keys() - steps.keys():
@@ -103,17 +103,21 @@ def problems(default_steps, ci_steps, table, number):
     for name, step in steps.items():
         if step.tier not in (("setup",) if step.kind == "setup" else ("default", "ci", "release", *SLICES)):
             yield "%s has no valid tier: run tests/run.sh --record %s" % (name, name)
-        elif step.tier == "release" and (step.due_number is None or step.due_number > number + CYCLE):
-            yield "%s is not in the rotation: set its tier to release@N, with N up to %d" % (name, number + CYCLE)
-        elif step.tier == "release" and step.due_number <= number:
-            yield "%s must pass before this submission: run tests/run.sh --record %s" % (name, name)
         elif step.tier in SLICES and ((step.cpu_s if step.is_background else step.wall_s) or 0) > STEP_BUDGET_S:
             yield "%s takes over %d s: split or shorten it" % (name, STEP_BUDGET_S)
-    for name in {step.name for step in due(default_steps, None) + due(ci_steps, number) if step.wall_s is None}:
-        yield "%s is due, but has no measured time: run tests/run.sh --record %s" % (name, name)
     yield from run_problems(due(default_steps, None), "the default run", DEFAULT_BUDGET_S)
     for each in range(1, CYCLE + 1):
         yield from run_problems(due(ci_steps, each), "CI with rotation %d" % each, CI_BUDGET_S)
+
+
+def submission_problems(default_steps, ci_steps, number):
+    for name, due_number in ((step.name, step.due_number) for step in ci_steps if step.tier == "release"):
+        if due_number is None or due_number > number + CYCLE:
+            yield "%s is not in the rotation: set its tier to release@N, with N up to %d" % (name, number + CYCLE)
+        elif due_number <= number:
+            yield "%s must pass before this submission: run tests/run.sh --record %s" % (name, name)
+    for name in {step.name for step in due(default_steps, None) + due(ci_steps, number) if step.wall_s is None}:
+        yield "%s is due, but has no measured time: run tests/run.sh --record %s" % (name, name)
 
 
 def record(table, steps, outcomes, words, number):
