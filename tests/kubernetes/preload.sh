@@ -6,28 +6,20 @@ set -euo pipefail
 cd /tmp/debian
 PATH=$PATH:$PWD/usr/bin
 
-# For emulation: on a busy host, two vCPUs mostly wait for each other, and the API server then fails its probes.
-# The HPET is slow, and random addresses defeat QEMU's translation cache.
-options='quiet nr_cpus=1 tsc=reliable norandmaps no_timer_check mitigations=off init_on_alloc=0 clearcpuid=erms,fsrm'
+# For emulation: with two vCPUs, Linux would use the slow HPET, and random addresses defeat QEMU's translation cache.
+options='quiet tsc=reliable norandmaps no_timer_check mitigations=off init_on_alloc=0 clearcpuid=erms,fsrm'
 sed -i "s/console=tty0/$options cryptomgr.notests/" /boot/grub/grub.cfg
 systemctl mask apt-daily.timer apt-daily-upgrade.timer e2scrub_reap.service ldconfig.service
 
 cp /mnt/{kubeadm,kubectl,kubelet} /usr/bin
-cat >/usr/local/bin/kubeadm <<'SH'
-#!/bin/sh
-[ "$1" != init ] || set -- "$@" --ignore-preflight-errors=NumCPU
-exec /usr/bin/kubeadm "$@"
-SH
-chmod +x /usr/local/bin/kubeadm
 cat >/etc/systemd/system/kubelet.service <<'UNIT'
 [Unit]
 Wants=network-online.target
 After=network-online.target
 [Service]
-Environment=GOGC=400
 EnvironmentFile=-/var/lib/kubelet/kubeadm-flags.env
 ExecStart=/usr/bin/kubelet --config=/var/lib/kubelet/config.yaml --kubeconfig=/etc/kubernetes/kubelet.conf \
-	--bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --housekeeping-interval=60s $KUBELET_KUBEADM_ARGS
+	--bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf $KUBELET_KUBEADM_ARGS
 Restart=always
 RestartSec=10
 [Install]
@@ -63,7 +55,7 @@ umoci init --layout oci
 umoci new --image oci:1
 tar -C tree -cf layer.tar .
 umoci raw add-layer --image oci:1 layer.tar
-umoci config --image oci:1 --config.env PATH=/usr/local/bin:/usr/sbin:/bin --config.env GOGC=400 \
+umoci config --image oci:1 --config.env PATH=/usr/local/bin:/usr/sbin:/bin \
 	--config.entrypoint={sh,-c,'exec busybox sleep inf'}
 
 printf 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\n' >containerd.toml
