@@ -186,7 +186,7 @@ int command_volume_unexport(const struct args *args, struct err *e)
 {
 	const char *name = args->words[0];
 	struct follow f = FOLLOW(args, look_at_export, .method = "volume.show", .params = ARGS(ARG_STR("name", name)),
-				 .every = LOOK_EVERY, .outage_max = RELEASE_MAX);
+				 .every = LOOK_EVERY);
 	struct err why = {0};
 	int rc = change(args, "volume.unexport", "no longer exported", e);
 
@@ -195,8 +195,9 @@ int command_volume_unexport(const struct args *args, struct err *e)
 	/* A script's next line deletes or attaches it, which is refused until the export's node has released it. */
 	(void)fflush(stdout);
 	f.end = wait_end(args, RELEASE_MAX);
-	if (cli_follow(&f, &why) == PROTO_E_NOT_YET)
-		print_warning("volume %s: its node has not released the export yet (kedge volume show %s)", name, name);
+	rc = cli_follow(&f, &why);
+	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
+		print_warning("volume %s: its node may still hold the export (kedge volume show %s)", name, name);
 	return 0;
 }
 
