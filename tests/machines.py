@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 import cache
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+PREFIX = "kt-%s-" % os.environ.get("KEDGE_TEST_RUN", os.getpid())  # of directories that the runner removes
 NODES = (1, 2, 3)
 CONTROLLER = "hugetlb"  # any one: libvirt takes a cgroup2 without controllers for none, and makes no scopes then
 PINS = "Package: src:libvirt src:qemu src:raft src:ipxe src:seabios\nPin: release n=bookworm-backports\nPin-Priority: 500\n"
@@ -231,7 +232,7 @@ class Lab:
 
     def __init__(self, tree):
         self.tree, self.netns = tree, "kt%d" % os.getpid()
-        self.dir = tempfile.mkdtemp(prefix="kt-install-", dir="/var/tmp")
+        self.dir = tempfile.mkdtemp(prefix=PREFIX + "install-", dir="/var/tmp")
         os.mkdir(self.dir + "/backups", 0o700)
         self.cgroup = run("findmnt", "-nt", "cgroup2", "-o", "TARGET").splitlines()[0]
         with open(self.cgroup + "/cgroup.subtree_control", encoding="utf-8") as f:

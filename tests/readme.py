@@ -46,7 +46,7 @@ class System(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.tree = tempfile.mkdtemp(prefix="kt-readme-", dir="/var/tmp")
+        cls.tree = tempfile.mkdtemp(prefix=machines.PREFIX + "readme-", dir="/var/tmp")
         cls.addClassCleanup(machines.run, "rm", "-rf", "--one-file-system", cls.tree)
         sources = [line for line in machines.sources(cls.release).splitlines() if "backports" not in line]
         apart = ["unshare", "--mount", "--pid", "--fork", "--kill-child=KILL"]

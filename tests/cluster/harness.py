@@ -791,10 +791,10 @@ def remove_keys(root):
 def sweep(run):
     """Remove everything that the tests of @run made, wherever they were interrupted."""
     prefix = "%s%s-" % (PREFIX, run)
-    remove_processes("/tmp/" + prefix)
+    remove_processes("/tmp/" + prefix)  # also below /var/tmp, where whole Debian systems are kept
     remove_namespaces(prefix)
-    remove_mounts("/tmp/" + prefix)
-    for path in glob.glob("/tmp/%s*" % prefix):
+    remove_mounts(("/tmp/" + prefix, "/var/tmp/" + prefix))
+    for path in glob.glob("/tmp/%s*" % prefix) + glob.glob("/var/tmp/%s*" % prefix):
         remove_pages(path)
         remove_keys(path)
         shutil.rmtree(path, ignore_errors=True)

@@ -152,10 +152,11 @@ class Runner(Case):
         wait_until(lambda: not processes.below(self.dir) and not glob.glob(made))
 
     def test_an_interrupted_cleanup_is_completed(self):
-        step = shell("brief", "mktemp -d /tmp/%s$KEDGE_TEST_RUN-XXX" % harness.PREFIX)
+        step = shell("brief", "for d in /tmp /var/tmp; do mktemp -d $d/%s$KEDGE_TEST_RUN-XXX; done" % harness.PREFIX)
         with mock.patch.object(harness, "sweep", side_effect=SystemExit):
             self.assertRaises(SystemExit, self.run_steps, step)
-        self.assertRaises(FileNotFoundError, os.rmdir, pathlib.Path(self.dir, "brief.log").read_text().strip())
+        made = pathlib.Path(self.dir, "brief.log").read_text().split()
+        self.assertEqual([os.path.exists(path) for path in made], [False, False])
 
     def test_a_run_on_a_full_disk_ends_with_its_summary(self):
         fill = 'mount -t tmpfs -o size=4k none "$0" && ! cp /dev/zero "$0" && exec "$@"'

@@ -250,7 +250,7 @@ def main():
     if sys.argv[1:2] == ["--isolated"]:
         return run_steps(pathlib.Path(sys.argv[2]))
     package = sys.argv[1] if sys.argv[1:] else machines.build("trixie")[0]
-    with tempfile.TemporaryDirectory(prefix="kt-os-", dir="/var/tmp") as name:
+    with tempfile.TemporaryDirectory(prefix=machines.PREFIX + "os-", dir="/var/tmp") as name:
         os.environ["GNUPGHOME"] = name + "/gnupg"
         try:
             create_keys(pathlib.Path(name))
