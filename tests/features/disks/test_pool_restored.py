@@ -3,27 +3,24 @@
 """A data directory is restored from a time before a replica on it moved to another pool."""
 import contextlib
 import os
-import pathlib
 import shutil
-import unittest
 
 import disks
 import harness
 import pools
-import test_moved
+import system_disks
 from faulty_disks import MIB
 from pools import DEADLINE, Pool, Writer
 
 
-class Case(unittest.TestCase):
-    end, shut_down, on_own_disk = test_moved.Moved.end, test_moved.Moved.shut_down, test_moved.Moved.on_own_disk
+class Case(system_disks.Case):
     nodes = 3  # the last one is restored
 
     def setUp(self):
         c = self.c = self.enterContext(harness.NoGuests(self.nodes, name="pool-restored"))
         self.name, self.dir = "n%d" % self.nodes, c.node(self.nodes).dir
-        self.image, self.saved = c.root + "/system.img", c.root + "/saved"
-        self.on_own_disk(self.nodes, self.image)
+        self.observer = self.nodes
+        self.add_disk(self.nodes)
         self.pool = Pool(self, self.nodes, "hdd", "ext4")
         self.pool.wait("ok")
         c.wait_for(c.has_room, DEADLINE, "all nodes have reported their disks")
@@ -46,29 +43,20 @@ class Case(unittest.TestCase):
 
     def move(self, pool="hdd"):
         self.writer.wait()
-        self.c.wait_for(lambda: self.c.command(1, "volume", "set", "v", "pool=" + pool), DEADLINE, "the pool is set")
+        self.command("set", "pool=" + pool)
         self.c.wait_for(lambda: pools.has_arrived(self.c, "v", pool), DEADLINE, "it has moved", poll=0.3)
         self.writer.wait()
-
-    def copy_image(self, source, target):
-        self.c.wait_for(lambda: pools.succeeds("umount", self.dir), DEADLINE, "nothing uses the disk")
-        pools.run("cp", "--sparse=always", source, target)
-        pools.run("mount", "-o", "loop", self.image, self.dir)
 
     def save(self):
         """Returns the content of the volume in the image."""
         with self.writer.lock, self.stopped():
-            self.copy_image(self.image, self.saved)
+            self.copy_image(self.nodes, ".img", ".saved")
             return bytearray(self.writer.content)
 
     def restore(self, has_pool=True):
         with self.stopped(has_pool):
-            self.copy_image(self.saved, self.image)
-            pathlib.Path(self.dir, "run/guard.page").unlink()  # as invalid as after a reboot
-
-    def wait_problem(self, text):
-        self.c.wait_for(lambda: text in (disks.volume(self.c, self.nodes, "v")["problem"] or ""), DEADLINE, text,
-                        poll=0.3)
+            self.copy_image(self.nodes, ".saved", ".img")
+            self.forget_guard(self.nodes)
 
 
 class Restored(Case):
@@ -81,11 +69,11 @@ class Restored(Case):
 
     def test_from_copied_files(self):
         with self.stopped():
-            pools.run("cp", "-a", self.dir, self.saved)
+            pools.run("cp", "-a", self.dir, self.dir + ".copy")
         self.move()
         with self.writer.lock, self.stopped():
             pools.run("find", self.dir, "-mindepth", "1", "-delete")
-            pools.run("cp", "-a", self.saved + "/.", self.dir)
+            pools.run("cp", "-a", self.dir + ".copy/.", self.dir)
         self.writer.check()
 
     def test_from_an_image_without_the_pool(self):
@@ -93,7 +81,7 @@ class Restored(Case):
         self.move()
         with self.writer.lock:
             with self.stopped(has_pool=False):
-                self.copy_image(self.saved, self.image)
+                self.copy_image(self.nodes, ".saved", ".img")
                 self.pool.path.rmdir()
             self.wait_problem("pool 'hdd' does not exist")
             self.pool.path.mkdir()
@@ -122,8 +110,8 @@ class OnlyNode(Case):
     def raise_epoch(self):
         goal = disks.volume(self.c, 1, "v")["epoch"] + 6
         while disks.volume(self.c, 1, "v")["epoch"] < goal:
-            self.c.wait_for(lambda: self.c.command(1, "volume", "unexport", "v"), DEADLINE, "it is not in use")
-            self.c.wait_for(lambda: self.c.command(1, "volume", "export", "v", "--node", "n1"), DEADLINE, "exported")
+            self.command("unexport")
+            self.command("export", "--node", "n1")
             self.writer.write(0, b"x" * 512)
 
     def test_the_newer_files_are_used_on_request(self):
@@ -136,8 +124,8 @@ class OnlyNode(Case):
                 os.posix_fallocate(filler.fileno(), 0, space.f_bavail * space.f_frsize - 2 * MIB)
             self.restore()
             self.wait_problem(self.problem)
-            self.c.wait_for(lambda: self.c.command(1, "volume", "unexport", "v"), DEADLINE, "it is not in use")
-            self.c.wait_for(lambda: self.c.command(1, "volume", "set", "v", "pool=hdd"), DEADLINE, "the pool is set")
+            self.command("unexport")
+            self.command("set", "pool=hdd")
             self.c.wait_for(lambda: pools.has_arrived(self.c, "v", "hdd"), DEADLINE, "it is there", poll=0.3)
             os.unlink(filler.name)
             self.export()
@@ -177,8 +165,8 @@ class OnlyNode(Case):
             self.restore()
             self.wait_problem("its files are missing")
         self.writer.is_stopped.set()
-        self.c.wait_for(lambda: self.c.command(1, "volume", "unexport", "v"), DEADLINE, "it is not in use")
-        self.c.wait_for(lambda: self.c.command(1, "volume", "rm", "v", "--yes"), DEADLINE, "it is deleted")
+        self.command("unexport")
+        self.command("rm", "--yes")
         self.c.wait_for(lambda: not self.c.kedge(1, "volume", "ls")["volumes"], DEADLINE, "it is gone", poll=0.3)
 
 

@@ -31,9 +31,8 @@ class LongestNames(test_pool_restored.Case):
     def setUp(self):
         c = self.c = self.enterContext(harness.NoGuests(1, name="restored-names", form=False))
         self.name = c.node(1).name = "n" * 63
-        self.dir, self.image, self.saved = c.node(1).dir, c.root + "/system.img", c.root + "/saved"
         c.form()
-        self.on_own_disk(1, self.image)
+        self.add_disk(1)
         self.pool = Pool(self, 1, "p" * 63, "ext4")
         c.apply(1, "{kind: volume, name: v, size: 4MiB, replicas: 1}")
         self.export()

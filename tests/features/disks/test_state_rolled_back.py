@@ -2,13 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """V57: all system disks are restored from images, while the replicas in pools keep their later data."""
 import os
-import pathlib
-import unittest
 
 import disks
 import harness
 import pools
-import test_moved
+import system_disks
 from faulty_disks import MIB
 from pools import DEADLINE, Pool, Writer
 
@@ -16,15 +14,15 @@ NODES = (1, 2, 3)
 VOLUME = "v" * 56
 
 
-class Case(unittest.TestCase):
+class Case(system_disks.Case):
     """In the images, n2 and n3 are in sync, and n3 is the primary."""
 
-    end, shut_down, on_own_disk = test_moved.Moved.end, test_moved.Moved.shut_down, test_moved.Moved.on_own_disk
+    volume = VOLUME
 
     def setUp(self):
         c = self.c = self.enterContext(harness.NoGuests(len(NODES), name="state-rolled-back"))
         for i in NODES:
-            self.on_own_disk(i, c.node(i).dir + ".img")
+            self.add_disk(i)
         self.pools = {i: Pool(self, i, "hdd", "ext4") for i in (2, 3)}
         for pool in self.pools.values():
             pool.wait("ok")
@@ -37,9 +35,6 @@ class Case(unittest.TestCase):
         self.writer.check()
         self.wait_until_whole()
 
-    def command(self, *words):
-        self.c.wait_for(lambda: self.c.command(1, "volume", words[0], VOLUME, *words[1:]), DEADLINE, words[0])
-
     def export(self, i):
         self.serving = i
         self.command("export", "--node", "n%d" % i)
@@ -47,21 +42,16 @@ class Case(unittest.TestCase):
     def wait_until_whole(self):
         self.c.wait_for(lambda: disks.is_whole(self.c, 1, VOLUME), DEADLINE, "both are in sync", poll=0.3)
 
-    def wait_problem(self, text):
-        self.c.wait_for(lambda: text in (disks.volume(self.c, 1, VOLUME)["problem"] or ""), 2 * DEADLINE, text, poll=1)
-
     def copy_images(self, source, target, running=NODES, starting=NODES, remounts_pools=True):
         for i in running:
             self.shut_down(i)
         for i in NODES:
-            directory, pool = self.c.node(i).dir, self.pools.get(i)
+            pool = self.pools.get(i)
             if pool:
                 holder = None if remounts_pools else os.open(pool.path, os.O_RDONLY)  # keeps its superblock
                 pool.unmount()
-            self.c.wait_for(lambda d=directory: pools.succeeds("umount", d), DEADLINE, "nothing uses the disk")
-            pools.run("cp", "--sparse=always", directory + source, directory + target)
-            pools.run("mount", "-o", "loop", directory + ".img", directory)
-            pathlib.Path(directory, "run/guard.page").unlink()  # as invalid as after a reboot
+            self.copy_image(i, source, target)
+            self.forget_guard(i)
             if pool:
                 pool.mount()
                 if holder:
