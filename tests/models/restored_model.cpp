@@ -9,7 +9,7 @@ namespace
 
 constexpr int REPLICAS = 3, ALL = (1 << REPLICAS) - 1, EPOCHS = 5;
 
-// IN_SYNC, KEPT, SILENT and HAS_WRITE have one bit per replica.
+// IN_SYNC, KEPT, SILENT, HAS_WRITE and PARTIAL have one bit per replica.
 enum Field {
 	PHASE,
 	EPOCH,
@@ -21,6 +21,9 @@ enum Field {
 	IMAGE_PRIMARY,
 	IMAGE_IN_SYNC,
 	HAS_WRITE,
+	WRITE_EPOCH,
+	IS_DISCARDED, // a FORCE has given up the write
+	PARTIAL,      // a resync has begun to overwrite it
 	ACTIVE,
 	PROMISED = ACTIVE + REPLICAS,
 	FIELDS = PROMISED + REPLICAS
@@ -40,7 +43,22 @@ void resync(const State &s, int i)
 	int has_write = (s[HAS_WRITE] & ~(1 << i)) | in(s[HAS_WRITE], s[PRIMARY]) << i;
 
 	model.step(s, "resync and ADD",
-		   {{HAS_WRITE, has_write}, {IN_SYNC, s[IN_SYNC] | 1 << i}, {EPOCH, s[EPOCH] + 1}});
+		   {{HAS_WRITE, has_write},
+		    {PARTIAL, s[PARTIAL] & ~(1 << i)},
+		    {IN_SYNC, s[IN_SYNC] | 1 << i},
+		    {EPOCH, s[EPOCH] + 1}});
+}
+
+// The administrator declares the replica complete.
+void force(const State &s, int b)
+{
+	model.step(s, "FORCE",
+		   {{KEPT, s[IN_SYNC]},
+		    {IN_SYNC, 1 << b},
+		    {PRIMARY, b},
+		    {EPOCH, s[EPOCH] + 1},
+		    {PARTIAL, s[PARTIAL] & ~(1 << b)},
+		    {IS_DISCARDED, s[HAS_WRITE] && !in(s[HAS_WRITE], b)}});
 }
 
 void run(const State &s)
@@ -52,8 +70,12 @@ void run(const State &s)
 		return model.step(s, "new ballot", {{ACTIVE + p, epoch}, {PROMISED + p, epoch}});
 	for (int i = 0; i < REPLICAS; i++) {
 		may_write &= !in(s[IN_SYNC], i) || s[PROMISED + i] == epoch;
+		if (in(s[KEPT], i))
+			continue;
+		if (!in(s[IN_SYNC], i) && s[IMAGE_EPOCH] && !s[KEPT] && epoch < EPOCHS)
+			force(s, i);
 		if (s[PROMISED + i] < epoch)
-			model.step(s, "HELLO", {{PROMISED + i, epoch}});
+			model.step(s, "HELLO", {{PROMISED + i, epoch}, {PARTIAL, s[PARTIAL] | (~s[IN_SYNC] & 1 << i)}});
 		else if (in(s[IN_SYNC], i))
 			model.step(s, "ACTIVE", {{ACTIVE + i, epoch}});
 		else if (epoch < EPOCHS)
@@ -64,7 +86,7 @@ void run(const State &s)
 		model.step(s, "TAKEOVER", {{IN_SYNC, s[IN_SYNC] & ~(1 << p)}, {PRIMARY, i}, {EPOCH, epoch + 1}});
 	}
 	if (may_write)
-		model.step(s, "flushed write", {{HAS_WRITE, s[IN_SYNC]}});
+		model.step(s, "flushed write", {{HAS_WRITE, s[IN_SYNC]}, {WRITE_EPOCH, epoch}});
 }
 
 void save_or_restore(const State &s)
@@ -76,6 +98,7 @@ void save_or_restore(const State &s)
 		if (s[HAS_WRITE])
 			model.step(s, phase == REBOOTED ? "restore and reboot" : "restore without a reboot",
 				   {{PHASE, phase},
+				    {KEPT, 0},
 				    {EPOCH, s[IMAGE_EPOCH]},
 				    {PRIMARY, s[IMAGE_PRIMARY]},
 				    {IN_SYNC, s[IMAGE_IN_SYNC]}});
@@ -90,7 +113,7 @@ bool may_rejoin(const State &s, int i, int b)
 {
 	if (in(s[SILENT], i) || !(in(s[IN_SYNC], i) || is_ahead(s, i)))
 		return model.has("nosilent");
-	return (s[ACTIVE + i] <= s[ACTIVE + b] || model.has("noactive")) &&
+	return (s[ACTIVE + b] == s[PROMISED + b] || model.has("nopartial")) &&
 	       (s[PROMISED + i] <= s[PROMISED + b] || model.has("nopromised"));
 }
 
@@ -135,11 +158,23 @@ bool may_bump(const State &s)
 	       (s[ACTIVE + p] == s[PROMISED + p] || (s[KEPT] | 1 << p) == ALL || model.has("anyactive"));
 }
 
+// V22, for a replica that differs from the primary. The intent of the write is cleared, so only its stamp points to it.
+bool resync_finds_write(const State &s, int i)
+{
+	int synced = s[IMAGE_EPOCH] - !in(s[IMAGE_IN_SYNC], i); // at most
+
+	if (model.has("latesynced") && s[PHASE] == NOTICED && in(s[IMAGE_IN_SYNC], i))
+		synced++;
+	if (s[ACTIVE + i] > synced && !model.has("trustactive"))
+		return true;
+	return s[WRITE_EPOCH] > s[ACTIVE + i] && (in(s[HAS_WRITE], s[PRIMARY]) || !model.has("nostamps"));
+}
+
 // Where the volume may wait, its problem asks for an administrator.
 const char *resume(const State &s)
 {
 	int p = s[PRIMARY], epoch = s[EPOCH];
-	bool is_only_copy = !in(s[HAS_WRITE], p) && !(s[HAS_WRITE] & s[KEPT]);
+	bool is_only_copy = !in(s[HAS_WRITE], p) && !(s[HAS_WRITE] & s[KEPT]) && !s[IS_DISCARDED];
 
 	for (int i = 0; i < REPLICAS; i++)
 		if (s[PHASE] == UNNOTICED && in(s[SILENT] & ~s[KEPT], i) && s[ACTIVE + i] >= epoch &&
@@ -148,7 +183,7 @@ const char *resume(const State &s)
 			return nullptr;
 		}
 	if (s[PROMISED + p] > epoch && !may_bump(s))
-		return s[PHASE] == NOTICED && !s[KEPT] ? "the primary never leads" : nullptr;
+		return s[PHASE] == NOTICED ? "the primary never leads" : nullptr;
 	if (s[PROMISED + p] > epoch) {
 		model.step(s, "BUMP", {{EPOCH, epoch + 1}});
 		return nullptr;
@@ -156,6 +191,8 @@ const char *resume(const State &s)
 	for (int i = 0; i < REPLICAS; i++)
 		if (!in(s[KEPT], i) && s[PROMISED + i] > epoch)
 			return s[PHASE] == NOTICED ? "a NACK stops the primary" : nullptr;
+	if (in(s[PARTIAL], p) && (s[PARTIAL] | s[KEPT]) != ALL)
+		return "a partial replica overwrites a complete one";
 	for (int i = 0; i < REPLICAS; i++) {
 		if (in(s[KEPT], i) || in(s[HAS_WRITE], i) == in(s[HAS_WRITE], p))
 			continue;
@@ -163,6 +200,8 @@ const char *resume(const State &s)
 			return "in-sync replicas differ";
 		if (is_only_copy)
 			return "a resync overwrites the write";
+		if (!resync_finds_write(s, i))
+			return "replicas differ after a resync";
 	}
 	return nullptr;
 }
@@ -186,9 +225,9 @@ int main(int argc, char **argv)
 {
 	State first{};
 
-	if (!model.configure(
-		    argc, argv,
-		    {"nobump", "anypeers", "anyactive", "noremove", "nosilent", "noactive", "nopromised", "nolate"}))
+	if (!model.configure(argc, argv,
+			     {"nobump", "anypeers", "anyactive", "noremove", "nosilent", "nopromised", "nolate",
+			      "nopartial", "trustactive", "nostamps", "latesynced"}))
 		return 2;
 	first[EPOCH] = 1;
 	first[IN_SYNC] = ALL;
