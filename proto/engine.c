@@ -24,7 +24,8 @@ TYPE(engine_row, ENGINE_ROW);
 
 #define T struct engine_member
 static const struct message_field engine_member_fields[] = {F(U32, node),        F(STR, replica),  F(BOOL, in_sync),
-							    F(U64, incarnation), F(U64, reported), F(U64, size)};
+							    F(U64, incarnation), F(U64, reported), F(U64, size),
+							    F(U32, unproven)};
 TYPE(engine_member, ENGINE_MEMBER);
 #undef T
 

@@ -107,6 +107,7 @@ struct engine_member {
 	uint64_t incarnation; /* in which it is in sync; 0: none yet */
 	uint64_t reported;    /* that its node told last; 0: none */
 	uint64_t size;        /* for which its node told that it has room; 0: not told */
+	uint32_t unproven;    /* V22: the epoch from which the store has no record that it was in sync; 0: unknown */
 };
 
 /* What the engine is, when it is greeted; and again with @leaving when it was told to end (SIGTERM). */

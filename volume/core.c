@@ -164,10 +164,10 @@ static void cold_begin(struct volume_core *c)
 /* V57. If the row is merely outdated, the store refuses the BUMP. */
 static void catch_up(struct volume_core *c)
 {
-	bool is_whole = c->state.active.epoch == c->state.promised.epoch;
+	bool is_complete = c->state.active.epoch == c->state.promised.epoch;
 
 	for (const struct volume_member *m = c->row.members; m < c->row.members + c->row.n_members; m++)
-		if (m->node != c->config.self && (m->in_sync || !is_whole))
+		if (m->node != c->config.self && (m->in_sync || !is_complete))
 			return;
 	if (c->asked.epoch != c->row.epoch)
 		c->ask_again = 0;

@@ -24,6 +24,7 @@ struct volume_member {
 	uint64_t incarnation; /* the one in which it is in sync; 0: none yet */
 	uint64_t reported;    /* the one that its node told last; 0: none */
 	uint64_t size;        /* for which it told that its files have room; 0: not told yet */
+	uint32_t unproven;    /* the epoch from which the store has no record that it was in sync; 0: unknown */
 };
 
 struct volume_row {

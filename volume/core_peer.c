@@ -280,17 +280,18 @@ static void need_of_in_sync(struct volume_core *c, struct peer *p, const uint64_
 	}
 }
 
-static bool lacks(const struct volume_core *c, const struct volume_frame *f, struct volume_ballot stamp,
-		  struct volume_ballot base)
+/* V22: its *active* is from before a FORCE, or from a history that the store has forgotten. */
+static bool may_have_diverged(const struct volume_core *c, const struct peer *p, uint32_t active)
 {
-	if (c->row.fork && f->active.epoch < c->row.fork && !PLANTED(fork_by_map))
-		return true;
-	return volume_ballot_compare(stamp, base) > 0;
+	uint32_t unproven = core_member(c, p->node)->unproven;
+
+	return (active < c->row.fork && !PLANTED(fork_by_map)) || (unproven && active >= unproven);
 }
 
 /* V22. Equal stamps prove nothing. */
 static void need_of_joiner(struct volume_core *c, struct peer *p, const struct volume_frame *f, const uint64_t *theirs)
 {
+	bool needs_all = may_have_diverged(c, p, f->active.epoch);
 	struct volume_ballot base = f->active;
 
 	if (PLANTED(base_promised))
@@ -302,10 +303,10 @@ static void need_of_joiner(struct volume_core *c, struct peer *p, const struct v
 		struct volume_ballot all;
 		bool are_one = volume_stamps_are_one(c->stamps, e, &all);
 
-		if (bit_get(theirs, e) || (are_one && lacks(c, f, all, base)))
+		if (needs_all || bit_get(theirs, e) || (are_one && volume_ballot_compare(all, base) > 0))
 			need_extent(c, p, e);
 		for (uint64_t b = first; !are_one && b < end && b < core_blocks(c); b++)
-			if (lacks(c, f, volume_stamps_get(c->stamps, b), base))
+			if (volume_ballot_compare(volume_stamps_get(c->stamps, b), base) > 0)
 				peer_need(c, p, b);
 	}
 }

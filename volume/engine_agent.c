@@ -106,6 +106,7 @@ static bool read_members(const struct message_bin *bin, struct volume_row *ret)
 		m->incarnation = e.incarnation;
 		m->reported = e.reported;
 		m->size = e.size;
+		m->unproven = e.unproven;
 		ret->n_members++;
 		p += used;
 		left -= used;

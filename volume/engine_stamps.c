@@ -20,12 +20,23 @@ static bool are_lost(struct sums *sums, struct volume_replica *r, uint32_t exten
 	       sums_next_nonzero(sums, start / VOLUME_SECTOR_BYTES, end) < end;
 }
 
+/* V22: its primary may lack these writes, if the store has forgotten their epoch. */
+static bool are_above_active(const struct volume_replica *r, const struct volume_ballot *page)
+{
+	struct volume_ballot active = volume_replica_state(r)->active;
+
+	for (unsigned i = 0; i < VOLUME_EXTENT_BLOCKS; i++)
+		if (volume_ballot_compare(page[i], active) > 0)
+			return true;
+	return false;
+}
+
 /* A damaged page of the map is no damage of the data: with its intent set it does not count, and the extent is compared
  * (V30). */
 int stamps_open(const struct vol *v, struct volume_replica *r, struct sums *sums, struct volume_stamps **ret,
 		struct err *e)
 {
-	uint32_t extents = volume_extents(volume_replica_super(r)->size), damaged = 0;
+	uint32_t extents = volume_extents(volume_replica_super(r)->size), marked = 0;
 	size_t bytes = volume_bits_bytes(volume_replica_super(r)->size);
 	struct volume_ballot page[VOLUME_EXTENT_BLOCKS];
 	uint8_t *intents = xcalloc(1, bytes);
@@ -42,14 +53,15 @@ int stamps_open(const struct vol *v, struct volume_replica *r, struct sums *sums
 			rc = err_set(e, -EBADMSG, "epochs: extent %u has data but no stamps", extent);
 		if (rc == 0)
 			volume_stamps_load(stamps, extent, page);
-		if (rc != -EBADMSG)
+		if (rc == -EBADMSG)
+			log_warning("%s: %s; comparing the extent with the other replicas", v->name, e->text);
+		else if (rc < 0 || !are_above_active(r, page))
 			continue;
-		log_warning("%s: %s; comparing the extent with the other replicas", v->name, e->text);
 		volume_bit_set(intents, extent, true);
-		damaged++;
+		marked++;
 		rc = 0;
 	}
-	if (rc == 0 && damaged)
+	if (rc == 0 && marked)
 		rc = volume_replica_write_intents(r, intents, e);
 	free(intents);
 	if (rc < 0)

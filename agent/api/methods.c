@@ -25,6 +25,7 @@
 #include "agent/api/views.h"
 #include "agent/api/witness.h"
 #include "base/codec.h"
+#include "store/rollback.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -266,15 +267,6 @@ static struct engine_found found_of(const struct msgpack_object *params)
 				     .closed_seal = get_number(params, "closed_seal", 0)};
 }
 
-/* V57: the files were in sync at an epoch in which, by the row, they were not. Only a rollback of the state explains
- * that. */
-static bool is_from_lost_history(const struct store_volume *v, const struct store_replica *r,
-				 const struct command_volume_report *c)
-{
-	return !r->in_sync && r->reported != c->incarnation && r->seal.synced_epoch && r->seal.synced_epoch < v->cold &&
-	       c->found.active_epoch >= v->cold;
-}
-
 static int volume_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_volume_report body = {.node = (uint32_t)get_number(params, "node", 0),
@@ -292,7 +284,7 @@ static int volume_report(struct api *api, const struct msgpack_object *params, s
 	if (rc == 0 && store_volume_by_id(api->store, body.id, &v) && (r = store_volume_on(&v, body.node)) &&
 	    node_replica_is_kept(r))
 		rc = err_set(e, PROTO_E_CONFLICT, "volume '%s': the replica on node %u is retained", v.name, body.node);
-	if (rc == 0 && r && is_from_lost_history(&v, r, &body))
+	if (rc == 0 && r && store_report_reveals_rollback(&v, r, &body))
 		body.incarnation = NODE_KEPT;
 	if (rc == 0)
 		change_add(c, command_volume_report_at(store_level(api->store)), &body);

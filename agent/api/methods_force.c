@@ -3,6 +3,8 @@
  * others had is kept as it is until the same is said once more: then their replicas are erased, and made anew. */
 #include "agent/api/methods.h"
 
+#include "store/rollback.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -57,14 +59,8 @@ static int may_force(struct api *api, const struct store_volume *v, node_id_t no
 	return is_up(api, node) ? 0 : err_set(e, PROTO_E_CONFLICT, "volume '%s': that node is down", v->name);
 }
 
-static void report(struct api *api, const struct store_volume *v, const struct store_replica *r, const char *replica,
-		   uint64_t incarnation, struct change *c)
+static void report(struct api *api, struct command_volume_report body, struct change *c)
 {
-	struct command_volume_report body = {
-		.node = r->node, .incarnation = incarnation, .room = r->room, .releases_kept = true};
-
-	memcpy(body.id, v->id, sizeof body.id);
-	(void)snprintf(body.replica, sizeof body.replica, "%s", replica);
 	add_body(c, command_volume_report_at(store_level(api->store)), &body);
 }
 
@@ -87,14 +83,17 @@ static uint32_t prepare(struct api *api, const struct store_volume *v, const str
 
 	if (r->leaving) {
 		take_back(v, r, c);
-		report(api, v, r, r->replica, s.incarnation, c);
+		report(api, store_report_for(v, r, s.incarnation), c);
 	}
 	if (s.broken && r->in_sync && r->replica[0]) {
-		report(api, v, r, "", random_u64() | 2, c);
+		struct command_volume_report lost = store_report_for(v, r, random_u64() | 2);
+
+		lost.replica[0] = '\0';
+		report(api, lost, c);
 		return v->epoch + (r->node != v->primary);
 	}
 	if (node_replica_is_kept(r) && s.incarnation)
-		report(api, v, r, r->replica, s.incarnation, c);
+		report(api, store_report_for(v, r, s.incarnation), c);
 	return v->epoch;
 }
 
@@ -105,7 +104,7 @@ static void keep_others(struct api *api, const struct store_volume *v, node_id_t
 		const struct store_replica *r = &v->members[i];
 
 		if (r->node != node && r->in_sync && !r->lost && !r->leaving && r->incarnation)
-			report(api, v, r, r->replica, NODE_KEPT, c);
+			report(api, store_report_for(v, r, NODE_KEPT), c);
 	}
 }
 

@@ -4,6 +4,7 @@
 #include "agent/host/volumes_internal.h"
 
 #include "base/storage/storage.h"
+#include "store/rollback.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -143,7 +144,8 @@ static void pack_members(const struct store_volume *row, node_id_t self, struct 
 					  .in_sync = r->in_sync,
 					  .incarnation = r->incarnation,
 					  .reported = r->reported,
-					  .size = r->room};
+					  .size = r->room,
+					  .unproven = store_replica_unproven_epoch(r)};
 
 		/* A primary that does not know of it greets, compares and overwrites nothing there. */
 		if ((r->leaving || node_replica_is_kept(r)) && r->node != self)

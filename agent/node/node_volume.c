@@ -320,12 +320,13 @@ static uint32_t add_takeover(const struct node *n, size_t i, node_id_t to, bool 
 					    .node = to,
 					    .confirmed = confirmed,
 					    .silent = lead == MEMBER_COLD_SILENT};
-	uint32_t kept = c.kind == VOLUME_COLD ? node_keep_rolled_back(n, v, to, bodies) : 0;
 
 	memcpy(c.id, v->id, sizeof c.id);
 	(void)snprintf(c.reason, sizeof c.reason, "%s%s", reason, c.silent ? "; without the unreachable replicas" : "");
+	if (node_is_rollback_start(v, &c))
+		return node_add_rollback_start(n, v, c, bodies);
 	message_encode(&command_volume_takeover_type, &c, bodies);
-	return kept + 1 + (c.kind == VOLUME_COLD ? node_remove_rolled_back(v, to, bodies) : 0);
+	return 1;
 }
 
 uint32_t node_takeovers(const struct node *n, const struct store_vm *row, node_id_t to, bool confirmed,
@@ -548,7 +549,7 @@ static bool place_replicas(struct node *n, const struct scheduler_view *view, si
 	uint32_t count = 1;
 	node_id_t node;
 
-	if (n->volumes[i].deleting)
+	if (n->volumes[i].deleting || node_is_catching_up(&n->volumes[i]))
 		return false;
 	what = scheduler_replicas(view, &n->disk_views[i], &node);
 	if (!is_due(n, i, what, node, view->now) || view->now < m->next_change)

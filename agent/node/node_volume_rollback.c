@@ -4,18 +4,12 @@
 #include "agent/node/node_volume_rollback.h"
 
 #include "agent/scheduler/disks.h"
-
-#include <string.h>
-
-static bool is_ahead(const struct store_volume *v, const struct store_replica *r)
-{
-	return r->opening.known && r->opening.promised_epoch > v->epoch;
-}
+#include "store/rollback.h"
 
 static bool is_rolled_back(const struct store_volume *v)
 {
 	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
-		if (is_ahead(v, r) && !r->leaving && !store_replica_is_kept(r))
+		if (store_replica_is_ahead(v, r) && !r->leaving && !store_replica_is_kept(r))
 			return true;
 	return false;
 }
@@ -34,67 +28,63 @@ void node_prefer_newest(const struct node *n, const struct store_volume *v, stru
 		d->replicas[i].broken |= d->replicas[i].lost_power && v->members[i].opening.active_epoch < newest;
 }
 
-/* The epochs in the row may be from before the rollback, unless the replica has reported since. */
+bool node_is_catching_up(const struct store_volume *v)
+{
+	const struct store_replica *primary = store_volume_on(v, v->primary);
+
+	return primary && store_replica_is_ahead(v, primary);
+}
+
+/* The epochs in the row may be from before the rollback, unless the replica has reported since. A primary that was not
+ * active in its last epoch may be partly overwritten by a resync, so even an older replica can be the better one. */
 static bool may_rejoin(const struct store_volume *v, const struct store_replica *r, const struct store_opening *primary)
 {
-	return r->opening.known && (store_replica_lost_power(r) || is_ahead(v, r)) &&
-	       r->opening.active_epoch <= primary->active_epoch && r->opening.promised_epoch <= primary->promised_epoch;
+	return r->opening.known && (store_replica_lost_power(r) || store_replica_is_ahead(v, r)) &&
+	       primary->active_epoch == primary->promised_epoch && r->opening.promised_epoch <= primary->promised_epoch;
 }
 
-/* NULL: the cold start of @to is an ordinary one. */
-static const struct store_replica *new_primary(const struct store_volume *v, node_id_t to)
+static uint32_t add_report(const struct node *n, struct command_volume_report report, struct buf *bodies)
 {
-	const struct store_replica *primary = store_volume_on(v, to);
-
-	return primary && primary->opening.known && is_rolled_back(v) ? primary : NULL;
+	message_encode(command_volume_report_at(store_level(n->config.store)), &report, bodies);
+	return 1;
 }
 
-uint32_t node_keep_rolled_back(const struct node *n, const struct store_volume *v, node_id_t to, struct buf *bodies)
+/* After the COLD, which has left @r out of sync. */
+static uint32_t add_verdict(const struct node *n, const struct store_volume *v, const struct store_replica *r,
+			    const struct store_opening *primary, struct buf *bodies)
 {
-	const struct store_replica *primary = new_primary(v, to);
-	uint32_t count = 0;
+	struct command_volume_report again = store_report_for(v, r, r->reported);
 
-	for (const struct store_replica *r = v->members; primary && r < v->members + v->n_members; r++) {
-		struct command_volume_report c = {
-			.node = r->node, .incarnation = STORE_KEPT, .room = r->room, .releases_kept = true};
-
-		if (r == primary || r->leaving || store_replica_is_kept(r) || may_rejoin(v, r, &primary->opening))
-			continue;
-		memcpy(c.id, v->id, sizeof c.id);
-		memcpy(c.replica, r->replica, sizeof c.replica);
-		message_encode(command_volume_report_at(store_level(n->config.store)), &c, bodies);
-		count++;
-	}
-	return count;
+	if (!may_rejoin(v, r, primary))
+		return add_report(n, store_report_for(v, r, STORE_KEPT), bodies);
+	again.found = (struct engine_found){
+		.known = true, .active_epoch = r->opening.active_epoch, .promised_epoch = r->opening.promised_epoch};
+	return store_replica_lost_power(r) ? add_report(n, again, bodies) : 0;
 }
 
-/* After node_keep_rolled_back(), each of these has lost power and is not newer than the primary. */
-static bool outlasts_cold(const struct store_replica *r)
+bool node_is_rollback_start(const struct store_volume *v, const struct command_volume_takeover *c)
 {
-	return r->in_sync && !r->leaving && !r->lost;
+	const struct store_replica *primary = store_volume_on(v, c->node);
+
+	return c->kind == VOLUME_COLD && primary && primary->opening.known && is_rolled_back(v);
 }
 
-uint32_t node_remove_rolled_back(const struct store_volume *v, node_id_t to, struct buf *bodies)
+/* No other member may be in sync in the epoch of the COLD, or the row would vouch for its *active* from the forgotten
+ * epoch of that number (V22). The entry therefore withdraws their REPORTs, also those still in flight, and the COLD
+ * passes over them as over unreachable members. */
+uint32_t node_add_rollback_start(const struct node *n, const struct store_volume *v,
+				 struct command_volume_takeover cold, struct buf *bodies)
 {
-	struct command_volume_change out = {.from = to};
-	const struct store_replica *primary = new_primary(v, to);
-	uint32_t count = 0, too_small = 0;
+	const struct store_replica *primary = store_volume_on(v, cold.node), *end = v->members + v->n_members;
+	uint32_t count = 1;
 
-	if (!primary)
-		return 0;
-	memcpy(out.id, v->id, sizeof out.id);
-	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
-		too_small += outlasts_cold(r) && r->room < v->grow_to;
-	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
-		bool has_grown = v->grow_to && too_small == 0; /* GROW takes an epoch too */
-
-		if (r == primary || !outlasts_cold(r))
-			continue;
-		out.node = r->node;
-		out.epoch = v->epoch + 1 + count + has_grown;
-		message_encode(&command_volume_change_type, &out, bodies);
-		too_small -= r->room < v->grow_to;
-		count++;
-	}
+	for (const struct store_replica *r = v->members; r < end; r++)
+		if (r != primary && r->in_sync && !r->leaving && !r->lost)
+			count += add_report(n, store_report_for(v, r, r->incarnation), bodies);
+	cold.silent = true;
+	message_encode(&command_volume_takeover_type, &cold, bodies);
+	for (const struct store_replica *r = v->members; r < end; r++)
+		if (r != primary && !r->leaving && !store_replica_is_kept(r))
+			count += add_verdict(n, v, r, &primary->opening, bodies);
 	return count;
 }

@@ -8,11 +8,15 @@
 /* Mark the replicas of @d as broken that are older than another one which can lead. */
 void node_prefer_newest(const struct node *n, const struct store_volume *v, struct scheduler_disk *d);
 
-/* Append the REPORTs that keep replicas, ahead of a COLD of @to in the same entry. There they also override a
- * REPORT that is still in flight. Returns the number of bodies. */
-uint32_t node_keep_rolled_back(const struct node *n, const struct store_volume *v, node_id_t to, struct buf *bodies);
+/* Is @c a cold start that needs the next function? */
+bool node_is_rollback_start(const struct store_volume *v, const struct command_volume_takeover *c);
 
-/* Append the REMOVEs that follow that COLD. Returns the number of bodies. */
-uint32_t node_remove_rolled_back(const struct store_volume *v, node_id_t to, struct buf *bodies);
+/* Append @cold, with the REPORTs that leave only its primary in sync and keep replicas. Returns the number of bodies.
+ */
+uint32_t node_add_rollback_start(const struct node *n, const struct store_volume *v,
+				 struct command_volume_takeover cold, struct buf *bodies);
+
+/* The primary has yet to raise the epoch above its files'. A new member could prevent that. */
+bool node_is_catching_up(const struct store_volume *v);
 
 #endif

@@ -15,3 +15,5 @@ kedge_program(kedge-vol-injected SOURCES ${CMAKE_SOURCE_DIR}/tests/volume/inject
   ${CMAKE_SOURCE_DIR}/volume/ask.c ${CMAKE_SOURCE_DIR}/volume/main.c LINK kedge_volume_engine)
 target_link_options(kedge-vol-injected PRIVATE
   LINKER:--wrap=cipher_new,--wrap=cipher_decrypt,--wrap=links_send,--wrap=scratch_begin)
+kedge_test(unit_engine_stamps SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_engine_stamps.c ${CMAKE_SOURCE_DIR}/volume/engine_stamps.c
+  LINK kedge_volume kedge_proto PkgConfig::UV)

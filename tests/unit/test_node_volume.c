@@ -3,6 +3,7 @@
  * and engines that do at once what the rows say. */
 #include "agent/node/node_internal.h"
 #include "agent/node/pools.h"
+#include "store/rollback.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>
@@ -419,13 +420,21 @@ static void a_primary_in_a_failing_pool_keeps_two_others(void **state KEDGE_UNUS
 
 /* ---- a rolled-back store (V57) ---- */
 
-static void report_epoch(node_id_t node, uint32_t epoch, uint64_t room)
+static void report_epochs(node_id_t node, uint32_t active, uint32_t promised, uint64_t room)
 {
-	struct command_volume_report c = {
-		.id = ID, .node = node, .incarnation = node + 200, .room = room, .found = {true, epoch, epoch, 0, 0}};
+	struct command_volume_report c = {.id = ID,
+					  .node = node,
+					  .incarnation = node + 200,
+					  .room = room,
+					  .found = {true, active, promised, 0, 0}};
 
 	(void)snprintf(c.replica, sizeof c.replica, "%032x", node);
 	assert_int_equal(apply(&f, &command_volume_report_type, &c), 0);
+}
+
+static void report_epoch(node_id_t node, uint32_t epoch, uint64_t room)
+{
+	report_epochs(node, epoch, epoch, room);
 }
 
 /* All three were in sync. Node 3 stays away. */
@@ -502,6 +511,62 @@ static void a_replica_of_unknown_age_is_kept(void **state KEDGE_UNUSED)
 	assert_string_equal(cold_start(), "SOK");
 }
 
+/* Node 1 was resyncing from node 3. It raises the epoch only while it sees no other member. */
+static void a_partial_primary_overwrites_no_replica(void **state KEDGE_UNUSED)
+{
+	restore();
+	report_epochs(1, 15, 20, 0);
+	report_epoch(2, 10, 0);
+	assert_string_equal(cold_start(), "SKK");
+}
+
+static bool reveals_rollback(node_id_t node, uint32_t epoch)
+{
+	const struct command_volume_report c = {.incarnation = 999, .found = {true, epoch, epoch, 0, 0}};
+	const struct store_volume v = row();
+
+	return store_report_reveals_rollback(&v, store_volume_on(&v, node), &c);
+}
+
+static void no_member_is_added_until_the_primary_has_raised_the_epoch(void **state KEDGE_UNUSED)
+{
+	struct command_volume_change bump = {.id = ID, .from = 1, .kind = 2};
+
+	move_to_pool();
+	rebooted[1] = rebooted[2] = true;
+	report_epochs(1, 15, 20, 0);
+	report_epoch(2, 10, 0);
+	want(3);
+	run_without_reports(MINUTE);
+	assert_int_not_equal(row().cold, 0);
+	assert_int_equal(row().n_members, 2);
+	while ((bump.epoch = row().epoch) < 20)
+		assert_int_equal(apply(&f, &command_volume_change_type, &bump), 0);
+	run_without_reports(MINUTE);
+	assert_int_equal(row().n_members, 3);
+	bump.epoch = 20;
+	assert_int_equal(apply(&f, &command_volume_change_type, &bump), 0);
+	assert_false(reveals_rollback(3, 20));
+	assert_true(reveals_rollback(3, 21)); /* it has newer files from a forgotten membership */
+}
+
+/* The cold start reuses the epoch in which node 2 was active. */
+static void the_cold_start_vouches_for_no_forgotten_epoch(void **state KEDGE_UNUSED)
+{
+	struct store_volume v;
+	uint32_t image;
+
+	restore();
+	image = row().epoch;
+	report_epoch(1, 20, 0);
+	report_epoch(2, image + 1, 0);
+	assert_string_equal(cold_start(), "SOK");
+	v = row();
+	assert_int_equal(store_replica_unproven_epoch(&v.members[1]), image + 1);
+	assert_int_equal(v.members[1].reported, 202);
+	assert_false(reveals_rollback(2, image + 1)); /* a reboot during its resync */
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -520,6 +585,9 @@ int main(void)
 		T(a_growth_waits_for_a_late_replica),
 		T(a_report_that_overtakes_the_cold_start_leaves_no_stale_replica_in_sync),
 		T(a_replica_of_unknown_age_is_kept),
+		T(a_partial_primary_overwrites_no_replica),
+		T(no_member_is_added_until_the_primary_has_raised_the_epoch),
+		T(the_cold_start_vouches_for_no_forgotten_epoch),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
