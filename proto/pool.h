@@ -26,10 +26,12 @@ enum pool_state {
 /* A named pool, as its engine sees it. */
 struct engine_pool {
 	char name[NAME_BYTES_MAX];
-	uint32_t state;       /* enum pool_state */
-	uint64_t total, free; /* bytes */
-	uint64_t room;        /* bytes that volumes may take up in all */
-	uint32_t errors;      /* recent bad blocks and failed writes */
+	uint32_t state;              /* enum pool_state */
+	uint64_t total, free;        /* bytes */
+	uint64_t room;               /* bytes that volumes may take up in all */
+	uint32_t errors;             /* recent bad blocks and failed writes */
+	uint32_t n_unused;           /* directories of replicas that no volume uses */
+	char unused[NAME_BYTES_MAX]; /* the first of them */
 };
 
 /* All named pools of a node. Never sent by an engine that has had none. From FEATURE_POOL_NOTES, kedged answers with an

@@ -16,7 +16,7 @@ kedge_install_beside(kedge-records)
 kedge_library(volume_engine SOURCES disk_do.c disk_io.c disk_sync.c engine.c engine_agent.c engine_ask.c engine_closed.c engine_direct.c engine_erase.c
   engine_guests.c engine_links.c engine_loss.c engine_meta.c engine_room.c engine_scrub.c engine_seal.c engine_sock.c engine_static.c engine_tell.c engine_volume.c
   shadow_clone.c shadow_name.c shadow_order.c shadow_restore.c shadow_space.c shadow_take.c
-  engine_leave.c move.c pool.c pool_files.c pool_mount.c pool_notes.c pool_place.c workers.c
+  engine_leave.c move.c pool.c pool_files.c pool_mount.c pool_notes.c pool_place.c pool_unused.c workers.c
   engine_key.c gate.c mark.c scratch.c sectors.c view.c view_copy.c view_export.c
   engine_io.c engine_stamps.c engine_sums.c link.c scope.c spin.c static.c static_file.c wire.c
   LINK kedge_volume_cipher kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)

@@ -122,13 +122,19 @@ static void open_run(struct job *j)
 		m->copy = replica_move_new(m->read_only.replica, NULL);
 }
 
+static const char *why_not_staged(int rc)
+{
+	if (rc == -EBADMSG)
+		return "the pool has files of this volume that may be newer; salvage and remove them";
+	return rc == -ESTALE ? "the pool has newer files" : strerror(-rc);
+}
+
 static void begin_run(struct job *j)
 {
 	struct move *m = CONTAINER_OF(j, struct move, job);
 	int folder = pool_stage(m->from->dir, m->to->dir, m->note.id, &m->note.move);
 
-	m->rc = folder < 0 ? err_set(&m->e, folder, "create its directory: %s",
-				     folder == -ESTALE ? "the pool has newer files" : strerror(-folder))
+	m->rc = folder < 0 ? err_set(&m->e, folder, "create its directory: %s", why_not_staged(folder))
 			   : replica_move_begin(m->copy, folder, &m->e);
 	if (m->rc == 0)
 		m->rc = check_space(m, m->read_only.is_needed ? replica_move_progress(m->copy).left : m->total);

@@ -102,7 +102,7 @@ bool pool_problem(const struct pool *p, char ret[REASON_BYTES_MAX])
 	return true;
 }
 
-static bool has_other_copy(const struct vol *v)
+bool vol_has_other_copy(const struct vol *v)
 {
 	for (size_t i = 0; i < v->row.n_members; i++)
 		if (v->row.members[i].in_sync && v->row.members[i].node != v->g->node)
@@ -122,7 +122,7 @@ static void notify(struct vol *v, const struct pool *p, bool has_returned)
 	}
 	if (v->place.pool == p && has_returned && v->step == VOL_FAILED)
 		v->again = 0;
-	if (v->place.pool == p && is_lost && v->step == VOL_OPEN && has_other_copy(v))
+	if (v->place.pool == p && is_lost && v->step == VOL_OPEN && vol_has_other_copy(v))
 		vol_broken(v, -ENODEV);
 }
 
@@ -169,11 +169,14 @@ void pools_tell(struct engine *g)
 					  .total = p->size.total,
 					  .free = p->size.free,
 					  .room = room_of(p),
-					  .errors = p->errors};
+					  .errors = p->errors,
+					  .n_unused = p->unused.n};
 
 		if (!p->is_listed)
 			continue;
 		memcpy(msg.name, p->name, sizeof msg.name);
+		if (msg.n_unused)
+			volume_id_text(p->unused.first, msg.unused);
 		message_encode(&engine_pool_type, &msg, &all);
 		n++;
 	}
@@ -190,6 +193,7 @@ struct probe_job {
 	struct job job;
 	struct pool *p;
 	struct pool_probe found;
+	struct buf ids;
 };
 
 static void probe_run(struct job *j)
@@ -197,6 +201,8 @@ static void probe_run(struct job *j)
 	struct probe_job *x = CONTAINER_OF(j, struct probe_job, job);
 
 	x->found = pool_probe(x->p->dir, x->p->name);
+	if (x->found.state == POOL_OK && x->p->name[0])
+		pool_list(x->p->dir, &x->ids);
 	if (x->found.state != POOL_OK || x->p->is_prepared)
 		return;
 	if (x->p->g->follows_crash)
@@ -223,6 +229,8 @@ static void probe_done(struct job *j)
 	if (p->workers && (p->failures == 0 || p->failures >= DEAD_AFTER))
 		set_state(p, x->found.state == POOL_OK && p->name[0] && p->errors >= FAILING_ERRORS ? POOL_FAILING
 												    : x->found.state);
+	pool_find_unused(p, &x->ids);
+	buf_free(&x->ids);
 	free(x);
 }
 

@@ -30,6 +30,10 @@ struct pool {
 	struct errand *errands; /* under way, or waiting for that disk */
 	uint32_t errors;
 	usec_t error_at;
+	struct pool_unused { /* pool_unused.c */
+		uint8_t first[VOLUME_ID_BYTES];
+		uint32_t n; /* 0 until two probes have found @first */
+	} unused;
 	struct pool_room {               /* engine_room.c */
 		usec_t looked;           /* when there were */
 		uint64_t left;           /* so many bytes for volumes, but for what was written since */
@@ -91,8 +95,14 @@ bool pool_problem(const struct pool *p, char ret[REASON_BYTES_MAX]);
 /* The administrator has removed its mount point. */
 bool pool_is_gone(const struct pool *p);
 
+/* Another node has an in-sync replica. */
+bool vol_has_other_copy(const struct vol *v);
+
 /* Its workers make no progress. */
 bool pool_hangs(const struct pool *p, usec_t now);
+
+/* pool_unused.c. @ids is from pool_list(). */
+void pool_find_unused(struct pool *p, const struct buf *ids);
 
 /* pool_place.c */
 void errands_begin(struct pool *p);

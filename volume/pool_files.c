@@ -110,7 +110,7 @@ int pool_locate(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct move_
 	return rc;
 }
 
-/* Sets @replica and @sequence, which is 0 if the state is damaged. False: the pool has no readable replica. */
+/* Sets @replica, @epoch and @sequence, which is 0 if the state is damaged. False: the pool has no readable replica. */
 static bool read_meta(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct live_files *ret)
 {
 	char name[VOLUME_ID_TEXT], path[PATH_BYTES_MAX + 64];
@@ -132,8 +132,10 @@ static bool read_meta(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct
 	for (uint64_t at = VOLUME_META_OFFSET(0); is_read && at < VOLUME_META_OFFSET(1); at += sizeof page)
 		if (pread(fd, page, sizeof page, (off_t)at) == sizeof page &&
 		    volume_state_decode(page, super.replica, &state, &sequence) == VOLUME_FAULT_NONE &&
-		    sequence > ret->sequence)
+		    sequence > ret->sequence) {
 			ret->sequence = sequence;
+			ret->epoch = state.promised.epoch;
+		}
 	(void)close(fd);
 	if (is_read)
 		memcpy(ret->replica, super.replica, sizeof ret->replica);
@@ -147,12 +149,39 @@ bool pool_has_replica(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const 
 	return read_meta(dir, id, &found) && memcmp(found.replica, replica, sizeof found.replica) == 0;
 }
 
-static bool has_newer(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const struct live_files *live)
+/* 0 if the pool has no files besides @live, or provably older ones. The other results are those of pool_tidy(). */
+static int check_outdated(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const struct live_files *live)
 {
-	struct live_files found;
+	struct live_files found = {0};
 
-	return live && pool_has_other_files(dir, id, &live->data) && read_meta(dir, id, &found) &&
-	       memcmp(found.replica, live->replica, sizeof found.replica) == 0 && found.sequence > live->sequence;
+	if (!live || !pool_has_other_files(dir, id, &live->data))
+		return 0;
+	if (!read_meta(dir, id, &found) || !found.sequence)
+		return live->replaces_damaged ? 0 : -EBADMSG;
+	if (memcmp(found.replica, live->replica, sizeof found.replica) != 0)
+		return found.epoch > live->epoch ? -EBADMSG : 0;
+	return found.sequence > live->sequence ? -ESTALE : 0;
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+	return memcmp(a, b, VOLUME_ID_BYTES);
+}
+
+void pool_list(const char *dir, struct buf *ret_ids)
+{
+	uint8_t id[VOLUME_ID_BYTES];
+	const struct dirent *entry;
+	DIR *d = NULL;
+
+	if (open_listing(dir, &d) < 0)
+		return;
+	while ((entry = readdir(d)))
+		if (volume_id_parse(entry->d_name, id))
+			buf_append(ret_ids, id, sizeof id);
+	(void)closedir(d);
+	if (ret_ids->len)
+		qsort(ret_ids->data, ret_ids->len / sizeof id, sizeof id, compare_ids);
 }
 
 /* ---- removing what is left ---- */
@@ -181,13 +210,15 @@ int pool_tidy(const char *dir, const uint8_t id[VOLUME_ID_BYTES], unsigned what,
 	char replica[VOLUME_ID_TEXT];
 	const struct dirent *entry;
 	DIR *d = NULL;
-	int rc = has_newer(dir, id, live) ? -ESTALE : open_listing(dir, &d);
+	int verdict = check_outdated(dir, id, live), rc = verdict == -ESTALE ? verdict : open_listing(dir, &d);
 
 	if (rc < 0)
 		return rc;
 	volume_id_text(id, replica);
 	while (rc == 0 && (entry = readdir(d)))
 		rc = tidy_entry(dirfd(d), entry->d_name, replica, what);
+	if (rc == 0)
+		rc = verdict;
 	if (rc == 0 && (what & TIDY_REPLICA) && faccessat(dirfd(d), replica, F_OK, 0) == 0)
 		rc = is_live(dirfd(d), replica, live) ? -EEXIST : erase_files(dir, id);
 	(void)closedir(d);

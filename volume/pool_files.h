@@ -20,7 +20,9 @@ struct move_name {
 struct live_files {
 	struct stat data;
 	uint8_t replica[VOLUME_ID_BYTES];
-	uint64_t sequence; /* of its state */
+	uint64_t sequence;     /* of its state */
+	uint32_t epoch;        /* the latest one that it knows */
+	bool replaces_damaged; /* unreadable files in other pools count as older */
 };
 
 /* Before a replica is opened or erased. If the move @at has led here, its copy gets the name of the replica. 1: the
@@ -28,7 +30,7 @@ struct live_files {
 int pool_locate(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct move_name *at) KEDGE_MUST_CHECK;
 
 /* Remove what earlier moves have left in both pools, and make the directory for the copy. Returns its descriptor.
- * -ESTALE: @to has newer files. */
+ * -ESTALE, -EBADMSG: see pool_tidy(). */
 int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES],
 	       const struct move_name *move) KEDGE_MUST_CHECK;
 
@@ -52,8 +54,11 @@ bool pool_has_other_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], co
 bool pool_has_replica(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const uint8_t replica[VOLUME_ID_BYTES]);
 
 /* @live may be NULL. Those files are spared even if two pools are one directory. -ESTALE: nothing was removed, because
- * the pool has newer ones. */
+ * the pool has newer ones. -EBADMSG: the pool has files that may be newer, which stay. */
 int pool_tidy(const char *dir, const uint8_t id[VOLUME_ID_BYTES], unsigned what, const struct live_files *live);
+
+/* Append the volume IDs of all replicas in the pool, in the order of memcmp(). Nothing if it cannot be read. */
+void pool_list(const char *dir, struct buf *ret_ids);
 
 struct pool_probe {
 	enum pool_state state; /* POOL_OK, POOL_UNMOUNTED or POOL_DEAD */

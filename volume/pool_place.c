@@ -105,7 +105,7 @@ static void tidy_run(struct job *j)
 {
 	struct errand *x = CONTAINER_OF(j, struct errand, job);
 
-	x->rc = pool_tidy(x->p->dir, x->id, x->what, &x->live);
+	x->rc = pool_tidy(x->p->dir, x->id, x->what, x->live.sequence ? &x->live : NULL);
 	x->is_replaced = x->is_own && pool_has_other_files(x->p->dir, x->id, &x->live.data);
 }
 
@@ -180,12 +180,20 @@ void errand_restore(struct pool *p, const uint8_t id[VOLUME_ID_BYTES])
 	(void)add_errand(p, id, &x);
 }
 
+static bool has_note(const struct vol *v)
+{
+	return v->place.note.move.number && v->place.note.history == v->g->history;
+}
+
+/* A replica that was rebuilt from another node has a note, and may have left damaged files. */
 static bool describe_files(const struct vol *v, struct live_files *ret)
 {
 	if (fstat(volume_replica_data(v->replica), &ret->data) < 0)
 		return false;
 	memcpy(ret->replica, v->replica_id, sizeof ret->replica);
 	ret->sequence = replica_move_sequence(v->replica);
+	ret->replaces_damaged = has_note(v) && vol_has_other_copy(v);
+	ret->epoch = v->row.epoch > v->found.promised_epoch ? v->row.epoch : v->found.promised_epoch;
 	return true;
 }
 
@@ -233,11 +241,6 @@ void place_begin(struct vol *v)
 		memmove(all->data + at, all->data + all->len, sizeof v->place.note);
 		return;
 	}
-}
-
-static bool has_note(const struct vol *v)
-{
-	return v->place.note.move.number && v->place.note.history == v->g->history;
 }
 
 bool place_takes_notes(const struct vol *v)

@@ -18,7 +18,8 @@ enum {
 	POOL_LOST,
 	POOL_ERRORS,
 	POOL_LOW,
-	MOVE_BLOCKED
+	MOVE_BLOCKED,
+	POOL_UNUSED
 };
 
 #define REPLACE "replace it; `kedge node disks NAME` has details"
@@ -84,6 +85,12 @@ const struct alert_type disks_alerts[] = {
 			  .object_kind = "volume",
 			  .cause = "A node cannot move its replica to the volume's pool. It tries again every 30 s.",
 			  .remedy = "correct the cause, or set the previous pool again; see `kedge volume show NAME`"},
+	[POOL_UNUSED] = {.code = "pool-unused-files",
+			 .severity = ALERT_WARNING,
+			 .cause = "A pool has [replica files](../guides/pools.md#unused-files) that no volume uses, "
+				  "such as those of a volume that was created after the image from which the system "
+				  "disk was restored. They may be the only copy of their data, and are not erased.",
+			 .remedy = "salvage the raw image `data` if you need it, then remove that directory on NAME"},
 	{0},
 };
 
@@ -221,6 +228,19 @@ static struct trouble *find_of_pool(struct trouble_list *l, const char *node, co
 	return t;
 }
 
+/* NULL: there are none. */
+static struct trouble *find_unused(struct trouble_list *l, const char *node, const struct engine_pool *r)
+{
+	char more[32] = "";
+
+	if (!r->n_unused || !pool_is_usable(r->state))
+		return NULL;
+	if (r->n_unused > 1)
+		(void)snprintf(more, sizeof more, " and %u more", r->n_unused - 1);
+	return trouble_add(l, &disks_alerts[POOL_UNUSED], node, "node %s: no volume uses pools/%s/volumes/%s%s", node,
+			   r->name, r->unused, more);
+}
+
 static void find_of_pools(struct trouble_list *l, const struct store_node *node)
 {
 	struct node_pool pool;
@@ -231,6 +251,9 @@ static void find_of_pools(struct trouble_list *l, const struct store_node *node)
 
 		(void)snprintf(instance, sizeof instance, "%u-%llx", node->node,
 			       (unsigned long long)scheduler_pool_id(pool.report.name));
+		if (t)
+			alert_key(t->code, instance, t->key);
+		t = find_unused(l, node->name, &pool.report);
 		if (t)
 			alert_key(t->code, instance, t->key);
 	}
