@@ -35,7 +35,8 @@ class Forgotten(test_state_rolled_back.Case):
             self.wait_without_intents(2)
             self.restore(stale=3)
         self.check_both()
-        self.assertTrue(disks.same([next(pool.path.glob("volumes/*/data")) for pool in self.pools.values()]))
+        with self.writer.lock:
+            self.assertTrue(disks.same([next(pool.path.glob("volumes/*/data")) for pool in self.pools.values()]))
 
 
 if __name__ == "__main__":
