@@ -29,7 +29,6 @@ ADDRESS = "10.77.0.60"
 BALANCER = "10.77.0.80"
 CONTROL, WORKER, REPLACEMENT = "k8s-control", "k8s-worker-1", "k8s-worker-2"
 WAIT_S = 1800
-VCPUS = 4
 PROJECT = {"kind": "project", "name": "shop", "networks": ["lan"], "images": ["debian-13"]}
 DRIVER_OPTIONS = ("--project", "shop", "--driver", "driver.deb", "--kedge-ca", "ca.crt", "--kedge-token", "token",
                   "--kedge", ",".join("https://10.77.0.%d:%d" % (i, harness.PORT) for i in (1, 2, 3)))
@@ -260,8 +259,9 @@ class Kubelet(Example):
         self.delete_application()
 
 
+@unittest.skipIf(len(os.sched_getaffinity(0)) < 4, "it needs a core for each of its four emulated vCPUs")
 class Kubernetes(Example):
-    """The control plane is a guest too."""
+    """The control plane is a guest too. On two cores, its API server fails its probes and does not recover."""
 
     other_vms, addresses = (CONTROL,), (ADDRESS, BALANCER)
 
@@ -284,24 +284,19 @@ class Kubernetes(Example):
         with self.assertRaisesRegex(harness.KedgeError, "are pinned"):
             self.ssh(join + "--discovery-token-ca-cert-hash sha256:" + "0" * 64)
 
-    def fail_nodes(self):
-        node = self.kill_node_of(WORKER)
-        self.check_data_after_a_boot()
-
-        self.c.start(node)
-        self.c.wait_formed()
-        self.c.start(self.kill_node_of(CONTROL))
-
     def test_pod_survives_node_failures(self):
         self.create_cluster()
         self.deploy()
         self.check_discovery()
         self.wait(lambda: self.c.kedge(None, "vm-set", "show", "k8s-worker")["status"]["state"] == "ready",
                   "the set is ready")
-        if len(os.sched_getaffinity(0)) >= VCPUS:
-            self.fail_nodes()
-        else:  # while the worker boots again, the starved API server fails its probes and does not recover
-            print("SKIPPED Kubernetes.fail_nodes: it needs a core for each of the %d emulated vCPUs" % VCPUS)
+
+        node = self.kill_node_of(WORKER)
+        self.check_data_after_a_boot()
+
+        self.c.start(node)
+        self.c.wait_formed()
+        self.c.start(self.kill_node_of(CONTROL))
         self.delete_application()
 
 

@@ -262,10 +262,10 @@ class Tiers(unittest.TestCase):
         tiers.record(table, steps, [Outcome("new", 1, wall_s=3, cpu_s=2), Outcome("broken", 1, 1)], [], 1)
         self.assertEqual((table["new"][:3], "broken" in table), (("5/12", 3, 2), False))
 
-    def test_only_a_due_release_step_that_passed_moves_to_the_next_cycle(self):
+    def test_only_a_due_release_step_without_a_failure_moves_to_the_next_cycle(self):
         cases = {"due": (20, Outcome("due", 1), 32), "late": (7, Outcome("late", 1), 31),
                  "early": (21, Outcome("early", 1), 21), "failed": (20, Outcome("failed", 1, 1), 20),
-                 "skipped": (20, Outcome("skipped", skipped=["x"]), 20)}
+                 "skipped": (20, Outcome("skipped", skipped=["x"]), 32)}
         table = {name: tiers.Row("release@%d" % before, 1, 1) for name, (before, _, _) in cases.items()}
         steps = tiers.annotate([shell(name, "") for name in table], table)
         tiers.record(table, steps, [outcome for _, outcome, _ in cases.values()], [], 20)

@@ -132,6 +132,8 @@ def record(table, steps, outcomes, words, number):
                 min(range(1, CYCLE + 1), key=lambda each: duration_s(due(steps, each))), CYCLE)
         if step.due_number is not None and step.due_number <= number:  # it keeps its place in the cycle
             tier = "release@%d" % (number + CYCLE - (number - step.due_number) % CYCLE)
+            if outcome.skipped and not outcome.failed:  # what cannot run on this machine must not block it
+                table[step.name] = row._replace(tier=tier)
         if is_valid and not outcome.failed:
             table[step.name] = Row(tier, outcome.wall_s, outcome.cpu_s, own_slowdown())
             annotate([step], table)
