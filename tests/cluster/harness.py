@@ -12,10 +12,12 @@ namespaces of their own at 10.77.0.N, where partition() and heal() work.
 usage: tests/cluster/harness.py --sweep RUN     removes what an interrupted test run left behind
 """
 import atexit
+import contextlib
 import functools
 import glob
 import json as json_module
 import os
+import pathlib
 import random
 import re
 import shutil
@@ -775,6 +777,14 @@ def remove_mounts(prefix):
             subprocess.run(["umount", "--lazy", point], check=False)
 
 
+def remove_loop_devices(prefix):
+    """Except those that detach themselves: another test may have that device by the time of the command."""
+    for loop in pathlib.Path("/sys/block").glob("loop*/loop"):
+        with contextlib.suppress(OSError, ValueError):
+            if (loop / "backing_file").read_text().startswith(prefix) and not int((loop / "autoclear").read_text()):
+                subprocess.run(["losetup", "--detach", "/dev/" + loop.parent.name], check=False)
+
+
 def remove_pages(root):
     """The guards' pages of the nodes below @root: they lie in memory, and each run/ has a link to its own."""
     for link in glob.glob(root + "/*/run/guard.page"):
@@ -793,8 +803,10 @@ def sweep(run):
     prefix = "%s%s-" % (PREFIX, run)
     remove_processes("/tmp/" + prefix)  # also below /var/tmp, where whole Debian systems are kept
     remove_namespaces(prefix)
-    remove_mounts(("/tmp/" + prefix, "/var/tmp/" + prefix))
-    for path in glob.glob("/tmp/%s*" % prefix) + glob.glob("/var/tmp/%s*" % prefix):
+    places = ("/tmp/" + prefix, "/var/tmp/" + prefix)
+    remove_mounts(places)
+    remove_loop_devices(places)
+    for path in [path for place in places for path in glob.glob(place + "*")]:
         remove_pages(path)
         remove_keys(path)
         shutil.rmtree(path, ignore_errors=True)

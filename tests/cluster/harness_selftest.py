@@ -295,6 +295,13 @@ class Network(Bare):
         self.c.heal(1)
         self.assertTrue(self.reaches(1, 2))
 
+    def test_sweep_detaches_loop_devices(self):
+        image = self.c.root + "/image"
+        subprocess.run(["truncate", "-s", "1M", image], check=True)
+        subprocess.run(["losetup", "--find", image], check=True)
+        harness.sweep("%s-%d" % (harness.RUN, os.getpid()))
+        self.c.wait_for(lambda: image not in subprocess.check_output(["losetup"], text=True), 10, "it is detached")
+
     def test_close_removes_the_namespaces(self):
         self.c.close()
         self.assertEqual([n for n in os.listdir("/run/netns") if n.startswith(self.c.tag)], [])
