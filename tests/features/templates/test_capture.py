@@ -54,6 +54,8 @@ class Capture(test_backups.Backups):
         self.write(vm + ".root", CONTENT)
         both = [{"name": "root", "volume": vm + ".root"}, disk("data", replicas=1, nodes=["n2"])]
         c.apply(1, text_of(stand_ins.vm(vm, run=False, disks=both, **fields)))
+        c.wait_for(lambda: all(disks.volume(c, 1, vm + name)["led"] for name in (".root", ".data")), 30,
+                   "its disks are open")
 
     def instantiate(self, image: str) -> bytes:
         c, vm = self.c, "from-" + image
