@@ -58,6 +58,12 @@ def data(cluster, i, name, number=None):
     return "%s/volumes/%s/data" % (cluster.node(i).dir, row["id"])
 
 
+def whole_data(cluster, name):
+    """The paths of all replicas' content, by node name. A new volume is usable before its other replicas have joined."""
+    cluster.wait_for(lambda: is_whole(cluster, None, name), 60, name + " is initialized and in sync")
+    return {node: data(cluster, node, name) for node in (r["node"] for r in volume(cluster, None, name)["replicas"])}
+
+
 def same(paths):
     """Are the files the same, byte by byte?"""
     return len({hashlib.sha256(open(p, "rb").read()).digest() for p in paths}) == 1

@@ -162,9 +162,10 @@ class Scrub(Decay):
         self.snapshot("web", "first")
         self.snapshot("web", "second")
         self.run_kedge("vm", "clone", "web@first", "twin")
+        copies = disks.whole_data(self.c, "twin.root")
         for i in 1, 2:
             reflinks.wait_idle(self.c, i)
-        self.rot(2, disks.data(self.c, 2, "twin.root"), MIB)
+        self.rot(2, copies["n2"], MIB)
         self.assertEqual(self.scrub("twin.root"), (1, 0))
         self.await_repair("web")
         self.assertEqual([pathlib.Path(path).read_bytes().startswith(content) for path in self.shadows("web", 2)],

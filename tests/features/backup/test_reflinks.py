@@ -149,8 +149,9 @@ class Mixed(Reflinks):
         self.until(lambda: disks.last_written(c, "till", 1) > last, "the guest continues")
         c.delete("till")
         self.run_kedge("restore", "till@live", "--as", "copy")
-        for i in (1, 2):
-            disks.guest_log.check(disks.guest_log.log_on(disks.data(c, i, "copy.root")), told)
+        copies = disks.whole_data(c, "copy.root")
+        for node in ("n1", "n2"):
+            disks.guest_log.check(disks.guest_log.log_on(copies[node]), told)
 
     def test_damage_is_never_returned(self) -> None:
         content = self.create("db")

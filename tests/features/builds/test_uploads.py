@@ -121,8 +121,8 @@ class Uploads(harness.ClusterCase):
     def test_an_ova(self):
         ova = appliances.tar({"a.ovf": appliances.ovf("x", ["a.vmdk"]).encode(), "a.vmdk": self.disk(15)})
         self.assertEqual(self.status_of_import("wall", self.upload(ova).upper())["error"], None)
-        self.c.wait_for(lambda: not disks.volume(self.c, 1, "wall.disk0")["filling"], 60, "the disk is initialized")
-        self.assertEqual(pathlib.Path(disks.data(self.c, 2, "wall.disk0")).read_bytes(), appliances.content(15))
+        found = [pathlib.Path(path).read_bytes() for path in disks.whole_data(self.c, "wall.disk0").values()]
+        self.assertEqual([content == appliances.content(15) for content in found], [True, True])
         self.is_removed(ova)
         self.assertIn("upload it again", self.status_of_import("late", "1" * 64)["error"])
 
