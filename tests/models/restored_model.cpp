@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Explores V57: the store is rolled back, while three replicas keep their files. Writes and resyncs are atomic here.
+// Explores V57 and V58: the store is rolled back, while three replicas keep their files. Writes and resyncs are atomic here.
 //
 // usage: restored_model [SWITCH]    exit: 0 holds, 1 violated, 2 usage. README.md lists the switches.
 #include "explorer.hpp"
@@ -9,7 +9,7 @@ namespace
 
 constexpr int REPLICAS = 3, ALL = (1 << REPLICAS) - 1, EPOCHS = 5;
 
-// IN_SYNC, KEPT, SILENT, HAS_WRITE and PARTIAL have one bit per replica.
+// IN_SYNC, KEPT, SILENT, HAS_WRITE, PARTIAL and GONE_BACK have one bit per replica.
 enum Field {
 	PHASE,
 	EPOCH,
@@ -24,11 +24,15 @@ enum Field {
 	WRITE_EPOCH,
 	IS_DISCARDED, // a FORCE has given up the write
 	PARTIAL,      // a resync has begun to overwrite it
+	GONE_BACK,    // it was newer than its node's state, and has set all intents
+	IS_OVERTAKEN, // the store has put a newer, silent replica in sync in the replica's own last epoch
 	ACTIVE,
 	PROMISED = ACTIVE + REPLICAS,
-	FIELDS = PROMISED + REPLICAS
+	SYNCED = PROMISED + REPLICAS, // after the restore; an upper bound
+	FIELDS = SYNCED + REPLICAS
 };
-enum Phase { RUNNING, REBOOTED, NOTICED, UNNOTICED, NOT_REBOOTED };
+// UNCHECKED: as NOT_REBOOTED, on a release without V58, while the leader changes nothing.
+enum Phase { RUNNING, REBOOTED, NOTICED, UNNOTICED, NOT_REBOOTED, UNCHECKED };
 
 Explorer<FIELDS> model;
 using State = Explorer<FIELDS>::State;
@@ -89,24 +93,39 @@ void run(const State &s)
 		model.step(s, "flushed write", {{HAS_WRITE, s[IN_SYNC]}, {WRITE_EPOCH, epoch}});
 }
 
+void restore(State s, int phase)
+{
+	const State from = s;
+
+	s[PHASE] = phase;
+	s[KEPT] = 0;
+	s[SILENT] = phase == NOT_REBOOTED ? ALL : 0;
+	s[EPOCH] = s[IMAGE_EPOCH];
+	s[PRIMARY] = s[IMAGE_PRIMARY];
+	s[IN_SYNC] = s[IMAGE_IN_SYNC];
+	for (int i = 0; i < REPLICAS; i++)
+		s[SYNCED + i] = s[EPOCH] - !in(s[IN_SYNC], i);
+	model.step(from, phase == REBOOTED ? "restore and reboot" : "restore without a reboot", s);
+}
+
 void save_or_restore(const State &s)
 {
 	if (!s[IMAGE_EPOCH] && s[EPOCH] <= 3)
 		model.step(s, "image",
 			   {{IMAGE_EPOCH, s[EPOCH]}, {IMAGE_PRIMARY, s[PRIMARY]}, {IMAGE_IN_SYNC, s[IN_SYNC]}});
-	for (int phase : {REBOOTED, NOT_REBOOTED})
+	for (int phase : {REBOOTED, NOT_REBOOTED, UNCHECKED})
 		if (s[HAS_WRITE])
-			model.step(s, phase == REBOOTED ? "restore and reboot" : "restore without a reboot",
-				   {{PHASE, phase},
-				    {KEPT, 0},
-				    {EPOCH, s[IMAGE_EPOCH]},
-				    {PRIMARY, s[IMAGE_PRIMARY]},
-				    {IN_SYNC, s[IMAGE_IN_SYNC]}});
+			restore(s, phase);
 }
 
 bool is_ahead(const State &s, int i)
 {
-	return !in(s[SILENT], i) && s[PROMISED + i] > s[EPOCH];
+	return !in(s[SILENT] | s[KEPT], i) && s[PROMISED + i] > s[EPOCH];
+}
+
+bool is_rolled_back(const State &s)
+{
+	return is_ahead(s, 0) || is_ahead(s, 1) || is_ahead(s, 2);
 }
 
 bool may_rejoin(const State &s, int i, int b)
@@ -120,7 +139,6 @@ bool may_rejoin(const State &s, int i, int b)
 // @is_complete: b was shut down in order, under the seal that the image has.
 void cold(const State &s, int b, bool is_complete)
 {
-	bool is_rolled_back = is_ahead(s, 0) || is_ahead(s, 1) || is_ahead(s, 2);
 	State to = s;
 
 	for (int i = 0; i < REPLICAS; i++) {
@@ -129,12 +147,12 @@ void cold(const State &s, int b, bool is_complete)
 
 		if (i == b)
 			continue;
-		if (is_kept || (is_rolled_back && !may_rejoin(s, i, b)))
+		if (is_kept || (is_rolled_back(s) && !may_rejoin(s, i, b)))
 			to[KEPT] |= 1 << i;
-		if (in(to[KEPT] | s[SILENT], i) || (is_rolled_back && !model.has("noremove")))
+		if (in(to[KEPT] | s[SILENT], i) || (is_rolled_back(s) && !model.has("noremove")))
 			to[IN_SYNC] &= ~(1 << i);
 	}
-	to[PHASE] = is_rolled_back ? NOTICED : UNNOTICED;
+	to[PHASE] = is_rolled_back(s) ? NOTICED : UNNOTICED;
 	to[PRIMARY] = b;
 	to[EPOCH]++;
 	model.step(s, "COLD", to);
@@ -150,6 +168,56 @@ void reboot(const State &s)
 	}
 }
 
+// The first opening of a replica without a reboot, and its REPORT.
+void start(const State &s, int i)
+{
+	State to = s;
+
+	to[SILENT] &= ~(1 << i);
+	if (s[PROMISED + i] > s[IMAGE_EPOCH] && !model.has("nointents"))
+		to[GONE_BACK] |= 1 << i;
+	if (!in(s[IN_SYNC], i) && !is_ahead(to, i) && s[ACTIVE + i] > s[SYNCED + i] && !model.has("nosynced"))
+		to[KEPT] |= 1 << i;
+	model.step(s, "a node starts", to);
+}
+
+void change_row(const State &s, const char *what, int in_sync, int primary)
+{
+	State to = s;
+
+	to[EPOCH]++;
+	to[IN_SYNC] = in_sync;
+	to[PRIMARY] = primary;
+	for (int i = 0; i < REPLICAS; i++) {
+		if (!in(in_sync, i))
+			continue;
+		to[SYNCED + i] = to[EPOCH];
+		to[IS_OVERTAKEN] |= in(s[SILENT], i) && (s[ACTIVE + i] == to[EPOCH] || s[PROMISED + i] == to[EPOCH]);
+	}
+	model.step(s, what, to);
+}
+
+// Once the row shows the rollback, the started replicas begin new incarnations, and only a COLD changes the row.
+void start_without_reboot(const State &s)
+{
+	bool is_frozen = is_rolled_back(s) && !model.has("nofreeze");
+
+	for (int i = 0; i < REPLICAS; i++) {
+		bool may_change = in(s[IN_SYNC], i) && !is_frozen && s[EPOCH] < EPOCHS;
+
+		if (in(s[SILENT], i))
+			start(s, i);
+		else if (in(s[IN_SYNC], i) && is_rolled_back(s))
+			cold(s, i, false);
+		if (may_change && i != s[PRIMARY] && !in(s[SILENT], s[PRIMARY]))
+			change_row(s, "REMOVE", s[IN_SYNC] & ~(1 << i), s[PRIMARY]);
+		if (!may_change || in(s[SILENT], i))
+			continue;
+		change_row(s, "TAKEOVER", (s[IN_SYNC] & ~(1 << s[PRIMARY])) | 1 << i, i);
+		change_row(s, "TAKEOVER after a confirmed stop", s[IN_SYNC], i);
+	}
+}
+
 bool may_bump(const State &s)
 {
 	int p = s[PRIMARY];
@@ -161,7 +229,7 @@ bool may_bump(const State &s)
 // V22, for a replica that differs from the primary. The intent of the write is cleared, so only its stamp points to it.
 bool resync_finds_write(const State &s, int i)
 {
-	int synced = s[IMAGE_EPOCH] - !in(s[IMAGE_IN_SYNC], i); // at most
+	int synced = s[SYNCED + i];
 
 	if (model.has("latesynced") && s[PHASE] == NOTICED && in(s[IMAGE_IN_SYNC], i))
 		synced++;
@@ -174,7 +242,7 @@ bool resync_finds_write(const State &s, int i)
 const char *resume(const State &s)
 {
 	int p = s[PRIMARY], epoch = s[EPOCH];
-	bool is_only_copy = !in(s[HAS_WRITE], p) && !(s[HAS_WRITE] & s[KEPT]) && !s[IS_DISCARDED];
+	bool is_only_copy = !in(s[HAS_WRITE], p) && !(s[HAS_WRITE] & s[KEPT]) && !s[IS_DISCARDED] && !s[IS_OVERTAKEN];
 
 	for (int i = 0; i < REPLICAS; i++)
 		if (s[PHASE] == UNNOTICED && in(s[SILENT] & ~s[KEPT], i) && s[ACTIVE + i] >= epoch &&
@@ -191,16 +259,18 @@ const char *resume(const State &s)
 	for (int i = 0; i < REPLICAS; i++)
 		if (!in(s[KEPT], i) && s[PROMISED + i] > epoch)
 			return s[PHASE] == NOTICED ? "a NACK stops the primary" : nullptr;
-	if (in(s[PARTIAL], p) && (s[PARTIAL] | s[KEPT]) != ALL)
+	if (in(s[PARTIAL], p) && (s[PARTIAL] | s[KEPT]) != ALL && !s[IS_OVERTAKEN])
 		return "a partial replica overwrites a complete one";
 	for (int i = 0; i < REPLICAS; i++) {
 		if (in(s[KEPT], i) || in(s[HAS_WRITE], i) == in(s[HAS_WRITE], p))
 			continue;
-		if (in(s[IN_SYNC], i))
+		bool is_compared = in(s[GONE_BACK], i) || in(s[GONE_BACK], p);
+
+		if (in(s[IN_SYNC], i) && !is_compared)
 			return "in-sync replicas differ";
 		if (is_only_copy)
 			return "a resync overwrites the write";
-		if (!resync_finds_write(s, i))
+		if (!in(s[GONE_BACK], i) && !resync_finds_write(s, i))
 			return "replicas differ after a resync";
 	}
 	return nullptr;
@@ -213,6 +283,8 @@ const char *visit(const State &s)
 		save_or_restore(s);
 	} else if (s[PHASE] == REBOOTED) {
 		reboot(s);
+	} else if (s[PHASE] == NOT_REBOOTED && (s[SILENT] || is_rolled_back(s))) {
+		start_without_reboot(s);
 	} else {
 		return resume(s);
 	}
@@ -227,7 +299,8 @@ int main(int argc, char **argv)
 
 	if (!model.configure(argc, argv,
 			     {"nobump", "anypeers", "anyactive", "noremove", "nosilent", "nopromised", "nolate",
-			      "nopartial", "trustactive", "nostamps", "latesynced"}))
+			      "nopartial", "trustactive", "nostamps", "latesynced", "nointents", "nosynced",
+			      "nofreeze"}))
 		return 2;
 	first[EPOCH] = 1;
 	first[IN_SYNC] = ALL;
