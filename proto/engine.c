@@ -12,13 +12,34 @@ TYPE(engine_hello, ENGINE_HELLO);
 #undef T
 
 #define T struct engine_row
-static const struct message_field engine_row_fields[] = {
-	F(STR, id),         F(STR, name),          F(U64, size),       F(U64, version),        F(U32, epoch),
-	F(U32, primary),    F(U32, primary_since), F(U32, fork),       F(U32, cold),           F(U32, vm_epoch),
-	F(U32, serve),      F(U64, gen),           F(BIN, members),    F(U64, grow_to),        F(STR, vm),
-	F(BOOL, has_seals), F(U64, seal),          F(U32, seal_state), F(BOOL, standby),       F(BOOL, encrypted),
-	F(BIN, key),        F(BOOL, disputed),     F(U64, damaged),    F(BOOL, has_checksums), F(STR, pool),
-	F(STR, wanted_pool)};
+static const struct message_field engine_row_fields[] = {F(STR, id),
+							 F(STR, name),
+							 F(U64, size),
+							 F(U64, version),
+							 F(U32, epoch),
+							 F(U32, primary),
+							 F(U32, primary_since),
+							 F(U32, fork),
+							 F(U32, cold),
+							 F(U32, vm_epoch),
+							 F(U32, serve),
+							 F(U64, gen),
+							 F(BIN, members),
+							 F(U64, grow_to),
+							 F(STR, vm),
+							 F(BOOL, has_seals),
+							 F(U64, seal),
+							 F(U32, seal_state),
+							 F(BOOL, standby),
+							 F(BOOL, encrypted),
+							 F(BIN, key),
+							 F(BOOL, disputed),
+							 F(U64, damaged),
+							 F(BOOL, has_checksums),
+							 F(STR, pool),
+							 F(STR, wanted_pool),
+							 F(U32, forgotten_from),
+							 F(BOOL, awaits_cold)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 

@@ -98,6 +98,8 @@ struct engine_row {
 	bool has_checksums;        /* the cluster's level allows them */
 	char pool[NAME_BYTES_MAX]; /* of the replica here, as the store has it */
 	char wanted_pool[NAME_BYTES_MAX];
+	uint32_t forgotten_from; /* V58: files with this epoch or a later one are newer than the node; 0: no check */
+	bool awaits_cold;        /* V58: a replica that is in sync must begin a new incarnation */
 };
 
 struct engine_member {

@@ -9,6 +9,18 @@ bool store_replica_is_ahead(const struct store_volume *v, const struct store_rep
 	return r->opening.known && r->opening.promised_epoch > v->epoch;
 }
 
+bool store_volume_awaits_cold(const struct store_volume *v)
+{
+	const struct store_replica *p = store_volume_on(v, v->primary);
+	uint32_t chosen = p && store_replica_is_good(p) ? p->opening.promised_epoch : 0;
+
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
+		if (store_replica_is_ahead(v, r) && r->opening.promised_epoch > chosen && !r->leaving &&
+		    !store_replica_is_kept(r))
+			return true;
+	return false;
+}
+
 /* Below COMMAND_SEAL_LEVEL, the store did not record that epoch. */
 uint32_t store_replica_unproven_epoch(const struct store_replica *r)
 {
@@ -28,12 +40,19 @@ static uint32_t newest_known_epoch(const struct store_volume *v)
 bool store_report_reveals_rollback(const struct store_volume *v, const struct store_replica *r,
 				   const struct command_volume_report *report)
 {
+	uint32_t synced = r->seal.synced_epoch;
+
 	if (r->in_sync || r->reported == report->incarnation)
 		return false;
 	if (!r->reported) /* a new member has found files */
 		return report->found.promised_epoch > newest_known_epoch(v);
-	return r->seal.synced_epoch && r->seal.synced_epoch < v->cold && r->opening.active_epoch < v->cold &&
-	       report->found.active_epoch >= v->cold;
+	if (!synced)
+		return false;
+	if (synced < v->cold)
+		return r->opening.active_epoch < v->cold && report->found.active_epoch >= v->cold;
+	/* V58: the row has passed its epochs without a cold start, and nobody has chosen other data since. */
+	return report->found.active_epoch > synced && report->found.promised_epoch <= v->epoch && synced >= v->fork &&
+	       strcmp(report->replica, r->replica) == 0;
 }
 
 struct command_volume_report store_report_for(const struct store_volume *v, const struct store_replica *r,

@@ -8,6 +8,9 @@
 /* Its files have obeyed an epoch that the row has not reached. */
 bool store_replica_is_ahead(const struct store_volume *v, const struct store_replica *r);
 
+/* A member is ahead of the row and of its primary, and no cold start has decided about it yet (V58). */
+bool store_volume_awaits_cold(const struct store_volume *v);
+
 /* The epoch after the last one in which the row had @r in sync; 0: unknown. An *active* from there on belongs to a
  * history that the store has forgotten (V22). */
 uint32_t store_replica_unproven_epoch(const struct store_replica *r);

@@ -177,6 +177,8 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 	v->agent.standby = r->standby;
 	v->agent.has_seals = r->has_seals;
 	v->agent.has_checksums = r->has_checksums;
+	v->agent.forgotten_from = r->forgotten_from;
+	v->agent.awaits_cold = r->awaits_cold;
 	v->agent.seal = r->seal;
 	v->agent.is_accepted = r->seal_state == ENGINE_SEAL_ACCEPTED;
 	seal_row(v);
@@ -431,8 +433,21 @@ static void tell_size(struct vol *v)
 	v->agent.size_known = vol_size(v);
 }
 
+/* V58: the store decides by a cold start, which needs the epochs of a new incarnation. */
+static void prepare_cold_start(struct vol *v)
+{
+	const struct volume_member *m = vol_member(v);
+
+	if (!v->agent.awaits_cold || v->step != VOL_OPEN || !m || !m->in_sync || m->incarnation != v->incarnation)
+		return;
+	log_warning("%s: the cluster state is older than a replica; treating this one as having lost power", v->name);
+	v->force = true;
+	vol_end(v);
+}
+
 static void turn_of(struct vol *v, usec_t now)
 {
+	prepare_cold_start(v);
 	if (v->agent.asked && now >= v->agent.asked_until)
 		proposed(v, -ETIMEDOUT);
 	if (v->agent.serve == ENGINE_SERVE_EXPORT && !agent_allows(v))

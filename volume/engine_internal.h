@@ -58,11 +58,13 @@ struct vol_agent {
 	uint64_t size;                   /* likewise; 0: not yet */
 	uint64_t size_known;             /* to clients that are connected */
 	char problem[REASON_BYTES_MAX];
-	bool has_seals;     /* as in the last row */
-	uint64_t seal;      /* likewise */
-	bool is_accepted;   /* likewise: a copy with that seal goes on */
-	bool standby;       /* likewise */
-	bool has_checksums; /* likewise */
+	bool has_seals;          /* as in the last row */
+	uint64_t seal;           /* likewise */
+	bool is_accepted;        /* likewise: a copy with that seal goes on */
+	bool standby;            /* likewise */
+	bool has_checksums;      /* likewise */
+	uint32_t forgotten_from; /* likewise */
+	bool awaits_cold;        /* likewise */
 };
 
 /* The seal of the files here (engine_seal.c). */
@@ -112,8 +114,9 @@ struct engine_store;
 struct file_store;
 struct agent_store;
 
-#define FINDINGS_MAX 64
-#define VOL_FAILS    3 /* to open it, in a row, until its VM had better be elsewhere */
+#define FINDINGS_MAX   64
+#define VOL_COPIES_MAX 128 /* 8 MiB on their way */
+#define VOL_FAILS      3   /* to open it, in a row, until its VM had better be elsewhere */
 
 /* What a volume shares with another node: two streams, the one of each as the primary. */
 struct vol_peer {
@@ -288,15 +291,18 @@ struct vol *vol_new(struct engine *g, const uint8_t id[VOLUME_ID_BYTES]); /* VOL
 void vol_free(struct vol *v);
 void vol_open(struct vol *v);
 void vol_end(struct vol *v);
-void vol_broken(struct vol *v, int rc); /* V13: it ends, and is opened in a new incarnation */
 void vol_step(struct vol *v, usec_t now);
 void vol_greeted(struct vol *v, node_id_t node, uint32_t epoch); /* HELLO came, and nothing is open */
 uint64_t vol_size(const struct vol *v); /* in use here, or, where nothing is open, as the row says */
-const struct volume_member *vol_member(const struct vol *v); /* this node's, or NULL */
-bool vol_serves(const struct vol *v);                        /* a client that connects now is let in */
+const struct volume_member *vol_member(const struct vol *v);       /* this node's, or NULL */
+bool vol_serves(const struct vol *v);                              /* a client that connects now is let in */
+void vol_path(const struct vol *v, char ret[PATH_BYTES_MAX + 64]); /* the replica's folder */
+
+/* engine_effects.c */
+extern const struct volume_effects vol_effects;
+void vol_broken(struct vol *v, int rc); /* V13: it ends, and is opened in a new incarnation */
 void vol_drop_clients(struct vol *v);
 void vol_io_admit(struct vol *v, struct volume_io *io); /* the core's, once no shadow needs the old content */
-void vol_path(const struct vol *v, char ret[PATH_BYTES_MAX + 64]); /* the replica's folder */
 
 /* engine_io.c: disk_io_begin() on the replica's data, with checksums. The caller counts it in @v->ios. */
 void vol_io_begin(struct vol *v, struct volume_io *io, disk_io_done done, void *ctx);

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * One volume of the engine: its replica opened and closed, the effects of its core performed. */
+ * One volume of the engine: its replica opened and closed. */
 #include "base/backoff.h"
 #include "volume/engine_agent.h"
 #include "volume/engine_stamps.h"
-#include "volume/pages.h"
 #include "volume/shadow_engine.h"
 #include "volume/view.h"
 
@@ -13,7 +12,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define COPIES_MAX  128 /* 8 MiB on their way */
 #define INTENTS_CAP 256 /* 4 GiB to compare after a crash */
 #define FLUSH_HABIT 8
 #define CLEAR_AFTER (5 * USEC_PER_SEC)
@@ -22,198 +20,12 @@
 #define OPEN_MAX    (16 * USEC_PER_SEC) /* where it cannot be opened, or */
 #define BREAK_MAX   (64 * USEC_PER_SEC) /* where it can, and then fails */
 #define GREETED_FOR (2 * OPEN_MAX)
-#define BREAK_REST  (600 * USEC_PER_SEC) /* without a failure: the next one is a first one again */
-#define BUFFERS_MAX ((COPIES_MAX + 16) * (uint64_t)VOLUME_BLOCK_BYTES)
-
-/* ---- effects ---- */
-
-static void fx_state_write(void *ctx, const struct volume_state *state, uint64_t seq)
-{
-	meta_state(ctx, state, seq);
-}
-
-static void fx_intents_write(void *ctx, const uint8_t *bits)
-{
-	meta_intents(ctx, bits);
-}
-
-static void fx_map_write(void *ctx, uint32_t extent, const struct volume_ballot *stamps)
-{
-	meta_map(ctx, extent, stamps);
-}
-
-static void io_done(void *ctx, struct volume_io *io, int rc)
-{
-	struct vol *v = ctx;
-
-	v->ios--;
-	spin_note(&v->g->spin);
-	v->g->spin.disk--;
-	room_io_done(v, io);
-	if (rc < 0)
-		loss_say(v, io, rc);
-	loss_count(&v->health, io, rc);
-	volume_core_io_done(v->core, io, rc);
-}
-
-void vol_io_admit(struct vol *v, struct volume_io *io)
-{
-	if (!room_refuses(v, io, io_done))
-		vol_io_begin(v, io, io_done, v);
-}
-
-static void fx_io(void *ctx, struct volume_io *io)
-{
-	struct vol *v = ctx;
-
-	if (v->ios == 0)
-		direct_choose(v, io);
-	v->ios++;
-	v->g->spin.disk++;
-	if (!take_holds(v, io))
-		vol_io_admit(v, io);
-}
-
-static void fx_send(void *ctx, node_id_t node, const struct volume_frame *f)
-{
-	struct vol *v = ctx;
-
-	links_send(v->g->links, v, node, f);
-}
-
-static void fx_unlink(void *ctx, node_id_t node)
-{
-	links_relink(ctx, node);
-}
-
-static void fx_propose(void *ctx, const struct volume_change *change)
-{
-	struct vol *v = ctx;
-
-	v->g->store->propose(v, change);
-}
-
-static void fx_look(void *ctx)
-{
-	struct engine *g = ((struct vol *)ctx)->g;
-
-	g->store->look(g);
-}
-
-void vol_drop_clients(struct vol *v)
-{
-	if (v->g->nbd)
-		nbd_server_drop(v->g->nbd, v);
-}
-
-static void fx_drop_clients(void *ctx)
-{
-	((struct vol *)ctx)->scrub.repaired = 0; /* the store may get another primary's counter now */
-	views_step_down(ctx);
-	vol_drop_clients(ctx);
-}
-
-struct mark_job {
-	struct job job;
-	struct vol *v;
-};
-
-static void mark_run(struct job *j)
-{
-	volume_replica_mark_failed(CONTAINER_OF(j, struct mark_job, job)->v->replica);
-}
-
-static void mark_done(struct job *j)
-{
-	struct mark_job *m = CONTAINER_OF(j, struct mark_job, job);
-
-	m->v->jobs--;
-	free(m);
-}
 
 /* Nothing the @n-th time, then OPEN_AGAIN, doubling up to @max. */
 static usec_t back_off(unsigned n, usec_t max)
 {
 	return n ? backoff_delay(OPEN_AGAIN, max, n - 1) : 0;
 }
-
-/* V13. The mark comes first: what opens it anew may be another process. A disk that fails again and again is not asked
- * all the time: each time its replica leaves the others, and is compared and copied. */
-void vol_broken(struct vol *v, int rc)
-{
-	struct mark_job *m = xcalloc(1, sizeof *m);
-	usec_t now = clock_boottime();
-
-	v->breaks = v->broke_at && now - v->broke_at < BREAK_REST ? v->breaks + 1 : 0;
-	v->broke_at = now;
-	v->health.errors += rc != -ENOSPC && rc != -EDQUOT && rc != -ENODEV;
-	log_error("%s: treating this replica as having lost power: %s", v->name, strerror(-rc));
-	volume_replica_poison(v->replica);
-	*m = (struct mark_job){.job = {.run = mark_run, .done = mark_done}, .v = v};
-	v->jobs++;
-	vol_job_begin(v, &m->job);
-	v->force = true;
-	vol_end(v);
-}
-
-static void fx_broken(void *ctx, int rc)
-{
-	vol_broken(ctx, rc);
-}
-
-static void *fx_buffer(void *ctx, uint64_t length)
-{
-	struct vol *v = ctx;
-	void *p = v->buffers + length > BUFFERS_MAX ? NULL : pages_get((size_t)length);
-
-	v->buffers += p ? length : 0;
-	return p;
-}
-
-static void fx_buffer_free(void *ctx, void *p, uint64_t length)
-{
-	((struct vol *)ctx)->buffers -= p ? length : 0;
-	pages_put(p);
-}
-
-static void fx_data_free(void *ctx, void *p)
-{
-	(void)ctx;
-	pages_put(p);
-}
-
-static bool fx_is_zero(void *ctx, const void *data, uint64_t at, uint64_t length)
-{
-	const uint8_t *p = (const uint8_t *)data + at;
-
-	(void)ctx;
-	return p[0] == 0 && memcmp(p, p + 1, length - 1) == 0;
-}
-
-static void fx_found(void *ctx, const struct volume_finding *f)
-{
-	scrub_found(ctx, f);
-}
-
-static const struct volume_effects effects = {
-	.state_write = fx_state_write,
-	.intents_write = fx_intents_write,
-	.map_write = fx_map_write,
-	.io = fx_io,
-	.send = fx_send,
-	.unlink = fx_unlink,
-	.propose = fx_propose,
-	.look = fx_look,
-	.reply = guest_reply,
-	.drop = guest_drop,
-	.drop_clients = fx_drop_clients,
-	.broken = fx_broken,
-	.buffer = fx_buffer,
-	.buffer_free = fx_buffer_free,
-	.data_free = fx_data_free,
-	.found = fx_found,
-	.is_zero = fx_is_zero,
-};
 
 /* ---- opening ---- */
 
@@ -227,6 +39,7 @@ struct open_job {
 	uint64_t size;  /* likewise */
 	uint64_t size_max;
 	uint64_t history;
+	uint32_t forgotten_from;
 	uint64_t accepted; /* the seal of a copy that goes on (V35); 0: none */
 	struct volume_encryption encryption;
 	struct vol_seal seal;
@@ -301,7 +114,8 @@ static int make(struct open_job *o, const char *path)
 
 static int open_or_make(struct open_job *o)
 {
-	struct volume_replica_options options = {.wait = LOCK_WAIT, .force = o->v->force, .history = o->history};
+	struct volume_replica_options options = {
+		.wait = LOCK_WAIT, .force = o->v->force, .history = o->history, .forgotten_from = o->forgotten_from};
 	char path[PATH_BYTES_MAX + 64];
 	int rc = place_locate(o->v, &o->move, &o->e);
 
@@ -390,13 +204,13 @@ static void open_run(struct job *j)
 
 static void core_begin(struct vol *v, struct open_job *o)
 {
-	struct volume_effects fx = effects;
+	struct volume_effects fx = vol_effects;
 	struct volume_config config = {.self = v->g->node,
 				       .size = volume_replica_super(o->replica)->size,
 				       .state = *volume_replica_state(o->replica),
 				       .intents = volume_replica_intents(o->replica),
 				       .stamps = o->stamps,
-				       .copies_max = COPIES_MAX,
+				       .copies_max = VOL_COPIES_MAX,
 				       .intents_cap = INTENTS_CAP,
 				       .flush_habit = FLUSH_HABIT,
 				       .clear_after = CLEAR_AFTER,
@@ -539,6 +353,7 @@ void vol_open(struct vol *v)
 	o->is_forced = o->in_sync && !o->is_known && v->row.fork > 0;
 	o->wants_sums = checksums_are_wanted(v);
 	o->history = v->g->history;
+	o->forgotten_from = v->incarnation ? 0 : v->agent.forgotten_from; /* this engine may have raised the epoch */
 	o->encryption = v->encryption;
 	o->accepted = o->in_sync && v->agent.is_accepted ? v->agent.seal : 0;
 	o->size = v->row.size;

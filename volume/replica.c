@@ -322,7 +322,7 @@ static bool is_older(const struct volume_replica *r)
 }
 
 /* A lost replica may have any size: blanking it may have been cut short. */
-static int find_losses(struct volume_replica *r, struct volume_origin *ret, struct err *e)
+static int find_losses(struct volume_replica *r, uint32_t forgotten_from, struct volume_origin *ret, struct err *e)
 {
 	int rc = r->sys->origin(r->data, r->meta, r->epochs, ret, e);
 
@@ -337,7 +337,8 @@ static int find_losses(struct volume_replica *r, struct volume_origin *ret, stru
 	r->state.closed = 0; /* whatever is written next says so */
 	if (r->state.promised.epoch == 0)
 		r->state.history = r->history; /* it was just made */
-	if (is_older(r))
+	/* V58. After another loss, such as a power cut, the node's state may merely lack its last entries. */
+	if (is_older(r) || (!r->losses && forgotten_from && r->state.promised.epoch >= forgotten_from))
 		r->losses |= VOLUME_LOSS_BACK;
 	return replica_check_sizes(r, e);
 }
@@ -428,7 +429,7 @@ int volume_replica_open(const char *dir, const struct volume_replica_options *op
 	if (rc == 0)
 		rc = read_pairs(r, e);
 	if (rc == 0)
-		rc = find_losses(r, &origin, e);
+		rc = find_losses(r, options->forgotten_from, &origin, e);
 	if (rc == 0 && !r->is_read_only)
 		rc = recover(r, &origin, e);
 	if (rc == 0)

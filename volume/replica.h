@@ -65,6 +65,7 @@ struct volume_replica_options {
 	bool force;                   /* VOLUME_LOSS_FORCED; also drops cached pages */
 	const struct volume_sys *sys; /* NULL: the kernel */
 	uint64_t history;             /* names the last time that the node had gone back; 0: never, or not known */
+	uint32_t forgotten_from;      /* the first epoch that the node's state lacks (V58); 0: not known */
 	bool is_read_only;            /* nothing is mended, and it can only be moved (replica_move.h) */
 };
 

@@ -250,9 +250,12 @@ static int volume_change(struct api *api, const struct msgpack_object *params, s
 					     .node = (uint32_t)get_number(params, "node", 0),
 					     .incarnation = get_number(params, "incarnation", 0)};
 	int rc = get_id(params, body.id, e);
+	struct store_volume v;
 
 	if (rc == 0 && node_holds_volumes(api->node))
 		rc = err_set(e, PROTO_E_CONFLICT, "the site is shut down");
+	if (rc == 0 && store_volume_by_id(api->store, body.id, &v) && store_volume_awaits_cold(&v)) /* V58 */
+		rc = err_set(e, PROTO_E_CONFLICT, "volume '%s' is waiting for a cold start", v.name);
 	if (rc == 0)
 		change_add(c, &command_volume_change_type, &body);
 	return rc;

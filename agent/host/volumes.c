@@ -14,44 +14,6 @@
 #define TELL_EVERY USEC_PER_SEC
 #define SPARED_FOR (3 * USEC_PER_SEC) /* longer than a link needs to notice that its other end is dead */
 
-/* Where the volume @id stands, or would. */
-static size_t place_of(const struct volumes *v, const char *id)
-{
-	size_t from = 0, to = v->n_locals;
-
-	while (from < to) {
-		size_t at = (from + to) / 2;
-
-		if (strcmp(v->locals[at]->id, id) < 0)
-			from = at + 1;
-		else
-			to = at;
-	}
-	return from;
-}
-
-struct local *volumes_local(const struct volumes *v, const char *id)
-{
-	size_t at = place_of(v, id);
-
-	return at < v->n_locals && strcmp(v->locals[at]->id, id) == 0 ? v->locals[at] : NULL;
-}
-
-static struct local *find_or_add(struct volumes *v, const char *id)
-{
-	struct local *l = volumes_local(v, id);
-	size_t at = place_of(v, id);
-
-	if (l)
-		return l;
-	l = xcalloc(1, sizeof *l);
-	memcpy(l->id, id, sizeof l->id);
-	v->locals = xrealloc(v->locals, (v->n_locals + 1) * sizeof *v->locals);
-	memmove(v->locals + at + 1, v->locals + at, (v->n_locals++ - at) * sizeof *v->locals);
-	v->locals[at] = l;
-	return l;
-}
-
 /* ---- what the engine says of itself ---- */
 
 static void status_cb(void *ctx, const struct engine_status *m)
@@ -64,6 +26,7 @@ static void status_cb(void *ctx, const struct engine_status *m)
 	if (!l->has_status || l->status.serves != m->serves || l->status.leads != m->leads)
 		v->next_tell = 0;
 	l->has_status = true;
+	l->was_open |= m->incarnation != 0;
 	l->status = *m;
 	if (!m->pool[0]) { /* the engine judges the other pools */
 		v->health.errors += m->errors;
@@ -169,6 +132,7 @@ bool volumes_derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_
 
 static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t serve, uint64_t gen)
 {
+	const struct local *l = volumes_local(v, row->id);
 	const struct store_seal *seal = &store_volume_on(row, v->config.self)->seal;
 	struct engine_row m = {.size = row->size,
 			       .version = row->version,
@@ -188,6 +152,8 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .standby = is_standby(v, row),
 			       .disputed = row->findings.damage.undecided > 0,
 			       .damaged = row->findings.damage.nodes,
+			       .forgotten_from = l->was_open ? 0 : l->start_epoch + 1,
+			       .awaits_cold = store_volume_awaits_cold(row),
 			       .encrypted = row->encrypted};
 	uint8_t key[ENGINE_KEY_BYTES];
 	struct buf members = {0};
@@ -256,7 +222,7 @@ static bool tell_drop(struct volumes *v, const struct store_volume *row, const s
 
 static void tell(struct volumes *v, const struct store_volume *row, const struct store_replica *mine)
 {
-	struct local *l = find_or_add(v, row->id);
+	struct local *l = volumes_add_local(v, row->id);
 	bool drop = mine->leaving && is_spared(v, l, row);
 	uint64_t gen;
 	uint32_t serve = serve_of(v, row, &gen);
@@ -283,23 +249,6 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->drop = drop;
 	l->level = store_level(v->config.store);
 	v->behind |= !l->is_told;
-}
-
-static void forget_unwanted(struct volumes *v)
-{
-	size_t left = 0;
-
-	for (size_t i = 0; i < v->n_locals; i++) {
-		struct local *l = v->locals[i];
-
-		if (l->wanted) {
-			v->locals[left++] = l;
-			continue;
-		}
-		buf_free(&l->peers);
-		free(l);
-	}
-	v->n_locals = left;
 }
 
 /* With whom a volume is shared. */
@@ -338,7 +287,7 @@ static void tell_all(struct volumes *v)
 		for (size_t k = 0; k < rows[i].n_members; k++)
 			shared |= 1ULL << (rows[i].members[k].node - 1);
 	}
-	forget_unwanted(v);
+	volumes_forget_unwanted(v);
 	keep_links(v, shared);
 }
 
@@ -560,6 +509,7 @@ int volumes_open(const struct volumes_config *config, struct volumes **ret, stru
 		free(v);
 		return rc;
 	}
+	volumes_note_start(v);
 	*ret = v;
 	return 0;
 }

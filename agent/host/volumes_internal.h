@@ -18,8 +18,10 @@ struct local {
 	uint32_t serve;
 	uint64_t gen;
 	bool standby;
-	bool drop;     /* or that its files are to be erased */
-	bool is_apart; /* given up, or kept for a decision: nobody wants to know that it is open */
+	bool drop;            /* or that its files are to be erased */
+	bool is_apart;        /* given up, or kept for a decision: nobody wants to know that it is open */
+	uint32_t start_epoch; /* in the state with which kedged started; 0: it had no such replica */
+	bool was_open;        /* in any engine, since then */
 	bool has_status;
 	struct engine_status status; /* @peers is in @peers */
 	struct buf peers;
@@ -53,8 +55,11 @@ struct volumes {
 	struct buf pools; /* struct engine_pool, one after the other */
 };
 
-/* NULL: the volume @id has no replica here. */
-struct local *volumes_local(const struct volumes *v, const char *id);
+/* volumes_local.c */
+struct local *volumes_local(const struct volumes *v, const char *id); /* NULL: it has no replica here */
+struct local *volumes_add_local(struct volumes *v, const char *id);   /* or find it */
+void volumes_forget_unwanted(struct volumes *v);
+void volumes_note_start(struct volumes *v);
 
 /* volumes_submit.c */
 void volumes_submit_deferred(struct volumes *v);

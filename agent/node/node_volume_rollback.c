@@ -20,6 +20,8 @@ void node_prefer_newest(const struct node *n, const struct store_volume *v, stru
 
 	if (!is_rolled_back(v))
 		return;
+	for (size_t i = 0; i < v->n_members; i++) /* V58 */
+		d->replicas[i].broken |= d->replicas[i].good && store_volume_awaits_cold(v);
 	for (size_t i = 0; i < v->n_members; i++)
 		if (d->replicas[i].lost_power && !d->replicas[i].broken && node_lease_is_fresh(n, v->members[i].node) &&
 		    v->members[i].opening.active_epoch > newest)

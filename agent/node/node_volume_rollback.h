@@ -5,7 +5,7 @@
 
 #include "agent/node/node_internal.h"
 
-/* Mark the replicas of @d as broken that are older than another one which can lead. */
+/* Mark the replicas of @d as broken that are older than another one which can lead, or have yet to tell their age. */
 void node_prefer_newest(const struct node *n, const struct store_volume *v, struct scheduler_disk *d);
 
 /* Is @c a cold start that needs the next function? */

@@ -5,15 +5,18 @@ kedge_test(unit_store_remove SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_remove
 kedge_test(unit_give_back SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_give_back.c ${store_help} LINK kedge_node)
 # What surrounds it is the test's own.
 kedge_test(unit_volumes SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volumes.c ${store_help}
-  ${CMAKE_SOURCE_DIR}/agent/host/volumes.c ${CMAKE_SOURCE_DIR}/agent/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/agent/host/disk_room.c LINK kedge_store kedge_storage)
+  ${CMAKE_CURRENT_LIST_DIR}/volumes_fixture.c ${CMAKE_SOURCE_DIR}/agent/host/volumes.c ${CMAKE_SOURCE_DIR}/agent/host/volumes_local.c
+  ${CMAKE_SOURCE_DIR}/agent/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/agent/host/disk_room.c LINK kedge_store kedge_storage)
 kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/agent/host/logs.c
   ${CMAKE_SOURCE_DIR}/agent/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
 kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c ${CMAKE_SOURCE_DIR}/agent/host/notify.c LINK kedge_base)
-kedge_test(unit_node_volume SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_volume.c ${store_help}
-  ${CMAKE_SOURCE_DIR}/agent/node/node_disks.c
-  ${CMAKE_SOURCE_DIR}/agent/node/node_volume.c ${CMAKE_SOURCE_DIR}/agent/node/node_volume_doubt.c ${CMAKE_SOURCE_DIR}/agent/node/node_volume_drop.c
-  ${CMAKE_SOURCE_DIR}/agent/node/node_volume_rollback.c
-  ${CMAKE_SOURCE_DIR}/agent/node/node_told.c LINK kedge_store kedge_scheduler)
+foreach(name volume rollback)
+  kedge_test(unit_node_${name} SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_${name}.c ${store_help}
+    ${CMAKE_CURRENT_LIST_DIR}/node_volume_fixture.c ${CMAKE_SOURCE_DIR}/agent/node/node_disks.c
+    ${CMAKE_SOURCE_DIR}/agent/node/node_volume.c ${CMAKE_SOURCE_DIR}/agent/node/node_volume_doubt.c ${CMAKE_SOURCE_DIR}/agent/node/node_volume_drop.c
+    ${CMAKE_SOURCE_DIR}/agent/node/node_volume_rollback.c
+    ${CMAKE_SOURCE_DIR}/agent/node/node_told.c LINK kedge_store kedge_scheduler)
+endforeach()
 kedge_test(unit_ctl_files SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_ctl_files.c ${store_help}
   ${CMAKE_SOURCE_DIR}/agent/api/ctl_files.c LINK kedge_store)
 kedge_test(unit_store_hold SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_hold.c ${store_help} LINK kedge_store)

@@ -226,6 +226,36 @@ static void test_all_is_compared_once_the_node_went_back(void **arg)
 	r = volume_replica_close(r);
 }
 
+static unsigned losses_from(uint32_t forgotten_from)
+{
+	struct volume_replica_options o = {.sys = &fake, .forgotten_from = forgotten_from};
+	struct volume_replica *r = NULL;
+	unsigned losses;
+
+	assert_int_equal(volume_replica_open(dir, &o, &r, NULL), 0);
+	losses = volume_replica_losses(r);
+	assert_int_equal(volume_bit(volume_replica_intents(r), EXTENTS - 1), losses == VOLUME_LOSS_BACK);
+	r = volume_replica_close(r);
+	return losses;
+}
+
+static void test_all_is_compared_in_files_that_are_newer_than_the_node(void **arg)
+{
+	struct volume_replica *r;
+
+	(void)arg;
+	create();
+	assert_int_equal(losses_from(1), 0);
+	r = open_in(0);
+	promise(r, 4, 1);
+	r = volume_replica_close(r);
+	assert_int_equal(losses_from(0), 0);
+	assert_int_equal(losses_from(5), 0);
+	where.boot[0]++;
+	assert_int_equal(losses_from(4), VOLUME_LOSS_BOOT);
+	assert_int_equal(losses_from(4), VOLUME_LOSS_BACK);
+}
+
 /* Who left it, and how, tells a copy that has everything from others. */
 static void test_a_copy_is_accepted_by_its_name(void **arg)
 {
@@ -383,6 +413,7 @@ int main(void)
 		TEST(test_blanking_is_all_or_again),
 		TEST(test_a_real_mount),
 		TEST(test_all_is_compared_once_the_node_went_back),
+		TEST(test_all_is_compared_in_files_that_are_newer_than_the_node),
 		TEST(test_a_copy_is_accepted_by_its_name),
 		TEST(test_only_a_moved_copy_proves_its_shutdown),
 		TEST(test_the_kernels_own_answers),

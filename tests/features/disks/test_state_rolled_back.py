@@ -18,6 +18,7 @@ class Case(system_disks.Case):
     """In the images, n2 and n3 are in sync, and n3 is the primary."""
 
     volume = VOLUME
+    reboots = True  # a remount of a pool starts a new incarnation, as a reboot does
 
     def setUp(self):
         c = self.c = self.enterContext(harness.NoGuests(len(NODES), name="state-rolled-back"))
@@ -42,13 +43,13 @@ class Case(system_disks.Case):
     def wait_until_whole(self):
         self.c.wait_for(lambda: disks.is_whole(self.c, 1, VOLUME), DEADLINE, "both are in sync", poll=0.3)
 
-    def copy_images(self, source, target, running=NODES, starting=NODES, remounts_pools=True):
+    def copy_images(self, source, target, running=NODES, starting=NODES):
         for i in running:
             self.shut_down(i)
         for i in NODES:
             pool = self.pools.get(i)
             if pool:
-                holder = None if remounts_pools else os.open(pool.path, os.O_RDONLY)  # keeps its superblock
+                holder = None if self.reboots else os.open(pool.path, os.O_RDONLY)  # keeps its superblock
                 pool.unmount()
             self.copy_image(i, source, target)
             self.forget_guard(i)
@@ -58,6 +59,13 @@ class Case(system_disks.Case):
                     os.close(holder)
         for i in starting:
             self.c.start(i)
+
+    def save_while_running(self):
+        """A restart would raise the epoch of both replicas above that in the images."""
+        for node in self.c.nodes:
+            pools.run("fsfreeze", "--freeze", node.dir)
+            pools.run("cp", "--sparse=always", node.dir + ".img", node.dir + ".saved")
+            pools.run("fsfreeze", "--unfreeze", node.dir)
 
     def write_without(self, stale):
         """The intents of these writes are cleared, so only a resync finds them."""
@@ -106,15 +114,6 @@ class AllNodes(Case):
             self.restore(3)
         self.check_both()
 
-    def test_without_a_reboot_the_volume_asks_for_one(self):
-        with self.writer.lock:
-            self.copy_images(".img", ".saved", remounts_pools=False)
-            self.raise_epoch()
-            self.copy_images(".saved", ".img", remounts_pools=False)
-            self.wait_problem("reboot all nodes")
-            self.copy_images(".img", ".saved")
-        self.check_both()
-
 
 class LateNode(Case):
     """The cold start waits two minutes for it."""
@@ -134,10 +133,7 @@ class LateProof(Case):
     """Only the late replica has an epoch above the row's."""
 
     def test_the_newer_replica_is_kept(self):
-        for node in self.c.nodes:
-            pools.run("fsfreeze", "--freeze", node.dir)
-            pools.run("cp", "--sparse=always", node.dir + ".img", node.dir + ".saved")
-            pools.run("fsfreeze", "--unfreeze", node.dir)
+        self.save_while_running()
         with self.writer.lock:
             self.shut_down(2)
         self.writer.fill(4 * MIB)
