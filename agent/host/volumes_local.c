@@ -37,8 +37,8 @@ struct local *volumes_add_local(struct volumes *v, const char *id)
 		return l;
 	l = xcalloc(1, sizeof *l);
 	memcpy(l->id, id, sizeof l->id);
-	v->locals = xrealloc(v->locals, (v->n_locals + 1) * sizeof *v->locals);
-	memmove(v->locals + at + 1, v->locals + at, (v->n_locals++ - at) * sizeof *v->locals);
+	v->locals = xrealloc(v->locals, (v->n_locals + 1) * sizeof(struct local *));
+	memmove(v->locals + at + 1, v->locals + at, (v->n_locals++ - at) * sizeof(struct local *));
 	v->locals[at] = l;
 	return l;
 }
