@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Explores V57 and V58: the store is rolled back, while three replicas keep their files. Writes and resyncs are atomic here.
+// Explores V57 and V58: the store is rolled back, while three replicas keep their files. Writes and resyncs are atomic
+// here.
 //
 // usage: restored_model [SWITCH]    exit: 0 holds, 1 violated, 2 usage. README.md lists the switches.
 #include "explorer.hpp"
@@ -25,7 +26,6 @@ enum Field {
 	IS_DISCARDED, // a FORCE has given up the write
 	PARTIAL,      // a resync has begun to overwrite it
 	GONE_BACK,    // it was newer than its node's state, and has set all intents
-	IS_OVERTAKEN, // the store has put a newer, silent replica in sync in the replica's own last epoch
 	ACTIVE,
 	PROMISED = ACTIVE + REPLICAS,
 	SYNCED = PROMISED + REPLICAS, // after the restore; an upper bound
@@ -172,11 +172,14 @@ void reboot(const State &s)
 void start(const State &s, int i)
 {
 	State to = s;
+	bool is_newer = s[PROMISED + i] > s[IMAGE_EPOCH], is_passed = is_newer && s[PROMISED + i] <= s[EPOCH];
 
 	to[SILENT] &= ~(1 << i);
-	if (s[PROMISED + i] > s[IMAGE_EPOCH] && !model.has("nointents"))
+	if (is_newer && !model.has("nointents"))
 		to[GONE_BACK] |= 1 << i;
-	if (!in(s[IN_SYNC], i) && !is_ahead(to, i) && s[ACTIVE + i] > s[SYNCED + i] && !model.has("nosynced"))
+	if (is_passed && in(s[IN_SYNC], i) && !model.has("noahead"))
+		to[PROMISED + i] = s[EPOCH] + 1;
+	if (is_passed && !in(s[IN_SYNC], i) && !model.has("nopassed"))
 		to[KEPT] |= 1 << i;
 	model.step(s, "a node starts", to);
 }
@@ -188,12 +191,9 @@ void change_row(const State &s, const char *what, int in_sync, int primary)
 	to[EPOCH]++;
 	to[IN_SYNC] = in_sync;
 	to[PRIMARY] = primary;
-	for (int i = 0; i < REPLICAS; i++) {
-		if (!in(in_sync, i))
-			continue;
-		to[SYNCED + i] = to[EPOCH];
-		to[IS_OVERTAKEN] |= in(s[SILENT], i) && (s[ACTIVE + i] == to[EPOCH] || s[PROMISED + i] == to[EPOCH]);
-	}
+	for (int i = 0; i < REPLICAS; i++)
+		if (in(in_sync, i))
+			to[SYNCED + i] = to[EPOCH];
 	model.step(s, what, to);
 }
 
@@ -242,7 +242,7 @@ bool resync_finds_write(const State &s, int i)
 const char *resume(const State &s)
 {
 	int p = s[PRIMARY], epoch = s[EPOCH];
-	bool is_only_copy = !in(s[HAS_WRITE], p) && !(s[HAS_WRITE] & s[KEPT]) && !s[IS_DISCARDED] && !s[IS_OVERTAKEN];
+	bool is_only_copy = !in(s[HAS_WRITE], p) && !(s[HAS_WRITE] & s[KEPT]) && !s[IS_DISCARDED];
 
 	for (int i = 0; i < REPLICAS; i++)
 		if (s[PHASE] == UNNOTICED && in(s[SILENT] & ~s[KEPT], i) && s[ACTIVE + i] >= epoch &&
@@ -259,7 +259,7 @@ const char *resume(const State &s)
 	for (int i = 0; i < REPLICAS; i++)
 		if (!in(s[KEPT], i) && s[PROMISED + i] > epoch)
 			return s[PHASE] == NOTICED ? "a NACK stops the primary" : nullptr;
-	if (in(s[PARTIAL], p) && (s[PARTIAL] | s[KEPT]) != ALL && !s[IS_OVERTAKEN])
+	if (in(s[PARTIAL], p) && (s[PARTIAL] | s[KEPT]) != ALL)
 		return "a partial replica overwrites a complete one";
 	for (int i = 0; i < REPLICAS; i++) {
 		if (in(s[KEPT], i) || in(s[HAS_WRITE], i) == in(s[HAS_WRITE], p))
@@ -299,7 +299,7 @@ int main(int argc, char **argv)
 
 	if (!model.configure(argc, argv,
 			     {"nobump", "anypeers", "anyactive", "noremove", "nosilent", "nopromised", "nolate",
-			      "nopartial", "trustactive", "nostamps", "latesynced", "nointents", "nosynced",
+			      "nopartial", "trustactive", "nostamps", "latesynced", "nointents", "noahead", "nopassed",
 			      "nofreeze"}))
 		return 2;
 	first[EPOCH] = 1;

@@ -84,7 +84,7 @@ run 1 kept_model 2 4 2 anyepoch
 run 1 kept_model 3 4 0 noforce
 run 0 restored_model
 for switch in nobump anypeers anyactive noremove nosilent nopromised nopartial nolate trustactive latesynced nostamps \
-	nointents nosynced nofreeze; do
+	nointents noahead nopassed nofreeze; do
 	run 1 restored_model $switch
 done
 run 0 migration_model
