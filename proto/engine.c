@@ -78,8 +78,9 @@ TYPE(engine_echo, ENGINE_ECHO);
 #undef T
 
 #define T struct engine_opened
-static const struct message_field engine_opened_fields[] = {F(STR, id),   F(STR, replica),     F(U64, incarnation),
-							    F(U64, size), ENGINE_FOUND_FIELDS, F(STR, pool)};
+static const struct message_field engine_opened_fields[] = {
+	F(STR, id),          F(STR, replica), F(U64, incarnation),  F(U64, size),
+	ENGINE_FOUND_FIELDS, F(STR, pool),    F(BOOL, is_forgotten)};
 TYPE(engine_opened, ENGINE_OPENED);
 #undef T
 

@@ -98,7 +98,7 @@ struct engine_row {
 	bool has_checksums;        /* the cluster's level allows them */
 	char pool[NAME_BYTES_MAX]; /* of the replica here, as the store has it */
 	char wanted_pool[NAME_BYTES_MAX];
-	uint32_t forgotten_from; /* V58: files with this epoch or a later one are newer than the node; 0: no check */
+	uint32_t forgotten_from; /* V58: the first epoch that the state lacked when kedged started; 0: no check */
 	bool awaits_cold;        /* V58: a replica that is in sync must begin a new incarnation */
 };
 
@@ -170,6 +170,7 @@ struct engine_opened {
 	uint64_t size; /* bytes for which its files have room */
 	struct engine_found found;
 	char pool[NAME_BYTES_MAX];
+	bool is_forgotten; /* V58: the files were newer than the data directory */
 };
 
 /* A compare-and-set on @epoch. */

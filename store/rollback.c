@@ -55,6 +55,19 @@ bool store_report_reveals_rollback(const struct store_volume *v, const struct st
 	       strcmp(report->replica, r->replica) == 0;
 }
 
+void store_report_forgotten_files(const struct store_volume *v, const struct store_replica *r,
+				  struct command_volume_report *report)
+{
+	bool was_chosen = r->node == v->primary && v->primary_since == v->fork;
+
+	if (r->reported == report->incarnation || report->found.promised_epoch > v->epoch || was_chosen)
+		return;
+	if (!r->in_sync)
+		report->incarnation = STORE_KEPT;
+	else if (r->incarnation)
+		report->found.promised_epoch = v->epoch + 1;
+}
+
 struct command_volume_report store_report_for(const struct store_volume *v, const struct store_replica *r,
 					      uint64_t incarnation)
 {

@@ -19,6 +19,11 @@ uint32_t store_replica_unproven_epoch(const struct store_replica *r);
 bool store_report_reveals_rollback(const struct store_volume *v, const struct store_replica *r,
 				   const struct command_volume_report *report);
 
+/* V58: the node of @r has found the files of @report newer than its data directory. If the row has passed their epochs
+ * meanwhile, change @report so that the replica is kept, or causes a cold start. */
+void store_report_forgotten_files(const struct store_volume *v, const struct store_replica *r,
+				  struct command_volume_report *report);
+
 /* A REPORT of @r in @incarnation that the leader logs itself. It also applies to a kept replica. */
 struct command_volume_report store_report_for(const struct store_volume *v, const struct store_replica *r,
 					      uint64_t incarnation);

@@ -170,6 +170,7 @@ struct vol {
 	bool is_reported; /* the store knows what was opened here: */
 	uint64_t incarnation;
 	struct engine_found found;
+	bool is_forgotten; /* as in struct engine_opened */
 	uint8_t replica_id[VOLUME_ID_BYTES];
 	char problem[REASON_BYTES_MAX]; /* why it cannot be opened; "" for none */
 	struct vol_agent agent;

@@ -61,6 +61,8 @@ static void run(struct job *j)
 	usec_t began = clock_boottime();
 
 	if (m->is_state) {
+		if (m->v->g->agent_store && m->state.promised.epoch > volume_replica_state(r)->promised.epoch)
+			notes_put_epoch(m->v->g->dir, m->v->id, m->state.promised.epoch);
 		m->rc = volume_replica_write_state(r, &m->state, &m->e);
 	} else if (m->is_intents) {
 		m->rc = volume_replica_write_intents(r, m->bits, &m->e);

@@ -177,7 +177,8 @@ static void tell_status(struct vol *v, usec_t now)
 
 static void tell_opened(struct vol *v, usec_t now)
 {
-	struct engine_opened msg = {.incarnation = v->incarnation, .size = v->room, .found = v->found};
+	struct engine_opened msg = {
+		.incarnation = v->incarnation, .size = v->room, .found = v->found, .is_forgotten = v->is_forgotten};
 
 	volume_id_text(v->id, msg.id);
 	volume_id_text(v->replica_id, msg.replica);

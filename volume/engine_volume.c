@@ -112,10 +112,22 @@ static int make(struct open_job *o, const char *path)
 	return volume_replica_create_as(path, o->v->id, o->size, &o->encryption, NULL, &o->e);
 }
 
+/* V58. Neither source suffices: the state can lag behind the engine, and an earlier release keeps no note. */
+static uint32_t first_forgotten_epoch(const struct open_job *o)
+{
+	uint32_t noted;
+
+	if (!o->forgotten_from || !notes_read_epoch(o->v->g->dir, o->v->id, &noted))
+		return 0;
+	return noted >= o->forgotten_from ? noted + 1 : o->forgotten_from;
+}
+
 static int open_or_make(struct open_job *o)
 {
-	struct volume_replica_options options = {
-		.wait = LOCK_WAIT, .force = o->v->force, .history = o->history, .forgotten_from = o->forgotten_from};
+	struct volume_replica_options options = {.wait = LOCK_WAIT,
+						 .force = o->v->force,
+						 .history = o->history,
+						 .forgotten_from = first_forgotten_epoch(o)};
 	char path[PATH_BYTES_MAX + 64];
 	int rc = place_locate(o->v, &o->move, &o->e);
 
@@ -200,6 +212,8 @@ static void open_run(struct job *j)
 		closed_set(v->g, v->id, 0);
 	if (o->rc == 0 && v->g->agent_store)
 		o->rc = place_settle(v, &o->e);
+	if (o->rc == 0 && v->g->agent_store)
+		notes_put_epoch(v->g->dir, v->id, volume_replica_state(o->replica)->promised.epoch);
 }
 
 static void core_begin(struct vol *v, struct open_job *o)
@@ -224,6 +238,7 @@ static void core_begin(struct vol *v, struct open_job *o)
 					 .promised_epoch = config.state.promised.epoch,
 					 .closed_incarnation = volume_replica_closed(o->replica)->incarnation,
 					 .closed_seal = volume_replica_closed(o->replica)->seal};
+	v->is_forgotten = volume_replica_losses(o->replica) == VOLUME_LOSS_NEWER;
 	memcpy(v->replica_id, config.replica, sizeof v->replica_id);
 	v->replica = o->replica;
 	place_opened(v);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The file `ID` has the line "POOL NUMBER HISTORY". The file `cleanup` has lines "POOL IDENTITY" and
- * "POOL IDENTITY ID". Numbers are hexadecimal. */
+ * "POOL IDENTITY ID". The file `ID.epoch` has the line "EPOCH". Numbers are hexadecimal. */
 #include "volume/pool_notes.h"
 
 #include <dirent.h>
@@ -154,6 +154,58 @@ int notes_read_places(const char *dir, struct buf *ret, struct err *e)
 	if (d)
 		(void)closedir(d);
 	return error && error != ENOENT ? err_set(e, -error, "read '%s': %s", path, strerror(error)) : 0;
+}
+
+/* ---- epochs ---- */
+
+static void epoch_path(const char *dir, const uint8_t id[VOLUME_ID_BYTES], char ret[PATH_BYTES])
+{
+	char name[VOLUME_ID_TEXT];
+
+	volume_id_text(id, name);
+	(void)snprintf(ret, PATH_BYTES, "%s/" NOTES "/%s.epoch", dir, name);
+}
+
+/* In place, so that it needs no space once it exists. */
+void notes_put_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES], uint32_t epoch)
+{
+	char path[PATH_BYTES], line[NUMBER_DIGITS + 2];
+	int length = snprintf(line, sizeof line, "%016" PRIx32 "\n", epoch), fd;
+
+	path_of(dir, "", path);
+	if (access(path, F_OK) < 0)
+		(void)mkdir(path, 0700);
+	epoch_path(dir, id, path);
+	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0 || write(fd, line, (size_t)length) != length)
+		(void)unlink(path);
+	if (fd >= 0)
+		(void)close(fd);
+}
+
+void notes_remove_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
+{
+	char path[PATH_BYTES];
+
+	epoch_path(dir, id, path);
+	(void)unlink(path);
+}
+
+bool notes_read_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES], uint32_t *ret)
+{
+	char path[PATH_BYTES], *rest;
+	struct buf text = {0};
+	uint64_t epoch = 0;
+	bool is_valid;
+
+	epoch_path(dir, id, path);
+	is_valid = file_read(path, FILE_BYTES_MAX, &text, NULL) == 0;
+	buf_append(&text, "", 1);
+	rest = (char *)text.data;
+	is_valid = is_valid && parse_number(strsep(&rest, "\n"), &epoch) && epoch < UINT32_MAX;
+	*ret = (uint32_t)epoch;
+	buf_free(&text);
+	return is_valid;
 }
 
 /* ---- cleanup ---- */

@@ -21,6 +21,13 @@ int notes_remove_place(const char *dir, const uint8_t id[VOLUME_ID_BYTES]) KEDGE
 /* Append a struct place_note for each. */
 int notes_read_places(const char *dir, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
 
+/* V58: the highest epoch that a replica has obeyed. It is not synced, so it counts only until the next reboot. A note
+ * that cannot be written is removed. */
+void notes_put_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES], uint32_t epoch);
+void notes_remove_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES]);
+/* False: there is none. */
+bool notes_read_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES], uint32_t *ret);
+
 /* The disk of a pool, and perhaps an erased replica that may have left something on it. */
 struct cleanup_note {
 	char pool[NAME_BYTES_MAX];

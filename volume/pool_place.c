@@ -376,6 +376,7 @@ int place_settle(const struct vol *v, struct err *e)
 
 int place_forget(const struct vol *v)
 {
+	notes_remove_epoch(v->g->dir, v->id);
 	return v->place.note.move.number || v->place.note.is_damaged ? notes_remove_place(v->g->dir, v->id) : 0;
 }
 

@@ -337,9 +337,11 @@ static int find_losses(struct volume_replica *r, uint32_t forgotten_from, struct
 	r->state.closed = 0; /* whatever is written next says so */
 	if (r->state.promised.epoch == 0)
 		r->state.history = r->history; /* it was just made */
-	/* V58. After another loss, such as a power cut, the node's state may merely lack its last entries. */
-	if (is_older(r) || (!r->losses && forgotten_from && r->state.promised.epoch >= forgotten_from))
+	if (is_older(r))
 		r->losses |= VOLUME_LOSS_BACK;
+	/* V58. After another loss, such as a power cut, the data directory may merely lack its last writes. */
+	if (!r->losses && forgotten_from && r->state.promised.epoch >= forgotten_from)
+		r->losses = VOLUME_LOSS_NEWER;
 	return replica_check_sizes(r, e);
 }
 
@@ -398,7 +400,7 @@ static int recover(struct volume_replica *r, const struct volume_origin *origin,
 {
 	int rc = mend(r, e);
 
-	if (rc == 0 && (r->losses & VOLUME_LOSS_BACK))
+	if (rc == 0 && (r->losses & (VOLUME_LOSS_BACK | VOLUME_LOSS_NEWER)))
 		rc = compare_all(r, e);
 	if (rc == 0)
 		rc = start_incarnation(r, origin, e);

@@ -58,6 +58,7 @@ enum volume_loss {
 	VOLUME_LOSS_FORCED = 8, /* the caller says so: a write or fsync failed */
 	VOLUME_LOSS_FILES = 16, /* other inodes: copied or restored. The replica is a lost one */
 	VOLUME_LOSS_BACK = 32,  /* the node has gone back in time, maybe with these files: all of it is compared */
+	VOLUME_LOSS_NEWER = 64, /* the node has gone back without these files (V58): likewise */
 };
 
 struct volume_replica_options {
@@ -65,7 +66,7 @@ struct volume_replica_options {
 	bool force;                   /* VOLUME_LOSS_FORCED; also drops cached pages */
 	const struct volume_sys *sys; /* NULL: the kernel */
 	uint64_t history;             /* names the last time that the node had gone back; 0: never, or not known */
-	uint32_t forgotten_from;      /* the first epoch that the node's state lacks (V58); 0: not known */
+	uint32_t forgotten_from;      /* the first epoch that the data directory lacks (V58); 0: not known */
 	bool is_read_only;            /* nothing is mended, and it can only be moved (replica_move.h) */
 };
 

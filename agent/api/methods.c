@@ -289,6 +289,8 @@ static int volume_report(struct api *api, const struct msgpack_object *params, s
 		rc = err_set(e, PROTO_E_CONFLICT, "volume '%s': the replica on node %u is retained", v.name, body.node);
 	if (rc == 0 && r && store_report_reveals_rollback(&v, r, &body))
 		body.incarnation = NODE_KEPT;
+	else if (rc == 0 && r && unpack_key(params, "forgotten"))
+		store_report_forgotten_files(&v, r, &body);
 	if (rc == 0)
 		change_add(c, command_volume_report_at(store_level(api->store)), &body);
 	return rc;

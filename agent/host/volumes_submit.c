@@ -85,7 +85,8 @@ static void report(struct volumes *v, struct local *l)
 	submit(v, "volume.report", m->id, 0,
 	       ARGS(ARG_U64("node", v->config.self), ARG_STR("replica", m->replica),
 		    ARG_U64("incarnation", m->incarnation), ARG_U64("room", m->size),
-		    ARG_STR("pool", pool_shown(m->pool)), ARG_IF(m->found.known, ARG_ALL(found))))
+		    ARG_STR("pool", pool_shown(m->pool)), ARG_IF(m->found.known, ARG_ALL(found)),
+		    ARG_IF(m->is_forgotten, ARG_BOOL("forgotten", true))))
 		->report = true;
 }
 

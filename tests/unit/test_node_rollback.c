@@ -193,6 +193,45 @@ static void a_replica_that_the_row_has_passed_is_kept(void **state KEDGE_UNUSED)
 	assert_false(reveals_rollback(2, image + 2)); /* a cold start decides */
 }
 
+static void report_forgotten(node_id_t node, uint32_t epoch)
+{
+	struct command_volume_report c = {
+		.id = ID, .node = node, .incarnation = node + 200, .found = {true, epoch, epoch, 0, 0}};
+	const struct store_volume v = row();
+
+	(void)snprintf(c.replica, sizeof c.replica, "%032x", node);
+	store_report_forgotten_files(&v, store_volume_on(&v, node), &c);
+	assert_int_equal(apply(&f, &command_volume_report_type, &c), 0);
+	rebooted[node] = true;
+}
+
+/* The start of a VM reuses the epoch in which node 2 wrote last, so the epochs alone prove nothing. */
+static void an_overtaken_replica_is_not_overwritten(void **state)
+{
+	for (unsigned is_removed = 0; is_removed < 2; is_removed++) {
+		struct command_volume_takeover start = {.id = ID, .node = 1, .confirmed = true};
+		struct command_volume_change remove = {.id = ID, .from = 1, .node = 2};
+		struct store_volume v;
+
+		assert_int_equal(tear_down(state) | set_up(state), 0);
+		move_to_pool();
+		start.epoch = row().epoch;
+		remove.epoch = start.epoch + 1;
+		assert_int_equal(apply(&f, &command_volume_takeover_type, &start), 0);
+		if (is_removed)
+			assert_int_equal(apply(&f, &command_volume_change_type, &remove), 0);
+		report_forgotten(2, start.epoch + 1);
+		assert_int_equal(awaits_cold(), !is_removed);
+		if (!is_removed) {
+			rebooted[1] = true;
+			report_epoch(1, start.epoch + 1, 0);
+			run_without_reports(USEC_PER_SEC);
+		}
+		v = row();
+		assert_true(is_good_on(1) && store_replica_is_kept(store_volume_on(&v, 2)));
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -205,6 +244,7 @@ int main(void)
 		T(the_cold_start_vouches_for_no_forgotten_epoch),
 		T(an_older_replica_does_not_take_over),
 		T(a_replica_that_the_row_has_passed_is_kept),
+		T(an_overtaken_replica_is_not_overwritten),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -234,7 +234,7 @@ static unsigned losses_from(uint32_t forgotten_from)
 
 	assert_int_equal(volume_replica_open(dir, &o, &r, NULL), 0);
 	losses = volume_replica_losses(r);
-	assert_int_equal(volume_bit(volume_replica_intents(r), EXTENTS - 1), losses == VOLUME_LOSS_BACK);
+	assert_int_equal(volume_bit(volume_replica_intents(r), EXTENTS - 1), losses == VOLUME_LOSS_NEWER);
 	r = volume_replica_close(r);
 	return losses;
 }
@@ -253,7 +253,7 @@ static void test_all_is_compared_in_files_that_are_newer_than_the_node(void **ar
 	assert_int_equal(losses_from(5), 0);
 	where.boot[0]++;
 	assert_int_equal(losses_from(4), VOLUME_LOSS_BOOT);
-	assert_int_equal(losses_from(4), VOLUME_LOSS_BACK);
+	assert_int_equal(losses_from(4), VOLUME_LOSS_NEWER);
 }
 
 /* Who left it, and how, tells a copy that has everything from others. */

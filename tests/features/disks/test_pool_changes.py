@@ -68,7 +68,7 @@ class LastReplica(unittest.TestCase):
         self.c.start(1)
         self.writer.check()
         notes = pathlib.Path(self.c.node(1).dir, "pool-notes")
-        self.c.wait_for(notes.exists, DEADLINE, "the engine has noted its pools")
+        self.c.wait_for((notes / "cleanup").exists, DEADLINE, "the engine has noted its pools")
         pools.run("chattr", "+i", notes)
         self.addCleanup(pools.run, "chattr", "-i", notes)
         self.c.command(1, "volume", "set", "v", "pool=default")
