@@ -178,6 +178,12 @@ static int blank_if_lost(struct open_job *o)
 	return volume_replica_drop_sums(o->replica, &o->e) < 0 ? -EIO : volume_replica_blank(o->replica, &o->e);
 }
 
+static int write_notes(struct open_job *o)
+{
+	notes_put_epoch(o->v->g->dir, o->v->id, volume_replica_state(o->replica)->promised.epoch);
+	return place_settle(o->v, &o->e);
+}
+
 static void open_run(struct job *j)
 {
 	struct open_job *o = CONTAINER_OF(j, struct open_job, job);
@@ -211,9 +217,7 @@ static void open_run(struct job *j)
 	if (o->rc == 0)
 		closed_set(v->g, v->id, 0);
 	if (o->rc == 0 && v->g->agent_store)
-		o->rc = place_settle(v, &o->e);
-	if (o->rc == 0 && v->g->agent_store)
-		notes_put_epoch(v->g->dir, v->id, volume_replica_state(o->replica)->promised.epoch);
+		o->rc = write_notes(o);
 }
 
 static void core_begin(struct vol *v, struct open_job *o)

@@ -46,6 +46,20 @@ class Together(Case):
         self.check_both()
         self.assertEqual(self.cold_starts(), [])
 
+    def test_a_state_that_lags_behind_the_engine_does_not_delay_a_failover(self):
+        with self.writer.lock:
+            self.end(2, "kedged")
+            self.move_export(3)
+            self.writer.write(0, b"x" * 512)
+            self.command("unexport")
+            self.c.wait_for(lambda: not disks.volume(self.c, 1, VOLUME)["exported"], DEADLINE, "the export has ended")
+            self.c.kill_node(3)
+            self.end(2, "kedge-vol")
+            self.c.start(2)
+            self.export(2)
+        self.writer.check()
+        self.assertEqual(self.cold_starts(), [])
+
 
 class Files(Case):
     """A copy of the files has other inodes, so each node rebuilds its state from the log."""
