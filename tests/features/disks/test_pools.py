@@ -202,6 +202,8 @@ class Moves(unittest.TestCase):
         self.assert_intact()
 
     def stop_at(self, step, pool):
+        """A new engine may not have probed the pool yet."""
+        self.c.wait_for(lambda: pools.row(self.c, 1, pool).get("state") == "ok", DEADLINE, pool + " is usable")
         (self.steps / step).touch()
         self.c.command(1, "volume", "set", "v", "pool=" + pool)
         self.c.wait_for(lambda: not (self.steps / step).exists(), DEADLINE, "the move reaches " + step)
