@@ -319,6 +319,15 @@ static bool has_guest(struct power *p, const struct power_view *view, node_id_t 
 	return false;
 }
 
+/* Not the opposite of lacks_a_node(): while an entry is in flight, no node is known to be down. */
+static bool are_all_up(const struct power_view *view)
+{
+	for (node_id_t i = 1; i <= NODES_MAX; i++)
+		if (view->nodes[i].exists && !view->nodes[i].is_up && !view->nodes[i].is_off)
+			return false;
+	return true;
+}
+
 /* H5. A drain that has lost its target does not try again, so the update restarts it. */
 static bool is_interrupted(struct power *p, const struct power_view *view, const struct store_power *r)
 {
@@ -326,7 +335,7 @@ static bool is_interrupted(struct power *p, const struct power_view *view, const
 		return r->state == POWER_DRAINING && lacks_a_node(view);
 	if (lacks_a_node(view))
 		return p->finished == r->revision;
-	return !r->force && has_guest(p, view, r->node);
+	return !r->force && are_all_up(view) && has_guest(p, view, r->node);
 }
 
 static bool is_waiting(const struct scheduler_view *view, size_t vm)

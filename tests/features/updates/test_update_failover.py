@@ -41,6 +41,9 @@ class Failover(harness.ClusterCase):
         written = disks.last_written(c, VM, self.owner)
         c.wait_for(lambda: c.runs_on(VM) == self.drained, 40, "the guest runs on the drained node")
         c.wait_for(lambda: disks.last_written(c, VM, self.drained) > written, 30, "it writes")
+        for n in range(20):  # while an entry is in flight, the leader has no proof that the owner is down
+            c.apply(None, "{kind: secret, name: pin, value: v%d}" % n)
+        self.assertNotIn("a VM has interrupted", c.command(1, "events").stdout)
         self.assertIn("node-drained", c.alerts())
         c.power_on(self.owner)
 
