@@ -46,7 +46,7 @@ basic_test_packages=(python3-yaml python3-aiosmtpd python3-cryptography python3-
 	python3-selenium openssl openssh-client nftables strace libnbd-bin nbdkit e2fsprogs mount debsecan restic
 	wireguard-tools wireguard-go curl zstd bzip2 btrfs-progs oathtool zbar-tools)
 test_packages=("${basic_test_packages[@]}" ccache clang clang-format pmccabe python3 openssh-server gnupg iproute2
-	openapi-specification fio xfsprogs fdisk
+	openapi-specification fio xfsprogs fdisk libfuse3-dev
 	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls

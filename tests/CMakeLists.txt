@@ -11,6 +11,7 @@ endforeach()
 set_tests_properties(unit_engine_damage unit_lan_places unit_hypervisor unit_engine_link unit_engine_pair
   old_libraft_is_refused PROPERTIES COST 100)
 add_subdirectory(example)
+add_subdirectory(reference)
 add_subdirectory(sim)
 add_subdirectory(volume_sim)
 if(KEDGE_FUZZ)
