@@ -35,6 +35,13 @@ BURST_MS = 2  # makes up for late timers
 DEADLINE = 90
 
 
+class Client(engines.Client):
+    def _shake(self, export):
+        self.s.settimeout(3)  # the socket of a killed engine accepts connections while its I/O is stuck
+        super()._shake(export)
+        self.s.settimeout(DEADLINE)
+
+
 class Site(harness.Cluster):
     def __init__(self, n=3, namespaces=True, *args, hdd=(), mbit=MBIT, loss_percent=LOSS_PERCENT, **kwargs):
         """It always has namespaces. `ssd` and `hdd` have the disks by node number."""
@@ -135,11 +142,9 @@ class Site(harness.Cluster):
     def client(self, i, name, seconds=DEADLINE):
         def attempt():
             with contextlib.suppress(OSError, engines.Disconnected):
-                return engines.Client(self.node(i).dir + "/run/nbd.sock", name)
+                return Client(self.node(i).dir + "/run/nbd.sock", name)
 
-        client = self.wait_for(attempt, seconds, "n%d serves %s" % (i, name))
-        client.s.settimeout(DEADLINE)
-        return client
+        return self.wait_for(attempt, seconds, "n%d serves %s" % (i, name))
 
     def fill(self, i, name, mib, offset=0):
         """Returns the content of each MiB."""
