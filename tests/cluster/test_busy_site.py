@@ -167,22 +167,21 @@ class SystemDiskCase(unittest.TestCase):
     def setUp(self):
         self.c = self.enterContext(SiteWithoutGuests(name="system-disk"))
         for i in (1, 2, 3):
-            self.c.add_volumes(["v%d" % i], "1GiB", nodes=(i,))
+            self.c.add_volumes(["v%d" % i], "256MiB", nodes=(i,))
         self.watch = workloads.Watch(self.c)
 
     def copies(self, seconds, *numbers):
-        return workloads.in_background(workloads.fio, *(workloads.copy(self.c.uri(i, "v%d" % i), seconds, "1m",
-                                                                       rate="50m") for i in numbers))
+        return workloads.in_background(workloads.fio, *(workloads.copy(self.c.uri(i, "v%d" % i), seconds, "1m")
+                                                        for i in numbers))
 
-    def stall(self, i):
+    def stall(self, i, how):
         """Changes make the agents write. They may wait for the disk."""
         c, asked = self.c, i % 3 + 1
-        with c.ssd[i].hung():
-            copies = self.copies(1, i)
+        with how(c.ssd[i]):
+            write = workloads.in_background(c.fill, i, "v%d" % i, 16)
             changes = workloads.in_background(lambda: [c.token(asked) for _ in range(50)])
-            c.wait_for(c.ssd[i].in_flight, DEADLINE, "writes are stuck in the disk")
-            c.holds_for(c.ssd[i].in_flight, 4, "the disk stalls for longer than a lease")
-        self.finish(copies, changes)
+            c.holds_for(lambda: not write.done(), 4, "a write waits for longer than a lease")
+        self.finish(write, changes)
 
     def finish(self, *futures):
         errors = [repr(future.exception()) for future in futures if future.exception()]
@@ -191,14 +190,17 @@ class SystemDiskCase(unittest.TestCase):
 
 class StalledFollower(SystemDiskCase):
     def test_leases_are_renewed(self):
-        self.stall(self.c.leader() % 3 + 1)
+        self.stall(self.c.leader() % 3 + 1, model_disks.Disk.frozen)
 
 
 class BusySystemDisks(SystemDiskCase):
     slow = True
 
     def test_stalled_leader(self):
-        self.stall(self.c.leader())
+        self.stall(self.c.leader(), model_disks.Disk.frozen)
+
+    def test_hung_disk_of_the_leader(self):
+        self.stall(self.c.leader(), model_disks.Disk.hung)
 
     def test_all_are_saturated(self):
         """At the speed of a cheap SSD whose cache is full, which a busy machine exceeds too."""

@@ -140,25 +140,24 @@ class InterruptedCase(Case):
         old = self.c.signal(2, "kedge-vol", signal.SIGTERM)
         self.c.wait_for(lambda: self.c._pid(2, "kedge-vol") not in (None, old), DEADLINE, "a new engine")
 
-    def evict(self, i, mib):
-        """So that the disk counts what is read again."""
-        with self.c.replica_file(i, NAME).open("rb") as f:
+    def evict(self, mib):
+        """So that the primary's disk counts what is read again."""
+        with self.c.replica_file(1, NAME).open("rb") as f:
             os.fdatasync(f.fileno())
             os.posix_fadvise(f.fileno(), 0, mib * MIB, os.POSIX_FADV_DONTNEED)
 
     def counts(self):
-        return {"sent": self.c.received(2), **{"read on n%d" % i: disk.counts().read for i, disk in self.c.hdd.items()}}
+        return {"sent": self.c.received(2), "read": self.c.hdd[1].counts().read}
 
     def resumes(self, begin, interrupt):
         c, source, done = self.c, self.c.hdd[1], self.mib * 2 // 3
-        self.evict(1, self.mib)
+        self.evict(self.mib)
         before = self.counts()
         with source.at_speed(model_disks.Speed(30, 0, 0)):
             begin()
-            c.wait_for(lambda: source.counts().read - before["read on n1"] > done * MIB, DEADLINE, "two thirds", 0.02)
+            c.wait_for(lambda: source.counts().read - before["read"] > done * MIB, DEADLINE, "two thirds", 0.02)
             source.set_speed(model_disks.Speed(3, 0, 0))
-            for i in (1, 2):
-                self.evict(i, done)
+            self.evict(done)
             interrupt()
             self.assertEqual(c.synced()[NAME], {1}, "the resync ended too early")
         c.wait_synced([NAME])
