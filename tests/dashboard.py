@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The Grafana dashboard has the type `Dashboard` of Grafana's own schema, which is downloaded from npm."""
+"""The Grafana dashboard has the type `Dashboard` of Grafana's own schema, which install-servers.sh installs."""
 import pathlib
-import shutil
 import subprocess
 import tempfile
 import unittest
@@ -10,7 +9,7 @@ import unittest
 import harness
 
 DASHBOARD = pathlib.Path(__file__).parent.parent / "deploy/monitoring/dashboard.json"
-PACKAGES = ["@grafana/schema@11", "typescript@5"]
+PACKAGES = pathlib.Path(harness.ROOT, "build/servers/grafana-schema")
 # The schema has enums where the file has strings and numbers.
 PRELUDE = """import type {Dashboard} from '@grafana/schema';
 type Plain<T> = T extends string ? `${T}` : T extends number ? number
@@ -18,6 +17,7 @@ type Plain<T> = T extends string ? `${T}` : T extends number ? number
 export const dashboard: Plain<Dashboard> = """
 
 
+@unittest.skipUnless((PACKAGES / "installed").exists(), "@grafana/schema is missing: run tests/install-servers.sh")
 class Dashboard(unittest.TestCase):
     def test_shape(self):
         with tempfile.TemporaryDirectory() as directory:
@@ -29,9 +29,7 @@ class Dashboard(unittest.TestCase):
                 return run("node_modules/.bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext",
                            "--moduleResolution", "nodenext", "dashboard.ts")
 
-            install = ["npm", "install", "--prefix", ".", "--ignore-scripts", *PACKAGES]
-            if not shutil.which("npm") or run(*install).returncode:
-                self.skipTest("cannot install @grafana/schema with npm")
+            pathlib.Path(directory, "node_modules").symlink_to(PACKAGES / "node_modules")
             text = DASHBOARD.read_text(encoding="utf-8")
             done = check(text)
             self.assertEqual(done.returncode, 0, done.stdout)

@@ -1,10 +1,10 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 # Installs the test programs that Debian lacks into build/servers: MinIO, Vault and OpenTofu with micromamba, and Azurite,
-# oidc-provider and axe-core with npm. If one cannot be installed, its tests are reported as skipped.
+# oidc-provider, axe-core and Grafana's schema with npm. If one cannot be installed, it fails after trying the others.
 set -u
 cd "$(dirname "$0")/.." || exit
-servers=$PWD/build/servers
+servers=$PWD/build/servers status=0
 mkdir -p "$servers"
 
 provide() { # NAME COMMAND...
@@ -15,7 +15,8 @@ provide() { # NAME COMMAND...
 	if timeout 900 "$@"; then
 		touch "$servers/$name/installed"
 	else
-		echo "install-servers: cannot install $name with $1, so its tests will be skipped"
+		echo "install-servers: cannot install $name with $1" >&2
+		status=1
 	fi
 }
 
@@ -33,3 +34,6 @@ provide oidc-provider npm install --prefix "$servers/oidc-provider" --ignore-scr
 	--no-update-notifier --loglevel=error oidc-provider@9.16.1
 provide axe-core npm install --prefix "$servers/axe-core" --ignore-scripts --no-audit --no-fund --no-update-notifier \
 	--loglevel=error axe-core@4.14.1
+provide grafana-schema npm install --prefix "$servers/grafana-schema" --ignore-scripts --no-audit --no-fund \
+	--no-update-notifier --loglevel=error @grafana/schema@11 typescript@5
+exit "$status"

@@ -24,6 +24,7 @@ def run(*argv: str) -> str:
 
 
 class Arm64(unittest.TestCase):
+    slow = True
     step_needs = ("arm64-packages",)
     c: Any
 

@@ -26,6 +26,8 @@ PLAYBOOK = """
 
 
 class Ansible(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()

@@ -14,6 +14,8 @@ GROWTH = {"memory": (1.25, 16 << 20), "descriptors": (1.0, 8), "files": (1.0, 12
 
 
 class Day(harness.ClusterCase):
+    slow = True
+
     def measure(self, i):
         """Of the agent and its folder."""
         pid, top = self.c.agent(i), self.c.node(i).dir

@@ -17,7 +17,7 @@ sys.path.insert(0, os.path.join(harness.ROOT, "tests"))
 import cache  # noqa: E402
 
 COMMIT = "e93ec8afb14597df5abebd30b6957b7fb82ac7e9"
-PREVIOUS = "bd67d0c8e8a3993a466842415b85db53284f861f"
+LEVEL_5 = "bd67d0c8e8a3993a466842415b85db53284f861f"
 LEVEL_6 = "4469fb91e50b039bd745ace00751b5b5c62bb75a"
 LEVEL_7 = "335206d8240573b5ba106e65a338e888dad57f61"
 LEVEL_8 = "80d4067c495667f29153c767c3691144878ca4bd"
@@ -28,8 +28,10 @@ LEVEL_15 = "89b78bef5335a5e4f6e697410e01bc33cb30fead"
 LEVEL_16 = "5dd5808e341e8a5df3de45367893e966f97b6675"
 LEVEL_17 = "a2d25d459dd48b2d6be605ffb48641bde80f2043"
 LEVEL_18 = "3e8c35ccdb463bad23687b4c027b9696717ee3ba"
-RELEASES = (COMMIT, PREVIOUS, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9, LEVEL_12, LEVEL_13, LEVEL_15, LEVEL_16, LEVEL_17,
-            LEVEL_18)
+LEVEL_19 = "0dab8e412eb818a3b56366178115c581157bc6c6"
+PREVIOUS = LEVEL_19  # CI builds only this release and the first
+RELEASES = (COMMIT, LEVEL_5, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9, LEVEL_12, LEVEL_13, LEVEL_15, LEVEL_16, LEVEL_17,
+            LEVEL_18, LEVEL_19)
 PROGRAMS = ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-hypervisor.so")
 LEVEL_6_PROGRAMS = ("kedge-firewall", "kedge-worker")
 LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate", "kedge-backup", "kedge-firmware")
@@ -55,10 +57,8 @@ def folder(commit=COMMIT):
 
 
 def _build(commit, built):
-    programs = PROGRAMS + {COMMIT: (), PREVIOUS: (), LEVEL_6: LEVEL_6_PROGRAMS, LEVEL_9: LEVEL_9_PROGRAMS,
-                           LEVEL_12: LEVEL_12_PROGRAMS, LEVEL_13: LEVEL_12_PROGRAMS,
-                           LEVEL_15: LEVEL_12_PROGRAMS, LEVEL_16: LEVEL_12_PROGRAMS,
-                           LEVEL_17: LEVEL_12_PROGRAMS, LEVEL_18: LEVEL_12_PROGRAMS}.get(commit, LATER_PROGRAMS)
+    programs = PROGRAMS + {COMMIT: (), LEVEL_5: (), LEVEL_6: LEVEL_6_PROGRAMS, LEVEL_7: LATER_PROGRAMS,
+                           LEVEL_8: LATER_PROGRAMS, LEVEL_9: LEVEL_9_PROGRAMS}.get(commit, LEVEL_12_PROGRAMS)
     cached = "%s/releases/%s-%s" % (cache.DIRECTORY, platform.freedesktop_os_release()["VERSION_CODENAME"], commit)
     if not _has(built, programs):
         if not _has(cached, programs):

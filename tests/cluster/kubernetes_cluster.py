@@ -183,6 +183,7 @@ class Example(Shop):
 class Kubelet(Example):
     """Only the workers are guests. The control plane and the controller run natively, on the LAN's computer."""
 
+    slow = True
     step_needs = (*Example.step_needs, "etcd")
 
     def start(self, program, *args, env=None):
@@ -263,6 +264,7 @@ class Kubelet(Example):
 class Kubernetes(Example):
     """The control plane is a guest too. On two cores, its API server fails its probes and does not recover."""
 
+    slow = True
     other_vms, addresses = (CONTROL,), (ADDRESS, BALANCER)
 
     def create_cluster(self):

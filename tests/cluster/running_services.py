@@ -123,6 +123,7 @@ class Running(Services, Shop):
 
 
 class PostgreSQL(Running):
+    slow = True
     service, port, denied = "postgresql", 5432, "password authentication failed"
     BIN = "/usr/lib/postgresql/17/bin"
 
@@ -213,6 +214,7 @@ class PostgreSQL(Running):
 
 
 class Mqtt(Running):
+    slow = True
     service, port, denied = "mqtt", 1883, "not authorised"
 
     def tool(self, program, password, *args):
@@ -241,6 +243,7 @@ class Mqtt(Running):
 
 
 class Prometheus(Running):
+    slow = True
     service, port, denied = "prometheus", 9090, "error: 401"
     WRITE_BACK_S = 60  # Prometheus leaves its log to the kernel
 

@@ -13,6 +13,7 @@ NEW_ONLY = """table inet kedge_test {
 
 
 class Addresses(harness.ClusterCase):
+    slow = True
     namespaces = True
 
     def setUp(self):

@@ -42,6 +42,7 @@ def received(source):
 
 
 class Appliance(harness.ClusterCase):
+    slow = True
     namespaces = True
     ids = itertools.count()
     run_in_guest = test_hotplug.Hotplug.run_in_guest

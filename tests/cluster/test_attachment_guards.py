@@ -121,6 +121,7 @@ class Unavailable(harness.ClusterCase):
 
 
 class Upgrade(unittest.TestCase):
+    slow = True
     step_needs = ("release-3e8c35c",)
 
     def test_attachments_wait_for_the_end_of_the_rollback_window(self) -> None:

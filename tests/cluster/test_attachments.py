@@ -151,6 +151,8 @@ class Rules(test_projects.Case):
 class Running(harness.ClusterCase):
     """With stand-ins for QEMU."""
 
+    slow = True
+
     @classmethod
     def setUpClass(cls) -> None:
         cls.cluster = stand_ins.Cluster(cls.nodes, name=cls.__name__)
@@ -205,6 +207,7 @@ class Running(harness.ClusterCase):
 class Sixteen(harness.ClusterCase):
     """A Linux guest, which reports what it sees."""
 
+    slow = True
     needs_linux = True
 
     def test_they_follow_the_guest(self) -> None:

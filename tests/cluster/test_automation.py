@@ -45,6 +45,7 @@ def top_level(field):
 
 
 class Seeded(harness.ClusterCase):
+    slow = True
     long_needs = ()
 
     @classmethod

@@ -39,8 +39,9 @@ def benchmark(*args, rivals=()):
 
 
 class Agents(unittest.TestCase):
+    slow = True
     needs_linux = True
-    step_needs = ("etcd",)
+    step_needs = ("etcd", "servers")
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
     test_deltas = benchmark(rivals=[harness.ROOT + "/build/servers/minio/bin/minio"])
@@ -72,6 +73,7 @@ class Agents(unittest.TestCase):
 
 
 class Disks(unittest.TestCase):
+    slow = True
     needs_linux = True
     step_lane = "disk"
     test_backup = benchmark("--size", "8", "--rounds", "1", "--only", "speed", rivals=["restic", "nbdkit"])
@@ -85,6 +87,7 @@ class Disks(unittest.TestCase):
 
 
 class Guests(unittest.TestCase):
+    slow = True
     needs_linux = True
     step_needs = ("container-kernel",)
     test_balancer = benchmark()

@@ -15,6 +15,7 @@ DISKS = "disks: [{name: root, size: 4MiB}, {name: idle, size: %dMiB}]\n"
 
 
 class BlockedMonitor(harness.ClusterCase):
+    slow = True
     needs_linux = True
     nodes = 1
     size_mib = 4

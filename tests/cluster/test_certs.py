@@ -249,6 +249,7 @@ class LostRecord(Case):
 
 
 class Rotation(Case):
+    slow = True
     spare = 3
 
     def replicas(self):
@@ -455,6 +456,7 @@ class WitnessRotation(Witnessed):
 
 
 class EarlierRelease(unittest.TestCase):
+    slow = True
     step_needs = ("release-4469fb9",)
 
     class Cluster(first_release.Cluster):
@@ -521,6 +523,7 @@ class Page(test_ui.UiCase):
 
 
 class RunningGuest(Case):
+    slow = True
     needs_linux = True
     nodes = 2
 

@@ -30,6 +30,8 @@ def policy(name, effect, **condition):
 
 
 class Changes(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = stand_ins.Cluster(3, namespaces=True, name="changes")

@@ -12,6 +12,7 @@ from test_cli import INVALID, KEDGE, NOT_FOUND, VM
 
 
 class Tasks(test_cli.Case):
+    slow = True
     needs_linux = True
 
     @classmethod

@@ -75,6 +75,8 @@ class Alone(Clocks):
 
 
 class Three(Clocks):
+    slow = True
+
     def test_most_voters_decide(self):
         c = self.c
         for i in (1, 2, 3):

@@ -45,6 +45,7 @@ class Terminal:
 
 
 class Console(harness.ClusterCase):
+    slow = True
     needs_linux = True
 
     def open(self, i):
@@ -95,6 +96,7 @@ class Console(harness.ClusterCase):
 class Agent(harness.ClusterCase):
     """QEMU's own guest agent, inside."""
 
+    slow = True
     needs_linux = True
 
     def test_an_idle_disk_grows(self):

@@ -71,6 +71,7 @@ class Containers(harness.ClusterCase):
 
 
 class Running(Containers):
+    slow = True
     namespaces = True
 
     @classmethod
@@ -214,6 +215,7 @@ class Running(Containers):
 
 class Images(Containers):
     """No guest runs."""
+    slow = True
     nodes = 1
 
     @classmethod

@@ -14,6 +14,7 @@ BLOCK_SECTORS = 16
 
 
 class Level9(test_previous_release.Upgrade):
+    slow = True
     step_needs = ("release-c24a275",)
 
     @classmethod

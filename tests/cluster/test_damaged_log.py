@@ -86,6 +86,8 @@ class ThreeNodes(Case):
 
 
 class AcceptedLoss(Case):
+    slow = True
+
     def test_an_intact_log_with_more_changes_wins(self):
         """n1 and n2 lose a later term. Their states are older than the log of n3, which missed that term."""
         c, saved = self.c, {}

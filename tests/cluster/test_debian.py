@@ -22,6 +22,7 @@ USER_DATA = "#cloud-config\nbootcmd: [groupadd -f admin]\nruncmd: [echo first-bo
 
 
 class Debian(Shop):
+    slow = True
     step_needs = ("debian-image",)
 
     def ssh(self, address, script):

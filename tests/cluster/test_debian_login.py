@@ -11,6 +11,7 @@ USER_DATA = "#cloud-config\nusers:\n- default\n- {name: shop, system: true}\n"
 
 
 class OwnUsers(test_debian.Debian):
+    slow = True
     nodes = 1
     test_boots_accepts_ssh_and_fails_over = None
 

@@ -76,6 +76,7 @@ class Backups(Case):
 
 
 class Level13(Case):
+    slow = True
     step_needs = ("release-aa6213a",)
 
     @classmethod
@@ -104,6 +105,7 @@ class Level13(Case):
 
 
 class DataDirectory(Case):
+    slow = True
     needs_linux = True
 
     @classmethod

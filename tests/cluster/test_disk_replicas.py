@@ -27,6 +27,8 @@ class SlowCluster(harness.Cluster):
 class Resync(DiskCase):
     """The disk is full of what cannot be left out, and another node gets a replica of it."""
 
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = SlowCluster(cls.nodes, name=cls.__name__)
@@ -127,6 +129,7 @@ class Resync(DiskCase):
 class Flapping(DiskCase):
     """A node's links go and come: some cuts are noticed and some are not, some healings are too short to begin anew."""
 
+    slow = True
     namespaces = True
     cuts = (0.1, 0.6, 1.6, 0.3)  # an end with something to send gives up after a second
     pauses = (0.05, 0.3, 0.8)

@@ -61,6 +61,8 @@ class Unsound(DiskCase):
 class FailingDisk(DiskCase):
     """One system call on a replica's data fails, once: the replica is as good as one that lost power (V13)."""
 
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -130,6 +132,7 @@ class FailingDisk(DiskCase):
 
 
 class FailingDiskOfThree(FailingDisk):
+    slow = True
     replicas = 3
 
 
@@ -254,6 +257,8 @@ class AwayCase(DiskCase):
 class Away(AwayCase):
     """A node that stays away, and comes back."""
 
+    slow = True
+
     def test_replaced_and_erased(self):
         owner = self.create("loyal")
         other = self.holder("loyal", owner)
@@ -276,6 +281,8 @@ class Away(AwayCase):
 
 class Removed(AwayCase):
     """In a cluster of its own, since the removed node never comes back."""
+
+    slow = True
 
     def tearDown(self):
         self.c.witness.check() # what DiskCase tidies up would need all nodes

@@ -160,6 +160,7 @@ class Disks(DiskCase):
 
 
 class DisksOfThree(Disks):
+    slow = True
     replicas = 3
 
 
@@ -232,10 +233,12 @@ class Cut(DiskCase):
 
 
 class CutOfThree(Cut):
+    slow = True
     replicas = 3
 
 
 class Power(DiskCase):
+    slow = True
     needs_linux = True
     own_disks = True
 
@@ -335,6 +338,7 @@ class Paused(DiskCase):
 class Full(DiskCase):
     """A disk that is full loses writes: that replica is as good as one that lost power (V13)."""
 
+    slow = True
     own_disks = True
 
     def fill(self, i):
@@ -369,6 +373,7 @@ class Full(DiskCase):
 
 
 class FullOfThree(Full):
+    slow = True
     replicas = 3
 
 
@@ -435,6 +440,8 @@ class Loss(DiskCase):
 
 class Replicas(DiskCase):
     """How many there are, and where."""
+
+    slow = True
 
     def test_more_and_fewer(self):
         owner = self.create("grow")
@@ -516,6 +523,7 @@ class Replicas(DiskCase):
 class Growth(DiskCase):
     """A disk gets larger under its guest, which writes to the new end at once."""
 
+    slow = True
     needs_linux = True
 
     def said(self, vm, what, i):

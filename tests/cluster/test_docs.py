@@ -161,6 +161,7 @@ class Tutorial(unittest.TestCase):
     """The first block builds Kedge and an image, and sets LAB; the test provides these. All others run verbatim.
     Only the long form has a real Debian."""
 
+    slow = True
     long_needs = ("debian-image",)
 
     def setUp(self):

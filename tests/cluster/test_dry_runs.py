@@ -126,6 +126,8 @@ class Case(unittest.TestCase):
 
 
 class Commands(Case):
+    slow = True
+
     def test_vms_volumes_and_nodes(self) -> None:
         c = self.c = self.enterContext(stand_ins.Cluster(3, name="dry-runs"))
         pinned = {"placement": {"nodes": ["n2"]}, "disks": [stand_ins.disk("root", replicas=1, nodes=["n2"])]}
@@ -206,6 +208,7 @@ class Nodes(Case):
 
 
 class Guests(Case):
+    slow = True
     needs_linux = True
 
     def test_files_media_and_a_move(self) -> None:
@@ -240,6 +243,8 @@ class Guests(Case):
 
 
 class Containers(Case):
+    slow = True
+
     def test_a_new_image(self) -> None:
         c = self.c = self.enterContext(stand_ins.Cluster(1, name="dry-runs"))
         images = registry.Registry(c.root + "/registry")
@@ -359,6 +364,7 @@ class Http(Case):
 
 
 class Level15(Case):
+    slow = True
     step_needs = ("release-89b78be",)
 
     def test_an_earlier_leader_executes_nothing(self) -> None:

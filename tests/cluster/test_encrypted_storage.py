@@ -98,6 +98,8 @@ class Case(unittest.TestCase):
 
 
 class ThreeNodes(Case):
+    slow = True
+
     def test_no_plaintext_through_conversion_and_failures(self):
         with Cluster(3, name="encrypted-storage") as c:
             self.convert(c)
@@ -188,6 +190,7 @@ class ThreeNodes(Case):
 class OneNode(Case):
     """Nothing that this node loses can come back from a peer."""
 
+    slow = True
     step_needs = ("release-335206d",)
 
     def test_keys_copies_and_damage(self):

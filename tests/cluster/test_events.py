@@ -126,6 +126,7 @@ class Selection(test_project_names.Case):
 
 
 class Upgrade(harness.ClusterCase):
+    slow = True
     step_needs = ("release-5dd5808",)
 
     @classmethod

@@ -395,6 +395,7 @@ class Methods(unittest.TestCase):
 
 
 class Control(unittest.TestCase):
+    slow = True
     step_needs = ("release-aa6213a",)
 
     def test_the_narrow_reader_of_release_0_9_0_is_caught(self):

@@ -12,6 +12,8 @@ DEAF = "{kind: vm, name: %s, memory: 64MiB, disks: [{name: root, size: 4MiB, rep
 
 
 class Forced(unittest.TestCase):
+    slow = True
+
     def test_a_failover_stops_it(self) -> None:
         c = self.enterContext(hosts.Hosts(3, name="forced-reboot"))
         c.wait_ready()

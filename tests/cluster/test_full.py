@@ -42,6 +42,8 @@ class SmallDisks(harness.Cluster):
 
 
 class Full(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = SmallDisks()

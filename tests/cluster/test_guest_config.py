@@ -29,6 +29,7 @@ def read_iso(path):
 
 
 class GuestConfig(harness.ClusterCase):
+    slow = True
     needs_linux = True
     nodes = 1
     namespaces = True

@@ -52,6 +52,8 @@ class Health(harness.ClusterCase):
 
 
 class Crashes(Health):
+    slow = True
+
     def test_watchdog_pvpanic_and_early_panic(self):
         c = self.c
         text = self.define("") + "disks: [{name: root, size: 8MiB, replicas: 1}]\n"
@@ -73,6 +75,7 @@ class Crashes(Health):
 
 
 class Checks(Health):
+    slow = True
     needs_linux = True
 
     @staticmethod

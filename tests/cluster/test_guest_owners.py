@@ -28,6 +28,7 @@ def events(c, name):
 
 
 class Shutdown(harness.ClusterCase):
+    slow = True
     nodes = 1
 
     def start(self, name, **fields):

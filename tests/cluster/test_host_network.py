@@ -34,6 +34,7 @@ class Case(test_networks.Shop):
 class SingleNode(Case):
     """The guest of a single node keeps running while kedged is down."""
 
+    slow = True
     nodes = 1
 
     def devices(self, vm):
@@ -151,6 +152,8 @@ class SingleNode(Case):
 
 
 class Carrier(Case):
+    slow = True
+
     def test_a_vm_leaves_a_node_without_carrier(self):
         c, address = self.c, "10.99.0.57"
         harness.ip("-n", c.hub, "link", "add", "br9", "up", "type", "bridge")
@@ -173,11 +176,12 @@ class Carrier(Case):
 
 
 class Upgrade(Case):
+    slow = True
     step_needs = ("release-bd67d0c",)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, cls.__name__, first_release.PREVIOUS, namespaces=True)
+        cls.cluster = first_release.Cluster(3, cls.__name__, first_release.LEVEL_5, namespaces=True)
 
     def switch(self, i, source):
         """Restart a node with other programs, and check the overlay once it has recreated its tunnel."""
@@ -201,7 +205,7 @@ class Upgrade(Case):
         c.wait_for(lambda: c.apply(1, MANAGED, False).returncode == 0, 60, "the network is accepted")
         self.wait_connected()
         self.switch(1, harness.BUILD)
-        self.switch(1, first_release.folder(first_release.PREVIOUS))
+        self.switch(1, first_release.folder(first_release.LEVEL_5))
         for i in (1, 2, 3):
             self.switch(i, harness.BUILD)
 

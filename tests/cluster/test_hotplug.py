@@ -43,6 +43,7 @@ EVENT = "echo %s >/sys/firmware/acpi/interrupts/gpe01"
 
 
 class Hotplug(harness.ClusterCase):
+    slow = True
     needs_linux = True
     ids = itertools.count()
 

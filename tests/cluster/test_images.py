@@ -202,6 +202,7 @@ class Images(ImageCase):
 
 
 class Kernels(ImageCase):
+    slow = True
     needs_linux = True
 
     def setUp(self):
@@ -305,6 +306,8 @@ class Kernels(ImageCase):
 
 class Filled(ImageCase):
     """Volumes from images."""
+
+    slow = True
 
     @classmethod
     def setUpClass(cls):

@@ -241,6 +241,8 @@ class WithCluster(Case):
 
 
 class Formats(WithCluster):
+    slow = True
+
     def test_image_add_and_import_read_every_format(self):
         data = content(1)
         for name, driver, options in (

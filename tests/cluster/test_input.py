@@ -189,6 +189,8 @@ def add_mistake_cases():
 
 
 class Lifecycle(harness.ClusterCase):
+    slow = True
+
     def setUp(self):
         super().setUp()
         self.c.wait_formed()

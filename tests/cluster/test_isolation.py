@@ -60,6 +60,7 @@ class Cluster(first_release.Cluster, unprivileged.Cluster):
 
 
 class Isolation(harness.ClusterCase):
+    slow = True
     needs_linux = True
     step_needs = ("release-335206d",)
 

@@ -293,11 +293,12 @@ class WithAWitness(JobCase):
 
 
 class OlderCluster(JobCase):
+    slow = True
     step_needs = ("release-bd67d0c",)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(1, "jobs", first_release.PREVIOUS)
+        cls.cluster = first_release.Cluster(1, "jobs", first_release.LEVEL_5)
 
     def test_client_downloads_until_the_level_rises(self):
         server = self.server()

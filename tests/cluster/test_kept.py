@@ -60,6 +60,8 @@ class Cluster(harness.Cluster):
 
 
 class LateNode(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         c = cls.cluster = Cluster(3, name=cls.__name__, own_disks=True)

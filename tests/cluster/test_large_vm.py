@@ -15,6 +15,7 @@ def ssh_key(i):
 
 
 class LargeVm(harness.ClusterCase):
+    slow = True
     needs_linux = True
     nodes = 1
     namespaces = True

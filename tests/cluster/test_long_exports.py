@@ -54,6 +54,7 @@ class Names(test_import.WithCluster):
 
 
 class Level13(harness.ClusterCase):
+    slow = True
     step_needs = ("release-aa6213a",)
 
     @classmethod

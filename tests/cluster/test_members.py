@@ -9,6 +9,8 @@ import harness
 
 
 class Members(harness.ClusterCase):
+    slow = True
+
     def setUp(self):
         super().setUp()
         self.c.wait_formed()

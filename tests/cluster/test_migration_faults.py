@@ -48,6 +48,7 @@ class Attempt:
 
 
 class Faults(harness.ClusterCase):
+    slow = True
     needs_linux = True
     long_needs = ()
 

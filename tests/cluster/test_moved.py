@@ -15,6 +15,8 @@ DISK = "disks: [{name: root, size: 64MiB, replicas: 2}]\n"
 
 
 class Moved(harness.ClusterCase):
+    slow = True
+
     def setUp(self):
         super().setUp()
         self.c.wait_formed()

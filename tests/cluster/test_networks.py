@@ -68,6 +68,8 @@ class Shop(harness.ClusterCase):
 
 
 class Networks(Shop):
+    slow = True
+
     def test_a_machine_of_the_lan(self):
         """Its address comes from the shop's router; it is the same, and so is the guest to everybody, on another node."""
         c = self.c
@@ -182,6 +184,8 @@ class Networks(Shop):
 
 
 class Firewall(Shop):
+    slow = True
+
     def listen(self, namespace):
         """A web server there, until the test is over."""
         server = subprocess.Popen(["nsenter", "--net=/run/netns/" + namespace, "busybox", "httpd", "-f", "-p", "8080",
@@ -237,6 +241,7 @@ class Firewall(Shop):
 class Others(Shop):
     """Networks besides lan: a second switch, at which n1 and n3 are with a card, and n2 with a bridge."""
 
+    slow = True
     NETWORK = "kind: network\nname: tills\nuplink: eth1\nnodes: {n2: {bridge: br9}}\n"
 
     def setUp(self):
@@ -359,6 +364,8 @@ class Others(Shop):
 
 class Managed(Shop):
     """A network that the cluster makes, for guests that the shop's own network shall not see."""
+
+    slow = True
 
     def test_two_nodes_one_network(self):
         c = self.c

@@ -97,6 +97,7 @@ def card(address):
 
 
 class Passthrough(harness.ClusterCase):
+    slow = True
     needs_linux = True
 
     @classmethod

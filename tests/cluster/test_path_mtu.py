@@ -13,6 +13,7 @@ IMAGE = b"not only zeros\n\n" * (1 << 16)
 
 
 class PathMtu(harness.ClusterCase):
+    slow = True
     namespaces = True
 
     @classmethod

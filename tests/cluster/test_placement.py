@@ -26,6 +26,8 @@ STOPPED = "---\n{kind: vm, name: %s, memory: 64MiB, run: false, placement: {%s}}
 
 
 class Placement(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -225,6 +227,7 @@ class Placement(harness.ClusterCase):
 
 
 class RollingUpgrade(test_previous_release.Upgrade):
+    slow = True
     step_lane = "cluster"
     step_needs = ("release-335206d",)
 

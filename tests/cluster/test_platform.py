@@ -178,6 +178,7 @@ class Definitions(harness.ClusterCase):
 
 
 class Guests(harness.ClusterCase):
+    slow = True
     needs_linux = True
     nodes = 1
     namespaces = True
@@ -253,6 +254,7 @@ class Guests(harness.ClusterCase):
 
 
 class RollbackWindow(harness.ClusterCase):
+    slow = True
     step_needs = ("release-4469fb9",)
 
     @classmethod

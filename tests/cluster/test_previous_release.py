@@ -11,7 +11,6 @@ import harness
 import moves
 import processes
 
-PREVIOUS_LEVEL = 5
 NETWORK = "kind: network\nname: back\nmanaged: true\n"
 DEVICES = "labels: {shop: a}\ndisks: [{name: root, size: 64MiB, replicas: 2}]\nnetworks: [lan, back]\n"
 
@@ -35,11 +34,18 @@ class Upgrade(harness.ClusterCase):
 
 
 class PreviousRelease(Upgrade):
-    step_needs = ("release-bd67d0c",)
+    release = first_release.PREVIOUS
+    step_needs = ("release-" + release[:7],)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "previous-release", first_release.PREVIOUS, namespaces=True)
+        cls.cluster = first_release.Cluster(3, "previous-release", cls.release, namespaces=True)
+
+    def check_before_upgrade(self):
+        self.assertIn(first_release.current_level() - self.c.status()["level"], (0, 1), "update first_release.PREVIOUS")
+
+    def check_after_rollback(self, i):
+        self.c.wait_for(lambda: self.has_locked_tables(i), 30, "the nftables tables are locked")
 
     def check_cluster(self, owner, change):
         self.c.wait_for(lambda: self.c.apply(owner, "kind: vm\nname: %s\nmemory: 64MiB\nrun: false\n" % change), 30,
@@ -65,21 +71,21 @@ class PreviousRelease(Upgrade):
         boot, devices = c.snapshot("till", owner)[0], self.pci_devices(owner)
         network = c.kedge(1, "get", "network", "back", json=False)
         self.assertEqual(len(devices), 3)
-        newer = c.apply(1, "kind: vm\nname: newer\nmemory: 64MiB\nrun: false\nhardware: 2\n", check=False)
-        self.assertIn("hardware cannot be set yet", newer.stderr)
+        self.check_before_upgrade()
+        level = c.status()["level"]
 
         self.install(owner, harness.BUILD)
         self.check_cluster(owner, "upgraded")
         c.wait_for(lambda: self.has_locked_tables(owner), 30, "the nftables tables are locked")
-        self.install(owner, first_release.folder(first_release.PREVIOUS))
+        self.install(owner, first_release.folder(self.release))
         self.check_cluster(owner, "rolled-back")
-        c.wait_for(lambda: not self.has_locked_tables(owner), 30, "no locked table outlives the rollback")
+        self.check_after_rollback(owner)
         for node in c.nodes:
-            self.assertEqual(c.status()["level"], PREVIOUS_LEVEL)
+            self.assertEqual(c.status()["level"], level)
             harness.set_option(node.dir + "/kedge.conf", "upgrade", "way-back", "8s")
             self.install(node.number, harness.BUILD)
             self.check_cluster(owner, "after-" + node.name)
-        c.wait_for(lambda: c.status()["level"] > PREVIOUS_LEVEL, 60, "the feature level rises")
+        c.wait_for(lambda: c.status()["level"] == first_release.current_level(), 60, "the feature level rises")
         self.check_cluster(owner, "risen")
         self.assertEqual(c.snapshot("till", owner)[0], boot, "the guest was restarted")
         self.assertEqual(c.kedge(1, "get", "network", "back", json=False), network)
@@ -93,7 +99,22 @@ class PreviousRelease(Upgrade):
         self.assertGreater(disks.check_log(c, "till", disks.data(c, to, "till.root")), 0)
 
 
+class Level5(PreviousRelease):
+    slow = True
+    release = first_release.LEVEL_5
+    step_needs = ("release-bd67d0c",)
+
+    def check_before_upgrade(self):
+        self.assertEqual(self.c.status()["level"], 5)
+        newer = self.c.apply(1, "kind: vm\nname: newer\nmemory: 64MiB\nrun: false\nhardware: 2\n", check=False)
+        self.assertIn("hardware cannot be set yet", newer.stderr)
+
+    def check_after_rollback(self, i):
+        self.c.wait_for(lambda: not self.has_locked_tables(i), 30, "no locked table outlives the rollback")
+
+
 class Level6(Upgrade):
+    slow = True
     needs_linux = True
     step_needs = ("release-4469fb9",)
     OBJECTS = ("kind: network\nname: shop\nbridge: br1\n---\nkind: secret\nname: key\nvalue: x\n---\n"
@@ -145,6 +166,7 @@ class Level6(Upgrade):
 
 
 class HardwareVersion(Upgrade):
+    slow = True
     step_needs = ("release-c24a275",)
     step_lane = "cluster"
 

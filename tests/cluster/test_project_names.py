@@ -298,6 +298,7 @@ class Reuse(Case):
 
 
 class Generated(Case):
+    slow = True
     step_needs = ("release-89b78be",)
 
     def test_an_upgrade_does_not_announce_an_alert_again(self) -> None:

@@ -133,6 +133,7 @@ class Case(harness.ClusterCase):
 class Isolation(Case):
     """The names of the victims' objects contain 'hidden', and their other texts 'CLASSIFIED'."""
 
+    slow = True
     VICTIMS = ("hidden-team", "default")
     CLOSED = ("user", "device", "identity-provider", "role-grant", "key-provider")  # each has an object hidden-KIND
     OWNED = ("vm", "volume", "network", "secret")
@@ -434,6 +435,8 @@ class Isolation(Case):
 
 
 class Quotas(Case):
+    slow = True
+
     def team(self, name, role="operator", **fields):
         self.put(self.admin, project(name, **fields))
         return self.issue(name, role, name)
@@ -623,6 +626,7 @@ class Quotas(Case):
 
 
 class PreviousRelease(harness.ClusterCase):
+    slow = True
     step_needs = ("release-4469fb9",)
 
     @classmethod

@@ -26,6 +26,7 @@ def vcpu_threads(pid):
 
 class Guest(harness.ClusterCase):
     """The cases share one guest, and run in the order of their names."""
+    slow = True
     namespaces = True
 
     @classmethod
@@ -206,6 +207,7 @@ class Cgroups(harness.ClusterCase):
 
 
 class Documents(test_previous_release.Upgrade):
+    slow = True
     step_lane = "cluster"
     step_needs = ("release-80d4067",)
 

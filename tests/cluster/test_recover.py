@@ -31,6 +31,8 @@ class WithGuests(membership.Cluster):
 
 
 class OneSurvivor(unittest.TestCase):
+    slow = True
+
     def test_old_majority_returns(self):
         with WithGuests(3, namespaces=True, name="recover-one") as c:
             self.prepare(c)

@@ -44,6 +44,8 @@ class Replacement(unittest.TestCase):
 
 
 class ManyJoins(unittest.TestCase):
+    slow = True
+
     def test_an_id_is_reused_and_the_old_certificate_is_refused(self):
         with membership.Cluster(3, spare=1, name="many-joins") as c:
             c.add_volume(1, "data", (1, 3))
@@ -96,6 +98,8 @@ class WithGuests(membership.Cluster):
 
 
 class RunningNode(unittest.TestCase):
+    slow = True
+
     def test_data_moves_off_first(self):
         with WithGuests(4, name="remove-running") as c:
             leaving = c.wait_for(c.leader, DEADLINE, "there is a leader")

@@ -90,6 +90,7 @@ class Requests(harness.ClusterCase):
 
 
 class Resources(Requests):
+    slow = True
     nodes = 3
 
     def setUp(self):
@@ -260,6 +261,7 @@ class Resources(Requests):
 
 
 class Upgrade(Requests):
+    slow = True
     step_needs = ("release-bd67d0c",)
     FILE = ("kind: network\nname: shop\nbridge: br1\nlabels: {a: b}\n---\n"
             "kind: vm\nname: till\nmemory: 64MiB\nrun: false\nnetworks: [shop]\nha: {priority: 7}\n"
@@ -268,10 +270,10 @@ class Upgrade(Requests):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.c = first_release.Cluster(3, "resources", first_release.PREVIOUS)
+        cls.cluster = cls.c = first_release.Cluster(3, "resources", first_release.LEVEL_5)
 
     def old_cli(self, *args, text=""):
-        return subprocess.run([first_release.folder(first_release.PREVIOUS) + "/kedge", *args], input=text, text=True,
+        return subprocess.run([first_release.folder(first_release.LEVEL_5) + "/kedge", *args], input=text, text=True,
                               env={**os.environ, "KEDGE_DIR": self.c.node(1).dir}, stdout=subprocess.PIPE, check=True,
                               timeout=90).stdout
 

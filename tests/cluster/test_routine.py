@@ -15,6 +15,8 @@ ALERT_DELAY_S = 5  # how long an alert lasts before it is recorded as an event
 class Routine(harness.ClusterCase):
     """The tests are consecutive steps in the life of one cluster."""
 
+    slow = True
+
     def events(self, via, kind, name=None):
         events = self.c.kedge(via, "events", "--limit", "500")["events"]
         return [e["text"] for e in events if e["kind"] == kind and name in (None, e["object"])

@@ -48,6 +48,7 @@ class Services(Containers):
 
 
 class Documents(Services):
+    slow = True
     cluster_type = RoomyWithoutGuests
 
     def apply(self, service):

@@ -51,6 +51,8 @@ class Site(harness.ClusterCase):
 
 
 class Guests(Site):
+    slow = True
+
     def goodbyes(self, vm, i):
         with open("%s/console/%s.log" % (self.c.node(i).dir, vm), encoding="utf-8", errors="replace") as f:
             return len(re.findall(r"^kedge-guest boot=[0-9a-f]+ powering off", f.read(), re.MULTILINE))
@@ -113,6 +115,7 @@ class OwnPrograms(hosts.Hosts):
 
 
 class Interruptions(Site):
+    slow = True
     kind = OwnPrograms
 
     @classmethod

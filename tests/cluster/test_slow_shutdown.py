@@ -6,6 +6,7 @@ from test_guest_owners import document
 
 
 class LostUplink(harness.ClusterCase):
+    slow = True
     namespaces = True
 
     def test_the_next_vm_moves_meanwhile(self):

@@ -25,6 +25,8 @@ class SlowCluster(harness.Cluster):
 
 
 class SlowSyncs(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = SlowCluster(3, name="slow-syncs")

@@ -130,6 +130,8 @@ class WithoutASkip(unittest.TestCase):
 
 
 class Crashes(unittest.TestCase):
+    slow = True
+
     def test_skipping_an_entry_keeps_guests_and_disks(self):
         with Buggy(3, name="skip", spare=1) as c:
             c.create("till", extra="disks: [{name: root, size: 8MiB, replicas: 3}]\n")

@@ -28,6 +28,7 @@ def attributes(value):
 
 
 class Resources(tofu.Case):
+    slow = True
     nodes = 2
 
     def test_every_kind_is_created_updated_read_imported_and_destroyed(self):
@@ -372,6 +373,8 @@ class Encryption(tofu.Case):
 
 
 class Failover(tofu.Case):
+    slow = True
+
     def test_a_failover_changes_no_plan(self):
         c = self.c
         vm = self.tf.add("vm", "web", memory="128MiB", networks=[], delete_disks=True,

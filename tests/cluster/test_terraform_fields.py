@@ -108,6 +108,8 @@ def attributes(value, schema, name=""):
 
 
 class Fields(tofu.Case):
+    slow = True
+
     @classmethod
     def make_cluster(cls):
         """Networks and VPNs change the node's interfaces, and nothing must reach the hosts in the examples."""

@@ -27,6 +27,8 @@ def lease_left(c, i):
 
 
 class Failover(harness.ClusterCase):
+    slow = True
+
     def test_with_all_services_stalled(self):
         c = self.c
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
@@ -63,6 +65,8 @@ class Failover(harness.ClusterCase):
 
 
 class Stalls(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = harness.NoGuests(3, name=cls.__name__)

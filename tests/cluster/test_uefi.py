@@ -31,6 +31,7 @@ LABEL = "dd if=/dev/sr%d bs=2048 skip=16 count=1 iflag=direct 2>/dev/null | head
 
 
 class Windows(harness.ClusterCase):
+    slow = True
     step_needs = ("uefi-guest",)
     ids = itertools.count(1)
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""A rolling upgrade from level 9 of an encrypted cluster with a writing guest, an object of every kind, a snapshot and
-a backup. That release's CLI keeps working, and the REST responses that it gave stay valid."""
+"""A rolling upgrade of an encrypted cluster with a writing guest, an object of every kind, a snapshot and
+a backup. The old release's CLI keeps working, and the REST responses that it gave stay valid."""
 import json
 import os
 from unittest import mock
@@ -27,12 +27,13 @@ def text_of(documents):
     return "".join("---\n%s\n" % json.dumps(document) for document in documents)
 
 
-class Level9(test_previous_release.Upgrade):
-    step_needs = ("release-c24a275",)
+class PreviousRelease(test_previous_release.Upgrade):
+    release = first_release.PREVIOUS
+    step_needs = ("release-" + release[:7],)
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(3, "everything", first_release.LEVEL_9, on_tmpfs=True)
+        cls.cluster = first_release.Cluster(3, "everything", cls.release, on_tmpfs=True)
 
     def settle(self):
         """Returns the guest's node. On a busy machine, a restart of kedged can cause a failover."""
@@ -77,7 +78,7 @@ class Level9(test_previous_release.Upgrade):
 
     def test_node_by_node(self):
         c, new = self.c, harness.BUILD
-        self.enterContext(mock.patch.object(harness, "BUILD", first_release.folder(first_release.LEVEL_9)))
+        self.enterContext(mock.patch.object(harness, "BUILD", first_release.folder(self.release)))
         self.populate()
         token = web.token(c)
         recorded = self.record(web.client(c, bearer=token))
@@ -106,6 +107,12 @@ class Level9(test_previous_release.Upgrade):
                 content = disks.guest_log.log_on(test_encrypted_guests.export(c, vm))
             self.assertGreater(disks.guest_log.check(content, told), 0)
         c.wait_within(self.states_agree, 50, "all nodes have the same state")
+
+
+class Level9(PreviousRelease):
+    slow = True
+    release = first_release.LEVEL_9
+    step_needs = ("release-c24a275",)
 
 
 if __name__ == "__main__":

@@ -81,6 +81,8 @@ class Case(unittest.TestCase):
 
 
 class Losses(Case):
+    slow = True
+
     def test_every_single_loss_and_every_order_of_two(self):
         for first, second in itertools.permutations((1, 2, WITNESS), 2):
             print("    n%d, then n%d" % (first, second))
@@ -159,6 +161,8 @@ class Quiet(Case):
 
 class Restores(Case):
     """The membership protocol, although the witness cannot dial."""
+
+    slow = True
 
     def copy(self, i):
         path = self.c.node(i).dir
@@ -334,6 +338,8 @@ class Rights(unittest.TestCase):
 
 class SlowLink(Case):
     """The kernel's TCP at 500 ms and 5 % loss, with every lease depending on the witness."""
+
+    slow = True
 
     def expirations(self):
         return re.search(r'expirations_total{node="n1"} (\d+)', self.c.kedge(1, "metrics", json=False)).group(1)

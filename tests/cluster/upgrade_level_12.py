@@ -32,6 +32,7 @@ NEW_COMMANDS = ["vm isolate till", "vm patch till --yes", "node sleep n3", "node
 
 
 class Level12(test_previous_release.Upgrade, Shop):
+    slow = True
     step_needs = ("release-fc7c446",)
 
     @classmethod
@@ -99,6 +100,7 @@ class Level12(test_previous_release.Upgrade, Shop):
 
 
 class MixedFleet(harness.ClusterCase):
+    slow = True
     step_needs = Level12.step_needs
     nodes = 1
 

@@ -248,4 +248,4 @@ if __name__ == "__main__":
     if not os.path.exists(os.path.join(HERE, "requests.gz")):
         record_requests("requests.gz", first_release.COMMIT, conversation())
     if not os.path.exists(os.path.join(HERE, "requests-5.gz")):
-        record_requests("requests-5.gz", first_release.PREVIOUS, conversation_of_level_5())
+        record_requests("requests-5.gz", first_release.LEVEL_5, conversation_of_level_5())

@@ -4,9 +4,7 @@
 #
 # usage: tests/kubernetes/programs.sh DIR
 set -eu
-if ! command -v micromamba >/dev/null; then
-	echo "micromamba is not installed, so the tests with a real Kubernetes will be skipped"
-elif [ ! -x "$1/programs/bin/kubectl" ]; then
+if [ ! -x "$1/programs/bin/kubectl" ]; then
 	micromamba create --quiet --yes --prefix "$(realpath -m "$1")/programs" --override-channels --channel conda-forge \
 		kubernetes-server=1.34.3 kubernetes-client=1.34.3
 fi

@@ -33,6 +33,8 @@ def is_drained(pipe):
 
 
 class Backups(Case):
+    slow = True
+
     def test_restic_restores_a_point_without_kedge(self):
         r = self.repository
         disks = {"vda": self.disk(35 * MIB + 4096, data_bytes=18 * MIB), "vdb": Disk(self.scratch, 4096)}
@@ -238,6 +240,8 @@ class Restores(Case):
 
 
 class Collections(Case):
+    slow = True
+
     def history(self, n):
         """Each point replaces half of the first one's data."""
         self.vda, points = self.disk(), []

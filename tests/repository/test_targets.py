@@ -223,6 +223,8 @@ class FaultyServer(ScriptedCase):
 class Owners(ScriptedCase):
     """Stops an operation at each of its writes, deletions and commits in turn, and lets a successor work."""
 
+    slow = True
+
     def prepare(self, points):
         self.repository = r = self.make_repository()
         self.vda = self.disk(8 * CHUNK, data_bytes=8 * CHUNK)
@@ -390,6 +392,8 @@ class StoreCase(Case):
 
 
 class Minio(StoreCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         if not stores.is_installed("minio"):
@@ -452,6 +456,8 @@ class Minio(StoreCase):
 
 
 class Azurite(StoreCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         if not stores.is_installed("azurite"):

@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finds the test classes, by importing their files into this process. tests/README.md lists their attributes."""
+import dataclasses
 import glob
 import importlib.machinery
+import inspect
 import os
 import sys
 import unittest
 from unittest import mock
 
+import harness
+import stand_ins
 from step import Step
 
 LANES = {"tests/cluster": "cluster", "tests/features/*": "cluster", "tests/volume": "disk", "tests/repository": "disk",
@@ -14,6 +18,7 @@ LANES = {"tests/cluster": "cluster", "tests/features/*": "cluster", "tests/volum
 # Listing does not depend on these being installed, and does not wait for them to load.
 LIBRARIES = ("PIL", "aiosmtpd", "cryptography", "jsonschema", "nbd", "selenium", "virt", "websocket", "yaml")
 LONG_SUFFIX = "+long"
+ASAN_SUFFIX = "+asan"
 
 
 class Placeholders:
@@ -51,13 +56,35 @@ def classes_in(path):
             and unittest.defaultTestLoader.getTestCaseNames(each)]
 
 
-def files_of_cases(test_class):
-    return tuple(os.path.relpath(sys.modules[base.__module__].__file__) for base in test_class.__mro__[1:]
-                 if any(name.startswith("test") for name in vars(base)))
+def values_named_by(member):
+    """The attribute of a class itself or, for a method, each global NAME and MODULE.NAME in its code."""
+    function = getattr(member, "__func__", member)
+    if not inspect.isfunction(function):
+        return [member]
+    names = function.__code__.co_names
+    values = [function.__globals__.get(name) for name in names]
+    return values + [vars(module).get(name) for module in filter(inspect.ismodule, values) for name in names]
+
+
+def names_only_guestless(test_class):
+    """Whether it names a class of cluster, and only such classes that start no QEMU. `guestless` overrides this."""
+    members = [inspect.getattr_static(test_class, name) for name in dir(test_class)
+               if name not in vars(unittest.TestCase) or name.startswith("setUp")]
+    clusters = [value for member in members for value in values_named_by(member)
+                if isinstance(value, type) and issubclass(value, harness.Cluster)]
+    return bool(clusters) and all(issubclass(each, (harness.NoGuests, stand_ins.Cluster)) for each in clusters)
+
+
+def sanitized(step):
+    """LeakSanitizer must trace its process, which the confined helpers forbid."""
+    return dataclasses.replace(
+        step, name=step.name + ASAN_SUFFIX, argv=["tests/runner/sanitized.sh", *step.argv], slow=True,
+        needs=tuple("build-asan" if name == "build" else name for name in step.needs),
+        env={"KEDGE_BUILD": os.path.abspath("build/unit"), "ASAN_OPTIONS": "detect_leaks=0"})
 
 
 def steps_in(path, lane, single_cases=()):
-    """One for each class, one for its long form, and one for each of its cases that is named in @single_cases."""
+    """Each class, its long and sanitized forms, and each of its cases that is named in @single_cases."""
     prefix = "%s-%s" % (path.split("/")[-2], os.path.basename(path)[:-3].removeprefix("test_"))
     try:
         classes = classes_in(path)
@@ -69,15 +96,18 @@ def steps_in(path, lane, single_cases=()):
         name = "%s.%s" % (prefix, each.__name__)
         basics = ("build", "guest") + ("test-guest",) * getattr(each, "needs_linux", False)
         needs = basics + getattr(each, "step_needs", ())
-        forms = [(name, "", needs, {})]
+        step = Step(name, [sys.executable, path, "__main__.%s." % each.__name__], needs=needs, timeout_s=2700,
+                    lane=getattr(each, "step_lane", lane), source=path, slow=vars(each).get("slow", False))
+        yield step
         if hasattr(each, "long_needs"):
-            forms.append((name + LONG_SUFFIX, "", needs + each.long_needs, {"KEDGE_TEST_LONG": "1"}))
-        forms += [("%s.%s" % (name, case), case, basics, {}) for case in dir(each)
-                  if "%s.%s" % (name, case) in single_cases]
-        for name, case, needs, env in forms:
-            yield Step(name, [sys.executable, path, "__main__.%s.%s" % (each.__name__, case)], needs=needs, env=env,
-                       lane=getattr(each, "step_lane", lane), timeout_s=2700, source=path,
-                       more_sources=files_of_cases(each))
+            yield dataclasses.replace(step, name=name + LONG_SUFFIX, needs=needs + each.long_needs, slow=True,
+                                      env={"KEDGE_TEST_LONG": "1"})
+        if lane == "disk" or vars(each).get("guestless", "test-guest" not in needs and names_only_guestless(each)):
+            yield sanitized(step)
+        for case in dir(each):
+            if "%s.%s" % (name, case) in single_cases:
+                yield dataclasses.replace(step, name="%s.%s" % (name, case), needs=basics, slow=False,
+                                          argv=[*step.argv[:-1], step.argv[-1] + case])
 
 
 def steps(single_cases, but):

@@ -6,33 +6,43 @@ The output of each step is kept in build/test-logs/STEP.log. See tests/README.md
 """
 import argparse
 import os
+import random
+import re
 import shutil
 import signal
 import subprocess
 import sys
 import zlib
 
+import discovery
 import plan
 import report
-import rotation
 import schedule
-import tiers
+import times
 
 MODES = {
-    "ci": "also lint, sanitizers, the package, guarantees, upgrades, changed tests and a rotating share of the rest",
-    "all": "every step, including fuzzers, models and TSan; takes hours",
+    "ci": "also lint, sanitizers, the package, guarantees, two upgrades and every class that is not slow",
+    "all": "every step with a new seed, including clusters under ASan, fuzzers, models and TSan; takes hours",
     "quick": "static checks, unit tests, a short simulation and one real cluster",
     "long": "all functional tests with more rounds and seeds, hour-long soak tests and full-size benchmarks",
     "asan": "unit tests and simulators under ASan and UBSan",
     "tsan": "unit tests and simulators under TSan",
     "coverage": "line coverage of unit tests and simulators, by directory",
 }
-TIERED = (None, "ci", "all")
+TIERED = (None, "ci", "all")  # each runs a part of the next
+CI_SEED = 1
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 CORES = len(os.sched_getaffinity(0))
 
 
-def arguments():
+def shard(text):
+    match = re.fullmatch(r"(\d+)/(\d+)", text)
+    if not match or not 1 <= int(match[1]) <= int(match[2]):
+        raise argparse.ArgumentTypeError("expected K/N with K from 1 to N, such as 2/8")
+    return int(match[1]), int(match[2])
+
+
+def arguments(argv=None):
     parser = argparse.ArgumentParser(prog="tests/run.sh", description=__doc__)
     parser.add_argument("words", nargs="*", metavar="NAME", help="run only the steps whose names contain NAME")
     modes = parser.add_mutually_exclusive_group()
@@ -41,16 +51,21 @@ def arguments():
     modes.add_argument("--fuzz", nargs="?", const=60, type=int, metavar="SECONDS", help="run each fuzzer (60 s)")
     parser.add_argument("--jobs", type=int, default=schedule.default_jobs(CORES),
                         help="clusters that run simultaneously (%(default)s)")
+    parser.add_argument("--shard", type=shard, metavar="K/N", help="run only the Kth of N parts of the steps")
     parser.add_argument("--resume", action="store_true", help="skip the steps that passed in the last such run")
     parser.add_argument("--record", action="store_true", help="write the measured times to tests/runner/steps.tsv")
     parser.add_argument("--list", action="store_true", help="print the steps instead of running them")
     parser.add_argument("--no-install", action="store_true", help="do not check for missing packages")
-    args = parser.parse_args()
+    args = parser.parse_args(argv)
     if args.jobs < 1 or (args.fuzz is not None and args.fuzz < 1):
         parser.error("--jobs and --fuzz must be at least 1")
     args.mode = "fuzz" if args.fuzz else args.mode
     if args.record and args.mode not in TIERED:
         parser.error("--record does not work with --%s, whose steps have other sizes" % args.mode)
+    seed = os.environ.get("KEDGE_TEST_SEED")
+    if seed is not None and not seed.isdecimal():
+        parser.error("KEDGE_TEST_SEED must be a number")
+    args.seed = int(seed or (random.SystemRandom().randrange(2, 10**9) if args.mode in ("all", "long") else CI_SEED))
     args.is_default = args.mode is None and args.words in ([], ["build-release"])
     args.preset = ("release" if args.is_default else
                    plan.PACKAGE if args.mode in (*TIERED, "quick", "long") else args.mode)
@@ -58,32 +73,36 @@ def arguments():
 
 
 def known_steps(args):
-    if args.mode in TIERED:
-        return plan.everything(args.preset, tiers.read(), rotation.number())
-    steps = (plan.fuzzers(args.fuzz) if args.fuzz else
+    steps = (plan.everything(args.preset, args.seed) if args.mode in TIERED else
+             plan.long(args.seed) if args.mode == "long" else
+             plan.fuzzers(args.fuzz) if args.fuzz else
              plan.sanitizer(args.mode) if args.mode in ("asan", "tsan") else getattr(plan, args.mode)())
-    return tiers.annotate(steps, tiers.read())
+    for step in steps:
+        step.is_optional &= args.mode != "all"
+    return times.annotate(steps)
+
+
+def is_offered(args, step):
+    """Whether the mode has @step, before names and the shard narrow it."""
+    if args.is_default:
+        return step.name in plan.DEFAULT
+    if args.mode == "ci":
+        return step.kind != "setup" and not step.slow
+    if args.mode is None and step.name.endswith(discovery.ASAN_SUFFIX):
+        return any(word.endswith(discovery.ASAN_SUFFIX) and schedule.matches(step, word) for word in args.words)
+    return args.mode is not None or step.name not in plan.LONGEST or step.name in args.words
 
 
 def select(args, steps):
-    if args.is_default:
-        steps = tiers.due(steps, None)
-    elif args.mode == "ci":
-        steps = rotation.select(steps, rotation.number(), rotation.changed_files())
-    elif args.mode is None:
-        steps = [step for step in steps if step.tier != "release" or step.name in args.words]
-    return schedule.select(steps, args.words)
+    steps = schedule.select(schedule.with_needs(steps, [s for s in steps if is_offered(args, s)]), args.words)
+    return schedule.shard(steps, *args.shard) if args.shard else steps
 
 
-def omissions(args, known, steps):
-    running = {step.name for step in steps}
-    left = [step.tier for step in known if step.kind != "setup" and step.name not in running]
-    if args.words or not left:
-        return []
-    groups = [(left.count("ci"), "of every CI run: lint, sanitizers, the package, guarantees and upgrades", "ci"),
-              (sum(tier in tiers.SLICES for tier in left), "that CI runs in rotation", "all"),
-              (left.count("release"), "that are too long for CI, and run in rotation before submissions", "all")]
-    return ["%d steps %s (tests/run.sh --%s)" % group for group in groups if group[0]]
+def omissions(args, known):
+    left = [step.slow for step in known if step.kind != "setup" and not is_offered(args, step)]
+    groups = [(left.count(False), "steps of CI, such as lint, sanitizers, the package, guarantees and upgrades", "ci"),
+              (left.count(True), "slow steps", "all")]
+    return ["%d %s (tests/run.sh --%s)" % group for group in groups if group[0] and not args.words]
 
 
 def prepare(args):
@@ -104,9 +123,15 @@ def interrupted(number, _frame):
     sys.exit(128 + number)
 
 
+def sources_checksum():
+    """Without the recorded times, which a run may change itself."""
+    script = "git rev-parse HEAD && git diff HEAD -- . ':!tests/runner/steps.tsv'"
+    return zlib.crc32(subprocess.run(["sh", "-c", script], capture_output=True, check=False).stdout)
+
+
 def run(args, known, steps):
-    revision = zlib.crc32(repr(rotation.git("rev-parse", "HEAD") + rotation.git("diff", "HEAD")).encode())
-    key = zlib.crc32(repr(sorted(args.words)).encode())
+    revision = sources_checksum()
+    key = zlib.crc32(repr((sorted(args.words), args.shard)).encode())
     journal = report.Journal("%s/%s-%08x.journal" % (report.LOGS, args.mode or "default", key))
     passed = journal.passed() if args.resume and args.mode != "coverage" else {}  # its counters are reset
     if not passed:
@@ -118,10 +143,8 @@ def run(args, known, steps):
 
     def record(outcomes):
         if args.record:
-            table = tiers.read()
-            tiers.record(table, known, outcomes, args.words, rotation.number())
-            with report.despite_failure(tiers.PATH):
-                tiers.write(table)
+            with report.despite_failure(times.PATH):
+                times.record(known, outcomes)
 
     def finished(outcome):
         outcome.revision = revision
@@ -132,11 +155,13 @@ def run(args, known, steps):
     record([outcome for outcome in earlier if outcome.revision == revision])
     for number in STOP_SIGNALS:
         signal.signal(number, interrupted)
-    report.log("%d steps%s" % (len(steps), ", rotation %d" % rotation.number() if args.mode == "ci" else ""))
+    report.log("%d steps, KEDGE_TEST_SEED=%d" % (len(steps), args.seed))
     outcomes = schedule.run(steps, schedule.lanes(args.jobs, CORES), report.LOGS, finished)
     outdated = sum(outcome.revision != revision for outcome in earlier)
     if outdated:
         report.log("warning: %d of the counted steps ran before the sources were changed" % outdated)
+    if args.seed != CI_SEED:
+        report.log("to repeat a step of this run, set KEDGE_TEST_SEED=%d" % args.seed)
     return earlier + outcomes
 
 
@@ -156,7 +181,7 @@ def main():
     if args.list:
         print("\n".join("%-8s %s" % (step.lane, step.name) for step in steps))
         return 0
-    return report.summarize(run(args, known, steps), omissions(args, known, steps))
+    return report.summarize(run(args, known, steps), omissions(args, known))
 
 
 if __name__ == "__main__":

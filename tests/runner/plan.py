@@ -1,21 +1,25 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Every step that exists, and the runs that are not tiers."""
+"""Every step that exists, and the steps of each mode."""
 import glob
 import os
+import pathlib
 import sys
-import time
 
 import cache
 import discovery
 import first_release
-import tiers
 from step import Step
 
 PACKAGE = "package"  # stands in for a preset
 FIRST = 1000  # the weight of steps that others wait for
 FILLER = {"lane": "cpu", "nice": 15}  # nothing waits for these
 FUZZ_S = 10
-# The soak tests, within tiers.STEP_BUDGET_S. Their own defaults apply to --long.
+DEFAULT = set(pathlib.Path(__file__).with_name("default.txt").read_text("utf-8").split())  # the run without arguments
+# Each can take from ten minutes to an hour, so a part of its name does not select it.
+LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "cluster-kubernetes_cluster.Kubernetes",
+           "cluster-uefi.Windows", "debian13", "disks-storage_faults.Campaign+long", "kvm", "models+long",
+           "os-host-image", "patching-patch_debian.Debian", "readme", "systemd+long", "systemd-trixie", "unit-tsan"}
+# The soak tests' own defaults apply only to --long.
 SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN_MINUTES": "5",
                "KEDGE_TEST_MOVES": "60"}
 
@@ -53,13 +57,12 @@ def fixtures():
                   "XDG_CACHE_HOME=$PWD/build/cache cli/container/kedge-container.sh kernel", needs=("guest",)),
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE),
             setup("uefi-guest", sys.executable, "tests/cluster/uefi_guest.py"),
-            setup("etcd", "sh", "-c", '"$0" bench/lib/etcd.py || echo "its benchmarks will be skipped"',
-                  sys.executable),
-            setup("vcsim", "tests/cluster/vcsim/build.sh"),
-            setup("servers", "tests/install-servers.sh"),
+            setup("etcd", sys.executable, "bench/lib/etcd.py", is_optional=True),
+            setup("vcsim", "tests/cluster/vcsim/build.sh", is_optional=True),
+            setup("servers", "tests/install-servers.sh", is_optional=True),
             setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel"),
             setup("kubernetes-driver", "features/kubernetes/build.sh", lane="build"),
-            setup("kubernetes-programs", "tests/kubernetes/programs.sh", "build/kubernetes"),
+            setup("kubernetes-programs", "tests/kubernetes/programs.sh", "build/kubernetes", is_optional=True),
             setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes",
                   needs=("debian-image", "kubernetes-programs")),
             setup("service-images", "tests/cluster/service_images.sh", "build/service-images"),
@@ -67,24 +70,24 @@ def fixtures():
             setup("packages", "tests/install.py", "--short", "--prepare", needs=("build",))]
 
 
-def unit(name, preset, built_by="build"):
+def unit(name, preset, built_by="build", **options):
     return Step(name, ["tests/runner/unit.sh", "build/" + preset], needs=(built_by, "guest"), weight=FIRST,
-                timeout_s=2700)
+                timeout_s=2700, **options)
 
 
-def static_checks(*more_self_tests):
+def static_checks():
     return [python("count", "tests/count.py", "--self-test"),
-            python("runner", "tests/runner/selftest.py", "__main__.Runner.", "__main__.Tiers."),
-            python("runner-ci", "tests/runner/selftest.py", "__main__.Ci.", *more_self_tests, needs=("build",)),
+            python("runner", "tests/runner/selftest.py", "__main__.Runner.", "__main__.Selection."),
+            python("runner-ci", "tests/runner/selftest.py", "__main__.Ci.", needs=("build",)),
             python("style", "tests/style.py", timeout_s=3600, **FILLER),
             python("symbols", "tests/symbols.py", needs=("build",)),
             python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, weight=1, **FILLER)]
 
 
-def simulation(name, preset, *args, built_by="build", timeout_s=3600):
+def simulation(name, preset, *args, built_by="build", timeout_s=3600, slow=False):
     program = {"volume": "kedge-volume-sim", "voters": "kedge-voters-sim"}.get(name.split("-")[0], "kedge-sim")
     return Step(name, ["build/%s/%s" % (preset, program), *map(str, args)], needs=(built_by,), timeout_s=timeout_s,
-                **FILLER)
+                slow=slow, **FILLER)
 
 
 def injected_bugs(preset):
@@ -108,25 +111,24 @@ def simulations(preset, seeds, volume_seeds, suffix="", offset=0, **options):
             for name, first, count, *more in kinds]
 
 
-def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), **options):
+def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), slow=True, **options):
     """Needs the package mirror or the host's cgroups, and creates its own namespaces."""
     return Step(name, [sys.executable] * script.endswith(".py") + [script, *argv], lane="alone", needs=needs,
-                isolated=False, timeout_s=timeout_s, **{"source": script, **options})
+                isolated=False, timeout_s=timeout_s, source=script, slow=slow, **options)
 
 
 def installations():
     containers = ("guest", "container-kernel")
-    return [on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", *containers)),
-            # After a change of install.py, the short form stands for these two.
-            on_host("systemd" + discovery.LONG_SUFFIX, "tests/install.py", needs=("build", *containers), source=""),
-            on_host("systemd-trixie", "tests/install.py", "--release", "trixie", needs=("build", *containers),
-                    source=""),
+    return [on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", *containers),
+                    slow=False),
+            on_host("systemd" + discovery.LONG_SUFFIX, "tests/install.py", needs=("build", *containers)),
+            on_host("systemd-trixie", "tests/install.py", "--release", "trixie", needs=("build", *containers)),
             on_host("systemd-witness", "tests/install_witness.py"),
             on_host("systemd-response", "tests/install_response.py"),
             on_host("systemd-updates", "tests/install_updates.py"),
             on_host("imported-debian", "tests/cluster/imported_debian.py", needs=("build", "guest", "debian-image")),
             on_host("backup-upgraded-debian", "tests/features/backup/upgraded_debian.py"),
-            on_host("metrics-dashboard", "tests/dashboard.py"),
+            python("metrics-dashboard", "tests/dashboard.py", needs=("servers",), slow=True),
             on_host("package", "tests/package.py"),
             on_host("kernel", "tests/kernel.py"),
             on_host("disks-disk-devices", "tests/features/disks/emulated_disks.py"),
@@ -144,56 +146,54 @@ def fuzzers(seconds, seed=0):
     names = [os.path.basename(path)[len("fuzz_"):-2] for path in sorted(glob.glob("tests/fuzz/fuzz_*.c"))]
     return [build("build-fuzz", "fuzz", *("fuzz_" + name for name in names)),
             *(Step("fuzz-" + name, ["tests/runner/fuzz.sh", name, str(seconds), str(seed)], kind="check", lane="cpu",
-                   needs=("build-fuzz",), timeout_s=seconds + 300, source="tests/fuzz/fuzz_%s.c" % name)
+                   needs=("build-fuzz",), timeout_s=seconds + 300, slow=True)
               for name in names)]
 
 
-def functional(preset, table):
+def functional(preset, single_cases=()):
     scripts = installations()
-    return [*basics(preset), *fixtures(), *static_checks("__main__.Submission."), unit("unit", preset),
+    return [*basics(preset), *fixtures(), *static_checks(), unit("unit", preset),
             build("build-asan", "unit"), unit("unit-asan", "unit", "build-asan"), *injected_bugs(preset), *scripts,
-            *discovery.steps(table, but={step.source for step in scripts})]
+            *discovery.steps(single_cases, but={step.source for step in scripts})]
 
 
-def everything(preset, table, number):
-    """The steps of all tiers. Outside the default tier, seeds follow the rotation number."""
-    offset = number * 2048 % 900000  # each kind of history has a million seeds
-    steps = [*functional(preset, table),
+def everything(preset, seed):
+    offset = seed * 2048 % 900000  # each kind of history has a million seeds
+    steps = [*functional(preset, DEFAULT),
              *simulations(preset, 8, 100, "-short"),
              *simulations(preset, 48, 600, offset=offset),
-             simulation("simulation-disks", preset, "--seed", 1024 + offset, "--step", 4, "--seeds", 32),
+             simulation("simulation-disks", preset, "--seed", 1024 + offset, "--step", 4, "--seeds", 32, slow=True),
              build("build-asan-sim", "asan", "kedge-sim", "kedge-voters-sim", "kedge-volume-sim"),
-             *simulations("asan", 4, 50, "-asan", offset, built_by="build-asan-sim"),
-             build("build-tsan", "tsan"), unit("unit-tsan", "tsan", "build-tsan"),
-             *fuzzers(FUZZ_S, number),
-             Step("models", ["tests/models/run.sh"], more_sources=tuple(glob.glob("tests/models/*")), timeout_s=3600,
-                  **FILLER),
-             Step("models" + discovery.LONG_SUFFIX, ["tests/models/run.sh", "--long"], timeout_s=14400, **FILLER)]
-    if preset != PACKAGE:  # it has its own recorded time
+             *simulations("asan", 4, 50, "-asan", offset, built_by="build-asan-sim", slow=True),
+             build("build-tsan", "tsan"), unit("unit-tsan", "tsan", "build-tsan", slow=True),
+             *fuzzers(FUZZ_S, seed),
+             Step("models", ["tests/models/run.sh"], timeout_s=3600, slow=True, **FILLER),
+             Step("models" + discovery.LONG_SUFFIX, ["tests/models/run.sh", "--long"], slow=True, **FILLER)]
+    if preset != PACKAGE:
         steps[0].name = "build-" + preset
-    for step in tiers.annotate(steps, table):
+    soaks = {name: os.environ.get(name, value) for name, value in SHORT_SOAKS.items()}
+    for step in steps:
         step.needs = tuple(steps[0].name if name == "build" else name for name in step.needs)
-        if step.tier == "default" and "test-guest" in step.needs:  # a few boots are cheaper than compiling a kernel
+        step.env = {**step.env, **({} if step.name in DEFAULT else soaks), "KEDGE_TEST_SEED": str(seed)}
+        if step.name in DEFAULT and "test-guest" in step.needs:  # a few boots are cheaper than compiling a kernel
             step.needs = tuple(name for name in step.needs if name != "test-guest")
-            step.env = {**step.env, "KEDGE_TEST_DEMO_GUEST": "1"}
-        elif step.tier != "default":
-            defaults = {"KEDGE_TEST_SEED": str(number), **SHORT_SOAKS}
-            step.env = {**step.env, **{name: os.environ.get(name, value) for name, value in defaults.items()}}
-        if step.tier == "release":
+            step.env["KEDGE_TEST_DEMO_GUEST"] = "1"
+        if step.name in LONGEST:
             step.timeout_s = 14400
     return steps
 
 
 def quick():
     return [*basics(PACKAGE), unit("unit", PACKAGE), *static_checks(), *injected_bugs(PACKAGE),
-            *simulations(PACKAGE, 32, 500), *discovery.steps_in("tests/cluster/test_join.py", "cluster")]
+            *simulations(PACKAGE, 32, 500),
+            *(step for step in discovery.steps_in("tests/cluster/test_join.py", "cluster") if not step.slow)]
 
 
-def long():
-    steps = functional(PACKAGE, {})
-    names, seed = {step.name for step in steps}, os.environ.get("KEDGE_TEST_SEED", str(int(time.time())))
+def long(seed):
+    steps = [step for step in functional(PACKAGE) if not step.name.endswith(discovery.ASAN_SUFFIX)]
+    names = {step.name for step in steps}
     for step in steps:
-        step.timeout_s, step.env = max(step.timeout_s, 7200), {"KEDGE_TEST_LONG": "1", "KEDGE_TEST_SEED": seed}
+        step.timeout_s, step.env = max(step.timeout_s, 7200), {"KEDGE_TEST_LONG": "1", "KEDGE_TEST_SEED": str(seed)}
     return [*(step for step in steps if step.name + discovery.LONG_SUFFIX not in names),
             *simulations(PACKAGE, 2000, 5000, timeout_s=14400),
             simulation("simulation-disks", PACKAGE, "--seed", 4, "--step", 4, "--seeds", 2000, timeout_s=14400),

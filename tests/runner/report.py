@@ -82,7 +82,6 @@ def summarize(outcomes, omissions):
                      for o in sorted(outcomes, key=lambda o: -o.wall_s))
     skipped = ["%s: %s" % (o.name, case) for o in outcomes for case in o.skipped]
     log("\n    ".join(["%d skipped" % len(skipped), *skipped]))
-    omissions = omissions + ["%s: %s" % (o.name, o.problem) for o in outcomes if o.problem and not o.failed]
     if omissions:
         log("\n    ".join(["left out:", *omissions]))
     for outcome in outcomes:

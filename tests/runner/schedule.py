@@ -18,6 +18,7 @@ import dataclasses
 import itertools
 import os
 import time
+import zlib
 
 from janitor import Janitor
 from step import Outcome, Running
@@ -78,6 +79,11 @@ def select(steps, words):
     return with_needs(steps, chosen)
 
 
+def shard(steps, k, n):
+    """Only its name decides a step's shard, so adding a test or recording times between two shards loses no step."""
+    return with_needs(steps, [s for s in steps if s.kind != "setup" and zlib.crc32(s.name.encode()) % n == k - 1])
+
+
 def with_needs(steps, wanted):
     by_name = {step.name: step for step in steps}
     pending, chosen = [step.name for step in wanted], set()
@@ -115,7 +121,7 @@ def new_tags():
 
 def run(steps, limits, logs, report):
     """Calls @report with each outcome, and returns them all. An exception stops the steps that still run."""
-    waiting, tags, began = sorted(steps, key=order), new_tags(), time.monotonic()
+    waiting, tags = sorted(steps, key=order), new_tags()
     running, done, headroom, cores = [], {}, Headroom(), len(os.sched_getaffinity(0))
     janitor = Janitor()
 
@@ -139,8 +145,6 @@ def run(steps, limits, logs, report):
                 broken = [name for name in step.needs if done[name].failed]
                 if broken:
                     finish(Outcome(step.name, failed=1, problem="not run, because %s failed" % broken[0]))
-                elif step.last_start_s is not None and time.monotonic() - began > step.last_start_s:
-                    finish(Outcome(step.name, problem="not run, because the time is up"))
                 elif (not (is_building and step.lane in ("cluster", "disk"))
                       and has_slot(step, [r.step for r in running], limits, has_headroom, cores)):
                     start(step)
@@ -157,7 +161,7 @@ def run(steps, limits, logs, report):
                 running.remove(one)
                 janitor.forget(one.tag)
                 if outcome.may_repeat:
-                    waiting.append(dataclasses.replace(one.step, lane="alone", is_repeat=True, last_start_s=None))
+                    waiting.append(dataclasses.replace(one.step, lane="alone", is_repeat=True))
                 else:
                     finish(outcome)
     finally:

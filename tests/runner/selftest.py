@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Positive controls for the test runner: every way in which a step can fail is counted, and budgets hold."""
-import argparse
+"""Positive controls for the test runner: every way in which a step can fail is counted, and none is lost."""
 import contextlib
 import glob
 import io
@@ -13,14 +12,15 @@ import time
 import unittest
 from unittest import mock
 
+import discovery
+import first_release
 import harness
 import main
 import plan
 import processes
 import report
-import rotation
 import schedule
-import tiers
+import times
 from step import Outcome, Step
 
 PASS = "echo 1 passed, 0 failed"
@@ -57,6 +57,18 @@ steps = [step.Step(str(i), ["sh", "-c", script], isolated=i % 2) for i, script i
 outcomes = schedule.run(steps, schedule.lanes(4, 2), report.LOGS, lambda o: (journal.add(o), report.step(o)))
 sys.exit(report.summarize(outcomes, []))
 """
+NEW_CLASSES = """import unittest, harness
+class Slow(unittest.TestCase):
+    slow = True
+    def test_it(self): pass
+class Cheap(Slow): pass
+class Guestless(unittest.TestCase):
+    def test_it(self): return harness.NoGuests
+class Mixed(Guestless):
+    def test_more(self): return harness.Cluster
+if __name__ == "__main__":
+    harness.main()
+"""
 ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), "KEDGE_TEST_RUN": harness.RUN}
 LATE = "c.wait_for(bool, 0, 'never')"
 
@@ -65,25 +77,28 @@ def shell(name, script, **options):
     return Step(name, ["sh", "-c", script], **options)
 
 
-def all_steps(table):
-    return [plan.everything(preset, table, 1) for preset in ("release", plan.PACKAGE)]
+def selected(*argv):
+    args = main.arguments(argv)
+    return {step.name: step for step in main.select(args, main.known_steps(args))}
 
 
 class Case(unittest.TestCase):
     def setUp(self):
         self.dir = self.enterContext(tempfile.TemporaryDirectory())
+        self.enterContext(mock.patch.dict(os.environ))
+        os.environ.pop("KEDGE_TEST_SEED", None)
 
     def run_steps(self, *steps):
         return {o.name: o for o in schedule.run(steps, schedule.lanes(4, 2), self.dir, lambda _: None)}
 
-    def run_journaled(self, step, table, resume=False, record=False, sources="first"):
-        """With the rotation number 20, and @table for steps.tsv."""
-        args = argparse.Namespace(words=[], mode=None, jobs=1, resume=resume, record=record)
-        with (mock.patch.object(report, "LOGS", self.dir), mock.patch.object(main, "STOP_SIGNALS", ()),
-              mock.patch.multiple(rotation, number=lambda: 20, git=lambda *_: [sources]),
-              mock.patch.multiple(tiers, read=table.copy, write=table.update),
-              contextlib.redirect_stdout(io.StringIO())):
-            return main.run(args, tiers.annotate([step], table), [step])[0]
+    def run_journaled(self, step, *argv, sources=1):
+        with (mock.patch.object(report, "LOGS", self.dir), contextlib.redirect_stdout(io.StringIO()),
+              mock.patch.multiple(main, STOP_SIGNALS=(), sources_checksum=lambda: sources)):
+            return main.run(main.arguments(argv), [step], [step])[0]
+
+    def use_times(self, table):
+        self.enterContext(mock.patch.object(times, "PATH", pathlib.Path(self.dir, "steps.tsv")))
+        times.write(table)
 
 
 class Runner(Case):
@@ -191,11 +206,10 @@ class Runner(Case):
             shell("hung", "sleep 600", nice=1, timeout_s=1, lane="cpu"))
         self.assertEqual((done["starved"].problem, done["hung"].problem), ("", "timed out"))
 
-    def test_clusters_wait_for_builds_and_late_steps_are_left_out(self):
+    def test_clusters_wait_for_builds(self):
         done = self.run_steps(shell("build", "sleep 1; touch %s/built" % self.dir, lane="build", kind="setup"),
-                              shell("cluster", "test -e %s/built && %s" % (self.dir, PASS)),
-                              shell("late", PASS, last_start_s=0.5))
-        self.assertEqual((done["cluster"].passed, done["late"].problem), (1, "not run, because the time is up"))
+                              shell("cluster", "test -e %s/built && %s" % (self.dir, PASS)))
+        self.assertEqual(done["cluster"].passed, 1)
 
     def test_a_resumed_run_skips_only_what_has_passed(self):
         journal = report.Journal(self.dir + "/journal")
@@ -206,110 +220,75 @@ class Runner(Case):
         self.assertEqual(journal.passed(), {"good": Outcome("good", 2), "fixed": Outcome("fixed", 1)})
 
     def test_a_journal_that_cannot_be_cleared_skips_nothing(self):
-        self.run_journaled(shell("step", PASS), {})
+        self.run_journaled(shell("step", PASS))
         with mock.patch.object(pathlib.Path, "write_text", side_effect=OSError):
-            self.assertEqual(self.run_journaled(shell("step", "false"), {}).failed, 1)
+            self.assertEqual(self.run_journaled(shell("step", "false")).failed, 1)
 
     def test_a_resumed_run_records_what_has_passed_with_the_same_sources(self):
-        table = {"long": tiers.Row("release@20", None, None)}
-        self.run_journaled(shell("long", PASS), table)
-        for sources, tier in (("second", "release@20"), ("first", "release@32")):
-            self.run_journaled(shell("long", "false"), table, resume=True, record=True, sources=sources)
-            self.assertEqual(table["long"].tier, tier)
+        self.use_times({"removed": (1, 1)})
+        self.run_journaled(shell("long", PASS))
+        for sources, rows in ((2, []), (1, ["long"])):
+            self.run_journaled(shell("long", "false"), "--resume", "--record", sources=sources)
+            self.assertEqual(list(times.read()), rows)
 
 
-class Tiers(unittest.TestCase):
-    def test_every_step_has_a_tier_and_every_run_fits_its_budget(self):
-        table = tiers.read()
-        problems = "\n".join(tiers.problems(*all_steps(table), table))
-        self.assertFalse(problems, "\n" + problems)
-
-    def test_each_rule_can_fail(self):
-        rows = dict(gone=("ci", 1, 1), count=tiers.NEW, symbols=("ci", None, None), unit=("default", 1, 900),
-                    style=("7/12", 1, 3600), lint=("release", 1, 1), kvm=("release@20", 1, 1),
-                    readme=("release@33", 1, 1))
-        table = {name: tiers.Row(*row) for name, row in {**tiers.read(), **rows}.items()}
-        steps = all_steps(table)
-        problems = "\n".join([*tiers.problems(*steps, table), *tiers.submission_problems(*steps, 20)])
-        for text in ("gone does not exist", "count has no valid tier", "symbols is due, but has no measured time",
-                     "the default run takes", "CI with rotation 7 takes", "style takes over",
-                     "lint is not in the rotation", "readme is not in the rotation", "kvm must pass before"):
-            self.assertIn(text, problems)
-
-    def test_the_runs_inside_release_steps_pass_while_those_are_due(self):
-        """readme contains the default run, and debian13 the quick one."""
-        def checks_submission(steps):
-            return any("__main__.Submission." in step.argv for step in steps)
-
-        steps = plan.everything(plan.PACKAGE, tiers.read(), 1)
-        self.assertFalse(checks_submission(tiers.due(steps, None)))
-        self.assertFalse(checks_submission(plan.quick()))
-        self.assertTrue(checks_submission(tiers.due(steps, 1)))
-
-    def test_any_twelve_runs_reach_every_slice(self):
-        for first in range(1, 30):
-            for tier in tiers.SLICES:
-                self.assertTrue(any(tiers.is_due(tier, number) for number in range(first, first + 12)), tier)
-
+class Selection(Case):
     def test_the_default_run_has_every_feature_and_no_expensive_fixture(self):
-        steps = tiers.due(plan.everything("release", tiers.read(), 1), None)
-        self.assertEqual({step.name for step in steps if step.kind == "setup"}, {"build-release", "guest"})
-        self.assertEqual(set(os.listdir("tests/features")) - {step.name.split("-")[0] for step in steps}, set())
+        steps = selected()
+        self.assertEqual(steps.keys() ^ plan.DEFAULT, {"build-release", "guest"}, "see tests/runner/default.txt")
+        self.assertEqual(set(os.listdir("tests/features")) - {name.split("-")[0] for name in steps}, set())
 
-    def test_a_new_step_joins_the_shortest_run(self):
-        table = {str(k): tiers.Row("%d/12" % k, 50, 50) for k in range(1, 13) if k != 5}
-        steps = tiers.annotate([shell(name, "") for name in (*table, "new", "broken")], table)
-        tiers.record(table, steps, [Outcome("new", 1, wall_s=3, cpu_s=2), Outcome("broken", 1, 1)], [], 1)
-        self.assertEqual((table["new"][:3], "broken" in table), (("5/12", 3, 2), False))
+    def test_ci_contains_the_default_run_and_builds_two_releases(self):
+        steps = selected("--ci")
+        self.assertEqual({*plan.DEFAULT, "lint", "style", "unit-asan", "systemd"} - steps.keys(), set())
+        self.assertEqual({name for name in steps if name.startswith("release-")},
+                         {"release-" + commit[:7] for commit in (first_release.COMMIT, first_release.PREVIOUS)},
+                         "a class that needs another release must set slow = True")
 
-    def test_only_a_due_release_step_without_a_failure_moves_to_the_next_cycle(self):
-        cases = {"due": (20, Outcome("due", 1), 32), "late": (7, Outcome("late", 1), 31),
-                 "early": (21, Outcome("early", 1), 21), "failed": (20, Outcome("failed", 1, 1), 20),
-                 "skipped": (20, Outcome("skipped", skipped=["x"]), 32)}
-        table = {name: tiers.Row("release@%d" % before, 1, 1) for name, (before, _, _) in cases.items()}
-        steps = tiers.annotate([shell(name, "") for name in table], table)
-        tiers.record(table, steps, [outcome for _, outcome, _ in cases.values()], [], 20)
-        self.assertEqual({name: row.tier for name, row in table.items()},
-                         {name: "release@%d" % after for name, (_, _, after) in cases.items()})
+    def test_only_the_full_run_changes_its_seed_and_times_select_nothing(self):
+        def commands(mode):
+            return {name: (step.argv, step.env) for name, step in selected(mode).items()}
 
-    def test_changes_add_steps(self):
-        steps = [shell(name, "", tier=tier, source="tests/features/%s.py" % name, wall_s=1, cpu_s=cpu_s)
-                 for name, tier, cpu_s in (("a/due", "1/3", 1), ("b/changed", "2/3", 1), ("c/fits", "2/3", 1),
-                                           ("c/large", "2/3", 9000), ("d/unrelated", "2/3", 1))]
-        self.assertEqual(rotation.select(steps, 4, {steps[1].source, "features/c/x.c"}), steps[:3])
+        ci, first = commands("--ci"), commands("--all")
+        self.use_times({"unit": (9000, 9000), "removed": (1, 1)})
+        self.assertEqual(commands("--ci"), ci)
+        self.assertNotEqual(commands("--all"), first)
+        os.environ["KEDGE_TEST_SEED"] = first["unit"][1]["KEDGE_TEST_SEED"]
+        self.assertEqual(commands("--all"), first)
 
+    def test_a_new_class_is_in_ci_unless_it_is_slow(self):
+        os.mkdir(self.dir + "/new")
+        pathlib.Path(self.dir, "new/test_added.py").write_text(NEW_CLASSES)
+        self.enterContext(mock.patch.object(discovery, "LANES", {self.dir + "/new": "cluster"}))
+        ci, everything = selected("--ci", "added"), selected("--all", "added")
+        self.assertEqual(everything.keys() - ci.keys(), {"new-added.Slow", "new-added.Guestless+asan", "build-asan"})
+        self.assertEqual(self.run_steps(Step("new", ci["new-added.Cheap"].argv))["new"].passed, 1)
 
-class Submission(unittest.TestCase):
-    """These depend on the rotation number, and fail until a submission is ready."""
+    def test_each_step_is_in_one_shard_with_all_that_it_needs(self):
+        shards = [selected("--all", "--shard", "%d/3" % k) for k in (1, 2, 3)]
+        self.assertCountEqual([name for steps in shards for name in steps if steps[name].kind != "setup"],
+                              [name for name, step in selected("--all").items() if step.kind != "setup"])
+        for steps in shards:
+            self.assertLessEqual({name for step in steps.values() for name in step.needs}, steps.keys())
+        for text in ("0/3", "4/3", "1/0", "1", "a/b"):
+            with contextlib.redirect_stderr(io.StringIO()):
+                self.assertRaises(SystemExit, main.arguments, ["--all", "--shard", text])
 
-    def test_the_rotation_is_current(self):
-        self.assertEqual(list(rotation.problems()), [])
+    def test_the_longest_and_the_sanitized_steps_must_be_asked_for(self):
+        self.assertEqual([name for name in selected("patching", "audit") if name in plan.LONGEST or "asan" in name], [])
+        names = {*plan.LONGEST, "audit-audit.Failures+asan"}
+        self.assertLessEqual(names, selected(*names).keys())
 
-    def test_the_due_steps_have_been_recorded(self):
-        problems = "\n".join(tiers.submission_problems(*all_steps(tiers.read()), rotation.number()))
-        self.assertFalse(problems, "\n" + problems)
+    def test_a_missing_server_fails_only_the_full_run(self):
+        for mode, counts in (("--ci", (1, 0, 1)), ("--all", (0, 1, 0))):
+            servers = selected(mode)["servers"]
+            servers.argv = ["false"]
+            done = self.run_steps(servers, shell("user", PASS, needs=("servers",)))
+            self.assertEqual((len(done["servers"].skipped), done["servers"].failed, done["user"].passed), counts)
 
 
 class Ci(Case):
-    """These need clang, or concern only CI."""
-
-    def test_changes_count_from_the_previous_number(self):
-        def commit(path, text):
-            pathlib.Path(path).write_text(text)
-            rotation.git("add", ".")
-            rotation.git("-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "-m", text)
-
-        self.enterContext(contextlib.chdir(self.dir))
-        os.makedirs("tests/runner")
-        rotation.git("init")
-        for path, text in (("old", "x"), (rotation.PATH, "1"), ("new", "x"), (rotation.PATH, "2")):
-            commit(path, text)
-        self.assertEqual((rotation.changed_files(), list(rotation.problems())), ({"new", rotation.PATH}, []))
-        commit(rotation.PATH, "4")
-        commit("new", "y")
-        self.addCleanup(setattr, rotation, "AGE_MAX", rotation.AGE_MAX)
-        rotation.AGE_MAX = 0
-        self.assertRegex(" ".join(rotation.problems()), "commits old.*skips a slice")
+    """These need clang or a build."""
 
     def test_an_injected_bug_is_caught_after_its_seed_has_shifted(self):
         pathlib.Path(self.dir, "seeds").write_text("blind_removal 1\n")

@@ -38,13 +38,11 @@ class Step:
     isolated: bool = True
     kind: str = "cases"     # "cases" prints counts, "check" is one case, "setup" only counts when it fails
     env: dict = dataclasses.field(default_factory=dict)
-    source: str = ""        # CI runs the step when this file has changed,
-    more_sources: tuple = ()  # or one of these
-    tier: str = ""          # this, the number and the times are from steps.tsv
-    due_number: int = None  # of a release step: the rotation number that needs its next run
-    wall_s: float = None
+    source: str = ""
+    slow: bool = False      # CI leaves it out
+    is_optional: bool = False  # it installs a server, whose tests are skipped if that fails
+    wall_s: float = None    # both from steps.tsv
     cpu_s: float = None
-    last_start_s: float = None  # later in the run, it is left out
     is_repeat: bool = False
 
     @property
@@ -124,6 +122,8 @@ class Running:
             outcome.passed = 1
         elif self.step.kind == "cases" and not (outcome.passed or outcome.failed or outcome.skipped):
             outcome.problem = "ran no cases"
+        if outcome.problem and self.step.is_optional:
+            outcome.skipped, outcome.problem = ["cannot be installed; see " + self.log], ""
         if outcome.problem:
             outcome.failed = max(outcome.failed, 1)
             if os.path.exists(self.log) and not shutil.disk_usage(self.log).free:

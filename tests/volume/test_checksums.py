@@ -233,6 +233,7 @@ class One(Case):
 
 
 class OlderRelease(Case):
+    slow = True
     step_needs = ("release-c24a275",)
 
     def test_its_volume_gains_checksums_also_after_a_downgrade(self):

@@ -264,6 +264,7 @@ class OneReplica(Case):
 
 
 class PreviousRelease(Case):
+    slow = True
     step_needs = ("release-335206d",)
 
     def test_release_0_3_refuses_only_encrypted_replicas(self):

@@ -22,6 +22,7 @@ REMOVED_AFTER_S = 0.4  # REPLICA_LOST in volume/core_internal.h
 class Links(LoadedCase):
     """Each node in a network of its own."""
 
+    slow = True
     namespaces = True
 
     def cut_and_heal(self, node, ways):
@@ -136,6 +137,7 @@ class Links(LoadedCase):
 
 
 class LinksOfTwo(Links):
+    slow = True
     nodes = 2
 
 
@@ -174,6 +176,8 @@ class ShortCutsOfTwo(ShortCuts):
 
 class Processes(LoadedCase):
     """Processes that stand still or die."""
+
+    slow = True
 
     def stand_still(self, node):
         os.kill(self.e.procs[node].pid, signal.SIGSTOP)
@@ -221,6 +225,7 @@ class Processes(LoadedCase):
 class Resync(LoadedCase):
     """Deaths in the middle of a resync. The wire tells what is sent a second time."""
 
+    slow = True
     nodes = 2
     size = 384 * MIB
     namespaces = True
@@ -278,6 +283,7 @@ class Resync(LoadedCase):
 
 
 class ResyncOfThree(Resync):
+    slow = True
     nodes = 3
 
     def test_primary_is_killed_and_replaced(self):
@@ -386,6 +392,7 @@ class KernelSyncs(Injected):
 class FailingDisks(Injected):
     """System calls on one replica's data fail once: it leaves, and comes back in another incarnation (V13)."""
 
+    slow = True
     options = ("--threads",)  # system calls that can be made to fail
 
     def replica_fails(self, node, call):
@@ -442,6 +449,7 @@ class FailingDisks(Injected):
 
 
 class FailingDisksOfTwo(FailingDisks):
+    slow = True
     nodes = 2
 
 

@@ -23,6 +23,7 @@ WORN_OUT = "the session keys reached their usage limit"
 
 
 class Renewal(LoadedCase):
+    slow = True
     nodes = 2
     step_lane = "alone"  # an engine that gets no CPU for 400 ms is rightly removed
 

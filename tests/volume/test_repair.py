@@ -104,6 +104,7 @@ class Readers(Case):
 
 
 class OlderPeer(Case):
+    slow = True
     step_needs = ("release-c24a275",)
 
     def test_it_serves_the_block(self):

@@ -84,6 +84,7 @@ class Writer(threading.Thread):
 
 
 class Replicas(unittest.TestCase):
+    slow = True
     nodes = 3
 
     def setUp(self):
@@ -295,6 +296,7 @@ class Replicas(unittest.TestCase):
 
 
 class Two(Replicas):
+    slow = True
     nodes = 2
 
     def way(self, i):
@@ -359,6 +361,7 @@ class Two(Replicas):
 class Discards(unittest.TestCase):
     """A guest that writes and discards all over a large disk, which is led by one node and the other in turn."""
 
+    slow = True
     EXTENTS = 512  # of 16 MiB: so many that those which are idle are let go all the time
     ROUNDS = 3
 

@@ -162,6 +162,7 @@ class OfThree(Scrub):
 
 
 class OfTwo(Scrub):
+    slow = True
     nodes = 2
 
     def test_two_opinions(self):
@@ -292,6 +293,7 @@ class BadDisks(Machines):
 class Unreadable(Scrub):
     """Sectors that the disk below cannot read any more, until they are written anew."""
 
+    slow = True
     engines = BadDisks
     options = []
 

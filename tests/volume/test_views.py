@@ -256,6 +256,7 @@ class FullDisk(Case):
 
 
 class ThreeReplicas(Case):
+    slow = True
     options = ("--no-checksums",)  # B7 is about corruption that a view has read
     nodes = 3
 

@@ -112,6 +112,8 @@ def random_rules(chance, is_exact):
 
 
 class Templates(unittest.TestCase):
+    slow = True
+
     def setUp(self):
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory()))
 

@@ -46,6 +46,7 @@ umount-all
 
 
 class Files(test_ui.UiCase):
+    slow = True
     step_needs = ("guestfs",)
 
     @classmethod

@@ -24,6 +24,7 @@ exec sleep 1000000
 
 
 class FireDrill(test_containers.Containers):
+    slow = True
     nodes = 2
 
     def documents(self):

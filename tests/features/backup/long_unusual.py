@@ -12,6 +12,7 @@ from test_backups import MIB
 
 
 class Encrypted(test_ui.UiCase, test_unusual.Case):
+    slow = True
     nodes = 1
     disk_fields = ", encrypted: true"
 

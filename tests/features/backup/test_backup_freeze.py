@@ -24,6 +24,7 @@ fi
 
 
 class Freeze(test_backups.Backups):
+    slow = True
     nodes = 1
     size_mib = 8
 

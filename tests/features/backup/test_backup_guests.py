@@ -38,6 +38,7 @@ class Timeline(threading.Thread):
 
 
 class WithGuests(test_backups.Backups):
+    slow = True
     needs_linux = True
     nodes = 3
 

@@ -29,6 +29,8 @@ class Vm:
 class Model(test_sites.Sites):
     """`local` stays at one site, and `roaming` is in a recovery plan."""
 
+    slow = True
+
     def learn(self, vm):
         """Points that are new show the VM's present data, and none may vanish."""
         listed = {point["id"]: point for point in vm.c.kedge(1, "backup", "ls", vm.name)["points"]}

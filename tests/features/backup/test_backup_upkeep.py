@@ -16,6 +16,8 @@ from test_backups import MIB, alerts, stores, target_yaml
 
 
 class Upkeep(test_backups.StoppedVms):
+    slow = True
+
     def set_policy(self, vm, fields, target="nas"):
         self.c.apply(1, "kind: backup-policy\nname: %s\ntarget: %s\nvms: [%s]\n%s" % (vm, target, vm, fields))
 
@@ -232,6 +234,7 @@ class Upkeep(test_backups.StoppedVms):
 
 
 class SplitDisks(test_backups.StoppedVms):
+    slow = True
     nodes = 3
 
     def primaries(self, *volumes):

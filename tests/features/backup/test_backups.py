@@ -193,6 +193,8 @@ class StoppedVms(Backups):
 
 
 class Directory(StoppedVms):
+    slow = True
+
     def test_a_copy_has_a_new_identity_and_a_restored_vm_its_own(self):
         c = self.c
         c.apply(1, "kind: network\nname: shop\nbridge: br7\n")
@@ -498,6 +500,7 @@ class NodeLoss(StoppedVms):
 
 
 class ObjectStores(StoppedVms):
+    slow = True
     step_needs = ("servers",)
 
     def round_trip(self, name, kind, server_class):

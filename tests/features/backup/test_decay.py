@@ -60,6 +60,7 @@ class Decay(test_reflinks.Reflinks):
 
 
 class LastCopy(Decay):
+    slow = True
     kinds = ("xfs", "xfs", "ext4")
 
     def test_an_absent_holder_keeps_its_copy(self) -> None:
@@ -104,6 +105,7 @@ class Moving(Decay):
 
 
 class Content(Decay):
+    slow = True
     kinds = ("xfs", "xfs")
 
     def test_a_rollback_passes_no_damage_on(self) -> None:
@@ -155,6 +157,7 @@ class Content(Decay):
 
 
 class Scrub(Decay):
+    slow = True
     kinds = ("xfs", "xfs")
 
     def test_a_repair_of_a_clone_reaches_all_snapshots_with_that_block(self) -> None:

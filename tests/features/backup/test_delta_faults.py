@@ -22,6 +22,8 @@ def refuse(method: str, selects: Callable[[str], object], status: int, code: str
 
 
 class Standby(Case):
+    slow = True
+
     def test_points_get_past_deltas_that_cannot_be_fetched(self) -> None:
         writer = self.protect("refused")
         self.links[self.b].hook = refuse("GET", is_delta, 403, "AccessDenied")
@@ -74,6 +76,8 @@ class Standby(Case):
 
 
 class Target(Case):
+    slow = True
+
     def test_a_delta_that_does_not_fit_leaves_nothing(self) -> None:
         a, writer = self.a, self.protect("full")
         writer.stop()

@@ -12,6 +12,8 @@ from test_site_plans import TAKE_OVER, VOLUME, Plans, members, qemu_io, site
 
 
 class Vms(Case):
+    slow = True
+
     def test_a_rollback_and_a_failover_to_an_earlier_point(self) -> None:
         a, b, writer = self.a, self.b, self.protect("rewound")
         writer.stop()

@@ -80,6 +80,7 @@ class Sites(unittest.TestCase):
 
 
 class ObjectLock(Sites):
+    slow = True
     step_needs = ("servers",)
 
     def open_store(self) -> Any:
@@ -134,6 +135,8 @@ class ObjectLock(Sites):
 
 
 class Ransomware(Sites):
+    slow = True
+
     def test_the_alert_fires_and_the_held_point_takes_over(self) -> None:
         a, b, writer = self.a, self.b, self.write_to("files", 24 * MIB)
         self.protect("files")
@@ -189,6 +192,7 @@ class Previous(first_release.Cluster, harness.NoGuests):
 
 
 class OlderStandby(Sites):
+    slow = True
     step_needs = ("release-3e8c35c",)
 
     def second_site(self, name: str) -> Any:
@@ -217,6 +221,8 @@ class OlderStandby(Sites):
 
 
 class FullStandby(Sites):
+    slow = True
+
     def second_site(self, name: str) -> Any:
         cluster = harness.NoGuests(1, name=name, form=False)
         volumes = cluster.node(1).dir + "/volumes"
@@ -255,6 +261,8 @@ class FullStandby(Sites):
 
 
 class Migration(Sites):
+    slow = True
+
     def first_site(self, name: str) -> Any:
         return harness.Cluster(2, name=name)
 

@@ -83,6 +83,8 @@ class Case(unittest.TestCase):
 
 
 class Following(Case):
+    slow = True
+
     def test_deltas_alone_keep_a_standby_current(self) -> None:
         writer = self.protect("steady", stand_ins.disk("scratch", backup=False))
         points, before = self.points("steady"), (set(self.deltas("steady")), len(writer.acknowledged))
@@ -156,6 +158,8 @@ class Following(Case):
 
 
 class Moving(Case):
+    slow = True
+
     def test_a_test_a_handover_and_a_failback(self) -> None:
         a, b, writer = self.a, self.b, self.protect("moved")
         written = len(writer.acknowledged)

@@ -50,6 +50,7 @@ def names(c, name):
 
 
 class Names(test_backups.StoppedVms):
+    slow = True
     step_needs = ("release-89b78be",)
 
     @classmethod

@@ -25,6 +25,7 @@ class FullDisk(test_reflinks.Reflinks):
 
 
 class Packs(FullDisk):
+    slow = True
     kinds = ("xfs", "ext4")
 
     def test_copied_snapshots_can_be_deleted(self) -> None:

@@ -111,6 +111,7 @@ class Site(test_backups.StoppedVms):
 
 
 class Parts(test_backups.StoppedVms):
+    slow = True
     step_needs = ("servers", "release-c24a275")
 
     def add_policy(self, fields):

@@ -95,6 +95,7 @@ class Guards(Case):
 
 
 class Orders(Case):
+    slow = True
     step_needs = ("release-89b78be",)
 
     def add_host(self):

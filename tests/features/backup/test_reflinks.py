@@ -104,6 +104,7 @@ def spoil(path: str, offset: int) -> None:
 
 
 class Mixed(Reflinks):
+    slow = True
     kinds = ("xfs", "btrfs", "ext4")
     hosts = (1,)
 
@@ -236,6 +237,7 @@ class Mixed(Reflinks):
 
 
 class OneNode(Reflinks):
+    slow = True
     kinds = ("xfs",)
 
     def room(self) -> int:
@@ -343,6 +345,7 @@ class OneNode(Reflinks):
 class LostSectors(Reflinks):
     """B20"""
 
+    slow = True
     kinds = ("ext4", "ext4", "ext4")
 
     def test_a_rollback_saves_all_that_is_readable(self) -> None:
@@ -387,6 +390,7 @@ class LostSectors(Reflinks):
 
 
 class NodeLoss(Reflinks):
+    slow = True
     kinds = ("xfs",) * 3
 
     def test_copies_follow_replicas_and_survive_a_node(self) -> None:
@@ -423,6 +427,7 @@ class NodeLoss(Reflinks):
 
 
 class FromLevel9(Reflinks):
+    slow = True
     step_needs = ("release-c24a275",)
     install = test_previous_release.Upgrade.install
 

@@ -12,6 +12,8 @@ STOP, ERASE, START, WARNING = ("%s vm web" % effect for effect in ("stop", "eras
 
 
 class TwoSites(test_dry_runs.Case):
+    slow = True
+
     def setUp(self) -> None:
         self.a, self.b = sites = [self.enterContext(stand_ins.Cluster(1, name="site-" + name)) for name in "ab"]
         os.mkdir(self.a.root + "/nas")

@@ -88,6 +88,8 @@ class Plans(test_sites.Sites):
 
 
 class EarlierPoints(Plans):
+    slow = True
+
     def history(self, vm: str) -> list[tuple[Any, bytes]]:
         """Three points with their content. The standby has the last."""
         self.a.apply(1, VM % (vm, ""), True, "--wait")
@@ -153,6 +155,7 @@ class EarlierPoints(Plans):
 
 
 class Interruptions(Plans):
+    slow = True
     nodes_of_b = 3
 
     def interrupt(self, volume: str, disturb: Any) -> tuple[str, bytes, bytes]:
@@ -204,6 +207,8 @@ class Interruptions(Plans):
 
 
 class Volumes(Plans):
+    slow = True
+
     def test_a_standby_follows_and_is_guarded(self) -> None:
         a, b = self.a, self.b
         self.standby("data", "interval: 1s\n")
@@ -320,6 +325,8 @@ class Volumes(Plans):
 
 
 class EncryptedVolumes(Plans):
+    slow = True
+
     def test_a_standby_is_encrypted_or_refused(self) -> None:
         a, b = self.a, self.b
         self.addCleanup(encrypted.enable(a).close)
@@ -342,6 +349,7 @@ class Previous(first_release.Cluster, harness.NoGuests):
 
 
 class OlderSite(Plans):
+    slow = True
     step_needs = ("release-3e8c35c",)
 
     @classmethod

@@ -102,6 +102,7 @@ class Sites(unittest.TestCase):
 
 
 class StoppedVms(Sites):
+    slow = True
     nodes_of_b = 3
 
     def define(self, vm, disk_list="{name: root, size: 4MiB}", extra="networks: []\n"):
@@ -438,6 +439,7 @@ class StoppedVms(Sites):
 
 
 class WithGuests(Sites):
+    slow = True
     make = harness.Cluster
 
     def first_found(self, c, vm):

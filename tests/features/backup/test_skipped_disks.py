@@ -56,6 +56,7 @@ def differing(found, expected):
 
 
 class Skipped(test_backups.StoppedVms):
+    slow = True
     step_needs = ("release-a2d25d4",)
 
     @classmethod

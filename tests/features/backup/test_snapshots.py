@@ -111,6 +111,7 @@ class Snapshots(harness.ClusterCase):
 
 
 class OneNode(Snapshots):
+    slow = True
     nodes = 1
     own_disks = True
 
@@ -230,6 +231,7 @@ class OneNode(Snapshots):
 
 
 class NodeLoss(Snapshots):
+    slow = True
     own_disks = True
 
     def tearDown(self):
@@ -349,6 +351,7 @@ class NodeLoss(Snapshots):
 
 
 class Removal(Snapshots):
+    slow = True
     nodes = 4
 
     def test_copies_follow_the_members(self):
@@ -372,6 +375,8 @@ class Removal(Snapshots):
 
 
 class WithAWitness(Snapshots):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = witnessed.Witnessed(cls.__name__)
@@ -403,6 +408,7 @@ class WithAWitness(Snapshots):
 
 
 class RunningGuest(Snapshots):
+    slow = True
     needs_linux = True
 
     @classmethod

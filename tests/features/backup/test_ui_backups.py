@@ -21,6 +21,8 @@ POINTS, PLAN = "[data-points] tbody", "[data-plan=shop]"
 
 
 class Backups(test_ui.UiCase):
+    slow = True
+
     @classmethod
     def create_cluster(cls):
         return harness.NoGuests(1, name=cls.__name__)

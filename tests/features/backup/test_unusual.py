@@ -55,6 +55,7 @@ class Case(test_backups.Backups):
 
 
 class Hold(Case):
+    slow = True
     nodes = 3
 
     def test_random_data_holds_the_earlier_points(self):

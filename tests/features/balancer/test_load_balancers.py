@@ -50,6 +50,8 @@ class Case(Sets, Shop):
 
 
 class UnderLoad(Case):
+    slow = True
+
     def test_scaling_and_an_update_lose_no_request(self):
         self.apply(vm_set("web", template(), count=1))
         self.addCleanup(self.remove, "web")
@@ -72,6 +74,8 @@ class UnderLoad(Case):
 
 
 class Address(Case):
+    slow = True
+
     def test_it_moves_and_never_answers_from_two_nodes(self):
         c = self.c
         self.start_vm("web", self.with_agent(labels={"app": "web"}))
@@ -142,6 +146,8 @@ class Address(Case):
 
 
 class Managed(Case):
+    slow = True
+
     def test_tcp_and_udp_ports_are_published(self):
         root = self.c.root
         subprocess.run(["cc", "-static", "-s", "-o", root + "/echo", harness.ROOT + "/tests/guest/udp_echo.c"],

@@ -58,6 +58,7 @@ class TokenRegistry:
 
 
 class Builds(harness.ClusterCase):
+    slow = True
     step_needs = ("container-kernel", *tofu.Case.step_needs)
 
     @classmethod

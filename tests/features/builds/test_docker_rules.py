@@ -33,6 +33,7 @@ def container(name, image, settings=None, **fields):
 
 
 class Guest(test_containers.Containers):
+    slow = True
     nodes = 1
 
     def test_arguments_clock_health_and_shutdown(self):
@@ -69,6 +70,8 @@ class Guest(test_containers.Containers):
 
 
 class Documents(test_containers.Containers):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = harness.NoGuests(1, name=cls.__name__)
@@ -109,6 +112,7 @@ class Documents(test_containers.Containers):
 
 
 class Registries(harness.ClusterCase):
+    slow = True
     step_needs = ("container-kernel",)
     serve, post, apply = test_builds.Builds.serve, test_builds.Builds.post, test_builds.Builds.apply
 

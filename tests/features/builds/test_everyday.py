@@ -22,6 +22,7 @@ class Cluster(harness.Cluster):
 
 
 class HandStarted(harness.ClusterCase):
+    slow = True
     step_needs = ("container-kernel",)
 
     @classmethod

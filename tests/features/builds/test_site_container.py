@@ -19,6 +19,7 @@ while :; do sleep 1; done
 
 
 class Site(harness.ClusterCase):
+    slow = True
     long_needs = ()
     step_needs = ("container-kernel",)
 

@@ -35,6 +35,8 @@ class Site(harness.NoGuests):
 
 
 class Uploads(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = Site(2, name=cls.__name__)

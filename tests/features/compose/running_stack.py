@@ -57,6 +57,8 @@ scrape_configs:
 
 
 class Stack(running_services.Running):
+    slow = True
+
     def tool(self, service, *argv):
         self.service = service
         return self.output(["env", "PGPASSWORD=" + PASSWORD, *self.client(*argv)])

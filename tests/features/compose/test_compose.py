@@ -173,6 +173,7 @@ class Conversion(Files):
 
 
 class Applied(Services, Files):
+    slow = True
     cluster_type = RoomyWithoutGuests
     nodes = 1
     STACK = """

@@ -15,6 +15,7 @@ services:
 
 
 class Pasted(wizard_case.Wizards, test_ui.UiCase):
+    slow = True
     nodes = 2
 
     @classmethod

@@ -19,6 +19,7 @@ NUMBERS = itertools.count(80)
 
 
 class SecondImport(Services, test_compose.Files):
+    slow = True
     cluster_type = RoomyWithoutGuests
     nodes = 1
 

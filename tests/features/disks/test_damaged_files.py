@@ -14,6 +14,8 @@ from faulty_disks import SECTOR
 
 
 class Files(test_storage_faults.Faults):
+    slow = True
+
     def setUp(self):
         super().setUp()
         self.vm, self.victim, self.dir = self.vms[0], 1, pathlib.Path(self.c.node(1).dir)

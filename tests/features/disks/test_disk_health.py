@@ -19,6 +19,8 @@ PENDING = {"ata_smart_attributes.table[3].id": 197, "ata_smart_attributes.table[
 
 
 class Health(unittest.TestCase):
+    slow = True
+
     def begin(self, cluster, nodes):
         self.smart = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kt-smart-")))
         self.enterContext(mock.patch.dict(os.environ, KEDGE_SMART_DIR=str(self.smart)))

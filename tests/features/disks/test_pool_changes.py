@@ -17,6 +17,8 @@ SIZE = 32 * MIB
 
 
 class LastReplica(unittest.TestCase):
+    slow = True
+
     def begin(self, kind):
         c = self.c = self.enterContext(harness.NoGuests(1, name="pool-last"))
         self.pool = Pool(self, 1, "hdd", kind)
@@ -96,6 +98,7 @@ class Names(unittest.TestCase):
 
 
 class OtherPools(unittest.TestCase):
+    slow = True
     begin, wait_moved, stop_at = test_pools.Moves.begin, test_pools.Moves.wait_moved, test_pools.Moves.stop_at
 
     def move(self, volume, pool):

@@ -25,6 +25,7 @@ class Cluster(stand_ins.Cluster):
 
 class Default(unittest.TestCase):
     """Both VMs run on n1. `till` is in the default pool, which fails there, and `nvr` in another."""
+    slow = True
     node_of = test_pool_faults.Faults.node_of
 
     def setUp(self):

@@ -88,6 +88,8 @@ class Faults(unittest.TestCase):
 
 
 class Xfs(Faults):
+    slow = True
+
     def test_unmounted(self):
         self.unmount("xfs")
 
@@ -114,6 +116,8 @@ class Xfs(Faults):
 
 
 class Ext4(Faults):
+    slow = True
+
     def test_unmounted(self):
         self.unmount("ext4")
 

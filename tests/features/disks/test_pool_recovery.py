@@ -29,6 +29,8 @@ class Case(unittest.TestCase):
 
 
 class LostPools(Case):
+    slow = True
+
     def test_the_source_is_lost_between_the_renames(self):
         self.begin()
         self.move("v", "xfs")
@@ -137,6 +139,7 @@ class HungPools(Case):
 
 
 class Upgrade(Case):
+    slow = True
     step_needs = ("release-3e8c35c",)
 
     def test_moves_that_the_previous_release_has_begun(self):

@@ -60,6 +60,8 @@ class Case(system_disks.Case):
 
 
 class Restored(Case):
+    slow = True
+
     def test_from_a_disk_image(self):
         self.save()
         self.move()
@@ -104,6 +106,7 @@ class Restored(Case):
 class OnlyNode(Case):
     """Nothing tells it that it was rolled back."""
 
+    slow = True
     nodes = 1
     problem = "newer files are in another pool; stop the VM, and set pool=hdd"
 

@@ -12,6 +12,7 @@ from pools import DEADLINE, Pool, Writer
 
 
 class Upgrade(unittest.TestCase):
+    slow = True
     step_needs = ("release-aa6213a", "release-a2d25d4")
 
     def install(self, i, source, way_back):

@@ -114,6 +114,8 @@ class Placement(unittest.TestCase):
 class Moves(unittest.TestCase):
     """With a single replica, nothing else could hide a loss."""
 
+    slow = True
+
     def begin(self, level=None, cluster=harness.NoGuests):
         self.steps = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(mock.patch.dict(os.environ, LD_PRELOAD=harness.BUILD + "/stop_in_move.so",

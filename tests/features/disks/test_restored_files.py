@@ -12,6 +12,7 @@ from pools import DEADLINE
 
 
 class Unused(test_pool_restored.Case):
+    slow = True
     nodes = 1
 
     def alert(self) -> str:

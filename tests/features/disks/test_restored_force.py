@@ -9,6 +9,8 @@ from pools import DEADLINE
 
 
 class Forgotten(test_state_rolled_back.Case):
+    slow = True
+
     def wait_without_intents(self, *nodes: int) -> None:
         """An intent would reveal the difference. The page with them follows the superblock and both state pages."""
         def has_intent(i: int) -> bool:

@@ -10,6 +10,8 @@ from pools import DEADLINE, Pool, Writer
 
 
 class Grown(test_state_rolled_back.Case):
+    slow = True
+
     def test_it_asks_for_its_later_size(self):
         name = test_state_rolled_back.VOLUME
         with self.writer.lock:

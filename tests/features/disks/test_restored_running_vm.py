@@ -47,6 +47,8 @@ class Case(test_state_rolled_back.Case):
 class Failover(Case):
     """The restored state starts the VM by itself, in the same epoch as the forgotten failover."""
 
+    slow = True
+
     def is_decided(self):
         return disks.is_whole(self.c, 1, self.volume) or "newer" in disks.volume(self.c, 1, self.volume)["problem"]
 
@@ -69,6 +71,8 @@ class Failover(Case):
 
 
 class NoRestore(Case):
+    slow = True
+
     def test_a_rebuilt_state_does_not_end_the_vm(self):
         """The Raft log has every epoch that the replica has obeyed."""
         c = self.c

@@ -19,6 +19,8 @@ class Case(test_state_rolled_back.Case):
 
 
 class Together(Case):
+    slow = True
+
     def cold_starts(self):
         return [event for event in self.c.kedge(1, "events")["events"] if "lost power" in event["text"]]
 
@@ -64,6 +66,8 @@ class Together(Case):
 class Files(Case):
     """A copy of the files has other inodes, so each node rebuilds its state from the log."""
 
+    slow = True
+
     def copy_image(self, i, source, target):
         directory = self.c.node(i).dir
         source, target = (directory + ("" if name == ".img" else name) for name in (source, target))
@@ -80,6 +84,8 @@ class Files(Case):
 
 class Late(Case):
     """The stale replica serves while the newer one is absent."""
+
+    slow = True
 
     def setUp(self):
         super().setUp()

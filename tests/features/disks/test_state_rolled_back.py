@@ -102,6 +102,8 @@ class Case(system_disks.Case):
 
 
 class AllNodes(Case):
+    slow = True
+
     def test_the_secondary_has_missed_writes(self):
         self.write_without(2)
         with self.writer.lock:
@@ -118,6 +120,8 @@ class AllNodes(Case):
 class LateNode(Case):
     """The cold start waits two minutes for it."""
 
+    slow = True
+
     def test_the_newer_replica_is_kept(self):
         self.write_without(3)
         with self.writer.lock:
@@ -131,6 +135,8 @@ class LateNode(Case):
 
 class LateProof(Case):
     """Only the late replica has an epoch above the row's."""
+
+    slow = True
 
     def test_the_newer_replica_is_kept(self):
         self.save_while_running()

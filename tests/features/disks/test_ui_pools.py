@@ -8,6 +8,7 @@ import test_ui
 
 
 class Pools(test_ui.UiCase):
+    slow = True
     nodes = 1
 
     @classmethod

@@ -55,6 +55,8 @@ class Case(unittest.TestCase):
 
 
 class Replicas(Case):
+    slow = True
+
     def test_a_rebooted_or_single_replica_is_no_spare(self) -> None:
         self.begin(3)
         c = self.c

@@ -162,6 +162,7 @@ class Guest(moves.Guest):
 
 
 class StolenNode(Case):
+    slow = True
     namespaces = True
 
     def enable(self):
@@ -259,6 +260,7 @@ class StolenNode(Case):
 
 class Copies(Case):
     """Stopped VMs in an encrypted cluster, and in a plain one that shares its backup target."""
+    slow = True
     step_needs = ("container-kernel",)
 
     @classmethod

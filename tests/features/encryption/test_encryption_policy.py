@@ -98,6 +98,8 @@ class Case(harness.ClusterCase):
 class Site(Case):
     """Requires the TPM, and one of the tang servers on site and at headquarters."""
 
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.tpms = {i: cls.serve(key_servers.Tpm()) for i in (1, 2, 3)}
@@ -216,6 +218,8 @@ class Site(Case):
 
 class Changes(Case):
     """Each case starts and ends with a policy that requires one of two tang servers."""
+
+    slow = True
 
     @classmethod
     def setUpClass(cls):
@@ -482,6 +486,7 @@ class TokenAndKeyVault(Case):
 
 
 class Upgrade(Case):
+    slow = True
     step_needs = ("release-335206d",)
 
     @classmethod

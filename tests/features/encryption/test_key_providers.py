@@ -20,6 +20,7 @@ DEADLINE = 90
 
 
 class KeyProviders(harness.ClusterCase):
+    slow = True
     step_needs = ("servers",)
     vault = None
 

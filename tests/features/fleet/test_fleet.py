@@ -51,6 +51,8 @@ class HubCase(harness.ClusterCase):
 
 
 class ThreeSites(HubCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()

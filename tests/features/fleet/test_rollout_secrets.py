@@ -129,6 +129,7 @@ class OwnSite(test_fleet.HubCase):
 
 
 class PreviousRelease(test_fleet.HubCase):
+    slow = True
     nodes = 1
     step_needs = ("release-89b78be",)
 

@@ -46,6 +46,8 @@ class Case(test_fleet.HubCase):
 
 
 class Rings(Case):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
@@ -115,6 +117,7 @@ class Rings(Case):
 
 
 class MixedReleases(Case):
+    slow = True
     step_needs = ("release-c24a275",)
 
     def test_an_old_site_an_old_hub_and_their_upgrade(self):

@@ -9,6 +9,7 @@ import test_ui
 
 
 class Fleet(test_ui.UiCase):
+    slow = True
     step_needs = ("release-c24a275",)
 
     @classmethod

@@ -27,6 +27,7 @@ def validate(path):
 
 
 class GitOps(harness.ClusterCase):
+    slow = True
     long_needs = ()
 
     @classmethod

@@ -30,6 +30,8 @@ def network(name: str, **more: object) -> dict[str, Any]:
 
 
 class Previews(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls) -> None:
         cls.cluster = c = stand_ins.Cluster(1, namespaces=True, name="previews")

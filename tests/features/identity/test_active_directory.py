@@ -51,6 +51,8 @@ class Visitor(web.Client):
 
 @unittest.skipUnless(samba_dc.is_installed(), "Samba is not installed")
 class ActiveDirectory(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.dc = samba_dc.Controller()

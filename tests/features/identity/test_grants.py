@@ -33,6 +33,7 @@ class Cluster(harness.Cluster):
 
 
 class Grants(harness.ClusterCase):
+    slow = True
     step_needs = ("servers",)
 
     @classmethod

@@ -31,6 +31,7 @@ VM = "kind: vm\nname: %s\nproject: %s\nmemory: 64MiB\nrun: false\nnetworks: []\n
 
 @unittest.skipUnless(oidc_servers.has_oidc_provider(), "oidc-provider is not installed")
 class Login(harness.ClusterCase):
+    slow = True
     step_needs = ("servers",)
 
     @classmethod
@@ -299,6 +300,7 @@ class Login(harness.ClusterCase):
 
 
 class EarlierRelease(harness.ClusterCase):
+    slow = True
     step_needs = ("release-335206d",)
 
     @classmethod

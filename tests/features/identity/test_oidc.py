@@ -116,6 +116,7 @@ class OidcCase(harness.ClusterCase):
 
 
 class Logins(OidcCase):
+    slow = True
     nodes = 1
 
     def token(self, header=None, **claims):
@@ -376,6 +377,7 @@ class Logins(OidcCase):
 
 
 class Outage(OidcCase):
+    slow = True
     nodes = 3
 
     def test_failover_outage_and_restart(self):

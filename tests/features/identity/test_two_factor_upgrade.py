@@ -16,6 +16,7 @@ DEADLINE = 60
 
 
 class Lifetime(test_rebuild_state.Case):
+    slow = True
     step_needs = ("release-a2d25d4",)
 
     def check_login(self, c: harness.Cluster, app: authenticator.App) -> None:

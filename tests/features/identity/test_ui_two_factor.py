@@ -18,6 +18,7 @@ IDLE_S = 20
 
 
 class TwoFactorPages(test_ui.UiCase):
+    slow = True
     nodes = 1
 
     def inspect(self, view: str) -> None:

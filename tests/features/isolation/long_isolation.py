@@ -9,6 +9,8 @@ ADDRESS = "10.77.0.50"
 
 
 class Unconfirmed(Sets, Shop):
+    slow = True
+
     def test_it_is_not_reported_as_done(self):
         """With one replica the VM cannot fail over, so its guest keeps running while kedged is down."""
         c = self.c

@@ -17,6 +17,8 @@ DISKS = [{"name": "data", "size": "4MiB", "replicas": 3}]
 
 
 class Traffic(Sets, Shop):
+    slow = True
+
     def inside(self, command):
         return self.c.command(None, "vm", "exec", "till", "--", "/bin/sh", "-c", command, check=False).stdout
 

@@ -12,6 +12,7 @@ from kube_controller import ATTACHMENTS, CLAIMS, PROGRAM, PVS, Case
 
 
 class ApiServer(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case):
+    slow = True
     step_needs = (*Case.step_needs, "kubernetes-programs", "etcd")
 
     @classmethod

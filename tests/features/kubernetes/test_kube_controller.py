@@ -10,6 +10,8 @@ from kube_controller import ATTACHMENTS, CLAIMS, FIRST, MIB, PVS, THIRD, Case
 
 
 class Logic(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case):
+    slow = True
+
     def test_invalid_settings(self):
         for name, values in (("KEDGE_PROJECT", [""]), ("KEDGE_ENDPOINTS", ["", "http://127.0.0.1"]),
                              ("KUBERNETES_ENDPOINT", [""]), ("KEDGE_WORKERS", ["worker"]),
@@ -37,6 +39,8 @@ class Logic(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case):
 
 class Interruptions(Case):
     """Being stopped before a request equals being stopped after the previous change, so each change is a case."""
+
+    slow = True
 
     def is_change(self, method, path):
         return method != "GET" and not path.endswith(("/project.list", "/events"))

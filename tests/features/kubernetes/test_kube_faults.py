@@ -101,6 +101,8 @@ class FullDisk(ThreeNodes):
 
 
 class Faults(ThreeNodes):
+    slow = True
+
     def test_full_quota(self):
         self.add_claim("first", "%dMi" % (QUOTA_MIB - 21))
         self.add_claim()

@@ -72,6 +72,7 @@ def wait_until(condition):
 
 
 class NodePlugin(unittest.TestCase):
+    slow = True
     step_needs = ("kubernetes-driver",)
 
     def setUp(self):

@@ -17,6 +17,7 @@ DROP = "table ip silent { chain i { type filter hook input priority 0; iifname t
 
 
 class Cables(harness.ClusterCase):
+    slow = True
     namespaces = True
 
     def inside(self, node, *argv):

@@ -13,6 +13,8 @@ import history_files
 class Activity(harness.ClusterCase):
     """Its one guest is a boot sector that halts."""
 
+    slow = True
+
     def tasks(self, i=1, *args):
         return [(task["kind"], task["object"], task["state"]) for task in self.c.kedge(i, "tasks", *args)["tasks"]]
 
@@ -84,6 +86,7 @@ class Activity(harness.ClusterCase):
 class GuestMemory(harness.ClusterCase):
     """Only Debian's kernel has the balloon driver."""
 
+    slow = True
     nodes = 1
     needs_linux = True
 

@@ -28,6 +28,7 @@ def point(history, second):
 
 
 class Failover(harness.ClusterCase):
+    slow = True
     needs_linux = True
     namespaces = True
 
@@ -170,6 +171,8 @@ class Failover(harness.ClusterCase):
 
 
 class WithoutGuests(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = harness.NoGuests(cls.nodes, name=cls.__name__)

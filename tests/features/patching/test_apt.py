@@ -22,6 +22,8 @@ HOST = f"bash {harness.ROOT}/features/updates/kedge-update.sh "
 
 
 class Apt(unittest.TestCase):
+    slow = True
+
     def setUp(self) -> None:
         self.dir = Path(self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")))
         for name in DIRECTORIES.split():

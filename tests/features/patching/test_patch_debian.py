@@ -29,6 +29,7 @@ COMMANDS = {"shop": "/opt/shop/busybox httpd -f -h /opt/shop -p %d",
 
 
 class Debian(test_patching.Case, test_networks.Shop):
+    slow = True
     nodes = 1
     step_needs = ("debian-image",)
 

@@ -9,6 +9,7 @@ from key_servers import document
 
 
 class Windows(test_patching.Case):
+    slow = True
     nodes = 1
     namespaces = True
 

@@ -61,6 +61,7 @@ class Case(harness.ClusterCase):
 
 
 class Runs(Case):
+    slow = True
     nodes = 1
 
     @contextlib.contextmanager
@@ -168,6 +169,7 @@ class Runs(Case):
 
 
 class Restarts(Case):
+    slow = True
     nodes = 1
 
     def test_a_failing_check_waits_for_the_installation(self):
@@ -192,6 +194,8 @@ class Restarts(Case):
 
 
 class Faults(Case):
+    slow = True
+
     def test_a_new_leader_a_migration_and_a_failover(self):
         c = self.c
         c.apply(1, document("project", "shop"))
@@ -218,6 +222,7 @@ class Faults(Case):
 
 
 class Schedule(Case):
+    slow = True
     nodes = 1
 
     def test_a_halted_plan_waits_and_a_failed_one_does_not(self):

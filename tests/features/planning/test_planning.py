@@ -55,6 +55,7 @@ class Sensors(harness.Cluster):
 
 
 class Balancing(Case):
+    slow = True
     needs_linux = True
 
     @classmethod
@@ -151,6 +152,7 @@ class History(Case):
 
 
 class Usage(Case):
+    slow = True
     needs_linux = True
 
     def groups(self, i=1, *args):

@@ -42,6 +42,8 @@ class Case(harness.ClusterCase):
 
 
 class Documents(Case):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = harness.NoGuests(3, name=cls.__name__)
@@ -185,6 +187,7 @@ class Documents(Case):
 
 
 class Guests(Case):
+    slow = True
     needs_linux = True
 
     def test_the_baseline_vulnerabilities_and_a_failover_against_a_policy(self):

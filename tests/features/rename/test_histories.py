@@ -101,6 +101,7 @@ class Histories(test_backups.StoppedVms):
 
 
 class Upgrade(unittest.TestCase):
+    slow = True
     step_needs = ("release-a2d25d4",)
 
     def test_it_waits_for_all_nodes_and_outlasts_the_leader(self) -> None:

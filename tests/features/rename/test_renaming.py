@@ -23,6 +23,8 @@ def stopped(name: str, **fields: Any) -> dict[str, Any]:
 
 
 class Renaming(test_backups.StoppedVms):
+    slow = True
+
     def spec(self, kind: str, name: str) -> Any:
         return stand_ins.call(self.c.node(1), "resource.get", kind=kind, name=name)["spec"]
 

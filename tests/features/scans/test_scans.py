@@ -117,6 +117,7 @@ class Feeds(Case):
 
 
 class Scans(Case):
+    slow = True
     needs_linux = True
 
     def in_guest(self, script):

@@ -9,6 +9,7 @@ from key_servers import document
 
 
 class Remediation(test_ui.UiCase):
+    slow = True
     nodes = 1
 
     @classmethod

@@ -19,6 +19,8 @@ CHECK = {"check": {"type": "http", "interval": "1s", "failures": 1000}}
 
 
 class Members(Sets, test_networks.Shop):
+    slow = True
+
     def volumes(self):
         return {v["name"] for v in self.kedge("volume", "ls")["volumes"]}
 
@@ -104,6 +106,7 @@ class Members(Sets, test_networks.Shop):
 
 
 class Scaling(Sets):
+    slow = True
     needs_linux = True
     nodes = 1
 
@@ -178,6 +181,7 @@ class Scaling(Sets):
 
 
 class Containers(Sets, test_containers.Containers):
+    slow = True
     nodes = 1
 
     def test_an_update_of_the_image(self):
@@ -198,6 +202,7 @@ class Containers(Sets, test_containers.Containers):
 
 
 class Upgrade(test_previous_release.Upgrade):
+    slow = True
     step_needs = ("release-80d4067",)
 
     @classmethod

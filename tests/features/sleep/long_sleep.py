@@ -17,6 +17,7 @@ OUTSIDE = "10.77.0.253"
 
 
 class Faults(test_sleep.Case):
+    slow = True
     nodes = 4
 
     def test_a_node_that_does_not_wake(self):
@@ -204,6 +205,7 @@ class Failover(test_sleep.Case):
 
 
 class Buttons(test_ui.UiCase):
+    slow = True
     nodes = 4
 
     @classmethod
@@ -227,6 +229,8 @@ class Buttons(test_ui.UiCase):
 
 
 class Guest(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = test_sleep.WithStandbys(4, namespaces=True, name=cls.__name__)

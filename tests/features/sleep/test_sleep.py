@@ -98,6 +98,8 @@ class Case(harness.ClusterCase):
 
 
 class StandIn(Case):
+    slow = True
+
     def test_a_node_sleeps_and_wakes_when_another_dies(self):
         c, spare = self.c, self.spare
         self.assertIn("it is a voter", self.refusal("node", "sleep", "n1", "--force"))

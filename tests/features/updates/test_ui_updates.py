@@ -7,6 +7,7 @@ import update_hosts
 
 
 class Updates(test_ui.UiCase):
+    slow = True
     nodes = 1
 
     @classmethod

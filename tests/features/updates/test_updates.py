@@ -20,6 +20,8 @@ CLOSED = time.strftime("%a Europe/Berlin", time.gmtime(time.time() + 3 * 86400))
 
 
 class Site(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = update_hosts.Cluster(3, name=cls.__name__)
@@ -193,6 +195,8 @@ class Proxy(http.server.BaseHTTPRequestHandler):
 
 
 class Fleet(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = hub = harness.NoGuests(1, name=cls.__name__)

@@ -45,6 +45,7 @@ def free_addresses(n):
 
 @unittest.skipUnless(shutil.which("pebble") and shutil.which("lego"), "pebble and lego are not installed")
 class Acme(unittest.TestCase):
+    slow = True
     step_needs = ("servers",)
 
     def setUp(self):

@@ -25,6 +25,8 @@ PASSWORD = "correct horse"
 
 
 class Management(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = harness.NoGuests(3, namespaces=True, name="management")

@@ -16,6 +16,7 @@ import web
 
 
 class Tasks(tasks_guests.GuestTasks, tasks_operation.OperationTasks, tasks_setup.SetupTasks, test_ui.UiCase):
+    slow = True
     needs_linux = True
     spare = 2
 

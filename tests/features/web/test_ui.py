@@ -71,6 +71,7 @@ class UiCase(harness.ClusterCase):
 class Pages(UiCase):
     """One node, without guests."""
 
+    slow = True
     nodes = 1
     spare = 1
 

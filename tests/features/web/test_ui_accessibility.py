@@ -23,6 +23,7 @@ DIALOGS = [("vms/web/hardware", "Edit NIC 1"), ("vms/web/hardware", "Add disk"),
 
 @unittest.skipUnless(AXE.exists(), "axe-core is missing: run tests/install-servers.sh")
 class Accessibility(test_ui.UiCase):
+    slow = True
     nodes = 1
     step_needs = ("servers",)
 

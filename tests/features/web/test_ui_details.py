@@ -15,6 +15,7 @@ import wizard_case
 class Details(wizard_case.Wizards, test_ui.UiCase):
     """Its guests are boot sectors, which ignore the power button."""
 
+    slow = True
     nodes = 2
 
     @classmethod

@@ -19,6 +19,8 @@ name: hidden-team
 
 
 class Projects(test_ui.UiCase):
+    slow = True
+
     @classmethod
     def create_cluster(cls):
         return harness.NoGuests(1, name=cls.__name__)

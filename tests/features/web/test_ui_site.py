@@ -22,6 +22,7 @@ import wizard_case
 class Site(wizard_case.Wizards, test_ui.UiCase):
     """Each node has its own interfaces."""
 
+    slow = True
     nodes = 2
     step_needs = ()
 

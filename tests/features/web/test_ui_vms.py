@@ -33,6 +33,7 @@ class Site(harness.NoGuests):
 
 
 class Vms(wizard_case.Wizards, test_ui.UiCase):
+    slow = True
     step_needs = ()
 
     @classmethod

@@ -35,6 +35,7 @@ def with_null_types(schema):
 
 
 class Api(harness.ClusterCase):
+    slow = True
     nodes = 1
 
     @classmethod

@@ -132,6 +132,7 @@ class Process(harness.ClusterCase):
 class BadRequests(harness.ClusterCase):
     """After each case, the same kedge-web must still serve."""
 
+    slow = True
     long_needs = ()
     nodes = 1
 
@@ -373,6 +374,7 @@ class ThreeNodes(harness.ClusterCase):
 
 
 class Consoles(harness.ClusterCase):
+    slow = True
     needs_linux = True
 
     def read_until(self, ws, pattern):

@@ -1,0 +1,36 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The table steps.tsv, whose times tell the scheduler which steps to start first, and how many fit together.
+
+`tests/run.sh --record` writes it. A missing or outdated row can only make a run slower.
+"""
+import pathlib
+
+PATH = pathlib.Path(__file__).with_name("steps.tsv")
+
+
+def read():
+    rows = [line.split() for line in PATH.read_text("utf-8").splitlines()[1:]]
+    return {name: (float(wall_s), float(cpu_s)) for name, wall_s, cpu_s in rows}
+
+
+def write(table):
+    lines = ["%s\t%.1f\t%.1f\n" % (name, *row) for name, row in sorted(table.items())]
+    new = PATH.with_suffix(".new")
+    try:
+        new.write_text("step\twall_s\tcpu_s\n" + "".join(lines), "utf-8")
+        new.replace(PATH)
+    finally:
+        new.unlink(missing_ok=True)
+
+
+def annotate(steps):
+    table = read()
+    for step in steps:
+        step.wall_s, step.cpu_s = table.get(step.name, (None, None))
+    return steps
+
+
+def record(steps, outcomes):
+    """Setup steps count no case and get no row: their times depend on the caches. Rows of unknown steps are dropped."""
+    table = read() | {o.name: (o.wall_s, o.cpu_s) for o in outcomes if o.passed and not o.failed}
+    write({step.name: table[step.name] for step in steps if step.name in table})
