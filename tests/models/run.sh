@@ -35,6 +35,7 @@ build lease_model
 build members_model -pthread
 build recover_model
 build repair_model
+build hole_model
 build checksum_model
 build seal_model
 build snapshot_model
@@ -75,6 +76,7 @@ done
 run 0 volume_model N=2 W=1 F=1 C=1 P=0 R=0 E=3 layout=4 grow=1
 run 0 volume_model N=2 W=1 F=1 C=0 P=1 R=0 E=3 layout=4 grow=1 early=1
 run 1 volume_model N=2 W=1 F=1 C=0 P=0 R=0 E=3 ackAll=0
+run 0 volume_model N=2 W=1 F=1 C=0 P=1 R=1 E=3 out=1 keepjoin=1
 run 0 kept_model 2 4 2
 run 0 kept_model 3 3 1
 for switch in nosilent noremoved nolost nonewer latereport anyseal anyincarnation through together; do
@@ -126,6 +128,10 @@ done
 run 0 repair_model
 for switch in nolock anypeer halfsettled nojoiner; do
 	run 1 repair_model $switch
+done
+run 0 hole_model
+for switch in nosums inflight pending oneside nocut; do
+	run 1 hole_model $switch
 done
 run 0 checksum_model
 for switch in noverify trustcrashed clearfirst blindsalvage doubtwins peerstays doubtends nofinding; do

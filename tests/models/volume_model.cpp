@@ -1253,6 +1253,18 @@ static void succ(const St &t0, const Emit &emit)
 				t.n[p].addmark = P.view;
 				go({A_JPROP, (u8)p, (u8)x});
 			}
+			if (P.jph < 4 && t0.nR < Rmax && R.keepjoin) { // V65: the need stays, the phases are repeated
+				t = t0;
+				t.nR++;
+				Node &Q = t.n[p];
+				dropConn(t, p, x);
+				for (int s = 0; s < S; s++)
+					Q.op[s].acked &= ~(1 << x);
+				Q.flAck &= ~(1 << x);
+				Q.jph = 1;
+				Q.jfs = 0;
+				go({A_JABANDON, (u8)p, (u8)x});
+			}
 			if (P.jph < 4 && t0.nR < Rmax) {
 				t = t0;
 				t.nR++;
