@@ -10,15 +10,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PATIENCE_MS  3000
-#define LARGE_BODIES 48 /* more than in the failover of any VM */
+#define PATIENCE_MS        3000
+#define COMMIT_PATIENCE_MS 10000
+#define COMMIT_EVERY_MS    1000
+#define LARGE_BODIES       48 /* more than in the failover of any VM */
 
 struct waiting_entry {
 	struct waiting_entry *next;
 	uint64_t index;
 	bool is_large, is_skipped;
 	struct store *store; /* to which it is applied */
-	raft_time forked_at;
 	int rc;
 	struct store_result result;
 	size_t n;
@@ -56,13 +57,18 @@ static void applied_cb(struct consensus *c, void *entry)
 	free(e);
 }
 
+static bool has_thread(const struct consensus *c)
+{
+	return c->backlog.is_forked || c->backlog.is_committing;
+}
+
 /* The first entry, if it has this size and may be applied now. */
 static struct waiting_entry *admit(struct consensus *c, bool is_large)
 {
 	struct waiting_entry *e = c->backlog.first;
 	enum consensus_admission admission = CONSENSUS_APPLY;
 
-	if (!e || e->is_large != is_large || c->backlog.is_forked || snapshot_precedes(c, e->index))
+	if (!e || e->is_large != is_large || has_thread(c) || snapshot_precedes(c, e->index))
 		return NULL;
 	if (c->cb.admit)
 		admission = c->cb.admit(c->cb.ctx, e->index, e->bytes, e->n);
@@ -85,7 +91,7 @@ static void start_large(struct consensus *c)
 
 	if (!e)
 		return;
-	e->forked_at = c->io->time(c->io);
+	c->backlog.waits_until = c->io->time(c->io) + PATIENCE_MS;
 	e->store = store_fork(c->store);
 	c->backlog.is_forked = e->is_large = e->store != NULL;
 	if (e->store)
@@ -126,19 +132,65 @@ void consensus_begin(struct consensus *c)
 	bool was_forked = c->backlog.is_forked;
 
 	/* A node whose state hangs must lose its lease and the leadership, so the loop then hangs with it. */
-	if (was_forked && c->io->time(c->io) > c->backlog.first->forked_at + PATIENCE_MS)
+	if (has_thread(c) && c->io->time(c->io) > c->backlog.waits_until)
 		work_wait(c);
 	work_collect(c);
 	if (!was_forked) /* a large entry gets its own iteration */
 		apply_small(c);
 }
 
+/* [any] */
+static void commit_cb(struct consensus *c KEDGE_UNUSED, void *writer)
+{
+	store_commit(writer);
+}
+
+static void committed_cb(struct consensus *c, void *writer)
+{
+	store_join(c->store, writer);
+	c->backlog.is_committing = false;
+	c->backlog.next_commit = c->io->time(c->io) + COMMIT_EVERY_MS;
+}
+
+static bool is_strained(const struct log_pace *pace)
+{
+	usec_t now = clock_boottime();
+
+	return now < pace->strained_until || (pace->waits_since && now - pace->waits_since >= DISK_STRAIN);
+}
+
+/* Even a write to the page cache can wait for a busy disk. The loop risks that only if the disk has just stored these
+ * entries promptly. */
+static void commit(struct consensus *c)
+{
+	const struct log_pace *pace = c->backlog.pace;
+	raft_time now = c->io->time(c->io);
+	struct store *writer = NULL;
+
+	if (has_thread(c))
+		return;
+	if (pace && is_strained(pace)) {
+		if (now < c->backlog.next_commit && !(c->backlog.first && c->backlog.first->is_large))
+			return;
+		writer = store_fork_commit(c->store);
+	} else if (pace && pace->waits_since && pace->stored < store_applied(c->store)) {
+		return;
+	}
+	if (!writer) {
+		store_commit_paced(c->store, now * USEC_PER_MS);
+		return;
+	}
+	c->backlog.is_committing = true;
+	c->backlog.waits_until = now + COMMIT_PATIENCE_MS;
+	work_start(c, commit_cb, committed_cb, writer);
+}
+
 void consensus_end(struct consensus *c)
 {
-	store_commit_paced(c->store, c->io->time(c->io) * USEC_PER_MS);
+	commit(c);
 	snapshot_step(c);
 	witness_prepare_offer(c);
 	start_large(c);
-	if (c->backlog.first && !c->backlog.is_forked && c->cb.wake)
+	if (c->backlog.first && !has_thread(c) && c->cb.wake)
 		c->cb.wake(c->cb.ctx);
 }

@@ -104,5 +104,7 @@ int consensus_open(const struct consensus_config *config, const struct consensus
 	rv = consensus_open_on(config, cb, &d->io, disk_closed, ret, e);
 	if (rv < 0)
 		disk_closed(&d->io);
+	else if (d->writer)
+		(*ret)->backlog.pace = watermark_pace(d);
 	return rv;
 }

@@ -80,10 +80,23 @@ struct quiet {
 	} peers[NODES_MAX + 1];
 };
 
+/* How the disk keeps up with the log. */
+struct log_pace {
+	uint64_t stored;    /* the index */
+	usec_t waits_since; /* for an append; 0: none is in flight */
+	usec_t strained_until;
+};
+
+#define DISK_STRAIN (30 * USEC_PER_MS) /* for one write or sync */
+
 /* Committed entries that are not applied yet, oldest first. */
 struct backlog {
 	struct waiting_entry *first, *last;
-	bool is_forked; /* a thread applies the first */
+	bool is_forked;              /* a thread applies the first */
+	bool is_committing;          /* a thread commits the earlier ones */
+	raft_time waits_until;       /* for either thread; then the loop hangs with it */
+	raft_time next_commit;       /* on a thread */
+	const struct log_pace *pace; /* NULL: the log has no disk */
 };
 
 struct consensus {

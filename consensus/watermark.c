@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Keeps the watermark file in step with the log. It is written before an append is acknowledged, but synced by a
- * worker, so that a commit still waits for only one sync. Those syncs also measure the disk. */
+ * Keeps the watermark file in step with the log. A worker writes it before an append is acknowledged, and another
+ * syncs it later, so that a commit still waits for only one sync. Those syncs also measure the disk. */
 #include "consensus/watermark.h"
 
 #include "consensus/internal.h"
@@ -8,6 +8,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,10 +20,26 @@
 #define SYNC_PAUSE_MS 100
 #define PROBE_MS      30000 /* without a write for this long, a sync is made only to measure it */
 #define SLOW_PROBE_MS 2000
+#define STRAIN_LASTS  (60 * USEC_PER_SEC)
 
 /* Little-endian. It fits in one sector, so it is overwritten in place. */
 struct record {
 	uint64_t magic, fields[FIELDS], crc;
+};
+
+/* Where the log will end once a write has completed, unless it is truncated meanwhile. */
+struct end {
+	struct watermark_writer *writer;
+	uint64_t truncations, term, index, command;
+};
+
+struct append {
+	struct raft_io_append req, *outer;
+	raft_io_append_cb cb;
+	struct end end;
+	struct append *next;
+	int status;
+	uint64_t version; /* of the watermark that has it */
 };
 
 struct watermark_writer {
@@ -39,6 +56,21 @@ struct watermark_writer {
 	int sync_error;
 	unsigned sync_ms, probe_ms;
 	bool is_dirty, is_syncing, is_pausing, is_probing, is_detached;
+	struct log_pace pace;
+	struct {
+		struct append *first, *last; /* in the log, but not acknowledged */
+		unsigned n;                  /* including those on their way to the log */
+		bool is_closing;
+	} appends;
+	struct {
+		uv_work_t work;
+		bool is_busy;
+		struct record record;
+		uint64_t version, wanted; /* of @record, and of @mark */
+		int error;
+		pthread_mutex_t lock; /* of the file and of the next */
+		uint64_t in_file;
+	} write;
 };
 
 /* ---- the file ---- */
@@ -125,6 +157,12 @@ static void fail(struct watermark_writer *w, int error)
 	w->cb.fatal(w->cb.ctx, why);
 }
 
+static void note_time(struct watermark_writer *w, usec_t time)
+{
+	if (time >= DISK_STRAIN)
+		w->pace.strained_until = clock_boottime() + STRAIN_LASTS;
+}
+
 static void closed_cb(uv_handle_t *handle)
 {
 	struct watermark_writer *w = handle->data;
@@ -163,6 +201,7 @@ static void synced_cb(uv_work_t *work, int status KEDGE_UNUSED)
 
 	if (w->sync_error)
 		fail(w, w->sync_error);
+	note_time(w, w->sync_ms * USEC_PER_MS);
 	w->is_syncing = w->is_probing = false;
 	w->is_pausing = true;
 	if (!w->is_detached && w->disk->synced)
@@ -172,7 +211,7 @@ static void synced_cb(uv_work_t *work, int status KEDGE_UNUSED)
 
 static void sync_step(struct watermark_writer *w)
 {
-	if (w->is_syncing || w->is_pausing)
+	if (w->is_syncing || w->is_pausing || (w->is_detached && w->write.is_busy))
 		return;
 	if (w->is_dirty || w->is_probing) {
 		CHECK(uv_timer_stop(&w->pause) == 0);
@@ -186,15 +225,28 @@ static void sync_step(struct watermark_writer *w)
 	}
 }
 
+/* [any] Unless a later version is there. Returns an errno. */
+static int write_record(struct watermark_writer *w, const struct record *r, uint64_t version)
+{
+	unsigned tries = 0;
+	int error = 0;
+
+	CHECK(pthread_mutex_lock(&w->write.lock) == 0);
+	if (version > w->write.in_file) {
+		w->write.in_file = version;
+		do
+			error = pwrite(w->fd, r, sizeof *r, 0) < 0 ? errno : 0;
+		while (room_retry(-error, sizeof *r, &tries));
+	}
+	CHECK(pthread_mutex_unlock(&w->write.lock) == 0);
+	return error;
+}
+
 static void overwrite(struct watermark_writer *w)
 {
 	const struct record r = encode(&w->mark);
-	unsigned tries = 0;
-	int error;
+	int error = write_record(w, &r, ++w->write.wanted);
 
-	do
-		error = pwrite(w->fd, &r, sizeof r, 0) < 0 ? errno : 0;
-	while (room_retry(-error, sizeof r, &tries));
 	if (error)
 		fail(w, error);
 }
@@ -204,6 +256,61 @@ static void save(struct watermark_writer *w)
 	overwrite(w);
 	w->is_dirty = true;
 	sync_step(w);
+}
+
+static void acknowledge(struct watermark_writer *w, uint64_t version)
+{
+	for (struct append *a; (a = w->appends.first) && a->version <= version; free(a)) {
+		usec_t now = clock_boottime();
+
+		w->appends.first = a->next;
+		note_time(w, now - w->pace.waits_since);
+		w->pace.waits_since = --w->appends.n ? now : 0;
+		w->pace.stored = a->end.index;
+		a->cb(a->outer, a->status);
+	}
+}
+
+static void save_and_acknowledge(struct watermark_writer *w)
+{
+	save(w);
+	acknowledge(w, w->write.wanted);
+}
+
+/* [worker] */
+static void write_cb(uv_work_t *work)
+{
+	struct watermark_writer *w = work->data;
+
+	w->write.error = write_record(w, &w->write.record, w->write.version);
+}
+
+static void save_soon(struct watermark_writer *w);
+
+static void written_cb(uv_work_t *work, int status KEDGE_UNUSED)
+{
+	struct watermark_writer *w = work->data;
+
+	if (w->write.error)
+		fail(w, w->write.error);
+	acknowledge(w, w->write.version);
+	w->write.is_busy = false;
+	w->is_dirty = true;
+	if (w->write.version < w->write.wanted)
+		save_soon(w);
+	sync_step(w);
+}
+
+/* Even a write to the page cache can wait for a busy disk. */
+static void save_soon(struct watermark_writer *w)
+{
+	w->write.wanted++;
+	if (w->write.is_busy)
+		return;
+	w->write.is_busy = true;
+	w->write.record = encode(&w->mark);
+	w->write.version = w->write.wanted;
+	CHECK(uv_queue_work(w->pause.loop, &w->write.work, write_cb, written_cb) == 0);
 }
 
 static uint64_t at_most(uint64_t value, uint64_t limit)
@@ -287,12 +394,6 @@ static int truncate_log(struct raft_io *io, raft_index index)
 	return w->inner.truncate(io, index);
 }
 
-/* Where the log will end once a write has completed, unless it is truncated meanwhile. */
-struct end {
-	struct watermark_writer *writer;
-	uint64_t truncations, term, index, command;
-};
-
 static struct end end_of(struct watermark_writer *w, raft_term term)
 {
 	return (struct end){w, w->truncations, term, w->last_index, w->last_command};
@@ -309,22 +410,18 @@ static void raise_to(const struct end *end)
 	mark->last_command = end->command;
 }
 
-struct append {
-	struct raft_io_append req, *outer;
-	raft_io_append_cb cb;
-	struct end end;
-};
-
 static void append_cb(struct raft_io_append *req, int status)
 {
 	struct append *a = req->data;
+	struct watermark_writer *w = a->end.writer;
 
-	if (status == 0) {
+	if (status == 0)
 		raise_to(&a->end);
-		save(a->end.writer);
-	}
-	a->cb(a->outer, status);
-	free(a);
+	a->status = status;
+	a->version = w->write.wanted + 1;
+	*(w->appends.first ? &w->appends.last->next : &w->appends.first) = a;
+	w->appends.last = a;
+	(status != 0 || w->appends.is_closing ? save_and_acknowledge : save_soon)(w);
 }
 
 static int append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[], unsigned n,
@@ -340,11 +437,24 @@ static int append(struct raft_io *io, struct raft_io_append *req, const struct r
 		if (entries[i].type == RAFT_COMMAND)
 			w->last_command = w->last_index;
 	}
-	*a = (struct append){{.data = a}, req, cb, end_of(w, entries[n - 1].term)};
+	*a = (struct append){.req.data = a, .outer = req, .cb = cb, .end = end_of(w, entries[n - 1].term)};
 	rv = w->inner.append(io, &a->req, entries, n, append_cb);
 	if (rv != 0)
 		free(a);
+	else if (w->appends.n++ == 0)
+		w->pace.waits_since = clock_boottime();
 	return rv;
+}
+
+/* libraft expects the callbacks of all appends first. */
+static void close_log(struct raft_io *io, raft_io_close_cb cb)
+{
+	struct watermark_writer *w = writer_of(io);
+
+	w->appends.is_closing = true;
+	if (w->appends.first)
+		save_and_acknowledge(w);
+	w->inner.close(io, cb);
 }
 
 struct checksum {
@@ -390,7 +500,7 @@ static void put_summed_cb(struct consensus *c KEDGE_UNUSED, void *sum)
 			raise_to(&p->end);
 		w->mark.snapshot_index = p->snapshot->index;
 		w->mark.snapshot_crc = p->sum.crc;
-		save(w);
+		(p->replaces_log ? save_and_acknowledge : save_soon)(w);
 	}
 	p->cb(p->outer, p->sum.status);
 	free(p);
@@ -472,8 +582,10 @@ void watermark_attach(struct disk *d, const struct consensus_config *config, con
 	*w = (struct watermark_writer){.inner = d->io, .disk = d, .cb = *cb, .fd = -1, .mark.server = config->server};
 	(void)snprintf(w->path, sizeof w->path, "%s", config->watermark);
 	CHECK(config->server != 0 && uv_timer_init(config->loop, &w->pause) == 0);
-	w->work.data = w->pause.data = w;
+	w->work.data = w->write.work.data = w->pause.data = w;
+	CHECK(pthread_mutex_init(&w->write.lock, NULL) == 0);
 	d->writer = w;
+	d->io.close = close_log;
 	d->io.load = load;
 	d->io.set_term = set_term;
 	d->io.set_vote = set_vote;
@@ -481,6 +593,11 @@ void watermark_attach(struct disk *d, const struct consensus_config *config, con
 	d->io.append = append;
 	d->io.snapshot_put = put;
 	d->io.snapshot_get = get;
+}
+
+const struct log_pace *watermark_pace(const struct disk *d)
+{
+	return &d->writer->pace;
 }
 
 void watermark_detach(struct disk *d)

@@ -75,6 +75,8 @@ struct watermark watermark_of(uint64_t server, const struct log_content *log);
 
 /* Wrap d->io so that config->watermark follows the log once that is loaded. */
 void watermark_attach(struct disk *d, const struct consensus_config *config, const struct consensus_callbacks *cb);
+/* Valid until it is detached. */
+const struct log_pace *watermark_pace(const struct disk *d);
 /* After d->io has closed. The loop must run on to release the writer. */
 void watermark_detach(struct disk *d);
 

@@ -7,8 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MANY_ROWS     32
-#define COMPACT_BYTES (8 << 20) /* a larger image is compacted if most of its pages are free */
+#define COPY_BYTES_MAX (32 << 20)
+#define MANY_ROWS      32
+#define COMPACT_BYTES  (8 << 20) /* a larger image is compacted if most of its pages are free */
 
 struct store_pin {
 	sqlite3 *db; /* NULL: @image is already made */
@@ -24,23 +25,50 @@ bool store_is_pinned(void)
 	return n_pins > 0;
 }
 
-struct store *store_fork(struct store *s)
+static struct store *hand_over(struct store *s, sqlite3 *reader)
 {
 	struct store *writer;
-	sqlite3 *reader;
 
-	store_commit(s);
-	reader = store_open_reader(s->path);
 	if (!reader)
 		return NULL;
 	store_reads_end(s);
 	store_forget_ahead(s);
 	writer = memcpy(xcalloc(1, sizeof *writer), s, sizeof *s);
 	store_watch(writer);
+	store_watch_wal(writer);
 	s->totals.usage = NULL;
+	s->uncommitted = 0;
 	s->q = (struct sql){.db = reader, .hold = SQL_HELD};
 	store_reads_end(s);
 	store_reads_begin(s);
+	return writer;
+}
+
+struct store *store_fork(struct store *s)
+{
+	store_commit(s);
+	return hand_over(s, store_open_reader(s->path));
+}
+
+struct store *store_fork_commit(struct store *s)
+{
+	sqlite3_int64 bytes = 0;
+	unsigned char *image;
+	struct store *writer;
+	sqlite3 *copy;
+
+	if (s->uncommitted == 0 || s->path[0] == ':')
+		return NULL;
+	(void)sqlite3_serialize(s->q.db, "main", &bytes, SQLITE_SERIALIZE_NOCOPY);
+	image = bytes <= COPY_BYTES_MAX ? sqlite3_serialize(s->q.db, "main", &bytes, 0) : NULL;
+	copy = image ? store_open_image(image, (size_t)bytes) : NULL;
+	sqlite3_free(image);
+	if (!copy)
+		return NULL;
+	CHECK(sqlite3_exec(copy, "PRAGMA temp_store=MEMORY; BEGIN", NULL, NULL, NULL) == SQLITE_OK);
+	writer = hand_over(s, copy);
+	writer->held = false;
+	text_fit(s->path, sizeof s->path, ":memory:");
 	return writer;
 }
 
@@ -93,6 +121,7 @@ void store_join(struct store *s, struct store *writer)
 	writer->held = s->held;
 	*s = *writer;
 	store_watch(s);
+	store_watch_wal(s);
 	free(writer);
 }
 

@@ -223,6 +223,7 @@ void store_reads_end(struct store *s);
 /* store.c: a connection in a read transaction, and a database in memory with a copy of an image. NULL on failure. */
 sqlite3 *store_open_reader(const char *path);
 sqlite3 *store_open_image(const void *p, size_t n);
+void store_watch_wal(struct store *s); /* store.c */
 /* store.c: after a commit. */
 void store_keep_wal_short(struct store *s);
 /* store.c: what the store keeps in memory of the table `meta`. */

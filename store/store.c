@@ -85,9 +85,14 @@ static int wal_cb(void *ctx, sqlite3 *db, const char *name, int pages)
 	return SQLITE_OK;
 }
 
-static void opened(struct store *s)
+void store_watch_wal(struct store *s)
 {
 	(void)sqlite3_wal_hook(s->q.db, wal_cb, s);
+}
+
+static void opened(struct store *s)
+{
+	store_watch_wal(s);
 	s->wal_bytes = s->known_at = 0;
 	s->keeps_wal = false;
 	store_read_meta(s);
