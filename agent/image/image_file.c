@@ -16,12 +16,14 @@
 #define READ_BYTES  (256u << 10)
 #define PART        ".part"
 #define SPARE_BYTES (256u << 20) /* that stay free: the cluster's log is on that disk too */
+#define CACHED_MAX (2u << 20)
 
 struct image_writer {
 	char folder[PATH_BYTES_MAX], part[IMAGE_PATH_MAX];
 	char digest[DIGEST_BYTES_MAX]; /* once it is finished */
 	int fd;
 	uint64_t bytes;
+	uint64_t cached; /* bytes whose write-back has not begun */
 	struct net_digest *sum;
 	bool kept;
 };
@@ -92,6 +94,17 @@ static bool is_zero(const uint8_t *p, size_t n)
 	return n == 0 || (p[0] == 0 && memcmp(p, p + 1, n - 1) == 0);
 }
 
+/* One sync of a whole image would hold up the guests and the log, which share this disk. */
+static int write_behind(struct image_writer *w, struct err *e)
+{
+	if (w->cached < CACHED_MAX)
+		return 0;
+	w->cached = 0;
+	if (sync_file_range(w->fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) < 0)
+		return err_set(e, -errno, "write %s: %s", w->part, strerror(errno));
+	return 0;
+}
+
 static int write_at(struct image_writer *w, const uint8_t *p, size_t n, struct err *e)
 {
 	uint64_t at = w->bytes;
@@ -107,8 +120,9 @@ static int write_at(struct image_writer *w, const uint8_t *p, size_t n, struct e
 		p += done;
 		n -= (size_t)done;
 		at += (uint64_t)done;
+		w->cached += (uint64_t)done;
 	}
-	return 0;
+	return write_behind(w, e);
 }
 
 int image_writer_add(struct image_writer *w, const void *p, size_t n, struct err *e)
