@@ -22,7 +22,6 @@ kedge_library(host SOURCES
   guests_open.c
   logs.c
   marks.c
-  notify.c
   repairs.c
   screen.c
   shadows.c

@@ -10,7 +10,7 @@
 #include "agent/host/guests.h"
 #include "agent/host/logs.h"
 #include "agent/host/marks.h"
-#include "agent/host/notify.h"
+#include "base/notify.h"
 #include "agent/host/shadows.h"
 #include "agent/host/spawn.h"
 #include "agent/host/strays.h"

@@ -9,7 +9,7 @@ kedge_test(unit_volumes SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volumes.c ${store
   ${CMAKE_SOURCE_DIR}/agent/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/agent/host/disk_room.c LINK kedge_store kedge_storage)
 kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/agent/host/logs.c
   ${CMAKE_SOURCE_DIR}/agent/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
-kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c ${CMAKE_SOURCE_DIR}/agent/host/notify.c LINK kedge_base)
+kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c LINK kedge_base)
 foreach(name volume rollback)
   kedge_test(unit_node_${name} SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_${name}.c ${store_help}
     ${CMAKE_CURRENT_LIST_DIR}/node_volume_fixture.c ${CMAKE_SOURCE_DIR}/agent/node/node_disks.c

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A service manager hears that the agent is ready, and that it lives. */
-#include "agent/host/notify.h"
+#include "base/notify.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a service manager wants to hear. */
-#include "agent/host/notify.h"
+#include "base/notify.h"
 
 #include <stddef.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a service manager wants to hear, as sd_notify(3) says it: one datagram to $NOTIFY_SOCKET. Without that, nothing.
  */
-#ifndef KEDGE_HOST_NOTIFY_H
-#define KEDGE_HOST_NOTIFY_H
+#ifndef KEDGE_BASE_NOTIFY_H
+#define KEDGE_BASE_NOTIFY_H
 
 #include "base/base.h"
 
