@@ -6,7 +6,7 @@
 #include "base/base.h"
 #include "agent/worker/worker.h"
 
-#define CONFIG_ENGINE_OPTIONS_MAX 6
+#define CONFIG_ENGINE_OPTIONS_MAX 7
 
 struct config {
 	char dir[PATH_BYTES_MAX]; /* the folder that kedge.conf lies in, absolute */

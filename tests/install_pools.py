@@ -19,6 +19,23 @@ def wait_in(m: Machine, directory: str) -> None:
              "the replica is open in " + directory)
 
 
+def restart_beside_hung_pool(m: Machine) -> None:
+    """Only the threads of an engine that has ended stay behind, and they have no command line."""
+    engine = "pgrep -f '^/usr/libexec/kedge/kedge-vol '"
+    for size, command in (8, "timeout 25 systemctl restart kedge-vol"), (12, "kill -KILL $(%s)" % engine):
+        before = m.sh(engine).strip()
+        m.sh("fsfreeze --freeze " + POOL)
+        try:
+            m.sh("kedge volume set moving size=%dMiB" % size)
+            wait_for(lambda: ") D" in m.sh("grep -h pool- /proc/%s/task/*/stat" % before), 60, "a thread is stuck")
+            m.sh(command)
+            wait_for(lambda: m.sh(engine, check=False).strip() not in ("", before) and '"volumes"' in m.sh(
+                "timeout 2 /usr/libexec/kedge/kedge-vol --status /var/lib/kedge", check=False), 25, "a new engine runs")
+        finally:
+            m.sh("fsfreeze --unfreeze " + POOL)
+        wait_in(m, POOL)
+
+
 def use_pool(m: Machine) -> None:
     """In a container, systemd ignores the devices in fstab, so only its reload can be checked."""
     loaded = "systemctl show --value -p UnitsLoadTimestampMonotonic"
@@ -30,6 +47,7 @@ def use_pool(m: Machine) -> None:
     wait_in(m, POOL)
     m.sh("systemctl restart kedged kedge-vol")
     wait_in(m, POOL)
+    restart_beside_hung_pool(m)
     wait_for(lambda: is_well(m), 60, "the node is back")
     m.sh("kedge volume rm moving --yes")
     wait_for(lambda: "removed" in m.sh("kedge pool rm hdd", check=False), 60, "the pool is removed")

@@ -28,14 +28,6 @@ void *bits_stretch(void *p, size_t old, size_t n, size_t bytes)
 	return q;
 }
 
-int core_self(const struct volume_core *c)
-{
-	for (size_t i = 0; i < c->row.n_members; i++)
-		if (c->row.members[i].node == c->config.self)
-			return (int)i;
-	return -1;
-}
-
 const struct volume_member *core_member(const struct volume_core *c, node_id_t node)
 {
 	for (size_t i = 0; i < c->row.n_members; i++)
@@ -409,10 +401,10 @@ void core_step(struct volume_core *c)
 
 void volume_core_tick(struct volume_core *c, usec_t now)
 {
-	usec_t stall = now > c->now + TICK_LATE ? now - c->now - TICK_LATE / 2 : 0;
+	usec_t elapsed = now > c->now ? now - c->now : 0, stall = elapsed > TICK_LATE ? elapsed - TICK_LATE / 2 : 0;
 
 	c->now = now;
-	peers_tick(c, stall);
+	watch_tick(c, elapsed, stall);
 	core_step(c);
 }
 
@@ -450,6 +442,8 @@ struct volume_core *volume_core_new(const struct volume_config *config, const st
 
 	CHECK(config->size > 0 && config->size <= VOLUME_SIZE_MAX && config->size % VOLUME_SECTOR_BYTES == 0);
 	c->config = *config;
+	c->config.budget = config->budget ? config->budget : &c->shares.own;
+	c->shares.own.rate = c->config.budget->rate;
 	c->fx = *effects;
 	c->now = now;
 	c->state = config->state;
@@ -482,6 +476,7 @@ struct volume_core *volume_core_free(struct volume_core *c)
 {
 	if (!c)
 		return NULL;
+	budget_leave(c->config.budget, &c->shares.of_node);
 	guest_free(c);
 	replica_free(c);
 	repair_forget(c);
@@ -513,15 +508,16 @@ struct volume_core *volume_core_free(struct volume_core *c)
 static void status_peer(const struct volume_core *c, unsigned slot, struct volume_core_status *ret)
 {
 	const struct peer *p = &c->peers[slot];
+	uint64_t need = p->is_paused ? 0 : p->need.n;
 
 	if (p->node == 0)
 		return;
-	ret->need_blocks += p->need.n;
+	ret->need_blocks += need;
 	ret->peers[ret->n_peers++] = (struct volume_peer_status){.node = p->node,
 								 .in_sync = core_in_sync(c) >> slot & 1,
 								 .connected = peer_connected(p),
 								 .known = p->known,
-								 .need_blocks = p->need.n,
+								 .need_blocks = need,
 								 .need_total = p->need_total,
 								 .since = p->need_since};
 }

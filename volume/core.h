@@ -13,6 +13,7 @@
 
 #define VOLUME_MEMBERS_MAX 4 /* three replicas, and one that is on its way in or out */
 
+struct budget;
 struct volume_core;
 
 /* ---- the store's row (section 1) ---- */
@@ -78,7 +79,15 @@ enum volume_frame_kind {
 	VOLUME_F_SHADOW,
 	VOLUME_F_PROBE,
 	VOLUME_F_OUTCOME, /* the answer to both */
+	VOLUME_F_ABSENT,  /* the answer to a PING that no session has answered (V63) */
 };
+
+/* The condition of a replica's node, as PING and its answer report it. */
+#define VOLUME_LOAD_BUSY   1U  /* its disk completes work at a healthy rate (V63) */
+#define VOLUME_LOAD_BEHIND 2U  /* its disk is writing this replica's cached data back (V61) */
+#define VOLUME_LOAD_GUESTS 4U  /* guests use its disks (V62) */
+#define VOLUME_LOAD_SHORT  8U  /* its pool is almost full; from a primary: all in-sync ones are (V66) */
+#define VOLUME_LOAD_FULL   16U /* a write waits for space there */
 
 #define VOLUME_SPEC_BYTES 384 /* the data of a CLONE, SHADOW or PROBE: a string that names a shadow */
 #define VOLUME_HASH_BYTES 32
@@ -104,6 +113,8 @@ struct volume_frame {
 	const uint8_t *intents;           /* WELCOME: a bit per extent, low bits first; valid during the call */
 	uint32_t n_intents;               /* of these; the replica may have room for less than we, or for more */
 	uint8_t hash[VOLUME_HASH_BYTES];  /* HASHED: SHA-256 of the range; zeroes: it cannot be read */
+	uint64_t hole_end;                /* HASHED: as in struct volume_io */
+	uint32_t load;                    /* PING and its ACK */
 	void *data;                       /* WRITE, COPY, FETCHED: @length bytes */
 };
 
@@ -121,6 +132,14 @@ enum volume_io_kind {
 	VOLUME_IO_CONFIRM,
 };
 
+/* Private to backlog.c. */
+struct volume_io_backlog {
+	struct volume_io *next;
+	usec_t began;
+	uint64_t work;
+	bool is_cached;
+};
+
 /* Embedded in what waits for it. WRITE: done when the data is in the kernel or the device. ZERO and TRIM leave zeroes
  * (V10). SYNC: fdatasync of everything that was done before. HASH: into @hash. READ and HASH fail on a
  * checksum mismatch. SALVAGE: a READ of each sector of @data that does not match its checksum already (V44).
@@ -132,10 +151,13 @@ struct volume_io {
 	bool adopts;     /* SALVAGE: it leaves the sectors that are bad or doubted here (V45) */
 	bool accepts;    /* CONFIRM: the other doubts end too */
 	bool is_doubted; /* result of HASH and READ (V45); of CONFIRM: a doubted sector differs */
+	bool is_refused; /* result: it has failed for lack of space, and has changed nothing (V66) */
 	uint32_t *sums;  /* HASH, if set: zeroes, which become the checksums of the sectors */
 	uint64_t offset, length;
 	void *data;
 	uint8_t hash[VOLUME_HASH_BYTES];
+	uint64_t hole_end; /* result of HASH, or 0: from @offset to here there is no data, and none is missing (V64) */
+	struct volume_io_backlog backlog;
 	void (*done)(struct volume_core *c, struct volume_io *io, int rc); /* private */
 };
 
@@ -228,8 +250,9 @@ struct volume_config {
 	unsigned intents_cap; /* more than this many intents are cleared eagerly */
 	unsigned flush_habit; /* so many flushes after a single write, or little: the next is prepared for; not 0 */
 	usec_t clear_after;   /* an extent that was idle for so long is flushed and cleared */
-	uint64_t copy_rate;   /* bytes per second of copies that no guest waits for, while guests write; 0: no bound */
 	unsigned data_shift;  /* n bytes of data take n >> data_shift in a buffer; 0 except in the simulator */
+
+	struct budget *budget; /* of the node; NULL: this is its only volume */
 };
 
 /* Begin. The replica is open and its data is locked (V28). Waits for a row. */
@@ -251,6 +274,11 @@ void volume_core_proposed(struct volume_core *c, const struct volume_change *cha
 /* There is a link, or the stream as primary is to begin anew on another one, by HELLO (V18). */
 void volume_core_link_up(struct volume_core *c, node_id_t node);
 void volume_core_link_down(struct volume_core *c, node_id_t node);
+/* V63: the link has delivered something since the last tick, and @node has not disowned the session. @has_queue: data
+ * of this volume waits for the link. */
+void volume_core_link_heard(struct volume_core *c, node_id_t node, bool has_queue);
+/* VOLUME_LOAD_BUSY, VOLUME_LOAD_BEHIND and VOLUME_LOAD_SHORT, from now on. */
+void volume_core_disk_load(struct volume_core *c, unsigned load);
 /* Would this HELLO be obeyed? Not one of an older ballot, nor one that its successor has overtaken on another link. */
 bool volume_core_obeys(const struct volume_core *c, const struct volume_frame *hello);
 /* A frame came; its data is the core's from here on, until data_free(). */

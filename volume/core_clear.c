@@ -22,6 +22,14 @@ static bool is_quiet(const struct volume_core *c, uint32_t extent)
 	return true;
 }
 
+/* Times are rounded down, so that extents are released together, and share the four syncs which that takes. */
+static bool is_idle(const struct volume_core *c, uint32_t extent)
+{
+	usec_t touched = c->touched[extent];
+
+	return c->now - (touched - touched % (c->config.clear_after / 4 + 1)) >= c->config.clear_after;
+}
+
 static void let_go(struct volume_core *c, uint32_t extent)
 {
 	uint8_t in_sync = core_in_sync(c);
@@ -70,7 +78,7 @@ void clear_step(struct volume_core *c)
 		c->clear_at = e < c->n_extents ? e + 1 : 0;
 		if (e >= c->n_extents)
 			return;
-		if (!many && c->now - c->touched[e] < c->config.clear_after)
+		if (!many && !is_idle(c, e))
 			continue;
 		if (!is_quiet(c, e))
 			continue;

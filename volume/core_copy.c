@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define GUEST_IS_BUSY (200 * USEC_PER_MS) /* after its last read or write */
-
 #define BUSY_RUN     4  /* blocks in a run while a guest is busy: its next write may be to any of them */
 #define TRIES_MAX    64 /* blocks that a guest may be busy with, in one turn */
 #define HINT_EXTENTS 32 /* so far ahead of copies their extents are announced: one durable write for many of them */
@@ -37,11 +35,23 @@ static uint8_t who_needs(const struct volume_core *c, uint64_t block)
 	return mask;
 }
 
+/* A hole counts as one block. */
+static int blocks_in_flight(const struct op *op)
+{
+	return op->buffer ? (int)run_blocks(op->length) : 1;
+}
+
+static void count(struct volume_core *c, int blocks)
+{
+	c->copies += (unsigned)blocks;
+	c->shares.of_node.in_flight = (uint64_t)c->copies * VOLUME_BLOCK_BYTES;
+}
+
 /* ---- ends ---- */
 
 void copy_end(struct volume_core *c, struct op *op)
 {
-	c->copies -= run_blocks(op->length);
+	count(c, -blocks_in_flight(op));
 	guest_op_free(c, op);
 }
 
@@ -54,7 +64,7 @@ static void copy_cancel(struct volume_core *c, struct op *op)
 		scrub_cancelled(c);
 	if (op->step == OP_IO) {
 		op->cancelled = true;
-		c->copies -= run_blocks(op->length);
+		count(c, -blocks_in_flight(op));
 		return;
 	}
 	copy_end(c, op);
@@ -117,6 +127,7 @@ static void send_copies(struct volume_core *c, struct op *op)
 		volume_stamps_get(c->stamps, op->offset / VOLUME_BLOCK_BYTES); /* all of a run have the same */
 
 	op->step = OP_ACKS;
+	op->due = watch_due(c, op->since);
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		bool same = op->same >> i & 1;
 		struct volume_frame f = {.kind = VOLUME_F_COPY,
@@ -164,6 +175,7 @@ static void compare(struct volume_core *c, struct op *op)
 		judge(c, op);
 		return;
 	}
+	holes_compared(c, op);
 	if (repair_prefers_peer(c, op)) {
 		repair_want(c, op->offset / VOLUME_BLOCK_BYTES);
 		copy_end(c, op);
@@ -197,6 +209,7 @@ static void begin_comparison(struct volume_core *c, struct op *op)
 		if (op->targets >> i & 1)
 			peer_send(c, i, &f);
 	}
+	holes_begin(c, op);
 	copy_io(c, op, VOLUME_IO_HASH);
 }
 
@@ -217,7 +230,7 @@ static bool begins_with_zeroes(struct volume_core *c, struct op *op)
 		at += VOLUME_BLOCK_BYTES;
 	if (at >= op->length)
 		return first;
-	c->copies -= run_blocks(op->length - at);
+	count(c, -(int)run_blocks(op->length - at));
 	op->length = at;
 	for (unsigned i = 0; i < PEERS_MAX; i++)
 		if (op->targets >> i & 1)
@@ -254,6 +267,18 @@ static void fetch_checked(struct volume_core *c, struct op *op, int rc)
 	}
 }
 
+/* A hole costs nothing. */
+static void take_result(struct volume_core *c, struct op *op, int rc)
+{
+	if (rc < 0 || op->io.hole_end < op->hole_end)
+		op->hole_end = rc < 0 ? 0 : op->io.hole_end;
+	if (op->budget && !op->io.hole_end)
+		budget_charge(op->budget, op->length, c->now);
+	op->budget = NULL;
+	op->due = watch_due(c, op->since);
+	op->is_doubted = op->io.is_doubted;
+}
+
 static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 {
 	struct op *op = CONTAINER_OF(io, struct op, io);
@@ -270,7 +295,7 @@ static void read_done(struct volume_core *c, struct volume_io *io, int rc)
 		scrub_sector_read(c, op, rc);
 		return;
 	}
-	op->is_doubted = io->is_doubted;
+	take_result(c, op, rc);
 	if (must_split(c, op, rc)) {
 		split_run(c, op, rc);
 		return;
@@ -329,6 +354,8 @@ void copy_hashed(struct volume_core *c, unsigned slot, const struct volume_frame
 			continue;
 		memcpy(op->peer_hash[slot], f->hash, sizeof f->hash);
 		op->hashed |= (uint8_t)(1u << slot);
+		if (f->hole_end < op->hole_end && !PLANTED(hole_on_one_side))
+			op->hole_end = f->hole_end;
 		if (volume_ballot_compare(f->stamp, volume_stamps_get(c->stamps, op->offset / VOLUME_BLOCK_BYTES)) == 0)
 			op->stamped |= (uint8_t)(1u << slot);
 		if (op->step == OP_HASH)
@@ -358,14 +385,17 @@ static bool surely_differs(const struct volume_core *c, uint64_t block, uint8_t 
 	return true;
 }
 
-/* May block @b go with those before it, of which @first is one? With their stamp (V20), and held like them (V24). */
+/* May block @b share a frame with those before it, of which @first is one? It has one stamp (V20). */
+static bool is_alike(const struct volume_core *c, uint64_t first, uint64_t b, uint8_t targets)
+{
+	return b < core_blocks(c) && b % VOLUME_EXTENT_BLOCKS != 0 && who_needs(c, b) == targets &&
+	       volume_ballot_compare(volume_stamps_get(c->stamps, first), volume_stamps_get(c->stamps, b)) == 0;
+}
+
+/* V24: it is held like them. */
 static bool goes_along(const struct volume_core *c, uint64_t first, uint64_t b, uint8_t targets)
 {
-	if (b >= core_blocks(c) || b % VOLUME_EXTENT_BLOCKS == 0 || who_needs(c, b) != targets)
-		return false;
-	if (!surely_differs(c, b, targets))
-		return false;
-	if (volume_ballot_compare(volume_stamps_get(c->stamps, first), volume_stamps_get(c->stamps, b)) != 0)
+	if (!is_alike(c, first, b, targets) || !surely_differs(c, b, targets))
 		return false;
 	return !guest_busy(c, b * VOLUME_BLOCK_BYTES, run_length(c, b, 1), OP_COPY) || PLANTED(run_through_write);
 }
@@ -384,8 +414,8 @@ static struct op *begin(struct volume_core *c, uint64_t block, uint8_t targets, 
 {
 	struct op *op;
 
-	like.buffer = c->fx.buffer(c->fx.ctx, like.length);
-	if (!like.buffer)
+	like.buffer = like.same ? NULL : c->fx.buffer(c->fx.ctx, like.length);
+	if (!like.buffer && !like.same)
 		return NULL;
 	op = xcalloc(1, sizeof *op);
 	*op = like;
@@ -397,8 +427,18 @@ static struct op *begin(struct volume_core *c, uint64_t block, uint8_t targets, 
 	op->since = c->now;
 	op->targets = targets;
 	c->ops = op;
-	c->copies += run_blocks(op->length);
+	count(c, blocks_in_flight(op));
 	return op;
+}
+
+/* V64: the blocks of a hole only get their stamp, up to an extent in one frame. */
+static unsigned hole_run(const struct volume_core *c, uint64_t block, uint8_t targets)
+{
+	unsigned n = 1;
+
+	while (is_alike(c, block, block + n, targets) && holes_cover(c, block + n, targets))
+		n++;
+	return guest_busy(c, block * VOLUME_BLOCK_BYTES, run_length(c, block, n), OP_COPY) ? 1 : n;
 }
 
 /* A block is compared at @targets, and copied there unless it is only a scrub; with it go up to @max in all that need
@@ -412,6 +452,8 @@ struct op *copy_begin(struct volume_core *c, uint64_t block, unsigned max, uint8
 	if (guest_busy(c, block * VOLUME_BLOCK_BYTES, like.length, OP_COPY) ||
 	    (!scrub && repair_has(c, BLOCKS_FAILED, block)))
 		return NULL;
+	if (!scrub && holes_cover(c, block, targets))
+		like = (struct op){.same = targets, .length = run_length(c, block, hole_run(c, block, targets))};
 	if (like.direct)
 		like.length = run_length(c, block, run_of(c, block, targets, max));
 	op = begin(c, block, targets, like);
@@ -419,7 +461,9 @@ struct op *copy_begin(struct volume_core *c, uint64_t block, unsigned max, uint8
 		return NULL;
 	if (!scrub)
 		flush_touch(c, op->offset, op->length);
-	if (op->direct)
+	if (op->same)
+		send_copies(c, op);
+	else if (op->direct)
 		copy_io(c, op, VOLUME_IO_READ);
 	else
 		begin_comparison(c, op);
@@ -451,7 +495,7 @@ static void announce(struct volume_core *c, unsigned slot, uint64_t extent)
 	for (uint64_t e = extent > p->hinted ? extent : p->hinted; e < end; e++) {
 		struct volume_frame f = {.kind = VOLUME_F_INTENT, .offset = e * VOLUME_EXTENT_BYTES};
 
-		if (!peer_needs_extent(c, p, e))
+		if (!peer_needs_extent(c, p, e) || holes_lack_stamps(c, e))
 			continue;
 		f.length = volume_core_size(c) - f.offset < VOLUME_EXTENT_BYTES ? volume_core_size(c) - f.offset
 										: VOLUME_EXTENT_BYTES;
@@ -465,37 +509,46 @@ static unsigned run_max(const struct volume_core *c)
 {
 	unsigned left = c->config.copies_max - c->copies, run = VOLUME_COPY_BYTES / VOLUME_BLOCK_BYTES;
 
-	if (c->now - c->guest_at < GUEST_IS_BUSY)
+	if (budget_yields(c->config.budget, c->now))
 		run = BUSY_RUN;
 	return left < run ? left : run;
 }
 
-/* Returns how many blocks go; 0: none can now. The search goes on where it ended. */
-static unsigned copy_next(struct volume_core *c, unsigned slot)
+/* NULL: nothing can go now. The search goes on where it ended. */
+static struct op *copy_next(struct volume_core *c, unsigned slot)
 {
 	struct peer *p = &c->peers[slot];
 	uint64_t blocks = core_blocks(c);
+	struct op *op = NULL;
 
-	for (unsigned tries = 0; tries < TRIES_MAX && tries < p->need.n; tries++) {
-		uint64_t b = need_next(&p->need, c->n_extents, p->cursor);
-		struct op *op;
-		unsigned n;
+	for (unsigned tries = 0; !op && tries < TRIES_MAX && tries < p->need.n; tries++) {
+		uint64_t b = holes_drop_unwritten(c, slot, need_next(&p->need, c->n_extents, p->cursor));
 
+		if (p->need.n == 0)
+			break;
 		if (b >= blocks)
 			b = need_next(&p->need, c->n_extents, 0);
 		announce(c, slot, b / VOLUME_EXTENT_BLOCKS);
 		op = copy_begin(c, b, run_max(c), who_needs(c, b), false);
-		n = op ? run_blocks(op->length) : 1;
-		p->cursor = b + n < blocks ? b + n : 0;
-		if (op)
-			return n;
+		p->cursor = b + (op ? run_blocks(op->length) : 1);
 	}
-	return 0;
+	return op;
 }
 
-static bool may_begin(const struct volume_core *c)
+/* V62 */
+static void copy_to(struct volume_core *c, unsigned slot)
 {
-	return c->copies < c->config.copies_max && (c->now - c->guest_at >= GUEST_IS_BUSY || c->copy_at <= c->now);
+	bool settles = core_in_sync(c) >> slot & 1;
+	struct budget *budget = settles ? &c->shares.own : c->config.budget;
+	struct budget_claim *claim = settles ? &c->shares.of_own : &c->shares.of_node;
+
+	while (c->peers[slot].need.n && c->copies < c->config.copies_max && budget_allows(budget, claim, c->now)) {
+		struct op *op = copy_next(c, slot);
+
+		if (!op)
+			return;
+		op->budget = budget;
+	}
 }
 
 void copy_step(struct volume_core *c)
@@ -504,11 +557,6 @@ void copy_step(struct volume_core *c)
 		return;
 	copy_for_guest(c);
 	for (unsigned i = 0; i < PEERS_MAX; i++)
-		while (peer_connected(&c->peers[i]) && c->peers[i].need.n && may_begin(c)) {
-			unsigned n = copy_next(c, i);
-
-			if (n == 0)
-				break;
-			(void)core_pace(c, &c->copy_at, c->config.copy_rate, (uint64_t)n * VOLUME_BLOCK_BYTES);
-		}
+		if (peer_connected(&c->peers[i]) && c->peers[i].need.n)
+			copy_to(c, i);
 }

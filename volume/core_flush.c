@@ -147,6 +147,7 @@ static void synced(struct volume_core *c, struct volume_io *io, int rc)
 	if (!c->flush.running) /* given up meanwhile; no other begins before this one ended */
 		return;
 	c->flush.local = true;
+	c->flush.due = watch_due(c, c->flush.since);
 	if (PLANTED(clear_after_own_flush))
 		memset(c->unflushed, 0, bit_words(c->n_extents) * sizeof *c->unflushed);
 }
@@ -308,6 +309,7 @@ void flush_reballot(struct volume_core *c)
 		return;
 	c->flush.acked = c->flush.sent = 0;
 	c->flush.since = c->now;
+	c->flush.due = watch_due(c, c->now);
 }
 
 bool flush_ack(struct volume_core *c, unsigned slot, const struct volume_frame *f)

@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define JOINER_PATIENCE (500 * USEC_PER_MS)
-
 static bool overlap(uint64_t a, uint64_t a_len, uint64_t b, uint64_t b_len)
 {
 	return a < b + b_len && b < a + a_len;
@@ -128,9 +126,11 @@ static void io_done(struct volume_core *c, struct volume_io *io, int rc)
 		op->piecewise = true;
 		return;
 	}
-	if (rc < 0 && op->kind == OP_WRITE && core_in_sync(c) == 0) { /* V13: the last one waits */
+	if (rc < 0 && (core_in_sync(c) == 0 || watch_waits_for_room(c, io, &op->room))) {
 		op->step = OP_INTENT;
-		c->retry_at = c->now + WRITE_AGAIN;
+		if (core_in_sync(c) == 0) /* V13: the last one waits */
+			c->retry_at = c->now + WRITE_AGAIN;
+		op->since = c->now;
 		flush_go_without(c, op);
 		return;
 	}
@@ -140,6 +140,7 @@ static void io_done(struct volume_core *c, struct volume_io *io, int rc)
 		return;
 	}
 	op->local = true;
+	op->due = watch_due(c, op->since);
 	op->step = OP_ACKS;
 }
 
@@ -215,12 +216,12 @@ void guest_deliver(struct volume_core *c, uint64_t block, const void *data)
 
 /* ---- writes ---- */
 
-/* V8: not to a joiner that needs a block of it; V18: what is unacknowledged is sent again. */
+/* V8: not to a joiner that is late or needs a block of it; V18: what is unacknowledged is sent again. */
 static uint8_t recipients(const struct volume_core *c, const struct op *op)
 {
 	uint8_t mask = core_required(c), to = 0;
 
-	if (c->join != JOIN_NONE)
+	if (c->join != JOIN_NONE && !c->peers[c->joiner].debt)
 		mask |= (uint8_t)(1u << c->joiner);
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		const struct peer *p = &c->peers[i];
@@ -299,7 +300,8 @@ static struct op *op_begin(struct volume_core *c, struct volume_request *r)
 {
 	struct op *op = xcalloc(1, sizeof *op);
 
-	c->guest_at = c->now;
+	budget_note_guest(c->config.budget, c->now);
+	budget_note_guest(&c->shares.own, c->now);
 	*op = (struct op){.next = c->ops,
 			  .kind = op_kind_of(r),
 			  .req = r,
@@ -327,31 +329,18 @@ static void request_begin(struct volume_core *c, struct volume_request *r)
 		op_io(c, op);
 		return;
 	}
+	holes_change(c, op->offset, op->length);
 	flush_touch(c, op->offset, op->length);
 	disk_want_intents(c, op->offset, op->length); /* V14, each member for itself; V6: all at once */
 	guest_send(c, op);
 	flush_write_began(c, op);
 }
 
-/* V8: a joiner that did not get it will need it, and that is noted before anybody is told that it is over. */
-static void note_missed(struct volume_core *c, const struct op *op)
-{
-	struct peer *p = &c->peers[c->joiner];
-
-	if (c->join == JOIN_NONE || c->join >= JOIN_JOINT || !p->known)
-		return;
-	if ((op->acked >> c->joiner & 1) || PLANTED(forget_missed_write))
-		return;
-	for (uint64_t b = op->offset / VOLUME_BLOCK_BYTES; b <= (op->offset + op->length - 1) / VOLUME_BLOCK_BYTES; b++)
-		peer_need(c, p, b);
-}
-
 /* A joiner that got the write is waited for, though nobody must: else each write would make it need the block again,
  * and beside a busy guest it would never have all. */
 static bool is_worth_waiting(const struct volume_core *c, const struct op *op)
 {
-	return c->join == JOIN_COPYING && (op->sent & ~op->acked) >> c->joiner & 1 &&
-	       c->now - op->since < JOINER_PATIENCE;
+	return c->join == JOIN_COPYING && (op->sent & ~op->acked) >> c->joiner & 1 && !c->peers[c->joiner].debt;
 }
 
 static bool write_is_over(const struct volume_core *c, const struct op *op)
@@ -371,10 +360,12 @@ static void op_step(struct volume_core *c, struct op *op)
 		return;
 	}
 	guest_send(c, op);
-	if (op->step == OP_INTENT && c->now >= c->retry_at && disk_has_intents(c, op->offset, op->length))
+	if (op->step == OP_INTENT && c->now >= c->retry_at && c->now >= op->room.again &&
+	    disk_has_intents(c, op->offset, op->length))
 		op_io(c, op);
 	if (write_is_over(c, op)) { /* V7 */
-		note_missed(c, op);
+		if (!PLANTED(forget_missed_write))
+			peers_missed(c, op, op->acked); /* V8: before anybody is told that it is over */
 		repair_retry(c, op->offset, op->length);
 		op_over(c, op, 0);
 	}
@@ -462,6 +453,7 @@ void guest_reballot(struct volume_core *c)
 			continue;
 		op->acked = op->sent = 0;
 		op->since = c->now;
+		op->due = watch_due(c, c->now);
 		if (op->step != OP_INTENT)
 			disk_stamp(c, op->offset, op->length, c->lead);
 	}

@@ -4,6 +4,7 @@
 #ifndef KEDGE_VOLUME_CORE_INTERNAL_H
 #define KEDGE_VOLUME_CORE_INTERNAL_H
 
+#include "volume/budget.h"
 #include "volume/core.h"
 
 #define PEERS_MAX     (VOLUME_MEMBERS_MAX - 1)
@@ -21,6 +22,11 @@
 enum op_kind { OP_READ, OP_WRITE, OP_COPY };
 enum op_step { OP_INTENT, OP_IO, OP_HASH, OP_ACKS, OP_FETCH, OP_PIECE, OP_LOST };
 
+/* V66: of a write that was refused. */
+struct room_wait {
+	usec_t again, until;
+};
+
 /* A request that has begun, or a copy: it holds its range until it ends. */
 struct op {
 	struct op *next;
@@ -32,6 +38,7 @@ struct op {
 	uint64_t offset, length;
 	uint64_t seq;
 	usec_t since;
+	usec_t due;       /* V63: for the peers, once it is done here */
 	bool local;       /* done here */
 	uint8_t sent;     /* to these peers, in their present session */
 	uint8_t acked;    /* by these, in this ballot */
@@ -53,6 +60,9 @@ struct op {
 	uint8_t hash[VOLUME_HASH_BYTES], peer_hash[PEERS_MAX][VOLUME_HASH_BYTES];
 	void *buffer; /* OP_COPY */
 	uint64_t buffer_bytes;
+	uint64_t hole_end;     /* OP_COPY: the lowest that is known so far (V64) */
+	struct budget *budget; /* OP_COPY: that pays for its first read */
+	struct room_wait room;
 	struct volume_io io;
 };
 
@@ -64,6 +74,8 @@ struct replica_op {
 	uint64_t life; /* of the session: an older one's is not acknowledged (V3) */
 	void *buffer;  /* FETCH */
 	bool in_io;
+	uint64_t hole_end; /* HASH: at most */
+	struct room_wait room;
 	struct volume_io io;
 };
 
@@ -98,8 +110,12 @@ struct peer {
 	bool in_order;   /* its FLUSHes wait for the writes that they name; an older release's do not */
 	bool salvages;   /* it understands V44 */
 	usec_t heard_at, away_since, pinged_at;
-	usec_t hello_pinged_at;
-	usec_t hello_until;  /* V37: the deadline of its HELLO; 0: it was answered */
+	bool awaits_welcome;
+	bool is_paused;      /* V65: its join was interrupted, and @need is kept current */
+	unsigned load;       /* as it has reported */
+	usec_t debt;         /* V63 */
+	usec_t queued_until; /* our frames wait for the link */
+	usec_t full_at;      /* it last waited for space */
 	usec_t syncing_at;   /* when it last answered a PING during a handshake */
 	uint64_t need_total; /* the most that it needed, for progress */
 	usec_t need_since;
@@ -119,7 +135,7 @@ struct flush {
 	bool running, local;
 	bool syncing; /* the I/O runs, also when its flush was given up */
 	uint64_t seq;
-	usec_t since;
+	usec_t since, due;
 	uint8_t sent, acked;
 	bool ended;      /* the last one, in this ballot, and none runs */
 	bool settled;    /* begun when nothing was needed any more (V27) */
@@ -166,6 +182,24 @@ struct repair {
 	bool is_recorded;    /* the store knows that */
 };
 
+/* V64: a range of bytes without data, here and at @peers. */
+struct hole {
+	uint64_t start, end;
+	uint8_t peers;
+};
+
+struct load {
+	unsigned disk;
+	usec_t full_until;  /* a write waits for space here */
+	usec_t short_until; /* the other replicas have none either */
+};
+
+/* V62. Reads and marks can depend on settling, so that waits for no other volume. */
+struct shares {
+	struct budget_claim of_node, of_own;
+	struct budget own;
+};
+
 struct volume_core {
 	struct volume_config config;
 	struct volume_effects fx;
@@ -206,6 +240,7 @@ struct volume_core {
 	struct fence fence;
 	struct volume_ballot hello_ballot; /* of the last HELLO that was obeyed */
 	uint64_t hello_session;
+	struct load load;
 
 	/* as the primary */
 	enum start start;
@@ -229,12 +264,13 @@ struct volume_core {
 	unsigned flush_each;   /* so often in a row a flush came after a single write */
 	unsigned flush_little; /* and when little was written */
 	enum join join;
-	unsigned joiner;          /* slot */
-	uint64_t join_seq;        /* of the FLUSH that it alone gets */
-	uint64_t join_wait;       /* for addmark */
-	unsigned copies;          /* blocks */
-	usec_t copy_at, scrub_at; /* when the next may begin, by its rate */
-	usec_t guest_at;          /* when a guest's operation began last */
+	unsigned joiner;    /* slot */
+	uint64_t join_seq;  /* of the FLUSH that it alone gets */
+	uint64_t join_wait; /* for addmark */
+	unsigned copies;    /* blocks */
+	usec_t scrub_at;    /* when the next block may begin, by its rate */
+	struct shares shares;
+	struct hole hole;
 	struct scrub scrub;
 	struct repair repair;
 	uint64_t *cold_set; /* V27: extents whose blocks are read only after settling and a flush; NULL: none */
@@ -300,6 +336,7 @@ void need_free(struct need *s);
 bool need_has(const struct need *s, uint64_t block);
 bool need_add(struct need *s, uint64_t block); /* false: it was there */
 void need_drop(struct need *s, uint64_t block);
+void need_set_extent(struct need *s, uint64_t extent, bool on);
 void need_none(struct need *s, uint32_t extents);
 uint64_t need_next(const struct need *s, uint32_t extents, uint64_t from); /* the first from there on; the end: none */
 
@@ -310,7 +347,6 @@ bool grow_may_join(const struct volume_core *c, const struct volume_member *m);
 
 /* ---- core.c ---- */
 void core_step(struct volume_core *c);
-int core_self(const struct volume_core *c); /* index in row.members, or -1 */
 const struct volume_member *core_member(const struct volume_core *c, node_id_t node);
 bool core_acting(const struct volume_core *c);      /* V4 */
 uint8_t core_in_sync(const struct volume_core *c);  /* peers of the view's in-sync set */
@@ -366,7 +402,7 @@ void peers_row(struct volume_core *c);
 void peers_step(struct volume_core *c);
 void peers_forget(struct volume_core *c);
 void peers_reballot(struct volume_core *c);
-void peers_tick(struct volume_core *c, usec_t stall);
+void peers_missed(struct volume_core *c, const struct op *op, uint8_t except); /* by those that catch up */
 int peer_slot(const struct volume_core *c, node_id_t node);
 bool peer_connected(const struct peer *p);
 void peer_frame(struct volume_core *c, unsigned slot, const struct volume_frame *f);
@@ -377,6 +413,26 @@ bool peer_needs(const struct volume_core *c, const struct peer *p, uint64_t offs
 void peer_send(struct volume_core *c, unsigned slot, struct volume_frame *f);
 bool peer_needs_extent(const struct volume_core *c, const struct peer *p, uint64_t extent);
 void join_abandon(struct volume_core *c);
+
+/* ---- core_watch.c ---- */
+void watch_tick(struct volume_core *c, usec_t elapsed, usec_t stall); /* @stall: the part in which we did not run */
+void watch_step(struct volume_core *c, unsigned slot);
+usec_t watch_due(const struct volume_core *c, usec_t since); /* for what began @since, and has just ended here */
+unsigned watch_own_load(const struct volume_core *c);
+void watch_heard_load(struct volume_core *c, unsigned slot, unsigned load);
+void watch_others_are_short(struct volume_core *c);
+/* @io has failed. True: repeat it from @wait->again on. */
+bool watch_waits_for_room(struct volume_core *c, const struct volume_io *io, struct room_wait *wait);
+
+/* ---- core_holes.c ---- */
+void holes_shorten(uint64_t start, uint64_t *end, uint64_t offset, uint64_t length); /* to end before that range */
+void holes_begin(const struct volume_core *c, struct op *op);
+void holes_change(struct volume_core *c, uint64_t offset, uint64_t length);
+void holes_compared(struct volume_core *c, const struct op *op);
+bool holes_cover(const struct volume_core *c, uint64_t block, uint8_t peers);
+bool holes_lack_stamps(const struct volume_core *c, uint64_t extent);
+uint64_t holes_drop_unwritten(struct volume_core *c, unsigned slot, uint64_t block); /* returns the next needed one */
+uint64_t holes_next_to_scrub(const struct volume_core *c, const struct op *op);
 
 /* ---- core_copy.c ---- */
 void copy_step(struct volume_core *c);

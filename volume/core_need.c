@@ -54,14 +54,19 @@ void need_drop(struct need *s, uint64_t block)
 		bit_clear(s->extents, extent);
 }
 
+void need_set_extent(struct need *s, uint64_t extent, bool on)
+{
+	memset(s->blocks + extent * EXTENT_WORDS, on ? 0xff : 0, EXTENT_WORDS * sizeof *s->blocks);
+	s->n -= s->in[extent];
+	s->in[extent] = on ? VOLUME_EXTENT_BLOCKS : 0;
+	s->n += s->in[extent];
+	(on ? bit_set : bit_clear)(s->extents, extent);
+}
+
 void need_none(struct need *s, uint32_t extents)
 {
-	for (uint64_t e = bits_next(s->extents, extents, 0); s->n > 0; e = bits_next(s->extents, extents, e)) {
-		memset(s->blocks + e * EXTENT_WORDS, 0, EXTENT_WORDS * sizeof *s->blocks);
-		s->n -= s->in[e];
-		s->in[e] = 0;
-		bit_clear(s->extents, e);
-	}
+	for (uint64_t e = bits_next(s->extents, extents, 0); s->n > 0; e = bits_next(s->extents, extents, e))
+		need_set_extent(s, e, false);
 }
 
 uint64_t need_next(const struct need *s, uint32_t extents, uint64_t from)

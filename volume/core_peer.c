@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The other replicas as the primary sees them: the handshake, what they need, who is lost, and the one that joins. */
+ * The other replicas as the primary sees them: the handshake, what they need, and the one that joins. */
 #include "volume/core_internal.h"
 
 #include <errno.h>
@@ -41,8 +41,23 @@ void peer_need(struct volume_core *c, struct peer *p, uint64_t block)
 	uint64_t before = p->need.n;
 
 	CHECK(block < c->n_blocks);
+	holes_change(c, block * VOLUME_BLOCK_BYTES, VOLUME_BLOCK_BYTES);
 	if (need_add(&p->need, block))
 		note_need(c, p, before);
+}
+
+/* V8, V65 */
+void peers_missed(struct volume_core *c, const struct op *op, uint8_t except)
+{
+	for (unsigned i = 0; i < PEERS_MAX; i++) {
+		bool is_paused = c->peers[i].is_paused && !PLANTED(paused_misses_write);
+
+		if ((except >> i & 1) || !(is_paused || (c->join == JOIN_COPYING && c->joiner == i)))
+			continue;
+		for (uint64_t b = op->offset / VOLUME_BLOCK_BYTES; b * VOLUME_BLOCK_BYTES < op->offset + op->length;
+		     b++)
+			peer_need(c, &c->peers[i], b);
+	}
 }
 
 void peer_got(struct volume_core *c, struct peer *p, uint64_t block)
@@ -67,9 +82,23 @@ bool peer_needs_extent(const struct volume_core *c, const struct peer *p, uint64
 
 static void forget(struct volume_core *c, struct peer *p)
 {
-	p->known = p->is_corrupt = false;
-	p->cursor = p->hinted = 0;
+	p->known = p->is_corrupt = p->is_paused = false;
+	p->cursor = p->hinted = p->debt = 0;
+	c->hole = (struct hole){0};
 	need_none(&p->need, c->n_extents);
+}
+
+/* V65: the join ends, but what was copied is not compared again. */
+static void pause_join(struct volume_core *c)
+{
+	struct peer *p = &c->peers[c->joiner];
+
+	c->join = JOIN_NONE;
+	p->known = false;
+	p->is_paused = true;
+	p->debt = 0;
+	if (p->lost_power)
+		forget(c, p);
 }
 
 /* ---- links ---- */
@@ -94,6 +123,7 @@ static void disconnect(struct volume_core *c, unsigned slot)
 	p->hello = HELLO_NONE;
 	p->active_sent = false;
 	p->hinted = 0;
+	c->hole = (struct hole){0};
 	for (struct op *op = c->ops; op; op = op->next)
 		op->sent &= (uint8_t)~mask;
 	c->flush.sent &= (uint8_t)~mask;
@@ -200,6 +230,8 @@ void peers_forget(struct volume_core *c)
 /* V5: HELLO to all; members of the in-sync set keep what is known of them, and the join ends, by success or not. */
 void peers_reballot(struct volume_core *c)
 {
+	if (c->join != JOIN_NONE && !is_in_sync(c, c->joiner))
+		pause_join(c);
 	c->join = JOIN_NONE;
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		struct peer *p = &c->peers[i];
@@ -209,7 +241,7 @@ void peers_reballot(struct volume_core *c)
 		disconnect(c, i);
 		p->lost_power = p->was_stuck = false;
 		p->away_since = c->now;
-		if (!is_in_sync(c, i))
+		if (is_in_sync(c, i) ? p->is_paused : !p->is_paused)
 			forget(c, p);
 	}
 }
@@ -240,8 +272,8 @@ static void greet(struct volume_core *c, unsigned slot)
 	memcpy(f.replica, c->config.replica, sizeof f.replica);
 	p->session = ++c->next_session;
 	p->hello = HELLO_SENT;
-	p->heard_at = p->hello_pinged_at = c->now;
-	p->hello_until = c->now + REPLICA_SLOW;
+	p->heard_at = p->pinged_at = c->now;
+	p->awaits_welcome = true;
 	peer_send(c, slot, &f);
 }
 
@@ -262,8 +294,11 @@ static void need_extent(struct volume_core *c, struct peer *p, uint64_t extent)
 {
 	uint64_t blocks = core_blocks(c), before = p->need.n;
 
-	for (uint64_t b = extent * VOLUME_EXTENT_BLOCKS; b < (extent + 1) * VOLUME_EXTENT_BLOCKS && b < blocks; b++)
-		(void)need_add(&p->need, b);
+	if ((extent + 1) * VOLUME_EXTENT_BLOCKS <= blocks)
+		need_set_extent(&p->need, extent, true);
+	else
+		for (uint64_t b = extent * VOLUME_EXTENT_BLOCKS; b < blocks; b++)
+			(void)need_add(&p->need, b);
 	note_need(c, p, before);
 }
 
@@ -340,7 +375,8 @@ static void welcome_joiner(struct volume_core *c, unsigned slot, const struct vo
 
 	if (memcmp(m->replica, f->replica, sizeof f->replica) != 0 || f->incarnation == 0)
 		return; /* not the replica that the store means; the timeout ends the link */
-	if (p->known && (p->incarnation != f->incarnation || f->has_doubts)) {
+	if ((p->known || (p->is_paused && !PLANTED(paused_survives_cut))) &&
+	    (p->incarnation != f->incarnation || f->has_doubts)) {
 		if (c->join >= JOIN_JOINT) { /* its acknowledgements are void: it may not be added as it is */
 			p->hello = HELLO_NONE;
 			p->lost_power = true;
@@ -350,7 +386,9 @@ static void welcome_joiner(struct volume_core *c, unsigned slot, const struct vo
 		void_acks(c, slot);
 	}
 	if (!p->known) {
-		need_of_joiner(c, p, f, theirs);
+		if (!p->is_paused)
+			need_of_joiner(c, p, f, theirs);
+		p->is_paused = false;
 		c->join = JOIN_COPYING;
 		c->joiner = slot;
 		c->join_seq = 0;
@@ -370,7 +408,7 @@ static void welcome(struct volume_core *c, unsigned slot, const struct volume_fr
 	struct peer *p = &c->peers[slot];
 	uint64_t *theirs;
 
-	p->hello_until = 0;
+	p->awaits_welcome = false;
 	if (p->hello != HELLO_SENT || !core_acting(c) || !f->intents)
 		return;
 	if (!is_in_sync(c, slot) && repair_needs_joiner(c, slot)) {
@@ -402,12 +440,11 @@ void join_abandon(struct volume_core *c)
 	unsigned slot = c->joiner;
 
 	CHECK(c->join != JOIN_NONE && c->join < JOIN_PROPOSED);
-	c->join = JOIN_NONE;
+	pause_join(c);
 	void_acks(c, slot);
 	p->lost_power = false;
 	if (p->linked)
 		peer_lost(c, slot);
-	forget(c, p);
 }
 
 static void join_flush(struct volume_core *c)
@@ -469,6 +506,12 @@ static void join_step(struct volume_core *c)
 
 static void acked(struct volume_core *c, unsigned slot, const struct volume_frame *f)
 {
+	if (f->seq == 0) /* of a PING */
+		watch_heard_load(c, slot, f->load);
+	if (c->peers[slot].hello != HELLO_DONE) {
+		c->peers[slot].syncing_at = c->now;
+		return;
+	}
 	if (f->result < 0) {
 		peer_lost(c, slot); /* it is broken and will come in another incarnation */
 		return;
@@ -500,54 +543,12 @@ void peer_frame(struct volume_core *c, unsigned slot, const struct volume_frame 
 		return;
 	if (f->kind == VOLUME_F_WELCOME)
 		welcome(c, slot, f);
-	else if (f->kind == VOLUME_F_ACK && p->hello == HELLO_DONE)
-		acked(c, slot, f);
 	else if (f->kind == VOLUME_F_ACK)
-		p->syncing_at = c->now;
+		acked(c, slot, f);
 	else if (f->kind == VOLUME_F_HASHED && p->hello == HELLO_DONE)
 		copy_hashed(c, slot, f);
 	else if (f->kind == VOLUME_F_FETCHED && p->hello == HELLO_DONE && !doubt_fetched(c, f))
 		scrub_fetched(c, f);
-}
-
-/* ---- time ---- */
-
-static bool is_slow(const struct volume_core *c, unsigned slot)
-{
-	for (const struct op *op = c->ops; op; op = op->next)
-		if (op->kind == OP_WRITE && !(op->acked >> slot & 1) && c->now - op->since > REPLICA_SLOW)
-			return true;
-	return c->flush.running && !(c->flush.acked >> slot & 1) && c->now - c->flush.since > REPLICA_SLOW;
-}
-
-/* V37: a replica that answers PING during the handshake is waiting for its disk, and gets as long as for a write. */
-static bool is_gone(const struct volume_core *c, const struct peer *p)
-{
-	bool is_syncing = p->syncing_at && c->now - p->syncing_at <= REPLICA_LOST;
-
-	return p->hello != HELLO_DONE && c->now - p->away_since > (is_syncing ? REPLICA_SLOW : REPLICA_LOST);
-}
-
-static bool hello_needs_ping(const struct volume_core *c, const struct peer *p)
-{
-	return p->hello == HELLO_SENT && c->now < p->hello_until && c->now - p->hello_pinged_at >= REPLICA_PING;
-}
-
-/* V7: a failed or slow member is removed by the store first, never skipped. */
-static void watch(struct volume_core *c, unsigned slot)
-{
-	struct peer *p = &c->peers[slot];
-	bool gone = is_gone(c, p);
-
-	if (is_in_sync(c, slot)) {
-		if (p->lost_power || gone || is_slow(c, slot))
-			(void)core_ask(c, VOLUME_REMOVE, p->node, 0);
-	} else if (c->join != JOIN_NONE && c->joiner == slot && (gone || (c->join >= JOIN_JOINT && is_slow(c, slot)))) {
-		if (c->join < JOIN_PROPOSED)
-			join_abandon(c);
-		else
-			(void)core_ask(c, VOLUME_BUMP, 0, 0);
-	}
 }
 
 void peers_step(struct volume_core *c)
@@ -566,31 +567,7 @@ void peers_step(struct volume_core *c)
 			peer_send(c, i, &f);
 			p->active_sent = true;
 		}
-		watch(c, i);
+		watch_step(c, i);
 	}
 	join_step(c);
-}
-
-void peers_tick(struct volume_core *c, usec_t stall)
-{
-	for (unsigned i = 0; i < PEERS_MAX; i++) {
-		struct peer *p = &c->peers[i];
-		struct volume_frame f = {.kind = VOLUME_F_PING};
-
-		if (p->hello == HELLO_SENT && p->away_since) /* its answer may be waiting for us */
-			p->away_since += stall;
-		if (!p->node || !p->linked || p->hello == HELLO_NONE || !core_acting(c))
-			continue;
-		if (stall)
-			p->heard_at = c->now;
-		if (c->now - p->heard_at > REPLICA_LOST) {
-			peer_lost(c, i);
-		} else if (hello_needs_ping(c, p)) {
-			p->hello_pinged_at = c->now;
-			peer_send(c, i, &f);
-		} else if (p->hello == HELLO_DONE && c->now - p->pinged_at >= REPLICA_PING) {
-			p->pinged_at = c->now;
-			peer_send(c, i, &f);
-		}
-	}
 }

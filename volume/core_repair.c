@@ -166,8 +166,7 @@ static void adopt(struct volume_core *c, struct op *op, uint8_t readable)
 		return;
 	}
 	disk_stamp(c, op->offset, op->length, c->lead);
-	if (c->join == JOIN_COPYING)
-		peer_need(c, &c->peers[c->joiner], op->offset / VOLUME_BLOCK_BYTES);
+	peers_missed(c, op, 0);
 	op->adopts = c->has_checksums;
 	scrub_fetch(c, op, readable);
 }

@@ -163,6 +163,11 @@ bool volume_core_is_at_mark(const struct volume_core *c, node_id_t from, const s
 	return !c->broken && is_current(c, from, f);
 }
 
+static uint64_t longest(const struct volume_frame *f)
+{
+	return f->kind == VOLUME_F_COPY && f->same ? VOLUME_EXTENT_BYTES : VOLUME_COPY_BYTES;
+}
+
 /* A range of the volume, with the data that its kind needs. */
 static bool range_is_sane(const struct volume_core *c, const struct volume_frame *f)
 {
@@ -170,7 +175,7 @@ static bool range_is_sane(const struct volume_core *c, const struct volume_frame
 
 	if (f->length == 0 || f->offset > c->config.size || f->length > c->config.size - f->offset)
 		return false;
-	if (of_blocks && (f->offset % VOLUME_BLOCK_BYTES || f->length > VOLUME_COPY_BYTES))
+	if (of_blocks && (f->offset % VOLUME_BLOCK_BYTES || f->length > longest(f)))
 		return false;
 	if (f->offset % VOLUME_SECTOR_BYTES || f->length % VOLUME_SECTOR_BYTES)
 		return false;
@@ -216,6 +221,8 @@ static void accept_frame(struct volume_core *c, node_id_t from, const struct vol
 		flush_saw_flush(c);
 	else if (changes_data(f) && f->kind != VOLUME_F_COPY)
 		flush_saw_write(c, f->length);
+	if (f->kind == VOLUME_F_WRITE)
+		budget_note_guest(c->config.budget, c->now);
 	if (wants_intent(f))
 		disk_want_intents(c, f->offset, f->length);
 }
@@ -263,6 +270,13 @@ static bool is_of_pending_hello(const struct fence *fence, node_id_t from, const
 	       volume_ballot_compare(fence->f.ballot, f->ballot) == 0;
 }
 
+static void pinged(struct volume_core *c, node_id_t from, const struct volume_frame *f)
+{
+	if (f->load & VOLUME_LOAD_SHORT)
+		watch_others_are_short(c);
+	answer(c, from, f, &(struct volume_frame){.kind = VOLUME_F_ACK, .load = watch_own_load(c)});
+}
+
 /* Returns true when the frame's data was taken. */
 static bool obey(struct volume_core *c, node_id_t from, const struct volume_frame *f)
 {
@@ -276,13 +290,11 @@ static bool obey(struct volume_core *c, node_id_t from, const struct volume_fram
 		return false;
 	}
 	if (f->kind == VOLUME_F_PING && is_of_pending_hello(&c->fence, from, f))
-		ack(c, from, f, 0); /* V37: it promises nothing */
+		pinged(c, from, f); /* V37: it promises nothing */
 	if (!is_current(c, from, f) || c->fence.pending)
 		return false;
 	if (f->kind == VOLUME_F_PING) {
-		struct volume_frame reply = {.kind = VOLUME_F_ACK};
-
-		answer(c, from, f, &reply);
+		pinged(c, from, f);
 		return false;
 	}
 	c->has_doubts = false;
@@ -320,8 +332,10 @@ static void reply(struct volume_core *c, const struct replica_op *op, int rc)
 
 	switch (op->f.kind) {
 	case VOLUME_F_HASH:
-		if (rc == 0)
+		if (rc == 0) {
 			memcpy(r.hash, op->io.hash, sizeof r.hash);
+			r.hole_end = op->io.hole_end < op->hole_end ? op->io.hole_end : op->hole_end;
+		}
 		r.stamp = volume_stamps_get(c->stamps, op->f.offset / VOLUME_BLOCK_BYTES);
 		answer(c, op->from, &op->f, &r);
 		return;
@@ -342,6 +356,12 @@ static void op_done(struct volume_core *c, struct volume_io *io, int rc)
 	struct volume_frame *f = &op->f;
 
 	c->replica_ios--;
+	if (rc < 0 && watch_waits_for_room(c, io, &op->room)) {
+		op->in_io = false;
+		if (op->life != c->life)
+			op_free(c, op);
+		return;
+	}
 	if (rc < 0 && f->kind != VOLUME_F_HASH && f->kind != VOLUME_F_FETCH) {
 		op_free(c, op);
 		core_break(c, rc); /* V13 */
@@ -355,6 +375,15 @@ static void op_done(struct volume_core *c, struct volume_io *io, int rc)
 		for (uint32_t e = 0; e < c->n_extents; e++)
 			disk_clear(c, e);
 	op_free(c, op);
+}
+
+/* V64: the primary may have stopped waiting for a write that is still to be executed here (V8). */
+static void limit_hole(const struct volume_core *c, struct replica_op *op)
+{
+	op->hole_end = UINT64_MAX;
+	for (const struct replica_op *q = c->replica_ops; q; q = q->next)
+		if (changes_data(&q->f) && !q->f.same)
+			holes_shorten(op->f.offset, &op->hole_end, q->f.offset, q->f.length);
 }
 
 static void op_begin(struct volume_core *c, struct replica_op *op)
@@ -371,6 +400,8 @@ static void op_begin(struct volume_core *c, struct replica_op *op)
 			return; /* later */
 		memset(op->buffer, 0, data_bytes(c, op->f.length));
 	}
+	if (op->f.kind == VOLUME_F_HASH)
+		limit_hole(c, op);
 	op->in_io = true;
 	op->io = (struct volume_io){.kind = is_hole ? VOLUME_IO_TRIM : kinds[op->f.kind],
 				    .is_copy = op->f.kind == VOLUME_F_COPY,
@@ -414,7 +445,7 @@ void replica_step(struct volume_core *c)
 
 	for (struct replica_op *op = c->replica_ops; op; op = next) {
 		next = op->next;
-		if (op->in_io || is_behind(c, op))
+		if (op->in_io || c->now < op->room.again || is_behind(c, op))
 			continue;
 		if (wants_intent(&op->f) && !disk_has_intents(c, op->f.offset, op->f.length))
 			continue; /* V14 */

@@ -74,6 +74,7 @@ void scrub_report(struct volume_core *c, const struct op *op, enum volume_verdic
 
 static void prepare_rewrite(struct volume_core *c, const struct op *op)
 {
+	holes_change(c, op->offset, op->length);
 	flush_touch(c, op->offset, op->length);
 	disk_want_intents(c, op->offset, op->length); /* V14 */
 }
@@ -98,8 +99,7 @@ void scrub_fetch(struct volume_core *c, struct op *op, uint8_t from)
 /* B7: a joiner gets the new stamp too, once the data here is right. */
 static void update_joiner(struct volume_core *c, const struct op *op)
 {
-	if (c->join == JOIN_COPYING)
-		peer_need(c, &c->peers[c->joiner], op->offset / VOLUME_BLOCK_BYTES);
+	peers_missed(c, op, 0);
 }
 
 void scrub_repair_peers(struct volume_core *c, const struct op *op, uint8_t wrong)
@@ -197,6 +197,8 @@ void scrub_judge(struct volume_core *c, struct op *op)
 	uint8_t right = scrub_right(c, op, c->scrub.options.primary_wins);
 	uint8_t wrong = right ? copies_of(op) & (uint8_t) ~(right | c->scrub.rewritten) : 0;
 
+	if (op->hole_end <= op->offset)
+		(void)core_pace(c, &c->scrub_at, c->scrub.options.rate, VOLUME_BLOCK_BYTES);
 	if (op->offset / VOLUME_BLOCK_BYTES != c->scrub.status.block) { /* of a pass that was stopped */
 		scrub_op_over(c, op);
 	} else if ((wrong || may_zero(c, op) || overrules_absent(c, op)) && !is_restamped(c, op)) {
@@ -212,6 +214,8 @@ void scrub_judge(struct volume_core *c, struct op *op)
 		scrub_op_over(c, op);
 	} else {
 		conclude(c, op, right);
+		if (!overrules_absent(c, op))
+			c->scrub.status.block = holes_next_to_scrub(c, op);
 		scrub_op_over(c, op);
 	}
 }
@@ -329,12 +333,13 @@ static void next(struct volume_core *c)
 	struct scrub *s = &c->scrub;
 	uint8_t who;
 
-	if (!all_can_be_compared(c, s->status.block, &who) || c->now < c->scrub_at)
+	if (!all_can_be_compared(c, s->status.block, &who) || c->now < c->scrub_at ||
+	    !budget_allows(c->config.budget, &c->shares.of_node, c->now))
 		return;
 	s->op = copy_begin(c, s->status.block, 1, who, true);
 	if (s->op) {
 		s->busy_since = 0;
-		(void)core_pace(c, &c->scrub_at, s->options.rate, VOLUME_BLOCK_BYTES);
+		s->op->budget = c->config.budget;
 	} else {
 		skip(c);
 	}

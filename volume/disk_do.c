@@ -84,11 +84,12 @@ static int write_zeroes(int fd, const struct volume_io *io)
 }
 
 /* Nothing was ever written there: it need not be read. */
-static bool is_hole(int fd, const struct volume_io *io)
+static bool is_hole(int fd, struct volume_io *io)
 {
-	off_t data = lseek(fd, (off_t)io->offset, SEEK_DATA);
+	uint64_t data = sums_next_data(NULL, fd, io->offset, VOLUME_SIZE_MAX);
 
-	return data < 0 ? errno == ENXIO : (uint64_t)data >= io->offset + io->length;
+	io->hole_end = data >= io->offset + io->length ? data : 0;
+	return io->hole_end != 0;
 }
 
 static void hash_piece(gnutls_hash_hd_t h, struct volume_io *io, uint64_t at, const void *data, size_t n)

@@ -26,8 +26,8 @@
 #define FEW         64          /* writes of the thread, until the loop is told */
 #define FEW_BYTES   (512u << 10)
 #define SLOW_WHILE  (USEC_PER_SEC)
-#define LONG        (1u << 20) /* a write that is worth a thread: the next can be received meanwhile */
-#define HURRIED_MAX 16         /* in a turn; others go with their SYNC */
+#define LONG        (256u << 10) /* a write that is worth a thread: the next can be received meanwhile */
+#define HURRIED_MAX 16           /* in a turn; others go with their SYNC */
 
 struct request {
 	struct request *next;

@@ -120,6 +120,7 @@ static void timer_cb(uv_timer_t *timer)
 			vol_end(v);
 		vol_step(v, now);
 		gate_turn(v);
+		guest_admit(v);
 		shadows_turn(v, now);
 		all_closed &= v->step >= VOL_CLOSED && v->jobs == 0;
 	}
@@ -185,6 +186,7 @@ int engine_new(struct uv_loop_s *loop, const struct engine_config *config, struc
 
 	g->loop = loop;
 	g->config = *config;
+	g->budget.rate = config->resync_rate;
 	g->lock = -1;
 	g->watches = -1;
 	g->store = config->static_file ? &engine_static_store : &engine_agent_store;

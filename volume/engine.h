@@ -15,7 +15,8 @@ struct engine_config {
 	bool threads;            /* no io_uring */
 	bool direct;             /* O_DIRECT on the data: around the page cache */
 	bool no_checksums;       /* for measurements; existing ones are discarded */
-	uint64_t resync_rate;    /* bytes per second of a resync while guests read or write; 0: no bound */
+	uint64_t resync_rate;    /* bytes per second of background work while guests are busy; 0: no bound */
+	uint64_t active_size;    /* bytes of a volume that keep their write intents; 0: ENGINE_ACTIVE_SIZE */
 	uint64_t scrub_rate;     /* bytes per second of a scrub that nobody asked for; 0: no bound */
 	uint64_t memory;         /* bytes that the requests of all guests may take up together */
 	uint64_t volume_memory;  /* and those of one connection */
@@ -24,6 +25,7 @@ struct engine_config {
 };
 
 #define ENGINE_RESYNC_RATE ((uint64_t)64 << 20)
+#define ENGINE_ACTIVE_SIZE ((uint64_t)4 << 30)
 #define ENGINE_SCRUB_RATE  ((uint64_t)16 << 20)
 #define ENGINE_SCRUB_DAYS  30
 #define ENGINE_LINK_BYTES  ((uint64_t)256 << 30)

@@ -38,13 +38,20 @@ static void io_done(void *ctx, struct volume_io *io, int rc)
 	if (rc < 0)
 		loss_say(v, io, rc);
 	loss_count(&v->health, io, rc);
+	backlog_io_done(&v->backlog, io, clock_boottime());
 	volume_core_io_done(v->core, io, rc);
+	guest_admit(v);
+}
+
+void vol_io_perform(void *vol, struct volume_io *io)
+{
+	if (!room_refuses(vol, io, io_done))
+		vol_io_begin(vol, io, io_done, vol);
 }
 
 void vol_io_admit(struct vol *v, struct volume_io *io)
 {
-	if (!room_refuses(v, io, io_done))
-		vol_io_begin(v, io, io_done, v);
+	backlog_submit(&v->backlog, &v->place.pool->disk, io, v->is_direct, clock_boottime());
 }
 
 static void fx_io(void *ctx, struct volume_io *io)

@@ -72,22 +72,52 @@ static void count(struct engine_traffic *t, const struct volume_request *req)
 	}
 }
 
-void guest_pass(struct nbd_request *r)
+static void request_over(void *ctx KEDGE_UNUSED, struct volume_request *r, int rc)
 {
-	struct vol *v = r->volume;
+	if (rc == -ECANCELED)
+		nbd_request_dropped(CONTAINER_OF(r, struct nbd_request, req));
+	else
+		nbd_request_done(CONTAINER_OF(r, struct nbd_request, req), rc);
+}
 
+void guest_end(struct vol *v, struct volume_request *r, int rc)
+{
+	if (window_takes(r))
+		window_done(&v->window, r, rc, clock_boottime());
+	else
+		request_over(v, r, rc);
+}
+
+void guest_pass(struct vol *v, struct volume_request *r)
+{
 	spin_note(&v->g->spin);
 	if (v->step != VOL_OPEN || key_is_missing(v) || !v->g->store->allows(v)) {
-		nbd_request_dropped(r);
+		guest_end(v, r, -ECANCELED);
 		return;
 	}
-	if (v->cipher && r->req.kind == VOLUME_WRITE) /* B17: once, however often the core sends or retries it */
-		cipher_encrypt(v->cipher, r->req.offset, r->req.data, r->req.length);
+	if (v->cipher && r->kind == VOLUME_WRITE) /* B17: once, however often the core sends or retries it */
+		cipher_encrypt(v->cipher, r->offset, r->data, r->length);
 	v->g->spin.requests++;
-	count(&v->traffic, &r->req);
-	if (r->req.kind != VOLUME_READ && r->req.kind != VOLUME_FLUSH)
-		sectors_add(v->views.written, r->req.offset, r->req.length);
-	volume_core_submit(v->core, &r->req);
+	if (window_takes(r))
+		sectors_add(v->views.written, r->offset, r->length);
+	volume_core_submit(v->core, r);
+}
+
+static void piece_begins(void *vol, struct volume_request *piece)
+{
+	if (!gate_holds(vol, piece))
+		guest_pass(vol, piece);
+}
+
+void guest_init(struct vol *v)
+{
+	v->window = (struct window){.ctx = v, .pass = piece_begins, .done = request_over};
+}
+
+void guest_admit(struct vol *v)
+{
+	if (v->window.first)
+		window_step(&v->window, clock_boottime());
 }
 
 void guest_drop(void *ctx, struct volume_request *r)
@@ -97,7 +127,7 @@ void guest_drop(void *ctx, struct volume_request *r)
 	if (view_takes_reply(r, -ECANCELED) || restore_takes_reply(r, -ECANCELED))
 		return;
 	v->g->spin.requests--;
-	nbd_request_dropped(CONTAINER_OF(r, struct nbd_request, req));
+	guest_end(v, r, -ECANCELED);
 }
 
 void guest_reply(void *ctx, struct volume_request *r, int rc)
@@ -113,14 +143,19 @@ void guest_reply(void *ctx, struct volume_request *r, int rc)
 	v->g->spin.requests--;
 	if (v->cipher && r->kind == VOLUME_READ && rc == 0)
 		cipher_decrypt(v->cipher, r->offset, r->data, r->length);
-	nbd_request_done(CONTAINER_OF(r, struct nbd_request, req), rc);
+	guest_end(v, r, rc);
 }
 
 static void guest_submit(void *ctx, struct nbd_request *r)
 {
+	struct vol *v = r->volume;
+
 	(void)ctx;
-	if (!gate_holds(r))
-		guest_pass(r);
+	count(&v->traffic, &r->req);
+	if (window_takes(&r->req))
+		window_submit(&v->window, &r->req, clock_boottime());
+	else
+		guest_pass(v, &r->req);
 }
 
 static void guest_gone(void *ctx, void *volume, uint64_t client)
@@ -128,6 +163,7 @@ static void guest_gone(void *ctx, void *volume, uint64_t client)
 	struct vol *v = volume;
 
 	(void)ctx;
+	window_drop_client(&v->window, client);
 	gate_drop_client(v, client);
 	if (v->core)
 		volume_core_client_gone(v->core, client);

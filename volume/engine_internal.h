@@ -4,6 +4,7 @@
 #define KEDGE_VOLUME_ENGINE_INTERNAL_H
 
 #include "proto/proto.h"
+#include "volume/budget.h"
 #include "volume/cipher.h"
 #include "volume/disk_io.h"
 #include "volume/engine.h"
@@ -12,6 +13,7 @@
 #include "volume/replica.h"
 #include "volume/spin.h"
 #include "volume/sums_file.h"
+#include "volume/window.h"
 
 #include <uv.h>
 
@@ -123,6 +125,7 @@ struct vol_peer {
 	struct link *out; /* for what is begun here; NULL: none stands */
 	struct link *in;  /* for answers: where its last HELLO came */
 	usec_t relink;    /* when the core may greet it again; 0: it knows of the link */
+	bool is_absent;   /* its last answer has disowned our session */
 };
 
 struct vol_scrub {
@@ -199,6 +202,8 @@ struct vol {
 	unsigned jobs;
 	uint64_t buffers; /* bytes, of copies */
 	struct vol_peer peers[NODES_MAX + 1];
+	struct window window;
+	struct backlog backlog;
 	struct meta meta;
 	struct volume_finding findings[FINDINGS_MAX]; /* of the last scrub, the first ones */
 	size_t n_findings;
@@ -228,6 +233,7 @@ struct engine {
 	uv_timer_t timer;
 	struct spin spin;
 	struct vol *vols;
+	struct budget budget;
 	struct engine_views views;
 	usec_t next_trim; /* of the memory that nobody needs now */
 	struct engine_pool_list pools;
@@ -304,6 +310,10 @@ extern const struct volume_effects vol_effects;
 void vol_broken(struct vol *v, int rc); /* V13: it ends, and is opened in a new incarnation */
 void vol_drop_clients(struct vol *v);
 void vol_io_admit(struct vol *v, struct volume_io *io); /* the core's, once no shadow needs the old content */
+void vol_io_perform(void *vol, struct volume_io *io);   /* and once its backlog allows it */
+
+/* engine_backlog.c */
+bool vol_write_back(void *vol);
 
 /* engine_io.c: disk_io_begin() on the replica's data, with checksums. The caller counts it in @v->ios. */
 void vol_io_begin(struct vol *v, struct volume_io *io, disk_io_done done, void *ctx);
@@ -353,6 +363,7 @@ void loss_count(struct vol_health *h, const struct volume_io *io, int rc); /* @i
 
 /* engine_room.c: is there room for @io? Else done(v, io, -ENOSPC) follows */
 bool room_refuses(struct vol *v, struct volume_io *io, void (*done)(void *ctx, struct volume_io *io, int rc));
+bool room_is_short(const struct pool *p);
 void room_turn(struct engine *g);
 /* It ended, refused or not. */
 void room_io_done(struct vol *v, const struct volume_io *io);
@@ -423,9 +434,12 @@ void links_introduce(struct links *s, struct vol *v); /* a core that is new, to 
 
 /* engine_guests.c */
 extern const struct nbd_callbacks engine_guest_callbacks; /* but for the context */
-void guest_pass(struct nbd_request *r);
-void guest_reply(void *ctx, struct volume_request *r, int rc); /* effects of the core */
-void guest_drop(void *ctx, struct volume_request *r);          /* to the core */
+void guest_init(struct vol *v);
+void guest_admit(struct vol *v); /* after an event of the core: the next writes of its window */
+void guest_pass(struct vol *v, struct volume_request *r);
+void guest_end(struct vol *v, struct volume_request *r, int rc); /* -ECANCELED: without an answer */
+void guest_reply(void *ctx, struct volume_request *r, int rc);   /* effects of the core */
+void guest_drop(void *ctx, struct volume_request *r);            /* to the core */
 
 /* engine_scrub.c */
 void scrub_prepare(const struct vol *v); /* [worker] before the replica is sealed */

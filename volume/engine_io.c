@@ -117,6 +117,8 @@ static void blocked_run(struct job *j)
 			x->rc = salvage(b->sums, volume_replica_data(b->v->replica), x->io);
 		else if (sums_apply(b->sums, &x->range, true) < 0)
 			x->rc = -EBADMSG;
+		else if (x->io->hole_end)
+			x->io->hole_end = sums_hole_end(b->sums, x->io->offset, x->io->hole_end);
 	}
 }
 
@@ -225,7 +227,7 @@ static void io_done(void *ctx, struct volume_io *io, int rc)
 		x->range.action = SUMS_FORGET;
 	else if (io->kind == VOLUME_IO_READ || io->kind == VOLUME_IO_WRITE)
 		sums_compute(io->data, io->length, x->values);
-	rc = sums_apply(sums, &x->range, false);
+	rc = io->hole_end ? -EAGAIN : sums_apply(sums, &x->range, false);
 	if (rc == -EBADMSG)
 		x->rc = rc;
 	if (rc == -EAGAIN)

@@ -14,17 +14,28 @@
 #include <string.h>
 
 #define HAS_SHADOWS  1U /* in the offset of a link's first PING */
+#define HAS_ABSENT   2U /* likewise */
+#define MUTE_TURNS   5  /* in which data arrives and nothing is sent; then the link says that it is alive */
 #define RELINK_AFTER (50 * USEC_PER_MS)
 #define QUIET_TURNS  25 /* without a byte, and the older one is used no more: a stream would be given up by then */
+
+/* V63: the traffic of the newest link. */
+struct pulse {
+	uint64_t sent, received; /* as of the last turn */
+	uint64_t answered;       /* what had been received when something was last sent */
+	unsigned mute;           /* turns since then */
+	bool is_heard;           /* in the last turn */
+};
 
 /* Turns are counted and not time, so that a loop that stood still itself blames nobody. */
 struct pair {
 	struct link *newest; /* NULL: none stands */
 	struct link *older;  /* NULL, or it ends once nothing uses it */
 	bool is_worn;        /* the newest, and that was told */
-	bool has_shadows;    /* the engine at the other end of the newest */
-	unsigned quiet;      /* turns without a byte on the older one */
-	uint64_t received;   /* on it, as of the last turn */
+	uint64_t abilities;  /* of the engine at the other end of the newest */
+	struct pulse pulse;
+	unsigned quiet;    /* turns without a byte on the older one */
+	uint64_t received; /* on it, as of the last turn */
 };
 
 struct links {
@@ -74,8 +85,20 @@ static void begin_stream(struct links *s, struct vol *v, node_id_t node)
 		volume_core_link_up(v->core, node);
 }
 
+/* The link vouches for a session only if the other engine would report its end. */
+static void tell_heard(const struct links *s, struct vol *v, node_id_t node)
+{
+	const struct pair *p = &s->pairs[node];
+
+	if (p->newest && p->newest == v->peers[node].out && p->pulse.is_heard && (p->abilities & HAS_ABSENT) &&
+	    !v->peers[node].is_absent)
+		volume_core_link_heard(v->core, node, link_has_queue(p->newest, v->id));
+}
+
 void links_tell(struct links *s, struct vol *v, usec_t now)
 {
+	for (size_t i = 0; i < v->row.n_members; i++)
+		tell_heard(s, v, v->row.members[i].node);
 	for (node_id_t n = 1; n <= NODES_MAX && v->step == VOL_OPEN; n++)
 		if (v->peers[n].relink && now >= v->peers[n].relink && s->pairs[n].newest)
 			begin_stream(s, v, n);
@@ -144,6 +167,36 @@ static uint64_t received(const struct link *l)
 	return in;
 }
 
+static uint64_t sent(const struct link *l)
+{
+	uint64_t in, out;
+
+	link_counters(l, &out, &in);
+	return out;
+}
+
+/* Say something of no volume: the peer sees that the link has come to an engine. */
+static void say_here(struct link *l)
+{
+	const struct wire_frame w = {.f = {.kind = VOLUME_F_PING, .offset = HAS_SHADOWS | HAS_ABSENT}};
+
+	link_send(l, &w);
+}
+
+/* A PING can be behind data that the disk is slow to take. */
+static void take_pulse(struct pulse *p, struct link *l)
+{
+	p->is_heard = received(l) != p->received;
+	p->received = received(l);
+	if (sent(l) != p->sent) {
+		p->sent = sent(l);
+		p->answered = p->received;
+		p->mute = 0;
+	} else if (p->received - p->answered >= VOLUME_SECTOR_BYTES && ++p->mute >= MUTE_TURNS) {
+		say_here(l);
+	}
+}
+
 /* Does the engine at the other end have the newest link too? Before that a HELLO would only wait. */
 static bool is_ready(const struct pair *p)
 {
@@ -159,6 +212,8 @@ static void turn(struct links *s, node_id_t node)
 		p->is_worn = true;
 		s->g->store->linked(s->g, node, true, true);
 	}
+	if (p->newest)
+		take_pulse(&p->pulse, p->newest);
 	if (!p->older)
 		return;
 	n = received(p->older);
@@ -185,6 +240,11 @@ static bool awaits_report(const struct vol *v)
 	       (!m->in_sync || v->found.promised_epoch > v->row.epoch);
 }
 
+static bool is_for_engine(struct vol *v, node_id_t node, const struct volume_frame *f)
+{
+	return f->kind == VOLUME_F_ABSENT || shadows_frame(v, node, f);
+}
+
 /* To the volume that it is for. Its answers go where its HELLO came. */
 static void give(struct vol *v, struct link *l, node_id_t node, const struct wire_frame *w)
 {
@@ -192,7 +252,9 @@ static void give(struct vol *v, struct link *l, node_id_t node, const struct wir
 
 	if (f.kind == VOLUME_F_HELLO && v->step != VOL_OPEN)
 		vol_greeted(v, node, f.ballot.epoch);
-	if (shadows_frame(v, node, &f) || v->step != VOL_OPEN || v->peers[node].relink ||
+	if (f.kind == VOLUME_F_ABSENT || is_answer(f.kind))
+		v->peers[node].is_absent = f.kind == VOLUME_F_ABSENT;
+	if (is_for_engine(v, node, &f) || v->step != VOL_OPEN || v->peers[node].relink ||
 	    (f.kind == VOLUME_F_HELLO && awaits_report(v))) {
 		if (w->is_given)
 			pages_put(f.data);
@@ -206,6 +268,7 @@ static void give(struct vol *v, struct link *l, node_id_t node, const struct wir
 		memcpy(f.data, w->f.data, wire_data_bytes(&f));
 	}
 	volume_core_frame(v->core, node, &f);
+	guest_admit(v);
 }
 
 /* M22: a link can outlast the removal of its node. */
@@ -219,18 +282,31 @@ static bool is_from_former_member(const struct vol *v, node_id_t node, const str
 	return true;
 }
 
+static void pinged(struct pair *p, struct link *l, const struct wire_frame *ping, bool is_answered)
+{
+	struct wire_frame w = {.f.kind = VOLUME_F_ABSENT};
+
+	if (p->newest != l)
+		return;
+	p->abilities |= ping->f.offset;
+	memcpy(w.volume, ping->volume, sizeof w.volume);
+	if (ping->f.session && !is_answered && (p->abilities & HAS_ABSENT))
+		link_send(l, &w);
+}
+
 static void frame_cb(void *ctx, struct link *l, node_id_t node, const struct wire_frame *w)
 {
 	struct links *s = ctx;
 	struct vol *v = find(s->g, w->volume);
+	uint64_t before = sent(l);
 
 	spin_note(&s->g->spin);
-	if (w->f.kind == VOLUME_F_PING && w->f.offset & HAS_SHADOWS && s->pairs[node].newest == l)
-		s->pairs[node].has_shadows = true;
 	if (v && !is_from_former_member(v, node, &w->f))
 		give(v, l, node, w);
 	else if (w->is_given)
 		pages_put(w->f.data);
+	if (w->f.kind == VOLUME_F_PING)
+		pinged(&s->pairs[node], l, w, sent(l) != before);
 	if ((w->f.kind == VOLUME_F_WELCOME || !v) && s->pairs[node].older && s->pairs[node].newest == l)
 		(void)move_one(s, node); /* the one before stands again, or the link has come there: the next */
 }
@@ -260,14 +336,6 @@ static void down_cb(void *ctx, struct link *l, node_id_t node, const char *why)
 }
 
 /* ---- handing over ---- */
-
-/* Say something of no volume: the peer sees that the link has come to an engine. */
-static void say_here(struct link *l)
-{
-	const struct wire_frame w = {.f = {.kind = VOLUME_F_PING, .offset = HAS_SHADOWS}};
-
-	link_send(l, &w);
-}
 
 void links_take(struct links *s, const struct bulk_handover *h, int fd)
 {
@@ -308,7 +376,7 @@ bool links_has(const struct links *s, node_id_t node, bool *ret_is_worn)
 
 bool links_have_shadows(const struct links *s, node_id_t node)
 {
-	return s->pairs[node].newest && s->pairs[node].has_shadows;
+	return s->pairs[node].newest && (s->pairs[node].abilities & HAS_SHADOWS);
 }
 
 /* ---- life ---- */

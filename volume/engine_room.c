@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Volumes leave the last room of the disk to the node's log and state. What would take some of it fails as on a full
- * disk, and V13 does the rest; what is written over goes on. A volume by itself has no such neighbours. */
+ * disk, and V66 or V13 does the rest; what is written over goes on. A volume by itself has no such neighbours. */
 #include "volume/blocks.h"
 #include "volume/engine_internal.h"
 #include "volume/view.h"
@@ -10,7 +10,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define LOOK_EVERY (100 * USEC_PER_MS) /* others write there, too */
+#define LOOK_EVERY  (100 * USEC_PER_MS) /* others write there, too */
+#define SHORT_EVERY USEC_PER_SEC        /* another replica may be waiting only because this pool is short too */
 
 struct refusal {
 	struct job job;
@@ -29,6 +30,7 @@ static void refuse_done(struct job *j)
 {
 	struct refusal *r = CONTAINER_OF(j, struct refusal, job);
 
+	r->io->is_refused = true;
 	r->done(r->v, r->io, -ENOSPC);
 	free(r);
 }
@@ -46,6 +48,12 @@ static void look(struct pool *p, usec_t now)
 		return;
 	taken = room_kept(room.total) + p->room.out; /* what is on its way does not show yet, or only in part */
 	p->room.left = room.free > taken ? room.free - taken : 0;
+	p->room.margin = room_kept(room.total);
+}
+
+bool room_is_short(const struct pool *p)
+{
+	return p->room.left < p->room.margin;
 }
 
 /* Overwriting takes no space if the blocks exist and no other file shares them (V54). */
@@ -123,6 +131,9 @@ static void judge_again(struct pool *p)
 
 void room_turn(struct engine *g)
 {
-	for (struct pool *p = g->pools.first; p; p = p->next)
+	for (struct pool *p = g->pools.first; p; p = p->next) {
 		judge_again(p);
+		if (room_is_short(p) && clock_boottime() - p->room.looked >= SHORT_EVERY)
+			look(p, clock_boottime());
+	}
 }

@@ -12,9 +12,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define INTENTS_CAP 256 /* 4 GiB to compare after a crash */
 #define FLUSH_HABIT 8
-#define CLEAR_AFTER (5 * USEC_PER_SEC)
+#define CLEAR_AFTER (5 * USEC_PER_SEC)  /* per ENGINE_ACTIVE_SIZE */
 #define LOCK_WAIT   (3 * USEC_PER_SEC)  /* for the last I/O of an engine that was killed (V28) */
 #define OPEN_AGAIN  (USEC_PER_SEC)      /* doubling, up to */
 #define OPEN_MAX    (16 * USEC_PER_SEC) /* where it cannot be opened, or */
@@ -222,6 +221,7 @@ static void open_run(struct job *j)
 
 static void core_begin(struct vol *v, struct open_job *o)
 {
+	uint32_t intents = volume_extents(v->g->config.active_size ? v->g->config.active_size : ENGINE_ACTIVE_SIZE);
 	struct volume_effects fx = vol_effects;
 	struct volume_config config = {.self = v->g->node,
 				       .size = volume_replica_super(o->replica)->size,
@@ -229,10 +229,10 @@ static void core_begin(struct vol *v, struct open_job *o)
 				       .intents = volume_replica_intents(o->replica),
 				       .stamps = o->stamps,
 				       .copies_max = VOL_COPIES_MAX,
-				       .intents_cap = INTENTS_CAP,
+				       .intents_cap = intents,
 				       .flush_habit = FLUSH_HABIT,
-				       .clear_after = CLEAR_AFTER,
-				       .copy_rate = v->g->config.resync_rate};
+				       .clear_after = CLEAR_AFTER * intents / volume_extents(ENGINE_ACTIVE_SIZE),
+				       .budget = &v->g->budget};
 
 	memcpy(config.replica, volume_replica_super(o->replica)->replica, sizeof config.replica);
 	fx.ctx = v;
@@ -321,6 +321,8 @@ struct vol *vol_new(struct engine *g, const uint8_t id[VOLUME_ID_BYTES])
 	v->step = VOL_CLOSED;
 	memcpy(v->id, id, sizeof v->id);
 	place_begin(v);
+	guest_init(v);
+	v->backlog = (struct backlog){.ctx = v, .begin = vol_io_perform, .write_back = vol_write_back};
 	v->next = g->vols;
 	g->vols = v;
 	return v;
@@ -410,6 +412,7 @@ static void close_ended(struct vol *v, usec_t now)
 	v->replica = volume_replica_close(v->replica);
 	v->room = 0;
 	meta_free(v);
+	backlog_close(&v->backlog);
 	v->step = v->g->closing || v->agent.dropping ? VOL_CLOSED : VOL_FAILED;
 	v->again = v->step == VOL_FAILED && v->force ? now + back_off(v->breaks, BREAK_MAX) : now;
 }
@@ -417,6 +420,10 @@ static void close_ended(struct vol *v, usec_t now)
 void vol_step(struct vol *v, usec_t now)
 {
 	if (v->step == VOL_OPEN) {
+		const struct pool *p = v->place.pool;
+
+		volume_core_disk_load(v->core, backlog_load(&v->backlog, &p->disk, now) |
+						       (room_is_short(p) ? VOLUME_LOAD_SHORT : 0));
 		links_tell(v->g->links, v, now);
 		volume_core_tick(v->core, now);
 	}
@@ -425,7 +432,7 @@ void vol_step(struct vol *v, usec_t now)
 		scrub_turn(v, now);
 		checksums_turn(v, now);
 	}
-	if (v->step == VOL_ENDING && v->ios == 0 && v->jobs == 0)
+	if (v->step == VOL_ENDING && v->ios == 0 && v->jobs == 0 && v->backlog.state == BACKLOG_OPEN)
 		close_ended(v, now);
 	if (v->step == VOL_FAILED && now >= v->again && !v->g->closing)
 		vol_open(v);

@@ -2,6 +2,7 @@
  * Holds back a guest's writes during a mark (B1), and until the views have the old content (B4, B5). */
 #include "volume/view.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 /* One second. Counted in turns of the engine, so that a stall of the whole process breaks no view. */
@@ -11,7 +12,7 @@
 
 struct held_write {
 	struct held_write *next;
-	struct nbd_request *r;
+	struct volume_request *r;
 	unsigned turns, excused;
 };
 
@@ -34,12 +35,11 @@ static bool may_begin(struct vol *v, const struct volume_request *req, bool give
 	return may;
 }
 
-bool gate_holds(struct nbd_request *r)
+bool gate_holds(struct vol *v, struct volume_request *r)
 {
-	struct vol *v = r->volume;
 	struct held_write **at = &v->views.held;
 
-	if (r->req.kind == VOLUME_READ || r->req.kind == VOLUME_FLUSH || may_begin(v, &r->req, false))
+	if (may_begin(v, r, false))
 		return false;
 	while (*at)
 		at = &(*at)->next;
@@ -48,10 +48,10 @@ bool gate_holds(struct nbd_request *r)
 	return true;
 }
 
-static struct nbd_request *take(struct held_write **at)
+static struct volume_request *take(struct held_write **at)
 {
 	struct held_write *held = *at;
-	struct nbd_request *r = held->r;
+	struct volume_request *r = held->r;
 
 	*at = held->next;
 	free(held);
@@ -61,8 +61,8 @@ static struct nbd_request *take(struct held_write **at)
 void gate_open(struct vol *v)
 {
 	for (struct held_write **at = &v->views.held; *at;)
-		if (may_begin(v, &(*at)->r->req, (*at)->turns >= WAIT_TURNS))
-			guest_pass(take(at));
+		if (may_begin(v, (*at)->r, (*at)->turns >= WAIT_TURNS))
+			guest_pass(v, take(at));
 		else
 			at = &(*at)->next;
 }
@@ -71,8 +71,8 @@ void gate_open(struct vol *v)
 void gate_drop_client(struct vol *v, uint64_t client)
 {
 	for (struct held_write **at = &v->views.held; *at;)
-		if ((*at)->r->req.client == client)
-			nbd_request_dropped(take(at));
+		if ((*at)->r->client == client)
+			guest_end(v, take(at), -ECANCELED);
 		else
 			at = &(*at)->next;
 }
@@ -82,7 +82,7 @@ void gate_turn(struct vol *v)
 	for (struct held_write *held = v->views.held; held; held = held->next) {
 		if (v->views.held_by)
 			held->turns = 0;
-		else if (held->r->req.kind != VOLUME_WRITE && v->views.has_copied && held->excused < DISCARD_TURNS)
+		else if (held->r->kind != VOLUME_WRITE && v->views.has_copied && held->excused < DISCARD_TURNS)
 			held->excused++;
 		else
 			held->turns++;

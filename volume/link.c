@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A bulk link: records in and out of a socket, once per turn of the loop. */
 #include "volume/link.h"
+#include "volume/fair_queue.h"
 #include "volume/pages.h"
 
 #include "volume/record.h"
@@ -19,12 +20,20 @@
 #include <uv.h>
 
 #define READ_BYTES     (256u << 10)
-#define TURN_READS     2            /* then others have their turn */
-#define SEND_BYTES     (512u << 10) /* so much goes before the turn ends: the peer has work meanwhile */
+#define TURN_READS     2 /* then others have their turn */
+#define REFILL_BYTES   (64u << 10)
+#define UNSENT_BYTES   (256u << 10) /* in the socket, where no frame can overtake them */
+#define SEND_BYTES     (256u << 10) /* so much goes before the turn ends: the peer has work meanwhile */
 #define APART_BYTES    (32u << 10)  /* data of a frame, from which on it is opened where it stays */
-#define QUEUE_BYTES    (256u << 20) /* what guests may have in flight, and copies */
+#define QUEUE_BYTES    (1u << 30)   /* more than the windows of all volumes (V59) */
 #define UNACKED_MAX_MS 1000         /* a dead peer is noticed by TCP within this, once something was sent */
 #define PROBE_S        1            /* without a byte: TCP asks then whether the peer stands, and must hear it once */
+
+struct queued {
+	struct fair_item item;
+	struct iovec parts[2];
+	uint8_t head[];
+};
 
 struct link {
 	uv_loop_t *loop;
@@ -37,13 +46,15 @@ struct link {
 	unsigned handles;
 	bool ended, quiet, waits; /* for room in the socket */
 	char why[128];
-	struct buf plain; /* opened, not yet a whole frame */
-	size_t n_head;    /* of the frame that @plain begins with, whose data is apart */
-	struct buf data;  /* that data, as far as it came: of pages.h, and never grown */
-	uint32_t n_data;  /* that it will have; 0: none is apart */
-	struct buf early; /* came before the socket was ours */
-	struct buf head;  /* of the frame that is being queued */
-	struct buf out;   /* sealed, not yet sent */
+	struct buf plain;        /* opened, not yet a whole frame */
+	size_t n_head;           /* of the frame that @plain begins with, whose data is apart */
+	struct buf data;         /* that data, as far as it came: of pages.h, and never grown */
+	uint32_t n_data;         /* that it will have; 0: none is apart */
+	struct buf early;        /* came before the socket was ours */
+	struct buf head;         /* of the frame that is being queued */
+	struct buf out;          /* sealed */
+	size_t out_at;           /* so much of it was sent */
+	struct fair_queue queue; /* empty unless it waits */
 	uint64_t sent, received;
 };
 
@@ -55,6 +66,12 @@ static void watch(struct link *l)
 }
 
 /* ---- ending ---- */
+
+static void queued_free(struct queued *q)
+{
+	pages_put(q->parts[1].iov_base);
+	free(q);
+}
 
 static void closed_cb(uv_handle_t *handle)
 {
@@ -69,6 +86,8 @@ static void closed_cb(uv_handle_t *handle)
 	buf_free(&l->early);
 	buf_free(&l->head);
 	buf_free(&l->out);
+	while (l->queue.bytes)
+		queued_free(CONTAINER_OF(fair_queue_pop(&l->queue), struct queued, item));
 	if (!l->quiet)
 		l->cb.down(l->cb.ctx, l, l->node, l->why);
 	free(l);
@@ -89,34 +108,67 @@ void link_end(struct link *l, const char *why, bool quiet)
 
 /* ---- sending ---- */
 
+static void seal(struct link *l, const struct iovec v[2])
+{
+	int rc = record_seal(l->record, v, v[1].iov_len ? 2 : 1, &l->out);
+
+	if (rc < 0)
+		link_end(l, rc == -EOVERFLOW ? "the session keys reached their usage limit" : "encryption failed",
+			 false);
+}
+
+/* Sealing fixes the order, so it is done as late as possible. False: there is nothing to send. */
+static bool refill(struct link *l)
+{
+	l->out.len = l->out_at = 0;
+	while (l->queue.bytes && l->out.len < REFILL_BYTES && !l->ended) {
+		struct queued *q = CONTAINER_OF(fair_queue_pop(&l->queue), struct queued, item);
+
+		seal(l, q->parts);
+		queued_free(q);
+	}
+	return l->out.len > 0 && !l->ended;
+}
+
 static void flush(struct link *l)
 {
-	size_t done = 0;
-
-	while (done < l->out.len) {
-		ssize_t n = send(l->fd, l->out.data + done, l->out.len - done, MSG_NOSIGNAL | MSG_DONTWAIT);
+	while (l->out_at < l->out.len || refill(l)) {
+		ssize_t n = send(l->fd, l->out.data + l->out_at, l->out.len - l->out_at, MSG_NOSIGNAL | MSG_DONTWAIT);
 
 		if (n < 0 && errno == EINTR)
 			continue;
-		if (n < 0 && errno != EAGAIN) {
+		if (n < 0 && errno != EAGAIN)
 			link_end(l, strerror(errno), false);
-			return;
-		}
 		if (n < 0)
 			break;
-		done += (size_t)n;
+		l->out_at += (size_t)n;
 	}
-	buf_consume(&l->out, done);
-	if (l->waits != (l->out.len > 0)) {
+	if (!l->ended && l->waits != (l->out.len > 0)) {
 		l->waits = l->out.len > 0;
 		watch(l);
 	}
 }
 
+static void enqueue(struct link *l, const struct wire_frame *w, const struct iovec v[2])
+{
+	struct queued *q = xcalloc(1, sizeof *q + v[0].iov_len);
+
+	q->item = (struct fair_item){.bytes = v[0].iov_len + v[1].iov_len,
+				     .is_copy = w->f.kind == VOLUME_F_COPY && !w->f.same};
+	q->parts[0] = (struct iovec){memcpy(q->head, v[0].iov_base, v[0].iov_len), v[0].iov_len};
+	if (v[1].iov_len) {
+		q->parts[1] = (struct iovec){pages_get(v[1].iov_len), v[1].iov_len};
+		CHECK(q->parts[1].iov_base != NULL);
+		memcpy(q->parts[1].iov_base, v[1].iov_base, v[1].iov_len);
+	}
+	fair_queue_push(&l->queue, w->volume, &q->item);
+	if (l->queue.bytes > QUEUE_BYTES)
+		link_end(l, "the peer is not reading", false);
+}
+
 void link_send(struct link *l, const struct wire_frame *w)
 {
 	struct iovec v[2];
-	int rc;
 
 	if (l->ended)
 		return;
@@ -125,14 +177,18 @@ void link_send(struct link *l, const struct wire_frame *w)
 	v[0] = (struct iovec){l->head.data, l->head.len};
 	v[1] = (struct iovec){w->f.data, wire_data_bytes(&w->f)};
 	l->sent += v[0].iov_len + v[1].iov_len;
-	rc = record_seal(l->record, v, v[1].iov_len ? 2 : 1, &l->out);
-	if (rc < 0)
-		link_end(l, rc == -EOVERFLOW ? "the session keys reached their usage limit" : "encryption failed",
-			 false);
-	else if (l->out.len > QUEUE_BYTES)
-		link_end(l, "the peer is not reading", false);
-	else if (l->out.len >= SEND_BYTES && !l->waits)
+	if (l->waits) {
+		enqueue(l, w, v);
+		return;
+	}
+	seal(l, v);
+	if (l->out.len >= SEND_BYTES && !l->ended)
 		flush(l);
+}
+
+bool link_has_queue(const struct link *l, const uint8_t volume[VOLUME_ID_BYTES])
+{
+	return fair_queue_has_data(&l->queue, volume);
 }
 
 /* ---- receiving ---- */
@@ -304,10 +360,11 @@ static void poll_cb(uv_poll_t *poll, int status, int events)
 static void tune(int fd)
 {
 	static const int on = 1, probe = PROBE_S;
-	static const unsigned unacked = UNACKED_MAX_MS;
+	static const unsigned unacked = UNACKED_MAX_MS, unsent = UNSENT_BYTES;
 
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &unacked, sizeof unacked);
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent, sizeof unsent);
 	(void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &probe, sizeof probe);
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &probe, sizeof probe);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * One bulk link with another node's engine: a socket whose TLS handshake somebody else did, its records, and frames of
- * all volumes on it in their order.
+ * all volumes on it, each volume's in their order.
  *
  * Everything is [loop]. Callbacks come from the loop, never from inside a call. */
 #ifndef KEDGE_VOLUME_LINK_H
@@ -29,6 +29,9 @@ node_id_t link_node(const struct link *l);
 
 /* Queue a frame; f->f.data is copied. A link whose queue is too long ends. */
 void link_send(struct link *l, const struct wire_frame *f);
+
+/* Does data of @volume wait for the socket? */
+bool link_has_queue(const struct link *l, const uint8_t volume[VOLUME_ID_BYTES]);
 
 /* End it; down() follows, unless @quiet. */
 void link_end(struct link *l, const char *why, bool quiet);

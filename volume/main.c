@@ -30,7 +30,7 @@ struct wish {
 	const char *dir;
 	const char *status; /* an engine's folder */
 	const char *verify; /* an engine's folder */
-	const char *resync_rate, *scrub_rate, *scrub_every, *memory, *volume_memory, *link_bytes;
+	const char *resync_rate, *scrub_rate, *scrub_every, *memory, *volume_memory, *link_bytes, *active_size;
 	bool threads, direct, no_checksums;
 	bool json, primary_wins;
 	bool help, version;
@@ -47,7 +47,8 @@ static int usage(int code)
 		"         --direct           bypass the page cache\n"
 		"         --threads          use threads instead of io_uring\n"
 		"         --no-checksums     discard the checksums of all replicas, and keep none\n"
-		"         --resync-rate N    resync limit in MiB/s during guest I/O (64; 0: unlimited)\n"
+		"         --resync-rate N    MiB/s for resyncs, scrubs and moves during guest I/O (64; 0: unlimited)\n"
+		"         --active-size N    MiB of a volume that keep their write intents (4096)\n"
 		"         --scrub-every N    days between scrubs of a volume (30; 0: never)\n"
 		"         --scrub-rate N     scrub limit in MiB/s (16)\n"
 		"         --memory N         MiB for in-flight requests of all guests (256, at least 33)\n"
@@ -99,6 +100,7 @@ static bool parse(int argc, char **argv, struct wish *ret)
 		{"memory", required_argument, NULL, 'm'},
 		{"volume-memory", required_argument, NULL, 'M'},
 		{"link-bytes", required_argument, NULL, 'l'},
+		{"active-size", required_argument, NULL, 'a'},
 		{"primary-wins", no_argument, NULL, 'w'},
 		{"version", no_argument, NULL, 'v'},
 		{NULL, 0, NULL, 0},
@@ -107,7 +109,7 @@ static bool parse(int argc, char **argv, struct wish *ret)
 			       ['d'] = &ret->dir,         ['S'] = &ret->status,        ['V'] = &ret->verify,
 			       ['R'] = &ret->resync_rate, ['r'] = &ret->scrub_rate,    ['e'] = &ret->scrub_every,
 			       ['m'] = &ret->memory,      ['M'] = &ret->volume_memory, ['l'] = &ret->link_bytes,
-			       ['k'] = &ret->keys};
+			       ['k'] = &ret->keys,        ['a'] = &ret->active_size};
 	bool *flag[] = {
 		['t'] = &ret->threads, ['o'] = &ret->direct,  ['j'] = &ret->json,        ['w'] = &ret->primary_wins,
 		['h'] = &ret->help,    ['v'] = &ret->version, ['n'] = &ret->no_checksums};
@@ -227,6 +229,7 @@ static bool configure(const struct wish *w, struct engine_config *ret)
 				      .no_checksums = w->no_checksums};
 	if (!number(w->resync_rate, ENGINE_RESYNC_RATE >> 20, &ret->resync_rate) ||
 	    !number(w->scrub_rate, ENGINE_SCRUB_RATE >> 20, &ret->scrub_rate) ||
+	    !number(w->active_size, ENGINE_ACTIVE_SIZE >> 20, &ret->active_size) ||
 	    !number(w->scrub_every, ENGINE_SCRUB_DAYS, &days) ||
 	    !number(w->memory, nbd_limits_default.shared_bytes >> 20, &ret->memory) ||
 	    !number(w->volume_memory, nbd_limits_default.connection_bytes >> 20, &ret->volume_memory) ||
@@ -234,6 +237,7 @@ static bool configure(const struct wish *w, struct engine_config *ret)
 		return false;
 	ret->resync_rate <<= 20;
 	ret->scrub_rate <<= 20;
+	ret->active_size <<= 20;
 	ret->scrub_days = (unsigned)days;
 	ret->memory <<= 20;
 	ret->volume_memory <<= 20;
@@ -259,6 +263,7 @@ static int serve(const struct wish *w)
 	crash_log_backtraces("kedge-vol");
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)mallopt(M_MMAP_THRESHOLD, LARGE); /* left alone it grows, and what opening takes is never given back */
+	(void)setenv("UV_THREADPOOL_SIZE", "16", 0); /* as in a named pool: a few syncs must not occupy them all */
 	CHECK(uv_loop_init(&p.loop) == 0);
 	/* First, so that a signal during the start still closes the replicas in order. */
 	for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {

@@ -38,6 +38,7 @@ struct move {
 	usec_t next, held_at, job_at, patience;
 	uint64_t total, left;
 	unsigned passes;
+	struct budget_claim claim;
 	struct {
 		bool is_needed;
 		uint8_t id[VOLUME_ID_BYTES];
@@ -207,6 +208,7 @@ static void finish_run(struct job *j)
 
 static void move_free(struct move *m)
 {
+	budget_leave(&m->to->g->budget, &m->claim);
 	if (m->copy)
 		replica_move_free(m->copy);
 	(void)volume_replica_close(m->read_only.replica);
@@ -329,6 +331,9 @@ static void take_progress(struct move *m)
 
 	if (m->read_only.is_needed && !m->has_begun)
 		p->has = progress.left;
+	backlog_disk_worked(&m->from->disk, m->claim.in_flight, clock_boottime());
+	backlog_disk_worked(&m->to->disk, m->claim.in_flight, clock_boottime());
+	m->claim.in_flight = 0;
 	m->left = progress.left;
 	m->passes = progress.passes;
 	m->has_begun |= m->rc == 0;
@@ -406,6 +411,19 @@ static void watch(struct move *m, usec_t now)
 		abandon(m);
 }
 
+/* V62. The later passes only catch up with the guest, and would not end if they yielded to it. */
+static void copy_batch(struct move *m, usec_t now)
+{
+	struct budget *budget = &m->v->g->budget;
+
+	if (m->passes == 0 && !budget_allows(budget, &m->claim, now))
+		return;
+	if (m->passes == 0)
+		budget_charge(budget, MOVE_BATCH_BYTES, now);
+	m->claim.in_flight = MOVE_BATCH_BYTES;
+	run(m, copy_run, now);
+}
+
 static void step(struct move *m, usec_t now)
 {
 	struct vol *v = m->v;
@@ -417,7 +435,7 @@ static void step(struct move *m, usec_t now)
 	if (!v->place.is_held && now < m->next)
 		return;
 	if (!v->place.is_held && m->left > MOVE_BATCH_BYTES && m->passes < PASSES_MAX) {
-		run(m, copy_run, now);
+		copy_batch(m, now);
 		return;
 	}
 	if (!v->place.is_held)

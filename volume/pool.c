@@ -2,6 +2,7 @@
  * Finds the pools of the node, and probes them.
  *
  * Only the workers of a pool wait for it, so one that hangs holds up only its own volumes (V55). */
+#include "volume/closer.h"
 #include "volume/engine_agent.h"
 #include "volume/pool_mount.h"
 
@@ -21,6 +22,12 @@
 
 /* ---- the list ---- */
 
+static struct workers *new_workers(struct engine *g, const char *name)
+{
+	closer_start(g->dir);
+	return workers_new(g->loop, name);
+}
+
 static struct pool *new_pool(struct engine *g, const char *name)
 {
 	struct pool *p = xcalloc(1, sizeof *p);
@@ -34,7 +41,7 @@ static struct pool *new_pool(struct engine *g, const char *name)
 		return p;
 	}
 	(void)snprintf(p->dir, sizeof p->dir, "%.900s/" POOL_DIRECTORY "/%.63s", g->dir, name);
-	p->workers = workers_new(g->loop);
+	p->workers = new_workers(g, name);
 	g->pools.next_listing = 0;
 	return p;
 }
@@ -292,7 +299,7 @@ static void isolate_default(struct engine *g, bool is_isolated)
 	struct pool *p = g->pools.first;
 
 	if (is_isolated && !g->pools.default_workers)
-		g->pools.default_workers = workers_new(g->loop);
+		g->pools.default_workers = new_workers(g, "");
 	if (!is_isolated && p->workers)
 		set_state(p, POOL_OK);
 	p->workers = is_isolated ? g->pools.default_workers : NULL;
@@ -405,6 +412,7 @@ void pools_confirm_rows(struct engine *g)
 
 void pools_turn(struct engine *g, usec_t now)
 {
+	closer_check();
 	if (g->agent_store && !g->closing && !g->pools.is_listing && now >= g->pools.next_listing)
 		list(g, now);
 	if (!g->pools.first->next)

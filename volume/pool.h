@@ -3,6 +3,7 @@
 #ifndef KEDGE_VOLUME_POOL_H
 #define KEDGE_VOLUME_POOL_H
 
+#include "volume/backlog.h"
 #include "volume/pool_notes.h"
 #include "volume/workers.h"
 
@@ -39,7 +40,9 @@ struct pool {
 		uint64_t left;           /* so many bytes for volumes, but for what was written since */
 		uint64_t out;            /* of writes that are under way */
 		struct refusal *waiting; /* writes that wait until scratch files are closed */
+		uint64_t margin;         /* V66: with less left, it is short of space */
 	} room;
+	struct backlog_disk disk;
 };
 
 struct engine_pool_list {

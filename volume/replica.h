@@ -139,6 +139,10 @@ void volume_replica_poison(struct volume_replica *r);
  * it. -EIO: it failed. -EMFILE or the like. */
 int volume_replica_write_back(const struct volume_replica *r, struct err *e) KEDGE_MUST_CHECK;
 
+/* [any worker, beside other calls] The same without a flush of the device or the journal. It fails only if data was
+ * lost. */
+int volume_replica_drain(const struct volume_replica *r) KEDGE_MUST_CHECK;
+
 /* [worker] Let the volume have @size bytes, more than it has: zeroes, stamps of (0,0) and no intents where it grows,
  * all durable before the size is. A crash in between leaves the old size, and files that may be larger; the same call
  * mends that. -ENOSPC, -EDQUOT, -EFBIG or another errno of making files larger, -ENOMEM: the size is the old one,

@@ -34,6 +34,18 @@ int volume_replica_write_back(const struct volume_replica *r, struct err *e)
 	return rc;
 }
 
+int volume_replica_drain(const struct volume_replica *r)
+{
+	const unsigned all = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+	int fd = open_data(r, NULL), error;
+
+	if (fd < 0)
+		return 0;
+	error = sync_file_range(fd, 0, 0, all) < 0 ? errno : 0;
+	(void)close(fd);
+	return error == EIO || error == ENOSPC || error == EDQUOT || error == EROFS ? -error : 0;
+}
+
 /* What lies behind the old size was never written, by nobody: it reads as zeroes. */
 static int grow_file(struct volume_replica *r, int fd, uint64_t bytes, const char *what, struct err *e)
 {

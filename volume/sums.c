@@ -113,7 +113,8 @@ static uint64_t find(const struct sums_slot *slot, uint64_t at, uint64_t end,
 	return at;
 }
 
-uint64_t sums_next_nonzero(struct sums *s, uint64_t first, uint64_t end)
+static uint64_t search(struct sums *s, uint64_t first, uint64_t end,
+		       bool (*is_wanted)(const struct sums_slot *slot, uint64_t sector))
 {
 	for (uint64_t at = first; at < end; at = page_end(at, end)) {
 		struct sums_slot *slot = NULL;
@@ -121,12 +122,29 @@ uint64_t sums_next_nonzero(struct sums *s, uint64_t first, uint64_t end)
 
 		if (sums_page_get(s, page_of(at), IF_WRITTEN, &slot) < 0)
 			continue;
-		found = find(slot, at, page_end(at, end), is_nonzero);
+		found = find(slot, at, page_end(at, end), is_wanted);
 		sums_unlock(&s->lock);
 		if (found < page_end(at, end))
 			return found;
 	}
 	return end;
+}
+
+uint64_t sums_next_nonzero(struct sums *s, uint64_t first, uint64_t end)
+{
+	return search(s, first, end, is_nonzero);
+}
+
+static bool is_suspect(const struct sums_slot *slot, uint64_t sector)
+{
+	uint32_t i = sector % SUMS_PAGE_SECTORS;
+
+	return slot->page.values[i] || (volume_bit(slot->page.doubted, i) && !is_unknown(slot, sector));
+}
+
+uint64_t sums_next_suspect(struct sums *s, uint64_t first, uint64_t end)
+{
+	return search(s, first, end, is_suspect);
 }
 
 static uint32_t next_due(struct sums *s, uint32_t from)

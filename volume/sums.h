@@ -68,6 +68,8 @@ void sums_get(struct sums *s, uint64_t first, uint64_t n, uint32_t *ret);
 
 /* The first sector from @first on that is known not to be zeroes, or @end. */
 uint64_t sums_next_nonzero(struct sums *s, uint64_t first, uint64_t end);
+/* The same, but also one that had data before a crash, or is doubted. */
+uint64_t sums_next_suspect(struct sums *s, uint64_t first, uint64_t end);
 
 /* Before an intent is cleared, its extent must be saved and then synced. After a failed sync, all later ones fail. */
 int sums_save_extent(struct sums *s, uint32_t extent, bool keeps_doubts) KEDGE_MUST_CHECK;

@@ -18,6 +18,7 @@
 #endif
 
 #define CACHE_PAGES    1024 /* 4 MiB, for 3.75 GiB of data */
+#define HOLE_PAGES     64   /* that one search reads */
 #define HASH_OF_ZEROES UINT64_C(0x93d76fe148c689ba)
 
 struct descriptors {
@@ -72,6 +73,35 @@ uint64_t sums_next_data(struct sums *s, int data, uint64_t offset, uint64_t end)
 	if (next > end / VOLUME_SECTOR_BYTES)
 		next = end / VOLUME_SECTOR_BYTES;
 	return (s ? sums_next_nonzero(s, offset / VOLUME_SECTOR_BYTES, next) : next) * VOLUME_SECTOR_BYTES;
+}
+
+/* The first page from @index on that is in the file or in the cache. */
+static uint64_t next_written_page(struct sums *s, uint64_t index)
+{
+	const struct descriptors *d = s->files.ctx;
+	uint64_t next;
+
+	sums_lock(&s->file_lock);
+	next = next_allocated(d->sums, index + 1) - 1;
+	for (unsigned i = 0; i < s->n_slots && next > index; i++)
+		if (s->slots[i] && s->slots[i]->index >= index && s->slots[i]->index < next)
+			next = s->slots[i]->index;
+	sums_unlock(&s->file_lock);
+	return next < UINT32_MAX ? next : UINT32_MAX;
+}
+
+uint64_t sums_hole_end(struct sums *s, uint64_t offset, uint64_t end)
+{
+	uint64_t at = offset / VOLUME_SECTOR_BYTES, last = end / VOLUME_SECTOR_BYTES;
+
+	for (unsigned i = 0; i < HOLE_PAGES && at < last; i++) {
+		uint64_t first = next_written_page(s, at / SUMS_PAGE_SECTORS) * SUMS_PAGE_SECTORS;
+
+		at = first < last ? sums_next_suspect(s, first > at ? first : at, first + SUMS_PAGE_SECTORS) : last;
+		if (at < first + SUMS_PAGE_SECTORS)
+			break;
+	}
+	return (at < last ? at : last) * VOLUME_SECTOR_BYTES;
 }
 
 /* ---- struct sums_files ---- */

@@ -27,4 +27,7 @@ int sums_check(struct sums *s, enum sums_action action, uint64_t offset, const v
 /* [worker] SEEK_DATA on @data up to @end, where a hole that should not be one counts as data. @s may be NULL. */
 uint64_t sums_next_data(struct sums *s, int data, uint64_t offset, uint64_t end);
 
+/* [worker] V64: how far the checksums agree that the hole from @offset to @end has lost no data. It may stop early. */
+uint64_t sums_hole_end(struct sums *s, uint64_t offset, uint64_t end);
+
 #endif

@@ -89,7 +89,7 @@ struct nbd_server *view_export(struct view *w, int fd);
 
 /* gate.c */
 /* True: the request waits, and goes to guest_pass() later. */
-bool gate_holds(struct nbd_request *r);
+bool gate_holds(struct vol *v, struct volume_request *r);
 /* Pass on the writes that need not wait any longer. */
 void gate_open(struct vol *v);
 void gate_drop_client(struct vol *v, uint64_t client);

@@ -21,14 +21,16 @@ struct header {
 	uint64_t incarnation, active, promised;
 	struct message_bin intents, hash;
 	bool in_order, salvages, has_doubts;
+	uint64_t hole_end;
+	uint32_t load;
 };
 
 #define F(kind, field) MESSAGE_FIELD(struct header, kind, field)
 static const struct message_field fields[] = {
-	F(BIN, volume),  F(U32, kind),        F(U64, ballot),    F(U64, session),    F(U64, seq),
-	F(U64, offset),  F(U64, length),      F(U64, stamp),     F(BOOL, same),      F(U64, result),
-	F(BIN, replica), F(U64, incarnation), F(U64, active),    F(U64, promised),   F(BIN, intents),
-	F(BIN, hash),    F(BOOL, in_order),   F(BOOL, salvages), F(BOOL, has_doubts)};
+	F(BIN, volume),      F(U32, kind),     F(U64, ballot),  F(U64, session), F(U64, seq),       F(U64, offset),
+	F(U64, length),      F(U64, stamp),    F(BOOL, same),   F(U64, result),  F(BIN, replica),   F(U64, incarnation),
+	F(U64, active),      F(U64, promised), F(BIN, intents), F(BIN, hash),    F(BOOL, in_order), F(BOOL, salvages),
+	F(BOOL, has_doubts), F(U64, hole_end), F(U32, load)};
 static const struct message_type type = {WIRE_ID, "bulk", sizeof(struct header), ARRAY_LEN(fields), fields};
 
 bool wire_has_data(const struct volume_frame *f)
@@ -84,7 +86,9 @@ void wire_encode(const struct wire_frame *w, struct buf *ret)
 			   .promised = volume_ballot_pack(f->promised),
 			   .in_order = f->in_order,
 			   .salvages = f->salvages,
-			   .has_doubts = f->has_doubts};
+			   .has_doubts = f->has_doubts,
+			   .hole_end = f->hole_end,
+			   .load = f->load};
 
 	if (f->kind == VOLUME_F_HELLO || f->kind == VOLUME_F_WELCOME)
 		h.replica = (struct message_bin){f->replica, sizeof f->replica};
@@ -129,8 +133,10 @@ static bool take(const struct header *h, struct wire_frame *ret)
 				   .promised = volume_ballot_unpack(h->promised),
 				   .in_order = h->in_order,
 				   .salvages = h->salvages,
-				   .has_doubts = h->has_doubts};
-	if (h->kind < VOLUME_F_HELLO || h->kind > VOLUME_F_OUTCOME || h->volume.n != VOLUME_ID_BYTES)
+				   .has_doubts = h->has_doubts,
+				   .hole_end = h->hole_end,
+				   .load = h->load};
+	if (h->kind < VOLUME_F_HELLO || h->kind > VOLUME_F_ABSENT || h->volume.n != VOLUME_ID_BYTES)
 		return false;
 	memcpy(ret->volume, h->volume.p, VOLUME_ID_BYTES);
 	if (h->intents.n) {

@@ -3,6 +3,7 @@
 #include "volume/workers.h"
 
 #include "base/base.h"
+#include "volume/closer.h"
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -16,6 +17,7 @@ struct queue {
 struct workers {
 	uv_async_t async;
 	pthread_t threads[THREADS_MAX];
+	char name[CLOSER_THREAD_NAME_BYTES];
 	unsigned n_threads, n_jobs;
 	usec_t progress_at; /* a job has ended, or the first has begun */
 	void (*closed)(void *ctx);
@@ -81,13 +83,14 @@ static void async_cb(uv_async_t *async)
 	}
 }
 
-struct workers *workers_new(uv_loop_t *loop)
+struct workers *workers_new(uv_loop_t *loop, const char *pool)
 {
 	struct workers *w = xcalloc(1, sizeof *w);
 
 	CHECK(pthread_mutex_init(&w->lock, NULL) == 0 && pthread_cond_init(&w->wake, NULL) == 0);
 	CHECK(uv_async_init(loop, &w->async, async_cb) == 0);
 	w->async.data = w;
+	closer_thread_name(pool, w->name);
 	return w;
 }
 
@@ -106,7 +109,7 @@ static void worked_cb(uv_work_t *work, int status KEDGE_UNUSED)
 static void add_thread(struct workers *w)
 {
 	if (pthread_create(&w->threads[w->n_threads], NULL, thread_main, w) == 0)
-		(void)pthread_setname_np(w->threads[w->n_threads++], "pool");
+		(void)pthread_setname_np(w->threads[w->n_threads++], w->name);
 }
 
 void workers_begin(struct workers *w, uv_loop_t *loop, struct job *j, unsigned *running)

@@ -20,7 +20,7 @@ struct job {
 };
 
 /* Threads start when they are needed. */
-struct workers *workers_new(uv_loop_t *loop);
+struct workers *workers_new(uv_loop_t *loop, const char *pool);
 /* With @w NULL, the job runs on the threads of @loop. */
 void workers_begin(struct workers *w, uv_loop_t *loop, struct job *j, unsigned *running);
 /* They have jobs, and none has ended after @since. @w may be NULL. */

@@ -19,7 +19,7 @@ bool fuzz_seed(unsigned i, struct buf *ret)
 				     .intents = intents},
 			       .n_intents = sizeof intents};
 
-	if (w.f.kind > VOLUME_F_OUTCOME)
+	if (w.f.kind > VOLUME_F_ABSENT)
 		return false;
 	wire_encode(&w, ret);
 	buf_append(ret, data, wire_data_bytes(&w.f));

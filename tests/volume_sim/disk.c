@@ -79,6 +79,16 @@ static void apply_sync(struct vs_node *n, uint64_t upto)
 		}
 }
 
+static uint64_t hole_end(const struct vs_node *n, const struct vs_pending *p)
+{
+	uint64_t end = UINT64_MAX;
+
+	for (unsigned hot = HOT; hot-- > 0 && vs_disk_sector(hot) * SECTOR >= p->offset;)
+		if (n->disk.cached[hot] || n->disk.unreadable[hot] || n->disk.rotten[hot])
+			end = vs_disk_sector(hot) * SECTOR;
+	return n->sim->has_holes && end >= p->offset + p->length ? end : 0;
+}
+
 /* A hash of what is in the file: the values themselves, folded. */
 static void hash_of(const struct vs_node *n, const struct vs_pending *p, uint8_t ret[VOLUME_HASH_BYTES])
 {
@@ -88,6 +98,13 @@ static void hash_of(const struct vs_node *n, const struct vs_pending *p, uint8_t
 		h = (h ^ vs_disk_read(n, p->offset / SECTOR + i)) * 1099511628211ULL;
 	memset(ret, 0, VOLUME_HASH_BYTES);
 	memcpy(ret, &h, sizeof h);
+	p->io->hole_end = hole_end(n, p);
+}
+
+/* At about the same time on all nodes. */
+bool vs_disk_is_short(const struct vs_node *n)
+{
+	return n->sim->fills && !n->sim->healing && (n->sim->now / USEC_PER_MS + 300 * n->id) % 7000 > 4500;
 }
 
 static void read_into(const struct vs_node *n, const struct vs_pending *p)
@@ -120,6 +137,17 @@ static void apply(struct vsim *s, struct vs_node *n, const struct vs_pending *p,
 				n->disk.stamps[p->extent * VOLUME_EXTENT_BLOCKS + i] = p->stamps[i];
 		break;
 	}
+}
+
+static void refusal_event(struct vsim *s, struct vs_event *e)
+{
+	struct vs_node *n = &s->nodes[e->node];
+	struct vs_pending *p = &n->ios[e->a];
+
+	p->used = false;
+	free(p->data);
+	p->io->is_refused = true;
+	volume_core_io_done(n->core, p->io, -ENOSPC);
 }
 
 static void done_event(struct vsim *s, struct vs_event *e)
@@ -169,6 +197,11 @@ struct vs_pending *vs_disk_pending(struct vsim *s, struct vs_node *n, enum vs_wr
 	CHECK(!"room for an I/O");
 }
 
+static bool is_refused(struct vsim *s, const struct vs_node *n, const struct vs_pending *p)
+{
+	return p->kind == W_DATA && p->io_kind == VOLUME_IO_WRITE && vs_disk_is_short(n) && vs_chance(s, 800);
+}
+
 void vs_disk_begin(struct vsim *s, struct vs_node *n, struct vs_pending *p)
 {
 	usec_t delay = 20 + vs_random(s, 2 * n->slow);
@@ -185,7 +218,7 @@ void vs_disk_begin(struct vsim *s, struct vs_node *n, struct vs_pending *p)
 			delay = *last + 1 - s->now;
 		*last = s->now + delay;
 	}
-	e = vs_after(s, delay, done_event, n->id);
+	e = vs_after(s, delay, is_refused(s, n, p) ? refusal_event : done_event, n->id);
 	e->a = (uint64_t)(p - n->ios);
 	e->b = p->id;
 	if (p->kind == W_DATA && !s->healing && vs_random(s, 20000) < s->faults.io_error &&

@@ -8,9 +8,11 @@
 #include <string.h>
 
 const char *planted_bug;
+static bool only_sites;
 
-#define SECONDS 15
-#define HEAL    25
+#define SECONDS    15
+#define HEAL       25
+#define SITE_EVERY 16
 
 static const char *const bugs[] = {
 	"ack_before_slowest",
@@ -71,6 +73,16 @@ static const char *const bugs[] = {
 	"grow_without_room",
 	"repair_unlocked",
 	"repair_from_stale",
+	"hole_outlives_write",
+	"hole_on_one_side",
+	"paused_misses_write",
+	"paused_survives_cut",
+	"site_no_window",
+	"site_one_queue",
+	"site_no_backlog",
+	"site_silence_per_volume",
+	"site_busy_is_slow",
+	"site_never_slow",
 	"sums_not_verified",
 	"sums_not_synced",
 	"sums_trusted_after_crash",
@@ -92,7 +104,7 @@ static bool is_wanted_by(const char *prefix)
 	return !planted_bug || strncmp(planted_bug, prefix, strlen(prefix)) == 0;
 }
 
-static bool run(uint64_t seed, bool verbose, struct vsim *s)
+static bool run_volume(uint64_t seed, bool verbose, struct vsim *s)
 {
 	vs_init(s, seed, &store_around);
 	s->verbose = verbose;
@@ -102,6 +114,8 @@ static bool run(uint64_t seed, bool verbose, struct vsim *s)
 	s->mixes = seed % 8 == 5 && is_wanted_by("trust_older_release");
 	s->grows = seed % 16 == 10 && is_wanted_by("grow");
 	s->decays = seed % 8 == 4 && (is_wanted_by("repair") || is_wanted_by("sums"));
+	s->has_holes = seed % 5 != 0 && is_wanted_by("hole");
+	s->fills = seed % 7 == 2 && !planted_bug;
 	s->has_sums = seed % 3 != 0 && is_wanted_by("sums");
 	for (unsigned n = 1; n <= NODES; n++)
 		vs_add_replica(s, n);
@@ -141,12 +155,19 @@ static bool run(uint64_t seed, bool verbose, struct vsim *s)
 	return s->violation == NULL;
 }
 
+static bool run(uint64_t seed, bool verbose, struct vsim *s)
+{
+	if (only_sites || (planted_bug && is_wanted_by("site")))
+		return site_run(seed, verbose, s);
+	return run_volume(seed, verbose, s) && (planted_bug || seed % SITE_EVERY != 0 || site_run(seed, verbose, s));
+}
+
 static void report(const struct vsim *s)
 {
 	printf("seed %llu: %s violated at %.3f s: %s\n", (unsigned long long)s->seed, s->violation,
 	       (double)s->now / 1e6, s->detail);
-	printf("  again: kedge-volume-sim --seed %llu%s%s --verbose\n", (unsigned long long)s->seed,
-	       planted_bug ? " --bug " : "", planted_bug ? planted_bug : "");
+	printf("  again: kedge-volume-sim --seed %llu%s%s%s --verbose\n", (unsigned long long)s->seed,
+	       only_sites ? " --sites" : "", planted_bug ? " --bug " : "", planted_bug ? planted_bug : "");
 }
 
 /* Seeds from @first on, until @count were run or @box seconds are over (0: no limit). Stops at a violation. */
@@ -221,9 +242,11 @@ static int replay(struct vsim *s, const char *path)
 static int usage(FILE *to)
 {
 	(void)fprintf(to,
-		      "usage: kedge-volume-sim [--seed N] [--seeds COUNT] [--box SECONDS] [--bug NAME] [--verbose]\n"
+		      "usage: kedge-volume-sim [--seed N] [--seeds COUNT] [--box SECONDS] [--bug NAME] [--sites] "
+		      "[--verbose]\n"
 		      "       kedge-volume-sim --planted FILE      replay the recorded seeds of all planted bugs\n"
 		      "Each seed is one volume on three nodes for %d virtual seconds of faults, then %d of healing.\n"
+		      "Every 16th is also a busy site with several volumes; with --sites, each is only that.\n"
 		      "planted bugs:",
 		      SECONDS, HEAL);
 	for (size_t i = 0; i < ARRAY_LEN(bugs); i++)
@@ -234,9 +257,9 @@ static int usage(FILE *to)
 
 int main(int argc, char **argv)
 {
-	static const struct option options[] = {
-		{"seed", 1, 0, 's'},    {"seeds", 1, 0, 'n'},   {"box", 1, 0, 'b'},  {"bug", 1, 0, 'p'},
-		{"planted", 1, 0, 'r'}, {"verbose", 0, 0, 'v'}, {"help", 0, 0, 'h'}, {0}};
+	static const struct option options[] = {{"seed", 1, 0, 's'},  {"seeds", 1, 0, 'n'},   {"box", 1, 0, 'b'},
+						{"bug", 1, 0, 'p'},   {"planted", 1, 0, 'r'}, {"verbose", 0, 0, 'v'},
+						{"sites", 0, 0, 'i'}, {"help", 0, 0, 'h'},    {0}};
 	struct vsim *s = xcalloc(1, sizeof *s);
 	uint64_t first = 1, count = 0, n;
 	unsigned box = 0;
@@ -259,6 +282,9 @@ int main(int argc, char **argv)
 			break;
 		case 'r':
 			return replay(s, optarg);
+		case 'i':
+			only_sites = true;
+			break;
 		case 'v':
 			verbose = true;
 			break;

@@ -369,6 +369,7 @@ static void tick_event(struct vsim *s, struct vs_event *e)
 	struct vs_node *n = &s->nodes[e->node];
 
 	vs_after(s, 40 * USEC_PER_MS + vs_random(s, 10 * USEC_PER_MS), tick_event, e->node);
+	volume_core_disk_load(n->core, vs_disk_is_short(n) ? VOLUME_LOAD_SHORT : 0);
 	volume_core_tick(n->core, s->now);
 	if (s->grows)
 		vs_grow_tick(s, e->node);

@@ -29,6 +29,9 @@ void scrub_event(struct vsim *s, struct vs_event *e);
 void faults_heal(struct vsim *s);
 void faults_end(struct vsim *s);
 
+/* ---- site.c: another kind of history. @ret gets only its outcome. ---- */
+bool site_run(uint64_t seed, bool verbose, struct vsim *ret);
+
 /* ---- stories.c ---- */
 void stories_start(struct vsim *s);
 void stories_step(struct vsim *s);

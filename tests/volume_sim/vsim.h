@@ -205,6 +205,8 @@ struct vsim {
 	/* a link that is made anew: the older one stands beside it, by its life; 0: none */
 	bool renews;
 	bool has_sums;
+	bool has_holes;       /* sectors of zeroes are holes, and HASH says so */
+	bool fills;           /* disks are short of space at times, and refuse writes */
 	bool decays;          /* sectors become unreadable */
 	bool lost[HOT];       /* a primary has rightly found no copy of its block */
 	bool grows;           /* the volume begins small */
@@ -259,6 +261,7 @@ void vs_violate(struct vsim *s, const char *what, const char *fmt, ...) KEDGE_PR
 
 /* ---- disk.c ---- */
 bool vs_disk_has_any(const struct vs_node *n, const bool flags[HOT], uint64_t offset, uint64_t length);
+bool vs_disk_is_short(const struct vs_node *n);
 bool vs_disk_can_read(const struct vs_node *n, uint64_t offset, uint64_t length);
 void vs_decay_event(struct vsim *s, struct vs_event *e);
 void vs_decay_found(struct vsim *s, const struct vs_node *n, const struct volume_finding *f);

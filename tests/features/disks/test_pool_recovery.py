@@ -3,6 +3,7 @@
 """The only replica of a volume, while pools are lost, hang or become read-only, and while its engine restarts."""
 import os
 import pathlib
+import pathlib
 import signal
 import unittest
 
@@ -125,17 +126,25 @@ class HungPools(Case):
             self.remove("v")
         self.c.wait_for(lambda: not hung.entries(), DEADLINE, "the copy is erased")
 
+    def has_stuck_thread(self):
+        threads = pathlib.Path("/proc/%d/task" % self.c._pid(1, "kedge-vol"))
+        return any("rwsem" in (thread / "wchan").read_text() for thread in threads.iterdir())
+
     def test_the_engine_restarts(self):
         self.begin()
         self.move("v", "ext4")
         self.create("idle", "ext4")
         self.create("w", "xfs")
         self.c.command(1, "volume", "export", "w", "--node", "n1")
-        with Writer(self.c, "w", MIB, lambda: 1) as other, self.pools["ext4"].frozen():
-            self.c.signal(1, "kedge-vol", signal.SIGTERM)
-            self.c.wait_for(lambda: other.connections > 1, DEADLINE, "a new engine serves the other pool")
-            other.wait()
-        self.writer.check()
+        with Writer(self.c, "w", MIB, lambda: 1) as other:
+            for number in signal.SIGTERM, signal.SIGKILL:
+                with self.pools["ext4"].frozen():
+                    self.c.wait_for(self.has_stuck_thread, DEADLINE, "a write waits for the pool")
+                    before = other.connections
+                    self.c.signal(1, "kedge-vol", number)
+                    self.c.wait_for(lambda: other.connections > before, DEADLINE, "a new engine serves the other pool")
+                    other.check()
+                self.writer.check()
 
 
 class Upgrade(Case):
