@@ -176,7 +176,7 @@ static void make_config(const struct node_files *f, struct buf *ret)
 			"# yes: bypass the page cache, which leaves the memory to guests (figures: "
 			"docs/reference/performance.md).\n"
 			"; direct = no\n"
-			"# Resync bandwidth per second while guests are doing I/O, or unlimited.\n"
+			"# Bandwidth per second of all resyncs while guests are doing I/O, or unlimited.\n"
 			"; resync-rate = 64MiB\n"
 			"# Scrub interval (or never) and bandwidth per second. A scrub compares all replicas.\n"
 			"; scrub-every = 30d\n"
