@@ -5,6 +5,8 @@ import glob
 import json
 import os
 import pathlib
+import subprocess
+from unittest import mock
 
 import first_release
 import harness
@@ -133,18 +135,25 @@ class DataDirectory(Case):
 
 
 class ManyVms(Case):
+    """The cost is counted in database rows, which a busy machine does not change as it does CPU times."""
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = harness.NoGuests(1, name=cls.__name__)
+        cls.cluster = harness.NoGuests(1, name=cls.__name__, form=False)
+        cls.counter, library = pathlib.Path(cls.cluster.root, "rows"), cls.cluster.root + "/count_rows.so"
+        cls.counter.write_bytes(bytes(8))
+        subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library,
+                        harness.ROOT + "/tests/cluster/count_rows.c"], check=True)
+        with mock.patch.dict(os.environ, LD_PRELOAD=library, KEDGE_TEST_COUNTER=str(cls.counter)):
+            cls.cluster.form()
 
     def add(self, numbers, group):
         self.c.apply(1, "\n---\n".join(json.dumps({"kind": "vm", "name": "%063d" % i, "memory": "64MiB", "run": False,
                                                    "networks": [], "labels": {"group": group}}) for i in numbers))
 
-    def cpu_ns(self, *args):
+    def rows(self, *args):
         def used():
-            threads = pathlib.Path("/proc/%d/task" % self.c.node(1).kedged.pid).glob("*/schedstat")
-            return sum(int(path.read_text("ascii").split()[0]) for path in threads)
+            return int.from_bytes(self.counter.read_bytes(), "little")
 
         before = used()
         self.kedge(*args)
@@ -153,18 +162,19 @@ class ManyVms(Case):
     def costs(self, label):
         self.c.apply(1, "{kind: policy, name: p, effect: default, selector: {group: a}, "
                         "conditions: [{field: spec.labels.%s, equals: x}]}" % label)
-        return (self.cpu_ns("vm", "set", "--label", "group=a", "description=" + label),
-                self.cpu_ns("compliance", "fix", "--yes"))
+        return (self.rows("vm", "set", "--label", "group=a", "description=" + label),
+                self.rows("compliance", "fix", "--yes"))
 
     def test_a_change_costs_little_more_among_many_untouched_vms(self):
         self.add(range(50), "a")
         few = self.costs("one")
         self.add(range(50, 1000), "b")
         many = self.costs("two")
-        print("    CPU time in ns: %s, and then %s" % (few, many))
+        print("    rows: %s, and then %s" % (few, many))
         self.assertEqual(len(self.c.kedge(1, "vm", "ls", "--label", "two")["vms"]), 50)
         for small, large in zip(few, many):
             self.assertLess(large, 4 * small)
+            self.assertGreater(50 * self.rows("vm", "ls"), 4 * small, "a list for each changed VM would go unnoticed")
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ import subprocess
 import unittest
 
 import harness
+import kind_samples
 
 KEDGE = os.path.join(harness.BUILD, "kedge")
 INVALID, NOT_FOUND = 2, 3
@@ -17,6 +18,10 @@ SYNONYMS = ({"add", "create"}, {"ls", "list"}, {"rm", "remove", "delete"})
 WAITING = ("--wait", "--no-wait", "--detach")
 # Options of every command. Their fields are given as FIELD=VALUE.
 COMMON = ("dir", "context", "timeout", "project", "site")
+# What these commands require besides their names.
+REQUIRED = {"vm exec": "-- true", "volume export": "--node n1", "volume unlock": "--accept-data-loss",
+            "volume force": "--node n1 --accept-data-loss", "image capture": "--vm nosuch", "export": "--to x.ova",
+            "backup export": "--node n1", "cert pin": "-f n1/pki/node.crt"}
 
 
 def kedge(*args, **options):
@@ -36,6 +41,15 @@ def kinds():
     """{kind: {field: its schema}}"""
     documents = [schema["properties"] for schema in json.loads(kedge("schema")[1])["oneOf"]]
     return {fields["kind"]["const"]: fields for fields in documents}
+
+
+def both_forms(document):
+    """Its fields as FIELD=VALUE, and as options."""
+    values = [(name, value if isinstance(value, str) else json.dumps(value)) for name, value in document.items()
+              if name not in ("kind", "name")]
+    return (["=".join(pair) for pair in values],
+            [word for name, value in values
+             for word in ([name + "=" + value] if name in COMMON else ["--" + name, value])])
 
 
 def grammar_problems(table, run=kedge):
@@ -148,8 +162,9 @@ class WithCluster(harness.ClusterCase):
                 continue
             tried += 1
             with self.subTest(words):
-                code, _, error = self.run_kedge(*words.split(), *map(values.get, given), "--yes", "--timeout", "20s")
-                self.assertIn(code, (INVALID, NOT_FOUND), error)
+                code, _, error = self.run_kedge(*words.split(), *map(values.get, given), "--yes", "--timeout", "20s",
+                                                *REQUIRED.get(words, "").split())
+                self.assertEqual(code, NOT_FOUND, error)
         self.assertGreater(tried, 150)
         for line in ("vm ls --node nosuch", "vm ls --project nosuch", "snapshot ls --target nosuch",
                      "backup ls --target nosuch", "history vm nosuch", "vm disk ls nosuch", "events vm nosuch",
@@ -202,6 +217,37 @@ class WithCluster(harness.ClusterCase):
         self.do("image create blank blank.raw --copies 1")
         self.assertEqual([json.loads(self.do("image show blank --json"))],
                          json.loads(self.do("image ls --json"))["images"])
+
+
+class ValidFields(unittest.TestCase):
+    def setUp(self):
+        self.c = self.enterContext(harness.NoGuests(1, name="ValidFields"))
+        self.c.wait_for(self.c.has_room, 30, "the node has reported its disk")
+        self.c.apply(1, "\n---\n".join(map(json.dumps, kind_samples.HOLDERS)))
+
+    def same_plan(self, kind, verb, name, fields):
+        """What a dry run prints for both forms, or nothing if it refuses them."""
+        words, options = (self.c.command(1, kind, verb, name, "--dry-run", *form, check=False)
+                          for form in both_forms(fields))
+        self.assertEqual((options.returncode, options.stdout, options.stderr),
+                         (words.returncode, words.stdout, words.stderr))
+        return "" if words.returncode else words.stdout
+
+    def test_an_option_sets_the_same_value_as_its_field(self):
+        changed = 0
+        for document in kind_samples.documents(self.c, "x"):
+            kind, name = document["kind"], document["name"]
+            if kind == "vm":  # the command needs something to boot
+                document["disks"] = [{"name": "root", "size": "1MiB", "replicas": 1}]
+            with self.subTest(kind):
+                self.assertTrue(self.same_plan(kind, "create", name, document))
+                self.c.command(1, kind, "create", name, *both_forms(document)[1])
+                self.c.command(1, "diff", "-f", "-", text=json.dumps(document))
+                for field in sorted(kinds()[kind].keys() - {"kind", "name", "cdrom", *COMMON}):
+                    schema = kinds()[kind][field]
+                    value = schema.get("x-kedge-example", schema.get("enum", [not schema.get("default")])[-1])
+                    changed += field in self.same_plan(kind, "set", name, {field: value})
+        self.assertGreater(changed, 150)
 
 
 if __name__ == "__main__":

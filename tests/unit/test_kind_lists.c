@@ -143,11 +143,15 @@ static void the_store_reads_the_status_of_a_patch_plan(void **state KEDGE_UNUSED
 
 static void a_rebuild_starts_nothing_early_or_again(void **state KEDGE_UNUSED)
 {
+	size_t controllers = 0, one_time = 0;
+
 	for (size_t i = 0; kind_at(i); i++) {
 		const struct kind_ops *ops = kind_ops_at(i);
 		void *spec = xcalloc(1, ops->kind->size);
 		struct buf status = {0};
 
+		controllers += ops->kind->sample_vm != NULL;
+		one_time += ops->is_one_time;
 		if (ops->kind->sample_vm)
 			assert_int_equal(ops->rebuild_stage, STAGE_CONTROLLERS);
 		if (ops->is_one_time && ops->restore_status)
@@ -157,6 +161,8 @@ static void a_rebuild_starts_nothing_early_or_again(void **state KEDGE_UNUSED)
 		buf_free(&status);
 		free(spec);
 	}
+	assert_true(controllers >= 1);
+	assert_true(one_time >= 3);
 }
 
 int main(void)

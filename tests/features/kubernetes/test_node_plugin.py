@@ -303,6 +303,28 @@ class NodePlugin(unittest.TestCase):
                     self.do("Unstage")
                     self.unplug()
 
+    def test_existing_data_survives_a_kill(self):
+        """ext4 is marked as having errors, so that e2fsck writes; strace kills it at its second write."""
+        midway = ("strace -e inject=write,pwrite64:signal=KILL:when=2 -P %%s -o %s/trace %s \"$@\";"
+                  % (self.root, shutil.which("e2fsck")))
+        for system, mib, programs in (("ext4", 16, ("blkid", "e2fsck", "mount")), ("xfs", 320, ("blkid", "mount"))):
+            device, data = self.plug(mib=mib), os.urandom(MIB)
+            self.do("Stage", capability=mount(system))
+            (self.staging / "file").write_bytes(data)
+            self.do("Unstage")
+            for program in programs:
+                for first in ("", 'real "$@";', *[midway % device] * (program == "e2fsck")):
+                    if system == "ext4":
+                        run("debugfs", "-w", "-R", "ssv state 2", device)
+                    self.intercept(program, first + "kill -9 $PPID")
+                    self.do("Stage", KILLED, capability=mount(system))
+                    self.start()
+                    self.do("Stage", capability=mount(system))
+                    self.assertTrue((self.staging / "file").read_bytes() == data, (system, program, first))
+                    self.do("Unstage")
+            self.unplug()
+        self.assertIn("killed by SIGKILL", (self.root / "trace").read_text())
+
     def test_concurrent_calls_are_aborted(self):
         self.plug()
         os.mkfifo(self.root / "gate")
