@@ -209,7 +209,7 @@ static struct cached {
 	char name[CALENDAR_ZONE_BYTES_MAX];
 	struct calendar_zone *zone;
 	usec_t read;
-} * cache;
+} *cache;
 static pthread_mutex_t cache_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static struct cached *load(const char *name, struct cached *entry)

@@ -16,12 +16,9 @@ struct option_slot {
 	bool is_used;
 };
 
-#define SLOT(option, field, kind)                                    \
-	{                                                            \
-		option, offsetof(struct args, field), .type = (kind) \
-	}
-#define VALUE(option, field) SLOT(option, field, OPTION_VALUE)
-#define FLAG(option, field)  SLOT(option, field, OPTION_FLAG)
+#define SLOT(option, field, kind) {option, offsetof(struct args, field), .type = (kind)}
+#define VALUE(option, field)      SLOT(option, field, OPTION_VALUE)
+#define FLAG(option, field)       SLOT(option, field, OPTION_FLAG)
 
 static const struct option_slot core_options[] = {
 	FLAG("--json", json),

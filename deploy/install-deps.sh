@@ -12,7 +12,7 @@
 #   terraform Go and the libraries of the Terraform provider; test includes it
 #   kubernetes  Go and the libraries of the Kubernetes driver; test includes it
 #   guestfs   libguestfs, for the tests of single files in backups; only if it is named
-#   vcsim     Go and the sources of VMware's simulator, for the import tests; only if it is named
+#   vcsim     Go and the sources of VMware's simulator, for the import tests; test includes it
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
 # The services of the packages that it installs are neither started nor enabled.
@@ -45,9 +45,9 @@ run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
 basic_test_packages=(python3-yaml python3-aiosmtpd python3-cryptography python3-websocket python3-jsonschema python3-libnbd
 	python3-selenium openssl openssh-client nftables strace libnbd-bin nbdkit e2fsprogs mount debsecan restic
 	wireguard-tools wireguard-go curl zstd bzip2 btrfs-progs oathtool zbar-tools)
-test_packages=("${basic_test_packages[@]}" ccache clang clang-format pmccabe python3 openssh-server gnupg iproute2
-	openapi-specification fio xfsprogs fdisk
-	libclang-rt-dev llvm clang-tidy shellcheck flake8 mypy zsh prometheus nut-server nut-client
+test_packages=("${basic_test_packages[@]}" ccache clang clang-format clang-format-19 pmccabe python3 openssh-server
+	gnupg iproute2 openapi-specification fio xfsprogs fdisk
+	libclang-rt-dev llvm clang-tidy-19 shellcheck flake8 mypy zsh prometheus nut-server nut-client
 	"debian-installer-$VERSION_ID-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
 	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
@@ -57,6 +57,7 @@ test_packages=("${basic_test_packages[@]}" ccache clang clang-format pmccabe pyt
 kubernetes_packages=(golang-go golang-google-grpc-dev golang-golang-x-sys-dev)
 terraform_packages=(golang-go golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev
 	golang-github-vmihailenco-msgpack.v5-dev)
+vcsim_packages=(golang-go golang-github-vmware-govmomi-dev)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)
 lint_packages=(lintian man-db ansible-core python3-voluptuous python3-pycodestyle pylint yamllint)
@@ -67,14 +68,14 @@ for set in "${sets[@]}"; do
 	build) want+=("${build_packages[@]}") want_backports+=("${build_backports[@]}") ;;
 	run) want+=("${run_packages[@]}") want_backports+=("${run_backports[@]}") ;;
 	test-basic) want+=("${basic_test_packages[@]}") ;;
-	test) want+=("${test_packages[@]}" "${terraform_packages[@]}" "${kubernetes_packages[@]}") ;;
+	test) want+=("${test_packages[@]}" "${terraform_packages[@]}" "${kubernetes_packages[@]}" "${vcsim_packages[@]}") ;;
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
 	lint) want+=("${lint_packages[@]}") ;;
 	terraform) want+=("${terraform_packages[@]}") ;;
 	kubernetes) want+=("${kubernetes_packages[@]}") ;;
 	guestfs) want+=(guestfish libguestfs-xfs) ;;
-	vcsim) want+=(golang-go golang-github-vmware-govmomi-dev) ;;
+	vcsim) want+=("${vcsim_packages[@]}") ;;
 	*)
 		echo "install-deps: unknown set '$set' (one of: build run test-basic test package machines lint terraform kubernetes guestfs vcsim)" >&2
 		exit 2

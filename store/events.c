@@ -110,11 +110,9 @@ void store_event_assign_to_job(struct store *s, const char *id, const char *job_
 	"WITH log(id, wall, kind, object, text, actor, project, uid, object_kind) AS NOT MATERIALIZED" \
 	" (SELECT id, wall, kind, object, text, " columns " FROM events) " query ""
 #define OWN_KIND "iif(kind='alert', '', kind)"
-#define AT_EVERY_LEVEL(query)                                                                         \
-	{                                                                                             \
-		LOG("'', '', NULL, " OWN_KIND, query), LOG("actor, project, NULL, " OWN_KIND, query), \
-			LOG("actor, project, uid, ifnull(object_kind, " OWN_KIND ")", query)          \
-	}
+#define AT_EVERY_LEVEL(query)                                                                  \
+	{LOG("'', '', NULL, " OWN_KIND, query), LOG("actor, project, NULL, " OWN_KIND, query), \
+	 LOG("actor, project, uid, ifnull(object_kind, " OWN_KIND ")", query)}
 
 static size_t variant(const struct store *s)
 {

@@ -10,6 +10,7 @@ Without arguments, each tool must first reject a faulty sample.
 import collections
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -19,11 +20,12 @@ import lint_cache
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BUILD = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev")
-CLANG_TIDY_MAJOR = 14  # later releases add checks to the groups that .clang-tidy enables
+CLANG_TIDY = "clang-tidy-19"  # Debian 12 and 13 both have it; each release has other checks
 BASELINE = "bd67d0c"
 # The baseline's top-level directories that are subdirectories now, and their parents.
 PARENTS = {"cmake": "deploy/", "lan": "net/", "models": "tests/", "resource": "proto/",
            **dict.fromkeys(("api", "guard", "host", "image", "node", "scheduler"), "agent/")}
+INTERPRETERS = {b"sh": ".sh", b"bash": ".sh", b"python3": ".py"}
 
 
 def tsc_flags():
@@ -37,19 +39,26 @@ Tool = collections.namedtuple("Tool", "name suffix covers_tests argv faulty")
 TOOLS = [
     # The package's _FORTIFY_SOURCE would hide calls of the C library behind macros. For a file outside the build, such
     # as a fuzzer, clang-tidy borrows the flags of any similar one, so the common flags are repeated.
-    Tool("clang-tidy", ".c", True, ["clang-tidy", "--quiet", "--config-file=.clang-tidy", "-p", BUILD,
+    Tool("clang-tidy", ".c", True, [CLANG_TIDY, "--quiet", "--config-file=.clang-tidy", "-p", BUILD,
                                     "--extra-arg=-U_FORTIFY_SOURCE", "--extra-arg=-D_GNU_SOURCE",
                                     "--extra-arg=-I" + ROOT],
          "int main(void)\n{\n\tint *p = 0;\n\treturn *p;\n}\n"),
+    Tool("clang-tidy for C++", ".cpp", True,
+         ["sh", "-c", '"$0" "$@" -- -std=c++17 -Wall -Wextra', CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
+          "--checks=clang-diagnostic-*", "--header-filter=[.]hpp$"],
+         "int main()\n{\n\tint unused;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
     Tool("flake8", ".py", True, ["/usr/bin/python3", "-m", "flake8", "--max-line-length=120"], "import os\n"),
     Tool("mypy", ".py", False, ["/usr/bin/python3", "-m", "mypy", "--strict", "--follow-imports=silent",
                                 "--cache-dir=build/mypy"], "x: int = ''\n"),
     # Only --strict rejects this sample.
     Tool("tsc", ".ts", False, ["tsc", *tsc_flags()], "const x: number = null;\n"),
+    Tool("tsc for JavaScript", ".mjs", True, ["tsc", "--allowJs", "--checkJs", "--noEmit", "--noUnusedLocals",
+                                              "--skipLibCheck", "--target", "es2022", "--module", "es2022",
+                                              "tests/node.d.ts"], "unknown();\n"),
     # gofmt exits with 0 even if it prints differences.
     Tool("gofmt", ".go", True, ["sh", "-c", '! gofmt -d "$@" 2>&1 | grep ""', "gofmt"], "package  main\n"),
-    Tool("go vet", ".go", False, [ROOT + "/deploy/go/go.sh", "vet"],
+    Tool("go vet", ".go", True, [ROOT + "/deploy/go/go.sh", "vet"],
          "package main\n\nfunc main() {\n\tx := 1\n\tx = x\n}\n"),
 ]
 
@@ -83,7 +92,7 @@ def complaint(done):
 
 
 def c_findings(tool, paths, headers):
-    keys, found = lint_cache.keys(ROOT, BUILD, headers), ""
+    keys, found = lint_cache.keys(CLANG_TIDY, ROOT, BUILD, headers), ""
     for path in paths:
         if not lint_cache.has(keys.get(path)):
             done = run(*tool.argv, "--header-filter=" + "|".join(sorted(headers)), path)
@@ -101,14 +110,20 @@ def findings(tool, paths, all_paths):
         return "accepted a faulty sample"
     if tool.name == "clang-tidy":
         return c_findings(tool, paths, {path for path in all_paths if path.endswith(".h")})
-    if tool.name == "go vet":  # checks whole packages
+    if tool.name == "go vet":  # checks whole packages; a _test.go is checked by the test that adds it to its package
+        paths = [path for path in paths if not path.endswith("_test.go")]
         paths = sorted({"./" + os.path.relpath(os.path.dirname(os.path.join(ROOT, path)), ROOT) for path in paths})
-    return complaint(run(*tool.argv, *paths))
+    # mypy refuses two scripts of the same name.
+    scripts = [path for path in paths if tool.name == "mypy" and not path.endswith(".py")]
+    groups = [[path for path in paths if path not in scripts], *([path] for path in scripts)]
+    return "".join(complaint(run(*tool.argv, *group)) for group in groups if group)
 
 
-def is_foreign(tool):
-    return (tool.name == "clang-tidy" and shutil.which(tool.name)
-            and "version %d." % CLANG_TIDY_MAJOR not in run(tool.name, "--version").stdout)
+def suffix_of(path):
+    """Its #! line gives the language of a script, whatever its name."""
+    with open(os.path.join(ROOT, path), "rb") as f:
+        line = re.match(rb"#! ?\S*/(?:env |busybox )?(\w+)", f.readline(200))
+    return INTERPRETERS.get(line and line[1]) or os.path.splitext(path)[1]
 
 
 def main():
@@ -118,10 +133,8 @@ def main():
         return 0
     passed = failed = 0
     for tool in TOOLS:
-        mine = [p for p in paths if p.endswith(tool.suffix) and (tool.covers_tests or not p.startswith("tests/"))]
-        if mine and is_foreign(tool):
-            print("SKIPPED clang-tidy: the checks are those of release %d, which Debian 12 has" % CLANG_TIDY_MAJOR)
-        elif mine:
+        mine = [p for p in paths if suffix_of(p) == tool.suffix and (tool.covers_tests or not p.startswith("tests/"))]
+        if mine:
             found = findings(tool, mine, paths)
             print("%-6s %s: %d files\n%s" % ("FAILED" if found else "ok", tool.name, len(mine), found), flush=True)
             passed, failed = passed + (not found), failed + bool(found)

@@ -31,9 +31,9 @@ def includes_by_object(build):
             for lines in (block.splitlines() for block in listed.split("\n\n")) if lines}
 
 
-def keys(root, build, checked_headers):
+def keys(program, root, build, checked_headers):
     """By path relative to @root. A file that the build has not compiled has no key."""
-    settings = [subprocess.check_output(["clang-tidy", "--version"], text=True), digest_of(root + "/.clang-tidy")]
+    settings = [subprocess.check_output([program, "--version"], text=True), digest_of(root + "/.clang-tidy")]
     includes, inputs = includes_by_object(build), collections.defaultdict(list)
     for entry in json.loads(pathlib.Path(build, "compile_commands.json").read_text("utf-8")):
         argv = shlex.split(entry["command"])

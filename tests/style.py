@@ -169,7 +169,16 @@ OWN_ERROR_READERS = {
 }
 OWN_TRANSIENT_SETS = {}
 WALL_CLOCK_FILE = "base/clock.c"
-CLANG_FORMAT_MAJOR = 14  # other releases format a little differently
+CLANG_FORMAT = "clang-format-19"  # Debian 12 and 13 both have it; other releases format a little differently
+# Old files that release 19 would change. Only Debian 12 has their formatter.
+OLD_CLANG_FORMAT = "clang-format-14"
+OLD_FORMAT_FILES = {
+    "agent/node/node.h", "agent/node/node_status.c", "base/timing.h", "base/types.h", "proto/message.h",
+    "proto/resource/internal.h", "proto/resource/table.h", "store/sql.h", "tests/sim/disks.c", "tests/sim/faults.c",
+    "tests/unit/test_started.c", "tests/unit/test_volume_nbd_client.c", "tests/unit/test_volume_nbd_help.c",
+    "tests/volume_sim/stories.c", "volume/core_disk.c", "volume/core_flush.c", "volume/core_guest.c",
+    "volume/core_scrub.c", "volume/format.h",
+}
 
 ME = "tests/style.py"
 TEXT_SUFFIXES = (".c", ".h", ".py", ".sh", ".cmake", ".txt", ".md", ".conf", ".yaml", ".json", ".service", "/run", "/init",
@@ -238,14 +247,20 @@ def is_include(text, at):
 # --- rules: each yields (path, line, what) -------------------------------------------------------------------------
 
 def rule_format(tree):
-    if tree.run(["clang-format", "--dry-run", "-Werror", *(s.path for s in tree.c)]).returncode == 0:
+    paths = {s.path for s in tree.c}
+    yield from unformatted(tree, CLANG_FORMAT, sorted(paths - OLD_FORMAT_FILES))
+    if shutil.which(OLD_CLANG_FORMAT):
+        yield from unformatted(tree, OLD_CLANG_FORMAT, sorted(paths & OLD_FORMAT_FILES))
+
+
+def unformatted(tree, formatter, paths):
+    if not paths or tree.run([formatter, "--dry-run", "-Werror", *paths]).returncode == 0:
         return  # starting clang-format takes longer than formatting a file
-    for s in tree.c:
-        done = tree.run(["clang-format", "--dry-run", "-Werror", s.path])
+    for path in paths:
+        done = tree.run([formatter, "--dry-run", "-Werror", path])
         if done.returncode != 0:
             first = re.search(r":(\d+):\d+: error: (.*)", done.stderr)
-            line = int(first.group(1)) if first else 1
-            yield s.path, line, "is not formatted (clang-format -i %s)" % s.path
+            yield path, int(first.group(1)) if first else 1, "is not formatted (%s -i %s)" % (formatter, path)
 
 
 def circles(layers):
@@ -656,17 +671,9 @@ def rule_name(rule):
 
 
 def missing_tools():
-    for tool in ("clang-format", "pmccabe", "gcc", "pkg-config", "git"):
+    for tool in (CLANG_FORMAT, "pmccabe", "gcc", "pkg-config", "git"):
         if shutil.which(tool) is None:
             yield tool
-
-
-def drop_foreign_formatter():
-    version = subprocess.run(["clang-format", "--version"], capture_output=True, text=True, check=True).stdout
-    m = re.search(r"version (\d+)", version)
-    if m and int(m.group(1)) != CLANG_FORMAT_MAJOR:
-        print("style: clang-format %s is not %d: formatting is not checked" % (m.group(1), CLANG_FORMAT_MAJOR))
-        RULES.remove(rule_format)
 
 
 def check_tree(root):
@@ -688,7 +695,6 @@ def main():
     if missing:
         print("style: missing: %s (run deploy/install-deps.sh)" % " ".join(missing))
         return 2
-    drop_foreign_formatter()
     passed, failed = self_test()
     if "--self-test" not in sys.argv[1:]:
         more = check_tree(repository())

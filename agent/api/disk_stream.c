@@ -23,14 +23,8 @@ struct disk_stream {
 	struct mark_result mark; /* a volume's socket is its only view */
 };
 
-#define NODE_PARAM                                                                                  \
-	{                                                                                           \
-		"node", PARAM_STRING, .help = "the node of the stream; default: the receiving node" \
-	}
-#define STREAM_PARAM                                                                \
-	{                                                                           \
-		"stream", PARAM_INTEGER, .help = "from disk.open", .required = true \
-	}
+#define NODE_PARAM   {"node", PARAM_STRING, .help = "the node of the stream; default: the receiving node"}
+#define STREAM_PARAM {"stream", PARAM_INTEGER, .help = "from disk.open", .required = true}
 
 const struct param params_disk_open[] = {
 	NODE_PARAM,

@@ -34,7 +34,7 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 		 .summary = "Cancel the migration"},                                                                 \
 	{                                                                                                            \
 		"vm.evacuate", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_evacuate, \
-								  .on_core = true                                    \
+			.on_core = true                                                                              \
 	}
 
 /* Leader only: could a drain of its node migrate @vm live now? If not, @ret_reason says why. */

@@ -92,7 +92,7 @@ static int load(struct process *p, char **argv, struct err *e)
 		if (stat(argv[ARG_TEMPLATE], &template) < 0)
 			return err_set(e, -ENOENT, "cannot use %s; install the package ovmf on this node",
 				       argv[ARG_TEMPLATE]);
-		p->flash_bytes = (size_t) template.st_size;
+		p->flash_bytes = (size_t)template.st_size;
 		return 0;
 	}
 	rc = state_load(&p->state, argv[ARG_TEMPLATE], e);

@@ -10,7 +10,7 @@ struct registry {
 	struct registry_row {
 		const char *name, *after;
 		const void *item;
-	} * rows;
+	} *rows;
 	size_t n;
 	const char *last; /* in the current table */
 };

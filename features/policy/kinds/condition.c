@@ -195,7 +195,7 @@ struct test {
 	bool is_string, is_range;
 	const struct operands {
 		struct scalar equals, at_least, at_most, one_of[CONDITION_VALUES_MAX], none_of[CONDITION_VALUES_MAX];
-	} * operands;
+	} *operands;
 	struct buf *passed, *failed;
 	struct buf description, value;
 	size_t n_values, n_set;

@@ -30,7 +30,7 @@ static bool read_subnet(const char *text, struct range *ret)
 		return false;
 	memcpy(ret->last, ret->first, BOUND_BYTES);
 	for (size_t i = prefix; i < bits; i++) {
-		ret->first[i / 8] &= (uint8_t) ~(0x80u >> i % 8);
+		ret->first[i / 8] &= (uint8_t)~(0x80u >> i % 8);
 		ret->last[i / 8] |= (uint8_t)(0x80u >> i % 8);
 	}
 	return true;

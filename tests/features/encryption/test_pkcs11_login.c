@@ -13,18 +13,18 @@ static const struct row {
 	CK_RV login;
 	int expected;
 	unsigned attempts;
-} * current, rows[] = {
-		     {0, 0, CKR_OK, 0, 1},
-		     {CKF_USER_PIN_COUNT_LOW, 0, CKR_OK, 0, 1},
-		     {0, 0, CKR_PIN_INCORRECT, -EKEYREJECTED, 1},
-		     {0, 0, CKR_PIN_LEN_RANGE, -EKEYREJECTED, 1},
-		     {0, CKF_USER_PIN_COUNT_LOW, CKR_GENERAL_ERROR, -EKEYREJECTED, 1},
-		     {CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_COUNT_LOW, CKR_GENERAL_ERROR, -EAGAIN, 1},
-		     {0, 0, CKR_FUNCTION_FAILED, -EAGAIN, 1},
-		     {0, 0, CKR_DEVICE_REMOVED, -EAGAIN, 1},
-		     {0, 0, CKR_PIN_LOCKED, -EINVAL, 1},
-		     {CKF_USER_PIN_FINAL_TRY, 0, CKR_OK, -EINVAL, 0},
-		     {CKF_USER_PIN_LOCKED, 0, CKR_OK, -EINVAL, 0},
+} *current, rows[] = {
+		    {0, 0, CKR_OK, 0, 1},
+		    {CKF_USER_PIN_COUNT_LOW, 0, CKR_OK, 0, 1},
+		    {0, 0, CKR_PIN_INCORRECT, -EKEYREJECTED, 1},
+		    {0, 0, CKR_PIN_LEN_RANGE, -EKEYREJECTED, 1},
+		    {0, CKF_USER_PIN_COUNT_LOW, CKR_GENERAL_ERROR, -EKEYREJECTED, 1},
+		    {CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_COUNT_LOW, CKR_GENERAL_ERROR, -EAGAIN, 1},
+		    {0, 0, CKR_FUNCTION_FAILED, -EAGAIN, 1},
+		    {0, 0, CKR_DEVICE_REMOVED, -EAGAIN, 1},
+		    {0, 0, CKR_PIN_LOCKED, -EINVAL, 1},
+		    {CKF_USER_PIN_FINAL_TRY, 0, CKR_OK, -EINVAL, 0},
+		    {CKF_USER_PIN_LOCKED, 0, CKR_OK, -EINVAL, 0},
 };
 static unsigned attempts;
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the fuzzers in parsers_test.go."""
+"""Vets and runs the fuzzers in parsers_test.go."""
 import pathlib
 import shutil
 import subprocess
@@ -20,6 +20,7 @@ class Parsers(unittest.TestCase):
         copy = self.enterContext(tempfile.TemporaryDirectory())
         shutil.copytree(harness.ROOT + "/features/kubernetes/driver", copy, dirs_exist_ok=True)
         shutil.copy(HERE / "parsers_test.go", copy)
+        subprocess.run([harness.ROOT + "/deploy/go/go.sh", "vet"], cwd=copy, check=True)
         subprocess.run([harness.ROOT + "/deploy/go/go.sh", "test", "-c", "-vet=off", "-o", "fuzzers"], cwd=copy,
                        check=True)
         for name in "FuzzRange", "FuzzSize":

@@ -236,8 +236,8 @@ int serve_run(struct repository *r, struct err *e)
 	while (rc == 0) {
 		struct err problem = served.failure;
 		struct copy_answer answer = {
-			.error = (uint32_t) -
-				 (problem.code ? problem.code : perform(&served, &call, &in, &out, &problem))};
+			.error = (uint32_t)-(problem.code ? problem.code
+							  : perform(&served, &call, &in, &out, &problem))};
 
 		if (answer.error)
 			text_fit(answer.text, sizeof answer.text, problem.text);
