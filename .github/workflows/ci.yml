@@ -3,28 +3,33 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
 permissions:
   contents: read
 jobs:
-  test:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
+  commit:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
     strategy:
       fail-fast: false
       matrix:
         debian: [bookworm, trixie]
-    container:
-      image: debian:${{ matrix.debian }}
-      # The tests create namespaces, cgroups and loop devices, and need a real file system for their data.
-      options: --privileged --init --cgroupns=host -v /dev:/dev -v /tmp -v /var/tmp
-    steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
-      - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # the upgrade tests build earlier releases
-      - run: git config --global --add safe.directory "$PWD" && .ci/run
-      - uses: actions/upload-artifact@v4
-        if: always()
-        with:
-          name: test-logs-${{ matrix.debian }}
-          path: build/test-logs
+    uses: ./.github/workflows/tests.yml
+    with:
+      debian: ${{ matrix.debian }}
+      name: commit
+      command: .ci/run
+      minutes: 90
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6]
+    uses: ./.github/workflows/tests.yml
+    with:
+      debian: bookworm # its steps include those for Debian 13
+      name: shard${{ matrix.shard }}
+      command: tests/run.sh --all --shard ${{ matrix.shard }}/6
+      minutes: 360
