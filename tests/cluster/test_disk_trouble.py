@@ -147,7 +147,8 @@ class Upgrade(DiskCase):
     def setUpClass(cls):
         super().setUpClass()
         c = cls.cluster
-        cls.versions = [cls.version_of(harness.BUILD), "9.8.7"]
+        own = cls.version_of(harness.BUILD)
+        cls.versions = [own, "9" + own[1:]]  # of the same length, because it is patched into the programs
         for node in c.nodes:
             bins = "%s/bin-%s" % (c.root, node.name)
             os.mkdir(bins)
