@@ -24,6 +24,7 @@ def run(*argv: str) -> str:
 
 
 class Arm64(unittest.TestCase):
+    under_asan = False  # it runs the arm64 packages
     slow = True
     step_needs = ("arm64-packages",)
     c: Any

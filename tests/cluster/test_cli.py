@@ -40,6 +40,8 @@ class Case(unittest.TestCase):
 
 
 class Offline(Case):
+    under_asan = True
+
     def test_reference_is_current(self):
         self.assertEqual(Path(harness.ROOT, "docs/reference/cli.md").read_text(), self.kedge("manual", "markdown"),
                          "run: kedge manual markdown >docs/reference/cli.md")
@@ -137,6 +139,8 @@ class Download(http.server.BaseHTTPRequestHandler):
 
 
 class OneNode(Case):
+    under_asan = True
+
     @classmethod
     def setUpClass(cls):
         cls.c = harness.Cluster(1, form=False, name="cli")

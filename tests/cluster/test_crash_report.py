@@ -10,6 +10,8 @@ import harness
 
 
 class Backtrace(unittest.TestCase):
+    under_asan = False  # it has its own handler for crashes
+
     def test_crash(self):
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         with harness.NoGuests(1, name="Backtrace") as c:

@@ -40,6 +40,8 @@ class Cluster(harness.Cluster):
 
 
 class Case(harness.ClusterCase):
+    under_asan = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(cls.nodes, name=cls.__name__)

@@ -341,6 +341,8 @@ def call_methods(site, methods):
 
 
 class Fields(unittest.TestCase):
+    under_asan = True
+
     def test_both_ends_of_every_field(self):
         with new_site("fields") as site:
             missed = total = 0
@@ -374,6 +376,8 @@ class Fields(unittest.TestCase):
 
 
 class Methods(unittest.TestCase):
+    under_asan = True
+
     def test_every_method_on_every_kind(self):
         with new_site("methods") as site:
             builtin = site.everything(site.schemas)

@@ -42,6 +42,7 @@ class SmallDisks(harness.Cluster):
 
 
 class Full(harness.ClusterCase):
+    under_asan = True
     slow = True
 
     @classmethod

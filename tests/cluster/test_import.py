@@ -100,6 +100,8 @@ class Case(unittest.TestCase):
 
 
 class Descriptors(Case):
+    under_asan = True
+
     @needs_samples
     def test_samples(self):
         self.assertEqual({p.name for p in SAMPLES.glob("*.ovf")} - set(EXPECTED), set())

@@ -60,6 +60,7 @@ class Cluster(harness.Cluster):
 
 
 class LateNode(harness.ClusterCase):
+    under_asan = True
     slow = True
 
     @classmethod
@@ -127,6 +128,8 @@ class LateNode(harness.ClusterCase):
 
 
 class CopiedPrimary(unittest.TestCase):
+    under_asan = True
+
     def test_primary_that_returns_from_a_copy_is_kept(self):
         """Its replica is written off, because the copy may be old. Here it is the only one with the last write."""
         with Cluster(3, name="copied-primary", own_disks=True) as c:

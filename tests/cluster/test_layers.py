@@ -38,6 +38,8 @@ def layer(*entries):
 
 
 class Layers(unittest.TestCase):
+    under_asan = True
+
     def setUp(self):
         self.dir = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (self.dir / "seed").mkdir()

@@ -25,6 +25,8 @@ def running(node):
 
 
 class Rejoin(unittest.TestCase):
+    under_asan = True
+
     def test_reset_and_join(self):
         with harness.Cluster(3, form=False, name="rejoin") as c:
             for i in (1, 2, 3):

@@ -10,6 +10,7 @@ import unittest
 from unittest import mock
 
 import harness
+import membership
 import stand_ins
 from step import Step
 
@@ -67,12 +68,13 @@ def values_named_by(member):
 
 
 def names_only_guestless(test_class):
-    """Whether it names a class of cluster, and only such classes that start no QEMU. `guestless` overrides this."""
+    """Whether it names a class of cluster, and only such classes that start no QEMU."""
     members = [inspect.getattr_static(test_class, name) for name in dir(test_class)
                if name not in vars(unittest.TestCase) or name.startswith("setUp")]
     clusters = [value for member in members for value in values_named_by(member)
                 if isinstance(value, type) and issubclass(value, harness.Cluster)]
-    return bool(clusters) and all(issubclass(each, (harness.NoGuests, stand_ins.Cluster)) for each in clusters)
+    return bool(clusters) and all(issubclass(each, (harness.NoGuests, stand_ins.Cluster))
+                                  or (issubclass(each, membership.Cluster) and not each.hosts) for each in clusters)
 
 
 def sanitized(step):
@@ -102,7 +104,8 @@ def steps_in(path, lane, single_cases=()):
         if hasattr(each, "long_needs"):
             yield dataclasses.replace(step, name=name + LONG_SUFFIX, needs=needs + each.long_needs, slow=True,
                                       env={"KEDGE_TEST_LONG": "1"})
-        if lane == "disk" or vars(each).get("guestless", "test-guest" not in needs and names_only_guestless(each)):
+        is_guestless = lane == "disk" or ("test-guest" not in needs and names_only_guestless(each))
+        if getattr(each, "under_asan", is_guestless):
             yield sanitized(step)
         for case in dir(each):
             if "%s.%s" % (name, case) in single_cases:

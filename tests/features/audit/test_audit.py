@@ -120,6 +120,8 @@ class AuditCase(harness.ClusterCase):
 
 
 class Recording(AuditCase):
+    under_asan = True
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()

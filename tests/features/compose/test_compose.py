@@ -70,6 +70,8 @@ class Files(unittest.TestCase):
 
 
 class Conversion(Files):
+    under_asan = True
+
     def test_the_syntax_of_compose(self):
         documents, notes = survey.convert(self.write(SYNTAX), ".", *ADDRESS, variables={"FROM_SHELL": "yes"})
         common = {"B": "2.5", "C": "true", "D": "16", "FROM_SHELL": "yes", "F": "2x", "G": "two\nlines"}

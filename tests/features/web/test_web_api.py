@@ -35,6 +35,7 @@ def with_null_types(schema):
 
 
 class Api(harness.ClusterCase):
+    under_asan = True
     slow = True
     nodes = 1
 

@@ -132,6 +132,7 @@ class Process(harness.ClusterCase):
 class BadRequests(harness.ClusterCase):
     """After each case, the same kedge-web must still serve."""
 
+    under_asan = True
     slow = True
     long_needs = ()
     nodes = 1
