@@ -81,6 +81,7 @@ class Disks(unittest.TestCase):
     test_convert = benchmark("--size", "8", "--rounds", "1")
     test_encryption = benchmark(*ONE_ROW, rivals=["qemu-nbd"])
     test_marks = benchmark(*ONE_ROW)
+    test_reference = benchmark(rivals=["qemu-nbd"])
     test_replicas = benchmark(*ONE_ROW, "--resync-size", "8", rivals=["qemu-nbd", "nbdcopy"])
     test_snapshots = benchmark("--replicas", "1")
     test_volume = benchmark(*ONE_ROW, rivals=["qemu-nbd", "nbdkit"])
