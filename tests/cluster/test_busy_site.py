@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """On the reference site, a busy link or disk is not a failure, and a failed one is still detected (P3, P6)."""
+import concurrent.futures
 import os
 import select
 import shutil
@@ -15,7 +16,8 @@ from reference_site import DEADLINE, GIB, MIB, SiteWithoutGuests  # noqa: E402
 import model_disks  # noqa: E402
 import workloads  # noqa: E402
 
-BEYOND_TIMEOUTS_S = 7  # a lease lasts 2.1 s, and a replica may be 5 s late
+STALL_S = 4  # a lease lasts 2.1 s
+FULL_S = 7  # a replica may be 5 s late
 
 
 class BusyLink(unittest.TestCase):
@@ -83,7 +85,7 @@ class FullPools(unittest.TestCase):
         with c.client(1, "video") as client:
             with workloads.undisturbed(c):
                 client.begin(client.WRITE, data=content)
-                self.assertFalse(select.select([client.s], [], [], BEYOND_TIMEOUTS_S)[0], "the write did not wait")
+                self.assertFalse(select.select([client.s], [], [], FULL_S)[0], "the write did not wait")
             for path in fillers:
                 os.unlink(path)
             self.assertEqual(client.end()[1], 0)
@@ -170,18 +172,15 @@ class SystemDiskCase(unittest.TestCase):
             self.c.add_volumes(["v%d" % i], "256MiB", nodes=(i,))
         self.watch = workloads.Watch(self.c)
 
-    def copies(self, seconds, *numbers):
-        return workloads.in_background(workloads.fio, *(workloads.copy(self.c.uri(i, "v%d" % i), seconds, "1m")
-                                                        for i in numbers))
-
     def stall(self, i, how):
         """Changes make the agents write. They may wait for the disk."""
         c, asked = self.c, i % 3 + 1
         with how(c.ssd[i]):
             write = workloads.in_background(c.fill, i, "v%d" % i, 16)
             changes = workloads.in_background(lambda: [c.token(asked) for _ in range(50)])
-            c.holds_for(lambda: not write.done(), 4, "a write waits for longer than a lease")
+            waiting = concurrent.futures.wait([write], STALL_S).not_done
         self.finish(write, changes)
+        self.assertTrue(waiting, "the disk has not stalled")
 
     def finish(self, *futures):
         errors = [repr(future.exception()) for future in futures if future.exception()]
@@ -206,7 +205,8 @@ class BusySystemDisks(SystemDiskCase):
         """At the speed of a cheap SSD whose cache is full, which a busy machine exceeds too."""
         for disk in self.c.ssd.values():
             disk.set_speed(model_disks.SSD._replace(mb_per_s=20))
-        copies = self.copies(12, 1, 2, 3)
+        jobs = [workloads.copy(self.c.uri(i, "v%d" % i), 12, "1m") for i in (1, 2, 3)]
+        copies = workloads.in_background(workloads.fio, *jobs)
         self.c.wait_for(lambda: self.c.token(1) and copies.done(), 3 * DEADLINE, "the copies end")
         self.finish(copies)
 
