@@ -98,7 +98,7 @@ struct volume_frame {
 	uint64_t incarnation;             /* WELCOME */
 	bool in_order;                    /* WELCOME: a FLUSH with a range waits here for the writes before it there */
 	bool salvages;                    /* FETCH: whatever can be read is wanted (V44); WELCOME: that is understood */
-	bool has_doubts;                  /* WELCOME: V45 */
+	bool has_doubts;                  /* WELCOME, HASHED: V45; COPY with @same: they end (V46) */
 	struct volume_ballot active;      /* WELCOME */
 	struct volume_ballot promised;    /* NACK */
 	const uint8_t *intents;           /* WELCOME: a bit per extent, low bits first; valid during the call */
@@ -130,7 +130,7 @@ struct volume_io {
 	bool is_copy;    /* nobody here asked for these bytes: they need not stay in a cache */
 	bool hurries;    /* a SYNC comes soon, most likely */
 	bool adopts;     /* SALVAGE: it leaves the sectors that are bad or doubted here (V45) */
-	bool accepts;    /* CONFIRM: the other doubts end too */
+	bool accepts;    /* CONFIRM: the other doubts end too; @data may be NULL */
 	bool is_doubted; /* result of HASH and READ (V45); of CONFIRM: a doubted sector differs */
 	uint32_t *sums;  /* HASH, if set: zeroes, which become the checksums of the sectors */
 	uint64_t offset, length;

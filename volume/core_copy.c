@@ -95,7 +95,7 @@ void copy_io(struct volume_core *c, struct op *op, enum volume_io_kind kind)
 				    .accepts = op->accepts,
 				    .offset = op->offset,
 				    .length = op->length,
-				    .data = op->buffer,
+				    .data = kind == VOLUME_IO_CONFIRM && op->is_agreed ? NULL : op->buffer,
 				    .done = read_done};
 	core_io(c, &op->io);
 }
@@ -125,6 +125,7 @@ static void send_copies(struct volume_core *c, struct op *op)
 					 .length = op->length,
 					 .stamp = stamp, /* V20 */
 					 .same = same,
+					 .has_doubts = same && (op->doubting >> i & 1),
 					 .data = same ? NULL : op->buffer};
 
 		if (op->targets >> i & 1)
@@ -138,9 +139,18 @@ void copy_restamp(struct volume_core *c, struct op *op)
 	flush_touch(c, op->offset, op->length);
 	disk_want_intents(c, op->offset, op->length);
 	disk_stamp(c, op->offset, op->length, c->lead);
+	op->doubting = 0; /* the copies may differ */
 	op->same = op->targets;
 	send_copies(c, op);
 	finish_for_the_others(c, op); /* there may be none */
+}
+
+/* V46: tell the peers that a scrub has found all copies equal. Then the operation ends. */
+void copy_confirm(struct volume_core *c, struct op *op)
+{
+	flush_touch(c, op->offset, op->length);
+	op->same = op->targets;
+	send_copies(c, op);
 }
 
 static void judge(struct volume_core *c, struct op *op)
@@ -158,7 +168,7 @@ static void compare(struct volume_core *c, struct op *op)
 {
 	bool differs = false;
 
-	if (!op->has_hash || (op->targets & ~op->hashed))
+	if (!op->has_hash || (op->targets & ~op->hashed) || doubt_agree(c, op))
 		return;
 	if (op->scrub) {
 		judge(c, op);
@@ -329,6 +339,7 @@ void copy_hashed(struct volume_core *c, unsigned slot, const struct volume_frame
 			continue;
 		memcpy(op->peer_hash[slot], f->hash, sizeof f->hash);
 		op->hashed |= (uint8_t)(1u << slot);
+		op->doubting |= (uint8_t)(f->has_doubts << slot);
 		if (volume_ballot_compare(f->stamp, volume_stamps_get(c->stamps, op->offset / VOLUME_BLOCK_BYTES)) == 0)
 			op->stamped |= (uint8_t)(1u << slot);
 		if (op->step == OP_HASH)

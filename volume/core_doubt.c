@@ -15,6 +15,21 @@ bool volume_core_keeps_doubts(const struct volume_core *c)
 	return is_alone(c) && !PLANTED(sums_doubts_forgotten);
 }
 
+/* Two disks do not decay to the same bytes. A busy extent keeps its intent, so the doubt must not wait for that. */
+bool doubt_agree(struct volume_core *c, struct op *op)
+{
+	if (!op->is_doubted || op->repair)
+		return false;
+	for (unsigned i = 0; i < PEERS_MAX; i++)
+		if (((op->targets & core_in_sync(c)) >> i & 1) &&
+		    memcmp(op->hash, op->peer_hash[i], sizeof op->hash) == 0) {
+			op->is_agreed = op->accepts = true;
+			copy_io(c, op, VOLUME_IO_CONFIRM);
+			return true;
+		}
+	return false;
+}
+
 /* A peer that cannot salvage has no checksums, and so no verified sector. */
 bool doubt_is_open(const struct volume_core *c, const struct op *op)
 {
@@ -85,7 +100,7 @@ bool doubt_end(struct volume_core *c, struct op *op)
 		c->repair.differing = f.node;
 		return false;
 	}
-	if ((op->io.is_doubted || other_holder(c)) && c->repair.is_recorded)
+	if (!op->is_agreed && (op->io.is_doubted || other_holder(c)) && c->repair.is_recorded)
 		c->fx.found(c->fx.ctx, &f);
 	op->is_doubted = false;
 	return true;

@@ -46,6 +46,8 @@ struct op {
 	bool piecewise;   /* OP_READ: it has failed, and is repeated block by block */
 	bool is_doubted;  /* OP_COPY: our copy is (V45) */
 	bool accepts;     /* with @is_doubted: it may replace other content (V46) */
+	bool is_agreed;   /* with @is_doubted: an in-sync peer has the same content */
+	uint8_t doubting; /* the peers whose copies are doubted */
 	bool adopts;      /* with @repair: the fetched block replaces only what is not verified here */
 	uint8_t asked;    /* with @scrub: for a salvage (V44) */
 	uint8_t compared; /* with @asked: the targets before that */
@@ -387,6 +389,7 @@ void copy_cancel_all(struct volume_core *c);
 void copy_end(struct volume_core *c, struct op *op);
 struct op *copy_begin(struct volume_core *c, uint64_t block, unsigned max, uint8_t targets, bool scrub);
 void copy_read_sector(struct volume_core *c, struct op *op); /* at op->done */
+void copy_confirm(struct volume_core *c, struct op *op);
 void copy_restamp(struct volume_core *c, struct op *op);
 void copy_io(struct volume_core *c, struct op *op, enum volume_io_kind kind);
 
@@ -423,6 +426,7 @@ bool salvage_begin(struct volume_core *c, struct op *op);       /* false: there 
 bool salvage_end(struct volume_core *c, struct op *op, int rc); /* false: it has failed */
 
 /* ---- core_doubt.c ---- */
+bool doubt_agree(struct volume_core *c, struct op *op); /* true: an I/O has begun */
 bool doubt_is_open(const struct volume_core *c, const struct op *op);
 bool doubt_forbids_copy(const struct volume_core *c, const struct op *op, bool is_sending);
 void doubt_fetch(struct volume_core *c, struct op *op);

@@ -322,6 +322,7 @@ static void reply(struct volume_core *c, const struct replica_op *op, int rc)
 	case VOLUME_F_HASH:
 		if (rc == 0)
 			memcpy(r.hash, op->io.hash, sizeof r.hash);
+		r.has_doubts = rc == 0 && op->io.is_doubted;
 		r.stamp = volume_stamps_get(c->stamps, op->f.offset / VOLUME_BLOCK_BYTES);
 		answer(c, op->from, &op->f, &r);
 		return;
@@ -363,7 +364,8 @@ static void op_begin(struct volume_core *c, struct replica_op *op)
 		[VOLUME_F_WRITE] = VOLUME_IO_WRITE, [VOLUME_F_ZERO] = VOLUME_IO_ZERO,  [VOLUME_F_TRIM] = VOLUME_IO_TRIM,
 		[VOLUME_F_COPY] = VOLUME_IO_WRITE,  [VOLUME_F_FLUSH] = VOLUME_IO_SYNC, [VOLUME_F_HASH] = VOLUME_IO_HASH,
 		[VOLUME_F_FETCH] = VOLUME_IO_READ,  [VOLUME_F_CLONE] = VOLUME_IO_CLONE};
-	bool is_hole = op->f.kind == VOLUME_F_COPY && c->fx.is_zero(c->fx.ctx, op->f.data, 0, op->f.length);
+	bool is_same = op->f.kind == VOLUME_F_COPY && op->f.same;
+	bool is_hole = op->f.kind == VOLUME_F_COPY && !is_same && c->fx.is_zero(c->fx.ctx, op->f.data, 0, op->f.length);
 
 	if (op->f.kind == VOLUME_F_FETCH) {
 		op->buffer = c->fx.buffer(c->fx.ctx, op->f.length);
@@ -381,6 +383,10 @@ static void op_begin(struct volume_core *c, struct replica_op *op)
 				    .done = op_done};
 	if (op->buffer && op->f.salvages)
 		op->io.kind = VOLUME_IO_SALVAGE;
+	if (is_same) { /* V46 */
+		op->io.kind = VOLUME_IO_CONFIRM;
+		op->io.accepts = true;
+	}
 	c->replica_ios++;
 	core_io(c, &op->io);
 }
@@ -418,7 +424,7 @@ void replica_step(struct volume_core *c)
 			continue;
 		if (wants_intent(&op->f) && !disk_has_intents(c, op->f.offset, op->f.length))
 			continue; /* V14 */
-		if (op->f.kind == VOLUME_F_COPY && op->f.same)
+		if (op->f.kind == VOLUME_F_COPY && op->f.same && !(op->f.has_doubts && c->has_checksums))
 			same_done(c, op);
 		else
 			op_begin(c, op);

@@ -212,7 +212,10 @@ void scrub_judge(struct volume_core *c, struct op *op)
 		scrub_op_over(c, op);
 	} else {
 		conclude(c, op, right);
-		scrub_op_over(c, op);
+		if (op->doubting && right == copies_of(op))
+			copy_confirm(c, op);
+		else
+			scrub_op_over(c, op);
 	}
 }
 

@@ -236,7 +236,8 @@ static void io_done(void *ctx, struct volume_io *io, int rc)
 
 static void confirm(struct checked_io *x)
 {
-	sums_compute(x->io->data, x->io->length, x->values);
+	if (x->io->data)
+		sums_compute(x->io->data, x->io->length, x->values);
 	x->range.action = x->io->accepts ? SUMS_ACCEPT : SUMS_CONFIRM;
 	block(x);
 }

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A sector has decayed on n1, and nobody knows yet. n2 has its only intact copy (V25, V41, V46, V47)."""
 import os
+import threading
 
 import disks
 import harness
@@ -88,6 +89,30 @@ class Crashes(Case):
         self.assertIn("the block at 524288 has unverified", "".join(harness.tail(self.c.node(1).log, 1000)))
         self.c.kill_node(1)
         self.c.wait_for(lambda: "volume-unverified" in str(self.c.status(2)["alerts"]), 30, "the alert outlives n1")
+
+    def test_doubts_end_although_the_extent_stays_busy(self):
+        c, is_done = self.c, threading.Event()
+
+        def keep_busy():
+            while not is_done.wait(0.3):
+                self.io("write -P 66 0 4k")
+
+        self.wait_idle()
+        writer = threading.Thread(target=keep_busy)
+        writer.start()
+        self.addCleanup(writer.join)
+        self.addCleanup(is_done.set)
+        self.assertTrue(self.io("write -P 67 512k 64k"))
+        c.kill(2, "kedge-vol")
+        self.assertTrue(self.io("write -P 66 0 4k"))
+        self.wait_in_sync(2)
+        c.wait_for(lambda: self.verify() == 0, 60, "a scrub finds the replicas equal")
+        is_done.set()
+        c.kill_node(1)
+        c.wait_for(lambda: c.command(2, "volume", "unexport", "books"), 30, "the export ends")
+        c.command(2, "volume", "set", "books", "replicas=3", "nodes=n1,n2,n3")
+        c.wait_for(lambda: "n3" in disks.in_sync(c, 2, "books"), 60, "n2 has filled another replica")
+        self.assertIsNone(disks.volume(c, 2, "books")["unverified_at"])
 
     def test_a_blank_replica_does_not_confirm_a_lost_sector(self):
         self.wait_idle()

@@ -96,7 +96,17 @@ void repairs(const State &s, int p, int x)
 {
 	const bool adopts = s[PEER] == UNSETTLED && s[DOUBTED + p] && !model.has("doubtwins");
 
-	if (s[PEER] != OUT && is_good(s, x) && (adopts || !is_good(s, p))) {
+	if (s[PEER] != OUT && is_good(s, p) && is_good(s, x) && s[DATA + p] == s[DATA + x]) {
+		State t = s;
+
+		t[DURABLE + x] = t[DATA + x];
+		t[INTENT + x] = 1;
+		t[PEER] = SETTLED;
+		t[CRASHED + p] = t[CRASHED + x] = 0;
+		if (!model.has("doubtstays"))
+			t[DOUBTED + p] = t[DOUBTED + x] = 0;
+		model.step(s, "settling or a scrub finds the copies equal", t);
+	} else if (s[PEER] != OUT && is_good(s, x) && (adopts || !is_good(s, p))) {
 		model.step(s, "P fetches the sector", written(s, p, s[DATA + x]));
 	} else if (s[PEER] == OUT && s[DOUBTED + p] && is_good(s, p) && !model.has("nofinding")) {
 		if (s[DATA + x] == s[DATA + p] && s[DATA + p] == ROT)
@@ -111,6 +121,8 @@ void repairs(const State &s, int p, int x)
 		t[DURABLE + x] = t[DATA + x];
 		t[PEER] = SETTLED;
 		t[CRASHED + p] = t[CRASHED + x] = 0;
+		if (model.has("doubtstays") && s[DATA + x] == s[DATA + p])
+			t[DOUBTED + x] = s[DOUBTED + x];
 		model.step(s, "P copies the sector", t);
 	} else if (s[DATA + x] == s[SUM + p] || model.has("blindsalvage")) {
 		model.step(s, "P salvages the sector", written(s, p, s[DATA + x]));
@@ -153,6 +165,8 @@ const char *visit(const State &s)
 	for (int r : {p, x})
 		if (!is_good(s, r) && s[DATA + r] != ROT)
 			return "a false mismatch";
+	if (s[PEER] == SETTLED && s[DOUBTED + x] && s[DATA + x] == s[DATA + p] && !s[STORED_DOUBT + x] && !s[CRASHED + x])
+		return "a doubt outlives the comparison, and would cause a false finding";
 	faults(s, p, x);
 	repairs(s, p, x);
 	guest(s, p, x);
@@ -167,7 +181,7 @@ int main(int argc, char **argv)
 
 	if (!model.configure(argc, argv,
 			     {"noverify", "trustcrashed", "clearfirst", "blindsalvage", "doubtwins", "peerstays",
-			      "doubtends", "nofinding"}))
+			      "doubtends", "nofinding", "doubtstays"}))
 		return 2;
 	first[WRITTEN] = first[FLUSHED] = FIRST;
 	model.step(first, "P starts", first);

@@ -128,7 +128,7 @@ for switch in nolock anypeer halfsettled nojoiner; do
 	run 1 repair_model $switch
 done
 run 0 checksum_model
-for switch in noverify trustcrashed clearfirst blindsalvage doubtwins peerstays doubtends nofinding; do
+for switch in noverify trustcrashed clearfirst blindsalvage doubtwins peerstays doubtends nofinding doubtstays; do
 	run 1 checksum_model $switch
 done
 run 0 seal_model

@@ -196,7 +196,8 @@ static void track_doubts(struct vs_node *n, const struct sums_range *range)
 
 		if (hot >= 0 && has_new)
 			n->sums->doubted[hot] |= is_doubted(n, range->first + i);
-		else if (hot >= 0 && range->values[i] == n->disk.cached[hot]) /* written, or confirmed */
+		else if (hot >= 0 &&
+			 (!range->values || range->values[i] == n->disk.cached[hot])) /* written, or confirmed */
 			n->sums->doubted[hot] = false;
 	}
 }
