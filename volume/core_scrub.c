@@ -216,7 +216,10 @@ void scrub_judge(struct volume_core *c, struct op *op)
 		conclude(c, op, right);
 		if (!overrules_absent(c, op))
 			c->scrub.status.block = holes_next_to_scrub(c, op);
-		scrub_op_over(c, op);
+		if (op->doubting && right == copies_of(op))
+			copy_confirm(c, op);
+		else
+			scrub_op_over(c, op);
 	}
 }
 

@@ -134,7 +134,7 @@ for switch in nosums inflight pending oneside nocut; do
 	run 1 hole_model $switch
 done
 run 0 checksum_model
-for switch in noverify trustcrashed clearfirst blindsalvage doubtwins peerstays doubtends nofinding; do
+for switch in noverify trustcrashed clearfirst blindsalvage doubtwins peerstays doubtends nofinding doubtstays; do
 	run 1 checksum_model $switch
 done
 run 0 seal_model
