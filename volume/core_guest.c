@@ -221,7 +221,7 @@ static uint8_t recipients(const struct volume_core *c, const struct op *op)
 {
 	uint8_t mask = core_required(c), to = 0;
 
-	if (c->join != JOIN_NONE && !c->peers[c->joiner].debt)
+	if (c->join != JOIN_NONE && !watch_joiner_lags(c))
 		mask |= (uint8_t)(1u << c->joiner);
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		const struct peer *p = &c->peers[i];
@@ -241,7 +241,7 @@ void guest_send(struct volume_core *c, struct op *op)
 						       [VOLUME_ZERO] = VOLUME_F_ZERO,
 						       [VOLUME_TRIM] = VOLUME_F_TRIM,
 						       [VOLUME_CLONE] = VOLUME_F_CLONE};
-	uint8_t to = recipients(c, op) & (uint8_t) ~(op->sent | op->acked);
+	uint8_t to = recipients(c, op) & (uint8_t)~(op->sent | op->acked);
 
 	if (!to)
 		return;
@@ -340,7 +340,7 @@ static void request_begin(struct volume_core *c, struct volume_request *r)
  * and beside a busy guest it would never have all. */
 static bool is_worth_waiting(const struct volume_core *c, const struct op *op)
 {
-	return c->join == JOIN_COPYING && (op->sent & ~op->acked) >> c->joiner & 1 && !c->peers[c->joiner].debt;
+	return c->join == JOIN_COPYING && (op->sent & ~op->acked) >> c->joiner & 1 && !watch_joiner_lags(c);
 }
 
 static bool write_is_over(const struct volume_core *c, const struct op *op)

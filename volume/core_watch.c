@@ -16,6 +16,15 @@ void volume_core_disk_load(struct volume_core *c, unsigned load)
 	c->load.disk = load;
 }
 
+static bool has_guest(const struct volume_core *c)
+{
+	const struct op *op = c->ops;
+
+	while (op && !op->req)
+		op = op->next;
+	return op || c->flush_riding;
+}
+
 static bool all_peers_are_short(const struct volume_core *c)
 {
 	for (unsigned i = 0; i < PEERS_MAX; i++)
@@ -71,7 +80,7 @@ void volume_core_link_heard(struct volume_core *c, node_id_t node, bool has_queu
 	if (p->hello == HELLO_SENT)
 		p->syncing_at = c->now;
 	if (has_queue)
-		p->queued_until = c->now + REPLICA_LOST;
+		p->queued_until = c->now + GRACE; /* for the sockets */
 }
 
 /* V37: a replica that answers during the handshake is waiting for its disk, and gets as long as for a write. */
@@ -109,7 +118,7 @@ static bool owes(const struct volume_core *c, const struct op *op, unsigned slot
 	if (op->kind == OP_WRITE && op->local)
 		awaited = (op->sent | core_required(c)) & (uint8_t)~op->acked;
 	else if (op->kind == OP_COPY && op->step != OP_IO && (c->waiting || !(core_in_sync(c) >> slot & 1)))
-		awaited = op->targets & (uint8_t) ~(op->step == OP_ACKS ? op->acked : op->hashed);
+		awaited = op->targets & (uint8_t)~(op->step == OP_ACKS ? op->acked : op->hashed);
 	return awaited >> slot & 1;
 }
 
@@ -127,10 +136,11 @@ static usec_t first_due(const struct volume_core *c, unsigned slot)
 	return due > p->full_at + GRACE ? due : p->full_at + GRACE;
 }
 
-static bool is_excused(const struct volume_core *c, const struct peer *p)
+static bool is_excused(const struct volume_core *c, const struct peer *p, usec_t overdue)
 {
-	return (c->now < p->queued_until || (p->load & VOLUME_LOAD_BUSY) || (c->load.disk & VOLUME_LOAD_BEHIND)) &&
-	       !PLANTED(site_busy_is_slow);
+	bool is_disk_busy = (p->load & VOLUME_LOAD_BUSY) || (c->load.disk & VOLUME_LOAD_BEHIND);
+
+	return (c->now < p->queued_until || (is_disk_busy && overdue < OVERDUE_MAX)) && !PLANTED(site_busy_is_slow);
 }
 
 static bool is_joiner(const struct volume_core *c, unsigned slot)
@@ -145,7 +155,7 @@ static void account(struct volume_core *c, unsigned slot, usec_t elapsed)
 
 	if (!is_joiner(c, slot) && !(core_in_sync(c) >> slot & 1))
 		p->debt = 0;
-	else if (c->now > due && (!is_excused(c, p) || c->now - due > OVERDUE_MAX))
+	else if (c->now > due && !is_excused(c, p, c->now - due))
 		p->debt += p->debt <= DEBT_MAX ? elapsed : 0;
 	else
 		p->debt -= elapsed < p->debt ? elapsed : p->debt;
@@ -161,6 +171,11 @@ void watch_heard_load(struct volume_core *c, unsigned slot, unsigned load)
 }
 
 /* ---- verdicts ---- */
+
+bool watch_joiner_lags(const struct volume_core *c)
+{
+	return c->peers[c->joiner].debt > GRACE;
+}
 
 /* V7: a failed or slow member is removed by the store first, never skipped. */
 void watch_step(struct volume_core *c, unsigned slot)
@@ -181,6 +196,8 @@ void watch_step(struct volume_core *c, unsigned slot)
 
 void watch_tick(struct volume_core *c, usec_t elapsed, usec_t stall)
 {
+	if (has_guest(c))
+		budget_note_guest(c->config.budget, c->now);
 	if (c->start != START_NONE && core_in_sync(c) && all_peers_are_short(c))
 		watch_others_are_short(c);
 	for (unsigned i = 0; i < PEERS_MAX; i++) {

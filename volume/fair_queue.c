@@ -13,6 +13,7 @@ struct fair_flow {
 	uint8_t volume[VOLUME_ID_BYTES];
 	struct fair_item *first, *last;
 	uint64_t bytes;
+	bool has_copies; /* at their higher cost */
 };
 
 static struct fair_flow *flow_of(const struct fair_queue *q, const uint8_t volume[VOLUME_ID_BYTES])
@@ -24,12 +25,29 @@ static struct fair_flow *flow_of(const struct fair_queue *q, const uint8_t volum
 	return flow;
 }
 
+/* A guest is going to wait for these copies, so they get its share. */
+static void promote(struct fair_queue *q, struct fair_flow *flow)
+{
+	uint64_t finish = q->clock;
+
+	for (struct fair_item *item = flow->first; item; item = item->next) {
+		if (item->finish > finish + item->bytes)
+			item->finish = finish + item->bytes;
+		finish = item->finish;
+	}
+	flow->has_copies = false;
+	q->copies_finish = finish < q->copies_finish ? finish : q->copies_finish;
+}
+
 void fair_queue_push(struct fair_queue *q, const uint8_t volume[VOLUME_ID_BYTES], struct fair_item *item)
 {
 	struct fair_flow *flow = flow_of(q, volume);
-	uint64_t start = flow ? flow->last->finish : q->clock;
+	uint64_t start;
 
 	CHECK(item->bytes > 0);
+	if (flow && flow->has_copies && !item->is_copy && item->bytes >= VOLUME_SECTOR_BYTES)
+		promote(q, flow);
+	start = flow ? flow->last->finish : q->clock;
 	if (item->is_copy)
 		q->copies_finish = (start > q->copies_finish ? start : q->copies_finish) + COPY_COST * item->bytes;
 	item->finish = item->is_copy ? q->copies_finish : start + item->bytes;
@@ -43,6 +61,7 @@ void fair_queue_push(struct fair_queue *q, const uint8_t volume[VOLUME_ID_BYTES]
 		q->flows = flow;
 	}
 	flow->last = item;
+	flow->has_copies |= item->is_copy;
 	flow->bytes += item->bytes;
 	q->bytes += item->bytes;
 }

@@ -189,6 +189,8 @@ static bool is_work_done(struct site *site)
 		struct volume_core_status status;
 
 		volume_core_status(v->replicas[0].core, &status);
+		if (status.need_blocks)
+			vs_log(&site->sim, "volume %u needs %u blocks", v->id[0], (unsigned)status.need_blocks);
 		is_done &= v->row.members[1].in_sync;
 		if (v->work == SITE_IDLE && v->row.members[1].in_sync && status.scrub.passes == 0) {
 			(void)volume_core_scrub(v->replicas[0].core, (struct volume_scrub){0});
@@ -248,7 +250,7 @@ bool site_run(uint64_t seed, bool verbose, struct vsim *ret)
 	create(site);
 	while (!s->violation && !is_work_done(site)) {
 		vs_run(s, s->now + USEC_PER_SEC);
-		if (s->now > WORK_MAX * (site->link_bytes_per_ms < 10000 ? 10 : 1))
+		if (s->now > WORK_MAX * (site->link_bytes_per_ms < 10000 ? 4 : 1))
 			vs_violate(s, "L", "a rebuild or a scrub does not end");
 	}
 	if (!s->violation)
