@@ -253,8 +253,8 @@ def run_row(name: str, args: argparse.Namespace) -> dict[str, object]:
         side = kind(site, folder, servers.Tools(args.qemu))
         with side.stack:
             figures = ROWS[name].run(side, args.seconds)
-            watch.drops()
-            return figures
+        watch.drops()
+        return figures
 
     sides = {"Kedge": Kedge, "QEMU's mirror": Mirror, **({"local file": LocalFile} if name == "commit" else {})}
     with reference_site.SiteWithoutGuests(name="bench") as site, measure.Folder() as folder:

@@ -111,9 +111,10 @@ class Forced(SparseCase):
         self.assertEqual(self.verify(), 0)
 
 
-class InterruptedCase(Case):
+class Interrupted(Case):
     """It is interrupted after two thirds, and may repeat half of that."""
 
+    slow = True
     mib = 192
 
     def create(self, nodes):
@@ -166,14 +167,8 @@ class InterruptedCase(Case):
         self.assertLess(max(work.values()), self.mib + done // 2)
         self.assertTrue(disks.same([c.replica_file(i, NAME) for i in (1, 2)]))
 
-
-class Interrupted(InterruptedCase):
     def test_rebuild_and_link_outage(self):
         self.rebuild(self.cut_link)
-
-
-class InterruptedOtherwise(InterruptedCase):
-    slow = True
 
     def test_rebuild_and_engine_restart(self):
         self.rebuild(self.restart_engine)

@@ -124,7 +124,7 @@ class Disk:
 
     @contextlib.contextmanager
     def frozen(self):
-        """Even writes to the page cache block, as behind a full journal. It thaws also if this process is killed."""
+        """Even writes to the page cache block, and so does io_submit(). It thaws also if this process is killed."""
         with subprocess.Popen(["sh", "-c", "trap '' PIPE; fsfreeze -f . && echo && read -r _; fsfreeze -u ."],
                               cwd=self.path, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                               start_new_session=True) as holder:
