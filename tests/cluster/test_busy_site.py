@@ -3,10 +3,12 @@
 """On the reference site, a busy link or disk is not a failure, and a failed one is still detected (P3, P6)."""
 import concurrent.futures
 import os
+import pathlib
 import select
 import shutil
 import sys
 import unittest
+from unittest import mock
 
 import disks
 import harness
@@ -165,17 +167,46 @@ class HungPool(unittest.TestCase):
             self.assertEqual(client.read(0, MIB), contents["video"])
 
 
-class SystemDiskCase(unittest.TestCase):
+class SlowAgents(harness.NoGuests):
+    """Each sync takes 40 ms, as on a busy disk."""
+
+    def start(self, i):
+        directory = self.node(i).dir
+        pathlib.Path(directory + ".delay").write_bytes(bytes(40))
+        with mock.patch.dict(os.environ, LD_PRELOAD=harness.BUILD + "/slow_sync.so",
+                             SYNC_DELAY_FILE=directory + ".delay", STALLED_FILE=directory + ".stalled"):
+            super().start(i)
+
+
+class StalledWrites(unittest.TestCase):
+    def test_leases_are_renewed(self):
+        c = self.enterContext(SlowAgents(3, name="stalled-writes"))
+        before = workloads.expired_leases(c)
+        for name in "log-watermark", "state.db-wal":
+            for node in c.nodes:
+                os.symlink("%s/%s" % (node.dir, name), node.dir + ".stalled")
+            changes = workloads.in_background(lambda: [c.wait_for(lambda: c.token(1), DEADLINE, "a change")
+                                                       for _ in range(40)])
+            c.holds_for(lambda changes=changes: not changes.done(), 5, "changes wait for " + name)
+            for node in c.nodes:
+                os.unlink(node.dir + ".stalled")
+            changes.result()
+            self.assertEqual(workloads.expired_leases(c), before, name)
+
+
+class BusySystemDisks(unittest.TestCase):
+    slow = True
+
     def setUp(self):
         self.c = self.enterContext(SiteWithoutGuests(name="system-disk"))
         for i in (1, 2, 3):
             self.c.add_volumes(["v%d" % i], "256MiB", nodes=(i,))
         self.watch = workloads.Watch(self.c)
 
-    def stall(self, i, how):
+    def stall(self, i):
         """Changes make the agents write. They may wait for the disk."""
         c, asked = self.c, i % 3 + 1
-        with how(c.ssd[i]):
+        with c.ssd[i].hung():
             write = workloads.in_background(c.fill, i, "v%d" % i, 16)
             changes = workloads.in_background(lambda: [c.token(asked) for _ in range(50)])
             waiting = concurrent.futures.wait([write], STALL_S).not_done
@@ -186,20 +217,8 @@ class SystemDiskCase(unittest.TestCase):
         errors = [repr(future.exception()) for future in futures if future.exception()]
         self.watch.check(*workloads.expired_leases(self.c), *errors)
 
-
-class StalledFollower(SystemDiskCase):
-    def test_leases_are_renewed(self):
-        self.stall(self.c.leader() % 3 + 1, model_disks.Disk.frozen)
-
-
-class BusySystemDisks(SystemDiskCase):
-    slow = True
-
-    def test_stalled_leader(self):
-        self.stall(self.c.leader(), model_disks.Disk.frozen)
-
     def test_hung_disk_of_the_leader(self):
-        self.stall(self.c.leader(), model_disks.Disk.hung)
+        self.stall(self.c.leader())
 
     def test_all_are_saturated(self):
         """At the speed of a cheap SSD whose cache is full, which a busy machine exceeds too."""

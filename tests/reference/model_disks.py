@@ -122,15 +122,6 @@ class Disk:
         finally:
             self._server.send_signal(signal.SIGCONT)
 
-    @contextlib.contextmanager
-    def frozen(self):
-        """Even writes to the page cache block, and so does io_submit(). It thaws also if this process is killed."""
-        with subprocess.Popen(["sh", "-c", "trap '' PIPE; fsfreeze -f . && echo && read -r _; fsfreeze -u ."],
-                              cwd=self.path, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                              start_new_session=True) as holder:
-            assert holder.stdout.readline(), "cannot freeze " + self.path
-            yield
-
     def close(self):
         """The harness unmounts it."""
         self._end_server()
