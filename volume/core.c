@@ -85,10 +85,14 @@ void core_io(struct volume_core *c, struct volume_io *io)
 
 bool core_ask(struct volume_core *c, enum volume_change_kind kind, node_id_t node, uint64_t incarnation)
 {
+	bool is_repeated = c->asked.kind == kind && c->asked.epoch == c->row.epoch;
+
 	if (c->asking || c->now < c->ask_again || !c->has_row)
 		return false;
 	c->asked =
 		(struct volume_change){.kind = kind, .epoch = c->row.epoch, .node = node, .incarnation = incarnation};
+	if (kind == VOLUME_REMOVE && !is_repeated)
+		c->asked.reason = watch_reason(&c->peers[peer_slot(c, node)]);
 	c->asking = true;
 	c->fx.propose(c->fx.ctx, &c->asked);
 	return true;

@@ -52,6 +52,7 @@ struct volume_change {
 	uint32_t epoch;
 	node_id_t node;       /* REMOVE, ADD; BUMP, if not 0: doubted sectors differ from its copy (V46) */
 	uint64_t incarnation; /* ADD */
+	const char *reason;   /* the first REMOVE of an epoch, for the log; else NULL */
 };
 
 /* ---- frames between replicas (section 2) ---- */

@@ -420,6 +420,7 @@ void join_abandon(struct volume_core *c);
 void watch_tick(struct volume_core *c, usec_t elapsed, usec_t stall); /* @stall: the part in which we did not run */
 void watch_step(struct volume_core *c, unsigned slot);
 bool watch_joiner_lags(const struct volume_core *c);         /* V8 */
+const char *watch_reason(const struct peer *p);              /* for its removal */
 usec_t watch_due(const struct volume_core *c, usec_t since); /* for what began @since, and has just ended here */
 unsigned watch_own_load(const struct volume_core *c);
 void watch_heard_load(struct volume_core *c, unsigned slot, unsigned load);

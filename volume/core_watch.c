@@ -177,6 +177,13 @@ bool watch_joiner_lags(const struct volume_core *c)
 	return c->peers[c->joiner].debt > GRACE;
 }
 
+const char *watch_reason(const struct peer *p)
+{
+	if (p->lost_power)
+		return "it may have lost data";
+	return p->debt > DEBT_MAX ? "its disk hangs, or is much slower than this one" : "it does not respond";
+}
+
 /* V7: a failed or slow member is removed by the store first, never skipped. */
 void watch_step(struct volume_core *c, unsigned slot)
 {

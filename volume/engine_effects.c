@@ -82,6 +82,9 @@ static void fx_propose(void *ctx, const struct volume_change *change)
 {
 	struct vol *v = ctx;
 
+	if (change->reason)
+		log_info("%s: requesting to continue without the replica on node %u: %s", v->name, change->node,
+			 change->reason);
 	v->g->store->propose(v, change);
 }
 

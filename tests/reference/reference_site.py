@@ -105,6 +105,8 @@ class Site(harness.Cluster):
         """In sync, and exported on the first of @nodes."""
         self.define_volumes(names, size, nodes, pool)
         self.wait_synced(names, nodes)
+        for i in nodes:
+            harness.prioritize(self._pid(i, "kedge-vol"))
         for name in names:
             self.command(nodes[0], "volume", "export", name, "--node", "n%d" % nodes[0])
         for name in names:
