@@ -152,6 +152,11 @@ static void committed_cb(struct consensus *c, void *writer)
 	c->backlog.next_commit = c->io->time(c->io) + COMMIT_EVERY_MS;
 }
 
+static bool needs_commit(struct consensus *c, const struct waiting_entry *e)
+{
+	return e && (e->is_large || snapshot_precedes(c, e->index));
+}
+
 static bool is_strained(const struct log_pace *pace)
 {
 	usec_t now = clock_boottime();
@@ -160,37 +165,39 @@ static bool is_strained(const struct log_pace *pace)
 }
 
 /* Even a write to the page cache can wait for a busy disk. The loop risks that only if the disk has just stored these
- * entries promptly. */
-static void commit(struct consensus *c)
+ * entries promptly. False: the commit is postponed for that. */
+static bool commit(struct consensus *c)
 {
 	const struct log_pace *pace = c->backlog.pace;
 	raft_time now = c->io->time(c->io);
 	struct store *writer = NULL;
 
-	if (has_thread(c))
-		return;
+	if (has_thread(c) || store_is_committed(c->store))
+		return true;
 	if (pace && is_strained(pace)) {
-		if (now < c->backlog.next_commit && !(c->backlog.first && c->backlog.first->is_large))
-			return;
+		if (now < c->backlog.next_commit && !needs_commit(c, c->backlog.first))
+			return false;
 		writer = store_fork_commit(c->store);
 	} else if (pace && pace->waits_since && pace->stored < store_applied(c->store)) {
-		return;
+		return false;
 	}
 	if (!writer) {
 		store_commit_paced(c->store, now * USEC_PER_MS);
-		return;
+		return true;
 	}
 	c->backlog.is_committing = true;
 	c->backlog.waits_until = now + COMMIT_PATIENCE_MS;
 	work_start(c, commit_cb, committed_cb, writer);
+	return true;
 }
 
 void consensus_end(struct consensus *c)
 {
-	commit(c);
-	snapshot_step(c);
-	witness_prepare_offer(c);
-	start_large(c);
+	if (commit(c)) { /* these would commit on the loop */
+		snapshot_step(c);
+		witness_prepare_offer(c);
+		start_large(c);
+	}
 	if (c->backlog.first && !has_thread(c) && c->cb.wake)
 		c->cb.wake(c->cb.ctx);
 }

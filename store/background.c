@@ -25,6 +25,11 @@ bool store_is_pinned(void)
 	return n_pins > 0;
 }
 
+bool store_is_committed(const struct store *s)
+{
+	return s->uncommitted == 0;
+}
+
 static struct store *hand_over(struct store *s, sqlite3 *reader)
 {
 	struct store *writer;

@@ -17,6 +17,8 @@ void store_read_ahead(struct store *writer);
 /* [loop] Continue with the state of @writer, and free it. */
 void store_join(struct store *s, struct store *writer);
 
+bool store_is_committed(const struct store *s);
+
 struct store_pin;
 
 /* [loop] Commit, and keep this state for store_pin_image(). Until then, @s must not be replaced or closed. */
