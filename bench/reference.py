@@ -6,7 +6,8 @@ rows, which --only selects:
   commit   flushed 4 KiB writes, also to a local file: the cost of replication
   copy     16 large writes in flight, and the flushed 4 KiB writes of another volume meanwhile
   rebuild  twelve volumes get their second replica simultaneously
-  scatter  random 4 KiB writes over 200 GiB and over 256 MiB, after a warm-up, and including a final flush
+  scatter  random 4 KiB writes over 200 GiB and over 256 MiB, after a warm-up, and including a final flush;
+           also with an active-size of 256 GiB, once each extent was written
 
 The mirror forwards no flush, so its target is `directsync` for flushed writes. Ethernet and TCP take 4.4% of a link.
 Figures are min/median/max of the rounds. KEDGE_SITE_MBIT and KEDGE_SITE_LOSS change the ports."""
@@ -32,7 +33,7 @@ servers = importlib.import_module("servers")
 reference_site = importlib.import_module("reference_site")
 workloads = importlib.import_module("workloads")
 
-MIB, PAGE = 1 << 20, 4096
+MIB, PAGE, EXTENT = 1 << 20, 4096, 16 << 20
 DATABASE_MIB, SMALL_MIB, LARGE_MIB = 16, measure.scaled(256, 8), 200 << 10
 REBUILDS, REBUILT_MIB = measure.scaled((12, 96), (2, 8))
 Figures = dict[str, float]
@@ -203,7 +204,7 @@ def rebuild(side: Side, _seconds: float) -> Figures:
     return share_of_link(side, REBUILDS * REBUILT_MIB * MIB / (time.monotonic() - began))
 
 
-def scatter(depth: int, side: Side, seconds: float) -> Figures:
+def scatter(depth: int, side: Side, seconds: float, is_active: bool = False) -> Figures:
     def run(export: Export) -> tuple[float, float]:
         flushes = side.site.ssd[1].counts().flushes
         done = workloads.fio(workloads.job(export.uri, rw="randwrite", bs="4k", iodepth=depth, norandommap=1,
@@ -216,6 +217,9 @@ def scatter(depth: int, side: Side, seconds: float) -> Figures:
 
     figures: Figures = {}
     for name, export in (("256 MiB", side.full_disk(SMALL_MIB)), ("200 GiB", side.disk(LARGE_MIB))):
+        if is_active:
+            workloads.fio(workloads.job(export.uri, rw=f"write:{EXTENT - PAGE}", bs=PAGE, iodepth=32,
+                                        io_size=LARGE_MIB * MIB // EXTENT * PAGE))
         run(export)
         figures[name + ", writes per s"], figures[name + ", flushes per write"] = run(export)
     return {**figures, "% of 256 MiB": 100 * figures["200 GiB, writes per s"] / figures["256 MiB, writes per s"]}
@@ -225,6 +229,7 @@ class Row(NamedTuple):
     run: Callable[[Side, float], Figures]
     at_least: Figures = {}
     at_most: Figures = {}
+    settings: dict[str, str] = {}
 
 
 ROWS = {
@@ -233,6 +238,8 @@ ROWS = {
        for mib in (1, 4)},
     "rebuild": Row(rebuild, {"% of the link": 80}),
     **{f"scatter, depth {n}": Row(functools.partial(scatter, n), {"% of 256 MiB": 80}) for n in (1, 16)},
+    "scatter, depth 1, active-size": Row(functools.partial(scatter, 1, is_active=True), {"% of 256 MiB": 80},
+                                         settings={"active-size": "256GiB"}),
 }
 
 
@@ -257,7 +264,8 @@ def run_row(name: str, args: argparse.Namespace) -> dict[str, object]:
         return figures
 
     sides = {"Kedge": Kedge, "QEMU's mirror": Mirror, **({"local file": LocalFile} if name == "commit" else {})}
-    with reference_site.SiteWithoutGuests(name="bench") as site, measure.Folder() as folder:
+    with reference_site.SiteWithoutGuests(name="bench", settings=ROWS[name].settings) as site, \
+            measure.Folder() as folder:
         site.witness.stop()  # it would delay the commits in this process
         watch = workloads.Watch(site)
         seen = measure.in_turn(args.rounds, sides, once)

@@ -43,13 +43,19 @@ class Client(engines.Client):
 
 
 class Site(harness.Cluster):
-    def __init__(self, n=3, namespaces=True, *args, hdd=(), mbit=MBIT, loss_percent=LOSS_PERCENT, **kwargs):
-        """It always has namespaces. `ssd` and `hdd` have the disks by node number."""
-        self.mbit, self.loss_percent = mbit, loss_percent
+    def __init__(self, n=3, namespaces=True, *args, hdd=(), mbit=MBIT, loss_percent=LOSS_PERCENT, settings=None,
+                 **kwargs):
+        """It always has namespaces. `ssd` and `hdd` have the disks by node number. @settings: under [volumes]."""
+        self.mbit, self.loss_percent, self._volume_settings = mbit, loss_percent, settings or {}
         self.ssd, self.hdd = {}, {}
         super().__init__(n, True, *args, **kwargs)
         if hdd:
             self.add_hard_disks(*hdd)
+
+    def start(self, i):
+        for key, value in self._volume_settings.items():
+            harness.set_option(self.node(i).dir + "/kedge.conf", "volumes", key, value)
+        super().start(i)
 
     def _make_network(self):
         super()._make_network()
