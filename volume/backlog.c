@@ -106,10 +106,19 @@ static void admit(struct backlog *b, usec_t now)
 
 /* ---- turns ---- */
 
+/* The link to @b, or the end of the list. */
+static struct backlog **place_of(const struct backlog *b)
+{
+	struct backlog **at = &b->disk->turns;
+
+	while (*at && *at != b)
+		at = &(*at)->next;
+	return at;
+}
+
 static void end_turn(struct backlog *b)
 {
-	CHECK(b->disk->turns == b);
-	b->disk->turns = b->next;
+	*place_of(b) = b->next;
 	b->next = NULL;
 	b->state = BACKLOG_OPEN;
 }
@@ -134,11 +143,7 @@ static void step(struct backlog *b, usec_t now)
 {
 	admit(b, now);
 	if (b->state == BACKLOG_OPEN && b->writes == 0 && b->syncs == 0 && is_full(b, now)) {
-		struct backlog **at = &b->disk->turns;
-
-		while (*at)
-			at = &(*at)->next;
-		*at = b;
+		*place_of(b) = b;
 		b->state = BACKLOG_QUEUED;
 	}
 	begin_turn(b->disk, now);
@@ -153,15 +158,24 @@ void backlog_written(struct backlog *b, usec_t now)
 	step(b, now);
 }
 
+void backlog_move(struct backlog *b, struct backlog_disk *disk, usec_t now)
+{
+	CHECK(b->state != BACKLOG_WRITING);
+	if (b->state == BACKLOG_QUEUED)
+		end_turn(b);
+	b->disk = disk;
+	for (unsigned i = 0; i < BACKLOG_MEASURES; i++)
+		b->limit[i] = limits[i].first;
+	begin_batch(b);
+	admit(b, now);
+}
+
 /* ---- I/O ---- */
 
 void backlog_submit(struct backlog *b, struct backlog_disk *disk, struct volume_io *io, bool is_direct, usec_t now)
 {
-	if (b->disk != disk && b->state == BACKLOG_OPEN) {
-		b->disk = disk;
-		for (unsigned i = 0; i < BACKLOG_MEASURES; i++)
-			b->limit[i] = limits[i].first;
-	}
+	if (!b->disk)
+		backlog_move(b, disk, now);
 	note_user(disk, b, now);
 	io->backlog = (struct volume_io_backlog){
 		.began = now, .work = io->length, .is_cached = io->kind == VOLUME_IO_WRITE && !is_direct};

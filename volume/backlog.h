@@ -43,6 +43,8 @@ struct backlog {
 void backlog_submit(struct backlog *b, struct backlog_disk *disk, struct volume_io *io, bool is_direct, usec_t now);
 void backlog_io_done(struct backlog *b, const struct volume_io *io, usec_t now);
 void backlog_written(struct backlog *b, usec_t now);
+/* The replica's files are now on @disk, and have nothing in the cache. */
+void backlog_move(struct backlog *b, struct backlog_disk *disk, usec_t now);
 /* The replica has no I/O. @b can be used again. */
 void backlog_close(struct backlog *b);
 

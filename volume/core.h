@@ -371,6 +371,9 @@ void volume_core_status(const struct volume_core *c, struct volume_core_status *
 /* Bytes that a guest may use: the row's, as far as there is room. */
 uint64_t volume_core_size(const struct volume_core *c);
 
+/* V13, V66: a write waits for space, here or at a peer. */
+bool volume_core_waits_for_room(const struct volume_core *c);
+
 /* V46: for a map_write() that begins now. */
 bool volume_core_keeps_doubts(const struct volume_core *c);
 

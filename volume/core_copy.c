@@ -127,6 +127,7 @@ static void send_copies(struct volume_core *c, struct op *op)
 		volume_stamps_get(c->stamps, op->offset / VOLUME_BLOCK_BYTES); /* all of a run have the same */
 
 	op->step = OP_ACKS;
+	op->sent_after = c->next_seq;
 	op->due = watch_due(c, op->since);
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
 		bool same = op->same >> i & 1;
@@ -219,6 +220,7 @@ static void begin_comparison(struct volume_core *c, struct op *op)
 		if (op->targets >> i & 1)
 			peer_send(c, i, &f);
 	}
+	op->sent_after = c->next_seq;
 	holes_begin(c, op);
 	copy_io(c, op, VOLUME_IO_HASH);
 }

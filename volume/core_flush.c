@@ -171,7 +171,7 @@ static void begin(struct volume_core *c)
 	f->local = false;
 	f->with = NULL;
 	f->sent = f->acked = 0;
-	f->seq = ++c->next_seq;
+	f->seq = f->sent_after = ++c->next_seq;
 	f->since = c->now;
 	f->settled = !anybody_needs(c);
 	f->fresh = true;
@@ -205,7 +205,7 @@ static bool may_follow(const struct volume_core *c, unsigned slot, const struct 
 static void send_it(struct volume_core *c)
 {
 	const struct op *with = c->flush.with;
-	uint8_t to = core_required(c) & (uint8_t) ~(c->flush.sent | c->flush.acked);
+	uint8_t to = core_required(c) & (uint8_t)~(c->flush.sent | c->flush.acked);
 
 	if (with && !PLANTED(flush_overtakes_write))
 		to &= with->sent | with->acked;
@@ -219,6 +219,7 @@ static void send_it(struct volume_core *c)
 			f.length = with->length;
 		}
 		peer_send(c, i, &f);
+		c->flush.sent_after = c->next_seq;
 		c->flush.sent |= (uint8_t)(1u << i);
 	}
 }

@@ -256,6 +256,7 @@ void guest_send(struct volume_core *c, struct op *op)
 			peer_send(c, i, &f);
 	}
 	op->sent |= to;
+	op->sent_after = c->next_seq;
 }
 
 static bool is_blank(const struct volume_core *c, uint64_t block)
@@ -308,6 +309,7 @@ static struct op *op_begin(struct volume_core *c, struct volume_request *r)
 			  .offset = r->offset,
 			  .length = r->length,
 			  .seq = ++c->next_seq,
+			  .sent_after = UINT64_MAX,
 			  .since = c->now};
 	c->ops = op;
 	return op;
@@ -452,6 +454,7 @@ void guest_reballot(struct volume_core *c)
 		if (op->kind != OP_WRITE || op->cancelled)
 			continue;
 		op->acked = op->sent = 0;
+		op->sent_after = UINT64_MAX;
 		op->since = c->now;
 		op->due = watch_due(c, c->now);
 		if (op->step != OP_INTENT)

@@ -37,6 +37,7 @@ struct op {
 	bool cancelled;             /* a copy of an earlier ballot whose I/O still runs */
 	uint64_t offset, length;
 	uint64_t seq;
+	uint64_t sent_after; /* the newest seq when its last frame was sent */
 	usec_t since;
 	usec_t due;       /* V63: for the peers, once it is done here */
 	bool local;       /* done here */
@@ -116,6 +117,7 @@ struct peer {
 	bool is_paused;      /* V65: its join was interrupted, and @need is kept current */
 	unsigned load;       /* as it has reported */
 	usec_t debt;         /* V63 */
+	uint64_t acked_seq;  /* the highest */
 	usec_t queued_until; /* our frames wait for the link */
 	usec_t full_at;      /* it last waited for space */
 	usec_t syncing_at;   /* when it last answered a PING during a handshake */
@@ -136,7 +138,7 @@ enum start {
 struct flush {
 	bool running, local;
 	bool syncing; /* the I/O runs, also when its flush was given up */
-	uint64_t seq;
+	uint64_t seq, sent_after;
 	usec_t since, due;
 	uint8_t sent, acked;
 	bool ended;      /* the last one, in this ballot, and none runs */

@@ -512,6 +512,8 @@ static void acked(struct volume_core *c, unsigned slot, const struct volume_fram
 		c->peers[slot].syncing_at = c->now;
 		return;
 	}
+	if (f->seq > c->peers[slot].acked_seq)
+		c->peers[slot].acked_seq = f->seq;
 	if (f->result < 0) {
 		peer_lost(c, slot); /* it is broken and will come in another incarnation */
 		return;

@@ -62,6 +62,14 @@ bool watch_waits_for_room(struct volume_core *c, const struct volume_io *io, str
 	return c->now < wait->until || c->now < c->load.short_until;
 }
 
+bool volume_core_waits_for_room(const struct volume_core *c)
+{
+	for (unsigned i = 0; i < PEERS_MAX; i++)
+		if (peer_connected(&c->peers[i]) && (c->peers[i].load & VOLUME_LOAD_FULL))
+			return true;
+	return c->now < c->load.full_until || c->now < c->retry_at;
+}
+
 /* ---- silence ---- */
 
 static bool is_pinged(const struct peer *p)
@@ -122,17 +130,30 @@ static bool owes(const struct volume_core *c, const struct op *op, unsigned slot
 	return awaited >> slot & 1;
 }
 
+/* The frame may still be on its way, unless the peer has acknowledged one that was sent after it. */
+static usec_t due_unless_queued(const struct volume_core *c, const struct peer *p, usec_t due, uint64_t sent_after)
+{
+	return c->now < p->queued_until && p->acked_seq <= sent_after && !PLANTED(site_busy_is_slow) ? USEC_INFINITY
+												     : due;
+}
+
+static usec_t earlier(usec_t a, usec_t b)
+{
+	return a < b ? a : b;
+}
+
 static usec_t first_due(const struct volume_core *c, unsigned slot)
 {
 	const struct peer *p = &c->peers[slot];
 	const struct flush *f = &c->flush;
-	usec_t due = p->hello == HELLO_DONE ? USEC_INFINITY : p->away_since + GRACE;
+	usec_t due =
+		p->hello == HELLO_DONE ? USEC_INFINITY : due_unless_queued(c, p, p->away_since + GRACE, c->next_seq);
 
 	for (const struct op *op = c->ops; op; op = op->next)
-		if (op->due < due && owes(c, op, slot))
-			due = op->due;
-	if (f->running && f->local && f->due < due && ((core_required(c) & ~f->acked) >> slot & 1))
-		due = f->due;
+		if (owes(c, op, slot))
+			due = earlier(due, due_unless_queued(c, p, op->due, op->sent_after));
+	if (f->running && f->local && ((core_required(c) & ~f->acked) >> slot & 1))
+		due = earlier(due, due_unless_queued(c, p, f->due, f->sent_after));
 	return due > p->full_at + GRACE ? due : p->full_at + GRACE;
 }
 
@@ -140,7 +161,7 @@ static bool is_excused(const struct volume_core *c, const struct peer *p, usec_t
 {
 	bool is_disk_busy = (p->load & VOLUME_LOAD_BUSY) || (c->load.disk & VOLUME_LOAD_BEHIND);
 
-	return (c->now < p->queued_until || (is_disk_busy && overdue < OVERDUE_MAX)) && !PLANTED(site_busy_is_slow);
+	return is_disk_busy && overdue < OVERDUE_MAX && !PLANTED(site_busy_is_slow);
 }
 
 static bool is_joiner(const struct volume_core *c, unsigned slot)

@@ -426,6 +426,7 @@ void vol_step(struct vol *v, usec_t now)
 						       (room_is_short(p) ? VOLUME_LOAD_SHORT : 0));
 		links_tell(v->g->links, v, now);
 		volume_core_tick(v->core, now);
+		v->window.is_lifted = volume_core_waits_for_room(v->core);
 	}
 	if (v->step == VOL_OPEN) { /* still */
 		meta_grow(v, now);

@@ -269,6 +269,7 @@ static void continue_on_copy(struct move *m)
 	m->to->room.out += v->place.room_out;
 	direct_moved(v);
 	seal_moved(v);
+	backlog_move(&v->backlog, &m->to->disk, clock_boottime());
 	if (v->step == VOL_OPEN)
 		v->g->store->grown(v);
 }

@@ -62,7 +62,7 @@ static struct piece *cut_piece(struct window_write *write, usec_t now)
 
 void window_step(struct window *w, usec_t now)
 {
-	while (w->first && (w->in_flight < BYTES_MIN + w->extra || PLANTED(site_no_window))) {
+	while (w->first && (w->in_flight < BYTES_MIN + w->extra || w->is_lifted || PLANTED(site_no_window))) {
 		struct window_write *write = w->first;
 
 		if (write->rc == 0) {

@@ -15,6 +15,7 @@ struct window {
 	void (*pass)(void *ctx, struct volume_request *piece);
 	/* @r is the caller's again. @rc: the error of a piece, or -ECANCELED after window_drop_client(). */
 	void (*done)(void *ctx, struct volume_request *r, int rc);
+	bool is_lifted; /* writes wait for space, and must not hold up the overwrites and discards behind them */
 	/* private, all zero at first */
 	struct window_write *first, *last;
 	uint64_t in_flight, extra; /* bytes */

@@ -80,7 +80,8 @@ class FullPools(unittest.TestCase):
         c = self.enterContext(SiteWithoutGuests(name="full-pools"))
         c.add_hard_disks(1, 2, size=2 * GIB)
         c.add_volumes(["video"], "64MiB", pool="hdd")
-        fillers, content = [disk.path + "/filler" for disk in c.hdd.values()], os.urandom(MIB)
+        c.fill(1, "video", 1, 32 * MIB)
+        fillers, content = [disk.path + "/filler" for disk in c.hdd.values()], os.urandom(8 * MIB)
         for path in fillers:
             with open(path, "wb") as f:
                 os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(path).free - 32 * MIB)  # half of the headroom
@@ -88,6 +89,7 @@ class FullPools(unittest.TestCase):
             with workloads.undisturbed(c):
                 client.begin(client.WRITE, data=content)
                 self.assertFalse(select.select([client.s], [], [], FULL_S)[0], "the write did not wait")
+                c.fill(1, "video", 1, 32 * MIB)  # needs no space
             for path in fillers:
                 os.unlink(path)
             self.assertEqual(client.end()[1], 0)
