@@ -8,6 +8,7 @@ clang-tidy reads the compiler flags from KEDGE_BUILD, by default build/dev.
 Without arguments, each tool must first reject a faulty sample.
 """
 import collections
+import concurrent.futures
 import json
 import os
 import re
@@ -92,14 +93,15 @@ def complaint(done):
 
 
 def c_findings(tool, paths, headers):
-    keys, found = lint_cache.keys(CLANG_TIDY, ROOT, BUILD, headers), ""
-    for path in paths:
-        if not lint_cache.has(keys.get(path)):
-            done = run(*tool.argv, "--header-filter=" + "|".join(sorted(headers)), path)
-            found += complaint(done)
-            if done.returncode == 0:
-                lint_cache.add(keys.get(path))
-    return found
+    def check(path):
+        done = run(*tool.argv, "--header-filter=" + "|".join(sorted(headers)), path)
+        if done.returncode == 0:
+            lint_cache.add(keys.get(path))
+        return complaint(done)
+
+    keys = lint_cache.keys(CLANG_TIDY, ROOT, BUILD, headers)
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        return "".join(pool.map(check, [path for path in paths if not lint_cache.has(keys.get(path))]))
 
 
 def findings(tool, paths, all_paths):

@@ -17,6 +17,7 @@ import test_previous_release
 import web
 
 VM, VOLUME = "till", "till.root"
+NOT_JSON = ("/v1/events", "/v1/metrics", "/v1/support-bundle")
 VPN = [{"kind": "network", "name": "back", "managed": True},
        {"kind": "vpn", "name": "sample", "network": "back", "secret": "sample",
         "peers": [{"name": "office", "public-key": "A" * 43 + "=", "endpoint": "127.0.0.1:9",
@@ -65,7 +66,7 @@ class PreviousRelease(test_previous_release.Upgrade):
     def record(self, client):
         """The definition of every object, by its route."""
         routes = [path for path in client.ok("GET", "/v1/openapi.json")["paths"] if path.count("/") == 2]
-        lists = {path: client.request("GET", path) for path in routes if path not in ("/v1/events", "/v1/metrics")}
+        lists = {path: client.request("GET", path) for path in routes if path not in NOT_JSON}
         return {"%s/%s" % (path, item["name"]): {key: item[key] for key in ("kind", "name", "uid", "spec")}
                 for path, response in lists.items() if response.status == 200
                 for item in response.json.get("resources", [])}
@@ -82,7 +83,8 @@ class PreviousRelease(test_previous_release.Upgrade):
         self.populate()
         token = web.token(c)
         recorded = self.record(web.client(c, bearer=token))
-        self.assertEqual({item["kind"] for item in recorded.values()}, set(kind_samples.schemas(c)))
+        kinds = set(kind_samples.schemas(c)) - {"management-address"}  # nodes on loopback cannot have one
+        self.assertEqual({item["kind"] for item in recorded.values()}, kinds)
         self.replay(web.client(c, bearer=token), recorded, "old")
 
         for node in c.nodes:

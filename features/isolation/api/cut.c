@@ -42,7 +42,9 @@ static void run(uv_work_t *work)
 {
 	struct pass *pass = work->data;
 
-	for (struct item *item = pass->items; item < pass->items + pass->n; item++) {
+	for (size_t i = 0; i < pass->n; i++) {
+		struct item *item = &pass->items[i];
+
 		for (size_t slot = 0; slot < VM_CARDS_MAX; slot++) {
 			char device[IFNAMSIZ];
 
