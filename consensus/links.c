@@ -3,6 +3,7 @@
 #include "consensus/internal.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -261,11 +262,14 @@ const char *consensus_address(struct consensus *c, node_id_t node)
 	return NULL;
 }
 
-static const char *address_of(struct consensus *c, node_id_t node)
+/* The address is copied: a frame can become several messages, and a membership change in one frees the original. */
+static int decode(struct consensus *c, node_id_t from, const uint8_t *p, size_t n)
 {
-	const char *address = consensus_address(c, node);
+	const char *known = consensus_address(c, from);
+	char address[ADDRESS_BYTES_MAX];
 
-	return address ? address : "unknown";
+	(void)snprintf(address, sizeof address, "%s", known ? known : "unknown");
+	return wire_decode(server_at(c, from), address, p, n, deliver, c);
 }
 
 static int receive_whole(struct consensus *c, node_id_t from, const uint8_t *p, size_t n)
@@ -280,7 +284,7 @@ static int receive_whole(struct consensus *c, node_id_t from, const uint8_t *p, 
 		buf_append(&c->held.frame, p, n);
 		return 0;
 	}
-	return wire_decode(server_at(c, from), address_of(c, from), p, n, deliver, c);
+	return decode(c, from, p, n);
 }
 
 static int receive_piece(struct consensus *c, node_id_t from, const uint8_t *p, size_t n)
@@ -340,7 +344,7 @@ static void deliver_held(struct consensus *c)
 	if (c->snapshotting || frame.len == 0)
 		return;
 	c->held.frame = (struct buf){0};
-	(void)wire_decode(server_at(c, c->held.from), address_of(c, c->held.from), frame.data, frame.len, deliver, c);
+	(void)decode(c, c->held.from, frame.data, frame.len);
 	buf_free(&frame);
 }
 

@@ -407,6 +407,32 @@ static void a_change_of_members_is_first_in_its_batch(void **state)
 	assert_int_equal(f->got_entries[2], 1);
 }
 
+/* Discards the configuration, as libraft does at a membership change. */
+static void record_change(struct raft_io *io, struct raft_message *m)
+{
+	assert_string_equal(m->server_address, "127.0.0.2:1");
+	raft_configuration_close(&now->c->raft.configuration);
+	raft_configuration_init(&now->c->raft.configuration);
+	record(io, m);
+}
+
+static void the_senders_address_outlives_a_change(void **state)
+{
+	struct fixture *f = *state;
+	char text[16] = {0};
+	struct raft_entry change = {.term = 1, .type = RAFT_CHANGE, .buf = {text, 16}}, entries[] = {change, change};
+	struct raft_message m = {.type = RAFT_APPEND_ENTRIES, .append_entries = {.entries = entries, .n_entries = 2}};
+	struct raft_configuration *members = &f->c->raft.configuration, before = *members;
+
+	post(f, &m, told_cb);
+	raft_configuration_init(members);
+	assert_int_equal(raft_configuration_add(members, 2, "127.0.0.2:1", RAFT_VOTER), 0);
+	f->c->recv = record_change;
+	assert_int_equal(consensus_receive(f->c, 2, f->frames[0].data, f->frames[0].len), 0);
+	assert_int_equal(f->n_got, 2);
+	*members = before;
+}
+
 static void a_truncated_configuration_is_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -723,6 +749,7 @@ int main(void)
 		TEST(what_raft_sends_is_copied),
 		TEST(nobody_is_sent_what_it_does_not_know),
 		TEST(a_change_of_members_is_first_in_its_batch),
+		TEST(the_senders_address_outlives_a_change),
 		TEST(a_truncated_configuration_is_refused),
 		TEST(a_snapshot_waits_until_ours_is_written),
 		TEST(a_snapshot_during_an_install_is_lost_and_not_leaked),
