@@ -287,7 +287,7 @@ static unsigned tell_written(struct disk_io *d)
 static void prepare(struct request *r, struct io_uring_sqe *sqe)
 {
 	struct volume_io *io = r->io;
-	char *p = (char *)io->data + r->at;
+	char *p = io->data ? (char *)io->data + r->at : NULL;
 	unsigned n = (unsigned)(io->length - r->at);
 
 	switch (io->kind) {

@@ -48,13 +48,15 @@ const struct worker_settings *jobs_settings(const struct jobs *jobs)
 
 const struct store_job *jobs_all(struct jobs *jobs, size_t *ret_n)
 {
+	static struct store_job none; /* callers compute the end, which C11 does not define for NULL */
+
 	if (jobs->changes != store_changes(jobs->config.store)) {
 		jobs->changes = store_changes(jobs->config.store);
 		free(jobs->rows);
 		jobs->n_rows = store_jobs(jobs->config.store, &jobs->rows);
 	}
 	*ret_n = jobs->n_rows;
-	return jobs->rows;
+	return jobs->rows ? jobs->rows : &none;
 }
 
 static bool is_current(const struct jobs *jobs, const char *id, uint64_t attempt)
