@@ -44,9 +44,10 @@ TOOLS = [
                                     "--extra-arg=-U_FORTIFY_SOURCE", "--extra-arg=-D_GNU_SOURCE",
                                     "--extra-arg=-I" + ROOT],
          "int main(void)\n{\n\tint *p = 0;\n\treturn *p;\n}\n"),
+    # The models keep small numbers in arrays of int8_t.
     Tool("clang-tidy for C++", ".cpp", True,
          ["sh", "-c", '"$0" "$@" -- -std=c++17 -Wall -Wextra', CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
-          "--checks=clang-diagnostic-*", "--header-filter=[.]hpp$"],
+          "--checks=clang-diagnostic-*,-bugprone-signed-char-misuse", "--header-filter=[.]hpp$"],
          "int main()\n{\n\tint unused;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
     Tool("flake8", ".py", True, ["/usr/bin/python3", "-m", "flake8", "--max-line-length=120"], "import os\n"),

@@ -57,7 +57,7 @@ std::deque<const State *> queue;
 const State *current;
 const char *violation;
 
-bool has(int set, int i) { return set >> i & 1; }
+bool has(int set, int i) { return i >= 0 && set >> i & 1; }
 
 void step(const State &to, int i, const char *what, const char *violates = nullptr)
 {
