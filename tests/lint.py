@@ -116,9 +116,10 @@ def findings(tool, paths, all_paths):
     if tool.name == "go vet":  # checks whole packages; a _test.go is checked by the test that adds it to its package
         paths = [path for path in paths if not path.endswith("_test.go")]
         paths = sorted({"./" + os.path.relpath(os.path.dirname(os.path.join(ROOT, path)), ROOT) for path in paths})
-    # mypy refuses two scripts of the same name.
+    # mypy refuses two scripts without a suffix, and each needs the modules that it imports.
     scripts = [path for path in paths if tool.name == "mypy" and not path.endswith(".py")]
-    groups = [[path for path in paths if path not in scripts], *([path] for path in scripts)]
+    others = [path for path in paths if path not in scripts]
+    groups = [[*others, script] for script in scripts] or [others]
     return "".join(complaint(run(*tool.argv, *group)) for group in groups if group)
 
 
