@@ -8,6 +8,7 @@ clang-tidy reads the compiler flags from KEDGE_BUILD, by default build/dev.
 Without arguments, each tool must first reject a faulty sample.
 """
 import collections
+import concurrent.futures
 import json
 import os
 import re
@@ -43,9 +44,10 @@ TOOLS = [
                                     "--extra-arg=-U_FORTIFY_SOURCE", "--extra-arg=-D_GNU_SOURCE",
                                     "--extra-arg=-I" + ROOT],
          "int main(void)\n{\n\tint *p = 0;\n\treturn *p;\n}\n"),
+    # The models keep small numbers in arrays of int8_t.
     Tool("clang-tidy for C++", ".cpp", True,
          ["sh", "-c", '"$0" "$@" -- -std=c++17 -Wall -Wextra', CLANG_TIDY, "--quiet", "--config-file=.clang-tidy",
-          "--checks=clang-diagnostic-*", "--header-filter=[.]hpp$"],
+          "--checks=clang-diagnostic-*,-bugprone-signed-char-misuse", "--header-filter=[.]hpp$"],
          "int main()\n{\n\tint unused;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
     Tool("flake8", ".py", True, ["/usr/bin/python3", "-m", "flake8", "--max-line-length=120"], "import os\n"),
@@ -92,14 +94,15 @@ def complaint(done):
 
 
 def c_findings(tool, paths, headers):
-    keys, found = lint_cache.keys(CLANG_TIDY, ROOT, BUILD, headers), ""
-    for path in paths:
-        if not lint_cache.has(keys.get(path)):
-            done = run(*tool.argv, "--header-filter=" + "|".join(sorted(headers)), path)
-            found += complaint(done)
-            if done.returncode == 0:
-                lint_cache.add(keys.get(path))
-    return found
+    def check(path):
+        done = run(*tool.argv, "--header-filter=" + "|".join(sorted(headers)), path)
+        if done.returncode == 0:
+            lint_cache.add(keys.get(path))
+        return complaint(done)
+
+    keys = lint_cache.keys(CLANG_TIDY, ROOT, BUILD, headers)
+    with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
+        return "".join(pool.map(check, [path for path in paths if not lint_cache.has(keys.get(path))]))
 
 
 def findings(tool, paths, all_paths):
@@ -113,9 +116,10 @@ def findings(tool, paths, all_paths):
     if tool.name == "go vet":  # checks whole packages; a _test.go is checked by the test that adds it to its package
         paths = [path for path in paths if not path.endswith("_test.go")]
         paths = sorted({"./" + os.path.relpath(os.path.dirname(os.path.join(ROOT, path)), ROOT) for path in paths})
-    # mypy refuses two scripts of the same name.
+    # mypy refuses two scripts without a suffix, and each needs the modules that it imports.
     scripts = [path for path in paths if tool.name == "mypy" and not path.endswith(".py")]
-    groups = [[path for path in paths if path not in scripts], *([path] for path in scripts)]
+    others = [path for path in paths if path not in scripts]
+    groups = [[*others, script] for script in scripts] or [others]
     return "".join(complaint(run(*tool.argv, *group)) for group in groups if group)
 
 
