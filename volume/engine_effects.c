@@ -125,7 +125,7 @@ void vol_broken(struct vol *v, int rc)
 
 	v->breaks = v->broke_at && now - v->broke_at < BREAK_REST ? v->breaks + 1 : 0;
 	v->broke_at = now;
-	v->health.errors += rc != -ENOSPC && rc != -EDQUOT && rc != -ENODEV;
+	v->health.errors += rc != -ENOSPC && rc != -EDQUOT && rc != -ENODEV && rc != -ESTALE; /* V52 */
 	log_error("%s: treating this replica as having lost power: %s", v->name, strerror(-rc));
 	volume_replica_poison(v->replica);
 	*m = (struct mark_job){.job = {.run = mark_run, .done = mark_done}, .v = v};

@@ -35,6 +35,8 @@ static void clone_run(struct job *j)
 	c->rc = c->source ? 0 : shadow_spec_open(c->v->g, c->io->data, &own);
 	if (c->rc == 0)
 		c->rc = clone_from(c, c->source ? c->source : &own);
+	if (c->rc == -ENOENT || c->rc == -EXDEV || c->rc == -EOPNOTSUPP)
+		c->rc = -ESTALE; /* a joiner was not probed; it needs a resync, but its disk is healthy */
 	if (own.fd >= 0)
 		(void)close(own.fd);
 }

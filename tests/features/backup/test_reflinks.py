@@ -13,6 +13,7 @@ import disks
 import encrypted
 import first_release
 import harness
+import membership
 import reflinks
 import test_previous_release
 import test_snapshots
@@ -424,6 +425,29 @@ class NodeLoss(Reflinks):
         self.assertEqual(set(self.holders("web")), {1, 2, 3})
         self.run_kedge("snapshot", "rollback", "web", "first")
         self.assert_replicas("web.root", first)
+
+
+class MovingReplica(Reflinks):
+    @classmethod
+    def setUpClass(cls) -> None:
+        cls.cluster = c = membership.Cluster(3, namespaces=True, name=cls.__name__, form=False)
+        for i in 1, 2, 3:
+            c.own_disk(i, "1G", "xfs")
+        c.form()
+
+    def test_a_rollback_blames_no_disk(self) -> None:
+        c, limit = self.c, ["tc", "-n", self.c.hub, "qdisc"]
+        content = self.create("web")
+        self.snapshot("web", "good")
+        self.write("web", content, {0: noise(3, MIB)})
+        subprocess.run([*limit, *"add dev p3 root tbf rate 16mbit burst 32k limit 64k".split()], check=True)
+        self.run_kedge("vm", "set", "web", "disks.root.nodes=n1,n3")
+        self.until(lambda: os.stat(disks.data(c, 3, "web.root", 1)).st_blocks * 512 > MIB, "n3 is receiving a replica")
+        self.run_kedge("snapshot", "rollback", "web", "good", "--yes", "--accept-data-loss")
+        subprocess.run([*limit, "del", "dev", "p3", "root"], check=True)
+        self.until(lambda: sorted(disks.in_sync(c, None, "web.root")) == ["n1", "n3"], "the replica has moved")
+        self.assert_replicas("web.root", content)
+        c.holds_for(lambda: "disk-errors" not in str(c.status(1)["alerts"]), 6, "no disk is blamed")
 
 
 class FromLevel9(Reflinks):
