@@ -118,14 +118,27 @@ static int test(struct task *t, struct hosts *hosts)
 	return rc < 0 ? rc : others;
 }
 
+struct outcome {
+	int rc;
+	node_set_t asked;
+};
+
+/* A node that went down during the test says nothing about the target, so the test is repeated without it. */
 static int record_cb(struct task *t, void *arg)
 {
 	size_t slot = slot_of(t->backups, t->query.target);
 	struct target_health *health = t->backups->targets + slot;
-	bool has_failed = *(const int *)arg < 0;
+	const struct outcome *outcome = arg;
+	bool has_failed = outcome->rc < 0;
+	struct hosts now;
 
 	if (slot == BACKUP_TARGETS_MAX)
 		return 0;
+	load_hosts(&t->backups->config, &now);
+	if (has_failed && outcome->asked & ~(now.up & health->nodes)) {
+		health->nodes = 0;
+		return 0;
+	}
 	text_fit(health->error, sizeof health->error, has_failed ? t->error.text : "");
 	health->next = clock_boottime() + (has_failed ? RETRY_AFTER : TEST_EVERY);
 	return 0;
@@ -140,7 +153,7 @@ static void test_run(struct task *t)
 	if (rc < 0)
 		return;
 	rc = test(t, &hosts);
-	if (task_call(t, record_cb, &rc) < 0 || rc < 0) {
+	if (task_call(t, record_cb, &(struct outcome){rc, hosts.up}) < 0 || rc < 0) {
 		(void)err_wrap(&t->error, PROTO_E_CONFLICT, "backup-target '%s'", t->query.target);
 		t->error.code = PROTO_E_CONFLICT;
 		return;
@@ -202,11 +215,12 @@ static void consider(struct backups *b, const char *target, usec_t now)
 	struct store_resource resource;
 	struct hosts hosts;
 
-	if (slot == BACKUP_TARGETS_MAX || is_being_tested(b, target) ||
-	    !store_resource(b->config.store, BACKUP_TARGET_KIND, target, &resource))
+	if (slot == BACKUP_TARGETS_MAX || !store_resource(b->config.store, BACKUP_TARGET_KIND, target, &resource))
 		return;
 	load_hosts(&b->config, &hosts);
 	health->nodes &= hosts.up;
+	if (is_being_tested(b, target))
+		return;
 	if ((now < health->next || !(health->error[0] || is_used(b, target))) &&
 	    health->revision == resource.revision && health->nodes == hosts.up)
 		return;

@@ -270,6 +270,30 @@ class SplitDisks(test_backups.StoppedVms):
         c.apply(1, self.run_kedge("get", "backup-target", "apart") + "description: repaired\n")
         c.wait_for(lambda: ("backup-target-failing", "apart") not in alerts(c), 60, "the alert has cleared")
 
+    def test_a_node_that_dies_in_a_test_is_not_the_target(self):
+        c = self.c
+        server, reads = self.add_scripted_target("healthy"), []
+        self.run_kedge("backup-target", "test", "healthy")
+        leader = c.leader()
+        victim = 2 if leader == 1 else 1
+
+        def kill_the_first_to_be_asked(method, name):
+            if method == "GET" and name.startswith(".probe/"):
+                reads.append(name)
+                if reads.count(name) == 2 and c.node(victim).is_running:
+                    c.kill_node(victim)
+                    reads.append("killed")
+
+        def is_tested_again():
+            self.assertNotIn("backup-target-failing", str(c.status(leader)["alerts"]))
+            return set(reads) - set(reads[:reads.index("killed") + 1])
+
+        server.hook = kill_the_first_to_be_asked
+        c.command(leader, "backup-target", "set", "healthy", "description=changed")
+        c.wait_for(is_tested_again, 90, "the test is repeated")
+        server.reset()
+        c.start(victim)
+
     def test_the_disks_of_a_stopped_vm_get_one_primary(self):
         c = self.c
         volume = "---\nkind: volume\nname: %s\nsize: 4MiB\nimage: noise\nreplicas: 2\nnodes: [%s, n3]\n"
