@@ -87,6 +87,16 @@ static void warn_of_redundancy(const struct msgpack_object *removal)
 		print_warning("fewer than three voters will remain, so no node may fail");
 }
 
+static void warn_of_references(const struct msgpack_object *removal)
+{
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
+	const struct msgpack_object *o;
+
+	for (size_t i = 0; (o = unpack_at(unpack_key(removal, "references"), i)); i++)
+		print_warning("%s %s %s", text_of(o, "kind", kind, sizeof kind), text_of(o, "name", name, sizeof name),
+			      text_of(o, "text", text, sizeof text));
+}
+
 static int confirm(const struct args *args, const struct msgpack_object *running, struct err *e)
 {
 	char obstacle[ANSWER_BYTES_MAX];
@@ -238,6 +248,8 @@ int command_node_remove(const struct args *args, struct err *e)
 	rc = ask_until_certain(args, &removal, e);
 	if (rc == 0 && flag_of(removal.result, "up"))
 		running = removal.result;
+	if (rc == 0)
+		warn_of_references(removal.result);
 	if (rc == 0 || rc == PROTO_E_UNKNOWN_METHOD) /* an older release removes only dead nodes */
 		rc = confirm(args, running, e);
 	if (rc == 0)

@@ -53,6 +53,7 @@ kedge_library(api SOURCES ${kinds}
   methods_force.c
   methods_join.c
   methods_leave.c
+  node_references.c
   methods_node.c
   methods_recover.c
   methods_token.c

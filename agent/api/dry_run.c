@@ -179,6 +179,11 @@ static void node_fence_ack(const struct call *c)
 		fail_over(c, &node);
 }
 
+static void reference_cb(void *effects, const char *kind, const char *name, const char *text)
+{
+	effect_add(effects, EFFECT_WARNING, kind, name, "%s", text);
+}
+
 static void node_remove(const struct call *c)
 {
 	struct store_node node;
@@ -186,6 +191,7 @@ static void node_remove(const struct call *c)
 	if (!store_node_named(c->api->store, c->name, &node))
 		return;
 	effect_add(c->effects, EFFECT_REMOVE, "node", node.name, "is removed from the cluster");
+	method_node_references(c->api, &node, reference_cb, c->effects);
 	fail_over(c, &node);
 	add_replicas(c->api, &node, "", c->effects);
 }
@@ -210,6 +216,7 @@ static void node_evacuate(const struct call *c)
 	if (has_flag(c->params, "cancel") || !store_node_named(c->api->store, c->name, &node))
 		return;
 	effect_add(c->effects, EFFECT_REMOVE, "node", node.name, "is emptied for its removal from the cluster");
+	method_node_references(c->api, &node, reference_cb, c->effects);
 	dry_run_evacuate(c->api, &node, c->effects);
 }
 

@@ -27,6 +27,14 @@ bool method_node_is_copied(struct api *api, const struct store_node *node, char 
 int method_node_named(struct api *api, const struct msgpack_object *params, struct store_node *ret, struct err *e);
 bool method_node_is_up(struct api *api, node_id_t node);
 
+/* node_references.c */
+struct kind;
+/* Does the stored object @name name @node? */
+bool method_names_node(struct api *api, const struct kind *k, const char *name, const char *node);
+/* @text follows the object's name, and says what the node's removal means for it. */
+typedef void (*node_reference_cb)(void *ctx, const char *kind, const char *name, const char *text);
+void method_node_references(struct api *api, const struct store_node *node, node_reference_cb found, void *ctx);
+
 /* methods_recover.c */
 extern const struct param params_recover[], params_skip[];
 int method_recovery_skip(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);

@@ -278,6 +278,15 @@ static void pack_reduced(const struct removal *r, struct pack *out)
 	pack_end(out);
 }
 
+static void reference_cb(void *out, const char *kind, const char *name, const char *text)
+{
+	pack_map(out);
+	pack_kv_str(out, "kind", kind);
+	pack_kv_str(out, "name", name);
+	pack_kv_str(out, "text", text);
+	pack_end(out);
+}
+
 static uint64_t count_remaining(const struct removal *r)
 {
 	struct store_node rows[NODES_MAX];
@@ -310,6 +319,10 @@ int method_node_removal(struct api *api, const struct msgpack_object *params, st
 	pack_kv_str(out, "progress", text);
 	pack_kv_u64(out, "nodes_left", count_remaining(&r));
 	pack_reduced(&r, out);
+	pack_key(out, "references");
+	pack_array(out);
+	method_node_references(api, &node, reference_cb, out);
+	pack_end(out);
 	pack_end(out);
 	return 0;
 }

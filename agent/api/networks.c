@@ -2,6 +2,7 @@
  * The networks of the cluster. */
 #include "agent/api/networks.h"
 
+#include "agent/api/members.h"
 #include "agent/api/nic_options.h"
 #include "agent/api/qos.h"
 #include "agent/api/kinds.h"
@@ -59,7 +60,7 @@ static int check_node(struct api *api, const struct network_spec *s, size_t i, s
 	for (size_t k = 0; k < i; k++)
 		if (strcmp(s->nodes[k].node, n->node) == 0)
 			return err_set_in(e, -EINVAL, "node", "listed twice");
-	if (!has_node(api->store, n->node))
+	if (!has_node(api->store, n->node) && !method_names_node(api, &network_kind, s->name, n->node))
 		return proto_error_reference(e, err_set(e, -EINVAL, "node not found (kedge node ls)"), "node");
 	return check_place(n->bridge, n->uplink, e);
 }

@@ -43,6 +43,24 @@ class Replacement(unittest.TestCase):
             self.assertIn("was removed; create a new token", c.join(2, tokens[1], check=False).stderr)
 
 
+class References(unittest.TestCase):
+    def test_the_name_of_a_removed_node_blocks_nothing(self):
+        with membership.Cluster(3, name="references") as c:
+            c.add_volume(1, "data", (1, 3))
+            c.apply(1, "{kind: network, name: plant, uplink: eth1, nodes: {n3: {uplink: eth2}}}\n---\n"
+                       "{kind: device, name: scale, type: serial, nodes: {n3: {path: /dev/ttyS9}}}\n"
+                    + c.vm_yaml("till", run=False, extra="placement: {nodes: [n3]}\n"))
+            planned = c.kedge(1, "node", "remove", "n3", "--dry-run")["effects"]
+            self.assertEqual({e["name"] for e in planned if e["effect"] == "warning"}, {"data", "plant", "scale", "till"})
+            c.kill_node(3)
+            done = c.wait_for(lambda: c.command(1, "node", "remove", "n3", "--yes"), DEADLINE, "n3 is removed")
+            for kind, name in ("network", "plant"), ("device", "scale"), ("vm", "till"), ("volume", "data"):
+                self.assertIn(f"{kind} {name} ", done.stderr)
+                c.command(1, kind, "set", name, "description=changed")
+            refused = c.apply(1, "{kind: network, name: new, uplink: eth1, nodes: {n3: {uplink: eth2}}}", check=False)
+            self.assertIn("node not found", refused.stderr)
+
+
 class ManyJoins(unittest.TestCase):
     slow = True
 

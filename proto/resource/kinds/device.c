@@ -86,7 +86,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 
 #define S struct device_node
 static const struct field node_fields[] = {
-	{"node", "node name", NAME(node), .required = true, .example = "n1"},
+	{"node", "node name", NAME(node), .required = true, .refers_to = "node", .example = "n1"},
 	{"id", "vendor and product ID in hexadecimal", TEXT(id), .required = true, .instead = "path",
 	 .example = "0529:0001"},
 	{"serial", "USB: the serial number, to distinguish devices with the same id", TEXT(serial),

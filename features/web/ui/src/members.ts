@@ -16,6 +16,7 @@ const STEPS = { copy: 'Copying its data', drain: 'Draining', 'hand-over': 'Handi
 interface Removal {
   obstacle: string | null; step: keyof typeof STEPS; progress: string; nodes_left: number;
   reduced_volumes: { name: string; replicas_wanted: number; replicas_left: number }[];
+  references?: { kind: string; name: string; text: string }[];
 }
 
 interface Timing { profile: string; changing: boolean; round_trip_max_ms: number; lease_ms: number; takeover_ms: number }
@@ -24,11 +25,13 @@ function removal(name: string): Query<Removal> {
   return query(`node.removal ${name}`, 1500, () => read<Removal>('node.removal', { name }));
 }
 
-function consequences(name: string, { obstacle, nodes_left, reduced_volumes }: Removal): Child {
+function consequences(name: string, { obstacle, nodes_left, reduced_volumes, references = [] }: Removal): Child {
   if (obstacle) return note('bad', withCode(capitalize(obstacle)));
   const warnings = [
     ...reduced_volumes.slice(0, 3).map(v => `Volume ${v.name} will have only ${v.replicas_left} of ${v.replicas_wanted} replicas until another node joins.`),
     reduced_volumes.length > 3 && `${reduced_volumes.length} volumes lose a replica in all.`,
+    ...references.slice(0, 3).map(r => `The ${r.kind} ${r.name} ${r.text}.`),
+    references.length > 3 && `${references.length} objects name the node in all.`,
     nodes_left < 3 && 'Fewer than three voters will remain, so no node may fail.',
     name === state.session?.node && 'This node serves the page. Afterwards, log in on another one.',
   ].filter(Boolean);
