@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define LEASE_WAIT          (3 * USEC_PER_SEC)
 #define REQUEST_MAX_TIME    (10 * USEC_PER_SEC)
 #define STATUS_MAX_TIME     (1500 * USEC_PER_MS) /* then this node tells what it knows itself */
 #define REQUESTS_MAX        1024
@@ -247,13 +248,18 @@ void ctl_request_begin(struct request *r)
 		run_local(r);
 }
 
-/* A follower acknowledges a change before it has applied it. The leader has sent it the entry by then. */
+/* A follower acknowledges a change before it has applied it. The leader has sent it the entry by then. A node
+ * that has just returned knows how far it lags only with a lease (L6); without a quorum, it answers with what it has.
+ */
 static void catch_up(struct request *r)
 {
 	const struct api *api = r->ctl->api;
 	struct consensus_view raft;
 
 	consensus_view(api->consensus, &raft);
+	if (!(node_lease_valid(api->node) && node_knows(api->node)) &&
+	    clock_boottime() + REQUEST_MAX_TIME < r->deadline + LEASE_WAIT)
+		return;
 	if (!r->awaited)
 		r->awaited = raft.last_index;
 	if (store_applied(api->store) >= r->awaited || !raft.leader || clock_boottime() >= r->deadline)
