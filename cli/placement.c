@@ -91,6 +91,8 @@ static void failure_cell(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "quorum is lost");
 	else if (stopped > 0)
 		table_cell(t, "%" PRIu64 " %s", stopped, stopped == 1 ? "VM stops" : "VMs stop");
+	else if (number_of(failure, "shortfall_bytes") > 0)
+		table_cell(t, "memory is overcommitted");
 	else
 		table_cell(t, "tolerated");
 }
@@ -120,7 +122,9 @@ static void print_capacity(const struct msgpack_object *result)
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
-		const char *state = flag_of(node, "flapping") ? "flapping" : "available";
+		const char *state = flag_of(node, "failing")    ? "failing"
+				    : flag_of(node, "flapping") ? "flapping"
+								: "available";
 
 		table_text_cell(&t, node, "name");
 		table_text_cell(&t, node, "zone");
@@ -135,6 +139,8 @@ static void print_capacity(const struct msgpack_object *result)
 	table_print(&t, "");
 	print_zones(unpack_key(result, "zones"));
 	(void)printf("\nN+1: %s", flag_of(result, "n_plus_1") ? "yes" : "no (see kedge simulate fail NODE)");
+	if (!flag_of(result, "n_plus_1"))
+		print_if_set("\n", result, "may_fail");
 	print_if_set("\nAdmission: ", result, "admission");
 	(void)printf("\nVMs without a node: %" PRIu64 "\n", number_of(result, "waiting_vms"));
 }
@@ -156,8 +162,11 @@ static void print_simulation(const struct msgpack_object *result)
 
 	for (size_t i = 0; i < unpack_count(failed); i++)
 		(void)printf("%s%s", i ? ", " : "A failure of ", text_copy(unpack_at(failed, i), name, sizeof name));
-	(void)printf(" is %stolerated%s.\n", flag_of(result, "tolerated") ? "" : "not ",
+	(void)printf(" is %stolerated%s", flag_of(result, "tolerated") ? "" : "not ",
 		     flag_of(result, "quorum") ? "" : ": the cluster loses its quorum");
+	if (flag_of(result, "quorum"))
+		print_if_set(": it overcommits the memory of ", result, "overcommitted");
+	(void)printf(".\n");
 	if (unpack_count(vms) == 0)
 		return;
 	(void)printf("\n");

@@ -16,7 +16,7 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        19
+#define HYPERVISOR_VERSION        20
 #define HYPERVISOR_STAMP_BYTES    176
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
@@ -258,6 +258,9 @@ struct hypervisor_ops {
 	void (*start)(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen);
 	/* [loop] The same for a QEMU that waits for the guest which HYPERVISOR_DESCRIBE gave @description of. */
 	void (*receive)(struct hypervisor *h, const struct hypervisor_vm *vm, const char *description, uint64_t gen);
+	/* [loop] Kill what start() or receive() is creating; its event still follows. False: that event is already
+	 * queued, or there is no such start. May be NULL: starts never hang. */
+	bool (*cancel)(struct hypervisor *h, const char *vm, uint64_t gen);
 	/* [loop] One step of a live migration -> MIGRATION. */
 	void (*migrate)(struct hypervisor *h, const char *vm, const struct hypervisor_migration *request, uint64_t gen);
 	/* [loop] Let it run -> RESUMED. Harmless when it runs already. -EBUSY: it may be migrating, and was left alone.

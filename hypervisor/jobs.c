@@ -17,6 +17,7 @@
 #include <fcntl.h>
 #include <libvirt/libvirt-qemu.h>
 #include <libvirt/virterror.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,6 +46,17 @@ int32_t job_pid(const struct hypervisor *h, const char *vm)
 	}
 	buf_free(&text);
 	return pid;
+}
+
+/* A libvirtd may run another's VM of this name. Ours has its UUID on the command line. */
+void job_kill(const struct hypervisor *h, const char *vm, const char *uuid)
+{
+	int pidfd = process_open_guest(job_pid(h, vm), vm, uuid);
+
+	if (pidfd < 0)
+		return;
+	(void)process_signal(pidfd, SIGKILL);
+	(void)close(pidfd);
 }
 
 void job_reset_oom_score(int32_t pid)

@@ -31,6 +31,9 @@ virDomainPtr job_find(const struct hypervisor *h, const char *vm, struct hypervi
 /* [worker] The process of @vm by libvirt's pid file, or 0. */
 int32_t job_pid(const struct hypervisor *h, const char *vm);
 
+/* [worker] Kill that process, without asking libvirt, if it is a QEMU of this node. */
+void job_kill(const struct hypervisor *h, const char *vm, const char *uuid);
+
 /* [worker] Was @dom made by this node? A libvirtd may hold VMs of others, which are never touched. */
 bool job_is_own(const struct hypervisor *h, virDomainPtr dom);
 

@@ -3,12 +3,16 @@
 #include "hypervisor/lane.h"
 
 #include "hypervisor/connection.h"
+#include "hypervisor/firmware.h"
 #include "hypervisor/jobs.h"
 #include "hypervisor/migrate.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define KILL_EVERY (100 * USEC_PER_MS)
 
 struct job {
 	struct job *next;
@@ -17,6 +21,7 @@ struct job {
 	struct hypervisor_vm spec; /* LANE_START, LANE_RESIZE, LANE_CARDS */
 	char *command;             /* LANE_AGENT; LANE_START: the description of an incoming guest */
 	struct hypervisor_migration migration;
+	_Atomic bool is_cancelled;
 };
 
 /* Jobs that wait for the guest have their own lanes. So does the screen, which is needed most when the guest hangs. */
@@ -28,10 +33,32 @@ struct lane {
 	char vm[NAME_BYTES_MAX];
 	enum lane_role role;
 	struct job *jobs, **end;
+	struct job *current; /* until its event is queued */
+	bool has_killer;     /* a thread that must end before the next job begins */
 };
 
-static void run(struct hypervisor *h, const char *vm, const struct job *job)
+static void finish(struct hypervisor *h, struct lane *l)
 {
+	hypervisor_lock(h);
+	l->current = NULL;
+	while (l->has_killer)
+		CHECK(pthread_cond_wait(&h->changed, &h->lock) == 0);
+	hypervisor_unlock(h);
+}
+
+static void start(struct hypervisor *h, const struct job *job, struct hypervisor_event *ev)
+{
+	if (!job->is_cancelled) {
+		job_start(h, &job->spec, job->command, ev);
+		return;
+	}
+	ev->kind = HYPERVISOR_START_FAILED;
+	ev->code = -ECANCELED;
+}
+
+static void run(struct hypervisor *h, struct lane *l, const struct job *job)
+{
+	const char *vm = l->vm;
 	struct hypervisor_event ev = {.gen = job->gen};
 
 	(void)snprintf(ev.vm, sizeof ev.vm, "%s", vm);
@@ -41,7 +68,7 @@ static void run(struct hypervisor *h, const char *vm, const struct job *job)
 	connection_wait(h);
 	switch (job->kind) {
 	case LANE_START:
-		job_start(h, &job->spec, job->command, &ev);
+		start(h, job, &ev);
 		break;
 	case LANE_RESUME:
 		job_resume(h, vm, &ev);
@@ -86,6 +113,7 @@ static void run(struct hypervisor *h, const char *vm, const struct job *job)
 		job_forget(h, vm, &ev);
 		break;
 	}
+	finish(h, l);
 	hypervisor_tell(h, &ev);
 }
 
@@ -116,10 +144,12 @@ static void lane_work(struct hypervisor *h, void *ctx)
 	struct job *job;
 
 	hypervisor_lock(h);
-	while ((job = take(l))) {
+	while ((job = l->current = take(l))) {
 		hypervisor_unlock(h);
 		if (!h->stopping || (job->kind == LANE_AGENT && job->gen == HYPERVISOR_LAST_TICKET))
-			run(h, l->vm, job);
+			run(h, l, job);
+		else
+			finish(h, l);
 		free(job->command);
 		free(job);
 		hypervisor_lock(h);
@@ -212,4 +242,58 @@ void lane_migrate(struct hypervisor *h, const char *vm, const struct hypervisor_
 
 	*job = (struct job){.kind = LANE_MIGRATE, .gen = gen, .migration = *request};
 	add(h, vm, job);
+}
+
+/* ---- cancelling ---- */
+
+static bool is_stopping(const struct hypervisor *h)
+{
+	return h->stopping;
+}
+
+/* libvirt cannot abort a creation, but gives up when QEMU exits. That process may not exist yet. */
+static void kill_work(struct hypervisor *h, void *ctx)
+{
+	struct lane *l = ctx;
+
+	hypervisor_lock(h);
+	while (l->current && !h->stopping) {
+		const struct job *job = l->current; /* finish() keeps it alive */
+
+		hypervisor_unlock(h);
+		job_kill(h, l->vm, job->spec.uuid);
+		firmware_stop(h, l->vm);
+		(void)hypervisor_wait(h, is_stopping, KILL_EVERY);
+		hypervisor_lock(h);
+	}
+	l->has_killer = false;
+	CHECK(pthread_cond_broadcast(&h->changed) == 0);
+	hypervisor_unlock(h);
+}
+
+static bool cancel(struct job *job, uint64_t gen)
+{
+	if (!job || job->kind != LANE_START || job->gen != gen)
+		return false;
+	job->is_cancelled = true;
+	return true;
+}
+
+bool lane_cancel(struct hypervisor *h, const char *vm, uint64_t gen)
+{
+	bool is_found, needs_killer;
+	struct lane *l;
+
+	hypervisor_lock(h);
+	l = find(h, vm, ROLE_CONTROL);
+	is_found = l && cancel(l->current, gen);
+	needs_killer = is_found && !l->has_killer;
+	if (needs_killer)
+		l->has_killer = true;
+	for (struct job *job = l ? l->jobs : NULL; job; job = job->next)
+		is_found |= cancel(job, gen);
+	hypervisor_unlock(h);
+	if (needs_killer)
+		hypervisor_work(h, kill_work, l);
+	return is_found;
 }

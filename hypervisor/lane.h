@@ -35,4 +35,7 @@ void lane_ask(struct hypervisor *h, const char *vm, const char *command, uint64_
 void lane_receive(struct hypervisor *h, const struct hypervisor_vm *vm, const char *description, uint64_t gen);
 void lane_migrate(struct hypervisor *h, const char *vm, const struct hypervisor_migration *request, uint64_t gen);
 
+/* [loop] See struct hypervisor_ops. */
+bool lane_cancel(struct hypervisor *h, const char *vm, uint64_t gen);
+
 #endif

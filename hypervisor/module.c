@@ -6,6 +6,7 @@
 #include "hypervisor/firmware.h"
 #include "hypervisor/jobs.h"
 #include "hypervisor/lane.h"
+#include "hypervisor/leftovers.h"
 #include "hypervisor/loop.h"
 #include "hypervisor/monitor_drain.h"
 
@@ -140,6 +141,7 @@ static size_t op_found(struct hypervisor *h, struct hypervisor_found *ret, size_
 		(void)virDomainFree(list[i]);
 	}
 	free(list);
+	leftovers_remove(h);
 	return n;
 }
 
@@ -253,6 +255,7 @@ __attribute__((visibility("default"))) const struct hypervisor_ops kedge_hypervi
 	.found = op_found,
 	.start = op_start,
 	.receive = lane_receive,
+	.cancel = lane_cancel,
 	.migrate = lane_migrate,
 	.resume = op_resume,
 	.shutdown = op_shutdown,

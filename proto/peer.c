@@ -32,9 +32,9 @@ TYPE(peer_lease_age, PEER_LEASE_AGE);
 #undef T
 
 #define T struct peer_stopped
-static const struct message_field peer_stopped_fields[] = {F(STR, vm),         F(U64, gen),        F(BOOL, failed),
-							   F(STR, reason),     F(BOOL, elsewhere), F(BOOL, stays_off),
-							   F(BOOL, was_forced)};
+static const struct message_field peer_stopped_fields[] = {F(STR, vm),          F(U64, gen),        F(BOOL, failed),
+							   F(STR, reason),      F(BOOL, elsewhere), F(BOOL, stays_off),
+							   F(BOOL, was_forced), F(BOOL, is_outage)};
 TYPE(peer_stopped, PEER_STOPPED);
 #undef T
 

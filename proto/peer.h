@@ -114,6 +114,7 @@ struct peer_stopped {
 	bool elsewhere;  /* it cannot be started here: rather on another node */
 	bool stays_off;  /* the guest powered itself off, and has on-shutdown: stop */
 	bool was_forced; /* it was to shut down, but had to be killed */
+	bool is_outage;  /* it was lost with its node, and so is no evidence against it (L66) */
 };
 
 /* Owner to leader: the guard watches @vm, make it movable at @mver (L20). */

@@ -4,7 +4,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   snapshots.c
   owners.c patching.c protect.c rename.c
   background.c bounds.c unreadable.c widths.c
-  declaration.c events.c findings.c
+  declaration.c events.c failures.c findings.c
   pki.c
   cipher.c
   encryption.c

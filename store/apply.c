@@ -5,6 +5,7 @@
 #include "store/backup_watch.h"
 #include "store/copy.h"
 #include "store/declaration.h"
+#include "store/failures.h"
 #include "store/rename.h"
 #include "store/shutdown.h"
 #include "store/trial.h"
@@ -65,6 +66,8 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(vm_want)           \
 	X(vm_restart)        \
 	X(vm_shutdown)       \
+	X(vm_failed)         \
+	X(vm_runs)           \
 	X(vm_rename)         \
 	X(move)              \
 	X(movable)           \

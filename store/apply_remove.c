@@ -2,6 +2,8 @@
  * A node leaves the cluster for good: what its rows were needed for is looked at first, then they go in one entry. */
 #include "store/internal.h"
 
+#include "store/failures.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -145,6 +147,7 @@ void store_node_delete(struct store *s, uint32_t node)
 		"DELETE FROM sleeping_nodes WHERE node=?", "DELETE FROM nodes WHERE node=?"};
 
 	store_snapshots_leave(s, node);
+	store_failures_forget_node(s, node);
 	for (size_t i = 0; i < ARRAY_LEN(deletes); i++)
 		sql_write(&s->q, deletes[i], "u", (uint64_t)node);
 }

@@ -2,11 +2,14 @@
  * Commands about VMs and their placements. */
 #include "store/internal.h"
 
+#include "store/failures.h"
 #include "store/shutdown.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define CAN_FAIL_OVER "can fail over to another node"
 
 uint64_t store_next_gen(struct store *s)
 {
@@ -104,6 +107,7 @@ void store_apply_vm_put(struct store *s, const struct command_vm_put *c, struct 
 	if (!may_change(&old, r))
 		return;
 	keep_guest_size(s, &old, c);
+	store_failures_forget_vm(s, c->name); /* the old definition may have been the cause */
 	if (c->run && !old.spec.run)
 		store_shutdown_forget(s, c->name);
 	sql_write(&s->q,
@@ -127,6 +131,7 @@ static void delete_row(struct store *s, const char *name)
 	store_answers_delete(s, name);
 	store_migration_delete(s, name);
 	store_shutdown_forget(s, name);
+	store_failures_forget_vm(s, name);
 	store_site_release(s, name);
 	store_event_add(s, "vm", name, "deleted");
 }
@@ -155,6 +160,8 @@ void store_apply_vm_want(struct store *s, const struct command_vm_want *c, struc
 		return;
 	if (c->run && !vm.spec.run)
 		store_shutdown_forget(s, c->name);
+	if (c->run != vm.spec.run)
+		store_failures_forget_vm(s, c->name);
 	sql_write(&s->q, "UPDATE vms SET run=? WHERE tenant='default' AND name=?", "us", (uint64_t)c->run, c->name);
 	sql_write(&s->q, "UPDATE placements SET fails=0, end_hard=? WHERE tenant='default' AND vm=?", "us",
 		  (uint64_t)(!c->run && c->hard), c->name);
@@ -210,11 +217,20 @@ static bool can_go(struct store *s, const struct command_move *c, struct store_n
 	return r->code == 0;
 }
 
-/* What fails is tried again and again: once for each cause. */
+/* L20: a failover is possible only once the VM is movable, which may be long after another node could run it. */
+static void tell_armed(struct store *s, const struct store_vm *before)
+{
+	if (s->level >= FEATURE_FAILURES && before->want_movable && !before->movable)
+		store_event_add(s, "vm", before->spec.name, CAN_FAIL_OVER);
+}
+
+/* What fails is tried again and again: once for each cause and node. */
 static void tell_move(struct store *s, const struct command_move *c, const struct store_vm *before,
 		      const struct store_node *to)
 {
-	if (s->level >= 2 && c->failed && strcmp(c->reason, before->reason) == 0)
+	bool is_new_node = before->failures.once && c->to && !(before->failures.once >> (c->to - 1) & 1);
+
+	if (s->level >= 2 && c->failed && strcmp(c->reason, before->reason) == 0 && !is_new_node)
 		return;
 	if (c->to)
 		store_event_add(s, "vm", c->vm, "placed on %s: %s", to->name, c->reason);
@@ -250,6 +266,8 @@ void store_apply_move(struct store *s, const struct command_move *c, struct stor
 		sql_write(&s->q, "UPDATE placements SET end_hard=0 WHERE tenant='default' AND vm=?", "s", c->vm);
 	store_migration_fail(s, &vm, c->to ? "the VM was restarted" : "the VM has stopped");
 	tell_move(s, c, &vm, &to);
+	if (c->to)
+		tell_armed(s, &vm);
 	store_release_detaching(s, c->vm);
 	if (vm.deleting && c->to == 0)
 		delete_row(s, c->vm);
@@ -269,6 +287,7 @@ void store_apply_movable(struct store *s, const struct command_movable *c, struc
 	}
 	sql_write(&s->q, "UPDATE placements SET movable=?, mver=mver+1 WHERE tenant='default' AND vm=?", "us",
 		  (uint64_t)c->movable, c->vm);
+	tell_armed(s, &vm);
 }
 
 void store_apply_want_movable(struct store *s, const struct command_want_movable *c, struct store_result *r)
@@ -279,9 +298,10 @@ void store_apply_want_movable(struct store *s, const struct command_want_movable
 		return;
 	sql_write(&s->q, "UPDATE placements SET want_movable=? WHERE tenant='default' AND vm=?", "us",
 		  (uint64_t)c->want, c->vm);
-	store_event_add(s, "vm", c->vm,
-			c->want ? "can fail over to another node"
-				: "cannot fail over at present; it keeps running if its node is cut off");
+	if (!c->want)
+		store_event_add(s, "vm", c->vm, "cannot fail over at present; it keeps running if its node is cut off");
+	else if (vm.movable || s->level < FEATURE_FAILURES)
+		store_event_add(s, "vm", c->vm, CAN_FAIL_OVER);
 }
 
 /* Each by MOVE at the generation that it has now. */

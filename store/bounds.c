@@ -27,6 +27,8 @@ const struct store_bound store_bounds[] = {
 	{"placements", VMS_MAX, 512},
 	{"addresses", VMS_MAX, sizeof(struct command_vm_answers) + 32},
 	{"guest_sizes", VMS_MAX, 96},
+	{"failures", VMS_MAX, 288},
+	{"failing_nodes", NODES_MAX, 320},
 	{"shutdowns", VMS_MAX, 96},
 	{"migrations", VMS_MAX, 512},
 	{"vm_files", VMS_MAX, 256},

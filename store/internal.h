@@ -90,6 +90,7 @@ extern const char *const store_hashed_13[];
 extern const char *const store_hashed_14[];
 extern const char *const store_hashed_15[];
 extern const char *const store_hashed_18[];
+extern const char *const store_hashed_20[];
 
 /* Every command; NULL after the last. */
 const struct message_type *store_command_type(size_t i);

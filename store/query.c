@@ -18,10 +18,10 @@ void store_cluster(struct store *s, struct store_cluster *ret)
 	}
 }
 
-#define NODE_COLUMNS                                                                                     \
-	"SELECT node, name, address, zone, role, server, joined, coalesce(number, node),"                \
-	" node IN (SELECT node FROM leaving_nodes), phase FROM nodes LEFT JOIN node_numbers USING(node)" \
-	" LEFT JOIN sleeping_nodes USING(node) "
+#define NODE_COLUMNS                                                                                                  \
+	"SELECT node, name, address, zone, role, server, joined, coalesce(number, node),"                             \
+	" node IN (SELECT node FROM leaving_nodes), phase, failing_gen FROM nodes LEFT JOIN node_numbers USING(node)" \
+	" LEFT JOIN sleeping_nodes USING(node) LEFT JOIN failing_nodes USING(node) "
 
 static void read_node(sqlite3_stmt *st, struct store_node *ret)
 {
@@ -36,6 +36,7 @@ static void read_node(sqlite3_stmt *st, struct store_node *ret)
 	ret->leaving = sql_u64(st, 8);
 	ret->sleep = (uint32_t)sql_u64(st, 9);
 	ret->has_slept = sqlite3_column_type(st, 9) != SQLITE_NULL;
+	ret->failing_gen = sql_u64(st, 10);
 }
 
 static void load_nodes(struct store *s)
@@ -80,11 +81,12 @@ bool store_node(struct store *s, uint32_t node, struct store_node *ret)
 	"kernel_digest, initrd_digest, length(user_data) + length(meta_data),"                                  \
 	" m.id, m.state, m.source, m.target, m.time_limit, m.started, m.ended, m.pause, m.failure,"             \
 	" max(ifnull(guest_vcpus, 0) - vcpus, 0), max(ifnull(guest_memory, 0) - memory, 0)"                     \
-	" FROM vms v "                                                                                          \
+	", once, repeatedly, longest_run FROM vms v "                                                           \
 	"JOIN placements p ON p.tenant "                                                                        \
 	"= v.tenant"                                                                                            \
 	" AND p.vm = v.name LEFT JOIN vm_files f ON f.tenant = v.tenant AND f.vm = v.name"                      \
-	" LEFT JOIN migrations m ON m.vm = v.name LEFT JOIN guest_sizes g ON g.vm = v.name "
+	" LEFT JOIN migrations m ON m.vm = v.name LEFT JOIN guest_sizes g ON g.vm = v.name "                    \
+	"LEFT JOIN failures x ON x.vm = v.name "
 
 static void read_placement(sqlite3_stmt *st, struct store_vm *ret)
 {
@@ -116,6 +118,8 @@ static void read_placement(sqlite3_stmt *st, struct store_vm *ret)
 	sql_str(st, 36, ret->migration.reason, sizeof ret->migration.reason);
 	ret->excess_vcpus = (uint32_t)sql_u64(st, 37);
 	ret->excess_memory_bytes = sql_u64(st, 38);
+	ret->failures = (struct store_failures){
+		.once = sql_u64(st, 39), .repeatedly = sql_u64(st, 40), .longest_run = sql_u64(st, 41)};
 }
 
 static void read_vm(sqlite3_stmt *st, struct store_vm *ret)

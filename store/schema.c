@@ -125,6 +125,11 @@ const char store_schema[] =
 	/* store/shutdown.h (level 15). */
 	"CREATE TABLE IF NOT EXISTS shutdowns(vm TEXT PRIMARY KEY, timeout INTEGER NOT NULL, forced INTEGER NOT NULL)"
 	" WITHOUT ROWID;"
+	/* store/failures.h (level 20). */
+	"CREATE TABLE IF NOT EXISTS failures(vm TEXT PRIMARY KEY, once INTEGER NOT NULL, repeatedly INTEGER NOT NULL,"
+	" longest_run INTEGER NOT NULL, cause TEXT NOT NULL) WITHOUT ROWID;"
+	"CREATE TABLE IF NOT EXISTS failing_nodes(node INTEGER PRIMARY KEY, failing_gen INTEGER NOT NULL,"
+	" uuid TEXT NOT NULL, cause TEXT NOT NULL) WITHOUT ROWID;"
 	/* store/declaration.h (level 15). */
 	"CREATE TABLE IF NOT EXISTS declarations(digest TEXT PRIMARY KEY, has_check INTEGER NOT NULL,"
 	" volumes TEXT NOT NULL) WITHOUT ROWID;"
@@ -241,5 +246,11 @@ const char *const store_hashed_15[] = {
 
 const char *const store_hashed_18[] = {
 	"SELECT volume, node, pool FROM pools ORDER BY 1, 2",
+	NULL,
+};
+
+const char *const store_hashed_20[] = {
+	"SELECT vm, once, repeatedly, longest_run FROM failures ORDER BY 1",
+	"SELECT node, failing_gen, uuid FROM failing_nodes ORDER BY 1",
 	NULL,
 };

@@ -45,12 +45,19 @@ struct store_node {
 	char address[ADDRESS_BYTES_MAX];
 	char zone[NAME_BYTES_MAX];
 	char role[16];
-	uint64_t server; /* of raft, the node's present one (proto/server.h) */
-	uint64_t joined; /* wall time */
-	uint32_t number; /* in its certificate (M17) */
-	bool leaving;    /* its data is being moved to other nodes (M25) */
-	bool has_slept;  /* or has tried to */
-	uint32_t sleep;  /* enum sleep_phase (store/sleep.h) */
+	uint64_t server;      /* of raft, the node's present one (proto/server.h) */
+	uint64_t joined;      /* wall time */
+	uint32_t number;      /* in its certificate (M17) */
+	bool leaving;         /* its data is being moved to other nodes (M25) */
+	bool has_slept;       /* or has tried to */
+	uint32_t sleep;       /* enum sleep_phase (store/sleep.h) */
+	uint64_t failing_gen; /* it cannot run VMs until a later generation has run on it (L68); 0: it can */
+};
+
+/* The nodes on which a VM has failed recently (store/failures.h): 1 << (node - 1) each. */
+struct store_failures {
+	uint64_t once, repeatedly;
+	usec_t longest_run;
 };
 
 /* A VM and its placement. */
@@ -77,6 +84,7 @@ struct store_vm {
 	char initrd_digest[DIGEST_BYTES_MAX];
 	bool has_seed; /* user-data or meta-data for cloud-init: store_vm_seed() */
 	struct store_migration migration;
+	struct store_failures failures;
 	/* What its guest may have in addition to @spec, which was lowered since the VM was last started. */
 	uint64_t excess_memory_bytes;
 	uint32_t excess_vcpus;

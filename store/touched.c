@@ -181,6 +181,8 @@ static const struct table {
 	{"doubts", 0, on_volume_part},
 	{"encrypted_volumes", 0, on_volume_part},
 	{"events", 0, NULL},
+	{"failing_nodes", 0, on_node},
+	{"failures", 0, on_vm_part},
 	{"findings", 0, on_volume_part},
 	{"growing", 0, on_growth},
 	{"guest_sizes", 0, on_guest_size},

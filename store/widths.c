@@ -3,6 +3,7 @@
 #include "store/widths.h"
 
 #include "store/declaration.h"
+#include "store/failures.h"
 #include "store/store.h"
 
 #include <stdlib.h>
@@ -36,6 +37,10 @@ static const struct store_width widths[] = {
 	{"events", "actor", 5, PRINCIPAL_BYTES_MAX},
 	{"events", "project", 6, NAME_BYTES_MAX},
 	{"events", "object_kind", 7, NAME_BYTES_MAX},
+	{"failing_nodes", "uuid", 2, UUID_BYTES},
+	{"failing_nodes", "cause", 3, FAILURE_CAUSE_BYTES},
+	{"failures", "vm", 0, NAME_BYTES_MAX},
+	{"failures", "cause", 4, REASON_BYTES_MAX},
 	{"findings", "volume", 0, VOLUME_NAME_ID},
 	{"growing", "volume", 0, VOLUME_NAME_ID},
 	{"guest_sizes", "vm", 0, NAME_BYTES_MAX},

@@ -204,6 +204,11 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.cause = "The node has reached the placement policy's [`flap-limit`](../guides/placement.md#flapping-nodes).",
 		.remedy = "check the power supply and the network of NAME",
 	},
+	[ALERT_NODE_FAILS_VMS] = {
+		.code = "node-fails-vms", .severity = ALERT_WARNING,
+		.cause = "A VM failed repeatedly on the node, and runs on another. Failovers [avoid the node](../guides/placement.md#failing-nodes) until a VM has started on it.",
+		.remedy = "repair QEMU or the hardware, then test it: `kedge vm move VM --to NAME`",
+	},
 	[ALERT_QOS_NOT_APPLIED] = {
 		.code = "qos-not-applied", .severity = ALERT_WARNING,
 		.cause = "The VM runs without one of its [limits or its new size](../guides/sizing.md). Its node keeps trying.",

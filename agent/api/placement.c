@@ -3,6 +3,7 @@
 #include "agent/api/placement.h"
 
 #include "agent/api/scope.h"
+#include "agent/node/risk.h"
 #include "proto/resource/resource.h"
 
 #include <stdlib.h>
@@ -133,15 +134,22 @@ static int read_failed(struct api *api, const struct scheduler_view *view, const
 	return 0;
 }
 
+static void pack_overcommitted(struct api *api, const struct scheduler_loss *loss, struct pack *p)
+{
+	pack_kv_str(p, "overcommitted", loss->overcommitted ? name_of(api, loss->overcommitted) : NULL);
+}
+
 int method_capacity_simulate(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	const struct scheduler_view *view = leader_view(api, e);
+	struct scheduler_loss loss;
 	node_set_t failed = 0;
 	struct simulation *s;
 
 	if (!view || read_failed(api, view, params, &failed, e) < 0)
 		return e->code;
 	s = simulate(api, view, failed);
+	loss = scheduler_loss(&s->before, &s->after);
 	pack_map(out);
 	pack_key(out, "failed");
 	pack_array(out);
@@ -150,7 +158,8 @@ int method_capacity_simulate(struct api *api, const struct msgpack_object *param
 			pack_str(out, name_of(api, view->nodes[i].node));
 	pack_end(out);
 	pack_kv_bool(out, "quorum", s->has_quorum);
-	pack_kv_bool(out, "tolerated", s->has_quorum && scheduler_loss(&s->before, &s->after).vms == 0);
+	pack_kv_bool(out, "tolerated", s->has_quorum && scheduler_tolerates(&loss));
+	pack_overcommitted(api, &loss, out);
 	pack_key(out, "vms");
 	pack_array(out);
 	for (size_t i = 0; i < view->n_vms; i++) {
@@ -242,6 +251,7 @@ static void pack_load(const struct scheduler_view *view, size_t i, struct pack *
 		}
 	pack_kv_bool(p, "available", node->can_run);
 	pack_kv_bool(p, "flapping", node->is_flapping);
+	pack_kv_bool(p, "failing", node->is_failing);
 	pack_kv_u64(p, "vms", vms);
 	pack_kv_u64(p, "vcpus", vcpus);
 	pack_kv_u64(p, "vcpus_max", (uint64_t)node->cpus * SCHEDULER_VCPUS_PER_CPU);
@@ -250,8 +260,7 @@ static void pack_load(const struct scheduler_view *view, size_t i, struct pack *
 	pack_kv_u64(p, "disk_unprovisioned_bytes", node->is_up ? node->unpromised : 0);
 }
 
-/* Returns whether the failure is tolerated. */
-static bool pack_failure(struct api *api, struct simulation *s, node_set_t failed, struct pack *p)
+static void pack_failure(struct api *api, struct simulation *s, node_set_t failed, struct pack *p)
 {
 	bool has_quorum = node_keeps_quorum(api->node, failed);
 	struct scheduler_loss loss;
@@ -263,8 +272,8 @@ static bool pack_failure(struct api *api, struct simulation *s, node_set_t faile
 	pack_kv_bool(p, "quorum", has_quorum);
 	pack_kv_u64(p, "stopped_vms", loss.vms);
 	pack_kv_u64(p, "shortfall_bytes", loss.shortfall_bytes);
+	pack_overcommitted(api, &loss, p);
 	pack_end(p);
-	return has_quorum && loss.vms == 0;
 }
 
 static void pack_zones(struct api *api, struct simulation *s, struct pack *p)
@@ -281,7 +290,7 @@ static void pack_zones(struct api *api, struct simulation *s, struct pack *p)
 		seen |= node_zone(api->node, node);
 		pack_map(p);
 		pack_kv_str(p, "name", name);
-		(void)pack_failure(api, s, node_zone(api->node, node), p);
+		pack_failure(api, s, node_zone(api->node, node), p);
 		pack_end(p);
 	}
 	pack_end(p);
@@ -290,7 +299,7 @@ static void pack_zones(struct api *api, struct simulation *s, struct pack *p)
 int method_capacity_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	const struct scheduler_view *view = leader_view(api, e);
-	bool is_tolerant = true;
+	char may_fail[NODE_TOLERANCE_BYTES];
 	struct simulation *s;
 
 	(void)params;
@@ -304,13 +313,14 @@ int method_capacity_show(struct api *api, const struct msgpack_object *params, s
 	for (size_t i = 0; i < view->n_nodes; i++) {
 		begin_node(api, view->nodes[i].node, out);
 		pack_load(view, i, out);
-		is_tolerant &= pack_failure(api, s, node_set_of(view->nodes[i].node), out);
+		pack_failure(api, s, node_set_of(view->nodes[i].node), out);
 		pack_end(out);
 	}
 	pack_end(out);
 	pack_key(out, "zones");
 	pack_zones(api, s, out);
-	pack_kv_bool(out, "n_plus_1", is_tolerant);
+	pack_kv_bool(out, "n_plus_1", node_describe_tolerance(api->node, may_fail));
+	pack_kv_str(out, "may_fail", may_fail);
 	pack_kv_u64(out, "waiting_vms", scheduler_loss(NULL, &s->before).vms);
 	pack_kv_str(out, "admission", node_policy(api->node)->admission);
 	pack_end(out);

@@ -20,6 +20,7 @@
 #include "agent/node/risk.h"
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
+#include "store/failures.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -117,9 +118,13 @@ static void find_of_room(struct trouble_list *l, const struct store_node *node, 
 static void find_of_host(struct trouble_list *l, const struct store_node *node, const struct peer_node_info *info)
 {
 	uint64_t bytes = 0, budget = scheduler_memory_budget(info->memory_bytes);
+	char cause[FAILURE_CAUSE_BYTES];
 	size_t n, guests = 0;
 	const struct store_vm *vms = node_vms(l->api->node, &n);
 
+	if (node->failing_gen && store_failure_cause(l->api->store, node->node, cause))
+		trouble_add(l, &core_alerts[ALERT_NODE_FAILS_VMS], node->name, "node %s cannot run %s", node->name,
+			    cause);
 	if (info->no_kvm[0] && info->runs_vms)
 		trouble_add(l, &core_alerts[ALERT_KVM_UNAVAILABLE], node->name, "node %s emulates its guests (%s)",
 			    node->name, info->no_kvm);
@@ -128,11 +133,11 @@ static void find_of_host(struct trouble_list *l, const struct store_node *node, 
 			bytes += vms[i].spec.memory_bytes + vms[i].excess_memory_bytes;
 			guests++;
 		}
-	bytes = scheduler_memory_needed(bytes, guests);
-	if (budget > 0 && bytes > budget)
+	if (budget > 0 && scheduler_memory_excess(info->memory_bytes, bytes, guests))
 		trouble_add(l, &core_alerts[ALERT_MEMORY_OVERCOMMITTED], node->name,
 			    "node %s: its VMs need %llu MiB of memory, but its budget is %llu MiB", node->name,
-			    (unsigned long long)(bytes >> 20), (unsigned long long)(budget >> 20));
+			    (unsigned long long)(scheduler_memory_needed(bytes, guests) >> 20),
+			    (unsigned long long)(budget >> 20));
 }
 
 static void find_of_readiness(struct trouble_list *l, const struct store_node *node, const struct node_view *v)
@@ -536,7 +541,7 @@ static void pack_tolerance(struct api *api, struct pack *p)
 	bool is_known = node_leads(api->node) && !scope_is_member(api->caller);
 
 	if (is_known)
-		node_describe_tolerance(api->node, text);
+		(void)node_describe_tolerance(api->node, text);
 	pack_kv_str(p, "may_fail", is_known ? text : NULL);
 }
 

@@ -8,6 +8,7 @@ kedge_library(host SOURCES
   fsfreeze.c
   guard_link.c
   guest_agent.c
+  guest_cancel.c
   guest_container.c
   guest_disks.c
   guest_files.c

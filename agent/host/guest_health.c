@@ -13,6 +13,7 @@
 #define EXAMINE_EVERY      (10 * USEC_PER_SEC) /* for a crash; independent of ha.check */
 #define UNAVAILABLE_PROBES 3                   /* consecutive ones before it is reported */
 #define REPORT_EVERY       (3600 * USEC_PER_SEC)
+#define RESUME_TIMEOUT     (90 * USEC_PER_SEC)
 #define STOPPING_FOR       (10 * USEC_PER_SEC) /* after each ACPI shutdown request, which is repeated */
 
 static bool has_lease(const struct guests *g)
@@ -88,11 +89,22 @@ static void examine(struct guests *g, struct guest *guest, usec_t now)
 	g->ops->examine(g->hypervisor, &vm, guest->gen);
 }
 
+/* L65: QEMU can also hang between its creation and its guest's first instruction. */
+static void await_resume(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)
+{
+	if (guest->resume_by == 0 || !has_lease(g) || !guest_can_run(g, guest, volumes))
+		guest->resume_by = now + RESUME_TIMEOUT;
+	else if (now >= guest->resume_by)
+		restart(g, guest, "QEMU did not start its guest, and was killed");
+}
+
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)
 {
 	struct guest_health *h = &guest->health;
 	bool can_run;
 
+	if (!guest->resumed && guest->qos.has_booted_here)
+		await_resume(g, guest, volumes, now);
 	if (now < h->state.last_tick + TICK_EVERY || !guest->resumed || h->verdict[0])
 		return;
 	if (h->next_examine == 0) /* spread out guests that were adopted together */

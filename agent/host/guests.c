@@ -124,6 +124,7 @@ static void started(struct guests *g, const struct hypervisor_event *ev)
 	if (!guest || start_time == 0) {
 		if (guest)
 			guest_release(guest, false);
+		guest_unmark_prepared(g, ev->vm);
 		node_vm_ended(g->node, ev->vm, ev->gen, "QEMU exited immediately");
 		return;
 	}
@@ -239,6 +240,7 @@ static void start_failed(struct guests *g, const struct hypervisor_event *ev)
 		log_info("vm %s: cannot prepare its failover: %s", ev->vm, ev->text);
 	else
 		log_error("vm %s: %s", ev->vm, why);
+	guest_unmark_prepared(g, ev->vm);
 	node_vm_ended(g->node, ev->vm, ev->gen, why);
 }
 
@@ -255,10 +257,12 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 		ready(g, ev);
 		break;
 	case HYPERVISOR_STARTED:
-		started(g, ev);
+		if (!guest_cancel_event(g, ev))
+			started(g, ev);
 		break;
 	case HYPERVISOR_START_FAILED:
-		start_failed(g, ev);
+		if (!guest_cancel_event(g, ev))
+			start_failed(g, ev);
 		break;
 	case HYPERVISOR_RESUMED:
 		resumed(g, ev);
@@ -446,6 +450,7 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 
 	guests_screens_step(g, now);
 	guests_report_unprepared(g);
+	guests_cancel_step(g, now);
 	for (struct guest *i = g->list; i; i = i->next) {
 		if (i->gone)
 			continue;
@@ -480,8 +485,10 @@ void guests_kill(struct guests *g, const char *vm, uint64_t gen)
 {
 	struct guest *guest = guest_find(g, vm, gen);
 
-	if (!guest)
-		return; /* gone already: its end is on the way */
+	if (!guest) { /* it is being created, or its end is on the way */
+		guest_cancel_start(g, vm, gen);
+		return;
+	}
 	if (gen == GEN_PREPARED)
 		log_info("vm %s: discarding the prepared process %d", vm, (int)guest->pid);
 	else
@@ -495,7 +502,7 @@ bool guests_lingers(const struct guests *g, const char *vm)
 	for (const struct guest *i = g->list; i; i = i->next)
 		if (i->lingers && !i->gone && strcmp(i->vm, vm) == 0)
 			return true;
-	return false;
+	return guest_is_abandoned(g, vm);
 }
 
 void guests_forget(struct guests *g, const char *vm, uint64_t gen)
@@ -529,6 +536,7 @@ bool guests_close(struct guests *g)
 
 	guests_agent_close(g);
 	guests_screens_close(g);
+	guests_cancel_close(g);
 	if (g->ops && g->hypervisor)
 		is_closed = g->ops->close(g->hypervisor, timeout);
 	g->hypervisor = NULL;

@@ -102,6 +102,7 @@ struct guest {
 	 * libvirt can take a resume for done that the next error has undone. 0: it was not paused */
 	usec_t resume_until;
 	usec_t next_resume;
+	usec_t resume_by;               /* for the first time (L65) */
 	bool resumed;                   /* it ran: logged once */
 	uint64_t sizes[VM_PLUGGED_MAX]; /* of its disks, as its QEMU knows them; 0: not known (adopted) */
 	bool resizing;
@@ -136,6 +137,7 @@ struct guests {
 	void *platform_ctx;
 	struct question *questions; /* to agents inside guests */
 	struct screen *screens;
+	struct cancelled_start *cancelled;
 	uint64_t tickets;
 	guests_migration_cb migration_cb;
 	void *migration_ctx;
@@ -221,5 +223,13 @@ void guests_screens_close(struct guests *g);
 
 /* Events of the module wait. */
 void guests_wake_cb(uv_async_t *wake);
+
+/* guest_cancel.c */
+void guest_cancel_start(struct guests *g, const char *vm, uint64_t gen);
+/* With the result of every start. True: it was cancelled, and has been dealt with. */
+bool guest_cancel_event(struct guests *g, const struct hypervisor_event *ev);
+void guests_cancel_step(struct guests *g, usec_t now);
+bool guest_is_abandoned(const struct guests *g, const char *vm);
+void guests_cancel_close(struct guests *g);
 
 #endif

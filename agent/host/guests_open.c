@@ -10,6 +10,7 @@
 #ifdef __x86_64__
 #include <cpuid.h>
 #endif
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <signal.h>
@@ -208,6 +209,29 @@ static void adopt_slot(struct guests *g, size_t slot)
 			 (unsigned long long)guest->gen);
 }
 
+/* Prepared QEMUs without a slot have been killed. Unless the node has rebooted, a libvirtd may still be creating one.
+ */
+static void unmark_all(struct guests *g)
+{
+	char path[PATH_BYTES_MAX], vm[NAME_BYTES_MAX];
+	DIR *run;
+
+	(void)snprintf(path, sizeof path, "%.900s/run", g->dir);
+	run = g->root[0] || atomic_load(&g->page->deadline) == 0 ? opendir(path) : NULL;
+	if (!run)
+		return;
+	for (const struct dirent *entry; (entry = readdir(run));) {
+		const char *suffix = strrchr(entry->d_name, '.');
+
+		if (!suffix || strcmp(suffix, ".prepared") != 0)
+			continue;
+		(void)snprintf(vm, sizeof vm, "%.*s", (int)(suffix - entry->d_name), entry->d_name);
+		if (!guest_find(g, vm, GEN_PREPARED))
+			guest_unmark_prepared(g, vm);
+	}
+	(void)closedir(run);
+}
+
 void guests_adopt(struct guests *g, struct node *node)
 {
 	g->node = node;
@@ -216,4 +240,6 @@ void guests_adopt(struct guests *g, struct node *node)
 	for (size_t i = 0; i < SLOTS_MAX; i++)
 		if (guard_slot(g->page, i)->vm[0])
 			adopt_slot(g, i);
+	if (g->ops)
+		unmark_all(g);
 }

@@ -103,7 +103,7 @@ static void work_cb(uv_work_t *work)
 
 static void forget(const struct logs *l, const char *vm)
 {
-	static const char *const ends[] = {".log", ".log.1"};
+	static const char *const ends[] = {".log", ".log.1", ".log.owner"};
 	char path[PATH_BYTES_MAX];
 
 	for (size_t i = 0; i < ARRAY_LEN(folders); i++)

@@ -5,6 +5,7 @@ kedge_library(node SOURCES
   node_devices.c
   node_drain.c
   node_export.c
+  node_failures.c
   node_forecast.c
   node_instance.c
   node_leader.c node_status.c

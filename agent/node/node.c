@@ -16,6 +16,7 @@ struct node *node_new(const struct node_config *config, const struct node_env *e
 	CHECK(config->page != NULL && config->self >= 1 && config->self <= NODES_MAX);
 	n->config = *config;
 	n->env = *env;
+	n->is_new_boot = atomic_load(&config->page->deadline) == 0;
 	n->vms = xcalloc(VMS_MAX, sizeof *n->vms);
 	n->nodes = xcalloc(NODES_MAX, sizeof *n->nodes);
 	n->volumes = xcalloc(VOLUMES_MAX, sizeof *n->volumes);

@@ -56,7 +56,8 @@ struct node_env {
 	void (*vm_promote)(void *ctx, const struct store_vm *vm);
 	void (*vm_resume)(void *ctx, const char *vm, uint64_t gen);
 	void (*vm_shutdown)(void *ctx, const char *vm, uint64_t gen);
-	/* SIGKILL; node_vm_ended() follows when the process is gone. */
+	/* SIGKILL, also during its creation, which may still complete; node_vm_ended() follows when the process is
+	 * gone. */
 	void (*vm_kill)(void *ctx, const char *vm, uint64_t gen);
 	/* May @vm's QEMU be created: does the engine here serve all of its disks, are its files here? */
 	bool (*disks_serve)(void *ctx, const struct store_vm *vm);
@@ -275,15 +276,6 @@ void node_network_problem(const struct node *n, node_id_t node, const char *netw
 void node_disks_apart(const struct node *n, const struct store_vm *vm, char ret[REASON_BYTES_MAX]);
 /* What @v waits for, in one line; "" when all is well. */
 void node_volume_problem(struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX]);
-
-/* As the leader sees it: may any one node fail now? */
-struct node_tolerance {
-	bool any_one;             /* the VMs go on, and a majority of the voters is left */
-	node_id_t not ;           /* this one may not, 0: no node may */
-	char vm[NAME_BYTES_MAX];  /* since this VM would not go on; "": since too few voters would be left */
-	enum scheduler_fate fate; /* of that VM */
-};
-void node_tolerance(struct node *n, struct node_tolerance *ret);
 
 /* State of @vm in the words of `vm ls`, and why it waits ("" when it does not). */
 void node_vm_status(struct node *n, const struct store_vm *vm, char ret_state[16], char ret_reason[REASON_BYTES_MAX]);

@@ -5,8 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LINGERS \
-	"the previous QEMU cannot be killed because a disk of its node hangs; repair the disk or power off the node"
+#define LINGERS                                                                                                     \
+	"the previous QEMU cannot be killed because a disk of its node hangs, or libvirt does; repair the node or " \
+	"power it off"
 
 static usec_t now_of(const struct node *n)
 {
@@ -88,7 +89,7 @@ void node_vm_started(struct node *n, const char *vm, uint64_t gen, int32_t pid, 
 		return;
 	}
 	CHECK(i && i->gen == gen && i->state == INSTANCE_STARTING);
-	if (!node_slot_take(n, vm, pid, start_time, gen, &slot)) { /* cannot be guarded, so it does not run */
+	if (i->killed || !node_slot_take(n, vm, pid, start_time, gen, &slot)) { /* only a guarded one may run */
 		n->env.vm_kill(n->env.ctx, vm, gen);
 		i->killed = true;
 		return;
@@ -141,7 +142,8 @@ void node_vm_ended(struct node *n, const char *vm, uint64_t gen, const char *rea
 	if (i->state == INSTANCE_WATCHED)
 		node_slot_release(n, i->slot);
 	move(n, i, INSTANCE_ENDED);
-	text_fit(i->reason, sizeof i->reason, reason);
+	if (!i->reason[0])
+		text_fit(i->reason, sizeof i->reason, reason);
 	n->env.vm_forget(n->env.ctx, vm, gen);
 }
 
@@ -338,7 +340,7 @@ static void exported_step(struct node *n, struct instance *i, const struct judge
 /* L16: process gone, `started` saved: STOPPED until the generation changes. */
 static void tell_stopped(struct node *n, struct instance *i, const struct judged *j)
 {
-	struct peer_stopped m = {.gen = i->gen, .was_forced = i->was_forced};
+	struct peer_stopped m = {.gen = i->gen, .was_forced = i->was_forced, .is_outage = i->is_outage};
 
 	if (!j->mine || !j->raft->leader || now_of(n) < i->next_stopped)
 		return;
@@ -392,7 +394,7 @@ static void start(struct node *n, struct instance *i, const struct store_vm *row
 		move(n, i, INSTANCE_STARTING);
 		move(n, i, INSTANCE_WATCHED);
 	}
-	if (offer != PREPARED_NONE || !node_start_queue_admits(n, &i->place, row->spec.priority))
+	if (offer != PREPARED_NONE || !node_start_queue_admits(n, &i->place, row))
 		return;
 	vm = *row;
 	vm.gen = i->gen;
@@ -431,6 +433,23 @@ static void saving_step(struct node *n, struct instance *i, const struct judged 
 	start(n, i, j->row);
 }
 
+/* L64, L65. Its guest has not run yet, so there is nothing to shut down. */
+static void starting_step(struct node *n, struct instance *i, const struct judged *j)
+{
+	if (i->killed)
+		return;
+	if (!is_wanted(n, i, j) && !PLANTED(abandoned_start)) {
+		text_fit(i->reason, sizeof i->reason, "not started");
+		i->asked_to_end = true;
+		kill_once(n, i);
+	} else if (node_start_is_overdue(n, &i->place)) {
+		(void)snprintf(i->reason, sizeof i->reason, "QEMU did not start within %llu s, and was killed",
+			       (unsigned long long)(i->place.timeout / USEC_PER_SEC));
+		i->elsewhere = true;
+		kill_once(n, i);
+	}
+}
+
 static struct judged judge(struct node *n, const struct consensus_view *raft, const char *vm, uint64_t gen)
 {
 	struct judged j = {.raft = raft, .row = node_find_vm(n, vm)};
@@ -456,7 +475,8 @@ static bool instance_tick(struct node *n, struct instance *i, const struct conse
 			watched_step(n, i, &j);
 		return false;
 	case INSTANCE_STARTING:
-		return false; /* node_vm_started(), node_vm_ended() */
+		starting_step(n, i, &j);
+		return false;
 	case INSTANCE_WATCHED:
 		watched_step(n, i, &j);
 		return false;
@@ -473,6 +493,13 @@ static bool instance_tick(struct node *n, struct instance *i, const struct conse
 	}
 }
 
+static const char *why_lost(const struct node *n, const struct store_vm *row)
+{
+	if (n->is_new_boot)
+		return "its node lost power or was restarted";
+	return row->is_export ? "kedged was restarted" : "QEMU exited while kedged was not running";
+}
+
 /* A placement of ours without an instance. */
 static void begin(struct node *n, const struct store_vm *row, const struct consensus_view *raft)
 {
@@ -483,7 +510,8 @@ static void begin(struct node *n, const struct store_vm *row, const struct conse
 		return;
 	if (node_started_gen(n, row->spec.name) >= row->gen) { /* L16: it was begun here, and there is no process */
 		i = add(n, row->spec.name, row->gen, INSTANCE_ENDED);
-		(void)snprintf(i->reason, sizeof i->reason, "QEMU exited while kedged was not running");
+		i->is_outage = true;
+		text_fit(i->reason, sizeof i->reason, why_lost(n, row));
 		return;
 	}
 	i = add(n, row->spec.name, row->gen, INSTANCE_SAVING);

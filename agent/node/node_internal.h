@@ -23,8 +23,9 @@
 /* In the queue for creating QEMUs. */
 struct start_place {
 	enum { PLACE_NONE, PLACE_WAITING, PLACE_STARTING } state;
-	uint32_t priority; /* higher first */
-	usec_t until;      /* it holds up no other start afterwards */
+	uint32_t priority;        /* higher first */
+	usec_t until;             /* it holds up no other start afterwards */
+	usec_t timeout, deadline; /* of its creation (L65) */
 };
 
 /* One instance of a VM on this node: a generation, and where it stands. */
@@ -55,7 +56,7 @@ struct instance {
 	usec_t killed_at;
 	usec_t guarded_at, next_ask; /* L20: since when the guard shall watch it */
 	bool asked_to_end;
-	bool stays_off, was_forced; /* see struct peer_stopped */
+	bool stays_off, was_forced, is_outage; /* see struct peer_stopped */
 	usec_t next_stopped;
 	char reason[REASON_BYTES_MAX];
 	char told[16]; /* state last told to the leader */
@@ -108,13 +109,17 @@ struct leader_vm {
 	char name[NAME_BYTES_MAX];
 	uint64_t busy; /* number of the command in flight, 0: none */
 	uint64_t stopped_gen;
-	bool failed, elsewhere, was_forced;
+	bool failed, elsewhere, was_forced, is_outage;
 	char why[REASON_BYTES_MAX]; /* it failed, in its node's words */
 	usec_t not_before;
 	uint64_t not_before_gen;
 	node_id_t told_by; /* the state of its instance of @told_gen; 0: nobody */
 	uint64_t told_gen;
 	char told[16];
+	struct leader_run {
+		uint64_t gen;
+		usec_t first, last; /* reports that it is running */
+	} run;
 	struct leader_migration migration;
 	node_id_t bound_for; /* while @busy with a MOVE */
 	usec_t running_since, waiting_since, first_start_since;
@@ -248,6 +253,7 @@ struct node {
 	uint64_t save_seq;  /* of the last change of `started` */
 	uint64_t saved_seq; /* durable up to here */
 	bool saving;
+	bool is_new_boot; /* no earlier kedged has had a lease in this guard page */
 	bool lost_starts; /* until node_started_recover() */
 	uint64_t saving_seq;
 
@@ -332,7 +338,18 @@ void node_start_queue_step(struct node *n);
 /* A start will be ready in a moment: lower priorities leave a CPU for it. */
 void node_start_queue_join(const struct node *n, struct start_place *place, uint32_t priority);
 /* It is ready. True: it must begin now, and clear @place when it has completed or failed. */
-bool node_start_queue_admits(struct node *n, struct start_place *place, uint32_t priority);
+bool node_start_queue_admits(struct node *n, struct start_place *place, const struct store_vm *row);
+/* In every turn of a start that has begun (L65). */
+bool node_start_is_overdue(const struct node *n, struct start_place *place);
+
+/* node_failures.c */
+/* Should @row, whose owner has reported STOPPED, be tried on another node? */
+bool node_fails_repeatedly(struct node *n, const struct store_vm *row);
+/* Append the record of that failure to the entry of its MOVE. */
+void node_add_failure(struct node *n, const struct store_vm *row, struct command_head *head, struct buf *bodies);
+/* The owner has reported @row as running. */
+void node_heard_running(struct node *n, const struct store_vm *row);
+void node_failures_step(struct node *n);
 
 /* node_started.c */
 /* 0: none. */

@@ -125,6 +125,7 @@ static void receive_stopped(struct node *n, node_id_t from, const struct peer_st
 	v->was_forced = m->was_forced;
 	memcpy(v->why, m->reason, sizeof v->why);
 	v->elsewhere = m->elsewhere;
+	v->is_outage = m->is_outage;
 	if (v->not_before_gen != row->gen) {
 		v->not_before_gen = row->gen;
 		v->not_before =
@@ -145,11 +146,13 @@ static void hear_states(struct node *n, node_id_t from, const struct message_bin
 		const struct store_vm *row = node_find_vm(n, s.vm);
 
 		at += used;
-		if (!row || (row->migration.id && s.gen != row->gen)) /* both nodes of a migration have an instance */
+		if (!row || s.gen != row->gen) /* a former owner or the target of a migration has an instance too */
 			continue;
 		node_leader_vm(n, row)->told_by = from;
 		node_leader_vm(n, row)->told_gen = s.gen;
 		memcpy(node_leader_vm(n, row)->told, s.state, sizeof s.state);
+		if (strcmp(s.state, "running") == 0)
+			node_heard_running(n, row);
 	}
 }
 
@@ -381,6 +384,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.cpu_model = l->info.cpu_model,
 			.devices = node_ready_devices(n, n->nodes[i].node),
 			.zone = node_zone(n, n->nodes[i].node),
+			.is_failing = n->nodes[i].failing_gen != 0,
 			.is_flapping = is_flapping(n, raft, n->nodes[i].node, is_up),
 		};
 		node_pools_view(n, &ret[i]);
@@ -458,7 +462,8 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 		.out = out_of(n, raft, row, v),
 		.failed = v->failed,
 		.why = v->why,
-		.elsewhere = v->elsewhere,
+		.elsewhere = v->stopped_gen == row->gen && node_fails_repeatedly(n, row),
+		.failed_on = row->failures.repeatedly,
 		.not_before = v->not_before_gen == row->gen ? v->not_before : 0,
 		.is_export = row->is_export,
 		.is_immovable = !row->movable,
@@ -537,6 +542,7 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 		node_volumes_step(n, raft, &view);
 	node_movable_plan(n, &view);
 	node_suspects_step(n, &view);
+	node_failures_step(n);
 	n->next_plan = now_of(n) + (count > 0 || is_urgent(n, raft, &view) ? PLAN_EVERY : PLAN_CALM);
 	/* A plan visits every VM and volume, so a stream of changes shares one. A failover does not rest. */
 	if (count == 0 && !is_urgent(n, raft, &view))

@@ -4,7 +4,7 @@
  *
  *   WANTED -> STARTING -> HELD -> (promoted)
  *      |         |         |
- *      |         |         +-> KILLED
+ *      |         +---------+-> KILLED
  *      +---------+---------------+-> OVER, until the requests end: one attempt for each suspicion
  */
 #include "agent/node/node_internal.h"
@@ -94,7 +94,7 @@ static void discard(struct node *n, struct prepared *p)
 {
 	if (p->state == PREPARED_WANTED)
 		settle(n, p, PREPARED_OVER);
-	if (p->state != PREPARED_HELD)
+	if (p->state != PREPARED_STARTING && p->state != PREPARED_HELD)
 		return;
 	settle(n, p, PREPARED_KILLED);
 	n->env.vm_kill(n->env.ctx, p->vm, GEN_PREPARED);
@@ -104,7 +104,11 @@ void node_prepared_started(struct node *n, const char *vm, int32_t pid, uint64_t
 {
 	struct prepared *p = find(n, vm);
 
-	CHECK(p && p->state == PREPARED_STARTING);
+	CHECK(p && (p->state == PREPARED_STARTING || p->state == PREPARED_KILLED));
+	if (p->state == PREPARED_KILLED) {
+		n->env.vm_kill(n->env.ctx, vm, GEN_PREPARED);
+		return;
+	}
 	settle(n, p, PREPARED_HELD);
 	p->pid = pid;
 	p->has_slot = node_slot_take(n, vm, pid, start_time, GEN_PREPARED, &p->slot);
@@ -173,7 +177,7 @@ static void start(struct node *n, struct prepared *p, const struct store_vm *row
 
 	if (now_of(n) >= p->requested_at + 2 * n->config.timing->renew || !node_knows(n) ||
 	    (n->env.vm_lingers && n->env.vm_lingers(n->env.ctx, p->vm)) || !n->env.disks_serve(n->env.ctx, row) ||
-	    !node_start_queue_admits(n, &p->place, row->spec.priority))
+	    !node_start_queue_admits(n, &p->place, row))
 		return;
 	if (!n->env.vm_describe(n->env.ctx, row, &p->description)) {
 		discard(n, p);
@@ -214,7 +218,7 @@ static bool tick(struct node *n, struct prepared *p)
 	const struct store_vm *row = node_find_vm(n, p->vm);
 	bool has_stayed = row && row->gen == p->suspect_gen;
 
-	if (!is_useful(n, p, row))
+	if (!is_useful(n, p, row) || (p->state == PREPARED_STARTING && node_start_is_overdue(n, &p->place)))
 		discard(n, p);
 	else if (p->state == PREPARED_WANTED)
 		start(n, p, row);

@@ -67,7 +67,8 @@ static void add_record(struct node *n, const struct store_vm *row, struct comman
 		return;
 	memcpy(record.vm, row->spec.name, sizeof record.vm);
 	message_encode(&command_vm_shutdown_type, &record, bodies);
-	head->level = FEATURE_SHUTDOWN_TIMEOUT;
+	if (head->level < FEATURE_SHUTDOWN_TIMEOUT)
+		head->level = FEATURE_SHUTDOWN_TIMEOUT;
 	head->bodies++;
 }
 
@@ -80,6 +81,8 @@ void node_add_move(struct node *n, const struct store_vm *row, const struct comm
 	if (was_forced)
 		(void)snprintf(c.reason, sizeof c.reason, "%.100s; the guest did not shut down, and was forced off",
 			       move->reason);
+	if (move->failed)
+		node_add_failure(n, row, head, bodies);
 	message_encode(&command_move_type, &c, bodies);
 	head->bodies++;
 	if (was_forced)

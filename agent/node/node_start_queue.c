@@ -7,6 +7,10 @@
 #define PLACE_KEPT     (500 * USEC_PER_MS) /* for a VM whose disks are about to be served */
 #define START_PATIENCE (4 * USEC_PER_SEC)  /* several times what a start takes on a slow CPU */
 
+#define START_TIMEOUT         (90 * USEC_PER_SEC)
+#define START_TIMEOUT_PER_GIB (2 * USEC_PER_SEC) /* with a PCI device, QEMU clears all memory first */
+#define DOUBLINGS_MAX         3
+
 static usec_t now_of(const struct node *n)
 {
 	return n->env.now(n->env.ctx);
@@ -43,8 +47,27 @@ void node_start_queue_join(const struct node *n, struct start_place *place, uint
 	*place = (struct start_place){.state = PLACE_WAITING, .priority = priority, .until = now_of(n) + PLACE_KEPT};
 }
 
-bool node_start_queue_admits(struct node *n, struct start_place *place, uint32_t priority)
+/* Slow is not dead: a start that needs longer gets its time at a later attempt. */
+static usec_t timeout_of(const struct store_vm *row)
 {
+	usec_t timeout =
+		START_TIMEOUT + ((row->spec.memory_bytes + row->excess_memory_bytes) >> 30) * START_TIMEOUT_PER_GIB;
+
+	return timeout << (row->fails / 2 < DOUBLINGS_MAX ? row->fails / 2 : DOUBLINGS_MAX);
+}
+
+/* Without a lease, QEMU may be waiting for its disks through no fault of the node. */
+bool node_start_is_overdue(const struct node *n, struct start_place *place)
+{
+	CHECK(place->state == PLACE_STARTING);
+	if (!node_lease_valid(n))
+		place->deadline = now_of(n) + place->timeout;
+	return now_of(n) >= place->deadline && !PLANTED(endless_start);
+}
+
+bool node_start_queue_admits(struct node *n, struct start_place *place, const struct store_vm *row)
+{
+	uint32_t priority = row->spec.priority;
 	usec_t now = now_of(n);
 	int left = n->free_starts, extra = cpus_of(n);
 
@@ -61,5 +84,7 @@ bool node_start_queue_admits(struct node *n, struct start_place *place, uint32_t
 		return false;
 	n->free_starts--;
 	*place = (struct start_place){.state = PLACE_STARTING, .priority = priority, .until = now + START_PATIENCE};
+	place->timeout = timeout_of(row);
+	place->deadline = now + place->timeout;
 	return true;
 }

@@ -47,63 +47,21 @@ void node_peer_status(struct node *n, node_id_t peer, struct node_peer_status *r
 
 /* ---- what may fail ---- */
 
-static bool keeps_majority(struct node *n, const struct consensus_view *raft, node_set_t failed)
+bool node_keeps_quorum(struct node *n, node_set_t failed)
 {
+	struct consensus_view raft;
 	size_t voters = 0, left = 0;
 
-	for (size_t i = 0; i < raft->n_members; i++) {
-		node_id_t node = raft->members[i].node;
+	consensus_view(n->config.consensus, &raft);
+	for (size_t i = 0; i < raft.n_members; i++) {
+		node_id_t node = raft.members[i].node;
 
-		if (raft->members[i].role != CONSENSUS_VOTER)
+		if (raft.members[i].role != CONSENSUS_VOTER)
 			continue;
 		voters++;
 		left += !(failed & node_set_of(node)) && (node == n->config.self || node_lease_is_fresh(n, node));
 	}
 	return left > voters / 2;
-}
-
-bool node_keeps_quorum(struct node *n, node_set_t failed)
-{
-	struct consensus_view raft;
-
-	consensus_view(n->config.consensus, &raft);
-	return keeps_majority(n, &raft, failed);
-}
-
-void node_tolerance(struct node *n, struct node_tolerance *ret)
-{
-	struct consensus_view raft;
-	struct scheduler_node *nodes;
-	struct scheduler_vm *vms;
-	struct scheduler_view view;
-	struct node_losses losses = {0};
-
-	consensus_view(n->config.consensus, &raft);
-	node_view(n, &raft, &view, &nodes, &vms);
-	*ret = (struct node_tolerance){.any_one = true};
-	if (n->rules.is_used)
-		losses = *node_losses(n);
-	for (size_t i = 0; i < view.n_nodes && ret->any_one; i++) {
-		node_id_t node = view.nodes[i].node;
-		enum scheduler_fate fate = losses.of[node].fate;
-		size_t vm = losses.of[node].first;
-
-		if (!n->rules.is_used && view.nodes[i].is_up)
-			fate = scheduler_fate(&view, node, &vm);
-		ret->any_one = false;
-		if (!keeps_majority(n, &raft, node_set_of(node)))
-			continue; /* worse than a VM that has one replica */
-		ret->not = node;
-		ret->fate = fate;
-		if (fate == SCHEDULER_ALL_GO_ON)
-			ret->any_one = true;
-		else
-			memcpy(ret->vm, vms[vm].name, strlen(vms[vm].name) + 1);
-	}
-	if (ret->any_one || ret->vm[0] == '\0')
-		ret->not = 0;
-	free(nodes);
-	free(vms);
 }
 
 bool node_disk_is_full(const struct node_peer_status *s)
@@ -156,7 +114,7 @@ static struct node_risk risk_of(const struct node *n, const struct store_vm *vm,
 		risk.reason = is_several(in_sync) ? "its other replicas are on full disks"
 						  : "no other replica is known to be in sync";
 	} else if (!vm->movable && !vm->is_export) { /* L21 */
-		risk.reason = "its failover is not armed yet";
+		risk.reason = scheduler_fate_text(SCHEDULER_UNARMED);
 	}
 	return risk;
 }
@@ -169,7 +127,7 @@ static bool find_risk(struct node *n, struct node_risk *ret)
 		struct node_peer_status s;
 
 		node_peer_status(n, row->node, &s);
-		hosts |= s.info.runs_vms ? node_set_of(row->node) : 0;
+		hosts |= s.info.runs_vms && !row->failing_gen ? node_set_of(row->node) : 0;
 		full |= node_disk_is_full(&s) ? node_set_of(row->node) : 0;
 	}
 	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++) {
@@ -186,29 +144,54 @@ static bool find_risk(struct node *n, struct node_risk *ret)
 	return false;
 }
 
-void node_describe_tolerance(struct node *n, char ret[NODE_TOLERANCE_BYTES])
+static void describe_risk(const struct node *n, const struct node_risk *risk, char ret[NODE_TOLERANCE_BYTES])
 {
 	struct store_node node = {0};
-	struct node_tolerance t;
-	struct node_risk risk;
 
-	node_tolerance(n, &t);
-	if (t.not ) {
-		risk = (struct node_risk){t.not, node_find_vm(n, t.vm), scheduler_fate_text(t.fate)};
-	} else if (!t.any_one) {
+	(void)store_node(n->config.store, risk->node, &node);
+	(void)snprintf(ret, NODE_TOLERANCE_BYTES, "If node %s fails, %s %s stops: %s.", node.name,
+		       risk->vm->is_export ? "volume" : "vm",
+		       risk->vm->spec.name + (risk->vm->is_export ? strlen(STORE_EXPORT) : 0), risk->reason);
+}
+
+/* False: the forecast tolerates the failure of @node. */
+static bool describe_loss(struct node *n, const struct store_node *node, char ret[NODE_TOLERANCE_BYTES])
+{
+	const struct scheduler_loss *loss;
+	struct store_node target = {0};
+
+	if (!node_keeps_quorum(n, node_set_of(node->node))) {
 		(void)snprintf(ret, NODE_TOLERANCE_BYTES, "No node may fail%s.",
 			       n->n_nodes == 1   ? ": add two more"
 			       : n->n_nodes == 2 ? ": add a third"
 						 : " now");
-		return;
-	} else if (!find_risk(n, &risk)) {
-		text_fit(ret, NODE_TOLERANCE_BYTES, "Any one node may fail.");
-		return;
+		return true;
 	}
-	(void)store_node(n->config.store, risk.node, &node);
-	(void)snprintf(ret, NODE_TOLERANCE_BYTES, "If node %s fails, %s %s stops: %s.", node.name,
-		       risk.vm->is_export ? "volume" : "vm",
-		       risk.vm->spec.name + (risk.vm->is_export ? strlen(STORE_EXPORT) : 0), risk.reason);
+	loss = &node_losses(n)->of[node->node];
+	if (loss->vms > 0) {
+		describe_risk(n, &(struct node_risk){node->node, &n->vms[loss->first], scheduler_fate_text(loss->fate)},
+			      ret);
+	} else if (loss->overcommitted) {
+		(void)store_node(n->config.store, loss->overcommitted, &target);
+		(void)snprintf(ret, NODE_TOLERANCE_BYTES, "If node %s fails, its VMs overcommit the memory of node %s.",
+			       node->name, target.name);
+	}
+	return !scheduler_tolerates(loss);
+}
+
+bool node_describe_tolerance(struct node *n, char ret[NODE_TOLERANCE_BYTES])
+{
+	struct node_risk risk;
+
+	for (size_t i = 0; i < n->n_nodes; i++)
+		if (describe_loss(n, &n->nodes[i], ret))
+			return false;
+	if (find_risk(n, &risk)) {
+		describe_risk(n, &risk, ret);
+		return false;
+	}
+	text_fit(ret, NODE_TOLERANCE_BYTES, "Any one node may fail.");
+	return true;
 }
 
 /* What the owner told last about this generation; false: nothing. */

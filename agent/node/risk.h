@@ -12,7 +12,7 @@
 /* May writes to the node's replicas wait for space? */
 bool node_disk_is_full(const struct node_peer_status *s);
 
-/* On the leader: which node may fail now, in a sentence. */
-void node_describe_tolerance(struct node *n, char ret[NODE_TOLERANCE_BYTES]);
+/* On the leader: which node may fail now, in a sentence. Returns whether any one may. */
+bool node_describe_tolerance(struct node *n, char ret[NODE_TOLERANCE_BYTES]);
 
 #endif

@@ -30,7 +30,7 @@ static void place(struct scheduler_vm *vm, node_id_t to)
 	end_guest(vm, SCHEDULER_IN);
 	vm->owner = to;
 	vm->bound_for = 0;
-	vm->is_new = vm->ending = vm->is_immovable = false;
+	vm->is_new = vm->ending = vm->is_immovable = vm->elsewhere = false;
 }
 
 static void fail_nodes(struct scheduler_forecast *f, node_set_t failed)
@@ -84,6 +84,8 @@ void scheduler_forecast_failure(const struct scheduler_forecast *before, node_se
 				struct scheduler_forecast *ret)
 {
 	copy(&before->view, ret);
+	for (size_t i = 0; i < ret->view.n_nodes; i++)
+		ret->nodes[i].can_run &= !ret->nodes[i].is_failing;
 	fail_nodes(ret, failed);
 	settle(ret);
 }
@@ -128,6 +130,8 @@ static enum scheduler_fate fate_of(const struct layout *l, const struct schedule
 	for (size_t i = 0; i < l->view->n_nodes; i++) {
 		enum scheduler_obstacle obstacle = layout_obstacle(l, &c, vm, &l->view->nodes[i]);
 
+		if (obstacle == OBSTACLE_NONE && vm->is_immovable)
+			return SCHEDULER_UNARMED;
 		if (obstacle == OBSTACLE_CAPACITY)
 			return SCHEDULER_NO_ROOM;
 		if (obstacle == OBSTACLE_DEVICE && can_lead_disks(l->view, vm, l->view->nodes[i].node))
@@ -154,9 +158,31 @@ const char *scheduler_fate_text(enum scheduler_fate fate)
 		[SCHEDULER_NO_DEVICE] = "no other available node with its disks has its passthrough devices",
 		[SCHEDULER_TIED] = "a PCI device prevents automatic failover",
 		[SCHEDULER_FORBIDDEN] = "its placement rules exclude the other nodes that could run it",
+		[SCHEDULER_UNARMED] = "its failover is not armed yet",
 	};
 
 	return texts[fate];
+}
+
+/* A failover exceeds a budget rather than leave a VM down (P6), but then raises memory-overcommitted. */
+static void add_overcommitment(const struct scheduler_forecast *before, const struct layout *after,
+			       struct scheduler_loss *loss)
+{
+	node_set_t targets = 0;
+
+	for (size_t i = 0; i < after->view->n_vms; i++)
+		if (after->view->vms[i].owner != before->vms[i].owner)
+			targets |= node_set_of(after->view->vms[i].owner);
+	for (size_t i = 0; i < after->view->n_nodes; i++) {
+		const struct scheduler_node *node = &after->view->nodes[i];
+		const struct use *u = &after->uses[node->node];
+		uint64_t excess = scheduler_memory_excess(node->memory_bytes, u->memory_bytes, u->guests);
+
+		if (excess > 0 && targets & node_set_of(node->node)) {
+			loss->overcommitted = node->node;
+			loss->shortfall_bytes += excess;
+		}
+	}
 }
 
 struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, const struct scheduler_forecast *after)
@@ -178,5 +204,7 @@ struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, co
 		if (loss.fate == SCHEDULER_NO_ROOM)
 			loss.shortfall_bytes += vm->memory_bytes;
 	}
+	if (before)
+		add_overcommitment(before, &l, &loss);
 	return loss;
 }

@@ -20,8 +20,8 @@ bool use_is_within_budget(const struct scheduler_node *node, const struct use *u
 {
 	bool adds = vm->owner != node->node;
 
-	return scheduler_memory_needed(u->memory_bytes + (adds ? vm->memory_bytes : 0), u->guests + adds) <=
-	       scheduler_memory_budget(node->memory_bytes);
+	return !scheduler_memory_excess(node->memory_bytes, u->memory_bytes + (adds ? vm->memory_bytes : 0),
+					u->guests + adds);
 }
 
 bool use_fits(const struct scheduler_view *view, const struct scheduler_node *node, const struct use *u,

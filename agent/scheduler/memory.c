@@ -19,6 +19,13 @@ uint64_t scheduler_memory_budget(uint64_t node_bytes)
 	return share < rest ? share : rest;
 }
 
+uint64_t scheduler_memory_excess(uint64_t node_bytes, uint64_t guest_bytes, size_t guests)
+{
+	uint64_t needed = scheduler_memory_needed(guest_bytes, guests), budget = scheduler_memory_budget(node_bytes);
+
+	return needed > budget ? (((needed - budget - 1) >> 20) + 1) << 20 : 0;
+}
+
 uint64_t scheduler_memory_free(const struct scheduler_view *view, size_t node)
 {
 	uint64_t budget = scheduler_memory_budget(view->nodes[node].memory_bytes), used = QEMU_BYTES;

@@ -47,13 +47,12 @@ static bool may_stay(const struct scheduler_vm *vm, node_id_t node)
 }
 
 enum wish {
-	WISH_BUDGET = 1,     /* only within the memory budget */
-	WISH_KVM = 2,        /* not under emulation */
-	WISH_SOUND = 4,      /* only where the engine can be relied on */
-	WISH_HEARD = 8,      /* only where others hear it */
-	WISH_CARRIER = 16,   /* only where its uplinks have a carrier */
-	WISH_ELSEWHERE = 32, /* not where it could not be started */
-	WISHES = 64,
+	WISH_BUDGET = 1,   /* only within the memory budget */
+	WISH_KVM = 2,      /* not under emulation */
+	WISH_SOUND = 4,    /* only where the engine can be relied on */
+	WISH_HEARD = 8,    /* only where others hear it */
+	WISH_CARRIER = 16, /* only where its uplinks have a carrier */
+	WISHES = 32,
 };
 
 static bool is_wished(const struct scheduler_node *node, const struct use *u, const struct scheduler_vm *vm,
@@ -69,7 +68,7 @@ static bool is_wished(const struct scheduler_node *node, const struct use *u, co
 		return false;
 	if (wishes & WISH_HEARD && vm->networks & node->doubts)
 		return false;
-	return node->node != vm->owner || !(vm->out == SCHEDULER_LAPSED || wishes & WISH_ELSEWHERE);
+	return node->node != vm->owner || vm->out != SCHEDULER_LAPSED;
 }
 
 /* 0: @node has the disks; 1: they are being copied there; 2: they would have to be. */
@@ -110,6 +109,26 @@ static node_id_t best_of(const struct layout *l, const struct choice *c, const s
 	return found;
 }
 
+/* L66: of @able, the nodes on which @vm has not failed repeatedly; if there are none, each in turn. A VM that an
+ * administrator starts may try a failing node, which could otherwise never recover (L68). */
+static node_set_t avoid_failures(const struct scheduler_view *v, const struct scheduler_vm *vm, node_set_t able)
+{
+	node_set_t owner = node_set_of(vm->owner), failing = 0;
+	node_set_t untried = able & ~vm->failed_on & ~(vm->elsewhere ? owner : 0);
+
+	if (!untried && vm->elsewhere) {
+		node_set_t later = able & ~(owner | (owner - 1)), next = later ? later : able;
+
+		return next & -next;
+	}
+	if (untried)
+		able = untried;
+	for (size_t i = 0; i < v->n_nodes && vm->owner; i++)
+		if (v->nodes[i].is_failing)
+			failing |= node_set_of(v->nodes[i].node);
+	return able & ~failing ? able & ~failing : able;
+}
+
 static node_set_t candidates(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm)
 {
 	node_set_t able = 0, for_group;
@@ -119,10 +138,11 @@ static node_set_t candidates(const struct layout *l, const struct choice *c, con
 			able |= node_set_of(l->view->nodes[i].node);
 	if (vm->out == SCHEDULER_LAPSED)
 		able &= ~node_set_of(vm->owner);
-	for_group = able && !vm->elsewhere ? able & rules_group_nodes(l, c, vm) : 0;
+	able = avoid_failures(l->view, vm, able);
+	for_group = able ? able & rules_group_nodes(l, c, vm) : 0;
 	if (for_group)
 		able = for_group;
-	if (vm->rules.anti_affinity.is_hard && !vm->elsewhere && able & ~c->reserved)
+	if (vm->rules.anti_affinity.is_hard && able & ~c->reserved)
 		able &= ~c->reserved;
 	return able;
 }
@@ -130,8 +150,7 @@ static node_set_t candidates(const struct layout *l, const struct choice *c, con
 /* A wish that cannot be met is given up, the least first: an engine that dies now and then is better than none (P6). */
 node_id_t best_node(const struct layout *l, const struct scheduler_vm *vm, node_set_t barred)
 {
-	unsigned all = WISH_BUDGET | WISH_KVM | (vm->n_disks ? WISH_SOUND : 0) | WISH_HEARD | WISH_CARRIER |
-		       (vm->elsewhere ? WISH_ELSEWHERE : 0);
+	unsigned all = WISH_BUDGET | WISH_KVM | (vm->n_disks ? WISH_SOUND : 0) | WISH_HEARD | WISH_CARRIER;
 	node_id_t found = 0;
 	node_set_t among;
 	struct choice c;

@@ -53,6 +53,7 @@ struct scheduler_node {
 	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
 	node_set_t zone;  /* the nodes in its zone; empty: it is a zone of its own */
 	bool is_flapping;
+	bool is_failing;                        /* it cannot run a VM that another node can (L67) */
 	bool has_slept;                         /* its replicas were moved for that */
 	bool disk_fails;                        /* it is up, and the disk with its replicas keeps failing */
 	bool is_shunned;                        /* it is away for that reason alone */
@@ -133,10 +134,11 @@ struct scheduler_vm {
 	network_set_t networks; /* that it has cards in: those that some node lacks count */
 	bool ending;            /* its instance shall end */
 	enum scheduler_out out;
-	const char *why;   /* it failed; NULL or "": not known */
-	bool failed;       /* SCHEDULER_STOPPED: it ended by itself */
-	bool elsewhere;    /* and could not be started on its node: rather on another one */
-	usec_t not_before; /* back-off */
+	const char *why;      /* it failed; NULL or "": not known */
+	bool failed;          /* SCHEDULER_STOPPED: it ended by itself */
+	bool elsewhere;       /* and could not be started on its node: rather on another one */
+	usec_t not_before;    /* back-off */
+	node_set_t failed_on; /* where it has failed repeatedly (L66) */
 	/* It may be placed only where all of these can be led. */
 	size_t n_disks;
 	const struct scheduler_disk *disks;
@@ -182,6 +184,9 @@ uint64_t scheduler_memory_needed(uint64_t guest_bytes, size_t guests);
 /* [any] What a node has for that, after the host's reserve. A new VM must fit in it. One that has run before may exceed
  * it as a last resort (P6), while the nominal sizes stay within SCHEDULER_MEMORY_PERCENT. */
 uint64_t scheduler_memory_budget(uint64_t node_bytes);
+
+/* [any] By how much these VMs exceed the budget, rounded up to MiB; 0: they fit. */
+uint64_t scheduler_memory_excess(uint64_t node_bytes, uint64_t guest_bytes, size_t guests);
 
 /* Virtual CPUs per real one. */
 #define SCHEDULER_VCPUS_PER_CPU 16
@@ -300,10 +305,8 @@ enum scheduler_fate {
 	SCHEDULER_NO_DEVICE, /* or those and its passthrough devices */
 	SCHEDULER_TIED,      /* a device prevents its automatic failover */
 	SCHEDULER_FORBIDDEN, /* its placement rules exclude the nodes that could run it */
+	SCHEDULER_UNARMED,   /* another node could run it, but it is not movable yet (L20) */
 };
-
-/* [any] If @dead died now. @ret_vm: the first VM (index) that would not go on. Ignores placement rules. */
-enum scheduler_fate scheduler_fate(const struct scheduler_view *view, node_id_t dead, size_t *ret_vm);
 
 /* ---- placement rules ---- */
 
@@ -340,7 +343,8 @@ struct scheduler_forecast {
 /* [any] The state after all pending starts, stops and failovers. */
 void scheduler_forecast(const struct scheduler_view *view, struct scheduler_forecast *ret);
 
-/* [any] The state that follows @before if the nodes in @failed fail simultaneously, and a quorum remains. */
+/* [any] The state that follows @before if the nodes in @failed fail simultaneously, and a quorum remains. It does not
+ * rely on nodes that are failing. */
 void scheduler_forecast_failure(const struct scheduler_forecast *before, node_set_t failed,
 				struct scheduler_forecast *ret);
 
@@ -361,8 +365,15 @@ struct scheduler_loss {
 	size_t vms;               /* that stop */
 	size_t first;             /* the index of one of them */
 	enum scheduler_fate fate; /* of that one */
-	uint64_t shortfall_bytes; /* the memory of those that only lack capacity */
+	uint64_t
+		shortfall_bytes; /* the memory of those that only lack capacity, and what others take beyond a budget */
+	node_id_t overcommitted; /* a node that takes over more than its memory budget allows, or 0 */
 };
+
+static inline bool scheduler_tolerates(const struct scheduler_loss *loss)
+{
+	return loss->vms == 0 && !loss->overcommitted;
+}
 
 /* [any] Without @before, all VMs that wait in @after are counted. */
 struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, const struct scheduler_forecast *after);

@@ -77,8 +77,8 @@ static bool may_move(struct search *s, size_t i, const struct scheduler_node *to
 		.vm = i, .is_baseline = s->in->vms[i].is_baseline, .needs_replicas = !may_copy || vm->has_pinned_disks};
 	struct choice c;
 
-	if ((s->in->hot | s->in->shunned) & node_set_of(to->node) || to->is_flapping || to->is_away || to->disk_fails ||
-	    to->unsound || vm->networks & (to->doubts | to->unplugged) ||
+	if ((s->in->hot | s->in->shunned) & node_set_of(to->node) || to->is_flapping || to->is_failing || to->is_away ||
+	    to->disk_fails || to->unsound || vm->networks & (to->doubts | to->unplugged) ||
 	    !use_is_within_budget(to, &s->layout.uses[to->node], vm) ||
 	    (m.needs_replicas && !scheduler_has_disks(vm, to->node)))
 		return false;
@@ -108,10 +108,14 @@ static void undo_moves(struct search *s, size_t n_kept)
 	recount(s);
 }
 
+/* An overcommitted node counts for less than a VM that stops. */
 static size_t count_lost(struct search *s, const struct scheduler_forecast *before, node_set_t failed)
 {
+	struct scheduler_loss loss;
+
 	scheduler_forecast_failure(before, failed, &s->plan->failed);
-	return scheduler_loss(before, &s->plan->failed).vms;
+	loss = scheduler_loss(before, &s->plan->failed);
+	return loss.vms ? loss.vms + 1 : loss.overcommitted != 0;
 }
 
 /* N+1: with the nodes @off switched off, no further failure may stop more VMs than it does today. */

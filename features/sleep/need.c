@@ -20,9 +20,25 @@ static node_set_t find_helpers(const struct scheduler_forecast *f, node_set_t ca
 			continue;
 		fate = scheduler_forecast_fate(f, i);
 		if (fate != SCHEDULER_ALL_GO_ON && fate != SCHEDULER_TIED &&
-		    (fate != SCHEDULER_NO_PLACE || vm->n_disks == 0))
+		    ((fate != SCHEDULER_NO_PLACE && fate != SCHEDULER_UNARMED) || vm->n_disks == 0))
 			helpers |= allowed;
 	}
+	return helpers;
+}
+
+/* The nodes without which the failure of @failed would not be tolerated. */
+static node_set_t find_reserve(const struct scheduler_forecast *f, node_set_t failed, node_set_t candidates,
+			       struct scheduler_forecast *scratch)
+{
+	node_set_t helpers;
+	node_id_t overcommitted;
+
+	scheduler_forecast_failure(f, failed, scratch);
+	helpers = find_helpers(scratch, candidates, true);
+	overcommitted = scheduler_loss(f, scratch).overcommitted;
+	for (size_t i = 0; overcommitted && i < f->view.n_vms; i++)
+		if (scratch->vms[i].owner == overcommitted && f->vms[i].owner != overcommitted)
+			helpers |= candidates & ~f->vms[i].rules.excluded;
 	return helpers;
 }
 
@@ -140,8 +156,7 @@ static node_set_t find_zone_reserve(const struct scheduler_forecast *f, node_set
 		if (!(n->zone & ~seen) || 2 * __builtin_popcountll(voters & n->zone) >= __builtin_popcountll(voters))
 			continue;
 		seen |= n->zone;
-		scheduler_forecast_failure(f, n->zone, scratch);
-		helpers = find_helpers(scratch, candidates & ~n->zone, true);
+		helpers = find_reserve(f, n->zone, candidates & ~n->zone, scratch);
 	}
 	return helpers;
 }
@@ -158,9 +173,9 @@ static struct sleep_need need_of_vms(const struct balance_input *c, node_set_t o
 	scheduler_forecast_limit(without);
 	need.nodes = find_helpers(without, candidates, false);
 	for (size_t i = 0; i < c->view->n_nodes && !need.nodes; i++) {
-		scheduler_forecast_failure(without, node_set_of(c->view->nodes[i].node), scratch);
-		need = (struct sleep_need){find_helpers(scratch, candidates, true),
-					   .why = "its capacity is the reserve for a failover"};
+		need = (struct sleep_need){
+			find_reserve(without, node_set_of(c->view->nodes[i].node), candidates, scratch),
+			.why = "its capacity is the reserve for a failover"};
 	}
 	if (!need.nodes)
 		need = (struct sleep_need){find_zone_reserve(without, c->voters, candidates, scratch),

@@ -103,6 +103,7 @@ def simulations(preset, seeds, volume_seeds, suffix="", offset=0, **options):
              ("slow-sync-simulation", 3000000, seeds),
              ("service-simulation", 4000000, max(seeds // 6, 1)),
              ("prepared-simulation", 5000000, max(seeds // 4, 2)),
+             ("broken-simulation", 6000000, max(seeds // 4, 2)),
              ("voters-simulation", 1, max(seeds // 6, 1)),
              ("volume-simulation", 1, volume_seeds)]
     if seeds >= 32:

@@ -148,6 +148,8 @@ void sim_check_end(struct world *w)
 
 		if (vms[i].spec.run && running == 0 && !sim_disks_allow(w, s, &vms[i]))
 			continue;
+		if (vms[i].spec.run && !sim_broken_allows(w, s, &vms[i]))
+			continue;
 		if (running != (vms[i].spec.run ? 1 : 0))
 			sim_violate(w, "P6", "%s runs %u times after healing (owner %u, generation %llu): %s",
 				    vms[i].spec.name, running, vms[i].owner, (unsigned long long)vms[i].gen,

@@ -129,11 +129,11 @@ static void process_event(struct world *w, struct event *e)
 			.exists = true, .gen = s->gen, .pid = s->pid, .copy = s->is_incoming ? COPY_EMPTY : COPY_NONE};
 		memcpy(p->vm, s->vm, sizeof p->vm);
 		p->definition = s->definition;
-		if (h->agent_life == e->b && h->agent_up)
+		p->hangs = sim_defect(w, h->id, s->vm) == SIM_START_HANGS;
+		p->orphan = h->agent_life != e->b || !h->agent_up; /* killed by the next agent: it has no slot */
+		if (!p->orphan && !p->hangs)
 			sim_after(w, USEC_PER_MS + sim_random(w, 50 * USEC_PER_MS), started_event, OWNER_AGENT, e->node)
 				->p = starting_copy(s);
-		else
-			p->orphan = true; /* killed by the next agent: it has no slot */
 		return;
 	}
 	CHECK(!"room for a process");
@@ -156,7 +156,9 @@ void sim_vm_start(void *ctx, const struct store_vm *vm)
 		check_start(w, h, s.vm, s.gen);
 	if (!w->healing && sim_chance(w, w->faults.slow_start))
 		delay += sim_random(w, 6 * USEC_PER_SEC);
-	if (!w->healing && sim_chance(w, w->faults.start_fails)) {
+	if (sim_defect(w, h->id, s.vm) == SIM_START_HANGS)
+		delay = 0; /* the process exists before the agent can want to kill it */
+	if (sim_defect(w, h->id, s.vm) == SIM_START_FAILS || (!w->healing && sim_chance(w, w->faults.start_fails))) {
 		sim_after(w, delay, start_failed_event, OWNER_AGENT, h->id)->p = starting_copy(&s);
 		return;
 	}

@@ -79,6 +79,9 @@ static const char *const bugs[] = {
 	"prepared_early",
 	"prepared_outdated",
 	"any_pool",
+	"same_node",
+	"endless_start",
+	"abandoned_start",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */
@@ -128,7 +131,7 @@ static void choose_kind(struct world *w, uint64_t seed)
 		w->prepares = w->migrates = true;
 		w->faults.stories = seed % 11 == 10;
 		w->disks = seed % 4 == 0;
-		w->pools = seed % 4 == 2;
+		w->pools = seed % 4 == 2 && seed < SIM_BROKEN_SEEDS;
 	}
 	if (seed >= SIM_SERVICE_SEEDS || SIM_NODES > 3)
 		return;
@@ -211,11 +214,13 @@ static void run_faults(struct world *w)
 	sim_folders_start(w);
 	sim_migrations_start(w);
 	sim_pools_start(w);
+	sim_broken_start(w);
 	sim_run(w, SECONDS * USEC_PER_SEC);
 	if (!w->violation) {
 		sim_heal(w);
 		sim_run(w, (SECONDS + HEAL) * USEC_PER_SEC + ((w->dead && w->disks) || w->folders ? 2 * COLD_WAIT : 0));
 	}
+	sim_broken_run(w);
 	if (!w->violation && w->late)
 		sim_late_run(w);
 	if (!w->violation && w->disks) {
@@ -352,6 +357,7 @@ static int usage(FILE *to)
 		"From seed 3000000 on, the leader fails while syncs take up to 1 s.\n"
 		"From seed 4000000 on, each agent has a service loop that stalls.\n"
 		"From seed 5000000 on, nodes have one or two CPUs, and prepare QEMUs for failovers.\n"
+		"From seed 6000000 on, starts fail or hang, or guests crash, on some nodes for good.\n"
 		"Each seed is a cluster of %d nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
 		SIM_NODES, SECONDS, HEAL);

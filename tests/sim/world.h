@@ -19,6 +19,7 @@
 #define SIM_SLOW_SYNC_SEEDS 3000000 /* from here on, slow_syncs.c */
 #define SIM_SERVICE_SEEDS   4000000 /* and from here on, services.c instead */
 #define SIM_PREPARING_SEEDS 5000000 /* and from here on, starts queue and failovers are prepared */
+#define SIM_BROKEN_SEEDS    6000000 /* and from here on, QEMU is broken on some nodes (broken.c) */
 
 struct world;
 struct event;
@@ -80,6 +81,8 @@ struct process {
 	uint64_t definition; /* from which it was created */
 	bool stopped;        /* SIGSTOP has taken effect */
 	bool cont;           /* the machine inside runs */
+	bool hangs;          /* its creation ends only if it is killed */
+	usec_t outdated_at;  /* its agent knew that; 0: not yet */
 	bool orphan;         /* created for an agent that has died meanwhile */
 	uint64_t stop_epoch; /* SIGCONTs and SIGSTOPs so far: a slow one is void when overtaken */
 	enum { COPY_NONE, COPY_EMPTY, COPY_LISTENING, COPY_LOADED, COPY_OUTDATED } copy; /* of a migrating guest */
@@ -310,6 +313,15 @@ void sim_vm_kill(void *ctx, const char *vm, uint64_t gen);
 void sim_vm_forget(void *ctx, const char *vm, uint64_t gen);
 void sim_freeze(void *ctx, size_t slot);
 void sim_guard_ops(struct world *w, unsigned node);
+
+/* ---- broken.c ---- */
+enum sim_defect { SIM_WORKS, SIM_START_FAILS, SIM_START_HANGS, SIM_GUEST_CRASHES };
+enum sim_defect sim_defect(const struct world *w, unsigned node, const char *vm);
+/* Is there a node without a defect for @vm that has its disk? */
+bool sim_broken_allows(const struct world *w, struct store *s, const struct store_vm *vm);
+void sim_broken_start(struct world *w);
+/* After healing, which leaves the defects. */
+void sim_broken_run(struct world *w);
 
 /* ---- clients.c ---- */
 void sim_clients_start(struct world *w);

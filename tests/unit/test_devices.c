@@ -155,7 +155,7 @@ static void expect(bool wants_movable, node_id_t target, enum scheduler_fate fat
 	struct scheduler_node *nodes;
 	struct scheduler_view view;
 	struct scheduler_vm *vms;
-	size_t vm;
+	static struct scheduler_forecast forecast;
 
 	message_encode(&peer_wait_type, &(struct peer_wait){.object = "d"}, &ready);
 	node_set_devices(n, ready.data, ready.len);
@@ -166,7 +166,8 @@ static void expect(bool wants_movable, node_id_t target, enum scheduler_fate fat
 	(void)scheduler_plan(&view, &planned, 1);
 	assert_int_equal(planned.to, target);
 	assert_int_equal(scheduler_other_could_run(&view, vms), wants_movable);
-	assert_int_equal(scheduler_fate(&view, 1, &vm), fate);
+	scheduler_forecast(&view, &forecast);
+	assert_int_equal(scheduler_forecast_fate(&forecast, 0), fate);
 	free(nodes);
 	free(vms);
 	buf_free(&ready);

@@ -91,6 +91,7 @@ static void begin(void)
 				     .vm_resume = resume_cb,
 				     .vm_shutdown = shutdown_cb,
 				     .vm_kill = kill_cb,
+				     .vm_forget = resume_cb,
 				     .started_save = save_cb,
 				     .disks_serve = serve_cb,
 				     .files_progress = progress_cb,
@@ -204,6 +205,65 @@ static void one_that_shall_end_is_given_back(void **state KEDGE_UNUSED)
 	assert_int_equal(starts, 0);
 }
 
+static void an_overdue_start_is_killed(void **state KEDGE_UNUSED)
+{
+	ready = true;
+	after(1);
+	after(89 * USEC_PER_SEC);
+	assert_int_equal(kills, 0);
+	after(10 * USEC_PER_SEC);
+	assert_int_equal(kills, 1);
+	node_vm_started(n, "a", 2, 4711, 12); /* it has completed meanwhile */
+	after(1);
+	assert_int_equal(kills, 2);
+	assert_int_equal(reports, 0);
+	node_vm_ended(n, "a", 2, "QEMU exited");
+	after(1);
+	assert_true(stopped.failed && stopped.elsewhere);
+	assert_non_null(strstr(stopped.reason, "did not start"));
+}
+
+static void a_large_guest_has_longer(void **state KEDGE_UNUSED)
+{
+	struct command_vm_put put = n->vms[0].spec;
+
+	put.memory_bytes = 256ULL << 30;
+	assert_int_equal(apply(&f, &command_vm_put_type, &put), 0);
+	ready = true;
+	after(1);
+	after(500 * USEC_PER_SEC);
+	assert_int_equal(kills, 0);
+	after(500 * USEC_PER_SEC);
+	assert_int_equal(kills, 1);
+}
+
+static bool says_it_can_fail_over(void)
+{
+	struct store_cluster cluster;
+	struct store_event last;
+
+	store_cluster(f.s, &cluster);
+	assert_int_equal(store_events(f.s, cluster.event_max - 1, &last, 1), 1);
+	return strstr(last.text, "can fail over") != NULL;
+}
+
+static void a_failover_is_announced_once_it_is_armed(void **state KEDGE_UNUSED)
+{
+	struct command_movable movable = {.vm = "a", .mver = n->vms[0].mver};
+	struct command_want_movable want = {.vm = "a"};
+
+	while (store_level(f.s) < FEATURE_FAILURES)
+		assert_int_equal(apply(&f, &command_level_type, &(struct command_level){store_level(f.s) + 1}), 0);
+	assert_int_equal(apply(&f, &command_want_movable_type, &want), 0);
+	assert_int_equal(apply(&f, &command_movable_type, &movable), 0);
+	want.want = movable.movable = true;
+	movable.mver++;
+	assert_int_equal(apply(&f, &command_want_movable_type, &want), 0);
+	assert_false(says_it_can_fail_over());
+	assert_int_equal(apply(&f, &command_movable_type, &movable), 0);
+	assert_true(says_it_can_fail_over());
+}
+
 /* Agent, guard and engine were ended at once, and nobody had the page any more (L14, L17). */
 static void a_guest_whose_slot_was_lost_goes_on(void **state KEDGE_UNUSED)
 {
@@ -275,6 +335,9 @@ int main(void)
 		T(what_comes_slowly_is_waited_for),
 		T(a_disk_is_waited_for),
 		T(one_that_shall_end_is_given_back),
+		T(an_overdue_start_is_killed),
+		T(a_large_guest_has_longer),
+		T(a_failover_is_announced_once_it_is_armed),
 		T(a_guest_whose_slot_was_lost_goes_on),
 		T(a_stop_that_was_taken_back_is_over),
 	};

@@ -253,28 +253,62 @@ static void a_node_gets_no_more_than_it_can_watch(void **state KEDGE_UNUSED)
 	assert_int_equal(moves[0].vm, SLOTS_MAX + 1);
 }
 
+static struct scheduler_loss loss_of(const struct scheduler_view *view, node_id_t node)
+{
+	static struct scheduler_forecast before, after;
+
+	scheduler_forecast(view, &before);
+	scheduler_forecast_failure(&before, node_set_of(node), &after);
+	return scheduler_loss(&before, &after);
+}
+
 /* "Any one node may fail" counts only nodes where the VM can have its cards. */
 static void what_a_death_would_stop(void **state KEDGE_UNUSED)
 {
 	struct scheduler_view v = view_of(1);
-	size_t vm = 7;
 
 	vms[0].owner = 1;
 	vms[0].networks = 1;
 	nodes[1].lacks = 1;
-	assert_int_equal(scheduler_fate(&v, 1, &vm), SCHEDULER_ALL_GO_ON);
+	assert_int_equal(loss_of(&v, 1).fate, SCHEDULER_ALL_GO_ON);
 	nodes[2].memory_bytes = GIB / 2;
-	assert_int_equal(scheduler_fate(&v, 1, &vm), SCHEDULER_NO_ROOM);
+	assert_int_equal(loss_of(&v, 1).fate, SCHEDULER_NO_ROOM);
 	nodes[2].lacks = 1;
-	assert_int_equal(scheduler_fate(&v, 1, &vm), SCHEDULER_NO_PLACE);
-	assert_int_equal(vm, 0);
-	assert_int_equal(scheduler_fate(&v, 2, &vm), SCHEDULER_ALL_GO_ON);
+	assert_int_equal(loss_of(&v, 1).fate, SCHEDULER_NO_PLACE);
+	assert_int_equal(loss_of(&v, 2).fate, SCHEDULER_ALL_GO_ON);
+}
+
+static void a_failover_beyond_the_budget_is_not_tolerated(void **state KEDGE_UNUSED)
+{
+	struct scheduler_view v = view_of(1);
+
+	vms[0].owner = 1;
+	nodes[2].is_failing = true;
+	assert_int_equal(loss_of(&v, 1).overcommitted, 0);
+	vms[0].memory_bytes = scheduler_memory_budget(nodes[1].memory_bytes);
+	assert_int_equal(loss_of(&v, 1).vms, 0);
+	assert_int_equal(loss_of(&v, 1).overcommitted, 2);
+	assert_in_range(loss_of(&v, 1).shortfall_bytes, 64 << 20, 128 << 20);
+	nodes[1].is_failing = true;
+	assert_int_equal(loss_of(&v, 1).vms, 1);
+}
+
+static void a_vm_that_fails_everywhere_visits_every_node(void **state KEDGE_UNUSED)
+{
+	struct scheduler_view v = view_of(1);
+
+	vms[0].out = SCHEDULER_STOPPED;
+	vms[0].failed = vms[0].elsewhere = true;
+	vms[0].failed_on = NODE_SET_ALL;
+	for (vms[0].owner = 1; vms[0].owner <= 3; vms[0].owner++) {
+		assert_int_equal(scheduler_plan(&v, moves, 4), 1);
+		assert_int_equal(moves[0].to, vms[0].owner % 3 + 1);
+	}
 }
 
 static void a_shrunk_vm_keeps_its_space_while_it_runs(void **state KEDGE_UNUSED)
 {
 	struct scheduler_view v = view_of(2);
-	size_t vm;
 
 	vms[0].owner = 1;
 	vms[0].excess_memory_bytes = 2 * GIB;
@@ -284,9 +318,11 @@ static void a_shrunk_vm_keeps_its_space_while_it_runs(void **state KEDGE_UNUSED)
 	nodes[1].can_run = true;
 	nodes[1].memory_bytes = 2 * GIB;
 	assert_non_null(scheduler_migration_refusal(&v, &(struct scheduler_migration){.vm = 0}, 2));
-	assert_int_equal(scheduler_fate(&v, 1, &vm), SCHEDULER_ALL_GO_ON); /* with its defined size */
+	vms[1].run = false;
+	assert_int_equal(loss_of(&v, 1).fate, SCHEDULER_ALL_GO_ON); /* with its defined size */
+	vms[1].run = true;
 	vms[1].owner = 2;
-	assert_int_equal(scheduler_fate(&v, 2, &vm), SCHEDULER_NO_ROOM);
+	assert_int_equal(loss_of(&v, 2).fate, SCHEDULER_NO_ROOM);
 	vms[0].excess_memory_bytes = 0;
 	assert_null(scheduler_migration_refusal(&v, &(struct scheduler_migration){.vm = 1}, 1));
 	vms[0].excess_vcpus = 2 * SCHEDULER_VCPUS_PER_CPU - 1;
@@ -406,6 +442,8 @@ int main(void)
 		TEST(who_shall_not_run_goes_to_nobody),
 		TEST(a_node_gets_no_more_than_it_can_watch),
 		TEST(what_a_death_would_stop),
+		TEST(a_failover_beyond_the_budget_is_not_tolerated),
+		TEST(a_vm_that_fails_everywhere_visits_every_node),
 		TEST(a_shrunk_vm_keeps_its_space_while_it_runs),
 	};
 

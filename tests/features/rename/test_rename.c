@@ -23,7 +23,7 @@ static void test_every_column_is_known(void **state KEDGE_UNUSED)
 {
 	/* store/rename.c updates the former, and test_renaming.py checks the result. */
 	static const char follow[] =
-		" addresses.vm events.object guest_sizes.vm jobs.object migrations.vm placements.vm"
+		" addresses.vm events.object failures.vm guest_sizes.vm jobs.object migrations.vm placements.vm"
 		" refs.to_name repositories.vm resources.owner_name restoring.vm shutdowns.vm"
 		" vm_files.vm volumes.vm ";
 	static const char stay[] = " alerts.object site_vms.vm ";

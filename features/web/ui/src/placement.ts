@@ -11,7 +11,7 @@ import { card, facts, link, loaded, soft } from './widgets';
 
 interface Outcome { name: string; outcome: string; to: string | null; reason: string | null }
 interface Explanation { failover: Outcome | null; nodes: { name: string; eligible: boolean; reason: string | null }[] }
-interface Domain { name: string; failure: { quorum: boolean; stopped_vms: number; shortfall_bytes: number } }
+interface Domain { name: string; failure: { quorum: boolean; stopped_vms: number; shortfall_bytes: number; overcommitted?: string | null } }
 interface Capacity { nodes: Domain[]; zones: Domain[]; admission: string }
 interface Simulation { quorum: boolean; vms: Outcome[] }
 
@@ -35,7 +35,7 @@ export function placementCard(name: string): Child {
 
 function failureText({ failure }: Domain): string {
   if (!failure.quorum) return 'quorum is lost';
-  if (failure.stopped_vms === 0) return 'tolerated';
+  if (failure.stopped_vms === 0) return failure.overcommitted ? `overcommits the memory of ${failure.overcommitted}` : 'tolerated';
   const stopped = failure.stopped_vms === 1 ? '1 VM stops' : `${failure.stopped_vms} VMs stop`;
   return failure.shortfall_bytes ? `${stopped}; no capacity for ${bytes(failure.shortfall_bytes)}` : stopped;
 }

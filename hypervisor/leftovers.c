@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds the private directories and console sockets that belong to no domain. */
+#include "hypervisor/leftovers.h"
+
+#include <dirent.h>
+#include <ftw.h>
+#include <libvirt/virterror.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define OPEN_MAX_DIRS   8
+#define FILE_PATH_BYTES (2 * PATH_BYTES_MAX)
+
+typedef bool (*is_left_cb)(const struct hypervisor *h, const char *name, uid_t owner);
+
+/* Takes the result of a lookup. */
+static bool is_gone(virDomainPtr dom)
+{
+	if (!dom)
+		return virGetLastErrorCode() == VIR_ERR_NO_DOMAIN;
+	(void)virDomainFree(dom);
+	return false;
+}
+
+/* domain-ID-VM or ID-VM. In the directories of a libvirtd, only the user ID shows that the guest was ours. */
+static bool is_left_directory(const struct hypervisor *h, const char *name, uid_t owner)
+{
+	size_t prefix = strncmp(name, "domain-", strlen("domain-")) == 0 ? strlen("domain-") : 0;
+	char *end;
+	long id = strtol(name + prefix, &end, 10);
+
+	return id > 0 && *end == '-' && (h->is_embedded || owner - h->config.uids.first < h->config.uids.count) &&
+	       is_gone(virDomainLookupByID(h->conn, (int)id));
+}
+
+/* UUID.sock */
+static bool is_left_socket(const struct hypervisor *h, const char *name, uid_t owner KEDGE_UNUSED)
+{
+	char uuid[VIR_UUID_STRING_BUFLEN];
+
+	(void)snprintf(uuid, sizeof uuid, "%.36s", name);
+	return strcmp(name + strlen(uuid), ".sock") == 0 && is_gone(virDomainLookupByUUIDString(h->conn, uuid));
+}
+
+static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
+		     struct FTW *at KEDGE_UNUSED)
+{
+	return remove(path);
+}
+
+static void sweep(const struct hypervisor *h, const char *directory, is_left_cb is_left)
+{
+	DIR *dir = opendir(directory);
+	char path[FILE_PATH_BYTES];
+	struct stat st;
+
+	if (!dir)
+		return;
+	for (const struct dirent *entry; (entry = readdir(dir));) {
+		(void)snprintf(path, sizeof path, "%.1100s/%s", directory, entry->d_name);
+		if (lstat(path, &st) == 0 && is_left(h, entry->d_name, st.st_uid))
+			(void)nftw(path, remove_cb, OPEN_MAX_DIRS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+	}
+	(void)closedir(dir);
+}
+
+void leftovers_remove(const struct hypervisor *h)
+{
+	static const struct {
+		const char *embedded, *system;
+	} places[] = {
+		{"lib/qemu", "/var/lib/libvirt/qemu"},
+		{"lib/qemu/channel/target", "/var/lib/libvirt/qemu/channel/target"}, /* in Debian 12 */
+		{"run/qemu/channel", "/run/libvirt/qemu/channel"},
+	};
+	char path[FILE_PATH_BYTES];
+
+	if (h->is_test)
+		return;
+	for (size_t i = 0; i < ARRAY_LEN(places); i++) {
+		(void)snprintf(path, sizeof path, "%s/%s", h->config.root, places[i].embedded);
+		sweep(h, h->is_embedded ? path : places[i].system, is_left_directory);
+	}
+	sweep(h, h->config.console_dir, is_left_socket);
+}
