@@ -457,6 +457,8 @@ class Cluster:
     def _pid(self, i, program):
         found = processes.below(self.node(i).dir, program)
         found = [p for p in found if processes.state(p.pid) not in processes.GONE]
+        started = self.node(i).kedged
+        found.sort(key=lambda p: not started or p.pid != started.pid)  # libvirt forks kedged to create a QEMU
         return found[0].pid if found else None
 
     def signal(self, i, program, number):

@@ -26,6 +26,7 @@ class Witness:
         self.samples = 0
         self.violations = []
         self.excused = set() # VMs on a machine that is suspended whole, guard and all: P1's stated exception
+        self.awaits_output = False # a QEMU counts as paused until its console grows: faults may abandon its creation
         self.history = []   # (time, vm, node, pid, "running" | "stopped" | "gone")
         self._seen = {}     # pid -> (first seen, Process or None)
         self._last = {}     # (vm, node, pid) -> state in the history
@@ -33,6 +34,7 @@ class Witness:
         self._grew = {}     # (vm, node) -> time of the last growth
         self._arrived = set()    # (node, pid) of incoming QEMUs whose guest has executed
         self._superseded = set() # (node, pid) of the QEMUs that existed elsewhere at that moment
+        self._printed = set()    # (node, pid) of the QEMUs whose console has grown
         self._ends = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -79,6 +81,7 @@ class Witness:
     def sample(self, now):
         grown = self._read_consoles()  # first, so that the process which wrote is among the guests
         guests = self._guests(now)
+        self._printed |= {(at, pid) for vm, node in grown for at, pid, _ in guests.get(vm, ()) if at == node}
         self._compare_consoles(now, self._hand_over(grown, guests), guests)
         self._compare(now, guests)
         self._note(now, guests)
@@ -89,7 +92,7 @@ class Witness:
         there = set(processes.pids())
         for pid in set(self._seen) - there:
             del self._seen[pid]
-        for known in (self._arrived, self._superseded):
+        for known in (self._arrived, self._superseded, self._printed):
             known -= {(node, pid) for node, pid in known if pid not in there}
         guests = {}
         for pid in there:
@@ -109,7 +112,8 @@ class Witness:
             if vm in self.excused or len(found) < 2:
                 continue
             running = [(node, pid) for node, pid, state in found if state not in processes.STOPPED + processes.GONE
-                       and not self._is_receiving(node, pid) and (node, pid) not in self._superseded]
+                       and not self._is_receiving(node, pid) and (node, pid) not in self._superseded
+                       and (not self.awaits_output or (node, pid) in self._printed)]
             # The first was read before the last: it counts only if it still runs now.
             running = [(node, pid) for node, pid in running
                        if processes.state(pid) not in processes.STOPPED + processes.GONE]

@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The faults of test_life.py. Each lasts as long as its context, and strikes a node while that creates a QEMU."""
+import contextlib
+import glob
+import os
+import pathlib
+import signal
+import time
+
+import processes
+
+
+def qemu_pids(node):
+    for path in glob.glob(node.dir + "/libvirt/run/qemu/*.pid"):
+        with contextlib.suppress(OSError, ValueError):
+            if not path.endswith("/driver.pid"):
+                yield int(pathlib.Path(path).read_text())
+
+
+def await_start(c, is_over):
+    """The node and the process of the next QEMU; None if @is_over() first."""
+    known = {pid for node in c.nodes for pid in qemu_pids(node)}
+    while not is_over():
+        for node in c.nodes:
+            for pid in set(qemu_pids(node)) - known:
+                return node.number, pid
+        time.sleep(0.01)
+    return None
+
+
+def has_vcpu(pid):
+    return any(b"CPU" in processes.read(pid, f"task/{thread}/comm") for thread in os.listdir(f"/proc/{pid}/task"))
+
+
+def hold(pid):
+    """Stops QEMU once it has a vCPU: it has opened its disks by then, but has hardly read them."""
+    deadline = time.monotonic() + 5
+    with contextlib.suppress(OSError):
+        while time.monotonic() < deadline and not has_vcpu(pid):
+            time.sleep(0.001)
+        processes.send(pid, signal.SIGSTOP)
+
+
+@contextlib.contextmanager
+def cable_pulled(site, i, _qemu):
+    site.c.partition(i)
+    yield
+    site.c.heal(i)
+
+
+@contextlib.contextmanager
+def cable_pulled_in_slow_start(site, i, qemu):
+    if qemu:
+        hold(qemu)
+    with cable_pulled(site, i, qemu):
+        yield
+    if qemu and qemu in qemu_pids(site.c.node(i)) and processes.state(qemu) in processes.STOPPED:
+        is_guarded = f" process {qemu}" in pathlib.Path(site.c.node(i).log).read_text(errors="replace")
+        processes.send(qemu, signal.SIGKILL if is_guarded else signal.SIGCONT)  # only the guard may thaw a guest
+
+
+@contextlib.contextmanager
+def power_cut(site, i, _qemu):
+    site.power_off(i)
+    yield
+    site.c.start(i)
+
+
+@contextlib.contextmanager
+def site_power_cut(site, _i, _qemu):
+    for i in site.hosts:
+        site.power_off(i)
+    yield
+    for i in site.hosts:
+        site.c.start(i)
+
+
+@contextlib.contextmanager
+def agent_killed(site, i, _qemu):
+    site.c.kill(i)
+    yield
+    site.c.start(i)
+
+
+@contextlib.contextmanager
+def agent_stalled(site, i, _qemu):
+    site.c.stop(i)
+    yield
+    site.c.cont(i)
+
+
+@contextlib.contextmanager
+def engine_killed(site, i, _qemu):
+    for engine in processes.below(site.c.node(i).dir, "kedge-vol"):
+        processes.send(engine.pid, signal.SIGKILL)
+    yield
+
+
+FAULTS = {cable_pulled: 2, cable_pulled_in_slow_start: 4, power_cut: 3, site_power_cut: 1, agent_killed: 2,
+          agent_stalled: 2, engine_killed: 1}

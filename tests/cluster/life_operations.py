@@ -1,0 +1,271 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What the administrators of test_life.py do. To add an operation, write a function with @operation."""
+import itertools
+import json
+import random
+import time
+
+import harness
+from life_site import POOL, SETTLE_S, TARGET, Ledger
+
+OPERATIONS = {}  # with their weights
+VMS_MAX = 2  # of one administrator
+PATIENCE_S = 30
+EXITS_OF_BUGS = (6, 12, 14)  # denied, unknown method, internal error
+
+
+class Refused(Exception):
+    """A command has met a fault or another administrator. It may still take effect."""
+
+
+class NotNow(Exception):
+    """The operation has nothing to act on."""
+
+
+def operation(weight):
+    def register(function):
+        OPERATIONS[function] = weight
+        return function
+    return register
+
+
+def require(condition):
+    if not condition:
+        raise NotNow
+    return condition
+
+
+class Admin:
+    """Has VMs of its own, so that it knows what their disks must hold. The nodes and the CA are shared."""
+
+    def __init__(self, site, name, seed):
+        self.site, self.name, self.random = site, name, random.Random(f"{seed} {name}")
+        self.numbers = itertools.count(1)
+        self.changes = 0  # that were attempted
+
+    def kedge(self, *args, text=""):
+        c = self.site.c
+        i = random.choice([i for i in self.site.hosts if c.node(i).is_running] or self.site.hosts)
+        began = time.monotonic()
+        done = c.command(i, *args, "--json", "--yes", "--timeout", f"{PATIENCE_S}s", check=False, text=text,
+                         timeout=SETTLE_S)
+        if args[1] not in ("ls", "show"):
+            self.changes += 1
+            self.site.log(f"{self.name}@n{i} {time.monotonic() - began:.1f} s: {' '.join(args)}"
+                          + (f" -> {done.returncode} {' '.join(done.stderr.split())}" if done.returncode else ""))
+        assert done.returncode >= 0 and done.returncode not in EXITS_OF_BUGS, done
+        if done.returncode:
+            raise Refused
+        return json.loads(done.stdout)
+
+    def apply(self, document):
+        self.kedge("apply", "-f", "-", "--wait", text=json.dumps(document))
+
+    def new_name(self):
+        return f"{self.name}{next(self.numbers)}"
+
+    def vms(self):
+        return [vm for vm in self.kedge("vm", "ls")["vms"]
+                if vm["name"] in self.site.ledgers and vm["name"].startswith(self.name) and not vm["deleting"]]
+
+    def vm(self, want=None):
+        return self.random.choice(require([vm["name"] for vm in self.vms() if want in (None, vm["want"])]))
+
+    def new_vm(self, writes=()):
+        """Returns the name and the ledger."""
+        name = self.new_name()
+        return name, Ledger(self.site, name, writes)
+
+    def make_room(self, but=None):
+        for vm in [vm["name"] for vm in self.vms() if vm["name"] != but][VMS_MAX - 1 - bool(but):]:
+            self.delete(vm)
+
+    def delete(self, vm):
+        self.site.ledgers[vm].must_exist = False
+        self.kedge("vm", "rm", vm, "--wait")
+        for volume in self.kedge("volume", "ls")["volumes"]:
+            if volume["name"].startswith(vm + "."):
+                self.kedge("volume", "rm", volume["name"])
+
+    def disks(self, vm):
+        return {v["name"].split(".")[1]: v for v in self.kedge("volume", "ls")["volumes"] if v["vm"] == vm}
+
+    def nodes(self, count):
+        return ",".join(f"n{i}" for i in self.random.sample(self.site.hosts, count))
+
+
+def definition():
+    return {"memory": "32MiB", "disks": [{"name": "root", "size": "4MiB"}], "shutdown-timeout": "10s",
+            "boot": {"kernel": harness.BIOS_GUEST + "/vmlinuz", "cmdline": "kedge.pause=0.5"}}
+
+
+# --- VMs ---
+
+@operation(4)
+def create(a):
+    require(len(a.vms()) < VMS_MAX)
+    name, ledger = a.new_vm()
+    a.apply({"kind": "vm", "name": name, **definition()})
+    ledger.must_exist = True
+
+
+@operation(2)
+def delete(a):
+    a.delete(a.vm())
+
+
+@operation(8)
+def start(a):
+    a.kedge("vm", "start", a.vm("stopped"), "--wait")
+
+
+@operation(3)
+def stop(a):
+    a.kedge("vm", a.random.choice(["stop", "kill"]), a.vm("running"), "--wait")
+
+
+@operation(3)
+def restart(a):
+    a.kedge("vm", "restart", a.vm("running"))
+
+
+@operation(3)
+def resize(a):
+    a.kedge("vm", "set", a.vm(), f"memory={a.random.choice([32, 48, 64])}MiB")
+
+
+@operation(2)
+def rename(a):
+    vm, name = a.vm(), a.new_name()
+    a.kedge("vm", "stop", vm, "--wait")
+    ledger = a.site.ledgers[name] = a.site.ledgers[vm]
+    ledger.read()
+    ledger.names.append(name)
+    a.kedge("vm", "rename", vm, name)
+
+
+@operation(5)
+def migrate(a):
+    a.kedge("vm", "move", a.random.choice(require([vm["name"] for vm in a.vms() if vm["state"] == "running"])))
+
+
+@operation(2)
+def scale_set(a):
+    a.apply({"kind": "vm-set", "name": "web", "count": a.random.randrange(3), "min-ready": "1s",
+             "template": definition()})
+
+
+# --- disks ---
+
+@operation(3)
+def grow_disk(a):
+    vm = a.vm()
+    name, disk = a.random.choice(require(list(a.disks(vm).items())))
+    a.kedge("vm", "set", vm, f"disks.{name}.size={((disk['grow_to'] or disk['size']) >> 20) + 1}MiB")
+
+
+@operation(2)
+def add_disk(a):
+    vm = a.vm()
+    require(len(a.disks(vm)) == 1)
+    a.kedge("vm", "disk", "add", vm, "data", "--size", "1MiB")
+
+
+@operation(3)
+def move_disk(a):
+    vm = a.vm()
+    a.kedge("vm", "set", vm, "disks.root.nodes=" + a.nodes(1))
+
+
+@operation(3)
+def change_pool(a):
+    vm = a.vm()
+    name, disk = a.random.choice(require(list(a.disks(vm).items())))
+    a.kedge("vm", "set", vm, f"disks.{name}.pool={'default' if disk['pool'] == POOL else POOL}")
+
+
+# --- copies ---
+
+@operation(4)
+def snapshot(a):
+    vm, name = a.vm(), a.new_name()
+    writes = a.site.ledgers[vm].read()
+    a.kedge("snapshot", "create", vm, name)
+    a.site.ledgers[vm].points[name] = writes
+
+
+@operation(5)
+def roll_back(a):
+    vm = a.vm()
+    ledger = a.site.ledgers[vm]
+    point = a.random.choice(require([name for name in ledger.points if name != TARGET]))
+    a.kedge("vm", "stop", vm, "--wait")
+    ledger.roll_back(point)
+    a.kedge("snapshot", "rollback", vm, point)
+    ledger.undone -= ledger.points[point]
+
+
+@operation(2)
+def clone(a):
+    vm = a.vm()
+    a.make_room(but=vm)
+    name, ledger = a.new_vm(a.site.ledgers[vm].read())
+    a.kedge("vm", "clone", vm, name)
+    ledger.must_exist = True
+
+
+@operation(3)
+def back_up(a):
+    vm = a.vm()
+    ledger = a.site.ledgers[vm]
+    writes = ledger.read()
+    ledger.points.pop(TARGET, None)
+    a.kedge("backup", "run", vm, "--target", TARGET)
+    ledger.points[TARGET] = writes
+
+
+@operation(4)
+def restore(a):
+    vm = a.vm()
+    writes = require(a.site.ledgers[vm].points.get(TARGET))
+    a.make_room(but=vm)
+    name, ledger = a.new_vm(writes)
+    a.kedge("restore", vm, "--as", name, "--target", TARGET)
+    ledger.must_exist = True
+
+
+# --- the site ---
+
+@operation(1.5)
+def drain(a):
+    node = a.nodes(1)
+    try:
+        a.kedge("node", "drain", node)
+    finally:
+        a.kedge("node", "undrain", node)
+
+
+@operation(0.7)
+def rotate_ca(a):
+    a.kedge("cert", "rotate-ca")
+
+
+@operation(0.5)
+def replace_node(a):
+    site, c = a.site, a.site.c
+    dead, other = a.random.sample(site.hosts, 2)
+
+    def token():
+        return c.token(other, "--replace", f"n{dead}")
+
+    a.changes += 1
+    with site.hardware:
+        site.log(f"{a.name}: n{dead} dies, and is replaced")
+        site.power_off(dead)
+        try:
+            c.wait_within(token, PATIENCE_S / 2, "it may be replaced", poll=0.3, error=Refused)
+            site.erase(dead)
+            c.wait_within(lambda: c.join(dead, token()), SETTLE_S, "its replacement joins", poll=0.3)
+        finally:
+            c.start(dead)
+        c.wait_for(lambda: c.status(dead)["quorum"], SETTLE_S, "its replacement is a member")

@@ -1,0 +1,238 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The site of test_life.py: its machines, and what must hold once it has healed and once it is empty."""
+import collections
+import contextlib
+import glob
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import threading
+import time
+
+import disks
+import harness
+import processes
+import witnessed
+
+POOL, TARGET = "second", "vault"
+SETTLE_S = 200  # longer than COLD_WAIT
+REPORT_S = 20
+# Files that a node creates when it first needs them, and that belong to no object.
+PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|(started|pki/keyring|.*volumes/\.spare)$")
+# Likewise for descriptors: of the first guest network, of the first snapshot, and the links between engines.
+OPENED_ONCE = {"kedged has anon_inode:[eventfd] open": 1, "kedged has /memfd:reserve (deleted) open": 1,
+               "kedge-vol has socket open": 2}
+
+
+class Ledger:
+    """The writes that a VM's disk must hold, as its guests reported them on their consoles."""
+
+    def __init__(self, site, name, writes=()):
+        self.site, self.names, self.writes = site, [name], set(writes)
+        self.undone = set()
+        self.must_exist = False
+        self.points = {}  # the writes in each snapshot, and in the last backup
+        site.ledgers[name] = self
+
+    def read(self):
+        for name in self.names:
+            for i in self.site.hosts:
+                self.writes |= {(t.boot, t.what, t.n) for t in disks.told(self.site.c, name, i)}
+        return self.writes - self.undone
+
+    def roll_back(self, point):
+        self.undone |= self.read() - self.points[point]
+
+
+class Site:
+    def __init__(self, name, has_witness):
+        self.hosts = (1, 2) if has_witness else (1, 2, 3)
+        self.filesystem = "ext4" if has_witness else "xfs"  # snapshots are copies on one, and reflinks on the other
+        self.ledgers = {}
+        self.hardware = threading.Lock()  # a second fault during a replacement could destroy the last copy
+        site = self
+
+        class Cluster(witnessed.Witnessed if has_witness else harness.Cluster):
+            def form(self):
+                for i in site.hosts:
+                    self.own_disk(i, "4G", site.filesystem)
+                super().form()
+
+            def configure(self, i):
+                super().configure(i)
+                if i in site.hosts:
+                    add_pool(self.node(i))
+                    harness.set_option(self.node(i).dir + "/kedge.conf", "images", "keep-unused", "20s")
+
+        self.c = Cluster(name, guests=True) if has_witness else Cluster(3, namespaces=True, name=name)
+
+    def open(self):
+        self.c.witness.awaits_output = True
+        self.c.wait_ready()
+        os.mkdir(f"{self.c.root}/{TARGET}")
+        self.c.apply(1, f"kind: backup-target\nname: {TARGET}\ntype: directory\npath: {self.c.root}/{TARGET}\n")
+        self.c.command(1, "backup", "key", "export", TARGET)
+        self.settle()
+        self.when_new = self.inventory()
+        self.when_new.update({f"n{i}: {what}": n for i in self.hosts for what, n in OPENED_ONCE.items()})
+
+    def log(self, text):
+        print(f"    {time.strftime('%T', time.gmtime())} {text}\n", end="", flush=True)
+
+    def rows(self, kind):
+        return next(value for value in self.c.kedge(1, kind, "ls").values() if isinstance(value, list))
+
+    def erase(self, i):
+        """The dead node becomes a blank machine."""
+        for ledger in list(self.ledgers.values()):
+            ledger.read()
+        node = self.c.node(i)
+        harness.remove_mounts(node.dir + "/")
+        for suffix in ".img", ".pool":
+            os.unlink(node.dir + suffix)
+        shutil.rmtree(node.dir)
+        node.kedged = None
+        self.c.own_disk(i, "4G", self.filesystem)
+
+    def power_off(self, i):
+        (self.c.power_cut if self.filesystem == "ext4" and i in self.hosts else self.c.kill_node)(i)
+        pathlib.Path(self.c.node(i).dir, "run/guard.page").resolve().unlink(missing_ok=True)
+        for name in set(self.interfaces(i)) - {"lo", "eth0"}:  # they would not survive a reboot
+            subprocess.run(self.c.node(i).inside(["ip", "link", "del", name]), check=False, capture_output=True)
+
+    def interfaces(self, i):
+        shown = subprocess.check_output(self.c.node(i).inside(["ip", "-j", "link"]))
+        return [link["ifname"] for link in json.loads(shown)]
+
+    def await_none(self, find, what, seconds=SETTLE_S):
+        next_report = time.monotonic() + REPORT_S
+
+        def is_none():
+            nonlocal next_report
+            found = "\n      ".join(find())
+            if found and time.monotonic() >= next_report:
+                self.log(f"waiting until {what}: {found}")
+                next_report += REPORT_S
+            return disks.Degraded(found) if found else True
+
+        self.c.wait_within(is_none, seconds, what, poll=0.3)
+
+    # --- after healing ---
+
+    def settle(self):
+        self.await_none(self.unsettled, "the site settles")
+        self.c.witness.check()
+        assert not self.c.grave_faults(), self.c.grave_faults()
+
+    def follow_remedy(self, alert):
+        """Only for the alerts that truthfully report what the test has done."""
+        if alert["code"] == "vm-restarting":  # three faults within ten minutes
+            self.c.command(1, "vm", "restart", alert["object"])
+        elif alert["code"] == "node-drained":  # an undrain has met a fault
+            self.c.command(alert["object"], "node", "undrain")
+        elif alert["code"] == "snapshots-orphaned":
+            self.c.command(1, "backup", "rm", alert["object"], "--target", "builtin", "--yes")
+
+    def unsettled(self):
+        status, vms = self.c.status(1), self.rows("vm")
+        for alert in status["alerts"]:
+            yield f"alert {alert['code']}: {alert['text']}"
+            self.follow_remedy(alert)
+        if status["may_fail"] != "Any one node may fail.":
+            yield str(status["may_fail"])
+        for vm in vms:
+            if vm["state"] != vm["want"] or vm["deleting"]:
+                yield f"vm {vm['name']} is {vm['state']}: {vm['reason']}"
+            if vm["migration"] and vm["migration"]["state"] not in ("done", "failed"):
+                yield f"vm {vm['name']} is migrating: {vm['migration']}"
+        yield from self.wrong_qemus(vms)
+        yield from (f"job {job}" for job in self.rows("job") if job["state"] in ("pending", "running"))
+        yield from (f"volume {volume}" for volume in self.rows("volume") if not is_at_rest(volume))
+        if self.c.kedge(1, "cert", "ls")["ca"]["rotation"] not in (None, "complete"):
+            yield "the CA is being rotated"
+
+    def wrong_qemus(self, vms):
+        """Paused and prepared ones count too."""
+        wanted = collections.Counter((vm["name"], vm["node"]) for vm in vms if vm["want"] == "running")
+        found = collections.Counter((p.guest, node.name) for p in processes.below(self.c.root) if p.guest
+                                    for node in self.c.nodes if p.is_below(node.dir))
+        yield from (f"vm {vm} has an abandoned QEMU on {node}" for vm, node in found - wanted)
+        yield from (f"vm {vm} has no QEMU on {node}" for vm, node in wanted - found)
+
+    def check_data(self):
+        """Every running guest writes, and every replica has all that was acknowledged. Returns how much that is."""
+        vms = {vm["name"]: vm for vm in self.rows("vm")}
+        for ledger in self.ledgers.values():
+            assert not ledger.must_exist or set(ledger.names) & set(vms), f"vm {ledger.names} has vanished"
+        ledgers = {name: self.ledgers[name] for name in vms if name in self.ledgers}
+        before = {name: ledger.read() for name, ledger in ledgers.items()}
+        self.await_none(lambda: (name for name in ledgers if vms[name]["want"] == "running"
+                                 and ledgers[name].read() == before[name]), "all guests write")
+        self.await_none(lambda: self.lost_writes(before), "all acknowledged writes are there", 10)  # a read may be torn
+        return sum(map(len, before.values()))
+
+    def lost_writes(self, acknowledged):
+        volumes = {volume["name"]: volume for volume in self.rows("volume")}
+        for vm, writes in acknowledged.items():
+            volume = volumes[vm + ".root"]
+            pool = "" if volume["pool"] != POOL else "pools/" + POOL
+            for replica in volume["replicas"]:
+                path = os.path.join(self.c.node(replica["node"]).dir, pool, "volumes", volume["id"], "data")
+                try:
+                    disks.guest_log.check(disks.guest_log.log_on(path), [disks.guest_log.Told(*t) for t in writes])
+                except disks.guest_log.LogError as e:
+                    yield f"vm {vm} on {replica['node']}: {e}"
+
+    # --- after deleting everything ---
+
+    def delete_remaining(self):
+        commands = [(kind, "rm", row["name"]) for kind in ("vm-set", "vm", "volume") for row in self.rows(kind)]
+        commands += [("backup", "rm", row["repository"], "--target", row["target"]) for row in self.rows("backup")]
+        for command in commands:
+            yield f"{command}: {self.c.command(1, *command, '--yes', check=False).stderr}"
+
+    def inventory(self):
+        found = collections.Counter()
+        for node in self.c.nodes:
+            for path in pathlib.Path(node.dir).rglob("*"):
+                name = str(path.relative_to(node.dir))
+                if not PERMANENT.match(name) and (path.is_symlink() or not path.is_dir() or re.search(r"\d", name)):
+                    found[f"{node.name}: file {name}"] += 1
+            found.update(f"{node.name}: interface {name}" for name in self.interfaces(node.number))
+            for p in processes.below(node.dir):
+                found[f"{node.name}: process {p.program}"] += 1
+                found.update(f"{node.name}: {p.program} has {name} open" for name in descriptors(p.pid, node))
+        return found
+
+    def check_empty(self):
+        self.await_none(self.delete_remaining, "everything is deleted")
+        self.settle()
+        self.await_none(lambda: (f"{what} ({n})" for what, n in (self.inventory() - self.when_new).items()),
+                        "nothing is left", 60)
+
+
+def add_pool(node):
+    image, path = node.dir + ".pool", pathlib.Path(node.dir, "pools", POOL)
+    path.mkdir(parents=True)
+    for argv in (["truncate", "-s", "2G", image], ["mkfs.ext4", "-q", image], ["mount", "-o", "loop", image, path]):
+        subprocess.run(argv, check=True)
+    (path / "volumes").mkdir(0o700)
+    (path / "kedge-pool").write_text(POOL + "\n")
+
+
+def is_at_rest(volume):
+    replicas = volume["replicas"]
+    return (not volume["grow_to"] and not volume["filling"] and not volume["problem"]
+            and [(r["state"], r["pool"]) for r in replicas] == [("in-sync", volume["pool"])] * volume["replicas_wanted"]
+            and set(volume["nodes_wanted"]) <= {r["node"] for r in replicas})
+
+
+def descriptors(pid, node):
+    for link in glob.glob(f"/proc/{pid}/fd/*"):
+        with contextlib.suppress(OSError):
+            name = os.readlink(link).removeprefix(node.dir + "/")
+            if not PERMANENT.match(name) or name.endswith("(deleted)"):
+                yield re.sub(r":\[\d+\]$|(?<=^/dev/shm/).*", "", name)

@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The life of a site: three administrators use all features at once on real QEMUs, and faults strike meanwhile.
+
+KEDGE_TEST_SEED chooses the operations and faults; their timing differs between runs. KEDGE_LIFE_OPERATIONS sets the
+length of a run.
+"""
+import collections
+import concurrent.futures
+import os
+import random
+import threading
+import time
+import unittest
+
+import harness
+import life_faults
+from life_operations import OPERATIONS, Admin, NotNow, Refused
+from life_site import Site
+
+ROUND = 50  # operations between two checks
+FAULT_EVERY = 15  # operations, on average
+TRIES_TO_SUCCEED = 10
+
+
+def choose(generator, weights):
+    return generator.choices(list(weights), list(weights.values()))[0]
+
+
+class Life:
+    def __init__(self, site):
+        self.site, self.random = site, random.Random(harness.SEED)
+        self.admins = [Admin(site, name, harness.SEED) for name in "abc"]
+        self.tried, self.succeeded, self.faults = [], [], []
+        self.is_over = threading.Event()
+
+    def work(self, admin, until):
+        try:
+            while len(self.tried) < until and not self.is_over.is_set():
+                operation, changes = choose(admin.random, OPERATIONS), admin.changes
+                try:
+                    operation(admin)
+                    self.succeeded.append(operation.__name__)
+                except NotNow:
+                    continue
+                except Refused:
+                    self.is_over.wait(0.5)  # or an outage would use up the round
+                if admin.changes > changes:
+                    self.tried.append(operation.__name__)
+        finally:
+            self.is_over.set()
+
+    def strike(self):
+        fault, seconds = choose(self.random, life_faults.FAULTS), self.random.choice([0.5, 2, 5, 7])
+        anywhere, patience = (self.random.randint(1, 3), None), self.random.choice([0, 5, 5])
+        with self.site.hardware:
+            end = time.monotonic() + patience
+            i, qemu = life_faults.await_start(self.site.c, lambda: time.monotonic() >= end) or anywhere
+            with fault(self.site, i, qemu):
+                self.site.log(f"FAULT {fault.__name__} on n{i} for {seconds} s, QEMU {qemu}")
+                time.sleep(seconds)
+            for node in self.site.c.nodes:
+                node.wait_listening()
+        self.faults.append(fault.__name__)
+
+    def run_round(self, until):
+        self.is_over.clear()
+        with concurrent.futures.ThreadPoolExecutor(len(self.admins)) as pool:
+            workers = [pool.submit(self.work, admin, until) for admin in self.admins]
+            try:
+                due = len(self.tried) + self.random.randrange(FAULT_EVERY)
+                while not self.is_over.wait(0.1):
+                    if len(self.tried) >= due:
+                        self.strike()
+                        due = len(self.tried) + self.random.randrange(2 * FAULT_EVERY)
+            finally:
+                self.is_over.set()
+            for worker in workers:
+                worker.result()
+        self.site.log("healing")
+        self.site.settle()
+        self.site.log(f"CHECKED {len(self.tried)} operations ({len(self.succeeded)} succeeded), {len(self.faults)} "
+                      f"faults; the disks hold {self.site.check_data()} acknowledged writes")
+
+
+def live(case, operations, has_witness):
+    operations = int(os.environ.get("KEDGE_LIFE_OPERATIONS", operations))
+    site = Site(type(case).__name__, has_witness)
+    with site.c:
+        site.open()
+        life = Life(site)
+        while len(life.tried) < operations:
+            life.run_round(min(operations, len(life.tried) + ROUND))
+        tried = collections.Counter(life.tried)
+        site.log(", ".join(f"{name} {life.succeeded.count(name)}/{n}" for name, n in sorted(tried.items())))
+        site.check_empty()
+        case.assertEqual([name for name, n in tried.items() if n >= TRIES_TO_SUCCEED and name not in life.succeeded], [])
+        case.assertGreater(len(life.succeeded), len(life.tried) / 3)
+
+
+class ThreeNodes(unittest.TestCase):
+    slow = True
+
+    def test_life(self):
+        live(self, 1000, has_witness=False)
+
+
+class TwoNodesAndWitness(unittest.TestCase):
+    slow = True
+
+    def test_life(self):
+        live(self, 1000, has_witness=True)
+
+
+if __name__ == "__main__":
+    harness.main()
