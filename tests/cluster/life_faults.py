@@ -93,6 +93,7 @@ def agent_stalled(site, i, _qemu):
 def engine_killed(site, i, _qemu):
     for engine in processes.below(site.c.node(i).dir, "kedge-vol"):
         processes.send(engine.pid, signal.SIGKILL)
+    site.crashes.append(time.time())
     yield
 
 

@@ -250,7 +250,7 @@ def rotate_ca(a):
     a.kedge("cert", "rotate-ca")
 
 
-@operation(0.5)
+@operation(0.3)
 def replace_node(a):
     site, c = a.site, a.site.c
     dead, other = a.random.sample(site.hosts, 2)
@@ -263,9 +263,9 @@ def replace_node(a):
         site.log(f"{a.name}: n{dead} dies, and is replaced")
         site.power_off(dead)
         try:
-            c.wait_within(token, PATIENCE_S / 2, "it may be replaced", poll=0.3, error=Refused)
+            c.wait_within(token, PATIENCE_S / 3, "it may be replaced", poll=0.3, error=Refused)
             site.erase(dead)
             c.wait_within(lambda: c.join(dead, token()), SETTLE_S, "its replacement joins", poll=0.3)
         finally:
             c.start(dead)
-        c.wait_for(lambda: c.status(dead)["quorum"], SETTLE_S, "its replacement is a member")
+        c.wait_for(lambda: not c.status(dead)["may_fail"].startswith("No node"), SETTLE_S, "its replacement votes")

@@ -2,6 +2,7 @@
 """The site of test_life.py: its machines, and what must hold once it has healed and once it is empty."""
 import collections
 import contextlib
+import datetime
 import glob
 import json
 import os
@@ -20,6 +21,7 @@ import witnessed
 POOL, TARGET = "second", "vault"
 SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
+COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
 PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|(started|pki/keyring|.*volumes/\.spare)$")
 # Likewise for descriptors: of the first guest network, of the first snapshot, and the links between engines.
@@ -52,6 +54,7 @@ class Site:
         self.hosts = (1, 2) if has_witness else (1, 2, 3)
         self.filesystem = "ext4" if has_witness else "xfs"  # snapshots are copies on one, and reflinks on the other
         self.ledgers = {}
+        self.crashes = []  # when an engine was killed
         self.hardware = threading.Lock()  # a second fault during a replacement could destroy the last copy
         site = self
 
@@ -99,6 +102,7 @@ class Site:
 
     def power_off(self, i):
         (self.c.power_cut if self.filesystem == "ext4" and i in self.hosts else self.c.kill_node)(i)
+        self.crashes.append(time.time())
         pathlib.Path(self.c.node(i).dir, "run/guard.page").resolve().unlink(missing_ok=True)
         for name in set(self.interfaces(i)) - {"lo", "eth0"}:  # they would not survive a reboot
             subprocess.run(self.c.node(i).inside(["ip", "link", "del", name]), check=False, capture_output=True)
@@ -136,9 +140,20 @@ class Site:
         elif alert["code"] == "snapshots-orphaned":
             self.c.command(1, "backup", "rm", alert["object"], "--target", "builtin", "--yes")
 
+    def has_crashed_alone(self, volume):
+        """The limit of P9: a finding is true only in the first resync after a crash."""
+        row = self.c.kedge(1, "volume", "show", volume)["volume"]
+        found = seconds_of(row["unverified_at"])
+        crashed = max((at for at in self.crashes if at < found), default=0)
+        events = self.c.kedge(1, "events", "volume/" + volume, "--limit", "1000")["events"]
+        return not any(crashed + COMMIT_S < seconds_of(e["time"]) < found
+                       for e in events if re.fullmatch(r"all \d replicas are in sync", e["text"]))
+
     def unsettled(self):
         status, vms = self.c.status(1), self.rows("vm")
         for alert in status["alerts"]:
+            if alert["code"] == "volume-unverified" and self.has_crashed_alone(alert["object"]):
+                continue
             yield f"alert {alert['code']}: {alert['text']}"
             self.follow_remedy(alert)
         if status["may_fail"] != "Any one node may fail.":
@@ -212,6 +227,10 @@ class Site:
         self.settle()
         self.await_none(lambda: (f"{what} ({n})" for what, n in (self.inventory() - self.when_new).items()),
                         "nothing is left", 60)
+
+
+def seconds_of(text):
+    return datetime.datetime.fromisoformat(text).timestamp()
 
 
 def add_pool(node):

@@ -94,7 +94,7 @@ def live(case, operations, has_witness):
         tried = collections.Counter(life.tried)
         site.log(", ".join(f"{name} {life.succeeded.count(name)}/{n}" for name, n in sorted(tried.items())))
         site.check_empty()
-        case.assertEqual([name for name, n in tried.items() if n >= TRIES_TO_SUCCEED and name not in life.succeeded], [])
+        case.assertLessEqual({name for name, n in tried.items() if n >= TRIES_TO_SUCCEED}, set(life.succeeded))
         case.assertGreater(len(life.succeeded), len(life.tried) / 3)
 
 

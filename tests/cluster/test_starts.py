@@ -30,6 +30,7 @@ class Case(harness.ClusterCase):
     def libvirt_log(self, vm, i):
         """libvirt opens it before it creates QEMU."""
         path = pathlib.Path(self.c.node(i).dir, "libvirt/log/qemu", vm + ".log")
+        path.parent.mkdir(parents=True, exist_ok=True)
         path.unlink(missing_ok=True)
         return path
 
