@@ -118,7 +118,7 @@ static bool parse(int argc, char **argv, struct wish *ret)
 	while ((c = getopt_long(argc, argv, order, options, NULL)) != -1) {
 		if (c == '?')
 			return false;
-		if (text[c])
+		if ((size_t)c < ARRAY_LEN(text) && text[c])
 			*text[c] = optarg;
 		else
 			*flag[c] = true;
