@@ -89,12 +89,14 @@ void node_vm_started(struct node *n, const char *vm, uint64_t gen, int32_t pid, 
 		return;
 	}
 	CHECK(i && i->gen == gen && i->state == INSTANCE_STARTING);
-	if (i->killed || !node_slot_take(n, vm, pid, start_time, gen, &slot)) { /* only a guarded one may run */
+	if (!node_slot_take(n, vm, pid, start_time, gen, &slot)) { /* cannot be guarded, so it does not run */
 		n->env.vm_kill(n->env.ctx, vm, gen);
 		i->killed = true;
 		return;
 	}
 	i->slot = slot;
+	i->no_start = i->killed; /* L64: the cancellation came too late, so the next turn kills the process */
+	i->killed = false;
 	i->pid = pid;
 	move(n, i, INSTANCE_WATCHED);
 	n->env.guard_watch(n->env.ctx, slot);
@@ -265,7 +267,7 @@ static bool is_drained_off(const struct node *n, const struct store_vm *row)
 /* True: the instance is ending, or is to end now. */
 static bool is_over(struct node *n, struct instance *i, const struct judged *j)
 {
-	if (is_past(n, i, j)) { /* L15: it is lost for good; no lease needed */
+	if (i->no_start || is_past(n, i, j)) { /* L15: it is lost for good; no lease needed */
 		kill_once(n, i);
 		return true;
 	}

@@ -57,6 +57,10 @@ static void kick_cb(void *ctx KEDGE_UNUSED)
 {
 }
 
+static void slot_cb(void *ctx KEDGE_UNUSED, size_t slot KEDGE_UNUSED)
+{
+}
+
 static void shutdown_cb(void *ctx KEDGE_UNUSED, const char *vm KEDGE_UNUSED, uint64_t gen KEDGE_UNUSED)
 {
 	presses++;
@@ -88,6 +92,8 @@ static void begin(void)
 				     .page_now = now_cb,
 				     .send = send_cb,
 				     .guard_kick = kick_cb,
+				     .guard_watch = slot_cb,
+				     .guard_drop = slot_cb,
 				     .vm_resume = resume_cb,
 				     .vm_shutdown = shutdown_cb,
 				     .vm_kill = kill_cb,
