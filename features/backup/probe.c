@@ -14,12 +14,14 @@ struct hosts {
 	struct store_node v[NODES_MAX];
 	size_t n;
 	node_set_t up;
+	bool has_newcomer; /* a node that has just joined, and does not know its own name yet */
 };
 
 static void load_hosts(const struct backups_config *config, struct hosts *ret)
 {
 	ret->n = store_hosts(config->store, ret->v, NODES_MAX);
 	ret->up = 0;
+	ret->has_newcomer = false;
 	for (size_t i = 0; i < ret->n; i++)
 		if (ret->v[i].node == config->self || net_peer_is_up(config->net, ret->v[i].node))
 			ret->up |= node_set_of(ret->v[i].node);
@@ -85,6 +87,7 @@ static int ask_others(struct task *t, struct hosts *hosts, const char *token)
 		bool is_asked = host->node != t->backups->config.self && hosts->up & node_set_of(host->node);
 		int rc = is_asked ? ask_node(t, host->name, token) : 0;
 
+		hosts->has_newcomer |= rc == PROTO_E_NOT_FOUND;
 		if (rc == PROTO_E_UNKNOWN_METHOD)
 			hosts->up &= ~node_set_of(host->node);
 		else if (rc < 0)
@@ -120,10 +123,10 @@ static int test(struct task *t, struct hosts *hosts)
 
 struct outcome {
 	int rc;
-	node_set_t asked;
+	const struct hosts *asked;
 };
 
-/* A node that went down during the test says nothing about the target, so the test is repeated without it. */
+/* A node that joined or went down during the test says nothing about the target, so the test is repeated. */
 static int record_cb(struct task *t, void *arg)
 {
 	size_t slot = slot_of(t->backups, t->query.target);
@@ -135,7 +138,7 @@ static int record_cb(struct task *t, void *arg)
 	if (slot == BACKUP_TARGETS_MAX)
 		return 0;
 	load_hosts(&t->backups->config, &now);
-	if (has_failed && outcome->asked & ~(now.up & health->nodes)) {
+	if (has_failed && (outcome->asked->has_newcomer || outcome->asked->up & ~(now.up & health->nodes))) {
 		health->nodes = 0;
 		return 0;
 	}
@@ -153,7 +156,7 @@ static void test_run(struct task *t)
 	if (rc < 0)
 		return;
 	rc = test(t, &hosts);
-	if (task_call(t, record_cb, &(struct outcome){rc, hosts.up}) < 0 || rc < 0) {
+	if (task_call(t, record_cb, &(struct outcome){rc, &hosts}) < 0 || rc < 0) {
 		(void)err_wrap(&t->error, PROTO_E_CONFLICT, "backup-target '%s'", t->query.target);
 		t->error.code = PROTO_E_CONFLICT;
 		return;
