@@ -34,11 +34,13 @@ def has_vcpu(pid):
 
 def hold(pid):
     """Stops QEMU once it has a vCPU: it has opened its disks by then, but has hardly read them."""
-    deadline = time.monotonic() + 5
+    deadline = time.monotonic() + 15
     with contextlib.suppress(OSError):
-        while time.monotonic() < deadline and not has_vcpu(pid):
-            time.sleep(0.001)
         processes.send(pid, signal.SIGSTOP)
+        while time.monotonic() < deadline and not has_vcpu(pid):  # in steps, because that moment is short
+            for number in signal.SIGCONT, signal.SIGSTOP:
+                processes.send(pid, number)
+                time.sleep(0.0005 if number == signal.SIGCONT else 0.002)
 
 
 @contextlib.contextmanager
@@ -54,6 +56,7 @@ def cable_pulled_in_slow_start(site, i, qemu):
         hold(qemu)
     with cable_pulled(site, i, qemu):
         yield
+    time.sleep(2 if qemu else 0)  # it is still slow when its node learns of the failover
     if qemu and qemu in qemu_pids(site.c.node(i)) and processes.state(qemu) in processes.STOPPED:
         is_guarded = f" process {qemu}" in pathlib.Path(site.c.node(i).log).read_text(errors="replace")
         processes.send(qemu, signal.SIGKILL if is_guarded else signal.SIGCONT)  # only the guard may thaw a guest
