@@ -32,6 +32,8 @@ static void ask(struct node *n, struct instance *i, const struct store_vm *row, 
 
 	if (atomic_load(&n->config.page->beat) <= i->guarded_at || !raft->leader || now_of(n) < i->next_ask)
 		return; /* the guard has not looked since */
+	if (!node_lease_valid(n) && node_page_now(n) < i->guarded_at + 2 * n->config.timing->freeze_max)
+		return; /* a takeover may follow immediately, so the freeze must be complete, even on a slewed clock */
 	i->next_ask = now_of(n) + ASK_EVERY;
 	memcpy(m.vm, i->vm, sizeof m.vm);
 	node_send(n, raft->leader, &peer_ask_type, &m);
