@@ -109,6 +109,11 @@ bool node_lease_valid(const struct node *n KEDGE_UNUSED)
 	return false;
 }
 
+bool node_knows(const struct node *n KEDGE_UNUSED)
+{
+	return true;
+}
+
 usec_t node_lease_deadline(const struct node *n KEDGE_UNUSED)
 {
 	return 0;
