@@ -129,10 +129,23 @@ def sources_checksum():
     return zlib.crc32(subprocess.run(["sh", "-c", script], capture_output=True, check=False).stdout)
 
 
+def journal_of(args):
+    key = zlib.crc32(repr((sorted(args.words), args.shard)).encode())
+    return report.Journal("%s/%s-%08x.journal" % (report.LOGS, args.mode or "default", key))
+
+
+def keep_seed(args):
+    """A resumed run continues with the seed that it drew."""
+    path = journal_of(args).path.with_suffix(".seed")
+    with report.despite_failure(path):
+        if args.resume and "KEDGE_TEST_SEED" not in os.environ and path.exists():
+            args.seed = int(path.read_text("utf-8") or args.seed)
+        path.write_text(str(args.seed), "utf-8")
+
+
 def run(args, known, steps):
     revision = sources_checksum()
-    key = zlib.crc32(repr((sorted(args.words), args.shard)).encode())
-    journal = report.Journal("%s/%s-%08x.journal" % (report.LOGS, args.mode or "default", key))
+    journal = journal_of(args)
     passed = journal.passed() if args.resume and args.mode != "coverage" else {}  # its counters are reset
     if not passed:
         journal.clear()
@@ -172,6 +185,8 @@ def main():
     if not args.list and not prepare(args):
         print("0 passed, 1 failed")
         return 1
+    if not args.list:
+        keep_seed(args)
     known = known_steps(args)
     try:
         steps = select(args, known)
