@@ -89,7 +89,7 @@ void node_drain_blockers(struct node *n, node_id_t node, node_drain_blocker foun
 	consensus_view(n->config.consensus, &raft);
 	node_view(n, &raft, &view, &nodes, &vms);
 	for (size_t i = 0; i < view.n_nodes; i++)
-		if (nodes[i].node == node)
+		if (nodes[i].node == node || nodes[i].is_failing)
 			nodes[i].can_run = false;
 	for (size_t i = 0; i < view.n_vms; i++)
 		if (runs_on(&vms[i], node)) {

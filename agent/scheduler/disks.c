@@ -172,6 +172,8 @@ static bool is_better(const struct scheduler_disk *d, const struct scheduler_nod
 		return a_has_room;
 	if (a_beside != b_beside)
 		return a_beside;
+	if (a->is_failing != b->is_failing)
+		return b->is_failing;
 	return a->host != b->host ? a->host < b->host : a->replicas < b->replicas;
 }
 
