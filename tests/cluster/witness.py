@@ -28,6 +28,7 @@ class Witness:
         self.excused = set() # VMs on a machine that is suspended whole, guard and all: P1's stated exception
         self.awaits_output = False # a QEMU counts as paused until its console grows: faults may abandon its creation
         self.history = []   # (time, vm, node, pid, "running" | "stopped" | "gone")
+        self.freezes = []   # (time, vm, node) of each stop, but for those of a migration's QEMU that has no guest
         self._seen = {}     # pid -> (first seen, Process or None)
         self._last = {}     # (vm, node, pid) -> state in the history
         self._sizes = {}    # console file -> size
@@ -135,6 +136,8 @@ class Witness:
             state = current.get(key, "gone")
             if self._last.get(key) != state:
                 self.history.append((now, *key, state))
+                if state == "stopped" and not self._is_receiving(*key[1:]) and key[1:] not in self._superseded:
+                    self.freezes.append((now, *key[:2]))
         self._last = current
 
     def _is_receiving(self, node, pid):

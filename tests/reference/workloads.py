@@ -119,7 +119,7 @@ class Watch:
 
     def freezes(self):
         return ["%s was frozen on %s after %.1f s" % (vm, node, at - self.began)
-                for at, vm, node, _, state in list(self.c.witness.history) if at > self.began and state == "stopped"]
+                for at, vm, node in list(self.c.witness.freezes) if at > self.began]
 
     def check(self, *more):
         assert_none(self.c, [*self.drops(), *self.elections(), *self.freezes(), *more])
