@@ -5,7 +5,6 @@
 
 #include "consensus/internal.h"
 
-#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -15,17 +14,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define MAGIC         0x314b52414d474c4bULL /* "KLGMARK1" */
-#define FIELDS        (sizeof(struct watermark) / sizeof(uint64_t))
 #define SYNC_PAUSE_MS 100
 #define PROBE_MS      30000 /* without a write for this long, a sync is made only to measure it */
 #define SLOW_PROBE_MS 2000
 #define STRAIN_LASTS  (60 * USEC_PER_SEC)
-
-/* Little-endian. It fits in one sector, so it is overwritten in place. */
-struct record {
-	uint64_t magic, fields[FIELDS], crc;
-};
 
 /* Where the log will end once a write has completed, unless it is truncated meanwhile. */
 struct end {
@@ -65,87 +57,13 @@ struct watermark_writer {
 	struct {
 		uv_work_t work;
 		bool is_busy;
-		struct record record;
+		struct watermark_record record;
 		uint64_t version, wanted; /* of @record, and of @mark */
 		int error;
 		pthread_mutex_t lock; /* of the file and of the next */
 		uint64_t in_file;
 	} write;
 };
-
-/* ---- the file ---- */
-
-static struct record encode(const struct watermark *mark)
-{
-	struct record r = {.magic = htole64(MAGIC)};
-
-	memcpy(r.fields, mark, sizeof r.fields);
-	for (size_t i = 0; i < FIELDS; i++)
-		r.fields[i] = htole64(r.fields[i]);
-	r.crc = htole64(crc32c(0, &r, offsetof(struct record, crc)));
-	return r;
-}
-
-struct watermark watermark_read(const char *path)
-{
-	struct watermark mark = {0};
-	struct buf file = {0};
-	struct record r = {0};
-
-	if (file_read(path, sizeof r, &file, NULL) == 0 && file.len == sizeof r)
-		memcpy(&r, file.data, sizeof r);
-	buf_free(&file);
-	if (le64toh(r.magic) != MAGIC || le64toh(r.crc) != crc32c(0, &r, offsetof(struct record, crc)))
-		return mark;
-	for (size_t i = 0; i < FIELDS; i++)
-		r.fields[i] = le64toh(r.fields[i]);
-	memcpy(&mark, r.fields, sizeof mark);
-	return mark;
-}
-
-int watermark_write(const char *path, const struct watermark *mark, struct err *e)
-{
-	const struct record r = encode(mark);
-
-	return file_replace_vital(path, &r, sizeof r, 0600, e);
-}
-
-static uint32_t snapshot_crc(const struct raft_snapshot *snapshot)
-{
-	uint32_t crc = 0;
-
-	for (unsigned i = 0; i < snapshot->n_bufs; i++)
-		crc = crc32c(crc, snapshot->bufs[i].base, snapshot->bufs[i].len);
-	return crc;
-}
-
-static uint64_t snapshot_last_command(const struct raft_snapshot *snapshot)
-{
-	char cluster[40];
-	uint64_t index;
-
-	return store_image_index(snapshot->bufs[0].base, snapshot->bufs[0].len, cluster, &index) == 0 ? index
-												      : snapshot->index;
-}
-
-struct watermark watermark_of(uint64_t server, const struct log_content *log)
-{
-	struct watermark mark = {.server = server, .term = log->term, .vote = log->vote};
-
-	if (log->snapshot) {
-		mark.last_term = log->snapshot->term;
-		mark.last_index = mark.snapshot_index = log->snapshot->index;
-		mark.last_command = snapshot_last_command(log->snapshot);
-		mark.snapshot_crc = snapshot_crc(log->snapshot);
-	}
-	for (size_t i = 0; i < log->n; i++) {
-		mark.last_term = log->entries[i].term;
-		mark.last_index = log->start + i;
-		if (log->entries[i].type == RAFT_COMMAND)
-			mark.last_command = mark.last_index;
-	}
-	return mark;
-}
 
 /* ---- writing and syncing ---- */
 
@@ -226,7 +144,7 @@ static void sync_step(struct watermark_writer *w)
 }
 
 /* [any] Unless a later version is there. Returns an errno. */
-static int write_record(struct watermark_writer *w, const struct record *r, uint64_t version)
+static int write_record(struct watermark_writer *w, const struct watermark_record *r, uint64_t version)
 {
 	unsigned tries = 0;
 	int error = 0;
@@ -244,7 +162,7 @@ static int write_record(struct watermark_writer *w, const struct record *r, uint
 
 static void overwrite(struct watermark_writer *w)
 {
-	const struct record r = encode(&w->mark);
+	const struct watermark_record r = watermark_encode(&w->mark);
 	int error = write_record(w, &r, ++w->write.wanted);
 
 	if (error)
@@ -308,7 +226,7 @@ static void save_soon(struct watermark_writer *w)
 	if (w->write.is_busy)
 		return;
 	w->write.is_busy = true;
-	w->write.record = encode(&w->mark);
+	w->write.record = watermark_encode(&w->mark);
 	w->write.version = w->write.wanted;
 	CHECK(uv_queue_work(w->pause.loop, &w->write.work, write_cb, written_cb) == 0);
 }
@@ -468,7 +386,7 @@ static void checksum_cb(struct consensus *c KEDGE_UNUSED, void *checksum)
 {
 	struct checksum *sum = checksum;
 
-	sum->crc = sum->snapshot ? snapshot_crc(sum->snapshot) : 0;
+	sum->crc = sum->snapshot ? watermark_snapshot_crc(sum->snapshot) : 0;
 }
 
 static void checksum_begin(struct watermark_writer *w, struct checksum *sum, work_function done)
@@ -523,7 +441,7 @@ static int put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_pu
 
 	if (trailing == 0) { /* the leader's snapshot replaces the log */
 		w->mark.snapshot_index = w->mark.snapshot_crc = 0;
-		w->last_command = snapshot_last_command(snapshot);
+		w->last_command = watermark_snapshot_last_command(snapshot);
 		lower(w, snapshot->index);
 	}
 	*p = (struct put){{.data = p}, req, cb, end_of(w, snapshot->term), snapshot, trailing == 0, {0}};

@@ -19,6 +19,11 @@ struct watermark {
 	uint64_t snapshot_index, snapshot_crc; /* libraft does not checksum snapshot data */
 };
 
+/* Little-endian. It fits in one sector, so it is overwritten in place. */
+struct watermark_record {
+	uint64_t magic, fields[sizeof(struct watermark) / sizeof(uint64_t)], crc;
+};
+
 /* The results of raft_io.load. */
 struct log_content {
 	raft_term term;
@@ -72,6 +77,9 @@ void log_content_free(struct log_content *log);
 struct watermark watermark_read(const char *path);
 int watermark_write(const char *path, const struct watermark *mark, struct err *e) KEDGE_MUST_CHECK;
 struct watermark watermark_of(uint64_t server, const struct log_content *log);
+struct watermark_record watermark_encode(const struct watermark *mark);
+uint32_t watermark_snapshot_crc(const struct raft_snapshot *snapshot);
+uint64_t watermark_snapshot_last_command(const struct raft_snapshot *snapshot);
 
 /* Wrap d->io so that config->watermark follows the log once that is loaded. */
 void watermark_attach(struct disk *d, const struct consensus_config *config, const struct consensus_callbacks *cb);
