@@ -238,7 +238,6 @@ class CutOfThree(Cut):
 
 
 class Power(DiskCase):
-    slow = True
     needs_linux = True
     own_disks = True
 

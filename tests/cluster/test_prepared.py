@@ -40,8 +40,6 @@ def wait_gone(c: Any, qemu: Any) -> None:
 
 
 class RealQemu(unittest.TestCase):
-    slow = True
-
     def assert_silent(self, c: Any, qemu: Any) -> None:
         node = c.node(qemu.node)
         self.assertEqual(pathlib.Path(node.console_log(VM)).read_bytes(), b"")

@@ -177,8 +177,6 @@ class ShortCutsOfTwo(ShortCuts):
 class Processes(LoadedCase):
     """Processes that stand still or die."""
 
-    slow = True
-
     def stand_still(self, node):
         os.kill(self.e.procs[node].pid, signal.SIGSTOP)
 
