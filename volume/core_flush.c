@@ -205,7 +205,7 @@ static bool may_follow(const struct volume_core *c, unsigned slot, const struct 
 static void send_it(struct volume_core *c)
 {
 	const struct op *with = c->flush.with;
-	uint8_t to = core_required(c) & (uint8_t)~(c->flush.sent | c->flush.acked);
+	uint8_t to = core_required(c) & (uint8_t) ~(c->flush.sent | c->flush.acked);
 
 	if (with && !PLANTED(flush_overtakes_write))
 		to &= with->sent | with->acked;

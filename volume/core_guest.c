@@ -241,7 +241,7 @@ void guest_send(struct volume_core *c, struct op *op)
 						       [VOLUME_ZERO] = VOLUME_F_ZERO,
 						       [VOLUME_TRIM] = VOLUME_F_TRIM,
 						       [VOLUME_CLONE] = VOLUME_F_CLONE};
-	uint8_t to = recipients(c, op) & (uint8_t)~(op->sent | op->acked);
+	uint8_t to = recipients(c, op) & (uint8_t) ~(op->sent | op->acked);
 
 	if (!to)
 		return;

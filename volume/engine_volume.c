@@ -417,17 +417,21 @@ static void close_ended(struct vol *v, usec_t now)
 	v->again = v->step == VOL_FAILED && v->force ? now + back_off(v->breaks, BREAK_MAX) : now;
 }
 
+static void tick_core(struct vol *v, usec_t now)
+{
+	const struct pool *p = v->place.pool;
+
+	volume_core_disk_load(v->core,
+			      backlog_load(&v->backlog, &p->disk, now) | (room_is_short(p) ? VOLUME_LOAD_SHORT : 0));
+	links_tell(v->g->links, v, now);
+	volume_core_tick(v->core, now);
+	v->window.is_lifted = volume_core_waits_for_room(v->core);
+}
+
 void vol_step(struct vol *v, usec_t now)
 {
-	if (v->step == VOL_OPEN) {
-		const struct pool *p = v->place.pool;
-
-		volume_core_disk_load(v->core, backlog_load(&v->backlog, &p->disk, now) |
-						       (room_is_short(p) ? VOLUME_LOAD_SHORT : 0));
-		links_tell(v->g->links, v, now);
-		volume_core_tick(v->core, now);
-		v->window.is_lifted = volume_core_waits_for_room(v->core);
-	}
+	if (v->step == VOL_OPEN)
+		tick_core(v, now);
 	if (v->step == VOL_OPEN) { /* still */
 		meta_grow(v, now);
 		scrub_turn(v, now);

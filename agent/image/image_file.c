@@ -16,7 +16,7 @@
 #define READ_BYTES  (256u << 10)
 #define PART        ".part"
 #define SPARE_BYTES (256u << 20) /* that stay free: the cluster's log is on that disk too */
-#define CACHED_MAX (2u << 20)
+#define CACHED_MAX  (2u << 20)
 
 struct image_writer {
 	char folder[PATH_BYTES_MAX], part[IMAGE_PATH_MAX];
