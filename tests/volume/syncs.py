@@ -12,7 +12,7 @@ import subprocess
 from engines import timeout_for, wait_for
 
 MIB = 1 << 20
-SYNCS = ("fdatasync", "fsync", "sync_file_range", "syncfs", "sync", "msync")
+SYNCS = ("fdatasync", "fsync", "syncfs", "sync", "msync")  # the sync_file_range of V61 flushes no device
 WRITES = ("pwrite64", "pwritev", "pwritev2", "write", "writev")
 
 
