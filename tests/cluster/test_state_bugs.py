@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """What a cluster does about bugs that strike every node alike. state_bugs.c injects them."""
 import os
+import pathlib
 import re
 import signal
 import unittest
@@ -68,6 +69,10 @@ class Buggy(harness.Cluster):
 
         self.supervise(agree, "all nodes have the same state, and no alert of crashes")
 
+    def has_saved(self, i, text):
+        """On a busy disk, the files follow the applied state."""
+        return any(text in path.read_bytes() for path in pathlib.Path(self.node(i).dir).glob("state.db*"))
+
     def names(self, i=1):
         return [vm["name"] for vm in self.kedge(i, "vm", "ls")["vms"]]
 
@@ -118,6 +123,7 @@ class WithoutASkip(unittest.TestCase):
     def test_crashes_at_the_start_are_reported_until_a_corrected_release(self):
         with WithoutGuests(3, name="start") as c:
             c.apply(1, VM % ("crashes-reader", "x"))
+            c.wait_for(lambda: all(c.has_saved(i, b"crashes-reader") for i in (1, 2)), 30, "the row is saved")
             c.wait_recovered()
             for i in (1, 2):
                 c.kill(i)
