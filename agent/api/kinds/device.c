@@ -4,6 +4,7 @@
 
 #include "agent/api/scope.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,6 +37,14 @@ static int check_overlap(struct plan *plan, const char *other, struct mistake *m
 	return rc;
 }
 
+static int refuse_node(const struct device_spec *spec, const struct device_node *entry, struct mistake *m)
+{
+	char field[48];
+
+	(void)snprintf(field, sizeof field, "nodes.%td.node", entry - spec->nodes);
+	return mistake_reference(m, mistake_set(m, NULL, "node '%s' not found (kedge node ls)", entry->node), field);
+}
+
 /* The entry of a node that was removed may stay, for its replacement. */
 static int validate(struct plan *plan, struct mistake *m)
 {
@@ -46,8 +55,7 @@ static int validate(struct plan *plan, struct mistake *m)
 
 	for (const struct device_node *entry = spec->nodes; entry < spec->nodes + spec->n_nodes; entry++)
 		if (!method_find_node(plan->api, entry->node) && !(plan->old && device_spec_on(plan->old, entry->node)))
-			return mistake_reference(
-				m, mistake_set(m, NULL, "node '%s' not found (kedge node ls)", entry->node), "nodes");
+			return refuse_node(spec, entry, m);
 	for (size_t i = 0; i < n && rc == 0; i++)
 		if (strcmp(all[i].name, plan->name) != 0)
 			rc = check_overlap(plan, all[i].name, m);
