@@ -125,6 +125,9 @@ class Schedule(unittest.TestCase):
             e.client(1, "disk").close()
 
         start()
+        with e.client(1, "disk") as client:  # a scrub skips holes
+            for mib in range(128):
+                client.write(mib << 20, b"s" * (1 << 20))
         replica = pathlib.Path(e.replica(1, "disk"))
         self.assertFalse(scrub()["on"])
         e.stop(1)
@@ -134,7 +137,7 @@ class Schedule(unittest.TestCase):
         wait_for(position.exists, 20, "the position is saved")
         e.kill(1)
         self.assertRegex(position.read_text(), r"^1000 [1-9]\d*\n$")
-        position.write_text("1000 16380\n")  # instead of 17 minutes
+        position.write_text("1000 16380\n")  # instead of two minutes
         start()
         wait_for(lambda: (replica / "scrubbed").stat().st_mtime > 1000, 20, "the scrub resumes and completes")
 
