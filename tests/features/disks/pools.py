@@ -165,6 +165,6 @@ class Writer(threading.Thread):
         self.wait()
         with self.lock:
             for at in range(0, len(self.content), 4 * MIB):
-                piece = bytearray(4 * MIB)
+                piece = bytearray(min(4 * MIB, len(self.content) - at))
                 self.request(lambda handle, piece=piece, at=at: handle.aio_pread(piece, at))
                 assert piece == self.content[at:at + len(piece)], "%s differs after %d MiB" % (self.volume, at // MIB)

@@ -3,7 +3,6 @@
 """The only replica of a volume, while pools are lost, hang or become read-only, and while its engine restarts."""
 import os
 import pathlib
-import pathlib
 import signal
 import unittest
 
