@@ -221,7 +221,8 @@ class Placement(harness.ClusterCase):
         http = web.client(self.c, role="operator")
         self.assertEqual(http.request("PUT", "/v1/placement-policies/default", {"admission": "ignore"}).status, 403)
         self.assertEqual(http.ok("GET", "/v1/capacity/simulate?fail=front"),
-                         {"failed": ["n1", "n2"], "quorum": False, "tolerated": False, "overcommitted": None, "vms": []})
+                         {"failed": ["n1", "n2"], "quorum": False, "tolerated": False, "overcommitted": None,
+                          "vms": []})
         self.assertEqual([zone["failure"]["quorum"] for zone in http.ok("GET", "/v1/capacity")["zones"]], [False, True])
         self.assertEqual(http.ok("GET", "/v1/vms/a/explain")["nodes"][0]["obstacle"], "selector")
 
