@@ -222,6 +222,11 @@ static bool connects(uint16_t port)
 	return ret;
 }
 
+/* The kernel can take a second to use a new link, and a busy machine as long to start a probe. */
+#define EVENTUALLY(condition)                      \
+	for (int tries = 0; !(condition); tries++) \
+	assert_true(tries < TRIES / 10)
+
 /* A guest reaches its node's names and addresses, and neither its other ports nor another network of the cluster. */
 static void a_guest_and_its_node(void **state KEDGE_UNUSED)
 {
@@ -236,12 +241,12 @@ static void a_guest_and_its_node(void **state KEDGE_UNUSED)
 		     " ip link add guest5 type veth peer name eth0 netns $OTHER && ip link set guest5 master kn5 up &&"
 		     " ip -n $OTHER addr add 10.9.0.66/24 dev eth0 && ip -n $OTHER link set eth0 up &&"
 		     " echo 1 >/proc/sys/net/ipv4/ip_forward"));
-	assert_true(connects(7443));
-	assert_true(passage_out(&p, "kn5", "10.9.0.200", "kn6"));
+	EVENTUALLY(connects(7443));
+	EVENTUALLY(passage_out(&p, "kn5", "10.9.0.200", "kn6"));
 	if (filter_gateway("kn5", "10.9.0.0/24", &e) < 0)
 		fail_msg("%s", e.text);
-	assert_true(reaches("10.9.0.1"));
-	assert_true(connects(53));
+	EVENTUALLY(reaches("10.9.0.1"));
+	EVENTUALLY(connects(53));
 	assert_false(connects(7443));
 	assert_false(passage_out(&p, "kn5", "10.9.0.200", "kn6"));
 	assert_true(passage_out(&canceled, "kn5", "10.9.0.200", "kn6"));
@@ -266,12 +271,10 @@ static void a_stranger_with_a_tunnel(void **state KEDGE_UNUSED)
 		     " ip -n $OTHER link set in up && ip -n $OTHER addr add 10.9.0.66/24 dev in"));
 	assert_int_equal(links_tunnel("kv5", &t, &e), 0);
 	assert_int_equal(filter_tunnel("kv5", "10.9.0.1", nodes, 7443, &e), 0);
-	for (int i = 0; i < TRIES / 10 && !reaches("10.9.0.254"); i++)
-		;
-	assert_true(reaches("10.9.0.254")); /* the control: it is a node */
+	EVENTUALLY(reaches("10.9.0.254")); /* the control: it is a node */
 	assert_int_equal(filter_tunnel("kv5", "10.9.0.1", others, 7443, &e), 0);
 	assert_false(reaches("10.9.0.254"));
-	assert_true(reaches("10.7.0.1"));
+	EVENTUALLY(reaches("10.7.0.1"));
 	filter_tunnel_remove("kv5");
 }
 
