@@ -1,7 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
-# Installs the test programs that Debian lacks into build/servers: MinIO, Vault and OpenTofu with micromamba, and Azurite,
-# oidc-provider, axe-core and Grafana's schema with npm. If one cannot be installed, it fails after trying the others.
+# Installs the test programs that Debian lacks into build/servers: MinIO, Vault, OpenTofu and Docker Compose with
+# micromamba, and Azurite, oidc-provider, axe-core and Grafana's schema with npm. If one cannot be installed, it fails
+# after trying the others.
 set -u
 cd "$(dirname "$0")/.." || exit
 servers=$PWD/build/servers status=0
@@ -30,6 +31,8 @@ provide vault micromamba create --quiet --yes --prefix "$servers/vault" --overri
 	vault=2.0.1
 provide opentofu micromamba create --quiet --yes --prefix "$servers/opentofu" --override-channels \
 	--channel conda-forge opentofu=1.11.5
+provide docker-compose micromamba create --quiet --yes --prefix "$servers/docker-compose" --override-channels \
+	--channel conda-forge --no-deps docker-compose=5.5.1
 provide oidc-provider npm install --prefix "$servers/oidc-provider" --ignore-scripts --no-audit --no-fund \
 	--no-update-notifier --loglevel=error oidc-provider@9.16.1
 provide axe-core npm install --prefix "$servers/axe-core" --ignore-scripts --no-audit --no-fund --no-update-notifier \

@@ -176,7 +176,7 @@ def everything(preset, seed):
     for step in steps:
         step.needs = tuple(steps[0].name if name == "build" else name for name in step.needs)
         step.env = {**step.env, **({} if step.name in DEFAULT else soaks), "KEDGE_TEST_SEED": str(seed)}
-        if step.name in DEFAULT and "test-guest" in step.needs:  # a few boots are cheaper than compiling a kernel
+        if not step.slow and "test-guest" in step.needs:  # a few boots are cheaper than compiling a kernel
             step.needs = tuple(name for name in step.needs if name != "test-guest")
             step.env["KEDGE_TEST_DEMO_GUEST"] = "1"
         if step.name in LONGEST:

@@ -219,6 +219,13 @@ class Runner(Case):
             journal.add(outcome)
         self.assertEqual(journal.passed(), {"good": Outcome("good", 2), "fixed": Outcome("fixed", 1)})
 
+    def test_only_a_resumed_run_keeps_its_seed(self):
+        runs = [main.arguments(["--all", *more]) for more in ([], ["--resume"], [])]
+        with mock.patch.object(report, "LOGS", self.dir):
+            for args in runs:
+                main.keep_seed(args)
+        self.assertEqual([args.seed == runs[0].seed for args in runs], [True, True, False])
+
     def test_a_journal_that_cannot_be_cleared_skips_nothing(self):
         self.run_journaled(shell("step", PASS))
         with mock.patch.object(pathlib.Path, "write_text", side_effect=OSError):
@@ -241,6 +248,7 @@ class Selection(Case):
     def test_ci_contains_the_default_run_and_builds_two_releases(self):
         steps = selected("--ci")
         self.assertEqual({*plan.DEFAULT, "lint", "style", "unit-asan", "systemd"} - steps.keys(), set())
+        self.assertNotIn("test-guest", steps)
         self.assertEqual({name for name in steps if name.startswith("release-")},
                          {"release-" + commit[:7] for commit in (first_release.COMMIT, first_release.PREVIOUS)},
                          "a class that needs another release must set slow = True")

@@ -19,7 +19,8 @@ import yaml
 
 import harness
 
-DOCKER_COMPOSE = shutil.which("docker-compose")
+DOCKER_COMPOSE = (shutil.which(harness.ROOT + "/build/servers/docker-compose/bin/docker-compose")
+                  or shutil.which("docker-compose"))
 ADDRESS = "192.0.2.80"
 SHARE_MIN = 0.8
 

@@ -85,19 +85,6 @@ class Conversion(Files):
         for part in ("81 is not published", "82 is not published", "'debug': none of its profiles"):
             self.assertIn(part, "\n".join(notes))
 
-    @unittest.skipUnless(survey.DOCKER_COMPOSE, "docker-compose is not installed")
-    def test_it_agrees_with_docker_compose(self):
-        forms = ["$%s", "${%s}x", "$$%s", "$ %s", *("${%s" + sign + "a${SET}{b}}c" for sign in ("-", ":-", "+", ":+"))]
-        values = [form % name for form, name in itertools.product(forms, ("SET", "EMPTY", "UNSET"))]
-        more = {"services": {"child": {"environment": {f"V{i}": value for i, value in enumerate(values)}}}}
-        directory = self.write(SYNTAX | {"more.yaml": json.dumps(more)})
-        variables = {"SET": "s", "EMPTY": "", "COMPOSE_PROJECT_NAME": "shop"}
-        for ours, theirs in (([".", "--profile", "debug"], ["--profile", "debug"]),
-                             (["compose.yaml", "--override", "more.yaml"], ["-f", "compose.yaml", "-f", "more.yaml"])):
-            services = survey.reference(directory, *theirs, variables=variables)
-            self.assertEqual(survey.services_of(survey.convert(directory, *ours, *ADDRESS, variables=variables)[0]),
-                             {name: survey.expected(service) for name, service in services.items()})
-
     def test_a_refusal_names_the_service_and_the_key(self):
         for key, service in REFUSED.items():
             with self.subTest(key), self.assertRaisesRegex(harness.KedgeError, f"service 'web': {key}: "):
@@ -172,6 +159,23 @@ class Conversion(Files):
             self.assertIn("TZ=UTC", printed)
             self.assertNotIn("hunter2", printed)
         self.assertEqual((directory / "out/vms.yaml").stat().st_mode & 0o777, 0o600)
+
+
+class Reference(Files):
+    step_needs = ("servers",)
+
+    @unittest.skipUnless(survey.DOCKER_COMPOSE, "docker-compose is not installed")
+    def test_it_agrees_with_docker_compose(self):
+        forms = ["$%s", "${%s}x", "$$%s", "$ %s", *("${%s" + sign + "a${SET}{b}}c" for sign in ("-", ":-", "+", ":+"))]
+        values = [form % name for form, name in itertools.product(forms, ("SET", "EMPTY", "UNSET"))]
+        more = {"services": {"child": {"environment": {f"V{i}": value for i, value in enumerate(values)}}}}
+        directory = self.write(SYNTAX | {"more.yaml": json.dumps(more)})
+        variables = {"SET": "s", "EMPTY": "", "COMPOSE_PROJECT_NAME": "shop"}
+        for ours, theirs in (([".", "--profile", "debug"], ["--profile", "debug"]),
+                             (["compose.yaml", "--override", "more.yaml"], ["-f", "compose.yaml", "-f", "more.yaml"])):
+            services = survey.reference(directory, *theirs, variables=variables)
+            self.assertEqual(survey.services_of(survey.convert(directory, *ours, *ADDRESS, variables=variables)[0]),
+                             {name: survey.expected(service) for name, service in services.items()})
 
 
 class Applied(Services, Files):
