@@ -235,6 +235,8 @@ void scheduler_judge(const struct scheduler_view *view, size_t vm, struct schedu
 	for (size_t i = 0; i < view->n_nodes; i++) {
 		ret[i].obstacle = layout_obstacle(&l, &c, &view->vms[vm], &view->nodes[i]);
 		ret[i].drawback = drawback_of(rules_penalty(&c, &view->vms[vm], &view->nodes[i]));
+		if (view->nodes[i].is_failing)
+			ret[i].drawback = "has failed to run a VM, so a failover tries it last";
 	}
 }
 

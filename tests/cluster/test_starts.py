@@ -6,6 +6,7 @@ import pathlib
 import signal
 import time
 
+import disks
 import harness
 import life_faults
 import processes
@@ -67,6 +68,10 @@ class BrokenNodes(Case):
         c.wait_for(lambda: self.blamed() == ["n1"], DEADLINE, "an alert names n1")
         c.wait_for(lambda: "If node n2 fails, vm till stops" in c.status(1)["may_fail"], DEADLINE, "status says so")
         self.assertRegex(c.command(1, "capacity").stdout, r"(?s)n1 +- +failing.*N\+1: no")
+        self.assertRegex(c.command(1, "vm", "explain", "till").stdout, "n1 .*a failover tries it last")
+        c.command(1, "volume", "create", "new", "--size", "4MiB", "--replicas", "2", "--wait")
+        self.assertCountEqual([r["node"] for r in disks.volume(c, 1, "new")["replicas"]], ["n2", "n3"])
+        c.command(1, "volume", "rm", "new")
         leader = c.leader()
         c.kill(leader)
         c.start(leader)
