@@ -138,6 +138,8 @@ class Site:
             self.c.command(1, "vm", "restart", alert["object"])
         elif alert["code"] == "node-drained":  # an undrain has met a fault
             self.c.command(alert["object"], "node", "undrain")
+        elif alert["code"] == "job-failed" and "but only 1 node is up" in alert["text"]:  # a new disk, in an outage
+            self.c.command(1, "job", "cancel", alert["object"])
         elif alert["code"] == "snapshots-orphaned":
             self.c.command(1, "backup", "rm", alert["object"], "--target", "builtin", "--yes")
 

@@ -136,6 +136,7 @@ class MixedLoad(unittest.TestCase):
         watch.check()
         self.assertFalse(peak[0].done(), "the copies have ended")
         c.partition(1)
+        c.wait_for(watch.freezes, DEADLINE, "the watch sees a real freeze")
         c.kill_node(1)
         c.wait_for(lambda: c.leader_of((2, 3)) in (2, 3), DEADLINE, "there is a leader")
 
