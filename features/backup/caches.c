@@ -68,39 +68,38 @@ static bool is_expired(int lock, bool is_orphan)
 	       (is_orphan || backup_age((usec_t)st.st_mtime * USEC_PER_SEC, clock_wall()) >= UNUSED_MAX);
 }
 
-/* The lock goes last, so that an interrupted removal is repeated. Returns whether the copy is gone. */
-static bool sweep_copy(int cache, const char *name, bool is_orphan)
+/* The lock goes last, so that an interrupted removal is repeated. An interrupted process can leave empty directories.
+ */
+static void sweep_copy(int cache, const char *name, bool is_orphan)
 {
 	DIR *copy = open_directory(cache, name);
 	int lock = copy ? openat(dirfd(copy), "lock", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC) : -1;
-	bool is_gone = lock >= 0 && is_expired(lock, is_orphan) && flock(lock, LOCK_EX | LOCK_NB) == 0;
 
-	if (is_gone) {
+	if (lock >= 0 && is_expired(lock, is_orphan) && flock(lock, LOCK_EX | LOCK_NB) == 0) {
 		for (const struct dirent *entry; (entry = readdir(copy));)
 			if (strcmp(entry->d_name, "lock") != 0)
 				(void)unlinkat(dirfd(copy), entry->d_name, 0);
 		(void)unlinkat(dirfd(copy), "lock", 0);
-		(void)unlinkat(cache, name, AT_REMOVEDIR);
 	}
+	(void)unlinkat(cache, name, AT_REMOVEDIR);
 	if (lock >= 0)
 		(void)close(lock);
 	if (copy)
 		(void)closedir(copy);
-	return is_gone;
 }
 
 static void sweep_cache(int parent, const char *name, bool is_orphan)
 {
 	DIR *cache = open_directory(parent, name);
-	bool has_shrunk = false, is_unused;
+	bool is_unused;
 
 	if (!cache)
 		return;
 	is_unused = flock(dirfd(cache), LOCK_EX | LOCK_NB) == 0;
 	for (const struct dirent *entry; is_unused && (entry = readdir(cache));)
 		if (entry->d_name[strspn(entry->d_name, "0123456789")] == '\0')
-			has_shrunk |= sweep_copy(dirfd(cache), entry->d_name, is_orphan);
-	if (has_shrunk)
+			sweep_copy(dirfd(cache), entry->d_name, is_orphan);
+	if (is_unused)
 		(void)unlinkat(parent, name, AT_REMOVEDIR);
 	(void)closedir(cache);
 }

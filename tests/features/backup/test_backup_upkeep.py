@@ -165,11 +165,13 @@ class Upkeep(test_backups.StoppedVms):
                     os.utime("%s/0/%s" % (path, file), times)
             return path
         recent, busy, idle = foreign_cache("recent", None), foreign_cache("busy", old), foreign_cache("idle", old)
+        for unfinished in ("-empty", "-lockless/0"):
+            os.makedirs(idle + unfinished)
         with open(busy + "/0/lock", "rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             c.kill(1)
             c.start(1)
-            c.wait_for(lambda: not os.path.exists(idle), 60, "the unused cache is removed")
+            c.wait_for(lambda: not glob.glob(idle + "*"), 60, "the unused caches are removed")
             self.run_kedge("backup", "verify", "used")
             self.assertEqual([os.path.exists(path + "/0/same") for path in (own, recent, busy)], [True] * 3)
         self.check_repository("used")
