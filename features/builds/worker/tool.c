@@ -38,6 +38,9 @@ static bool limit_files(const char *program)
 		     {dirname(xstrdup(program)), ACCESS_FILE},
 		     {"/etc/ld.so.cache", ACCESS_FILE},
 		     {"/etc/mke2fs.conf", ACCESS_FILE},
+#ifdef KEDGE_SANITIZED /* the runtime reads its options and its stack there */
+		     {"/proc", ACCESS_FILE},
+#endif
 		     {"/dev/urandom", ACCESS_FILE},
 		     {"/dev/null", ACCESS_FILE | LANDLOCK_ACCESS_FS_WRITE_FILE}};
 	const struct landlock_ruleset_attr attr = {.handled_access_fs = ACCESS_ALL};
@@ -70,6 +73,9 @@ static _Noreturn void become(const char **argv, bool is_confined, const sigset_t
 	(void)setpgid(0, 0);
 	(void)sigprocmask(SIG_UNBLOCK, signals, NULL);
 	(void)signal(SIGPIPE, SIG_DFL);
+#ifdef KEDGE_SANITIZED
+	(void)setenv("ASAN_OPTIONS", "detect_leaks=0", 1); /* it cannot inspect its own threads */
+#endif
 	if (is_confined && (!limit_files(argv[0]) || !limit_calls())) {
 		(void)fprintf(stderr, "the node's kernel lacks Landlock 2 or seccomp; use Debian's\n");
 	} else {

@@ -47,6 +47,7 @@ umount-all
 
 class Files(test_ui.UiCase):
     slow = True
+    under_asan = False  # libguestfs boots a guest
     step_needs = ("guestfs",)
 
     @classmethod
