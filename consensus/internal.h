@@ -122,7 +122,8 @@ struct consensus {
 			       const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
 	int (*io_snapshot_get)(struct raft_io *io, struct raft_io_snapshot_get *req, raft_io_snapshot_get_cb cb);
 	void (*io_close)(struct raft_io *io, raft_io_close_cb cb);
-	raft_term got_term; /* of the snapshot that is being handed to libraft, else 0 */
+	bool answers_old_term; /* libraft is being handed entries or a snapshot of an earlier term */
+	raft_term got_term;    /* of the snapshot that is being handed to libraft, else 0 */
 	raft_io_recv_cb recv;
 
 	struct backlog backlog;

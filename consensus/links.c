@@ -90,6 +90,14 @@ static void tell_committed(const struct raft *raft, struct raft_message *m)
 	}
 }
 
+/* libraft leaves the index unset when it refuses an earlier term, and for a snapshot reports success. A sender that has
+ * been elected again meanwhile would count this node for entries that it lacks. */
+static void tell_no_match(const struct consensus *c, struct raft_message *m)
+{
+	if (m->type == RAFT_APPEND_ENTRIES_RESULT && c->answers_old_term)
+		m->append_entries_result.last_log_index = 0;
+}
+
 /* The first release would refuse what it does not know and go on, with another state than everybody else's. So it never
  * gets it: it learns no more of the log until it is upgraded. */
 static bool is_too_new(struct consensus *c, node_id_t to, const struct raft_message *m)
@@ -179,6 +187,7 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 		return 0;
 	}
 	tell_true_term(raft, &told);
+	tell_no_match(c, &told);
 	tell_committed(raft, &told);
 	tell_snapshot_term(c, &told);
 	if (told.type == RAFT_INSTALL_SNAPSHOT && told.install_snapshot.data.len > FRAME_BYTES_MAX && c->started) {
@@ -248,8 +257,11 @@ static void deliver(void *ctx, struct raft_message *m)
 	quiet_received(c, m);
 	if (c->is_witness)
 		witness_received(c, m);
+	c->answers_old_term = (m->type == RAFT_INSTALL_SNAPSHOT && m->install_snapshot.term < c->raft.current_term) ||
+			      (m->type == RAFT_APPEND_ENTRIES && m->append_entries.term < c->raft.current_term);
 	if (!is_late_vote(c, m) && (!witness_at(c, server_node(m->server_id)) || encrypted_open(c, m)))
 		c->recv(c->io, m);
+	c->answers_old_term = false;
 }
 
 const char *consensus_address(struct consensus *c, node_id_t node)

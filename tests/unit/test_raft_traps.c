@@ -581,6 +581,35 @@ static void a_snapshot_goes_out_with_its_own_term(void **state)
 	consensus_step(f->c);
 }
 
+static raft_io_recv_cb libraft_recv;
+
+static __attribute__((noinline)) void soil_stack(void)
+{
+	volatile uint8_t bytes[16384];
+
+	for (size_t i = 0; i < sizeof bytes; i++)
+		bytes[i] = 0x55;
+}
+
+static void recv_on_soiled_stack(struct raft_io *io, struct raft_message *m)
+{
+	soil_stack();
+	libraft_recv(io, m);
+}
+
+static void a_snapshot_of_an_old_term_confirms_nothing(void **state)
+{
+	struct fixture *f = *state;
+
+	send_snapshot(f, 8);
+	libraft_recv = f->c->recv;
+	f->c->recv = recv_on_soiled_stack;
+	assert_int_equal(consensus_receive(f->c, 2, f->frames[0].data, f->frames[0].len), 0);
+	assert_int_equal(sent(f)->type, RAFT_APPEND_ENTRIES_RESULT);
+	assert_int_equal(sent(f)->append_entries_result.last_log_index, 0);
+	consensus_step(f->c);
+}
+
 static void entries_below_the_commit_index_are_never_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -758,6 +787,7 @@ int main(void)
 		TEST(a_refused_pre_vote_tells_the_true_term),
 		TEST(a_late_answer_to_a_pre_vote_is_not_heard),
 		TEST(a_snapshot_goes_out_with_its_own_term),
+		TEST(a_snapshot_of_an_old_term_confirms_nothing),
 		TEST(entries_below_the_commit_index_are_never_refused),
 		TEST(entries_of_any_length_survive_a_restart),
 		TEST(a_failed_write_of_the_log_ends_the_process),
