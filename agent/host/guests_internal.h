@@ -109,6 +109,7 @@ struct guest {
 	bool must_announce_sizes; /* it has migrated, and the source may not have told it of a growth */
 	bool is_pinned;           /* its file systems may be frozen, and only this node knows it */
 	usec_t next_resize;
+	usec_t next_agent_shutdown;
 	usec_t next_look;  /* it was killed: when it is looked at again; 0: it was not */
 	bool lingers;      /* it can execute nothing any more, but is there */
 	bool has_cards;    /* they are watched */
