@@ -91,7 +91,9 @@
 #define FEATURE_POOLS         18 /* a volume names the storage pool of its replicas */
 #define FEATURE_SKIPPED_DISKS 18 /* a disk can be left out of backups */
 
-#define FEATURE_FAILURES 20 /* where a VM has failed, and which nodes cannot run VMs (L66 to L68) */
+#define FEATURE_OPEN_MOVES 20 /* a migration can have no deadline */
+#define FEATURE_TOKEN_USE  20 /* a token has a time of issue, and its use can extend it */
+#define FEATURE_FAILURES   20 /* where a VM has failed, and which nodes cannot run VMs (L66 to L68) */
 
 #define FEATURE_DELTAS       19 /* a recovery plan has an RPO, and sends deltas between its points */
 #define FEATURE_PLAN_VOLUMES 19 /* a recovery plan has unattached volumes, and earlier points */

@@ -109,6 +109,15 @@ uint64_t process_start_time(int32_t pid)
 	return start;
 }
 
+uint64_t process_resident_bytes(int32_t pid)
+{
+	struct buf statm = {0};
+	uint64_t pages = read_proc(pid, "statm", &statm) ? strtoull(strchrnul((char *)statm.data, ' '), NULL, 10) : 0;
+
+	buf_free(&statm);
+	return pages * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
 /* ---- is it over? ---- */
 
 #define FLAG_EXITING    0x4UL /* of the kernel's task, as /proc tells it */

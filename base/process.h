@@ -34,6 +34,9 @@ void process_freeze(int pidfd);
  * good. */
 uint64_t process_start_time(int32_t pid);
 
+/* [any] 0: it has ended. */
+uint64_t process_resident_bytes(int32_t pid);
+
 /* [any] Can @pid, which was killed, execute nothing of its own any more? Each thread has ended, is ending, or waits in
  * the kernel, which ends it before it returns. A disk that hangs can keep such a process for ever. */
 bool process_is_over(int32_t pid);

@@ -218,11 +218,11 @@ const struct command core_commands[] = {
 	 "--hard forces the VM off instead of sending an ACPI shutdown. With --wait, VMs restart one after\n"
 	 "the other, until one fails to become ready.",
 	 "--label --hard --shutdown-timeout --wait --dry-run", 1 | FOR_EACH | PREVIEWS, command_vm_restart},
-	{"vm move", "NAME...|--label LABEL [--to NODE] [--deadline 10m] [--no-wait] [--cancel] [--dry-run]",
+	{"vm move", "NAME...|--label LABEL [--to NODE] [--deadline DURATION] [--no-wait] [--cancel] [--dry-run]",
 	 "migrate a running VM to another node",
 	 "  kedge vm move web --to n2\n"
 	 "The guest keeps running, except for a brief pause. A target without a replica of its disks gets\n"
-	 "one first. If the memory cannot be copied within --deadline, or anything fails, the guest stays\n"
+	 "one first. If the copy makes no progress or exceeds --deadline, or anything fails, the guest stays\n"
 	 "where it is and kedge exits with 1. Ctrl-C only stops waiting; --cancel ends the move.",
 	 "--label --to --deadline --wait --no-wait --cancel --dry-run", 1 | FOR_EACH | PREVIEWS, command_vm_move},
 	{"vm explain", "NAME", "show which nodes can run a VM, and where it would fail over", "", "", 1,

@@ -16,7 +16,7 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        20
+#define HYPERVISOR_VERSION        21
 #define HYPERVISOR_STAMP_BYTES    176
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
@@ -179,7 +179,8 @@ struct hypervisor_migration {
 struct hypervisor_progress {
 	bool is_complete;
 	uint32_t percent, passes;
-	usec_t pause; /* source: from the guest's stop to the completion */
+	uint64_t total, remaining, sent; /* bytes; a page of zeroes takes almost none to send */
+	usec_t pause;                    /* source: from the guest's stop to the completion */
 };
 
 enum hypervisor_event_kind {

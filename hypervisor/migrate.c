@@ -223,6 +223,9 @@ static int query(virDomainPtr dom, uint32_t pause_ms, struct hypervisor_progress
 	ret->is_complete = strcmp(status, "completed") == 0;
 	ret->passes = (uint32_t)number_in(ram, "dirty-sync-count");
 	ret->percent = total > remaining ? (uint32_t)((total - remaining) * 99 / total) : 0;
+	ret->total = total;
+	ret->remaining = remaining;
+	ret->sent = number_in(ram, "transferred");
 	ret->pause = number_in(result, "downtime") * USEC_PER_MS;
 	if (strcmp(status, "failed") == 0 || strcmp(status, "cancelled") == 0)
 		rc = err_set(e, -EPIPE, "QEMU: %s",

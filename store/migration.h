@@ -19,7 +19,7 @@ struct store_migration {
 	uint64_t id;    /* the generation that the VM has on the target */
 	uint32_t state; /* enum migration_state */
 	node_id_t source, target;
-	usec_t time_limit;       /* of the copy */
+	usec_t time_limit;       /* of the copy; 0: none */
 	uint64_t started, ended; /* wall time; @ended is 0 while it is active */
 	usec_t pause;
 	char reason[REASON_BYTES_MAX]; /* why it failed */

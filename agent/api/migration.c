@@ -82,10 +82,15 @@ static void begin(const struct store_vm *vm, struct command_migration_begin body
 	change_require_level(c, FEATURE_MIGRATION);
 }
 
+static usec_t default_time_limit(struct api *api)
+{
+	return store_level(api->store) < FEATURE_OPEN_MOVES ? MIGRATION_TIME_LIMIT : 0;
+}
+
 int method_vm_move(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	const struct store_vm *vm = find_vm(api, params, e);
-	uint64_t seconds = MIGRATION_TIME_LIMIT / USEC_PER_SEC;
+	uint64_t seconds = default_time_limit(api) / USEC_PER_SEC;
 	char to[NAME_BYTES_MAX] = "", reason[ANSWER_BYTES_MAX];
 	struct node_migration_wish wish = {0};
 	struct store_node node;
@@ -190,7 +195,7 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 	node_peer_status(api->node, vm->owner, &owner);
 	begin(vm,
 	      (struct command_migration_begin){.target = target,
-					       .time_limit = MIGRATION_TIME_LIMIT,
+					       .time_limit = default_time_limit(api),
 					       .is_drain = owner.info.draining || !owner.info.disk_fails},
 	      c);
 	return 0;

@@ -21,6 +21,7 @@ struct drained {
 	usec_t copying_since; /* 0: it is not being copied */
 	usec_t patient_until, next_ask;
 	bool is_asking, has_left, has_migrated, gave_up;
+	bool is_postponed;             /* until those that may meet the deadline have left */
 	char reason[REASON_BYTES_MAX]; /* of the last refusal or failure */
 };
 
@@ -77,6 +78,29 @@ bool drain_gave_up(const struct migrations *m, const struct store_vm *vm)
 	const struct drained *v = find(&m->drain, vm->spec.name, vm->gen);
 
 	return v && v->gave_up;
+}
+
+/* Is a guest other than @v still to be tried? */
+static bool has_others(const struct migrations *m, const struct drained *v)
+{
+	for (const struct drained *other = m->drain.vms; other < m->drain.vms + m->drain.n_vms; other++) {
+		const struct store_vm *row = node_find_vm(m->config.node, other->vm);
+
+		if (other != v && !other->gave_up && !other->is_postponed && row && row->gen == other->gen &&
+		    row->spec.run && row->end_gen < row->gen)
+			return true;
+	}
+	return false;
+}
+
+bool drain_postpones(struct migrations *m, const struct store_vm *vm)
+{
+	struct drained *v = find(&m->drain, vm->spec.name, vm->gen);
+
+	if (!v || v->is_postponed || !m->drain.limit || !pace_misses(&m->out.pace, m->drain.until))
+		return false;
+	v->is_postponed = has_others(m, v);
+	return v->is_postponed;
 }
 
 void migrations_drain_limit(struct migrations *m, usec_t limit)
@@ -148,6 +172,7 @@ static bool may_ask(const struct migrations *m, const struct drained *v, usec_t 
 static void vm_step(struct migrations *m, struct drained *v, usec_t now)
 {
 	const struct store_vm *row = node_find_vm(m->config.node, v->vm);
+	bool waits;
 
 	if (!row || row->gen != v->gen) {
 		v->has_left = true;
@@ -157,13 +182,14 @@ static void vm_step(struct migrations *m, struct drained *v, usec_t now)
 	if (v->gave_up || !row->spec.run || row->end_gen >= row->gen)
 		return;
 	count_failure(v, &row->migration, now);
-	if (migration_is_active(&row->migration) && node_lease_valid(m->config.node))
+	waits = migration_is_active(&row->migration) || (v->is_postponed && has_others(m, v));
+	if (waits && node_lease_valid(m->config.node))
 		v->patient_until = now + patience(m);
 	if (m->drain.limit && now >= m->drain.until)
 		give_up(v, "the deadline of the drain has passed");
 	else if (is_hopeless(v, now))
 		give_up(v, NULL);
-	else if (!migration_is_active(&row->migration) && may_ask(m, v, now))
+	else if (!waits && may_ask(m, v, now))
 		ask(m, v);
 }
 

@@ -4,6 +4,7 @@
 #define KEDGE_MIGRATION_INTERNAL_H
 
 #include "agent/migration/migration.h"
+#include "agent/migration/pace.h"
 
 struct relay_run;
 
@@ -35,7 +36,7 @@ struct outgoing {
 	bool is_accepted;
 	usec_t next_offer, deadline;
 	usec_t switch_by; /* 0: the guest has not stopped yet */
-	uint32_t passes;
+	struct pace pace;
 };
 
 struct incoming {
@@ -93,5 +94,7 @@ void target_answered(struct migrations *m, const struct hypervisor_event *ev);
 void drain_step(struct migrations *m, usec_t now);
 /* Is the drain shutting @vm down instead? */
 bool drain_gave_up(const struct migrations *m, const struct store_vm *vm);
+/* Must the copy of @vm make way for guests that may still meet the drain's deadline? True once for each VM. */
+bool drain_postpones(struct migrations *m, const struct store_vm *vm);
 
 #endif

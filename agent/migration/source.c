@@ -2,6 +2,8 @@
  * The source of a migration: describe the guest, offer it, send it, and report it as handed over (L27). */
 #include "agent/migration/internal.h"
 
+#include <string.h>
+
 #define OFFER_EVERY     (200 * USEC_PER_MS)
 #define PREPARE_MAX     (90 * USEC_PER_SEC) /* until the target's QEMU listens */
 #define SWITCH_MAX      (5 * USEC_PER_SEC)  /* from the guest's stop until the log has decided */
@@ -18,12 +20,22 @@ void source_begin(struct migrations *m)
 
 static uint32_t allowed_pause_ms(const struct outgoing *out)
 {
-	uint32_t doublings = out->passes / PASSES_PER_STEP;
+	uint32_t doublings = out->pace.last.passes / PASSES_PER_STEP;
 
 	return PAUSE_MS << (doublings < PAUSE_DOUBLINGS ? doublings : PAUSE_DOUBLINGS);
 }
 
-static void prepare_step(struct migrations *m, const struct store_vm *row, usec_t now)
+static uint64_t resident_bytes(const struct migrations *m, const char *vm)
+{
+	struct node_guest guest;
+
+	for (size_t i = 0; node_own_guest(m->config.node, i, &guest); i++)
+		if (strcmp(guest.vm, vm) == 0)
+			return process_resident_bytes(guest.pid);
+	return 0;
+}
+
+static void prepare_step(struct migrations *m, usec_t now)
 {
 	struct outgoing *out = &m->out;
 	struct attempt *a = &out->attempt;
@@ -43,9 +55,33 @@ static void prepare_step(struct migrations *m, const struct store_vm *row, usec_
 			return;
 		log_info("vm %s: sending its memory to node %u", a->report.vm, a->peer);
 		a->is_streaming = true;
-		out->deadline = now + row->migration.time_limit;
+		out->pace = (struct pace){.began = now, .advanced = now, .resident = resident_bytes(m, a->report.vm)};
 		stream_relay(m, a, -1, NULL, 0);
 	}
+}
+
+static void copy_step(struct migrations *m, const struct store_vm *row, usec_t now)
+{
+	struct attempt *a = &m->out.attempt;
+	const struct pace *pace = &m->out.pace;
+	usec_t limit = row->migration.time_limit;
+
+	if (limit && now >= pace->began + limit)
+		attempt_fail(m, a,
+			     "the memory was not copied within the deadline of %llu s; reduce the guest's load, "
+			     "or raise --deadline",
+			     (unsigned long long)(limit / USEC_PER_SEC));
+	else if (!limit && pace_is_stalled(pace, now))
+		attempt_fail(m, a, "no memory was sent for %d s; check the link between the nodes", PACE_STALL_S);
+	else if (!limit && pace_diverges(pace, now))
+		attempt_fail(m, a,
+			     "the memory was sent %d times, and keeps changing; reduce the guest's load, or allow more "
+			     "time with --deadline",
+			     PACE_COPIES_MAX);
+	else if (drain_postpones(m, row))
+		attempt_fail(m, a, "the copy would miss the deadline of the drain, so other guests go first");
+	else
+		attempt_ask(m, a, HYPERVISOR_QUERY, allowed_pause_ms(&m->out));
 }
 
 /* A failure report is safe at any time: the log decides between it and the switch. */
@@ -59,14 +95,11 @@ void source_step(struct migrations *m, const struct store_vm *row, usec_t now)
 	if (drain_gave_up(m, row))
 		attempt_fail(m, a, "the drain is shutting the VM down instead");
 	else if (!a->is_streaming)
-		prepare_step(m, row, now);
+		prepare_step(m, now);
 	else if (out->switch_by && now >= out->switch_by)
 		attempt_fail(m, a, "the switchover took more than %d s", (int)(SWITCH_MAX / USEC_PER_SEC));
-	else if (!out->switch_by && now >= out->deadline)
-		attempt_fail(m, a,
-			     "the memory was not copied within the deadline of %llu s; reduce the guest's load, "
-			     "or raise --deadline",
-			     (unsigned long long)(row->migration.time_limit / USEC_PER_SEC));
+	else if (!out->switch_by)
+		copy_step(m, row, now);
 	else if (a->report.phase != PEER_MIGRATION_HANDED)
 		attempt_ask(m, a, HYPERVISOR_QUERY, allowed_pause_ms(out));
 }
@@ -87,7 +120,7 @@ void source_answered(struct migrations *m, const struct hypervisor_event *ev)
 	} else if (ev->step == HYPERVISOR_DESCRIBE) {
 		a->description = xstrdup(ev->answer);
 	} else if (ev->step == HYPERVISOR_QUERY) {
-		m->out.passes = ev->progress.passes;
+		pace_note(&m->out.pace, &ev->progress, clock_boottime());
 		if (ev->progress.percent > a->report.percent)
 			a->report.percent = ev->progress.percent;
 		a->report.pause = ev->progress.pause;

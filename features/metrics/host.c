@@ -19,9 +19,8 @@
 #define PROC_BYTES_MAX (4u << 20)
 #define CPU_EXCESS_MAX (180 * USEC_PER_SEC)
 
-/* Columns of /proc/stat, /proc/PID/statm and /proc/net/dev. */
+/* Columns of /proc/stat and /proc/net/dev. */
 enum { CPU_USER, CPU_NICE, CPU_SYSTEM, CPU_IRQ = 5, CPU_SOFTIRQ, CPU_COLUMNS };
-enum { STATM_RESIDENT = 1, STATM_COLUMNS };
 enum { DEV_RECEIVED, DEV_SENT = 8, DEV_COLUMNS };
 
 /* An empty string if the file cannot be read. */
@@ -111,19 +110,13 @@ void host_judge_cpu(const struct report *before, usec_t elapsed, struct report *
 
 bool host_measure_process(int32_t pid, struct report_vm *ret)
 {
-	uint64_t pages[STATM_COLUMNS];
-	struct buf statm = {0};
 	struct timespec used;
 	clockid_t cpu_clock;
-	char path[32];
 
 	if (pid <= 0 || clock_getcpuclockid(pid, &cpu_clock) != 0 || clock_gettime(cpu_clock, &used) < 0)
 		return false;
-	(void)snprintf(path, sizeof path, "/proc/%d/statm", (int)pid);
-	(void)numbers_after(read_text(path, &statm), "", pages, STATM_COLUMNS);
-	buf_free(&statm);
 	ret->totals[VM_CPU_US] = (uint64_t)used.tv_sec * USEC_PER_SEC + (uint64_t)used.tv_nsec / 1000;
-	ret->memory_bytes = pages[STATM_RESIDENT] * (uint64_t)sysconf(_SC_PAGESIZE);
+	ret->memory_bytes = process_resident_bytes(pid);
 	return true;
 }
 
