@@ -8,6 +8,7 @@ kedge_program(kedged SOURCES
   fallocate.c
   folder.c
   founding.c
+  address_check.c
   hung.c
   kedged.c descriptors.c
   level.c

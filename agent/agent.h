@@ -30,6 +30,12 @@ struct hung {
 	unsigned failures;             /* in a row */
 };
 
+struct address_check {
+	uv_work_t work;
+	usec_t next;
+	_Atomic bool is_leased;
+};
+
 /* The last minute of the core loop. */
 struct vitals_window {
 	struct vitals_slot {
@@ -75,6 +81,7 @@ struct agent {
 	struct cards *cards;
 	struct refusals refusals;
 	struct hung hung;
+	struct address_check address_check;
 	struct crashes *crashes; /* NULL on a witness */
 	struct iteration iteration;
 	struct pki *pki;
@@ -332,6 +339,10 @@ bool reserve_helps(const struct agent *agent);
 bool reserve_helps_start(const struct agent *agent, const struct err *e);
 /* Once per turn. */
 void reserve_step(struct agent *agent, usec_t now);
+
+/* ---- address_check.c ---- */
+
+void address_check_step(struct agent *agent, usec_t now, struct peer_node_info *ret);
 
 /* ---- hung.c: a disk that does not answer ---- */
 

@@ -107,6 +107,7 @@ static void info_step(struct agent *agent, usec_t now)
 	power_info(agent->api.power, &info);
 	marks_info(agent->marks, &info);
 	hung_step(agent, now, &info);
+	address_check_step(agent, now, &info);
 	info.is_stalled = service_is_stalled(agent);
 	info.slow_sync_ms = consensus_slow_sync_ms(agent->consensus);
 	memcpy(info.other_name, agent->other_name, sizeof info.other_name);

@@ -3,6 +3,7 @@
 #include "cli/node_find.h"
 
 #include "base/data_dir.h"
+#include "net/leased.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -223,5 +224,7 @@ int node_find(const struct args *args, struct args *ret, struct node_found *foun
 		rc = find_address(args, found, e);
 		ret->listen = found->listen;
 	}
+	if (rc == 0 && net_address_is_leased(ret->listen))
+		print_warning("the address %s " NET_LEASED_TEXT "; " NET_LEASED_REMEDY, ret->listen);
 	return rc;
 }

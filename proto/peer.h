@@ -204,6 +204,7 @@ struct peer_node_info {
 	bool disk_fails;                   /* the one with its replicas, again and again */
 	bool is_last_resort;               /* it is draining, but takes VMs that have no other node */
 	bool disk_is_dead;                 /* the one with its replicas is unreadable or read-only */
+	bool has_leased_address;
 };
 
 /* What the owner sees of an instance. */

@@ -94,6 +94,11 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 			 "remaining nodes were not rebooted.",
 		.remedy = "correct the cause and reboot again, or dismiss it with `kedge node reboot --cancel`",
 	},
+	[ALERT_NODE_ADDRESS_LEASED] = {
+		.code = "node-address-leased", .severity = ALERT_WARNING,
+		.cause = "The node has its address from DHCP or a router advertisement. A DHCP client can remove it when the link flaps, even with a reservation. The node's VMs then fail over, or stay frozen until the DHCP server responds.",
+		.remedy = "configure the same address as a static one on the host",
+	},
 	[ALERT_NODE_NAME_MISMATCH] = {
 		.code = "node-name-mismatch", .legacy_key = "name", .severity = ALERT_WARNING,
 		.cause = "The name in the node's `kedge.conf` differs from the name under which it joined. Nodes "

@@ -21,6 +21,7 @@
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
 #include "store/failures.h"
+#include "net/leased.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -191,6 +192,9 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 		trouble_add(l, &core_alerts[ALERT_DISK_SLOW], node->name,
 			    "node %s: disk is slow (%u ms per sync); VMs may freeze during a leader election",
 			    node->name, told.info.slow_sync_ms);
+	if (told.info.has_leased_address)
+		trouble_add(l, &core_alerts[ALERT_NODE_ADDRESS_LEASED], node->name,
+			    "node %s: its address " NET_LEASED_TEXT, node->name);
 	if (told.info.other_name[0])
 		trouble_add(l, &core_alerts[ALERT_NODE_NAME_MISMATCH], node->name,
 			    "node %s: the name '%s' in its kedge.conf is ignored because nodes cannot be renamed",

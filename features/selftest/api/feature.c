@@ -6,6 +6,7 @@
 #include "agent/service/service.h"
 #include "features/selftest/api/checks.h"
 #include "net/lan/lan.h"
+#include "net/leased.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -49,6 +50,9 @@ static void run_cb(uv_work_t *work)
 		check_speed(r->profile.links[i].interface, &r->pack);
 		check_link(r->profile.links[i].interface, r->peers, r->n_peers, &r->pack);
 	}
+	if (net_address_is_leased(r->api->listen))
+		check_pack(&r->pack, "address", CHECK_WARNING, NET_LEASED_REMEDY, "%s " NET_LEASED_TEXT,
+			   r->api->listen);
 	if (lan_find(r->api->listen, &lan, &e) < 0) {
 		check_pack(&r->pack, "network", CHECK_WARNING, "put the node's address on a wired interface", "%s",
 			   e.text);
