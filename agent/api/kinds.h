@@ -62,6 +62,8 @@ struct kind_ops {
 	int (*validate)(struct plan *plan, struct mistake *m);
 	/* Pack the references, which @validate has authorized, instead of those in the field table. */
 	void (*references)(const struct plan *plan, struct pack *p);
+	/* Add the commands that must be committed with a new or changed object. */
+	void (*accompany)(const struct plan *plan, struct change *c);
 	/* Refuse the deletion of an object for a reason other than references. */
 	int (*check_delete)(struct api *api, const struct resource_key *key, struct err *e);
 	/* Add the commands that must precede the deletion of an object. */

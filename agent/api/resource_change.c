@@ -224,6 +224,8 @@ static void add_put(const struct kind_ops *ops, const struct plan *plan, struct 
 	body.owner = row.owner;
 	change_add(c, &command_resource_put_type, &body);
 	change_require_level(c, FEATURE_RESOURCES);
+	if (ops->accompany)
+		ops->accompany(plan, c);
 }
 
 static void report(const struct plan *plan, bool changed, struct pack *p)

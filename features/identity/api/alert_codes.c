@@ -11,6 +11,18 @@ const struct alert_type identity_alerts[] = {
 			 "Sessions, certificates and local users still work.",
 		.remedy = "see the error in `kedge identity-provider show NAME`",
 	},
+	[ALERT_TOKEN_EXPIRES] = {
+		.code = "token-expires", .severity = ALERT_WARNING,
+		.cause = "A [bearer token](../guides/users.md#tokens) is in the last quarter of its lifetime and expires within "
+			 "21 days, or a client has presented an expired one within the last week.",
+		.remedy = "give its client a new one from `kedge user token`, then run `kedge user-token rm NAME`",
+	},
+	[ALERT_CERTIFICATE_EXCEEDS_USER] = {
+		.code = "certificate-exceeds-user", .severity = ALERT_WARNING,
+		.cause = "A valid certificate has a role that the [user of the same name](../guides/users.md#certificates) "
+			 "lacks. It still works.",
+		.remedy = "give the user that role, or run `kedge cert revoke NAME`",
+	},
 	{0},
 };
 /* clang-format on */

@@ -10,6 +10,7 @@
 #include "features/identity/api/role_grants.h"
 #include "features/identity/api/second_factor.h"
 #include "features/identity/api/shared_sessions.h"
+#include "features/identity/api/token_expiry.h"
 #include "features/identity/api/users.h"
 
 #include <stdlib.h>
@@ -43,6 +44,10 @@ static const struct method methods[] = {
 	 .read = method_dry_run_reset_totp},
 	{"user.spend_totp", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true,
 	 .change = method_user_spend_totp},
+	{"user.token_seen", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true,
+	 .change = method_user_token_seen},
+	{"access.list", METHOD_READ, VERB_READ, LOGIN_KIND, .is_strict = true, .read = method_access_list,
+	 .summary = "List everyone who has access"},
 	{"user.activity", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_user_activity,
 	 .scope = SCOPE_FILTERED, .summary = "Restart the idle timeout of your session"},
 	{"login.list", METHOD_READ, VERB_READ, LOGIN_KIND, .is_strict = true, .read = method_login_list,
@@ -101,6 +106,8 @@ static void find_alerts(struct trouble_list *l)
 {
 	providers_find_alerts(l);
 	directory_find_alerts(l);
+	token_expiry_find_alerts(l);
+	user_certificates_find_alerts(l);
 }
 
 const struct feature identity_feature[] = {{

@@ -16,6 +16,7 @@ struct identity_feature_state {
 	struct activity *activities;
 
 	struct credential_update *updates; /* committed, but not yet applied here */
+	unsigned n_token_reports;
 
 	/* shared_sessions.c */
 	bool shares_sessions;
@@ -24,7 +25,7 @@ struct identity_feature_state {
 };
 
 /* Indexes into identity_alerts. */
-enum { ALERT_IDENTITY_PROVIDER_FAILING };
+enum { ALERT_IDENTITY_PROVIDER_FAILING, ALERT_TOKEN_EXPIRES, ALERT_CERTIFICATE_EXCEEDS_USER };
 
 extern const struct feature identity_feature[];
 extern const struct kind_ops user_ops, identity_provider_ops, user_token_ops, role_grant_ops, login_policy_ops;

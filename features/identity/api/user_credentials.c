@@ -29,6 +29,7 @@ const struct param params_user_token[] = {
 	{"role", PARAM_STRING, .help = "viewer, operator or admin; by default the user's role, or viewer"},
 	{"project", PARAM_STRING, .help = "limit the token to this project; a new user gets a role only there"},
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds; by default 90 days"},
+	{"renew", PARAM_BOOLEAN, "count the lifetime from the last use", .level = FEATURE_TOKEN_USE},
 	{0},
 };
 
@@ -79,7 +80,7 @@ struct credential_update {
 	struct second_factor_claim totp;
 	enum { TOTP_KEEP, TOTP_SET, TOTP_REMOVE } totp_change;
 	/* user.token */
-	char token[USERS_SECRET_BYTES_MAX], id[NAME_BYTES_MAX], expires[USER_TIME_BYTES];
+	char token[USERS_SECRET_BYTES_MAX], id[NAME_BYTES_MAX], expires[USER_TIME_BYTES], renew[24];
 };
 
 /* The audit trail skips methods that every role may call. */
@@ -240,8 +241,9 @@ static void pack_user(const struct credential_update *u, const struct msgpack_ob
 
 static void pack_token(const struct credential_update *u, struct pack *p)
 {
-	char digest[DIGEST_BYTES_MAX];
+	char digest[DIGEST_BYTES_MAX], now[USER_TIME_BYTES];
 
+	users_format_time(0, now);
 	auth_digest(u->token, digest);
 	pack_map(p);
 	pack_kv_str(p, "kind", user_token_kind.name);
@@ -251,6 +253,10 @@ static void pack_token(const struct credential_update *u, struct pack *p)
 	if (u->project[0])
 		pack_kv_str(p, "only-project", u->project);
 	pack_kv_str(p, "expires", u->expires);
+	if (u->renew[0])
+		pack_kv_str(p, "renew", u->renew);
+	if (store_level(u->api->store) >= FEATURE_TOKEN_USE)
+		pack_kv_str(p, "issued", now);
 	pack_kv_str(p, "sha256", digest);
 	pack_end(p);
 }
@@ -374,6 +380,7 @@ void method_user_token(struct api *api, struct request *r)
 	struct credential_update *u = begin(api, r);
 	uint64_t seconds = TOKEN_SECONDS_DEFAULT;
 	char secret[AUTH_SECRET_BYTES];
+	bool renews;
 
 	if (!u)
 		return;
@@ -382,6 +389,8 @@ void method_user_token(struct api *api, struct request *r)
 		finish(u, PROTO_E_INVALID, "the lifetime of a token must be from 1 s to 3650 days");
 		return;
 	}
+	if (unpack_bool(unpack_key(r->params, "renew"), &renews) && renews)
+		(void)snprintf(u->renew, sizeof u->renew, "%llus", (unsigned long long)seconds);
 	auth_secret_new(secret);
 	(void)snprintf(u->id, sizeof u->id, "%.48s-%012llx", u->user, (unsigned long long)(random_u64() >> 16));
 	(void)snprintf(u->token, sizeof u->token, USERS_TOKEN_PREFIX "%s.%s", secret, u->id);

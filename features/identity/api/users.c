@@ -13,6 +13,7 @@
 #include "features/identity/api/role_grants.h"
 #include "features/identity/api/second_factor.h"
 #include "features/identity/api/shared_sessions.h"
+#include "features/identity/api/token_expiry.h"
 #include "features/identity/auth/auth.h"
 #include "features/identity/kinds/login_policy.h"
 #include "store/unreadable.h"
@@ -115,6 +116,19 @@ void users_format_time(usec_t delay, char ret[USER_TIME_BYTES])
 
 /* ---- tokens and sessions ---- */
 
+struct principal users_rights(const struct user_spec *user)
+{
+	struct principal who = {.role = NET_ROLE_MEMBER};
+
+	text_fit(who.name, sizeof who.name, user->name);
+	if (user->disabled)
+		return who;
+	(void)principal_grant(&who, NULL, users_role_named(user->role));
+	for (size_t i = 0; i < user->n_projects; i++)
+		(void)principal_grant(&who, user->projects[i].name, users_role_named(user->projects[i].role));
+	return who;
+}
+
 /* These three fill in the zeroed @ret. False: the credential is not valid, or the user is missing or disabled. */
 static bool load_user(struct api *api, const char *name, struct principal *ret)
 {
@@ -123,11 +137,7 @@ static bool load_user(struct api *api, const char *name, struct principal *ret)
 	if (!kind_load(api, &user_ops, name, &user) || user.disabled ||
 	    !store_spec_is_readable(api->store, user_ops.kind->name, name))
 		return false;
-	ret->role = NET_ROLE_MEMBER;
-	text_fit(ret->name, sizeof ret->name, name);
-	(void)principal_grant(ret, NULL, users_role_named(user.role));
-	for (size_t i = 0; i < user.n_projects; i++)
-		(void)principal_grant(ret, user.projects[i].name, users_role_named(user.projects[i].role));
+	*ret = users_rights(&user);
 	role_grants_add_for_user(api, name, ret);
 	return true;
 }
@@ -135,16 +145,15 @@ static bool load_user(struct api *api, const char *name, struct principal *ret)
 static bool load_token(struct api *api, const char *token, struct principal *ret)
 {
 	const char *dot = strchr(token + strlen(USERS_TOKEN_PREFIX), '.');
-	char digest[DIGEST_BYTES_MAX], now[USER_TIME_BYTES];
+	char digest[DIGEST_BYTES_MAX];
 	struct user_token_spec spec;
 
 	if (!dot || !name_is_valid(dot + 1) || !kind_load(api, &user_token_ops, dot + 1, &spec))
 		return false;
 	kind_load_secret(api, user_token_kind.name, spec.name, "sha256", spec.sha256, sizeof spec.sha256);
 	auth_digest(token, digest);
-	users_format_time(0, now);
-	if (strcmp(digest, spec.sha256) != 0 || strcmp(now, spec.expires) >= 0 ||
-	    users_role_named(spec.role) == NET_ROLE_NONE || !load_user(api, spec.user, ret))
+	if (strcmp(digest, spec.sha256) != 0 || users_role_named(spec.role) == NET_ROLE_NONE ||
+	    !load_user(api, spec.user, ret) || !token_expiry_admits(api, &spec))
 		return false;
 	principal_restrict(ret, spec.only_project, users_role_named(spec.role));
 	return true;

@@ -12,6 +12,8 @@
 #define USERS_SECRET_BYTES_MAX 160 /* of a token or a session, terminated */
 
 struct identity;
+struct plan;
+struct trouble_list;
 
 /* A request with a token or a session, and what the login policy says about it. */
 struct users_use {
@@ -50,6 +52,18 @@ void users_logout(struct api *api, const char *secret, reply_fn done, void *ctx)
 
 /* End all sessions and one-time codes that this node accepts. */
 void users_end_sessions(struct api *api);
+
+/* The permanent roles of @user; none while it is disabled. */
+struct principal users_rights(const struct user_spec *user);
+
+/* user_certificates.c: revoke the certificates with the user's name for the rights that a change takes away. */
+void user_certificates_follow(const struct plan *plan, struct change *c);
+void user_certificates_release(struct api *api, const char *name, struct change *c);
+void user_certificates_effects(struct api *api, const char *name, struct buf *effects);
+void user_certificates_find_alerts(struct trouble_list *l);
+
+/* access_list.c */
+int method_access_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* Is there at least one user? */
 bool users_exist(struct api *api);

@@ -12,11 +12,17 @@ static const struct command identity_commands[] = {
 	 "Prompts for the password, or reads one line from standard input. Creates the user if necessary,\n"
 	 "by default as a viewer, and ends the user's sessions. The first user turns on HTTP.",
 	 "--role", 1, command_user_password},
-	{"user token", "NAME [--role viewer|operator|admin] [--expires 90d]", "print a bearer token for the REST API",
+	{"user token", "NAME [--role viewer|operator|admin] [--expires 90d] [--renew]",
+	 "print a bearer token for the REST API",
 	 "  kedge user token prometheus --role viewer --expires 365d\n"
 	 "Creates the user if necessary, by default as a viewer. A token cannot exceed its user's role.\n"
+	 "With --renew, the lifetime counts from the last use, so a program that keeps running keeps access.\n"
 	 "To list and revoke tokens: kedge user-token ls, kedge user-token rm ID.",
-	 "--role --expires", 1, command_user_token},
+	 "--role --expires --renew", 1, command_user_token},
+	{"access ls", "[--stale]", "list everyone who has access, and by which credential",
+	 "Lists passwords, tokens, certificates, role grants and the rules of identity providers, unless they\n"
+	 "have expired or are disabled. Root on a node always has access.",
+	 "--stale", 0, command_access_ls},
 	{"user enrol-totp", "NAME", "turn on two-factor login for a user",
 	 "Shows a new key, on a terminal also as a QR code, and then prompts for a code from the authenticator\n"
 	 "app, or reads one from standard input. The key replaces any earlier one, and the user's sessions end.\n"
@@ -60,18 +66,21 @@ static const struct cli_option cli_options[] = {
 	{.name = "--reason", .has_value = true, .before = "--replace"},
 	{.name = "--group"},
 	{.name = "--browser"},
+	{.name = "--renew"},
 	{.name = "--ca", .has_value = true, .before = "--to"},
 	{.name = "--provider", .has_value = true, .before = "--to"},
 	{0},
 };
 
 static const struct cli_section cli_sections[] = {
-	{"Remote access", " login logout user user-token grant role-grant identity-provider login-policy "},
+	{"Remote access", " access login logout user user-token grant role-grant identity-provider login-policy "},
 	{0},
 };
 
-static const struct cli_kind cli_kinds[] = {
-	{&identity_provider_kind, .columns = {"type", "state"}}, {&user_kind, .columns = {"totp"}}, {0}};
+static const struct cli_kind cli_kinds[] = {{&identity_provider_kind, .columns = {"type", "state"}},
+					    {&user_kind, .columns = {"totp"}},
+					    {&user_token_kind, .columns = {"valid_until"}},
+					    {0}};
 
 const struct cli_feature identity_cli[] = {{
 	.groups = cli_groups,

@@ -57,6 +57,7 @@ const char *login_text(const struct json_t *object, const char *key);
 #define PASSWORD_LINE_BYTES 1100 /* more than the server accepts, so that it refuses a truncated line */
 void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES]);
 
+int command_access_ls(const struct args *args, struct err *e);
 int command_grant(const struct args *args, struct err *e);
 int command_user_enrol_totp(const struct args *args, struct err *e);
 int command_user_reset_totp(const struct args *args, struct err *e);

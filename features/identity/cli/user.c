@@ -48,18 +48,21 @@ int command_user_token(const struct args *args, struct err *e)
 			       "--expires: invalid duration '%.40s': use a value such as 12h or 90d", args->expires);
 	rc = ask_call(args, ASK_CHANGE, "user.token",
 		      ARGS(ARG_STR("name", args->words[0]), ARG_STR("role", args->role),
-			   ARG_IF(seconds, ARG_U64("expires_sec", seconds))),
+			   ARG_IF(seconds, ARG_U64("expires_sec", seconds)),
+			   ARG_IF(option_flag(args, "--renew"), ARG_BOOL("renew", true))),
 		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		(void)printf("%s\n", text_of(answer.result, "token", token, sizeof token));
 	if (rc == 0 && !args->json && isatty(STDERR_FILENO))
-		(void)fprintf(stderr,
-			      "Role %s, valid until %s. It is not shown again.\nTo revoke it: kedge user-token rm %s\n",
-			      text_of(answer.result, "role", role, sizeof role),
-			      text_of(answer.result, "expires", expires, sizeof expires),
-			      text_of(answer.result, "id", id, sizeof id));
+		(void)fprintf(
+			stderr,
+			"Role %s, valid until %s%s. It is not shown again.\nTo revoke it: kedge user-token rm %s\n",
+			text_of(answer.result, "role", role, sizeof role),
+			text_of(answer.result, "expires", expires, sizeof expires),
+			option_flag(args, "--renew") ? ", and renewed by its use" : "",
+			text_of(answer.result, "id", id, sizeof id));
 	rpc_free(&answer);
 	if (rc == 0)
 		await_http(args);

@@ -26,7 +26,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	    !totp_secret_is_valid(totp))
 		return mistake_set(m, unpack_key(root, USER_TOTP_FIELD),
 				   USER_TOTP_FIELD " must have " TOTP_SECRET_RULE "; or use kedge user enrol-totp");
-	if (!hash[0] || strcmp(hash, VALUE_KEPT) == 0 || strncmp(hash, "$argon2id$", strlen("$argon2id$")) == 0)
+	if (!hash[0] || strcmp(hash, VALUE_KEPT) == 0 || strcmp(hash, "none") == 0 ||
+	    strncmp(hash, "$argon2id$", strlen("$argon2id$")) == 0)
 		return 0;
 	return mistake_set(m, unpack_key(root, "password-hash"),
 			   "password-hash must start with $argon2id$; to set a password, use kedge user password");
@@ -49,10 +50,10 @@ static const struct field fields[] = {
 	 .in_specs = true, .preset = "viewer", .is_column = true},
 	{"projects", "further roles, each in one project", LIST(projects, grant_kind), .in_specs = true,
 	 .level = FEATURE_PROJECTS, .example = "[{name: shop, role: operator}]"},
-	{"disabled", "refuse the user's password, sessions and tokens", BOOL(disabled), .in_specs = true,
-	 .preset = "false", .is_column = true},
-	{"password-hash", "write-only Argon2id hash, set by kedge user password; without it, only tokens work",
-	 TEXT(password_hash), .is_secret = true},
+	{"disabled", "refuse the user's password, sessions and tokens, and revoke the user's certificates",
+	 BOOL(disabled), .in_specs = true, .preset = "false", .is_column = true},
+	{"password-hash", "write-only Argon2id hash, set by kedge user password; kept if omitted, removed by none",
+	 TEXT(password_hash), .is_secret = true, .stays = true},
 	{USER_TOTP_FIELD, "write-only key for two-factor login, set by enrolment; kept if omitted, removed by none",
 	 TEXT(totp_secret), .is_secret = true, .stays = true, .level = FEATURE_TOTP,
 	 .example = "REPLACETHISWITHRANDOMBASE32TEXT2"},

@@ -42,7 +42,8 @@ struct user_token_spec {
 	char user[NAME_BYTES_MAX];
 	char role[16];
 	char only_project[NAME_BYTES_MAX];
-	char expires[32];
+	char issued[32], expires[32];
+	usec_t renew;
 	char sha256[DIGEST_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 };

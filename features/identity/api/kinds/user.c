@@ -3,6 +3,8 @@
 #include "agent/api/kinds.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/second_factor.h"
+#include "features/identity/api/token_expiry.h"
+#include "features/identity/api/users.h"
 
 #include <string.h>
 
@@ -42,6 +44,9 @@ const struct kind_ops user_ops = {.kind = &user_kind,
 				  .outlasts_grant = true,
 				  .gives_access = true,
 				  .validate = validate,
+				  .accompany = user_certificates_follow,
+				  .release = user_certificates_release,
+				  .deletion_effects = user_certificates_effects,
 				  .status = status,
 				  .amend_yaml = amend_yaml};
 
@@ -49,4 +54,6 @@ const struct kind_ops user_token_ops = {.kind = &user_token_kind,
 					.limit = USER_TOKENS_MAX,
 					.outlasts_grant = true,
 					.gives_access = true,
+					.keeps_status = true,
+					.status = token_expiry_status,
 					.deleted_with = "user"};

@@ -16,7 +16,7 @@ const GUIDES: Record<string, string> = {
   containers: 'container-registries', 'load-balancers': 'load-balancers', vpn: 'vpns', backups: 'backups backup-policies backup-targets repositories',
   'second-site': 'recovery-plans', monitoring: 'events failovers metrics-targets', jobs: 'jobs', audit: 'audit audit-targets',
   policies: 'compliance policies', vulnerabilities: 'vulnerabilities vulnerability-scans', fleet: 'fleet fleet-sites fleet-rollouts fleet-links',
-  users: 'users user-tokens role-grants', projects: 'projects',
+  users: 'access users user-tokens role-grants', projects: 'projects',
   'two-factor': 'login-policies', identity: 'identity-providers', notifications: 'notifications', secrets: 'secrets',
   certificates: 'certificates', encryption: 'encryption encryption-policies', 'key-providers': 'key-providers', gitops: 'sources', changes: 'apply',
   'management-address': 'management-addresses', api: 'web-servers',

@@ -42,7 +42,7 @@ const SECTIONS = [
   section('Settings', 'settings',
     group('Access', ['users', 'Users', 'accounts passwords'], ['projects', 'Projects', 'quotas teams'], ['role-grants', 'Role grants'],
       ['user-tokens', 'Tokens', 'api'], ['identity-providers', 'Identity providers', 'sso oidc ldap active directory'],
-      ['login-policies', 'Login policy', 'two-factor totp mfa 2fa idle timeout session']),
+      ['login-policies', 'Login policy', 'two-factor totp mfa 2fa idle timeout session'], ['access', 'Who has access', 'credentials']),
     group('Alerts', ['notifications', 'Notifications', 'email smtp webhook'], ['metrics-targets', 'Metrics targets', 'prometheus'],
       ['audit-targets', 'Audit targets', 'syslog']),
     group('Security', ['secrets', 'Secrets'], ['certificates', 'Certificates', 'ca tls'], ['encryption', 'Encryption'],
@@ -62,7 +62,7 @@ export function pagesOf({ tabs }: Section): Entry[] {
 
 function isOffered([segment]: Entry): boolean {
   const kind = state.kinds.find(candidate => candidate.path === segment);
-  if (['audit', 'certificates', 'power'].includes(segment)) return hasRole('admin');
+  if (['access', 'audit', 'certificates', 'power'].includes(segment)) return hasRole('admin');
   if (['nodes', 'recovery-plans', 'fleet', 'encryption'].includes(segment)) return !isMember();
   if (segment === 'apply') return hasRole('operator', true);
   return kind ? segment === 'projects' || canRead(kind) : isFixedPage(segment);

@@ -36,7 +36,7 @@ const FIXED = new Map<string, () => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['events', eventsPage], ['failovers', failoversPage], ['apply', applyPage],
   ['fleet', fleetPage], ['jobs', later(all => all.tasksPage)], ['planning', later(all => all.planningPage)], ['power', later(all => all.powerPage)],
   ['backups', later(all => all.backupsPage)], ['repositories', later(all => all.repositoriesPage)], ['audit', later(all => all.auditPage)],
-  ['compliance', later(all => all.compliancePage)], ['certificates', later(all => all.certificatesPage)],
+  ['compliance', later(all => all.compliancePage)], ['certificates', later(all => all.certificatesPage)], ['access', later(all => all.accessPage)],
   ['encryption', later(all => all.encryptionPage)], ['vulnerabilities', later(all => all.vulnerabilitiesPage)],
 ]);
 

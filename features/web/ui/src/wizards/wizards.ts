@@ -3,6 +3,7 @@
 export { historyCard } from '../history';
 export { auditPage } from '../pages/audit';
 export { backupsPage, policiesPage, policyPage, repositoriesPage, repositoryPage, targetPage, targetsPage } from '../pages/backups';
+export { accessPage } from '../pages/access';
 export { certificatesPage } from '../pages/certificates';
 export { compliancePage } from '../pages/compliance';
 export { encryptionPage } from '../pages/encryption';

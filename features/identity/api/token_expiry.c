@@ -1,0 +1,148 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A token's stored status is {used, refused}. Only the use of a renewing or an expired token is recorded, about once a
+ * day, so that requests cost no log entries. */
+#include "features/identity/api/token_expiry.h"
+
+#include "agent/api/kinds.h"
+#include "base/date.h"
+#include "features/identity/api/feature.h"
+
+#define DAY            (USEC_PER_SEC * 86400)
+#define NOTICE         (21 * DAY)                    /* or a quarter of the lifetime */
+#define SHORT_LIFETIME (7 * DAY - 60 * USEC_PER_SEC) /* its two times are not taken together */
+#define REFUSAL_MEMORY (8 * DAY)                     /* for a weekly client */
+#define RENEWALS_MIN   20                            /* in a lifetime */
+#define REPORTS_MAX    4                             /* in flight */
+#define SHOWN_MAX      16
+
+struct token_times {
+	usec_t used, refused, expiry;
+};
+
+static struct token_times times_of(struct api *api, const struct user_token_spec *token)
+{
+	struct token_times t = {0};
+	const struct msgpack_object *status;
+	struct buf stored = {0};
+	struct unpack u;
+
+	if (!date_parse_rfc3339(token->expires,
+				&t.expiry)) /* unlike date_parse(), it accepts February 30, as the kind does */
+		return t;
+	(void)store_resource_part(api->store, user_token_kind.name, token->name, RESOURCE_STATUS, &stored);
+	status = kind_open(&u, &stored);
+	(void)unpack_u64(unpack_key(status, "used"), &t.used);
+	(void)unpack_u64(unpack_key(status, "refused"), &t.refused);
+	unpack_free(&u);
+	buf_free(&stored);
+	if (token->renew && t.used && t.used + token->renew > t.expiry)
+		t.expiry = t.used + token->renew;
+	return t;
+}
+
+usec_t token_expiry(struct api *api, const struct user_token_spec *token)
+{
+	return times_of(api, token).expiry;
+}
+
+/* 0: the token is meant to expire soon. */
+static usec_t notice_of(const struct user_token_spec *token)
+{
+	usec_t issued = date_parse(token->issued, DATE_UTC), expires = date_parse(token->expires, DATE_UTC);
+	usec_t lifetime = token->renew ? token->renew : expires > issued ? expires - issued : USEC_INFINITY;
+
+	return lifetime < SHORT_LIFETIME ? 0 : lifetime / 4 < NOTICE ? lifetime / 4 : NOTICE;
+}
+
+static bool is_worth_recording(const struct user_token_spec *token, const struct token_times *t, usec_t now)
+{
+	if (now >= t->expiry)
+		return notice_of(token) && now >= t->refused + DAY;
+	return token->renew && (now >= t->used + DAY || now >= t->used + token->renew / RENEWALS_MIN);
+}
+
+static void recorded_cb(void *api, const struct reply *reply KEDGE_UNUSED)
+{
+	identity_state(api)->n_token_reports--;
+}
+
+bool token_expiry_admits(struct api *api, const struct user_token_spec *token)
+{
+	struct token_times t = times_of(api, token);
+	usec_t now = clock_cluster();
+
+	if (is_worth_recording(token, &t, now) && identity_state(api)->n_token_reports < REPORTS_MAX &&
+	    store_level(api->store) >= FEATURE_TOKEN_USE) {
+		identity_state(api)->n_token_reports++;
+		call_change(api_caller(api), "user.token_seen", ARGS(ARG_STR("name", token->name)), recorded_cb, api);
+	}
+	return now < t.expiry;
+}
+
+/* The leader judges again, so a node with an old state cannot revive a token. */
+int method_user_token_seen(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_resource_status body = {.key = resource_key(user_token_kind.name, "")};
+	usec_t now = clock_cluster();
+	struct user_token_spec token;
+	struct store_resource row;
+	struct buf status = {0};
+	struct token_times t;
+
+	if (!unpack_str(unpack_key(params, "name"), body.key.name, sizeof body.key.name) ||
+	    !store_resource(api->store, body.key.kind, body.key.name, &row) ||
+	    !kind_load(api, &user_token_ops, body.key.name, &token))
+		return err_set(e, PROTO_E_NOT_FOUND, "token '%s' not found", body.key.name);
+	t = times_of(api, &token);
+	if (!is_worth_recording(&token, &t, now))
+		return 0;
+	*(now < t.expiry ? &t.used : &t.refused) = now;
+	call_params(ARGS(ARG_U64("used", t.used), ARG_U64("refused", t.refused)), &status);
+	body.uid = row.uid;
+	body.status = (struct message_bin){status.data, status.len};
+	change_add(c, &command_resource_status_type, &body);
+	change_require_level(c, FEATURE_TOKEN_USE);
+	buf_free(&status);
+	return 0;
+}
+
+void token_expiry_status(struct api *api, const char *name, struct pack *p)
+{
+	struct user_token_spec token;
+	char text[32] = "";
+
+	if (kind_load(api, &user_token_ops, name, &token))
+		(void)date_format(token_expiry(api, &token), DATE_UTC, text, sizeof text);
+	pack_map(p);
+	pack_kv_str(p, "valid_until", text);
+	pack_end(p);
+}
+
+static void find_alert(struct trouble_list *l, const struct user_token_spec *token, usec_t now)
+{
+	struct token_times t = times_of(l->api, token);
+	struct user_spec user;
+	char day[32];
+
+	if (now < t.expiry ? now + notice_of(token) < t.expiry : now >= t.refused + REFUSAL_MEMORY)
+		return;
+	if (!kind_load(l->api, &user_ops, token->user, &user) || user.disabled)
+		return;
+	clock_format(t.expiry, day, sizeof day);
+	(void)trouble_add(l, &identity_alerts[ALERT_TOKEN_EXPIRES], token->name, "token %s of user %s %s on %.10s",
+			  token->name, token->user, now < t.expiry ? "expires" : "is still in use, but expired", day);
+}
+
+void token_expiry_find_alerts(struct trouble_list *l)
+{
+	struct user_token_spec token;
+	char names[64][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = "";
+	size_t n, end = l->n + SHOWN_MAX;
+
+	while ((n = store_resource_names(l->api->store, user_token_kind.name, after, names, ARRAY_LEN(names))) > 0) {
+		for (size_t i = 0; i < n && l->n < end; i++)
+			if (kind_load(l->api, &user_token_ops, names[i], &token))
+				find_alert(l, &token, clock_cluster());
+		text_fit(after, sizeof after, names[n - 1]);
+	}
+}
