@@ -101,4 +101,7 @@
 #define FEATURE_PREPARED_VMS 18 /* guard slots hold QEMUs that were prepared for a failover (L60) */
 #define FEATURE_STACKS       18 /* DNS aliases of NICs, files of containers, and selectors of published ports */
 
+#define FEATURE_UNDELETE       20 /* the definition of a deleted VM is kept while its disks exist */
+#define FEATURE_POOL_SNAPSHOTS 20 /* a snapshot leaves out the disks in named pools that backups leave out */
+
 #endif

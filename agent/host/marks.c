@@ -154,7 +154,8 @@ static int request_view(const struct marks *m, struct mark *k, size_t reader, si
 	int pair[2], rc;
 
 	memcpy(view.id, k->result.disks[disk].id, sizeof view.id);
-	memcpy(view.places, k->request.places, sizeof view.places);
+	if (!(k->request.unshadowed >> disk & 1))
+		memcpy(view.places, k->request.places, sizeof view.places);
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return -EAGAIN;
 	view_at(k, k->n_sockets++)->fd = pair[0];

@@ -36,6 +36,7 @@ struct mark_request {
 	size_t n_readers;        /* at least 1; each gets its own view of every disk */
 	struct mark_base bases[MARK_READERS_MAX][VM_DISKS_MAX]; /* by reader, then in the order of node_disks() */
 	char places[ENGINE_PLACES_BYTES]; /* if set, each socket is for shadows_await() instead of a view */
+	uint32_t unshadowed;              /* a bit for each disk that gets a view nevertheless */
 	bool skips_lost;                  /* see struct engine_view */
 	bool tracks_sectors; /* likewise; a VM can have one such reader, whose views have sectors as chunks */
 	uint64_t follows;

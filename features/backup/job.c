@@ -11,9 +11,53 @@
 #define BACKLOG_POLL    (100 * USEC_PER_MS)
 #define VERIFY_ATTEMPTS 5 /* 30 s of pauses */
 
+static int warn_of_skipped_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct store_vm *vm = node_find_vm(config->node, t->spec.source.vm);
+	struct skipped_disks skipped;
+
+	skipped_find(config->store, config->node, vm, skipped_by_snapshots(config->store, config->node, vm), &skipped);
+	if (skipped.set)
+		task_warn(t, "not in the snapshot, because of `backup: false`: %s", skipped_describe(&skipped).text);
+	return 0;
+}
+
 static int take(struct task *t)
 {
-	return take_point(t, t->spec.name);
+	int rc = take_point(t, t->spec.name);
+
+	return rc == 0 && store_target_is_builtin(t->spec.source.key.target) ? task_call(t, warn_of_skipped_cb, NULL)
+									     : rc;
+}
+
+static int check_deleted_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	struct store_repository row;
+
+	(void)store_repository(t->backups->config.store, &t->spec.source.key, &row);
+	return backups_check_destroy(t->backups, t->job.id, &row, &t->error) < 0 ? -EINVAL : 0;
+}
+
+/* Without a point, it deletes every named snapshot of a deleted VM. */
+static int forget(struct task *t)
+{
+	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
+	int rc;
+
+	if (t->spec.point[0])
+		return repository_forget(t);
+	rc = operation_run(&list);
+	for (size_t i = 0; rc == 0 && i < list.n_points; i++) {
+		if (!name_is_valid(list.points[i].name))
+			continue;
+		memcpy(t->spec.point, list.points[i].id, sizeof t->spec.point);
+		rc = task_call(t, check_deleted_cb, NULL);
+		if (rc == 0)
+			rc = repository_forget(t);
+	}
+	operation_close(&list);
+	return rc;
 }
 
 /* The later pauses between attempts take minutes, which suits only the outage of an outside target. */
@@ -36,7 +80,7 @@ static const struct backup_kind {
 	{BUILTIN_JOB_CLONE, builtin_clone, true},
 	{BACKUP_JOB_PRUNE, repository_prune, true},
 	{BACKUP_JOB_DESTROY, destroy_run, true},
-	{BACKUP_JOB_FORGET, repository_forget, true},
+	{BACKUP_JOB_FORGET, forget, true},
 	{BACKUP_JOB_ROLLBACK, restore_roll_back, true},
 	{BACKUP_JOB_VERIFY, verify, false},
 	{BACKUP_JOB_RESTORE, restore_run, false},

@@ -45,6 +45,20 @@ void skipped_find(struct store *store, const struct node *node, const struct sto
 	name_disks(store, disks, n, set, ret);
 }
 
+/* All disks of an isolated VM are evidence. */
+uint32_t skipped_by_snapshots(struct store *store, const struct node *node, const struct store_vm *vm)
+{
+	size_t n = 0;
+	const struct store_volume *disks = vm ? node_disks(node, vm, &n) : NULL;
+	uint32_t set = 0;
+
+	for (size_t i = 1; i < n && i < VM_DISKS_MAX; i++)
+		if (disks[i].pool[0] && disks[i].disk != VM_FIRMWARE_DISK && skipped_volume(store, &disks[i]))
+			set |= 1U << i;
+	return set && store_level(store) >= FEATURE_POOL_SNAPSHOTS && !store_is_isolated(store, vm->spec.name) ? set
+													       : 0;
+}
+
 /* Add what the base with @tokens lacks. A skipped disk has an empty token, and the others name their volumes. */
 static void find_gap(struct store *store, const struct node *node, const struct store_vm *vm, const struct buf *tokens,
 		     struct skipped_disks *ret)

@@ -16,7 +16,11 @@ bool skipped_volume(struct store *store, const struct store_volume *v);
 void skipped_find(struct store *store, const struct node *node, const struct store_vm *vm, uint32_t among,
 		  struct skipped_disks *ret);
 
-/* [loop] Those, and the ones that its newest point has left out, whatever their flags are now. @vm may be NULL. */
+/* [loop] The bit set of those that snapshots inside the cluster leave out too, because they would have to be copied
+ * from a named pool to the default one. The first disk is never among them. @vm may be NULL. */
+uint32_t skipped_by_snapshots(struct store *store, const struct node *node, const struct store_vm *vm);
+
+/* [loop] The disks that backups leave out, and the ones that the newest point has left out. @vm may be NULL. */
 void skipped_find_gap(struct store *store, const struct node *node, const struct store_vm *vm,
 		      struct skipped_disks *ret);
 

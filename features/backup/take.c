@@ -21,7 +21,7 @@ struct capture {
 	const struct repository_ready *ready;
 	bool is_begun, is_done;
 	struct mark_result mark;
-	struct repository_disk shadows[VM_DISKS_MAX]; /* instead of views, if the request has places */
+	struct repository_disk disks[VM_DISKS_MAX]; /* those without a view: shadows, and blank ones */
 	struct buf definition;
 	struct skipped_disks skipped;
 	struct repository_step place; /* among the deltas */
@@ -97,6 +97,17 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	senders_place_point(t, &c->place.delta);
 }
 
+/* The points of a handover or a test have all disks, because what follows them can overwrite the only copy. */
+static void find_skipped(struct task *t, const struct store_vm *vm, struct skipped_disks *ret)
+{
+	const struct backups_config *config = &t->backups->config;
+	uint32_t among = sites_manage(t) ? 0 : ~t->needed_disks;
+
+	if (store_target_is_builtin(t->spec.source.key.target))
+		among &= skipped_by_snapshots(config->store, config->node, vm);
+	skipped_find(config->store, config->node, vm, among, ret);
+}
+
 static int begin_mark(struct task *t, struct capture *c, const struct subject *s)
 {
 	if (s->vm && migration_is_active(&s->vm->migration) && s->vm->migration.state != MIGRATION_QUEUED)
@@ -107,6 +118,8 @@ static int begin_mark(struct task *t, struct capture *c, const struct subject *s
 	}
 	for (size_t i = 0; i < s->n_disks && i < VM_DISKS_MAX; i++)
 		c->request.bases[0][i].chunk_bytes = repository_chunk_bytes(s->disks[i].size);
+	find_skipped(t, s->vm, &c->skipped);
+	c->request.unshadowed = c->skipped.set;
 	c->request.skips_lost = t->skips_lost;
 	c->is_begun = true;
 	t->capture = c;
@@ -114,19 +127,12 @@ static int begin_mark(struct task *t, struct capture *c, const struct subject *s
 	return CALL_AGAIN;
 }
 
-/* Snapshots inside the cluster and the points of a handover have all disks, because what follows them can overwrite
- * the only copy. */
-static void find_skipped(struct task *t, const struct store_vm *vm, struct skipped_disks *ret)
-{
-	bool needs_all = store_target_is_builtin(t->spec.source.key.target) || sites_manage(t);
-
-	skipped_find(t->backups->config.store, t->backups->config.node, vm, needs_all ? 0 : ~t->needed_disks, ret);
-}
-
 static int describe(struct task *t, struct capture *c, const struct subject *s)
 {
-	bool matches = s->n_disks == c->mark.n_disks;
+	bool matches;
 
+	find_skipped(t, s->vm, &c->skipped);
+	matches = s->n_disks == c->mark.n_disks && c->skipped.set == c->request.unshadowed;
 	for (size_t i = 0; matches && i < s->n_disks; i++)
 		matches = strcmp(s->disks[i].id, c->mark.disks[i].id) == 0 &&
 			  repository_chunk_bytes(c->mark.disks[i].size) == c->request.bases[0][i].chunk_bytes;
@@ -137,7 +143,6 @@ static int describe(struct task *t, struct capture *c, const struct subject *s)
 		return 0;
 	}
 	definition_pack(&t->backups->config, s->vm, &c->definition);
-	find_skipped(t, s->vm, &c->skipped);
 	senders_compare_skipped(t, c->skipped.set, &c->place.delta);
 	memcpy(c->kernel, s->vm->kernel_digest, sizeof c->kernel);
 	memcpy(c->initrd, s->vm->initrd_digest, sizeof c->initrd);
@@ -210,20 +215,22 @@ void take_read_tokens(const struct buf *tokens, struct mark_base *ret)
 	}
 }
 
-/* The view is closed, so that the guest's writes are not copied for it. Without a token, the next view is full (B7). */
-static int send_blank(struct operation *op, struct mark_result *mark, size_t i)
+/* Their views are closed, so that the guest's writes are not copied for them. */
+static void blank_skipped(struct capture *c)
 {
-	struct repository_disk disk = {.is_blank = true, .bytes = mark->disks[i].size};
-
-	(void)close(mark->views[0][i].fd);
-	mark->views[0][i].fd = -1;
-	buf_append(&op->tokens, "", 1);
-	operation_disk_name(i, disk.name);
-	return operation_send(op, &repository_disk_type, &disk, -1);
+	for (size_t i = 0; i < c->mark.n_disks; i++) {
+		if (!skipped_has(&c->skipped, i))
+			continue;
+		c->disks[i] = (struct repository_disk){.is_blank = true, .bytes = c->mark.disks[i].size};
+		operation_disk_name(i, c->disks[i].name);
+		(void)close(c->mark.views[0][i].fd);
+		c->mark.views[0][i].fd = -1;
+	}
 }
 
-static int send_views(struct operation *op, struct mark_result *mark, const struct skipped_disks *skipped)
+static int send_views(struct operation *op, const struct capture *c)
 {
+	const struct mark_result *mark = &c->mark;
 	int rc = 0;
 
 	op->tokens.len = 0;
@@ -232,8 +239,9 @@ static int send_views(struct operation *op, struct mark_result *mark, const stru
 		const struct mark_view *view = &mark->views[0][i];
 		struct repository_disk disk = {.is_view = true, .skips_lost = op->task->skips_lost};
 
-		if (skipped_has(skipped, i)) {
-			rc = send_blank(op, mark, i);
+		if (c->disks[i].is_blank) {
+			buf_append(&op->tokens, "", 1); /* without a token, the next view is full (B7) */
+			rc = operation_send(op, &repository_disk_type, &c->disks[i], -1);
 			continue;
 		}
 		buf_append(&op->tokens, view->token, strlen(view->token) + 1);
@@ -249,7 +257,7 @@ static int send_shadows(struct operation *op, const struct capture *c)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < c->mark.n_disks; i++)
-		rc = operation_send(op, &repository_disk_type, &c->shadows[i], -1);
+		rc = operation_send(op, &repository_disk_type, &c->disks[i], -1);
 	return rc;
 }
 
@@ -342,7 +350,7 @@ static int send_point(struct operation *op, struct capture *c, const char *name)
 					 .has_shadows = c->request.places[0] != '\0',
 					 .skipped = c->skipped};
 	struct task *t = op->task;
-	int rc = start.has_shadows ? send_shadows(op, c) : send_views(op, &c->mark, &c->skipped);
+	int rc = start.has_shadows ? send_shadows(op, c) : send_views(op, c);
 
 	t->warning[0] = '\0';
 	if (start.freeze_failed) {
@@ -372,9 +380,11 @@ static int mark(struct task *t, struct capture *c)
 {
 	int rc = task_call(t, mark_cb, c);
 
+	if (rc == 0)
+		blank_skipped(c);
 	if (rc == 0 && !c->request.places[0])
 		t->point_time = c->mark.wall;
-	if (rc < 0 || !c->request.places[0] || builtin_await_shadows(t, &c->mark, c->shadows) == 0)
+	if (rc < 0 || !c->request.places[0] || builtin_await_shadows(t, &c->mark, c->disks) == 0)
 		return rc;
 	if (t->control.cancel)
 		return task_cancelled(t);
@@ -411,7 +421,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_sha
 		rc = send_point(&op, &c, name);
 	close_views(&c.mark);
 	buf_free(&c.definition);
-	explicit_bzero(c.shadows, sizeof c.shadows);
+	explicit_bzero(c.disks, sizeof c.disks);
 	if (rc == 0)
 		rc = operation_finish(&op);
 	operation_close(&op);

@@ -19,7 +19,7 @@ struct builtin_node {
 	uint64_t copy;   /* the ID of its copy; 0: it has none */
 	bool is_new;     /* that copy is still to be created */
 	bool has_disk;   /* of the VM */
-	bool is_in_sync; /* for all its disks */
+	bool is_in_sync; /* for all disks that a snapshot includes */
 };
 
 struct copy_set {

@@ -17,8 +17,11 @@ static void look_at_disks(const struct backups_config *config, struct builtin_vi
 	const struct store_vm *vm = node_find_vm(config->node, view->row.vm);
 	size_t n = 0;
 	const struct store_volume *disks = vm ? node_disks(config->node, vm, &n) : NULL;
+	uint32_t skipped = skipped_by_snapshots(config->store, config->node, vm);
 
 	for (size_t i = 0; i < n; i++) {
+		if (i < VM_DISKS_MAX && skipped >> i & 1)
+			continue;
 		view->disk_bytes += disks[i].size;
 		for (size_t k = 0; k < view->n_nodes; k++) {
 			struct builtin_node *node = &view->nodes[k];

@@ -3,6 +3,7 @@
  * the sockets with their session keys. */
 #include "features/backup/builtin/builtin.h"
 #include "proto/proto.h"
+#include "agent/node/pools.h"
 
 #include <errno.h>
 #include <netinet/in.h>
@@ -36,17 +37,13 @@ struct incoming_link {
 
 /* ---- the space of the volumes ---- */
 
-/* Volumes are sparse. All that they may still take is kept for them, and the node's margin besides. */
+/* Volumes are sparse. All that they may still take in the default pool is kept for them, with its margin. */
 static uint64_t bytes_to_keep(const struct backups_config *config)
 {
 	const struct peer_node_info *info = node_own_info(config->node);
-	size_t n;
-	const struct store_volume *volumes = node_volumes(config->node, &n);
-	uint64_t promised = 0;
+	struct node_pool pool;
+	uint64_t promised = node_pool(config->node, config->self, "", &pool) ? pool.promised : 0;
 
-	for (const struct store_volume *v = volumes; v < volumes + n; v++)
-		if (store_volume_on(v, config->self))
-			promised += v->grow_to > v->size ? v->grow_to : v->size;
 	if (info->disk_room == 0) /* what the volumes have taken is not known yet */
 		return promised + (info->disk_free / 8 < MARGIN_BYTES ? info->disk_free / 8 : MARGIN_BYTES);
 	return info->disk_free + promised > info->disk_room ? info->disk_free + promised - info->disk_room : 0;

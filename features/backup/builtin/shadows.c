@@ -100,8 +100,11 @@ int builtin_await_shadows(struct task *t, const struct mark_result *mark, struct
 	int worst = 0;
 
 	for (size_t i = 0; i < mark->n_disks; i++) {
-		int rc = shadows_await(mark->views[0][i].fd, &t->control.cancel, ret[i].shadow, &t->error);
+		int rc;
 
+		if (ret[i].is_blank)
+			continue;
+		rc = shadows_await(mark->views[0][i].fd, &t->control.cancel, ret[i].shadow, &t->error);
 		operation_disk_name(i, ret[i].name);
 		ret[i].bytes = mark->disks[i].size;
 		if (rc == 0)

@@ -343,10 +343,13 @@ static int store_disks(struct backup *b, struct id *ret, struct err *e)
 	struct buf tree = {0};
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < b->manifest.n_disks && !b->inputs.start.has_shadows; i++) {
+	for (size_t i = 0; rc == 0 && i < b->manifest.n_disks; i++) {
 		struct tree_node node = {.is_directory = true};
 
-		b->change = &b->r->changes[b->r->n_changes++];
+		if (b->manifest.disks[i].is_shadow)
+			continue;
+		b->change = &b->r->changes[i];
+		b->r->n_changes += !b->inputs.start.has_shadows;
 		rc = store_disk(b, i, e);
 		b->change->data_bytes = b->manifest.disks[i].data_bytes;
 		if (previous && skipped_has(&previous->info.skipped, i))
@@ -385,24 +388,20 @@ static int store_root(struct backup *b, struct id *ret, struct err *e)
 	return rc;
 }
 
-/* B18: every copy must have them before the point is committed. */
-static int adopt_shadows(struct backup *b, struct point *p, struct err *e)
+/* B18: every copy must have it before the point is committed. */
+static int adopt_shadow(struct backup *b, size_t i, struct err *e)
 {
-	for (const struct repository_disk *input = b->inputs.disks; input < b->inputs.disks + b->inputs.n_disks;
-	     input++) {
-		struct disk *disk = &b->manifest.disks[b->manifest.n_disks++];
+	const struct repository_disk *input = &b->inputs.disks[i];
+	struct disk *disk = &b->manifest.disks[i];
 
-		memcpy(disk->name, input->name, sizeof disk->name);
-		disk->bytes = disk->data_bytes = input->bytes;
-		disk->chunk_bytes = repository_chunk_bytes(disk->bytes);
-		p->info.bytes += disk->bytes;
-		if (!b->ready.takes_shadows || !volume_size_is_valid(disk->bytes) ||
-		    !disk_set_shadow(disk, input->shadow, input->key))
-			return err_set(e, -EINVAL, "disk %s has an invalid shadow", disk->name);
-		if (shadow_holders(disk) != (1U << copies_count()) - 1)
-			return err_set(e, -EIO, "a node lacks the snapshot of disk %s", disk->name);
-	}
-	return b->r->request.wants_digests ? shadows_identify(b->r, &b->manifest, e) : 0;
+	disk->bytes = disk->data_bytes = input->bytes;
+	disk->chunk_bytes = repository_chunk_bytes(disk->bytes);
+	if (!b->ready.takes_shadows || !volume_size_is_valid(disk->bytes) ||
+	    !disk_set_shadow(disk, input->shadow, input->key))
+		return err_set(e, -EINVAL, "disk %s has an invalid shadow", disk->name);
+	if (shadow_holders(disk) != (1U << copies_count()) - 1)
+		return err_set(e, -EIO, "a node lacks the snapshot of disk %s", disk->name);
+	return 0;
 }
 
 /* If the supervisor sends views after all, the shadows of its attempt are deleted first. */
@@ -422,26 +421,34 @@ static int receive_inputs(struct backup *b, struct err *e)
 	return rc < 0 ? rc : 0;
 }
 
+static int open_device(struct backup *b, size_t i, struct err *e)
+{
+	int rc = device_open(&b->devices[i], &b->inputs.disks[i], b->inputs.disk_fds[i], e);
+	struct disk *disk = &b->manifest.disks[i];
+	const struct disk *base;
+
+	disk->bytes = b->devices[i].bytes;
+	disk->chunk_bytes = repository_chunk_bytes(disk->bytes);
+	if (rc == 0)
+		rc = device_map(&b->devices[i], disk, e);
+	progress.total += b->devices[i].data_bytes;
+	return rc == 0 ? choose_base(b, i, &base, e) : rc;
+}
+
+/* A blank disk consists of chunks, even among shadows. */
 static int open_disks(struct backup *b, struct point *p, struct err *e)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < b->inputs.n_disks; i++) {
 		struct disk *disk = &b->manifest.disks[b->manifest.n_disks++];
-		const struct disk *base;
 
-		rc = device_open(&b->devices[i], &b->inputs.disks[i], b->inputs.disk_fds[i], e);
 		memcpy(disk->name, b->inputs.disks[i].name, sizeof disk->name);
-		disk->bytes = b->devices[i].bytes;
-		disk->chunk_bytes = repository_chunk_bytes(disk->bytes);
-		if (rc == 0)
-			rc = device_map(&b->devices[i], disk, e);
-		if (rc == 0)
-			rc = choose_base(b, i, &base, e);
+		rc = p->info.has_shadows && !b->inputs.disks[i].is_blank ? adopt_shadow(b, i, e) : open_device(b, i, e);
 		p->info.bytes += disk->bytes;
-		progress.total += b->devices[i].data_bytes;
 	}
-	return rc;
+	return rc == 0 && p->info.has_shadows && b->r->request.wants_digests ? shadows_identify(b->r, &b->manifest, e)
+									     : rc;
 }
 
 /* After a failure, what was uploaded is still indexed, so that the next run need not send it again (B6). */
@@ -541,7 +548,7 @@ int backup_run(struct repository *r, struct err *e)
 	if (rc == 0)
 		rc = describe(b, &p, e);
 	if (rc == 0)
-		rc = p.info.has_shadows ? adopt_shadows(b, &p, e) : open_disks(b, &p, e);
+		rc = open_disks(b, &p, e);
 	if (rc == 0)
 		rc = upload(b, &p, e);
 	if (rc == 0)

@@ -109,8 +109,10 @@ int shadows_identify(struct repository *r, struct manifest *m, struct err *e)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)
-		rc = identify(&m->disks[i], e);
+		rc = m->disks[i].is_shadow ? identify(&m->disks[i], e) : 0;
 	for (size_t i = 0; rc == -ENODATA && i < m->n_disks; i++)
-		(void)target_remove(&r->target, target_name(REPOSITORY_SHADOWS, &m->disks[i].shadow).text, &ignored);
+		if (m->disks[i].is_shadow)
+			(void)target_remove(&r->target, target_name(REPOSITORY_SHADOWS, &m->disks[i].shadow).text,
+					    &ignored);
 	return rc;
 }

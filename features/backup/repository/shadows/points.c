@@ -40,6 +40,18 @@ unsigned shadow_holders(const struct disk *d)
 	return holders;
 }
 
+int shadows_read_point(struct repository *r, const struct point *p, struct manifest *ret, struct err *e)
+{
+	int rc = read_point(r, p, ret, NULL, e);
+	size_t n = 0;
+
+	for (size_t i = 0; rc == 0 && i < ret->n_disks; i++)
+		if (ret->disks[i].is_shadow)
+			ret->disks[n++] = ret->disks[i];
+	ret->n_disks = n;
+	return rc;
+}
+
 /* A listing, because an owner's fails if a copy does not respond (B13). */
 int shadows_check(struct repository *r, const struct point *p, struct err *e)
 {
@@ -49,7 +61,7 @@ int shadows_check(struct repository *r, const struct point *p, struct err *e)
 
 	if (!p->info.has_shadows)
 		return 0;
-	rc = read_point(r, p, &manifest, NULL, e);
+	rc = shadows_read_point(r, p, &manifest, e);
 	if (rc == 0)
 		rc = target_list(&r->target, REPOSITORY_SHADOWS, &files, e);
 	for (const struct disk *d = manifest.disks; rc == 0 && d < manifest.disks + manifest.n_disks; d++) {
@@ -83,7 +95,7 @@ int shadows_of_points(struct repository *r, struct buf *ret, struct err *e)
 
 		if (!p->info.has_shadows)
 			continue;
-		rc = read_point(r, p, &manifest, NULL, e);
+		rc = shadows_read_point(r, p, &manifest, e);
 		if (rc == 0)
 			buf_append(ret, manifest.disks, manifest.n_disks * sizeof *manifest.disks);
 	}

@@ -60,6 +60,9 @@ int shadows_identify(struct repository *r, struct manifest *m, struct err *e) KE
 /* points.c */
 /* For a MIRROR: open the repository and read its points and index, unless that has been done. */
 int shadows_load_points(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* The manifest of @p, with only the disks that are shadows. */
+int shadows_read_point(struct repository *r, const struct point *p, struct manifest *ret,
+		       struct err *e) KEDGE_MUST_CHECK;
 int shadows_prepare(struct err *e) KEDGE_MUST_CHECK;
 /* A bit for each copy that has the shadow of @d with its full size. */
 unsigned shadow_holders(const struct disk *d);

@@ -42,7 +42,7 @@ void shadow_checker_skip(struct shadow_checker *k, const struct point *p)
 	struct manifest manifest;
 	struct err ignored;
 
-	if (p->info.has_shadows && read_point(k->r, p, &manifest, NULL, &ignored) == 0)
+	if (p->info.has_shadows && shadows_read_point(k->r, p, &manifest, &ignored) == 0)
 		for (size_t i = 0; i < manifest.n_disks; i++)
 			add_checked(k, &manifest.disks[i], ~0U);
 }
@@ -194,7 +194,7 @@ int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e)
 int shadows_verify(struct shadow_checker *k, const struct point *p, struct err *e)
 {
 	struct manifest manifest = {0};
-	int rc = p->info.has_shadows ? read_point(k->r, p, &manifest, NULL, e) : 0;
+	int rc = p->info.has_shadows ? shadows_read_point(k->r, p, &manifest, e) : 0;
 	bool is_lost = false;
 
 	for (size_t i = 0; rc == 0 && i < manifest.n_disks; i++) {
