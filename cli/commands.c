@@ -228,7 +228,7 @@ const struct command core_commands[] = {
 	{"vm explain", "NAME", "show which nodes can run a VM, and where it would fail over", "", "", 1,
 	 command_vm_explain},
 	{"vm rm", "NAME...|--label LABEL [--dry-run] [--wait]", "delete a VM; its disks remain as volumes",
-	 "To erase a disk afterwards: kedge volume rm VM.DISK. Snapshots remain too: kedge snapshot rm.",
+	 "kedge vm undelete brings it back. Snapshots remain too. To free the space, use kedge vm erase.",
 	 "--label --dry-run --wait", 1 | FOR_EACH, command_rm},
 	{"vm screen", "VM", "serve a VM's graphical console on a local VNC port",
 	 "Prints an address such as vnc://127.0.0.1:5900 for any VNC viewer, and runs until Ctrl-C. Only\n"

@@ -23,6 +23,7 @@ set(KEDGE_FEATURES
   gitops
   schedules
   rename
+  undelete
   templates
   azure
   compose

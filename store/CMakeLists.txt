@@ -6,6 +6,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   background.c bounds.c unreadable.c widths.c
   declaration.c events.c failures.c findings.c
   pki.c
+  apply_deleted.c deleted.c
   cipher.c
   encryption.c
   platform.c

@@ -9,6 +9,7 @@
 #include "store/rename.h"
 #include "store/shutdown.h"
 #include "store/trial.h"
+#include "store/deleted.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -69,6 +70,8 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(vm_failed)         \
 	X(vm_runs)           \
 	X(vm_rename)         \
+	X(vm_erasure)        \
+	X(vm_pruned)         \
 	X(move)              \
 	X(movable)           \
 	X(want_movable)      \

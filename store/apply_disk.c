@@ -2,6 +2,7 @@
  * Volumes as the disks of VMs: whose they are, and until when they were used. */
 #include "store/attachments.h"
 #include "store/internal.h"
+#include "store/deleted.h"
 
 #include <string.h>
 
@@ -50,6 +51,7 @@ void store_apply_disk(struct store *s, const struct command_disk *c, struct stor
 		return;
 	if (strcmp(v.vm, c->vm) != 0)
 		note_use(s, &v, c->vm);
+	store_deleted_volume_used(s, v.id);
 	memcpy(v.vm, c->vm, sizeof v.vm);
 	v.disk = c->disk;
 	store_forget_attachment(s, v.name);

@@ -3,6 +3,7 @@
  *
  * Only commands that define objects are checked. Placement and replication are not, so no rule can block a failover. */
 #include "store/internal.h"
+#include "store/deleted.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -138,6 +139,7 @@ bool store_project_release(struct store *s, const char *project, struct store_re
 	if (r->code)
 		return false;
 	sql_write(&s->q, "DELETE FROM project_objects WHERE project=?", "s", project);
+	store_deleted_forget_project(s, project);
 	sql_write(&s->q, "UPDATE events SET project='' WHERE project=?", "s", project);
 	return true;
 }

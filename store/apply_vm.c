@@ -4,6 +4,7 @@
 
 #include "store/failures.h"
 #include "store/shutdown.h"
+#include "store/deleted.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -82,6 +83,7 @@ static void insert(struct store *s, const struct command_vm_put *c, struct store
 	}
 	sql_write(&s->q, "INSERT INTO placements VALUES('default',?,0,?,1,0,1,0,0,0,?,'',0,1)", "suu", c->name,
 		  store_next_gen(s), s->wall);
+	store_deleted_forget(s, c->uuid);
 	store_event_add(s, "vm", c->name, "defined by %s", s->actor);
 }
 
@@ -144,6 +146,7 @@ void store_apply_vm_delete(struct store *s, const struct command_vm_delete *c, s
 	if (!must_find(s, c->name, &vm, r))
 		return;
 	store_event_add(s, "vm", c->name, "deletion requested by %s", s->actor);
+	store_deleted_add(s, &vm);
 	if (vm.owner == 0) {
 		delete_row(s, c->name);
 		return;

@@ -3,6 +3,7 @@
  * the epoch.
  */
 #include "store/internal.h"
+#include "store/deleted.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -439,6 +440,7 @@ void store_volume_delete(struct store *s, const struct store_volume *v)
 	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM encrypted_volumes WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id);
+	store_deleted_volume_gone(s, v->id);
 	store_spec_delete(s, "volume", v->name);
 	store_event_add(s, "volume", v->name, "deleted");
 }

@@ -4,6 +4,7 @@
 #include "store/internal.h"
 
 #include "store/declaration.h"
+#include "store/deleted.h"
 
 #include <string.h>
 
@@ -31,6 +32,8 @@ const struct store_bound store_bounds[] = {
 	{"failing_nodes", NODES_MAX, 320},
 	{"shutdowns", VMS_MAX, 96},
 	{"migrations", VMS_MAX, 512},
+	{"deleted_vms", DELETED_VMS_MAX, 640 + DELETED_BYTES_TOTAL / DELETED_VMS_MAX},
+	{"deleted_disks", (uint64_t)VM_DISKS_MAX *DELETED_VMS_MAX, 160},
 	{"vm_files", VMS_MAX, 256},
 	{"site_vms", SITE_VMS_MAX, sizeof(struct site_vm) + 256},
 	{"volumes", VOLUMES_MAX, 640},

@@ -163,6 +163,8 @@ static bool has_file(struct store *s, const char *project, const char *digest)
 				 "SELECT 1 FROM project_objects WHERE kind='file' AND name=?1 || '/' || ?2"
 				 " UNION ALL SELECT 1 FROM vm_files f JOIN resources r ON r.kind='vm' AND r.name=f.vm"
 				 " WHERE ?1 IN (kernel_digest, initrd_digest) AND r.project=?2"
+				 " UNION ALL SELECT 1 FROM deleted_vms"
+				 " WHERE ?1 IN (kernel_digest, initrd_digest) AND project=?2"
 				 " UNION ALL SELECT 1 FROM refs JOIN resources USING(kind, name)"
 				 " WHERE to_kind='file' AND to_name=substr(?1, 1, 63) AND project=?2"
 				 " UNION ALL SELECT 1 FROM images i LEFT JOIN project_objects o ON o.kind='image'"

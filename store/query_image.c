@@ -67,6 +67,8 @@ size_t store_files(struct store *s, struct store_file *ret, size_t max)
 			  " WHERE to_kind = 'image' AND kind = 'vm'"
 			  " UNION ALL SELECT digest, 64 FROM refs JOIN holders ON substr(digest, 1, 63) = to_name"
 			  " WHERE to_kind = 'file'"
+			  " UNION ALL SELECT digest, 64 FROM holders WHERE digest IN"
+			  " (SELECT kernel_digest FROM deleted_vms UNION SELECT initrd_digest FROM deleted_vms)"
 			  " UNION ALL SELECT digest, 1 FROM sources WHERE filled = 0)"
 			  " WHERE digest <> '' GROUP BY digest ORDER BY digest",
 			  ""),

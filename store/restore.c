@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Volumes that are filled from a backup, and the removal of what an unsuccessful restore has created. */
 #include "store/internal.h"
+#include "store/deleted.h"
 
 #include <string.h>
 
@@ -95,6 +96,7 @@ static void take_identity(struct store *s, const struct command_restore_begin *c
 	if (sql_run(&s->q, "UPDATE vms SET uuid=?, mac=? WHERE name=?", "sss", c->uuid, c->mac, c->vm) < 0)
 		store_refuse(r, PROTO_E_EXISTS, "VM '%s': another VM has its UUID; restore a copy with --as NAME",
 			     c->vm);
+	store_deleted_forget(s, c->uuid);
 	memcpy(vm->spec.uuid, c->uuid, sizeof vm->spec.uuid);
 }
 

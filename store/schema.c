@@ -133,6 +133,19 @@ const char store_schema[] =
 	/* store/declaration.h (level 15). */
 	"CREATE TABLE IF NOT EXISTS declarations(digest TEXT PRIMARY KEY, has_check INTEGER NOT NULL,"
 	" volumes TEXT NOT NULL) WITHOUT ROWID;"
+	/* store/deleted.h (level 20). */
+	"CREATE TABLE IF NOT EXISTS deleted_vms(uuid TEXT PRIMARY KEY, name TEXT NOT NULL, project TEXT NOT NULL,"
+	" actor TEXT NOT NULL, kernel_digest TEXT NOT NULL, initrd_digest TEXT NOT NULL, entry INTEGER NOT NULL,"
+	" deleted INTEGER NOT NULL, role INTEGER NOT NULL, has_disks INTEGER NOT NULL, bytes INTEGER NOT NULL,"
+	" erase_at INTEGER DEFAULT 0, erase_delay INTEGER DEFAULT 0, snapshots INTEGER DEFAULT 0,"
+	" source_flags INTEGER DEFAULT 0, put BLOB NOT NULL, spec BLOB, user_data BLOB, meta_data BLOB);"
+	"CREATE INDEX IF NOT EXISTS deleted_vms_name ON deleted_vms(name, uuid);"
+	"CREATE INDEX IF NOT EXISTS deleted_vms_value ON deleted_vms(has_disks, erase_at, entry, uuid, bytes);"
+	"CREATE INDEX IF NOT EXISTS deleted_vms_due ON deleted_vms(uuid, erase_at) WHERE erase_at>0;"
+	"CREATE TABLE IF NOT EXISTS deleted_disks(uuid TEXT NOT NULL, position INTEGER NOT NULL, volume TEXT NOT NULL,"
+	" name TEXT NOT NULL, serial TEXT NOT NULL, erases INTEGER NOT NULL, PRIMARY KEY(uuid, position))"
+	" WITHOUT ROWID;"
+	"CREATE INDEX IF NOT EXISTS deleted_disks_volume ON deleted_disks(volume);"
 	/* When volumes that nobody uses were used last (level 2). */
 	"CREATE TABLE IF NOT EXISTS idle(volume TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;"
 	/* On which nodes replicas shall be, as administrators named them. */
@@ -250,6 +263,8 @@ const char *const store_hashed_18[] = {
 };
 
 const char *const store_hashed_20[] = {
+	"SELECT uuid, name, project, entry, role, bytes, erase_at, snapshots, source_flags FROM deleted_vms ORDER BY 1",
+	"SELECT uuid, position, volume, erases FROM deleted_disks ORDER BY 1, 2",
 	"SELECT vm, once, repeatedly, longest_run FROM failures ORDER BY 1",
 	"SELECT node, failing_gen, uuid FROM failing_nodes ORDER BY 1",
 	NULL,

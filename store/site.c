@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The rows of VMs in recovery plans: command formats, queries and transitions. */
+#include "store/deleted.h"
 #include "store/internal.h"
 
 #include <stdio.h>
@@ -253,6 +254,8 @@ static bool admit_vm(struct store *s, const struct command_site_put *c, struct s
 	const struct site_vm *row = &c->row;
 	struct store_vm vm;
 
+	if (c->mac[0])
+		store_deleted_forget(s, row->uuid);
 	if (c->mac[0] && sql_run(&s->q, "UPDATE vms SET uuid=?, mac=?, machine=? WHERE name=?", "ssss", row->uuid,
 				 c->mac, c->machine, row->vm) < 0)
 		store_refuse(r, PROTO_E_EXISTS, "VM '%s': another VM has its UUID", row->vm);

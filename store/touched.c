@@ -178,6 +178,8 @@ static const struct table {
 } tables[] = {
 	{"addresses", 1, on_address},
 	{"answers", 0, NULL},
+	{"deleted_disks", 0, NULL},
+	{"deleted_vms", 0, NULL},
 	{"doubts", 0, on_volume_part},
 	{"encrypted_volumes", 0, on_volume_part},
 	{"events", 0, NULL},

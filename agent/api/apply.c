@@ -242,6 +242,11 @@ static void add_vm(const struct command_vm_put *v, struct change *c)
 
 	random_uuid(body.uuid);
 	(void)snprintf(body.machine, sizeof body.machine, "%s", HYPERVISOR_MACHINE);
+	if (strcmp(c->revived.name, v->name) == 0) {
+		memcpy(body.uuid, c->revived.uuid, sizeof body.uuid);
+		if (c->revived.machine[0])
+			memcpy(body.machine, c->revived.machine, sizeof body.machine);
+	}
 	message_encode(&command_vm_put_type, &body, &c->bodies);
 	c->n_bodies++;
 }

@@ -35,6 +35,9 @@ struct change {
 	bool is_split;                /* the caller spreads the bodies over entries, so apply accepts more */
 	bool skips_policies;          /* it defines a standby or the VM of a drill */
 	uint64_t preferred_nodes;     /* for new replicas, as a node_set_t */
+	struct revived_vm {           /* if apply creates a VM of this name, it gets this identity */
+		char name[NAME_BYTES_MAX], uuid[UUID_BYTES], machine[32];
+	} revived;
 };
 
 /* The entry requires at least the cluster feature level @level. Use this instead of assigning to c->level. */

@@ -114,6 +114,20 @@ def delete(a):
     a.delete(a.vm())
 
 
+@operation(3)
+def delete_by_mistake(a):
+    vm = a.random.choice(require(a.vms()))
+    name, ledger = vm["name"], a.site.ledgers[vm["name"]]
+    ledger.read()
+    was_complete, ledger.must_exist = ledger.must_exist, False
+    a.kedge("vm", "rm", name, "--wait")
+    if a.random.randrange(2):
+        a.kedge("vm", "erase", name)
+    a.kedge("vm", "undelete", name)
+    ledger.must_exist = was_complete
+    assert a.kedge("vm", "show", name)["vm"]["uuid"] == vm["uuid"]
+
+
 @operation(8)
 def start(a):
     a.kedge("vm", "start", a.vm("stopped"), "--wait")

@@ -5,6 +5,7 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/api/ownership.h"
 #include "features/backup/backup.h"
+#include "store/deleted.h"
 
 #include <string.h>
 
@@ -42,6 +43,13 @@ static void find_unverified(struct trouble_list *l, const struct backup_plan *pl
 	backup_own_alert(l, 0, &row->key);
 }
 
+static bool awaits_erasure(struct api *api, const struct store_repository *row)
+{
+	struct deleted_vm vm;
+
+	return store_deleted_vm(api->store, row->key.uuid, &vm) && vm.snapshots != ERASES_NO_SNAPSHOTS;
+}
+
 void snapshots_find_alerts(struct trouble_list *l)
 {
 	const struct backup_plan *plan =
@@ -57,7 +65,7 @@ void snapshots_find_alerts(struct trouble_list *l)
 		find_degraded(l, first, row);
 		find_unverified(l, plan, row);
 		vm = node_find_vm(l->api->node, row->vm);
-		if (vm && strcmp(vm->spec.uuid, row->key.uuid) == 0)
+		if ((vm && strcmp(vm->spec.uuid, row->key.uuid) == 0) || awaits_erasure(l->api, row))
 			continue;
 		(void)trouble_add(l, &backup_alerts[ALERT_SNAPSHOTS_ORPHANED], row->vm,
 				  "vm %s was deleted, but its snapshots still take %llu MiB per copy", row->vm,
