@@ -47,10 +47,12 @@ void fields_pack(struct source_plan *plan, struct buf *ret);
 
 /* If the packed @doc brings back a pruned VM, add what the VM would have kept. */
 void identity_amend(struct source_plan *plan, struct buf *doc);
-/* After the last document: give those VMs their UUIDs, and drop the records that no revert can use. */
+/* After the last document: drop the records that no revert can use. */
 void identity_finish(struct source_plan *plan);
 /* After that, record a VM that is to be pruned. False: there is no space. */
 bool identity_remember(struct source_plan *plan, const char *name);
+/* After the command that deletes it. */
+void identity_note_pruned(struct source_plan *plan, const char *name);
 /* The records to store, the most valuable first. */
 void identity_pack(const struct source_history *h, struct buf *ret);
 

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Lets a revert bring back a pruned VM as if it had never been deleted: with its UUID, and so with its MAC addresses,
  * its cloud-init instance ID and its backups, and with the values that its document leaves open. Names are reused, so
- * the ID of its first disk decides whether it is the same VM. For a VM without disks, its project does. */
+ * the ID of its first disk decides whether it is the same VM. For a VM without disks, its project does.
+ *
+ * The records are those of store/deleted.h. An inventory has only the VMs that were pruned below FEATURE_UNDELETE. */
 #include "features/gitops/api/source_plan.h"
 
 #include "agent/api/apply.h"
 #include "agent/api/networks.h"
 #include "agent/api/spec.h"
 #include "proto/resource/note.h"
+#include "store/deleted.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>
@@ -15,6 +18,9 @@
 
 #define RECORDS_BYTES_MAX  (RESOURCE_LARGE_BYTES_MAX / 4 * 3)
 #define DISKLESS_BYTES_MAX (64U << 10) /* nothing else ever makes their records obsolete */
+
+/* The `source_flags` of a deleted VM, which are stored. */
+enum { WAS_PRUNED = 1, KEEPS_STOPPED = 2, KEEPS_NETWORKS = 4, KEEPS_LOGIN = 8 };
 
 struct pruned_vm {
 	char name[NAME_BYTES_MAX], uuid[UUID_BYTES];
@@ -41,35 +47,43 @@ static struct pruned_vm read_record(const struct msgpack_object *record)
 /* ---- pruning ---- */
 
 /* What the source had stated is up to the next document. */
-static void pack_kept_fields(const struct source_history *h, const struct store_vm *vm, const struct vm_spec *spec,
-			     struct pack *p)
+static uint32_t find_flags(const struct source_history *h, const struct store_vm *vm)
+{
+	return WAS_PRUNED | (vm->spec.run || fields_is_from_source(h, vm->spec.name, "run") ? 0 : KEEPS_STOPPED) |
+	       (fields_is_from_source(h, vm->spec.name, "networks") ? 0 : KEEPS_NETWORKS) |
+	       (fields_is_from_source(h, vm->spec.name, "login") ? 0 : KEEPS_LOGIN);
+}
+
+static void pack_kept_fields(uint32_t flags, const struct vm_spec *spec, struct pack *p)
 {
 	pack_map(p);
 	pack_kv_u64(p, "hardware", spec->hardware);
 	pack_kv_str(p, "firmware", spec->firmware);
-	if (!vm->spec.run && !fields_is_from_source(h, vm->spec.name, "run"))
+	if (flags & KEEPS_STOPPED)
 		pack_kv_bool(p, "run", false);
-	if (!fields_is_from_source(h, vm->spec.name, "networks")) {
+	if (flags & KEEPS_NETWORKS) {
 		pack_key(p, "networks");
 		field_pack(kind_field(&vm_kind, "networks"), spec, p);
 	}
-	if (spec->login.n_ssh_keys > 0 && !fields_is_from_source(h, vm->spec.name, "login")) {
+	if (spec->login.n_ssh_keys > 0 && (flags & KEEPS_LOGIN)) {
 		pack_key(p, "login");
 		field_pack(kind_field(&vm_kind, "login"), spec, p);
 	}
 	pack_end(p);
 }
 
-static void pack_details(const struct source_plan *plan, const struct store_vm *vm, struct pack *p)
+/* Frees @stored, the packed fields of the VM. */
+static void pack_details(const char *project, uint64_t revision, uint32_t flags, struct buf *stored, struct pack *p)
 {
 	struct vm_spec *spec = xcalloc(1, sizeof *spec);
-	struct store_resource row;
+	struct unpack u;
 
-	(void)store_resource(plan->api->store, "vm", vm->spec.name, &row);
-	spec_of_vm(plan->api->store, vm->spec.name, spec);
-	pack_str(p, row.project);
-	pack_u64(p, row.revision);
-	pack_kept_fields(&plan->history, vm, spec, p);
+	note_read(&vm_kind, kind_open(&u, stored), spec);
+	unpack_free(&u);
+	buf_free(stored);
+	pack_str(p, project);
+	pack_u64(p, revision);
+	pack_kept_fields(flags, spec, p);
 	pack_array(p);
 	for (size_t i = 0; i < spec->n_networks; i++) {
 		pack_array(p);
@@ -96,19 +110,37 @@ bool identity_remember(struct source_plan *plan, const char *name)
 	const struct store_volume *disks = vm ? node_disks(plan->api->node, vm, &n_disks) : NULL;
 	bool has_level = store_level(plan->api->store) >= FEATURE_REVERTS;
 	struct pack p = {.out = &h->pruned};
+	struct store_resource row;
+	struct buf stored = {0};
 
-	if (!vm || (n_disks == 0 && !has_level))
+	if (!vm || (n_disks == 0 && !has_level) || store_level(plan->api->store) >= FEATURE_UNDELETE)
 		return true;
 	pack_array(&p);
 	pack_str(&p, name);
 	pack_str(&p, vm->spec.uuid);
 	pack_str(&p, n_disks > 0 ? disks[0].id : "");
-	if (has_level)
-		pack_details(plan, vm, &p);
+	if (has_level) {
+		(void)store_resource(plan->api->store, "vm", name, &row);
+		(void)store_spec(plan->api->store, "vm", name, &stored);
+		pack_details(row.project, row.revision, find_flags(h, vm), &stored, &p);
+	}
 	pack_end(&p);
 	if (h->pruned.len + h->pruned_before.len > RECORDS_BYTES_MAX)
 		h->pruned.len = length;
 	return h->pruned.len > length;
+}
+
+void identity_note_pruned(struct source_plan *plan, const char *name)
+{
+	const struct store_vm *vm = node_find_vm(plan->api->node, name);
+	struct command_vm_pruned pruned;
+
+	if (!vm || store_level(plan->api->store) < FEATURE_UNDELETE)
+		return;
+	memcpy(pruned.uuid, vm->spec.uuid, sizeof pruned.uuid);
+	pruned.source_flags = find_flags(&plan->history, vm);
+	change_add(&plan->change, &command_vm_pruned_type, &pruned);
+	change_require_level(&plan->change, FEATURE_UNDELETE);
 }
 
 void identity_pack(const struct source_history *h, struct buf *ret)
@@ -148,6 +180,32 @@ static bool is_uuid_used(struct api *api, const char *uuid)
 		if (strcmp(all[i].spec.uuid, uuid) == 0)
 			return true;
 	return false;
+}
+
+/* Pack the deleted VMs called @name as an inventory would. One that was deleted by hand is known only by its disk. */
+static void pack_deleted(const struct source_plan *plan, const char *name, struct pack *p)
+{
+	struct deleted_vm vm = {0};
+
+	pack_map(p);
+	pack_key(p, "pruned");
+	pack_array(p);
+	while (store_deleted_next(plan->api->store, name, &vm)) {
+		bool is_known = vm.n_disks > 0 && strcmp(vm.project, plan->change.applying->places.project) == 0;
+		struct buf stored = {0};
+
+		if (vm.role != DELETED_LOCAL || !(is_known || (vm.source_flags & WAS_PRUNED)))
+			continue;
+		store_deleted_definition(plan->api->store, vm.spec.uuid, &stored, NULL, NULL);
+		pack_array(p);
+		pack_str(p, name);
+		pack_str(p, vm.spec.uuid);
+		pack_str(p, vm.disks[0].id);
+		pack_details(vm.project, vm.entry, vm.source_flags, &stored, p);
+		pack_end(p);
+	}
+	pack_end(p);
+	pack_end(p);
 }
 
 static void find_newer(const struct source_plan *plan, const struct stored_inventory *inventory,
@@ -253,6 +311,8 @@ void identity_amend(struct source_plan *plan, struct buf *doc)
 {
 	struct source_history *h = &plan->history;
 	const struct msgpack_object *key, *value;
+	struct stored_inventory deleted = {0};
+	struct resource_key object;
 	struct buf sent = {0};
 	struct pruned_vm vm = {0};
 	char field[NAME_BYTES_MAX];
@@ -262,7 +322,13 @@ void identity_amend(struct source_plan *plan, struct buf *doc)
 	find_newer(plan, &h->own, kind_open(&u, &sent), &vm);
 	for (size_t i = 0; i < SOURCES_MAX; i++)
 		find_newer(plan, &h->others[i], u.root, &vm);
+	object = inventory_key_of(u.root);
+	pack_deleted(plan, object.name, &(struct pack){.out = &deleted.bytes});
+	deleted.root = kind_open(&deleted.opened, &deleted.bytes);
+	find_newer(plan, &deleted, u.root, &vm);
 	if (vm.name[0] && !is_uuid_used(plan->api, vm.uuid)) {
+		memcpy(plan->change.revived.name, vm.name, sizeof vm.name);
+		memcpy(plan->change.revived.uuid, vm.uuid, sizeof vm.uuid);
 		buf_append(&h->revived, &vm, sizeof vm);
 		for (size_t i = 0; unpack_pair(vm.fields, i, &key, &value); i++)
 			if (unpack_str(key, field, sizeof field) && !unpack_key(u.root, field))
@@ -271,6 +337,8 @@ void identity_amend(struct source_plan *plan, struct buf *doc)
 	}
 	unpack_free(&u);
 	buf_free(&sent);
+	unpack_free(&deleted.opened);
+	buf_free(&deleted.bytes);
 }
 
 /* ---- after the last document ---- */
@@ -284,28 +352,6 @@ static const char *revived_uuid(const struct source_history *h, const char *name
 		if (strcmp(all[i].name, name) == 0)
 			return all[i].uuid;
 	return NULL;
-}
-
-static void restore_uuids(const struct source_history *h, struct change *c)
-{
-	struct buf all = c->bodies;
-
-	c->bodies = (struct buf){0};
-	for (size_t at = 0, n; at < all.len; at += n) {
-		const char *uuid = NULL;
-		struct command_vm_put put;
-
-		CHECK(unpack_scan(all.data + at, all.len - at, &n) == 0);
-		if (message_decode(&command_vm_put_type, all.data + at, n, &put, NULL) == 0)
-			uuid = revived_uuid(h, put.name);
-		if (uuid) {
-			memcpy(put.uuid, uuid, sizeof put.uuid);
-			message_encode(&command_vm_put_type, &put, &c->bodies);
-		} else {
-			buf_append(&c->bodies, all.data + at, n);
-		}
-	}
-	buf_free(&all);
 }
 
 static bool has_returned(const struct source_plan *plan, const struct pruned_vm *vm)
@@ -322,8 +368,6 @@ void identity_finish(struct source_plan *plan)
 	const struct msgpack_object *records = unpack_key(h->own.root, "pruned"), *record;
 	struct store_volume volume;
 
-	if (h->revived.len > 0)
-		restore_uuids(h, &plan->change);
 	for (size_t i = 0; (record = unpack_at(records, i)); i++) {
 		const struct pruned_vm vm = read_record(record);
 

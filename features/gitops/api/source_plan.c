@@ -131,6 +131,8 @@ static int add_deletion(struct source_plan *plan, const struct resource_key *key
 	pack_kv_str(&p, "name", key->name);
 	pack_end(&p);
 	rc = resource_delete(plan->api, kind_open(&u, &params), &plan->change, e);
+	if (strcmp(key->kind, "vm") == 0)
+		identity_note_pruned(plan, key->name);
 	if (kind_ops_named(key->kind)->deletion_effects)
 		kind_ops_named(key->kind)->deletion_effects(plan->api, key->name, &plan->change.applying->effects);
 	buf_append(&plan->pruned, key, sizeof *key);
@@ -231,7 +233,7 @@ static int prune(struct source_plan *plan, const struct inventory *old, struct i
 			continue;
 		why = obstacle(plan->api, key);
 		if (!why && strcmp(key->kind, "vm") == 0 && !identity_remember(plan, key->name))
-			why = "not pruned, because too many pruned VMs await a revert: delete their volumes";
+			why = "not pruned, because too many pruned VMs await a revert: finish the upgrade";
 		if (!why) {
 			rc = add_deletion(plan, key, e);
 		} else if (next->n < ARRAY_LEN(next->objects)) {

@@ -167,6 +167,14 @@ class GitOps(harness.ClusterCase):
         self.repo.commit(files)
         self.sync()
         self.assertEqual([name for name in names if self.c.vm(1, name)["uuid"] == before[name]], ["reverted"])
+        self.kedge("vm", "erase", "reverted")
+        self.sync("--force")
+        self.assertEqual(self.c.vm(1, "reverted")["uuid"], before["reverted"])
+        self.repo.commit({"site/b.yaml": None})
+        self.sync()
+        self.kedge("vm", "undelete", "reverted")
+        self.sync()
+        self.assertEqual(self.c.vm(1, "reverted")["uuid"], before["reverted"])
 
     def test_pruning_spares_namesakes_sites_and_secrets(self):
         self.repo.commit({"site/a.yaml": vm("anchor"), "site/b.yaml": vm("namesake") + vm("recreated") +
