@@ -133,7 +133,7 @@ class Details(wizard_case.Wizards, test_ui.UiCase):
         self.run_vm("doomed")
         b.go("vms/doomed")
         b.choose("More", "Delete")
-        self.answer(disks=True)
+        self.answer(disks=True, now=True)
         b.shows("Volume doomed.root", ".doomed")
         b.submit("Delete", confirmation="doomed")  # sooner than the shutdown timeout
         self.c.wait_for(lambda: "doomed.root" not in self.stored("volume"), 30, "the volume is erased")

@@ -203,7 +203,7 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
         b.go("vms/doomed")
         b.choose("More", "Delete")
         b.shows("doomed.root is detached, and keeps its data", "dialog")
-        self.answer(disks=True, snapshots=True)
+        self.answer(disks=True, snapshots=True, now=True)
         b.shows("Volume doomed.root 1 MiB Volume doomed.data 1 MiB Snapshot golden of doomed", ".doomed")
         b.shows("The volume doomed.safe is protected", "dialog")
         self.assertNotIn("keeps its data", b.text("dialog"))
@@ -211,9 +211,10 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
         b.shows("Type doomed to confirm", "dialog [role=alert]")
         b.record_toasts()
         b.submit("Delete", confirmation="doomed")
-        b.wait(lambda: "Delete VM doomed: done" in b.toasts(), "the end is reported")
+        b.wait(lambda: "Deleted VM doomed" in b.toasts(), "the end is reported")
         c.wait_for(lambda: self.names("volumes", "doomed") == ["doomed.2.root", "doomed.safe"], 30, "two are erased")
-        self.assertEqual((self.names("vms", "doomed"), self.points("doomed")), (["doomed.2"], [("nas", None)]))
+        c.wait_for(lambda: self.points("doomed") == [("nas", None)], 30, "only the backup remains")
+        self.assertEqual(self.names("vms", "doomed"), ["doomed.2"])
 
     def test_several_vms(self):
         b, c = self.b, self.c
@@ -247,7 +248,7 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
         self.assertEqual(b.texts("main .card h2")[:2], ["Snapshots", "Backups"])
         b.go("vms")
         b.choose("More", "Delete")
-        self.answer(disks=True)
+        self.answer(disks=True, now=True)
         b.shows("till-2 cannot be deleted now", "dialog")
         self.assertEqual(b.texts(".doomed li"), ["Volume till-1.root\n1 MiB"])
         b.fill("confirmation", "erase")

@@ -22,6 +22,7 @@ export interface Backups {
   points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
   verified: string | null; sampled?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
   problem?: string | null;
+  skipped_disks?: string[];
   hold?: string | null;
   next_run?: string | null;
   next_drill?: string | null;

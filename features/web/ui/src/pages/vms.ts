@@ -18,6 +18,7 @@ import { projectColumns, table } from '../table';
 import { taskButton } from '../tasks';
 import { timeline } from '../timeline';
 import { Kind, Status, Vm } from '../types';
+import { deletedCard } from '../vm/deleted';
 import { firewallSummary, firewallTab } from '../vm/firewall';
 import { firmwareText, hardwareTab } from '../vm/hardware';
 import { consoleTab, selectionActions, vmActions } from '../vm/menus';
@@ -78,6 +79,7 @@ export function vmsPage(kind: Kind): Page {
       return [
         heading({ title: 'VMs', lead: `${running} of ${count(status.vms.length, 'VM')} running.`, actions: [taskButton('import-ova', { class: 'wide' }), createButton(kind)] }),
         h('section.card', {}, vmTable('vms', status.vms, status)),
+        deletedCard(),
       ];
     },
   };

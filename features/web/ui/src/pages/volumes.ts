@@ -11,13 +11,14 @@ import { top } from '../query';
 import { listOf, Page, pageOf } from '../route';
 import { Column, projectColumns, table } from '../table';
 import { Kind, Replica, Status, Volume } from '../types';
+import { formerUser } from '../vm/deleted';
 import { badge, card, facts, heading, joined, labels, labelText, link, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { definitionTab } from './resources';
 import { standbyNote } from './site';
 
 function user(volume: Volume): Child {
-  return link('vm', volume.vm) || (volume.exported ? ['export on ', link('node', volume.export_node)] : soft('unused'));
+  return link('vm', volume.vm) || (volume.exported ? ['export on ', link('node', volume.export_node)] : formerUser(volume.name) ?? soft('unused'));
 }
 
 function attachment({ attachment: found, detaching }: Volume): Child {

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Deletes VMs and, on request, their volumes and snapshots. Each VM goes first, so a refusal erases nothing, and only
-// what the dialog has listed is erased.
+// Deletes VMs. On request, the cluster erases their volumes and snapshots a day later, or immediately.
 import { impactOf } from '../actions';
-import { ApiError, call, messageOf, path, rpc } from '../api';
-import { addressOf, backups, isOwn, isSnapshot, listing, Point, vmOf } from '../backup/data';
+import { call, path, rpc } from '../api';
+import { backups, BUILTIN, isOwn, listing, Point, vmOf } from '../backup/data';
 import { runBatch, selectionView, subjectText } from '../batch';
 import { toast } from '../dialog';
 import { Child, h } from '../dom';
 import { bytes, count, moment } from '../format';
-import { checkIdentity } from '../namesake';
 import { effectsView } from '../outcome';
 import { askFor, checkConfirmation } from '../prompt';
 import { Query, resources } from '../query';
@@ -16,7 +14,7 @@ import { go, listOf, pageOf } from '../route';
 import { hasRole, invalidate, kindNamed } from '../state';
 import { Doc, Effect, Resource, Vm } from '../types';
 import { empty, note, soft } from '../widgets';
-import { Work } from '../wizards/work';
+import { backupNote, deletedVms, lossList } from './deleted';
 import { volumesOf } from './operations';
 
 interface Loss { volumes: (Resource & { size: number })[]; snapshots: Point[]; kept: string[] }
@@ -29,7 +27,7 @@ function effectsOf({ name }: Vm, selected: number): Effect[] {
 function snapshotsOf({ name }: Vm): Query<Point[]> {
   if (backups().data?.every(row => row.vm !== name || row.points === 0)) return { data: [] };
   const { data, error } = listing({ name });
-  return { error, data: data?.points.filter(point => isSnapshot(point) && isOwn(point) && vmOf(point)) };
+  return { error, data: data?.points.filter(point => point.target === BUILTIN && isOwn(point) && vmOf(point)) };
 }
 
 /** Without data until all of it is known. */
@@ -52,11 +50,10 @@ function lossView(vms: Vm[], values: Doc): Child {
   const all = vms.map(vm => lossOf(vm, vms.length, values)), losses = all.flatMap(({ data }) => data ?? []), error = all.find(loss => loss.error)?.error;
   if (losses.length < vms.length) return error ? note('bad', error) : empty('Loading…');
   const rows = losses.flatMap(({ volumes, snapshots }) => [
-    ...volumes.map(({ name, size }) => h('li', {}, `Volume ${name}`, soft(bytes(size)))),
-    ...snapshots.map(({ vm, snapshot, time }) => h('li', {}, `Snapshot ${snapshot ? `${snapshot} ` : ''}of ${vm}`, soft(moment(time))))]);
+    ...volumes.map(({ name, size }) => [`Volume ${name}`, soft(bytes(size))]),
+    ...snapshots.map(({ vm, snapshot, time }) => [`Snapshot ${snapshot ? `${snapshot} ` : ''}of ${vm}`, soft(moment(time))])]);
   return [
-    rows.length > 0 && h('div.note.bad', { role: 'status' }, h('b', {}, 'This is erased, and cannot be recovered:'),
-      h('ul.doomed', { tabindex: rows.length > 4 && 0, 'aria-label': 'To be erased' }, rows)),
+    lossList(values.now ? 'This is erased, and cannot be recovered:' : 'This is erased after 24 hours:', rows),
     losses.flatMap(({ kept }) => kept).map(text => note('warn', text)),
   ];
 }
@@ -68,34 +65,9 @@ function impactView(vms: Vm[], { disks }: Doc): Child {
   return effectsView({ effects });
 }
 
-async function isGone({ name, uuid }: Vm): Promise<boolean> {
-  try {
-    return (await call<Resource>('GET', path('vms', name))).status.uuid !== uuid;
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return true;
-    throw error;
-  }
-}
-
-async function eraseVolume({ name, uid }: Resource): Promise<void> {
-  const current = await call<Resource>('GET', path('volumes', name));
-  checkIdentity(name, uid, current.uid);
-  await rpc('delete', { kind: 'volume', name, revision: current.revision ?? undefined });
-}
-
-async function removeOne(vm: Vm, { volumes, snapshots }: Loss, work: Work): Promise<void> {
-  const isForced = volumes.length > 0 && volumes.length === volumesOf(vm).length && vm.state !== 'stopped';
-  const errors: string[] = [], remains = (what: string) => (error: unknown) => errors.push(`${what} remains: ${messageOf(error)}`);
-  await call('DELETE', path('vms', vm.name));
-  if (volumes.length + snapshots.length === 0) return;
-  work.report('Waiting for the VM to stop');
-  if (isForced) await call('POST', path('vms', vm.name, 'kill'), { json: {} }).catch(() => {}); // it may be gone already
-  await work.poll(() => isGone(vm));
-  for (const volume of volumes) await eraseVolume(volume).catch(remains(`The volume ${volume.name}`));
-  for (const point of snapshots) {
-    await work.completeJob('backup.forget', addressOf(point)).catch(remains(`The snapshot ${point.snapshot ?? `of ${moment(point.time)}`}`));
-  }
-  if (errors.length > 0) throw new Error(['The VM was deleted.', ...errors].join('\n'));
+async function removeOne({ name, uuid }: Vm, { volumes, snapshots }: Loss, { now }: Doc): Promise<void> {
+  if (volumes.length + snapshots.length === 0) await call('DELETE', path('vms', name));
+  else await rpc('vm.erase', { name: uuid, volumes: volumes.map(volume => volume.name), snapshots: snapshots.length > 0, after_sec: now ? 0 : undefined });
 }
 
 /** Resolves after the navigation, which closes any dialog. */
@@ -108,15 +80,19 @@ async function leavePageOf(vms: Vm[]): Promise<void> {
 export function remove(vms: Vm[]): void {
   const subject = subjectText(vms), isOne = vms.length === 1, its = isOne ? 'its' : 'their', word = isOne ? subject : 'erase';
   const title = `Delete ${isOne ? 'VM ' : ''}${subject}`, erases = ({ disks, snapshots }: Doc): boolean => !!(disks || snapshots);
-  const ending = ({ disks }: Doc): string => vms.every(vm => vm.state === 'stopped') ? '' : disks ? 'forced off and ' : 'shut down and ';
+  const ending = ({ disks, now }: Doc): string => vms.every(vm => vm.state === 'stopped') ? '' : disks && now ? 'forced off and ' : 'shut down and ';
+  const withDisks = vms.filter(vm => volumesOf(vm).length > 0);
+  const undoing = ({ disks, now }: Doc): string => !deletedVms().data?.available || withDisks.length === 0 || (disks && now) ? ''
+    : ` You can undelete ${isOne ? 'it' : 'them'} in the list of VMs while ${its} disks exist.`;
   let confirmation = '';
   askFor({
     title, about: ['vm', ...vms.map(vm => vm.name)], confirm: 'Delete', isDestructive: true,
-    text: values => [selectionView(vms), h('p', {}, `${isOne ? 'The VM is' : 'The VMs are'} ${ending(values)}deleted. Backups are kept.`)],
-    fields: () => ({
-      disks: vms.some(vm => volumesOf(vm).length > 0) && { type: 'boolean', title: `Also erase ${its} disks`, description: 'otherwise they remain as volumes, under Storage' },
-      snapshots: !!backups().data?.some(row => row.points > 0 && vms.some(vm => vm.name === row.vm)) &&
+    text: values => [selectionView(vms), h('p', {}, `${isOne ? 'The VM is' : 'The VMs are'} ${ending(values)}deleted.${undoing(values)}`), backupNote(withDisks)],
+    fields: draft => ({
+      disks: withDisks.length > 0 && { type: 'boolean', title: `Also erase ${its} disks`, description: 'otherwise they remain as volumes, under Storage' },
+      snapshots: !!backups().data?.some(row => row.target === BUILTIN && vms.some(vm => vm.name === row.vm)) &&
         { type: 'boolean', title: `Also delete ${its} snapshots`, description: 'otherwise they remain under Backups, and can be restored' },
+      now: erases(draft) && { type: 'boolean', title: 'Erase immediately', description: 'frees the space now, and cannot be undone' },
     }),
     outcome: values => [lossView(vms, values), impactView(vms, values), erases(values) && h('label.field', {}, `Type ${word} to confirm`,
       h('input', { name: 'confirmation', value: confirmation, autocomplete: 'off', autocapitalize: 'off', oninput: event => confirmation = event.target.value }))],
@@ -124,14 +100,15 @@ export function remove(vms: Vm[]): void {
       const losses = new Map(vms.map(vm => [vm, lossOf(vm, vms.length, values).data]));
       if (erases(values)) checkConfirmation(word, { confirmation });
       if ([...losses.values()].includes(undefined)) throw new Error('The list of what is erased is not complete yet.');
-      if (isOne && !erases(values)) {
-        await call('DELETE', path('vms', subject));
+      const removeChosen = (vm: Vm): Promise<void> => removeOne(vm, losses.get(vm) as Loss, values);
+      if (isOne) {
+        await Promise.all(vms.map(removeChosen));
         invalidate();
         toast(`Deleted VM ${subject}`);
         return leavePageOf(vms);
       }
       await leavePageOf(vms);
-      runBatch(title, vms, (vm, work) => removeOne(vm, losses.get(vm) as Loss, work));
+      runBatch(title, vms, removeChosen);
     },
   });
 }

@@ -24,7 +24,7 @@ export function vmNameField(initial?: string): Field {
     initial, about: /^(disks\.\d+\.)?name$/,
     check: name => {
       const left = state.status?.volumes.find(volume => !volume.vm && volume.name.startsWith(`${name}.`));
-      return left && `The volume ${left.name} still exists. Choose another name, or delete the volume.`;
+      return left && `The volume ${left.name} still exists. Choose another name, or undelete its VM in the list of VMs.`;
     },
   });
 }
