@@ -45,8 +45,8 @@ static void twin(struct agent *agent, node_id_t by)
 	agent->twin_last = now;
 	if (now < agent->twin_first + TWIN_FOR)
 		return;
-	log_error("node %u reports that another machine runs as %s; exiting. If this data directory is a copy, remove "
-		  "%s on this machine and join as a new node",
+	log_error("node %u reports that another machine runs as %s; exiting. If this data directory is a copy, move "
+		  "%s aside on this machine and join as a new node",
 		  by, agent->config.name, agent->config.dir);
 	_exit(EXIT_TWIN);
 }

@@ -66,7 +66,8 @@ int import_check_absent(const struct import *im, const char *kind, const char *n
 
 	rpc_free(&answer);
 	if (rc == 0)
-		return err_set(e, PROTO_E_EXISTS, "%s '%s' already exists; use --name, or delete it (kedge %s show %s)",
+		return err_set(e, PROTO_E_EXISTS,
+			       "%s '%s' already exists; choose another with --name (kedge %s show %s)",
 			       is_vm ? "VM" : "volume", name, kind, name);
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
 }

@@ -175,8 +175,9 @@ int node_stop_leftovers(const char *dir, struct err *e)
 
 	resolve(dir, real);
 	if (signal_agent(real, 0) > 0 || signal_guests(real, 0) > 0)
-		return err_set(
-			e, PROTO_E_CONFLICT,
-			"kedged or guests of a previous node in %s are still running: run kedge node reset first", dir);
+		return err_set(e, PROTO_E_CONFLICT,
+			       "kedged or guests of a previous node in %s are still running: stop them first (kedge "
+			       "node reset also erases its replicas)",
+			       dir);
 	return signal_helpers(real, 0) > 0 ? node_stop(dir, e) : 0;
 }

@@ -233,7 +233,7 @@ static void insert_row(struct store *s, const struct command_backup_claim *c, st
 {
 	if (store_repositories_stamp(s).count >= REPOSITORIES_MAX) {
 		store_refuse(r, PROTO_E_TOO_MANY,
-			     "the limit of %d backup repositories is reached; delete those of deleted VMs with `kedge "
+			     "the limit of %d backup repositories is reached; delete unneeded ones with `kedge "
 			     "backup rm`",
 			     REPOSITORIES_MAX);
 		return;

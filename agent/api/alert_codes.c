@@ -305,7 +305,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.cause = "Blocks are unreadable on every in-sync replica, or stay unreadable on one replica after "
 			 "they were rewritten. See [damaged blocks](../guides/volumes.md#damaged-blocks). The "
 			 "alert ends when a complete scrub can read all blocks.",
-		.remedy = "start any offline replica or restore a backup, then run `kedge volume verify NAME`; "
+		.remedy = "start any offline replica or roll back to a backup, then run `kedge volume verify NAME`; "
 			  "with --accept-data-loss, it overwrites lost sectors with zeroes",
 		.object_kind = "volume",
 	},

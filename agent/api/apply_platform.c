@@ -213,8 +213,8 @@ int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const
 	if (*n > 0 && is_left_over(api, &w, &disks[0]))
 		return wanted_refuse(
 			e, where, w.name, "name",
-			"holds the UEFI variables and the TPM of an earlier VM; rename the new VM, or delete it with "
-			"`kedge volume rm` if no disk is encrypted with that TPM");
+			"holds the UEFI variables and the TPM of an earlier VM; its disks may need those keys, so "
+			"choose another name for the new VM");
 	if (*n == VM_DISKS_MAX)
 		return wanted_refuse(e, where, w.name, "disks", "a VM with UEFI can have at most 15 other disks");
 	if (*n > 0)

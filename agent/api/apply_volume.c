@@ -121,9 +121,8 @@ static int grow(struct api *api, const struct wanted *w, const char *where, cons
 
 	if (w->size < has) {
 		size_write(has, size, sizeof size);
-		(void)snprintf(why, sizeof why,
-			       "cannot shrink below its size of %s; copy the data to a smaller volume%s", size,
-			       old->vm[0] ? "" : ", or delete it first");
+		(void)snprintf(why, sizeof why, "cannot shrink below its size of %s; copy the data to a smaller volume",
+			       size);
 		return wanted_refuse(e, where, w->name, "size", why);
 	}
 	if (w->size == has)
@@ -164,9 +163,9 @@ static int change(struct api *api, const struct wanted *w, const char *where, co
 		return wanted_refuse(e, where, w->name, "name",
 				     "deletion is in progress; try again when it is complete");
 	if (w->image[0] && strcmp(w->image, old->image) != 0)
-		return wanted_refuse(
-			e, where, w->name, field_of_other_image(w, old),
-			"already exists and was not created from that image; delete it first, or omit image");
+		return wanted_refuse(e, where, w->name, field_of_other_image(w, old),
+				     "already exists and was not created from that image; choose another name, or omit "
+				     "image to use its data");
 	rc = encrypted_check_unchanged(w, old, where, e);
 	if (rc == 0)
 		rc = pool_change(api, w, where, old, places, c, e);

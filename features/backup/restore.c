@@ -480,7 +480,7 @@ static int explain_unsaved_cb(struct task *t, void *arg KEDGE_UNUSED)
 		return err_wrap(&t->error, -EINVAL,
 				"save the isolated VM's content (kedge restore --as leaves it alone)");
 	return err_wrap(&t->error, -EINVAL, "save the current content%s",
-			t->spec.accept_loss ? "" : " (--accept-data-loss skips that)");
+			t->spec.accept_loss ? "" : " (--accept-data-loss discards it)");
 }
 
 /* The point may come from another cluster; the snapshot goes to this one's repository. A retry finds

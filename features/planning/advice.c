@@ -76,13 +76,14 @@ static bool advise_vm(struct study *s, const struct view_vm *vm)
 	return true;
 }
 
-static void pack_unused(struct pack *p, const char *kind, const char *name, uint64_t bytes, const char *why)
+static void pack_unused(struct pack *p, const char *kind, const char *name, uint64_t bytes, const char *verb,
+			const char *why)
 {
 	char size[32], reason[REASON_BYTES_MAX], command[COMMAND_BYTES];
 
 	size_format(bytes, size, sizeof size);
 	(void)snprintf(reason, sizeof reason, "%s, %s", size, why);
-	(void)snprintf(command, sizeof command, "kedge %s rm %s", kind, name);
+	(void)snprintf(command, sizeof command, "kedge %s %s %s", kind, verb, name);
 	pack_finding(p, kind, name, "unused", reason, command);
 }
 
@@ -113,11 +114,11 @@ static void advice_run(struct study *s)
 	for (const struct view_volume *volume = v->volumes; volume < v->volumes + v->n_volumes; volume++)
 		if (!volume->vm[0] && !volume->is_deleted &&
 		    project_set_has(&a->projects, subject_of(s, true, volume->name)->project))
-			pack_unused(&s->out, "volume", volume->name, volume->size,
-				    "neither attached nor exported; removal erases its data");
+			pack_unused(&s->out, "volume", volume->name, volume->size, "show",
+				    "neither attached nor exported; it may have the only copy of its data");
 	for (size_t i = 0; i < a->n_images; i++)
 		if (!is_origin(a, a->images[i].name))
-			pack_unused(&s->out, "image", a->images[i].name, a->images[i].bytes,
+			pack_unused(&s->out, "image", a->images[i].name, a->images[i].bytes, "rm",
 				    "in no CD-ROM drive and the source of no volume");
 	pack_end(&s->out);
 	pack_kv_u64(&s->out, "vms_with_short_history", unknown);

@@ -186,8 +186,10 @@ int state_load(struct state *s, const char *template, struct err *e)
 	else if (is_plausible(&h, VARIABLES_BYTES_MAX) && h.checksum == checksum(&h, NULL, 0))
 		rc = read_into(s, VARIABLES_AT, le32toh(h.bytes), &s->variables, e);
 	else
-		rc = err_set(e, -EBADMSG, "volume '%s' holds other data than UEFI variables; restore or delete it",
-			     s->volume);
+		rc = err_set(
+			e, -EBADMSG,
+			"volume '%s' holds other data than UEFI variables; roll the VM back to a snapshot or backup",
+			s->volume);
 	if (rc == 0)
 		rc = load_tpm(s, e);
 	s->is_loaded = rc == 0;

@@ -77,7 +77,7 @@ class Specs(harness.ClusterCase):
         dry = self.c.apply(2, text, True, "--dry-run").stdout
         self.assertRegex(dry, r"disk root: attaches existing volume old\.root with its data: last used \d+ seconds? ago")
         self.refused(VM % "new" + "disks: [{name: root, volume: nothing}]\n", "volume 'nothing' does not exist")
-        self.refused(VM % "new" + "disks: [{name: root, volume: old.root, size: 1MiB}]\n", "its size of 4MiB", "cannot shrink", "or delete it first")
+        self.refused(VM % "new" + "disks: [{name: root, volume: old.root, size: 1MiB}]\n", "its size of 4MiB", "cannot shrink", "copy the data")
         text = "disks: [{name: root, volume: old.root}]\n"
         for more in ([], ["--dry-run"]):
             done = self.c.apply(1, VM % "new" + text + "---\n" + VM % "other" + text, False, *more)

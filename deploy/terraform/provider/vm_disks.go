@@ -139,8 +139,8 @@ func (ch *change) refuseLeftoverDisks(c *client, p *applyParams) error {
 	result, err := c.dryRun(p)
 	for _, taken := range result.Taken {
 		if diskIn(ch.planned, taken.Volume)["volume"] == nil {
-			return fmt.Errorf("volume '%s' already exists; set reuse_disks = true to use its data, or erase it: "+
-				"kedge volume rm %[1]s", taken.Volume)
+			return fmt.Errorf("volume '%s' already exists; set reuse_disks = true to use its data, or choose "+
+				"another name", taken.Volume)
 		}
 	}
 	return err

@@ -14,8 +14,10 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_SNAPSHOTS_ORPHANED] = {
 		.code = "snapshots-orphaned", .severity = ALERT_WARNING,
-		.cause = "The VM was deleted. Its snapshots stay in the cluster until they are deleted too.",
-		.remedy = "restore the VM, or run `kedge backup rm NAME --target builtin`",
+		.cause = "The VM was deleted. Its snapshots stay in the cluster until they are deleted too, "
+			 "and may be the only copy of its data.",
+		.remedy = "undelete or restore the VM; if its data is no longer needed, "
+			  "run `kedge backup rm NAME --target builtin`",
 		.resolved = "no longer has snapshots without a VM",
 		.object_kind = "vm",
 	},
@@ -68,7 +70,8 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_BACKUP_ORPHANED] = {
 		.code = "backup-orphaned", .severity = ALERT_WARNING,
 		.cause = "A VM set has erased members that were backed up. No policy has `keep-erased`, or it does not apply.",
-		.remedy = "set keep-erased in the backup policy, or delete them with `kedge backup rm VM`",
+		.remedy = "if their data is no longer needed, set keep-erased in the backup policy, "
+			  "or run `kedge backup rm VM`",
 		.resolved = "no longer has backups of erased members",
 		.object_kind = "vm-set",
 	},

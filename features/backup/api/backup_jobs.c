@@ -8,6 +8,7 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
 #include "base/derive.h"
+#include "store/deleted.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -444,6 +445,18 @@ static int check_copy_name(struct api *api, const struct backup_job *job, struct
 		       job->name, NAME_BYTES_MAX - sizeof "." - longest);
 }
 
+static int check_not_undeletable(struct api *api, const struct backup_source *source, struct err *e)
+{
+	struct deleted_vm vm;
+
+	if (!store_deleted_vm(api->store, source->key.uuid, &vm) || store_deleted_check(api->store, &vm, NULL) < 0)
+		return 0;
+	return err_set(e, PROTO_E_EXISTS,
+		       "the disks of the deleted VM still exist, with its newest data; run `kedge vm undelete %s`, or "
+		       "restore a copy with --as NAME",
+		       vm.spec.name);
+}
+
 static int plan_restore(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (backup_read_point(api, params, ret, e) < 0 ||
@@ -463,6 +476,8 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 			       "VM '%s' already exists; restore a copy with --as NAME, or overwrite its disks with "
 			       "`kedge snapshot rollback`",
 			       ret->source.vm);
+	if (!ret->name[0] && check_not_undeletable(api, &ret->source, e) < 0)
+		return e->code;
 	return read_encryption(api, params, ret, e);
 }
 

@@ -86,25 +86,30 @@ int backup_begin_definition(struct api *api, const struct msgpack_object *params
 			    struct change *c, struct err *e)
 {
 	const struct msgpack_object *disks = unpack_key(unpack_at(unpack_key(params, "documents"), 0), "disks");
-	const char *alternative = unpack_key(params, "put") ? "" : ", or restore a copy with --as NAME";
+	const char *remedy =
+		unpack_key(params, "put") ? "back it up before you free its name" : "restore a copy with --as NAME";
 	struct store_volume volume;
 	struct store_vm vm;
 
 	if (is_new && store_vm(api->store, name, &vm))
-		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; delete it%s", name, alternative);
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; %s", name,
+			       unpack_key(params, "put") ? "rename it with `kedge vm rename`" : remedy);
 	for (size_t i = 0; i < unpack_count(disks); i++) {
 		char disk[NAME_BYTES_MAX];
 
 		apply_disk_volume(name, unpack_at(disks, i), disk);
 		if (!store_volume(api->store, disk, &volume) || strcmp(volume.vm, name) == 0)
 			continue;
-		if (!volume.deleting && skipped_volume(api->store, &volume))
+		if (volume.deleting)
+			return err_set(e, PROTO_E_EXISTS,
+				       "volume '%s' is still being deleted; try again when that is complete", disk);
+		if (skipped_volume(api->store, &volume))
 			return err_set(e, PROTO_E_EXISTS,
 				       "volume '%s' already exists, and backups leave it out; to keep its content, "
 				       "restore a copy with --as NAME and attach it",
 				       disk);
-		return err_set(e, PROTO_E_EXISTS, "volume '%s' %s; delete it with `kedge volume rm`%s", disk,
-			       volume.deleting ? "is still being deleted" : "already exists", alternative);
+		return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists, and may have newer data; %s", disk,
+			       remedy);
 	}
 	return add_commands(api, unpack_key(params, "commands"), c, e);
 }

@@ -20,8 +20,10 @@ static int read_rollback(struct api *api, const struct msgpack_object *params, s
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
 	vm = node_find_vm(api->node, name);
 	if (!vm)
-		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found; recreate it with `kedge restore %s`", name,
-			       name);
+		return err_set(
+			e, PROTO_E_NOT_FOUND,
+			"VM '%s' not found; use `kedge vm undelete` if its disks remain, or else `kedge restore %s`",
+			name, name);
 	if (strcmp(vm->spec.uuid, ret->source.key.uuid) != 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",

@@ -364,7 +364,7 @@ static int verify_without(struct placement *p, const struct builtin_node *droppe
 	if (!is_damaged || accepts_loss(p))
 		return rc;
 	return err_set(&t->error, -EINVAL,
-		       "the snapshots are damaged, and node %s may have the only intact copy; start or remove it",
+		       "the snapshots are damaged, and node %s may have the only intact copy; start that node",
 		       dropped->row.name);
 }
 
@@ -401,10 +401,10 @@ static int start_over(struct placement *p)
 	if (p->view.row.points > 0 && p->has_doubt)
 		return -EAGAIN;
 	if (p->view.row.points > 0 && p->is_last_try && !gives_up_snapshots(t))
-		return err_set(
-			&t->error, -EAGAIN,
-			"%s; to give up all snapshots: kedge backup prune %s --target builtin --accept-data-loss",
-			reason.text, t->spec.source.vm);
+		return err_set(&t->error, -EAGAIN,
+			       "%s; if all copies are lost for good: kedge backup prune %s --target builtin "
+			       "--accept-data-loss",
+			       reason.text, t->spec.source.vm);
 	if (p->view.row.points > 0 && !p->is_last_try)
 		return -EAGAIN;
 	rc = builtin_give_up(t, SNAPSHOT_DROP);

@@ -280,7 +280,8 @@ static int check_holders_cb(struct task *t, void *arg KEDGE_UNUSED)
 
 	builtin_look(t->backups, t->spec.source.key.uuid, &view);
 	if (take_census(t->backups, &view).is_waiting)
-		return err_set(&t->error, -EAGAIN, "a node that holds the snapshots is down; start or remove it");
+		return err_set(&t->error, -EAGAIN,
+			       "a node that holds the snapshots is down; start it, or remove it if it is lost");
 	return 0;
 }
 

@@ -146,7 +146,9 @@ static void judge(const struct rebuild *r, struct store *store, struct rebuild_i
 	const struct kind_ops *ops = kind_ops_named(item->key.kind);
 
 	if (is_namesake(store, item))
-		survey_decide(item, REBUILD_BLOCKED, "another one has its name; delete that, with its volumes");
+		survey_decide(
+			item, REBUILD_BLOCKED,
+			"another one has its name, and may have newer data; rename that VM, or use an empty cluster");
 	else if (exists(store, &item->key))
 		survey_decide(item, REBUILD_KEEP, "");
 	else if (gives_access(ops) && !r->request.with_access)

@@ -213,7 +213,8 @@ static int delete_without_space(struct collection *c, const struct deletions *d,
 	if (rc == 0)
 		rc = remove_files(r, "data", &d->packs, e);
 	if (rc == 0 && d->snapshots.len + d->packs.len == 0)
-		return err_set(e, -ENOSPC, "a node with the snapshots has a full disk; delete snapshots or volumes");
+		return err_set(e, -ENOSPC,
+			       "a node with the snapshots has a full disk; delete old snapshots, or add space");
 	c->sparse.len = c->small.len = 0;
 	r->result.more = true;
 	return rc;

@@ -143,8 +143,7 @@ int repository_check_points(struct repository *r, struct err *e)
 	if (rc == 0)
 		rc = repository_load(r, false, e);
 	points = rc < 0 ? rc : check_points(r, NULL, e);
-	return points > 0 ? err_set(e, -EIO,
-				    "the available copy is incomplete; start or remove the other node that holds one")
+	return points > 0 ? err_set(e, -EIO, "the available copy is incomplete; start the other node that holds one")
 			  : (int)points;
 }
 

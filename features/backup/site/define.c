@@ -146,8 +146,8 @@ static int check_encryption(struct pass *pass, const struct local *local)
 
 		if (v && !v->encrypted && encrypted_disk(unpack_at(disks, i)))
 			return err_set(e, -EINVAL,
-				       "volume '%s' is encrypted only at the other site; delete %s, "
-				       "or set allow-unencrypted in the recovery plan",
+				       "volume '%s' is encrypted only at the other site; set allow-unencrypted in the "
+				       "recovery plan, or, if that site has the newest data, delete %s",
 				       v->name, site_is_volume(pass->row.vm) ? "it here" : "this VM and its volumes");
 	}
 	return 0;

@@ -171,9 +171,10 @@ static int find_newest(struct pass *p)
 	operation_close(&op);
 	t->spec.source = found;
 	if (rc == 0 && p->newest.id[0] && p->view.exists && !is_member(p, p->identity))
-		rc = err_set(&t->error, -EINVAL,
-			     "the other site has a different %s with this name; to follow it, delete this %s",
-			     p->view.noun, site_is_volume(p->row.vm) ? "one" : "VM and its volumes");
+		rc = err_set(&t->error, -EINVAL, "the other site has a different %s with this name; to follow it, %s",
+			     p->view.noun,
+			     site_is_volume(p->row.vm) ? "back up this one before you free its name"
+						       : "take this VM out of the plan and rename it");
 	if (rc < 0) /* no deltas are followed in a repository that may be another member's */
 		p->newest.id[0] = '\0';
 	return rc;

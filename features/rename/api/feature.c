@@ -54,8 +54,7 @@ static int check_volume(struct api *api, const struct command_vm_rename *rename,
 	if (strcmp(v->name, to) == 0)
 		return 0;
 	if (store_volume(api->store, to, &(struct store_volume){0}))
-		return err_set_in(e, PROTO_E_EXISTS, "to",
-				  "volume '%s' already exists; choose another name, or delete that volume", to);
+		return err_set_in(e, PROTO_E_EXISTS, "to", "volume '%s' already exists; choose another name", to);
 	effect_add(c->effects, EFFECT_MOVE, "volume", v->name, "is renamed to %s", to);
 	rc = references_check_volume(api, v->name, e);
 	return rc < 0 ? rc : references_check_unowned(api, &key, rename->name, e);

@@ -210,7 +210,7 @@ class Directory(StoppedVms):
 
         self.assertIn("--as", self.refused("restore", "web"))
         c.delete("web")
-        self.assertIn("volume 'web.root' already exists", self.refused("restore", "web"))
+        self.assertIn("kedge vm undelete web", self.refused("restore", "web"))
         for volume in ("web.root", "web.data"):
             c.command(1, "volume", "rm", volume)
             c.wait_for(lambda name=volume: disks.volume(c, 1, name) is None, 30, "the volume is deleted")

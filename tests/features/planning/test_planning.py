@@ -144,10 +144,11 @@ class History(Case):
         advice = c.kedge(1, "advise")["advice"]
         self.assertEqual([(a["finding"], a["command"]) for a in advice], [
             ("starved", "kedge vm set busy vcpus=2"), ("idle", "kedge vm stop idle"),
-            ("oversized", "kedge vm set large vcpus=2 memory=1024MiB"), ("unused", "kedge volume rm spare"),
+            ("oversized", "kedge vm set large vcpus=2 memory=1024MiB"), ("unused", "kedge volume show spare"),
             ("unused", "kedge image rm old")])
         for finding in advice:
             c.command(1, *shlex.split(finding["command"])[1:])
+        c.command(1, "volume", "rm", "spare")  # erasing data is never advised
         self.assertEqual(c.kedge(1, "advise", json=False).strip(), "No findings.")
 
 

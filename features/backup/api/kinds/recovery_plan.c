@@ -25,7 +25,7 @@ static int check_renamed(struct store *store, const struct recovery_plan_spec *s
 			if (strcmp(spec->vms[i], row->vm) == 0 || strcmp(spec->vms[i], directory) == 0)
 				rc = mistake_in(m, NULL, "vms",
 						"the target stores VM '%s' under its former name '%s'; use another "
-						"target, or delete those backups (kedge backup rm)",
+						"target, or give the VM that name again",
 						row->vm, directory);
 	}
 	free(rows);

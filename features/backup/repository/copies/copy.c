@@ -47,7 +47,7 @@ int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e)
 		return 0;
 	return err_set(e, -ENOSPC,
 		       "not enough space for snapshots, because %" PRIu64
-		       " MiB must stay free for volumes; delete snapshots or volumes, or use --target",
+		       " MiB must stay free for volumes; delete old snapshots, or use --target",
 		       kept >> 20);
 }
 
