@@ -17,8 +17,11 @@ static void look_at_disks(const struct backups_config *config, struct builtin_vi
 	const struct store_vm *vm = node_find_vm(config->node, view->row.vm);
 	size_t n = 0;
 	const struct store_volume *disks = vm ? node_disks(config->node, vm, &n) : NULL;
+	uint32_t skipped = skipped_by_snapshots(config->store, config->node, vm);
 
 	for (size_t i = 0; i < n; i++) {
+		if (i < VM_DISKS_MAX && skipped >> i & 1)
+			continue;
 		view->disk_bytes += disks[i].size;
 		for (size_t k = 0; k < view->n_nodes; k++) {
 			struct builtin_node *node = &view->nodes[k];
@@ -361,7 +364,7 @@ static int verify_without(struct placement *p, const struct builtin_node *droppe
 	if (!is_damaged || accepts_loss(p))
 		return rc;
 	return err_set(&t->error, -EINVAL,
-		       "the snapshots are damaged, and node %s may have the only intact copy; start or remove it",
+		       "the snapshots are damaged, and node %s may have the only intact copy; start that node",
 		       dropped->row.name);
 }
 
@@ -398,10 +401,10 @@ static int start_over(struct placement *p)
 	if (p->view.row.points > 0 && p->has_doubt)
 		return -EAGAIN;
 	if (p->view.row.points > 0 && p->is_last_try && !gives_up_snapshots(t))
-		return err_set(
-			&t->error, -EAGAIN,
-			"%s; to give up all snapshots: kedge backup prune %s --target builtin --accept-data-loss",
-			reason.text, t->spec.source.vm);
+		return err_set(&t->error, -EAGAIN,
+			       "%s; if all copies are lost for good: kedge backup prune %s --target builtin "
+			       "--accept-data-loss",
+			       reason.text, t->spec.source.vm);
 	if (p->view.row.points > 0 && !p->is_last_try)
 		return -EAGAIN;
 	rc = builtin_give_up(t, SNAPSHOT_DROP);
