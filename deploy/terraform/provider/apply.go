@@ -109,6 +109,9 @@ func (ch *change) keepUnmanaged(document, current object) {
 		if f.writeOnly && current[f.key] == kept && ch.prior[f.name] == nil && ch.planned[f.name] == nil {
 			document[f.key] = kept
 		}
+		if f.key == "password-hash" && ch.prior[f.name] != nil && ch.planned[f.name] == nil {
+			document[f.key] = "none" // omitting it would keep the password
+		}
 	}
 	ch.kind.spec.keepNewerFields(document, current)
 }
