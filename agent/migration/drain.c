@@ -100,6 +100,8 @@ bool drain_postpones(struct migrations *m, const struct store_vm *vm)
 	if (!v || v->is_postponed || !m->drain.limit || !pace_misses(&m->out.pace, m->drain.until))
 		return false;
 	v->is_postponed = has_others(m, v);
+	if (v->is_postponed)
+		v->copying_since = clock_boottime(); /* this was no SLOW_COPY */
 	return v->is_postponed;
 }
 
