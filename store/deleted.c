@@ -102,6 +102,18 @@ bool store_deleted_volume(struct store *s, const struct deleted_disk *disk, stru
 	return store_volume_by_id(s, disk->id, ret) && !ret->deleting;
 }
 
+bool store_deleted_disk_was_reused(struct store *s, const struct deleted_vm *vm, const struct deleted_disk *disk)
+{
+	sqlite3_stmt *st =
+		sql_query(&s->q, "SELECT 1 FROM deleted_disks JOIN deleted_vms USING(uuid) WHERE volume=? AND entry>?",
+			  "su", disk->id, vm->entry);
+	bool found = false;
+
+	while (sql_row(&s->q, st))
+		found = true;
+	return found;
+}
+
 int store_deleted_check(struct store *s, const struct deleted_vm *vm, struct err *e)
 {
 	struct store_volume v;

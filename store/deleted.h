@@ -59,6 +59,8 @@ bool store_deleted_next(struct store *s, const char *name, struct deleted_vm *vm
 bool store_deleted_next_due(struct store *s, usec_t wall, struct deleted_vm *vm);
 /* False: it was erased, or is being erased. */
 bool store_deleted_volume(struct store *s, const struct deleted_disk *disk, struct store_volume *ret);
+/* Has @disk served a VM that was deleted after @vm? Then it has that one's data. */
+bool store_deleted_disk_was_reused(struct store *s, const struct deleted_vm *vm, const struct deleted_disk *disk);
 /* Why @vm cannot be undeleted at present; 0 if its record and its disks allow it. @e may be NULL. */
 int store_deleted_check(struct store *s, const struct deleted_vm *vm, struct err *e) KEDGE_MUST_CHECK;
 

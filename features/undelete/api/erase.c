@@ -61,18 +61,31 @@ static bool lists(const struct msgpack_object *names, const char *wanted)
 	return false;
 }
 
+static const char *why_spared(const struct order *o, const struct deleted_disk *disk, const struct store_volume *v)
+{
+	if (store_is_protected(o->api->store, "volume", v->name) || (v->vm[0] && !o->live))
+		return "is protected or exported";
+	if (o->live)
+		return v->disk == VM_DETACHING_DISK ? "was removed from the VM" : NULL;
+	return store_deleted_disk_was_reused(o->api->store, &o->vm, disk)
+		       ? "has the data of a VM that was deleted later"
+		       : NULL;
+}
+
 static int choose_volumes(struct order *o, const struct msgpack_object *names, struct buf *effects, struct err *e)
 {
 	struct store_volume v;
 	size_t n_listed = 0;
+	const char *reason;
 
 	for (size_t i = 0; i < o->vm.n_disks; i++) {
 		if (!deleted_has_volume(o->api, &o->vm, &o->vm.disks[i], &v) ||
 		    (unpack_is_array(names) && !lists(names, v.name)))
 			continue;
 		n_listed++;
-		if (store_is_protected(o->api->store, "volume", v.name) || (v.vm[0] && !o->live)) {
-			effect_add(effects, EFFECT_WARNING, "volume", v.name, "is protected or exported, and remains");
+		reason = why_spared(o, &o->vm.disks[i], &v);
+		if (reason) {
+			effect_add(effects, EFFECT_WARNING, "volume", v.name, "%s, and remains", reason);
 			continue;
 		}
 		memcpy(o->erasure.volumes + strlen(o->erasure.volumes), v.id, sizeof v.id);

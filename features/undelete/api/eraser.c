@@ -14,19 +14,42 @@
 #define LOOK_EVERY          USEC_PER_SEC
 #define CLOCK_TRUSTED_AFTER (6 * (3600 * USEC_PER_SEC)) /* since it was last set, or kedged started */
 
-/* A volume whose deletion the store refuses has found another use. */
-static void add_volume(struct api *api, const struct store_volume *v, struct change *c)
+/* A volume whose deletion the store refuses has found another use. Returns whether it is deleted. */
+static bool add_volume(struct api *api, const struct store_volume *v, struct change *c)
 {
 	const struct resource_key key = resource_key("volume", v->name);
 	struct change trial = {0};
 	struct err refusal = {0};
+	bool is_deleted;
 
 	volume_ops.remove(v->name, &trial);
-	if (apply_try(api, &trial, &refusal) == 0)
+	is_deleted = apply_try(api, &trial, &refusal) == 0;
+	if (is_deleted)
 		volume_ops.remove(v->name, c);
 	else
 		controller_add_event(c, &key, "not erased with its VM: %s", refusal.text);
 	change_free(&trial);
+	return is_deleted;
+}
+
+/* The firmware volume comes last, and has the TPM that a remaining disk may be encrypted with. */
+static void add_volumes(struct api *api, const struct deleted_vm *vm, struct change *c)
+{
+	bool has_remainder = false;
+	struct store_volume v;
+
+	for (const struct deleted_disk *disk = vm->disks; disk < vm->disks + vm->n_disks; disk++) {
+		struct resource_key key;
+
+		if (!disk->is_to_be_erased || !deleted_has_volume(api, vm, disk, &v)) {
+			has_remainder |= store_deleted_volume(api->store, disk, &v);
+		} else if (!disk->name[0] && has_remainder) {
+			key = resource_key("volume", v.name);
+			controller_add_event(c, &key, "not erased with its VM: a disk that remains may need its TPM");
+		} else {
+			has_remainder |= !add_volume(api, &v, c);
+		}
+	}
 }
 
 static void add_snapshots(struct api *api, const struct deleted_vm *vm, struct change *c)
@@ -57,11 +80,8 @@ static bool erase(struct api *api, const struct deleted_vm *vm, struct eraser *e
 	const struct resource_key key = resource_key("deleted-vm", vm->spec.name);
 	struct change c = {.level = FEATURE_UNDELETE};
 	struct command_vm_erasure done = {0};
-	struct store_volume v;
 
-	for (size_t i = 0; i < vm->n_disks; i++)
-		if (vm->disks[i].is_to_be_erased && deleted_has_volume(api, vm, &vm->disks[i], &v))
-			add_volume(api, &v, &c);
+	add_volumes(api, vm, &c);
 	add_snapshots(api, vm, &c);
 	memcpy(done.uuid, vm->spec.uuid, sizeof done.uuid);
 	change_add(&c, &command_vm_erasure_type, &done);

@@ -81,6 +81,16 @@ class Undelete(Deleting):
         self.assertIn("lacks the erased disk tmp", json.dumps(done["effects"]))
         self.assertEqual((done["uuid"], disks.volume(c, 1, "b.data")["vm"]), (first["uuid"], "a"))
 
+    def test_what_a_later_vm_needs_is_not_erased(self) -> None:
+        c = self.c
+        c.apply(1, text_of(stopped("win", "tmp", firmware="uefi", tpm=True, memory="128MiB")))
+        c.delete("win")
+        c.apply(1, text_of(stopped("heir", disks=[{"name": "d", "volume": "win.root"}])))
+        c.delete("heir")
+        self.assertIn("deleted later", json.dumps(c.kedge(1, "vm", "erase", "win", "--after", "1s")))
+        self.await_volumes("win", "win.root", "win.firmware")
+        self.assertIn("may need its TPM", self.run_kedge("events", "volume/win.firmware"))
+
     def test_erasure(self) -> None:
         c = self.c
         c.apply(1, text_of(stopped("old", "borrowed", "safe"), stopped("saved"), stopped("kept"), stopped("later")))

@@ -84,13 +84,14 @@ export function remove(vms: Vm[]): void {
   const withDisks = vms.filter(vm => volumesOf(vm).length > 0);
   const undoing = ({ disks, now }: Doc): string => !deletedVms().data?.available || withDisks.length === 0 || (disks && now) ? ''
     : ` You can undelete ${isOne ? 'it' : 'them'} in the list of VMs while ${its} disks exist.`;
+  const canErase = (): boolean => deletedVms().data?.available !== false;
   let confirmation = '';
   askFor({
     title, about: ['vm', ...vms.map(vm => vm.name)], confirm: 'Delete', isDestructive: true,
     text: values => [selectionView(vms), h('p', {}, `${isOne ? 'The VM is' : 'The VMs are'} ${ending(values)}deleted.${undoing(values)}`), backupNote(withDisks)],
     fields: draft => ({
-      disks: withDisks.length > 0 && { type: 'boolean', title: `Also erase ${its} disks`, description: 'otherwise they remain as volumes, under Storage' },
-      snapshots: !!backups().data?.some(row => row.target === BUILTIN && vms.some(vm => vm.name === row.vm)) &&
+      disks: canErase() && withDisks.length > 0 && { type: 'boolean', title: `Also erase ${its} disks`, description: 'otherwise they remain as volumes, under Storage' },
+      snapshots: canErase() && !!backups().data?.some(row => row.target === BUILTIN && vms.some(vm => vm.name === row.vm)) &&
         { type: 'boolean', title: `Also delete ${its} snapshots`, description: 'otherwise they remain under Backups, and can be restored' },
       now: erases(draft) && { type: 'boolean', title: 'Erase immediately', description: 'frees the space now, and cannot be undone' },
     }),
