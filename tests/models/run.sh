@@ -41,6 +41,7 @@ build seal_model
 build snapshot_model
 build shadow_model
 build kept_model
+build import_model
 build restored_model
 build collector_model
 build rotation_model
@@ -84,6 +85,10 @@ for switch in nosilent noremoved nolost nonewer latereport anyseal anyincarnatio
 done
 run 1 kept_model 2 4 2 anyepoch
 run 1 kept_model 3 4 0 noforce
+run 0 import_model
+for switch in nolabel nomark nobranch anylast anysynced trustunknown erasekept; do
+	run 1 import_model $switch
+done
 run 0 restored_model
 for switch in nobump anypeers anyactive noremove nosilent nopromised nopartial nolate trustactive latesynced nostamps \
 	nointents noahead nopassed nofreeze; do
