@@ -97,6 +97,7 @@
 #define FEATURE_PLAN_VOLUMES 19 /* a recovery plan has unattached volumes, and earlier points */
 #define FEATURE_OWNED_DISKS  19 /* an attached volume has an owner, and is no part of its VM's document */
 #define FEATURE_POOL_NOTES   19 /* a note in the data directory commits a move between pools (V56) */
+#define FEATURE_POOL_IMPORT  20 /* replicas have labels, and outlive their nodes (V70 to V73) */
 #define FEATURE_UPLOADS      18 /* a node converts an uploaded OVA or disk */
 #define FEATURE_PREPARED_VMS 18 /* guard slots hold QEMUs that were prepared for a failover (L60) */
 #define FEATURE_STACKS       18 /* DNS aliases of NICs, files of containers, and selectors of published ports */

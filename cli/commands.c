@@ -321,9 +321,9 @@ const struct command core_commands[] = {
 	 "--label --primary-wins --accept-data-loss --dry-run", 1 | FOR_EACH | PREVIEWS, command_volume_verify},
 	{"volume force", "NAME --node NODE --accept-data-loss [--yes] [--dry-run]",
 	 "choose the replica to continue with (discards data)",
-	 "Use this when every in-sync replica is permanently lost. It shows what would be lost and asks\n"
-	 "for confirmation. For a VM's disk, first confirm that the VM's node is off: kedge node fence-ack\n"
-	 "NODE.\n"
+	 "Use this when every in-sync replica is permanently lost; if its disk has survived, use kedge pool\n"
+	 "import instead. It shows what would be lost and asks for confirmation. For a VM's disk, first confirm\n"
+	 "that the VM's node is off: kedge node fence-ack NODE.\n"
 	 "A replica that returns later is kept. Run the command again with that replica's node to switch\n"
 	 "to it, or with the primary's node to discard it.",
 	 "--node --accept-data-loss --yes --dry-run", 1 | PREVIEWS, command_volume_force},

@@ -49,12 +49,13 @@ int node_files_absent(const char *dir, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "--dir is empty: specify the node's data directory");
 	if (has(dir, "kedge.conf"))
 		return err_set(e, PROTO_E_EXISTS,
-			       "%s already contains a node: choose another --dir, or erase it with kedge node reset",
+			       "%s already contains a node: choose another --dir, or erase it with kedge node reset if "
+			       "no replica in it or its pools is needed",
 			       dir);
 	if (has(dir, "raft") || has(dir, "state.db") || has(dir, "self"))
 		return err_set(e, PROTO_E_EXISTS,
 			       "%s contains node state but no kedge.conf: restore that file, choose another --dir, or "
-			       "erase the state with kedge node reset",
+			       "erase the state with kedge node reset if no replica in it or its pools is needed",
 			       dir);
 	return 0;
 }

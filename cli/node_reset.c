@@ -194,7 +194,8 @@ static int reset(const struct args *args, int fd, struct err *e)
 	if (args->previews)
 		return preview(args, fd, e);
 	if (!args->yes)
-		print_warning("this kills the node's guests and ERASES all replicas, images and keys in %s. Data that "
+		print_warning("this kills the node's guests and ERASES all replicas, images and keys in %s and its "
+			      "pools. Data that "
 			      "no other node has is lost.",
 			      args->dir);
 	if (!confirmed(args, "erase"))

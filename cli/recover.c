@@ -67,7 +67,8 @@ static void print_lost_volumes(const struct msgpack_object *volumes)
 		(void)printf("  - Volume %s ", text_of(unpack_at(volumes, i), "name", name, sizeof name));
 		print_list("has only an outdated replica, on ", outdated, ". It waits for kedge volume force.");
 		if (unpack_count(outdated) == 0)
-			(void)puts("has no replica on a survivor. ALL ITS DATA IS LOST.");
+			(void)puts("has no replica on a survivor. ALL ITS DATA IS LOST. Keep the disks of the lost "
+				   "nodes: see kedge pool import --help.");
 		print_backup(unpack_at(volumes, i), unpack_count(outdated) > 0);
 	}
 }

@@ -107,7 +107,8 @@ static int confirm(const struct args *args, const struct msgpack_object *running
 		warn_of_redundancy(running);
 	if (!args->yes && !args->json)
 		(void)printf(
-			"%s %s removed permanently. To reuse the machine, run kedge node reset on it and join again.\n",
+			"%s %s removed permanently. To reuse the machine, run kedge node reset on it and join again.\n"
+			"That erases its disks, including any kept replicas.\n",
 			args->words[0],
 			running ? "is up. Its replicas, images and VMs will be moved to other nodes, and it will then "
 				  "be"

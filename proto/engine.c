@@ -39,7 +39,8 @@ static const struct message_field engine_row_fields[] = {F(STR, id),
 							 F(STR, pool),
 							 F(STR, wanted_pool),
 							 F(U32, forgotten_from),
-							 F(BOOL, awaits_cold)};
+							 F(BOOL, awaits_cold),
+							 F(BIN, label)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 
@@ -52,7 +53,9 @@ TYPE(engine_member, ENGINE_MEMBER);
 
 #define T struct engine_drop
 static const struct message_field engine_drop_fields[] = {F(STR, id)};
-#define engine_dropped_fields engine_drop_fields
+#define engine_dropped_fields   engine_drop_fields
+#define engine_set_aside_fields engine_drop_fields
+TYPE(engine_set_aside, ENGINE_SET_ASIDE);
 TYPE(engine_drop, ENGINE_DROP);
 TYPE(engine_dropped, ENGINE_DROPPED);
 #undef T
@@ -187,6 +190,6 @@ TYPE(engine_pool, ENGINE_POOL);
 #undef T
 
 #define T struct engine_pools
-static const struct message_field engine_pools_fields[] = {F(BIN, pools)};
+static const struct message_field engine_pools_fields[] = {F(BIN, pools), F(U64, owner)};
 TYPE(engine_pools, ENGINE_POOLS);
 #undef T

@@ -45,7 +45,11 @@ enum engine_id {
 	ENGINE_VIEWED, /* only inside ENGINE_MARKED */
 	ENGINE_VIEW_BROKEN,
 	ENGINE_POOLS,
-	ENGINE_POOL, /* inside ENGINE_POOLS, and behind the volumes of PEER_NODE_INFO */
+	ENGINE_POOL,   /* inside ENGINE_POOLS, and behind the volumes of PEER_NODE_INFO */
+	ENGINE_UNUSED, /* likewise, behind the pools */
+	ENGINE_LABEL,  /* inside ENGINE_ROW, and in the file `label` */
+	/* kedged to engine */
+	ENGINE_SET_ASIDE,
 };
 
 /* First of all, with the guard's page attached (base/guard_page.h), which the engine maps read-only. */
@@ -98,8 +102,9 @@ struct engine_row {
 	bool has_checksums;        /* the cluster's level allows them */
 	char pool[NAME_BYTES_MAX]; /* of the replica here, as the store has it */
 	char wanted_pool[NAME_BYTES_MAX];
-	uint32_t forgotten_from; /* V58: the first epoch that the state lacked when kedged started; 0: no check */
-	bool awaits_cold;        /* V58: a replica that is in sync must begin a new incarnation */
+	uint32_t forgotten_from;  /* V58: the first epoch that the state lacked when kedged started; 0: no check */
+	bool awaits_cold;         /* V58: a replica that is in sync must begin a new incarnation */
+	struct message_bin label; /* from replica_label_encode(); empty below FEATURE_POOL_IMPORT */
 };
 
 struct engine_member {
@@ -121,7 +126,7 @@ struct engine_about {
 };
 
 /* The replica here was given up by commit: close it, erase its files, then say ENGINE_DROPPED. Also where there are
- * none (any more). */
+ * none (any more). As ENGINE_SET_ASIDE, which an earlier engine ignores, the files get another name instead (V73). */
 struct engine_drop {
 	char id[VOLUME_NAME_ID];
 };
@@ -331,6 +336,6 @@ extern const struct message_type engine_view_type, engine_viewed_type, engine_ma
 extern const struct message_type engine_hello_type, engine_row_type, engine_member_type, engine_drop_type,
 	engine_proposed_type, engine_verify_type, engine_echo_type, engine_door_type, engine_opened_type,
 	engine_propose_type, engine_link_state_type, engine_status_type, engine_peer_type, engine_dropped_type,
-	engine_finding_type, engine_about_type;
+	engine_finding_type, engine_about_type, engine_set_aside_type;
 
 #endif

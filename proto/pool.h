@@ -34,10 +34,12 @@ struct engine_pool {
 	char unused[NAME_BYTES_MAX]; /* the first of them */
 };
 
-/* All named pools of a node. Never sent by an engine that has had none. From FEATURE_POOL_NOTES, kedged answers with an
- * empty one if its state is current, and it has sent all rows. */
+/* All named pools of a node. Never sent by an engine that has had neither those nor unused files. From
+ * FEATURE_POOL_NOTES, kedged answers with an empty one if its state is current, and it has sent all rows. From
+ * FEATURE_POOL_IMPORT, each engine gets one such answer unasked. */
 struct engine_pools {
-	struct message_bin pools; /* struct engine_pool, one after the other */
+	struct message_bin pools; /* struct engine_pool, one after the other, and then struct unused_files */
+	uint64_t owner;           /* in the answer: replica_label_owner() for this node, or 0 */
 };
 
 extern const struct message_type engine_pool_type, engine_pools_type;

@@ -9,7 +9,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   cipher.c
   encryption.c
   platform.c
-  rollback.c volume_encryption.c
+  absent.c rollback.c volume_encryption.c
   apply_project.c project.c
   devices.c disk_names.c hotplug.c
   LINK kedge_proto kedge_storage PkgConfig::SQLITE)

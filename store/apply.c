@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Applying log entries: each once, in one transaction with its index, with the same result on every node. */
 #include "store/internal.h"
+#include "store/absent.h"
 #include "store/attachments.h"
 #include "store/backup_watch.h"
 #include "store/copy.h"
@@ -81,6 +82,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(volume_erased)     \
 	X(volume_set)        \
 	X(volume_pool)       \
+	X(volume_import)     \
 	X(volume_delete)     \
 	X(disk)              \
 	X(disk_released)     \

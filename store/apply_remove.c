@@ -2,6 +2,7 @@
  * A node leaves the cluster for good: what its rows were needed for is looked at first, then they go in one entry. */
 #include "store/internal.h"
 
+#include "store/absent.h"
 #include "store/failures.h"
 
 #include <stdlib.h>
@@ -32,42 +33,32 @@ static void check_vms(struct store *s, const struct store_node *node, struct sto
 
 /* ---- volumes ---- */
 
-/* Has another node what @gone has? One that lost power is as good as another that did. */
-static bool is_spared(const struct store_volume *v, const struct store_replica *gone)
-{
-	for (size_t i = 0; i < v->n_members; i++) {
-		const struct store_replica *m = &v->members[i];
-
-		if (m->node == gone->node || m->leaving)
-			continue;
-		if (store_replica_is_good(m) || (!store_replica_is_good(gone) && store_replica_lost_power(m)))
-			return true;
-	}
-	return false;
-}
-
+/* V71: with @is_replaced, the volume can wait for the node's disk. */
 static void check_volume(const struct store_volume *v, const struct store_replica *m, const struct store_node *node,
-			 struct store_result *r)
+			 bool is_replaced, struct store_result *r)
 {
-	if (v->deleting || m->leaving)
+	bool is_last = m->in_sync && !store_replica_is_spared(v, m);
+
+	if (v->deleting || m->leaving || (is_last && is_replaced))
 		return;
-	if (m->in_sync && !is_spared(v, m))
+	if (is_last)
 		store_refuse(r, PROTO_E_CONFLICT,
 			     "node '%s' has the only in-sync replica of volume '%s'; wait for another replica to sync. "
-			     "If the node is lost, run `kedge delete volume %s` or use an older replica (kedge volume "
-			     "force --help)",
-			     node->name, v->name, v->name);
+			     "If the node is lost, keep its disk (kedge pool import --help). Only if that is lost too, "
+			     "see kedge volume force --help",
+			     node->name, v->name);
 	else if (v->primary == node->node)
 		store_refuse(r, PROTO_E_CONFLICT,
 			     "node '%s' is the primary of volume '%s'; wait until another node takes over", node->name,
 			     v->name);
-	else if (is_spared(v, m)) /* otherwise there is no primary that could decide */
+	else if (store_replica_is_spared(v, m)) /* otherwise there is no primary that could decide */
 		(void)store_volume_is_decided(v, r);
 }
 
 /* REMOVE where it is in sync, which nobody leads by, then MEMBER -x, and nobody waits for its files. */
 static void leave(struct store *s, struct store_volume *v, size_t member)
 {
+	store_absent_record(s, v, &v->members[member]);
 	v->epoch += v->members[member].in_sync && !v->members[member].leaving;
 	v->members[member] = v->members[--v->n_members];
 	if (v->deleting && v->n_members == 0)
@@ -76,7 +67,7 @@ static void leave(struct store *s, struct store_volume *v, size_t member)
 		store_volume_put(s, v);
 }
 
-static void check_volumes(struct store *s, const struct store_node *node, struct store_result *r)
+static void check_volumes(struct store *s, const struct store_node *node, bool is_replaced, struct store_result *r)
 {
 	struct store_volume *rows = xcalloc(VOLUMES_MAX, sizeof *rows);
 	size_t n = store_volumes(s, rows, VOLUMES_MAX);
@@ -85,7 +76,7 @@ static void check_volumes(struct store *s, const struct store_node *node, struct
 		const struct store_replica *m = store_volume_on(&rows[i], node->node);
 
 		if (m)
-			check_volume(&rows[i], m, node, r);
+			check_volume(&rows[i], m, node, is_replaced && s->level >= FEATURE_POOL_IMPORT, r);
 	}
 	free(rows);
 }
@@ -130,13 +121,13 @@ static void check_files(struct store *s, const struct store_node *node, struct s
 
 /* ---- the node ---- */
 
-void store_node_check_removal(struct store *s, const struct store_node *node, struct store_result *r)
+void store_node_check_removal(struct store *s, const struct store_node *node, bool is_replaced, struct store_result *r)
 {
 	check_vms(s, node, r);
 	if (r->code == 0)
 		check_files(s, node, r);
 	if (r->code == 0)
-		check_volumes(s, node, r);
+		check_volumes(s, node, is_replaced, r);
 }
 
 void store_node_delete(struct store *s, uint32_t node)
@@ -152,18 +143,22 @@ void store_node_delete(struct store *s, uint32_t node)
 		sql_write(&s->q, deletes[i], "u", (uint64_t)node);
 }
 
+void store_node_remove(struct store *s, const struct store_node *node, bool is_replaced, struct store_result *r)
+{
+	store_node_check_removal(s, node, is_replaced, r);
+	if (r->code)
+		return;
+	leave_volumes(s, node);
+	store_node_delete(s, node->node);
+	store_event_add(s, "node", node->name, "removed by %s", s->actor);
+}
+
 void store_apply_node_remove(struct store *s, const struct command_node_remove *c, struct store_result *r)
 {
 	struct store_node node;
 
-	if (!store_node_named(s, c->name, &node)) {
+	if (store_node_named(s, c->name, &node))
+		store_node_remove(s, &node, false, r);
+	else
 		store_refuse(r, PROTO_E_NOT_FOUND, "node '%s' not found", c->name);
-		return;
-	}
-	store_node_check_removal(s, &node, r);
-	if (r->code)
-		return;
-	leave_volumes(s, &node);
-	store_node_delete(s, node.node);
-	store_event_add(s, "node", node.name, "removed by %s", s->actor);
 }

@@ -43,6 +43,8 @@ const struct store_bound store_bounds[] = {
 	{"restoring", VOLUMES_MAX + JOBS_MAX *VM_DISKS_MAX, 256},
 	{"wanted", MEMBERS_MAX, 64},
 	{"replicas", MEMBERS_MAX, 128},
+	{"absent", MEMBERS_MAX, 160},
+	{"key_ids", VOLUMES_MAX, 96},
 	{"rooms", MEMBERS_MAX, 64},
 	{"pools", MEMBERS_MAX + VOLUMES_MAX, 128},
 	{"seals", MEMBERS_MAX, 64},

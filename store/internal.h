@@ -165,7 +165,8 @@ void store_apply_resource_status(struct store *s, const struct command_resource_
 void store_apply_principal(struct store *s, const struct command_principal *c, struct store_result *r);
 
 /* apply_remove.c: refuse if @node is still needed; delete its rows, which nothing may refer to any more. */
-void store_node_check_removal(struct store *s, const struct store_node *node, struct store_result *r);
+void store_node_check_removal(struct store *s, const struct store_node *node, bool is_replaced, struct store_result *r);
+void store_node_remove(struct store *s, const struct store_node *node, bool is_replaced, struct store_result *r);
 void store_node_delete(struct store *s, uint32_t node);
 /* apply_vm.c: the VMs on @node are known to have stopped. */
 void store_fence_vms(struct store *s, uint32_t node, const char *reason, struct store_result *r);

@@ -79,7 +79,7 @@ void store_apply_token_replace(struct store *s, const struct command_token_repla
 
 	if (!must_find(s, c->name, &node, r))
 		return;
-	store_node_check_removal(s, &node, r);
+	store_node_check_removal(s, &node, true, r);
 	sql_write(&s->q, "DELETE FROM replacements WHERE token NOT IN (SELECT id FROM tokens)", "");
 	sql_write(&s->q, "INSERT OR REPLACE INTO replacements VALUES(?,?)", "su", c->token, (uint64_t)node.number);
 }
@@ -107,6 +107,8 @@ static void inherit(struct store *s, const struct store_volume *before, node_id_
 		v.nodes[i] = before->nodes[i] == old ? new : before->nodes[i];
 	}
 	is_short = had && !had->leaving && count_staying(&v) < v.replicas;
+	if (s->level >= FEATURE_POOL_IMPORT && !v.primary) /* a blank replica would be in the way of the import */
+		is_short = false;
 	if (is_short)
 		v.members[v.n_members++] = (struct store_replica){.node = new};
 	if (is_short || is_pinned)
@@ -115,7 +117,6 @@ static void inherit(struct store *s, const struct store_volume *before, node_id_
 
 void store_apply_node_replace(struct store *s, const struct command_node_replace *c, struct store_result *r)
 {
-	struct command_node_remove removal;
 	struct store_volume *before;
 	struct store_node old;
 	size_t n;
@@ -124,8 +125,7 @@ void store_apply_node_replace(struct store *s, const struct command_node_replace
 		return;
 	before = xcalloc(VOLUMES_MAX, sizeof *before);
 	n = store_volumes(s, before, VOLUMES_MAX);
-	memcpy(removal.name, old.name, sizeof removal.name);
-	store_apply_node_remove(s, &removal, r);
+	store_node_remove(s, &old, true, r);
 	if (r->code == 0)
 		store_apply_node_add(s, &c->add, r);
 	for (size_t i = 0; i < n && r->code == 0; i++)

@@ -2,6 +2,8 @@
  * What a volume's row proves about replica files that may be newer than the row (V57). */
 #include "store/rollback.h"
 
+#include "store/absent.h"
+
 #include <string.h>
 
 bool store_replica_is_ahead(const struct store_volume *v, const struct store_replica *r)
@@ -24,6 +26,8 @@ bool store_volume_awaits_cold(const struct store_volume *v)
 /* Below COMMAND_SEAL_LEVEL, the store did not record that epoch. */
 uint32_t store_replica_unproven_epoch(const struct store_replica *r)
 {
+	if (r->incarnation == STORE_IMPORTED) /* V72: anything may have happened to its disk */
+		return 1;
 	return r->incarnation && !r->seal.synced_epoch ? 0 : r->seal.synced_epoch + 1;
 }
 

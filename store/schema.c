@@ -116,6 +116,11 @@ const char store_schema[] =
 	/* Pools other than the default one (level 18): of each replica, and as node 0 the one that is wanted. */
 	"CREATE TABLE IF NOT EXISTS pools(volume TEXT NOT NULL, node INTEGER NOT NULL, pool TEXT NOT NULL,"
 	" PRIMARY KEY(volume, node)) WITHOUT ROWID;"
+	/* store/absent.h (level 20). */
+	"CREATE TABLE IF NOT EXISTS absent(volume TEXT NOT NULL, replica TEXT NOT NULL, node TEXT NOT NULL,"
+	" role INTEGER NOT NULL, epoch INTEGER NOT NULL, synced_epoch INTEGER NOT NULL,"
+	" PRIMARY KEY(volume, replica)) WITHOUT ROWID;"
+	"CREATE TABLE IF NOT EXISTS key_ids(volume TEXT PRIMARY KEY, key_id TEXT NOT NULL) WITHOUT ROWID;"
 	/* store/findings.h (level 10). */
 	"CREATE TABLE IF NOT EXISTS findings(volume TEXT PRIMARY KEY, undecided INTEGER NOT NULL,"
 	" unreadable INTEGER NOT NULL, nodes INTEGER NOT NULL, repaired INTEGER NOT NULL, counter INTEGER NOT NULL,"
@@ -250,6 +255,8 @@ const char *const store_hashed_18[] = {
 };
 
 const char *const store_hashed_20[] = {
+	"SELECT volume, replica, node, role, epoch, synced_epoch FROM absent ORDER BY 1, 2",
+	"SELECT volume, key_id FROM key_ids ORDER BY 1",
 	"SELECT vm, once, repeatedly, longest_run FROM failures ORDER BY 1",
 	"SELECT node, failing_gen, uuid FROM failing_nodes ORDER BY 1",
 	NULL,

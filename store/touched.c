@@ -176,6 +176,7 @@ static const struct table {
 	int key;
 	bool (*on_change)(const struct row *r); /* NULL: it describes no object */
 } tables[] = {
+	{"absent", 0, on_volume_part},
 	{"addresses", 1, on_address},
 	{"answers", 0, NULL},
 	{"doubts", 0, on_volume_part},
@@ -188,6 +189,7 @@ static const struct table {
 	{"guest_sizes", 0, on_guest_size},
 	{"idle", 0, on_volume_part},
 	{"images", 1, on_image},
+	{"key_ids", 0, on_volume_part},
 	{"leaving_nodes", 0, on_node},
 	{"meta", 0, NULL},
 	{"migrations", 0, on_vm_part},

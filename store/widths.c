@@ -13,6 +13,9 @@
 
 /* Sorted by table. */
 static const struct store_width widths[] = {
+	{"absent", "volume", 0, VOLUME_NAME_ID},
+	{"absent", "replica", 1, VOLUME_NAME_ID},
+	{"absent", "node", 2, NAME_BYTES_MAX},
 	{"addresses", "vm", 1, NAME_BYTES_MAX},
 	{"addresses", "addresses", 3, REASON_BYTES_MAX},
 	{"alerts", "key", 0, ALERT_KEY_BYTES_MAX},
@@ -55,6 +58,8 @@ static const struct store_width widths[] = {
 	{"jobs", "actor", 4, NAME_BYTES_MAX},
 	{"jobs", "summary", 5, JOB_TEXT_BYTES_MAX},
 	{"jobs", "error", 6, JOB_TEXT_BYTES_MAX},
+	{"key_ids", "volume", 0, VOLUME_NAME_ID},
+	{"key_ids", "key_id", 1, VOLUME_NAME_ID},
 	{"meta", "cluster", 3, FIELD(store_cluster, cluster)},
 	{"meta", "name", 4, NAME_BYTES_MAX},
 	{"migrations", "vm", 0, NAME_BYTES_MAX},

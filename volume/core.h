@@ -313,6 +313,7 @@ struct volume_scrub {
 	uint64_t first;    /* the block at which an interrupted pass resumes */
 	bool primary_wins; /* the administrator chooses the primary's copy of undecided blocks */
 	bool zero_lost;    /* the administrator gives up the unreadable sectors of lost blocks */
+	bool is_early;     /* V74: a majority decides nothing */
 };
 
 /* Compare all copies up to the last block, while the guest runs. Findings come by found(); a copy that is known to be

@@ -43,12 +43,13 @@ uint8_t scrub_readable(const struct op *op)
 uint8_t scrub_right(const struct volume_core *c, const struct op *op, bool primary_wins)
 {
 	uint8_t readable = scrub_readable(op);
+	bool majority_wins = !c->row.disputed && (op->repair || !c->scrub.options.is_early);
 
 	for (unsigned i = 0; i <= SELF; i++) {
 		uint8_t equal = copies_with(op, hash_of(op, i));
 		bool is_majority = 2 * __builtin_popcount(equal) > __builtin_popcount(copies_of(op));
 
-		if ((readable >> i & 1) && (equal == readable || (is_majority && !c->row.disputed)))
+		if ((readable >> i & 1) && (equal == readable || (is_majority && majority_wins)))
 			return equal;
 	}
 	return primary_wins && (readable >> SELF & 1) ? copies_with(op, op->hash) : 0;

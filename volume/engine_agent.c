@@ -159,7 +159,7 @@ static void adopt_key(struct vol *v, const struct engine_row *r)
 	struct volume_encryption encryption = {.is_on = r->encrypted};
 
 	if (r->encrypted)
-		cipher_key_check(r->key.p, v->id, encryption.key_check);
+		cipher_key_check(r->key.p, v->key_id, encryption.key_check);
 	key_expect(v, &encryption);
 	if (key_is_missing(v) && !key_offer(v, r->key.p))
 		log_error("%s: GnuTLS refuses its key; the volume cannot be served on this node", v->name);
@@ -169,6 +169,7 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 {
 	if (row->version < v->row.version)
 		return;
+	label_row(v, r->label);
 	adopt_key(v, r);
 	memcpy(v->agent.vm, r->vm, sizeof v->agent.vm);
 	order(v, r->serve, r->gen);
@@ -184,6 +185,7 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 	seal_row(v);
 	if (row->version == v->row.version)
 		return;
+	scrub_row(v, row);
 	v->row = *row;
 	place_row(v, r->pool, r->wanted_pool);
 	memcpy(v->name, r->name, sizeof v->name);
@@ -245,13 +247,11 @@ static bool row_came(struct engine *g, const void *msg, int fd)
 
 /* ---- DROP ---- */
 
-static bool drop(struct engine *g, const void *msg, int fd)
+static bool give_up(struct engine *g, const struct engine_drop *d, bool sets_aside)
 {
-	const struct engine_drop *d = msg;
 	uint8_t id[VOLUME_ID_BYTES];
 	struct vol *v;
 
-	(void)fd;
 	if (!volume_id_parse(d->id, id))
 		return false;
 	v = find(g, id);
@@ -262,11 +262,22 @@ static bool drop(struct engine *g, const void *msg, int fd)
 	if (!v->agent.dropping)
 		log_info("%s: the local replica was removed", v->name);
 	v->agent.dropping = true;
+	v->agent.sets_aside = sets_aside;
 	v->agent.wanted_again = false;
 	order(v, ENGINE_SERVE_NOBODY, 0);
 	vol_drop_clients(v);
 	vol_end(v);
 	return true;
+}
+
+static bool drop(struct engine *g, const void *msg, int fd KEDGE_UNUSED)
+{
+	return give_up(g, msg, false);
+}
+
+static bool set_aside(struct engine *g, const void *msg, int fd KEDGE_UNUSED)
+{
+	return give_up(g, msg, true);
 }
 
 static void agent_erased(struct vol *v)
@@ -360,9 +371,9 @@ static bool door(struct engine *g, const void *msg, int fd)
 	return fd >= 0;
 }
 
-static bool rows_confirmed(struct engine *g, const void *msg KEDGE_UNUSED, int fd KEDGE_UNUSED)
+static bool rows_confirmed(struct engine *g, const void *msg, int fd KEDGE_UNUSED)
 {
-	pools_confirm_rows(g);
+	pools_confirm_rows(g, ((const struct engine_pools *)msg)->owner);
 	return true;
 }
 
@@ -370,10 +381,11 @@ static const struct {
 	const struct message_type *type;
 	bool (*fn)(struct engine *g, const void *msg, int fd);
 } messages[] = {
-	{&engine_hello_type, hello},   {&engine_row_type, row_came},
-	{&engine_drop_type, drop},     {&engine_proposed_type, proposed_came},
-	{&engine_verify_type, verify}, {&engine_echo_type, echo},
-	{&engine_door_type, door},     {&engine_pools_type, rows_confirmed},
+	{&engine_hello_type, hello},         {&engine_row_type, row_came},
+	{&engine_drop_type, drop},           {&engine_proposed_type, proposed_came},
+	{&engine_verify_type, verify},       {&engine_echo_type, echo},
+	{&engine_door_type, door},           {&engine_pools_type, rows_confirmed},
+	{&engine_set_aside_type, set_aside},
 };
 
 static bool agent_message(struct engine *g, struct caller *c, const uint8_t *p, size_t n, int fd)

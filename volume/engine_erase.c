@@ -3,6 +3,7 @@
  * what a crash left half removed goes at the next start. */
 #include "volume/engine_internal.h"
 #include "volume/pool_mount.h"
+#include "volume/pool_scan.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -171,10 +172,34 @@ void erase_reuse_data(const char *dir, const uint8_t id[VOLUME_ID_BYTES])
 struct erase_job {
 	struct job job;
 	struct vol *v;
-	bool is_gone;
+	bool is_gone, sets_aside;
+	struct label_claim claim;
 	struct move_name move;
 	int rc;
 };
+
+/* V73: under a new ID, they are the files of an unknown volume. Blank ones are erased. */
+static int set_aside(const struct vol *v)
+{
+	char path[PATH_BYTES_MAX + 64], name[VOLUME_ID_TEXT];
+	uint8_t id[VOLUME_ID_BYTES];
+	struct unused_files f;
+	int parent, rc;
+
+	vol_path(v, path);
+	if (!scan_replica(path, &f))
+		return errno == ENOENT ? 0 : -errno;
+	if (f.content == UNUSED_PARTIAL && !f.allocated)
+		return erase_files(v->place.pool->dir, v->id);
+	parent = erase_open_parent(v->place.pool->dir);
+	if (parent < 0)
+		return parent;
+	random_bytes(id, sizeof id);
+	volume_id_text(id, name);
+	rc = rename_folder(parent, f.id, name);
+	(void)close(parent);
+	return rc;
+}
 
 static void erase_run(struct job *j)
 {
@@ -182,8 +207,8 @@ static void erase_run(struct job *j)
 	const char *dir = x->v->place.pool->dir;
 
 	x->rc = x->is_gone ? 0 : place_look(x->v, &x->move);
-	if (x->rc == 0 && !x->is_gone)
-		x->rc = erase_files(dir, x->v->id);
+	if (x->rc == 0 && !x->is_gone && label_check_files(x->v, &x->claim, NULL) == 0)
+		x->rc = x->sets_aside ? set_aside(x->v) : erase_files(dir, x->v->id);
 	if (x->rc == 0)
 		x->rc = place_forget(x->v);
 }
@@ -221,6 +246,8 @@ void vol_erase(struct vol *v)
 	*x = (struct erase_job){.job = {.run = erase_run, .done = erase_done},
 				.v = v,
 				.is_gone = pool_is_gone(v->place.pool),
+				.sets_aside = v->agent.sets_aside,
+				.claim = label_claim_of(v),
 				.move = v->place.arrival};
 	v->jobs++;
 	vol_job_begin(v, &x->job);

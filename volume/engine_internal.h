@@ -8,6 +8,7 @@
 #include "volume/cipher.h"
 #include "volume/disk_io.h"
 #include "volume/engine.h"
+#include "volume/engine_label.h"
 #include "volume/nbd.h"
 #include "volume/pool.h"
 #include "volume/replica.h"
@@ -48,6 +49,7 @@ struct meta {
 /* What kedged and a volume know of each other (engine_agent.c). */
 struct vol_agent {
 	bool dropping;           /* it was given up: closed, erased, forgotten */
+	bool sets_aside;         /* instead of erasing it (V73) */
 	bool wanted_again;       /* a row came meanwhile in which this node is a member again */
 	uint32_t serve;          /* enum engine_serve */
 	uint64_t gen;            /* of the placement here */
@@ -131,6 +133,8 @@ struct vol_peer {
 struct vol_scrub {
 	uint64_t since; /* the time of `scrubbed` when the scheduled pass began */
 	bool is_scheduled, is_noting;
+	bool wants_early; /* V74, until that is noted */
+	usec_t early_from;
 	uint64_t noted; /* the position in the file */
 	usec_t next_note;
 	uint64_t counter, repaired; /* as in struct engine_findings */
@@ -168,6 +172,7 @@ struct vol {
 	uint8_t id[VOLUME_ID_BYTES];
 	struct volume_row row;               /* version 0: none yet */
 	struct volume_encryption encryption; /* as in the row */
+	uint8_t key_id[VOLUME_ID_BYTES];     /* @id, or the one that imported files had */
 	struct cipher *cipher;               /* NULL: the volume is plain, or its key is missing */
 	enum vol_step step;
 	bool is_reported; /* the store knows what was opened here: */
@@ -179,6 +184,7 @@ struct vol {
 	struct vol_agent agent;
 	struct vol_seal seal;
 	struct vol_place place;
+	struct vol_label label;
 	struct vol_views views;
 	struct vol_shadows shadows;
 	uint64_t room;     /* of the files, as the core knows; 0: nothing is open */
@@ -442,7 +448,8 @@ void guest_reply(void *ctx, struct volume_request *r, int rc);   /* effects of t
 void guest_drop(void *ctx, struct volume_request *r);            /* to the core */
 
 /* engine_scrub.c */
-void scrub_prepare(const struct vol *v); /* [worker] before the replica is sealed */
+void scrub_prepare(const struct vol *v);                     /* [worker] before the replica is sealed */
+void scrub_row(struct vol *v, const struct volume_row *row); /* before it replaces @v->row */
 int scrub_begin(struct vol *v, struct volume_scrub options);
 void scrub_found(struct vol *v, const struct volume_finding *f);
 void scrub_turn(struct vol *v, usec_t now);

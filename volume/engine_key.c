@@ -26,7 +26,7 @@ bool key_offer(struct vol *v, const uint8_t key[CIPHER_KEY_BYTES])
 	struct volume_encryption offered = {.is_on = true};
 
 	CHECK(prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) == 0); /* a core dump would hold keys and plaintext */
-	cipher_key_check(key, v->id, offered.key_check);
+	cipher_key_check(key, v->key_id, offered.key_check);
 	if (!key_is_same(&v->encryption, &offered))
 		return false;
 	if (!v->cipher)

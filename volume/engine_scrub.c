@@ -18,6 +18,8 @@
 #define SCRUBBED       "scrubbed"
 #define POSITION       "scrub-position" /* "TIME BLOCK"; valid while SCRUBBED has that time */
 #define POSITION_BYTES 48
+#define EARLY          1                   /* as the time of SCRUBBED: V74 */
+#define EARLY_AFTER    (30 * USEC_PER_SEC) /* guests boot first */
 
 static void path_of(const struct vol *v, const char *name, char ret[PATH_BYTES_MAX + 80])
 {
@@ -96,6 +98,44 @@ static void note(struct vol *v, uint64_t block)
 	vol_job_begin(v, &n->job);
 }
 
+/* A pass that is still pending keeps its position, or daily reboots would never let it end. */
+static void early_run(struct job *j)
+{
+	struct note_job *n = CONTAINER_OF(j, struct note_job, job);
+	char position[sizeof n->path];
+	struct stat st;
+
+	path_of(n->v, SCRUBBED, n->path);
+	if (stat(n->path, &st) == 0 && st.st_mtim.tv_sec == EARLY)
+		return;
+	path_of(n->v, POSITION, position);
+	(void)unlink(position);
+	touch(n->path, (struct timespec[]){{.tv_sec = EARLY}, {.tv_sec = EARLY}});
+}
+
+static void note_early(struct vol *v, usec_t now)
+{
+	struct note_job *n = xcalloc(1, sizeof *n);
+
+	*n = (struct note_job){.job = {.run = early_run, .done = note_done}, .v = v};
+	v->scrub.wants_early = false;
+	v->scrub.is_noting = true;
+	v->next_scrub_look = v->scrub.early_from = now + EARLY_AFTER;
+	v->jobs++;
+	vol_job_begin(v, &n->job);
+}
+
+/* V74: only stamps and intents say that a replica in a new incarnation equals the others. */
+void scrub_row(struct vol *v, const struct volume_row *row)
+{
+	const struct volume_member *before = v->row.members;
+
+	for (const struct volume_member *m = row->members; m < row->members + row->n_members; m++)
+		for (size_t i = 0; i < v->row.n_members && row->n_members > 1; i++)
+			v->scrub.wants_early |= before[i].node == m->node && before[i].incarnation && m->in_sync &&
+						before[i].incarnation != m->incarnation;
+}
+
 /* It never passes damage, which the store may not have yet: a resumed pass finds that again. */
 static void note_position(struct vol *v, const struct volume_core_status *st, usec_t now)
 {
@@ -124,8 +164,13 @@ static uint64_t read_position(const struct vol *v)
 
 int scrub_begin(struct vol *v, struct volume_scrub options)
 {
-	int rc = v->step == VOL_OPEN ? volume_core_scrub(v->core, options) : -EPERM;
+	int rc;
 
+	if (v->step != VOL_OPEN)
+		return -EPERM;
+	if (v->scrub.is_scheduled && v->scrub.since == EARLY) /* an administrator does not wait for that */
+		volume_core_scrub_stop(v->core);
+	rc = volume_core_scrub(v->core, options);
 	if (rc == 0) {
 		v->n_findings = 0;
 		v->scrub.is_scheduled = false;
@@ -196,9 +241,15 @@ static void begin_if_due(struct vol *v)
 	}
 	if (llabs(now - st.st_mtim.tv_sec) <= (int64_t)v->g->config.scrub_days * DAY_SECONDS)
 		return;
+	if (st.st_mtim.tv_sec == EARLY && clock_boottime() < v->scrub.early_from) {
+		v->next_scrub_look = v->scrub.early_from;
+		return;
+	}
 	v->scrub.since = (uint64_t)st.st_mtim.tv_sec;
 	v->scrub.noted = read_position(v);
-	if (scrub_begin(v, (struct volume_scrub){.rate = v->g->config.scrub_rate, .first = v->scrub.noted}) == 0)
+	if (scrub_begin(v, (struct volume_scrub){.rate = v->g->config.scrub_rate,
+						 .first = v->scrub.noted,
+						 .is_early = v->scrub.since == EARLY}) == 0)
 		v->scrub.is_scheduled = true;
 	else
 		v->next_scrub_look = 0; /* a new ballot is beginning */
@@ -212,6 +263,8 @@ void scrub_turn(struct vol *v, usec_t now)
 		return;
 	v->next_passes_look = now + PASSES_EVERY;
 	volume_core_status(v->core, &st);
+	if (st.role != VOLUME_LEADING)
+		v->scrub.early_from = now + EARLY_AFTER;
 	if (st.scrub.passes > v->passes) {
 		v->passes = st.scrub.passes;
 		log_info("%s: scrub finished: %llu blocks corrupt, %llu undecided, %llu lost, %llu skipped", v->name,
@@ -220,6 +273,8 @@ void scrub_turn(struct vol *v, usec_t now)
 		note(v, 0);
 	} else if (st.scrub.passes < v->passes) { /* another core */
 		v->passes = st.scrub.passes;
+	} else if (v->scrub.wants_early && !st.scrub.on) {
+		note_early(v, now);
 	}
 	note_position(v, &st, now);
 	if (now < v->next_scrub_look || v->scrub.is_noting || st.role != VOLUME_LEADING)

@@ -42,6 +42,7 @@ struct open_job {
 	uint64_t accepted; /* the seal of a copy that goes on (V35); 0: none */
 	struct volume_encryption encryption;
 	struct vol_seal seal;
+	struct label_claim claim;
 	struct move_name move;
 	struct volume_replica *replica;
 	struct volume_stamps *stamps;
@@ -103,6 +104,8 @@ static bool is_damaged(int rc)
 
 static int make(struct open_job *o, const char *path)
 {
+	if (label_check_disk(o->v, &o->claim, &o->e) < 0)
+		return o->e.code;
 	if (o->in_sync && o->is_known)
 		return err_set(&o->e, -ENOENT,
 			       "its files are missing; mount their file system, or if they are lost, see kedge volume "
@@ -121,6 +124,13 @@ static uint32_t first_forgotten_epoch(const struct open_job *o)
 	return noted >= o->forgotten_from ? noted + 1 : o->forgotten_from;
 }
 
+static int locate(struct open_job *o)
+{
+	int rc = place_locate(o->v, o->claim.owner, &o->move, &o->e);
+
+	return rc != 0 ? rc : label_check_files(o->v, &o->claim, &o->e);
+}
+
 static int open_or_make(struct open_job *o)
 {
 	struct volume_replica_options options = {.wait = LOCK_WAIT,
@@ -128,7 +138,7 @@ static int open_or_make(struct open_job *o)
 						 .history = o->history,
 						 .forgotten_from = first_forgotten_epoch(o)};
 	char path[PATH_BYTES_MAX + 64];
-	int rc = place_locate(o->v, &o->move, &o->e);
+	int rc = locate(o);
 
 	if (rc != 0)
 		return rc;
@@ -292,6 +302,8 @@ static void open_done(struct job *j)
 
 	v->jobs--;
 	v->seal = o->seal;
+	v->label.is_foreign = o->rc == -EREMOTE;
+	v->label.written = NULL;
 	if (o->rc < 0) {
 		o->stamps = volume_stamps_free(o->stamps);
 		o->sums = sums_free(o->sums);
@@ -320,6 +332,7 @@ struct vol *vol_new(struct engine *g, const uint8_t id[VOLUME_ID_BYTES])
 	v->g = g;
 	v->step = VOL_CLOSED;
 	memcpy(v->id, id, sizeof v->id);
+	memcpy(v->key_id, id, sizeof v->key_id);
 	place_begin(v);
 	guest_init(v);
 	v->backlog = (struct backlog){.ctx = v, .begin = vol_io_perform, .write_back = vol_write_back};
@@ -331,6 +344,7 @@ struct vol *vol_new(struct engine *g, const uint8_t id[VOLUME_ID_BYTES])
 void vol_free(struct vol *v)
 {
 	(void)cipher_free(v->cipher);
+	buf_free(&v->label.content);
 	free(v);
 }
 
@@ -370,6 +384,7 @@ void vol_open(struct vol *v)
 	v->is_reported = false;
 	o->in_sync = m && m->in_sync;
 	o->is_known = m && !is_zero_id(m->replica);
+	o->claim = label_claim_of(v);
 	o->is_spared = is_spared(v);
 	o->is_forced = o->in_sync && !o->is_known && v->row.fork > 0;
 	o->wants_sums = checksums_are_wanted(v);
@@ -434,6 +449,7 @@ void vol_step(struct vol *v, usec_t now)
 		tick_core(v, now);
 	if (v->step == VOL_OPEN) { /* still */
 		meta_grow(v, now);
+		label_turn(v, now);
 		scrub_turn(v, now);
 		checksums_turn(v, now);
 	}

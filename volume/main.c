@@ -6,6 +6,7 @@
 #include "volume/ask.h"
 #include "volume/engine.h"
 #include "volume/inspect.h"
+#include "volume/inspect_pool.h"
 #include "volume/nbd.h"
 #include "volume/static.h"
 
@@ -59,7 +60,7 @@ static int usage(int code)
 		"         on the primary: compare all replicas block by block and repair corrupt blocks;\n"
 		"         --primary-wins uses the primary's copy of blocks that have no majority\n"
 		"       kedge-vol --propose FILE CHANGE     apply CHANGE to the static store FILE\n"
-		"       kedge-vol --inspect DIR [--json]    examine the replica in DIR (read-only)\n"
+		"       kedge-vol --inspect DIR [--json]    examine the replica, or list the pool, in DIR (read-only)\n"
 		"       kedge-vol --help | --version\n"
 		"changes:\n"
 		"%sexit status: 0 success, 1 failure, 2 invalid options, 3 damage found\n",
@@ -131,7 +132,7 @@ static bool parse(int argc, char **argv, struct wish *ret)
 static int inspect(const struct wish *w)
 {
 	struct err e = {0};
-	int rc = volume_inspect(w->inspect, stdout, w->json, &e);
+	int rc = inspect_pool(w->inspect, stdout, w->json) ? 0 : volume_inspect(w->inspect, stdout, w->json, &e);
 
 	if (rc < 0)
 		(void)fprintf(stderr, "kedge-vol: %s\n", e.text);

@@ -30,6 +30,7 @@ struct move {
 	struct vol *v;         /* NULL: it was abandoned. Jobs use it only to commit. */
 	struct errand *errand; /* of an abandoned one */
 	struct pool *from, *to;
+	uint64_t owner; /* as in struct engine_pool_list */
 	struct place_note note;
 	struct replica_move *copy;
 	uint64_t room; /* of the replica, as it was at the beginning */
@@ -126,14 +127,14 @@ static void open_run(struct job *j)
 static const char *why_not_staged(int rc)
 {
 	if (rc == -EBADMSG)
-		return "the pool has files of this volume that may be newer; salvage and remove them";
+		return "the pool has files of this volume that may be newer; see kedge pool show";
 	return rc == -ESTALE ? "the pool has newer files" : strerror(-rc);
 }
 
 static void begin_run(struct job *j)
 {
 	struct move *m = CONTAINER_OF(j, struct move, job);
-	int folder = pool_stage(m->from->dir, m->to->dir, m->note.id, &m->note.move);
+	int folder = pool_stage(m->from->dir, m->to->dir, m->note.id, &m->note.move, m->owner);
 
 	m->rc = folder < 0 ? err_set(&m->e, folder, "create its directory: %s", why_not_staged(folder))
 			   : replica_move_begin(m->copy, folder, &m->e);
@@ -479,6 +480,7 @@ static void begin(struct vol *v, usec_t now)
 	*m = (struct move){.v = v,
 			   .from = v->place.pool,
 			   .to = v->place.wanted,
+			   .owner = v->g->pools.owner,
 			   .note = place_note_of(v, &name),
 			   .copy = v->replica ? replica_move_new(v->replica, v->checksums.sums) : NULL,
 			   .room = v->room,

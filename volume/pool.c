@@ -77,6 +77,7 @@ unsigned pools_close(struct engine *g, void (*closed)(void *ctx))
 		n += p->workers != NULL;
 		if (p->workers)
 			workers_close(p->workers, closed, g);
+		free(p->unused.files);
 		free(p);
 	}
 	return n;
@@ -117,7 +118,8 @@ bool vol_has_other_copy(const struct vol *v)
 	return false;
 }
 
-/* V13 lets another replica take over. The last one goes on for as long as its open files do. */
+/* V13 lets another replica take over. The last one goes on for as long as its open files do, unless the
+ * administrator has removed the pool. */
 static void notify(struct vol *v, const struct pool *p, bool has_returned)
 {
 	bool is_lost = p->state == POOL_UNMOUNTED || p->state == POOL_DEAD;
@@ -129,7 +131,7 @@ static void notify(struct vol *v, const struct pool *p, bool has_returned)
 	}
 	if (v->place.pool == p && has_returned && v->step == VOL_FAILED)
 		v->again = 0;
-	if (v->place.pool == p && is_lost && v->step == VOL_OPEN && vol_has_other_copy(v))
+	if (v->place.pool == p && is_lost && v->step == VOL_OPEN && (vol_has_other_copy(v) || pool_is_gone(p)))
 		vol_broken(v, -ENODEV);
 }
 
@@ -183,14 +185,15 @@ void pools_tell(struct engine *g)
 			continue;
 		memcpy(msg.name, p->name, sizeof msg.name);
 		if (msg.n_unused)
-			volume_id_text(p->unused.first, msg.unused);
+			memcpy(msg.unused, p->unused.files->id, sizeof msg.unused);
 		message_encode(&engine_pool_type, &msg, &all);
 		n++;
 	}
 	if (g->pools.first->state == POOL_UNMOUNTED)
 		message_encode(&engine_pool_type, &(struct engine_pool){.state = POOL_UNMOUNTED}, &all);
-	if (g->pools.first->next || g->pools.default_workers)
-		tell(g, &engine_pools_type, &(struct engine_pools){{all.data, all.len}});
+	pools_pack_unused(g, &all);
+	if (g->pools.first->next || g->pools.default_workers || g->pools.had_unused)
+		tell(g, &engine_pools_type, &(struct engine_pools){.pools = {all.data, all.len}});
 	buf_free(&all);
 }
 
@@ -200,7 +203,6 @@ struct probe_job {
 	struct job job;
 	struct pool *p;
 	struct pool_probe found;
-	struct buf ids;
 };
 
 static void probe_run(struct job *j)
@@ -208,8 +210,6 @@ static void probe_run(struct job *j)
 	struct probe_job *x = CONTAINER_OF(j, struct probe_job, job);
 
 	x->found = pool_probe(x->p->dir, x->p->name);
-	if (x->found.state == POOL_OK && x->p->name[0])
-		pool_list(x->p->dir, &x->ids);
 	if (x->found.state != POOL_OK || x->p->is_prepared)
 		return;
 	if (x->p->g->follows_crash)
@@ -228,6 +228,8 @@ static void probe_done(struct job *j)
 	if (x->found.state == POOL_OK && x->found.identity != p->identity) {
 		errands_cancel(p, NULL); /* this disk may be another node's, with the last replica */
 		p->identity = x->found.identity;
+		for (struct vol *v = p->g->vols; v; v = v->next) /* no probe need have seen the pool without a disk */
+			v->place.tidied = 0;
 	}
 	p->is_identified |= x->found.state == POOL_OK;
 	p->failures = x->found.state == POOL_DEAD ? p->failures + 1 : 0;
@@ -236,8 +238,7 @@ static void probe_done(struct job *j)
 	if (p->workers && (p->failures == 0 || p->failures >= DEAD_AFTER))
 		set_state(p, x->found.state == POOL_OK && p->name[0] && p->errors >= FAILING_ERRORS ? POOL_FAILING
 												    : x->found.state);
-	pool_find_unused(p, &x->ids);
-	buf_free(&x->ids);
+	pool_find_unused(p, clock_boottime());
 	free(x);
 }
 
@@ -341,6 +342,8 @@ static void adopt_listing(struct engine *g, const struct list_job *x, usec_t now
 	for (struct pool *p = g->pools.first; p && !g->closing; p = p->next)
 		if (p->workers)
 			probe(p, now);
+		else
+			pool_find_unused(p, now);
 }
 
 static void list_done(struct job *j)
@@ -403,8 +406,9 @@ void pools_start(struct engine *g)
 	list_done(&x->job);
 }
 
-void pools_confirm_rows(struct engine *g)
+void pools_confirm_rows(struct engine *g, uint64_t owner)
 {
+	g->pools.owner = owner;
 	g->pools.has_all_rows = true;
 	for (struct pool *p = g->pools.first; p; p = p->next)
 		errands_begin(p);

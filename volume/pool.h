@@ -23,7 +23,7 @@ struct pool {
 	bool is_listed;   /* it has a mount point */
 	bool is_prepared; /* [worker] what the previous engine left was dealt with */
 	usec_t probed_at; /* when the last probe began */
-	bool is_probing;
+	bool is_probing, is_labelling;
 	unsigned failures; /* of probes, in a row */
 	struct room_size size;
 	uint64_t identity;      /* of the disk that was mounted last */
@@ -32,8 +32,10 @@ struct pool {
 	uint32_t errors;
 	usec_t error_at;
 	struct pool_unused { /* pool_unused.c */
-		uint8_t first[VOLUME_ID_BYTES];
-		uint32_t n; /* 0 until two probes have found @first */
+		struct unused_files *files;
+		uint32_t n;
+		bool is_scanning;
+		usec_t next_scan;
 	} unused;
 	struct pool_room {               /* engine_room.c */
 		usec_t looked;           /* when there were */
@@ -51,8 +53,10 @@ struct engine_pool_list {
 	struct workers *default_workers; /* once it was isolated */
 	bool is_listing;
 	bool has_all_rows; /* kedged has said so, which it does from FEATURE_POOL_NOTES */
-	struct buf notes;  /* struct place_note: those that no volume has taken */
-	struct buf saved;  /* the note `cleanup` */
+	bool had_unused;
+	uint64_t owner;   /* replica_label_owner() for this node; 0: not known */
+	struct buf notes; /* struct place_note: those that no volume has taken */
+	struct buf saved; /* the note `cleanup` */
 	unsigned jobs;
 };
 
@@ -86,7 +90,7 @@ struct vol_place {
 /* pool.c */
 void pools_open(struct engine *g);
 void pools_start(struct engine *g); /* in cluster mode */
-void pools_confirm_rows(struct engine *g);
+void pools_confirm_rows(struct engine *g, uint64_t owner);
 void pools_turn(struct engine *g, usec_t now);
 void pools_tell(struct engine *g);
 /* Without jobs. Returns how often @closed will be called. */
@@ -104,8 +108,9 @@ bool vol_has_other_copy(const struct vol *v);
 /* Its workers make no progress. */
 bool pool_hangs(const struct pool *p, usec_t now);
 
-/* pool_unused.c. @ids is from pool_list(). */
-void pool_find_unused(struct pool *p, const struct buf *ids);
+/* pool_unused.c */
+void pool_find_unused(struct pool *p, usec_t now);
+void pools_pack_unused(const struct engine *g, struct buf *ret);
 
 /* pool_place.c */
 void errands_begin(struct pool *p);
@@ -132,7 +137,7 @@ bool place_problem(const struct vol *v, char ret[REASON_BYTES_MAX]);
 /* [worker] pool_locate() in the chosen pool, except that moves which lead in a circle count as none. */
 int place_look(const struct vol *v, struct move_name *at) KEDGE_MUST_CHECK;
 /* [worker] The same, before the files are opened. */
-int place_locate(const struct vol *v, struct move_name *at, struct err *e) KEDGE_MUST_CHECK;
+int place_locate(const struct vol *v, uint64_t owner, struct move_name *at, struct err *e) KEDGE_MUST_CHECK;
 /* [worker] The last step of an opening, and that of an erasure. */
 int place_settle(const struct vol *v, struct err *e) KEDGE_MUST_CHECK;
 int place_forget(const struct vol *v) KEDGE_MUST_CHECK;

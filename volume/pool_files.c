@@ -5,6 +5,7 @@
 
 #include "volume/engine_internal.h"
 #include "volume/pool_mount.h"
+#include "volume/pool_scan.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -114,32 +115,16 @@ int pool_locate(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct move_
 static bool read_meta(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct live_files *ret)
 {
 	char name[VOLUME_ID_TEXT], path[PATH_BYTES_MAX + 64];
-	uint8_t page[VOLUME_PAGE_BYTES];
+	struct volume_state state = {0};
 	struct volume_super super;
-	struct volume_state state;
-	uint64_t sequence;
-	bool is_read;
-	int fd;
 
 	volume_id_text(id, name);
-	(void)snprintf(path, sizeof path, "%s/volumes/%s/meta", dir, name);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0)
+	(void)snprintf(path, sizeof path, "%s/volumes/%s", dir, name);
+	if (!scan_meta(path, &super, &state, &ret->sequence))
 		return false;
-	is_read = pread(fd, page, sizeof page, 0) == sizeof page &&
-		  volume_super_decode(page, &super) == VOLUME_FAULT_NONE;
-	ret->sequence = 0;
-	for (uint64_t at = VOLUME_META_OFFSET(0); is_read && at < VOLUME_META_OFFSET(1); at += sizeof page)
-		if (pread(fd, page, sizeof page, (off_t)at) == sizeof page &&
-		    volume_state_decode(page, super.replica, &state, &sequence) == VOLUME_FAULT_NONE &&
-		    sequence > ret->sequence) {
-			ret->sequence = sequence;
-			ret->epoch = state.promised.epoch;
-		}
-	(void)close(fd);
-	if (is_read)
-		memcpy(ret->replica, super.replica, sizeof ret->replica);
-	return is_read;
+	ret->epoch = state.promised.epoch;
+	memcpy(ret->replica, super.replica, sizeof ret->replica);
+	return true;
 }
 
 bool pool_has_replica(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const uint8_t replica[VOLUME_ID_BYTES])
@@ -163,25 +148,15 @@ static int check_outdated(const char *dir, const uint8_t id[VOLUME_ID_BYTES], co
 	return found.sequence > live->sequence ? -ESTALE : 0;
 }
 
-static int compare_ids(const void *a, const void *b)
+/* V70 */
+static bool is_foreign(const char *dir, const uint8_t id[VOLUME_ID_BYTES], uint64_t owner)
 {
-	return memcmp(a, b, VOLUME_ID_BYTES);
-}
+	char name[VOLUME_ID_TEXT], path[PATH_BYTES_MAX + 64];
+	struct replica_label label;
 
-void pool_list(const char *dir, struct buf *ret_ids)
-{
-	uint8_t id[VOLUME_ID_BYTES];
-	const struct dirent *entry;
-	DIR *d = NULL;
-
-	if (open_listing(dir, &d) < 0)
-		return;
-	while ((entry = readdir(d)))
-		if (volume_id_parse(entry->d_name, id))
-			buf_append(ret_ids, id, sizeof id);
-	(void)closedir(d);
-	if (ret_ids->len)
-		qsort(ret_ids->data, ret_ids->len / sizeof id, sizeof id, compare_ids);
+	volume_id_text(id, name);
+	(void)snprintf(path, sizeof path, "%s/volumes/%s", dir, name);
+	return replica_label_read(path, &label) && replica_label_owner(&label) != owner;
 }
 
 /* ---- removing what is left ---- */
@@ -205,12 +180,14 @@ static int tidy_entry(int parent, const char *entry, const char *replica, unsign
 	return what & TIDY_FORWARDS ? erase_folder(parent, entry) : erase_content(parent, entry);
 }
 
-int pool_tidy(const char *dir, const uint8_t id[VOLUME_ID_BYTES], unsigned what, const struct live_files *live)
+int pool_tidy(const char *dir, const uint8_t id[VOLUME_ID_BYTES], unsigned what, const struct live_files *live,
+	      uint64_t owner)
 {
 	char replica[VOLUME_ID_TEXT];
 	const struct dirent *entry;
 	DIR *d = NULL;
-	int verdict = check_outdated(dir, id, live), rc = verdict == -ESTALE ? verdict : open_listing(dir, &d);
+	int verdict = is_foreign(dir, id, owner) ? -EBADMSG : check_outdated(dir, id, live);
+	int rc = verdict == -ESTALE ? verdict : open_listing(dir, &d);
 
 	if (rc < 0)
 		return rc;
@@ -244,7 +221,17 @@ bool pool_has_other_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], co
 	return stat_data(dir, replica, &st) == 0 && (st.st_dev != live->st_dev || st.st_ino != live->st_ino);
 }
 
-int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move)
+bool pool_lacks_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const struct stat *live)
+{
+	char path[PATH_BYTES_MAX + 16];
+	struct stat st;
+
+	(void)snprintf(path, sizeof path, "%s/volumes", dir);
+	return (stat(path, &st) == 0 && st.st_dev != live->st_dev) || pool_has_other_files(dir, id, live);
+}
+
+int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move,
+	       uint64_t owner)
 {
 	const struct entries e = entries_of(id, move);
 	struct live_files live = {0};
@@ -253,9 +240,9 @@ int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTE
 	if (rc < 0)
 		return rc;
 	(void)read_meta(from, id, &live);
-	rc = pool_tidy(from, id, TIDY_COPIES | TIDY_FORWARDS, NULL);
-	if (rc == 0 || rc == -EROFS)
-		rc = pool_tidy(to, id, TIDY_COPIES | TIDY_FORWARDS | TIDY_REPLICA, &live);
+	rc = pool_tidy(from, id, TIDY_COPIES | TIDY_FORWARDS, NULL, owner);
+	if (rc == 0 || rc == -EBADMSG || rc == -EROFS)
+		rc = pool_tidy(to, id, TIDY_COPIES | TIDY_FORWARDS | TIDY_REPLICA, &live, owner);
 	parent = rc < 0 ? rc : erase_open_parent(to);
 	if (parent < 0)
 		return parent;

@@ -31,8 +31,8 @@ int pool_locate(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct move_
 
 /* Remove what earlier moves have left in both pools, and make the directory for the copy. Returns its descriptor.
  * -ESTALE, -EBADMSG: see pool_tidy(). */
-int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES],
-	       const struct move_name *move) KEDGE_MUST_CHECK;
+int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move,
+	       uint64_t owner) KEDGE_MUST_CHECK;
 
 /* The last steps of V56. The copy may be missing because its pool was unmounted. After an error with @ret_is_renamed,
  * only pool_locate() can tell whether the original was given up. */
@@ -50,15 +50,17 @@ enum pool_tidying {
 /* Does the pool have files of this replica, but other ones than @live, the `data` that is in use? */
 bool pool_has_other_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const struct stat *live);
 
+/* The same, or the pool is another file system by now. */
+bool pool_lacks_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const struct stat *live);
+
 /* Is the directory of the volume @id that of @replica? */
 bool pool_has_replica(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const uint8_t replica[VOLUME_ID_BYTES]);
 
 /* @live may be NULL. Those files are spared even if two pools are one directory. -ESTALE: nothing was removed, because
- * the pool has newer ones. -EBADMSG: the pool has files that may be newer, which stay. */
-int pool_tidy(const char *dir, const uint8_t id[VOLUME_ID_BYTES], unsigned what, const struct live_files *live);
-
-/* Append the volume IDs of all replicas in the pool, in the order of memcmp(). Nothing if it cannot be read. */
-void pool_list(const char *dir, struct buf *ret_ids);
+ * the pool has newer ones. -EBADMSG: the pool has files that may be newer, or whose label names another
+ * @owner. They stay. */
+int pool_tidy(const char *dir, const uint8_t id[VOLUME_ID_BYTES], unsigned what, const struct live_files *live,
+	      uint64_t owner);
 
 struct pool_probe {
 	enum pool_state state; /* POOL_OK, POOL_UNMOUNTED or POOL_DEAD */

@@ -23,6 +23,7 @@ struct errand {
 	int rc;
 	/* tidy_run() */
 	unsigned what;
+	uint64_t owner;
 	struct live_files live;
 	bool is_own;      /* @p is the named pool of the open replica, */
 	bool is_replaced; /* and was mounted again since that was opened */
@@ -39,6 +40,7 @@ void errands_begin(struct pool *p)
 		if (x->has_begun || (x->is_restored && !(p->g->pools.has_all_rows && p->is_identified)))
 			continue;
 		x->has_begun = true;
+		x->owner = p->g->pools.owner;
 		workers_begin(p->workers, p->g->loop, &x->job, &p->g->pools.jobs);
 	}
 }
@@ -105,8 +107,8 @@ static void tidy_run(struct job *j)
 {
 	struct errand *x = CONTAINER_OF(j, struct errand, job);
 
-	x->rc = pool_tidy(x->p->dir, x->id, x->what, x->live.sequence ? &x->live : NULL);
-	x->is_replaced = x->is_own && pool_has_other_files(x->p->dir, x->id, &x->live.data);
+	x->rc = pool_tidy(x->p->dir, x->id, x->what, x->live.sequence ? &x->live : NULL, x->owner);
+	x->is_replaced = x->is_own && pool_lacks_files(x->p->dir, x->id, &x->live.data);
 }
 
 /* V56: a restored system disk can bring back an original, together with its row and its note. */
@@ -128,7 +130,8 @@ static void tidy_done(struct job *j)
 	struct errand *x = CONTAINER_OF(j, struct errand, job);
 	struct vol *v;
 
-	if (x->rc < 0 && x->what == TIDY_ALL && !volume_of(x)) { /* its pool is probably going away */
+	if (x->rc < 0 && x->rc != -EBADMSG && x->what == TIDY_ALL &&
+	    !volume_of(x)) { /* its pool is probably going away */
 		x->has_begun = false;
 		return;
 	}
@@ -346,7 +349,7 @@ int place_look(const struct vol *v, struct move_name *at)
 }
 
 /* The note must be durable before the copy is used. */
-int place_locate(const struct vol *v, struct move_name *at, struct err *e)
+int place_locate(const struct vol *v, uint64_t owner, struct move_name *at, struct err *e)
 {
 	int rc = v->place.is_noted ? notes_put_place(v->g->dir, &v->place.note, &(bool){false}) : 0;
 
@@ -358,7 +361,7 @@ int place_locate(const struct vol *v, struct move_name *at, struct err *e)
 			       "pool-notes/%s in the data directory is damaged; remove it and restart kedge-vol", id);
 	}
 	if (rc == 0 && v->place.is_rebuilding) /* as a new replica, so that the failing one does not look newer */
-		rc = pool_tidy(v->place.pool->dir, v->id, TIDY_FORWARDS | TIDY_REPLICA, NULL);
+		rc = pool_tidy(v->place.pool->dir, v->id, TIDY_FORWARDS | TIDY_REPLICA, NULL, owner);
 	if (rc == 0)
 		rc = place_look(v, at);
 	if (rc == -ENODEV && !v->place.pool->name[0])

@@ -288,7 +288,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.cause = "The volume continued without a replica that may hold newer writes: after `kedge volume "
 			 "force`, or because its node returned late from a power loss of all replicas. That replica is "
 			 "neither used nor overwritten until you [choose](../guides/recovery.md#kept-replicas).",
-		.remedy = "choose the data to continue with: `kedge volume force NAME --node NODE --accept-data-loss`",
+		.remedy = "compare both sides before you discard one; see `kedge volume force --help`",
 		.resolved = "no longer has a kept replica",
 		.object_kind = "volume",
 	},

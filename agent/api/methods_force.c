@@ -118,7 +118,7 @@ static void force(struct api *api, const struct store_volume *v, node_id_t node,
 	body.epoch = prepare(api, v, r, c);
 	(void)snprintf(body.reason, sizeof body.reason, "%s",
 		       s.partial ? "forced, although its replica was never complete"
-				 : "forced; data on the other replicas is discarded");
+				 : "forced; replicas that may be newer are kept");
 	add_body(c, &command_volume_takeover_type, &body);
 	keep_others(api, v, node, c);
 }

@@ -426,12 +426,13 @@ static bool find_kept(struct trouble_list *l, const struct store_volume *v)
 	(void)store_node(l->api->store, v->primary, &primary);
 	t = trouble_add(l, &core_alerts[ALERT_REPLICA_KEPT], v->name,
 			"volume %s: the replica on %s is kept and not in use: it may hold writes that %s lacks",
-			v->name, kept.name, primary.name);
-	length = snprintf(remedy, sizeof remedy,
-			  "if the current data is right, erase the kept replica: `kedge volume force %s --node %s "
-			  "--accept-data-loss`; otherwise stop the VM or export and switch to it: "
-			  "`kedge volume force %s --node %s --accept-data-loss`",
-			  v->name, primary.name, v->name, kept.name);
+			v->name, kept.name, primary.node ? primary.name : "the volume");
+	length =
+		snprintf(remedy, sizeof remedy,
+			 "to see its data, stop the VM or export and switch to it, which keeps the other side: "
+			 "`kedge volume force %s --node %s --accept-data-loss`; once you have checked that the current "
+			 "data is complete: `kedge node discard-kept %s`",
+			 v->name, kept.name, kept.name);
 	if (length < (int)sizeof t->remedy)
 		memcpy(t->remedy, remedy, (size_t)length + 1);
 	return true;

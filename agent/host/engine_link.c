@@ -456,17 +456,17 @@ bool engine_link_row(struct engine_link *l, const struct engine_row *row)
 	return false;
 }
 
-bool engine_link_drop(struct engine_link *l, const char *id)
+bool engine_link_drop(struct engine_link *l, const char *id, bool sets_aside)
 {
 	struct engine_drop msg = {0};
 
 	(void)snprintf(msg.id, sizeof msg.id, "%s", id);
-	return say(l, &engine_drop_type, &msg, ORDERS_BYTES_MAX);
+	return say(l, sets_aside ? &engine_set_aside_type : &engine_drop_type, &msg, ORDERS_BYTES_MAX);
 }
 
-bool engine_link_confirm_rows(struct engine_link *l)
+bool engine_link_confirm_rows(struct engine_link *l, uint64_t owner)
 {
-	return say(l, &engine_pools_type, &(struct engine_pools){0}, ORDERS_BYTES_MAX);
+	return say(l, &engine_pools_type, &(struct engine_pools){.owner = owner}, ORDERS_BYTES_MAX);
 }
 
 bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins, bool zero_lost)

@@ -69,8 +69,8 @@ const char *engine_link_version(const struct engine_link *l);
 
 /* False: not connected, or so much is queued that nothing is now: call again later. */
 bool engine_link_row(struct engine_link *l, const struct engine_row *row);
-bool engine_link_drop(struct engine_link *l, const char *id);
-bool engine_link_confirm_rows(struct engine_link *l); /* see struct engine_pools */
+bool engine_link_drop(struct engine_link *l, const char *id, bool sets_aside);
+bool engine_link_confirm_rows(struct engine_link *l, uint64_t owner); /* see struct engine_pools */
 bool engine_link_verify(struct engine_link *l, const char *id, bool primary_wins, bool zero_lost);
 
 /* @listener is copied; NULL: none. */

@@ -4,6 +4,7 @@
 #include "agent/host/volumes_internal.h"
 
 #include "base/storage/storage.h"
+#include "store/absent.h"
 #include "store/rollback.h"
 
 #include <stdio.h>
@@ -61,6 +62,7 @@ static void connected_cb(void *ctx)
 		v->locals[i]->deferred.report = v->locals[i]->deferred.seal = false;
 	}
 	buf_consume(&v->pools, v->pools.len);
+	v->knows_owner = false;
 	v->behind = true;
 }
 
@@ -122,10 +124,12 @@ static void pack_members(const struct store_volume *row, node_id_t self, struct 
 bool volumes_derive_key(struct store *store, const char *id, uint8_t ret[ENGINE_KEY_BYTES])
 {
 	uint8_t data_key[STORE_DATA_KEY_BYTES];
+	char key_id[VOLUME_NAME_ID];
 
 	if (!store_data_key(store, data_key))
 		return false;
-	storage_derive(data_key, "kedge volume key 1", id, strlen(id), ret, ENGINE_KEY_BYTES);
+	store_volume_key_id(store, id, key_id);
+	storage_derive(data_key, "kedge volume key 1", key_id, strlen(key_id), ret, ENGINE_KEY_BYTES);
 	explicit_bzero(data_key, sizeof data_key);
 	return true;
 }
@@ -156,7 +160,8 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .awaits_cold = store_volume_awaits_cold(row),
 			       .encrypted = row->encrypted};
 	uint8_t key[ENGINE_KEY_BYTES];
-	struct buf members = {0};
+	const struct replica_label own = store_replica_label(v->config.store, row, v->config.self);
+	struct buf members = {0}, label = {0};
 	bool sent;
 
 	if (row->encrypted && !volumes_derive_key(v->config.store, row->id, key))
@@ -170,9 +175,13 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 		memcpy(m.vm, row->vm, sizeof m.vm);
 	pack_members(row, v->config.self, &members);
 	m.members = (struct message_bin){members.data, members.len};
+	if (own.cluster[0])
+		replica_label_encode(&own, &label);
+	m.label = (struct message_bin){label.data, label.len};
 	sent = engine_link_row(v->link, &m);
 	explicit_bzero(key, sizeof key);
 	buf_free(&members);
+	buf_free(&label);
 	return sent;
 }
 
@@ -196,7 +205,7 @@ static bool is_spared(struct volumes *v, struct local *l, const struct store_vol
 static bool is_current(struct volumes *v, const struct local *l, const struct store_volume *row)
 {
 	return l->is_told && l->version == row->version && l->standby == is_standby(v, row) &&
-	       l->level == store_level(v->config.store);
+	       l->filling == row->filling && l->level == store_level(v->config.store);
 }
 
 /* V25: with such a row, the engine may create, blank or erase the files, or accept a copy. A node that replays its log
@@ -213,11 +222,14 @@ static bool must_wait(const struct volumes *v, const struct store_volume *row, c
 	       !node_knows(v->config.node);
 }
 
-/* A new engine learns from the row which pool has the files. */
+/* A new engine learns from the row which pool has the files, and whose they must be. */
 static bool tell_drop(struct volumes *v, const struct store_volume *row, const struct store_replica *mine)
 {
-	return (!(mine->pool[0] || row->pool[0]) || tell_row(v, row, ENGINE_SERVE_NOBODY, 0)) &&
-	       engine_link_drop(v->link, row->id);
+	bool needs_row = mine->pool[0] || row->pool[0] || store_level(v->config.store) >= FEATURE_POOL_IMPORT;
+
+	if (needs_row && !tell_row(v, row, ENGINE_SERVE_NOBODY, 0))
+		return false;
+	return engine_link_drop(v->link, row->id, mine->reported == STORE_SET_ASIDE);
 }
 
 static void tell(struct volumes *v, const struct store_volume *row, const struct store_replica *mine)
@@ -246,6 +258,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->serve = serve;
 	l->gen = gen;
 	l->standby = is_standby(v, row);
+	l->filling = row->filling;
 	l->drop = drop;
 	l->level = store_level(v->config.store);
 	v->behind |= !l->is_told;

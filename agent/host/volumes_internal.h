@@ -17,7 +17,7 @@ struct local {
 	uint32_t level;
 	uint32_t serve;
 	uint64_t gen;
-	bool standby;
+	bool standby, filling;
 	bool drop;            /* or that its files are to be erased */
 	bool is_apart;        /* given up, or kept for a decision: nobody wants to know that it is open */
 	uint32_t start_epoch; /* in the state with which kedged started; 0: it had no such replica */
@@ -50,6 +50,7 @@ struct volumes {
 	usec_t next_tell, again_at;
 	unsigned n_in_flight;
 	bool has_deferred, is_failing, owes_pools;
+	bool knows_owner; /* the engine has got engine_pools.owner */
 	bool was_current; /* the state, at some time since kedged started */
 	struct volumes_health health;
 	struct buf pools; /* struct engine_pool, one after the other */

@@ -2,6 +2,8 @@
  * What the engine of this node says, as requests to the leader. */
 #include "agent/host/volumes_internal.h"
 
+#include "store/absent.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -194,9 +196,15 @@ void volumes_dropped_cb(void *ctx, const struct engine_drop *m)
 /* After the rows of this turn. The engine asks again every 2 s. */
 static void answer_pools(struct volumes *v)
 {
-	if (v->owes_pools && !v->behind && store_level(v->config.store) >= FEATURE_POOL_NOTES &&
-	    node_knows(v->config.node))
-		(void)engine_link_confirm_rows(v->link);
+	uint32_t level = store_level(v->config.store);
+	bool is_due = v->owes_pools ? level >= FEATURE_POOL_NOTES : !v->knows_owner && level >= FEATURE_POOL_IMPORT;
+
+	if (is_due && !v->behind && engine_link_is_connected(v->link) && node_knows(v->config.node)) {
+		const struct replica_label own = store_replica_label(v->config.store, NULL, v->config.self);
+
+		v->knows_owner =
+			engine_link_confirm_rows(v->link, replica_label_owner(&own)) && level >= FEATURE_POOL_IMPORT;
+	}
 	v->owes_pools = false;
 }
 

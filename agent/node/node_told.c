@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define UNUSED_FILES "+"
+
 struct told {
-	char of[NAME_BYTES_MAX]; /* a volume's id, a VM's name, the number of a named pool, or POOL_DEFAULT */
+	char of[NAME_BYTES_MAX]; /* a volume's id, a VM's name, the number of a pool, POOL_DEFAULT or UNUSED_FILES */
 	size_t at;
 	uint64_t incarnation;     /* of a volume: each plan asks for it */
 	struct engine_pool *pool; /* owned */
@@ -71,6 +73,8 @@ static void index_volumes(struct told_index *index, const struct buf *b)
 		add(index, pool.name[0] ? (char[]){(char)('0' + i), '\0'} : POOL_DEFAULT, at, 0);
 		index->v[index->n - 1].pool = memcpy(xcalloc(1, sizeof pool), &pool, sizeof pool);
 	}
+	if (at < b->len)
+		add(index, UNUSED_FILES, at, 0);
 	made(index);
 }
 
@@ -126,6 +130,18 @@ const struct engine_pool *node_told_pool(const struct node *n, node_id_t node, s
 	const struct told *t = i < POOLS_MAX ? find_volume(n, node, (char[]){(char)('0' + i), '\0'}) : NULL;
 
 	return t ? t->pool : NULL;
+}
+
+bool node_told_unused(const struct node *n, node_id_t node, size_t *cursor, struct unused_files *ret)
+{
+	const struct told *t = find_volume(n, node, UNUSED_FILES);
+	const struct buf *b = volumes_of(n, node);
+	size_t at = t ? t->at + *cursor : b->len, used;
+
+	if (at >= b->len || message_decode(&unused_files_type, b->data + at, b->len - at, ret, &used) < 0)
+		return false;
+	*cursor += used;
+	return true;
 }
 
 bool node_default_is_unmounted(const struct node *n, node_id_t node)

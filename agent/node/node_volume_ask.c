@@ -3,6 +3,7 @@
 #include "agent/node/node_internal.h"
 #include "agent/node/pools.h"
 #include "agent/node/risk.h"
+#include "store/absent.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -155,12 +156,11 @@ static void describe_kept(const struct node *n, const struct store_volume *v, no
 			  char ret[REASON_BYTES_MAX])
 {
 	int length = snprintf(ret, REASON_BYTES_MAX,
-			      "%s may hold newer data: kedge volume force %s --node %s --accept-data-loss restores "
-			      "it, --node %s erases it",
-			      name_of(n, node), v->name, name_of(n, node), name_of(n, v->primary));
+			      "%s may hold newer data: kedge volume force %s --node %s --accept-data-loss restores it",
+			      name_of(n, node), v->name, name_of(n, node));
 
 	if (length >= REASON_BYTES_MAX)
-		set_reason(ret, "%s may hold newer data; to restore or erase it, see kedge volume force --help",
+		set_reason(ret, "%s may hold newer data; to restore it, see kedge volume force --help",
 			   name_of(n, node));
 }
 
@@ -263,14 +263,20 @@ static void describe_replicas(const struct node *n, const struct store_volume *v
 void node_volume_problem(struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])
 {
 	struct engine_status s = {0};
+	char former[NAME_BYTES_MAX];
 
 	ret[0] = '\0';
 	if (v->filling)
 		describe_filling(n, v, ret);
 	else if (v->deleting)
 		(void)snprintf(ret, REASON_BYTES_MAX, "being deleted: waiting for all nodes to erase its files");
+	else if (store_volume_awaits_disk(n->config.store, v, former))
+		set_reason(ret, "its newest data is on the disk of the former node %s; see kedge pool import --help",
+			   former);
 	else if (v->n_members == 0)
-		(void)snprintf(ret, REASON_BYTES_MAX, "every replica was lost with its node; delete the volume");
+		(void)snprintf(
+			ret, REASON_BYTES_MAX,
+			"every replica was lost with its node; if a disk has survived, see kedge pool import --help");
 	else if (v->primary == 0)
 		(void)snprintf(ret, REASON_BYTES_MAX,
 			       "every in-sync replica was lost; to use an outdated one, see kedge volume force --help");

@@ -4,6 +4,7 @@
 #define KEDGE_NODE_POOLS_H
 
 #include "agent/node/node.h"
+#include "proto/replica_label.h"
 
 struct node_pool {
 	struct engine_pool report; /* of the default pool: without a name, a total and errors */
@@ -30,6 +31,8 @@ bool node_pool_is_full(const struct node_pool *pool);
 
 /* node_told.c: the @i-th named pool in the report of @node; NULL past the last. Valid until its next report. */
 const struct engine_pool *node_told_pool(const struct node *n, node_id_t node, size_t i);
+/* The next unused files in its report. @cursor starts at 0. */
+bool node_told_unused(const struct node *n, node_id_t node, size_t *cursor, struct unused_files *ret);
 /* Its report ends with a pool without a name. The node then treats that disk as dead. */
 bool node_default_is_unmounted(const struct node *n, node_id_t node);
 

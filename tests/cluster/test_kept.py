@@ -101,7 +101,7 @@ class LateNode(harness.ClusterCase):
         self.assertEqual(self.kept("restore"), ["n3"])
         alert, = [a for a in self.c.status()["alerts"] if a["object"] == "restore" and a["code"] == "replica-kept"]
         self.assertIn("kedge volume force restore --node n3 --accept-data-loss", alert["remedy"])
-        self.assertIn("--node n2", alert["remedy"])
+        self.assertIn("kedge node discard-kept n3", alert["remedy"])
         self.c.command(1, "volume", "unexport", "restore")
         self.force("restore", "n3")
         self.c.command(1, "volume", "export", "restore", "--node", "n3")

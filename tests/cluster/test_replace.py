@@ -24,7 +24,7 @@ class Replacement(unittest.TestCase):
             c.wait_refusal(1, CONFLICT, "is up", "token", "--replace", "n2")
             c.wait_refusal(1, NOT_FOUND, "not found", "token", "--replace", "n9")
             c.kill_node(2)
-            c.wait_refusal(1, CONFLICT, "only in-sync replica of volume 'only'", "token", "--replace", "n2")
+            c.wait_refusal(1, CONFLICT, "only in-sync replica of volume 'only'", "node", "remove", "n2", "--yes")
             c.command(1, "delete", "volume", "only")
             tokens = [c.wait_for(lambda: c.token(1, "--replace", "n2"), DEADLINE, "a token") for _ in range(2)]
 

@@ -169,7 +169,7 @@ static void what_is_forced_away_is_put_aside(void **state)
 	UNTIL(h->lab, h->status.serves);
 	path_of(h, ".damaged/data", path);
 	assert_int_equal(access(path, F_OK), 0);
-	assert_true(engine_link_drop(h->link, ID));
+	assert_true(engine_link_drop(h->link, ID, false));
 	UNTIL(h->lab, h->n_dropped == 1);
 	assert_int_equal(access(path, F_OK), -1);
 }

@@ -172,7 +172,7 @@ static void what_cannot_be_opened_is_told(void **state)
 	assert_true(!h->status.leads && !h->status.serves && h->n_opened == 0);
 	next_status(h);
 	assert_true(h->status.problem[0]);
-	assert_true(engine_link_drop(h->link, ID)); /* it can be given up all the same */
+	assert_true(engine_link_drop(h->link, ID, false)); /* it can be given up all the same */
 	UNTIL(lab, h->n_dropped == 1);
 	store_commit(lab, false);
 	UNTIL(lab, h->status.serves);
@@ -386,12 +386,12 @@ static void what_is_dropped_is_erased(void **state)
 
 	assert_true(guest_writes(h, fd, 0, 'a'));
 	memcpy(replica, h->opened.replica, sizeof replica);
-	assert_true(engine_link_drop(h->link, ID));
+	assert_true(engine_link_drop(h->link, ID, false));
 	UNTIL(lab, h->n_dropped == 1);
 	assert_int_equal(files_below(h, "volumes"), 0);
 	UNTIL(lab, guest_is_ended(fd));
 	guest_close(fd);
-	assert_true(engine_link_drop(h->link, ID)); /* also where there is nothing */
+	assert_true(engine_link_drop(h->link, ID, false)); /* also where there is nothing */
 	UNTIL(lab, h->n_dropped == 2);
 	lab->members[0] = (struct engine_member){.node = 1, .in_sync = true};
 	h->status.serves = false;
@@ -410,7 +410,7 @@ static void a_row_on_the_heels_of_a_drop_begins_anew(void **state)
 	char replica[VOLUME_NAME_ID];
 
 	memcpy(replica, h->opened.replica, sizeof replica);
-	assert_true(engine_link_drop(h->link, ID));
+	assert_true(engine_link_drop(h->link, ID, false));
 	store_tell(h); /* of before: it says nothing new */
 	lab->members[0] = (struct engine_member){.node = 1, .in_sync = true};
 	store_commit(lab, true);

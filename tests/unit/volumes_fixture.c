@@ -35,7 +35,7 @@ bool engine_link_is_connected(const struct engine_link *l KEDGE_UNUSED)
 	return true;
 }
 
-bool engine_link_confirm_rows(struct engine_link *l KEDGE_UNUSED)
+bool engine_link_confirm_rows(struct engine_link *l KEDGE_UNUSED, uint64_t owner KEDGE_UNUSED)
 {
 	return true;
 }
@@ -66,7 +66,7 @@ bool engine_link_row(struct engine_link *l KEDGE_UNUSED, const struct engine_row
 	return true;
 }
 
-bool engine_link_drop(struct engine_link *l KEDGE_UNUSED, const char *id)
+bool engine_link_drop(struct engine_link *l KEDGE_UNUSED, const char *id, bool sets_aside KEDGE_UNUSED)
 {
 	assert_string_equal(id, ID);
 	n_drops++;

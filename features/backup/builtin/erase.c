@@ -2,27 +2,32 @@
  * Compares this node's copies with the store: erases the obsolete ones, and has missing ones replaced. */
 #include "features/backup/builtin/builtin.h"
 
+#include "store/absent.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define UUID_LENGTH 36
 #define DEPTH_MAX   4
+#define OWNER_FILE  "volumes/.snapshots-owner"
 
 struct local_copy {
 	struct backup_source source;
 	uint64_t id;
-	bool is_obsolete;
+	bool is_obsolete, is_listed;
 };
 
 struct sweep {
 	char root[PATH_BYTES_MAX];
 	struct local_copy *found, *listed; /* on the disk; in the store, without an owner */
 	size_t n_found, n_listed;
+	struct replica_label own;
 };
 
 static void path_of(const struct sweep *s, const struct local_copy *copy, const char *file, char ret[PATH_BYTES_MAX])
@@ -86,6 +91,17 @@ static void add_listed(struct sweep *s, struct store *store, const struct store_
 	}
 }
 
+static void judge(struct store *store, uint32_t self, struct local_copy *copy)
+{
+	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
+	size_t n = store_snapshot_copies(store, copy->source.key.uuid, copies);
+
+	for (size_t i = 0; i < n; i++)
+		copy->is_listed |= copies[i].number == self && copies[i].id == copy->id;
+	copy->is_obsolete =
+		store_snapshot_copy_is_obsolete(store, copy->source.key.uuid, &(struct snapshot_copy){self, copy->id});
+}
+
 static int judge_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -96,9 +112,8 @@ static int judge_cb(struct task *t, void *arg)
 	if (!store_node(config->store, config->self, &self))
 		return -EAGAIN;
 	for (size_t i = 0; i < s->n_found; i++)
-		s->found[i].is_obsolete =
-			store_snapshot_copy_is_obsolete(config->store, s->found[i].source.key.uuid,
-							&(struct snapshot_copy){self.number, s->found[i].id});
+		judge(config->store, self.number, &s->found[i]);
+	s->own = store_replica_label(config->store, NULL, config->self);
 	for (size_t i = 0; i < plan->n_rows; i++)
 		if (store_target_is_builtin(plan->rows[i].key.target) && plan->rows[i].node == 0)
 			add_listed(s, config->store, &plan->rows[i], self.number);
@@ -116,9 +131,68 @@ static void report_missing(struct task *t, const struct local_copy *copy)
 		log_warning("vm %s: this node's copy of its snapshots is missing", copy->source.vm);
 }
 
+static bool mark_as_foreign(const struct sweep *s, const struct local_copy *copy)
+{
+	char path[PATH_BYTES_MAX];
+	bool is_marked;
+	int fd;
+
+	path_of(s, copy, "", path);
+	fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (fd < 0)
+		return errno == ENOTDIR || errno == ELOOP || errno == ENOENT;
+	is_marked = (mknodat(fd, FOREIGN_MARK, S_IFREG | 0600, 0) == 0 || errno == EEXIST) && fsync(fd) == 0;
+	(void)close(fd);
+	return is_marked;
+}
+
+/* V70: the number in a copy's name means something only in the cluster that created it. A node therefore marks all
+ * copies that it cannot account for before it names itself as the owner. False: nothing may be erased. */
+static bool take_ownership(const struct task *t, const struct sweep *s, bool was_empty)
+{
+	char path[PATH_BYTES_MAX], owner[NAME_BYTES_MAX];
+	size_t n = (size_t)snprintf(owner, sizeof owner, "%s %u\n", s->own.cluster, s->own.number);
+	struct buf found = {0};
+	bool is_own;
+	int rc;
+
+	if (!s->n_found)
+		return true;
+	(void)snprintf(path, sizeof path, "%.900s/" OWNER_FILE, t->backups->config.dir);
+	rc = file_read(path, sizeof owner, &found, NULL);
+	is_own = rc == 0 && found.len == n && memcmp(found.data, owner, n) == 0;
+	buf_free(&found);
+	if (!s->own.cluster[0]) /* a new cluster passes through the earlier levels */
+		return rc == -ENOENT;
+	if (is_own)
+		return true;
+	for (size_t i = 0; i < s->n_found && !(was_empty && rc == -ENOENT); i++)
+		if (!s->found[i].is_listed && !mark_as_foreign(s, &s->found[i]))
+			return false;
+	if (file_replace(path, owner, n, 0600, NULL) < 0)
+		log_debug("cannot write %s; the next sweep tries again", path);
+	return true;
+}
+
+static void sweep_copy(const struct task *t, const struct sweep *s, const struct local_copy *copy)
+{
+	char path[PATH_BYTES_MAX];
+	int fd;
+
+	path_of(s, copy, "", path);
+	fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	if (fd >= 0 && copy->is_listed) /* its disk is back in its own node */
+		(void)unlinkat(fd, FOREIGN_MARK, 0);
+	if (copy->is_obsolete && (fd < 0 || (faccessat(fd, FOREIGN_MARK, F_OK, 0) < 0 && errno == ENOENT)))
+		erase(t, AT_FDCWD, path, 0);
+	if (fd >= 0)
+		(void)close(fd);
+}
+
 void builtin_sweep(struct task *t)
 {
 	char path[PATH_BYTES_MAX];
+	bool was_empty = t->backups->builtin.is_unused;
 	struct sweep s = {0};
 
 	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
@@ -126,11 +200,10 @@ void builtin_sweep(struct task *t)
 	t->backups->builtin.is_unused = s.n_found == 0;
 	if (task_call(t, judge_cb, &s) < 0)
 		s.n_found = s.n_listed = 0;
-	for (size_t i = 0; i < s.n_found; i++) {
-		path_of(&s, &s.found[i], "", path);
-		if (s.found[i].is_obsolete)
-			erase(t, AT_FDCWD, path, 0);
-	}
+	if (!take_ownership(t, &s, was_empty))
+		s.n_found = 0;
+	for (size_t i = 0; i < s.n_found; i++)
+		sweep_copy(t, &s, &s.found[i]);
 	for (size_t i = 0; i < s.n_listed && !t->control.cancel; i++) {
 		path_of(&s, &s.listed[i], "/config", path);
 		if (access(path, F_OK) < 0 && errno == ENOENT)

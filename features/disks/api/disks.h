@@ -29,6 +29,10 @@ struct disks {
 		size_t vm;
 		usec_t next_ask, next_retry;
 	} evacuation;
+	struct {
+		usec_t next;
+		usec_t kept_since[NODES_MAX + 1]; /* it has had replicas to set aside; 0: it has none */
+	} imports;
 	struct node_report reports[NODES_MAX + 1];
 	bool is_failing, is_closed;
 };

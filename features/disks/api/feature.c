@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The methods of disk health, and the exchange of reports between nodes. */
 #include "agent/api/dry_run.h"
+#include "agent/api/members.h"
 #include "agent/api/params.h"
 #include "features/disks/api/disks.h"
+#include "features/disks/api/import.h"
 #include "features/disks/api/pools.h"
 
 #define REPORT_AGE_MAX (12 * DISKS_EVERY)
+#define IMPORTS_EVERY  (2 * USEC_PER_SEC)
 
 struct peer_disks {
 	struct message_bin report;
@@ -91,8 +94,38 @@ static const struct method methods[] = {
 	 .summary = "List the storage pools of all nodes"},
 	{"pool.show", METHOD_READ, VERB_READ, "node", params_name, .read = pools_show,
 	 .summary = "Read a storage pool on each node that has it"},
+	{"pool.import", METHOD_DERIVED, VERB_ADMINISTER, "node", import_params, .is_strict = true,
+	 .change = import_method, .summary = "Use the replicas that a node has found in a pool"},
+	{"node.discard_kept", METHOD_DERIVED, VERB_ADMINISTER, "node", kept_params, .is_strict = true,
+	 .change = kept_method_discard, .summary = "Erase the node's kept replicas (discards data)"},
 	{0},
 };
+
+static void proposed_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
+{
+	/* the next step plans from the applied state */
+}
+
+static void imports_step(struct api *api, usec_t now)
+{
+	struct disks *d = disks_of(api);
+	struct store_node node = {0};
+	struct resource_key actor;
+	struct change c = {0};
+
+	if (now < d->imports.next || !controller_is_informed(api) || !node_is_settled(api->node) ||
+	    store_level(api->store) < FEATURE_POOL_IMPORT)
+		return;
+	d->imports.next = now + IMPORTS_EVERY;
+	for (node_id_t id = 1; id <= NODES_MAX && !c.n_bodies; id++) {
+		if (!method_node_is_up(api, id) || !store_node(api->store, id, &node))
+			continue;
+		import_plan_recorded(api, id, &c);
+		kept_plan_set_aside(api, id, now, &c);
+	}
+	actor = resource_key("node", node.name);
+	(void)controller_propose(api, &actor, &c, proposed_cb, NULL);
+}
 
 static bool step(struct api *api)
 {
@@ -100,6 +133,7 @@ static bool step(struct api *api)
 
 	disks_probe_step(api, now);
 	disks_evacuation_step(api, now);
+	imports_step(api, now);
 	return false;
 }
 

@@ -85,17 +85,29 @@ const struct alert_type disks_alerts[] = {
 			  .object_kind = "volume",
 			  .cause = "A node cannot move its replica to the volume's pool. It tries again every 30 s.",
 			  .remedy = "correct the cause, or set the previous pool again; see `kedge volume show NAME`"},
-	[POOL_UNUSED] = {.code = "pool-unused-files",
-			 .severity = ALERT_WARNING,
-			 .cause = "A pool has [replica files](../guides/pools.md#unused-files) that no volume uses, "
-				  "such as those of a volume that was created after the image from which the system "
-				  "disk was restored. They may be the only copy of their data, and are not erased.",
-			 .remedy = "salvage the raw image `data` if you need it, then remove that directory on NAME"},
+	[POOL_UNUSED] =
+		{.code = "pool-unused-files",
+		 .severity = ALERT_WARNING,
+		 .cause = "A pool has [files](../guides/importing-disks.md#unused-files) that no volume uses: its disk "
+			  "comes from another node or cluster, or a kept replica was set aside. They may be the "
+			  "only copy of their data, and are not erased.",
+		 .remedy = "list them with `kedge pool show POOL`; `kedge pool import POOL --node NAME --dry-run` "
+			   "shows how they can be used"},
 	{0},
 };
 
 /* The first ones are enum disk_reading. */
-enum { HEALTHY = DISK_READINGS, ERROR_COUNT, SYNC, UNCHECKED, POOL_SIZE, POOL_USED, POOL_RESERVED, POOL_HEALTHY };
+enum {
+	HEALTHY = DISK_READINGS,
+	ERROR_COUNT,
+	SYNC,
+	UNCHECKED,
+	POOL_SIZE,
+	POOL_USED,
+	POOL_RESERVED,
+	POOL_HEALTHY,
+	UNUSED
+};
 
 const struct metric disks_metrics[] = {
 	{"kedge_disk_temperature_celsius", "gauge", "The disk's temperature.", .labels = {"node", "device", "serial"}},
@@ -119,6 +131,8 @@ const struct metric disks_metrics[] = {
 	{"kedge_pool_reserved_bytes", "gauge", "The total size of the volumes in a named pool.",
 	 .labels = {"node", "pool"}},
 	{"kedge_pool_healthy", "gauge", "1 if a named pool accepts replicas.", .labels = {"node", "pool"}},
+	{"kedge_node_unused_bytes", "gauge",
+	 "The space taken by replica files that no volume uses; absent without any.", .labels = {"node"}},
 	{0},
 };
 
@@ -228,32 +242,60 @@ static struct trouble *find_of_pool(struct trouble_list *l, const char *node, co
 	return t;
 }
 
-/* NULL: there are none. */
-static struct trouble *find_unused(struct trouble_list *l, const char *node, const struct engine_pool *r)
+static struct trouble *add_unused(struct trouble_list *l, const char *node, const char *pool,
+				  const struct unused_files *first, uint32_t n)
 {
-	char more[32] = "";
+	char what[2 * REASON_BYTES_MAX], more[32] = "";
 
-	if (!r->n_unused || !pool_is_usable(r->state))
+	if (n > 1)
+		(void)snprintf(more, sizeof more, " and %u more", n - 1);
+	if (first->content == UNUSED_SNAPSHOTS)
+		text_fit(what, sizeof what, "snapshots from another node");
+	else if (!first->label.name[0])
+		text_fit(what, sizeof what, first->id);
+	else
+		(void)snprintf(what, sizeof what, "%s %s %s", first->label.name,
+			       unused_files_are_set_aside(first) ? "as it was kept on" : "from node",
+			       first->label.node);
+	return trouble_add(l, &disks_alerts[POOL_UNUSED], node, "node %s: pool %s has unused files: %s%s", node, pool,
+			   what, more);
+}
+
+/* NULL: there are none. An engine of an earlier release only counts them. */
+static struct trouble *find_unused(struct trouble_list *l, const struct store_node *node, const struct engine_pool *r)
+{
+	const char *pool = pool_shown(r->name);
+	struct unused_files f, first = {0};
+	struct trouble *t;
+	uint32_t n = 0;
+
+	memcpy(first.id, r->unused, sizeof first.id);
+	for (size_t cursor = 0; node_told_unused(l->api->node, node->node, &cursor, &f);)
+		if (strcmp(f.pool, r->name) == 0 && n++ == 0)
+			first = f;
+	if ((!n && !r->n_unused) || !pool_is_usable(r->state))
 		return NULL;
-	if (r->n_unused > 1)
-		(void)snprintf(more, sizeof more, " and %u more", r->n_unused - 1);
-	return trouble_add(l, &disks_alerts[POOL_UNUSED], node, "node %s: no volume uses pools/%s/volumes/%s%s", node,
-			   r->name, r->unused, more);
+	t = add_unused(l, node->name, pool, &first, n > r->n_unused ? n : r->n_unused);
+	(void)snprintf(t->remedy, sizeof t->remedy,
+		       "list them with `kedge pool show %s`; `kedge pool import %s --node %s --dry-run` shows how they "
+		       "can be used",
+		       pool, pool, node->name);
+	return t;
 }
 
 static void find_of_pools(struct trouble_list *l, const struct store_node *node)
 {
 	struct node_pool pool;
 
-	for (size_t i = 1; node_pool_at(l->api->node, node->node, i, &pool); i++) {
-		struct trouble *t = find_of_pool(l, node->name, &pool);
+	for (size_t i = 0; node_pool_at(l->api->node, node->node, i, &pool); i++) {
+		struct trouble *t = i ? find_of_pool(l, node->name, &pool) : NULL;
 		char instance[NAME_BYTES_MAX];
 
 		(void)snprintf(instance, sizeof instance, "%u-%llx", node->node,
 			       (unsigned long long)scheduler_pool_id(pool.report.name));
 		if (t)
 			alert_key(t->code, instance, t->key);
-		t = find_unused(l, node->name, &pool.report);
+		t = find_unused(l, node, &pool.report);
 		if (t)
 			alert_key(t->code, instance, t->key);
 	}
@@ -352,6 +394,7 @@ void disks_collect(struct api *api, struct buf *out)
 			continue;
 		memcpy(sample.labels[0], node.name, sizeof node.name);
 		put(out, sample, UNCHECKED, unpack_key(report, "unchecked_bytes"), 1);
+		put(out, sample, UNUSED, unpack_key(report, "unused_bytes"), 1);
 		for (size_t i = 0; i < unpack_count(devices); i++)
 			collect_device(out, sample, report, unpack_at(devices, i));
 		for (size_t i = 0; i < unpack_count(unpack_key(report, "pools")); i++)

@@ -5,6 +5,7 @@
 
 #include "agent/node/pools.h"
 #include "features/disks/api/disks.h"
+#include "features/disks/api/import.h"
 
 #include <stdlib.h>
 
@@ -59,6 +60,22 @@ static void pack_pool(struct api *api, node_id_t node, const struct node_pool *p
 	pack_kv_u64(p, "reserved_bytes", pool->promised);
 }
 
+static void pack_unused(struct api *api, node_id_t node, const char *pool, struct pack *p)
+{
+	struct unused_files f;
+
+	pack_key(p, "unused");
+	pack_array(p);
+	for (size_t cursor = 0; import_next(api, node, &cursor, &f);) {
+		if (strcmp(f.pool, pool) != 0)
+			continue;
+		pack_map(p);
+		unused_files_pack(&f, p);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
 static int compare_names(const void *a, const void *b)
 {
 	return strcmp(((const struct node_pool *)a)->report.name, ((const struct node_pool *)b)->report.name);
@@ -84,6 +101,7 @@ static void list_node(struct api *api, const struct store_node *node, const char
 		pack_kv_str(p, "node", node->name);
 		pack_bytes(p, "available_bytes", pool->unpromised, is_current && pool->report.room > 0);
 		pack_kv_u64(p, "replicas", count_replicas(api, node->node, pool->report.name));
+		pack_unused(api, node->node, pool->report.name, p);
 		pack_end(p);
 	}
 }
@@ -135,7 +153,13 @@ int pools_show(struct api *api, const struct msgpack_object *params, struct pack
 void pools_pack_own(struct api *api, struct pack *p)
 {
 	struct node_pool pool;
+	struct unused_files f;
+	uint64_t unused = 0;
 
+	for (size_t cursor = 0; import_next(api, api->self, &cursor, &f);)
+		unused += f.allocated;
+	if (unused)
+		pack_kv_u64(p, "unused_bytes", unused);
 	if (!node_told_pool(api->node, api->self, 0))
 		return;
 	pack_key(p, "pools");

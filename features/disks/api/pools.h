@@ -8,7 +8,7 @@
 int pools_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int pools_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
-/* The key `pools` of this node's report, unless it has only the default pool. */
+/* The keys `pools` and `unused_bytes` of this node's report, if it has named pools or unused files. */
 void pools_pack_own(struct api *api, struct pack *p);
 
 /* Each named pool of each node, with the used share of its space. */

@@ -79,12 +79,18 @@ static const struct command disk_commands[] = {
 	 "The health is unknown without smartmontools, and for disks without SMART. --clear resets the count\n"
 	 "of errors, so that a node whose disk kept failing gets replicas again.",
 	 "--clear --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, node_disks},
+	{"node discard-kept", "NODE --accept-data-loss [--dry-run]",
+	 "erase the kept replicas of a node (discards data)",
+	 "They may have writes that the current data lacks, so check that first. It also erases those that were set\n"
+	 "aside, and skips volumes without an intact primary.",
+	 "--accept-data-loss --dry-run", 1 | PREVIEWS, command_node_discard_kept},
 	{0},
 };
 
 static const struct cli_group groups[] = {
 	{disk_commands, .before = "node devices"}, {pool_commands, .before = "image add"}, {0}};
-static const struct cli_option options[] = {{.name = "--clear"}, {.name = "--filesystem", .has_value = true}, {0}};
+static const struct cli_option options[] = {
+	{.name = "--clear"}, {.name = "--filesystem", .has_value = true}, {.name = "--only", .has_value = true}, {0}};
 static const struct cli_section sections[] = {{"Storage", " pool "}, {0}};
 static const struct cli_report reports[] = {{"cluster/pools.json", "pool.list"}, {0}};
 

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Turns a blank disk of this host into a pool, and takes a pool out of service. */
+ * Turns a blank disk of this host into a pool, mounts an existing one, and takes a pool out of service. */
 #include "features/disks/cli/pools.h"
 
 #include "base/child.h"
 #include "base/codec.h"
 #include "cli/dry_run.h"
+#include "proto/replica_label.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -24,6 +25,7 @@ struct pool_disk {
 	const char *name, *type;
 	char device[PATH_MAX], parent[PATH_MAX + 16], dir[PATH_MAX + 96];
 	char uuid[40];
+	char found[REASON_BYTES_MAX]; /* the first signature on the device */
 };
 
 static const char *fstab_path(void)
@@ -141,12 +143,16 @@ static int check_name(const struct pool_disk *d, struct err *e)
 	return 0;
 }
 
+static int read_signature(const struct pool_disk *d, const char *column, char ret[REASON_BYTES_MAX], struct err *e)
+{
+	return run((const char *[]){"wipefs", "--no-act", "--noheadings", "--output", column, d->device, NULL}, ret, e);
+}
+
 /* The kernel refuses O_EXCL if the device or one of its partitions is mounted, or belongs to another device. */
 static int check_device(const char *given, struct pool_disk *d, struct err *e)
 {
-	char found[REASON_BYTES_MAX];
 	struct stat st;
-	int fd, rc;
+	int fd;
 
 	if (!realpath(given, d->device) || stat(d->device, &st) < 0 || !S_ISBLK(st.st_mode))
 		return err_set(e, PROTO_E_INVALID, "%s is not a block device (lsblk)", given);
@@ -156,12 +162,7 @@ static int check_device(const char *given, struct pool_disk *d, struct err *e)
 	if (fd < 0)
 		return err_set(e, PROTO_E_INVALID, "open %s: %s; run this command as root", given, strerror(errno));
 	(void)close(fd);
-	rc = run((const char *[]){"wipefs", "--no-act", "--noheadings", "--output", "TYPE", d->device, NULL}, found, e);
-	if (rc == 0 && found[0])
-		return err_set(e, PROTO_E_CONFLICT,
-			       "%s is not blank (%s); if its data is not needed, erase it with wipefs --all", given,
-			       found);
-	return rc;
+	return read_signature(d, "TYPE", d->found, e);
 }
 
 static int format(struct pool_disk *d, struct err *e)
@@ -179,10 +180,10 @@ static int format(struct pool_disk *d, struct err *e)
 	return run((const char *[]){"mkfs.ext4", "-q", "-m", "0", "-U", d->uuid, d->device, NULL}, line, e);
 }
 
-/* The marker comes last: with it, the engine uses the pool. */
-static int set_up(const struct pool_disk *d, struct err *e)
+/* Now, and at each boot. */
+static int mount_pool(const struct pool_disk *d, struct err *e)
 {
-	char path[sizeof d->dir + 128], text[NAME_BYTES_MAX + 1];
+	char line[sizeof d->dir + 128];
 	int rc;
 
 	if ((mkdir(d->parent, 0700) < 0 && errno != EEXIST) || mkdir(d->dir, 0700) < 0)
@@ -192,11 +193,19 @@ static int set_up(const struct pool_disk *d, struct err *e)
 		(void)rmdir(d->dir);
 		return rc;
 	}
+	(void)snprintf(line, sizeof line, "UUID=%s %s %.16s " MOUNT_OPTIONS ",nofail 0 2\n", d->uuid, d->dir, d->type);
+	return edit_fstab(d, line, e);
+}
+
+/* The marker comes last: with it, the engine uses the pool. */
+static int set_up(const struct pool_disk *d, struct err *e)
+{
+	char path[sizeof d->dir + 128], text[NAME_BYTES_MAX + 1];
+	int rc = mount_pool(d, e);
+
 	(void)snprintf(path, sizeof path, "%s/volumes", d->dir);
-	if (mkdir(path, 0700) < 0)
+	if (rc == 0 && mkdir(path, 0700) < 0)
 		return failed(e, "create", path);
-	(void)snprintf(path, sizeof path, "UUID=%s %s %s " MOUNT_OPTIONS ",nofail 0 2\n", d->uuid, d->dir, d->type);
-	rc = edit_fstab(d, path, e);
 	(void)snprintf(path, sizeof path, "%s/" POOL_MARKER, d->dir);
 	(void)snprintf(text, sizeof text, "%.63s\n", d->name);
 	if (rc == 0 && file_replace(path, text, strlen(text), 0644, e) < 0)
@@ -226,6 +235,11 @@ int command_pool_create(const struct args *args, struct err *e)
 		rc = check_name(&d, e);
 	if (rc == 0)
 		rc = check_device(args->words[1], &d, e);
+	if (rc == 0 && d.found[0])
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "%s is not blank (%s); if it is a pool's disk, use kedge pool import, and otherwise name "
+			     "a blank disk",
+			     args->words[1], d.found);
 	if (rc == 0 && args->previews) {
 		(void)snprintf(text, sizeof text,
 			       "is formatted with %.4s, and mounted as pool %.63s now and at each boot", d.type,
@@ -239,6 +253,95 @@ int command_pool_create(const struct args *args, struct err *e)
 	if (rc == 0)
 		rc = set_up(&d, e);
 	return rc < 0 ? rc : report(args, &d, "created");
+}
+
+/* ---- import ---- */
+
+static int check_marker(const struct pool_disk *d, const char *root, struct err *e)
+{
+	char path[sizeof d->dir], name[NAME_BYTES_MAX] = "";
+	struct buf text = {0};
+
+	(void)snprintf(path, sizeof path, "%s/" POOL_MARKER, root);
+	if (file_read(path, sizeof name, &text, NULL) == 0 && text.len)
+		(void)snprintf(name, sizeof name, "%.*s", (int)text.len, (char *)text.data);
+	name[strcspn(name, "\n")] = '\0';
+	buf_free(&text);
+	if (!name_is_valid(name))
+		return err_set(e, PROTO_E_INVALID,
+			       "%s has no named pool; for a default pool, see kedge pool import --help", d->device);
+	if (strcmp(name, d->name) != 0)
+		return err_set(e, PROTO_E_CONFLICT, "%s has pool '%s'; import it under that name", d->device, name);
+	return 0;
+}
+
+static void list_replicas(const char *root, struct buf *effects)
+{
+	char path[PATH_MAX + 512], text[2 * REASON_BYTES_MAX];
+	const struct dirent *entry;
+	struct replica_label label;
+	DIR *volumes;
+
+	(void)snprintf(path, sizeof path, "%s/volumes", root);
+	volumes = opendir(path);
+	while (volumes && (entry = readdir(volumes))) {
+		(void)snprintf(path, sizeof path, "%s/volumes/%s", root, entry->d_name);
+		if (strlen(entry->d_name) != VOLUME_NAME_ID - 1)
+			continue;
+		if (!replica_label_read(path, &label)) {
+			dry_run_add(effects, "move", "volume", entry->d_name,
+				    "has a replica without a label on the disk");
+			continue;
+		}
+		(void)snprintf(text, sizeof text, "has a replica on the disk, from node %s of cluster %s", label.node,
+			       label.cluster);
+		dry_run_add(effects, "move", "volume", label.name, text);
+	}
+	if (volumes)
+		(void)closedir(volumes);
+}
+
+/* A dry run does not even replay the journal, so after a power loss it may miss the last changes. */
+static int examine(const struct args *args, const struct pool_disk *d, struct err *e)
+{
+	char root[sizeof d->parent + 16];
+	struct buf effects = {0};
+	int rc;
+
+	(void)snprintf(root, sizeof root, "%s.XXXXXX", d->parent);
+	if (!mkdtemp(root))
+		return failed(e, "create", root);
+	if (mount(d->device, root, d->type, MS_RDONLY | MS_NODEV | MS_NOSUID, args->previews ? "norecovery" : NULL) < 0)
+		rc = failed(e, "mount", d->device);
+	else
+		rc = check_marker(d, root, e);
+	if (rc == 0 && args->previews) {
+		dry_run_add(&effects, "move", "disk", d->device, "is mounted now and at each boot");
+		list_replicas(root, &effects);
+	}
+	(void)umount2(root, MNT_DETACH);
+	(void)rmdir(root);
+	return rc == 0 && args->previews ? dry_run_report_effects(args, &effects, e) : rc;
+}
+
+int pool_disk_mount(const struct args *args, struct err *e)
+{
+	char uuid[REASON_BYTES_MAX];
+	struct pool_disk d = {0};
+
+	if (!pool_stored(args->words[0])[0])
+		return err_set(e, PROTO_E_INVALID,
+			       "pool 'default' takes no device; mount it as kedge pool import --help describes");
+	if (locate(args, &d, e) < 0 || check_name(&d, e) < 0 || check_device(args->words[1], &d, e) < 0 ||
+	    read_signature(&d, "UUID", uuid, e) < 0)
+		return e->code;
+	if (!name_is_valid(uuid) || (strcmp(d.found, "xfs") != 0 && strcmp(d.found, "ext4") != 0))
+		return err_set(e, PROTO_E_INVALID,
+			       "%s has neither XFS nor ext4; name the pool's partition (lsblk --fs), or mount it at %s",
+			       args->words[1], d.dir);
+	d.type = d.found;
+	text_fit(d.uuid, sizeof d.uuid, uuid);
+	return examine(args, &d, e) < 0 ? e->code : mount_pool(&d, e);
 }
 
 /* ---- rm ---- */
@@ -257,9 +360,23 @@ static int check_unused(const struct args *args, const struct pool_disk *d, stru
 			       "pool '%s' cannot be read: %s; mount it, or use --force if its disk is lost", d->name,
 			       strerror(-n));
 	if (n > 0)
-		return err_set(e, PROTO_E_CONFLICT, "pool '%s' has %d replicas; move or delete their volumes first",
-			       d->name, n);
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"pool '%s' has %d replicas; move their volumes to another pool first (kedge pool show %s)",
+			d->name, n, d->name);
 	return 0;
+}
+
+static int preview_removal(const struct args *args, const struct pool_disk *d, struct err *e)
+{
+	struct buf effects = {0};
+
+	dry_run_add(&effects, "remove", "pool", d->name,
+		    args->force ? "is unmounted, and this node loses the replicas in it"
+				: "is unmounted, and no longer mounted at boot");
+	if (args->force)
+		pool_find_last_replicas(args, d->name, &effects);
+	return dry_run_report_effects(args, &effects, e);
 }
 
 int command_pool_rm(const struct args *args, struct err *e)
@@ -272,10 +389,9 @@ int command_pool_rm(const struct args *args, struct err *e)
 	if (rc < 0)
 		return rc;
 	if (args->previews)
-		return dry_run_report_one(args, "remove", "pool", d.name,
-					  args->force ? "is unmounted, and this node loses the replicas in it"
-						      : "is unmounted, and no longer mounted at boot",
-					  e);
+		return preview_removal(args, &d, e);
+	if (args->force)
+		pool_find_last_replicas(args, d.name, NULL);
 	if (args->force && confirm_on_terminal(args, d.name, e) < 0)
 		return e->code;
 	/* A probe of the engine may have a file open. EINVAL: it is not mounted. */

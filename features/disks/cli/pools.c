@@ -2,9 +2,11 @@
  * `kedge pool`. */
 #include "features/disks/cli/pools.h"
 
+#include "cli/placement.h"
 #include "cli/size.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 static void add_size(struct table *t, const struct msgpack_object *pool, const char *key)
 {
@@ -38,6 +40,31 @@ static void print_pools(const struct msgpack_object *pools)
 	table_print(&t, "");
 }
 
+static void print_unused(const struct msgpack_object *pool)
+{
+	static const char *const titles[] = {"ID", "CONTENT", "VOLUME", "VM", "FROM", "SIZE", "USED", "WRITTEN"};
+	const struct msgpack_object *unused = unpack_key(pool, "unused"), *f;
+	char text[NAME_BYTES_MAX];
+	struct table t;
+
+	if (unpack_count(unused) == 0)
+		return;
+	(void)printf("\nunused files on %s:\n", text_of(pool, "node", text, sizeof text));
+	table_begin(&t, ARRAY_LEN(titles), titles);
+	for (size_t i = 0; (f = unpack_at(unused, i)); i++) {
+		table_text_cell(&t, f, "id");
+		table_cell(&t, "%s%s", text_of(f, "content", text, sizeof text),
+			   flag_of(f, "is_set_aside") ? ", set aside" : "");
+		table_text_cell(&t, f, "volume");
+		table_text_cell(&t, f, "vm");
+		table_text_cell(&t, f, "from_node");
+		add_size(&t, f, "size_bytes");
+		add_size(&t, f, "used_bytes");
+		table_text_cell(&t, f, "written");
+	}
+	table_print(&t, "");
+}
+
 static int ask(const struct args *args, const char *method, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -45,6 +72,8 @@ static int ask(const struct args *args, const char *method, struct err *e)
 
 	if (rc > 0)
 		print_pools(unpack_key(answer.result, "pools"));
+	for (size_t i = 0; rc > 0 && args->n_words && i < unpack_count(unpack_key(answer.result, "pools")); i++)
+		print_unused(unpack_at(unpack_key(answer.result, "pools"), i));
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }
@@ -63,7 +92,8 @@ const struct command pool_commands[] = {
 	{"pool ls", "", "list the storage pools of all nodes",
 	 "RESERVED is the total size of the pool's volumes, and AVAILABLE what further ones may take.", "--stale", 0,
 	 list},
-	{"pool show", "NAME", "show a storage pool on each node that has it", "", "--stale", 1, show},
+	{"pool show", "NAME", "show a storage pool on each node that has it",
+	 "It also lists the files that no volume uses.", "--stale", 1, show},
 	{"pool create", "NAME DEVICE [--filesystem xfs|ext4] [--dry-run]",
 	 "format a blank disk of this host as a storage pool",
 	 "Run it as root on each node that should have the pool. It refuses a device that is in use or has a\n"
@@ -72,9 +102,18 @@ const struct command pool_commands[] = {
 	 "  kedge pool create hdd /dev/disk/by-id/ata-EXAMPLE\n"
 	 "  kedge volume set video pool=hdd",
 	 "--filesystem --dry-run", 2 | PREVIEWS, command_pool_create},
+	{"pool import", "NAME [DEVICE] [--node NODE] [--only ID] [--dry-run]",
+	 "use the replicas on a disk from another node or cluster",
+	 "With DEVICE, run it as root on the node that has the disk; it mounts the pool and adds it to /etc/fstab.\n"
+	 "Mount a former default pool at /var/lib/kedge/volumes yourself, before kedge init or kedge join.\n"
+	 "A replica of a known volume returns to it, and is kept if it may have other data. Any other becomes a new\n"
+	 "volume. Nothing is copied. --only takes an ID from kedge pool show.\n"
+	 "If a node's system disk has died, replace the node (kedge token --replace), and import its pools there.\n"
+	 "  kedge pool import hdd /dev/disk/by-id/ata-EXAMPLE",
+	 "--node --only --dry-run", 2 | MAY_LACK_LAST | PREVIEWS, command_pool_import},
 	{"pool rm", "NAME [--force] [--dry-run]", "remove a storage pool from this host",
 	 "It unmounts the pool and removes it from /etc/fstab, but erases nothing. It refuses a pool that has\n"
-	 "replicas or cannot be read; use --force for a disk that is lost.",
+	 "replicas or cannot be read; --force removes it anyway, and names the volumes that depend on its disk.",
 	 "--force --dry-run", 1 | PREVIEWS, command_pool_rm},
 	{0},
 };

@@ -25,7 +25,8 @@ class Unused(test_pool_restored.Case):
         self.c.wait_for(lambda: pools.has_arrived(self.c, name, "hdd"), DEADLINE, "it has files", poll=0.3)
 
     def remove_when_reported(self, name: str) -> None:
-        self.c.wait_for(lambda: "pools/hdd/volumes/" + name in self.alert(), DEADLINE, "the alert names it", poll=0.5)
+        self.c.wait_for(lambda: self.alert() and name in self.c.command(1, "pool", "show", "hdd").stdout, DEADLINE,
+                        "it is listed", poll=0.5)
         shutil.rmtree(self.pool.path / "volumes" / name)
 
     def test_volumes_that_were_created_after_the_image(self) -> None:

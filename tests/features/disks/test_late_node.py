@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""After a power cut: a late node gets its replicas back (V73), and replicas are compared early (V74)."""
+import disks
+import encrypted
+import harness
+import moving_disks
+import pools
+from faulty_disks import MIB
+from moving_disks import NEW, OLD
+
+
+class LateNode(moving_disks.Case):
+    """The cold start waits two minutes for n3. Its pool has no space for a second copy of `large`."""
+
+    slow = True
+
+    def test_it_needs_no_administrator(self) -> None:
+        self.begin(harness.NoGuests(3, name="late-node"), 2, 3)
+        c = self.c
+        self.addCleanup(encrypted.enable(c).close)
+        volumes = {"plain": "size: 4MiB", "secret": "size: 4MiB, encrypted: true", "large": "size: 300MiB"}
+        self.until(lambda: all(pools.row(c, i, "hdd").get("state") == "ok" for i in (2, 3)), "the pools are back")
+        for name, fields in volumes.items():
+            self.create(name, 2, 3, fields=fields)
+            self.insist("volume export %s --node n2 --wait" % name)
+        pools.run("fallocate", "--length", str(100 * MIB), self.files(3, "large") / "data")
+        for name in volumes:
+            self.wait_whole(name)
+        c.stop(2)
+        for i in (3, 2):
+            self.unplug(i)
+        self.plug(2, 2)
+        c.wait_for(lambda: self.alerts("replica-kept"), 120 + pools.DEADLINE, "the cold start", poll=2)
+        for name in volumes:
+            self.exported_io(2, name, "write", NEW)
+        self.plug(3, 3)
+        for name in ("plain", "secret"):
+            self.wait_whole(name)
+        self.assertEqual(disks.in_sync(c, 1, "large"), ["n2"])
+        self.until(lambda: "as it was kept on n3 and 1 more" in self.alerts("pool-unused-files"), "they are reported")
+
+        (secret,) = [files["id"] for files in self.unused(3) if files["volume"] == "secret"]
+        (copy,) = self.insist("pool import hdd --node n3 --only " + secret)["volumes"]
+        self.insist("volume set %s replicas=2" % copy["name"])
+        self.wait_whole(copy["name"])
+        self.io(2, copy["name"], "read", OLD)
+        discarded = self.insist("node discard-kept n3 --accept-data-loss")["volumes"]
+        self.assertEqual([volume["name"] for volume in discarded], ["large", "plain"])
+        self.wait_whole("large")
+        self.until(lambda: self.pools[3].entries() == self.pools[2].entries(), "nothing else is left")
+        for name in volumes:
+            self.insist("volume unexport " + name)
+            self.io(3, name, "read", NEW)
+
+        self.lose_system_disk(3)
+        for i in (1, 2):
+            c.kill_node(i)
+        c.init(3)
+        c.start(3)
+        self.until(c.has_room, "a new cluster is up")
+        self.assertIn("secret is not imported: it is encrypted", self.import_disk(3, 3))
+
+
+class EarlyScrub(moving_disks.Case):
+    slow = True
+
+    def test_not_even_a_majority_overwrites_a_difference(self) -> None:
+        """Without its checksums, the changed replica looks as intact as one from a forgotten history."""
+        self.begin(harness.NoGuests(3, name="early-scrub"), 1, 2, 3)
+        self.create("books", 1, 2, 3, fields="size: 32MiB")
+        files = self.files(3, "books")
+        self.c.kill_node(3)
+        with open(files / "data", "r+b") as data:
+            data.seek(20 * MIB)
+            data.write(b"newer")
+        (files / "sums").unlink()
+        self.unplug(3)
+        self.plug(3, 3)
+        self.until(lambda: self.alerts("replicas-differ"), "the difference is reported")
+        self.assertEqual([b"newer" in (self.files(i, "books") / "data").read_bytes() for i in (1, 2, 3)],
+                         [False, False, True])
+
+
+if __name__ == "__main__":
+    harness.main()

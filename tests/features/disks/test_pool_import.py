@@ -1,0 +1,138 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""V70 to V72: disks that come from another node of the same cluster."""
+import json
+import pathlib
+
+import disks
+import first_release
+import harness
+import moving_disks
+import pools
+from moving_disks import NEW, OLD
+
+
+class ReplacedNode(moving_disks.Case):
+    def test_no_replica_is_given_up(self) -> None:
+        self.begin(harness.NoGuests(3, name="replaced-node"), 2, 3)
+        c = self.c
+        self.create("video", 3)
+        for name in ("last", "forced"):
+            self.create(name, 3, 2)
+        c.kill_node(2)
+        for name in ("last", "forced"):
+            self.io(3, name, "write", NEW)
+        inode = (self.files(3, "video") / "data").stat().st_ino
+        self.lose_system_disk(3)
+        c.start(2)
+        self.insist("volume force forced --node n2 --accept-data-loss --yes")
+        c.join(3, self.insist("token --replace n3")["token"])
+        c.start(3)
+        c.wait_formed()
+        self.wait_problem("last", "on the disk of the former node n3")
+
+        device = self.pools[3].device
+        self.assertIn("kedge pool import", pools.on_host(c, 3, "create", "hdd", device, check=False).stderr)
+        self.assertIn("has pool 'hdd'", pools.on_host(c, 3, "import", "ssd", device, check=False).stderr)
+        self.assertRegex(self.import_disk(3, 3, "--dry-run"), "video .* from node n3")
+        self.assertEqual(list(pathlib.Path(c.node(3).dir).glob("pools*")), [])
+        self.import_disk(3, 3)
+        self.assertIn("/pools/hdd ext4", pathlib.Path(c.node(3).dir + ".fstab").read_text("utf-8"))
+
+        self.io(3, "video", "read", OLD)
+        self.assertEqual((self.files(3, "video") / "data").stat().st_ino, inode)
+        self.wait_whole("last")
+        self.io(2, "last", "read", NEW)
+        self.wait_problem("forced", "n3 may hold newer data")
+        self.assertEqual((self.files(3, "forced") / "data").read_bytes()[0], NEW)
+        self.assertIn("--accept-data-loss", c.command(1, "node", "discard-kept", "n3", check=False).stderr)
+        self.assertEqual(self.insist("node discard-kept n3 --accept-data-loss")["volumes"],
+                         [{"name": "forced", "discarded": True}])
+        self.wait_whole("forced")
+        self.io(3, "forced", "read", OLD)
+
+
+class WrongPlace(moving_disks.Case):
+    slow = True
+
+    def test_swapped_disks_work_again_when_they_are_put_back(self) -> None:
+        self.begin(harness.NoGuests(3, name="swapped-disks"), 2, 3)
+        self.create("both", 2, 3)
+        self.create("deleted", 2, 3)
+        self.create("one", 2)
+        for i in (2, 3):
+            self.unplug(i)
+        for i in (2, 3):
+            self.plug(i, 5 - i)
+        self.wait_problem("both", "its files come from node n3")
+        self.wait_problem("one", "has the disk of node n3")
+        self.until(lambda: "from node n2" in self.alerts("pool-unused-files"), "the alert names the disk")
+        refusal = self.c.command(2, "pool", "import", "hdd", check=False)
+        self.assertIn("put the disk back", refusal.stderr)
+        files = self.files(2, "deleted")
+        self.insist("volume rm deleted --wait")
+        self.assertTrue((files / "data").exists())
+        for i in (2, 3):
+            self.unplug(i)
+        for i in (2, 3):
+            self.plug(i, i)
+        for name in ("both", "one"):
+            self.io(2, name, "read", OLD)
+            self.wait_whole(name)
+
+    def test_the_disk_of_a_dead_node_serves_in_another(self) -> None:
+        self.begin(harness.NoGuests(3, name="moved-disk"), 3)
+        self.create("video", 3)
+        self.lose_system_disk(3)
+        self.until(lambda: "keep its disk" in self.c.command(1, "node", "remove", "n3", "--yes", check=False).stderr,
+                   "the removal is refused")
+        self.assertIn("video continues", self.import_disk(2, 3))
+        self.insist("node remove n3 --yes")
+        self.io(2, "video", "read", OLD)
+
+
+class ReplacedDisk(moving_disks.Case):
+    def test_a_last_replica_does_not_stay_on_the_removed_disk(self) -> None:
+        self.begin(harness.NoGuests(1, name="replaced-disk"), 1)
+        self.create("video", 1)
+        larger = self.enterContext(pools.loop_device(self.c.root + "/larger.img"))
+        warning = "video has its last current replica"
+        self.assertIn(warning, pools.on_host(self.c, 1, "rm", "hdd", "--force", "--dry-run").stderr)
+        self.assertIn(warning, pools.on_host(self.c, 1, "rm", "hdd", "--force").stderr)
+        pools.on_host(self.c, 1, "create", "hdd", larger, "--filesystem", "ext4")
+        self.wait_problem("video", "its files are missing")
+        pools.on_host(self.c, 1, "rm", "hdd")
+        self.import_disk(1, 1)
+        self.io(1, "video", "read", OLD)
+
+
+class Upgrade(moving_disks.Case):
+    step_needs = ("release-0dab8e4",)
+
+    def restart(self, way_back: str) -> None:
+        self.c.kill_node(1)
+        first_release.install(self.c.node(1), harness.BUILD)
+        harness.set_option(self.c.node(1).dir + "/kedge.conf", "upgrade", "way-back", way_back)
+        self.c.start(1)
+        self.io(1, "video", "read", OLD)
+
+    def names(self, directory: str) -> list[str]:
+        listing = pools.run(harness.BUILD + "/kedge-vol", "--inspect", self.c.node(1).dir + directory, "--json")
+        return [files["volume"] for files in json.loads(listing)["files"]]
+
+    def test_pools_get_their_labels_after_the_rollback_window(self) -> None:
+        self.begin(first_release.Cluster(1, "labels", first_release.LEVEL_19), 1)
+        self.c.apply(1, "{kind: volume, name: root, size: 4MiB, replicas: 1}")
+        self.create("video", 1)
+        superblock = (self.files(1, "video") / "meta").read_bytes()[:4096]
+        self.restart("1h")
+        self.assertEqual(self.names("/pools/hdd"), [None])
+        self.assertIn("rollback window", self.c.command(1, "pool", "import", "hdd", check=False).stderr)
+        self.restart("1s")
+        self.until(lambda: self.names("/pools/hdd") + self.names("/volumes") == ["video", "root"], "they have labels")
+        self.assertEqual((self.files(1, "video") / "meta").read_bytes()[:4096], superblock)
+        self.assertTrue(disks.is_whole(self.c, 1, "video"))
+
+
+if __name__ == "__main__":
+    harness.main()
