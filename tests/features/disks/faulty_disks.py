@@ -164,6 +164,26 @@ class Cluster(update_hosts.Cluster, stand_ins.Cluster):
                               "the disk is released")
                 disk.mount()
 
+    def reinstall(self, i):
+        """The node is off. Only its data disks keep their content."""
+        for entry in pathlib.Path(self.node(i).dir).iterdir():
+            if entry.name != "pools" and not entry.is_mount():
+                run("rm", "-r", entry)
+
+    def swap_pools(self, *pair):
+        """Both nodes lose power."""
+        with self.power_lock:
+            for i in pair:
+                self.power_cut(i)
+            first, second = (self.disks[i][-1] for i in pair)
+            for disk in first, second:
+                run("umount", disk.path)
+            first.image, second.image = second.image, first.image
+            for disk in first, second:
+                disk.mount()
+            for i in pair:
+                self.power_on(i)
+
     def describe(self):
         jobs = self.command(min(set(LAYOUTS) - self.off), "job", "ls", check=False).stdout
         return super().describe() + "\n" + "\n".join(line for line in jobs.splitlines() if " done " not in line)

@@ -4,6 +4,7 @@
 
 Each round damages one node, so that every byte keeps an intact copy. It then runs some operations, verifies everything
 as an administrator would, and cuts the power of a node. The guests are stand-ins, whose I/O the test performs.
+Between the rounds, a node is reinstalled beside its data disks, or two nodes get each other's disks for a while.
 
 - No read ever returns a wrong byte.
 - An operation may be refused while there is damage, but must succeed after the verification.
@@ -21,6 +22,7 @@ import os
 import pathlib
 import random
 import re
+import shutil
 import time
 import unittest
 
@@ -45,6 +47,7 @@ EXEMPT = {
     "libvirt/*": "the stand-ins do not use it",
     "pki/*": "the node's identity has no second copy; without it, the node must be replaced",
     "reserve": "it has no content; if the disk fills up before it is restored, kedged exits as P7 requires",
+    "volumes/.snapshots-owner": "without it, obsolete snapshots wait for the administrator",
     "*volumes/.spare": "it has no content",
     "pools/*/kedge-pool": "without its marker, a pool is unmounted until the administrator writes it again",
 }
@@ -374,6 +377,54 @@ class Faults(unittest.TestCase):
         self.c.power_on(self.victim)
         self.needs_boot = False
 
+    def reinstall(self, rng):
+        """The node also has the only replica of a volume."""
+        def attach():
+            return connect(self.c.node(i).dir + "/run/nbd.sock", "lone")
+
+        def write():
+            handle = attach()
+            complete(handle, handle.aio_pwrite(content, 0, flags=nbd.CMD_FLAG_FUA))
+            return True
+
+        i, content = rng.choice(NODES), rng.randbytes(MIB)
+        node = self.c.node(i)
+        self.note("reinstall", node.name)
+        self.insist("volume", "create", "lone", "size=1MiB", "replicas=1", "pool=" + faulty_disks.POOL,
+                    "nodes=" + node.name)
+        self.insist("volume", "export", "lone", "--node", node.name)
+        self.until(write, "it is written")
+        self.insist("volume", "unexport", "lone")
+        self.until(lambda: not disks.volume(self.c, i, "lone")["exported"], "the export has ended")
+        self.c.power_cut(i)
+        self.c.reinstall(i)
+        self.c.join(i, self.insist("token", "--replace", node.name)["token"])
+        self.c.power_on(i)
+        self.insist("volume", "export", "lone", "--node", node.name)
+        self.until(lambda: read_all("lone", attach(), content), "it is back")
+        self.insist("volume", "unexport", "lone")
+        self.insist("volume", "rm", "lone")
+        self.settle()
+        self.for_all(self.verify)
+        for mark in pathlib.Path(node.dir).glob("volumes/snapshots/*/foreign"):
+            shutil.rmtree(mark.parent)
+
+    def misplace_disks(self, rng):
+        def are_listed():
+            rows = self.kedge("pool", "show", faulty_disks.POOL)["pools"]
+            return {files["from_node"] for row in rows for files in row["unused"]} >= {"n%d" % i for i in pair}
+
+        vm = rng.choice(self.vms)
+        pair = rng.sample(vm.nodes, 2)
+        self.note("misplace", pair)
+        vm.pool = faulty_disks.POOL
+        self.define(vm)
+        self.check(vm)
+        self.c.swap_pools(*pair)
+        self.until(are_listed, "both disks are named")
+        self.c.swap_pools(*pair)
+        self.settle()
+
     # --- checks ---
 
     def is_settled(self):
@@ -517,6 +568,7 @@ class Campaign(Faults):
         on_data = (self.snapshot, self.rollback, self.clone, self.grow, self.move, self.change_pool)
         operations = deck(self.rng, *on_data, self.reboot, self.update, self.crash)
         victims, outages = deck(self.rng, *NODES), deck(self.rng, self.full_disk, self.dead_disk)
+        mishaps = deck(random.Random(harness.SEED), self.reinstall, self.misplace_disks)
         self.for_all(self.create)
         deadline = time.monotonic() + SECONDS
         while self.counts["round"] < ROUNDS or time.monotonic() < deadline:
@@ -538,6 +590,9 @@ class Campaign(Faults):
                 self.prove(other, random.Random(self.rng.random()))
             else:
                 self.challenge(next(outages), other)
+            self.settle()
+            next(mishaps)(random.Random("%d %d" % (harness.SEED, self.counts["round"])))
+            self.for_all(self.check)
             self.assertEqual(self.c.grave_faults(), [])
 
     def test_no_byte_is_lost_or_wrong(self):
