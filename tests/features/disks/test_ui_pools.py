@@ -1,6 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Pools in the web UI. One node; no guest runs."""
+import pathlib
+import shutil
+
+import disks
 import harness
 import pools
 import stand_ins
@@ -35,6 +39,29 @@ class Pools(test_ui.UiCase):
         b.shows("pool hdd", "main")
         b.go("volumes/nvr.root")
         self.move("Move to pool", "default")
+
+    def test_unused_files_are_imported_or_discarded(self):
+        """Under another ID, files count as set aside."""
+        b, c = self.b, self.c
+        c.apply(1, "{kind: volume, name: books, size: 1MiB, replicas: 1}", True, "--wait")
+        files = pathlib.Path(disks.data(c, 1, "books")).parent
+        c.wait_for((files / "label").exists, pools.DEADLINE, "a label")
+        copy = shutil.copytree(files, files.with_name("a" * 32), ignore=shutil.ignore_patterns("seal"))
+        c.wait_for(lambda: pools.row(c, 1, "default")["unused"], pools.DEADLINE, "they are found", poll=0.5)
+        self.log_in()
+        b.go("nodes/n1/storage")
+        b.click("Discard kept replicas")
+        b.shows("books loses its files that were set aside", "dialog")
+        b.fill("confirmation", "n1")
+        b.submit("Discard")
+        c.wait_for(lambda: not copy.exists(), pools.DEADLINE, "they are erased")
+        shutil.copytree(files, files.with_name("b" * 32), ignore=shutil.ignore_patterns("seal"))
+        c.wait_for(lambda: [f["id"] for f in pools.row(c, 1, "default")["unused"]] == ["b" * 32], pools.DEADLINE,
+                   "the next ones are found", poll=0.5)
+        b.click("Import")
+        b.shows("books-bbbbbbbb is created", "dialog")
+        b.submit("Import")
+        self.assertTrue(disks.volume(c, 1, "books-bbbbbbbb"))
 
 
 if __name__ == "__main__":

@@ -12,13 +12,16 @@ import { badge, card, changeButton, meter, soft, Tone } from './widgets';
 const DEFAULT = 'default';
 const TONES: Record<string, Tone> = { ok: 'good', checking: 'busy', unknown: 'off', failing: 'warn' };
 
+export interface UnusedFiles {
+  id: string; content: string; is_set_aside: boolean; volume: string | null; from_node: string | null; used_bytes: number;
+}
 interface Pool {
   name: string; node: string; state: string; replicas: number; reserved_bytes: number;
-  size_bytes: number | null; used_bytes: number | null; available_bytes: number | null;
+  size_bytes: number | null; used_bytes: number | null; available_bytes: number | null; unused?: UnusedFiles[];
 }
 interface Placed { pool?: string; move?: { copied_bytes: number; total_bytes: number; problem: string | null } }
 
-function pools(): Pool[] {
+export function pools(): Pool[] {
   const list: Query<{ pools: Pool[] }> = isMember() ? {} : query('pool.list', 5000, () => read('pool.list'));
   return list.data?.pools ?? [];
 }

@@ -17,6 +17,7 @@ import { hasRole, isMember } from '../state';
 import { table } from '../table';
 import { taskButton } from '../tasks';
 import { ClusterNode, Status } from '../types';
+import { unusedFilesCard } from '../unused-files';
 import { badge, card, empty, facts, heading, joined, labels, link, loaded, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { roleOf } from './nodes';
@@ -84,7 +85,8 @@ export function nodePage(name: string, tab: string): Page {
     const volumes = status.volumes.filter(volume => volume.replicas.some(replica => replica.node === name));
     const views: Record<string, () => Child> = {
       vms: () => [card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)), !isMember() && failureCard(name)],
-      storage: () => [poolsCard(name), !isMember() && !isOff(node) && disksCard(name), card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status))],
+      storage: () => [poolsCard(name), unusedFilesCard(name), !isMember() && !isOff(node) && disksCard(name),
+        card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status))],
       network: () => ifOn(() => interfacesCard(node)),
       journal: () => ifOn(journal),
       events: () => h('section.card', {}, eventsAbout('node', name, EVENTS_SHOWN)),

@@ -68,7 +68,8 @@ export function replaceNode(): Wizard {
     *questions() {
       const down = nodes().filter(node => node.state === 'down');
       yield 'Node';
-      yield h('p', {}, 'A new machine, or the same one with empty disks, takes over the name and the replicas of a node that is down.');
+      yield h('p', {}, 'A new machine, or the same one with a new system disk, takes over the name and the replicas of a node that is down. '
+        + 'Keep its data disks: they may have the newest data, and can be imported.');
       if (down.length === 0) yield note('busy', 'No node is down. To replace a running node, add the new one first, and then remove the old one on its page.');
       yield {
         name: 'node', label: 'Node to replace', options: down.map(({ name, address }) => [name, `${name} (${address})`]),
