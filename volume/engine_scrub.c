@@ -162,6 +162,15 @@ static uint64_t read_position(const struct vol *v)
 	return block < volume_blocks(vol_size(v)) ? block : 0;
 }
 
+static bool is_early_due(const struct vol *v)
+{
+	char path[PATH_BYTES_MAX + 80];
+	struct stat st;
+
+	path_of(v, SCRUBBED, path);
+	return v->scrub.wants_early || (stat(path, &st) == 0 && st.st_mtim.tv_sec == EARLY);
+}
+
 int scrub_begin(struct vol *v, struct volume_scrub options)
 {
 	int rc;
@@ -170,6 +179,7 @@ int scrub_begin(struct vol *v, struct volume_scrub options)
 		return -EPERM;
 	if (v->scrub.is_scheduled && v->scrub.since == EARLY) /* an administrator does not wait for that */
 		volume_core_scrub_stop(v->core);
+	options.is_early = is_early_due(v);
 	rc = volume_core_scrub(v->core, options);
 	if (rc == 0) {
 		v->n_findings = 0;
@@ -247,9 +257,7 @@ static void begin_if_due(struct vol *v)
 	}
 	v->scrub.since = (uint64_t)st.st_mtim.tv_sec;
 	v->scrub.noted = read_position(v);
-	if (scrub_begin(v, (struct volume_scrub){.rate = v->g->config.scrub_rate,
-						 .first = v->scrub.noted,
-						 .is_early = v->scrub.since == EARLY}) == 0)
+	if (scrub_begin(v, (struct volume_scrub){.rate = v->g->config.scrub_rate, .first = v->scrub.noted}) == 0)
 		v->scrub.is_scheduled = true;
 	else
 		v->next_scrub_look = 0; /* a new ballot is beginning */

@@ -66,6 +66,12 @@ class EarlyScrub(moving_disks.Case):
     slow = True
 
     def test_not_even_a_majority_overwrites_a_difference(self) -> None:
+        self.differ(is_requested=False)
+
+    def test_nor_does_a_requested_scrub(self) -> None:
+        self.differ(is_requested=True)
+
+    def differ(self, is_requested: bool) -> None:
         """Without its checksums, the changed replica looks as intact as one from a forgotten history."""
         self.begin(harness.NoGuests(3, name="early-scrub"), 1, 2, 3)
         self.create("books", 1, 2, 3, fields="size: 32MiB")
@@ -77,6 +83,9 @@ class EarlyScrub(moving_disks.Case):
         (files / "sums").unlink()
         self.unplug(3)
         self.plug(3, 3)
+        if is_requested:
+            self.insist("volume resync books")
+            self.c.command(1, "volume", "verify", "books", check=False)
         self.until(lambda: self.alerts("replicas-differ"), "the difference is reported")
         self.assertEqual([b"newer" in (self.files(i, "books") / "data").read_bytes() for i in (1, 2, 3)],
                          [False, False, True])
