@@ -126,8 +126,9 @@ static uint32_t first_forgotten_epoch(const struct open_job *o)
 
 static int locate(struct open_job *o)
 {
-	int rc = place_locate(o->v, o->claim.owner, &o->move, &o->e);
+	int rc = o->v->place.is_rebuilding ? label_check_files(o->v, &o->claim, &o->e) : 0;
 
+	rc = rc != 0 ? rc : place_locate(o->v, o->claim.owner, &o->move, &o->e);
 	return rc != 0 ? rc : label_check_files(o->v, &o->claim, &o->e);
 }
 

@@ -144,7 +144,7 @@ static int check_outdated(const char *dir, const uint8_t id[VOLUME_ID_BYTES], co
 	if (!read_meta(dir, id, &found) || !found.sequence)
 		return live->replaces_damaged ? 0 : -EBADMSG;
 	if (memcmp(found.replica, live->replica, sizeof found.replica) != 0)
-		return found.epoch > live->epoch ? -EBADMSG : 0;
+		return found.epoch > live->epoch || (found.epoch && found.epoch < live->branch) ? -EBADMSG : 0;
 	return found.sequence > live->sequence ? -ESTALE : 0;
 }
 
@@ -231,10 +231,10 @@ bool pool_lacks_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], const 
 }
 
 int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move,
-	       uint64_t owner)
+	       uint64_t owner, uint32_t branch)
 {
 	const struct entries e = entries_of(id, move);
-	struct live_files live = {0};
+	struct live_files live = {.branch = branch};
 	int rc = stat_data(from, e.replica, &live.data), parent;
 
 	if (rc < 0)

@@ -22,6 +22,7 @@ struct live_files {
 	uint8_t replica[VOLUME_ID_BYTES];
 	uint64_t sequence;     /* of its state */
 	uint32_t epoch;        /* the latest one that it knows */
+	uint32_t branch;       /* of its last FORCE or COLD: earlier files may have writes that it lacks (V70) */
 	bool replaces_damaged; /* unreadable files in other pools count as older */
 };
 
@@ -32,7 +33,7 @@ int pool_locate(const char *dir, const uint8_t id[VOLUME_ID_BYTES], struct move_
 /* Remove what earlier moves have left in both pools, and make the directory for the copy. Returns its descriptor.
  * -ESTALE, -EBADMSG: see pool_tidy(). */
 int pool_stage(const char *from, const char *to, const uint8_t id[VOLUME_ID_BYTES], const struct move_name *move,
-	       uint64_t owner) KEDGE_MUST_CHECK;
+	       uint64_t owner, uint32_t branch) KEDGE_MUST_CHECK;
 
 /* The last steps of V56. The copy may be missing because its pool was unmounted. After an error with @ret_is_renamed,
  * only pool_locate() can tell whether the original was given up. */

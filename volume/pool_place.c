@@ -195,6 +195,7 @@ static bool describe_files(const struct vol *v, struct live_files *ret)
 		return false;
 	memcpy(ret->replica, v->replica_id, sizeof ret->replica);
 	ret->sequence = replica_move_sequence(v->replica);
+	ret->branch = label_claim_of(v).branch;
 	ret->replaces_damaged = has_note(v) && vol_has_other_copy(v);
 	ret->epoch = v->row.epoch > v->found.promised_epoch ? v->row.epoch : v->found.promised_epoch;
 	return true;

@@ -7,6 +7,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -189,10 +190,21 @@ static void sweep_copy(const struct task *t, const struct sweep *s, const struct
 		(void)close(fd);
 }
 
+/* Another disk may have been mounted since the last sweep. */
+static bool is_same_disk(const struct task *t)
+{
+	char path[PATH_BYTES_MAX];
+	struct stat st;
+
+	(void)snprintf(path, sizeof path, "%.900s/volumes", t->backups->config.dir);
+	return (stat(path, &st) == 0 || stat(t->backups->config.dir, &st) == 0) &&
+	       atomic_exchange(&t->backups->builtin.device, st.st_dev) == st.st_dev;
+}
+
 void builtin_sweep(struct task *t)
 {
 	char path[PATH_BYTES_MAX];
-	bool was_empty = t->backups->builtin.is_unused;
+	bool was_empty = is_same_disk(t) && t->backups->builtin.is_unused;
 	struct sweep s = {0};
 
 	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
