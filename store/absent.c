@@ -150,7 +150,8 @@ enum absent_role store_import_role(struct store *s, const struct store_volume *v
 	const struct store_replica *former = store_replica_with_id(v, c->replica);
 	struct absent a = former && !former->leaving ? record_of(v, former) : read_record(s, v->id, c->replica);
 
-	if (a.role == ABSENT_LAST && (former || !v->primary) && v->primary_since <= a.epoch)
+	if (a.role == ABSENT_LAST && (former || !v->primary) && v->primary_since <= a.epoch &&
+	    v->primary_since <= c->promised_epoch) /* an old image of the disk has the same replica ID */
 		return ABSENT_LAST;
 	if (a.role != ABSENT_STALE || v->fork > a.epoch || v->cold > a.epoch || c->promised_epoch > a.epoch)
 		return ABSENT_KEPT;

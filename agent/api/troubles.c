@@ -431,12 +431,11 @@ static bool find_kept(struct trouble_list *l, const struct store_volume *v)
 	t = trouble_add(l, &core_alerts[ALERT_REPLICA_KEPT], v->name,
 			"volume %s: the replica on %s is kept and not in use: it may hold writes that %s lacks",
 			v->name, kept.name, primary.node ? primary.name : "the volume");
-	length =
-		snprintf(remedy, sizeof remedy,
-			 "to see its data, stop the VM or export and switch to it, which keeps the other side: "
-			 "`kedge volume force %s --node %s --accept-data-loss`; once you have checked that the current "
-			 "data is complete: `kedge node discard-kept %s`",
-			 v->name, kept.name, kept.name);
+	length = snprintf(remedy, sizeof remedy,
+			  "to see its data, stop the VM or export and switch to it, which keeps the other side: "
+			  "`kedge volume force %s --node %s --accept-data-loss`; once you have checked all volumes "
+			  "that the node keeps: `kedge node discard-kept %s`",
+			  v->name, kept.name, kept.name);
 	if (length < (int)sizeof t->remedy)
 		memcpy(t->remedy, remedy, (size_t)length + 1);
 	return true;

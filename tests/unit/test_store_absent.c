@@ -124,6 +124,14 @@ static void only_the_last_replica_continues(void **state KEDGE_UNUSED)
 	assert_string_equal(states(), "---OP");
 }
 
+static void an_old_image_of_the_last_replica_is_kept(void **state KEDGE_UNUSED)
+{
+	take_over(FORCE, 2);
+	assert_int_equal(replace(2, 4), 0);
+	assert_int_equal(import(2, 4, 2), 0);
+	assert_int_equal(states()[3], 'K');
+}
+
 static void a_force_ends_the_wait(void **state KEDGE_UNUSED)
 {
 	change_second(REMOVE);
@@ -187,10 +195,10 @@ static void previous_level_is_unchanged(void **state KEDGE_UNUSED)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(only_the_last_replica_continues),      T(a_force_ends_the_wait),
-		T(a_cold_start_keeps_an_absent_replica), T(the_kept_mark_outlives_its_node),
-		T(unknown_and_later_files_are_kept),     T(a_disk_moves_between_members),
-		T(previous_level_is_unchanged),
+		T(only_the_last_replica_continues), T(an_old_image_of_the_last_replica_is_kept),
+		T(a_force_ends_the_wait),           T(a_cold_start_keeps_an_absent_replica),
+		T(the_kept_mark_outlives_its_node), T(unknown_and_later_files_are_kept),
+		T(a_disk_moves_between_members),    T(previous_level_is_unchanged),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

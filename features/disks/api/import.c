@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 struct outcome {
+	bool is_chosen; /* set by the caller: the request names these files */
 	char volume[NAME_BYTES_MAX];
 	const char *action;
 	char text[ANSWER_BYTES_MAX]; /* continues "volume NAME" */
@@ -95,6 +96,9 @@ static const char *plan_new(struct api *api, node_id_t node, const struct unused
 	store_cluster(api->store, &own);
 	if (f->content == UNUSED_PARTIAL)
 		return "this replica was never complete; import another disk of the volume";
+	if (f->active_epoch < f->promised_epoch && !o->is_chosen)
+		return "it was catching up, and may be inconsistent; import another disk first, or choose it with "
+		       "--only";
 	if (f->is_encrypted && (strcmp(f->label.cluster, own.cluster) != 0 || !store_encryption_is_active(api->store)))
 		return "it is encrypted, and only its own cluster has the key; restore a backup instead";
 	scope_enter(api, project_for(api, f), c);
@@ -175,7 +179,7 @@ static bool plan(struct api *api, node_id_t node, const struct unused_files *f, 
 void import_plan_recorded(struct api *api, node_id_t node, struct change *c)
 {
 	struct unused_files f;
-	struct outcome ignored; /* the alert about unused files leads to the dry run, which has it */
+	struct outcome ignored = {0}; /* the alert about unused files leads to the dry run, which has it */
 
 	for (size_t cursor = 0; import_next(api, node, &cursor, &f);)
 		if (store_replica_is_absent(api->store, f.id, f.replica))
@@ -207,7 +211,7 @@ int import_method(struct api *api, const struct msgpack_object *params, struct c
 	node_id_t node = method_node(api, params);
 	struct pack p = {.out = &c->result};
 	struct unused_files f;
-	struct outcome o;
+	struct outcome o = {.is_chosen = !takes_all};
 
 	(void)unpack_str(unpack_key(params, "name"), pool, sizeof pool);
 	(void)unpack_str(unpack_key(params, "id"), id, sizeof id);

@@ -110,6 +110,8 @@ static void print_discarded(const char *node, const struct msgpack_object *volum
 						     : "the kept data stays, because the volume has no intact primary");
 	if (unpack_count(volumes) == 0)
 		(void)printf("node %s has no kept replicas\n", node);
+	if (unpack_count(volumes) >= UNUSED_FILES_MAX)
+		print_warning("the node may have more; repeat the command");
 }
 
 int command_node_discard_kept(const struct args *args, struct err *e)
