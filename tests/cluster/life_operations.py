@@ -270,6 +270,9 @@ def replace_node(a):
     dead, other = a.random.sample(site.hosts, 2)
 
     def token():
+        if any([r["node"] for r in v["replicas"] if r["state"] == "in-sync"] in ([], [f"n{dead}"])
+               for v in c.kedge(other, "volume", "ls")["volumes"]) and c.node(dead).kedged:
+            return None  # its disks, which are about to be erased, have a last replica
         return c.token(other, "--replace", f"n{dead}")
 
     a.changes += 1
