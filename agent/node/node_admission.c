@@ -43,7 +43,7 @@ static void draft_init(const struct node *n, const struct vm_proposal *proposals
 			      .rules = xcalloc(n->n_vms + count, sizeof *ret->rules)};
 	for (size_t i = 0; i < n->n_vms; i++)
 		ret->named[i] = n->rules.vms[i];
-	for (const struct vm_proposal *p = proposals; p < proposals + count; p++) {
+	for (const struct vm_proposal *p = proposals; p && p < proposals + count; p++) {
 		const struct store_vm *row = node_find_vm(n, p->rules.name);
 		size_t at = row ? (size_t)(row - n->vms) : ret->n_vms;
 
@@ -237,7 +237,7 @@ static struct admission check_capacity(struct node *n, const struct draft *d)
 /* Is a VM that can fail over still on a node whose lease is overdue or has expired? */
 static bool is_failover_pending(const struct node *n)
 {
-	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++)
+	for (const struct store_vm *vm = n->vms; vm && vm < n->vms + n->n_vms; vm++)
 		if (vm->owner && vm->spec.run && vm->movable && !vm->is_export && !node_lease_is_fresh(n, vm->owner))
 			return true;
 	return false;
@@ -260,7 +260,7 @@ int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count
 	*ret = (struct admission){0};
 	if (count == 0)
 		return 0;
-	for (const struct vm_proposal *p = proposals; p < proposals + count; p++) {
+	for (const struct vm_proposal *p = proposals; p && p < proposals + count; p++) {
 		any_runs |= p->run;
 		any_links |= p->rules.affinity[0] || p->rules.anti_affinity[0] || p->rules.own.n_after;
 	}
