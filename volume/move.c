@@ -30,7 +30,7 @@ struct move {
 	struct vol *v;         /* NULL: it was abandoned. Jobs use it only to commit. */
 	struct errand *errand; /* of an abandoned one */
 	struct pool *from, *to;
-	struct label_claim claim;
+	struct label_claim own;
 	struct place_note note;
 	struct replica_move *copy;
 	uint64_t room; /* of the replica, as it was at the beginning */
@@ -134,7 +134,7 @@ static const char *why_not_staged(int rc)
 static void begin_run(struct job *j)
 {
 	struct move *m = CONTAINER_OF(j, struct move, job);
-	int folder = pool_stage(m->from->dir, m->to->dir, m->note.id, &m->note.move, m->claim.owner, m->claim.branch);
+	int folder = pool_stage(m->from->dir, m->to->dir, m->note.id, &m->note.move, m->own.owner, m->own.branch);
 
 	m->rc = folder < 0 ? err_set(&m->e, folder, "create its directory: %s", why_not_staged(folder))
 			   : replica_move_begin(m->copy, folder, &m->e);
@@ -480,7 +480,7 @@ static void begin(struct vol *v, usec_t now)
 	*m = (struct move){.v = v,
 			   .from = v->place.pool,
 			   .to = v->place.wanted,
-			   .claim = label_claim_of(v),
+			   .own = label_claim_of(v),
 			   .note = place_note_of(v, &name),
 			   .copy = v->replica ? replica_move_new(v->replica, v->checksums.sums) : NULL,
 			   .room = v->room,
