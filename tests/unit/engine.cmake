@@ -12,7 +12,8 @@ target_sources(unit_engine_marks PRIVATE ${CMAKE_SOURCE_DIR}/agent/host/marks.c 
 
 # For tests/volume/test_encryption.py.
 kedge_program(kedge-vol-injected SOURCES ${CMAKE_SOURCE_DIR}/tests/volume/injected_encryption.c
-  ${CMAKE_SOURCE_DIR}/volume/ask.c ${CMAKE_SOURCE_DIR}/volume/main.c LINK kedge_volume_engine)
+  ${CMAKE_SOURCE_DIR}/volume/ask.c ${CMAKE_SOURCE_DIR}/volume/inspect_pool.c ${CMAKE_SOURCE_DIR}/volume/main.c
+  LINK kedge_volume_engine)
 target_link_options(kedge-vol-injected PRIVATE
   LINKER:--wrap=cipher_new,--wrap=cipher_decrypt,--wrap=links_send,--wrap=scratch_begin)
 kedge_test(unit_engine_stamps SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_engine_stamps.c ${CMAKE_SOURCE_DIR}/volume/engine_stamps.c
