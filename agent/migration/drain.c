@@ -171,6 +171,11 @@ static bool may_ask(const struct migrations *m, const struct drained *v, usec_t 
 	       (!node_leads(m->config.node) || now >= m->drain.since + LEADER_FIRST);
 }
 
+static bool awaits_turn(const struct migrations *m, const struct drained *v)
+{
+	return v->is_postponed && has_others(m, v);
+}
+
 static void vm_step(struct migrations *m, struct drained *v, usec_t now)
 {
 	const struct store_vm *row = node_find_vm(m->config.node, v->vm);
@@ -184,7 +189,7 @@ static void vm_step(struct migrations *m, struct drained *v, usec_t now)
 	if (v->gave_up || !row->spec.run || row->end_gen >= row->gen)
 		return;
 	count_failure(v, &row->migration, now);
-	waits = migration_is_active(&row->migration) || (v->is_postponed && has_others(m, v));
+	waits = migration_is_active(&row->migration) || awaits_turn(m, v);
 	if (waits && node_lease_valid(m->config.node))
 		v->patient_until = now + patience(m);
 	if (m->drain.limit && now >= m->drain.until)

@@ -585,7 +585,7 @@ static raft_io_recv_cb libraft_recv;
 
 static __attribute__((noinline)) void soil_stack(void)
 {
-	volatile uint8_t bytes[16384];
+	_Atomic uint8_t bytes[16384];
 
 	for (size_t i = 0; i < sizeof bytes; i++)
 		bytes[i] = 0x55;

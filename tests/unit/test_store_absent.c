@@ -126,7 +126,7 @@ static void only_the_last_replica_continues(void **state KEDGE_UNUSED)
 
 static void an_old_image_of_the_last_replica_is_kept(void **state KEDGE_UNUSED)
 {
-	take_over(FORCE, 2);
+	take_over(VOLUME_FORCE, 2);
 	assert_int_equal(replace(2, 4), 0);
 	assert_int_equal(import(2, 4, 2), 0);
 	assert_int_equal(states()[3], 'K');
