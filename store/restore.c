@@ -75,7 +75,8 @@ void store_apply_backup_handoff(struct store *s, const struct command_backup_han
 size_t store_disks_of(struct store *s, const char *vm, char ret[VM_DISKS_MAX][VOLUME_NAME_ID])
 {
 	sqlite3_stmt *st = sql_query(&s->q,
-				     "SELECT id FROM volumes WHERE tenant='default' AND vm=? AND disk<>? ORDER BY disk "
+				     "SELECT id FROM volumes INDEXED BY volumes_vm WHERE tenant='default' AND vm=? AND "
+				     "disk<>? ORDER BY disk "
 				     "IN (?,?), disk LIMIT ?",
 				     "suuuu", vm, (uint64_t)VM_ATTACHED_DISK, (uint64_t)VM_FIRMWARE_DISK,
 				     (uint64_t)VM_DETACHING_DISK, (uint64_t)VM_DISKS_MAX);
