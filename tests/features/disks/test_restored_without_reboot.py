@@ -22,7 +22,7 @@ class Together(Case):
     slow = True
 
     def cold_starts(self):
-        return [event for event in self.c.kedge(1, "events")["events"] if "lost power" in event["text"]]
+        return [event for event in self.c.kedge(1, "events")["events"] if "replicas lost power" in event["text"]]
 
     def test_a_stale_secondary_does_not_take_over(self):
         self.save_while_running()

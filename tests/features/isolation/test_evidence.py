@@ -39,7 +39,7 @@ class Points(test_backups.StoppedVms):
         rollback = "snapshot", "rollback", "safe", self.points("safe")[0]["id"], "--yes"
         subprocess.run(["mount", "--bind", "-o", "ro", self.nas, self.nas], check=True)
         self.addCleanup(subprocess.run, ["umount", "-l", self.nas], check=True)
-        self.assertIn("--accept-data-loss skips", self.refused(*rollback))
+        self.assertIn("--accept-data-loss discards", self.refused(*rollback))
         self.isolate("safe")
         self.assertRegex(self.refused(*rollback), "^(?!.*accept-data-loss).*kedge restore --as")
 
