@@ -127,11 +127,11 @@ static void only_the_last_replica_continues(void **state KEDGE_UNUSED)
 static void an_old_image_of_the_last_replica_is_kept(void **state KEDGE_UNUSED)
 {
 	change_second(REMOVE);
-	assert_int_equal(replace(1, 5), 0);
+	assert_int_equal(replace(1, 4), 0);
 	take_over(VOLUME_FORCE, 2);
-	assert_int_equal(replace(2, 4), 0);
-	assert_int_equal(import(2, 4, 2), 0);
-	assert_int_equal(states()[3], 'K');
+	assert_int_equal(replace(2, 5), 0);
+	assert_int_equal(import(2, 5, 2), 0);
+	assert_int_equal(states()[4], 'K');
 }
 
 static void a_force_ends_the_wait(void **state KEDGE_UNUSED)
