@@ -7,6 +7,7 @@
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +32,9 @@ static const struct lan_limits limits = {
 static char dir[32], root[64], device[IFNAMSIZ], reports[4096];
 static struct lan *lan;
 static int tap;
+
+enum { RUNNING, PAUSING, PAUSED };
+static atomic_int thread;
 
 static void pause_or_fail(int attempt, const char *condition)
 {
@@ -76,6 +80,7 @@ static int enter(void **state)
 
 static int leave(void **state)
 {
+	thread = RUNNING;
 	run("rm -r $DATA");
 	lan = lan_close(lan);
 	if (tap >= 0)
@@ -106,14 +111,37 @@ static void hurry(void)
 	lan_unwatch(lan, "");
 }
 
-/* The command @show prints @expected before and after @damage, and the repair is reported as @report. */
-static void is_restored(const char *damage, const char *report, const char *show, const char *expected)
+/* The thread calls this function at the start of each turn, before it repairs anything. */
+struct card;
+bool __real_lan_solicit_departed(struct lan *of, const struct card *cards);
+bool __wrap_lan_solicit_departed(struct lan *of, const struct card *cards);
+
+bool __wrap_lan_solicit_departed(struct lan *of, const struct card *cards)
 {
-	EVENTUALLY(says(show, expected));
+	(void)atomic_compare_exchange_strong(&thread, &(int){PAUSING}, PAUSED);
+	while (thread == PAUSED)
+		(void)usleep(PAUSE_US);
+	return __real_lan_solicit_departed(of, cards);
+}
+
+/* A turn that is still setting up a device would repair the damage without a report. */
+static void damage_between_turns(const char *damage)
+{
+	thread = PAUSING;
+	hurry();
+	EVENTUALLY(thread == PAUSED);
 	(void)reported("");
 	reports[0] = '\0';
 	run(damage);
 	hurry();
+	thread = RUNNING;
+}
+
+/* The command @show prints @expected before and after @damage, and the repair is reported as @report. */
+static void is_restored(const char *damage, const char *report, const char *show, const char *expected)
+{
+	EVENTUALLY(says(show, expected));
+	damage_between_turns(damage);
 	EVENTUALLY(reported(report));
 	EVENTUALLY(says(show, expected));
 }
