@@ -139,6 +139,7 @@ class Guest(harness.ClusterCase):
 
 
 class WithoutHotPlug(harness.ClusterCase):
+    slow = True  # it needs the compiled test kernel
     needs_linux = True
     nodes = 1
 
