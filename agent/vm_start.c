@@ -3,8 +3,11 @@
 #include "agent/vm_start.h"
 
 #include "agent/agent.h"
+#include "net/digest.h"
 #include "proto/resource/resource.h"
+#include "store/rewinds.h"
 
+#include <stdio.h>
 #include <string.h>
 
 struct inputs {
@@ -12,6 +15,21 @@ struct inputs {
 	struct vm_spec spec;
 	struct guests_start how;
 };
+
+/* A guest takes a new ID for a restore, so later releases must derive the same one. */
+static void derive_generation(struct store *store, const struct store_vm *vm, char ret[40])
+{
+	struct net_digest *digest = net_digest_new();
+	char hex[DIGEST_BYTES_MAX];
+	struct buf history = {0};
+
+	store_vm_history(store, vm, &history);
+	net_digest_add(digest, history.data, history.len);
+	net_digest_end(digest, hex);
+	(void)snprintf(ret, 40, "%.8s-%.4s-%.4s-%.4s-%.12s", hex, hex + 8, hex + 12, hex + 16, hex + 20);
+	(void)net_digest_free(digest);
+	buf_free(&history);
+}
 
 static void collect(const struct agent *agent, const struct store_vm *vm, struct inputs *ret)
 {
@@ -30,7 +48,10 @@ static void collect(const struct agent *agent, const struct store_vm *vm, struct
 	for (size_t i = 0; i < cards.n; i++)
 		memcpy(ret->spec.networks[i].mac, cards.v[i].mac, sizeof ret->spec.networks[i].mac);
 	ret->how.has_fixed_layout = ret->spec.hardware >= VM_HARDWARE_FIXED_LAYOUT;
-	ret->how.has_baseline_cpu = strcmp(ret->spec.cpu, "baseline") == 0;
+	ret->how.cpu_level = vm_cpu_level(ret->spec.cpu);
+	text_fit(ret->row.spec.machine, sizeof ret->row.spec.machine, vm_machine(ret->spec.hardware, vm->spec.machine));
+	if (ret->spec.hardware >= VM_HARDWARE_GENERATION)
+		derive_generation(agent->store, vm, ret->how.generation);
 }
 
 void vm_start_cb(void *ctx, const struct store_vm *vm)

@@ -93,6 +93,7 @@
 
 #define FEATURE_OPEN_MOVES 20 /* a migration can have no deadline */
 #define FEATURE_TOKEN_USE  20 /* a token has a time of issue, and its use can extend it */
+#define FEATURE_HARDWARE_4 20 /* hardware version 4, its generation ID, and the CPU models x86-64-v3 and v4 */
 #define FEATURE_FAILURES   20 /* where a VM has failed, and which nodes cannot run VMs (L66 to L68) */
 
 #define FEATURE_DELTAS       19 /* a recovery plan has an RPO, and sends deltas between its points */

@@ -91,7 +91,7 @@ missing=() missing_backports=()
 for p in "${want[@]}"; do is_installed "$p" || missing+=("$p"); done
 for p in "${want_backports[@]}"; do is_installed "$p" || missing_backports+=("$p"); done
 # Debian 12's own versions count as missing, because Kedge cannot use them.
-declare -A oldest=([libraft-dev]=0.22 [libvirt-dev]=9.2 [libvirt-daemon-driver-qemu]=9.2 [qemu-system-x86]=1:8)
+declare -A oldest=([libraft-dev]=0.22 [libvirt-dev]=9.2 [libvirt-daemon-driver-qemu]=10 [qemu-system-x86]=1:10)
 for p in "${want_backports[@]}"; do
 	if is_installed "$p" && dpkg --compare-versions "$(dpkg-query -W -f '${Version}' "$p")" lt "${oldest[$p]:-0}"; then
 		missing_backports+=("$p")

@@ -4,6 +4,7 @@
  */
 #include "hypervisor/domain_xml.h"
 
+#include "hypervisor/cpu_xml.h"
 #include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
 #include "hypervisor/qos_xml.h"
@@ -27,8 +28,8 @@
 #define AGENT_CHANNEL  "org.qemu.guest_agent.0"
 #define AGENT_SLOT     0x1e /* the guest agent's channel */
 
-#define LETTERS               26
-#define BASELINE_ADDRESS_BITS 39
+#define LETTERS       26
+#define DISCARD_BYTES 65536 /* Windows 11 cannot trim a virtio disk that reports single sectors */
 
 #define HEADS         16 /* QEMU's default geometry */
 #define SECTORS       63
@@ -42,6 +43,8 @@ static void add_identity(xmlNodePtr domain, const struct hypervisor_vm *vm, cons
 	attribute(domain, "type", place->type);
 	(void)child(domain, "name", "%s", vm->name);
 	(void)child(domain, "uuid", "%s", vm->uuid);
+	if (vm->generation[0])
+		(void)child(domain, "genid", "%s", vm->generation);
 	(void)child(domain, "title", "%s", place->title);
 	memory = child(domain, "memory", "%llu", (unsigned long long)vm->memory_bytes);
 	attribute(memory, "unit", "bytes");
@@ -65,97 +68,18 @@ static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm, const st
 	platform_add_firmware(os, &vm->platform, place->variables);
 }
 
-/* QEMU's default model lacks x86-64-v2, which RHEL 9 requires. Five-level paging is slow to emulate. */
-static void add_emulated_cpu(xmlNodePtr domain)
+/* The guest catches up on missed ticks. The HPET is slow to emulate, and keeps idle guests busy. */
+static void add_timers(xmlNodePtr clock)
 {
-	xmlNodePtr cpu = child(domain, "cpu", NULL), feature = child(cpu, "feature", NULL);
+	static const char *const timers[][3] = {
+		{"rtc", "tickpolicy", "catchup"}, {"pit", "tickpolicy", "delay"}, {"hpet", "present", "no"}};
 
-	attribute(cpu, "mode", "maximum");
-	attribute(feature, "policy", "disable");
-	attribute(feature, "name", "la57");
-}
+	for (size_t i = 0; i < ARRAY_LEN(timers); i++) {
+		xmlNodePtr timer = child(clock, "timer", NULL);
 
-static void add_cpu_features(xmlNodePtr cpu, const char *policy, const char *const *names)
-{
-	for (; *names; names++) {
-		xmlNodePtr feature = child(cpu, "feature", NULL);
-
-		attribute(feature, "policy", policy);
-		attribute(feature, "name", *names);
+		attribute(timer, "name", timers[i][0]);
+		attribute(timer, timers[i][1], timers[i][2]);
 	}
-}
-
-static bool is_intel(void)
-{
-#ifdef __x86_64__
-	return __builtin_cpu_is("intel");
-#else
-	return false;
-#endif
-}
-
-/* KVM emulates Intel's ARCH_CAPABILITIES register on AMD too, where Windows does not expect it and can crash. */
-static void add_host_cpu(xmlNodePtr domain)
-{
-	static const char *const intel_only[] = {"arch-capabilities", NULL};
-	xmlNodePtr cpu = child(domain, "cpu", NULL);
-
-	attribute(cpu, "mode", "host-passthrough");
-	attribute(cpu, "migratable", "on");
-	if (!is_intel())
-		add_cpu_features(cpu, "disable", intel_only);
-}
-
-/* What current microcode offers on the vendor's older CPUs too. A guest never migrates between vendors. */
-static const char *const *speculation_controls(void)
-{
-	static const char *const amd[] = {"ibpb", "virt-ssbd", NULL};
-	static const char *const intel[] = {"spec-ctrl", "ssbd", "md-clear", NULL};
-
-	return is_intel() ? intel : amd;
-}
-
-/* x86-64-v2. libvirt's own check would trip over svm, which its definition of qemu64 has and QEMU's has not. Without
- * the check, QEMU omits what the host lacks, so the additions of version 3 never prevent a start. */
-static void add_baseline_cpu(xmlNodePtr domain, bool is_version_3, bool is_kvm)
-{
-	static const char *const v2[] = {"cx16", "lahf_lm", "pni", "popcnt", "sse4.1", "sse4.2", "ssse3", NULL};
-	static const char *const crypto[] = {"aes", "pclmuldq", NULL}, *const nested[] = {"svm", NULL};
-	xmlNodePtr cpu = child(domain, "cpu", NULL);
-
-	attribute(cpu, "mode", "custom");
-	attribute(cpu, "check", "none");
-	attribute(child(cpu, "model", "qemu64"), "fallback", "forbid");
-	add_cpu_features(cpu, "require", v2);
-	add_cpu_features(cpu, "disable", nested);
-	if (is_version_3)
-		add_cpu_features(cpu, "require", crypto);
-	if (is_version_3 && is_kvm)
-		add_cpu_features(cpu, "require", speculation_controls());
-}
-
-/* QEMU's default of 40 bits exceeds what many Core and Atom CPUs have, and it reports 40 on those too. */
-static void limit_address_width(xmlNodePtr cpu, const struct hypervisor_vm *vm)
-{
-	const uint64_t memory_max = 1ULL << (BASELINE_ADDRESS_BITS - 2);
-	xmlNodePtr width;
-
-	if (vm->memory_bytes > memory_max || vm->platform.qos.max_memory > memory_max || vm->hostdevs.n > 0)
-		return;
-	width = child(cpu, "maxphysaddr", NULL);
-	attribute(width, "mode", "emulate");
-	number_attribute(width, "bits", BASELINE_ADDRESS_BITS);
-}
-
-/* Desktop editions of Windows use one or two sockets. The cores include those that can be hot-plugged. */
-static void add_topology(xmlNodePtr cpu, const struct hypervisor_vm *vm)
-{
-	xmlNodePtr topology = child(cpu, "topology", NULL);
-	uint32_t wanted = vm->platform.sockets, sockets = wanted && qos_all_vcpus(vm) % wanted == 0 ? wanted : 1;
-
-	number_attribute(topology, "sockets", sockets);
-	number_attribute(topology, "cores", qos_all_vcpus(vm) / sockets);
-	number_attribute(topology, "threads", 1);
 }
 
 /* ACPI and APIC: without them virtio disks hang in the guest, and the power button reaches nobody. */
@@ -165,18 +89,13 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 
 	(void)child(features, "acpi", NULL);
 	(void)child(features, "apic", NULL);
-	if (vm->has_baseline_cpu) {
-		add_baseline_cpu(domain, vm->platform.is_version_3, is_kvm);
-		limit_address_width(find_child(domain, "cpu"), vm);
-	} else if (is_kvm) {
-		add_host_cpu(domain);
-	} else {
-		add_emulated_cpu(domain);
-	}
-	if (vm->platform.is_version_3 || vm->platform.sockets > 1)
-		add_topology(find_child(domain, "cpu"), vm);
+	if (vm->platform.is_version_4 && vm->cpu_level && is_kvm) /* `host` includes it */
+		attribute(child(features, "pvspinlock", NULL), "state", "on");
+	cpu_add(domain, vm, is_kvm);
 	clock = child(domain, "clock", NULL);
 	attribute(clock, "offset", vm->platform.has_local_clock ? "localtime" : "utc");
+	if (vm->platform.is_version_4)
+		add_timers(clock);
 	platform_add_features(domain, features, clock, &vm->platform);
 	(void)child(domain, "on_poweroff", "destroy");
 	(void)child(domain, "on_reboot", "restart");
@@ -236,6 +155,11 @@ static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *dis
 	if (is_sata)
 		platform_add_sata_port(node, i);
 	return node;
+}
+
+static void add_discard_granularity(xmlNodePtr disk)
+{
+	number_attribute(child(disk, "blockio", NULL), "discard_granularity", DISCARD_BYTES);
 }
 
 void domain_add_geometry(xmlNodePtr disk, uint64_t size)
@@ -439,6 +363,8 @@ static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *v
 
 		node = i < vm->n_disks ? add_disk(devices, &vm->disks[i], i, is_sata, place)
 				       : add_seed(devices, vm->seed, i);
+		if (vm->platform.is_version_4 && i < vm->n_disks && !is_sata)
+			add_discard_granularity(node);
 		if (vm->is_prepared && i < vm->n_disks)
 			domain_add_geometry(node, vm->disks[i].size);
 		if (vm->has_fixed_layout && !is_sata)
@@ -559,7 +485,8 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 	return ret;
 }
 
-char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned bus, const struct domain_place *place)
+char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned bus, bool is_version_4,
+		  const struct domain_place *place)
 {
 	xmlDocPtr doc = xmlNewDoc(BAD_CAST "1.0");
 	xmlNodePtr devices = xmlNewNode(NULL, BAD_CAST "devices"), node;
@@ -568,6 +495,8 @@ char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned 
 	CHECK(doc && devices);
 	(void)xmlDocSetRootElement(doc, devices);
 	node = add_disk(devices, disk, letter, false, place);
+	if (is_version_4)
+		add_discard_granularity(node);
 	add_address(node, bus, 0, 0);
 	ret = dump(node);
 	xmlFreeDoc(doc);

@@ -29,7 +29,8 @@ struct domain_place {
 char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *place);
 
 /* [any] The part of it that is one virtio disk behind the root port @bus, to be freed. @letter is 0 for vda. */
-char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned bus, const struct domain_place *place);
+char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned bus, bool is_version_4,
+		  const struct domain_place *place);
 
 /* [any] The name of virtio disk @i: vda to vdz, and then vdaa; and the reverse. */
 #define DOMAIN_TARGET_BYTES sizeof "vdaa"

@@ -2,6 +2,7 @@
  * Probes KVM and QEMU on a thread of its own, and repeats that until the configured accelerator works. */
 #include "hypervisor/internal.h"
 
+#include "hypervisor/cpu_xml.h"
 #include "hypervisor/probe.h"
 
 #include <errno.h>
@@ -99,6 +100,7 @@ static void attempt(struct hypervisor *h, struct hypervisor_event *ev)
 		xml = capabilities_of(h, "qemu", ev->text, sizeof ev->text);
 	ev->code = xml || h->is_test ? 0 : -ENOTSUP;
 	(void)snprintf(ev->accel, sizeof ev->accel, "%s", is_kvm ? "kvm" : "tcg");
+	ev->cpu_level = cpu_host_level(is_kvm);
 	describe(xml, ev);
 	free(xml);
 }

@@ -94,7 +94,8 @@ static bool plug(const struct hypervisor *h, const struct disks *d, const struct
 		refuse(ev, reason);
 	if (reason || disk->size == 0)
 		return false;
-	xml = domain_disk(disk, free_letter(d->definition), free_port(d->definition), &place);
+	xml = domain_disk(disk, free_letter(d->definition), free_port(d->definition),
+			  running_text(d->definition, NULL, "../genid"), &place);
 	rc = virDomainAttachDeviceFlags(d->dom, xml, VIR_DOMAIN_AFFECT_LIVE);
 	if (rc < 0)
 		running_failed(ev);

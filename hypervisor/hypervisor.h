@@ -16,9 +16,9 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        21
+#define HYPERVISOR_VERSION        22
 #define HYPERVISOR_STAMP_BYTES    176
-#define HYPERVISOR_MACHINE        "pc-q35-7.2" /* the newest that QEMU of Debian 12 and 13 both have */
+#define HYPERVISOR_MACHINE        "pc-q35-7.2" /* of hardware versions 1 to 3 */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
 #define HYPERVISOR_FIRMWARE_PROGRAM "kedge-firmware"
@@ -106,8 +106,10 @@ struct hypervisor_platform {
 	uint32_t volume_slots;
 	char bios_uuid[40]; /* "": the domain's */
 	bool is_version_3;  /* of the hardware, or later: one socket, more CPU flags, the 2023 secure boot CAs */
-	bool stays_off;     /* on-shutdown: stop */
-	size_t n_boot;      /* 0: the disk, then the CD-ROM */
+	bool is_version_4;  /* or later: a generation ID, the usual timers, a discard granularity */
+	bool hides_nesting;
+	bool stays_off; /* on-shutdown: stop */
+	size_t n_boot;  /* 0: the disk, then the CD-ROM */
 	enum hypervisor_boot boot[HYPERVISOR_BOOT_DEVICES];
 	size_t n_drives;
 	char media[VM_CDROMS_MAX][PATH_BYTES_MAX]; /* "": the drive is empty */
@@ -137,7 +139,8 @@ struct hypervisor_vm {
 	bool has_fixed_layout; /* every NIC slot is reserved; otherwise libvirt assigns free ones to disks */
 	bool is_prepared;      /* for start(): its disks are not served yet, so QEMU must not read them (V38) */
 	uint32_t vcpus;
-	bool has_baseline_cpu;
+	uint32_t cpu_level;                 /* of x86-64; 0: the node's own CPU */
+	char generation[40];                /* the VM generation ID, or "" */
 	char stamp[HYPERVISOR_STAMP_BYTES]; /* an alias for libvirt that appears in QEMU's arguments; or "" */
 	uint64_t memory_bytes;
 	char kernel[PATH_BYTES_MAX]; /* absolute */
@@ -221,7 +224,8 @@ struct hypervisor_event {
 	bool was_suspended; /* RESUMED */
 	int32_t pid;
 	char accel[8];
-	char version[64]; /* READY: "QEMU 10.0.2, libvirt 11.3.0" */
+	uint32_t cpu_level; /* READY: the highest x86-64 level that guests can have */
+	char version[64];   /* READY: "QEMU 10.0.2, libvirt 11.3.0" */
 	char text[256];
 	uint64_t sizes[VM_PLUGGED_MAX]; /* STARTED, RESIZED: of its disks, as they were told with the request */
 	struct hypervisor_cards cards;  /* STARTED, CARDS: likewise */

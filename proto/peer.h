@@ -205,6 +205,7 @@ struct peer_node_info {
 	bool is_last_resort;               /* it is draining, but takes VMs that have no other node */
 	bool disk_is_dead;                 /* the one with its replicas is unreadable or read-only */
 	bool has_leased_address;
+	uint32_t cpu_level; /* the highest x86-64 level that its guests can have; 0: not reported */
 };
 
 /* What the owner sees of an instance. */
@@ -225,6 +226,7 @@ enum peer_pending {
 	PENDING_SECURE_BOOT = 1 << 2,
 	PENDING_DISK = 1 << 3,    /* a disk of its definition is on its way, and needs no restart */
 	PENDING_NO_SLOT = 1 << 4, /* a disk or an attached volume cannot be plugged in */
+	PENDING_HARDWARE = 1 << 5,
 };
 
 /* What a VM or a volume waits for on this node, or what is wrong with a network there, in words. */

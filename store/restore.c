@@ -2,6 +2,7 @@
  * Volumes that are filled from a backup, and the removal of what an unsuccessful restore has created. */
 #include "store/internal.h"
 #include "store/deleted.h"
+#include "store/rewinds.h"
 
 #include <string.h>
 
@@ -129,6 +130,7 @@ void store_lock_volume(struct store *s, const char *id, const struct msgpack_obj
 		  " ON CONFLICT(volume) DO UPDATE SET digest='', format=?3, filled=0",
 		  "sss", id, name, BACKUP_SOURCE_FORMAT);
 	sql_write(&s->q, "DELETE FROM restoring WHERE volume=?", "s", id);
+	store_rewind_note(s, id);
 }
 
 static bool may_begin(struct store *s, const struct command_restore_begin *c, struct store_vm *ret_vm,

@@ -121,6 +121,8 @@ const char store_schema[] =
 	" role INTEGER NOT NULL, epoch INTEGER NOT NULL, synced_epoch INTEGER NOT NULL,"
 	" PRIMARY KEY(volume, replica)) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS key_ids(volume TEXT PRIMARY KEY, key_id TEXT NOT NULL) WITHOUT ROWID;"
+	/* store/rewinds.h (level 20). */
+	"CREATE TABLE IF NOT EXISTS rewinds(volume TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;"
 	/* store/findings.h (level 10). */
 	"CREATE TABLE IF NOT EXISTS findings(volume TEXT PRIMARY KEY, undecided INTEGER NOT NULL,"
 	" unreadable INTEGER NOT NULL, nodes INTEGER NOT NULL, repaired INTEGER NOT NULL, counter INTEGER NOT NULL,"
@@ -271,6 +273,7 @@ const char *const store_hashed_20[] = {
 	"SELECT uuid, name, project, entry, role, bytes, erase_at, snapshots, source_flags FROM deleted_vms ORDER BY 1",
 	"SELECT uuid, position, volume, erases FROM deleted_disks ORDER BY 1, 2",
 	"SELECT volume, replica, node, role, epoch, synced_epoch FROM absent ORDER BY 1, 2",
+	"SELECT volume, at FROM rewinds ORDER BY 1",
 	"SELECT volume, key_id FROM key_ids ORDER BY 1",
 	"SELECT vm, once, repeatedly, longest_run FROM failures ORDER BY 1",
 	"SELECT node, failing_gen, uuid FROM failing_nodes ORDER BY 1",

@@ -204,6 +204,7 @@ static const struct table {
 	{"refs", 1, on_reference},
 	{"replicas", 0, on_volume_part},
 	{"resources", 1, on_resource},
+	{"rewinds", 0, on_volume_part},
 	{"rooms", 0, on_volume_part},
 	{"seals", 0, on_volume_part},
 	{"sessions", 0, NULL},

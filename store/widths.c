@@ -112,6 +112,7 @@ static const struct store_width widths[] = {
 	{"restoring", "job", 1, NAME_BYTES_MAX},
 	{"restoring", "vm", 3, NAME_BYTES_MAX},
 	{"restoring", "uuid", 4, UUID_BYTES},
+	{"rewinds", "volume", 0, VOLUME_NAME_ID},
 	{"rooms", "volume", 0, VOLUME_NAME_ID},
 	{"seals", "volume", 0, VOLUME_NAME_ID},
 	{"shutdowns", "vm", 0, NAME_BYTES_MAX},

@@ -77,7 +77,7 @@ int apply_guest(struct api *api, struct applying *a, const struct msgpack_object
 	int rc;
 
 	read_result(api->store, doc, vm, spec);
-	node_resolve_rules(api->node, &spec->placement, &a->places.vm.rules);
+	node_resolve_rules(api->node, &spec->placement, spec->cpu, &a->places.vm.rules);
 	a->places.is_protected = spec->protect;
 	error = health_check_validate(spec);
 	rc = error ? err_set_in(e, PROTO_E_INVALID, "ha.check", "ha.check: %s", error) : check_network_config(spec, e);

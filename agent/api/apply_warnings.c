@@ -107,6 +107,7 @@ void apply_warn(struct api *api, const struct msgpack_object *doc, const struct 
 		warn_of_container(api, v->name, image, &spec->container, effects);
 	if (strcmp(spec->cpu, "baseline") == 0 && strcmp(image, NEEDS_X86_64_V3) == 0)
 		effect_add(effects, EFFECT_WARNING, "vm", v->name,
-			   "cannot boot %s, which needs x86-64-v3, with cpu: baseline; use cpu: host", image);
+			   "cannot boot %s, which needs x86-64-v3, with cpu: baseline; use cpu: x86-64-v3 or host",
+			   image);
 	free(old);
 }

@@ -36,7 +36,7 @@ static node_id_t find_target(struct api *api, const struct store_vm *vm, struct 
 	struct vm_spec *spec = xcalloc(1, sizeof *spec);
 
 	spec_of_vm(api->store, vm->spec.name, spec);
-	wish.is_baseline = strcmp(spec->cpu, "baseline") == 0;
+	wish.is_baseline = vm_cpu_level(spec->cpu) > 0;
 	free(spec);
 	return node_migration_target(api->node, vm, &wish, ret_reason);
 }

@@ -46,7 +46,7 @@ static void warn_of_selectors(const struct node *node, const struct vm_proposal 
 	if (count > 1)
 		buf_printf(warning, " and %zu more", count - 1);
 	if (count > 0)
-		buf_printf(warning, "; check nodes, zones and node-labels");
+		buf_printf(warning, "; check nodes, zones and node-labels, and cpu");
 }
 
 /* The VMs may belong to other projects, so they are not named. */
@@ -85,7 +85,7 @@ static void resolve_again(const struct node *supposed, const struct msgpack_obje
 
 	for (size_t i = 0; i < n; i++) {
 		note_read(&vm_kind, apply_find(documents, "vm", proposals[i].rules.name), spec);
-		node_resolve_rules(supposed, &spec->placement, &proposals[i].rules);
+		node_resolve_rules(supposed, &spec->placement, spec->cpu, &proposals[i].rules);
 	}
 	free(spec);
 }

@@ -35,6 +35,8 @@ void platform_of(struct store *store, struct images *images, const char *vm, str
 					    .sockets = spec->sockets,
 					    .volume_slots = spec->volume_slots,
 					    .is_version_3 = spec->hardware >= VM_HARDWARE_ONE_SOCKET,
+					    .is_version_4 = spec->hardware >= VM_HARDWARE_GENERATION,
+					    .hides_nesting = spec->hardware >= VM_HARDWARE_GENERATION && !spec->nested,
 					    .qos = qos_of(spec),
 					    .stays_off = strcmp(spec->on_shutdown, "stop") == 0,
 					    .n_boot = spec->n_boot_order,

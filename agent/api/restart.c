@@ -12,7 +12,7 @@
 static const struct {
 	const char *field;
 	enum peer_pending bit;
-} bits[] = {{"networks", PENDING_NETWORKS}, {"secure-boot", PENDING_SECURE_BOOT}};
+} bits[] = {{"networks", PENDING_NETWORKS}, {"secure-boot", PENDING_SECURE_BOOT}, {"hardware", PENDING_HARDWARE}};
 
 /* The argument behind @option; NULL: it is not there. */
 static const char *value_of(const struct buf *args, const char *option)
@@ -185,6 +185,8 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 	} signs[] = {
 		{platform->sockets > 1 ? "sockets" : "hardware", topology,
 		 platform->is_version_3 || platform->sockets > 1},
+		{"hardware", "\"driver\":\"vmgenid\"", platform->is_version_4},
+		{"nested", ",vmx=off", platform->hides_nesting},
 		{"bios-uuid", uuid, platform->bios_uuid[0] != '\0'},
 		{"firmware", ",pflash0=", platform->is_uefi},
 		{"secure-boot", "property=secure,value=on", platform->has_secure_boot},

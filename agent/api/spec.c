@@ -38,16 +38,31 @@ int spec_note(const struct kind *k, const struct buf *old, const struct msgpack_
 	return rc;
 }
 
-void spec_show(struct api *api, const struct kind *k, const char *name, struct pack *p)
+static void show(struct api *api, const struct kind *k, const char *name, const char *machine, struct pack *p)
 {
+	uint64_t hardware = 0;
 	struct unpack u = {0};
 	struct buf note = {0};
 
 	if (store_spec(api->store, kind_name(k), name, &note))
 		(void)store_unpack(&u, &note);
+	if (machine) {
+		(void)unpack_u64(unpack_key(u.root, "hardware"), &hardware);
+		pack_kv_str(p, "machine", vm_machine(hardware, machine));
+	}
 	note_show(k, u.root, p);
 	unpack_free(&u);
 	buf_free(&note);
+}
+
+void spec_show(struct api *api, const struct kind *k, const char *name, struct pack *p)
+{
+	show(api, k, name, NULL, p);
+}
+
+void spec_show_vm(struct api *api, const struct store_vm *vm, struct pack *p)
+{
+	show(api, &vm_kind, vm->spec.name, vm->spec.machine, p);
 }
 
 /* What the table `specs` has, or will have when @doc is applied; NULL: no document. */

@@ -18,6 +18,8 @@ int spec_note(const struct kind *k, const struct buf *old, const struct msgpack_
 
 /* [loop] Into a map that has begun, pack what the table `specs` has of the @k called @name. */
 void spec_show(struct api *api, const struct kind *k, const char *name, struct pack *p);
+/* [loop] Also packs `machine`. */
+void spec_show_vm(struct api *api, const struct store_vm *vm, struct pack *p);
 
 /* [loop] Into a map that has begun, pack what @doc changes of a VM that is there: `fields`, and `restart`: does it run,
  * and has some of that only when it starts anew? @v is what was read of @doc. Returns `restart`. */

@@ -80,7 +80,7 @@ static size_t list_settings(struct store *store, const char *vm, const struct vm
 		buf_printf(&value, "%s ", spec->boot_order[i].device);
 	ret[n++] = setting_of("boot-order", &value);
 	(void)store_vm_seed(store, vm, &value, &value);
-	buf_printf(&value, "%s", spec->cloud_init.network_config);
+	buf_printf(&value, "%s%s", spec->cloud_init.network_config, spec->dhcp_by_mac ? "dhcp-by-mac" : "");
 	ret[n++] = setting_of("cloud-init", &value);
 	for (size_t i = 0; i < spec->login.n_ssh_keys; i++)
 		buf_printf(&value, "%s %s\n", spec->login.user, spec->login.ssh_keys[i].key);

@@ -136,6 +136,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_u64(p, "memory_free_bytes", node_memory_free(api->node, node->node, v.status.info.memory_bytes));
 	pack_kv_u64(p, "cpus", v.status.info.cpus);
 	pack_kv_str(p, "accel", v.status.info.accel);
+	pack_kv_str(p, "best_cpu", v.status.info.cpu_level ? vm_cpu_name(v.status.info.cpu_level) : NULL);
 	pack_kv_str(p, "version", v.status.info.version);
 	pack_kv_str(p, "guard", store_node_is_witness(node) ? "none" : guard_of(&v.status));
 	pack_kv_bool(p, "engine", v.status.info.has_engine);
@@ -287,7 +288,6 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 		shutdown_pack(api, vm, p);
 		declared_pack(api, vm, p);
 	}
-	pack_kv_str(p, "machine", vm->spec.machine);
 	store_vm_answers(api->store, vm, answers);
 	pack_kv_str(p, "answers_at", answers[0] ? answers : NULL);
 	pack_kv_str(p, "since", since);
@@ -295,7 +295,7 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_str(p, "next_start", live.restart[0] ? live.restart : NULL);
 	pack_key(p, "migration");
 	migration_pack(api, vm, p);
-	spec_show(api, &vm_kind, vm->spec.name, p);
+	spec_show_vm(api, vm, p);
 	pack_end(p);
 }
 

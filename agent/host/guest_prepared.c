@@ -89,6 +89,7 @@ bool guests_describe(struct guests *g, const struct store_vm *vm, const struct g
 	buf_printf(ret, "%s\n%s\n%s\n%s\n%s\n%u %llu %u\n%s\n%s\n%s\n", v.uuid, v.stamp, v.project, v.machine,
 		   g->info.accel, v.vcpus, (unsigned long long)v.memory_bytes, store_level(g->health.store), v.kernel,
 		   v.initrd, v.cmdline);
+	buf_printf(ret, "%s\n", v.generation);
 	for (size_t i = 0; i < v.n_disks; i++)
 		buf_printf(ret, "%s %s %llu\n", v.disks[i].volume, v.disks[i].serial,
 			   (unsigned long long)v.disks[i].size);

@@ -62,7 +62,8 @@ void guest_define(const struct guests *g, const struct store_vm *vm, const struc
 	(void)snprintf(ret->seed, sizeof ret->seed, "%s", how->seed);
 	memcpy(ret->stamp, how->stamp, sizeof ret->stamp);
 	ret->has_fixed_layout = how->has_fixed_layout;
-	ret->has_baseline_cpu = how->has_baseline_cpu;
+	ret->cpu_level = how->cpu_level;
+	memcpy(ret->generation, how->generation, sizeof ret->generation);
 	g->platform_of(g->platform_ctx, ret->name, &ret->platform);
 	(void)g->hostdevs_of(g->platform_ctx, ret->name, &ret->hostdevs);
 	add_disks(g, vm, volumes, ret);

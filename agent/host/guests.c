@@ -178,6 +178,7 @@ static void ready(struct guests *g, const struct hypervisor_event *ev)
 		return;
 	}
 	g->info.runs_vms = true;
+	g->info.cpu_level = ev->cpu_level;
 	memcpy(g->info.accel, ev->accel, sizeof g->info.accel);
 	memcpy(g->info.version, ev->version, sizeof g->info.version);
 	log_info("hypervisor: %s, accelerator %s", ev->version, ev->accel);

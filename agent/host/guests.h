@@ -76,7 +76,9 @@ struct vm_size guests_live_size(struct guests *g, const char *vm, uint64_t gen);
 struct guests_start {
 	const char *seed; /* the path of its disk for cloud-init, or ""; NULL: missing, so nothing is prepared */
 	char stamp[HYPERVISOR_STAMP_BYTES];
-	bool has_fixed_layout, has_baseline_cpu;
+	char generation[40];
+	uint32_t cpu_level;
+	bool has_fixed_layout;
 	const char *incoming; /* the description of the running guest that it receives; NULL: it boots */
 };
 

@@ -17,10 +17,13 @@ bool network_config_is_required(const struct vm_spec *vm)
 	return false;
 }
 
-static void write_dhcp(unsigned metric, bool use_dns, struct buf *ret)
+/* By default, systemd-networkd derives its identity from /etc/machine-id, which a copy shares with its original. */
+static void write_dhcp(const struct vm_spec *vm, unsigned metric, bool use_dns, struct buf *ret)
 {
 	buf_printf(ret, "    dhcp4: true\n    dhcp4-overrides: {route-metric: %u%s}\n", metric,
 		   use_dns ? "" : ", use-dns: false");
+	if (vm->hardware >= VM_HARDWARE_GENERATION || vm->dhcp_by_mac)
+		buf_printf(ret, "    dhcp-identifier: mac\n");
 }
 
 /* Older releases of cloud-init reject "to: default". */
@@ -40,15 +43,17 @@ static void write_list(const char *key, const struct dns_entry *entries, size_t 
 		buf_printf(ret, "      - \"%s\"\n", entries[i].text);
 }
 
-static void write_nic(const struct vm_card *nic, unsigned position, struct buf *ret)
+static void write_nic(const struct vm_spec *vm, unsigned position, struct buf *ret)
 {
+	const struct vm_card *nic = &vm->networks[position - 1];
+
 	buf_printf(ret, "  enp%us0:\n    match: {macaddress: \"%s\"}\n", VM_CARD_BUS(nic->slot), nic->mac);
 	if (position > 1)
 		buf_printf(ret, "    optional: true\n");
 	if (nic->prefix)
 		write_static(nic, position * METRIC_STEP, ret);
 	else
-		write_dhcp(position * METRIC_STEP, nic->n_dns == 0, ret);
+		write_dhcp(vm, position * METRIC_STEP, nic->n_dns == 0, ret);
 	if (nic->n_dns || nic->n_search)
 		buf_printf(ret, "    nameservers:\n");
 	write_list("addresses", nic->dns, nic->n_dns, ret);
@@ -61,7 +66,7 @@ void network_config_write(const struct vm_spec *vm, struct buf *ret)
 
 	buf_printf(ret, "version: 2\nethernets:\n");
 	for (unsigned i = 0; i < vm->n_networks; i++) {
-		write_nic(&vm->networks[i], i + 1, ret);
+		write_nic(vm, i + 1, ret);
 		used |= 1U << vm->networks[i].slot;
 	}
 	/* Empty slots are configured in advance, by their predictable names, so that a hot-plugged NIC comes up. */
@@ -69,6 +74,6 @@ void network_config_write(const struct vm_spec *vm, struct buf *ret)
 		if (used & 1U << slot)
 			continue;
 		buf_printf(ret, "  enp%us0:\n    optional: true\n", slot);
-		write_dhcp((VM_CARDS_RESERVED + slot) * METRIC_STEP, true, ret);
+		write_dhcp(vm, (VM_CARDS_RESERVED + slot) * METRIC_STEP, true, ret);
 	}
 }

@@ -13,6 +13,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#define BLANK_SECTORS 2048
+
 static void path_of(const char *dir, const char *vm, char ret[PATH_BYTES_MAX])
 {
 	(void)snprintf(ret, PATH_BYTES_MAX, "%.900s/run/%s.cidata", dir, vm);
@@ -42,7 +44,14 @@ static bool wants_network_config(const struct vm_spec *spec, const struct buf *m
 
 	if (network_config_is_required(spec))
 		return true;
-	return spec->hardware >= VM_HARDWARE_FIXED_LAYOUT && !memmem(meta_data->data, meta_data->len, key, strlen(key));
+	return (spec->hardware >= VM_HARDWARE_FIXED_LAYOUT || spec->dhcp_by_mac) &&
+	       !memmem(meta_data->data, meta_data->len, key, strlen(key));
+}
+
+/* Windows loads its virtio driver at boot only after it has seen such a disk. */
+static bool needs_virtio_disk(const struct vm_spec *spec)
+{
+	return spec->hardware >= VM_HARDWARE_GENERATION && spec->hyperv && strcmp(spec->devices, "compatible") == 0;
 }
 
 void seed_file_content(struct store *store, const struct store_vm *vm, const struct vm_spec *spec, struct buf *ret)
@@ -62,6 +71,9 @@ void seed_file_content(struct store *store, const struct store_vm *vm, const str
 			network_config_write(spec, &network_config);
 		vendor_data_write(&spec->login, network_config.len > 0, &vendor_data);
 		seed_make(&user_data, &meta_data, &vendor_data, &network_config, ret);
+	} else if (needs_virtio_disk(spec)) {
+		for (size_t i = 0; i < BLANK_SECTORS; i++)
+			buf_append(ret, (const char[512]){0}, 512);
 	}
 	buf_free(&user_data);
 	buf_free(&meta_data);

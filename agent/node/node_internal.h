@@ -189,6 +189,7 @@ struct node_rules {
 	struct placement_policy_spec *policy;
 	struct node_profile_spec *profiles[NODES_MAX + 1];
 	node_set_t zones[NODES_MAX + 1];
+	uint32_t cpu_levels[NODES_MAX + 1]; /* as last reported to this node; 0: unknown */
 	size_t n_vms;
 	struct vm_rules *vms;           /* in the order of the node's VMs */
 	struct scheduler_rules *linked; /* likewise */
@@ -434,6 +435,8 @@ void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
 void node_rules_init(struct node *n);
 void node_rules_free(struct node *n);
 void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new);
+/* After a report of @node. */
+void node_rules_follow_cpu(struct node *n, node_id_t node);
 
 /* node_rules_link.c */
 /* [any] Resolve the groups and dependencies among @n VMs, separately for each project. */

@@ -182,6 +182,7 @@ static void receive_info(struct node *n, node_id_t from, struct peer_node_info *
 	buf_append(&l->devices, info->devices.p, info->devices.n);
 	l->info.devices = (struct message_bin){l->devices.data, l->devices.len};
 	node_volumes_heard(n, from);
+	node_rules_follow_cpu(n, from);
 }
 
 static void receive_req(struct node *n, node_id_t from, const struct peer_lease_req *req)
@@ -381,6 +382,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.can_run = is_up && l->info.runs_vms && !node_holds_vms(n),
 			.memory_bytes = l->info.memory_bytes,
 			.cpus = l->info.cpus,
+			.cpu_level = l->info.cpu_level,
 			.cpu_model = l->info.cpu_model,
 			.devices = node_ready_devices(n, n->nodes[i].node),
 			.zone = node_zone(n, n->nodes[i].node),

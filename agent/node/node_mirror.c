@@ -60,6 +60,7 @@ static void transfer_peer(struct transfer *t, struct node *n, node_id_t id)
 	l->networks = kept.networks;
 	l->doubts = kept.doubts;
 	l->devices = kept.devices;
+	node_rules_follow_cpu(n, id);
 	transfer_reports(t, n, id,
 			 (struct buf *[]){&l->volumes, &l->waits, &l->networks, &l->doubts, &l->devices, NULL});
 }

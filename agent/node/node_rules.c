@@ -79,7 +79,19 @@ static struct scheduler_group group_of(const struct vm_group *g)
 					.by_zone = strcmp(g->scope, "zone") == 0};
 }
 
-void node_resolve_rules(const struct node *n, const struct vm_placement *placement, struct vm_rules *ret)
+/* A node whose level is unknown gets no VM either, because it has not reported that it can run any. */
+static void exclude_by_cpu(const struct node_rules *r, struct vm_rules *vm)
+{
+	vm->own.excluded &= ~vm->own.lack_cpu;
+	vm->own.lack_cpu = 0;
+	for (node_id_t node = 1; vm->cpu_level && node <= NODES_MAX; node++)
+		if (r->cpu_levels[node] && r->cpu_levels[node] < vm->cpu_level)
+			vm->own.lack_cpu |= node_set_of(node) & ~vm->own.excluded;
+	vm->own.excluded |= vm->own.lack_cpu;
+}
+
+void node_resolve_rules(const struct node *n, const struct vm_placement *placement, const char *cpu,
+			struct vm_rules *ret)
 {
 	const struct vm_placement *p = placement;
 
@@ -102,11 +114,23 @@ void node_resolve_rules(const struct node *n, const struct vm_placement *placeme
 		if (!has_labels(node, p->prefer_labels, p->n_prefer_labels))
 			ret->own.avoided |= node_set_of(n->nodes[i].node);
 	}
+	ret->cpu_level = vm_cpu_level(cpu);
+	exclude_by_cpu(&n->rules, ret);
 }
 
 /* ---- reading ---- */
 
-/* For a VM, @ret is only its struct vm_placement. A missing object yields the defaults. */
+static void resolve_stored(const struct node *n, const struct msgpack_object *spec, struct vm_rules *ret)
+{
+	struct vm_placement placement;
+	char cpu[NAME_BYTES_MAX] = "";
+
+	placement_read(spec, &placement);
+	(void)unpack_str(unpack_key(spec, "cpu"), cpu, sizeof cpu);
+	node_resolve_rules(n, &placement, cpu, ret);
+}
+
+/* For a VM, @ret is its struct vm_rules. A missing object yields the defaults. */
 static void read_spec(const struct node *n, const struct kind *k, const char *name, void *ret)
 {
 	struct buf packed = {0};
@@ -116,7 +140,7 @@ static void read_spec(const struct node *n, const struct kind *k, const char *na
 			 store_unpack(&u, &packed);
 
 	if (k == &vm_kind)
-		placement_read(is_stored ? u.root : NULL, ret);
+		resolve_stored(n, is_stored ? u.root : NULL, ret);
 	else
 		note_read(k, is_stored ? u.root : NULL, ret);
 	unpack_free(&u);
@@ -152,14 +176,12 @@ static void read_cluster(struct node *n, const struct node_profile_spec *suppose
 
 static void read_vm(const struct node *n, const char name[NAME_BYTES_MAX], struct vm_rules *ret)
 {
-	struct vm_placement placement;
 	struct store_resource row;
 
 	(void)store_resource(n->config.store, vm_kind.name, name, &row);
 	memcpy(ret->name, name, sizeof ret->name);
 	memcpy(ret->project, row.project, sizeof ret->project);
-	read_spec(n, &vm_kind, name, &placement);
-	node_resolve_rules(n, &placement, ret);
+	read_spec(n, &vm_kind, name, ret);
 }
 
 static void visit_vm_cb(void *node, const struct resource_key *key, const struct store_resource *row,
@@ -167,7 +189,6 @@ static void visit_vm_cb(void *node, const struct resource_key *key, const struct
 {
 	struct node *n = node;
 	const struct store_vm *vm = node_find_vm(n, key->name);
-	struct vm_placement placement;
 	struct unpack u = {0};
 
 	if (vm && (spec.n == 0 || unpack_open(&u, spec.p, spec.n) == 0)) {
@@ -175,8 +196,7 @@ static void visit_vm_cb(void *node, const struct resource_key *key, const struct
 
 		memcpy(rules->name, vm->spec.name, sizeof rules->name);
 		memcpy(rules->project, row->project, sizeof rules->project);
-		placement_read(u.root, &placement);
-		node_resolve_rules(n, &placement, rules);
+		resolve_stored(n, u.root, rules);
 	}
 	unpack_free(&u);
 }
@@ -213,6 +233,34 @@ static bool has_rule(const struct vm_rules *vm)
 	       vm->own.is_preemptible || vm->own.spreads_replicas;
 }
 
+static void relink(struct node_rules *r)
+{
+	r->is_used = r->has_policy;
+	for (size_t i = 0; i < r->n_vms; i++)
+		r->is_used |= has_rule(&r->vms[i]);
+	if (r->is_used)
+		node_rules_link(r->vms, r->n_vms, r->linked);
+}
+
+void node_rules_follow_cpu(struct node *n, node_id_t node)
+{
+	uint32_t level = n->leader_nodes[node].info.cpu_level;
+	struct node_rules *r = &n->rules;
+	bool has_changed = false;
+
+	if (level == 0 || level == r->cpu_levels[node])
+		return;
+	r->cpu_levels[node] = level;
+	for (struct vm_rules *vm = r->vms; r->vms && vm < r->vms + r->n_vms; vm++) {
+		node_set_t before = vm->own.excluded;
+
+		exclude_by_cpu(r, vm);
+		has_changed |= vm->own.excluded != before;
+	}
+	if (has_changed)
+		relink(r);
+}
+
 void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new)
 {
 	struct node_rules *r = &n->rules;
@@ -232,11 +280,7 @@ void node_rules_refresh(struct node *n, bool is_first, bool vms_are_new)
 		if (row)
 			read_vm(n, row->spec.name, &r->vms[row - n->vms]);
 	}
-	r->is_used = r->has_policy;
-	for (size_t i = 0; i < r->n_vms; i++)
-		r->is_used |= has_rule(&r->vms[i]);
-	if (r->is_used)
-		node_rules_link(r->vms, r->n_vms, r->linked);
+	relink(r);
 }
 
 /* ---- predictions ---- */
@@ -251,6 +295,7 @@ struct node *node_suppose_profiles(const struct node *n, const struct node_profi
 	struct node *supposed = memcpy(xcalloc(1, sizeof *supposed), n, sizeof *n);
 
 	supposed->rules = (struct node_rules){0};
+	memcpy(supposed->rules.cpu_levels, n->rules.cpu_levels, sizeof n->rules.cpu_levels);
 	node_rules_init(supposed);
 	read_cluster(supposed, profiles, count);
 	for (const struct store_node *node = n->nodes; node < n->nodes + n->n_nodes; node++)

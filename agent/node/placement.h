@@ -16,6 +16,7 @@ struct vm_rules {
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char affinity[NAME_BYTES_MAX], anti_affinity[NAME_BYTES_MAX];
 	char after[VM_AFTER_MAX][NAME_BYTES_MAX];
+	uint32_t cpu_level;
 	struct scheduler_rules own;
 };
 
@@ -30,7 +31,8 @@ const struct node_profile_spec *node_profile(const struct node *n, node_id_t nod
 /* @node and the others in its zone. */
 node_set_t node_zone(const struct node *n, node_id_t node);
 /* Fill in all of @ret except the name and the project. */
-void node_resolve_rules(const struct node *n, const struct vm_placement *placement, struct vm_rules *ret);
+void node_resolve_rules(const struct node *n, const struct vm_placement *placement, const char *cpu,
+			struct vm_rules *ret);
 
 /* ---- leader only ---- */
 

@@ -98,6 +98,7 @@ static const struct {
 	[OBSTACLE_DRAINED] = {"drained", "is drained"},
 	[OBSTACLE_HYPERVISOR] = {"hypervisor", "cannot run VMs"},
 	[OBSTACLE_SELECTOR] = {"selector", "does not match the VM's placement nodes, zones or labels"},
+	[OBSTACLE_CPU] = {"cpu", "lacks features of the VM's CPU model"},
 	[OBSTACLE_ANTI_AFFINITY] = {"anti-affinity", "is excluded by another VM of the anti-affinity group"},
 	[OBSTACLE_AFFINITY] = {"affinity", "is not where the rest of the affinity group runs"},
 	[OBSTACLE_NETWORK] = {"network", "lacks one of the VM's networks"},

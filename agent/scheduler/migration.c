@@ -2,6 +2,8 @@
  * The target of a live migration. Other migrations reserve room here, but never against a failover. */
 #include "agent/scheduler/internal.h"
 
+#define OTHER_CPU(model) "has another CPU model; set cpu: " model " and restart the VM"
+
 static const struct scheduler_node *find_node(const struct scheduler_view *v, node_id_t node)
 {
 	for (size_t i = 0; i < v->n_nodes; i++)
@@ -60,8 +62,22 @@ static const char *disk_refusal(const struct scheduler_vm *vm, const struct sche
 	return scheduler_pools_fit(node, vm, false, 0) ? NULL : "has too little disk space for the replicas";
 }
 
-static const char *cpu_refusal(const struct scheduler_node *source, const struct scheduler_node *target,
-			       bool is_baseline)
+/* The best model that takes no node away from the VM. */
+static const char *advise_cpu(const struct scheduler_view *v, const struct scheduler_node *source,
+			      const struct scheduler_node *target)
+{
+	uint32_t level = source->cpu_level < target->cpu_level ? source->cpu_level : target->cpu_level;
+
+	for (size_t i = 0; i < v->n_nodes; i++)
+		if (v->nodes[i].cpu_level && v->nodes[i].cpu_level < level)
+			level = v->nodes[i].cpu_level;
+	if (level < 3)
+		return OTHER_CPU("baseline");
+	return level == 3 ? OTHER_CPU("x86-64-v3") : OTHER_CPU("x86-64-v4");
+}
+
+static const char *cpu_refusal(const struct scheduler_view *v, const struct scheduler_node *source,
+			       const struct scheduler_node *target, bool is_baseline)
 {
 	if (source->host == SCHEDULER_VOTE_ONLY) /* no report yet; the target compares the real CPUs in any case */
 		return NULL;
@@ -70,16 +86,16 @@ static const char *cpu_refusal(const struct scheduler_node *source, const struct
 	if (source->host == SCHEDULER_KVM && source->cpu_model >> 32 != target->cpu_model >> 32)
 		return "has a CPU of another vendor";
 	if (!is_baseline && source->host == SCHEDULER_KVM && source->cpu_model != target->cpu_model)
-		return "has another CPU model; set cpu: baseline and restart the VM";
+		return advise_cpu(v, source, target);
 	return NULL;
 }
 
-static const char *start_refusal(const struct scheduler_node *source, const struct scheduler_node *target,
-				 const struct scheduler_migration *m)
+static const char *start_refusal(const struct scheduler_view *v, const struct scheduler_node *source,
+				 const struct scheduler_node *target, const struct scheduler_migration *m)
 {
 	if (m->needs_replicas && source->disk_fails && target->disk_fails && !source->is_draining)
 		return "also has a failing disk";
-	return cpu_refusal(source, target, m->is_baseline);
+	return cpu_refusal(v, source, target, m->is_baseline);
 }
 
 static const char *rule_refusal(const struct scheduler_view *v, const struct scheduler_vm *vm, node_id_t to)
@@ -116,7 +132,7 @@ const char *scheduler_migration_refusal(const struct scheduler_view *v, const st
 		return "has too little free memory or too few vCPUs";
 	if (m->needs_replicas && !scheduler_has_disks(vm, to))
 		return "has no in-sync replica of its disks";
-	refusal = source && !m->has_begun ? start_refusal(source, target, m) : NULL;
+	refusal = source && !m->has_begun ? start_refusal(v, source, target, m) : NULL;
 	return refusal ? refusal : disk_refusal(vm, target);
 }
 

@@ -125,7 +125,7 @@ static bool is_apart(const struct choice *c, node_id_t node)
 enum scheduler_obstacle rules_obstacle(const struct choice *c, const struct scheduler_vm *vm, node_id_t node)
 {
 	if (vm->rules.excluded & node_set_of(node))
-		return OBSTACLE_SELECTOR;
+		return vm->rules.lack_cpu & node_set_of(node) ? OBSTACLE_CPU : OBSTACLE_SELECTOR;
 	if (c->repelled & node_set_of(node))
 		return OBSTACLE_ANTI_AFFINITY;
 	return vm->rules.affinity.is_hard && is_apart(c, node) ? OBSTACLE_AFFINITY : OBSTACLE_NONE;

@@ -17,7 +17,8 @@ struct scheduler_group {
 };
 
 struct scheduler_rules {
-	node_set_t excluded; /* by its selector */
+	node_set_t excluded; /* by its selector or its CPU model */
+	node_set_t lack_cpu; /* those of them that the selector allows */
 	node_set_t avoided;  /* they lack its preferred labels */
 	struct scheduler_group affinity, anti_affinity;
 	uint16_t project;
@@ -35,6 +36,7 @@ enum scheduler_obstacle {
 	OBSTACLE_DRAINED,
 	OBSTACLE_HYPERVISOR,
 	OBSTACLE_SELECTOR,
+	OBSTACLE_CPU,
 	OBSTACLE_ANTI_AFFINITY,
 	OBSTACLE_AFFINITY,
 	OBSTACLE_NETWORK,

@@ -480,6 +480,9 @@ static bool explain_rules(const struct layout *l, const struct scheduler_vm *vm,
 		(void)snprintf(ret, REASON_BYTES_MAX,
 			       "its %s with VM '%s' leaves no usable node; move or stop that VM, or relax the rule",
 			       scheduler_obstacle_code(rule), blocker->name);
+	else if (rule == OBSTACLE_CPU)
+		(void)snprintf(ret, REASON_BYTES_MAX,
+			       "no usable node has the features of its CPU model; set a lower cpu");
 	else if (rule != OBSTACLE_NONE)
 		(void)snprintf(ret, REASON_BYTES_MAX, "no node that its %s rule allows can run it; check its placement",
 			       scheduler_obstacle_code(rule));

@@ -49,6 +49,7 @@ struct scheduler_node {
 	uint32_t replicas;       /* that it has */
 	uint64_t memory_bytes;
 	uint32_t cpus;
+	uint32_t cpu_level; /* of x86-64; 0: unknown */
 	uint64_t cpu_model;
 	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
 	node_set_t zone;  /* the nodes in its zone; empty: it is a zone of its own */

@@ -193,7 +193,10 @@ static char *describe(const struct hypervisor_vm *vm)
 	buf_printf(&lines, "-m\nsize=%lluk\n-smp\n%u%s\n-append\n%s\n-cpu\n%s\n",
 		   (unsigned long long)(vm->memory_bytes >> 10), vm->vcpus,
 		   vm->platform.is_version_3 ? ",sockets=1,dies=1," : "", vm->cmdline,
-		   vm->has_baseline_cpu ? "baseline" : "host");
+		   vm->cpu_level ? "baseline" : "host");
+	if (vm->generation[0])
+		buf_printf(&lines, "\"driver\":\"vmgenid\"%s\n-genid\n%s\n",
+			   vm->platform.hides_nesting ? ",vmx=off" : "", vm->generation);
 	if (vm->kernel[0])
 		buf_printf(&lines, "-kernel\n%s\n", vm->kernel);
 	if (vm->initrd[0])

@@ -67,6 +67,23 @@ static void pack_stored(struct store *store, const char *kind, const char *name,
 	buf_free(&spec);
 }
 
+/* Earlier releases refuse hardware version 4, but keep any machine type. So a point has version 3 with the machine type
+ * of version 4: a second site with such a release runs the VM, and returns it unchanged. Returns the machine type. */
+static const char *pack_stored_vm(struct store *store, const struct store_vm *vm, struct pack *p)
+{
+	struct buf stored = {0};
+	struct unpack u = {0};
+	const struct msgpack_object *spec = definition_open_spec(store, "vm", vm->spec.name, &stored, &u);
+	uint64_t hardware = 0;
+
+	definition_copy(spec, " hardware ", p);
+	if (unpack_u64(unpack_key(spec, "hardware"), &hardware))
+		pack_kv_u64(p, "hardware", hardware == VM_HARDWARE_GENERATION ? VM_HARDWARE_ONE_SOCKET : hardware);
+	unpack_free(&u);
+	buf_free(&stored);
+	return store_level(store) < FEATURE_HARDWARE_4 ? vm->spec.machine : vm_machine(hardware, vm->spec.machine);
+}
+
 static void disk_name(const char *vm, const char *volume, size_t i, char ret[NAME_BYTES_MAX])
 {
 	size_t n = strlen(vm);
@@ -164,6 +181,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	struct buf user_data = {0}, meta_data = {0};
 	struct pack p = {.out = ret};
 	char project[NAME_BYTES_MAX];
+	const char *machine;
 	size_t n_disks;
 	const struct store_volume *disks = node_disks(config->node, vm, &n_disks);
 
@@ -171,7 +189,6 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_kv_u64(&p, "version", encrypted_vm(config->node, vm) ? VERSION_ENCRYPTED : VERSION_PLAIN);
 	pack_kv_str(&p, "uuid", vm->spec.uuid);
 	pack_kv_str(&p, "mac", vm->mac);
-	pack_kv_str(&p, "machine", vm->spec.machine);
 	pack_lineage(config->store, vm->spec.name, vm->spec.uuid, &p);
 	pack_disk_names(config->store, disks, n_disks, &p);
 	pack_key(&p, "vm");
@@ -192,9 +209,10 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	(void)store_vm_seed(config->store, vm->spec.name, &user_data, &meta_data);
 	pack_seed("user_data", &user_data, &p);
 	pack_seed("meta_data", &meta_data, &p);
-	pack_stored(config->store, "vm", vm->spec.name, &p);
+	machine = pack_stored_vm(config->store, vm, &p);
 	pack_disks(config, disks, n_disks, &p);
 	pack_end(&p);
+	pack_kv_str(&p, "machine", machine);
 	pack_end(&p);
 }
 
@@ -353,7 +371,7 @@ static void restore_disk(const struct msgpack_object *disks, size_t i, const str
 	(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
 	pack_str(images, name_is_valid(image) ? image : "");
 	definition_copy(disk, " name serial disk_name replicas image volume nodes encrypted backup ", p);
-	if (!changes->backs_up_all)
+	if (changes->level >= FEATURE_SKIPPED_DISKS)
 		definition_copy_key(disk, "backup", p);
 	definition_copy_key(unpack_at(unpack_key(changes->own, "disks"), i), "nodes", p);
 	if (changes->encryption == BACKUP_ENCRYPT || (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
@@ -467,7 +485,7 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 {
 	struct buf skip = {0};
 
-	buf_printf(&skip, " kind name run disks networks placement labels %s%s%s%s",
+	buf_printf(&skip, " kind name run disks networks placement labels hardware dhcp-by-mac %s%s%s%s",
 		   changes->name[0] ? "meta_data " : "",
 		   changes->name[0] || changes->network[0] ? "network-config " : "",
 		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
@@ -483,8 +501,6 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 	definition_copy(vm, (const char *)skip.data, p);
 	buf_free(&skip);
 	restore_placement(unpack_key(vm, "placement"), changes, p);
-	if (!unpack_key(vm, "hardware"))
-		pack_kv_u64(p, "hardware", 1);
 	if (changes->is_drill)
 		pack_kv_u64(p, "priority", 0);
 	restore_labels(vm, changes, p);
@@ -525,6 +541,7 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 	pack_kv_str(p, "name", ret->vm);
 	pack_kv_bool(p, "run", false);
 	restore_fields(vm, changes, p);
+	hardware_restore_version(definition, changes, p);
 	restore_nics(unpack_key(vm, "networks"), changes, p);
 	restore_disks(definition, changes, p, ret_images);
 	pack_end(p);

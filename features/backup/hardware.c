@@ -17,6 +17,23 @@ bool hardware_is_local(const struct field *f)
 	return f->type == FIELD_NAMES && f->refers_to;
 }
 
+void hardware_restore_version(const struct msgpack_object *definition, const struct definition_changes *changes,
+			      struct pack *p)
+{
+	const struct msgpack_object *vm = definition_document(definition);
+	bool has_version_4 = changes->level >= FEATURE_HARDWARE_4, by_mac = false;
+	uint64_t version = 1;
+
+	(void)unpack_u64(unpack_key(vm, "hardware"), &version);
+	(void)unpack_bool(unpack_key(vm, "dhcp-by-mac"), &by_mac);
+	if (has_version_4 && version == VM_HARDWARE_ONE_SOCKET &&
+	    definition_has_text(definition, "machine", VM_MACHINE_4))
+		version = VM_HARDWARE_GENERATION;
+	pack_kv_u64(p, "hardware", version);
+	if (has_version_4 && (by_mac || (changes->name[0] && version < VM_HARDWARE_GENERATION)))
+		pack_kv_bool(p, "dhcp-by-mac", true);
+}
+
 /* A VM that is pinned to a node that is down could not be restored or started. */
 static bool has_host(const struct backups_config *config, bool is_zone, const char *name)
 {

@@ -256,7 +256,7 @@ struct definition_changes {
 	bool is_drill;
 	bool drops_privileges; /* trunk and any-mac */
 	size_t nodes;          /* that can hold a replica */
-	bool backs_up_all;     /* the cluster's level has no `backup: false` yet */
+	uint32_t level;        /* of the cluster */
 	enum backup_encryption encryption;
 	const struct msgpack_object *own; /* what belongs to this site: from hardware_find(), or a standby's spec */
 	char dropped_labels[(LABELS_MAX + 1) * NAME_BYTES_MAX]; /* as definition_copy() skips them */
@@ -272,6 +272,9 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 
 /* [any] Whether this field of a VM lists objects that another cluster may lack. */
 bool hardware_is_local(const struct field *f);
+/* [any] Pack the hardware version of the restored VM. A copy always gets a DHCP identity of its own. */
+void hardware_restore_version(const struct msgpack_object *definition, const struct definition_changes *changes,
+			      struct pack *p);
 
 /* Set changes->own, which is valid while @point is open, and warn of what is unavailable. */
 int hardware_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;

@@ -16,7 +16,8 @@
 
 /* What the cluster knows of the job. */
 struct situation {
-	bool has_begun, can_encrypt, backs_up_all;
+	bool has_begun, can_encrypt;
+	uint32_t level;
 	size_t nodes;
 };
 
@@ -29,7 +30,7 @@ static int situation_cb(struct task *t, void *arg)
 
 	*ret = (struct situation){.has_begun = store_restoring(store, t->job.id, rows) > 0};
 	ret->nodes = store_hosts(store, nodes, NODES_MAX);
-	ret->backs_up_all = store_level(store) < FEATURE_SKIPPED_DISKS;
+	ret->level = store_level(store);
 	ret->can_encrypt = store_encryption_is_active(store);
 	return 0;
 }
@@ -362,7 +363,7 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 
 	if (rc == 0 && !situation.has_begun) {
 		all.nodes = situation.nodes;
-		all.backs_up_all = situation.backs_up_all;
+		all.level = situation.level;
 		all.encryption = t->spec.encryption;
 		rc = create_vm(t, &all, situation.can_encrypt);
 	} else if (rc == 0 && !all.is_drill) {

@@ -94,7 +94,7 @@ static void read_spec(struct subject *subject, const struct changed *c, const ui
 	note_read(&vm_kind, c->bytes && unpack_open(&u, bytes, c->bytes) == 0 ? u.root : NULL, spec);
 	memcpy(subject->project, c->row.project, sizeof subject->project);
 	subject->owner_key = c->row.owner.kind[0] ? history_key(c->row.owner.kind, c->row.owner.name) : 0;
-	subject->is_baseline = strcmp(spec->cpu, "baseline") == 0;
+	subject->is_baseline = vm_cpu_level(spec->cpu) > 0;
 	subject->is_balanced = !spec->placement.skip_balancing;
 	subject->resizes_itself = spec->scaling.automatic;
 	subject->n_labels = spec->n_labels;

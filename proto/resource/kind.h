@@ -64,7 +64,7 @@ struct field {
 	const char *example;
 	const char *const *choices; /* ENUM, URL: NULL-terminated */
 	uint32_t level;             /* the cluster feature level that a value other than the default requires */
-	const uint32_t *levels;     /* U32, optional: instead, the level for each value up to @max */
+	const uint32_t *levels;     /* U32, ENUM, optional: instead, the level for each value */
 	uint32_t max_10;            /* U32, LIST, optional: more than this requires FEATURE_AUTOMATION */
 	size_t offset, size;        /* of the member */
 	size_t count;               /* LIST, NAMES, MAP: where it stands how many there are */

@@ -28,7 +28,10 @@ static uint32_t level_of(const struct field *f, const void *spec)
 {
 	if (exceeds_level_10(f, spec))
 		return FEATURE_AUTOMATION;
-	if (f->levels && MEMBER_AT(uint32_t, spec, f->offset) <= f->max)
+	for (size_t i = 0; f->levels && f->type == FIELD_ENUM && f->choices[i]; i++)
+		if (strcmp(f->choices[i], &MEMBER_AT(char, spec, f->offset)) == 0)
+			return f->levels[i];
+	if (f->levels && f->type == FIELD_U32 && MEMBER_AT(uint32_t, spec, f->offset) <= f->max)
 		return f->levels[MEMBER_AT(uint32_t, spec, f->offset)];
 	return f->level;
 }

@@ -142,10 +142,17 @@ struct boot_device {
 
 #define VM_HARDWARE_FIXED_LAYOUT 2 /* the first hardware version with reserved NIC slots and a network-config */
 #define VM_HARDWARE_ONE_SOCKET   3 /* the first whose vCPUs are cores; see docs/reference/hardware-versions.md */
-#define VM_HARDWARE_LATEST       3
+#define VM_HARDWARE_GENERATION   4 /* the first with a generation ID */
+#define VM_HARDWARE_LATEST       4
+#define VM_MACHINE_4             "pc-q35-10.0" /* the package depends on a QEMU that has it */
 
 /* [any] The hardware version of a new VM at the cluster feature level @level. */
 uint32_t vm_hardware_latest(uint32_t level);
+/* [any] QEMU's machine type for a VM with this @hardware version, whose row has @stored. */
+const char *vm_machine(uint64_t hardware, const char *stored);
+/* [any] The x86-64 level of the model @cpu; 0 for host. And the reverse. */
+uint32_t vm_cpu_level(const char *cpu);
+const char *vm_cpu_name(uint32_t level);
 
 struct vm_spec {
 	uint64_t said;
@@ -157,7 +164,7 @@ struct vm_spec {
 	uint32_t hardware; /* version */
 	char devices[12], firmware[8], clock[8], on_shutdown[8];
 	usec_t shutdown_timeout;
-	bool secure_boot, tpm, hyperv, rng, find_loader;
+	bool secure_boot, tpm, hyperv, rng, find_loader, nested, dhcp_by_mac;
 	uint32_t n_cdrom;
 	char cdrom[VM_CDROMS_MAX][NAME_BYTES_MAX]; /* an image or CDROM_EMPTY for each drive */
 	uint32_t n_boot_order;

@@ -2,6 +2,8 @@
  * The fields of a VM. */
 #include "proto/resource/table.h"
 
+#include <string.h>
+
 #define S struct vm_boot
 static const struct field boot_fields[] = {
 	{"kernel", "path of the kernel, relative to the resource file", PATH(kernel), .required = true,
@@ -160,7 +162,32 @@ static const struct kind boot_device_kind = {"boot-device", "a boot device", "a 
 static const uint32_t hardware_levels[VM_HARDWARE_LATEST + 1] = {
 	[VM_HARDWARE_FIXED_LAYOUT] = FEATURE_GUEST_CONFIG,
 	[VM_HARDWARE_ONE_SOCKET] = FEATURE_CPU_TOPOLOGY,
+	[VM_HARDWARE_GENERATION] = FEATURE_HARDWARE_4,
 };
+
+#define CPU_MODELS "host", "baseline", "x86-64-v3", "x86-64-v4"
+static const char *const cpu_models[] = {CPU_MODELS};
+static const uint32_t cpu_feature_levels[] = {0, FEATURE_MIGRATION, FEATURE_HARDWARE_4, FEATURE_HARDWARE_4};
+
+uint32_t vm_cpu_level(const char *cpu)
+{
+	for (uint32_t i = 1; i < ARRAY_LEN(cpu_models); i++)
+		if (strcmp(cpu, cpu_models[i]) == 0)
+			return i + 1;
+	return 0;
+}
+
+const char *vm_cpu_name(uint32_t level)
+{
+	return cpu_models[level > 0 && level <= ARRAY_LEN(cpu_models) ? level - 1 : 0];
+}
+
+const char *vm_machine(uint64_t hardware, const char *stored)
+{
+	if (hardware >= VM_HARDWARE_GENERATION)
+		return VM_MACHINE_4;
+	return strcmp(stored, VM_MACHINE_4) == 0 ? "pc-q35-7.2" : stored;
+}
 
 uint32_t vm_hardware_latest(uint32_t level)
 {
@@ -185,9 +212,13 @@ static const struct field vm_fields[] = {
 	{"sockets", "the number of CPU sockets, which must divide vcpus", U32(sockets), .min = 1, .max = VCPUS_MAX,
 	 .preset = "1", APPLIANCE},
 	{"cpu",
-	 "the CPU model: host is the node's own; baseline is x86-64-v2, for live migration between different CPUs",
-	 ENUM(cpu, "host", "baseline"), .preset = "host", .in_specs = true, .counts = COUNTS_NEXT_START,
-	 .level = FEATURE_MIGRATION},
+	 "the CPU model: host is the node's own; the others allow live migration between different CPUs, and baseline "
+	 "is x86-64-v2",
+	 ENUM(cpu, CPU_MODELS), .preset = "host", .in_specs = true, .counts = COUNTS_NEXT_START,
+	 .level = FEATURE_MIGRATION, .levels = cpu_feature_levels},
+	{"nested",
+	 "let the guest run a hypervisor; requires cpu host, which always allows that before hardware version 4",
+	 BOOL(nested), .preset = "false", .in_specs = true, .counts = COUNTS_NEXT_START, .level = FEATURE_HARDWARE_4},
 	{"memory", "guest memory size", SIZE(memory), .required = true, .instead = "size", .is_computed = true,
 	 .min = MEMORY_BYTES_MIN, .max = MEMORY_BYTES_MAX, .counts = COUNTS_NEXT_START, .example = "512MiB"},
 	{"size", "instead of vcpus and memory: nano has 512MiB, and each next one twice as much, with a vCPU per 2GiB",
@@ -239,6 +270,10 @@ static const struct field vm_fields[] = {
 	 "NICs, each given by its network name; by default a new VM has one in lan, if available; [] means none",
 	 LIST(networks, card_kind), .max_10 = VM_CARDS_RESERVED, .in_specs = true, .stays = true, .by_name = true,
 	 .example = "[lan]"},
+	{"dhcp-by-mac",
+	 "before hardware version 4: the guest's DHCP identity is its MAC address; set for copies, and kept if omitted",
+	 BOOL(dhcp_by_mac), .preset = "false", .in_specs = true, .stays = true, .counts = COUNTS_NEXT_START,
+	 .level = FEATURE_HARDWARE_4},
 	{"firewall",
 	 "firewall allow rules. With any from rule, other inbound connections are blocked; with any to rule, other "
 	 "outbound ones. Replies, ARP, DHCP and by default ping pass",

@@ -85,6 +85,8 @@ int vm_spec_check_hardware(const struct vm_spec *vm, uint32_t vcpus, const struc
 	if (vm->bios_uuid[0] && !is_uuid(vm->bios_uuid))
 		return mistake_in(m, root, "bios-uuid",
 				  "bios-uuid must look like 01004d56-0302-0504-0607-08090a0b0c0d");
+	if (vm->nested && vm_cpu_level(vm->cpu))
+		return mistake_in(m, root, "nested", "nested requires cpu: host");
 	if (vm->sockets > 1 && (vm->scaling.max_vcpus ? vm->scaling.max_vcpus : vcpus) % vm->sockets != 0)
 		return mistake_in(m, root, "sockets", "sockets must divide vcpus, or scaling.max-vcpus if that is set");
 	for (size_t n = 0; n < vm->n_networks; n++) {

@@ -161,7 +161,7 @@ static void parse_vm(char *text, const struct node *resolver, struct world *worl
 	disk->size = 1;
 	disk->wanted = (uint32_t)disk->n_replicas;
 	disk->primary = vm->owner ? vm->owner : disk->replicas[0].node;
-	node_resolve_rules(resolver, &p, named);
+	node_resolve_rules(resolver, &p, "host", named);
 }
 
 void world_parse(const char *nodes, const char *vms, struct world *ret)

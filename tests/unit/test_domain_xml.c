@@ -91,7 +91,8 @@ static void test_version_3(void **state KEDGE_UNUSED)
 					    "<direct", "\"aes\"", "ssbd"};
 	struct hypervisor_vm vm = vm_named("web");
 
-	vm.has_baseline_cpu = vm.platform.has_hyperv = true;
+	vm.cpu_level = 2;
+	vm.platform.has_hyperv = true;
 	vm.platform.qos.max_vcpus = 6;
 	for (int version = 2; version <= 3; version++) {
 		char *xml;
@@ -104,11 +105,29 @@ static void test_version_3(void **state KEDGE_UNUSED)
 	}
 }
 
+static void test_cpu_levels(void **state KEDGE_UNUSED)
+{
+	struct hypervisor_vm vm = vm_named("web");
+
+	vm.platform.hides_nesting = true;
+	for (vm.cpu_level = 0; vm.cpu_level <= 4; vm.cpu_level += vm.cpu_level ? 1 : 2) {
+		char *xml = domain_xml(&vm, &(struct domain_place){.type = "kvm"});
+		const char *svm = strstr(xml, "\"disable\" name=\"svm\"");
+
+		assert_int_equal(strstr(xml, "\"avx2\"") != NULL, vm.cpu_level >= 3);
+		assert_int_equal(strstr(xml, "\"avx512vl\"") != NULL, vm.cpu_level == 4);
+		assert_non_null(strstr(xml, "\"disable\" name=\"vmx\""));
+		assert_true(svm && !strstr(svm + 1, "\"disable\" name=\"svm\"")); /* libvirt refuses a duplicate */
+		free(xml);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_definition),
 		cmocka_unit_test(test_version_3),
+		cmocka_unit_test(test_cpu_levels),
 		cmocka_unit_test(test_long_definition),
 	};
 

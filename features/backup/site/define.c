@@ -10,7 +10,8 @@
 /* The VM as this site has it. */
 struct local {
 	size_t nodes, n_disks;
-	bool can_encrypt, backs_up_all;
+	bool can_encrypt;
+	uint32_t level;
 	bool was_active; /* otherwise all of its settings are from the other site */
 	struct store_volume disks[VM_DISKS_MAX];
 	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
@@ -27,7 +28,7 @@ static int local_cb(struct task *t, void *arg)
 	const struct store_volume *disks = site_disks(config->store, config->node, t->job.object, &ret->n_disks);
 
 	ret->nodes = store_hosts(config->store, nodes, NODES_MAX);
-	ret->backs_up_all = store_level(config->store) < FEATURE_SKIPPED_DISKS;
+	ret->level = store_level(config->store);
 	ret->can_encrypt = store_encryption_is_active(config->store);
 	for (size_t i = 0; i < ret->n_disks; i++)
 		ret->disks[i] = disks[i];
@@ -252,7 +253,7 @@ static int pack_document(struct pass *pass, const struct local *local, bool is_t
 	const struct definition_changes changes = {.name = "",
 						   .network = "",
 						   .nodes = local->nodes,
-						   .backs_up_all = local->backs_up_all,
+						   .level = local->level,
 						   .own = local->spec.root,
 						   .encryption =
 							   local->can_encrypt ? BACKUP_AS_SOURCE : BACKUP_DECRYPT};

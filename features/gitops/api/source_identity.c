@@ -59,6 +59,8 @@ static void pack_kept_fields(uint32_t flags, const struct vm_spec *spec, struct 
 	pack_map(p);
 	pack_kv_u64(p, "hardware", spec->hardware);
 	pack_kv_str(p, "firmware", spec->firmware);
+	if (spec->dhcp_by_mac)
+		pack_kv_bool(p, "dhcp-by-mac", true);
 	if (flags & KEEPS_STOPPED)
 		pack_kv_bool(p, "run", false);
 	if (flags & KEEPS_NETWORKS) {

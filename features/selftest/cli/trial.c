@@ -201,7 +201,8 @@ static const struct {
 	 write_disk},
 	{"snapshot", "taken while it writes", "see kedge job ls, and the node's free space", snapshot},
 	{"migrate", "it has moved live, with its data",
-	 "with different CPUs, VMs need cpu: baseline; otherwise see kedge events", migrate},
+	 "with different CPUs, VMs need a cpu that all nodes have, such as x86-64-v3; otherwise see kedge events",
+	 migrate},
 };
 
 /* ---- a trial ---- */

@@ -87,7 +87,7 @@ int vm_set_check_spread(struct api *api, const struct vm_set_spec *set, size_t m
 	struct vm_rules rules = {0};
 	size_t places = 0;
 
-	node_resolve_rules(api->node, &set->template.placement, &rules);
+	node_resolve_rules(api->node, &set->template.placement, set->template.cpu, &rules);
 	if (!rules.anti_affinity[0] || !rules.own.anti_affinity.is_hard)
 		return 0;
 	for (size_t i = 0, n = store_hosts(api->store, hosts, NODES_MAX); i < n; i++) {
@@ -198,7 +198,7 @@ static int try_placement(const struct plan *plan, const struct census *c, uint64
 
 	if (node_matches_none(plan->api->node, &needs->proposal.rules))
 		return err_set(e, PROTO_E_CONFLICT,
-			       "no node matches template.placement; check nodes, zones and node-labels");
+			       "no node matches template.placement; check nodes, zones and node-labels, and cpu");
 	for (size_t i = 0; i < c->n; i++)
 		if (c->members[i].status.version != version) {
 			all[n] = node_proposal_of(plan->api->node, c->members[i].vm);

@@ -180,7 +180,7 @@ static int check_placement(struct api *api, const struct vm_proposal *next, cons
 	both[0].run = false;
 	if (node_matches_none(api->node, &next->rules))
 		return err_set(e, PROTO_E_CONFLICT,
-			       "no node matches template.placement; check nodes, zones and node-labels");
+			       "no node matches template.placement; check nodes, zones and node-labels, and cpu");
 	if (node_admit(api->node, both, ARRAY_LEN(both), &a, e) < 0)
 		return e->code;
 	if (a.shortfall_bytes > 0 && (!a.failed || placement_is_enforced(api)))

@@ -23,6 +23,7 @@ const isMail = urlIs(/^smtp/);
 const RULES: Record<string, Record<string, Rule>> = {
   vm: {
     'secure-boot tpm find-loader': own => own.firmware !== 'bios', 'filter-ping': has('firewall'),
+    nested: own => (own.cpu ?? 'host') === 'host', 'dhcp-by-mac': own => Number(own.hardware) < 4,
     'boot boot-order': lacks('container'), container: lacks('boot'),
     'ha.check.port': own => own.type !== 'agent', 'ha.check.path ha.check.host': own => own.type === 'http',
     'scaling.min-vcpus scaling.min-memory scaling.period': has('automatic'),

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The table `rewinds`. It has wall times, because a restored cluster repeats its log indexes. */
+#include "store/rewinds.h"
+
+#include "store/internal.h"
+
+/* The time grows even if the clock has gone back. */
+void store_rewind_note(struct store *s, const char *volume)
+{
+	if (s->level >= FEATURE_HARDWARE_4)
+		sql_write(&s->q,
+			  "INSERT INTO rewinds VALUES(?1,?2) ON CONFLICT(volume) DO UPDATE SET at = max(?2, at + 1)",
+			  "su", volume, s->wall);
+}
+
+void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *ret)
+{
+	sqlite3_stmt *st =
+		sql_query(&s->q,
+			  "SELECT id, fork, at FROM volumes INDEXED BY volumes_vm LEFT JOIN rewinds"
+			  " ON volume = id WHERE tenant='default' AND vm=? AND disk NOT IN (?,?,?) ORDER BY disk",
+			  "suuu", vm->spec.name, (uint64_t)VM_ATTACHED_DISK, (uint64_t)VM_DETACHING_DISK,
+			  (uint64_t)VM_FIRMWARE_DISK);
+	unsigned long long forks = 0, rewound = 0;
+	char first[VOLUME_NAME_ID] = "";
+
+	while (sql_row(&s->q, st)) {
+		if (!first[0])
+			sql_str(st, 0, first, sizeof first);
+		forks += sql_u64(st, 1);
+		if (sql_u64(st, 2) > rewound)
+			rewound = sql_u64(st, 2);
+	}
+	buf_printf(ret, "%s %s %llu %llu", vm->spec.uuid, first, forks, rewound);
+}

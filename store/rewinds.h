@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * When the content of each volume was last replaced by that of a point. VM generation IDs derive from this. */
+#ifndef KEDGE_STORE_REWINDS_H
+#define KEDGE_STORE_REWINDS_H
+
+#include "store/store.h"
+
+/* [loop] Append a text that changes when the disks of @vm are copies, or have gone back in time by a restore, a
+ * rollback or a FORCE. Restarts, failovers, renames and blank disks leave it unchanged. */
+void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *ret);
+
+/* For commands. */
+void store_rewind_note(struct store *s, const char *volume);
+
+#endif
