@@ -40,7 +40,7 @@ bool says(const char *command, const char *text)
 
 void await(const char *command, const char *text, bool wanted)
 {
-	for (int i = 0; i < 500; i++) {
+	for (usec_t end = clock_boottime() + 120 * USEC_PER_SEC; clock_boottime() < end;) {
 		if (says(command, text) == wanted)
 			return;
 		(void)usleep(20000);
@@ -115,7 +115,7 @@ struct lan_event heard(struct lan *lan, int tap, const char *mac, const char *ad
 {
 	struct lan_event ev = {0};
 
-	for (int i = 0; i < 500 && !lan_poll(lan, &ev); i++) {
+	for (int i = 0; i < LAN_POLLS && !lan_poll(lan, &ev); i++) {
 		ask(tap, mac, address);
 		(void)usleep(20000);
 	}

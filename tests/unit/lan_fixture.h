@@ -9,6 +9,9 @@
 #define OTHER  "52:54:00:01:02:04"
 #define HEADER 10 /* before each frame of a tap device */
 
+#define LAN_POLLS  4000 /* 20 ms apart; nodes repeat an unanswered call only after 30 s */
+#define LAN_PROBES 30   /* of up to a second each: the kernel activates links and delivers broadcasts asynchronously */
+
 extern const struct lan_limits no_limits;
 extern const struct lan_place eth0;
 

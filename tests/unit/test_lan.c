@@ -101,7 +101,7 @@ static void the_network_learns_one_place(void **state KEDGE_UNUSED)
 	char device[IFNAMSIZ], left[IFNAMSIZ], card[18], command[128];
 	struct err e = {0};
 	struct lan *lan = lan_open("/d/libvirt", "10.7.0.1:7443", notify, NULL);
-	int tap;
+	int tap, others = -1;
 
 	lan_device("/d/libvirt", "web", 0, device);
 	lan_device("/d/libvirt", "gone", 0, left);
@@ -114,10 +114,13 @@ static void the_network_learns_one_place(void **state KEDGE_UNUSED)
 	lan_watch(lan, "web", device, MAC, "");
 	(void)heard(lan, tap, MAC, "10.7.0.57");
 	links_address("eth0", card);
-	assert_int_equal(others_that_have("other0", "0e:00:00:00:00:01", "10.7.0.1", card), 0);
+	for (int i = 0; i < LAN_PROBES && others < 0; i++)
+		others = others_that_have("other0", "0e:00:00:00:00:01", "10.7.0.1", card);
+	assert_int_equal(others, 0);
 	(void)snprintf(command, sizeof command, "ip link set %s arp on", left);
 	run(command); /* the control */
-	assert_true(others_that_have("other0", "0e:00:00:00:00:01", "10.7.0.1", card) > 0);
+	for (int i = 0; others_that_have("other0", "0e:00:00:00:00:01", "10.7.0.1", card) <= 0; i++)
+		assert_true(i < LAN_PROBES);
 	lan_device_remove(left);
 	lan_unwatch(lan, "web");
 	lan_device_remove(device);
@@ -188,9 +191,11 @@ static void a_card_that_changes(void **state KEDGE_UNUSED)
 	lan_device("/d/libvirt", "/eth0", 0, node);
 	links_address(node, own);
 	(void)gets_from(tap, own);
-	ask(tap, MAC, "10.7.0.57");
-	(void)usleep(200000);
-	assert_true(gets_from(tap, own));
+	for (int i = 0; !gets_from(tap, own); i++) {
+		assert_true(i < LAN_PROBES);
+		ask(tap, MAC, "10.7.0.57");
+		(void)usleep(500000);
+	}
 	run("echo 0 >/proc/sys/net/ipv4/conf/all/arp_ignore");
 
 	run("ip link set eth0 mtu 1400 && ip link set eth0 mtu 1500");
@@ -199,8 +204,10 @@ static void a_card_that_changes(void **state KEDGE_UNUSED)
 
 	links_address("other0", own);
 	(void)gets_from(tap, own);
-	run("busybox ping -6 -c 1 -W 1 ff02::1:ff00:57%other0 >/dev/null 2>&1; true");
-	assert_true(gets_from(tap, own));
+	for (int i = 0; !gets_from(tap, own); i++) { /* ping fails at once while its source address is tentative */
+		assert_true(i < LAN_PROBES);
+		run("busybox ping -6 -c 1 -W 1 ff02::1:ff00:57%other0 >/dev/null 2>&1; sleep 0.5");
+	}
 	lan_unwatch(lan, "web");
 	lan_device_remove(device);
 	assert_null(lan_close(lan));

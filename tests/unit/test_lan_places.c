@@ -206,7 +206,7 @@ static void await_network_doubt(struct lan *lan, const char *text)
 {
 	char doubt[REASON_BYTES_MAX] = "";
 
-	for (int i = 0; i < 500; i++) {
+	for (int i = 0; i < LAN_POLLS; i++) {
 		lan_network_doubt(lan, 0, doubt);
 		if (text[0] ? strstr(doubt, text) != NULL : doubt[0] == '\0')
 			return;
@@ -275,9 +275,11 @@ static void a_firewall_that_drops_guests(void **state KEDGE_UNUSED)
 	assert_true(passage_through(&p, "bridge0", 0));
 	assert_true(passage_out(&p, "bridge0", "10.9.0.200", "eth0"));
 	run(DOCKER);
-	assert_false(passage_out(&p, "bridge0", "10.9.0.200", "eth0"));
+	for (int i = 0; passage_out(&p, "bridge0", "10.9.0.200", "eth0"); i++) /* an inconclusive probe passes */
+		assert_true(i < LAN_PROBES);
 	if (access("/proc/sys/net/bridge", F_OK) == 0) {
-		assert_false(passage_through(&p, "bridge0", 0));
+		for (int i = 0; passage_through(&p, "bridge0", 0); i++)
+			assert_true(i < LAN_PROBES);
 		run("echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables");
 		assert_true(passage_through(&p, "bridge0", 0));
 		run("echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables");
@@ -322,7 +324,7 @@ static void await_doubt(struct calls *c, const char *network, const char *text)
 {
 	char doubt[REASON_BYTES_MAX] = "";
 
-	for (int i = 0; i < 500; i++) {
+	for (int i = 0; i < LAN_POLLS; i++) {
 		calls_doubt(c, network, doubt);
 		if (text[0] ? strstr(doubt, text) != NULL : doubt[0] == '\0')
 			return;

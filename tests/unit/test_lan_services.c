@@ -44,11 +44,16 @@ static void test_the_kernel_closes_the_gate(void **state)
 						    .n_backends = 1,
 						    .ports = {{80, 8080, false}},
 						    .backends = {{"a", {0x0a070032}, false, 0, 0}}}};
+	int renewals = 0;
 
 	lan_services_set(*state, &s, 1, clock_boottime() + LONG);
 	await(PING, "bytes from", true);
 	s.balancer.hashes_source = true;
-	lan_services_set(*state, &s, 1, clock_boottime() + 5 * USEC_PER_SEC);
+	do { /* the gate abandons a slow renewal */
+		assert_true(++renewals < LAN_POLLS);
+		lan_services_set(*state, &s, 1, clock_boottime() + 5 * USEC_PER_SEC);
+		(void)usleep(20000);
+	} while (says("nft list ruleset | grep -Eq 'timeout [0-9]+m[^s]' && echo minutes", "minutes"));
 	await("nft list ruleset", "jhash", true);
 	*state = lan_services_close(*state);
 	await(PING, "bytes from", false);

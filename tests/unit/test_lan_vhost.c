@@ -87,7 +87,7 @@ static void send_question(int kick, const char *mac, const char *address)
 	memory.avail.ring[memory.avail.idx % ENTRIES] = 0;
 	memory.avail.idx++; /* after what it counts */
 	assert_int_equal(write(kick, &one, sizeof one), sizeof one);
-	for (int i = 0; i < 500 && memory.used.idx == before; i++)
+	for (int i = 0; i < LAN_POLLS && memory.used.idx == before; i++)
 		(void)usleep(20000);
 	assert_int_not_equal(memory.used.idx, before);
 }
