@@ -27,8 +27,6 @@
 
 #include <cmocka.h>
 
-#define HUNG (USEC_PER_SEC)
-
 /* ---- time ---- */
 
 void lab_turn(struct lab *lab)
@@ -236,7 +234,7 @@ void kedged_begin(struct host *h)
 						  .cert = h->cert,
 						  .key = h->key,
 						  .memfd = h->memfd,
-						  .hung = h->lab->is_impatient ? HUNG : 0};
+						  .hung = h->lab->hung};
 	const struct engine_link_callbacks cb = {.ctx = h,
 						 .connected = connected_cb,
 						 .opened = opened_cb,

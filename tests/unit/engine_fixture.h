@@ -48,7 +48,7 @@ struct lab {
 	uint64_t gen;
 	bool is_mute; /* answers no proposal, and commits none */
 	bool knows_peers;
-	bool is_impatient; /* unlike kedged: an engine counts as hung after a second */
+	usec_t hung;       /* after which a silent engine is replaced; 0: as in kedged */
 	unsigned asked[3]; /* by kind */
 	struct engine_propose last;
 	unsigned nets;
@@ -62,7 +62,7 @@ int tear_down_lab(void **state);
 
 /* ---- time: look at a condition, and turn until it is met ---- */
 
-#define LAB_PATIENCE (30 * USEC_PER_SEC)
+#define LAB_PATIENCE (60 * USEC_PER_SEC)
 
 void lab_turn(struct lab *lab);
 

@@ -7,6 +7,7 @@ kedge_test(unit_give_back SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_give_back.c ${s
 kedge_test(unit_volumes SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volumes.c ${store_help}
   ${CMAKE_CURRENT_LIST_DIR}/volumes_fixture.c ${CMAKE_SOURCE_DIR}/agent/host/volumes.c ${CMAKE_SOURCE_DIR}/agent/host/volumes_local.c
   ${CMAKE_SOURCE_DIR}/agent/host/volumes_submit.c ${CMAKE_SOURCE_DIR}/agent/host/disk_room.c LINK kedge_store kedge_storage)
+target_link_options(unit_volumes PRIVATE -Wl,--wrap=clock_boottime)
 kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/agent/host/logs.c
   ${CMAKE_SOURCE_DIR}/agent/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
 kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c LINK kedge_base)

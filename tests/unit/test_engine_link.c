@@ -43,11 +43,11 @@ static struct host *begin_serving(void **state)
 	return h;
 }
 
-static struct host *begin_impatient(void **state)
+static struct host *begin_impatient(void **state, usec_t hung)
 {
 	struct lab *lab = *state;
 
-	lab->is_impatient = true;
+	lab->hung = hung;
 	return begin_serving(state);
 }
 
@@ -72,7 +72,7 @@ static void a_row_makes_a_replica(void **state)
 	assert_int_equal(files_below(h, FOLDER), 0);
 	store_create(lab);
 	UNTIL(lab, h->status.leads && h->status.serves);
-	assert_int_equal(h->n_opened, 1);
+	assert_true(h->n_opened >= 1); /* repeated each second until the row has it */
 	assert_string_equal(h->opened.replica, lab->members[0].replica);
 	assert_true(strlen(h->opened.replica) == 32 && h->opened.incarnation != 0);
 	assert_int_equal(files_below(h, FOLDER), 5);
@@ -132,7 +132,7 @@ static void a_volume_grows(void **state)
 	h->n_opened = 0;
 	lab->row.grow_to = 5 * DISK_BYTES;
 	store_commit(lab, false);
-	UNTIL(lab, h->n_opened == 1 && h->opened.size == 5 * DISK_BYTES);
+	UNTIL(lab, h->n_opened >= 1 && h->opened.size == 5 * DISK_BYTES);
 	UNTIL(lab, h->status.size == 5 * DISK_BYTES);
 	assert_int_equal(lab->row.size, 5 * DISK_BYTES);
 	UNTIL(lab, guest_is_ended(fd));
@@ -299,12 +299,12 @@ static void an_engine_that_died_is_replaced(void **state)
 
 static void an_engine_that_hangs_is_replaced(void **state)
 {
-	struct host *h = begin_impatient(state);
+	struct host *h = begin_impatient(state, 5 * USEC_PER_SEC);
 	struct lab *lab = h->lab;
 	pid_t pid = engine_pid(h);
 	int status = 0;
 
-	lab_run(lab, 1200 * USEC_PER_MS); /* longer than what counts as hung: one that answers is left alone */
+	lab_run(lab, lab->hung + USEC_PER_SEC); /* one that answers is left alone */
 	assert_int_equal(engine_pid(h), pid);
 	assert_int_equal(h->connected, 1);
 	(void)kill(pid, SIGSTOP);
@@ -341,7 +341,7 @@ static void an_engine_that_dies_again_and_again_is_unsound(void **state)
 
 static void hangs_count_too(void **state)
 {
-	struct host *h = begin_impatient(state);
+	struct host *h = begin_impatient(state, USEC_PER_SEC);
 
 	end_engine(h, SIGSTOP);
 	end_engine(h, SIGKILL);

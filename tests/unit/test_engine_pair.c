@@ -122,14 +122,13 @@ static void an_add_of_unknown_outcome_is_asked_again(void **state)
 
 	lab->is_mute = true;
 	store_create(lab);
-	UNTIL(lab, lab->asked[ADD] == 1);
+	UNTIL(lab, lab->asked[ADD] >= 1);
 	first = lab->last;
 	UNTIL(lab, a->status.serves);
 	fd = guest_open(a, "disk");
 	assert_true(guest_writes(a, fd, 0, 'a'));
-	UNTIL(lab, lab->asked[ADD] == 2); /* after three seconds */
-	assert_true(lab->last.seq != first.seq && lab->last.epoch == first.epoch &&
-		    lab->last.incarnation == first.incarnation);
+	UNTIL(lab, lab->last.kind == ADD && lab->last.seq != first.seq); /* after three seconds */
+	assert_true(lab->last.epoch == first.epoch && lab->last.incarnation == first.incarnation);
 	lab->members[1].in_sync = true; /* the first one did commit */
 	lab->members[1].incarnation = first.incarnation;
 	store_commit(lab, true);

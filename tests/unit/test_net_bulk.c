@@ -249,8 +249,8 @@ static void test_trickling_ends_it(void **state)
 	pair(fds);
 	begin(&server, "ca", "n2", false, fds[1]);
 	server.h.deadline = since + 200 * USEC_PER_MS;
-	start(&server);
 	assert_int_equal(send(fds[0], head, sizeof head, 0), sizeof head);
+	start(&server);
 	while (send(fds[0], "", 1, MSG_NOSIGNAL) == 1 && clock_boottime() < since + PLENTY)
 		(void)poll(NULL, 0, 5);
 	finish(&server);

@@ -3,6 +3,20 @@
  * decisions are the test's; the state is a real one. */
 #include "tests/unit/volumes_fixture.h"
 
+static usec_t virtual_time = 1000 * USEC_PER_SEC;
+
+usec_t __wrap_clock_boottime(void);
+usec_t __wrap_clock_boottime(void)
+{
+	return virtual_time;
+}
+
+static void tick(void)
+{
+	virtual_time += 10 * USEC_PER_MS;
+	volumes_step(volumes);
+}
+
 static void give_up(void)
 {
 	struct command_volume_delete c = {.name = "disk"};
@@ -47,7 +61,7 @@ static void erased_is_said_again(void **state KEDGE_UNUSED)
 	assert_int_equal(n_submits, 1);
 	answer(false);
 	while (n_drops < 2 && clock_boottime() < end)
-		volumes_step(volumes);
+		tick();
 	assert_int_equal(n_drops, 2);
 	it_says_that_they_are_gone();
 	assert_int_equal(n_submits, 2);
@@ -67,7 +81,7 @@ static void and_then_no_more(void **state KEDGE_UNUSED)
 	answer(true);
 	end = clock_boottime() + 1500 * USEC_PER_MS;
 	while (clock_boottime() < end)
-		volumes_step(volumes);
+		tick();
 	assert_int_equal(n_drops, 1);
 }
 
@@ -101,7 +115,7 @@ static void turn_for(usec_t time)
 	usec_t end = clock_boottime() + time;
 
 	while (clock_boottime() < end)
-		volumes_step(volumes);
+		tick();
 }
 
 /* The other one dies as this one is given up: its files are all that is left (P3). */
@@ -120,7 +134,7 @@ static void the_last_copy_is_not_erased(void **state KEDGE_UNUSED)
 	is_linked = true;
 	began = clock_boottime();
 	while (n_drops == 0 && clock_boottime() < end)
-		volumes_step(volumes);
+		tick();
 	assert_int_equal(n_drops, 1);
 	assert_true(clock_boottime() - began >= 2 * USEC_PER_SEC);
 }
