@@ -72,7 +72,7 @@ class BrokenNodes(Case):
         c.command(1, "volume", "create", "new", "--size", "4MiB", "--replicas", "2", "--wait")
         self.assertCountEqual([r["node"] for r in disks.volume(c, 1, "new")["replicas"]], ["n2", "n3"])
         c.command(1, "volume", "rm", "new")
-        leader = c.leader()
+        leader = c.wait_for(c.leader, DEADLINE, "there is a leader")
         c.kill(leader)
         c.start(leader)
         c.wait_for(lambda: self.blamed() == ["n1"], DEADLINE, "the alert outlives the leader")

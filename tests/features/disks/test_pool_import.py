@@ -4,7 +4,6 @@
 import json
 import pathlib
 
-import disks
 import first_release
 import harness
 import moving_disks
@@ -131,7 +130,7 @@ class Upgrade(moving_disks.Case):
         self.restart("1s")
         self.until(lambda: self.names("/pools/hdd") + self.names("/volumes") == ["video", "root"], "they have labels")
         self.assertEqual((self.files(1, "video") / "meta").read_bytes()[:4096], superblock)
-        self.assertTrue(disks.is_whole(self.c, 1, "video"))
+        self.wait_whole("video")
 
 
 if __name__ == "__main__":

@@ -109,10 +109,10 @@ class Undelete(Deleting):
         self.assertIsNone(self.deleted("later")[0]["erase_at"])
 
         self.run_kedge("vm", "erase", "later")
+        size = disks.volume(c, 1, "old.safe")["size"]
         self.run_kedge("vm", "erase", "old", "--after", "10s", "--snapshots")
         c.apply(1, text_of(stopped("user", disks=[{"name": "d", "volume": "old.borrowed"}]),
-                           {"kind": "volume", "name": "old.safe", "size": disks.volume(c, 1, "old.safe")["size"],
-                            "protect": True}))
+                           {"kind": "volume", "name": "old.safe", "size": size, "protect": True}))
         self.await_volumes("old", "old.borrowed", "old.safe")
         c.wait_for(lambda: "last" not in self.run_kedge("snapshot", "ls"), 60, "the snapshot is deleted", poll=0.3)
         self.assertIn("first disk was erased", self.refused("vm", "undelete", "old"))
