@@ -41,6 +41,10 @@ if [ -z "$key" ]; then
 	[ ${#keys[@]} -eq 1 ] || die "gpg has several secret keys: choose one by --key: ${keys[*]}"
 	key=${keys[0]}
 fi
+if gpg --batch --list-keys --with-colons "$key" | awk -F: '$1 ~ /^[ps]ub$/ && $12 ~ /s/ && $7 { n++ } END { exit !n }'; then
+	echo "repository: warning: key '$key' expires, and APT then refuses updates:" \
+		"run gpg --quick-set-expire FINGERPRINT never, run this again, and give every node the new kedge.gpg" >&2
+fi
 
 new=$(mktemp -d .new.XXXXXX)
 trap 'rm -rf "$new"' EXIT

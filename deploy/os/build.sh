@@ -206,6 +206,9 @@ done
 [[ -f $package && -n $key && $url =~ ^https?:// ]] || die "specify a package file, a key and an HTTP(S) URL (see --help)"
 [ "$(id -u)" -eq 0 ] || die "must run as root: it creates a chroot"
 gpg --list-secret-keys "$key" >/dev/null || die "GnuPG has no secret key '$key': create it, or set GNUPGHOME"
+if gpg --list-keys --with-colons "$key" | awk -F: '$1 ~ /^[ps]ub$/ && $12 ~ /s/ && $7 { n++ } END { exit !n }'; then
+	say "warning: key '$key' expires, and nodes keep their copy of it: run gpg --quick-set-expire FINGERPRINT never"
+fi
 version=$(dpkg-deb -f "$package" Version)-$revision
 [[ $version =~ ^[0-9][0-9a-z.-]{0,28}$ ]] || die "invalid version '$version': use up to 29 letters, digits, dots and hyphens"
 [ ! -e "$out/updates/kedge_$version.efi" ] || die "version $version exists in $out/updates: use another --revision"
