@@ -33,7 +33,7 @@ options:
     default: present
   wait:
     description:
-      - Wait until the objects are ready or deleted, for 10 minutes, or a day for a rollout.
+      - Wait until the objects are ready or deleted, for 10 minutes plus a VM's shutdown, or a day for a rollout.
       - An object that needs repair fails the task. One that needs a restart or something else causes a warning.
     type: bool
     default: true
@@ -244,10 +244,11 @@ def delete_one(kedge: Kedge, kind: str, name: str) -> dict[str, Any]:
 
 
 def wait_until_gone(kedge: Kedge, kind: str, name: str) -> None:
-    end = time.monotonic() + GONE_S
+    shown = kedge.run("vm", "show", name, missing_ok=True) if kind == "vm" else None
+    end = time.monotonic() + GONE_S + (shown["vm"].get("shutdown_timeout_sec", 0) if shown else 0)
     while kedge.run("get", kind, name, missing_ok=True):
         if time.monotonic() > end:
-            kedge.module.fail_json(msg="%s %s is still being deleted" % (kind, name))
+            kedge.module.fail_json(msg="%s %s is still being deleted: see kedge status" % (kind, name))
         time.sleep(POLL_S)
 
 
