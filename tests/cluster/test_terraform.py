@@ -17,6 +17,7 @@ import tofu
 import web
 
 SSH_KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f"
+PASSWORD_HASH = "$argon2id$v=19$m=19456,t=2,p=1$MDEyMzQ1Njc4OWFiY2RlZg$69I7qCjDTsQwhQqFvpQJiqEI0lGQvxC84fXE0Ktxca4"
 STOPPED = {"memory": "64MiB", "run": False}
 
 
@@ -151,6 +152,18 @@ class Resources(tofu.Case):
         self.assertEqual(self.put({"kind": "secret", "name": "drift", "value": "marker"}, dry_run=True), "none")
         self.assertFalse({"labels", "description", "nodes"} & set(self.spec("volume", "drift")))
         self.assertEqual(web.Client(self.c.node(1)).log_in(user="drift", password="correct horse battery").status, 200)
+        self.tf.assert_no_changes()
+
+    def test_a_password_is_removed_with_its_attribute(self):
+        def log_in():
+            return web.Client(self.c.node(1)).log_in(user="leaver", password="correct horse battery").status
+
+        user = self.tf.add("user", "leaver", password_hash=PASSWORD_HASH)
+        self.tf.apply()
+        self.assertEqual(log_in(), 200)
+        del user["password_hash"]
+        self.assertIn("0 added, 1 changed, 0 destroyed", self.tf.apply())
+        self.assertEqual(log_in(), 401)
         self.tf.assert_no_changes()
 
     def test_ignored_changes_survive_an_update(self):
