@@ -134,6 +134,7 @@ def installations():
             on_host("kernel", "tests/kernel.py"),
             on_host("disks-disk-devices", "tests/features/disks/emulated_disks.py"),
             on_host("os-host-image", "tests/features/os/emulated_image.py", needs=("build",), timeout_s=14400),
+            on_host("os-debian-kernel", "tests/features/os/emulated_bridge.py"),
             on_host("watchdog", "tests/watchdog.py"),
             on_host("kvm", "tests/kvm.py"),
             on_host("ansible", "tests/playbook.py"),

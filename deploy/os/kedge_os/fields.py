@@ -42,6 +42,10 @@ def texts(record: Record, key: str, pattern: str, example: str) -> list[str]:
             for value in (values if isinstance(values, list) else [values])]
 
 
+def flag(record: Record, key: str) -> bool:
+    return text(record, key, "true|false", "true or false") == "true"
+
+
 def number(record: Record, key: str, low: int, high: int) -> str:
     value = text(record, key, r"[1-9]\d{0,5}", f"a number from {low} to {high}")
     if value and not low <= int(value) <= high:

@@ -3,7 +3,7 @@
 import re
 import uuid
 
-from . import disks, fields, host, network, questions, update
+from . import disks, fields, host, network, questions, time_zone, update
 from .host import Failure
 from .plan import Plan, from_seed
 
@@ -27,6 +27,7 @@ def write_settings(plan: Plan, state: str, esp_uuid: str) -> None:
     for name, content in (public | secret).items():
         if content:
             host.write(state + name, content + "\n", 0o600 if name in secret else 0o644)
+    time_zone.install(plan.time_zone, state)
     host.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", plan.name, "-f",
              state + "/etc/ssh/ssh_host_ed25519_key")
 

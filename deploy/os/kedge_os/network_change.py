@@ -35,12 +35,25 @@ def write_files(net: Network) -> None:
         host.write(host.NODE_CONF, moved + "\n", host.path(host.NODE_CONF).stat().st_mode & 0o777)
 
 
+def layout(net: Network) -> tuple[str, ...]:
+    """What a VLAN device or a bridge was created from."""
+    return net.device, net.trunk, net.vlan, net.interfaces[0] if net.bridge else ""
+
+
+def release_vlans(port: str) -> None:
+    """The VLAN devices that Kedge leaves on a former uplink would receive their frames instead of the bridge."""
+    for upper in list(host.path("/sys/class/net/" + port).glob("upper_*")):
+        name = upper.name.removeprefix("upper_")
+        if host.setting(f"/sys/class/net/{name}/uevent", "DEVTYPE") == "vlan":
+            host.attempt("ip", "link", "del", name)
+
+
 def activate(net: Network) -> None:
     old = network.load(ACTIVE)
     host.write(INCOMPLETE, "")
     # networkd neither deletes a device nor changes a bond's mode. After a failed trial the devices may not exist.
     host.attempt("ip", "address", "del", old.address, "dev", old.device)
-    if old.vlan and (old.vlan, old.trunk) != (net.vlan, net.trunk):
+    if old.device != old.trunk and layout(old) != layout(net):
         host.attempt("ip", "link", "del", old.device)
     if old.bond and old.bond != net.bond:
         host.attempt("ip", "link", "del", old.trunk)
@@ -53,8 +66,10 @@ def activate(net: Network) -> None:
 def restore() -> None:
     saved = network.load(network.SAVED)
     if not host.path(ACTIVE).exists():
-        write_files(saved)
-        names.restore()
+        try:
+            names.restore()  # first, because a bridge gets the MAC address of a named interface
+        finally:
+            write_files(saved)
     elif network.load(ACTIVE) != saved or host.path(INCOMPLETE).exists():
         activate(saved)
 
@@ -63,6 +78,8 @@ def find_problem(net: Network) -> str:
     """A lease alone proves too little: a single node always has one, and second links can carry it."""
     if net.address not in host.attempt("ip", "-brief", "address", "show", net.device).stdout.split():
         return f"{net.device} did not get its address"
+    if net.bridge and not host.path(f"/sys/class/net/{net.device}/brif/{net.trunk}").exists():
+        return f"{net.trunk} did not join {net.device}, which it cannot while VMs use it"
     view = host.status()
     own = host.leased_node(view)
     if host.is_member() and not own:
@@ -82,6 +99,8 @@ def trial(net: Network, timeout_s: int) -> None:
     if problem:
         raise Failure(f"the network change is reverted, because {problem}: check the settings and the switch")
     host.write(network.SAVED, fields.dump(net.record()))
+    if net.bridge:
+        release_vlans(net.trunk)
     host.attempt("kedge", "node", "undrain", host.setting(host.NODE_CONF, "name"))
 
 

@@ -6,10 +6,10 @@ import json
 import re
 import tempfile
 
-from . import disks, fields, host, network
+from . import disks, fields, host, network, time_zone
 from .host import Failure, Record
 
-HOST_KEYS = ("mac", "serial", "disk", "erase", "ssh-keys", "password-hash", "update-url", "prefix",
+HOST_KEYS = ("mac", "serial", "disk", "erase", "ssh-keys", "password-hash", "update-url", "time-zone", "prefix",
              *(key for key in network.KEYS if key != "address"))
 SSH_KEY = r"(ssh|ecdsa|sk)-\S+ [\w+/=]+( .*)?"
 
@@ -24,6 +24,7 @@ class Plan:
     seed: str = ""  # for kedge seed
     token: str = ""  # or for kedge join
     update_url: str = ""
+    time_zone: str = time_zone.DEFAULT
 
 
 @dataclasses.dataclass(frozen=True)
@@ -76,12 +77,16 @@ def login_of(node: Node) -> tuple[str, list[str]]:
 
 
 def disk_of(node: Node) -> tuple[str, bool]:
-    return (fields.text(node.given, "disk", ".+", "a serial number or a device", True),
-            fields.text(node.given, "erase", "true|false", "true or false") == "true")
+    return fields.text(node.given, "disk", ".+", "a serial number or a device", True), fields.flag(node.given, "erase")
 
 
 def update_url_of(node: Node) -> str:
     return fields.text(node.given, "update-url", r"https?://\S+", "an HTTP or HTTPS URL")
+
+
+def time_zone_of(node: Node) -> str:
+    name = fields.text(node.given, "time-zone", ".+", "a name such as Europe/Berlin")
+    return time_zone.checked(name or time_zone.DEFAULT)
 
 
 def check_seed(content: bytes) -> list[str]:
@@ -98,6 +103,7 @@ def check_seed(content: bytes) -> list[str]:
             login_of(node)
             disk_of(node)
             update_url_of(node)
+            time_zone_of(node)
         except Failure as error:
             raise Failure(f"node {node.name}: {error}") from None
     return [node.name for node in nodes]
@@ -115,4 +121,4 @@ def from_seed(content: bytes, present: list[disks.Disk]) -> Plan:
     net = network_of(node, by_mac.get(node.mac, ""))
     network.check_interfaces(net)
     return Plan(node.name, disks.select_unattended(present, *disk_of(node)), net, *login_of(node), seed=for_kedge,
-                update_url=update_url_of(node))
+                update_url=update_url_of(node), time_zone=time_zone_of(node))

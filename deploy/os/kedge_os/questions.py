@@ -4,7 +4,7 @@ import getpass
 import secrets
 from typing import Callable, TypeVar
 
-from . import disks, fields, host, network
+from . import disks, fields, host, network, time_zone
 from .host import Failure
 from .plan import Plan, checked_seed
 
@@ -23,15 +23,27 @@ def until_valid(step: Callable[[], T]) -> T:
             print(error)
 
 
+def ask_bridge() -> str:
+    answer = ask("Bridge, for guests that need VLAN trunks or CARP (yes or no)", "no").lower()
+    if answer not in ("yes", "y", "no", "n"):
+        raise Failure("the answer is invalid: type yes or no")
+    return "true" if answer.startswith("y") else "false"
+
+
+def ask_time_zone() -> str:
+    return time_zone.checked(ask("Time zone, such as Europe/Berlin; Windows guests follow it", time_zone.DEFAULT))
+
+
 def ask_network() -> network.Network:
     for name, mac in host.interfaces().items():
         link = "connected" if host.read(f"/sys/class/net/{name}/carrier") == "1" else "no link"
         print(f"  {name}  {mac}  {network.start(name) or link}")
     net = network.parse({"interfaces": ask("LAN interfaces (several form a bond)").replace(",", " ").split(),
-                         "address": ask("Address, such as 10.0.12.1/24"),
+                         "address": ask("Static address outside the DHCP range, such as 10.0.12.1/24"),
                          "gateway": ask("Gateway (optional)"),
                          "dns": ask("DNS servers (optional)").replace(",", " ").split(),
-                         "vlan": ask("VLAN (optional)")})
+                         "vlan": ask("VLAN (optional)"),
+                         "bridge": until_valid(ask_bridge)})
     network.check_interfaces(net)
     network.check_unused(net, net.interfaces[0])
     return net
@@ -77,10 +89,11 @@ def interview(present: list[disks.Disk]) -> Plan:
         network.start(name)
     disk = disks.select(present, ask("Disk to install on"))
     net = until_valid(ask_network)
+    zone = until_valid(ask_time_zone)
     name = until_valid(lambda: ask_name(net))
     seed, token = until_valid(lambda: ask_cluster(name, net))
     password_hash = until_valid(ask_password)
     print(f"Node {name} will have the address {net.address}. All data on {disk} will be destroyed.")
     if ask("Type 'erase' to install") != "erase":
         raise Failure("the installation is cancelled; no disk was changed")
-    return Plan(name, disk, net, password_hash, [], seed=seed, token=token)
+    return Plan(name, disk, net, password_hash, [], seed=seed, token=token, time_zone=zone)

@@ -71,6 +71,7 @@ def install_from_seed(m):
 secret: {os.urandom(32).hex()}
 host:
   prefix: 24
+  time-zone: Asia/Tokyo
   gateway: {GATEWAY}
   interfaces: [{NICS[0]}, {NICS[1]}]
   ssh-keys: [{(m.dir / "key.pub").read_text().strip()}]
@@ -177,6 +178,7 @@ def fall_back(m):
 
 
 def keep_data(m):
+    m.prints("date +%Z", "JST")
     m.prints(f"cat /sys/class/net/{NICS[2]}/address", MACS[2])
     assert identity(m) == (m.dir / "identity").read_text()
     m.sh("kedge vm start counter")
@@ -198,8 +200,9 @@ def install_by_questions(m):
     subprocess.Popen([BUILD + "/kedged", "--config", conf], stderr=subprocess.DEVNULL)  # ends with the PID namespace
     token = m.until(lambda: re.search(r"kedge-join:\S+", peer(m, "token", check=False)), "a token")[0]
     peer(m, "timing", "set", "wan")
-    for prompt, line in (("Disk to", "TARGET"), ("LAN interfaces", NICS[0]), ("Address", ADDRESS + "/24"),
-                         ("Gateway", ""), ("DNS", ""), ("VLAN", ""), ("Node name", "n2"), ("Join token", token),
+    for prompt, line in (("Disk to", "TARGET"), ("LAN interfaces", NICS[0]), ("Static address", ADDRESS + "/24"),
+                         ("Gateway", ""), ("DNS", ""), ("VLAN", ""), ("Bridge", "yes"), ("Time zone", ""),
+                         ("Node name", "n2"), ("Join token", token),
                          ("Password", PASSWORD), ("Repeat", PASSWORD), ("Type 'erase'", "erase")):
         m.answer(prompt + ".*: ", line)
     finish_installation(m)

@@ -6,6 +6,7 @@ import io
 import json
 import os
 import pathlib
+import random
 import re
 import shutil
 import subprocess
@@ -18,6 +19,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/cluster"), str(ROOT / "deploy/os")]
 import harness  # noqa: E402
 from kedge_os import cli, console, disks, host, install, network, network_change, plan, questions, update  # noqa: E402
+from kedge_os import fields, time_zone  # noqa: E402
 
 KEDGE = os.environ.get("KEDGE_BUILD", str(ROOT / "build/dev")) + "/kedge"
 SEED = re.search(r"```text\n(cluster:.*?)```", (ROOT / "docs/guides/host-image.md").read_text(), re.S)[1].replace(
@@ -59,6 +61,7 @@ class HostImage(unittest.TestCase):
         host.write("/usr/lib/os-release", "IMAGE_VERSION=" + RUNNING)
         host.write(host.NODE_CONF, "[node]\nname = n1\nlisten = 10.0.12.1:7443\n", 0o600)
         host.write(network.SAVED, json.dumps(LAN))
+        host.write(time_zone.ZONES + "/zone.tab", pathlib.Path(time_zone.ZONES, "zone.tab").read_bytes())
         for directory in (update.ENTRIES, update.STAGED):
             for version in (OLD, RUNNING):
                 host.write(f"{directory}/kedge_{version}.efi", "UKI")
@@ -94,6 +97,46 @@ class HostImage(unittest.TestCase):
         self.assertEqual(host.path("/state/etc/kedge/seed.yaml").stat().st_mode & 0o777, 0o600)
         self.assertIn("prohibit-password", host.read("/state/etc/ssh/sshd_config.d/root.conf"))
         self.assertFalse(host.path("/state/etc/shadow").exists())
+        self.assertEqual(os.readlink(host.path("/state/etc/localtime")), "/usr/share/zoneinfo/Europe/Berlin")
+
+    def test_defaults_add_nothing_that_an_older_image_refuses(self):
+        for line in ("", "bridge: false"):
+            p = self.plan("time-zone: Europe/Berlin", line)
+            self.assertEqual((p.time_zone, list(p.net.record())),
+                             ("UTC", ["interfaces", "address", "gateway", "dns", "bond"]))
+
+    def test_invalid_time_zones(self):
+        for name in ("Europe", "US/Eastern", "../../../etc/shadow", "zone.tab", "localtime", "[UTC]"):
+            with self.refused("node n1: time-zone"):
+                plan.check_seed(SEED.replace("Europe/Berlin", name).encode())
+        with self.refused("such as America/New_York$"):
+            self.plan("Europe/Berlin", "america/new york")
+        shutil.rmtree(host.path(time_zone.ZONES))
+        with self.refused("install the package tzdata"):
+            self.plan()
+
+    def test_generated_seeds_are_refused_or_saved_unchanged(self):
+        valid = {"bridge": ["true", "false"], "bridge-vlans": [[], "7", ["1", "20-4094"]], "vlan": ["", "1", "7"],
+                 "interfaces": ["enp1s0", ["enp2s0", "enp1s0"]], "time-zone": ["", "UTC", "Asia/Tokyo"]}
+        odd = ["", "0", "-1", "9-2", "1-", "4095", "yes", "7\nDHCP=yes", "UTC\n", "\0", "\u0667", [[]], {"a": "b"}]
+        self.enterContext(mock.patch.object(plan, "checked_seed", json.dumps))
+        accepted = 0
+        for _ in range(300):
+            seed = fields.load(SEED, "the seed")
+            seed["host"] |= {key: random.choice(values) for key, values in valid.items()}
+            if random.random() < 0.7:
+                seed["nodes"][0]["host"][random.choice([*valid, *plan.HOST_KEYS])] = random.choice(odd)
+            try:
+                p = plan.from_seed(json.dumps(seed).encode(), disks.scan())
+            except host.Failure:
+                continue
+            accepted += 1
+            self.assertEqual(network.parse(fields.load(fields.dump(p.net.record()), "the network")), p.net)
+            self.assertIn(p.time_zone, ("UTC", "Asia/Tokyo"))
+            text = "".join(network.render(p.net).values())
+            self.assertEqual((text.count("\nAddress="), text.count("Bridge=br0"), text.count("DHCP")),
+                             (1, p.net.bridge, 0), seed)
+        self.assertGreater(accepted, 10)
 
     def test_machine_matches_exactly_one_node(self):
         with self.refused("matches 0 nodes"):
@@ -172,6 +215,12 @@ class HostImage(unittest.TestCase):
             self.assertEqual(self.boot_with(**unchanged), unchanged)
         self.assertEqual(self.boot_with(enp2s0=4, enp1s0=2), usual | {"enp1s0": 4})
 
+    def test_bridge_keeps_its_mac_address_after_a_renumbering(self):
+        host.write(network.SAVED, json.dumps(LAN | {"bridge": True}))
+        for cards, mac in (({"enp1s0": 2, "enp2s0": 1}, "52:54:00:12:34:01"), ({}, "")):
+            self.boot_with(**cards)
+            self.assertEqual(host.setting(network_change.NETWORKD + "/50-kedge-br0.netdev", "MACAddress"), mac)
+
     def test_a_replacement_after_a_renumbering_gets_the_name(self):
         self.boot_with(enp2s0=1, enp3s0=2)
         self.assertEqual(self.boot_with(enp2s0=5, enp3s0=6), {"enp1s0": 5, "enp2s0": 6})
@@ -215,7 +264,8 @@ class HostImage(unittest.TestCase):
         self.assertNotIn("systemd-repart", str(self.calls))
 
     def interview(self, *last):
-        answers = ["/dev/sdb", "enp1s0", "10.0.12.1", "", "", "", "enp1s0", "10.0.12.1/24", "", "", "", "N 1", "n1"]
+        answers = ["/dev/sdb", "enp1s0", "10.0.12.1", "", "", "", "", "enp1s0", "10.0.12.1/24", "", "", "",
+                   "br0", "yes", "Tokyo", "Asia/Tokyo", "N 1", "n1"]
         with mock.patch("builtins.input", side_effect=[*answers, *last]), \
                 mock.patch("getpass.getpass", side_effect=["short", "a" * 12, "b" * 12, "c" * 12, "c" * 12]):
             return questions.interview(disks.scan())
@@ -223,6 +273,7 @@ class HostImage(unittest.TestCase):
     def test_questions_repeat_and_need_consent(self):
         p = self.interview(TOKEN[:-1], TOKEN, "erase")
         self.assertEqual((p.name, p.disk.path, p.token, p.seed), ("n1", "/dev/sdb", TOKEN, ""))
+        self.assertEqual((p.net.device, p.time_zone), ("br0", "Asia/Tokyo"))
         self.assertEqual(json.loads(self.interview("new", "shop", "erase").seed)["cluster"], "shop")
         with self.refused("no disk was changed"):
             self.interview("later", "yes")
@@ -230,9 +281,13 @@ class HostImage(unittest.TestCase):
     def test_invalid_networks(self):
         for key, value in (("address", "10.0.12.0/24"), ("address", "10.0.12.300/24"), ("gateway", "10.0.13.1"),
                            ("vlan", "4095"), ("mtu", "x"), ("ntp", "a\nDHCP=yes"), ("bond", "rr"), ("dns", [[]]),
-                           ("interfaces", []), ("interfaces", ["a", "a"]), ("interfaces", "en*")):
+                           ("interfaces", []), ("interfaces", ["a", "a"]), ("interfaces", "en*"),
+                           ("address", "dhcp"), ("bridge", "br0"), ("bridge-vlans", "7")):
             with self.refused(key):
                 network.parse(LAN | {key: value})
+        for vlans in ("0", "4095", "9-2", "1-4095", "1,2"):
+            with self.refused("bridge-vlans.*invalid"):
+                network.parse(LAN | {"bridge": "true", "bridge-vlans": vlans})
 
     def test_vlan_on_a_bond(self):
         files = network.render(network.parse(LAN | {"interfaces": ["a", "b"], "vlan": "7"}))
@@ -267,6 +322,17 @@ class HostImage(unittest.TestCase):
             self.move()
         self.assert_address("10.0.12.1")
         self.assertIn("kedge node drain --timeout 10s", self.calls)
+
+    def test_bridge_is_saved_only_with_its_port(self):
+        bridged = network.parse(LAN | {"bridge": "true"})
+        host.write("/sys/class/net/enp1s0/upper_enp1s0.20", "")
+        host.write("/sys/class/net/enp1s0.20/uevent", "DEVTYPE=vlan")
+        with self.refused("enp1s0 did not join br0"):
+            network_change.apply(bridged, 90, True)
+        self.assert_address("10.0.12.1")
+        host.write("/sys/class/net/br0/brif/enp1s0", "")
+        network_change.apply(bridged, 90, True)
+        self.assertEqual([call.split()[-1] for call in self.calls if "link del" in call], ["br0", "enp1s0.20"])
 
     def test_address_of_another_machine(self):
         self.replies["arping -D"] = "Unicast reply from 10.0.12.9"
