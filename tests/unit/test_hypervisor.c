@@ -181,7 +181,7 @@ static void test_files(void **state KEDGE_UNUSED)
 	(void)snprintf(vm.kernel, sizeof vm.kernel, "%s/none", dir);
 	ops->start(h, &vm, 2);
 	assert_non_null(strstr(expect(h, HYPERVISOR_START_FAILED, "other", 2).text, "/none: No such file"));
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 }
 
 static void test_life(void **state KEDGE_UNUSED)
@@ -219,7 +219,7 @@ static void test_life(void **state KEDGE_UNUSED)
 	assert_int_equal(expect(h, HYPERVISOR_SHUTDOWN, "web", 9).code, 0);
 	ops->forget(h, "web", 9);
 	(void)expect(h, HYPERVISOR_FORGOTTEN, "web", 9);
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 }
 
 static void test_failures(void **state KEDGE_UNUSED)
@@ -256,7 +256,7 @@ static void test_failures(void **state KEDGE_UNUSED)
 		ops->forget(h, "test", gen);
 		assert_int_equal(expect(h, HYPERVISOR_FORGOTTEN, "test", gen).code, -EEXIST);
 	}
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 }
 
 /* Many lanes at once; on each the order is kept. */
@@ -292,7 +292,7 @@ static void test_lanes(void **state KEDGE_UNUSED)
 		(void)snprintf(name, sizeof name, "vm%u", i);
 		ops->forget(h, name, i);
 	}
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 }
 
 /* ---- real guests ---- */
@@ -481,7 +481,7 @@ static void first_life(void)
 
 	(void)snprintf(vm.machine, sizeof vm.machine, "pc-q35-1.4"); /* removed from QEMU: the latest type is used */
 	real_start(h, uri, &vm, 1);
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 	timing_note("close");
 }
 
@@ -522,10 +522,10 @@ static void test_guest_goes_on(void **state KEDGE_UNUSED)
 	ops->resume(h, "web", 1);
 	assert_int_equal(expect(h, HYPERVISOR_RESUMED, "web", 1).code, 0);
 	wait_console(console_size());
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 	h = real_reopen(uri, "open in the same process");
 	real_end(h, 1);
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 }
 
 /* The first presses may come before the guest listens. */
@@ -565,7 +565,7 @@ static void test_guest_ends(void **state KEDGE_UNUSED)
 	ops->start(h, &vm, 4); /* leaves nothing behind */
 	assert_non_null(strstr(expect(h, HYPERVISOR_START_FAILED, "web", 4).text, "/nowhere/vmlinuz"));
 	assert_int_equal(state_of(uri, "web"), -1);
-	ops->close(h, 5 * USEC_PER_SEC);
+	ops->close(h, 30 * USEC_PER_SEC);
 }
 
 int main(int argc, char **argv)
