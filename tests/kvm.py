@@ -7,6 +7,7 @@ settings, and k2 the system's libvirtd. They join two ordinary test nodes, of wh
 cases build on each other. Their times say nothing about hardware.
 """
 import glob
+import json
 import os
 import pathlib
 import shutil
@@ -22,7 +23,7 @@ import disks  # noqa: E402
 import harness  # noqa: E402
 import test_backups  # noqa: E402
 
-GUEST = "10.77.0.50"
+GUEST, DEBIAN = "10.77.0.50", "10.77.0.51"
 SYSTEM = "linux-image-amd64, apparmor, openssh-server, nftables, kmod"
 TIMEOUT_S, PROBE_AGAIN_S = 900, 120
 SCOPE = "/sys/fs/cgroup/machine.slice/*demo.scope"
@@ -200,7 +201,7 @@ class Kvm(harness.ClusterCase):
         c, guest = self.c, harness.DEMO_GUEST
         text = c.with_agent(c.vm_yaml(
             "demo", cmdline="%s kedge.pause=5 kedge.ip=%s/24" % (harness.CMDLINE, GUEST), memory="192MiB", guest=guest,
-            extra="disks: [{name: root, size: 16MiB, replicas: %d}]\nnetworks: [lan]\ncpu: baseline\n"
+            extra="disks: [{name: root, size: 16MiB, replicas: %d}]\nnetworks: [lan]\ncpu: x86-64-v3\n"
                   "cloud-init: {network-config: 'config: disabled'}\n" % replicas), guest)
         init = test_backups.guest_init(("qemu-ga -m", "qemu-ga -F/hook -m"), ("-t 0.2", "-t 10"))
         test_backups.append_files(c.root + "/agent.img", init=init, hook=HOOK)
@@ -222,7 +223,7 @@ class Kvm(harness.ClusterCase):
                         "devices: compatible, firmware: uefi, secure-boot: true, tpm: true, hyperv: true}")
         self.wait(lambda: "vm office: running" in k1.log(), "it runs")
         pid = k1.qemu("office")
-        for part in ("sockets=1,", "cores=3,", "hv-tlbflush", "hv-stimer-direct"):
+        for part in ("sockets=1,", "cores=3,", "hv-tlbflush", "hv-stimer-direct", "svm=off", "vmgenid"):
             self.assertIn(part, k1.sh("cat /proc/%s/cmdline" % pid))
         for program in ("kedge-firmware", "swtpm"):
             self.assertRegex(k1.sh("cd /proc/$(pidof %s) && cat cgroup oom_score_adj" % program),
@@ -245,7 +246,8 @@ class Kvm(harness.ClusterCase):
         self.assertRegex(k1.sh("cat %s/cgroup" % proc), r"^0::/machine\.slice/.*demo\.scope")
         self.assertGreaterEqual(int(k1.sh("cat %s/oom_score_adj" % proc)), 0)
         self.assertEqual(k1.sh("cat %s/libvirt/memory.max" % SCOPE), str(192 + 24 + 2048 << 20))
-        self.assertIn(" aes ", self.in_guest("cat /proc/cpuinfo"))
+        flags = set(self.in_guest("cat /proc/cpuinfo").split())
+        self.assertEqual(flags & {"aes", "avx2", "bmi2", "fma", "svm"}, {"aes", "avx2", "bmi2", "fma"})
 
     def test_04_cpu_limits_and_pins(self):
         self.kedge("vm", "set", "demo", "qos.cpu-weight=200", "qos.cpu-limit=90", "qos.cpu-pins=0")
@@ -355,6 +357,35 @@ class Kvm(harness.ClusterCase):
         self.wait(lambda: not self.k2.is_on(), "k2 is off")
         self.assertEqual((self.c.vm(1, "demo")["node"], self.boot_page()), ("k1", page))
         self.wait_for_writes(self.k1)
+
+    def in_debian(self, script):
+        options = ("BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "ConnectTimeout=120")
+        argv = self.c.in_hub("ssh", "-n", "-i", self.c.root + "/key", *["-o" + o for o in options], "admin@" + DEBIAN,
+                             script)
+        return self.c.wait_for(lambda: subprocess.run(argv, capture_output=True, text=True, check=False).stdout,
+                               3 * TIMEOUT_S, "Debian responds", poll=10).split()
+
+    def test_14_debian_boots(self):
+        self.kedge("vm", "kill", "demo")
+        self.k2.power_on()
+        self.wait_for_kvm(self.k2)
+        self.wait(self.c.has_room, "all nodes have reported their disks")
+        self.kedge("image", "add", "debian", cache.DEBIAN_IMAGE, "--copies", "1")
+        self.c.apply(1, json.dumps({
+            "kind": "vm", "name": "debian", "memory": "384MiB", "placement": {"nodes": ["k1", "k2"]},
+            "disks": [{"name": "root", "image": "debian", "size": "1GiB", "nodes": ["k1", "k2"]}],
+            "networks": [{"network": "lan", "address": DEBIAN + "/24"}],
+            "login": {"ssh-keys": [pathlib.Path(self.c.root, "key.pub").read_text().strip()]}}))
+        self.assertEqual(self.in_debian("systemd-detect-virt; grep -cw svm /proc/cpuinfo"), ["kvm", "0"])
+
+    def test_15_debian_migrates_and_fails_over(self):
+        boot = self.in_debian("tee boot </proc/sys/kernel/random/boot_id && sync")
+        target = self.k2 if self.c.vm(1, "debian")["node"] == "k1" else self.k1
+        self.kedge("vm", "move", "debian", "--to", target.name)
+        self.assertEqual(self.in_debian("cat /proc/sys/kernel/random/boot_id"), boot)
+        self.wait(lambda: disks.is_whole(self.c, 1, "debian.root"), "both replicas are in sync")
+        target.cut_power()
+        self.assertEqual(self.in_debian("cat boot"), boot)
 
 
 if __name__ == "__main__":

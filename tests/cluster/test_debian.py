@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The README's example: Debian 13, with the boot loader settings of its cloud images, accepts ssh and fails over."""
+"""The README's example: Debian 13, with the boot loader settings of its cloud images, accepts ssh and moves."""
 import os
 import pathlib
 import subprocess
@@ -46,6 +46,16 @@ class Debian(Shop):
         document = yaml.safe_load(self.c.kedge(1, "get", "vm", "web", json=False))
         self.c.apply(1, yaml.safe_dump({**document, "networks": list(networks)}))
 
+    def check_hardware(self, address):
+        self.assertEqual(self.ssh(address, "cat /sys/block/vda/queue/discard_granularity; grep -cw svm /proc/cpuinfo; "
+                                           "ls /sys/bus/acpi/devices | grep -c QEMUVGID").split(), ["65536", "0", "1"])
+
+    def check_clone(self, address):
+        self.c.command(1, "vm", "clone", "web", "copy", timeout=600)
+        self.c.command(1, "vm", "start", "copy")
+        self.assertNotEqual(self.wait(lambda: self.answers("copy"), "the clone has an address"), address)
+        self.c.command(1, "vm", "kill", "copy")
+
     def test_boots_accepts_ssh_and_fails_over(self):
         c = self.c
         subprocess.run([os.path.join(harness.ROOT, "deploy/debian-image.sh"), "--release", "trixie", "--out",
@@ -63,6 +73,13 @@ class Debian(Shop):
         self.wait(lambda: "finished at" in self.console(node, "web"), "cloud-init has finished")
         self.assertEqual(self.ssh(address, "hostname; sudo -n id -u; echo kept >note && sync").split(), ["web", "0"])
         self.assertGreater(int(self.ssh(address, "findmnt -nbo SIZE /")), 9 << 30, "the root file system has grown")
+
+        self.check_hardware(address)
+        self.check_clone(address)
+        boot = self.ssh(address, "cat /proc/sys/kernel/random/boot_id")
+        c.command(1, "vm", "move", "web", timeout=600)
+        node = c.node(c.vm(1, "web")["node"]).number
+        self.assertEqual(self.ssh(address, "cat /proc/sys/kernel/random/boot_id"), boot)
 
         c.apply(1, "kind: network\nname: back\nmanaged: true\n")
         self.set_networks("lan", "back")

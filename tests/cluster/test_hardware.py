@@ -26,7 +26,7 @@ def define(c, name, **fields):
 def arguments(c, vm, via=1):
     def running():
         shown = c.vm(via, vm)
-        return shown["state"] == "running" and [q for q in c.qemus(vm) if q.node.name == shown["node"]]
+        return shown["state"] == "running" and [q for q in c.qemus(vm) if q.node == shown["node"]]
     return c.wait_for(running, 120, vm + " runs")[0].cmdline
 
 
