@@ -136,7 +136,7 @@ def installations():
             on_host("os-host-image", "tests/features/os/emulated_image.py", needs=("build",), timeout_s=14400),
             on_host("os-debian-kernel", "tests/features/os/emulated_bridge.py"),
             on_host("watchdog", "tests/watchdog.py"),
-            on_host("kvm", "tests/kvm.py", needs=("build", "guest", "debian-image")),
+            on_host("kvm", "tests/kvm.py", timeout_s=7200, needs=("build", "guest", "debian-image")),
             on_host("ansible", "tests/playbook.py"),
             on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
             on_host("debian13", "tests/debian13.sh", needs=(), timeout_s=14400, kind="check"),
