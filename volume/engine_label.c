@@ -131,6 +131,23 @@ int label_check_files(const struct vol *v, const struct label_claim *claim, stru
 		       : 0;
 }
 
+void label_adopt(const struct vol *v, const struct label_claim *claim, const struct buf *content)
+{
+	char directory[PATH_BYTES_MAX + 64], path[sizeof directory + sizeof REPLICA_LABEL];
+	struct unused_files f;
+	struct err e = {0};
+
+	vol_path(v, directory);
+	if (!content->len || !claim->replica[0] || !replica_label_read(directory, &f.label) ||
+	    replica_label_owner(&f.label) == claim->owner)
+		return;
+	if (!scan_replica(directory, &f) || strcmp(f.replica, claim->replica) != 0)
+		return;
+	(void)snprintf(path, sizeof path, "%s/" REPLICA_LABEL, directory);
+	if (file_replace(path, content->data, content->len, 0600, &e) < 0)
+		log_warning("%s: label the imported replica, ignoring: %s", v->name, e.text);
+}
+
 int label_check_disk(const struct vol *v, const struct label_claim *claim, struct err *e)
 {
 	struct replica_label other;

@@ -43,6 +43,7 @@ struct open_job {
 	struct volume_encryption encryption;
 	struct vol_seal seal;
 	struct label_claim claim;
+	struct buf label;
 	struct move_name move;
 	struct volume_replica *replica;
 	struct volume_stamps *stamps;
@@ -143,6 +144,7 @@ static int open_or_make(struct open_job *o)
 
 	if (rc != 0)
 		return rc;
+	label_adopt(o->v, &o->claim, &o->label);
 	vol_path(o->v, path);
 	rc = volume_replica_open(path, &options, &o->replica, &o->e);
 	if (is_damaged(rc) && (o->is_spared || o->is_forced) && access(path, F_OK) == 0) {
@@ -320,6 +322,7 @@ static void open_done(struct job *j)
 		v->g->store->opened(v);
 	}
 	v->place.is_known &= o->history == v->g->history;
+	buf_free(&o->label);
 	free(o);
 	if (v->g->closing || v->agent.dropping || is_outdated)
 		vol_end(v);
@@ -386,6 +389,7 @@ void vol_open(struct vol *v)
 	o->in_sync = m && m->in_sync;
 	o->is_known = m && !is_zero_id(m->replica);
 	o->claim = label_claim_of(v);
+	buf_append(&o->label, v->label.content.data, v->label.content.len);
 	o->is_spared = is_spared(v);
 	o->is_forced = o->in_sync && !o->is_known && v->row.fork > 0;
 	o->wants_sums = checksums_are_wanted(v);

@@ -3,6 +3,7 @@
 """V70 to V72: disks that come from another node of the same cluster."""
 import json
 import pathlib
+import shutil
 
 import first_release
 import harness
@@ -49,6 +50,24 @@ class ReplacedNode(moving_disks.Case):
                          [{"name": "forced", "discarded": True}])
         self.wait_whole("forced")
         self.io(3, "forced", "read", OLD)
+
+
+class CopiedFiles(moving_disks.Case):
+    slow = True
+
+    def test_they_can_be_forced_after_their_import(self) -> None:
+        self.begin(harness.NoGuests(3, name="copied-files"), 2, 3)
+        self.create("video", 3)
+        source, target = self.files(3, "video"), self.files(2, "video")
+        self.until((source / "label").exists, "it has a label")
+        self.c.kill_node(3)
+        pools.run("cp", "-a", str(source), str(self.pools[2].path / "copy"))
+        (self.pools[2].path / "copy").rename(target)
+        self.until(lambda: self.c.kedge(2, "pool", "import", "hdd")["volumes"], "the copy is imported")
+        self.wait_problem("video", "its files are a copy")
+        self.insist("volume force video --node n2 --accept-data-loss --yes")
+        self.wait_whole("video")
+        self.io(2, "video", "read", OLD)
 
 
 class WrongPlace(moving_disks.Case):
