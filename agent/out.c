@@ -15,8 +15,8 @@ const char *out_problem(const struct agent *agent)
 		return recovery_problem(self_of(agent));
 	switch (self_of(agent)->removed ? NET_REFUSED_REMOVED : agent->out) {
 	case NET_REFUSED_REMOVED:
-		return "this node was removed from its cluster and runs no VMs; to reuse the machine, run `kedge node "
-		       "reset` and join as a new node";
+		return "this node was removed from its cluster and runs no VMs; keep its disks, which may have the "
+		       "newest data, until `kedge status` in the cluster is healthy";
 	case NET_REFUSED_OUTDATED:
 		return "this release does not support the cluster feature level; upgrade this node";
 	default:

@@ -10,7 +10,7 @@ kedge_library(cli SOURCES apply.c apply_files.c apply_print.c ask.c cert.c chang
   devices.c
   csv.c dry_run.c input.c shutdown.c
   project.c
-  recover.c remove.c
+  last_replicas.c recover.c remove.c
   container.c container_commands.c container_image.c
   convert_image.c transfer.c
   cert_manage.c

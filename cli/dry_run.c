@@ -71,6 +71,14 @@ void dry_run_add(struct buf *effects, const char *effect, const char *kind, cons
 	pack_end(&p);
 }
 
+void dry_run_warn(struct buf *effects, const char *kind, const char *name, const char *text)
+{
+	if (effects)
+		dry_run_add(effects, "warning", kind, name, text);
+	else
+		print_warning("%s %s %s", kind, name, text);
+}
+
 void dry_run_add_all(struct buf *effects, const struct msgpack_object *result)
 {
 	const struct msgpack_object *effect;

@@ -20,6 +20,8 @@ int dry_run_finish(const struct args *args, const char *method, struct pack *p, 
 /* For a command that finds its effects itself: append one, or those of a @result, to the zeroed @effects. */
 void dry_run_add(struct buf *effects, const char *effect, const char *kind, const char *name, const char *text);
 void dry_run_add_all(struct buf *effects, const struct msgpack_object *result);
+/* Append a warning, or print it if @effects is NULL. */
+void dry_run_warn(struct buf *effects, const char *kind, const char *name, const char *text);
 /* dry_run_report() for these. Frees @effects. */
 int dry_run_report_effects(const struct args *args, struct buf *effects, struct err *e);
 /* The same for a single effect. */

@@ -5,20 +5,33 @@
  * join refuse the directory, and the command can be repeated. Only Kedge's own entries are erased. */
 #include "cli/command.h"
 #include "cli/dry_run.h"
+#include "cli/last_replicas.h"
 #include "cli/node_stop.h"
 #include "base/storage/storage.h"
+#include "proto/replica_label.h"
+#include "proto/server.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define CONFIG       "kedge.conf"
-#define CONFIG_SAVED "kedge.conf.old"
+#define CONFIG        "kedge.conf"
+#define CONFIG_SAVED  "kedge.conf.old"
+#define MAY_BE_NEWEST "may have its newest data only on this node; see kedge pool import --help"
+
+/* One pass over the replicas in all pools. It lists those of other nodes, and never erases them (V70). */
+struct sweep {
+	enum { SWEEP_WARN_OF_SET_ASIDE, SWEEP_WARN_OF_ALL, SWEEP_ERASE } action;
+	struct buf *effects;                /* NULL: warnings are printed */
+	char id[64], name[64], cluster[64]; /* from kedge.conf; "": unknown */
+	bool has_foreign;                   /* the pool that was visited last */
+};
 
 /* Patterns, in the order of removal. */
 static const char *const owned[] = {"volumes",         "volumes.closed",  "pool-notes", "images",
@@ -71,27 +84,122 @@ static int erase_matching(int parent, const char *directory, const char *pattern
 	return rc;
 }
 
-/* The pools themselves stay, for the next cluster. */
-static int erase_pools(int fd)
+static void read_identity(const char *dir, struct sweep *s)
 {
-	int pools = openat(fd, POOL_DIRECTORY, O_RDONLY | O_DIRECTORY | O_CLOEXEC), rc = 0;
-	DIR *stream = pools < 0 ? NULL : fdopendir(pools);
+	char path[PATH_BYTES_MAX + 32], line[256];
+	bool is_node = false;
+	FILE *config;
+
+	(void)snprintf(path, sizeof path, "%.1000s/" CONFIG, dir);
+	if (access(path, F_OK) < 0)
+		(void)snprintf(path, sizeof path, "%.1000s/" CONFIG_SAVED, dir);
+	config = fopen(path, "re");
+	while (config && fgets(line, sizeof line, config)) {
+		char key[64], value[64] = "";
+
+		if (sscanf(line, " [%63[a-z]", key) == 1)
+			is_node = strcmp(key, "node") == 0;
+		if (!is_node || sscanf(line, " %63[a-z] %*[=:] %63s", key, value) != 2)
+			continue;
+		if (strcmp(key, "id") == 0)
+			memcpy(s->id, value, sizeof value);
+		else if (strcmp(key, "name") == 0)
+			memcpy(s->name, value, sizeof value);
+		else if (strcmp(key, "cluster") == 0)
+			memcpy(s->cluster, value, sizeof value);
+	}
+	if (config)
+		(void)fclose(config);
+}
+
+/* A replacement has the name of its predecessor, but another ID. */
+static bool is_own(const struct sweep *s, const struct replica_label *label)
+{
+	return strcmp(label->cluster, s->cluster) == 0 && strcmp(label->node, s->name) == 0 &&
+	       number_node(label->number) == strtoul(s->id, NULL, 10);
+}
+
+static int sweep_entry(struct sweep *s, int parent, const char *volumes, const char *name)
+{
+	struct buf path = {0}, text = {0};
+	struct replica_label label;
+	bool has_label;
+	int rc = 0;
+
+	buf_printf(&path, "%s/%s%c", volumes, name, '\0');
+	has_label = replica_label_read((const char *)path.data, &label);
+	if (has_label && !is_own(s, &label)) {
+		buf_printf(&text, "has a replica from node %s of cluster %s, which remains in %s/%s%c", label.node,
+			   label.cluster, volumes, name, '\0');
+		dry_run_warn(s->effects, "volume", label.name, (const char *)text.data);
+		s->has_foreign = true;
+	} else if (s->action == SWEEP_ERASE) {
+		rc = erase_entry(parent, name, false);
+	} else if (has_label && (s->action == SWEEP_WARN_OF_ALL || strcmp(label.volume, name) != 0)) {
+		dry_run_warn(s->effects, "volume", label.name, MAY_BE_NEWEST);
+	}
+	buf_free(&path);
+	buf_free(&text);
+	return rc;
+}
+
+static int sweep_pool(struct sweep *s, const char *volumes)
+{
+	DIR *stream = opendir(volumes);
 	const struct dirent *entry;
+	int rc = 0;
 
-	while (stream && (rc == 0 || rc == -ENOENT) && (entry = readdir(stream)) != NULL) {
-		char volumes[sizeof entry->d_name + sizeof "/volumes"];
+	s->has_foreign = false;
+	if (!stream)
+		return errno == ENOENT || errno == ENOTDIR ? 0 : -errno;
+	while (rc == 0 && (entry = readdir(stream)) != NULL)
+		if (matches(entry->d_name, NULL))
+			rc = sweep_entry(s, dirfd(stream), volumes, entry->d_name);
+	if (rc == 0 && s->action == SWEEP_ERASE && fsync(dirfd(stream)) < 0)
+		rc = -errno;
+	(void)closedir(stream);
+	return rc;
+}
 
-		(void)snprintf(volumes, sizeof volumes, "%s/volumes", entry->d_name);
+/* The default pool comes last. Named pools themselves stay, for the next cluster. */
+static int sweep_pools(struct sweep *s, const char *dir, struct err *e)
+{
+	char path[PATH_BYTES_MAX + 512];
+	const struct dirent *entry;
+	DIR *stream;
+	int rc = 0;
+
+	read_identity(dir, s);
+	(void)snprintf(path, sizeof path, "%.1000s/" POOL_DIRECTORY, dir);
+	stream = opendir(path);
+	while (stream && rc == 0 && (entry = readdir(stream)) != NULL) {
+		(void)snprintf(path, sizeof path, "%.1000s/" POOL_DIRECTORY "/%s/volumes", dir, entry->d_name);
 		if (name_is_valid(entry->d_name))
-			rc = erase_matching(pools, volumes, NULL, true);
+			rc = sweep_pool(s, path);
 	}
 	if (stream)
 		(void)closedir(stream);
-	return rc == -ENOENT ? 0 : rc;
+	if (rc < 0)
+		return err_set(e, PROTO_E_INTERNAL,
+			       "erase %s/" POOL_DIRECTORY ": a pool is unusable (kedge pool rm --force)", dir);
+	(void)snprintf(path, sizeof path, "%.1000s/volumes", dir);
+	rc = sweep_pool(s, path);
+	return rc < 0 ? err_set(e, PROTO_E_INTERNAL, "erase %s: %s (repeat kedge node reset)", path, strerror(-rc)) : 0;
+}
+
+/* Without kedged, any replica may be the last one in sync. */
+static void warn_of_replicas(const struct args *args, struct buf *effects)
+{
+	bool is_informed = last_replicas_warn(args, NULL, MAY_BE_NEWEST, effects);
+	struct sweep s = {.action = is_informed ? SWEEP_WARN_OF_SET_ASIDE : SWEEP_WARN_OF_ALL, .effects = effects};
+
+	if (sweep_pools(&s, args->dir, &(struct err){0}) < 0)
+		dry_run_warn(effects, "node", args->dir, "has an unreadable pool, so not all replicas are listed");
 }
 
 static int erase(int fd, const char *dir, struct err *e)
 {
+	struct sweep s = {.action = SWEEP_ERASE};
 	int saved;
 
 	if (renameat(fd, CONFIG, fd, CONFIG_SAVED) < 0 && errno != ENOENT)
@@ -101,11 +209,11 @@ static int erase(int fd, const char *dir, struct err *e)
 		(void)close(saved);
 	if (fsync(fd) < 0)
 		return err_set(e, PROTO_E_INTERNAL, "sync %s: %s", dir, strerror(errno));
-	if (erase_pools(fd) < 0)
-		return err_set(e, PROTO_E_INTERNAL,
-			       "erase %s/" POOL_DIRECTORY ": a pool is unusable (kedge pool rm --force)", dir);
+	if (sweep_pools(&s, dir, e) < 0)
+		return e->code;
 	for (size_t i = 0; i < ARRAY_LEN(owned); i++) {
-		int rc = erase_matching(fd, ".", owned[i], true);
+		int rc =
+			s.has_foreign && strcmp(owned[i], "volumes") == 0 ? 0 : erase_matching(fd, ".", owned[i], true);
 
 		if (rc < 0)
 			return err_set(e, PROTO_E_INTERNAL, "erase %s/%s: %s (repeat kedge node reset)", dir, owned[i],
@@ -179,6 +287,7 @@ static int preview(const struct args *args, int fd, struct err *e)
 	if (has_node(fd)) {
 		dry_run_add(&effects, "stop", "node", args->dir, "is stopped, and its guests are killed");
 		dry_run_add(&effects, "erase", "node", args->dir, "loses all its replicas, images, snapshots and keys");
+		warn_of_replicas(args, &effects);
 	}
 	return dry_run_report_effects(args, &effects, e);
 }
@@ -193,8 +302,10 @@ static int reset(const struct args *args, int fd, struct err *e)
 		return rc;
 	if (args->previews)
 		return preview(args, fd, e);
+	if (!args->yes && has_node(fd))
+		warn_of_replicas(args, NULL);
 	if (!args->yes)
-		print_warning("this kills the node's guests and ERASES all replicas, images and keys in %s and its "
+		print_warning("this kills the node's guests and ERASES its replicas, images and keys in %s and its "
 			      "pools. Data that "
 			      "no other node has is lost.",
 			      args->dir);

@@ -35,8 +35,8 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_NODE_REJECTED] = {
 		.code = "node-rejected", .legacy_key = "out", .severity = ALERT_CRITICAL,
 		.cause = "The other nodes reject this node: it was removed, needs an upgrade, or is a restored or "
-			 "copied node. The alert text gives the reason and the commands. To reuse a removed node, "
-			 "reset it and join it again.",
+			 "copied node. The alert text gives the reason and the commands. A removed node may have "
+			 "the newest data: reset it only when no volume waits for its disks.",
 		.remedy = "see `journalctl -u kedged` on NAME for details",
 	},
 	[ALERT_NODE_DOWN] = {

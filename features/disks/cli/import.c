@@ -4,6 +4,7 @@
 
 #include "cli/dry_run.h"
 #include "cli/follow.h"
+#include "cli/last_replicas.h"
 #include "proto/replica_label.h"
 
 #include <stdio.h>
@@ -138,42 +139,11 @@ int command_node_discard_kept(const struct args *args, struct err *e)
 
 /* ---- pool rm --force ---- */
 
-static bool depends_on(const struct msgpack_object *volume, const char *node, const char *pool)
-{
-	bool is_here = false, is_kept = false, is_elsewhere = false;
-	const struct msgpack_object *r;
-
-	for (size_t i = 0; (r = unpack_at(unpack_key(volume, "replicas"), i)); i++) {
-		bool is_own = has_text(r, "node", node) && has_text(r, "pool", pool);
-
-		is_here |= is_own;
-		is_kept |= is_own && flag_of(r, "kept");
-		is_elsewhere |= !is_own && has_text(r, "state", "in-sync");
-	}
-	return is_kept || (is_here && !is_elsewhere);
-}
-
-static void warn(struct buf *effects, const char *kind, const char *name, const char *text)
-{
-	if (effects)
-		dry_run_add(effects, "warning", kind, name, text);
-	else
-		print_warning("%s %s %s", kind, name, text);
-}
-
 void pool_find_last_replicas(const struct args *args, const char *pool, struct buf *effects)
 {
-	char node[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
-	struct rpc_answer status = {0};
-	const struct msgpack_object *v;
-
-	if (ask_local_status(args, &status, &(struct err){0}) < 0)
-		warn(effects, "pool", pool, "may have the last replicas of volumes: kedged does not respond");
-	(void)text_of(status.result, "node", node, sizeof node);
-	for (size_t i = 0; (v = unpack_at(unpack_key(status.result, "volumes"), i)); i++)
-		if (depends_on(v, node, pool))
-			warn(effects, "volume", text_of(v, "name", name, sizeof name),
-			     "has its last current replica, or a kept one, on this disk; move it to another pool "
-			     "first, or keep the disk");
-	rpc_free(&status);
+	if (!last_replicas_warn(args, pool,
+				"has its last current replica, or a kept one, on this disk; move it to another pool "
+				"first, or keep the disk",
+				effects))
+		dry_run_warn(effects, "pool", pool, "may have the last replicas of volumes: kedged does not respond");
 }

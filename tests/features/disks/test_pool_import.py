@@ -124,6 +124,36 @@ class ReplacedDisk(moving_disks.Case):
         self.io(1, "video", "read", OLD)
 
 
+class Reset(moving_disks.Case):
+    slow = True
+
+    def setUp(self) -> None:
+        self.begin(harness.NoGuests(1, name="reset"), 1)
+        self.create("video", 1)
+        self.video = self.files(1, "video")
+        self.until((self.video / "label").exists, "it has a label")
+
+    def test_it_names_the_newest_copies(self) -> None:
+        warning = "volume video may have its newest data only on this node"
+        self.assertIn(warning, self.c.command(1, "node", "reset", "--dry-run").stderr)
+        self.assertIn(warning, self.c.command(1, "node", "reset", check=False).stderr)
+        self.c.kill_node(1)
+        self.assertIn(warning, self.c.command(1, "node", "reset", "--dry-run").stderr)
+
+    def test_it_spares_the_replicas_of_others(self) -> None:
+        self.lose_system_disk(1)
+        self.c.init(1)
+        self.pools[1].path.mkdir(parents=True)
+        pools.run("mount", self.pools[1].device, self.pools[1].path)
+        in_default = pathlib.Path(self.c.node(1).dir, "volumes", self.video.name)
+        shutil.copytree(self.video, in_default, ignore=shutil.ignore_patterns("seal"))
+        for _ in range(2):
+            done = self.c.command(1, "node", "reset", "--yes")
+            for files in (self.video, in_default):
+                self.assertTrue((files / "data").exists())
+                self.assertIn(str(files), done.stderr)
+
+
 class Upgrade(moving_disks.Case):
     step_needs = ("release-0dab8e4",)
 

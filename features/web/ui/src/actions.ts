@@ -117,7 +117,7 @@ const WORDINGS: Record<string, Wording> = {
   },
   'node.remove': {
     label: 'Remove node', isDestructive: true, applies: (node: ClusterNode) => node.state === 'down',
-    text: 'The node leaves the cluster permanently. To use the machine again, reset it and join it as a new node.',
+    text: 'The node leaves the cluster permanently. The machine can join again only after a reset, which erases its disks, including any kept replicas.',
   },
   'job.cancel': {
     label: 'Cancel job', applies: (job: Job) => !['succeeded', 'cancelled'].includes(job.state),
