@@ -213,6 +213,8 @@ int command_token(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		(void)printf("%s\n", text_of(answer.result, "token", token, sizeof token));
+	if (rc == 0 && !args->json)
+		print_effects(answer.result); /* only warnings, which go to stderr */
 	rpc_free(&answer);
 	return rc;
 }

@@ -6,6 +6,7 @@
 #include "agent/api/members.h"
 #include "agent/api/migration.h"
 #include "agent/api/witness.h"
+#include "store/absent.h"
 
 struct call {
 	struct api *api;
@@ -116,6 +117,23 @@ static void add_replicas(struct api *api, const struct store_node *node, const c
 				   volumes[i].n_members == 1 ? "only " : "", node->name, rest);
 }
 
+void dry_run_last_replicas(struct api *api, const struct store_node *node, struct buf *effects)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(api->node, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_replica *r = store_volume_on(&volumes[i], node->node);
+
+		if (!r || r->leaving || volumes[i].deleting)
+			continue;
+		if (store_replica_is_kept(r) || (r->in_sync && !store_replica_is_spared(&volumes[i], r)))
+			effect_add(effects, EFFECT_WARNING, "volume", volumes[i].name,
+				   "has %s on %s; keep that node's disks, and import them",
+				   r->in_sync ? "its last in-sync replica" : "a replica that may be newer", node->name);
+	}
+}
+
 void dry_run_evacuate(struct api *api, const struct store_node *node, struct buf *effects)
 {
 	dry_run_drain(api, node, effects);
@@ -205,6 +223,7 @@ static void token_create(const struct call *c)
 	    !store_node_named(c->api->store, name, &node))
 		return;
 	effect_add(c->effects, EFFECT_REMOVE, "node", name, "is removed when a machine joins with the token");
+	dry_run_last_replicas(c->api, &node, c->effects);
 	fail_over(c, &node);
 	add_replicas(c->api, &node,
 		     store_level(c->api->store) >= FEATURE_POOL_IMPORT ? ", until its disk is imported" : "",

@@ -29,6 +29,8 @@ void dry_run_describe(struct api *api, const char *name, const struct msgpack_ob
 /* Leader only: what becomes of the VMs, and of the replicas, when @node is emptied. @effects may be NULL. */
 void dry_run_drain(struct api *api, const struct store_node *node, struct buf *effects);
 void dry_run_evacuate(struct api *api, const struct store_node *node, struct buf *effects);
+/* Warn of each volume whose newest data may be only on @node. */
+void dry_run_last_replicas(struct api *api, const struct store_node *node, struct buf *effects);
 
 /* ctl_work.c: the refusal that the store would give to @c, if any. */
 int ctl_try(const struct request *r, const struct change *c, struct err *e) KEDGE_MUST_CHECK;

@@ -2,6 +2,7 @@
  * The method token.create. */
 #include "agent/api/methods.h"
 
+#include "agent/api/dry_run.h"
 #include "agent/api/members.h"
 #include "agent/api/witness.h"
 #include "base/codec.h"
@@ -38,6 +39,18 @@ int method_token_create(struct api *api, const struct msgpack_object *params, st
 	return method_token_add(api, params, &body, c, e);
 }
 
+static void pack_warnings(struct api *api, const struct msgpack_object *params, struct pack *out)
+{
+	char name[NAME_BYTES_MAX];
+	struct buf effects = {0};
+	struct store_node old;
+
+	if (unpack_str(unpack_key(params, "replace"), name, sizeof name) && store_node_named(api->store, name, &old))
+		dry_run_last_replicas(api, &old, &effects);
+	effects_pack(&effects, out);
+	buf_free(&effects);
+}
+
 int method_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
 	char id[40], text[400], expires[32];
@@ -53,6 +66,7 @@ int method_token_created(struct api *api, const struct msgpack_object *params, s
 	pack_map(out);
 	pack_kv_str(out, "token", text);
 	pack_kv_str(out, "expires", expires);
+	pack_warnings(api, params, out);
 	pack_end(out);
 	return 0;
 }

@@ -26,7 +26,13 @@ class ReplacedNode(moving_disks.Case):
         self.lose_system_disk(3)
         c.start(2)
         self.insist("volume force forced --node n2 --accept-data-loss --yes")
-        c.join(3, self.insist("token --replace n3")["token"])
+        self.insist("token --replace n3 --dry-run")
+        for options in (["--dry-run"], []):
+            done = c.command(1, "token", "--replace", "n3", *options)
+            for name in ("video", "last", "forced"):
+                self.assertRegex(done.stderr, "volume %s .* on n3; keep" % name)
+        self.assertRegex(done.stdout, r"\Akedge-join:\S+\n\Z")
+        c.join(3, done.stdout.strip())
         c.start(3)
         c.wait_formed()
         self.wait_problem("last", "on the disk of the former node n3")

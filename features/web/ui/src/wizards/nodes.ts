@@ -4,7 +4,7 @@ import { rpc } from '../api';
 import { Child, h } from '../dom';
 import { count, moment } from '../format';
 import { state } from '../state';
-import { ClusterNode } from '../types';
+import { ClusterNode, Effect } from '../types';
 import { badge, copyButton, note } from '../widgets';
 import { Review } from './review';
 import { Outcome, Wizard } from './wizard';
@@ -55,9 +55,9 @@ function replacement(name: string | undefined): Review {
     summary: [['Node', name], ['Last address', nodes().find(node => node.name === name)?.address], ['Stores', count(volumes.length, 'replica')]],
     after: [
       'Create a token for the new machine', `When it joins, remove the old ${name} and give the machine its name`,
-      volumes.length > 0 && 'Rebuild the replicas from the other nodes',
+      volumes.length > 0 && 'Rebuild the replicas that are in sync on another node; other volumes wait until you import the old disks',
     ],
-    warnings: ['After the join, the old machine cannot return without being reset. Until then, nothing changes.'],
+    warnings: ['After the join, the old node cannot return. Until then, nothing changes. Keep its disks until all volumes are healthy.'],
     command: `kedge token --replace ${name}${roleOf(name) ? ' --role witness' : ''}`,
   };
 }
@@ -77,9 +77,8 @@ export function replaceNode(): Wizard {
       };
     },
     async plan({ node }) {
-      const { obstacle } = await rpc<{ obstacle: string | null }>('node.removal', { name: node });
-      if (obstacle) throw new Error(obstacle);
-      return undefined;
+      const { effects = [] } = await rpc<{ effects?: Effect[] }>('dry_run.token.create', { replace: node, role: roleOf(node) });
+      return { changes: [], effects: effects.filter(({ effect }) => effect === 'warning') };
     },
   };
 }
