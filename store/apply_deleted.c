@@ -14,7 +14,7 @@
 
 #define T struct command_vm_erasure
 TYPE(command_vm_erasure, COMMAND_VM_ERASURE, F(STR, name), F(STR, uuid), F(STR, volumes), F(U32, snapshots),
-     F(U64, delay));
+     F(U64, delay), F(BOOL, keeps_disks));
 #undef T
 
 #define T struct command_vm_pruned
@@ -151,6 +151,18 @@ void store_apply_vm_pruned(struct store *s, const struct command_vm_pruned *c, s
 
 /* ---- erasure ---- */
 
+/* Another deleted VM may have had the volumes too. @vm is left with the marks that were cancelled. */
+static void clear_marks(struct store *s, const struct command_vm_erasure *c, struct deleted_vm *vm)
+{
+	for (struct deleted_disk *disk = vm->disks; disk < vm->disks + vm->n_disks; disk++) {
+		bool is_cancelled = c->keeps_disks && store_deleted_erase_at(s, vm->project, disk->id) > 0;
+
+		if (is_cancelled || strstr(c->volumes, disk->id))
+			store_deleted_volume_used(s, disk->id);
+		disk->is_to_be_erased |= is_cancelled;
+	}
+}
+
 void store_apply_vm_erasure(struct store *s, const struct command_vm_erasure *c, struct store_result *r)
 {
 	usec_t at = c->volumes[0] || c->snapshots ? s->wall + c->delay : 0;
@@ -165,9 +177,7 @@ void store_apply_vm_erasure(struct store *s, const struct command_vm_erasure *c,
 	}
 	sql_write(&s->q, "UPDATE deleted_vms SET erase_at=?, erase_delay=?, snapshots=? WHERE uuid=?", "uuus", at,
 		  c->delay, (uint64_t)c->snapshots, c->uuid);
-	for (size_t i = 0; i < vm.n_disks; i++) /* another deleted VM may have had the volume too */
-		if (strstr(c->volumes, vm.disks[i].id))
-			store_deleted_volume_used(s, vm.disks[i].id);
+	clear_marks(s, c, &vm);
 	sql_write(&s->q, "UPDATE deleted_disks SET erases=instr(?, volume)>0 WHERE uuid=?", "ss", c->volumes, c->uuid);
 	clock_format(at, time, sizeof time);
 	for (size_t i = 0; i < vm.n_disks; i++) {

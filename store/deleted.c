@@ -114,6 +114,30 @@ bool store_deleted_disk_was_reused(struct store *s, const struct deleted_vm *vm,
 	return found;
 }
 
+usec_t store_deleted_erase_at(struct store *s, const char *project, const char *id)
+{
+	sqlite3_stmt *st = sql_query(&s->q,
+				     "SELECT erase_at FROM deleted_disks CROSS JOIN deleted_vms USING(uuid)"
+				     " WHERE volume=? AND erases AND project=?",
+				     "ss", id, project);
+	usec_t at = 0;
+
+	while (sql_row(&s->q, st)) /* only one record marks a volume */
+		at = sql_u64(st, 0);
+	return at;
+}
+
+bool store_deleted_last_user(struct store *s, const char *project, const char *id, const char *except,
+			     struct deleted_vm *ret)
+{
+	sqlite3_stmt *st = sql_query(&s->q,
+				     RECORDS " WHERE uuid IN (SELECT uuid FROM deleted_disks WHERE volume=?)"
+					     " AND project=? AND uuid<>? ORDER BY entry DESC LIMIT 1",
+				     "sss", id, project, except);
+
+	return read_record(s, st, ret);
+}
+
 int store_deleted_check(struct store *s, const struct deleted_vm *vm, struct err *e)
 {
 	struct store_volume v;

@@ -21,6 +21,7 @@ struct command_vm_erasure {
 	char volumes[VM_DISKS_MAX * VOLUME_NAME_ID]; /* their IDs, one after the other */
 	uint32_t snapshots;                          /* enum erased_snapshots */
 	usec_t delay;
+	bool keeps_disks; /* also from the erasures of other deleted VMs in its project */
 };
 
 /* Follows a deletion by a git source. */
@@ -61,6 +62,11 @@ bool store_deleted_next_due(struct store *s, usec_t wall, struct deleted_vm *vm)
 bool store_deleted_volume(struct store *s, const struct deleted_disk *disk, struct store_volume *ret);
 /* Has @disk served a VM that was deleted after @vm? Then it has that one's data. */
 bool store_deleted_disk_was_reused(struct store *s, const struct deleted_vm *vm, const struct deleted_disk *disk);
+/* When the volume @id is erased with any deleted VM of @project. 0: never. */
+usec_t store_deleted_erase_at(struct store *s, const char *project, const char *id);
+/* The VM of @project that was deleted last with the volume @id, apart from the one with the UUID @except. */
+bool store_deleted_last_user(struct store *s, const char *project, const char *id, const char *except,
+			     struct deleted_vm *ret);
 /* Why @vm cannot be undeleted at present; 0 if its record and its disks allow it. @e may be NULL. */
 int store_deleted_check(struct store *s, const struct deleted_vm *vm, struct err *e) KEDGE_MUST_CHECK;
 

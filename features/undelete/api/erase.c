@@ -74,6 +74,7 @@ static const char *why_spared(const struct order *o, const struct deleted_disk *
 
 static int choose_volumes(struct order *o, const struct msgpack_object *names, struct buf *effects, struct err *e)
 {
+	struct deleted_vm other;
 	struct store_volume v;
 	size_t n_listed = 0;
 	const char *reason;
@@ -91,6 +92,10 @@ static int choose_volumes(struct order *o, const struct msgpack_object *names, s
 		memcpy(o->erasure.volumes + strlen(o->erasure.volumes), v.id, sizeof v.id);
 		o->n_erased++;
 		effect_add(effects, EFFECT_ERASE, "volume", v.name, "is erased %s", o->when);
+		if (store_deleted_last_user(o->api->store, o->vm.project, v.id, o->vm.spec.uuid, &other))
+			effect_add(effects, EFFECT_WARNING, "volume", v.name,
+				   "is also a disk of the deleted VM %s (%s), which loses it", other.spec.name,
+				   other.spec.uuid);
 	}
 	if (n_listed < unpack_count(names))
 		return err_set_in(e, PROTO_E_CONFLICT, "volumes",
@@ -162,6 +167,7 @@ int method_vm_erase(struct api *api, const struct msgpack_object *params, struct
 		return e->code;
 	memcpy(o.erasure.name, o.vm.spec.name, sizeof o.erasure.name);
 	memcpy(o.erasure.uuid, o.vm.spec.uuid, sizeof o.erasure.uuid);
+	o.erasure.keeps_disks = cancels;
 	rc = cancels ? 0 : plan(&o, params, c, effects, e);
 	change_add(c, &command_vm_erasure_type, &o.erasure);
 	pack_map(&result);

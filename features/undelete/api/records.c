@@ -80,6 +80,7 @@ static void pack_time(struct pack *p, const char *key, usec_t wall)
 static void pack_record(struct api *api, const struct deleted_vm *vm, struct pack *p)
 {
 	bool erases = vm->snapshots != ERASES_NO_SNAPSHOTS;
+	usec_t first = erases ? vm->erase_at : 0, at;
 	struct err obstacle = {0};
 	struct store_volume v;
 
@@ -97,15 +98,17 @@ static void pack_record(struct api *api, const struct deleted_vm *vm, struct pac
 	for (const struct deleted_disk *disk = vm->disks; disk < vm->disks + vm->n_disks; disk++) {
 		if (!deleted_has_volume(api, vm, disk, &v))
 			continue;
+		at = store_deleted_erase_at(api->store, vm->project, disk->id);
 		pack_map(p);
 		pack_kv_str(p, "name", v.name);
 		pack_kv_u64(p, "size", v.size);
-		pack_kv_bool(p, "erase", disk->is_to_be_erased);
+		pack_kv_bool(p, "erase", at > 0);
 		pack_end(p);
-		erases |= disk->is_to_be_erased;
+		if (at && (!first || at < first))
+			first = at;
 	}
 	pack_end(p);
-	pack_time(p, "erase_at", erases ? vm->erase_at : 0);
+	pack_time(p, "erase_at", first);
 	pack_end(p);
 }
 

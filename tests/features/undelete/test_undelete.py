@@ -91,6 +91,18 @@ class Undelete(Deleting):
         self.await_volumes("win", "win.root", "win.firmware")
         self.assertIn("may need its TPM", self.run_kedge("events", "volume/win.firmware"))
 
+    def test_two_deleted_vms_share_a_disk(self) -> None:
+        uuids = []
+        for _ in range(2):
+            self.c.apply(1, text_of(stopped("cam")))
+            uuids.append(self.c.vm(1, "cam")["uuid"])
+            self.c.delete("cam")
+        warnings = self.c.command(1, "vm", "erase", uuids[1]).stderr
+        self.assertEqual([bool(vm["erase_at"]) for vm in self.deleted("cam")], [True, True])
+        self.assertIn(uuids[0], warnings)
+        self.run_kedge("vm", "erase", uuids[0], "--cancel")
+        self.assertEqual([vm["erase_at"] for vm in self.deleted("cam")], [None, None])
+
     def test_erasure(self) -> None:
         c = self.c
         c.apply(1, text_of(stopped("old", "borrowed", "safe"), stopped("saved"), stopped("kept"), stopped("later")))
