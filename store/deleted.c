@@ -97,6 +97,23 @@ void store_deleted_definition(struct store *s, const char *uuid, struct buf *ret
 				sql_bin(st, i, parts[i]);
 }
 
+void store_deleted_each_spec(struct store *s, void (*cb)(void *ctx, const struct buf *spec), void *ctx)
+{
+	sqlite3_stmt *st = sql_query(&s->q,
+				     "SELECT d.spec FROM deleted_disks k CROSS JOIN volumes v ON v.id=k.volume"
+				     " CROSS JOIN deleted_vms d ON d.uuid=k.uuid"
+				     " WHERE k.position=0 AND NOT v.deleting AND length(d.spec)>0",
+				     "");
+	struct buf spec = {0};
+
+	while (sql_row(&s->q, st)) {
+		spec.len = 0;
+		sql_bin(st, 0, &spec);
+		cb(ctx, &spec);
+	}
+	buf_free(&spec);
+}
+
 bool store_deleted_volume(struct store *s, const struct deleted_disk *disk, struct store_volume *ret)
 {
 	return store_volume_by_id(s, disk->id, ret) && !ret->deleting;

@@ -54,6 +54,8 @@ bool store_deleted_vm(struct store *s, const char *uuid, struct deleted_vm *ret)
 /* Append the packed map of its other fields, and its cloud-init data. Each may be NULL. */
 void store_deleted_definition(struct store *s, const char *uuid, struct buf *ret_spec, struct buf *ret_user_data,
 			      struct buf *ret_meta_data);
+/* Call @cb with that map of each VM whose first disk exists. It must not use the store. */
+void store_deleted_each_spec(struct store *s, void (*cb)(void *ctx, const struct buf *spec), void *ctx);
 /* Replace @vm by the record with the next UUID; begin with a zeroed one. @name: NULL for any. False: none follows. */
 bool store_deleted_next(struct store *s, const char *name, struct deleted_vm *vm);
 /* The same among those that have stopped, and whose erasure is due by @wall. */

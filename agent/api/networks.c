@@ -260,29 +260,11 @@ static bool is_given(const struct apply_places *places, uint32_t address)
 	return false;
 }
 
-static void mark_used(const uint32_t *addresses, size_t n, uint32_t from, bool *used, size_t n_used)
-{
-	for (size_t i = 0; i < n; i++)
-		if (addresses[i] >= from && addresses[i] - from < n_used)
-			used[addresses[i] - from] = true;
-}
-
 /* The first is the gateway's; the last ones are the nodes' own. 0: none is free. */
 static uint32_t find_free(struct api *api, struct apply_places *places, uint32_t first, uint32_t last)
 {
-	uint32_t from = first + 2, address = from;
-	size_t n;
-	bool *used;
-
-	nic_index_load_assigned(&places->existing, api);
-	n = places->existing.n_assigned + places->n_addresses + 1; /* one of so many addresses must be unused */
-	used = xcalloc(n, sizeof *used);
-	mark_used(places->existing.ipv4, places->existing.n_assigned, from, used, n);
-	mark_used(places->addresses, places->n_addresses, from, used, n);
-	while (used[address - from])
-		address++;
-	free(used);
-	return address < last - NODES_MAX ? address : 0;
+	return nic_index_find_free(&places->existing, api, places->addresses, places->n_addresses, first + 2,
+				   last - NODES_MAX);
 }
 
 static void keep_address(const struct vm_spec *old, struct vm_card *card)

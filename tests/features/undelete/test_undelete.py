@@ -103,6 +103,21 @@ class Undelete(Deleting):
         self.run_kedge("vm", "erase", uuids[0], "--cancel")
         self.assertEqual([vm["erase_at"] for vm in self.deleted("cam")], [None, None])
 
+    def test_its_address_is_reused_last(self) -> None:
+        c = self.c
+
+        def create(name: str) -> Any:
+            c.apply(1, text_of(stopped(name, networks=["small"])))
+            return c.vm(1, name)["networks"][0]["address"]
+
+        c.apply(1, text_of({"kind": "network", "name": "small", "managed": True, "subnet": "10.9.0.0/24"}))
+        former = create("first")
+        c.delete("first")
+        self.assertNotEqual(create("second"), former)
+        c.apply(1, text_of(*(stopped(f"fill{i}", disks=[], networks=["small"] * min(4, 187 - i))
+                             for i in range(0, 187, 4))))
+        self.assertEqual(create("third"), former)
+
     def test_erasure(self) -> None:
         c = self.c
         c.apply(1, text_of(stopped("old", "borrowed", "safe"), stopped("saved"), stopped("kept"), stopped("later")))
