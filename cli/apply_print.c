@@ -41,6 +41,7 @@ static void print_fields_of(const struct msgpack_object *change)
 static void print_taken(const struct msgpack_object *change)
 {
 	const struct msgpack_object *taken = unpack_key(change, "taken");
+	char uuid[NAME_BYTES_MAX];
 
 	for (size_t i = 0; i < unpack_count(taken); i++) {
 		const struct msgpack_object *t = unpack_at(taken, i);
@@ -52,6 +53,10 @@ static void print_taken(const struct msgpack_object *change)
 			     flag_of(t, "firmware") ? "UEFI variables and TPM" : "data",
 			     text_of(t, "used", used, sizeof used)[0] ? "last used" : "created", age);
 	}
+	if (text_of(change, "deleted_uuid", uuid, sizeof uuid)[0])
+		(void)printf("  the deleted VM can return instead, while no other has its name or disks: "
+			     "kedge vm undelete %s\n",
+			     uuid);
 }
 
 /* "  networks: lan", where the file left it open. */

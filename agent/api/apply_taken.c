@@ -6,6 +6,7 @@
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_spec.h"
 #include "base/derive.h"
+#include "store/deleted.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -177,9 +178,21 @@ static void tell(const char *disk, bool is_firmware, const struct store_volume *
 	pack_end(p);
 }
 
+/* Could the VM that had @v be undeleted instead of creating its namesake @vm? */
+static bool find_deleted(struct api *api, const char *vm, const struct store_volume *v, struct deleted_vm *ret)
+{
+	char project[NAME_BYTES_MAX];
+
+	return store_project_of(api->store, "volume", v->name, project) &&
+	       store_deleted_last_user(api->store, project, v->id, "", ret) && strcmp(ret->spec.name, vm) == 0 &&
+	       store_deleted_check(api->store, ret, NULL) == 0;
+}
+
 void apply_tell_taken(struct api *api, const struct msgpack_object *doc, const char *vm, struct pack *p)
 {
 	const struct msgpack_object *disks = unpack_key(doc, "disks");
+	struct deleted_vm deleted;
+	bool has_deleted = false;
 	struct store_volume v;
 
 	pack_key(p, "taken");
@@ -189,10 +202,14 @@ void apply_tell_taken(struct api *api, const struct msgpack_object *doc, const c
 
 		(void)unpack_str(unpack_key(unpack_at(disks, i), "name"), disk, sizeof disk);
 		apply_disk_volume(vm, unpack_at(disks, i), name);
-		if (store_volume(api->store, name, &v) && v.vm[0] == '\0')
-			tell(disk, false, &v, p);
+		if (!store_volume(api->store, name, &v) || v.vm[0])
+			continue;
+		tell(disk, false, &v, p);
+		has_deleted = has_deleted || find_deleted(api, vm, &v, &deleted);
 	}
 	if (apply_firmware_is_reused(api, doc, vm, &v))
 		tell("firmware", true, &v, p);
 	pack_end(p);
+	if (has_deleted)
+		pack_kv_str(p, "deleted_uuid", deleted.spec.uuid);
 }

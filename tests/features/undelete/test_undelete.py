@@ -48,6 +48,7 @@ class Undelete(Deleting):
         before, points = self.identity("till"), self.points("till")
         c.delete("till")
         self.assertIn("kedge vm undelete till", self.refused("restore", "till"))
+        self.assertIn("kedge vm undelete " + before[0], c.apply(1, text, True, "--dry-run").stdout)
         self.assertNotIn("volume rm", self.run_kedge("advise"))
         self.run_kedge("vm", "undelete", "till", "--dry-run")
         self.assertRegex(self.run_kedge("vm", "deleted"), "till .* never +till.root, shared, till.firmware")
