@@ -104,7 +104,10 @@ static const char *plan_new(struct api *api, node_id_t node, const struct unused
 	scope_enter(api, project_for(api, f), c);
 	import_plan_volume(api, node, f, c, o->volume);
 	o->action = "created";
-	(void)snprintf(o->text, sizeof o->text, "is created from its files, in project %s%s", project_for(api, f),
+	(void)snprintf(o->text, sizeof o->text, "is created %s, in project %s%s",
+		       unused_files_are_set_aside(f) ? "as a separate volume from files that were set aside"
+						     : "from its files",
+		       project_for(api, f),
 		       f->active_epoch < f->promised_epoch ? "; they were catching up, and may be inconsistent" : "");
 	return NULL;
 }

@@ -293,8 +293,11 @@ static void list_replicas(const char *root, struct buf *effects)
 				    "has a replica without a label on the disk");
 			continue;
 		}
-		(void)snprintf(text, sizeof text, "has a replica on the disk, from node %s of cluster %s", label.node,
-			       label.cluster);
+		(void)snprintf(text, sizeof text, "has a replica on the disk, from node %s of cluster %s%s", label.node,
+			       label.cluster,
+			       strcmp(label.volume, entry->d_name) != 0
+				       ? "; it was set aside, and becomes a separate volume"
+				       : "");
 		dry_run_add(effects, "move", "volume", label.name, text);
 	}
 	if (volumes)

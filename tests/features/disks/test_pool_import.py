@@ -130,6 +130,22 @@ class ReplacedDisk(moving_disks.Case):
         self.io(1, "video", "read", OLD)
 
 
+class SetAside(moving_disks.Case):
+    slow = True
+
+    def test_an_import_tells_it_from_the_volume(self) -> None:
+        self.begin(harness.NoGuests(1, name="set-aside"), 1)
+        self.create("video", 1)
+        files, copy = self.files(1, "video"), self.pools[1].path / "copy"
+        self.until((files / "label").exists, "it has a label")
+        shutil.copytree(files, copy, ignore=shutil.ignore_patterns("seal"))
+        copy.rename(files.with_name("a" * 32))
+        self.until(lambda: self.unused(1), "the files are found")
+        for options in (["--dry-run"], []):
+            self.assertIn("video-aaaaaaaa is created as a separate volume from files that were set aside",
+                          self.c.command(1, "pool", "import", "hdd", *options).stdout)
+
+
 class Reset(moving_disks.Case):
     slow = True
 
