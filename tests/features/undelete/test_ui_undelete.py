@@ -55,6 +55,7 @@ class WrongClick(test_ui.UiCase):
         self.delete("The newest backup of till is")
         b.resize(browser.PHONE)
         self.assertFalse(b.overflow())
+        b.shows("deleted ", "main td small.narrow")
         b.click("Keep data till")
         b.submit("Keep")
         self.assertIsNone(c.kedge(1, "vm", "deleted")["vms"][0]["erase_at"])

@@ -123,7 +123,10 @@ export function deletedCard(): Child {
   return rows.length > 0 && card('Deleted VMs', null, table({
     id: 'deleted-vms', rows, key: vm => vm.uuid, empty: '',
     columns: [
-      { title: 'Name', cell: vm => [vm.name, vm.obstacle && h('small.detail', {}, capitalize(vm.obstacle))], value: vm => vm.name },
+      {
+        title: 'Name', value: vm => vm.name,
+        cell: vm => [vm.name, h('div', {}, h('small.narrow', {}, soft(`deleted ${moment(vm.deleted)}`))), vm.obstacle && h('small.detail', {}, capitalize(vm.obstacle))],
+      },
       ...projectColumns(rows),
       { title: 'Deleted', cell: vm => [ago(vm.deleted), soft(` by ${vm.deleted_by}`)], value: vm => vm.deleted, class: 'wide' },
       { title: 'Disks', cell: vm => joined(vm.volumes.map(({ name }) => link('volume', name))), class: 'wide text' },
