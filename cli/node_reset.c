@@ -8,8 +8,8 @@
 #include "cli/last_replicas.h"
 #include "cli/node_stop.h"
 #include "base/storage/storage.h"
+#include "proto/proto.h"
 #include "proto/replica_label.h"
-#include "proto/server.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -79,7 +79,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "proto/call.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
     "net/leased.h",
     "net/records.h", "store/background.h", "store/copy.h", "store/doubts.h", "store/patching.h", "store/unreadable.h",
-    "store/absent.h", "store/attachments.h", "store/rollback.h", "store/trial.h",
+    "store/absent.h", "store/attachments.h", "store/deleted.h", "store/rollback.h", "store/trial.h",
     "store/declaration.h", "store/failures.h", "store/shutdown.h", "agent/node/profiles.h", "agent/node/shutdown.h"]
 
 # A library that has an owner: only these folders include its headers.
