@@ -13,6 +13,7 @@
 
 #define PIECE_MAX_TIME (60 * USEC_PER_SEC)
 #define END_MAX_TIME   (900 * USEC_PER_SEC) /* it is synced, and a large image is checked */
+#define END_PER_GIB    (2 * USEC_PER_SEC)
 #define TELL_EVERY     (200 * USEC_PER_MS)
 #define COPIES_MAX     (10 * USEC_PER_SEC)
 #define LOOK_EVERY     (200 * USEC_PER_MS)
@@ -113,7 +114,7 @@ static int send_all(struct net_client *client, const struct upload *u, struct ne
 }
 
 static int send_end(struct net_client *client, const char *project, const struct upload *u, struct net_digest *sum,
-		    struct rpc_answer *answer, struct err *e)
+		    uint64_t bytes, struct rpc_answer *answer, struct err *e)
 {
 	char digest[DIGEST_BYTES_MAX];
 
@@ -121,7 +122,7 @@ static int send_end(struct net_client *client, const char *project, const struct
 	return exchange(client, "upload.end",
 			ARGS(ARG_STR("digest", digest), ARG_STR("project", project), ARG_STR("name", u->image),
 			     ARG_IF(u->image, ARG_U64("copies", u->copies))),
-			END_MAX_TIME, answer, e);
+			END_MAX_TIME + (bytes >> 30) * END_PER_GIB, answer, e);
 }
 
 int upload_send(const struct args *args, const struct upload *u, struct rpc_answer *ret, struct err *e)
@@ -142,7 +143,7 @@ int upload_send(const struct args *args, const struct upload *u, struct rpc_answ
 		rc = source_check(u->source, e);
 	if (rc == 0) {
 		tell(&progress, ", verifying");
-		rc = send_end(client, args->project, u, sum, ret, e);
+		rc = send_end(client, args->project, u, sum, progress.done, ret, e);
 	}
 	tell_end(&progress);
 	(void)net_digest_free(sum);

@@ -15,6 +15,7 @@
 
 #define AGAIN_AFTER  (2 * USEC_PER_SEC)
 #define FILL_MAX     (24 * 3600 * USEC_PER_SEC)
+#define FILL_PER_GIB (200 * USEC_PER_SEC) /* in addition: 5 MiB/s */
 #define FLUSH_MAX    (600 * USEC_PER_SEC)
 #define URI_BYTES    (4 * PATH_BYTES_MAX)
 #define EXIT_NO_TOOL 127
@@ -36,7 +37,7 @@ struct image_fill {
 	uint32_t primary_since;
 	bool may_share;
 	char uri[URI_BYTES];
-	usec_t not_before;
+	usec_t patience, not_before;
 	/* the thread's */
 	uv_thread_t thread;
 	_Atomic bool cancel, ended;
@@ -108,7 +109,7 @@ static void write_image(struct image_fill *f)
 	if (f->rc < 0)
 		(void)snprintf(f->why, sizeof f->why, "the local copy of the image is damaged: %s", strerror(-f->rc));
 	else
-		f->rc = run_tool(f, convert, FILL_MAX);
+		f->rc = run_tool(f, convert, f->patience);
 	if (f->rc == 0)
 		f->rc = run_tool(f, flush, FLUSH_MAX);
 }
@@ -153,6 +154,7 @@ static void begin(struct images *im, const struct store_volume *v)
 	struct image_fill *f = im->fill = xcalloc(1, sizeof *f);
 
 	f->im = im;
+	f->patience = FILL_MAX + (v->size >> 30) * FILL_PER_GIB;
 	f->may_share = !v->encrypted && store_level(im->config.store) >= FEATURE_REFLINKS;
 	f->primary_since = v->primary_since;
 	memcpy(f->id, v->id, sizeof f->id);

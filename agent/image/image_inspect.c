@@ -16,8 +16,9 @@
 #define TAR_SUM_AT      148
 #define TAR_SUM_BYTES   8
 #define CHECK_PATIENCE  (300 * USEC_PER_SEC)
-#define QCOW2_DATA_FILE 4 /* bit 2 of the incompatible features */
-#define CHECK_LEAKS     3 /* exit codes of `qemu-img check`: there are clusters that nobody uses */
+#define CHECK_PER_GIB   USEC_PER_SEC /* it seeks to every table, and prints no progress */
+#define QCOW2_DATA_FILE 4            /* bit 2 of the incompatible features */
+#define CHECK_LEAKS     3            /* exit codes of `qemu-img check`: there are clusters that nobody uses */
 
 #define CONVERT_LOCALLY "save it as an uncompressed file and add that with 'kedge image add', which converts it"
 
@@ -75,7 +76,8 @@ static bool ends_early(const char *text, uint64_t bytes, uint64_t cluster)
 static int check_qcow2(const char *path, uint64_t bytes, uint64_t cluster, const _Atomic bool *cancel, struct err *e)
 {
 	const char *const argv[] = {"qemu-img", "check", "--output=json", "-f", "qcow2", path, NULL};
-	const struct child child = {.argv = argv, .patience = CHECK_PATIENCE, .cancel = cancel};
+	const struct child child = {
+		.argv = argv, .patience = CHECK_PATIENCE + (bytes >> 30) * CHECK_PER_GIB, .cancel = cancel};
 	struct buf text = {0};
 	char reason[120];
 	int rc = child_run(&child, &text);
@@ -85,6 +87,8 @@ static int check_qcow2(const char *path, uint64_t bytes, uint64_t cluster, const
 		rc = err_set(e, -ENOENT, "cannot run qemu-img; install the package qemu-utils on this node");
 	else if (rc == -ECANCELED)
 		rc = err_set(e, rc, "kedged is stopping");
+	else if (rc == -ETIME)
+		rc = err_set(e, rc, "checking the qcow2 image timed out; try again when the node's disk is less busy");
 	else if (rc != 0 && rc != CHECK_LEAKS)
 		rc = err_set(e, -EINVAL, "the qcow2 image is damaged or incomplete%s", reason);
 	else if (ends_early((char *)text.data, bytes, cluster))

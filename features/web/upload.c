@@ -9,8 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define FINISH_TIME   (USEC_PER_SEC * 30 * 60) /* kedged flushes and inspects the file */
-#define HEADERS_EVERY (60 * USEC_PER_SEC)
+#define FINISH_TIME    (USEC_PER_SEC * 30 * 60) /* kedged flushes and inspects the file */
+#define FINISH_PER_GIB (2 * USEC_PER_SEC)
+#define HEADERS_EVERY  (60 * USEC_PER_SEC)
 
 struct upload {
 	uint64_t id, sent;
@@ -47,7 +48,7 @@ static void finish(struct request *r)
 
 	CHECK(EVP_DigestFinal_ex(u->digest, hash, NULL) == 1);
 	hex_encode(hash, DIGEST_BYTES_MAX / 2, digest);
-	conn_extend(r, FINISH_TIME);
+	conn_extend(r, FINISH_TIME + (u->sent >> 30) * FINISH_PER_GIB);
 	send_step(r, "upload.end",
 		  ARGS(ARG_STR("digest", json_object_get(r->params, "digest") ? expected : digest),
 		       ARG_IF(r->name[0], ARG_STR("name", r->name)),
