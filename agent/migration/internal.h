@@ -80,7 +80,7 @@ void attempt_ask(struct migrations *m, struct attempt *a, enum hypervisor_step s
 void attempt_send(struct migrations *m, const struct attempt *a, const struct message_type *type);
 
 /* source.c */
-void source_begin(struct migrations *m);
+void source_begin(struct migrations *m, const struct store_vm *row);
 void source_step(struct migrations *m, const struct store_vm *row, usec_t now);
 void source_answered(struct migrations *m, const struct hypervisor_event *ev);
 void source_stopped(struct migrations *m);

@@ -102,7 +102,7 @@ static void follow_source(struct migrations *m, const struct store_vm *row)
 	if (!row)
 		return;
 	attempt_begin(&m->out.attempt, row, row->gen, row->migration.target);
-	source_begin(m);
+	source_begin(m, row);
 }
 
 /* To the protocol, this is a message that the network delayed. */

@@ -6,16 +6,22 @@
 
 #define OFFER_EVERY     (200 * USEC_PER_MS)
 #define PREPARE_MAX     (90 * USEC_PER_SEC) /* until the target's QEMU listens */
+#define PREPARE_PER_GIB (2 * USEC_PER_SEC)  /* in addition: it may clear all memory first */
 #define SWITCH_MAX      (5 * USEC_PER_SEC)  /* from the guest's stop until the log has decided */
 #define TARGET_FIRST    (200 * USEC_PER_MS) /* a target that broke the stream knows the cause, and reports first */
 #define PAUSE_MS        30
 #define PAUSE_DOUBLINGS 5
 #define PASSES_PER_STEP 5 /* a guest that keeps dirtying memory is allowed twice the pause after so many */
 
-void source_begin(struct migrations *m)
+static usec_t prepare_time(const struct store_vm *row)
+{
+	return PREPARE_MAX + ((row->spec.memory_bytes + row->excess_memory_bytes) >> 30) * PREPARE_PER_GIB;
+}
+
+void source_begin(struct migrations *m, const struct store_vm *row)
 {
 	m->out.attempt.token = random_u64() | 1;
-	m->out.deadline = clock_boottime() + PREPARE_MAX;
+	m->out.deadline = clock_boottime() + prepare_time(row);
 }
 
 static uint32_t allowed_pause_ms(const struct outgoing *out)
@@ -35,7 +41,7 @@ static uint64_t resident_bytes(const struct migrations *m, const char *vm)
 	return 0;
 }
 
-static void prepare_step(struct migrations *m, usec_t now)
+static void prepare_step(struct migrations *m, const struct store_vm *row, usec_t now)
 {
 	struct outgoing *out = &m->out;
 	struct attempt *a = &out->attempt;
@@ -43,7 +49,7 @@ static void prepare_step(struct migrations *m, usec_t now)
 	if (now >= out->deadline && guests_is_pinned(m->config.guests, a->report.vm, a->gen)) {
 		attempt_fail(m, a, "a backup has frozen the guest's file systems, and its agent has not thawed them");
 	} else if (now >= out->deadline) {
-		attempt_fail(m, a, "the target was not ready within %d s", (int)(PREPARE_MAX / USEC_PER_SEC));
+		attempt_fail(m, a, "the target was not ready within %d s", (int)(prepare_time(row) / USEC_PER_SEC));
 	} else if (!a->description) {
 		attempt_ask(m, a, HYPERVISOR_DESCRIBE, 0);
 	} else if (!out->is_accepted && now >= out->next_offer) {
@@ -95,7 +101,7 @@ void source_step(struct migrations *m, const struct store_vm *row, usec_t now)
 	if (drain_gave_up(m, row))
 		attempt_fail(m, a, "the drain is shutting the VM down instead");
 	else if (!a->is_streaming)
-		prepare_step(m, now);
+		prepare_step(m, row, now);
 	else if (out->switch_by && now >= out->switch_by)
 		attempt_fail(m, a, "the switchover took more than %d s", (int)(SWITCH_MAX / USEC_PER_SEC));
 	else if (!out->switch_by)

@@ -213,8 +213,9 @@ static void kill_once(struct node *n, struct instance *i)
 bool node_vm_hangs(struct node *n, const char *vm)
 {
 	const struct instance *i = node_instance(n, vm);
+	const struct store_vm *row = i && i->state == INSTANCE_WATCHED && i->killed_at ? node_find_vm(n, vm) : NULL;
 
-	return i && i->state == INSTANCE_WATCHED && i->killed_at && now_of(n) >= i->killed_at + KILL_WAIT;
+	return row && now_of(n) >= i->killed_at + KILL_WAIT + (row->spec.memory_bytes >> 30) * KILL_PER_GIB;
 }
 
 static bool is_to_end(const struct instance *i, const struct store_vm *row)

@@ -11,7 +11,8 @@
 #define INFO_EVERY     (1000 * USEC_PER_MS)
 #define PREEMPT_WAIT   (30 * USEC_PER_SEC) /* for a guest to shut down while a failover needs its capacity */
 #define PRESS_EVERY    (3 * USEC_PER_SEC)
-#define KILL_WAIT      (5 * USEC_PER_SEC) /* a process that is there still hangs in the kernel */
+#define KILL_WAIT      (5 * USEC_PER_SEC)  /* a process that is there still hangs in the kernel */
+#define KILL_PER_GIB   (250 * USEC_PER_MS) /* in addition, to free its memory */
 #define PLAN_EVERY     (10 * USEC_PER_MS)
 #define PLAN_CALM      (50 * USEC_PER_MS)
 #define PLAN_REST_ROWS 128        /* so many VMs and volumes earn the planner a rest of 1 ms */
