@@ -11,8 +11,6 @@
 #include <string.h>
 
 #define SHUTDOWN_SEC_USUAL 300
-#define REBOOT_SEC_USUAL   3600
-#define DEADLINE_SEC_MAX   (UINT64_C(7) * 24 * 3600)
 
 #define CONFIRM "confirm", PARAM_BOOLEAN, "must be true", .required = true, .level = FEATURE_POWER
 #define FORCE   "force", PARAM_BOOLEAN, .help = "proceed although VMs, exports or the quorum are interrupted"
@@ -173,7 +171,7 @@ static bool get_flag(const struct msgpack_object *params, const char *key)
 static int get_duration(const struct msgpack_object *params, uint64_t seconds, usec_t *ret, struct err *e)
 {
 	(void)unpack_u64(unpack_key(params, "deadline_sec"), &seconds);
-	if (seconds < 1 || seconds > DEADLINE_SEC_MAX)
+	if (seconds < 1 || seconds > POWER_DEADLINE_SEC_MAX)
 		return err_set(e, PROTO_E_INVALID, "the deadline must be from 1 s to 7 days");
 	*ret = seconds * USEC_PER_SEC;
 	return 0;
@@ -312,7 +310,7 @@ static int reboot(struct api *api, const struct msgpack_object *params, uint64_t
 	struct power_problems problems = {0};
 	struct power_change next = {0};
 	usec_t duration = 0;
-	int rc = get_duration(params, REBOOT_SEC_USUAL, &duration, e);
+	int rc = get_duration(params, POWER_REBOOT_SEC_USUAL, &duration, e);
 
 	if (rc < 0)
 		return rc;

@@ -44,6 +44,7 @@ struct power {
 	enum sleep_phase sleep; /* of this node in this boot */
 	uint64_t changes;       /* store_changes() when @record was read */
 	usec_t timed_from;      /* when this process first saw the record's deadline */
+	struct power_progress progress;
 	struct power_local local;
 
 	usec_t next_decision;

@@ -45,8 +45,10 @@ void power_refresh(struct power *p)
 		p->changes = store_changes(p->config.store);
 		store_power(p->config.store, &p->record);
 		p->sleep = own_sleep(p);
-		if (old.id != p->record.id || old.due != p->record.due)
+		if (old.id != p->record.id || old.due != p->record.due) {
 			p->timed_from = clock_boottime();
+			p->progress = (struct power_progress){0};
+		}
 	}
 	if (revision != p->record.revision || (p->waiting[0] && !node_leads(p->config.node))) {
 		p->problem_since = 0;
@@ -152,6 +154,9 @@ void power_step(struct power *p)
 
 	power_refresh(p);
 	power_local_step(p, now);
+	/* Only the leader sees progress, so its successor assumes that there was some. */
+	if (store_power_is_active(&p->record) && !node_leads(p->config.node))
+		p->progress.advanced = clock_boottime() - p->timed_from;
 	if (!store_power_is_active(&p->record) || p->is_proposing || now < p->next_decision ||
 	    !node_leads(p->config.node))
 		return;

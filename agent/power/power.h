@@ -14,6 +14,7 @@
 #define KEDGE_POWER_POWER_H
 
 #include "agent/node/node.h"
+#include "agent/power/deadline.h"
 
 #define POWER_PROBLEMS_MAX 8
 

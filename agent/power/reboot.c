@@ -408,6 +408,38 @@ static bool may_pass(const struct power_view *view, const struct store_power *r,
 	return waits->n > 0 && r->state == POWER_CHECKING && view->nodes[r->node].is_up;
 }
 
+static uint64_t unsynced_bytes(const struct power *p)
+{
+	uint64_t bytes = 0;
+	size_t n;
+	const struct store_volume *v = node_volumes(p->config.node, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		struct engine_status s;
+		bool lags = false;
+
+		for (size_t k = 0; k < v[i].n_members; k++)
+			lags |= !store_replica_is_good(&v[i].members[k]);
+		if (lags && node_volume_status(p->config.node, &v[i], &s))
+			bytes += s.need;
+	}
+	return bytes;
+}
+
+static void note_progress(struct power *p, const struct power_view *view, const struct store_power *r)
+{
+	bool is_migrating = false;
+
+	if (r->state == POWER_INSTALLING || r->state == POWER_REBOOTING) /* these wait for no data */
+		return;
+	for (size_t i = 0; i < view->n_vms; i++) {
+		const struct store_migration *m = &view->vms[i].migration;
+
+		is_migrating |= m->state == MIGRATION_COPYING && m->source == r->node;
+	}
+	power_progress_note(&p->progress, unsynced_bytes(p), is_migrating, view->elapsed);
+}
+
 bool power_reboot_decide(struct power *p, const struct power_view *view, struct power_change *c)
 {
 	const struct power_node *n = &view->nodes[c->record.node];
@@ -422,6 +454,7 @@ bool power_reboot_decide(struct power *p, const struct power_view *view, struct 
 		advance(p, view, c);
 		return true;
 	}
+	note_progress(p, view, &c->record);
 	memcpy(p->waiting, problems.n ? problems.texts[0] : waits.texts[0], sizeof p->waiting);
 	if (problems.n == 0 || may_pass(view, &c->record, &waits))
 		p->problem_since = 0;
@@ -429,7 +462,8 @@ bool power_reboot_decide(struct power *p, const struct power_view *view, struct 
 		p->problem_since = now;
 	if (p->problem_since && now - p->problem_since >= PATIENCE)
 		power_end(c, POWER_FAILED, "%s stopped at %s: %s", what, n->name, p->waiting);
-	else if (view->elapsed >= c->record.duration)
-		power_end(c, POWER_FAILED, "%s timed out at %s: %s", what, n->name, p->waiting);
+	else if (power_is_overdue(&p->progress, c->record.is_update, c->record.duration, view->elapsed))
+		power_end(c, POWER_FAILED, "%s timed out at %s: %s; to wait longer, raise --deadline", what, n->name,
+			  p->waiting);
 	return c->record.state == POWER_FAILED;
 }

@@ -68,7 +68,8 @@ class Reboot(harness.ClusterCase):
         c.wait_for(lambda: c.power()["state"] == "failed", 60, "the reboot stops")
         power = c.power()
         self.assertEqual((len(power["pending"]), power["active"]), (2, False))
-        self.assertIn("timed out at %s: it is not back" % power["node"], power["text"])
+        self.assertIn("timed out at %s: it is not back; to wait longer, raise --deadline" % power["node"],
+                      power["text"])
         self.assertEqual(c.requests, [(c.node(power["node"]).number, "reboot")])
         alive = c.node(power["pending"][0])
         self.assertEqual(c.command(alive.number, "site", "status", "--wait", check=False).returncode, 1)
