@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #define LOOK_EVERY (300 * USEC_PER_MS)
-#define WAIT_USUAL (600 * USEC_PER_SEC) /* an image of some GiB is filled by then */
+#define WAIT_USUAL (600 * USEC_PER_SEC)
 
 bool wait_is_wanted(const struct args *args)
 {
@@ -64,8 +64,40 @@ static int look_at_volume(struct follow *f, struct err *e)
 		       problem[0] ? ": " : "", problem);
 }
 
+/* Is a disk of the object being initialized, and has @written changed? That covers all such volumes, because a node
+ * initializes one at a time. */
+static bool fill_advances(const struct follow *f, uint64_t *written)
+{
+	const char *key = strcmp(f->kind, "vm") == 0 ? "vm" : "name";
+	const struct msgpack_object *volumes;
+	struct rpc_answer answer = {0};
+	struct err ignored = {0};
+	uint64_t before = *written;
+	bool is_filling = false;
+
+	if (strcmp(f->kind, "vm") != 0 && strcmp(f->kind, "volume") != 0)
+		return false;
+	(void)ask_call(f->args, ASK_READ, "volume.list", NULL, &answer, &ignored);
+	volumes = unpack_key(answer.result, "volumes");
+	*written = 0;
+	for (size_t i = 0; i < unpack_count(volumes); i++) {
+		const struct msgpack_object *v = unpack_at(volumes, i), *replicas = unpack_key(v, "replicas");
+		char name[NAME_BYTES_MAX];
+
+		if (!flag_of(v, "filling"))
+			continue;
+		is_filling |= strcmp(text_of(v, key, name, sizeof name), f->name) == 0;
+		for (size_t k = 0; k < unpack_count(replicas); k++)
+			*written += number_of(unpack_at(replicas, k), "has_bytes");
+	}
+	rpc_free(&answer);
+	return is_filling && *written != before;
+}
+
 static int follow_object(struct follow *f, const char *kind, const char *name, struct err *e)
 {
+	uint64_t written = UINT64_MAX;
+	bool advances = false;
 	int rc;
 
 	f->kind = kind;
@@ -73,9 +105,19 @@ static int follow_object(struct follow *f, const char *kind, const char *name, s
 	f->every = LOOK_EVERY;
 	f->display = FOLLOW_LINES_ON_TERMINAL;
 	rc = cli_follow(f, e);
+	while (rc == PROTO_E_NOT_YET && !f->args->timeout) {
+		bool did_advance = advances; /* one more period, in which the VM can start */
+
+		advances = fill_advances(f, &written);
+		if (!advances && !did_advance)
+			break;
+		f->end = clock_boottime() + WAIT_USUAL;
+		rc = cli_follow(f, e);
+	}
 	if (rc == PROTO_E_NOT_YET)
-		(void)err_set(e, rc, "%s %s is still %s (timed out; the change is committed: kedge %s show %s)", kind,
-			      name, f->progress, kind, name);
+		(void)err_set(e, rc,
+			      "%s %s is still %s (timed out, see --timeout; the change is committed: kedge %s show %s)",
+			      kind, name, f->progress, kind, name);
 	return rc;
 }
 
