@@ -22,6 +22,7 @@ set(KEDGE_FEATURES
   fleet
   gitops
   schedules
+  expiry
   rename
   undelete
   templates

@@ -43,7 +43,7 @@ def document(kind, name, **fields):
 def make_certificate(path, host):
     """Write a self-signed certificate and its key to PATH/cert.pem and PATH/key.pem, and return the certificate."""
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                    "-days", "2", "-subj", "/CN=" + os.path.basename(path), "-addext", "subjectAltName=IP:" + host,
+                    "-days", "90", "-subj", "/CN=" + os.path.basename(path), "-addext", "subjectAltName=IP:" + host,
                     "-keyout", path + "/key.pem", "-out", path + "/cert.pem"],
                    check=True, capture_output=True, timeout=DEADLINE_S)
     with open(path + "/cert.pem") as f:

@@ -33,7 +33,7 @@ def is_installed():
 def make_certificate(prefix):
     """Writes PREFIX.key and the self-signed PREFIX.crt, and returns the latter."""
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                    "-days", "2", "-subj", "/CN=dc", "-addext", "subjectAltName=IP:" + HOST,
+                    "-days", "90", "-subj", "/CN=dc", "-addext", "subjectAltName=IP:" + HOST,
                     "-keyout", prefix + ".key", "-out", prefix + ".crt"], check=True, capture_output=True)
     os.chmod(prefix + ".key", 0o600)
     return pathlib.Path(prefix + ".crt").read_text(encoding="ascii")

@@ -6,7 +6,8 @@
 const struct alert_type web_alerts[] = {
 	[ALERT_WEB_CERTIFICATE_EXPIRES] = {
 		.code = "web-certificate-expires", .severity = ALERT_WARNING,
-		.cause = "Your own certificate for the web server expires within 14 days, or has expired.",
+		.cause = "Your own certificate for the web server, or another in its chain, expires within "
+			 "21 days or has expired.",
 		.remedy = "set a new one with `kedge ui --certificate FILE --key FILE --node NAME`",
 	},
 	[ALERT_ACME_FAILING] = {

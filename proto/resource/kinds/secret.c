@@ -2,6 +2,7 @@
  * The fields of a secret. */
 #include "proto/resource/kinds/secret.h"
 
+#include "base/date.h"
 #include "proto/resource/table.h"
 #include "proto/resource/write.h"
 
@@ -11,6 +12,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 {
 	const struct secret_spec *s = spec;
 
+	if (s->expires[0] && date_parse(s->expires, DATE_DAY) == 0)
+		return mistake_set(m, unpack_key(root, "expires"), "expires must be a date such as 2040-01-31");
 	if (!s->vault.provider[0])
 		return 0;
 	if (s->value[0] && strcmp(s->value, VALUE_KEPT) != 0)
@@ -47,6 +50,8 @@ static const struct field fields[] = {
 	 .instead = "vault", .is_secret = true, .example = "correct horse battery staple"},
 	{"vault", "read the value from Vault; only for administrators of the cluster", GROUP(vault, vault_kind),
 	 .in_specs = true, .level = FEATURE_ENCRYPTION},
+	{"expires", "the date on which the value stops working, for an alert three weeks before", TEXT(expires),
+	 .in_specs = true, .level = FEATURE_TOKEN_USE, .example = "2040-01-31"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "rotated every year"},
 	{"labels", "for filtering lists: kedge secret ls --label shop=12", MAP(labels), .in_specs = true,

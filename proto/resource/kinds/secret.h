@@ -20,6 +20,7 @@ struct secret_spec {
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char value[FIELD_LINES_BYTES_MAX + 1];
 	struct secret_vault vault;
+	char expires[32];
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];

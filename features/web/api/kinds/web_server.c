@@ -5,11 +5,12 @@
 #include "agent/api/troubles.h"
 #include "features/web/api/feature.h"
 #include "features/web/kinds/web_server.h"
+#include "net/validity.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define WARN_BEFORE (USEC_PER_SEC * 14 * 24 * 3600)
+#define WARN_BEFORE (USEC_PER_SEC * 21 * 24 * 3600)
 
 void web_server_key(const struct buf *stored, struct buf *ret)
 {
@@ -43,20 +44,18 @@ void web_server_find_alerts(struct trouble_list *l)
 	struct web_server_spec *spec = n > 0 ? xcalloc(1, sizeof *spec) : NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		struct buf cert = {.data = (uint8_t *)spec->certificate};
 		usec_t expires;
 
 		if (!kind_load(l->api, &web_server_ops, names[i], spec) || !spec->enabled)
 			continue;
 		if (spec->acme.directory[0])
 			acme_find_alert(l, names[i]);
-		cert.len = strlen(spec->certificate);
-		if (cert.len == 0 || net_pki_inspect(&cert, NULL, &expires, NULL) < 0 ||
-		    expires > clock_cluster() + WARN_BEFORE)
+		expires = net_validity_of(spec->certificate).first_end;
+		if (expires == 0 || expires > clock_cluster() + WARN_BEFORE)
 			continue;
 		clock_format(expires, time, sizeof time);
 		(void)trouble_add(l, &web_alerts[ALERT_WEB_CERTIFICATE_EXPIRES], names[i],
-				  "web-server %s: the certificate is only valid until %.10s", names[i], time);
+				  "web-server %s: the certificate chain is only valid until %.10s", names[i], time);
 	}
 	free(spec);
 }
