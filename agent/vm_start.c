@@ -3,7 +3,6 @@
 #include "agent/vm_start.h"
 
 #include "agent/agent.h"
-#include "net/digest.h"
 #include "proto/resource/resource.h"
 #include "store/rewinds.h"
 
