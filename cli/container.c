@@ -4,6 +4,7 @@
 
 #include "cli/feature.h"
 #include "base/derive.h"
+#include "proto/resource/container_root.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -135,36 +136,16 @@ static int choose_digest(const struct args *args, const struct existing *old, st
 	return c->digest[0] ? 0 : container_resolve(c->image, c->digest, sizeof c->digest, e);
 }
 
-/* The root of an existing container is encrypted like its predecessor, which the cluster decides. */
-static int insert_root(struct vm_spec *vm, bool exists, struct err *e)
-{
-	if (vm->n_disks > 0 && strncmp(vm->disks[0].name, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0)
-		return 0;
-	if (vm->n_disks == VM_DISKS_MAX)
-		return err_set(e, PROTO_E_INVALID, "a container can have at most %d disks besides its image",
-			       VM_DISKS_MAX - 1);
-	memmove(vm->disks + 1, vm->disks, vm->n_disks++ * sizeof *vm->disks);
-	if (vm->n_disks == 1)
-		kind_defaults(&disk_kind, vm->disks);
-	vm->disks[0].volume[0] = '\0'; /* otherwise like the first data volume: it needs the same nodes */
-	if (exists) {
-		vm->disks[0].encrypted = false;
-		vm->disks[0].said &= ~(1ull << (kind_field(&disk_kind, "encrypted") - disk_kind.fields));
-	}
-	return 0;
-}
-
 static int complete_root(const struct args *args, struct vm_spec *vm, bool exists, bool is_update, struct err *e)
 {
 	struct volume_spec *root = vm->disks;
 	uint64_t size = 0, asked;
-	int rc = insert_root(vm, exists, e);
+	int rc;
 
-	if (rc < 0)
-		return rc;
-	asked = !is_update && strncmp(root->name, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0
-			? root->size
-			: 0;
+	if (!container_insert_root(vm, exists))
+		return err_set(e, PROTO_E_INVALID, "a container can have at most %d disks besides its image",
+			       VM_DISKS_MAX - 1);
+	asked = is_update ? 0 : root->size;
 	container_root_name(vm->container.digest, root->name);
 	root->image[0] = '\0';
 	rc = find_volume(args, vm->name, root->name, &root->size, e);

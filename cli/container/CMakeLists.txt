@@ -1,5 +1,6 @@
 # The init runs in a guest without libraries, so it is static, and cannot have the sanitizers of kedge_flags.
-add_executable(kedge-init init/clock.c init/devices.c init/health.c init/main.c init/network.c init/program.c init/records.c init/root.c)
+add_executable(kedge-init init/blank.c init/clock.c init/devices.c init/health.c init/main.c init/network.c
+  init/program.c init/records.c init/root.c)
 target_compile_definitions(kedge-init PRIVATE _GNU_SOURCE)
 target_compile_options(kedge-init PRIVATE -Os -Wall -Wextra)
 target_include_directories(kedge-init PRIVATE ${CMAKE_SOURCE_DIR})

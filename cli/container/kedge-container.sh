@@ -151,9 +151,10 @@ root() {
 }
 
 # The guest grows it to the size of its volume.
-volume() {
+volume() { # FILE [UUID]
 	need mke2fs:e2fsprogs
-	mke2fs -q -t ext4 -b 4096 -I 256 -i 16384 -m 0 -J size=12 -E root_owner=0:0 "$work/volume.img" 32M >/dev/null
+	mke2fs -q -t ext4 -b 4096 -I 256 -i 16384 -m 0 -J size=12 -U "${2:-random}" -E "root_owner=0:0${2:+,hash_seed=$2}" \
+		"$work/volume.img" 32M >/dev/null
 	cp --sparse=always "$work/volume.img" "$1"
 }
 
@@ -222,6 +223,9 @@ boot() {
 	directory=$(kernel)
 	mkdir "$work/init"
 	install -m 755 "${self%/*}/kedge-init" "$work/init/init"
+	# For blank data volumes. It has the same bytes each time, so that containers share their boot files.
+	E2FSPROGS_FAKE_TIME=1700000000 volume "$work/init/volume" 6b656467-6500-4000-8000-766f6c756d65
+	gzip --fast --no-name "$work/init/volume"
 	cat >"$work/init/dhcp" <<-'EOF'
 		#!/busybox sh
 		[ "$1" != deconfig ] || exec ip -4 address flush dev "$interface"

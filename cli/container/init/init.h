@@ -42,6 +42,11 @@ int devices_open_button(void);
 /* The channel of the guest agent, or -1. */
 int devices_open_channel(void);
 
+/* ---- blank.c ---- */
+
+/* Create a file system on the disk @name if it is blank. */
+void blank_format(const char *name);
+
 /* ---- root.c ---- */
 
 /* Mount the container's file systems. Returns the records of its image. */

@@ -111,9 +111,12 @@ static const char *mount_disk(const char *name)
 /* A new volume takes the content and the owner that the image has at its path. */
 static void mount_volume(const char *entry)
 {
-	const char *path = strchr(entry, ':') + 1, *disk = mount_disk(text("%.*s", (int)(path - 1 - entry), entry));
-	const char *data = text("%s/data", disk), *copy = text("%s/data.new", disk);
+	const char *path = strchr(entry, ':') + 1, *name = text("%.*s", (int)(path - 1 - entry), entry);
+	const char *data, *copy;
 
+	blank_format(name);
+	data = text("%s/data", mount_disk(name));
+	copy = text("%s.new", data);
 	if (access(data, F_OK) < 0) {
 		if (!busybox("rm", "-rf", copy, NULL) ||
 		    !busybox("cp", "-a", text("%s/.", directory_inside(path)), copy, NULL))

@@ -7,6 +7,7 @@
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "proto/effects.h"
+#include "proto/resource/container_root.h"
 #include "store/protect.h"
 #include "base/derive.h"
 
@@ -76,7 +77,6 @@ static void copy_keys(const struct msgpack_object *map, const char *keys, bool o
 	}
 }
 
-/* It needs the same nodes as the first data volume. The cluster encrypts a later root like its predecessor. */
 static void pack_root(const struct completion *x, struct pack *p)
 {
 	const struct msgpack_object *first = unpack_at(x->disks, 0);
@@ -86,8 +86,7 @@ static void pack_root(const struct completion *x, struct pack *p)
 
 	pack_map(p);
 	pack_kv_str(p, "name", x->root);
-	copy_keys(first, x->old.digest[0] && !x->lists_root ? " replicas nodes " : " replicas nodes encrypted ", true,
-		  p);
+	copy_keys(first, container_root_inherits(x->old.digest[0] && !x->lists_root), true, p);
 	if (!find_disk(x, x->root, &volume)) {
 		if (pulls_output(x->api, &x->pull, "root", &image))
 			pack_kv_str(p, "image", image.name);
@@ -237,7 +236,7 @@ static bool examine(struct completion *x)
 	if (is_same_image && !has_digest)
 		memcpy(x->container.digest, x->old.digest, sizeof x->old.digest);
 	(void)unpack_str(unpack_key(unpack_at(x->disks, 0), "name"), first, sizeof first);
-	x->lists_root = strncmp(first, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0;
+	x->lists_root = container_is_root(first);
 	if (x->container.digest[0])
 		container_root_name(x->container.digest, x->root);
 	if (!has_digest || !x->lists_root || strcmp(first, x->root) != 0)

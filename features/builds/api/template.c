@@ -5,6 +5,7 @@
 #include "agent/api/apply.h"
 #include "agent/api/declared_volumes.h"
 #include "features/builds/api/feature.h"
+#include "proto/resource/container_root.h"
 
 #include <errno.h>
 #include <string.h>
@@ -13,7 +14,7 @@
 
 static bool lists_root(const struct vm_spec *t)
 {
-	return t->n_disks > 0 && strncmp(t->disks[0].name, CONTAINER_ROOT_PREFIX, strlen(CONTAINER_ROOT_PREFIX)) == 0;
+	return t->n_disks > 0 && container_is_root(t->disks[0].name);
 }
 
 static bool is_blank(const struct vm_spec *t, size_t i)
@@ -33,7 +34,7 @@ static bool choose_digest(const struct plan *plan, struct vm_spec *t, const stru
 	return true;
 }
 
-/* It needs the same nodes as the first data volume. A listed root stays if it is that of the digest. */
+/* A listed root stays if it is that of the digest. */
 static void reset_root(struct vm_spec *t)
 {
 	char name[NAME_BYTES_MAX] = "";
@@ -42,10 +43,6 @@ static void reset_root(struct vm_spec *t)
 		container_root_name(t->container.digest, name);
 	if (lists_root(t) && strcmp(name, t->disks[0].name) == 0)
 		return;
-	if (t->n_disks == 0)
-		kind_defaults(&disk_kind, &t->disks[t->n_disks++]);
-	else if (!lists_root(t))
-		memmove(t->disks + 1, t->disks, t->n_disks++ * sizeof *t->disks);
 	memcpy(t->disks[0].name, name, sizeof name);
 	t->disks[0].image[0] = '\0';
 	t->disks[0].size = 0;
@@ -119,7 +116,7 @@ static int complete(struct plan *plan, struct vm_spec *t, const struct vm_spec *
 
 	if (!t->container.image[0] || store_level(plan->api->store) < FEATURE_BUILDS || !choose_digest(plan, t, old))
 		return 0;
-	if (t->n_disks == VM_DISKS_MAX && !lists_root(t))
+	if (!container_insert_root(t, false))
 		return mistake_in(m, NULL, "template.disks", "a container can have at most %d disks besides its image",
 				  VM_DISKS_MAX - 1);
 	if (old && lists_root(t) && pulls_check_digest(plan->request, &t->container, &old->container, &e) < 0)
