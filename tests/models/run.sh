@@ -161,7 +161,7 @@ for switch in anyterm sameterm nostop nosnapshot nolock cleantest norelease keep
 done
 run 0 site_delta_model
 for switch in nolock anyname reuse anybase anypoint lateplace neverends lateposition notahead shortredo setback passfinal \
-	holdended holdunplaced; do
+	holdended holdunplaced skipplaced anybeat oldbeat; do
 	run 1 site_delta_model $switch
 done
 for scenario in failover scratch scrub force grow; do

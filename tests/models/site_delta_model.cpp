@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-// Explores the deltas between the points of one term (D1 to D4); site_model.cpp has the roles and terms. The disks
-// have two sectors, which the guest writes in turn. An instant is the number of writes before it. A further disk is
-// left out of the deltas, and only the points of a handover have it.
+// Explores the deltas between the points of one term (D1 to D4, H2); site_model.cpp has the roles and terms. The
+// disks have two sectors, which the guest writes in turn. An instant is the number of writes before it. A further disk
+// is left out of the deltas, and only the points of a handover have it.
 //
 // usage: site_delta_model [SWITCH]     exit: 0 holds, 1 broken, 2 usage error. README.md lists the switches.
 #include "explorer.hpp"
@@ -21,6 +21,11 @@ enum Field {
 	MARKED,
 	LAST_MARK,
 	HEAD_BASE,
+	IS_UNDECIDED, // the last mark found no change, and its delta is neither sent nor skipped: 1 + the newest point
+	// A heartbeat, which can be delayed for any time.
+	BEAT_CHAIN,
+	BEAT_NUMBER,
+	BEAT_AT,
 	NEWEST, // point 0 is at instant 0, and has no place
 	// Point 1.
 	POINT_AT,
@@ -51,7 +56,7 @@ enum Field {
 
 Explorer<FIELDS> x;
 using State = Explorer<FIELDS>::State;
-bool has_changed_chains, has_passed_point, has_passed_handover;
+bool has_changed_chains, has_passed_point, has_passed_handover, has_skipped;
 
 int content(int instant, int sector)
 {
@@ -124,6 +129,24 @@ void point_steps(const State &s)
 	}
 }
 
+// A point can be marked between an empty mark and this decision.
+void decide_empty(const State &s, int newest)
+{
+	bool is_needed = s[POINT_CHAIN] == s[CHAIN] && s[MARKED] <= s[POINT_MARKS] + 1;
+
+	x.step(s, "the empty delta is sent",
+	       {{IS_UNDECIDED, 0}, {slot(s[CHAIN], s[MARKED]), encode(s[LAST_MARK], s[LAST_MARK], newest)}});
+	if (s[MARKED] > 1 && (!is_needed || x.has("skipplaced"))) {
+		has_skipped = true;
+		x.step(s, "a heartbeat replaces the empty delta",
+		       {{IS_UNDECIDED, 0},
+			{MARKED, s[MARKED] - 1},
+			{BEAT_CHAIN, s[CHAIN]},
+			{BEAT_NUMBER, s[MARKED] - 1},
+			{BEAT_AT, s[LAST_MARK]}});
+	}
+}
+
 // An object that is lost or damaged is one that the standby never fetches.
 void sender_steps(const State &s)
 {
@@ -131,7 +154,7 @@ void sender_steps(const State &s)
 
 	if (s[NOW] < WRITES && s[POINT_KIND] != FINAL)
 		x.step(s, "the guest writes", {{NOW, s[NOW] + 1}});
-	if (!s[IS_SENDING] && s[CHAIN] < CHAINS && newest == s[NEWEST] && s[POINT_KIND] != FINAL)
+	if (!s[IS_SENDING] && s[CHAIN] < CHAINS && !s[BEAT_CHAIN] && newest == s[NEWEST] && s[POINT_KIND] != FINAL)
 		x.step(s, "a chain begins",
 		       {{CHAIN, s[CHAIN] + 1},
 			{IS_SENDING, 1},
@@ -140,7 +163,13 @@ void sender_steps(const State &s)
 			{HEAD_BASE, s[NEWEST]}});
 	if (!s[IS_SENDING])
 		return;
-	x.step(s, "the sender crashes", {{IS_SENDING, 0}});
+	x.step(s, "the sender crashes", {{IS_SENDING, 0}, {IS_UNDECIDED, 0}});
+	if (s[IS_UNDECIDED]) {
+		decide_empty(s, s[IS_UNDECIDED] - 1);
+		return;
+	}
+	if (s[CHAIN] == 1 && s[MARKED] == 1 && s[LAST_MARK] == 1 && s[NOW] == 1) // one instant keeps the search small
+		x.step(s, "a mark finds no change", {{MARKED, 2}, {IS_UNDECIDED, 1 + newest}});
 	if (s[MARKED] < NUMBERS)
 		x.step(s, "a delta is sent",
 		       {{MARKED, s[MARKED] + 1},
@@ -249,6 +278,14 @@ void writing_steps(const State &s)
 			{CURSOR_NUMBER, s[FETCHED_NUMBER]}});
 }
 
+void hear(const State &s)
+{
+	bool is_there = s[AT_CHAIN] == s[BEAT_CHAIN] && (s[AT_NUMBER] == s[BEAT_NUMBER] || x.has("anybeat"));
+
+	if (s[BEAT_CHAIN] && is_there && !s[IS_APPLYING] && (s[BEAT_AT] >= s[INSTANT] || x.has("oldbeat")))
+		x.step(s, "the standby takes the instant of the heartbeat", {{INSTANT, s[BEAT_AT]}});
+}
+
 const char *visit(const State &s)
 {
 	if (!s[IS_APPLYING] && (s[SECTOR] != content(s[INSTANT], 0) || s[SECTOR + 1] != content(s[INSTANT], 1)))
@@ -259,6 +296,9 @@ const char *visit(const State &s)
 		return "the standby lacks a disk of the point that its row reports";
 	if (s[NEWEST] && !s[IS_APPLYING] && !is_beyond(s) && s[INSTANT] > s[POINT_AT])
 		return "the newest point would set the standby back";
+	if (s[IS_SENDING] && s[POINT_CHAIN] == s[CHAIN] && s[POINT_NUMBER] != ENDED && s[POINT_NUMBER] > s[MARKED])
+		return "the standby of a point would skip the next delta";
+	hear(s);
 	point_steps(s);
 	sender_steps(s);
 	if (s[FETCHED])
@@ -278,9 +318,10 @@ int main(int argc, char **argv)
 
 	if (!x.configure(argc, argv,
 			 {"nolock", "anyname", "reuse", "anybase", "anypoint", "lateplace", "neverends", "lateposition",
-			  "notahead", "shortredo", "setback", "passfinal", "holdended", "holdunplaced"}))
+			  "notahead", "shortredo", "setback", "passfinal", "holdended", "holdunplaced", "skipplaced",
+			  "anybeat", "oldbeat"}))
 		return 2;
 	first[POINT_AT] = NONE;
 	x.step(first, "the standby has point 0", first);
-	return x.run(visit) || !has_changed_chains || !has_passed_point || !has_passed_handover;
+	return x.run(visit) || !has_changed_chains || !has_passed_point || !has_passed_handover || !has_skipped;
 }
