@@ -95,6 +95,9 @@
 #define FEATURE_TOKEN_USE  20 /* a token has a time of issue, and its use can extend it */
 #define FEATURE_FAILURES   20 /* where a VM has failed, and which nodes cannot run VMs (L66 to L68) */
 
+#define FEATURE_HEARTBEATS  20 /* the sites of a recovery plan report to each other (H1 to H4) */
+#define FEATURE_DRILL_GOALS 20 /* a drill has a goal for its duration */
+
 #define FEATURE_DELTAS       19 /* a recovery plan has an RPO, and sends deltas between its points */
 #define FEATURE_PLAN_VOLUMES 19 /* a recovery plan has unattached volumes, and earlier points */
 #define FEATURE_OWNED_DISKS  19 /* an attached volume has an owner, and is no part of its VM's document */

@@ -9,6 +9,7 @@
 #include "store/failures.h"
 #include "store/rename.h"
 #include "store/shutdown.h"
+#include "store/site_report.h"
 #include "store/trial.h"
 #include "store/deleted.h"
 
@@ -134,6 +135,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(restore_unlock)    \
 	X(site_put)          \
 	X(site_ask)          \
+	X(site_report)       \
 	X(site_drop)         \
 	X(job_create)        \
 	X(job_update)        \

@@ -2,6 +2,7 @@
  * The limit of every table. Most follow from the limit of their objects; the others are quotas, enforced here. A quota
  * refuses only an entry that defines something and increases the usage, so deletions and failovers always work. */
 #include "store/internal.h"
+#include "store/site_report.h"
 
 #include "store/declaration.h"
 #include "store/deleted.h"
@@ -35,7 +36,7 @@ const struct store_bound store_bounds[] = {
 	{"deleted_vms", DELETED_VMS_MAX, 640 + DELETED_BYTES_TOTAL / DELETED_VMS_MAX},
 	{"deleted_disks", (uint64_t)VM_DISKS_MAX *DELETED_VMS_MAX, 160},
 	{"vm_files", VMS_MAX, 256},
-	{"site_vms", SITE_VMS_MAX, sizeof(struct site_vm) + 256},
+	{"site_vms", SITE_VMS_MAX, sizeof(struct site_vm) + sizeof(struct site_reports) + 256},
 	{"volumes", VOLUMES_MAX, 640},
 	{"growing", VOLUMES_MAX, 64},
 	{"encrypted_volumes", VOLUMES_MAX, 64},

@@ -2,6 +2,7 @@
  * The rows of VMs in recovery plans: command formats, queries and transitions. */
 #include "store/deleted.h"
 #include "store/internal.h"
+#include "store/site_report.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -281,10 +282,9 @@ static bool add_row(struct store *s, const char *vm, bool is_valid, struct store
 
 static void write_row(struct store *s, const struct site_vm *row, uint64_t answers)
 {
-	const struct message_type type = site_trim(&site_vm_type, row);
 	struct buf content = {0};
 
-	message_encode(&type, row, &content);
+	store_site_encode(s, row, &content);
 	sql_write(&s->q,
 		  "UPDATE site_vms SET content=?, version=?, role=?, request=iif(serial=?, 0, request) WHERE vm=?",
 		  "buuus", &(struct message_bin){content.data, content.len}, row->version, (uint64_t)row->role, answers,

@@ -31,10 +31,16 @@ kedge_library(backup SOURCES
   rebuild/survey.c
   repository.c
   restore.c
+  restore_order.c
   rollback_check.c
   runner.c
+  site/channel.c
+  site/channel_reader.c
+  site/channel_writer.c
   site/define.c
   site/follow.c
+  site/health.c
+  site/heartbeat.c
   site/job.c
   site/lag.c
   site/pass.c

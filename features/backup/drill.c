@@ -121,6 +121,7 @@ int drill_run(struct task *t)
 {
 	struct command_backup_note note = {.key = t->spec.source.key, .event = BACKUP_DRILL_PASSED};
 	struct drill d = {0};
+	struct err slow;
 	usec_t restored;
 	int rc;
 
@@ -139,6 +140,8 @@ int drill_run(struct task *t)
 	if (rc < 0)
 		return rc;
 	note.boot_time = clock_boottime() - restored;
+	if (backup_drill_is_slow(note.restore_time + note.boot_time, &t->rules, &slow))
+		task_warn(t, "%s", slow.text);
 	text_fit(note.text, sizeof note.text, t->spec.point);
 	message_encode(&command_backup_note_type, &note, &t->effect);
 	return 0;

@@ -18,6 +18,7 @@
 #define ISOLATIONS_APART (5 * USEC_PER_SEC) /* without that point, a rebuild would connect the VM */
 #define BACKOFF_MAX      (5 * MINUTE)
 #define SAMPLE_RETRY     (60 * MINUTE)
+#define DRILL_GOAL       (15 * MINUTE)
 #define CHECK_GRACE      (2 * DAY) /* a verification or drill waits for those of other VMs */
 
 _Static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
@@ -304,12 +305,13 @@ static usec_t max_age_of(const struct backup_policy_spec *policy)
 
 static void add_drill(struct backup_drill *sum, const struct backup_drill *drill)
 {
-	usec_t period = period_of(drill->schedule, drill->interval);
+	usec_t period = period_of(drill->schedule, drill->interval), goal = stricter(sum->goal, drill->goal);
 
-	if (stricter(sum->interval, period) == sum->interval)
-		return;
-	*sum = *drill;
-	sum->interval = period;
+	if (stricter(sum->interval, period) != sum->interval) {
+		*sum = *drill;
+		sum->interval = period;
+	}
+	sum->goal = goal;
 }
 
 /* False: @keep keeps every point. */
@@ -535,6 +537,22 @@ bool backup_drill_is_overdue(const struct store_repository *row, const struct ba
 {
 	return rules->drill.interval &&
 	       is_stale(row, if_past(row->drill.passed, wall), rules->drill.interval + rules->closed_for, wall);
+}
+
+usec_t backup_drill_goal(const struct backup_rules *rules)
+{
+	return rules->drill.goal ? rules->drill.goal : DRILL_GOAL;
+}
+
+bool backup_drill_is_slow(usec_t duration, const struct backup_rules *rules, struct err *ret)
+{
+	if (duration <= backup_drill_goal(rules))
+		return false;
+	(void)err_set(ret, -ETIME,
+		      "the last drill took %llu s, but its goal is %llu s; use a faster target, or keep a standby",
+		      (unsigned long long)((duration + USEC_PER_SEC - 1) / USEC_PER_SEC),
+		      (unsigned long long)(backup_drill_goal(rules) / USEC_PER_SEC));
+	return true;
 }
 
 bool backup_is_overdue(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)

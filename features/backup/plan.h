@@ -45,7 +45,7 @@ struct backup_rules {
 	usec_t max_age, prune_interval, verify_interval;
 	usec_t closed_for; /* the longest wait for a window */
 	uint32_t verify_percent;
-	struct backup_drill drill; /* of the policy that drills most often */
+	struct backup_drill drill; /* of the policy that drills most often, with the shortest goal of all */
 };
 
 /* Call it right after node_step(), while the node's copy of the VMs matches the store. */
@@ -79,6 +79,10 @@ bool backup_drill_is_open(const struct store_repository *row, usec_t wall);
 /* [any] None has succeeded for two days more than the @rules allow. */
 bool backup_verification_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall);
 bool backup_drill_is_overdue(const struct store_repository *row, const struct backup_rules *rules, usec_t wall);
+
+/* [any] How long a drill may take to restore and boot its VM, and whether @duration exceeds that. */
+usec_t backup_drill_goal(const struct backup_rules *rules);
+bool backup_drill_is_slow(usec_t duration, const struct backup_rules *rules, struct err *ret);
 
 /* [any] The time since @then. It is infinite if @then is 0, or if the clock has been set back since. */
 usec_t backup_age(usec_t then, usec_t wall);

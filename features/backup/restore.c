@@ -3,6 +3,7 @@
  * first the disks are created or locked, then each primary fills its own. */
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/rebuild/rebuild.h"
+#include "features/backup/restore_order.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -189,6 +190,7 @@ struct held {
 struct fill {
 	usec_t deadline;
 	struct held held;
+	bool is_resumed; /* an earlier attempt may have written to new disks */
 	size_t n;
 	struct repository_disk disks[VM_DISKS_MAX];
 	struct command_restore_filled filled[VM_DISKS_MAX];
@@ -222,6 +224,8 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 
 	fill->filled[fill->n++] = filled_command(t, v);
 	*disk = (struct repository_disk){.holds = row->is_new ? REPOSITORY_HOLDS_ZEROES : REPOSITORY_HOLDS_ANYTHING};
+	if (row->is_new && fill->is_resumed)
+		disk->holds = REPOSITORY_HOLDS_PART;
 	if (fill->held.point[0] && fill->held.primary_since[row->disk] == v->primary_since && can_repair_itself(v))
 		disk->holds = REPOSITORY_HOLDS_PREVIOUS;
 	operation_disk_name(row->disk, disk->name);
@@ -236,7 +240,7 @@ static int fill_cb(struct task *t, void *arg)
 	struct fill *fill = arg;
 	bool is_served = true;
 
-	*fill = (struct fill){.deadline = fill->deadline, .held = fill->held};
+	*fill = (struct fill){.deadline = fill->deadline, .held = fill->held, .is_resumed = fill->is_resumed};
 	for (size_t i = 0; i < n; i++) {
 		struct store_volume v;
 
@@ -259,7 +263,7 @@ static int fill_cb(struct task *t, void *arg)
 
 static int find_disks(struct task *t, struct fill *ret)
 {
-	*ret = (struct fill){.deadline = clock_boottime() + SERVE_WAIT, .held = ret->held};
+	ret->deadline = clock_boottime() + SERVE_WAIT;
 	return task_call(t, fill_cb, ret);
 }
 
@@ -299,7 +303,7 @@ static void choose_checks(const struct store_repository *row, const struct fill 
 {
 	ret->reads_changes = !row->damage[0];
 	for (size_t i = 0; i < fill->n; i++) {
-		if (row->damage[0] || fill->disks[i].holds != REPOSITORY_HOLDS_ZEROES)
+		if (row->damage[0] || holds_content(fill->disks[i].holds))
 			ret->read_percent = 100;
 		ret->reads_changes &= fill->disks[i].holds == REPOSITORY_HOLDS_PREVIOUS;
 	}
@@ -354,6 +358,11 @@ static int fill_disks(struct task *t, struct fill *fill)
 	return fill->has_others ? -EREMOTE : 0;
 }
 
+static int yield_cb(struct task *t, void *arg KEDGE_UNUSED)
+{
+	return restore_must_wait(t->backups, &t->job, t->spec.source.key.target) ? -EREMOTE : 0;
+}
+
 int restore_vm(struct task *t, const struct definition_changes *changes)
 {
 	struct definition_changes all = *changes;
@@ -365,10 +374,12 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 		all.backs_up_all = situation.backs_up_all;
 		all.encryption = t->spec.encryption;
 		rc = create_vm(t, &all, situation.can_encrypt);
+		if (rc == 0 && strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0)
+			rc = task_call(t, yield_cb, NULL);
 	} else if (rc == 0 && !all.is_drill) {
 		rc = recall_conflicts(t, &all);
 	}
-	return rc < 0 ? rc : fill_disks(t, &(struct fill){0});
+	return rc < 0 ? rc : fill_disks(t, &(struct fill){.is_resumed = situation.has_begun});
 }
 
 /* A copy keeps the TPM, because its disks may be encrypted with it. */

@@ -3,6 +3,7 @@
  * and cancels what has been superseded. As the leader it also starts drills and removes abandoned restores. */
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
+#include "features/backup/restore_order.h"
 #include "features/backup/site/deltas.h"
 #include "features/metrics/runs.h"
 
@@ -20,7 +21,6 @@
 #define QUERIES_MAX          16
 #define VIEWER_QUERIES_MAX   12 /* a restore needs a listing too */
 #define SCHEDULED_PER_TARGET 3  /* limits are per target, so that one that hangs does not delay the others */
-#define JOBS_PER_TARGET      4
 
 /* ---- tasks ---- */
 
@@ -123,7 +123,7 @@ static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 {
 	struct store_job job;
 
-	if (sites_manage(t) || senders_manage(t) || t->builtin.is_background)
+	if (sites_manage(t) || senders_manage(t) || channels_manage(t) || t->builtin.is_background)
 		return true;
 	if (t->deadline)
 		return now < t->deadline;
@@ -181,6 +181,13 @@ static node_id_t node_of(const struct backups *b, const struct store_job *job, c
 	return spec->node;
 }
 
+static bool must_wait(const struct backups *b, const struct store_job *job, const char *target)
+{
+	if (strcmp(job->kind, BACKUP_JOB_RESTORE) == 0)
+		return restore_must_wait(b, job, target);
+	return count_tasks(b, backup_job_run, target) >= JOBS_PER_TARGET;
+}
+
 static void assign(struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
 	struct command_job_update update = {.action = JOB_ASSIGN, .attempt = job->attempt, .node = b->config.self};
@@ -188,8 +195,7 @@ static void assign(struct backups *b, const struct store_job *job, const struct 
 	struct buf commands = {0};
 
 	if ((node ? node != b->config.self : !node_leads(b->config.node)) ||
-	    (job->error[0] && !job_is_due(job, clock_cluster())) ||
-	    count_tasks(b, backup_job_run, spec->source.key.target) >= JOBS_PER_TARGET)
+	    (job->error[0] && !job_is_due(job, clock_cluster())) || must_wait(b, job, spec->source.key.target))
 		return;
 	memcpy(update.id, job->id, sizeof update.id);
 	message_encode(&command_job_update_type, &update, &commands);

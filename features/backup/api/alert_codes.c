@@ -47,7 +47,8 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_BACKUP_AT_RISK] = {
 		.code = "backup-at-risk", .severity = ALERT_WARNING,
-		.cause = "The last verification or drill of the VM's backups failed or is two days overdue, the freeze "
+		.cause = "The last verification or drill of the VM's backups failed or is two days overdue, "
+			 "the drill took longer than its `goal`, the freeze "
 			 "that its policy requires failed, the Object Lock could not be extended, or a volume "
 			 "that is attached to it is in no policy, or not in its recovery plan.",
 		.remedy = "correct the cause, then repeat `kedge backup verify`, `drill` or `run` for the VM",
@@ -106,8 +107,9 @@ const struct alert_type backup_alerts[] = {
 	},
 	[ALERT_SITE_NOT_READY] = {
 		.code = "site-not-ready", .severity = ALERT_WARNING,
-		.cause = "A standby is missing or incomplete, would not start, or is older than the `max-age` of its recovery plan, "
-			 "or an active VM is not backed up to the plan's target. The text gives the reason.",
+		.cause = "A standby is missing or incomplete, cannot be updated, would not start, or is older than the `max-age` "
+			 "of its recovery plan; an active VM is not backed up to the plan's target; or the other site does "
+			 "not report. Both sites raise it, and the text gives the reason.",
 		.remedy = "correct the cause, then check with `kedge site sync PLAN`",
 		.resolved = "is ready for a failover between sites again",
 	},

@@ -97,7 +97,8 @@ bool backup_find_problem(struct api *api, const struct store_repository *row, co
 	} else if (backup_drill_is_overdue(row, &rules, wall)) {
 		what = "the drill is overdue (kedge backup drill)";
 	} else {
-		return false;
+		return rules.drill.goal &&
+		       backup_drill_is_slow(row->drill.restore_time + row->drill.boot_time, &rules, ret);
 	}
 	(void)err_set(ret, PROTO_E_CONFLICT, "%s%s", what, why);
 	return true;

@@ -7,6 +7,7 @@
 #include "features/backup/api/sites.h"
 #include "features/backup/internal.h"
 #include "store/backup_watch.h"
+#include "store/site_report.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +22,7 @@ static const struct message_type *type_of(const struct message_bin *encoded)
 		&command_site_ask_type,       &command_site_drop_type,       &command_snapshot_copies_type,
 		&command_resource_put_type,   &command_resource_expect_type, &command_resource_own_type,
 		&command_project_enter_type,  &command_image_add_type,       &command_image_uefi_type,
-		&command_backup_watch_type};
+		&command_backup_watch_type,   &command_site_report_type};
 	uint32_t id;
 
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)

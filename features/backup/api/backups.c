@@ -98,7 +98,7 @@ static void pack_time(struct pack *p, const char *key, usec_t wall)
 	pack_kv_str(p, key, wall ? text : NULL);
 }
 
-static void pack_drill(const struct store_drill *drill, struct pack *p)
+static void pack_drill(const struct store_drill *drill, const struct backup_rules *rules, struct pack *p)
 {
 	pack_key(p, "drill");
 	if (!drill->passed) {
@@ -109,6 +109,7 @@ static void pack_drill(const struct store_drill *drill, struct pack *p)
 	pack_time(p, "passed", drill->passed);
 	pack_kv_u64(p, "restore_ms", drill->restore_time / USEC_PER_MS);
 	pack_kv_u64(p, "boot_ms", drill->boot_time / USEC_PER_MS);
+	pack_kv_u64(p, "goal_ms", backup_drill_goal(rules) / USEC_PER_MS);
 	pack_end(p);
 }
 
@@ -117,6 +118,7 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 {
 	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	const struct backup_source source = backup_source_of(api->store, api->cluster, row);
+	const struct backup_rules rules = backup_plan_rules(plan, row->drill.passed ? duty : NULL);
 	char path[BACKUP_PATH_BYTES];
 	struct project_set projects;
 	struct skipped_disks skipped;
@@ -154,7 +156,7 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_time(p, "pruned", row->collected > row->created ? row->collected : 0);
 	pack_kv_u64(p, "prune_failures", row->prune_failures);
 	pack_kv_str(p, "prune_error", row->prune_error[0] ? row->prune_error : NULL);
-	pack_drill(&row->drill, p);
+	pack_drill(&row->drill, &rules, p);
 	skipped_find_in(api->store, api->node, row, &skipped);
 	skipped_pack(&skipped, p);
 	pack_end(p);

@@ -26,7 +26,8 @@ enum {
 	M_backup_consecutive_prune_failures,
 	M_backup_last_verification_timestamp_seconds,
 	M_backup_last_drill_timestamp_seconds,
-	M_backup_last_drill_duration_seconds
+	M_backup_last_drill_duration_seconds,
+	M_backup_drill_goal_seconds
 };
 
 const struct metric backup_metrics[] = {
@@ -81,13 +82,18 @@ const struct metric backup_metrics[] = {
 		{"kedge_backup_last_drill_duration_seconds", "gauge",
 		 "Time from the start of that drill until the restored guest responded.", .labels = {"vm", "target"},
 		 .object_kind = "vm"},
+	[M_backup_drill_goal_seconds] = {"kedge_backup_drill_goal_seconds", "gauge",
+					 "The time that a drill should not exceed.", .labels = {"vm", "target"},
+					 .object_kind = "vm"},
 	{0},
 };
 
 static void put_repository(struct api *api, struct buf *out, const struct store_repository *row)
 {
 	const char *vm = row->vm, *target = row->key.target;
+	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	struct skipped_disks skipped;
+	struct backup_rules rules;
 
 	skipped_find_in(api->store, api->node, row, &skipped);
 	if (skipped.set)
@@ -108,6 +114,9 @@ static void put_repository(struct api *api, struct buf *out, const struct store_
 		   metric_seconds(row->drill.passed));
 	metric_put(out, &backup_metrics[M_backup_last_drill_duration_seconds], vm, target,
 		   metric_seconds(row->drill.restore_time + row->drill.boot_time));
+	rules = backup_plan_rules(plan, backup_plan_duty(plan, &row->key));
+	metric_put(out, &backup_metrics[M_backup_drill_goal_seconds], vm, target,
+		   metric_seconds(backup_drill_goal(&rules)));
 }
 
 static void put_standby(struct api *api, struct buf *out, const char *vm)

@@ -11,14 +11,12 @@
 #include "features/backup/api/site_lag.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/recovery_plan.h"
-#include "features/backup/site/stall.h"
+#include "features/backup/site/health.h"
 #include "features/backup/skipped.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define DUTIES_DELAY (2 * USEC_PER_SEC) /* until the policies select a VM that has become active */
 
 /* clang-format off */
 #define PLAN_PARAM     {"name", PARAM_STRING, "the recovery plan", .required = true, .level = FEATURE_BACKUP}
@@ -44,113 +42,6 @@ const struct param params_site_failover[] = {
 
 /* ---- state ---- */
 
-static bool has_policy(struct api *api, const struct recovery_plan_spec *plan, const struct site_vm *row)
-{
-	struct repository_key key = repository_key(plan->target, row->uuid);
-
-	return backup_plan_duty(backups_plan(backup_state(api)->backups), &key) ||
-	       (row->term > 0 && backup_age(row->since, clock_cluster()) < DUTIES_DELAY);
-}
-
-/* Why each member of a plan would not start after a failover; "": it would, or is no standby. */
-struct obstacles {
-	char of[RECOVERY_MEMBERS_MAX][REASON_BYTES_MAX];
-};
-
-/* The index of a standby in the scheduler's view, or -1. */
-static ptrdiff_t find_standby(struct api *api, const char *name)
-{
-	const struct store_vm *vm = node_find_vm(api->node, name);
-	size_t n;
-
-	return vm && store_site_role(api->store, name) == SITE_STANDBY ? vm - node_vms(api->node, &n) : -1;
-}
-
-/* The standbys are placed together, because they compete for capacity. Only the leader can tell. */
-static void find_obstacles(struct api *api, const struct recovery_plan_spec *plan, struct obstacles *ret)
-{
-	ptrdiff_t standbys[RECOVERY_MEMBERS_MAX];
-	struct scheduler_forecast *forecast;
-	struct scheduler_view view;
-	struct scheduler_vm *vms;
-	size_t n = plan->n_members;
-	bool has_any = false;
-
-	*ret = (struct obstacles){0};
-	for (size_t i = 0; i < n; i++) {
-		standbys[i] = find_standby(api, plan->members[i]);
-		has_any |= standbys[i] >= 0;
-	}
-	if (!has_any || !node_leads(api->node))
-		return;
-	view = *node_view_to_explain(api->node);
-	vms = xcalloc(view.n_vms, sizeof *vms);
-	view.vms = memcpy(vms, view.vms, view.n_vms * sizeof *vms);
-	for (size_t i = 0; i < n; i++)
-		if (standbys[i] >= 0)
-			vms[standbys[i]].run = true;
-	forecast = xrealloc(NULL, sizeof *forecast);
-	scheduler_forecast(&view, forecast);
-	for (size_t i = 0; i < n; i++)
-		if (standbys[i] >= 0)
-			scheduler_explain(&forecast->view, (size_t)standbys[i], ret->of[i]);
-	free(forecast);
-	free(vms);
-}
-
-static usec_t current_since(const struct site_vm *row)
-{
-	return row->point_time && !row->is_own ? row->point_time : row->since;
-}
-
-/* Returns whether it deserves an alert. A complete standby's errors do so only once its point is too old. */
-static bool find_problem(struct api *api, const struct recovery_plan_spec *plan, const struct site_view *v,
-			 char ret[BACKUP_TEXT_BYTES_MAX])
-{
-	const struct site_vm *row = &v->row;
-	usec_t since = current_since(row);
-	bool is_old = backup_age(since, clock_cluster()) > plan->max_age;
-	char time[32];
-
-	memcpy(ret, row->error, BACKUP_TEXT_BYTES_MAX);
-	if (v->state == SITE_IS_ACTIVE && !has_policy(api, plan, row))
-		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "no backup policy copies it to target %s%s", plan->target,
-			       site_is_volume(row->vm) ? "; add include: [volumes] to one" : "");
-	if (!v->exists || row->role <= SITE_LEAVING)
-		return ret[0] != '\0';
-	if (v->state == SITE_IS_SYNCING && ret[0]) {
-		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "cannot fail over: %.*s", BACKUP_TEXT_BYTES_MAX - 20,
-			       row->error);
-		return true;
-	}
-	if (is_old && !ret[0] && !row->is_released) {
-		clock_format(since, time, sizeof time);
-		(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX, "%s since %s",
-			       row->role == SITE_TESTING ? "a test has kept it at its point" : "it has no new point",
-			       time);
-	}
-	return is_old && ret[0];
-}
-
-/* The node has the alert, and shows what is wrong with an active member. */
-static void find_stall(struct api *api, const struct site_view *v, struct site_stall *ret)
-{
-	*ret = (struct site_stall){0};
-	if (v->exists && v->row.role >= SITE_STANDBY)
-		site_find_stall(api->store, api->node, v, ret);
-}
-
-/* An error of the sync is shown first, but must not hide the alert. */
-static bool add_obstacle(const char *obstacle, char problem[BACKUP_TEXT_BYTES_MAX])
-{
-	size_t used = strlen(problem);
-
-	if (obstacle[0])
-		(void)snprintf(problem + used, BACKUP_TEXT_BYTES_MAX - used, "%sit would not start here: %s",
-			       used ? "; " : "", obstacle);
-	return obstacle[0] != '\0';
-}
-
 static void pack_time(struct pack *p, const char *key, usec_t wall)
 {
 	char text[32];
@@ -175,31 +66,30 @@ static void pack_record(struct pack *p, const char *key, const struct site_recor
 static void pack_member(struct api *api, const struct recovery_plan_spec *plan, size_t member, const char *obstacle,
 			struct pack *p)
 {
-	char problem[BACKUP_TEXT_BYTES_MAX];
 	struct skipped_disks skipped;
-	struct site_stall stall;
+	struct site_health health;
+	enum site_state state;
 	struct site_view v;
 
 	site_view_of(api->store, api->node, plan, member, &v);
 	skipped_find(api->store, api->node, node_find_vm(api->node, v.row.vm), SKIPPED_ALL, &skipped);
-	(void)find_problem(api, plan, &v, problem);
-	find_stall(api, &v, &stall);
-	if (stall.is_certain || !problem[0])
-		memcpy(problem, stall.text, sizeof problem);
-	(void)add_obstacle(obstacle, problem);
+	site_find_health(backup_state(api)->backups, plan, &v, obstacle, &health);
+	state = site_is_applying(&v) && !health.stall.text[0] ? SITE_IS_READY : v.state;
 	pack_map(p);
 	pack_kv_str(p, "plan", plan->name);
 	pack_kv_str(p, "name", v.name);
 	pack_kv_str(p, "subject", v.row.vm);
-	pack_kv_str(p, "state", site_state_name(site_is_applying(&v) && !stall.text[0] ? SITE_IS_READY : v.state));
+	pack_kv_str(p, "state", site_state_name(state));
+	pack_kv_bool(p, "blocked", state == SITE_IS_READY && health.is_blocked);
+	pack_time(p, "peer_reported", health.reports.heard);
 	pack_time(p, "point_time", v.exists && v.row.role >= SITE_STANDBY ? v.row.point_time : 0);
 	pack_kv_bool(p, "released", v.state == SITE_IS_READY && v.row.is_released);
 	pack_kv_bool(p, "handed_over", v.state == SITE_IS_READY && v.row.is_own);
 	pack_kv_bool(p, "diverged", v.row.has_diverged);
 	pack_kv_str(p, "snapshot", v.row.snapshot[0] ? v.row.snapshot : NULL);
-	pack_kv_str(p, "problem", problem[0] ? problem : NULL);
+	pack_kv_str(p, "problem", health.problem[0] ? health.problem : NULL);
 	pack_kv_str(p, "obstacle", obstacle[0] ? obstacle : NULL);
-	pack_kv_str(p, "stall", stall.text[0] ? stall.text : NULL);
+	pack_kv_str(p, "stall", health.stall.text[0] ? health.stall.text : NULL);
 	site_lag_pack(plan, &v, p);
 	skipped_pack(&skipped, p);
 	pack_record(p, "last_test", &v.row.test);
@@ -225,9 +115,9 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 	pack_key(out, "vms");
 	pack_array(out);
 	for (size_t i = 0; i < plans.n; i++) {
-		struct obstacles obstacles;
+		struct site_obstacles obstacles;
 
-		find_obstacles(api, &plans.v[i], &obstacles);
+		site_find_obstacles(backup_state(api)->backups, &plans.v[i], &obstacles);
 		for (size_t k = plans.v[i].n_volumes; k < plans.v[i].n_members; k++)
 			pack_member(api, &plans.v[i], k, obstacles.of[k], out);
 	}
@@ -240,17 +130,18 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, size_t member,
 		       const char *obstacle)
 {
-	char problem[BACKUP_TEXT_BYTES_MAX];
+	struct site_health health;
 	struct site_view v;
 
 	site_view_of(l->api->store, l->api->node, plan, member, &v);
+	site_find_health(backup_state(l->api)->backups, plan, &v, obstacle, &health);
 	if (v.state == SITE_IS_IN_CONFLICT)
 		(void)trouble_add(l, &backup_alerts[ALERT_SITE_CONFLICT], v.row.vm,
 				  "%s %s of recovery plan %s is active here, but the other site has taken it over",
 				  v.kind, v.name, plan->name);
-	else if (find_problem(l->api, plan, &v, problem) || add_obstacle(obstacle, problem))
+	else if (health.is_alert)
 		(void)trouble_add(l, &backup_alerts[ALERT_SITE_NOT_READY], v.row.vm, "%s %s of recovery plan %s: %s",
-				  v.kind, v.name, plan->name, problem);
+				  v.kind, v.name, plan->name, health.problem);
 	site_lag_find_alert(l, plan, &v);
 }
 
@@ -261,9 +152,9 @@ void sites_find_alerts(struct trouble_list *l)
 	if (backup_state(l->api)->backups)
 		(void)site_plans_refresh(&plans, l->api->store);
 	for (size_t i = 0; i < plans.n; i++) {
-		struct obstacles obstacles;
+		struct site_obstacles obstacles;
 
-		find_obstacles(l->api, &plans.v[i], &obstacles);
+		site_find_obstacles(backup_state(l->api)->backups, &plans.v[i], &obstacles);
 		for (size_t k = 0; k < plans.v[i].n_members; k++)
 			find_alert(l, &plans.v[i], k, obstacles.of[k]);
 	}
@@ -368,11 +259,12 @@ static bool updates(const struct site_view *v, const struct backup_job *job)
 static void add_hindrance(struct api *api, const struct site_view *v, const struct backup_job *job, struct buf *effects)
 {
 	bool may_skip = job->site_action == SITE_FAIL_OVER_UNPLANNED && v->state == SITE_IS_READY && !job->point[0];
-	struct site_stall stall;
+	struct site_stall stall = {0};
 
 	if (!effects || !updates(v, job))
 		return;
-	find_stall(api, v, &stall);
+	if (v->exists)
+		site_find_stall(api->store, api->node, v, &stall);
 	if (stall.is_certain)
 		effect_add(effects, EFFECT_BLOCKED, v->kind, v->name, "cannot be updated: %s", stall.text);
 	else if (stall.text[0])

@@ -106,11 +106,14 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 
 static void add_drill(struct table *t, const struct msgpack_object *drill)
 {
-	char passed[32];
+	unsigned long long seconds = number_of(drill, "goal_ms") / 1000;
+	char passed[32], goal[40] = "";
 
+	if (seconds)
+		(void)snprintf(goal, sizeof goal, " (goal %llu s)", seconds);
 	if (*text_of(drill, "passed", passed, sizeof passed))
-		table_cell(t, "%.10s in %.1f s", passed,
-			   (double)(number_of(drill, "restore_ms") + number_of(drill, "boot_ms")) / 1000);
+		table_cell(t, "%.10s in %.1f s%s", passed,
+			   (double)(number_of(drill, "restore_ms") + number_of(drill, "boot_ms")) / 1000, goal);
 	else
 		table_cell(t, "-");
 }

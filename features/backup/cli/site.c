@@ -106,7 +106,8 @@ static void print_table(const struct args *args, const struct rpc_answer *site)
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; (row = row_at(site, i)); i++) {
-		bool is_blocked = has_text(row, "state", "ready") && unpack_is_str(unpack_key(row, "obstacle"));
+		bool is_blocked = has_text(row, "state", "ready") &&
+				  (flag_of(row, "blocked") || unpack_is_str(unpack_key(row, "obstacle")));
 		char text[NAME_BYTES_MAX];
 
 		if (!is_listed(args, row))

@@ -67,6 +67,10 @@ static const struct field drill_fields[] = {
 	{"console", "text that must appear on the serial console; if omitted, the guest agent must respond",
 	 TEXT(console), .example = "login"},
 	{"timeout", "time for the guest to boot", DURATION(timeout), .min = USEC_PER_SEC, .max = DAY, .preset = "10m"},
+	{"goal",
+	 "time to restore and boot the VM, beyond which an alert is raised; if omitted, a drill only warns after 15 "
+	 "minutes",
+	 DURATION(goal), .min = USEC_PER_SEC, .max = 30 * DAY, .level = FEATURE_DRILL_GOALS, .example = "15m"},
 };
 static const struct kind drill_kind = {"drill", "a drill", "test restores", FIELDS(drill_fields)};
 #undef S

@@ -22,6 +22,7 @@ struct backup_drill {
 	char schedule[CALENDAR_BYTES_MAX];
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	usec_t timeout;
+	usec_t goal; /* 0: none is set */
 };
 
 struct backup_policy_spec {

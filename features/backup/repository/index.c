@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads index files into the cache and writes new ones. An entry counts only if its pack exists (B11). */
-#include "features/backup/repository/internal.h"
+#include "features/backup/repository/prefetch.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -60,14 +60,10 @@ static int add_document(struct repository *r, const struct id *name, const json_
 	return rc;
 }
 
-static int load_file(struct repository *r, const struct id *name, struct err *e)
+static int add_cb(struct repository *r, const struct id *name, const struct buf *sealed, int rc, struct err *e)
 {
-	json_t *json;
-	int rc;
+	json_t *json = rc < 0 ? NULL : document_open(&r->key, sealed);
 
-	if (CACHE_RUN(r->cache, "SELECT id FROM files WHERE name = ?", "h", name))
-		return 0;
-	rc = repository_read(r, "index", name, &json, e);
 	if (rc == 0)
 		rc = add_document(r, name, json);
 	json_decref(json);
@@ -76,6 +72,22 @@ static int load_file(struct repository *r, const struct id *name, struct err *e)
 	if (rc == -ENOENT)
 		return err_set(e, -EAGAIN, "the index was rewritten while it was being read; try again");
 	return rc == -EBADMSG ? 0 : rc;
+}
+
+static int load_new_files(struct repository *r, const struct buf *files, struct err *e)
+{
+	struct buf names = {0};
+	int rc;
+
+	for (size_t i = 0; i < COUNT(struct target_file, files); i++) {
+		const struct id *name = &ITEMS(struct target_file, files)[i].id;
+
+		if (!CACHE_RUN(r->cache, "SELECT id FROM files WHERE name = ?", "h", name))
+			buf_append(&names, name, sizeof *name);
+	}
+	rc = prefetch_each(r, "index", &names, add_cb, e);
+	buf_free(&names);
+	return rc;
 }
 
 static void drop_missing_files(struct repository *r, const struct buf *files)
@@ -176,8 +188,8 @@ int index_load(struct repository *r, struct err *e)
 	r->damaged_indexes.len = 0;
 	if (rc == 0)
 		drop_missing_files(r, &files);
-	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &files); i++)
-		rc = load_file(r, &ITEMS(struct target_file, &files)[i].id, e);
+	if (rc == 0)
+		rc = load_new_files(r, &files, e);
 	buf_free(&files);
 	if (rc == 0)
 		rc = target_list(&r->target, "data", &r->packs, e);

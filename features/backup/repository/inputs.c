@@ -17,7 +17,7 @@ static bool add_disk(struct inputs *in, const struct buf *message, int fd)
 			return false;
 	in->disk_fds[in->n_disks++] = fd;
 	return (fd >= 0 || disk->shadow[0] || disk->is_blank) && file_name_is_valid(disk->name) &&
-	       disk->holds <= REPOSITORY_HOLDS_PREVIOUS;
+	       disk->holds <= REPOSITORY_HOLDS_PART;
 }
 
 static bool add_file(struct inputs *in, const struct buf *message, int fd)

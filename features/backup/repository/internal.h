@@ -11,6 +11,11 @@
 
 #define DELETION_LISTS "kedge" /* a directory that restic's format lacks */
 
+/* The password is random, so stretching it would add nothing. */
+#define SCRYPT_N 1024
+#define SCRYPT_R 8
+#define SCRYPT_P 1
+
 /* What the store keeps for the owner. A file in it is committed, but may not be on the target yet (B10). */
 struct state {
 	char repository[REPOSITORY_ID_BYTES]; /* the id in `config`; empty: none was created */

@@ -27,15 +27,16 @@ static const struct operation {
 	int (*run)(struct repository *r, struct err *e);
 	bool is_owner, opens;
 } operations[] = {
-	{REPOSITORY_BACKUP, backup_run, true, true},    {REPOSITORY_COLLECT, collect_run, true, true},
-	{REPOSITORY_REPAIR, verify_run, true, true},    {REPOSITORY_DESTROY, destroy_run, true, false},
-	{REPOSITORY_LIST, list_run, false, true},       {REPOSITORY_SHOW, show_run, false, true},
-	{REPOSITORY_RESTORE, restore_run, false, true}, {REPOSITORY_VERIFY, verify_run, false, true},
-	{REPOSITORY_EXPORT, export_run, false, true},   {REPOSITORY_PROBE, probe_run, false, false},
-	{REPOSITORY_BROWSE, browse_run, false, false},  {REPOSITORY_MIRROR, mirror_run, true, false},
-	{REPOSITORY_SERVE, serve_run, false, false},    {REPOSITORY_PROTECT, protect_run, false, false},
-	{REPOSITORY_SCRUB, scrub_run, false, true},     {REPOSITORY_FORESEE, foresee_run, false, true},
-	{REPOSITORY_DELTAS, deltas_run, false, true},
+	{REPOSITORY_BACKUP, backup_run, true, true},       {REPOSITORY_COLLECT, collect_run, true, true},
+	{REPOSITORY_REPAIR, verify_run, true, true},       {REPOSITORY_DESTROY, destroy_run, true, false},
+	{REPOSITORY_LIST, list_run, false, true},          {REPOSITORY_SHOW, show_run, false, true},
+	{REPOSITORY_RESTORE, restore_run, false, true},    {REPOSITORY_VERIFY, verify_run, false, true},
+	{REPOSITORY_EXPORT, export_run, false, true},      {REPOSITORY_PROBE, probe_run, false, false},
+	{REPOSITORY_BROWSE, browse_run, false, false},     {REPOSITORY_MIRROR, mirror_run, true, false},
+	{REPOSITORY_SERVE, serve_run, false, false},       {REPOSITORY_PROTECT, protect_run, false, false},
+	{REPOSITORY_SCRUB, scrub_run, false, true},        {REPOSITORY_FORESEE, foresee_run, false, true},
+	{REPOSITORY_DELTAS, deltas_run, false, true},      {REPOSITORY_ANNOUNCE, heartbeats_run, false, false},
+	{REPOSITORY_LISTEN, heartbeats_run, false, false},
 };
 
 /* The lock lasts until the process exits, and keeps kedged from removing the directory.
@@ -85,7 +86,8 @@ static int open_target(struct repository *r, struct err *e)
 	if (is_probe &&
 	    (size_t)snprintf(l->path + n, sizeof l->path - n, "%s.probe", n ? "/" : "") >= sizeof l->path - n)
 		return err_set(e, -EINVAL, "the target's path is too long");
-	return target_open(&r->target, l, patience, is_probe || is_first, e);
+	return target_open(&r->target, l, patience, is_probe || is_first || r->request.operation == REPOSITORY_ANNOUNCE,
+			   e);
 }
 
 static int perform(const struct operation *op, struct repository *r, struct err *e)
@@ -93,6 +95,11 @@ static int perform(const struct operation *op, struct repository *r, struct err 
 	if (r->request.deltas_before)
 		deltas_collect(r);
 	return op->run(r, e);
+}
+
+static bool has_deadline(const struct operation *op)
+{
+	return op->run == deltas_run || op->run == heartbeats_run;
 }
 
 static int run(struct repository *r, struct err *e)
@@ -103,7 +110,7 @@ static int run(struct repository *r, struct err *e)
 	while (op->id != r->request.operation)
 		if (++op == operations + ARRAY_LEN(operations))
 			return err_set(e, -EINVAL, "unknown operation %u: upgrade this node", r->request.operation);
-	confine_resources(CONFINE_OOM_JOB, op->id == REPOSITORY_DELTAS ? 0 : NICENESS, 0); /* deltas have a deadline */
+	confine_resources(CONFINE_OOM_JOB, has_deadline(op) ? 0 : NICENESS, 0);
 	r->is_owner = op->is_owner;
 	r->result.is_untouched = op->id == REPOSITORY_RESTORE;
 	rc = state_decode(&r->request.state, &r->state, e);

@@ -10,10 +10,6 @@
 #define FORMAT_VERSION 2
 #define KEYS_MAX       20
 #define SALT_BYTES     64
-/* The password is random, so stretching it would add nothing. */
-#define SCRYPT_N 1024
-#define SCRYPT_R 8
-#define SCRYPT_P 1
 /* restic requires an irreducible polynomial for its own chunker, which Kedge does not use. */
 #define CHUNKER_POLYNOMIAL "25b468838dcb75"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The snapshot files of a repository, and which of them count as points (B10). */
-#include "features/backup/repository/internal.h"
+#include "features/backup/repository/prefetch.h"
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
@@ -19,36 +19,49 @@ int points_parse(const struct repository *r, const struct buf *sealed, struct po
 	return rc;
 }
 
-static int fetch(struct repository *r, const struct id *id, struct buf *ret, struct err *e)
+static void add(struct repository *r, const struct id *id, const struct buf *sealed)
 {
-	struct sqlite3_stmt *s = cache_query(r->cache, "SELECT content FROM snapshots WHERE name = ?", "h", id);
-	int rc;
+	struct point p;
 
-	ret->len = 0;
-	while (cache_next(r->cache, s))
-		cache_bytes(s, 0, ret);
-	if (ret->len > 0)
-		return 0;
-	rc = repository_get(r, "snapshots", id, ret, e);
-	if (rc == 0)
-		(void)CACHE_RUN(r->cache, "REPLACE INTO snapshots VALUES (?, ?)", "hb", id, ret);
-	return rc;
+	if (points_parse(r, sealed, &p) == 0)
+		buf_append(&r->points, &p, sizeof p);
+	else
+		buf_append(&r->damaged_snapshots, id, sizeof *id);
 }
 
-static int load_one(struct repository *r, const struct id *id, struct err *e)
+static int fetched_cb(struct repository *r, const struct id *id, const struct buf *sealed, int rc,
+		      struct err *e KEDGE_UNUSED)
 {
-	struct buf sealed = {0};
-	struct point p;
-	int rc = fetch(r, id, &sealed, e);
-
-	if (rc == 0)
-		rc = points_parse(r, &sealed, &p);
-	buf_free(&sealed);
-	if (rc == 0)
-		buf_append(&r->points, &p, sizeof p);
+	if (rc == 0) {
+		(void)CACHE_RUN(r->cache, "REPLACE INTO snapshots VALUES (?, ?)", "hb", id, sealed);
+		add(r, id, sealed);
+	}
 	if (rc == -EBADMSG)
 		buf_append(&r->damaged_snapshots, id, sizeof *id);
 	return rc == -EBADMSG || rc == -ENOENT ? 0 : rc;
+}
+
+static int load_files(struct repository *r, const struct buf *files, struct err *e)
+{
+	struct buf uncached = {0}, sealed = {0};
+	int rc;
+
+	for (size_t i = 0; i < COUNT(struct target_file, files); i++) {
+		const struct id *id = &ITEMS(struct target_file, files)[i].id;
+		struct sqlite3_stmt *s = cache_query(r->cache, "SELECT content FROM snapshots WHERE name = ?", "h", id);
+
+		sealed.len = 0;
+		while (cache_next(r->cache, s))
+			cache_bytes(s, 0, &sealed);
+		if (sealed.len > 0)
+			add(r, id, &sealed);
+		else
+			buf_append(&uncached, id, sizeof *id);
+	}
+	rc = prefetch_each(r, "snapshots", &uncached, fetched_cb, e);
+	buf_free(&uncached);
+	buf_free(&sealed);
+	return rc;
 }
 
 static void drop_cached(struct repository *r, const struct buf *files)
@@ -93,8 +106,8 @@ int points_load(struct repository *r, struct err *e)
 	int rc = target_list(&r->target, "snapshots", &files, e);
 	const struct point *newest;
 
-	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &files); i++)
-		rc = load_one(r, &ITEMS(struct target_file, &files)[i].id, e);
+	if (rc == 0)
+		rc = load_files(r, &files, e);
 	if (rc == 0)
 		drop_cached(r, &files);
 	buf_free(&files);

@@ -55,7 +55,7 @@ TYPE(repository_point, REPOSITORY_POINT, POINT_FIELDS);
 #define T struct repository_step
 TYPE(repository_step, REPOSITORY_STEP, F(U32, action), F(BOOL, is_found), F(U64, delta.chain), F(U64, delta.number),
      F(U64, delta.term), F(STR, delta.newest), F(U64, delta.time), F(STR, delta.reader), F(U64, delta.reader_time),
-     F(STR, delta.sizes), F(U32, delta.parts), F(U64, delta.bytes), F(BOOL, delta.is_waiting));
+     F(STR, delta.sizes), F(U32, delta.parts), F(U64, delta.bytes), F(BOOL, delta.is_waiting), F(STR, error));
 #undef T
 
 #define T struct repository_entry

@@ -38,6 +38,8 @@
 #define REPOSITORY_PASSWORD_BYTES_MIN 32        /* it must be random: the key derivation is cheap */
 #define REPOSITORY_SHADOWS            "shadows" /* a directory in each copy */
 #define REPOSITORY_SILENCE            (120 * USEC_PER_SEC)
+#define HEARTBEAT_RING                32 /* names that are used in turn */
+#define HEARTBEAT_BYTES_MAX           (1u << 20)
 
 enum repository_operation {
 	/* Operations of the owner. */
@@ -65,6 +67,10 @@ enum repository_operation {
 	REPOSITORY_FORESEE, /* fails as COLLECT would; otherwise sends each point that COLLECT would forget */
 	/* Needs no ownership, and takes no lock. */
 	REPOSITORY_DELTAS, /* answers each `step` with a `step`, until it is cancelled or one fails */
+	/* The same for the heartbeats at `path`, without a repository. A `file` comes first, and carries their content.
+	 */
+	REPOSITORY_ANNOUNCE, /* creates the path */
+	REPOSITORY_LISTEN,
 };
 
 /* The newest point of each of so many hours, days and so on, in local time. All zero: keep everything. Named points and
@@ -136,13 +142,19 @@ struct repository_ready {
 	bool takes_shadows;  /* BACKUP: they were wanted, and every copy has reflinks */
 };
 
-/* What the destination of a restore contains. Unless it is zeroes, all data that is needed is read and checked before
- * the first write. After a failed restore it holds ANYTHING. */
+/* What the destination of a restore contains. If that is worth keeping, all data that is needed is read and checked
+ * before the first write. After a failed restore it holds ANYTHING. */
 enum repository_holds {
 	REPOSITORY_HOLDS_ZEROES,
 	REPOSITORY_HOLDS_ANYTHING, /* it is read, and the chunks that differ are written */
 	REPOSITORY_HOLDS_PREVIOUS, /* exactly the request's `previous`; treated as ANYTHING if that point is gone */
+	REPOSITORY_HOLDS_PART,     /* zeroes, and what an interrupted restore has written; compared like ANYTHING */
 };
+
+static inline bool holds_content(uint32_t holds)
+{
+	return holds == REPOSITORY_HOLDS_ANYTHING || holds == REPOSITORY_HOLDS_PREVIOUS;
+}
 
 /* From the supervisor it comes with a connected socket, before the NBD handshake, or with a regular file. */
 struct repository_disk {
@@ -220,18 +232,25 @@ struct repository_delta {
 enum repository_action {
 	DELTA_PUT_HEAD = 1,
 	DELTA_GET_HEAD,
-	DELTA_PUT_RECEIPT, /* a failure is ignored: the standby may have no write access */
-	DELTA_GET_RECEIPT, /* of `reader` */
-	DELTA_SEND,        /* the views that were sent since the last step; it waits out an outage of the target */
-	DELTA_FETCH,       /* a delta and a few that follow it; the answer is the last one, with the sum of `bytes` */
-	DELTA_APPLY,       /* write the fetched deltas to the disks that were sent since, and flush them */
-	DELTA_EXPIRE,      /* delete the oldest remaining delta of the chain, if its number is at most `number` */
+	DELTA_PUT_RECEIPT,  /* a failure only sets the step's `error`: the standby may have no write access */
+	DELTA_GET_RECEIPT,  /* of `reader` */
+	DELTA_SEND,         /* the views that were sent since the last step; it waits out an outage of the target */
+	DELTA_FETCH,        /* a delta and a few that follow it; the answer is the last one, with the sum of `bytes` */
+	DELTA_APPLY,        /* write the fetched deltas to the disks that were sent since, and flush them */
+	DELTA_EXPIRE,       /* delete the oldest remaining delta of the chain, if its number is at most `number` */
+	DELTA_SEND_CHANGES, /* as DELTA_SEND, but stores nothing if `bytes` is 0 in the answer */
+	/* A heartbeat has only `number` and `bytes`. */
+	HEARTBEAT_PUT,  /* the number 0 begins a series */
+	HEARTBEAT_GET,  /* that one, or a later one with the same name */
+	HEARTBEAT_FIND, /* the newest one */
+	HEARTBEAT_TIDY, /* delete a few of other series than that of `number`; `is_found`: more may be left */
 };
 
 struct repository_step {
 	uint32_t action;
 	struct repository_delta delta;
 	bool is_found; /* in the answer: the object exists, and is intact */
+	char error[256];
 };
 
 struct repository_entry {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Writes the disks of a point. It first lists the chunks that differ, and then fetches them in the order of packs. */
 #include "features/backup/repository/device.h"
+#include "features/backup/repository/prefetch.h"
 #include "features/backup/repository/shadows/shadows.h"
 #include "features/backup/repository/spool.h"
 
@@ -9,12 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ATTEMPTS    5
-#define JOBS        4
-#define JOB_PIECES  256
-#define JOB_BYTES   (8u << 20)
-#define GAP_BYTES   (256u << 10) /* reading this much is cheaper than another request */
-#define WRITE_BYTES (1u << 20)
+#define ATTEMPTS     5
+#define JOBS         TARGET_REQUESTS_MAX
+#define JOB_PIECES   256
+#define FLIGHT_BYTES (32u << 20) /* of all jobs */
+#define GAP_SHARE    12 /* to save requests, a job may also read so small a share of chunks that it does not need */
+#define WRITE_BYTES  (1u << 20)
 
 struct piece {
 	struct blob blob;
@@ -27,7 +28,7 @@ struct job {
 	struct task task;
 	struct restore *restore;
 	struct spool_range range;
-	uint64_t spooled;
+	uint64_t spooled, gap_bytes;
 	struct piece pieces[JOB_PIECES];
 	size_t n;
 	struct codec codec;
@@ -101,7 +102,8 @@ static int plan_disk(struct restore *s, size_t i, struct err *e)
 		progress.total += disk->bytes;
 		return 0;
 	}
-	if (c.holds == REPOSITORY_HOLDS_PREVIOUS && (!previous || previous->chunk_bytes != disk->chunk_bytes))
+	if (c.holds == REPOSITORY_HOLDS_PART ||
+	    (c.holds == REPOSITORY_HOLDS_PREVIOUS && (!previous || previous->chunk_bytes != disk->chunk_bytes)))
 		c.holds = REPOSITORY_HOLDS_ANYTHING;
 	if (c.holds == REPOSITORY_HOLDS_ANYTHING)
 		rc = device_map(c.device, disk, e);
@@ -189,12 +191,22 @@ static int run_job(struct task *t)
 	return rc;
 }
 
-static bool fits(const struct job *j, const struct blob *b)
+/* A chunk can occur several times. */
+static uint64_t gap_before(const struct job *j, const struct blob *b)
 {
-	const struct blob *first = &j->pieces[0].blob, *last = &j->pieces[j->n - 1].blob;
+	const struct blob *last = j->n > 0 ? &j->pieces[j->n - 1].blob : b;
 
-	return j->n < JOB_PIECES && b->pack == first->pack && b->offset + b->length - first->offset <= JOB_BYTES &&
-	       b->offset <= last->offset + last->length + GAP_BYTES;
+	return b->offset > last->offset + last->length ? b->offset - last->offset - last->length : 0;
+}
+
+static bool fits(const struct restore *s, const struct job *j, const struct blob *b)
+{
+	const struct blob *first = &j->pieces[0].blob;
+	uint64_t bytes = b->offset + b->length - first->offset;
+
+	return j->n < JOB_PIECES && b->pack == first->pack &&
+	       (bytes <= FLIGHT_BYTES / prefetch_width(s->r) || b->offset == first->offset) &&
+	       j->gap_bytes + gap_before(j, b) <= bytes / GAP_SHARE;
 }
 
 static void start_job(struct restore *s, struct job *j)
@@ -214,7 +226,7 @@ static int finish_job(struct restore *s, struct job *j, struct err *e)
 
 	if (rc == -EBADMSG)
 		(void)suspect_pack(s->r, j->pieces[0].blob.pack, NULL);
-	j->n = 0;
+	j->gap_bytes = j->n = 0;
 	return rc;
 }
 
@@ -232,11 +244,12 @@ static int fetch_once(struct restore *s, struct err *e)
 	while (rc == 0 && cache_next(s->r->cache, rows)) {
 		struct piece piece = {cache_blob(rows), (size_t)cache_number(rows, 7), (uint64_t)cache_number(rows, 8)};
 
-		if (j->n > 0 && !fits(j, &piece.blob)) {
+		if (j->n > 0 && !fits(s, j, &piece.blob)) {
 			start_job(s, j);
-			j = &s->jobs[(j - s->jobs + 1) % JOBS];
+			j = &s->jobs[(size_t)(j - s->jobs + 1) % prefetch_width(s->r)];
 			rc = finish_job(s, j, e);
 		}
+		j->gap_bytes += gap_before(j, &piece.blob);
 		j->pieces[j->n++] = piece;
 	}
 	if (rc == 0 && j->n > 0)
@@ -334,7 +347,7 @@ static int restore_disks(struct restore *s, struct err *e)
 	(void)CACHE_RUN(s->r->cache, "CREATE TEMP TABLE work (hash BLOB, blob INT, disk INT, chunk INT)", "");
 	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++) {
 		rc = open_disk(s, i, e);
-		checks_first |= s->inputs.disks[i].holds != REPOSITORY_HOLDS_ZEROES;
+		checks_first |= holds_content(s->inputs.disks[i].holds);
 	}
 	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
 		rc = plan_disk(s, i, e);

@@ -11,6 +11,7 @@
 /* Files belong to this user on every node, which a shared file system requires. NFS also maps root to it. */
 #define TARGET_USER           65534
 #define TARGET_FILE_BYTES_MAX (256u << 20)
+#define TARGET_REQUESTS_MAX   32 /* in flight */
 
 struct target;
 

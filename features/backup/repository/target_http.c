@@ -47,7 +47,7 @@ struct request {
 
 /* Handles are reused for their open connections. */
 static pthread_mutex_t idle_mutex = PTHREAD_MUTEX_INITIALIZER;
-static CURL *idle[8];
+static CURL *idle[TARGET_REQUESTS_MAX];
 static size_t n_idle;
 
 static CURL *take_handle(void)

@@ -11,13 +11,28 @@
 #define DELTAS_ENDED        UINT32_MAX       /* as its number: no delta of the chain follows the point */
 #define DELTAS_PER_RPO      5
 #define DELTAS_PATIENCE_SEC 10
+#define CALL_YES            (CALL_AGAIN + 1) /* from a task_function that answers a question */
 
 struct pass;
+
+/* ---- channel.c ---- */
+
+/* [loop] Start and cancel the tasks for heartbeats. @plans must outlive them. */
+void channels_step(struct backups *b, const struct site_plans *plans);
+/* [any] */
+bool channels_manage(const struct task *t);
+
+/* ---- sender.c ---- */
+
+/* Change the `sending` of the task's member. Zero keeps the @chain, the instant @current or the @error. */
+int deltas_record(struct task *t, uint64_t chain, usec_t current, const char *error) KEDGE_MUST_CHECK;
 
 /* ---- senders.c ---- */
 
 /* [loop] Start and cancel the senders. */
 void senders_step(struct backups *b, const struct site_plans *plans);
+/* [loop] Let the senders note the time of a new heartbeat. */
+void senders_listen(struct backups *b);
 /* [any] */
 bool senders_manage(const struct task *t);
 /* [loop] Whether a sender needs a new point in this repository. */

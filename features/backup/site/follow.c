@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The part of a pass that follows the other site's deltas: finds the next one, has it applied, and writes receipts. */
+ * The part of a pass that follows the other site's deltas: finds the next one, has it applied, and confirms it. */
 #include "features/backup/site/deltas.h"
 #include "features/backup/site/internal.h"
+#include "store/site_report.h"
 
 #include <errno.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #define POLLS_PER_HEAD   8
 #define LOOK_EVERY       (250 * USEC_PER_MS)
 #define OVERDUE_PERIODS  3
+#define IDLE_HEARTBEATS  2 /* for so many periods, one of them spares the polls */
 #define OVERDUE_MIN      (2 * USEC_PER_SEC)
 #define SILENT_RPOS      12                  /* after that, the other site is probably down */
 #define BEFORE_POINT_MAX (30 * USEC_PER_SEC) /* of replaying deltas that the newest point includes */
@@ -23,6 +25,10 @@ struct follower {
 	uint64_t chain, number; /* the row's, or the beginning of a later chain */
 	uint64_t sizes[VM_DISKS_MAX];
 	size_t n_disks;
+	usec_t sent;  /* of the other site's last heartbeat; 0: it has none, and needs receipts */
+	usec_t heard; /* boot time */
+	bool is_idle;
+	bool is_stranger; /* the other site has another peer */
 };
 
 static const char *point_of(const struct site_vm *row)
@@ -50,7 +56,24 @@ void follow_read_place(const struct pass *p, struct repository_delta *ret)
 	*ret = place.delta;
 }
 
-/* 1: the disks are not what the row says. */
+/* H2: heartbeats advance the row without changing its version. */
+static void note_heartbeat(struct follower *f, const struct site_vm *row)
+{
+	struct pass *p = f->pass;
+	struct site_reports reports;
+
+	store_site_reports(p->task->backups->config.store, row->vm, &reports);
+	if (reports.sent != f->sent)
+		f->heard =
+			f->sent || backup_age(reports.heard, clock_cluster()) < reports.period ? clock_boottime() : 0;
+	f->sent = reports.sent;
+	f->is_idle = reports.peer.progress.is_idle && site_is_at(row, &reports.peer.progress) &&
+		     clock_boottime() - f->heard < IDLE_HEARTBEATS * reports.period;
+	p->row.point_time = p->view.row.point_time = row->point_time;
+	p->row.deltas.current = p->view.row.deltas.current = row->deltas.current;
+}
+
+/* CALL_YES: the disks are not what the row says. */
 static int look_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -64,10 +87,11 @@ static int look_cb(struct task *t, void *arg)
 	if (t->control.cancel || row.version != p->view.row.version || (row.request && row.serial != f->serial) ||
 	    site_node(config->store, config->node, t->job.object) != config->self)
 		return task_cancelled(t);
+	note_heartbeat(f, &row);
 	for (size_t i = 0; i < f->n_disks; i++)
 		f->sizes[i] = disks[i].size;
 	site_disks_format(disks, f->n_disks, content);
-	return strcmp(content, row.disks) != 0;
+	return strcmp(content, row.disks) != 0 ? CALL_YES : 0;
 }
 
 /* Deltas must cover all that an interrupted attempt has written. Those for larger or other disks wait for the point
@@ -87,7 +111,7 @@ static bool fits(const struct follower *f, const struct repository_delta *delta)
 	return repository_delta_disk_bytes(delta, f->n_disks) == 0 && delta->term == f->pass->row.term;
 }
 
-static int confirm(struct follower *f, bool is_waiting)
+static int write_receipt(struct follower *f, bool is_waiting)
 {
 	const struct site_vm *row = &f->pass->row;
 	struct repository_step receipt = {.action = DELTA_PUT_RECEIPT,
@@ -97,10 +121,27 @@ static int confirm(struct follower *f, bool is_waiting)
 						    .time = row->point[0] ? row->point_time : 0,
 						    .reader_time = clock_cluster(),
 						    .is_waiting = is_waiting}};
+	struct err failure = {0};
+	int rc;
 
 	text_fit(receipt.delta.reader, sizeof receipt.delta.reader, f->pass->task->backups->config.cluster);
 	f->confirmed = clock_boottime();
-	return operation_step(&f->op, &receipt);
+	rc = operation_step(&f->op, &receipt);
+	if (receipt.error[0])
+		(void)err_set(&failure, -EIO, "write a receipt for the other site: %s", receipt.error);
+	return rc < 0 ? rc : deltas_record(f->pass->task, 0, 0, failure.text);
+}
+
+/* H3: a heartbeat takes the rest from the row. */
+static int confirm(struct follower *f, bool is_waiting)
+{
+	struct command_site_report report = {.reporter = SITE_BY_FOLLOWER};
+
+	if (!f->sent)
+		return f->is_stranger ? 0 : write_receipt(f, is_waiting);
+	memcpy(report.vm, f->pass->row.vm, sizeof report.vm);
+	memcpy(report.uuid, f->pass->row.uuid, sizeof report.uuid);
+	return is_waiting ? task_commit_one(f->pass->task, &command_site_report_type, &report) : 0;
 }
 
 /* Returns whether it has applied a delta. */
@@ -118,6 +159,7 @@ static int apply_next(struct follower *f)
 	if (rc < 0)
 		return rc;
 	f->number = step.delta.number;
+	f->is_stranger = strcmp(step.delta.reader, f->pass->task->backups->config.cluster) != 0;
 	rc = clock_boottime() - f->confirmed >= f->period / 2 ? confirm(f, false) : 0;
 	return rc < 0 ? rc : 1;
 }
@@ -131,6 +173,7 @@ static int read_head(struct follower *f)
 
 	if (rc < 0 || !head.is_found)
 		return rc;
+	f->is_stranger = strcmp(head.delta.reader, f->pass->task->backups->config.cluster) != 0;
 	if (head.delta.chain > f->chain && head.delta.term == row->term &&
 	    (strcmp(head.delta.newest, row->deltas.newest) == 0 || strcmp(head.delta.newest, point_of(row)) == 0)) {
 		f->chain = head.delta.chain;
@@ -151,7 +194,11 @@ static int begin(struct follower *f, struct pass *p, uint64_t serial)
 			       .chain = p->row.deltas.chain,
 			       .number = p->row.deltas.number};
 	rc = operation_open(&f->op);
-	return rc < 0 ? rc : operation_await_ready(&f->op);
+	if (rc == 0)
+		rc = operation_await_ready(&f->op);
+	if (rc == 0)
+		rc = task_call(p->task, look_cb, f);
+	return rc < 0 ? rc : 0;
 }
 
 /* As apply_next(), but it continues with a later chain. */
@@ -182,16 +229,21 @@ int follow_catch_up(struct pass *p, bool stops_at_point)
 	return rc < 0 ? rc : 0;
 }
 
-/* How long to wait for a delta before looking at the points. */
+static bool is_silent(const struct pass *p)
+{
+	return backup_age(p->row.deltas.current ? p->row.deltas.current : p->row.point_time, clock_cluster()) >
+	       SILENT_RPOS * (p->plan.rpo > OVERDUE_MIN ? p->plan.rpo : OVERDUE_MIN);
+}
+
+/* How long to wait for a delta before looking at the points. Only the next heartbeat tells that none will come. */
 static usec_t patience_of(const struct follower *f)
 {
 	const struct pass *p = f->pass;
-	usec_t overdue = OVERDUE_PERIODS * f->period > OVERDUE_MIN ? OVERDUE_PERIODS * f->period : OVERDUE_MIN;
-	bool is_silent =
-		backup_age(p->row.deltas.current ? p->row.deltas.current : p->row.point_time, clock_cluster()) >
-		SILENT_RPOS * (p->plan.rpo > OVERDUE_MIN ? p->plan.rpo : OVERDUE_MIN);
+	usec_t overdue = (OVERDUE_PERIODS + (f->sent != 0)) * f->period;
 
-	return is_silent && p->plan.interval > overdue ? p->plan.interval : overdue;
+	if (overdue < OVERDUE_MIN)
+		overdue = OVERDUE_MIN;
+	return is_silent(p) && p->plan.interval > overdue ? p->plan.interval : overdue;
 }
 
 /* A failover must not wait for the next poll. */
@@ -204,7 +256,7 @@ static int rest(struct follower *f, usec_t duration)
 	return rc;
 }
 
-/* Returns whether a delta has come in time. */
+/* Returns whether a delta has come in time, or none is due. */
 static int await_next(struct follower *f)
 {
 	usec_t end = clock_boottime() + patience_of(f);
@@ -213,6 +265,10 @@ static int await_next(struct follower *f)
 	for (unsigned polls = 1; rc == 0 && clock_boottime() < end; polls++) {
 		rc = rest(f, f->period / POLLS_PER_PERIOD);
 		if (rc == 0)
+			rc = task_call(f->pass->task, look_cb, f);
+		if (rc == 0 && f->is_idle)
+			return 1;
+		if (rc >= 0)
 			rc = polls % POLLS_PER_HEAD ? apply_next(f) : apply_any(f);
 	}
 	return rc == 0 ? confirm(f, true) : rc;
@@ -228,7 +284,7 @@ void follow_stream(struct pass *p)
 	if (!may_follow_deltas(p))
 		return;
 	memcpy(newest, p->row.deltas.newest, sizeof newest);
-	if (begin(&f, p, 0) == 0 && (f.chain || read_head(&f) == 1) && confirm(&f, false) == 0) {
+	if (begin(&f, p, 0) == 0 && (read_head(&f) == 1 || f.chain) && confirm(&f, false) == 0) {
 		p->task->is_streaming = true;
 		while (await_next(&f) == 1 && clock_boottime() < end &&
 		       (strcmp(newest, p->row.deltas.newest) == 0 || strcmp(p->newest.id, p->row.deltas.newest) == 0))

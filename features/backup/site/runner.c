@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Decides when this node runs a pass for a VM of a recovery plan. */
 #include "features/backup/site/deltas.h"
+#include "features/backup/site/health.h"
 #include "features/backup/site/internal.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define PASSES_MAX 4 /* twice as many if a job waits, so that a long copy does not delay a failover */
-#define PASS_GAP   (100 * USEC_PER_MS)
+#define PASSES_MAX   4 /* twice as many if a job waits, so that a long copy does not delay a failover */
+#define PASS_GAP     (100 * USEC_PER_MS)
+#define WATCH_RARELY (600 * USEC_PER_SEC)
 
 struct sites {
 	struct site_plans plans;
@@ -81,6 +83,18 @@ static usec_t pause_of(const struct recovery_plan_spec *plan, const struct site_
 	return v->row.role == SITE_TESTING ? USEC_INFINITY : plan->interval;
 }
 
+/* S6: while the other site reports a standby several times per RPO, it has taken nothing over. */
+static bool is_undisputed(const struct backups *b, const struct recovery_plan_spec *plan, const struct site_view *v)
+{
+	struct site_reports reports;
+
+	if (!plan->rpo || v->state != SITE_IS_ACTIVE || v->row.request || v->row.error[0] || !v->row.sending.current)
+		return false;
+	store_site_reports(b->config.store, v->row.vm, &reports);
+	return site_is_reporting(&reports) && reports.peer.presence == SITE_HAS_STANDBY &&
+	       reports.peer.progress.term == v->row.term;
+}
+
 /* Returns whether it has started a pass. */
 static bool consider(struct backups *b, const struct recovery_plan_spec *plan, size_t i, usec_t now)
 {
@@ -92,6 +106,8 @@ static bool consider(struct backups *b, const struct recovery_plan_spec *plan, s
 		return false;
 	site_view_load(b->config.store, b->config.node, plan->members[i], &v);
 	pause = pause_of(plan, &v);
+	if (pause < WATCH_RARELY && is_undisputed(b, plan, &v))
+		pause = WATCH_RARELY;
 	if (pause == USEC_INFINITY)
 		return false;
 	if ((*started == 0 || now >= *started + pause) && start_pass(b, plan, &v))
@@ -135,6 +151,7 @@ void sites_step(struct backups *b)
 			t->control.cancel = true;
 	consider_all(b, now);
 	senders_step(b, &s->plans);
+	channels_step(b, &s->plans);
 }
 
 bool sites_manage(const struct task *t)

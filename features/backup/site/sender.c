@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Sends chains of deltas: marks the disks, has kedge-backup store what was written, and reads the standby's receipt.
+ * Sends chains of deltas: marks the disks, has kedge-backup store what was written, and reads the standby's reports.
  *
  * The next mark follows the upload, so a slow link only makes the deltas larger. Any failure after a mark ends the
  * chain (D2). The next one begins at the newest point. */
@@ -13,18 +13,26 @@
 #include <unistd.h>
 
 #define NAP_STEP        (20 * USEC_PER_MS)
-#define BASE_POLL       (500 * USEC_PER_MS)
 #define RESTART_AFTER   (2 * USEC_PER_SEC)
 #define DRIFT_SHARE     1000 /* two clocks run apart by less than this */
 #define EXPIRES_AT_ONCE 2
 #define KEPT_MIN        4
 #define KEPT_DEFAULT    (2 * 86400 * USEC_PER_SEC) /* without a policy */
-#define WAITS_MAX       2 /* receipts that wait for a delta which was sent; then it is lost or damaged */
+#define WAITS_MAX       2 /* reports that wait for a delta which was sent; then it is lost or damaged */
+
+/* What the other site has last reported. */
+struct standby {
+	bool has_heartbeats;
+	struct site_progress progress;
+	usec_t clock;
+	usec_t received; /* boot time; 0: @clock is unknown */
+	unsigned waits;
+};
 
 struct chain {
 	struct sender *sender;
 	struct operation op;
-	struct repository_delta delta;
+	struct repository_delta delta, stored;
 	size_t n_disks;
 	uint64_t revision; /* of the VM's definition */
 
@@ -33,9 +41,10 @@ struct chain {
 	bool is_begun, is_done;
 	usec_t begun; /* boot time */
 
-	struct repository_delta receipt; /* the last one */
-	usec_t received;                 /* boot time */
-	unsigned waits;
+	bool is_idle; /* the mark has needed no delta */
+	usec_t next;  /* boot time */
+
+	struct standby standby;
 	uint64_t behind_newest, expirable; /* the last deltas that precede the next point, and the newest one */
 };
 
@@ -117,7 +126,7 @@ static bool load_tokens(const struct task *t, const struct survey *v, struct mar
 	return fits;
 }
 
-/* D1. 1: there is no base yet. A standby follows no point of an earlier term. */
+/* D1: waits for a base. A standby follows no point of an earlier term. */
 static int base_cb(struct task *t, void *arg)
 {
 	struct chain *c = arg;
@@ -131,11 +140,11 @@ static int base_cb(struct task *t, void *arg)
 		s->wants_point = v.row.since < now ? v.row.since : now;
 	if (strcmp(v.row.uuid, t->spec.source.key.uuid) != 0 || v.row.role != SITE_ACTIVE || !v.repository.points ||
 	    v.repository.newest < s->wants_point)
-		return 1;
+		return CALL_AGAIN;
 	if (!load_tokens(t, &v, c->request.bases[0])) {
 		want_repair(s);
 		return has_base(&v) || s->repairs == 1
-			       ? 1
+			       ? CALL_AGAIN
 			       : err_set(&t->error, -EAGAIN,
 					 "deltas need a point without lost blocks; run kedge volume verify");
 	}
@@ -156,7 +165,7 @@ static int enter_cb(struct task *t, void *arg)
 	struct sender *s = CONTAINER_OF(t, struct sender, task);
 
 	s->chain = *(const uint64_t *)arg;
-	s->sent = s->marked = 0;
+	s->sent = s->marked = s->placed = 0;
 	return 0;
 }
 
@@ -260,6 +269,40 @@ static int mark_cb(struct task *t, void *arg)
 	return err_set(&t->error, -ESTALE, "its disks have changed, and the deltas wait for a new point");
 }
 
+/* H2: the number of an empty delta is used again, unless a point needs it. */
+static int skip_cb(struct task *t KEDGE_UNUSED, void *arg)
+{
+	struct chain *c = arg;
+
+	c->is_idle = c->delta.number > c->sender->placed + 1;
+	if (c->is_idle)
+		c->sender->marked = --c->delta.number;
+	return 0;
+}
+
+static int reports_cb(struct task *t, void *arg)
+{
+	store_site_reports(t->backups->config.store, t->job.object, arg);
+	return 0;
+}
+
+static int standby_cb(struct task *t, void *arg)
+{
+	const struct sender *s = CONTAINER_OF(t, struct sender, task);
+	struct standby *standby = arg;
+	struct site_reports reports;
+
+	store_site_reports(t->backups->config.store, t->job.object, &reports);
+	standby->has_heartbeats = reports.heard != 0;
+	if (reports.peer.presence == SITE_HAS_STANDBY)
+		standby->progress = reports.peer.progress;
+	if (s->heard) {
+		standby->clock = s->peer_time;
+		standby->received = s->heard;
+	}
+	return 0;
+}
+
 static int row_cb(struct task *t, void *arg)
 {
 	store_site_vm(t->backups->config.store, t->job.object, arg);
@@ -268,8 +311,7 @@ static int row_cb(struct task *t, void *arg)
 
 /* ---- in the task's thread ---- */
 
-/* Zero keeps the @chain, the instant @current or the @error. */
-static int record(struct task *t, uint64_t chain, usec_t current, const char *error)
+int deltas_record(struct task *t, uint64_t chain, usec_t current, const char *error)
 {
 	struct command_site_put put = {0};
 	struct site_sending *sending = &put.row.sending, next;
@@ -295,51 +337,91 @@ static void record_error(struct task *t)
 {
 	const struct err cause = t->error;
 
-	if (!t->control.cancel && cause.code != -ECANCELED && record(t, 0, 0, cause.text) < 0)
+	if (!t->control.cancel && cause.code != -ECANCELED && deltas_record(t, 0, 0, cause.text) < 0)
 		log_debug("%s: error of its deltas not recorded: %s", t->job.object, t->error.text);
 }
 
-/* D6: a standby that keeps waiting for a delta which was sent gets a point. */
+/* A site without heartbeats writes a receipt for each member. */
 static int read_receipt(struct chain *c)
 {
 	struct repository_step step = {.action = DELTA_GET_RECEIPT, .delta = c->delta};
 	const struct repository_delta *r = &step.delta;
 	int rc = operation_step(&c->op, &step);
-	bool advances;
 
-	if (rc < 0 || !step.is_found || r->reader_time == c->receipt.reader_time)
+	if (rc < 0 || !step.is_found || r->reader_time == c->standby.clock)
 		return rc;
-	if (r->chain != c->receipt.chain || r->number != c->receipt.number)
-		c->waits = 0;
-	advances = !r->is_waiting && !c->receipt.is_waiting && r->chain == c->receipt.chain &&
-		   r->number > c->receipt.number;
-	c->receipt = *r;
-	c->received = clock_boottime();
-	if (r->is_waiting && (r->chain != c->delta.chain || r->number != c->delta.number) && ++c->waits == WAITS_MAX)
-		return task_call(&c->sender->task, want_repair_cb, NULL);
-	return advances ? task_call(&c->sender->task, repaired_cb, NULL) : 0;
+	c->standby.progress = (struct site_progress){.term = r->term,
+						     .chain = r->chain,
+						     .number = r->number,
+						     .time = r->time,
+						     .waited = r->is_waiting ? r->reader_time : 0};
+	c->standby.clock = r->reader_time;
+	c->standby.received = clock_boottime();
+	return 0;
 }
 
-/* D5: the receipt was written before it was read. */
+/* D6: a standby that keeps waiting for a delta which was sent gets a point. */
+static int read_standby(struct chain *c)
+{
+	const struct site_progress before = c->standby.progress, *now = &c->standby.progress;
+	struct task *t = &c->sender->task;
+	int rc = task_call(t, standby_cb, &c->standby);
+
+	if (rc == 0 && !c->standby.has_heartbeats)
+		rc = read_receipt(c);
+	if (rc < 0)
+		return rc;
+	if (now->chain != before.chain || now->number != before.number)
+		c->standby.waits = 0;
+	if (!now->waited)
+		return !before.waited && now->chain == before.chain && now->number > before.number
+			       ? task_call(t, repaired_cb, NULL)
+			       : 0;
+	if (now->waited == before.waited || (now->chain == c->delta.chain && now->number == c->delta.number))
+		return 0;
+	return ++c->standby.waits == WAITS_MAX ? task_call(t, want_repair_cb, NULL) : 0;
+}
+
+/* D5: the standby's clock was read before its report arrived. */
 static void describe(struct chain *c)
 {
 	struct repository_delta *d = &c->delta;
-	usec_t elapsed = c->begun - c->received;
+	usec_t elapsed = c->begun - c->standby.received;
 
 	d->number++;
 	d->time = c->mark.wall;
-	d->reader_time = c->received ? c->receipt.reader_time + elapsed - elapsed / DRIFT_SHARE : 0;
+	d->reader_time = c->standby.received ? c->standby.clock + elapsed - elapsed / DRIFT_SHARE : 0;
 	for (size_t i = 0, at = 0; i < c->n_disks; i++)
 		at += (size_t)snprintf(d->sizes + at, sizeof d->sizes - at, "%" PRIu64 " ", c->mark.disks[i].size);
 }
 
+/* H2: an empty delta is stored only if it tells the standby more than the time. */
+static int store_delta(struct chain *c)
+{
+	bool may_skip = c->standby.has_heartbeats && strcmp(c->delta.newest, c->stored.newest) == 0 &&
+			strcmp(c->delta.sizes, c->stored.sizes) == 0;
+	struct repository_step step = {.action = may_skip ? DELTA_SEND_CHANGES : DELTA_SEND, .delta = c->delta};
+	int rc = operation_step(&c->op, &step);
+
+	if (rc == 0 && may_skip && step.delta.bytes == 0) {
+		rc = task_call(&c->sender->task, skip_cb, c);
+		if (rc < 0 || c->is_idle)
+			return rc;
+		step.action = DELTA_SEND;
+		rc = operation_step(&c->op, &step);
+	}
+	if (rc < 0)
+		return rc;
+	c->stored = c->delta;
+	c->sender->sent = c->delta.number;
+	return 0;
+}
+
 static int send_delta(struct chain *c)
 {
-	struct repository_step step = {.action = DELTA_SEND};
 	int rc = 0;
 
 	describe(c);
-	step.delta = c->delta;
 	c->request.follows = c->mark.id;
 	for (size_t i = 0; rc == 0 && i < c->n_disks; i++) {
 		const struct mark_view *view = &c->mark.views[0][i];
@@ -352,11 +434,7 @@ static int send_delta(struct chain *c)
 		rc = operation_send(&c->op, &repository_disk_type, &disk, disk.is_blank ? -1 : view->fd);
 	}
 	close_views(&c->mark);
-	if (rc == 0)
-		rc = operation_step(&c->op, &step);
-	if (rc == 0)
-		c->sender->sent = c->delta.number;
-	return rc;
+	return rc < 0 ? rc : store_delta(c);
 }
 
 static int expire(struct chain *c, uint64_t *expired)
@@ -378,18 +456,49 @@ static void nap(const struct sender *s, usec_t end)
 		(void)usleep(NAP_STEP);
 }
 
+/* An idle member is marked just before each heartbeat, by the leader's clock. */
+static int report_mark(struct chain *c)
+{
+	const struct repository_delta *d = &c->delta;
+	struct command_site_report command = {
+		.reporter = SITE_BY_SENDER,
+		.report.progress = {d->term, d->chain, d->number, d->time, d->reader_time, .is_idle = c->is_idle}};
+	usec_t now = clock_boottime(), period = c->sender->idle_period;
+	struct task *t = &c->sender->task;
+	struct site_reports reports;
+	int rc;
+
+	memcpy(command.vm, t->job.object, sizeof command.vm);
+	memcpy(command.uuid, t->spec.source.key.uuid, sizeof command.uuid);
+	rc = task_commit_one(t, &command_site_report_type, &command);
+	if (rc == 0)
+		rc = task_call(t, reports_cb, &reports);
+	if (rc == 0 && c->is_idle)
+		c->next = now + period - reports.marked % period;
+	return rc;
+}
+
+static int record_success(struct chain *c)
+{
+	const struct standby *standby = &c->standby;
+	bool has_receipt = !standby->has_heartbeats && standby->progress.term == c->delta.term;
+	int rc = standby->has_heartbeats ? report_mark(c) : 0;
+
+	return rc < 0 ? rc : deltas_record(&c->sender->task, 0, has_receipt ? standby->progress.time : 0, "");
+}
+
 static int send_next(struct chain *c)
 {
 	struct task *t = &c->sender->task;
-	int rc = read_receipt(c);
+	int rc = read_standby(c);
 
-	c->is_begun = c->is_done = false;
+	c->is_begun = c->is_done = c->is_idle = false;
 	if (rc == 0)
 		rc = task_call(t, mark_cb, c);
 	if (rc == 0)
 		rc = send_delta(c);
 	close_views(&c->mark);
-	if (rc == 0 && record(t, 0, c->receipt.term == c->delta.term ? c->receipt.time : 0, "") < 0)
+	if (rc == 0 && record_success(c) < 0)
 		log_debug("%s: lag not recorded: %s", t->job.object, t->error.text);
 	if (rc != -EBUSY)
 		return rc;
@@ -402,10 +511,8 @@ static int begin_chain(struct chain *c)
 {
 	struct repository_step head = {.action = DELTA_PUT_HEAD};
 	struct task *t = &c->sender->task;
-	int rc;
+	int rc = task_call(t, base_cb, c);
 
-	while ((rc = task_call(t, base_cb, c)) == 1 && (rc = task_sleep(t, BASE_POLL)) == 0)
-		continue;
 	if (rc == 0)
 		rc = operation_open(&c->op);
 	if (rc == 0)
@@ -413,7 +520,7 @@ static int begin_chain(struct chain *c)
 	if (rc == 0)
 		rc = task_call(t, enter_cb, &c->delta.chain);
 	if (rc == 0)
-		rc = record(t, c->delta.chain, 0, NULL);
+		rc = deltas_record(t, c->delta.chain, 0, NULL);
 	head.delta = c->delta;
 	return rc < 0 ? rc : operation_step(&c->op, &head);
 }
@@ -430,13 +537,12 @@ static void run_chain(struct sender *s, struct chain *c)
 		.request = {.n_readers = 1, .tracks_sectors = true}};
 	rc = begin_chain(c);
 	while (rc == 0) {
-		usec_t next = clock_boottime() + s->period;
-
+		c->next = clock_boottime() + s->period;
 		rc = send_next(c);
 		if (rc == 0)
 			rc = expire(c, &expired);
 		if (rc == 0)
-			nap(s, next);
+			nap(s, c->next);
 	}
 	operation_close(&c->op);
 	if (task_call(t, enter_cb, &(uint64_t){0}) == 0)

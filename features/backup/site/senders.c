@@ -44,6 +44,8 @@ static bool describe(const struct backups *b, const struct recovery_plan_spec *p
 	*ret = (struct sender){
 		.task = {.run = sender_run, .spec.source = site_source(config->store, plan->target, &v.row)},
 		.period = plan->rpo / DELTAS_PER_RPO,
+		.idle_period = plan->rpo / HEARTBEATS_PER_RPO,
+		.peer_time = USEC_INFINITY,
 		.term = v.row.term,
 		.target_revision = target.revision};
 	text_fit(ret->task.spec.source.cluster, sizeof ret->task.spec.source.cluster, config->cluster);
@@ -62,6 +64,22 @@ static bool is_current(const struct backups *b, const struct site_plans *plans, 
 	       wanted.target_revision == s->target_revision && strcmp(wanted.peer, s->peer) == 0;
 }
 
+/* D5. A heartbeat from before the sender may have the time of a former peer. */
+void senders_listen(struct backups *b)
+{
+	for (struct task *t = b->tasks; t; t = t->next) {
+		struct sender *s = senders_manage(t) ? CONTAINER_OF(t, struct sender, task) : NULL;
+		struct site_reports reports;
+
+		if (!s)
+			continue;
+		store_site_reports(b->config.store, t->job.object, &reports);
+		if (reports.sent != s->peer_time)
+			s->heard = reports.sent && s->peer_time != USEC_INFINITY ? clock_boottime() : 0;
+		s->peer_time = reports.sent;
+	}
+}
+
 void senders_step(struct backups *b, const struct site_plans *plans)
 {
 	struct sender wanted;
@@ -74,6 +92,7 @@ void senders_step(struct backups *b, const struct site_plans *plans)
 			if (site_plan_of(plans, plan->members[i]) == plan &&
 			    describe(b, plan, plan->members[i], &wanted) && !find(b, &wanted.task.spec.source.key))
 				task_start(b, memcpy(xcalloc(1, sizeof wanted), &wanted, sizeof wanted));
+	senders_listen(b);
 }
 
 /* ---- points ---- */
@@ -125,7 +144,7 @@ void senders_place_point(const struct task *t, struct repository_delta *ret)
 	*ret = (struct repository_delta){.chain = recorded_chain(t->backups, &t->spec.source), .number = DELTAS_ENDED};
 	if (s && s->chain && s->chain >= ret->chain) {
 		ret->chain = s->chain;
-		ret->number = s->marked;
+		ret->number = s->placed = s->marked;
 		s->is_urgent = true;
 	}
 	if (ret->chain && store_repository(t->backups->config.store, &t->spec.source.key, &row))
@@ -145,7 +164,8 @@ static int is_pending_cb(struct task *t, void *arg)
 	const struct sender *s = find(t->backups, &t->spec.source.key);
 	const struct repository_delta *place = arg;
 
-	return s && s->chain == place->chain && place->number != DELTAS_ENDED && s->sent <= place->number;
+	return s && s->chain == place->chain && place->number != DELTAS_ENDED && s->sent <= place->number ? CALL_YES
+													  : 0;
 }
 
 void senders_await(struct task *t, const struct repository_delta *place)
@@ -153,7 +173,7 @@ void senders_await(struct task *t, const struct repository_delta *place)
 	struct repository_delta copy = *place;
 	usec_t end = clock_boottime() + AWAIT_FOR;
 
-	while (place->chain && sites_manage(t) && task_call(t, is_pending_cb, &copy) == 1 && clock_boottime() < end &&
-	       task_sleep(t, AWAIT_POLL) == 0)
+	while (place->chain && sites_manage(t) && task_call(t, is_pending_cb, &copy) == CALL_YES &&
+	       clock_boottime() < end && task_sleep(t, AWAIT_POLL) == 0)
 		continue;
 }

@@ -60,6 +60,8 @@ static enum repository_holds holds_of(const struct site_vm *before, const struct
 {
 	if (before->is_blank)
 		return REPOSITORY_HOLDS_ZEROES;
+	if (!before->point_time && !before->is_own)
+		return REPOSITORY_HOLDS_PART;
 	return still_holds(before, d) && !before->deltas.is_ahead && !d->is_damaged ? REPOSITORY_HOLDS_PREVIOUS
 										    : REPOSITORY_HOLDS_ANYTHING;
 }

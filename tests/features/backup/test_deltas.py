@@ -27,6 +27,7 @@ def hang_up(*_: str) -> None:
 
 class Case(unittest.TestCase):
     nodes = 1
+    second: Any = harness.NoGuests
     a: Any
     b: Any
     bucket: pathlib.Path
@@ -37,7 +38,7 @@ class Case(unittest.TestCase):
     def setUpClass(cls) -> None:
         cls.a = stand_ins.Cluster(cls.nodes, name=cls.__name__ + "-a")
         cls.addClassCleanup(cls.a.close)
-        cls.b = harness.NoGuests(cls.nodes, name=cls.__name__ + "-b")
+        cls.b = cls.second(cls.nodes, name=cls.__name__ + "-b")
         cls.addClassCleanup(cls.b.close)
         cls.bucket = pathlib.Path(cls.b.root, "bucket")
         cls.bucket.mkdir()

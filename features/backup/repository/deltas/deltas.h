@@ -23,6 +23,7 @@ struct stream {
 };
 
 int deltas_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int heartbeats_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 /* Delete the chains before the request's `deltas_before`. A failure is left to the next prune. */
 void deltas_collect(struct repository *r);
 
@@ -30,7 +31,7 @@ void deltas_collect(struct repository *r);
 int stream_get(struct stream *s, const struct id *name, struct err *e) KEDGE_MUST_CHECK;
 
 /* send.c */
-int stream_send(struct stream *s, struct repository_delta *delta, struct err *e) KEDGE_MUST_CHECK;
+int stream_send(struct stream *s, struct repository_delta *delta, bool even_empty, struct err *e) KEDGE_MUST_CHECK;
 /* Returns whether it has deleted a delta. */
 int stream_expire(struct stream *s, const struct repository_delta *last, struct err *e) KEDGE_MUST_CHECK;
 

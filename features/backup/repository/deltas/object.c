@@ -82,10 +82,12 @@ int delta_record_next(struct message_bin *rest, struct delta_record *ret)
 void delta_seal(const struct key *key, struct codec *c, const struct id *name, const struct repository_delta *delta,
 		const struct buf *records, struct buf *ret)
 {
+	struct message_type stored = repository_step_type;
 	struct buf plain = {0};
 
+	stored.n_fields--; /* `error` */
 	buf_append(&plain, name, sizeof *name);
-	message_encode(&repository_step_type, &(struct repository_step){.delta = *delta}, &plain);
+	message_encode(&stored, &(struct repository_step){.delta = *delta}, &plain);
 	if (records->len > 0)
 		buf_append(&plain, records->data, records->len);
 	c->scratch.len = ret->len = 0;

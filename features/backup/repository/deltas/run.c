@@ -45,7 +45,8 @@ static int perform(struct stream *s, uint32_t action, struct repository_delta *d
 	case DELTA_GET_RECEIPT: /* an outage must not end the chain */
 		return get_note(s, delta_receipt_name(delta->reader), delta, e) == 1;
 	case DELTA_SEND:
-		return stream_send(s, delta, e);
+	case DELTA_SEND_CHANGES:
+		return stream_send(s, delta, action == DELTA_SEND, e);
 	case DELTA_FETCH:
 		return stream_fetch(s, delta, e);
 	case DELTA_APPLY:
@@ -81,6 +82,8 @@ static int answer(struct stream *s, const struct buf *message, struct err *e)
 	if (rc < 0)
 		return rc;
 	step.is_found = rc == 1;
+	if (step.action == DELTA_PUT_RECEIPT && !step.is_found)
+		text_fit(step.error, sizeof step.error, e->text);
 	supervisor_send(&repository_step_type, &step, -1);
 	return 0;
 }

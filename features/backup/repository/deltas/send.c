@@ -106,7 +106,7 @@ static int remove_parts(struct stream *s, uint64_t number, uint32_t parts, struc
 
 /* Part 0 is written last, so a delta appears complete or not at all. The views are closed before, so that an outage
  * makes the engine copy nothing for a small delta. */
-int stream_send(struct stream *s, struct repository_delta *delta, struct err *e)
+int stream_send(struct stream *s, struct repository_delta *delta, bool even_empty, struct err *e)
 {
 	int rc = 0;
 
@@ -120,7 +120,7 @@ int stream_send(struct stream *s, struct repository_delta *delta, struct err *e)
 	}
 	if (delta->parts > 0)
 		buf_append(&s->large, &(struct large_delta){delta->number, delta->parts}, sizeof(struct large_delta));
-	if (rc == 0)
+	if (rc == 0 && (delta->bytes > 0 || even_empty))
 		rc = upload(s, delta, 0, e);
 	if (rc < 0) /* the next chain may fail in the same way, and points need the space */
 		(void)remove_parts(s, delta->number, delta->parts, &(struct err){0});

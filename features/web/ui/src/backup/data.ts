@@ -14,7 +14,7 @@ const LISTING_MAX_AGE_MS = 300e3;
 /** The storage for snapshots inside the cluster. It is not a resource. */
 export const BUILTIN = 'builtin';
 
-export interface Drill { passed: string; restore_ms: number; boot_ms: number }
+export interface Drill { passed: string; restore_ms: number; boot_ms: number; goal_ms?: number }
 
 /** The backups of one VM on one target. */
 export interface Backups {

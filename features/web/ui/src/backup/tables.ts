@@ -41,6 +41,7 @@ function nextRun(when?: string | null): Child {
 
 function drillCell({ drill: last, next_drill }: Backups): Child {
   return [ago(last?.passed ?? null), last && h('small.detail', {}, `restore ${duration(last.restore_ms)}, boot ${duration(last.boot_ms)}`),
+    !!last?.goal_ms && h('small.detail', {}, `${last.restore_ms + last.boot_ms > last.goal_ms ? 'over' : 'within'} the goal of ${duration(last.goal_ms)}`),
     nextRun(next_drill)];
 }
 

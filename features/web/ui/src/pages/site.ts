@@ -25,7 +25,7 @@ const STATES: Record<SiteVm['state'], State> = {
 
 function stateOf(vm: SiteVm): State {
   const [tone, text] = STATES[vm.state];
-  return [vm.problem && tone !== 'bad' ? 'warn' : tone, text];
+  return [vm.problem && tone !== 'bad' ? 'warn' : tone, vm.blocked ? 'blocked' : text];
 }
 
 function nameCell({ kind, name, state }: SiteVm): Child {

@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Decides which restores run. */
+#include "features/backup/restore_order.h"
+
+#include <string.h>
+
+#define UNDEFINED   (-2)
+#define NO_PRIORITY (-1) /* a volume neither waits for VMs nor delays them */
+
+static bool is_restore_from(const struct store_job *job, const char *target)
+{
+	return strcmp(job->kind, BACKUP_JOB_RESTORE) == 0 && backup_job_has_target(job, target);
+}
+
+/* @ret_node is the one that fills its next disk. */
+static int64_t priority_of(const struct backups *b, const struct store_job *job, node_id_t *ret_node)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	size_t n = store_restoring(b->config.store, job->id, rows);
+	struct store_volume v;
+	struct store_vm vm;
+
+	if (n == 0)
+		return UNDEFINED;
+	while (ret_node && n-- > 0)
+		if (store_volume_by_id(b->config.store, rows[n].volume, &v) && v.filling)
+			*ret_node = v.primary;
+	return store_vm(b->config.store, rows[0].vm, &vm) ? (int64_t)vm.spec.priority : NO_PRIORITY;
+}
+
+/* One that has failed, or whose node is down, must not hold up the others. */
+static bool is_outranked(const struct backups *b, int64_t priority, const char *target)
+{
+	size_t n;
+	const struct store_job *jobs = jobs_all(b->config.jobs, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		node_id_t node = 0;
+
+		if (jobs[i].state <= JOB_RUNNING && !jobs[i].error[0] && is_restore_from(&jobs[i], target) &&
+		    priority_of(b, &jobs[i], &node) > priority && node &&
+		    (node == b->config.self || net_peer_is_up(b->config.net, node)))
+			return true;
+	}
+	return false;
+}
+
+/* Those of a lower priority take no slot from it, nor do any that fill disks from one that only defines its VM. */
+bool restore_must_wait(const struct backups *b, const struct store_job *job, const char *target)
+{
+	int64_t own = priority_of(b, job, NULL);
+	size_t rivals = 0;
+
+	for (const struct task *t = b->tasks; t; t = t->next)
+		if (is_restore_from(&t->job, target) && strcmp(t->job.id, job->id) != 0) {
+			int64_t other = priority_of(b, &t->job, NULL);
+
+			rivals += own == UNDEFINED ? other == UNDEFINED : other >= own;
+		}
+	return rivals >= JOBS_PER_TARGET ||
+	       (own >= 0 && !store_target_is_builtin(target) && is_outranked(b, own, target));
+}
