@@ -109,5 +109,6 @@
 
 #define FEATURE_UNDELETE       20 /* the definition of a deleted VM is kept while its disks exist */
 #define FEATURE_POOL_SNAPSHOTS 20 /* a snapshot leaves out the disks in named pools that backups leave out */
+#define FEATURE_SITE_NOTES     20 /* a recovery plan carries objects and names, and a site keeps its own disks */
 
 #endif

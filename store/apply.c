@@ -146,6 +146,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(resource_expect)   \
 	X(resource_status)   \
 	X(resource_edit)     \
+	X(volume_rename)     \
 	X(resource_own)      \
 	X(resource_event)    \
 	X(project_enter)     \

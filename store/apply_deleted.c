@@ -3,6 +3,7 @@
 #include "store/deleted.h"
 
 #include "store/internal.h"
+#include "store/site_notes.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -54,6 +55,7 @@ void store_deleted_forget_project(struct store *s, const char *project)
 
 void store_deleted_volume_gone(struct store *s, const char *id)
 {
+	store_site_forget_leftover(s, id);
 	forget_selected(s, sql_query(&s->q,
 				     "SELECT uuid FROM deleted_disks x CROSS JOIN deleted_vms d USING(uuid)"
 				     " WHERE x.volume=? AND" IS_SPENT,

@@ -2,6 +2,7 @@
  * Volumes as the disks of VMs: whose they are, and until when they were used. */
 #include "store/attachments.h"
 #include "store/internal.h"
+#include "store/site_notes.h"
 #include "store/deleted.h"
 
 #include <string.h>
@@ -52,6 +53,8 @@ void store_apply_disk(struct store *s, const struct command_disk *c, struct stor
 	if (strcmp(v.vm, c->vm) != 0)
 		note_use(s, &v, c->vm);
 	store_deleted_volume_used(s, v.id);
+	if (c->vm[0] && c->disk != VM_DETACHING_DISK)
+		store_site_forget_leftover(s, v.id);
 	memcpy(v.vm, c->vm, sizeof v.vm);
 	v.disk = c->disk;
 	store_forget_attachment(s, v.name);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Exports: volumes that are served without a VM, by a placement like a VM's (L23). */
 #include "store/internal.h"
+#include "store/site_notes.h"
 #include "store/deleted.h"
 
 #include <stdio.h>
@@ -33,6 +34,7 @@ static void begin_export(struct store *s, struct store_volume *v, const char *na
 		  store_next_gen(s), s->wall);
 	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
 	store_deleted_volume_used(s, v->id);
+	store_site_forget_leftover(s, v->id);
 	(void)snprintf(v->vm, sizeof v->vm, "%s", name);
 	store_volume_put(s, v);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Generic resources: applying their commands. */
 #include "store/internal.h"
+#include "store/site_notes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -155,7 +156,8 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		store_event_add(s, "source", name, "commit applied by %s", s->actor);
 	else if (strcmp(kind, ISOLATION_KIND) == 0)
 		store_event_add(s, "vm", name, "isolated by %s", s->actor);
-	else if (strcmp(kind, "web-session") != 0 && !store_encryption_event(s, kind))
+	else if (strcmp(kind, "web-session") != 0 && strcmp(kind, SITE_NOTE_KIND) != 0 &&
+		 !store_encryption_event(s, kind))
 		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
 
@@ -200,7 +202,8 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	}
 	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
 	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0 &&
-	    strcmp(c->key.kind, "web-session") != 0 && strcmp(c->key.kind, INVENTORY_KIND) != 0)
+	    strcmp(c->key.kind, "web-session") != 0 && strcmp(c->key.kind, INVENTORY_KIND) != 0 &&
+	    strcmp(c->key.kind, SITE_NOTE_KIND) != 0)
 		store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }
 

@@ -3,6 +3,7 @@
 #include "store/backup_site.h"
 
 #include "store/internal.h"
+#include "store/site_notes.h"
 
 struct store_stamp store_configuration_stamp(struct store *s)
 {
@@ -10,8 +11,8 @@ struct store_stamp store_configuration_stamp(struct store *s)
 				sql_query(&s->q,
 					  "SELECT count(*) + (SELECT count(*) << 32 FROM images),"
 					  " max(revision) + (SELECT ifnull(max(created), 0) FROM images) FROM resources"
-					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?)",
-					  "s", STORE_ENCRYPTED_NODE_KIND));
+					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?, ?)",
+					  "ss", STORE_ENCRYPTED_NODE_KIND, SITE_NOTE_KIND));
 }
 
 struct store_stamp store_isolations_stamp(struct store *s)

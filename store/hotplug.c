@@ -4,6 +4,7 @@
 #include "base/derive.h"
 #include "store/attachments.h"
 #include "store/internal.h"
+#include "store/site_notes.h"
 #include "store/deleted.h"
 
 #include <stdio.h>
@@ -135,6 +136,7 @@ static void attach(struct store *s, struct store_volume *v, const struct command
 	buf_free(&status);
 	sql_write(&s->q, "DELETE FROM idle WHERE volume=?", "s", v->id);
 	store_deleted_volume_used(s, v->id);
+	store_site_forget_leftover(s, v->id);
 	memcpy(v->vm, c->vm, sizeof v->vm);
 	v->disk = VM_ATTACHED_DISK;
 	store_volume_put(s, v);

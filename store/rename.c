@@ -4,6 +4,7 @@
 
 #include "base/derive.h"
 #include "store/internal.h"
+#include "store/site_notes.h"
 
 #include <string.h>
 
@@ -18,6 +19,10 @@ TYPE(command_vm_rename, COMMAND_VM_RENAME, F(STR, name), F(STR, to));
 
 #define T struct command_resource_edit
 TYPE(command_resource_edit, COMMAND_RESOURCE_EDIT, F(STR, key.kind), F(STR, key.name), F(BIN, spec));
+#undef T
+
+#define T struct command_volume_rename
+TYPE(command_volume_rename, COMMAND_VOLUME_RENAME, F(STR, id), F(U64, version), F(STR, to));
 #undef T
 
 bool rename_volume_name(const struct command_vm_rename *c, const char *volume, char ret[NAME_BYTES_MAX])
@@ -104,8 +109,8 @@ static void rename_backups(struct store *s, const struct command_vm_rename *c, c
 		  "suss", c->to, s->entry.index, uuid, BUILTIN_TARGET);
 }
 
-/* This list decides the result of an entry, so an addition needs a feature level. A row of site_vms stays behind, as
- * after a deletion. tests/features/rename/test_rename.c finds a table that is missing. */
+/* This list decides the result of an entry, so an addition needs a feature level.  tests/features/rename/test_rename.c
+ * finds a table that is missing. */
 static const char *const vm_updates[] = {
 	"UPDATE vms SET name=?2 WHERE name=?1",
 	"UPDATE placements SET vm=?2 WHERE vm=?1",
@@ -118,6 +123,17 @@ static const char *const vm_updates[] = {
 	"UPDATE shutdowns SET vm=?2 WHERE vm=?1",
 	"UPDATE restoring SET vm=?2 WHERE vm=?1",
 };
+
+/* The term stays with the VM. A job may be waiting for a pass under the new name. */
+static void rename_site_row(struct store *s, const struct command_vm_rename *c)
+{
+	sql_write(&s->q,
+		  "INSERT INTO site_vms(vm, content, version, role) SELECT ?2, content, version, role FROM site_vms"
+		  " WHERE vm=?1 ON CONFLICT(vm) DO UPDATE SET content=excluded.content, version=excluded.version,"
+		  " role=excluded.role",
+		  "ss", c->name, c->to);
+	sql_write(&s->q, "DELETE FROM site_vms WHERE vm=?", "s", c->name);
+}
 
 static bool may_rename(struct store *s, const struct command_vm_rename *c, struct store_vm *ret, struct store_result *r)
 {
@@ -133,7 +149,7 @@ static bool may_rename(struct store *s, const struct command_vm_rename *c, struc
 	else if (store_is_isolated(s, c->name))
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is isolated; run `kedge vm reconnect %s` first", c->name,
 			     c->name);
-	else if (store_site_role(s, c->name) != SITE_ACTIVE)
+	else if (s->level < FEATURE_SITE_NOTES && store_site_role(s, c->name) != SITE_ACTIVE)
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is a standby, which keeps the name of its original",
 			     c->name);
 	return r->code == 0;
@@ -148,9 +164,30 @@ void store_apply_vm_rename(struct store *s, const struct command_vm_rename *c, s
 	rename_volumes(s, c, r);
 	for (size_t i = 0; i < ARRAY_LEN(vm_updates); i++)
 		sql_write(&s->q, vm_updates[i], "ss", c->name, c->to);
+	if (s->level >= FEATURE_SITE_NOTES)
+		rename_site_row(s, c);
 	rename_backups(s, c, vm.spec.uuid);
 	rename_resource(s, "vm", c->name, c->to);
 	store_touch_all(s); /* the hook sees only the former keys */
+}
+
+void store_apply_volume_rename(struct store *s, const struct command_volume_rename *c, struct store_result *r)
+{
+	char member[NAME_BYTES_MAX];
+	struct store_volume v;
+
+	if (s->level < FEATURE_SITE_NOTES || !name_is_valid(c->to)) {
+		store_refuse(r, PROTO_E_INVALID, "malformed command");
+	} else if (!store_volume_by_id(s, c->id, &v) || v.version != c->version) {
+		store_refuse(r, PROTO_E_CONFLICT, "a volume was changed concurrently");
+	} else if (sql_run(&s->q, "UPDATE volumes SET name=?, version=version+1 WHERE id=?", "ss", c->to, v.id) < 0) {
+		store_refuse(r, PROTO_E_EXISTS, "volume '%s' already exists", c->to);
+	} else {
+		site_volume_member(v.name, member);
+		store_site_release(s, member);
+		rename_resource(s, "volume", v.name, c->to);
+		store_touch_all(s);
+	}
 }
 
 void store_apply_resource_edit(struct store *s, const struct command_resource_edit *c, struct store_result *r)

@@ -5,7 +5,7 @@
 
 #include "store/store.h"
 
-enum { COMMAND_VM_RENAME = 155, COMMAND_RESOURCE_EDIT };
+enum { COMMAND_VM_RENAME = 155, COMMAND_RESOURCE_EDIT, COMMAND_VOLUME_RENAME = 159 };
 
 /* Every row that names the VM follows, and its volumes NAME.DISK become TO.DISK. Specs are not interpreted. */
 struct command_vm_rename {
@@ -19,7 +19,14 @@ struct command_resource_edit {
 	struct message_bin spec;
 };
 
-extern const struct message_type command_vm_rename_type, command_resource_edit_type;
+/* For the volumes of standbys (FEATURE_SITE_NOTES). It is refused if the volume's row is no longer at @version. */
+struct command_volume_rename {
+	char id[VOLUME_NAME_ID];
+	uint64_t version;
+	char to[NAME_BYTES_MAX];
+};
+
+extern const struct message_type command_vm_rename_type, command_volume_rename_type, command_resource_edit_type;
 
 /* [any] The name of @volume after the renaming. It is cut, and the result is false, if it does not fit. */
 bool rename_volume_name(const struct command_vm_rename *c, const char *volume, char ret[NAME_BYTES_MAX]);
@@ -30,6 +37,7 @@ void store_repository_directory(struct store *s, const struct repository_key *ke
 /* For store_apply() only. */
 void store_rename_migrate(struct store *s);
 void store_apply_vm_rename(struct store *s, const struct command_vm_rename *c, struct store_result *r);
+void store_apply_volume_rename(struct store *s, const struct command_volume_rename *c, struct store_result *r);
 void store_apply_resource_edit(struct store *s, const struct command_resource_edit *c, struct store_result *r);
 
 #endif

@@ -40,12 +40,14 @@ static int read_project(struct api *api, const struct subject *s, char ret[NAME_
 	return 0;
 }
 
-/* A restore or a standby names the project that the VM had when its point was taken. That moves nothing. */
-static int keep_or_move(struct api *api, const struct subject *s, const char *named, char ret[NAME_BYTES_MAX],
-			struct err *e)
+/* A restore or a standby names the project that the VM had when its point was taken. That moves nothing, unless
+ * the change itself names the project. */
+static int keep_or_move(struct api *api, const struct subject *s, const char *said, const struct change *c,
+			char ret[NAME_BYTES_MAX], struct err *e)
 {
 	const struct principal *who = api->caller;
-	bool moves = named[0] && strcmp(named, s->from) != 0 && who->role != NET_ROLE_NODE;
+	const char *named = who->role == NET_ROLE_NODE ? c->project : said;
+	bool moves = named[0] && strcmp(named, s->from) != 0;
 	int rc = scope_check(api, who, VERB_WRITE, s->kind, s->name, e);
 
 	if (rc == PROTO_E_NOT_FOUND)
@@ -66,7 +68,7 @@ static int find_owner(struct api *api, struct subject *s, struct change *c, stru
 	if (!store_project_of(api->store, s->kind, s->name, s->from))
 		s->from[0] = '\0';
 	if (rc == 0 && s->from[0])
-		rc = keep_or_move(api, s, named, places->project, e);
+		rc = keep_or_move(api, s, named, c, places->project, e);
 	else if (rc == 0)
 		rc = err_field(e,
 			       scope_choose_project(api->caller, s->kind, c->project[0] ? c->project : named,

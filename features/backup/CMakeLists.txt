@@ -25,8 +25,10 @@ kedge_library(backup SOURCES
   points.c
   probe.c
   rebuild/configuration.c
+  rebuild/disks.c
   rebuild/guards.c
   rebuild/job.c
+  rebuild/merge.c
   rebuild/objects.c
   rebuild/survey.c
   repository.c
@@ -34,21 +36,30 @@ kedge_library(backup SOURCES
   restore_order.c
   rollback_check.c
   runner.c
+  site/carrier.c
+  site/carry.c
   site/channel.c
   site/channel_reader.c
   site/channel_writer.c
   site/define.c
+  site/disks.c
+  site/dormant.c
+  site/fate.c
   site/follow.c
   site/health.c
   site/heartbeat.c
   site/job.c
   site/lag.c
+  site/names.c
+  site/nics.c
+  site/outlook.c
   site/pass.c
   site/runner.c
   site/sender.c
   site/senders.c
   site/stall.c
   site/test_snapshot.c
+  site/translate.c
   site/update.c
   site/view.c
   skipped.c

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Finds what a restored VM cannot keep: the labels that would send clients to a copy, the addresses that a managed
  * network can no longer give it, and what only an admin may set. */
-#include "features/backup/internal.h"
+#include "features/backup/conflicts.h"
 
 #include "agent/api/kinds.h"
+#include "features/backup/internal.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -74,35 +75,30 @@ static int labels_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* False: the NIC's network is not managed. */
-static bool find_subnet(struct store *store, const struct msgpack_object *nic, uint32_t *ret_first, uint32_t *ret_last)
+bool conflicts_is_managed(struct store *store, const char *network, const char *address, bool *ret_is_outside)
 {
-	char network[NAME_BYTES_MAX], subnet[NAME_BYTES_MAX] = "";
+	char subnet[NAME_BYTES_MAX] = "";
 	struct buf stored = {0};
+	struct in_addr parsed;
 	struct unpack u = {0};
 	bool managed = false;
+	uint32_t first, last;
 
-	if (unpack_str(unpack_key(nic, "network"), network, sizeof network))
-		(void)unpack_bool(unpack_key(definition_open_spec(store, "network", network, &stored, &u), "managed"),
-				  &managed);
+	(void)unpack_bool(unpack_key(definition_open_spec(store, "network", network, &stored, &u), "managed"),
+			  &managed);
 	(void)unpack_str(unpack_key(u.root, "subnet"), subnet, sizeof subnet);
 	unpack_free(&u);
 	buf_free(&stored);
-	return managed && lan_subnet(subnet, ret_first, ret_last);
+	*ret_is_outside = managed && lan_subnet(subnet, &first, &last) && inet_pton(AF_INET, address, &parsed) == 1 &&
+			  (ntohl(parsed.s_addr) < first || ntohl(parsed.s_addr) > last);
+	return managed;
 }
 
-static bool is_outside(const char *address, uint32_t first, uint32_t last)
-{
-	struct in_addr parsed;
-
-	return inet_pton(AF_INET, address, &parsed) == 1 &&
-	       (ntohl(parsed.s_addr) < first || ntohl(parsed.s_addr) > last);
-}
-
-static bool is_taken(struct store *store, const char *vm, const char *address)
+bool conflicts_find_user(struct store *store, const char *vm, const char *key, const char *value,
+			 char ret[NAME_BYTES_MAX])
 {
 	char(*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
-	size_t n = store_vms_saying(store, address, names, VMS_MAX);
+	size_t n = store_vms_saying(store, value, names, VMS_MAX);
 	bool taken = false;
 
 	for (size_t i = 0; i < n && !taken; i++) {
@@ -112,7 +108,8 @@ static bool is_taken(struct store *store, const char *vm, const char *address)
 			unpack_key(definition_open_spec(store, "vm", names[i], &stored, &u), "networks");
 
 		for (size_t k = 0; k < unpack_count(nics) && strcmp(names[i], vm) != 0; k++)
-			taken |= definition_has_text(unpack_at(nics, k), "address", address);
+			taken |= definition_has_text(unpack_at(nics, k), key, value);
+		memcpy(ret, names[i], NAME_BYTES_MAX);
 		unpack_free(&u);
 		buf_free(&stored);
 	}
@@ -128,15 +125,16 @@ static int addresses_cb(struct task *t, void *arg)
 	uint32_t bit = 1;
 
 	for (size_t i = 0; bit && i < unpack_count(nics); i++, bit <<= 1) {
-		char address[NAME_BYTES_MAX];
-		uint32_t first, last;
+		char address[NAME_BYTES_MAX], network[NAME_BYTES_MAX], user[NAME_BYTES_MAX];
+		bool is_outside;
 
 		if (!unpack_str(unpack_key(unpack_at(nics, i), "address"), address, sizeof address) ||
-		    !find_subnet(store, unpack_at(nics, i), &first, &last))
+		    !unpack_str(unpack_key(unpack_at(nics, i), "network"), network, sizeof network) ||
+		    !conflicts_is_managed(store, network, address, &is_outside))
 			continue;
-		if (is_outside(address, first, last))
+		if (is_outside)
 			task_warn(t, "the VM has a new address, because %s is outside its network's subnet", address);
-		else if (is_taken(store, t->spec.source.vm, address))
+		else if (conflicts_find_user(store, t->spec.source.vm, "address", address, user))
 			task_warn(t, "the VM has a new address, because another VM has %s", address);
 		else
 			continue;

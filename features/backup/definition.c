@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The definition of a VM inside a point: {version, uuid, mac, machine, site, disk_names, vm}, where `vm` is a document
- * in the flat shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
+ * The definition of a VM inside a point: {version, uuid, mac, machine, site, disk_names, disk_ids, vm}, where `vm` is a
+ * document in the flat shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
 #include "features/backup/internal.h"
+#include "store/site_notes.h"
 #include "store/unreadable.h"
 
 #include "base/derive.h"
@@ -128,6 +129,7 @@ static void pack_seed(const char *key, struct buf *text, struct pack *p)
 /* docs/internals/sites.md, S2 and S4. */
 static void pack_lineage(struct store *store, const char *member, const char *uuid, struct pack *p)
 {
+	struct site_note note;
 	struct site_vm row;
 
 	store_site_vm(store, member, &row);
@@ -138,6 +140,8 @@ static void pack_lineage(struct store *store, const char *member, const char *uu
 	pack_kv_u64(p, "term", row.term);
 	pack_kv_str(p, "origin", row.origin);
 	pack_kv_str(p, "final", row.role == SITE_LEAVING ? row.snapshot : "");
+	if (row.role == SITE_LEAVING && store_site_note(store, NOTE_POINT, uuid, &note) && note.flags & NOTE_STOPPED)
+		pack_kv_bool(p, "was_stopped", true);
 	if (row.identity[0])
 		pack_kv_str(p, "id", row.identity);
 	pack_end(p);
@@ -159,6 +163,15 @@ static void pack_disk_names(struct store *store, const struct store_volume *disk
 	pack_end(p);
 }
 
+static void pack_disk_ids(const struct store_volume *disks, size_t n, struct pack *p)
+{
+	pack_key(p, "disk_ids");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++)
+		pack_str(p, disks[i].id);
+	pack_end(p);
+}
+
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret)
 {
 	struct buf user_data = {0}, meta_data = {0};
@@ -174,6 +187,9 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_kv_str(&p, "machine", vm->spec.machine);
 	pack_lineage(config->store, vm->spec.name, vm->spec.uuid, &p);
 	pack_disk_names(config->store, disks, n_disks, &p);
+	pack_disk_ids(disks, n_disks, &p);
+	if (store_is_isolated(config->store, vm->spec.name))
+		pack_kv_bool(&p, "is_isolated", true);
 	pack_key(&p, "vm");
 	pack_map(&p);
 	pack_kv_str(&p, "kind", "vm");

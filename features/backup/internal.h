@@ -67,6 +67,8 @@ struct backups {
 /* [loop] Returns 0, a negative code with the text in t->error, or CALL_AGAIN to be called again in the next turn. */
 typedef int (*task_function)(struct task *t, void *arg);
 
+#define CALL_YES (CALL_AGAIN + 1) /* from one that answers a question */
+
 typedef void (*task_run)(struct task *t);
 
 struct task {

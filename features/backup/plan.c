@@ -15,7 +15,7 @@
 #define DAY              (CALENDAR_DAY_MINUTES * MINUTE)
 #define CLOCK_CHANGE     (60 * MINUTE)
 #define CHANGES_APART    MINUTE             /* points that follow changes of the configuration */
-#define ISOLATIONS_APART (5 * USEC_PER_SEC) /* without that point, a rebuild would connect the VM */
+#define ISOLATIONS_APART (5 * USEC_PER_SEC) /* without that point, a rebuild or a failover would connect the VM */
 #define BACKOFF_MAX      (5 * MINUTE)
 #define SAMPLE_RETRY     (60 * MINUTE)
 #define DRILL_GOAL       (15 * MINUTE)
@@ -200,7 +200,8 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 	}
 	if (includes_more(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
 		plan->configured = clock_cluster();
-		if (update_stamp(&plan->isolations_stamp, store_isolations_stamp(store)))
+		if (update_stamp(&plan->isolations_stamp, store_isolations_stamp(store)) ||
+		    store_plans_stamp(store).count > 0)
 			plan->isolated = plan->configured;
 		load_duties(plan, store, node);
 	}

@@ -28,7 +28,7 @@ struct backup_plan {
 	uint32_t labels_match; /* a bit for each policy whose match-labels fit a VM with disks, also a standby */
 	usec_t changed;        /* cluster time at which this node last saw the duties change */
 	usec_t configured;     /* and the configuration */
-	usec_t isolated;       /* and which VMs are isolated */
+	usec_t isolated;       /* and which VMs are isolated, or with a recovery plan anything */
 	bool has_local_retention;
 
 	uint64_t changes; /* private */

@@ -13,6 +13,7 @@
 #define RESULT_BYTES_MAX     (FRAME_BYTES_MAX - (64u << 10))
 #define OUTAGE_REMEMBERED    (300 * USEC_PER_SEC)
 #define SUSPECT_PATIENCE_SEC 1
+#define NAMING_FOR           (20 * USEC_PER_SEC)
 #define WARNINGS_MAX         16
 
 struct search {
@@ -25,7 +26,8 @@ struct search {
 	size_t n_targets, n_warnings;
 	struct backup_source *rows; /* all that the store records */
 	size_t n_rows;
-	size_t n_recorded; /* so many sources, the first ones, are from the store */
+	usec_t naming_time; /* spent on reading the names of other clusters' VMs */
+	size_t n_recorded;  /* so many sources, the first ones, are from the store */
 };
 
 /* ---- finding ---- */
@@ -149,9 +151,46 @@ static const char *find_name(const struct search *s, struct backup_source *sourc
 	return source->vm;
 }
 
+/* Another cluster's VM has the name in its newest point. False: that cluster's names cannot be read. */
+static bool read_name(struct search *s, struct backup_source *source)
+{
+	struct operation op = {.task = s->task, .request.operation = REPOSITORY_LIST};
+	usec_t began = clock_boottime();
+
+	if (s->naming_time > NAMING_FOR)
+		return false;
+	s->task->spec.source = *source;
+	if (run(s, &op) == 0 && op.n_points > 0 && name_is_valid(op.points[op.n_points - 1].vm))
+		backup_source_rename(source, op.points[op.n_points - 1].vm);
+	operation_close(&op);
+	s->naming_time += clock_boottime() - began;
+	if (s->naming_time > NAMING_FOR && s->n_warnings < WARNINGS_MAX)
+		(void)err_set(&s->warnings[s->n_warnings++], -EAGAIN,
+			      "backup-target '%s' has too many repositories to find all renamed VMs; narrow the search "
+			      "with --cluster, or use the former name",
+			      source->key.target);
+	return op.result.outcome != REPOSITORY_WRONG_KEY && op.result.outcome != REPOSITORY_RETRY;
+}
+
+/* The VM that has the name now is known by its UUID, and no other could be meant. A former name stays valid. */
+static void consider(struct search *s, struct backup_source *source, bool *may_read)
+{
+	const char *wanted = s->task->query.vm;
+
+	if (subject_kind(source->key.uuid) == SUBJECT_VM && strcmp(source->cluster, s->found.cluster) != 0) {
+		if (strcmp(source->key.uuid, s->found.current) == 0)
+			backup_source_rename(source, wanted);
+		else if (*may_read && !s->found.current[0] && strcmp(source->vm, wanted) != 0)
+			*may_read = read_name(s, source);
+	}
+	if (is_wanted(wanted, find_name(s, source)))
+		add_source(s, source);
+}
+
 static void browse_cluster(struct search *s, const char *target, const char *cluster)
 {
 	struct operation op = {.task = s->task, .request.operation = REPOSITORY_BROWSE, .path = cluster};
+	bool may_read = !strchr(s->task->query.vm, ':');
 
 	if (run(s, &op) < 0)
 		warn(s, &op);
@@ -160,8 +199,8 @@ static void browse_cluster(struct search *s, const char *target, const char *clu
 		char path[2 * sizeof op.entries[i].name];
 
 		(void)snprintf(path, sizeof path, "%.39s/%.255s", cluster, op.entries[i].name);
-		if (backup_path_parse(path, &source) && is_wanted(s->task->query.vm, find_name(s, &source)))
-			add_source(s, &source);
+		if (backup_path_parse(path, &source))
+			consider(s, &source, &may_read);
 	}
 	operation_close(&op);
 }
@@ -337,6 +376,9 @@ static void pack_point(const struct search *s, const struct found_point *found, 
 	pack_kv_u64(p, "added_bytes", point->added_bytes);
 	pack_kv_u64(p, "lost_bytes", point->lost_bytes);
 	skipped_pack(&point->skipped, p);
+	if (s->found.sources[found->source].directory[0] &&
+	    strcmp(s->found.sources[found->source].cluster, s->found.cluster) != 0)
+		pack_kv_bool(p, "renamed", true);
 	pack_kv_bool(p, "vm_exists", catalog_is_current(&s->found, found));
 	pack_source(&s->found.sources[found->source], p);
 	builtin_pack_holders(s->task, &s->found.sources[found->source].key, p);

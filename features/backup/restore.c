@@ -194,6 +194,7 @@ struct fill {
 	size_t n;
 	struct repository_disk disks[VM_DISKS_MAX];
 	struct command_restore_filled filled[VM_DISKS_MAX];
+	bool has_data; /* a disk without a name has none in the point */
 	bool has_others;
 	bool may_have_written;
 };
@@ -221,6 +222,7 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 		     struct fill *fill)
 {
 	struct repository_disk *disk = &fill->disks[fill->n];
+	int position = backup_job_disk(&t->spec, row->disk);
 
 	fill->filled[fill->n++] = filled_command(t, v);
 	*disk = (struct repository_disk){.holds = row->is_new ? REPOSITORY_HOLDS_ZEROES : REPOSITORY_HOLDS_ANYTHING};
@@ -228,7 +230,9 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 		disk->holds = REPOSITORY_HOLDS_PART;
 	if (fill->held.point[0] && fill->held.primary_since[row->disk] == v->primary_since && can_repair_itself(v))
 		disk->holds = REPOSITORY_HOLDS_PREVIOUS;
-	operation_disk_name(row->disk, disk->name);
+	if (position >= 0)
+		operation_disk_name((size_t)position, disk->name);
+	fill->has_data |= position >= 0;
 	text_fit(disk->export, sizeof disk->export, v->name);
 }
 
@@ -290,6 +294,8 @@ static int send_disks(struct operation *op, struct fill *fill)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < fill->n; i++) {
+		if (!fill->disks[i].name[0])
+			continue;
 		rc = builtin_restore_shadow(op, fill->disks[i].name, &fill->filled[i]);
 		fill->may_have_written |= rc != -ENOTSUP;
 		if (rc == -ENOTSUP)
@@ -350,7 +356,7 @@ static int fill_disks(struct task *t, struct fill *fill)
 {
 	int rc = find_disks(t, fill);
 
-	if (rc == 0 && fill->n > 0)
+	if (rc == 0 && fill->has_data)
 		rc = write_disks(t, fill);
 	if (rc < 0)
 		return rc;

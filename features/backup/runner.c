@@ -5,6 +5,7 @@
 #include "features/backup/internal.h"
 #include "features/backup/restore_order.h"
 #include "features/backup/site/deltas.h"
+#include "features/backup/site/objects.h"
 #include "features/metrics/runs.h"
 
 #include <errno.h>
@@ -123,7 +124,8 @@ static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 {
 	struct store_job job;
 
-	if (sites_manage(t) || senders_manage(t) || channels_manage(t) || t->builtin.is_background)
+	if (sites_manage(t) || senders_manage(t) || channels_manage(t) || carriers_manage(t) ||
+	    t->builtin.is_background)
 		return true;
 	if (t->deadline)
 		return now < t->deadline;
@@ -393,6 +395,7 @@ void backups_step(struct backups *b)
 		return;
 	has_drill = run_jobs(b);
 	sites_step(b);
+	carriers_step(b);
 	duty = choose_duty(b);
 	start_duty(b, duty, run_of(duty));
 	start_duty(b, choose_sample(b), repository_sample);

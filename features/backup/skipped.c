@@ -7,6 +7,18 @@
 
 #include <string.h>
 
+/* It cannot be blank. Earlier releases gave it the setting of the first data disk. */
+static bool is_container_root(struct store *store, const struct store_volume *v)
+{
+	struct buf spec = {0};
+	struct unpack u = {0};
+	bool is_root = v->disk == 0 && unpack_key(definition_open_spec(store, "vm", v->vm, &spec, &u), "container");
+
+	unpack_free(&u);
+	buf_free(&spec);
+	return is_root;
+}
+
 bool skipped_volume(struct store *store, const struct store_volume *v)
 {
 	struct buf spec = {0};
@@ -17,7 +29,7 @@ bool skipped_volume(struct store *store, const struct store_volume *v)
 			  &is_included);
 	unpack_free(&u);
 	buf_free(&spec);
-	return !is_included;
+	return !is_included && !is_container_root(store, v);
 }
 
 static void name_disks(struct store *store, const struct store_volume *disks, size_t n, uint32_t set,

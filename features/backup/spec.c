@@ -32,10 +32,12 @@ static const struct message_field fields[] = {
 	F(STR, configuration),
 	F(STR, configuration_target),
 	F(STR, source.directory),
+	F(STR, definitions),
+	F(STR, disks),
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 
-/* Nodes reject a spec with fields that they do not know, so the last six are sent only if they are used. */
+/* Nodes reject a spec with fields that they do not know, so the last eight are sent only if they are used. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;
@@ -44,7 +46,9 @@ void backup_job_encode(const struct backup_job *job, struct buf *ret)
 				job->ignores_policies,
 				job->configuration[0] != '\0',
 				job->configuration_target[0] != '\0',
-				job->source.directory[0] != '\0'};
+				job->source.directory[0] != '\0',
+				job->definitions[0] != '\0',
+				job->disks[0] != '\0'};
 
 	for (size_t i = ARRAY_LEN(is_used); i > 0 && !is_used[i - 1]; i--)
 		type.n_fields--;
@@ -63,6 +67,13 @@ bool backup_job_load(struct store *store, const char *id, struct backup_job *ret
 	return is_known;
 }
 
+int backup_job_disk(const struct backup_job *job, size_t disk)
+{
+	if (!job->disks[0])
+		return (int)disk;
+	return disk < strlen(job->disks) && job->disks[disk] >= DISK_FIRST ? job->disks[disk] - DISK_FIRST : -1;
+}
+
 const char *backup_source_directory(const struct backup_source *source)
 {
 	return source->directory[0] ? source->directory : subject_bare_name(source->vm);
@@ -76,6 +87,16 @@ struct backup_source backup_source_of(struct store *store, const char *cluster, 
 	memcpy(source.vm, row->vm, sizeof source.vm);
 	store_repository_directory(store, &row->key, source.directory);
 	return source;
+}
+
+void backup_source_rename(struct backup_source *source, const char *vm)
+{
+	const struct backup_source before = *source;
+
+	if (strcmp(source->vm, vm) == 0)
+		return;
+	text_fit(source->directory, sizeof source->directory, backup_source_directory(&before));
+	text_fit(source->vm, sizeof source->vm, vm);
 }
 
 void backup_source_adopt(struct backup_source *source, const struct backup_source *recorded)

@@ -34,6 +34,8 @@ struct backup_source {
 /* Which of the volumes that a restore creates are encrypted. */
 enum backup_encryption { BACKUP_AS_SOURCE, BACKUP_ENCRYPT, BACKUP_DECRYPT };
 
+enum { DISK_RESTORED = '+', DISK_BLANK = '-', DISK_FIRST = 'a' };
+
 /* It is stored in the log, and holds no credentials. */
 struct backup_job {
 	struct backup_source source;
@@ -52,12 +54,17 @@ struct backup_job {
 	bool ignores_policies;
 	/* Of a rebuild's restore: the point that has the protection and the isolation (FEATURE_EVIDENCE). */
 	char configuration[DIGEST_BYTES_MAX], configuration_target[NAME_BYTES_MAX];
+	/* Likewise the one whose definition replaces that of @point (FEATURE_SITE_NOTES). Then each of its disks has a
+	 * character in @disks: DISK_FIRST plus its position in @point, or one of the other two. */
+	char definitions[DIGEST_BYTES_MAX], disks[VM_DISKS_MAX + 1];
 };
 
 extern const struct message_type backup_job_type; /* for decoding */
 void backup_job_encode(const struct backup_job *job, struct buf *ret);
 /* [loop] False: a newer release has written it. */
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
+/* The position in the job's point of the disk to restore, or -1: the job leaves it as it is. */
+int backup_job_disk(const struct backup_job *job, size_t disk);
 
 void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES]);
 /* Fills in all but the target. False: Kedge has not written @path. */
@@ -66,6 +73,8 @@ bool backup_path_parse(const char *path, struct backup_source *ret);
 const char *backup_source_directory(const struct backup_source *source);
 /* [loop] The repository that @row records for this @cluster. */
 struct backup_source backup_source_of(struct store *store, const char *cluster, const struct store_repository *row);
+/* Give @source the present name of its VM, and keep its path. */
+void backup_source_rename(struct backup_source *source, const char *vm);
 /* A parsed path may have a former name of its VM. @source gets the present one if it is the repository @recorded. If it
  * has only the same key, it is an earlier repository, and is tied to its own path. */
 void backup_source_adopt(struct backup_source *source, const struct backup_source *recorded);

@@ -97,13 +97,17 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	senders_place_point(t, &c->place.delta);
 }
 
-/* The points of a handover or a test have all disks, because what follows them can overwrite the only copy. */
+/* The snapshot before a test has all disks. So does a handover while this site could still return to a release that
+ * does not keep its own (S11). */
 static void find_skipped(struct task *t, const struct store_vm *vm, struct skipped_disks *ret)
 {
 	const struct backups_config *config = &t->backups->config;
-	uint32_t among = sites_manage(t) ? 0 : ~t->needed_disks;
+	bool is_builtin = store_target_is_builtin(t->spec.source.key.target);
+	uint32_t among = sites_manage(t) && (is_builtin || store_level(config->store) < FEATURE_SITE_NOTES)
+				 ? 0
+				 : ~t->needed_disks;
 
-	if (store_target_is_builtin(t->spec.source.key.target))
+	if (is_builtin)
 		among &= skipped_by_snapshots(config->store, config->node, vm);
 	skipped_find(config->store, config->node, vm, among, ret);
 }

@@ -57,6 +57,8 @@ const struct param params_backup_restore[] = {
 	{"as", PARAM_STRING, .help = "create a stopped copy with this name and a new identity"},
 	{"network", PARAM_STRING, .help = "connect every NIC to this network; none removes the NICs"},
 	ENCRYPTED_PARAM,
+	{"vm", PARAM_STRING,
+	 .help = "the VM's name from backup.points, if another cluster's repository has a former one"},
 	{"ignore_policies", PARAM_BOOLEAN, "restore even if a policy denies it; requires an admin",
 	 .level = FEATURE_SITE_BACKUP},
 	{0},
@@ -226,6 +228,27 @@ static int find_row(struct api *api, const struct msgpack_object *params, struct
 	return rc;
 }
 
+/* Another cluster's path may have a former name. The VM is known here by its UUID, or else the caller tells. */
+static int name_foreign(struct api *api, const struct msgpack_object *params, struct backup_source *source,
+			struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "";
+	size_t n;
+	const struct store_vm *vms = node_vms(api->node, &n);
+
+	if (strcmp(source->cluster, api->cluster) == 0 || subject_kind(source->key.uuid) != SUBJECT_VM ||
+	    store_level(api->store) < FEATURE_RENAME)
+		return 0;
+	if (backup_read_name(params, "vm", name, sizeof name, e) < 0)
+		return e->code;
+	for (size_t i = 0; i < n && authorize(api->caller, VERB_WRITE, "vm", NULL); i++)
+		if (strcmp(vms[i].spec.uuid, source->key.uuid) == 0)
+			memcpy(name, vms[i].spec.name, sizeof name);
+	if (name[0])
+		backup_source_rename(source, name);
+	return 0;
+}
+
 int backup_read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	char path[BACKUP_PATH_BYTES];
@@ -239,6 +262,8 @@ int backup_read_point(struct api *api, const struct msgpack_object *params, stru
 	if (store_target_is_builtin(ret->source.key.target) && strcmp(ret->source.cluster, api->cluster) != 0)
 		return err_set(e, PROTO_E_INVALID, "the built-in storage has only this cluster's snapshots");
 	backup_source_resolve(api->store, api->cluster, &ret->source);
+	if (name_foreign(api, params, &ret->source, e) < 0)
+		return e->code;
 	return check_source(api, &ret->source, e) < 0 ? e->code : check_target(api, ret->source.key.target, e);
 }
 

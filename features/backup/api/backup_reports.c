@@ -7,13 +7,18 @@
 #include "features/backup/api/sites.h"
 #include "features/backup/internal.h"
 #include "store/backup_watch.h"
+#include "store/rename.h"
+#include "store/site_notes.h"
 #include "store/site_report.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-static const struct message_type *type_of(const struct message_bin *encoded)
+static const struct message_type *type_of(const struct message_bin *encoded, uint32_t *ret_level)
 {
+	static const struct message_type *const later[] = {&command_resource_delete_type, &command_resource_edit_type,
+							   &command_project_move_type, &command_volume_delete_type,
+							   &command_volume_rename_type};
 	static const struct message_type *const types[] = {
 		&command_backup_claim_type,   &command_backup_commit_type,   &command_backup_note_type,
 		&command_backup_handoff_type, &command_restore_begin_type,   &command_restore_filled_type,
@@ -28,15 +33,21 @@ static const struct message_type *type_of(const struct message_bin *encoded)
 	for (size_t i = 0; i < ARRAY_LEN(types) && message_id(encoded->p, encoded->n, &id) == 0; i++)
 		if (types[i]->id == id)
 			return types[i];
+	*ret_level = FEATURE_SITE_NOTES;
+	for (size_t i = 0; i < ARRAY_LEN(later) && message_id(encoded->p, encoded->n, &id) == 0; i++)
+		if (later[i]->id == id)
+			return later[i];
 	return NULL;
 }
 
-/* Only a rebuild stores objects. */
+/* Only a rebuild and a recovery plan store objects. */
 static bool complete_put(struct api *api, struct command_resource_put *put)
 {
 	const struct kind_ops *ops = kind_ops_named(put->key.kind);
 
 	put->limit = ops ? ops->limit : 0;
+	if (strcmp(put->key.kind, SITE_NOTE_KIND) == 0 || strcmp(put->key.kind, ISOLATION_KIND) == 0)
+		return store_level(api->store) >= FEATURE_SITE_NOTES;
 	return ops && !ops->plan && store_level(api->store) >= FEATURE_SITE_BACKUP;
 }
 
@@ -47,13 +58,15 @@ static int add_commands(struct api *api, const struct msgpack_object *commands, 
 	bool is_valid = store_level(api->store) >= FEATURE_BACKUP && unpack_bin(commands, &rest.p, &rest.n);
 
 	while (is_valid && rest.n > 0) {
-		const struct message_type *type = type_of(&rest);
+		uint32_t level = FEATURE_BACKUP;
+		const struct message_type *type = type_of(&rest, &level);
 		void *body = xcalloc(1, type ? type->size : 1);
 		size_t used = 0;
 
 		is_valid = type && message_decode_whole(type, rest.p, rest.n, body, &used) == 0;
 		if (is_valid && type == &command_resource_put_type)
 			is_valid = complete_put(api, body);
+		change_require_level(c, level);
 		if (type == &command_backup_watch_type)
 			change_require_level(c, FEATURE_ANOMALIES);
 		if (is_valid && type == &command_site_put_type)
@@ -82,6 +95,48 @@ int method_backup_applied(struct api *api, const struct msgpack_object *params, 
 	return 0;
 }
 
+int method_backup_apply(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	(void)unpack_str(unpack_key(params, "into"), c->project, sizeof c->project);
+	c->skips_policies = true;
+	if (!c->applying && add_commands(api, unpack_key(params, "commands"), c, e) < 0)
+		return e->code;
+	return apply_documents(api, params, c, e);
+}
+
+/* A standby reuses a leftover, and a rebuild attaches what it has just restored. */
+static bool may_adopt(struct store *store, const struct msgpack_object *params, const struct msgpack_object *disk,
+		      const struct store_volume *v)
+{
+	if (unpack_key(params, "put"))
+		return store_site_note(store, NOTE_LEFTOVER, v->id, &(struct site_note){0});
+	return unpack_key(disk, "is_restored") && strcmp(v->format, BACKUP_SOURCE_FORMAT) == 0 && !v->filling;
+}
+
+static int check_disk(struct api *api, const struct msgpack_object *params, const char *vm,
+		      const struct msgpack_object *disk, const char *remedy, struct err *e)
+{
+	char name[NAME_BYTES_MAX];
+	struct store_volume volume;
+
+	apply_disk_volume(vm, disk, name);
+	if (!store_volume(api->store, name, &volume))
+		return unpack_key(disk, "is_restored")
+			       ? err_set(e, PROTO_E_NOT_FOUND, "its volume '%s' was not restored", name)
+			       : 0;
+	if (volume.deleting)
+		return err_set(e, PROTO_E_EXISTS, "volume '%s' is still being deleted; try again when that is complete",
+			       name);
+	if (strcmp(volume.vm, vm) == 0 || may_adopt(api->store, params, disk, &volume))
+		return 0;
+	if (skipped_volume(api->store, &volume))
+		return err_set(e, PROTO_E_EXISTS,
+			       "volume '%s' already exists, and backups leave it out; to keep its content, restore a "
+			       "copy with --as NAME and attach it",
+			       name);
+	return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists, and may have newer data; %s", name, remedy);
+}
+
 /* Applying the document would update an existing VM, and adopt existing volumes. */
 int backup_begin_definition(struct api *api, const struct msgpack_object *params, const char *name, bool is_new,
 			    struct change *c, struct err *e)
@@ -89,29 +144,14 @@ int backup_begin_definition(struct api *api, const struct msgpack_object *params
 	const struct msgpack_object *disks = unpack_key(unpack_at(unpack_key(params, "documents"), 0), "disks");
 	const char *remedy =
 		unpack_key(params, "put") ? "back it up before you free its name" : "restore a copy with --as NAME";
-	struct store_volume volume;
 	struct store_vm vm;
 
 	if (is_new && store_vm(api->store, name, &vm))
 		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists; %s", name,
 			       unpack_key(params, "put") ? "rename it with `kedge vm rename`" : remedy);
-	for (size_t i = 0; i < unpack_count(disks); i++) {
-		char disk[NAME_BYTES_MAX];
-
-		apply_disk_volume(name, unpack_at(disks, i), disk);
-		if (!store_volume(api->store, disk, &volume) || strcmp(volume.vm, name) == 0)
-			continue;
-		if (volume.deleting)
-			return err_set(e, PROTO_E_EXISTS,
-				       "volume '%s' is still being deleted; try again when that is complete", disk);
-		if (skipped_volume(api->store, &volume))
-			return err_set(e, PROTO_E_EXISTS,
-				       "volume '%s' already exists, and backups leave it out; to keep its content, "
-				       "restore a copy with --as NAME and attach it",
-				       disk);
-		return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists, and may have newer data; %s", disk,
-			       remedy);
-	}
+	for (size_t i = 0; i < unpack_count(disks); i++)
+		if (check_disk(api, params, name, unpack_at(disks, i), remedy, e) < 0)
+			return e->code;
 	return add_commands(api, unpack_key(params, "commands"), c, e);
 }
 

@@ -98,6 +98,7 @@ const char *snapshots_need_node(struct api *api, node_id_t node, uint64_t others
 /* ---- backup_reports.c: from the nodes ---- */
 
 int method_backup_report(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_backup_apply(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_backup_applied(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 /* Check that the document of a restore takes nothing that exists, and add the commands that precede it. */

@@ -66,6 +66,8 @@ static const struct method methods[] = {
 	 .applied = method_backup_applied},
 	{"backup.define", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_define,
 	 .applied = method_backup_applied},
+	{"backup.apply", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_backup_apply,
+	 .applied = method_backup_applied},
 	{"site.vms", METHOD_READ, VERB_READ, "recovery-plan", .is_strict = true, .read = method_site_vms,
 	 .after = "vm.resize", .summary = "List the standby VMs"},
 	SITE_JOB_METHOD(handover, params_site_plan, "Hand a recovery plan's VMs to the other site"),

@@ -9,6 +9,7 @@
 #include "agent/api/troubles.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/api/site_lag.h"
+#include "features/backup/api/site_objects.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/recovery_plan.h"
 #include "features/backup/site/health.h"
@@ -79,6 +80,7 @@ static void pack_member(struct api *api, const struct recovery_plan_spec *plan, 
 	pack_kv_str(p, "plan", plan->name);
 	pack_kv_str(p, "name", v.name);
 	pack_kv_str(p, "subject", v.row.vm);
+	pack_kv_str(p, "uuid", v.exists ? v.row.uuid : NULL);
 	pack_kv_str(p, "state", site_state_name(state));
 	pack_kv_bool(p, "blocked", state == SITE_IS_READY && health.is_blocked);
 	pack_time(p, "peer_reported", health.reports.heard);
@@ -106,6 +108,7 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 	(void)site_plans_refresh(&plans, api->store);
 	pack_map(out);
 	pack_kv_str(out, "cluster", api->cluster);
+	site_objects_pack(api, &plans, out);
 	pack_key(out, "volumes");
 	pack_array(out);
 	for (size_t i = 0; i < plans.n; i++)
@@ -222,7 +225,7 @@ static void add_rewind(const struct site_view *v, const struct backup_job *job, 
 			   v->state == SITE_IS_READY ? held : "");
 }
 
-static void add_effects(const struct site_view *v, const struct backup_job *job, struct buf *effects)
+static void add_effects(struct api *api, const struct site_view *v, const struct backup_job *job, struct buf *effects)
 {
 	enum site_action action = (enum site_action)job->site_action;
 	bool is_vm = !site_is_volume(v->row.vm);
@@ -237,7 +240,7 @@ static void add_effects(const struct site_view *v, const struct backup_job *job,
 		add_rewind(v, job, effects);
 	else
 		add_loss(v, action, effects);
-	if (is_vm && starts(v, job))
+	if (is_vm && starts(v, job) && (job->point[0] || !fate_in_job(api->store, &v->row, job)))
 		effect_add(effects, EFFECT_START, v->kind, v->name, "is started here%s",
 			   action == SITE_FAIL_OVER && !v->row.is_released
 				   ? ", but only if the other site has handed it over by then"
@@ -291,10 +294,12 @@ static int check_plan(struct api *api, const struct backup_job *job, struct buf 
 
 		site_view_of(api->store, api->node, plan, i, &v);
 		rc = site_check_action(&v, job, e);
-		add_effects(&v, job, effects);
+		add_effects(api, &v, job, effects);
 		add_hindrance(api, &v, job, effects);
 		has_standby |= v.state != SITE_IS_ACTIVE;
 	}
+	if (plan)
+		site_objects_add_effects(api, plan, job, effects);
 	site_plans_free(&plans);
 	if (rc == 0 && job->point[0] && !has_standby)
 		return err_set_in(e, PROTO_E_CONFLICT, "at",
@@ -409,6 +414,7 @@ int method_site_define(struct api *api, const struct msgpack_object *params, str
 	if (row.version == put.row.version) /* the request was repeated */
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
 	c->skips_policies = true;
+	(void)unpack_str(unpack_key(params, "into"), c->project, sizeof c->project);
 	if (!c->applying)
 		rc = backup_begin_definition(api, params, put.row.vm, put.mac[0] != '\0', c, e);
 	if (rc == 0)

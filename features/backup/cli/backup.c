@@ -131,6 +131,7 @@ static int ask_point(const struct args *args, const char *vm, const char *at, st
 	(void)text_of(point, "time", ret->time, sizeof ret->time);
 	(void)text_of(point, "snapshot", ret->snapshot, sizeof ret->snapshot);
 	(void)backup_skipped_text(point, ret->skipped);
+	ret->is_renamed = flag_of(point, "renamed");
 	rpc_free(&answer);
 	return rc;
 }
@@ -171,7 +172,8 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 		(void)snprintf(done, sizeof done, "restored from %s@%s%s%.63s", point.vm, point.time,
 			       copy ? "; to start it: kedge vm start " : "", copy ? copy : "");
 	return run_last_job(args, "backup.restore",
-			    ARGS(POINT_ARGS(&point), ARG_STR("as", copy), ARG_STR("network", args->network),
+			    ARGS(POINT_ARGS(&point), ARG_STR("as", copy),
+				 ARG_IF(point.is_renamed, ARG_STR("vm", point.vm)), ARG_STR("network", args->network),
 				 ENCRYPTION_ARG(args),
 				 ARG_IF(option_flag(args, "--ignore-policies"), ARG_BOOL("ignore_policies", true))),
 			    copy && !strchr(point.vm, ':') ? copy : point.vm, done, warnings, e);

@@ -8,6 +8,7 @@
 struct point {
 	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], repository[CELL_BYTES], id[DIGEST_BYTES_MAX], time[32];
 	char snapshot[NAME_BYTES_MAX], skipped[CELL_BYTES];
+	bool is_renamed; /* only its points have the VM's name */
 };
 
 /* The `skipped_disks` of @map, such as "disk video" or "disks video, scratch", or "". */

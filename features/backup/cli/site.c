@@ -5,6 +5,7 @@
 #include "cli/dry_run.h"
 #include "cli/times.h"
 #include "features/backup/cli/backup.h"
+#include "features/backup/cli/site_state.h"
 #include "features/backup/cli/site_wait.h"
 
 #include <stdio.h>
@@ -12,154 +13,18 @@
 
 /* ---- the state ---- */
 
-static int ask_vms(const struct args *args, struct rpc_answer *ret, struct err *e)
-{
-	return ask_call(args, ASK_READ, "site.vms", NULL, ret, e);
-}
-
-static bool has_text(const struct msgpack_object *map, const char *key, const char *wanted)
-{
-	char text[NAME_BYTES_MAX];
-
-	return strcmp(text_of(map, key, text, sizeof text), wanted) == 0;
-}
-
-static bool is_listed(const struct args *args, const struct msgpack_object *row)
-{
-	return args->n_words == 0 || has_text(row, "plan", args->words[0]);
-}
-
-/* The volumes come first, as in a failover. An earlier release lists none. */
-static const struct msgpack_object *row_at(const struct rpc_answer *site, size_t i)
-{
-	const struct msgpack_object *volumes = unpack_key(site->result, "volumes");
-
-	return i < unpack_count(volumes) ? unpack_at(volumes, i)
-					 : unpack_at(unpack_key(site->result, "vms"), i - unpack_count(volumes));
-}
-
-/* The name of its backups. */
-static const char *subject_of(const struct msgpack_object *row, char ret[NAME_BYTES_MAX])
-{
-	return text_of(row, unpack_key(row, "subject") ? "subject" : "name", ret, NAME_BYTES_MAX);
-}
-
-static bool is_volume(const struct msgpack_object *row)
-{
-	char subject[NAME_BYTES_MAX];
-
-	return strchr(subject_of(row, subject), ':') != NULL;
-}
-
-static const char *kind_of(const struct msgpack_object *row)
-{
-	return is_volume(row) ? "volume" : "vm";
-}
-
-static void add_record(struct table *t, const struct msgpack_object *record)
-{
-	char time[32];
-
-	if (*text_of(record, "time", time, sizeof time))
-		table_cell(t, "%.10s in %.1f s", time, (double)number_of(record, "duration_ms") / 1000);
-	else
-		table_cell(t, "-");
-}
-
-static void add_lag(struct table *t, const struct msgpack_object *row)
-{
-	const char *sign = flag_of(row, "lag_is_estimate") ? "~" : "";
-	uint64_t ms;
-
-	if (!unpack_u64(unpack_key(row, "lag_ms"), &ms))
-		table_cell(t, "-");
-	else if (ms <= 120000)
-		table_cell(t, "%s%.1f s", sign, (double)ms / 1000);
-	else
-		table_cell(t, "%s%.0f min", sign, (double)ms / 60000);
-}
-
-static void add_note(struct table *t, const struct msgpack_object *row)
-{
-	char text[CELL_BYTES];
-
-	if (*text_of(row, "problem", text, sizeof text) || *text_of(row, "delta_error", text, sizeof text))
-		table_cell(t, "%s", text);
-	else if (has_text(row, "state", "conflict"))
-		table_cell(t, "the other site has taken it over; see kedge site failback --help");
-	else if (flag_of(row, "released") || flag_of(row, "handed_over"))
-		table_cell(t, "handed over; %s",
-			   flag_of(row, "released") ? "waits for a failover here" : "the other site may be running it");
-	else if (flag_of(row, "diverged"))
-		table_cell(t, "both sites ran it; snapshot %s has this site's version",
-			   text_of(row, "snapshot", text, sizeof text));
-	else
-		table_cell(t, "-");
-}
-
-static void print_table(const struct args *args, const struct rpc_answer *site)
-{
-	static const char *const titles[] = {"PLAN", "VM",        "STATE",         "POINT",
-					     "LAG",  "LAST TEST", "LAST FAILOVER", "NOTE"};
-	const struct msgpack_object *row;
-	struct table t;
-
-	table_begin(&t, ARRAY_LEN(titles), titles);
-	for (size_t i = 0; (row = row_at(site, i)); i++) {
-		bool is_blocked = has_text(row, "state", "ready") &&
-				  (flag_of(row, "blocked") || unpack_is_str(unpack_key(row, "obstacle")));
-		char text[NAME_BYTES_MAX];
-
-		if (!is_listed(args, row))
-			continue;
-		table_cell(&t, "%s", text_of(row, "plan", text, sizeof text));
-		table_cell(&t, "%s%s", is_volume(row) ? "volume:" : "", text_of(row, "name", text, sizeof text));
-		table_cell(&t, "%s", is_blocked ? "blocked" : text_of(row, "state", text, sizeof text));
-		table_cell(&t, "%s", *text_of(row, "point_time", text, sizeof text) ? text : "-");
-		add_lag(&t, row);
-		add_record(&t, unpack_key(row, "last_test"));
-		add_record(&t, unpack_key(row, "last_failover"));
-		add_note(&t, row);
-	}
-	table_print(&t, "");
-	(void)fflush(stdout);
-	for (size_t i = 0; (row = row_at(site, i)); i++) {
-		char name[NAME_BYTES_MAX], skipped[CELL_BYTES];
-
-		if (is_listed(args, row) && *backup_skipped_text(row, skipped))
-			print_warning("vm %s: an unplanned failover starts it with blank %s",
-				      text_of(row, "name", name, sizeof name), skipped);
-	}
-}
-
-int command_site_vms(const struct args *args, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	int rc = ask_vms(args, &answer, e);
-	char id[NAME_BYTES_MAX];
-
-	if (rc == 0 && args->json) {
-		print_json(answer.result, 0);
-	} else if (rc == 0) {
-		(void)printf("cluster ID: %s\n", text_of(answer.result, "cluster", id, sizeof id));
-		if (row_at(&answer, 0))
-			print_table(args, &answer);
-		else
-			(void)printf("no recovery plans; to begin: kedge explain recovery-plan\n");
-	}
-	rpc_free(&answer);
-	return rc;
-}
-
 /* The row of the same member at the @other site, or NULL. */
 static const struct msgpack_object *find_row(const struct rpc_answer *other, const struct msgpack_object *row)
 {
 	char subject[NAME_BYTES_MAX], candidate[NAME_BYTES_MAX];
 	const struct msgpack_object *found;
 
-	(void)subject_of(row, subject);
+	for (size_t i = 0; *text_of(row, "uuid", subject, sizeof subject) && (found = row_at(other, i)); i++)
+		if (row_has(found, "uuid", subject))
+			return found;
+	(void)row_subject(row, subject);
 	for (size_t i = 0; (found = row_at(other, i)); i++)
-		if (strcmp(subject_of(found, candidate), subject) == 0)
+		if (strcmp(row_subject(found, candidate), subject) == 0)
 			break;
 	return found;
 }
@@ -172,15 +37,15 @@ static size_t count(const struct args *args, const struct rpc_answer *site, cons
 	size_t n = 0;
 
 	for (size_t i = 0; (row = row_at(site, i)); i++)
-		n += is_listed(args, row) && (!state || has_text(row, "state", state)) &&
-		     (!other || has_text(find_row(other, row), "state", state));
+		n += row_is_listed(args, row) && (!state || row_has(row, "state", state)) &&
+		     (!other || row_has(find_row(other, row), "state", state));
 	return n;
 }
 
 /* The caller frees @ret. */
 static int ask_plan(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	int rc = ask_vms(args, ret, e);
+	int rc = site_ask_vms(args, ret, e);
 
 	if (rc == 0 && count(args, ret, NULL, NULL) == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "recovery-plan '%s' not found (kedge recovery-plan ls)",
@@ -211,7 +76,7 @@ static void describe_point(const struct args *args, const struct msgpack_object 
 	struct rpc_answer answer = {0};
 	struct err e = {0};
 	int rc = ask_call(args, ASK_READ, "backup.points",
-			  ARGS(ARG_STR("name", subject_of(row, subject)), ARG_STR("at", at_of(args, utc)),
+			  ARGS(ARG_STR("name", row_subject(row, subject)), ARG_STR("at", at_of(args, utc)),
 			       ARG_STR("target", text_of(spec, "target", target, sizeof target)),
 			       ARG_STR("cluster", text_of(spec, "peer", peer, sizeof peer))),
 			  &answer, &e);
@@ -237,14 +102,14 @@ static int show_points(const struct args *args, struct buf *effects, struct err 
 	for (size_t i = 0; rc == 0 && (row = row_at(&here, i)); i++) {
 		char name[NAME_BYTES_MAX], text[512];
 
-		if (!is_listed(args, row) || has_text(row, "state", "active"))
+		if (!row_is_listed(args, row) || row_has(row, "state", "active"))
 			continue;
 		(void)text_of(row, "name", name, sizeof name);
 		describe_point(args, unpack_key(plan.result, "spec"), row, text, sizeof text);
 		if (effects)
-			dry_run_add(effects, "warning", kind_of(row), name, text);
+			dry_run_add(effects, "warning", row_kind(row), name, text);
 		else
-			(void)fprintf(stderr, "%s %s %s\n", kind_of(row), name, text);
+			(void)fprintf(stderr, "%s %s %s\n", row_kind(row), name, text);
 	}
 	rpc_free(&plan);
 	rpc_free(&here);
@@ -295,8 +160,8 @@ static int run_step(const struct args *args, const char *method, const char *pro
 		return rc;
 	if (args->json)
 		(void)printf("{\"id\": \"%s\"}\n", id);
-	else if (!args->detach && ask_vms(args, &answer, e) == 0)
-		print_table(args, &answer);
+	else if (!args->detach && site_ask_vms(args, &answer, e) == 0)
+		site_print_table(args, &answer);
 	rpc_free(&answer);
 	return 0;
 }
@@ -352,11 +217,11 @@ static int check_members(const struct args *args, const struct rpc_answer *here,
 	char name[NAME_BYTES_MAX];
 
 	for (size_t i = 0; (row = row_at(here, i)); i++)
-		if (is_listed(args, row) && !has_text(row, "state", "active") && !flag_of(row, "released") &&
-		    !has_text(find_row(other, row), "plan", args->words[0]))
+		if (row_is_listed(args, row) && !row_has(row, "state", "active") && !flag_of(row, "released") &&
+		    !row_has(find_row(other, row), "plan", args->words[0]))
 			return err_set(e, PROTO_E_CONFLICT, "the other site's plan would not hand over %s '%s'; %s",
-				       kind_of(row), text_of(row, "name", name, sizeof name),
-				       is_volume(row) && !unpack_key(other->result, "volumes")
+				       row_kind(row), text_of(row, "name", name, sizeof name),
+				       row_is_volume(row) && !unpack_key(other->result, "volumes")
 					       ? "upgrade that site, and add it there"
 					       : "add it there");
 	return 0;
@@ -375,8 +240,8 @@ static int check_peer(const struct args *args, const struct rpc_answer *here, co
 		return err_wrap(e, rc, "the other site (if it is lost, use --unplanned)");
 	}
 	rc = ask_spec(args, &plan, e);
-	if (rc == 0 && !has_text(unpack_key(plan.result, "spec"), "peer",
-				 text_of(other.result, "cluster", cluster, sizeof cluster)))
+	if (rc == 0 && !row_has(unpack_key(plan.result, "spec"), "peer",
+				text_of(other.result, "cluster", cluster, sizeof cluster)))
 		rc = err_set(e, PROTO_E_INVALID, "--from leads to cluster %s, which is not the plan's peer", cluster);
 	if (rc == 0 && !omits_sync(args, is_failback) && count(args, here, "active", &other) > 0)
 		rc = err_set(e, PROTO_E_CONFLICT,
@@ -414,8 +279,8 @@ static void print_losses(const struct args *args, const struct rpc_answer *site)
 	if (!option_flag(args, "--unplanned") || option_value(args, "--at") || args->previews || args->json)
 		return;
 	for (size_t i = 0; (row = row_at(site, i)); i++)
-		if (is_listed(args, row) && *text_of(row, "loss", loss, sizeof loss))
-			(void)printf("%s %s will lose %s\n", is_volume(row) ? "volume" : "vm",
+		if (row_is_listed(args, row) && *text_of(row, "loss", loss, sizeof loss))
+			(void)printf("%s %s will lose %s\n", row_is_volume(row) ? "volume" : "vm",
 				     text_of(row, "name", name, sizeof name), loss);
 	(void)fflush(stdout);
 }
@@ -450,17 +315,17 @@ static int prepare(const struct args *args, const struct args *there, bool is_fa
 static int check_obstacles(const struct args *args, struct err *e)
 {
 	struct rpc_answer here = {0};
-	int rc = ask_vms(args, &here, e);
+	int rc = site_ask_vms(args, &here, e);
 	const struct msgpack_object *row;
 
 	for (size_t i = 0; rc == 0 && (row = row_at(&here, i)); i++) {
 		char name[NAME_BYTES_MAX], obstacle[CELL_BYTES];
 
-		if (!is_listed(args, row))
+		if (!row_is_listed(args, row))
 			continue;
 		if (*text_of(row, "stall", obstacle, sizeof obstacle))
 			rc = err_set(e, PROTO_E_CONFLICT, "nothing was stopped at the other site: %s '%s': %s",
-				     kind_of(row), text_of(row, "name", name, sizeof name), obstacle);
+				     row_kind(row), text_of(row, "name", name, sizeof name), obstacle);
 		else if (!option_flag(args, "--no-start") && *text_of(row, "obstacle", obstacle, sizeof obstacle))
 			rc = err_set(e, PROTO_E_CONFLICT,
 				     "VM '%s' would not start here, so nothing was stopped at the other site: %s; "
@@ -488,19 +353,19 @@ static int add_later_effects(const struct args *args, bool is_failback, bool giv
 	struct rpc_answer here = {0};
 	const struct msgpack_object *row;
 	char name[NAME_BYTES_MAX];
-	int rc = ask_vms(args, &here, e);
+	int rc = site_ask_vms(args, &here, e);
 
 	for (size_t i = 0; (row = row_at(&here, i)); i++) {
-		if (!is_listed(args, row))
+		if (!row_is_listed(args, row))
 			continue;
 		(void)text_of(row, "name", name, sizeof name);
 		if (gives_way)
-			dry_run_add(effects, "erase", kind_of(row), name,
+			dry_run_add(effects, "erase", row_kind(row), name,
 				    "is replaced by the other site's version; a snapshot keeps this site's");
-		if (gives_way && !is_volume(row) && !option_flag(args, "--no-start"))
+		if (gives_way && !row_is_volume(row) && !option_flag(args, "--no-start"))
 			dry_run_add(effects, "start", "vm", name, "is started here");
-		if (!gives_way && omits_sync(args, is_failback) && has_text(row, "state", "active"))
-			dry_run_add(effects, "warning", kind_of(row), name,
+		if (!gives_way && omits_sync(args, is_failback) && row_has(row, "state", "active"))
+			dry_run_add(effects, "warning", row_kind(row), name,
 				    "is active here, and is shut down and replaced if the other site's newest point "
 				    "shows a takeover; to find out, run kedge site sync first");
 	}

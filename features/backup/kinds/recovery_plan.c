@@ -3,6 +3,7 @@
 #include "features/backup/kinds/recovery_plan.h"
 #include "proto/resource/table.h"
 
+#include <arpa/inet.h>
 #include <string.h>
 
 #define EXAMPLE_ID "4f0c2a9b-e1d3-4c77-88a1-b5e0c6d2f913"
@@ -14,6 +15,39 @@ bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *memb
 		if (strcmp(plan->members[i], member) == 0)
 			return true;
 	return false;
+}
+
+bool recovery_plan_has_set(const struct recovery_plan_spec *plan, const char *set)
+{
+	for (size_t i = 0; i < plan->n_sets; i++)
+		if (strcmp(plan->sets[i], set) == 0)
+			return true;
+	return false;
+}
+
+struct network_mapping recovery_plan_mapping(const struct recovery_plan_spec *plan, const char *network)
+{
+	struct network_mapping m = {.keep_addresses = true};
+
+	for (size_t i = 0; i < plan->n_networks; i++)
+		if (strcmp(plan->networks[i].from, network) == 0)
+			m = plan->networks[i];
+	if (!m.to[0])
+		text_fit(m.to, sizeof m.to, network);
+	return m;
+}
+
+static int check_balancers(const struct recovery_plan_spec *p, const struct msgpack_object *at, struct mistake *m)
+{
+	for (const struct balancer_mapping *b = p->balancers; b < p->balancers + p->n_balancers; b++) {
+		if (inet_pton(AF_INET, b->address, &(struct in_addr){0}) != 1)
+			return mistake_set(m, at, "invalid address '%s'; expected a form such as 192.168.2.80",
+					   b->address);
+		for (const struct balancer_mapping *other = p->balancers; other < b; other++)
+			if (strcmp(other->name, b->name) == 0)
+				return mistake_set(m, at, "load-balancers names '%s' twice", b->name);
+	}
+	return 0;
 }
 
 static const char *find_repeated(const char (*names)[NAME_BYTES_MAX], size_t n)
@@ -44,7 +78,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 			if (strcmp(p->networks[i].from, p->networks[k].from) == 0)
 				return mistake_set(m, unpack_key(root, "networks"), "networks maps '%s' twice",
 						   p->networks[i].from);
-	return 0;
+	return check_balancers(p, unpack_key(root, "load-balancers"), m);
 }
 
 #define S struct network_mapping
@@ -61,6 +95,15 @@ static const struct kind mapping_kind = {"mapping", "a network mapping", "where 
 					 FIELDS(mapping_fields)};
 #undef S
 
+#define S struct balancer_mapping
+static const struct field balancer_fields[] = {
+	{"name", "a load balancer of the other site", NAME(name), .required = true, .example = "shop"},
+	{"address", "its IPv4 address at this site", TEXT(address), .required = true, .example = "192.168.2.80"},
+};
+static const struct kind balancer_kind = {"address", "an address", "where a load balancer is published",
+					  FIELDS(balancer_fields)};
+#undef S
+
 #define S struct recovery_plan_spec
 static const struct field fields[] = {
 	{"kind", "recovery-plan", .type = FIELD_KIND, .required = true},
@@ -74,8 +117,12 @@ static const struct field fields[] = {
 	 .in_specs = true, .example = "[db, web]"},
 	{"volumes", "volumes that are not disks of these VMs", NAMES(volumes), .in_specs = true,
 	 .level = FEATURE_PLAN_VOLUMES, .example = "[archive]"},
+	{"sets", "VM sets that move with the plan, besides those that have a member in vms", NAMES(sets),
+	 .in_specs = true, .level = FEATURE_SITE_NOTES, .example = "[workers]"},
 	{"networks", "how the other site's networks map to this site's; others keep their names",
 	 LIST(networks, mapping_kind), .in_specs = true},
+	{"load-balancers", "this site's addresses for the other site's load balancers; others keep theirs",
+	 LIST(balancers, balancer_kind), .in_specs = true, .level = FEATURE_SITE_NOTES},
 	{"interval", "time between checks for a new point", DURATION(interval), .min = USEC_PER_SEC, .max = 24 * HOUR,
 	 .preset = "30s", .in_specs = true},
 	{"rpo", "the most that a standby may lag; changes are then sent continuously between the points", DURATION(rpo),

@@ -11,12 +11,18 @@
 #define RECOVERY_VOLUMES_MAX  64
 #define RECOVERY_MEMBERS_MAX  (RECOVERY_VMS_MAX + RECOVERY_VOLUMES_MAX)
 #define RECOVERY_NETWORKS_MAX 16
+#define RECOVERY_OBJECTS_MAX  32 /* sets, and addresses of load balancers */
 #define CLUSTER_ID_BYTES      40
 
 struct network_mapping {
 	uint64_t said;
 	char from[NAME_BYTES_MAX], to[NAME_BYTES_MAX], test[NAME_BYTES_MAX];
 	bool keep_addresses;
+};
+
+struct balancer_mapping {
+	uint64_t said;
+	char name[NAME_BYTES_MAX], address[16];
 };
 
 struct recovery_plan_spec {
@@ -30,6 +36,9 @@ struct recovery_plan_spec {
 	char volumes[RECOVERY_VOLUMES_MAX][NAME_BYTES_MAX];
 	uint32_t n_networks;
 	struct network_mapping networks[RECOVERY_NETWORKS_MAX];
+	uint32_t n_sets, n_balancers;
+	char sets[RECOVERY_OBJECTS_MAX][NAME_BYTES_MAX];
+	struct balancer_mapping balancers[RECOVERY_OBJECTS_MAX];
 	usec_t interval, max_age, delay, timeout;
 	usec_t rpo; /* 0: no deltas are sent */
 	bool allow_unencrypted, test_snapshot;
@@ -44,6 +53,9 @@ struct recovery_plan_spec {
 
 /* [any] */
 bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *member);
+bool recovery_plan_has_set(const struct recovery_plan_spec *plan, const char *set);
+/* [any] That of the other site's @network. Its `to` is never empty. */
+struct network_mapping recovery_plan_mapping(const struct recovery_plan_spec *plan, const char *network);
 
 extern const struct kind recovery_plan_kind;
 

@@ -4,6 +4,7 @@
  * Objects keep their stored form, so a new kind or field needs no change here. */
 #include "features/backup/rebuild/rebuild.h"
 #include "store/rename.h"
+#include "store/site_notes.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -86,6 +87,7 @@ static void pack_kind(struct store *store, const char *kind, struct pack *p)
 {
 	struct resource_key key = resource_key(kind, "");
 	char next[1][NAME_BYTES_MAX];
+	struct site_note note;
 
 	while (store_resource_names(store, kind, key.name, next, 1) > 0) {
 		key = resource_key(kind, next[0]);
@@ -93,6 +95,10 @@ static void pack_kind(struct store *store, const char *kind, struct pack *p)
 		pack_part(store, &key, RESOURCE_SPEC, p);
 		pack_part(store, &key, RESOURCE_SECRET, p);
 		pack_part(store, &key, RESOURCE_STATUS, p);
+		if (store_site_note(store, kind, key.name, &note) && note.flags & NOTE_COPY)
+			pack_kv_bool(p, "is_copy", true);
+		if (note.flags & NOTE_DORMANT)
+			pack_kv_bool(p, "standby", true);
 		pack_key(p, "refs");
 		store_pack_references(store, &key, p);
 		pack_end(p);
@@ -127,12 +133,18 @@ static void pack_vm(const struct backups *b, const struct store_vm *vm, bool has
 	}
 	if (has_second_site || store_site_role(store, key.name) != SITE_ACTIVE)
 		pack_kv_bool(p, "second_site", true);
+	if (store_site_role(store, key.name) != SITE_ACTIVE)
+		pack_kv_bool(p, "standby", true);
 	(void)node_disks(b->config.node, vm, &n_disks);
 	if (n_disks > 0) {
 		pack_subject(b, key.name, vm->spec.uuid, p);
 	} else {
 		pack_kv_str(p, "kernel", vm->kernel_digest);
 		pack_kv_str(p, "initrd", vm->initrd_digest);
+	}
+	if (n_disks == 0 || store_level(store) >= FEATURE_SITE_NOTES) {
+		pack_key(p, "refs");
+		store_pack_references(store, &key, p);
 		definition_pack(&b->config, vm, &definition);
 		pack_bytes("definition", &definition, p);
 	}
@@ -159,6 +171,7 @@ static void pack_volumes(const struct backups *b, struct pack *p)
 
 	for (size_t i = 0; i < n; i++) {
 		char plan[NAME_BYTES_MAX];
+		struct buf definition = {0};
 		struct resource_key key = resource_key("volume", volumes[i].name);
 		struct backup_source source = subject_of_volume(b->config.store, &volumes[i]);
 
@@ -169,6 +182,9 @@ static void pack_volumes(const struct backups *b, struct pack *p)
 		    store_site_volume_role(b->config.store, key.name) != SITE_ACTIVE)
 			pack_kv_bool(p, "second_site", true);
 		pack_subject(b, source.vm, source.key.uuid, p);
+		if (store_level(b->config.store) >= FEATURE_SITE_NOTES)
+			definition_pack_volume(&b->config, &volumes[i], &definition);
+		pack_bytes("definition", &definition, p);
 		pack_end(p);
 	}
 }

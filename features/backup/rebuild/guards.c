@@ -3,7 +3,6 @@
  * configuration records both: `guards` is {vm: {NAME: protect}, volume: {NAME: protect}, isolated: {NAME: status}}. */
 #include "features/backup/rebuild/rebuild.h"
 
-#include <errno.h>
 #include <string.h>
 
 /* ---- recording ---- */
@@ -83,7 +82,7 @@ static void read_uuid(const struct msgpack_object *object, char ret[UUID_BYTES])
 	struct message_bin definition;
 	struct unpack u = {0};
 
-	if (unpack_bin(unpack_key(object, "definition"), &definition.p, &definition.n) &&
+	if (!unpack_key(object, "uuid") && unpack_bin(unpack_key(object, "definition"), &definition.p, &definition.n) &&
 	    unpack_open(&u, definition.p, definition.n) == 0)
 		object = u.root;
 	if (!unpack_str(unpack_key(object, "uuid"), ret, UUID_BYTES))
@@ -181,28 +180,38 @@ int guards_adopt(struct task *t, const struct opened_point *configuration, struc
 	struct adoption a = {configuration, time_of(point) > time_of(configuration), {.out = &encoded}};
 
 	pack_definition(&a, point->definition.root, t->spec.source.vm);
-	unpack_free(&point->definition);
-	buf_free(&point->encoded);
-	point->encoded = encoded;
-	if (unpack_open(&point->definition, encoded.data, encoded.len) < 0)
-		return err_set(&t->error, -EINVAL, "the point has no valid VM definition");
-	return 0;
+	return merge_replace(t, &encoded, point);
+}
+
+static int open_configuration(struct task *t, const char *id, struct opened_point *ret)
+{
+	const struct backup_job job = t->spec;
+	int rc;
+
+	t->spec.source = subject_of_configuration();
+	memcpy(t->spec.source.cluster, job.source.cluster, sizeof job.source.cluster);
+	memcpy(t->spec.source.key.target, job.configuration_target, sizeof job.configuration_target);
+	text_fit(t->spec.point, sizeof t->spec.point, id);
+	rc = point_open(t, ret);
+	t->spec = job;
+	return rc;
 }
 
 int guards_adopt_for_job(struct task *t, struct opened_point *point)
 {
 	const struct backup_job job = t->spec;
-	struct opened_point configuration;
+	struct opened_point configuration = {0};
 	int rc;
 
 	if (!job.configuration[0])
 		return 0;
-	t->spec.source = subject_of_configuration();
-	memcpy(t->spec.source.cluster, job.source.cluster, sizeof job.source.cluster);
-	memcpy(t->spec.source.key.target, job.configuration_target, sizeof job.configuration_target);
-	memcpy(t->spec.point, job.configuration, sizeof job.configuration);
-	rc = point_open(t, &configuration);
-	t->spec = job;
+	rc = job.definitions[0] ? open_configuration(t, job.definitions, &configuration) : 0;
+	if (rc == 0 && job.definitions[0])
+		rc = merge_definition(t, &configuration, point);
+	if (rc == 0 && strcmp(job.definitions, job.configuration) != 0) {
+		point_close(&configuration);
+		rc = open_configuration(t, job.configuration, &configuration);
+	}
 	if (rc == 0)
 		rc = guards_adopt(t, &configuration, point);
 	point_close(&configuration);

@@ -86,24 +86,40 @@ static int conclude_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* One failure does not keep the other VMs from running. */
+/* Of equal ones, the first. */
+static struct rebuild_item *most_urgent(const struct rebuild *r)
+{
+	struct rebuild_item *best = NULL;
+
+	for (struct rebuild_item *item = r->items; item < r->items + r->n_items; item++)
+		if ((item->stage == STAGE_DATA || item->priority > 0) && item->action == REBUILD_RESTORE &&
+		    !item->is_visited && (!best || item->priority > best->priority))
+			best = item;
+	return best;
+}
+
+/* One failure does not keep the other VMs from running. An image has the priority of the VMs that need it,
+ * and precedes them in the configuration. */
 static int restore_data(struct rebuild *r)
 {
+	struct rebuild_item *item;
 	int rc = survey_points(r);
 
 	if (rc < 0)
 		return rc;
-	restore_stage(r, STAGE_IMAGES);
-	restore_stage(r, STAGE_DATA);
+	while (!r->task->control.cancel && (item = most_urgent(r)))
+		objects_restore(r, item);
 	rc = backup_jobs_await(r->task, BACKUP_JOB_RESTORE, 0);
 	if (rc == 0)
 		rc = task_call(r->task, conclude_cb, r);
+	if (rc == 0)
+		restore_stage(r, STAGE_IMAGES);
 	return rc < 0 ? rc : check_blocked(r);
 }
 
 int rebuild_run(struct task *t)
 {
-	struct rebuild r = {t, .request = t->spec};
+	struct rebuild r = {t, .request = t->spec, .restore = objects_restore_one};
 	int rc = backup_jobs_await(t, BACKUP_JOB_RESTORE, 0); /* those of an earlier attempt */
 
 	if (rc == 0)
@@ -120,7 +136,8 @@ int rebuild_run(struct task *t)
 		rc = check_blocked(&r);
 	}
 	for (size_t i = 0; i < r.n_items; i++)
-		if (r.items[i].reason[0] && (r.items[i].action == REBUILD_KEEP || r.items[i].action == REBUILD_BLOCKED))
+		if (r.items[i].reason[0] &&
+		    (r.items[i].action == REBUILD_KEEP || r.items[i].action == REBUILD_BLOCKED || !r.items[i].object))
 			task_warn(t, "%s %s: %s", r.items[i].key.kind, r.items[i].key.name, r.items[i].reason);
 	survey_close(&r);
 	return rc;

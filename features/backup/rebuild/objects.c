@@ -16,19 +16,29 @@ static void restore_named(struct rebuild *r, const char *kind, const struct msgp
 		objects_restore(r, survey_find(r, resource_key(kind, text)));
 }
 
+/* The VM attaches the disks that come from other points than its own. */
+static void restore_disks(struct rebuild *r, const struct rebuild_item *item)
+{
+	const struct msgpack_object *disks = unpack_key(unpack_key(item->definition.root, "vm"), "disks");
+
+	for (size_t i = 0; item->disks[i]; i++)
+		if (item->disks[i] == DISK_RESTORED)
+			restore_named(r, "volume", unpack_key(unpack_at(disks, i), "volume"));
+}
+
 /* A reference to an image need not be valid, and the image may need the project that refers to it. */
 static void restore_needs(struct rebuild *r, const struct rebuild_item *item)
 {
-	const struct msgpack_object *refs = unpack_key(item->object, "refs");
-	char kind[NAME_BYTES_MAX];
+	struct resource_key key;
 
 	if (!definition_has_text(item->object, "project", PROJECT_DEFAULT))
 		restore_named(r, PROJECT_KIND, unpack_key(item->object, "project"));
 	restore_named(r, REBUILD_FILE, unpack_key(item->object, "kernel"));
 	restore_named(r, REBUILD_FILE, unpack_key(item->object, "initrd"));
-	for (size_t i = 0; unpack_str(unpack_at(unpack_at(refs, i), 0), kind, sizeof kind); i++)
-		if (strcmp(kind, "image") != 0)
-			restore_named(r, kind, unpack_at(unpack_at(refs, i), 1));
+	for (size_t i = 0; survey_reference(item, i, &key); i++)
+		if (strcmp(key.kind, "image") != 0)
+			objects_restore(r, survey_find(r, key));
+	restore_disks(r, item);
 }
 
 /* ---- definitions ---- */
@@ -41,13 +51,6 @@ static void add_status(const struct rebuild_item *item, struct resource_key owne
 			       ret);
 }
 
-static const struct msgpack_object *open_part(const struct rebuild_item *item, const char *key, struct unpack *u)
-{
-	struct message_bin part = survey_part(item, key);
-
-	return part.n > 0 && unpack_open(u, part.p, part.n) == 0 ? u->root : NULL;
-}
-
 static void add_amended_status(const struct kind_ops *ops, const struct rebuild_item *item, struct buf *ret)
 {
 	void *spec = xcalloc(1, ops->kind->size);
@@ -55,8 +58,8 @@ static void add_amended_status(const struct kind_ops *ops, const struct rebuild_
 	struct buf status = {0};
 
 	memcpy(kind_spec_name(ops->kind, spec), item->key.name, sizeof item->key.name);
-	note_read(ops->kind, open_part(item, "spec", &fields), spec);
-	ops->restore_status(spec, open_part(item, "status", &old), &status);
+	note_read(ops->kind, survey_open_part(item, "spec", &fields), spec);
+	ops->restore_status(spec, survey_open_part(item, "status", &old), &status);
 	add_status(item, (struct resource_key){0}, (struct message_bin){status.data, status.len}, ret);
 	buf_free(&status);
 	unpack_free(&old);
@@ -64,21 +67,33 @@ static void add_amended_status(const struct kind_ops *ops, const struct rebuild_
 	free(spec);
 }
 
+void objects_add_put(const struct rebuild_item *item, struct message_bin spec, const struct buf *refs, struct buf *ret)
+{
+	struct command_resource_put put = {item->key, .spec = spec, .secret = survey_part(item, "secret"),
+					   .refs = {refs->data, refs->len}};
+
+	(void)unpack_str(unpack_key(item->object, "project"), put.project, sizeof put.project);
+	message_encode(&command_resource_put_type, &put, ret);
+}
+
+int objects_apply(struct task *t, const struct buf *documents, const char *project, const struct buf *commands)
+{
+	return task_change(t, "backup.apply",
+			   ARGS(ARG_BIN("commands", commands->data, commands->len), ARG_PACKED("documents", documents),
+				ARG_STR("into", project)));
+}
+
 /* A set gets its members in the entry that creates it. The status of most kinds describes the lost nodes. */
 static void add_definition(const struct rebuild *r, const struct rebuild_item *item, struct buf *ret)
 {
-	struct command_resource_put put = {item->key, .spec = survey_part(item, "spec"),
-					   .secret = survey_part(item, "secret")};
 	const struct kind_ops *ops = kind_ops_named(item->key.kind);
 	bool is_set = strcmp(item->key.kind, BACKUP_SET_KIND) == 0;
 	struct buf refs = {0};
 
-	(void)unpack_str(unpack_key(item->object, "project"), put.project, sizeof put.project);
 	if (unpack_key(item->object, "refs"))
 		unpack_copy(unpack_key(item->object, "refs"), &refs);
-	put.refs = (struct message_bin){refs.data, refs.len};
 	message_encode(&command_resource_expect_type, &(struct command_resource_expect){.key = item->key}, ret);
-	message_encode(&command_resource_put_type, &put, ret);
+	objects_add_put(item, survey_part(item, "spec"), &refs, ret);
 	buf_free(&refs);
 	if (ops && ops->restore_status)
 		add_amended_status(ops, item, ret);
@@ -90,7 +105,39 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 			add_status(&r->items[i], item->key, survey_part(&r->items[i], "status"), ret);
 }
 
-static int define_diskless(const struct rebuild *r, const struct rebuild_item *item)
+static int count_nodes_cb(struct task *t, void *changes)
+{
+	struct store_node nodes[NODES_MAX];
+
+	((struct definition_changes *)changes)->nodes = store_hosts(t->backups->config.store, nodes, NODES_MAX);
+	return 0;
+}
+
+static int create_blank(struct task *t, const struct rebuild_item *item, const struct opened_point *point,
+			struct definition_changes *changes)
+{
+	struct buf documents = {0}, images = {0}, commands = {0};
+	struct pack p = {.out = &documents};
+	char project[NAME_BYTES_MAX] = "";
+	int rc = task_call(t, count_nodes_cb, changes);
+
+	(void)unpack_str(unpack_key(item->object, "project"), project, sizeof project);
+	message_encode(&command_resource_expect_type, &(struct command_resource_expect){.key = item->key}, &commands);
+	pack_array(&p);
+	if (rc == 0)
+		rc = definition_restore(point->definition.root, changes, &p, &(struct command_restore_begin){0},
+					&images, &t->error);
+	pack_end(&p);
+	if (rc == 0)
+		rc = objects_apply(t, &documents, project, &commands);
+	buf_free(&documents);
+	buf_free(&images);
+	buf_free(&commands);
+	return rc;
+}
+
+/* A VM without disks, or a volume that backups leave out. */
+static int define_without_data(const struct rebuild *r, const struct rebuild_item *item)
 {
 	struct task *t = r->task;
 	struct definition_changes changes = {.name = "", .network = ""};
@@ -104,7 +151,8 @@ static int define_diskless(const struct rebuild *r, const struct rebuild_item *i
 	if (rc == 0)
 		rc = conflicts_find(t, &point, &changes);
 	if (rc == 0)
-		rc = restore_define(t, &point, &changes, &(struct buf){0});
+		rc = survey_is(item, "volume") ? create_blank(t, item, &point, &changes)
+					       : restore_define(t, &point, &changes, &(struct buf){0});
 	point_close(&point);
 	return rc;
 }
@@ -172,7 +220,7 @@ static int add_file(struct task *t, const struct rebuild_item *item, struct buf 
 	return rc;
 }
 
-static int restore(struct rebuild *r, struct rebuild_item *item)
+int objects_restore_one(struct rebuild *r, struct rebuild_item *item)
 {
 	struct task *t = r->task;
 	struct buf commands = {0};
@@ -184,9 +232,15 @@ static int restore(struct rebuild *r, struct rebuild_item *item)
 		memcpy(t->spec.configuration, item->guards->id, sizeof t->spec.configuration);
 		memcpy(t->spec.configuration_target, r->request.source.key.target, sizeof t->spec.configuration_target);
 	}
+	if (item->disks[0]) {
+		memcpy(t->spec.definitions, r->request.point, sizeof t->spec.definitions);
+		memcpy(t->spec.disks, item->disks, sizeof t->spec.disks);
+	}
+	if (strchr(item->disks, DISK_RESTORED) && backup_jobs_await(t, BACKUP_JOB_RESTORE, 0) < 0)
+		return t->error.code;
 	if (item->stage == STAGE_DATA)
 		return item->point.id[0] ? backup_job_start(t, BACKUP_JOB_RESTORE, &t->spec, item->job)
-					 : define_diskless(r, item);
+					 : define_without_data(r, item);
 	if (unpack_key(item->object, "digest"))
 		rc = add_file(t, item, &commands);
 	else
@@ -203,7 +257,7 @@ void objects_restore(struct rebuild *r, struct rebuild_item *item)
 		return;
 	item->is_visited = true;
 	restore_needs(r, item);
-	if (restore(r, item) < 0)
+	if (r->restore(r, item) < 0)
 		survey_decide(item, REBUILD_BLOCKED, r->task->error.text);
 	else if (!item->job[0])
 		survey_decide(item, REBUILD_KEEP, "");

@@ -50,9 +50,60 @@ struct message_bin survey_part(const struct rebuild_item *item, const char *key)
 	return is_valid ? part : (struct message_bin){0};
 }
 
+const struct msgpack_object *survey_open_part(const struct rebuild_item *item, const char *key, struct unpack *u)
+{
+	struct message_bin part = survey_part(item, key);
+
+	return part.n > 0 && unpack_open(u, part.p, part.n) == 0 ? u->root : NULL;
+}
+
+bool survey_is(const struct rebuild_item *item, const char *kind)
+{
+	return strcmp(item->key.kind, kind) == 0;
+}
+
+bool survey_reference(const struct rebuild_item *item, size_t i, struct resource_key *ret)
+{
+	const struct msgpack_object *ref = unpack_at(unpack_key(item->object, "refs"), i);
+
+	return unpack_str(unpack_at(ref, 0), ret->kind, sizeof ret->kind) &&
+	       unpack_str(unpack_at(ref, 1), ret->name, sizeof ret->name);
+}
+
+bool survey_selects(const struct msgpack_object *spec, const struct msgpack_object *vm)
+{
+	const struct msgpack_object *selector = unpack_key(spec, "match-labels"), *key, *value;
+	char name[NAME_BYTES_MAX], text[NAME_BYTES_MAX];
+
+	for (size_t i = 0; unpack_pair(selector, i, &key, &value); i++)
+		if (!unpack_str(key, name, sizeof name) || !unpack_str(value, text, sizeof text) ||
+		    !definition_has_text(unpack_key(vm, "labels"), name, text))
+			return false;
+	return unpack_count(selector) > 0;
+}
+
+bool survey_serves(const struct rebuild *r, const struct rebuild_item *item,
+		   bool (*counts)(const struct rebuild *r, const struct rebuild_item *vm))
+{
+	char project[NAME_BYTES_MAX] = "";
+	bool is_set = survey_is(item, BACKUP_SET_KIND), serves = false;
+	struct unpack u = {0};
+
+	if (!is_set && !(survey_is(item, REBUILD_BALANCER) && survey_open_part(item, "spec", &u)))
+		return false;
+	(void)unpack_str(unpack_key(item->object, "project"), project, sizeof project);
+	for (const struct rebuild_item *vm = r->items; !serves && vm < r->items + r->n_items; vm++)
+		serves = definition_has_text(vm->object, "project", project) &&
+			 (is_set ? definition_has_text(vm->object, "set", item->key.name)
+				 : survey_selects(u.root, unpack_key(vm->definition.root, "vm"))) &&
+			 counts(r, vm);
+	unpack_free(&u);
+	return serves;
+}
+
 /* ---- this cluster ---- */
 
-static bool exists(struct store *store, const struct resource_key *key)
+bool survey_exists(struct store *store, const struct resource_key *key)
 {
 	char found[DIGEST_BYTES_MAX];
 
@@ -77,7 +128,7 @@ static bool is_namesake(struct store *store, const struct rebuild_item *item)
 
 struct clash {
 	struct network_spec wanted, other;
-	bool is_found;
+	bool by_number, is_found;
 };
 
 static void read_network(struct message_bin spec, struct network_spec *ret)
@@ -96,12 +147,13 @@ static void clash_cb(void *ctx, const struct resource_key *key KEDGE_UNUSED,
 
 	read_network(spec, &c->other);
 	if (lan_subnet(c->wanted.subnet, &first[0], &last[0]) && lan_subnet(c->other.subnet, &first[1], &last[1]))
-		c->is_found |= c->wanted.number == c->other.number || (first[0] <= last[1] && first[1] <= last[0]);
+		c->is_found |= (c->by_number && c->wanted.number == c->other.number) ||
+			       (first[0] <= last[1] && first[1] <= last[0]);
 }
 
-static bool has_clash(struct store *store, const struct rebuild_item *item)
+bool survey_has_clash(struct store *store, const struct rebuild_item *item, bool by_number)
 {
-	struct clash c = {0};
+	struct clash c = {.by_number = by_number};
 
 	read_network(survey_part(item, "spec"), &c.wanted);
 	store_resources_since(store, "network", 0, clash_cb, &c);
@@ -149,7 +201,7 @@ static void judge(const struct rebuild *r, struct store *store, struct rebuild_i
 		survey_decide(
 			item, REBUILD_BLOCKED,
 			"another one has its name, and may have newer data; rename that VM, or use an empty cluster");
-	else if (exists(store, &item->key))
+	else if (survey_exists(store, &item->key))
 		survey_decide(item, REBUILD_KEEP, "");
 	else if (gives_access(ops) && !r->request.with_access)
 		survey_decide(item, REBUILD_WITHHOLD, "gives access that may have been revoked; add --restore-access");
@@ -158,12 +210,30 @@ static void judge(const struct rebuild *r, struct store *store, struct rebuild_i
 			      is_isolated(item)
 				      ? "was isolated, but its standby is not; use kedge restore --network none"
 				      : "the second site may be running it; fail back, or use kedge restore");
-	else if (strcmp(item->key.kind, "network") == 0 && has_clash(store, item))
+	else if (strcmp(item->key.kind, "network") == 0 && survey_has_clash(store, item, true))
 		survey_decide(item, REBUILD_BLOCKED, "another managed network has its number or subnet; delete that");
 	else if (is_isolated(item) && !r->restores_guards)
 		survey_decide(item, REBUILD_BLOCKED, "would lose its isolation; finish the upgrade of this cluster");
 	else
 		survey_decide(item, REBUILD_RESTORE, note_of(r, item, ops));
+}
+
+static bool is_withheld(const struct rebuild *r KEDGE_UNUSED, const struct rebuild_item *vm)
+{
+	return vm->action == REBUILD_WITHHOLD;
+}
+
+static bool returns(const struct rebuild *r, const struct rebuild_item *vm)
+{
+	return !is_withheld(r, vm);
+}
+
+/* A set would replace its members by blank ones, and a load balancer would claim an address that may be in use. */
+static bool is_at_second_site(const struct rebuild *r, const struct rebuild_item *item)
+{
+	return unpack_key(item->object, "standby") ||
+	       (survey_serves(r, item, is_withheld) &&
+		(survey_is(item, BACKUP_SET_KIND) || !survey_serves(r, item, returns)));
 }
 
 static int judge_cb(struct task *t, void *arg)
@@ -180,18 +250,21 @@ static int judge_cb(struct task *t, void *arg)
 		store_level(store) >= FEATURE_EVIDENCE;
 	for (size_t i = 0; i < r->n_items; i++)
 		judge(r, store, &r->items[i]);
+	for (size_t i = 0; i < r->n_items; i++)
+		if (r->items[i].action == REBUILD_RESTORE && is_at_second_site(r, &r->items[i]))
+			survey_decide(&r->items[i], REBUILD_WITHHOLD,
+				      "the second site may be running its VMs; fail back, or restore them and repeat "
+				      "the rebuild");
 	return 0;
 }
 
-int survey_open(struct rebuild *r)
+int survey_read(struct rebuild *r)
 {
 	const struct msgpack_object *objects;
 	int rc;
 
 	r->task->spec = r->request;
 	rc = point_open(r->task, &r->configuration);
-	if (rc == 0)
-		rc = guards_open(r);
 	if (rc < 0)
 		return rc;
 	objects = unpack_key(r->configuration.definition.root, "objects");
@@ -206,15 +279,28 @@ int survey_open(struct rebuild *r)
 		if (!name_is_valid(item->key.kind) || !name_is_valid(item->key.name))
 			return err_set(&r->task->error, -EINVAL, "the point has no valid configuration");
 		item->stage = stage_of(item->key.kind, kind_ops_named(item->key.kind));
-		item->guards = guards_choose(r, item);
+		(void)survey_open_part(item, "definition", &item->definition);
 	}
-	return task_call(r->task, judge_cb, r);
+	return 0;
+}
+
+int survey_open(struct rebuild *r)
+{
+	int rc = survey_read(r);
+
+	if (rc == 0)
+		rc = guards_open(r);
+	for (size_t i = 0; rc == 0 && i < r->n_items; i++)
+		r->items[i].guards = guards_choose(r, &r->items[i]);
+	return rc < 0 ? rc : task_call(r->task, judge_cb, r);
 }
 
 void survey_close(struct rebuild *r)
 {
 	point_close(&r->configuration);
 	point_close(&r->newest);
+	for (size_t i = 0; i < r->n_items; i++)
+		unpack_free(&r->items[i].definition);
 	free(r->items);
 }
 
@@ -258,7 +344,7 @@ static int look_in(const struct rebuild *r, struct rebuild_item *item, const cha
 }
 
 /* A renamed VM's repository may have a former name. The lost cluster may have called the target something else. */
-static int look_at(const struct rebuild *r, struct rebuild_item *item, const char *target)
+int survey_look_at(const struct rebuild *r, struct rebuild_item *item, const char *target)
 {
 	const struct msgpack_object *directories = unpack_key(item->object, "directories"), *key, *directory;
 	int rc = look_in(r, item, target, unpack_key(directories, target));
@@ -274,16 +360,17 @@ static int look_at(const struct rebuild *r, struct rebuild_item *item, const cha
 static void choose_point(const struct rebuild *r, struct rebuild_item *item)
 {
 	const struct msgpack_object *targets = unpack_key(item->object, "targets");
-	int rc = look_at(r, item, r->request.source.key.target);
+	int rc = survey_look_at(r, item, r->request.source.key.target);
 	char target[NAME_BYTES_MAX];
 
 	for (size_t i = 0; rc == PROTO_E_NOT_FOUND && unpack_str(unpack_at(targets, i), target, sizeof target); i++) {
 		if (is_defined(r, target))
-			rc = look_at(r, item, target);
+			rc = survey_look_at(r, item, target);
 		else if (!r->task->job.id[0])
 			rc = err_set(&r->task->error, -EINPROGRESS, "not checked: its target '%s' is not defined yet",
 				     target);
 	}
+	item->has_no_point = rc == PROTO_E_NOT_FOUND;
 	if (rc == PROTO_E_NOT_FOUND && unpack_count(targets) == 0)
 		survey_decide(item, REBUILD_LOST,
 			      unpack_key(item->object, "set") ? "never backed up; its set creates a new member"
@@ -320,7 +407,7 @@ int survey_points(struct rebuild *r)
 			survey_decide(item, REBUILD_LOST, "its boot files were never backed up; apply its file");
 		rc = task_sleep(r->task, 0);
 	}
-	return rc;
+	return rc < 0 ? rc : disks_survey(r);
 }
 
 /* ---- the dry run ---- */

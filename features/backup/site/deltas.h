@@ -11,7 +11,6 @@
 #define DELTAS_ENDED        UINT32_MAX       /* as its number: no delta of the chain follows the point */
 #define DELTAS_PER_RPO      5
 #define DELTAS_PATIENCE_SEC 10
-#define CALL_YES            (CALL_AGAIN + 1) /* from a task_function that answers a question */
 
 struct pass;
 

@@ -4,6 +4,7 @@
 
 #include "features/backup/site/channel.h"
 #include "features/backup/site/lag.h"
+#include "features/backup/site/objects.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -33,6 +34,7 @@ void site_find_obstacles(const struct backups *b, const struct recovery_plan_spe
 	struct scheduler_view view;
 	struct scheduler_vm *vms;
 	size_t n = plan->n_members;
+	char lack[REASON_BYTES_MAX];
 	bool has_any = false;
 
 	*ret = (struct site_obstacles){0};
@@ -50,8 +52,11 @@ void site_find_obstacles(const struct backups *b, const struct recovery_plan_spe
 			vms[standbys[i]].run = true;
 	forecast = xrealloc(NULL, sizeof *forecast);
 	scheduler_forecast(&view, forecast);
+	outlook_find_obstacle(b, plan, lack);
 	for (size_t i = 0; i < n; i++)
-		if (standbys[i] >= 0)
+		if (standbys[i] >= 0 && lack[0])
+			memcpy(ret->of[i], lack, sizeof lack);
+		else if (standbys[i] >= 0)
 			scheduler_explain(&forecast->view, (size_t)standbys[i], ret->of[i]);
 	free(forecast);
 	free(vms);

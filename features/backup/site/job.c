@@ -2,6 +2,7 @@
  * The jobs that move a recovery plan between the sites. Each step follows from the rows, so a job can be repeated. */
 #include "features/backup/site/internal.h"
 
+#include "features/backup/site/objects.h"
 #include "features/backup/site/stall.h"
 
 #include <errno.h>
@@ -19,7 +20,8 @@ struct move {
 	size_t member;
 	const char *vm; /* that member of the plan, which the following describe */
 	struct site_view view;
-	bool is_wanted, is_running, leads;
+	bool is_wanted, is_running, leads, has_notes;
+	uint64_t fate; /* fate_in_job() */
 	struct site_stall stall;
 	usec_t unhindered; /* when it last had no stall */
 	bool has_waited;   /* for the stall of a member, while the passes of the others had the same time */
@@ -91,6 +93,8 @@ static int look_cb(struct task *t, void *arg)
 		node_vm_status(config->node, vm, state, m->reason);
 	m->is_wanted = vm && vm->spec.run;
 	m->is_running = strcmp(state, "running") == 0;
+	m->has_notes = store_level(config->store) >= FEATURE_SITE_NOTES;
+	m->fate = fate_in_job(config->store, &m->view.row, &t->spec);
 	m->leads = node_leads(config->node);
 	site_find_stall(config->store, config->node, &m->view, &m->stall);
 	if (!m->stall.is_certain)
@@ -172,6 +176,11 @@ static int check(struct move *m)
 	return site_check_action(&m->view, &m->task->spec, &m->task->error) < 0 ? -EINVAL : 0;
 }
 
+static bool reads_target(const struct move *m)
+{
+	return m->action != SITE_HAND_OVER && m->action != SITE_KEEP_LOCAL && m->action != SITE_FAIL_OVER_WITHOUT_SYNC;
+}
+
 static bool is_standby(const struct move *m)
 {
 	return !m->view.exists || m->view.row.role == SITE_STANDBY;
@@ -243,7 +252,23 @@ static int ask_all(struct move *m, int (*asks)(struct move *m))
 	return rc < 0 ? rc : for_each(m, false, await_answer);
 }
 
+/* The plan follows the names. */
+static int follow_names(struct move *m)
+{
+	int rc = m->n_left == 0 ? names_follow(m->task) : 0;
+
+	m->vm = NULL;
+	return rc < 0 || m->n_left > 0 ? rc : look(m);
+}
+
 /* ---- starting ---- */
+
+static bool may_start(const struct move *m)
+{
+	if (m->fate && !m->task->spec.no_start)
+		task_warn(m->task, "VM '%s' was not started, because it was %s", m->vm, fate_name(m->fate));
+	return !m->fate && !m->task->spec.no_start;
+}
 
 static int decide_record(struct move *m, struct command_site_put *put, struct buf *ret)
 {
@@ -290,10 +315,8 @@ static int await_start(struct move *m)
 	return rc < 0 || m->member + 1 == m->plan.n_members ? rc : task_sleep(m->task, m->plan.delay);
 }
 
-static int start_all(struct move *m, int (*start)(struct move *m))
+static int conclude(struct move *m, int rc)
 {
-	int rc = for_each(m, false, start);
-
 	if (rc == 0 && m->late.code)
 		m->task->error = m->late;
 	return rc < 0 ? rc : m->late.code;
@@ -310,6 +333,7 @@ static int ask_copy(struct move *m)
 
 static int decide_leave(struct move *m, struct command_site_put *put, struct buf *ret)
 {
+	struct site_note note = {NOTE_POINT, .flags = m->is_wanted ? 0 : NOTE_STOPPED};
 	struct site_vm *row = &put->row;
 
 	if (!m->view.exists || row->role != SITE_ACTIVE)
@@ -323,6 +347,9 @@ static int decide_leave(struct move *m, struct command_site_put *put, struct buf
 	row->point[0] = row->error[0] = '\0';
 	(void)snprintf(row->snapshot, sizeof row->snapshot, "handover-%llu-%llu", (unsigned long long)row->term,
 		       (unsigned long long)(row->since / USEC_PER_SEC));
+	text_fit(note.subject, sizeof note.subject, row->uuid);
+	if (m->has_notes && !site_is_volume(m->vm))
+		site_note_put(&note, ret);
 	if (m->is_wanted)
 		want(m, false, false, ret);
 	return 0;
@@ -345,12 +372,16 @@ static int ask_release(struct move *m)
 /* A point of the running VMs proves that the target works, and keeps the final point small. */
 static int hand_over(struct move *m)
 {
-	int rc = ask_all(m, ask_copy);
+	int rc = carriers_publish(m->task, m->plan.target);
 
+	if (rc == 0)
+		rc = ask_all(m, ask_copy);
 	if (rc == -EINVAL)
 		return err_wrap(&m->task->error, rc, "no VM was stopped");
 	if (rc == 0)
 		rc = for_each(m, true, leave);
+	if (rc == 0)
+		rc = dormant_hand_over(m->task, &m->plan);
 	if (rc == 0)
 		rc = ask_all(m, ask_release);
 	return rc == -EINVAL ? err_wrap(&m->task->error, rc, "the VMs stay stopped; repeat the handover") : rc;
@@ -385,7 +416,7 @@ static int ask_test(struct move *m)
 
 static int decide_start_test(struct move *m, struct command_site_put *put, struct buf *ret)
 {
-	if (m->view.state != SITE_IS_TESTING || m->is_wanted || (m->task->spec.no_start && !site_is_volume(m->vm)))
+	if (m->view.state != SITE_IS_TESTING || m->is_wanted || (!site_is_volume(m->vm) && !may_start(m)))
 		return 1;
 	put->row.since = clock_cluster();
 	want(m, true, false, ret);
@@ -405,14 +436,21 @@ static int begin_test(struct move *m)
 
 	if (rc == 0)
 		rc = ask_all(m, ask_test);
-	return rc < 0 ? rc : start_all(m, start_test);
+	return rc < 0 ? rc : conclude(m, for_each(m, false, start_test));
+}
+
+static int sync_all(struct move *m)
+{
+	int rc = ask_all(m, ask_sync);
+
+	return rc < 0 ? rc : follow_names(m);
 }
 
 static int end_test(struct move *m)
 {
 	int rc = for_each(m, true, stop_test);
 
-	return rc < 0 ? rc : ask_all(m, ask_sync);
+	return rc < 0 ? rc : sync_all(m);
 }
 
 /* ---- failover (S5) ---- */
@@ -479,7 +517,9 @@ static int decide_activate(struct move *m, struct command_site_put *put, struct 
 	row->is_own = true;
 	row->is_released = false;
 	row->point[0] = row->error[0] = '\0';
-	if (!m->task->spec.no_start && !m->is_wanted)
+	if (m->fate & NOTE_ISOLATED && !m->view.is_isolated)
+		fate_isolate(m->vm, ret);
+	if (!m->is_wanted && may_start(m))
 		want(m, true, false, ret);
 	return 0;
 }
@@ -489,7 +529,19 @@ static int activate(struct move *m)
 	bool was_adopted = m->view.state == SITE_IS_ACTIVE && m->view.row.term == 0;
 	int rc = change(m, decide_activate);
 
+	if (rc == 0)
+		rc = dormant_wake(m->task, &m->plan, false);
 	return rc < 0 || was_adopted ? rc : await_start(m);
+}
+
+/* What the plan could not carry makes the failover incomplete. */
+static int activate_all(struct move *m)
+{
+	int rc = for_each(m, false, activate);
+
+	if (rc == 0)
+		rc = dormant_wake(m->task, &m->plan, true);
+	return rc < 0 || m->late.code ? conclude(m, rc) : carriers_check(m->task);
 }
 
 static int fail_over(struct move *m)
@@ -499,12 +551,14 @@ static int fail_over(struct move *m)
 	m->is_partial = m->action == SITE_FAIL_OVER_UNPLANNED || m->action == SITE_FAIL_OVER_WITHOUT_SYNC;
 	if (rc == 0)
 		rc = ask_all(m, ask_for_failover);
+	if (rc == 0 && reads_target(m))
+		rc = follow_names(m);
 	if (rc == 0)
 		rc = for_each(m, false, check);
 	if (rc == 0)
 		rc = for_each(m, false, check_ready);
 	if (rc == 0)
-		rc = start_all(m, activate);
+		rc = activate_all(m);
 	if (rc == -EINVAL && m->n_left > 0 && m->n_left < m->plan.n_members)
 		return err_wrap(&m->task->error, rc, "%zu of %u %s were left behind (kedge site vms)", m->n_left,
 				m->plan.n_members, m->plan.n_volumes ? "members" : "VMs");
@@ -513,8 +567,10 @@ static int fail_over(struct move *m)
 
 static int run(struct move *m)
 {
-	int rc = look(m);
+	int rc = carriers_await(m->task, reads_target(m));
 
+	if (rc == 0)
+		rc = reads_target(m) ? follow_names(m) : look(m);
 	if (rc == 0)
 		rc = for_each(m, false, check);
 	if (rc < 0)
@@ -522,7 +578,7 @@ static int run(struct move *m)
 	if (m->action == SITE_HAND_OVER)
 		return hand_over(m);
 	if (m->action == SITE_SYNC)
-		return ask_all(m, ask_sync);
+		return sync_all(m);
 	if (m->action == SITE_BEGIN_TEST)
 		return begin_test(m);
 	return m->action == SITE_END_TEST ? end_test(m) : fail_over(m);

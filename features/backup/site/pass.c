@@ -3,6 +3,7 @@
 #include "features/backup/site/internal.h"
 
 #include "features/backup/site/deltas.h"
+#include "features/backup/site/objects.h"
 #include "features/backup/subject.h"
 
 #include <errno.h>
@@ -12,6 +13,7 @@
 
 #define PATIENCE_SEC 10 /* of listings, for which a failover may be waiting */
 #define RETRY_FOR    (15 * USEC_PER_SEC)
+#define PATIENT_FOR  (8 * USEC_PER_SEC)
 #define RETRY_AFTER  (500 * USEC_PER_MS)
 
 uint64_t site_random(void)
@@ -20,6 +22,22 @@ uint64_t site_random(void)
 }
 
 /* ---- the row ---- */
+
+static void read_notes(struct store *store, struct pass *p)
+{
+	struct site_note note = {0};
+	struct store_volume v;
+
+	if (site_is_volume(p->row.vm)) {
+		p->is_leftover = store_site_volume(store, p->row.vm, &v) &&
+				 store_site_note(store, NOTE_LEFTOVER, v.id, &note) && !skipped_volume(store, &v);
+		return;
+	}
+	while (store_site_note_next(store, NOTE_PEER, &note))
+		if (strcmp(note.plan, p->plan.name) == 0 && !(note.flags & (NOTE_DELETED | NOTE_REPLACED)) &&
+		    strcmp(p->view.exists ? note.subject : note.vm, p->view.exists ? p->row.uuid : p->row.vm) == 0)
+			text_fit(p->configured, sizeof p->configured, note.subject);
+}
 
 static int load_cb(struct task *t, void *arg)
 {
@@ -39,6 +57,7 @@ static int load_cb(struct task *t, void *arg)
 	site_plans_free(&plans);
 	p->primary = site_node(config->store, config->node, t->job.object);
 	p->row = p->view.row;
+	read_notes(config->store, p);
 	store_site_vm(config->store, t->job.object, &p->view.row);
 	return plan ? 0 : task_cancelled(t);
 }
@@ -123,6 +142,33 @@ static int identify(struct pass *p, const struct repository_point *last, char re
 	return rc;
 }
 
+/* The path of a VM's repository may have a former name. Only its newest point has the present one. */
+static bool is_candidate(const struct pass *p, const struct backup_source *source)
+{
+	if (site_is_volume(p->row.vm) || subject_kind(source->key.uuid) != SUBJECT_VM)
+		return has_name(p, source);
+	if (p->configured[0])
+		return strcmp(p->configured, source->key.uuid) == 0;
+	return !p->view.exists || is_member(p, source->key.uuid) || has_name(p, source);
+}
+
+static bool counts(const struct pass *p, const struct repository_point *last, const char *identity)
+{
+	if (last->time < p->newest.time)
+		return false;
+	return is_member(p, identity) || p->configured[0] || p->is_leftover ||
+	       (last->time >= p->row.since && (site_is_volume(p->row.vm) || strcmp(last->vm, p->row.vm) == 0));
+}
+
+/* A bucket with versions still lists the path of a deleted repository. */
+static bool may_ignore(const struct pass *p, const struct operation *op, const struct backup_source *source)
+{
+	if (is_member(p, source->key.uuid))
+		return false;
+	return op->result.outcome == REPOSITORY_NOT_FOUND ||
+	       (op->task->error.code == -EINVAL && !p->configured[0] && !has_name(p, source));
+}
+
 /* Of the repositories of several members that have had the name, the one with the newest point counts. */
 static int consider_repository(struct pass *p, const char *directory, struct backup_source *ret)
 {
@@ -133,18 +179,18 @@ static int consider_repository(struct pass *p, const char *directory, struct bac
 	int rc;
 
 	(void)snprintf(path, sizeof path, "%.39s/%.255s", p->plan.peer, directory);
-	if (!backup_path_parse(path, source) || !has_name(p, source))
+	if (!backup_path_parse(path, source) || !is_candidate(p, source))
 		return 0;
 	rc = operation_run(&op);
-	if (op.result.outcome == REPOSITORY_NOT_FOUND && !is_member(p, source->key.uuid))
-		rc = 0; /* a bucket with versions still lists the path of a deleted repository */
+	if (rc < 0 && may_ignore(p, &op, source))
+		rc = 0;
 	while (op.n_points > 0 && catalog_is_discarded(&op.points[op.n_points - 1]))
 		op.n_points--;
 	if (rc == 0 && op.n_points > 0) {
 		const struct repository_point *last = &op.points[op.n_points - 1];
 
 		rc = identify(p, last, identity);
-		if (rc == 0 && (is_member(p, identity) || last->time >= p->row.since) && last->time >= p->newest.time) {
+		if (rc == 0 && counts(p, last, identity)) {
 			p->newest = *last;
 			memcpy(p->identity, identity, sizeof p->identity);
 			*ret = *source;
@@ -170,11 +216,13 @@ static int find_newest(struct pass *p)
 		rc = consider_repository(p, op.entries[i].name, &found);
 	operation_close(&op);
 	t->spec.source = found;
-	if (rc == 0 && p->newest.id[0] && p->view.exists && !is_member(p, p->identity))
+	if (rc == 0 && p->newest.id[0] && p->view.exists && !p->is_leftover && !is_member(p, p->identity))
 		rc = err_set(&t->error, -EINVAL, "the other site has a different %s with this name; to follow it, %s",
 			     p->view.noun,
 			     site_is_volume(p->row.vm) ? "back up this one before you free its name"
-						       : "take this VM out of the plan and rename it");
+			     : p->row.role == SITE_STANDBY && !p->row.is_own
+				     ? "back up the configuration there, or delete this standby"
+				     : "take this VM out of the plan and rename it");
 	if (rc < 0) /* no deltas are followed in a repository that may be another member's */
 		p->newest.id[0] = '\0';
 	return rc;
@@ -338,13 +386,33 @@ static int follow(struct pass *p, bool is_requested)
 	return rc == 0 && is_requested ? follow_catch_up(p, false) : rc;
 }
 
+/* S10: a disk that the other site has detached continues as a member of its own. */
+static int adopt_leftover(struct pass *p)
+{
+	struct site_note note = {.topic = NOTE_LEFTOVER};
+	struct buf commands = {0};
+	int rc = find_newest(p);
+
+	if (rc < 0 || !p->newest.id[0])
+		return rc < 0 ? rc : nothing_to_follow(p);
+	p->row.role = SITE_STANDBY;
+	p->row.is_own = false;
+	p->row.error[0] = '\0';
+	memcpy(p->row.identity, p->identity, sizeof p->row.identity);
+	text_fit(note.subject, sizeof note.subject, p->row.uuid + strlen(BACKUP_VOLUME_ID));
+	site_note_delete(&note, &commands);
+	rc = pass_commit(p, &(struct command_site_put){.event = "continues as a standby for another site"}, &commands);
+	buf_free(&commands);
+	return rc < 0 ? rc : 1;
+}
+
 /* S7 */
 static int begin_test(struct pass *p)
 {
 	struct command_site_put put = {.event = "test of the standby has begun"};
 	int rc = follow(p, true);
 
-	if (rc < 0)
+	if (rc != 0)
 		return rc;
 	if (p->row.is_own || !p->row.point[0])
 		return err_set(&p->task->error, -EINVAL, "the standby has no point of the other site yet");
@@ -374,7 +442,7 @@ static int act(struct pass *p)
 	if (!p->view.exists)
 		return follow(p, true);
 	if (p->row.role == SITE_ACTIVE)
-		return watch(p);
+		return p->is_leftover ? adopt_leftover(p) : watch(p);
 	return p->row.request == SITE_TEST ? begin_test(p) : test_snapshot_fall_back(p, follow(p, p->row.request != 0));
 }
 
@@ -405,6 +473,7 @@ void site_pass_run(struct task *t)
 		*p = (struct pass){.task = t};
 		rc = task_call(t, load_cb, p);
 		serial = p->row.request ? p->row.serial : 0;
+		p->is_patient = serial && clock_boottime() < end - RETRY_FOR + PATIENT_FOR;
 		if (rc == 0)
 			rc = act(p);
 		point_close(&p->point);

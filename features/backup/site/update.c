@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Updates the disks of a standby (S3, D4): locks them, writes a delta or the chunks that differ, and unlocks them. */
+#include "features/backup/site/define.h"
 #include "features/backup/site/deltas.h"
-#include "features/backup/site/internal.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -14,6 +14,7 @@ struct destination {
 	uint64_t version;
 	size_t n;
 	struct repository_disk disks[VM_DISKS_MAX];
+	uint32_t own; /* a bit for each that a point must not overwrite */
 	bool is_damaged;
 	char content[SITE_DISKS_BYTES], primaries[SITE_DISKS_BYTES];
 };
@@ -33,7 +34,10 @@ static int destination_cb(struct task *t, void *arg)
 		return err_set(&t->error, -EREMOTE, "the VM's disks have moved to another node");
 	for (size_t i = 0; i < d->n; i++) {
 		is_ready &= disks[i].filling && !disks[i].grow_to && core_serves_volume(config->core, &disks[i]);
-		d->is_damaged |= disks[i].findings.damage.unreadable > 0;
+		if (disks_is_own(config->store, &row, &disks[i]) && !store_target_is_builtin(t->spec.source.key.target))
+			d->own |= 1U << i;
+		else
+			d->is_damaged |= disks[i].findings.damage.unreadable > 0;
 		operation_disk_name(i, d->disks[i].name);
 		text_fit(d->disks[i].export, sizeof d->disks[i].export, disks[i].name);
 	}
@@ -75,9 +79,9 @@ static int write_disks(struct pass *p, struct operation *op, const struct site_v
 	*ret_is_untouched = true;
 	for (size_t i = 0; rc == 0 && i < d->n; i++) {
 		d->disks[i].holds = holds_of(before, d);
-		rc = restore_send_disk(op, &d->disks[i]);
+		rc = d->own >> i & 1 ? 0 : restore_send_disk(op, &d->disks[i]);
 	}
-	if (rc < 0)
+	if (rc < 0 || d->own == (1U << d->n) - 1)
 		return rc;
 	rc = operation_send(op, &repository_start_type, &(struct repository_point){0}, -1);
 	if (rc == 0)
@@ -161,6 +165,8 @@ static int apply(struct pass *p, struct operation *op)
 	take_place(p);
 	rc = unlock(p, &d);
 	p->view.is_intact = rc == 0;
+	if (rc == 0 && !p->at[0])
+		disks_delete_roots(p);
 	return rc;
 }
 
@@ -168,7 +174,10 @@ static int create(struct pass *p)
 {
 	struct command_site_put put = {.locking = SITE_DISKS_LOCK, .event = "created as a standby for another site"};
 	struct site_vm *row = &p->row;
+	int rc = names_claim(p->task, p->identity, row->vm);
 
+	if (rc != 0)
+		return rc;
 	*row = (struct site_vm){
 		.role = SITE_STANDBY, .since = clock_cluster(), .term = p->lineage.term, .is_blank = true};
 	memcpy(row->vm, p->view.row.vm, sizeof row->vm);
@@ -212,7 +221,7 @@ static int is_damaged_cb(struct task *t, void *arg KEDGE_UNUSED)
 
 	for (size_t i = 0; i < n; i++)
 		if (disks[i].findings.damage.unreadable > 0)
-			return 1;
+			return CALL_YES;
 	return 0;
 }
 

@@ -84,6 +84,10 @@ static void assign(struct api *api, struct service_entry *entry, struct service_
 		view.nodes[id].is_draining |= entry->is_avoided[id];
 	}
 	next = holder_choose(&view, &reason);
+	if (entry->is_dormant) {
+		next = 0;
+		reason = "its VMs are at another site";
+	}
 	if (next == s->holder)
 		return;
 	s->previous = s->holder;
@@ -123,7 +127,7 @@ static void summarize(struct api *api, const struct service_entry *entry, const 
 	size_t n = plan->is_vpn ? plan->vpn.n_peers : plan->balancer.n_backends;
 
 	find_error(api, &entry->key, s);
-	if (!report && !s->error[0])
+	if (!report && !s->error[0] && !entry->is_dormant)
 		return;
 	s->up = entry->is_management && !s->error[0];
 	s->down = 0;

@@ -7,6 +7,7 @@
 #include "agent/api/troubles.h"
 #include "features/balancer/kinds/load_balancer.h"
 #include "features/balancer/kinds/vpn.h"
+#include "store/site_notes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -28,13 +29,18 @@ static void pack_text(struct pack *p, const struct msgpack_object *map, const ch
 	pack_kv_str(p, key, unpack_str(unpack_key(map, key), text, sizeof text) ? text : NULL);
 }
 
-void service_pack_holder(struct api *api, const struct service_status *s, struct pack *p)
+static void pack_state(struct api *api, const char *state, const struct service_status *s, struct pack *p)
 {
 	struct store_node node;
 
-	pack_kv_str(p, "state", state_of(s));
+	pack_kv_str(p, "state", state);
 	pack_kv_str(p, "node", store_node(api->store, (uint32_t)s->holder, &node) ? node.name : NULL);
 	pack_kv_str(p, "error", s->error[0] ? s->error : NULL);
+}
+
+void service_pack_holder(struct api *api, const struct service_status *s, struct pack *p)
+{
+	pack_state(api, state_of(s), s, p);
 }
 
 void service_pack_status(struct api *api, const char *kind, const char *name, struct pack *p)
@@ -47,7 +53,7 @@ void service_pack_status(struct api *api, const char *kind, const char *name, st
 	store_status_load(api->store, kind, name, &service_status_type, &s);
 	report = service_report(api, &key, &s);
 	pack_map(p);
-	service_pack_holder(api, &s, p);
+	pack_state(api, store_site_is_dormant(api->store, kind, name) ? "standby" : state_of(&s), &s, p);
 	pack_kv_u64(p, "up", s.up);
 	pack_kv_u64(p, "down", s.down);
 	if (is_vpn)
@@ -83,6 +89,8 @@ void service_judge(struct api *api, const char *kind, const char *name, struct r
 	struct service_status s;
 
 	store_status_load(api->store, kind, name, &service_status_type, &s);
+	if (store_site_is_dormant(api->store, kind, name))
+		return;
 	if (s.error[0]) {
 		readiness_fail(r, age_of(api, &key, r->revision) < ERROR_LAG ? NEEDS_NOTHING : NEEDS_REPAIR, "%s",
 			       s.error);
@@ -108,6 +116,8 @@ void services_find_alerts(struct trouble_list *l)
 						: s->up > 0   ? &balancer_alerts[ALERT_BALANCER_DEGRADED]
 							      : &balancer_alerts[ALERT_BALANCER_DOWN];
 
+		if (all->entries[i].is_dormant) /* its recovery plan has the alert */
+			continue;
 		if (s->error[0])
 			(void)trouble_add(l, code, key->name, "%s %s: %s", key->kind, key->name, s->error);
 		else if (s->down > 0)

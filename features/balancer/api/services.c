@@ -7,6 +7,7 @@
 #include "features/balancer/kinds/load_balancer.h"
 #include "features/balancer/kinds/management.h"
 #include "features/balancer/kinds/vpn.h"
+#include "store/site_notes.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -150,6 +151,7 @@ static void reload(struct api *api, struct services *all)
 		struct lan_service *plan = &all->plans[i];
 
 		store_status_load(api->store, entry->key.kind, entry->key.name, &service_status_type, &entry->status);
+		entry->is_dormant = store_site_is_dormant(api->store, entry->key.kind, entry->key.name);
 		plan->holder = (node_id_t)entry->status.holder;
 		plan->epoch = entry->status.epoch;
 		if (plan->is_vpn)

@@ -8,6 +8,7 @@
 #include "base/derive.h"
 #include "features/rename/api/references.h"
 #include "store/patching.h"
+#include "store/site_notes.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -120,14 +121,27 @@ static int read_names(const struct msgpack_object *params, struct command_vm_ren
 	return 0;
 }
 
-/* The store refuses a VM that is not stopped, that is isolated, or that is a standby. */
+static int add_renaming(struct api *api, const struct command_vm_rename *rename, const struct store_vm *vm,
+			bool is_followed, struct change *c, struct err *e)
+{
+	size_t n;
+	const struct store_volume *disks = node_disks(api->node, vm, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (check_volume(api, rename, &disks[i], c, e) < 0)
+			return e->code;
+	if (is_followed && references_follow(api, rename, c, e) < 0)
+		return e->code;
+	change_add(c, &command_vm_rename_type, rename);
+	return keep_disk_names(api, rename, disks, n, c, e);
+}
+
+/* The store refuses a VM that is not stopped, or that is isolated. */
 static int rename_vm(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_vm_rename rename = {0};
-	const struct store_volume *disks;
 	struct resource_key key;
 	struct store_vm vm;
-	size_t n;
 	int rc = read_names(params, &rename, e);
 
 	if (rc < 0)
@@ -142,19 +156,40 @@ static int rename_vm(struct api *api, const struct msgpack_object *params, struc
 		return e->code == PROTO_E_NOT_FOUND ? not_found(rename.name, e) : e->code;
 	if (node_find_vm(api->node, rename.to))
 		return err_set_in(e, PROTO_E_EXISTS, "to", "VM '%s' already exists; choose another name", rename.to);
+	if (store_site_role(api->store, rename.name) != SITE_ACTIVE)
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is a standby, which keeps the name of its original",
+			       rename.name);
 	key = resource_key("vm", rename.name);
-	disks = node_disks(api->node, &vm, &n);
 	effect_add(c->effects, EFFECT_MOVE, "vm", rename.name, "is renamed to %s", rename.to);
 	if (references_check_unowned(api, &key, rename.name, e) < 0 || check_idle(api, &rename, e) < 0 ||
 	    check_policies(api, &rename, c, e) < 0)
 		return e->code;
-	for (size_t i = 0; i < n; i++)
-		if (check_volume(api, &rename, &disks[i], c, e) < 0)
-			return e->code;
-	if (references_follow(api, &rename, c, e) < 0)
+	return add_renaming(api, &rename, &vm, true, c, e);
+}
+
+/* With `is_replaced`, whatever names the standby means its successor, and stays. */
+static int rename_standby(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_vm_rename rename = {0};
+	struct store_vm vm;
+
+	if (read_names(params, &rename, e) < 0)
 		return e->code;
-	change_add(c, &command_vm_rename_type, &rename);
-	return keep_disk_names(api, &rename, disks, n, c, e);
+	if (!store_vm(api->store, rename.name, &vm) || store_site_role(api->store, rename.name) != SITE_STANDBY)
+		return not_found(rename.name, e);
+	if (node_find_vm(api->node, rename.to))
+		return err_set(e, PROTO_E_EXISTS, "VM '%s' already exists", rename.to);
+	change_require_level(c, FEATURE_SITE_NOTES);
+	return add_renaming(api, &rename, &vm, !unpack_key(params, "is_replaced"), c, e);
+}
+
+static int pack_index(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
+		      struct err *e KEDGE_UNUSED)
+{
+	pack_map(out);
+	pack_kv_u64(out, "index", store_applied(api->store));
+	pack_end(out);
+	return 0;
 }
 
 static const struct param params_rename[] = {
@@ -166,6 +201,8 @@ static const struct param params_rename[] = {
 static const struct method methods[] = {
 	{"vm.rename", METHOD_DERIVED, VERB_WRITE, "vm", params_rename, .is_strict = true, .scope = SCOPE_FILTERED,
 	 .change = rename_vm, .summary = "Rename a stopped VM"},
+	{"site.rename", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = rename_standby,
+	 .applied = pack_index},
 	{0},
 };
 

@@ -19,7 +19,7 @@ static const struct vm_field vm_fields[] = {
 	{"patch-plan", "vms", .is_in_project = true},
 	{"policy", "exemptions.name", .is_in_project = false},
 	{"vm-set", "template.placement.after", true, "a change would update all members; remove the name there first"},
-	{"recovery-plan", "vms", false, "the other site knows the VM by its name; remove it from both plans first"},
+	{"recovery-plan", "vms", .is_in_project = false},
 };
 
 #endif

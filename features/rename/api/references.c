@@ -6,6 +6,7 @@
 #include "agent/api/kinds.h"
 #include "agent/api/scope.h"
 #include "features/rename/api/fields.h"
+#include "store/site_notes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -184,12 +185,17 @@ static int follow(struct api *api, const struct vm_field *f, const struct resour
 		  struct change *c, struct err *e)
 {
 	char object[OBJECT_TEXT_BYTES];
+	bool is_plan = strcmp(f->kind, SITE_PLAN_KIND) == 0;
 
-	if (w->has_new && excludes_new(f, key, w))
+	if (w->has_new && excludes_new(f, key, w) &&
+	    !(is_plan && store_site_role(api->store, w->rename->name) == SITE_STANDBY))
 		return err_set_in(e, PROTO_E_CONFLICT, "to", "%s already lists '%s' in %s; choose another name",
 				  describe(api, key, object), w->rename->to, f->path);
 	if (!w->has_old)
 		return 0;
+	if (is_plan && store_level(api->store) < FEATURE_SITE_NOTES)
+		return err_set(e, PROTO_E_CONFLICT, "%s lists VM '%s'; finish the upgrade first",
+			       describe(api, key, object), w->rename->name);
 	if (f->refusal)
 		return err_set(e, PROTO_E_CONFLICT, "%s lists VM '%s' in %s: %s", describe(api, key, object),
 			       w->rename->name, f->path, f->refusal);

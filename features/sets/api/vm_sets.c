@@ -8,6 +8,7 @@
 #include "features/balancer/api/services.h"
 #include "features/sets/api/feature.h"
 #include "features/sets/kinds/vm_set.h"
+#include "store/site_notes.h"
 #include "store/unreadable.h"
 #include "base/derive.h"
 
@@ -283,6 +284,11 @@ static void decide(struct visit *v)
 	struct vm_set_status *s = &v->status;
 	struct set_step step;
 
+	if (store_site_is_dormant(v->api->store, VM_SET_KIND, v->key.name)) {
+		*s = (struct vm_set_status){v->timers->revision, s->desired, .last_number = s->last_number,
+					    .state = "standby"};
+		return;
+	}
 	observe(v);
 	if (!v->spec.paused)
 		scale(v);

@@ -210,7 +210,7 @@ class Drill(test_backups.Backups):
 
 
 class SecondSite(test_sites.Sites):
-    def test_a_standby_is_blank_and_a_handover_loses_nothing(self):
+    def test_a_standby_is_blank_and_each_site_keeps_its_own(self):
         a, b, skipped = self.a, self.b, ("video",)
         for c in (a, b):
             at_level(c)
@@ -224,13 +224,18 @@ class SecondSite(test_sites.Sites):
         self.assertEqual(states(b)["cam"]["skipped_disks"], ["video"])
         self.assertIn("blank disk video", b.command(1, "site", "vms").stderr)
 
-        site(b, "failover", "cam", "--from", a.context, "--no-start", "--yes")
-        self.assertEqual(differing(contents(b, "cam"), data), [])
+        failover = ("failover", "cam", "--from", a.context, "--no-start", "--yes")
+        self.assertIn("disk video", site(b, *failover, "--dry-run"))
+        site(b, *failover)
+        self.assertEqual(differing(contents(b, "cam"), blanked(data, skipped)), [])
+        away = {**data, **write(b, "cam", NAMES[:2])}
         run(b, "backup", "run", "cam")
-        site(a, "sync", "cam")
-        self.assertEqual(differing(contents(a, "cam"), blanked(data, skipped)), [])
         site(a, "failback", "cam", "--from", b.context, "--no-start", "--yes")
-        self.assertEqual(differing(contents(a, "cam"), data), [])
+        self.assertEqual(differing(contents(a, "cam"), {**away, "video": data["video"]}), [])
+        run(a, "backup", "run", "cam")
+        site(b, "sync", "cam")
+        self.assertEqual(differing(contents(b, "cam"), away), [])
+        self.assertEqual({tuple(p["skipped_disks"]) for p in a.kedge(1, "backup", "ls", "cam")["points"]}, {skipped})
 
 
 if __name__ == "__main__":

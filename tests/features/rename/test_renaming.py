@@ -106,8 +106,6 @@ class Renaming(test_backups.StoppedVms):
         self.assertEqual(self.content_of(c, "twin.root"), self.image)
         self.run_kedge("backup", "verify", "desk", "--target", "nas")
         self.run_kedge("backup", "prune", "desk", "--target", "nas")
-        plan = {"kind": "recovery-plan", "name": "p", "target": "nas", "peer": str(uuid.uuid4()), "vms": ["desk"]}
-        self.assertIn("former name", c.apply(1, text_of(plan), False).stderr)
 
         self.define("till")
         self.run_kedge("backup", "run", "till")
@@ -183,7 +181,7 @@ class Refusals(test_backups.Backups):
                                  ("idle", "idle", "already exists"), ("idle", "taken", "volume 'taken.root'"),
                                  ("idle", "reserved", "recovery-plan 'dr'"), ("idle", "banned", "policy 'names'"),
                                  ("wanted", "x", "kedge vm stop"), ("pool-1", "x", "belongs to vm-set 'pool'"),
-                                 ("planned", "x", "other site"), ("awaited", "x", "vm-set 'pool'"),
+                                 ("awaited", "x", "vm-set 'pool'"),
                                  ("cut", "x", "isolated"), ("lent", "x", "replicates volume")):
             for options in ((), ("--dry-run",)):
                 with self.subTest(old=old, new=new, options=options):

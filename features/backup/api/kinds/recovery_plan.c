@@ -4,33 +4,8 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
 #include "features/backup/kinds/recovery_plan.h"
-#include "store/rename.h"
 
-#include <stdlib.h>
 #include <string.h>
-
-/* The other site finds a VM by the name of its repository. */
-static int check_renamed(struct store *store, const struct recovery_plan_spec *spec, struct mistake *m)
-{
-	struct store_repository *rows;
-	size_t n = store_repositories(store, &rows);
-	int rc = 0;
-
-	for (const struct store_repository *row = rows; row < rows + n && rc == 0; row++) {
-		char directory[NAME_BYTES_MAX] = "";
-
-		if (strcmp(row->key.target, spec->target) == 0)
-			store_repository_directory(store, &row->key, directory);
-		for (size_t i = 0; directory[0] && i < spec->n_vms && rc == 0; i++)
-			if (strcmp(spec->vms[i], row->vm) == 0 || strcmp(spec->vms[i], directory) == 0)
-				rc = mistake_in(m, NULL, "vms",
-						"the target stores VM '%s' under its former name '%s'; use another "
-						"target, or give the VM that name again",
-						row->vm, directory);
-	}
-	free(rows);
-	return rc;
-}
 
 static bool lists(const char (*names)[NAME_BYTES_MAX], size_t n, const char *name)
 {
@@ -99,7 +74,7 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (rc == 0)
 		rc = check_volumes(plan->api, &plans, spec, m);
 	site_plans_free(&plans);
-	return rc < 0 ? rc : check_renamed(plan->api->store, spec, m);
+	return rc;
 }
 
 /* A plan makes the cluster create VMs from definitions that another cluster has written. */

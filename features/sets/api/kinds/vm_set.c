@@ -97,6 +97,8 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 	struct vm_set_status s;
 
 	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &s);
+	if (strcmp(s.state, "standby") == 0)
+		return;
 	if (s.revision != r->revision)
 		readiness_wait(r, NEEDS_NOTHING, "pending");
 	else if (strcmp(s.state, "paused") == 0)

@@ -172,7 +172,8 @@ export function restore(point: Point): void {
     submit: async ({ name, network, volumes, 'ignore-policies': ignores }) => {
       if (name) checkNewName(String(name));
       await runJob(`Restore of ${point.vm}${name ? ` as ${name}` : ''}`, 'backup.restore',
-        { ...addressOf(point), as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined });
+        { ...addressOf(point), ...!point.repository.includes(`/${point.vm}.`) && !name && { vm: point.vm },
+          as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined });
     },
   });
 }

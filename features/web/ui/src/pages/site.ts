@@ -9,7 +9,7 @@ import { State, stateBadge } from '../health';
 import { isActive, jobDetail } from '../jobs';
 import { resources } from '../query';
 import { listOf, Page, pageOf } from '../route';
-import { Measurement, siteJobs, SiteVm, siteVms, standbys } from '../site/data';
+import { Measurement, siteJobs, siteNeeds, SiteObject, SiteVm, siteVms, standbys } from '../site/data';
 import { planActions } from '../site/operations';
 import { hasRole } from '../state';
 import { table } from '../table';
@@ -43,7 +43,7 @@ function remark({ problem, diverged, snapshot, kind, name, skipped_disks: skippe
   return [
     deltaError && !problem?.includes(deltaError) && h('div', {}, withCode(capitalize(deltaError))),
     problem && h('div', {}, withCode(capitalize(withLocalTimes(problem)))),
-    skipped && h('div', {}, `Blank after an unplanned failover: ${skipped.join(', ')}`),
+    skipped && h('div', {}, `Not replicated, so each site has its own: ${skipped.join(', ')}`),
     diverged && snapshot && ['Both sites ran it. This site’s version is the snapshot ', kind === 'vm' ? h('a', { href: pageOf('vm', name, 'backups') }, snapshot) : snapshot, '.'],
   ];
 }
@@ -68,6 +68,26 @@ function planTable(plan: string, rows: SiteVm[]): Child {
   });
 }
 
+function objectState({ state, blocked, problem }: SiteObject): State {
+  return [blocked || state === 'missing' ? 'bad' : problem ? 'warn' : 'good', { carried: 'from the other site', own: 'this site’s own', missing: 'missing' }[state]];
+}
+
+function needs(plan: string): Child {
+  const { objects = [], remarks = [] } = siteNeeds().data ?? {};
+  const rows = objects.filter(row => row.plan === plan);
+  return [
+    rows.length > 0 && table({
+      id: `objects ${plan}`, rows, key: row => `${row.kind} ${row.name}`, empty: '',
+      columns: [
+        { title: 'Needed object', cell: row => [row.state === 'missing' ? h('b', {}, row.name) : link(row.kind, row.name), ' ', soft(row.kind)], class: 'text' },
+        { title: 'State', cell: row => stateBadge(objectState(row)) },
+        { title: 'Notes', cell: row => row.problem && withCode(capitalize(row.problem)), class: 'text long' },
+      ],
+    }),
+    remarks.filter(row => row.plan === plan).map(row => h('p.lead', {}, h('b', {}, row.name), ': ', withCode(row.problem ?? ''))),
+  ];
+}
+
 function nextStep(plan: string, vms: SiteVm[]): Child {
   const job = siteJobs(plan).find(isActive);
   if (job) return note('busy', h('b', {}, 'In progress: '), jobDetail(job));
@@ -87,7 +107,7 @@ function planCard({ name, spec }: Resource, vms: SiteVm[]): Child {
       h('h2', {}, link('recovery-plan', name), ' ', soft('through ', link('backup-target', String(spec.target)))),
       hasRole('admin') && h('div.actions', {}, planActions(name))),
     !!spec.description && h('p.lead', {}, String(spec.description)),
-    nextStep(name, vms), planTable(name, vms));
+    nextStep(name, vms), planTable(name, vms), needs(name));
 }
 
 function plansView(plans: Resource[]): Child {

@@ -25,6 +25,15 @@ export interface SiteVm {
   skipped_disks?: string[];
 }
 
+export interface Remark { plan: string; kind: string; name: string; problem: string | null }
+/** What the VMs of a plan need. */
+export interface SiteObject extends Remark { state: 'carried' | 'own' | 'missing'; blocked: boolean }
+interface Needs { objects?: SiteObject[]; remarks?: Remark[] }
+
+export function siteNeeds(): Query<Needs> {
+  return query('site.needs', 5000, () => read<Needs>('site.vms'));
+}
+
 /** The volumes come first, as in a failover. */
 export function siteVms(): Query<SiteVm[]> {
   return query('site.vms', 2000, async () => {

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The objects of recovery plans, in listings and dry runs. Everything is [loop]. */
+#ifndef KEDGE_API_SITE_OBJECTS_H
+#define KEDGE_API_SITE_OBJECTS_H
+
+#include "features/backup/site/objects.h"
+
+/* The keys `objects` and `remarks` of site.vms. */
+void site_objects_pack(struct api *api, const struct site_plans *plans, struct pack *p);
+/* @effects may be NULL. */
+void site_objects_add_effects(struct api *api, const struct recovery_plan_spec *plan, const struct backup_job *job,
+			      struct buf *effects);
+
+#endif

@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds the data of each disk and volume by its ID. Since the points were taken, disks may have been added, detached,
+ * or moved to other VMs. */
+#include "features/backup/rebuild/rebuild.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PRIORITY_USUAL 100
+
+/* A disk in the point of a VM. */
+struct saved_disk {
+	char id[VOLUME_NAME_ID];
+	size_t item, position;
+	bool is_used; /* by that VM */
+};
+
+struct search {
+	struct rebuild *r;
+	struct saved_disk *saved;
+	size_t n_saved;
+};
+
+static const struct msgpack_object *disks_of(const struct msgpack_object *definition)
+{
+	return unpack_key(definition_document(definition), "disks");
+}
+
+static bool is_skipped(const struct msgpack_object *disk)
+{
+	bool backup = true;
+
+	return unpack_bool(unpack_key(disk, "backup"), &backup) && !backup;
+}
+
+static void add_note(struct rebuild_item *item, const char *note)
+{
+	size_t used = strlen(item->reason);
+
+	(void)snprintf(item->reason + used, sizeof item->reason - used, "%s%s", used ? "; " : "", note);
+}
+
+/* ---- VMs ---- */
+
+static int exists_cb(struct task *t, void *key)
+{
+	return survey_exists(t->backups->config.store, key) ? CALL_YES : 0;
+}
+
+static bool is_missing(const struct rebuild *r, const char *kind, const struct msgpack_object *name,
+		       struct resource_key *ret)
+{
+	char text[PATH_BYTES_MAX];
+
+	if (!unpack_str(name, text, sizeof text))
+		return false;
+	*ret = resource_key(kind, strchr(text, '=') ? strchr(text, '=') + 1 : text); /* a secret may be VARIABLE=NAME */
+	return strcmp(text, "lan") != 0 && !survey_find(r, *ret) && task_call(r->task, exists_cb, ret) == 0;
+}
+
+/* What @vm needs, and the rebuilt site would not have. */
+static bool find_missing(const struct rebuild *r, const struct msgpack_object *vm, struct resource_key *ret)
+{
+	const struct msgpack_object *entry;
+
+	for (size_t i = 0; (entry = unpack_at(unpack_key(vm, "networks"), i)); i++)
+		if (is_missing(r, "network", unpack_key(entry, "network"), ret))
+			return true;
+	for (size_t i = 0; (entry = unpack_at(unpack_key(unpack_key(vm, "container"), "secrets"), i)); i++)
+		if (is_missing(r, "secret", unpack_key(entry, "secret"), ret))
+			return true;
+	return is_missing(r, PROJECT_KIND, unpack_key(vm, "project"), ret);
+}
+
+/* An own disk keeps its name when the VM is renamed. */
+static const struct msgpack_object *identity_of(const struct msgpack_object *definition, size_t i, bool by_id)
+{
+	const struct msgpack_object *disk = unpack_at(disks_of(definition), i);
+	char attached[NAME_BYTES_MAX];
+
+	(void)snprintf(attached, sizeof attached, BACKUP_ATTACHED_DISK, i);
+	if (by_id)
+		return unpack_at(unpack_key(definition, "disk_ids"), i);
+	return unpack_key(disk, definition_has_text(disk, "name", attached) ? "volume" : "name");
+}
+
+/* Returns whether any disk was found. */
+static bool map_disks(struct rebuild_item *item, const struct msgpack_object *saved, bool by_id)
+{
+	const struct msgpack_object *now = item->definition.root;
+	bool has_any = false;
+
+	for (size_t i = 0; i < unpack_count(disks_of(now)) && i < VM_DISKS_MAX; i++) {
+		item->disks[i] = DISK_BLANK;
+		for (size_t k = 0; k < unpack_count(disks_of(saved)) && k < VM_DISKS_MAX; k++)
+			if (merge_is_same(identity_of(now, i, by_id), identity_of(saved, k, by_id)))
+				item->disks[i] = (char)(DISK_FIRST + k);
+		has_any |= item->disks[i] != DISK_BLANK;
+	}
+	return has_any;
+}
+
+/* Earlier releases did not record the IDs, and a restore has changed them all. */
+static void use_configuration(struct rebuild_item *item, const struct msgpack_object *saved)
+{
+	const struct msgpack_object *now = unpack_key(item->definition.root, "vm"), *then = unpack_key(saved, "vm");
+
+	if (!map_disks(item, saved, true))
+		(void)map_disks(item, saved, false);
+	if (unpack_key(now, "container") && unpack_key(then, "container"))
+		item->disks[0] = DISK_FIRST;
+	if (merge_has_other_image(now, then))
+		add_note(item, "has the container image of its point");
+	else if (merge_has_other_files(now, then))
+		add_note(item, "has the boot files of its point");
+}
+
+static void set_priority(const struct rebuild *r, struct rebuild_item *item, const struct msgpack_object *vm)
+{
+	uint64_t priority = PRIORITY_USUAL;
+	char name[NAME_BYTES_MAX];
+
+	(void)unpack_u64(unpack_key(vm, "priority"), &priority);
+	item->priority = priority + 1;
+	for (size_t i = 0; unpack_str(unpack_at(unpack_key(vm, "cdrom"), i), name, sizeof name); i++) {
+		struct rebuild_item *image = survey_find(r, resource_key("image", name));
+
+		if (image && image->priority < item->priority)
+			image->priority = item->priority;
+	}
+}
+
+/* A point from after the configuration has the later definition, if that can be applied. */
+static void read_point(struct search *s, struct rebuild_item *item, const struct opened_point *point)
+{
+	const struct operation *configuration = &s->r->configuration.show;
+	const struct msgpack_object *saved = point->definition.root;
+	bool is_later = configuration->n_points > 0 && item->point.time > configuration->points[0].time;
+	struct saved_disk d = {.item = (size_t)(item - s->r->items)};
+	struct resource_key missing;
+	bool is_incomplete = find_missing(s->r, unpack_key(saved, "vm"), &missing);
+
+	if (item->definition.root && (!is_later || is_incomplete)) {
+		use_configuration(item, saved);
+	} else if (is_incomplete) {
+		item->action = REBUILD_BLOCKED;
+		(void)snprintf(item->reason, sizeof item->reason, "its point needs %s '%s'; define that first",
+			       missing.kind, missing.name);
+	}
+	set_priority(s->r, item, unpack_key(item->disks[0] ? item->definition.root : saved, "vm"));
+	for (; d.position < VM_DISKS_MAX && unpack_str(identity_of(saved, d.position, true), d.id, sizeof d.id);
+	     d.position++) {
+		d.is_used = !item->disks[0] || strchr(item->disks, (int)(DISK_FIRST + d.position));
+		if (!d.is_used && skipped_has(point_skipped(point), d.position))
+			continue;
+		s->saved = xrealloc(s->saved, (s->n_saved + 1) * sizeof d);
+		s->saved[s->n_saved++] = d;
+	}
+}
+
+static int survey_vm(struct search *s, struct rebuild_item *item)
+{
+	struct task *t = s->r->task;
+	struct opened_point point;
+	int rc;
+
+	t->spec = (struct backup_job){.source = item->point.source};
+	memcpy(t->spec.point, item->point.id, sizeof t->spec.point);
+	rc = point_open(t, &point);
+	if (rc == 0)
+		read_point(s, item, &point);
+	else
+		survey_decide(item, REBUILD_BLOCKED, t->error.text);
+	point_close(&point);
+	return rc == -EINVAL ? 0 : rc;
+}
+
+/* ---- volumes ---- */
+
+static void take_from(struct rebuild_item *volume, const struct rebuild_item *vm, const struct saved_disk *d)
+{
+	(void)snprintf(volume->reason, sizeof volume->reason,
+		       d->is_used ? "returns as a disk of VM '%.63s'" : "from the point of VM '%.63s'", vm->key.name);
+	volume->action = d->is_used ? REBUILD_KEEP : REBUILD_RESTORE;
+	volume->point = vm->point;
+	volume->disks[0] = (char)(DISK_FIRST + d->position);
+}
+
+/* The latest point that has the volume @id counts, whoever's it is. */
+static void survey_volume(const struct search *s, struct rebuild_item *item, const char *id)
+{
+	const struct operation *configuration = &s->r->configuration.show;
+	char subject[NAME_BYTES_MAX];
+
+	if (item->point.id[0] &&
+	    (!item->object || (configuration->n_points > 0 && item->point.time <= configuration->points[0].time)))
+		item->disks[0] = DISK_FIRST;
+	for (const struct saved_disk *d = s->saved; s->n_saved > 0 && d < s->saved + s->n_saved; d++)
+		if (strcmp(d->id, id) == 0 && item->action != REBUILD_KEEP &&
+		    (d->is_used || s->r->items[d->item].point.time > item->point.time))
+			take_from(item, &s->r->items[d->item], d);
+	site_volume_member(item->key.name, subject);
+	if (item->disks[0])
+		backup_source_rename(&item->point.source, subject);
+	else if (item->has_no_point && is_skipped(unpack_at(disks_of(item->definition.root), 0)))
+		survey_decide(item, REBUILD_RESTORE, "is blank, because of `backup: false`");
+}
+
+/* The disk may have been a volume of its own, or a disk of another VM. */
+static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t disk, struct rebuild_item *ret)
+{
+	struct backup_source source = vm->point.source;
+	char id[VOLUME_NAME_ID] = "";
+	struct task *t = s->r->task;
+	int rc;
+
+	*ret = (struct rebuild_item){
+		.key.kind = "volume", .stage = STAGE_DATA, .guards = vm->guards, .priority = vm->priority};
+	(void)unpack_str(unpack_key(unpack_at(disks_of(vm->definition.root), disk), "volume"), ret->key.name,
+			 sizeof ret->key.name);
+	(void)unpack_str(identity_of(vm->definition.root, disk, true), id, sizeof id);
+	site_volume_member(ret->key.name, source.vm);
+	source.directory[0] = '\0';
+	(void)snprintf(source.key.uuid, sizeof source.key.uuid, BACKUP_VOLUME_ID "%s", id);
+	t->query = (struct backup_query){.is_rebuild = true};
+	memcpy(t->query.vm, source.vm, sizeof source.vm);
+	text_fit(t->query.at, sizeof t->query.at, s->r->request.name);
+	rc = name_is_valid(ret->key.name) && name_is_valid(id) ? points_select(t, &source, &ret->point)
+							       : PROTO_E_NOT_FOUND;
+	if (rc < 0)
+		survey_decide(ret, rc == PROTO_E_NOT_FOUND ? REBUILD_LOST : REBUILD_BLOCKED,
+			      rc == PROTO_E_NOT_FOUND ? "is newer than the point of its VM, which gets a blank disk"
+						      : t->error.text);
+	survey_volume(s, ret, id);
+	if (ret->action == REBUILD_KEEP) /* the disk has moved again since the configuration */
+		survey_decide(vm, REBUILD_BLOCKED, "a later point gives its disk to another VM; use kedge restore");
+	if (ret->action != REBUILD_LOST)
+		vm->disks[disk] = DISK_RESTORED;
+	else if (disk == 0)
+		add_note(vm, "its first disk is lost, so it is not started");
+	if (ret->action == REBUILD_RESTORE && task_call(t, exists_cb, &ret->key) == CALL_YES)
+		survey_decide(ret, REBUILD_KEEP, "");
+}
+
+static void add_missing_disks(const struct search *s, size_t vm)
+{
+	struct rebuild *r = s->r;
+
+	for (size_t i = 0; r->items[vm].disks[i]; i++) {
+		if (r->items[vm].disks[i] != DISK_BLANK ||
+		    is_skipped(unpack_at(disks_of(r->items[vm].definition.root), i)))
+			continue;
+		r->items = xrealloc(r->items, (r->n_items + 1) * sizeof *r->items);
+		survey_disk(s, &r->items[vm], i, &r->items[r->n_items]);
+		r->n_items++;
+	}
+}
+
+int disks_survey(struct rebuild *r)
+{
+	struct search s = {.r = r};
+	size_t n = r->n_items;
+	int rc = 0;
+
+	for (struct rebuild_item *item = r->items; rc == 0 && item < r->items + n; item++)
+		if (survey_is(item, "vm") && item->point.id[0])
+			rc = survey_vm(&s, item);
+		else if (item->stage == STAGE_DATA && item->action == REBUILD_RESTORE)
+			set_priority(r, item, unpack_key(item->definition.root, "vm"));
+	for (size_t i = 0; rc == 0 && i < n; i++) {
+		struct rebuild_item *item = &r->items[i];
+		char uuid[UUID_BYTES] = "";
+
+		(void)unpack_str(unpack_key(item->object, "uuid"), uuid, sizeof uuid);
+		if (unpack_key(item->definition.root, "volume") && (item->point.id[0] || item->has_no_point))
+			survey_volume(&s, item, uuid + strlen(BACKUP_VOLUME_ID));
+		else
+			add_missing_disks(&s, i);
+	}
+	free(s.saved);
+	return rc;
+}

@@ -1,0 +1,229 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""What a recovery plan carries besides data, and how standbys and rebuilds follow disks and names."""
+import pathlib
+
+import harness
+from replicated import run
+from stand_ins import disk, effects, template, vm
+from two_sites import WAIT_S, TwoSites, apply, back_up, erase, get, move, stamp, stamp_of, start, stop, vms, volumes
+
+TAKE_OVER = ("site", "failover", "shop", "--unplanned", "--yes")
+BACK = {"kind": "network", "name": "back", "managed": True, "encrypt": False}
+FRONT = {"kind": "load-balancer", "name": "front", "address": "10.77.0.80", "ports": [80],
+         "match-labels": {"app": "shop"}, "check": {"type": "none"}}
+
+
+def objects(c):
+    return {o["name"]: o for o in c.kedge(1, "site", "vms")["objects"]}
+
+
+def running(c):
+    return {name for name, row in vms(c).items() if row["state"] != "stopped"}
+
+
+class Basics(TwoSites):
+    def test_an_application_fails_over_after_a_test_of_an_earlier_point(self):
+        a, b = self.a, self.b
+        apply(a, BACK, FRONT, vm("db", networks=["back"], labels={"app": "shop"}))
+        run(a, "snapshot", "create", "db", "early", "--target", "nas")
+        stop(a, "db")
+        run(a, "vm", "disk", "add", "db", "data", "--size", "1MiB")
+        run(a, "vm", "rename", "db", "erp")
+        start(a, "erp")
+        stamp(a, "erp.data", "sales")
+        self.protect("erp")
+        before = volumes(b)["erp.data"]["id"]
+        run(b, "site", "failover", "shop", "--test", "--at", "early", "--no-start")
+        self.assertEqual(get(b, "load-balancer", "front")["status"]["state"], "standby")
+        run(b, *TAKE_OVER)
+        self.assertEqual((volumes(b)["erp.data"]["id"], stamp_of(b, "erp.data")), (before, "sales"))
+        self.assertEqual(get(b, "vm", "erp")["spec"]["networks"], get(a, "vm", "erp")["spec"]["networks"])
+        b.wait_for(lambda: get(b, "load-balancer", "front")["status"]["node"], WAIT_S, "a node has the address")
+
+
+class Objects(TwoSites):
+    slow = True
+
+    def test_the_second_site_keeps_its_own_objects_and_addresses(self):
+        a, b = self.a, self.b
+        own = {**FRONT, "name": "side", "address": "10.77.0.81"}
+        apply(b, {**BACK, "name": "office"}, {**own, "ports": [81]})
+        apply(a, BACK, FRONT, own, {**FRONT, "name": "other", "address": "10.77.0.82", "match-labels": {"x": "y"}},
+              vm("db", networks=["back"], labels={"app": "shop"}))
+        revision = get(b, "load-balancer", "side")["revision"]
+        self.protect("db", networks=[{"from": "lan", "keep-addresses": False}])
+        self.assertEqual({name: o["state"] for name, o in objects(b).items()},
+                         {"back": "carried", "front": "missing", "side": "own"})
+        self.assertIn("differs", objects(b)["side"]["problem"])
+        self.assertNotEqual(*(get(b, "network", name)["spec"]["subnet"] for name in ("back", "office")))
+        self.assertRegex(run(b, "site", "vms"), "blocked.*front: needs an address")
+        self.assertIn(("blocked", "front"), effects(b.kedge(1, *TAKE_OVER, "--dry-run")))
+
+        for address, is_blocked in (("192.0.2.80", True), ("10.77.0.90", False)):
+            self.plan(b, ["db"], load_balancers=[{"name": "front", "address": address}])
+            self.sync()
+            self.assertEqual(get(b, "load-balancer", "front")["spec"]["address"], address)
+            b.wait_for(lambda: objects(b)["front"]["blocked"] == is_blocked, WAIT_S, "its address is checked")
+        for c, description in ((b, "ours"), (a, "theirs")):
+            run(c, "network", "set", "back", "description=" + description)
+        run(a, "load-balancer", "rm", "front")
+        self.sync()
+        self.assertEqual((get(b, "network", "back")["spec"]["description"], objects(b)["back"]["state"]),
+                         ("ours", "own"))
+        self.assertIsNone(get(b, "load-balancer", "front"))
+        self.assertEqual(get(b, "load-balancer", "side")["revision"], revision)
+
+    def test_only_what_ran_is_started(self):
+        a, b = self.a, self.b
+        names = ("runs", "rests", "hacked", "gone")
+        apply(a, *map(vm, names))
+        self.protect(*names)
+        stop(a, "rests")
+        run(a, "vm", "isolate", "hacked", "--no-snapshot")
+        a.delete("gone")
+        self.sync()
+        self.assertEqual({name for effect, name in effects(b.kedge(1, *TAKE_OVER, "--dry-run")) if effect == "start"},
+                         {"runs"})
+        run(b, "site", "failover", "shop", "--test")
+        self.assertEqual(running(b), {"runs"})
+        self.assertIn("'rests' was not started", b.command(1, *TAKE_OVER, timeout=300).stderr)
+        self.assertEqual(running(b), {"runs"})
+        self.assertIn("isolated", self.refused(b, "vm", "rm", "hacked"))
+
+    def test_a_set_moves_with_its_member_and_its_image(self):
+        a, b = self.a, self.b
+        pathlib.Path(a.root, "image").write_bytes(b"system".ljust(1 << 20, b"\0"))
+        run(a, "image", "add", "system", a.root + "/image")
+        apply(a, {"kind": "vm-set", "name": "web", "count": 2, "min-ready": "1s",
+                  "template": template(disks=[disk("root", image="system")])})
+        run(a, "wait", "vm-set", "web")
+        stamp(a, "web-1.root", "state")
+        a.wait_for(lambda: any(row["vm"].startswith("image:") and row["points"]
+                               for row in a.kedge(1, "backup", "ls")["backups"]), WAIT_S, "the image is backed up")
+        self.protect("web-1")
+        b.wait_for(lambda: get(b, "vm-set", "web")["status"]["state"] == "standby", WAIT_S, "the set rests")
+        self.assertEqual(set(vms(b)), {"web-1"})
+        for source, c in ((a, b), (b, a)):
+            move(source, c)
+            c.wait_for(lambda: get(c, "vm-set", "web")["status"]["ready"] == 2, WAIT_S, "the set is complete")
+            self.assertEqual({name: stamp_of(c, name + ".root") for name in vms(c)},
+                             {"web-1": "state", "web-2": "system"})
+            source.wait_for(lambda: not running(source), WAIT_S, "its other members are stopped")
+
+
+class Identity(TwoSites):
+    slow = True
+
+    def test_names_are_exchanged_and_reused(self):
+        a, b = self.a, self.b
+        apply(a, BACK, vm("left", networks=["back"]), vm("right"))
+        for name in vms(a):
+            stamp(a, name + ".root", name)
+            stop(a, name)
+        self.protect("left", "right", interval="1s", rpo="2s")
+        for old, new in (("left", "spare"), ("right", "left"), ("spare", "right")):
+            run(a, "vm", "rename", old, new)
+        b.wait_for(lambda: {n: v["uuid"] for n, v in vms(b).items()} == {n: v["uuid"] for n, v in vms(a).items()},
+                   WAIT_S, "the standbys have the new names")
+        aside = "right-" + vms(a)["right"]["uuid"][:8]
+        a.delete("right")
+        erase(a, "right.root")
+        apply(a, vm("right", networks=["back"]))
+        stamp(a, "right.root", "successor")
+        back_up(a, "right")
+        run(b, *TAKE_OVER)
+        self.assertEqual({name: stamp_of(b, name + ".root") for name in vms(b)},
+                         {"left": "right", "right": "successor", aside: "left"})
+        self.assertEqual(get(b, "vm", "right")["spec"]["networks"], get(a, "vm", "right")["spec"]["networks"])
+
+    def test_another_cluster_restores_a_vm_by_its_present_name(self):
+        a, b = self.a, self.b
+        apply(a, vm("erp-new", run=False))
+        back_up(a, "erp-new")
+        run(a, "vm", "rename", "erp-new", "erp")
+        back_up(a, "erp")
+        run(b, "restore", "erp")
+        self.assertEqual(vms(b)["erp"]["uuid"], vms(a)["erp"]["uuid"])
+
+    def test_a_detached_disk_continues_as_a_volume_and_returns(self):
+        a, b = self.a, self.b
+        whole = vm("db", disks=[disk("root"), disk("data")])
+        apply(a, whole)
+        self.protect("db")
+        stamp(a, "db.data", "sales")
+        stop(a, "db")
+        apply(a, vm("db"))
+        self.sync("db", "volume:db.data")
+        self.protect("db", volumes=["db.data"])
+        self.assertEqual(stamp_of(b, "db.data"), "sales")
+        self.protect("db")
+        apply(a, whole)
+        self.sync("db")
+        self.assertEqual((volumes(b)["db.data"]["vm"], stamp_of(b, "db.data")), ("db", "sales"))
+
+    def test_a_leftover_that_this_site_has_used_is_its_own(self):
+        a, b = self.a, self.b
+        whole = vm("db", run=False, disks=[disk("root"), disk("data")])
+        apply(a, whole)
+        self.protect("db")
+        apply(a, vm("db"))
+        self.sync("db")
+        run(b, "volume", "export", "db.data", "--node", "n1", "--wait")
+        stamp(b, "db.data", "ours")
+        run(b, "volume", "unexport", "db.data")
+        apply(a, whole)
+        back_up(a, "db")
+        self.assertIn("already exists", self.refused(b, "site", "sync", "shop"))
+        self.assertEqual(stamp_of(b, "db.data"), "ours")
+
+    def test_a_sites_own_disk_is_kept_when_the_other_backs_up_its_own(self):
+        a, b = self.a, self.b
+        apply(a, vm("nvr", disks=[disk("root"), disk("video", backup=False)]))
+        stamp(a, "nvr.video", "home")
+        aside = "nvr.video-" + volumes(a)["nvr.video"]["id"][:8]
+        self.protect("nvr")
+        move(a, b)
+        stamp(b, "nvr.video", "away")
+        run(b, "vm", "set", "nvr", "disks.video.backup=true")
+        move(b, a)
+        self.assertEqual([stamp_of(a, name) for name in ("nvr.video", aside)], ["away", "home"])
+
+
+class Rebuild(TwoSites):
+    slow = True
+
+    def test_definitions_are_the_newest_and_data_is_found_by_id(self):
+        a, b = self.a, self.b
+        run(b, "backup-policy", "rm", "all")
+        pathlib.Path(a.root, "image").write_bytes(b"unused".ljust(1 << 20, b"\0"))
+        run(a, "image", "add", "unused", a.root + "/image")
+        apply(a, {**self.policy, "include": ["configuration", "images"]}, BACK,
+              {"kind": "volume", "name": "scratch", "size": "1MiB", "backup": False},
+              vm("app", networks=["back"], disks=[disk("root"), disk("loose"), disk("moved"), disk("stays")]),
+              vm("db", ha={"priority": 900}))
+        for name in set(volumes(a)) - {"scratch"}:
+            stamp(a, name, name)
+        back_up(a, "app", "db")
+        for name in ("app", "db"):
+            stop(a, name)
+        apply(a, vm("app", disks=[disk("root"), disk("added"), disk("stays")], placement={"after": ["db"]}))
+        apply(a, vm("db", ha={"priority": 900}, disks=[disk("root"), {"name": "moved", "volume": "app.moved"}]))
+        run(a, "vm", "rename", "db", "erp")
+        run(a, "network", "rm", "back")
+        back_up(a)
+        plan = b.kedge(1, "site", "rebuild", "nas", "--dry-run")["plan"]["objects"]
+        self.assertEqual({o["name"]: o["action"] for o in plan if o["action"] != "restore"},
+                         {"nas": "keep", "app.added": "lost"})
+        run(b, "site", "rebuild", "nas", "--yes")
+        self.assertEqual({name: stamp_of(b, name) for name in volumes(b)},
+                         {name: stamp_of(a, name) for name in volumes(a)})
+        for kind, name in (("vm", "app"), ("vm", "erp"), ("volume", "scratch")):
+            self.assertEqual(run(b, "get", kind, name), run(a, "get", kind, name))
+        events = b.kedge(1, "events", "--limit", "1000")["events"]
+        self.assertEqual(list(dict.fromkeys(e["object"] for e in events if e["kind"] in ("vm", "image"))),
+                         ["erp", "app", "unused"])
+
+
+if __name__ == "__main__":
+    harness.main()
