@@ -28,17 +28,21 @@ static int64_t priority_of(const struct backups *b, const struct store_job *job,
 	return store_vm(b->config.store, rows[0].vm, &vm) ? (int64_t)vm.spec.priority : NO_PRIORITY;
 }
 
-/* One that has failed, or whose node is down, must not hold up the others. */
+/* One that is defining its VM may be more urgent. One that has failed, or whose node is down, must not hold up the
+ * others. */
 static bool is_outranked(const struct backups *b, int64_t priority, const char *target)
 {
 	size_t n;
 	const struct store_job *jobs = jobs_all(b->config.jobs, &n);
 
 	for (size_t i = 0; i < n; i++) {
-		node_id_t node = 0;
+		node_id_t node = jobs[i].state == JOB_RUNNING ? jobs[i].node : 0;
+		int64_t other;
 
-		if (jobs[i].state <= JOB_RUNNING && !jobs[i].error[0] && is_restore_from(&jobs[i], target) &&
-		    priority_of(b, &jobs[i], &node) > priority && node &&
+		if (jobs[i].state > JOB_RUNNING || jobs[i].error[0] || !is_restore_from(&jobs[i], target))
+			continue;
+		other = priority_of(b, &jobs[i], &node);
+		if ((other > priority || other == UNDEFINED) && node &&
 		    (node == b->config.self || net_peer_is_up(b->config.net, node)))
 			return true;
 	}

@@ -25,10 +25,10 @@ struct follower {
 	uint64_t chain, number; /* the row's, or the beginning of a later chain */
 	uint64_t sizes[VM_DISKS_MAX];
 	size_t n_disks;
-	usec_t sent;  /* of the other site's last heartbeat; 0: it has none, and needs receipts */
-	usec_t heard; /* boot time */
-	bool is_idle;
-	bool is_stranger; /* the other site has another peer */
+	usec_t sent;             /* of the other site's last heartbeat; 0: it has none, and needs receipts */
+	usec_t heard;            /* boot time */
+	bool is_idle, is_behind; /* according to that heartbeat */
+	bool is_stranger;        /* the other site has another peer */
 };
 
 static const char *point_of(const struct site_vm *row)
@@ -69,6 +69,8 @@ static void note_heartbeat(struct follower *f, const struct site_vm *row)
 	f->sent = reports.sent;
 	f->is_idle = reports.peer.progress.is_idle && site_is_at(row, &reports.peer.progress) &&
 		     clock_boottime() - f->heard < IDLE_HEARTBEATS * reports.period;
+	f->is_behind = reports.peer.presence == SITE_HAS_ACTIVE && !site_is_at(row, &reports.peer.progress) &&
+		       clock_boottime() - f->heard < IDLE_HEARTBEATS * reports.period;
 	p->row.point_time = p->view.row.point_time = row->point_time;
 	p->row.deltas.current = p->view.row.deltas.current = row->deltas.current;
 }
@@ -268,7 +270,9 @@ static int await_next(struct follower *f)
 			rc = task_call(f->pass->task, look_cb, f);
 		if (rc == 0 && f->is_idle)
 			return 1;
-		if (rc >= 0)
+		if (rc >= 0 && f->sent && !f->is_behind && is_silent(f->pass))
+			rc = 0; /* a heartbeat will announce its return */
+		else if (rc >= 0)
 			rc = polls % POLLS_PER_HEAD ? apply_next(f) : apply_any(f);
 	}
 	return rc == 0 ? confirm(f, true) : rc;

@@ -33,6 +33,7 @@ struct chain {
 	struct sender *sender;
 	struct operation op;
 	struct repository_delta delta, stored;
+	struct repository_delta head; /* without a chain once it is written */
 	size_t n_disks;
 	uint64_t revision; /* of the VM's definition */
 
@@ -507,9 +508,19 @@ static int send_next(struct chain *c)
 	return 0;
 }
 
+/* The head always has the same name. Chains that keep failing before their first delta must not overwrite it. */
+static int put_head(struct chain *c, bool is_due)
+{
+	struct repository_step step = {.action = DELTA_PUT_HEAD, .delta = c->head};
+
+	if (!is_due || !c->head.chain)
+		return 0;
+	c->head.chain = 0;
+	return operation_step(&c->op, &step);
+}
+
 static int begin_chain(struct chain *c)
 {
-	struct repository_step head = {.action = DELTA_PUT_HEAD};
 	struct task *t = &c->sender->task;
 	int rc = task_call(t, base_cb, c);
 
@@ -521,13 +532,14 @@ static int begin_chain(struct chain *c)
 		rc = task_call(t, enter_cb, &c->delta.chain);
 	if (rc == 0)
 		rc = deltas_record(t, c->delta.chain, 0, NULL);
-	head.delta = c->delta;
-	return rc < 0 ? rc : operation_step(&c->op, &head);
+	c->head = c->delta;
+	return rc;
 }
 
 static void run_chain(struct sender *s, struct chain *c)
 {
 	struct task *t = &s->task;
+	bool has_failed_early = c->sender && !c->stored.number;
 	uint64_t expired = 0;
 	int rc;
 
@@ -536,9 +548,13 @@ static void run_chain(struct sender *s, struct chain *c)
 		.op = {.task = t, .request = {.operation = REPOSITORY_DELTAS, .patience_sec = DELTAS_PATIENCE_SEC}},
 		.request = {.n_readers = 1, .tracks_sectors = true}};
 	rc = begin_chain(c);
+	if (rc == 0)
+		rc = put_head(c, !has_failed_early);
 	while (rc == 0) {
 		c->next = clock_boottime() + s->period;
 		rc = send_next(c);
+		if (rc == 0)
+			rc = put_head(c, c->stored.number > 0);
 		if (rc == 0)
 			rc = expire(c, &expired);
 		if (rc == 0)

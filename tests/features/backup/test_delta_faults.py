@@ -94,11 +94,13 @@ class Target(Case):
         writer.disconnect()
         self.links[a].hook = refuse("PUT", is_too_much, 507, "")
         a.wait_for(lambda: refused and state(a, "full")["delta_error"], 30, "the error is shown")
-        errors = set()
+        errors, heads = set(), []
+        self.links[a].after_put = lambda name: name.endswith("/deltas/" + "0" * 64) and heads.append(name)
         a.wait_for(lambda: errors.add(bool(state(a, "full")["delta_error"])) or len(refused) > 2, 60, "it persists")
         first = refused[0][-64:-32]
         self.assertEqual([path.name for path in self.deltas("full") if path.name.startswith(first)], [])
         self.assertEqual(errors, {True})
+        self.assertLess(len(heads), 2)
         self.links[a].reset()
         self.pair.await_current("full")
         self.assertEqual(content(self.b, "full.data"), content(a, "full.data"))
