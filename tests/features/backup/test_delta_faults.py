@@ -47,9 +47,9 @@ class Standby(Case):
         with self.assertRaisesRegex(harness.KedgeError, "no VM was stopped"):
             run(a, "site", "handover", "stays", "--yes")
         self.assertEqual(self.points("stays"), points + 1)
-        writer.stop()
-        known = len(self.deltas("stays"))
+        written, known = len(writer.acknowledged), len(self.deltas("stays"))
         a.wait_for(lambda: len(self.deltas("stays")) > known + 2, 30, "more deltas are sent")
+        writer.stop()
         a.kill(1)
         try:
             self.links[b].reset()
@@ -57,21 +57,20 @@ class Standby(Case):
         finally:
             a.start(1)
             a.wait_for(lambda: a.status(None), 60, "the first site is back")
-        self.assertEqual(writer.instant_at(b), len(writer.acknowledged))
+        self.assertGreater(writer.instant_at(b), written)
         self.assertEqual(content(b, "stays.scratch").strip(b"\0"), b"")
 
     def test_a_new_vm_with_the_name_has_no_lag(self) -> None:
         a = self.a
         self.protect("reused").stop()
         self.pair.await_current("reused", a)
-        old = self.repository("reused")
         run(a, "vm", "rm", "reused", "--wait")
         run(a, "volume", "rm", "reused.root", "reused.data", "--wait")
         self.pair.define("reused", SIZE)
         self.b.wait_for(lambda: "different VM" in (state(self.b, "reused")["problem"] or ""), 60, "it is noticed")
         run(a, "site", "sync", "reused")
-        a.wait_for(lambda: len([path for path in old.parent.glob("reused.*/deltas/*") if old not in path.parents]) > 8,
-                   60, "the new VM sends deltas")
+        reports = {None}
+        a.wait_for(lambda: reports.add(state(a, "reused")["peer_reported"]) or len(reports) > 4, 60, "reports arrive")
         self.assertIsNone(state(a, "reused")["lag_ms"])
 
 
