@@ -53,10 +53,10 @@ def run(r: Any, operation: str, disk: Any = None, **request: Any) -> Any:
     return started.wait("ok", seconds=HOUR_S)
 
 
-def change(image: str, rng: random.Random) -> Any:
-    """Rewrites 1 % of the blocks, and returns a view of them."""
+def change(image: str, rng: random.Random, percent: int = 1) -> Any:
+    """Rewrites some of the blocks, and returns a view of them."""
     size = os.path.getsize(image)
-    numbers = rng.sample(range(size // CHUNK), size // CHUNK // 100)
+    numbers = rng.sample(range(size // CHUNK), size // CHUNK * percent // 100)
     with open(image, "r+b") as f, open(image + ".extents", "w", encoding="utf-8") as extents:
         end = 0
         for i, number in enumerate(sorted(numbers)):

@@ -12,12 +12,9 @@ import contextlib
 import importlib
 import os
 import pathlib
-import queue
 import random
-import socket
 import statistics
 import sys
-import threading
 import time
 from typing import Any
 
@@ -29,50 +26,12 @@ harness = importlib.import_module("harness")
 processes = importlib.import_module("processes")
 stand_ins = importlib.import_module("stand_ins")
 replicated = importlib.import_module("replicated")
+wan = importlib.import_module("wan")
+report = wan.report
 
-ONE_WAY_S, BYTES_PER_S = 0.025, 10e6 / 8
+BYTES_PER_S = 10e6 / 8
 VM = "till"
 DISK_BYTES = measure.scaled(64 << 20, 1 << 20)
-PIECE = 1 << 14
-
-
-class Link:
-    """A relay to @port that counts bytes and HTTP requests."""
-
-    def __init__(self, port: int) -> None:
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.is_slow = False
-        self.bytes = self.requests = self.deltas = 0
-        self.busy_until = [0.0, 0.0]
-        threading.Thread(target=self.accept, args=(port,), daemon=True).start()
-
-    def accept(self, port: int) -> None:
-        while True:
-            ends = self.listener.accept()[0], socket.create_connection(("127.0.0.1", port))
-            for way in (0, 1):
-                pieces: queue.Queue[tuple[float, bytes]] = queue.Queue(16)
-                ends[way].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                threading.Thread(target=self.receive, args=(ends[way], way, pieces), daemon=True).start()
-                threading.Thread(target=self.send, args=(ends[1 - way], pieces), daemon=True).start()
-
-    def receive(self, source: socket.socket, way: int, pieces: queue.Queue[tuple[float, bytes]]) -> None:
-        with contextlib.suppress(OSError):
-            while data := source.recv(PIECE):
-                self.bytes += len(data)
-                self.requests += data.count(b" HTTP/1.1\r\n")
-                self.deltas += data.startswith(b"PUT ") and b"/deltas/" in data and b"/deltas/00000000" not in data
-                begins = max(self.busy_until[way], time.monotonic())
-                self.busy_until[way] = begins + self.is_slow * len(data) / BYTES_PER_S
-                pieces.put((self.busy_until[way] + self.is_slow * ONE_WAY_S, data))
-        pieces.put((0, b""))
-
-    @staticmethod
-    def send(sink: socket.socket, pieces: queue.Queue[tuple[float, bytes]]) -> None:
-        with contextlib.suppress(OSError):
-            for due, data in iter(pieces.get, (0, b"")):
-                time.sleep(max(0.0, due - time.monotonic()))
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
 
 
 def family(cluster: Any) -> list[int]:
@@ -108,9 +67,8 @@ class Bench:
         stack.callback(minio.close)
         self.sites = stack.enter_context(stand_ins.Cluster(1, name="bench-a")), \
             stack.enter_context(harness.NoGuests(1, name="bench-b"))
-        self.links = Link(minio.port), Link(minio.port)
-        urls = [f"http://127.0.0.1:{link.listener.getsockname()[1]}/backups" for link in self.links]
-        self.pair = replicated.Pair(*self.sites, [{**minio.location, "url": url} for url in urls])
+        self.links = [wan.Link(minio.port, BYTES_PER_S) for _ in self.sites]
+        self.pair = replicated.Pair(*self.sites, [{**minio.location, "url": link.url} for link in self.links])
         self.pair.define(VM, DISK_BYTES)
         self.writer = replicated.Writer(self.pair.a, VM, DISK_BYTES, 1 / rate)
         stack.callback(self.writer.stop)
@@ -147,12 +105,6 @@ class Bench:
         for disk in replicated.DISKS:
             first, second = (replicated.content(site, f"{VM}.{disk}") for site in self.sites)
             assert first == second, f"the standby's disk {disk} differs"
-
-
-def report(name: str, value: float, unit: str, goal: float, is_minimum: bool = False) -> None:
-    is_met = value >= goal if is_minimum else value <= goal
-    print(f"{name:44}{value:8.2f} {unit:10} goal {'>=' if is_minimum else '<='} {goal:g} {measure.verdict(is_met)}",
-          flush=True)
 
 
 def run_slow(b: Bench, seconds: float) -> None:

@@ -15,6 +15,7 @@ import harness
 
 DEADLINE_S = 900
 ETCD = harness.ROOT + "/build/etcd/usr/bin/etcd"
+MINIO = harness.ROOT + "/build/servers/minio/bin/minio"
 ONE_ROW = ("--size", "8", "--only", "1m sequential write")
 
 
@@ -41,10 +42,12 @@ def benchmark(*args, rivals=()):
 class Agents(unittest.TestCase):
     slow = True
     needs_linux = True
-    step_needs = ("etcd", "servers")
+    step_needs = ("etcd", "servers", "release-0dab8e4")
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
-    test_deltas = benchmark(rivals=[harness.ROOT + "/build/servers/minio/bin/minio"])
+    test_deltas = benchmark(rivals=[MINIO])
+    test_idle_site = benchmark(rivals=[MINIO])
+    test_aged_restore = benchmark("--rounds", "1", rivals=[MINIO, "restic", "nbdkit"])
     test_fleet = benchmark()
     test_limits = benchmark("--vms", "2", "--policies", "2")
     test_many = benchmark("--nodes", "3", "--vms", "10", "--disks")
