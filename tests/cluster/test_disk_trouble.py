@@ -91,12 +91,14 @@ class FailingDisk(DiskCase):
 
     def fail_once(self, vm, i, call):
         """Its fifth call from now on, on the data of @vm's disk on node @i."""
-        engine = self.c.signal(i, "kedge-vol", 0)
-        tracer = subprocess.Popen(["strace", "-f", "-qq", "-o", self.c.root + "/strace.log", "-P",
+        engine, trace = self.c.signal(i, "kedge-vol", 0), "%s/strace-%s.log" % (self.c.root, vm)
+        tracer = subprocess.Popen(["strace", "-f", "-qq", "-o", trace, "-P",
                                    os.path.realpath(disks.data(self.c, i, vm + ".root")), "-e", "trace=" + call,
                                    "-e", "inject=%s:error=EIO:when=5" % call, "-p", str(engine)])
         self.addCleanup(tracer.wait)
         self.addCleanup(tracer.terminate)
+        self.c.wait_for(lambda: "INJECTED" in str(harness.tail(trace, 10000)), 60, "the call fails")
+        tracer.terminate()  # it counts for each thread, and would fail a call in all of them
 
     def lost_power(self, i):
         with open(self.c.node(i).log, encoding="utf-8", errors="replace") as f:
