@@ -67,6 +67,8 @@ void vm_start_cb(void *ctx, const struct store_vm *vm)
 	} else if (vm->gen != GEN_PREPARED) {
 		in.how.incoming = migrations_description(agent->api.migrations, vm->gen);
 		CHECK(in.how.incoming != NULL); /* it asked for this instance, and follows the same state */
+		/* Its switch to virtio may be pending. A blank disk that the guest lacks is ignored. */
+		text_fit(in.spec.devices, sizeof in.spec.devices, "compatible");
 	}
 	rc = seed_file_make(agent->guest_dir, agent->store, vm, &in.spec, seed, &e);
 	in.how.seed = seed;

@@ -21,15 +21,14 @@ void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *re
 			  " ON volume = id WHERE tenant='default' AND vm=? AND disk NOT IN (?,?,?) ORDER BY disk",
 			  "suuu", vm->spec.name, (uint64_t)VM_ATTACHED_DISK, (uint64_t)VM_DETACHING_DISK,
 			  (uint64_t)VM_FIRMWARE_DISK);
-	unsigned long long forks = 0, rewound = 0;
-	char first[VOLUME_NAME_ID] = "";
+	char id[VOLUME_NAME_ID];
 
-	while (sql_row(&s->q, st)) {
-		if (!first[0])
-			sql_str(st, 0, first, sizeof first);
-		forks += sql_u64(st, 1);
-		if (sql_u64(st, 2) > rewound)
-			rewound = sql_u64(st, 2);
+	buf_printf(ret, "%s", vm->spec.uuid);
+	for (bool is_first = true; sql_row(&s->q, st); is_first = false) {
+		unsigned long long forked = sql_u64(st, 1), rewound = sql_u64(st, 2);
+
+		sql_str(st, 0, id, sizeof id);
+		if (is_first || forked || rewound)
+			buf_printf(ret, " %s %llu %llu", id, forked, rewound);
 	}
-	buf_printf(ret, "%s %s %llu %llu", vm->spec.uuid, first, forks, rewound);
 }

@@ -139,11 +139,24 @@ static int vm_kill(struct api *api, const struct msgpack_object *params, struct 
 	return vm_want(params, c, false, true, e);
 }
 
+static int check_cpu(struct api *api, const char *name, struct err *e)
+{
+	const struct store_vm *vm = node_find_vm(api->node, name);
+	struct vm_proposal next = vm ? node_proposal_of(api->node, vm) : (struct vm_proposal){0};
+
+	if (!next.rules.own.lack_cpu || !node_matches_none(api->node, &next.rules))
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT, "VM '%s' could not start again: no node has its CPU model; set a lower cpu",
+		       name);
+}
+
 static int vm_restart(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_vm_restart body = {.hard = get_flag(params, "hard")};
 	int rc = get_name(params, body.name, e);
 
+	if (rc == 0)
+		rc = check_cpu(api, body.name, e);
 	if (rc == 0)
 		change_add(c, &command_vm_restart_type, &body);
 	return rc < 0 ? rc : shutdown_plan_timeout(api, params, c, e);

@@ -94,7 +94,7 @@ static bool starts_after_itself(const struct draft *d, size_t vm)
 bool node_matches_none(const struct node *n, const struct vm_rules *rules)
 {
 	for (size_t i = 0; i < n->n_nodes; i++)
-		if (!(rules->own.excluded & node_set_of(n->nodes[i].node)))
+		if (!store_node_is_witness(&n->nodes[i]) && !(rules->own.excluded & node_set_of(n->nodes[i].node)))
 			return false;
 	return true;
 }

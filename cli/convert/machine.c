@@ -134,7 +134,8 @@ void machine_note_setting(struct appliance *a, const struct machine *m, const ch
 			return;
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		if (fnmatch(keys[i], key, FNM_CASEFOLD) == 0)
-			appliance_leave_out(a, "%s: the setting '%.60s'", m->name, key);
+			appliance_leave_out(a, "%s: the setting '%.60s'%s", m->name, key,
+					    i < 2 ? " (set nested=true)" : "");
 }
 
 static void adapt(struct appliance *a, struct machine *m)

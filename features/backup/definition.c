@@ -68,21 +68,20 @@ static void pack_stored(struct store *store, const char *kind, const char *name,
 	buf_free(&spec);
 }
 
-/* Earlier releases refuse hardware version 4, but keep any machine type. So a point has version 3 with the machine type
- * of version 4: a second site with such a release runs the VM, and returns it unchanged. Returns the machine type. */
-static const char *pack_stored_vm(struct store *store, const struct store_vm *vm, struct pack *p)
+/* Earlier releases refuse hardware version 4, so the document has at most 3. Returns the real version. */
+static uint64_t pack_stored_vm(struct store *store, const struct store_vm *vm, struct pack *p)
 {
 	struct buf stored = {0};
 	struct unpack u = {0};
 	const struct msgpack_object *spec = definition_open_spec(store, "vm", vm->spec.name, &stored, &u);
-	uint64_t hardware = 0;
+	uint64_t hardware = 1;
 
 	definition_copy(spec, " hardware ", p);
 	if (unpack_u64(unpack_key(spec, "hardware"), &hardware))
 		pack_kv_u64(p, "hardware", hardware == VM_HARDWARE_GENERATION ? VM_HARDWARE_ONE_SOCKET : hardware);
 	unpack_free(&u);
 	buf_free(&stored);
-	return store_level(store) < FEATURE_HARDWARE_4 ? vm->spec.machine : vm_machine(hardware, vm->spec.machine);
+	return hardware;
 }
 
 static void disk_name(const char *vm, const char *volume, size_t i, char ret[NAME_BYTES_MAX])
@@ -194,7 +193,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	struct buf user_data = {0}, meta_data = {0};
 	struct pack p = {.out = ret};
 	char project[NAME_BYTES_MAX];
-	const char *machine;
+	uint64_t hardware;
 	size_t n_disks;
 	const struct store_volume *disks = node_disks(config->node, vm, &n_disks);
 
@@ -202,6 +201,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_kv_u64(&p, "version", encrypted_vm(config->node, vm) ? VERSION_ENCRYPTED : VERSION_PLAIN);
 	pack_kv_str(&p, "uuid", vm->spec.uuid);
 	pack_kv_str(&p, "mac", vm->mac);
+	pack_kv_str(&p, "machine", vm->spec.machine);
 	pack_lineage(config->store, vm->spec.name, vm->spec.uuid, &p);
 	pack_disk_names(config->store, disks, n_disks, &p);
 	pack_disk_ids(disks, n_disks, &p);
@@ -225,10 +225,11 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	(void)store_vm_seed(config->store, vm->spec.name, &user_data, &meta_data);
 	pack_seed("user_data", &user_data, &p);
 	pack_seed("meta_data", &meta_data, &p);
-	machine = pack_stored_vm(config->store, vm, &p);
+	hardware = pack_stored_vm(config->store, vm, &p);
 	pack_disks(config, disks, n_disks, &p);
 	pack_end(&p);
-	pack_kv_str(&p, "machine", machine);
+	if (store_level(config->store) >= FEATURE_HARDWARE_4)
+		pack_kv_u64(&p, "hardware", hardware);
 	pack_end(&p);
 }
 
@@ -501,7 +502,7 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 {
 	struct buf skip = {0};
 
-	buf_printf(&skip, " kind name run disks networks placement labels hardware dhcp-by-mac %s%s%s%s",
+	buf_printf(&skip, " kind name run disks networks placement labels hardware nested dhcp-by-mac %s%s%s%s",
 		   changes->name[0] ? "meta_data " : "",
 		   changes->name[0] || changes->network[0] ? "network-config " : "",
 		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",

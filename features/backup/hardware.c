@@ -17,20 +17,30 @@ bool hardware_is_local(const struct field *f)
 	return f->type == FIELD_NAMES && f->refers_to;
 }
 
+/* A cluster below level 20 drops what it does not know of a VM. A standby then keeps its own settings. */
 void hardware_restore_version(const struct msgpack_object *definition, const struct definition_changes *changes,
 			      struct pack *p)
 {
-	const struct msgpack_object *vm = definition_document(definition);
-	bool has_version_4 = changes->level >= FEATURE_HARDWARE_4, by_mac = false;
-	uint64_t version = 1;
+	const struct msgpack_object *vm = definition_document(definition), *known = vm;
+	uint64_t version = 1, real = 0;
+	bool by_mac = false;
 
 	(void)unpack_u64(unpack_key(vm, "hardware"), &version);
-	(void)unpack_bool(unpack_key(vm, "dhcp-by-mac"), &by_mac);
-	if (has_version_4 && version == VM_HARDWARE_ONE_SOCKET &&
-	    definition_has_text(definition, "machine", VM_MACHINE_4))
-		version = VM_HARDWARE_GENERATION;
+	if (changes->level < FEATURE_HARDWARE_4) {
+		pack_kv_u64(p, "hardware", version);
+		return;
+	}
+	if (!unpack_u64(unpack_key(definition, "hardware"), &real)) {
+		known = changes->own;
+		(void)unpack_u64(unpack_key(known, "hardware"), &real);
+	}
+	if (version == VM_HARDWARE_ONE_SOCKET && real > version)
+		version = real;
 	pack_kv_u64(p, "hardware", version);
-	if (has_version_4 && (by_mac || (changes->name[0] && version < VM_HARDWARE_GENERATION)))
+	if (!definition_has_text(vm, "cpu", "baseline"))
+		definition_copy_key(known, "nested", p);
+	(void)unpack_bool(unpack_key(known, "dhcp-by-mac"), &by_mac);
+	if (by_mac || (changes->name[0] && version < VM_HARDWARE_GENERATION))
 		pack_kv_bool(p, "dhcp-by-mac", true);
 }
 

@@ -184,9 +184,7 @@ const char *vm_cpu_name(uint32_t level)
 
 const char *vm_machine(uint64_t hardware, const char *stored)
 {
-	if (hardware >= VM_HARDWARE_GENERATION)
-		return VM_MACHINE_4;
-	return strcmp(stored, VM_MACHINE_4) == 0 ? "pc-q35-7.2" : stored;
+	return hardware >= VM_HARDWARE_GENERATION ? VM_MACHINE_4 : stored;
 }
 
 uint32_t vm_hardware_latest(uint32_t level)

@@ -122,6 +122,8 @@ class OneOldCpu(harness.Cluster):
 
 
 class CpuModels(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = OneOldCpu(3, name=cls.__name__)
@@ -142,9 +144,12 @@ class CpuModels(harness.ClusterCase):
         second, = {"n2", "n3"} - {first}
         c.wait_for(lambda: "features of the VM's CPU model" in
                    c.command(1, "vm", "move", "alma", "--to", "n1", check=False).stderr, 60, "the move is refused")
+        c.command(1, "vm", "set", "alma", "cpu=x86-64-v4")
+        self.assertIn("could not start again", c.command(1, "vm", "restart", "alma", check=False).stderr)
+        c.command(1, "vm", "set", "alma", "cpu=x86-64-v3", "devices=virtio")
         move(c, "alma", second)
         self.assertEqual(devices(arguments(c, "alma"), "vmgenid"), devices(args, "vmgenid"))
-        self.assertNotIn("restart required", c.command(1, "vm", "ls").stdout)
+        c.wait_for(lambda: "restart required: devices\n" in c.command(1, "vm", "ls").stdout, 60, "only that is pending")
         c.wait_for(lambda: disks.is_whole(c, 1, "alma.root") and c.vm(1, "alma")["settled"], 60, "it can fail over")
         c.kill_node(c.node(second).number)
         c.wait_for(lambda: c.vm(1, "alma")["node"] == first, 60, "it fails over")

@@ -105,11 +105,12 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 			add_status(&r->items[i], item->key, survey_part(&r->items[i], "status"), ret);
 }
 
-static int count_nodes_cb(struct task *t, void *changes)
+static int read_cluster_cb(struct task *t, void *changes)
 {
 	struct store_node nodes[NODES_MAX];
 
 	((struct definition_changes *)changes)->nodes = store_hosts(t->backups->config.store, nodes, NODES_MAX);
+	((struct definition_changes *)changes)->level = store_level(t->backups->config.store);
 	return 0;
 }
 
@@ -119,14 +120,13 @@ static int create_blank(struct task *t, const struct rebuild_item *item, const s
 	struct buf documents = {0}, images = {0}, commands = {0};
 	struct pack p = {.out = &documents};
 	char project[NAME_BYTES_MAX] = "";
-	int rc = task_call(t, count_nodes_cb, changes);
+	int rc;
 
 	(void)unpack_str(unpack_key(item->object, "project"), project, sizeof project);
 	message_encode(&command_resource_expect_type, &(struct command_resource_expect){.key = item->key}, &commands);
 	pack_array(&p);
-	if (rc == 0)
-		rc = definition_restore(point->definition.root, changes, &p, &(struct command_restore_begin){0},
-					&images, &t->error);
+	rc = definition_restore(point->definition.root, changes, &p, &(struct command_restore_begin){0}, &images,
+				&t->error);
 	pack_end(&p);
 	if (rc == 0)
 		rc = objects_apply(t, &documents, project, &commands);
@@ -148,6 +148,8 @@ static int define_without_data(const struct rebuild *r, const struct rebuild_ite
 	memcpy(t->spec.source.vm, item->key.name, sizeof t->spec.source.vm);
 	if (rc == 0 && r->restores_guards)
 		rc = guards_adopt(t, item->guards->point, &point);
+	if (rc == 0)
+		rc = task_call(t, read_cluster_cb, &changes);
 	if (rc == 0)
 		rc = conflicts_find(t, &point, &changes);
 	if (rc == 0)
