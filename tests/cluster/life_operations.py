@@ -149,6 +149,11 @@ def resize(a):
 
 
 @operation(2)
+def change_hardware(a):
+    a.kedge("vm", "set", a.vm(), a.random.choice(["hardware=3", "hardware=4", "cpu=host", "cpu=baseline"]))
+
+
+@operation(2)
 def rename(a):
     vm, name = a.vm(), a.new_name()
     a.kedge("vm", "stop", vm, "--wait")
