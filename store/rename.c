@@ -171,6 +171,19 @@ void store_apply_vm_rename(struct store *s, const struct command_vm_rename *c, s
 	store_touch_all(s); /* the hook sees only the former keys */
 }
 
+/* As in rename_backups(). A path has no prefix. */
+static void rename_volume_backups(struct store *s, const struct store_volume *v, const char *to)
+{
+	char subject[NAME_BYTES_MAX], uuid[UUID_BYTES];
+
+	site_volume_member(to, subject);
+	site_volume_uuid(v, uuid);
+	sql_write(&s->q,
+		  "UPDATE repositories SET vm=?, version=?, directory=iif(directory<>'', directory, substr(vm, ?))"
+		  " WHERE uuid=? AND target<>?",
+		  "suuss", subject, s->entry.index, (uint64_t)sizeof SITE_VOLUME, uuid, BUILTIN_TARGET);
+}
+
 void store_apply_volume_rename(struct store *s, const struct command_volume_rename *c, struct store_result *r)
 {
 	char member[NAME_BYTES_MAX];
@@ -185,6 +198,7 @@ void store_apply_volume_rename(struct store *s, const struct command_volume_rena
 	} else {
 		site_volume_member(v.name, member);
 		store_site_release(s, member);
+		rename_volume_backups(s, &v, c->to);
 		rename_resource(s, "volume", v.name, c->to);
 		store_touch_all(s);
 	}

@@ -71,7 +71,8 @@ static bool may_overwrite(const struct carry *c, const struct rebuild_item *item
 		return false;
 	if (!unpack_key(item->object, "is_copy"))
 		return note->flags & NOTE_COPY;
-	return note->flags & (NOTE_COPY | NOTE_LENT) && !dormant_is_in_use(config, &item->key);
+	return note->flags & (NOTE_COPY | NOTE_LENT) && !survey_is(item, "network") &&
+	       !dormant_is_in_use(config, &item->key);
 }
 
 /* Networks and projects are expected to differ between the sites. */
@@ -318,6 +319,13 @@ static void carry_kind(struct carry *c, const char *kind)
 			objects_restore(r, item);
 }
 
+/* A network describes this site's wiring, so only its project follows its copy. */
+static bool may_move(const struct carry *c, const struct rebuild_item *item, const struct site_note *note)
+{
+	return may_overwrite(c, item, note) || (survey_is(item, "network") && unpack_key(item->object, "is_copy") &&
+						!dormant_is_in_use(&c->rebuild.task->backups->config, &item->key));
+}
+
 /* VMs and what they use can change their project only together. */
 static int find_moves_cb(struct task *t, void *arg)
 {
@@ -336,7 +344,7 @@ static int find_moves_cb(struct task *t, void *arg)
 		    strcmp(move.project, row.project) == 0)
 			continue;
 		store_site_vm(store, move.key.name, &vm);
-		if (store_site_note(store, move.key.kind, move.key.name, &note) && may_overwrite(c, item, &note))
+		if (store_site_note(store, move.key.kind, move.key.name, &note) && may_move(c, item, &note))
 			site_note_put(&note, &t->effect);
 		else if (vm.role != SITE_STANDBY || !definition_has_text(item->object, "uuid", vm.uuid))
 			continue;

@@ -156,6 +156,19 @@ static int pack_document(struct pass *pass, struct local *local, struct command_
 	return rc;
 }
 
+/* A standby stays in its project if this site's own objects keep it out of the new one. */
+static int request(const struct local *local, const struct buf *documents, const struct buf *put)
+{
+	const struct arg *args = ARGS(ARG_BIN("commands", local->commands.data, local->commands.len),
+				      ARG_PACKED("documents", documents), ARG_BIN("put", put->data, put->len));
+	struct task *t = local->pass->task;
+	int rc = task_change(t, "site.define", ARGS(ARG_ALL(args), ARG_STR("into", local->project)));
+
+	return local->project[0] && (rc == PROTO_E_DENIED || rc == PROTO_E_NOT_FOUND)
+		       ? task_change(t, "site.define", args)
+		       : rc;
+}
+
 static int submit(struct pass *pass, struct local *local, struct command_site_put *put)
 {
 	struct buf documents = {0}, images = {0}, encoded = {0};
@@ -178,10 +191,7 @@ static int submit(struct pass *pass, struct local *local, struct command_site_pu
 	pass_prepare(pass, put);
 	site_put_encode(put, &encoded);
 	if (rc == 0)
-		rc = task_change(pass->task, "site.define",
-				 ARGS(ARG_BIN("commands", local->commands.data, local->commands.len),
-				      ARG_IF(local->project[0], ARG_STR("into", local->project)),
-				      ARG_PACKED("documents", &documents), ARG_BIN("put", encoded.data, encoded.len)));
+		rc = request(local, &documents, &encoded);
 	buf_free(&documents);
 	buf_free(&images);
 	buf_free(&encoded);

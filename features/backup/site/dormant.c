@@ -100,7 +100,7 @@ static struct census take_census(const struct backups_config *config, const stru
 
 bool dormant_is_in_use(const struct backups_config *config, const struct resource_key *key)
 {
-	if (strcmp(key->kind, "secret") == 0)
+	if (strcmp(key->kind, "secret") == 0 || strcmp(key->kind, "network") == 0)
 		return take_census(config, NULL, key).has_active;
 	return !store_site_is_dormant(config->store, key->kind, key->name);
 }

@@ -94,7 +94,7 @@ void outlook_find_obstacle(const struct backups *b, const struct recovery_plan_s
 
 /* ---- dormant.c ---- */
 
-/* [loop] False for a dormant object, and for a secret that nothing active at this site uses. */
+/* [loop] False for a dormant object, and for a secret or a network that nothing active at this site uses. */
 bool dormant_is_in_use(const struct backups_config *config, const struct resource_key *key);
 /* [loop] Whether the set moves with @plan. */
 bool dormant_has_set(struct store *store, const struct recovery_plan_spec *plan, const char *set);

@@ -10,7 +10,7 @@ from unittest import mock
 import harness
 import registry
 from replicated import run
-from stand_ins import disk
+from stand_ins import disk, text_of, vm
 from two_sites import TwoSites, apply, back_up, get, has_secret, move, volumes
 
 HOME, AWAY = "10.77.0.80", "10.77.0.90"
@@ -40,6 +40,12 @@ class WithRegistry(TwoSites):
         self.registry.run("skopeo", "login", "--authfile", os.environ["HOME"] + "/.config/containers/auth.json",
                           "-u", registry.USER, "-p", registry.PASSWORD, self.registry.host)
 
+    def pull(self, *args, text=""):
+        """A command for the first site, outside its network, where the registry is."""
+        done = subprocess.run([harness.BUILD + "/kedge", *args], env={**os.environ, "KEDGE_DIR": self.a.node(1).dir},
+                              input=text, capture_output=True, text=True, check=False, timeout=300)
+        self.assertEqual(done.returncode, 0, done.stderr)
+
 
 class Stack(WithRegistry):
     slow = True
@@ -59,7 +65,7 @@ class Stack(WithRegistry):
         image = self.registry.push("web:1", [registry.busybox({"app": PROGRAM})], Cmd=["/app"])
         os.mkdir(a.root + "/shop")
         pathlib.Path(a.root, "shop/compose.yaml").write_text(COMPOSE % image.removeprefix("docker://"))
-        run(a, "import", a.root + "/shop", "--address", HOME)
+        self.pull("import", a.root + "/shop", "--address", HOME)
         self.answers(a, HOME, "first")
         self.plan(a, ["shop-web"])
         self.plan(b, ["shop-web"], load_balancers=[{"name": "shop", "address": AWAY}])
@@ -87,10 +93,9 @@ class Containers(WithRegistry):
 
     def define(self, version):
         image = self.registry.push(f"app:{version}", [registry.layer({"app": b"%d" % version})], Cmd=["/app"])
-        apply(self.a, {"kind": "vm", "name": "app", "memory": "192MiB", "run": False, "networks": [],
-                       "disks": [disk("data", size="32MiB")],
-                       "container": {"image": image, "space": "1MiB", "mounts": ["data:/data"],
-                                     "secrets": ["A=shared", "B=local"]}})
+        container = {"image": image, "space": "1MiB", "mounts": ["data:/data"], "secrets": ["A=shared", "B=local"]}
+        self.pull("apply", "-f", "-", text=text_of(vm("app", memory="192MiB", run=False, container=container,
+                                                      disks=[disk("data", size="32MiB")])))
 
     def test_images_and_secrets(self):
         a, b = self.a, self.b

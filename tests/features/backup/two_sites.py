@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two clusters that back up everything to one directory, each in a network of its own."""
+import contextlib
 import os
+import sqlite3
 import unittest
 from typing import Any
 
@@ -32,9 +34,9 @@ def vms(c: Any) -> dict[str, Any]:
 
 
 def has_secret(c: Any, name: str, value: str) -> bool:
-    document = {**get(c, "secret", name)["spec"], "kind": "secret", "name": name, "value": value}
-    changes = stand_ins.call(c.node(1), "resource.apply", documents=[document], dry_run=True)["changes"]
-    return bool(changes[0]["action"] == "none")
+    with contextlib.closing(sqlite3.connect(f"file:{c.node(1).dir}/state.db?mode=ro", uri=True)) as db:
+        stored = db.execute("SELECT secret FROM resources WHERE kind='secret' AND name=?", (name,)).fetchone()
+    return bool(stored[0].endswith(value.encode()))
 
 
 def stamp(c: Any, volume: str, text: str) -> None:
