@@ -6,7 +6,8 @@
 
 #include "store/store.h"
 
-#define SITE_NOTE_KIND "site-note"
+#define SITE_NOTE_COMMANDS 2 /* of site_note_put() */
+#define SITE_NOTE_KIND     "site-note"
 
 /* A note is about an object, whose kind is its topic, or has one of these topics. */
 #define NOTE_LEFTOVER "leftover" /* by ID: a volume that a standby has detached, and that nothing has used since */
@@ -25,6 +26,7 @@ enum {
 	NOTE_DELETED = 1 << 7,
 	NOTE_REPLACED = 1 << 8, /* another VM has its place in the plan */
 	NOTE_ROOT = 1 << 9,     /* the leftover is the root disk of a container */
+	NOTE_REWOUND = 1 << 10, /* it was detached only for an earlier point */
 };
 
 struct site_note {

@@ -140,8 +140,9 @@ static void pack_lineage(struct store *store, const char *member, const char *uu
 	pack_kv_u64(p, "term", row.term);
 	pack_kv_str(p, "origin", row.origin);
 	pack_kv_str(p, "final", row.role == SITE_LEAVING ? row.snapshot : "");
-	if (row.role == SITE_LEAVING && store_site_note(store, NOTE_POINT, uuid, &note) && note.flags & NOTE_STOPPED)
-		pack_kv_bool(p, "was_stopped", true);
+	if (row.role != SITE_ACTIVE && row.is_own)
+		pack_kv_bool(p, "was_stopped",
+			     store_site_note(store, NOTE_POINT, uuid, &note) && note.flags & NOTE_STOPPED);
 	if (row.identity[0])
 		pack_kv_str(p, "id", row.identity);
 	pack_end(p);
@@ -170,6 +171,8 @@ static void pack_disk_ids(const struct store_volume *disks, size_t n, struct pac
 	for (size_t i = 0; i < n; i++)
 		pack_str(p, disks[i].id);
 	pack_end(p);
+	if (n > 0 && strcmp(disks->format, BACKUP_SOURCE_FORMAT) == 0)
+		pack_kv_bool(p, "was_restored", true);
 }
 
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret)

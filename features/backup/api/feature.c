@@ -74,7 +74,7 @@ static const struct method methods[] = {
 	SITE_JOB_METHOD(failover, params_site_failover, "Start a recovery plan's VMs at this site"),
 	SITE_JOB_METHOD(test, params_site_test, "Test a recovery plan in isolation"),
 	SITE_JOB_METHOD(end_test, params_site_plan, "End the test of a recovery plan"),
-	SITE_JOB_METHOD(sync, params_site_plan, "Update the standbys of a recovery plan"),
+	SITE_JOB_METHOD(sync, params_site_sync, "Update the standbys of a recovery plan"),
 	{"site.rebuild_plan", METHOD_LOCAL, VERB_ADMINISTER, BACKUP_TARGET_KIND, params_site_rebuild_plan,
 	 .is_strict = true, .catches_up = true, .local = method_site_rebuild_plan,
 	 .summary = "List what a rebuild from backups would do"},

@@ -4,6 +4,7 @@
 
 #include "agent/api/effects.h"
 #include "features/backup/api/feature.h"
+#include "store/site_report.h"
 
 #include <string.h>
 
@@ -60,6 +61,29 @@ void site_objects_pack(struct api *api, const struct site_plans *plans, struct p
 	pack_rows(api, plans, "remarks", remark_cb, p);
 }
 
+int site_objects_adopt(struct api *api, const struct msgpack_object *object, const char *plan, struct change *c,
+		       struct err *e)
+{
+	char text[2 * NAME_BYTES_MAX] = "", *name = text;
+	struct site_note note;
+
+	if (!unpack_is_str(object))
+		return 0;
+	(void)unpack_str(object, text, sizeof text);
+	(void)strsep(&name, "/");
+	if (!name || (strcmp(text, "secret") != 0 && strcmp(text, "network") != 0 && strcmp(text, PROJECT_KIND) != 0))
+		return err_set_in(e, PROTO_E_INVALID, "adopt", "expected secret/NAME, network/NAME or project/NAME");
+	if (!store_site_note(api->store, text, name, &note) || strcmp(note.plan, plan) != 0)
+		return err_set_in(e, PROTO_E_NOT_FOUND, "adopt", "recovery plan '%s' needs no %s '%s' (kedge site vms)",
+				  plan, text, name);
+	note.flags = NOTE_COPY;
+	site_note_put(&note, &c->bodies);
+	c->n_bodies += SITE_NOTE_COMMANDS;
+	change_require_level(c, FEATURE_SITE_NOTES);
+	effect_add(c->effects, EFFECT_REPLACE, text, name, "is overwritten by the other site's, and follows it");
+	return 0;
+}
+
 /* ---- dry runs ---- */
 
 static void effect_cb(void *effects, const struct outlook *o)
@@ -79,12 +103,16 @@ static void add_skipped(struct api *api, const char *vm, enum site_action action
 {
 	struct skipped_disks skipped;
 	const char *fate = NULL;
+	struct site_reports reports;
 	struct site_vm row;
 
 	skipped_find(api->store, api->node, node_find_vm(api->node, vm), SKIPPED_ALL, &skipped);
 	store_site_vm(api->store, vm, &row);
+	store_site_reports(api->store, vm, &reports);
 	if (action == SITE_HAND_OVER)
-		fate = "leaves its data at the site that hands it over";
+		fate = reports.heard
+			       ? "leaves data at the site that hands it over"
+			       : "leaves data at the site that hands it over (a site before 0.10.0 blanks its own)";
 	else if (row.role == SITE_STANDBY && !row.snapshot[0])
 		fate = "has no data at this site";
 	else if (row.role == SITE_STANDBY)

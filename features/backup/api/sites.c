@@ -28,6 +28,14 @@
 
 const struct param params_site_plan[] = {PLAN_PARAM, {0}};
 
+const struct param params_site_sync[] = {
+	PLAN_PARAM,
+	{"adopt", PARAM_STRING,
+	 "a secret, network or project of this site, as KIND/NAME, that is to follow the other site",
+	 .level = FEATURE_SITE_NOTES},
+	{0},
+};
+
 const struct param params_site_test[] = {PLAN_PARAM, NO_START_PARAM, AT_PARAM, {0}};
 
 const struct param params_site_failover[] = {
@@ -346,7 +354,8 @@ static int create_job(struct api *api, const struct msgpack_object *params, enum
 	if (store_job(api->store, id, &repeated))
 		return 0;
 	if (backup_read_name(params, "name", job.source.vm, sizeof job.source.vm, e) < 0 ||
-	    read_point(params, &job, e) < 0 || check_plan(api, &job, c->effects, e) < 0)
+	    read_point(params, &job, e) < 0 || check_plan(api, &job, c->effects, e) < 0 ||
+	    site_objects_adopt(api, unpack_key(params, "adopt"), job.source.vm, c, e) < 0)
 		return e->code;
 	if (job.point[0])
 		change_require_level(c, FEATURE_PLAN_VOLUMES);

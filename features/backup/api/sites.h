@@ -7,7 +7,7 @@
 
 struct trouble_list;
 
-extern const struct param params_site_plan[], params_site_failover[], params_site_test[];
+extern const struct param params_site_plan[], params_site_failover[], params_site_sync[], params_site_test[];
 
 int method_site_vms(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_site_handover(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

@@ -8,9 +8,10 @@ static const struct command site_commands[] = {
 	{"site vms", "[--stale]", "list the VMs and volumes of recovery plans and their state at this site",
 	 "It also prints the cluster's ID, which the other site's plan needs as its peer.", "--stale", 0,
 	 command_site_vms},
-	{"site sync", "PLAN [--detach] [--dry-run]", "update the standbys of a recovery plan now",
-	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.", "--detach --dry-run",
-	 1 | PREVIEWS, command_site_sync},
+	{"site sync", "PLAN [--adopt KIND/NAME] [--detach] [--dry-run]", "update the standbys of a recovery plan now",
+	 "It also happens at the plan's interval. The command fails if a VM cannot be updated.\n"
+	 "--adopt replaces this site's own secret, network or project by the other site's.",
+	 "--adopt --detach --dry-run", 1 | PREVIEWS, command_site_sync},
 	{"site handover", "PLAN [--yes] [--detach] [--dry-run]",
 	 "stop a recovery plan's VMs so that the other site can take over",
 	 "The VMs are shut down in reverse order and saved as snapshots handover-*. They then become\n"
@@ -171,6 +172,7 @@ static const struct cli_option cli_options[] = {
 	{.name = "--expected"},
 	{.name = "--unplanned"},
 	{.name = "--skip-sync"},
+	{.name = "--adopt", .has_value = true},
 	{.name = "--keep-local"},
 	{.name = "--test"},
 	{.name = "--end-test"},

@@ -136,7 +136,8 @@ static int ask_step(const struct args *args, enum ask_mode mode, const char *met
 	char utc[TIME_BYTES];
 
 	return ask_call(args, mode, method,
-			ARGS(ARG_STR("name", args->words[0]), ARG_STR("at", at_of(args, utc)),
+			ARGS(ARG_STR("name", args->words[0]), ARG_STR("adopt", option_value(args, "--adopt")),
+			     ARG_STR("at", at_of(args, utc)),
 			     ARG_IF(strcmp(method, "site.failover") == 0, ARG_ALL(failover)),
 			     ARG_IF(option_flag(args, "--no-start") && is_last, ARG_BOOL("no_start", true))),
 			ret, e);

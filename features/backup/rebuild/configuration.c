@@ -124,6 +124,7 @@ static void pack_vm(const struct backups *b, const struct store_vm *vm, bool has
 	struct store *store = b->config.store;
 	struct buf definition = {0};
 	struct store_resource row;
+	struct site_vm site;
 	size_t n_disks;
 
 	begin_object(store, &key, p);
@@ -133,7 +134,8 @@ static void pack_vm(const struct backups *b, const struct store_vm *vm, bool has
 	}
 	if (has_second_site || store_site_role(store, key.name) != SITE_ACTIVE)
 		pack_kv_bool(p, "second_site", true);
-	if (store_site_role(store, key.name) != SITE_ACTIVE)
+	store_site_vm(store, key.name, &site);
+	if (site.role != SITE_ACTIVE && !site.is_own)
 		pack_kv_bool(p, "standby", true);
 	(void)node_disks(b->config.node, vm, &n_disks);
 	if (n_disks > 0) {

@@ -103,12 +103,20 @@ static bool map_disks(struct rebuild_item *item, const struct msgpack_object *sa
 }
 
 /* Earlier releases did not record the IDs, and a restore has changed them all. */
-static void use_configuration(struct rebuild_item *item, const struct msgpack_object *saved)
+static void use_configuration(struct rebuild_item *item, const struct opened_point *point)
 {
+	const struct msgpack_object *saved = point->definition.root;
 	const struct msgpack_object *now = unpack_key(item->definition.root, "vm"), *then = unpack_key(saved, "vm");
 
-	if (!map_disks(item, saved, true))
+	if (!unpack_key(saved, "disk_ids"))
 		(void)map_disks(item, saved, false);
+	else if (!map_disks(item, saved, true) && unpack_key(item->definition.root, "was_restored") &&
+		 map_disks(item, saved, false))
+		add_note(item, "its point is from before its disks were restored");
+	for (size_t i = 0; item->disks[i]; i++)
+		if (skipped_has(point_skipped(point), (size_t)(item->disks[i] - DISK_FIRST)) &&
+		    !is_skipped(unpack_at(disks_of(item->definition.root), i)))
+			item->disks[i] = DISK_BLANK;
 	if (unpack_key(now, "container") && unpack_key(then, "container"))
 		item->disks[0] = DISK_FIRST;
 	if (merge_has_other_image(now, then))
@@ -138,21 +146,28 @@ static void read_point(struct search *s, struct rebuild_item *item, const struct
 	const struct operation *configuration = &s->r->configuration.show;
 	const struct msgpack_object *saved = point->definition.root;
 	bool is_later = configuration->n_points > 0 && item->point.time > configuration->points[0].time;
-	struct saved_disk d = {.item = (size_t)(item - s->r->items)};
 	struct resource_key missing;
 	bool is_incomplete = find_missing(s->r, unpack_key(saved, "vm"), &missing);
 
 	if (item->definition.root && (!is_later || is_incomplete)) {
-		use_configuration(item, saved);
+		use_configuration(item, point);
 	} else if (is_incomplete) {
 		item->action = REBUILD_BLOCKED;
 		(void)snprintf(item->reason, sizeof item->reason, "its point needs %s '%s'; define that first",
 			       missing.kind, missing.name);
 	}
 	set_priority(s->r, item, unpack_key(item->disks[0] ? item->definition.root : saved, "vm"));
+}
+
+static void list_disks(struct search *s, const struct rebuild_item *item, const struct opened_point *point)
+{
+	const struct msgpack_object *saved = point->definition.root;
+	struct saved_disk d = {.item = (size_t)(item - s->r->items)};
+
 	for (; d.position < VM_DISKS_MAX && unpack_str(identity_of(saved, d.position, true), d.id, sizeof d.id);
 	     d.position++) {
-		d.is_used = !item->disks[0] || strchr(item->disks, (int)(DISK_FIRST + d.position));
+		d.is_used = item->action == REBUILD_RESTORE &&
+			    (!item->disks[0] || strchr(item->disks, (int)(DISK_FIRST + d.position)));
 		if (!d.is_used && skipped_has(point_skipped(point), d.position))
 			continue;
 		s->saved = xrealloc(s->saved, (s->n_saved + 1) * sizeof d);
@@ -160,18 +175,24 @@ static void read_point(struct search *s, struct rebuild_item *item, const struct
 	}
 }
 
+/* A VM that is not restored now may still have another's disk in its point. */
 static int survey_vm(struct search *s, struct rebuild_item *item)
 {
 	struct task *t = s->r->task;
+	bool is_restored = item->action == REBUILD_RESTORE;
 	struct opened_point point;
 	int rc;
 
+	if (!is_restored && survey_look_at(s->r, item, s->r->request.source.key.target) < 0)
+		return task_sleep(t, 0);
 	t->spec = (struct backup_job){.source = item->point.source};
 	memcpy(t->spec.point, item->point.id, sizeof t->spec.point);
 	rc = point_open(t, &point);
-	if (rc == 0)
+	if (rc == 0 && is_restored)
 		read_point(s, item, &point);
-	else
+	if (rc == 0)
+		list_disks(s, item, &point);
+	else if (is_restored)
 		survey_decide(item, REBUILD_BLOCKED, t->error.text);
 	point_close(&point);
 	return rc == -EINVAL ? 0 : rc;
@@ -231,7 +252,8 @@ static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t 
 							       : PROTO_E_NOT_FOUND;
 	if (rc < 0)
 		survey_decide(ret, rc == PROTO_E_NOT_FOUND ? REBUILD_LOST : REBUILD_BLOCKED,
-			      rc == PROTO_E_NOT_FOUND ? "is newer than the point of its VM, which gets a blank disk"
+			      rc == PROTO_E_NOT_FOUND ? "is in no point of these VMs, and returns blank; kedge restore "
+							"has those of deleted VMs"
 						      : t->error.text);
 	survey_volume(s, ret, id);
 	if (ret->action == REBUILD_KEEP) /* the disk has moved again since the configuration */
@@ -258,6 +280,13 @@ static void add_missing_disks(const struct search *s, size_t vm)
 	}
 }
 
+static bool has_point(const struct rebuild_item *item)
+{
+	return survey_is(item, "vm") &&
+	       (item->point.id[0] || (item->action != REBUILD_RESTORE && item->definition.root &&
+				      unpack_count(unpack_key(item->object, "targets")) > 0));
+}
+
 int disks_survey(struct rebuild *r)
 {
 	struct search s = {.r = r};
@@ -265,7 +294,7 @@ int disks_survey(struct rebuild *r)
 	int rc = 0;
 
 	for (struct rebuild_item *item = r->items; rc == 0 && item < r->items + n; item++)
-		if (survey_is(item, "vm") && item->point.id[0])
+		if (has_point(item))
 			rc = survey_vm(&s, item);
 		else if (item->stage == STAGE_DATA && item->action == REBUILD_RESTORE)
 			set_priority(r, item, unpack_key(item->definition.root, "vm"));

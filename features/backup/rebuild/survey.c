@@ -451,7 +451,7 @@ static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 		pack_kv_str(p, "kind", item->key.kind);
 		pack_kv_str(p, "name", item->key.name);
 		pack_kv_str(p, "action", actions[item->action]);
-		pack_time(item->point.time, p);
+		pack_time(item->action == REBUILD_RESTORE ? item->point.time : 0, p);
 		pack_kv_str(p, "reason", item->reason[0] ? item->reason : NULL);
 		pack_end(p);
 	}

@@ -153,7 +153,17 @@ static int read_configuration(struct carrier *c, const struct repository_point *
 	return rc;
 }
 
-/* The passes report the outage of a target. */
+/* A single failure may pass. None matters as long as the other site is not known to have a configuration. */
+static void note_outcome(struct carrier *c, const struct carry *carry, int rc, bool has_point)
+{
+	bool matters = (has_point || c->note.time) && (c->serves_job || c->note.problem[0]);
+
+	if (rc < 0)
+		(void)err_wrap(&c->task.error, rc, "read the other site's configuration");
+	text_fit(c->note.problem, sizeof c->note.problem, rc < 0 ? c->task.error.text : carry->obstacle.text);
+	c->note.flags = (rc < 0 ? matters : carry->obstacle.code != 0) ? NOTE_BLOCKS : 0;
+}
+
 static int follow(struct carrier *c)
 {
 	struct carry carry = {.rebuild.task = &c->task, .plan = &c->plan};
@@ -165,10 +175,7 @@ static int follow(struct carrier *c)
 	if (rc == 0)
 		rc = read_configuration(c, &point, &carry);
 	text_fit(c->point, sizeof c->point, rc == 0 && !carry.has_failed ? point.id : "");
-	if (rc < 0)
-		(void)err_wrap(&c->task.error, rc, "read the other site's configuration");
-	text_fit(c->note.problem, sizeof c->note.problem, rc < 0 ? c->task.error.text : "");
-	c->note.flags = rc == -EINVAL && point.id[0] ? NOTE_BLOCKS : 0;
+	note_outcome(c, &carry, rc, point.id[0]);
 	rc = c->task.control.cancel ? -ECANCELED : site_commit_found(&c->task, conclude_cb, &carry);
 	survey_close(&carry.rebuild);
 	buf_free(&carry.notes);
@@ -181,20 +188,10 @@ static int end_cb(struct task *t KEDGE_UNUSED, void *arg)
 	return 0;
 }
 
-static bool has_vm(const struct node *node, const char *uuid)
-{
-	size_t n;
-	const struct store_vm *vms = node_vms(node, &n);
-
-	while (n > 0 && strcmp(vms[n - 1].spec.uuid, uuid) != 0)
-		n--;
-	return n > 0;
-}
-
 static bool is_obsolete(const struct backups_config *config, const struct site_note *note)
 {
 	if (strcmp(note->topic, NOTE_POINT) == 0)
-		return !has_vm(config->node, note->subject);
+		return !names_find_vm(config->node, note->subject);
 	return note->plan[0] && !(note->flags & (NOTE_COPY | NOTE_LENT | NOTE_DORMANT)) &&
 	       !store_spec(config->store, SITE_PLAN_KIND, note->plan, NULL);
 }
@@ -302,22 +299,28 @@ int carriers_await(struct task *t, bool is_needed)
 	return task_call(t, await_cb, &is_needed);
 }
 
-static int check_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int check_cb(struct task *t, void *is_strict)
 {
 	struct store *store = t->backups->config.store;
 
-	for (struct site_note note = {0}; store_site_note_next(store, "", &note);)
-		if (note.flags & NOTE_BLOCKS && strcmp(note.plan, t->job.object) == 0 &&
-		    !store_resource(store, note.topic, note.subject, &(struct store_resource){0}))
+	for (struct site_note note = {0}; store_site_note_next(store, "", &note);) {
+		if (!(note.flags & NOTE_BLOCKS) || strcmp(note.plan, t->job.object) != 0)
+			continue;
+		if (*(const bool *)is_strict)
+			return err_set(&t->error, -EINVAL, "correct this, or use --unplanned: %s '%s': %s", note.topic,
+				       note.subject, note.problem);
+		if (!store_resource(store, note.topic, note.subject, &(struct store_resource){0}))
 			return err_set(&t->error, -EINVAL,
 				       "the VMs were taken over without %s '%s', so apply it here: %s", note.topic,
 				       note.subject, note.problem);
+		task_warn(t, "%s '%s': %s", note.topic, note.subject, note.problem);
+	}
 	return 0;
 }
 
-int carriers_check(struct task *t)
+int carriers_check(struct task *t, bool is_strict)
 {
-	return task_call(t, check_cb, NULL);
+	return task_call(t, check_cb, &is_strict);
 }
 
 struct publication {

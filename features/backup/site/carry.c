@@ -16,6 +16,7 @@ struct copy {
 	char project[NAME_BYTES_MAX];
 	struct buf spec;
 	bool is_due;
+	bool is_foreign;  /* it is a copy from another peer */
 	bool is_replaced; /* a field differs that cannot be changed */
 };
 
@@ -69,13 +70,34 @@ static bool may_overwrite(const struct carry *c, const struct rebuild_item *item
 
 	if (note->flags & NOTE_EDITED || site_has_other_peer(config->store, note->plan, c->plan->peer))
 		return false;
-	if (!unpack_key(item->object, "is_copy"))
+	if (survey_is(item, BACKUP_SET_KIND) && !(note->flags & NOTE_DORMANT)) /* it would replace its members */
+		return false;
+	if (!unpack_key(item->object, "is_copy") || survey_is(item, "network") || survey_is(item, PROJECT_KIND))
 		return note->flags & NOTE_COPY;
-	return note->flags & (NOTE_COPY | NOTE_LENT) && !survey_is(item, "network") &&
-	       !dormant_is_in_use(config, &item->key);
+	return note->flags & (NOTE_COPY | NOTE_LENT) && !dormant_is_in_use(config, &item->key);
 }
 
-/* Networks and projects are expected to differ between the sites. */
+/* Whether this site's own load balancer or set would not serve the members. */
+static bool is_unrelated(const struct copy *copy, const struct msgpack_object *own, const struct msgpack_object *other)
+{
+	if (strcmp(copy->row.project, copy->project) != 0)
+		return true;
+	for (size_t i = 0; i < copy->carry->n_followed; i++) {
+		const struct msgpack_object *vm = unpack_key(copy->carry->followed[i]->definition.root, "vm");
+
+		if (survey_selects(other, vm) && !survey_selects(own, vm))
+			return true;
+	}
+	return false;
+}
+
+static void block(struct copy *copy, const char *problem)
+{
+	copy->note.flags |= NOTE_BLOCKS;
+	text_fit(copy->note.problem, sizeof copy->note.problem, problem);
+}
+
+/* Networks and projects are expected to differ between the sites. The write-only part of a set has its version. */
 static void compare(struct store *store, struct copy *copy, const struct msgpack_object *own)
 {
 	const struct rebuild_item *item = copy->item;
@@ -88,6 +110,12 @@ static void compare(struct store *store, struct copy *copy, const struct msgpack
 	has_other_value = !is_equal(&secret, survey_part(item, "secret"));
 	if (may_overwrite(copy->carry, item, &copy->note) && !unpack_key(own, "vault"))
 		copy->is_due = differs || has_other_value;
+	else if (copy->is_foreign && (acts(item) || has_other_value))
+		block(copy, "another plan has it from another site; rename it at one of them");
+	else if (acts(item) &&
+		 (is_unrelated(copy, own, u.root) || (has_other_value && copy->note.flags & NOTE_DORMANT)))
+		block(copy,
+		      "belongs to this site, and does not fit the plan's VMs; delete it, or rename the other site's");
 	else if (acts(item) ? differs : has_other_value)
 		text_fit(copy->note.problem, sizeof copy->note.problem,
 			 "belongs to this site, and differs from the other site's; a failover uses it as it is");
@@ -108,12 +136,13 @@ static int decide_cb(struct task *t, void *arg)
 	int rc;
 
 	(void)store_site_note(store, key->kind, key->name, note);
-	if (!exists || !store_spec(store, SITE_PLAN_KIND, note->plan, NULL))
+	if (!store_spec(store, SITE_PLAN_KIND, note->plan, NULL))
 		memcpy(note->plan, copy->carry->plan->name, sizeof note->plan);
 	note->problem[0] = '\0';
 	note->flags &= note->flags & NOTE_EDITED ? NOTE_DORMANT : ~(uint64_t)NOTE_BLOCKS;
 	rc = translate_spec(copy->carry, copy->item, own, note->flags & NOTE_COPY, &copy->spec);
 	copy->is_due = !exists;
+	copy->is_foreign = note->flags & NOTE_COPY && site_has_other_peer(store, note->plan, copy->carry->plan->peer);
 	if (exists)
 		compare(store, copy, own);
 	unpack_free(&u);
@@ -166,8 +195,10 @@ static int write_copy(struct task *t, struct copy *copy)
 	struct site_note note = copy->note;
 	int rc;
 
-	if (!copy->row.revision)
+	if (!copy->row.revision) {
 		note.flags = NOTE_COPY | (acts(copy->item) ? NOTE_DORMANT : 0);
+		memcpy(note.plan, copy->carry->plan->name, sizeof note.plan);
+	}
 	if (copy->is_replaced && delete_copy(t, copy) < 0)
 		return t->error.code;
 	add_expectation(&copy->item->key, copy->row.revision, &commands);
@@ -216,6 +247,12 @@ static int record_cb(struct task *t, void *arg)
 	const struct resource_key *key = &copy->item->key;
 	struct site_note now;
 
+	if (strcmp(copy->note.plan, copy->carry->plan->name) != 0) {
+		if (copy->note.flags & NOTE_BLOCKS)
+			(void)err_set(&copy->carry->obstacle, -EINVAL, "%s %s: %s", key->kind, key->name,
+				      copy->note.problem);
+		return 0;
+	}
 	(void)store_site_note(store, key->kind, key->name, &now);
 	(void)store_resource(store, key->kind, key->name, &copy->row);
 	copy->note.flags &= NOTE_BLOCKS | (now.flags & NOTE_EDITED ? NOTE_DORMANT : now.flags);
@@ -267,10 +304,8 @@ static int carry_one(struct rebuild *r, struct rebuild_item *item)
 		rc = write_copy(t, &copy);
 	if (rc == 0 && survey_is(item, BACKUP_SET_KIND))
 		rc = fetch_files(r, item);
-	if (rc < 0) {
-		copy.note.flags |= NOTE_BLOCKS;
-		text_fit(copy.note.problem, sizeof copy.note.problem, t->error.text);
-	}
+	if (rc < 0)
+		block(&copy, t->error.text);
 	if (t->control.cancel || site_commit_found(t, record_cb, &copy) < 0 || rc < 0)
 		copy.carry->has_failed = true;
 	buf_free(&copy.spec);
@@ -292,7 +327,7 @@ static int admit_cb(struct task *t, void *arg)
 			is_carried = strcmp(recovery_plan_mapping(c->plan, item->key.name).to, item->key.name) == 0;
 		if (is_file(item))
 			is_carried = !survey_exists(t->backups->config.store, &item->key);
-		item->action = is_carried && !unpack_key(item->object, "standby") ? REBUILD_RESTORE : REBUILD_KEEP;
+		item->action = is_carried ? REBUILD_RESTORE : REBUILD_KEEP;
 	}
 	return 0;
 }

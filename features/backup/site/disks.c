@@ -93,7 +93,11 @@ static bool may_reuse(const struct local *local, const struct store_volume *v, c
 	char own[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
 	const struct pass *p = local->pass;
 	struct store *store = store_of(local);
+	struct site_note note;
 
+	(void)store_site_note(store, NOTE_LEFTOVER, v->id, &note);
+	if (store_is_protected(store, "volume", v->name) && !(note.flags & NOTE_REWOUND))
+		return false;
 	return store_project_of(store, "vm", p->row.vm, own) && store_project_of(store, "volume", v->name, other) &&
 	       strcmp(local->project[0] ? local->project : own, other) == 0 && !p->view.row.is_blank &&
 	       v->encrypted == encrypted_disk(disk) && (local->was_active || !skipped_volume(store, v)) &&
@@ -211,6 +215,7 @@ static void note_if_left(struct local *local, const struct store_volume *v)
 	for (size_t i = 0; i < VM_DISKS_MAX; i++)
 		if (strcmp(local->chosen[i].id, v->id) == 0)
 			return;
+	note.flags |= local->pass->at[0] ? NOTE_REWOUND : 0;
 	text_fit(note.subject, sizeof note.subject, v->id);
 	text_fit(note.vm, sizeof note.vm, local->pass->row.uuid);
 	site_note_put(&note, &local->commands);

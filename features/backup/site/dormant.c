@@ -165,20 +165,58 @@ int dormant_hand_over(struct task *t, const struct recovery_plan_spec *plan)
 
 /* ---- failover ---- */
 
-/* A member that the other site has deleted leaves its set. None joins a set of this site's own, which could erase it
- * as outdated or surplus. */
+/* A set with another template would erase the VM as outdated, and one that is active already as surplus. */
+static bool may_join(struct store *store, const struct site_note *vm)
+{
+	struct buf stored = {0};
+	struct site_note set;
+	uint64_t version = 0;
+	struct unpack u;
+
+	if (!store_site_note(store, BACKUP_SET_KIND, vm->set, &set) || !(set.flags & NOTE_DORMANT))
+		return false;
+	(void)store_resource_part(store, BACKUP_SET_KIND, vm->set, RESOURCE_SECRET, &stored);
+	(void)unpack_u64(unpack_key(kind_open(&u, &stored), "version"), &version);
+	unpack_free(&u);
+	buf_free(&stored);
+	return version == vm->version ||
+	       (set.flags & (NOTE_COPY | NOTE_LENT) && !(set.flags & NOTE_EDITED) && !set.problem[0]);
+}
+
+/* It would create a blank member in place of one that has not joined. */
+static bool awaits_member(struct task *t, const char *set)
+{
+	const struct backups_config *config = &t->backups->config;
+	char plan[NAME_BYTES_MAX];
+
+	for (struct site_note note = {0};
+	     t->spec.site_action != SITE_KEEP_LOCAL && store_site_note_next(config->store, NOTE_PEER, &note);) {
+		const struct store_vm *vm = names_find_vm(config->node, note.subject);
+		const char *name = vm ? vm->spec.name : note.vm;
+
+		if (strcmp(note.set, set) != 0 || !store_site_plan_listing(config->store, "vms", name, plan) ||
+		    (vm && store_site_role(config->store, name) == SITE_ACTIVE && may_join(config->store, &note)))
+			continue;
+		task_warn(t, "vm-set '%s' stays a standby, because VM '%s' was left behind or has another template",
+			  set, name);
+		return true;
+	}
+	return false;
+}
+
+/* A member that the other site has deleted leaves its set. */
 static void join_set(struct task *t, const struct store_vm *vm)
 {
 	struct command_resource_own own = {.key = resource_key("vm", vm->spec.name)};
 	struct store *store = t->backups->config.store;
 	struct buf status = {0};
-	struct site_note note, set;
+	struct site_note note;
 
 	if (!store_site_note(store, NOTE_PEER, vm->spec.uuid, &note))
 		return;
-	site_note_delete(&note, &t->effect);
-	if (store_site_note(store, BACKUP_SET_KIND, note.set, &set) && set.flags & (NOTE_COPY | NOTE_LENT) &&
-	    !(set.flags & NOTE_EDITED)) {
+	if (may_join(store, &note) || !store_site_is_dormant(store, BACKUP_SET_KIND, note.set))
+		site_note_delete(&note, &t->effect);
+	if (may_join(store, &note)) {
 		store_status_pack(&member_status_type, &(struct member_status){note.number, note.version, note.phase},
 				  &status);
 		own.owner = resource_key(BACKUP_SET_KIND, note.set);
@@ -227,7 +265,8 @@ static int wake_cb(struct task *t, void *arg)
 	if (!join_sets(t, turn->plan))
 		return 0;
 	for (struct site_note note = {0}; store_site_note_next(config->store, "", &note);) {
-		if (!(note.flags & NOTE_DORMANT) || !is_needed(config, turn, &note))
+		if (!(note.flags & NOTE_DORMANT) || !is_needed(config, turn, &note) ||
+		    (strcmp(note.topic, BACKUP_SET_KIND) == 0 && awaits_member(t, note.subject)))
 			continue;
 		note.flags &= ~(uint64_t)NOTE_DORMANT;
 		site_note_put(&note, &t->effect);

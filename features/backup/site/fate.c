@@ -8,14 +8,15 @@
 
 #define NOT_RUNNING (NOTE_STOPPED | NOTE_ISOLATED | NOTE_DELETED)
 
-/* A handover has stopped the VM of a final point. */
+/* A handover stops every VM. Earlier releases did not record whether it ran before. */
 static void describe(const struct msgpack_object *definition, struct site_note *ret)
 {
 	const struct msgpack_object *vm = unpack_key(definition, "vm"), *site = unpack_key(definition, "site");
-	bool runs = true;
+	bool runs = true, was_stopped = false;
 
-	if (site && !definition_has_text(site, "final", ""))
-		runs = !unpack_key(site, "was_stopped");
+	if (unpack_bool(unpack_key(site, "was_stopped"), &was_stopped) ||
+	    (site && !definition_has_text(site, "final", "")))
+		runs = !was_stopped;
 	else
 		(void)unpack_bool(unpack_key(vm, "run"), &runs);
 	ret->flags = (runs ? 0 : NOTE_STOPPED) | (unpack_key(definition, "is_isolated") ? NOTE_ISOLATED : 0);

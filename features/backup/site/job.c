@@ -541,7 +541,14 @@ static int activate_all(struct move *m)
 
 	if (rc == 0)
 		rc = dormant_wake(m->task, &m->plan, true);
-	return rc < 0 || m->late.code ? conclude(m, rc) : carriers_check(m->task);
+	return rc < 0 || m->late.code ? conclude(m, rc) : carriers_check(m->task, false);
+}
+
+static int check_complete(struct move *m)
+{
+	int rc = check_ready(m);
+
+	return rc == 0 && m->action == SITE_FAIL_OVER && is_standby(m) ? carriers_check(m->task, true) : rc;
 }
 
 static int fail_over(struct move *m)
@@ -556,7 +563,7 @@ static int fail_over(struct move *m)
 	if (rc == 0)
 		rc = for_each(m, false, check);
 	if (rc == 0)
-		rc = for_each(m, false, check_ready);
+		rc = for_each(m, false, check_complete);
 	if (rc == 0)
 		rc = activate_all(m);
 	if (rc == -EINVAL && m->n_left > 0 && m->n_left < m->plan.n_members)

@@ -16,6 +16,17 @@ struct renaming {
 	bool is_replaced;
 };
 
+const struct store_vm *names_find_vm(const struct node *node, const char *uuid)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(node, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(vms[i].spec.uuid, uuid) == 0)
+			return &vms[i];
+	return NULL;
+}
+
 void names_aside(const char *name, const char *id, char *ret, size_t size)
 {
 	(void)name_derive(ret, size, "%s-%.8s", name, id);
@@ -92,17 +103,13 @@ static int find_unlisted_cb(struct task *t, void *arg)
 	const struct backups_config *config = &t->backups->config;
 	char plan[NAME_BYTES_MAX];
 	struct renaming *r = arg;
-	size_t n;
-	const struct store_vm *vms = node_vms(config->node, &n);
+	const struct store_vm *vm = names_find_vm(config->node, r->uuid);
 
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(vms[i].spec.uuid, r->uuid) == 0)
-			memcpy(r->from, vms[i].spec.name, sizeof r->from);
-	return store_level(config->store) >= FEATURE_SITE_NOTES &&
-			       store_site_role(config->store, r->from) == SITE_STANDBY &&
-			       !store_site_plan_listing(config->store, "vms", r->from, plan)
-		       ? CALL_YES
-		       : 0;
+	if (!vm || store_level(config->store) < FEATURE_SITE_NOTES ||
+	    store_site_role(config->store, vm->spec.name) != SITE_STANDBY)
+		return 0;
+	memcpy(r->from, vm->spec.name, sizeof r->from);
+	return store_site_plan_listing(config->store, "vms", r->from, plan) ? 0 : CALL_YES;
 }
 
 int names_claim(struct task *t, const char *uuid, const char *name)

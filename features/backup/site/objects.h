@@ -19,8 +19,8 @@ bool carriers_manage(const struct task *t);
 int carriers_await(struct task *t, bool is_needed) KEDGE_MUST_CHECK;
 /* Wait until @target has this site's present configuration, if a policy backs it up there. */
 int carriers_publish(struct task *t, const char *target) KEDGE_MUST_CHECK;
-/* -EINVAL: an object that the job's plan needs does not exist. */
-int carriers_check(struct task *t) KEDGE_MUST_CHECK;
+/* -EINVAL: an object that the job's plan needs does not exist, or with @is_strict may be outdated. */
+int carriers_check(struct task *t, bool is_strict) KEDGE_MUST_CHECK;
 
 /* [loop] Whether @plan exists, and is for a site other than @peer. */
 bool site_has_other_peer(struct store *store, const char *plan, const char *peer);
@@ -34,8 +34,9 @@ struct carry {
 	const struct recovery_plan_spec *plan;
 	struct rebuild_item *followed[RECOVERY_VMS_MAX]; /* the members that are active there, and not here */
 	size_t n_followed;
-	bool is_partial;  /* a member is between the sites, so its needs are unknown */
-	struct buf notes; /* of the members, which are committed after the objects */
+	bool is_partial;     /* a member is between the sites, so its needs are unknown */
+	struct buf notes;    /* of the members, which are committed after the objects */
+	struct err obstacle; /* about an object whose note is another plan's */
 	bool has_changed, has_failed;
 };
 
@@ -67,6 +68,8 @@ const char *fate_name(uint64_t flags);
 
 /* ---- names.c ---- */
 
+/* [loop] NULL: there is none. */
+const struct store_vm *names_find_vm(const struct node *node, const char *uuid);
 /* [any] The name under which a VM or a volume with this @id is set aside. */
 void names_aside(const char *name, const char *id, char *ret, size_t size);
 /* Give the plan's standbys the names of their originals. One that cannot be renamed continues under its own. */

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define STALE_AFTER (2 * 86400 * USEC_PER_SEC)
+
 struct walk {
 	const struct backups *backups;
 	const struct recovery_plan_spec *plan;
@@ -24,7 +26,7 @@ static KEDGE_PRINTF(4, 5) void remark(const struct walk *w, const char *kind, co
 	w->visit(w->ctx, &(struct outlook){resource_key(kind, name), .text = text});
 }
 
-/* The nodes report whether they could hold a dormant load balancer. */
+/* The nodes report whether they could hold a dormant load balancer, and a dormant set tries to plan a member. */
 static void visit_object(const struct walk *w, const struct site_note *note)
 {
 	struct outlook o = {resource_key(note->topic, note->subject), .text = note->problem,
@@ -32,6 +34,7 @@ static void visit_object(const struct walk *w, const struct site_note *note)
 	struct store *store = w->backups->config.store;
 	char text[2 * BACKUP_TEXT_BYTES_MAX];
 	struct service_status status;
+	struct vm_set_status set;
 
 	if (!survey_exists(store, &o.key))
 		o.state = "missing";
@@ -43,6 +46,11 @@ static void visit_object(const struct walk *w, const struct site_note *note)
 			       status.error);
 		o.blocks = status.error[0] != '\0';
 		o.text = o.blocks ? text : o.text;
+	}
+	if (!o.blocks && strcmp(o.key.kind, BACKUP_SET_KIND) == 0 && note->flags & NOTE_DORMANT) {
+		store_status_load(store, o.key.kind, o.key.name, &vm_set_status_type, &set);
+		o.blocks = set.error[0] != '\0';
+		o.text = o.blocks ? set.error : o.text;
 	}
 	if (o.state || o.text[0])
 		w->visit(w->ctx, &o);
@@ -101,12 +109,15 @@ void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan
 	const struct walk w = {b, plan, visit, ctx};
 	struct store *store = b->config.store;
 	size_t n_active = 0;
+	usec_t newest = 0;
 	struct site_note note;
 
 	for (size_t i = 0; i < plan->n_vms; i++) {
 		struct site_view v;
 
 		site_view_load(store, b->config.node, plan->vms[i], &v);
+		if (!v.row.is_own && v.row.point_time > newest)
+			newest = v.row.point_time;
 		n_active += v.exists && v.row.role == SITE_ACTIVE;
 		if (v.exists && v.row.role >= SITE_STANDBY)
 			visit_standby(&w, &v.row, job);
@@ -123,6 +134,9 @@ void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan
 		remark(&w, SITE_PLAN_KIND, plan->name,
 		       "carries no networks, secrets, load balancers or sets; that needs include: [configuration] in "
 		       "the other site's backup policy, and release 0.10 at both");
+	else if (note.time && newest > note.time + STALE_AFTER)
+		remark(&w, SITE_PLAN_KIND, plan->name,
+		       "has a configuration that is days older than its VMs; check the other site's backup policy");
 	visit_objects(&w);
 }
 

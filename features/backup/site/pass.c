@@ -30,7 +30,8 @@ static void read_notes(struct store *store, struct pass *p)
 
 	if (site_is_volume(p->row.vm)) {
 		p->is_leftover = store_site_volume(store, p->row.vm, &v) &&
-				 store_site_note(store, NOTE_LEFTOVER, v.id, &note) && !skipped_volume(store, &v);
+				 store_site_note(store, NOTE_LEFTOVER, v.id, &note) && !skipped_volume(store, &v) &&
+				 !store_is_protected(store, "volume", v.name);
 		return;
 	}
 	while (store_site_note_next(store, NOTE_PEER, &note))

@@ -95,7 +95,10 @@ static int translate_balancer(const struct carry *c, const char *name, const str
 static void translate_template(const struct carry *c, const struct msgpack_object *template,
 			       const struct msgpack_object *own, struct pack *p)
 {
+	struct store_node hosts[NODES_MAX];
+	size_t n_hosts = store_hosts(c->rebuild.task->backups->config.store, hosts, NODES_MAX);
 	const struct msgpack_object *item;
+	uint64_t replicas;
 
 	definition_copy(template, " networks placement disks ", p);
 	pack_key(p, "networks");
@@ -113,7 +116,11 @@ static void translate_template(const struct carry *c, const struct msgpack_objec
 	pack_array(p);
 	for (size_t i = 0; (item = unpack_at(unpack_key(template, "disks"), i)); i++) {
 		pack_map(p);
-		definition_copy(item, " nodes ", p);
+		definition_copy(item, " nodes replicas ", p);
+		definition_copy_key(unpack_u64(unpack_key(item, "replicas"), &replicas) && replicas <= n_hosts
+					    ? item
+					    : unpack_at(unpack_key(own, "disks"), i),
+				    "replicas", p);
 		definition_copy_key(unpack_at(unpack_key(own, "disks"), i), "nodes", p);
 		pack_end(p);
 	}

@@ -380,7 +380,7 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 	struct vm_set_spec *set = plan->spec;
 	char project[NAME_BYTES_MAX];
 	struct vm_set_private private;
-	uint64_t old_version;
+	uint64_t old_version, old_hash;
 	int rc;
 
 	complete_count(plan);
@@ -393,10 +393,13 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 		return mistake_in(m, NULL, "project", "a set cannot move to another project: create a new one there");
 	vm_set_load_private(plan->api, plan->name, &private);
 	old_version = private.version;
+	old_hash = old ? version_of(&old->template, &private) : 0;
 	rc = builds_complete_template(plan, &set->template, old ? &old->template : NULL, private.kernel, private.initrd,
 				      m);
 	if (rc == 0)
 		rc = take_template(plan, &private, m);
+	if (private.version == old_hash) /* a recovery plan translates a template, and keeps its version */
+	private.version = old_version;
 	if (rc == 0 && private.version != old_version) {
 		private.cluster_role = caller->role;
 		private.project_role = principal_role_in(caller, plan->places->project);

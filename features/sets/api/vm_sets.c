@@ -278,6 +278,26 @@ static void prove_next(struct visit *v)
 			advance(v, &(struct set_step){.action = SET_PROVE, .member = i, .reason = "passed its checks"});
 }
 
+/* A dormant set only tries whether it could create a member after a failover. */
+static void rest(struct visit *v)
+{
+	struct vm_set_status *s = &v->status;
+	struct set_timers *t = v->timers;
+	struct change trial = {0};
+
+	*s = (struct vm_set_status){t->revision, s->desired, .last_number = s->last_number, .state = "standby"};
+	if (s->desired == 0 || v->spec.paused || vm_set_members(v->api, v->key.name, v->members) >= s->desired)
+		return;
+	if (clock_boottime() >= t->retry_at) {
+		if (vm_set_plan_member(v->api, &v->spec, member_next_number(v->api, v->key.name, 0), &trial,
+				       &t->refusal) == 0)
+			t->refusal = (struct err){0};
+		change_free(&trial);
+		retry_later(v);
+	}
+	text_fit(s->error, sizeof s->error, t->refusal.text);
+}
+
 /* The state is "degraded" from a member's failure until the set is complete again, so that the alert lasts. */
 static void decide(struct visit *v)
 {
@@ -285,8 +305,7 @@ static void decide(struct visit *v)
 	struct set_step step;
 
 	if (store_site_is_dormant(v->api->store, VM_SET_KIND, v->key.name)) {
-		*s = (struct vm_set_status){v->timers->revision, s->desired, .last_number = s->last_number,
-					    .state = "standby"};
+		rest(v);
 		return;
 	}
 	observe(v);

@@ -111,6 +111,46 @@ class Objects(TwoSites):
                              {"web-1": "state", "web-2": "system"})
             source.wait_for(lambda: not running(source), WAIT_S, "its other members are stopped")
 
+    def test_a_set_erases_no_member_that_was_taken_over(self):
+        a, b = self.a, self.b
+        apply(b, {**BACK, "name": "yard"})
+        apply(a, BACK, vm("db"), {"kind": "vm-set", "name": "web", "count": 1, "min-ready": "1s",
+                                  "template": template(networks=["back"])})
+        run(a, "wait", "vm-set", "web")
+        run(a, "snapshot", "create", "db", "early", "--target", "nas")
+        self.plan(b, ["db", "web-1"], networks=[{"from": "back", "to": "yard"}])
+        self.sync("db", "web-1")
+        self.assertIn("left behind", self.refused(b, *TAKE_OVER, "--at", "early"))
+        self.assertIn(("start", "web"), effects(b.kedge(1, *TAKE_OVER, "--dry-run")), "the set is awake")
+        run(b, *TAKE_OVER)
+        run(b, "vm-set", "scale", "web", "2")
+        b.wait_for(lambda: get(b, "vm-set", "web")["status"]["updated"] == 2, WAIT_S, "both members are current")
+        self.assertEqual(set(vms(b)), {"db", "web-1", "web-2"})
+
+    def test_a_planned_failover_has_the_last_change_or_is_refused(self):
+        a, b = self.a, self.b
+        apply(a, FRONT, vm("db", labels={"app": "shop"}))
+        apply(b, {**FRONT, "match-labels": {"app": "unrelated"}})
+        self.protect("db")
+        apply(a, {**FRONT, "description": "last"})
+        run(a, "site", "handover", "shop", "--yes")
+        back_up(a)
+        self.assertIn("load-balancer 'front'", self.refused(b, "site", "failover", "shop"))
+        run(b, "load-balancer", "rm", "front")
+        run(b, "site", "failover", "shop")
+        self.assertEqual((get(b, "load-balancer", "front")["spec"]["description"], running(b)), ("last", {"db"}))
+
+    def test_two_peers_cannot_share_a_name(self):
+        b, third = self.b, self.open("c")
+        for c, name in ((self.a, "db"), (third, "till")):
+            apply(c, FRONT, vm(name, labels={"app": "shop"}))
+        self.protect("db")
+        back_up(third, "till")
+        apply(b, {"kind": "recovery-plan", "name": "other", "target": "nas", "peer": third.id, "vms": ["till"]})
+        run(b, "site", "sync", "other")
+        self.assertRegex(run(b, "site", "vms"), "till +blocked.*front")
+        self.assertEqual((objects(b)["front"]["plan"], objects(b)["front"]["problem"]), ("shop", None))
+
 
 class Identity(TwoSites):
     slow = True
@@ -223,6 +263,11 @@ class Rebuild(TwoSites):
         events = b.kedge(1, "events", "--limit", "1000")["events"]
         self.assertEqual(list(dict.fromkeys(e["object"] for e in events if e["kind"] in ("vm", "image"))),
                          ["erp", "app", "unused"])
+
+        b.delete("erp")
+        erase(b, "erp.root", "app.moved")
+        run(b, "site", "rebuild", "nas", "--yes")
+        self.assertEqual(stamp_of(b, "app.moved"), "app.moved", "a second attempt has not found the moved disk")
 
 
 if __name__ == "__main__":

@@ -114,6 +114,8 @@ class Containers(WithRegistry):
         for c, name, value in ((a, "local", "of a"), (b, "local", "of b"), (b, "shared", "of a")):
             self.assertTrue(has_secret(c, name, value), (name, value))
         self.assertIsNone(get(b, "secret", "unused"))
+        run(b, "site", "sync", "shop", "--adopt", "secret/local")
+        self.assertTrue(has_secret(b, "local", "of a"))
 
         run(a, "recovery-plan", "rm", "shop")
         before = get(a, "vm", "app")["spec"]["container"]

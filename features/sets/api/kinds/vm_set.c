@@ -143,6 +143,8 @@ void vm_sets_find_alerts(struct trouble_list *l)
 
 	for (size_t i = 0; i < n; i++) {
 		store_status_load(l->api->store, VM_SET_KIND, names[i], &vm_set_status_type, &s);
+		if (strcmp(s.state, "standby") == 0) /* its recovery plan has the alert */
+			continue;
 		if (s.error[0])
 			(void)trouble_add(l, &sets_alerts[ALERT_VM_SET_REFUSED], names[i], "vm-set %s: %s", names[i],
 					  s.error);
