@@ -6,6 +6,7 @@ QEMU emulates AMD-V, so each host is an emulated machine with Debian's kernel an
 settings, and k2 the system's libvirtd. They join two ordinary test nodes, of which n1 only votes and n2 emulates. The
 cases build on each other. Their times say nothing about hardware.
 """
+import contextlib
 import glob
 import json
 import os
@@ -90,6 +91,8 @@ class Host:
             "-drive", "file=%s,format=raw,if=virtio,cache=unsafe" % self.disk, "-device", "virtio-rng-pci", "-nic",
             f"tap,ifname={self.name},script=no,downscript=no,model=virtio-net-pci,mac=52:54:00:77:00:0{self.number}"),
             stderr=subprocess.DEVNULL, start_new_session=True)
+        with contextlib.suppress(OSError):  # with a small share of a core, its TLS handshakes time out
+            pathlib.Path("/proc/%d/autogroup" % self.process.pid).write_text("-11")
 
     def is_on(self):
         return self.process and self.process.poll() is None
