@@ -24,7 +24,7 @@ REPORT_S = 20
 COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
 PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|"
-                       r"(started|pki/(keyring|trust)|.*volumes/\.spare)$")
+                       r"(started|pki/(keyring|trust)|.*volumes/\.(spare|snapshots-owner))$")
 # Likewise for descriptors: of the first guest network, of the first snapshot, and the links between engines.
 OPENED_ONCE = {"kedged has anon_inode:[eventfd] open": 1, "kedged has /memfd:reserve (deleted) open": 1,
                "kedge-vol has socket open": 2, "kedge-fds has socket open": 2}
