@@ -8,9 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SCREEN_COLUMNS 80
-#define TOPIC_COLUMNS  11
-
 const char help_options[] =
 	"  --json               print the result as JSON\n"
 	"  --json-errors        print an error as one line of JSON on stderr, with its code, detail and field\n"
@@ -38,29 +35,28 @@ const char help_conventions[] =
 	"in turn, and exits with the code of the first failure. --json then prints `results`, a list of\n"
 	"`name`, `result` and `error`.\n";
 
-/* A command belongs to the section that lists its first word, or else to the last one. The short help merges the
- * sections of a topic. */
+/* A command belongs to the section that lists its first word, or else to the last one. */
 static const struct {
-	const char *title, *topic, *first_words;
+	const char *title, *first_words;
 } sections[] = {
-	{"Cluster", "Cluster", " init token join recover timing status events job "},
-	{"Monitoring", "Monitoring", " support-bundle "},
-	{"Virtual machines", "VMs", " vm "},
-	{"Storage", "Storage", " volume image "},
-	{"Containers", "VMs", " run registry "},
-	{"VM sets", "VMs", ""},
-	{"Import and export", "VMs", " import export "},
-	{"Backups", "Backups", ""},
-	{"Networks", "Networks", " network "},
-	{"Nodes", "Nodes", " node site device "},
-	{"Placement", "Planning", " capacity simulate node-profile placement-policy "},
-	{"Planning", "Planning", ""},
-	{"Policies", "Security", ""},
-	{"Resources", "Resources", " apply diff validate list get edit delete wait explain schema secret project "},
-	{"Encryption", "Security", ""},
-	{"Fleet", "Fleet", ""},
-	{"Remote access", "Access", " cert context "},
-	{"Other commands", "Other", ""},
+	{"Cluster", " init token join recover timing status events job "},
+	{"Monitoring", " support-bundle "},
+	{"Virtual machines", " vm "},
+	{"Storage", " volume image "},
+	{"Containers", " run registry "},
+	{"VM sets", ""},
+	{"Import and export", " import export "},
+	{"Backups", ""},
+	{"Networks", " network "},
+	{"Nodes", " node site device "},
+	{"Placement", " capacity simulate node-profile placement-policy "},
+	{"Planning", ""},
+	{"Policies", ""},
+	{"Resources", " apply diff validate list get edit delete wait explain schema secret project "},
+	{"Encryption", ""},
+	{"Fleet", ""},
+	{"Remote access", " cert context "},
+	{"Other commands", ""},
 };
 
 const char *help_section_title(size_t section)
@@ -99,42 +95,23 @@ static void print_line(const struct command *c)
 	(void)printf("  kedge %-15s %s\n", c->words, c->summary);
 }
 
-/* The first words of its commands, each once. */
-static void print_topic(const char *topic)
-{
-	char seen[1024] = " ", word[NAME_BYTES_MAX];
-	int column = printf("  %-*s", TOPIC_COLUMNS, topic);
-
-	for (const struct command *c = commands; c < commands + n_commands; c++) {
-		int length = (int)strcspn(c->words, " ");
-
-		(void)snprintf(word, sizeof word, " %.*s ", length, c->words);
-		if (command_is_generated(c) || strcmp(sections[help_section_of(c)].topic, topic) != 0 ||
-		    strstr(seen, word))
-			continue;
-		text_fit(seen + strlen(seen), sizeof seen - strlen(seen), word + 1);
-		if (column + length + 1 >= SCREEN_COLUMNS)
-			column = printf("\n  %*s", TOPIC_COLUMNS, "");
-		column += printf(" %.*s", length, c->words);
-	}
-	(void)putchar('\n');
-}
-
 void help_print(void)
 {
-	(void)printf("usage: kedge COMMAND [OPTION...]        To get started: kedge init --help\n\n");
-	for (size_t s = 0; s < ARRAY_LEN(sections); s++) {
-		size_t first = 0;
+	/* Those that this build lacks are left out. */
+	static const char *const daily[] = {"status",    "events",     "top",     "ui",         "vm ls",
+					    "vm create", "vm start",   "vm stop", "vm console", "backup ls",
+					    "restore",   "node drain", "apply"};
 
-		while (strcmp(sections[first].topic, sections[s].topic) != 0)
-			first++;
-		if (first == s)
-			print_topic(sections[s].topic);
-	}
-	(void)printf("\nEvery kind, such as secret, vpn or load-balancer (kedge explain lists them):\n"
+	(void)printf("usage: kedge COMMAND [OPTION...]        To get started: kedge init --help\n\n");
+	for (size_t i = 0; i < ARRAY_LEN(daily); i++)
+		for (const struct command *c = commands; c < commands + n_commands; c++)
+			if (strcmp(c->words, daily[i]) == 0)
+				print_line(c);
+	(void)printf("\nEvery kind, such as volume, network or secret (kedge explain lists them):\n"
 		     "  kedge KIND ls|show|create|set|rm\n"
 		     "Global options: --json --dir --context --project --site --timeout --yes\n"
-		     "More: kedge vm --help, kedge vm start --help, kedge help --all, man kedge\n");
+		     "All commands: kedge help --all\n"
+		     "More: kedge vm --help, kedge node --help, kedge vm start --help, man kedge\n");
 }
 
 void help_print_all(void)
