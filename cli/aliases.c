@@ -11,6 +11,7 @@
 #define WORDS_BYTES 64
 #define MOVE_HINT   "use kedge vm move VM --to NODE"
 #define COPY_HINT   "use kedge snapshot create VM NAME"
+#define PAUSE_HINT  "a VM cannot be paused; kedge vm stop NAME shuts it down"
 #define JOIN_HINT   "run kedge token here, then kedge join TOKEN on the new machine"
 
 /* Commands of other VM managers. */
@@ -30,11 +31,16 @@ static const struct {
 	{"vm destroy", "kedge vm kill NAME forces a VM off; kedge vm rm NAME deletes it"},
 	{"vm info", "use kedge vm show NAME"},
 	{"vm status", "use kedge vm show NAME"},
+	{"vm events", "use kedge events vm/NAME"},
+	{"vm pause", PAUSE_HINT},
+	{"vm suspend", PAUSE_HINT},
 	{"vm template", "use kedge image capture NAME --vm VM, or kedge vm clone VM NAME"},
 	{"volume move", "use kedge volume set NAME nodes=NODE,NODE, or kedge vm set VM disks.DISK.nodes=NODE,NODE"},
 	{"node maintenance", "use kedge node drain NODE, and kedge node undrain NODE afterwards"},
 	{"node create", JOIN_HINT},
 	{"node add", JOIN_HINT},
+	{"node events", "use kedge events node/NAME"},
+	{"node replace", "for a dead node, run kedge token --replace NODE, then kedge join TOKEN on the new machine"},
 	{"node uncordon", "use kedge node undrain NODE"},
 };
 
@@ -167,12 +173,21 @@ struct match {
 	size_t distance;
 };
 
-/* Suggest @name if @typed is closer to @spelling than to anything so far. Short words tolerate one edit. */
+/* Two edits make another word of a short one, or of one that begins differently: "since" and "site", "report" and
+ * "import". */
+static size_t edits_tolerated(const char *typed, const char *spelling)
+{
+	const char *word = spelling + strspn(spelling, "-");
+
+	return strlen(word) > 5 && typed[strspn(typed, "-")] == word[0] ? 2 : 1;
+}
+
+/* Suggest @name if @typed is closer to @spelling than to anything so far. */
 static void consider(struct match *best, const char *typed, const char *spelling, const char *name)
 {
 	size_t d = distance(typed, spelling);
 
-	if (d <= (strlen(spelling) <= 5 ? 1u : 2u) && (!best->name || d < best->distance))
+	if (d <= edits_tolerated(typed, spelling) && (!best->name || d < best->distance))
 		*best = (struct match){name, d};
 }
 

@@ -74,6 +74,9 @@ class Offline(Case):
                                 ("vms ls", "'kedge vm ls'"), ("status --jsno", "'--json'"),
                                 ("vm copy a b", "kedge vm clone"), ("vm migrate a --to n2", "kedge vm move"),
                                 ("vm snapshot a", "kedge snapshot create"), ("volume resize a", "kedge vm set"),
+                                ("vm events a", "kedge events vm/"), ("node replace n2", "kedge token --replace"),
+                                ("vm pause a", "kedge vm stop"), ("report", "see kedge --help"),
+                                ("vm ls --since 1h", "see kedge vm ls --help"), ("valdiat", "'kedge validate'"),
                                 ("frobnicate", "see kedge --help"), ("x" * 500, "see kedge --help")):
             self.assertIn(expected, self.kedge(*typed.split(), code=INVALID))
 
