@@ -163,14 +163,15 @@ static int put_field(json_t *object, const struct field *f, const char *value, s
 
 static int assign(const struct kind *k, json_t *object, char *path, const char *value, struct err *e)
 {
-	bool is_named = true; /* a document or a list item */
+	const char *kind = kind_named(k->name) == k ? k->name : vm_kind.name; /* else @k is an item of a VM */
+	bool is_named = true;                                                 /* a document or a list item */
 
 	while (object && path) {
 		const char *key = strsep(&path, ".");
 		const struct field *f = kind_field(k, key);
 
 		if (!f)
-			return err_set(e, PROTO_E_INVALID, "unknown field '%.60s' (see kedge explain KIND)", key);
+			return err_set(e, PROTO_E_INVALID, "unknown field '%.60s' (see kedge explain %s)", key, kind);
 		if ((is_named && strcmp(key, "name") == 0 && json_object_get(object, key)) || f->type == FIELD_KIND)
 			return err_set(e, PROTO_E_INVALID, "%s cannot be changed", key);
 		if (!path)

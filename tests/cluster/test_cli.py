@@ -190,6 +190,8 @@ class OneNode(Case):
         for wrong in ("memory=much", "memroy=1GiB", "name=other", "vcpus", "disks.none.size=1GiB", "disks.root=1",
                       "memory.x=1", "networks=[", "networks=#", "memory=", "=", "description=\udcff"):
             self.assertNotIn("<fields>", self.kedge("vm", "set", "tuned", "vcpus=3", wrong, code=INVALID))
+        for line, kind in (("volume create a", "volume"), ("vm nic add tuned lan", "vm")):
+            self.assertIn("kedge explain %s)" % kind, self.kedge(*line.split(), "colour=red", code=INVALID))
         self.kedge("vm", "set", "absent", "vcpus=2", code=NOT_FOUND)
         self.kedge("vm", "set", "tuned", "memory=2GiB", "disks.root.size=16MiB")
         self.assertEqual(self.kedge("get", "vm", "tuned"), before.replace("64MiB", "2GiB").replace("8MiB", "16MiB"))
