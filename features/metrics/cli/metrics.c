@@ -2,8 +2,11 @@
  * The commands top, metrics, history and failovers. */
 #include "cli/feature.h"
 
+#include "base/base.h"
+#include "base/date.h"
 #include "cli/follow.h"
 #include "cli/size.h"
+#include "cli/times.h"
 #include "features/metrics/cli/commands.h"
 
 #include <ctype.h>
@@ -226,18 +229,43 @@ static void print_history(const struct msgpack_object *history, bool wants_peaks
 	table_print(&t, "");
 }
 
+/* @since is a duration, or a time in the past. */
+static bool parse_since(const char *since, uint64_t *ret_sec)
+{
+	static const char *const formats[] = {DATE_DAY, DATE_DAY "T%H:%M", DATE_DAY "T%H:%MZ", DATE_SECOND};
+	usec_t now = clock_wall(), start = 0;
+	char text[TIME_BYTES];
+	const char *utc = time_in_utc(since, text);
+
+	if (!strchr(since, '-'))
+		return duration_parse(since, ret_sec);
+	for (size_t i = 0; i < ARRAY_LEN(formats) && start == 0; i++)
+		start = date_parse(utc, formats[i]);
+	if ((start == 0 && !date_parse_rfc3339(utc, &start)) || start > now)
+		return false;
+	*ret_sec = (now - start) / USEC_PER_SEC + 1;
+	return true;
+}
+
 static int command_history(const struct args *args, struct err *e)
 {
+	const char *since = option_value(args, "--since");
 	struct rpc_answer answer = {0};
 	uint64_t range_sec = 0;
 	int rc;
 
+	if (since && args->n_words > 2)
+		return err_set(e, PROTO_E_INVALID, "history: a range and --since exclude each other");
+	if (since && !parse_since(since, &range_sec))
+		return err_set(e, PROTO_E_INVALID,
+			       "--since: invalid or future time '%.40s': use a value such as 12h or 2026-03-01T22:00",
+			       since);
 	if (args->n_words > 2 && !duration_parse(args->words[2], &range_sec))
 		return err_set(e, PROTO_E_INVALID, "invalid range '%.40s': use a value such as 30m, 24h or 90d",
 			       args->words[2]);
 	rc = ask_call(args, ASK_READ, "metrics.history",
 		      ARGS(ARG_STR("kind", args->words[0]), ARG_STR("name", args->words[1]),
-			   ARG_IF(args->n_words > 2, ARG_U64("range_sec", range_sec))),
+			   ARG_IF(since || args->n_words > 2, ARG_U64("range_sec", range_sec))),
 		      &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
@@ -294,11 +322,13 @@ static const struct command metrics_commands[] = {
 	 "terminal the display refreshes until Ctrl-C or --timeout. --volumes shows the volumes instead,\n"
 	 "with the space that one replica of each takes.",
 	 "--volumes", 0, command_top},
-	{"history", "vm|node|volume NAME [RANGE] [--peaks]", "show the past load of a VM, node or volume",
+	{"history", "vm|node|volume NAME [RANGE | --since TIME] [--peaks]",
+	 "show the past load of a VM, node or volume",
 	 "RANGE is 1h by default, and at most 400d. Up to 24h, each row is the average of a minute.\n"
 	 "Beyond that, it is the average of an hour or more, or with --peaks its highest minute.\n"
+	 "TIME is a duration such as 12h, a date, or a time such as 2026-03-01T22:00.\n"
 	 "  kedge history vm web 7d",
-	 "--peaks", 3 | MAY_LACK_LAST, command_history},
+	 "--peaks --since", 3 | MAY_LACK_LAST, command_history},
 	{"failovers", "[VM]", "list recent failovers and the duration of their phases", "", "", 1 | MAY_LACK_LAST,
 	 command_failovers},
 	{"tasks", "[--limit 50] [--stale]", "list running and recent jobs, scheduled backups and migrations",
@@ -317,7 +347,8 @@ static const struct command node_commands[] = {
 
 static const struct cli_group cli_groups[] = {
 	{metrics_commands, .before = "support-bundle"}, {node_commands, .before = "node devices"}, {0}};
-static const struct cli_option cli_options[] = {{.name = "--volumes"}, {.name = "--peaks"}, {0}};
+static const struct cli_option cli_options[] = {
+	{.name = "--volumes"}, {.name = "--peaks"}, {.name = "--since", .has_value = true}, {0}};
 
 static const struct cli_section cli_sections[] = {
 	{"Monitoring", " top history failovers tasks metrics metrics-target "},

@@ -5,6 +5,7 @@ import pathlib
 import re
 import subprocess
 import tempfile
+import time
 
 import harness
 import history_files
@@ -65,6 +66,12 @@ class Activity(harness.ClusterCase):
         history_files.write_hours(self.c.node(2), 30, lambda _: rows)
         for options, text in (((), "25.0%"), (("--peaks",), "75.0%")):
             self.assertIn(text, self.c.command(1, "history", "node", "n1", "2d", *options).stdout.splitlines()[1])
+        start = time.gmtime(time.time() - 2 * 86400)
+        for form in ("2d", "%Y-%m-%d", "%Y-%m-%dT%H:%M+01:00", "%Y-%m-%dT%H:%M:%SZ"):
+            since = time.strftime(form, start)
+            self.assertIn("25.0%", self.c.command(1, "history", "node", "n1", "--since", since).stdout.splitlines()[1])
+        for wrong in (("soon",), ("2999-01-01",), ("1h", "2h")):
+            self.assertEqual(self.c.command(1, "history", "node", "n1", "--since", *wrong, check=False).returncode, 2)
 
     def test_saturation(self):
         """The kernel's counters claim that the CPUs have been busy for years."""
