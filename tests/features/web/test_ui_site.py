@@ -83,6 +83,7 @@ class Site(wizard_case.Wizards, test_ui.UiCase):
         history_files.write_hours(self.c.node(1), 3, lambda _: rows)
         b.go("vms/till")
         b.click("7 d")
+        b.shows("Memory with overhead", "[data-chart=memory]")
         b.click("Measure in the guest")
         b.submit("Add balloon device")
         self.assertTrue(self.stored("vm")["till"]["qos"]["free-page-reporting"])

@@ -53,7 +53,8 @@ function readings(kind: string, series: Series, i: number, at: number | undefine
 }
 
 function chart(kind: string, group: string, series: Series[], history: History, capacity: number, marks: number[]): VNode {
-  const unit = series[0]?.unit ?? '', width = Math.max(1, (series[0]?.values.length ?? 0) - 1), heading = TITLES[group] ?? title(group);
+  const unit = series[0]?.unit ?? '', width = Math.max(1, (series[0]?.values.length ?? 0) - 1);
+  const heading = kind === 'vm' && series.every(one => one.name === 'memory') ? 'Memory with overhead' : TITLES[group] ?? title(group);
   const peak = Math.max(0, ...series.flatMap(one => known(peaksOf(one)))), scale = capacity && peak <= capacity ? capacity : scaleOf(peak, unit);
   const at = pointer === undefined ? undefined : Math.round(pointer * width);
   const timeAt = (i: number): number => (history.start + i * history.step_sec) * 1000;

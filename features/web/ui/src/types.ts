@@ -24,7 +24,7 @@ export interface Migration {
 
 export interface Vm {
   name: string; project?: string; uuid: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
-  program_ended?: boolean;
+  program_ended?: boolean; fails: number;
   deleting: boolean; isolated?: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
   networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;

@@ -8,8 +8,8 @@ import { hasRole, isMember } from '../state';
 import { taskButton } from '../tasks';
 import { Status, Vm } from '../types';
 import { disksOf } from '../vm/operations';
-import { card, changeButton, empty, loaded, note } from '../widgets';
-import { backupJobs, backups, listing, targets } from './data';
+import { ago, card, changeButton, empty, loaded, note } from '../widgets';
+import { backupJobs, backups, BUILTIN, listing, targets } from './data';
 import { backUp, createSnapshot, diskNames } from './operations';
 import { backupTable, jobsCard, pointCards } from './tables';
 
@@ -27,6 +27,14 @@ export function restoreProgress(vm: Vm, status: Status): Child {
   const job = status.volumes.some(volume => volume.vm === vm.name && volume.filling) &&
     backupJobs(vm.name).find(other => other.object === vm.name && isActive(other) && /restore|rollback|clone/.test(other.kind));
   return job && note('busy', h('b', {}, `${jobTitle(job)} in progress. `), jobDetail(job));
+}
+
+/** Snapshots inside the cluster are not backups. */
+export function lastBackup({ name }: Vm, status: Status): Child {
+  const rows = status.volumes.some(volume => volume.vm === name) && backups().data;
+  if (!rows) return null;
+  const times = rows.filter(row => row.vm === name && row.vm_exists && row.target !== BUILTIN).map(row => row.newest ?? '');
+  return ago(times.sort().pop() ?? null);
 }
 
 export function backupsTab(vm: Vm, status: Status): Child {

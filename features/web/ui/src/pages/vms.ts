@@ -2,7 +2,7 @@
 // The list of VMs, and the page of one.
 import { canWrite, createButton } from '../actions';
 import { subjectOf } from '../amend';
-import { backupsTab, restoreProgress } from '../backup/vm';
+import { backupsTab, lastBackup, restoreProgress } from '../backup/vm';
 import { charts } from '../charts';
 import { Console, Screen, SerialConsole } from '../console';
 import { Child, h } from '../dom';
@@ -17,13 +17,13 @@ import { listOf, Page, pageOf } from '../route';
 import { projectColumns, table } from '../table';
 import { taskButton } from '../tasks';
 import { timeline } from '../timeline';
-import { Kind, Status, Vm } from '../types';
+import { Doc, Kind, Resource, Status, Vm } from '../types';
 import { deletedCard } from '../vm/deleted';
 import { firewallSummary, firewallTab } from '../vm/firewall';
 import { firmwareText, hardwareTab } from '../vm/hardware';
 import { consoleTab, selectionActions, vmActions } from '../vm/menus';
 import { optionsCard } from '../vm/options';
-import { card, facts, heading, icon, labels, labelText, link, linkBar, loaded, note, notFound, soft, tabs } from '../widgets';
+import { badge, card, facts, heading, icon, labels, labelText, link, linkBar, loaded, note, notFound, soft, tabs } from '../widgets';
 import { eventsAbout } from './events';
 import { definitionTab } from './resources';
 import { standbyNote } from './site';
@@ -85,6 +85,19 @@ export function vmsPage(kind: Kind): Page {
   };
 }
 
+/** Without a check, "ready" means only that the definition is in effect. A container's image may have a check of its own. */
+function guestHealth(vm: Vm, object: Resource | undefined): Child {
+  if (object?.health?.state !== 'ready') return healthView(object);
+  const { ha, container } = object.spec as { ha?: { check?: Doc }; container?: Doc }, isRunning = vm.state === 'running';
+  if (isRunning && ha?.check?.type) return healthView(object);
+  return badge('off', isRunning && container?.image && container.healthcheck !== 'none' ? 'no failure reported' : 'not checked');
+}
+
+/** Such a VM keeps the failure as its reason for some minutes. */
+function hasRecovered(vm: Vm, status: Status): boolean {
+  return vmState(vm, status)[0] === 'good' && vm.fails > 0;
+}
+
 function summary(kind: Kind, vm: Vm, status: Status): Child {
   const history = failovers(vm.name).data ?? [], object = vm.deleting ? undefined : resource(kind, vm.name).data;
   const nics = (vm.networks ?? []).map(nic => h('div', {}, nic.network, ' ', soft(nic.address)));
@@ -92,8 +105,9 @@ function summary(kind: Kind, vm: Vm, status: Status): Child {
   return h('div.columns.reversed', {},
     h('div', {},
       card('Details', null, facts([
-        ['Node', vm.node && [vm.node, soft(` for ${age(vm.since)}`)]],
-        ['Health', healthView(object)],
+        ['Node', vm.node && [vm.node, soft(` for ${age(vm.since)}`), hasRecovered(vm, status) && vmReason(vm) && soft(` (${vmReason(vm)})`)]],
+        ['Health', guestHealth(vm, object)],
+        ['Last backup', lastBackup(vm, status)],
         ['Last exit', image && (vm.program_ended ?? vm.reason.startsWith('the program ')) && capitalize(vm.reason)],
         ['Project', vm.project !== 'default' && vm.project],
         ['Address', vm.answers_at], ['vCPUs', sizeCell(vm, 'vcpus')], ['Memory', sizeCell(vm, 'memory')],
@@ -165,7 +179,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
           mark: [stateBadge(vmState(vm, status)), vm.node && soft('on ', link('node', vm.node))],
           actions: vmActions(vm, isConsoleTab(tab)),
         }),
-        alertsAbout('vm', name, status) || (vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vmReason(vm)}`))),
+        alertsAbout('vm', name, status) || (!hasRecovered(vm, status) && vmReason(vm) && note('busy', capitalize(`${vm.state}: ${vmReason(vm)}`))),
         !tab && forcedOffNote(kind, vm),
         migrationProgress(vm),
         standbyNote(vm),
