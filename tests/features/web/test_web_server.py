@@ -416,6 +416,7 @@ class Consoles(harness.ClusterCase):
             c.wait_for(lambda: listed_state() == "running", 30, "the list shows that it runs")
         c.kill_node(6 - owner - moved)
         c.wait_for(lambda: listed_state() == "frozen", 30, "the list shows that it is frozen")
+        self.assertRegex(c.command(moved, "vm", "ls", "--stale").stdout, "frozen .* lease has expired")
 
 
 if __name__ == "__main__":
