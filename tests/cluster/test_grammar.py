@@ -126,6 +126,13 @@ class WithCluster(harness.ClusterCase):
             shown += os.read(ours, 4096)
         return shown.decode()
 
+    def test_a_terminal_names_the_vms_without_a_backup(self):
+        self.c.apply(1, "kind: vm\nname: bare\nmemory: 64MiB\nrun: false\n"
+                        "disks: [{name: a, size: 1MiB, replicas: 1}, {name: b, size: 1MiB, replicas: 1}]\n")
+        self.addCleanup(self.do, "vm rm bare")
+        self.assertEqual(self.on_terminal("backup ls").partition("VMs without a backup")[2].count("bare"), 1)
+        self.assertNotIn("bare", self.do("backup ls") + self.on_terminal("backup ls --json"))
+
     def test_every_field_is_an_option(self):
         for kind, fields in kinds().items():
             names = sorted(fields.keys() - {"kind", "name", "cdrom", *COMMON})

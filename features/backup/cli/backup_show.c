@@ -10,6 +10,7 @@
 #include <jansson.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #define VOLUME_PREFIX "volume:"
 
@@ -118,6 +119,46 @@ static void add_drill(struct table *t, const struct msgpack_object *drill)
 		table_cell(t, "-");
 }
 
+/* Snapshots inside the cluster are not backups, and those of a deleted VM do not protect its namesake. */
+static bool has_backup(const struct msgpack_object *rows, const char *vm)
+{
+	for (size_t i = 0; i < unpack_count(rows); i++) {
+		const struct msgpack_object *row = unpack_at(rows, i);
+		char text[CELL_BYTES];
+
+		if (strcmp(text_of(row, "vm", text, sizeof text), vm) == 0 && flag_of(row, "vm_exists") &&
+		    number_of(row, "points") > 0 &&
+		    strcmp(text_of(row, "target", text, sizeof text), BACKUP_TARGET_BUILTIN) != 0)
+			return true;
+	}
+	return false;
+}
+
+/* Only a VM with disks needs a backup. */
+static void print_unprotected(const struct args *args, const struct msgpack_object *rows)
+{
+	struct rpc_answer answer = {0};
+	const struct msgpack_object *volume;
+	json_t *listed = json_object();
+	struct err e = {0};
+	int rc = ask_call(args, ASK_READ, "volume.list", NULL, &answer, &e);
+
+	if (rc < 0)
+		print_warning("cannot list the VMs without a backup: %s", e.text);
+	for (size_t i = 0; rc == 0 && (volume = unpack_at(unpack_key(answer.result, "volumes"), i)); i++) {
+		char vm[NAME_BYTES_MAX];
+
+		if (!*text_of(volume, "vm", vm, sizeof vm) || json_object_get(listed, vm) || has_backup(rows, vm))
+			continue;
+		(void)printf("%s%s", json_object_size(listed) ? ", " : "\nVMs without a backup by this cluster: ", vm);
+		CHECK(json_object_set_new(listed, vm, json_true()) == 0);
+	}
+	if (json_object_size(listed) > 0)
+		(void)putchar('\n');
+	json_decref(listed);
+	rpc_free(&answer);
+}
+
 static int list_summary(const struct args *args, struct err *e)
 {
 	static const char *const titles[] = {"VM",   "TARGET", "POINTS",     "NEWEST",
@@ -146,6 +187,8 @@ static int list_summary(const struct args *args, struct err *e)
 		}
 		table_print(&t, "");
 	}
+	if (rc > 0 && isatty(STDOUT_FILENO))
+		print_unprotected(args, rows);
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }
