@@ -81,7 +81,6 @@ extern const struct command core_commands[];
 extern const struct command *commands;
 extern size_t n_commands;
 void commands_init(void);
-bool command_is_generated(const struct command *c);
 /* Read every page of a list of @kind into {@key: [...]}, filtered by --label. */
 int ask_all_pages(const struct args *args, const char *method, const char *kind, const char *key,
 		  struct rpc_answer *ret, struct err *e);

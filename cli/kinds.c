@@ -244,14 +244,6 @@ static const struct command templates[] = {
 	{"rm", "NAME...|--label LABEL [--dry-run]", "delete", "", "--label --dry-run", 1 | FOR_EACH, command_rm},
 };
 
-bool command_is_generated(const struct command *c)
-{
-	for (size_t i = 0; i < ARRAY_LEN(templates); i++)
-		if (c->run == templates[i].run)
-			return true;
-	return false;
-}
-
 static const char *join(const char *first, const char *second, const char *suffix)
 {
 	struct buf text = {0};
