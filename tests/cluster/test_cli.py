@@ -49,6 +49,7 @@ class Offline(Case):
     def test_help_is_grouped_and_complete(self):
         lines = self.kedge("--help").splitlines()
         self.assertTrue(len(lines) < 24 and max(map(len, lines)) < 80, "the first help fits one screen")
+        self.assertEqual(len([line for line in lines if re.match(r"  kedge [a-z ]+  \w", line)]), 13, "daily commands")
         text = self.kedge("help", "--all")
         self.assertRegex(text, r"\nVirtual machines:\n(  kedge vm .*\n)+\nStorage:\n")
         for command in re.findall(r"^### kedge (.*)", self.kedge("manual", "markdown"), re.MULTILINE):
@@ -73,6 +74,9 @@ class Offline(Case):
                                 ("vms ls", "'kedge vm ls'"), ("status --jsno", "'--json'"),
                                 ("vm copy a b", "kedge vm clone"), ("vm migrate a --to n2", "kedge vm move"),
                                 ("vm snapshot a", "kedge snapshot create"), ("volume resize a", "kedge vm set"),
+                                ("vm events a", "kedge events vm/"), ("node replace n2", "kedge token --replace"),
+                                ("vm pause a", "kedge vm stop"), ("report", "see kedge --help"),
+                                ("vm ls --since 1h", "see kedge vm ls --help"), ("valdiat", "'kedge validate'"),
                                 ("frobnicate", "see kedge --help"), ("x" * 500, "see kedge --help")):
             self.assertIn(expected, self.kedge(*typed.split(), code=INVALID))
 
@@ -186,6 +190,8 @@ class OneNode(Case):
         for wrong in ("memory=much", "memroy=1GiB", "name=other", "vcpus", "disks.none.size=1GiB", "disks.root=1",
                       "memory.x=1", "networks=[", "networks=#", "memory=", "=", "description=\udcff"):
             self.assertNotIn("<fields>", self.kedge("vm", "set", "tuned", "vcpus=3", wrong, code=INVALID))
+        for line, kind in (("volume create a", "volume"), ("vm nic add tuned lan", "vm")):
+            self.assertIn("kedge explain %s)" % kind, self.kedge(*line.split(), "colour=red", code=INVALID))
         self.kedge("vm", "set", "absent", "vcpus=2", code=NOT_FOUND)
         self.kedge("vm", "set", "tuned", "memory=2GiB", "disks.root.size=16MiB")
         self.assertEqual(self.kedge("get", "vm", "tuned"), before.replace("64MiB", "2GiB").replace("8MiB", "16MiB"))
