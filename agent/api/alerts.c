@@ -3,6 +3,7 @@
  * event, and what is over ends with another. So whoever leads next repeats nothing. */
 #include "agent/api/methods.h"
 #include "agent/api/troubles.h"
+#include "base/shorten.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -106,7 +107,7 @@ static void begin(struct api *api, const struct trouble *t, struct command_head 
 
 	memcpy(c.key, t->key, sizeof c.key);
 	memcpy(c.object, t->object, sizeof c.object);
-	text_fit(c.text, sizeof c.text, t->begins ? t->begins : t->text);
+	text_shorten(c.text, sizeof c.text, t->begins ? t->begins : t->text);
 	if (t->object_kind && store_level(api->store) >= FEATURE_EVENT_IDS)
 		text_fit(c.object_kind, sizeof c.object_kind, t->object_kind);
 	add(&c, head, bodies);
@@ -157,7 +158,7 @@ static void end(struct api *api, const struct store_alert *known, struct command
 		char text[REASON_BYTES_MAX + 16];
 
 		(void)snprintf(text, sizeof text, "resolved: %s", known->text);
-		text_fit(c.text, sizeof c.text, text);
+		text_shorten(c.text, sizeof c.text, text);
 	}
 	add(&c, head, bodies);
 }

@@ -3,6 +3,7 @@
 #include "agent/api/troubles.h"
 
 #include "agent/api/scope.h"
+#include "base/shorten.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -43,6 +44,7 @@ struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *cod
 			    ...)
 {
 	struct trouble *t;
+	char text[4 * sizeof t->text];
 	va_list ap;
 
 	if (l->n == l->cap) {
@@ -55,8 +57,9 @@ struct trouble *trouble_add(struct trouble_list *l, const struct alert_type *cod
 	alert_remedy(code, object, t->remedy);
 	(void)snprintf(t->object, sizeof t->object, "%s", object);
 	va_start(ap, fmt);
-	(void)vsnprintf(t->text, sizeof t->text, fmt, ap);
+	(void)vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
+	text_shorten(t->text, sizeof t->text, text);
 	if (code->object_kind)
 		find_owner(l, t);
 	return t;

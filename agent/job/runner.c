@@ -6,6 +6,7 @@
 #include "agent/job/attempt.h"
 #include "agent/service/service.h"
 #include "base/mask.h"
+#include "base/shorten.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -149,9 +150,10 @@ static void report_outcome(const struct jobs *jobs, struct slot *s, const struct
 {
 	const struct buf *effect = &s->attempt.effect;
 	char error[JOB_TEXT_BYTES_MAX];
+	struct err masked = s->error;
 
-	text_fit(error, sizeof error, s->error.text);
-	mask_text(error, ""); /* it may quote an outside server */
+	mask_text(masked.text, ""); /* it may quote an outside server */
+	text_shorten(error, sizeof error, masked.text);
 	call_change(jobs->config.caller, "job.finish",
 		    ARGS(ARG_ALL(progress), ARG_STR("error", s->rc == 0 ? s->attempt.result : error),
 			 s->rc == 0 ? ARG_BIN("effect", effect->data, effect->len)

@@ -3,6 +3,7 @@
 #include "features/fleet/uplink.h"
 #include "features/backup/kinds/backup_policy.h"
 #include "features/scans/protocol.h"
+#include "base/shorten.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -60,7 +61,7 @@ static void add_alerts(const struct msgpack_object *alerts, struct fleet_report 
 
 		if ((i == 0 || (is_critical && r->critical == 0)) &&
 		    unpack_str(unpack_key(alert, "text"), text, sizeof text))
-			text_fit(r->alert, sizeof r->alert, text);
+			text_shorten(r->alert, sizeof r->alert, text);
 		r->critical += is_critical;
 		r->warnings += !is_critical;
 		r->backup_alerts += is(alert, "code", "backup-overdue") || is(alert, "code", "backup-damaged") ||

@@ -10,6 +10,7 @@ kedge_test(unit_volumes SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_volumes.c ${store
 target_link_options(unit_volumes PRIVATE -Wl,--wrap=clock_boottime)
 kedge_test(unit_logs SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_logs.c ${CMAKE_SOURCE_DIR}/agent/host/logs.c
   ${CMAKE_SOURCE_DIR}/agent/host/guest_files.c LINK kedge_storage kedge_store PkgConfig::UV)
+kedge_test(unit_shorten SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_shorten.c LINK kedge_base)
 kedge_test(unit_notify SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_notify.c LINK kedge_base)
 foreach(name volume rollback)
   kedge_test(unit_node_${name} SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_node_${name}.c ${store_help}

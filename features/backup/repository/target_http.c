@@ -372,8 +372,17 @@ static int explain(const struct request *q, CURLcode code, struct err *e)
 	return err_set(e, is_final(q, code) ? -EIO : -EAGAIN, "%s", text);
 }
 
+/* Most names end with 64 hex digits, which would crowd the cause out of a message. */
+static int shown_length(const char *name)
+{
+	const char *slash = strrchr(name, '/'), *last = slash ? slash + 1 : name;
+
+	return strspn(last, "0123456789abcdef") == 64 ? (int)(last - name) + 8 : (int)strlen(name);
+}
+
 static int perform(struct request q, struct err *e)
 {
+	const char *name = q.name ? q.name : "files";
 	int rc;
 
 	q.curl = take_handle();
@@ -386,7 +395,7 @@ static int perform(struct request q, struct err *e)
 	curl_slist_free_all(q.headers);
 	buf_free(&q.failure);
 	if (rc < 0)
-		(void)err_wrap(e, rc, "cannot %s %s at %s", q.name ? q.method : "list", q.name ? q.name : "files",
+		(void)err_wrap(e, rc, "cannot %s %.*s at %s", q.name ? q.method : "list", shown_length(name), name,
 			       q.target->location->url);
 	return rc;
 }
