@@ -173,6 +173,16 @@ int command_vm_show(const struct args *args, struct err *e)
 
 /* ---- status ---- */
 
+static void print_silence(const struct msgpack_object *alert)
+{
+	const struct msgpack_object *silence = unpack_key(alert, "silence");
+	char until[TIME_BYTES], by[CELL_BYTES], reason[CELL_BYTES];
+
+	if (text_of(silence, "until", until, sizeof until)[0])
+		(void)printf("    silenced until %s by %s: %s\n", time_localize(until, sizeof until),
+			     text_of(silence, "by", by, sizeof by), text_of(silence, "reason", reason, sizeof reason));
+}
+
 static void print_problems(const struct msgpack_object *s)
 {
 	const struct msgpack_object *problems = unpack_key(s, "problems"), *alerts = unpack_key(s, "alerts");
@@ -188,6 +198,7 @@ static void print_problems(const struct msgpack_object *s)
 		(void)text_of(unpack_at(alerts, i), "remedy", remedy, sizeof remedy);
 		(void)printf("  - %s%s%s\n", text_copy(unpack_at(problems, i), text, sizeof text),
 			     remedy[0] ? "\n    " : "", remedy);
+		print_silence(unpack_at(alerts, i));
 	}
 	if (may_fail[0])
 		(void)printf("%s\n", may_fail);
@@ -222,6 +233,7 @@ static int check(const struct msgpack_object *s, bool quiet)
 		if (text_of(a, "remedy", text, sizeof text)[0])
 			(void)printf(": %s", text);
 		(void)printf("\n");
+		print_silence(a);
 	}
 	return code;
 }

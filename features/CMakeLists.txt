@@ -10,6 +10,7 @@ set(KEDGE_FEATURES
   identity
   encryption
   notification
+  silences
   policy
   scans
   balancer

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Generic resources: applying their commands. */
 #include "store/internal.h"
+#include "store/silences.h"
 #include "store/site_notes.h"
 
 #include <stdio.h>
@@ -128,6 +129,21 @@ static void defer_total(struct store *s, const struct command_resource_put *c, s
 	e->totals[i] = (struct store_total){c->key, c->limit};
 }
 
+static void add_put_event(struct store *s, const struct command_resource_put *c, bool exists)
+{
+	const char *kind = c->key.kind, *name = c->key.name;
+
+	if (strcmp(kind, INVENTORY_KIND) == 0)
+		store_event_add(s, "source", name, "commit applied by %s", s->actor);
+	else if (strcmp(kind, ISOLATION_KIND) == 0)
+		store_event_add(s, "vm", name, "isolated by %s", s->actor);
+	else if (strcmp(kind, SILENCE_KIND) == 0)
+		store_silence_event(s, c->spec);
+	else if (strcmp(kind, "web-session") != 0 && strcmp(kind, SITE_NOTE_KIND) != 0 &&
+		 !store_encryption_event(s, kind))
+		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
+}
+
 void store_apply_resource_put(struct store *s, const struct command_resource_put *c, struct store_result *r)
 {
 	const char *kind = c->key.kind, *name = c->key.name;
@@ -152,13 +168,7 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		defer_total(s, c, r);
 	if (strcmp(kind, PROJECT_KIND) == 0)
 		store_project_refer_to_images(s, c);
-	if (strcmp(kind, INVENTORY_KIND) == 0)
-		store_event_add(s, "source", name, "commit applied by %s", s->actor);
-	else if (strcmp(kind, ISOLATION_KIND) == 0)
-		store_event_add(s, "vm", name, "isolated by %s", s->actor);
-	else if (strcmp(kind, "web-session") != 0 && strcmp(kind, SITE_NOTE_KIND) != 0 &&
-		 !store_encryption_event(s, kind))
-		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
+	add_put_event(s, c, exists);
 }
 
 bool store_resource_is_unused(struct store *s, const char *kind, const char *name, struct store_result *r)
@@ -203,7 +213,7 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
 	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0 &&
 	    strcmp(c->key.kind, "web-session") != 0 && strcmp(c->key.kind, INVENTORY_KIND) != 0 &&
-	    strcmp(c->key.kind, SITE_NOTE_KIND) != 0)
+	    strcmp(c->key.kind, SITE_NOTE_KIND) != 0 && strcmp(c->key.kind, SILENCE_KIND) != 0)
 		store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }
 

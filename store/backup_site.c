@@ -4,6 +4,7 @@
 
 #include "store/internal.h"
 #include "store/site_notes.h"
+#include "store/silences.h"
 
 struct store_stamp store_configuration_stamp(struct store *s)
 {
@@ -11,8 +12,8 @@ struct store_stamp store_configuration_stamp(struct store *s)
 				sql_query(&s->q,
 					  "SELECT count(*) + (SELECT count(*) << 32 FROM images),"
 					  " max(revision) + (SELECT ifnull(max(created), 0) FROM images) FROM resources"
-					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?, ?)",
-					  "ss", STORE_ENCRYPTED_NODE_KIND, SITE_NOTE_KIND));
+					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?, ?, ?)",
+					  "sss", STORE_ENCRYPTED_NODE_KIND, SITE_NOTE_KIND, SILENCE_KIND));
 }
 
 struct store_stamp store_isolations_stamp(struct store *s)

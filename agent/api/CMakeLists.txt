@@ -74,6 +74,7 @@ kedge_library(api SOURCES ${kinds}
   scope.c
   screen.c
   shutdown.c
+  silences.c
   spec.c
   static_address.c
   trouble_list.c

@@ -4,6 +4,7 @@
 #include "agent/api/methods.h"
 #include "agent/api/troubles.h"
 #include "base/shorten.h"
+#include "store/silences.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -163,6 +164,26 @@ static void end(struct api *api, const struct store_alert *known, struct command
 	add(&c, head, bodies);
 }
 
+/* A recorded alert keeps its severity. One that outgrows its silence is recorded again, so that it is sent. */
+static void escalate(struct api *api, const struct store_alert *known, const struct trouble *t,
+		     struct command_head *head, struct buf *bodies)
+{
+	struct command_alert c = {
+		.severity = known->severity, .over = true, .text = "a silenced warning has become critical"};
+	struct silences all;
+
+	if ((uint32_t)t->severity <= known->severity || head->bodies + 2 > TOLD_AT_ONCE)
+		return;
+	all = store_silences(api->store, clock_cluster());
+	if (store_silence_of(&all, t->key, known->severity) && !store_silence_of(&all, t->key, t->severity)) {
+		memcpy(c.key, known->key, sizeof c.key);
+		memcpy(c.object, known->object, sizeof c.object);
+		add(&c, head, bodies);
+		begin(api, t, head, bodies);
+	}
+	free(all.v);
+}
+
 static void told(void *ctx, int status, const struct store_result *result)
 {
 	(void)status; /* the next look compares anew */
@@ -181,10 +202,14 @@ static void compare(struct alerts *a, usec_t now, struct command_head *head, str
 		if (!v[i].is_expected && !is_known(known, n_known, v[i].key) &&
 		    (changed_for(a, v[i].key, now) >= LASTS || v[i].at_once) && !find(v, i, v[i].key))
 			begin(a->api, &v[i], head, bodies);
-	for (size_t i = 0; i < n_known && head->bodies < TOLD_AT_ONCE; i++)
-		if (!find(v, n, known[i].key) &&
-		    (changed_for(a, known[i].key, now) >= LASTS || is_offline(alert_code_of_key(known[i].key))))
+	for (size_t i = 0; i < n_known && head->bodies < TOLD_AT_ONCE; i++) {
+		const struct trouble *t = find(v, n, known[i].key);
+
+		if (t)
+			escalate(a->api, &known[i], t, head, bodies);
+		else if (changed_for(a, known[i].key, now) >= LASTS || is_offline(alert_code_of_key(known[i].key)))
 			end(a->api, &known[i], head, bodies);
+	}
 	forget_unseen(a);
 	free(known);
 	free(v);

@@ -11,6 +11,7 @@ static const struct {
 	const char *kind;
 	struct access access;
 } others[] = {
+	{"alert", {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .grants = ACCESS_OWNED}},
 	{"cluster", {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN}},
 	{"event", {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN}},
 	{"job", {.read = NET_ROLE_VIEWER, .grants = ACCESS_OWNED}},

@@ -15,6 +15,7 @@
 #include "agent/api/power.h"
 #include "agent/api/routine.h"
 #include "agent/api/scope.h"
+#include "agent/api/silences.h"
 #include "agent/api/spec.h"
 #include "agent/api/views.h"
 #include "agent/node/risk.h"
@@ -521,8 +522,10 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 
 /* ---- shown ---- */
 
-static void pack_alert(struct pack *p, const struct trouble *t, const struct store_alert *known, size_t n)
+static void pack_alert(struct pack *p, const struct trouble *t, const struct store_alert *known, size_t n,
+		       const struct silences *silences)
 {
+	const struct silence *silence = store_silence_of(silences, t->key, silence_severity(t, known, n));
 	char since[32] = "";
 
 	for (size_t i = 0; i < n; i++)
@@ -535,6 +538,10 @@ static void pack_alert(struct pack *p, const struct trouble *t, const struct sto
 	pack_kv_str(p, "text", t->text);
 	pack_kv_str(p, "since", since[0] ? since : NULL);
 	pack_kv_str(p, "remedy", t->remedy[0] ? t->remedy : NULL);
+	if (silence) {
+		pack_key(p, "silence");
+		silence_pack(silence, p);
+	}
 	pack_end(p);
 }
 
@@ -553,6 +560,7 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 {
 	struct store_alert *known = xcalloc(ALERTS_MAX, sizeof *known);
 	size_t n_known = store_alerts(api->store, known, ALERTS_MAX);
+	struct silences silences = store_silences(api->store, clock_cluster());
 	struct trouble *v;
 	size_t found = troubles_find(api, quorum, &v), n = 0;
 
@@ -567,9 +575,11 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 	pack_key(p, "alerts");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
-		pack_alert(p, &v[i], known, n_known);
+		pack_alert(p, &v[i], known, n_known, &silences);
 	pack_end(p);
+	silences_pack(api, &silences, p);
 	pack_tolerance(api, p);
+	free(silences.v);
 	free(known);
 	free(v);
 }

@@ -4,7 +4,7 @@ groups:
   - name: kedge
     rules:
       - alert: KedgeAlert
-        expr: max by (cluster, code, object, severity) (kedge_alert and on (cluster, instance) kedge_quorum == 1)
+        expr: max by (cluster, code, object, severity) ((kedge_alert unless kedge_alert_silenced) and on (cluster, instance) kedge_quorum == 1)
         for: 1m
         annotations:
           summary: "{{ $labels.cluster }}: {{ $labels.code }} {{ $labels.object }}"

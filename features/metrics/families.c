@@ -119,11 +119,24 @@ static void put(struct out *o, enum family f, const char *label, double value)
 	put_series(o, f, "", LABELS(label), value);
 }
 
+static bool has_same_labels(const struct view_alert *a, const struct view_alert *b)
+{
+	return a->code == b->code && a->is_critical == b->is_critical && strcmp(a->object, b->object) == 0;
+}
+
+/* A series can stand for several alerts, such as those of two disks in a node. */
+static bool are_all_silenced(const struct view *v, const struct view_alert *alert)
+{
+	for (size_t i = 0; i < v->n_alerts; i++)
+		if (!v->alerts[i].is_silenced && has_same_labels(&v->alerts[i], alert))
+			return false;
+	return true;
+}
+
 static bool is_repeated(const struct view_alert *first, const struct view_alert *alert)
 {
 	for (const struct view_alert *a = first; a < alert; a++)
-		if (a->code == alert->code && a->is_critical == alert->is_critical &&
-		    strcmp(a->object, alert->object) == 0)
+		if (has_same_labels(a, alert))
 			return true;
 	return false;
 }
@@ -152,8 +165,11 @@ static void put_cluster(struct out *o, const struct view *v)
 		const struct view_alert *a = &v->alerts[i];
 
 		counts[a->is_critical]++;
-		if (!is_repeated(v->alerts, a))
-			put_series(o, M_alert, "", LABELS(a->code, severities[a->is_critical], a->object), 1);
+		if (is_repeated(v->alerts, a))
+			continue;
+		put_series(o, M_alert, "", LABELS(a->code, severities[a->is_critical], a->object), 1);
+		if (a->is_silenced && are_all_silenced(v, a))
+			put_series(o, M_alert_silenced, "", LABELS(a->code, severities[a->is_critical], a->object), 1);
 	}
 	for (size_t i = 0; i < ARRAY_LEN(severities); i++)
 		put(o, M_alerts, severities[i], (double)counts[i]);

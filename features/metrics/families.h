@@ -19,6 +19,7 @@
 	X(ca_rotation, gauge, "1 until every member has a certificate from the new CA.", NULL) \
 	X(alerts, gauge, "The number of active alerts.", "severity") \
 	X(alert, gauge, "1 for each active alert.", "code", "severity", "object") \
+	X(alert_silenced, gauge, "1 for each active alert that is silenced.", "code", "severity", "object") \
 	X(node_up, gauge, "1 if the exporting node is connected to the node.", "node") \
 	X(node_asleep, gauge, "1 if the node is powered off on purpose, or is being woken.", "node") \
 	X(node_leader, gauge, "1 if the node is the leader.", "node") \

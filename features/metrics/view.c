@@ -2,6 +2,7 @@
  * Copies the cluster's state on the loop, and joins it with the nodes' reports on a worker thread. */
 #include "features/metrics/internal.h"
 #include "agent/service/service.h"
+#include "store/silences.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -213,17 +214,20 @@ static void measure_state_cb(void *core, void *ret)
 void view_take_alerts(struct metrics *m, struct view *v)
 {
 	struct store_alert *rows = xrealloc(NULL, ALERTS_MAX * sizeof *rows); /* mostly untouched */
+	struct silences silences = store_silences(m->config.store, clock_cluster());
 
 	v->n_alerts = store_alerts(m->config.store, rows, ALERTS_MAX);
 	v->alerts = xcalloc(v->n_alerts + 1, sizeof *v->alerts);
 	for (size_t i = 0; i < v->n_alerts; i++) {
 		v->alerts[i].code = alert_code_name(rows[i].key);
 		v->alerts[i].is_critical = rows[i].severity == ALERT_CRITICAL;
+		v->alerts[i].is_silenced = store_silence_of(&silences, rows[i].key, rows[i].severity) != NULL;
 		memcpy(v->alerts[i].object, rows[i].object, NAME_BYTES_MAX);
 		memcpy(v->alerts[i].key, rows[i].key, ALERT_KEY_BYTES_MAX);
 	}
 	if (!v->has_quorum)
 		v->alerts[v->n_alerts++] = (struct view_alert){.code = "no-quorum", .is_critical = true};
+	free(silences.v);
 	free(rows);
 	take_devices(m, v);
 	view_take_projects(m, v);

@@ -54,7 +54,7 @@ struct view_volume {
 
 struct view_alert {
 	const char *code; /* static */
-	bool is_critical;
+	bool is_critical, is_silenced;
 	char object[NAME_BYTES_MAX], key[ALERT_KEY_BYTES_MAX];
 };
 

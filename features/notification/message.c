@@ -33,6 +33,8 @@ void notice_title(const struct notice *n, char *ret, size_t size)
 		(void)snprintf(ret, size, "[%s] %s from node %s", n->cluster, status_names[n->status], n->node);
 	else if (n->is_of_quorum)
 		(void)snprintf(ret, size, "[%s] node %s has a quorum again", n->cluster, n->node);
+	else if (n->n_silenced > 0)
+		(void)snprintf(ret, size, "[%s] no alerts except %zu silenced", n->cluster, n->n_silenced);
 	else
 		(void)snprintf(ret, size, "[%s] all clear", n->cluster);
 	for (unsigned char *c = (unsigned char *)ret; *c; c++)
@@ -117,6 +119,7 @@ void notice_pack(const struct notice *n, const struct notification_spec *to, str
 	pack_kv_str(p, "title", title);
 	pack_kv_str(p, "text", (const char *)text.data);
 	pack_kv_u64(p, "alert_count", n->n_firing);
+	pack_kv_u64(p, "silenced_count", n->n_silenced);
 	pack_alerts(p, "alerts", &n->firing);
 	pack_alerts(p, "resolved", &n->resolved);
 	pack_key(p, "labels");

@@ -33,6 +33,7 @@ struct notice {
 	usec_t time;
 	struct notice_alerts firing, resolved;
 	size_t n_firing; /* including those that are not listed */
+	size_t n_silenced;
 };
 
 /* ---- message.c [any] ---- */

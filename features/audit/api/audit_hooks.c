@@ -19,8 +19,9 @@
 #define SYMBOL_BYTES_MAX 32
 #define VALUE_BYTES_MAX  (2 * NAME_BYTES_MAX)
 
-static const char *const shown[] = {"address", "as",   "at",     "method",   "network", "node", "point", "profile",
-				    "replace", "role", "serial", "snapshot", "target",  "to",   "vm",    "volume"};
+static const char *const shown[] = {"address",  "alert",  "as",      "at",     "method",  "network", "node",
+				    "object",   "point",  "profile", "reason", "replace", "role",    "serial",
+				    "snapshot", "target", "to",      "vm",     "volume"};
 
 /* Reads only the head of a response, because its result can be long. */
 static int outcome_of(const uint8_t *response, size_t n)

@@ -13,6 +13,7 @@
 #include "base/codec.h"
 #include "features/notification/api/feature.h"
 #include "features/notification/kinds/notification.h"
+#include "store/silences.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,6 +24,8 @@
 #define RETRY_MAX     (300 * USEC_PER_SEC)
 #define ELECTION_TIME (10 * USEC_PER_SEC) /* a shorter time without a leader is not reported */
 #define FAILURES_TOLD 2
+
+#define DIGEST_SILENCED 2 /* all that the receiver was told of is silenced, so its all-clear is still due */
 
 enum channel_kind { CHANNEL_CLUSTER, CHANNEL_QUORUM, CHANNEL_HEARTBEAT, CHANNELS };
 
@@ -145,14 +148,20 @@ static uint64_t hash_text(uint64_t hash, const char *text)
 }
 
 /* The digest includes the receiver, so a new one is told of the alerts that are already firing. */
+static uint64_t digest_of(const struct notification_spec *to, const struct store_alert *a)
+{
+	uint64_t hash = hash_text(hash_text(hash_text(a->severity, a->key), to->url), to->to);
+
+	return (hash ^ hash >> 29) * 0x9e3779b97f4a7c15ULL >> 24 | 1;
+}
+
 static void add_due(const struct notification_spec *to, const struct store_alert *from, struct notice *due,
 		    uint64_t *digest)
 {
 	const struct alert_type *code = alert_code_of_key(from->key);
-	uint64_t hash = hash_text(hash_text(hash_text(from->severity, from->key), to->url), to->to);
 	struct notice_alert *a;
 
-	*digest += (hash ^ hash >> 29) * 0x9e3779b97f4a7c15ULL >> 24 | 1;
+	*digest += digest_of(to, from);
 	if (due->n_firing++ >= NOTICE_ALERTS_MAX)
 		return;
 	a = alerts_add(&due->firing);
@@ -164,6 +173,43 @@ static void add_due(const struct notification_spec *to, const struct store_alert
 	memcpy(a->text, from->text, sizeof a->text);
 	if (code)
 		alert_remedy(code, from->object, a->remedy);
+}
+
+/* ---- silences ---- */
+
+/* An alert that would be due without its silence. */
+struct withheld {
+	uint64_t digest;
+	uint64_t revision; /* of the silence */
+};
+
+/* A silenced alert must not be reported as resolved. */
+static void forget_delivered(struct channel *c, const char *key)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < c->delivered.n; i++)
+		if (strcmp(c->delivered.v[i].key, key) != 0)
+			c->delivered.v[kept++] = c->delivered.v[i];
+	c->delivered.n = kept;
+}
+
+/* Silencing causes no message: if the last one differs from @digest only by the latest silences, it counts as current.
+ * Digests are sums, so a new leader can determine that too. Returns the digest that is due. */
+static uint64_t absorb_silences(struct channel *c, uint64_t digest, const struct withheld *v, size_t n)
+{
+	uint64_t current = digest ? digest : DIGEST_SILENCED;
+
+	for (size_t i = 0; i < n && !c->delivery && c->digest != current; i++) {
+		uint64_t before = digest;
+
+		for (size_t k = 0; k < n; k++)
+			if (v[k].revision >= v[i].revision)
+				before += v[k].digest;
+		if (c->digest == before)
+			c->digest = current;
+	}
+	return n > 0 && c->digest == current ? current : digest;
 }
 
 /* ---- the leader's messages ---- */
@@ -208,8 +254,17 @@ static void store_digest(struct notifier *n, const struct target *t)
 	buf_free(&entry);
 }
 
-static void send_alerts(struct notifier *n, struct target *t, const struct store_alert *alerts, size_t n_alerts)
+/* An alert that has outgrown its silence was recorded again. A second delay would cause a false all-clear. */
+static bool has_lasted(const struct target *t, const struct store_alert *a, const struct silences *silences)
 {
+	return a->since + t->spec.delay <= clock_cluster() ||
+	       (store_silence_of(silences, a->key, ALERT_WARNING) && !store_silence_of(silences, a->key, a->severity));
+}
+
+static void send_alerts(struct notifier *n, struct target *t, const struct store_alert *alerts, size_t n_alerts,
+			const struct silences *silences)
+{
+	struct withheld *withheld = xcalloc(n_alerts + 1, sizeof *withheld);
 	uint32_t lowest = strcmp(t->spec.severity, "critical") == 0 ? ALERT_CRITICAL : ALERT_WARNING;
 	struct channel *c = &t->channels[CHANNEL_CLUSTER];
 	struct notice due = {0};
@@ -218,11 +273,22 @@ static void send_alerts(struct notifier *n, struct target *t, const struct store
 
 	alert_key(&notification_alerts[ALERT_NOTIFICATION_FAILING], t->spec.name, own);
 	for (uint32_t severity = ALERT_CRITICAL; severity >= lowest; severity--)
-		for (const struct store_alert *a = alerts; a < alerts + n_alerts; a++)
-			if (a->severity == severity && a->since + t->spec.delay <= clock_cluster() &&
-			    strcmp(a->key, own) != 0)
+		for (const struct store_alert *a = alerts; a < alerts + n_alerts; a++) {
+			const struct silence *silence;
+
+			if (a->severity != severity || !has_lasted(t, a, silences) || strcmp(a->key, own) == 0)
+				continue;
+			silence = store_silence_of(silences, a->key, severity);
+			if (silence) {
+				withheld[due.n_silenced++] =
+					(struct withheld){digest_of(&t->spec, a), silence->revision};
+				forget_delivered(c, a->key);
+			} else {
 				add_due(&t->spec, a, &due, &digest);
-	update(n->api, t, c, due, digest);
+			}
+		}
+	update(n->api, t, c, due, absorb_silences(c, digest, withheld, due.n_silenced));
+	free(withheld);
 	if (!n->is_storing && c->digest != stored_digest(n->api, t->spec.name))
 		store_digest(n, t);
 }
@@ -252,6 +318,7 @@ static void lead(struct notifier *n, uint64_t term)
 {
 	struct store_alert *alerts = xcalloc(ALERTS_MAX, sizeof *alerts);
 	size_t n_alerts = store_alerts(n->api->store, alerts, ALERTS_MAX);
+	struct silences silences = store_silences(n->api->store, clock_cluster());
 
 	for (struct target *t = n->targets; t; t = t->next) {
 		struct channel *c = &t->channels[CHANNEL_CLUSTER];
@@ -264,10 +331,11 @@ static void lead(struct notifier *n, uint64_t term)
 		}
 		t->term = term;
 		if (t->spec.url[0])
-			send_alerts(n, t, alerts, n_alerts);
+			send_alerts(n, t, alerts, n_alerts, &silences);
 		if (t->spec.heartbeat[0])
 			send_heartbeat(n->api, t, n_alerts);
 	}
+	free(silences.v);
 	free(alerts);
 }
 

@@ -4,6 +4,7 @@ import { Child, h, VNode } from './dom';
 import { age, count, groupBy, withLocalTimes, withoutHint } from './format';
 import { remedyView } from './remedies';
 import { collectionOf, href, pageOf } from './route';
+import { silenceButton, silenceNote } from './silences';
 import { state } from './state';
 import { Alert, ClusterNode, Status, Vm, Volume } from './types';
 import { badge, soft, Tone, withCode } from './widgets';
@@ -104,7 +105,8 @@ function alertView(alert: Alert, status: Status, hasLink: boolean, consequences:
     h('p', {}, badge(alert.severity === 'critical' ? 'bad' : 'warn', h('span.hidden', {}, `${alert.severity}: `)),
       h('strong', {}, withCode(withLocalTimes(alert.text))),
       alert.since && !alert.text.includes(' since ') && soft(` · for ${age(alert.since)}`)),
-    remedyView(alert, status, kind && pageOfAlert(alert, kind, status), hasLink),
+    silenceNote(alert),
+    remedyView(alert, status, kind && pageOfAlert(alert, kind, status), hasLink, silenceButton(alert, kind)),
     consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, 'related warning')),
       h('ul', {}, consequences.map(other => alertView(other, status, hasLink)))));
 }

@@ -56,7 +56,7 @@ function shortcut({ code, object }: Alert): Child {
 }
 
 /** `page` shows the alert's object. */
-export function remedyView(alert: Alert, status: Status, page: string | undefined, hasLink: boolean): Child {
+export function remedyView(alert: Alert, status: Status, page: string | undefined, hasLink: boolean, lastAction: Child): Child {
   const remedy = alert.remedy ?? '', commands = commandsIn(remedy);
   const control = (command: string): Child => controlFor(command, alert.object, status);
   // Options such as --accept-data-loss come with precautions, which must stay visible.
@@ -64,6 +64,6 @@ export function remedyView(alert: Alert, status: Status, page: string | undefine
   const advice = remedy.split(/; (?!--)/).filter(clause => !clause.includes('`kedge ') || !commandsIn(clause).every(isCovered)).join('; ');
   const text = (words: string): Child => h('p', {}, withCode(capitalize(words)), ' ', commandsIn(words).length === 1 && copyButton(forSite(`kedge ${commandsIn(words)[0]}`)));
   return h('div.remedy', {}, advice && text(advice), h('div.actions', {},
-    hasLink && page && linkButton(`Open ${alert.object}`, page), shortcut(alert), commands.map(control),
+    hasLink && page && linkButton(`Open ${alert.object}`, page), shortcut(alert), commands.map(control), lastAction,
     advice !== remedy && h('details', {}, h('summary', {}, 'With the CLI'), text(remedy))));
 }

@@ -48,7 +48,7 @@ export interface Volume {
 
 export interface Alert {
   code: string; severity: 'warning' | 'critical'; object: string; text: string; since: string | null;
-  remedy: string | null;
+  remedy: string | null; silence?: { until: string; by: string; reason: string };
 }
 
 export interface Power { operation: 'shutdown' | 'reboot'; is_update?: boolean; active: boolean; text: string }

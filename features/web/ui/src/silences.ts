@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+// The silence of an alert, and the dialogs that begin and end it.
+import { rpc } from './api';
+import { Child, h } from './dom';
+import { moment, withLocalTimes } from './format';
+import { askFor } from './prompt';
+import { hasRole, invalidate } from './state';
+import { Alert } from './types';
+import { changeButton, soft, withCode } from './widgets';
+
+const HOURS: Record<string, number> = { '1 hour': 1, '8 hours': 8, '1 day': 24, '3 days': 72, '7 days': 168, '30 days': 720 };
+
+function silence({ code, object, text }: Alert): void {
+  askFor({
+    title: 'Silence this alert', confirm: 'Silence', required: ['duration', 'reason'], initial: { duration: '1 day' },
+    text: () => [h('p', {}, withCode(withLocalTimes(text))),
+      h('p', {}, 'The alert stays visible. It is sent again if it outlasts the silence or becomes more severe.')],
+    fields: () => ({ duration: { type: 'string', enum: Object.keys(HOURS) }, reason: { type: 'string', description: 'shown with the alert' } }),
+    submit: ({ duration, reason }) =>
+      rpc('alert.silence', { alert: code, object, duration_sec: (HOURS[String(duration)] ?? 0) * 3600, reason: String(reason) }).then(invalidate),
+  });
+}
+
+function unsilence({ code, object }: Alert): void {
+  askFor({
+    title: 'End the silence', confirm: 'Unsilence',
+    text: () => h('p', {}, 'Notifications will include this alert again.'),
+    submit: () => rpc('alert.unsilence', { alert: code, object }).then(invalidate),
+  });
+}
+
+/** `kind` is that of the alert's object. */
+export function silenceButton(alert: Alert, kind: string | undefined): Child {
+  const isAllowed = kind && kind !== 'node' ? hasRole('operator', true) : hasRole('admin');
+  return isAllowed && alert.code !== 'no-quorum'
+    && changeButton(alert.silence ? 'Unsilence' : 'Silence', () => (alert.silence ? unsilence : silence)(alert), { class: 'small' });
+}
+
+export function silenceNote({ silence: terms }: Alert): Child {
+  return terms && h('p', {}, soft(`Silenced until ${moment(terms.until)} by ${terms.by}: ${terms.reason}`));
+}
