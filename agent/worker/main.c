@@ -2,6 +2,7 @@
  * kedge-worker: reads one request, drops its privileges, runs the request and reports the outcome. */
 #include "agent/worker/task.h"
 #include "base/confine.h"
+#include "base/shorten.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -83,7 +84,7 @@ int main(void)
 	rc = run(&w, &e);
 	if (rc < 0) {
 		report.outcome = rc == -EINVAL ? WORKER_FAILED : WORKER_RETRY;
-		text_fit(report.error, sizeof report.error, e.text);
+		text_shorten(report.error, sizeof report.error, e.text);
 	}
 	send_report(&report);
 	buf_free(&w.ca);
