@@ -53,7 +53,7 @@ void store_apply_disk(struct store *s, const struct command_disk *c, struct stor
 	if (strcmp(v.vm, c->vm) != 0)
 		note_use(s, &v, c->vm);
 	store_deleted_volume_used(s, v.id);
-	if (c->vm[0] && c->disk != VM_DETACHING_DISK)
+	if (c->vm[0])
 		store_site_forget_leftover(s, v.id);
 	memcpy(v.vm, c->vm, sizeof v.vm);
 	v.disk = c->disk;

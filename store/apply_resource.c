@@ -128,6 +128,11 @@ static void defer_total(struct store *s, const struct command_resource_put *c, s
 	e->totals[i] = (struct store_total){c->key, c->limit};
 }
 
+static bool has_events(const char *kind)
+{
+	return strcmp(kind, "web-session") != 0 && strcmp(kind, SITE_NOTE_KIND) != 0;
+}
+
 void store_apply_resource_put(struct store *s, const struct command_resource_put *c, struct store_result *r)
 {
 	const char *kind = c->key.kind, *name = c->key.name;
@@ -156,8 +161,7 @@ void store_apply_resource_put(struct store *s, const struct command_resource_put
 		store_event_add(s, "source", name, "commit applied by %s", s->actor);
 	else if (strcmp(kind, ISOLATION_KIND) == 0)
 		store_event_add(s, "vm", name, "isolated by %s", s->actor);
-	else if (strcmp(kind, "web-session") != 0 && strcmp(kind, SITE_NOTE_KIND) != 0 &&
-		 !store_encryption_event(s, kind))
+	else if (has_events(kind) && !store_encryption_event(s, kind))
 		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
 
@@ -202,8 +206,7 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	}
 	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
 	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0 &&
-	    strcmp(c->key.kind, "web-session") != 0 && strcmp(c->key.kind, INVENTORY_KIND) != 0 &&
-	    strcmp(c->key.kind, SITE_NOTE_KIND) != 0)
+	    has_events(c->key.kind) && strcmp(c->key.kind, INVENTORY_KIND) != 0)
 		store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }
 

@@ -32,30 +32,6 @@ struct move {
 	size_t n_left;
 };
 
-void site_job_create(const char *id, const struct backup_job *job, struct buf *ret)
-{
-	static const char *const summaries[SITE_ACTIONS] = {[SITE_HAND_OVER] = "handover",
-							    [SITE_FAIL_OVER] = "planned failover",
-							    [SITE_FAIL_OVER_UNPLANNED] = "unplanned failover",
-							    [SITE_FAIL_OVER_WITHOUT_SYNC] =
-								    "unplanned failover without a sync",
-							    [SITE_KEEP_LOCAL] = "keep this site's version",
-							    [SITE_BEGIN_TEST] = "test failover",
-							    [SITE_END_TEST] = "end of a test",
-							    [SITE_SYNC] = "sync"};
-	struct command_job_create create = {.kind = BACKUP_JOB_SITE};
-	struct buf spec = {0};
-
-	text_fit(create.id, sizeof create.id, id);
-	text_fit(create.object, sizeof create.object, job->source.vm);
-	(void)snprintf(create.summary, sizeof create.summary, "%s%s%s", summaries[job->site_action],
-		       job->point[0] ? " at " : "", job->point);
-	backup_job_encode(job, &spec);
-	create.spec = (struct message_bin){spec.data, spec.len};
-	message_encode(&command_job_create_type, &create, ret);
-	buf_free(&spec);
-}
-
 /* ---- looking ---- */
 
 /* A changed plan would leave requests unanswered. */

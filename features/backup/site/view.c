@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads recovery plans and the state of their VMs from the store. */
+ * Reads recovery plans and the state of their VMs from the store, and admits their jobs. */
 #include "features/backup/site/site.h"
 #include "features/backup/kinds/recovery_plan.h"
 #include "features/backup/subject.h"
 #include "agent/host/marks.h"
 #include "store/unreadable.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -250,4 +251,28 @@ int site_check_action(const struct site_view *v, const struct backup_job *job, s
 			       "%s '%s' has the other site's version; to start that, use --unplanned instead", v->noun,
 			       v->name);
 	return check_user(v, action, e) < 0 ? PROTO_E_CONFLICT : check_isolation(v, job, e);
+}
+
+void site_job_create(const char *id, const struct backup_job *job, struct buf *ret)
+{
+	static const char *const summaries[SITE_ACTIONS] = {[SITE_HAND_OVER] = "handover",
+							    [SITE_FAIL_OVER] = "planned failover",
+							    [SITE_FAIL_OVER_UNPLANNED] = "unplanned failover",
+							    [SITE_FAIL_OVER_WITHOUT_SYNC] =
+								    "unplanned failover without a sync",
+							    [SITE_KEEP_LOCAL] = "keep this site's version",
+							    [SITE_BEGIN_TEST] = "test failover",
+							    [SITE_END_TEST] = "end of a test",
+							    [SITE_SYNC] = "sync"};
+	struct command_job_create create = {.kind = BACKUP_JOB_SITE};
+	struct buf spec = {0};
+
+	text_fit(create.id, sizeof create.id, id);
+	text_fit(create.object, sizeof create.object, job->source.vm);
+	(void)snprintf(create.summary, sizeof create.summary, "%s%s%s", summaries[job->site_action],
+		       job->point[0] ? " at " : "", job->point);
+	backup_job_encode(job, &spec);
+	create.spec = (struct message_bin){spec.data, spec.len};
+	message_encode(&command_job_create_type, &create, ret);
+	buf_free(&spec);
 }

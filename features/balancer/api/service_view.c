@@ -103,6 +103,13 @@ void service_judge(struct api *api, const char *kind, const char *name, struct r
 	}
 }
 
+static const struct alert_type *alert_of(const struct service_entry *entry, bool is_vpn)
+{
+	if (entry->is_management || is_vpn)
+		return &balancer_alerts[is_vpn ? ALERT_VPN_DOWN : ALERT_MANAGEMENT_DOWN];
+	return &balancer_alerts[entry->status.up > 0 ? ALERT_BALANCER_DEGRADED : ALERT_BALANCER_DOWN];
+}
+
 void services_find_alerts(struct trouble_list *l)
 {
 	const struct services *all = balancer_state(l->api)->services;
@@ -111,10 +118,7 @@ void services_find_alerts(struct trouble_list *l)
 		const struct resource_key *key = &all->entries[i].key;
 		const struct service_status *s = &all->entries[i].status;
 		bool is_vpn = all->plans[i].is_vpn, is_management = all->entries[i].is_management;
-		const struct alert_type *code = is_management ? &balancer_alerts[ALERT_MANAGEMENT_DOWN]
-						: is_vpn      ? &balancer_alerts[ALERT_VPN_DOWN]
-						: s->up > 0   ? &balancer_alerts[ALERT_BALANCER_DEGRADED]
-							      : &balancer_alerts[ALERT_BALANCER_DOWN];
+		const struct alert_type *code = alert_of(&all->entries[i], is_vpn);
 
 		if (all->entries[i].is_dormant) /* its recovery plan has the alert */
 			continue;

@@ -178,6 +178,7 @@ class Moving(Case):
         self.assertFalse(state(a, "moved")["diverged"])
         run(b, "site", "handover", "moved", "--yes")
         run(a, "site", "failover", "moved")
+        run(a, "vm", "start", "moved")
         writer.start()
         written = len(writer.acknowledged)
         a.wait_for(lambda: len(writer.acknowledged) > written, 30, "the first site writes again")

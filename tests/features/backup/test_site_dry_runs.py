@@ -27,6 +27,10 @@ class TwoSites(test_dry_runs.Case):
                                           "peer": peer.kedge(1, "site", "vms")["cluster"], "interval": "1h"}))
             c.command(1, "cert", "issue", "ada", "--role", "admin", "-f", c.root + "/ada")
         self.a.command(1, "backup", "run", "web", "--target", "nas")
+        for c in sites:
+            c.apply(1, stand_ins.text_of({"kind": "backup-policy", "name": "site", "target": "nas", "vms": ["none"],
+                                          "include": ["configuration"]}))
+            c.command(1, "backup", "run", "site:configuration")
         self.b.command(1, "site", "sync", "shop")
 
     def state(self) -> Any:
@@ -53,6 +57,7 @@ class TwoSites(test_dry_runs.Case):
         self.accepted("site failover shop --from %s/ada" % self.a.root, ERASE, STOP, START)
         self.assertEqual(self.running(), ["b"])
         self.c = self.a
+        self.a.command(1, "site", "sync", "shop")
         self.accepted("site failback shop --from %s/ada" % self.b.root, ERASE, STOP, START)
         self.assertEqual(self.running(), ["a"])
         self.accepted("site handover shop", STOP)

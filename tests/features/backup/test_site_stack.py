@@ -11,7 +11,7 @@ import harness
 import registry
 from replicated import run
 from stand_ins import disk, text_of, vm
-from two_sites import TwoSites, apply, back_up, get, has_secret, move, volumes
+from two_sites import TwoSites, apply, back_up, get, has_secret, move, stop, volumes
 
 HOME, AWAY = "10.77.0.80", "10.77.0.90"
 PROGRAM = b"""#!/bin/sh
@@ -80,7 +80,7 @@ class Stack(WithRegistry):
         b.command(1, "secret", "set", secret, "value=-", text="third")
         a.start(1)
         a.wait_formed()
-        self.answers(a, HOME, "first", "second")
+        stop(a, "shop-web")
         run(a, "site", "handover", "shop", "--yes")
         move(b, a)
         self.answers(a, HOME, "first", "second", "third")

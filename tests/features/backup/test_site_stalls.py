@@ -39,9 +39,10 @@ class Sites(unittest.TestCase):
         run(b, "site", "sync", "shop")
 
     def foreseen(self, *words: str) -> str:
-        """The obstacles and warnings of a dry run."""
+        """The obstacles and warnings of a dry run about the members."""
         effects = self.b.kedge(None, *words, "--dry-run").get("effects", [])
-        return "\n".join("{effect} {name} {text}".format(**e) for e in effects if e["effect"] in ("blocked", "warning"))
+        return "\n".join("{effect} {name} {text}".format(**e) for e in effects
+                         if e["effect"] in ("blocked", "warning") and e["kind"] != "recovery-plan")
 
     def refused(self, *words: str) -> str:
         done = self.b.command(None, *words, check=False, timeout=DEADLINE)

@@ -25,7 +25,7 @@ static void test_every_column_is_known(void **state KEDGE_UNUSED)
 	static const char follow[] =
 		" addresses.vm events.object failures.vm guest_sizes.vm jobs.object migrations.vm placements.vm"
 		" refs.to_name repositories.vm resources.owner_name restoring.vm shutdowns.vm"
-		" vm_files.vm volumes.vm ";
+		" site_vms.vm vm_files.vm volumes.vm ";
 	static const char stay[] = " alerts.object ";
 	struct store *s;
 	sqlite3_stmt *st;
@@ -75,7 +75,7 @@ static size_t walk(const struct kind *k, const char *prefix, struct buf *unknown
 		" vm.name vm.disks.name vm.placement.affinity.group vm.placement.anti-affinity.group"
 		" volume.name vm-set.template.disks.name vm-set.template.placement.affinity.group"
 		" vm-set.template.placement.anti-affinity.group load-balancer.check.host"
-		" backup-policy.include ova-import.name ova-import.vm-project"
+		" backup-policy.include ova-import.name ova-import.vm-project recovery-plan.sets"
 		" recovery-plan.volumes "; /* see references_check_volume() */
 	size_t n = 0;
 
