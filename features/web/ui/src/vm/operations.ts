@@ -33,7 +33,7 @@ export function rename({ name }: Vm): void {
   askFor({
     title: `Rename ${name}`, about: ['vm', name], confirm: 'Rename', required: ['to'], initial: { to: name },
     text: () => [
-      h('p', {}, 'The VM keeps its disks, addresses, TPM, snapshots and backups. The host name inside the guest is not changed.'),
+      h('p', {}, 'The VM keeps its disks, addresses, TPM, snapshots and backups. cloud-init can adopt the new host name at the next boot.'),
       stopNote(vmNamed(name)),
     ],
     fields: () => ({ to: { title: 'New name' } }),
