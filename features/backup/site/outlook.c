@@ -130,7 +130,8 @@ void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan
 		       plan->target);
 	if (n_active == plan->n_vms)
 		return;
-	if (!store_site_note(store, SITE_PLAN_KIND, plan->name, &note) || (!note.time && !note.problem[0]))
+	if (store_site_note(store, SITE_PLAN_KIND, plan->name, &note) ? !note.time && !note.problem[0]
+								      : store_level(store) < FEATURE_SITE_NOTES)
 		remark(&w, SITE_PLAN_KIND, plan->name,
 		       "carries no networks, secrets, load balancers or sets; that needs include: [configuration] in "
 		       "the other site's backup policy, and release 0.10 at both");

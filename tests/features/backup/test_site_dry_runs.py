@@ -57,7 +57,6 @@ class TwoSites(test_dry_runs.Case):
         self.accepted("site failover shop --from %s/ada" % self.a.root, ERASE, STOP, START)
         self.assertEqual(self.running(), ["b"])
         self.c = self.a
-        self.a.command(1, "site", "sync", "shop")
         self.accepted("site failback shop --from %s/ada" % self.b.root, ERASE, STOP, START)
         self.assertEqual(self.running(), ["a"])
         self.accepted("site handover shop", STOP)

@@ -225,7 +225,7 @@ class SecondSite(test_sites.Sites):
         self.assertIn("blank disk video", b.command(1, "site", "vms").stderr)
 
         failover = ("failover", "cam", "--from", a.context, "--no-start", "--yes")
-        self.assertIn("disk video", site(b, *failover, "--dry-run"))
+        self.assertIn("disk video", str(b.kedge(1, "site", *failover, "--dry-run")["effects"]))
         site(b, *failover)
         self.assertEqual(differing(contents(b, "cam"), blanked(data, skipped)), [])
         away = {**data, **write(b, "cam", NAMES[:2])}
