@@ -39,9 +39,14 @@ static bool has_files(const struct msgpack_object *container)
 	return false;
 }
 
-/* An earlier kedge-init would ignore the files. */
-static bool keeps_init(const struct existing *old, const struct vm_container *c)
+/* An earlier kedge-init would ignore the files, and would not format a disk that backups leave out. */
+static bool keeps_init(const struct args *args, const struct existing *old, const struct vm_spec *vm)
 {
+	const struct vm_container *c = &vm->container;
+
+	for (size_t i = 0; args->pull && i < vm->n_disks; i++)
+		if (!vm->disks[i].backup && container_mounts(c, vm->disks[i].name))
+			return false;
 	return strcmp(old->digest, c->digest) == 0 && (old->has_files || !container_has_files(c));
 }
 
@@ -231,7 +236,7 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 	for (size_t i = 1; rc == 0 && i < vm->n_disks; i++)
 		rc = complete_volume(args, vm, &vm->disks[i], e);
 	if (rc == 0)
-		rc = complete_boot(&vm->boot, keeps_init(&old, &vm->container), e);
+		rc = complete_boot(&vm->boot, keeps_init(args, &old, vm), e);
 	if (rc < 0 || !is_update)
 		return rc;
 	memcpy(ret->vm, vm->name, sizeof ret->vm);
@@ -264,7 +269,7 @@ int container_complete_template(const struct args *given, const char *kind, cons
 		rc = complete_root(&args, vm, false, old.digest[0] && !keeps_image, e);
 	for (size_t i = 1; rc == 0 && i < vm->n_disks; i++)
 		rc = complete_volume(&args, vm, &vm->disks[i], e);
-	return rc < 0 ? rc : complete_boot(&vm->boot, keeps_init(&old, &vm->container), e);
+	return rc < 0 ? rc : complete_boot(&vm->boot, keeps_init(&args, &old, vm), e);
 }
 
 int containers_complete(const struct args *args, struct document *docs, size_t n, struct container_update **ret,

@@ -78,10 +78,9 @@ void store_site_encode(struct store *s, const struct site_vm *row, struct buf *r
 		reports.advanced = s->wall;
 		reports.waited = 0;
 	}
-	if (row->error[0] || !row->deltas.applying[0]) {
+	if (row->error[0] || row->point[0] || row->role != SITE_STANDBY) {
 		memcpy(reports.error, row->error, sizeof reports.error);
-		if (row->error[0] || row->point[0] || row->role != SITE_STANDBY)
-			reports.failing_since = onset(s, row->error, reports.failing_since);
+		reports.failing_since = onset(s, row->error, reports.failing_since);
 	}
 	encode(s, row, &reports, ret);
 }

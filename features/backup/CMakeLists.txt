@@ -63,6 +63,7 @@ kedge_library(backup SOURCES
   site/update.c
   site/view.c
   skipped.c
+  skipped_mounts.c
   spec.c
   subject.c
   take.c

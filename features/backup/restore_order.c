@@ -28,9 +28,23 @@ static int64_t priority_of(const struct backups *b, const struct store_job *job,
 	return store_vm(b->config.store, rows[0].vm, &vm) ? (int64_t)vm.spec.priority : NO_PRIORITY;
 }
 
-/* One that is defining its VM may be more urgent. One that has failed, or whose node is down, must not hold up the
+static bool is_copy(const struct backups *b, const struct store_job *job)
+{
+	struct backup_job spec;
+
+	return backup_job_load(b->config.store, job->id, &spec) && spec.name[0];
+}
+
+/* A copy is not production, and a job that pauses after a failure does not use the link. */
+static bool may_delay(const struct backups *b, const struct store_job *job, const struct store_job *waiting)
+{
+	return (job->state == JOB_RUNNING || (job->state == JOB_PENDING && !job->error[0])) &&
+	       (!is_copy(b, job) || is_copy(b, waiting));
+}
+
+/* One that is defining its VM may be more urgent. One whose node is down must not hold up the
  * others. */
-static bool is_outranked(const struct backups *b, int64_t priority, const char *target)
+static bool is_outranked(const struct backups *b, const struct store_job *job, int64_t priority, const char *target)
 {
 	size_t n;
 	const struct store_job *jobs = jobs_all(b->config.jobs, &n);
@@ -39,7 +53,7 @@ static bool is_outranked(const struct backups *b, int64_t priority, const char *
 		node_id_t node = jobs[i].state == JOB_RUNNING ? jobs[i].node : 0;
 		int64_t other;
 
-		if (jobs[i].state > JOB_RUNNING || jobs[i].error[0] || !is_restore_from(&jobs[i], target))
+		if (!is_restore_from(&jobs[i], target) || !may_delay(b, &jobs[i], job))
 			continue;
 		other = priority_of(b, &jobs[i], &node);
 		if ((other > priority || other == UNDEFINED) && node &&
@@ -62,5 +76,5 @@ bool restore_must_wait(const struct backups *b, const struct store_job *job, con
 			rivals += own == UNDEFINED ? other == UNDEFINED : other >= own;
 		}
 	return rivals >= JOBS_PER_TARGET ||
-	       (own >= 0 && !store_target_is_builtin(target) && is_outranked(b, own, target));
+	       (own >= 0 && !store_target_is_builtin(target) && is_outranked(b, job, own, target));
 }

@@ -2,6 +2,7 @@
  * Takes a point: marks the VM's disks once the target is known to work, and passes the views to kedge-backup. */
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/site/deltas.h"
+#include "features/backup/skipped_mounts.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -468,11 +469,12 @@ static int find_snapshot(struct task *t, const char *name)
 /* The text of a success says what the point lacks. A handover does not wait for locks, because its VM is down. */
 static void note_success(struct task *t)
 {
-	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0;
+	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0, cannot_start = skipped_mounts_warn(t);
 
 	if (!t->control.cancel)
 		repository_note(t, BACKUP_SUCCEEDED,
-				is_unlocked || t->rules.freeze || t->rules.lacks_zone ? t->warning : "");
+				is_unlocked || cannot_start || t->rules.freeze || t->rules.lacks_zone ? t->warning
+												      : "");
 }
 
 static int take_as_owner(struct task *t, const char *name, const struct store_repository *row)

@@ -108,10 +108,17 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_SITE_NOT_READY] = {
 		.code = "site-not-ready", .severity = ALERT_WARNING,
 		.cause = "A standby is missing or incomplete, cannot be updated, would not start, or is older than the `max-age` "
-			 "of its recovery plan; an active VM is not backed up to the plan's target; or the other site does "
-			 "not report. Both sites raise it, and the text gives the reason.",
+			 "of its recovery plan; an active VM is not backed up to the plan's target; or the other site no "
+			 "longer reports. Both sites raise it, and the text gives the reason.",
 		.remedy = "correct the cause, then check with `kedge site sync PLAN`",
 		.resolved = "is ready for a failover between sites again",
+	},
+	[ALERT_SITE_UNCONFIRMED] = {
+		.code = "site-unconfirmed", .severity = ALERT_WARNING,
+		.cause = "The peer of a recovery plan has never reported, so it may have no standbys. It lacks the plan, or has a "
+			 "release before 0.10.0.",
+		.remedy = "run `kedge site vms` at the other site; define the plan there, or finish its upgrade",
+		.resolved = "no longer lacks reports from the other site",
 	},
 	[ALERT_SITE_LAGGING] = {
 		.code = "site-lagging", .severity = ALERT_WARNING,

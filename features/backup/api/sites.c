@@ -138,7 +138,8 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 	return 0;
 }
 
-static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, size_t member,
+/* Returns whether its standby is unconfirmed. */
+static bool find_alert(struct trouble_list *l, const struct recovery_plan_spec *plan, size_t member,
 		       const char *obstacle)
 {
 	struct site_health health;
@@ -154,6 +155,7 @@ static void find_alert(struct trouble_list *l, const struct recovery_plan_spec *
 		(void)trouble_add(l, &backup_alerts[ALERT_SITE_NOT_READY], v.row.vm, "%s %s of recovery plan %s: %s",
 				  v.kind, v.name, plan->name, health.problem);
 	site_lag_find_alert(l, plan, &v);
+	return health.is_unconfirmed;
 }
 
 void sites_find_alerts(struct trouble_list *l)
@@ -164,10 +166,15 @@ void sites_find_alerts(struct trouble_list *l)
 		(void)site_plans_refresh(&plans, l->api->store);
 	for (size_t i = 0; i < plans.n; i++) {
 		struct site_obstacles obstacles;
+		bool is_unconfirmed = false;
 
 		site_find_obstacles(backup_state(l->api)->backups, &plans.v[i], &obstacles);
 		for (size_t k = 0; k < plans.v[i].n_members; k++)
-			find_alert(l, &plans.v[i], k, obstacles.of[k]);
+			is_unconfirmed |= find_alert(l, &plans.v[i], k, obstacles.of[k]);
+		if (is_unconfirmed)
+			(void)trouble_add(l, &backup_alerts[ALERT_SITE_UNCONFIRMED], plans.v[i].name,
+					  "recovery plan %s: the other site has never reported its standbys",
+					  plans.v[i].name);
 	}
 	site_plans_free(&plans);
 }

@@ -17,7 +17,9 @@ struct download {
 /* Other nodes are near. Under a bandwidth limit, each of many transfers would look stalled. */
 size_t prefetch_width(const struct repository *r)
 {
-	return r->location.target == REPOSITORY_COPIES || r->request.bytes_per_sec ? REQUESTS_FEW : TARGET_REQUESTS_MAX;
+	return r->location.target == REPOSITORY_COPIES || r->request.bytes_per_sec || r->request.shares_link
+		       ? REQUESTS_FEW
+		       : TARGET_REQUESTS_MAX;
 }
 
 static int download(struct task *t)

@@ -106,6 +106,7 @@ struct repository_request {
 	bool wants_digests;     /* BACKUP: of shadows (B21) */
 	bool reads_changes;     /* RESTORE: `read_percent` leaves out the blocks that are shared with `previous` */
 	uint64_t deltas_before; /* COLLECT: also delete the deltas of chains with a lower number */
+	bool shares_link;       /* with deltas, which many requests at a time would crowd out */
 };
 
 enum repository_target { REPOSITORY_DIRECTORY = 1, REPOSITORY_S3, REPOSITORY_AZURE, REPOSITORY_COPIES };

@@ -7,16 +7,25 @@
 
 #include <string.h>
 
-#define RETRIES_PER_PERIOD 12
-#define CREEP_SHARE        250 /* of the period, for each success in a row */
-#define SHIFT_RETRIES_MAX  2   /* one late heartbeat must not delay the reads of the next ones */
-#define LOST_PERIODS       2
+#define RETRIES_PER_PERIOD  12
+#define CREEP_SHARE         250 /* of the period, for each success in a row */
+#define SHIFT_RETRIES_MAX   2   /* one late heartbeat must not delay the reads of the next ones */
+#define LOST_PERIODS        2
+#define REPORTS_PER_MAX_AGE 4
 
 struct batch {
 	struct channel *channel;
 	size_t plan;
 	struct buf commands;
 };
+
+/* Without an RPO, a good report is committed only often enough to show that the other site is there. */
+static bool is_news(const struct recovery_plan_spec *plan, const struct site_reports *known,
+		    const struct site_report *report)
+{
+	return plan->rpo || report->presence != known->peer.presence || report->problem[0] || known->peer.problem[0] ||
+	       backup_age(known->heard, clock_cluster()) >= plan->max_age / REPORTS_PER_MAX_AGE;
+}
 
 /* CALL_YES: all plans are done. A heartbeat that was never sent withdraws the reports. */
 static int collect_cb(struct task *t, void *arg)
@@ -45,7 +54,8 @@ static int collect_cb(struct task *t, void *arg)
 		memcpy(command.uuid, row.uuid, sizeof command.uuid);
 		if (header->sent)
 			command.report = heartbeat_find(&c->heartbeat, row.vm, channel_identity(&row));
-		message_encode(&command_site_report_type, &command, &batch->commands);
+		if (is_news(plan, &known, &command.report))
+			message_encode(&command_site_report_type, &command, &batch->commands);
 	}
 	return channel_check(c);
 }

@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#define MARKS_POLL (15 * USEC_PER_MS)
+#define ROWS_POLL (15 * USEC_PER_MS)
 
 /* Idle members are marked at the multiples of their period. */
 static uint64_t missed_marks(const struct recovery_plan_spec *plan, const struct site_reports *reports)
@@ -18,8 +18,21 @@ static uint64_t missed_marks(const struct recovery_plan_spec *plan, const struct
 	return period ? clock_cluster() / period - reports->marked / period : UINT64_MAX;
 }
 
-/* CALL_YES: a mark is about to be reported. */
-static int awaits_mark_cb(struct task *t, void *arg)
+/* Its mark is due, or its standby has learned of a delta. */
+static bool is_about_to_advance(struct store *store, const struct recovery_plan_spec *plan, const char *member)
+{
+	struct site_reports reports;
+	struct site_vm row;
+
+	store_site_reports(store, member, &reports);
+	if (reports.peer.presence != SITE_HAS_ACTIVE)
+		return reports.mark.is_idle && missed_marks(plan, &reports) == 1;
+	store_site_vm(store, member, &row);
+	return row.role == SITE_STANDBY && !reports.waited && row.deltas.chain == reports.peer.progress.chain &&
+	       row.deltas.number < reports.peer.progress.number;
+}
+
+static int is_early_cb(struct task *t, void *arg)
 {
 	const struct channel *c = arg;
 
@@ -27,10 +40,7 @@ static int awaits_mark_cb(struct task *t, void *arg)
 		const struct recovery_plan_spec *plan = &c->plans->v[i];
 
 		for (size_t k = 0; plan->rpo && k < plan->n_members && strcmp(plan->peer, c->peer) == 0; k++) {
-			struct site_reports reports;
-
-			store_site_reports(t->backups->config.store, plan->members[k], &reports);
-			if (reports.mark.is_idle && missed_marks(plan, &reports) == 1)
+			if (is_about_to_advance(t->backups->config.store, plan, plan->members[k]))
 				return CALL_YES;
 		}
 	}
@@ -102,14 +112,12 @@ static int compose_cb(struct task *t, void *arg)
 static int await_turn(struct channel *c, usec_t composed)
 {
 	const struct heartbeat_header *last = &c->heartbeat.header;
-	usec_t due = composed + c->period - last->sent % c->period;
-	int rc;
+	int rc = last->has_active ? channel_sleep(c, composed + c->period - last->sent % c->period, NULL)
+				  : channel_sleep(c, composed + 2 * last->period, &c->prompt);
+	usec_t due = clock_boottime();
 
-	if (!last->has_active)
-		return channel_sleep(c, composed + 2 * last->period, &c->prompt);
-	rc = channel_sleep(c, due, NULL);
-	while (rc == 0 && clock_boottime() < due + c->period / 2 && task_call(&c->task, awaits_mark_cb, c) == CALL_YES)
-		rc = channel_sleep(c, clock_boottime() + MARKS_POLL, NULL);
+	while (rc == 0 && clock_boottime() < due + c->period / 2 && task_call(&c->task, is_early_cb, c) == CALL_YES)
+		rc = channel_sleep(c, clock_boottime() + ROWS_POLL, NULL);
 	return rc;
 }
 

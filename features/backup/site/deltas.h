@@ -21,6 +21,11 @@ void channels_step(struct backups *b, const struct site_plans *plans);
 /* [any] */
 bool channels_manage(const struct task *t);
 
+/* ---- runner.c ---- */
+
+/* [loop] Whether @t is a pass for which no job waits, while a plan has an RPO. */
+bool sites_must_share_link(const struct task *t);
+
 /* ---- sender.c ---- */
 
 /* Change the `sending` of the task's member. Zero keeps the @chain, the instant @current or the @error. */

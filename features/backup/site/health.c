@@ -120,7 +120,7 @@ static usec_t age_of_content(const struct site_vm *row, const struct site_report
 static void check_standby(const struct recovery_plan_spec *plan, const struct site_view *v, struct site_health *h)
 {
 	const struct site_vm *row = &v->row;
-	const char *error = site_is_applying(v) ? h->reports.error : row->error;
+	const char *error = row->error[0] ? row->error : h->reports.error;
 	bool is_old = age_of_content(row, &h->reports) > plan->max_age;
 	char time[32];
 
@@ -128,7 +128,7 @@ static void check_standby(const struct recovery_plan_spec *plan, const struct si
 	h->is_blocked = h->stall.is_certain || error[0];
 	if (h->stall.is_certain) /* the node has an alert already */
 		add(h, is_old || error[0], "%s", h->stall.text);
-	else if (v->state == SITE_IS_SYNCING && row->error[0])
+	else if (v->state == SITE_IS_SYNCING && !site_is_applying(v) && error[0])
 		add(h, true, "cannot fail over: %s", error);
 	else if (error[0])
 		add(h, is_old || is_lasting(plan, age_of(h->reports.failing_since)), "%s", error);
@@ -181,12 +181,11 @@ static void check_peer(const struct backups *b, const struct recovery_plan_spec 
 	clock_format(reports->heard, time, sizeof time);
 	if (!is_silent(b, plan, v, reports)) {
 		if (reports->peer.problem[0] && is_lasting(plan, reports->heard - reports->troubled_since))
-			add(h, true, "at the other site: %s", reports->peer.problem);
+			add(h, true, "the other site reports, about its own copy: %s", reports->peer.problem);
 	} else if (reports->heard) {
 		add(h, true, "the other site has not reported since %s; check it and its link to the target", time);
 	} else {
-		add(h, true,
-		    "the other site has never reported a standby; define the plan there, or finish its upgrade");
+		h->is_unconfirmed = true;
 	}
 }
 

@@ -19,7 +19,8 @@ struct site_health {
 	char problem[BACKUP_TEXT_BYTES_MAX]; /* to show */
 	char shared[BACKUP_TEXT_BYTES_MAX];  /* to report to the other site */
 	bool is_alert;
-	bool is_blocked; /* the disks are complete, but a failover would fail */
+	bool is_unconfirmed; /* it is active, and the other site has never reported */
+	bool is_blocked;     /* the disks are complete, but a failover would fail */
 	struct site_stall stall;
 	struct site_reports reports;
 };

@@ -159,6 +159,20 @@ bool sites_manage(const struct task *t)
 	return is_pass(t);
 }
 
+bool sites_must_share_link(const struct task *t)
+{
+	const struct sites *s = t->backups->sites;
+	struct site_vm row;
+
+	if (!is_pass(t))
+		return false;
+	store_site_vm(t->backups->config.store, t->job.object, &row);
+	for (size_t i = 0; i < s->plans.n && !row.request; i++)
+		if (s->plans.v[i].rpo)
+			return true;
+	return false;
+}
+
 void sites_tidy(const struct backups *b, struct buf *ret)
 {
 	struct command_site_drop drop = {0};

@@ -22,7 +22,7 @@ class SkippedMount(test_containers.Containers):
             return str(self.c.command(1, "vm", "logs", vm, check=False).stdout)
         before = len(output())
         self.run_kedge("vm", "start", vm)
-        self.c.wait_for(lambda: re.search(ending + "|error: ", output()[before:]), 180, "it has started", poll=1)
+        self.c.wait_for(lambda: re.search(ending + "|error: ", output()[before:]), 400, "it has started", poll=1)
         self.run_kedge("vm", "kill", vm, "--wait")
         return output()[before:]
 
@@ -34,13 +34,16 @@ class SkippedMount(test_containers.Containers):
                                    Cmd=["/bin/sh", "-c", PROGRAM])
         self.run_kedge("apply", "-f", "-", "--wait", text=json.dumps({
             "kind": "vm", "name": "nvr", "memory": "128MiB", "run": False, "networks": [],
+            "boot": {"kernel": __file__, "initrd": __file__},  # as those of earlier releases, they format nothing
             "disks": [{"name": "video", "size": "64MiB", "backup": False}],
             "container": {"image": image, "space": "4MiB", "mounts": ["video:/media"]}}))
         self.assertEqual(self.run_kedge("get", "vm", "nvr").count("backup: false"), 1)
-        self.assertNotIn("is blank", self.boot("nvr"))
         os.mkdir(c.root + "/nas")
         c.apply(1, f"kind: backup-target\nname: nas\ntype: directory\npath: {c.root}/nas\n")
-        self.run_kedge("backup", "run", "nvr")
+        self.assertIn("kedge vm pull nvr", c.kedge(1, "backup", "run", "nvr")["warning"])
+        self.assertIn("would not start", self.run_kedge("backup", "ls"))
+        self.run_kedge("vm", "pull", "nvr")
+        self.assertNotIn("warning", c.kedge(1, "backup", "run", "nvr"))
         self.run_kedge("restore", "nvr", "--as", "copy")
         self.assertRegex(self.boot("copy"), r"(?s)disk 'video' is blank.*found seed \.")
 

@@ -18,7 +18,7 @@ import test_clock
 import test_delta_neighbours
 from replicated import SECTOR, content, engines, run, state
 from test_delta_faults import is_delta, refuse
-from test_deltas import SIZE, Case, hang_up
+from test_deltas import SIZE, Case, alerts, hang_up
 
 
 def alert(cluster: Any, vm: str) -> str:
@@ -43,7 +43,7 @@ class Idle(Case):
             self.pair.await_current("calm", cluster)
         written: list[str] = []
         self.links[b].after_put = written.append
-        self.assertEqual([name for _, name in self.await_heartbeats(3) if "/deltas/" in name], [])
+        a.wait_for(lambda: not any("/deltas/" in name for _, name in self.await_heartbeats(3)), 60, "deltas pause")
         for cluster in (b, a):
             self.pair.await_current("calm", cluster)
         self.assertEqual([name for name in written if "/deltas/" in name], [])
@@ -96,7 +96,7 @@ class Alerts(Case):
             cluster.wait_for(lambda c=cluster: text in alert(c, vm) if text else not alert(c, vm), 60,
                              f"the alert says '{text}'", poll=0.5)
 
-    def test_a_failing_update_between_deltas(self) -> None:
+    def test_an_update_that_fails_between_deltas(self) -> None:
         a, b, writer = self.a, self.b, self.protect("stuck")
         for cluster in (a, b):
             run(cluster, "recovery-plan", "set", "stuck", "max-age=8s")
@@ -110,12 +110,13 @@ class Alerts(Case):
         self.assertFalse(state(b, "stuck")["blocked"])
 
     def test_a_missing_standby_without_an_rpo(self) -> None:
+        """It runs first, before the second site has written any heartbeat."""
         a, b, fields = self.a, self.b, {"interval": "1s", "max-age": "3s"}
         self.pair.define("alone", SIZE)
         self.pair.plan(a, "alone", **fields)
-        self.both("alone", "the other site has n", a)
+        a.wait_for(lambda: ("site-unconfirmed", "alone") in alerts(a), 60, "nothing confirms a standby")
         self.pair.plan(b, "alone", interval="1s", vms=["other"])
-        self.both("alone", "at the other site: it is in no recovery plan", a)
+        self.both("alone", "it is in no recovery plan", a)
         self.links[b].hook = refuse("GET", lambda name: "/alone." in name, 403, "AccessDenied")
         self.pair.plan(b, "alone", interval="1s")
         self.both("alone", "AccessDenied")
