@@ -120,7 +120,7 @@ static void print_warnings(const struct args *args, const struct rpc_answer *sit
 	(void)fflush(stdout);
 	for (size_t i = 0; (row = row_at(site, i)); i++)
 		if (row_is_listed(args, row) && *backup_skipped_text(row, text))
-			print_warning("vm %s: each site has its own, initially blank %s",
+			print_warning("vm %s: its standby begins with blank %s",
 				      text_of(row, "name", name, sizeof name), text);
 	for (size_t i = 0; (row = unpack_at(unpack_key(site->result, "remarks"), i)); i++)
 		if (row_is_listed(args, row))

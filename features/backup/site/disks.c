@@ -80,6 +80,8 @@ static bool fits(const struct local *local, const struct store_volume *v, const 
 {
 	uint64_t size = 0;
 
+	if (!v->encrypted && encrypted_disk(disk) && local->can_encrypt && !local->pass->plan.allow_unencrypted)
+		return false;
 	if (local->pass->at[0])
 		return true;
 	if (disks_is_own(store_of(local), &local->pass->row, v))
@@ -147,6 +149,17 @@ static bool is_leftover(const struct local *local, const struct store_volume *v)
 	       store_site_note(store_of(local), NOTE_LEFTOVER, v->id, &(struct site_note){0});
 }
 
+/* It has no note if an earlier release has detached it, or if it was used since. */
+static bool was_replicated(const struct local *local, const struct store_volume *v)
+{
+	const struct pass *p = local->pass;
+	size_t n = strlen(p->row.vm);
+
+	return store_site_volume_role(store_of(local), v->name) == SITE_STANDBY ||
+	       (p->view.exists && strcmp(v->format, BACKUP_SOURCE_FORMAT) == 0 && strncmp(v->name, p->row.vm, n) == 0 &&
+		v->name[n] == '.');
+}
+
 /* The definition is refused if @v is this site's own. Another standby may be about to detach it. */
 static int free_name(struct local *local, const struct store_volume *v)
 {
@@ -157,8 +170,8 @@ static int free_name(struct local *local, const struct store_volume *v)
 	if (v->deleting)
 		return err_set(&p->task->error, -EAGAIN, "volume '%s' is still being deleted", v->name);
 	if (!v->vm[0]) {
-		if (is_leftover(local, v) || (store_site_volume_role(store_of(local), v->name) == SITE_STANDBY &&
-					      !store_site_plan_listing(store_of(local), "volumes", v->name, plan)))
+		if (is_leftover(local, v) ||
+		    (was_replicated(local, v) && !store_site_plan_listing(store_of(local), "volumes", v->name, plan)))
 			set_aside(local, v);
 		return 0;
 	}
@@ -256,9 +269,10 @@ int disks_check_encryption(const struct local *local)
 
 		if (v->id[0] && !v->encrypted && encrypted_disk(unpack_at(disks, i)))
 			return err_set(e, -EINVAL,
-				       "volume '%s' is encrypted only at the other site; set allow-unencrypted in the "
+				       "volume '%s' is encrypted only at its active site; set allow-unencrypted in the "
 				       "recovery plan, or, if that site has the newest data, delete %s",
-				       v->name, site_is_volume(pass->row.vm) ? "it here" : "this VM and its volumes");
+				       v->name,
+				       site_is_volume(pass->row.vm) ? "its standby" : "the standby and its volumes");
 	}
 	return 0;
 }

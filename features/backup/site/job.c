@@ -406,27 +406,35 @@ static int start_test(struct move *m)
 	return rc < 0 ? rc : await_start(m);
 }
 
+static int cancel_test(struct move *m)
+{
+	int rc = await_answer(m);
+
+	if (rc < 0 && rc != -EINVAL)
+		return rc;
+	return m->view.row.serial == m->serial ? stop_test(m) : 0;
+}
+
 static int begin_test(struct move *m)
 {
 	int rc = site_ends_test(&m->task->spec) ? for_each(m, true, stop_test) : 0;
 
 	if (rc == 0)
 		rc = ask_all(m, ask_test);
+	if (rc == -EINVAL) { /* the other standbys must not stay without updates */
+		m->late = m->task->error;
+		return conclude(m, for_each(m, false, cancel_test));
+	}
 	return rc < 0 ? rc : conclude(m, for_each(m, false, start_test));
 }
 
 static int sync_all(struct move *m)
 {
-	int rc = ask_all(m, ask_sync);
+	int rc = m->action == SITE_END_TEST ? for_each(m, true, stop_test) : 0;
 
+	if (rc == 0)
+		rc = ask_all(m, ask_sync);
 	return rc < 0 ? rc : follow_names(m);
-}
-
-static int end_test(struct move *m)
-{
-	int rc = for_each(m, true, stop_test);
-
-	return rc < 0 ? rc : sync_all(m);
 }
 
 /* ---- failover (S5) ---- */
@@ -524,6 +532,13 @@ static int check_complete(struct move *m)
 {
 	int rc = check_ready(m);
 
+	if (rc == -EINVAL && m->action == SITE_FAIL_OVER && m->view.state == SITE_IS_READY && m->view.row.is_own) {
+		(void)err_set(&m->task->error, rc,
+			      "the other site has not handed over %s '%s'; if it never took it over, use --keep-local",
+			      m->view.noun, m->view.name);
+		leave_behind(m, m->member);
+		return 0;
+	}
 	return rc == 0 && m->action == SITE_FAIL_OVER && is_standby(m) ? carriers_check(m->task, true) : rc;
 }
 
@@ -560,11 +575,11 @@ static int run(struct move *m)
 		return rc;
 	if (m->action == SITE_HAND_OVER)
 		return hand_over(m);
-	if (m->action == SITE_SYNC)
+	if (m->action == SITE_SYNC || m->action == SITE_END_TEST)
 		return sync_all(m);
 	if (m->action == SITE_BEGIN_TEST)
 		return begin_test(m);
-	return m->action == SITE_END_TEST ? end_test(m) : fail_over(m);
+	return fail_over(m);
 }
 
 int site_job_run(struct task *t)

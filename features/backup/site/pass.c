@@ -350,6 +350,9 @@ static int nothing_to_follow(struct pass *p)
 {
 	if (p->view.exists && p->view.is_intact && p->row.is_own && !p->at[0])
 		return 0;
+	if (!p->view.exists && p->row.is_own && !p->row.point[0])
+		return err_set(&p->task->error, -EINVAL,
+			       "was deleted at its active site; bring it back, or remove it from both plans");
 	if (p->newest.id[0])
 		return err_set(&p->task->error, -EINVAL, "the other site's points are older than this site's version");
 	return err_set(&p->task->error, -EINVAL,

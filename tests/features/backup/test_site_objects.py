@@ -202,7 +202,7 @@ class Identity(TwoSites):
         self.sync("db")
         self.assertEqual((volumes(b)["db.data"]["vm"], stamp_of(b, "db.data")), ("db", "sales"))
 
-    def test_a_leftover_that_this_site_has_used_is_its_own(self):
+    def test_a_leftover_that_this_site_has_used_is_kept(self):
         a, b = self.a, self.b
         whole = vm("db", run=False, disks=[disk("root"), disk("data")])
         apply(a, whole)
@@ -211,11 +211,30 @@ class Identity(TwoSites):
         self.sync("db")
         run(b, "volume", "export", "db.data", "--node", "n1", "--wait")
         stamp(b, "db.data", "ours")
-        run(b, "volume", "unexport", "db.data")
         apply(a, whole)
         back_up(a, "db")
         self.assertIn("already exists", self.refused(b, "site", "sync", "shop"))
-        self.assertEqual(stamp_of(b, "db.data"), "ours")
+        aside = "db.data-" + volumes(b)["db.data"]["id"][:8]
+        run(b, "volume", "unexport", "db.data")
+        self.sync()
+        self.assertEqual([stamp_of(b, name) for name in (aside, "db.data")], ["ours", ""])
+
+    def test_a_member_without_a_standby_holds_up_no_other(self):
+        a, b = self.a, self.b
+        apply(a, vm("db"), vm("odd"))
+        apply(b, {"kind": "volume", "name": "odd.root", "size": "1MiB"})
+        back_up(a, "db", "odd")
+        for c in (a, b):
+            self.plan(c, ["db", "odd"])
+        self.assertIn("'odd'", self.refused(b, "site", "failover", "shop", "--test"))
+        self.assertNotIn("testing", run(b, "site", "vms"))
+        self.assertIn("left behind", self.refused(b, *TAKE_OVER))
+        for c in (a, b):
+            run(c, "site", "handover", "shop", "--yes")
+        self.assertIn("--keep-local", self.refused(a, "site", "failover", "shop"))
+        self.assertEqual(running(a), {"db"})
+        run(a, "site", "failover", "shop", "--keep-local", "--yes")
+        self.assertEqual(running(a), {"db", "odd"})
 
     def test_a_sites_own_disk_is_kept_when_the_other_backs_up_its_own(self):
         a, b = self.a, self.b
