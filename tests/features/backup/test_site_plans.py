@@ -343,6 +343,19 @@ class EncryptedVolumes(Plans):
         self.assertNotIn(b"\x5a" * 64, content(b, "secret"))
         qemu_io(b, "secret", "read -P 0x5a 0 64k")
 
+        vm = "{kind: vm, name: late, memory: 64MiB, run: false, networks: [], disks: [{name: root, size: 1MiB}]}"
+        a.apply(1, vm)
+        self.both("late", "late", "")
+        self.point(a, "late")
+        site(b, "sync", "late")
+        a.delete("late")
+        a.command(1, "volume", "rm", "late.root")
+        a.wait_for(lambda: not disks.volume(a, 1, "late.root"), 60, "the plain volume is deleted")
+        a.command(1, "restore", "late", "--encrypt", timeout=300)
+        self.point(a, "late")
+        site(b, "sync", "late")
+        self.assertTrue(disks.volume(b, 1, "late.root")["encrypted"], "the standby of a VM that became encrypted")
+
 
 class Previous(first_release.Cluster, harness.NoGuests):
     pass

@@ -69,22 +69,25 @@ function planTable(plan: string, rows: SiteVm[]): Child {
 }
 
 function objectState({ state, blocked, problem }: SiteObject): State {
-  return [blocked || state === 'missing' ? 'bad' : problem ? 'warn' : 'good', { carried: 'from the other site', own: 'this site’s own', missing: 'missing' }[state]];
+  if (state === 'missing') return ['bad', 'missing'];
+  if (blocked) return ['bad', 'blocked'];
+  return [problem ? 'warn' : 'good', state === 'own' ? 'this site’s own' : 'from the other site'];
 }
 
 function needs(plan: string): Child {
   const { objects = [], remarks = [] } = siteNeeds().data ?? {};
   const rows = objects.filter(row => row.plan === plan);
   return [
+    rows.length > 0 && h('h3', {}, 'What the VMs need'),
     rows.length > 0 && table({
       id: `objects ${plan}`, rows, key: row => `${row.kind} ${row.name}`, empty: '',
       columns: [
-        { title: 'Needed object', cell: row => [row.state === 'missing' ? h('b', {}, row.name) : link(row.kind, row.name), ' ', soft(row.kind)], class: 'text' },
+        { title: 'Object', cell: row => [row.state === 'missing' ? h('b', {}, row.name) : link(row.kind, row.name), ' ', soft(row.kind)], class: 'text' },
         { title: 'State', cell: row => stateBadge(objectState(row)) },
         { title: 'Notes', cell: row => row.problem && withCode(capitalize(row.problem)), class: 'text long' },
       ],
     }),
-    remarks.filter(row => row.plan === plan).map(row => h('p.lead', {}, h('b', {}, row.name), ': ', withCode(row.problem ?? ''))),
+    remarks.filter(row => row.plan === plan).map(row => h('p', {}, h('b', {}, row.name), ': ', withCode(row.problem ?? ''))),
   ];
 }
 
