@@ -16,7 +16,7 @@ import statistics
 import subprocess
 import sys
 import tempfile
-from typing import Any
+from typing import Any, Callable
 from unittest import mock
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -73,9 +73,10 @@ def main() -> int:
         image, r = folder.path + "/image", supervisor.Repository(folder.path, **minio.location)
         data, link = age(image, args.size << 20, r), wan.Link(minio.port, args.link * 1e6 / 8)
         link.is_slow, minio.url, r.location["url"] = True, link.url, link.url
-        sides = {"now": lambda: with_kedge(image, r, build),
-                 "0.9.8": lambda: with_kedge(image, r, first_release.folder(first_release.LEVEL_19)),
-                 "restic": lambda: with_restic(image, r, minio)}
+        sides: dict[str, Callable[[], float]] = {
+            "now": lambda: with_kedge(image, r, build),
+            "0.9.8": lambda: with_kedge(image, r, first_release.folder(first_release.LEVEL_19)),
+            "restic": lambda: with_restic(image, r, minio)}
         seen: dict[str, list[tuple[float, int, int]]] = {name: [] for name in sides}
         for name in list(sides) * args.rounds:
             link.downloaded = link.requests = 0

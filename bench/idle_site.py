@@ -70,7 +70,7 @@ def observe(name: str, args: argparse.Namespace, is_earlier: bool) -> list[float
         scale = DAY_S / (time.monotonic() - began)
     print(f"{name:8}" + "".join(f"{methods[m] * scale:10.0f}" for m in ("PUT", "LIST", "GET", "DELETE")) +
           "".join(f"{statistics.median(seen):11.2f}/{max(seen):.2f}" for seen in lags), flush=True)
-    return [methods.total() * scale, *map(statistics.median, lags)]
+    return [methods.total() * scale, *(statistics.median(seen) for seen in lags)]
 
 
 def main() -> int:
