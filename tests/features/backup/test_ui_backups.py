@@ -302,7 +302,7 @@ class Backups(test_ui.UiCase):
         self.apply("Create recovery plan shop")
         self.addCleanup(other.command, 1, "recovery-plan", "rm", "shop")
         b.go("recovery-plans")  # the link's text changes with its alerts
-        b.shows("db standby", PLAN)
+        b.shows("db blocked", PLAN)  # these nodes run no guests
         b.click("Test")
         b.click(selector="[name=earlier_point]")
         b.fill("at", self.points("db")[0]["time"])
