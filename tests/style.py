@@ -81,6 +81,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "net/records.h", "store/background.h", "store/copy.h", "store/doubts.h", "store/patching.h", "store/unreadable.h",
     "store/absent.h", "store/attachments.h", "store/deleted.h", "store/rollback.h", "store/trial.h",
     "store/site_notes.h",
+    "base/shorten.h", "store/silences.h",
     "store/declaration.h", "store/failures.h", "store/shutdown.h", "agent/node/profiles.h", "agent/node/shutdown.h"]
 
 # A library that has an owner: only these folders include its headers.
