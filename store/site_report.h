@@ -25,9 +25,11 @@ struct site_report {
 	char problem[BACKUP_TEXT_BYTES_MAX];
 };
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): @of is a member designator */
 #define SITE_PROGRESS_FIELDS(F, of)                                                                    \
 	F(U64, of.term), F(U64, of.chain), F(U64, of.number), F(U64, of.time), F(U64, of.reader_time), \
 		F(BOOL, of.is_idle), F(U64, of.waited)
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 /* Times are by this site's clock, except @sent and @instant. */
 struct site_reports {

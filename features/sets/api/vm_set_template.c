@@ -379,7 +379,7 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 	const struct vm_set_spec *old = plan->old;
 	struct vm_set_spec *set = plan->spec;
 	char project[NAME_BYTES_MAX];
-	struct vm_set_private private;
+	struct vm_set_private hidden;
 	uint64_t old_version, old_hash;
 	int rc;
 
@@ -391,23 +391,23 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 	if (store_project_of(plan->api->store, VM_SET_KIND, plan->name, project) &&
 	    strcmp(project, plan->places->project) != 0)
 		return mistake_in(m, NULL, "project", "a set cannot move to another project: create a new one there");
-	vm_set_load_private(plan->api, plan->name, &private);
-	old_version = private.version;
-	old_hash = old ? version_of(&old->template, &private) : 0;
-	rc = builds_complete_template(plan, &set->template, old ? &old->template : NULL, private.kernel, private.initrd,
+	vm_set_load_private(plan->api, plan->name, &hidden);
+	old_version = hidden.version;
+	old_hash = old ? version_of(&old->template, &hidden) : 0;
+	rc = builds_complete_template(plan, &set->template, old ? &old->template : NULL, hidden.kernel, hidden.initrd,
 				      m);
 	if (rc == 0)
-		rc = take_template(plan, &private, m);
-	if (private.version == old_hash) /* a recovery plan translates a template, and keeps its version */
-	private.version = old_version;
-	if (rc == 0 && private.version != old_version) {
-		private.cluster_role = caller->role;
-		private.project_role = principal_role_in(caller, plan->places->project);
+		rc = take_template(plan, &hidden, m);
+	if (hidden.version == old_hash) /* a recovery plan translates a template, and keeps its version */
+		hidden.version = old_version;
+	if (rc == 0 && hidden.version != old_version) {
+		hidden.cluster_role = caller->role;
+		hidden.project_role = principal_role_in(caller, plan->places->project);
 	}
 	if (rc == 0)
-		rc = predict(plan, &private, private.version != old_version, m);
-	write_private(&private, &plan->secret);
-	buf_free(&private.user_data);
+		rc = predict(plan, &hidden, hidden.version != old_version, m);
+	write_private(&hidden, &plan->secret);
+	buf_free(&hidden.user_data);
 	return rc;
 }
 
