@@ -121,7 +121,7 @@ class ObjectLock(Sites):
         _, newest = self.points("locked")
 
         dates = [re.findall("<RetainUntilDate>(.*?)<", self.store.curl("GET", f"/{name}?retention="))[0]
-                 for name in self.names() if not re.search("/(deltas|locks)/", name)]
+                 for name in self.names() if not re.search(r"/(deltas|locks|\.heartbeats)/", name)]
         self.assertGreater(min(dates), time.strftime("%F", time.gmtime(time.time() + 28 * 86400)))
         copy = pathlib.Path(a.root, "restored")
         for words in (("check", "--read-data"), ("restore", newest["id"], "--target", str(copy))):
