@@ -9,8 +9,10 @@
 #ifdef __x86_64__
 #include <sys/platform/x86.h>
 #define HAS(feature) CPU_FEATURE_ACTIVE(feature)
+#define HAS_AVX512VL __builtin_cpu_supports("avx512vl") /* glibc 2.36 shifts into the sign bit for this one */
 #else
 #define HAS(feature) false
+#define HAS_AVX512VL false
 #endif
 
 #define BASELINE_ADDRESS_BITS 39
@@ -19,7 +21,7 @@
 uint32_t cpu_host_level(bool is_kvm)
 {
 	const bool v3[] = {HAS(AVX), HAS(AVX2), HAS(BMI1), HAS(BMI2), HAS(F16C), HAS(FMA), HAS(LZCNT), HAS(MOVBE)};
-	const bool v4[] = {is_kvm, HAS(AVX512F), HAS(AVX512BW), HAS(AVX512CD), HAS(AVX512DQ), HAS(AVX512VL)};
+	const bool v4[] = {is_kvm, HAS(AVX512F), HAS(AVX512BW), HAS(AVX512CD), HAS(AVX512DQ), HAS_AVX512VL};
 
 	if (memchr(v3, false, sizeof v3))
 		return 2;
