@@ -17,8 +17,8 @@
 static const struct message_type *type_of(const struct message_bin *encoded, uint32_t *ret_level)
 {
 	static const struct message_type *const later[] = {&command_resource_delete_type, &command_resource_edit_type,
-							   &command_project_move_type, &command_volume_delete_type,
-							   &command_volume_rename_type};
+							   &command_project_move_type,    &command_volume_delete_type,
+							   &command_volume_rename_type,   &command_spec_type};
 	static const struct message_type *const types[] = {
 		&command_backup_claim_type,   &command_backup_commit_type,   &command_backup_note_type,
 		&command_backup_handoff_type, &command_restore_begin_type,   &command_restore_filled_type,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Keeps copies of the objects that the standbys of a plan need (S12). It walks the other site's configuration as a
  * rebuild does, but translates each object, and also updates it. */
+#include "features/backup/site/internal.h"
 #include "features/backup/site/objects.h"
 
 #include <errno.h>
@@ -361,11 +362,70 @@ static bool may_move(const struct carry *c, const struct rebuild_item *item, con
 						!dormant_is_in_use(&c->rebuild.task->backups->config, &item->key));
 }
 
+/* A standby changes only together with its row (S1). */
+static void disconnect(struct store *store, const char *vm, struct buf *ret)
+{
+	struct command_spec command = {.kind = "vm"};
+	struct command_site_put put = {0};
+	struct buf stored = {0}, spec = {0};
+	struct pack p = {.out = &spec};
+	struct unpack u = {0};
+
+	pack_map(&p);
+	definition_copy(definition_open_spec(store, "vm", vm, &stored, &u), " networks ", &p);
+	pack_end(&p);
+	text_fit(command.name, sizeof command.name, vm);
+	command.spec = (struct message_bin){spec.data, spec.len};
+	message_encode(&command_spec_type, &command, ret);
+	store_site_vm(store, vm, &put.row);
+	put.expected = put.row.version;
+	put.row.version = site_random();
+	site_put_encode(&put, ret);
+	unpack_free(&u);
+	buf_free(&stored);
+	buf_free(&spec);
+}
+
+/* Is @vm the standby of a VM that the other site has deleted? */
+static bool is_orphan(struct store *store, const struct carry *c, const char *vm)
+{
+	char plan[NAME_BYTES_MAX];
+	struct site_vm row;
+
+	store_site_vm(store, vm, &row);
+	if (row.role != SITE_STANDBY || row.is_own ||
+	    (store_site_plan_listing(store, "vms", vm, plan) && site_has_other_peer(store, plan, c->plan->peer)))
+		return false;
+	for (size_t i = 0; i < c->rebuild.n_items; i++)
+		if (definition_has_text(c->rebuild.items[i].object, "uuid", row.uuid))
+			return false;
+	return true;
+}
+
+/* Their data stays in its project, so they would keep their networks there too. @done has the VMs of this entry. */
+static void disconnect_orphans(struct task *t, const struct carry *c, const char *network, struct buf *done)
+{
+	struct resource_key *users = xcalloc(VMS_MAX, sizeof *users);
+	struct store *store = t->backups->config.store;
+
+	for (size_t i = 0, n = store_resource_users(store, "network", network, users, VMS_MAX); i < n; i++) {
+		const struct resource_key key = resource_key(users[i].kind, users[i].name);
+
+		if (strcmp(key.kind, "vm") != 0 || !is_orphan(store, c, key.name) ||
+		    (done->len && memmem(done->data, done->len, &key, sizeof key)))
+			continue;
+		disconnect(store, key.name, &t->effect);
+		buf_append(done, &key, sizeof key);
+	}
+	free(users);
+}
+
 /* VMs and what they use can change their project only together. */
 static int find_moves_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
 	const struct carry *c = arg;
+	struct buf disconnected = {0};
 
 	for (const struct rebuild_item *item = c->rebuild.items; item < c->rebuild.items + c->rebuild.n_items; item++) {
 		struct command_project_move move = {.key = item->key};
@@ -383,8 +443,11 @@ static int find_moves_cb(struct task *t, void *arg)
 			site_note_put(&note, &t->effect);
 		else if (vm.role != SITE_STANDBY || !definition_has_text(item->object, "uuid", vm.uuid))
 			continue;
+		if (survey_is(item, "network"))
+			disconnect_orphans(t, c, move.key.name, &disconnected);
 		message_encode(&command_project_move_type, &move, &t->effect);
 	}
+	buf_free(&disconnected);
 	return 0;
 }
 

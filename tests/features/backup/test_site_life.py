@@ -7,13 +7,17 @@ import os
 import random
 
 import harness
+import pools
+import registry
 from replicated import run
-from stand_ins import disk, template, vm
-from two_sites import TwoSites, WAIT_S, apply, back_up, erase, get, move, stamp, stamp_of, start, stop, vms, volumes
+from stand_ins import disk, template, text_of, vm
+from test_site_stack import WithRegistry
+from two_sites import WAIT_S, apply, back_up, erase, get, has_secret, move, stamp, stamp_of, start, stop, vms, volumes
 
 SEED = int(os.environ.get("KEDGE_TEST_SEED", "1"))
 CHANGES = int(os.environ.get("KEDGE_LIFE_OPERATIONS", "5"))  # per series
 LABELS = {"app": "shop"}
+CONTAINER = "app"  # a further member, which stays stopped
 
 
 class Changes:
@@ -97,6 +101,34 @@ class Changes:
         self.edit(name, vcpus=self.rng.randint(1, 2), description=self.fresh("text"),
                   ha={"priority": self.rng.randrange(1000)}, firewall=[{"from": "any", "ports": [22]}])
 
+    def change_hardware(self, name):
+        self.edit(name, hardware=self.rng.randint(3, 4), nested=self.rng.random() < 0.5)
+
+    def change_by_mistake(self, name):
+        uuid = vms(self.active)[name]["uuid"]
+        self.edit(name, protect=False)
+        self.active.delete(name)
+        self.replicate()
+        run(self.active, "vm", "undelete", uuid)
+
+    def change_pool(self, name):
+        run(self.active, "vm", "set", name, "disks.root.pool=hdd")
+        self.active.wait_for(lambda: volumes(self.active)[name + ".root"]["replicas"][0]["pool"] == "hdd", WAIT_S,
+                             "it has moved")
+
+    def change_secret(self, _):
+        self.password = self.fresh("password")
+        apply(self.active, {"kind": "secret", "name": "database", "value": self.password})
+
+    def change_image(self, _):
+        """A rebuild returns the image of the newest point."""
+        version = self.rng.randint(1, 3)
+        image = self.registry.push(f"app:{version}", [registry.layer({"app": b"%d" % version})], Cmd=["/app"])
+        container = {"image": image, "space": "1MiB", "secrets": ["PASSWORD=database"]}
+        self.pull("apply", "-f", "-", at=self.active,
+                  text=text_of(vm(CONTAINER, memory="192MiB", run=False, container=container, disks=[])))
+        back_up(self.active, CONTAINER)
+
     def change_network(self, _):
         old, self.network = self.network, self.fresh("net")
         apply(self.active, {"kind": "network", "name": self.network, "managed": True, "encrypt": False,
@@ -123,8 +155,14 @@ class Changes:
                             "template": template(memory=f"{self.rng.randint(32, 64)}MiB")})
 
 
-class Life(Changes, TwoSites):
+class Life(Changes, WithRegistry):
     slow = True
+
+    def open(self, name):
+        c = super().open(name)
+        pools.on_host(c, 1, "create", "hdd", self.enterContext(pools.loop_device(c.root + "/hdd.img", "8G")))
+        c.wait_for(lambda: pools.row(c, 1, "hdd").get("state") == "ok", WAIT_S, "the pool is ready")
+        return c
 
     def setUp(self):
         super().setUp()
@@ -135,9 +173,11 @@ class Life(Changes, TwoSites):
         self.has_plan = True
         apply(self.a, *(vm(name, labels=LABELS, disks=[disk("root"), disk(name, size="2MiB")])
                         for name in self.members))
-        for change in (self.change_network, self.change_balancer, self.change_set):
+        for change in (self.change_network, self.change_balancer, self.change_set, self.change_secret,
+                       self.change_image):
             change("")
-        self.protect(*self.members, sets=["workers"], **({"interval": "2s", "rpo": "5s"} if SEED % 2 == 0 else {}))
+        self.protect(*self.members, CONTAINER, sets=["workers"],
+                     **({"interval": "2s", "rpo": "5s"} if SEED % 2 == 0 else {}))
 
     def write(self, name):
         start(self.active, name)
@@ -167,26 +207,28 @@ class Life(Changes, TwoSites):
             self.replicate(self.members[position])
 
     def definitions(self, c):
-        """Each site numbers its networks, and a disk that it keeps for itself never shrinks."""
+        """Each site numbers its networks, and chooses its pools. A disk that it keeps for itself never shrinks."""
+        self.assertTrue(has_secret(c, "database", self.password))
         keys = [("network", self.network), ("load-balancer", "front"), ("vm-set", "workers"),
                 *(("vm", name) for name in self.members)]
         found = {key: {**get(c, *key)["spec"], "project": get(c, *key)["project"], "number": 0} for key in keys}
         for name in self.members:
             found["vm", name]["uuid"] = vms(c)[name]["uuid"]
             for d in found["vm", name]["disks"]:
-                d.update(replicas=1, **({} if d.get("backup", True) else {"size": 0}))
-        return found
+                d.update(replicas=1, pool="", **({} if d.get("backup", True) else {"size": 0}))
+        return {**found, CONTAINER: get(c, "vm", CONTAINER)["spec"]["container"]}
 
     def data(self, c, is_backed_up=True):
         return {name: stamp_of(c, name) for name, row in volumes(c).items()
                 if row["vm"] in self.members and get(c, "volume", name)["spec"].get("backup", True) == is_backed_up}
 
     def expect(self):
-        self.replicate(*self.members)
+        self.replicate(*self.members, CONTAINER)
 
         def is_ready():
             rows = self.passive.kedge(1, "site", "vms")["vms"]
-            return [row["name"] for row in rows if row["state"] == "ready" and not row["blocked"]] == self.members
+            ready = [row["name"] for row in rows if row["state"] == "ready" and not row["blocked"]]
+            return ready == [*self.members, CONTAINER]
 
         self.passive.wait_for(is_ready, WAIT_S, "the plan is ready")
         return self.definitions(self.active), self.data(self.active), self.data(self.passive, False)
@@ -227,7 +269,7 @@ class Life(Changes, TwoSites):
         c, self.has_plan = self.active, False
         self.passive.kill_node(1)
         run(c, "recovery-plan", "rm", "shop")
-        back_up(c, *self.members)
+        back_up(c, *self.members, CONTAINER)
         saved = {volumes(c)[name]["id"]: text for name, text in self.data(c).items()}
         for _ in range(CHANGES):
             self.change()
@@ -249,7 +291,7 @@ class Life(Changes, TwoSites):
         self.rng.shuffle(endings)
         for ending in (*endings, self.end_with_handover):
             self.snapshot, self.uuids = self.fresh("s"), [vms(self.active)[name]["uuid"] for name in self.members]
-            for name in self.members:
+            for name in (*self.members, CONTAINER):
                 run(self.active, "snapshot", "create", name, self.snapshot, "--target", "nas")
             for _ in range(CHANGES):
                 self.change()

@@ -40,9 +40,10 @@ class WithRegistry(TwoSites):
         self.registry.run("skopeo", "login", "--authfile", os.environ["HOME"] + "/.config/containers/auth.json",
                           "-u", registry.USER, "-p", registry.PASSWORD, self.registry.host)
 
-    def pull(self, *args, text=""):
-        """A command for the first site, outside its network, where the registry is."""
-        done = subprocess.run([harness.BUILD + "/kedge", *args], env={**os.environ, "KEDGE_DIR": self.a.node(1).dir},
+    def pull(self, *args, text="", at=None):
+        """A command for the first site, or for @at, outside its network, where the registry is."""
+        directory = (at or self.a).node(1).dir
+        done = subprocess.run([harness.BUILD + "/kedge", *args], env={**os.environ, "KEDGE_DIR": directory},
                               input=text, capture_output=True, text=True, check=False, timeout=300)
         self.assertEqual(done.returncode, 0, done.stderr)
 

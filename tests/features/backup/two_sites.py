@@ -9,7 +9,7 @@ from typing import Any
 import first_release
 import harness
 import stand_ins
-from replicated import content, engines, run
+from replicated import engines, run
 from stand_ins import text_of
 
 STAMP_BYTES = 4096
@@ -57,7 +57,11 @@ def stamp(c: Any, volume: str, text: str) -> None:
 
 
 def stamp_of(c: Any, volume: str) -> str:
-    return content(c, volume)[:STAMP_BYTES].rstrip(b"\0").decode()
+    row = volumes(c)[volume]
+    pool = row["replicas"][0].get("pool") or "default"
+    directory = c.node(1).dir + ("" if pool == "default" else "/pools/" + pool)
+    with open(f"{directory}/volumes/{row['id']}/data", "rb") as data:
+        return data.read(STAMP_BYTES).rstrip(b"\0").decode()
 
 
 def back_up(c: Any, *subjects: str) -> None:
