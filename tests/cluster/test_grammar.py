@@ -232,10 +232,17 @@ class ValidFields(unittest.TestCase):
         self.c.wait_for(self.c.has_room, 30, "the node has reported its disk")
         self.c.apply(1, "\n---\n".join(map(json.dumps, kind_samples.HOLDERS)))
 
+    def dry_run(self, kind, verb, name, *form):
+        """A controller may write to a new object between the command's read and its request."""
+        def attempt():
+            done = self.c.command(1, kind, verb, name, "--dry-run", *form, check=False)
+            return "'%s' was changed" % name not in done.stderr and done
+
+        return self.c.wait_for(attempt, 30, "nothing else changes " + name)
+
     def same_plan(self, kind, verb, name, fields):
         """What a dry run prints for both forms, or nothing if it refuses them."""
-        words, options = (self.c.command(1, kind, verb, name, "--dry-run", *form, check=False)
-                          for form in both_forms(fields))
+        words, options = (self.dry_run(kind, verb, name, *form) for form in both_forms(fields))
         self.assertEqual((options.returncode, options.stdout, options.stderr),
                          (words.returncode, words.stdout, words.stderr))
         return "" if words.returncode else words.stdout
