@@ -51,6 +51,8 @@ def differences(path, old, new):
             yield "%s: none about %s" % (path, missing)
     elif path == "get.documents.text":
         yield from differences("document", yaml.safe_load(old), yaml.safe_load(new))
+    elif path.endswith(".machine") and (old, new) == ("pc-q35-7.2", "pc-q35-10.0"):
+        return  # the requests create a new VM, which gets the latest hardware version
     elif type(old) is not type(new) or (old != new and not OWN.search(path)):
         yield "%s is %r, not %r" % (path, new, old)
 
