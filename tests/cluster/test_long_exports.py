@@ -40,6 +40,7 @@ class Names(test_import.WithCluster):
             self.assert_same(read(c, name), content, name)
             c.command(1, "volume", "unexport", name)
             c.wait_for(lambda: c.command(1, "volume", "rm", name, "--yes"), 30, "the volume is deleted")
+        c.wait_for(lambda: not contents.keys() & set(self.leftovers()[2]), 30, "the volumes are gone")
         c.apply(1, VOLUME % ("v" * (NAME_MAX + 1), 1))
         self.refused("too long for an export", "volume", "export", "v" * (NAME_MAX + 1), "--node", "n1")
 
