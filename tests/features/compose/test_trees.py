@@ -105,7 +105,8 @@ class Trees(stacks.Stacks):
             elif action < 5 or disk.get(path, NEW_DIRECTORY).type != stat.S_IFREG:
                 disk.update({parent: NEW_DIRECTORY for parent in parents(path) if parent not in disk})
                 disk[path] = Entry(stat.S_IFREG, text.encode(), 0o644, (0, 0))
-                script.append(f"mkdir -p {shlex.quote(parents(path)[-1])}; printf {text} >new; mv -T new {word}")
+                script.append(f"mkdir -p {shlex.quote(parents(path)[-1])}; printf {text} >new; "
+                              f"rm -f {word}; mv -T new {word}")
             elif action < 8:
                 disk[path] = disk[path]._replace(data=disk[path].data + text.encode())
                 script.append(f"printf {text} >>{word}")

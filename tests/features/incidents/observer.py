@@ -222,6 +222,8 @@ class Observer:
     def comparisons(self, rows, until):
         for uuid, guest in list(self.guests.items()):
             records = [Record(row) for row in rows if row["uuid"] == uuid]
+            if records and records[0].row["deleted"]:  # its last stop is shown only until the deletion
+                max(records, key=lambda r: (r.start, r.end)).end = math.inf
             # A VM's records begin with the report of its first boot.
             first = stretches(guest.samples[:], lambda s: s.state not in (FROZEN, GONE))[:1]
             samples = [s for run in first for s in guest.samples[:] if max(run[0].time, self._since) <= s.time < until]
