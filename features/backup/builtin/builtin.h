@@ -86,6 +86,8 @@ void builtin_scrub(struct task *t);
 
 /* The `run` of the task that erases obsolete copies and notices missing ones. */
 void builtin_sweep(struct task *t);
+/* Before a copy is created, so that what a crash leaves of the first one is not taken for another node's. */
+void builtin_own_empty_directory(struct task *t);
 
 /* ---- shadows.c ---- */
 

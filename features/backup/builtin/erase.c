@@ -7,7 +7,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +53,7 @@ static void erase(const struct task *t, int at, const char *name, unsigned depth
 	(void)unlinkat(at, name, fd < 0 ? 0 : AT_REMOVEDIR);
 }
 
-static void find_copies(struct sweep *s)
+static bool find_copies(struct sweep *s)
 {
 	DIR *directory = opendir(s->root);
 	const struct dirent *entry;
@@ -72,8 +71,7 @@ static void find_copies(struct sweep *s)
 		s->found = xrealloc(s->found, (s->n_found + 1) * sizeof *s->found);
 		s->found[s->n_found++] = copy;
 	}
-	if (directory)
-		(void)closedir(directory);
+	return directory && closedir(directory) == 0;
 }
 
 static void add_listed(struct sweep *s, struct store *store, const struct store_repository *row, uint32_t self)
@@ -149,7 +147,7 @@ static bool mark_as_foreign(const struct sweep *s, const struct local_copy *copy
 
 /* V70: the number in a copy's name means something only in the cluster that created it. A node therefore marks all
  * copies that it cannot account for before it names itself as the owner. False: nothing may be erased. */
-static bool take_ownership(const struct task *t, const struct sweep *s, bool was_empty)
+static bool take_ownership(const struct task *t, const struct sweep *s)
 {
 	char path[PATH_BYTES_MAX], owner[NAME_BYTES_MAX];
 	size_t n = (size_t)snprintf(owner, sizeof owner, "%s %u\n", s->own.cluster, s->own.number);
@@ -157,8 +155,6 @@ static bool take_ownership(const struct task *t, const struct sweep *s, bool was
 	bool is_own;
 	int rc;
 
-	if (!s->n_found)
-		return true;
 	(void)snprintf(path, sizeof path, "%.900s/" OWNER_FILE, t->backups->config.dir);
 	rc = file_read(path, sizeof owner, &found, NULL);
 	is_own = rc == 0 && found.len == n && memcmp(found.data, owner, n) == 0;
@@ -167,12 +163,23 @@ static bool take_ownership(const struct task *t, const struct sweep *s, bool was
 		return rc == -ENOENT;
 	if (is_own)
 		return true;
-	for (size_t i = 0; i < s->n_found && !(was_empty && rc == -ENOENT); i++)
+	for (size_t i = 0; i < s->n_found; i++)
 		if (!s->found[i].is_listed && !mark_as_foreign(s, &s->found[i]))
 			return false;
 	if (file_replace(path, owner, n, 0600, NULL) < 0)
 		log_debug("cannot write %s; the next sweep tries again", path);
 	return true;
+}
+
+void builtin_own_empty_directory(struct task *t)
+{
+	struct sweep s = {0};
+
+	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
+	if (find_copies(&s) && s.n_found == 0 && task_call(t, judge_cb, &s) == 0)
+		(void)take_ownership(t, &s);
+	free(s.found);
+	free(s.listed);
 }
 
 static void sweep_copy(const struct task *t, const struct sweep *s, const struct local_copy *copy)
@@ -190,29 +197,17 @@ static void sweep_copy(const struct task *t, const struct sweep *s, const struct
 		(void)close(fd);
 }
 
-/* Another disk may have been mounted since the last sweep. */
-static bool is_same_disk(const struct task *t)
-{
-	char path[PATH_BYTES_MAX];
-	struct stat st;
-
-	(void)snprintf(path, sizeof path, "%.900s/volumes", t->backups->config.dir);
-	return (stat(path, &st) == 0 || stat(t->backups->config.dir, &st) == 0) &&
-	       atomic_exchange(&t->backups->builtin.device, st.st_dev) == st.st_dev;
-}
-
 void builtin_sweep(struct task *t)
 {
 	char path[PATH_BYTES_MAX];
-	bool was_empty = is_same_disk(t) && t->backups->builtin.is_unused;
 	struct sweep s = {0};
 
 	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
-	find_copies(&s);
+	(void)find_copies(&s);
 	t->backups->builtin.is_unused = s.n_found == 0;
 	if (task_call(t, judge_cb, &s) < 0)
 		s.n_found = s.n_listed = 0;
-	if (!take_ownership(t, &s, was_empty))
+	if (s.n_found && !take_ownership(t, &s))
 		s.n_found = 0;
 	for (size_t i = 0; i < s.n_found; i++)
 		sweep_copy(t, &s, &s.found[i]);

@@ -93,8 +93,10 @@ static int start_process(struct operation *op, const struct link *links, size_t 
 	if (links[0].fd < 0 || op->request.operation == REPOSITORY_SERVE) {
 		struct err ignored; /* the process reports it for that copy alone */
 
-		if (file_make_folder(location.url, 0700, &ignored) == 0)
+		if (file_make_folder(location.url, 0700, &ignored) == 0) {
+			builtin_own_empty_directory(t);
 			t->backups->builtin.was_opened = true;
+		}
 	}
 	if (rc == 0 && op->request.operation != REPOSITORY_SERVE)
 		rc = task_call(t, encrypted_password_cb, &location);

@@ -16,7 +16,6 @@ struct builtin {
 	usec_t next_step, next_sweep;
 	struct store_stamp swept;
 	_Atomic bool is_unused;  /* the last sweep found no copies */
-	_Atomic uint64_t device; /* on which it looked */
 	_Atomic bool was_opened; /* a copy here, since that sweep began */
 	size_t next_row;
 	usec_t down_since[NODES_MAX + 1];
