@@ -20,6 +20,7 @@ struct container_disks {
 	char files[NAME_BYTES_MAX], former[NAME_BYTES_MAX]; /* the latter is an earlier root; "": none */
 	bool has_data;
 	bool is_root_older;      /* than the data disk, if there is one */
+	bool is_former_needed;   /* the container has not booted since it got the data disk */
 	bool are_files_original; /* a restore may have left their disk blank */
 };
 

@@ -5,6 +5,7 @@
 #include "base/container_names.h"
 #include "base/derive.h"
 #include "store/internal.h"
+#include "store/interruptions.h"
 
 #define F(kind, field) MESSAGE_FIELD(struct command_image_declaration, kind, field)
 static const struct message_field fields[] = {F(STR, digest), F(BOOL, has_check), F(STR, volumes)};
@@ -57,12 +58,21 @@ bool store_disk_declaration(struct store *s, const char *vm, const char *disk, s
 	return name_of_disk(vm, disk, name) && store_volume(s, name, &v) && find(s, v.digest, ret);
 }
 
+static bool has_booted_since(struct store *s, const char *name, usec_t time)
+{
+	struct store_vm vm;
+	struct guest_record guest;
+
+	return store_vm(s, name, &vm) && store_guest(s, vm.spec.uuid, &guest) && guest.booted > time;
+}
+
 void store_container_disks(struct store *s, const char *vm, struct container_disks *ret)
 {
 	char ids[VM_DISKS_MAX][VOLUME_NAME_ID];
 	size_t n = store_disks_of(s, vm, ids);
 	struct store_resource root = {0}, data = {0};
 	struct store_volume v;
+	usec_t data_created = 0;
 
 	*ret = (struct container_disks){0};
 	for (size_t i = 0; i < n && store_volume_by_id(s, ids[i], &v) && v.disk < VM_DISKS_MAX; i++) {
@@ -72,6 +82,7 @@ void store_container_disks(struct store *s, const char *vm, struct container_dis
 			(void)store_resource(s, "volume", v.name, &root);
 		} else if (strcmp(name, CONTAINER_DATA_DISK) == 0) {
 			ret->has_data = store_resource(s, "volume", v.name, &data);
+			data_created = v.created;
 		} else if (container_is_root(name)) {
 			text_fit(ret->former, sizeof ret->former, name);
 		} else if (container_is_files(name, CONTAINER_FILES_DISK)) {
@@ -80,4 +91,5 @@ void store_container_disks(struct store *s, const char *vm, struct container_dis
 		}
 	}
 	ret->is_root_older = n > 0 && (!ret->has_data || root.uid < data.uid);
+	ret->is_former_needed = ret->former[0] && !has_booted_since(s, vm, data_created);
 }

@@ -157,13 +157,13 @@ static int add_own(struct vm_spec *vm, const char *name, uint64_t size, const st
 }
 
 /* A root that is older than the data disk may still have the only copy of the volumes. It stays attached until the
- * update after this one, and kedge-init copies them from there. */
+ * first update after a boot, in which kedge-init copies them from there. */
 static int complete_former(struct vm_spec *vm, bool has_volumes, const struct container_supply *s, struct err *e)
 {
 	struct volume_spec *former = s->present.former[0] ? container_find_disk(vm, s->present.former) : NULL;
 	char name[NAME_BYTES_MAX];
 
-	if (!is_update(vm, s))
+	if (!is_update(vm, s) || (s->present.is_former_needed && former != vm->disks))
 		return s->present.former[0] ? add_own(vm, s->present.former, 0, s, e) : 0;
 	for (size_t i = vm->n_disks; former && i-- > 1;)
 		if (strcmp(vm->disks[i].name, s->present.former) == 0)

@@ -50,6 +50,7 @@ static int show_files(struct api *api, const struct msgpack_object *params, stru
 	pack_kv_str(out, "former_root", disks.former);
 	pack_kv_bool(out, "has_data_disk", disks.has_data);
 	pack_kv_bool(out, "is_root_older", disks.is_root_older);
+	pack_kv_bool(out, "is_former_needed", disks.is_former_needed);
 	pack_kv_bool(out, "is_current", disks.are_files_original && has_digest(api, name, digest));
 	pack_kv_bool(out, "encrypts", store_encryption_is_active(api->store));
 	pack_end(out);

@@ -36,6 +36,7 @@ static int ask_cluster(struct sending *s, struct container_disks *ret, struct er
 	(void)text_of(answer.result, "former_root", ret->former, sizeof ret->former);
 	ret->has_data = flag_of(answer.result, "has_data_disk");
 	ret->is_root_older = flag_of(answer.result, "is_root_older");
+	ret->is_former_needed = flag_of(answer.result, "is_former_needed");
 	s->is_current = flag_of(answer.result, "is_current") && !s->overwrites;
 	s->encrypts = flag_of(answer.result, "encrypts") && !s->args->decrypt;
 	rpc_free(&answer);

@@ -169,6 +169,8 @@ class FromLevel19(stacks.Stacks, test_previous_release.Upgrade):
         self.assertEqual(self.log().count("started"), 1)
         with self.assertRaisesRegex(harness.KedgeError, "kedge vm pull"):
             self.run_kedge("vm", "exec", self.vm, "--", "true")
+        describe("skipped", "")
+        self.load()  # the container never boots from this image
         for version in "23":
             describe(version, "")
             self.assertEqual(re.findall(r"conflict: (\S+)", self.load("--restart")), ["/live/db"])
