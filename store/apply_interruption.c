@@ -34,18 +34,10 @@ static usec_t clamp(usec_t time, usec_t earliest, usec_t latest)
 	return time < latest ? time : latest;
 }
 
-static uint64_t number(struct store *s, sqlite3_stmt *st)
-{
-	uint64_t n = 0;
-
-	while (sql_row(&s->q, st))
-		n = sql_u64(st, 0);
-	return n;
-}
-
 static uint64_t count(struct store *s, const char *counter)
 {
-	uint64_t n = number(s, sql_query(&s->q, "SELECT value FROM interruption_counts WHERE counter=?", "s", counter));
+	uint64_t n = sql_number(
+		&s->q, sql_query(&s->q, "SELECT value FROM interruption_counts WHERE counter=?", "s", counter));
 
 	sql_write(&s->q, "INSERT OR REPLACE INTO interruption_counts VALUES(?,?)", "su", counter, n + 1);
 	return n + 1;
@@ -182,14 +174,15 @@ static uint64_t find_incident(const struct subject *x, const struct interruption
 	uint64_t oldest = time_between(INTERRUPTIONS_PER_VM_MAX, i->id);
 
 	if (i->cause >= CAUSE_EVICTED)
-		return number(x->s, sql_query(q,
-					      "SELECT incident FROM interruptions WHERE id>?1 AND cause>=?2"
-					      " AND (ended=0 OR ended>?3) "
-					      " AND (?3 BETWEEN began-?4-?5 AND began+uncertainty+?5"
-					      " OR (cause=?6 AND detail=?7 AND ?7<>'' AND NOT placed))"
-					      " ORDER BY id DESC LIMIT 1",
-					      "uuuuuus", oldest, (uint64_t)CAUSE_EVICTED, i->began, i->uncertainty,
-					      SAME_MOMENT, (uint64_t)CAUSE_SITE_POWER, i->detail));
+		return sql_number(&x->s->q,
+				  sql_query(q,
+					    "SELECT incident FROM interruptions WHERE id>?1 AND cause>=?2"
+					    " AND (ended=0 OR ended>?3) "
+					    " AND (?3 BETWEEN began-?4-?5 AND began+uncertainty+?5"
+					    " OR (cause=?6 AND detail=?7 AND ?7<>'' AND NOT placed))"
+					    " ORDER BY id DESC LIMIT 1",
+					    "uuuuuus", oldest, (uint64_t)CAUSE_EVICTED, i->began, i->uncertainty,
+					    SAME_MOMENT, (uint64_t)CAUSE_SITE_POWER, i->detail));
 	if (!cause_is_planned(i->cause))
 		return number(x->s,
 			      sql_query(q,

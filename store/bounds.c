@@ -98,12 +98,7 @@ static const struct {
 
 static uint64_t number(struct store *s, const char *query)
 {
-	sqlite3_stmt *st = sql_query(&s->q, query, "");
-	uint64_t n = 0;
-
-	while (sql_row(&s->q, st))
-		n = sql_u64(st, 0);
-	return n;
+	return sql_number(&s->q, sql_query(&s->q, query, ""));
 }
 
 uint64_t store_bytes(struct store *s)

@@ -26,14 +26,10 @@ usec_t month_start(uint32_t month)
 	return (usec_t)timegm(&date) * USEC_PER_SEC;
 }
 
-static usec_t overlap(usec_t from, usec_t to, usec_t first, usec_t end)
-{
-	return time_between(from > first ? from : first, to < end ? to : end);
-}
-
 static void add(struct downtime *d, uint32_t month, const struct interruption *i)
 {
-	usec_t first = month_start(month), end = month_start(month + 1), part = overlap(i->began, i->ended, first, end);
+	usec_t first = month_start(month), end = month_start(month + 1),
+	       part = time_overlap(i->began, i->ended, first, end);
 
 	if (cause_is_planned(i->cause)) {
 		*(i->cause == CAUSE_STOP ? &d->stopped : &d->planned) += part;
@@ -42,7 +38,7 @@ static void add(struct downtime *d, uint32_t month, const struct interruption *i
 	d->unplanned += part;
 	d->interruptions += i->began >= first && i->began < end;
 	for (size_t day = 0; day < MONTH_DAYS_MAX && first < end; day++, first += DAY)
-		d->day_ms[day] += (uint32_t)(overlap(i->began, i->ended, first, first + DAY) / USEC_PER_MS);
+		d->day_ms[day] += (uint32_t)(time_overlap(i->began, i->ended, first, first + DAY) / USEC_PER_MS);
 }
 
 static struct downtime load(struct store *s, const char *uuid, uint32_t month)
@@ -99,7 +95,7 @@ struct downtime store_downtime(struct store *s, const struct guest_record *guest
 		add(&d, month, &open);
 	}
 	d.expected = time_between(d.stopped + d.planned,
-				  overlap(guest->since, now, month_start(month), month_start(month + 1)));
+				  time_overlap(guest->since, now, month_start(month), month_start(month + 1)));
 	if (d.expected < d.unplanned)
 		d.expected = d.unplanned;
 	return d;

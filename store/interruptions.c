@@ -49,15 +49,6 @@ const char *cause_text(uint32_t cause)
 	return cause_code(cause) ? causes[cause].text : "the cause is unknown";
 }
 
-static uint64_t number(struct store *s, sqlite3_stmt *st)
-{
-	uint64_t n = 0;
-
-	while (sql_row(&s->q, st))
-		n = sql_u64(st, 0);
-	return n;
-}
-
 /* ---- guests ---- */
 
 static size_t read_guests(struct store *s, sqlite3_stmt *st, struct guest_record **ret)
@@ -174,24 +165,27 @@ size_t store_last_failovers(struct store *s, size_t max, struct interruption **r
 
 uint64_t store_failover_count(struct store *s)
 {
-	return number(s, sql_query(&s->q, "SELECT value FROM interruption_counts WHERE counter='failovers'", ""));
+	return sql_number(&s->q,
+			  sql_query(&s->q, "SELECT value FROM interruption_counts WHERE counter='failovers'", ""));
 }
 
 uint64_t store_incident_before(struct store *s, uint64_t before, const struct incident_filter *f)
 {
-	return number(s, sql_query(&s->q,
-				   "SELECT incident FROM interruptions WHERE incident<?1 AND (?2='' OR uuid=?2)"
-				   " AND (ended>=?3 OR (ended=0 AND (began>=?3 OR uuid IN (SELECT uuid FROM vms))))"
-				   " AND began<?4 AND cause>=?5"
-				   " ORDER BY incident DESC LIMIT 1",
-				   "usuuu", before, f->uuid, f->since, f->until,
-				   (uint64_t)(f->includes_planned ? 0 : CAUSE_NO_NODE)));
+	return sql_number(&s->q,
+			  sql_query(&s->q,
+				    "SELECT incident FROM interruptions WHERE incident<?1 AND (?2='' OR uuid=?2)"
+				    " AND (ended>=?3 OR (ended=0 AND (began>=?3 OR uuid IN (SELECT uuid FROM vms))))"
+				    " AND began<?4 AND cause>=?5"
+				    " ORDER BY incident DESC LIMIT 1",
+				    "usuuu", before, f->uuid, f->since, f->until,
+				    (uint64_t)(f->includes_planned ? 0 : CAUSE_NO_NODE)));
 }
 
 uint64_t store_incident_after(struct store *s, uint64_t after, uint64_t entry)
 {
-	return number(s, sql_query(&s->q,
-				   "SELECT incident FROM interruptions WHERE incident>? AND entry>? AND cause>=?"
-				   " ORDER BY incident LIMIT 1",
-				   "uuu", after, entry, (uint64_t)CAUSE_NO_NODE));
+	return sql_number(&s->q,
+			  sql_query(&s->q,
+				    "SELECT incident FROM interruptions WHERE incident>? AND entry>? AND cause>=?"
+				    " ORDER BY incident LIMIT 1",
+				    "uuu", after, entry, (uint64_t)CAUSE_NO_NODE));
 }

@@ -120,6 +120,11 @@ static inline usec_t time_between(usec_t from, usec_t to)
 	return to > from ? to - from : 0;
 }
 
+static inline usec_t time_overlap(usec_t from, usec_t to, usec_t first, usec_t end)
+{
+	return time_between(from > first ? from : first, to < end ? to : end);
+}
+
 /* Such as "node-lost"; NULL if @cause is none. */
 const char *cause_code(uint32_t cause);
 /* A clause about a VM, such as "its node failed or was cut off". */

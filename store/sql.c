@@ -161,6 +161,15 @@ void sql_write(struct sql *q, const char *text, const char *types, ...)
 	va_end(ap);
 }
 
+uint64_t sql_number(struct sql *q, sqlite3_stmt *stmt)
+{
+	uint64_t n = 0;
+
+	while (sql_row(q, stmt))
+		n = sql_u64(stmt, 0);
+	return n;
+}
+
 uint64_t sql_u64(sqlite3_stmt *stmt, int column)
 {
 	return (uint64_t)sqlite3_column_int64(stmt, column);

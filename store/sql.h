@@ -16,7 +16,7 @@ struct sql {
 	struct {
 		const char *text; /* a string literal: compared by address */
 		sqlite3_stmt *stmt;
-	} * cache;
+	} *cache;
 };
 
 /* Bind per letter of @types: 'u' uint64_t, 's' const char *, 'b' const struct message_bin *. Then call sql_row() until
@@ -35,6 +35,8 @@ int sql_run(struct sql *q, const char *text, const char *types, ...);
 /* The same where no constraint should refuse it. If one does, the entry that is being applied is refused. */
 void sql_write(struct sql *q, const char *text, const char *types, ...);
 
+/* Run @stmt, and return the first column of its last row, or 0. */
+uint64_t sql_number(struct sql *q, sqlite3_stmt *stmt);
 uint64_t sql_u64(sqlite3_stmt *stmt, int column);
 /* Copy text; NULL is empty. One that does not fit is cut and reported (store/unreadable.h). */
 void sql_str(sqlite3_stmt *stmt, int column, char *ret, size_t size);

@@ -127,18 +127,13 @@ void metrics_pack_failovers(const struct metrics *m, const char *vm, struct requ
 
 /* ---- the series ---- */
 
-static usec_t overlap(usec_t from, usec_t to, usec_t first, usec_t end)
-{
-	return time_between(from > first ? from : first, to < end ? to : end);
-}
-
 static float share_up(const struct interruption *all, size_t n, usec_t from, usec_t to)
 {
 	usec_t planned = 0, down = 0, expected;
 
 	for (size_t i = 0; i < n; i++)
 		*(cause_is_planned(all[i].cause) ? &planned : &down) +=
-			overlap(all[i].began, all[i].end == END_OPEN ? to : all[i].ended, from, to);
+			time_overlap(all[i].began, all[i].end == END_OPEN ? to : all[i].ended, from, to);
 	expected = time_between(from + planned, to);
 	return expected ? (float)time_between(down, expected) / (float)expected : NAN;
 }
