@@ -234,7 +234,7 @@ class Cluster:
         """All processes are gone, and the file system is mounted anew: what was only cached counts as lost (V25). From a
         copy: whoever has a mount namespace on this machine may still have the old one mounted, and it would live on."""
         node = self.node(i)
-        image, path = node.dir + ".img", node.dir + "/volumes"
+        image, path = os.path.realpath(node.dir + ".img"), node.dir + "/volumes"
         self.kill_node(i)
         subprocess.run(["sync", "-f", path], check=True)
         unmount(path)

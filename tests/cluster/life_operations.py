@@ -269,10 +269,19 @@ def rotate_ca(a):
     a.kedge("cert", "rotate-ca")
 
 
-@operation(0.3)
+@operation(1)
+def silence(a):
+    alert = a.random.choice(require(a.kedge("alert", "ls")["alerts"]))
+    a.kedge("alert", "silence", alert["code"], "--for", "1m", "--reason", "known")
+    if a.random.randrange(2):
+        a.kedge("alert", "unsilence", alert["code"])
+
+
+@operation(0.5)
 def replace_node(a):
     site, c = a.site, a.site.c
     dead, other = a.random.sample(site.hosts, 2)
+    keeps_pool = a.random.randrange(2)
 
     def token():
         if any([r["node"] for r in v["replicas"] if r["state"] == "in-sync"] in ([], [f"n{dead}"])
@@ -282,11 +291,11 @@ def replace_node(a):
 
     a.changes += 1
     with site.hardware:
-        site.log(f"{a.name}: n{dead} dies, and is replaced")
+        site.log(f"{a.name}: n{dead} dies, and is replaced" + " with its second pool" * keeps_pool)
         site.power_off(dead)
         try:
             c.wait_within(token, PATIENCE_S / 3, "it may be replaced", poll=0.3, error=Refused)
-            site.erase(dead)
+            site.erase(dead, keeps_pool)
             c.wait_within(lambda: c.join(dead, token()), SETTLE_S, "its replacement joins", poll=0.3)
         finally:
             c.start(dead)

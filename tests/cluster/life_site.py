@@ -9,6 +9,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import sys
 import threading
 import time
 
@@ -18,7 +19,12 @@ import processes
 import witnessed
 from observer import Observer, seconds_of
 
+sys.path.append(harness.ROOT + "/tests/reference")
+import model_disks  # noqa: E402
+import reference_site  # noqa: E402
+
 POOL, TARGET = "second", "vault"
+IMAGES = ".img", ".pool"  # of the two pools
 SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
 COMMIT_S = 2  # of what an engine requested just before it was killed
@@ -55,13 +61,15 @@ class Site:
         self.hosts = (1, 2) if has_witness else (1, 2, 3)
         self.filesystem = "ext4" if has_witness else "xfs"  # snapshots are copies on one, and reflinks on the other
         self.ledgers = {}
+        self.inherited = set()  # the directories in the pools of replaced nodes
         self.crashes = []  # when an engine was killed
         self.hardware = threading.Lock()  # a second fault during a replacement could destroy the last copy
         site = self
 
-        class Cluster(witnessed.Witnessed if has_witness else harness.Cluster):
+        class Cluster(*[witnessed.Witnessed] * has_witness, reference_site.Site):
             def form(self):
                 for i in site.hosts:
+                    self.ssd[i, "pools"] = add_data_disk(self.node(i))
                     self.own_disk(i, "4G", site.filesystem)
                 super().form()
 
@@ -90,15 +98,18 @@ class Site:
     def rows(self, kind):
         return next(value for value in self.c.kedge(1, kind, "ls").values() if isinstance(value, list))
 
-    def erase(self, i):
+    def erase(self, i, keeps_pool):
         """The dead node becomes a blank machine."""
         for ledger in list(self.ledgers.values()):
             ledger.read()
         node = self.c.node(i)
+        if keeps_pool:
+            self.inherited |= set(pathlib.Path(node.dir, "pools", POOL, "volumes").glob("[0-9a-f]*"))
+            harness.unmount(f"{node.dir}/pools/{POOL}")
         harness.remove_mounts(node.dir + "/")
-        for suffix in ".img", ".pool":
-            os.unlink(node.dir + suffix)
-        shutil.rmtree(node.dir)
+        for suffix in [".img"] if keeps_pool else IMAGES:
+            os.unlink(os.path.realpath(node.dir + suffix))
+        subprocess.run(["find", node.dir, "-mindepth", "1", "-delete"], check=True)
         node.kedged = None
         self.c.own_disk(i, "4G", self.filesystem)
 
@@ -143,6 +154,22 @@ class Site:
             self.c.command(1, "job", "cancel", alert["object"])
         elif alert["code"] == "snapshots-orphaned":
             self.c.command(1, "backup", "rm", alert["object"], "--target", "builtin", "--yes")
+        elif alert["code"] == "pool-unused-files":
+            self.clear_inherited()
+
+    def clear_inherited(self):
+        """Imports what has not returned by itself, and removes what cannot be imported."""
+        for node in self.c.nodes:
+            own = {path for path in self.inherited if path.is_relative_to(node.dir)}
+            if own & self.unused(node):
+                done = self.c.command(1, "pool", "import", POOL, "--node", node.name, "--yes", check=False)
+                self.log(f"import on {node.name}: {done.stdout} {done.stderr}")
+                for path in () if done.stdout.startswith("volume ") else own & self.unused(node):
+                    shutil.rmtree(path)
+
+    def unused(self, node):
+        pool = next(row for row in self.c.kedge(1, "pool", "show", POOL)["pools"] if row["node"] == node.name)
+        return {pathlib.Path(node.dir, "pools", POOL, "volumes", row["id"]) for row in pool["unused"]}
 
     def has_crashed_alone(self, volume):
         """The limit of P9: a finding is true only in the first resync after a crash."""
@@ -233,12 +260,22 @@ class Site:
                         "nothing is left", 60)
 
 
+def add_data_disk(node):
+    """A second SSD, for the images of the node's pools."""
+    disk = model_disks.Disk(node.dir + ".data-ssd", node.dir + ".data", 32 * reference_site.GIB, model_disks.SSD)
+    for suffix in IMAGES:
+        os.symlink(f"{disk.path}/disk{suffix}", node.dir + suffix)
+    return disk
+
+
 def add_pool(node):
     image, path = node.dir + ".pool", pathlib.Path(node.dir, "pools", POOL)
     path.mkdir(parents=True)
-    for argv in (["truncate", "-s", "2G", image], ["mkfs.ext4", "-q", image], ["mount", "-o", "loop", image, path]):
-        subprocess.run(argv, check=True)
-    (path / "volumes").mkdir(0o700)
+    if not os.path.exists(image):
+        subprocess.run(["truncate", "-s", "2G", image], check=True)
+        subprocess.run(["mkfs.ext4", "-q", image], check=True)
+    subprocess.run(["mount", "-o", "loop", image, path], check=True)
+    (path / "volumes").mkdir(0o700, exist_ok=True)
     (path / "kedge-pool").write_text(POOL + "\n")
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The life of a site: three administrators use all features at once on real QEMUs, and faults strike meanwhile.
+"""The life of the reference site: three administrators use all features at once on real QEMUs, while faults strike.
 
 KEDGE_TEST_SEED chooses the operations and faults; their timing differs between runs. KEDGE_LIFE_OPERATIONS sets the
 length of a run.
