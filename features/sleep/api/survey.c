@@ -117,7 +117,7 @@ static void add_progress(struct api *api, const struct store_node *row, struct s
 	bool is_moving = false;
 
 	if (row->sleep == SLEEP_ARMING)
-		text_fit(text, sizeof text, "it has not armed Wake-on-LAN yet");
+		text_fit(text, sizeof text, "it has not enabled Wake-on-LAN yet");
 	if (row->sleep == SLEEP_COPYING || row->sleep == SLEEP_DRAINING)
 		n->is_copied = method_node_is_copied(api, row, text);
 	if (n->is_copied)
