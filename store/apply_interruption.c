@@ -184,19 +184,20 @@ static uint64_t find_incident(const struct subject *x, const struct interruption
 					    "uuuuuus", oldest, (uint64_t)CAUSE_EVICTED, i->began, i->uncertainty,
 					    SAME_MOMENT, (uint64_t)CAUSE_SITE_POWER, i->detail));
 	if (!cause_is_planned(i->cause))
-		return number(x->s,
-			      sql_query(q,
-					"SELECT incident * (cause=? AND ended+?>?) FROM interruptions WHERE uuid=?"
-					" ORDER BY id DESC LIMIT 1",
-					"uuus", (uint64_t)i->cause,
-					x->guest.short_boots > 2 ? BOOT_LOOP_UPTIME : SAME_FAULT, i->began, i->uuid));
+		return sql_number(&x->s->q,
+				  sql_query(q,
+					    "SELECT incident * (cause=? AND ended+?>?) FROM interruptions WHERE uuid=?"
+					    " ORDER BY id DESC LIMIT 1",
+					    "uuus", (uint64_t)i->cause,
+					    x->guest.short_boots > 2 ? BOOT_LOOP_UPTIME : SAME_FAULT, i->began,
+					    i->uuid));
 	if (i->cause < CAUSE_DRAIN)
 		return 0;
-	return number(x->s, sql_query(q,
-				      "SELECT incident FROM interruptions WHERE id>? AND cause=? AND began+?>?"
-				      " AND (from_node=? OR (cause=? AND ended=0)) ORDER BY id DESC LIMIT 1",
-				      "uuuusu", oldest, (uint64_t)i->cause, SAME_MAINTENANCE, i->began, i->from,
-				      (uint64_t)CAUSE_SITE_SHUTDOWN));
+	return sql_number(&x->s->q, sql_query(q,
+					      "SELECT incident FROM interruptions WHERE id>? AND cause=? AND began+?>?"
+					      " AND (from_node=? OR (cause=? AND ended=0)) ORDER BY id DESC LIMIT 1",
+					      "uuuusu", oldest, (uint64_t)i->cause, SAME_MAINTENANCE, i->began, i->from,
+					      (uint64_t)CAUSE_SITE_SHUTDOWN));
 }
 
 /* The guest was asked to end, and may still be serving. */
