@@ -20,8 +20,8 @@ import witnessed
 from observer import Observer, seconds_of
 
 sys.path.append(harness.ROOT + "/tests/reference")
-import model_disks  # noqa: E402
 import reference_site  # noqa: E402
+import model_disks  # noqa: E402
 
 POOL, TARGET = "second", "vault"
 IMAGES = ".img", ".pool"  # of the two pools
