@@ -171,9 +171,13 @@ static void vm_forget_cb(void *ctx, const char *vm, uint64_t gen)
 
 /* ---- what volumes and images ask for ---- */
 
+/* Only a peer link shows a node's level. The replicas of one that cannot follow the log must not rejoin. */
 static bool excludes_cb(void *ctx, uint32_t number)
 {
-	return self_admits(self_of(ctx), number) != NET_WELCOME;
+	const struct agent *agent = ctx;
+
+	return self_admits(self_of(ctx), number) != NET_WELCOME ||
+	       net_peer_level(agent->net, number_node(number)) < store_level(agent->store);
 }
 
 /* What a VM that runs here gets only with its next start: its process says what it has. */

@@ -16,12 +16,13 @@
 #define SHAKE_MAX       (3 * USEC_PER_SEC)
 #define BACK_OFF_MIN    (100 * USEC_PER_MS)
 #define BACK_OFF_MAX    (500 * USEC_PER_MS)
-#define LASTED          (USEC_PER_SEC) /* a link that did is no failed attempt */
-#define TAKEN_MAX       (USEC_PER_SEC) /* until the engine says that it has what it was handed */
-#define DIALLED_SHAKES  2              /* at a time: workers are few, and others need them too */
-#define ACCEPTED_SHAKES 1              /* with somebody who has proved nothing yet */
-#define ACCEPTED_MAX    32             /* that wait for that */
-#define STRANGER_MAX    (USEC_PER_SEC) /* handshake timeout for other hosts while a peer is waiting */
+#define LASTED          (USEC_PER_SEC)      /* a link that did is no failed attempt */
+#define TAKEN_MAX       (USEC_PER_SEC)      /* until the engine says that it has what it was handed */
+#define WELCOME_MAX     (500 * USEC_PER_MS) /* for the peer link, which is made at the same time */
+#define DIALLED_SHAKES  2                   /* at a time: workers are few, and others need them too */
+#define ACCEPTED_SHAKES 1                   /* with somebody who has proved nothing yet */
+#define ACCEPTED_MAX    32                  /* that wait for that */
+#define STRANGER_MAX    (USEC_PER_SEC)      /* handshake timeout for other hosts while a peer is waiting */
 #define LOG_EVERY       (5 * USEC_PER_SEC)
 #define DIAL_BACK       (3 * USEC_PER_SEC) /* the lower id dials; if none came for so long, the higher one does, too */
 
@@ -41,6 +42,7 @@ enum attempt_state {
 	ATTEMPT_FAILED,  /* to connect; its handle closes */
 	ATTEMPT_WAITING, /* for a worker */
 	ATTEMPT_SHAKING,
+	ATTEMPT_SHAKEN, /* it waits until the peer is welcome */
 };
 
 /* To make one link. */
@@ -187,6 +189,23 @@ static void plan_next_dial(struct peer *p, int rc, usec_t now)
 		p->next_dial = now + TAKEN_MAX;
 }
 
+static void conclude(struct attempt *a, usec_t now)
+{
+	struct bulk_maker *m = a->maker;
+
+	if (a->rc == 0 && now < a->until && !is_welcome(a))
+		return;
+	if (a->rc == 0 && !is_welcome(a))
+		a->rc = err_set(&a->e, -EACCES, "unexpected connection from node %u", a->made->peer);
+	if (a->rc < 0)
+		log_failure(m, &a->e, now);
+	if (a->node)
+		plan_next_dial(&m->peers[a->node], a->rc, now);
+	if (a->rc == 0)
+		m->cb.hand_over(m->cb.ctx, a->made, a->fd);
+	attempt_free(a);
+}
+
 static void shake_done(uv_work_t *work, int status)
 {
 	struct attempt *a = CONTAINER_OF(work, struct attempt, work);
@@ -199,15 +218,9 @@ static void shake_done(uv_work_t *work, int status)
 		attempt_free(a);
 		return;
 	}
-	if (a->rc == 0 && !is_welcome(a))
-		a->rc = err_set(&a->e, -EACCES, "unexpected connection from node %u", a->made->peer);
-	if (a->rc < 0)
-		log_failure(m, &a->e, now);
-	if (a->node)
-		plan_next_dial(&m->peers[a->node], a->rc, now);
-	if (a->rc == 0)
-		m->cb.hand_over(m->cb.ctx, a->made, a->fd);
-	attempt_free(a);
+	a->state = ATTEMPT_SHAKEN;
+	a->until = now + WELCOME_MAX;
+	conclude(a, now);
 }
 
 /* Is a connection from the address of a peer waiting for the worker? */
@@ -295,6 +308,8 @@ static void attempt_step(struct attempt *a, usec_t now)
 		attempt_free(a);
 	else if (a->state == ATTEMPT_WAITING)
 		shake(a);
+	else if (a->state == ATTEMPT_SHAKEN)
+		conclude(a, now);
 	else if (a->is_stranger && now >= a->shaken_at + STRANGER_MAX && is_peer_waiting(a->maker))
 		(void)shutdown(a->fd, SHUT_RDWR); /* the worker sees the end */
 }
@@ -450,7 +465,7 @@ struct bulk_maker *bulk_maker_close(struct bulk_maker *m)
 			connect_over(a, false);
 		else if (a->state == ATTEMPT_SHAKING)
 			(void)shutdown(a->fd, SHUT_RDWR); /* the worker sees the end */
-		else if (a->state == ATTEMPT_WAITING)
+		else if (a->state == ATTEMPT_WAITING || a->state == ATTEMPT_SHAKEN)
 			attempt_free(a);
 	}
 	m->closed = true;
