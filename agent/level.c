@@ -16,6 +16,24 @@ static bool knows_next(const struct agent *agent, node_id_t node)
 	return is_here && level_of(agent, node) > store_level(agent->store);
 }
 
+/* Its VMs could run nowhere else, and it would return unable to run them (P6). */
+static bool has_last_replica(const struct agent *agent, node_id_t node)
+{
+	size_t n;
+	const struct store_volume *rows = node_volumes(agent->node, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const struct store_replica *own = store_volume_on(&rows[i], node);
+		size_t in_sync = 0;
+
+		for (size_t k = 0; k < rows[i].n_members; k++)
+			in_sync += rows[i].members[k].in_sync;
+		if (own && own->in_sync && in_sync == 1 && !rows[i].deleting)
+			return true;
+	}
+	return false;
+}
+
 /* Who is silent for longer than the way back stays open is not waited for: it is upgraded before it takes part again.
  */
 static bool may_rise(struct agent *agent)
@@ -34,7 +52,8 @@ static bool may_rise(struct agent *agent)
 	}
 	for (size_t i = 0; i < n; i++) {
 		node_peer_status(agent->node, nodes[i].node, &status);
-		if (!knows_next(agent, nodes[i].node) && status.silent < agent->config.way_back)
+		if (!knows_next(agent, nodes[i].node) &&
+		    (status.silent < agent->config.way_back || has_last_replica(agent, nodes[i].node)))
 			return false;
 	}
 	return !raft.changing && know > voters / 2;

@@ -323,6 +323,9 @@ static void print_status(const struct msgpack_object *s)
 	if (text_of(s, "level_rises", text, sizeof text)[0])
 		(void)printf("upgrade: rollback to the previous release is possible until %s\n",
 			     time_localize(text, sizeof text));
+	for (size_t i = 0; i < unpack_count(unpack_key(s, "level_waits_for")); i++)
+		(void)printf("upgrade: waiting until %s runs the new release\n",
+			     text_copy(unpack_at(unpack_key(s, "level_waits_for"), i), text, sizeof text));
 }
 
 int command_status(const struct args *args, struct err *e)

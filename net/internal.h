@@ -80,6 +80,7 @@ struct session {
 	bool greeted;       /* peer: its greeting came, or it is of the first release, which has none */
 	bool waits;         /* peer: its greeting is looked at; no frame is read meanwhile */
 	bool refused;       /* peer: it wants no link */
+	bool is_outdated;   /* the peer was refused for its release */
 	bool asks;          /* peer: accepted, but this end waits to be judged as if it had dialled */
 	struct net_conn *conn;
 };

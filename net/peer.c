@@ -299,8 +299,11 @@ void peer_session_open(struct session *s)
 	struct net_peer *p = s->peer ? s->peer : peer_find(net, s->identity.node);
 	enum net_refusal why = net->cb.peer_refusal(net->cb.ctx, s->identity.number, s->tls.level);
 
+	s->is_outdated = why == NET_REFUSED_OUTDATED;
 	if (p)
 		p->level = s->tls.level;
+	if (p && s->is_outdated)
+		p->problem[0] = '\0'; /* it is reachable */
 	if (why)
 		refuse(s, why);
 	else if (s->tls.level < FIRST_GREETER)
@@ -409,7 +412,8 @@ void peer_session_closed(struct session *s)
 	s->peer = NULL;
 	if (p->dialling == s) {
 		p->dialling = NULL;
-		(void)snprintf(p->problem, sizeof p->problem, "%s: %.60s", dialled(p), s->error.text);
+		if (!s->is_outdated)
+			(void)snprintf(p->problem, sizeof p->problem, "%s: %.60s", dialled(p), s->error.text);
 		p->refuses = s->refused;
 		p->tries_other = !p->tries_other;
 		wait_to_dial(p);

@@ -33,11 +33,12 @@
 
 /* ---- nodes ---- */
 
+/* The level outlives the link: a node that cannot be reached is down first of all. */
 static bool is_outdated(const struct api *api, node_id_t node)
 {
 	unsigned level = net_peer_level(api->net, node);
 
-	return level && level < store_level(api->store);
+	return level && level < store_level(api->store) && !net_peer_problem(api->net, node);
 }
 
 static void silent_node(struct trouble_list *l, const struct store_node *node, const struct node_view *v)

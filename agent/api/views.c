@@ -383,6 +383,22 @@ static void pack_cluster(struct api *api, struct pack *p, bool quorum)
 	pack_node_list(api, p);
 }
 
+/* The nodes that are not known to support the next level, while this one does. */
+static void pack_awaited(struct api *api, struct pack *p, bool is_waiting)
+{
+	struct store_node nodes[NODES_MAX];
+	uint32_t level = store_level(api->store);
+	size_t n = is_waiting && level < CLUSTER_LEVEL ? store_nodes(api->store, nodes, NODES_MAX) : 0;
+
+	pack_str(p, "level_waits_for");
+	pack_array(p);
+	for (size_t i = 0; i < n; i++)
+		if (nodes[i].node != api->self &&
+		    (!net_peer_is_up(api->net, nodes[i].node) || net_peer_level(api->net, nodes[i].node) <= level))
+			pack_str(p, nodes[i].name);
+	pack_end(p);
+}
+
 static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 {
 	usec_t rises = api->level_rises_at(api->ctx);
@@ -398,6 +414,7 @@ static void pack_own_state(struct api *api, struct pack *p, bool is_local)
 	if (rises)
 		clock_format(rises, time, sizeof time);
 	pack_kv_str(p, "level_rises", rises ? time : NULL);
+	pack_awaited(api, p, !rises && !is_member);
 	if (!is_member)
 		site_pack_power(api, p);
 	pack_kv_bool(p, "stale", is_local);
