@@ -465,6 +465,7 @@ struct backups *backups_open(const struct backups_config *config)
 	b->config = *config;
 	b->plan.changes = UINT64_MAX;
 	b->gate = job_gate_open(config->loop);
+	builtin_open(b);
 	return b;
 }
 

@@ -3,6 +3,7 @@
 """One rolling upgrade straight from an old release, under a writing guest and while a node is off (P1, P3, P4).
 tests/install_upgrade.py does the same with packages."""
 import os
+import pathlib
 from unittest import mock
 
 import disks
@@ -13,6 +14,10 @@ import witnessed
 
 VM, VOLUME = "till", "till.root"
 BACKUP_LEVEL = 7
+
+
+def alerts(c, i):
+    return {alert["code"] for alert in c.status(i)["alerts"]}
 
 
 class Steps:
@@ -62,11 +67,14 @@ class Steps:
     def return_late(self, i, owner):
         """It boots with its old release, is refused, and is then upgraded."""
         c = self.c
+        self.assertIn("node-down", alerts(c, owner))
         c.start(i)
         c.wait_for(lambda: c.status(i, stale=True), 60, "the old agent responds")
         if self.release != first_release.COMMIT:  # which cannot be told the reason
             c.wait_for(lambda: "upgrade" in str(c.status(i, stale=True)["problems"]), 60, "it reports the remedy")
         c.holds_for(lambda: not c.status(i, stale=True)["quorum"], 2, "it takes no part")
+        c.wait_for(lambda: "node-outdated" in alerts(c, owner), 60, "the cluster reports the reason")
+        self.assertNotIn(c.node(i).name, disks.in_sync(c, owner, VOLUME))
         self.writes_on(owner)
         self.assertEqual([q.node for q in c.qemus(VM)], [c.node(owner).name])
         c.kill_node(i)
@@ -116,6 +124,35 @@ class Steps:
         c.kill_node(owner)
         self.writes_on(absent)
         self.assertGreater(disks.check_log(c, VM, disks.data(c, absent, VOLUME)), 0)
+
+
+class LateNode(test_previous_release.Upgrade):
+    slow = True
+    step_needs = ("release-0dab8e4",)
+    upgrade = Steps.upgrade
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = first_release.Cluster(3, "late-node", first_release.LEVEL_19, on_tmpfs=True)
+
+    def test_its_last_replica_and_its_snapshots(self):
+        c = self.c
+        c.wait_for(c.has_room, 60, "all nodes have reported their disks")
+        c.apply(1, "{kind: volume, name: solo, size: 4MiB, replicas: 1, nodes: [n3]}")
+        c.apply(1, "{kind: vm, name: till, memory: 64MiB, run: false, disks: [{name: root, size: 4MiB, replicas: 3}]}")
+        c.wait_for(lambda: c.command(1, "snapshot", "create", VM, timeout=120), 120, "it has a snapshot")
+        copy, = pathlib.Path(c.node(3).dir).glob("volumes/snapshots/*.*")
+        for i in (1, 2):
+            self.upgrade(i)
+        c.kill_node(3)
+        c.wait_for(lambda: "waiting until n3 runs" in c.command(1, "status").stdout, 60, "the status names it")
+        c.holds_for(lambda: c.status(1, stale=True)["level"] == 19, 6, "the level waits for the last replica")
+        c.command(1, "volume", "rm", "solo", "--yes")
+        c.wait_for(lambda: c.status(1)["level"] > 19, 60, "the feature level rises")
+        c.wait_for(lambda: c.command(1, "snapshot", "create", VM, timeout=120), 120, "its copy is replaced")
+        first_release.install(c.node(3), harness.BUILD)
+        c.start(3)
+        c.wait_for(lambda: not copy.exists(), 60, "it erases the obsolete copy")
 
 
 class OldWitnessed(witnessed.Witnessed):

@@ -84,6 +84,8 @@ void builtin_scrub(struct task *t);
 
 /* ---- erase.c ---- */
 
+/* [loop] Before the node catches up with the log. */
+void builtin_open(struct backups *b);
 /* The `run` of the task that erases obsolete copies and notices missing ones. */
 void builtin_sweep(struct task *t);
 /* Before a copy is created, so that what a crash leaves of the first one is not taken for another node's. */

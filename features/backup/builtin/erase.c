@@ -163,12 +163,20 @@ static bool take_ownership(const struct task *t, const struct sweep *s)
 		return rc == -ENOENT;
 	if (is_own)
 		return true;
-	for (size_t i = 0; i < s->n_found; i++)
+	for (size_t i = 0; i < s->n_found && !(t->backups->builtin.was_upgraded && rc == -ENOENT); i++)
 		if (!s->found[i].is_listed && !mark_as_foreign(s, &s->found[i]))
 			return false;
 	if (file_replace(path, owner, n, 0600, NULL) < 0)
 		log_debug("cannot write %s; the next sweep tries again", path);
 	return true;
+}
+
+void builtin_open(struct backups *b)
+{
+	struct store_node self;
+
+	b->builtin.was_upgraded = store_node(b->config.store, b->config.self, &self) &&
+				  !store_replica_label(b->config.store, NULL, b->config.self).cluster[0];
 }
 
 void builtin_own_empty_directory(struct task *t)

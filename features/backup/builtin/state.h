@@ -17,6 +17,7 @@ struct builtin {
 	struct store_stamp swept;
 	_Atomic bool is_unused;  /* the last sweep found no copies */
 	_Atomic bool was_opened; /* a copy here, since that sweep began */
+	bool was_upgraded;       /* at its start, the node was a member that could not name itself as an owner yet */
 	size_t next_row;
 	usec_t down_since[NODES_MAX + 1];
 
