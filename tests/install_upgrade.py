@@ -119,6 +119,21 @@ def read_back(lab: Lab, *_: str) -> None:
         assert records(lab, "copy.root", early) > 0
 
 
+def go_back_late(lab: Lab, _: str, package: str) -> None:
+    """To this package, relabelled as an earlier one that lacks the newest level."""
+    m, level = lab.machines[1], first_release.current_level()
+    tree = m.root + "/root/earlier"
+    run("dpkg-deb", "-R", package, tree)
+    run("sed", "-i", f's/^Version:.*/&~1/; s/supported="{level}"/supported="{level - 1}"/',
+        tree + "/DEBIAN/control", tree + "/DEBIAN/preinst")
+    run("dpkg-deb", "-Znone", "-b", tree)
+    installed = m.sh("dpkg-query -s kedge")
+    said = m.sh("apt-get install -y --allow-downgrades ./earlier.deb 2>&1", check=False)
+    assert "the cluster has feature level %d" % level in said, said
+    assert m.sh("dpkg-query -s kedge") == installed
+    wait_for(lambda: is_whole(m), 60, "the node is still a member")
+
+
 def main() -> int:
     package = sys.argv[2] if sys.argv[2:] else newest_package()
     lab = Lab(find_tree(own_release(), package, more=False))
@@ -126,7 +141,7 @@ def main() -> int:
     try:
         old = old_package(sys.argv[1], tempfile.mkdtemp(dir=lab.dir))
         lab.begin()
-        for step in (form, upgrade, reboot, read_back):
+        for step in (form, upgrade, reboot, read_back, go_back_late):
             step(lab, old, package)
             print("ok     " + step.__name__, flush=True)
             passed += 1
