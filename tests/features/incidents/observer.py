@@ -10,6 +10,7 @@ import datetime
 import itertools
 import math
 import os
+import pathlib
 import re
 import threading
 import time
@@ -25,6 +26,7 @@ REPORT_S = 3  # a node needs at most this long to report what it has seen
 STALL_S = 5  # a shorter wait for a disk is no interruption
 STEADY = 40  # samples
 LINE = re.compile(rb"boot=([0-9a-f]{8}) (\w+)=")
+SHUTDOWN = re.compile(r"^(\S+) info vm (\S+): ACPI shutdown requested", re.MULTILINE)
 UP, QUIET, BLOCKED, FROZEN, GONE = "up", "quiet", "blocked", "frozen", "gone"
 
 # @weight: the seconds that it counts for. @boot and @node are those of the guest's last output.
@@ -68,10 +70,15 @@ def span(run):
 
 
 class Comparison:
-    """Of one VM. @blind has the times at which each node could not report."""
+    """Of one VM. @blind has the times at which each node could not report, and @shutdowns those of the requests."""
 
-    def __init__(self, samples, records, blind):
-        self.samples, self.records, self.blind = samples, records, blind
+    def __init__(self, samples, records, blind, shutdowns=()):
+        self.samples, self.records, self.blind, self.shutdowns = samples, records, blind, shutdowns
+
+    def was_stopped_in_boot(self, run):
+        """Such a guest never counts as up, however long it takes to react."""
+        began = max([self.samples[0].time] + [s.time for s in self.samples if s.state == GONE and s.time < run[0].time])
+        return any(began <= at <= run[0].time + TOLERANCE_S for at in self.shutdowns)
 
     def was_blind(self, node, first, last):
         return any(first <= at <= last for at in self.blind.get(node, ()))
@@ -103,7 +110,7 @@ class Comparison:
         """A check or the network may respond long after the console. Time that no node saw never counts as up."""
         end = r.end if r.row["ended_by"] not in ("check", "network") else min(r.end, seconds_of(r.row["booted"]))
         for run in stretches(self.samples, lambda s: s.state == UP and r.latest_start <= s.time <= end):
-            if not self.was_blind(run[0].node, run[0].time, run[-1].time):
+            if not self.was_blind(run[0].node, run[0].time, run[-1].time) and not self.was_stopped_in_boot(run):
                 yield f"it was up from {span(run)}, during {r}"
 
     def is_invented(self, r):
@@ -138,7 +145,7 @@ class Comparison:
 class Guest:
     def __init__(self):
         self.samples, self.name, self.boot, self.node, self.heard, self.beat = [], None, None, None, 0, b"count"
-        self.printed = 0
+        self.printed, self.names = 0, set()
 
     def hear(self, text, node, at):
         """A guest with a disk is up only while it writes: its counter continues when the disk stalls."""
@@ -205,6 +212,7 @@ class Observer:
         if state in processes.GONE:
             return
         self._qemus[pid], self.guests[uuid].name = p, p.guest
+        self.guests[uuid].names.add(p.guest)
         states[uuid].add(state)
         with contextlib.suppress(FileNotFoundError), open(node.console_log(p.guest), "rb") as console:
             status = os.fstat(console.fileno())
@@ -220,6 +228,8 @@ class Observer:
                 and max(self.blind[g.node], default=0) < g.samples[-STEADY].time]
 
     def comparisons(self, rows, until):
+        logs = "".join(pathlib.Path(node.log).read_text(errors="replace") for node in self.nodes)
+        shutdowns = SHUTDOWN.findall(logs)
         for uuid, guest in list(self.guests.items()):
             records = [Record(row) for row in rows if row["uuid"] == uuid]
             if records and records[0].row["deleted"]:  # its last stop is shown only until the deletion
@@ -228,7 +238,8 @@ class Observer:
             first = stretches(guest.samples[:], lambda s: s.state not in (FROZEN, GONE))[:1]
             samples = [s for run in first for s in guest.samples[:] if max(run[0].time, self._since) <= s.time < until]
             if samples:
-                yield guest.name, Comparison(samples, [r for r in records if r.end >= samples[0].time], self.blind)
+                yield guest.name, Comparison(samples, [r for r in records if r.end >= samples[0].time], self.blind,
+                                             [seconds_of(at) for at, name in shutdowns if name in guest.names])
 
     def check(self):
         """Call it on a healed site. Returns the records that were compared, by cause."""
