@@ -139,8 +139,9 @@ class LateNode(test_previous_release.Upgrade):
         c = self.c
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
         c.apply(1, "{kind: volume, name: solo, size: 4MiB, replicas: 1, nodes: [n3]}")
-        c.apply(1, "{kind: vm, name: till, memory: 64MiB, run: false, disks: [{name: root, size: 4MiB, replicas: 3}]}")
-        c.wait_for(lambda: c.command(1, "snapshot", "create", VM, timeout=120), 120, "it has a snapshot")
+        c.apply(1, "{kind: vm, name: till, memory: 64MiB, run: false,"
+                   " disks: [{name: root, size: 4MiB, replicas: 2, nodes: [n1, n3]}]}")
+        c.wait_for(lambda: c.command(1, "snapshot", "create", VM, "one", timeout=120), 120, "it has a snapshot")
         copy, = pathlib.Path(c.node(3).dir).glob("volumes/snapshots/*.*")
         for i in (1, 2):
             self.upgrade(i)
@@ -149,7 +150,7 @@ class LateNode(test_previous_release.Upgrade):
         c.holds_for(lambda: c.status(1, stale=True)["level"] == 19, 6, "the level waits for the last replica")
         c.command(1, "volume", "rm", "solo", "--yes")
         c.wait_for(lambda: c.status(1)["level"] > 19, 60, "the feature level rises")
-        c.wait_for(lambda: c.command(1, "snapshot", "create", VM, timeout=120), 120, "its copy is replaced")
+        c.wait_for(lambda: c.command(1, "snapshot", "create", VM, "two", timeout=120), 120, "its copy is replaced")
         first_release.install(c.node(3), harness.BUILD)
         c.start(3)
         c.wait_for(lambda: not copy.exists(), 60, "it erases the obsolete copy")
