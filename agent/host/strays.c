@@ -187,6 +187,8 @@ void strays_forget(const char *root)
 	while (dir && (entry = readdir(dir))) {
 		size_t n = strlen(entry->d_name);
 
+		if (n > 4 && strcmp(entry->d_name + n - 4, ".new") == 0) /* a crash has interrupted its rewrite */
+			(void)unlinkat(dirfd(dir), entry->d_name, 0);
 		if (n <= 4 || n - 4 >= sizeof vm || strcmp(entry->d_name + n - 4, ".xml") != 0)
 			continue;
 		(void)snprintf(vm, sizeof vm, "%.*s", (int)(n - 4), entry->d_name);

@@ -254,10 +254,11 @@ static void notes_of_guests_that_are_gone_are_removed(void **state)
 	note(root, "other", "pid", getpid()); /* the number is another program's now */
 	note(root, "other", "xml", 0);
 	note(root, "torn", "xml", 0);
+	note(root, "unfinished", "xml.new", 0);
 	strays_forget(root);
 	assert_true(is_noted(root, "lives", "pid") && is_noted(root, "lives", "xml"));
 	assert_false(is_noted(root, "other", "pid") || is_noted(root, "other", "xml"));
-	assert_false(is_noted(root, "torn", "xml"));
+	assert_false(is_noted(root, "torn", "xml") || is_noted(root, "unfinished", "xml.new"));
 	(void)snprintf(path, sizeof path, "%s/run/qemu/lives.pid", root);
 	(void)unlink(path);
 	strays_forget(root);
