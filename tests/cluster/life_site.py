@@ -161,7 +161,7 @@ class Site:
         """Imports what has not returned by itself, and removes what cannot be imported."""
         for node in self.c.nodes:
             own = {path for path in self.inherited if path.is_relative_to(node.dir)}
-            if own & self.unused(node):
+            if own and own & self.unused(node):
                 done = self.c.command(1, "pool", "import", POOL, "--node", node.name, "--yes", check=False)
                 self.log(f"import on {node.name}: {done.stdout} {done.stderr}")
                 for path in () if done.stdout.startswith("volume ") else own & self.unused(node):
