@@ -21,7 +21,7 @@ LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "
            "os-host-image", "patching-patch_debian.Debian", "readme", "systemd+long", "systemd-trixie", "unit-tsan"}
 # The soak tests' own defaults apply only to --long.
 SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN_MINUTES": "5",
-               "KEDGE_TEST_MOVES": "60"}
+               "KEDGE_SITE_MINUTES": "5", "KEDGE_TEST_MOVES": "60"}
 
 
 def python(name, script, *argv, **options):
