@@ -18,7 +18,7 @@ static const char *const reports[][2] = {
 	{"status", "status"},          {"events", "events"},          {"jobs", "job.list"},
 	{"images", "image.list"},      {"certificates", "cert.list"}, {"failovers", "failover.list"},
 	{"load", "metrics.top"},       {"backups", "backup.list"},    {"encryption", "encryption.status"},
-	{"versions", "site.versions"}, {"pools", "pool.list"},
+	{"versions", "site.versions"}, {"pools", "pool.list"},        {"incidents", "incident.list"},
 };
 static const char *const logs[] = {"kedge", "kernel"};
 
