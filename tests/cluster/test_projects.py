@@ -273,6 +273,8 @@ class Isolation(Case):
                     self.assert_discreet(params, (error, result))
                     if name == "backup.points":
                         self.assertEqual((result["points"], result["repositories"]), ([], []))
+                    elif name == "vm.files":  # which also serves containers that do not exist yet
+                        self.assertEqual((error, result), self.call(self.intruder, name, {**params, "name": "absent"}))
                     elif name != "upload.end":  # test_names_stay_unique
                         self.assertIn(error and error["symbol"], ("denied", "not-found", "exists"), (name, params))
         self.assertEqual(self.victims_state(), before)

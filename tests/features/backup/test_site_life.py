@@ -5,6 +5,7 @@ must have that site's definitions, and data that its disks had. KEDGE_TEST_SEED 
 import itertools
 import os
 import random
+import re
 
 import harness
 import pools
@@ -129,7 +130,14 @@ class Changes:
                   text=text_of(vm(CONTAINER, memory="192MiB", run=False, container=container, disks=[])))
         back_up(self.active, CONTAINER)
 
+    def delete_set_aside(self):
+        """The standby of a predecessor stays until then, and still uses the network."""
+        for name in vms(self.active):
+            if re.fullmatch(r".*-[0-9a-f]{8}", name):
+                self.active.delete(name)
+
     def change_network(self, _):
+        self.delete_set_aside()
         old, self.network = self.network, self.fresh("net")
         apply(self.active, {"kind": "network", "name": self.network, "managed": True, "encrypt": False,
                             "subnet": f"10.9.{self.network[3:]}.0/24", "project": self.project})
@@ -140,6 +148,7 @@ class Changes:
             run(self.active, "network", "rm", old)
 
     def change_project(self, _):
+        self.delete_set_aside()
         self.project = self.fresh("team")
         moved = [("network", self.network), ("load-balancer", "front"), *(("vm", name) for name in self.members)]
         apply(self.active, {"kind": "project", "name": self.project, "networks": ["lan"]},
