@@ -217,6 +217,8 @@ class Isolation(Case):
         by_type = {"string": "n1", "integer": 1, "boolean": True, "array": [], "object": {}, "binary": b"x"}
         known = {"vm": victim["vm"], "volume": victim["volume"], "target": "builtin", "as": "stolen",
                  "repository": point["repository"], "point": point["id"], "digest": DIGEST}
+        if method["name"] == "availability.report":
+            known["target"] = "99.9"
         base = {name: by_type[p["type"]] for name, p in names.items() if p["required"]}
         base.update({name: value for name, value in known.items() if name in names})
         base = {name: value for name, value in base.items() if name not in ("session", "num")}
@@ -328,7 +330,10 @@ class Isolation(Case):
                 response = (self.http if body else http).request(verb, path.replace("{name}", name), body)
                 self.assert_discreet(name, response.body)
                 self.assertLess(response.status, 500, (verb, path, response.body))
-                self.assertFalse(response.status < 400 and ("{" in path or body), (verb, path, response.body))
+                if path == "/v1/vms/{name}/files":
+                    self.assertEqual(response.body, http.request(verb, path.replace("{name}", "absent")).body)
+                else:
+                    self.assertFalse(response.status < 400 and ("{" in path or body), (verb, path, response.body))
                 if path.startswith(("/v1/encryption", "/v1/role-grants", "/v1/identity-", "/v1/key-providers")):
                     self.assertGreaterEqual(response.status, 400, (verb, path, response.body))
                 count += 1
