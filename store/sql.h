@@ -16,7 +16,7 @@ struct sql {
 	struct {
 		const char *text; /* a string literal: compared by address */
 		sqlite3_stmt *stmt;
-	} *cache;
+	} * cache;
 };
 
 /* Bind per letter of @types: 'u' uint64_t, 's' const char *, 'b' const struct message_bin *. Then call sql_row() until
