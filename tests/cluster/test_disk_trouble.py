@@ -218,7 +218,8 @@ class Upgrade(DiskCase):
         self.assertEqual(self.c.snapshot("steady", owner)[0], snapshot, "the guest was started again")
         self.assertEqual([self.c._pid(n.number, "kedge-vol") for n in self.c.nodes], engines)
         self.assertEqual(after["epoch"], before["epoch"], "a replica was removed")
-        self.assertEqual(after["replicas"], before["replicas"])
+        # The progress of the first resync can still be reported just after its end.
+        self.assertEqual(after["replicas"], [{**r, "has_bytes": None} for r in before["replicas"]])
         if longest < self.lease_s:
             self.assertEqual(self.pauses("steady", began), [])
         self.check("steady", owner)
