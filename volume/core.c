@@ -206,6 +206,7 @@ static bool may_lead(const struct volume_core *c)
 
 static void lead_begin(struct volume_core *c)
 {
+	c->lead_size = volume_core_size(c);
 	c->start = START_DONE;
 	c->nacked = false;
 	c->next_session = 0;
@@ -257,6 +258,7 @@ static void start_step(struct volume_core *c)
 		lead_begin(c);
 	if (c->start == START_REBALLOT && (c->state_written >= c->state_wait || PLANTED(early_reballot))) { /* V1, V5 */
 		c->lead = c->state.promised;
+		c->lead_size = volume_core_size(c);
 		c->start = START_DONE;
 		c->nacked = false;
 		guest_reballot(c);

@@ -369,8 +369,10 @@ struct volume_core_status {
 
 void volume_core_status(const struct volume_core *c, struct volume_core_status *ret);
 
-/* Bytes that a guest may use: the row's, as far as there is room. */
+/* Bytes in use: the row's, as far as there is room. */
 uint64_t volume_core_size(const struct volume_core *c);
+/* The size to report to clients. A primary reports a new size only once its epoch is durable (V1). */
+uint64_t volume_core_client_size(const struct volume_core *c);
 
 /* V13, V66: a write waits for space, here or at a peer. */
 bool volume_core_waits_for_room(const struct volume_core *c);

@@ -14,6 +14,11 @@ uint64_t volume_core_size(const struct volume_core *c)
 	return c->row.size && c->row.size < c->config.size ? c->row.size : c->config.size;
 }
 
+uint64_t volume_core_client_size(const struct volume_core *c)
+{
+	return c->start == START_REBALLOT ? c->lead_size : volume_core_size(c);
+}
+
 uint64_t core_blocks(const struct volume_core *c)
 {
 	return volume_blocks(volume_core_size(c));

@@ -249,6 +249,8 @@ struct volume_core {
 	/* as the primary */
 	enum start start;
 	struct volume_ballot lead;
+	/* The size of the volume in that ballot. */
+	uint64_t lead_size;
 	bool resumed;  /* planted: no settling */
 	bool nacked;   /* V4: somebody obeys a higher ballot */
 	uint32_t seen; /* newest epoch heard of */

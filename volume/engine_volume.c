@@ -63,7 +63,7 @@ void vol_path(const struct vol *v, char ret[PATH_BYTES_MAX + 64])
 
 uint64_t vol_size(const struct vol *v)
 {
-	return v->core ? volume_core_size(v->core) : v->row.size;
+	return v->core ? volume_core_client_size(v->core) : v->row.size;
 }
 
 const struct volume_member *vol_member(const struct vol *v)

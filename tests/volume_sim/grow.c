@@ -24,7 +24,7 @@ static void tell_guest(struct vsim *s, unsigned node)
 {
 	struct vs_guest *g = &s->guest;
 
-	if (g->node == node && g->client && volume_core_size(s->nodes[node].core) > g->size && vs_chance(s, 300))
+	if (g->node == node && g->client && volume_core_client_size(s->nodes[node].core) > g->size && vs_chance(s, 300))
 		vs_guest_reconnect(s);
 }
 

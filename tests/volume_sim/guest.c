@@ -53,11 +53,11 @@ static void connect(struct vsim *s)
 		return;
 	g->client = ++g->next_number;
 	g->lead = st.lead.epoch;
-	if (volume_core_size(s->nodes[g->node].core) < g->size) {
+	if (volume_core_client_size(s->nodes[g->node].core) < g->size) {
 		vs_violate(s, "R", "the disk has shrunk from %llu bytes", (unsigned long long)g->size);
 		return;
 	}
-	g->size = volume_core_size(s->nodes[g->node].core);
+	g->size = volume_core_client_size(s->nodes[g->node].core);
 	for (unsigned i = 0; i < GUEST_OPS; i++)
 		if (g->ops[i].used && g->client)
 			submit(s, i);
