@@ -190,9 +190,24 @@ static int blank_if_lost(struct open_job *o)
 	return volume_replica_drop_sums(o->replica, &o->e) < 0 ? -EIO : volume_replica_blank(o->replica, &o->e);
 }
 
-static int write_notes(struct open_job *o)
+static void note_epoch(const struct open_job *o)
 {
 	notes_put_epoch(o->v->g->dir, o->v->id, volume_replica_state(o->replica)->promised.epoch);
+}
+
+/* V58: only the first attempt sees a power loss. A later one must not take the outdated note for a restore. */
+static int open_and_note(struct open_job *o)
+{
+	int rc = open_or_make(o);
+
+	if (rc == 0 && o->v->g->agent_store && volume_replica_losses(o->replica) != VOLUME_LOSS_NEWER)
+		note_epoch(o);
+	return rc;
+}
+
+static int write_notes(struct open_job *o)
+{
+	note_epoch(o);
 	return place_settle(o->v, &o->e);
 }
 
@@ -204,7 +219,7 @@ static void open_run(struct job *j)
 	if (!v->place.pool->name[0])
 		loss_look(v->g);
 	closed_look(v->g);
-	o->rc = open_or_make(o);
+	o->rc = open_and_note(o);
 	if (o->rc == 0)
 		o->rc = key_verify_replica(&o->encryption, o->replica, &o->e);
 	if (o->rc == 0 && volume_replica_super(o->replica)->size > o->size_max) {

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """V57: all system disks are restored from images, while the replicas in pools keep their later data."""
 import os
+import pathlib
 
 import disks
 import harness
@@ -114,6 +115,34 @@ class AllNodes(Case):
         self.write_without(3)
         with self.writer.lock:
             self.restore(3)
+        self.check_both()
+
+
+class OneNode(Case):
+    """Its data directory lacks the last changes, as after a power loss."""
+
+    slow = True
+
+    def test_a_replica_that_opens_at_the_second_attempt_is_not_kept(self):
+        c = self.c
+        with self.writer.lock:
+            self.save_while_running()
+            self.command("set", "size=8MiB")
+            c.wait_for(lambda: disks.volume(c, 1, VOLUME)["size"] == 8 * MIB, DEADLINE, "it has grown")
+            self.raise_epoch()
+        self.write_without(3)
+        with self.writer.lock:
+            self.pools[3].unmount()
+            self.copy_image(3, ".saved", ".img")
+            self.forget_guard(3)
+            self.pools[3].mount()
+            for i in (1, 2):  # they would update the state of n3 before its first attempt
+                self.end(i, "kedged")
+            c.start(3)
+            log = pathlib.Path(c.node(3).log)
+            c.wait_for(lambda: "larger than the volume" in log.read_text(), DEADLINE, "the first attempt fails")
+            for i in (1, 2):
+                c.start(i)
         self.check_both()
 
 
