@@ -199,7 +199,7 @@ static bool deliver(struct link *l)
 	size_t used = 0, need;
 	struct wire_frame w;
 
-	while (!l->ended) {
+	while (!l->ended && used < l->plain.len) {
 		long n = wire_decode(l->plain.data + used, l->plain.len - used, &w, &need);
 
 		if (n == -EAGAIN)
