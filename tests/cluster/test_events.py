@@ -60,7 +60,8 @@ class Selection(test_project_names.Case):
         self.assertEqual(texts(c, "secret/web"), ["defined"])
         c.command(1, "vm", "reconnect", "web")
         self.delete("vm", "web")
-        self.assertEqual(events(c, "vm/web"), events(c, "vm", "web"))
+        earlier = events(c, "vm/web")  # the alert may end between the two calls
+        self.assertEqual(earlier, events(c, "vm", "web")[:len(earlier)])
         self.assertLessEqual({"defined", "isolated", "deleted"}, set(texts(c, "vm/web")))
         self.assertEqual({e["uid"] for e in events(c, "vm/web")}, {first})
 
