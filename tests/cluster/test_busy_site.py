@@ -15,6 +15,7 @@ import harness
 
 sys.path.append(harness.ROOT + "/tests/reference")
 from reference_site import DEADLINE, GIB, MIB, SiteWithoutGuests  # noqa: E402
+import engines  # noqa: E402
 import model_disks  # noqa: E402
 import workloads  # noqa: E402
 
@@ -207,9 +208,15 @@ class BusySystemDisks(unittest.TestCase):
 
     def stall(self, i):
         """Changes make the agents write. They may wait for the disk."""
+        def fill():
+            try:
+                c.fill(i, "v%d" % i, 16)
+            except engines.Disconnected:  # L23: unlike a VM, an export stops while its node cannot apply the log
+                c.fill(i, "v%d" % i, 16)
+
         c, asked = self.c, i % 3 + 1
         with c.ssd[i].hung():
-            write = workloads.in_background(c.fill, i, "v%d" % i, 16)
+            write = workloads.in_background(fill)
             changes = workloads.in_background(lambda: [c.token(asked) for _ in range(50)])
             waiting = concurrent.futures.wait([write], STALL_S).not_done
         self.finish(write, changes)
