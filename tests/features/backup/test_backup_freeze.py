@@ -37,8 +37,8 @@ class Freeze(test_backups.Backups):
         c.command(1, "image", "add", "ext4", c.root + "/ext4")
         disk = "networks: []\ndisks: [{name: root, size: 8MiB, image: ext4}]\n"
         # SeaBIOS loses the ACPI timer in a suspend. The TSC stands in for kvm-clock, which an emulated guest lacks.
-        cmdline = harness.CMDLINE + " tsc=reliable"
-        cls.text = c.with_agent(c.vm_yaml("db", cmdline=cmdline, extra=disk, guest=harness.DEMO_GUEST), harness.DEMO_GUEST)
+        text = c.vm_yaml("db", cmdline=harness.CMDLINE + " tsc=reliable", extra=disk, guest=harness.DEMO_GUEST)
+        cls.text = c.with_agent(text, harness.DEMO_GUEST)
         init = test_backups.guest_init(("\twrite_log &\n", ""), ("qemu-ga -m", "qemu-ga -F/hook -m"))
         test_backups.append_files(c.root + "/agent.img", init=init, hook=HOOK)
         c.apply(1, cls.text)
