@@ -5,7 +5,9 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
 #include <linux/landlock.h>
+#include <linux/seccomp.h>
 #include <poll.h>
 #include <seccomp.h>
 #include <signal.h>
@@ -14,6 +16,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -66,30 +69,14 @@ static bool limit_files(const struct tool *t)
 	return ok && syscall(SYS_landlock_restrict_self, ruleset, 0) == 0;
 }
 
-/* No new sockets, no signals to other processes, and no changes to a file by its path. Before Linux 6.2, Landlock does
- * not control O_TRUNC. */
-static bool limit_calls(void)
+/* The parent compiles the filter, because it has threads: its child must not allocate memory. */
+static bool limit_calls(int fd)
 {
-	char names[] = "access arch_prctl brk clock_gettime clock_nanosleep clone clone3 close dup dup2 dup3 "
-		       "epoll_create1 epoll_ctl epoll_pwait epoll_wait eventfd2 execve exit exit_group faccessat "
-		       "faccessat2 fallocate fcntl fdatasync fstat fstatfs fsync ftruncate futex getcwd getdents64 "
-		       "getegid geteuid getgid getpeername getpid getrandom getsockname getsockopt gettid gettimeofday "
-		       "getuid lseek madvise mmap mprotect mremap munmap nanosleep newfstatat pipe2 poll ppoll prctl "
-		       "pread64 preadv pwrite64 pwritev read readlink readlinkat readv recvmsg restart_syscall rseq "
-		       "rt_sigaction rt_sigprocmask rt_sigreturn sched_getaffinity sched_yield sendmsg "
-		       "set_robust_list set_tid_address setsockopt shutdown sigaltstack signalfd4 statx sysinfo uname "
-		       "write writev";
-	const struct scmp_arg_cmp keeps_content = {2, SCMP_CMP_MASKED_EQ, O_TRUNC, 0};
-	const struct scmp_arg_cmp own_pid = {0, SCMP_CMP_EQ, (scmp_datum_t)getpid(), 0}, pid_0 = {0, SCMP_CMP_EQ, 0, 0};
-	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
-	bool ok = filter != NULL;
+	struct sock_filter code[BPF_MAXINSNS];
+	ssize_t n = recv(fd, code, sizeof code, MSG_WAITALL);
+	const struct sock_fprog filter = {(unsigned short)((size_t)n / sizeof *code), code};
 
-	for (char *rest = names; ok && rest;)
-		ok = seccomp_rule_add(filter, SCMP_ACT_ALLOW, seccomp_syscall_resolve_name(strsep(&rest, " ")), 0) == 0;
-	return ok && seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(openat), 1, &keeps_content) == 0 &&
-	       seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(tgkill), 1, &own_pid) == 0 &&
-	       seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(prlimit64), 1, &pid_0) == 0 &&
-	       seccomp_load(filter) == 0;
+	return n > 0 && prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) == 0;
 }
 
 static _Noreturn void become(const struct tool *t, int out, pid_t parent)
@@ -102,7 +89,7 @@ static _Noreturn void become(const struct tool *t, int out, pid_t parent)
 	(void)setsid(); /* the parent handles Ctrl-C */
 	if (getppid() != parent || null < 0 || dup2(null, 0) < 0 || dup2(out, 1) < 0 || dup2(out, 2) < 0 ||
 	    close_range(3, ~0U, CLOSE_RANGE_CLOEXEC) < 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0 ||
-	    !limit_files(t) || !limit_calls())
+	    !limit_files(t) || !limit_calls(out))
 		_exit(EXIT_UNCONFINED);
 	(void)setrlimit(RLIMIT_DATA, &data);
 	(void)setrlimit(RLIMIT_CORE, &core);
@@ -111,6 +98,34 @@ static _Noreturn void become(const struct tool *t, int out, pid_t parent)
 }
 
 /* ---- in the parent ---- */
+
+/* No new sockets, no signals to other processes, and no changes to a file by its path. Before Linux 6.2, Landlock does
+ * not control O_TRUNC. */
+static bool write_filter(int fd, pid_t pid)
+{
+	char names[] = "access arch_prctl brk clock_gettime clock_nanosleep clone clone3 close dup dup2 dup3 "
+		       "epoll_create1 epoll_ctl epoll_pwait epoll_wait eventfd2 execve exit exit_group faccessat "
+		       "faccessat2 fallocate fcntl fdatasync fstat fstatfs fsync ftruncate futex getcwd getdents64 "
+		       "getegid geteuid getgid getpeername getpid getrandom getsockname getsockopt gettid gettimeofday "
+		       "getuid lseek madvise mmap mprotect mremap munmap nanosleep newfstatat pipe2 poll ppoll prctl "
+		       "pread64 preadv pwrite64 pwritev read readlink readlinkat readv recvmsg restart_syscall rseq "
+		       "rt_sigaction rt_sigprocmask rt_sigreturn sched_getaffinity sched_yield sendmsg "
+		       "set_robust_list set_tid_address setsockopt shutdown sigaltstack signalfd4 statx sysinfo uname "
+		       "write writev";
+	const struct scmp_arg_cmp keeps_content = {2, SCMP_CMP_MASKED_EQ, O_TRUNC, 0};
+	const struct scmp_arg_cmp own_pid = {0, SCMP_CMP_EQ, (scmp_datum_t)pid, 0}, pid_0 = {0, SCMP_CMP_EQ, 0, 0};
+	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
+	bool ok = filter != NULL;
+
+	for (char *rest = names; ok && rest;)
+		ok = seccomp_rule_add(filter, SCMP_ACT_ALLOW, seccomp_syscall_resolve_name(strsep(&rest, " ")), 0) == 0;
+	ok = ok && seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(openat), 1, &keeps_content) == 0 &&
+	     seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(tgkill), 1, &own_pid) == 0 &&
+	     seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(prlimit64), 1, &pid_0) == 0 &&
+	     seccomp_export_bpf(filter, fd) == 0;
+	seccomp_release(filter);
+	return ok;
+}
 
 /* -p prints "    (12.34/100%)" repeatedly. */
 static int follow(const struct tool *t, int out, struct buf *text, struct err *e)
@@ -167,11 +182,13 @@ int tool_run(const struct tool *t, struct buf *ret_text, struct err *e)
 	struct buf text = {0};
 	int ends[2], rc, status = 0;
 
-	if (pipe2(ends, O_CLOEXEC) < 0)
-		return err_set(e, PROTO_E_INVALID, "create a pipe: %s", strerror(errno));
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) < 0)
+		return err_set(e, PROTO_E_INVALID, "create a socket pair: %s", strerror(errno));
 	pid = fork();
 	if (pid == 0)
 		become(t, ends[1], parent);
+	if (pid > 0 && (!write_filter(ends[0], pid) || shutdown(ends[0], SHUT_WR) < 0))
+		(void)kill(pid, SIGKILL);
 	(void)close(ends[1]);
 	rc = pid < 0 ? err_set(e, PROTO_E_INVALID, "start %s: %s", t->argv[0], strerror(errno))
 		     : follow(t, ends[0], &text, e);
