@@ -131,7 +131,8 @@ def installations():
                       needs=("build", "guest", "release-" + commit[:7]))
               for commit in first_release.DIRECT if commit != first_release.COMMIT),  # which had no package
             on_host("imported-debian", "tests/cluster/imported_debian.py", needs=("build", "guest", "debian-image")),
-            on_host("bench-service", "bench/service.py", "--rounds", "1", needs=("build", "guest", "debian-image")),
+            on_host("bench-service", "bench/service.py", "--rounds", "1", needs=("build", "guest", "debian-image"),
+                    kind="check"),
             on_host("backup-upgraded-debian", "tests/features/backup/upgraded_debian.py"),
             python("metrics-dashboard", "tests/dashboard.py", needs=("servers",), slow=True),
             on_host("package", "tests/package.py"),
