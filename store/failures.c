@@ -2,6 +2,7 @@
  * The records of failed VMs and failing nodes: their commands and their query. */
 #include "store/failures.h"
 
+#include "proto/peer.h"
 #include "store/internal.h"
 
 #define F(kind, field) MESSAGE_FIELD(struct command_vm_failed, kind, field)
@@ -44,6 +45,13 @@ void store_apply_vm_failed(struct store *s, const struct command_vm_failed *c, s
 			  vm.failures.repeatedly);
 }
 
+/* L67: a corrected secret or a database that has returned ends such failures on any node. */
+static void forget_workload_failures(struct store *s, const char *vm)
+{
+	sql_write(&s->q, "DELETE FROM failures WHERE vm=? AND 1 IN (instr(cause, ?), instr(cause, ?), instr(cause, ?))",
+		  "ssss", vm, REASON_PROGRAM, REASON_POWERED_OFF, REASON_UNHEALTHY);
+}
+
 void store_apply_vm_runs(struct store *s, const struct command_vm_runs *c, struct store_result *r KEDGE_UNUSED)
 {
 	struct store_node owner;
@@ -53,6 +61,7 @@ void store_apply_vm_runs(struct store *s, const struct command_vm_runs *c, struc
 	if (!find_placed(s, c->vm, &vm) || vm.gen != c->gen || !store_node(s, vm.owner, &owner))
 		return;
 	has_failed_here = vm.failures.repeatedly & bit_of(vm.owner);
+	forget_workload_failures(s, c->vm);
 	if (!has_failed_here) /* L67 */
 		sql_write(&s->q,
 			  "INSERT OR IGNORE INTO failing_nodes SELECT node, gen_max, ?, 'vm ' || vm || ': ' || cause"

@@ -227,7 +227,7 @@ static void examined(struct guests *g, struct guest *guest, const struct hypervi
 		report(g, guest, ev);
 	if (ev->health == HEALTH_PASSED)
 		text_fit(h->address, sizeof h->address, ev->text);
-	(void)snprintf(reason, sizeof reason, "%s%s", has_crashed ? "" : "health check failed: ", ev->text);
+	(void)snprintf(reason, sizeof reason, "%s%s", has_crashed ? "" : REASON_UNHEALTHY, ev->text);
 	is_dead = health_probe_finished(&h->state, &h->check, ev->health);
 	/* An update stops services, and a restart would interrupt dpkg. The guest still counts as unhealthy. */
 	if (h->state.failures > 0 && store_is_being_patched(g->health.store, guest->vm))

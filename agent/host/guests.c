@@ -86,7 +86,7 @@ static void gone_cb(uv_poll_t *poll, int status, int events)
 	guest_release(guest, false);
 	guest_files_forget(guest->all->dir, guest->all->guest_dir, guest->vm);
 	if (guest->observer.has_powered_off)
-		text_fit(reason, sizeof reason, "QEMU exited after the guest powered off");
+		text_fit(reason, sizeof reason, REASON_POWERED_OFF);
 	guest_container_explain_exit(guest, reason);
 	if (guest_container_is_finished(guest, reason))
 		node_vm_powered_off(guest->all->node, guest->vm);
