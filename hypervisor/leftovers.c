@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds the private directories and console sockets that belong to no domain. */
+ * Finds the private directories, console sockets and network interfaces that belong to no domain. */
 #include "hypervisor/leftovers.h"
+
+#include "net/lan/lan.h"
+#include "net/lan/links.h"
 
 #include <dirent.h>
 #include <ftw.h>
@@ -66,6 +69,22 @@ static void sweep(const struct hypervisor *h, const char *directory, is_left_cb 
 	(void)closedir(dir);
 }
 
+/* One that is up may belong to a running guest that libvirt has lost. */
+static void sweep_interfaces(const struct hypervisor *h)
+{
+	struct if_nameindex *all = if_nameindex();
+	char vm[NAME_BYTES_MAX];
+	unsigned flags;
+
+	if (!all)
+		return;
+	for (const struct if_nameindex *i = all; i->if_name; i++)
+		if (links_flags(i->if_name, &flags) && !(flags & IFF_UP) &&
+		    lan_device_owner(h->config.root, i->if_name, vm) && is_gone(virDomainLookupByName(h->conn, vm)))
+			lan_device_remove(i->if_name);
+	if_freenameindex(all);
+}
+
 void leftovers_remove(const struct hypervisor *h)
 {
 	static const struct {
@@ -84,4 +103,5 @@ void leftovers_remove(const struct hypervisor *h)
 		sweep(h, h->is_embedded ? path : places[i].system, is_left_directory);
 	}
 	sweep(h, h->config.console_dir, is_left_socket);
+	sweep_interfaces(h);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Removes the files of guests whose exit libvirt did not see, as after a power loss. */
+ * Removes what remains of guests that libvirt does not know, as after a power loss or an interrupted start. */
 #ifndef KEDGE_HYPERVISOR_LEFTOVERS_H
 #define KEDGE_HYPERVISOR_LEFTOVERS_H
 

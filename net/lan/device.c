@@ -14,6 +14,8 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#define ALIAS_PREFIX "kedge "
+
 /* ---- a guest's ---- */
 
 void lan_device(const char *root, const char *vm, size_t i, char ret[IFNAMSIZ])
@@ -65,7 +67,7 @@ int lan_device_make(const char *device, const struct lan_place *place, const cha
 	char alias[NAME_BYTES_MAX + 8];
 	int rc;
 
-	(void)snprintf(alias, sizeof alias, "kedge %s", vm);
+	(void)snprintf(alias, sizeof alias, ALIAS_PREFIX "%s", vm);
 	lan_device_remove(device);
 	rc = place->is_bridge ? bridge_tap(device, place->card, place->vlan, mac, alias, place->is_multiqueue, e)
 			      : links_add(device, "macvtap", place->card, mac, alias, e);
@@ -78,6 +80,16 @@ int lan_device_make(const char *device, const struct lan_place *place, const cha
 	if (rc < 0)
 		lan_device_remove(device);
 	return rc;
+}
+
+bool lan_device_owner(const char *root, const char *device, char ret[NAME_BYTES_MAX])
+{
+	char alias[sizeof ALIAS_PREFIX - 1 + NAME_BYTES_MAX] = "", first[IFNAMSIZ];
+
+	links_alias(device, alias, sizeof alias);
+	memcpy(ret, alias + strlen(ALIAS_PREFIX), NAME_BYTES_MAX);
+	lan_device(root, ret, 0, first);
+	return ret[0] && strncmp(device, first, strlen(first) - 1) == 0; /* in any slot */
 }
 
 int lan_device_guard(const char *device, const char *mac, const struct lan_limits *limits, struct err *e)

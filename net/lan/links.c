@@ -212,15 +212,22 @@ void links_address(const char *name, char ret[18])
 	rtnl_link_put(link);
 }
 
-/* By the text that is for people. */
-bool links_is_ours(const char *name)
+void links_alias(const char *name, char *ret, size_t size)
 {
 	struct rtnl_link *link = find_link(name);
 	const char *alias = link ? rtnl_link_get_ifalias(link) : NULL;
-	bool ret = alias && strncmp(alias, "kedge", 5) == 0;
 
+	(void)snprintf(ret, size, "%s", alias ? alias : "");
 	rtnl_link_put(link);
-	return ret;
+}
+
+/* By the text that is for people. */
+bool links_is_ours(const char *name)
+{
+	char alias[sizeof "kedge"];
+
+	links_alias(name, alias, sizeof alias);
+	return strcmp(alias, "kedge") == 0;
 }
 
 bool links_master(const char *name, char ret[IFNAMSIZ])

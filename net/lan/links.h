@@ -26,6 +26,8 @@ void links_type(const char *name, char ret[16]);
 bool links_flags(const char *name, unsigned *ret);
 /* [any] Its hardware address; "": there is none. */
 void links_address(const char *name, char ret[18]);
+/* [any] As much of its alias as fits; "": it has none. */
+void links_alias(const char *name, char *ret, size_t size);
 /* [any] Was it made by Kedge? */
 bool links_is_ours(const char *name);
 /* [any] The bridge, or the like, that it is a port of; false: of none. */

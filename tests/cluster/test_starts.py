@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Every start ends, and a VM leaves a node that cannot run it (L64 to L68)."""
+import json
 import os
 import pathlib
 import signal
+import subprocess
 import time
 
 import disks
@@ -21,10 +23,10 @@ class Case(harness.ClusterCase):
         self.c.wait_for(lambda: all(n["available"] for n in self.c.kedge(1, "capacity")["nodes"]), DEADLINE,
                         "all nodes can run VMs")
 
-    def define(self, vm, nodes):
+    def define(self, vm, nodes, extra=""):
         """It is stopped, and will start on the first of @nodes."""
         disk = f"disks: [{{name: root, size: 4MiB, replicas: {len(nodes.split())}, nodes: [{nodes}]}}]\n"
-        self.c.apply(1, self.c.vm_yaml(vm, run=False, memory="32MiB", extra=disk), True, "--wait")
+        self.c.apply(1, self.c.vm_yaml(vm, run=False, memory="32MiB", extra=disk + extra), True, "--wait")
         self.c.command(1, "volume", "resync", vm + ".root")
         self.addCleanup(self.c.delete, vm)
 
@@ -40,6 +42,15 @@ class Case(harness.ClusterCase):
 
     def blamed(self):
         return [a["object"] for a in self.c.status(1)["alerts"] if a["code"] == "node-fails-vms"]
+
+    def start_in_hung_libvirt(self, vm):
+        """Returns the pipe for which libvirt waits."""
+        c, pipe = self.c, self.libvirt_log(vm, 1)
+        os.mkfifo(pipe)
+        c.command(1, "vm", "start", vm)
+        c.wait_for(lambda: any(path.read_text() in ("wait_for_partner", "fifo_open", "pipe_wait") for path
+                               in pathlib.Path(f"/proc/{c.agent(1)}/task").glob("*/wchan")), DEADLINE, "libvirt hangs")
+        return pipe
 
     def start_hung(self, vm):
         """Returns the QEMU, which was stopped before libvirt could talk to it."""
@@ -110,11 +121,7 @@ class HungStarts(Case):
     def test_kill_does_not_need_libvirt(self):
         c = self.c
         self.define("stuck", "n1")
-        pipe = self.libvirt_log("stuck", 1)
-        os.mkfifo(pipe)
-        c.command(1, "vm", "start", "stuck")
-        c.wait_for(lambda: any(path.read_text() in ("wait_for_partner", "fifo_open", "pipe_wait") for path
-                               in pathlib.Path(f"/proc/{c.agent(1)}/task").glob("*/wchan")), DEADLINE, "libvirt hangs")
+        pipe = self.start_in_hung_libvirt("stuck")
         c.command(1, "vm", "kill", "stuck", "--wait")
         self.assertEqual(c.vm(1, "stuck")["state"], "stopped")
         self.addCleanup(os.close, os.open(pipe, os.O_RDWR))
@@ -135,6 +142,33 @@ class HungStarts(Case):
         c.delete("cut")
         c.wait_for(lambda: not [path for pattern in ("libvirt/**/*-cut", "console/*.sock", "run/*.prepared")
                                 for path in directory.glob(pattern)], DEADLINE, "its files are gone")
+
+
+class InterruptedStarts(Case):
+    namespaces = True
+
+    def interfaces(self, vm):
+        shown = subprocess.check_output(self.c.node(1).inside(["ip", "-j", "link"]))
+        return [link["ifindex"] for link in json.loads(shown) if link.get("ifalias") == "kedge " + vm]
+
+    def test_the_next_agent_removes_only_the_unused_interface(self):
+        c = self.c
+        self.define("stuck", "n1, n2", "networks: [lan]\n")
+        self.start_in_hung_libvirt("stuck")
+        self.assertEqual(len(self.interfaces("stuck")), 1)
+        c.kill(1)
+        self.assertEqual(self.wait_runs("stuck"), 2)
+        c.start(1)
+        c.wait_for(lambda: not self.interfaces("stuck"), DEADLINE, "its interface is gone")
+        c.wait_formed()
+        self.define("till", "n1", "networks: [lan]\n")
+        c.command(1, "vm", "start", "till", "--wait")
+        before = self.interfaces("till")
+        c.kill(1)
+        c.start(1)
+        c.wait_formed()
+        self.setUp()
+        self.assertEqual((self.interfaces("till"), len(before)), (before, 1))
 
 
 class Deadline(Case):
