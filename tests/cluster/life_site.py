@@ -165,8 +165,16 @@ class Site:
             if own and own & self.unused(node):
                 done = self.c.command(1, "pool", "import", POOL, "--node", node.name, "--yes", check=False)
                 self.log(f"import on {node.name}: {done.stdout} {done.stderr}")
+                self.discard_kept(node, set(re.findall(r"volume (\S+) gets .* is kept", done.stdout)))
                 for path in () if done.stdout.startswith("volume ") else own & self.unused(node):
                     shutil.rmtree(path)
+
+    def discard_kept(self, node, imported):
+        """V71 has no record of a replica that was about to be erased, so its import keeps it."""
+        if imported:
+            kept = {v["name"] for v in self.rows("volume") if any(replica["kept"] for replica in v["replicas"])}
+            assert kept <= imported, kept
+            self.c.command(1, "node", "discard-kept", node.name, "--accept-data-loss")
 
     def unused(self, node):
         pool = next(row for row in self.c.kedge(1, "pool", "show", POOL)["pools"] if row["node"] == node.name)
