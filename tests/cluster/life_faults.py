@@ -106,11 +106,9 @@ def agent_stalled(site, i, _qemu):
 
 @contextlib.contextmanager
 def engine_killed(site, i, _qemu):
-    """Not a third time in 10 minutes: the alert engine-unhealthy would then outlast the round."""
-    if sum(time.time() - crash < 610 for crash in site.crashes) < 2:
-        for engine in processes.below(site.c.node(i).dir, "kedge-vol"):
-            processes.send(engine.pid, signal.SIGKILL)
-        site.crashes.append(time.time())
+    for engine in processes.below(site.c.node(i).dir, "kedge-vol"):
+        processes.send(engine.pid, signal.SIGKILL)
+    site.crashes.append(time.time())
     yield
 
 

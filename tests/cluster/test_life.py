@@ -32,6 +32,7 @@ class Life:
         self.site, self.random = site, random.Random(harness.SEED)
         self.admins = [Admin(site, name, harness.SEED) for name in "abc"]
         self.tried, self.succeeded, self.faults = [], [], []
+        self.engine_kills = []  # (node, time)
         self.is_over = threading.Event()
 
     def work(self, admin, until):
@@ -56,6 +57,10 @@ class Life:
         with self.site.hardware:
             end = time.monotonic() + patience
             i, qemu = life_faults.await_start(self.site.c, lambda: time.monotonic() >= end) or anywhere
+            if fault is life_faults.engine_killed:
+                if sum(node == i and end - at < 630 for node, at in self.engine_kills) >= 2:
+                    return  # after a third crash in 10 minutes, the alert engine-unhealthy would outlast the round
+                self.engine_kills.append((i, end))
             with fault(self.site, i, qemu):
                 self.site.log(f"FAULT {fault.__name__} on n{i} for {seconds} s, QEMU {qemu}")
                 time.sleep(seconds)
