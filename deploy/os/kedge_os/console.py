@@ -29,11 +29,19 @@ def status() -> host.Record:
             "ssh_fingerprint": key[1] if key else None, "health": health()}
 
 
+def in_plain_words(line: str) -> str:
+    """As on a terminal. The piped output of kedge keeps the API's words."""
+    return (line.replace("Any one node may fail", "The cluster survives the failure of any one node")
+            .replace("No node may fail:", "To survive the failure of a node,")
+            .replace("No node may fail", "The cluster would not survive the failure of a node"))
+
+
 def render(state: host.Record) -> str:
     links = ", ".join(f"{name} {'up' if is_up else 'DOWN'}" for name, is_up in state["links"].items())
     lines = [f"Kedge {state['version']} on {state['node']}", "",
              f"Address  {state['address']} ({links})",
-             *(f"{'' if i else 'Health':9}{line}" for i, line in enumerate(state["health"][:HEALTH_LINES])),
+             *(f"{'' if i else 'Health':9}{in_plain_words(line)}"
+               for i, line in enumerate(state["health"][:HEALTH_LINES])),
              f"Log in   ssh root@{state['address']}, or here if root has a password",
              f"SSH key  {state['ssh_fingerprint']}",
              f"Web UI   {state['url']} (for the first login, run: kedge ui)"]

@@ -411,6 +411,13 @@ class HostImage(unittest.TestCase):
         self.assertIn("Health   WARNING \\\\e[2J\nLog in   ssh root@10.0.12.1", host.read(console.ISSUE))
         self.assertEqual(self.calls.count("agetty --reload"), 1)
 
+    def test_console_has_the_words_of_a_terminal(self):
+        for api, plain in re.findall(r'{"(.* may fail.*)", "(.*)"}', (ROOT / "cli/wording.c").read_text()):
+            self.replies["kedge status --check"] = api
+            console.publish()
+            self.assertIn(plain, host.read(console.ISSUE))
+        self.assertIn("survive", host.read(console.ISSUE))
+
     def test_accounts_of_the_package_have_fixed_ids(self):
         fixed, packaged = (set(re.findall(r"(?m)^[ug] (\S+)", (ROOT / name).read_text()))
                            for name in ("deploy/os/accounts.conf", "debian/kedge.sysusers"))
