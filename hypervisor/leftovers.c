@@ -3,7 +3,6 @@
 #include "hypervisor/leftovers.h"
 
 #include "net/lan/lan.h"
-#include "net/lan/links.h"
 
 #include <dirent.h>
 #include <ftw.h>
@@ -74,13 +73,11 @@ static void sweep_interfaces(const struct hypervisor *h)
 {
 	struct if_nameindex *all = if_nameindex();
 	char vm[NAME_BYTES_MAX];
-	unsigned flags;
 
 	if (!all)
 		return;
 	for (const struct if_nameindex *i = all; i->if_name; i++)
-		if (links_flags(i->if_name, &flags) && !(flags & IFF_UP) &&
-		    lan_device_owner(h->config.root, i->if_name, vm) && is_gone(virDomainLookupByName(h->conn, vm)))
+		if (lan_device_is_down(h->config.root, i->if_name, vm) && is_gone(virDomainLookupByName(h->conn, vm)))
 			lan_device_remove(i->if_name);
 	if_freenameindex(all);
 }

@@ -217,12 +217,6 @@ struct peer_vm_state {
 	char state[16]; /* starting | running | frozen | stopping | stopped */
 };
 
-/* The beginnings of reasons that are stored with a VM and decide something, so they must stay. */
-#define REASON_FAILOVER    "failover: "
-#define REASON_PROGRAM     "the program " /* of a container has ended */
-#define REASON_POWERED_OFF "QEMU exited after the guest powered off"
-#define REASON_UNHEALTHY   "health check failed: "
-
 /* What a running guest lacks of its definition. The text names more, but may be truncated. */
 enum peer_pending {
 	PENDING_REPORTED = 1 << 0, /* not by an earlier release, which has only the text */

@@ -14,4 +14,10 @@
 #include "proto/unpack.h"
 #include "proto/web.h"
 
+/* The beginnings of reasons that are stored with a VM and decide something, so they must stay. */
+#define REASON_FAILOVER    "failover: "
+#define REASON_PROGRAM     "the program " /* of a container has ended */
+#define REASON_POWERED_OFF "QEMU exited after the guest powered off"
+#define REASON_UNHEALTHY   "health check failed: "
+
 #endif

@@ -2,7 +2,6 @@
  * The records of failed VMs and failing nodes: their commands and their query. */
 #include "store/failures.h"
 
-#include "proto/peer.h"
 #include "store/internal.h"
 
 #define F(kind, field) MESSAGE_FIELD(struct command_vm_failed, kind, field)

@@ -82,14 +82,17 @@ int lan_device_make(const char *device, const struct lan_place *place, const cha
 	return rc;
 }
 
-bool lan_device_owner(const char *root, const char *device, char ret[NAME_BYTES_MAX])
+bool lan_device_is_down(const char *root, const char *device, char ret_vm[NAME_BYTES_MAX])
 {
 	char alias[sizeof ALIAS_PREFIX - 1 + NAME_BYTES_MAX] = "", first[IFNAMSIZ];
+	unsigned flags;
 
+	if (!links_flags(device, &flags) || flags & IFF_UP)
+		return false;
 	links_alias(device, alias, sizeof alias);
-	memcpy(ret, alias + strlen(ALIAS_PREFIX), NAME_BYTES_MAX);
-	lan_device(root, ret, 0, first);
-	return ret[0] && strncmp(device, first, strlen(first) - 1) == 0; /* in any slot */
+	memcpy(ret_vm, alias + strlen(ALIAS_PREFIX), NAME_BYTES_MAX);
+	lan_device(root, ret_vm, 0, first);
+	return ret_vm[0] && strncmp(device, first, strlen(first) - 1) == 0; /* in any slot */
 }
 
 int lan_device_guard(const char *device, const char *mac, const struct lan_limits *limits, struct err *e)

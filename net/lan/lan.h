@@ -118,8 +118,8 @@ int lan_device_up(const char *device, struct err *e) KEDGE_MUST_CHECK;
 /* If @device is in a managed network, tell its guest which MAC address the gateway has on this node. */
 void lan_announce_gateway(const char *device);
 void lan_device_remove(const char *device);
-/* The VM for which the node with @root has called lan_device_make(). False: it is any other interface. */
-bool lan_device_owner(const char *root, const char *device, char ret[NAME_BYTES_MAX]);
+/* True: it is down, and the node with @root has made it with lan_device_make() for @ret_vm. */
+bool lan_device_is_down(const char *root, const char *device, char ret_vm[NAME_BYTES_MAX]);
 /* Is it the device of a card @mac at @place? NULL: in whatever bridge, made by libvirt. */
 bool lan_device_is(const char *device, const struct lan_place *place, const char *mac);
 
