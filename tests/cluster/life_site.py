@@ -27,7 +27,7 @@ POOL, TARGET = "second", "vault"
 IMAGES = ".img", ".pool"  # of the two pools
 SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
-NEEDS_TWO_NODES = re.compile(r"but only 1 node is up|snapshots need two nodes, but node n\d is down")
+JOB_REFUSALS = re.compile(r"but only 1 node is up|snapshots need two nodes, but node n\d is down|is not in the point")
 COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
 PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|"
@@ -151,7 +151,7 @@ class Site:
             self.c.command(1, "vm", "restart", alert["object"])
         elif alert["code"] == "node-drained":  # an undrain has met a fault
             self.c.command(alert["object"], "node", "undrain")
-        elif alert["code"] == "job-failed" and NEEDS_TWO_NODES.search(alert["text"]):
+        elif alert["code"] == "job-failed" and JOB_REFUSALS.search(alert["text"]):
             self.c.command(1, "job", "cancel", alert["object"])
         elif alert["code"] == "snapshots-orphaned":
             self.c.command(1, "backup", "rm", alert["object"], "--target", "builtin", "--yes")
