@@ -89,7 +89,7 @@ void builtin_open(struct backups *b);
 /* The `run` of the task that erases obsolete copies and notices missing ones. */
 void builtin_sweep(struct task *t);
 /* Before a copy is created, so that what a crash leaves of the first one is not taken for another node's. */
-void builtin_own_empty_directory(struct task *t);
+int builtin_own_empty_directory(struct task *t) KEDGE_MUST_CHECK;
 
 /* ---- shadows.c ---- */
 

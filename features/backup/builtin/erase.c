@@ -16,6 +16,8 @@
 #define UUID_LENGTH 36
 #define DEPTH_MAX   4
 #define OWNER_FILE  "volumes/.snapshots-owner"
+#define JOIN_WAIT   (10 * USEC_PER_SEC)
+#define JOIN_POLL   (USEC_PER_SEC / 10)
 
 struct local_copy {
 	struct backup_source source;
@@ -179,15 +181,34 @@ void builtin_open(struct backups *b)
 				  !store_replica_label(b->config.store, NULL, b->config.self).cluster[0];
 }
 
-void builtin_own_empty_directory(struct task *t)
+/* Other nodes send copies to a new member while it is still replaying the log up to its own join. */
+static int judge_as_member(struct task *t, struct sweep *s)
+{
+	for (usec_t end = clock_boottime() + JOIN_WAIT; clock_boottime() < end;) {
+		int rc = task_call(t, judge_cb, s);
+
+		if (rc != -EAGAIN)
+			return rc;
+		if (task_sleep(t, JOIN_POLL) < 0)
+			return -ECANCELED;
+	}
+	return err_set(&t->error, -EAGAIN, "this node has not received the cluster state yet");
+}
+
+int builtin_own_empty_directory(struct task *t)
 {
 	struct sweep s = {0};
+	int rc = 0;
 
 	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
-	if (find_copies(&s) && s.n_found == 0 && task_call(t, judge_cb, &s) == 0)
-		(void)take_ownership(t, &s);
+	if (find_copies(&s) && s.n_found == 0) {
+		rc = judge_as_member(t, &s);
+		if (rc == 0)
+			(void)take_ownership(t, &s);
+	}
 	free(s.found);
 	free(s.listed);
+	return rc;
 }
 
 static void sweep_copy(const struct task *t, const struct sweep *s, const struct local_copy *copy)

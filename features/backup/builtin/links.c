@@ -93,8 +93,8 @@ static int start_process(struct operation *op, const struct link *links, size_t 
 	if (links[0].fd < 0 || op->request.operation == REPOSITORY_SERVE) {
 		struct err ignored; /* the process reports it for that copy alone */
 
-		if (file_make_folder(location.url, 0700, &ignored) == 0) {
-			builtin_own_empty_directory(t);
+		if (rc == 0 && file_make_folder(location.url, 0700, &ignored) == 0) {
+			rc = builtin_own_empty_directory(t);
 			t->backups->builtin.was_opened = true;
 		}
 	}
