@@ -143,6 +143,15 @@ class HungStarts(Case):
         c.wait_for(lambda: not [path for pattern in ("libvirt/**/*-cut", "console/*.sock", "run/*.prepared")
                                 for path in directory.glob(pattern)], DEADLINE, "its files are gone")
 
+    def test_a_half_created_replica_is_erased_with_its_volume(self):
+        c = self.c
+        c.command(1, "volume", "create", "half", "--size", "1MiB", "--replicas", "1", "--wait")
+        rest = pathlib.Path(c.node(1).dir, "volumes", disks.volume(c, 1, "half")["id"] + ".new")
+        rest.mkdir()
+        (rest / "data").touch()
+        c.command(1, "volume", "rm", "half")
+        c.wait_for(lambda: not rest.exists(), DEADLINE, "it is gone")
+
 
 class InterruptedStarts(Case):
     namespaces = True
