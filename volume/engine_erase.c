@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #define GONE        ".gone"
-#define UNFINISHED  ".new" /* a crash has interrupted volume_replica_create() */
 #define ERASE_AGAIN (USEC_PER_SEC)
 #define SPARE       "%s/volumes/.spare"
 #define SPARE_BYTES (1 << 20) /* XFS creates no file without a few hundred KiB */
@@ -91,7 +90,7 @@ static int rename_folder(int parent, const char *from, const char *to)
 static int move_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], bool keep)
 {
 	char name[VOLUME_ID_TEXT], gone[VOLUME_ID_TEXT + sizeof GONE], aside[VOLUME_ID_TEXT + sizeof ERASE_ASIDE];
-	char unfinished[VOLUME_ID_TEXT + sizeof UNFINISHED];
+	char unfinished[VOLUME_ID_TEXT + sizeof VOLUME_REPLICA_UNFINISHED];
 	int parent = erase_open_parent(dir), rc;
 
 	if (parent < 0)
@@ -99,7 +98,7 @@ static int move_files(const char *dir, const uint8_t id[VOLUME_ID_BYTES], bool k
 	volume_id_text(id, name);
 	(void)snprintf(gone, sizeof gone, "%s" GONE, name);
 	(void)snprintf(aside, sizeof aside, "%s" ERASE_ASIDE, name);
-	(void)snprintf(unfinished, sizeof unfinished, "%s" UNFINISHED, name);
+	(void)snprintf(unfinished, sizeof unfinished, "%s" VOLUME_REPLICA_UNFINISHED, name);
 	rc = rename_folder(parent, name, keep ? aside : gone);
 	if (rc == 0 && !keep)
 		rc = erase_folder(parent, gone);

@@ -35,6 +35,8 @@ extern const struct volume_sys volume_sys_kernel;
 
 /* ---- making one ---- */
 
+#define VOLUME_REPLICA_UNFINISHED ".new"
+
 /* [worker] Make the blank replica @dir of a volume: all zeroes, ballots (0,0), a random replica id and incarnation. Its
  * parent must be there. All or nothing, also across a power cut: it is built as DIR.new, synced and renamed; a DIR.new
  * that a crash left is removed. @sys: NULL for the kernel.

@@ -76,7 +76,8 @@ static int check_wish(struct making *m, uint64_t size)
 			       "create replica '%s': invalid size %llu (expected a multiple of %u from %u to %llu)",
 			       m->label, (unsigned long long)size, VOLUME_SECTOR_BYTES, VOLUME_SECTOR_BYTES,
 			       (unsigned long long)VOLUME_SIZE_MAX);
-	if ((size_t)snprintf(m->aside, sizeof m->aside, "%.*s.new", (int)n, m->dir) >= sizeof m->aside)
+	if ((size_t)snprintf(m->aside, sizeof m->aside, "%.*s" VOLUME_REPLICA_UNFINISHED, (int)n, m->dir) >=
+	    sizeof m->aside)
 		return failed(m, -ENAMETOOLONG, "path", " (use a shorter one)");
 	(void)snprintf(copy, sizeof copy, "%s", m->dir);
 	(void)snprintf(m->parent, sizeof m->parent, "%s", dirname(copy));
