@@ -16,6 +16,11 @@ static bool has_bad_vm(const struct world *w)
 	return w->seed >= SIM_BROKEN_SEEDS && w->seed % 7 == 6;
 }
 
+bool sim_has_bad_workload(const struct world *w)
+{
+	return w->seed >= SIM_BROKEN_SEEDS && w->seed % 6 == 5; /* half of the seeds with SIM_GUEST_CRASHES */
+}
+
 /* One node or two are broken, or else one VM is. */
 enum sim_defect sim_defect(const struct world *w, unsigned node, const char *vm)
 {
@@ -94,7 +99,7 @@ static void check_blame(struct world *w, const struct host *h, unsigned node)
 	const struct store_vm *vms = node_vms(h->node, &n);
 
 	(void)store_node(h->store, node, &row);
-	if (row.failing_gen && sim_defect(w, node, "") == SIM_WORKS)
+	if (row.failing_gen && (sim_defect(w, node, "") == SIM_WORKS || sim_has_bad_workload(w)))
 		sim_violate(w, "L67", "the healthy node %u counts as failing", node);
 	for (const struct store_vm *vm = vms; vm < vms + n && !row.failing_gen; vm++)
 		if (vm->spec.run && vm->failures.repeatedly & node_set_of(node) && sim_broken_allows(w, h->store, vm))

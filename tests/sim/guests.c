@@ -218,7 +218,8 @@ static void ended_event(struct world *w, struct event *e)
 {
 	struct starting *s = e->p;
 
-	node_vm_ended(w->hosts[e->node].node, s->vm, s->gen, "its process ended");
+	node_vm_ended(w->hosts[e->node].node, s->vm, s->gen,
+		      sim_has_bad_workload(w) ? REASON_UNHEALTHY "connection refused" : "its process ended");
 }
 
 void sim_process_end(struct world *w, unsigned node, struct process *p, const char *why)

@@ -319,6 +319,8 @@ void sim_guard_ops(struct world *w, unsigned node);
 /* ---- broken.c ---- */
 enum sim_defect { SIM_WORKS, SIM_START_FAILS, SIM_START_HANGS, SIM_GUEST_CRASHES };
 enum sim_defect sim_defect(const struct world *w, unsigned node, const char *vm);
+/* Do guests end because their health checks fail, for which no node is to blame (L67)? */
+bool sim_has_bad_workload(const struct world *w);
 /* Is there a node without a defect for @vm that has its disk? */
 bool sim_broken_allows(const struct world *w, struct store *s, const struct store_vm *vm);
 void sim_broken_start(struct world *w);
