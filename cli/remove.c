@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge node remove`. A running node is emptied first; the leader reports each step (docs/internals/members.md, M25).
  */
+#include "cli/apply_outcome.h"
 #include "cli/follow.h"
 
 #include <stdio.h>
@@ -250,8 +251,10 @@ int command_node_remove(const struct args *args, struct err *e)
 	rc = ask_until_certain(args, &removal, e);
 	if (rc == 0 && flag_of(removal.result, "up"))
 		running = removal.result;
-	if (rc == 0)
+	if (rc == 0) {
 		warn_of_references(removal.result);
+		print_effects(removal.result); /* only warnings, which go to stderr */
+	}
 	if (rc == 0 || rc == PROTO_E_UNKNOWN_METHOD) /* an older release removes only dead nodes */
 		rc = confirm(args, running, e);
 	if (rc == 0)

@@ -7,6 +7,9 @@
 #include "agent/api/migration.h"
 #include "agent/api/witness.h"
 #include "store/absent.h"
+#include "store/snapshots.h"
+
+#include <stdlib.h>
 
 struct call {
 	struct api *api;
@@ -117,6 +120,22 @@ static void add_replicas(struct api *api, const struct store_node *node, const c
 				   volumes[i].n_members == 1 ? "only " : "", node->name, rest);
 }
 
+void dry_run_last_snapshots(struct api *api, const struct store_node *node, struct buf *effects)
+{
+	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
+	struct store_repository *rows;
+	size_t n = store_repositories(api->store, &rows);
+
+	for (size_t i = 0; i < n; i++)
+		if (store_target_is_builtin(rows[i].key.target) && rows[i].points > 0 &&
+		    store_snapshot_copies(api->store, rows[i].key.uuid, copies) == 1 &&
+		    copies[0].number == node->number)
+			effect_add(effects, EFFECT_WARNING, "vm", rows[i].vm,
+				   "loses its snapshots, whose last copy is on %s; to keep them, bring that node back",
+				   node->name);
+	free(rows);
+}
+
 void dry_run_last_replicas(struct api *api, const struct store_node *node, struct buf *effects)
 {
 	size_t n;
@@ -132,6 +151,7 @@ void dry_run_last_replicas(struct api *api, const struct store_node *node, struc
 				   "has %s on %s; keep that node's disks, and import them",
 				   r->in_sync ? "its last in-sync replica" : "a replica that may be newer", node->name);
 	}
+	dry_run_last_snapshots(api, node, effects);
 }
 
 void dry_run_evacuate(struct api *api, const struct store_node *node, struct buf *effects)
@@ -212,6 +232,7 @@ static void node_remove(const struct call *c)
 	method_node_references(c->api, &node, reference_cb, c->effects);
 	fail_over(c, &node);
 	add_replicas(c->api, &node, "", c->effects);
+	dry_run_last_snapshots(c->api, &node, c->effects);
 }
 
 static void token_create(const struct call *c)

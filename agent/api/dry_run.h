@@ -29,7 +29,9 @@ void dry_run_describe(struct api *api, const char *name, const struct msgpack_ob
 /* Leader only: what becomes of the VMs, and of the replicas, when @node is emptied. @effects may be NULL. */
 void dry_run_drain(struct api *api, const struct store_node *node, struct buf *effects);
 void dry_run_evacuate(struct api *api, const struct store_node *node, struct buf *effects);
-/* Warn of each volume whose newest data may be only on @node. */
+/* Warn of each VM whose snapshots are only on @node. */
+void dry_run_last_snapshots(struct api *api, const struct store_node *node, struct buf *effects);
+/* Likewise, and of each volume whose newest data may be only there. */
 void dry_run_last_replicas(struct api *api, const struct store_node *node, struct buf *effects);
 
 /* ctl_work.c: the refusal that the store would give to @c, if any. */

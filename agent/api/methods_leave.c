@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Removing a running node: what it still holds, and whether it can go (docs/internals/members.md, M25). */
 #include "agent/api/members.h"
+#include "agent/api/dry_run.h"
 #include "agent/api/feature.h"
 
 #include <stdio.h>
@@ -302,6 +303,7 @@ int method_node_removal(struct api *api, const struct msgpack_object *params, st
 {
 	char text[ANSWER_BYTES_MAX];
 	struct err obstacle = {0};
+	struct buf effects = {0};
 	struct store_node node;
 	struct removal r;
 	int rc = method_node_named(api, params, &node, e);
@@ -323,6 +325,10 @@ int method_node_removal(struct api *api, const struct msgpack_object *params, st
 	pack_array(out);
 	method_node_references(api, &node, reference_cb, out);
 	pack_end(out);
+	if (is_down(api, node.node))
+		dry_run_last_snapshots(api, &node, &effects);
+	effects_pack(&effects, out);
+	buf_free(&effects);
 	pack_end(out);
 	return 0;
 }

@@ -287,7 +287,8 @@ def replace_node(a):
         if any([r["node"] for r in v["replicas"] if r["state"] == "in-sync"] in ([], [f"n{dead}"])
                for v in c.kedge(other, "volume", "ls")["volumes"]) and c.node(dead).kedged:
             return None  # its disks, which are about to be erased, have a last replica
-        return c.token(other, "--replace", f"n{dead}")
+        done = c.command(other, "token", "--replace", f"n{dead}")
+        return None if "loses its snapshots" in done.stderr and c.node(dead).kedged else done.stdout.strip()
 
     a.changes += 1
     with site.hardware:
