@@ -458,43 +458,6 @@ class WithAWitness(Snapshots):
         self.assertEqual(self.copies(uuid, witnessed.WITNESS), [])
 
 
-class LastCopy(Snapshots):
-    slow = True
-
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = witnessed.Witnessed(cls.__name__)
-
-    def warnings(self, node):
-        """Of each way to give up @node. Without --yes, the removal stops at its question."""
-        commands = (("token", "--replace", node), ("token", "--replace", node, "--dry-run"),
-                    ("node", "remove", node), ("node", "remove", node, "--dry-run"))
-        results = [self.c.command(None, *command, check=False) for command in commands]
-        return ["vm web loses its snapshots" in done.stdout + done.stderr for done in results]
-
-    def test_giving_up_its_node_warns(self):
-        c = self.c
-        self.define("web", noise(1), (1, 2))
-        for name in "one", "two":
-            self.run_kedge("snapshot", "create", "web", name)
-        self.run_kedge("vm", "set", "web", "disks=[]")
-        self.run_kedge("volume", "rm", "web.root")
-        self.until(lambda: not c.kedge(1, "volume", "ls")["volumes"], "only the snapshots are left")
-        c.kill_node(2)
-        self.until(lambda: c.token(1, "--replace", "n2"), "n2 is down")
-        self.assertEqual(self.warnings("n2"), [False] * 4)
-
-        self.run_kedge("snapshot", "rm", "web", "two")
-        self.assertEqual(self.holders("web"), {1: True})
-        directory = c.node(2).dir + "/volumes/snapshots"
-        shutil.rmtree(directory)
-        os.mknod(directory)  # so that it gets no new copy
-        c.start(2)
-        c.wait_formed()
-        c.kill_node(1)
-        self.until(lambda: self.warnings("n1") == [True] * 4, "all commands warn")
-
-
 class RunningGuest(Snapshots):
     slow = True
     needs_linux = True

@@ -7,8 +7,9 @@ import { fromDraft } from './document';
 import { Child, h } from './dom';
 import { capitalize, count, moment, title, words } from './format';
 import { formView } from './form';
+import { removal } from './members';
 import { isMoving } from './migration';
-import { effectsView } from './outcome';
+import { effectsView, effectTexts } from './outcome';
 import { drainBlockers, query } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
@@ -118,6 +119,7 @@ const WORDINGS: Record<string, Wording> = {
   'node.remove': {
     label: 'Remove node', isDestructive: true, applies: (node: ClusterNode) => node.state === 'down',
     text: 'The node leaves the cluster permanently. The machine can join again only after a reset, which erases its disks, including any kept replicas.',
+    warning: names => names.flatMap(name => effectTexts(removal(name).data ?? {})).join(' '),
   },
   'job.cancel': {
     label: 'Cancel job', applies: (job: Job) => !['succeeded', 'cancelled'].includes(job.state),

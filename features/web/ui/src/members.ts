@@ -8,12 +8,12 @@ import { askFor } from './prompt';
 import { drainBlockers, query, Query, read } from './query';
 import { go, listOf } from './route';
 import { hasRole, invalidate, state } from './state';
-import { ClusterNode } from './types';
+import { ClusterNode, Plan } from './types';
 import { card, changeButton, facts, loaded, note, soft, withCode } from './widgets';
 
 const STEPS = { copy: 'Copying its data', drain: 'Draining', 'hand-over': 'Handing over', remove: 'The node is empty' };
 
-interface Removal {
+interface Removal extends Plan {
   obstacle: string | null; step: keyof typeof STEPS; progress: string; nodes_left: number;
   reduced_volumes: { name: string; replicas_wanted: number; replicas_left: number }[];
   references?: { kind: string; name: string; text: string }[];
@@ -21,7 +21,7 @@ interface Removal {
 
 interface Timing { profile: string; changing: boolean; round_trip_max_ms: number; lease_ms: number; takeover_ms: number }
 
-function removal(name: string): Query<Removal> {
+export function removal(name: string): Query<Removal> {
   return query(`node.removal ${name}`, 1500, () => read<Removal>('node.removal', { name }));
 }
 
