@@ -12,6 +12,8 @@
 #define BACKUP_DRILL_LABEL    "kedge-drill" /* of that VM; its value is the original's name */
 #define BACKUP_JOB_PREFIX     "backup"      /* of the job kinds that backup/ assigns and runs */
 #define BACKUP_JOB_SITE       BACKUP_JOB_PREFIX "-site"
+#define BACKUP_JOB_SNAPSHOT   BACKUP_JOB_PREFIX "-snapshot"
+#define BACKUP_JOB_ROLLBACK   BACKUP_JOB_PREFIX "-rollback"
 #define BACKUP_KEY_GENERATED  "generated" /* in a target's write-only part: no user has supplied its key */
 #define BACKUP_SOURCE_FORMAT  "backup"    /* store_volume.format of a volume that is filled from a point */
 #define REPOSITORIES_MAX      4096

@@ -27,8 +27,9 @@ POOL, TARGET = "second", "vault"
 IMAGES = ".img", ".pool"  # of the two pools
 SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
-JOB_REFUSALS = re.compile(r"but only 1 node is up|snapshots need two nodes, but node n\d.* is down|"
-                          r"is not in the point|the VM was deleted")
+JOB_REFUSALS = re.compile(r"but only 1 node is up|snapshots need two nodes, but node n\d is down|"
+                          r"which holds the snapshots, is down|is not in the point|"
+                          r"backup(-clone)? of \S+ failed: the VM was deleted")
 COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
 PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|"
