@@ -24,6 +24,7 @@ TOLERANCE_S = 2
 BEAT_S = 1  # a guest that works prints more often
 REPORT_S = 3  # a node needs at most this long to report what it has seen
 STALL_S = 5  # a shorter wait for a disk is no interruption
+BLINK_S = 0.5  # a shorter freeze can fall between two samples, and its node reports the thaw a little late
 STEADY = 40  # samples
 LINE = re.compile(rb"boot=([0-9a-f]{8}) (\w+)=")
 SHUTDOWN = re.compile(r"^(\S+) info vm (\S+): ACPI shutdown requested", re.MULTILINE)
@@ -114,6 +115,8 @@ class Comparison:
                 yield f"it was up from {span(run)}, during {r}"
 
     def is_invented(self, r):
+        if r.row["cause"] == "frozen" and sum(s.weight for s in self.samples if r.start <= s.time <= r.end) < BLINK_S:
+            return False
         near = [s for s in self.samples if r.start - TOLERANCE_S <= s.time <= r.end + TOLERANCE_S]
         return (not r.row["planned"] and self.samples[0].time < r.start and r.end < self.samples[-1].time
                 and {s.state for s in near} == {UP}
