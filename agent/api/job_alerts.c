@@ -18,18 +18,16 @@ static bool shares_project(struct api *api, const struct store_job *job, const c
 }
 
 /* Nobody can repeat such a job. A failed backup still matters, because it may have been meant as the last one. */
-static bool has_lost_its_subject(struct api *api, const struct store_job *job)
+static bool has_lost_its_vm(struct api *api, const struct store_job *job)
 {
-	struct store_volume volume;
-
 	return (strcmp(job->kind, BACKUP_JOB_SNAPSHOT) == 0 || strcmp(job->kind, BACKUP_JOB_ROLLBACK) == 0) &&
-	       !node_find_vm(api->node, job->object) && !store_volume(api->store, job->object, &volume);
+	       name_is_valid(job->object) /* not volume:NAME */ && !node_find_vm(api->node, job->object);
 }
 
 /* A later job has replaced it, or the image was added in another way. A pull is repeated while anyone wants it. */
 static bool is_obsolete(struct api *api, const struct store_job *job, const struct store_job *end)
 {
-	if (has_lost_its_subject(api, job))
+	if (has_lost_its_vm(api, job))
 		return true;
 	if (strcmp(job->kind, "container-pull") == 0 && clock_cluster() > job->updated + PULL_ALERT_LASTS)
 		return true;

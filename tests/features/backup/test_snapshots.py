@@ -158,19 +158,6 @@ class OneNode(Snapshots):
         self.until(lambda: not self.copies(uuid, 1) and ("snapshots-orphaned", "web") not in self.alerts(),
                    "nothing is left")
 
-    def test_the_alert_of_a_failed_rollback_ends_with_its_vm(self):
-        def is_alerted():
-            return any("rollback of gone failed" in alert["text"] for alert in self.c.status(1)["alerts"])
-
-        self.define("gone", noise(4))
-        self.run_kedge("snapshot", "create", "gone", "one")
-        os.remove(max(self.packs(self.uuid("gone"), 1), key=os.path.getsize))
-        self.refused("snapshot", "rollback", "gone", "one")
-        self.until(is_alerted, "the alert is raised")
-        self.c.delete("gone")
-        self.until(lambda: not is_alerted(), "the alert ends")
-        self.run_kedge("backup", "rm", "gone", "--target", "builtin", "--yes")
-
     def test_outside_targets_are_not_needed(self):
         c = self.c
         nas = c.root + "/nas"
@@ -469,6 +456,18 @@ class WithAWitness(Snapshots):
         self.until(lambda: self.holders("web") == {1: True, 2: True}, "n2 has a new copy")
         self.check_copy(uuid, 2)
         self.assertEqual(self.copies(uuid, witnessed.WITNESS), [])
+
+    def test_the_alert_of_a_failed_snapshot_ends_with_its_vm(self):
+        def is_alerted():
+            return any("snapshot of gone failed" in alert["text"] for alert in self.c.status(1)["alerts"])
+
+        self.define("gone", noise(4), (1, 2))
+        self.c.kill_node(2)
+        self.addCleanup(self.c.start, 2)
+        self.assertIn("need two nodes", self.refused("snapshot", "create", "gone", "one"))
+        self.until(is_alerted, "the alert is raised")
+        self.c.delete("gone")
+        self.until(lambda: not is_alerted(), "the alert ends")
 
 
 class RunningGuest(Snapshots):
