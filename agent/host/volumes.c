@@ -247,6 +247,8 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->is_apart = mine->leaving || node_replica_is_kept(mine);
 	if (mine->leaving && !drop)
 		v->again_at = clock_boottime() + AGAIN_AFTER;
+	if (drop && l->drop && l->is_told)
+		return; /* a newer row would make the engine create the files again, and a crash would leave them */
 	if (is_current(v, l, row) && l->serve == serve && l->gen == gen && l->drop == drop)
 		return;
 	if (must_wait(v, row, mine))

@@ -47,6 +47,18 @@ static void files_are_erased_only_by_a_state_that_is_not_old(void **state KEDGE_
 	assert_int_equal(n_drops, 1);
 }
 
+static void erased_files_get_no_newer_row(void **state KEDGE_UNUSED)
+{
+	const struct command_volume_erased other = {.id = ID, .node = 2};
+
+	give_up();
+	volumes_step(volumes);
+	it_says_that_they_are_gone();
+	assert_int_equal(apply(&f, &command_volume_erased_type, &other), 0);
+	volumes_step(volumes);
+	assert_int_equal(n_drops, 1);
+}
+
 /* That nobody led at that moment must not keep the row for ever. */
 static void erased_is_said_again(void **state KEDGE_UNUSED)
 {
@@ -365,6 +377,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		T(files_are_erased_only_by_a_state_that_is_not_old),
+		T(erased_files_get_no_newer_row),
 		T(erased_is_said_again),
 		T(many_reports_are_sent_a_few_at_a_time),
 		T(and_then_no_more),
