@@ -10,7 +10,8 @@ struct store_stamp store_configuration_stamp(struct store *s)
 {
 	return store_read_stamp(s,
 				sql_query(&s->q,
-					  "SELECT count(*) + (SELECT count(*) << 32 FROM images),"
+					  "SELECT count(*) + (SELECT count(*) << 32 FROM images)"
+					  " + (SELECT count(*) << 48 FROM deleted_disks WHERE erases),"
 					  " max(revision) + (SELECT ifnull(max(created), 0) FROM images) FROM resources"
 					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?, ?, ?)",
 					  "sss", STORE_ENCRYPTED_NODE_KIND, SITE_NOTE_KIND, SILENCE_KIND));

@@ -6,6 +6,7 @@
 #include "base/derive.h"
 #include "features/backup/kinds/backup_target.h"
 #include "store/attachments.h"
+#include "store/deleted.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -101,6 +102,14 @@ struct backup_source subject_of_configuration(void)
 	return source_of(SUBJECT_CONFIGURATION, "configuration", "00000000000000000000000000000000");
 }
 
+static bool awaits_erasure(struct store *store, const struct store_volume *v)
+{
+	char project[NAME_BYTES_MAX];
+
+	return store_project_of(store, "volume", v->name, project) &&
+	       store_deleted_erase_at(store, project, v->id) != 0;
+}
+
 /* The disks of a drill and of a set's member outlive their VM for a moment. */
 bool subject_is_volume(struct store *store, const struct store_volume *v)
 {
@@ -112,7 +121,7 @@ bool subject_is_volume(struct store *store, const struct store_volume *v)
 	if (begins_with(v->name, BACKUP_DRILL_PREFIX) && strchr(v->name, '.') &&
 	    strcmp(v->format, BACKUP_SOURCE_FORMAT) == 0)
 		return false;
-	return store_resource(store, "volume", v->name, &row) && !row.owner.kind[0];
+	return store_resource(store, "volume", v->name, &row) && !row.owner.kind[0] && !awaits_erasure(store, v);
 }
 
 static bool find_volume(const struct node *node, const char *id, struct subject *ret)

@@ -1,0 +1,33 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The disks of deleted VMs, under a policy that includes volumes."""
+import os
+
+import harness
+from test_snapshots import Snapshots, noise
+
+
+class ErasedDisks(Snapshots):
+    nodes = 1
+
+    def subjects(self):
+        return {row["vm"] for row in self.c.kedge(1, "backup", "ls")["backups"]}
+
+    def test_only_those_that_remain_are_backed_up(self):
+        c = self.c
+        os.mkdir(c.root + "/nas")
+        c.apply(1, f"{{kind: backup-target, name: nas, type: directory, path: {c.root}/nas}}")
+        self.run_kedge("backup", "key", "export", "nas")
+        for vm in "erased", "kept":
+            self.define(vm, noise(1))
+        c.apply(1, "{kind: backup-policy, name: all, target: nas, vms: [none], include: [volumes], interval: 1d}")
+        self.run_kedge("vm", "erase", "erased", "--yes")
+        self.run_kedge("vm", "rm", "kept", "--yes", "--wait")
+        self.until(lambda: c.kedge(1, "backup", "ls", "volume:kept.root")["points"], "the kept disk has a point")
+        self.assertEqual(self.subjects(), {"volume:kept.root"})
+        self.run_kedge("vm", "erase", "erased", "--cancel")
+        self.until(lambda: c.kedge(1, "backup", "ls", "volume:erased.root")["points"], "the spared disk has one")
+
+
+if __name__ == "__main__":
+    harness.main()
