@@ -2,6 +2,7 @@
  * Chooses the nodes for a volume's replicas. */
 #include "agent/api/apply_place.h"
 
+#include "agent/api/members.h"
 #include "agent/node/risk.h"
 #include "agent/scheduler/scheduler.h"
 
@@ -194,14 +195,17 @@ static bool put_named_first(struct api *api, struct apply_places *places, const 
 	return true;
 }
 
-/* A growing cluster has fewer nodes than the default replica count. The missing replicas are added as nodes join. */
-static bool grows_still(struct api *api, const struct wanted *w, size_t n)
+/* Do @n replicas suffice until the others can be added? A growing cluster has fewer nodes than the default count, and a
+ * restore must not wait for the repair of a node. */
+static bool may_begin_with(struct api *api, const struct apply_places *places, const struct wanted *w, size_t n)
 {
 	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t all = store_hosts(api->store, nodes, NODES_MAX);
+	size_t all = store_hosts(api->store, nodes, NODES_MAX), down = 0;
 
+	for (size_t i = 0; i < all && places->is_restore; i++)
+		down += method_node_is_down(api, nodes[i].node);
 	free(nodes);
-	return !w->has_replicas && n > 0 && n == all;
+	return n > 0 && (n + down >= w->replicas || (!w->has_replicas && n + down == all));
 }
 
 void place_add_beside(uint32_t ret[REPLICAS_MAX], node_id_t node)
@@ -225,7 +229,7 @@ bool place_is_possible(struct api *api, const struct apply_places *places, const
 	for (size_t i = 0; i < place_count_named(w->nodes); i++)
 		if (!(fit & node_set_of(w->nodes[i])))
 			return false;
-	return n >= w->replicas || grows_still(api, w, n);
+	return n >= w->replicas || may_begin_with(api, places, w, n);
 }
 
 int place_check_pools(struct api *api, const char *vm, const char *where, struct apply_places *places, struct err *e)
@@ -278,7 +282,7 @@ int place_replicas(struct api *api, const struct wanted *w, const char *where, c
 	bool full = false;
 	size_t n = rank(api, places, w, beside, nodes, &full);
 
-	if (n < w->replicas && !grows_still(api, w, n))
+	if (n < w->replicas && !may_begin_with(api, places, w, n))
 		return refuse_place(api, places, w, where, describe_shortage(api, w, n, full, why), why, e);
 	if (places->vm.rules.own.spreads_replicas && !beside[0])
 		spread_over_zones(api, &places->vm.rules.own, nodes, n);

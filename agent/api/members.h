@@ -26,6 +26,7 @@ bool method_node_is_copied(struct api *api, const struct store_node *node, char 
 /* The node in the parameter `name`. */
 int method_node_named(struct api *api, const struct msgpack_object *params, struct store_node *ret, struct err *e);
 bool method_node_is_up(struct api *api, node_id_t node);
+bool method_node_is_down(struct api *api, node_id_t node);
 
 /* node_references.c */
 struct kind;

@@ -33,7 +33,7 @@ bool method_node_is_up(struct api *api, node_id_t node)
 }
 
 /* For a moment after a failure or an election, a node is neither up nor down. */
-static bool is_down(struct api *api, node_id_t node)
+bool method_node_is_down(struct api *api, node_id_t node)
 {
 	struct node_peer_status s;
 
@@ -314,7 +314,7 @@ int method_node_removal(struct api *api, const struct msgpack_object *params, st
 	pack_map(out);
 	pack_kv_str(out, "node", node.name);
 	pack_kv_bool(out, "up", method_node_is_up(api, node.node));
-	pack_kv_bool(out, "down", is_down(api, node.node));
+	pack_kv_bool(out, "down", method_node_is_down(api, node.node));
 	pack_kv_bool(out, "leaving", node.leaving);
 	pack_kv_str(out, "obstacle", check_obstacles(&r, &obstacle) < 0 ? obstacle.text : NULL);
 	pack_kv_str(out, "step", step_of(&r, text));
@@ -325,7 +325,7 @@ int method_node_removal(struct api *api, const struct msgpack_object *params, st
 	pack_array(out);
 	method_node_references(api, &node, reference_cb, out);
 	pack_end(out);
-	if (is_down(api, node.node))
+	if (method_node_is_down(api, node.node))
 		dry_run_last_snapshots(api, &node, &effects);
 	effects_pack(&effects, out);
 	buf_free(&effects);

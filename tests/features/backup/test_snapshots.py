@@ -457,6 +457,29 @@ class WithAWitness(Snapshots):
         self.check_copy(uuid, 2)
         self.assertEqual(self.copies(uuid, witnessed.WITNESS), [])
 
+    def test_one_node_can_restore_and_clone(self):
+        c = self.c
+        os.mkdir(c.root + "/nas")
+        c.apply(1, "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % c.root)
+        self.run_kedge("backup", "key", "export", "nas")
+        self.define("db", noise(3), (1, 2))
+        self.run_kedge("backup", "run", "db")
+        self.run_kedge("snapshot", "create", "db", "one")
+        c.kill_node(2)
+        self.run_kedge("restore", "db", "--target", "nas", "--as", "restored")
+        self.run_kedge("vm", "clone", "db@one", "cloned")
+        self.assertIn("only 1 node is up", self.refused("volume", "create", "new", "--size", "1MiB"))
+        for vm in "restored", "cloned":
+            self.assert_content(vm, noise(3))
+            self.until(lambda vm=vm: ("volume-degraded", vm + ".root") in self.alerts(), "the alert")
+
+        c.start(2)
+        for name in "restored.root", "cloned.root":
+            self.until(lambda name=name: [r["state"] for r in disks.volume(c, 1, name)["replicas"]] == ["in-sync"] * 2,
+                       "it has both replicas")
+            with open("%s/volumes/%s/data" % (c.node(2).dir, disks.volume(c, 1, name)["id"]), "rb") as f:
+                self.assertTrue(f.read() == noise(3))
+
     def test_the_alert_of_a_failed_snapshot_ends_with_its_vm(self):
         def is_alerted():
             return any("snapshot of gone failed" in alert["text"] for alert in self.c.status(1)["alerts"])
