@@ -251,7 +251,7 @@ int command_node_remove(const struct args *args, struct err *e)
 	rc = ask_until_certain(args, &removal, e);
 	if (rc == 0 && flag_of(removal.result, "up"))
 		running = removal.result;
-	if (rc == 0) {
+	if (rc == 0 && !args->dry_run) { /* whose effects include these */
 		warn_of_references(removal.result);
 		print_effects(removal.result); /* only warnings, which go to stderr */
 	}

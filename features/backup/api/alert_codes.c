@@ -8,7 +8,7 @@ const struct alert_type backup_alerts[] = {
 		.code = "snapshots-degraded", .severity = ALERT_WARNING,
 		.cause = "Fewer than two nodes with a copy of the VM's [snapshots](../guides/snapshots.md) are up; critical "
 			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed.",
-		.remedy = "start or remove the node that is down, or free space (kedge snapshot ls NAME)",
+		.remedy = "start or remove a node that is down, free space, or wait for the copy (kedge snapshot ls NAME)",
 		.resolved = "has all copies of its snapshots again",
 		.object_kind = "vm",
 	},
