@@ -311,7 +311,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 			  struct change *c, struct err *e)
 {
 	struct pack *p = &a->p;
-	struct change rest = {.preferred_nodes = c->preferred_nodes, .is_restore = c->is_restore};
+	struct change rest = {.preferred_nodes = c->preferred_nodes};
 	struct command_vm_put v = {0};
 	struct store_vm old;
 	bool exists, changed, parts_changed = false, disks_changed = false;

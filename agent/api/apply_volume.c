@@ -90,7 +90,6 @@ static int create(struct api *api, const struct wanted *w, const char *where, ui
 		return err_set(e, PROTO_E_TOO_MANY, "apply: the limit of %d volumes per cluster is reached",
 			       VOLUMES_MAX);
 	places->preferred_nodes = c->preferred_nodes;
-	places->is_restore = c->is_restore;
 	rc = apply_give(places, w->name, where, e);
 	if (rc == 0)
 		rc = check_image(api, w, where, e);
