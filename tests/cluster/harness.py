@@ -235,6 +235,8 @@ class Cluster:
         copy: whoever has a mount namespace on this machine may still have the old one mounted, and it would live on."""
         node = self.node(i)
         image, path = os.path.realpath(node.dir + ".img"), node.dir + "/volumes"
+        if node.is_running:
+            processes.kill_children(node.kedged.pid)  # or a helper could tell other nodes that the disk is gone
         self.kill_node(i)
         subprocess.run(["sync", "-f", path], check=True)
         unmount(path)

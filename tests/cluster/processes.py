@@ -158,6 +158,14 @@ def send(pid, number):
         return False
 
 
+def kill_children(parent):
+    """Also those whose command line names no node. @parent stays stopped, so that it starts no others."""
+    send(parent, signal.SIGSTOP)
+    for pid in pids():
+        if (stat_fields(pid) or [None, None])[1] == str(parent):
+            send(pid, signal.SIGKILL)
+
+
 def kill_below(path, seconds=10.0):
     """SIGKILL everything below @path until nothing is left: what was about to be forked counts too."""
     deadline = time.monotonic() + seconds
