@@ -45,7 +45,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 			 "timeout often indicates a firewall. TCP port 7443 must be open in at least one direction "
 			 "between each pair of nodes, and from each node to a witness.",
 		.remedy = "power it on, or check the network and firewalls between the nodes; if it is lost "
-			  "permanently, run `kedge token --replace NAME` or `kedge node remove NAME`",
+			  "permanently, replace it (kedge token --help), or run `kedge node remove NAME`",
 		.resolved = "is back online",
 	},
 	[ALERT_NODE_SHUT_DOWN] = {
