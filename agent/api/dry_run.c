@@ -7,7 +7,6 @@
 #include "agent/api/migration.h"
 #include "agent/api/witness.h"
 #include "store/absent.h"
-#include "store/snapshots.h"
 
 #include <stdlib.h>
 

@@ -3,7 +3,6 @@
 #include "agent/api/jobs.h"
 
 #include "agent/api/troubles.h"
-#include "store/backup.h"
 
 #include <string.h>
 

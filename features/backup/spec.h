@@ -7,15 +7,15 @@
 #include "features/backup/kinds/backup_policy.h"
 #include "store/store.h"
 
-#define BACKUP_JOB_TAKE     BACKUP_JOB_PREFIX
-#define BACKUP_JOB_VERIFY   BACKUP_JOB_PREFIX "-verify"
-#define BACKUP_JOB_PRUNE    BACKUP_JOB_PREFIX "-prune"
-#define BACKUP_JOB_DESTROY  BACKUP_JOB_PREFIX "-destroy"
-#define BACKUP_JOB_FORGET   BACKUP_JOB_PREFIX "-forget"
-#define BACKUP_JOB_RESTORE  BACKUP_JOB_PREFIX "-restore"
-#define BACKUP_JOB_DRILL    BACKUP_JOB_PREFIX "-drill"
-#define BACKUP_JOB_EXPORT   BACKUP_JOB_PREFIX "-export"
-#define BACKUP_JOB_REBUILD  BACKUP_JOB_PREFIX "-rebuild"
+#define BACKUP_JOB_TAKE    BACKUP_JOB_PREFIX
+#define BACKUP_JOB_VERIFY  BACKUP_JOB_PREFIX "-verify"
+#define BACKUP_JOB_PRUNE   BACKUP_JOB_PREFIX "-prune"
+#define BACKUP_JOB_DESTROY BACKUP_JOB_PREFIX "-destroy"
+#define BACKUP_JOB_FORGET  BACKUP_JOB_PREFIX "-forget"
+#define BACKUP_JOB_RESTORE BACKUP_JOB_PREFIX "-restore"
+#define BACKUP_JOB_DRILL   BACKUP_JOB_PREFIX "-drill"
+#define BACKUP_JOB_EXPORT  BACKUP_JOB_PREFIX "-export"
+#define BACKUP_JOB_REBUILD BACKUP_JOB_PREFIX "-rebuild"
 
 #define BACKUP_LATEST     "latest"
 #define BACKUP_NO_NETWORK "none"
