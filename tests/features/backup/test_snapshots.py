@@ -466,6 +466,7 @@ class WithAWitness(Snapshots):
         self.run_kedge("backup", "run", "db")
         self.run_kedge("snapshot", "create", "db", "one")
         c.kill_node(2)
+        self.until(lambda: ("node-down", "n2") in self.alerts(), "n2 is down")
         self.run_kedge("restore", "db", "--target", "nas", "--as", "restored")
         self.run_kedge("vm", "clone", "db@one", "cloned")
         self.assertIn("only 1 node is up", self.refused("volume", "create", "new", "--size", "1MiB"))
