@@ -22,9 +22,10 @@ TYPE(command_vm_erasure, COMMAND_VM_ERASURE, F(STR, name), F(STR, uuid), F(STR, 
 TYPE(command_vm_pruned, COMMAND_VM_PRUNED, F(STR, uuid), F(U32, source_flags));
 #undef T
 
-#define IS_SPENT                                                                                           \
-	" erase_at=0 AND has_disks AND NOT EXISTS(SELECT 1 FROM deleted_disks k JOIN volumes ON id=volume" \
-	" WHERE k.uuid=d.uuid)"
+/* ?2 is the time. A record that is due stays for the last command of the entry that erases its volumes. */
+#define IS_SPENT                                                       \
+	" (erase_at=0 OR (erase_at>?2 AND snapshots=0)) AND has_disks" \
+	" AND NOT EXISTS(SELECT 1 FROM deleted_disks k JOIN volumes ON id=volume WHERE k.uuid=d.uuid)"
 
 /* ---- dropping ---- */
 
@@ -59,7 +60,7 @@ void store_deleted_volume_gone(struct store *s, const char *id)
 	forget_selected(s, sql_query(&s->q,
 				     "SELECT uuid FROM deleted_disks x CROSS JOIN deleted_vms d USING(uuid)"
 				     " WHERE x.volume=? AND" IS_SPENT,
-				     "s", id));
+				     "su", id, s->wall));
 }
 
 static bool is_over_limit(struct store *s)
@@ -190,7 +191,8 @@ void store_apply_vm_erasure(struct store *s, const struct command_vm_erasure *c,
 		else if (vm.disks[i].is_to_be_erased)
 			store_event_add(s, "volume", v.name, "no longer to be erased");
 	}
-	forget_selected(s, sql_query(&s->q, "SELECT uuid FROM deleted_vms d WHERE uuid=? AND" IS_SPENT, "s", c->uuid));
+	forget_selected(s, sql_query(&s->q, "SELECT uuid FROM deleted_vms d WHERE uuid=? AND" IS_SPENT, "su", c->uuid,
+				     s->wall));
 }
 
 /* It may get data that nobody has agreed to erase. */

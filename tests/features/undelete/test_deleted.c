@@ -61,6 +61,20 @@ static void the_record_and_the_kernel_last_as_long_as_the_disk(void **state KEDG
 	assert_int_equal(store_files(f.s, &file, 1), 0);
 }
 
+static void only_snapshots_keep_an_erasure_without_disks(void **state)
+{
+	for (uint32_t snapshots = ERASES_NO_SNAPSHOTS; snapshots <= ERASES_ALL_SNAPSHOTS; snapshots++) {
+		(void)set_up(state);
+		APPLY(level, FEATURE_UNDELETE);
+		APPLY(vm_delete, "till");
+		APPLY(vm_erasure, .uuid = UUID, .volumes = VOLUME, .snapshots = snapshots, .delay = 10);
+		APPLY(volume_delete, "till.root");
+		APPLY(volume_erased, VOLUME, 1);
+		assert_int_equal(store_deleted_vm(f.s, UUID, &vm), snapshots != ERASES_NO_SNAPSHOTS);
+		(void)tear_down(state);
+	}
+}
+
 static void a_standby_does_not_return(void **state KEDGE_UNUSED)
 {
 	APPLY(level, FEATURE_UNDELETE);
@@ -112,6 +126,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(earlier_levels_record_nothing, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(the_record_and_the_kernel_last_as_long_as_the_disk, set_up, tear_down),
+		cmocka_unit_test(only_snapshots_keep_an_erasure_without_disks),
 		cmocka_unit_test_setup_teardown(a_standby_does_not_return, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(an_erasure_waits_for_its_time_and_for_the_guest, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(vms_without_disks_give_way, set_up, tear_down),
