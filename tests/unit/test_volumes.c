@@ -57,6 +57,7 @@ static void erased_files_get_no_newer_row(void **state KEDGE_UNUSED)
 	assert_int_equal(apply(&f, &command_volume_erased_type, &other), 0);
 	volumes_step(volumes);
 	assert_int_equal(n_drops, 1);
+	answer(true);
 }
 
 /* That nobody led at that moment must not keep the row for ever. */
