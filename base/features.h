@@ -124,4 +124,9 @@
 #define FEATURE_CONTAINER_DISKS 20 /* a container's mounts are filled from directories */
 #define FEATURE_CONTAINER_LIFE  20 /* containers have restart policies and Compose's checks, and VMs wait for them */
 
+#define FEATURE_FREED_NAMES   21 /* a deleted volume gives up its name before its replicas are erased */
+#define FEATURE_ABSENT_COPIES 21 /* replicas and snapshots begin without absent nodes, and keep their old copies */
+#define FEATURE_LATE_REPLICAS 21 /* a node that returns late is used again */
+#define FEATURE_WITNESS_NAMES 21 /* the address of a witness can be a DNS name */
+
 #endif

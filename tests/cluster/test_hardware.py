@@ -162,7 +162,7 @@ class EarlierVersions(test_previous_release.Upgrade):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = first_release.Cluster(2, "earlier-hardware", first_release.PREVIOUS, on_tmpfs=True)
+        cls.cluster = first_release.Cluster(2, "earlier-hardware", first_release.LEVEL_19, on_tmpfs=True)
 
     def hardware(self, vm):
         args = arguments(self.c, vm)

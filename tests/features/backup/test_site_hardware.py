@@ -15,7 +15,7 @@ class OlderSecondSite(test_sites.Sites):
     def open(cls, n, name):
         if name == "a":
             return super().open(n, name)
-        c = first_release.Cluster(1, "older-hardware", first_release.PREVIOUS)
+        c = first_release.Cluster(1, "older-hardware", first_release.LEVEL_19)
         cls.addClassCleanup(c.close)
         c.wait_for(lambda: c.has_room() and c.status(1)["level"] == 19, 60, "the cluster is ready")
         return c

@@ -197,6 +197,7 @@ class Reset(moving_disks.Case):
 
 
 class Upgrade(moving_disks.Case):
+    slow = True
     step_needs = ("release-0dab8e4",)
 
     def restart(self, way_back: str) -> None:
