@@ -109,6 +109,7 @@ struct volume_frame {
 	bool in_order;                    /* WELCOME: a FLUSH with a range waits here for the writes before it there */
 	bool salvages;                    /* FETCH: whatever can be read is wanted (V44); WELCOME: that is understood */
 	bool has_doubts;                  /* WELCOME, HASHED: V45; COPY with @same: they end (V46) */
+	bool zeroes;                      /* COPY: it carries no data, but is all zeroes; WELCOME: that is understood */
 	struct volume_ballot active;      /* WELCOME */
 	struct volume_ballot promised;    /* NACK */
 	const uint8_t *intents;           /* WELCOME: a bit per extent, low bits first; valid during the call */

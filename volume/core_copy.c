@@ -125,12 +125,13 @@ static void send_copies(struct volume_core *c, struct op *op)
 {
 	struct volume_ballot stamp =
 		volume_stamps_get(c->stamps, op->offset / VOLUME_BLOCK_BYTES); /* all of a run have the same */
+	bool is_all_zero = (op->targets & ~op->same) && c->fx.is_zero(c->fx.ctx, op->buffer, 0, op->length);
 
 	op->step = OP_ACKS;
 	op->sent_after = c->next_seq;
 	op->due = watch_due(c, op->since);
 	for (unsigned i = 0; i < PEERS_MAX; i++) {
-		bool same = op->same >> i & 1;
+		bool same = op->same >> i & 1, zeroes = !same && is_all_zero && c->peers[i].takes_zeroes;
 		struct volume_frame f = {.kind = VOLUME_F_COPY,
 					 .seq = op->seq,
 					 .offset = op->offset,
@@ -138,7 +139,8 @@ static void send_copies(struct volume_core *c, struct op *op)
 					 .stamp = stamp, /* V20 */
 					 .same = same,
 					 .has_doubts = same && (op->doubting >> i & 1),
-					 .data = same ? NULL : op->buffer};
+					 .zeroes = zeroes,
+					 .data = same || zeroes ? NULL : op->buffer};
 
 		if (op->targets >> i & 1)
 			peer_send(c, i, &f);

@@ -108,10 +108,11 @@ struct peer {
 	uint64_t hinted; /* extents below were announced, as far as copies come there */
 	bool lost_power; /* it told another incarnation than the store's: to be removed (V26) */
 	bool active_sent;
-	bool is_corrupt; /* a scrub has found what it needs to be wrong */
-	bool was_stuck;  /* its join has given way to another in this ballot (V41) */
-	bool in_order;   /* its FLUSHes wait for the writes that they name; an older release's do not */
-	bool salvages;   /* it understands V44 */
+	bool is_corrupt;   /* a scrub has found what it needs to be wrong */
+	bool was_stuck;    /* its join has given way to another in this ballot (V41) */
+	bool in_order;     /* its FLUSHes wait for the writes that they name; an older release's do not */
+	bool salvages;     /* it understands V44 */
+	bool takes_zeroes; /* in a COPY without data */
 	usec_t heard_at, away_since, pinged_at;
 	bool awaits_welcome;
 	bool is_paused;      /* V65: its join was interrupted, and @need is kept current */

@@ -419,6 +419,7 @@ static void welcome(struct volume_core *c, unsigned slot, const struct volume_fr
 	p->active = f->active;
 	p->in_order = f->in_order;
 	p->salvages = f->salvages;
+	p->takes_zeroes = f->zeroes;
 	if (!p->known) /* what it got before that was cleared is in its map, and not above its `active` */
 		memset(p->seen, 0, bit_words(c->n_extents) * sizeof *p->seen);
 	for (size_t w = 0; w < bit_words(c->n_extents); w++)

@@ -69,6 +69,7 @@ static void welcome(struct volume_core *c)
 				     .promised = c->state.promised,
 				     .in_order = true,
 				     .salvages = true,
+				     .zeroes = true,
 				     .has_doubts = c->has_doubts,
 				     .intents = c->intent_bytes,
 				     .n_intents = c->n_extents};
@@ -179,7 +180,7 @@ static bool range_is_sane(const struct volume_core *c, const struct volume_frame
 		return false;
 	if (f->offset % VOLUME_SECTOR_BYTES || f->length % VOLUME_SECTOR_BYTES)
 		return false;
-	return f->data || !(f->kind == VOLUME_F_WRITE || (f->kind == VOLUME_F_COPY && !f->same));
+	return f->data || !(f->kind == VOLUME_F_WRITE || (f->kind == VOLUME_F_COPY && !f->same && !f->zeroes));
 }
 
 /* Can it be executed at all, and without leaving the volume? */
@@ -394,7 +395,8 @@ static void op_begin(struct volume_core *c, struct replica_op *op)
 		[VOLUME_F_COPY] = VOLUME_IO_WRITE,  [VOLUME_F_FLUSH] = VOLUME_IO_SYNC, [VOLUME_F_HASH] = VOLUME_IO_HASH,
 		[VOLUME_F_FETCH] = VOLUME_IO_READ,  [VOLUME_F_CLONE] = VOLUME_IO_CLONE};
 	bool is_same = op->f.kind == VOLUME_F_COPY && op->f.same;
-	bool is_hole = op->f.kind == VOLUME_F_COPY && !is_same && c->fx.is_zero(c->fx.ctx, op->f.data, 0, op->f.length);
+	bool is_hole = op->f.kind == VOLUME_F_COPY && !is_same &&
+		       (op->f.zeroes || c->fx.is_zero(c->fx.ctx, op->f.data, 0, op->f.length));
 
 	if (op->f.kind == VOLUME_F_FETCH) {
 		op->buffer = c->fx.buffer(c->fx.ctx, op->f.length);

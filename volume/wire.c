@@ -23,6 +23,7 @@ struct header {
 	bool in_order, salvages, has_doubts;
 	uint64_t hole_end;
 	uint32_t load;
+	bool zeroes;
 };
 
 #define F(kind, field) MESSAGE_FIELD(struct header, kind, field)
@@ -30,12 +31,13 @@ static const struct message_field fields[] = {
 	F(BIN, volume),      F(U32, kind),     F(U64, ballot),  F(U64, session), F(U64, seq),       F(U64, offset),
 	F(U64, length),      F(U64, stamp),    F(BOOL, same),   F(U64, result),  F(BIN, replica),   F(U64, incarnation),
 	F(U64, active),      F(U64, promised), F(BIN, intents), F(BIN, hash),    F(BOOL, in_order), F(BOOL, salvages),
-	F(BOOL, has_doubts), F(U64, hole_end), F(U32, load)};
+	F(BOOL, has_doubts), F(U64, hole_end), F(U32, load),    F(BOOL, zeroes)};
 static const struct message_type type = {WIRE_ID, "bulk", sizeof(struct header), ARRAY_LEN(fields), fields};
 
 bool wire_has_data(const struct volume_frame *f)
 {
-	return f->kind == VOLUME_F_WRITE || (f->kind == VOLUME_F_COPY && !f->same) || f->kind == VOLUME_F_FETCHED;
+	return f->kind == VOLUME_F_WRITE || (f->kind == VOLUME_F_COPY && !f->same && !f->zeroes) ||
+	       f->kind == VOLUME_F_FETCHED;
 }
 
 static bool has_spec(const struct volume_frame *f)
@@ -88,7 +90,8 @@ void wire_encode(const struct wire_frame *w, struct buf *ret)
 			   .salvages = f->salvages,
 			   .has_doubts = f->has_doubts,
 			   .hole_end = f->hole_end,
-			   .load = f->load};
+			   .load = f->load,
+			   .zeroes = f->zeroes};
 
 	if (f->kind == VOLUME_F_HELLO || f->kind == VOLUME_F_WELCOME)
 		h.replica = (struct message_bin){f->replica, sizeof f->replica};
@@ -135,7 +138,8 @@ static bool take(const struct header *h, struct wire_frame *ret)
 				   .salvages = h->salvages,
 				   .has_doubts = h->has_doubts,
 				   .hole_end = h->hole_end,
-				   .load = h->load};
+				   .load = h->load,
+				   .zeroes = h->zeroes};
 	if (h->kind < VOLUME_F_HELLO || h->kind > VOLUME_F_ABSENT || h->volume.n != VOLUME_ID_BYTES)
 		return false;
 	memcpy(ret->volume, h->volume.p, VOLUME_ID_BYTES);

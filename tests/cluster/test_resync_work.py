@@ -81,6 +81,23 @@ class Sparse(SparseCase):
             client.read(self.offsets[2], MIB)
 
 
+class Discarded(unittest.TestCase):
+    def test_zeroes_are_not_sent(self):
+        c = self.enterContext(SiteWithoutGuests(name="discarded"))
+        c.add_volumes([NAME], "32MiB")
+        content = c.fill(1, NAME, 32)
+        c.kill_node(2)
+        with c.client(1, NAME) as client:
+            client.trim(MIB, 31 * MIB)
+            client.flush()
+        before = c.received(2)
+        c.start(2)
+        c.wait_synced([NAME])
+        self.assertLess(c.received(2) - before, 8 * MIB)
+        self.assertEqual(c.replica_file(2, NAME).read_bytes(), content + bytes(31 * MIB))
+        self.assertEqual(c.kedge(1, "volume", "verify", NAME)["unrepaired_blocks"], 0)
+
+
 class Forced(SparseCase):
     slow = True
 

@@ -170,6 +170,7 @@ static void transmit(void *ctx, node_id_t to, const struct volume_frame *f)
 	copy = xcalloc(1, sizeof *copy);
 	copy->f = *f;
 	copy->f.in_order &= !is_older_release(s, n->id);
+	copy->f.zeroes &= f->kind != VOLUME_F_WELCOME || !is_older_release(s, n->id);
 	if (f->kind == VOLUME_F_FLUSH && is_older_release(s, to))
 		copy->f.offset = copy->f.length = 0;
 	if (f->intents)
