@@ -13,9 +13,10 @@
 #include <sys/stat.h>
 
 #define OPEN_MAX_DIRS   8
+#define HASH_BYTES      13 /* that name_derive() appends to a path */
 #define FILE_PATH_BYTES (2 * PATH_BYTES_MAX)
 
-typedef bool (*is_left_cb)(const struct hypervisor *h, const char *name, uid_t owner);
+typedef bool (*is_left_cb)(const struct hypervisor *h, const char *name, const struct stat *st);
 
 /* Takes the result of a lookup. */
 static bool is_gone(virDomainPtr dom)
@@ -27,23 +28,32 @@ static bool is_gone(virDomainPtr dom)
 }
 
 /* domain-ID-VM or ID-VM. In the directories of a libvirtd, only the user ID shows that the guest was ours. */
-static bool is_left_directory(const struct hypervisor *h, const char *name, uid_t owner)
+static bool is_left_directory(const struct hypervisor *h, const char *name, const struct stat *st)
 {
 	size_t prefix = strncmp(name, "domain-", strlen("domain-")) == 0 ? strlen("domain-") : 0;
 	char *end;
 	long id = strtol(name + prefix, &end, 10);
 
-	return id > 0 && *end == '-' && (h->is_embedded || owner - h->config.uids.first < h->config.uids.count) &&
+	return id > 0 && *end == '-' && (h->is_embedded || st->st_uid - h->config.uids.first < h->config.uids.count) &&
 	       is_gone(virDomainLookupByID(h->conn, (int)id));
 }
 
-/* UUID.sock */
-static bool is_left_socket(const struct hypervisor *h, const char *name, uid_t owner KEDGE_UNUSED)
+/* UUID.sock, and the guest agent's UUID.sock.ga.sock. name_derive() may have cut the latter and appended a hash. */
+static bool is_left_socket(const struct hypervisor *h, const char *name, const struct stat *st)
 {
+	size_t kept = strlen(name) > HASH_BYTES ? strlen(name) - HASH_BYTES : 0;
 	char uuid[VIR_UUID_STRING_BUFLEN];
+	virDomainPtr *domains = NULL;
+	int n = S_ISSOCK(st->st_mode) ? virConnectListAllDomains(h->conn, &domains, 0) : -1;
+	bool is_left = n >= 0;
 
-	(void)snprintf(uuid, sizeof uuid, "%.36s", name);
-	return strcmp(name + strlen(uuid), ".sock") == 0 && is_gone(virDomainLookupByUUIDString(h->conn, uuid));
+	for (int i = 0; i < n; i++) {
+		is_left &= virDomainGetUUIDString(domains[i], uuid) == 0 &&
+			   strncmp(uuid, name, kept < strlen(uuid) ? kept : strlen(uuid)) != 0;
+		(void)virDomainFree(domains[i]);
+	}
+	free(domains);
+	return is_left;
 }
 
 static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
@@ -62,7 +72,7 @@ static void sweep(const struct hypervisor *h, const char *directory, is_left_cb 
 		return;
 	for (const struct dirent *entry; (entry = readdir(dir));) {
 		(void)snprintf(path, sizeof path, "%.1100s/%s", directory, entry->d_name);
-		if (lstat(path, &st) == 0 && is_left(h, entry->d_name, st.st_uid))
+		if (lstat(path, &st) == 0 && is_left(h, entry->d_name, &st))
 			(void)nftw(path, remove_cb, OPEN_MAX_DIRS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 	}
 	(void)closedir(dir);

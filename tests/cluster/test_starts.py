@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import signal
+import stat
 import subprocess
 import time
 
@@ -135,12 +136,16 @@ class HungStarts(Case):
         c.create("cut", memory="32MiB")
         (directory / "run/other.prepared").symlink_to(".")
         c.kill_node(1)
+        uuid = "01234567-89ab-4def-8123-456789abcdef"
+        for name in uuid + ".sock.ga.sock", uuid[:20] + "-0123456789ab":  # of a guest agent, in a long directory
+            os.mknod(directory / "console" / name, stat.S_IFSOCK)
         harness.remove_pages(c.root)
         c.start(1)
         self.wait_runs("cut")
         self.assertIn("its node lost power", c.command(1, "events", "vm/cut").stdout)
         c.delete("cut")
-        c.wait_for(lambda: not [path for pattern in ("libvirt/**/*-cut", "console/*.sock", "run/*.prepared")
+        c.wait_for(lambda: not [path for pattern in ("libvirt/**/*-cut", "console/*.sock", "console/01234567-*",
+                                                     "run/*.prepared")
                                 for path in directory.glob(pattern)], DEADLINE, "its files are gone")
 
     def test_a_half_created_replica_is_erased_with_its_volume(self):
