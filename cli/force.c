@@ -68,6 +68,12 @@ static void describe_loss(const struct msgpack_object *v, const char *node, stru
 		buf_printf(ret, ".\nThe missing data IS LOST and reads as zeroes.\n");
 		buf_printf(ret_done, "the primary is now a replica that ");
 		describe_part(v, r, ret_done);
+	} else if (r && flag_of(r, "half_resynced")) {
+		buf_printf(ret,
+			   "The replica on %s will become the primary, but it is HALF RESYNCED: it may mix old and new "
+			   "blocks.\nFile systems rarely survive that. Prefer a backup.\n",
+			   node);
+		buf_printf(ret_done, "the primary is now a replica that was HALF RESYNCED; check its file systems");
 	} else if (r && text_of(r, "problem", text, sizeof text)[0]) {
 		buf_printf(ret,
 			   "The replica on %s will become the primary, but is currently unusable: %s.\nCopied files "
@@ -89,6 +95,14 @@ static void describe_loss(const struct msgpack_object *v, const char *node, stru
 		buf_printf(ret_done, "the selected replica is now the primary");
 }
 
+static void describe_backup(const struct msgpack_object *shown, struct buf *ret)
+{
+	char time[CELL_BYTES];
+
+	if (text_of(shown, "newest_backup", time, sizeof time)[0])
+		buf_printf(ret, "Its newest backup is of %.19sZ (kedge restore).\n", time);
+}
+
 static int say_what_is_lost(const struct args *args, struct buf *ret_done, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -100,6 +114,7 @@ static int say_what_is_lost(const struct args *args, struct buf *ret_done, struc
 		v = unpack_key(answer.result, "volume");
 		describe_replicas(unpack_key(v, "replicas"), &list);
 		describe_loss(v, args->node, &loss, ret_done);
+		describe_backup(answer.result, &loss);
 		buf_append(&loss, "", 1);
 	}
 	if (rc == 0 && !args->json)

@@ -21,11 +21,17 @@ static void describe_replica(const struct msgpack_object *r, struct buf *ret)
 {
 	char node[NAME_BYTES_MAX], state[16], size[32];
 	uint64_t behind = number_of(r, "behind_bytes"), left = number_of(r, "seconds_left");
+	bool is_reachable = true;
 
 	buf_printf(ret, "%s%s", text_of(r, "node", node, sizeof node), flag_of(r, "primary") ? "*" : "");
-	if (strcmp(text_of(r, "state", state, sizeof state), "in-sync") == 0)
+	(void)unpack_bool(unpack_key(r, "reachable"), &is_reachable);
+	if (strcmp(text_of(r, "state", state, sizeof state), "in-sync") == 0) {
+		buf_printf(ret, "%s", is_reachable ? "" : " (unreachable)");
 		return;
+	}
 	buf_printf(ret, " (%s", flag_of(r, "lost_power") ? "lost power" : flag_of(r, "kept") ? "kept" : state);
+	if (flag_of(r, "half_resynced") && strcmp(state, "stale") == 0)
+		buf_printf(ret, ", half resynced");
 	if (behind) {
 		size_format(behind, size, sizeof size);
 		buf_printf(ret, ", %s behind", size);

@@ -13,6 +13,16 @@ void store_rewind_note(struct store *s, const char *volume)
 			  "su", volume, s->wall);
 }
 
+uint64_t store_volume_rewound_at(struct store *s, const char *volume)
+{
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT at FROM rewinds WHERE volume=?", "s", volume);
+	uint64_t at = 0;
+
+	while (sql_row(&s->q, st))
+		at = sql_u64(st, 0);
+	return at;
+}
+
 void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *ret)
 {
 	sqlite3_stmt *st =

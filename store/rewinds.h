@@ -9,6 +9,9 @@
  * rollback or a FORCE. Restarts, failovers, renames and blank disks leave it unchanged. */
 void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *ret);
 
+/* [loop] The wall time at which a restore or rollback of the volume with the ID @volume last began; 0: never. */
+uint64_t store_volume_rewound_at(struct store *s, const char *volume);
+
 /* For commands. */
 void store_rewind_note(struct store *s, const char *volume);
 

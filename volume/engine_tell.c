@@ -95,6 +95,12 @@ static void add_rollback(const struct vol *v, const struct volume_core_status *c
 			       v->row.epoch, epoch);
 }
 
+/* V21: it has obeyed a primary since it last equalled one. It cannot know how much it lacks. */
+static bool is_catching_up(const struct volume_core_status *core)
+{
+	return core->role != VOLUME_LEADING && core->active.epoch < core->promised.epoch;
+}
+
 static void add_core(const struct vol *v, usec_t now, struct engine_status *ret, struct buf *peers)
 {
 	struct volume_core_status st;
@@ -104,7 +110,7 @@ static void add_core(const struct vol *v, usec_t now, struct engine_status *ret,
 	add_part(v, &st, ret);
 	add_rollback(v, &st, ret);
 	ret->epoch = ret->leads ? st.lead.epoch : 0;
-	ret->need = st.need_blocks * VOLUME_BLOCK_BYTES;
+	ret->need = is_catching_up(&st) ? vol_size(v) : st.need_blocks * VOLUME_BLOCK_BYTES;
 	ret->has_checksums = v->checksums.sums != NULL;
 	ret->unchecked = checksums_missing(v);
 	ret->waiting = st.waiting;

@@ -51,6 +51,7 @@ kedge_library(api SOURCES ${kinds}
   method_table.c
   methods.c
   methods_force.c
+  outdated.c
   methods_join.c
   methods_leave.c
   node_references.c

@@ -292,8 +292,9 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.code = "replica-kept", .severity = ALERT_WARNING,
 		.cause = "The volume continued without a replica that may hold newer writes: after `kedge volume "
 			 "force`, or because its node returned late from a power loss of all replicas. That replica is "
-			 "neither used nor overwritten until you [choose](../guides/recovery.md#kept-replicas).",
-		.remedy = "compare both sides before you discard one; see `kedge volume force --help`",
+			 "neither used nor overwritten. It is [set aside](../guides/recovery.md#kept-replicas) and rebuilt "
+			 "if its pool has space for both copies.",
+		.remedy = "check the current data, and then run `kedge node discard-kept NODE`",
 		.resolved = "no longer has a kept replica",
 		.object_kind = "volume",
 	},
@@ -318,8 +319,8 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.code = "volume-unverified", .severity = ALERT_WARNING,
 		.cause = "A replica crashed and continued alone. Sectors that changed around the crash were not "
 			 "confirmed by the other replicas, and replace their copies. They are almost always the "
-			 "guest's last writes, but [corruption](guarantees.md#limits-of-p9) looks the same. The alert "
-			 "ends after a day.",
+			 "guest's last writes, but [corruption](guarantees.md#limits-of-p9) looks the same, and a "
+			 "disk has had errors or its node is down. The alert ends after a day.",
 		.remedy = "check the guest's file systems and recent data; if they are damaged, restore a backup",
 		.resolved = "the warning about unverified sectors has expired",
 		.object_kind = "volume",

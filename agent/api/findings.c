@@ -2,11 +2,7 @@
  * Damaged blocks of volumes (V42): the primaries' reports, and the alerts. */
 #include "agent/api/findings.h"
 
-#include "store/doubts.h"
-
 #include <stdio.h>
-
-#define UNVERIFIED_FOR (USEC_PER_SEC * 24 * 60 * 60)
 
 int method_volume_findings(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
@@ -46,14 +42,10 @@ void findings_describe(const struct engine_damage *damage, char ret[REASON_BYTES
 void findings_find_alerts(struct trouble_list *l, const struct store_volume *v)
 {
 	const struct engine_damage damage = findings_of(l->api, v).damage;
-	uint64_t unverified_at = store_volume_unverified_at(l->api->store, v);
 	char text[REASON_BYTES_MAX];
 
 	if (v->deleting)
 		return;
-	if (unverified_at && clock_wall() < unverified_at + UNVERIFIED_FOR)
-		trouble_add(l, &core_alerts[ALERT_VOLUME_UNVERIFIED], v->name,
-			    "volume %s: sectors that changed around a crash could not be verified", v->name);
 	if (damage.unreadable) {
 		findings_describe(&damage, text);
 		trouble_add(l, &core_alerts[ALERT_VOLUME_UNREADABLE], v->name, "volume %s: %s", v->name, text);

@@ -3,6 +3,8 @@
  * others had is kept as it is until the same is said once more: then their replicas are erased, and made anew. */
 #include "agent/api/methods.h"
 
+#include "agent/api/effects.h"
+#include "agent/api/outdated.h"
 #include "store/rollback.h"
 
 #include <stdio.h>
@@ -108,7 +110,7 @@ static void keep_others(struct api *api, const struct store_volume *v, node_id_t
 	}
 }
 
-static void force(struct api *api, const struct store_volume *v, node_id_t node, struct change *c)
+void outdated_plan_force(struct api *api, const struct store_volume *v, node_id_t node, struct change *c)
 {
 	const struct store_replica *r = store_volume_on(v, node);
 	struct command_volume_takeover body = {.kind = VOLUME_FORCE, .node = node};
@@ -117,8 +119,9 @@ static void force(struct api *api, const struct store_volume *v, node_id_t node,
 	memcpy(body.id, v->id, sizeof body.id);
 	body.epoch = prepare(api, v, r, c);
 	(void)snprintf(body.reason, sizeof body.reason, "%s",
-		       s.partial ? "forced, although its replica was never complete"
-				 : "forced; replicas that may be newer are kept");
+		       s.partial            ? "forced, although its replica was never complete"
+		       : s.need && !s.leads ? "forced, although its replica was half resynced"
+					    : "forced; replicas that may be newer are kept");
 	add_body(c, &command_volume_takeover_type, &body);
 	keep_others(api, v, node, c);
 }
@@ -141,6 +144,21 @@ static unsigned confirm(struct api *api, const struct store_volume *v, node_id_t
 	return n;
 }
 
+static void warn(struct api *api, const struct store_volume *v, node_id_t node, struct buf *effects)
+{
+	enum outdated_state state = outdated_replica(api, v, store_volume_on(v, node)).state;
+	usec_t backup = outdated_newest_backup(api, v);
+	char time[32];
+
+	if (state == OUTDATED_INCOMPLETE || state == OUTDATED_HALF_RESYNCED)
+		effect_add(effects, EFFECT_WARNING, "volume", v->name, "continues from a replica that %s",
+			   state == OUTDATED_INCOMPLETE ? "was never complete"
+							: "is HALF RESYNCED, and may mix old and new blocks");
+	clock_format(backup, time, sizeof time);
+	if (backup)
+		effect_add(effects, EFFECT_WARNING, "volume", v->name, "has a backup of %.19sZ (kedge restore)", time);
+}
+
 int method_volume_force(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	node_id_t node = method_node(api, params);
@@ -161,7 +179,9 @@ int method_volume_force(struct api *api, const struct msgpack_object *params, st
 	if (confirm(api, &v, node, c) > 0)
 		return 0;
 	rc = may_force(api, &v, node, e);
-	if (rc == 0)
-		force(api, &v, node, c);
-	return rc;
+	if (rc < 0)
+		return rc;
+	warn(api, &v, node, c->effects);
+	outdated_plan_force(api, &v, node, c);
+	return 0;
 }

@@ -5,7 +5,8 @@
 #include "agent/api/attachments.h"
 #include "agent/api/findings.h"
 #include "store/doubts.h"
-#include "agent/api/methods.h"
+#include "agent/api/members.h"
+#include "agent/api/outdated.h"
 #include "agent/api/scope.h"
 #include "agent/api/spec.h"
 #include "agent/node/risk.h"
@@ -49,6 +50,7 @@ static void pack_own_words(struct api *api, struct pack *p, const struct store_v
 
 	pack_kv_bool(p, "kept", node_replica_is_kept(r));
 	pack_kv_bool(p, "complete", r->in_sync || (r->incarnation != 0 && r->replica[0] && !s.partial));
+	pack_kv_bool(p, "half_resynced", outdated_replica(api, v, r).state == OUTDATED_HALF_RESYNCED);
 	pack_key(p, "has_bytes");
 	if (told && s.partial)
 		pack_u64(p, s.has);
@@ -64,6 +66,14 @@ static void pack_own_words(struct api *api, struct pack *p, const struct store_v
 	pack_kv_u64(p, "total_bytes", s.has);
 	pack_kv_str(p, "problem", s.move_problem[0] ? s.move_problem : NULL);
 	pack_end(p);
+}
+
+/* Only the leader hears from every node. Any other one judges by its own links. */
+static bool is_reachable(struct api *api, node_id_t node)
+{
+	if (node_leads(api->node))
+		return !method_node_is_down(api, node);
+	return node == api->self || net_peer_is_up(api->net, node);
 }
 
 static void pack_replica(struct api *api, struct pack *p, const struct store_volume *v, const struct store_replica *r,
@@ -91,6 +101,7 @@ static void pack_replica(struct api *api, struct pack *p, const struct store_vol
 		pack_nil(p); /* not known */
 	if (told && peer.need)
 		pack_kv_u64(p, "seconds_left", estimate(&peer));
+	pack_kv_bool(p, "reachable", is_reachable(api, r->node));
 	pack_kv_bool(p, "lost_power", store_replica_lost_power(r));
 	pack_own_words(api, p, v, r);
 	pack_end(p);
@@ -134,6 +145,16 @@ static void pack_problem(struct api *api, struct pack *p, const struct store_vol
 	if (!problem[0])
 		node_describe_move(api->node, v, problem);
 	pack_kv_str(p, "problem", problem[0] ? problem : NULL);
+}
+
+/* It costs a query, so lists do not have it. */
+static void pack_backup(struct api *api, struct pack *p, const struct store_volume *v)
+{
+	usec_t backup = outdated_newest_backup(api, v);
+	char time[32];
+
+	clock_format(backup, time, sizeof time);
+	pack_kv_str(p, "newest_backup", backup ? time : NULL);
 }
 
 static void pack_volume(struct api *api, struct pack *p, const struct store_volume *v)
@@ -230,6 +251,7 @@ bool view_volume(struct api *api, struct pack *p, const char *name)
 	pack_map(p);
 	pack_key(p, "volume");
 	pack_volume(api, p, &v);
+	pack_backup(api, p, &v);
 	pack_end(p);
 	return true;
 }

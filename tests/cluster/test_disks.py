@@ -417,8 +417,7 @@ class Loss(DiskCase):
         row = lambda: disks.volume(self.c, owner, "lost.root") # noqa: E731
         last = disks.last_written(self.c, "lost", owner)
         force[force.index("--node") + 1] = "n%d" % owner
-        self.c.wait_for(lambda: "kedge %s restores it" % " ".join(force[:-1]) in str(row()["problem"]), 30,
-                        "it says how to decide")
+        self.c.wait_for(lambda: "the replica on n%d is kept" % owner in str(row()["problem"]), 30, "it says so")
         self.c.wait_for(lambda: len(disks.in_sync(self.c, owner, "lost.root")) == 2, 60, "a third node stands in")
         self.c.command(owner, "vm", "stop", "lost")
         self.c.wait_for(lambda: self.c.vm(owner, "lost")["state"] == "stopped", 60, "it is stopped")

@@ -145,7 +145,7 @@ class Commands(Case):
                      "node drain n3", "node remove n3", "node fence-ack n3", "node reboot n3", "node sleep n3",
                      "site shutdown --keep-on", "job cancel x", "cert revoke --name viewer", "login rm x",
                      "backup prune web", "backup rm web", "backup release web", "patch-plan cancel x", "ui --off",
-                     "pool import default", "node discard-kept n3 --accept-data-loss",
+                     "pool import default", "node discard-kept n3 --accept-data-loss", "node abandon n3",
                      "token --replace n3", "node disks n1 --clear", "site sync x", "vm insert web noise"):
             self.refused(line + viewer, "permission denied")
         for line in ("vm stop x", "vm kill x", "vm restart x", "vm move x", "vm isolate x", "vm rm x", "image rm x",
@@ -153,7 +153,8 @@ class Commands(Case):
                      "node drain x --force", "node remove x", "node fence-ack x", "node reboot x", "node sleep x",
                      "job cancel x", "patch-plan cancel x", "site handover x", "site failover x", "context rm x",
                      "site failover x --end-test", "fleet revert x", "vm eject x", "vm insert web x", "site sync x",
-                     "token --replace x", "node disks x --clear", "pool import x", "node discard-kept x"):
+                     "token --replace x", "node disks x --clear", "pool import x", "node discard-kept x",
+                     "node abandon x"):
             self.refused(line, "not found")
         self.refused("vm rm db", "protected")
         self.refused("volume rm data", "export")

@@ -100,8 +100,7 @@ class LateNode(harness.ClusterCase):
     def test_late_writes_can_be_restored(self):
         self.assertEqual(self.kept("restore"), ["n3"])
         alert, = [a for a in self.c.status()["alerts"] if a["object"] == "restore" and a["code"] == "replica-kept"]
-        self.assertIn("kedge volume force restore --node n3 --accept-data-loss", alert["remedy"])
-        self.assertIn("kedge node discard-kept n3", alert["remedy"])
+        self.assertEqual(alert["remedy"].split("`")[1::2], ["kedge node discard-kept n3", "kedge volume force --help"])
         self.c.command(1, "volume", "unexport", "restore")
         self.force("restore", "n3")
         self.c.command(1, "volume", "export", "restore", "--node", "n3")

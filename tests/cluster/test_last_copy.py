@@ -87,6 +87,12 @@ class Crashes(Case):
         self.assertTrue(self.crash_alone(rots=True))
         self.wait_event("unverified since a crash will replace those on n2")
         self.assertIn("the block at 524288 has unverified", "".join(harness.tail(self.c.node(1).log, 1000)))
+        self.assertNotIn("volume-unverified", self.alerts(), "no disk has had an error")
+        self.wait_idle()
+        with open(disks.data(self.c, 2, "books"), "r+b") as f:
+            f.write(b"rotten")
+        self.c.wait_for(lambda: self.verify() == 0, 60, "a scrub repairs a block")
+        self.c.wait_for(lambda: "volume-unverified" in self.alerts(), 30, "now corruption is plausible")
         self.c.kill_node(1)
         self.c.wait_for(lambda: "volume-unverified" in str(self.c.status(2)["alerts"]), 30, "the alert outlives n1")
 

@@ -31,7 +31,8 @@ struct disks {
 	} evacuation;
 	struct {
 		usec_t next;
-		usec_t kept_since[NODES_MAX + 1]; /* it has had replicas to set aside; 0: it has none */
+		usec_t kept_since[NODES_MAX + 1];   /* it has had replicas to set aside; 0: it has none */
+		usec_t forced_since[NODES_MAX + 1]; /* likewise, those that a FORCE has kept */
 	} imports;
 	struct node_report reports[NODES_MAX + 1];
 	bool is_failing, is_closed;

@@ -3,6 +3,7 @@
 #include "agent/api/dry_run.h"
 #include "agent/api/members.h"
 #include "agent/api/params.h"
+#include "features/disks/api/abandon.h"
 #include "features/disks/api/disks.h"
 #include "features/disks/api/import.h"
 #include "features/disks/api/pools.h"
@@ -98,6 +99,8 @@ static const struct method methods[] = {
 	 .change = import_method, .summary = "Use the replicas that a node has found in a pool"},
 	{"node.discard_kept", METHOD_DERIVED, VERB_ADMINISTER, "node", kept_params, .is_strict = true,
 	 .change = kept_method_discard, .summary = "Erase the node's kept replicas (discards data)"},
+	{"node.abandon", METHOD_DERIVED, VERB_ADMINISTER, "node", abandon_params, .is_strict = true,
+	 .change = abandon_method, .summary = "Continue from outdated replicas without the node (loses data)"},
 	{0},
 };
 
@@ -122,6 +125,7 @@ static void imports_step(struct api *api, usec_t now)
 			continue;
 		import_plan_recorded(api, id, &c);
 		kept_plan_set_aside(api, id, now, &c);
+		kept_plan_rebuild(api, id, &c);
 	}
 	actor = resource_key("node", node.name);
 	(void)controller_propose(api, &actor, &c, proposed_cb, NULL);

@@ -21,5 +21,7 @@ bool import_next(struct api *api, node_id_t node, size_t *cursor, struct unused_
 extern const struct param kept_params[];
 int kept_method_discard(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 void kept_plan_set_aside(struct api *api, node_id_t node, usec_t now, struct change *c);
+/* The scheduler wants free space for a volume's size. Beside files that were set aside, space for its data suffices. */
+void kept_plan_rebuild(struct api *api, node_id_t node, struct change *c);
 
 #endif

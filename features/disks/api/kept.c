@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * V73: the kept replicas of a node that was late for a cold start make way for new ones, and an administrator can
- * discard all that a node has kept. */
+ * V73: kept replicas make way for new ones without being erased, and an administrator can discard all that a node has
+ * kept. */
 #include "agent/api/effects.h"
 #include "agent/api/members.h"
+#include "agent/api/outdated.h"
 #include "agent/api/params.h"
+#include "agent/config.h"
 #include "agent/node/pools.h"
 #include "features/disks/api/disks.h"
 #include "features/disks/api/import.h"
@@ -12,6 +14,12 @@
 /* Another node may take the replica meanwhile, and the reports of free space catch up with the previous round. */
 #define SET_ASIDE_AFTER (15 * USEC_PER_SEC)
 #define SET_ASIDE_MAX   64 /* in one entry */
+#define HEADROOM_SHARE  32 /* this part of a pool stays free for the guests' next writes */
+
+/* What one entry takes of each pool of a node. */
+struct space {
+	uint64_t taken[1 + POOLS_MAX];
+};
 
 const struct param kept_params[] = {
 	{"name", PARAM_STRING, .help = "the node's name", .required = true},
@@ -40,39 +48,106 @@ static void add_leave(const struct store_volume *v, node_id_t node, const char *
 
 /* ---- setting aside ---- */
 
-/* After a FORCE, an administrator is at work, and may want to switch back. */
-static bool is_in_the_way(struct api *api, const struct store_volume *v, const struct store_replica *r)
+static bool lacks_replica(struct api *api, const struct store_volume *v)
 {
-	uint32_t others = 0;
+	uint32_t present = 0;
 
-	if (!r || !store_replica_is_kept(r) || !r->incarnation || r->seal.synced_epoch < v->fork ||
-	    r->seal.synced_epoch >= v->cold)
-		return false;
 	for (const struct store_replica *m = v->members; m < v->members + v->n_members; m++)
-		others += !m->leaving && !store_replica_is_kept(m) && method_node_is_up(api, m->node);
-	return others < v->replicas && has_intact_primary(api, v);
+		present += !m->leaving && !store_replica_is_kept(m) && method_node_is_up(api, m->node);
+	return present < v->replicas && has_intact_primary(api, v);
 }
 
-/* Whatever the overcommit, the files take only space that no volume was promised. */
+static bool is_in_the_way(struct api *api, const struct store_volume *v, const struct store_replica *r)
+{
+	return r && store_replica_is_kept(r) && r->incarnation && lacks_replica(api, v);
+}
+
+static uint64_t data_bytes(struct api *api, const struct store_volume *v, node_id_t node)
+{
+	struct engine_status s = {0};
+
+	(void)node_replica_status(api->node, v, node, &s);
+	return s.has;
+}
+
+/* What the resyncs that have begun in a pool will still write. */
+static uint64_t owed_bytes(struct api *api, node_id_t node, const char *pool)
+{
+	uint64_t owed = 0;
+	size_t n;
+	const struct store_volume *rows = node_volumes(api->node, &n);
+
+	for (const struct store_volume *v = rows; v < rows + n; v++) {
+		const struct store_replica *r = store_volume_on(v, node);
+		uint64_t all, present;
+
+		if (!r || r->in_sync || r->leaving || store_replica_is_kept(r) || strcmp(v->pool, pool) != 0)
+			continue;
+		all = data_bytes(api, v, v->primary);
+		present = data_bytes(api, v, node);
+		owed += all > present ? all - present : 0;
+	}
+	return owed;
+}
+
+/* A new replica takes the space of the volume's data, not of its size. That may be space which was provisioned for
+ * other volumes: a second replica that can run out of space is better than none. */
+static bool take_free_space(struct api *api, const struct store_volume *v, node_id_t node, struct space *space)
+{
+	struct node_pool pool;
+	uint64_t *taken, bytes = data_bytes(api, v, v->primary);
+
+	if (!node_pool(api->node, node, v->pool, &pool) || pool.report.state != POOL_OK)
+		return false;
+	taken = &space->taken[pool.number];
+	if (*taken == 0)
+		*taken = 1 + pool.report.room / HEADROOM_SHARE + owed_bytes(api, node, v->pool);
+	if (*taken + bytes > pool.report.free)
+		return false;
+	*taken += bytes;
+	return true;
+}
+
 static bool take_space(struct api *api, const struct store_volume *v, const struct store_replica *r,
-		       uint64_t taken[1 + POOLS_MAX])
+		       struct space *space)
 {
 	struct engine_status s;
 	struct node_pool pool;
 
 	if (!node_replica_status(api->node, v, r->node, &s) || !s.incarnation ||
-	    !node_pool(api->node, r->node, r->pool, &pool) || pool.report.state != POOL_OK ||
-	    pool.promised + taken[pool.number] + s.has > pool.report.room)
+	    !node_pool(api->node, r->node, r->pool, &pool) || pool.report.state != POOL_OK)
 		return false;
-	taken[pool.number] += s.has;
+	if (store_level(api->store) >= FEATURE_LATE_REPLICAS)
+		return take_free_space(api, v, r->node, space);
+	if (pool.promised + space->taken[pool.number] + s.has > pool.report.room)
+		return false;
+	space->taken[pool.number] += s.has;
 	return true;
+}
+
+/* After a FORCE, an administrator may want to switch back, and has until `replace-after` for that. */
+static bool have_forced_waited(struct api *api, node_id_t node, usec_t now)
+{
+	usec_t *since = &disks_of(api)->imports.forced_since[node], wait = api->config->replace_after;
+	bool has_any = false;
+	size_t n;
+	const struct store_volume *rows = node_volumes(api->node, &n);
+
+	for (const struct store_volume *v = rows; v < rows + n && !has_any; v++) {
+		const struct store_replica *r = store_volume_on(v, node);
+
+		has_any = is_in_the_way(api, v, r) && r->seal.synced_epoch < v->fork;
+	}
+	if (!has_any || !*since)
+		*since = has_any ? now : 0;
+	return has_any && wait && now - *since >= wait && store_level(api->store) >= FEATURE_LATE_REPLICAS;
 }
 
 void kept_plan_set_aside(struct api *api, node_id_t node, usec_t now, struct change *c)
 {
 	usec_t *since = &disks_of(api)->imports.kept_since[node];
-	bool is_due = *since && now - *since >= SET_ASIDE_AFTER;
-	uint64_t taken[1 + POOLS_MAX] = {0};
+	bool is_due = *since && now - *since >= SET_ASIDE_AFTER, takes_forced = have_forced_waited(api, node, now);
+	struct space space = {0};
 	size_t n, count = 0;
 	const struct store_volume *rows = node_volumes(api->node, &n);
 
@@ -80,7 +155,9 @@ void kept_plan_set_aside(struct api *api, node_id_t node, usec_t now, struct cha
 		const struct store_replica *r = store_volume_on(v, node);
 		struct command_volume_report mark;
 
-		if (!is_in_the_way(api, v, r) || !take_space(api, v, r, taken))
+		if (!is_in_the_way(api, v, r) ||
+		    !(r->seal.synced_epoch < v->fork ? takes_forced : outdated_was_late(v, r)) ||
+		    !take_space(api, v, r, &space))
 			continue;
 		count++;
 		if (!is_due)
@@ -92,6 +169,26 @@ void kept_plan_set_aside(struct api *api, node_id_t node, usec_t now, struct cha
 	}
 	if (!count || is_due || !*since)
 		*since = count && !is_due ? now : 0;
+}
+
+/* One volume in an entry, because it may have been set aside twice. */
+void kept_plan_rebuild(struct api *api, node_id_t node, struct change *c)
+{
+	struct command_volume_member body = {.node = node, .add = true, .reason = "its kept files were set aside"};
+	struct unused_files f;
+	struct store_volume v;
+	struct store_node row;
+
+	if (store_level(api->store) < FEATURE_LATE_REPLICAS || !store_node(api->store, node, &row) || row.leaving)
+		return;
+	for (size_t cursor = 0; !c->n_bodies && import_next(api, node, &cursor, &f);) {
+		if (!unused_files_are_set_aside(&f) || !store_volume_by_id(api->store, f.label.volume, &v) ||
+		    store_volume_on(&v, node) || v.n_members >= v.replicas || !lacks_replica(api, &v) ||
+		    !take_free_space(api, &v, node, &(struct space){0}))
+			continue;
+		memcpy(body.id, v.id, sizeof body.id);
+		change_add(c, &command_volume_member_type, &body);
+	}
 }
 
 /* ---- discarding ---- */

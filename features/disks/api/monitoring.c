@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The alerts and metrics that follow from the nodes' reports. */
+#include "agent/api/members.h"
 #include "agent/node/pools.h"
+#include "features/disks/api/abandon.h"
 #include "features/disks/api/disks.h"
+#include "store/doubts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -19,10 +22,12 @@ enum {
 	POOL_ERRORS,
 	POOL_LOW,
 	MOVE_BLOCKED,
-	POOL_UNUSED
+	POOL_UNUSED,
+	OUTDATED
 };
 
-#define REPLACE "replace it; `kedge node disks NAME` has details"
+#define UNVERIFIED_FOR (USEC_PER_SEC * 24 * 60 * 60)
+#define REPLACE        "replace it; `kedge node disks NAME` has details"
 
 const struct alert_type disks_alerts[] = {
 	[FAILING] = {.code = "disk-failing",
@@ -93,6 +98,14 @@ const struct alert_type disks_alerts[] = {
 			  "only copy of their data, and are not erased.",
 		 .remedy = "list them with `kedge pool show POOL`; `kedge pool import POOL --node NAME --dry-run` "
 			   "shows how they can be used"},
+	[OUTDATED] =
+		{.code = "replicas-outdated",
+		 .severity = ALERT_CRITICAL,
+		 .cause = "The node is down, and has the only in-sync replicas of some volumes. The reachable ones "
+			  "are outdated, so their VMs wait for the node or for [your "
+			  "decision](../guides/recovery.md#loss-of-the-last-in-sync-replica).",
+		 .remedy = "bring the node back or import its disk; otherwise see `kedge node abandon NAME --dry-run`",
+		 .resolved = "no longer holds up volumes"},
 	{0},
 };
 
@@ -280,6 +293,11 @@ static struct trouble *find_unused(struct trouble_list *l, const struct store_no
 		       "list them with `kedge pool show %s`; `kedge pool import %s --node %s --dry-run` shows how they "
 		       "can be used",
 		       pool, pool, node->name);
+	if (unused_files_are_set_aside(&first))
+		(void)snprintf(t->remedy, sizeof t->remedy,
+			       "once you have checked the current data, free their space with `kedge node discard-kept "
+			       "%.64s`; to inspect them first, see `kedge pool import %.64s --help`",
+			       node->name, pool);
 	return t;
 }
 
@@ -316,19 +334,54 @@ static void find_of_move(struct trouble_list *l, const struct store_volume *v)
 	}
 }
 
+/* Errors count until they are cleared. The health of a node that is down is unknown. */
+static bool may_corrupt(struct api *api, const struct store_replica *r)
+{
+	const struct msgpack_object *report = disks_report(api, r->node), *device;
+	struct node_pool pool;
+	uint64_t errors = 0;
+
+	for (size_t i = 0; (device = unpack_at(unpack_key(report, "devices"), i)); i++)
+		errors += view_of(device).state > DISK_OK;
+	if (errors == 0)
+		(void)unpack_u64(unpack_key(report, "errors"), &errors);
+	return errors > 0 || (node_pool(api->node, r->node, r->pool, &pool) && pool.report.errors > 0) ||
+	       (node_leads(api->node) && method_node_is_down(api, r->node));
+}
+
+/* V46. Without a sign of a bad disk, such sectors are the last writes before the crash, and the event suffices. */
+static void find_unverified(struct trouble_list *l, const struct store_volume *v)
+{
+	uint64_t at = store_volume_unverified_at(l->api->store, v);
+	bool is_suspect = v->findings.repaired || v->findings.damage.unreadable || v->findings.damage.undecided;
+
+	if (!at || v->deleting || clock_wall() >= at + UNVERIFIED_FOR)
+		return;
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
+		is_suspect |= may_corrupt(l->api, r);
+	if (is_suspect)
+		trouble_add(l, &core_alerts[ALERT_VOLUME_UNVERIFIED], v->name,
+			    "volume %s: sectors that changed around a crash could not be verified", v->name);
+}
+
 void disks_find_alerts(struct trouble_list *l)
 {
 	size_t n;
 	const struct store_volume *volumes = node_volumes(l->api->node, &n);
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n; i++) {
 		find_of_move(l, &volumes[i]);
+		find_unverified(l, &volumes[i]);
+	}
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		const struct msgpack_object *report = disks_report(l->api, id),
 					    *devices = unpack_key(report, "devices");
 		struct store_node node;
 
-		if (!report || !store_node(l->api->store, id, &node))
+		if (!store_node(l->api->store, id, &node))
+			continue;
+		abandon_find_alert(l, &disks_alerts[OUTDATED], &node);
+		if (!report)
 			continue;
 		name_state_disk(l, node.name, report);
 		find_of_volumes(l, node.name, report);

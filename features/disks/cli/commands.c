@@ -84,6 +84,14 @@ static const struct command disk_commands[] = {
 	 "They may have writes that the current data lacks, so check that first. It also erases those that were set\n"
 	 "aside, and skips volumes without an intact primary.",
 	 "--accept-data-loss --dry-run", 1 | PREVIEWS, command_node_discard_kept},
+	{"node abandon", "NODE --accept-data-loss [--yes] [--dry-run]",
+	 "continue from outdated replicas without a dead node (loses data)",
+	 "Use this when the node has the only in-sync replicas, is powered off, and will not return in time. If\n"
+	 "its disk has survived, kedge pool import loses nothing. --dry-run shows what each disk would lose, and\n"
+	 "its newest backup. The command confirms that the node is off, forces the outdated replicas, and lets\n"
+	 "their VMs start. It skips a VM that has a disk with only a half-resynced replica, or with none.\n"
+	 "The node stays a member. If it returns, its replicas are kept.",
+	 "--accept-data-loss --yes --dry-run", 1 | PREVIEWS, command_node_abandon},
 	{0},
 };
 

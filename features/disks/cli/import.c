@@ -2,6 +2,7 @@
  * The commands' requests about data that only one disk may have. */
 #include "features/disks/cli/pools.h"
 
+#include "cli/apply_outcome.h"
 #include "cli/dry_run.h"
 #include "cli/follow.h"
 #include "cli/last_replicas.h"
@@ -132,6 +133,58 @@ int command_node_discard_kept(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	else if (rc == 0)
 		print_discarded(args->words[0], unpack_key(answer.result, "volumes"));
+	rpc_free(&plan);
+	rpc_free(&answer);
+	return rc;
+}
+
+/* ---- node abandon ---- */
+
+static void report_abandoned(const struct args *args, const struct msgpack_object *result)
+{
+	const struct msgpack_object *volumes = unpack_key(result, "volumes"), *v;
+	char name[NAME_BYTES_MAX], text[ANSWER_BYTES_MAX];
+	size_t skipped = 0;
+
+	if (args->json)
+		print_json(result, 0);
+	for (size_t i = 0; (v = unpack_at(volumes, i)); i++) {
+		skipped += !flag_of(v, "forced");
+		if (!args->json)
+			(void)printf("volume %s %s\n", text_of(v, "name", name, sizeof name),
+				     text_of(v, "text", text, sizeof text));
+	}
+	if (!args->json)
+		(void)printf("node %s is abandoned; VMs that should run start once they have all their disks (kedge "
+			     "status)\n",
+			     args->words[0]);
+	(void)fflush(stdout);
+	if (skipped)
+		print_warning("%zu of %zu volumes still wait for %s; restore their backups, or see kedge volume force "
+			      "--help",
+			      skipped, unpack_count(volumes), args->words[0]);
+}
+
+int command_node_abandon(const struct args *args, struct err *e)
+{
+	const struct arg *params =
+		ARGS(ARG_STR("name", args->words[0]), ARG_BOOL("accept_data_loss", args->accept_data_loss));
+	struct rpc_answer plan = {0}, answer = {0};
+	int rc = 0;
+
+	if (!args->previews && args->accept_data_loss && confirm_is_wanted(args)) {
+		rc = ask_call(args, ASK_DRY_RUN, "node.abandon", params, &plan, e);
+		if (rc == 0 && args->json) {
+			rc = confirm_plan(args, plan.result, args->words[0], e);
+		} else if (rc == 0) {
+			print_plan(plan.result, true);
+			rc = confirm_on_terminal(args, args->words[0], e);
+		}
+	}
+	if (rc == 0)
+		rc = ask_call(args, ASK_CHANGE, "node.abandon", params, &answer, e);
+	if (rc == 0)
+		report_abandoned(args, answer.result);
 	rpc_free(&plan);
 	rpc_free(&answer);
 	return rc;

@@ -16,6 +16,7 @@ int pool_disk_mount(const struct args *args, struct err *e);
 /* import.c */
 int command_pool_import(const struct args *args, struct err *e);
 int command_node_discard_kept(const struct args *args, struct err *e);
+int command_node_abandon(const struct args *args, struct err *e);
 /* Warn of each volume whose newest data may be only in the @pool of this node: in @effects, or else on stderr. */
 void pool_find_last_replicas(const struct args *args, const char *pool, struct buf *effects);
 

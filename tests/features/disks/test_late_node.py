@@ -11,7 +11,8 @@ from moving_disks import NEW, OLD
 
 
 class LateNode(moving_disks.Case):
-    """The cold start waits two minutes for n3. Its pool has no space for a second copy of `large`."""
+    """The cold start waits two minutes for n3. Its pool is 90% provisioned. It has space for a second copy of the
+    data of `large`, but neither for its size nor for the data of `full`."""
 
     slow = True
 
@@ -19,12 +20,17 @@ class LateNode(moving_disks.Case):
         self.begin(harness.NoGuests(3, name="late-node"), 2, 3)
         c = self.c
         self.addCleanup(encrypted.enable(c).close)
-        volumes = {"plain": "size: 4MiB", "secret": "size: 4MiB, encrypted: true", "large": "size: 300MiB"}
+        volumes = {"plain": "size: 4MiB", "secret": "size: 4MiB, encrypted: true", "large": "size: 150MiB",
+                   "full": "size: 165MiB"}
         self.until(lambda: all(pools.row(c, i, "hdd").get("state") == "ok" for i in (2, 3)), "the pools are back")
         for name, fields in volumes.items():
             self.create(name, 2, 3, fields=fields)
             self.insist("volume export %s --node n2 --wait" % name)
-        pools.run("fallocate", "--length", str(100 * MIB), self.files(3, "large") / "data")
+        for name, size in ("large", "30M"), ("full", "165M"):
+            uri = "nbd+unix:///%s?socket=%s/run/nbd.sock" % (name, c.node(2).dir)
+            pools.run("qemu-io", "-f", "raw", "-c", "write -P %d 0 %s" % (OLD, size), "-c", "flush", uri)
+        pool = pools.row(c, 3, "hdd")
+        self.assertGreater(pool["reserved_bytes"], 0.9 * pool["size_bytes"])
         for name in volumes:
             self.wait_whole(name)
         c.stop(2)
@@ -35,10 +41,14 @@ class LateNode(moving_disks.Case):
         for name in volumes:
             self.exported_io(2, name, "write", NEW)
         self.plug(3, 3)
-        for name in ("plain", "secret"):
+        for name in ("plain", "secret", "large"):
             self.wait_whole(name)
-        self.assertEqual(disks.in_sync(c, 1, "large"), ["n2"])
-        self.until(lambda: "as it was kept on n3 and 1 more" in self.alerts("pool-unused-files"), "they are reported")
+        self.assertEqual(disks.in_sync(c, 1, "full"), ["n2"])
+        with self.subTest("the command that keeps the current data comes first"):
+            (alert,) = [alert for alert in c.status()["alerts"] if alert["code"] == "replica-kept"]
+            self.assertEqual(alert["remedy"].split("`")[1], "kedge node discard-kept n3")
+            self.assertNotIn("--accept-data-loss", str(c.status()["alerts"]))
+        self.until(lambda: "as it was kept on n3 and 2 more" in self.alerts("pool-unused-files"), "they are reported")
 
         (secret,) = [files["id"] for files in self.unused(3) if files["volume"] == "secret"]
         (copy,) = self.insist("pool import hdd --node n3 --only " + secret)["volumes"]
@@ -46,8 +56,8 @@ class LateNode(moving_disks.Case):
         self.wait_whole(copy["name"])
         self.io(2, copy["name"], "read", OLD)
         discarded = self.insist("node discard-kept n3 --accept-data-loss")["volumes"]
-        self.assertEqual([volume["name"] for volume in discarded], ["large", "plain"])
-        self.wait_whole("large")
+        self.assertEqual(sorted(volume["name"] for volume in discarded), ["full", "large", "plain"])
+        self.wait_whole("full")
         self.until(lambda: self.pools[3].entries() == self.pools[2].entries(), "nothing else is left")
         for name in volumes:
             self.insist("volume unexport " + name)

@@ -50,7 +50,7 @@ class ReplacedNode(moving_disks.Case):
         self.assertEqual((self.files(3, "video") / "data").stat().st_ino, inode)
         self.wait_whole("last")
         self.io(2, "last", "read", NEW)
-        self.wait_problem("forced", "n3 may hold newer data")
+        self.wait_problem("forced", "the replica on n3 is kept")
         self.assertEqual((self.files(3, "forced") / "data").read_bytes()[0], NEW)
         self.assertIn("--accept-data-loss", c.command(1, "node", "discard-kept", "n3", check=False).stderr)
         self.assertEqual(self.insist("node discard-kept n3 --accept-data-loss")["volumes"],

@@ -88,7 +88,7 @@ class Case(system_disks.Case):
         self.serving = 3
 
     def choose(self, i):
-        self.wait_problem("n%d may hold newer data" % i)
+        self.wait_problem("the replica on n%d is kept" % i)
         self.command("unexport")
         self.command("force", "--node", "n%d" % i, "--accept-data-loss", "--yes")
         self.export(i)
@@ -156,7 +156,7 @@ class LateNode(Case):
         with self.writer.lock:
             self.raise_epoch()
             self.restore(3, starting=(1, 3))
-            self.wait_problem("n2 may hold newer data")
+            self.wait_problem("the replica on n2 is kept")
             self.c.start(2)
             self.choose(2)
         self.writer.check()

@@ -55,7 +55,9 @@ export function nodeState(node: ClusterNode, status: Status): State {
 
 export function volumeState(volume: Volume, status: Status): State {
   const inSync = volume.replicas.filter(replica => replica.state === 'in-sync').length;
-  const text = inSync > volume.replicas_wanted ? `${inSync} in sync, ${volume.replicas_wanted} needed` : `${inSync} of ${volume.replicas_wanted} in sync`;
+  const away = volume.replicas.filter(replica => replica.state === 'in-sync' && replica.reachable === false).length;
+  const count = inSync > volume.replicas_wanted ? `${inSync} in sync, ${volume.replicas_wanted} needed` : `${inSync} of ${volume.replicas_wanted} in sync`;
+  const text = away ? `${count}, ${away} unreachable` : count;
   if (!status.quorum) return ['off', 'unknown'];
   if (volume.filling) return ['busy', 'initializing'];
   if (inSync >= volume.replicas_wanted && !volume.problem) return ['good', text];

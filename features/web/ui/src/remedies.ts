@@ -10,7 +10,7 @@ import { href, pageOf } from './route';
 import { hasRole, kindNamed } from './state';
 import { taskButton } from './tasks';
 import { Alert, Status } from './types';
-import { discardKeptButton } from './unused-files';
+import { abandonButton, discardKeptButton } from './unused-files';
 import { changeButton, copyButton, withCode } from './widgets';
 
 const PAGES: [command: RegExp, segment: string, label: string][] = [
@@ -39,6 +39,7 @@ function controlFor(command: string, name: string, status: Status): Child {
   if (page) return linkButton(page[2], href(page[1]));
   if (command === `backup key export ${name}`) return hasRole('admin') && changeButton('Download key', () => downloadKey(name));
   if (verb === 'discard-kept' && argument) return discardKeptButton(argument);
+  if (verb === 'abandon' && argument) return abandonButton(argument);
   if (command.startsWith('pool import')) return linkButton('Show files', pageOf('node', name, 'storage'));
   if (argument !== name) return null;
   if (noun === 'edit') return kindNamed(verb) && canWrite(verb) && linkButton('Edit', pageOf(verb, name, 'edit'));

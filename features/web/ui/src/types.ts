@@ -35,7 +35,7 @@ export interface Vm {
 
 export interface Replica {
   node: string; state: string; primary: boolean; behind_bytes: number | null; seconds_left?: number;
-  kept: boolean; problem: string | null;
+  kept: boolean; reachable?: boolean; half_resynced?: boolean; problem: string | null;
 }
 
 export interface Volume {

@@ -45,6 +45,19 @@ export function discardKeptButton(node: string): Child {
   }), { class: 'small' });
 }
 
+export function abandonButton(node: string): Child {
+  const params = { name: node, accept_data_loss: true };
+  return hasRole('admin') && changeButton('Continue without it', () => askFor({
+    title: `Continue without ${node}`, confirm: 'Abandon', isDestructive: true,
+    text: () => [h('p', {}, `Make sure that ${node} is powered off.`), preview('node.abandon', params)],
+    fields: () => ({ confirmation: confirmationField(node) }),
+    submit: values => {
+      checkConfirmation(node, values);
+      return rpc('node.abandon', params).then(invalidate);
+    },
+  }), { class: 'small' });
+}
+
 /** Nothing for a node without such files. */
 export function unusedFilesCard(node: string): Child {
   const rows = pools().filter(pool => pool.node === node).flatMap(({ name, unused = [] }) => unused.map(files => ({ ...files, pool: name })));

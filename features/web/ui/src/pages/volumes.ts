@@ -38,8 +38,13 @@ function writtenText(written: number | null | undefined): Child {
   return typeof written === 'number' ? bytes(written) : soft('–');
 }
 
+function replicaState({ state, reachable, half_resynced }: Volume['replicas'][number]): string {
+  if (state === 'in-sync' && reachable === false) return 'unreachable';
+  return state === 'stale' && half_resynced ? 'half resynced' : state;
+}
+
 function replicaNodes(volume: Volume): Child {
-  return joined(volume.replicas.map(r => [link('node', r.node), r.state !== 'in-sync' && soft(` (${r.state})`)]));
+  return joined(volume.replicas.map(r => [link('node', r.node), replicaState(r) !== 'in-sync' && soft(` (${replicaState(r)})`)]));
 }
 
 export function volumeTable(id: string, volumes: Volume[], status: Status, isFull = false): Child {
@@ -93,7 +98,7 @@ function details(volume: Volume): Child {
         id: 'replicas', rows: volume.replicas, key: r => r.node, empty: 'No replicas.',
         columns: [
           { title: 'Node', cell: r => [link('node', r.node), r.primary && soft(' primary')] },
-          { title: 'State', cell: r => badge(r.state === 'in-sync' ? 'good' : r.state === 'damaged' ? 'bad' : r.state === 'stale' ? 'warn' : 'busy', r.kept ? 'kept' : r.state) },
+          { title: 'State', cell: r => badge(replicaState(r) === 'in-sync' ? 'good' : r.state === 'damaged' ? 'bad' : ['stale', 'in-sync'].includes(r.state) ? 'warn' : 'busy', r.kept ? 'kept' : replicaState(r)) },
           { title: 'Behind', cell: r => [lag(r), moveProgress(r), r.problem && soft(` · ${r.problem}`)], class: 'text' },
         ],
       })),

@@ -1,0 +1,292 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Continuing without a node that has the only in-sync replicas of some volumes.
+ *
+ * A volume is stranded while it has in-sync replicas, but all their nodes are down. One entry fences the node (L10) and
+ * forces the best reachable replica of each stranded volume (V31); the scheduler then starts the VMs that should run.
+ * A VM's disks are forced together or not at all, and never from a replica whose resync was unfinished. What is skipped
+ * loses nothing if the node returns, and what is forced leaves that node's replica kept (V36). */
+#include "features/disks/api/abandon.h"
+
+#include "agent/api/effects.h"
+#include "agent/api/members.h"
+#include "agent/api/outdated.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define TIME_BYTES 32
+
+const struct param abandon_params[] = {
+	{"name", PARAM_STRING, .help = "the name of the node, which must be powered off", .required = true},
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "confirm that the writes which only this node has are abandoned"},
+	{0},
+};
+
+static const char *const state_names[] = {[OUTDATED_UNUSABLE] = "none",
+					  [OUTDATED_INCOMPLETE] = "incomplete",
+					  [OUTDATED_HALF_RESYNCED] = "half-resynced",
+					  [OUTDATED_OLD] = "outdated",
+					  [OUTDATED_UNCHANGED] = "unchanged"};
+
+/* The disks of one VM, or a single volume. */
+struct group {
+	const struct store_vm *vm; /* NULL: it has none; may be an export */
+	const struct store_volume *first, *end;
+};
+
+struct abandonment {
+	struct api *api;
+	node_id_t node;
+	struct change *change;
+	struct pack result;
+	size_t stranded;
+};
+
+static bool is_stranded(struct api *api, const struct store_volume *v, node_id_t node)
+{
+	const struct store_replica *own = store_volume_on(v, node);
+
+	if (!own || !own->in_sync || v->deleting)
+		return false;
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
+		if (r->in_sync && !r->lost && !method_node_is_down(api, r->node))
+			return false;
+	return true;
+}
+
+/* Of the consistent replicas the newest, or else the least bad one. */
+static struct outdated best_replica(struct api *api, const struct store_volume *v)
+{
+	struct outdated best = {.state = OUTDATED_UNUSABLE};
+	uint32_t best_epoch = 0;
+
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
+		struct outdated o = outdated_replica(api, v, r);
+
+		if (o.state == OUTDATED_UNUSABLE || o.state < best.state ||
+		    (o.state == best.state && r->seal.synced_epoch <= best_epoch))
+			continue;
+		best = o;
+		best_epoch = r->seal.synced_epoch;
+	}
+	return best;
+}
+
+/* To the second; "" for 0. */
+static const char *format_time(usec_t wall, char ret[TIME_BYTES])
+{
+	char exact[TIME_BYTES];
+
+	clock_format(wall, exact, sizeof exact);
+	(void)snprintf(ret, TIME_BYTES, "%.19sZ", exact);
+	return wall ? ret : "";
+}
+
+/* ---- one volume ---- */
+
+static void describe_replica(struct api *api, const struct outdated *o, bool is_forced, struct buf *ret)
+{
+	struct store_node node = {0};
+	char since[TIME_BYTES];
+
+	(void)store_node(api->store, o->node, &node);
+	if (o->state == OUTDATED_UNUSABLE)
+		buf_printf(ret, "is skipped: no reachable node has a usable replica");
+	else if (o->state == OUTDATED_INCOMPLETE)
+		buf_printf(ret, "is skipped: its replica on %s was never complete (kedge pool show lists older files)",
+			   node.name);
+	else if (o->state == OUTDATED_HALF_RESYNCED)
+		buf_printf(ret, "is skipped: its replica on %s is HALF RESYNCED, and may mix old and new blocks",
+			   node.name);
+	else if (!is_forced)
+		buf_printf(ret, "is skipped with its VM, although %s has a consistent replica", node.name);
+	else if (o->state == OUTDATED_UNCHANGED)
+		buf_printf(ret, "continues on %s and loses nothing: it has not been used since %s", node.name,
+			   format_time(o->since, since));
+	else
+		buf_printf(ret, "continues on %s and LOSES anything written since %s", node.name,
+			   o->since ? format_time(o->since, since) : "that replica was last in sync");
+}
+
+static void describe_backup(usec_t backup, const struct outdated *o, struct buf *ret)
+{
+	char time[TIME_BYTES];
+
+	if (!backup)
+		buf_printf(ret, "; it has no backup");
+	else
+		buf_printf(ret, "; its newest backup is of %s%s", format_time(backup, time),
+			   o->state == OUTDATED_OLD && o->since && backup > o->since ? ", NEWER than that replica"
+										     : "");
+}
+
+static void pack_time(struct pack *p, const char *key, usec_t wall)
+{
+	char time[TIME_BYTES];
+
+	clock_format(wall, time, sizeof time);
+	pack_kv_str(p, key, wall ? time : NULL);
+}
+
+static void plan_volume(struct abandonment *p, const struct group *g, const struct store_volume *v, bool is_forced)
+{
+	const struct outdated o = best_replica(p->api, v);
+	usec_t backup = outdated_newest_backup(p->api, v);
+	enum effect effect = o.state == OUTDATED_UNCHANGED ? EFFECT_MOVE : EFFECT_ERASE;
+	struct store_node node = {0};
+	struct buf text = {0};
+
+	CHECK(!is_forced || o.state >= OUTDATED_OLD);
+	if (is_forced)
+		outdated_plan_force(p->api, v, o.node, p->change);
+	describe_replica(p->api, &o, is_forced, &text);
+	if (o.state != OUTDATED_UNCHANGED)
+		describe_backup(backup, &o, &text);
+	buf_append(&text, "", 1);
+	effect_add(p->change->effects, is_forced ? effect : EFFECT_BLOCKED, "volume", v->name, "%s", (char *)text.data);
+	pack_map(&p->result);
+	pack_kv_str(&p->result, "name", v->name);
+	pack_kv_str(&p->result, "vm", g->vm && !g->vm->is_export ? v->vm : NULL);
+	pack_kv_bool(&p->result, "forced", is_forced);
+	pack_kv_str(&p->result, "node", store_node(p->api->store, o.node, &node) ? node.name : NULL);
+	pack_kv_str(&p->result, "replica", state_names[o.state]);
+	pack_time(&p->result, "outdated_since", o.state >= OUTDATED_OLD ? o.since : 0);
+	pack_time(&p->result, "newest_backup", backup);
+	pack_kv_str(&p->result, "text", (char *)text.data);
+	pack_end(&p->result);
+	buf_free(&text);
+	p->stranded++;
+}
+
+/* ---- the disks of a VM ---- */
+
+static void describe_user(const struct abandonment *p, const struct group *g, bool is_forced)
+{
+	struct buf *effects = p->change->effects;
+
+	if (!g->vm)
+		return;
+	if (g->vm->is_export)
+		effect_add(effects, EFFECT_WARNING, "volume", g->first->name,
+			   "is exported; unexport it, and export it on a node that is up");
+	else if (g->vm->owner && g->vm->owner != p->node)
+		effect_add(effects, EFFECT_BLOCKED, "vm", g->vm->spec.name,
+			   "is placed on another node; stop it, or abandon that node too");
+	else if (!is_forced)
+		effect_add(effects, EFFECT_BLOCKED, "vm", g->vm->spec.name,
+			   "cannot start; bring the node back, restore a backup (kedge restore), or force each of its "
+			   "disks (kedge volume force)");
+	else if (g->vm->spec.run)
+		effect_add(effects, EFFECT_START, "vm", g->vm->spec.name, "starts from these replicas");
+}
+
+static void plan_group(struct abandonment *p, const struct group *g)
+{
+	bool is_forced = !g->vm || !g->vm->owner || g->vm->owner == p->node;
+	size_t before = p->stranded;
+
+	for (const struct store_volume *v = g->first; v < g->end; v++)
+		if (is_stranded(p->api, v, p->node) && best_replica(p->api, v).state < OUTDATED_OLD)
+			is_forced = false;
+	for (const struct store_volume *v = g->first; v < g->end; v++)
+		if (is_stranded(p->api, v, p->node))
+			plan_volume(p, g, v, is_forced);
+	if (p->stranded > before)
+		describe_user(p, g, is_forced);
+	else if (g->vm && g->vm->owner == p->node && !g->vm->is_export)
+		effect_add(p->change->effects, EFFECT_RESTART, "vm", g->vm->spec.name,
+			   "counts as stopped, and may start elsewhere with all its data");
+}
+
+/* The rows are ordered by their VMs. */
+static void plan_groups(struct abandonment *p)
+{
+	size_t n;
+	const struct store_volume *rows = node_volumes(p->api->node, &n);
+
+	for (struct group g = {.first = rows}; g.first < rows + n; g.first = g.end) {
+		g.vm = g.first->vm[0] ? node_find_vm(p->api->node, g.first->vm) : NULL;
+		g.end = g.first + 1;
+		while (g.vm && g.end < rows + n && strcmp(g.end->vm, g.first->vm) == 0)
+			g.end++;
+		plan_group(p, &g);
+	}
+}
+
+int abandon_method(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct abandonment p = {.api = api, .change = c, .result = {.out = &c->result}};
+	struct store_node node;
+	bool is_accepted = false;
+
+	if (method_node_named(api, params, &node, e) < 0)
+		return e->code;
+	if (store_level(api->store) < FEATURE_LATE_REPLICAS) /* earlier engines do not report an unfinished resync */
+		return err_set(e, PROTO_E_CONFLICT,
+			       "node '%s' cannot be abandoned until the rollback window of the upgrade has ended; see "
+			       "kedge volume force --help",
+			       node.name);
+	if (method_node_is_up(api, node.node))
+		return err_set(e, PROTO_E_CONFLICT, "node '%s' is up; only a node that is powered off can be abandoned",
+			       node.name);
+	if (method_node_fence_ack(api, params, c, e) < 0)
+		return e->code;
+	p.node = node.node;
+	pack_map(&p.result);
+	pack_key(&p.result, "volumes");
+	pack_array(&p.result);
+	plan_groups(&p);
+	pack_end(&p.result);
+	pack_end(&p.result);
+	if (p.stranded == 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "node '%s': no volume has its only in-sync replica there, so nothing needs to be "
+			       "abandoned; see kedge status",
+			       node.name);
+	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &is_accepted);
+	if (!is_accepted && !c->effects)
+		return err_set(e, PROTO_E_INVALID,
+			       "node '%s': abandoning it loses data; see what with --dry-run, then confirm with "
+			       "--accept-data-loss",
+			       node.name);
+	effect_add(c->effects, EFFECT_REMOVE, "node", node.name,
+		   "counts as powered off; if it still runs, its VMs run TWICE. If it returns, its replicas are kept");
+	return 0;
+}
+
+/* ---- the alert ---- */
+
+/* Without an outdated replica there is no choice to make, and the VM's own alert says enough. */
+void abandon_find_alert(struct trouble_list *l, const struct alert_type *code, const struct store_node *node)
+{
+	size_t n, count = 0, torn = 0;
+	const struct store_volume *rows = node_volumes(l->api->node, &n), *first = NULL;
+	char more[48] = "", remedy[2 * ALERT_REMEDY_BYTES_MAX];
+	struct trouble *t;
+
+	if (!node_leads(l->api->node) || !method_node_is_down(l->api, node->node))
+		return;
+	for (const struct store_volume *v = rows; v < rows + n; v++) {
+		enum outdated_state state =
+			is_stranded(l->api, v, node->node) ? best_replica(l->api, v).state : OUTDATED_UNUSABLE;
+
+		if (state != OUTDATED_UNUSABLE && count++ == 0)
+			first = v;
+		torn += state != OUTDATED_UNUSABLE && state < OUTDATED_OLD;
+	}
+	if (!first)
+		return;
+	if (count > 1)
+		(void)snprintf(more, sizeof more, " and %zu more", count - 1);
+	t = trouble_add(
+		l, code, node->name,
+		"only outdated replicas of volume %s%s are reachable%s: the current data is on node %s, which is "
+		"down",
+		first->name, more, torn ? ", not all of them consistent" : "", node->name);
+	(void)snprintf(
+		remedy, sizeof remedy,
+		"to lose nothing, bring the node back or import its disk (`kedge pool import --help`); otherwise "
+		"`kedge node abandon %s --dry-run` shows what each VM would lose",
+		node->name);
+	text_fit(t->remedy, sizeof t->remedy, remedy);
+}
