@@ -54,14 +54,25 @@ static void describe_part(const struct msgpack_object *volume, const struct msgp
 	}
 }
 
+static void describe_outdated(const struct msgpack_object *v, const struct msgpack_object *r, const char *node,
+			      struct buf *ret)
+{
+	char since[CELL_BYTES] = "";
+
+	if (!r || !flag_of(r, "kept"))
+		(void)text_of(v, "degraded_since", since, sizeof since);
+	buf_printf(ret,
+		   "The replica on %s will become the primary. Data written since it was last in sync%s%s IS LOST.\n",
+		   node, since[0] ? " at " : "", since);
+}
+
 /* What becomes of the data if the replica on @node shall lead. Afterwards @ret_done says it once more, shortly. */
 static void describe_loss(const struct msgpack_object *v, const char *node, struct buf *ret, struct buf *ret_done)
 {
 	const struct msgpack_object *r = replica_on(v, node);
-	char text[CELL_BYTES], since[CELL_BYTES];
+	char text[CELL_BYTES];
 	bool complete = true;
 
-	(void)text_of(v, "degraded_since", since, sizeof since);
 	if (r && unpack_bool(unpack_key(r, "complete"), &complete) && !complete) {
 		buf_printf(ret, "The replica on %s will become the primary, but it ", node);
 		describe_part(v, r, ret);
@@ -85,11 +96,7 @@ static void describe_loss(const struct msgpack_object *v, const char *node, stru
 			   node);
 		buf_printf(ret_done, "the kept replicas are discarded");
 	} else {
-		buf_printf(ret,
-			   "The replica on %s will become the primary. Data written since it was last in sync%s%s IS "
-			   "LOST.\n",
-			   node, since[0] && !(r && flag_of(r, "kept")) ? " at " : "",
-			   r && flag_of(r, "kept") ? "" : since);
+		describe_outdated(v, r, node, ret);
 	}
 	if (!ret_done->len)
 		buf_printf(ret_done, "the selected replica is now the primary");

@@ -2,6 +2,7 @@
  * Recovery from a lost majority, as this node sees it: what it would cost, and the order to begin (M19). */
 #include "agent/api/members.h"
 #include "agent/api/feature.h"
+#include "agent/api/outdated.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -168,15 +169,12 @@ static void pack_vms(struct api *api, struct pack *p, const char *key, uint64_t 
 /* The newest point of the volume or of its VM, as far as this node knows. */
 static void pack_backup(struct api *api, struct pack *p, const struct store_volume *v)
 {
-	const struct store_vm *vm = node_find_vm(api->node, v->vm);
-	char uuid[UUID_BYTES], time[32];
-	usec_t point = 0, drill;
+	usec_t point = outdated_newest_backup(api, v);
+	char time[32];
 
-	(void)snprintf(uuid, sizeof uuid, BACKUP_VOLUME_ID "%s", v->id);
-	store_last_backup(api->store, vm && !vm->is_export ? vm->spec.uuid : uuid, &point, &drill);
 	clock_format(point, time, sizeof time);
-	pack_kv_str(p, "newest_backup", point > v->created ? time : NULL);
-	pack_kv_bool(p, "backup_may_be_newer", point > v->created && point > v->degraded);
+	pack_kv_str(p, "newest_backup", point ? time : NULL);
+	pack_kv_bool(p, "backup_may_be_newer", point > v->degraded);
 }
 
 static void pack_snapshots(struct api *api, struct pack *p, uint64_t survivors)

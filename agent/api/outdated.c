@@ -84,9 +84,11 @@ bool outdated_find_kept(struct trouble_list *l, const struct store_volume *v)
 			v->name, kept.name, primary.node ? primary.name : "the volume",
 			outdated_was_late(v, r) ? ", but only if a node was restored from an image or snapshot" : "");
 	(void)snprintf(remedy, sizeof remedy,
-		       "%sto rebuild it from the current data now, check that data, and run `kedge node discard-kept "
-		       "%s`; to inspect the kept data, see `kedge volume force --help`",
-		       outdated_was_late(v, r) ? "wait, if its node is down or has space for both copies; " : "",
+		       "%scheck the current data, and rebuild from it with `kedge node discard-kept %s`; to inspect "
+		       "the kept data, see `kedge volume force --help`",
+		       outdated_was_late(v, r)
+			       ? "it is rebuilt by itself once its node is up and has space for both copies; otherwise "
+			       : "",
 		       kept.name);
 	text_fit(t->remedy, sizeof t->remedy, remedy);
 	return true;

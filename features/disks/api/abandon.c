@@ -10,6 +10,7 @@
 #include "agent/api/effects.h"
 #include "agent/api/members.h"
 #include "agent/api/outdated.h"
+#include "features/disks/api/import.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -93,8 +94,7 @@ static void describe_replica(struct api *api, const struct outdated *o, bool is_
 	if (o->state == OUTDATED_UNUSABLE)
 		buf_printf(ret, "is skipped: no reachable node has a usable replica");
 	else if (o->state == OUTDATED_INCOMPLETE)
-		buf_printf(ret, "is skipped: its replica on %s was never complete (kedge pool show lists older files)",
-			   node.name);
+		buf_printf(ret, "is skipped: its replica on %s was never complete", node.name);
 	else if (o->state == OUTDATED_HALF_RESYNCED)
 		buf_printf(ret, "is skipped: its replica on %s is HALF RESYNCED, and may mix old and new blocks",
 			   node.name);
@@ -120,6 +120,23 @@ static void describe_backup(usec_t backup, const struct outdated *o, struct buf 
 										     : "");
 }
 
+/* V73: the rebuild that was to replace such files may not have finished. */
+static void describe_set_aside(struct api *api, const struct store_volume *v, struct buf *ret)
+{
+	struct unused_files f;
+	struct store_node node;
+
+	for (node_id_t id = 1; id <= NODES_MAX; id++)
+		for (size_t cursor = 0; method_node_is_up(api, id) && import_next(api, id, &cursor, &f);)
+			if (unused_files_are_set_aside(&f) && strcmp(f.label.volume, v->id) == 0 &&
+			    store_node(api->store, id, &node)) {
+				buf_printf(ret,
+					   "; an older copy was set aside (kedge pool import %s --node %s --only %s)",
+					   pool_shown(f.pool), node.name, f.id);
+				return;
+			}
+}
+
 static void pack_time(struct pack *p, const char *key, usec_t wall)
 {
 	char time[TIME_BYTES];
@@ -134,6 +151,7 @@ static void plan_volume(struct abandonment *p, const struct group *g, const stru
 	usec_t backup = outdated_newest_backup(p->api, v);
 	enum effect effect = o.state == OUTDATED_UNCHANGED ? EFFECT_MOVE : EFFECT_ERASE;
 	struct store_node node = {0};
+	char fitted[ANSWER_BYTES_MAX];
 	struct buf text = {0};
 
 	CHECK(!is_forced || o.state >= OUTDATED_OLD);
@@ -142,8 +160,11 @@ static void plan_volume(struct abandonment *p, const struct group *g, const stru
 	describe_replica(p->api, &o, is_forced, &text);
 	if (o.state != OUTDATED_UNCHANGED)
 		describe_backup(backup, &o, &text);
+	if (o.state < OUTDATED_OLD)
+		describe_set_aside(p->api, v, &text);
 	buf_append(&text, "", 1);
-	effect_add(p->change->effects, is_forced ? effect : EFFECT_BLOCKED, "volume", v->name, "%s", (char *)text.data);
+	text_fit(fitted, sizeof fitted, (char *)text.data);
+	effect_add(p->change->effects, is_forced ? effect : EFFECT_BLOCKED, "volume", v->name, "%s", fitted);
 	pack_map(&p->result);
 	pack_kv_str(&p->result, "name", v->name);
 	pack_kv_str(&p->result, "vm", g->vm && !g->vm->is_export ? v->vm : NULL);
@@ -152,7 +173,7 @@ static void plan_volume(struct abandonment *p, const struct group *g, const stru
 	pack_kv_str(&p->result, "replica", state_names[o.state]);
 	pack_time(&p->result, "outdated_since", o.state >= OUTDATED_OLD ? o.since : 0);
 	pack_time(&p->result, "newest_backup", backup);
-	pack_kv_str(&p->result, "text", (char *)text.data);
+	pack_kv_str(&p->result, "text", fitted);
 	pack_end(&p->result);
 	buf_free(&text);
 	p->stranded++;

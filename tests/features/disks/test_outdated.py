@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Only outdated replicas are left: what status says, what `kedge node abandon` does, and the dead node's return."""
+import os
 import sys
 import unittest
 from typing import Any
@@ -43,6 +44,9 @@ class OutdatedPair(unittest.TestCase):
         c.wait_for(lambda: all(disks.in_sync(c, dead, volume) == [name] for volume in names), DEADLINE, "one is left")
         written = disks.last_written(c, "till", dead)
         c.wait_for(lambda: disks.last_written(c, "till", dead) > written, DEADLINE, "the guest writes alone")
+        os.mkdir(c.root + "/nas")
+        c.apply(dead, "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % c.root)
+        c.command(dead, "backup", "run", "till", "--target", "nas", timeout=DEADLINE)
         c.kill_node(dead)
         harness.set_option(c.node(left).dir + "/kedge.conf", "volumes", "replace-after", "10s")
         c.start(left)
@@ -57,6 +61,9 @@ class OutdatedPair(unittest.TestCase):
         effects = plan(c, left, dead)
         self.assertEqual([effects[key][0] for key in ("till", *names)], ["start", "move", "erase", "erase"])
         self.assertIn("since " + disks.volume(c, left, "till.root")["degraded_since"][:19], effects["till.root"][1])
+        self.assertIn("NEWER than that replica", effects["till.root"][1])
+        force = ("volume", "force", "till.root", "--node", "n%d" % left, "--accept-data-loss")
+        self.assertIn("Its newest backup is of 20", c.command(left, *force, check=False).stdout)
         self.assertIn("--accept-data-loss", c.command(left, "node", "abandon", name, check=False).stderr)
         self.assertEqual(disks.in_sync(c, left, "till.root"), [name])
 
