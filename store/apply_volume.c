@@ -426,6 +426,30 @@ void store_apply_volume_member(struct store *s, const struct command_volume_memb
 			c->add ? "gets" : "discards", c->reason);
 }
 
+static void forget_name(struct store *s, const struct store_volume *v)
+{
+	store_spec_delete(s, "volume", v->name);
+	store_event_add(s, "volume", v->name, "deleted");
+}
+
+/* A volume whose name is free has no resource any more. */
+static bool holds_name(struct store *s, const struct store_volume *v)
+{
+	return s->level < FEATURE_FREED_NAMES || store_resource(s, "volume", v->name, &(struct store_resource){0});
+}
+
+/* The nodes erase by ID, and one may be away for weeks. Until then, the row has a name that is derived from its ID. */
+static void free_name(struct store *s, const struct store_volume *v)
+{
+	char name[NAME_BYTES_MAX];
+
+	(void)snprintf(name, sizeof name, "%.46s.deleted-%.8s", v->name, v->id);
+	if (store_volume(s, name, &(struct store_volume){0}))
+		(void)snprintf(name, sizeof name, "%.22s.deleted-%.32s", v->name, v->id);
+	if (sql_run(&s->q, "UPDATE volumes SET name=?, version=version+1 WHERE id=?", "ss", name, v->id) == 0)
+		forget_name(s, v);
+}
+
 void store_volume_delete(struct store *s, const struct store_volume *v)
 {
 	sql_write(&s->q, "DELETE FROM replicas WHERE volume=?", "s", v->id);
@@ -444,8 +468,8 @@ void store_volume_delete(struct store *s, const struct store_volume *v)
 	sql_write(&s->q, "DELETE FROM key_ids WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id);
 	store_deleted_volume_gone(s, v->id);
-	store_spec_delete(s, "volume", v->name);
-	store_event_add(s, "volume", v->name, "deleted");
+	if (holds_name(s, v))
+		forget_name(s, v);
 }
 
 void store_apply_volume_erased(struct store *s, const struct command_volume_erased *c, struct store_result *r)
@@ -580,4 +604,6 @@ void store_apply_volume_delete(struct store *s, const struct command_volume_dele
 	store_event_add(s, "volume", c->name, "deletion requested by %s", s->actor);
 	if (v.n_members == 0) /* M22: all replicas were lost */
 		store_volume_delete(s, &v);
+	else if (s->level >= FEATURE_FREED_NAMES && holds_name(s, &v))
+		free_name(s, &v);
 }

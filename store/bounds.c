@@ -6,6 +6,7 @@
 
 #include "store/declaration.h"
 #include "store/deleted.h"
+#include "store/former_copies.h"
 #include "store/interruptions.h"
 
 #include <string.h>
@@ -14,6 +15,7 @@
 #define REFERENCES_MAX      32768
 #define PROJECT_OBJECTS_MAX 16384
 #define SITE_VMS_MAX        (4ULL * VMS_MAX)
+#define FORMER_ROWS_MAX     ((uint64_t)REPOSITORIES_MAX * FORMER_COPIES_MAX)
 #define MEMBERS_MAX         ((uint64_t)VOLUMES_MAX * ENGINE_REPLICAS_MAX)
 
 /* In addition, there are DEFINITION_BYTES_TOTAL in `resources` and SEED_BYTES_TOTAL in `vm_files`. */
@@ -69,6 +71,7 @@ const struct store_bound store_bounds[] = {
 	{"repositories", REPOSITORIES_MAX, 15U << 10}, /* 12 KiB are the repository's state */
 	{"backup_watches", REPOSITORIES_MAX, 384},
 	{"snapshot_copies", (uint64_t)REPOSITORIES_MAX *SNAPSHOT_COPIES_MAX, 64},
+	{"former_copies", FORMER_ROWS_MAX, 192 + FORMER_STATE_BYTES_TOTAL / FORMER_ROWS_MAX},
 	{"images", IMAGES_MAX, 192},
 	{"uefi_images", IMAGES_MAX, 96},
 	{"declarations", DECLARATIONS_MAX, 352},

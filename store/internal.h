@@ -91,6 +91,7 @@ extern const char *const store_hashed_14[];
 extern const char *const store_hashed_15[];
 extern const char *const store_hashed_18[];
 extern const char *const store_hashed_20[];
+extern const char *const store_hashed_21[];
 
 /* Every command; NULL after the last. */
 const struct message_type *store_command_type(size_t i);

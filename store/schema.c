@@ -78,6 +78,10 @@ const char store_schema[] =
 	/* store/snapshots.h (level 7). */
 	"CREATE TABLE IF NOT EXISTS snapshot_copies(uuid TEXT NOT NULL, number INTEGER NOT NULL, id INTEGER NOT NULL,"
 	" PRIMARY KEY(uuid, number)) WITHOUT ROWID;"
+	/* store/former_copies.h (level 21). */
+	"CREATE TABLE IF NOT EXISTS former_copies(uuid TEXT NOT NULL, number INTEGER NOT NULL, id INTEGER NOT NULL,"
+	" entry INTEGER NOT NULL, since INTEGER NOT NULL, points INTEGER NOT NULL, newest INTEGER NOT NULL,"
+	" stored INTEGER NOT NULL, newest_point TEXT NOT NULL, state BLOB NOT NULL, PRIMARY KEY(uuid, number));"
 	/* store/pki.h (level 7). */
 	"CREATE TABLE IF NOT EXISTS certificates(id TEXT NOT NULL, name TEXT NOT NULL, role TEXT NOT NULL,"
 	" expires INTEGER NOT NULL, issued INTEGER NOT NULL, revoked INTEGER NOT NULL, project TEXT NOT NULL,"
@@ -293,5 +297,10 @@ const char *const store_hashed_20[] = {
 	"SELECT node, failing_gen, uuid FROM failing_nodes ORDER BY 1",
 	"SELECT counter, value FROM interruption_counts ORDER BY 1",
 	"SELECT id, incident, uuid, cause, began, ended FROM interruptions ORDER BY 1 DESC LIMIT 16",
+	NULL,
+};
+
+const char *const store_hashed_21[] = {
+	"SELECT uuid, number, id, entry, points FROM former_copies ORDER BY 1, 2",
 	NULL,
 };

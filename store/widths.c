@@ -56,6 +56,8 @@ static const struct store_width widths[] = {
 	{"failures", "vm", 0, NAME_BYTES_MAX},
 	{"failures", "cause", 4, REASON_BYTES_MAX},
 	{"findings", "volume", 0, VOLUME_NAME_ID},
+	{"former_copies", "uuid", 0, UUID_BYTES},
+	{"former_copies", "newest_point", 8, DIGEST_BYTES_MAX},
 	{"growing", "volume", 0, VOLUME_NAME_ID},
 	{"guest_labels", "uuid", 0, UUID_BYTES},
 	{"guest_sizes", "vm", 0, NAME_BYTES_MAX},

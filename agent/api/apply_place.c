@@ -1,7 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Chooses the nodes for a volume's replicas. */
+ * Chooses the nodes for a volume's replicas.
+ *
+ * An absent node stands for a replica that it could take once it is back. A volume begins without such replicas, keeps
+ * its wanted count, and gets them from the scheduler later. A request is refused only if no replica can be placed now,
+ * or if too few nodes could take one even after all have returned. */
 #include "agent/api/apply_place.h"
 
+#include "agent/api/effects.h"
 #include "agent/api/members.h"
 #include "agent/node/risk.h"
 #include "agent/scheduler/scheduler.h"
@@ -10,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REPORT_WAIT (4 * USEC_PER_SEC) /* for unavailable nodes, before a change that needs them is refused */
+#define REPORT_WAIT (4 * USEC_PER_SEC) /* for nodes that are starting or erasing, before planning without them */
 
 int wanted_refuse(struct err *e, const char *where, const char *name, const char *field, const char *what)
 {
@@ -33,24 +38,33 @@ static bool is_available(const struct node_peer_status *s)
 	return s->heard && s->lease && s->info.has_engine;
 }
 
-static bool lacks_node(struct api *api)
+/* Is a node neither available nor known to be down, or about to free the space of a deleted volume? */
+static bool is_settling(struct api *api)
 {
 	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t n = store_hosts(api->store, nodes, NODES_MAX);
+	size_t n = store_hosts(api->store, nodes, NODES_MAX), n_volumes;
+	const struct store_volume *v = node_volumes(api->node, &n_volumes);
+	node_set_t erasing = 0;
 	struct node_peer_status s;
-	bool lacks = false;
+	bool ret = false;
 
+	for (size_t i = 0; i < n_volumes; i++)
+		for (size_t k = 0; v[i].deleting && k < v[i].n_members; k++)
+			erasing |= node_set_of(v[i].members[k].node);
 	for (size_t i = 0; i < n; i++) {
-		node_peer_status(api->node, nodes[i].node, &s);
-		lacks |= !is_available(&s) && !store_node_is_off(&nodes[i]);
+		node_id_t node = nodes[i].node;
+
+		node_peer_status(api->node, node, &s);
+		ret |= (!is_available(&s) || (erasing & node_set_of(node))) && !store_node_is_off(&nodes[i]) &&
+		       !method_node_is_down(api, node);
 	}
 	free(nodes);
-	return lacks;
+	return ret;
 }
 
 bool place_awaits_node(struct api *api, usec_t *deadline)
 {
-	if (!lacks_node(api))
+	if (!is_settling(api))
 		*deadline = 0;
 	else if (*deadline == 0)
 		*deadline = clock_boottime() + REPORT_WAIT;
@@ -60,7 +74,7 @@ bool place_awaits_node(struct api *api, usec_t *deadline)
 static int refuse_place(struct api *api, struct apply_places *places, const struct wanted *w, const char *where,
 			const char *field, const char *why, struct err *e)
 {
-	places->awaits_node |= lacks_node(api);
+	places->awaits_node |= is_settling(api);
 	return wanted_refuse(e, where, w->name, field, why);
 }
 
@@ -105,6 +119,59 @@ static bool can_take(struct api *api, const struct apply_places *places, node_id
 	fits = p.unpromised + space->freed >= space->bytes + w->size;
 	*ret_full |= !fits;
 	return fits;
+}
+
+/* Could @node, which cannot take a replica of @w now, take one after its return or the repair of its disk? What it has
+ * not reported to this leader counts in its favour. */
+static bool is_absent(struct api *api, node_id_t node, const struct wanted *w)
+{
+	struct node_peer_status s;
+	struct store_node row;
+	struct node_pool p;
+
+	if (!store_node(api->store, node, &row) || row.leaving)
+		return false;
+	node_peer_status(api->node, node, &s);
+	if (!s.heard || !s.info.has_engine)
+		return true;
+	if (!node_pool(api->node, node, w->pool, &p))
+		return false;
+	if (!has_pool(api, node, w->pool, &p))
+		return true;
+	return (!is_available(&s) || store_node_is_vacated(&row)) && p.unpromised >= w->size;
+}
+
+struct absence {
+	node_set_t nodes;
+	size_t n, n_hosts; /* absent, and all that are not being removed */
+};
+
+static struct absence find_absent(struct api *api, const struct wanted *w)
+{
+	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
+	size_t n = store_hosts(api->store, nodes, NODES_MAX);
+	struct absence ret = {0};
+
+	for (size_t i = 0; i < n; i++) {
+		ret.n_hosts += !nodes[i].leaving;
+		if (!is_absent(api, nodes[i].node, w))
+			continue;
+		ret.nodes |= node_set_of(nodes[i].node);
+		ret.n++;
+	}
+	free(nodes);
+	return ret;
+}
+
+/* "n2 is", or "n2 and other nodes are" */
+static const char *name_absent(struct api *api, node_set_t nodes, char ret[2 * NAME_BYTES_MAX])
+{
+	struct store_node row = {0};
+
+	CHECK(nodes != 0);
+	(void)store_node(api->store, (node_id_t)__builtin_ctzll(nodes) + 1, &row);
+	(void)snprintf(ret, 2 * NAME_BYTES_MAX, "%s %s", row.name, nodes & (nodes - 1) ? "and other nodes are" : "is");
+	return ret;
 }
 
 /* The nodes that can accept a replica, those with the fewest replicas first. The nodes in @beside precede all others,
@@ -172,40 +239,34 @@ static bool put_named_first(struct api *api, struct apply_places *places, const 
 		struct store_node room;
 		size_t at = 0;
 
-		while (w->nodes[i] && at < *n && nodes[at] != w->nodes[i])
+		if (!w->nodes[i] || is_absent(api, w->nodes[i], w))
+			continue;
+		while (at < *n && nodes[at] != w->nodes[i])
 			at++;
 		if (place_lacking(api, w->pool) & node_set_of(w->nodes[i])) {
 			(void)snprintf(ret_why, 200, "%.63s has no usable pool '%s' (kedge pool ls)",
 				       store_node(api->store, w->nodes[i], &room) ? room.name : "a node", w->pool);
 			return false;
 		}
-		if (w->nodes[i] && at == *n) {
-			(void)snprintf(ret_why, 200, "%.63s is down or has no free space for %llu MiB" FULL,
+		if (at == *n) {
+			(void)snprintf(ret_why, 200, "%.63s is being removed or has no free space for %llu MiB" FULL,
 				       store_node(api->store, w->nodes[i], &room) ? room.name : "a node",
 				       (unsigned long long)((place_space(api, places, w->nodes[i], w->pool)->bytes +
 							     w->size) >>
 							    20));
 			return false;
 		}
-		for (; w->nodes[i] && at > 0; at--)
+		for (; at > 0; at--)
 			nodes[at] = nodes[at - 1];
-		if (w->nodes[i])
-			nodes[0] = w->nodes[i];
+		nodes[0] = w->nodes[i];
 	}
 	return true;
 }
 
-/* Do @n replicas suffice until the others can be added? A growing cluster has fewer nodes than the default count, and a
- * restore must not wait for the repair of a node. */
-static bool may_begin_with(struct api *api, const struct apply_places *places, const struct wanted *w, size_t n)
+/* Do @n replicas suffice until the others can be added? A growing cluster has fewer nodes than the default count. */
+static bool may_begin_with(const struct absence *absent, const struct wanted *w, size_t n)
 {
-	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
-	size_t all = store_hosts(api->store, nodes, NODES_MAX), down = 0;
-
-	for (size_t i = 0; i < all && places->is_restore; i++)
-		down += method_node_is_down(api, nodes[i].node);
-	free(nodes);
-	return n > 0 && (n + down >= w->replicas || (!w->has_replicas && n + down == all));
+	return n > 0 && (n + absent->n >= w->replicas || (!w->has_replicas && n + absent->n == absent->n_hosts));
 }
 
 void place_add_beside(uint32_t ret[REPLICAS_MAX], node_id_t node)
@@ -222,14 +283,15 @@ bool place_is_possible(struct api *api, const struct apply_places *places, const
 {
 	node_id_t nodes[NODES_MAX];
 	size_t ranked = rank(api, places, w, (uint32_t[REPLICAS_MAX]){0}, nodes, &(bool){false}), n = 0;
+	const struct absence absent = find_absent(api, w);
 	node_set_t fit = 0;
 
 	for (; n < ranked && !(places->unfit & node_set_of(nodes[n])); n++) /* they rank first */
 		fit |= node_set_of(nodes[n]);
 	for (size_t i = 0; i < place_count_named(w->nodes); i++)
-		if (!(fit & node_set_of(w->nodes[i])))
+		if (!((fit | absent.nodes) & node_set_of(w->nodes[i])))
 			return false;
-	return n >= w->replicas || may_begin_with(api, places, w, n);
+	return may_begin_with(&absent, w, n);
 }
 
 int place_check_pools(struct api *api, const char *vm, const char *where, struct apply_places *places, struct err *e)
@@ -237,7 +299,7 @@ int place_check_pools(struct api *api, const char *vm, const char *where, struct
 	for (node_id_t node = 1; node <= NODES_MAX; node++)
 		if (!(places->unfit & node_set_of(node)))
 			return 0;
-	places->awaits_node |= lacks_node(api);
+	places->awaits_node |= is_settling(api);
 	return err_set_in(e, PROTO_E_INVALID, "disks",
 			  "%s%svm '%s': no node has usable pools for all its disks; see kedge pool ls", where,
 			  where[0] ? ": " : "", vm);
@@ -274,21 +336,61 @@ static const char *describe_shortage(struct api *api, const struct wanted *w, si
 	return is_full ? "size" : w->pool[0] ? "pool" : "replicas";
 }
 
+static node_set_t named_set(const struct wanted *w)
+{
+	node_set_t set = 0;
+
+	for (size_t i = 0; i < place_count_named(w->nodes); i++)
+		set |= node_set_of(w->nodes[i]);
+	return set;
+}
+
+/* True: the replica of the existing volume @w on @node is left for later. */
+static bool defer(struct api *api, struct apply_places *places, const struct wanted *w, node_id_t node)
+{
+	char who[2 * NAME_BYTES_MAX];
+
+	if (!is_absent(api, node, w))
+		return false;
+	places->awaits_node |= is_settling(api);
+	effect_add(places->effects, EFFECT_WARNING, "volume", w->name,
+		   "is changed only in part while %s unavailable; the rest follows automatically",
+		   name_absent(api, node_set_of(node), who));
+	return true;
+}
+
 int place_replicas(struct api *api, const struct wanted *w, const char *where, const uint32_t *beside,
 		   struct apply_places *places, uint32_t ret[REPLICAS_MAX], struct err *e)
 {
 	node_id_t nodes[NODES_MAX];
 	char why[ANSWER_BYTES_MAX];
 	bool full = false;
-	size_t n = rank(api, places, w, beside, nodes, &full);
+	size_t n = rank(api, places, w, beside, nodes, &full), now;
+	const struct absence absent = find_absent(api, w);
+	node_set_t awaited = absent.nodes & named_set(w);
+	char who[2 * NAME_BYTES_MAX];
 
-	if (n < w->replicas && !may_begin_with(api, places, w, n))
+	if (!may_begin_with(&absent, w, n))
 		return refuse_place(api, places, w, where, describe_shortage(api, w, n, full, why), why, e);
+	now = w->replicas - (size_t)__builtin_popcountll(awaited);
+	now = n < now ? n : now;
+	if (now == 0) {
+		(void)snprintf(why, sizeof why,
+			       "all its replicas are pinned, and %s unavailable; name another node, or omit nodes",
+			       name_absent(api, awaited, who));
+		return refuse_place(api, places, w, where, "nodes", why, e);
+	}
 	if (places->vm.rules.own.spreads_replicas && !beside[0])
 		spread_over_zones(api, &places->vm.rules.own, nodes, n);
 	if (!put_named_first(api, places, w, nodes, &n, why))
 		return refuse_place(api, places, w, where, "nodes", why, e);
-	for (size_t i = 0; i < w->replicas && i < n; i++) {
+	if (now < w->replicas && absent.nodes) {
+		places->awaits_node |= is_settling(api);
+		effect_add(places->effects, EFFECT_WARNING, "volume", w->name,
+			   "begins with %zu of %u replicas, because %s unavailable; the rest follows automatically",
+			   now, w->replicas, name_absent(api, awaited ? awaited : absent.nodes, who));
+	}
+	for (size_t i = 0; i < now; i++) {
 		ret[i] = nodes[i];
 		places->replicas[nodes[i]]++;
 		place_space(api, places, nodes[i], w->pool)->bytes += w->size;
@@ -316,7 +418,7 @@ int place_check_named(struct api *api, const struct wanted *w, const char *where
 		char why[200];
 		bool full = false;
 
-		if (store_volume_on(old, node))
+		if (store_volume_on(old, node) || defer(api, places, w, node))
 			continue;
 		if (can_take(api, places, node, w, &full)) {
 			place_space(api, places, node, w->pool)->bytes += w->size;
@@ -325,8 +427,8 @@ int place_check_named(struct api *api, const struct wanted *w, const char *where
 		(void)snprintf(why, sizeof why, "cannot place a replica on %.63s: the node %s",
 			       store_node(api->store, node, &row) ? row.name : "a node",
 			       full         ? "has too little free space" FULL
-			       : w->pool[0] ? "is down or lacks the volume's pool"
-					    : "is down or has no volume engine");
+			       : w->pool[0] ? "is being removed or lacks the volume's pool"
+					    : "is being removed");
 		return refuse_place(api, places, w, where, "nodes", why, e);
 	}
 	return 0;
@@ -395,7 +497,8 @@ int place_check_move(struct api *api, const struct wanted *w, const char *where,
 		struct node_pool p;
 
 		if (r->leaving || node_replica_is_kept(r) || strcmp(r->pool, w->pool) == 0 ||
-		    is_displaced(w, old, r->node) || has_arrived(api, w, old, r->node))
+		    is_displaced(w, old, r->node) || has_arrived(api, w, old, r->node) ||
+		    defer(api, places, w, r->node))
 			continue;
 		if (!w->pool[0] || has_pool(api, r->node, w->pool, &p)) {
 			rc = reserve(api, w, r->node, w->size, "pool", where, places, e);

@@ -80,7 +80,6 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 	(void)unpack_bool(unpack_key(params, "dry_run"), &a->dry_run);
 	a->has_lan = apply_has_lan(api);
 	apply_places_begin(api, &a->places);
-	a->places.is_restore = c->is_restore;
 	a->places.effects = &a->effects;
 	a->p.out = &c->result;
 	pack_map(&a->p);

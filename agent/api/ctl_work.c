@@ -254,7 +254,7 @@ static int plan_dry_run(struct request *r, struct err *e)
 	return rc;
 }
 
-/* True: the refused change is planned again shortly. */
+/* True: the change was refused or lacks replicas, and is planned again shortly. */
 static bool awaits_node(struct request *r)
 {
 	usec_t now = clock_boottime();
@@ -292,7 +292,7 @@ static bool change(struct request *r, bool derived)
 		r->goes_on = r->ctl->goes_on = true;
 		return false;
 	}
-	if (rc < 0 && awaits_node(r))
+	if (awaits_node(r))
 		return true;
 	r->change.applying = applying_free(r->change.applying);
 	if (rc < 0)

@@ -7,6 +7,7 @@
 #include "agent/api/migration.h"
 #include "agent/api/witness.h"
 #include "store/absent.h"
+#include "store/former_copies.h"
 
 #include <stdlib.h>
 
@@ -119,6 +120,20 @@ static void add_replicas(struct api *api, const struct store_node *node, const c
 				   volumes[i].n_members == 1 ? "only " : "", node->name, rest);
 }
 
+static void warn_of_snapshots(struct api *api, const struct store_repository *row, const struct store_node *node,
+			      struct buf *effects)
+{
+	struct former_copy former[FORMER_COPIES_MAX];
+	char since[32] = "";
+
+	for (size_t i = store_former_copies(api->store, row->key.uuid, former); i-- > 0;)
+		if (former[i].copy.number != node->number)
+			clock_format(former[i].since, since, sizeof since);
+	effect_add(effects, EFFECT_WARNING, "vm", row->vm,
+		   "loses its snapshots%s%s, whose last copy is on %s; to keep them, bring that node back",
+		   since[0] ? " since " : "", since, node->name);
+}
+
 void dry_run_last_snapshots(struct api *api, const struct store_node *node, struct buf *effects)
 {
 	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
@@ -129,9 +144,7 @@ void dry_run_last_snapshots(struct api *api, const struct store_node *node, stru
 		if (store_target_is_builtin(rows[i].key.target) && rows[i].points > 0 &&
 		    store_snapshot_copies(api->store, rows[i].key.uuid, copies) == 1 &&
 		    copies[0].number == node->number)
-			effect_add(effects, EFFECT_WARNING, "vm", rows[i].vm,
-				   "loses its snapshots, whose last copy is on %s; to keep them, bring that node back",
-				   node->name);
+			warn_of_snapshots(api, &rows[i], node, effects);
 	free(rows);
 }
 

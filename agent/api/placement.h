@@ -39,6 +39,8 @@ int placement_admit_start(struct api *api, const struct msgpack_object *params, 
 			  struct err *e) KEDGE_MUST_CHECK;
 /* Then starts are serialized, so that two are not admitted to the same capacity. */
 bool placement_is_enforced(struct api *api);
+/* Is a change refused now because it leaves too little capacity for the failure of a node? */
+bool placement_enforces_reserve(struct api *api);
 
 /* ---- placement_alerts.c ---- */
 

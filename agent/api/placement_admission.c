@@ -4,6 +4,7 @@
 
 #include "agent/api/apply.h"
 #include "agent/api/effects.h"
+#include "agent/api/members.h"
 #include "agent/api/scope.h"
 #include "agent/node/profiles.h"
 #include "proto/resource/resource.h"
@@ -15,6 +16,19 @@
 bool placement_is_enforced(struct api *api)
 {
 	return strcmp(node_policy(api->node)->admission, "enforce") == 0;
+}
+
+/* While a node is down, that is the failure for which the capacity was reserved. */
+bool placement_enforces_reserve(struct api *api)
+{
+	struct store_node *nodes = xcalloc(NODES_MAX, sizeof *nodes);
+	size_t n = store_hosts(api->store, nodes, NODES_MAX);
+	bool enforces = placement_is_enforced(api);
+
+	for (size_t i = 0; i < n; i++)
+		enforces &= !method_node_is_down(api, nodes[i].node) || store_node_is_off(&nodes[i]);
+	free(nodes);
+	return enforces;
 }
 
 /* The amount includes the VMs of other projects, so members do not get it. */
@@ -102,7 +116,7 @@ int placement_admit(struct api *api, struct vm_proposal *proposals, size_t n, co
 	if (rc < 0)
 		return rc;
 	describe(api, &a, text);
-	if (a.shortfall_bytes > 0 && placement_is_enforced(api))
+	if (a.shortfall_bytes > 0 && (a.failed ? placement_enforces_reserve(api) : placement_is_enforced(api)))
 		return err_set_in(e, PROTO_E_CONFLICT, documents && n == 1 ? "memory" : "",
 				  "refused by the placement policy: %s", text);
 	supposed = suppose_profiles(api, documents);

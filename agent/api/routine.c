@@ -70,13 +70,13 @@ static bool replica_is_healthy(struct api *api, const struct store_volume *volum
 	return !node_replica_status(api->node, volume, replica->node, &engine) || !engine.broken;
 }
 
-bool routine_volume_is_provisioning(struct api *api, const struct store_volume *volume)
+static bool is_provisioning(struct api *api, const struct store_volume *volume)
 {
 	bool never_synced = volume->degraded == volume->created;
 	struct store_image image;
 	usec_t allowed = GRACE;
 
-	if (!(volume->filling || never_synced) || volume->deleting || volume->n_members < volume->replicas)
+	if (!(volume->filling || never_synced) || volume->deleting)
 		return false;
 	for (size_t i = 0; i < volume->n_members; i++)
 		if (!replica_is_healthy(api, volume, &volume->members[i]))
@@ -88,13 +88,21 @@ bool routine_volume_is_provisioning(struct api *api, const struct store_volume *
 	return is_within(volume->created, allowed);
 }
 
+bool routine_volume_is_provisioning(struct api *api, const struct store_volume *volume)
+{
+	return volume->n_members >= volume->replicas && is_provisioning(api, volume);
+}
+
+/* A VM does not wait for replicas that its volumes begin without. */
 bool routine_vm_is_provisioning(struct api *api, const struct store_vm *vm)
 {
 	size_t n;
 	const struct store_volume *volumes = node_volumes(api->node, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (strcmp(volumes[i].vm, vm->spec.name) == 0 && routine_volume_is_provisioning(api, &volumes[i]))
+		if (strcmp(volumes[i].vm, vm->spec.name) == 0 &&
+		    (volumes[i].filling || volumes[i].n_members >= volumes[i].replicas) &&
+		    is_provisioning(api, &volumes[i]))
 			return true;
 	return false;
 }

@@ -3,6 +3,7 @@ kedge_library(backup SOURCES
   builtin/clone.c
   builtin/copies.c
   builtin/erase.c
+  builtin/former.c
   builtin/links.c
   builtin/quota.c
   builtin/scrub.c

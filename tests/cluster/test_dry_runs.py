@@ -146,6 +146,7 @@ class Commands(Case):
                      "site shutdown --keep-on", "job cancel x", "cert revoke --name viewer", "login rm x",
                      "backup prune web", "backup rm web", "backup release web", "patch-plan cancel x", "ui --off",
                      "pool import default", "node discard-kept n3 --accept-data-loss", "node abandon n3",
+                     "snapshot adopt web --accept-data-loss",
                      "token --replace n3", "node disks n1 --clear", "site sync x", "vm insert web noise"):
             self.refused(line + viewer, "permission denied")
         for line in ("vm stop x", "vm kill x", "vm restart x", "vm move x", "vm isolate x", "vm rm x", "image rm x",
@@ -325,6 +326,7 @@ class Backups(Case):
         self.refused("snapshot rm web two", "two")
         self.refused("backup rm web --target nas", "still exists")
         self.refused("backup release web", "no points on hold")
+        self.refused("snapshot adopt web --accept-data-loss", "older copy")
         self.accepted("backup prune web")
         self.accepted("snapshot rm web " + points[0], "erase point " + points[0])
         self.accepted("snapshot rollback web one --accept-data-loss", "erase vm web")

@@ -444,11 +444,10 @@ class Failover(tofu.Case):
         self.tf.destroy()
         self.assertIsNone(self.get("vm", "web"))
         self.assertEqual(c.qemus("web"), [])
-        self.assertEqual([(r["node"], r["state"]) for r in self.get("volume", "web.root")["status"]["replicas"]],
-                         [(c.node(old).name, "leaving")])
+        self.assertIsNone(self.get("volume", "web.root"))
         self.tf.resources = {"kedge_volume.again": {"name": "web.root", "size": "1MiB"}}
         self.tf.write("data.tf", "")
-        self.assertIn("still being deleted", self.tf.apply(status=1))
+        self.tf.apply()
 
 
 if __name__ == "__main__":

@@ -7,7 +7,8 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_SNAPSHOTS_DEGRADED] = {
 		.code = "snapshots-degraded", .severity = ALERT_WARNING,
 		.cause = "Fewer than two nodes with a copy of the VM's [snapshots](../guides/snapshots.md) are up; critical "
-			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed.",
+			 "if none is. Another node gets a copy after `replace-after`, or when the node is removed. "
+			 "The remedy names an [older copy](../guides/snapshots.md#using-an-older-copy) if only that is reachable.",
 		.remedy = "start or remove a node that is down, free space, or wait for the copy (kedge snapshot ls NAME)",
 		.resolved = "has all copies of its snapshots again",
 		.object_kind = "vm",

@@ -203,7 +203,6 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
 	(void)store_project_of(api->store, "job", begin.job, c->project);
 	c->skips_policies = skips_policies(api->store, begin.job);
-	c->is_restore = true;
 	(void)unpack_u64(unpack_key(params, "preferred_nodes"), &c->preferred_nodes);
 	if (!c->applying)
 		rc = backup_begin_definition(api, params, begin.vm, true, c, e);

@@ -116,6 +116,12 @@ int method_backup_release(struct api *api, const struct msgpack_object *params, 
 int backup_read_source(struct api *api, const struct msgpack_object *params, struct backup_source *ret, struct err *e);
 bool backup_source_matches(struct api *api, const struct backup_source *wanted, const struct store_repository *row);
 
+/* ---- snapshot_adopt.c ---- */
+
+extern const struct param params_backup_adopt[];
+
+int method_backup_adopt(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+
 /* ---- volume_unlock.c ---- */
 
 extern const struct param params_volume_unlock[];

@@ -46,6 +46,8 @@ static const struct method methods[] = {
 	 .local = method_backup_check_rollback, .change = method_backup_rollback, .scope = SCOPE_FILTERED},
 	{"backup.release", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_release, .is_strict = true,
 	 .change = method_backup_release, .summary = "Release the points that an unusual backup holds"},
+	{"backup.adopt", METHOD_DERIVED, VERB_ADMINISTER, "vm", params_backup_adopt, .is_strict = true,
+	 .change = method_backup_adopt, .summary = "Return a VM's snapshots to an older copy"},
 	{"backup.list", METHOD_READ, VERB_READ, "vm", .is_strict = true,
 	 .list = method_backup_list, .scope = SCOPE_FILTERED, .summary = "List the backups"},
 	{"backup.points", METHOD_LOCAL, VERB_READ, "vm", params_backup_points, .is_strict = true,

@@ -7,11 +7,26 @@
 #include "features/backup/backup.h"
 #include "store/deleted.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static bool has_snapshots(const struct store_repository *row)
 {
 	return row->points > 0 && store_target_is_builtin(row->key.target);
+}
+
+static void offer_former(struct trouble *alert, const struct store_repository *row,
+			 const struct builtin_holders *holders)
+{
+	char since[32], remedy[2 * sizeof alert->remedy];
+
+	clock_format(holders->former.since, since, sizeof since);
+	(void)snprintf(
+		remedy, sizeof remedy,
+		"start %s; if it is lost for good, use the older copy on %s, which lacks the snapshots since %s: "
+		"`kedge snapshot adopt %s --accept-data-loss`",
+		holders->of[0].name, holders->former.name, since, row->vm);
+	text_fit(alert->remedy, sizeof alert->remedy, remedy);
 }
 
 static void find_degraded(struct trouble_list *l, size_t first, const struct store_repository *row)
@@ -27,6 +42,8 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 			    holders.wanted, row->error[0] ? ": " : "", row->error);
 	if (holders.n_available == 0)
 		alert->severity = ALERT_CRITICAL;
+	if (holders.n_available == 0 && holders.former.copy.id)
+		offer_former(alert, row, &holders);
 	backup_own_alert(l, first, &row->key);
 }
 

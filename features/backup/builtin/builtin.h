@@ -16,7 +16,11 @@
 struct builtin_node {
 	struct store_node row;
 	bool is_up;
+	bool is_gone;    /* known to be down, so that waiting for it is pointless */
+	bool is_failing; /* its disk */
 	uint64_t copy;   /* the ID of its copy; 0: it has none */
+	uint64_t former; /* the ID of a copy that is no longer listed, but kept; 0: it has none */
+	usec_t former_since;
 	bool is_new;     /* that copy is still to be created */
 	bool has_disk;   /* of the VM */
 	bool is_in_sync; /* for all disks that a snapshot includes */
@@ -32,6 +36,7 @@ struct builtin_view {
 	struct store_repository row;
 	uint64_t disk_bytes; /* of its VM */
 	size_t n_nodes, wanted;
+	bool spares_absent; /* FEATURE_ABSENT_COPIES */
 	struct builtin_node nodes[NODES_MAX];
 };
 
@@ -42,14 +47,29 @@ int builtin_look_cb(struct task *t, void *view);
 /* As the owner, once per generation: choose the copies, complete them, and commit the choice.
  * -ENOENT: none was usable, and the repository was dropped because the job accepts the loss. */
 int builtin_place(struct task *t) KEDGE_MUST_CHECK;
+/* After a new snapshot: add to the task's warning if it has too few copies. */
+void builtin_warn_of_copies(struct task *t);
 /* [any] The task's purpose is a snapshot in the cluster, unlike that of a rollback, a clone or a test. */
 bool builtin_is_snapshot(const struct task *t);
 /* After a failed snapshot, before which there were @points. True: holders were full, and all of them are replaced. */
 bool builtin_leave_full_nodes(struct task *t, uint32_t points);
+/* Complete @command with the task's repository and generation, and commit it. */
+int builtin_commit(struct task *t, struct command_snapshot_copies *command) KEDGE_MUST_CHECK;
 /* SNAPSHOT_RELEASE or SNAPSHOT_DROP. The task is no longer the owner. */
 int builtin_give_up(struct task *t, enum snapshot_action action) KEDGE_MUST_CHECK;
 /* Add the key `holders` if @key is of the built-in target. */
 void builtin_pack_holders(struct task *t, const struct repository_key *key, struct pack *p);
+
+/* ---- former.c ---- */
+
+/* [loop] Part of builtin_look(). */
+void builtin_look_at_former(struct store *store, struct builtin_view *view);
+/* [any] The node that is up and has the newest former copy, or NULL. */
+const struct builtin_node *builtin_find_former(const struct builtin_view *view);
+/* Add that copy to the task's error. False: there is none. */
+bool builtin_offer_former(struct task *t, const struct builtin_view *view);
+/* As the owner, after builtin_place(): let the nodes that are up erase their former copies, if that is safe. */
+int builtin_discard_former(struct task *t) KEDGE_MUST_CHECK;
 
 /* ---- links.c ---- */
 

@@ -2,6 +2,8 @@
  * Decides which nodes hold a repository. Only its owner changes that, and only to copies that it has made equal. */
 #include "features/backup/builtin/builtin.h"
 
+#include "store/former_copies.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -35,26 +37,33 @@ static void look_at_disks(const struct backups_config *config, struct builtin_vi
 }
 
 /* Only the leader hears the nodes' reports, but all have its alerts. */
-static bool has_failing_disk(struct store *store, const struct store_node *node)
+static bool has_alert(struct store *store, const char *prefix, const struct store_node *node)
 {
 	char key[ALERT_KEY_BYTES_MAX];
 
-	(void)snprintf(key, sizeof key, "disk-failing:%s", node->name);
+	(void)snprintf(key, sizeof key, "%s:%s", prefix, node->name);
 	return store_has_alert(store, key);
+}
+
+static bool is_gone(const struct backups *b, const struct store_node *node)
+{
+	usec_t since = b->builtin.down_since[node->node];
+
+	return (since && clock_boottime() - since >= PATIENCE) || has_alert(b->config.store, "down", node) ||
+	       has_alert(b->config.store, "node-shut-down", node);
 }
 
 /* Copies leave failing disks if enough other nodes can take them. */
 static void avoid_failing_disks(struct store *store, struct builtin_view *view)
 {
-	bool is_failing[NODES_MAX] = {0};
 	size_t others = 0;
 
-	for (size_t i = 0; i < view->n_nodes; i++) {
-		is_failing[i] = has_failing_disk(store, &view->nodes[i].row);
-		others += !is_failing[i] && !view->nodes[i].row.leaving;
+	for (struct builtin_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
+		node->is_failing = has_alert(store, "disk-failing", &node->row);
+		others += !node->is_failing && !node->row.leaving;
 	}
 	for (size_t i = 0; others >= view->wanted && i < view->n_nodes; i++)
-		view->nodes[i].row.leaving |= is_failing[i];
+		view->nodes[i].row.leaving |= view->nodes[i].is_failing;
 }
 
 void builtin_look(const struct backups *b, const char *uuid, struct builtin_view *ret)
@@ -68,12 +77,14 @@ void builtin_look(const struct backups *b, const char *uuid, struct builtin_view
 	(void)store_repository(config->store, &key, &ret->row);
 	ret->n_nodes = store_hosts(config->store, hosts, NODES_MAX);
 	ret->wanted = ret->disk_bytes = 0;
+	ret->spares_absent = store_level(config->store) >= FEATURE_ABSENT_COPIES;
 	for (size_t i = 0; i < ret->n_nodes; i++) {
 		struct builtin_node *node = &ret->nodes[i];
 
 		*node = (struct builtin_node){.row = hosts[i]};
 		node->row.leaving = store_node_is_vacated(&hosts[i]);
 		node->is_up = hosts[i].node == config->self || net_peer_is_up(config->net, hosts[i].node);
+		node->is_gone = !node->is_up && is_gone(b, &hosts[i]);
 		for (size_t k = 0; k < n_copies; k++)
 			if (copies[k].number == hosts[i].number)
 				node->copy = copies[k].id;
@@ -81,6 +92,7 @@ void builtin_look(const struct backups *b, const char *uuid, struct builtin_view
 	}
 	avoid_failing_disks(config->store, ret);
 	look_at_disks(config, ret);
+	builtin_look_at_former(config->store, ret);
 }
 
 int builtin_look_cb(struct task *t, void *view)
@@ -91,10 +103,17 @@ int builtin_look_cb(struct task *t, void *view)
 
 void builtin_holders(const struct backups *b, const char *uuid, struct builtin_holders *ret)
 {
+	const struct builtin_node *former;
 	struct builtin_view view;
 
 	builtin_look(b, uuid, &view);
 	*ret = (struct builtin_holders){.wanted = view.wanted};
+	former = builtin_find_former(&view);
+	if (former) {
+		memcpy(ret->former.name, former->row.name, NAME_BYTES_MAX);
+		ret->former.copy = (struct snapshot_copy){former->row.number, former->former};
+		ret->former.since = former->former_since;
+	}
 	for (const struct builtin_node *node = view.nodes; node < view.nodes + view.n_nodes; node++) {
 		if (!node->copy)
 			continue;
@@ -132,7 +151,7 @@ void builtin_pack_holders(struct task *t, const struct repository_key *key, stru
 	pack_end(p);
 }
 
-static int commit(struct task *t, struct command_snapshot_copies *command)
+int builtin_commit(struct task *t, struct command_snapshot_copies *command)
 {
 	memcpy(command->uuid, t->spec.source.key.uuid, sizeof command->uuid);
 	command->gen = t->gen;
@@ -141,7 +160,7 @@ static int commit(struct task *t, struct command_snapshot_copies *command)
 
 int builtin_give_up(struct task *t, enum snapshot_action action)
 {
-	int rc = commit(t, &(struct command_snapshot_copies){.action = action});
+	int rc = builtin_commit(t, &(struct command_snapshot_copies){.action = action});
 
 	t->gen = 0;
 	return rc;
@@ -161,6 +180,7 @@ struct placement {
 	bool may_change;  /* a reason was not a lack of space, so waiting may help */
 	bool has_refusal; /* by a node that is up */
 	bool has_absent;  /* a holder is down */
+	bool has_silent;  /* and may only be restarting */
 	bool has_doubt;   /* a holder that is up has failed, but may still have its copy */
 };
 
@@ -276,13 +296,26 @@ bool builtin_is_snapshot(const struct task *t)
 	       (strcmp(t->job.kind, BACKUP_JOB_SNAPSHOT) == 0 || t->run == builtin_take_scheduled);
 }
 
-/* A new snapshot must survive the loss of a node. The upkeep is never urgent, and does not reduce the copies that may
- * come back. Other jobs must also work after a node has failed. */
-static size_t copies_required(const struct placement *p)
+/* The nodes outside the set that could take a copy after their return, or the repair of their disk. */
+static size_t count_absent(const struct placement *p)
 {
+	size_t n = 0;
+
+	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++)
+		n += (node->is_gone || node->is_failing || (!node->is_up && p->is_last_try)) &&
+		     !is_in_set(&p->set, node);
+	return p->view.spares_absent ? n : 0;
+}
+
+/* A new snapshot needs all copies but those of absent nodes. The upkeep is never urgent, and does not reduce the copies
+ * that may come back. Other jobs must also work when space is short. */
+static bool has_enough_copies(const struct placement *p)
+{
+	if (p->set.n == 0)
+		return false;
 	if (p->task->builtin.is_tidying)
-		return p->has_absent || p->has_doubt ? p->view.wanted : 1;
-	return builtin_is_snapshot(p->task) ? p->view.wanted : 1;
+		return !(p->has_absent || p->has_doubt) || p->set.n >= p->view.wanted;
+	return !builtin_is_snapshot(p->task) || p->set.n + count_absent(p) >= p->view.wanted;
 }
 
 /* A holder may have failed because another could not take its files, so the others must prove to be complete. */
@@ -290,8 +323,10 @@ static bool try_holders(struct placement *p)
 {
 	bool has_copies = false;
 
-	for (size_t i = 0; i < p->view.n_nodes; i++)
-		p->has_absent |= p->view.nodes[i].copy && !p->view.nodes[i].is_up;
+	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++) {
+		p->has_absent |= node->copy && !node->is_up;
+		p->has_silent |= node->copy && !node->is_up && !node->is_gone;
+	}
 	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++)
 		if (node->copy) {
 			has_copies = true;
@@ -312,12 +347,12 @@ static int choose(struct placement *p)
 	bool has_copies = try_holders(p);
 
 	/* A holder gets time to recover before its copy is given up. */
-	if ((has_copies && p->set.n == 0) || ((p->has_refusal || p->has_absent) && p->may_change && !p->is_last_try))
+	if ((has_copies && p->set.n == 0) || ((p->has_refusal || p->has_silent) && p->may_change && !p->is_last_try))
 		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
 	add_nodes(p, p->view.disk_bytes);
 	p->is_full = false;
 	add_nodes(p, p->avoided ? SPARE_BYTES : 0);
-	if (p->set.n > 0 && p->set.n >= copies_required(p))
+	if (has_enough_copies(p))
 		return 0;
 	if (p->is_full || p->set.n == 0)
 		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
@@ -378,7 +413,9 @@ static int verify_without(struct placement *p, const struct builtin_node *droppe
  * one. */
 static int commit_set(struct placement *p)
 {
-	struct command_snapshot_copies command = {.action = SNAPSHOT_SET};
+	bool keeps = p->view.spares_absent && (p->has_absent || p->has_doubt);
+	struct command_snapshot_copies command = {.action = keeps ? (uint32_t)SNAPSHOT_SET_AND_KEEP
+								  : (uint32_t)SNAPSHOT_SET};
 	struct copy_set kept = {0};
 	size_t n = 0;
 	int rc;
@@ -393,8 +430,9 @@ static int commit_set(struct placement *p)
 	}
 	p->task->builtin.shortage =
 		count_staying(&p->set) < p->view.wanted && p->has_refusal ? p->problem : (struct err){0};
+	p->task->builtin.lacks_space = p->is_full;
 	rc = verify_without(p, find_dropped(p, command.copies, n), &kept);
-	return rc < 0 ? rc : commit(p->task, &command);
+	return rc < 0 ? rc : builtin_commit(p->task, &command);
 }
 
 /* No copy is usable. Without points, or if their loss is accepted, the repository starts again. */
@@ -405,6 +443,8 @@ static int start_over(struct placement *p)
 	int rc;
 
 	if (p->view.row.points > 0 && p->has_doubt)
+		return -EAGAIN;
+	if (p->view.row.points > 0 && p->is_last_try && builtin_offer_former(t, &p->view))
 		return -EAGAIN;
 	if (p->view.row.points > 0 && p->is_last_try && !gives_up_snapshots(t))
 		return err_set(&t->error, -EAGAIN,
@@ -467,6 +507,27 @@ static int place(struct task *t, node_set_t avoided)
 int builtin_place(struct task *t)
 {
 	return place(t, 0);
+}
+
+void builtin_warn_of_copies(struct task *t)
+{
+	struct builtin_view *view = xcalloc(1, sizeof *view);
+	const char *absent = "another node";
+	size_t copies = 0;
+
+	if (task_call(t, builtin_look_cb, view) < 0)
+		view->n_nodes = view->wanted = 0;
+	for (const struct builtin_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
+		copies += node->copy != 0;
+		if (!node->copy && (!node->is_up || node->is_failing))
+			absent = node->row.name;
+	}
+	if (copies > 0 && copies < view->wanted)
+		task_warn(t,
+			  "the snapshots have %zu of %zu copies, because %s is unavailable; the rest follows "
+			  "automatically",
+			  copies, view->wanted, absent);
+	free(view);
 }
 
 /* ---- full holders ---- */

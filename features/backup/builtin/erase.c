@@ -3,6 +3,7 @@
 #include "features/backup/builtin/builtin.h"
 
 #include "store/absent.h"
+#include "store/former_copies.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -22,7 +23,7 @@
 struct local_copy {
 	struct backup_source source;
 	uint64_t id;
-	bool is_obsolete, is_listed;
+	bool is_obsolete, is_listed; /* also as a former copy */
 };
 
 struct sweep {
@@ -99,6 +100,7 @@ static void judge(struct store *store, uint32_t self, struct local_copy *copy)
 
 	for (size_t i = 0; i < n; i++)
 		copy->is_listed |= copies[i].number == self && copies[i].id == copy->id;
+	copy->is_listed |= store_copy_is_former(store, copy->source.key.uuid, &(struct snapshot_copy){self, copy->id});
 	copy->is_obsolete =
 		store_snapshot_copy_is_obsolete(store, copy->source.key.uuid, &(struct snapshot_copy){self, copy->id});
 }

@@ -17,6 +17,11 @@ struct builtin_holders {
 		node_id_t node;
 		bool is_available;
 	} of[SNAPSHOT_COPIES_MAX];
+	struct {
+		char name[NAME_BYTES_MAX];
+		struct snapshot_copy copy;
+		usec_t since;
+	} former; /* the newest on a node that is up (store/former_copies.h); zero: none */
 };
 
 /* [loop] As this node sees them. */

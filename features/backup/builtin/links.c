@@ -195,6 +195,18 @@ static int listed_copies(struct task *t, struct copy_set *ret)
 	return rc;
 }
 
+static void offer_former(struct task *t)
+{
+	struct builtin_view *view = xcalloc(1, sizeof *view);
+	struct err reason = t->error;
+	int rc = task_call(t, builtin_look_cb, view);
+
+	t->error = reason;
+	if (rc == 0)
+		(void)builtin_offer_former(t, view);
+	free(view);
+}
+
 /* The process reads from the first copy, so the one on this node comes first. */
 int builtin_start(struct operation *op, bool needs_all)
 {
@@ -221,6 +233,8 @@ int builtin_start(struct operation *op, bool needs_all)
 	}
 	if (n > 0 && (rc == 0 || !needs_all))
 		rc = start_process(op, links, n);
+	if (n == 0 && rc < 0 && !op->copies)
+		offer_former(t);
 	free_links(links, n);
 	return rc;
 }

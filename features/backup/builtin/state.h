@@ -36,6 +36,7 @@ struct builtin_task {
 	bool wants_shadows;         /* so the copies should be where the replicas are */
 	uint64_t placed_gen;        /* the generation in which it has chosen the copies */
 	struct err shortage;        /* why there were too few then */
+	bool lacks_space;           /* that was the reason */
 	struct incoming_link *link; /* until its handshake has ended */
 	bool is_serving;            /* a link of a member */
 	char holders_of[UUID_BYTES];

@@ -81,6 +81,8 @@ static int free_space(struct task *t, const struct store_repository *row)
 		rc = collect(t, list.points[i].id);
 	if (rc == 0 && list.n_points == 0)
 		rc = collect(t, "");
+	if (rc == 0)
+		rc = builtin_discard_former(t);
 	operation_close(&list);
 	return rc == 0 && unrepaired.code ? err_set(&t->error, -EAGAIN, "%s", unrepaired.text) : rc;
 }
@@ -164,7 +166,9 @@ static bool needs_tidying(const struct builtin_view *view, const struct census *
 		return true;
 	if (c->has_down)
 		return c->first && !c->is_waiting && c->has_spare;
-	return view->row.node || view->row.needs_repair || (c->staying < view->wanted && c->has_spare);
+	if (view->row.node || view->row.needs_repair)
+		return true;
+	return c->staying < view->wanted ? c->has_spare : builtin_find_former(view) != NULL;
 }
 
 /* The jobs of other nodes count too, because tidying would depose them. */
@@ -256,7 +260,11 @@ static int place_and_run(struct task *t, int (*run)(struct task *t))
 	t->builtin.wants_shadows = is_snapshot && builtin_wants_shadows(t);
 	if (rc == 0 && is_snapshot)
 		rc = builtin_place(t);
-	return rc < 0 ? rc : run(t);
+	if (rc == 0)
+		rc = run(t);
+	if (rc == 0 && (is_snapshot || strcmp(t->job.kind, BACKUP_JOB_ROLLBACK) == 0))
+		builtin_warn_of_copies(t);
+	return rc;
 }
 
 int builtin_run_job(struct task *t, int (*run)(struct task *t))
@@ -281,9 +289,11 @@ int builtin_run_job(struct task *t, int (*run)(struct task *t))
 static int check_holders_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct builtin_view view;
+	struct census census;
 
 	builtin_look(t->backups, t->spec.source.key.uuid, &view);
-	if (take_census(t->backups, &view).may_reboot)
+	census = take_census(t->backups, &view);
+	if (census.may_reboot && (census.has_spare || !view.spares_absent))
 		return err_set(&t->error, -EAGAIN,
 			       "a node that holds the snapshots is down; start it, or remove it if it is lost");
 	return 0;
@@ -354,7 +364,8 @@ static bool is_due(const struct backups *b, const struct store_repository *row)
 		return false;
 	builtin_look(b, row->key.uuid, &view);
 	census = take_census(b, &view);
-	if (census.has_down && row->damage[0] && is_backing_off(row, DAMAGE_BACKOFF_MAX))
+	if ((census.has_down || builtin_find_former(&view)) && row->damage[0] &&
+	    is_backing_off(row, DAMAGE_BACKOFF_MAX))
 		return false;
 	if (row->failures > 0 && !census.has_down && census.staying >= (row->points ? view.wanted : 0) &&
 	    backup_plan_duty(&b->plan, &row->key))
@@ -401,12 +412,12 @@ static void start_sweep(struct backups *b, const struct store_repository *rows, 
 	task_start(b, background_task(builtin_sweep));
 }
 
-static void watch_nodes(struct backups *b, bool has_rows, usec_t now)
+static void watch_nodes(struct backups *b, usec_t now)
 {
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		usec_t *since = &b->builtin.down_since[node];
 
-		if (!has_rows || node == b->config.self || net_peer_is_up(b->config.net, node))
+		if (node == b->config.self || net_peer_is_up(b->config.net, node))
 			*since = 0;
 		else if (*since == 0)
 			*since = now;
@@ -428,7 +439,7 @@ void builtin_step(struct backups *b, usec_t now)
 	while (first + n < b->plan.n_rows && store_target_is_builtin(rows[first + n].key.target))
 		n++;
 	rows = n ? rows + first : NULL;
-	watch_nodes(b, n > 0, now);
+	watch_nodes(b, now);
 	start_tidying(b, rows, n);
 	start_scrub(b, rows, n);
 	start_sweep(b, rows, n, now);

@@ -44,6 +44,7 @@ int command_volume_unlock(const struct args *args, struct err *e);
 int command_backup_files(const struct args *args, struct err *e);
 int command_backup_fetch(const struct args *args, struct err *e);
 int command_site_rebuild(const struct args *args, struct err *e);
+int command_snapshot_adopt(const struct args *args, struct err *e);
 int command_backup_release(const struct args *args, struct err *e);
 int command_backup_rm(const struct args *args, struct err *e);
 

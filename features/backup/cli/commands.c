@@ -156,6 +156,10 @@ static const struct command backup_commands[] = {
 	{"snapshot rm", "VM NAME [--target NAME] [--detach] [--dry-run]", "delete a snapshot",
 	 "An administrator can also delete any other point by its ID.", "--target --detach --dry-run",
 	 2 | ERASES | PREVIEWS, command_snapshot_rm},
+	{"snapshot adopt", "VM|REPOSITORY --accept-data-loss [--dry-run]", "use an older copy of a VM's snapshots",
+	 "A node that was down keeps its copy until it has a new one. If the current copies are lost or\n"
+	 "damaged before that, this returns to the older one. The snapshots that it lacks are lost.",
+	 "--accept-data-loss --dry-run", 1 | PREVIEWS, command_snapshot_adopt},
 	{0},
 };
 

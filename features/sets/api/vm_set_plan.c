@@ -214,7 +214,7 @@ static int try_placement(const struct plan *plan, const struct census *c, uint64
 	if (node_admit(plan->api->node, all, n, &a, e) < 0)
 		return e->code;
 	placement_add_effect(plan->api, &a, plan->places->effects);
-	if (a.shortfall_bytes > 0 && (!a.failed || placement_is_enforced(plan->api)))
+	if (a.shortfall_bytes > 0 && (!a.failed || placement_enforces_reserve(plan->api)))
 		return err_set(e, PROTO_E_CONFLICT, "too little capacity; stop or shrink a VM, or add a node");
 	return 0;
 }

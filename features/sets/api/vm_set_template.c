@@ -183,7 +183,7 @@ static int check_placement(struct api *api, const struct vm_proposal *next, cons
 			       "no node matches template.placement; check nodes, zones and node-labels, and cpu");
 	if (node_admit(api->node, both, ARRAY_LEN(both), &a, e) < 0)
 		return e->code;
-	if (a.shortfall_bytes > 0 && (!a.failed || placement_is_enforced(api)))
+	if (a.shortfall_bytes > 0 && (!a.failed || placement_enforces_reserve(api)))
 		return err_set(e, PROTO_E_CONFLICT,
 			       "too little capacity for the new member; stop or shrink a VM, or add a node");
 	return 0;

@@ -1,4 +1,6 @@
 kedge_test(unit_store_backup SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_backup.c ${store_help}
   LINK kedge_store)
+kedge_test(unit_store_former SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_former.c ${store_help}
+  LINK kedge_store)
 kedge_test(unit_backup SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_backup.c LINK kedge_backup)
 kedge_test(unit_anomaly SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_anomaly.c LINK kedge_backup)

@@ -432,7 +432,7 @@ class WithAWitness(Snapshots):
     def setUpClass(cls):
         cls.cluster = witnessed.Witnessed(cls.__name__)
 
-    def test_one_node_can_roll_back_but_not_take_a_snapshot(self):
+    def test_one_node_can_roll_back(self):
         c = self.c
         self.define("web", noise(1), (1, 2))
         uuid = self.uuid("web")
@@ -440,8 +440,6 @@ class WithAWitness(Snapshots):
         self.define("web", noise(2), (1, 2))
         c.kill_node(2)
         self.until(lambda: self.holders("web") == {1: True, 2: False}, "n2 is down")
-        self.assertIn("need two nodes", self.refused("snapshot", "create", "web", "two"))
-        self.assertEqual(self.holders("web"), {1: True, 2: False})
         pack = max(self.packs(uuid, 1), key=os.path.getsize)
         os.rename(pack, c.root + "/pack")
         self.assertIn("incomplete", self.refused("snapshot", "rm", "web", "one"))
@@ -469,7 +467,6 @@ class WithAWitness(Snapshots):
         self.until(lambda: ("node-down", "n2") in self.alerts(), "n2 is down")
         self.run_kedge("restore", "db", "--target", "nas", "--as", "restored")
         self.run_kedge("vm", "clone", "db@one", "cloned")
-        self.assertIn("only 1 node is up", self.refused("volume", "create", "new", "--size", "1MiB"))
         for vm in "restored", "cloned":
             self.assert_content(vm, noise(3))
             self.until(lambda vm=vm: ("volume-degraded", vm + ".root") in self.alerts(), "the alert")
@@ -486,8 +483,10 @@ class WithAWitness(Snapshots):
             return any("snapshot of gone failed" in alert["text"] for alert in self.c.status(1)["alerts"])
 
         self.define("gone", noise(4), (1, 2))
-        self.c.kill_node(2)
-        self.addCleanup(self.c.start, 2)
+        directory = self.c.node(2).dir + "/volumes/snapshots"
+        shutil.rmtree(directory, ignore_errors=True)
+        os.mknod(directory)
+        self.addCleanup(os.remove, directory)
         self.assertIn("need two nodes", self.refused("snapshot", "create", "gone", "one"))
         self.until(is_alerted, "the alert is raised")
         self.c.delete("gone")

@@ -2,7 +2,7 @@
 // The remedy of an alert. The server words it for the CLI; its commands become buttons where the UI can do the same.
 import { actionButtons, canWrite } from './actions';
 import { forSite } from './api';
-import { backUp, downloadKey, release } from './backup/operations';
+import { adopt, backUp, downloadKey, release } from './backup/operations';
 import { clearErrorsButton } from './disks';
 import { Child, h } from './dom';
 import { capitalize } from './format';
@@ -45,6 +45,7 @@ function controlFor(command: string, name: string, status: Status): Child {
   if (noun === 'edit') return kindNamed(verb) && canWrite(verb) && linkButton('Edit', pageOf(verb, name, 'edit'));
   if (command.startsWith('backup run')) return canWrite('vm') && changeButton('Back up now', () => backUp(name));
   if (command.startsWith('backup release')) return hasRole('admin') && changeButton('Release hold', () => release({ vm: name }));
+  if (command.startsWith('snapshot adopt')) return hasRole('admin') && changeButton('Use older copy', () => adopt(name));
   if (command.startsWith('vm logs')) return canWrite('vm') && linkButton('Show log', pageOf('vm', name, 'log'));
   const lists: Record<string, { name: string }[]> = { vm: status.vms, node: status.nodes, volume: status.volumes };
   return actionButtons(noun, (lists[noun] ?? [{ name }]).filter(object => object.name === name), verb)[0];

@@ -289,6 +289,15 @@ export function release({ vm, target, repository }: Pick<Backups, 'vm'> & Partia
   });
 }
 
+export function adopt(vm: string): void {
+  askFor({
+    title: `Use the older snapshots of ${vm}`, confirm: 'Use older copy', isDestructive: true,
+    text: () => h('p', {}, 'Do this only if the current copies are lost for good. The snapshots that the older copy lacks are lost.'),
+    fields: () => ({}),
+    submit: () => rpc('backup.adopt', { name: vm, accept_data_loss: true }).then(invalidate),
+  });
+}
+
 export function destroy({ vm, target, repository, points }: Backups): void {
   askFor({
     title: `Delete all backups of ${vm}`, confirm: 'Delete all', isDestructive: true,
