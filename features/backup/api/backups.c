@@ -113,12 +113,26 @@ static void pack_drill(const struct store_drill *drill, const struct backup_rule
 	pack_end(p);
 }
 
+/* Nobody repeats the failed backup of a volume that is a VM's disk again, or is gone. */
+static uint32_t current_failures(struct api *api, const struct store_repository *row, const struct backup_duty *duty)
+{
+	struct subject subject;
+
+	if (duty || subject_kind(row->key.uuid) != SUBJECT_VOLUME)
+		return row->failures;
+	return subject_find(api->store, api->node, row->vm, row->key.uuid, &subject) &&
+			       subject_is_volume(api->store, subject.disks)
+		       ? row->failures
+		       : 0;
+}
+
 static void pack_row(struct api *api, const struct store_repository *row, const struct backup_duty *duty,
 		     struct pack *p)
 {
 	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
 	const struct backup_source source = backup_source_of(api->store, api->cluster, row);
 	const struct backup_rules rules = backup_plan_rules(plan, row->drill.passed ? duty : NULL);
+	uint32_t failures = current_failures(api, row, duty);
 	char path[BACKUP_PATH_BYTES];
 	struct project_set projects;
 	struct skipped_disks skipped;
@@ -142,8 +156,8 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_kv_u64(p, "points", row->points);
 	pack_time(p, "newest", row->newest);
 	pack_kv_u64(p, "stored_bytes", row->stored_bytes);
-	pack_kv_u64(p, "failures", row->failures);
-	pack_kv_str(p, "error", row->failures ? row->error : NULL);
+	pack_kv_u64(p, "failures", failures);
+	pack_kv_str(p, "error", failures ? row->error : NULL);
 	pack_kv_str(p, "problem",
 		    backup_find_problem(api, row, duty, &problem)
 			    ? problem.text

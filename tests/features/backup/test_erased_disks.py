@@ -28,6 +28,22 @@ class ErasedDisks(Snapshots):
         self.run_kedge("vm", "erase", "erased", "--cancel")
         self.until(lambda: c.kedge(1, "backup", "ls", "volume:erased.root")["points"], "the spared disk has one")
 
+    def test_the_failure_of_a_disk_ends_with_the_undeletion(self):
+        def error():
+            return next((row["error"] for row in c.kedge(1, "backup", "ls")["backups"]
+                         if row["vm"] == "volume:office.root" and row["target"] == "lost"), None)
+
+        c = self.c
+        os.mknod(c.root + "/lost")
+        c.apply(1, f"{{kind: backup-target, name: lost, type: directory, path: {c.root}/lost}}")
+        self.run_kedge("backup", "key", "export", "lost")
+        self.define("office", noise(2))
+        c.apply(1, "{kind: backup-policy, name: lost, target: lost, vms: [none], include: [volumes], interval: 1d}")
+        self.run_kedge("vm", "rm", "office", "--yes", "--wait")
+        self.until(error, "the backup of its disk has failed")
+        self.run_kedge("vm", "undelete", "office")
+        self.until(lambda: not error(), "the error is gone")
+
 
 if __name__ == "__main__":
     harness.main()
