@@ -11,11 +11,12 @@ bool store_node_is_witness(const struct store_node *node)
 
 size_t store_hosts(struct store *s, struct store_node *ret, size_t max)
 {
-	size_t all = store_nodes(s, ret, max), n = 0;
+	struct store_node nodes[NODES_MAX];
+	size_t all = store_nodes(s, nodes, NODES_MAX), n = 0;
 
-	for (size_t i = 0; i < all; i++)
-		if (!store_node_is_witness(&ret[i]))
-			ret[n++] = ret[i];
+	for (size_t i = 0; i < all && n < max; i++)
+		if (!store_node_is_witness(&nodes[i]))
+			ret[n++] = nodes[i];
 	return n;
 }
 
