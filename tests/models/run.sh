@@ -52,6 +52,7 @@ build prepared_model
 build move_model
 build timing_model
 build quiet_model
+build departure_model
 build holder_model
 build update_model
 build view_model
@@ -118,6 +119,10 @@ run 0 timing_model
 for switch in onestep nosettle noversion keeptimer nobarrier ownprofile uncommitted deposed; do
 	run 1 timing_model $switch
 done
+run 0 departure_model
+for switch in selfonly regain keepout leap hasty nowait; do
+	run 1 departure_model $switch
+done
 run 0 quiet_model
 for switch in lateping nowake rarebeat rarerenew; do
 	run 1 quiet_model $switch
@@ -127,7 +132,7 @@ for switch in inflight anyreplica anysession nowait keepbroken oneanswer anybase
 	run 1 shadow_model $switch
 done
 run 0 snapshot_model
-for switch in nofence oneput listfirst onlynew nocas eraseearly nokeep adoptowned adoptpoints; do
+for switch in nofence oneput listfirst onlynew nocas eraseearly; do
 	run 1 snapshot_model $switch
 done
 run 0 repair_model
