@@ -10,8 +10,9 @@
 #include <string.h>
 
 #define ASK_EVERY  (200 * USEC_PER_MS)
-#define MOVE_WAITS (3 * USEC_PER_SEC)  /* for others to take what has ended: what none of them can run stays */
-#define EXIT_WAIT  (50 * USEC_PER_SEC) /* after the last guest should have been forced off */
+#define MOVE_WAITS (3 * USEC_PER_SEC)   /* for others to take what has ended: what none of them can run stays */
+#define EXIT_WAIT  (50 * USEC_PER_SEC)  /* after the last guest should have been forced off */
+#define VOTES_WAIT (120 * USEC_PER_SEC) /* each change of the voters takes 20 s with the profile wan */
 
 static int ask(const struct args *args, const char *method, struct rpc_answer *answer, struct err *e)
 {
@@ -68,13 +69,20 @@ static void show_migrated(const struct args *args, const struct msgpack_object *
 		(void)printf("vm %s: migrated live\n", text_copy(unpack_at(migrated, i), vm, sizeof vm));
 }
 
-/* Ask the leader which VMs would have nowhere to run. */
+static bool departure_is(const struct msgpack_object *shown, const char *state)
+{
+	char text[16];
+
+	return strcmp(text_of(shown, "departure", text, sizeof text), state) == 0;
+}
+
+/* Ask the leader which VMs would have nowhere to run, or would be frozen. */
 static int check_placement(const struct args *args, const char *name, bool can_force, struct err *e)
 {
 	const struct msgpack_object *blockers;
 	struct buf names = {0};
 	struct rpc_answer answer = {0};
-	char text[REASON_BYTES_MAX];
+	char text[ANSWER_BYTES_MAX];
 	int rc = ask_call(args, ASK_READ, "node.show", ARGS(ARG_STR("name", name)), &answer, e);
 
 	blockers = unpack_key(answer.result, "drain_blockers");
@@ -92,6 +100,9 @@ static int check_placement(const struct args *args, const char *name, bool can_f
 			     name, (char *)names.data, names.len > 151 ? "..." : "",
 			     text_of(unpack_at(blockers, 0), "reason", text, sizeof text),
 			     can_force ? ", or use --force" : "");
+	else if (can_force && departure_is(answer.result, "blocked"))
+		rc = err_set(e, PROTO_E_CONFLICT, "node %s not drained: it %s. Resolve that first, or use --force",
+			     name, text_of(answer.result, "departure_reason", text, sizeof text));
 	buf_free(&names);
 	rpc_free(&answer);
 	return rc;
@@ -186,11 +197,43 @@ static int drain(const struct args *args, struct rpc_answer *answer, struct err 
 			  : err_set(e, rc, "timed out while VMs are leaving; the drain continues (see kedge vm ls)");
 }
 
+static int look_at_votes(struct follow *f, struct err *e)
+{
+	char text[ANSWER_BYTES_MAX];
+
+	(void)text_of(f->result, "departure_reason", text, sizeof text);
+	if (departure_is(f->result, "blocked"))
+		print_warning("node %s %s", f->name, text);
+	return departure_is(f->result, "pending") ? err_set(e, PROTO_E_NOT_YET, "%s", text) : 0;
+}
+
+/* M26. A node without a lease has no quorum to take with it, and its shutdown must not wait for one. */
+static int await_departure(const struct args *args, const struct rpc_answer *drained, struct err *e)
+{
+	char node[NAME_BYTES_MAX];
+	const struct arg *params = ARGS(ARG_STR("name", text_of(drained->result, "node", node, sizeof node)));
+	struct follow f = FOLLOW(args, look_at_votes, .method = "node.show", .params = params, .every = ASK_EVERY,
+				 .end = deadline_or(VOTES_WAIT), .outage_max = FOLLOW_OUTAGE_NONE,
+				 .display = FOLLOW_LINES_ON_TERMINAL, .kind = "node", .name = node);
+
+	if (!flag_of(drained->result, "has_lease") || cli_follow(&f, e) == 0)
+		return 0;
+	if (!f.progress[0]) {
+		print_warning("cannot check whether the quorum depends on node %s: %s", node, e->text);
+		return 0;
+	}
+	return err_set(e, PROTO_E_NOT_YET,
+		       "node %s is drained, but the quorum still depends on it; do not power it off (kedge status)",
+		       node);
+}
+
 static int drain_and_show(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc = drain(args, &answer, e);
 
+	if (rc == 0)
+		rc = await_departure(args, &answer, e);
 	if (rc == 0) {
 		show_migrated(args, unpack_key(answer.result, "migrated"));
 		warn_of_unplaced(args, &answer);

@@ -151,7 +151,8 @@ const char *consensus_address(struct consensus *c, node_id_t node);
 
 /* As leader, start at most one change of members towards: every node of @nodes is a member with its server, @voters_max
  * of those that @is_up says are voters; a server that is not among them was removed, and is no member, unless its
- * node's number is above @node_max. Returns true when a change was started or is under way. */
+ * node's number is above @node_max. Standbys stay as they are. Returns true when a change was started or is under way.
+ */
 bool consensus_members_step(struct consensus *c, const struct store_node *nodes, size_t n, node_id_t node_max,
 			    unsigned voters_max, bool (*is_up)(void *ctx, node_id_t node), void *ctx);
 
@@ -160,6 +161,9 @@ bool consensus_transfer(struct consensus *c, uint64_t server);
 
 /* As leader, start to make the member @node a voter or a standby. False: that is not possible now. */
 bool consensus_set_voter(struct consensus *c, node_id_t node, bool votes);
+
+/* The same for a standby that is unreachable, and so cannot catch up first (M27). */
+bool consensus_restore_voter(struct consensus *c, node_id_t node);
 
 /* Use the election and heartbeat timeouts of @timing from now on. */
 void consensus_set_timing(struct consensus *c, const struct timing *timing);

@@ -224,6 +224,9 @@ void witness_prepare_offer(struct consensus *c);
 /* False: the frame is not part of an image's transfer. */
 bool witness_receive(struct consensus *c, node_id_t from, const uint8_t *p, size_t n);
 
+/* roles.c: pass @m to libraft. */
+void roles_deliver(struct consensus *c, struct raft_message *m);
+
 /* quiet.c */
 void quiet_step(struct consensus *c);
 void quiet_received(struct consensus *c, const struct raft_message *m);

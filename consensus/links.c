@@ -260,7 +260,7 @@ static void deliver(void *ctx, struct raft_message *m)
 	c->answers_old_term = (m->type == RAFT_INSTALL_SNAPSHOT && m->install_snapshot.term < c->raft.current_term) ||
 			      (m->type == RAFT_APPEND_ENTRIES && m->append_entries.term < c->raft.current_term);
 	if (!is_late_vote(c, m) && (!witness_at(c, server_node(m->server_id)) || encrypted_open(c, m)))
-		c->recv(c->io, m);
+		roles_deliver(c, m);
 	c->answers_old_term = false;
 }
 

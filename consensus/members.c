@@ -66,8 +66,6 @@ bool consensus_members_step(struct consensus *c, const struct store_node *nodes,
 		    is_up(ctx, m->node)) /* a spare that is up catches up, then votes or stands by */
 			return raft_assign(&c->raft, &c->change, m->server,
 					   voters < voters_max ? RAFT_VOTER : RAFT_STANDBY, NULL) == 0;
-		if (m->role == CONSENSUS_STANDBY && voters < voters_max && is_up(ctx, m->node))
-			return raft_assign(&c->raft, &c->change, m->server, RAFT_VOTER, NULL) == 0;
 	}
 	return false;
 }

@@ -34,6 +34,7 @@ kedge_library(api SOURCES ${kinds}
   ctl_submit.c
   ctl_work.c
   declared_volumes.c
+  departure.c
   disk_stream.c
   dry_run.c
   events.c
@@ -80,7 +81,7 @@ kedge_library(api SOURCES ${kinds}
   spec.c
   static_address.c
   trouble_list.c
-  troubles.c defects.c
+  troubles.c defects.c no_quorum.c
   findings.c
   views.c
   views_image.c

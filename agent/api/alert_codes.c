@@ -14,8 +14,8 @@
 const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_NO_QUORUM] = {
 		.code = "no-quorum", .legacy_key = "quorum", .severity = ALERT_CRITICAL,
-		.cause = "This node cannot reach a majority of the voters. Changes are refused, and VMs that could "
-			 "fail over are frozen. They resume automatically when the quorum returns.",
+		.cause = "This node reaches no leader with a majority of the voters. It refuses changes, starts no VM, "
+			 "and freezes those that could fail over. They resume automatically when the quorum returns.",
 		.remedy = "start a majority of the voters and check the network between them; if they are lost "
 			  "permanently, run `kedge recover`",
 	},

@@ -2,6 +2,7 @@
  * Names what the core's methods would stop or erase. */
 #include "agent/api/dry_run.h"
 
+#include "agent/api/departure.h"
 #include "agent/api/kinds.h"
 #include "agent/api/members.h"
 #include "agent/api/migration.h"
@@ -411,6 +412,7 @@ int method_dry_run_drain(struct api *api, const struct msgpack_object *params, s
 	if (method_drain_deadline(params, &seconds, e) < 0)
 		return e->code;
 	dry_run_drain(api, &node, &effects);
+	departure_add_effect(api, &node, &effects);
 	dry_run_pack(&effects, NULL, out);
 	buf_free(&effects);
 	return 0;

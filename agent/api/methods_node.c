@@ -227,6 +227,7 @@ static int drain(struct api *api, bool draining, struct pack *out)
 	pack_kv_u64(out, "ended", left.ended);
 	pack_kv_u64(out, "shutdown_timeout_sec", node_longest_shutdown(api->node) / USEC_PER_SEC);
 	pack_kv_bool(out, "recording", routine_drain_is_unrecorded(api));
+	pack_kv_bool(out, "has_lease", node_lease_valid(api->node));
 	migrations_drain_pack(api->migrations, out);
 	pack_end(out);
 	return 0;

@@ -4,11 +4,14 @@
 
 #include "agent/api/certs.h"
 #include "agent/api/defects.h"
+#include "agent/api/departure.h"
 #include "agent/api/feature.h"
 #include "agent/api/findings.h"
 #include "agent/api/hotplug.h"
 #include "agent/api/jobs.h"
 #include "agent/api/networks.h"
+#include "agent/api/no_quorum.h"
+#include "agent/api/outdated.h"
 #include "agent/api/passthrough.h"
 #include "agent/api/placement.h"
 #include "agent/api/qos.h"
@@ -153,6 +156,11 @@ static void find_of_readiness(struct trouble_list *l, const struct store_node *n
 		t = trouble_add(l, &core_alerts[ALERT_NODE_DRAINED], node->name,
 				"node %s is drained and accepts no VMs%s", node->name,
 				v->status.info.is_last_resort ? " that can run elsewhere" : "");
+		if (departure_is_needed(l->api, node))
+			text_fit(t->remedy, sizeof t->remedy,
+				 "do not power it off yet, because the quorum depends on it; `kedge node drain` waits "
+				 "until "
+				 "it does not");
 		t->at_once = true; /* the next leader recognizes a shutdown by this record */
 	} else if (!v->status.info.runs_vms && shall_run_vms(v)) {
 		t = trouble_add(l, &core_alerts[ALERT_HYPERVISOR_NOT_READY], node->name, "node %s cannot run VMs: %s",
@@ -395,7 +403,7 @@ static void find_of_vm(struct trouble_list *l, const struct store_vm *vm)
 	const char *name = vm->is_export ? vm->spec.name + strlen(STORE_EXPORT) : vm->spec.name;
 
 	node_vm_status(l->api->node, vm, state, waits);
-	if (!vm->spec.run || routine_vm_is_starting(l->api, vm, state, waits))
+	if (!vm->spec.run || strcmp(state, "unknown") == 0 || routine_vm_is_starting(l->api, vm, state, waits))
 		return;
 	if (keeps_restarting(vm, state))
 		trouble_add(l, &core_alerts[ALERT_VM_RESTARTING], name, "vm %s has failed %u times in a row: %s", name,
@@ -416,39 +424,12 @@ static void find_of_vm(struct trouble_list *l, const struct store_vm *vm)
 			    waits);
 }
 
-/* Returns whether @v has a kept replica (V36). */
-static bool find_kept(struct trouble_list *l, const struct store_volume *v)
-{
-	struct store_node kept = {0}, primary = {0};
-	char remedy[2 * ALERT_REMEDY_BYTES_MAX];
-	struct trouble *t;
-	int length;
-
-	for (size_t i = 0; i < v->n_members && !kept.node; i++)
-		if (store_replica_is_kept(&v->members[i]))
-			(void)store_node(l->api->store, v->members[i].node, &kept);
-	if (!kept.node)
-		return false;
-	(void)store_node(l->api->store, v->primary, &primary);
-	t = trouble_add(l, &core_alerts[ALERT_REPLICA_KEPT], v->name,
-			"volume %s: the replica on %s is kept and not in use: it may hold writes that %s lacks",
-			v->name, kept.name, primary.node ? primary.name : "the volume");
-	length = snprintf(remedy, sizeof remedy,
-			  "to see its data, stop the VM or export and switch to it, which keeps the other side: "
-			  "`kedge volume force %s --node %s --accept-data-loss`; once you have checked all volumes "
-			  "that the node keeps: `kedge node discard-kept %s`",
-			  v->name, kept.name, kept.name);
-	if (length < (int)sizeof t->remedy)
-		memcpy(t->remedy, remedy, (size_t)length + 1);
-	return true;
-}
-
 static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 {
 	char problem[REASON_BYTES_MAX], since[32];
 
 	findings_find_alerts(l, v);
-	if (find_kept(l, v) && !v->degraded)
+	if (outdated_find_kept(l, v) && !v->degraded)
 		return;
 	node_volume_problem(l->api->node, v, problem);
 	if (problem[0] == '\0' || routine_volume_is_provisioning(l->api, v))
@@ -511,7 +492,7 @@ size_t troubles_find(struct api *api, bool quorum, struct trouble **ret)
 	if (api->out_problem(api->ctx))
 		trouble_add(&l, &core_alerts[ALERT_NODE_REJECTED], api->name, "%s", api->out_problem(api->ctx));
 	else if (!quorum)
-		trouble_add(&l, &core_alerts[ALERT_NO_QUORUM], "", "no quorum: changes are refused and VMs are frozen");
+		no_quorum_add_alert(&l);
 	else if (api->is_leader_silent)
 		trouble_add(&l, &core_alerts[ALERT_LEADER_UNRESPONSIVE], "",
 			    "the leader grants leases but is not responding to requests; VMs are unaffected");

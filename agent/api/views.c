@@ -5,6 +5,7 @@
 
 #include "agent/api/attachments.h"
 #include "agent/api/declared_volumes.h"
+#include "agent/api/departure.h"
 #include "agent/api/methods.h"
 #include "agent/api/migration.h"
 #include "agent/api/observations.h"
@@ -149,6 +150,10 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_u64(p, "disk_room_bytes", v.status.info.disk_room);
 	pack_kv_u64(p, "disk_promised_bytes", v.status.promised);
 	pack_kv_u64(p, "applied", v.status.info.applied);
+	if (store_node_is_witness(node) && leads(api) && v.status.info.wall) {
+		pack_kv_u64(p, "time_us", clock_wall() + (uint64_t)v.status.ahead);
+		pack_kv_bool(p, "leased_address", v.status.info.has_leased_address);
+	}
 	pack_key(p, "silent_us");
 	if (v.status.silent == USEC_INFINITY)
 		pack_nil(p);
@@ -210,6 +215,7 @@ bool view_node(struct api *api, struct pack *p, const char *name)
 			pack_array(p);
 			node_drain_blockers(api->node, nodes[i].node, pack_drain_blocker, p);
 			pack_end(p);
+			departure_pack(api, &nodes[i], p);
 		}
 		pack_end(p);
 	}

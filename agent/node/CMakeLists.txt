@@ -2,6 +2,7 @@
 kedge_library(node SOURCES
   node.c
   node_admission.c
+  node_departure.c
   node_devices.c
   node_drain.c
   node_export.c

@@ -248,13 +248,21 @@ static void explain(struct node *n, const struct store_vm *row, char ret[REASON_
 static void own_state(struct node *n, const struct store_vm *row, char ret_state[16], char ret_reason[REASON_BYTES_MAX])
 {
 	const struct instance *i = node_instance(n, row->spec.name);
+	bool has_lease = node_lease_valid(n);
 
-	if (row->owner == n->config.self && i && i->gen == row->gen) {
+	if (row->owner == n->config.self && i && i->gen == row->gen && (has_lease || i->state != INSTANCE_ENDED)) {
 		node_instance_state(n, i, ret_state);
 		return;
 	}
-	(void)snprintf(ret_state, 16, "%s", row->spec.run ? "running" : "stopping");
-	(void)snprintf(ret_reason, REASON_BYTES_MAX, "last known placement; only the leader has the current state");
+	if (row->owner != n->config.self) {
+		text_fit(ret_state, 16, !has_lease ? "unknown" : row->spec.run ? "running" : "stopping");
+		text_fit(ret_reason, REASON_BYTES_MAX, "last known placement; only the leader has the current state");
+	} else if (!row->spec.run || has_lease) {
+		text_fit(ret_state, 16, row->spec.run ? "starting" : "stopping");
+	} else {
+		text_fit(ret_state, 16, "waiting");
+		text_fit(ret_reason, REASON_BYTES_MAX, "it cannot start without a quorum");
+	}
 }
 
 static bool could_run_elsewhere(struct node *n, const struct store_vm *own)
@@ -311,7 +319,9 @@ void node_vm_status(struct node *n, const struct store_vm *row, char ret_state[1
 	memset(ret_state, 0, 16);
 	if (row->owner == 0) {
 		(void)snprintf(ret_state, 16, "%s", row->spec.run ? "waiting" : "stopped");
-		if (row->spec.run)
+		if (row->spec.run && !n->leader.leading && !node_lease_valid(n))
+			text_fit(ret_reason, REASON_BYTES_MAX, "it cannot start without a quorum");
+		else if (row->spec.run)
 			explain(n, row, ret_reason);
 		return;
 	}

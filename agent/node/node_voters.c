@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Replaces a voter that is dead, leaving or in a crowded zone by a standby (docs/internals/members.md, M23). The
- * standby is promoted first, and the surplus voter is demoted afterwards; any leader can continue from either step. */
+ * standby is promoted first, and the surplus voter is demoted afterwards; any leader can continue from either step.
+ * Also carries out the changes around an orderly departure (M26, M27). */
+#include "agent/node/departure.h"
 #include "agent/node/node_internal.h"
 #include "proto/resource/resource.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #define VOTER_DEAD_AFTER (30 * USEC_PER_SEC)
@@ -102,6 +103,7 @@ static struct voters survey(struct node *n, const struct consensus_view *raft)
 		if (row && raft->members[i].role == CONSENSUS_VOTER)
 			count_voter(n, row, &v);
 		else if (row && raft->members[i].role == CONSENSUS_STANDBY && may_vote(n, row->node) &&
+			 !node_departure_withholds(n, raft, row->node) &&
 			 (!v.standby || voters_in_zone(n, &v, row) < voters_in_zone(n, &v, v.standby)))
 			v.standby = row;
 	}
@@ -115,7 +117,7 @@ static void logged_cb(void *ctx, int status, const struct store_result *result)
 	(void)result;
 }
 
-static void log_demotion(struct node *n, const struct store_node *row)
+static void log_role(struct node *n, const struct store_node *row, const char *text)
 {
 	struct command_head head = {
 		.level = FEATURE_NODE_HEALTH, .wall = n->env.wall(n->env.ctx), .actor = "leader", .bodies = 1};
@@ -123,8 +125,7 @@ static void log_demotion(struct node *n, const struct store_node *row)
 	struct buf entry = {0};
 
 	memcpy(event.name, row->name, sizeof event.name);
-	(void)snprintf(event.text, sizeof event.text, "is no longer a voter%s",
-		       row->leaving || is_linked(n, row->node) ? "" : "; a standby took its place");
+	text_fit(event.text, sizeof event.text, text);
 	command_begin(&head, &entry);
 	message_encode(&command_node_event_type, &event, &entry);
 	(void)!consensus_propose(n->config.consensus, entry.data, entry.len, logged_cb, NULL);
@@ -137,7 +138,9 @@ static bool demote(struct node *n, const struct voters *v, const struct store_no
 	if (v->linked - is_linked(n, row->node) <= (v->count - 1) / 2 ||
 	    !consensus_set_voter(n->config.consensus, row->node, false))
 		return false;
-	log_demotion(n, row);
+	log_role(n, row,
+		 row->leaving || is_linked(n, row->node) ? "is no longer a voter"
+							 : "is no longer a voter; a standby took its place");
 	return true;
 }
 
@@ -158,6 +161,10 @@ static bool replace_voter(struct node *n, const struct consensus_view *raft)
 {
 	struct voters v = survey(n, raft);
 
+	if (v.standby && v.count < n->config.voters_max)
+		return consensus_set_voter(n->config.consensus, v.standby->node, true);
+	if (store_level(n->config.store) < FEATURE_MEMBERS)
+		return false;
 	if (v.outgoing && v.outgoing->node == n->config.self)
 		return false; /* its drain passes the leadership on */
 	if (v.count > voters_wanted(n))
@@ -165,6 +172,22 @@ static bool replace_voter(struct node *n, const struct consensus_view *raft)
 	if (v.standby && (v.outgoing || v.count < voters_wanted(n) || would_spread(n, &v)))
 		return consensus_set_voter(n->config.consensus, v.standby->node, true);
 	return v.outgoing && v.outgoing->leaving && demote(n, &v, v.outgoing);
+}
+
+static bool follow_departures(struct node *n, const struct consensus_view *raft)
+{
+	const struct store_node *demoted = row_of(n, node_departure_demotes(n, raft));
+	const struct store_node *restored = row_of(n, node_departure_restores(n, raft, voters_wanted(n)));
+
+	if (store_level(n->config.store) < FEATURE_MEMBERS)
+		return false;
+	if (demoted && consensus_set_voter(n->config.consensus, demoted->node, false))
+		log_role(n, demoted, "is not a voter for now, so that the quorum does not depend on a drained node");
+	else if (!demoted && restored && consensus_restore_voter(n->config.consensus, restored->node))
+		log_role(n, restored, "is a voter again, although it is still unreachable");
+	else
+		return false;
+	return true;
 }
 
 void node_members_step(struct node *n, const struct consensus_view *raft)
@@ -177,9 +200,8 @@ void node_members_step(struct node *n, const struct consensus_view *raft)
 	if (n->members_calm_since < n->leader.since)
 		n->members_calm_since = now_of(n);
 	/* L9 relies on majorities that intersect, so no lease may span two changes. */
-	if (now_of(n) < n->members_calm_since + n->config.timing->takeover ||
-	    store_level(n->config.store) < FEATURE_MEMBERS)
+	if (now_of(n) < n->members_calm_since + n->config.timing->takeover)
 		return;
-	if (replace_voter(n, raft))
+	if (replace_voter(n, raft) || follow_departures(n, raft))
 		n->members_calm_since = 0;
 }

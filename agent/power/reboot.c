@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The leader's decisions during a rolling reboot: what stands against it, and when the next step may begin. */
+#include "agent/node/departure.h"
 #include "agent/power/internal.h"
 
 #include <stdarg.h>
@@ -198,6 +199,8 @@ static void check_drained(struct power *p, const struct power_view *view, const 
 
 	if (!view->nodes[r->node].is_draining)
 		add_problem(waits, "the drain has not begun");
+	else if (node_departure(p->config.node, r->node, 0).state == DEPARTURE_PENDING)
+		add_problem(waits, "the quorum still depends on it");
 	for (size_t i = 0; i < view->n_vms; i++) {
 		const struct store_vm *vm = &view->vms[i];
 		const struct store_migration *m = &vm->migration;

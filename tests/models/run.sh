@@ -132,7 +132,7 @@ for switch in inflight anyreplica anysession nowait keepbroken oneanswer anybase
 	run 1 shadow_model $switch
 done
 run 0 snapshot_model
-for switch in nofence oneput listfirst onlynew nocas eraseearly; do
+for switch in nofence oneput listfirst onlynew nocas eraseearly nokeep adoptowned adoptpoints; do
 	run 1 snapshot_model $switch
 done
 run 0 repair_model

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Explores the copies of a built-in repository (B14): every copy that the store lists has every file that counts.
-// Such copies behave like one target, and collector_model.cpp covers what follows.
+// Such copies behave like one target, and collector_model.cpp covers what follows. A copy that was left out because its
+// node was absent stays until the listed ones are verified, and can be adopted meanwhile.
 //
 // usage: snapshot_model [SWITCH]     exit: 0 holds, 1 broken, 2 unknown switch. README.md lists the switches.
 #include <array>
@@ -10,7 +11,8 @@
 #include <set>
 #include <string>
 
-namespace {
+namespace
+{
 
 // Copies 0 and 1 exist at first. Run r has the generation r + 1, and may create the copy FIRST + r.
 constexpr int RUNS = 3, FIRST = 2, COPIES = FIRST + RUNS;
@@ -21,7 +23,10 @@ enum Field {
 	HOLDERS, // in the store; like the next two, a set of copies
 	HAS,     // these have the file
 	ERASED,  // their nodes may erase these at any time from now on
-	COUNTS, // in the store: a point needs the file
+	COUNTS,  // in the store: a point needs the file
+	FORMER,  // in the store: copies that were left out, and are kept
+	COUNTED, // those of them for which COUNTS was saved as set
+	PROVEN,  // no rule reads this: copies whose replacements were found complete while they were reachable
 	FENCES,
 	PHASES = FENCES + COPIES,
 	USES = PHASES + RUNS, // the copies of each run
@@ -44,7 +49,7 @@ void step(const State &from, const char *what, std::initializer_list<std::pair<i
 	for (int copy = 0; copy < COPIES; copy++) {
 		int creator = copy < FIRST ? 0 : copy - FIRST + 1;
 
-		if (!(to[HOLDERS] & 1 << copy) && to[GEN] > creator - erases_early)
+		if (!((to[HOLDERS] | to[FORMER]) & 1 << copy) && to[GEN] > creator - erases_early)
 			to[ERASED] = static_cast<signed char>(to[ERASED] | 1 << copy);
 	}
 	if (came_from.emplace(to, std::make_pair(from, what)).second)
@@ -75,6 +80,39 @@ void visit(const State &s, int r)
 		     {{HAS, s[HAS] | bit}, {TODO + r, option == "oneput" && s[PHASES + r] == PUT ? 0 : rest}});
 }
 
+// The run does not know whether the holders that it leaves out have failed, or it has.
+void commit(const State &s, int r)
+{
+	int left = s[HOLDERS] & ~s[USES + r], kept = option == "nokeep" ? 0 : left;
+
+	step(s, "the holders are committed",
+	     {{PHASES + r, CHOOSE},
+	      {HOLDERS, s[USES + r]},
+	      {FORMER, s[FORMER] | kept},
+	      {COUNTED, s[COUNTED] | (s[COUNTS] ? kept : 0)}});
+}
+
+// Verifying needs every holder, so they are reachable.
+void discard(const State &s, int r)
+{
+	if (s[FORMER] && s[GEN] == r + 1)
+		step(s, "the holders are verified, and the former copies discarded",
+		     {{FORMER, 0}, {COUNTED, 0}, {PROVEN, s[PROVEN] | s[FORMER]}});
+}
+
+// It takes a generation, whose run is never born. The holders become former copies in turn.
+void adopt(const State &s)
+{
+	for (int bit = 1; bit < 1 << COPIES && s[GEN] < RUNS; bit <<= 1)
+		if (s[FORMER] & bit)
+			step(s, "a former copy is adopted",
+			     {{GEN, s[GEN] + (option != "adoptowned")},
+			      {HOLDERS, bit},
+			      {COUNTS, option == "adoptpoints" ? s[COUNTS] : (s[COUNTED] & bit) != 0},
+			      {FORMER, (s[FORMER] & ~bit) | s[HOLDERS]},
+			      {COUNTED, (s[COUNTED] & ~bit) | (s[COUNTS] ? s[HOLDERS] : 0)}});
+}
+
 void advance(const State &s, int r)
 {
 	int phase = PHASES + r, uses = s[USES + r];
@@ -92,9 +130,10 @@ void advance(const State &s, int r)
 		break;
 	case FILL:
 		if (is_owner || option == "nocas")
-			step(s, "the holders are committed", {{phase, CHOOSE}, {HOLDERS, uses}});
+			commit(s, r);
 		break;
 	case CHOOSE:
+		discard(s, r);
 		step(s, "a backup begins", {{phase, PUT}, {TODO + r, is_listed ? 0 : uses}});
 		if (is_owner)
 			step(s, "the point is forgotten", {{COUNTS, 0}, {phase, REMOVE}, {TODO + r, uses}});
@@ -121,7 +160,8 @@ void print_story(const State &s)
 
 int main(int argc, char **argv)
 {
-	const std::set<std::string> known = {"", "nofence", "oneput", "listfirst", "onlynew", "nocas", "eraseearly"};
+	const std::set<std::string> known = {"",      "nofence",    "oneput", "listfirst",  "onlynew",
+					     "nocas", "eraseearly", "nokeep", "adoptowned", "adoptpoints"};
 	State first{};
 	size_t moved = 0;
 
@@ -134,11 +174,18 @@ int main(int argc, char **argv)
 	for (; !queue.empty(); queue.pop_front()) {
 		const State s = queue.front();
 
-		if ((s[HOLDERS] & s[ERASED]) || (s[COUNTS] && (s[HOLDERS] & ~s[HAS]))) {
-			std::puts("a listed copy is incomplete:");
+		if (((s[HOLDERS] | s[FORMER]) & s[ERASED]) || (s[COUNTS] && (s[HOLDERS] & ~s[HAS])) ||
+		    (s[COUNTED] & ~s[HAS])) {
+			std::puts("a listed or former copy is incomplete:");
 			print_story(s);
 			return 1;
 		}
+		if (s[ERASED] & first[HOLDERS] & ~s[PROVEN]) {
+			std::puts("a copy may be erased although its replacements were never verified:");
+			print_story(s);
+			return 1;
+		}
+		adopt(s);
 		moved += s[COUNTS] && !(s[HOLDERS] & first[HOLDERS]);
 		for (int r = 0; r < RUNS; r++)
 			(s[PHASES + r] == UNBORN ? claim : s[TODO + r] ? visit : advance)(s, r);

@@ -9,7 +9,7 @@ list(TRANSFORM planted_sources PREPEND ${CMAKE_SOURCE_DIR}/)
 add_library(kedge_planted OBJECT ${planted_sources})
 target_link_libraries(kedge_planted PUBLIC kedge_flags kedge_simulated_volume kedge_job kedge_node kedge_volume)
 foreach(program kedge-sim kedge-voters-sim)
-  kedge_program(${program} SOURCES main.c acts.c acts_disks.c asking.c broken.c check.c clients.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c pools.c services.c slow_syncs.c stories.c witness.c world.c
+  kedge_program(${program} SOURCES main.c acts.c acts_disks.c asking.c broken.c check.c clients.c departures.c disks.c engines.c faults.c folders.c guests.c host.c io.c jobs.c late.c links.c migrations.c pools.c services.c slow_syncs.c stories.c witness.c world.c
     LINK kedge_planted kedge_simulated_volume)
 endforeach()
 target_compile_definitions(kedge-voters-sim PRIVATE SIM_NODES=5)

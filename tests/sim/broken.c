@@ -11,14 +11,19 @@
 #define SETTLE_STEP (20 * USEC_PER_SEC)
 #define SETTLE_MAX  150
 
+static bool has_defects(const struct world *w)
+{
+	return w->seed >= SIM_BROKEN_SEEDS && !w->departs;
+}
+
 static bool has_bad_vm(const struct world *w)
 {
-	return w->seed >= SIM_BROKEN_SEEDS && w->seed % 7 == 6;
+	return has_defects(w) && w->seed % 7 == 6;
 }
 
 bool sim_has_bad_workload(const struct world *w)
 {
-	return w->seed >= SIM_BROKEN_SEEDS && w->seed % 6 == 5; /* half of the seeds with SIM_GUEST_CRASHES */
+	return has_defects(w) && w->seed % 6 == 5; /* half of the seeds with SIM_GUEST_CRASHES */
 }
 
 /* One node or two are broken, or else one VM is. */
@@ -26,7 +31,7 @@ enum sim_defect sim_defect(const struct world *w, unsigned node, const char *vm)
 {
 	bool is_broken = has_bad_vm(w) ? strcmp(vm, BAD_VM) == 0 : (w->seed % 7 + 1) >> (node - 1) & 1;
 
-	return w->seed >= SIM_BROKEN_SEEDS && is_broken ? (enum sim_defect)(SIM_START_FAILS + w->seed % 3) : SIM_WORKS;
+	return has_defects(w) && is_broken ? (enum sim_defect)(SIM_START_FAILS + w->seed % 3) : SIM_WORKS;
 }
 
 /* P6 needs a replica in sync. A stale one must get there by itself, but a kept one waits for an administrator (V36). */
@@ -45,7 +50,7 @@ bool sim_broken_allows(const struct world *w, struct store *s, const struct stor
 		if (sim_defect(w, n, vm->spec.name) == SIM_WORKS &&
 		    (!store_volume(s, name, &v) || can_use(store_volume_on(&v, n))))
 			return true;
-	return w->seed < SIM_BROKEN_SEEDS;
+	return !has_defects(w);
 }
 
 static void look_at(struct world *w, struct host *h, struct process *p)
@@ -73,7 +78,7 @@ static void look_event(struct world *w, struct event *e KEDGE_UNUSED)
 
 void sim_broken_start(struct world *w)
 {
-	if (w->seed < SIM_BROKEN_SEEDS)
+	if (!has_defects(w))
 		return;
 	w->faults.guest_end = w->faults.start_fails = 0; /* so that a healthy node never deserves blame */
 	look_event(w, NULL);
@@ -109,7 +114,7 @@ static void check_blame(struct world *w, const struct host *h, unsigned node)
 
 void sim_broken_run(struct world *w)
 {
-	if (w->seed < SIM_BROKEN_SEEDS)
+	if (!has_defects(w))
 		return;
 	for (unsigned i = 0; i < SETTLE_MAX && !w->violation && !is_settled(w); i++)
 		sim_run(w, w->now + SETTLE_STEP);

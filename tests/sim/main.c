@@ -127,6 +127,12 @@ static void end(struct world *w)
 static void choose_kind(struct world *w, uint64_t seed)
 {
 	w->faults.behind = seed % 5 == 0;
+	if (seed >= SIM_DEPARTURE_SEEDS) {
+		w->departs = w->migrates = true;
+		w->witness = seed % 2 ? 3 : 0;
+		w->disks = seed % 8 == 0;
+		return;
+	}
 	if (seed >= SIM_PREPARING_SEEDS && SIM_NODES == 3) {
 		w->prepares = w->migrates = true;
 		w->faults.stories = seed % 11 == 10;
@@ -215,12 +221,15 @@ static void run_faults(struct world *w)
 	sim_migrations_start(w);
 	sim_pools_start(w);
 	sim_broken_start(w);
+	sim_departures_start(w);
 	sim_run(w, SECONDS * USEC_PER_SEC);
 	if (!w->violation) {
 		sim_heal(w);
+		sim_departures_heal(w);
 		sim_run(w, (SECONDS + HEAL) * USEC_PER_SEC + ((w->dead && w->disks) || w->folders ? 2 * COLD_WAIT : 0));
 	}
 	sim_broken_run(w);
+	sim_departures_run(w);
 	if (!w->violation && w->late)
 		sim_late_run(w);
 	if (!w->violation && w->disks) {
@@ -358,6 +367,7 @@ static int usage(FILE *to)
 		"From seed 4000000 on, each agent has a service loop that stalls.\n"
 		"From seed 5000000 on, nodes have one or two CPUs, and prepare QEMUs for failovers.\n"
 		"From seed 6000000 on, starts fail or hang, or guests crash, on some nodes for good.\n"
+		"From seed 7000000 on, nodes are drained and powered off while a member is away.\n"
 		"Each seed is a cluster of %d nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
 		SIM_NODES, SECONDS, HEAL);

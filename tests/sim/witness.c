@@ -57,7 +57,7 @@ static void change_event(struct world *w, struct event *e)
 
 void sim_witness_start(struct world *w)
 {
-	if (w->witness)
+	if (w->witness && !w->departs)
 		sim_after(w, 4 * USEC_PER_SEC, change_event, OWNER_WORLD, 0);
 }
 

@@ -20,6 +20,7 @@
 #define SIM_SERVICE_SEEDS   4000000 /* and from here on, services.c instead */
 #define SIM_PREPARING_SEEDS 5000000 /* and from here on, starts queue and failovers are prepared */
 #define SIM_BROKEN_SEEDS    6000000 /* and from here on, QEMU is broken on some nodes (broken.c) */
+#define SIM_DEPARTURE_SEEDS 7000000 /* and from here on, none of these, but departures.c */
 
 struct world;
 struct event;
@@ -207,6 +208,7 @@ struct world {
 	bool late;     /* runs at the current level, and ends with the power cuts of late.c */
 	bool migrates; /* runs at the current level, with migrations.c */
 	bool prepares;
+	bool departs;         /* with departures.c */
 	bool pools;           /* with pools.c */
 	bool folders;         /* are put back, moved and copied */
 	bool forgets;         /* so many of them that changes may be lost */
@@ -382,6 +384,11 @@ struct host *sim_leader(struct world *w);
 /* Change the timing profile at random times. */
 void sim_witness_start(struct world *w);
 void sim_witness_check_end(struct world *w);
+
+/* departures.c */
+void sim_departures_start(struct world *w);
+void sim_departures_heal(struct world *w);
+void sim_departures_run(struct world *w);
 /* The one-way delay of a frame when w->is_wan. */
 usec_t sim_wan_delay(struct world *w);
 /* Run @seconds with the profile wan, and node @w->dead without power. No lease may expire. */

@@ -118,10 +118,15 @@ export function tasks(limit: number, maxAgeMs: number): Query<{ active: number; 
   return query(`task.list ${limit}`, maxAgeMs, () => read('task.list', { limit }));
 }
 
-/** A sentence for each VM that a drain would leave without a node. Undefined until that is known. */
+interface DrainForecast { drain_blockers?: { vm: string; reason: string }[]; departure_reason?: string | null }
+
+/** A sentence for each VM that a drain would leave without a node, and one for the quorum. Undefined until that is known. */
 export function drainBlockers(name: string): string | undefined {
-  const { data } = query(`node.show ${name}`, 2000, () => read<{ drain_blockers?: { vm: string; reason: string }[] }>('node.show', { name }));
-  return data && (data.drain_blockers ?? []).map(({ vm, reason }) => `No other node can run ${vm}: ${reason}.`).join('\n');
+  const { data } = query(`node.show ${name}`, 2000, () => read<DrainForecast>('node.show', { name }));
+  return data && [
+    ...(data.drain_blockers ?? []).map(({ vm, reason }) => `No other node can run ${vm}: ${reason}.`),
+    ...data.departure_reason ? [`${name} ${data.departure_reason}.`] : [],
+  ].join('\n');
 }
 
 export function failovers(vm?: string): Query<Failover[]> {

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What a drain and its dry run report about the quorum (M26). Everything is [loop], on the leader. */
+#ifndef KEDGE_API_DEPARTURE_H
+#define KEDGE_API_DEPARTURE_H
+
+#include "agent/api/api.h"
+
+/* Add `departure` and `departure_reason` to an open map. */
+void departure_pack(struct api *api, const struct store_node *node, struct pack *p);
+
+/* Would another node lose the quorum if @node were powered off now? False on a node that is not the leader. */
+bool departure_is_needed(struct api *api, const struct store_node *node);
+
+void departure_add_effect(struct api *api, const struct store_node *node, struct buf *effects);
+
+#endif

@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A pair with a member away: orderly departures (M26, M27), and what status says without a quorum."""
+import disks
+import first_release
+import harness
+from witnessed import WITNESS, Witnessed, nft
+
+DISK = "disks: [{name: root, size: 8MiB}]\n"
+SHUTDOWN = ("node", "drain", "--force", "--deadline", "120s")  # as in kedge-guests.service
+
+
+def alert(status, code):
+    return next(each for each in status["alerts"] if each["code"] == code)
+
+
+class Pair(harness.ClusterCase):
+    guests = False
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Witnessed(cls.__name__, cls.guests)
+
+    def setUp(self):
+        super().setUp()
+        for node in self.c.nodes:
+            if not node.is_running:
+                self.c.start(node.number)
+        self.c.wait_formed()
+
+    def lose(self, i, seen_by):
+        self.c.kill_node(i)
+        self.c.wait_for(lambda: self.c.kedge(seen_by, "node", "show", f"n{i}")["node"]["state"] == "down", 30,
+                        f"n{i} is down")
+
+    def writes(self, vm, i):
+        last = disks.last_written(self.c, vm, i)
+        self.c.wait_for(lambda: disks.last_written(self.c, vm, i) > last, 30, f"{vm} writes on n{i}")
+
+    def create_till(self):
+        c = self.c
+        owner = c.create("till", extra=DISK)
+        self.addCleanup(lambda: (self.setUp(), c.delete("till"), c.command(1, "volume", "rm", "till.root", "--wait")))
+        c.wait_for(lambda: c.status(1)["may_fail"] == "Any one node may fail.", 60, "till can fail over")
+        self.writes("till", owner)
+        return owner
+
+
+class Votes(Pair):
+    def test_the_leader_leaves_and_all_votes_return(self):
+        c = self.c
+        leaver = c.wait_for(c.leader, 30, "there is a leader")
+        survivor = 3 - leaver
+        self.lose(WITNESS, leaver)
+        self.assertIn(f"gives up its vote so that n{survivor} can continue",
+                      c.command(leaver, "node", "drain", "--dry-run", "--json").stdout)
+        c.command(leaver, *SHUTDOWN)
+        c.kill_node(leaver)
+        c.put_secret(survivor, "alone", "1")
+        c.start(leaver)
+        c.wait_for(lambda: "is a voter again" in c.command(survivor, "events").stdout, 60,
+                   "the absent witness has its vote back")
+        c.kill_node(survivor)
+        c.start(WITNESS)
+        c.put_secret(leaver, "with-the-witness", "1")
+
+
+class Guests(Pair):
+    guests = True
+    slow = True
+
+    def test_a_guest_outlives_the_departure_and_restarts_alone(self):
+        c = self.c
+        leaver = self.create_till()
+        survivor, boot = 3 - leaver, c.snapshot("till", leaver)[0]
+        self.lose(WITNESS, leaver)
+        c.command(leaver, *SHUTDOWN, timeout=180)
+        c.kill_node(leaver)
+        c.holds_for(lambda: not c.qemu("till", survivor).stopped, 6, "till is not frozen")
+        self.writes("till", survivor)
+        self.assertEqual(c.snapshot("till", survivor)[0], boot)
+        c.kill_node(survivor)
+        c.start(survivor)
+        c.wait_for(lambda: c.runs_on("till") == survivor, 60, "till restarts without another member")
+        self.assertGreater(disks.check_log(c, "till", disks.data(c, survivor, "till.root")), 0)
+
+    def without_quorum(self, i, text):
+        def look():
+            status = self.c.status(i)
+            return not status["quorum"] and text in alert(status, "no-quorum")["text"] and status
+
+        return self.c.wait_for(look, 30, f"n{i} says: {text}")
+
+    def test_status_without_a_quorum(self):
+        c = self.c
+        owner = self.create_till()
+        other = 3 - owner
+        c.kill_node(WITNESS)
+        c.partition(other)
+        self.assertEqual(self.without_quorum(owner, "VMs are frozen")["vms"][0]["state"], "frozen")
+        self.assertEqual(self.without_quorum(other, "no VM runs on this node")["vms"][0]["state"], "unknown")
+        c.heal(other)
+        self.setUp()
+        self.lose(other, owner)
+        c.wait_for(lambda: not disks.is_whole(c, owner, "till.root"), 30, "the other replica is dropped")
+        c.holds_for(lambda: c.status(owner)["quorum"], 2, "the VM becomes immovable")
+        c.kill_node(WITNESS)
+        status = self.without_quorum(owner, "keep running")
+        self.assertEqual(status["vms"][0]["state"], "running")
+        self.assertEqual({r["node"]: r["reachable"] for r in status["volumes"][0]["replicas"]},
+                         {f"n{owner}": True, f"n{other}": False})
+        self.writes("till", owner)
+        c.kill_node(owner)
+        c.start(owner)
+        self.assertEqual(self.without_quorum(owner, "no VM runs on this node")["vms"][0]["state"], "waiting")
+
+    def test_a_node_that_is_cut_off_from_its_peer_does_not_advise_a_recovery(self):
+        c = self.c
+        leader = c.wait_for(c.leader, 30, "there is a leader")
+        cut_off, host = c.node(3 - leader), c.node(leader).host
+        nft(cut_off, "-f", "-", text=f"table ip cut {{\n chain input {{ type filter hook input priority 0; "
+                                     f"ip saddr {host} drop; }}\n}}\n")
+        self.addCleanup(nft, cut_off, "delete", "table", "ip", "cut")
+        status = self.without_quorum(cut_off.number, "reaches a majority of the voters")
+        self.assertNotIn("recover", alert(status, "no-quorum")["remedy"])
+
+
+class BesideThePreviousRelease(harness.ClusterCase):
+    """An older leader would give the vote back to the drained node."""
+    slow = True
+    step_needs = ("release-" + first_release.LEVEL_20[:7],)
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = first_release.Cluster(2, "old-survivor", first_release.LEVEL_20, on_tmpfs=True)
+
+    def test_the_drain_refuses(self):
+        c = self.c
+        c.create("till")
+        first_release.install(c.node(2), harness.BUILD)
+
+        def is_led_by_n2():
+            for i in (2, 1):
+                c.kill(i)
+                c.start(i)
+            c.wait_formed()
+            return c.leader() == 2
+
+        c.wait_for(is_led_by_n2, 120, "the upgraded node leads")
+        c.wait_for(lambda: c.kedge(2, "node", "show", "n2")["drain_blockers"] == [], 60, "n1 can run till")
+        for options in ([], ["--dry-run"]):
+            done = c.command(2, "node", "drain", *options, check=False)
+            self.assertNotEqual(done.returncode, 0)
+            self.assertIn("the VMs on n1 freeze while it is off; it cannot give up its vote because the upgrade",
+                          done.stderr)
+
+
+if __name__ == "__main__":
+    harness.main()
