@@ -88,7 +88,8 @@ struct agent {
 	uint64_t peers_known; /* store_changes() when the links were last set up */
 	usec_t next_links, next_address;
 	bool is_telling_address;
-	usec_t level_ready; /* since when all nodes know a higher level than the cluster's; 0: they do not */
+	bool is_trying_witness; /* at the address of an administrator's hint */
+	usec_t level_ready;     /* since when all nodes know a higher level than the cluster's; 0: they do not */
 	usec_t next_slow, slow[NODES_MAX + 1]; /* round trips that are too long, by node */
 	struct core core;
 	struct service *service; /* NULL on a witness */
@@ -315,7 +316,7 @@ const char *recovery_problem(const struct self *self);
 const char *address_own(const struct agent *agent);
 /* Once per turn: tell the leader of an address that the state does not have. */
 void address_step(struct agent *agent);
-/* An administrator says that @node listens at @address. False: it has a link, and says that itself. */
+/* An administrator says that @node listens at @address. False: it is a node with a link, and says that itself. */
 bool address_hint(struct agent *agent, node_id_t node, const char *address);
 
 /* ---- folder.c: the node's folder ---- */

@@ -4,10 +4,13 @@
 #include "agent/agent.h"
 
 #include <stdio.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define WORKERS           "3"
+#define ADDRESS_WAIT_S    5
 #define REPORT_EVERY      USEC_PER_SEC
 #define REQUEST_BYTES_MAX 4096
 
@@ -197,6 +200,7 @@ static void report_step(struct agent *agent, usec_t now)
 	info.slow_sync_ms = consensus_slow_sync_ms(agent->consensus);
 	text_fit(info.version, sizeof info.version, version_own());
 	text_fit(info.agent_version, sizeof info.agent_version, version_own());
+	address_check_step(agent, now, &info);
 	node_set_info(agent->node, &info);
 	while (refusals_due(&agent->refusals, now, line))
 		log_warning("%s", line);
@@ -277,6 +281,9 @@ int witness_run(struct agent *agent)
 	CHECK(uv_loop_init(&agent->loop) == 0);
 	if (start(agent, &e) < 0) {
 		log_error("%s", e.text);
+		if (e.code ==
+		    -EADDRNOTAVAIL) /* systemd restarts it immediately, for as long as the address is missing */
+			(void)sleep(ADDRESS_WAIT_S);
 		return 1;
 	}
 	agent_open_handles(agent, turn_cb);

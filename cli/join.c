@@ -6,6 +6,7 @@
 #include "cli/node_find.h"
 #include "cli/service.h"
 #include "cli/wording.h"
+#include "net/names.h"
 #include "proto/resource/resource.h"
 
 #include <errno.h>
@@ -60,7 +61,8 @@ static bool parse_token(const char *text, struct token *ret)
 	if (!part || part[0] == '\0' || strlen(part) >= sizeof ret->id)
 		return false;
 	memcpy(ret->id, part, strlen(part) + 1);
-	if (strlen(copy) >= sizeof ret->address || net_address_check(copy, NULL) < 0)
+	if (strlen(copy) >= sizeof ret->address ||
+	    (net_address_check(copy, NULL) < 0 && !(is_relayed && net_address_is_name(copy))))
 		return false;
 	memcpy(ret->address, copy, strlen(copy) + 1);
 	ret->is_relayed = is_relayed;

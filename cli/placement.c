@@ -129,7 +129,10 @@ static void print_capacity(const struct msgpack_object *result)
 
 		table_text_cell(&t, node, "name");
 		table_text_cell(&t, node, "zone");
-		table_cell(&t, "%s", flag_of(node, "available") ? state : "unavailable");
+		table_cell(&t, "%s",
+			   flag_of(node, "available") ? state
+			   : flag_of(node, "witness") ? "witness"
+						      : "unavailable");
 		table_cell(&t, "%" PRIu64, number_of(node, "vms"));
 		table_cell(&t, "%" PRIu64 "/%" PRIu64, number_of(node, "vcpus"), number_of(node, "vcpus_max"));
 		size_cell(&t, node, "memory_assigned_bytes");

@@ -2,6 +2,8 @@
  * The commands for witnesses and the timing profile. */
 #include "cli/follow.h"
 
+#include "net/names.h"
+
 #include <stdio.h>
 #include <string.h>
 
@@ -48,16 +50,35 @@ int command_timing_set(const struct args *args, struct err *e)
 
 /* ---- joining from behind NAT: this command connects the witness to a node, and sees only their TLS ---- */
 
+/* The witness would be refused only after its join, and this command would keep waiting. */
+static int check_level_for_name(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_local_status(args, &answer, e);
+
+	if (rc == 0 && number_of(answer.result, "level") < FEATURE_WITNESS_NAMES)
+		rc = err_set(e, PROTO_E_CONFLICT,
+			     "--address: a DNS name requires cluster feature level %d; use the IP address until the "
+			     "upgrade is complete",
+			     FEATURE_WITNESS_NAMES);
+	rpc_free(&answer);
+	return rc;
+}
+
 int witness_check_address(const struct args *args, struct err *e)
 {
 	if (!args->address)
 		return 0;
 	if (!args->role || strcmp(args->role, "witness") != 0)
 		return err_set(e, PROTO_E_INVALID, "--address requires --role witness");
+	if (net_address_is_name(args->address))
+		return check_level_for_name(args, e);
 	if (net_address_check(args->address, NULL) < 0 || net_address_is_all(args->address) ||
 	    strlen(args->address) >= ADDRESS_BYTES_MAX)
 		return err_set(e, PROTO_E_INVALID,
-			       "--address: expected the IP:PORT at which the nodes reach the witness");
+			       "--address: expected the IP:PORT or NAME:PORT at which the nodes reach the witness, of "
+			       "at most %d characters",
+			       ADDRESS_BYTES_MAX - 1);
 	return 0;
 }
 
@@ -96,10 +117,21 @@ struct invitation {
 	int64_t before;   /* the previous witness */
 };
 
+static int relay(const char *witness, const char *node, struct err *e)
+{
+	struct net_ips ips;
+	int rc;
+
+	if (!net_address_is_name(witness))
+		return net_client_relay(witness, node, RELAY_MAX, e);
+	rc = net_resolve(witness, node, &ips, e);
+	return rc < 0 ? rc : net_client_relay(ips.v[random_u64() % ips.n], node, RELAY_MAX, e);
+}
+
 static int relay_join(struct follow *f, struct err *e)
 {
 	const struct invitation *i = f->ctx;
-	int64_t id = net_client_relay(f->args->address, i->node, RELAY_MAX, e) == 0 ? find_witness(f->args) : 0;
+	int64_t id = relay(f->args->address, i->node, e) == 0 ? find_witness(f->args) : 0;
 
 	if (id > 0 && id != i->before)
 		return 0;

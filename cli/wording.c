@@ -11,8 +11,8 @@ static const struct {
 	const char *api, *plain;
 } words[] = {
 	{"Any one node may fail.", "The cluster survives the failure of any one node."},
-	{"No node may fail: add two more.", "To survive the failure of a node, add two more."},
-	{"No node may fail: add a third.", "To survive the failure of a node, add a third."},
+	{"No node may fail: add two more.", "To survive the failure of a node, add two more, or one and a witness."},
+	{"No node may fail: add a third.", "To survive the failure of a node, add a third or a witness."},
 	{"No node may fail now.", "The cluster would not survive the failure of a node now."},
 	{"standby", "non-voter"},
 	{"disk_room", "disk_capacity"},

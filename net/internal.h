@@ -3,6 +3,7 @@
 #ifndef KEDGE_NET_INTERNAL_H
 #define KEDGE_NET_INTERNAL_H
 
+#include "net/names.h"
 #include "net/tls.h"
 
 #include <pthread.h>
@@ -95,6 +96,8 @@ struct net_peer {
 	bool tries_other;                     /* the next time */
 	char problem[ADDRESS_BYTES_MAX + 64]; /* of the last attempt to dial it */
 	bool refuses;                         /* that was an answer */
+	struct net_name names[2];             /* of @address and @other, where these are names */
+	struct net_route route;               /* of the last attempt */
 	struct session *active;
 	struct session *dialling;
 	usec_t backoff, next_dial;
@@ -118,6 +121,7 @@ struct net_link {
 	unsigned level;
 	uint32_t number;
 	size_t queued;
+	usec_t round_trip;
 	char problem[sizeof((struct net_peer){0}.problem)];
 };
 

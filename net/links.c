@@ -64,6 +64,13 @@ bool net_peer_refuses(const struct net *net, node_id_t node)
 	return p && !p->active && p->refuses;
 }
 
+const struct net_route *net_peer_route(const struct net *net, node_id_t node)
+{
+	const struct net_peer *p = peer_find(net, node);
+
+	return p && p->active && p->active->is_client ? &p->route : NULL;
+}
+
 void net_get_links(const struct net *net, struct buf *ret)
 {
 	for (const struct net_peer *p = net->peers; p; p = p->next) {
@@ -72,7 +79,8 @@ void net_get_links(const struct net *net, struct buf *ret)
 					.refuses = net_peer_refuses(net, p->node),
 					.level = p->level,
 					.number = net_peer_number(net, p->node),
-					.queued = net_peer_queued(net, p->node)};
+					.queued = net_peer_queued(net, p->node),
+					.round_trip = p->is_witness ? net_peer_round_trip(net, p->node) : 0};
 
 		if (!p->active)
 			memcpy(link.problem, p->problem, sizeof link.problem);

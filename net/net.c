@@ -166,8 +166,10 @@ static int listen_tcp(struct net *net, struct err *e)
 	if (rc == 0)
 		rc = uv_listen((uv_stream_t *)&net->listener, BACKLOG, tcp_cb);
 	return rc == 0 ? 0
-		       : err_set(e, rc, "listen on %s: %s (is another kedged running?)", net->config.listen,
-				 uv_strerror(rc));
+		       : err_set(e, rc, "listen on %s: %s (%s)", net->config.listen, uv_strerror(rc),
+				 rc == UV_EADDRNOTAVAIL ? "this machine does not have that IP address; restore it, or "
+							  "set listen in kedge.conf"
+							: "is another kedged running?");
 }
 
 static int listen_local(struct net *net, struct err *e)

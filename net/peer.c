@@ -49,14 +49,15 @@ void peer_free(struct net_peer *peer)
 		detach(peer->active, "the connection is no longer needed");
 	if (peer->dialling)
 		detach(peer->dialling, "the connection is no longer needed");
+	net_name_clear(&peer->names[0]);
+	net_name_clear(&peer->names[1]);
 	free(peer);
 }
 
 int net_peer_add(struct net *net, node_id_t node, const char *address, struct err *e)
 {
 	struct net_peer *p = peer_find(net, node);
-	struct sockaddr_storage parsed;
-	int rc = net_parse_address(address, &parsed, e);
+	int rc = net_address_is_name(address) ? 0 : net_address_check(address, e);
 
 	if (rc < 0)
 		return rc;
@@ -77,7 +78,10 @@ void net_peer_hint(struct net *net, node_id_t node, const char *address)
 {
 	struct net_peer *p = peer_find(net, node);
 
-	if (!p || strcmp(p->other, address) == 0 || net_address_check(address, NULL) < 0)
+	if (p && p->active && strcmp(p->other, address) == 0)
+		p->tries_other = true;
+	if (!p || strcmp(p->other, address) == 0 ||
+	    (!net_address_is_name(address) && net_address_check(address, NULL) < 0))
 		return;
 	(void)snprintf(p->other, sizeof p->other, "%s", address);
 	p->tries_other = true;
@@ -145,6 +149,8 @@ usec_t net_peer_round_trip(const struct net *net, node_id_t node)
 	socklen_t n = sizeof info;
 	int fd;
 
+	if (net->cb.relay)
+		return net->links[node].round_trip;
 	if (!p || !p->active || p->active->state != SESSION_OPEN || uv_fileno(&p->active->handle, &fd) < 0 ||
 	    getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) < 0)
 		return 0;
@@ -404,6 +410,16 @@ static const char *dialled(const struct net_peer *p)
 	return p->tries_other && p->other[0] ? p->other : p->address;
 }
 
+/* @why: NULL keeps the previous problem. */
+static void note_failed_dial(struct net_peer *p, const char *why, bool refuses)
+{
+	if (why)
+		(void)snprintf(p->problem, sizeof p->problem, "%s: %.60s", dialled(p), why);
+	p->refuses = refuses;
+	p->tries_other = !p->tries_other;
+	wait_to_dial(p);
+}
+
 void peer_session_closed(struct session *s)
 {
 	struct net_peer *p = s->peer;
@@ -412,11 +428,7 @@ void peer_session_closed(struct session *s)
 	s->peer = NULL;
 	if (p->dialling == s) {
 		p->dialling = NULL;
-		if (!s->is_outdated)
-			(void)snprintf(p->problem, sizeof p->problem, "%s: %.60s", dialled(p), s->error.text);
-		p->refuses = s->refused;
-		p->tries_other = !p->tries_other;
-		wait_to_dial(p);
+		note_failed_dial(p, s->is_outdated ? NULL : s->error.text, s->refused);
 	} else if (p->active == s) {
 		p->active = NULL;
 		p->alone_since = clock_boottime();
@@ -498,10 +510,18 @@ static bool is_to_dial(const struct net_peer *p, usec_t now)
 
 static void dial(struct net_peer *p)
 {
+	const char *address = dialled(p), *ip = address;
+	struct net_name *name = &p->names[address == p->other];
+	int rc = net_address_is_name(address) ? net_name_next(name, address, p->net->config.listen, &ip) : 0;
 	struct sockaddr_storage to;
 
-	if (net_parse_address(dialled(p), &to, NULL) == 0)
-		(void)session_dial(p, (struct sockaddr *)&to);
+	if (rc == -EHOSTUNREACH)
+		note_failed_dial(p, name->problem, false);
+	if (rc < 0 || net_parse_address(ip, &to, NULL) < 0)
+		return;
+	text_fit(p->route.address, sizeof p->route.address, address);
+	text_fit(p->route.ip, sizeof p->route.ip, ip);
+	(void)session_dial(p, (struct sockaddr *)&to);
 }
 
 void peer_tick(struct net_peer *p, usec_t now, bool was_late)

@@ -2,6 +2,7 @@
  * Adds the node that came with a token, possibly in the place of a dead one (docs/internals/members.md, M17 and M24).
  */
 #include "agent/api/members.h"
+#include "agent/api/witness.h"
 #include "agent/api/feature.h"
 
 #include <string.h>
@@ -78,14 +79,16 @@ int method_node_add(struct api *api, const struct msgpack_object *params, struct
 		return err_set(e, PROTO_E_INVALID,
 			       "join: invalid node name: use at most %d letters, digits, '.', '_' and '-'",
 			       NAME_BYTES_MAX - 1);
-	if (!unpack_str(unpack_key(params, "address"), body.address, sizeof body.address) ||
-	    net_address_check(body.address, NULL) < 0)
+	if (!unpack_str(unpack_key(params, "address"), body.address, sizeof body.address))
 		return err_set(e, PROTO_E_INVALID, "join: the address must be IP:PORT");
 	(void)unpack_str(unpack_key(params, "zone"), body.zone, sizeof body.zone);
 	if (!unpack_str(unpack_key(params, "token"), body.token, sizeof body.token) ||
 	    !store_token(api->store, body.token, clock_cluster(), &token))
 		return err_set(e, PROTO_E_DENIED, "join: the token is unknown, used or expired");
 	memcpy(body.role, token.role, sizeof body.role);
+	rc = witness_check_member_address(api, body.address, strcmp(body.role, "witness") == 0, e);
+	if (rc < 0)
+		return err_wrap(e, rc, "join");
 	rc = choose_number(api, &body.node, c, e);
 	if (rc < 0)
 		return rc;

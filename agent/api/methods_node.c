@@ -2,6 +2,7 @@
  * What an administrator says of a node: that it is off, or that it is no member any more. */
 #include "agent/api/members.h"
 #include "agent/api/routine.h"
+#include "agent/api/witness.h"
 #include "agent/node/shutdown.h"
 #include "agent/power/power.h"
 
@@ -159,12 +160,13 @@ int method_node_remove(struct api *api, const struct msgpack_object *params, str
 
 /* ---- where it is ---- */
 
-static int get_address(const struct msgpack_object *params, char ret[ADDRESS_BYTES_MAX], struct err *e)
+static int get_address(struct api *api, const struct msgpack_object *params, uint64_t node, char ret[ADDRESS_BYTES_MAX],
+		       struct err *e)
 {
-	if (!unpack_str(unpack_key(params, "address"), ret, ADDRESS_BYTES_MAX) || net_address_check(ret, NULL) < 0 ||
-	    net_address_is_all(ret))
-		return err_set(e, PROTO_E_INVALID, "the address must be IP:PORT");
-	return 0;
+	if (!unpack_str(unpack_key(params, "address"), ret, ADDRESS_BYTES_MAX) || net_address_is_all(ret))
+		ret[0] = '\0';
+	return witness_check_member_address(api, ret,
+					    node >= 1 && node <= NODES_MAX && witness_is(api, (node_id_t)node), e);
 }
 
 /* From a node that has a link with it. */
@@ -173,9 +175,10 @@ int method_node_moved(struct api *api, const struct msgpack_object *params, stru
 	struct command_node_address body = {0};
 	struct store_node row;
 	uint64_t node = 0;
-	int rc = get_address(params, body.address, e);
+	int rc;
 
 	(void)unpack_u64(unpack_key(params, "node"), &node);
+	rc = get_address(api, params, node, body.address, e);
 	if (rc < 0)
 		return rc;
 	if (node < 1 || node > NODES_MAX || !store_node(api->store, (node_id_t)node, &row))
@@ -196,11 +199,11 @@ int method_node_address(struct api *api, const struct msgpack_object *params, st
 	node_id_t node;
 	int rc = get_name(params, name, e);
 
-	if (rc == 0)
-		rc = get_address(params, address, e);
 	if (rc < 0)
 		return rc;
 	node = method_find_node(api, name);
+	if (get_address(api, params, node, address, e) < 0)
+		return e->code;
 	if (node == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", name);
 	if (!api->hint(api->ctx, node, address))

@@ -2,6 +2,7 @@
  * Explains placements and predicts failures, from the leader's view. */
 #include "agent/api/placement.h"
 
+#include "agent/api/witness.h"
 #include "agent/api/scope.h"
 #include "agent/node/risk.h"
 #include "proto/resource/resource.h"
@@ -312,6 +313,7 @@ int method_capacity_show(struct api *api, const struct msgpack_object *params, s
 	pack_array(out);
 	for (size_t i = 0; i < view->n_nodes; i++) {
 		begin_node(api, view->nodes[i].node, out);
+		pack_kv_bool(out, "witness", witness_is(api, view->nodes[i].node));
 		pack_load(view, i, out);
 		pack_failure(api, s, node_set_of(view->nodes[i].node), out);
 		pack_end(out);

@@ -2,6 +2,8 @@
  * The methods of the timing profile, and the checks for witnesses. */
 #include "agent/api/witness.h"
 
+#include "net/names.h"
+
 #include <string.h>
 
 const struct param params_timing[] = {
@@ -67,4 +69,19 @@ bool witness_is(struct api *api, node_id_t node)
 	struct store_node row;
 
 	return store_node(api->store, node, &row) && store_node_is_witness(&row);
+}
+
+int witness_check_member_address(struct api *api, const char *address, bool is_witness, struct err *e)
+{
+	if (net_address_check(address, NULL) == 0)
+		return 0;
+	if (!is_witness || !net_address_is_name(address))
+		return err_set(e, PROTO_E_INVALID, "the address must be IP:PORT%s", is_witness ? " or NAME:PORT" : "");
+	if (store_level(api->store) < FEATURE_WITNESS_NAMES)
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"a DNS name for the witness requires cluster feature level %d; use its IP address until the "
+			"upgrade is complete",
+			FEATURE_WITNESS_NAMES);
+	return 0;
 }

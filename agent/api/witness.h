@@ -27,4 +27,7 @@ int witness_token_role(struct api *api, const struct msgpack_object *params, cha
 /* Is @node the cluster's witness? */
 bool witness_is(struct api *api, node_id_t node);
 
+/* Check the address of a member, which may be a DNS name if @is_witness. */
+int witness_check_member_address(struct api *api, const char *address, bool is_witness, struct err *e) KEDGE_MUST_CHECK;
+
 #endif

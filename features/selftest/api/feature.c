@@ -36,6 +36,34 @@ static void check_kvm(const struct peer_node_info *info, struct pack *p)
 			   info->no_kvm[0] ? info->no_kvm : "guests do not use KVM");
 }
 
+/* Each node needs its own link, because the witness matters only when the other one is down. */
+static void check_witness(struct api *api, const struct store_node *witness, struct pack *p)
+{
+	usec_t round_trip = net_peer_round_trip(api->net, witness->node), allowed = api->timing->round_trip;
+	const char *problem = net_peer_problem(api->net, witness->node);
+
+	if (!net_peer_is_up(api->net, witness->node))
+		check_pack(p, "witness", CHECK_FAILED, "start it, and allow connections from this node to its address",
+			   "%s is unreachable at %s", witness->name, problem ? problem : witness->address);
+	else
+		check_pack(p, "witness",
+			   round_trip > allowed       ? CHECK_FAILED
+			   : round_trip > allowed / 2 ? CHECK_WARNING
+						      : CHECK_PASSED,
+			   allowed < timing_wan.round_trip ? "run kedge timing set wan" : "use a closer witness",
+			   "%.1f ms to %s and back; timing profile %s allows %llu ms", (double)round_trip / USEC_PER_MS,
+			   witness->name, api->timing->profile, (unsigned long long)(allowed / USEC_PER_MS));
+}
+
+static void check_witnesses(struct api *api, struct pack *p)
+{
+	struct store_node nodes[NODES_MAX];
+
+	for (size_t i = 0, n = store_nodes(api->store, nodes, NODES_MAX); i < n; i++)
+		if (store_node_is_witness(&nodes[i]))
+			check_witness(api, &nodes[i], p);
+}
+
 static void run_cb(uv_work_t *work)
 {
 	struct run *r = work->data;
@@ -98,6 +126,7 @@ static void method_selftest(struct api *api, struct request *request)
 	pack_array(&r->pack);
 	if (node_own_info(api->node)->memory_bytes)
 		check_kvm(node_own_info(api->node), &r->pack);
+	check_witnesses(api, &r->pack);
 	CHECK(service_queue_work(api->loop, &r->work, run_cb, done_cb) == 0);
 }
 

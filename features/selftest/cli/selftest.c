@@ -4,6 +4,7 @@
 
 #include "cli/feature.h"
 #include "cli/transfer.h"
+#include "net/leased.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -91,6 +92,18 @@ static const char *find_target(const struct msgpack_object *nodes, size_t source
 	return NULL;
 }
 
+/* By its last report to the leader, because it serves no requests. */
+static void check_witness(struct selftest *t, const char *name, const struct msgpack_object *node)
+{
+	if (!unpack_key(node, "time_us")) {
+		selftest_report(t, name, "clock", "unknown", "the leader has no report of it", "run this again");
+		return;
+	}
+	check_clock(t, name, number_of(node, "time_us") + (clock_boottime() - t->listed_at));
+	if (flag_of(node, "leased_address"))
+		selftest_report(t, name, "address", "warning", "its address " NET_LEASED_TEXT, NET_LEASED_REMEDY);
+}
+
 static int check_nodes(struct selftest *t, const struct msgpack_object *nodes, struct err *e)
 {
 	char name[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
@@ -98,8 +111,7 @@ static int check_nodes(struct selftest *t, const struct msgpack_object *nodes, s
 	unsigned n = 0;
 
 	for (size_t i = 0; (node = unpack_at(nodes, i)) && !t->has_stopped; i++) {
-		if (has_text(node, "role", "witness") ||
-		    (t->args->n_words && !has_text(node, "name", t->args->words[0])))
+		if (t->args->n_words && !has_text(node, "name", t->args->words[0]))
 			continue;
 		n++;
 		(void)text_of(node, "name", name, sizeof name);
@@ -109,6 +121,10 @@ static int check_nodes(struct selftest *t, const struct msgpack_object *nodes, s
 		}
 		if (has_text(node, "state", "asleep") || has_text(node, "state", "waking")) {
 			selftest_report(t, name, "node", "unknown", "it is asleep", "run kedge node wake");
+			continue;
+		}
+		if (has_text(node, "role", "witness")) {
+			check_witness(t, name, node);
 			continue;
 		}
 		if (check_hardware(t, name, e) < 0)
@@ -122,7 +138,7 @@ static int check_nodes(struct selftest *t, const struct msgpack_object *nodes, s
 		else
 			trial_run(t, name, find_target(nodes, i, other));
 	}
-	return n ? 0 : err_set(e, PROTO_E_NOT_FOUND, "selftest: no such node runs VMs (kedge node ls)");
+	return n ? 0 : err_set(e, PROTO_E_NOT_FOUND, "selftest: no such node (kedge node ls)");
 }
 
 static void print_summary(const struct selftest *t)
@@ -144,6 +160,7 @@ static int selftest(const struct args *args, struct err *e)
 	struct rpc_answer answer = {0};
 	int rc = ask_call(args, ASK_READ, "node.list", NULL, &answer, e);
 
+	t.listed_at = clock_boottime();
 	transfer_catch_signals();
 	pack_map(&t.report);
 	pack_key(&t.report, "checks");
@@ -169,7 +186,8 @@ static const struct command selftest_commands[] = {
 	 "on each node, lets it write, takes a snapshot, migrates it to the next node and removes it, also\n"
 	 "after Ctrl-C. Other guests are left alone. Exits with 1 if a check has failed.\n"
 	 "A sync fails above 50 ms and warns above 10 ms, a clock fails beyond 2 s, and a link warns below\n"
-	 "1 Gbit/s. It requires an admin.",
+	 "1 Gbit/s. Of a witness, it checks the clock, the address and the round trip from each node. It\n"
+	 "requires an admin.",
 	 "", 1 | MAY_LACK_LAST, selftest},
 	{0},
 };

@@ -9,6 +9,7 @@ struct selftest {
 	const struct args *args;
 	char image[24];                     /* unique; its VMs are named after it. "": it is not stored */
 	unsigned n_vms, n_failed, n_others; /* of the checks; others are warnings or unknown */
+	usec_t listed_at;                   /* the nodes */
 	bool has_stopped;                   /* by a signal or by --timeout */
 	struct pack report;
 };

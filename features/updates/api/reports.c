@@ -94,6 +94,25 @@ static void pack_node(const char *name, const struct software *s, struct pack *p
 	pack_end(p);
 }
 
+/* It is upgraded by hand, and reports only its release. */
+static void pack_witness(struct api *api, struct pack *p)
+{
+	struct store_node nodes[NODES_MAX];
+	struct node_peer_status s;
+
+	for (size_t i = 0, n = store_nodes(api->store, nodes, NODES_MAX); i < n; i++) {
+		if (!store_node_is_witness(&nodes[i]))
+			continue;
+		node_peer_status(api->node, nodes[i].node, &s);
+		pack_key(p, "witness");
+		pack_map(p);
+		pack_kv_str(p, "name", nodes[i].name);
+		pack_text(p, "version", s.lease ? s.info.agent_version : "");
+		pack_end(p);
+		return;
+	}
+}
+
 int updates_list_versions(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
 			  struct err *e KEDGE_UNUSED)
 {
@@ -115,6 +134,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 		pack_node(hosts[i].name, s ? s : unknown, out);
 	}
 	pack_end(out);
+	pack_witness(api, out);
 	pack_end(out);
 	return 0;
 }

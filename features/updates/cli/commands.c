@@ -50,6 +50,12 @@ static void print_versions(const struct msgpack_object *result)
 		if (text_of(node, "problem", problem, sizeof problem)[0])
 			print_warning("node %s: %s", text_of(node, "name", name, sizeof name), problem);
 	}
+	if ((node = unpack_key(result, "witness"))) {
+		table_text_cell(&t, node, "name");
+		table_text_cell(&t, node, "version");
+		for (size_t i = 2; i < ARRAY_LEN(titles); i++)
+			table_cell(&t, "%s", i + 1 < ARRAY_LEN(titles) ? "-" : "witness; upgrade it by hand");
+	}
 	table_print(&t, "");
 }
 

@@ -16,6 +16,8 @@ interface Software {
   pending: number | null; security: number | null; needs_reboot: boolean; is_checking: boolean; problem: string | null;
 }
 
+interface Versions { nodes: Software[]; witness?: { name: string; version: string | null } }
+
 const KIND = 'host-update', MANUAL = 'manual';
 const TONES: Record<string, Tone> = { done: 'good', failed: 'bad', waiting: 'off' };
 const LOGS: [string, string][] = [['kedge', 'Kedge'], ['updates', 'Updates'], ['kernel', 'Kernel'], ['system', 'System']];
@@ -43,6 +45,11 @@ function softwareTable({ nodes }: { nodes: Software[] }): Child {
       { title: 'OS', cell: node => node.os, class: 'text wide' },
     ],
   });
+}
+
+function witnessLine({ witness }: Versions): Child {
+  return witness && h('p', {}, 'The witness ', link('node', witness.name),
+    witness.version ? ` runs ${witness.version}.` : ' has not reported its version.', ' It is upgraded by hand.');
 }
 
 function updateTable(updates: Resource[]): Child {
@@ -83,7 +90,7 @@ export function updatesPage(kind: Kind): Page {
   return {
     title: 'Updates',
     view: () => {
-      const software = query('site.versions', 3000, () => rpc<{ nodes: Software[] }>('site.versions'));
+      const software = query('site.versions', 3000, () => rpc<Versions>('site.versions'));
       const reporting = software.data?.nodes.filter(node => node.os) ?? [];
       return [
         heading({
@@ -93,7 +100,7 @@ export function updatesPage(kind: Kind): Page {
             changeButton('Update all nodes', askForUpdate, { class: 'primary' }),
           ],
         }),
-        h('section.card', {}, loaded(software, softwareTable)),
+        h('section.card', {}, loaded(software, softwareTable), software.data && witnessLine(software.data)),
         card('Host updates', null, loaded(resources(kind), updateTable)),
       ];
     },
