@@ -90,6 +90,8 @@ bool outdated_find_kept(struct trouble_list *l, const struct store_volume *v)
 			       ? "it is rebuilt by itself once its node is up and has space for both copies; otherwise "
 			       : "",
 		       kept.name);
+	if (!primary.node || !method_node_is_up(l->api, v->primary))
+		text_fit(remedy, sizeof remedy, "do not discard it while the primary is unreachable");
 	text_fit(t->remedy, sizeof t->remedy, remedy);
 	return true;
 }

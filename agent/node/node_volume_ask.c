@@ -151,6 +151,25 @@ static bool is_last(const struct node *n, const struct store_volume *v, const st
 	       node_replica_status(n, v, r->node, &s) && s.incarnation;
 }
 
+/* A replica that is in sync is of no use while its node is down. Only the leader hears from every node. */
+static bool describe_unreachable(const struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])
+{
+	bool has_outdated = false;
+
+	if (!n->leader.leading || count_in_sync(v) == 0 || count_in_sync(v) >= v->replicas)
+		return false;
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
+		if (!node_lease_is_fresh(n, r->node))
+			continue;
+		if (r->in_sync || is_last(n, v, r))
+			return false;
+		has_outdated |= !r->leaving;
+	}
+	set_reason(ret, "no in-sync replica is reachable: the current data is on %s%s", name_of(n, v->primary),
+		   has_outdated ? "; only an outdated replica is left" : "");
+	return true;
+}
+
 /* The alert has the commands, with their precautions. */
 static void describe_kept(const struct node *n, node_id_t node, char ret[REASON_BYTES_MAX])
 {
@@ -179,7 +198,8 @@ static bool describe_member(const struct node *n, const struct store_volume *v, 
 		struct engine_status s = {0};
 
 		if (node_replica_is_kept(&v->members[i])) {
-			describe_kept(n, node, ret);
+			if (!describe_unreachable(n, v, ret))
+				describe_kept(n, node, ret);
 			return true;
 		}
 		if (is_last(n, v, &v->members[i])) {
@@ -234,25 +254,6 @@ void node_describe_move(const struct node *n, const struct store_volume *v, char
 		(void)snprintf(ret, REASON_BYTES_MAX, "moving to pool %s: %u%%", pool_shown(v->pool), (unsigned)least);
 }
 
-/* A replica that is in sync is of no use while its node is down. Only the leader hears from every node. */
-static bool describe_unreachable(const struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])
-{
-	bool has_outdated = false;
-
-	if (!n->leader.leading || count_in_sync(v) == 0 || count_in_sync(v) >= v->replicas)
-		return false;
-	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
-		if (!node_lease_is_fresh(n, r->node))
-			continue;
-		if (r->in_sync || is_last(n, v, r))
-			return false;
-		has_outdated |= !r->leaving;
-	}
-	set_reason(ret, "no in-sync replica is reachable: the current data is on %s%s", name_of(n, v->primary),
-		   has_outdated ? "; only an outdated replica is left" : "");
-	return true;
-}
-
 /* Of one that should be whole. */
 static void describe_replicas(const struct node *n, const struct store_volume *v, const struct engine_status *s,
 			      char ret[REASON_BYTES_MAX])
@@ -292,7 +293,7 @@ void node_volume_problem(struct node *n, const struct store_volume *v, char ret[
 	else if (v->primary == 0)
 		(void)snprintf(ret, REASON_BYTES_MAX,
 			       "every in-sync replica was lost; to use an outdated one, see kedge volume force --help");
-	else if (describe_unreachable(n, v, ret) || describe_member(n, v, ret))
+	else if (describe_member(n, v, ret) || describe_unreachable(n, v, ret))
 		return;
 	else if (count_in_sync(v) == 0)
 		(void)snprintf(ret, REASON_BYTES_MAX, "no replica is in sync: all lost power; waiting for their nodes");
