@@ -72,22 +72,23 @@ class Guests(Pair):
     def test_a_guest_outlives_the_departure_and_restarts_alone(self):
         c = self.c
         leaver = self.create_till()
-        survivor, boot = 3 - leaver, c.snapshot("till", leaver)[0]
+        survivor, boot = 3 - leaver, c.snapshot("till", leaver)[0][1]
         self.lose(WITNESS, leaver)
         c.command(leaver, *SHUTDOWN, timeout=180)
         c.kill_node(leaver)
         c.holds_for(lambda: not c.qemu("till", survivor).stopped, 6, "till is not frozen")
         self.writes("till", survivor)
-        self.assertEqual(c.snapshot("till", survivor)[0], boot)
+        self.assertEqual(c.snapshot("till", survivor)[0][1], boot)
         c.kill_node(survivor)
         c.start(survivor)
         c.wait_for(lambda: c.runs_on("till") == survivor, 60, "till restarts without another member")
         self.assertGreater(disks.check_log(c, "till", disks.data(c, survivor, "till.root")), 0)
 
-    def without_quorum(self, i, text):
+    def without_quorum(self, i, text, *states):
         def look():
             status = self.c.status(i)
-            return not status["quorum"] and text in alert(status, "no-quorum")["text"] and status
+            return (not status["quorum"] and text in alert(status, "no-quorum")["text"]
+                    and tuple(vm["state"] for vm in status["vms"]) == states and status)
 
         return self.c.wait_for(look, 30, f"n{i} says: {text}")
 
@@ -97,22 +98,21 @@ class Guests(Pair):
         other = 3 - owner
         c.kill_node(WITNESS)
         c.partition(other)
-        self.assertEqual(self.without_quorum(owner, "VMs are frozen")["vms"][0]["state"], "frozen")
-        self.assertEqual(self.without_quorum(other, "no VM runs on this node")["vms"][0]["state"], "unknown")
+        self.without_quorum(owner, "VMs are frozen", "frozen")
+        self.without_quorum(other, "no VM runs on this node", "unknown")
         c.heal(other)
         self.setUp()
         self.lose(other, owner)
         c.wait_for(lambda: not disks.is_whole(c, owner, "till.root"), 30, "the other replica is dropped")
         c.holds_for(lambda: c.status(owner)["quorum"], 2, "the VM becomes immovable")
         c.kill_node(WITNESS)
-        status = self.without_quorum(owner, "keep running")
-        self.assertEqual(status["vms"][0]["state"], "running")
+        status = self.without_quorum(owner, "keep running", "running")
         self.assertEqual({r["node"]: r["reachable"] for r in status["volumes"][0]["replicas"]},
                          {f"n{owner}": True, f"n{other}": False})
         self.writes("till", owner)
         c.kill_node(owner)
         c.start(owner)
-        self.assertEqual(self.without_quorum(owner, "no VM runs on this node")["vms"][0]["state"], "waiting")
+        self.without_quorum(owner, "no VM runs on this node", "waiting")
 
     def test_a_node_that_is_cut_off_from_its_peer_does_not_advise_a_recovery(self):
         c = self.c

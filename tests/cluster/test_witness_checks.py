@@ -61,8 +61,9 @@ class Name(harness.ClusterCase):
     def test_it_is_followed_and_outlives_the_name_server(self):
         c, witness = self.c, self.c.node(WITNESS)
         self.assertEqual(self.address(), NAME)
-        for change in (("del", witness.host), ("add", MOVED)):
-            harness.ip("-n", witness.namespace, "address", change[0], change[1] + "/24", "dev", "eth0")
+        harness.ip("-n", witness.namespace, "address", "add", MOVED + "/24", "dev", "eth0")
+        witnessed.nft(witness, "-f", "-", text="table ip moved {\n chain old { type filter hook prerouting priority -300; "
+                                               f"ip daddr {witness.host} drop; }}\n}}\n")
         c.wait_for(lambda: not c.is_formed(1), 30, "the witness is lost")
         c.resolve_to(MOVED)
         c.wait_formed()
@@ -84,7 +85,7 @@ class Name(harness.ClusterCase):
 
     def test_only_a_witness_has_a_name(self):
         for name, address in (("n2", "n2.example:7443"), ("n3", "10.1:7443"), ("n3", "a b:7443"), ("n3", "a.example"),
-                              ("n3", "a.example:0"), ("n3", "-a.example:1"), ("n3", "a" * 64 + ".b:1")):
+                              ("n3", "a.example:0"), ("n3", "a-.example:1"), ("n3", "a" * 64 + ".b:1")):
             done = self.c.command(1, "node", "address", name, address, check=False)
             self.assertEqual(done.returncode, harness.EXIT_INVALID, address)
             self.assertIn("the address must be IP:PORT", done.stderr)
