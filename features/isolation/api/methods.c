@@ -55,7 +55,8 @@ static int isolate(struct api *api, const struct msgpack_object *params, struct 
 	i = isolation_load(api, vm->spec.name);
 	(void)unpack_bool(unpack_key(params, "no_snapshot"), &no_snapshot);
 	(void)node_disks(api->node, vm, &n_disks);
-	if (n_disks > 0 && !no_snapshot && lacks_snapshot(api, &i))
+	if (n_disks > 0 && !no_snapshot && store_site_role(api->store, vm->spec.name) == SITE_ACTIVE &&
+	    lacks_snapshot(api, &i))
 		plan_snapshot(&i);
 	put.key = resource_key(ISOLATION_KIND, vm->spec.name);
 	if (i.since && (i.needs_admin || !is_admin(api))) {
