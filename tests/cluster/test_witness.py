@@ -21,7 +21,7 @@ import first_release
 import harness
 import processes
 import rpc
-from witnessed import WITNESS, Witnessed, nft
+from witnessed import AS_IN_THE_GUIDE, WITNESS, Witnessed, nft
 
 PEER = "kedge-peer/%d" % first_release.current_level()
 
@@ -29,10 +29,11 @@ PEER = "kedge-peer/%d" % first_release.current_level()
 class Case(unittest.TestCase):
     guests = False
     spare = 0
+    history = AS_IN_THE_GUIDE
 
     @classmethod
     def setUpClass(cls):
-        cls.c = Witnessed(cls.__name__, cls.guests, cls.spare)
+        cls.c = Witnessed(cls.__name__, cls.guests, cls.spare, cls.history)
         cls.addClassCleanup(cls.c.close)
 
     def setUp(self):
@@ -195,12 +196,7 @@ class Restores(Case):
         self.votes(WITNESS)
 
     def test_a_lost_witness_is_replaced(self):
-        self.c.kill_node(WITNESS)
-        shutil.rmtree(self.c.node(WITNESS).dir)
-        self.c.wait_for(lambda: self.c.status(1)["nodes"][2]["state"] == "down", 30, "the witness is down")
-        self.c.wait_for(lambda: self.c.token(1, "--role", "witness", "--replace", "n3"), 30, "it can be replaced")
-        self.c.invite("--replace", "n3")
-        self.c.start(WITNESS)
+        self.c.replace(WITNESS)
         self.votes(WITNESS)
 
     def test_all_members_are_restored(self):
@@ -366,7 +362,7 @@ class Failover(Case):
 
     def test_a_guest_survives_profile_changes_and_fails_over(self):
         c = self.c
-        c.wait_for(lambda: all(n["engine"] and n["disk_free_bytes"] for n in c.status(1)["nodes"][:2]), 30, "disks")
+        c.wait_for(c.has_room, 30, "the nodes have reported their disks")
         self.assertEqual(c.kedge(1, "timing", "show")["profile"], "lan")
         self.assertIn("lan or wan", c.command(1, "timing", "set", "moon", check=False).stderr)
         owner = c.create("till", extra="disks: [{name: root, size: 64MiB}]\n")

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster of two nodes and the witness n3, which cannot connect to them."""
+import collections
 import json
 import os
+import pathlib
+import shutil
 import subprocess
 import time
 
@@ -9,6 +12,10 @@ import harness
 
 WITNESS = 3
 PUBLIC_PORT = 17443  # forwarded to the port on which the witness listens
+
+# The order in which members join after n1, and are then replaced. The node table lists them by their latest join.
+History = collections.namedtuple("History", "joined replaced", defaults=((2, WITNESS), ()))
+AS_IN_THE_GUIDE = History()
 
 # As behind NAT: a node accepts no connection from the witness. The counter shows whether it tried.
 NODE_FIREWALL = """table ip nat_router {
@@ -26,8 +33,8 @@ def nft(node, *args, text=""):
 
 
 class Witnessed(harness.Cluster):
-    def __init__(self, name, guests=False, spare=0):
-        self.guests = guests
+    def __init__(self, name, guests=False, spare=0, history=AS_IN_THE_GUIDE):
+        self.guests, self.history = guests, history
         super().__init__(3, namespaces=True, name=name, spare=spare)
 
     def configure(self, i):
@@ -42,11 +49,40 @@ class Witnessed(harness.Cluster):
         self.init(1)
         self.start(1)
         self.wait_for(lambda: self.status(1)["level"] >= 7, 30, "the cluster is created")
-        self.join(2, self.token(1))
-        self.start(2)
-        self.invite()
-        self.start(WITNESS)
+        for i in self.history.joined:
+            if i == WITNESS:
+                self.invite()
+            else:
+                self.join(i, self.token(1))
+            self.start(i)
         self.wait_formed()
+        for i in self.history.replaced:
+            self.replace(i)
+
+    def replace(self, i):
+        """Member @i dies, and a blank machine with its address takes its place."""
+        node, other = self.node(i), 2 if i == 1 else 1
+        options = ["--replace", node.name]
+        self.kill_node(i)
+        pathlib.Path(node.dir, "run/guard.page").resolve().unlink(missing_ok=True)
+        shutil.rmtree(node.dir)
+        node.kedged = None
+        self.wait_for(lambda: self.row(other, i)["state"] == "down", 30, "%s is down" % node.name)
+        if i == WITNESS:
+            self.wait_for(lambda: self.token(1, "--role", "witness", *options), 30, "the witness can be replaced")
+            self.invite(*options)
+        else:
+            self.wait_for(lambda: self.join(i, self.token(other, *options)), 30, "a new %s joins" % node.name)
+        self.start(i)
+        self.wait_formed(120)
+
+    def row(self, i, member):
+        """Of @member, in the status of node @i."""
+        return next(row for row in self.status(i)["nodes"] if row["name"] == self.node(member).name)
+
+    def has_room(self):
+        rows = [self.row(1, i) for i in (1, 2)]
+        return all(row["state"] == "up" and row["engine"] and row["disk_free_bytes"] for row in rows)
 
     def invite(self, *options):
         argv = [os.path.join(harness.BUILD, "kedge"), "token", "--role", "witness", "--address", self.public,
