@@ -81,12 +81,12 @@ def power_cut(site, i, _qemu):
 
 @contextlib.contextmanager
 def site_power_cut(site, _i, _qemu):
-    for i in site.hosts:  # first, because power_off() takes long enough for a failover
+    for i in site.present:  # first, because power_off() takes long enough for a failover
         site.c.kill_node(i)
-    for i in site.hosts:
+    for i in site.present:
         site.power_off(i)
     yield
-    for i in site.hosts:
+    for i in site.present:
         site.c.start(i)
 
 

@@ -2,15 +2,19 @@
 """What the administrators of test_life.py do. To add an operation, write a function with @operation."""
 import itertools
 import json
+import math
 import random
 import time
 
 import harness
-from life_site import POOL, SETTLE_S, TARGET, Ledger
+import life_refusals
+from life_site import POOL, SETTLE_S, TARGET, Ledger, list_directly
 
 OPERATIONS = {}  # with their weights
 VMS_MAX = 2  # of one administrator
 PATIENCE_S = 30
+CALM_PATIENCE_S = 150  # without faults, a command that runs out of it fails the test
+REPORT_S = 2  # until the leader knows of an undrain
 EXITS_OF_BUGS = (6, 12, 14)  # denied, unknown method, internal error
 
 
@@ -44,10 +48,10 @@ class Admin:
         self.changes = 0  # that were attempted
 
     def kedge(self, *args, text=""):
-        c = self.site.c
-        i = random.choice([i for i in self.site.hosts if c.node(i).is_running] or self.site.hosts)
-        began = time.monotonic()
-        done = c.command(i, *args, "--json", "--yes", "--timeout", f"{PATIENCE_S}s", check=False, text=text,
+        site, c = self.site, self.site.c
+        i = random.choice([i for i in site.present if c.node(i).is_running] or site.present)
+        began, patience = time.monotonic(), CALM_PATIENCE_S if site.is_strict and not site.is_disturbed else PATIENCE_S
+        done = c.command(i, *args, "--json", "--yes", "--timeout", f"{patience}s", check=False, text=text,
                          timeout=SETTLE_S)
         if args[1] not in ("ls", "show"):
             self.changes += 1
@@ -55,8 +59,21 @@ class Admin:
                           + (f" -> {done.returncode} {' '.join(done.stderr.split())}" if done.returncode else ""))
         assert done.returncode >= 0 and done.returncode not in EXITS_OF_BUGS, done
         if done.returncode:
+            self.judge(" ".join(args), done.returncode, " ".join(done.stderr.split()), began)
             raise Refused
         return json.loads(done.stdout)
+
+    def judge(self, command, code, reason, began):
+        site = self.site
+        drained = {node for (_, node), end in list(site.drains.items()) if end > began}
+        facts = {life_refusals.FAULT: site.is_disturbed,
+                 life_refusals.ONE_ABSENT: site.is_disturbed or site.absent,
+                 life_refusals.ONE_NODE: site.is_disturbed or len(site.present) == 1,
+                 life_refusals.DRAIN: drained - set(command.split())}
+        happened = [fact for fact, holds in facts.items() if holds]
+        if site.is_strict and not life_refusals.is_justified(command, code, reason, happened):
+            site.unjustified.append(f"{command} -> {code} {reason} ({', '.join(happened)})")
+            site.log("UNJUSTIFIED " + site.unjustified[-1])
 
     def apply(self, document):
         self.kedge("apply", "-f", "-", "--wait", text=json.dumps(document))
@@ -64,8 +81,12 @@ class Admin:
     def new_name(self):
         return f"{self.name}{next(self.numbers)}"
 
+    def rows(self, kind):
+        node = self.site.c.node(random.choice(self.site.present))
+        return (list_directly(node, kind) or self.kedge(kind, "ls"))[kind + "s"]
+
     def vms(self):
-        return [vm for vm in self.kedge("vm", "ls")["vms"]
+        return [vm for vm in self.rows("vm")
                 if vm["name"] in self.site.ledgers and vm["name"].startswith(self.name) and not vm["deleting"]]
 
     def vm(self, want=None):
@@ -83,12 +104,12 @@ class Admin:
     def delete(self, vm):
         self.site.ledgers[vm].must_exist = False
         self.kedge("vm", "rm", vm, "--wait")
-        for volume in self.kedge("volume", "ls")["volumes"]:
+        for volume in self.rows("volume"):
             if volume["name"].startswith(vm + "."):
                 self.kedge("volume", "rm", volume["name"])
 
     def disks(self, vm):
-        return {v["name"].split(".")[1]: v for v in self.kedge("volume", "ls")["volumes"] if v["vm"] == vm}
+        return {v["name"].split(".")[1]: v for v in self.rows("volume") if v["vm"] == vm}
 
     def nodes(self, count):
         return ",".join(f"n{i}" for i in self.random.sample(self.site.hosts, count))
@@ -107,6 +128,13 @@ def create(a):
     name, ledger = a.new_vm()
     a.apply({"kind": "vm", "name": name, **definition()})
     ledger.must_exist = True
+
+
+def run_a_guest(a):
+    if not a.vms():
+        create(a)
+    elif all(vm["want"] == "stopped" for vm in a.vms()):
+        start(a)
 
 
 @operation(2)
@@ -257,16 +285,21 @@ def restore(a):
 
 @operation(1.5)
 def drain(a):
-    node = a.nodes(1)
+    require(not (a.site.is_strict and a.site.is_disturbed))  # it would undrain a node that is shutting down
+    node = f"n{a.random.choice(a.site.present)}"
+    a.site.drains[a.name, node] = math.inf
     try:
         a.kedge("node", "drain", node)
     finally:
-        a.kedge("node", "undrain", node)
+        try:
+            a.kedge("node", "undrain", node)
+        finally:
+            a.site.drains[a.name, node] = time.monotonic() + REPORT_S
 
 
 @operation(0.7)
 def rotate_ca(a):
-    a.kedge("cert", "rotate-ca")
+    a.kedge("cert", "rotate-ca", *["--force"] * (bool(a.site.absent) and a.random.randrange(2)))
 
 
 @operation(1)
@@ -279,9 +312,19 @@ def silence(a):
 
 @operation(0.5)
 def replace_node(a):
-    site, c = a.site, a.site.c
-    dead, other = a.random.sample(site.hosts, 2)
-    keeps_pool = a.random.randrange(2)
+    require(not a.site.is_strict)
+    a.changes += 1
+    with a.site.hardware:
+        dead = a.random.choice(a.site.hosts)
+        a.site.lose(dead)
+        is_replaced = replace(a.site, dead, keeps_pool=a.random.randrange(2))
+    if not is_replaced:
+        raise Refused
+
+
+def replace(site, dead, keeps_pool):
+    """Returns False if the old machine has returned instead, because it has the last copy of something."""
+    c, other = site.c, random.choice(site.present)
 
     def token():
         if any([r["node"] for r in v["replicas"] if r["state"] == "in-sync"] in ([], [f"n{dead}"])
@@ -290,14 +333,15 @@ def replace_node(a):
         done = c.command(other, "token", "--replace", f"n{dead}")
         return None if "loses its snapshots" in done.stderr and c.node(dead).kedged else done.stdout.strip()
 
-    a.changes += 1
-    with site.hardware:
-        site.log(f"{a.name}: n{dead} dies, and is replaced" + " with its second pool" * keeps_pool)
-        site.power_off(dead)
-        try:
-            c.wait_within(token, PATIENCE_S / 3, "it may be replaced", poll=0.3, error=Refused)
-            site.erase(dead, keeps_pool)
-            c.wait_within(lambda: c.join(dead, token()), SETTLE_S, "its replacement joins", poll=0.3)
-        finally:
-            c.start(dead)
-        c.wait_for(lambda: not c.status(dead)["may_fail"].startswith("No node"), SETTLE_S, "its replacement votes")
+    site.log(f"n{dead} is replaced" + " with its second pool" * keeps_pool)
+    try:
+        c.wait_within(token, PATIENCE_S / 3, "it may be replaced", poll=0.3, error=Refused)
+    except Refused:
+        site.log(f"n{dead} has the last copy of something, and is repaired instead")
+        site.bring_back(dead)
+        return False
+    site.erase(dead, keeps_pool)
+    c.wait_within(lambda: c.join(dead, token()), SETTLE_S, "its replacement joins", poll=0.3)
+    site.bring_back(dead)
+    c.wait_for(lambda: not c.status(dead)["may_fail"].startswith("No node"), SETTLE_S, "its replacement votes")
+    return True

@@ -8,6 +8,9 @@ import os
 import pathlib
 import re
 import shutil
+import signal
+import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -16,6 +19,7 @@ import time
 import disks
 import harness
 import processes
+import rpc
 import witnessed
 from observer import Observer, seconds_of
 
@@ -27,9 +31,9 @@ POOL, TARGET = "second", "vault"
 IMAGES = ".img", ".pool"  # of the two pools
 SETTLE_S = 200  # longer than COLD_WAIT
 REPORT_S = 20
-JOB_REFUSALS = re.compile(r"but only 1 node is up|snapshots need two nodes, but node n\d is down|"
-                          r"which holds the snapshots, is down|is not in the point|"
+JOB_REFUSALS = re.compile(r"which holds the snapshots, is down|is not in the point|"
                           r"backup(-clone)? of \S+ failed: the VM was deleted")
+ALERTS_OF_ONE_NODE = {"volume-degraded", "vm-no-failover", "snapshots-degraded"}
 COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
 PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|"
@@ -55,17 +59,27 @@ class Ledger:
                 self.writes |= {(t.boot, t.what, t.n) for t in disks.told(self.site.c, name, i)}
         return self.writes - self.undone
 
+    def boots(self):
+        return {boot for boot, _, _ in self.read()}
+
     def roll_back(self, point):
         self.undone |= self.read() - self.points[point]
 
 
 class Site:
+    DRAIN_S = 300
+
     def __init__(self, name, has_witness):
         self.hosts = (1, 2) if has_witness else (1, 2, 3)
         self.filesystem = "ext4" if has_witness else "xfs"  # snapshots are copies on one, and reflinks on the other
+        self.absent = set()  # for a whole round
         self.ledgers = {}
         self.inherited = set()  # the directories in the pools of replaced nodes
         self.crashes = []  # when an engine was killed
+        self.is_strict = False  # refusals are judged
+        self.is_disturbed = False  # by a fault, or by a member that leaves or returns
+        self.drains = {}  # by administrator and node: when the last one ended
+        self.unjustified = []  # refusals
         self.hardware = threading.Lock()  # a second fault during a replacement could destroy the last copy
         site = self
 
@@ -90,16 +104,27 @@ class Site:
         self.c.wait_ready()
         os.mkdir(f"{self.c.root}/{TARGET}")
         self.c.apply(1, f"kind: backup-target\nname: {TARGET}\ntype: directory\npath: {self.c.root}/{TARGET}\n")
-        self.c.command(1, "backup", "key", "export", TARGET)
+        self.c.command(self.first, "backup", "key", "export", TARGET)
         self.settle()
         self.when_new = self.inventory()
         self.when_new.update({f"n{i}: {what}": n for i in self.hosts for what, n in OPENED_ONCE.items()})
+
+    @property
+    def present(self):
+        """The hosts, some of which may be suffering a short fault."""
+        return [i for i in self.hosts if i not in self.absent]
+
+    @property
+    def first(self):
+        """The host on which the checks run their commands."""
+        return self.present[0]
 
     def log(self, text):
         print(f"    {time.strftime('%T', time.gmtime())} {text}\n", end="", flush=True)
 
     def rows(self, kind):
-        return next(value for value in self.c.kedge(1, kind, "ls").values() if isinstance(value, list))
+        listed = list_directly(self.c.node(self.first), kind) or self.c.kedge(self.first, kind, "ls")
+        return next(value for value in listed.values() if isinstance(value, list))
 
     def erase(self, i, keeps_pool):
         """The dead node becomes a blank machine."""
@@ -116,12 +141,34 @@ class Site:
         node.kedged = None
         self.c.own_disk(i, "4G", self.filesystem)
 
-    def power_off(self, i):
+    def power_off(self, i, is_crash=True):
         (self.c.power_cut if self.filesystem == "ext4" and i in self.hosts else self.c.kill_node)(i)
-        self.crashes.append(time.time())
+        self.crashes += [time.time()] * is_crash
         pathlib.Path(self.c.node(i).dir, "run/guard.page").resolve().unlink(missing_ok=True)
         for name in set(self.interfaces(i)) - {"lo", "eth0"}:  # they would not survive a reboot
             subprocess.run(self.c.node(i).inside(["ip", "link", "del", name]), check=False, capture_output=True)
+
+    def lose(self, i):
+        self.log(f"ABSENT n{i} loses power")
+        self.absent.add(i)
+        self.power_off(i)
+
+    def shut_down(self, i):
+        """As the package's units do it."""
+        self.log(f"ABSENT n{i} shuts down")
+        self.absent.add(i)
+        done = self.c.command(i, "node", "drain", "--force", "--deadline", "120s", timeout=self.DRAIN_S)
+        self.log(" ".join((done.stdout + done.stderr).split()))
+        for program in "kedged", "kedge-vol":
+            pid = self.c.signal(i, program, signal.SIGTERM)
+            self.c.wait_for(lambda pid=pid: processes.has_ended(pid), harness.COMMAND_S, f"{program} exits")
+        self.power_off(i, is_crash=False)
+
+    def bring_back(self, i):
+        self.log(f"BACK n{i}")
+        self.c.start(i)
+        self.c.node(i).wait_listening()
+        self.absent.discard(i)
 
     def interfaces(self, i):
         shown = subprocess.check_output(self.c.node(i).inside(["ip", "-j", "link"]))
@@ -140,7 +187,7 @@ class Site:
 
         self.c.wait_within(is_none, seconds, what, poll=0.3)
 
-    # --- after healing ---
+    # --- after healing, as far as the absent members allow ---
 
     def settle(self):
         self.await_none(self.unsettled, "the site settles")
@@ -150,22 +197,22 @@ class Site:
     def follow_remedy(self, alert):
         """Only for the alerts that truthfully report what the test has done."""
         if alert["code"] == "vm-restarting":  # three faults within ten minutes
-            self.c.command(1, "vm", "restart", alert["object"])
+            self.c.command(self.first, "vm", "restart", alert["object"])
         elif alert["code"] == "node-drained":  # an undrain has met a fault
             self.c.command(alert["object"], "node", "undrain")
         elif alert["code"] == "job-failed" and JOB_REFUSALS.search(alert["text"]):
-            self.c.command(1, "job", "cancel", alert["object"])
+            self.c.command(self.first, "job", "cancel", alert["object"])
         elif alert["code"] == "snapshots-orphaned":
-            self.c.command(1, "backup", "rm", alert["object"], "--target", "builtin", "--yes")
+            self.c.command(self.first, "backup", "rm", alert["object"], "--target", "builtin", "--yes")
         elif alert["code"] == "pool-unused-files":
             self.clear_inherited()
 
     def clear_inherited(self):
         """Imports what has not returned by itself, and removes what cannot be imported."""
-        for node in self.c.nodes:
+        for node in map(self.c.node, self.present):
             own = {path for path in self.inherited if path.is_relative_to(node.dir)}
             if own and own & self.unused(node):
-                done = self.c.command(1, "pool", "import", POOL, "--node", node.name, "--yes", check=False)
+                done = self.c.command(self.first, "pool", "import", POOL, "--node", node.name, "--yes", check=False)
                 self.log(f"import on {node.name}: {done.stdout} {done.stderr}")
                 self.discard_kept(node, set(re.findall(r"volume (\S+) gets .* is kept", done.stdout)))
                 for path in () if done.stdout.startswith("volume ") else own & self.unused(node):
@@ -176,30 +223,47 @@ class Site:
         if imported:
             kept = {v["name"] for v in self.rows("volume") if any(replica["kept"] for replica in v["replicas"])}
             assert kept <= imported, kept
-            self.c.command(1, "node", "discard-kept", node.name, "--accept-data-loss")
+            self.c.command(self.first, "node", "discard-kept", node.name, "--accept-data-loss")
 
     def unused(self, node):
-        pool = next(row for row in self.c.kedge(1, "pool", "show", POOL)["pools"] if row["node"] == node.name)
+        pool = next(row for row in self.c.kedge(self.first, "pool", "show", POOL)["pools"] if row["node"] == node.name)
         return {pathlib.Path(node.dir, "pools", POOL, "volumes", row["id"]) for row in pool["unused"]}
 
     def has_crashed_alone(self, volume):
         """The limit of P9: a finding is true only in the first resync after a crash."""
-        row = self.c.kedge(1, "volume", "show", volume)["volume"]
+        row = self.c.kedge(self.first, "volume", "show", volume)["volume"]
         found = seconds_of(row["unverified_at"])
         crashed = max((at for at in self.crashes if at < found), default=0)
-        events = self.c.kedge(1, "events", "volume/" + volume, "--limit", "1000")["events"]
+        events = self.c.kedge(self.first, "events", "volume/" + volume, "--limit", "1000")["events"]
         return not any(crashed + COMMIT_S < seconds_of(e["time"]) < found
                        for e in events if re.fullmatch(r"all \d replicas are in sync", e["text"]))
 
+    def reports_absence(self, alert):
+        if alert["code"] in ("node-down", "node-shut-down", "ca-rotation-incomplete"):
+            return alert["object"] in {f"n{i}" for i in self.absent}
+        return alert["code"] in ALERTS_OF_ONE_NODE and len(self.present) == 1 and alert["severity"] == "warning"
+
+    def is_at_rest(self, volume):
+        if len(self.present) == len(self.hosts):
+            return is_at_rest(volume)
+        here = [(r["state"], r["pool"]) for r in volume["replicas"] if r["node"] == f"n{self.first}"]
+        if not here:
+            return {r["state"] for r in volume["replicas"]} == {"leaving"}  # deleted; the absent node has its files
+        return not volume["grow_to"] and not volume["filling"] and here == [("in-sync", volume["pool"])]
+
     def unsettled(self):
-        status, vms = self.c.status(1), self.rows("vm")
+        status, vms = self.c.status(self.first), self.rows("vm")
         for alert in status["alerts"]:
             if alert["code"] == "volume-unverified" and self.has_crashed_alone(alert["object"]):
                 continue
+            if self.reports_absence(alert):
+                continue
             yield f"alert {alert['code']}: {alert['text']}"
             self.follow_remedy(alert)
-        if status["may_fail"] != "Any one node may fail.":
+        if not (status["may_fail"] or "").startswith("No node" if self.absent else "Any one node may fail."):
             yield str(status["may_fail"])
+        yield from (f"node {row['name']} is {row['state']}" for row in status["nodes"]
+                    if (row["state"] == "up") == (self.c.node(row["name"]).number in self.absent))
         for vm in vms:
             if vm["state"] != vm["want"] or vm["deleting"]:
                 yield f"vm {vm['name']} is {vm['state']}: {vm['reason']}"
@@ -207,8 +271,8 @@ class Site:
                 yield f"vm {vm['name']} is migrating: {vm['migration']}"
         yield from self.wrong_qemus(vms)
         yield from (f"job {job}" for job in self.rows("job") if job["state"] in ("pending", "running"))
-        yield from (f"volume {volume}" for volume in self.rows("volume") if not is_at_rest(volume))
-        if self.c.kedge(1, "cert", "ls")["ca"]["rotation"] not in (None, "complete"):
+        yield from (f"volume {volume}" for volume in self.rows("volume") if not self.is_at_rest(volume))
+        if not self.absent and self.c.kedge(self.first, "cert", "ls")["ca"]["rotation"] not in (None, "complete"):
             yield "the CA is being rotated"
 
     def wrong_qemus(self, vms):
@@ -224,19 +288,21 @@ class Site:
         vms = {vm["name"]: vm for vm in self.rows("vm")}
         for ledger in self.ledgers.values():
             assert not ledger.must_exist or set(ledger.names) & set(vms), f"vm {ledger.names} has vanished"
-        ledgers = {name: self.ledgers[name] for name in vms if name in self.ledgers}
-        before = {name: ledger.read() for name, ledger in ledgers.items()}
-        self.await_none(lambda: (name for name in ledgers if vms[name]["want"] == "running"
-                                 and ledgers[name].read() == before[name]), "all guests write")
+        before = {name: self.ledgers[name].read() for name in vms if name in self.ledgers}
+        self.await_writes([name for name in before if vms[name]["want"] == "running"])
         self.await_none(lambda: self.lost_writes(before), "all acknowledged writes are there", 10)  # a read may be torn
         return sum(map(len, before.values()))
+
+    def await_writes(self, vms):
+        before = {name: self.ledgers[name].read() for name in vms}
+        self.await_none(lambda: (name for name in vms if self.ledgers[name].read() == before[name]), "all guests write")
 
     def lost_writes(self, acknowledged):
         volumes = {volume["name"]: volume for volume in self.rows("volume")}
         for vm, writes in acknowledged.items():
             volume = volumes[vm + ".root"]
             pool = "" if volume["pool"] != POOL else "pools/" + POOL
-            for replica in volume["replicas"]:
+            for replica in (r for r in volume["replicas"] if self.c.node(r["node"]).number in self.present):
                 path = os.path.join(self.c.node(replica["node"]).dir, pool, "volumes", volume["id"], "data")
                 try:
                     disks.guest_log.check(disks.guest_log.log_on(path), [disks.guest_log.Told(*t) for t in writes])
@@ -249,7 +315,7 @@ class Site:
         commands = [(kind, "rm", row["name"]) for kind in ("vm-set", "vm", "volume") for row in self.rows(kind)]
         commands += [("backup", "rm", row["repository"], "--target", row["target"]) for row in self.rows("backup")]
         for command in commands:
-            yield f"{command}: {self.c.command(1, *command, '--yes', check=False).stderr}"
+            yield f"{command}: {self.c.command(self.first, *command, '--yes', check=False).stderr}"
 
     def inventory(self):
         found = collections.Counter()
@@ -269,6 +335,19 @@ class Site:
         self.settle()
         self.await_none(lambda: (f"{what} ({n})" for what, n in (self.inventory() - self.when_new).items()),
                         "nothing is left", 60)
+
+
+def list_directly(node, kind):
+    """What `kedge KIND ls` prints, without its process. None after an error, which is left to that command."""
+    if kind not in ("vm", "volume", "job"):
+        return None
+    with contextlib.suppress(OSError, IndexError, struct.error), socket.socket(socket.AF_UNIX) as s:
+        s.settimeout(2)
+        s.connect(node.dir + "/run/ctl.sock")
+        s.sendall(rpc.pack([0, 1, kind + ".list", [{}]]))
+        with s.makefile("rb") as replies:
+            return rpc.unpack(replies.read)[3]
+    return None
 
 
 def add_data_disk(node):

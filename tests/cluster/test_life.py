@@ -3,7 +3,7 @@
 """The life of the reference site: three administrators use all features at once on real QEMUs, while faults strike.
 
 KEDGE_TEST_SEED chooses the operations and faults; their timing differs between runs. KEDGE_LIFE_OPERATIONS sets the
-length of a run.
+length of a run, and KEDGE_LIFE_ROUNDS the kinds of its rounds, as in `complete,node_lost`.
 """
 import collections
 import concurrent.futures
@@ -15,11 +15,13 @@ import unittest
 
 import harness
 import life_faults
+from life_absences import ABSENCES
 from life_operations import OPERATIONS, Admin, NotNow, Refused, create
 from life_site import SETTLE_S, Site, is_at_rest
 
 ROUND = 50  # operations between two checks
 FAULT_EVERY = 10  # operations, on average
+DISTURBED = 6  # operations that meet a fault during an absence, or its beginning or end
 TRIES_TO_SUCCEED = 10
 
 
@@ -33,11 +35,12 @@ class Life:
         self.admins = [Admin(site, name, harness.SEED) for name in "abc"]
         self.tried, self.succeeded, self.faults = [], [], []
         self.engine_kills = []  # (node, time)
+        self.until = 0  # the administrators stop after this many operations in all
         self.is_over = threading.Event()
 
-    def work(self, admin, until):
+    def work(self, admin):
         try:
-            while len(self.tried) < until and not self.is_over.is_set():
+            while len(self.tried) < self.until and not self.is_over.is_set():
                 operation, changes = choose(admin.random, OPERATIONS), admin.changes
                 try:
                     operation(admin)
@@ -53,10 +56,13 @@ class Life:
 
     def strike(self):
         fault, seconds = choose(self.random, life_faults.FAULTS), self.random.choice([0.5, 2, 5, 7])
-        anywhere, patience = (self.random.randint(1, 3), None), self.random.choice([0, 5, 5])
         with self.site.hardware:
+            members = [i for i in (1, 2, 3) if i not in self.site.absent]
+            anywhere, patience = (self.random.choice(members), None), self.random.choice([0, 5, 5])
             end = time.monotonic() + patience
-            i, qemu = life_faults.await_start(self.site.c, lambda: time.monotonic() >= end) or anywhere
+            last = self.until - len(self.admins)  # leaves each of them an operation to meet the fault
+            i, qemu = life_faults.await_start(
+                self.site.c, lambda: time.monotonic() >= end or len(self.tried) >= last) or anywhere
             if fault is life_faults.engine_killed:
                 if sum(node == i and end - at < 630 for node, at in self.engine_kills) >= 2:
                     return  # after a third crash in 10 minutes, the alert engine-unhealthy would outlast the round
@@ -68,25 +74,66 @@ class Life:
                 node.wait_listening()
         self.faults.append(fault.__name__)
 
-    def run_round(self, until):
+    def operate(self, count, meanwhile=lambda: None):
         self.is_over.clear()
         with concurrent.futures.ThreadPoolExecutor(len(self.admins)) as pool:
-            workers = [pool.submit(self.work, admin, until) for admin in self.admins]
+            self.until = len(self.tried) + count
+            workers = [pool.submit(self.work, admin) for admin in self.admins]
             try:
-                due = len(self.tried) + self.random.randrange(FAULT_EVERY)
-                while not self.is_over.wait(0.1):
-                    if len(self.tried) >= due:
-                        self.strike()
-                        due = len(self.tried) + self.random.randrange(2 * FAULT_EVERY)
-            finally:
+                meanwhile()
+            except BaseException:
                 self.is_over.set()
+                raise
             for worker in workers:
                 worker.result()
+
+    def keep_striking(self):
+        due = len(self.tried) + self.random.randrange(FAULT_EVERY)
+        while not self.is_over.wait(0.1):
+            if len(self.tried) >= due:
+                self.strike()
+                due = len(self.tried) + self.random.randrange(2 * FAULT_EVERY)
+
+    def disturb(self, event):
+        """A few operations meet @event. What it has left unfinished must not excuse a later refusal."""
+        self.site.is_disturbed = True
+        self.operate(DISTURBED, event)
+        self.site.settle()
+        self.site.is_disturbed = False
+
+    def stretch(self, share=1.0):
+        """While a member is absent: calm work, with one short fault in between."""
+        count = round(share * (ROUND - DISTURBED) / 2)
+        self.operate(count)
+        self.disturb(self.strike)
+        self.operate(count)
+        self.check()
+
+    def check(self):
         self.site.log("healing")
         self.site.settle()
         self.site.log(f"CHECKED {len(self.tried)} operations ({len(self.succeeded)} succeeded), {len(self.faults)} "
                       f"faults; the disks hold {self.site.check_data()} acknowledged writes")
+
+    def run_round(self, absence, until):
+        self.site.log(f"ROUND {absence.__name__ if absence else 'complete'}")
+        self.site.is_strict = bool(absence)
+        if absence:
+            absence(self, self.random.choice(self.site.hosts))
+        else:
+            self.operate(min(ROUND, until - len(self.tried)), self.keep_striking)
+        assert not self.site.absent
+        self.check()
         self.site.log(f"OBSERVED the recorded interruptions: {dict(self.site.observer.check())}")
+
+
+def rounds(has_witness):
+    """The absence of each round, or None. Every kind comes once before any is repeated."""
+    names = os.environ.get("KEDGE_LIFE_ROUNDS")
+    kinds, generator = [None, None, *ABSENCES] if has_witness else [None], random.Random(f"{harness.SEED} rounds")
+    named = {absence.__name__ if absence else "complete": absence for absence in kinds}
+    while True:
+        yield from [named[name] for name in names.split(",")] if names else generator.sample(kinds, len(kinds))
 
 
 def live(case, operations, has_witness):
@@ -94,12 +141,13 @@ def live(case, operations, has_witness):
     site = Site(type(case).__name__, has_witness)
     with site.c, site.observer:
         site.open()
-        life = Life(site)
+        life, absences = Life(site), rounds(has_witness)
         while len(life.tried) < operations:
-            life.run_round(min(operations, len(life.tried) + ROUND))
+            life.run_round(next(absences), operations)
         tried = collections.Counter(life.tried)
         site.log(", ".join(f"{name} {life.succeeded.count(name)}/{n}" for name, n in sorted(tried.items())))
         site.check_empty()
+        case.assertFalse(site.unjustified, "no guarantee requires these refusals")
         case.assertLessEqual({name for name, n in tried.items() if n >= TRIES_TO_SUCCEED}, set(life.succeeded))
         case.assertGreater(len(life.succeeded), len(life.tried) / 3)
 

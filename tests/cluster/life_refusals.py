@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The refusals that test_life.py accepts while a member is absent. Every other one fails the test.
+
+A row names the commands, the exit codes, the reason that the error must state, and what must really have happened while
+the command ran. Add one only for a guarantee or a real conflict, and say which.
+"""
+import collections
+import re
+
+FAILED, NOT_FOUND, CONFLICT, NO_LEADER, UNKNOWN_OUTCOME, TIMED_OUT, UNREACHABLE, NOT_YET = 1, 3, 5, 7, 8, 11, 13, 15
+# What can happen while a command runs.
+ALWAYS, FAULT, DRAIN, ONE_NODE, ONE_ABSENT = "always", "fault", "drain", "one node", "a member is absent"
+
+Rule = collections.namedtuple("Rule", "command codes reason when")
+RULES = [
+    # P4 and P5: with one member absent, any fault costs the quorum, and a change may have been committed.
+    Rule("", (NO_LEADER, UNKNOWN_OUTCOME, TIMED_OUT, UNREACHABLE, NOT_YET), "", FAULT),
+    # A guest needs a node to go to.
+    Rule("vm move", (CONFLICT,), r"n\d is down", ONE_NODE),
+    Rule("vm move", (CONFLICT, FAILED), r"n\d is drained|already being moved", DRAIN),
+    Rule("node drain", (CONFLICT,), "no other node can run", ONE_NODE),
+    Rule("node drain", (CONFLICT,), "no node is able to run VMs", DRAIN),
+    # P3: its disk is new, or is changing its pool, and the other replica is not complete yet.
+    Rule("node drain", (CONFLICT,), "no available node has all of its disks", ALWAYS),
+    # The administrator has added a disk since the snapshot, and a rollback would leave it with later content.
+    Rule("snapshot rollback", (CONFLICT,), r"disk '\w+\.data' is not in the point", ALWAYS),
+    # P8: a member that was stolen would get the new key.
+    Rule("cert rotate-ca", (CONFLICT,), r"n\d is down\. If it was stolen", ONE_ABSENT),
+]
+
+
+def is_justified(command, code, reason, happened):
+    return any(re.match(rule.command, command) and code in rule.codes and re.search(rule.reason, reason)
+               and rule.when in {ALWAYS, *happened} for rule in RULES)
