@@ -231,6 +231,14 @@ def change_pool(a):
     a.kedge("vm", "set", vm, f"disks.{name}.pool={'default' if disk['pool'] == POOL else POOL}")
 
 
+@operation(2)
+def reuse_volume_name(a):
+    name = a.name + "-scratch"
+    if any(volume["name"] == name for volume in a.rows("volume")):
+        a.kedge("volume", "rm", name)
+    a.kedge("volume", "create", name, "size=1MiB")
+
+
 # --- copies ---
 
 @operation(4)
@@ -250,6 +258,15 @@ def roll_back(a):
     ledger.roll_back(point)
     a.kedge("snapshot", "rollback", vm, point)
     ledger.undone -= ledger.points[point]
+
+
+@operation(2)
+def delete_snapshot(a):
+    vm = a.vm()
+    points = a.site.ledgers[vm].points
+    point = a.random.choice(require([name for name in points if name != TARGET]))
+    del points[point]
+    a.kedge("snapshot", "rm", vm, point)
 
 
 @operation(2)

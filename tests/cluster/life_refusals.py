@@ -20,6 +20,9 @@ RULES = [
     Rule("vm move", (CONFLICT, FAILED), r"n\d is drained|already being moved", DRAIN),
     Rule("node drain", (CONFLICT,), "no other node can run", ONE_NODE),
     Rule("node drain", (CONFLICT,), "no node is able to run VMs", DRAIN),
+    # It ran when it was chosen, but `vm restart` does not wait.
+    Rule("vm move", (CONFLICT,), "it is (starting|stopping); only a running VM", ALWAYS),
+    Rule("vm move", (CONFLICT,), "only a running VM", FAULT),
     # P3: its disk is new, or is changing its pool, and the other replica is not complete yet.
     Rule("node drain", (CONFLICT,), "no available node has all of its disks", ALWAYS),
     # The administrator has added a disk since the snapshot, and a rollback would leave it with later content.
