@@ -72,6 +72,7 @@ class Life:
                 time.sleep(seconds)
             for node in self.site.c.nodes:
                 node.wait_listening()
+        assert not self.site.c.grave_faults(), self.site.c.grave_faults()
         self.faults.append(fault.__name__)
 
     def operate(self, count, meanwhile=lambda: None):
