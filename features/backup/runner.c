@@ -166,6 +166,20 @@ static void propose(struct backups *b, struct buf *commands)
 
 /* ---- jobs ---- */
 
+static bool only_deletes(const struct store_job *job)
+{
+	return strcmp(job->kind, BACKUP_JOB_FORGET) == 0 || strcmp(job->kind, BACKUP_JOB_PRUNE) == 0 ||
+	       strcmp(job->kind, BACKUP_JOB_DESTROY) == 0;
+}
+
+/* A job that needs no disk runs beside the disks only so that the repository keeps its owner. */
+static node_id_t writer_of(const struct backups *b, const struct store_job *job, const struct subject *subject)
+{
+	node_id_t node = take_node(&b->config, subject);
+
+	return node && node != b->config.self && only_deletes(job) && !net_peer_is_up(b->config.net, node) ? 0 : node;
+}
+
 /* 0: any node can run it, and the leader does. */
 static node_id_t node_of(const struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
@@ -179,7 +193,7 @@ static node_id_t node_of(const struct backups *b, const struct store_job *job, c
 			return v.primary;
 	if (n == 0 && backup_job_writes(job->kind) &&
 	    subject_find(b->config.store, b->config.node, spec->source.vm, spec->source.key.uuid, &subject))
-		return take_node(&b->config, &subject);
+		return writer_of(b, job, &subject);
 	return spec->node;
 }
 
