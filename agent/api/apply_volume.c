@@ -277,6 +277,10 @@ static int change_with_firmware(struct api *api, const struct wanted *w, const c
 
 	if (old->vm[0] && old->disk == VM_FIRMWARE_DISK && w->size != old->size)
 		return wanted_refuse(e, where, w->name, "size", "the size of a firmware volume cannot change");
+	if (old->vm[0] && w->size > old->size && api->caller->role != NET_ROLE_NODE &&
+	    store_site_role(api->store, old->vm) != SITE_ACTIVE)
+		return wanted_refuse(e, where, w->name, "size",
+				     "its VM is a standby; resize it at the site where it is active");
 	rc = change(api, w, where, old, places, c, e);
 	if (rc == 0 && apply_firmware_follows(api, old, w, &firmware, &follower))
 		rc = change(api, &follower, where, &firmware, places, c, e);

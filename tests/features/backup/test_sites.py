@@ -169,7 +169,8 @@ class StoppedVms(Sites):
                    "only a hypervisor is missing")
         self.assertIn('kedge_site_standby_point_timestamp_seconds{vm="web"}', run(b, "metrics"))
 
-        for words in ("vm start web", "vm set web vcpus=2", "vm set web disks=[]", "backup run web --target nas"):
+        for words in ("vm start web", "vm set web vcpus=2", "vm set web disks=[]", "backup run web --target nas",
+                      "volume set web.root size=1GiB", "vm clone web twin"):
             self.assertIn("standby", self.refused(b, *words.split()))
 
         self.define("web", "{name: root, size: 6MiB}, {name: data, size: 1MiB}", nics + "vcpus: 2\n")
