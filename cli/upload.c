@@ -153,8 +153,8 @@ int upload_send(const struct args *args, const struct upload *u, struct rpc_answ
 
 /* ---- copies ---- */
 
-int upload_copies(const struct args *args, const char *const *digests, size_t n, uint64_t *ret, uint64_t *ret_nodes,
-		  struct err *e)
+static int count_copies(const struct args *args, const char *const *digests, size_t n, uint64_t *ret,
+			uint64_t *ret_nodes, uint64_t *ret_down, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
@@ -171,38 +171,50 @@ int upload_copies(const struct args *args, const char *const *digests, size_t n,
 	for (size_t i = 0; i < n && rc == 0; i++)
 		if (!unpack_u64(unpack_at(unpack_key(answer.result, "copies"), i), &ret[i]))
 			rc = err_set(e, PROTO_E_INTERNAL, "invalid response from kedged");
-	if (rc == 0)
+	if (rc == 0) {
 		*ret_nodes = number_of(answer.result, "nodes");
+		*ret_down = number_of(answer.result, "nodes_down");
+	}
 	rpc_free(&answer);
 	return rc;
+}
+
+int upload_copies(const struct args *args, const char *const *digests, size_t n, uint64_t *ret, uint64_t *ret_nodes,
+		  struct err *e)
+{
+	return count_copies(args, digests, n, ret, ret_nodes, &(uint64_t){0}, e);
 }
 
 struct wanted_copies {
 	const char *const *digests;
 	size_t n;
 	uint64_t count, *found;
+	bool is_short; /* the rest must wait for a node that is down */
 };
 
 static int look_for_copies(struct follow *f, struct err *e)
 {
-	const struct wanted_copies *w = f->ctx;
-	uint64_t nodes = 0;
+	struct wanted_copies *w = f->ctx;
+	uint64_t nodes = 0, down = 0;
 
-	if (upload_copies(f->args, w->digests, w->n, w->found, &nodes, e) < 0)
+	if (count_copies(f->args, w->digests, w->n, w->found, &nodes, &down, e) < 0)
 		return PROTO_E_NOT_YET;
-	for (size_t i = 0; i < w->n; i++)
-		if (w->found[i] < w->count && w->found[i] < nodes)
+	w->is_short = false;
+	for (size_t i = 0; i < w->n; i++) {
+		if (w->found[i] < w->count && w->found[i] + down < nodes)
 			return PROTO_E_NOT_YET;
+		w->is_short |= w->found[i] < w->count && w->found[i] < nodes;
+	}
 	return 0;
 }
 
 bool upload_wait(const struct args *args, const char *const *digests, size_t n, uint64_t wanted)
 {
-	struct wanted_copies w = {digests, n, wanted, xcalloc(n, sizeof *w.found)};
+	struct wanted_copies w = {digests, n, wanted, xcalloc(n, sizeof *w.found), false};
 	struct follow f =
 		FOLLOW(args, look_for_copies, .ctx = &w, .every = LOOK_EVERY, .end = clock_boottime() + COPIES_MAX);
 	bool enough = cli_follow(&f, &(struct err){0}) == 0;
 
 	free(w.found);
-	return enough;
+	return enough && !w.is_short;
 }

@@ -367,13 +367,18 @@ static int image_have(struct api *api, const struct msgpack_object *params, stru
 	struct store_node nodes[NODES_MAX];
 	size_t n = store_nodes(api->store, nodes, NODES_MAX);
 	char digest[DIGEST_BYTES_MAX];
-	uint64_t could = 0;
+	uint64_t could = 0, down = 0;
 
 	(void)e;
-	for (size_t i = 0; i < n; i++)
-		could += strcmp(nodes[i].role, "witness") != 0;
+	for (size_t i = 0; i < n; i++) {
+		bool is_host = strcmp(nodes[i].role, "witness") != 0;
+
+		could += is_host;
+		down += is_host && node_leads(api->node) && method_node_is_down(api, nodes[i].node);
+	}
 	pack_map(out);
 	pack_kv_u64(out, "nodes", could);
+	pack_kv_u64(out, "nodes_down", down);
 	pack_key(out, "copies");
 	pack_array(out);
 	for (size_t i = 0; i < unpack_count(digests); i++)
