@@ -25,9 +25,11 @@ def check_log(cluster, vm, path):
 
 
 def volume(cluster, i, name):
-    """The row of `volume ls`, or None."""
+    """The row of `volume ls`, or None. A deleted volume is found until it is erased or its name is reused."""
     rows = cluster.kedge(i, "volume", "ls")["volumes"]
-    return next((row for row in rows if row["name"] == name), None)
+    found = [row for row in rows if row["name"] == name]
+    found += [row for row in rows if row["name"] == "%s.deleted-%s" % (name[:46], row["id"][:8])]
+    return found[0] if found else None
 
 
 def in_sync(cluster, i, name):

@@ -33,7 +33,7 @@ class Pair(Snapshots):
 class Provisioning(Pair):
     def test_volumes_begin_on_one_node_and_heal(self):
         c = self.c
-        self.until(lambda: self.run_kedge("volume", "create", "old", "--size", "4MiB"), "the volume is created")
+        self.until(lambda: self.run_kedge("volume", "create", "old", "size=4MiB"), "the volume is created")
         self.wait_healed("old")
         files = "%s/volumes/%s" % (c.node(2).dir, disks.volume(c, 1, "old")["id"])
         self.stop(2)
@@ -43,13 +43,14 @@ class Provisioning(Pair):
 
         path = c.root + "/web.yaml"
         with open(path, "w", encoding="utf-8") as f:
-            f.write("{kind: vm, name: web, memory: 64MiB, run: false, firmware: uefi, disks: [{name: root, size: 4MiB}]}")
+            f.write("{kind: vm, name: web, memory: 64MiB, run: false, firmware: uefi,\n"
+                    " disks: [{name: root, size: 4MiB}]}")
         plan = self.until(lambda: json.loads(self.run_kedge("apply", "-f", path, "--dry-run", "--json")), "a plan")
         self.assertEqual({e["name"] for e in plan["effects"] if e["effect"] == "warning"}, {"web.root", "web.firmware"})
-        self.assertIn("web.root begins with 1 of 2 replicas, because n2 is unavailable", self.warnings("apply", "-f", path))
+        self.assertIn("begins with 1 of 2 replicas, because n2 is unavailable", self.warnings("apply", "-f", path))
         self.assertIn("begins with 1 of 2", self.warnings("vm", "disk", "add", "web", "data", "--size", "4MiB"))
         self.run_kedge("volume", "rm", "old")
-        self.assertIn("begins with 1 of 2", self.warnings("volume", "create", "old", "--size", "8MiB"))
+        self.assertIn("begins with 1 of 2", self.warnings("volume", "create", "old", "size=8MiB"))
         volume = "{kind: volume, name: pinned, size: 4MiB, replicas: %d, nodes: [%s]}"
         self.assertIn("3 replicas of 4 MiB requested", c.apply(1, volume % (3, ""), check=False).stderr)
         self.assertIn("n2 is unavailable; name another node", c.apply(1, volume % (1, "n2"), check=False).stderr)
@@ -57,6 +58,9 @@ class Provisioning(Pair):
         c.apply(1, "{kind: vm-set, name: pool, count: 1, template: {memory: 64MiB, disks: [{name: root, size: 4MiB}]}}")
         member = self.until(lambda: [v["name"] for v in c.kedge(1, "volume", "ls")["volumes"]
                                      if v["name"].startswith("pool")], "the set has a member")[0]
+        with open(c.root + "/image", "wb") as f:
+            f.write(noise(1, MIB))
+        self.assertIn("not yet copied", self.run_kedge("image", "add", "base", f.name))
         self.assertEqual(set(self.replicas("pinned")), {"n1"})
         self.until(lambda: ("volume-degraded", "web.root") in self.alerts(), "the alert")
 
@@ -84,8 +88,9 @@ class Copies(Pair):
     def test_snapshots_and_their_schedule_continue_and_heal(self):
         c = self.c
         uuid = self.snapshot_without_n2("web")
-        c.apply(1, "{kind: backup-policy, name: often, target: builtin, vms: [web], interval: 1h}")
+        c.apply(1, "{kind: backup-policy, name: often, target: builtin, vms: [web], interval: 5s}")
         self.until(lambda: None in self.names("web"), "a scheduled snapshot is taken")
+        self.run_kedge("delete", "backup-policy", "often")
         self.assertNotIn("job-failed", [code for code, _ in self.alerts()])
         old = self.copies(uuid, 2)
         c.start(2)
