@@ -35,6 +35,8 @@ static int ask_cluster(const struct args *args, struct issue *i, struct err *e)
 		char address[ADDRESS_BYTES_MAX];
 		size_t at = strlen(i->address);
 
+		if (witness_answered(unpack_at(nodes, n)))
+			continue;
 		(void)snprintf(i->address + at, sizeof i->address - at, "%s%s", at ? "," : "",
 			       text_of(unpack_at(nodes, n), "address", address, sizeof address));
 	}

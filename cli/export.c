@@ -324,6 +324,8 @@ int command_export(const struct args *args, struct err *e)
 	if (rc == 0)
 		rc = read_status(&x, e);
 	if (rc == 0)
+		rc = disk_stream_check_access(args, e);
+	if (rc == 0)
 		rc = write_file(&x, &is_frozen, e);
 	if (rc < 0)
 		(void)err_wrap(e, rc, "export %.64s", args->words[0]);
