@@ -11,6 +11,7 @@ kedge_library(api SOURCES ${kinds}
   apply_place.c
   apply_platform.c
   apply_pool.c
+  apply_primary.c
   apply_project.c
   apply_read.c
   apply_request.c

@@ -265,6 +265,7 @@ static void propose(struct api *api, const struct command_vm_put *v, bool is_cha
 	p->memory_bytes = v->memory_bytes;
 	p->vcpus = v->vcpus;
 	p->priority = v->priority;
+	a->places.memory_bytes[node_find_vm(api->node, v->name) ? 0 : p->replicas[0]] += v->memory_bytes;
 	if (!a->proposals)
 		a->proposals = xcalloc(unpack_count(a->places.documents), sizeof *a->proposals);
 	a->proposals[a->n_proposals++] = *p;

@@ -6,6 +6,7 @@
  * or if too few nodes could take one even after all have returned. */
 #include "agent/api/apply_place.h"
 
+#include "agent/api/apply_primary.h"
 #include "agent/api/effects.h"
 #include "agent/api/members.h"
 #include "agent/node/risk.h"
@@ -28,6 +29,7 @@ void apply_places_begin(struct api *api, struct apply_places *ret)
 	const struct store_volume *v = node_volumes(api->node, &n);
 
 	*ret = (struct apply_places){0};
+	primary_begin(api, ret);
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < v[i].n_members; k++)
 			ret->replicas[v[i].members[k].node]++;
@@ -174,6 +176,16 @@ static const char *name_absent(struct api *api, node_set_t nodes, char ret[2 * N
 	return ret;
 }
 
+/* How many of the first @n nodes differ from the best only in their number of replicas? */
+static size_t count_equals(const uint64_t *weight, size_t n)
+{
+	size_t equal = 1;
+
+	while (equal < n && weight[equal] >> 30 == weight[0] >> 30)
+		equal++;
+	return equal;
+}
+
 /* The nodes that can accept a replica, those with the fewest replicas first. The nodes in @beside precede all others,
  * in their order, so that the disks of a VM share their nodes and their primary. */
 static size_t rank(struct api *api, const struct apply_places *places, const struct wanted *wanted,
@@ -211,6 +223,9 @@ static size_t rank(struct api *api, const struct apply_places *places, const str
 		count++;
 	}
 	free(nodes);
+	if (count > 0 && !beside[0])
+		primary_choose(api, places, ret,
+			       count_equals(weight, count < wanted->replicas ? count : wanted->replicas));
 	return count;
 }
 

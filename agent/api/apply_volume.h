@@ -13,6 +13,7 @@
 /* Where replicas go, and what networks give, while one request is read: what it has placed already counts. */
 struct apply_places {
 	uint32_t replicas[NODES_MAX + 1];
+	uint64_t memory_bytes[NODES_MAX + 1]; /* of the VMs that run or will start there */
 	struct place_space { /* for the default pool of each node, and then for the others; see place_space() */
 		uint64_t bytes;
 		uint64_t freed; /* that a trial assumes to be erased first */
