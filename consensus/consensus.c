@@ -173,8 +173,11 @@ bool consensus_transfer(struct consensus *c, uint64_t server)
 
 int consensus_start(struct consensus *c, struct err *e)
 {
-	int rv = raft_start(&c->raft);
+	int rv;
 
+	c->is_starting = true;
+	rv = raft_start(&c->raft);
+	c->is_starting = false;
 	if (rv == RAFT_CORRUPT)
 		return err_set(e, -EUCLEAN, "the log is damaged: %s", raft_errmsg(&c->raft));
 	if (rv != 0)

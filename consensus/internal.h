@@ -109,6 +109,7 @@ struct consensus {
 	struct store *store;
 	node_id_t self;
 	bool started;
+	bool is_starting; /* inside raft_start() */
 
 	/* wrapped functions of io */
 	int (*io_load)(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,

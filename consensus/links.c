@@ -125,6 +125,8 @@ static uint64_t server_at(const struct consensus *c, node_id_t node)
 
 static bool is_withheld(struct consensus *c, node_id_t to, const struct raft_message *m)
 {
+	if (c->is_starting) /* the only voter leads immediately, before the agent has links to its standbys */
+		return true;
 	/* libraft repeats a snapshot while the first is still being sent. */
 	if (m->type == RAFT_INSTALL_SNAPSHOT && (c->out[to].bytes.len || c->out[to].is_encoding))
 		return true;

@@ -11,13 +11,8 @@
 static enum departure describe(struct api *api, const struct store_node *node, char ret_text[ANSWER_BYTES_MAX])
 {
 	struct store_node survivor = {0};
-	struct departure_forecast f;
-	node_set_t outdated = 0;
+	const struct departure_forecast f = node_departure(api->node, node->node);
 
-	for (node_id_t id = 1; id <= NODES_MAX; id++)
-		if (id != api->self && net_peer_level(api->net, id) < FEATURE_ABSENT_COPIES)
-			outdated |= node_set_of(id);
-	f = node_departure(api->node, node->node, outdated);
 	(void)store_node(api->store, f.survivor, &survivor);
 	ret_text[0] = '\0';
 	if (f.state == DEPARTURE_PENDING)

@@ -15,11 +15,10 @@ enum departure {
 struct departure_forecast {
 	enum departure state;
 	node_id_t survivor; /* unless safe: a node that would lose the quorum */
-	const char *reason; /* if blocked: why @survivor cannot take over the leadership; a constant */
+	const char *reason; /* if blocked: why the votes cannot be changed; a constant */
 };
 
-/* The nodes in @outdated run a release without these rules. */
-struct departure_forecast node_departure(struct node *n, node_id_t node, node_set_t outdated);
+struct departure_forecast node_departure(struct node *n, node_id_t node);
 
 /* Would the draining @node be needed for the quorum if it became a voter? */
 bool node_departure_withholds(const struct node *n, const struct consensus_view *raft, node_id_t node);

@@ -114,18 +114,18 @@ static bool has_guests(const struct node *n)
 }
 
 /* NULL: the leadership can pass to @node, which then applies these rules. */
-static const char *why_no_leader(const struct node *n, node_id_t node, node_set_t outdated)
+static const char *why_no_leader(const struct node *n, node_id_t node)
 {
 	const struct peer_node_info *info = &n->leader_nodes[node].info;
 
-	if (store_level(n->config.store) < FEATURE_MEMBERS || (outdated & node_set_of(node)))
+	if (store_level(n->config.store) < FEATURE_ABSENT_COPIES)
 		return "the upgrade of the cluster is not complete";
 	if (node == n->config.self || (info->has_engine && !info->is_stalled))
 		return NULL;
 	return info->is_stalled ? "its requests are stalled" : "its volume engine is unresponsive";
 }
 
-struct departure_forecast node_departure(struct node *n, node_id_t node, node_set_t outdated)
+struct departure_forecast node_departure(struct node *n, node_id_t node)
 {
 	struct departure_forecast ret = {.state = DEPARTURE_SAFE};
 	struct consensus_view raft;
@@ -136,7 +136,7 @@ struct departure_forecast node_departure(struct node *n, node_id_t node, node_se
 	if (!is_needed(&m, m.voters, node) && !is_needed(&m, m.committed, node))
 		return ret;
 	for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes; row++) {
-		const char *reason = why_no_leader(n, row->node, outdated);
+		const char *reason = why_no_leader(n, row->node);
 
 		if (row->node == node || store_node_is_witness(row) ||
 		    !(m.present & ~m.draining & node_set_of(row->node)))

@@ -199,7 +199,7 @@ static void check_drained(struct power *p, const struct power_view *view, const 
 
 	if (!view->nodes[r->node].is_draining)
 		add_problem(waits, "the drain has not begun");
-	else if (node_departure(p->config.node, r->node, 0).state == DEPARTURE_PENDING)
+	else if (node_departure(p->config.node, r->node).state == DEPARTURE_PENDING)
 		add_problem(waits, "the quorum still depends on it");
 	for (size_t i = 0; i < view->n_vms; i++) {
 		const struct store_vm *vm = &view->vms[i];

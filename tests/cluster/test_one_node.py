@@ -57,6 +57,9 @@ class Votes(Pair):
         c.command(leaver, *SHUTDOWN)
         c.kill_node(leaver)
         c.put_secret(survivor, "alone", "1")
+        c.kill(survivor)
+        c.start(survivor)
+        c.put_secret(survivor, "alone", "2")
         c.start(leaver)
         c.wait_for(lambda: "is a voter again" in c.command(survivor, "events").stdout, 60,
                    "the absent witness has its vote back")
@@ -68,6 +71,19 @@ class Votes(Pair):
 class Guests(Pair):
     guests = True
     slow = True
+
+    def test_new_vms_use_both_nodes(self):
+        c = self.c
+        sizes = {"big": "256MiB", "a": "64MiB", "b": "64MiB"}
+        c.wait_for(lambda: c.status(1)["may_fail"] == "Any one node may fail." and not c.status(1)["alerts"], 60,
+                   "both nodes can run VMs")
+        c.apply(1, "".join(c.vm_yaml(name, memory=memory, extra=DISK) for name, memory in sizes.items()))
+        c.apply(1, c.vm_yaml("later", memory="64MiB", extra=DISK))
+        nodes = {name: c.wait_for(lambda vm=name: c.runs_on(vm), 60, f"{name} runs") for name in (*sizes, "later")}
+        for name in nodes:
+            c.delete(name)
+            c.command(1, "volume", "rm", name + ".root", "--wait")
+        self.assertEqual({nodes["a"], nodes["b"], nodes["later"]}, {3 - nodes["big"]})
 
     def test_a_guest_outlives_the_departure_and_restarts_alone(self):
         c = self.c
@@ -126,7 +142,7 @@ class Guests(Pair):
 
 
 class BesideThePreviousRelease(harness.ClusterCase):
-    """An older leader would give the vote back to the drained node."""
+    """An older release cannot be the only voter."""
     slow = True
     step_needs = ("release-" + first_release.LEVEL_20[:7],)
 

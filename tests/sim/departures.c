@@ -12,7 +12,7 @@ static bool may_leave(struct world *w, unsigned node)
 {
 	struct host *leader = sim_leader(w);
 
-	return leader && leader->id != node && node_departure(leader->node, node, 0).state == DEPARTURE_SAFE;
+	return leader && leader->id != node && node_departure(leader->node, node).state == DEPARTURE_SAFE;
 }
 
 static void boot_event(struct world *w, struct event *e)
