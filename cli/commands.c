@@ -109,7 +109,8 @@ const struct command core_commands[] = {
 	 "--yes --dry-run", 1 | PREVIEWS, command_node_fence_ack},
 	{"node address", "NODE IP:PORT", "give this node the new address of another node",
 	 "Needed only if the addresses of all nodes changed together. Run it on one node, once for each\n"
-	 "other node. A node's own address is `listen` in its kedge.conf.",
+	 "other node. A node's own address is `listen` in its kedge.conf. For a witness, it changes the\n"
+	 "address once that has led to a connection, and also accepts NAME:PORT.",
 	 "", 2, command_node_address},
 	{"node reboot", "NODE|--all|--cancel [--force] [--deadline 1h] [--no-wait] [--yes] [--dry-run]",
 	 "drain and reboot one node, or all nodes in turn",
