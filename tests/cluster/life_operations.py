@@ -13,7 +13,7 @@ from life_site import POOL, SETTLE_S, TARGET, Ledger, list_directly
 OPERATIONS = {}  # with their weights
 VMS_MAX = 2  # of one administrator
 PATIENCE_S = 30
-CALM_PATIENCE_S = 150  # without faults, a command that runs out of it fails the test
+STRICT_PATIENCE_S = 150  # longer than COLD_WAIT, because a command that runs out of it fails the test
 REPORT_S = 2  # until the leader knows of an undrain
 EXITS_OF_BUGS = (6, 12, 14)  # denied, unknown method, internal error
 
@@ -50,7 +50,7 @@ class Admin:
     def kedge(self, *args, text=""):
         site, c = self.site, self.site.c
         i = random.choice([i for i in site.present if c.node(i).is_running] or site.present)
-        began, patience = time.monotonic(), CALM_PATIENCE_S if site.is_strict and not site.is_disturbed else PATIENCE_S
+        began, patience = time.monotonic(), STRICT_PATIENCE_S if site.is_strict else PATIENCE_S
         done = c.command(i, *args, "--json", "--yes", "--timeout", f"{patience}s", check=False, text=text,
                          timeout=SETTLE_S)
         if args[1] not in ("ls", "show"):

@@ -14,12 +14,15 @@ ALWAYS, FAULT, DRAIN, ONE_NODE, ONE_ABSENT = "always", "fault", "drain", "one no
 Rule = collections.namedtuple("Rule", "command codes reason when")
 RULES = [
     # P4 and P5: with one member absent, any fault costs the quorum, and a change may have been committed.
-    Rule("", (NO_LEADER, UNKNOWN_OUTCOME, TIMED_OUT, UNREACHABLE, NOT_YET), "", FAULT),
+    Rule("", (NO_LEADER, UNKNOWN_OUTCOME, TIMED_OUT, UNREACHABLE), "", FAULT),
     # A guest needs a node to go to.
     Rule("vm move", (CONFLICT,), r"n\d is down", ONE_NODE),
     Rule("vm move", (CONFLICT, FAILED), r"n\d is drained|already being moved", DRAIN),
+    Rule("vm move", (CONFLICT,), r"n\d (is drained|has no working volume engine)|n[12] cannot run VMs", FAULT),
     Rule("node drain", (CONFLICT,), "no other node can run", ONE_NODE),
     Rule("node drain", (CONFLICT,), "no node is able to run VMs", DRAIN),
+    # P1 and P2: a migration that loses either end is abandoned.
+    Rule("vm move", (FAILED,), "was not moved", FAULT),
     # It ran when it was chosen, but `vm restart` does not wait.
     Rule("vm move", (CONFLICT,), "it is (starting|stopping); only a running VM", ALWAYS),
     Rule("vm move", (CONFLICT,), "only a running VM", FAULT),
@@ -29,6 +32,9 @@ RULES = [
     Rule("snapshot rollback", (CONFLICT,), r"disk '\w+\.data' is not in the point", ALWAYS),
     # P8: a member that was stolen would get the new key.
     Rule("cert rotate-ca", (CONFLICT,), r"n\d is down\. If it was stolen", ONE_ABSENT),
+    Rule("cert rotate-ca", (NOT_YET,), "the rotation continues", FAULT),
+    # The alert has cleared since it was listed, or another administrator has ended the silence.
+    Rule("alert (un)?silence", (NOT_FOUND,), "not found", ALWAYS),
 ]
 
 
