@@ -2,6 +2,7 @@
 """The rounds of test_life.py in which a pair lacks a member. Each begins and ends with all members."""
 import time
 
+import life_faults
 import life_operations
 from witnessed import WITNESS
 
@@ -29,7 +30,8 @@ def witness_lost(life, _i):
 def node_shut_down_without_witness(life, i):
     life.disturb(lambda: life.site.lose(WITNESS))
     leave_one_member(life, i)
-    life.stretch(0.6)
+    life.stretch(0.4)
+    life.disturb(lambda: life.strike(life.random.choice([life_faults.power_cut, life_faults.agent_killed])))
     first, last = life.random.sample([i, WITNESS], 2)
     life.disturb(lambda: life.site.bring_back(first))
     life.stretch(0.4)

@@ -54,8 +54,8 @@ class Life:
         finally:
             self.is_over.set()
 
-    def strike(self):
-        fault, seconds = choose(self.random, life_faults.FAULTS), self.random.choice([0.5, 2, 5, 7])
+    def strike(self, fault=None):
+        fault, seconds = fault or choose(self.random, life_faults.FAULTS), self.random.choice([0.5, 2, 5, 7])
         with self.site.hardware:
             members = [i for i in (1, 2, 3) if i not in self.site.absent]
             anywhere, patience = (self.random.choice(members), None), self.random.choice([0, 5, 5])
