@@ -264,6 +264,8 @@ class Site:
             yield str(status["may_fail"])
         yield from (f"node {row['name']} is {row['state']}" for row in status["nodes"]
                     if (row["state"] == "up") == (self.c.node(row["name"]).number in self.absent))
+        yield from (f"{node.name} knows no member's key yet" for node in self.c.nodes  # P6 assumes that it does
+                    if node.number not in self.absent and not os.path.exists(node.dir + "/pki/trust"))
         for vm in vms:
             if vm["state"] != vm["want"] or vm["deleting"]:
                 yield f"vm {vm['name']} is {vm['state']}: {vm['reason']}"
