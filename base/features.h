@@ -128,5 +128,6 @@
 #define FEATURE_ABSENT_COPIES 21 /* replicas and snapshots begin without absent nodes, and keep their old copies */
 #define FEATURE_LATE_REPLICAS 21 /* a node that returns late is used again */
 #define FEATURE_WITNESS_NAMES 21 /* the address of a witness can be a DNS name */
+#define FEATURE_DEPARTURES    21 /* a drained node gives up its vote (M26) */
 
 #endif

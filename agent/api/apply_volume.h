@@ -20,7 +20,6 @@ struct apply_places {
 	} space[NODES_MAX + 1][1 + POOLS_MAX + 1];
 	node_set_t unfit;         /* nodes that lack a pool of the VM that is being planned */
 	uint64_t preferred_nodes; /* as in struct change */
-	bool is_restore;          /* likewise */
 	size_t created;
 	char given[VOLUMES_MAX][NAME_BYTES_MAX]; /* volumes that its documents make or give to a VM */
 	struct new_volume {                      /* for each of @given */

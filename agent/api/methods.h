@@ -34,7 +34,6 @@ struct change {
 	const char *owner;            /* the name of the VM set whose member it creates; may be NULL */
 	bool is_split;                /* the caller spreads the bodies over entries, so apply accepts more */
 	bool skips_policies;          /* it defines a standby or the VM of a drill */
-	bool is_restore;              /* its volumes may begin without the replicas of nodes that are down */
 	uint64_t preferred_nodes;     /* for new replicas, as a node_set_t */
 	struct revived_vm {           /* if apply creates a VM of this name, it gets this identity */
 		char name[NAME_BYTES_MAX], uuid[UUID_BYTES], machine[32];
