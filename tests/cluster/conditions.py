@@ -1,0 +1,140 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The columns of test_conditions.py. A condition begins once its cells' VMs have their snapshots and a backup."""
+import uuid
+
+import stand_ins
+from conditions_site import DEADLINE_S, PROJECT, TARGET
+from witnessed import WITNESS
+
+CONDITIONS = {}
+
+
+class Condition:
+    runs = None  # if set, this decides instead of the row whether the VM runs
+    second_disk = False  # also where the row needs none
+    filesystem = None  # of the default pool, instead of tmpfs
+
+    def __init_subclass__(cls, name):
+        cls.name = name
+        CONDITIONS[name] = cls
+
+    def __init__(self, site):
+        self.site = site
+
+    def define(self, v):
+        """Returns the document that creates the VM."""
+        return v.document()
+
+    def enter(self, v):
+        """For each cell."""
+
+    def begin(self, cells):
+        """Then once for the site."""
+
+    def end(self):
+        """Undoes that."""
+
+
+class Stopped(Condition, name="stopped"):
+    runs = False
+
+
+class Running(Condition, name="running"):
+    runs = True
+
+
+class Deleted(Condition, name="deleted"):
+    def enter(self, v):
+        v.kedge("vm rm {vm} --wait")
+
+
+class AwaitingErasure(Condition, name="erasing"):
+    def enter(self, v):
+        v.kedge("vm erase {vm}")
+        v.expect("it is deleted", lambda: not v.show())
+
+
+class Standby(Condition, name="standby"):
+    """It was handed over to a second site, which has not answered yet."""
+
+    def begin(self, cells):
+        c, plan = self.site.c, {"target": TARGET, "peer": str(uuid.uuid4()), "vms": [v.vm for v in cells]}
+        c.apply(1, stand_ins.text_of({"kind": "recovery-plan", "name": "all", **plan}))
+        c.command(1, "site", "handover", "all", "--yes", timeout=4 * DEADLINE_S)
+
+
+class Reflinks(Condition, name="reflinks"):
+    filesystem = "xfs"
+
+
+class Isolated(Condition, name="isolated"):
+    def enter(self, v):
+        v.kedge("vm isolate {vm} --no-snapshot")
+
+
+class Protected(Condition, name="protected"):
+    def define(self, v):
+        for each in v.fields, *v.fields["disks"]:
+            each["protect"] = True
+        return v.document()
+
+
+class SetMember(Condition, name="member"):
+    def define(self, v):
+        name, v.vm = v.vm, v.vm + "-1"
+        return {"kind": "vm-set", "name": name, "count": 1, "min-ready": "0s", "template": v.fields}
+
+    def enter(self, v):
+        if not v.runs:
+            v.kedge("vm stop {vm} --wait")
+
+
+class Encrypted(Condition, name="encrypted"):
+    def define(self, v):
+        for disk in v.fields["disks"]:
+            disk["encrypted"] = True
+        return v.document()
+
+
+class ProjectAdmin(Condition, name="tenant"):
+    """The VM is in another project, and the commands are those of its administrator."""
+
+    def define(self, v):
+        v.project = PROJECT
+        return v.document()
+
+    def begin(self, cells):
+        path = self.site.c.root + "/tenant.kedge"
+        self.site.c.command(1, "cert", "issue", "tenant", "--role", "admin", "--project", PROJECT, "-f", path)
+        for v in cells:
+            v.options = ["--context", path]
+
+
+class ExportedDisk(Condition, name="exported"):
+    """The VM has lent out its second disk."""
+    second_disk = True
+
+    def enter(self, v):
+        v.kedge("vm disk rm {vm} data --wait")
+        v.kedge("volume export {vm}.data --node n1 --wait")
+
+
+class NodeDown(Condition, name="node-down"):
+    number = 2
+
+    def begin(self, cells):
+        self.site.power_off(self.number)
+        self.site.await_none(self.site.busy, "the VMs have failed over")
+
+    def end(self):
+        self.site.power_on(self.number)
+
+
+class WitnessDown(NodeDown, name="witness-down"):
+    number = WITNESS
+
+
+class NodeReplaced(Condition, name="replaced"):
+    def begin(self, cells):
+        self.site.replace(2)
+        self.site.settle()

@@ -1,0 +1,464 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rows of test_conditions.py. An operation does what a user would, and checks what a success has promised."""
+import dataclasses
+import json
+import pathlib
+from collections.abc import Callable
+
+import stand_ins
+from conditions_site import CONTENT, NETWORK, POOL, PROJECT, TARGET
+
+ROWS = {}
+# The methods that are not reads and are in no row, by the reason.
+EXEMPT = {
+    "It changes nothing": "image.have node.logs recovery.plan site.rebuild_plan backup.files backup.fetch",
+    "It is the same as apply": "resource.apply",
+    "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
+                                node.selftest""",
+    "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
+                                      fleet-site.token compliance.scan node.check_updates""",
+    "It powers a machine off or on": "node.reboot site.reboot site.cancel_reboot node.sleep node.wake",
+    "It changes the members, which the conditions do": """node.remove node.evacuate node.address token.seed
+                                                          timing.set""",
+    "It repairs damage that no condition has": """volume.force volume.unlock node.fence_ack node.discard_kept
+                                                  node.clear_disk_errors pool.import recovery.run recovery.skip
+                                                  backup.release backup.adopt node.abandon cert.pin site.rebuild""",
+    "It needs a second site, and test_site_life.py combines it with changes": """site.handover site.failover site.test
+                                                                                 site.end_test site.sync""",
+    "It only changes a credential": "user.password user.set_totp user.reset_totp login.revoke encryption.recovery_key",
+    "It only hides an alert": "alert.silence alert.unsilence",
+    "It is a step of an upload in another format": "image.convert",
+}
+
+
+@dataclasses.dataclass
+class Row:
+    name: str
+    operation: Callable
+    methods: list  # of the API, which it calls
+    runs: bool = False  # whether its VM runs, unless the condition decides that
+    backed_up: bool = False  # the policy selects its VM, and has taken a point
+    second_disk: bool = False
+    before: tuple = ()  # commands that precede the condition
+    alone: bool = False  # it affects the other cells, and therefore follows them
+
+
+def row(methods, **options):
+    def register(function):
+        name = function.__name__.replace("_", "-")
+        ROWS[name] = Row(name, function, methods.split(), **options)
+    return register
+
+
+SNAPSHOT = "snapshot create {vm} before"
+SPARE = "volume create {new} size=1MiB project={project}"
+NAMED = {"name": "{vm}"}
+
+
+# --- VMs ---
+
+@row("apply")
+def create(v):
+    v.apply({**v.document(v.new), "run": True})
+    v.expect_vm("{new}", state="running", project=v.project)
+    v.expect_volume("{new}.root", replicas_wanted=2)
+    v.expect_content("{new}.root")
+
+
+@row("apply", runs=True, second_disk=True)
+def apply_again(v):
+    v.apply(v.document())
+    v.expect_vm(state="running" if v.runs else "stopped")
+    v.expect_volume("{vm}.data", vm=v.vm)
+    v.expect_content("{vm}.root")
+
+
+@row("vm.start")
+def start(v):
+    v.do("vm start {vm} --wait", ("vm.start", NAMED))
+    v.expect_vm(state="running")
+
+
+@row("vm.stop", runs=True)
+def stop(v):
+    v.do("vm stop {vm} --wait")
+    v.expect_vm(state="stopped")
+
+
+@row("vm.kill", runs=True)
+def kill(v):
+    v.do("vm kill {vm} --wait")
+    v.expect_vm(state="stopped")
+
+
+@row("vm.restart", runs=True)
+def restart(v):
+    before = {guest.pid for guest in v.c.qemus(v.vm)}
+    v.do("vm restart {vm} --wait")
+    v.expect("it has a new process", lambda: {guest.pid for guest in v.c.qemus(v.vm)} - before)
+
+
+@row("vm.move vm.cancel_move", runs=True)
+def move(v):
+    """A stand-in never completes a migration."""
+    v.do("vm move {vm} --no-wait")
+    v.expect("it migrates", lambda: v.show()["migration"])
+    v.do("vm move {vm} --cancel")
+    v.expect("the migration has ended", lambda: v.show()["migration"]["state"] == "failed")
+    v.expect_vm(state="running")
+
+
+@row("apply", runs=True)
+def resize(v):
+    v.do("vm set {vm} memory=48MiB")
+    v.expect_vm(memory_bytes=48 << 20)
+
+
+@row("apply", runs=True)
+def add_nic(v):
+    v.do("vm nic add {vm} {network}")
+    v.expect("it has two NICs", lambda: len(v.show()["macs"]) == 2)
+
+
+@row("apply", backed_up=True)
+def change_project(v):
+    other = PROJECT if v.project == "default" else "default"
+    v.do("vm set {vm} project=" + other)
+    v.expect_vm(project=other)
+    v.expect_volume("{vm}.root", project=other)
+    v.expect("its backups follow", lambda: {b["project"] for b in v.site.rows("backup") if b["vm"] == v.vm} == {other})
+
+
+@row("vm.rename", before=(SNAPSHOT,), backed_up=True)
+def rename(v):
+    v.do("vm rename {vm} {new}")
+    v.vm = v.new
+    v.expect_volume("{vm}.root", vm=v.vm)
+    assert v.points()
+
+
+@row("vm.isolate vm.reconnect", runs=True)
+def isolate(v):
+    v.do("vm isolate {vm}")
+    assert v.show()["isolated"]
+    v.do("vm reconnect {vm}", ("vm.reconnect", NAMED))
+    assert not v.show().get("isolated")
+
+
+@row("delete", runs=True, backed_up=True)
+def delete(v):
+    v.do("vm rm {vm} --wait")
+    assert not v.show()
+    v.expect_volume("{vm}.root", vm=None)
+
+
+@row("vm.erase", runs=True, backed_up=True, second_disk=True)
+def erase(v):
+    v.do("vm erase {vm} --after 0")
+    v.expect("it is gone", lambda: not v.show() and not v.volume("{vm}.root"))
+
+
+@row("vm.erase", runs=True, before=(SNAPSHOT,))
+def erase_and_create(v):
+    v.do("vm erase {vm} --after 0 --snapshots")
+    v.expect("it is gone", lambda: not v.show() and not v.volume("{vm}.root"))
+    v.apply({**v.document(), "disks": v.fields["disks"][:1]})
+    v.expect_content("{vm}.root")
+
+
+def erase_time(v):
+    (record,) = [record for record in v.site.ask("vm.deleted")["vms"] if record["name"] == v.vm]
+    return record["erase_at"]
+
+
+@row("vm.erase")
+def erase_and_cancel(v):
+    v.do("vm erase {vm}")
+    v.expect("it is deleted", lambda: not v.show() and erase_time(v))
+    v.do("vm erase {vm} --cancel")
+    assert not erase_time(v)
+    v.expect_content("{vm}.root")
+
+
+@row("vm.undelete", runs=True, backed_up=True)
+def undelete(v):
+    if v.show():
+        v.do("vm rm {vm} --wait")
+    v.do("vm undelete {vm} --wait")
+    v.expect_vm(uuid=v.uuid, project=v.project, state="running" if v.runs else "stopped")
+    v.expect_content("{vm}.root")
+
+
+# --- disks ---
+
+def free_disk(v):
+    if v.volume("{vm}.data")["vm"] == v.vm:
+        v.do("vm disk rm {vm} data --wait")
+
+
+@row("apply", runs=True)
+def add_disk(v):
+    v.do("vm disk add {vm} more --size 1MiB --wait")
+    v.expect_volume("{vm}.more", vm=v.vm, replicas_wanted=2, encrypted=v.volume("{vm}.root")["encrypted"])
+
+
+@row("apply", runs=True, second_disk=True)
+def remove_disk(v):
+    v.do("vm disk rm {vm} data --wait")
+    v.expect_volume("{vm}.data", vm=None)
+
+
+@row("apply", runs=True, second_disk=True)
+def grow_disk(v):
+    v.do("volume set {vm}.data size=2MiB --wait")
+    v.expect_volume("{vm}.data", size=2 << 20)
+
+
+@row("apply", runs=True)
+def change_pool(v):
+    other = "default" if v.volume("{vm}.root")["pool"] == POOL else POOL
+    v.do("volume set {vm}.root pool=" + other)
+    v.expect("it has moved", lambda: {r["pool"] for r in v.volume("{vm}.root")["replicas"]
+                                      if v.c.node(r["node"]).is_running} == {other})
+    v.expect_content("{vm}.root")
+
+
+@row("apply", second_disk=True)
+def drop_replica(v):
+    v.do("volume set {vm}.data replicas=1 nodes=n1")
+    v.expect("only n1 has it", lambda: [r["node"] for r in v.volume("{vm}.data")["replicas"]
+                                        if v.c.node(r["node"]).is_running] == ["n1"])
+
+
+@row("apply", second_disk=True)
+def reuse_disk(v):
+    free_disk(v)
+    v.apply({**v.document(v.new), "disks": [{"name": "old", "volume": v.vm + ".data"}]})
+    v.expect_volume("{vm}.data", vm=v.new)
+
+
+@row("volume.attach volume.detach", runs=True, before=(SPARE,))
+def attach(v):
+    v.do("volume attach {new} {vm} --wait", ("volume.attach", {"name": "{new}", "vm": "{vm}"}))
+    v.expect_volume("{new}", vm=v.vm)
+    v.do("volume detach {new} --wait")
+    v.expect_volume("{new}", vm=None)
+
+
+@row("volume.export volume.unexport", second_disk=True)
+def export_disk(v):
+    free_disk(v)
+    v.do("volume export {vm}.data --node n1 --wait", ("volume.export", {"name": "{vm}.data", "node": "n1"}))
+    v.expect_volume("{vm}.data", exported=True)
+    v.do("volume unexport {vm}.data")
+    v.expect_volume("{vm}.data", exported=False)
+
+
+@row("volume.verify", runs=True)
+def verify_disk(v):
+    v.do("volume verify {vm}.root")
+    assert v.volume("{vm}.root")["scrub"]["passes"]
+
+
+@row("delete", second_disk=True)
+def delete_disk(v):
+    free_disk(v)
+    v.do("volume rm {vm}.data --wait")
+    assert not v.volume("{vm}.data")
+
+
+# --- copies ---
+
+def snapshots(v):
+    return [point["snapshot"] for point in v.points("builtin")]
+
+
+@row("backup.run", runs=True, before=(SNAPSHOT,))
+def snapshot(v):
+    v.do("snapshot create {vm} now", ("backup.run", {**NAMED, "target": "builtin", "snapshot": "now"}))
+    assert sorted(snapshots(v)) == ["before", "now"]
+
+
+@row("backup.run", runs=True)
+def first_snapshot(v):
+    v.do("snapshot create {vm} now", ("backup.run", {**NAMED, "target": "builtin", "snapshot": "now"}))
+    assert snapshots(v) == ["now"]
+
+
+@row("backup.forget", before=(SNAPSHOT, "snapshot create {vm} other"))
+def delete_snapshot(v):
+    v.do("snapshot rm {vm} before")
+    assert snapshots(v) == ["other"]
+
+
+@row("backup.rollback", before=(SNAPSHOT,), second_disk=True)
+def roll_back(v):
+    v.do("snapshot rollback {vm} before")
+    assert any(name.startswith("before-rollback-") for name in snapshots(v))
+    v.expect_content("{vm}.root")
+
+
+@row("backup.rollback", backed_up=True)
+def roll_back_to_backup(v):
+    v.do("snapshot rollback {vm} %s --target {target}" % v.points()[-1]["id"])
+    v.expect_content("{vm}.root")
+
+
+@row("backup.clone", runs=True, second_disk=True)
+def clone(v):
+    v.do("vm clone {vm} {new}", ("backup.clone", {**NAMED, "as": "{new}"}))
+    v.expect_copy()
+
+
+@row("backup.restore", before=(SNAPSHOT,))
+def clone_snapshot(v):
+    v.do("vm clone {vm}@before {new}")
+    v.expect_copy()
+
+
+@row("backup.run", runs=True, backed_up=True)
+def back_up(v):
+    before = {point["id"] for point in v.points()}
+    v.do("backup run {vm} --target {target}", ("backup.run", {**NAMED, "target": TARGET}))
+    assert {point["id"] for point in v.points()} - before
+
+
+@row("backup.verify", before=(SNAPSHOT,), backed_up=True)
+def verify_backups(v):
+    for target in TARGET, "builtin":
+        v.do("backup verify {vm} --target " + target, ("backup.verify", {**NAMED, "target": target}))
+    v.expect("that is recorded", lambda: all(b["verified"] for b in v.site.rows("backup") if b["vm"] == v.vm))
+
+
+@row("backup.prune", before=("backup run {vm} --target {target}",), backed_up=True)
+def prune(v):
+    before = {point["id"] for point in v.points()}
+    v.do("backup prune {vm} --target {target}")
+    after = {point["id"] for point in v.points()}
+    assert after and before - after == {name for effect, name in v.predicted if effect == "erase"}
+
+
+@row("backup.destroy", before=(SNAPSHOT,), backed_up=True)
+def delete_backups(v):
+    if v.show():
+        v.do("vm rm {vm} --wait")
+    for target in "builtin", TARGET:
+        v.do("backup rm {vm} --target " + target)
+    assert not [b for b in v.site.rows("backup") if b["vm"] == v.vm]
+
+
+@row("backup.restore", backed_up=True)
+def restore_copy(v):
+    v.do("restore {vm} --as {new} --target {target}")
+    v.expect_copy()
+
+
+@row("backup.restore", runs=True, backed_up=True)
+def erase_and_restore(v):
+    v.do("vm erase {vm} --after 0")
+    v.expect("it is gone", lambda: not v.show() and not v.volume("{vm}.root"))
+    v.do("restore {vm} --target {target}")
+    v.expect_vm(uuid=v.uuid, project=v.project)
+    v.expect_content("{vm}.root")
+
+
+@row("backup.export job.cancel", backed_up=True)
+def serve_backup(v):
+    job = json.loads(v.do("backup export {vm} --node n1 --target {target}"))["id"]
+    v.do("job cancel " + job)
+    v.expect("it has ended", lambda: v.site.ask("job.show", name=job)["job"]["state"] not in ("pending", "running"))
+
+
+@row("image.capture image.rm")
+def capture(v):
+    v.do("image capture {new} --vm {vm} --disk root" + " --decrypt" * v.volume("{vm}.root")["encrypted"])
+    assert v.new in [image["name"] for image in v.site.rows("image")]
+    v.do("image rm {new}")
+
+
+@row("disk.open disk.status disk.io disk.close")
+def export_to_file(v):
+    path = v.fill("{root}/{vm}.vhd")
+    v.do(f"export {v.vm} --disk root --to {path}" + " --decrypt" * v.volume("{vm}.root")["encrypted"])
+    assert CONTENT in pathlib.Path(path).read_bytes()
+
+
+# --- the site ---
+
+@row("apply")
+def scale_set(v):
+    root = {key: value for key, value in v.fields["disks"][0].items() if key != "protect"}
+    v.apply({"kind": "vm-set", "name": v.new, "project": v.project, "count": 1, "min-ready": "0s",
+             "template": stand_ins.template(disks=[root], networks=[NETWORK])})
+    v.expect_vm("{new}-1", state="running")
+    v.do("vm-set scale {new} 0 --wait")
+    v.expect("its disks are erased", lambda: not v.volume("{new}-1.root"))
+
+
+@row("upload.begin upload.data upload.end image.rm")
+def add_image(v):
+    with open(v.fill("{root}/{new}"), "w", encoding="ascii") as f:
+        f.write(v.new.ljust(4096))
+    v.do("image add {new} {root}/{new}")
+    v.apply({"kind": "volume", "name": v.new, "size": "1MiB", "image": v.new})
+    v.expect_volume("{new}", filling=False, image=v.new)
+    v.do("volume rm {new} --wait")
+    v.do("image rm {new}")
+
+
+@row("apply delete")
+def add_network(v):
+    v.apply({"kind": "network", "name": v.new, "project": v.project, "managed": True},
+            {"kind": "secret", "name": v.new, "project": v.project, "value": "secret"})
+    v.do("network rm {new}")
+    v.do("secret rm {new}")
+
+
+@row("backup.run backup-target.test backup.export_key")
+def back_up_site(v):
+    v.do("backup-target test {target}")
+    assert v.site.target["key"] in v.do("backup key export {target}")
+    v.do("backup run site:configuration --target {target}")
+
+
+@row("cert.record cert.revoke user.token token.create")
+def grant_access(v):
+    v.do("user token {new} --role viewer")
+    v.do("token")
+    v.do("cert issue {new} --role viewer -f {root}/{new}.kedge")
+    v.kedge("vm ls --context {root}/{new}.kedge")
+    v.do("cert revoke --name {new}")
+    v.expect("it is refused", lambda: v.c.command(1, "vm", "ls", "--context", v.fill("{root}/{new}.kedge"),
+                                                  "--timeout", "1s", check=False).returncode)
+
+
+@row("node.drain node.undrain", runs=True, alone=True)
+def drain(v):
+    node = (v.show() or {}).get("node") or "n1"
+    v.do(f"node drain {node} --deadline 1s")
+    assert not [name for effect, name in v.predicted if effect == "restart"], "they should migrate"
+    v.predicted.add(("restart", v.vm))  # which a stand-in cannot
+    assert not [vm for vm in v.site.rows("vm") if vm["node"] == node]
+    v.do("node undrain " + node)
+
+
+@row("site.shutdown site.resume", runs=True, alone=True)
+def shut_down(v):
+    running = {vm["name"] for vm in v.site.rows("vm") if vm["want"] == "running"}
+    v.do("site shutdown --keep-on")
+    assert not v.c.qemus(v.vm)
+    v.do("site resume", ("site.resume", {}))
+    v.expect("all run again", lambda: running <= {vm["name"] for vm in v.site.rows("vm") if vm["state"] == "running"})
+
+
+@row("encryption.rewrap key-provider.test", alone=True)
+def rewrap(v):
+    v.do("key-provider test tang")
+    v.do("encryption rewrap", ("encryption.rewrap", {}))
+
+
+@row("cert.rotate_ca", alone=True)
+def rotate_ca(v):
+    before = v.c.kedge(1, "cert", "ls")["ca"]
+    v.do("cert rotate-ca --no-wait")
+    assert v.c.kedge(1, "cert", "ls")["ca"] != before
