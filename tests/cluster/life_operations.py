@@ -8,7 +8,7 @@ import time
 
 import harness
 import life_refusals
-from life_site import POOL, SETTLE_S, TARGET, Ledger, list_directly
+from life_site import POOL, SETTLE_S, TARGET, Ledger, awaits_erasure, list_directly
 
 OPERATIONS = {}  # with their weights
 VMS_MAX = 2  # of one administrator
@@ -345,7 +345,7 @@ def replace(site, dead, keeps_pool):
 
     def token():
         if any([r["node"] for r in v["replicas"] if r["state"] == "in-sync"] in ([], [f"n{dead}"])
-               for v in c.kedge(other, "volume", "ls")["volumes"]) and c.node(dead).kedged:
+               for v in c.kedge(other, "volume", "ls")["volumes"] if not awaits_erasure(v)) and c.node(dead).kedged:
             return None  # its disks, which are about to be erased, have a last replica
         done = c.command(other, "token", "--replace", f"n{dead}")
         return None if "loses its snapshots" in done.stderr and c.node(dead).kedged else done.stdout.strip()

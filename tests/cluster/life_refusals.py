@@ -18,7 +18,7 @@ RULES = [
     # A guest needs a node to go to.
     Rule("vm move", (CONFLICT,), r"n\d is down", ONE_NODE),
     Rule("vm move", (CONFLICT, FAILED), r"n\d is drained|already being moved", DRAIN),
-    Rule("vm move", (CONFLICT,), r"n\d (is drained|has no working volume engine)|n[12] cannot run VMs", FAULT),
+    Rule("vm move", (CONFLICT,), r"n\d has no working volume engine|n[12] cannot run VMs", FAULT),
     Rule("node drain", (CONFLICT,), "no other node can run", ONE_NODE),
     Rule("node drain", (CONFLICT,), "no node is able to run VMs", DRAIN),
     # P1 and P2: a migration that loses either end is abandoned.

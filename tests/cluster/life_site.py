@@ -4,6 +4,7 @@ import collections
 import contextlib
 import glob
 import json
+import math
 import os
 import pathlib
 import re
@@ -78,7 +79,7 @@ class Site:
         self.crashes = []  # when an engine was killed
         self.is_strict = False  # refusals are judged
         self.is_disturbed = False  # by a fault, or by a member that leaves or returns
-        self.drains = {}  # by administrator and node: when the last one ended
+        self.drains = {}  # by requester and node: when the last one ended
         self.unjustified = []  # refusals
         self.hardware = threading.Lock()  # a second fault during a replacement could destroy the last copy
         site = self
@@ -157,12 +158,14 @@ class Site:
         """As the package's units do it."""
         self.log(f"ABSENT n{i} shuts down")
         self.absent.add(i)
+        self.drains["shutdown", f"n{i}"] = math.inf
         done = self.c.command(i, "node", "drain", "--force", "--deadline", "120s", timeout=self.DRAIN_S)
         self.log(" ".join((done.stdout + done.stderr).split()))
         for program in "kedged", "kedge-vol":
             pid = self.c.signal(i, program, signal.SIGTERM)
             self.c.wait_for(lambda pid=pid: processes.has_ended(pid), harness.COMMAND_S, f"{program} exits")
         self.power_off(i, is_crash=False)
+        self.drains["shutdown", f"n{i}"] = time.monotonic()
 
     def bring_back(self, i):
         self.log(f"BACK n{i}")
@@ -248,7 +251,7 @@ class Site:
             return is_at_rest(volume)
         here = [(r["state"], r["pool"]) for r in volume["replicas"] if r["node"] == f"n{self.first}"]
         if not here:
-            return {r["state"] for r in volume["replicas"]} == {"leaving"}  # deleted; the absent node has its files
+            return awaits_erasure(volume)
         return not volume["grow_to"] and not volume["filling"] and here == [("in-sync", volume["pool"])]
 
     def unsettled(self):
@@ -369,6 +372,11 @@ def add_pool(node):
     subprocess.run(["mount", "-o", "loop", image, path], check=True)
     (path / "volumes").mkdir(0o700, exist_ok=True)
     (path / "kedge-pool").write_text(POOL + "\n")
+
+
+def awaits_erasure(volume):
+    """It is deleted, and some node still has its files."""
+    return {r["state"] for r in volume["replicas"]} == {"leaving"}
 
 
 def is_at_rest(volume):
