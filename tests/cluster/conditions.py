@@ -3,7 +3,7 @@
 import uuid
 
 import stand_ins
-from conditions_site import DEADLINE_S, PROJECT, TARGET
+from conditions_site import DEADLINE_S, POOL, PROJECT, TARGET
 from witnessed import WITNESS
 
 CONDITIONS = {}
@@ -63,8 +63,26 @@ class Standby(Condition, name="standby"):
         c.command(1, "site", "handover", "all", "--yes", timeout=4 * DEADLINE_S)
 
 
+class InPool(Condition, name="pool"):
+    def define(self, v):
+        for disk in v.fields["disks"]:
+            disk["pool"] = POOL
+        return v.document()
+
+
 class Reflinks(Condition, name="reflinks"):
     filesystem = "xfs"
+
+
+class Renamed(Condition, name="renamed"):
+    def define(self, v):
+        return {**v.document(), "run": False}
+
+    def enter(self, v):
+        v.kedge("vm rename {vm} {vm}-renamed")
+        v.vm += "-renamed"
+        if v.runs:
+            v.kedge("vm start {vm} --wait")
 
 
 class Isolated(Condition, name="isolated"):

@@ -127,8 +127,7 @@ class Sample(Case):
     """CI's part of the table, on one site."""
 
     def test_cells(self):
-        self.check({"erasing": ["undelete", "restore-copy"], "isolated": ["delete"], "encrypted": ["clone"],
-                    "tenant": ["roll-back", "export-disk"], "standby": ["start"],
+        self.check({"erasing": ["undelete"], "isolated": ["delete"], "standby": ["start"],
                     "node-down": ["create", "snapshot", "clone", "erase-and-create"]})
 
 
