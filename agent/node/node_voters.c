@@ -180,7 +180,7 @@ static bool follow_departures(struct node *n, const struct consensus_view *raft)
 	const struct store_node *restored = row_of(n, node_departure_restores(n, raft, voters_wanted(n)));
 
 	if (store_level(n->config.store) <
-	    FEATURE_ABSENT_COPIES) /* earlier releases crash as the only voter with standbys */
+	    FEATURE_DEPARTURES) /* earlier releases crash as the only voter with standbys */
 		return false;
 	if (demoted && consensus_set_voter(n->config.consensus, demoted->node, false))
 		log_role(n, demoted, "is not a voter for now, so that the quorum does not depend on a drained node");
