@@ -44,15 +44,25 @@ void hardware_restore_version(const struct msgpack_object *definition, const str
 		pack_kv_bool(p, "dhcp-by-mac", true);
 }
 
-/* A VM that is pinned to a node that is down could not be restored or started. */
-static bool has_host(const struct backups_config *config, bool is_zone, const char *name)
+static bool has_host(const struct backups_config *config, const char *kind, const char *name, bool must_be_up)
 {
 	struct store_node hosts[NODES_MAX];
 	size_t n = store_hosts(config->store, hosts, NODES_MAX);
 
 	for (const struct store_node *host = hosts; host < hosts + n; host++)
-		if (strcmp(is_zone ? host->zone : host->name, name) == 0 && !host->leaving &&
-		    (host->node == config->self || net_peer_is_up(config->net, host->node)))
+		if (strcmp(strcmp(kind, "zone") == 0 ? host->zone : host->name, name) == 0 && !host->leaving &&
+		    (!must_be_up || host->node == config->self || net_peer_is_up(config->net, host->node)))
+			return true;
+	return false;
+}
+
+/* A VM that is pinned only to nodes that are down could not be restored or started. */
+static bool is_any_up(const struct backups_config *config, const char *kind, const struct msgpack_object *names)
+{
+	char name[NAME_BYTES_MAX];
+
+	for (size_t i = 0; unpack_str(unpack_at(names, i), name, sizeof name); i++)
+		if (has_host(config, kind, name, true))
 			return true;
 	return false;
 }
@@ -68,14 +78,15 @@ static bool is_taken(const struct inquiry *q, const char *device)
 	return q->changes->name[0] != '\0';
 }
 
-static bool is_available(const struct inquiry *q, const char *kind, const char *name)
+static bool is_available(const struct inquiry *q, const char *kind, const struct msgpack_object *names,
+			 const char *name)
 {
 	const struct backups_config *config = &q->task->backups->config;
 	char owner[NAME_BYTES_MAX];
 	struct store_image image;
 
 	if (strcmp(kind, "node") == 0 || strcmp(kind, "zone") == 0)
-		return has_host(config, strcmp(kind, "zone") == 0, name);
+		return has_host(config, kind, name, false) && is_any_up(config, kind, names);
 	if (strcmp(kind, "image") == 0 &&
 	    !(store_image(config->store, name, &image) && strcmp(image.format, "raw") == 0))
 		return strcmp(name, CDROM_EMPTY) == 0;
@@ -95,7 +106,7 @@ static void pack_available(struct inquiry *q, const struct msgpack_object *map, 
 	pack_key(&q->p, key);
 	pack_array(&q->p);
 	for (size_t i = 0; unpack_str(unpack_at(names, i), name, sizeof name); i++) {
-		bool available = is_available(q, kind, name);
+		bool available = is_available(q, kind, names, name);
 
 		if (available || strcmp(kind, "image") == 0)
 			pack_str(&q->p, available ? name : CDROM_EMPTY);
