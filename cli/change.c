@@ -9,6 +9,7 @@
 #include "cli/shutdown.h"
 #include "cli/size.h"
 #include "proto/resource/resource.h"
+#include "cli/erasure.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -168,7 +169,9 @@ int command_delete(const struct args *args, struct err *e)
 			     : strcmp(kind, "volume") == 0 ? " with its data"
 							   : "");
 	rpc_free(&answer);
-	return rc == 0 && args->wait ? wait_until_gone(args, kind, e) : rc;
+	if (rc == 0 && args->wait)
+		rc = wait_until_gone(args, kind, e);
+	return rc == 0 && strcmp(kind, "volume") == 0 ? erasure_follow(args, args->words[1], e) : rc;
 }
 
 /* For the node that is asked: it may be the only one that can be reached. */

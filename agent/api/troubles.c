@@ -9,6 +9,7 @@
 #include "agent/api/findings.h"
 #include "agent/api/hotplug.h"
 #include "agent/api/jobs.h"
+#include "agent/api/members.h"
 #include "agent/api/networks.h"
 #include "agent/api/no_quorum.h"
 #include "agent/api/outdated.h"
@@ -424,6 +425,15 @@ static void find_of_vm(struct trouble_list *l, const struct store_vm *vm)
 			    waits);
 }
 
+/* Their own alerts say all that there is to do. */
+static bool awaits_only_absent_nodes(struct api *api, const struct store_volume *v)
+{
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
+		if (!method_node_is_down(api, r->node))
+			return false;
+	return v->deleting;
+}
+
 static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 {
 	char problem[REASON_BYTES_MAX], since[32];
@@ -432,7 +442,7 @@ static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 	if (outdated_find_kept(l, v) && !v->degraded)
 		return;
 	node_volume_problem(l->api->node, v, problem);
-	if (problem[0] == '\0' || routine_volume_is_provisioning(l->api, v))
+	if (problem[0] == '\0' || routine_volume_is_provisioning(l->api, v) || awaits_only_absent_nodes(l->api, v))
 		return;
 	clock_format(v->degraded, since, sizeof since);
 	trouble_add(l, &core_alerts[ALERT_VOLUME_DEGRADED], v->name, "volume %s: %s%s%s", v->name, problem,

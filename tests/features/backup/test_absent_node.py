@@ -49,7 +49,7 @@ class Provisioning(Pair):
         self.assertEqual({e["name"] for e in plan["effects"] if e["effect"] == "warning"}, {"web.root", "web.firmware"})
         self.assertIn("begins with 1 of 2 replicas, because n2 is unavailable", self.warnings("apply", "-f", path))
         self.assertIn("begins with 1 of 2", self.warnings("vm", "disk", "add", "web", "data", "--size", "4MiB"))
-        self.run_kedge("volume", "rm", "old")
+        self.assertIn("on n2 is erased when that node returns", self.warnings("volume", "rm", "old", "--wait"))
         self.assertIn("begins with 1 of 2", self.warnings("volume", "create", "old", "size=8MiB"))
         volume = "{kind: volume, name: pinned, size: 4MiB, replicas: %d, nodes: [%s]}"
         self.assertIn("3 replicas of 4 MiB requested", c.apply(1, volume % (3, ""), check=False).stderr)
@@ -66,6 +66,7 @@ class Provisioning(Pair):
 
         self.assertIn("n2", self.run_kedge("volume", "show", "old.deleted-" + os.path.basename(files)[:8]))
         self.assertTrue(os.path.exists(files))
+        self.assertEqual([name for _, name in self.alerts() if ".deleted-" in name], [])
         c.start(2)
         for name in "web.root", "web.firmware", "web.data", "old", "pinned", member:
             self.wait_healed(name)
@@ -97,6 +98,19 @@ class Copies(Pair):
         self.until(lambda: self.holders("web") == {1: True, 2: True}, "n2 has a new copy")
         self.check_copy(uuid, 2)
         self.assertNotEqual(self.copies(uuid, 2), old)
+
+    def test_a_restore_keeps_its_pins_to_the_absent_node(self):
+        c = self.c
+        os.mkdir(c.root + "/nas")
+        os.chmod(c.root + "/nas", 0o777)
+        c.apply(1, "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % c.root)
+        self.define("office", noise(1), (1, 2))
+        self.run_kedge("vm", "set", "office", "placement.nodes=[n2, n1]")
+        self.run_kedge("backup", "run", "office", "--target", "nas")
+        self.stop(2)
+        self.run_kedge("vm", "erase", "office", "--after", "0", "--yes")
+        self.until(lambda: self.run_kedge("restore", "office", "--target", "nas"), "the VM is restored")
+        self.assertIn("[n2, n1]", self.run_kedge("get", "vm", "office"))
 
     def test_a_damaged_copy_does_not_replace_the_older_one(self):
         c = self.c
