@@ -23,7 +23,7 @@ const struct command core_commands[] = {
 	 "yourself.\n"
 	 "  kedge init --dir /srv/n1 --name n1 --listen 10.0.0.1:7443",
 	 "--dir --name --listen --zone --cluster", 0, command_init},
-	{"token", "[--expires 1h] [--role node|witness] [--address IP:PORT] [--replace NODE] [--dry-run]",
+	{"token", "[--expires 1h] [--role node|witness] [--address HOST:PORT] [--replace NODE] [--dry-run]",
 	 "print a token for adding one node",
 	 "The token can be used once. Treat it like a password.\n"
 	 "With --replace, the machine that joins takes the name and the replicas of a dead node, which is\n"

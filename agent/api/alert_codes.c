@@ -43,7 +43,8 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.code = "node-down", .legacy_key = "down", .severity = ALERT_WARNING,
 		.cause = "The node is unreachable. The text includes the result of the last connection attempt; a "
 			 "timeout often indicates a firewall. TCP port 7443 must be open in at least one direction "
-			 "between each pair of nodes, and from each node to a witness.",
+			 "between each pair of nodes, and from each node to a witness. A pair can "
+			 "[run on one node](../guides/one-node.md) until the repair.",
 		.remedy = "power it on, or check the network and firewalls between the nodes; if it is lost "
 			  "permanently, replace it (kedge token --help), or run `kedge node remove NAME`",
 		.resolved = "is back online",

@@ -40,15 +40,47 @@ static bool reaches_majority(struct api *api)
 	return 2 * reached > voters;
 }
 
+/* M26 */
+static bool find_only_voter(struct api *api, struct store_node *ret)
+{
+	struct consensus_view raft;
+	node_id_t found = 0;
+
+	consensus_view(api->consensus, &raft);
+	for (const struct consensus_member *m = raft.members; m < raft.members + raft.n_members; m++) {
+		if (m->role == CONSENSUS_VOTER && found)
+			return false;
+		found = m->role == CONSENSUS_VOTER ? m->node : found;
+	}
+	return found != api->self && store_node(api->store, found, ret) && !net_peer_is_up(api->net, found);
+}
+
+static void add_only_voter(struct trouble_list *l, const struct store_node *voter)
+{
+	struct trouble *t = trouble_add(l, &core_alerts[ALERT_NO_QUORUM], "",
+					"no quorum: %s is the only voter, and is unreachable: changes are refused%s",
+					voter->name, describe_guests(l->api));
+
+	text_fit(t->remedy, sizeof t->remedy,
+		 "start that node; if it is lost permanently, `kedge recover` continues from this node's disks, which "
+		 "lack "
+		 "whatever was written since this node left");
+}
+
 void no_quorum_add_alert(struct trouble_list *l)
 {
 	bool is_cut_off = reaches_majority(l->api);
-	struct trouble *t =
-		trouble_add(l, &core_alerts[ALERT_NO_QUORUM], "", "%s: changes are refused%s",
-			    is_cut_off ? "no quorum on this node, which reaches a majority of the voters but no leader"
-				       : "no quorum",
-			    describe_guests(l->api));
+	struct store_node voter;
+	struct trouble *t;
 
+	if (find_only_voter(l->api, &voter)) {
+		add_only_voter(l, &voter);
+		return;
+	}
+	t = trouble_add(l, &core_alerts[ALERT_NO_QUORUM], "", "%s: changes are refused%s",
+			is_cut_off ? "no quorum on this node, which reaches a majority of the voters but no leader"
+				   : "no quorum",
+			describe_guests(l->api));
 	if (is_cut_off)
 		text_fit(t->remedy, sizeof t->remedy,
 			 "check the network between this node and the unreachable ones; the cluster may be running "

@@ -4,6 +4,7 @@
 import disks
 import first_release
 import harness
+import stand_ins
 from witnessed import WITNESS, Witnessed, nft
 
 DISK = "disks: [{name: root, size: 8MiB}]\n"
@@ -58,6 +59,10 @@ class Votes(Pair):
         c.kill_node(leaver)
         c.put_secret(survivor, "alone", "1")
         c.kill(survivor)
+        c.start(leaver)
+        c.wait_for(lambda: f"n{survivor} is the only voter" in alert(c.status(leaver), "no-quorum")["text"], 30,
+                   "the returning node names the only voter")
+        c.kill_node(leaver)
         c.start(survivor)
         c.put_secret(survivor, "alone", "2")
         c.start(leaver)
@@ -99,6 +104,14 @@ class Guests(Pair):
         c.start(survivor)
         c.wait_for(lambda: c.runs_on("till") == survivor, 60, "till restarts without another member")
         self.assertGreater(disks.check_log(c, "till", disks.data(c, survivor, "till.root")), 0)
+
+    def test_the_retry_of_a_move_is_not_refused_because_of_its_first_attempt(self):
+        c = self.c
+        owner = self.create_till()
+        request = {"name": "till", "session": 1 << 40, "num": 1}
+        for _ in range(2):
+            self.assertIsNotNone(stand_ins.call(c.node(1), "vm.move", **request))
+        c.wait_for(lambda: c.runs_on("till") == 3 - owner, 60, "till has moved")
 
     def without_quorum(self, i, text, *states):
         def look():

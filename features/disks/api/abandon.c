@@ -11,6 +11,7 @@
 #include "agent/api/members.h"
 #include "agent/api/outdated.h"
 #include "features/disks/api/import.h"
+#include "store/former_copies.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -113,7 +114,7 @@ static void describe_backup(usec_t backup, const struct outdated *o, struct buf 
 	char time[TIME_BYTES];
 
 	if (!backup)
-		buf_printf(ret, "; it has no backup");
+		buf_printf(ret, "; it has not been backed up since its creation or restore (kedge backup ls)");
 	else
 		buf_printf(ret, "; its newest backup is of %s%s", format_time(backup, time),
 			   o->state == OUTDATED_OLD && o->since && backup > o->since ? ", NEWER than that replica"
@@ -195,10 +196,32 @@ static void describe_user(const struct abandonment *p, const struct group *g, bo
 			   "is placed on another node; stop it, or abandon that node too");
 	else if (!is_forced)
 		effect_add(effects, EFFECT_BLOCKED, "vm", g->vm->spec.name,
-			   "cannot start; bring the node back, restore a backup (kedge restore), or force each of its "
-			   "disks (kedge volume force)");
+			   "cannot start; bring the node back, or restore a backup (kedge restore --target); if each "
+			   "disk has a replica here, see kedge volume force --help");
 	else if (g->vm->spec.run)
 		effect_add(effects, EFFECT_START, "vm", g->vm->spec.name, "starts from these replicas");
+}
+
+/* Adopting an older copy would cost the newer snapshots even if the node returns, so it is a decision of its own. */
+static void describe_snapshots(const struct abandonment *p, const struct store_vm *vm)
+{
+	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
+	struct former_copy former[FORMER_COPIES_MAX];
+	struct store_node node;
+
+	if (!store_node(p->api->store, p->node, &node) ||
+	    store_snapshot_copies(p->api->store, vm->spec.uuid, copies) != 1 || copies[0].number != node.number)
+		return;
+	if (store_former_copies(p->api->store, vm->spec.uuid, former) > 0)
+		effect_add(p->change->effects, EFFECT_WARNING, "vm", vm->spec.name,
+			   "has its newest snapshots only on %s, and gets no more until that node returns or is "
+			   "replaced, or "
+			   "you run kedge snapshot adopt %s",
+			   node.name, vm->spec.name);
+	else
+		effect_add(p->change->effects, EFFECT_WARNING, "vm", vm->spec.name,
+			   "has its snapshots only on %s, and gets no more until that node returns or is replaced",
+			   node.name);
 }
 
 static void plan_group(struct abandonment *p, const struct group *g)
@@ -212,6 +235,8 @@ static void plan_group(struct abandonment *p, const struct group *g)
 	for (const struct store_volume *v = g->first; v < g->end; v++)
 		if (is_stranded(p->api, v, p->node))
 			plan_volume(p, g, v, is_forced);
+	if (g->vm && !g->vm->is_export)
+		describe_snapshots(p, g->vm);
 	if (p->stranded > before)
 		describe_user(p, g, is_forced);
 	else if (g->vm && g->vm->owner == p->node && !g->vm->is_export)
