@@ -11,6 +11,7 @@ import unittest.mock
 import disks
 import harness
 import registry
+import witnessed
 
 # Counts on its data volume, and prints each number once it is durable.
 PROGRAM = b"""#!/bin/sh
@@ -314,6 +315,35 @@ class Images(Containers):
         self.assertIn("container.image",
                       self.refused("apply", "-f", "-", "--context", context, text=json.dumps(disguised)))
         c.command(1, "apply", "-f", "-", "--context", context, text=self.document("open", self.plain))
+
+
+class OnOneNode(Containers):
+    """Two nodes and a witness. No guest runs."""
+    slow = True
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = witnessed.Witnessed(cls.__name__)
+        cls.open_registry()
+        cls.log_in()
+
+    def test_a_container_is_updated_while_a_node_is_down(self):
+        def root_is_on(*nodes):
+            root = disks.volume(c, 1, "app.image-" + c.vm(1, "app")["container"]["digest"][7:19])
+            return not root["filling"] and {r["node"] for r in root["replicas"] if r["state"] == "in-sync"} == {*nodes}
+
+        c = self.c
+        first, second = (self.registry.push("app:%d" % n, [registry.layer({"a": b"%d" % n})]) for n in (1, 2))
+        self.run_kedge("apply", "-f", "-", text=Images.document("app", first))
+        c.wait_for(lambda: root_is_on("n1", "n2"), 60, "the first root is filled")
+        digest = c.vm(1, "app")["container"]["digest"]
+        c.kill_node(2)
+        c.wait_for(lambda: any(a["code"] == "node-down" for a in c.status(1)["alerts"]), 30, "n2 is down")
+        self.run_kedge("vm", "pull", "app", second)
+        self.assertNotEqual(c.vm(1, "app")["container"]["digest"], digest)
+        c.wait_for(lambda: root_is_on("n1"), 60, "the second root is filled")
+        c.start(2)
+        c.wait_for(lambda: root_is_on("n1", "n2"), 60, "the second root has both replicas")
 
 
 if __name__ == "__main__":

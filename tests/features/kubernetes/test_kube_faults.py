@@ -6,6 +6,7 @@ import pathlib
 import socket
 import subprocess
 
+import disks
 import harness
 import kube_api
 import monitoring
@@ -172,6 +173,23 @@ class Faults(ThreeNodes):
         self.assertIn("n" * 63 + "/" + claim, self.kedge("volumes")[volume]["spec"]["description"])
         recover()
         self.controller.fault = None
+        self.delete_everything()
+
+    def test_a_claim_is_served_while_a_node_is_down(self):
+        def replicas():
+            return sorted(r["node"] for r in disks.volume(self.c, 1, volume)["replicas"] if r["state"] == "in-sync")
+
+        self.kube.create("storageclasses", "everywhere", provisioner=kube_api.DRIVER, parameters={"replicas": "3"})
+        self.administer_through(1)
+        self.c.kill_node(3)
+        self.c.wait_for(lambda: any(a["code"] == "node-down" for a in self.c.status(1)["alerts"]), 30, "n3 is down")
+        self.run_worker("w2", ["n2"])
+        self.add_claim(storageClassName="everywhere")
+        pv, volume = self.bound()
+        self.attach("a", pv, "w2")
+        self.c.wait_for(lambda: replicas() == ["n1", "n2"], 30, "the volume begins on the reachable nodes")
+        self.c.start(3)
+        self.c.wait_for(lambda: replicas() == ["n1", "n2", "n3"], 60, "the volume has all its replicas")
         self.delete_everything()
 
     def test_metrics(self):
