@@ -7,7 +7,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   declaration.c events.c failures.c findings.c
   apply_interruption.c downtime.c guest_labels.c interruptions.c
   pki.c
-  apply_deleted.c deleted.c
+  apply_deleted.c apply_volume_delete.c deleted.c
   cipher.c
   encryption.c
   platform.c
