@@ -35,6 +35,7 @@ kedge_library(backup SOURCES
   rebuild/survey.c
   repository.c
   restore.c
+  restore_run.c
   restore_order.c
   rollback_check.c
   runner.c
