@@ -38,6 +38,12 @@ static char *last_part(char *text)
 	return colon + 1;
 }
 
+/* A relayed token holds the joining machine's address, which a witness may give as a name. */
+static bool is_token_address(const char *address, bool is_relayed)
+{
+	return net_address_check(address, NULL) >= 0 || (is_relayed && net_address_is_name(address));
+}
+
 /* kedge-join:ADDRESS:ID:SECRET:FINGERPRINT */
 static bool parse_token(const char *text, struct token *ret)
 {
@@ -61,8 +67,7 @@ static bool parse_token(const char *text, struct token *ret)
 	if (!part || part[0] == '\0' || strlen(part) >= sizeof ret->id)
 		return false;
 	memcpy(ret->id, part, strlen(part) + 1);
-	if (strlen(copy) >= sizeof ret->address ||
-	    (net_address_check(copy, NULL) < 0 && !(is_relayed && net_address_is_name(copy))))
+	if (strlen(copy) >= sizeof ret->address || !is_token_address(copy, is_relayed))
 		return false;
 	memcpy(ret->address, copy, strlen(copy) + 1);
 	ret->is_relayed = is_relayed;

@@ -79,7 +79,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "net/leased.h", "net/validity.h", "store/rewinds.h", "base/container_names.h",
     "net/records.h", "store/background.h", "store/copy.h", "store/doubts.h", "store/patching.h", "store/unreadable.h",
     "store/absent.h", "store/attachments.h", "store/deleted.h", "store/rollback.h", "store/trial.h",
-    "store/site_notes.h",
+    "store/site_notes.h", "store/former_copies.h", "net/names.h", "agent/node/departure.h",
     "base/shorten.h", "store/silences.h",
     "store/interruptions.h", "agent/node/interruptions.h",
     "store/declaration.h", "store/failures.h", "store/shutdown.h", "agent/node/profiles.h", "agent/node/shutdown.h"]

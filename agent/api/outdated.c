@@ -7,7 +7,6 @@
 #include "agent/api/outdated.h"
 
 #include "agent/api/members.h"
-#include "store/backup.h"
 #include "store/rewinds.h"
 
 #include <stdio.h>
