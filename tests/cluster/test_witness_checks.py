@@ -26,9 +26,9 @@ class Named(Witnessed):
     def form(self):
         self.hosts = pathlib.Path(self.root, "hosts")
         self.resolve_to(self.node(WITNESS).host)
-        script = f'mount --bind {self.hosts} /etc/hosts && exec "$@"'
+        with_hosts = ["unshare", "--mount", "sh", "-c", f'mount --bind {self.hosts} /etc/hosts && exec "$@"', "-"]
         for node in self.nodes:
-            node.inside = lambda argv, inside=node.inside: inside(["unshare", "--mount", "sh", "-c", script, "-", *argv])
+            node.inside = lambda argv, inside=node.inside: inside([*with_hosts, *argv])
         super().form()
 
     def invite(self, *options):
@@ -62,8 +62,9 @@ class Name(harness.ClusterCase):
         c, witness = self.c, self.c.node(WITNESS)
         self.assertEqual(self.address(), NAME)
         harness.ip("-n", witness.namespace, "address", "add", MOVED + "/24", "dev", "eth0")
-        witnessed.nft(witness, "-f", "-", text="table ip moved {\n chain old { type filter hook prerouting priority -300; "
-                                               f"ip daddr {witness.host} drop; }}\n}}\n")
+        witnessed.nft(witness, "-f", "-",
+                      text="table ip moved {\n chain old { type filter hook prerouting priority -300; "
+                           f"ip daddr {witness.host} drop; }}\n}}\n")
         c.wait_for(lambda: not c.is_formed(1), 30, "the witness is lost")
         c.resolve_to(MOVED)
         c.wait_formed()

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * However much is asked for, a turn of the loop works for a few milliseconds on it. The clock here moves by the work
  * alone. */
+#include "agent/api/apply.h"
 #include "agent/api/apply_spec.h"
 #include "agent/api/apply_place.h"
 #include "agent/api/ctl_internal.h"
@@ -226,11 +227,6 @@ bool view_status(struct api *a KEDGE_UNUSED, struct listing *l KEDGE_UNUSED, boo
 
 /* ---- methods that take their time ---- */
 
-struct applying {
-	unsigned next;
-};
-
-struct applying *applying_free(struct applying *a);
 struct applying *applying_free(struct applying *a)
 {
 	free(a);
