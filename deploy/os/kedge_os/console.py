@@ -32,6 +32,8 @@ def status() -> host.Record:
 def in_plain_words(line: str) -> str:
     """As on a terminal. The piped output of kedge keeps the API's words."""
     return (line.replace("Any one node may fail", "The cluster survives the failure of any one node")
+            .replace("fail: add two more.", "fail: add two more, or one and a witness.")
+            .replace("fail: add a third.", "fail: add a third or a witness.")
             .replace("No node may fail:", "To survive the failure of a node,")
             .replace("No node may fail", "The cluster would not survive the failure of a node"))
 
