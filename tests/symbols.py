@@ -21,7 +21,7 @@ CORE_ONLY = re.compile(
     r"uv_queue_work|uv_getaddrinfo|uv_fs_|(guests|cards|migrations|power|pki|self|guard_link|engine_link)_|"
     r"console_(?!find_vm)|volumes_(?!socket|derive_key)|images_(?!folder)|marks_(?!node)|"
     r"consensus_(?!view|propose|is_idle)|"
-    r"node_(step|receive|set_|drain$|incoming|vm_(started|ended))|net_peer_(add|drop|hint|remove|identity|round_trip)|"
+    r"node_(step|receive|set_|drain$|incoming|vm_(started|ended))|net_peer_(add|drop|hint|remove|identity)|"
     r"store_(apply|restore|snapshot|checkpoint)$")
 # The hooks in feature.core, and the functions that are passed to core_call().
 ON_CORE = {("features/balancer/api/feature.c", "cards_set_balancing"),
