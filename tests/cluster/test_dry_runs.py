@@ -283,7 +283,8 @@ class Trouble(Case):
         c.stop(leader)  # so that it receives the forwarded requests, and handles them after it has lost its office
         with ThreadPoolExecutor(len(lines)) as pool:
             plans = pool.map(lambda line: stand_ins.effects(c.kedge(other, *line.split(), "--dry-run")), lines)
-            self.assertEqual(list(plans), list(lines.values()))
+            needed = {("warning", "n%d" % other)}  # for the quorum, once the new leader misses the old one
+            self.assertEqual([plan - needed for plan in plans], list(lines.values()))
         c.cont(leader)
         c.wait_formed()
         self.assertEqual(self.state(), before)
