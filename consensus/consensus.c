@@ -158,17 +158,10 @@ int consensus_found_anew(struct consensus *c, struct err *e)
 	return rv == 0 ? 0 : err_set(e, -EIO, "recover the cluster: %s", raft_errmsg(&c->raft));
 }
 
-static void transferred_cb(struct raft_transfer *transfer)
-{
-	transfer->data = NULL;
-}
-
+/* Without a callback, because only libraft's libuv backend would call it, and the simulator has another. */
 bool consensus_transfer(struct consensus *c, uint64_t server)
 {
-	if (c->transfer.data || raft_transfer(&c->raft, &c->transfer, server, transferred_cb) != 0)
-		return false;
-	c->transfer.data = c;
-	return true;
+	return !c->raft.transfer && raft_transfer(&c->raft, &c->transfer, server, NULL) == 0;
 }
 
 int consensus_start(struct consensus *c, struct err *e)
