@@ -23,6 +23,7 @@ struct config {
 	uint32_t first_guest_uid, n_guest_uids;             /* none: guests share a user */
 	usec_t way_back;                                    /* after an upgrade, before the cluster's level rises */
 	usec_t replace_after;                               /* 0: never */
+	usec_t reset_port_after;                            /* without a peer; 0: never */
 	uint32_t reconnect;                                 /* seconds */
 	char engine_options[CONFIG_ENGINE_OPTIONS_MAX][32]; /* for kedge-vol's command line: what is not the default */
 	size_t n_engine_options;

@@ -33,9 +33,9 @@ TYPE(peer_lease_age, PEER_LEASE_AGE);
 
 #define T struct peer_stopped
 static const struct message_field peer_stopped_fields[] = {
-	F(STR, vm),         F(U64, gen),        F(BOOL, failed),     F(STR, reason),
-	F(BOOL, elsewhere), F(BOOL, stays_off), F(BOOL, was_forced), F(BOOL, is_outage),
-	F(U32, cause),      F(U64, wall),       F(U64, ended_wall),  F(U64, uncertainty)};
+	F(STR, vm),         F(U64, gen),         F(BOOL, failed),    F(STR, reason), F(BOOL, elsewhere),
+	F(BOOL, stays_off), F(BOOL, was_forced), F(BOOL, is_outage), F(U32, cause),  F(U64, wall),
+	F(U64, ended_wall), F(U64, uncertainty), F(U32, failure)};
 TYPE(peer_stopped, PEER_STOPPED);
 #undef T
 

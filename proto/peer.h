@@ -24,6 +24,7 @@ enum peer_id {
 	PEER_VOLUME_VERIFY, /* leader to primary: struct engine_verify */
 	PEER_HELLO,         /* only inside a link's greeting */
 	PEER_PREPARE,
+	PEER_OUTAGE, /* defined in agent/node/node_outages.c */
 	PEER_MIGRATION_OFFER = 20,
 	PEER_MIGRATION_ACCEPT,
 	PEER_MIGRATION_REPORT,
@@ -117,6 +118,7 @@ struct peer_stopped {
 	bool is_outage;                       /* it was lost with its node, and so is no evidence against it (L66) */
 	uint32_t cause;                       /* enum interruption_cause; this and the rest are only for the record */
 	usec_t wall, ended_wall, uncertainty; /* by the sender's clock */
+	uint32_t failure;                     /* enum failure_code */
 };
 
 /* Owner to leader: the guard watches @vm, make it movable at @mver (L20). */

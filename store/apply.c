@@ -13,6 +13,7 @@
 #include "store/shutdown.h"
 #include "store/site_report.h"
 #include "store/trial.h"
+#include "store/unreliable.h"
 #include "store/deleted.h"
 
 #include <errno.h>
@@ -111,6 +112,8 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(vm_end)            \
 	X(node_engine)       \
 	X(node_event)        \
+	X(node_unreliable)   \
+	X(node_outage)       \
 	X(node_remove)       \
 	X(level)             \
 	X(alert)             \

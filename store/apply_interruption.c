@@ -4,6 +4,7 @@
 
 #include "store/internal.h"
 #include "store/patching.h"
+#include "store/unreliable.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -373,6 +374,8 @@ void store_apply_vm_observed(struct store *s, const struct command_vm_observed *
 		return;
 	if (c.cause == CAUSE_RESET && store_is_being_patched(s, c.vm))
 		c.cause = CAUSE_PATCH;
+	if (c.cause == CAUSE_FROZEN) /* I6 */
+		store_outage_explain(s, vm.owner, c.at, c.detail);
 	if (c.type == OBSERVED_DOWN && cause_code(c.cause))
 		begin(&x, &c);
 	else if (c.type == OBSERVED_BOOT)

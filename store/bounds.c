@@ -8,6 +8,7 @@
 #include "store/deleted.h"
 #include "store/former_copies.h"
 #include "store/interruptions.h"
+#include "store/unreliable.h"
 
 #include <string.h>
 
@@ -34,6 +35,8 @@ const struct store_bound store_bounds[] = {
 	{"guest_sizes", VMS_MAX, 96},
 	{"failures", VMS_MAX, 288},
 	{"failing_nodes", NODES_MAX, 320},
+	{"unreliable_nodes", (uint64_t)NODES_MAX *UNRELIABLE_CAUSES, 256},
+	{"outages", NODES_MAX, 288},
 	{"guests", GUEST_RECORDS_MAX, 256},
 	{"interruptions", 2 * INTERRUPTIONS_MAX + INTERRUPTIONS_TRIM_EVERY + GUEST_RECORDS_MAX, 544},
 	{"guest_labels", DELETED_GUESTS_MAX + INTERRUPTIONS_TRIM_EVERY, 2304},

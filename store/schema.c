@@ -141,6 +141,11 @@ const char store_schema[] =
 	" longest_run INTEGER NOT NULL, cause TEXT NOT NULL) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS failing_nodes(node INTEGER PRIMARY KEY, failing_gen INTEGER NOT NULL,"
 	" uuid TEXT NOT NULL, cause TEXT NOT NULL) WITHOUT ROWID;"
+	/* store/unreliable.h (level 21). */
+	"CREATE TABLE IF NOT EXISTS unreliable_nodes(node INTEGER, cause INTEGER, since INTEGER, renewed INTEGER,"
+	" until INTEGER, detail TEXT, PRIMARY KEY(node, cause)) WITHOUT ROWID;"
+	"CREATE TABLE IF NOT EXISTS outages(node INTEGER PRIMARY KEY, since INTEGER, renewed INTEGER, until INTEGER,"
+	" count INTEGER, longest INTEGER, id INTEGER, began INTEGER, ended INTEGER, ports TEXT);"
 	/* store/interruptions.h (level 20). Only a deleted VM has a name and a project here. */
 	"CREATE TABLE IF NOT EXISTS guests(uuid TEXT PRIMARY KEY, last_name TEXT, last_project TEXT, since INTEGER,"
 	" deleted INTEGER, booted INTEGER, boot_cause INTEGER, last_cause INTEGER, short_boots INTEGER, open INTEGER,"
@@ -302,5 +307,7 @@ const char *const store_hashed_20[] = {
 
 const char *const store_hashed_21[] = {
 	"SELECT uuid, number, id, entry, points FROM former_copies ORDER BY 1, 2",
+	"SELECT node, cause, since, until FROM unreliable_nodes ORDER BY 1, 2",
+	"SELECT node, until, count, longest, id FROM outages ORDER BY 1",
 	NULL,
 };

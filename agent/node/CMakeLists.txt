@@ -27,6 +27,7 @@ kedge_library(node SOURCES
   node_suspects.c
   node_timing.c
   node_told.c
+  node_outages.c node_unreliable.c
   node_unsound.c
   node_disks.c node_volume.c
   node_volume_ask.c

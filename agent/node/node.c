@@ -23,6 +23,7 @@ struct node *node_new(const struct node_config *config, const struct node_env *e
 	n->disk_views = xcalloc(VOLUMES_MAX, sizeof *n->disk_views);
 	n->disks = xcalloc(VMS_MAX, sizeof *n->disks);
 	n->vm_networks = xcalloc(VMS_MAX, sizeof *n->vm_networks);
+	n->standings = xcalloc(NODES_MAX + 1, sizeof *n->standings);
 	lease_voter_init(&n->voter, env->now(env->ctx));
 	node_timing_init(n);
 	node_rules_init(n);
@@ -52,6 +53,7 @@ struct node *node_free(struct node *n)
 	buf_free(&n->doubts_told);
 	buf_free(&n->devices_told);
 	free(n->vm_networks);
+	free(n->standings);
 	free(n->volumes);
 	free(n->disks);
 	free(n->disk_views);
@@ -146,6 +148,9 @@ bool node_receive(struct node *n, node_id_t from, const uint8_t *p, size_t len)
 		if (message_decode(&peer_lease_grant_type, p, len, &grant, NULL) == 0)
 			node_lease_granted(n, &grant);
 		return true;
+	case PEER_OUTAGE:
+		node_outage_receive(n, from, p, len);
+		return true;
 	case PEER_PREPARE:
 		if (message_decode(&peer_prepare_type, p, len, &prepare, NULL) == 0)
 			node_prepared_receive(n, &prepare);
@@ -236,6 +241,7 @@ void node_refresh(struct node *n)
 	n->n_nodes = store_nodes(n->config.store, n->nodes, NODES_MAX);
 	store_cluster(n->config.store, &cluster);
 	store_power(n->config.store, &n->power);
+	store_standings(n->config.store, n->standings);
 	n->node_max = cluster.node_max;
 	node_members_refresh(n);
 	n->gen_max = cluster.gen_max;
@@ -312,6 +318,7 @@ void node_step(struct node *n)
 	node_leader_step(n, &raft);
 	consensus_view(n->config.consensus, &raft);
 	node_lease_step(n, &raft);
+	node_outage_step(n, &raft);
 	node_instances_step(n, &raft);
 	tell_info(n, &raft);
 }

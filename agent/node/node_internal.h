@@ -5,6 +5,7 @@
 
 #include "agent/node/node.h"
 #include "agent/node/shutdown.h"
+#include "agent/node/unreliable.h"
 
 #define MOVES_PER_STEP 8                   /* keeps a turn short */
 #define STOPPED_EVERY  (300 * USEC_PER_MS) /* a lost STOPPED is sent again */
@@ -185,6 +186,8 @@ struct leader_node {
 	usec_t before_at;            /* when the last one of the session before came; 0: none */
 	bool was_sound, was_unsound; /* its engine, as this leader heard it last; neither: not heard yet */
 	struct scheduler_flaps flaps;
+	usec_t lapsed_at; /* when L8 last held for it; 0: never */
+	usec_t next_verdict[UNRELIABLE_CAUSES];
 };
 
 /* Disks of one VM among the volumes. */
@@ -211,6 +214,14 @@ struct node_rules {
 	struct scheduler_rules *linked; /* likewise */
 	struct node_losses losses;
 	usec_t losses_until;
+};
+
+/* The lapses of this node's own lease. */
+struct own_outage {
+	usec_t granted_at;                 /* 0: this session has had no lease */
+	char ports[REASON_BYTES_MAX];      /* since then */
+	struct command_node_outage report; /* of the last lapse; its ID is 0 if nothing is left to report */
+	usec_t ended_at, next_report;
 };
 
 struct node_mirror {
@@ -260,6 +271,8 @@ struct node {
 
 	struct scheduler_disk *disk_views;
 	struct node_rules rules;
+	struct store_standing *standings; /* by node ID */
+	struct own_outage outage;
 
 	struct instance *instances;
 	size_t n_instances, cap_instances;
@@ -298,6 +311,7 @@ struct node {
 	uint64_t busy_count;
 	struct leader_node leader_nodes[NODES_MAX + 1];
 	usec_t next_members;
+	usec_t next_evacuation;
 	usec_t next_transfer;               /* of the leadership, on a draining node */
 	usec_t members_calm_since;          /* no change of members since then; 0: one is under way */
 	usec_t carrier_since, carrier_seen; /* when a move to regain a carrier became possible, and last was */
@@ -488,6 +502,20 @@ void node_networks_know(struct node *n, network_set_t lacking);
 void node_devices_refresh(struct node *n);
 /* For struct scheduler_node. */
 uint64_t node_ready_devices(const struct node *n, node_id_t node);
+
+/* node_unreliable.c */
+/* As leader: log one of the commands of store/unreliable.h. It may be lost. */
+void node_record_standing(struct node *n, const struct message_type *type, const void *command);
+void node_evacuation_step(struct node *n, const struct scheduler_view *view);
+
+/* node_outages.c */
+/* Before an accepted grant raises the deadline. */
+void node_outage_granted(struct node *n);
+void node_outage_step(struct node *n, const struct consensus_view *raft);
+void node_outage_receive(struct node *n, node_id_t from, const uint8_t *p, size_t len);
+void node_note_lapses(struct node *n, const struct consensus_view *raft);
+/* As leader: when @row may be taken from its owner if that stays silent (L70). L8 must hold as well. */
+usec_t node_failover_at(const struct node *n, const struct store_vm *row);
 
 /* node_unsound.c */
 /* Who leaves a node whose engine cannot be relied on; what became of the engines is kept as an event. */

@@ -389,6 +389,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.zone = node_zone(n, n->nodes[i].node),
 			.is_failing = n->nodes[i].failing_gen != 0,
 			.is_flapping = is_flapping(n, raft, n->nodes[i].node, is_up),
+			.is_unreliable = node_unreliable(n, n->nodes[i].node) != NULL,
 		};
 		node_pools_view(n, &ret[i]);
 		lacking |= ret[i].lacks | ret[i].doubts;
@@ -407,8 +408,8 @@ static enum scheduler_out out_of(const struct node *n, const struct consensus_vi
 		return SCHEDULER_STOPPED;
 	if (n->vm_devices[row - n->vms].ties) /* every placement is movable until that is withdrawn */
 		return SCHEDULER_IN;
-	if (row->movable && lease_leader_may_take(&n->leader, raft, row->owner, now_of(n))) /* L8 */
-		return SCHEDULER_LAPSED;
+	if (row->movable && lease_leader_may_take(&n->leader, raft, row->owner, now_of(n)))     /* L8 */
+		return now_of(n) >= node_failover_at(n, row) ? SCHEDULER_LAPSED : SCHEDULER_IN; /* L70 */
 	return SCHEDULER_IN;
 }
 
@@ -544,11 +545,13 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 	if (count == 0) {
 		node_hurry_step(n, &view);
 		node_interruptions_step(n, raft, &view);
+		node_evacuation_step(n, &view);
 	}
 	if (!node_holds_volumes(n))
 		node_volumes_step(n, raft, &view);
 	node_movable_plan(n, &view);
 	node_suspects_step(n, &view);
+	node_note_lapses(n, raft);
 	node_failures_step(n);
 	n->next_plan = now_of(n) + (count > 0 || is_urgent(n, raft, &view) ? PLAN_EVERY : PLAN_CALM);
 	/* A plan visits every VM and volume, so a stream of changes shares one. A failover does not rest. */

@@ -64,6 +64,7 @@ void node_lease_granted(struct node *n, const struct peer_lease_grant *grant)
 	if (!lease_node_grant(&n->lease, grant, now_of(n), &deadline))
 		return;
 	node_note_contacts(n);
+	node_outage_granted(n);
 	deadline = n->env.page_time(n->env.ctx, deadline);
 	if (!node_lease_valid(n) && !all_held(n)) {
 		/* L11: a raised deadline must not hide a lapse that the guard has not seen. */

@@ -138,6 +138,7 @@ static void resolve_stored(const struct node *n, const struct msgpack_object *sp
 	placement_read(spec, &placement);
 	(void)unpack_str(unpack_key(spec, "cpu"), cpu, sizeof cpu);
 	node_resolve_rules(n, &placement, cpu, ret);
+	ret->takeover_wait = placement_read_takeover_wait(spec);
 }
 
 /* For a VM, @ret is its struct vm_rules. A missing object yields the defaults. */

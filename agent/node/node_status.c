@@ -5,6 +5,7 @@
 #include "agent/node/pools.h"
 
 #include "agent/node/risk.h"
+#include "base/date.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -277,6 +278,8 @@ static void explain_silence(struct node *n, const struct store_vm *row, char ret
 {
 	const struct store_vm *own = node_find_vm(n, row->spec.name);
 	const struct scheduler_devices *devices = own ? &n->vm_devices[own - n->vms] : NULL;
+	usec_t wait = own ? node_failover_at(n, own) - n->leader.holders[own->owner].wait_from : 0;
+	char span[SPAN_TEXT_BYTES];
 
 	explain(n, row, ret);
 	if (ret[0])
@@ -286,6 +289,11 @@ static void explain_silence(struct node *n, const struct store_vm *row, char ret
 			 "its node is unreachable, and a PCI device prevents automatic failover; if the node is off, "
 			 "run "
 			 "kedge node fence-ack");
+	else if (row->movable && wait > n->config.timing->takeover)
+		(void)snprintf(
+			ret, REASON_BYTES_MAX,
+			"its node is unreachable; it resumes there if the node returns within the takeover wait of %s",
+			span_text(wait, span));
 	else if (row->movable)
 		text_fit(ret, REASON_BYTES_MAX, "its node is unreachable; failover starts when the lease expires");
 	else if (own && could_run_elsewhere(n, own))

@@ -20,13 +20,18 @@ static node_set_t find_suspects(const struct node *n, usec_t now)
 	return ret;
 }
 
-static bool would_lapse(const struct scheduler_vm *vm, node_set_t suspects)
+/* With a longer wait (L70), the QEMU is prepared that much later. */
+static bool would_lapse(const struct node *n, const struct scheduler_view *view, size_t i, node_set_t suspects)
 {
+	const struct scheduler_vm *vm = &view->vms[i];
+	const struct timing *t = n->config.timing;
+
 	return vm->owner && suspects & node_set_of(vm->owner) && vm->out == SCHEDULER_IN && vm->run && !vm->is_export &&
-	       !vm->is_immovable && !vm->devices.ties;
+	       !vm->is_immovable && !vm->devices.ties &&
+	       view->now + t->takeover >= node_failover_at(n, &n->vms[i]) + t->lease / 3;
 }
 
-static size_t plan_without(const struct scheduler_view *view, node_set_t suspects,
+static size_t plan_without(const struct node *n, const struct scheduler_view *view, node_set_t suspects,
 			   struct scheduler_move ret[REQUESTS_MAX])
 {
 	struct scheduler_vm *vms = xcalloc(view->n_vms, sizeof *vms);
@@ -41,7 +46,7 @@ static size_t plan_without(const struct scheduler_view *view, node_set_t suspect
 	}
 	for (size_t i = 0; i < view->n_vms; i++) {
 		vms[i] = view->vms[i];
-		if (would_lapse(&vms[i], suspects))
+		if (would_lapse(n, view, i, suspects))
 			vms[i].out = SCHEDULER_LAPSED;
 	}
 	later.nodes = nodes;
@@ -60,16 +65,16 @@ void node_suspects_step(struct node *n, const struct scheduler_view *view)
 	if (!suspects || view->now < n->prepared.next_request || !node_can_prepare(n))
 		return;
 	for (size_t i = 0; i < view->n_vms && !is_due; i++)
-		is_due = would_lapse(&view->vms[i], suspects);
+		is_due = would_lapse(n, view, i, suspects);
 	if (!is_due)
 		return;
 	n->prepared.next_request = view->now + n->config.timing->renew;
-	for (size_t i = 0, count = plan_without(view, suspects, moves); i < count; i++) {
+	for (size_t i = 0, count = plan_without(n, view, suspects, moves); i < count; i++) {
 		const struct store_vm *row = &n->vms[moves[i].vm];
 		struct peer_prepare request = {.gen = row->gen};
 
 		memcpy(request.vm, row->spec.name, sizeof request.vm);
-		if (moves[i].to && would_lapse(&view->vms[moves[i].vm], suspects))
+		if (moves[i].to && would_lapse(n, view, moves[i].vm, suspects))
 			node_send(n, moves[i].to, &peer_prepare_type, &request);
 	}
 }

@@ -20,6 +20,7 @@ struct vm_rules {
 	char affinity[NAME_BYTES_MAX], anti_affinity[NAME_BYTES_MAX];
 	char after[SCHEDULER_AFTER_MAX][NAME_BYTES_MAX];
 	uint32_t cpu_level;
+	usec_t takeover_wait; /* 0: the cluster's */
 	struct scheduler_rules own;
 };
 

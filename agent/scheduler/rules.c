@@ -135,8 +135,9 @@ uint32_t rules_penalty(const struct choice *c, const struct scheduler_vm *vm, co
 {
 	int zone_rivals = c->zone_rivals[node->node] + ((c->reserved & node_set_of(node->node)) != 0);
 
-	return (uint32_t)(PENALTY_FLAPPING * node->is_flapping + PENALTY_ZONE_RIVAL * zone_rivals +
-			  PENALTY_RIVAL * c->rivals[node->node] + PENALTY_AFFINITY * is_apart(c, node->node) +
+	return (uint32_t)(PENALTY_FLAPPING * (node->is_flapping || node->is_unreliable) +
+			  PENALTY_ZONE_RIVAL * zone_rivals + PENALTY_RIVAL * c->rivals[node->node] +
+			  PENALTY_AFFINITY * is_apart(c, node->node) +
 			  PENALTY_LABELS * ((vm->rules.avoided & node_set_of(node->node)) != 0));
 }
 
@@ -217,7 +218,7 @@ const struct scheduler_vm *rules_blocker(const struct layout *l, const struct sc
 static const char *drawback_of(uint32_t penalty)
 {
 	if (penalty >= PENALTY_FLAPPING)
-		return "is flapping";
+		return "is flapping or unreliable";
 	if (penalty >= PENALTY_RIVAL)
 		return "is shared with another VM of the anti-affinity group";
 	if (penalty >= PENALTY_AFFINITY)

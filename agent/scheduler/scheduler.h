@@ -54,6 +54,7 @@ struct scheduler_node {
 	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
 	node_set_t zone;  /* the nodes in its zone; empty: it is a zone of its own */
 	bool is_flapping;
+	bool is_unreliable;                     /* by the leader's verdict: VMs avoid and leave it (L74) */
 	bool is_failing;                        /* it cannot run a VM that another node can (L67) */
 	bool has_slept;                         /* its replicas were moved for that */
 	bool disk_fails;                        /* it is up, and the disk with its replicas keeps failing */
@@ -279,6 +280,10 @@ const char *scheduler_migration_refusal(const struct scheduler_view *view, const
 
 /* [any] The best target: a healthy node, then one with the disks, then the one with the most free memory. 0: none. */
 node_id_t scheduler_migration_target(const struct scheduler_view *view, const struct scheduler_migration *m);
+
+/* [any] Which of these @n VMs shall leave an unreliable node by live migration now, and for which node? False: none. */
+bool scheduler_evacuate(const struct scheduler_view *view, const struct scheduler_migration *candidates, size_t n,
+			struct scheduler_move *ret);
 
 /* [any] Could @node take over all disks of @vm now, with every acknowledged write? */
 bool scheduler_has_disks(const struct scheduler_vm *vm, node_id_t node);

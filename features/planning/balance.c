@@ -78,7 +78,7 @@ static bool may_move(struct search *s, size_t i, const struct scheduler_node *to
 	struct choice c;
 
 	if ((s->in->hot | s->in->shunned) & node_set_of(to->node) || to->is_flapping || to->is_failing || to->is_away ||
-	    to->disk_fails || to->unsound || vm->networks & (to->doubts | to->unplugged) ||
+	    to->is_unreliable || to->disk_fails || to->unsound || vm->networks & (to->doubts | to->unplugged) ||
 	    !use_is_within_budget(to, &s->layout.uses[to->node], vm) ||
 	    (m.needs_replicas && !scheduler_has_disks(vm, to->node)))
 		return false;

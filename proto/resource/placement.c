@@ -59,3 +59,17 @@ void placement_read(const struct msgpack_object *stored, struct vm_placement *re
 	CHECK(kind_read_specs(&kind, stored, true, &vm, &m) == 0);
 	*ret = vm.placement;
 }
+#undef S
+
+#define S struct vm_ha
+usec_t placement_read_takeover_wait(const struct msgpack_object *stored)
+{
+	static const struct field only[] = {
+		{"takeover-wait", "", DURATION(takeover_wait), .max = TAKEOVER_WAIT_MAX, .in_specs = true}};
+	static const struct kind kind = {"ha", "ha", "", FIELDS(only)};
+	struct mistake m;
+	struct vm_ha ha;
+
+	CHECK(kind_read_specs(&kind, stored, true, &ha, &m) == 0);
+	return ha.takeover_wait;
+}

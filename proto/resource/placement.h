@@ -7,6 +7,7 @@
 
 #define PLACEMENT_NAMES_MAX  16
 #define PLACEMENT_LABELS_MAX 4
+#define TAKEOVER_WAIT_MAX    (600 * USEC_PER_SEC)
 
 struct vm_group {
 	uint64_t said;
@@ -30,5 +31,7 @@ extern const struct kind placement_kind;
 
 /* [any] Read only the placement from a VM's stored spec, which may be NULL. */
 void placement_read(const struct msgpack_object *stored, struct vm_placement *ret);
+/* [any] Likewise its ha.takeover-wait; 0: it has none. */
+usec_t placement_read_takeover_wait(const struct msgpack_object *stored);
 
 #endif

@@ -53,6 +53,7 @@ struct vm_ha {
 	uint64_t said;
 	uint32_t priority;
 	struct vm_check check;
+	usec_t takeover_wait; /* 0: the cluster's */
 };
 
 #define NETWORK_CONFIG_BYTES_MAX 4096

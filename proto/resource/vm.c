@@ -41,6 +41,11 @@ static const struct field ha_fields[] = {
 	 .max = 1000, .preset = "100"},
 	{"check", "a health check that restarts the VM when it fails", GROUP(check, check_kind), .in_specs = true,
 	 .level = FEATURE_GUEST_CONFIG},
+	{"takeover-wait",
+	 "how long the guest stays frozen on a silent node before it fails over; if omitted, as the placement policy "
+	 "says",
+	 DURATION(takeover_wait), .min = USEC_PER_SEC, .max = TAKEOVER_WAIT_MAX, .in_specs = true,
+	 .level = FEATURE_TAKEOVER_WAIT, .example = "30s"},
 	{"on-quorum-loss", .type = FIELD_LATER},
 };
 static const struct kind ha_kind = {"ha", "ha", "failover settings", FIELDS(ha_fields)};

@@ -16,7 +16,7 @@ static const struct field fields[] = {
 	 BOOL(spread_replicas), .preset = "false", .in_specs = true, .is_column = true},
 	{"flap-limit", "consecutive failures after which a node only receives VMs that fit nowhere else; 0 is no limit",
 	 U32(flap_limit), .max = 100, .preset = "0", .in_specs = true, .is_column = true},
-	{"flap-period", "the time without a new failure after which a node's failures are forgotten",
+	{"flap-period", "the time without a new failure after which a node's failures and outages are forgotten",
 	 DURATION(flap_period), .min = 10 * USEC_PER_SEC, .max = 86400 * USEC_PER_SEC, .preset = "30m",
 	 .in_specs = true},
 	{"balancing", "whether live migrations that balance the load are made, or only shown by kedge balance",
@@ -43,6 +43,10 @@ static const struct field fields[] = {
 	{"sleep-after", "with automatic packing, power off a node that has been spare for so long; if omitted, never",
 	 DURATION(sleep_after), .min = USEC_PER_SEC, .max = 7 * USEC_PER_SEC * 86400, .in_specs = true,
 	 .level = FEATURE_NODE_SLEEP, .example = "30m"},
+	{"takeover-wait",
+	 "how long guests stay frozen on a silent node before they fail over; if omitted, the minimum of 2.4 s",
+	 DURATION(takeover_wait), .min = USEC_PER_SEC, .max = TAKEOVER_WAIT_MAX, .in_specs = true,
+	 .level = FEATURE_TAKEOVER_WAIT, .example = "10s"},
 };
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)

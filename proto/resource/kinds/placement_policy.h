@@ -13,7 +13,7 @@ struct placement_policy_spec {
 	char admission[8];
 	bool spread_replicas;
 	uint32_t flap_limit, voters;
-	usec_t flap_period;
+	usec_t flap_period, takeover_wait;
 	char balancing[12], balance_strategy[8];
 	uint32_t balance_threshold, balance_tolerance, max_temperature;
 	usec_t balance_period, balance_cooldown, sleep_after;
