@@ -40,7 +40,8 @@ static const struct message_field engine_row_fields[] = {F(STR, id),
 							 F(STR, wanted_pool),
 							 F(U32, forgotten_from),
 							 F(BOOL, awaits_cold),
-							 F(BIN, label)};
+							 F(BIN, label),
+							 F(U64, aside)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 
@@ -144,14 +145,16 @@ static const struct message_field engine_status_fields[] = {F(STR, id),
 							    F(U64, traffic.flush.sum_us),
 							    F(U64, traffic.awaited_us),
 							    F(U64, traffic.last_at),
-							    F(U64, traffic.stalled_at)};
+							    F(U64, traffic.stalled_at),
+							    F(U64, slow_flush_us),
+							    F(U64, usual_flush_us)};
 TYPE(engine_status, ENGINE_STATUS);
 #undef T
 
 #define T struct engine_peer
-static const struct message_field engine_peer_fields[] = {F(U32, node),      F(BOOL, connected), F(BOOL, known),
-							  F(U64, need),      F(U64, need_total), F(U64, busy_us),
-							  F(U64, awaited_us)};
+static const struct message_field engine_peer_fields[] = {F(U32, node),       F(BOOL, connected), F(BOOL, known),
+							  F(U64, need),       F(U64, need_total), F(U64, busy_us),
+							  F(U64, awaited_us), F(U64, slow_rate),  F(U64, usual_rate)};
 TYPE(engine_peer, ENGINE_PEER);
 #undef T
 

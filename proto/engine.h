@@ -105,6 +105,7 @@ struct engine_row {
 	uint32_t forgotten_from;  /* V58: the first epoch that the state lacked when kedged started; 0: no check */
 	bool awaits_cold;         /* V58: a replica that is in sync must begin a new incarnation */
 	struct message_bin label; /* from replica_label_encode(); empty below FEATURE_POOL_IMPORT */
+	uint64_t aside;           /* V79: the nodes whose replicas are set aside; may change within a version */
 };
 
 struct engine_member {
@@ -269,6 +270,7 @@ struct engine_status {
 	char pool[NAME_BYTES_MAX];
 	uint64_t moved; /* bytes of @has that were copied */
 	char move_problem[REASON_BYTES_MAX];
+	uint64_t slow_flush_us, usual_flush_us; /* V77: of its pool; both 0 unless that is slow */
 };
 
 /* 0 stands for no sync. */
@@ -280,10 +282,11 @@ static inline uint64_t engine_faster_sync(uint64_t a, uint64_t b)
 struct engine_peer {
 	uint32_t node;
 	bool connected, known;
-	uint64_t need;       /* bytes to copy */
-	uint64_t need_total; /* of how many since @busy_us */
-	uint64_t busy_us;    /* for how long */
-	uint64_t awaited_us; /* the durations of the writes and flushes that it was the last to complete */
+	uint64_t need;                  /* bytes to copy */
+	uint64_t need_total;            /* of how many since @busy_us */
+	uint64_t busy_us;               /* for how long */
+	uint64_t awaited_us;            /* the durations of the writes and flushes that it was the last to complete */
+	uint64_t slow_rate, usual_rate; /* V78: of the link, in bytes per second; both 0 unless that is slow */
 };
 
 /* A scrub's finding. */

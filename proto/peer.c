@@ -83,7 +83,10 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(BOOL, is_last_resort),
 							     F(BOOL, disk_is_dead),
 							     F(BOOL, has_leased_address),
-							     F(U32, cpu_level)};
+							     F(U32, cpu_level),
+							     F(BIN, links),
+							     F(STR, port),
+							     F(U32, port_mbit)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

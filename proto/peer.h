@@ -34,8 +34,11 @@ enum peer_id {
 	PEER_PKI_CERTIFICATE,
 	PEER_FILE_ASK = 40,
 	PEER_FILE_DATA,
-	PEER_FILE_BAD,           /* struct peer_file_ask: what you sent is not what its name says */
-	PEER_WAIT,               /* only inside PEER_NODE_INFO */
+	PEER_FILE_BAD, /* struct peer_file_ask: what you sent is not what its name says */
+	PEER_WAIT,     /* only inside PEER_NODE_INFO */
+	PEER_LINK,     /* only inside PEER_NODE_INFO; defined in agent/node/node_links.c */
+	PEER_NOTICE,   /* these are defined in features/notification/api/relay.c */
+	PEER_NOTICE_OUTCOME,
 	PEER_CRASHES = 49,       /* defined in agent/crashes.c */
 	PEER_SOFTWARE = 50,      /* defined in features/updates/api/reports.c */
 	PEER_DISKS = 51,         /* defined in features/disks/api/feature.c */
@@ -209,7 +212,10 @@ struct peer_node_info {
 	bool is_last_resort;               /* it is draining, but takes VMs that have no other node */
 	bool disk_is_dead;                 /* the one with its replicas is unreadable or read-only */
 	bool has_leased_address;
-	uint32_t cpu_level; /* the highest x86-64 level that its guests can have; 0: not reported */
+	uint32_t cpu_level;        /* the highest x86-64 level that its guests can have; 0: not reported */
+	struct message_bin links;  /* PEER_LINK for each other member */
+	char port[NAME_BYTES_MAX]; /* the physical interfaces below its address; "": unknown */
+	uint32_t port_mbit;        /* their lowest negotiated speed; 0: unknown */
 };
 
 /* What the owner sees of an instance. */
