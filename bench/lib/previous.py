@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The previous release as one side of a benchmark. The upgrade tests' build of it is not optimized, so this has its
-own, which takes some minutes the first time."""
+own, which takes some minutes the first time. KEDGE_PREVIOUS_BUILD names another directory with its programs, which
+should be optimized like those in KEDGE_BUILD."""
 import contextlib
 import importlib
+import os
 from collections.abc import Callable, Iterator
 from typing import Any
 from unittest import mock
@@ -16,8 +18,8 @@ HELPERS = ("kedge-bulk-helper", "bench_changes", "bench_hypervisor.so", "bench_g
 
 def builds() -> dict[str, str]:
     now = measure.engines.BUILD
-    before = now if harness.IS_SMOKE else first_release.folder(first_release.PREVIOUS, "-O2", HELPERS)
-    return {"now": now, "previous": before}
+    before = now if harness.IS_SMOKE else os.environ.get("KEDGE_PREVIOUS_BUILD")
+    return {"now": now, "previous": before or first_release.folder(first_release.PREVIOUS, "-O2", HELPERS)}
 
 
 @contextlib.contextmanager
