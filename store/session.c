@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Client sessions: a retry after a leader's loss is answered, not applied again (Raft dissertation, section 6.3). */
 #include "store/internal.h"
+#include "store/trial.h"
 
 #include <string.h>
 
@@ -65,16 +66,16 @@ static void decode_answer(const struct store *s, struct store_result *r)
 		r->code = PROTO_E_CONFLICT;
 }
 
-static bool answered(struct store *s, const struct command_head *head, struct store_result *r)
+bool store_session_answered(struct store *s, uint64_t session, uint64_t num, struct store_result *ret)
 {
-	sqlite3_stmt *st = sql_query(&s->q, "SELECT code, text FROM answers WHERE session = ? AND num = ?", "uu",
-				     head->session, head->num);
+	sqlite3_stmt *st =
+		sql_query(&s->q, "SELECT code, text FROM answers WHERE session = ? AND num = ?", "uu", session, num);
 	bool found = false;
 
 	while (sql_row(&s->q, st)) {
-		r->code = sqlite3_column_int(st, 0);
-		sql_str(st, 1, r->text, sizeof r->text);
-		decode_answer(s, r);
+		ret->code = sqlite3_column_int(st, 0);
+		sql_str(st, 1, ret->text, sizeof ret->text);
+		decode_answer(s, ret);
 		found = true;
 	}
 	return found;
@@ -89,7 +90,7 @@ bool store_session_known(struct store *s, const struct command_head *head, struc
 	if (find(s, head->session, &num_max)) {
 		if (head->num > num_max)
 			return false;
-		if (answered(s, head, r))
+		if (store_session_answered(s, head->session, head->num, r))
 			return true;
 		store_refuse(r, PROTO_E_OLD_REQUEST, "the result of request %llu in this session has expired",
 			     (unsigned long long)head->num);

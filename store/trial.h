@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Trying an entry without keeping its result, for previews. */
+ * What an entry would get, without logging it: for previews and retries. */
 #ifndef KEDGE_STORE_TRIAL_H
 #define KEDGE_STORE_TRIAL_H
 
@@ -7,5 +7,9 @@
 
 /* [loop] Fill @ret with the refusal that an entry of @n @bodies would get, if the files of its VMs were uploaded. */
 void store_try(struct store *s, uint32_t n, const struct buf *bodies, struct store_result *ret);
+
+/* [loop] Not for a copy. The stored answer to the request @num of @session. False: it was not applied, or the answer
+ * has expired. */
+bool store_session_answered(struct store *s, uint64_t session, uint64_t num, struct store_result *ret);
 
 #endif

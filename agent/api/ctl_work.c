@@ -268,15 +268,53 @@ static bool awaits_node(struct request *r)
 	return true;
 }
 
+struct answer {
+	uint64_t session, num;
+	bool is_stored;
+	struct store_result result;
+};
+
+/* Only the core's store has the sessions. */
+static void find_answer_cb(void *core, void *arg)
+{
+	struct answer *a = arg;
+
+	a->is_stored = store_session_answered(((struct api *)core)->store, a->session, a->num, &a->result);
+}
+
+/* P4: a retry is planned on the state that its own first attempt has left, so it gets the stored answer instead of a
+ * refusal. The state keeps no result, and method->applied may reveal what only an accepted request may see. */
+static void refuse_unless_answered(struct request *r, int rc, struct err *e)
+{
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+	struct answer a = {0};
+
+	if (rc != PROTO_E_DENIED && !method_is_dry_run(r->method) && method_session(r->params, &a.session, &a.num))
+		api_call_core(r->ctl->api, find_answer_cb, &a);
+	if (!a.is_stored) {
+		ctl_refuse(r, rc, e);
+	} else if (a.result.code != 0) {
+		ctl_fail_with(r, a.result.code, a.result.text, store_result_keys(&a.result));
+	} else {
+		pack_map(&p);
+		pack_end(&p);
+		ctl_succeed(r, &result);
+		buf_free(&result);
+	}
+}
+
 /* False: it goes on in the next turn. */
 static bool change(struct request *r, bool derived)
 {
 	struct err e = {0};
 	usec_t until;
-	int rc;
+	int rc = method_check_object(r->ctl->api, r->method, &r->who, r->params, &e);
 
-	if (!ctl_admit(r))
+	if (rc < 0) {
+		refuse_unless_answered(r, rc, &e);
 		return true;
+	}
 	if (!may_go_on(r, r->change.applying != NULL, &until))
 		ctl_forget_change(r);
 	if (r->interrupted > INTERRUPTED_MAX && !r->change.applying && clock_boottime() >= r->deadline) {
@@ -296,7 +334,7 @@ static bool change(struct request *r, bool derived)
 		return true;
 	r->change.applying = applying_free(r->change.applying);
 	if (rc < 0)
-		ctl_refuse(r, rc, &e);
+		refuse_unless_answered(r, rc, &e);
 	else if (r->change.n_bodies == 0)
 		ctl_succeed(r, &r->change.result);
 	else

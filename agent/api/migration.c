@@ -105,11 +105,6 @@ int method_vm_move(struct api *api, const struct msgpack_object *params, struct 
 	wish.to = method_find_node(api, to);
 	if (unpack_key(params, "to") && wish.to == 0)
 		return err_set(e, PROTO_E_NOT_FOUND, "node '%s' not found (kedge node ls)", to);
-	if (migration_is_active(&vm->migration) &&
-	    !c->effects) { /* the store answers a retry, and refuses anything else */
-		begin(vm, (struct command_migration_begin){.target = vm->migration.target}, c);
-		return 0;
-	}
 	target = plan(api, vm, wish, reason);
 	if (target == 0 && !controller_is_informed(api))
 		return err_set(e, PROTO_E_NO_LEADER, "the leader has just changed; repeat the request");

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Stand-ins for dry runs and error keys, which test_turns.c links but does not use. */
+ * Stand-ins for dry runs, stored answers and error keys, which test_turns.c links but does not use. */
 #include "agent/api/dry_run.h"
 #include "store/trial.h"
 
@@ -8,6 +8,17 @@ const struct err_keys *store_result_keys(const struct store_result *r KEDGE_UNUS
 	static const struct err_keys none;
 
 	return &none;
+}
+
+void core_call(const struct core *core KEDGE_UNUSED, void (*function)(void *api, void *arg) KEDGE_UNUSED,
+	       void *arg KEDGE_UNUSED)
+{
+}
+
+bool store_session_answered(struct store *s KEDGE_UNUSED, uint64_t session KEDGE_UNUSED, uint64_t num KEDGE_UNUSED,
+			    struct store_result *ret KEDGE_UNUSED)
+{
+	return false;
 }
 
 void store_try(struct store *s KEDGE_UNUSED, uint32_t n KEDGE_UNUSED, const struct buf *bodies KEDGE_UNUSED,
