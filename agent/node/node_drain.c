@@ -13,6 +13,7 @@ void node_drain(struct node *n, bool draining)
 	if (n->draining == draining)
 		return;
 	n->draining = draining;
+	n->info.runs_vms = n->has_hypervisor;
 	node_set_info(n, &n->info);
 	n->next_info = 0; /* before any of them has ended */
 }

@@ -297,7 +297,8 @@ struct node {
 	usec_t raise_to;  /* a deadline accepted while the old one was past: raised once all are held (L11); 0: none */
 	usec_t frozen_at; /* deadline for which the agent itself froze (L18) */
 
-	bool draining; /* node_drain() */
+	bool draining;       /* node_drain() */
+	bool has_hypervisor; /* as last told; a drain clears only info.runs_vms */
 	struct peer_node_info info;
 	struct buf volumes_told, waits_told, networks_told, doubts_told, devices_told;
 	struct told_index told[NODES_MAX + 1], told_waits[NODES_MAX + 1];

@@ -176,6 +176,19 @@ static void a_vm_that_is_stopped_while_it_waits_is_not_created(void **state KEDG
 	assert_string_equal(created, "yzw");
 }
 
+static void it_offers_to_run_vms_as_soon_as_a_drain_ends(void **state KEDGE_UNUSED)
+{
+	node_set_info(n, &(struct peer_node_info){.cpus = 2, .runs_vms = true});
+	node_drain(n, true);
+	assert_false(n->info.runs_vms);
+	node_drain(n, false);
+	assert_true(n->info.runs_vms);
+	node_drain(n, true);
+	node_set_info(n, &(struct peer_node_info){.cpus = 2});
+	node_drain(n, false);
+	assert_false(n->info.runs_vms);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -186,6 +199,7 @@ int main(void)
 		T(a_late_disk_keeps_its_place_for_a_moment),
 		T(hung_starts_do_not_block_the_others),
 		T(a_vm_that_is_stopped_while_it_waits_is_not_created),
+		T(it_offers_to_run_vms_as_soon_as_a_drain_ends),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
