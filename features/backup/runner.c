@@ -90,7 +90,8 @@ static void note_scheduled(const struct backups *b, const struct task *t, bool h
 	text_fit(run.target, sizeof run.target, t->spec.source.key.target);
 	if (has_ended && (t->taken[0] || (t->error.code && t->error.code != -EREMOTE && !t->control.cancel))) {
 		run.ended = clock_cluster();
-		text_fit(run.error, sizeof run.error, t->taken[0] ? "" : t->error.text);
+		run.has_failed = !t->taken[0];
+		text_fit(run.error, sizeof run.error, run.has_failed ? t->error.text : "");
 	} else if (has_ended) {
 		run.ended = RUN_ABANDONED;
 	}

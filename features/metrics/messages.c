@@ -59,7 +59,7 @@ TYPE(failover_list, PEER_FAILOVERS, F(U64, total), F(BIN, items));
 /* It is never a frame, so it needs no ID among those of the peers. */
 #define T struct run
 TYPE(run, 1, F(U32, kind), F(STR, object), F(STR, project), F(STR, node), F(STR, target), F(U64, started),
-     F(U64, ended), F(U64, done_bytes), F(U64, total_bytes), F(STR, error), F(U32, repeats));
+     F(U64, ended), F(U64, done_bytes), F(U64, total_bytes), F(STR, error), F(U32, repeats), F(BOOL, has_failed));
 #undef T
 
 bool messages_next(const struct message_type *type, struct message_bin *rest, void *ret)

@@ -66,7 +66,7 @@ static void continue_failure(const struct runs *all, struct run *run)
 
 		if (!has_same_subject(last, run))
 			continue;
-		if (last->error[0]) {
+		if (last->has_failed) {
 			run->started = last->started;
 			run->repeats = last->repeats + 1;
 		}
@@ -90,7 +90,7 @@ void metrics_note_run(struct metrics *m, const struct run *run)
 		return;
 	if (run->ended && run->ended < noted.started)
 		noted.started = run->ended;
-	if (run->error[0])
+	if (run->has_failed)
 		continue_failure(&m->runs, &noted);
 	buf_append(own, &noted, sizeof noted);
 	if (run->ended)
@@ -114,9 +114,11 @@ void runs_receive(struct metrics *m, struct message_bin runs)
 {
 	struct run run;
 
-	while (messages_next(&run_type, &runs, &run))
+	while (messages_next(&run_type, &runs, &run)) {
+		run.has_failed |= run.error[0] != '\0'; /* earlier releases have only the text */
 		if (run.ended && run.kind < RUN_KINDS)
 			add_ended(&m->runs, &run);
+	}
 }
 
 /* ---- migrations ---- */
@@ -133,7 +135,8 @@ static struct run run_of_migration(const struct metrics *m, const struct store_v
 		memcpy(run.node, node.name, sizeof run.node);
 	if (store_node(m->config.store, migration->target, &node))
 		memcpy(run.target, node.name, sizeof run.target);
-	if (migration->state == MIGRATION_FAILED)
+	run.has_failed = migration->state == MIGRATION_FAILED;
+	if (run.has_failed)
 		text_fit(run.error, sizeof run.error,
 			 migration->reason[0] ? migration->reason : "the migration failed");
 	return run;

@@ -21,8 +21,9 @@ struct run {
 	char target[NAME_BYTES_MAX]; /* a backup target, or a node */
 	usec_t started, ended;       /* cluster time; @ended is 0 while it is active */
 	uint64_t done_bytes, total_bytes;
-	char error[REASON_BYTES_MAX]; /* "": it has not failed */
-	uint32_t repeats;             /* of a failure, which are recorded as one run */
+	char error[REASON_BYTES_MAX];
+	uint32_t repeats; /* of a failure, which are recorded as one run */
+	bool has_failed;
 };
 
 /* Begin, update or end this node's active run with the same object and target. @run->started is set here. One that ends

@@ -72,7 +72,7 @@ static void pack_progress(struct api *api, const struct run *run, struct pack *p
 static void pack_run(struct api *api, const struct run *run, struct pack *p)
 {
 	static const char *const kinds[RUN_KINDS] = {"scheduled-backup", "scheduled-snapshot", "migration"};
-	enum job_state state = !run->ended ? JOB_RUNNING : run->error[0] ? JOB_FAILED : JOB_SUCCEEDED;
+	enum job_state state = !run->ended ? JOB_RUNNING : run->has_failed ? JOB_FAILED : JOB_SUCCEEDED;
 	char summary[2 * NAME_BYTES_MAX + 16] = "inside the cluster";
 
 	if (run->kind == RUN_MIGRATION)
