@@ -2,7 +2,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   backup.c backup_site.c backup_watch.c restore.c rewinds.c site.c site_notes.c site_report.c site_volume.c
   shutdown.c silences.c sleep.c
   former_copies.c snapshots.c
-  owners.c patching.c protect.c rename.c
+  condition.c owners.c patching.c protect.c rename.c
   background.c bounds.c unreadable.c unreliable.c widths.c
   declaration.c events.c failures.c findings.c
   apply_interruption.c downtime.c guest_labels.c interruptions.c

@@ -13,6 +13,7 @@
 #include "agent/node/risk.h"
 #include "proto/resource/resource.h"
 #include "store/attachments.h"
+#include "store/condition.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -79,24 +80,33 @@ static int check_settled(struct api *api, const struct store_vm *vm, struct err 
 static int check_free(struct api *api, const struct store_volume *v, struct err *e)
 {
 	struct store_resource row = {0};
+	struct err used = {0};
 	struct attachment a;
 
-	(void)store_resource(api->store, "volume", v->name, &row);
-	if (v->disk == VM_DETACHING_DISK)
+	switch (store_volume_condition(api->store, v)) {
+	case VOLUME_IS_DETACHING:
+	case VOLUME_IS_REMOVED_DISK:
 		return err_set_in(e, PROTO_E_CONFLICT, "name",
 				  "VM '%s' has not released volume '%s' yet; try again when it has", v->vm, v->name);
-	if (store_attachment(api->store, v, &a))
+	case VOLUME_IS_ATTACHED:
+		CHECK(store_attachment(api->store, v, &a));
 		return refuse_other_owner(v, &a, e);
-	if (v->vm[0]) {
-		struct err used = {0};
-
+	case VOLUME_IS_EXPORTED:
+	case VOLUME_IS_DISK:
 		(void)apply_refuse_used(api, v, "", &used);
 		return err_set_in(e, PROTO_E_CONFLICT, "name", "%s", used.text);
-	}
-	if (v->deleting || v->filling)
+	case VOLUME_IS_DELETING:
 		return err_set_in(e, PROTO_E_CONFLICT, "name",
-				  "volume '%s' is being %s; try again when that is complete", v->name,
-				  v->deleting ? "deleted" : "initialized or restored");
+				  "volume '%s' is being deleted; try again when that is complete", v->name);
+	case VOLUME_IS_AWAITING_ERASURE:
+	case VOLUME_IS_FREE:
+		break;
+	}
+	if (v->filling)
+		return err_set_in(e, PROTO_E_CONFLICT, "name",
+				  "volume '%s' is being initialized or restored; try again when that is complete",
+				  v->name);
+	(void)store_resource(api->store, "volume", v->name, &row);
 	if (row.owner.kind[0])
 		return err_set_in(e, PROTO_E_CONFLICT, "name", "volume '%s' belongs to %s '%s'; choose another volume",
 				  v->name, row.owner.kind, row.owner.name);

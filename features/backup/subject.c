@@ -5,8 +5,7 @@
 #include "features/backup/plan.h"
 #include "base/derive.h"
 #include "features/backup/kinds/backup_target.h"
-#include "store/attachments.h"
-#include "store/deleted.h"
+#include "store/condition.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -102,12 +101,21 @@ struct backup_source subject_of_configuration(void)
 	return source_of(SUBJECT_CONFIGURATION, "configuration", "00000000000000000000000000000000");
 }
 
-static bool awaits_erasure(struct store *store, const struct store_volume *v)
+static bool has_own_backups(enum volume_condition condition)
 {
-	char project[NAME_BYTES_MAX];
-
-	return store_project_of(store, "volume", v->name, project) &&
-	       store_deleted_erase_at(store, project, v->id) != 0;
+	switch (condition) {
+	case VOLUME_IS_FREE:
+	case VOLUME_IS_EXPORTED:
+	case VOLUME_IS_ATTACHED:
+	case VOLUME_IS_DETACHING:
+		return true;
+	case VOLUME_IS_DISK:
+	case VOLUME_IS_REMOVED_DISK:
+	case VOLUME_IS_AWAITING_ERASURE:
+	case VOLUME_IS_DELETING:
+		break;
+	}
+	return false;
 }
 
 /* The disks of a drill and of a set's member outlive their VM for a moment. */
@@ -115,13 +123,12 @@ bool subject_is_volume(struct store *store, const struct store_volume *v)
 {
 	struct store_resource row;
 
-	if (v->deleting ||
-	    (v->vm[0] && !begins_with(v->vm, STORE_EXPORT) && !store_attachment(store, v, &(struct attachment){0})))
+	if (!has_own_backups(store_volume_condition(store, v)))
 		return false;
 	if (begins_with(v->name, BACKUP_DRILL_PREFIX) && strchr(v->name, '.') &&
 	    strcmp(v->format, BACKUP_SOURCE_FORMAT) == 0)
 		return false;
-	return store_resource(store, "volume", v->name, &row) && !row.owner.kind[0] && !awaits_erasure(store, v);
+	return store_resource(store, "volume", v->name, &row) && !row.owner.kind[0];
 }
 
 static bool find_volume(const struct node *node, const char *id, struct subject *ret)

@@ -318,11 +318,8 @@ static int read_vm(struct api *api, const struct msgpack_object *params, struct 
 		return rc;
 	if (!vm)
 		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", ret->source.vm);
-	if (store_site_role(api->store, vm->spec.name) != SITE_ACTIVE)
-		return err_set(
-			e, PROTO_E_CONFLICT,
-			"VM '%s' is a standby; take its snapshots, clones and backups at the site where it is active",
-			vm->spec.name);
+	if (backup_check_condition(api, vm, "take its snapshots, clones and backups", e) < 0)
+		return e->code;
 	(void)node_disks(api->node, vm, &n_disks);
 	if (n_disks == 0)
 		return err_set(e, PROTO_E_INVALID, "VM '%s' has no disks to back up", ret->source.vm);

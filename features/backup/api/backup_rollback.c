@@ -29,9 +29,8 @@ static int read_rollback(struct api *api, const struct msgpack_object *params, s
 			e, PROTO_E_NOT_FOUND,
 			"VM '%s' not found; use `kedge vm undelete` if its disks remain, or else `kedge restore %s`",
 			name, name);
-	if (store_site_role(api->store, name) != SITE_ACTIVE)
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is a standby; roll it back at the site where it is active",
-			       name);
+	if (backup_check_condition(api, vm, "roll it back", e) < 0)
+		return e->code;
 	if (strcmp(vm->spec.uuid, ret->source.key.uuid) != 0)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",

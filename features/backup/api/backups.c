@@ -13,6 +13,7 @@
 #include "features/backup/kinds/backup_target.h"
 #include "store/backup_watch.h"
 #include "base/derive.h"
+#include "store/condition.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -44,6 +45,28 @@ int backup_read_subject(const struct msgpack_object *params, char ret[NAME_BYTES
 	if (!unpack_str(unpack_key(params, "name"), name, sizeof name) || !name_is_valid(subject_bare_name(name)))
 		return backup_read_name(params, "name", ret, NAME_BYTES_MAX, e);
 	(void)name_derive(ret, NAME_BYTES_MAX, "%s", name);
+	return 0;
+}
+
+int backup_check_condition(struct api *api, const struct store_vm *vm, const char *action, struct err *e)
+{
+	const char *name = vm->spec.name;
+
+	switch (store_vm_condition(api->store, vm)) {
+	case VM_IS_EXPORT:
+		return err_set(e, PROTO_E_NOT_FOUND, "VM '%s' not found (kedge vm ls)", name);
+	case VM_IS_DELETING:
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is being deleted; `kedge vm undelete` brings it back",
+			       name);
+	case VM_IS_ISOLATED_STANDBY:
+	case VM_IS_TEST_COPY:
+	case VM_IS_STANDBY:
+		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is a standby; %s at the site where it is active", name,
+			       action);
+	case VM_IS_ISOLATED:
+	case VM_IS_ORDINARY:
+		break;
+	}
 	return 0;
 }
 

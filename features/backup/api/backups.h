@@ -61,6 +61,8 @@ int backup_read_subject(const struct msgpack_object *params, char ret[NAME_BYTES
 
 /* PROTO_E_NOT_FOUND unless the target @name exists. For "", any target will do. */
 int backup_check_target(struct api *api, const char *name, struct err *e);
+/* Refuse a VM whose disks no job may read or replace. @action completes the advice for a standby. */
+int backup_check_condition(struct api *api, const struct store_vm *vm, const char *action, struct err *e);
 
 void backups_find_alerts(struct trouble_list *l);
 void backups_find_unthawed(struct trouble_list *l, const struct peer_node_info *info);

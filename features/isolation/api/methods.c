@@ -4,6 +4,7 @@
 
 #include "agent/api/effects.h"
 #include "store/owners.h"
+#include "store/condition.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -23,6 +24,22 @@ static const struct store_vm *find_vm(struct api *api, const struct msgpack_obje
 static bool is_admin(struct api *api)
 {
 	return authorize(api->caller, VERB_ADMINISTER, "node", NULL);
+}
+
+static bool can_have_snapshot(struct api *api, const struct store_vm *vm)
+{
+	switch (store_vm_condition(api->store, vm)) {
+	case VM_IS_ORDINARY:
+	case VM_IS_ISOLATED:
+		return true;
+	case VM_IS_EXPORT:
+	case VM_IS_DELETING:
+	case VM_IS_ISOLATED_STANDBY:
+	case VM_IS_TEST_COPY:
+	case VM_IS_STANDBY:
+		break;
+	}
+	return false;
 }
 
 static bool lacks_snapshot(struct api *api, const struct isolation *i)
@@ -55,8 +72,7 @@ static int isolate(struct api *api, const struct msgpack_object *params, struct 
 	i = isolation_load(api, vm->spec.name);
 	(void)unpack_bool(unpack_key(params, "no_snapshot"), &no_snapshot);
 	(void)node_disks(api->node, vm, &n_disks);
-	if (n_disks > 0 && !no_snapshot && store_site_role(api->store, vm->spec.name) == SITE_ACTIVE &&
-	    lacks_snapshot(api, &i))
+	if (n_disks > 0 && !no_snapshot && can_have_snapshot(api, vm) && lacks_snapshot(api, &i))
 		plan_snapshot(&i);
 	put.key = resource_key(ISOLATION_KIND, vm->spec.name);
 	if (i.since && (i.needs_admin || !is_admin(api))) {

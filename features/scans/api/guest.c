@@ -5,6 +5,7 @@
 #include "base/codec.h"
 #include "store/protect.h"
 #include "store/site.h"
+#include "store/condition.h"
 
 #include <jansson.h>
 #include <stdlib.h>
@@ -35,12 +36,21 @@ const char *guest_obstacle(struct store *store, const struct store_vm *vm)
 	bool is_container;
 	struct unpack u;
 
-	if (store_is_isolated(store, vm->spec.name))
+	switch (store_vm_condition(store, vm)) {
+	case VM_IS_ISOLATED:
+	case VM_IS_ISOLATED_STANDBY:
 		return "isolated";
-	if (!vm->spec.run || vm->deleting)
+	case VM_IS_EXPORT:
+	case VM_IS_DELETING:
 		return "stopped";
-	if (store_site_role(store, vm->spec.name) == SITE_TESTING)
-		return "a test copy";
+	case VM_IS_TEST_COPY:
+		return vm->spec.run ? "a test copy" : "stopped";
+	case VM_IS_STANDBY:
+	case VM_IS_ORDINARY:
+		break;
+	}
+	if (!vm->spec.run)
+		return "stopped";
 	(void)store_spec(store, "vm", vm->spec.name, &stored);
 	is_container = unpack_key(kind_open(&u, &stored), "container") != NULL;
 	unpack_free(&u);

@@ -6,6 +6,7 @@
 #include "agent/api/scope.h"
 #include "features/templates/api/capture.h"
 #include "store/protect.h"
+#include "store/condition.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -20,6 +21,30 @@ struct request_spec {
 	bool needs_uefi;
 };
 
+static int check_condition(struct api *api, const struct store_vm *vm, struct err *e)
+{
+	const char *name = vm->spec.name;
+
+	switch (store_vm_condition(api->store, vm)) {
+	case VM_IS_EXPORT:
+	case VM_IS_DELETING:
+		return err_set_in(e, PROTO_E_NOT_FOUND, "vm", "VM '%s' not found (kedge vm ls)", name);
+	case VM_IS_ISOLATED:
+	case VM_IS_ISOLATED_STANDBY:
+		return err_set_in(e, PROTO_E_CONFLICT, "vm",
+				  "VM '%s' is isolated, but its copies would not be; run `kedge vm reconnect %s` first",
+				  name, name);
+	case VM_IS_TEST_COPY:
+	case VM_IS_STANDBY:
+	case VM_IS_ORDINARY:
+		break;
+	}
+	if (vm->owner || vm->spec.run)
+		return err_set_in(e, PROTO_E_CONFLICT, "vm",
+				  "VM '%s' is not stopped; run `kedge vm stop %s --wait` first", name, name);
+	return 0;
+}
+
 static int read_vm(struct api *api, const struct msgpack_object *params, struct request_spec *ret, struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "";
@@ -32,14 +57,7 @@ static int read_vm(struct api *api, const struct msgpack_object *params, struct 
 	if (!store_vm(api->store, name, &ret->vm) || !store_project_of(api->store, "vm", name, ret->project))
 		return err_set_in(e, PROTO_E_NOT_FOUND, "vm", "VM '%s' not found (kedge vm ls)", name);
 	rc = scope_check_in(api->caller, VERB_WRITE, "image", ret->project, e);
-	if (rc == 0 && store_is_isolated(api->store, name))
-		return err_set_in(e, PROTO_E_CONFLICT, "vm",
-				  "VM '%s' is isolated, but its copies would not be; run `kedge vm reconnect %s` first",
-				  name, name);
-	if (rc == 0 && (ret->vm.owner || ret->vm.spec.run))
-		return err_set_in(e, PROTO_E_CONFLICT, "vm",
-				  "VM '%s' is not stopped; run `kedge vm stop %s --wait` first", name, name);
-	return rc;
+	return rc < 0 ? rc : check_condition(api, &ret->vm, e);
 }
 
 static int read_disk(struct api *api, const struct msgpack_object *params, struct request_spec *ret, struct err *e)
