@@ -46,7 +46,7 @@ struct backups {
 	struct task *tasks;
 	struct job_gate *gate; /* for the calls of all tasks */
 	_Atomic bool is_closing;
-	usec_t next_step, next_lead, next_sweep, next_probes;
+	usec_t next_step, next_lead, next_tidy, next_sweep, next_probes;
 	size_t swept_rows; /* the number of repositories at the last step */
 	bool is_proposing;
 	struct sites *sites; /* NULL until there is a recovery plan */
@@ -369,7 +369,7 @@ int rebuild_run(struct task *t);
 void sites_step(struct backups *b);
 bool sites_manage(const struct task *t);
 /* [loop] Append commands that forget what no plan needs any more. */
-void sites_tidy(const struct backups *b, struct buf *ret);
+void sites_tidy(struct backups *b, struct buf *ret);
 /* [loop] Whether a test is taking a built-in snapshot of the standby @vm, or may have to return to one. */
 bool sites_need_snapshot(struct store *store, const char *vm);
 void sites_free(struct backups *b);

@@ -188,22 +188,6 @@ static int end_cb(struct task *t KEDGE_UNUSED, void *arg)
 	return 0;
 }
 
-static bool is_obsolete(const struct backups_config *config, const struct site_note *note)
-{
-	if (strcmp(note->topic, NOTE_POINT) == 0)
-		return !names_find_vm(config->node, note->subject);
-	return note->plan[0] && !(note->flags & (NOTE_COPY | NOTE_LENT | NOTE_DORMANT)) &&
-	       !store_spec(config->store, SITE_PLAN_KIND, note->plan, NULL);
-}
-
-static int tidy_cb(struct task *t, void *arg KEDGE_UNUSED)
-{
-	for (struct site_note note = {0}; store_site_note_next(t->backups->config.store, "", &note);)
-		if (is_obsolete(&t->backups->config, &note))
-			site_note_delete(&note, &t->effect);
-	return 0;
-}
-
 static void run(struct task *t)
 {
 	struct carrier *c = CONTAINER_OF(t, struct carrier, task);
@@ -211,9 +195,7 @@ static void run(struct task *t)
 	while (!t->control.cancel) {
 		usec_t next;
 
-		if (task_call(t, begin_cb, c) == CALL_YES &&
-		    (follow(c) < 0 || (!c->serves_job && names_follow(t) < 0) ||
-		     site_commit_found(t, tidy_cb, NULL) < 0))
+		if (task_call(t, begin_cb, c) == CALL_YES && (follow(c) < 0 || (!c->serves_job && names_follow(t) < 0)))
 			c->point[0] = '\0';
 		if (task_call(t, end_cb, c) < 0)
 			return;

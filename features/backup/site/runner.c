@@ -3,12 +3,15 @@
 #include "features/backup/site/deltas.h"
 #include "features/backup/site/health.h"
 #include "features/backup/site/internal.h"
+#include "features/backup/site/objects.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define PASSES_MAX   4 /* twice as many if a job waits, so that a long copy does not delay a failover */
 #define PASS_GAP     (100 * USEC_PER_MS)
+#define TIDY_EVERY   (10 * USEC_PER_SEC)
+#define TIDY_MAX     64 /* notes in one entry */
 #define WATCH_RARELY (600 * USEC_PER_SEC)
 
 struct sites {
@@ -173,13 +176,38 @@ bool sites_must_share_link(const struct task *t)
 	return false;
 }
 
-void sites_tidy(const struct backups *b, struct buf *ret)
+static bool is_obsolete(const struct backups_config *config, const struct site_note *note)
+{
+	if (strcmp(note->topic, NOTE_POINT) == 0)
+		return !names_find_vm(config->node, note->subject);
+	return note->plan[0] && !(note->flags & (NOTE_COPY | NOTE_LENT | NOTE_DORMANT)) &&
+	       !store_spec(config->store, SITE_PLAN_KIND, note->plan, NULL);
+}
+
+/* Without b->sites, because the last plan may have been deleted under another leader. */
+static void tidy_notes(struct backups *b, struct buf *ret)
+{
+	size_t n = 0;
+
+	if (clock_boottime() < b->next_tidy || store_level(b->config.store) < FEATURE_SITE_NOTES)
+		return;
+	for (struct site_note note = {0}; n < TIDY_MAX && store_site_note_next(b->config.store, "", &note);)
+		if (is_obsolete(&b->config, &note)) {
+			site_note_delete(&note, ret);
+			n++;
+		}
+	b->next_tidy = n < TIDY_MAX ? clock_boottime() + TIDY_EVERY : 0;
+}
+
+void sites_tidy(struct backups *b, struct buf *ret)
 {
 	struct command_site_drop drop = {0};
 
 	while (b->sites && store_site_orphan(b->config.store, drop.vm, drop.vm))
 		if (!site_plan_of(&b->sites->plans, drop.vm))
 			message_encode(&command_site_drop_type, &drop, ret);
+	if (ret->len == 0)
+		tidy_notes(b, ret);
 }
 
 void sites_free(struct backups *b)
