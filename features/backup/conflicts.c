@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define CATCH_UP USEC_PER_SEC /* for this node to apply what the leader has seen */
+
 struct inquiry {
 	const struct msgpack_object *vm;
 	struct definition_changes *changes;
@@ -128,7 +130,8 @@ static int addresses_cb(struct task *t, void *arg)
 		char address[NAME_BYTES_MAX], network[NAME_BYTES_MAX], user[NAME_BYTES_MAX];
 		bool is_outside;
 
-		if (!unpack_str(unpack_key(unpack_at(nics, i), "address"), address, sizeof address) ||
+		if (q->changes->taken_addresses & bit ||
+		    !unpack_str(unpack_key(unpack_at(nics, i), "address"), address, sizeof address) ||
 		    !unpack_str(unpack_key(unpack_at(nics, i), "network"), network, sizeof network) ||
 		    !conflicts_is_managed(store, network, address, &is_outside))
 			continue;
@@ -166,4 +169,16 @@ int conflicts_find(struct task *t, struct opened_point *point, struct definition
 		return changes->is_drill ? 0 : task_call(t, labels_cb, &q);
 	find_privileges(t, &q);
 	return changes->network[0] ? 0 : task_call(t, addresses_cb, &q);
+}
+
+bool conflicts_find_more(struct task *t, const struct opened_point *point, struct definition_changes *changes)
+{
+	struct inquiry q = {unpack_key(point->definition.root, "vm"), changes};
+	uint32_t before = changes->taken_addresses;
+
+	if (!strstr(t->error.keys.field, ".address") || task_sleep(t, CATCH_UP) < 0 ||
+	    task_call(t, addresses_cb, &q) < 0 || changes->taken_addresses == before)
+		return false;
+	t->error = (struct err){0};
+	return true;
 }

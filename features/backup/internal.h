@@ -283,6 +283,8 @@ int hardware_find(struct task *t, struct opened_point *point, struct definition_
 
 /* Add to @changes what the VM of @point must give up in this cluster, and say so in the task's warning. */
 int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;
+/* After a refused definition. True: another VM has taken an address since then, and the task's error is cleared. */
+bool conflicts_find_more(struct task *t, const struct opened_point *point, struct definition_changes *changes);
 
 /* ---- encrypted.c ---- */
 

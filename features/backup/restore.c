@@ -162,7 +162,9 @@ static int create_vm(struct task *t, struct definition_changes *changes, bool ca
 	if (rc == 0)
 		rc = point_import_files(t, &point, "", "", &files);
 	if (rc == 0)
-		rc = restore_define(t, &point, changes, &files);
+		do
+			rc = restore_define(t, &point, changes, &files);
+		while (rc < 0 && conflicts_find_more(t, &point, changes));
 	point_close(&point);
 	buf_free(&files);
 	return rc;
