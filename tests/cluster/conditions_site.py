@@ -46,16 +46,15 @@ PERMANENT = re.compile(r"(raft|log|audit|metrics)/|state\.db|"
 # Tables that keep a bounded history.
 HISTORY = {"events", "jobs", "sessions", "answers", "tokens", "certificates", "windows", "guests", "interruptions",
            "interruption_counts", "downtime", "guest_labels", "replacements"}
-# Resources that describe the last operation of their kind. The notes of the last recovery plan should go with it, but
-# only the next plan removes them.
-LAST_OPERATION = ("encryption-rewrap", "power", "site-note")
+# Resources that describe the last operation of their kind.
+LAST_OPERATION = ("encryption-rewrap", "power")
 # On the target, these belong to the cluster itself.
 SITE_FILES = re.compile(r"/configuration\.|/\.heartbeats/")
 
 
 class Cluster(witnessed.Witnessed, stand_ins.Cluster):
-    def __init__(self, name, filesystem):
-        self.filesystem = filesystem
+    def __init__(self, name, filesystem, libraries):
+        self.filesystem, self.libraries = filesystem, libraries
         super().__init__(name, guests=True)
 
     def form(self):
@@ -65,7 +64,8 @@ class Cluster(witnessed.Witnessed, stand_ins.Cluster):
 
     def start(self, i):
         """With enough CPUs for all guests on one node."""
-        with mock.patch.dict(os.environ, LD_PRELOAD=" ".join(glob.glob(harness.BUILD + "/bench_machine.so"))):
+        libraries = [*glob.glob(harness.BUILD + "/bench_machine.so"), *self.libraries]
+        with mock.patch.dict(os.environ, LD_PRELOAD=" ".join(libraries)):
             super().start(i)
 
     def add_disks(self, i):
@@ -115,8 +115,9 @@ class Tang(key_servers.Tang):
 
 
 class Site(contextlib.ExitStack):
-    def open(self, name, filesystem=None):
-        c = self.c = self.enter_context(Cluster(name, filesystem))
+    def open(self, name, filesystem=None, libraries=()):
+        """The nodes preload the @libraries."""
+        c = self.c = self.enter_context(Cluster(name, filesystem, libraries))
         self.numbers = iter(range(1, 1000))
         c.apply(1, self.enter_context(Tang(c)).provider("tang"))
         encrypted.start_enabling(c, "tang")
@@ -232,13 +233,18 @@ class Site(contextlib.ExitStack):
             yield from for_each(run, commands)
         yield from self.busy()
 
-    def inventory(self):
+    def files(self):
         found = collections.Counter()
         for node in map(self.c.node, HOSTS):
             for path in pathlib.Path(node.dir).rglob("*"):
                 name = str(path.relative_to(node.dir))
                 if not PERMANENT.match(name) and (path.is_symlink() or not path.is_dir() or re.search(r"\d", name)):
                     found[f"{node.name}: file {name}"] += 1
+        return found
+
+    def inventory(self):
+        found = self.files()
+        for node in map(self.c.node, HOSTS):
             found.update(f"{node.name}: interface {name}" for name in interfaces(node))
             found.update(f"{node.name}: process {p.program}" for p in processes.below(node.dir))
         with open_state(self.c.node(1)) as db:
@@ -259,7 +265,7 @@ class Site(contextlib.ExitStack):
 
     def check_empty(self):
         self.await_none(self.delete_remaining, "everything is deleted")
-        self.c.command(1, "backup-target", "rm", TARGET, "--yes")
+        self.c.command(1, "backup-target", "rm", TARGET, "--yes", check=False)
         self.await_none(self.leftovers, "nothing is left", 15)
         assert not self.c.grave_faults(), self.c.grave_faults()
 

@@ -27,3 +27,6 @@ kedge_test(unit_large_entry SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_large_entry.c
 add_library(state_bugs MODULE ${CMAKE_SOURCE_DIR}/tests/cluster/state_bugs.c)
 target_link_libraries(state_bugs PRIVATE kedge_flags PkgConfig::SQLITE)
 set_target_properties(state_bugs PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_library(crash_at MODULE ${CMAKE_SOURCE_DIR}/tests/cluster/crash_at.c)
+target_link_libraries(crash_at PRIVATE kedge_flags)
+set_target_properties(crash_at PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})

@@ -1,0 +1,234 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A node dies before each step that an operation makes on disk. The operation must still complete, and leave nothing.
+
+A first run lists the steps (crash_at.c). Their order varies, so a crash point is a step's text without IDs and numbers,
+and how often that text has occurred. Each point then gets a run of its own, on a new VM. tests/README.md has the rules.
+"""
+import collections
+import ctypes
+import fnmatch
+import mmap
+import os
+import re
+import shlex
+import tempfile
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+import harness
+import stand_ins
+from conditions import Stopped
+from conditions_cell import Cell
+from conditions_operations import SNAPSHOT, Row, snapshots
+from conditions_site import DEADLINE_S, POOL, TARGET, Site
+
+TEXT = ctypes.c_char * 512
+STEPS_MAX = 4096
+# The simulators and unit_store_kill crash the log and the state. The others belong to no operation.
+PATHS = "n[12]/!(raft|raft/*|state.db*|log/*|audit|audit/*|metrics|metrics/*|run|run/*|pki/*)"
+SHARED_FILES = re.compile(r"file (images/[0-9a-f]{64}$|libvirt/net\d+\.)")  # of the site's image and network
+REPEATS_MAX = 2  # crash points for one text
+ATTEMPTS = 2  # to reach a point
+
+
+class Page(ctypes.Structure):
+    """struct page of crash_at.c."""
+    _fields_ = (("countdown", ctypes.c_int32), ("n_steps", ctypes.c_uint32), ("halted", ctypes.c_uint32),
+                ("paths", TEXT), ("pattern", TEXT), ("steps", TEXT * STEPS_MAX))
+
+    def begin(self, pattern="", occurrence=0):
+        self.countdown = 0
+        self.n_steps = self.halted = 0
+        self.pattern = pattern.encode()
+        self.countdown = occurrence
+
+    def step(self, number):
+        return self.steps[number - 1].value.decode()
+
+
+def pattern_of(step, root):
+    """It matches the same step on either node, for any object."""
+    program, call, path = step.split(" ", 2)
+    parts = re.split(r"([0-9a-f]{8,}|\d+)", os.path.relpath(path, root))
+    return f"{program} {call} */" + "".join("+([0-9a-f])" if i % 2 else part for i, part in enumerate(parts))
+
+
+def name_of(pattern, occurrence):
+    return f"{pattern.replace('+([0-9a-f])', '#').replace('*/n#', 'DIR')} ({occurrence})"
+
+
+class Case(unittest.TestCase):
+    """A subclass is an operation: the @line that is interrupted, the commands @before it, and check()."""
+    line, before = "", ()
+    filesystem = None
+
+    def define(self, v):
+        self.site.c.apply(1, stand_ins.text_of(v.document()), True, "--wait")
+
+    def check(self, v):
+        raise NotImplementedError
+
+    def open(self):
+        shared = self.enterContext(tempfile.NamedTemporaryFile(dir="/dev/shm"))
+        shared.truncate(ctypes.sizeof(Page))
+        os.chmod(shared.name, 0o666)  # helpers run as other users
+        self.page = Page.from_buffer(mmap.mmap(shared.fileno(), 0))
+        self.enterContext(mock.patch.dict(os.environ, KEDGE_TEST_CRASH=shared.name))
+        self.site = self.enterContext(Site())
+        self.site.open(type(self).__name__, self.filesystem, [harness.BUILD + "/crash_at.so"])
+        for kind, name in ("backup-policy", "all"), ("backup-target", TARGET):  # their steps are no operation's
+            self.site.c.command(1, kind, "rm", name, "--yes")
+        self.page.paths = f"{self.site.c.root}/{PATHS}".encode()
+        self.background = self.enterContext(ThreadPoolExecutor(1))
+
+    def prepare(self):
+        v = Cell(self.site, Row(type(self).__name__, None, []), Stopped(self.site))
+        self.define(v)
+        self.site.settle()
+        for line in self.before:
+            v.kedge(line)
+        return v
+
+    def operate(self, v):
+        """The CLI repeats its request if its own node dies."""
+        done = v.command(shlex.split(v.fill(self.line)), "")
+        assert done.returncode == 0, f"kedge {v.fill(self.line)}: {done.stderr}"
+        self.site.settle()
+        self.check(v)
+
+    def crash(self):
+        c = self.site.c
+        (node,) = [node for node in c.nodes if f" {node.dir}/" in self.page.step(self.page.halted)]
+        c.kill_node(node.number)
+        c.start(node.number)
+
+    def remove(self, v):
+        for name in v.vm, v.new:
+            if v.show(name):
+                v.kedge(f"vm erase {name} --after 0 --snapshots")
+        self.site.await_none(self.leftovers, "nothing is left", 30)
+
+    def leftovers(self):
+        yield from (f"volume {volume['name']}" for volume in self.site.rows("volume"))
+        yield from (what for what in self.site.files() - self.site.when_new if not SHARED_FILES.search(what))
+        yield from (f"alert {alert['code']}: {alert['text']}" for alert in self.site.c.status(1)["alerts"])
+
+    def run_once(self, pattern="", occurrence=0):
+        """Returns the steps, and whether the node has crashed."""
+        v = self.prepare()
+        self.page.begin(pattern, occurrence)
+        operation = self.background.submit(self.operate, v)
+        self.site.c.wait_for(lambda: self.page.halted or operation.done(), 4 * DEADLINE_S, "it ends", poll=0.005)
+        self.page.countdown = 0
+        if has_crashed := bool(self.page.halted):
+            self.crash()
+        operation.result()
+        assert self.page.n_steps <= STEPS_MAX
+        steps = [self.page.step(i + 1) for i in range(self.page.n_steps)]
+        self.remove(v)
+        return steps, has_crashed
+
+    def points(self):
+        counts = collections.Counter(pattern_of(step, self.site.c.root) for step in self.run_once()[0])
+        return [(pattern, i + 1) for pattern, n in counts.items() for i in range(min(n, REPEATS_MAX))]
+
+    def crash_everywhere(self, wanted="*"):
+        self.open()
+        wanted = os.environ.get("KEDGE_TEST_STEP", wanted)
+        points = [point for point in self.points() if fnmatch.fnmatch(name_of(*point), wanted)]
+        print(*(f"    will try {name_of(*point)}" for point in points), sep="\n", flush=True)
+        reached = 0
+        for point in points:
+            began = time.monotonic()
+            print(f"    {name_of(*point)}: ", end="", flush=True)
+            has_crashed = any(self.run_once(*point)[1] for _ in range(ATTEMPTS))
+            print(f"{'recovered' if has_crashed else 'not reached'} ({time.monotonic() - began:.1f} s)", flush=True)
+            reached += has_crashed
+        self.assertGreater(reached, len(points) * 3 // 4, "too few crash points were reached")
+        self.site.check_empty()
+
+
+class Create(Case):
+    slow = True
+    line = "apply -f {root}/{vm}.yaml --wait"
+
+    def define(self, v):
+        with open(v.fill("{root}/{vm}.yaml"), "w", encoding="utf-8") as f:
+            f.write(stand_ins.text_of(v.document()))
+
+    def check(self, v):
+        v.expect_volume("{vm}.root", vm=v.vm, replicas_wanted=2)
+        v.expect_content("{vm}.root")
+
+    def test_every_step(self):
+        self.crash_everywhere()
+
+
+class Erase(Case):
+    slow = True
+    line, before = "vm erase {vm} --after 0 --snapshots", (SNAPSHOT,)
+
+    def check(self, v):
+        self.site.await_none(self.leftovers, "it is erased")
+
+    def test_every_step(self):
+        self.crash_everywhere()
+
+
+class Snapshot(Case):
+    slow = True
+    line = "snapshot create {vm} now"
+
+    def check(self, v):
+        self.assertEqual(snapshots(v), ["now"])
+        v.kedge("backup verify {vm} --target builtin")
+
+    def test_every_step(self):
+        self.crash_everywhere()
+
+
+class Restore(Case):
+    slow = True
+    line, before = "vm clone {vm}@before {new}", (SNAPSHOT,)
+
+    def check(self, v):
+        v.expect_copy()
+
+    def test_every_step(self):
+        self.crash_everywhere()
+
+
+class MoveToPool(Case):
+    slow = True
+    line = "volume set {vm}.root pool={pool}"
+
+    def check(self, v):
+        v.expect_volume("{vm}.root", pool=POOL)
+        v.expect_content("{vm}.root")
+
+    def test_every_step(self):
+        self.crash_everywhere()
+
+
+class MoveToNode(Case):
+    """With a single replica, nothing else could hide a loss."""
+    slow = True
+    line = "volume set {vm}.root nodes=n2"
+
+    def define(self, v):
+        v.fields["disks"][0].update(replicas=1, nodes=["n1"])
+        super().define(v)
+
+    def check(self, v):
+        v.expect("only n2 has it", lambda: [r["node"] for r in v.volume("{vm}.root")["replicas"]] == ["n2"])
+        v.expect_content("{vm}.root")
+
+    def test_every_step(self):
+        self.crash_everywhere()
+
+
+if __name__ == "__main__":
+    harness.main()
