@@ -34,6 +34,7 @@ const struct store_bound store_bounds[] = {
 	{"addresses", VMS_MAX, sizeof(struct command_vm_answers) + 32},
 	{"guest_sizes", VMS_MAX, 96},
 	{"failures", VMS_MAX, 288},
+	{"failure_codes", VMS_MAX, 96},
 	{"failing_nodes", NODES_MAX, 320},
 	{"unreliable_nodes", (uint64_t)NODES_MAX *UNRELIABLE_CAUSES, 256},
 	{"outages", NODES_MAX, 288},

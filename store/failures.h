@@ -9,12 +9,22 @@ enum { COMMAND_VM_FAILED = 153, COMMAND_VM_RUNS };
 
 #define FAILURE_CAUSE_BYTES (NAME_BYTES_MAX + REASON_BYTES_MAX + 8)
 
+/* Stored. Why a guest has ended. */
+enum failure_code {
+	FAILURE_UNCODED, /* below FEATURE_FAILURE_CODES */
+	FAILURE_OTHER,   /* it may be the node's fault */
+	FAILURE_POWERED_OFF,
+	FAILURE_UNHEALTHY,
+	FAILURE_PROGRAM, /* of a container */
+};
+
 /* The VM has failed on its owner. Precedes the MOVE in its entry. */
 struct command_vm_failed {
 	char vm[NAME_BYTES_MAX];
 	bool is_repeated;
 	usec_t ran_for;
 	char reason[REASON_BYTES_MAX];
+	uint32_t code; /* enum failure_code */
 };
 
 /* This generation has outlasted those that failed. */
@@ -25,6 +35,9 @@ struct command_vm_runs {
 };
 
 extern const struct message_type command_vm_failed_type, command_vm_runs_type;
+
+/* [any] Without a code, earlier releases can read it. */
+void command_vm_failed_encode(const struct command_vm_failed *c, struct buf *ret);
 
 /* [loop] The VM that failed on @node, and the reason. False: the node is not failing. */
 bool store_failure_cause(struct store *s, uint32_t node, char ret[FAILURE_CAUSE_BYTES]);

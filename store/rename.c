@@ -117,6 +117,7 @@ static const char *const vm_updates[] = {
 	"UPDATE volumes SET vm=?2, version=version+1 WHERE vm=?1",
 	"UPDATE addresses SET vm=?2 WHERE vm=?1",
 	"UPDATE vm_files SET vm=?2 WHERE vm=?1",
+	"UPDATE failure_codes SET vm=?2 WHERE vm=?1",
 	"UPDATE failures SET vm=?2 WHERE vm=?1",
 	"UPDATE guest_sizes SET vm=?2 WHERE vm=?1",
 	"UPDATE migrations SET vm=?2 WHERE vm=?1",

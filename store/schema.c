@@ -146,6 +146,8 @@ const char store_schema[] =
 	" until INTEGER, detail TEXT, PRIMARY KEY(node, cause)) WITHOUT ROWID;"
 	"CREATE TABLE IF NOT EXISTS outages(node INTEGER PRIMARY KEY, since INTEGER, renewed INTEGER, until INTEGER,"
 	" count INTEGER, longest INTEGER, id INTEGER, began INTEGER, ended INTEGER, ports TEXT);"
+	"CREATE TABLE IF NOT EXISTS failure_codes(vm TEXT PRIMARY KEY, code INTEGER NOT NULL) WITHOUT ROWID;" /* level
+														 21 */
 	/* store/interruptions.h (level 20). Only a deleted VM has a name and a project here. */
 	"CREATE TABLE IF NOT EXISTS guests(uuid TEXT PRIMARY KEY, last_name TEXT, last_project TEXT, since INTEGER,"
 	" deleted INTEGER, booted INTEGER, boot_cause INTEGER, last_cause INTEGER, short_boots INTEGER, open INTEGER,"
@@ -307,6 +309,7 @@ const char *const store_hashed_20[] = {
 
 const char *const store_hashed_21[] = {
 	"SELECT uuid, number, id, entry, points FROM former_copies ORDER BY 1, 2",
+	"SELECT vm, code FROM failure_codes ORDER BY 1",
 	"SELECT node, cause, since, until FROM unreliable_nodes ORDER BY 1, 2",
 	"SELECT node, until, count, longest, id FROM outages ORDER BY 1",
 	NULL,

@@ -186,6 +186,7 @@ static const struct table {
 	{"encrypted_volumes", 0, on_volume_part},
 	{"events", 0, NULL},
 	{"failing_nodes", 0, on_node},
+	{"failure_codes", 0, NULL},
 	{"failures", 0, on_vm_part},
 	{"findings", 0, on_volume_part},
 	{"growing", 0, on_growth},

@@ -53,6 +53,7 @@ static const struct store_width widths[] = {
 	{"events", "object_kind", 7, NAME_BYTES_MAX},
 	{"failing_nodes", "uuid", 2, UUID_BYTES},
 	{"failing_nodes", "cause", 3, FAILURE_CAUSE_BYTES},
+	{"failure_codes", "vm", 0, NAME_BYTES_MAX},
 	{"failures", "vm", 0, NAME_BYTES_MAX},
 	{"failures", "cause", 4, REASON_BYTES_MAX},
 	{"findings", "volume", 0, VOLUME_NAME_ID},

@@ -75,7 +75,7 @@ static const char *read_last_line(const struct guest *guest, char text[TAIL_BYTE
 	return last;
 }
 
-void guest_container_explain_exit(const struct guest *guest, char reason[REASON_BYTES_MAX])
+bool guest_container_explain_exit(const struct guest *guest, char reason[REASON_BYTES_MAX])
 {
 	static const char *const endings[] = {REASON_PROGRAM "exited with status ",
 					      REASON_PROGRAM "was ended by signal "};
@@ -84,8 +84,10 @@ void guest_container_explain_exit(const struct guest *guest, char reason[REASON_
 
 	if (strncmp(line, NOT_STOPPED, strlen(NOT_STOPPED)) == 0)
 		node_vm_forced_off(guest->all->node, guest->vm);
-	if (strncmp(line, "error: ", strlen("error: ")) == 0)
+	if (strncmp(line, "error: ", strlen("error: ")) == 0) {
 		text_fit(reason, REASON_BYTES_MAX, REASON_PROGRAM "could not be started (kedge vm logs)");
+		return true;
+	}
 	for (size_t i = 0; i < ARRAY_LEN(endings); i++) {
 		unsigned long number;
 		char *rest;
@@ -93,10 +95,13 @@ void guest_container_explain_exit(const struct guest *guest, char reason[REASON_
 		if (strncmp(line, endings[i], strlen(endings[i])) != 0)
 			continue;
 		number = strtoul(line + strlen(endings[i]), &rest, 10);
-		if (number <= NUMBER_MAX)
-			(void)snprintf(reason, REASON_BYTES_MAX, "%s%lu%s", endings[i], number,
-				       strncmp(rest, NO_MEMORY, strlen(NO_MEMORY)) == 0 ? NO_MEMORY ADD_MEMORY : "");
+		if (number > NUMBER_MAX)
+			break;
+		(void)snprintf(reason, REASON_BYTES_MAX, "%s%lu%s", endings[i], number,
+			       strncmp(rest, NO_MEMORY, strlen(NO_MEMORY)) == 0 ? NO_MEMORY ADD_MEMORY : "");
+		return true;
 	}
+	return false;
 }
 
 bool guest_container_is_finished(const struct guest *guest, const char *reason)

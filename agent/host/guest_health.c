@@ -23,12 +23,13 @@ static bool has_lease(const struct guests *g)
 }
 
 /* The generation makes the reason unique: the store records no event for a repeated reason. */
-static void restart(struct guests *g, struct guest *guest, const char *reason)
+static void restart(struct guests *g, struct guest *guest, const char *reason, bool has_crashed)
 {
 	if (guest->health.verdict[0] || !has_lease(g)) /* without a lease, it could not be started again */
 		return;
 	(void)snprintf(guest->health.verdict, sizeof guest->health.verdict, "%.120s (generation %llu)", reason,
 		       (unsigned long long)guest->gen);
+	guest->health.has_crashed = has_crashed;
 	log_warning("vm %s: %s", guest->vm, guest->health.verdict);
 	guests_kill(g, guest->vm, guest->gen);
 }
@@ -98,7 +99,7 @@ static void await_resume(struct guests *g, struct guest *guest, const struct vol
 	if (guest->resume_by == 0 || !has_lease(g) || !guest_can_run(g, guest, volumes))
 		guest->resume_by = now + RESUME_TIMEOUT;
 	else if (now >= guest->resume_by)
-		restart(g, guest, "QEMU did not start its guest, and was killed");
+		restart(g, guest, "QEMU did not start its guest, and was killed", true);
 }
 
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)
@@ -233,7 +234,7 @@ static void examined(struct guests *g, struct guest *guest, const struct hypervi
 	if (h->state.failures > 0 && store_is_being_patched(g->health.store, guest->vm))
 		h->state.failures = 1;
 	else if (is_dead)
-		restart(g, guest, reason);
+		restart(g, guest, reason, has_crashed);
 }
 
 void guest_health_event(struct guests *g, const struct hypervisor_event *ev)
@@ -247,7 +248,7 @@ void guest_health_event(struct guests *g, const struct hypervisor_event *ev)
 	if (ev->kind == HYPERVISOR_EXAMINED && ev->gen == guest->gen) {
 		examined(g, guest, ev);
 	} else if (ev->kind == HYPERVISOR_WATCHDOG) {
-		restart(g, guest, "guest watchdog expired");
+		restart(g, guest, "guest watchdog expired", true);
 	} else if (ev->kind == HYPERVISOR_REBOOTED) {
 		health_rebooted(&guest->health.state);
 		guest->health.next_check = guest->health.next_examine = clock_boottime();

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The guests of this node as processes. */
 #include "agent/host/guests_internal.h"
+#include "agent/node/failures.h"
 
 #include "agent/host/cards.h"
 #include "agent/host/guest_files.h"
@@ -71,6 +72,7 @@ static void guest_release(struct guest *guest, bool keeps_running)
 static void gone_cb(uv_poll_t *poll, int status, int events)
 {
 	struct guest *guest = poll->data;
+	enum failure_code code = guest->observer.has_powered_off ? FAILURE_POWERED_OFF : FAILURE_OTHER;
 	char reason[REASON_BYTES_MAX] = "QEMU exited";
 
 	(void)status;
@@ -87,7 +89,11 @@ static void gone_cb(uv_poll_t *poll, int status, int events)
 	guest_files_forget(guest->all->dir, guest->all->guest_dir, guest->vm);
 	if (guest->observer.has_powered_off)
 		text_fit(reason, sizeof reason, REASON_POWERED_OFF);
-	guest_container_explain_exit(guest, reason);
+	if (guest_container_explain_exit(guest, reason))
+		code = FAILURE_PROGRAM;
+	if (guest->health.verdict[0])
+		code = guest->health.has_crashed ? FAILURE_OTHER : FAILURE_UNHEALTHY;
+	node_vm_classify_end(guest->all->node, guest->vm, guest->gen, code);
 	if (guest_container_is_finished(guest, reason))
 		node_vm_powered_off(guest->all->node, guest->vm);
 	node_vm_ended(guest->all->node, guest->vm, guest->gen,

@@ -20,6 +20,7 @@ struct guest_health {
 	usec_t next_examine, next_check, next_report, stopping_until;
 	char address[LAN_ADDRESS_BYTES_MAX]; /* that passed last */
 	char verdict[REASON_BYTES_MAX];      /* why it was killed, or "" */
+	bool has_crashed;                    /* the verdict is not about a failed check */
 };
 
 /* The CD-ROM drives of a guest. */
@@ -229,8 +230,9 @@ bool guest_disks_are_served(const struct guests *g, const struct guest *guest, c
 
 /* guest_container.c */
 void guest_container_added(struct guest *guest);
-/* Replace @reason if the exited @guest is a container whose program has ended. The new one begins "the program ". */
-void guest_container_explain_exit(const struct guest *guest, char reason[REASON_BYTES_MAX]);
+/* Replace @reason if the exited @guest is a container whose program has ended. The new one begins "the program ".
+ * False: it was not replaced. */
+bool guest_container_explain_exit(const struct guest *guest, char reason[REASON_BYTES_MAX]);
 /* Whether its restart policy leaves it stopped after an exit for that @reason. */
 bool guest_container_is_finished(const struct guest *guest, const char *reason);
 

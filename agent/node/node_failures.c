@@ -1,13 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  * As leader: records where VMs fail and where they then run, which shows whether a node or the VM is at fault (L66 to
  * L68). */
-#include "agent/node/node_internal.h"
+#include "agent/node/failures.h"
 
-#include "store/failures.h"
+#include "agent/node/node_internal.h"
 
 #include <string.h>
 
 #define RUN_MIN (3 * USEC_PER_SEC)
+
+/* If the node has ended it for a reason of its own, that one is reported. */
+void node_vm_classify_end(struct node *n, const char *vm, uint64_t gen, enum failure_code code)
+{
+	struct instance *i = node_instance(n, vm);
+
+	if (i && i->gen == gen && i->state != INSTANCE_ENDED && !i->reason[0])
+		i->failure = code;
+}
 
 static bool is_recorded(struct node *n, const struct store_vm *row)
 {
@@ -50,8 +59,10 @@ void node_add_failure(struct node *n, const struct store_vm *row, struct command
 		c.ran_for = 0;
 	memcpy(c.vm, row->spec.name, sizeof c.vm);
 	memcpy(c.reason, node_leader_vm(n, row)->why, sizeof c.reason);
-	message_encode(&command_vm_failed_type, &c, bodies);
-	head->level = FEATURE_FAILURES;
+	if (store_level(n->config.store) >= FEATURE_FAILURE_CODES)
+		c.code = node_leader_vm(n, row)->failure ? node_leader_vm(n, row)->failure : FAILURE_OTHER;
+	command_vm_failed_encode(&c, bodies);
+	head->level = c.code ? FEATURE_FAILURE_CODES : FEATURE_FAILURES;
 	head->bodies++;
 }
 

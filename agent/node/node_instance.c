@@ -353,6 +353,7 @@ static void tell_stopped(struct node *n, struct instance *i, const struct judged
 	memcpy(m.vm, i->vm, sizeof m.vm);
 	memcpy(m.reason, i->reason, sizeof m.reason);
 	node_describe_end(n, i, &m);
+	m.failure = i->failure;
 	m.elsewhere = i->elsewhere;
 	m.failed = j->row->spec.run && j->row->end_gen < i->gen && !i->asked_to_end;
 	m.stays_off = m.failed && i->stays_off;

@@ -65,6 +65,7 @@ struct instance {
 	usec_t guarded_at, next_ask; /* L20: since when the guard shall watch it */
 	bool asked_to_end;
 	bool stays_off, was_forced, is_outage; /* see struct peer_stopped */
+	uint32_t failure;                      /* likewise */
 	usec_t next_stopped;
 	usec_t starting_at;
 	struct instance_end end;
@@ -122,6 +123,7 @@ struct leader_vm {
 	uint64_t stopped_gen;
 	bool failed, elsewhere, was_forced, is_outage;
 	char why[REASON_BYTES_MAX]; /* it failed, in its node's words */
+	uint32_t failure;           /* enum failure_code */
 	usec_t not_before;
 	uint64_t not_before_gen;
 	node_id_t told_by; /* the state of its instance of @told_gen; 0: nobody */

@@ -124,6 +124,7 @@ static void receive_stopped(struct node *n, node_id_t from, const struct peer_st
 	v->failed = m->failed;
 	v->was_forced = m->was_forced;
 	memcpy(v->why, m->reason, sizeof v->why);
+	v->failure = m->failure;
 	v->elsewhere = m->elsewhere;
 	v->is_outage = m->is_outage;
 	v->end = node_read_end(n, from, m);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Guests: processes that start slowly, stop on signals with a delay, and end by themselves. They outlive the agent. */
+#include "agent/node/failures.h"
 #include "tests/sim/world.h"
 
 #include <errno.h>
@@ -218,6 +219,8 @@ static void ended_event(struct world *w, struct event *e)
 {
 	struct starting *s = e->p;
 
+	if (sim_has_bad_workload(w))
+		node_vm_classify_end(w->hosts[e->node].node, s->vm, s->gen, FAILURE_UNHEALTHY);
 	node_vm_ended(w->hosts[e->node].node, s->vm, s->gen,
 		      sim_has_bad_workload(w) ? REASON_UNHEALTHY "connection refused" : "its process ended");
 }

@@ -20,7 +20,7 @@ static struct store_vm row(void)
 	return vm;
 }
 
-static void create(void)
+static void create(uint32_t level)
 {
 	const struct command_vm_put vm = {.name = "a",
 					  .vcpus = 1,
@@ -31,7 +31,7 @@ static void create(void)
 
 	f = (struct fixture){0};
 	assert_int_equal(store_open(":memory:", &f.s, NULL), 0);
-	for (struct command_level l = {2}; l.level <= FEATURE_FAILURES; l.level++)
+	for (struct command_level l = {2}; l.level <= level; l.level++)
 		assert_int_equal(apply(&f, &command_level_type, &l), 0);
 	for (struct command_node_add a = {.node = 1}; a.node <= 2; a.node++) {
 		(void)snprintf(a.name, sizeof a.name, "n%u", a.node);
@@ -49,13 +49,13 @@ static void move_to(uint32_t node)
 }
 
 /* The VM fails repeatedly on node 1, and then runs on node 2. */
-static bool blames_the_node(const char *reason)
+static bool blames_at(uint32_t level, enum failure_code code, const char *reason)
 {
-	struct command_vm_failed failed = {.vm = "a", .is_repeated = true};
+	struct command_vm_failed failed = {.vm = "a", .is_repeated = true, .code = code};
 	char cause[FAILURE_CAUSE_BYTES];
 	bool is_blamed;
 
-	create();
+	create(level);
 	move_to(1);
 	(void)snprintf(failed.reason, sizeof failed.reason, "%s", reason);
 	assert_int_equal(apply(&f, &command_vm_failed_type, &failed), 0);
@@ -65,6 +65,15 @@ static bool blames_the_node(const char *reason)
 	is_blamed = store_failure_cause(f.s, 1, cause);
 	assert_int_equal(row().failures.repeatedly, is_blamed); /* otherwise the leader would repeat the command */
 	f.s = store_close(f.s);
+	return is_blamed;
+}
+
+/* An entry without a code can also follow the new level. */
+static bool blames_the_node(const char *reason)
+{
+	bool is_blamed = blames_at(FEATURE_FAILURES, FAILURE_UNCODED, reason);
+
+	assert_int_equal(blames_at(FEATURE_FAILURE_CODES, FAILURE_UNCODED, reason), is_blamed);
 	return is_blamed;
 }
 
@@ -82,11 +91,32 @@ static void failures_of_the_workload_do_not(void **state KEDGE_UNUSED)
 	assert_false(blames_the_node("health check failed: connection refused (generation 2)"));
 }
 
+static void a_code_decides_instead_of_the_text(void **state KEDGE_UNUSED)
+{
+	assert_true(blames_at(FEATURE_FAILURE_CODES, FAILURE_OTHER, "cannot find the program qemu-system-x86_64"));
+	for (enum failure_code code = FAILURE_POWERED_OFF; code <= FAILURE_PROGRAM; code++)
+		assert_false(blames_at(FEATURE_FAILURE_CODES, code, "any other words"));
+}
+
+static void the_previous_release_reads_a_failure_without_a_code(void **state KEDGE_UNUSED)
+{
+	struct message_type previous = command_vm_failed_type;
+	struct command_vm_failed c = {.vm = "a"};
+	struct buf encoded = {0};
+
+	previous.n_fields = 4;
+	command_vm_failed_encode(&c, &encoded);
+	assert_int_equal(message_decode_whole(&previous, encoded.data, encoded.len, &c, NULL), 0);
+	buf_free(&encoded);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(crashes_count),
 		cmocka_unit_test(failures_of_the_workload_do_not),
+		cmocka_unit_test(a_code_decides_instead_of_the_text),
+		cmocka_unit_test(the_previous_release_reads_a_failure_without_a_code),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
