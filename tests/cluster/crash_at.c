@@ -140,14 +140,25 @@ int fallocate(int fd, int mode, off_t offset, off_t size)
 	return NEXT(fallocate)(fd, mode, offset, size);
 }
 
+/* The page cache survives, so a sync only marks the end of writes in place. A rename follows the others. */
+static void sync_step(int fd)
+{
+	char path[TEXT_BYTES];
+	struct stat st;
+
+	resolve(fd, "", path);
+	if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && fnmatch("*.new", path, 0) != 0)
+		step("sync", fd, "");
+}
+
 int fsync(int fd)
 {
-	step("sync", fd, "");
+	sync_step(fd);
 	return NEXT(fsync)(fd);
 }
 
 int fdatasync(int fd)
 {
-	step("sync", fd, "");
+	sync_step(fd);
 	return NEXT(fdatasync)(fd);
 }

@@ -28,9 +28,10 @@ from conditions_site import DEADLINE_S, POOL, TARGET, Site
 TEXT = ctypes.c_char * 512
 STEPS_MAX = 4096
 # The simulators and unit_store_kill crash the log and the state. The others belong to no operation.
-PATHS = "n[12]/!(raft|raft/*|state.db*|log/*|audit|audit/*|metrics|metrics/*|run|run/*|pki/*)"
-SHARED_FILES = re.compile(r"file (images/[0-9a-f]{64}$|libvirt/net\d+\.)")  # of the site's image and network
-REPEATS_MAX = 2  # crash points for one text
+PATHS = "n[12]/!(raft|raft/*|log-watermark|state.db*|log/*|audit|audit/*|metrics|metrics/*|run|run/*|pki/*)"
+IMAGE_FILE = re.compile(r"file images/[0-9a-f]{64}$")
+VARYING = r"([0-9a-f]{8}[-0-9a-f]*|(?<=/)[0-9a-f]{2}(?=/|$)|\d+)"  # IDs, the directories of digests, and numbers
+REPEATS_MAX = 4 if harness.LONG else 1  # crash points for one text
 ATTEMPTS = 2  # to reach a point
 
 
@@ -52,12 +53,12 @@ class Page(ctypes.Structure):
 def pattern_of(step, root):
     """It matches the same step on either node, for any object."""
     program, call, path = step.split(" ", 2)
-    parts = re.split(r"([0-9a-f]{8,}|\d+)", os.path.relpath(path, root))
-    return f"{program} {call} */" + "".join("+([0-9a-f])" if i % 2 else part for i, part in enumerate(parts))
+    parts = re.split(VARYING, os.path.relpath(path, root))
+    return f"{program} {call} */" + "".join("+([-0-9a-f])" if i % 2 else part for i, part in enumerate(parts))
 
 
 def name_of(pattern, occurrence):
-    return f"{pattern.replace('+([0-9a-f])', '#').replace('*/n#', 'DIR')} ({occurrence})"
+    return f"{pattern.replace('+([-0-9a-f])', '#').replace('*/n#', 'DIR')} ({occurrence})"
 
 
 class Case(unittest.TestCase):
@@ -81,11 +82,13 @@ class Case(unittest.TestCase):
         self.site.open(type(self).__name__, self.filesystem, [harness.BUILD + "/crash_at.so"])
         for kind, name in ("backup-policy", "all"), ("backup-target", TARGET):  # their steps are no operation's
             self.site.c.command(1, kind, "rm", name, "--yes")
+        self.site.await_none(self.leftovers, "the backups' caches are gone")
         self.page.paths = f"{self.site.c.root}/{PATHS}".encode()
         self.background = self.enterContext(ThreadPoolExecutor(1))
 
     def prepare(self):
         v = Cell(self.site, Row(type(self).__name__, None, []), Stopped(self.site))
+        v.fields["networks"] = []
         self.define(v)
         self.site.settle()
         for line in self.before:
@@ -113,7 +116,7 @@ class Case(unittest.TestCase):
 
     def leftovers(self):
         yield from (f"volume {volume['name']}" for volume in self.site.rows("volume"))
-        yield from (what for what in self.site.files() - self.site.when_new if not SHARED_FILES.search(what))
+        yield from (what for what in self.site.files() - self.site.when_new if not IMAGE_FILE.search(what))
         yield from (f"alert {alert['code']}: {alert['text']}" for alert in self.site.c.status(1)["alerts"])
 
     def run_once(self, pattern="", occurrence=0):
@@ -152,7 +155,7 @@ class Case(unittest.TestCase):
 
 
 class Create(Case):
-    slow = True
+    slow, long_needs = True, ()
     line = "apply -f {root}/{vm}.yaml --wait"
 
     def define(self, v):
@@ -168,7 +171,7 @@ class Create(Case):
 
 
 class Erase(Case):
-    slow = True
+    slow, long_needs = True, ()
     line, before = "vm erase {vm} --after 0 --snapshots", (SNAPSHOT,)
 
     def check(self, v):
@@ -179,7 +182,7 @@ class Erase(Case):
 
 
 class Snapshot(Case):
-    slow = True
+    slow, long_needs = True, ()
     line = "snapshot create {vm} now"
 
     def check(self, v):
@@ -191,7 +194,7 @@ class Snapshot(Case):
 
 
 class Restore(Case):
-    slow = True
+    slow, long_needs = True, ()
     line, before = "vm clone {vm}@before {new}", (SNAPSHOT,)
 
     def check(self, v):
@@ -202,7 +205,7 @@ class Restore(Case):
 
 
 class MoveToPool(Case):
-    slow = True
+    slow, long_needs = True, ()
     line = "volume set {vm}.root pool={pool}"
 
     def check(self, v):
@@ -215,7 +218,7 @@ class MoveToPool(Case):
 
 class MoveToNode(Case):
     """With a single replica, nothing else could hide a loss."""
-    slow = True
+    slow, long_needs = True, ()
     line = "volume set {vm}.root nodes=n2"
 
     def define(self, v):
