@@ -2,7 +2,7 @@
 kedge_library(volume SOURCES core.c core_clear.c core_copy.c core_disk.c core_flush.c core_grow.c core_guest.c core_need.c core_peer.c
   core_repair.c core_replica.c core_scrub.c format.c inspect.c pages.c replica.c replica_create.c replica_grow.c replica_origin.c replica_seal.c replica_write.c stamps.c
   core_doubt.c core_salvage.c replica_sums.c sums.c sums_cache.c sums_file.c
-  backlog.c budget.c core_holes.c core_watch.c fair_queue.c window.c
+  backlog.c budget.c core_holes.c core_watch.c fair_queue.c pace.c window.c
   replica_move.c blocks.c core_shadow.c shadow.c
   LINK kedge_base PkgConfig::XXHASH Threads::Threads)
 kedge_library(volume_nbd SOURCES nbd.c nbd_command.c nbd_conn.c nbd_op.c nbd_option.c nbd_order.c nbd_pool.c nbd_reply.c
@@ -20,7 +20,7 @@ kedge_library(volume_engine SOURCES disk_do.c disk_io.c disk_sync.c engine.c eng
   closer.c engine_leave.c move.c pool.c pool_files.c pool_mount.c pool_notes.c pool_place.c pool_unused.c workers.c
   engine_label.c pool_scan.c
   engine_key.c gate.c mark.c scratch.c sectors.c view.c view_copy.c view_export.c
-  engine_backlog.c engine_io.c engine_stamps.c engine_sums.c link.c scope.c spin.c static.c static_file.c traffic.c wire.c
+  engine_backlog.c engine_io.c engine_pace.c engine_stamps.c engine_sums.c link.c link_congestion.c scope.c spin.c static.c static_file.c traffic.c wire.c
   LINK kedge_volume_cipher kedge_volume_nbd kedge_volume_record kedge_proto PkgConfig::URING PkgConfig::GNUTLS Threads::Threads)
 kedge_program(kedge-vol SOURCES ask.c inspect_pool.c main.c LINK kedge_volume_engine)
 kedge_install_beside(kedge-vol)

@@ -14,6 +14,7 @@
 #define SHARED_FOR   (2 * USEC_PER_SEC)
 #define CACHED_TIME  (10 * USEC_PER_MS) /* a read that takes longer was the disk's work */
 #define REGION_TIME  (60 * USEC_PER_MS) /* at a tenth of a hard disk's speed */
+#define SEEK_BYTES   (256U << 10)       /* the least that a request is worth in sequential transfer */
 #define BUSY_MEMORY  USEC_PER_SEC
 
 static const struct {
@@ -27,12 +28,18 @@ static uint64_t clamp(uint64_t value, uint64_t least, uint64_t most)
 
 /* ---- the disk ---- */
 
-void backlog_disk_worked(struct backlog_disk *disk, uint64_t bytes, usec_t now)
+static void note_busy(struct backlog_disk *disk, uint64_t bytes, usec_t now)
 {
 	if (disk->busy_until + BUSY_MEMORY < now)
 		disk->busy_until = now - BUSY_MEMORY;
 	disk->busy_until += (bytes + REGION_BYTES - 1) / REGION_BYTES * REGION_TIME;
 	disk->busy_until = clamp(disk->busy_until, 0, now + BUSY_MEMORY);
+}
+
+void backlog_disk_worked(struct backlog_disk *disk, uint64_t bytes, usec_t now)
+{
+	note_busy(disk, bytes, now);
+	pace_disk_worked(&disk->pace, bytes > SEEK_BYTES ? bytes : SEEK_BYTES);
 }
 
 unsigned backlog_load(const struct backlog *b, const struct backlog_disk *disk, usec_t now)
@@ -163,7 +170,10 @@ void backlog_move(struct backlog *b, struct backlog_disk *disk, usec_t now)
 	CHECK(b->state != BACKLOG_WRITING);
 	if (b->state == BACKLOG_QUEUED)
 		end_turn(b);
+	if (b->disk)
+		b->disk->syncs -= b->syncs;
 	b->disk = disk;
+	disk->syncs += b->syncs;
 	for (unsigned i = 0; i < BACKLOG_MEASURES; i++)
 		b->limit[i] = limits[i].first;
 	begin_batch(b);
@@ -181,9 +191,13 @@ void backlog_submit(struct backlog *b, struct backlog_disk *disk, struct volume_
 		.began = now, .work = io->length, .is_cached = io->kind == VOLUME_IO_WRITE && !is_direct};
 	if (io->kind == VOLUME_IO_SYNC) { /* it takes the batch along, out of turn */
 		io->backlog.work = b->batch[BACKLOG_REGIONS] * REGION_BYTES;
+		io->backlog.written = b->unsynced;
+		io->backlog.concurrent = ++b->disk->syncs;
+		b->unsynced = 0;
 		b->syncs++;
 		begin_batch(b);
 	}
+	b->unsynced += io->kind == VOLUME_IO_WRITE ? io->length : 0;
 	if (io->backlog.is_cached) {
 		*(b->first ? &b->last->backlog.next : &b->first) = io;
 		b->last = io;
@@ -193,11 +207,26 @@ void backlog_submit(struct backlog *b, struct backlog_disk *disk, struct volume_
 	step(b, now);
 }
 
+static void sync_done(struct backlog *b, const struct volume_io_backlog *sync, usec_t now)
+{
+	struct backlog_disk *disk = b->disk;
+	unsigned concurrent = sync->concurrent > disk->syncs ? sync->concurrent : disk->syncs;
+
+	b->syncs--;
+	disk->syncs--;
+	if (now - sync->began >= CACHED_TIME)
+		note_busy(disk, sync->work, now);
+	if (sync->written)
+		pace_disk_flushed(&disk->pace, (struct pace_flush){now - sync->began, sync->work / REGION_BYTES,
+								   sync->written, concurrent});
+}
+
 void backlog_io_done(struct backlog *b, const struct volume_io *io, usec_t now)
 {
-	b->syncs -= io->kind == VOLUME_IO_SYNC;
 	b->writes -= io->backlog.is_cached;
-	if (!io->backlog.is_cached && now - io->backlog.began >= CACHED_TIME)
+	if (io->kind == VOLUME_IO_SYNC)
+		sync_done(b, &io->backlog, now);
+	else if (!io->backlog.is_cached && now - io->backlog.began >= CACHED_TIME)
 		backlog_disk_worked(b->disk, io->backlog.work, now);
 	step(b, now);
 }

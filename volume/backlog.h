@@ -9,12 +9,15 @@
 #define KEDGE_VOLUME_BACKLOG_H
 
 #include "volume/core.h"
+#include "volume/pace.h"
 
 /* All zero at first. */
 struct backlog_disk {
 	struct backlog *turns; /* the first is WRITING */
 	uintptr_t last_user;
 	usec_t used_at, shared_until, busy_until;
+	unsigned syncs; /* under way */
+	struct pace_disk pace;
 };
 
 enum backlog_state { BACKLOG_OPEN, BACKLOG_QUEUED, BACKLOG_WRITING };
@@ -35,7 +38,8 @@ struct backlog {
 	unsigned writes, syncs;         /* under way */
 	uint64_t batch[BACKLOG_MEASURES], writing[BACKLOG_MEASURES], limit[BACKLOG_MEASURES];
 	bool was_full[BACKLOG_MEASURES];
-	uint8_t *regions; /* a hashed set: those of the batch */
+	uint64_t unsynced; /* bytes that were written since the last sync began */
+	uint8_t *regions;  /* a hashed set: those of the batch */
 	usec_t began;
 };
 

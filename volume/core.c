@@ -92,7 +92,7 @@ bool core_ask(struct volume_core *c, enum volume_change_kind kind, node_id_t nod
 	c->asked =
 		(struct volume_change){.kind = kind, .epoch = c->row.epoch, .node = node, .incarnation = incarnation};
 	if (kind == VOLUME_REMOVE && !is_repeated)
-		c->asked.reason = watch_reason(&c->peers[peer_slot(c, node)]);
+		c->asked.reason = watch_reason(c, &c->peers[peer_slot(c, node)]);
 	c->asking = true;
 	c->fx.propose(c->fx.ctx, &c->asked);
 	return true;

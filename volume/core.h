@@ -139,6 +139,8 @@ struct volume_io_backlog {
 	struct volume_io *next;
 	usec_t began;
 	uint64_t work;
+	uint64_t written;    /* SYNC: the bytes that it covers */
+	unsigned concurrent; /* SYNC: on the disk when it began, including itself */
 	bool is_cached;
 };
 
@@ -281,6 +283,8 @@ void volume_core_link_down(struct volume_core *c, node_id_t node);
 void volume_core_link_heard(struct volume_core *c, node_id_t node, bool has_queue);
 /* VOLUME_LOAD_BUSY, VOLUME_LOAD_BEHIND and VOLUME_LOAD_SHORT, from now on. */
 void volume_core_disk_load(struct volume_core *c, unsigned load);
+/* V79: from now on, the primary goes without the replicas on @nodes, which has the bit 1 << (node - 1) for each. */
+void volume_core_set_aside(struct volume_core *c, uint64_t nodes);
 /* Would this HELLO be obeyed? Not one of an older ballot, nor one that its successor has overtaken on another link. */
 bool volume_core_obeys(const struct volume_core *c, const struct volume_frame *hello);
 /* A frame came; its data is the core's from here on, until data_free(). */

@@ -256,6 +256,7 @@ struct volume_core {
 	bool nacked;   /* V4: somebody obeys a higher ballot */
 	uint32_t seen; /* newest epoch heard of */
 	bool links[NODES_MAX + 1];
+	uint64_t aside; /* V79 */
 	struct peer peers[PEERS_MAX];
 	struct op *ops;
 	struct volume_request *waiting, **waiting_end;
@@ -424,8 +425,9 @@ void join_abandon(struct volume_core *c);
 /* ---- core_watch.c ---- */
 void watch_tick(struct volume_core *c, usec_t elapsed, usec_t stall); /* @stall: the part in which we did not run */
 void watch_step(struct volume_core *c, unsigned slot);
-bool watch_joiner_lags(const struct volume_core *c);         /* V8 */
-const char *watch_reason(const struct peer *p);              /* for its removal */
+bool watch_joiner_lags(const struct volume_core *c);                         /* V8 */
+bool watch_is_aside(const struct volume_core *c, node_id_t node);            /* V79 */
+const char *watch_reason(const struct volume_core *c, const struct peer *p); /* for its removal */
 usec_t watch_due(const struct volume_core *c, usec_t since); /* for what began @since, and has just ended here */
 unsigned watch_own_load(const struct volume_core *c);
 void watch_heard_load(struct volume_core *c, unsigned slot, unsigned load);

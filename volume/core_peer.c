@@ -259,7 +259,7 @@ static bool may_greet(const struct volume_core *c, unsigned slot)
 	if (core_member(c, p->node)->reported ==
 	    0) /* its engine is not there yet: a HELLO would be lost, and waited for */
 		return false;
-	if (!grow_may_join(c, core_member(c, p->node)))
+	if (!grow_may_join(c, core_member(c, p->node)) || watch_is_aside(c, p->node))
 		return false;
 	return c->join == JOIN_NONE ? core_all_known(c) : c->joiner == slot || repair_needs_joiner(c, slot); /* V24 */
 }

@@ -198,8 +198,21 @@ bool watch_joiner_lags(const struct volume_core *c)
 	return c->peers[c->joiner].debt > GRACE;
 }
 
-const char *watch_reason(const struct peer *p)
+void volume_core_set_aside(struct volume_core *c, uint64_t nodes)
 {
+	c->aside = nodes;
+}
+
+/* A primary that is set aside itself keeps its peers, because its VM must be able to leave. */
+bool watch_is_aside(const struct volume_core *c, node_id_t node)
+{
+	return (c->aside >> (node - 1) & 1) && !(c->aside >> (c->config.self - 1) & 1);
+}
+
+const char *watch_reason(const struct volume_core *c, const struct peer *p)
+{
+	if (watch_is_aside(c, p->node))
+		return "it is set aside";
 	if (p->lost_power)
 		return "it may have lost data";
 	return p->debt > DEBT_MAX ? "its disk hangs, or is much slower than this one" : "it does not respond";
@@ -209,7 +222,8 @@ const char *watch_reason(const struct peer *p)
 void watch_step(struct volume_core *c, unsigned slot)
 {
 	struct peer *p = &c->peers[slot];
-	bool gone = is_gone(c, p), is_slow = p->debt > DEBT_MAX && !PLANTED(site_never_slow);
+	bool gone = is_gone(c, p) || watch_is_aside(c, p->node),
+	     is_slow = p->debt > DEBT_MAX && !PLANTED(site_never_slow);
 
 	if (core_in_sync(c) >> slot & 1) {
 		if (p->lost_power || gone || is_slow)

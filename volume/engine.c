@@ -105,7 +105,8 @@ static void timer_cb(uv_timer_t *timer)
 	bool all_closed = g->store->is_idle(g) && !g->views.marks && !g->views.all;
 
 	g->store->turn(g, now);
-	links_turn(g->links);
+	links_turn(g->links, now);
+	pace_turn(g, now);
 	views_turn(g, now);
 	room_turn(g);
 	pools_turn(g, now);

@@ -182,6 +182,9 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 	v->agent.awaits_cold = r->awaits_cold;
 	v->agent.seal = r->seal;
 	v->agent.is_accepted = r->seal_state == ENGINE_SEAL_ACCEPTED;
+	v->agent.aside = r->aside;
+	if (v->step == VOL_OPEN)
+		volume_core_set_aside(v->core, r->aside);
 	seal_row(v);
 	if (row->version == v->row.version)
 		return;

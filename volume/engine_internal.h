@@ -70,6 +70,7 @@ struct vol_agent {
 	bool has_checksums;      /* likewise */
 	uint32_t forgotten_from; /* likewise */
 	bool awaits_cold;        /* likewise */
+	uint64_t aside;          /* likewise */
 };
 
 /* The seal of the files here (engine_seal.c). */
@@ -242,7 +243,8 @@ struct engine {
 	struct vol *vols;
 	struct budget budget;
 	struct engine_views views;
-	usec_t next_trim; /* of the memory that nobody needs now */
+	usec_t period_began; /* engine_pace.c */
+	usec_t next_trim;    /* of the memory that nobody needs now */
 	struct engine_pool_list pools;
 	bool follows_crash;    /* the engine before did not end well */
 	bool looks_for_losses; /* and the default pool was not checked yet */
@@ -433,7 +435,10 @@ void links_close(struct links *s, void (*cb)(void *ctx), void *ctx);
 void links_take(struct links *s, const struct bulk_handover *h, int fd); /* takes @fd */
 bool links_has(const struct links *s, node_id_t node, bool *ret_is_worn);
 bool links_have_shadows(const struct links *s, node_id_t node); /* it is linked, and supports their frames */
-void links_turn(struct links *s);
+void links_turn(struct links *s, usec_t now);
+/* V78: end a period of @length. */
+void links_judge(struct links *s, usec_t length, usec_t now);
+const struct pace_verdict *links_pace(const struct links *s, node_id_t node);
 void links_send(struct links *s, struct vol *v, node_id_t node, const struct volume_frame *f);
 void links_relink(struct vol *v, node_id_t node);
 void links_tell(struct links *s, struct vol *v, usec_t now);
@@ -461,5 +466,8 @@ void ask_close(struct ask *a, void (*cb)(void *ctx), void *ctx);
 
 /* engine.c */
 struct vol *engine_find(struct engine *g, const char *name);
+
+/* ---- engine_pace.c ---- */
+void pace_turn(struct engine *g, usec_t now);
 
 #endif

@@ -17,6 +17,7 @@
 #define HAS_ABSENT   2U /* likewise */
 #define MUTE_TURNS   5  /* in which data arrives and nothing is sent; then the link says that it is alive */
 #define RELINK_AFTER (50 * USEC_PER_MS)
+#define SAMPLE_MAX   (25 * USEC_PER_MS)
 #define QUIET_TURNS  25 /* without a byte, and the older one is used no more: a stream would be given up by then */
 
 /* V63: the traffic of the newest link. */
@@ -41,6 +42,8 @@ struct pair {
 struct links {
 	struct engine *g;
 	struct pair pairs[NODES_MAX + 1];
+	struct pace_link paces[NODES_MAX + 1]; /* they outlast the links */
+	usec_t turned_at;
 	unsigned open; /* links that must close, and one for ourselves */
 	void (*closed)(void *ctx);
 	void *closed_ctx;
@@ -223,10 +226,33 @@ static void turn(struct links *s, node_id_t node)
 		link_end(p->older, "replaced by a newer link", false);
 }
 
-void links_turn(struct links *s)
+/* A late turn is one sample like any other. */
+void links_turn(struct links *s, usec_t now)
+{
+	usec_t elapsed = now - s->turned_at < SAMPLE_MAX ? now - s->turned_at : SAMPLE_MAX;
+
+	s->turned_at = now;
+	for (node_id_t n = 1; n <= NODES_MAX; n++) {
+		struct pair *p = &s->pairs[n];
+
+		if (p->newest && sent(p->newest) > p->pulse.sent)
+			s->paces[n].period.bytes += sent(p->newest) - p->pulse.sent;
+		if (p->newest && link_is_congested(p->newest, now))
+			s->paces[n].period.congested += elapsed;
+		turn(s, n);
+	}
+}
+
+void links_judge(struct links *s, usec_t length, usec_t now)
 {
 	for (node_id_t n = 1; n <= NODES_MAX; n++)
-		turn(s, n);
+		pace_link_judge(&s->paces[n], length, now);
+}
+
+const struct pace_verdict *links_pace(const struct links *s, node_id_t node)
+{
+	CHECK(node <= NODES_MAX);
+	return &s->paces[node].verdict;
 }
 
 /* ---- frames ---- */

@@ -63,6 +63,8 @@ static void add_peer(const struct vol *v, const struct volume_peer_status *p, us
 					.connected = p->connected,
 					.known = p->known,
 					.awaited_us = v->traffic.awaited_us[p->node],
+					.slow_rate = links_pace(v->g->links, p->node)->current,
+					.usual_rate = links_pace(v->g->links, p->node)->usual,
 					.need = p->need_blocks * VOLUME_BLOCK_BYTES,
 					.need_total = p->need_total * VOLUME_BLOCK_BYTES,
 					.busy_us = p->need_blocks && now > p->since ? now - p->since : 0};
@@ -174,6 +176,8 @@ static void tell_status(struct vol *v, usec_t now)
 	msg.moved = move_bytes(v, NULL);
 	memcpy(msg.move_problem, v->place.move_problem, sizeof msg.move_problem);
 	msg.fastest_sync_us = v->health.fastest_sync;
+	msg.slow_flush_us = v->place.pool->disk.pace.verdict.current;
+	msg.usual_flush_us = v->place.pool->disk.pace.verdict.usual;
 	v->health.errors = 0;
 	v->health.fastest_sync = 0;
 	msg.peers = (struct message_bin){peers.data, peers.len};

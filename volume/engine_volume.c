@@ -283,6 +283,7 @@ static void core_begin(struct vol *v, struct open_job *o)
 	v->core = volume_core_new(&config, &fx, clock_boottime());
 	checksums_attach(v, o->sums);
 	v->step = VOL_OPEN;
+	volume_core_set_aside(v->core, v->agent.aside);
 	if (v->row.version)
 		volume_core_row(v->core, &v->row);
 	links_introduce(v->g->links, v);

@@ -2,6 +2,7 @@
  * A bulk link: records in and out of a socket, once per turn of the loop. */
 #include "volume/link.h"
 #include "volume/fair_queue.h"
+#include "volume/link_congestion.h"
 #include "volume/pages.h"
 
 #include "volume/record.h"
@@ -25,6 +26,7 @@
 #define UNSENT_BYTES   (256u << 10) /* in the socket, where no frame can overtake them */
 #define SEND_BYTES     (256u << 10) /* so much goes before the turn ends: the peer has work meanwhile */
 #define APART_BYTES    (32u << 10)  /* data of a frame, from which on it is opened where it stays */
+#define DATA_BYTES     2048         /* less is a PING or an acknowledgement */
 #define QUEUE_BYTES    (1u << 30)   /* more than the windows of all volumes (V59) */
 #define UNACKED_MAX_MS 1000         /* a dead peer is noticed by TCP within this, once something was sent */
 #define PROBE_S        1            /* without a byte: TCP asks then whether the peer stands, and must hear it once */
@@ -56,6 +58,7 @@ struct link {
 	size_t out_at;           /* so much of it was sent */
 	struct fair_queue queue; /* empty unless it waits */
 	uint64_t sent, received;
+	usec_t data_sent_at; /* 0: the socket has been empty since */
 };
 
 static void poll_cb(uv_poll_t *poll, int status, int events);
@@ -142,6 +145,8 @@ static void flush(struct link *l)
 		if (n < 0)
 			break;
 		l->out_at += (size_t)n;
+		if (l->data_sent_at || n >= DATA_BYTES)
+			l->data_sent_at = clock_boottime();
 	}
 	if (!l->ended && l->waits != (l->out.len > 0)) {
 		l->waits = l->out.len > 0;
@@ -189,6 +194,19 @@ void link_send(struct link *l, const struct wire_frame *w)
 bool link_has_queue(const struct link *l, const uint8_t volume[VOLUME_ID_BYTES])
 {
 	return fair_queue_has_data(&l->queue, volume);
+}
+
+bool link_is_congested(struct link *l, usec_t now)
+{
+	enum congestion state = CONGESTION_DRAINED;
+
+	if (l->data_sent_at && !l->ended)
+		state = link_congestion(l->fd, l->waits                ? USEC_INFINITY
+					       : now > l->data_sent_at ? now - l->data_sent_at
+								       : 0);
+	if (state == CONGESTION_DRAINED)
+		l->data_sent_at = 0;
+	return state == CONGESTION_WAITS;
 }
 
 /* ---- receiving ---- */

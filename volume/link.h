@@ -33,6 +33,9 @@ void link_send(struct link *l, const struct wire_frame *f);
 /* Does data of @volume wait for the socket? */
 bool link_has_queue(const struct link *l, const uint8_t volume[VOLUME_ID_BYTES]);
 
+/* V78: is the network holding up data at this moment? */
+bool link_is_congested(struct link *l, usec_t now);
+
 /* End it; down() follows, unless @quiet. */
 void link_end(struct link *l, const char *why, bool quiet);
 

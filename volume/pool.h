@@ -45,6 +45,7 @@ struct pool {
 		uint64_t margin;         /* V66: with less left, it is short of space */
 	} room;
 	struct backlog_disk disk;
+	uint64_t device_bytes; /* engine_pace.c */
 };
 
 struct engine_pool_list {

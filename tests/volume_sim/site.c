@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The history of a busy site: guests, rebuilds and scrubs together, and in the end one fault.
  *
- * F: no replica leaves the in-sync set without a fault. B: queues, cached writes and the wait of a database are
- * bounded. L: background work ends, and the replicas of a faulty node are removed in time. */
+ * F: no replica leaves the in-sync set, and no disk counts as slow, without a fault. B: queues, cached writes and the
+ * wait of a database are bounded. L: background work ends, a slow disk is noticed, and the replicas of a faulty node
+ * are removed in time. */
 #include "tests/volume_sim/site.h"
 #include "tests/volume_sim/sim.h"
 
@@ -12,6 +13,7 @@
 #define DEPTH      16
 #define CHECKPOINT 4096 /* writes */
 #define WORK_MIN   (15 * USEC_PER_SEC)
+#define SLOW_FOR   (60 * USEC_PER_SEC)
 #define WORK_MAX   (600 * USEC_PER_SEC)
 
 static const struct site_disk disks[] = {{500, 20, 3000}, {150, 5000, 10000}};
@@ -218,6 +220,21 @@ static void fail(struct site *site)
 		vs_violate(s, "L", "the database still waits for a node with fault %u", (unsigned)fault);
 }
 
+/* The database is alone, and the disk of node 2 begins to take 15 times as long, which no debt reveals. */
+static void slow_down(struct site *site)
+{
+	struct vsim *s = &site->sim;
+
+	for (unsigned i = 1; i < site->n_volumes; i++)
+		site->volumes[i].work = SITE_IDLE;
+	vs_run(s, s->now + SLOW_FOR);
+	site->has_fault = true;
+	site->nodes[2].slowdown = 15;
+	vs_run(s, s->now + SLOW_FOR);
+	if (!site->nodes[2].disk.pace.verdict.is_slow)
+		vs_violate(s, "L", "a slow disk is not noticed");
+}
+
 /* The cores give their requests back once the disks have finished. */
 static void stop(struct site *site)
 {
@@ -253,7 +270,9 @@ bool site_run(uint64_t seed, bool verbose, struct vsim *ret)
 		if (s->now > WORK_MAX * (site->link_bytes_per_ms < 10000 ? 4 : 1))
 			vs_violate(s, "L", "a rebuild or a scrub does not end");
 	}
-	if (!s->violation)
+	if (!s->violation && seed % 8 == 7)
+		slow_down(site);
+	else if (!s->violation)
 		fail(site);
 	ret->seed = seed;
 	ret->now = s->now;

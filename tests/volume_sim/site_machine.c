@@ -232,6 +232,10 @@ void site_tick(struct vsim *s, struct vs_event *e)
 		volume_core_tick(r->core, s->now);
 		window_step(&v->window, s->now);
 	}
+	if (s->now % PACE_PERIOD < TICK && s->now >= PACE_PERIOD)
+		pace_disk_judge(&n->disk.pace, 0, PACE_PERIOD, s->now);
+	if (n->disk.pace.verdict.is_slow && n->slowdown == 1)
+		vs_violate(s, "F", "the healthy disk of node %u counts as slow", e->node);
 	if (!site->is_stopping)
 		(void)vs_after(s, TICK, site_tick, e->node);
 }
