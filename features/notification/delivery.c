@@ -88,24 +88,30 @@ static void describe(const struct delivery_request *r, struct worker_notify *ret
 	copy_secret(to->oauth2.refresh_token, r->refresh_token, ret->refresh_token, sizeof ret->refresh_token, e);
 }
 
-struct delivery *delivery_start(const struct delivery_request *r)
+struct delivery_parcel delivery_pack(const struct delivery_request *r, struct buf *ret_spec, struct buf *body,
+				     struct err *e)
 {
-	struct delivery *d = xcalloc(1, sizeof *d);
-	struct worker_request *request = &d->process.request;
 	struct worker_notify spec = {0};
 	struct buf headers = {0};
 	bool is_mail;
 
-	describe(r, &spec, &d->error);
+	describe(r, &spec, e);
 	is_mail = notification_is_mail(spec.url);
 	if (is_mail)
-		notice_text(r->notice, r->to, &d->body);
+		notice_text(r->notice, r->to, body);
 	else
-		notice_webhook(r->notice, r->to, &d->body, &headers);
+		notice_webhook(r->notice, r->to, body, &headers);
 	buf_append(&headers, "", 1);
 	text_fit(spec.headers, sizeof spec.headers, (const char *)headers.data);
 	buf_free(&headers);
-	message_encode(&worker_notify_type, &spec, &d->spec);
+	message_encode(&worker_notify_type, &spec, ret_spec);
+	return (struct delivery_parcel){is_mail, {ret_spec->data, ret_spec->len}, {body->data, body->len}};
+}
+
+static struct delivery *start(struct delivery *d, const struct delivery_request *r, bool is_mail)
+{
+	struct worker_request *request = &d->process.request;
+
 	(void)snprintf(request->kind, sizeof request->kind, "%s", is_mail ? WORKER_MAIL : WORKER_WEBHOOK);
 	request->spec = (struct message_bin){d->spec.data, d->spec.len};
 	request->settings = *r->settings;
@@ -115,6 +121,22 @@ struct delivery *delivery_start(const struct delivery_request *r)
 	d->work.data = d;
 	CHECK(service_queue_work(r->loop, &d->work, deliver_work, delivered_cb) == 0);
 	return d;
+}
+
+struct delivery *delivery_start(const struct delivery_request *r)
+{
+	struct delivery *d = xcalloc(1, sizeof *d);
+
+	return start(d, r, delivery_pack(r, &d->spec, &d->body, &d->error).is_mail);
+}
+
+struct delivery *delivery_start_parcel(const struct delivery_request *r, struct delivery_parcel parcel)
+{
+	struct delivery *d = xcalloc(1, sizeof *d);
+
+	buf_append(&d->spec, parcel.spec.p, parcel.spec.n);
+	buf_append(&d->body, parcel.body.p, parcel.body.n);
+	return start(d, r, parcel.is_mail);
 }
 
 void delivery_cancel(struct delivery *d)

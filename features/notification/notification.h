@@ -91,6 +91,17 @@ struct delivery_request {
 
 /* Nothing of @request needs to stay valid. */
 struct delivery *delivery_start(const struct delivery_request *request);
+/* A message as kedge-worker gets it, including the credentials. */
+struct delivery_parcel {
+	bool is_mail;
+	struct message_bin spec, body;
+};
+
+/* The result points into the two buffers. It is useless if @e is set. */
+struct delivery_parcel delivery_pack(const struct delivery_request *request, struct buf *spec, struct buf *body,
+				     struct err *e);
+/* Of @request, it uses only the loop, the settings and the callback. */
+struct delivery *delivery_start_parcel(const struct delivery_request *request, struct delivery_parcel parcel);
 /* Kill the worker. @done still follows. NULL is allowed. */
 void delivery_cancel(struct delivery *d);
 

@@ -21,6 +21,7 @@ static void open_feature(struct api *api)
 
 static bool step(struct api *api)
 {
+	relay_step(api);
 	notifier_step(notification_state(api)->notifier);
 	return false;
 }
@@ -28,6 +29,7 @@ static bool step(struct api *api)
 static void close_feature(struct api *api)
 {
 	notifier_close(notification_state(api)->notifier);
+	relay_close(api);
 }
 
 static void release(struct api *api)
@@ -45,4 +47,5 @@ const struct feature notification_feature[] = {{
 	.step = step,
 	.close = close_feature,
 	.free = release,
+	.on.frame = relay_frame,
 }};

@@ -4,10 +4,12 @@
 #define KEDGE_FEATURES_NOTIFICATION_API_FEATURE_H
 
 #include "agent/api/feature.h"
+#include "features/notification/api/relay.h"
 
 struct notification_feature_state {
 	struct notifier *notifier;
 	struct notifier_test *notifier_test; /* in progress, or NULL */
+	struct relays relays;
 };
 
 /* Indexes into notification_alerts. */

@@ -4,6 +4,7 @@
  * The leader sends a message whenever the set of due alerts differs from the set that was last delivered. A digest of
  * that set is the notification's durable status, so a new leader neither repeats a message nor omits the all-clear.
  * Without a quorum there is no leader: the lowest of the nodes that still reach each other reports that, from memory.
+ * Each retry goes through the next node (relay.c).
  */
 #include "features/notification/api/notifier.h"
 
@@ -34,7 +35,9 @@ enum channel_kind { CHANNEL_CLUSTER, CHANNEL_QUORUM, CHANNEL_HEARTBEAT, CHANNEL_
 /* A sequence of messages with at most one in progress. A digest of 0 stands for no alerts. For incidents, it is the
  * number of the last one. */
 struct channel {
-	struct delivery *delivery;
+	struct api *api;
+	struct sending *delivery;
+	node_id_t via; /* the relay of the last success, or the next to try; 0: none */
 	uint64_t digest, pending_digest;
 	uint64_t open, pending_open; /* as in struct incident_queue */
 	usec_t paid_until;           /* limits the rate of incidents */
@@ -60,25 +63,6 @@ struct notifier {
 	bool is_storing;
 };
 
-struct delivery *notifier_send(struct api *api, const struct notification_spec *to, struct notice notice,
-			       void (*done)(void *ctx, const char *error), void *ctx)
-{
-	char *secret = xcalloc(2, FIELD_LINES_BYTES_MAX + 1), *token = secret + FIELD_LINES_BYTES_MAX + 1;
-	struct store_cluster cluster;
-	struct delivery *d;
-
-	store_cluster(api->store, &cluster);
-	notice.cluster = cluster.name;
-	notice.node = api->name;
-	notice.time = clock_cluster();
-	kind_load_secret(api, secret_kind.name, to->secret, "value", secret, FIELD_LINES_BYTES_MAX + 1);
-	kind_load_secret(api, secret_kind.name, to->oauth2.refresh_token, "value", token, FIELD_LINES_BYTES_MAX + 1);
-	d = delivery_start(
-		&(struct delivery_request){api->loop, jobs_settings(api->jobs), to, secret, token, &notice, done, ctx});
-	free(secret);
-	return d;
-}
-
 /* ---- channels ---- */
 
 static void alerts_clear(struct notice_alerts *alerts)
@@ -96,12 +80,15 @@ static struct notice_alert *alerts_add(struct notice_alerts *alerts)
 static void sent_cb(void *ctx, const char *error)
 {
 	struct channel *c = ctx;
+	unsigned ways = 1;
 	usec_t pause;
 
 	c->delivery = NULL;
+	if (error)
+		c->via = relay_next(c->api, c->via, &ways);
 	c->failures = error ? c->failures + 1 : 0;
 	text_fit(c->error, sizeof c->error, error ? error : "");
-	pause = backoff_delay(MESSAGE_GAP, RETRY_MAX, c->failures ? c->failures - 1 : 0);
+	pause = backoff_delay(MESSAGE_GAP, RETRY_MAX, c->failures ? (c->failures - 1) / ways : 0);
 	c->not_before = clock_boottime() + pause;
 	if (error) {
 		alerts_clear(&c->pending);
@@ -143,7 +130,7 @@ static void update(struct api *api, struct target *t, struct channel *c, struct 
 	due.status = digest ? NOTICE_FIRING : NOTICE_RESOLVED;
 	c->pending = due.firing;
 	c->pending_digest = digest;
-	c->delivery = notifier_send(api, &t->spec, due, sent_cb, c);
+	c->delivery = relay_send(api, c->via, &t->spec, due, sent_cb, c);
 	alerts_clear(&due.resolved);
 }
 
@@ -330,8 +317,8 @@ static void send_incident(struct api *api, struct target *t, const struct silenc
 	}
 	c->pending_digest = q.sent;
 	c->pending_open = q.open;
-	c->delivery = notifier_send(api, &t->spec, (struct notice){.status = NOTICE_INCIDENT, .incident = &m},
-				    incident_sent_cb, c);
+	c->delivery = relay_send(api, c->via, &t->spec, (struct notice){.status = NOTICE_INCIDENT, .incident = &m},
+				 incident_sent_cb, c);
 	incident_free(&m.first);
 	buf_free(&m.further);
 }
@@ -354,7 +341,7 @@ static void send_heartbeat(struct api *api, struct target *t, size_t n_alerts)
 	if (c->delivery || clock_boottime() < c->not_before)
 		return;
 	c->not_before = clock_boottime() + t->spec.heartbeat_interval - LOOK_EVERY / 2;
-	c->delivery = notifier_send(api, &t->spec, beat, heartbeat_sent_cb, c);
+	c->delivery = relay_send(api, c->via, &t->spec, beat, heartbeat_sent_cb, c);
 }
 
 static void load_status(struct api *api, struct target *t)
@@ -457,7 +444,7 @@ static bool cancel_deliveries(struct target *t)
 	bool is_idle = true;
 
 	for (size_t i = 0; i < CHANNELS; i++) {
-		delivery_cancel(t->channels[i].delivery);
+		relay_cancel(t->channels[i].delivery);
 		is_idle &= !t->channels[i].delivery;
 	}
 	return is_idle;
@@ -469,6 +456,7 @@ static void reload(struct api *api, struct target *t, const char *name, uint64_t
 	CHECK(kind_load(api, &notification_ops, name, &t->spec));
 	t->revision = revision;
 	for (size_t i = 0; i < CHANNELS; i++) {
+		t->channels[i].api = api;
 		t->channels[i].not_before = 0;
 		t->channels[i].failures = 0;
 		t->channels[i].error[0] = '\0';

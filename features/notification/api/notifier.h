@@ -13,10 +13,6 @@ struct trouble_list;
 void notifier_pack_status(struct api *api, const char *name, struct pack *p);
 void notifier_find_alerts(struct trouble_list *l);
 
-/* Fill in the sender of @notice, and deliver it. */
-struct delivery *notifier_send(struct api *api, const struct notification_spec *to, struct notice notice,
-			       void (*done)(void *ctx, const char *error), void *ctx);
-
 /* ---- notifier_test.c ---- */
 
 void method_notification_test(struct api *api, struct request *r);

@@ -19,7 +19,7 @@ struct notifier_test {
 	struct notification_spec spec;
 	uint64_t revision; /* that the leader has, and this node waits for; 0: not known yet */
 	usec_t deadline;
-	struct delivery *delivery;
+	struct sending *delivery;
 	bool is_heartbeat;
 };
 
@@ -61,7 +61,7 @@ static void send_next(struct notifier_test *t, bool is_heartbeat)
 	struct notice notice = {.status = is_heartbeat ? NOTICE_HEARTBEAT : NOTICE_TEST};
 
 	t->is_heartbeat = is_heartbeat;
-	t->delivery = notifier_send(t->api, &t->spec, notice, sent_cb, t);
+	t->delivery = relay_send(t->api, 0, &t->spec, notice, sent_cb, t);
 }
 
 void notifier_test_step(struct api *api, bool is_closing)
@@ -77,7 +77,7 @@ void notifier_test_step(struct api *api, bool is_closing)
 	memcpy(name, t->spec.name, sizeof name);
 	if (t->delivery) {
 		if (clock_boottime() >= t->deadline)
-			delivery_cancel(t->delivery);
+			relay_cancel(t->delivery);
 	} else if (clock_boottime() >= t->deadline) {
 		finish(t, PROTO_E_CONFLICT,
 		       "this node has not received the notification's definition: use another node");
