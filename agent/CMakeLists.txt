@@ -12,6 +12,7 @@ kedge_program(kedged SOURCES
   hung.c
   kedged.c descriptors.c
   level.c
+  link_counts.c
   memory.c
   out.c
   pki.c

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
+#include "agent/link_counts.h"
 #include "base/crash.h"
 #include "agent/descriptors.h"
 #include "agent/storage.h"
@@ -217,6 +218,7 @@ static void parts_step(struct agent *agent, usec_t now)
 	checkpoint_step(agent, now);
 	reserve_step(agent, now);
 	slow_step(agent, now);
+	link_counts_step(agent);
 	memory_step(agent, now);
 	tell_leadership(agent);
 	log_unreadable(agent);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What comes over the net, and to whom it goes. */
 #include "agent/agent.h"
+#include "agent/node/links.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@ static void peer_frame_cb(void *ctx, node_id_t from, const uint8_t *p, size_t n)
 	struct agent *agent = ctx;
 	uint32_t id;
 
+	node_links_heard(agent->node, from);
 	if (message_id(p, n, &id) < 0) {
 		net_peer_drop(agent->net, from, "invalid message");
 	} else if (id >= PEER_RAFT_FIRST) {

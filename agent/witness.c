@@ -2,6 +2,7 @@
  * kedged as a witness: it votes, confirms leases and stores the encrypted log. It has no guard, no volume engine, no
  * hypervisor and no control API, and its store stays empty. The nodes dial it. */
 #include "agent/agent.h"
+#include "agent/link_counts.h"
 
 #include <stdio.h>
 #include <errno.h>
@@ -218,6 +219,7 @@ static void turn_cb(uv_check_t *check)
 	consensus_begin(agent->consensus);
 	consensus_step(agent->consensus);
 	report_step(agent, now);
+	link_counts_step(agent);
 	node_step(agent->node);
 	pki_step(agent->pki);
 	net_set_silent_max(agent->net, node_timing(agent->node)->silent_max);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The state of the peer links, and its copy in a front. */
 #include "net/internal.h"
+#include "net/segments.h"
 
 #include <errno.h>
 #include <string.h>
@@ -62,6 +63,17 @@ bool net_peer_refuses(const struct net *net, node_id_t node)
 	if (net->cb.relay)
 		return link_of(net, node)->refuses;
 	return p && !p->active && p->refuses;
+}
+
+bool net_peer_segments(const struct net *net, node_id_t node, struct net_segments *ret)
+{
+	const struct net_peer *p = peer_find(net, node);
+	int fd;
+
+	if (!p || !p->active || p->active->state != SESSION_OPEN || uv_fileno(&p->active->handle, &fd) < 0)
+		return false;
+	ret->connection = p->active->since;
+	return net_socket_segments(fd, ret);
 }
 
 const struct net_route *net_peer_route(const struct net *net, node_id_t node)

@@ -9,7 +9,8 @@
 #include <string.h>
 
 #define CLOCK_SLACK (60 * USEC_PER_SEC) /* between the clocks of two leaders */
-#define SAME_OUTAGE (5 * USEC_PER_SEC)  /* an interruption may be dated so much earlier */
+#define FOREVER     ((usec_t)INT64_MAX)
+#define SAME_OUTAGE (5 * USEC_PER_SEC) /* an interruption may be dated so much earlier */
 
 #define F(kind, field) MESSAGE_FIELD(struct command_node_unreliable, kind, field)
 static const struct message_field verdict_fields[] = {F(U32, node), F(U32, cause), F(U64, duration), F(STR, detail)};
@@ -27,7 +28,7 @@ const struct message_type command_node_outage_type = {COMMAND_NODE_OUTAGE, "comm
 
 bool store_term_holds(const struct store_term *term, usec_t wall)
 {
-	return wall < term->until && term->renewed <= wall + CLOCK_SLACK;
+	return term->until == FOREVER || (wall < term->until && term->renewed <= wall + CLOCK_SLACK);
 }
 
 usec_t store_outages_wait(const struct store_outages *outages, usec_t wall)
@@ -102,7 +103,8 @@ static bool find_node(struct store *s, uint32_t id, struct store_node *ret)
 
 static void renew(struct store_term *term, usec_t wall, usec_t duration)
 {
-	*term = (struct store_term){store_term_holds(term, wall) ? term->since : wall, wall, wall + duration};
+	*term = (struct store_term){store_term_holds(term, wall) ? term->since : wall, wall,
+				    duration == USEC_INFINITY ? FOREVER : wall + duration};
 }
 
 void store_apply_node_unreliable(struct store *s, const struct command_node_unreliable *c,
@@ -118,8 +120,10 @@ void store_apply_node_unreliable(struct store *s, const struct command_node_unre
 		       (uint64_t)c->node, (uint64_t)c->cause);
 	while (sql_row(&s->q, st))
 		term = read_term(st);
-	if (c->duration && !store_term_holds(&term, s->wall))
+	if (c->duration && !store_term_holds(&term, s->wall) && c->cause != UNRELIABLE_SET_ASIDE)
 		store_event_add(s, "node", node.name, "is unreliable, so VMs avoid it: %s", c->detail);
+	if (c->cause == UNRELIABLE_SET_ASIDE && (c->duration != 0) != (term.until != 0))
+		store_event_add(s, "node", node.name, "%s by %s", c->duration ? "set aside" : "taken back", s->actor);
 	renew(&term, s->wall, c->duration);
 	if (c->duration)
 		sql_write(&s->q, "REPLACE INTO unreliable_nodes VALUES(?,?,?,?,?,?)", "uuuuus", (uint64_t)c->node,

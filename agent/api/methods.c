@@ -27,6 +27,7 @@
 #include "agent/api/witness.h"
 #include "base/codec.h"
 #include "store/rollback.h"
+#include "agent/node/links.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -270,6 +271,8 @@ static int volume_change(struct api *api, const struct msgpack_object *params, s
 		rc = err_set(e, PROTO_E_CONFLICT, "the site is shut down");
 	if (rc == 0 && store_volume_by_id(api->store, body.id, &v) && store_volume_awaits_cold(&v)) /* V58 */
 		rc = err_set(e, PROTO_E_CONFLICT, "volume '%s' is waiting for a cold start", v.name);
+	if (rc == 0 && !node_admits_change(api->node, &body)) /* L82 */
+		rc = err_set(e, PROTO_E_CONFLICT, "the replica stays in sync: the fault may be the primary's own");
 	if (rc == 0)
 		change_add(c, &command_volume_change_type, &body);
 	return rc;

@@ -3,6 +3,7 @@
 #include "agent/host/disk_room.h"
 #include "agent/host/volumes_internal.h"
 
+#include "agent/node/links.h"
 #include "base/storage/storage.h"
 #include "store/absent.h"
 #include "store/rollback.h"
@@ -102,6 +103,12 @@ static bool is_standby(struct volumes *v, const struct store_volume *row)
 		      node_prepares(v->config.node, vm));
 }
 
+/* V79 */
+static uint64_t aside_of(const struct volumes *v, const struct store_volume *row)
+{
+	return row->primary == v->config.self ? v->aside : 0;
+}
+
 static void pack_members(const struct store_volume *row, node_id_t self, struct buf *ret)
 {
 	for (size_t i = 0; i < row->n_members; i++) {
@@ -159,6 +166,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .damaged = row->findings.damage.nodes,
 			       .forgotten_from = l->was_open ? 0 : l->start_epoch + 1,
 			       .awaits_cold = store_volume_awaits_cold(row),
+			       .aside = aside_of(v, row),
 			       .encrypted = row->encrypted};
 	uint8_t key[ENGINE_KEY_BYTES];
 	const struct replica_label own = store_replica_label(v->config.store, row, v->config.self);
@@ -206,7 +214,7 @@ static bool is_spared(struct volumes *v, struct local *l, const struct store_vol
 static bool is_current(struct volumes *v, const struct local *l, const struct store_volume *row)
 {
 	return l->is_told && l->version == row->version && l->standby == is_standby(v, row) &&
-	       l->filling == row->filling && l->level == store_level(v->config.store);
+	       l->aside == aside_of(v, row) && l->filling == row->filling && l->level == store_level(v->config.store);
 }
 
 /* V25: with such a row, the engine may create, blank or erase the files, or accept a copy. A node that replays its log
@@ -262,6 +270,7 @@ static void tell(struct volumes *v, const struct store_volume *row, const struct
 	l->gen = gen;
 	l->standby = is_standby(v, row);
 	l->filling = row->filling;
+	l->aside = aside_of(v, row);
 	l->drop = drop;
 	l->level = store_level(v->config.store);
 	v->behind |= !l->is_told;
@@ -330,6 +339,8 @@ void volumes_step(struct volumes *v)
 	uint64_t changes = store_list_stamp(s, STORE_VOLUMES) + store_list_stamp(s, STORE_VMS) +
 			   store_list_stamp(s, STORE_RULES) + store_level(s) + node_prepared_changes(v->config.node);
 
+	v->behind |= v->aside != node_set_aside(v->config.node);
+	v->aside = node_set_aside(v->config.node);
 	engine_link_step(v->link);
 	v->was_current = v->was_current || node_knows(v->config.node);
 	if (v->again_at && clock_boottime() >= v->again_at) {

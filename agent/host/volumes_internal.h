@@ -16,7 +16,7 @@ struct local {
 	uint64_t version;
 	uint32_t level;
 	uint32_t serve;
-	uint64_t gen;
+	uint64_t gen, aside;
 	bool standby, filling;
 	bool drop;            /* or that its files are to be erased */
 	bool is_apart;        /* given up, or kept for a decision: nobody wants to know that it is open */
@@ -47,6 +47,7 @@ struct volumes {
 	struct local **locals; /* in the order of their ids */
 	size_t n_locals;
 	uint64_t changes; /* of the store, when it was read last */
+	uint64_t aside;   /* node_set_aside(), likewise */
 	bool behind;      /* something could not be told: the socket is full */
 	usec_t next_tell, again_at;
 	unsigned n_in_flight;

@@ -12,6 +12,7 @@ kedge_library(node SOURCES
   node_interruptions.c
   node_leader.c node_status.c
   node_lease.c
+  link_quality.c node_hearing.c node_links.c
   node_migration.c
   node_mirror.c
   node_movable.c

@@ -2,7 +2,7 @@
  * A node's decisions as a whole: its life, its frames, its turn. */
 #include "agent/node/node.h"
 
-#include "agent/node/node_internal.h"
+#include "agent/node/links_internal.h"
 #include "agent/node/pools.h"
 
 #include <stdio.h>
@@ -24,6 +24,7 @@ struct node *node_new(const struct node_config *config, const struct node_env *e
 	n->disks = xcalloc(VMS_MAX, sizeof *n->disks);
 	n->vm_networks = xcalloc(VMS_MAX, sizeof *n->vm_networks);
 	n->standings = xcalloc(NODES_MAX + 1, sizeof *n->standings);
+	n->links = node_links_new();
 	lease_voter_init(&n->voter, env->now(env->ctx));
 	node_timing_init(n);
 	node_rules_init(n);
@@ -54,6 +55,7 @@ struct node *node_free(struct node *n)
 	buf_free(&n->devices_told);
 	free(n->vm_networks);
 	free(n->standings);
+	node_links_free(n->links);
 	free(n->volumes);
 	free(n->disks);
 	free(n->disk_views);
@@ -274,7 +276,7 @@ static void tell_info(struct node *n, const struct consensus_view *raft)
 {
 	bool changed = states_changed(n) || raft->leader != n->info_told_to;
 	usec_t now = n->env.now(n->env.ctx);
-	struct buf vms = {0};
+	struct buf vms = {0}, links = {0};
 
 	if (!raft->leader || (!changed && now < n->next_info))
 		return;
@@ -291,13 +293,16 @@ static void tell_info(struct node *n, const struct consensus_view *raft)
 	n->info.networks = (struct message_bin){n->networks_told.data, n->networks_told.len};
 	n->info.doubts = (struct message_bin){n->doubts_told.data, n->doubts_told.len};
 	n->info.devices = (struct message_bin){n->devices_told.data, n->devices_told.len};
+	node_links_report(n, &links);
+	n->info.links = (struct message_bin){links.data, links.len};
 	n->info.wall = n->env.wall(n->env.ctx);
 	node_send(n, raft->leader, &peer_node_info_type, &n->info);
 	n->info.vms = n->info.volumes = n->info.waits = n->info.networks = n->info.doubts = (struct message_bin){0};
-	n->info.devices = (struct message_bin){0};
+	n->info.devices = n->info.links = (struct message_bin){0};
 	n->info_told_to = raft->leader;
 	n->next_info = now + INFO_EVERY;
 	buf_free(&vms);
+	buf_free(&links);
 }
 
 void node_step(struct node *n)

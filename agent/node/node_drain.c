@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A draining node passes the leadership on and accepts no VMs. Guests that do not leave by live migration are shut
  * down, and each is placed elsewhere as soon as it has ended (L10, L16). */
-#include "agent/node/node_internal.h"
+#include "agent/node/links_internal.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +24,7 @@ bool node_is_draining(const struct node *n)
 }
 
 /* A witness has no volume engine. Nothing is transferred while a node is late, because a failover may be due. */
-static uint64_t successor_of(const struct node *n, const struct consensus_view *raft)
+static uint64_t successor_of(const struct node *n, const struct consensus_view *raft, bool must_leave)
 {
 	uint64_t server = 0;
 
@@ -38,7 +38,7 @@ static uint64_t successor_of(const struct node *n, const struct consensus_view *
 			if (!lease_leader_may_take(&n->leader, raft, m->node, n->env.now(n->env.ctx)))
 				return 0;
 		} else if (!server && m->role == CONSENSUS_VOTER && info->has_engine && !info->draining &&
-			   !info->is_stalled) {
+			   !info->is_stalled && (must_leave || node_links_prefer(n, m->node))) {
 			server = m->server;
 		}
 	}
@@ -48,14 +48,18 @@ static uint64_t successor_of(const struct node *n, const struct consensus_view *
 void node_drain_leader_step(struct node *n, const struct consensus_view *raft)
 {
 	usec_t now = n->env.now(n->env.ctx);
+	bool must_leave = n->draining || n->info.is_stalled;
 	uint64_t successor;
 
-	if (!(n->draining || n->info.is_stalled) || now < n->next_transfer || raft->changing ||
+	if (!(must_leave || node_links_prefer(n, n->links->better.node)) || now < n->next_transfer || raft->changing ||
 	    !consensus_is_idle(n->config.consensus))
 		return;
-	successor = successor_of(n, raft);
-	if (successor && consensus_transfer(n->config.consensus, successor))
-		n->next_transfer = now + TRANSFER_EVERY;
+	successor = successor_of(n, raft, must_leave);
+	if (!successor || !consensus_transfer(n->config.consensus, successor))
+		return;
+	n->next_transfer = now + TRANSFER_EVERY;
+	if (!must_leave)
+		node_links_handed_over(n);
 }
 
 void node_left(const struct node *n, struct node_guests *ret)

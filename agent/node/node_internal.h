@@ -188,7 +188,8 @@ struct leader_node {
 	usec_t before_at;            /* when the last one of the session before came; 0: none */
 	bool was_sound, was_unsound; /* its engine, as this leader heard it last; neither: not heard yet */
 	struct scheduler_flaps flaps;
-	usec_t lapsed_at; /* when L8 last held for it; 0: never */
+	unsigned port_loss; /* see node_port_loss() */
+	usec_t lapsed_at;   /* when L8 last held for it; 0: never */
 	usec_t next_verdict[UNRELIABLE_CAUSES];
 };
 
@@ -273,6 +274,7 @@ struct node {
 
 	struct scheduler_disk *disk_views;
 	struct node_rules rules;
+	struct node_links *links;
 	struct store_standing *standings; /* by node ID */
 	struct own_outage outage;
 
@@ -468,7 +470,7 @@ void node_migration_receive(struct node *n, node_id_t from, const struct peer_mi
 void node_migrations_step(struct node *n, const struct scheduler_view *view);
 
 /* node_drain.c */
-/* As leader: a draining or stalled node passes the leadership on. */
+/* As leader: a node that is draining, stalled or badly connected passes the leadership on. */
 void node_drain_leader_step(struct node *n, const struct consensus_view *raft);
 
 /* node_rules.c */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The node as leader: rounds and grants, what other nodes tell, and the moves of VMs. */
-#include "agent/node/node_internal.h"
+#include "agent/node/links_internal.h"
 #include "agent/node/pools.h"
 
 #include "proto/resource/resource.h"
@@ -162,12 +162,13 @@ static void receive_info(struct node *n, node_id_t from, struct peer_node_info *
 {
 	struct leader_node *l = &n->leader_nodes[from];
 
+	node_links_receive(n, from, info->links);
 	node_witness_limit(n, from, info);
 	l->info = *info;
 	l->info_at = now_of(n);
 	l->ahead = (int64_t)(info->wall - n->env.wall(n->env.ctx));
 	hear_states(n, from, &info->vms);
-	l->info.vms = (struct message_bin){0};
+	l->info.vms = l->info.links = (struct message_bin){0};
 	buf_consume(&l->volumes, l->volumes.len);
 	buf_append(&l->volumes, info->volumes.p, info->volumes.n);
 	l->info.volumes = (struct message_bin){l->volumes.data, l->volumes.len};
@@ -543,6 +544,7 @@ static void moves_step(struct node *n, const struct consensus_view *raft)
 	node_migrations_step(n, &view);
 	node_unsound_step(n, &view, count > 0);
 	node_carrier_step(n, &view, count > 0);
+	node_hearing_step(n, &view, count > 0);
 	if (count == 0) {
 		node_hurry_step(n, &view);
 		node_interruptions_step(n, raft, &view);
@@ -589,6 +591,7 @@ void node_leader_step(struct node *n, const struct consensus_view *raft)
 	if (now_of(n) >= n->next_plan && now_of(n) >= n->plan_rests_until &&
 	    !(n->env.defers_plan && n->env.defers_plan(n->env.ctx)))
 		moves_step(n, raft);
+	node_links_step(n);
 	node_drain_leader_step(n, raft);
 	if (now_of(n) < n->next_members)
 		return;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What agents ask the leader for on behalf of their engines, over the links between them: lost with these, and its
  * outcome with the leader. */
+#include "agent/node/links.h"
 #include "tests/sim/disks.h"
 
 #include <errno.h>
@@ -67,6 +68,21 @@ static void done(void *ctx, int status, const struct store_result *result)
 	free(a);
 }
 
+/* As the method volume.change does (L82). */
+static bool is_refused(struct world *w, struct host *leader, const struct asked *a)
+{
+	struct command_volume_change c;
+	struct store_volume v;
+
+	if (w->seed < SIM_DEPARTURE_SEEDS || message_decode(&command_volume_change_type, a->body, a->n, &c, NULL) < 0)
+		return false;
+	if (!node_admits_change(leader->node, &c))
+		return true;
+	if (c.kind == VOLUME_REMOVE && store_volume_by_id(leader->store, c.id, &v) && v.epoch == c.epoch)
+		sim_sick_granted(w, &c);
+	return false;
+}
+
 static void ask_event(struct world *w, struct event *e)
 {
 	struct host *h = &w->hosts[e->node];
@@ -76,6 +92,10 @@ static void ask_event(struct world *w, struct event *e)
 
 	if (!node_leads(h->node)) {
 		answer(a, -ETIMEDOUT);
+		return;
+	}
+	if (is_refused(w, h, a)) {
+		answer(a, -EAGAIN);
 		return;
 	}
 	head.wall = 1700000000 * USEC_PER_SEC + w->now;

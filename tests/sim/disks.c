@@ -9,14 +9,14 @@
 /* ---- founding ---- */
 
 /* Two replicas or three, and every node has some. */
-static unsigned replicas_of(unsigned vm)
+static unsigned replicas_of(const struct world *w, unsigned vm)
 {
-	return vm < SIM_VMS / 2 ? 2 : 3;
+	return w->witness || vm < SIM_VMS / 2 ? 2 : 3;
 }
 
-static unsigned node_of(unsigned vm, unsigned i)
+static unsigned node_of(const struct world *w, unsigned vm, unsigned i)
 {
-	return (vm + i) % SIM_NODES + 1;
+	return (vm + i) % (w->witness ? 2 : SIM_NODES) + 1;
 }
 
 /* The first end lies within a block. */
@@ -71,8 +71,8 @@ void sim_disks_new(struct world *w)
 		v->s.name = v->label;
 		v->s.verbose = w->verbose;
 		v->s.dead = w->dead;
-		for (unsigned k = 0; k < replicas_of(i); k++)
-			vs_add_replica(&v->s, node_of(i, k));
+		for (unsigned k = 0; k < replicas_of(w, i); k++)
+			vs_add_replica(&v->s, node_of(w, i, k));
 		v->s.quiet_handshake = w->seed % 16 == 12;
 		v->s.grows = w->grows;
 		v->s.guest.size = size_of(w);
@@ -106,14 +106,14 @@ void sim_disks_end(struct world *w)
 
 void sim_disks_found(struct world *w, unsigned vm, struct buf *bodies)
 {
-	struct command_volume_create c = {.size = size_of(w), .replicas = replicas_of(vm)};
+	struct command_volume_create c = {.size = size_of(w), .replicas = replicas_of(w, vm)};
 	struct command_disk d = {0};
 
 	if (!w->disks)
 		return;
 	memcpy(c.id, w->volumes[vm].id, sizeof c.id);
 	for (unsigned k = 0; k < c.replicas; k++)
-		c.nodes[k] = node_of(vm, k);
+		c.nodes[k] = node_of(w, vm, k);
 	memcpy(c.name, w->volumes[vm].name, sizeof c.name);
 	memcpy(d.volume, c.name, sizeof d.volume);
 	(void)snprintf(d.vm, sizeof d.vm, "vm%u", vm);
@@ -397,7 +397,7 @@ static void reconnect(struct world *w, unsigned node)
 
 static void fault_event(struct world *w, struct event *e)
 {
-	static void (*const kinds[])(struct world * w, unsigned node) = {
+	static void (*const kinds[])(struct world *w, unsigned node) = {
 		sim_engine_crash, engine_stop, bulk_cut, bulk_cut, link_break, slow_disk, stall, reconnect,
 	};
 
@@ -415,10 +415,10 @@ static void flap_event(struct world *w, struct event *e)
 	if (w->healing)
 		return;
 	for (unsigned i = 0; i < SIM_VMS; i++) {
-		unsigned a = node_of(i, 0), b = node_of(i, 1);
+		unsigned a = node_of(w, i, 0), b = node_of(w, i, 1);
 		struct vsim *s = &w->volumes[i].s;
 
-		if (replicas_of(i) == 2 && sim_chance(w, 500))
+		if (replicas_of(w, i) == 2 && sim_chance(w, 500))
 			s->cut_until[a][b] = s->cut_until[b][a] = w->now + sim_random(w, 900 * USEC_PER_MS);
 	}
 	sim_after(w, 500 * USEC_PER_MS + sim_random(w, 1500 * USEC_PER_MS), flap_event, OWNER_WORLD, e->node);

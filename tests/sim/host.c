@@ -237,6 +237,7 @@ static void set_info(struct world *w, struct host *h)
 
 static void poll_event(struct world *w, struct event *e)
 {
+	sim_sick_turn(w, &w->hosts[e->node]);
 	if (w->unsound || w->migrates)
 		set_info(w, &w->hosts[e->node]);
 	if (w->acts || w->late || (w->migrates && w->disks))

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Links between agents. raft's frames keep their order and are lost only with the link; the lease frames, whose rules
  * must bear it, are also late, doubled and out of order. */
+#include "agent/node/links.h"
 #include "tests/sim/world.h"
 
 #include <errno.h>
@@ -29,6 +30,7 @@ static void deliver(struct world *w, struct event *e)
 		return; /* its link broke */
 	if (message_id(e->p, e->n, &id) < 0)
 		abort();
+	node_links_heard(h->node, from);
 	if (id >= PEER_RAFT_FIRST)
 		CHECK(consensus_receive(h->consensus, from, e->p, e->n) == 0);
 	else
@@ -55,7 +57,7 @@ int sim_raft_send(void *ctx, node_id_t to, const void *p, size_t n)
 {
 	unsigned from;
 	struct world *w = world_of(ctx, &from);
-	usec_t at = w->now + sim_blocked_for(w, from) + delay_of(w) + w->raft_lag[to];
+	usec_t at = w->now + sim_blocked_for(w, from) + delay_of(w) + w->raft_lag[to] + sim_sick_delay(w, from, to);
 	struct event *e;
 
 	if (!w->link[from][to] || !sim_acts_can_link(w, from, to))
@@ -95,7 +97,7 @@ void sim_lease_send(void *ctx, node_id_t to, const void *p, size_t n)
 		return;
 	if ((from == w->witness || to == w->witness) && !peer_frame_suits_witness(p, n, from == w->witness))
 		return;
-	if (w->is_wan) { /* a lost packet delays everything behind it */
+	if (w->is_wan || w->is_sick_alone) { /* a lost packet delays everything behind it */
 		(void)sim_raft_send(ctx, to, p, n);
 		return;
 	}

@@ -82,6 +82,7 @@ static const char *const bugs[] = {
 	"same_node",
 	"endless_start",
 	"abandoned_start",
+	"believe_accuser",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */
@@ -127,6 +128,12 @@ static void end(struct world *w)
 static void choose_kind(struct world *w, uint64_t seed)
 {
 	w->faults.behind = seed % 5 == 0;
+	if (seed >= SIM_SICK_SEEDS) {
+		w->is_sick = w->migrates = w->disks = true;
+		w->is_sick_alone = seed % 8 < 6;
+		w->witness = seed % 2 ? 3 : 0;
+		return;
+	}
 	if (seed >= SIM_DEPARTURE_SEEDS) {
 		w->departs = w->migrates = true;
 		w->witness = seed % 2 ? 3 : 0;
@@ -222,6 +229,7 @@ static void run_faults(struct world *w)
 	sim_pools_start(w);
 	sim_broken_start(w);
 	sim_departures_start(w);
+	sim_sick_start(w);
 	sim_run(w, SECONDS * USEC_PER_SEC);
 	if (!w->violation) {
 		sim_heal(w);
@@ -250,6 +258,8 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 	begin(w, seed, verbose);
 	if (seed >= SIM_SLOW_SYNC_SEEDS && seed < SIM_SERVICE_SEEDS)
 		sim_slow_syncs_run(w);
+	else if (w->is_sick_alone)
+		sim_sick_run(w);
 	else
 		run_faults(w);
 	end(w);

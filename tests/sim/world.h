@@ -21,6 +21,7 @@
 #define SIM_PREPARING_SEEDS 5000000 /* and from here on, starts queue and failovers are prepared */
 #define SIM_BROKEN_SEEDS    6000000 /* and from here on, QEMU is broken on some nodes (broken.c) */
 #define SIM_DEPARTURE_SEEDS 7000000 /* and from here on, none of these, but departures.c */
+#define SIM_SICK_SEEDS      9000000 /* and from here on, one node has a bad port (sick.c) */
 
 struct world;
 struct event;
@@ -208,13 +209,14 @@ struct world {
 	bool late;     /* runs at the current level, and ends with the power cuts of late.c */
 	bool migrates; /* runs at the current level, with migrations.c */
 	bool prepares;
-	bool departs;         /* with departures.c */
-	bool pools;           /* with pools.c */
-	bool folders;         /* are put back, moved and copied */
-	bool forgets;         /* so many of them that changes may be lost */
-	bool slewed;          /* time servers are at work on all machines */
-	bool acts;            /* people do what they should not (acts.c) */
-	unsigned created[16]; /* how often somebody was told that they did so */
+	bool departs;                /* with departures.c */
+	bool is_sick, is_sick_alone; /* with sick.c; without other faults */
+	bool pools;                  /* with pools.c */
+	bool folders;                /* are put back, moved and copied */
+	bool forgets;                /* so many of them that changes may be lost */
+	bool slewed;                 /* time servers are at work on all machines */
+	bool acts;                   /* people do what they should not (acts.c) */
+	unsigned created[16];        /* how often somebody was told that they did so */
 	uint64_t proposals;
 	unsigned pinned;  /* VMs that were unmovable when that node died: a bit each */
 	unsigned dead;    /* a node that stays without power after all others are healed; 0: none */
@@ -401,6 +403,15 @@ void sim_service_end(struct host *h);
 void sim_service_applied(void *host, uint64_t index, const void *entry, size_t n);
 /* The core's part, at the end of its turn. */
 void sim_service_turn(struct host *h);
+
+/* ---- sick.c ---- */
+/* Count a frame, and return by how much its losses delay it. */
+usec_t sim_sick_delay(struct world *w, unsigned from, unsigned to);
+void sim_sick_turn(struct world *w, struct host *h);
+/* The leader has logged this REMOVE. */
+void sim_sick_granted(struct world *w, const struct command_volume_change *change);
+void sim_sick_start(struct world *w);
+void sim_sick_run(struct world *w);
 
 /* ---- slow_syncs.c ---- */
 /* The agent of @node syncs on its loop. Until that is over, its frames do not leave and its events wait. */

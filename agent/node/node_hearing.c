@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A primary that cannot work with a peer asks the leader to remove that peer (L82). If the fault is the primary's own,
+ * that would leave the only current data on the sick node. The leader therefore hears the request, and refuses it while
+ * the evidence points to the accuser or is still missing. A refusal changes nothing: the writes wait (V7), and the
+ * primary asks again after 300 ms if it still needs to, so a request from before a reconnection is void. Every hearing
+ * ends: the VM leaves the sick node, or the request is granted. */
+#include "agent/node/links_internal.h"
+#include "agent/node/unreliable.h"
+
+#include <stdlib.h>
+
+#define KIND_REMOVE     0                  /* of enum volume_change_kind */
+#define REPEATED_WITHIN (3 * USEC_PER_SEC) /* a request that follows so soon continues a hearing */
+#define DOUBT_MAX       (5 * USEC_PER_SEC)
+#define BLAME_MAX       (120 * USEC_PER_SEC)
+#define RECONNECTED_FOR (3 * USEC_PER_SEC) /* the engines' link can take so much longer to recover */
+#define RETURNED_FOR    USEC_PER_SEC       /* and so can the leader's other links */
+#define ASKS_EVERY      (300 * USEC_PER_MS)
+#define BLOCKED_MAX     (5 * USEC_PER_SEC)
+#define BLOCKED_DECAY   10                  /* times slower than it grows */
+#define SHUTDOWN_MAX    (15 * USEC_PER_SEC) /* a guest whose disk hardly works may never finish */
+
+uint64_t node_set_aside(const struct node *n)
+{
+	uint64_t ret = 0;
+
+	for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes; row++)
+		ret |= node_verdict(n, row->node, UNRELIABLE_SET_ASIDE) ? node_set_of(row->node) : 0;
+	return ret;
+}
+
+/* ---- evidence ---- */
+
+static bool is_heard(const struct node *n, node_id_t node, usec_t within, usec_t now)
+{
+	return node == n->config.self ||
+	       (n->env.is_up(n->env.ctx, node) && now - n->links->contacts[node].heard_at <= within);
+}
+
+/* Has the leader's link with @node just been interrupted, or lost packets? */
+static bool is_disturbed(const struct node *n, node_id_t node, usec_t now)
+{
+	const struct node_links *l = n->links;
+
+	return node != n->config.self && (now - l->contacts[node].gap_ended < RECONNECTED_FOR ||
+					  link_meter_report(&l->meters[node], node, now).is_recent ||
+					  l->matrix.reports[node][n->config.self].is_recent);
+}
+
+/* A leader that is cut off would log the request now, and commit it after the reconnection. */
+static bool hears_majority(const struct node *n, usec_t now)
+{
+	usec_t silence = n->config.timing->election_ms * USEC_PER_MS;
+	struct consensus_view raft;
+	size_t voters = 0, heard = 0;
+
+	consensus_view(n->config.consensus, &raft);
+	for (const struct consensus_member *m = raft.members; m < raft.members + raft.n_members; m++) {
+		const struct link_contact *c = &n->links->contacts[m->node];
+		bool has_returned = c->gap_began >= n->leader.since && c->gap_ended - c->gap_began > silence &&
+				    now - c->gap_ended < RETURNED_FOR;
+
+		voters += m->role == CONSENSUS_VOTER;
+		heard += m->role == CONSENSUS_VOTER && is_heard(n, m->node, silence, now) && !has_returned;
+	}
+	return 2 * heard > voters;
+}
+
+static bool is_lossy(const struct node *n, node_id_t node)
+{
+	return node_port_loss(n, node) || node_verdict(n, node, UNRELIABLE_LINK);
+}
+
+/* Would a refusal keep a choice open? Exports and VMs without another node stay where they are anyway. */
+static bool could_leave(const struct node *n, const struct store_volume *v)
+{
+	const struct store_vm *vm = v->vm[0] ? node_find_vm(n, v->vm) : NULL;
+
+	return !v->filling && (!vm || !vm->owner || (vm->movable && !vm->is_export));
+}
+
+/* ---- hearings ---- */
+
+static usec_t blocked_now(const struct link_hearing *h, usec_t now)
+{
+	usec_t decayed = (now - h->blocked_at) / BLOCKED_DECAY;
+
+	return h->blocked > decayed ? h->blocked - decayed : 0;
+}
+
+/* The requests of many volumes count once. */
+static void note_blocked(struct link_hearing *h, usec_t now)
+{
+	usec_t waited = now - h->blocked_at;
+
+	h->blocked = blocked_now(h, now) + (waited < REPEATED_WITHIN ? waited : ASKS_EVERY);
+	h->blocked = h->blocked < 2 * BLOCKED_MAX ? h->blocked : 2 * BLOCKED_MAX;
+	h->blocked_at = now;
+}
+
+static struct link_hearing *hearing_of(struct node *n, node_id_t accuser, node_id_t accused, usec_t now)
+{
+	struct link_hearing **h = &n->links->hearings[accuser];
+
+	if (!*h)
+		*h = xcalloc(1, sizeof **h);
+	if (!(*h)->since[accused] || now - (*h)->accused_at[accused] > REPEATED_WITHIN)
+		(*h)->since[accused] = now;
+	(*h)->accused_at[accused] = now;
+	return *h;
+}
+
+static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser, node_id_t accused)
+{
+	const struct store_replica *r = store_volume_on(v, accused);
+	usec_t now = n->env.now(n->env.ctx), lasted;
+	struct link_hearing *h;
+
+	if (!r || !store_replica_is_good(r) || PLANTED(believe_accuser) || (node_set_aside(n) & node_set_of(accused)))
+		return true;
+	h = hearing_of(n, accuser, accused, now);
+	lasted = now - h->since[accused];
+	if (is_lossy(n, accused) && !is_lossy(n, accuser))
+		return true;
+	if (is_lossy(n, accuser) && !is_lossy(n, accused) && is_heard(n, accused, n->config.timing->lease, now) &&
+	    could_leave(n, v) && lasted < BLAME_MAX) {
+		if (v->vm[0] && node_find_vm(n, v->vm) && node_find_vm(n, v->vm)->owner)
+			note_blocked(h, now);
+		return false;
+	}
+	if (lasted >= DOUBT_MAX)
+		return true;
+	if (accuser == n->config.self && !hears_majority(n, now))
+		return false;
+	return !is_heard(n, accused, node_links_silence(n), now) ||
+	       !(is_disturbed(n, accuser, now) || is_disturbed(n, accused, now));
+}
+
+/* The store refuses what is outdated. */
+bool node_admits_change(struct node *n, const struct command_volume_change *c)
+{
+	struct store_volume v;
+
+	CHECK(!n->mirror.reads);
+	return c->kind != KIND_REMOVE || !store_volume_by_id(n->config.store, c->id, &v) || c->epoch != v.epoch ||
+	       c->from != v.primary || hear(n, &v, c->from, c->node);
+}
+
+/* ---- leaving ---- */
+
+/* A live migration would need the link that does not work, so the VMs leave as they do from a broken engine. */
+static bool evict(struct node *n, const struct scheduler_view *view, node_id_t node)
+{
+	struct scheduler_node nodes[NODES_MAX];
+	struct scheduler_view without = *view;
+	struct scheduler_move move;
+
+	for (size_t i = 0; i < view->n_nodes; i++) {
+		nodes[i] = view->nodes[i];
+		nodes[i].unsound = nodes[i].node == node;
+		nodes[i].can_run &= nodes[i].node == node || !(view->nodes[i].unsound || nodes[i].is_unreliable);
+	}
+	without.nodes = nodes;
+	if (!scheduler_leave(&without, &move) || node_leader_vm(n, &n->vms[move.vm])->busy)
+		return false;
+	node_shut_down(n, &n->vms[move.vm], "the port of its node loses too many packets for replication",
+		       SHUTDOWN_MAX);
+	return true;
+}
+
+bool node_is_blocked(const struct node *n, node_id_t node)
+{
+	const struct link_hearing *h = n->links->hearings[node];
+
+	return h && blocked_now(h, n->env.now(n->env.ctx)) >= BLOCKED_MAX;
+}
+
+/* The verdict comes first, so that the VMs do not start on the same node again. */
+void node_hearing_step(struct node *n, const struct scheduler_view *view, bool has_moved)
+{
+	for (size_t i = 0; i < view->n_nodes && !has_moved; i++) {
+		node_id_t node = view->nodes[i].node;
+
+		if (node_is_blocked(n, node) && node_verdict(n, node, UNRELIABLE_LINK))
+			has_moved = evict(n, view, node);
+	}
+}
