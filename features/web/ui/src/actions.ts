@@ -98,6 +98,12 @@ const WORDINGS: Record<string, Wording> = {
     warning: ([name = '']) => drainBlockers(name),
   },
   'node.undrain': { isImmediate: true, applies: (node: ClusterNode) => node.state === 'draining' && !node.leaving },
+  'node.set_aside': {
+    label: 'Set replicas aside', applies: (node: ClusterNode) => node.role !== 'witness' && !isSetAside(node),
+    text: 'Its VMs migrate to other nodes, and writes no longer wait for its replicas. ' +
+      'A VM with two replicas cannot fail over until the node is taken back.',
+  },
+  'node.take_back': { label: 'Take replicas back', isImmediate: true, applies: isSetAside },
   'node.reboot': {
     applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
     text: 'The node’s VMs move live to other nodes, and then the machine reboots.',
@@ -140,8 +146,12 @@ const WORDINGS: Record<string, Wording> = {
   'notification.test': { label: 'Send test', isUnrepeatable: true, isImmediate: true },
 };
 
+function isSetAside(node: ClusterNode): boolean {
+  return !!state.status?.alerts.some(alert => alert.code === 'node-set-aside' && alert.object === node.name);
+}
+
 /** Nodes and jobs have methods, but are not resource kinds, so the schema does not list them. */
-const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'reboot', 'sleep', 'wake', 'fence_ack', 'remove'], job: ['cancel'] };
+const OTHER_ACTIONS: Record<string, string[]> = { node: ['drain', 'undrain', 'set_aside', 'take_back', 'reboot', 'sleep', 'wake', 'fence_ack', 'remove'], job: ['cancel'] };
 
 /** Guest streams and enrolment have their own views. */
 const HIDDEN = ['show', 'console', 'screen', 'agent', 'call', 'set_totp'];
