@@ -27,7 +27,7 @@ static int take_back(const struct args *args, struct err *e)
 	return change(args, "node.take_back", "taken back; kedge volume ls shows the resync", e);
 }
 
-static const struct command commands[] = {
+static const struct command node_commands[] = {
 	{"node set-aside", "NODE [--dry-run]", "let writes continue without a slow node's replicas",
 	 "Its VMs migrate to other nodes, and its replicas are no longer written. Their files stay, and the node\n"
 	 "keeps its vote. A VM with two replicas cannot fail over until you run kedge node take-back.",
@@ -37,6 +37,6 @@ static const struct command commands[] = {
 	{0},
 };
 
-static const struct cli_group groups[] = {{commands, .before = "node devices"}, {0}};
+static const struct cli_group groups[] = {{node_commands, .before = "node devices"}, {0}};
 
 const struct cli_feature waits_cli[] = {{.groups = groups}};
