@@ -9,8 +9,7 @@
 
 #include <stdlib.h>
 
-#define KIND_REMOVE     0                  /* of enum volume_change_kind */
-#define REPEATED_WITHIN (3 * USEC_PER_SEC) /* a request that follows so soon continues a hearing */
+#define KIND_REMOVE     0 /* of enum volume_change_kind */
 #define DOUBT_MAX       (5 * USEC_PER_SEC)
 #define BLAME_MAX       (120 * USEC_PER_SEC)
 #define RECONNECTED_FOR (3 * USEC_PER_SEC) /* the engines' link can take so much longer to recover */
@@ -81,6 +80,12 @@ static bool could_leave(const struct node *n, const struct store_volume *v)
 
 /* ---- hearings ---- */
 
+/* A request that follows so soon continues a hearing. A node whose requests take longer is about to lose its lease. */
+static usec_t repeated_within(const struct node *n)
+{
+	return n->config.timing->lease * 2 / 3;
+}
+
 static usec_t blocked_now(const struct link_hearing *h, usec_t now)
 {
 	usec_t decayed = (now - h->blocked_at) / BLOCKED_DECAY;
@@ -89,11 +94,11 @@ static usec_t blocked_now(const struct link_hearing *h, usec_t now)
 }
 
 /* The requests of many volumes count once. */
-static void note_blocked(struct link_hearing *h, usec_t now)
+static void note_blocked(const struct node *n, struct link_hearing *h, usec_t now)
 {
 	usec_t waited = now - h->blocked_at;
 
-	h->blocked = blocked_now(h, now) + (waited < REPEATED_WITHIN ? waited : ASKS_EVERY);
+	h->blocked = blocked_now(h, now) + (waited < repeated_within(n) ? waited : ASKS_EVERY);
 	h->blocked = h->blocked < 2 * BLOCKED_MAX ? h->blocked : 2 * BLOCKED_MAX;
 	h->blocked_at = now;
 }
@@ -104,7 +109,7 @@ static struct link_hearing *hearing_of(struct node *n, node_id_t accuser, node_i
 
 	if (!*h)
 		*h = xcalloc(1, sizeof **h);
-	if (!(*h)->since[accused] || now - (*h)->accused_at[accused] > REPEATED_WITHIN)
+	if (!(*h)->since[accused] || now - (*h)->accused_at[accused] > repeated_within(n))
 		(*h)->since[accused] = now;
 	(*h)->accused_at[accused] = now;
 	return *h;
@@ -125,7 +130,7 @@ static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser
 	if (is_lossy(n, accuser) && !is_lossy(n, accused) && is_heard(n, accused, n->config.timing->lease, now) &&
 	    could_leave(n, v) && lasted < BLAME_MAX) {
 		if (v->vm[0] && node_find_vm(n, v->vm) && node_find_vm(n, v->vm)->owner)
-			note_blocked(h, now);
+			note_blocked(n, h, now);
 		return false;
 	}
 	if (lasted >= DOUBT_MAX)

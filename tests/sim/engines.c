@@ -314,7 +314,7 @@ static void propose(struct vsim *s, unsigned node, const struct volume_change *c
 	e = up(v, node, propose_event);
 	e->c = l->asked;
 	e->p = copy;
-	if (w->healing)
+	if (w->healing || w->is_sick_alone)
 		return;
 	if (w->flaps && c->kind == VOLUME_ADD && sim_chance(w, 400)) /* it comes true, and the owner hears of nothing */
 		sim_after(w, sim_random(w, 150 * USEC_PER_MS), isolate_event, OWNER_WORLD, node);

@@ -177,6 +177,7 @@ static void begin(struct world *w, uint64_t seed, bool verbose)
 	w->random = seed * 0x9e3779b97f4a7c15ULL + 1;
 	w->verbose = verbose;
 	choose_kind(w, seed);
+	sim_sick_reset();
 	set_timing(w);
 	for (int i = 0; i < 8; i++)
 		(void)sim_random(w, 2);

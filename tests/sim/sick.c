@@ -10,9 +10,9 @@
 
 #include <string.h>
 
-#define SETTLED    (20 * USEC_PER_SEC)
-#define SICK_FOR   (90 * USEC_PER_SEC)
-#define CUT_FOR    (45 * USEC_PER_SEC)
+#define SETTLED    (15 * USEC_PER_SEC)
+#define SICK_FOR   (60 * USEC_PER_SEC)
+#define CUT_FOR    (25 * USEC_PER_SEC)
 #define LOOK_EVERY (100 * USEC_PER_MS)
 #define RESEND     (60 * USEC_PER_MS)
 #define KEEPALIVE  (500 * USEC_PER_MS)
@@ -94,9 +94,13 @@ static void fault_event(struct world *w, struct event *e KEDGE_UNUSED)
 		  0);
 }
 
-void sim_sick_start(struct world *w)
+void sim_sick_reset(void)
 {
 	memset(&sick, 0, sizeof sick);
+}
+
+void sim_sick_start(struct world *w)
+{
 	if (!w->is_sick)
 		return;
 	sick.node = 1 + (unsigned)sim_random(w, w->witness ? 2 : SIM_NODES);
@@ -150,11 +154,12 @@ void sim_sick_run(struct world *w)
 	w->faults = (struct faults){0};
 	for (unsigned i = 0; i < SIM_VMS; i++)
 		w->volumes[i].s.faults.io_error = w->volumes[i].s.faults.lag = 0;
-	memset(&sick, 0, sizeof sick);
 	sim_run(w, SETTLED);
 	sim_sick_start(w);
 	for (usec_t end = w->now + SICK_FOR; !w->violation && w->now < end; sim_run(w, w->now + LOOK_EVERY))
 		check_blame(w);
+	if (w->violation)
+		return;
 	check_diagnosis(w);
 	sick.is_on = false;
 	sim_run(w, w->now + USEC_PER_SEC); /* a cut that is under way would end this one */

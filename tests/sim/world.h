@@ -410,6 +410,7 @@ usec_t sim_sick_delay(struct world *w, unsigned from, unsigned to);
 void sim_sick_turn(struct world *w, struct host *h);
 /* The leader has logged this REMOVE. */
 void sim_sick_granted(struct world *w, const struct command_volume_change *change);
+void sim_sick_reset(void);
 void sim_sick_start(struct world *w);
 void sim_sick_run(struct world *w);
 
