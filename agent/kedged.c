@@ -3,6 +3,7 @@
 #include "agent/agent.h"
 #include "agent/link_counts.h"
 #include "base/crash.h"
+#include "base/resident.h"
 #include "agent/descriptors.h"
 #include "agent/storage.h"
 #include "agent/power/power.h"
@@ -510,6 +511,7 @@ static int run(char **argv, const char *path, bool only_check)
 	log_setup(agent.config.level, getenv("JOURNAL_STREAM") != NULL);
 	if (net_pki_is_witness(agent.config.cert))
 		return witness_run(&agent);
+	resident_lock_code();
 	limit_arenas();
 	(void)setenv("UV_THREADPOOL_SIZE", WORKERS,
 		     0); /* before the first: long work must not keep short work waiting */

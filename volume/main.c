@@ -3,6 +3,7 @@
  * a replica's folder. */
 #include "base/base.h"
 #include "base/crash.h"
+#include "base/resident.h"
 #include "volume/ask.h"
 #include "volume/engine.h"
 #include "volume/inspect.h"
@@ -262,6 +263,7 @@ static int serve(const struct wish *w)
 	}
 	log_setup(LOG_LEVEL_INFO, getenv("JOURNAL_STREAM") != NULL);
 	crash_log_backtraces("kedge-vol");
+	resident_lock_code();
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)mallopt(M_MMAP_THRESHOLD, LARGE); /* left alone it grows, and what opening takes is never given back */
 	(void)setenv("UV_THREADPOOL_SIZE", "16", 0); /* as in a named pool: a few syncs must not occupy them all */

@@ -3,11 +3,13 @@
  * addresses, so that an address tells its page. */
 #include "volume/pages.h"
 
+#include "base/base.h"
 #include "volume/nbd_list.h"
 
 #include <pthread.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 
 #define PAGE_BYTES 4096u
@@ -68,6 +70,19 @@ size_t pages_capacity(size_t bytes)
 	return (bytes + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
 }
 
+/* With the kernel's default `defrag=madvise`, the advice makes a page fault wait for compaction, which can silence the
+ * loop for longer than its peers tolerate. Where huge pages are always on, as in Debian, it gets the free ones anyway.
+ */
+static bool needs_advice(void)
+{
+	struct buf mode = {0};
+	bool is_always = file_read("/sys/kernel/mm/transparent_hugepage/enabled", PAGE_BYTES, &mode, NULL) == 0 &&
+			 memmem(mode.data, mode.len, "[always]", strlen("[always]"));
+
+	buf_free(&mode);
+	return !is_always;
+}
+
 static void begin(void)
 {
 	size_t bytes = (HUGE_MAX + 1) * HUGE_BYTES; /* one more, since it begins anywhere */
@@ -81,7 +96,8 @@ static void begin(void)
 	if (p == MAP_FAILED)
 		return;
 	heap.begin = (uint8_t *)(((uintptr_t)p + HUGE_BYTES - 1) / HUGE_BYTES * HUGE_BYTES);
-	(void)madvise(heap.begin, HUGE_MAX * HUGE_BYTES, MADV_HUGEPAGE); /* a kernel without gives small ones */
+	if (needs_advice())
+		(void)madvise(heap.begin, HUGE_MAX * HUGE_BYTES, MADV_HUGEPAGE); /* a kernel without gives small ones */
 	for (unsigned i = 0; i < HUGE_MAX; i++)
 		nbd_list_add(&heap.blank, &heap.all[i].link);
 }

@@ -216,6 +216,8 @@ static void put_node(struct out *o, const struct view_node *node, bool is_leader
 	put(o, M_node_cpu_seconds_total, name, metric_seconds(r->cpu_us));
 	put(o, M_node_memory_bytes, name, (double)r->memory_bytes);
 	put(o, M_node_memory_used_bytes, name, (double)r->memory_used_bytes);
+	put(o, M_node_memory_pressure_ratio, name, r->has_pressure ? r->memory_pressure / 10000.0 : NAN);
+	put(o, M_node_memory_stall_seconds_total, name, r->has_pressure ? metric_seconds(r->memory_stall_us) : NAN);
 	if (r->disk_bytes) {
 		put(o, M_node_disk_bytes, name, (double)r->disk_bytes);
 		put(o, M_node_disk_free_bytes, name, (double)r->disk_free_bytes);

@@ -38,6 +38,8 @@
 	X(node_power_watts, gauge, "The power draw of the CPUs and the memory. Absent without RAPL counters.", "node") \
 	X(node_memory_bytes, gauge, "Total memory.", "node") \
 	X(node_memory_used_bytes, gauge, "Memory in use, excluding reclaimable caches.", "node") \
+	X(node_memory_pressure_ratio, gauge, "The share of the last minute in which some task waited for memory. Absent without the kernel's pressure stall information.", "node") \
+	X(node_memory_stall_seconds_total, counter, "Time in which some task waited for memory. Absent likewise.", "node") \
 	X(node_disk_bytes, gauge, "Capacity for volumes.", "node") \
 	X(node_disk_free_bytes, gauge, "Free space for volumes.", "node") \
 	X(project_used, gauge, "What the project uses of vms, vcpus, memory or disk; the last two in bytes. Absent until a project is defined.", "project", "resource") \

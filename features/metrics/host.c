@@ -18,6 +18,8 @@
 
 #define PROC_BYTES_MAX (4u << 20)
 #define CPU_EXCESS_MAX (180 * USEC_PER_SEC)
+#define PRESSURE_HIGH  2000
+#define PRESSURE_LOW   1000
 
 /* Columns of /proc/stat, /proc/net/dev and schedstat. */
 enum { CPU_USER, CPU_NICE, CPU_SYSTEM, CPU_IRQ = 5, CPU_SOFTIRQ, CPU_COLUMNS };
@@ -78,6 +80,18 @@ static uint32_t cpu_temperature(void)
 	return highest;
 }
 
+/* The first line is "some avg10=0.00 avg60=0.00 avg300=0.00 total=0". */
+static void measure_pressure(struct report *ret)
+{
+	struct buf file = {0};
+	const char *text = read_text("/proc/pressure/memory", &file), *minute = strstr(text, "avg60=");
+	double percent = minute ? strtod(minute + strlen("avg60="), NULL) : 0;
+
+	ret->has_pressure = numbers_after(text, "total=", &ret->memory_stall_us, 1);
+	ret->memory_pressure = percent > 0 && percent <= 100 ? (uint32_t)(percent * 100) : 0;
+	buf_free(&file);
+}
+
 void host_measure_node(struct report *ret)
 {
 	struct buf stat = {0}, memory = {0};
@@ -90,6 +104,7 @@ void host_measure_node(struct report *ret)
 	ticks = cpu[CPU_USER] + cpu[CPU_NICE] + cpu[CPU_SYSTEM] + cpu[CPU_IRQ] + cpu[CPU_SOFTIRQ];
 	ret->cpus = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
 	ret->temperature = cpu_temperature();
+	measure_pressure(ret);
 	ret->cpu_us = ticks * (USEC_PER_SEC / (uint64_t)sysconf(_SC_CLK_TCK));
 	ret->memory_bytes = total_kib << 10;
 	ret->memory_used_bytes = total_kib > available_kib ? (total_kib - available_kib) << 10 : 0;
@@ -107,6 +122,11 @@ void host_judge_cpu(const struct report *before, usec_t elapsed, struct report *
 	excess = excess > allowed ? excess - allowed : 0;
 	ret->cpu_excess_us = excess < CPU_EXCESS_MAX ? excess : CPU_EXCESS_MAX;
 	ret->is_saturated = excess >= CPU_EXCESS_MAX || (before->is_saturated && excess > 0);
+}
+
+void host_judge_memory(const struct report *before, struct report *ret)
+{
+	ret->lacks_memory = ret->memory_pressure >= (before->lacks_memory ? PRESSURE_LOW : PRESSURE_HIGH);
 }
 
 static const char *read_in(const char *dir, const char *name, struct buf *ret)

@@ -14,6 +14,9 @@ void host_measure_node(struct report *ret);
  */
 void host_judge_cpu(const struct report *before, usec_t elapsed, struct report *ret);
 
+/* Set @ret->lacks_memory: from a pressure of 20% until it is below 10%. */
+void host_judge_memory(const struct report *before, struct report *ret);
+
 /* Set the CPU time, the waits of the vCPUs and the memory of @ret. False: the process is gone. */
 bool host_measure_process(int32_t pid, struct report_vm *ret);
 

@@ -61,7 +61,11 @@ struct report {
 	uint32_t milliwatts;      /* of the CPUs and the memory; 0: unknown */
 	uint64_t cpu_excess_us;   /* see host_judge_cpu() */
 	bool is_saturated;
-	struct message_bin runs; /* struct run each: its own, while they are active and shortly afterwards */
+	struct message_bin runs;  /* struct run each: its own, while they are active and shortly afterwards */
+	bool has_pressure;        /* the kernel reports the next two */
+	uint64_t memory_stall_us; /* in which some task waited for memory */
+	uint32_t memory_pressure; /* that share of the last minute, in hundredths of a percent */
+	bool lacks_memory;        /* see host_judge_memory() */
 };
 
 struct report_vm {

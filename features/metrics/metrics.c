@@ -157,6 +157,13 @@ bool metrics_is_saturated(const struct metrics *m, node_id_t node)
 	return metrics_report_of(m, node, &report) && report.is_saturated;
 }
 
+bool metrics_lacks_memory(const struct metrics *m, node_id_t node)
+{
+	struct report report;
+
+	return metrics_report_of(m, node, &report) && report.lacks_memory;
+}
+
 bool metrics_member_load(const struct metrics *m, const struct store_vm *vm, double *ret)
 {
 	const struct peer *peer = &m->peers[vm->owner];

@@ -90,6 +90,8 @@ bool metrics_audit_status(const struct metrics *m, node_id_t node, struct audit_
 
 /* As @node last reported it; see host_judge_cpu(). */
 bool metrics_is_saturated(const struct metrics *m, node_id_t node);
+/* Likewise; see host_judge_memory(). */
+bool metrics_lacks_memory(const struct metrics *m, node_id_t node);
 
 /* The current CPU load of @vm, from 0 to 1. False: unknown. */
 bool metrics_member_load(const struct metrics *m, const struct store_vm *vm, double *ret);

@@ -169,6 +169,7 @@ static void measure_node(const struct sample *s, const struct report *before, st
 	r->measured = measured_after(before->measured);
 	r->cpu_rate = rate_of(r->cpu_us, before->cpu_us, s->elapsed);
 	host_judge_cpu(before, s->elapsed, r);
+	host_judge_memory(before, r);
 	if (r->commits > before->commits)
 		r->commit_mean_us = (r->commit_us - before->commit_us) / (r->commits - before->commits);
 }

@@ -16,6 +16,12 @@ const struct alert_type metrics_alerts[] = {
 			 "95%. Its guests wait for CPU time. The alert clears after some minutes of less load.",
 		.remedy = "find the busiest VMs with `kedge top`, and move some to another node or limit their CPU use",
 	},
+	[ALERT_MEMORY_PRESSURE] = {
+		.code = "memory-pressure", .severity = ALERT_WARNING,
+		.cause = "Tasks on a node have [waited for memory](../guides/monitoring.md#memory-pressure) for 20% of the last minute, because the kernel was "
+			 "swapping or dropping caches that are in use. The alert clears below 10%.",
+		.remedy = "move or shrink a VM, or stop other programs on the node; see `kedge top` and `free -h`",
+	},
 	{0},
 };
 /* clang-format on */

@@ -10,7 +10,7 @@ struct metrics_feature_state {
 };
 
 /* Indexes into metrics_alerts. */
-enum { ALERT_METRICS_PUSH_FAILING, ALERT_CPU_SATURATED };
+enum { ALERT_METRICS_PUSH_FAILING, ALERT_CPU_SATURATED, ALERT_MEMORY_PRESSURE };
 
 extern const struct feature metrics_feature[];
 extern const struct kind_ops metrics_target_ops;

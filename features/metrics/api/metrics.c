@@ -129,12 +129,25 @@ static void find_saturated(struct trouble_list *l)
 					  row.name);
 }
 
+static void find_memory_pressure(struct trouble_list *l)
+{
+	struct store_node row;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if (metrics_lacks_memory(metrics_state(l->api)->metrics, node) && store_node(l->api->store, node, &row))
+			(void)trouble_add(
+				l, &metrics_alerts[ALERT_MEMORY_PRESSURE], row.name,
+				"node %s is short of memory: its guests and disks wait for the kernel to reclaim it",
+				row.name);
+}
+
 /* An alert that a previous leader raised stays until a push succeeds. */
 void metrics_find_alerts(struct trouble_list *l)
 {
 	const struct metrics_push_status *s;
 
 	find_saturated(l);
+	find_memory_pressure(l);
 	for (size_t i = 0; (s = metrics_push_status(metrics_state(l->api)->metrics, i)) && node_leads(l->api->node);
 	     i++) {
 		char key[ALERT_KEY_BYTES_MAX];

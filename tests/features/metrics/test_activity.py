@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The list of tasks, a node's hardware, peaks from other nodes, saturated CPUs, and the memory inside a guest."""
+import os
 import pathlib
 import re
 import subprocess
@@ -88,6 +89,27 @@ class Activity(harness.ClusterCase):
             finally:
                 subprocess.run(["umount", "--lazy", "/proc/stat"], check=True)
         self.c.wait_for(lambda: not alerts(), 60, "the alerts clear")
+
+    def test_memory_pressure(self):
+        def alerts():
+            return sorted(a["object"] for a in self.c.status()["alerts"] if a["code"] == "memory-pressure")
+
+        def claim(percent, ratio):
+            os.pwrite(file.fileno(), b"some avg10=0.00 avg60=%05.2f avg300=0.00 total=2500000\n" % percent, 0)
+            series = [f'kedge_node_memory_pressure_ratio{{node="n{i}"}} {ratio}\n' for i in (1, 2, 3)]
+            self.c.wait_for(lambda: all(map(self.c.command(self.c.leader(), "metrics").stdout.__contains__, series)),
+                            60, "all nodes report it", poll=0.5)
+
+        if not os.path.exists("/proc/pressure/memory"):
+            self.skipTest("the kernel has no pressure stall information")
+        with tempfile.NamedTemporaryFile(buffering=0) as file:
+            subprocess.run(["mount", "--bind", file.name, "/proc/pressure/memory"], check=True)
+            try:
+                for percent, ratio, expected in ((25, 0.25, 3), (12.5, 0.125, 3), (0, 0, 0), (12.5, 0.125, 0)):
+                    claim(percent, ratio)
+                    self.assertEqual(len(alerts()), expected)
+            finally:
+                subprocess.run(["umount", "--lazy", "/proc/pressure/memory"], check=True)
 
 
 class GuestMemory(harness.ClusterCase):
