@@ -349,6 +349,9 @@ static const struct key keys[] = {
 	{"node", "listen", set_address, FIELD(listen), NULL,
 	 "IP address and TCP port for nodes and clients; also the source address for connections to peers."},
 	{"node", "zone", set_zone, FIELD(zone), "", "Failure domain, such as a rack or a room."},
+	{"node", "reset-port-after", set_time, FIELD(reset_port_after), "3m",
+	 "How long the node may reach no other member before it [resets its Ethernet "
+	 "ports](../guides/outages.md#a-node-that-is-alone) once, or `never`."},
 	{"tls", "ca", set_path, FIELD(ca), "pki/ca.crt", "CA certificate of the cluster."},
 	{"tls", "cert", set_path, FIELD(cert), "pki/node.crt", "Certificate of this node."},
 	{"tls", "key", set_path, FIELD(key), "pki/node.key", "Private key of this node."},
@@ -525,6 +528,7 @@ static void defaults(struct config *c)
 	c->overcommit = 100;
 	c->has_quick_start = true;
 	c->keep_files = 600 * USEC_PER_SEC;
+	c->reset_port_after = 180 * USEC_PER_SEC;
 	memcpy(c->accel, "auto", sizeof "auto");
 	default_uri(c);
 	(void)snprintf(c->ca, sizeof c->ca, "%.900s/pki/ca.crt", c->dir);

@@ -139,7 +139,9 @@ static void make_config(const struct node_files *f, struct buf *ret)
 		   "# The listen address, and the source address of connections to other nodes.\n"
 		   "listen = %s\n"
 		   "# Nodes that fail together (a rack, a room) share a zone.\n"
-		   "zone = %s\n",
+		   "zone = %s\n"
+		   "# Reset the Ethernet ports once after so long without a peer, if no guest runs (or never).\n"
+		   "; reset-port-after = 3m\n",
 		   f->id, f->name, f->cluster, f->listen, f->zone ? f->zone : "");
 	buf_printf(ret, "\n"
 			"[tls]\n"

@@ -4,6 +4,7 @@ set(KEDGE_FEATURES
   disks
   links
   waits
+  outages
   planning
   incidents
   backup

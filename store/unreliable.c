@@ -107,6 +107,17 @@ static void renew(struct store_term *term, usec_t wall, usec_t duration)
 				    duration == USEC_INFINITY ? FOREVER : wall + duration};
 }
 
+/* An administrator who takes a node back has repaired it. */
+static void forgive(struct store *s, const struct store_node *node)
+{
+	const struct store_outages outages = outages_of(s, node->node);
+
+	if (store_term_holds(&outages.term, s->wall))
+		store_event_add(s, "node", node->name, "its outages are forgotten at the request of %s", s->actor);
+	sql_write(&s->q, "UPDATE outages SET until=0 WHERE node=?", "u", (uint64_t)node->node);
+	sql_write(&s->q, "DELETE FROM unreliable_nodes WHERE node=?", "u", (uint64_t)node->node);
+}
+
 void store_apply_node_unreliable(struct store *s, const struct command_node_unreliable *c,
 				 struct store_result *r KEDGE_UNUSED)
 {
@@ -128,6 +139,8 @@ void store_apply_node_unreliable(struct store *s, const struct command_node_unre
 	if (c->duration)
 		sql_write(&s->q, "REPLACE INTO unreliable_nodes VALUES(?,?,?,?,?,?)", "uuuuus", (uint64_t)c->node,
 			  (uint64_t)c->cause, term.since, term.renewed, term.until, c->detail);
+	else if (c->cause == UNRELIABLE_SET_ASIDE)
+		forgive(s, &node);
 	else
 		sql_write(&s->q, "DELETE FROM unreliable_nodes WHERE node=? AND cause=?", "uu", (uint64_t)c->node,
 			  (uint64_t)c->cause);

@@ -17,6 +17,7 @@
 #include "agent/api/spec.h"
 #include "agent/api/troubles.h"
 #include "agent/api/vm_nics.h"
+#include "agent/node/unreliable.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -83,6 +84,17 @@ static const char *guard_of(const struct node_peer_status *s)
 	return !s->heard ? "unknown" : s->info.guard_realtime ? "realtime" : "normal";
 }
 
+static void pack_unreliable(struct api *api, struct pack *p, node_id_t node)
+{
+	const struct store_unreliable *verdict = node_unreliable(api->node, node);
+	char text[2 * REASON_BYTES_MAX];
+
+	if (!verdict)
+		return;
+	(void)snprintf(text, sizeof text, "unreliable, so VMs avoid it: %s", verdict->detail);
+	pack_str(p, text);
+}
+
 static void pack_node_problems(struct api *api, struct pack *p, const char *name, const struct node_view *v)
 {
 	char text[PROBLEM_BYTES];
@@ -112,6 +124,14 @@ static void pack_node_problems(struct api *api, struct pack *p, const char *name
 static void pack_version(struct pack *p, const char *key, const char *version)
 {
 	pack_kv_str(p, key, version[0] ? version : NULL);
+}
+
+static void pack_standing(struct api *api, struct pack *p, node_id_t node)
+{
+	const struct store_unreliable *verdict = node_unreliable(api->node, node);
+
+	pack_kv_u64(p, "takeover_wait_ms", node_takeover_wait(api->node, node, NULL) / USEC_PER_MS);
+	pack_kv_str(p, "unreliable", verdict ? verdict->detail : NULL);
 }
 
 static void pack_node(struct api *api, struct pack *p, const struct store_node *node, const struct consensus_view *raft)
@@ -150,6 +170,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_u64(p, "disk_room_bytes", v.status.info.disk_room);
 	pack_kv_u64(p, "disk_promised_bytes", v.status.promised);
 	pack_kv_u64(p, "applied", v.status.info.applied);
+	pack_standing(api, p, node->node);
 	if (store_node_is_witness(node) && leads(api) && v.status.info.wall) {
 		pack_kv_u64(p, "time_us", clock_wall() + (uint64_t)v.status.ahead);
 		pack_kv_bool(p, "leased_address", v.status.info.has_leased_address);
@@ -163,6 +184,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_array(p);
 	if (!store_node_is_off(node))
 		pack_node_problems(api, p, node->name, &v);
+	pack_unreliable(api, p, node->node);
 	pack_end(p);
 	pack_end(p);
 }

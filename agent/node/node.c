@@ -167,6 +167,10 @@ void node_set_info(struct node *n, const struct peer_node_info *info)
 	n->info = *info;
 	n->info.disk_is_dead |= node_default_is_unmounted(n, n->config.self);
 	n->info.draining = n->draining;
+	if (n->outage.port_names[0]) {
+		memcpy(n->info.port, n->outage.port_names, sizeof n->info.port);
+		n->info.port_mbit = n->outage.port_mbit;
+	}
 	n->has_hypervisor = info->runs_vms;
 	n->info.runs_vms = info->runs_vms && !n->draining;
 	n->info.vms = n->info.volumes = n->info.waits = n->info.networks = n->info.doubts = (struct message_bin){0};

@@ -219,8 +219,10 @@ struct node_rules {
 	usec_t losses_until;
 };
 
-/* The lapses of this node's own lease. */
+/* This node's ports, and the lapses of its own lease. */
 struct own_outage {
+	char port_names[NAME_BYTES_MAX];
+	uint32_t port_mbit;
 	usec_t granted_at;                 /* 0: this session has had no lease */
 	char ports[REASON_BYTES_MAX];      /* since then */
 	struct command_node_outage report; /* of the last lapse; its ID is 0 if nothing is left to report */

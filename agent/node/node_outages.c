@@ -25,9 +25,26 @@ static usec_t now_of(const struct node *n)
 
 /* ---- on every node ---- */
 
+void node_set_ports(struct node *n, const char *names, uint32_t mbit)
+{
+	text_fit(n->outage.port_names, sizeof n->outage.port_names, names);
+	n->outage.port_mbit = mbit;
+}
+
 void node_set_port_losses(struct node *n, const char *text)
 {
 	text_fit(n->outage.ports, sizeof n->outage.ports, text);
+}
+
+bool node_runs_guest(const struct node *n)
+{
+	for (size_t i = 0; i < SLOTS_MAX; i++) {
+		const struct guard_slot *s = guard_slot(n->config.page, i);
+
+		if (s->vm[0] && atomic_load(&s->pid) && atomic_load(&s->state) == GUARD_RUNNING)
+			return true;
+	}
+	return false;
 }
 
 /* The deadline is raised only when all guests are held (L11), so several grants in a row can find it expired. */

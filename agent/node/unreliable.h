@@ -20,8 +20,12 @@ const struct store_unreliable *node_unreliable(const struct node *n, node_id_t n
 
 /* ---- node_outages.c ---- */
 
+/* The fields port and port_mbit of this node's reports; node_set_info() keeps them. */
+void node_set_ports(struct node *n, const char *names, uint32_t mbit);
 /* While this node has no lease: what has happened to its ports, in words, for the report of its return. */
 void node_set_port_losses(struct node *n, const char *text);
+/* Could any guest on this node be executing? It asks the guard page, which also knows those of an earlier kedged. */
+bool node_runs_guest(const struct node *n);
 /* The short outages of @node that are still remembered, or NULL. */
 const struct store_outages *node_short_outages(const struct node *n, node_id_t node);
 /* L70: how long after the last grant to @node its VM @vm fails over; NULL: a VM without a setting. */

@@ -179,6 +179,7 @@ class Cluster:
         self.size = n
         self.tokens = []    # the ones that were used
         self.failed = False
+        self.had_outage = False
         self.began = time.monotonic()
         self.root = self._make_root()
         self.tag = os.path.basename(self.root)
@@ -481,6 +482,7 @@ class Cluster:
         return self.signal(i, program, signal.SIGSTOP)
 
     def cont(self, i, program="kedged"):
+        self.had_outage = True
         return self.signal(i, program, signal.SIGCONT)
 
     def restart_with(self, section, key, value):
@@ -582,7 +584,17 @@ class Cluster:
                          % (way, way, {"input": "iif", "output": "oif"}[way]) for way in ways)
         self._nft(i, "table inet kedge_test {\n%s}\n" % chains)
 
+    def forget_outages(self):
+        """Otherwise later failovers wait longer, and VMs leave the nodes that have had two."""
+        leader = self.leader() if self.had_outage else None
+        nodes = self.status(leader)["nodes"] if leader else []
+        for node in nodes:
+            if node.get("takeover_wait_ms", 0) >= 10000:
+                self.command(leader, "node", "take-back", node["name"], check=False)
+        self.had_outage = False
+
     def heal(self, i):
+        self.had_outage = True
         self._nft(i, "delete table inet kedge_test\n")
 
     def slow_down(self, i, ms, loss_percent=0):
@@ -853,6 +865,8 @@ class ClusterCase(unittest.TestCase):
                 self.setUpClass()
             if self.cluster and any(node.is_running and not node.is_ready for node in self.cluster.nodes):
                 self.cluster.wait_ready()
+            if self.cluster:
+                self.cluster.forget_outages()
         except Exception:
             return result.addError(self, sys.exc_info())
         return super().run(result)

@@ -83,6 +83,7 @@ static const char *const bugs[] = {
 	"endless_start",
 	"abandoned_start",
 	"believe_accuser",
+	"impatient",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */
@@ -123,6 +124,13 @@ static void end(struct world *w)
 		sim_disk_wipe(&w->hosts[n].disk);
 	for (size_t i = 0; i < w->n_ops; i++)
 		buf_free(&w->ops[i].bodies);
+}
+
+static void choose_outages(struct world *w, uint64_t seed)
+{
+	w->outages = w->migrates = w->prepares = true;
+	w->witness = seed % 3 == 0 ? 3 : 0;
+	w->disks = !w->witness && seed % 8 == 7;
 }
 
 static void choose_kind(struct world *w, uint64_t seed)
@@ -176,7 +184,10 @@ static void begin(struct world *w, uint64_t seed, bool verbose)
 	w->seed = seed;
 	w->random = seed * 0x9e3779b97f4a7c15ULL + 1;
 	w->verbose = verbose;
-	choose_kind(w, seed);
+	if (seed / 1000000 == SIM_OUTAGE_SEEDS / 1000000)
+		choose_outages(w, seed);
+	else
+		choose_kind(w, seed);
 	sim_sick_reset();
 	set_timing(w);
 	for (int i = 0; i < 8; i++)
@@ -188,6 +199,8 @@ static void begin(struct world *w, uint64_t seed, bool verbose)
 
 		h->id = n;
 		h->up = true;
+		if (w->outages) /* a verdict ends by the cluster's time */
+			h->offset = USEC_PER_SEC;
 		h->disk.start = 1;
 		h->page.magic = GUARD_PAGE_MAGIC;
 		h->page.version = GUARD_PAGE_VERSION;
@@ -261,6 +274,8 @@ static bool run(uint64_t seed, bool verbose, struct world *w)
 		sim_slow_syncs_run(w);
 	else if (w->is_sick_alone)
 		sim_sick_run(w);
+	else if (w->outages)
+		sim_outages_run(w);
 	else
 		run_faults(w);
 	end(w);
@@ -379,6 +394,7 @@ static int usage(FILE *to)
 		"From seed 5000000 on, nodes have one or two CPUs, and prepare QEMUs for failovers.\n"
 		"From seed 6000000 on, starts fail or hang, or guests crash, on some nodes for good.\n"
 		"From seed 7000000 on, nodes are drained and powered off while a member is away.\n"
+		"From seed 8000000 on, one node loses its links ten times for 4 s.\n"
 		"Each seed is a cluster of %d nodes for %d virtual seconds of faults, then %d of healing.\n"
 		"planted bugs:",
 		SIM_NODES, SECONDS, HEAL);

@@ -21,6 +21,7 @@
 #define SIM_PREPARING_SEEDS 5000000 /* and from here on, starts queue and failovers are prepared */
 #define SIM_BROKEN_SEEDS    6000000 /* and from here on, QEMU is broken on some nodes (broken.c) */
 #define SIM_DEPARTURE_SEEDS 7000000 /* and from here on, none of these, but departures.c */
+#define SIM_OUTAGE_SEEDS    8000000 /* and from here on, outages.c */
 #define SIM_SICK_SEEDS      9000000 /* and from here on, one node has a bad port (sick.c) */
 
 struct world;
@@ -211,6 +212,7 @@ struct world {
 	bool prepares;
 	bool departs;                /* with departures.c */
 	bool is_sick, is_sick_alone; /* with sick.c; without other faults */
+	bool outages;                /* with outages.c */
 	bool pools;                  /* with pools.c */
 	bool folders;                /* are put back, moved and copied */
 	bool forgets;                /* so many of them that changes may be lost */
@@ -395,6 +397,9 @@ void sim_departures_run(struct world *w);
 usec_t sim_wan_delay(struct world *w);
 /* Run @seconds with the profile wan, and node @w->dead without power. No lease may expire. */
 void sim_wan_run(struct world *w, unsigned seconds);
+
+/* ---- outages.c ---- */
+void sim_outages_run(struct world *w);
 
 /* ---- services.c ---- */
 

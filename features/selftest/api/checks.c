@@ -73,15 +73,23 @@ void check_sync(const char *directory, struct pack *p)
 			   "%.1f ms in %s", (double)mean / USEC_PER_MS, directory);
 }
 
+static bool ask_driver(const char *interface, void *command)
+{
+	struct ifreq request = {.ifr_data = command};
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	bool is_answered;
+
+	text_fit(request.ifr_name, sizeof request.ifr_name, interface);
+	is_answered = ioctl(fd, SIOCETHTOOL, &request) == 0;
+	(void)close(fd);
+	return is_answered;
+}
+
 void check_speed(const char *interface, struct pack *p)
 {
 	struct ethtool_cmd settings = {.cmd = ETHTOOL_GSET};
-	struct ifreq request = {.ifr_data = (void *)&settings};
-	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), speed;
+	int speed = ask_driver(interface, &settings) ? (int)ethtool_cmd_speed(&settings) : 0;
 
-	text_fit(request.ifr_name, sizeof request.ifr_name, interface);
-	speed = ioctl(fd, SIOCETHTOOL, &request) == 0 ? (int)ethtool_cmd_speed(&settings) : 0;
-	(void)close(fd);
 	if (speed <= 0)
 		check_pack(p, "speed", CHECK_UNKNOWN, "check that it has a carrier; virtual NICs report no speed",
 			   "%s reports none", interface);
@@ -89,6 +97,20 @@ void check_speed(const char *interface, struct pack *p)
 		check_pack(p, "speed", speed < GIGABIT || settings.duplex == DUPLEX_HALF ? CHECK_WARNING : CHECK_PASSED,
 			   "replace the cable, or use a port with at least 1 Gbit/s", "%d Mbit/s%s on %s", speed,
 			   settings.duplex == DUPLEX_HALF ? ", half duplex," : "", interface);
+}
+
+void check_offloads(const char *interface, struct pack *p)
+{
+	struct ethtool_drvinfo info = {.cmd = ETHTOOL_GDRVINFO};
+	struct ethtool_value tso = {.cmd = ETHTOOL_GTSO};
+	char remedy[REASON_BYTES_MAX];
+
+	if (!ask_driver(interface, &info) || strcmp(info.driver, "e1000e") != 0 || !ask_driver(interface, &tso))
+		return;
+	(void)snprintf(remedy, sizeof remedy, "run `ethtool -K %.15s tso off`, and repeat that at each boot",
+		       interface);
+	check_pack(p, "offloads", tso.data ? CHECK_WARNING : CHECK_PASSED, remedy, "%s uses e1000e %s", interface,
+		   tso.data ? "with TSO, which can hang it under load" : "without TSO");
 }
 
 /* ---- MTU ---- */

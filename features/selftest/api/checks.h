@@ -14,6 +14,8 @@ void check_pack(struct pack *p, const char *check, enum check_result result, con
 
 void check_sync(const char *directory, struct pack *p);
 void check_speed(const char *interface, struct pack *p);
+/* Packs nothing unless @interface has a driver that is known to hang. */
+void check_offloads(const char *interface, struct pack *p);
 /* A second link must reach one peer, and the LAN all of them. */
 void check_link(const char *interface, const struct store_node *peers, size_t n, struct pack *p);
 void check_mtu(const char *interface, const struct store_node *peers, size_t n, struct pack *p);

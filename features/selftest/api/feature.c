@@ -6,6 +6,7 @@
 #include "agent/service/service.h"
 #include "features/selftest/api/checks.h"
 #include "net/lan/lan.h"
+#include "net/lan/ports.h"
 #include "net/leased.h"
 
 #include <stdio.h>
@@ -69,6 +70,7 @@ static void run_cb(uv_work_t *work)
 	struct run *r = work->data;
 	char volumes[PATH_BYTES_MAX + 16];
 	struct lan_place lan;
+	struct lan_ports ports;
 	struct err e = {0};
 
 	(void)snprintf(volumes, sizeof volumes, "%s/volumes", r->api->dir);
@@ -76,6 +78,7 @@ static void run_cb(uv_work_t *work)
 	check_sync(volumes, &r->pack);
 	for (uint32_t i = 0; i < r->profile.n_links; i++) {
 		check_speed(r->profile.links[i].interface, &r->pack);
+		check_offloads(r->profile.links[i].interface, &r->pack);
 		check_link(r->profile.links[i].interface, r->peers, r->n_peers, &r->pack);
 	}
 	if (net_address_is_leased(r->api->listen))
@@ -87,6 +90,9 @@ static void run_cb(uv_work_t *work)
 		return;
 	}
 	check_speed(lan.card, &r->pack);
+	lan_ports_find(r->api->listen, &ports);
+	for (size_t i = 0; i < ports.n; i++)
+		check_offloads(ports.v[i].name, &r->pack);
 	check_mtu(lan.card, r->peers, r->n_peers, &r->pack);
 }
 

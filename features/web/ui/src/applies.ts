@@ -44,7 +44,7 @@ const RULES: Record<string, Record<string, Rule>> = {
     'nodes.id': ofType('usb', 'pci'), 'nodes.serial nodes.port': ofType('usb'),
     'nodes.address auto-failover': ofType('pci'), 'nodes.path': ofType('serial'),
   },
-  'placement-policy': { 'flap-period': has('flap-limit'), 'sleep-after': own => own.balancing === 'automatic' && own['balance-strategy'] === 'pack' },
+  'placement-policy': { 'sleep-after': own => own.balancing === 'automatic' && own['balance-strategy'] === 'pack' },
   policy: { 'auto-fix': own => own.effect === 'default' },
   'key-provider': { secret: ofType('pkcs11', 'vault', 'azure-key-vault'), ca: ofType('tang', 'vault', 'azure-key-vault') },
   source: { branch: lacks('tag'), 'host-keys': urlIs(/^(?!http)/), ca: urlIs(/^https|^$/) },

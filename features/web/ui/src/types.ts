@@ -15,6 +15,7 @@ export interface ClusterNode {
   labels?: Labels; sleep?: string;
   memory_bytes: number; memory_free_bytes: number; cpus: number; accel: string; agent_version: string | null;
   disk_free_bytes: number; disk_room_bytes: number; disk_promised_bytes: number; problems: string[];
+  takeover_wait_ms?: number; unreliable?: string | null;
 }
 
 export interface Migration {

@@ -40,6 +40,7 @@ function details(node: ClusterNode): Child {
     ['CPU', machine?.cpu_model ? `${machine.cpus} × ${machine.cpu_model}` : node.cpus || null],
     ['Acceleration', node.accel === 'tcg' ? 'none (emulated)' : node.accel.toUpperCase()],
     ['System', machine?.system], ['Kernel', machine?.kernel], ['Version', node.agent_version],
+    ['Takeover wait', node.role !== 'witness' && !!node.takeover_wait_ms && `${(node.takeover_wait_ms / 1000).toFixed(1)} s`],
     ['Problems', node.problems.length > 0 && node.problems.map(problem => h('div', {}, problem))],
   ]);
 }

@@ -1,0 +1,3 @@
+kedge_test(unit_offloads SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_offloads.c ${CMAKE_SOURCE_DIR}/features/selftest/api/checks.c
+  LINK kedge_lan kedge_proto)
+target_link_options(unit_offloads PRIVATE -Wl,--wrap=ioctl)
