@@ -17,6 +17,7 @@ FUZZ_S = 10
 DEFAULT = set(pathlib.Path(__file__).with_name("default.txt").read_text("utf-8").split())  # the run without arguments
 # Each can take from ten minutes to an hour, so a part of its name does not select it.
 LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "cluster-kubernetes_cluster.Kubernetes",
+           "cluster-sick_parts.HeavyLoad", "cluster-sick_parts.Rounds",
            "cluster-uefi.Windows", "debian13", "disks-storage_faults.Campaign+long", "kvm", "models+long",
            "os-host-image", "patching-patch_debian.Debian", "readme", "systemd+long", "systemd-trixie", "unit-tsan"}
 # The soak tests' own defaults apply only to --long.
