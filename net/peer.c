@@ -17,7 +17,8 @@
 
 #define FRAME_HEAD     4
 #define GREETING_BYTES 17 /* enum net_refusal, the number of the process, how long it has run; the agent's follow */
-#define FIRST_GREETER  2  /* the level since which there are greetings */
+#define SPIKE_MIN      (100 * USEC_PER_MS) /* with a deviation as large, the mean is that of one packet in an outage */
+#define FIRST_GREETER  2                   /* the level since which there are greetings */
 
 struct net_peer *peer_find(const struct net *net, node_id_t node)
 {
@@ -154,7 +155,7 @@ usec_t net_peer_round_trip(const struct net *net, node_id_t node)
 	if (!p || !p->active || p->active->state != SESSION_OPEN || uv_fileno(&p->active->handle, &fd) < 0 ||
 	    getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &n) < 0)
 		return 0;
-	return info.tcpi_rtt;
+	return info.tcpi_rtt >= SPIKE_MIN && info.tcpi_rttvar >= info.tcpi_rtt / 4 * 3 ? 0 : info.tcpi_rtt;
 }
 
 static void put_head(uint8_t head[FRAME_HEAD], size_t n)

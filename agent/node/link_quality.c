@@ -2,11 +2,12 @@
  * Each member counts the TCP segments that it sends to each other one, and those that it has to repeat. A link has two
  * ports, so one lossy link proves nothing against either. A third member decides: a node is blamed if its links to two
  * members are lossy and theirs with each other is not, or if its peer has a clean link that is busy enough to have
- * shown such a loss. An outage repeats many segments at once and is not counted; it has its own record (L71). */
+ * shown such a loss. An outage repeats many segments at once, so it counts only if it recurs. */
 #include "agent/node/link_quality.h"
 
 #define MEMORY       (30.0 * USEC_PER_SEC)
 #define RECENT       (5 * USEC_PER_SEC)
+#define STALLS_RECUR 2.2
 #define OUTAGE_STALL (700 * USEC_PER_MS)
 
 #define LOSSY_SHARE   0.004
@@ -31,6 +32,17 @@ static void count(struct link_meter *m, const struct net_segments *s, usec_t now
 	}
 }
 
+/* Does what was lost during this @stall count? */
+static bool admits(struct link_meter *m, usec_t stall)
+{
+	if (stall < OUTAGE_STALL)
+		return true;
+	if (++m->outages < STALLS_RECUR)
+		return false;
+	m->seconds += (double)stall / USEC_PER_SEC;
+	return true;
+}
+
 void link_meter_add(struct link_meter *m, const struct net_segments *segments, usec_t now)
 {
 	double kept = MEMORY / (MEMORY + (double)(now - m->measured_at));
@@ -40,13 +52,14 @@ void link_meter_add(struct link_meter *m, const struct net_segments *segments, u
 	m->sent *= kept;
 	m->lost *= kept;
 	m->seconds *= kept;
+	m->outages *= kept;
 	m->measured_at = now;
 	m->is_up = segments != NULL;
 	if (is_same && segments->is_stalled) {
 		m->stalled_since = m->stalled_since ? m->stalled_since : now;
 		return;
 	}
-	if (is_same && (!m->stalled_since || now - m->stalled_since < OUTAGE_STALL))
+	if (is_same && admits(m, m->stalled_since ? now - m->stalled_since : 0))
 		count(m, segments, now);
 	m->stalled_since = 0;
 	if (segments)

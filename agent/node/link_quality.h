@@ -20,7 +20,7 @@ struct link_report {
 /* All zero at first. */
 struct link_meter {
 	struct net_segments counted;
-	double sent, lost, seconds;
+	double sent, lost, seconds, outages;
 	usec_t measured_at, lost_at, stalled_since;
 	bool is_up;
 };

@@ -14,6 +14,7 @@
 #define BLAME_MAX       (120 * USEC_PER_SEC)
 #define RECONNECTED_FOR (3 * USEC_PER_SEC) /* the engines' link can take so much longer to recover */
 #define RETURNED_FOR    USEC_PER_SEC       /* and so can the leader's other links */
+#define OUTAGE_MIN      (800 * USEC_PER_MS)
 #define ASKS_EVERY      (300 * USEC_PER_MS)
 #define BLOCKED_MAX     (5 * USEC_PER_SEC)
 #define BLOCKED_DECAY   10                  /* times slower than it grows */
@@ -68,6 +69,21 @@ static bool hears_majority(const struct node *n, usec_t now)
 static bool is_lossy(const struct node *n, node_id_t node)
 {
 	return node_port_loss(n, node) || node_verdict(n, node, UNRELIABLE_LINK);
+}
+
+/* A link that works between its outages can carry a live migration, so no guest is shut down for those. */
+static bool had_outage(const struct node *n, node_id_t node, usec_t now)
+{
+	const struct link_contact *c = &n->links->contacts[node];
+
+	return now - c->gap_ended < RECONNECTED_FOR && c->gap_ended - c->gap_began >= OUTAGE_MIN;
+}
+
+static bool is_used(const struct node *n, const struct store_volume *v)
+{
+	const struct store_vm *vm = node_find_vm(n, v->vm);
+
+	return vm && vm->owner;
 }
 
 /* Would a refusal keep a choice open? Exports and VMs without another node stay where they are anyway. */
@@ -129,7 +145,7 @@ static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser
 		return true;
 	if (is_lossy(n, accuser) && !is_lossy(n, accused) && is_heard(n, accused, n->config.timing->lease, now) &&
 	    could_leave(n, v) && lasted < BLAME_MAX) {
-		if (v->vm[0] && node_find_vm(n, v->vm) && node_find_vm(n, v->vm)->owner)
+		if (is_used(n, v) && !had_outage(n, accuser == n->config.self ? accused : accuser, now))
 			note_blocked(n, h, now);
 		return false;
 	}

@@ -104,12 +104,14 @@ static void congestion_makes_nobody_sick(void **state KEDGE_UNUSED)
 	free(s);
 }
 
-static void outages_are_no_loss(void **state KEDGE_UNUSED)
+static void only_recurring_outages_count(void **state KEDGE_UNUSED)
 {
 	struct site *s = site_new(1);
 
 	for (int flap = 0; flap < 10; flap++) {
-		run(s, 6);
+		run(s, 4);
+		if (flap <= 2)
+			assert_int_equal(blamed(s, false), 0);
 		s->is_stalled = true;
 		s->out[1] = s->in[1] = 1;
 		run(s, 2);
@@ -117,7 +119,7 @@ static void outages_are_no_loss(void **state KEDGE_UNUSED)
 		s->out[1] = s->in[1] = 0;
 	}
 	run(s, 1);
-	assert_int_equal(blamed(s, false), 0);
+	assert_int_equal(blamed(s, true), 1U << 1);
 	free(s);
 }
 
@@ -152,7 +154,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_the_lossy_port_is_blamed), cmocka_unit_test(a_lossy_switch_blames_nobody),
-		cmocka_unit_test(congestion_makes_nobody_sick),  cmocka_unit_test(outages_are_no_loss),
+		cmocka_unit_test(congestion_makes_nobody_sick),  cmocka_unit_test(only_recurring_outages_count),
 		cmocka_unit_test(a_direct_cable_clears_no_port), cmocka_unit_test(no_two_nodes_each_reach_more),
 	};
 
