@@ -90,6 +90,8 @@ static int method_take_back(struct api *api, const struct msgpack_object *params
 	if (node_verdict(api->node, node.node, UNRELIABLE_SET_ASIDE))
 		effect_add(c->effects, EFFECT_WARNING, "node", node.name,
 			   "resyncs its replicas, and writes wait for them again");
+	else if (node_unreliable(api->node, node.node))
+		effect_add(c->effects, EFFECT_WARNING, "node", node.name, "no longer counts as unreliable");
 	add_verdict(c, node.node, 0);
 	return 0;
 }

@@ -103,7 +103,7 @@ const WORDINGS: Record<string, Wording> = {
     text: 'Its VMs migrate to other nodes, and writes no longer wait for its replicas. ' +
       'A VM with two replicas cannot fail over until the node is taken back.',
   },
-  'node.take_back': { label: 'Take replicas back', isImmediate: true, applies: isSetAside },
+  'node.take_back': { label: 'Take back', isImmediate: true, applies: (node: ClusterNode) => isSetAside(node) || !!node.unreliable },
   'node.reboot': {
     applies: (node: ClusterNode) => node.state === 'up' && node.role !== 'witness',
     text: 'The node’s VMs move live to other nodes, and then the machine reboots.',
