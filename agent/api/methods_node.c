@@ -4,6 +4,7 @@
 #include "agent/api/routine.h"
 #include "agent/api/witness.h"
 #include "agent/node/shutdown.h"
+#include "agent/node/unreliable.h"
 #include "agent/power/power.h"
 
 #include <stdlib.h>
@@ -135,7 +136,7 @@ int method_check_dead_node(struct api *api, const struct store_node *node, struc
 			"node '%s': removing it would leave no majority of voters up; start the other nodes first",
 			node->name);
 	find_moving(api, node->node, vm);
-	if (vm[0] && s.silent < api->timing->takeover + MOVING_MAX)
+	if (vm[0] && s.silent < node_takeover_wait(api->node, node->node, vm) + MOVING_MAX)
 		return err_set(e, PROTO_E_CONFLICT,
 			       "node '%s': VM '%s' has not failed over yet; try again in a few seconds (kedge vm ls)",
 			       node->name, vm);

@@ -258,6 +258,7 @@ static void run_faults(struct world *w)
 		sim_disks_look(w);
 		sim_run(w, w->now + LOOK * USEC_PER_SEC);
 	}
+	sim_outages_settle(w);
 	if (!w->violation)
 		sim_check_end(w);
 	if (!w->violation)

@@ -154,6 +154,22 @@ static void cut_power(struct scene *s, unsigned node)
 	watch(s, 2 * SETTLE);
 }
 
+static bool is_migrating(struct world *w)
+{
+	struct store_vm vm;
+
+	for (unsigned i = 0; i < SIM_VMS; i++)
+		if (find_vm(w, i, &vm) && migration_is_active(&vm.migration))
+			return true;
+	return false;
+}
+
+void sim_outages_settle(struct world *w)
+{
+	for (usec_t end = w->now + SETTLE; !w->violation && w->now < end && is_migrating(w);)
+		sim_run(w, w->now + 2 * USEC_PER_SEC);
+}
+
 void sim_outages_run(struct world *w)
 {
 	struct scene s = {.w = w};

@@ -400,6 +400,8 @@ void sim_wan_run(struct world *w, unsigned seconds);
 
 /* ---- outages.c ---- */
 void sim_outages_run(struct world *w);
+/* In any history: an unreliable node may be sending a guest away when the final checks are due. */
+void sim_outages_settle(struct world *w);
 
 /* ---- services.c ---- */
 

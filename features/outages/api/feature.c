@@ -13,8 +13,8 @@ static const struct alert_type alerts[] = {
 		  "longer "
 		  "for it, and migrates its VMs away. The alert clears after the placement policy's `flap-period` "
 		  "without another.",
-	 .remedy = "replace the cable, turn off EEE, and make the switch's port an edge port; if no port lost its "
-		   "carrier, check the switches and `kedge node logs NAME`; then run `kedge node take-back NAME`"},
+	 .remedy = "replace the cable, turn off EEE, and make the switch's port an edge port; without a carrier loss, "
+		   "check the other switches and the node's log; then run `kedge node take-back NAME`"},
 	{0},
 };
 

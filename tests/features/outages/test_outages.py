@@ -11,6 +11,7 @@ import time
 
 import disks
 import harness
+import witnessed
 
 VM, VOLUME = "till", "till.root"
 FLAP_S = 4
@@ -125,7 +126,8 @@ class Resets(WithoutGuests):
         c, losses = self.c, self.losses(2)
         self.configure(2, f"route add default nexthop via {c.node(1).host} nexthop via {c.node(3).host}")
         c.partition(2)
-        c.wait_for(lambda: "multipath route" in pathlib.Path(c.node(2).log).read_text(encoding="utf-8"), 60, "it refuses")
+        log = pathlib.Path(c.node(2).log)
+        c.wait_for(lambda: "multipath route" in log.read_text(encoding="utf-8"), 60, "it refuses")
         self.assertEqual(self.losses(2), losses)
         c.heal(2)
 
@@ -152,6 +154,7 @@ class Guests(Cables):
     def test_ten_flaps_reboot_a_guest_once(self):
         """The guest is moved back after the first flap, which is the worst that an administrator can do."""
         c, bad = self.c, self.start(2)
+        print(f"    the cable of n{bad} fails, and n{c.leader()} leads")
         self.flap(bad)
         good = c.wait_for(lambda: c.runs_on(VM, but=[bad]), 60, "it has failed over")
         self.assertRegex(self.story(good), r"returned after .* without a reboot; eth0 lost its carrier once")
@@ -166,6 +169,14 @@ class Guests(Cables):
         self.wait_writing(good)
         self.assertEqual(c.console(VM, good)[-1].boot, boot)
         self.assertEqual(list(self.alerts(good)), [f"n{bad}"])
+
+
+class Witnessed(Guests):
+    slow = True
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = witnessed.Witnessed(cls.__name__, guests=True)
 
 
 class Waits(Guests):
