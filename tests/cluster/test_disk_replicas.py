@@ -140,6 +140,8 @@ class Flapping(DiskCase):
             time.sleep(self.cuts[turn % len(self.cuts)])  # the fault itself
             self.c.heal(node)
             time.sleep(self.pauses[turn % len(self.pauses)])
+        self.c.wait_formed()
+        self.c.forget_outages()
 
     def flaps_are_borne(self, vm, replicas):
         """First the links of a replica's node, then those of the guest's, which may freeze and go on, or be taken over."""

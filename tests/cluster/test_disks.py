@@ -70,6 +70,7 @@ class DiskCase(harness.ClusterCase):
         return found
 
     def cont_node(self, found):
+        self.c.had_outage = True
         for p in found:
             processes.send(p.pid, signal.SIGCONT)
 
@@ -212,6 +213,7 @@ class Cut(DiskCase):
             self.c.wait_for(lambda o=owner: self.c.qemu("again", o) is None, 30, "the old guest is ended")
             self.c.wait_for(lambda t=to: disks.is_whole(self.c, t, "again.root"), 60, "both replicas are in sync")
             self.check("again", to)
+            self.c.forget_outages()
             owner = to
 
     def test_a_guest_that_nobody_else_can_run_goes_on(self):
