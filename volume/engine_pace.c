@@ -2,27 +2,30 @@
  * Ends the periods in which the pace of the pools is judged (V77). */
 #include "volume/engine_internal.h"
 
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
+#define LAYERS_MAX      4 /* such as LVM on LUKS on md on partitions */
 #define SECTOR_BYTES    512
 #define STAT_BYTES      4096
 #define SECTORS_READ    2 /* fields of the kernel's Documentation/block/stat.rst */
 #define SECTORS_WRITTEN 6
 
-/* What the block device below @v has transferred for anyone. 0: the file system does not name one. */
-static uint64_t device_bytes(const struct vol *v)
+static uint64_t read_bytes(const char *dir)
 {
-	char path[PATH_BYTES_MAX], *rest;
+	char path[PATH_BYTES_MAX + 16], *rest;
 	struct buf text = {0};
 	uint64_t sectors = 0;
-	struct stat st;
+	bool is_partition;
 
-	if (fstat(volume_replica_data(v->replica), &st) < 0)
-		return 0;
-	(void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u/stat", major(st.st_dev), minor(st.st_dev));
+	(void)snprintf(path, sizeof path, "%s/partition", dir);
+	is_partition = access(path, F_OK) == 0;
+	(void)snprintf(path, sizeof path, "%s/%sstat", dir, is_partition ? "../" : "");
 	if (file_read(path, STAT_BYTES, &text, NULL) < 0)
 		text.len = 0;
 	buf_append(&text, "", 1);
@@ -34,6 +37,30 @@ static uint64_t device_bytes(const struct vol *v)
 	}
 	buf_free(&text);
 	return sectors * SECTOR_BYTES;
+}
+
+/* What the whole disks below the block device of @v have transferred for anyone, also for other partitions or to check
+ * an array. 0: the file system names no device. */
+static uint64_t device_bytes(const struct vol *v)
+{
+	char pattern[PATH_BYTES_MAX];
+	uint64_t bytes = 0;
+	struct stat st;
+
+	if (fstat(volume_replica_data(v->replica), &st) < 0)
+		return 0;
+	(void)snprintf(pattern, sizeof pattern, "/sys/dev/block/%u:%u", major(st.st_dev), minor(st.st_dev));
+	for (int depth = 0; depth < LAYERS_MAX; depth++) {
+		glob_t found = {0};
+
+		if (glob(pattern, GLOB_NOSORT, NULL, &found) == 0)
+			bytes = 0;
+		for (size_t i = 0; i < found.gl_pathc; i++)
+			bytes += read_bytes(found.gl_pathv[i]);
+		globfree(&found);
+		(void)snprintf(pattern + strlen(pattern), sizeof pattern - strlen(pattern), "/slaves/*");
+	}
+	return bytes;
 }
 
 static void judge_pool(struct engine *g, struct pool *p, usec_t length, usec_t now)

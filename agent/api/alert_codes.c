@@ -391,13 +391,14 @@ void alert_project(struct store *store, const char *key, const char *object, cha
 
 void alert_remedy(const struct alert_type *code, const char *object, char ret[ALERT_REMEDY_BYTES_MAX])
 {
-	const char *remedy = code->remedy, *at = strstr(remedy, PLACEHOLDER);
+	const char *rest = code->remedy;
+	struct buf text = {0};
 
-	if (at)
-		(void)snprintf(ret, ALERT_REMEDY_BYTES_MAX, "%.*s%s%s", (int)(at - remedy), remedy, object,
-			       at + strlen(PLACEHOLDER));
-	else
-		(void)snprintf(ret, ALERT_REMEDY_BYTES_MAX, "%s", remedy);
+	for (const char *at; (at = strstr(rest, PLACEHOLDER)); rest = at + strlen(PLACEHOLDER))
+		buf_printf(&text, "%.*s%s", (int)(at - rest), rest, object);
+	buf_append(&text, rest, strlen(rest) + 1);
+	text_fit(ret, ALERT_REMEDY_BYTES_MAX, (const char *)text.data);
+	buf_free(&text);
 }
 
 static struct registry types;

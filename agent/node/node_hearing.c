@@ -11,10 +11,11 @@
 
 #define KIND_REMOVE     0 /* of enum volume_change_kind */
 #define DOUBT_MAX       (5 * USEC_PER_SEC)
-#define BLAME_MAX       (120 * USEC_PER_SEC)
-#define RECONNECTED_FOR (3 * USEC_PER_SEC) /* the engines' link can take so much longer to recover */
-#define RETURNED_FOR    USEC_PER_SEC       /* and so can the leader's other links */
+#define BLAME_MAX       (25 * USEC_PER_SEC) /* guests abandon a request after 30 s */
+#define RECONNECTED_FOR (3 * USEC_PER_SEC)  /* the engines' link can take so much longer to recover */
+#define RETURNED_FOR    USEC_PER_SEC        /* and so can the leader's other links */
 #define OUTAGE_MIN      (800 * USEC_PER_MS)
+#define STAYS_FOR       (60 * USEC_PER_SEC)
 #define ASKS_EVERY      (300 * USEC_PER_MS)
 #define BLOCKED_MAX     (5 * USEC_PER_SEC)
 #define BLOCKED_DECAY   10                  /* times slower than it grows */
@@ -87,11 +88,21 @@ static bool is_used(const struct node *n, const struct store_volume *v)
 }
 
 /* Would a refusal keep a choice open? Exports and VMs without another node stay where they are anyway. */
-static bool could_leave(const struct node *n, const struct store_volume *v)
+static bool could_leave(struct node *n, const struct store_volume *v, usec_t now)
 {
-	const struct store_vm *vm = v->vm[0] ? node_find_vm(n, v->vm) : NULL;
+	const struct store_vm *vm = node_find_vm(n, v->vm);
 
-	return !v->filling && (!vm || !vm->owner || (vm->movable && !vm->is_export));
+	if (v->filling || !vm || !vm->owner)
+		return !v->filling;
+	return vm->movable && !vm->is_export && now >= node_leader_vm(n, vm)->stays_until;
+}
+
+static bool is_healthy(const struct node *n, node_id_t node, usec_t now)
+{
+	const struct peer_node_info *info = &n->leader_nodes[node].info;
+
+	return is_heard(n, node, n->config.timing->lease / 2, now) && info->has_engine && !info->engine_unsound &&
+	       !info->disk_is_dead && !info->disk_hangs && !info->draining && !is_lossy(n, node);
 }
 
 /* ---- hearings ---- */
@@ -143,8 +154,7 @@ static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser
 	lasted = now - h->since[accused];
 	if (is_lossy(n, accused) && !is_lossy(n, accuser))
 		return true;
-	if (is_lossy(n, accuser) && !is_lossy(n, accused) && is_heard(n, accused, n->config.timing->lease, now) &&
-	    could_leave(n, v) && lasted < BLAME_MAX) {
+	if (is_lossy(n, accuser) && is_healthy(n, accused, now) && could_leave(n, v, now) && lasted < BLAME_MAX) {
 		if (is_used(n, v) && !had_outage(n, accuser == n->config.self ? accused : accuser, now))
 			note_blocked(n, h, now);
 		return false;
@@ -163,30 +173,66 @@ bool node_admits_change(struct node *n, const struct command_volume_change *c)
 	struct store_volume v;
 
 	CHECK(!n->mirror.reads);
-	return c->kind != KIND_REMOVE || !store_volume_by_id(n->config.store, c->id, &v) || c->epoch != v.epoch ||
-	       c->from != v.primary || hear(n, &v, c->from, c->node);
+	return c->kind != KIND_REMOVE || store_level(n->config.store) < FEATURE_SICK_PARTS ||
+	       !store_volume_by_id(n->config.store, c->id, &v) || c->epoch != v.epoch || c->from != v.primary ||
+	       hear(n, &v, c->from, c->node);
 }
 
 /* ---- leaving ---- */
 
-/* A live migration would need the link that does not work, so the VMs leave as they do from a broken engine. */
-static bool evict(struct node *n, const struct scheduler_view *view, node_id_t node)
+static bool is_affected(const struct scheduler_vm *vm, node_id_t node)
 {
+	return vm->owner == node && vm->run && vm->n_disks && !vm->is_export && !vm->is_immovable;
+}
+
+/* Where would the VMs of @node go if all had stopped? @ret has a target for each VM, or 0. */
+static void plan_without(const struct scheduler_view *view, node_id_t node, node_id_t *ret)
+{
+	struct scheduler_move *moves = xcalloc(view->n_vms + 1, sizeof *moves);
+	struct scheduler_vm *vms = xcalloc(view->n_vms + 1, sizeof *vms);
 	struct scheduler_node nodes[NODES_MAX];
-	struct scheduler_view without = *view;
-	struct scheduler_move move;
+	struct scheduler_view later = *view;
 
 	for (size_t i = 0; i < view->n_nodes; i++) {
 		nodes[i] = view->nodes[i];
-		nodes[i].unsound = nodes[i].node == node;
-		nodes[i].can_run &= nodes[i].node == node || !(view->nodes[i].unsound || nodes[i].is_unreliable);
+		nodes[i].can_run &= nodes[i].node != node && !nodes[i].is_unreliable && !nodes[i].unsound;
 	}
-	without.nodes = nodes;
-	if (!scheduler_leave(&without, &move) || node_leader_vm(n, &n->vms[move.vm])->busy)
-		return false;
-	node_shut_down(n, &n->vms[move.vm], "the port of its node loses too many packets for replication",
-		       SHUTDOWN_MAX);
-	return true;
+	for (size_t i = 0; i < view->n_vms; i++) {
+		vms[i] = view->vms[i];
+		if (!is_affected(&vms[i], node))
+			continue;
+		vms[i].out = SCHEDULER_STOPPED;
+		vms[i].busy = vms[i].failed = false;
+		vms[i].bound_for = vms[i].target = 0;
+		vms[i].not_before = vms[i].waiting_since = 0;
+	}
+	later.nodes = nodes;
+	later.vms = vms;
+	for (size_t i = 0, n = scheduler_plan(&later, moves, view->n_vms); i < n; i++)
+		if (moves[i].to && !moves[i].is_preemption && scheduler_has_disks(&vms[moves[i].vm], moves[i].to))
+			ret[moves[i].vm] = moves[i].to;
+	free(vms);
+	free(moves);
+}
+
+/* A live migration would need the link that does not work. A VM without a target stops waiting for its peers. */
+static void evict(struct node *n, const struct scheduler_view *view, node_id_t node)
+{
+	node_id_t *targets = xcalloc(view->n_vms + 1, sizeof *targets);
+
+	plan_without(view, node, targets);
+	for (size_t i = 0; i < view->n_vms; i++) {
+		const struct scheduler_vm *vm = &view->vms[i];
+
+		if (!is_affected(vm, node) || vm->ending || vm->out != SCHEDULER_IN || n->leader_vms[i].busy)
+			continue;
+		if (targets[i])
+			node_shut_down(n, &n->vms[i], "the port of its node loses too many packets for replication",
+				       SHUTDOWN_MAX);
+		else
+			n->leader_vms[i].stays_until = view->now + STAYS_FOR;
+	}
+	free(targets);
 }
 
 bool node_is_blocked(const struct node *n, node_id_t node)
@@ -203,6 +249,6 @@ void node_hearing_step(struct node *n, const struct scheduler_view *view, bool h
 		node_id_t node = view->nodes[i].node;
 
 		if (node_is_blocked(n, node) && node_verdict(n, node, UNRELIABLE_LINK))
-			has_moved = evict(n, view, node);
+			evict(n, view, node);
 	}
 }

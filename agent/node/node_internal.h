@@ -143,6 +143,7 @@ struct leader_vm {
 	node_id_t bound_for; /* while @busy with a MOVE */
 	usec_t running_since, waiting_since, first_start_since;
 	bool was_stopped;
+	usec_t stays_until; /* L82: no other node could take it */
 };
 
 /* And about a volume. */

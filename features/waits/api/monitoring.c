@@ -16,9 +16,7 @@
 
 #define CRAWL_RATE   (4U << 20) /* bytes per second: sharing a gigabit link does not explain less */
 #define SPEED_FACTOR 4
-#define SET_ASIDE                                                                                                  \
-	"`kedge node set-aside NAME` lets the VMs continue without its replicas, and `kedge node take-back NAME` " \
-	"ends that"
+#define SET_ASIDE    "`kedge node set-aside NAME` lets VMs continue without it, until `kedge node take-back NAME`"
 
 enum { DISK, LINK, ASIDE };
 
@@ -27,12 +25,12 @@ const struct alert_type waits_alerts[] = {
 		  .severity = ALERT_WARNING,
 		  .cause = "For 30 s, writes have waited for a disk whose flushes take [four times as long as "
 			   "usual](../guides/slow-parts.md#a-slow-disk).",
-		  .remedy = "check the disk with `kedge node disks NAME`; " SET_ASIDE},
+		  .remedy = "check the disk with `kedge node disks`; " SET_ASIDE},
 	[LINK] = {.code = "node-link-bad",
 		  .severity = ALERT_WARNING,
 		  .cause = "The node's port [loses packets, or is much slower than "
 			   "usual](../guides/slow-parts.md#a-bad-link).",
-		  .remedy = "check the cable, the switch port and the speed; " SET_ASIDE},
+		  .remedy = "check the cable and the switch port; " SET_ASIDE},
 	[ASIDE] = {.code = "node-set-aside",
 		   .severity = ALERT_WARNING,
 		   .cause = "An administrator has [set the node's replicas "
