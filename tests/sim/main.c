@@ -199,7 +199,7 @@ static void begin(struct world *w, uint64_t seed, bool verbose)
 
 		h->id = n;
 		h->up = true;
-		if (w->outages) /* a verdict ends by the cluster's time */
+		if (w->outages || w->is_sick) /* a verdict ends by the cluster's time */
 			h->offset = USEC_PER_SEC;
 		h->disk.start = 1;
 		h->page.magic = GUARD_PAGE_MAGIC;
