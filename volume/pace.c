@@ -9,7 +9,6 @@
 
 #define STRIKES_SLOW 6
 #define STRIKES_MAX  8
-#define FORGET_AFTER (600 * USEC_PER_SEC)
 #define WAITING_PART 4 /* of a period: less waiting is not sustained */
 
 #define DISK_FACTOR    4
@@ -17,10 +16,12 @@
 #define REGION_MAX     (60 * USEC_PER_MS) /* more is not usual even for a hard disk */
 #define DISK_BUSY_RATE (15U << 20)
 #define DISK_SLOW_RATE (50U << 20) /* the sequential rate of the slowest healthy disk */
+#define DISK_MEMORY    (600 * USEC_PER_SEC)
 #define RISE_PERIODS   256
 
 #define LINK_FACTOR   3
 #define LINK_RATE_MAX 125000000U /* above 1 Gbit/s, the samples are too coarse */
+#define LINK_MEMORY   (60 * USEC_PER_SEC)
 #define LESSON_BYTES  (8U << 20)
 #define LESSON_TIME   (2 * USEC_PER_SEC)
 #define EVIDENCE_MIN  (256U << 10)
@@ -38,14 +39,16 @@ static uint64_t lowest(uint64_t a, uint64_t b)
 	return a && b ? smaller(a, b) : a + b;
 }
 
-static void conclude(struct pace_verdict *v, enum evidence evidence, uint64_t current, uint64_t usual, usec_t now)
+/* Without evidence, a verdict lasts for @memory. */
+static void conclude(struct pace_verdict *v, enum evidence evidence, uint64_t current, uint64_t usual, usec_t now,
+		     usec_t memory)
 {
 	if (evidence == EVIDENCE_SLOW)
 		*v = (struct pace_verdict){v->is_slow, current, usual, (unsigned)smaller(v->strikes + 1, STRIKES_MAX),
 					   now};
 	else if (evidence == EVIDENCE_FINE)
 		v->strikes -= (unsigned)smaller(v->strikes, 2);
-	else if (now - v->evidence_at >= FORGET_AFTER)
+	else if (now - v->evidence_at >= memory)
 		v->strikes = 0;
 	v->is_slow = v->strikes >= STRIKES_SLOW || (v->is_slow && v->strikes > 0);
 	if (!v->is_slow)
@@ -115,7 +118,7 @@ void pace_disk_judge(struct pace_disk *d, uint64_t device_bytes, usec_t length, 
 		evidence = EVIDENCE_FINE;
 	else if (usual && !is_busy && p.total >= length / WAITING_PART)
 		evidence = EVIDENCE_SLOW;
-	conclude(&d->verdict, evidence, p.shortest, usual, now);
+	conclude(&d->verdict, evidence, p.shortest, usual, now, DISK_MEMORY);
 	d->period = (struct pace_disk_period){0};
 }
 
@@ -147,7 +150,7 @@ void pace_link_judge(struct pace_link *l, usec_t length, usec_t now)
 		evidence = EVIDENCE_SLOW;
 	else if (!is_slow && l->period.bytes >= EVIDENCE_MIN)
 		evidence = EVIDENCE_FINE;
-	conclude(&l->verdict, evidence, rate_of(l->period), l->usual, now);
+	conclude(&l->verdict, evidence, rate_of(l->period), l->usual, now, LINK_MEMORY);
 	if (l->period.bytes >= EVIDENCE_MIN)
 		learn_rate(l);
 	l->period = (struct pace_link_period){0};

@@ -22,6 +22,7 @@
 #include "agent/api/silences.h"
 #include "agent/api/spec.h"
 #include "agent/api/views.h"
+#include "agent/node/links.h"
 #include "agent/node/risk.h"
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
@@ -442,7 +443,8 @@ static void find_of_volume(struct trouble_list *l, const struct store_volume *v)
 	if (outdated_find_kept(l, v) && !v->degraded)
 		return;
 	node_volume_problem(l->api->node, v, problem);
-	if (problem[0] == '\0' || routine_volume_is_provisioning(l->api, v) || awaits_only_absent_nodes(l->api, v))
+	if (problem[0] == '\0' || routine_volume_is_provisioning(l->api, v) || awaits_only_absent_nodes(l->api, v) ||
+	    node_volume_is_only_aside(l->api->node, v))
 		return;
 	clock_format(v->degraded, since, sizeof since);
 	trouble_add(l, &core_alerts[ALERT_VOLUME_DEGRADED], v->name, "volume %s: %s%s%s", v->name, problem,

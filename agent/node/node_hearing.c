@@ -30,6 +30,21 @@ uint64_t node_set_aside(const struct node *n)
 	return ret;
 }
 
+node_id_t node_aside_replica(const struct node *n, const struct store_volume *v)
+{
+	node_id_t found = 0;
+
+	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
+		if (store_replica_is_good(r) || r->leaving)
+			continue;
+		if (r->in_sync || !node_verdict(n, r->node, UNRELIABLE_SET_ASIDE) ||
+		    node_verdict(n, v->primary, UNRELIABLE_SET_ASIDE))
+			return 0;
+		found = r->node;
+	}
+	return found;
+}
+
 /* ---- evidence ---- */
 
 static bool is_heard(const struct node *n, node_id_t node, usec_t within, usec_t now)
@@ -65,6 +80,16 @@ static bool hears_majority(const struct node *n, usec_t now)
 		heard += m->role == CONSENSUS_VOTER && is_heard(n, m->node, silence, now) && !has_returned;
 	}
 	return 2 * heard > voters;
+}
+
+/* After the whole site was cut off, its members reconnect one after the other. An election alone is much shorter. */
+static bool follows_outage(const struct node *n, usec_t now)
+{
+	const struct own_outage *o = &n->outage;
+	usec_t longer = 2 * n->config.timing->lease;
+
+	return (o->granted_at && now - o->granted_at >= longer) ||
+	       (o->report.duration >= longer && now - o->ended_at < RECONNECTED_FOR);
 }
 
 static bool is_lossy(const struct node *n, node_id_t node)
@@ -136,7 +161,7 @@ static struct link_hearing *hearing_of(struct node *n, node_id_t accuser, node_i
 
 	if (!*h)
 		*h = xcalloc(1, sizeof **h);
-	if (!(*h)->since[accused] || now - (*h)->accused_at[accused] > repeated_within(n))
+	if ((*h)->since[accused] < n->leader.since || now - (*h)->accused_at[accused] > repeated_within(n))
 		(*h)->since[accused] = now;
 	(*h)->accused_at[accused] = now;
 	return *h;
@@ -161,7 +186,7 @@ static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser
 	}
 	if (lasted >= DOUBT_MAX)
 		return true;
-	if (accuser == n->config.self && !hears_majority(n, now))
+	if (follows_outage(n, now) || (accuser == n->config.self && !hears_majority(n, now)))
 		return false;
 	return !is_heard(n, accused, node_links_silence(n), now) ||
 	       !(is_disturbed(n, accuser, now) || is_disturbed(n, accused, now));

@@ -3,7 +3,7 @@
  * port by these reports, and looks for a node that is better connected than itself. */
 #include "agent/node/links_internal.h"
 #include "agent/node/unreliable.h"
-#include "proto/resource/kinds/node_profile.h"
+#include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The leader's part of a live migration: it admits, switches and aborts (L24, L28). */
+#include "agent/node/links.h"
 #include "agent/node/node_internal.h"
 
 #include <stdio.h>
@@ -239,6 +240,8 @@ node_id_t node_migration_target(struct node *n, const struct store_vm *row, cons
 	const char *refusal = wish->to ? scheduler_migration_refusal(view, &m, wish->to) : NULL;
 	node_id_t to = wish->to ? wish->to : scheduler_migration_target(view, &m);
 
+	if (to && (node_set_aside(n) & node_set_of(to)) && !scheduler_has_disks(&view->vms[m.vm], to))
+		refusal = "is set aside, so its replicas are not resynced; see kedge node take-back";
 	if (refusal)
 		(void)snprintf(ret_refusal, ANSWER_BYTES_MAX, "%s %s", name_of(n, to), refusal);
 	else if (to == 0)

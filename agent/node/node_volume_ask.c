@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What a node can say of volumes: who told what of them, and what is wrong in words, with what to do. */
+#include "agent/node/links.h"
 #include "agent/node/node_internal.h"
 #include "agent/node/pools.h"
 #include "agent/node/risk.h"
@@ -263,6 +264,9 @@ static void describe_replicas(const struct node *n, const struct store_volume *v
 	if (members < v->replicas)
 		(void)snprintf(ret, REASON_BYTES_MAX, "%u of %u replicas: no other node is available%s%s", members,
 			       v->replicas, v->pool[0] ? " with pool " : "", v->pool);
+	else if (node_aside_replica(n, v))
+		set_reason(ret, "the replica on %s is set aside; see kedge node take-back",
+			   name_of(n, node_aside_replica(n, v)));
 	else if (in_sync < v->replicas)
 		(void)snprintf(ret, REASON_BYTES_MAX, "%u of %u replicas are in sync%s", in_sync, v->replicas,
 			       s->need ? "; resync in progress" : "");
@@ -271,6 +275,16 @@ static void describe_replicas(const struct node *n, const struct store_volume *v
 	else if (members > v->replicas && is_unwanted(v, v->primary))
 		set_reason(ret, "the replica on %s is removed once it is no longer the primary; %s",
 			   name_of(n, v->primary), how_to_move(n, v));
+}
+
+bool node_volume_is_only_aside(const struct node *n, const struct store_volume *v)
+{
+	char other[REASON_BYTES_MAX];
+	struct engine_status s = {0};
+
+	return node_aside_replica(n, v) && !v->filling && !v->deleting && count_in_sync(v) > 0 &&
+	       count_members(v) >= v->replicas && !describe_member(n, v, other) && !describe_unreachable(n, v, other) &&
+	       !(node_volume_status(n, v, &s) && s.problem[0]);
 }
 
 void node_volume_problem(struct node *n, const struct store_volume *v, char ret[REASON_BYTES_MAX])

@@ -14,9 +14,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CRAWL_RATE   (4U << 20) /* bytes per second: sharing a gigabit link does not explain less */
-#define SPEED_FACTOR 4
-#define SET_ASIDE    "`kedge node set-aside NAME` lets VMs continue without it, until `kedge node take-back NAME`"
+#define CRAWL_RATE     (4U << 20) /* bytes per second: sharing a gigabit link does not explain less */
+#define BYTES_PER_MBIT 125000
+#define SPEED_FACTOR   4
+#define SET_ASIDE      "`kedge node set-aside NAME` lets VMs continue without it, until `kedge node take-back NAME`"
 
 enum { DISK, LINK, ASIDE };
 
@@ -143,9 +144,12 @@ static struct port port_of(struct api *api, node_id_t node)
 	return port;
 }
 
-static bool has_slower_port(struct api *api, node_id_t node, node_id_t peer)
+/* Has the port of @node negotiated much less than that of @peer, and less than their link used to carry? */
+static bool explains(struct api *api, node_id_t node, node_id_t peer, uint64_t usual)
 {
-	return port_of(api, node).mbit && port_of(api, node).mbit <= port_of(api, peer).mbit / SPEED_FACTOR;
+	uint64_t mbit = port_of(api, node).mbit;
+
+	return mbit && mbit <= port_of(api, peer).mbit / SPEED_FACTOR && mbit * BYTES_PER_MBIT < usual;
 }
 
 static bool is_lossy(struct api *api, node_id_t node)
@@ -157,8 +161,8 @@ static bool is_culprit(struct api *api, const struct findings *f, node_id_t node
 {
 	if (is_lossy(api, node) != is_lossy(api, peer))
 		return is_lossy(api, node);
-	if (has_slower_port(api, node, peer) || has_slower_port(api, peer, node))
-		return has_slower_port(api, node, peer);
+	if (explains(api, node, peer, f->links[node].usual) || explains(api, peer, node, f->links[node].usual))
+		return explains(api, node, peer, f->links[node].usual);
 	return __builtin_popcountll(f->links[node].peers) > __builtin_popcountll(f->links[peer].peers);
 }
 
@@ -185,7 +189,7 @@ static void find_of_slow_link(struct trouble_list *l, const struct findings *f, 
 
 	if (!link->peer || !store_node(l->api->store, link->peer, &peer) || !method_node_is_up(l->api, peer.node))
 		return;
-	if (has_slower_port(l->api, node->node, peer.node))
+	if (explains(l->api, node->node, peer.node, link->usual))
 		(void)snprintf(speed, sizeof speed, "; it has negotiated %u Mbit/s", port.mbit);
 	else if (link->rate >= CRAWL_RATE)
 		return;
