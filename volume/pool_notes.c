@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -146,6 +147,8 @@ int notes_read_places(const char *dir, struct buf *ret, struct err *e)
 	for (error = errno; d && (errno = 0, entry = readdir(d), error = errno, entry);) {
 		struct place_note note = {0};
 
+		if (fnmatch("*.new", entry->d_name, 0) == 0) /* a crash has interrupted put() */
+			(void)unlinkat(dirfd(d), entry->d_name, 0);
 		if (!parse_id(entry->d_name, note.id))
 			continue;
 		read_place(dir, entry->d_name, &note);

@@ -18,7 +18,7 @@ struct place_note {
 /* After an error with @ret_may_count, the file may have the new content. */
 int notes_put_place(const char *dir, const struct place_note *note, bool *ret_may_count) KEDGE_MUST_CHECK;
 int notes_remove_place(const char *dir, const uint8_t id[VOLUME_ID_BYTES]) KEDGE_MUST_CHECK;
-/* Append a struct place_note for each. */
+/* At the start: append a struct place_note for each, and remove unfinished notes. */
 int notes_read_places(const char *dir, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
 
 /* V58: the highest epoch that a replica has obeyed. It is not synced, so it counts only until the next reboot. A note
