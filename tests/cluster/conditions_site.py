@@ -128,12 +128,12 @@ class Site(contextlib.ExitStack):
         self.target = {"kind": "backup-target", "name": TARGET, "type": "directory", "path": f"{c.root}/{TARGET}",
                        "key": "a-key-for-this-test-only-0123456789"}
         self.when_new = self.inventory()
-        self.furnish(c)
-
-    def furnish(self, c):
         self.image = pathlib.Path(c.root, "image")
         self.image.write_bytes(CONTENT)
         c.command(1, "image", "add", IMAGE, str(self.image))
+        self.furnish(c)
+
+    def furnish(self, c):
         c.apply(1, stand_ins.text_of(
             self.target, {"kind": "network", "name": NETWORK, "managed": True},
             {"kind": "project", "name": PROJECT, "quota": {"vms": 500}, "networks": [NETWORK], "images": [IMAGE]},

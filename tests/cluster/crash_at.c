@@ -26,6 +26,7 @@ static struct page {
 	_Atomic int32_t countdown;
 	_Atomic uint32_t n_steps;
 	_Atomic uint32_t halted; /* the number of that step, from 1 */
+	int32_t pid;             /* that was to make it */
 	char paths[TEXT_BYTES], pattern[TEXT_BYTES];
 	char steps[STEPS_MAX][TEXT_BYTES];
 } *page;
@@ -67,6 +68,7 @@ static void step(const char *call, int dir, const char *name)
 	(void)snprintf(page->steps[i], TEXT_BYTES, "%.30s %.15s %.450s", program_invocation_short_name, call, path);
 	if (fnmatch(page->pattern, page->steps[i], FNM_EXTMATCH) != 0 || page->countdown-- != 1)
 		return;
+	page->pid = getpid();
 	page->halted = i + 1;
 	for (;;)
 		(void)pause();

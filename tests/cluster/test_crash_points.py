@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node dies before each step that an operation makes on disk. The operation must still complete, and leave nothing.
 
-A first run lists the steps (crash_at.c). Their order varies, so a crash point is a step's text without IDs and numbers,
+A run without a crash lists the steps (crash_at.c). Their order varies, so a crash point is a step's text without IDs and numbers,
 and how often that text has occurred. Each point then gets a run of its own, on a new VM. tests/README.md has the rules.
 """
 import collections
@@ -10,8 +10,10 @@ import ctypes
 import fnmatch
 import mmap
 import os
+import pathlib
 import re
 import shlex
+import signal
 import tempfile
 import time
 import unittest
@@ -19,12 +21,14 @@ from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import harness
+import processes
 import stand_ins
 from conditions import Stopped
 from conditions_cell import Cell
 from conditions_operations import SNAPSHOT, Row, snapshots
-from conditions_site import DEADLINE_S, POOL, TARGET, Site
+from conditions_site import DEADLINE_S, POOL, Site
 
+LIBRARY = harness.BUILD + "/crash_at.so"
 TEXT = ctypes.c_char * 512
 STEPS_MAX = 4096
 # The simulators and unit_store_kill crash the log and the state. The others belong to no operation.
@@ -38,7 +42,7 @@ ATTEMPTS = 2  # to reach a point
 class Page(ctypes.Structure):
     """struct page of crash_at.c."""
     _fields_ = (("countdown", ctypes.c_int32), ("n_steps", ctypes.c_uint32), ("halted", ctypes.c_uint32),
-                ("paths", TEXT), ("pattern", TEXT), ("steps", TEXT * STEPS_MAX))
+                ("pid", ctypes.c_int32), ("paths", TEXT), ("pattern", TEXT), ("steps", TEXT * STEPS_MAX))
 
     def begin(self, pattern="", occurrence=0):
         self.countdown = 0
@@ -61,6 +65,11 @@ def name_of(pattern, occurrence):
     return f"{pattern.replace('+([-0-9a-f])', '#').replace('*/n#', 'DIR')} ({occurrence})"
 
 
+class BareSite(Site):
+    def furnish(self, c):
+        """A backup policy or a network would make steps of its own."""
+
+
 class Case(unittest.TestCase):
     """A subclass is an operation: the @line that is interrupted, the commands @before it, and check()."""
     line, before = "", ()
@@ -78,11 +87,13 @@ class Case(unittest.TestCase):
         os.chmod(shared.name, 0o666)  # helpers run as other users
         self.page = Page.from_buffer(mmap.mmap(shared.fileno(), 0))
         self.enterContext(mock.patch.dict(os.environ, KEDGE_TEST_CRASH=shared.name))
-        self.site = self.enterContext(Site())
-        self.site.open(type(self).__name__, self.filesystem, [harness.BUILD + "/crash_at.so"])
-        for kind, name in ("backup-policy", "all"), ("backup-target", TARGET):  # their steps are no operation's
-            self.site.c.command(1, kind, "rm", name, "--yes")
-        self.site.await_none(self.leftovers, "the backups' caches are gone")
+        self.site = self.enterContext(BareSite())
+        self.site.open(type(self).__name__, self.filesystem, [LIBRARY])
+        helper = pathlib.Path(self.site.c.node(1).bin, "kedge-backup")  # which inherits no environment
+        helper.unlink()
+        helper.write_text(f'#!/bin/sh\nLD_PRELOAD={LIBRARY} KEDGE_TEST_CRASH={shared.name} '
+                          f'exec {harness.BUILD}/kedge-backup "$@"\n', "utf-8")
+        helper.chmod(0o755)
         self.page.paths = f"{self.site.c.root}/{PATHS}".encode()
         self.background = self.enterContext(ThreadPoolExecutor(1))
 
@@ -106,17 +117,23 @@ class Case(unittest.TestCase):
         c = self.site.c
         (node,) = [node for node in c.nodes if f" {node.dir}/" in self.page.step(self.page.halted)]
         c.kill_node(node.number)
+        processes.send(self.page.pid, signal.SIGKILL)  # a helper's arguments do not name its node
         c.start(node.number)
 
     def remove(self, v):
         for name in v.vm, v.new:
             if v.show(name):
                 v.kedge(f"vm erase {name} --after 0 --snapshots")
-        self.site.await_none(self.leftovers, "nothing is left", 30)
+        with self.subTest(self.page.step(self.page.halted) if self.page.halted else "no crash"):
+            self.site.await_none(self.leftovers, "nothing is left", 15)
+        self.site.when_new |= collections.Counter(self.files())  # to report each only once
+
+    def files(self):
+        return [what for what in self.site.files() - self.site.when_new if not IMAGE_FILE.search(what)]
 
     def leftovers(self):
         yield from (f"volume {volume['name']}" for volume in self.site.rows("volume"))
-        yield from (what for what in self.site.files() - self.site.when_new if not IMAGE_FILE.search(what))
+        yield from self.files()
         yield from (f"alert {alert['code']}: {alert['text']}" for alert in self.site.c.status(1)["alerts"])
 
     def run_once(self, pattern="", occurrence=0):
@@ -135,6 +152,7 @@ class Case(unittest.TestCase):
         return steps, has_crashed
 
     def points(self):
+        self.run_once()  # some steps are made only once in a node's life
         counts = collections.Counter(pattern_of(step, self.site.c.root) for step in self.run_once()[0])
         return [(pattern, i + 1) for pattern, n in counts.items() for i in range(min(n, REPEATS_MAX))]
 
