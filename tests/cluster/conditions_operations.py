@@ -451,6 +451,21 @@ def shut_down(v):
     v.expect("all run again", lambda: running <= {vm["name"] for vm in v.site.rows("vm") if vm["state"] == "running"})
 
 
+@row("node.set_aside node.take_back", runs=True, alone=True)
+def set_aside(v):
+    def is_in_sync():
+        return any(r["node"] == node and r["state"] == "in-sync" for r in v.volume("{vm}.root")["replicas"])
+
+    for other in {vm["name"] for vm in v.site.rows("vm") if vm["want"] == "running"} - {v.vm}:
+        v.kedge(f"vm kill {other} --wait")  # a stand-in could not migrate away
+    owner = (v.show() or {}).get("node")
+    node = "n1" if owner == "n2" else "n2"
+    v.do("node set-aside " + node)
+    v.expect("writes continue without it", lambda: not owner or not is_in_sync())
+    v.do("node take-back " + node)
+    v.expect("it is in sync again", lambda: is_in_sync() or not v.c.node(node).is_running)
+
+
 @row("encryption.rewrap key-provider.test", alone=True)
 def rewrap(v):
     v.do("key-provider test tang")

@@ -315,6 +315,27 @@ def drain(a):
 
 
 @operation(0.7)
+def set_aside(a):
+    def await_replica(is_in_sync):
+        """It gives up, because a fault or a move may come between. The round's check requires the final sync."""
+        deadline = time.monotonic() + PATIENCE_S / 2
+        while time.monotonic() < deadline and is_in_sync != any(
+                r["node"] == node and r["state"] == "in-sync" for disk in a.disks(vm["name"]).values()
+                for r in disk["replicas"]):
+            time.sleep(0.3)
+
+    require(not a.site.is_strict)  # the other administrators' moves would be refused
+    vm = a.random.choice(require([vm for vm in a.vms() if vm["state"] == "running"]))
+    node = a.random.choice(require([f"n{i}" for i in a.site.present if f"n{i}" != vm["node"]]))
+    try:
+        a.kedge("node", "set-aside", node)
+        await_replica(False)
+    finally:
+        a.kedge("node", "take-back", node)
+    await_replica(True)
+
+
+@operation(0.7)
 def rotate_ca(a):
     a.kedge("cert", "rotate-ca", *["--force"] * (bool(a.site.absent) and a.random.randrange(2)))
 

@@ -203,6 +203,8 @@ class Site:
             self.c.command(self.first, "vm", "restart", alert["object"])
         elif alert["code"] == "node-drained":  # an undrain has met a fault
             self.c.command(alert["object"], "node", "undrain")
+        elif alert["code"] in ("node-intermittent", "node-link-bad", "node-set-aside"):  # cables, or a lost take-back
+            self.c.command(self.first, "node", "take-back", alert["object"])
         elif alert["code"] == "job-failed" and JOB_REFUSALS.search(alert["text"]):
             self.c.command(self.first, "job", "cancel", alert["object"])
         elif alert["code"] == "snapshots-orphaned":

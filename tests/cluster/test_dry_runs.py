@@ -146,6 +146,7 @@ class Commands(Case):
                      "site shutdown --keep-on", "job cancel x", "cert revoke --name viewer", "login rm x",
                      "backup prune web", "backup rm web", "backup release web", "patch-plan cancel x", "ui --off",
                      "pool import default", "node discard-kept n3 --accept-data-loss", "node abandon n3",
+                     "node set-aside n3", "node take-back n3",
                      "snapshot adopt web --accept-data-loss",
                      "token --replace n3", "node disks n1 --clear", "site sync x", "vm insert web noise"):
             self.refused(line + viewer, "permission denied")
@@ -155,7 +156,7 @@ class Commands(Case):
                      "job cancel x", "patch-plan cancel x", "site handover x", "site failover x", "context rm x",
                      "site failover x --end-test", "fleet revert x", "vm eject x", "vm insert web x", "site sync x",
                      "token --replace x", "node disks x --clear", "pool import x", "node discard-kept x",
-                     "node abandon x"):
+                     "node abandon x", "node set-aside x", "node take-back x"):
             self.refused(line, "not found")
         self.refused("vm rm db", "protected")
         self.refused("volume rm data", "export")
