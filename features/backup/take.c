@@ -401,46 +401,6 @@ static int mark(struct task *t, struct capture *c)
 	return mark(t, c);
 }
 
-/* -ESTALE: @base or the shadows turned out to be unusable. */
-static int take(struct task *t, const char *name, const char *base, bool may_share)
-{
-	struct operation op = {.task = t,
-			       .request = {.operation = REPOSITORY_BACKUP, .bytes_per_sec = t->rules.bandwidth},
-			       .shows_progress = true};
-	struct capture c = {.request = {.freeze = t->spec.freeze || t->rules.freeze, .n_readers = 1},
-			    .ready = &op.ready};
-	int rc;
-
-	text_fit(op.request.point, sizeof op.request.point, base);
-	memcpy(c.request.vm, t->spec.source.vm, sizeof c.request.vm);
-	op.request.wants_shadows = t->builtin.wants_shadows = may_share && builtin_wants_shadows(t);
-	rc = operation_open(&op);
-	if (rc == 0)
-		rc = operation_await_ready(&op);
-	if (rc == 0 && op.ready.has_base && base[0] && strcmp(base, op.row.base) == 0)
-		take_read_tokens(&op.tokens, c.request.bases[0]);
-	builtin_shadow_places(t, &op.ready, c.request.places);
-	if (rc == 0)
-		rc = mark(t, &c);
-	if (rc == 0)
-		rc = send_point(&op, &c, name);
-	close_views(&c.mark);
-	buf_free(&c.definition);
-	explicit_bzero(c.disks, sizeof c.disks);
-	if (rc == 0)
-		rc = operation_finish(&op);
-	operation_close(&op);
-	if (rc == 0)
-		senders_await(t, &c.place.delta);
-	repository_note_damage(t, &op);
-	memcpy(t->taken, op.result.point, sizeof t->taken);
-	t->lost_bytes = op.result.lost_bytes;
-	t->is_target_full = op.result.outcome == REPOSITORY_FULL;
-	if (op.result.outcome == REPOSITORY_RETRY && c.is_done)
-		rc = task_call(t, explain_cb, &c);
-	return op.result.outcome == REPOSITORY_NEEDS_FULL ? -ESTALE : rc;
-}
-
 void take_recall_warning(struct task *t, const struct repository_point *point)
 {
 	if (point->freeze_failed && !t->warning[0])
@@ -464,6 +424,64 @@ static int find_snapshot(struct task *t, const char *name)
 	}
 	operation_close(&list);
 	return rc;
+}
+
+/* B10: an owner that opens the repository completes an interrupted commit, which no listing has shown until then.
+ * 1: that was the snapshot @name. */
+static int open_repository(struct operation *op, const char *name)
+{
+	struct store_repository row;
+	int rc = operation_open(op);
+	uint64_t points = op->row.points;
+
+	if (rc == 0)
+		rc = operation_await_ready(op);
+	if (rc < 0 || !name[0])
+		return rc;
+	rc = repository_row(op->task, &row);
+	return rc == 0 && row.points > points ? find_snapshot(op->task, name) : rc;
+}
+
+/* -ESTALE: @base or the shadows turned out to be unusable. */
+static int take(struct task *t, const char *name, const char *base, bool may_share)
+{
+	struct operation op = {.task = t,
+			       .request = {.operation = REPOSITORY_BACKUP, .bytes_per_sec = t->rules.bandwidth},
+			       .shows_progress = true};
+	struct capture c = {.request = {.freeze = t->spec.freeze || t->rules.freeze, .n_readers = 1},
+			    .ready = &op.ready};
+	int rc;
+
+	text_fit(op.request.point, sizeof op.request.point, base);
+	memcpy(c.request.vm, t->spec.source.vm, sizeof c.request.vm);
+	op.request.wants_shadows = t->builtin.wants_shadows = may_share && builtin_wants_shadows(t);
+	rc = open_repository(&op, name);
+	if (rc > 0) {
+		operation_close(&op);
+		return 0;
+	}
+	if (rc == 0 && op.ready.has_base && base[0] && strcmp(base, op.row.base) == 0)
+		take_read_tokens(&op.tokens, c.request.bases[0]);
+	builtin_shadow_places(t, &op.ready, c.request.places);
+	if (rc == 0)
+		rc = mark(t, &c);
+	if (rc == 0)
+		rc = send_point(&op, &c, name);
+	close_views(&c.mark);
+	buf_free(&c.definition);
+	explicit_bzero(c.disks, sizeof c.disks);
+	if (rc == 0)
+		rc = operation_finish(&op);
+	operation_close(&op);
+	if (rc == 0)
+		senders_await(t, &c.place.delta);
+	repository_note_damage(t, &op);
+	memcpy(t->taken, op.result.point, sizeof t->taken);
+	t->lost_bytes = op.result.lost_bytes;
+	t->is_target_full = op.result.outcome == REPOSITORY_FULL;
+	if (op.result.outcome == REPOSITORY_RETRY && c.is_done)
+		rc = task_call(t, explain_cb, &c);
+	return op.result.outcome == REPOSITORY_NEEDS_FULL ? -ESTALE : rc;
 }
 
 /* The text of a success says what the point lacks. A handover does not wait for locks, because its VM is down. */

@@ -52,6 +52,8 @@ int builtin_clone(struct task *t)
 		if (rc == 0)
 			rc = take_point(t, name);
 		memcpy(t->spec.point, t->taken, sizeof t->spec.point);
+		if (rc == 0 && !t->spec.point[0]) /* it has completed the point of an earlier attempt */
+			rc = builtin_find_point(t, name);
 	}
 	if (rc == 0 && !t->spec.point[0])
 		rc = err_set(&t->error, -EAGAIN, "the point of the clone is not listed");
