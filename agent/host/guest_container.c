@@ -112,8 +112,7 @@ bool guest_container_is_finished(const struct guest *guest, const char *reason)
 	struct buf spec = {0};
 	struct unpack u = {0};
 
-	if (!row || row->gen != guest->gen || guest->health.verdict[0] ||
-	    strncmp(reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) != 0)
+	if (!row || row->gen != guest->gen)
 		return false;
 	if (store_spec(guest->all->health.store, "vm", guest->vm, &spec) && unpack_open(&u, spec.data, spec.len) == 0) {
 		const struct msgpack_object *container = unpack_key(u.root, "container");

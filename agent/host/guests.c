@@ -94,7 +94,7 @@ static void gone_cb(uv_poll_t *poll, int status, int events)
 	if (guest->health.verdict[0])
 		code = guest->health.has_crashed ? FAILURE_OTHER : FAILURE_UNHEALTHY;
 	node_vm_classify_end(guest->all->node, guest->vm, guest->gen, code);
-	if (guest_container_is_finished(guest, reason))
+	if (code == FAILURE_PROGRAM && guest_container_is_finished(guest, reason))
 		node_vm_powered_off(guest->all->node, guest->vm);
 	node_vm_ended(guest->all->node, guest->vm, guest->gen,
 		      guest->health.verdict[0] ? guest->health.verdict : reason);

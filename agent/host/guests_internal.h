@@ -233,7 +233,7 @@ void guest_container_added(struct guest *guest);
 /* Replace @reason if the exited @guest is a container whose program has ended. The new one begins "the program ".
  * False: it was not replaced. */
 bool guest_container_explain_exit(const struct guest *guest, char reason[REASON_BYTES_MAX]);
-/* Whether its restart policy leaves it stopped after an exit for that @reason. */
+/* Whether its restart policy leaves it stopped after its program has ended for that @reason. */
 bool guest_container_is_finished(const struct guest *guest, const char *reason);
 
 /* guest_observer.c */

@@ -3,6 +3,7 @@
  */
 #include "agent/node/node_internal.h"
 
+#include "store/failures.h"
 #include "store/interruptions.h"
 
 #include <string.h>
@@ -40,13 +41,21 @@ static void add_failure(const struct peer_stopped *m, usec_t wall, struct buf *e
 	message_encode(&command_vm_observed_type, &c, entry);
 }
 
+/* Earlier releases send no code. */
+static bool has_program_ended(const struct peer_stopped *m)
+{
+	if (m->failure == FAILURE_UNCODED)
+		return strncmp(m->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0;
+	return m->failure == FAILURE_PROGRAM;
+}
+
 /* One entry: the MOVE (L10) applies only at the generation that powered off, and the stop only with it. */
 bool node_leave_off(struct node *n, const struct store_vm *row, const struct peer_stopped *m)
 {
 	struct command_head head = {.wall = n->env.wall(n->env.ctx), .actor = "its guest", .bodies = 2};
 	struct command_move move = {.gen = m->gen, .confirmed = true, .reason = "the guest powered off"};
 	struct command_vm_want want = {0};
-	bool is_program = strncmp(m->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0;
+	bool is_program = has_program_ended(m);
 	bool has_failed = is_program && strcmp(m->reason, REASON_COMPLETED) != 0 &&
 			  store_level(n->config.store) >= FEATURE_INTERRUPTIONS;
 	struct buf entry = {0};
