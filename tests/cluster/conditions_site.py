@@ -265,7 +265,7 @@ class Site(contextlib.ExitStack):
 
     def check_empty(self):
         self.await_none(self.delete_remaining, "everything is deleted")
-        self.c.command(1, "backup-target", "rm", TARGET, "--yes", check=False)
+        self.c.command(1, "backup-target", "rm", TARGET, "--yes")
         self.await_none(self.leftovers, "nothing is left", 15)
         assert not self.c.grave_faults(), self.c.grave_faults()
 

@@ -26,7 +26,7 @@ import stand_ins
 from conditions import Stopped
 from conditions_cell import Cell
 from conditions_operations import SNAPSHOT, Row, snapshots
-from conditions_site import DEADLINE_S, POOL, Site
+from conditions_site import DEADLINE_S, POOL, TARGET, Site
 
 LIBRARY = harness.BUILD + "/crash_at.so"
 TEXT = ctypes.c_char * 512
@@ -68,6 +68,7 @@ def name_of(pattern, occurrence):
 class BareSite(Site):
     def furnish(self, c):
         """A backup policy or a network would make steps of its own."""
+        c.apply(1, stand_ins.text_of(self.target))
 
 
 class Case(unittest.TestCase):
@@ -124,6 +125,9 @@ class Case(unittest.TestCase):
         for name in v.vm, v.new:
             if v.show(name):
                 v.kedge(f"vm erase {name} --after 0 --snapshots")
+        for backup in self.site.rows("backup"):
+            if backup["target"] == TARGET:
+                v.kedge(f"backup rm {backup['repository']} --target {TARGET}")
         with self.subTest(self.page.step(self.page.halted) if self.page.halted else "no crash"):
             self.site.await_none(self.leftovers, "nothing is left", 15)
         self.site.when_new |= collections.Counter(self.files())  # to report each only once
@@ -217,6 +221,24 @@ class Restore(Case):
 
     def check(self, v):
         v.expect_copy()
+
+    def test_every_step(self):
+        self.crash_everywhere()
+
+
+class RestoreFromTarget(Restore):
+    slow = True
+    line, before = "restore {vm} --as {new} --target {target}", ("backup run {vm} --target {target}",)
+
+
+class RollBack(Case):
+    slow, long_needs = True, ()
+    line, before = "snapshot rollback {vm} before", (SNAPSHOT,)
+
+    def check(self, v):
+        self.assertEqual(sorted(name.split("-rollback-")[0] for name in snapshots(v)), ["before", "before"])
+        v.expect_volume("{vm}.root", filling=False)
+        v.expect_content("{vm}.root")
 
     def test_every_step(self):
         self.crash_everywhere()
