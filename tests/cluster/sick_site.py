@@ -20,7 +20,7 @@ NODES = (1, 2)
 DEADLINE = reference_site.DEADLINE
 DISK_ALERTS = {"node-disk-slow", "disk-slow", "volumes-disk-slow", "disk-unresponsive"}
 LINK_ALERTS = {"node-link-bad", "node-intermittent"}
-LOSS = "table ip loss { chain input { type filter hook input priority 0; %s numgen random mod 100 < %d drop; }; }\n"
+LOSS = "table ip loss { chain input { type filter hook input priority 0; %s numgen random mod 100 <= %d drop; }; }\n"
 
 
 def other(i):
@@ -71,7 +71,7 @@ class Site(witnessed.Witnessed, reference_site.Site):
         for node in self.nodes:  # or a rule would see up to 45 packets as one
             harness.ip("-n", node.namespace, "link", "set", "eth0", "gso_max_segs", "1")
         for number, match in rules.items():
-            self._nft(number, LOSS % (match, percent))
+            self._nft(number, LOSS % (match, percent - 1))  # nft refuses "< 100"
         try:
             yield
         finally:

@@ -87,7 +87,7 @@ class Verdicts:
 
     def _names_the_part(self, alert):
         if alert["code"] == "node-down":
-            return self.is_cut_off  # such a node cannot report on its port
+            return self.is_cut_off and alert["since"]  # such a node cannot report on its port
         return alert["code"] in (DISK_ALERTS if self.is_disk else LINK_ALERTS) and self.part in alert["text"]
 
     def _is_wrong(self, alert):
