@@ -216,9 +216,9 @@ void store_apply_node_outage(struct store *s, const struct command_node_outage *
 	o.began = time_between(c->duration, o.ended);
 	memcpy(o.ports, c->ports, sizeof o.ports);
 	describe(&o, "", text);
-	store_event_add(s, "node", node.name, "%s", text);
+	store_event_add(s, "node", node.name, "%s%s", text, c->period ? "" : ", as did another node: check the switch");
 	explain_interruptions(s, &o, node.name);
-	if (c->duration <= OUTAGE_SHORT_MAX)
+	if (c->period && c->duration <= OUTAGE_SHORT_MAX) /* L71: a shared one has no period */
 		count_short(s, c, &o);
 	sql_write(&s->q, "REPLACE INTO outages VALUES(?,?,?,?,?,?,?,?,?,?)", "uuuuuuuuus", (uint64_t)c->node,
 		  o.term.since, o.term.renewed, o.term.until, (uint64_t)o.count, o.longest, o.id, o.began, o.ended,

@@ -12,6 +12,7 @@
 
 #define REPORT_EVERY (500 * USEC_PER_MS)
 #define REPORT_FOR   (20 * USEC_PER_SEC)
+#define SAME_MOMENT  (5 * USEC_PER_SEC) /* within which the ports of one switch fail, and return */
 
 #define F(kind, field) MESSAGE_FIELD(struct command_node_outage, kind, field)
 static const struct message_field fields[] = {F(U64, id), F(U64, duration), F(U64, age), F(STR, ports)};
@@ -86,6 +87,29 @@ void node_note_lapses(struct node *n, const struct consensus_view *raft)
 			n->leader_nodes[n->nodes[i].node].lapsed_at = now_of(n);
 }
 
+static bool is_same_moment(usec_t a, usec_t b)
+{
+	return a <= b + SAME_MOMENT && b <= a + SAME_MOMENT;
+}
+
+/* L71: did another node lose its carrier at the same moment? The leader's own outage is recorded last. */
+static bool is_shared(const struct node *n, const struct command_node_outage *c)
+{
+	const struct own_outage *own = &n->outage;
+	usec_t ago = c->age + c->duration;
+
+	if (c->node != n->config.self && own->report.ports[0] &&
+	    is_same_moment(now_of(n) - own->ended_at + own->report.duration, ago))
+		return true;
+	for (node_id_t other = 1; other <= NODES_MAX; other++) {
+		const struct store_outages *o = &n->standings[other].outages;
+
+		if (other != c->node && o->ports[0] && is_same_moment(o->began + ago, n->env.wall(n->env.ctx)))
+			return true;
+	}
+	return false;
+}
+
 /* L71: a node also loses its lease when the others fail. */
 void node_outage_receive(struct node *n, node_id_t from, const uint8_t *p, size_t len)
 {
@@ -96,8 +120,10 @@ void node_outage_receive(struct node *n, node_id_t from, const uint8_t *p, size_
 		return;
 	if (!c.ports[0] && (lapsed_at == 0 || now_of(n) - lapsed_at > c.age + c.duration))
 		return;
+	if (c.ports[0] && (!node_lease_valid(n) || (from == n->config.self && c.age < SAME_MOMENT)))
+		return; /* it is repeated */
 	c.node = from;
-	c.period = n->rules.policy->flap_period;
+	c.period = c.ports[0] && is_shared(n, &c) ? 0 : n->rules.policy->flap_period;
 	node_record_standing(n, &command_node_outage_type, &c);
 }
 

@@ -8,6 +8,7 @@
 #define JUDGE_EVERY    USEC_PER_SEC
 #define EVACUATE_EVERY USEC_PER_SEC
 #define RETRY_AFTER    (60 * USEC_PER_SEC) /* a failed migration, plus four times its duration */
+#define LINK_COOLDOWN  (1800 * USEC_PER_SEC)
 #define COPY_TIME_MAX  (3600 * USEC_PER_SEC)
 
 const struct store_unreliable *node_verdict(const struct node *n, node_id_t node, enum unreliable_cause cause)
@@ -70,9 +71,23 @@ void node_judge_unreliable(struct node *n, node_id_t node, enum unreliable_cause
 /* ---- evacuation ---- */
 
 /* An administrator who moves a VM to such a node, perhaps to test a repair, is not overruled. */
-static bool was_sent_there(const struct store_vm *row, const struct store_unreliable *verdict)
+static bool was_sent_there(const struct node *n, const struct store_vm *row)
 {
-	return row->migration.id == row->gen && row->migration.started > verdict->term.since;
+	for (int cause = 0; cause < UNRELIABLE_CAUSES; cause++) {
+		const struct store_unreliable *verdict = node_verdict(n, row->owner, (enum unreliable_cause)cause);
+
+		if (verdict && row->migration.started <= verdict->term.since)
+			return false;
+	}
+	return row->migration.id == row->gen;
+}
+
+/* Losses that a guest's own traffic causes would follow it from node to node. */
+static bool may_carry_the_fault(const struct node *n, const struct store_vm *row)
+{
+	return row->migration.id == row->gen && n->env.wall(n->env.ctx) - row->migration.ended < LINK_COOLDOWN &&
+	       !node_verdict(n, row->owner, UNRELIABLE_OUTAGES) && !node_verdict(n, row->owner, UNRELIABLE_SET_ASIDE) &&
+	       n->standings[row->migration.source].verdicts[UNRELIABLE_LINK].term.until > row->migration.started;
 }
 
 static bool has_just_failed(const struct store_migration *m, usec_t wall)
@@ -87,7 +102,7 @@ static bool is_candidate(struct node *n, const struct store_vm *row)
 	const struct leader_vm *v = node_leader_vm(n, row);
 	size_t n_detaching = 0;
 
-	if (!verdict || was_sent_there(row, verdict) || migration_is_active(&row->migration) ||
+	if (!verdict || was_sent_there(n, row) || may_carry_the_fault(n, row) || migration_is_active(&row->migration) ||
 	    has_just_failed(&row->migration, n->env.wall(n->env.ctx)))
 		return false;
 	(void)node_detaching(n, row, &n_detaching);

@@ -74,6 +74,22 @@ class WithoutGuests(Cables):
         self.assertEqual({n["takeover_wait_ms"] for n in c.status()["nodes"]}, {2410})
 
 
+class Switch(WithoutGuests):
+    slow = True
+    test_a_flapping_leader_is_named_and_forgiven = None
+
+    def test_its_reboot_counts_against_no_node(self):
+        c = self.c
+        for node in (1, 2, 3):
+            self.cable(node, "down")
+        time.sleep(FLAP_S)
+        for node in (1, 2, 3):
+            self.cable(node, "up")
+        c.wait_for(lambda: self.returns(1) == 3, 60, "all returns are recorded", poll=0.5)
+        self.assertEqual(c.command(1, "events").stdout.count("check the switch"), 3)
+        self.assertEqual({n["takeover_wait_ms"] for n in c.status()["nodes"]}, {2410})
+
+
 class Resets(WithoutGuests):
     slow = True
     test_a_flapping_leader_is_named_and_forgiven = None
