@@ -128,8 +128,8 @@ static void judge(struct node *n, const struct store_node *row)
 	n->leader_nodes[row->node].port_loss = blame.permille;
 	if (!blame.is_sick && !(blame.is_lossy && node_is_blocked(n, row->node)))
 		return;
-	(void)snprintf(detail, sizeof detail, "its port%s%s loses about %u%% of the packets", port[0] ? " " : "", port,
-		       (blame.permille + 9) / 10);
+	(void)snprintf(detail, sizeof detail, "its port%s%s has recently lost %u%% of the packets", port[0] ? " " : "",
+		       port, (blame.permille + 9) / 10);
 	node_judge_unreliable(n, row->node, UNRELIABLE_LINK, VERDICT_FOR, detail);
 }
 
