@@ -225,9 +225,10 @@ def change_pool(v):
 
 @row("apply", second_disk=True)
 def drop_replica(v):
-    v.do("volume set {vm}.data replicas=1 nodes=n1")
-    v.expect("only n1 has it", lambda: [r["node"] for r in v.volume("{vm}.data")["replicas"]
-                                        if v.c.node(r["node"]).is_running] == ["n1"])
+    node = (v.show() or {}).get("node") or "n1"  # a running VM keeps the replica on its node
+    v.do("volume set {vm}.data replicas=1 nodes=" + node)
+    v.expect(f"only {node} has it", lambda: [r["node"] for r in v.volume("{vm}.data")["replicas"]
+                                             if v.c.node(r["node"]).is_running] == [node])
 
 
 @row("apply", second_disk=True)

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """A node dies before each step that an operation makes on disk. The operation must still complete, and leave nothing.
 
-A run without a crash lists the steps (crash_at.c). Their order varies, so a crash point is a step's text without IDs and numbers,
-and how often that text has occurred. Each point then gets a run of its own, on a new VM. tests/README.md has the rules.
+A run without a crash lists the steps (crash_at.c). Their order varies, so a crash point is a step's text without IDs
+and numbers, and how often that text has occurred. Each point then gets a run of its own, on a new VM.
 """
 import collections
 import ctypes
