@@ -143,10 +143,13 @@ class Site(contextlib.ExitStack):
     def request(self, method, params):
         """(error, result). It is cheaper than the CLI, and likewise repeated during an election."""
         def attempt():
-            with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:
-                s.connect(self.c.node(1).dir + "/run/ctl.sock")
-                s.sendall(rpc.pack([0, 1, method, [params]]))
-                error, result = rpc.unpack(replies.read)[2:]
+            try:
+                with socket.socket(socket.AF_UNIX) as s, s.makefile("rb") as replies:
+                    s.connect(self.c.node(1).dir + "/run/ctl.sock")
+                    s.sendall(rpc.pack([0, 1, method, [params]]))
+                    error, result = rpc.unpack(replies.read)[2:]
+            except (ConnectionError, EOFError) as e:  # a crash point has killed the node
+                return disks.Degraded(e)
             return disks.Degraded(error) if error and error["symbol"] in TRANSIENT else (error, result)
 
         return self.c.wait_for(attempt, DEADLINE_S, method + " is answered")
