@@ -148,7 +148,7 @@ class Site(contextlib.ExitStack):
                     s.connect(self.c.node(1).dir + "/run/ctl.sock")
                     s.sendall(rpc.pack([0, 1, method, [params]]))
                     error, result = rpc.unpack(replies.read)[2:]
-            except (ConnectionError, EOFError) as e:  # a crash point has killed the node
+            except ConnectionError as e:  # a crash point has killed the node
                 return disks.Degraded(e)
             return disks.Degraded(error) if error and error["symbol"] in TRANSIENT else (error, result)
 
