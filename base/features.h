@@ -130,11 +130,9 @@
 #define FEATURE_WITNESS_NAMES 21 /* the address of a witness can be a DNS name */
 #define FEATURE_DEPARTURES    21 /* a drained node gives up its vote (M26) */
 
-#define FEATURE_FAILURE_CODES \
-	21 /* a failed start and the end of a job carry a code, which decides instead of the text */
-#define FEATURE_TAKEOVER_WAIT 21 /* the wait before a failover is a setting, and grows for a node with short outages \
-				  */
-#define FEATURE_SICK_PARTS   21  /* nodes report their links and waits, and a replica can be set aside */
-#define FEATURE_ALERT_RELAYS 21  /* any node can deliver a notification for the leader */
+#define FEATURE_FAILURE_CODES 21 /* a failed start and the end of a job carry a code, which decides */
+#define FEATURE_TAKEOVER_WAIT 21 /* the wait before a failover is a setting, and grows after short outages */
+#define FEATURE_SICK_PARTS    21 /* nodes report their links and waits, and a replica can be set aside */
+#define FEATURE_ALERT_RELAYS  21 /* any node can deliver a notification for the leader */
 
 #endif
