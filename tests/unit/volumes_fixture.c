@@ -2,6 +2,8 @@
  * Stand-ins for what surrounds the volumes of a node. */
 #include "tests/unit/volumes_fixture.h"
 
+#include "agent/node/links.h"
+
 struct fixture f;
 struct volumes *volumes;
 struct engine_link_callbacks engine;
@@ -169,6 +171,11 @@ const struct store_volume *node_guest_disks(const struct node *n, const struct s
 bool node_prepares(const struct node *n KEDGE_UNUSED, const struct store_vm *vm KEDGE_UNUSED)
 {
 	return false;
+}
+
+uint64_t node_set_aside(const struct node *n KEDGE_UNUSED)
+{
+	return 0;
 }
 
 uint64_t node_prepared_changes(const struct node *n KEDGE_UNUSED)
