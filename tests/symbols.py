@@ -29,6 +29,8 @@ ON_CORE = {("features/balancer/api/feature.c", "cards_set_balancing"),
            ("features/encryption/api/locked.c", "guard_link_step"),
            ("features/metrics/sample.c", "guests_disk_limits"),
            ("features/metrics/sample.c", "guests_memory_used"),
+           ("features/outages/api/own_ports.c", "node_set_port_losses"),
+           ("features/outages/api/own_ports.c", "node_set_ports"),
            ("features/sets/api/feature.c", "guests_pack_health")}
 
 

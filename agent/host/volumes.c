@@ -339,8 +339,8 @@ void volumes_step(struct volumes *v)
 	uint64_t changes = store_list_stamp(s, STORE_VOLUMES) + store_list_stamp(s, STORE_VMS) +
 			   store_list_stamp(s, STORE_RULES) + store_level(s) + node_prepared_changes(v->config.node);
 
-	v->behind |= v->aside != node_set_aside(v->config.node);
-	v->aside = node_set_aside(v->config.node);
+	v->behind |= v->aside != node_aside_nodes(v->config.node);
+	v->aside = node_aside_nodes(v->config.node);
 	engine_link_step(v->link);
 	v->was_current = v->was_current || node_knows(v->config.node);
 	if (v->again_at && clock_boottime() >= v->again_at) {

@@ -47,7 +47,7 @@ struct volumes {
 	struct local **locals; /* in the order of their ids */
 	size_t n_locals;
 	uint64_t changes; /* of the store, when it was read last */
-	uint64_t aside;   /* node_set_aside(), likewise */
+	uint64_t aside;   /* node_aside_nodes(), likewise */
 	bool behind;      /* something could not be told: the socket is full */
 	usec_t next_tell, again_at;
 	unsigned n_in_flight;

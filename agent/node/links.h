@@ -24,7 +24,7 @@ unsigned node_port_loss(const struct node *n, node_id_t node);
 /* As leader: may this request of a primary be logged? Only a REMOVE is ever refused, and the primary repeats it. */
 bool node_admits_change(struct node *n, const struct command_volume_change *change);
 /* On both loops: the nodes whose replicas are set aside (V79), with the bit 1 << (node - 1) for each. */
-uint64_t node_set_aside(const struct node *n);
+uint64_t node_aside_nodes(const struct node *n);
 /* Likewise: a node that is set aside, if @v is in sync on all but such nodes; otherwise 0. */
 node_id_t node_aside_replica(const struct node *n, const struct store_volume *v);
 /* Is that all that node_volume_problem() has to say? */

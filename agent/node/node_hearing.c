@@ -21,7 +21,7 @@
 #define BLOCKED_DECAY   10                  /* times slower than it grows */
 #define SHUTDOWN_MAX    (15 * USEC_PER_SEC) /* a guest whose disk hardly works may never finish */
 
-uint64_t node_set_aside(const struct node *n)
+uint64_t node_aside_nodes(const struct node *n)
 {
 	uint64_t ret = 0;
 
@@ -173,7 +173,7 @@ static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser
 	usec_t now = n->env.now(n->env.ctx), lasted;
 	struct link_hearing *h;
 
-	if (!r || !store_replica_is_good(r) || PLANTED(believe_accuser) || (node_set_aside(n) & node_set_of(accused)))
+	if (!r || !store_replica_is_good(r) || PLANTED(believe_accuser) || (node_aside_nodes(n) & node_set_of(accused)))
 		return true;
 	h = hearing_of(n, accuser, accused, now);
 	lasted = now - h->since[accused];

@@ -240,7 +240,7 @@ node_id_t node_migration_target(struct node *n, const struct store_vm *row, cons
 	const char *refusal = wish->to ? scheduler_migration_refusal(view, &m, wish->to) : NULL;
 	node_id_t to = wish->to ? wish->to : scheduler_migration_target(view, &m);
 
-	if (to && (node_set_aside(n) & node_set_of(to)) && !scheduler_has_disks(&view->vms[m.vm], to))
+	if (to && (node_aside_nodes(n) & node_set_of(to)) && !scheduler_has_disks(&view->vms[m.vm], to))
 		refusal = "is set aside, so its replicas are not resynced; see kedge node take-back";
 	if (refusal)
 		(void)snprintf(ret_refusal, ANSWER_BYTES_MAX, "%s %s", name_of(n, to), refusal);

@@ -173,7 +173,7 @@ bool node_prepares(const struct node *n KEDGE_UNUSED, const struct store_vm *vm 
 	return false;
 }
 
-uint64_t node_set_aside(const struct node *n KEDGE_UNUSED)
+uint64_t node_aside_nodes(const struct node *n KEDGE_UNUSED)
 {
 	return 0;
 }

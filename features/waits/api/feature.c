@@ -42,7 +42,7 @@ static unsigned count_others(struct api *api, const struct store_volume *v, uint
 
 static void describe_effects(struct api *api, const struct store_node *node, struct change *c)
 {
-	uint64_t aside = node_set_aside(api->node) | node_set_of(node->node);
+	uint64_t aside = node_aside_nodes(api->node) | node_set_of(node->node);
 	size_t n;
 	const struct store_volume *volumes = node_volumes(api->node, &n);
 	const char *told = "";
