@@ -136,7 +136,7 @@ static void add_device(const char *type, bool auto_failover, size_t n_nodes)
 
 static usec_t now_cb(void *ctx KEDGE_UNUSED)
 {
-	return USEC_PER_SEC;
+	return 60 * USEC_PER_SEC;
 }
 
 static void kick_cb(void *ctx KEDGE_UNUSED)
