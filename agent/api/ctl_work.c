@@ -3,6 +3,7 @@
  * work goes on in the next turn of the loop. */
 #include "agent/api/ctl_internal.h"
 
+#include "agent/api/scope.h"
 #include "agent/api/apply.h"
 #include "agent/api/apply_place.h"
 #include "agent/api/dry_run.h"
@@ -289,8 +290,10 @@ static void refuse_unless_answered(struct request *r, int rc, struct err *e)
 	struct buf result = {0};
 	struct pack p = {.out = &result};
 	struct answer a = {0};
+	/* To a project's member, the objects of other projects are not found. */
+	bool is_forbidden = rc == PROTO_E_DENIED || (rc == PROTO_E_NOT_FOUND && scope_is_member(&r->who));
 
-	if (rc != PROTO_E_DENIED && !method_is_dry_run(r->method) && method_session(r->params, &a.session, &a.num))
+	if (!is_forbidden && !method_is_dry_run(r->method) && method_session(r->params, &a.session, &a.num))
 		api_call_core(r->ctl->api, find_answer_cb, &a);
 	if (!a.is_stored) {
 		ctl_refuse(r, rc, e);
