@@ -167,6 +167,15 @@ static struct link_hearing *hearing_of(struct node *n, node_id_t accuser, node_i
 	return *h;
 }
 
+/* May the request be from before a reconnection, or from a node whose loss has not been measured yet? */
+static bool is_doubtful(const struct node *n, node_id_t accuser, node_id_t accused, usec_t now)
+{
+	if (follows_outage(n, now) || (accuser == n->config.self && !hears_majority(n, now)))
+		return true;
+	return is_heard(n, accused, node_links_silence(n), now) &&
+	       (is_disturbed(n, accuser, now) || is_disturbed(n, accused, now));
+}
+
 static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser, node_id_t accused)
 {
 	const struct store_replica *r = store_volume_on(v, accused);
@@ -184,12 +193,7 @@ static bool hear(struct node *n, const struct store_volume *v, node_id_t accuser
 			note_blocked(n, h, now);
 		return false;
 	}
-	if (lasted >= DOUBT_MAX)
-		return true;
-	if (follows_outage(n, now) || (accuser == n->config.self && !hears_majority(n, now)))
-		return false;
-	return !is_heard(n, accused, node_links_silence(n), now) ||
-	       !(is_disturbed(n, accuser, now) || is_disturbed(n, accused, now));
+	return lasted >= DOUBT_MAX || !is_doubtful(n, accuser, accused, now);
 }
 
 /* The store refuses what is outdated. */

@@ -40,6 +40,23 @@ static unsigned count_others(struct api *api, const struct store_volume *v, uint
 	return count;
 }
 
+static void describe_volume(const struct store_volume *v, const struct store_vm *vm, unsigned others,
+			    const struct store_node *node, struct change *c)
+{
+	if (others == 0)
+		effect_add(c->effects, EFFECT_WARNING, "volume", v->name,
+			   "keeps using %s, because no other replica is in sync", node->name);
+	else if (!vm || vm->is_export)
+		effect_add(c->effects, EFFECT_WARNING, "volume", v->name, "loses the replica on %s%s", node->name,
+			   v->primary == node->node ? " once another node uses it" : "");
+	else if (vm->owner == node->node)
+		effect_add(c->effects, EFFECT_MOVE, "vm", v->vm,
+			   "migrates away if it can, and keeps using %s until then", node->name);
+	if (vm && !vm->is_export && others == 1)
+		effect_add(c->effects, EFFECT_NO_FAILOVER, "vm", v->vm, "cannot fail over until %s is taken back",
+			   node->name);
+}
+
 static void describe_effects(struct api *api, const struct store_node *node, struct change *c)
 {
 	uint64_t aside = node_aside_nodes(api->node) | node_set_of(node->node);
@@ -54,18 +71,7 @@ static void describe_effects(struct api *api, const struct store_node *node, str
 
 		if (!own || !own->in_sync || v->deleting || (vm && vm->spec.name == told))
 			continue;
-		if (others == 0)
-			effect_add(c->effects, EFFECT_WARNING, "volume", v->name,
-				   "keeps using %s, because no other replica is in sync", node->name);
-		else if (!vm || vm->is_export)
-			effect_add(c->effects, EFFECT_WARNING, "volume", v->name, "loses the replica on %s%s",
-				   node->name, v->primary == node->node ? " once another node uses it" : "");
-		else if (vm->owner == node->node)
-			effect_add(c->effects, EFFECT_MOVE, "vm", v->vm,
-				   "migrates away if it can, and keeps using %s until then", node->name);
-		if (vm && !vm->is_export && others == 1)
-			effect_add(c->effects, EFFECT_NO_FAILOVER, "vm", v->vm,
-				   "cannot fail over until %s is taken back", node->name);
+		describe_volume(v, vm, others, node, c);
 		told = vm && others ? vm->spec.name : told;
 	}
 }
