@@ -3,7 +3,6 @@
  * work goes on in the next turn of the loop. */
 #include "agent/api/ctl_internal.h"
 
-#include "agent/api/scope.h"
 #include "agent/api/apply.h"
 #include "agent/api/apply_place.h"
 #include "agent/api/dry_run.h"
@@ -291,7 +290,7 @@ static void refuse_unless_answered(struct request *r, int rc, struct err *e)
 	struct pack p = {.out = &result};
 	struct answer a = {0};
 	/* To a project's member, the objects of other projects are not found. */
-	bool is_forbidden = rc == PROTO_E_DENIED || (rc == PROTO_E_NOT_FOUND && scope_is_member(&r->who));
+	bool is_forbidden = rc == PROTO_E_DENIED || (rc == PROTO_E_NOT_FOUND && r->who.role == NET_ROLE_MEMBER);
 
 	if (!is_forbidden && !method_is_dry_run(r->method) && method_session(r->params, &a.session, &a.num))
 		api_call_core(r->ctl->api, find_answer_cb, &a);
