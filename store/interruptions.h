@@ -7,7 +7,7 @@
 #include "base/date.h"
 #include "store/store.h"
 
-enum { COMMAND_VM_OBSERVED = 250 };
+enum { COMMAND_VM_OBSERVED = 250, COMMAND_INTERRUPTION_NOTE = 253 };
 
 #define INTERRUPTIONS_MAX        4096 /* that have ended: as many planned as unplanned ones */
 #define INTERRUPTIONS_PER_VM_MAX 128  /* likewise */
@@ -72,7 +72,24 @@ struct command_vm_observed {
 	char detail[REASON_BYTES_MAX];
 };
 
-extern const struct message_type command_vm_observed_type;
+/* Replaces the note of an interruption with an unplanned cause, if it still exists (I7, FEATURE_MAINTENANCE). */
+struct command_interruption_note {
+	uint64_t id;
+	bool is_planned;
+	char window[NAME_BYTES_MAX]; /* the maintenance window that is its author; "": the actor is */
+	char text[REASON_BYTES_MAX];
+};
+
+extern const struct message_type command_vm_observed_type, command_interruption_note_type;
+
+struct interruption_note {
+	bool is_of_window;
+	char author[NAME_BYTES_MAX], text[REASON_BYTES_MAX];
+	usec_t written;
+};
+
+/* Stored: the kinds of response that a guest has given. */
+enum { SIGN_NETWORK = 1, SIGN_CHECK = 2 };
 
 /* A VM that has run, even if it was deleted since. */
 struct guest_record {
@@ -85,7 +102,8 @@ struct guest_record {
 	uint32_t short_boots; /* in a row */
 	uint64_t open;        /* the ID of its current interruption, or 0 */
 	usec_t up_since;
-	bool uses_network; /* so a boot ends when it is heard */
+	bool uses_network;     /* so a boot ends when it is heard */
+	bool has_passed_check; /* at some time (FEATURE_SILENT_GUESTS) */
 };
 
 struct interruption {
@@ -98,6 +116,7 @@ struct interruption {
 	usec_t began, uncertainty;                        /* the earliest possible time, and how much later it may be */
 	usec_t recorded, placed, starting, booted, ended; /* each 0 if it has not happened */
 	bool is_failover;
+	bool has_note, is_marked; /* its note declares it planned, in spite of its cause */
 };
 
 /* One VM's time in one month. */
@@ -113,6 +132,11 @@ struct downtime {
 static inline bool cause_is_planned(uint32_t cause)
 {
 	return cause < CAUSE_NO_NODE;
+}
+
+static inline bool interruption_is_planned(const struct interruption *i)
+{
+	return i->is_marked || cause_is_planned(i->cause);
 }
 
 static inline usec_t time_between(usec_t from, usec_t to)
@@ -140,6 +164,10 @@ bool store_guest(struct store *s, const char *uuid, struct guest_record *ret);
 size_t store_guests(struct store *s, struct guest_record **ret);
 /* Those whose guest keeps resetting itself at @now; likewise. */
 size_t store_guests_in_boot_loop(struct store *s, usec_t now, struct guest_record **ret);
+/* Those of VMs that should run, and have an open interruption; likewise. */
+size_t store_guests_interrupted(struct store *s, struct guest_record **ret);
+/* Cheaper than store_guest(): its SIGN_* bits, and the ID of its open interruption or 0. */
+unsigned store_guest_signs(struct store *s, const char *uuid, uint64_t *ret_open);
 /* The value that the label @name has now, or had at the deletion. */
 bool store_guest_label(struct store *s, const struct guest_record *guest, const char *name, char ret[NAME_BYTES_MAX]);
 /* Not an export, nor the copy in a drill, nor anything below FEATURE_INTERRUPTIONS. */
@@ -150,6 +178,11 @@ bool store_interruption(struct store *s, uint64_t id, struct interruption *ret);
 size_t store_interruptions_of_incident(struct store *s, uint64_t incident, struct interruption **ret);
 size_t store_interruptions_of_guest(struct store *s, const char *uuid, struct interruption **ret);
 size_t store_last_failovers(struct store *s, size_t max, struct interruption **ret);
+/* Those with an unplanned cause that are open, or have ended after @since. */
+size_t store_recent_interruptions(struct store *s, usec_t since, struct interruption **ret);
+/* Those that have a note. */
+size_t store_noted_interruptions(struct store *s, struct interruption **ret);
+bool store_interruption_note(struct store *s, uint64_t id, struct interruption_note *ret);
 uint64_t store_failover_count(struct store *s);
 
 struct incident_filter {
@@ -160,15 +193,18 @@ struct incident_filter {
 
 /* The highest number below @before, or 0. */
 uint64_t store_incident_before(struct store *s, uint64_t before, const struct incident_filter *filter);
-/* The lowest number of an unplanned one above @after that has a record later than the log's @entry, or 0. */
+/* The lowest number of one with an unplanned cause above @after that has a record later than the log's @entry, or 0. */
 uint64_t store_incident_after(struct store *s, uint64_t after, uint64_t entry);
 
 /* It includes the open interruption up to @now. */
 struct downtime store_downtime(struct store *s, const struct guest_record *guest, uint32_t month, usec_t now);
+/* The same since its records began, without the days. */
+struct downtime store_downtime_total(struct store *s, const struct guest_record *guest, usec_t now);
 
 /* ---- for store_apply() only; none of them does anything below FEATURE_INTERRUPTIONS ---- */
 
 void store_apply_vm_observed(struct store *s, const struct command_vm_observed *c, struct store_result *r);
+void store_apply_interruption_note(struct store *s, const struct command_interruption_note *c, struct store_result *r);
 /* The entry asks the guest of @vm to end. Without @detail, the record names the actor. */
 void store_guest_ends(struct store *s, const struct store_vm *vm, uint32_t cause, const char *detail);
 /* Before the MOVE @c changes @vm. */
@@ -182,5 +218,7 @@ void store_guest_keep_labels(struct store *s, const struct store_vm *vm);
 void store_guests_follow_clock(struct store *s, usec_t from, usec_t to);
 /* Add one that has ended to the totals. */
 void store_downtime_add(struct store *s, const struct interruption *i);
+/* Correct the totals for one that has ended, and whose mark has just changed. */
+void store_downtime_reclassify(struct store *s, const struct interruption *i);
 
 #endif

@@ -7,6 +7,8 @@
 #include "agent/api/metric.h"
 #include "agent/api/troubles.h"
 
+struct silences;
+
 /* A client whose ClientHello asks for a feature's protocol. It has proved nothing yet. */
 struct feature_client {
 	enum { CLIENT_HTTP, CLIENT_FLEET, CLIENT_SNAPSHOT } protocol;
@@ -43,6 +45,8 @@ struct feature {
 	const struct metric *metrics;
 	const struct job_kind *const *jobs;
 	void (*find_alerts)(struct trouble_list *l);
+	/* Add a silence for each of the @n recorded alerts whose messages it withholds (agent/api/silences.h). */
+	void (*withhold)(struct api *api, const struct store_alert *alerts, size_t n, struct silences *all);
 	void (*collect)(struct api *api, struct buf *out); /* with metric_put() */
 
 	/* The controller. Features open in the order of their list, and close in reverse. */
