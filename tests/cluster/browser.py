@@ -47,19 +47,24 @@ def is_expected(entry):
             or "A VideoFrame was garbage collected" in text)
 
 
+def start_chromium(directory):
+    """Its profile is below @directory."""
+    options = webdriver.ChromeOptions()
+    options.binary_location = shutil.which("chromium")
+    options.accept_insecure_certs = True
+    for flag in FLAGS + ["--user-data-dir=%s/chromium" % directory] + ["--no-sandbox"] * (os.geteuid() == 0):
+        options.add_argument(flag)
+    options.add_experimental_option("prefs", {"credentials_enable_service": False})
+    options.set_capability("goog:loggingPrefs", {"browser": "SEVERE", "performance": "ALL"})
+    options.set_capability("unhandledPromptBehavior", "accept")
+    return webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
+
+
 class Browser:
     def __init__(self, cluster):
         self.c = cluster
         self.origins = set()
-        options = webdriver.ChromeOptions()
-        options.binary_location = shutil.which("chromium")
-        options.accept_insecure_certs = True
-        for flag in FLAGS + ["--user-data-dir=%s/chromium" % cluster.root] + ["--no-sandbox"] * (os.geteuid() == 0):
-            options.add_argument(flag)
-        options.add_experimental_option("prefs", {"credentials_enable_service": False})
-        options.set_capability("goog:loggingPrefs", {"browser": "SEVERE", "performance": "ALL"})
-        options.set_capability("unhandledPromptBehavior", "accept")
-        self.driver = webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
+        self.driver = start_chromium(cluster.root)
         self.driver.set_script_timeout(5 * WAIT_S)
         self.resize(DESKTOP)
 

@@ -2,10 +2,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Renders the manual with cmark-gfm, for kedge-web to serve from its one flat directory.
 
-usage: features/web/ui/manual.py DIRECTORY
+usage: features/web/ui/manual.py [--standalone] DIRECTORY
 
 Writes manual.html, a file manual-* for each page, picture and example that links lead to, and the search index
 manual.json. Text is also written as .gz.
+
+--standalone writes the pages of deploy/manual.sh instead, which also work as local files. A browser lets those neither
+load a module nor fetch anything, so the search index is the script manual-index.js.
 """
 import gzip
 import html
@@ -32,11 +35,11 @@ PAGE = """<!doctype html>
 <title>{title} · Kedge manual</title>
 <link rel="icon" href="icon.svg">
 <link rel="stylesheet" href="manual.css">
-<script type="module" src="manual.js"></script>
+{scripts}
 </head>
 <body>
 <header><a href="manual.html"><img src="icon.svg" alt="">Manual</a><div role="search"></div>
-<a href="./">Web UI</a></header>
+{link}</header>
 <main>
 {body}</main>
 <nav aria-label="Contents">
@@ -44,6 +47,9 @@ PAGE = """<!doctype html>
 </body>
 </html>
 """
+ON_A_NODE = {"scripts": '<script type="module" src="manual.js"></script>', "link": '<a href="./">Web UI</a>'}
+STANDALONE = {"scripts": '<script defer src="manual-index.js"></script>\n<script defer src="manual.js"></script>',
+              "link": '<a href="manual-readme.html">About Kedge</a>'}
 
 
 def served_name(path: str) -> str:
@@ -117,10 +123,10 @@ def contents(index: Page, current: str) -> str:
     return "".join(groups)
 
 
-def render() -> dict[str, bytes]:
+def render(frame: dict[str, str]) -> dict[str, bytes]:
     pages: dict[str, Page] = {}
     files = {}
-    paths = [INDEX] + sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md"))
+    paths = [INDEX, "README.md"] + sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("docs/**/*.md"))
     for path in paths:  # it grows
         if path in pages or not (ROOT / path).is_file():  # the tests report broken links
             continue
@@ -132,24 +138,28 @@ def render() -> dict[str, bytes]:
     for path, page in pages.items():
         name = served_name(path)
         files[name] = PAGE.format(title=html.escape(page.title), body=page.body,
-                                  contents=contents(pages[INDEX], name)).encode()
+                                  contents=contents(pages[INDEX], name), **frame).encode()
     files["manual.json"] = json.dumps([page.index_entry() for page in pages.values()], separators=(",", ":")).encode()
     return files
 
 
 def main() -> None:
-    if len(sys.argv) != 2:
+    is_standalone = sys.argv[1:2] == ["--standalone"]
+    if len(sys.argv) != 2 + is_standalone:
         sys.exit(__doc__)
     if not shutil.which("cmark-gfm"):
         sys.exit("manual: cmark-gfm is missing: run deploy/install-deps.sh build")
-    directory = pathlib.Path(sys.argv[1])
-    files = render()
+    directory = pathlib.Path(sys.argv[-1])
+    files = render(STANDALONE if is_standalone else ON_A_NODE)
+    if is_standalone:
+        files["manual-index.js"] = b"window.manualIndex = %s;\n" % files.pop("manual.json")
+        files["index.html"] = files["manual.html"]
     directory.mkdir(parents=True, exist_ok=True)
     for stale in directory.glob("manual-*"):
         stale.unlink()
     for name, content in files.items():
         (directory / name).write_bytes(content)
-        if not name.endswith(".png"):
+        if not is_standalone and not name.endswith(".png"):
             (directory / (name + ".gz")).write_bytes(gzip.compress(content, mtime=0))
 
 
