@@ -5,7 +5,7 @@ kedge_library(store SOURCES apply.c apply_address.c apply_alert.c apply_clock.c 
   condition.c owners.c patching.c protect.c rename.c
   background.c bounds.c unreadable.c unreliable.c widths.c
   declaration.c events.c failures.c findings.c
-  apply_interruption.c downtime.c guest_labels.c interruptions.c
+  apply_interruption.c downtime.c guest_labels.c interruptions.c interruption_notes.c guest_state.c
   pki.c
   apply_deleted.c apply_volume_delete.c deleted.c
   cipher.c

@@ -78,6 +78,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(vm_failed)         \
 	X(vm_runs)           \
 	X(vm_observed)       \
+	X(interruption_note) \
 	X(vm_rename)         \
 	X(vm_erasure)        \
 	X(vm_pruned)         \

@@ -87,7 +87,7 @@ static void save(const struct subject *x)
 	sql_write(&x->s->q, "INSERT OR REPLACE INTO guests VALUES(?,?,?,?,?,?,?,?,?,?,?,?)", "sssuuuuuuuuu",
 		  x->vm->spec.uuid, g->deleted ? g->vm : "", g->deleted ? g->project : "", g->since, g->deleted,
 		  g->booted, (uint64_t)g->boot_cause, (uint64_t)g->last_cause, (uint64_t)g->short_boots, x->open.id,
-		  g->up_since, (uint64_t)g->uses_network);
+		  g->up_since, (uint64_t)(g->uses_network ? SIGN_NETWORK : 0) | (g->has_passed_check ? SIGN_CHECK : 0));
 }
 
 /* Neither a VM in a boot loop nor daily stops push out the records of other failures. */
@@ -116,7 +116,7 @@ static void add_event(const struct subject *x)
 	unsigned long long incident = i->incident;
 	char span[SPAN_TEXT_BYTES];
 
-	if (cause_is_planned(i->cause) || i->end == END_SUPERSEDED ||
+	if (interruption_is_planned(i) || i->end == END_SUPERSEDED ||
 	    (i->cause < CAUSE_EVICTED && x->guest.short_boots > BOOT_LOOP_BOOTS))
 		return;
 	(void)span_text(i->ended - i->began, span);
@@ -187,8 +187,9 @@ static uint64_t find_incident(const struct subject *x, const struct interruption
 	if (!cause_is_planned(i->cause))
 		return sql_number(&x->s->q,
 				  sql_query(q,
-					    "SELECT incident * (cause=? AND ended+?>?) FROM interruptions WHERE uuid=?"
-					    " ORDER BY id DESC LIMIT 1",
+					    "SELECT incident * (cause=? AND ended+?>? AND NOT EXISTS (SELECT 1 FROM"
+					    " interruption_notes n WHERE n.id=i.id AND is_planned))"
+					    " FROM interruptions i WHERE uuid=? ORDER BY id DESC LIMIT 1",
 					    "uuus", (uint64_t)i->cause,
 					    x->guest.short_boots > 2 ? BOOT_LOOP_UPTIME : SAME_FAULT, i->began,
 					    i->uuid));
@@ -382,6 +383,7 @@ void store_apply_vm_observed(struct store *s, const struct command_vm_observed *
 		observe_boot(&x, &c);
 	else if (c.type == OBSERVED_UP || c.type == OBSERVED_STILL_UP)
 		observe_up(&x, &c);
+	x.guest.has_passed_check |= c.end == END_CHECK && s->level >= FEATURE_SILENT_GUESTS;
 	follow_requests(&x);
 	save(&x);
 }
@@ -433,7 +435,8 @@ void store_guest_moves(struct store *s, const struct store_vm *vm, const struct 
 
 void store_guest_heard(struct store *s, const struct store_vm *vm)
 {
-	sql_write(&s->q, "UPDATE guests SET uses_network=1 WHERE uuid=?", "s", vm->spec.uuid);
+	sql_write(&s->q, "UPDATE guests SET uses_network=uses_network|? WHERE uuid=?", "us", (uint64_t)SIGN_NETWORK,
+		  vm->spec.uuid);
 }
 
 void store_guest_migrated(struct store *s, const struct store_vm *vm, usec_t pause)

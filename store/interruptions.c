@@ -15,7 +15,8 @@
 
 #define RECORDS                                                                                                      \
 	"SELECT id, incident, entry, uuid, cause, ending, detail, from_node, to_node, began, uncertainty, recorded," \
-	" placed, starting, booted, ended, is_failover FROM interruptions "
+	" placed, starting, booted, ended, is_failover,"                                                             \
+	" (SELECT 1 + is_planned FROM interruption_notes n WHERE n.id=interruptions.id) FROM interruptions "
 
 static const struct {
 	const char *code, *text;
@@ -64,7 +65,8 @@ static size_t read_guests(struct store *s, sqlite3_stmt *st, struct guest_record
 					 .short_boots = (uint32_t)sql_u64(st, 8),
 					 .open = sql_u64(st, 9),
 					 .up_since = sql_u64(st, 10),
-					 .uses_network = sql_u64(st, 11)};
+					 .uses_network = sql_u64(st, 11) & SIGN_NETWORK,
+					 .has_passed_check = sql_u64(st, 11) & SIGN_CHECK};
 
 		sql_str(st, 0, g.uuid, sizeof g.uuid);
 		sql_str(st, 1, g.vm, sizeof g.vm);
@@ -101,6 +103,24 @@ size_t store_guests_in_boot_loop(struct store *s, usec_t now, struct guest_recor
 			   ret);
 }
 
+size_t store_guests_interrupted(struct store *s, struct guest_record **ret)
+{
+	return read_guests(s, sql_query(&s->q, GUESTS "WHERE open AND v.run ORDER BY 2", ""), ret);
+}
+
+unsigned store_guest_signs(struct store *s, const char *uuid, uint64_t *ret_open)
+{
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT uses_network, open FROM guests WHERE uuid=?", "s", uuid);
+	unsigned signs = 0;
+
+	*ret_open = 0;
+	while (sql_row(&s->q, st)) {
+		signs = (unsigned)sql_u64(st, 0);
+		*ret_open = sql_u64(st, 1);
+	}
+	return signs;
+}
+
 /* ---- interruptions ---- */
 
 static size_t read_records(struct store *s, sqlite3_stmt *st, struct interruption **ret)
@@ -120,7 +140,9 @@ static size_t read_records(struct store *s, sqlite3_stmt *st, struct interruptio
 					 .starting = sql_u64(st, 13),
 					 .booted = sql_u64(st, 14),
 					 .ended = sql_u64(st, 15),
-					 .is_failover = sql_u64(st, 16)};
+					 .is_failover = sql_u64(st, 16),
+					 .has_note = sql_u64(st, 17) > 0,
+					 .is_marked = sql_u64(st, 17) > 1};
 
 		sql_str(st, 3, i.uuid, sizeof i.uuid);
 		sql_str(st, 6, i.detail, sizeof i.detail);
@@ -163,6 +185,20 @@ size_t store_last_failovers(struct store *s, size_t max, struct interruption **r
 			    ret);
 }
 
+size_t store_recent_interruptions(struct store *s, usec_t since, struct interruption **ret)
+{
+	return read_records(s,
+			    sql_query(&s->q, RECORDS "WHERE cause>=? AND (ending=0 OR ended>?) ORDER BY id", "uu",
+				      (uint64_t)CAUSE_NO_NODE, since),
+			    ret);
+}
+
+size_t store_noted_interruptions(struct store *s, struct interruption **ret)
+{
+	return read_records(
+		s, sql_query(&s->q, RECORDS "WHERE id IN (SELECT id FROM interruption_notes) ORDER BY id", ""), ret);
+}
+
 uint64_t store_failover_count(struct store *s)
 {
 	return sql_number(&s->q,
@@ -176,6 +212,7 @@ uint64_t store_incident_before(struct store *s, uint64_t before, const struct in
 				    "SELECT incident FROM interruptions WHERE incident<?1 AND (?2='' OR uuid=?2)"
 				    " AND (ended>=?3 OR (ended=0 AND (began>=?3 OR uuid IN (SELECT uuid FROM vms))))"
 				    " AND began<?4 AND cause>=?5"
+				    " AND (?5=0 OR id NOT IN (SELECT id FROM interruption_notes WHERE is_planned))"
 				    " ORDER BY incident DESC LIMIT 1",
 				    "usuuu", before, f->uuid, f->since, f->until,
 				    (uint64_t)(f->includes_planned ? 0 : CAUSE_NO_NODE)));

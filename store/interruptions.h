@@ -198,7 +198,7 @@ uint64_t store_incident_after(struct store *s, uint64_t after, uint64_t entry);
 
 /* It includes the open interruption up to @now. */
 struct downtime store_downtime(struct store *s, const struct guest_record *guest, uint32_t month, usec_t now);
-/* The same since its records began, without the days. */
+/* Its @expected and @unplanned time since its records began. */
 struct downtime store_downtime_total(struct store *s, const struct guest_record *guest, usec_t now);
 
 /* ---- for store_apply() only; none of them does anything below FEATURE_INTERRUPTIONS ---- */

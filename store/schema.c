@@ -160,6 +160,8 @@ const char store_schema[] =
 	"CREATE INDEX IF NOT EXISTS interruptions_uuid ON interruptions(uuid);"
 	"CREATE INDEX IF NOT EXISTS interruptions_failover ON interruptions(id) WHERE is_failover;"
 	"CREATE TABLE IF NOT EXISTS interruption_counts(counter TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;"
+	"CREATE TABLE IF NOT EXISTS interruption_notes(id INTEGER PRIMARY KEY, is_planned INTEGER," /* level 21 */
+	" is_of_window INTEGER, author TEXT, text TEXT, written INTEGER);"
 	"CREATE TABLE IF NOT EXISTS downtime(uuid TEXT, month INTEGER, stopped INTEGER, planned INTEGER,"
 	" unplanned INTEGER, interruptions INTEGER, days BLOB, PRIMARY KEY(uuid, month)) WITHOUT ROWID;"
 	/* store/declaration.h (level 15). */
@@ -310,6 +312,7 @@ const char *const store_hashed_20[] = {
 const char *const store_hashed_21[] = {
 	"SELECT uuid, number, id, entry, points FROM former_copies ORDER BY 1, 2",
 	"SELECT vm, code FROM failure_codes ORDER BY 1",
+	"SELECT id, is_planned, written FROM interruption_notes ORDER BY 1 DESC LIMIT 16",
 	"SELECT node, cause, since, until FROM unreliable_nodes ORDER BY 1, 2",
 	"SELECT node, until, count, longest, id FROM outages ORDER BY 1",
 	NULL,

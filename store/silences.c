@@ -29,6 +29,7 @@ void store_silence_encode(const struct silence *silence, struct buf *ret)
 	pack_kv_str(&p, "by", silence->by);
 	pack_kv_u64(&p, "severity", silence->severity);
 	pack_kv_u64(&p, "until", silence->until);
+	pack_kv_u64(&p, "began_by", silence->began_by);
 	pack_end(&p);
 }
 
@@ -45,19 +46,26 @@ static struct silence decode(struct message_bin spec)
 		(void)unpack_str(unpack_key(u.root, "by"), silence.by, sizeof silence.by);
 		(void)unpack_u64(unpack_key(u.root, "severity"), &silence.severity);
 		(void)unpack_u64(unpack_key(u.root, "until"), &silence.until);
+		(void)unpack_u64(unpack_key(u.root, "began_by"), &silence.began_by);
 	}
 	unpack_free(&u);
 	return silence;
 }
 
+void store_silences_add(struct silences *all, const struct silence *silence)
+{
+	if ((all->n & (all->n - 1)) == 0) /* the capacity doubles */
+		all->v = xrealloc(all->v, (all->n ? 2 * all->n : 1) * sizeof *all->v);
+	all->v[all->n++] = *silence;
+}
+
 static void row_cb(void *ctx, const struct resource_key *key KEDGE_UNUSED, const struct store_resource *row,
 		   struct message_bin spec)
 {
-	struct silences *all = ctx;
+	struct silence silence = decode(spec);
 
-	all->v = xrealloc(all->v, (all->n + 1) * sizeof *all->v);
-	all->v[all->n] = decode(spec);
-	all->v[all->n++].revision = row->revision;
+	silence.revision = row->revision;
+	store_silences_add(ctx, &silence);
 }
 
 struct silences store_silences(struct store *s, usec_t now)

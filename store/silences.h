@@ -17,7 +17,9 @@ struct silence {
 	char reason[SILENCE_REASON_BYTES], by[PRINCIPAL_BYTES_MAX];
 	uint64_t severity; /* the highest that it covers */
 	usec_t until;      /* cluster time; 0: it was ended early */
+	usec_t began_by;   /* when its alert was recorded, at the latest; 0: an earlier release has stored it */
 	uint64_t revision; /* of its row */
+	char node[NAME_BYTES_MAX], window[NAME_BYTES_MAX]; /* it has no row, and follows from that of one of these */
 };
 
 struct silences {
@@ -28,6 +30,9 @@ struct silences {
 
 /* [loop] All rows, including those that have ended by @now. The caller free()s v. */
 struct silences store_silences(struct store *s, usec_t now);
+
+/* [any] */
+void store_silences_add(struct silences *all, const struct silence *silence);
 
 /* [any] The silence in effect for the alert @key at @severity, or NULL. */
 const struct silence *store_silence_of(const struct silences *all, const char *key, uint64_t severity);

@@ -196,6 +196,7 @@ static const struct table {
 	{"idle", 0, on_volume_part},
 	{"images", 1, on_image},
 	{"interruption_counts", 0, NULL},
+	{"interruption_notes", 0, NULL},
 	{"interruptions", 0, NULL},
 	{"key_ids", 0, on_volume_part},
 	{"leaving_nodes", 0, on_node},

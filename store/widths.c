@@ -71,6 +71,8 @@ static const struct store_width widths[] = {
 	{"images", "digest", 2, DIGEST_BYTES_MAX},
 	{"images", "format", 5, FIELD(store_image, format)},
 	{"interruption_counts", "counter", 0, 16},
+	{"interruption_notes", "author", 3, NAME_BYTES_MAX},
+	{"interruption_notes", "text", 4, REASON_BYTES_MAX},
 	{"interruptions", "uuid", 3, UUID_BYTES},
 	{"interruptions", "detail", 6, REASON_BYTES_MAX},
 	{"interruptions", "from_node", 7, NAME_BYTES_MAX},

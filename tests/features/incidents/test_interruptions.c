@@ -336,6 +336,40 @@ static void totals_are_the_true_outages(void **state KEDGE_UNUSED)
 	compare_totals();
 }
 
+/* Long enough for the oldest months to be dropped. */
+static void marks_move_time_and_lose_none(void **state KEDGE_UNUSED)
+{
+	usec_t down = 0, marked = 0;
+	struct guest_record guest;
+	struct downtime total;
+
+	open_at(FEATURE_MAINTENANCE);
+	while (now < FIRST + DAYS * DAY) {
+		usec_t began = now += (1 + draw(200000)) * SEC;
+		struct command_interruption_note note = {.text = "updates"};
+
+		OBSERVE(models, .type = OBSERVED_DOWN, .cause = CAUSE_RESET, .at = now);
+		note.id = guest_of(models).open;
+		assert_int_equal(APPLY(interruption_note, .id = note.id, .is_planned = draw(2), .window = "nightly"),
+				 0);
+		pass();
+		OBSERVE(models, .type = OBSERVED_UP, .at = now, .end = END_CHECK);
+		for (uint32_t left = 1 + draw(3); left > 0; left--) {
+			note.is_planned = draw(2);
+			assert_int_equal(apply(&command_interruption_note_type, &note, NULL), 0);
+		}
+		assert_int_equal(APPLY(interruption_note, .id = note.id, .is_planned = draw(2), .window = "late"), 0);
+		account(models, note.is_planned ? CAUSE_RESTART : CAUSE_RESET, began, now);
+		*(note.is_planned ? &marked : &down) += now - began;
+	}
+	compare_totals();
+	guest = guest_of(models);
+	total = store_downtime_total(s, &guest, now);
+	assert_int_equal(total.unplanned, down);
+	assert_int_equal(total.expected, now - guest.since - marked);
+	assert_in_range(number("SELECT count(*) FROM interruption_notes"), 1, INTERRUPTIONS_PER_VM_MAX + 1);
+}
+
 /* ---- commands in any order ---- */
 
 static usec_t any_time(void)
@@ -536,6 +570,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(totals_are_the_true_outages, tear_down),
+		cmocka_unit_test_teardown(marks_move_time_and_lose_none, tear_down),
 		cmocka_unit_test_teardown(records_never_overlap_and_add_up, tear_down),
 		cmocka_unit_test_teardown(nothing_is_stored_below_the_level, tear_down),
 		cmocka_unit_test_teardown(a_reused_name_inherits_nothing, tear_down),
