@@ -107,9 +107,9 @@ int method_authorize(const struct method *m, const struct principal *who, const 
 {
 	if (m->is_internal && !who->is_relayed && authorize_or_deny(who, VERB_REPORT, m->target, NULL, e) < 0)
 		return PROTO_E_DENIED;
-	if (m->scope != SCOPE_CLUSTER && authorize_in(who, m->verb, m->target, NULL))
-		return 0;
-	return authorize_or_deny(who, m->verb, m->target, name, e);
+	if (m->scope == SCOPE_CLUSTER)
+		return authorize_or_deny(who, m->verb, m->target, name, e);
+	return authorize_in(who, m->verb, m->target, NULL) ? 0 : scope_deny(who, m->verb, m->target, name, e);
 }
 
 int method_check_object(struct api *api, const struct method *m, const struct principal *who,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Dates the nodes' observations of their guests, and shows a VM's last boot. */
+ * Dates the nodes' observations of their guests, and shows a guest's state and its last boot. */
 #include "agent/api/observations.h"
 
 #include "store/interruptions.h"
@@ -40,6 +40,30 @@ int method_vm_observed(struct api *api, const struct msgpack_object *params, str
 	}
 	change_require_level(c, FEATURE_INTERRUPTIONS);
 	return 0;
+}
+
+/* A container's image may have a check, whose times the node does not know. */
+static usec_t boot_time_of(struct api *api, const struct store_vm *vm)
+{
+	struct health_check check;
+
+	health_check_of(api->store, vm->spec.name, &check);
+	return check.type == HEALTH_NONE || check.type == HEALTH_IMAGE ? 0 : check.start_period;
+}
+
+struct guest_verdict observations_judge(struct api *api, const struct store_vm *vm)
+{
+	struct guest_record guest;
+	struct interruption open;
+	uint64_t id;
+	unsigned signs;
+
+	if (!vm->spec.run || !vm->owner)
+		return (struct guest_verdict){.state = vm->spec.run ? GUEST_DOWN : GUEST_STOPPED};
+	signs = store_guest_signs(api->store, vm->spec.uuid, &id);
+	if (!store_interruption(api->store, id, &open) || !store_guest(api->store, vm->spec.uuid, &guest))
+		return (struct guest_verdict){.state = signs ? GUEST_UP : GUEST_UNKNOWN};
+	return guest_state_during(&guest, &open, boot_time_of(api, vm), clock_cluster());
 }
 
 void observations_pack(struct api *api, const struct store_vm *vm, struct pack *p)

@@ -4,10 +4,14 @@
 #define KEDGE_AGENT_API_OBSERVATIONS_H
 
 #include "agent/api/methods.h"
+#include "store/guest_state.h"
 
 int method_vm_observed(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 
 /* The keys "booted" and "last_restart", inside a map. */
 void observations_pack(struct api *api, const struct store_vm *vm, struct pack *p);
+
+/* From the store alone, so every node gives the same answer. */
+struct guest_verdict observations_judge(struct api *api, const struct store_vm *vm);
 
 #endif

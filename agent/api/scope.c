@@ -93,12 +93,21 @@ const char *scope_name_vm(struct api *api, const char *project, const char *vm, 
 
 /* ---- acting ---- */
 
+int scope_deny(const struct principal *who, enum verb verb, const char *kind, const char *name, struct err *e)
+{
+	if (who->n_grants == 0 || !authorize_grants_count(verb, kind))
+		return authorize_or_deny(who, verb, kind, name, e);
+	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s in its project",
+		       proto_error_text(PROTO_E_DENIED), verb_name(verb), kind ? kind : "resources", name ? " " : "",
+		       name ? name : "", role_name(authorize_weakest_role(verb, kind)));
+}
+
 int scope_check_in(const struct principal *who, enum verb verb, const char *kind, const char *project, struct err *e)
 {
 	if (authorize_in(who, verb, kind, project))
 		return 0;
 	if (!project || !authorize_grants_count(verb, kind))
-		return authorize_or_deny(who, verb, kind, NULL, e);
+		return scope_deny(who, verb, kind, NULL, e);
 	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s requires the role %s in project '%s'",
 		       proto_error_text(PROTO_E_DENIED), verb_name(verb), kind,
 		       role_name(authorize_weakest_role(verb, kind)), project);
@@ -121,7 +130,7 @@ int scope_check(struct api *api, const struct principal *who, enum verb verb, co
 	char owner[NAME_BYTES_MAX];
 
 	if (!authorize_has_projects(kind) || !authorize_in(who, verb, kind, NULL))
-		return authorize_or_deny(who, verb, kind, name, e);
+		return scope_deny(who, verb, kind, name, e);
 	if (!scope_shows(api, who, kind, name))
 		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found (kedge %s ls)", kind, name, kind);
 	if (is_cluster_wide || verb == VERB_READ)

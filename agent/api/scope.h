@@ -20,6 +20,10 @@ bool scope_shows_alert(struct api *api, const struct principal *who, const struc
 int scope_check(struct api *api, const struct principal *who, enum verb verb, const char *kind, const char *name,
 		struct err *e) KEDGE_MUST_CHECK;
 
+/* The error for a request that no role of @who allows. It names the smallest role that does, which may be a project's.
+ */
+int scope_deny(const struct principal *who, enum verb verb, const char *kind, const char *name, struct err *e);
+
 /* authorize_in() as 0 or PROTO_E_DENIED. */
 int scope_check_in(const struct principal *who, enum verb verb, const char *kind, const char *project,
 		   struct err *e) KEDGE_MUST_CHECK;

@@ -1,10 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Shows the silences of alerts to the caller of a request. [loop] */
+ * Which alerts are silenced, and how the caller of a request sees that. [loop] */
 #ifndef KEDGE_API_SILENCES_H
 #define KEDGE_API_SILENCES_H
 
 #include "agent/api/troubles.h"
 #include "store/silences.h"
+
+/* Is @alert a warning that the absence of @node explains, such as a degraded volume? */
+bool alert_follows_from(struct api *api, const struct store_alert *alert, node_id_t node);
+/* The node that @alert reports as absent, or 0. */
+node_id_t alert_absent_node(struct api *api, const struct store_alert *alert);
+
+/* The stored silences without those whose outage is over, and those that follow from the silence of a node or from a
+ * feature, for the @n recorded @alerts. The caller free()s v. */
+struct silences silences_in_effect(struct api *api, const struct store_alert *alerts, size_t n);
+/* Add one for @alert with the terms of @like, unless it has one. */
+void silences_derive(struct silences *all, const struct store_alert *alert, struct silence like);
 
 /* The severity that a silence must cover: the present one, or the recorded one if that is higher. */
 uint32_t silence_severity(const struct trouble *t, const struct store_alert *known, size_t n_known);

@@ -554,7 +554,7 @@ void troubles_pack(struct api *api, struct pack *p, bool quorum)
 {
 	struct store_alert *known = xcalloc(ALERTS_MAX, sizeof *known);
 	size_t n_known = store_alerts(api->store, known, ALERTS_MAX);
-	struct silences silences = store_silences(api->store, clock_cluster());
+	struct silences silences = silences_in_effect(api, known, n_known);
 	struct trouble *v;
 	size_t found = troubles_find(api, quorum, &v), n = 0;
 

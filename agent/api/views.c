@@ -251,7 +251,7 @@ bool view_node(struct api *api, struct pack *p, const char *name)
 struct vm_live {
 	char state[16], waits[REASON_BYTES_MAX], restart[REASON_BYTES_MAX];
 	bool is_settled;
-	const char *migration; /* a constant */
+	const char *guest, *migration; /* constants */
 	uint32_t percent;
 };
 
@@ -263,6 +263,7 @@ static void look_at_vm(struct api *api, const struct store_vm *vm, struct vm_liv
 		node_wait(api->node, vm->owner, vm->spec.name, ret->restart);
 	else if (strcmp(ret->state, "frozen") == 0 && !ret->waits[0])
 		(void)snprintf(ret->waits, sizeof ret->waits, "its node's lease has expired (kedge status)");
+	ret->guest = guest_state_code(observations_judge(api, vm).state);
 	ret->is_settled = routine_vm_is_settled(vm, ret->state, ret->waits);
 	ret->migration = node_migration_status(api->node, vm, &ret->percent);
 }
@@ -292,6 +293,7 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	scope_pack_project(api, "vm", vm->spec.name, p);
 	pack_kv_str(p, "want", vm->spec.run ? "running" : "stopped");
 	pack_kv_str(p, "state", live.state);
+	pack_kv_str(p, "guest", live.guest);
 	pack_kv_str(p, "node", node_name(api, vm->owner, &room));
 	if (is_detailed)
 		attachments_pack(api, vm, p);

@@ -238,6 +238,15 @@ void guest_observe_step(struct guests *g, struct guest *guest, const struct volu
 		follow_boot(g, guest, now);
 }
 
+/* A check that was added to a running guest, or that passed before the upgrade, is a sign of life too. */
+static bool is_complete(const struct guests *g, const struct guest *guest, const struct guest_record *record)
+{
+	const struct health_check *check = &guest->health.check;
+
+	return !record->open && (record->has_passed_check || store_level(g->health.store) < FEATURE_SILENT_GUESTS ||
+				 check->type == HEALTH_NONE || check->is_optional || guest->health.unavailable);
+}
+
 /* I3: this corrects what the leader has presumed, and what was lost with a previous kedged. */
 static void compare_with_record(struct guests *g, struct guest *guest)
 {
@@ -249,7 +258,7 @@ static void compare_with_record(struct guests *g, struct guest *guest)
 	if (!row || row->gen != guest->gen || !row->spec.run || row->end_gen >= row->gen || o->is_booting ||
 	    o->stall_cause)
 		return;
-	if (store_guest(g->health.store, row->spec.uuid, &record) ? !record.open
+	if (store_guest(g->health.store, row->spec.uuid, &record) ? is_complete(g, guest, &record)
 								  : !store_guest_is_recorded(g->health.store, row)) {
 		o->changes = store_changes(g->health.store);
 		return;

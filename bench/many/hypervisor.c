@@ -265,13 +265,16 @@ static void disks(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t
 	know(h, vm, gen, HYPERVISOR_DISKS);
 }
 
+#define AGENT_TIME (60 * USEC_PER_SEC) /* only a check with the longest timeout gets a response from its agent */
+
 static void examine(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
 {
 	struct hypervisor_event e = {.kind = HYPERVISOR_EXAMINED, .gen = gen};
 
 	memcpy(e.vm, vm->name, sizeof e.vm);
 	if (vm->check.type != HEALTH_NONE)
-		e.health = vm->check.type == HEALTH_AGENT ? HEALTH_FAILED : HEALTH_PASSED;
+		e.health = vm->check.type == HEALTH_AGENT && vm->check.timeout < AGENT_TIME ? HEALTH_FAILED
+											    : HEALTH_PASSED;
 	tell(h, &e);
 }
 

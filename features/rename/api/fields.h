@@ -20,6 +20,7 @@ static const struct vm_field vm_fields[] = {
 	{"vm", "placement.after-healthy", .is_in_project = true},
 	{"vm", "placement.after-completed", .is_in_project = true},
 	{"backup-policy", "vms", .is_in_project = false},
+	{"maintenance-window", "vms", .is_in_project = true},
 	{"patch-plan", "vms", .is_in_project = true},
 	{"policy", "exemptions.name", .is_in_project = false},
 	{"vm-set", "template.placement.after", true, IN_TEMPLATE},

@@ -4,6 +4,8 @@
 
 #include "features/backup/kinds/backup_policy.h"
 #include "features/fleet/kinds/fleet.h"
+#include "features/maintenance/kinds/window.h"
+#include "features/notification/kinds/notification.h"
 #include "features/patching/kinds/patch_plan.h"
 #include "features/scans/kinds/scan.h"
 #include "features/sets/kinds/vm_set.h"
@@ -29,7 +31,7 @@ static const struct alert_type alerts[] = {
 	 .severity = ALERT_WARNING,
 	 .cause = "The node lacks the time zone of a schedule or window. Patch plans, host updates and the restarts of "
 		  "rollouts wait. Backups, drills and scans run at their longest interval, at any hour, and no backup "
-		  "expires. A VM set keeps the period's minimum.",
+		  "expires. A VM set keeps the period's minimum, and a maintenance window stays closed.",
 	 .remedy = "install tzdata-legacy on all nodes, or use the zone's current name, such as America/Los_Angeles"},
 	{0},
 };
@@ -46,6 +48,8 @@ static const struct user {
 	{&host_update_kind, {offsetof(struct host_update_spec, window)}},
 	{&fleet_site_kind, {offsetof(struct fleet_site_spec, window)}},
 	{&fleet_rollout_kind, {offsetof(struct fleet_rollout_spec, window)}},
+	{&window_kind, {offsetof(struct window_spec, window)}},
+	{&notification_kind, {offsetof(struct notification_spec, summary)}},
 	{&vm_set_kind, {0}},
 };
 

@@ -9,7 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DAYS_MAX 90
+#define DAYS_MAX       90
+#define RECORDING_TIME (10 * USEC_PER_SEC) /* for an alert that has only just begun */
 
 struct selection {
 	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
@@ -33,9 +34,9 @@ static bool selects(const struct selection *which, const char *code, const char 
 	return strcmp(which->code, code) == 0 && (!which->has_object || strcmp(which->object, object) == 0);
 }
 
-static int not_found(const char *state, const struct selection *which, struct err *e)
+static int not_silenced(const struct selection *which, struct err *e)
 {
-	return err_set(e, PROTO_E_NOT_FOUND, "%s alert '%s%s%s' not found (kedge alert ls)", state, which->code,
+	return err_set(e, PROTO_E_NOT_FOUND, "silenced alert '%s%s%s' not found (kedge alert ls)", which->code,
 		       which->object[0] ? " " : "", which->object);
 }
 
@@ -88,6 +89,14 @@ static int read_terms(const struct msgpack_object *params, struct silence *ret, 
 	return 0;
 }
 
+static usec_t time_of_recording(const struct trouble *t, const struct store_alert *known, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(known[i].key, t->key) == 0)
+			return known[i].since;
+	return clock_cluster() + RECORDING_TIME;
+}
+
 static int silence_active(struct api *api, const struct selection *which, struct silence *s, struct change *c,
 			  struct err *e)
 {
@@ -108,13 +117,19 @@ static int silence_active(struct api *api, const struct selection *which, struct
 		memcpy(s->key, t->key, sizeof s->key);
 		memcpy(s->object, t->object, sizeof s->object);
 		s->severity = silence_severity(t, known, n_known);
+		s->began_by = time_of_recording(t, known, n_known);
 		rc = check_right(api, t->project, e);
 		if (rc == 0)
 			add_row(s, c);
 	}
 	free(known);
 	free(v);
-	return n_selected > 0 ? rc : not_found("active", which, e);
+	if (n_selected > 0)
+		return rc;
+	return err_set(
+		e, PROTO_E_NOT_FOUND,
+		"active alert '%s%s%s' not found (kedge alert ls); before planned work, use `kedge maintenance start`",
+		which->code, which->object[0] ? " " : "", which->object);
 }
 
 static int method_silence(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -155,7 +170,7 @@ static int method_unsilence(struct api *api, const struct msgpack_object *params
 		}
 	}
 	free(all.v);
-	return is_found ? rc : not_found("silenced", &which, e);
+	return is_found ? rc : not_silenced(&which, e);
 }
 
 static const struct param params_silence[] = {

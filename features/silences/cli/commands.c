@@ -132,7 +132,8 @@ static const struct command alert_commands[] = {
 	 "stop the notifications of an alert for a time",
 	 "  kedge alert silence node-down n3 --for 3d --reason \"new mainboard on Friday\"\n"
 	 "The alert stays visible, and is sent if it outlasts the silence or becomes critical. Without OBJECT,\n"
-	 "all alerts that have this code now are silenced. The limit is 90 days.",
+	 "all alerts that have this code now are silenced. The limit is 90 days. The silence of an outage ends\n"
+	 "with it, and that of a node covers the warnings that follow from its absence.",
 	 "--for --reason --dry-run", 2 | MAY_LACK_LAST | PREVIEWS, silence},
 	{"alert unsilence", "CODE [OBJECT] [--dry-run]", "end the silence of an alert", "", "--dry-run",
 	 2 | MAY_LACK_LAST | PREVIEWS, unsilence},
