@@ -2,7 +2,7 @@ pkg_check_modules(PNG REQUIRED IMPORTED_TARGET libpng>=1.6)
 kedge_library(cli_apply SOURCES apply_check.c size.c LINK kedge_resource_files PkgConfig::ZLIB)
 kedge_library(cli SOURCES apply.c apply_files.c apply_print.c ask.c cert.c change.c console.c context.c create.c drain.c erasure.c exec.c explain.c force.c get.c help.c image.c
   init.c join.c kinds.c labels.c main.c manual.c network.c node_files.c node_find.c placement.c rpc.c
-  service.c show.c source.c ssh.c upload.c volume.c wait.c witness.c
+  service.c show.c inside.c source.c ssh.c upload.c volume.c wait.c witness.c
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
   cdrom.c confirm.c each.c guest_files.c vm_items.c
   events.c exec_session.c logs.c

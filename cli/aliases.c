@@ -19,6 +19,8 @@ static const struct {
 	const char *words, *hint;
 } equivalents[] = {
 	{"vm copy", "use kedge vm clone VM NAME, or kedge vm cp for files"},
+	{"vm backup", "use kedge backup run VM"},
+	{"vm restore", "use kedge restore VM"},
 	{"vm migrate", MOVE_HINT},
 	{"vm snapshot", COPY_HINT},
 	{"volume snapshot", COPY_HINT},
@@ -31,6 +33,7 @@ static const struct {
 	{"vm destroy", "kedge vm kill NAME forces a VM off; kedge vm rm NAME deletes it"},
 	{"vm info", "use kedge vm show NAME"},
 	{"vm status", "use kedge vm show NAME"},
+	{"maintenance ls", "use kedge maintenance-window ls"},
 	{"incident ls", "use kedge incidents"},
 	{"vm events", "use kedge events vm/NAME"},
 	{"vm pause", PAUSE_HINT},

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Asking, and what every answer needs for being shown. */
 #include "cli/command.h"
+#include "cli/csv.h"
 #include "cli/dry_run.h"
 #include "cli/times.h"
 
@@ -201,11 +202,10 @@ void table_cell(struct table *t, const char *fmt, ...)
 	(void)time_localize(t->cells[t->at++], CELL_BYTES);
 }
 
-void table_print(struct table *t, const char *indent)
+static void print_aligned(const struct table *t, const char *indent)
 {
 	size_t widths[TABLE_COLUMNS_MAX] = {0};
 
-	CHECK(t->at % t->columns == 0);
 	for (size_t i = 0; i < t->at; i++)
 		if (strlen(t->cells[i]) > widths[i % t->columns])
 			widths[i % t->columns] = strlen(t->cells[i]);
@@ -215,6 +215,13 @@ void table_print(struct table *t, const char *indent)
 		(void)printf("%s%-*s%s", i % t->columns ? "  " : indent, is_last ? 0 : (int)widths[i % t->columns],
 			     t->cells[i], is_last ? "\n" : "");
 	}
+}
+
+void table_print(struct table *t, const char *indent)
+{
+	CHECK(t->at % t->columns == 0);
+	if (!csv_print_table(t))
+		print_aligned(t, indent);
 	free(t->cells);
 	*t = (struct table){0};
 }

@@ -192,8 +192,7 @@ int wait_until_so(const struct args *args, const char *kind, const char *name, s
 int parse_deadline(const struct args *args, uint64_t *ret_sec, struct err *e);
 #define ARG_DEADLINE(sec) ARG_IF(sec, ARG_U64("deadline_sec", sec))
 
-/* exec.c: print what the agent inside the VM says of it, if there is one. */
-void print_inside(const struct args *args);
+/* guest_files.c */
 /* Append a file of a guest to @ret as a string, through its agent. */
 int guest_read_file(const struct args *args, const char *vm, const char *path, size_t bytes_max, struct buf *ret,
 		    struct err *e);

@@ -59,8 +59,8 @@ const struct command core_commands[] = {
 	 "Prints the last 50 events, or up to 1000 with --limit. --follow continues until Ctrl-C,\n"
 	 "--until or --timeout.\n"
 	 "KIND/NAME, or KIND NAME, selects the object that has the name now, with its alerts. If none has,\n"
-	 "it selects the deleted ones. TIME is UTC, such as 2026-03-01T08:00, or a duration before now.\n"
-	 "HH:MM is the last such local time. --until, or --before, excludes its time.\n"
+	 "it selects the deleted ones. TIME is like 8:00, 'yesterday 22:00', '2026-03-01 08:00' or 2h.\n"
+	 "Two times of day mean the latest such period that has begun. --until, or --before, excludes its time.\n"
 	 "  kedge events --since 18:00 --until 08:00 --limit 1000\n"
 	 "  kedge events vm/web --since 2h",
 	 "--since --until --before --follow --limit --stale", 1 | MAY_LACK_LAST | MAY_LACK_REST, command_events},
@@ -453,8 +453,9 @@ const struct command core_commands[] = {
 	{"completion", "[bash|zsh]", "print a shell completion script",
 	 "The Debian package installs both. Otherwise:\n"
 	 "  source <(kedge completion bash)    # in ~/.bashrc\n"
-	 "  source <(kedge completion zsh)     # in ~/.zshrc, after compinit",
-	 "", 1 | MAY_LACK_LAST, command_completion},
+	 "  source <(kedge completion zsh)     # in ~/.zshrc, after compinit\n"
+	 "The scripts also complete the names of objects, for which they run kedge completion names KIND.",
+	 "", 2 | MAY_LACK_LAST | MAY_LACK_REST, command_completion},
 	{"manual", "[man|markdown]", "print the command reference", "  kedge manual | man -l -", "", 1 | MAY_LACK_LAST,
 	 command_manual},
 	{0},

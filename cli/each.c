@@ -129,6 +129,49 @@ static bool is_stalled(int rc)
 	return call_is_transient(rc) && rc != PROTO_E_UNREACHABLE;
 }
 
+/* Only PROTO_E_NOT_FOUND counts: the command itself reports anything else. */
+static int look_up(const struct command *c, const struct args *args, const char *name, struct err *e)
+{
+	const char *colon = strchr(name, ':'), *kind = args->kind ? args->kind->name : "vm";
+	struct rpc_answer answer = {0};
+	int rc;
+
+	if (strncmp(c->words, "image ", strlen("image ")) == 0)
+		return check_listed(args, "image", name, e);
+	if (strncmp(c->words, "job ", strlen("job ")) == 0)
+		rc = ask_call(args, ASK_READ, "job.show", ARGS(ARG_STR("name", name)), &answer, e);
+	else if (strcmp(kind, "volume") == 0 || (!args->kind && strncmp(name, "volume:", strlen("volume:")) == 0))
+		rc = ask_call(args, ASK_READ, "volume.show", ARGS(ARG_STR("name", args->kind ? name : colon + 1)),
+			      &answer, e);
+	else if (strcmp(kind, "vm") == 0)
+		rc = colon ? 0 : ask_call(args, ASK_READ, "vm.show", ARGS(ARG_STR("name", name)), &answer, e);
+	else
+		rc = ask_call(args, ASK_READ, "resource.get", ARGS(ARG_STR("kind", kind), ARG_STR("name", name)),
+			      &answer, e);
+	rpc_free(&answer);
+	return rc;
+}
+
+/* A word that is no name may have been meant as something else, such as the target of a move. */
+static bool resolve_all(const struct command *c, const struct args *args, struct object *objects, size_t n)
+{
+	bool is_complete = true;
+	int rc = 0;
+
+	for (struct object *o = objects; o < objects + n && !is_stalled(rc); o++) {
+		rc = look_up(c, args, o->name, &o->error);
+		o->rc = rc == PROTO_E_NOT_FOUND ? rc : 0;
+		is_complete &= o->rc == 0;
+		if (o->rc < 0 && c->run == command_vm_move &&
+		    check_listed(args, "node", o->name, &(struct err){0}) == 0)
+			(void)err_set(&o->error, o->rc, "this is a node, not a VM: use --to %s", o->name);
+	}
+	for (struct object *o = objects; o < objects + n && !is_complete; o++)
+		if (o->rc == 0)
+			o->rc = err_set(&o->error, PROTO_E_NOT_FOUND, "skipped, because another name was not found");
+	return is_complete;
+}
+
 /* The second run reports any failure. */
 static void ask_first(const struct command *c, struct args one, const struct object *objects, size_t n)
 {
@@ -153,6 +196,8 @@ static int run_for_all(const struct command *c, const struct args *args, struct 
 	struct args one = *args;
 	bool has_stopped = false;
 
+	if (args->n_labels == 0 && !resolve_all(c, args, objects, n))
+		return report(args, objects, n);
 	one.n_labels = 0;
 	one.n_words = args->n_words - n_names + 1;
 	memcpy(one.words + 1, args->words + n_names, (one.n_words - 1) * sizeof *one.words);

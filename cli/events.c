@@ -48,7 +48,8 @@ static int read_options(const struct args *args, struct reader *r, struct err *e
 		return err_set(e, PROTO_E_INVALID, "--limit must be a number from 1 to %d", LIMIT_MAX);
 	if (until && before)
 		return err_set(e, PROTO_E_INVALID, "--until and --before mean the same; give only one");
-	time_read_period(option_value(args, "--since"), until ? until : before, &r->period);
+	if (time_read_period(args, until ? "--until" : "--before", &r->period, e) < 0)
+		return e->code;
 	return read_object(args, r, e);
 }
 

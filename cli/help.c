@@ -24,16 +24,18 @@ const char help_conventions[] =
 	"alias for `ls`, `delete` and `remove` for `rm`, and `add` and `create` for each other.\n"
 	"Wherever FIELD=VALUE works, so does --FIELD VALUE, unless the command has an option of that name.\n"
 	"--FIELD alone means true. --stale reads the node's local state, which works without a quorum.\n"
-	"A terminal shows times in the local zone; pipes and JSON get UTC. Times that you give are in UTC,\n"
-	"unless they have an offset, as in 2026-03-01T19:34+01:00.\n"
+	"A terminal shows times in the local zone; pipes and JSON get UTC. A date that you give is in the same\n"
+	"zone, unless it has Z or an offset: '2026-03-01 19:34', 2026-03-01T19:34+01:00. 8:00 and\n"
+	"'yesterday 22:00' are always local, and 12h means that long ago.\n"
+	"Every `ls` command and `incidents` accept --csv.\n"
 	"Without --timeout, each request is retried for 30 s. With it, a request in progress gets up to 4 s\n"
 	"more, and the clock restarts after a prompt or an editor. A timeout never undoes a committed change.\n"
 	"A command with one of --wait, --no-wait and --detach accepts all three; the last two are the same.\n"
 	"A command that waits continues through a change of leader, and through an outage of up to 2 minutes.\n"
 	"On a terminal, a command prompts before it erases data or detaches a disk.\n"
-	"NAME... stands for several names, or for --label NAME[=VALUE]. The command then runs for each object\n"
-	"in turn, and exits with the code of the first failure. --json then prints `results`, a list of\n"
-	"`name`, `result` and `error`.\n";
+	"NAME... stands for several names, or for --label NAME[=VALUE]. If all names exist, the command runs\n"
+	"for each object in turn, and exits with the code of the first failure. --json then prints `results`,\n"
+	"a list of `name`, `result` and `error`.\n";
 
 /* A command belongs to the section that lists its first word, or else to the last one. */
 static const struct {

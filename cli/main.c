@@ -3,6 +3,7 @@
 #include "base/base.h"
 #include "cli/aliases.h"
 #include "cli/command.h"
+#include "cli/csv.h"
 #include "cli/feature.h"
 #include "cli/field_options.h"
 #include "cli/options.h"
@@ -79,6 +80,8 @@ static int check(const struct command *c, const struct args *args, const struct 
 		return err_set(e, PROTO_E_INVALID, "--project: invalid name '%.64s' (kedge project ls)", args->project);
 	if (args->encrypt && args->decrypt)
 		return err_set(e, PROTO_E_INVALID, "--encrypt and --decrypt exclude each other");
+	if (args->json && option_flag(args, "--csv") && command_is_list(c))
+		return err_set(e, PROTO_E_INVALID, "specify either --csv or --json");
 	if (line->too_many)
 		return err_set(e, PROTO_E_INVALID, "too many arguments (see kedge %s --help)", c->words);
 	if (!line->help && !takes(c, args))
@@ -169,6 +172,13 @@ static int parse_fields(const struct command *c, struct args *args, struct line 
 	return argc < 0 && !line->help ? argc : 0;
 }
 
+static int run(const struct command *c, const struct args *args, struct err *e)
+{
+	if (command_is_list(c) && option_flag(args, "--csv"))
+		csv_export_tables();
+	return command_run_all(c, args, e);
+}
+
 int main(int argc, char **argv)
 {
 	struct args args = {.argv = argv};
@@ -195,7 +205,7 @@ int main(int argc, char **argv)
 	if (rc == 0 && line.help)
 		help_print_command(c);
 	else if (rc == 0)
-		rc = command_run_all(c, &args, &e);
+		rc = run(c, &args, &e);
 	if (rc < 0)
 		(void)fail(&line, rc, &e);
 	return rc < 0 ? exit_of(c, &args, rc) : rc;

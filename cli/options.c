@@ -113,6 +113,13 @@ static bool is_in(const char *list, const char *name)
 	return false;
 }
 
+bool command_is_list(const struct command *c)
+{
+	const char *verb = strchr(c->words, ' ');
+
+	return verb ? strcmp(verb, " ls") == 0 : strcmp(c->words, "incidents") == 0;
+}
+
 /* A command that lists one spelling of waiting accepts them all. */
 bool option_is_accepted(const struct command *c, size_t option)
 {
@@ -120,7 +127,7 @@ bool option_is_accepted(const struct command *c, size_t option)
 
 	if (is_in("--wait --no-wait --detach", name))
 		return is_in(c->options, "--wait") || is_in(c->options, "--no-wait") || is_in(c->options, "--detach");
-	return option < COMMON_OPTIONS || is_in(c->options, name);
+	return option < COMMON_OPTIONS || is_in(c->options, name) || (strcmp(name, "--csv") == 0 && command_is_list(c));
 }
 
 void options_settle_waiting(const struct command *c, struct args *args)

@@ -23,4 +23,7 @@ const char *options_refused(const struct command *c);
  * see that option. */
 void options_settle_waiting(const struct command *c, struct args *args);
 
+/* Does it print a table of objects? Then it accepts --csv. */
+bool command_is_list(const struct command *c);
+
 #endif

@@ -2,6 +2,7 @@
  * The commands that show: status, nodes, VMs. */
 #include "cli/command.h"
 
+#include "cli/inside.h"
 #include "cli/size.h"
 #include "cli/times.h"
 #include "cli/wording.h"
@@ -10,6 +11,7 @@
 #include <string.h>
 
 #define MESSAGE_BYTES  1024
+#define CONSOLES_SHOWN 3
 #define MEMBER_COLUMNS 4 /* of the nodes, for a user without a cluster-wide role */
 
 int ask_and_maybe_print(const struct args *args, const char *method, struct rpc_answer *answer, struct err *e)
@@ -104,6 +106,40 @@ int command_node_show(const struct args *args, struct err *e)
 
 /* ---- VMs ---- */
 
+static bool has_text(const struct msgpack_object *map, const char *key, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return strcmp(text_of(map, key, text, sizeof text), wanted) == 0;
+}
+
+/* NULL unless its QEMU runs, and its guest is not up. */
+static const char *guest_problem(const struct msgpack_object *vm)
+{
+	if (!has_text(vm, "state", "running"))
+		return NULL;
+	return has_text(vm, "guest", "booting")          ? "booting"
+	       : has_text(vm, "guest", "not-responding") ? "not responding"
+							 : NULL;
+}
+
+static void add_reason(struct table *t, const struct msgpack_object *vm)
+{
+	char text[CELL_BYTES], reason[CELL_BYTES] = "";
+
+	if (!flag_of(vm, "settled"))
+		(void)text_of(vm, "reason", reason, sizeof reason);
+	if (flag_of(vm, "isolated"))
+		table_cell(t, "isolated%s%s", flag_of(vm, "settled") ? "" : "; ", reason);
+	else if (text_of(vm, "next_start", text, sizeof text)[0])
+		table_cell(t, "restart required: %s%s%s", text, guest_problem(vm) ? "; the guest is " : "",
+			   guest_problem(vm) ? guest_problem(vm) : "");
+	else if (guest_problem(vm))
+		table_cell(t, "%s%sthe guest is %s", reason, reason[0] ? "; " : "", guest_problem(vm));
+	else
+		table_cell(t, "%s", reason);
+}
+
 static void add_vm_row(struct table *t, const struct msgpack_object *vm)
 {
 	char text[CELL_BYTES], size[32];
@@ -116,13 +152,7 @@ static void add_vm_row(struct table *t, const struct msgpack_object *vm)
 	table_cell(t, "%llu", (unsigned long long)number_of(vm, "vcpus"));
 	table_cell(t, "%s", size);
 	table_cell(t, "%s", text_of(vm, "answers_at", text, sizeof text)[0] ? text : "-");
-	if (flag_of(vm, "isolated"))
-		table_cell(t, "isolated%s%s", flag_of(vm, "settled") ? "" : "; ",
-			   flag_of(vm, "settled") ? "" : text_of(vm, "reason", text, sizeof text));
-	else if (text_of(vm, "next_start", text, sizeof text)[0])
-		table_cell(t, "restart required: %s", text);
-	else
-		table_cell(t, "%s", flag_of(vm, "settled") ? "" : text_of(vm, "reason", text, sizeof text));
+	add_reason(t, vm);
 }
 
 static void print_vms(const struct msgpack_object *vms, const char *indent)
@@ -225,7 +255,7 @@ int command_vm_show(const struct args *args, struct err *e)
 	if (rc > 0 && print_vm_disks(args, e) < 0)
 		print_warning("cannot list the disks: %s", e->text);
 	if (rc > 0 && is_running)
-		print_inside(args);
+		print_inside(args, args->words[0]);
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }
@@ -242,22 +272,44 @@ static void print_silence(const struct msgpack_object *alert)
 			     text_of(silence, "by", by, sizeof by), text_of(silence, "reason", reason, sizeof reason));
 }
 
-static void print_problems(const struct msgpack_object *s)
+/* A guest that is within its time to boot is no problem yet, but all is not well either. */
+static void print_verdict(const struct msgpack_object *s)
+{
+	const struct msgpack_object *vm, *first = NULL;
+	char text[MESSAGE_BYTES];
+	size_t count = 0;
+
+	for (size_t i = 0; (vm = unpack_at(unpack_key(s, "vms"), i)); i++)
+		if (guest_problem(vm) && count++ == 0)
+			first = vm;
+	if (first)
+		(void)printf("No alerts, but the guest of %s is %s", text_of(first, "name", text, sizeof text),
+			     guest_problem(first));
+	if (count > 1)
+		(void)printf(", and %zu more are not up yet", count - 1);
+	(void)text_of(s, "may_fail", text, sizeof text);
+	(void)printf("%s.%s%s\n", first ? "" : "All is well", text[0] ? " " : "", wording_of(text));
+}
+
+static void print_problems(const struct args *args, const struct msgpack_object *s)
 {
 	const struct msgpack_object *problems = unpack_key(s, "problems"), *alerts = unpack_key(s, "alerts");
 	char text[MESSAGE_BYTES], remedy[MESSAGE_BYTES], may_fail[MESSAGE_BYTES];
 
 	(void)text_of(s, "may_fail", may_fail, sizeof may_fail);
 	if (unpack_count(problems) == 0) {
-		(void)printf("\nAll is well.%s%s\n", may_fail[0] ? " " : "", wording_of(may_fail));
+		(void)printf("\n");
+		print_verdict(s);
 		return;
 	}
 	(void)printf("\nwhat is wrong:\n");
-	for (size_t i = 0; i < unpack_count(problems); i++) { /* each has its alert at the same place */
+	for (size_t i = 0, shown = 0; i < unpack_count(problems); i++) { /* each has its alert at the same place */
 		(void)text_of(unpack_at(alerts, i), "remedy", remedy, sizeof remedy);
 		(void)printf("  - %s%s%s\n", text_copy(unpack_at(problems, i), text, sizeof text),
 			     remedy[0] ? "\n    " : "", remedy);
 		print_silence(unpack_at(alerts, i));
+		if (has_text(unpack_at(alerts, i), "code", "vm-not-responding") && shown++ < CONSOLES_SHOWN)
+			print_last_lines(args, text_of(unpack_at(alerts, i), "object", text, NAME_BYTES_MAX));
 	}
 	if (may_fail[0])
 		(void)printf("%s\n", wording_of(may_fail));
@@ -277,7 +329,7 @@ static int check(const struct msgpack_object *s, bool quiet)
 		return code;
 	(void)text_of(s, "may_fail", text, sizeof text);
 	if (n == 0)
-		(void)printf("All is well.%s%s\n", text[0] ? " " : "", wording_of(text));
+		print_verdict(s);
 	else
 		(void)printf("%zu problem%s.%s%s\n", n, n == 1 ? "" : "s", text[0] ? " " : "", wording_of(text));
 	for (size_t i = 0; i < n; i++) {
@@ -297,7 +349,7 @@ static int check(const struct msgpack_object *s, bool quiet)
 	return code;
 }
 
-static void print_status(const struct msgpack_object *s)
+static void print_status(const struct args *args, const struct msgpack_object *s)
 {
 	char text[CELL_BYTES], leader[NAME_BYTES_MAX];
 	bool quorum = flag_of(s, "quorum");
@@ -317,7 +369,7 @@ static void print_status(const struct msgpack_object *s)
 		(void)printf("\n");
 		print_volumes(unpack_key(s, "volumes"), "  ");
 	}
-	print_problems(s);
+	print_problems(args, s);
 	if (flag_of(unpack_key(s, "power"), "active"))
 		(void)printf("in progress: %s\n", text_of(unpack_key(s, "power"), "text", text, sizeof text));
 	if (text_of(s, "level_rises", text, sizeof text)[0])
@@ -339,7 +391,10 @@ int command_status(const struct args *args, struct err *e)
 	} else if (args->check) {
 		rc = check(answer.result, args->json);
 	} else if (rc > 0) {
-		(witness_answered(answer.result) ? witness_print_status : print_status)(answer.result);
+		if (witness_answered(answer.result))
+			witness_print_status(answer.result);
+		else
+			print_status(args, answer.result);
 		rc = 0;
 	}
 	rpc_free(&answer);

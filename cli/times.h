@@ -1,26 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The cluster's times are in UTC. A terminal shows them in the local zone, and commands accept what it shows. */
+ * The cluster's times are in UTC. A terminal shows them in the local zone, and commands accept what they show.
+ *
+ * A time is a date, a time of day or both, with an optional zone; or a duration, which means that long ago. Without a
+ * zone, a date is in the zone of the output: local on a terminal, and else UTC. A time of day alone is always local. */
 #ifndef KEDGE_CLI_TIMES_H
 #define KEDGE_CLI_TIMES_H
 
-#include <stddef.h>
+#include "base/base.h"
 
 #define TIME_BYTES 40
+
+struct args;
 
 /* If @text is a UTC time and the output is a terminal, replace it by the local time with its offset. Returns @text. */
 char *time_localize(char *text, size_t size);
 
-/* @given in UTC if it is a time with an offset, else @given itself, which may be NULL. */
+/* @given in UTC and with its precision, if it has a time of day; else @given itself, which may be a name or NULL. */
 const char *time_in_utc(const char *given, char ret[TIME_BYTES]);
-/* The same, but a duration means that long ago. */
-const char *time_or_age_in_utc(const char *given, char ret[TIME_BYTES]);
+
+/* For a time to come: a time of day is the next such one, and a duration means that much later. */
+int time_read_future(const char *option, const char *given, usec_t *ret, struct err *e) KEDGE_MUST_CHECK;
 
 struct time_period {
-	const char *since, *until; /* NULL: no bound */
+	const char *since, *until; /* in UTC; NULL: no bound */
+	usec_t since_wall, until_wall;
 	char since_text[TIME_BYTES], until_text[TIME_BYTES];
 };
 
-/* The same for both bounds, but HH:MM is the last such local time. */
-void time_read_period(const char *since, const char *until, struct time_period *ret);
+/* Read --since and @until_option, and print the period. Two times of day mean the latest such period that has begun. */
+int time_read_period(const struct args *args, const char *until_option, struct time_period *ret,
+		     struct err *e) KEDGE_MUST_CHECK;
 
 #endif

@@ -132,7 +132,7 @@ static float share_up(const struct interruption *all, size_t n, usec_t from, use
 	usec_t planned = 0, down = 0, expected;
 
 	for (size_t i = 0; i < n; i++)
-		*(cause_is_planned(all[i].cause) ? &planned : &down) +=
+		*(interruption_is_planned(&all[i]) ? &planned : &down) +=
 			time_overlap(all[i].began, all[i].end == END_OPEN ? to : all[i].ended, from, to);
 	expected = time_between(from + planned, to);
 	return expected ? (float)time_between(down, expected) / (float)expected : NAN;
@@ -149,7 +149,7 @@ static usec_t complete_since(struct store *s, const struct guest_record *guest, 
 	for (uint32_t back = 0; back < DOWNTIME_MONTHS && back <= current; back++)
 		counted += store_downtime(s, guest, current - back, now).interruptions;
 	for (size_t i = 0; i < n; i++)
-		if (!cause_is_planned(all[i].cause) && kept++ == 0)
+		if (!interruption_is_planned(&all[i]) && kept++ == 0)
 			oldest = all[i].began;
 	return kept >= counted ? guest->since : oldest;
 }

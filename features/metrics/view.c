@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Copies the cluster's state on the loop, and joins it with the nodes' reports on a worker thread. */
 #include "features/metrics/internal.h"
+#include "agent/api/silences.h"
 #include "agent/service/service.h"
 #include "features/metrics/waits.h"
-#include "store/silences.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -215,9 +215,10 @@ static void measure_state_cb(void *core, void *ret)
 void view_take_alerts(struct metrics *m, struct view *v)
 {
 	struct store_alert *rows = xrealloc(NULL, ALERTS_MAX * sizeof *rows); /* mostly untouched */
-	struct silences silences = store_silences(m->config.store, clock_cluster());
+	struct silences silences;
 
 	v->n_alerts = store_alerts(m->config.store, rows, ALERTS_MAX);
+	silences = silences_in_effect(m->config.api, rows, v->n_alerts);
 	v->alerts = xcalloc(v->n_alerts + 1, sizeof *v->alerts);
 	for (size_t i = 0; i < v->n_alerts; i++) {
 		v->alerts[i].code = alert_code_name(rows[i].key);

@@ -256,7 +256,8 @@ static void print_history(const struct msgpack_object *history, bool wants_peaks
 			continue;
 		clock_format((number_of(history, "start") + point * number_of(history, "step_sec")) * USEC_PER_SEC,
 			     text, sizeof text);
-		table_cell(&t, "%.16sZ", text);
+		(void)time_localize(text, sizeof text);
+		table_cell(&t, "%.16s%s", text, strchr(text, 'Z') ? "Z" : text + strlen("2026-01-01T00:00:00"));
 		for (size_t i = 0; i + 1 < columns; i++)
 			add_value(&t, unpack_at(unpack_key(unpack_at(series, i), key), point),
 				  text_of(unpack_at(series, i), "unit", text, sizeof text));
@@ -264,57 +265,31 @@ static void print_history(const struct msgpack_object *history, bool wants_peaks
 	table_print(&t, "");
 }
 
-/* @since is a duration, or a time in the past. */
-static bool parse_age(const char *since, usec_t now, uint64_t *ret_sec)
-{
-	static const char *const formats[] = {DATE_DAY, DATE_DAY "T%H:%M", DATE_DAY "T%H:%MZ", DATE_SECOND};
-	usec_t start = 0;
-	char text[TIME_BYTES];
-	const char *utc = time_in_utc(since, text);
-
-	if (!strchr(since, '-'))
-		return duration_parse(since, ret_sec);
-	for (size_t i = 0; i < ARRAY_LEN(formats) && start == 0; i++)
-		start = date_parse(utc, formats[i]);
-	if ((start == 0 && !date_parse_rfc3339(utc, &start)) || start > now)
-		return false;
-	*ret_sec = now / USEC_PER_SEC - start / USEC_PER_SEC;
-	return true;
-}
-
-static int parse_time_option(const struct args *args, const char *option, usec_t now, uint64_t *ret_age_sec,
-			     struct err *e)
-{
-	const char *text = option_value(args, option);
-
-	if (text && (!parse_age(text, now, ret_age_sec) || *ret_age_sec >= now / USEC_PER_SEC))
-		return err_set(e, PROTO_E_INVALID,
-			       "%s: invalid or future time '%.40s': use a value such as 12h or 2026-03-01T22:00",
-			       option, text);
-	return 0;
-}
-
-/* Both keep their values unless @args specify them. */
+/* Both keep their values unless @args specify them. A period that has not ended yet lasts until now. */
 static int parse_range(const struct args *args, uint64_t *range_sec, uint64_t *end_sec, struct err *e)
 {
-	bool has_since = option_value(args, "--since") != NULL;
-	uint64_t since = 0, until = 0;
-	usec_t now = clock_wall();
+	struct time_period period;
+	uint64_t since, until, now;
 
-	if (has_since && args->n_words > 2)
+	if (option_value(args, "--since") && args->n_words > 2)
 		return err_set(e, PROTO_E_INVALID, "history: a range and --since exclude each other");
-	if (parse_time_option(args, "--since", now, &since, e) < 0 ||
-	    parse_time_option(args, "--until", now, &until, e) < 0)
-		return PROTO_E_INVALID;
+	if (time_read_period(args, "--until", &period, e) < 0)
+		return e->code;
+	now = clock_wall() / USEC_PER_SEC;
+	since = period.since_wall / USEC_PER_SEC;
+	until = period.until_wall / USEC_PER_SEC < now ? period.until_wall / USEC_PER_SEC : now;
 	if (args->n_words > 2 && !duration_parse(args->words[2], range_sec))
 		return err_set(e, PROTO_E_INVALID, "invalid range '%.40s': use a value such as 30m, 24h or 90d",
 			       args->words[2]);
-	if (has_since && since < until)
-		return err_set(e, PROTO_E_INVALID, "history: --since must be earlier than --until");
-	if (has_since)
-		*range_sec = since - until;
-	if (until)
-		*end_sec = now / USEC_PER_SEC - until;
+	if (since == 0 || until == 0)
+		return err_set(e, PROTO_E_INVALID, "history: invalid time before 1970: use a value such as 12h");
+	if (period.since && since > until)
+		return err_set(e, PROTO_E_INVALID,
+			       "history: --since must be earlier than --until, and not in the future");
+	if (period.since)
+		*range_sec = until - since;
+	if (period.until && until < now)
+		*end_sec = until;
 	return 0;
 }
 
@@ -391,7 +366,7 @@ static const struct command metrics_commands[] = {
 	 "show the past load of a VM, node or volume",
 	 "RANGE is 1h by default, and at most 400d. Within the last 24h, each row is the average of a minute.\n"
 	 "Beyond that, it is the average of an hour or more, or with --peaks its highest minute.\n"
-	 "TIME is a duration such as 12h, a date, or a time such as 2026-03-01T22:00.\n"
+	 "TIME is as for `kedge events`.\n"
 	 "Waits are kept only for the minutes in which one of them reached 5%.\n"
 	 "  kedge history vm web 7d\n"
 	 "  kedge history volume web.root --since 2026-03-01T22:00 --until 2026-03-02T06:00",

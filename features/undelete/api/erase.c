@@ -6,6 +6,7 @@
 #include "agent/api/scope.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DELAY_USUAL_SEC 86400
@@ -119,6 +120,19 @@ static void add_deletion(const struct order *o, struct change *c, struct buf *ef
 				    : "");
 }
 
+/* Whoever defines a container can read its secrets, and an undeletion defines it again. */
+static void warn_of_secrets(const struct order *o, struct buf *effects)
+{
+	struct vm_spec *spec = xcalloc(1, sizeof *spec);
+
+	spec_of_vm(o->api->store, o->vm.spec.name, spec);
+	if ((spec->container.n_secrets > 0 || spec->container.n_files > 0) &&
+	    !authorize_in(o->api->caller, VERB_USE, "secret", o->vm.project))
+		effect_add(effects, EFFECT_WARNING, "vm", o->vm.spec.name,
+			   "has secrets or files, so only an admin can undelete it");
+	free(spec);
+}
+
 static int plan(struct order *o, const struct msgpack_object *params, struct change *c, struct buf *effects,
 		struct err *e)
 {
@@ -139,6 +153,8 @@ static int plan(struct order *o, const struct msgpack_object *params, struct cha
 		effect_add(effects, EFFECT_ERASE, "vm", o->vm.spec.name, "loses its %ssnapshots in the cluster %s",
 			   is_admin ? "" : "named ", o->when);
 	}
+	if (o->live && seconds > 0)
+		warn_of_secrets(o, effects);
 	if (o->live)
 		add_deletion(o, c, effects);
 	return 0;
