@@ -13,15 +13,18 @@
 #include "features/audit/audit.h"
 #include "features/backup/backup.h"
 
+#include <jansson.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-#define SYMBOL_BYTES_MAX 32
-#define VALUE_BYTES_MAX  (2 * NAME_BYTES_MAX)
+#define SYMBOL_BYTES_MAX        32
+#define AGENT_COMMAND_BYTES_MAX (64u << 10)
+#define VALUE_BYTES_MAX         (2 * NAME_BYTES_MAX)
 
-static const char *const shown[] = {"address",  "alert",  "as",      "at",     "method",  "network", "node",
-				    "object",   "point",  "profile", "reason", "replace", "role",    "serial",
-				    "snapshot", "target", "to",      "vm",     "volume"};
+static const char *const shown[] = {"address", "alert",    "as",     "at",      "method", "network", "node",
+				    "note",    "object",   "point",  "profile", "reason", "replace", "role",
+				    "serial",  "snapshot", "target", "to",      "vm",     "volume"};
 
 /* Reads only the head of a response, because its result can be long. */
 static int outcome_of(const uint8_t *response, size_t n)
@@ -124,17 +127,48 @@ static bool is_passive_screen_call(const struct request *r)
 	       stream != 0 && !(unpack_bin(unpack_key(r->params, "input"), &input, &n) && n > 0);
 }
 
+/* Only its name, because the arguments may hold secrets. */
+static void describe_agent_command(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
+{
+	char *text = xrealloc(NULL, AGENT_COMMAND_BYTES_MAX);
+	json_t *command = unpack_str(unpack_key(r->params, "command"), text, AGENT_COMMAND_BYTES_MAX)
+				  ? json_loads(text, JSON_REJECT_DUPLICATES, NULL)
+				  : NULL;
+	const char *name = json_string_value(json_object_get(command, "execute"));
+
+	add_word(ret, AUDIT_DETAIL_BYTES_MAX, "command", "=", name && name_is_valid(name) ? name : "unknown");
+	json_decref(command);
+	free(text);
+}
+
+static void describe_annotation(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
+{
+	char number[SYMBOL_BYTES_MAX];
+	bool is_planned = true;
+	uint64_t id = 0;
+
+	(void)unpack_u64(unpack_key(r->params, "id"), &id);
+	(void)snprintf(number, sizeof number, "%llu", (unsigned long long)id);
+	add_word(ret, AUDIT_DETAIL_BYTES_MAX, "incident", "=", number);
+	if (unpack_bool(unpack_key(r->params, "planned"), &is_planned) && !is_planned)
+		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "unplanned", "", "");
+}
+
 static void describe_params(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
 {
 	if (r->who.is_temporary)
 		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "by-grant", "", "");
 	if (r->who.project[0])
 		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "project", "=", r->who.project);
+	if (strcmp(r->method->name, "vm.agent") == 0)
+		describe_agent_command(r, ret);
+	if (strcmp(r->method->name, "incident.annotate") == 0)
+		describe_annotation(r, ret);
 	if (is_passive_screen_call(r)) /* closing it is the last of the repeats */
 		return;
 	for (const struct param *p = r->method->params; p && p->name; p++) {
 		const struct msgpack_object *value = unpack_key(r->params, p->name);
-		char text[VALUE_BYTES_MAX];
+		char text[REASON_BYTES_MAX];
 		bool flag;
 
 		if (unpack_bool(value, &flag) && flag)

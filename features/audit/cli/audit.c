@@ -27,21 +27,21 @@ static void warn_of_unknown_outcome(const char *outcome)
 
 static int ask_entries(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
-	char since[TIME_BYTES], before[TIME_BYTES];
+	struct time_period period;
 	char *end = NULL;
 	uint64_t limit = args->limit ? strtoull(args->limit, &end, 10) : 0;
 
 	if (args->limit && (*end || limit == 0))
 		return err_set(e, PROTO_E_INVALID, "--limit: expected a number from 1 to 1000");
+	if (time_read_period(args, "--before", &period, e) < 0)
+		return e->code;
 	return ask_call(args, ASK_READ, "audit.list",
 			ARGS(ARG_STR("node", args->node), ARG_STR("user", args->user),
 			     ARG_STR("source", option_value(args, "--source")),
 			     ARG_STR("action", option_value(args, "--action")),
 			     ARG_STR("object", option_value(args, "--object")),
-			     ARG_STR("outcome", option_value(args, "--outcome")),
-			     ARG_STR("since", time_or_age_in_utc(option_value(args, "--since"), since)),
-			     ARG_STR("before", time_or_age_in_utc(option_value(args, "--before"), before)),
-			     ARG_IF(limit, ARG_U64("limit", limit))),
+			     ARG_STR("outcome", option_value(args, "--outcome")), ARG_STR("since", period.since),
+			     ARG_STR("before", period.until), ARG_IF(limit, ARG_U64("limit", limit))),
 			ret, e);
 }
 
@@ -64,7 +64,8 @@ static void add_row(struct table *t, const struct msgpack_object *entry)
 	unsigned long long repeats = number_of(entry, "repeats");
 	struct buf rest = {0};
 
-	table_cell(t, "%.19sZ", text_of(entry, "time", text, sizeof text));
+	(void)snprintf(cell, sizeof cell, "%.19sZ", text_of(entry, "time", text, sizeof text));
+	table_cell(t, "%s", time_localize(cell, sizeof cell));
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
 		table_cell(t, "%s", *text_of(entry, keys[i], text, sizeof text) ? text : "-");
 	if (repeats > 0)
