@@ -2,6 +2,8 @@
  * Assembles an incident from its interruptions, and describes it. */
 #include "features/incidents/incident.h"
 
+#include "store/guest_state.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -96,9 +98,22 @@ static void include(struct incident *x, struct interruption part)
 	}
 	if (x->n == 0 || part.recorded < x->recorded)
 		x->recorded = part.recorded;
+	x->is_planned = (x->n == 0 || x->is_planned) && interruption_is_planned(&part);
 	x->cause = part.cause > x->cause ? part.cause : x->cause;
 	x->ended = part.ended > x->ended ? part.ended : x->ended;
 	x->parts[x->n++] = part;
+}
+
+static void load_note(struct store *s, struct incident *x)
+{
+	struct interruption_note note;
+
+	for (size_t i = 0; i < x->n; i++)
+		if (x->parts[i].has_note && store_interruption_note(s, x->parts[i].id, &note) &&
+		    note.written >= x->note.written) {
+			x->note = note;
+			x->has_note = true;
+		}
 }
 
 bool incident_load(struct store *s, uint64_t id, const struct project_set *projects, struct incident *ret)
@@ -118,6 +133,7 @@ bool incident_load(struct store *s, uint64_t id, const struct project_set *proje
 	}
 	x.began = x.parts->began;
 	write_title(&x);
+	load_note(s, &x);
 	*ret = x;
 	return true;
 }
@@ -126,6 +142,16 @@ void incident_free(struct incident *incident)
 {
 	free(incident->parts);
 	free(incident->guests);
+}
+
+bool incident_is_critical(const struct incident *incident)
+{
+	bool is_long = false;
+
+	for (const struct interruption *i = incident->parts; i < incident->parts + incident->n; i++)
+		is_long |= time_between(i->began, i->ended) >= BOOT_TIME_USUAL;
+	return !incident->is_planned && (is_long || incident->cause >= CAUSE_FROZEN ||
+					 incident->cause == CAUSE_NO_NODE || incident->cause == CAUSE_START_FAILED);
 }
 
 /* ---- the timeline ---- */
@@ -229,7 +255,7 @@ static void pack_interruption(const struct interruption *i, const struct guest_r
 	pack_kv_str(p, "project", guest->project);
 	pack_kv_bool(p, "deleted", guest->deleted != 0);
 	pack_kv_str(p, "cause", cause_code(i->cause));
-	pack_kv_bool(p, "planned", cause_is_planned(i->cause));
+	pack_kv_bool(p, "planned", interruption_is_planned(i));
 	pack_kv_str(p, "detail", i->detail[0] ? i->detail : NULL);
 	pack_kv_str(p, "from", i->from[0] ? i->from : NULL);
 	pack_kv_str(p, "to", i->to[0] ? i->to : NULL);
@@ -243,6 +269,16 @@ static void pack_interruption(const struct interruption *i, const struct guest_r
 	pack_end(p);
 }
 
+void incident_pack_note(const struct interruption_note *note, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "text", note->text);
+	pack_kv_str(p, "by", note->is_of_window ? NULL : note->author);
+	pack_kv_str(p, "window", note->is_of_window ? note->author : NULL);
+	pack_time(p, "time", note->written);
+	pack_end(p);
+}
+
 void incident_pack(const struct incident *incident, bool is_detailed, struct pack *p)
 {
 	const struct incident *x = incident;
@@ -250,7 +286,14 @@ void incident_pack(const struct incident *incident, bool is_detailed, struct pac
 	pack_map(p);
 	pack_kv_u64(p, "id", x->id);
 	pack_kv_str(p, "cause", cause_code(x->cause));
-	pack_kv_bool(p, "planned", cause_is_planned(x->cause));
+	pack_kv_bool(p, "planned", x->is_planned);
+	pack_kv_str(p, "severity", x->is_planned ? NULL : incident_is_critical(x) ? "critical" : "warning");
+	pack_kv_bool(p, "can_be_annotated", !cause_is_planned(x->cause));
+	pack_key(p, "note");
+	if (x->has_note)
+		incident_pack_note(&x->note, p);
+	else
+		pack_nil(p);
 	pack_kv_str(p, "title", x->title);
 	pack_kv_str(p, "advice", wordings[x->cause].advice);
 	pack_time(p, "start", x->began);
@@ -288,6 +331,17 @@ static void print_part(const struct interruption *i, const char *vm, struct buf 
 			   i->uncertainty > PRECISE_ENOUGH ? "up to " : "", span, i->to[0] ? ", and restarted on " : "",
 			   i->to);
 	buf_printf(ret, "%s%s\n", i->detail[0] ? ": " : "", i->detail);
+}
+
+void incident_print_vms(const struct incident *incident, size_t max, struct buf *ret)
+{
+	size_t count = 0;
+
+	for (size_t i = 0; i < incident->n; i++)
+		if (is_first_of_vm(incident, i) && count++ < max)
+			buf_printf(ret, "%s%s", count > 1 ? ", " : "", incident->guests[i].vm);
+	if (count > max)
+		buf_printf(ret, " and %zu more", count - max);
 }
 
 void incident_print(const struct incident *incident, struct buf *ret)

@@ -11,6 +11,9 @@ struct incident {
 	usec_t began, recorded;
 	usec_t ended; /* or the present, while it @is_open */
 	bool is_open;
+	bool is_planned; /* all its parts are */
+	bool has_note;
+	struct interruption_note note; /* the latest */
 	char title[256];
 	size_t n;
 	struct interruption *parts;  /* by their beginning */
@@ -21,9 +24,15 @@ struct incident {
 bool incident_load(struct store *s, uint64_t id, const struct project_set *projects, struct incident *ret);
 void incident_free(struct incident *incident);
 
+/* By its cause, or because it has lasted for longer than a boot. */
+bool incident_is_critical(const struct incident *incident);
+/* Append the names of the first @max VMs, and the number of the others. */
+void incident_print_vms(const struct incident *incident, size_t max, struct buf *ret);
+
 /* One map. The details are the interruptions and the timeline. */
 void incident_pack(const struct incident *incident, bool is_detailed, struct pack *p);
-/* The lines of a notification. */
+void incident_pack_note(const struct interruption_note *note, struct pack *p);
+/* The lines of a notification, with times in UTC. */
 void incident_print(const struct incident *incident, struct buf *ret);
 
 #endif

@@ -4,6 +4,7 @@
 
 #include "agent/api/scope.h"
 #include "base/date.h"
+#include "features/incidents/incident.h"
 #include "features/planning/kinds/price_list.h"
 
 #include <math.h>
@@ -15,6 +16,8 @@ struct availability_query {
 	uint32_t first, last; /* months */
 	double target;
 	usec_t now;
+	struct interruption *noted; /* by UUID */
+	size_t n_noted;
 };
 
 double availability_of(const struct downtime *d)
@@ -59,6 +62,43 @@ static void pack_seconds(struct pack *p, const char *key, usec_t span)
 	pack_double(p, round((double)span / (double)USEC_PER_MS) / 1000);
 }
 
+static int compare_uuids(const void *left, const void *right)
+{
+	const struct interruption *a = left, *b = right;
+	int order = strcmp(a->uuid, b->uuid);
+
+	return order ? order : (a->id > b->id) - (a->id < b->id);
+}
+
+/* What users and maintenance windows have said about the month's interruptions. */
+static void pack_notes(struct api *api, const struct availability_query *q, const char *uuid, uint32_t month,
+		       struct pack *p)
+{
+	usec_t first = month_start(month), end = month_start(month + 1), marked = 0;
+	struct interruption_note note;
+
+	pack_key(p, "notes");
+	pack_array(p);
+	for (size_t at = 0; at < q->n_noted && strcmp(q->noted[at].uuid, uuid) <= 0; at++) {
+		const struct interruption *i = &q->noted[at];
+		usec_t ended = i->end == END_OPEN ? q->now : i->ended, part = time_overlap(i->began, ended, first, end);
+
+		if (strcmp(i->uuid, uuid) != 0 || ended < first || i->began >= end ||
+		    !store_interruption_note(api->store, i->id, &note))
+			continue;
+		marked += i->is_marked ? part : 0;
+		pack_map(p);
+		pack_kv_u64(p, "incident", i->incident);
+		pack_kv_bool(p, "planned", i->is_marked);
+		pack_seconds(p, "duration_sec", part);
+		pack_key(p, "note");
+		incident_pack_note(&note, p);
+		pack_end(p);
+	}
+	pack_end(p);
+	pack_seconds(p, "marked_planned_sec", marked);
+}
+
 static void pack_row(struct api *api, const struct availability_query *q, const struct guest_record *guest,
 		     uint32_t month, struct pack *p)
 {
@@ -82,6 +122,7 @@ static void pack_row(struct api *api, const struct availability_query *q, const 
 	pack_seconds(p, "expected_sec", d.expected);
 	pack_seconds(p, "planned_sec", d.planned);
 	pack_seconds(p, "stopped_sec", d.stopped);
+	pack_notes(api, q, guest->uuid, month, p);
 	pack_end(p);
 }
 
@@ -94,6 +135,9 @@ int method_availability(struct api *api, const struct msgpack_object *params, st
 	if (read_query(api, params, &q, e) < 0)
 		return e->code;
 	scope_projects(api->caller, &projects);
+	q.n_noted = store_noted_interruptions(api->store, &q.noted);
+	if (q.n_noted > 0)
+		qsort(q.noted, q.n_noted, sizeof *q.noted, compare_uuids);
 	pack_map(out);
 	pack_key(out, "target");
 	pack_double(out, q.target);
@@ -104,6 +148,7 @@ int method_availability(struct api *api, const struct msgpack_object *params, st
 			for (uint32_t month = q.last + 1; month-- > q.first;)
 				pack_row(api, &q, &all[i], month, out);
 	free(all);
+	free(q.noted);
 	pack_end(out);
 	pack_end(out);
 	return 0;

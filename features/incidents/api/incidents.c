@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The methods incident.list and incident.show. */
+ * The methods incident.list, incident.show and incident.annotate. */
 #include "features/incidents/api/incidents.h"
 
+#include "agent/api/effects.h"
 #include "agent/api/events.h"
 #include "agent/api/scope.h"
 #include "features/incidents/incident.h"
@@ -94,21 +95,75 @@ int method_incident_list(struct api *api, const struct msgpack_object *params, s
 	return 0;
 }
 
-int method_incident_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+static int load_requested(struct api *api, const struct msgpack_object *params, struct incident *ret, struct err *e)
 {
 	struct project_set projects;
-	struct incident incident;
 	uint64_t id = 0;
 
 	(void)unpack_u64(unpack_key(params, "id"), &id);
 	scope_projects(api->caller, &projects);
-	if (!incident_load(api->store, id, &projects, &incident))
-		return err_set(e, PROTO_E_NOT_FOUND, "incident %llu not found (kedge incidents)",
-			       (unsigned long long)id);
+	if (incident_load(api->store, id, &projects, ret))
+		return 0;
+	(void)err_set(e, PROTO_E_NOT_FOUND, "incident %llu not found (kedge incidents)", (unsigned long long)id);
+	return PROTO_E_NOT_FOUND;
+}
+
+int method_incident_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	struct incident incident;
+
+	if (load_requested(api, params, &incident, e) < 0)
+		return e->code;
 	pack_map(out);
 	pack_key(out, "incident");
 	incident_pack(&incident, true, out);
 	pack_end(out);
 	incident_free(&incident);
 	return 0;
+}
+
+static int annotate(struct api *api, const struct incident *x, const struct msgpack_object *planned,
+		    struct command_interruption_note *note, struct change *c, struct err *e)
+{
+	if (cause_is_planned(x->cause))
+		return err_set(e, PROTO_E_CONFLICT, "incident %llu was requested, so it is planned and takes no note",
+			       (unsigned long long)x->id);
+	for (size_t i = 0; i < x->n; i++) {
+		const struct interruption *part = &x->parts[i];
+
+		if (scope_check_in(api->caller, VERB_OPERATE, "vm", x->guests[i].project, e) < 0)
+			return e->code;
+		note->id = part->id;
+		note->is_planned = part->is_marked;
+		(void)unpack_bool(planned, &note->is_planned);
+		if (note->is_planned && part->end == END_OPEN)
+			return err_set(e, PROTO_E_CONFLICT,
+				       "incident %llu is not over, so it cannot be marked as planned yet; to stop its "
+				       "messages, use `kedge alert silence`",
+				       (unsigned long long)x->id);
+		if (note->is_planned != part->is_marked)
+			effect_add(c->effects, EFFECT_WARNING, "vm", x->guests[i].vm,
+				   "has an interruption that %s counts as downtime",
+				   note->is_planned ? "no longer" : "again");
+		change_add(c, &command_interruption_note_type, note);
+	}
+	change_require_level(c, FEATURE_MAINTENANCE);
+	return 0;
+}
+
+int method_incident_annotate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_interruption_note note = {0};
+	struct incident incident;
+	int rc;
+
+	if (!unpack_str(unpack_key(params, "note"), note.text, sizeof note.text) ||
+	    !note.text[strspn(note.text, " ")] || text_mistake(note.text) || strpbrk(note.text, "\t\r\n"))
+		return err_set_in(e, PROTO_E_INVALID, "note", "the note must be one line of 1 to %zu bytes",
+				  sizeof note.text - 1);
+	if (load_requested(api, params, &incident, e) < 0)
+		return e->code;
+	rc = annotate(api, &incident, unpack_key(params, "planned"), &note, c, e);
+	incident_free(&incident);
+	return rc;
 }

@@ -14,6 +14,7 @@ int incidents_read_vm(struct api *api, const struct msgpack_object *params, char
 
 int method_incident_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_incident_show(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+int method_incident_annotate(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_availability(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
 /* In percent, rounded down; NaN if nothing was expected. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * `kedge incidents`, `kedge incident show` and `kedge availability`. */
+ * `kedge incidents`, `kedge incident show`, `kedge incident note` and `kedge availability`. */
 #include "base/date.h"
 #include "cli/csv.h"
 #include "cli/feature.h"
@@ -76,12 +76,24 @@ static int command_incidents(const struct args *args, struct err *e)
 
 	if (args->limit && !size_parse(args->limit, &limit))
 		return err_set(e, PROTO_E_INVALID, "--limit must be a number");
-	time_read_period(option_value(args, "--since"), option_value(args, "--until"), &period);
+	if (time_read_period(args, "--until", &period, e) < 0)
+		return e->code;
 	return ask_and_print(args, "incident.list",
 			     ARGS(ARG_IF(args->n_words > 0, ARG_STR("vm", args->words[0])),
 				  ARG_STR("since", period.since), ARG_STR("until", period.until),
 				  ARG_BOOL("planned", args->all), ARG_IF(args->limit, ARG_U64("limit", limit))),
 			     print_incidents, e);
+}
+
+static void print_note(const struct msgpack_object *note)
+{
+	char author[NAME_BYTES_MAX], text[LINE_BYTES];
+
+	(void)text_of(note, "text", text, sizeof text);
+	if (text_of(note, "window", author, sizeof author)[0])
+		(void)printf("by the maintenance window %s%s%s\n", author, text[0] ? ": " : "", text);
+	else
+		(void)printf("by %s: %s\n", text_of(note, "by", author, sizeof author), text);
 }
 
 static void print_incident(const struct msgpack_object *result)
@@ -105,6 +117,10 @@ static void print_incident(const struct msgpack_object *result)
 	table_print(&t, "");
 	if (text_of(incident, "advice", text, sizeof text)[0])
 		(void)printf("\n%s\n", text);
+	if (unpack_is_map(unpack_key(incident, "note"))) {
+		(void)printf("\n%s ", flag_of(incident, "planned") ? "Marked as planned" : "Note");
+		print_note(unpack_key(incident, "note"));
+	}
 }
 
 static int command_incident_show(const struct args *args, struct err *e)
@@ -116,6 +132,32 @@ static int command_incident_show(const struct args *args, struct err *e)
 	return ask_and_print(args, "incident.show", ARGS(ARG_U64("id", id)), print_incident, e);
 }
 
+static int command_incident_note(const struct args *args, struct err *e)
+{
+	bool is_planned = option_flag(args, "--planned"), is_unplanned = option_flag(args, "--unplanned");
+	struct rpc_answer answer = {0};
+	uint64_t id;
+	int rc;
+
+	if (!size_parse(args->words[0], &id))
+		return err_set(e, PROTO_E_INVALID, "an incident is named by its number (kedge incidents)");
+	if (is_planned && is_unplanned)
+		return err_set(e, PROTO_E_INVALID, "--planned and --unplanned exclude each other");
+	rc = ask_call(args, ASK_CHANGE, "incident.annotate",
+		      ARGS(ARG_U64("id", id), ARG_STR("note", args->words[1]),
+			   ARG_IF(is_planned || is_unplanned, ARG_BOOL("planned", is_planned))),
+		      &answer, e);
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("incident %s: %s\n", args->words[0],
+			     is_planned     ? "marked as planned"
+			     : is_unplanned ? "marked as unplanned"
+					    : "annotated");
+	rpc_free(&answer);
+	return rc;
+}
+
 /* ---- availability ---- */
 
 static void add_span(struct table *t, const struct msgpack_object *row, const char *key)
@@ -123,6 +165,23 @@ static void add_span(struct table *t, const struct msgpack_object *row, const ch
 	char span[SPAN_TEXT_BYTES];
 
 	table_cell(t, "%s", value_of(row, key) > 0 ? span_text((usec_t)(value_of(row, key) * 1e6), span) : "-");
+}
+
+static void print_notes(const struct msgpack_object *rows)
+{
+	const struct msgpack_object *row, *entry;
+	char vm[NAME_BYTES_MAX], span[SPAN_TEXT_BYTES];
+	size_t count = 0;
+
+	for (size_t i = 0; (row = unpack_at(rows, i)); i++)
+		for (size_t k = 0; (entry = unpack_at(unpack_key(row, "notes"), k)); k++) {
+			(void)printf("%s%s, incident %llu (%s): %s ", count++ ? "" : "\n",
+				     text_of(row, "vm", vm, sizeof vm),
+				     (unsigned long long)number_of(entry, "incident"),
+				     span_text((usec_t)(value_of(entry, "duration_sec") * 1e6), span),
+				     flag_of(entry, "planned") ? "marked as planned" : "note");
+			print_note(unpack_key(entry, "note"));
+		}
 }
 
 static void print_availability(const struct msgpack_object *result)
@@ -153,6 +212,7 @@ static void print_availability(const struct msgpack_object *result)
 	table_print(&t, "");
 	(void)printf("\nThe target is %.8g%%. Months are in UTC. Stops and planned interruptions do not count.\n",
 		     value_of(result, "target"));
+	print_notes(rows);
 }
 
 static void print_availability_csv(const struct msgpack_object *result)
@@ -167,7 +227,7 @@ static void print_availability_csv(const struct msgpack_object *result)
 		(void)printf("%s,", texts[k]);
 	for (size_t k = 0; k < ARRAY_LEN(figures); k++)
 		(void)printf("%s,", figures[k]);
-	(void)printf("target\r\n");
+	(void)printf("target,marked_planned_sec\r\n");
 	for (size_t i = 0; (row = unpack_at(unpack_key(result, "rows"), i)); i++) {
 		for (size_t k = 0; k < ARRAY_LEN(texts); k++) {
 			csv_print_text(text_of(row, texts[k], text, sizeof text));
@@ -175,7 +235,8 @@ static void print_availability_csv(const struct msgpack_object *result)
 		}
 		for (size_t k = 0; k < ARRAY_LEN(figures); k++)
 			(void)printf("%.15g,", value_of(row, figures[k]));
-		(void)printf("%s\r\n", flag_of(row, "meets_target") ? "met" : "missed");
+		(void)printf("%s,%.15g\r\n", flag_of(row, "meets_target") ? "met" : "missed",
+			     value_of(row, "marked_planned_sec"));
 	}
 }
 
@@ -198,6 +259,10 @@ static const struct command incident_commands[] = {
 	 "  kedge incidents --since 18:00",
 	 "--since --until --all --limit --stale", 1 | MAY_LACK_LAST, command_incidents},
 	{"incident show", "ID", "show the timeline of an incident", "", "--stale", 1, command_incident_show},
+	{"incident note", "ID TEXT [--planned|--unplanned] [--dry-run]", "annotate an incident, or mark it as planned",
+	 "  kedge incident note 5 \"rebooted after an update\" --planned\n"
+	 "A planned incident does not count as downtime. The availability report lists the note and its author.",
+	 "--planned --unplanned --dry-run", 2 | PREVIEWS, command_incident_note},
 	{"availability", "[VM] [--month YYYY-MM] [--target PERCENT] [--csv]", "report the availability of VMs by month",
 	 "The default is every VM in the current month, or every month of the named VM.\n"
 	 "  kedge availability --month 2026-11 --csv >november.csv",
@@ -206,7 +271,8 @@ static const struct command incident_commands[] = {
 };
 
 static const struct cli_group groups[] = {{incident_commands, .before = "failovers"}, {0}};
-static const struct cli_option options[] = {{.name = "--month", .has_value = true}, {0}};
+static const struct cli_option options[] = {
+	{.name = "--month", .has_value = true}, {.name = "--planned"}, {.name = "--unplanned"}, {0}};
 static const struct cli_section sections[] = {{"Monitoring", " incidents incident availability "}, {0}};
 static const struct cli_report reports[] = {{"cluster/incidents.json", "incident.list"}, {0}};
 

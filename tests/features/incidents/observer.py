@@ -26,9 +26,12 @@ REPORT_S = 3  # a node needs at most this long to report what it has seen
 STALL_S = 5  # a shorter wait for a disk is no interruption
 BLINK_S = 0.5  # a shorter freeze can fall between two samples, and its node reports the thaw a little late
 STEADY = 40  # samples
+VERDICT_EVERY_S = 3
 LINE = re.compile(rb"boot=([0-9a-f]{8}) (\w+)=")
 SHUTDOWN = re.compile(r"^(\S+) info vm (\S+): ACPI shutdown requested", re.MULTILINE)
 UP, QUIET, BLOCKED, FROZEN, GONE = "up", "quiet", "blocked", "frozen", "gone"
+# How long a guest may be silent under "All is well": a start or a stall has a minute, and a boot five.
+PATIENCE_S = {QUIET: 300, BLOCKED: 10, FROZEN: 10, GONE: 60}
 
 # @weight: the seconds that it counts for. @boot and @node are those of the guest's last output.
 Sample = collections.namedtuple("Sample", "time weight state boot node")
@@ -145,6 +148,32 @@ class Comparison:
         return [text for _, text in sorted(lines + [(r.start, f"RECORD: {r}") for r in self.records])]
 
 
+def false_all_clears(samples, all_clears):
+    """@all_clears has the times at which the status had neither an alert nor this VM as stopped or not up."""
+    for run in stretches(samples, lambda s: s.state != UP):
+        for at in all_clears:
+            before = [s for s in run if s.time <= at]
+            if at <= run[-1].time and sum(s.weight / PATIENCE_S[s.state] for s in before) > 1:
+                yield f"all was well at {clock(at)}, although it was silent from {span(run)}"
+                break
+
+
+def disagreements(node):
+    """The report, the metrics and the incidents must give the same downtime, for VMs that are up."""
+    now = time.time()
+    month = datetime.datetime.fromtimestamp(now, datetime.UTC).replace(day=1, hour=0, minute=0, second=0).timestamp()
+    rows, metrics = interruptions(node), stand_ins.call(node, "metrics")["text"]
+    for account in stand_ins.call(node, "availability.report", stale=True)["rows"]:
+        own = [Record(row) for row in rows if row["uuid"] == account["uuid"] and not row["planned"]]
+        if account["deleted"] or any(r.end == math.inf or r.start < month for r in own):
+            continue
+        figures = [sum(r.end - r.start for r in own)] + [
+            float(value) for value in re.findall(
+                rf'^kedge_vm_(?:month|recorded)_downtime_seconds{{vm="{account["vm"]}"}} (\S+)', metrics, re.MULTILINE)]
+        if len(own) != account["interruptions"] or any(abs(f - account["downtime_sec"]) > 0.1 for f in figures):
+            yield f"vm {account['vm']}: the report has {account}, but the incidents and the metrics have {figures}"
+
+
 class Guest:
     def __init__(self):
         self.samples, self.name, self.boot, self.node, self.heard, self.beat = [], None, None, None, 0, b"count"
@@ -178,9 +207,12 @@ class Observer:
         self._since = 0  # what is older has been checked
         self._ends = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
+        self._all_clears = collections.defaultdict(list)  # by UUID
+        self._asker = threading.Thread(target=self._ask, daemon=True)
 
     def __enter__(self):
         self._thread.start()
+        self._asker.start()
         return self
 
     def __exit__(self, *_):
@@ -197,6 +229,17 @@ class Observer:
                     self._look_at(node, pid, states)
             for uuid, guest in self.guests.items():
                 guest.note(now, max(weight, 0), states[uuid])
+
+    def _ask(self):
+        """A node that is stopped or lacks a leader holds this thread up, and has no verdict meanwhile."""
+        for node in itertools.cycle(self.nodes):
+            if self._ends.wait(VERDICT_EVERY_S):
+                return
+            with contextlib.suppress(Exception):
+                began, status = time.time(), stand_ins.call(node, "status")
+                for vm in [] if status["alerts"] else status["vms"]:
+                    if vm["want"] == "running" and vm.get("guest") not in ("booting", "not-responding"):
+                        self._all_clears[vm["uuid"]].append(began)
 
     def _delay_of(self, node, now):
         """The seconds for which the machine has held up its kedged since the last sample."""
@@ -258,6 +301,12 @@ class Observer:
                 causes.update(r.row["cause"] for r in comparison.records if r.start >= self._since)
                 if faults := [f"vm {name}: {fault}" for fault in comparison.faults()]:
                     found.extend(faults + comparison.describe())
+            for uuid, guest in list(self.guests.items()):
+                stops = [Record(row) for row in rows if row["uuid"] == uuid and row["cause"] == "stop"]
+                wanted = [s for s in guest.samples[:] if self._since <= s.time
+                          and not any(r.start <= s.time <= r.end for r in stops)]
+                found.extend(f"vm {guest.name}: {text}" for text in false_all_clears(wanted, self._all_clears[uuid][:]))
+            found.extend(disagreements(self.nodes[0]))
             return not found
 
         try:

@@ -272,21 +272,22 @@ class Messages(StandIns):
             self.assertIn(f"vm {vm} ", message["text"])
         self.c.holds_for(lambda: not any(map(sent, further)), MESSAGE_S, "the others are not sent again")
 
-    def test_a_silence_covers_only_its_fault(self):
+    def test_a_silence_ends_with_its_outage(self):
         flapping = self.create("hit", disks=[stand_ins.disk("root", replicas=1, nodes=["n3"])])
         self.power_off(flapping)
         self.until(lambda: self.c.command(1, "alert", "silence", "node-down", "n3", "--for", "1h", "--reason", "fuse"),
                    "its alert is silenced")
         self.power_on(flapping)
         self.ended("hit", "node-power")
+        self.until(lambda: not self.kedge("alert", "ls")["silences"], "the silence has ended")
         sent = self.receiver("hook")
         self.power_off(flapping)
+        alert = self.until(lambda: next(a for a in self.kedge("alert", "ls")["alerts"] if a["code"] == "node-down"),
+                           "the node is down again")
+        self.assertNotIn("silence", alert)
         self.power_on(flapping)
-        silenced = self.ended("hit", "node-power", count=2)
-        self.kill_qemu("hit")
-        crash = self.ended("hit", "exit")
-        self.until(lambda: sent(crash), "a later crash is sent")
-        self.assertEqual(sent(silenced), [])
+        again = self.ended("hit", "node-power", count=2)
+        self.until(lambda: sent(again), "the new outage is sent")
 
 
 class Site(StandIns):
@@ -561,6 +562,11 @@ class Controls(unittest.TestCase):
             self.assertIn(text, self.faults(*case))
         self.assertIn("without a record", self.faults(BLOCKED))
         self.assertIn("reboot", self.faults(UP, boots=2))
+
+    def test_a_false_all_clear(self):
+        for state, at, count in (FROZEN, 25, 0), (FROZEN, 35, 1), (FROZEN, 95, 0), (GONE, 85, 1), (QUIET, 85, 0):
+            samples = [observer.Sample(t, 1, state if 20 <= t < 90 else UP, 1, "n1") for t in range(100)]
+            self.assertEqual(len(list(observer.false_all_clears(samples, [at]))), count, (state, at))
 
     def test_right_records_and_starvation(self):
         self.assertEqual(self.faults(GONE, (21, 31, 0), boots=2) + self.faults(GONE, (10, 30, 10)), "")
