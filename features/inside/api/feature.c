@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Registers the samples of guests with kedged. */
+#include "features/inside/api/internal.h"
+
+static const struct param params_inside[] = {
+	{"name", PARAM_STRING, "the name of a running VM", .required = true},
+	{"fresh", PARAM_BOOLEAN, .help = "wait for a new sample"},
+	{0},
+};
+
+static const struct method methods[] = {
+	{"vm.inside", METHOD_GUEST, VERB_READ, "vm", params_inside, .is_strict = true, .scope = SCOPE_NAMED,
+	 .local = method_vm_inside, .summary = "Read the guest's operating system, memory and file systems"},
+	{0},
+};
+
+const struct feature inside_feature[] = {{
+	.state_bytes = sizeof(struct inside),
+	.methods = methods,
+	.alerts = inside_alerts,
+	.metrics = inside_metrics,
+	.find_alerts = inside_find_alerts,
+	.collect = inside_collect,
+	.step = inside_step,
+	.close = inside_close,
+	.free = samples_free,
+	.on.frame = samples_frame,
+	.core.close = probes_close,
+}};
