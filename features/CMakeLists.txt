@@ -7,6 +7,8 @@ set(KEDGE_FEATURES
   outages
   planning
   incidents
+  inside
+  maintenance
   backup
   isolation
   audit

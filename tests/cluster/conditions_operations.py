@@ -27,6 +27,7 @@ EXEMPT = {
                                                                                  site.end_test site.sync""",
     "It only changes a credential": "user.password user.set_totp user.reset_totp login.revoke encryption.recovery_key",
     "It only hides an alert": "alert.silence alert.unsilence",
+    "It only changes the record of a past incident": "incident.annotate",
     "It is a step of an upload in another format": "image.convert",
 }
 

@@ -53,7 +53,7 @@ class Admin:
         began, patience = time.monotonic(), STRICT_PATIENCE_S if site.is_strict else PATIENCE_S
         done = c.command(i, *args, "--json", "--yes", "--timeout", f"{patience}s", check=False, text=text,
                          timeout=SETTLE_S)
-        if args[1] not in ("ls", "show"):
+        if args[1] not in ("ls", "show", "--limit"):
             self.changes += 1
             self.site.log(f"{self.name}@n{i} {time.monotonic() - began:.1f} s: {' '.join(args)}"
                           + (f" -> {done.returncode} {' '.join(done.stderr.split())}" if done.returncode else ""))
@@ -346,6 +346,20 @@ def silence(a):
     a.kedge("alert", "silence", alert["code"], "--for", "1m", "--reason", "known")
     if a.random.randrange(2):
         a.kedge("alert", "unsilence", alert["code"])
+
+
+@operation(1)
+def maintain(a):
+    window = f"{a.name}-window"
+    a.kedge("maintenance", "start", "--node", f"n{a.random.choice(a.site.hosts)}", "--for", "20s", "--name", window)
+    if a.random.randrange(2):
+        a.kedge("maintenance", "end", window)
+
+
+@operation(1)
+def annotate(a):
+    incident = a.random.choice(require([x for x in a.kedge("incidents", "--limit", "20")["incidents"] if x["end"]]))
+    a.kedge("incident", "note", str(incident["id"]), "known", a.random.choice(["--planned", "--unplanned"]))
 
 
 @operation(0.5)

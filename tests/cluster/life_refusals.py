@@ -35,6 +35,8 @@ RULES = [
     Rule("cert rotate-ca", (NOT_YET,), "the rotation continues", FAULT),
     # The alert has cleared since it was listed, or another administrator has ended the silence.
     Rule("alert (un)?silence", (NOT_FOUND,), "not found", ALWAYS),
+    # A further failure has joined the incident since it was listed.
+    Rule("incident note", (CONFLICT,), "is not over", FAULT),
 ]
 
 

@@ -117,6 +117,7 @@ class Reuse(Case):
     def kinds(self) -> list[str]:
         schemas = [schema["properties"] for schema in self.c.kedge(1, "schema")["oneOf"]]
         kinds = [s["kind"]["const"] for s in schemas if "project" in s and "the owner" in s["project"]["description"]]
+        kinds.remove("maintenance-window")  # it has no alerts; test_maintenance.py keeps it in its project
         self.assertCountEqual(kinds, recipes(OLD), "every kind that a project can own needs a recipe")
         return kinds
 

@@ -28,6 +28,7 @@ EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "n
          "identity-provider": {"oidc": {"issuer": "https://127.0.0.1:9", "client-id": "kedge"}, "disabled": True},
          "policy": {"conditions": [{"field": "spec.name", "is": "set"}]},
          "patch-plan": {"vms": ["none"]}, "vulnerability-scan": {"feed": "/nonexistent"},
+         "maintenance-window": {"vms": ["none"], "window": "Sun 02:00-04:00"},
          "audit-target": {"url": "tcp://127.0.0.1:9"}, "secret": {"value": "a"},
          "backup-target": {"path": "/nonexistent"}, "backup-policy": {"target": "holder", "vms": ["none"]},
          "recovery-plan": {"target": "holder", "interval": "24h", "vms": ["none"]}}

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Maintenance windows as resources, and what each of them covers. */
+#include "features/maintenance/api/maintenance.h"
+
+#include "agent/api/readiness.h"
+#include "agent/api/scope.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static bool load(struct api *api, const char *name, struct window *ret)
+{
+	if (!kind_load(api, &window_ops, name, &ret->spec) || !store_resource(api->store, WINDOW_KIND, name, &ret->row))
+		return false;
+	ret->openings = openings_of(&ret->spec);
+	return true;
+}
+
+struct maintenance *maintenance_of(struct api *api)
+{
+	struct maintenance *m = feature_state(api, maintenance_feature);
+	char names[WINDOWS_MAX][NAME_BYTES_MAX];
+	size_t n, kept = 0;
+	struct store_resource row;
+
+	if (m->changes == store_changes(api->store))
+		return m;
+	m->changes = store_changes(api->store);
+	n = store_resource_names(api->store, WINDOW_KIND, "", names, WINDOWS_MAX);
+	if (n > m->n_windows)
+		m->windows = xrealloc(m->windows, n * sizeof *m->windows);
+	for (size_t i = 0; i < n; i++) {
+		struct window *w = &m->windows[kept];
+		bool is_current = kept < m->n_windows && strcmp(w->spec.name, names[i]) == 0 &&
+				  store_resource(api->store, WINDOW_KIND, names[i], &row) &&
+				  row.revision == w->row.revision;
+
+		kept += is_current || load(api, names[i], w);
+	}
+	m->n_windows = kept;
+	return m;
+}
+
+/* ---- what it covers ---- */
+
+static bool has_labels(struct api *api, const struct window_spec *spec, const char *vm)
+{
+	struct guest_record guest = {0};
+	char value[NAME_BYTES_MAX];
+
+	text_fit(guest.vm, sizeof guest.vm, vm);
+	for (size_t i = 0; i < spec->n_match_labels; i++)
+		if (!store_guest_label(api->store, &guest, spec->match_labels[i].name, value) ||
+		    strcmp(value, spec->match_labels[i].text) != 0)
+			return false;
+	return spec->n_match_labels > 0;
+}
+
+bool window_selects_vm(struct api *api, const struct window *w, const char *vm)
+{
+	char project[NAME_BYTES_MAX];
+	bool is_named = false;
+
+	for (size_t i = 0; i < w->spec.n_vms; i++)
+		is_named |= strcmp(w->spec.vms[i], vm) == 0;
+	return (is_named || has_labels(api, &w->spec, vm)) && store_project_of(api->store, "vm", vm, project) &&
+	       strcmp(project, w->row.project) == 0;
+}
+
+bool window_has_node(const struct window *w, const char *node)
+{
+	for (size_t i = 0; i < w->spec.n_nodes; i++)
+		if (strcmp(w->spec.nodes[i], node) == 0)
+			return true;
+	return false;
+}
+
+/* It must have been recorded after the window was created, and lie within one opening. */
+bool window_covers(struct api *api, const struct window *w, const struct interruption *i, usec_t now)
+{
+	struct guest_record guest;
+
+	if (i->entry < w->row.uid ||
+	    !openings_contain(&w->openings, i->began + i->uncertainty, i->end == END_OPEN ? now : i->ended))
+		return false;
+	if (w->spec.site || (i->cause != CAUSE_SITE_POWER && window_has_node(w, i->from)))
+		return true;
+	return i->cause < CAUSE_EVICTED && store_guest(api->store, i->uuid, &guest) && !guest.deleted &&
+	       window_selects_vm(api, w, guest.vm);
+}
+
+/* ---- the kind ---- */
+
+/* As with silences, only admins may withhold the cluster's own alerts. */
+static int validate(struct plan *plan, struct mistake *m)
+{
+	const struct window_spec *spec = plan->spec;
+	struct openings o = openings_of(spec);
+	usec_t now = clock_cluster();
+
+	if ((spec->site || spec->n_nodes > 0) && !authorize(plan->api->caller, VERB_ADMINISTER, "node", NULL)) {
+		plan->is_denied = true;
+		return mistake_in(m, plan->doc, spec->site ? "site" : "nodes",
+				  "a window for nodes or the site requires the role admin");
+	}
+	if (!o.recurs &&
+	    time_between(o.start > now ? o.start : now, o.end) > (usec_t)WINDOW_DAYS_MAX * 86400 * USEC_PER_SEC)
+		return mistake_in(m, plan->doc, "end", "a window can be open for at most %d days", WINDOW_DAYS_MAX);
+	return 0;
+}
+
+static size_t count_vms(struct api *api, const struct window *w)
+{
+	size_t n, count = 0;
+	const struct store_vm *vms = node_vms(api->node, &n);
+
+	for (size_t i = 0; i < n; i++)
+		count += window_selects_vm(api, w, vms[i].spec.name);
+	return count;
+}
+
+static void readiness(struct api *api, const char *name, struct readiness *ret)
+{
+	struct window w;
+
+	if (!load(api, name, &w) || !openings_next(&w.openings, clock_cluster()))
+		return;
+	if (w.spec.n_match_labels > 0 && count_vms(api, &w) == 0)
+		readiness_wait(ret, NEEDS_OTHERS, "match-labels selects no VM of project '%s'", w.row.project);
+	for (size_t i = 0; i < w.spec.n_vms; i++)
+		if (!window_selects_vm(api, &w, w.spec.vms[i]))
+			readiness_wait(ret, NEEDS_OTHERS, "VM '%s' not found in project '%s'", w.spec.vms[i],
+				       w.row.project);
+	for (size_t i = 0; i < w.spec.n_nodes; i++)
+		if (!method_find_node(api, w.spec.nodes[i]))
+			readiness_wait(ret, NEEDS_OTHERS, "node '%s' not found", w.spec.nodes[i]);
+}
+
+static void pack_time(struct pack *p, const char *key, usec_t wall)
+{
+	char text[32];
+
+	clock_format(wall, text, sizeof text);
+	pack_kv_str(p, key, wall ? text : NULL);
+}
+
+static void status(struct api *api, const char *name, struct pack *p)
+{
+	usec_t now = clock_cluster(), next;
+	struct window w = {0};
+
+	(void)load(api, name, &w);
+	next = openings_next(&w.openings, now);
+	pack_map(p);
+	pack_kv_str(p, "state", next == now ? "open" : next ? "scheduled" : "ended");
+	pack_time(p, "opens", next == now ? 0 : next);
+	pack_time(p, "closes", next ? openings_close(&w.openings, next) : 0);
+	pack_end(p);
+}
+
+const struct kind_ops window_ops = {
+	.kind = &window_kind,
+	.access = {.read = NET_ROLE_VIEWER,
+		   .write = NET_ROLE_OPERATOR,
+		   .use = NET_ROLE_OPERATOR,
+		   .grants = ACCESS_OWNED},
+	.limit = WINDOWS_MAX,
+	.rebuild_stage = STAGE_CONTROLLERS,
+	.validate = validate,
+	.readiness = readiness,
+	.status = status,
+};
