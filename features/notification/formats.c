@@ -3,11 +3,14 @@
  * mention. */
 #include "features/notification/notification.h"
 
+#include "base/codec.h"
+
 #include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 
-#define CHAT_BYTES_MAX 3800 /* Slack splits a longer text, and ntfy turns it into an attachment */
+#define CHAT_BYTES_MAX     3800 /* Slack splits a longer text, and ntfy turns it into an attachment */
+#define TEMPLATE_BYTES_MAX 1900 /* Discord refuses more than 2,000 characters */
 
 static const char *format_of(const struct notification_spec *to)
 {
@@ -28,11 +31,17 @@ static const char *format_of(const struct notification_spec *to)
 	return to->format;
 }
 
-/* Whole lines, terminated. */
-static void shorten(struct buf *text)
+bool notification_is_for_people(const struct notification_spec *to)
 {
-	if (text->len > CHAT_BYTES_MAX) {
-		text->len = (size_t)((uint8_t *)memrchr(text->data, '\n', CHAT_BYTES_MAX) - text->data);
+	return notification_is_mail(to->url) || to->body[0] ||
+	       (format_of(to)[0] && strcmp(format_of(to), "kedge") != 0);
+}
+
+/* Whole lines, terminated. */
+static void shorten(struct buf *text, size_t max)
+{
+	if (text->len > max) {
+		text->len = (size_t)((uint8_t *)memrchr(text->data, '\n', max) - text->data);
 		buf_printf(text, "\n\nFor the rest, see kedge status.\n");
 	}
 	buf_append(text, "", 1);
@@ -123,19 +132,82 @@ static void render_json(const struct notice *n, const struct notification_spec *
 	buf_free(&packed);
 }
 
+static void write_value(const struct notice *n, const struct notification_spec *to, enum placeholder which,
+			struct buf *ret)
+{
+	const char *constants[PLACEHOLDERS] = {
+		[FOR_STATUS] = notice_status_name(n), [FOR_SEVERITY] = notice_severity(n), [FOR_CLUSTER] = n->cluster};
+	char line[256] = "";
+
+	if (which == FOR_TITLE)
+		notice_title(n, line, sizeof line);
+	else if (which == FOR_TIME)
+		notice_local_time(to, n->time, line);
+	else if (which == FOR_TEXT)
+		notice_text(n, to, ret);
+	else if (which == FOR_VMS)
+		notice_vms(n, ret);
+	else if (which == FOR_LINK)
+		notice_link(n, ret);
+	buf_printf(ret, "%s", constants[which] ? constants[which] : line);
+	shorten(ret, which == FOR_TEXT ? TEMPLATE_BYTES_MAX : SIZE_MAX);
+}
+
+static void append_escaped(const char *value, const char *content_type, struct buf *ret)
+{
+	bool is_json = strcmp(content_type, "application/json") == 0;
+
+	if (!is_json && strcmp(content_type, "text/plain") != 0) {
+		percent_append(value, PERCENT_COMPONENT, ret);
+		return;
+	}
+	for (const unsigned char *c = (const unsigned char *)value; *c; c++)
+		if (is_json && (*c < ' ' || *c == '"' || *c == '\\'))
+			buf_printf(ret, "\\u%04x", *c);
+		else
+			buf_append(ret, c, 1);
+}
+
+/* A value is never searched for placeholders. */
+static void render_template(const struct notice *n, const struct notification_spec *to, struct buf *ret,
+			    struct buf *ret_headers)
+{
+	const char *type = to->content_type[0] ? to->content_type : "application/json";
+
+	for (const char *at = to->body; *at;) {
+		size_t length = 1;
+		enum placeholder which = notification_placeholder(at, &length);
+		struct buf value = {0};
+
+		if (which == PLACEHOLDERS) {
+			buf_append(ret, at, 1);
+		} else {
+			write_value(n, to, which, &value);
+			append_escaped((const char *)value.data, type, ret);
+		}
+		buf_free(&value);
+		at += length;
+	}
+	buf_printf(ret_headers, "Content-Type: %s%s\n", type, strcmp(type, "text/plain") == 0 ? "; charset=utf-8" : "");
+}
+
 void notice_webhook(const struct notice *n, const struct notification_spec *to, struct buf *ret,
 		    struct buf *ret_headers)
 {
 	const char *format = n->status == NOTICE_HEARTBEAT ? "" : format_of(to);
 	struct buf text = {0};
 
+	if (to->body[0] && n->status != NOTICE_HEARTBEAT) {
+		render_template(n, to, ret, ret_headers);
+		return;
+	}
 	notice_text(n, to, &text);
-	shorten(&text);
+	shorten(&text, CHAT_BYTES_MAX);
 	if (strcmp(format, "ntfy") == 0) {
 		const char *title = (const char *)text.data, *end = strchr(title, '\n');
-		const char *priority = n->status != NOTICE_FIRING ? "default"
-				       : n->firing.v->is_critical ? "urgent"
-								  : "high";
+		const char *priority = strcmp(notice_severity(n), "critical") == 0 ? "urgent"
+				       : n->status == NOTICE_FIRING                ? "high"
+										   : "default";
 
 		buf_printf(ret_headers, "Content-Type: text/plain; charset=utf-8\nX-Title: %.*s\nX-Priority: %s\n",
 			   (int)(end - title), title, priority);

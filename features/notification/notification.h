@@ -6,6 +6,7 @@
 
 #include "agent/job/job.h"
 #include "features/incidents/incident.h"
+#include "features/inside/sample.h"
 #include "features/notification/kinds/notification.h"
 #include "proto/resource/resource.h"
 
@@ -17,6 +18,10 @@ struct notice_alert {
 	bool is_critical;
 	char object[NAME_BYTES_MAX], text[REASON_BYTES_MAX], remedy[300];
 	usec_t since;
+	const char *kind;        /* of the object, or NULL */
+	char vm[NAME_BYTES_MAX]; /* that it affects, or "" */
+	bool is_folded;          /* it follows from an earlier one, and the text only counts it */
+	char console[SAMPLE_CONSOLE_BYTES];
 };
 
 struct notice_alerts {
@@ -27,26 +32,41 @@ struct notice_alerts {
 struct notice_incident {
 	struct incident first; /* without parts if its record was removed */
 	bool is_follow_up;     /* it was still open in an earlier message */
+	bool is_critical;      /* it is, or one of the further ones */
 	size_t n_further;
 	struct buf further; /* lines about some of those */
 };
 
-enum notice_status { NOTICE_FIRING, NOTICE_RESOLVED, NOTICE_TEST, NOTICE_HEARTBEAT, NOTICE_INCIDENT };
+enum notice_status { NOTICE_FIRING, NOTICE_RESOLVED, NOTICE_TEST, NOTICE_HEARTBEAT, NOTICE_INCIDENT, NOTICE_SUMMARY };
 
 /* One message. It always describes the whole current state of its scope, so a lost or repeated one does no harm. */
 struct notice {
 	enum notice_status status;
 	bool is_of_quorum; /* about the sender's quorum instead of the cluster's alerts */
+	bool is_reminder;
 	const char *cluster, *node;
+	const char *web; /* the address of the web UI */
 	usec_t time;
 	struct notice_alerts firing, resolved;
 	size_t n_firing; /* including those that are not listed */
 	size_t n_silenced;
-	const struct notice_incident *incident; /* for NOTICE_INCIDENT */
+	const struct notice_incident *incident; /* for NOTICE_INCIDENT, which may also carry the alerts */
+	const char *headline, *summary;         /* for NOTICE_SUMMARY */
 };
 
 /* ---- message.c [any] ---- */
 
+#define NOTICE_TIME_BYTES 40
+
+/* The receiver's zone, or else this machine's. NULL: UTC. */
+const struct calendar_zone *notice_zone(const struct notification_spec *to);
+void notice_local_time(const struct notification_spec *to, usec_t wall, char ret[NOTICE_TIME_BYTES]);
+/* "critical", "warning" or "info". */
+const char *notice_severity(const struct notice *n);
+const char *notice_status_name(const struct notice *n);
+/* These append the page that it is about, and the affected VMs with commas. */
+void notice_link(const struct notice *n, struct buf *ret);
+void notice_vms(const struct notice *n, struct buf *ret);
 void notice_title(const struct notice *n, char *ret, size_t size);
 void notice_text(const struct notice *n, const struct notification_spec *to, struct buf *ret);
 /* The keys of the webhook format, into an open map. */
@@ -56,19 +76,36 @@ void notice_pack(const struct notice *n, const struct notification_spec *to, str
 
 struct silences;
 
+#define INCIDENT_IDS_MAX 24
+
+struct incident_ids {
+	size_t n;
+	uint64_t v[INCIDENT_IDS_MAX];
+};
+
+/* What a receiver has been told. */
+struct incident_progress {
+	uint64_t seen;               /* those up to this one are dealt with, unless they are in a list */
+	struct incident_ids waiting; /* not due yet */
+	struct incident_ids open;    /* sent before their end */
+};
+
 struct incident_queue {
-	uint64_t sent;    /* the last incident that is dealt with */
-	uint64_t open;    /* the last one that was sent before its end, or 0 */
+	struct incident_progress progress;
 	uint64_t created; /* the receiver's entry in the log; it gets no earlier incidents */
-	bool is_wanted, is_throttled;
+	bool is_wanted, is_critical_only, wants_ends, is_throttled;
 	const struct silences *silences;
 };
 
+/* Has it been sent, or found to need no message? */
+bool incident_is_dealt_with(const struct incident_progress *progress, uint64_t id);
 /* Advance @q. True: it is valid once @ret has been delivered, whose incident and buffer the caller frees. */
 bool incident_queue_next(struct store *s, struct incident_queue *q, struct notice_incident *ret);
 
 /* ---- formats.c [any] ---- */
 
+/* Do people read its messages? Otherwise a program does, which relies on the scopes of the webhook format. */
+bool notification_is_for_people(const struct notification_spec *to);
 /* The body of a webhook, and its headers, each of which ends with a newline. */
 void notice_webhook(const struct notice *n, const struct notification_spec *to, struct buf *ret,
 		    struct buf *ret_headers);

@@ -9,52 +9,17 @@
 #include "features/notification/api/notifier.h"
 
 #include "agent/api/kinds.h"
-#include "agent/api/troubles.h"
-#include "base/backoff.h"
-#include "base/codec.h"
-#include "features/notification/api/feature.h"
-#include "features/notification/kinds/notification.h"
-#include "store/silences.h"
+#include "features/notification/api/target.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define LOOK_EVERY     USEC_PER_SEC
-#define MESSAGE_GAP    (5 * USEC_PER_SEC) /* groups the alerts of one failure */
-#define RETRY_MAX      (300 * USEC_PER_SEC)
 #define ELECTION_TIME  (10 * USEC_PER_SEC)  /* a shorter time without a leader is not reported */
 #define INCIDENT_EVERY (600 * USEC_PER_SEC) /* on average, after a burst of */
 #define INCIDENT_BURST 10
 #define FAILURES_TOLD  2
-
-#define DIGEST_SILENCED 2 /* all that the receiver was told of is silenced, so its all-clear is still due */
-
-enum channel_kind { CHANNEL_CLUSTER, CHANNEL_QUORUM, CHANNEL_HEARTBEAT, CHANNEL_INCIDENTS, CHANNELS };
-
-/* A sequence of messages with at most one in progress. A digest of 0 stands for no alerts. For incidents, it is the
- * number of the last one. */
-struct channel {
-	struct api *api;
-	struct sending *delivery;
-	node_id_t via; /* the relay of the last success, or the next to try; 0: none */
-	uint64_t digest, pending_digest;
-	uint64_t open, pending_open; /* as in struct incident_queue */
-	usec_t paid_until;           /* limits the rate of incidents */
-	struct notice_alerts delivered, pending;
-	usec_t not_before, last_success;
-	unsigned failures;
-	char error[256];
-};
-
-struct target {
-	struct target *next;
-	struct notification_spec spec;
-	uint64_t uid, revision;
-	uint64_t term; /* in which this node, as leader, read the durable digest */
-	bool is_deleted;
-	struct channel channels[CHANNELS];
-};
 
 struct notifier {
 	struct api *api;
@@ -63,148 +28,7 @@ struct notifier {
 	bool is_storing;
 };
 
-/* ---- channels ---- */
-
-static void alerts_clear(struct notice_alerts *alerts)
-{
-	free(alerts->v);
-	*alerts = (struct notice_alerts){0};
-}
-
-static struct notice_alert *alerts_add(struct notice_alerts *alerts)
-{
-	alerts->v = xrealloc(alerts->v, (alerts->n + 1) * sizeof *alerts->v);
-	return &alerts->v[alerts->n++];
-}
-
-static void sent_cb(void *ctx, const char *error)
-{
-	struct channel *c = ctx;
-	unsigned ways = 1;
-	usec_t pause;
-
-	c->delivery = NULL;
-	if (error)
-		c->via = relay_next(c->api, c->via, &ways);
-	c->failures = error ? c->failures + 1 : 0;
-	text_fit(c->error, sizeof c->error, error ? error : "");
-	pause = backoff_delay(MESSAGE_GAP, RETRY_MAX, c->failures ? (c->failures - 1) / ways : 0);
-	c->not_before = clock_boottime() + pause;
-	if (error) {
-		alerts_clear(&c->pending);
-		return;
-	}
-	c->last_success = clock_cluster();
-	c->digest = c->pending_digest;
-	alerts_clear(&c->delivered);
-	c->delivered = c->pending;
-	c->pending = (struct notice_alerts){0};
-}
-
-static bool has_key(const struct notice_alerts *alerts, const char *key)
-{
-	for (size_t i = 0; i < alerts->n; i++)
-		if (strcmp(alerts->v[i].key, key) == 0)
-			return true;
-	return false;
-}
-
-/* Make the receiver's knowledge match @due, whose list this function takes. */
-static void update(struct api *api, struct target *t, struct channel *c, struct notice due, uint64_t digest)
-{
-	if (!c->delivery && digest == 0 && !t->spec.all_clear) {
-		c->digest = 0;
-		alerts_clear(&c->delivered);
-	}
-	if (!c->delivery && digest == c->digest) {
-		c->failures = 0;
-		c->error[0] = '\0';
-	}
-	if (c->delivery || digest == c->digest || clock_boottime() < c->not_before) {
-		alerts_clear(&due.firing);
-		return;
-	}
-	for (size_t i = 0; i < c->delivered.n && due.firing.n == due.n_firing; i++)
-		if (!has_key(&due.firing, c->delivered.v[i].key))
-			*alerts_add(&due.resolved) = c->delivered.v[i];
-	due.status = digest ? NOTICE_FIRING : NOTICE_RESOLVED;
-	c->pending = due.firing;
-	c->pending_digest = digest;
-	c->delivery = relay_send(api, c->via, &t->spec, due, sent_cb, c);
-	alerts_clear(&due.resolved);
-}
-
-static uint64_t hash_text(uint64_t hash, const char *text)
-{
-	return fnv64(hash, text, strlen(text));
-}
-
-/* The digest includes the receiver, so a new one is told of the alerts that are already firing. */
-static uint64_t digest_of(const struct notification_spec *to, const struct store_alert *a)
-{
-	uint64_t hash = hash_text(hash_text(hash_text(a->severity, a->key), to->url), to->to);
-
-	return (hash ^ hash >> 29) * 0x9e3779b97f4a7c15ULL >> 24 | 1;
-}
-
-static void add_due(const struct notification_spec *to, const struct store_alert *from, struct notice *due,
-		    uint64_t *digest)
-{
-	const struct alert_type *code = alert_code_of_key(from->key);
-	struct notice_alert *a;
-
-	*digest += digest_of(to, from);
-	if (due->n_firing++ >= NOTICE_ALERTS_MAX)
-		return;
-	a = alerts_add(&due->firing);
-	*a = (struct notice_alert){.code = code ? code->code : "unknown",
-				   .is_critical = from->severity == ALERT_CRITICAL,
-				   .since = from->since};
-	memcpy(a->key, from->key, sizeof a->key);
-	memcpy(a->object, from->object, sizeof a->object);
-	memcpy(a->text, from->text, sizeof a->text);
-	if (code)
-		alert_remedy(code, from->object, a->remedy);
-}
-
-/* ---- silences ---- */
-
-/* An alert that would be due without its silence. */
-struct withheld {
-	uint64_t digest;
-	uint64_t revision; /* of the silence */
-};
-
-/* A silenced alert must not be reported as resolved. */
-static void forget_delivered(struct channel *c, const char *key)
-{
-	size_t kept = 0;
-
-	for (size_t i = 0; i < c->delivered.n; i++)
-		if (strcmp(c->delivered.v[i].key, key) != 0)
-			c->delivered.v[kept++] = c->delivered.v[i];
-	c->delivered.n = kept;
-}
-
-/* Silencing causes no message: if the last one differs from @digest only by the latest silences, it counts as current.
- * Digests are sums, so a new leader can determine that too. Returns the digest that is due. */
-static uint64_t absorb_silences(struct channel *c, uint64_t digest, const struct withheld *v, size_t n)
-{
-	uint64_t current = digest ? digest : DIGEST_SILENCED;
-
-	for (size_t i = 0; i < n && !c->delivery && c->digest != current; i++) {
-		uint64_t before = digest;
-
-		for (size_t k = 0; k < n; k++)
-			if (v[k].revision >= v[i].revision)
-				before += v[k].digest;
-		if (c->digest == before)
-			c->digest = current;
-	}
-	return n > 0 && c->digest == current ? current : digest;
-}
-
-/* ---- the leader's messages ---- */
+/* ---- the durable status ---- */
 
 static uint64_t stored(struct api *api, const char *name, const char *key)
 {
@@ -219,6 +43,79 @@ static uint64_t stored(struct api *api, const char *name, const char *key)
 	return digest;
 }
 
+static void pack_number(struct pack *p, const char *key, uint64_t value)
+{
+	if (value)
+		pack_kv_u64(p, key, value);
+}
+
+static void pack_ids(struct pack *p, const char *key, const struct incident_ids *ids)
+{
+	if (ids->n == 0)
+		return;
+	pack_key(p, key);
+	pack_array(p);
+	for (size_t i = 0; i < ids->n; i++)
+		pack_u64(p, ids->v[i]);
+	pack_end(p);
+}
+
+static void unpack_ids(const struct msgpack_object *list, struct incident_ids *ret)
+{
+	ret->n = 0;
+	for (size_t i = 0; i < unpack_count(list) && ret->n < INCIDENT_IDS_MAX; i++)
+		ret->n += unpack_u64(unpack_at(list, i), &ret->v[ret->n]);
+}
+
+/* Earlier releases read only `incident` and `open`, and rather repeat a message than lose one. */
+static void pack_durable(const struct target *t, struct buf *ret)
+{
+	const struct incident_progress *x = &t->incidents;
+	struct pack p = {.out = ret};
+
+	pack_map(&p);
+	pack_kv_u64(&p, "digest", t->channels[CHANNEL_CLUSTER].digest);
+	pack_number(&p, "incident", x->waiting.n ? x->waiting.v[0] - 1 : x->seen);
+	pack_number(&p, "open", x->open.n ? x->open.v[x->open.n - 1] : 0);
+	pack_number(&p, "seen", x->waiting.n ? x->seen : 0);
+	pack_ids(&p, "waiting", &x->waiting);
+	pack_ids(&p, "all_open", &x->open);
+	pack_number(&p, "told_critical", t->channels[CHANNEL_CLUSTER].told_critical);
+	pack_number(&p, "summary", t->channels[CHANNEL_SUMMARY].digest);
+	pack_end(&p);
+}
+
+static void load_progress(const struct msgpack_object *status, struct incident_progress *ret)
+{
+	struct incident_progress x = {0};
+
+	(void)unpack_u64(unpack_key(status, "incident"), &x.seen);
+	(void)unpack_u64(unpack_key(status, "seen"), &x.seen);
+	unpack_ids(unpack_key(status, "waiting"), &x.waiting);
+	unpack_ids(unpack_key(status, "all_open"), &x.open);
+	if (x.open.n == 0 && unpack_u64(unpack_key(status, "open"), x.open.v))
+		x.open.n = 1;
+	if (ret->seen <= x.seen)
+		*ret = x;
+}
+
+static void load_status(struct api *api, struct target *t)
+{
+	struct channel *c = &t->channels[CHANNEL_CLUSTER];
+	struct buf status = {0};
+	struct unpack u;
+
+	if (c->digest != stored(api, t->spec.name, "digest"))
+		c->delivered.n = 0;
+	c->digest = stored(api, t->spec.name, "digest");
+	c->told_critical = stored(api, t->spec.name, "told_critical");
+	t->channels[CHANNEL_SUMMARY].digest = stored(api, t->spec.name, "summary");
+	(void)store_resource_part(api->store, notification_kind.name, t->spec.name, RESOURCE_STATUS, &status);
+	load_progress(kind_open(&u, &status), &t->incidents);
+	unpack_free(&u);
+	buf_free(&status);
+}
+
 static void stored_cb(void *ctx, int status, const struct store_result *result)
 {
 	(void)status; /* the next look compares again */
@@ -226,99 +123,95 @@ static void stored_cb(void *ctx, int status, const struct store_result *result)
 	((struct notifier *)ctx)->is_storing = false;
 }
 
-static void store_digest(struct notifier *n, const struct target *t)
+static void store_status(struct notifier *n, const struct target *t)
 {
+	static const struct target unused;
 	struct command_head head = {
 		.level = FEATURE_RESOURCES, .wall = clock_cluster(), .actor = "leader", .bodies = 1};
 	struct command_resource_status body = {.key = resource_key(notification_kind.name, t->spec.name),
 					       .uid = t->uid};
-	struct buf status = {0}, entry = {0};
-	struct pack p = {.out = &status};
+	struct buf status = {0}, old = {0}, entry = {0};
 
-	pack_map(&p);
-	pack_kv_u64(&p, "digest", t->channels[CHANNEL_CLUSTER].digest);
-	if (t->channels[CHANNEL_INCIDENTS].digest)
-		pack_kv_u64(&p, "incident", t->channels[CHANNEL_INCIDENTS].digest);
-	if (t->channels[CHANNEL_INCIDENTS].open)
-		pack_kv_u64(&p, "open", t->channels[CHANNEL_INCIDENTS].open);
-	pack_end(&p);
-	body.status = (struct message_bin){status.data, status.len};
-	command_begin(&head, &entry);
-	message_encode(&command_resource_status_type, &body, &entry);
-	n->is_storing = consensus_propose(n->api->consensus, entry.data, entry.len, stored_cb, n) == 0;
+	pack_durable(t, &status);
+	if (!store_resource_part(n->api->store, notification_kind.name, t->spec.name, RESOURCE_STATUS, &old))
+		pack_durable(&unused, &old);
+	if (old.len != status.len || memcmp(old.data, status.data, old.len) != 0) {
+		body.status = (struct message_bin){status.data, status.len};
+		command_begin(&head, &entry);
+		message_encode(&command_resource_status_type, &body, &entry);
+		n->is_storing = consensus_propose(n->api->consensus, entry.data, entry.len, stored_cb, n) == 0;
+	}
 	buf_free(&status);
+	buf_free(&old);
 	buf_free(&entry);
 }
 
-static void send_alerts(struct notifier *n, struct target *t, const struct store_alert *alerts, size_t n_alerts,
-			const struct silences *silences)
-{
-	struct withheld *withheld = xcalloc(n_alerts + 1, sizeof *withheld);
-	uint32_t lowest = strcmp(t->spec.severity, "critical") == 0 ? ALERT_CRITICAL : ALERT_WARNING;
-	struct channel *c = &t->channels[CHANNEL_CLUSTER];
-	struct notice due = {0};
-	char own[ALERT_KEY_BYTES_MAX];
-	uint64_t digest = 0;
-
-	alert_key(&notification_alerts[ALERT_NOTIFICATION_FAILING], t->spec.name, own);
-	for (uint32_t severity = ALERT_CRITICAL; severity >= lowest; severity--)
-		for (const struct store_alert *a = alerts; a < alerts + n_alerts; a++) {
-			const struct silence *silence;
-
-			if (a->severity != severity || a->since + t->spec.delay > clock_cluster() ||
-			    strcmp(a->key, own) == 0)
-				continue;
-			silence = store_silence_of(silences, a->key, severity);
-			if (silence) {
-				withheld[due.n_silenced++] =
-					(struct withheld){digest_of(&t->spec, a), silence->revision};
-				forget_delivered(c, a->key);
-			} else {
-				add_due(&t->spec, a, &due, &digest);
-			}
-		}
-	update(n->api, t, c, due, absorb_silences(c, digest, withheld, due.n_silenced));
-	free(withheld);
-}
+/* ---- the leader's messages ---- */
 
 static void incident_sent_cb(void *ctx, const char *error)
 {
 	usec_t now = clock_boottime();
-	struct channel *c = ctx;
+	struct target *t = ctx;
 
-	sent_cb(c, error);
+	channel_sent(&t->channels[CHANNEL_INCIDENTS], error);
+	if (t->carries_alerts)
+		channel_sent(&t->channels[CHANNEL_CLUSTER], error);
+	t->carries_alerts = false;
 	if (error)
 		return;
-	c->open = c->pending_open;
-	c->paid_until = (c->paid_until > now ? c->paid_until : now) + INCIDENT_EVERY;
-	if (c->paid_until > c->not_before + INCIDENT_BURST * INCIDENT_EVERY)
-		c->not_before = c->paid_until - INCIDENT_BURST * INCIDENT_EVERY;
+	t->incidents = t->pending_incidents;
+	t->paid_until = (t->paid_until > now ? t->paid_until : now) + INCIDENT_EVERY;
 }
 
-static void send_incident(struct api *api, struct target *t, const struct silences *silences)
+/* For people, the message also has the alerts that would otherwise follow in one of their own. */
+static void send_incident(struct overview *s, struct target *t, const struct notice_incident *m)
+{
+	struct channel *c = &t->channels[CHANNEL_INCIDENTS], *alerts = &t->channels[CHANNEL_CLUSTER];
+	struct due due = {0};
+
+	if (notification_is_for_people(&t->spec) && !alerts->delivery)
+		due = due_alerts(s, t, &t->pending_incidents);
+	t->carries_alerts = due.notice.firing.n > 0 && due.digest != alerts->digest;
+	if (t->carries_alerts) {
+		channel_prepare(alerts, &due);
+	} else {
+		free(due.notice.firing.v);
+		due = (struct due){0};
+	}
+	due.notice.status = NOTICE_INCIDENT;
+	due.notice.incident = m;
+	c->delivery = relay_send(s->api, c->via, &t->spec, due.notice, incident_sent_cb, t);
+	if (t->carries_alerts)
+		alerts->delivery = c->delivery;
+	free(due.notice.resolved.v);
+}
+
+/* Beyond the burst, warnings are collected. A critical incident does not wait for that. */
+static void step_incidents(struct overview *s, struct target *t)
 {
 	struct channel *c = &t->channels[CHANNEL_INCIDENTS];
-	usec_t now = clock_boottime();
-	struct incident_queue q = {.sent = c->digest,
-				   .open = t->spec.all_clear ? c->open : 0,
+	usec_t now = clock_boottime(), debt = time_between(now, t->paid_until);
+	struct incident_queue q = {.progress = t->incidents,
 				   .created = t->uid,
-				   .is_wanted = t->spec.url[0] && t->spec.incidents &&
-						strcmp(t->spec.severity, "critical") != 0,
-				   .is_throttled = c->paid_until > now + (INCIDENT_BURST - 1) * INCIDENT_EVERY,
-				   .silences = silences};
+				   .is_wanted = t->spec.url[0] && t->spec.incidents,
+				   .is_critical_only = strcmp(t->spec.severity, "critical") == 0,
+				   .wants_ends = t->spec.all_clear,
+				   .is_throttled = debt > (INCIDENT_BURST - 1) * INCIDENT_EVERY,
+				   .silences = &s->silences};
 	struct notice_incident m;
 
 	if (c->delivery || now < c->not_before)
 		return;
-	if (!incident_queue_next(api->store, &q, &m)) {
-		c->digest = q.sent;
+	if (!incident_queue_next(s->api->store, &q, &m)) {
+		t->incidents = q.progress;
 		c->failures = 0;
 		return;
 	}
-	c->pending_digest = q.sent;
-	c->pending_open = q.open;
-	c->delivery = relay_send(api, c->via, &t->spec, (struct notice){.status = NOTICE_INCIDENT, .incident = &m},
-				 incident_sent_cb, c);
+	t->pending_incidents = q.progress;
+	if (debt <= (m.is_critical ? 2 : 1) * INCIDENT_BURST * INCIDENT_EVERY)
+		send_incident(s, t, &m);
+	else
+		c->not_before = now + 10 * LOOK_EVERY;
 	incident_free(&m.first);
 	buf_free(&m.further);
 }
@@ -328,7 +221,7 @@ static void heartbeat_sent_cb(void *ctx, const char *error)
 	struct channel *c = ctx;
 	usec_t next = c->not_before;
 
-	sent_cb(c, error);
+	channel_sent(c, error);
 	if (!error || next < c->not_before)
 		c->not_before = next;
 }
@@ -344,31 +237,9 @@ static void send_heartbeat(struct api *api, struct target *t, size_t n_alerts)
 	c->delivery = relay_send(api, c->via, &t->spec, beat, heartbeat_sent_cb, c);
 }
 
-static void load_status(struct api *api, struct target *t)
-{
-	struct channel *c = &t->channels[CHANNEL_CLUSTER], *incidents = &t->channels[CHANNEL_INCIDENTS];
-
-	if (c->digest != stored(api, t->spec.name, "digest"))
-		alerts_clear(&c->delivered);
-	c->digest = stored(api, t->spec.name, "digest");
-	if (incidents->digest > stored(api, t->spec.name, "incident"))
-		return;
-	incidents->digest = stored(api, t->spec.name, "incident");
-	incidents->open = stored(api, t->spec.name, "open");
-}
-
-static bool is_stored(struct api *api, const struct target *t)
-{
-	return t->channels[CHANNEL_CLUSTER].digest == stored(api, t->spec.name, "digest") &&
-	       t->channels[CHANNEL_INCIDENTS].digest == stored(api, t->spec.name, "incident") &&
-	       t->channels[CHANNEL_INCIDENTS].open == stored(api, t->spec.name, "open");
-}
-
 static void lead(struct notifier *n, uint64_t term)
 {
-	struct store_alert *alerts = xcalloc(ALERTS_MAX, sizeof *alerts);
-	size_t n_alerts = store_alerts(n->api->store, alerts, ALERTS_MAX);
-	struct silences silences = store_silences(n->api->store, clock_cluster());
+	struct overview s = overview_open(n->api);
 
 	for (struct target *t = n->targets; t; t = t->next) {
 		if (t->is_deleted)
@@ -376,16 +247,17 @@ static void lead(struct notifier *n, uint64_t term)
 		if (t->term != term)
 			load_status(n->api, t);
 		t->term = term;
-		if (t->spec.url[0])
-			send_alerts(n, t, alerts, n_alerts, &silences);
+		step_incidents(&s, t);
+		if (t->spec.url[0]) {
+			channel_update(t, &t->channels[CHANNEL_CLUSTER], due_alerts(&s, t, &t->incidents));
+			summary_step(&s, t);
+		}
 		if (t->spec.heartbeat[0])
-			send_heartbeat(n->api, t, n_alerts);
-		send_incident(n->api, t, &silences);
-		if (!n->is_storing && !is_stored(n->api, t))
-			store_digest(n, t);
+			send_heartbeat(n->api, t, s.n_alerts);
+		if (!n->is_storing)
+			store_status(n, t);
 	}
-	free(silences.v);
-	free(alerts);
+	overview_close(&s);
 }
 
 /* ---- loss of the quorum ---- */
@@ -398,24 +270,34 @@ static bool is_lowest_reachable(struct api *api)
 	return true;
 }
 
+static bool is_withheld(struct api *api, const struct store_alert *alert)
+{
+	struct silences all = silences_in_effect(api, alert, 1);
+	const struct silence *silence = store_silence_of(&all, alert->key, alert->severity);
+	bool is_in_window = silence && silence->window[0];
+
+	free(all.v);
+	return is_in_window;
+}
+
 static void report_quorum(struct notifier *n, struct target *t, usec_t lost_for)
 {
 	struct store_alert lost = {.severity = ALERT_CRITICAL, .since = clock_cluster() - lost_for};
 	struct channel *c = &t->channels[CHANNEL_QUORUM];
-	struct notice due = {.is_of_quorum = true};
+	struct due due = {.notice.is_of_quorum = true};
 	struct api *api = n->api;
-	uint64_t digest = 0;
 	bool is_new = lost_for >= ELECTION_TIME && lost_for >= t->spec.delay && is_lowest_reachable(api) &&
 		      !api->out_problem(api->ctx);
 
-	if (is_new || (lost_for > 0 && c->digest != 0)) {
-		alert_key(&core_alerts[ALERT_NO_QUORUM], "", lost.key);
+	alert_key(&core_alerts[ALERT_NO_QUORUM], "", lost.key);
+	if (c->digest != 0 ? lost_for > 0 : is_new && !is_withheld(api, &lost)) {
 		memcpy(lost.object, api->name, strlen(api->name));
 		(void)snprintf(lost.text, sizeof lost.text,
 			       "no quorum: this node refuses changes, and its VMs are frozen if they can fail over");
-		add_due(&t->spec, &lost, &due, &digest);
+		due.digest = channel_digest_of(&t->spec, &lost);
+		(void)channel_add_alert(&due.notice, &lost);
 	}
-	update(api, t, c, due, digest);
+	channel_update(t, c, due);
 }
 
 /* ---- the set of notifications ---- */
@@ -431,10 +313,8 @@ static struct target *find_target(const struct notifier *n, const char *name)
 
 static void target_free(struct target *t)
 {
-	for (size_t i = 0; i < CHANNELS; i++) {
-		alerts_clear(&t->channels[i].delivered);
-		alerts_clear(&t->channels[i].pending);
-	}
+	for (size_t i = 0; i < CHANNELS; i++)
+		channel_clear(&t->channels[i]);
 	free(t);
 }
 
@@ -565,6 +445,7 @@ void notifier_pack_status(struct api *api, const char *name, struct pack *p)
 	pack_channel(p, "last_sent", "error", &channels[CHANNEL_CLUSTER]);
 	pack_kv_u64(p, "incidents_through", stored(api, name, "incident"));
 	pack_channel(p, "last_incident", "incident_error", &channels[CHANNEL_INCIDENTS]);
+	pack_channel(p, "last_summary", "summary_error", &channels[CHANNEL_SUMMARY]);
 	pack_channel(p, "last_heartbeat", "heartbeat_error", &channels[CHANNEL_HEARTBEAT]);
 	pack_end(p);
 }
@@ -576,7 +457,8 @@ void notifier_find_alerts(struct trouble_list *l)
 
 	for (const struct target *t = n && node_leads(l->api->node) ? n->targets : NULL; t; t = t->next) {
 		bool has_alerts = t->channels[CHANNEL_CLUSTER].failures >= FAILURES_TOLD ||
-				  t->channels[CHANNEL_INCIDENTS].failures >= FAILURES_TOLD;
+				  t->channels[CHANNEL_INCIDENTS].failures >= FAILURES_TOLD ||
+				  t->channels[CHANNEL_SUMMARY].failures >= FAILURES_TOLD;
 
 		if (!t->is_deleted && (has_alerts || t->channels[CHANNEL_HEARTBEAT].failures >= FAILURES_TOLD))
 			(void)trouble_add(l, &notification_alerts[ALERT_NOTIFICATION_FAILING], t->spec.name,

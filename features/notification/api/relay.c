@@ -136,6 +136,29 @@ static bool hand_over(struct sending *s, const struct delivery_request *request)
 	return is_sent;
 }
 
+/* The management address fails over, but not without a quorum. Its kind belongs to a later feature. */
+static void find_web(struct api *api, bool has_quorum, char *ret, size_t size)
+{
+	char host[NAME_BYTES_MAX] = "";
+	struct store_node self = {0};
+	struct buf spec = {0};
+	uint64_t port = 7443;
+	struct unpack u;
+
+	if (has_quorum)
+		(void)store_resource_part(api->store, "management-address", "default", RESOURCE_SPEC, &spec);
+	if (!unpack_str(unpack_key(kind_open(&u, &spec), "dns-name"), host, sizeof host) || !host[0])
+		(void)unpack_str(unpack_key(u.root, "address"), host, sizeof host);
+	(void)unpack_u64(unpack_key(u.root, "port"), &port);
+	(void)store_node(api->store, api->self, &self);
+	if (host[0])
+		(void)snprintf(ret, size, "https://%s:%u/", host, (unsigned)port);
+	else
+		(void)snprintf(ret, size, "https://%s/", self.address);
+	unpack_free(&u);
+	buf_free(&spec);
+}
+
 struct sending *relay_send(struct api *api, node_id_t via, const struct notification_spec *to, struct notice notice,
 			   void (*done)(void *ctx, const char *error), void *ctx)
 {
@@ -148,7 +171,10 @@ struct sending *relay_send(struct api *api, node_id_t via, const struct notifica
 	const struct delivery_request request = {
 		api->loop, jobs_settings(api->jobs), to, secret, token, &notice, finish, s};
 	struct store_cluster cluster;
+	char web[ADDRESS_BYTES_MAX + NAME_BYTES_MAX];
 
+	find_web(api, !notice.is_of_quorum, web, sizeof web);
+	notice.web = to->link[0] ? to->link : web;
 	store_cluster(api->store, &cluster);
 	notice.cluster = cluster.name;
 	notice.node = api->name;

@@ -4,12 +4,29 @@
 
 #include "proto/resource/table.h"
 
+#include <errno.h>
 #include <string.h>
 #include <strings.h>
 
 bool notification_is_mail(const char *url)
 {
 	return strncasecmp(url, "smtp", strlen("smtp")) == 0;
+}
+
+enum placeholder notification_placeholder(const char *text, size_t *ret_length)
+{
+	static const char *const names[PLACEHOLDERS] = {"title",   "text", "status", "severity",
+							"cluster", "vms",  "time",   "link"};
+	const char *name = strncmp(text, "{{", 2) == 0 ? text + 2 + strspn(text + 2, " ") : "";
+	size_t n = strcspn(name, " }");
+	const char *end = name + n + strspn(name + n, " ");
+
+	for (size_t i = 0; i < PLACEHOLDERS; i++)
+		if (strlen(names[i]) == n && strncmp(names[i], name, n) == 0 && strncmp(end, "}}", 2) == 0) {
+			*ret_length = (size_t)(end + 2 - text);
+			return (enum placeholder)i;
+		}
+	return PLACEHOLDERS;
 }
 
 static bool is_address(const char *text, size_t n)
@@ -39,6 +56,8 @@ static int check_mail(const struct notification_spec *n, const struct msgpack_ob
 {
 	if (n->format[0])
 		return mistake_set(m, unpack_key(root, "format"), "format is only for webhooks");
+	if (n->body[0])
+		return mistake_set(m, unpack_key(root, "body"), "body is only for webhooks");
 	if (n->oauth2.token_url[0] && !n->user[0])
 		return mistake_set(m, unpack_key(root, "oauth2"),
 				   "oauth2 requires the mailbox as user, and the client secret as secret");
@@ -52,6 +71,28 @@ static int check_mail(const struct notification_spec *n, const struct msgpack_ob
 	return 0;
 }
 
+static int check_content(const struct notification_spec *n, const struct msgpack_object *root, struct mistake *m)
+{
+	struct calendar schedule;
+	struct err e = {0};
+	size_t length;
+
+	if (n->time_zone[0] && !calendar_zone_find(n->time_zone))
+		return mistake_in(m, root, "time-zone", "unknown time zone: use a name such as Europe/Berlin");
+	if (n->summary[0] && calendar_parse_schedule(n->summary, &schedule, &e) < 0)
+		return mistake_in(m, root, "summary", "%s", e.text);
+	if (n->remind && n->remind < USEC_PER_SEC)
+		return mistake_in(m, root, "remind", "remind must be at least 1s, or 0s for no reminders");
+	if (n->body[0] && n->format[0])
+		return mistake_in(m, root, "body", "body and format exclude each other");
+	for (const char *at = n->body; (at = strstr(at, "{{")); at += 2)
+		if (notification_placeholder(at, &length) == PLACEHOLDERS)
+			return mistake_in(m, root, "body",
+					  "body has an unknown placeholder: use {{title}}, {{text}}, {{status}}, "
+					  "{{severity}}, {{cluster}}, {{vms}}, {{time}} or {{link}}");
+	return 0;
+}
+
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct notification_spec *n = spec;
@@ -60,6 +101,8 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		return mistake_in(m, root, "url", "a notification needs a url, a heartbeat or both");
 	if (n->user[0] && !n->secret[0])
 		return mistake_set(m, unpack_key(root, "user"), "user requires a secret that holds the password");
+	if (check_content(n, root, m) < 0)
+		return -EINVAL;
 	if (notification_is_mail(n->url))
 		return check_mail(n, root, m);
 	if (n->oauth2.token_url[0])
@@ -109,8 +152,22 @@ static const struct field fields[] = {
 	 .in_specs = true, .preset = "30s", .is_column = true},
 	{"all-clear", "also send a message when the last alert has ended", BOOL(all_clear), .in_specs = true,
 	 .preset = "true"},
-	{"incidents", "send one message for each unplanned incident, unless severity is critical", BOOL(incidents),
+	{"incidents", "send one message for each unplanned incident of that severity", BOOL(incidents),
 	 .in_specs = true, .level = FEATURE_INTERRUPTIONS, .preset = "true"},
+	{"remind", "repeat the message at this interval while a critical alert lasts; 0s means never", DURATION(remind),
+	 .max = 30ULL * 86400 * USEC_PER_SEC, .in_specs = true, .level = FEATURE_MESSAGES, .preset = "4h"},
+	{"summary", "when to send a summary of the VMs, alerts, incidents and backups", TEXT(summary), .in_specs = true,
+	 .level = FEATURE_MESSAGES, .example = "daily at 07:00"},
+	{"time-zone", "for the times in messages, and for summary; that of the sending node if omitted",
+	 TEXT(time_zone), .in_specs = true, .level = FEATURE_MESSAGES, .example = "Europe/Berlin"},
+	{"link", "the address of the web UI in messages; the management address or the sending node if omitted",
+	 URL(link, "https", "http"), .in_specs = true, .level = FEATURE_MESSAGES,
+	 .example = "https://shop-12.example.com:7443/"},
+	{"body", "a template for the body of a webhook, with placeholders such as {{title}} and {{text}}", LINES(body),
+	 .in_specs = true, .level = FEATURE_MESSAGES, .example = "'{\"content\": \"{{text}}\"}'"},
+	{"content-type", "that of body, which decides how values are escaped; application/json if omitted",
+	 ENUM(content_type, "application/json", "application/x-www-form-urlencoded", "text/plain"), .in_specs = true,
+	 .level = FEATURE_MESSAGES, .example = "text/plain"},
 	{"heartbeat", "receives a request at each interval while the cluster has a quorum",
 	 URL(heartbeat, "https", "http"), .in_specs = true, .example = "https://monitor.example.com/ping/shop-12"},
 	{"heartbeat-method", "the HTTP method of heartbeats; post if omitted", ENUM(heartbeat_method, "post", "get"),

@@ -3,6 +3,7 @@
 #ifndef KEDGE_RESOURCE_KINDS_NOTIFICATION_H
 #define KEDGE_RESOURCE_KINDS_NOTIFICATION_H
 
+#include "base/calendar.h"
 #include "proto/resource/spec.h"
 
 #define NOTIFICATIONS_MAX 8
@@ -27,6 +28,10 @@ struct notification_spec {
 	char severity[16];
 	usec_t delay;
 	bool all_clear, incidents;
+	usec_t remind;
+	char summary[CALENDAR_BYTES_MAX], time_zone[CALENDAR_ZONE_BYTES_MAX];
+	char link[256];
+	char body[4096], content_type[40];
 	char heartbeat[1024];
 	char heartbeat_method[8];
 	usec_t heartbeat_interval;
@@ -37,6 +42,21 @@ struct notification_spec {
 
 /* [any] Is @url that of a mail server rather than a webhook? */
 bool notification_is_mail(const char *url);
+
+/* What a body template can contain, each between {{ and }}. */
+enum placeholder {
+	FOR_TITLE,
+	FOR_TEXT,
+	FOR_STATUS,
+	FOR_SEVERITY,
+	FOR_CLUSTER,
+	FOR_VMS,
+	FOR_TIME,
+	FOR_LINK,
+	PLACEHOLDERS
+};
+/* [any] The one at the beginning of @text, and its length. PLACEHOLDERS: there is none. */
+enum placeholder notification_placeholder(const char *text, size_t *ret_length);
 
 extern const struct kind notification_kind;
 

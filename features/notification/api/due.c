@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Selects the alerts that a receiver should know of, so that one cause makes one message.
+ *
+ * An alert is due when it has lasted for the receiver's delay. The warnings that follow from a node's absence are due
+ * with that node's alert. For people, they do not count in the digest, so those that come later cause no further
+ * message. And an alert that an incident explains waits for that incident's message, which then carries it. */
+#include "features/notification/api/target.h"
+
+#include "features/inside/api/inside.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define RECENT          (25ULL * 3600 * USEC_PER_SEC) /* longer than any delay */
+#define SAME_FAILURE    (60 * USEC_PER_SEC)
+#define INCIDENT_WAIT   (75 * USEC_PER_SEC) /* a little longer than an incident can be postponed while VMs are down */
+#define DIGEST_SILENCED 2 /* all that the receiver was told of is silenced, so its all-clear is still due */
+
+/* ---- the overview ---- */
+
+struct overview overview_open(struct api *api)
+{
+	struct overview s = {.api = api, .alerts = xrealloc(NULL, ALERTS_MAX * sizeof *s.alerts)};
+
+	s.n_alerts = store_alerts(api->store, s.alerts, ALERTS_MAX);
+	s.silences = silences_in_effect(api, s.alerts, s.n_alerts);
+	s.causes = xcalloc(s.n_alerts + 1, sizeof(const struct store_alert *));
+	for (const struct store_alert *a = s.alerts; a < s.alerts + s.n_alerts; a++) {
+		node_id_t node = alert_absent_node(api, a);
+
+		for (size_t i = 0; i < s.n_alerts && node; i++)
+			if (!s.causes[i] && alert_follows_from(api, &s.alerts[i], node))
+				s.causes[i] = a;
+	}
+	return s;
+}
+
+void overview_close(struct overview *s)
+{
+	free(s->alerts);
+	free(s->silences.v);
+	free(s->causes);
+	free(s->recent);
+}
+
+size_t overview_recent(struct overview *s, const struct interruption **ret)
+{
+	if (!s->has_recent)
+		s->n_recent =
+			store_recent_interruptions(s->api->store, time_between(RECENT, s->silences.now), &s->recent);
+	s->has_recent = true;
+	*ret = s->recent;
+	return s->n_recent;
+}
+
+static bool is_about_outage_of_vm(const struct store_alert *a)
+{
+	const struct alert_type *code = alert_code_of_key(a->key);
+
+	return code == &core_alerts[ALERT_VM_NOT_RUNNING] || (code && strcmp(code->code, "vm-not-responding") == 0);
+}
+
+/* The latest unplanned interruption that @a is about, or NULL. */
+static const struct interruption *find_interruption(struct overview *s, const struct store_alert *a)
+{
+	const struct store_vm *vm = is_about_outage_of_vm(a) ? node_find_vm(s->api->node, a->object) : NULL;
+	const struct interruption *all = NULL;
+
+	for (size_t at = vm || alert_absent_node(s->api, a) ? overview_recent(s, &all) : 0; at-- > 0;) {
+		const struct interruption *i = &all[at];
+		bool is_same = vm ? strcmp(i->uuid, vm->spec.uuid) == 0 && (i->end == END_OPEN || i->ended >= a->since)
+				  : i->cause >= CAUSE_FROZEN && strcmp(i->from, a->object) == 0 &&
+					       i->recorded + SAME_FAILURE >= a->since;
+
+		if (is_same)
+			return i->is_marked ? NULL : i;
+	}
+	return NULL;
+}
+
+/* A guest that is still booting after an outage has no alert yet. */
+static bool is_recovering(struct overview *s)
+{
+	const struct interruption *all;
+
+	for (size_t i = 0, n = overview_recent(s, &all); i < n; i++)
+		if (all[i].end == END_OPEN && !all[i].is_marked && s->silences.now < all[i].recorded + BOOT_TIME_MAX)
+			return true;
+	return false;
+}
+
+/* ---- silences ---- */
+
+/* An alert that would be due without its silence. */
+struct withheld {
+	uint64_t digest;
+	uint64_t revision; /* of the silence */
+};
+
+/* Silencing causes no message: if the last one differs from @digest only by the latest silences, it counts as current.
+ * Digests are sums, so a new leader can determine that too. Returns the digest that is due. */
+static uint64_t absorb_silences(struct channel *c, uint64_t digest, const struct withheld *v, size_t n)
+{
+	uint64_t current = digest ? digest : DIGEST_SILENCED;
+
+	for (size_t i = 0; i < n && !c->delivery && c->digest != current; i++) {
+		uint64_t before = digest;
+
+		for (size_t k = 0; k < n; k++)
+			if (v[k].revision >= v[i].revision)
+				before += v[k].digest;
+		if (c->digest == before)
+			c->digest = current;
+	}
+	return n > 0 && c->digest == current ? current : digest;
+}
+
+/* ---- one receiver ---- */
+
+struct selection {
+	struct overview *overview;
+	struct target *target;
+	const struct incident_progress *told;
+	bool is_for_people;
+	struct due due;
+	struct withheld *withheld;
+};
+
+static bool is_young(const struct selection *x, const struct store_alert *a, usec_t age)
+{
+	return a->since + age > x->overview->silences.now;
+}
+
+static const struct interruption *incident_of(struct selection *x, const struct store_alert *a)
+{
+	const struct interruption *i =
+		x->is_for_people && x->target->spec.incidents && is_young(x, a, x->target->spec.delay + INCIDENT_WAIT)
+			? find_interruption(x->overview, a)
+			: NULL;
+
+	return i && i->entry > x->target->uid ? i : NULL;
+}
+
+static bool is_due_itself(struct selection *x, const struct store_alert *a)
+{
+	const struct interruption *i;
+
+	if (!is_young(x, a, x->target->spec.delay) ||
+	    channel_has_delivered(&x->target->channels[CHANNEL_CLUSTER], a->key))
+		return true;
+	i = incident_of(x, a);
+	return i && incident_is_dealt_with(x->told, i->incident);
+}
+
+static void describe_object(struct api *api, struct notice_alert *a)
+{
+	const struct store_vm *vm = a->kind && strcmp(a->kind, "vm") == 0 ? node_find_vm(api->node, a->object) : NULL;
+	const struct guest_sample *sample =
+		vm && strcmp(a->code, "vm-not-responding") == 0 ? inside_sample(api, vm) : NULL;
+	struct store_volume volume;
+
+	if (a->kind && strcmp(a->kind, "volume") == 0 && store_volume(api->store, a->object, &volume))
+		vm = node_find_vm(api->node, volume.vm);
+	if (vm && !vm->is_export)
+		memcpy(a->vm, vm->spec.name, sizeof a->vm);
+	if (sample)
+		memcpy(a->console, sample->console, sizeof a->console);
+}
+
+static void include(struct selection *x, const struct store_alert *a, bool is_folded)
+{
+	const struct silence *silence = store_silence_of(&x->overview->silences, a->key, a->severity);
+	uint64_t digest = is_folded ? 0 : channel_digest_of(&x->target->spec, a);
+	const struct interruption *i;
+	struct notice_alert *listed;
+
+	if (silence) {
+		x->withheld[x->due.notice.n_silenced++] = (struct withheld){digest, silence->revision};
+		channel_forget(&x->target->channels[CHANNEL_CLUSTER], a->key); /* it must not be reported as resolved */
+		return;
+	}
+	i = incident_of(x, a);
+	x->due.awaits_incident |= i && !incident_is_dealt_with(x->told, i->incident) &&
+				  x->overview->silences.now < i->recorded + INCIDENT_WAIT;
+	x->due.digest += digest;
+	listed = channel_add_alert(&x->due.notice, a);
+	if (listed) {
+		listed->is_folded = is_folded;
+		describe_object(x->overview->api, listed);
+	}
+}
+
+static void include_all(struct selection *x, uint32_t severity, bool are_consequences)
+{
+	const struct overview *s = x->overview;
+	char own[ALERT_KEY_BYTES_MAX];
+
+	alert_key(&notification_alerts[ALERT_NOTIFICATION_FAILING], x->target->spec.name, own);
+	for (size_t i = 0; i < s->n_alerts; i++) {
+		const struct store_alert *a = &s->alerts[i];
+		bool follows;
+
+		if (a->severity != severity || (s->causes[i] != NULL) != are_consequences || strcmp(a->key, own) == 0)
+			continue;
+		follows = s->causes[i] && is_due_itself(x, s->causes[i]);
+		if (follows || is_due_itself(x, a))
+			include(x, a, follows && x->is_for_people);
+	}
+}
+
+struct due due_alerts(struct overview *s, struct target *t, const struct incident_progress *told)
+{
+	struct selection x = {.overview = s,
+			      .target = t,
+			      .told = told,
+			      .is_for_people = notification_is_for_people(&t->spec),
+			      .withheld = xcalloc(s->n_alerts + 1, sizeof *x.withheld)};
+	struct channel *c = &t->channels[CHANNEL_CLUSTER];
+
+	include_all(&x, ALERT_CRITICAL, false);
+	if (strcmp(t->spec.severity, "critical") != 0) {
+		include_all(&x, ALERT_WARNING, false);
+		include_all(&x, ALERT_WARNING, true);
+	}
+	x.due.digest = absorb_silences(c, x.due.digest, x.withheld, x.due.notice.n_silenced);
+	if (x.due.digest == 0 && c->digest != 0 && is_recovering(s))
+		x.due.awaits_incident = true;
+	free(x.withheld);
+	return x.due;
+}
