@@ -3,7 +3,9 @@
 import { socketUrl } from './api';
 import { ask } from './dialog';
 import { Child, h, redraw, VNode } from './dom';
+import { actionMenu } from './dropdown';
 import type RFB from './novnc.js';
+import { href } from './route';
 import { state } from './state';
 import { Vm } from './types';
 import { badge, button, soft } from './widgets';
@@ -18,6 +20,23 @@ const DISCONNECTED = 'The console was disconnected.';
 const QUERIES = /\x1b\[[?>]?\d*[nc]/g;
 const KEYSYM_SHIFT = 0xffe1;
 const KEYSYMS: Record<string, number> = { '\n': 0xff0d, '\t': 0xff09 };
+/** X keysyms, and the codes by which QEMU finds a key whatever the guest's layout is. */
+const KEYS: Record<string, [keysym: number, code: string]> = {
+  Ctrl: [0xffe3, 'ControlLeft'], Alt: [0xffe9, 'AltLeft'], Shift: [KEYSYM_SHIFT, 'ShiftLeft'], Windows: [0xffeb, 'MetaLeft'],
+  Esc: [0xff1b, 'Escape'], Tab: [0xff09, 'Tab'], Enter: [0xff0d, 'Enter'], Backspace: [0xff08, 'Backspace'], Print: [0xff61, 'PrintScreen'],
+  Up: [0xff52, 'ArrowUp'], Down: [0xff54, 'ArrowDown'], R: [0x72, 'KeyR'],
+  ...Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`F${i + 1}`, [0xffbe + i, `F${i + 1}`]])),
+};
+/** What the browser or the desktop would take for itself, and what a phone lacks. */
+const SCREEN_KEYS = [
+  ['Ctrl+Alt+F1', 'Ctrl+Alt+F2', 'Ctrl+Alt+F3', 'Ctrl+Alt+F7', 'Ctrl+Alt+Backspace'],
+  ['Windows', 'Windows+R', 'Alt+Tab', 'Alt+F4', 'Ctrl+Shift+Esc', 'Print'],
+  ['Esc', 'Tab', 'Enter', 'Up', 'Down', 'F2', 'F8', 'F11', 'F12'],
+];
+const SERIAL_KEYS: Record<string, string> = {
+  'Ctrl+D': '\x04', 'Ctrl+Z': '\x1a', 'Ctrl+W': '\x17', 'Ctrl+N': '\x0e', 'Ctrl+T': '\x14', 'Ctrl+]': '\x1d',
+  Esc: '\x1b', Tab: '\t', Enter: '\r', Up: '\x1b[A', Down: '\x1b[B',
+};
 
 /** Connects while the VM runs, and again after a failover or a restart. */
 export abstract class Console {
@@ -32,6 +51,8 @@ export abstract class Console {
 
   constructor(protected readonly name: string) {}
 
+  /** The VM's tab that shows it. */
+  protected abstract readonly tab: string;
   protected abstract load(host: HTMLElement): Promise<void>;
   protected abstract connect(): void;
   protected abstract controls(): Child;
@@ -92,7 +113,21 @@ export abstract class Console {
     change?.then(() => this.focus(), () => {});
   }
 
-  view(vm: Vm): VNode {
+  protected keyMenu(groups: string[][], press: (keys: string) => void): Child {
+    const item = (keys: string): Child => button(keys, () => {
+      press(keys);
+      this.focus();
+    }, { disabled: !this.isConnected });
+    return actionMenu('Keys', ...groups.map(group => group.map(item)));
+  }
+
+  /** This page lets go of the console. A second click finds the same window. */
+  private openWindow(): void {
+    const address = location.pathname + location.search + href('console', this.name, this.tab);
+    if (open(address, `${location.search} ${this.name} ${this.tab}`, 'popup,width=1060,height=860')) location.hash = href('vms', this.name);
+  }
+
+  view(vm: Vm, isAlone = false): VNode {
     const runs = vm.state === 'running' || vm.state === 'stopping';
     if (this.isReady && !this.isOpen && runs && state.isLive && performance.now() >= this.retryAt) {
       this.isOpen = true;
@@ -102,10 +137,12 @@ export abstract class Console {
     const reason = this.error || (runs ? this.refusal || 'Connecting…' : `The VM is ${vm.state}. The console connects when it runs.`);
     return h('section.console', { 'data-connected': isUsable },
       h('div.toolbar', {},
+        isAlone && h('h1', {}, this.name),
         h('span', { role: 'status' }, badge(isUsable ? 'good' : 'off', isUsable ? `Connected to ${vm.node}` : 'Not connected')),
         h('span.wide', {}, soft(h('kbd', {}, 'Ctrl+]'), ' releases the keyboard')),
         h('div.actions', {},
           button('Type text', () => this.askForText(), { disabled: !this.isConnected }), this.controls(),
+          !isAlone && button('New window', () => this.openWindow(), { class: 'wide' }),
           document.fullscreenEnabled && button('Full screen', () => this.toggleFullScreen()))),
       h('div.display', {}, h('div.host', { mount: host => this.mount(host) }), !isUsable && h('p.cover', {}, reason)));
   }
@@ -119,6 +156,7 @@ function loadStyle(href: string): Promise<unknown> {
 }
 
 export class SerialConsole extends Console {
+  protected readonly tab = 'console';
   private terminal?: Terminal;
   private socket?: WebSocket;
   private observer?: ResizeObserver;
@@ -177,7 +215,10 @@ export class SerialConsole extends Console {
   }
 
   protected controls(): Child {
-    return button('Ctrl+C', () => this.send('\x03'), { disabled: !this.isConnected });
+    return [
+      button('Ctrl+C', () => this.send('\x03'), { disabled: !this.isConnected }),
+      this.keyMenu([Object.keys(SERIAL_KEYS)], keys => this.send(SERIAL_KEYS[keys] ?? '')),
+    ];
   }
 
   protected focus(): void {
@@ -194,6 +235,7 @@ export class SerialConsole extends Console {
 }
 
 export class Screen extends Console {
+  protected readonly tab = 'screen';
   private create?: () => RFB;
   private rfb?: RFB;
   private canvas = (): HTMLCanvasElement | null => null;
@@ -229,6 +271,12 @@ export class Screen extends Console {
     }
   }
 
+  private press(combination: string): void {
+    const keys = combination.split('+').map((name): [number, string] => KEYS[name] ?? [0, '']);
+    for (const [keysym, code] of keys) this.rfb?.sendKey(keysym, code, true);
+    for (const [keysym, code] of keys.reverse()) this.rfb?.sendKey(keysym, code, false);
+  }
+
   private save(): void {
     Object.assign(document.createElement('a'), { href: this.canvas()?.toDataURL(), download: `${this.name}.png` }).click();
   }
@@ -237,6 +285,7 @@ export class Screen extends Console {
     const props = { disabled: !this.isConnected };
     return [
       button('Ctrl+Alt+Del', () => this.rfb?.sendCtrlAltDel(), props),
+      this.keyMenu(SCREEN_KEYS, keys => this.press(keys)),
       button('Screenshot', () => this.save(), props),
     ];
   }

@@ -7,6 +7,7 @@ import { collectionOf, href, pageOf } from './route';
 import { silenceButton, silenceNote } from './silences';
 import { state } from './state';
 import { Alert, ClusterNode, Status, Vm, Volume } from './types';
+import { lastLines } from './vm/inside';
 import { badge, soft, Tone, withCode } from './widgets';
 
 export type State = [Tone, string];
@@ -32,8 +33,15 @@ export function vmState(vm: Vm, status: Status): State {
   if (!status.quorum && vm.node && vm.node !== status.node) return ['off', 'unknown'];
   if (vm.deleting) return ['busy', 'deleting'];
   if (vm.isolated) return ['warn', `${vm.state}, isolated`];
+  if (vm.state === 'running' && vm.guest === 'booting') return ['busy', 'booting'];
+  if (vm.state === 'running' && vm.guest === 'not-responding') return ['bad', 'not responding'];
   const tones: Record<string, Tone> = { running: 'good', stopped: 'off', waiting: 'bad', frozen: 'bad' };
   return [tones[vm.state] ?? 'busy', vm.state];
+}
+
+/** Those whose QEMU runs, but whose guest is not up. */
+export function silentGuests({ vms }: Status): Vm[] {
+  return vms.filter(({ state: own, guest }) => own === 'running' && (guest === 'booting' || guest === 'not-responding'));
 }
 
 /** Why the VM is not simply running or stopped. */
@@ -69,6 +77,8 @@ export function clusterState(status: Status): State {
   const critical = status.alerts.filter(alert => alert.severity === 'critical').length;
   const down = status.nodes.filter(node => node.state === 'down');
   if (!status.quorum) return ['bad', 'No quorum'];
+  const silent = silentGuests(status), [first] = silent;
+  if (status.alerts.length === 0 && first) return ['busy', silent.length > 1 ? `${silent.length} guests are not up yet` : `${first.name} is ${vmState(first, status)[1]}`];
   if (status.alerts.length === 0) return ['good', 'The cluster is healthy'];
   if (down.length > 0) {
     return [critical ? 'bad' : 'warn', down.length === 1 ? `Node ${down[0]?.name} is down` : `${down.length} nodes are down`];
@@ -107,6 +117,7 @@ function alertView(alert: Alert, status: Status, hasLink: boolean, consequences:
     h('p', {}, badge(alert.severity === 'critical' ? 'bad' : 'warn', h('span.hidden', {}, `${alert.severity}: `)),
       h('strong', {}, withCode(withLocalTimes(alert.text))),
       alert.since && !alert.text.includes(' since ') && soft(` · for ${age(alert.since)}`)),
+    alert.code === 'vm-not-responding' && lastLines(alert.object),
     silenceNote(alert),
     remedyView(alert, status, kind && pageOfAlert(alert, kind, status), hasLink, silenceButton(alert, kind)),
     consequences.length > 0 && h('details.consequences', {}, h('summary', {}, count(consequences.length, 'related warning')),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Links to the manual, which the node serves, and the download of a support bundle.
 import { path, site } from './api';
-import { download } from './backup/operations';
+import { download } from './csv';
 import { ask, toast } from './dialog';
 import { h, VNode } from './dom';
 import { segmentsOf } from './route';
@@ -14,9 +14,9 @@ const GUIDES: Record<string, string> = {
   import: 'ova-imports', nodes: 'nodes', disks: 'nodes/storage', placement: 'node-profiles placement-policies', devices: 'devices',
   planning: 'planning price-lists budgets', updates: 'host-updates', power: 'power', volumes: 'volumes', images: 'images',
   containers: 'container-registries', 'load-balancers': 'load-balancers', vpn: 'vpns', backups: 'backups backup-policies backup-targets repositories',
-  'second-site': 'recovery-plans', monitoring: 'events failovers metrics-targets', jobs: 'jobs', audit: 'audit audit-targets',
+  'second-site': 'recovery-plans', monitoring: 'events silences failovers metrics-targets', jobs: 'jobs', audit: 'audit audit-targets',
   policies: 'compliance policies', vulnerabilities: 'vulnerabilities vulnerability-scans', fleet: 'fleet fleet-availability fleet-sites fleet-rollouts fleet-links',
-  users: 'access users user-tokens role-grants', projects: 'projects', incidents: 'incidents availability',
+  users: 'access users user-tokens role-grants', projects: 'projects', incidents: 'incidents availability', maintenance: 'maintenance-windows',
   'two-factor': 'login-policies', identity: 'identity-providers', notifications: 'notifications', secrets: 'secrets',
   certificates: 'certificates', encryption: 'encryption encryption-policies', 'key-providers': 'key-providers', gitops: 'sources', changes: 'apply',
   'management-address': 'management-addresses', api: 'web-servers',

@@ -11,8 +11,10 @@ import { badge, card, empty, loaded, soft, time } from './widgets';
 export const REFRESH_MS = 10e3;
 const PER_VM = 100;
 
+export interface IncidentNote { text: string; by: string | null; window: string | null }
 export interface Incident {
   id: number; planned: boolean; title: string; advice: string | null; start: string; end: string | null; duration_ms: number; vms: string[];
+  severity?: string | null; note?: IncidentNote | null; can_be_annotated?: boolean;
 }
 export interface Incidents { incidents: Incident[]; more: boolean }
 
@@ -20,6 +22,7 @@ export interface Incidents { incidents: Incident[]; more: boolean }
 export interface Account {
   vm: string; uuid: string; project: string; deleted: boolean; month: string; availability: number; meets_target: boolean;
   interruptions: number; downtime_sec: number; expected_sec: number; planned_sec: number; stopped_sec: number;
+  marked_planned_sec?: number; notes?: { incident: number; planned: boolean; duration_sec: number; note: IncidentNote }[];
 }
 export interface Availability { target: number; rows: Account[] }
 
@@ -35,6 +38,10 @@ export function availability(parameters: Doc): Query<Availability> {
 
 export function titleOf({ title }: Incident): string {
   return capitalize(title.replace(/^vm /, 'VM '));
+}
+
+export function noteText({ text, by, window }: IncidentNote, isPlanned: boolean): string {
+  return `${isPlanned ? 'Marked as planned' : 'Note'} by ${window ? `the maintenance window ${window}` : by}${text && `: ${text}`}`;
 }
 
 export function incidentLink(incident: Incident): Child {

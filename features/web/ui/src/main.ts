@@ -56,6 +56,7 @@ function view(): Child {
   }
   document.title = documentTitle(page.title, status);
   const [segment = '', name] = segmentsOf(address);
+  if (page.isBare) return [h('main.bare', { key: String(pagesOpened) }, page.view(status)), overlays()];
   const content = h('div', { key: String(pagesOpened) }, !name && sectionTabs(segment), page.view(status));
   return [shell(segment, status, session, content), wizardsView(), overlays()];
 }

@@ -10,7 +10,7 @@ import { overviewPage } from './pages/overview';
 import { projectPage, projectsPage } from './pages/projects';
 import { applyPage, createPage, listPage, objectPage, singletonPage } from './pages/resources';
 import { sitePage } from './pages/site';
-import { vmPage, vmsPage } from './pages/vms';
+import { consolePage, vmPage, vmsPage } from './pages/vms';
 import { volumePage, volumesPage } from './pages/volumes';
 import { NEW, Page } from './route';
 import { state } from './state';
@@ -29,12 +29,14 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
   ['backup-policy', [later(all => all.policiesPage), later(all => all.policyPage)]], ['recovery-plan', [sitePage, objectPage]],
   ['project', [projectsPage, projectPage]], ['vm-set', [listPage, later(all => all.setPage)]], ['fleet-site', [listPage, fleetSitePage]],
   ['host-update', [later(all => all.updatesPage), objectPage]], ['patch-plan', [later(all => all.patchingPage), objectPage]],
+  ['maintenance-window', [later(all => all.windowsPage), objectPage]],
   ['role-grant', [later(all => all.grantsPage), objectPage]],
 ]);
 
 const FIXED = new Map<string, (name: string, tab: string) => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['events', eventsPage], ['apply', applyPage],
   ['incidents', later(all => all.incidentsPage)], ['availability', later(all => all.availabilityPage)], ['failovers', later(all => all.failoversPage)],
+  ['console', consolePage], ['silences', later(all => all.silencesPage)],
   ['fleet', fleetPage], ['fleet-availability', fleetAvailabilityPage],
   ['jobs', later(all => all.tasksPage)], ['planning', later(all => all.planningPage)], ['power', later(all => all.powerPage)],
   ['backups', later(all => all.backupsPage)], ['repositories', later(all => all.repositoriesPage)], ['audit', later(all => all.auditPage)],

@@ -52,9 +52,10 @@ function controlFor(command: string, name: string, status: Status): Child {
 }
 
 function shortcut({ code, object }: Alert): Child {
+  if (code === 'vm-not-responding') return canWrite('vm') && linkButton('Show screen', pageOf('vm', object, 'screen'));
   if (code === 'node-down') return taskButton('replace-node', {}, { node: object });
   if (code === 'disk-errors' || code === 'disk-failing') return clearErrorsButton(object);
-  return ['vm-not-running', 'vm-address-mismatch'].includes(code) && canWrite('vm') && linkButton('Change hardware', pageOf('vm', object, 'hardware'));
+  return ['vm-not-running', 'vm-address-mismatch', 'vm-file-system-full'].includes(code) && canWrite('vm') && linkButton('Change hardware', pageOf('vm', object, 'hardware'));
 }
 
 /** `page` shows the alert's object. */

@@ -7,6 +7,8 @@ import { Status } from './types';
 /** Created when its address is opened, and kept until another one is. */
 export interface Page {
   title: string;
+  /** It fills the window, without the navigation. */
+  isBare?: boolean;
   view(status: Status): Child;
   /** Leaving would discard the user's work. */
   isDirty?(): boolean;

@@ -6,7 +6,7 @@ import { moment, withLocalTimes } from './format';
 import { askFor } from './prompt';
 import { hasRole, invalidate } from './state';
 import { Alert } from './types';
-import { changeButton, soft, withCode } from './widgets';
+import { changeButton, link, soft, withCode } from './widgets';
 
 const HOURS: Record<string, number> = { '1 hour': 1, '8 hours': 8, '1 day': 24, '3 days': 72, '7 days': 168, '30 days': 720 };
 
@@ -14,14 +14,15 @@ function silence({ code, object, text }: Alert): void {
   askFor({
     title: 'Silence this alert', confirm: 'Silence', required: ['duration', 'reason'], initial: { duration: '1 day' },
     text: () => [h('p', {}, withCode(withLocalTimes(text))),
-      h('p', {}, 'The alert stays visible. It is sent again if it outlasts the silence or becomes more severe.')],
+      h('p', {}, 'The alert stays visible. It is sent again if it outlasts the silence or becomes more severe. ',
+        'The silence of an outage ends with it, and that of a node covers its related warnings.')],
     fields: () => ({ duration: { type: 'string', enum: Object.keys(HOURS) }, reason: { type: 'string', description: 'shown with the alert' } }),
     submit: ({ duration, reason }) =>
       rpc('alert.silence', { alert: code, object, duration_sec: (HOURS[String(duration)] ?? 0) * 3600, reason: String(reason) }).then(invalidate),
   });
 }
 
-function unsilence({ code, object }: Alert): void {
+export function unsilence({ code, object }: Pick<Alert, 'code' | 'object'>): void {
   askFor({
     title: 'End the silence', confirm: 'Unsilence',
     text: () => h('p', {}, 'Notifications will include this alert again.'),
@@ -32,10 +33,11 @@ function unsilence({ code, object }: Alert): void {
 /** `kind` is that of the alert's object. */
 export function silenceButton(alert: Alert, kind: string | undefined): Child {
   const isAllowed = kind && kind !== 'node' ? hasRole('operator', true) : hasRole('admin');
-  return isAllowed && alert.code !== 'no-quorum'
+  return isAllowed && alert.code !== 'no-quorum' && !alert.silence?.node && !alert.silence?.window
     && changeButton(alert.silence ? 'Unsilence' : 'Silence', () => (alert.silence ? unsilence : silence)(alert), { class: 'small' });
 }
 
 export function silenceNote({ silence: terms }: Alert): Child {
-  return terms && h('p', {}, soft(`Silenced until ${moment(terms.until)} by ${terms.by}: ${terms.reason}`));
+  const by = terms?.window ? ['the maintenance window ', link('maintenance-window', terms.window)] : [terms?.by, terms?.node && ` with node ${terms.node}`];
+  return terms && h('p', {}, soft(`Silenced until ${moment(terms.until)} by `, by, `: ${terms.reason}`));
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Tables that can be filtered, sorted and navigated with the arrow keys.
+import { csvField, csvLines, download, textOf } from './csv';
 import { Child, h, VNode } from './dom';
 import { button, empty, soft } from './widgets';
 
@@ -23,7 +24,9 @@ export interface Table<T> {
   columns: Column<T>[];
   key(row: T): string;
   empty: Child;
+  /** Also offers the rows as CSV, unless the page does that itself. */
   hasFilter?: boolean;
+  hasOwnExport?: boolean;
   /** Enables selection. Returns the controls for the selected rows. */
   bulk?: (rows: T[]) => Child;
 }
@@ -77,6 +80,13 @@ function moveFocus(event: KeyboardEvent): void {
   event.preventDefault();
 }
 
+/** All rows that match the filter, in their order. The mark lets a spreadsheet recognize UTF-8. */
+function exportRows<T>({ id, columns }: Table<T>, rows: T[]): void {
+  const titled = columns.filter(column => column.title);
+  const lines = [titled.map(column => column.title), ...rows.map(row => titled.map(column => textOf(column.cell(row))))];
+  download(`${id.replace(/\W+/g, '-')}.csv`, '\ufeff', csvLines(lines.map(line => line.map(csvField))));
+}
+
 function toolbar<T>(spec: Table<T>, view: View, rows: T[]): VNode {
   const chosen = rows.filter(row => view.selected.has(spec.key(row)));
   return h('div.toolbar', {},
@@ -85,6 +95,7 @@ function toolbar<T>(spec: Table<T>, view: View, rows: T[]): VNode {
       oninput: event => view.filter = event.target.value,
     }),
     soft(view.filter && `${rows.length} of ${spec.rows.length}`),
+    chosen.length === 0 && !spec.hasOwnExport && h('div.actions', {}, button('Export CSV', () => exportRows(spec, rows), { class: 'small' })),
     chosen.length > 0 && h('div.actions', {}, soft(`${chosen.length} selected`), spec.bulk?.(chosen)));
 }
 

@@ -25,7 +25,7 @@ export interface Migration {
 
 export interface Vm {
   name: string; project?: string; uuid: string; want: string; state: string; node: string | null; reason: string; settled: boolean;
-  program_ended?: boolean; fails: number;
+  program_ended?: boolean; fails: number; guest?: string;
   deleting: boolean; isolated?: boolean; generation: number; vcpus: number; memory_bytes: number; priority: number;
   answers_at: string | null; since: string; next_start: string | null; description?: string | null; labels?: Labels;
   networks?: { network: string; mac?: string; address?: string }[] | null; migration?: Migration | null;
@@ -47,16 +47,19 @@ export interface Volume {
   description?: string | null; labels?: Labels;
 }
 
+/** With `node` or `window`, it follows from the silence of that node, or from that maintenance window. */
+export interface Silence { code: string; object: string; until: string; by: string; reason: string; node?: string; window?: string }
+
 export interface Alert {
   code: string; severity: 'warning' | 'critical'; object: string; text: string; since: string | null;
-  remedy: string | null; silence?: { until: string; by: string; reason: string };
+  remedy: string | null; silence?: Silence;
 }
 
 export interface Power { operation: 'shutdown' | 'reboot'; is_update?: boolean; active: boolean; text: string }
 
 export interface Status {
   cluster: string; id: string; node: string; quorum: boolean; may_fail: string | null;
-  nodes: ClusterNode[]; vms: Vm[]; volumes: Volume[]; alerts: Alert[]; power?: Power | null;
+  nodes: ClusterNode[]; vms: Vm[]; volumes: Volume[]; alerts: Alert[]; silences?: Silence[]; power?: Power | null;
 }
 
 export interface ClusterEvent { id: number; time: string; kind: string; object: string; text: string }

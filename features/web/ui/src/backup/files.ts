@@ -7,7 +7,7 @@ import { bytes, moment } from '../format';
 import { table } from '../table';
 import { button, note, time } from '../widgets';
 import { addressOf, Point } from './data';
-import { download } from './operations';
+import { download } from '../csv';
 
 const POLL_MS = 1000;
 /** The browser holds a download in memory. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dialogs that start backup jobs, and the download of a target's key.
+import { download } from '../csv';
 import { ApiError, call, messageOf, path, rpc } from '../api';
 import { runBatch, selectionView, subjectText } from '../batch';
 import { STAY_OPEN, toast } from '../dialog';
@@ -308,12 +309,6 @@ export function destroy({ vm, target, repository, points }: Backups): void {
       await runJob(`Deletion of the backups of ${vm}`, 'backup.destroy', { target, repository });
     },
   });
-}
-
-export function download(name: string, ...parts: BlobPart[]): void {
-  const url = URL.createObjectURL(new Blob(parts, { type: 'application/octet-stream' }));
-  Object.assign(document.createElement('a'), { href: url, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(url), 60e3);
 }
 
 /** Resolves to a message for the user. */

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The availability of every VM in one month, or of one VM in every month.
-import { download } from '../backup/operations';
+import { csvField, csvLines, download } from '../csv';
 import { Child, h } from '../dom';
 import { availabilityText, span } from '../format';
-import { Account, availability } from '../incidents';
+import { Account, availability, noteText } from '../incidents';
 import { href, Page } from '../route';
 import { Column, projectColumns, table } from '../table';
-import { badge, button, heading, loaded, soft } from '../widgets';
+import { badge, button, card, heading, loaded, soft } from '../widgets';
 
 const MONTHS = 15;
 const CSV_KEYS = ['vm', 'uuid', 'project', 'month', 'availability', 'interruptions', 'downtime_sec', 'expected_sec', 'planned_sec', 'stopped_sec'] as const;
@@ -15,12 +15,23 @@ function verdict(row: Account): string {
   return row.meets_target ? 'met' : 'missed';
 }
 
-/** As `kedge availability --csv` prints it. Text that a spreadsheet would evaluate gets a leading apostrophe. */
+/** As `kedge availability --csv` prints it. */
 function csv(rows: Account[]): string {
-  const field = (value: string | number): string =>
-    typeof value === 'number' ? String(value) : `"${value.replace(/^(?=[=+\-@\t\r])/, '\'').replace(/"/g, '""')}"`;
-  const lines: string[][] = [[...CSV_KEYS, 'target'], ...rows.map(row => [...CSV_KEYS.map(key => field(row[key])), verdict(row)])];
-  return lines.map(line => `${line.join(',')}\r\n`).join('');
+  return csvLines([[...CSV_KEYS, 'target', 'marked_planned_sec'],
+    ...rows.map(row => [...CSV_KEYS.map(key => csvField(row[key])), verdict(row), csvField(row.marked_planned_sec ?? 0)])]);
+}
+
+function notesCard(accounts: Account[]): Child {
+  const rows = accounts.flatMap(({ vm, notes = [] }) => notes.map(entry => ({ vm, ...entry }))).map((row, i) => ({ ...row, i }));
+  return rows.length > 0 && card('Notes on incidents', null, table({
+    id: 'notes', rows, key: row => String(row.i), empty: '',
+    columns: [
+      { title: 'VM', cell: row => row.vm },
+      { title: 'Incident', cell: row => h('a', { href: href('incidents', String(row.incident)) }, row.incident) },
+      { title: 'Lasted', cell: row => span(row.duration_sec * 1000), class: 'number' },
+      { title: 'Note', cell: row => noteText(row.note, row.planned), class: 'text long' },
+    ],
+  }));
 }
 
 function earlierMonths(): string[] {
@@ -41,7 +52,7 @@ function accountTable(rows: Account[], isOfVm: boolean): Child {
     : [{ title: 'VM', cell: vmCell, value: row => row.vm, class: 'text' }, ...projectColumns(rows)];
   return table<Account>({
     id: `availability ${isOfVm}`, rows: isOfVm ? rows : [...rows].sort((a, b) => a.availability - b.availability),
-    key: row => row.uuid + row.month, hasFilter: !isOfVm, empty: isOfVm ? 'This VM has no records.' : 'No VM has records of this month.',
+    key: row => row.uuid + row.month, hasFilter: !isOfVm, hasOwnExport: true, empty: isOfVm ? 'This VM has no records.' : 'No VM has records of this month.',
     columns: [
       ...subject,
       { title: 'Target', cell: row => badge(row.meets_target ? 'good' : 'warn', verdict(row)), value: verdict },
@@ -70,6 +81,7 @@ export function availabilityPage(vm: string): Page {
           ],
         }),
         h('section.card', {}, loaded(result, () => accountTable(rows, !!vm))),
+        notesCard(rows),
       ];
     },
   };

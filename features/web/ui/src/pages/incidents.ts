@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of incidents, the timeline of one, and the list of failovers.
+import { rpc } from '../api';
 import { Child, h } from '../dom';
 import { capitalize, count, span } from '../format';
-import { Incident, incidentLink, Incidents, lasted, REFRESH_MS, titleOf } from '../incidents';
+import { Incident, incidentLink, Incidents, lasted, noteText, REFRESH_MS, titleOf } from '../incidents';
 import { parametersOf, Period, periodControls } from '../period';
+import { askFor } from '../prompt';
 import { failovers, query, read } from '../query';
 import { href, Page } from '../route';
+import { hasRole, invalidate } from '../state';
 import { table } from '../table';
 import { timeline } from '../timeline';
-import { badge, button, card, heading, link, loaded, note, notFound, soft, time, withCode } from '../widgets';
+import { badge, button, card, changeButton, heading, link, loaded, note, notFound, soft, time, withCode } from '../widgets';
 
 const LIMIT_FIRST = 100;
 const LIMIT_MAX = 1000;
@@ -35,7 +38,7 @@ function incidentTable(rows: Incident[]): Child {
     empty: period.since || period.until ? 'No incidents in this period.' : 'No incidents have been recorded.',
     columns: [
       { title: 'Began', cell: row => soft(time(row.start)), value: row => Date.parse(row.start) },
-      { title: 'Cause', cell: row => [incidentLink(row), row.planned && soft(' · planned')], value: row => row.title, class: 'text long' },
+      { title: 'Cause', cell: row => [incidentLink(row), row.planned && soft(' · planned'), row.severity === 'critical' && soft(' · critical')], value: row => row.title, class: 'text long' },
       { title: 'VMs', cell: vmNames, value: row => row.vms.join(' '), class: 'text wide' },
       { title: 'Lasted', cell: lasted, value: row => row.duration_ms, class: 'number' },
     ],
@@ -92,6 +95,18 @@ function interruptionTable(incident: Details): Child {
   });
 }
 
+function annotate({ id, planned: isPlanned, note: old, end }: Incident): void {
+  askFor({
+    title: `Note on incident ${id}`, confirm: 'Save', required: ['note'], initial: { note: old?.text, planned: isPlanned },
+    text: () => h('p', {}, 'The availability report shows the note with your name.'),
+    fields: () => ({
+      note: { type: 'string', description: 'one line, such as the reason' },
+      planned: !!end && { type: 'boolean', title: 'It was planned', description: 'it then does not count as downtime' },
+    }),
+    submit: values => rpc('incident.annotate', { id, note: String(values.note), planned: !!end && !!values.planned }).then(invalidate),
+  });
+}
+
 function details(incident: Details): Child {
   const moves = (failovers().data ?? []).filter(move => incident.interruptions.some(({ vm, start }) => vm === move.vm && start === move.time));
   return [
@@ -99,8 +114,12 @@ function details(incident: Details): Child {
       title: titleOf(incident), parent: ['Incidents', href('incidents')],
       mark: incident.planned ? badge('off', 'planned') : !incident.end && badge('bad', 'ongoing'),
       lead: [`Incident ${incident.id} began at `, time(incident.start), ` and ${incident.end ? 'lasted' : 'has lasted'} ${span(incident.duration_ms)}.`],
-      actions: h('a.button', { href: eventsAddress(incident) }, 'Events of that time'),
+      actions: [
+        incident.can_be_annotated && hasRole('operator', true) && changeButton(incident.note ? 'Edit note' : 'Add note', () => annotate(incident)),
+        h('a.button', { href: eventsAddress(incident) }, 'Events of that time'),
+      ],
     }),
+    incident.note && note('off', noteText(incident.note, incident.planned)),
     incident.advice && note('busy', withCode(incident.advice)),
     h('div.columns', {},
       h('div', {}, card('Timeline', null, timelineTable(incident)), moves.length > 0 && card('Failover phases', null, timeline(moves))),

@@ -4,7 +4,7 @@ import { gauges, MEASURES, usage } from '../capacity';
 import { checklist } from '../checklist';
 import { Child, h, VNode } from '../dom';
 import { bytes, count, groupBy, sum } from '../format';
-import { alertList, byUrgency, clusterState, nodeState, stateBadge, vmState, volumeState } from '../health';
+import { alertList, byUrgency, clusterState, nodeState, silentGuests, stateBadge, vmState, volumeState } from '../health';
 import { recentIncidents } from '../incidents';
 import { projects } from '../query';
 import { href, listOf, Page, pageOf } from '../route';
@@ -39,7 +39,7 @@ function tiles(status: Status): VNode {
     tile(listOf('node'), 'Nodes', `${up.length} of ${status.nodes.length}`, asleep ? `up, ${asleep} asleep` : 'up',
       up.length + asleep < status.nodes.length && 'warn'),
     tile(listOf('vm'), 'VMs', `${running.length} of ${wanted.length}`, stopped ? `running, ${stopped} stopped` : 'running',
-      has('vm-not-running') && 'bad'),
+      (has('vm-not-running') || has('vm-not-responding')) && 'bad'),
     tile(listOf('volume'), 'Volumes', `${healthy.length} of ${status.volumes.length}`, 'in sync', has('volume-degraded') && 'warn'));
 }
 
@@ -63,7 +63,9 @@ function nodeCard(node: ClusterNode, vms: Vm[], status: Status): VNode {
 function lead(status: Status): string {
   if (!status.quorum) return `${status.node} cannot reach a majority of the voters. This is its last known state.`;
   const waiting = status.vms.filter(vm => vm.want === 'running' && vm.state !== 'running').length;
+  const silent = silentGuests(status).length;
   const vms = waiting ? `${count(waiting, 'VM')} ${waiting === 1 ? 'is' : 'are'} not running yet.`
+    : silent ? `${count(silent, 'guest')} ${silent === 1 ? 'has' : 'have'} not responded yet.`
     : status.alerts.length > 0 && status.vms.length > 0 ? 'All VMs that should run are running.' : '';
   return `${vms} ${toleranceOf(status)}`;
 }

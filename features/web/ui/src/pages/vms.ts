@@ -22,6 +22,7 @@ import { Doc, Kind, Resource, Status, Vm } from '../types';
 import { deletedCard } from '../vm/deleted';
 import { firewallSummary, firewallTab } from '../vm/firewall';
 import { firmwareText, hardwareTab } from '../vm/hardware';
+import { insideCard } from '../vm/inside';
 import { consoleTab, selectionActions, vmActions } from '../vm/menus';
 import { optionsCard } from '../vm/options';
 import { limitNotes, waitFacts } from '../vm/waits';
@@ -120,6 +121,7 @@ function summary(kind: Kind, vm: Vm, status: Status): Child {
         ['Firewall', object && h('a', { href: pageOf('vm', vm.name, 'firewall') }, firewallSummary(object.spec))],
         ['HA priority', vm.priority],
       ])),
+      insideCard(vm),
       object && optionsCard(subjectOf(kind, object), vm),
       placementCard(vm.name),
       migrationResult(vm)),
@@ -153,6 +155,19 @@ function openConsole(name: string, tab: string): Console | undefined {
   if (!canWrite('vm')) return undefined;
   if (tab === 'screen') return new Screen(name);
   return tab === 'console' ? new SerialConsole(name) : undefined;
+}
+
+/** A console without the frame of the UI, for a window of its own. */
+export function consolePage(name: string, tab: string): Page {
+  const console = openConsole(name, tab);
+  return {
+    title: name, isBare: true,
+    dispose: () => console?.dispose(),
+    view: status => {
+      const vm = status.vms.find(candidate => candidate.name === name);
+      return vm && console ? console.view(vm, true) : notFound(`A console of VM ${name}`);
+    },
+  };
 }
 
 export function vmPage(kind: Kind, name: string, tab: string): Page {

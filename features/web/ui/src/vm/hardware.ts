@@ -2,7 +2,7 @@
 // The tab Hardware of a VM: one row and one small dialog for each part.
 import { amend, pick, replaced, save, Subject } from '../amend';
 import { toast } from '../dialog';
-import { isEqual, itemsOf, valueAt } from '../document';
+import { fullForm, isEqual, itemsOf, valueAt } from '../document';
 import { Child, h } from '../dom';
 import { errorText } from '../fault';
 import { bytes, count } from '../format';
@@ -17,6 +17,7 @@ import { Doc, Json, Schema, Status, Vm } from '../types';
 import { badge, card, empty, joined, link, note, soft } from '../widgets';
 import { addButton, rowButtons } from './controls';
 
+const NO_CHECK = 'none';
 const NO_MEDIUM = 'none';
 const USUAL_BOOT_ORDER = [{ device: 'disk' }, { device: 'cdrom' }];
 const BACKUP: Schema = {
@@ -61,12 +62,36 @@ export function bootOrderRow(subject: Subject): Row | false {
     { 'boot-order': {} }, { ...spec, 'boot-order': order });
 }
 
+function checkText({ type, port, path }: Doc): Child {
+  if (!type) return soft('none');
+  return type === 'agent' ? 'the guest agent responds' : type === 'tcp' ? `TCP port ${port}` : `HTTP on port ${port || 80}, ${path || '/'}`;
+}
+
+function healthCheckRow(subject: Subject): Row {
+  const ha = (subject.spec.ha ?? {}) as Doc, check = (ha.check ?? {}) as Doc;
+  const schema = fullForm(subject.kind.schema.properties?.ha ?? {}).properties?.check;
+  return ['Health check', checkText(check), rowButtons('health check', {
+    Edit: () => amend(subject, {
+      title: `Health check of ${subject.name}`, initial: { ...check, type: check.type ?? NO_CHECK, port: check.port || undefined }, required: ['type'],
+      text: () => h('p', {}, 'The guest counts as up once the check passes. If it keeps failing, the VM is restarted.'),
+      fields: ({ type }) => pick(schema, {
+        type: { enum: [NO_CHECK, 'agent', 'tcp', 'http'] }, port: (type === 'tcp' || type === 'http') && { default: undefined }, path: type === 'http' && {},
+        'start-period': type !== NO_CHECK && {},
+      }),
+      change: values => ({
+        ha: { ...ha, check: values.type === NO_CHECK ? undefined : { ...check, port: undefined, path: undefined, ...values.type !== 'http' && { host: undefined }, ...values } },
+      }),
+    }),
+  })];
+}
+
 function systemRows(subject: Subject, vm: Vm): (Row | false)[] {
   const { spec } = subject, isMachine = !vm.container?.image;
   const row = (name: string, value: Child, fields: Fields): Row => settingRow(subject, name, value, fields);
   return [
     row('Processors', dotted(count(vm.vcpus, 'vCPU'), `${spec.cpu} model`), { vcpus: {}, sockets: {}, cpu: { title: 'Model' } }),
     row('Memory', bytes(vm.memory_bytes), { memory: { ...NOT_COMPUTED, description: 'with a unit, such as 512MiB or 4GiB' } }),
+    healthCheckRow(subject),
     isMachine && row('Firmware', firmwareText(vm),
       { firmware: { ...NOT_COMPUTED, description: 'an installed system usually boots with only one of them' }, 'secure-boot': {}, tpm: {} }),
     isMachine && row('Devices', vm.devices === 'compatible' ? 'SATA and e1000e' : 'virtio', { devices: {}, clock: {}, hyperv: {}, rng: {} }),

@@ -4,6 +4,7 @@ import { actionButtons, actionNames, canWrite } from '../actions';
 import { backUpAll, clone, snapshotAll } from '../backup/operations';
 import { Child, h } from '../dom';
 import { actionMenu } from '../dropdown';
+import { maintenanceButton } from '../maintenance';
 import { pageOf } from '../route';
 import { Vm } from '../types';
 import { changeButton, icon } from '../widgets';
@@ -28,6 +29,7 @@ function menus(vms: Vm[], ...groups: Child[][]): Child {
   return [
     actionMenu('Power', buttons(vms, POWER)),
     actionMenu('More', buttons(vms, actionNames('vm').filter(name => !ELSEWHERE.includes(name))), ...groups,
+      [present.length > 0 && maintenanceButton(present)],
       [...buttons(vms, LAST), offer('Delete', present.length > 0, () => remove(present), { class: 'caution' })]),
   ];
 }

@@ -11,7 +11,10 @@ import { dryRun } from './work';
 const PORTS: Answers = { starttls: '587', tls: '465', none: '25' };
 const CHANNELS: Option[] = [['email', 'Email', 'Through your mail server'], ['webhook', 'Chat or webhook', 'Teams, Slack, Google Chat, ntfy or your own']];
 const FORMATS: Option[] = [['', 'Detect from the URL'], ['teams', 'Teams'], ['slack', 'Slack'], ['google-chat', 'Google Chat'], ['ntfy', 'ntfy'], ['kedge', 'Kedge JSON']];
-const SEVERITIES: Option[] = [['warning', 'All alerts', 'Warnings and critical alerts'], ['critical', 'Critical alerts', 'No warnings']];
+const SEVERITIES: Option[] = [
+  ['warning', 'All alerts', 'Warnings, critical alerts and every incident'],
+  ['critical', 'Critical alerts', 'Also failovers and power losses, but no warnings'],
+];
 
 function checkAddresses(text: string): string | false {
   return !text.split(',').every(address => /^[^\s@]+@[^\s@]+$/.test(address.trim())) && 'Use the form name@example.com.';
@@ -52,7 +55,8 @@ function documents(answers: Answers): Doc[] {
   const { name, format, from, to, user, severity, security } = answers, secret = secretFor(`${name}-login`, answers.password ?? answers.token);
   return [
     ...secret ? [secret] : [],
-    { kind: 'notification', name, url: urlOf(answers), format, from, to, ...security === 'none' && { starttls: false }, user, secret: secret?.name, severity },
+    { kind: 'notification', name, url: urlOf(answers), format, from, to, ...security === 'none' && { starttls: false }, user, secret: secret?.name, severity,
+      ...answers.summary && { summary: `daily at 07:00 ${Intl.DateTimeFormat().resolvedOptions().timeZone}` } },
   ];
 }
 
@@ -65,6 +69,7 @@ export function setUpAlerts(): Wizard {
       yield* answers.channel === 'email' ? mailQuestions(answers) : webhookQuestions();
       yield 'Alerts';
       yield { name: 'severity', label: 'What to send', type: 'cards', options: SEVERITIES, initial: 'warning' };
+      yield { name: 'summary', label: 'Also send a summary every day at 07:00', type: 'check', help: 'It lists the VMs, incidents and backups.' };
       yield nameField('notification', { initial: freeName('notification', answers.channel ?? '') });
       yield { name: 'test', label: 'Send a test message', type: 'check', initial: YES, help: 'If it cannot be delivered, nothing is kept.' };
     },

@@ -10,6 +10,7 @@ export { compliancePage } from '../pages/compliance';
 export { encryptionPage } from '../pages/encryption';
 export { grantsPage } from '../pages/grants';
 export { failoversPage, incidentPage, incidentsPage } from '../pages/incidents';
+export { silencesPage, windowsPage } from '../pages/maintenance';
 export { networkPage, networksPage } from '../pages/networks';
 export { nodePage } from '../pages/node';
 export { patchingPage } from '../pages/patching';
