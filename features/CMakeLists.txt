@@ -21,6 +21,8 @@ set(KEDGE_FEATURES
   balancer
   patching
   containers
+  carried
+  downloads
   builds
   selftest
   sets

@@ -4,5 +4,6 @@
 #define KEDGE_PROTO_EFFECTS_H
 
 #define EFFECT_TEXT_NEW_IMAGE "restarts with its new image" /* the only restart that an apply itself performs */
+#define EFFECT_TEXT_NEW_DISK  "must stop to get its new system disk"
 
 #endif

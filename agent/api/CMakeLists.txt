@@ -8,6 +8,7 @@ kedge_library(api SOURCES ${kinds}
   apply_files.c
   apply_guest.c
   apply_networks.c
+  apply_image.c
   apply_place.c
   apply_platform.c
   apply_pool.c

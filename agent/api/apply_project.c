@@ -330,19 +330,27 @@ static int move_and_plan(struct api *api, const struct subject *s, const char *w
 	return rc;
 }
 
-/* @u holds the document that a feature has completed. */
+/* Each feature completes the result of the one before. @u holds the last. */
 static int complete_vm(struct api *api, struct subject *s, struct change *c, struct buf *completed, struct unpack *u,
 		       struct err *e)
 {
 	int rc = c->applying->dry_run ? 0 : check_files(api, s, e); /* a dry run uploads nothing */
 
 	c->applying->places.replaces_root = false;
-	FEATURES_WITH (objects.complete_vm)
-		if (rc == 0 && completed->len == 0)
-			rc = (*f)->objects.complete_vm(api, c, s->doc, completed, e);
+	FEATURES_WITH (objects.complete_vm) {
+		struct buf next = {0};
+
+		if (rc == 0)
+			rc = (*f)->objects.complete_vm(api, c, s->doc, &next, e);
+		if (next.len == 0)
+			continue;
+		unpack_free(u);
+		buf_free(completed);
+		*completed = next;
+		s->doc = kind_open(u, completed);
+	}
 	if (rc < 0 || completed->len == 0)
 		return rc;
-	s->doc = kind_open(u, completed);
 	return check_document(api, s, &c->applying->places, e);
 }
 

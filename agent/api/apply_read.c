@@ -69,6 +69,42 @@ static int check_boot_files(const struct attachments *a, const struct vm_spec *v
 	return 0;
 }
 
+/* Pack what `files` has at @source and below it, by the rest of the path. */
+static void pack_source(const struct msgpack_object *files, const char *source, struct pack *p)
+{
+	const struct msgpack_object *key, *value;
+	char path[PATH_BYTES_MAX];
+	size_t n;
+
+	source += is_relative(source) ? sizeof RELATIVE : 0;
+	n = strlen(source);
+	n -= n > 0 && source[n - 1] == '/';
+	pack_map(p);
+	for (size_t i = 0; n > 0 && unpack_pair(files, i, &key, &value); i++) {
+		const char *plain = path;
+
+		if (!unpack_str(key, path, sizeof path))
+			continue;
+		plain += strncmp(path, "./", 2) == 0 ? 2 : 0;
+		if (strncmp(plain, source, n) == 0 && (!plain[n] || plain[n] == '/')) {
+			pack_key(p, plain + n);
+			pack_copy(p, value);
+		}
+	}
+	pack_end(p);
+}
+
+static void pack_sources(const struct msgpack_object *params, const struct vm_container *c, struct pack *p)
+{
+	if (c->n_files == 0 || unpack_count(unpack_key(params, "files")) == 0)
+		return;
+	pack_key(p, "sources");
+	pack_array(p);
+	for (size_t i = 0; i < c->n_files; i++)
+		pack_source(unpack_key(params, "files"), c->files[i].source, p);
+	pack_end(p);
+}
+
 /* `where` is the position in the client's file, not a field. */
 static void copy_fields(const struct msgpack_object *doc, struct buf *ret)
 {
@@ -104,6 +140,8 @@ static int convert(const struct kind *k, const struct msgpack_object *params, co
 	if (rc == 0 && k == &vm_kind)
 		rc = check_boot_files(&attachments, spec, &m);
 	rc = rc < 0 ? mistake_report(&m, u.root, PROTO_E_INVALID, e) : shape_pack_flat(k, spec, &files, out, e);
+	if (rc == 0 && k == &vm_kind)
+		pack_sources(params, &((const struct vm_spec *)spec)->container, out);
 	unpack_free(&u);
 	buf_free(&fields);
 	free(spec);

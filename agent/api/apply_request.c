@@ -69,6 +69,21 @@ static int too_large(struct err *e)
 	return err_set(e, PROTO_E_TOO_MANY, "apply: the change is too large: split the file");
 }
 
+static int read_options(const struct msgpack_object *params, struct applying *a, struct err *e)
+{
+	char word[NAME_BYTES_MAX] = "";
+
+	(void)unpack_bool(unpack_key(params, "prefetch"), &a->places.downloads);
+	a->places.downloads |= !a->dry_run;
+	a->places.is_dry_run = a->dry_run;
+	if (!unpack_str(unpack_key(params, "system_disks"), word, sizeof word))
+		return 0;
+	if (strcmp(word, "keep") != 0 && strcmp(word, "replace") != 0)
+		return err_set(e, PROTO_E_INVALID, "apply: system_disks must be keep or replace");
+	a->places.system_disks = strcmp(word, "keep") == 0 ? SYSTEM_DISKS_KEEP : SYSTEM_DISKS_REPLACE;
+	return 0;
+}
+
 /* Preconditions come first in the entry, because its other commands advance revisions. */
 static int begin(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
@@ -81,6 +96,8 @@ static int begin(struct api *api, const struct msgpack_object *params, struct ch
 	a->has_lan = apply_has_lan(api);
 	apply_places_begin(api, &a->places);
 	a->places.effects = &a->effects;
+	if (rc == 0)
+		rc = read_options(params, a, e);
 	a->p.out = &c->result;
 	pack_map(&a->p);
 	pack_key(&a->p, "changes");
@@ -142,6 +159,14 @@ static bool is_attached_volume(struct api *api, const struct msgpack_object *doc
 	return false;
 }
 
+static bool awaits_image_source(const struct msgpack_object *documents, const struct msgpack_object *volume)
+{
+	char image[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(volume, "image"), image, sizeof image) &&
+	       apply_count(documents, IMAGE_SOURCE_KIND, image) > 0;
+}
+
 static int plan_document(struct api *api, size_t i, enum pass pass, struct change *c, struct err *e)
 {
 	const struct msgpack_object *documents = c->applying->places.documents, *doc = unpack_at(documents, i);
@@ -149,7 +174,8 @@ static int plan_document(struct api *api, size_t i, enum pass pass, struct chang
 	const struct kind_ops *ops = kind_ops_of(doc, e);
 	enum pass own = ops->is_planned_last ? PASS_PLAN_LAST : PASS_PLAN;
 
-	if (pass != PASS_PLAN && ops == &volume_ops && is_attached_volume(api, documents, doc))
+	if (ops == &volume_ops &&
+	    (awaits_image_source(documents, doc) || (pass != PASS_PLAN && is_attached_volume(api, documents, doc))))
 		own = PASS_PLAN_ATTACHED;
 	if (pass != own)
 		return 0;

@@ -3,6 +3,7 @@
 #include "agent/api/apply_volume.h"
 
 #include "agent/api/apply_encrypted.h"
+#include "agent/api/apply_image.h"
 #include "agent/api/apply_place.h"
 #include "agent/api/apply_platform.h"
 #include "agent/api/apply_pool.h"
@@ -37,37 +38,6 @@ static void random_id(char ret[VOLUME_NAME_ID])
 	hex_encode(bytes, sizeof bytes, ret);
 }
 
-/* The store looks once more: this is for a message with its place, and for --dry-run. */
-static int check_image(struct api *api, const struct wanted *w, const char *where, struct err *e)
-{
-	struct store_image image;
-	char why[200];
-
-	if (w->image[0] == '\0')
-		return 0;
-	if (!store_image(api->store, w->image, &image)) {
-		(void)snprintf(why, sizeof why, "image '%s' not found (kedge image ls)", w->image);
-		(void)err_set(e, PROTO_E_NOT_FOUND, "%s%svolume '%s': %s", where, where[0] ? ": " : "", w->name, why);
-		return proto_error_reference(e, PROTO_E_NOT_FOUND, "image");
-	}
-	if (image.size <= w->size)
-		return 0;
-	(void)snprintf(why, sizeof why, "too small for image '%s', which needs %llu MiB", w->image,
-		       (unsigned long long)((image.size + (1 << 20) - 1) >> 20));
-	return wanted_refuse(e, where, w->name, "size", why);
-}
-
-static void add_image(const struct wanted *w, const char *id, struct change *c)
-{
-	struct command_volume_image body = {0};
-
-	if (w->image[0] == '\0')
-		return;
-	memcpy(body.id, id, sizeof body.id);
-	memcpy(body.image, w->image, sizeof body.image);
-	add_body(c, &command_volume_image_type, &body);
-}
-
 static void add_set(const struct wanted *w, uint32_t replicas, struct change *c)
 {
 	struct command_volume_set body = {.replicas = replicas, .has_nodes = w->has_nodes};
@@ -92,7 +62,7 @@ static int create(struct api *api, const struct wanted *w, const char *where, ui
 	places->preferred_nodes = c->preferred_nodes;
 	rc = apply_give(places, w->name, where, e);
 	if (rc == 0)
-		rc = check_image(api, w, where, e);
+		rc = apply_check_image(api, places, w, where, e);
 	if (rc == 0)
 		rc = place_replicas(api, w, where, beside, places, body.nodes, e);
 	if (rc < 0)
@@ -106,7 +76,7 @@ static int create(struct api *api, const struct wanted *w, const char *where, ui
 	if (rc < 0)
 		return rc;
 	pool_create(w, c);
-	add_image(w, body.id, c);
+	apply_add_image(api, w, body.id, c);
 	if (w->nodes[0])
 		add_set(w, w->replicas, c);
 	return apply_spec(api, &disk_kind, w->name, w->doc, where, c, &has_spec, e);
@@ -410,6 +380,25 @@ static void attach(const char *volume, const char *from, const char *vm, size_t 
 	add_body(c, &command_disk_type, &body);
 }
 
+/* A dry run for a running VM only checks: the store would refuse to detach its disk. */
+static int replace_disk(struct api *api, const struct wanted *given, const char *where, const struct store_volume *old,
+			uint32_t beside[REPLICAS_MAX], struct apply_places *places, struct change *c, struct err *e)
+{
+	struct change discarded = {0}, *to = node_find_vm(api->node, old->vm)->owner ? &discarded : c;
+	struct store_volume earlier;
+	struct wanted w = *given;
+	int rc = apply_set_disk_aside(api, places, old, where, &w, &earlier, to, e);
+
+	if (rc == 0)
+		rc = earlier.id[0] ? change(api, &w, where, &earlier, places, to, e)
+				   : create(api, &w, where, beside, places, to, e);
+	if (rc == 0)
+		apply_inherit_spec(api, &w, to);
+	attach(w.name, "", old->vm, 0, c);
+	buf_free(&discarded.bodies);
+	return rc;
+}
+
 static int apply_disk(struct api *api, const struct wanted *w, const char *where, const char *vm, size_t number,
 		      uint32_t beside[REPLICAS_MAX], struct apply_places *places, struct change *c, struct err *e)
 {
@@ -427,6 +416,8 @@ static int apply_disk(struct api *api, const struct wanted *w, const char *where
 	}
 	if (old.vm[0] && (strcmp(old.vm, vm) != 0 || old.disk == VM_ATTACHED_DISK))
 		return apply_refuse_used(api, &old, where, e);
+	if (apply_replaces_disk(api, places, w, number, &old))
+		return replace_disk(api, w, where, &old, beside, places, c, e);
 	rc = old.vm[0] ? 0 : apply_give(places, w->name, where, e);
 	if (rc == 0)
 		rc = change(api, w, where, &old, places, c, e);

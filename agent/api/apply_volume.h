@@ -9,6 +9,7 @@
 #include "net/lan/lan.h"
 
 #define APPLY_ADDRESSES_MAX (VMS_MAX * VM_CARDS_MAX)
+#define IMAGE_SOURCE_KIND   "image-source" /* its objects stand for the images of their names */
 
 /* Where replicas go, and what networks give, while one request is read: what it has placed already counts. */
 struct apply_places {
@@ -47,6 +48,9 @@ struct apply_places {
 	struct buf *effects;   /* agent/api/effects.h; NULL in a trial */
 	bool awaits_node;      /* the request was refused while a node was unavailable */
 	bool replaces_root;    /* the entry ends the guest of the current document, which then gets another image */
+	bool is_dry_run;
+	bool downloads; /* the request starts the downloads that it needs */
+	enum { SYSTEM_DISKS_FIXED, SYSTEM_DISKS_KEEP, SYSTEM_DISKS_REPLACE } system_disks; /* see apply_image.c */
 };
 
 /* [loop] What is there now. */

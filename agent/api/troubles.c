@@ -546,7 +546,7 @@ static void pack_tolerance(struct api *api, struct pack *p)
 	bool is_known = node_leads(api->node) && !scope_is_member(api->caller);
 
 	if (is_known)
-		(void)node_describe_tolerance(api->node, text);
+		pack_kv_bool(p, "survives_node_failure", node_describe_tolerance(api->node, text));
 	pack_kv_str(p, "may_fail", is_known ? text : NULL);
 }
 

@@ -1,5 +1,5 @@
 pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.85)
 kedge_library(worker SOURCES protocol.c LINK kedge_proto)
-kedge_library(worker_tasks SOURCES download.c http.c oauth2.c LINK kedge_http kedge_worker PkgConfig::CURL)
+kedge_library(worker_tasks SOURCES download.c http.c oauth2.c pace.c LINK kedge_http kedge_worker PkgConfig::CURL)
 kedge_program(kedge-worker SOURCES main.c LINK kedge_worker_tasks)
 kedge_install_beside(kedge-worker)

@@ -9,20 +9,31 @@
 #include <string.h>
 #include <unistd.h>
 
+struct download {
+	struct worker_download spec;
+	uint64_t done;
+};
+
+/* The server may close the connection while the window is closed. The transfer is then resumed. */
 static int sink_cb(void *ctx, const void *p, size_t n, struct err *e)
 {
-	if (fwrite(p, n, 1, ctx) != 1 || fflush(ctx) != 0)
+	struct download *d = ctx;
+
+	if (fwrite(p, n, 1, stdout) != 1 || fflush(stdout) != 0)
 		return err_set(e, -EIO, "pass data to kedged: %s", strerror(errno));
+	d->done += n;
+	pace_limit_rate(&d->spec.pace, n, d->done);
+	pace_await_window(&d->spec.pace, d->done);
 	return 0;
 }
 
 int download_run(const struct worker *w, struct err *e)
 {
-	struct worker_download spec;
+	struct download d = {.done = w->request.offset};
 
-	if (message_decode(&worker_download_type, w->request.spec.p, w->request.spec.n, &spec, NULL) < 0)
+	if (message_decode(&worker_download_type, w->request.spec.p, w->request.spec.n, &d.spec, NULL) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
-	return http_get(w, spec.url, sink_cb, stdout, e);
+	return http_get(w, d.spec.url, sink_cb, &d, e);
 }
 
 int decompress_run(const struct worker *w, struct err *e)

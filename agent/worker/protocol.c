@@ -17,5 +17,5 @@ TYPE(worker_report, 2, F(U32, outcome), F(U64, done), F(U64, total), F(STR, erro
 #undef T
 
 #define T struct worker_download
-TYPE(worker_download, 3, F(STR, url), F(STR, sha256), F(U32, copies));
+TYPE(worker_download, 3, F(STR, url), F(STR, sha256), F(U32, copies), F(U64, pace.rate), F(STR, pace.window));
 #undef T

@@ -79,6 +79,11 @@ int oauth2_get_token(const struct worker *w, const struct oauth2_client *client,
 /* oauth2.c: can @text be sent in a header? */
 bool oauth2_is_token(const char *text);
 
+/* pace.c: wait until the window is open; and after @n more bytes, as long as the rate requires. Both keep reporting the
+ * progress @done. */
+void pace_await_window(const struct worker_pace *pace, uint64_t done);
+void pace_limit_rate(const struct worker_pace *pace, size_t n, uint64_t done);
+
 /* download.c */
 int download_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;
 int decompress_run(const struct worker *w, struct err *e) KEDGE_MUST_CHECK;

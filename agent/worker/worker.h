@@ -35,11 +35,18 @@ struct worker_report {
 	char error[256];
 };
 
+/* The limits of a download. Zero: none. */
+struct worker_pace {
+	uint64_t rate; /* bytes per second */
+	char window[128];
+};
+
 /* The spec of WORKER_IMAGE_DOWNLOAD. */
 struct worker_download {
 	char url[WORKER_URL_BYTES_MAX];
 	char sha256[DIGEST_BYTES_MAX]; /* of the file as served, before decompression */
 	uint32_t copies;
+	struct worker_pace pace;
 };
 
 extern const struct message_type worker_request_type, worker_report_type, worker_download_type;

@@ -4,7 +4,7 @@
 #ifndef KEDGE_FEATURES_BUILDS_BUILDS_H
 #define KEDGE_FEATURES_BUILDS_BUILDS_H
 
-#include "proto/proto.h"
+#include "agent/worker/worker.h"
 
 #define JOB_CATALOG "image-catalog"
 #define JOB_PULL    "container-pull"
@@ -34,6 +34,7 @@ struct build_spec {
 	bool records_declaration; /* the cluster has FEATURE_DOCKER_RULES */
 	char user[256], password[4096 + 1];
 	char nodes[2048]; /* their addresses, separated by spaces */
+	struct worker_pace pace;
 	/* JOB_IMPORT */
 	char networks[VM_CARDS_MAX * NAME_BYTES_MAX], configuration[128];
 	bool encrypts, runs;

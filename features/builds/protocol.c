@@ -8,7 +8,8 @@
 static const struct message_field fields[] = {
 	F(STR, id),          F(STR, name),          F(STR, url),       F(STR, digest),   F(U32, copies),
 	F(BOOL, is_trusted), F(BOOL, is_insecure),  F(STR, user),      F(STR, password), F(STR, nodes),
-	F(STR, networks),    F(STR, configuration), F(BOOL, encrypts), F(BOOL, runs),    F(BOOL, records_declaration)};
+	F(STR, networks),    F(STR, configuration), F(BOOL, encrypts), F(BOOL, runs),    F(BOOL, records_declaration),
+	F(U64, pace.rate),   F(STR, pace.window)};
 const struct message_type build_spec_type = {60, "build_spec", sizeof(struct build_spec), ARRAY_LEN(fields), fields};
 
 void build_image_name(const char *job, const char *output, char ret[NAME_BYTES_MAX])

@@ -27,6 +27,7 @@ optional=(wireguard nf_tables nft_{chain_nat,compat,ct,fib_inet,limit,masq,nat,r
 	ip{,6}t_REJECT xt_{addrtype,comment,connmark,conntrack,mark,MASQUERADE,multiport,nat,REDIRECT,state,TCPMSS,tcpudp})
 volume_paths='.config.Volumes // {} | keys | map(sub("^/*"; "/")) | join(" ")'
 work=
+layer_cache=
 
 die() {
 	echo "$*" >&2
@@ -77,6 +78,7 @@ registry() {
 		[ ! -r "$path" ] || options+=(--ro-bind "$path" "$path")
 	done
 	[ ! -d "$config" ] || options+=(--ro-bind "$config" /home/.config/containers)
+	[ -z "$layer_cache" ] || options+=(--bind "$layer_cache" /layers)
 	path=$(auth_file)
 	[ -z "$path" ] || options+=(--ro-bind "$path" /auth.json)
 	if ! confine "${options[@]}" --setenv REGISTRY_AUTH_FILE /auth.json skopeo --override-os linux --override-arch amd64 "$@" 2>"$work/error"; then
@@ -144,9 +146,29 @@ volumes() {
 	registry --command-timeout 20s inspect --config "$(pinned "$1" "$2")" | confine --unshare-net jq -r "$volume_paths"
 }
 
+# Fills image/. skopeo skips the layers that the cache has. It converts the configuration, so that is read as it is.
+fetch() { # IMAGE
+	local blob box=$work/box
+	mkdir -p "$cache/layers/sha256" "$box/image"
+	layer_cache=$cache/layers registry copy --quiet --remove-signatures --dest-shared-blob-dir /layers \
+		--dest-oci-accept-uncompressed-layers "$1" oci:layout
+	blob=$(confine --unshare-net jq -r '.manifests[0].digest' layout/index.json)
+	[[ $blob =~ ^sha256:[0-9a-f]{64}$ ]] || die "the image has no SHA-256 digest"
+	cp -P "$cache/layers/${blob/://}" "$box/image/manifest.json"
+	for blob in $(confine --unshare-net jq -r '.config.digest, .layers[].digest' image/manifest.json); do
+		[[ $blob =~ ^sha256:[0-9a-f]{64}$ ]] || die "the image has no SHA-256 digests"
+		touch -ch "$cache/layers/${blob/://}"
+		cp -P --remove-destination --reflink=auto "$cache/layers/${blob/://}" "$box/image"
+	done
+	blob=$(confine --unshare-net jq -r '.config.digest' image/manifest.json)
+	registry inspect --config --raw "$1" >"$work/config"
+	mv -T "$work/config" "$box/image/${blob#*:}"
+	find "$cache/layers" -type f -mtime +60 -delete
+}
+
 root() {
 	need skopeo:skopeo bwrap:bubblewrap jq:jq mke2fs:e2fsprogs
-	registry copy --quiet --remove-signatures "$(pinned "$1" "$2")" dir:image
+	fetch "$(pinned "$1" "$2")"
 	confine --unshare-net --ro-bind "$self" /script --ro-bind /etc/mke2fs.conf /etc/mke2fs.conf --proc /proc \
 		--ro-bind "${self%/*}/kedge-layers" /kedge-layers bash /script unpack 2>"$work/error" ||
 		die "cannot unpack the image: $(head -n 1 "$work/error")"

@@ -114,6 +114,59 @@ static int check_document(const struct document *doc, const struct msgpack_objec
 	return 0;
 }
 
+struct mounted {
+	struct pack *pack;
+	size_t prefix, n, bytes;
+};
+
+static int mounted_cb(void *arg, const char *path, unsigned mode, const struct buf *content, struct err *e)
+{
+	struct mounted *m = arg;
+
+	m->n++;
+	m->bytes += content->len + strlen(path);
+	if (text_mistake(path) || strlen(path) >= PATH_BYTES_MAX)
+		return err_set(e, -EINVAL, "a file name is too long or not printable UTF-8: rename the file");
+	if (m->bytes > GITOPS_MOUNTED_BYTES_MAX)
+		return err_set(e, -EINVAL, "the mounted files exceed %u KiB: put the large ones into the image",
+			       GITOPS_MOUNTED_BYTES_MAX >> 10);
+	pack_key(m->pack, path + m->prefix);
+	pack_map(m->pack);
+	pack_kv_u64(m->pack, "mode", mode);
+	pack_key(m->pack, "content");
+	pack_bin(m->pack, content->data, content->len);
+	pack_end(m->pack);
+	return 0;
+}
+
+/* In the form of features/carried/api/carried.h. */
+static int add_mounted(struct bundle *b, const struct vm_container *c, struct err *e)
+{
+	struct mounted m = {.pack = &b->pack};
+	char path[PATH_BYTES_MAX];
+	int rc = 0;
+
+	if (c->n_files == 0 || !c->files[0].source[0])
+		return 0;
+	pack_key(&b->pack, "sources");
+	pack_array(&b->pack);
+	for (size_t i = 0; rc == 0 && i < c->n_files; i++) {
+		size_t before = m.n;
+
+		rc = normalize(c->files[i].source, path, e);
+		m.prefix = rc == 0 ? strlen(path) : 0;
+		pack_map(&b->pack);
+		if (rc == 0 && strcmp(path, ".") != 0)
+			rc = b->tree->walk(b->tree->ctx, path, mounted_cb, &m, e);
+		pack_end(&b->pack);
+		if (rc == 0 && m.n == before)
+			rc = err_set(e, -EINVAL, "the source of %s must be a file or a subdirectory in the repository",
+				     c->files[i].path);
+	}
+	pack_end(&b->pack);
+	return rc;
+}
+
 static int add_document(struct bundle *b, const struct document *doc, struct err *e)
 {
 	const struct shape_files files = {b->tree, no_digest, read_seed};
@@ -134,6 +187,8 @@ static int add_document(struct bundle *b, const struct document *doc, struct err
 		rc = shape_pack_flat(doc->kind, doc->spec, &files, &b->pack, e);
 	else
 		shape_pack(doc->kind, doc->spec, true, &b->pack);
+	if (rc == 0 && doc->kind == &vm_kind)
+		rc = add_mounted(b, &doc->vm.container, e);
 	pack_end(&b->pack);
 	if (rc == 0 && document_vm(doc))
 		rc = cloud_init_check_network(document_vm(doc)->cloud_init.network_config, e);

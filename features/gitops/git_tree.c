@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #define BATCH_FILES 128
 
@@ -99,10 +100,39 @@ static int read_file(const void *ctx, const char *path, struct buf *ret, struct 
 	return 0;
 }
 
+/* Submodules are left out. */
+static int walk_files(const void *ctx, const char *path, gitops_visit visit, void *arg, struct err *e)
+{
+	const struct tree *t = *(struct tree *const *)ctx;
+	struct buf listing = {0};
+	int rc = GIT(COMMAND_TIME, &listing, e, "ls-tree", "-r", "-z", "-l", t->commit, "--", path) == 0 ? 0 : -EIO;
+
+	for (size_t at = 0, length; rc == 0 && at < listing.len; at += length + 1) {
+		unsigned mode = (unsigned)strtoul((char *)listing.data + at, NULL, 8);
+		struct buf content = {0};
+		struct entry entry;
+
+		length = strlen((char *)listing.data + at);
+		entry = parse_entry((char *)listing.data + at);
+		if ((!entry.is_regular && !S_ISLNK(mode)) || strncmp(entry.path, path, strlen(path)) != 0)
+			continue;
+		if (entry.size > GITOPS_MOUNTED_BYTES_MAX)
+			rc = err_set(e, -EINVAL, "%.200s exceeds %u KiB: put it into the image", entry.path,
+				     GITOPS_MOUNTED_BYTES_MAX >> 10);
+		else if (GIT(COMMAND_TIME, &content, e, "cat-file", "blob", entry.id) != 0)
+			rc = err_wrap(e, -EIO, "read %.200s", entry.path);
+		else
+			rc = visit(arg, entry.path, S_ISLNK(mode) ? S_IFLNK | 0777 : mode, &content, e);
+		buf_free(&content);
+	}
+	buf_free(&listing);
+	return rc;
+}
+
 int git_bundle(const char *commit, const char *directory, struct buf *ret, struct err *e)
 {
 	struct tree tree = {.commit = commit}, *t = &tree;
-	int rc = gitops_bundle(&(struct gitops_tree){&t, list_files, read_file}, directory, ret, e);
+	int rc = gitops_bundle(&(struct gitops_tree){&t, list_files, read_file, walk_files}, directory, ret, e);
 
 	buf_free(&tree.listing);
 	buf_free(&tree.batch);

@@ -7,11 +7,12 @@
 #include "proto/resource/resource.h"
 #include "features/gitops/kinds/source.h"
 
-#define GITOPS_DOCUMENTS_MAX    APPLY_DOCUMENTS_MAX
-#define GITOPS_DOCUMENTS_MAX_10 512 /* below FEATURE_AUTOMATION */
-#define GITOPS_MISSED_MAX       16  /* commits before a refused head that are tried */
-#define GITOPS_BUNDLE_BYTES_MAX RESOURCE_LARGE_KIND_BYTES_MAX
-#define GITOPS_TOKEN_BYTES_MAX  8192
+#define GITOPS_DOCUMENTS_MAX     APPLY_DOCUMENTS_MAX
+#define GITOPS_DOCUMENTS_MAX_10  512 /* below FEATURE_AUTOMATION */
+#define GITOPS_MISSED_MAX        16  /* commits before a refused head that are tried */
+#define GITOPS_BUNDLE_BYTES_MAX  RESOURCE_LARGE_KIND_BYTES_MAX
+#define GITOPS_TOKEN_BYTES_MAX   8192
+#define GITOPS_MOUNTED_BYTES_MAX (768u << 10) /* the mounted files of one container */
 
 struct store;
 
@@ -30,6 +31,9 @@ enum gitops_state {
 
 /* ---- bundle.c ---- */
 
+/* @mode is as in struct stat. The content of a symbolic link is its target. */
+typedef int (*gitops_visit)(void *arg, const char *path, unsigned mode, const struct buf *content, struct err *e);
+
 /* A commit or a working copy. Paths are normalized and relative to its root. */
 struct gitops_tree {
 	const void *ctx;
@@ -37,6 +41,8 @@ struct gitops_tree {
 	int (*list)(const void *ctx, const char *directory, struct buf *ret, struct err *e);
 	/* Read a regular file of at most YAML_BYTES_MAX, without following symbolic links. */
 	int (*read)(const void *ctx, const char *path, struct buf *ret, struct err *e);
+	/* Visit the files and symbolic links at @path and below it, also hidden ones, until one fails. */
+	int (*walk)(const void *ctx, const char *path, gitops_visit visit, void *arg, struct err *e);
 };
 
 /* [worker] Pack the documents in @directory as one array for the method apply. Returns their number, or -EINVAL. */

@@ -51,6 +51,48 @@ static int read_file(const void *root, const char *path, struct buf *ret, struct
 	return file_read(real, YAML_BYTES_MAX, ret, e);
 }
 
+/* With the modes that git would record. */
+static int visit_file(const char *root, const FTSENT *f, gitops_visit visit, void *arg, struct err *e)
+{
+	unsigned mode = S_IFREG | (f->fts_statp->st_mode & S_IXUSR ? 0755 : 0644);
+	struct buf content = {0};
+	int rc = 0;
+
+	if (f->fts_info == FTS_SL) {
+		ssize_t n = readlink(f->fts_path, (char *)buf_reserve(&content, PATH_MAX), PATH_MAX);
+
+		content.len = n > 0 ? (size_t)n : 0;
+		mode = S_IFLNK | 0777;
+	} else {
+		rc = file_read(f->fts_path, GITOPS_MOUNTED_BYTES_MAX, &content, e);
+	}
+	if (rc == 0)
+		rc = visit(arg, f->fts_path + strlen(root) + 1, mode, &content, e);
+	buf_free(&content);
+	return rc;
+}
+
+static int walk_files(const void *root, const char *path, gitops_visit visit, void *arg, struct err *e)
+{
+	char full[PATH_MAX + PATH_BYTES_MAX], real[PATH_MAX];
+	FTS *walk;
+	int rc = 0;
+
+	(void)snprintf(full, sizeof full, "%s/%s", (const char *)root, path);
+	if (!realpath(full, real) || strcmp(full, real) != 0)
+		return 0;
+	walk = fts_open((char *const[]){real, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
+	if (!walk)
+		return err_set(e, -EINVAL, "read %.200s: %s", path, strerror(errno));
+	for (FTSENT *f; rc == 0 && (f = fts_read(walk));)
+		if (f->fts_errno)
+			rc = err_set(e, -EINVAL, "read %s: %s", f->fts_path, strerror(f->fts_errno));
+		else if (f->fts_info == FTS_F || f->fts_info == FTS_SL)
+			rc = visit_file(root, f, visit, arg, e);
+	(void)fts_close(walk);
+	return rc;
+}
+
 /* 0: it is in no repository. */
 static size_t root_length(const char *directory)
 {
@@ -76,7 +118,7 @@ int gitops_bundle_directory(const char *path, struct buf *ret, char ret_below[PA
 	if (*below)
 		*below++ = '\0';
 	text_fit(ret_below, PATH_BYTES_MAX, n > 0 && !*below ? "." : below);
-	return gitops_bundle(&(struct gitops_tree){root, list_files, read_file}, below, ret, e);
+	return gitops_bundle(&(struct gitops_tree){root, list_files, read_file, walk_files}, below, ret, e);
 }
 
 /* If the file @name in @directory is @prefix and a path, go there. */

@@ -28,11 +28,11 @@ extern const struct document_rule *const registered_files[];
 
 const struct document_rule *document_rule_of(const struct kind *k)
 {
-	const struct document_rule *const *rule = registered_files;
-
-	while (*rule && (*rule)->kind != k)
-		rule++;
-	return *rule;
+	for (const struct document_rule *const *table = registered_files; *table; table++)
+		for (const struct document_rule *rule = *table; rule->kind; rule++)
+			if (rule->kind == k)
+				return rule;
+	return NULL;
 }
 
 const struct vm_spec *document_vm(const struct document *doc)

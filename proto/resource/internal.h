@@ -5,6 +5,8 @@
 
 #include "proto/resource/kind.h"
 
+#define LONGEST_TEXT_BYTES (128u << 10) /* of any field: the documents of a rollout */
+
 /* What follows one of these in a key may be a value that has run into it, as in "value:abc". No error quotes that. */
 #define KEY_JOINTS ":= "
 

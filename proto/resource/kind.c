@@ -70,8 +70,8 @@ bool kind_said(const struct kind *k, const void *spec, const char *field)
 /* The start of a string that is too long for any one-line field, so that the field's own limit is reported. */
 static bool get_truncated(const struct msgpack_object *o, char ret[TEXT_BYTES_MAX + 1])
 {
-	char *whole = xcalloc(1, FIELD_LINES_BYTES_MAX + 2);
-	bool is_string = unpack_str(o, whole, FIELD_LINES_BYTES_MAX + 2);
+	char *whole = xcalloc(1, LONGEST_TEXT_BYTES + 2);
+	bool is_string = unpack_str(o, whole, LONGEST_TEXT_BYTES + 2);
 
 	(void)snprintf(ret, TEXT_BYTES_MAX + 1, "%.*s", TEXT_BYTES_MAX, whole);
 	free(whole);

@@ -165,7 +165,7 @@ int scalar_set(const struct field *f, const struct msgpack_object *o, const char
 
 int scalar_read_lines(const struct field *f, const struct msgpack_object *o, void *spec, struct mistake *m)
 {
-	CHECK(f->size <= FIELD_LINES_BYTES_MAX + 1);
+	CHECK(f->size <= LONGEST_TEXT_BYTES + 1);
 	if (!unpack_is_text(o) || !unpack_str(o, &MEMBER_AT(char, spec, f->offset), f->size))
 		return reject(f, o, m);
 	return 0;

@@ -2,6 +2,7 @@
  * The text of resource files, by libyaml: bounded before it is loaded, then document by document as msgpack. */
 #include "proto/resource/yaml.h"
 
+#include "proto/resource/internal.h"
 #include "proto/resource/kind.h"
 
 #include <errno.h>
@@ -15,9 +16,9 @@
 #define DIRECTIVES_MAX   64   /* and of its directives */
 #define VALUES_MAX       2048 /* of a document, with what aliases stand for; the largest that is right has 200 */
 #define VALUE_DEPTH_MAX  8
-#define PAIRS_MAX        64                          /* of a mapping; no kind has so many fields */
-#define SCALAR_BYTES_MAX (FIELD_LINES_BYTES_MAX + 1) /* more of a text is not looked at: no field takes so much */
-#define FILE_BYTES_SHOWN 120                         /* of the file's name: struct err has room for all and a reason */
+#define PAIRS_MAX        64                       /* of a mapping; no kind has so many fields */
+#define SCALAR_BYTES_MAX (LONGEST_TEXT_BYTES + 1) /* more of a text is not looked at: no field takes so much */
+#define FILE_BYTES_SHOWN 120                      /* of the file's name: struct err has room for all and a reason */
 
 /* ---- mistakes ---- */
 

@@ -50,11 +50,17 @@ static int read_file(const void *ctx, const char *path, struct buf *ret, struct 
 	return 0;
 }
 
+static int walk_files(const void *ctx, const char *path, gitops_visit visit, void *arg, struct err *e)
+{
+	check_inside(path);
+	return visit(arg, path, 0100644, ctx, e);
+}
+
 static void bundle(const struct buf *input, const char *directory)
 {
 	struct buf packed = {0};
 	struct unpack u = {0};
-	int n = gitops_bundle(&(struct gitops_tree){input, list_files, read_file}, directory, &packed,
+	int n = gitops_bundle(&(struct gitops_tree){input, list_files, read_file, walk_files}, directory, &packed,
 			      &(struct err){0});
 
 	CHECK(n < 0 || (unpack_open(&u, packed.data, packed.len) == 0 && unpack_count(u.root) == (size_t)n));

@@ -287,7 +287,8 @@ static bool is_denied(const struct completion *x, struct err *e)
 	c.applying->places = x->change->applying->places;
 	c.applying->places.existing = (struct nic_index){0};
 	c.applying->places.effects = NULL;
-	c.applying->dry_run = true;
+	c.applying->dry_run = c.applying->places.is_dry_run = true;
+	c.applying->places.downloads = false;
 	c.applying->p.out = &c.result;
 	memcpy(c.project, c.applying->places.project, sizeof c.project);
 	rc = apply_in_project(x->api, &vm_ops, x->doc, "", &c, &refusal);

@@ -4,6 +4,7 @@
 #include "features/builds/api/feature.h"
 
 #include "agent/api/apply.h"
+#include "features/downloads/api/feature.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -157,6 +158,14 @@ static void summarize(const struct vm_container *container, char ret[JOB_TEXT_BY
 		text_fit(ret, JOB_TEXT_BYTES_MAX, container->image);
 }
 
+static int start_when_due(struct api *api, const struct apply_places *places, const char *host, const char *summary,
+			  struct build_spec *spec, struct err *e)
+{
+	if (downloads_pace(api, places, &spec->pace, e) < 0)
+		return e->code;
+	return places->downloads ? start(api, places, host, summary, spec, e) : 0;
+}
+
 static int find_or_start(struct api *api, const struct applying *a, const char *vm,
 			 const struct vm_container *container, struct store_job *ret, struct err *e)
 {
@@ -184,7 +193,7 @@ static int find_or_start(struct api *api, const struct applying *a, const char *
 	text_fit(spec.name, sizeof spec.name, vm);
 	text_fit(spec.url, sizeof spec.url, container->image);
 	text_fit(spec.digest, sizeof spec.digest, container->digest);
-	if (!job && !a->dry_run && start(api, places, image.host, summary, &spec, e) < 0)
+	if (!job && start_when_due(api, places, image.host, summary, &spec, e) < 0)
 		return e->code;
 	return err_set(e, PROTO_E_NOT_YET, "a node is pulling %.100s (job %s), so nothing has changed yet%s%s", summary,
 		       job ? job->id : spec.id, job && job->error[0] ? ". The last attempt has failed: " : "",
@@ -196,7 +205,7 @@ int pulls_resolve(struct api *api, const struct applying *a, const char *vm, str
 {
 	int rc = find_or_start(api, a, vm, container, ret, e);
 
-	if (rc < 0 && (rc != PROTO_E_NOT_YET || !a->dry_run))
+	if (rc < 0 && (rc != PROTO_E_NOT_YET || a->places.downloads))
 		return rc;
 	if (rc == 0)
 		text_fit(container->digest, sizeof container->digest, ret->error);

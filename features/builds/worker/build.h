@@ -51,6 +51,13 @@ struct fetch {
 int fetch_get(struct fetch *f, const char *url, const char *authorization, struct output *to,
 	      struct err *e) KEDGE_MUST_CHECK;
 
+/* ---- layers.c: @digest is in hexadecimal ---- */
+
+/* Copy the layer from the node's cache to @path. False: it has to be downloaded. */
+bool layers_take(const struct fetch *f, const char *digest, const char *path);
+void layers_keep(const struct fetch *f, const char *digest, const char *path);
+void layers_trim(void);
+
 /* ---- the tasks ---- */
 
 int pull_run(const struct worker *w, const struct build_spec *spec, struct err *e);

@@ -148,6 +148,7 @@ static size_t write_cb(char *p, size_t size, size_t count, void *ctx)
 	else
 		buf_append(&t->refusal, p, size * count);
 	worker_progress(t->to->bytes, t->to->bytes_max);
+	pace_limit_rate(&t->fetch->spec->pace, size * count, t->to->bytes);
 	return t->rc < 0 || t->refusal.len > HTTP_RESPONSE_BYTES_MAX ? 0 : size * count;
 }
 

@@ -114,12 +114,20 @@ static int get_part(struct pull *p, const json_t *descriptor, bool is_manifest, 
 	const char *digest = text_at(descriptor, "digest");
 	json_int_t size = json_integer_value(json_object_get(descriptor, "size"));
 	char path[DIGEST_BYTES_MAX + 8];
+	int rc;
 
 	if (!container_digest_is_valid(digest) || size <= 0)
 		return err_set(e, -EINVAL, "the manifest is neither an OCI nor a Docker 2 image with SHA-256 digests");
 	(void)snprintf(path, sizeof path, "image/%s", digest + strlen(CONTAINER_DIGEST_PREFIX));
-	return is_manifest ? get(p, "manifests", digest, JSON_BYTES_MAX, MANIFEST, e)
-			   : get(p, "blobs", digest, (uint64_t)size, path, e);
+	if (is_manifest)
+		return get(p, "manifests", digest, JSON_BYTES_MAX, MANIFEST, e);
+	if (layers_take(&p->fetch, digest + strlen(CONTAINER_DIGEST_PREFIX), path))
+		return 0;
+	pace_await_window(&p->fetch.spec->pace, 0);
+	rc = get(p, "blobs", digest, (uint64_t)size, path, e);
+	if (rc == 0)
+		layers_keep(&p->fetch, digest + strlen(CONTAINER_DIGEST_PREFIX), path);
+	return rc;
 }
 
 /* Higher is better, and 0 does not fit. The plain variant runs on every node's CPU. A nested index needs no platform.
@@ -164,6 +172,7 @@ static int get_blobs(struct pull *p, struct err *e)
 		return err_set(e, -EINVAL, "the image has more than %d layers", LAYERS_MAX);
 	for (size_t i = 0; rc == 0 && i < json_array_size(layers); i++)
 		rc = get_part(p, json_array_get(layers, i), false, e);
+	layers_trim();
 	return rc;
 }
 

@@ -213,4 +213,4 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	return rc < 0 ? mistake_set(m, at ? at : root, "%s", e.text) : 0;
 }
 
-const struct document_rule fleet_files[] = {{&fleet_rollout_kind, check}};
+const struct document_rule fleet_files[] = {{&fleet_rollout_kind, check}, {0}};

@@ -213,7 +213,8 @@ static int announce_deletions(struct source_plan *plan, struct err *e)
 		    may_delete(plan, &plan->who, old, key) && !obstacle(plan->api, key))
 			buf_append(&plan->prunable, key, sizeof *key);
 	plan->change.applying->places.deleted = &plan->prunable;
-	plan->change.applying->dry_run = plan->is_preview;
+	plan->change.applying->dry_run = plan->change.applying->places.is_dry_run = plan->is_preview;
+	plan->change.applying->places.downloads = !plan->is_preview;
 	free(old);
 	free(next);
 	return rc;

@@ -1,0 +1,3 @@
+kedge_library(carried SOURCES seal.c LINK kedge_base mbedtls_all)
+
+target_link_libraries(kedge_features_api PUBLIC kedge_carried)
