@@ -40,7 +40,11 @@ static void dial(struct site *s)
 
 static void speak(struct site *s)
 {
-	const struct fleet_report report = {"0.5.0", "operator", .nodes = 3, .nodes_up = 3,
+	const struct fleet_report report = {"0.11.0",
+					    "operator",
+					    .nodes = 3,
+					    .nodes_up = 3,
+					    .cluster_level = FEATURE_CONVERGENCE,
 					    .vms = (uint32_t)(random_u64() % 10)};
 
 	s->due = clock_boottime() + CHANNEL_PING_EVERY;
@@ -53,6 +57,16 @@ static void speak(struct site *s)
 	web_pipe_put(&s->hub.pipe, &fleet_ping_type, &(struct fleet_ping){0});
 }
 
+static void pass(struct site *s, const struct fleet_offer *offer)
+{
+	struct fleet_result result = {.uid = offer->uid, .digest = offer->digest, .outcome = FLEET_PASSED};
+	struct unpack context;
+
+	(void)unpack_u64(unpack_key(fleet_open(&context, offer->context), "revision"), &result.held);
+	unpack_free(&context);
+	web_pipe_put(&s->hub.pipe, &fleet_result_type, &result);
+}
+
 static void serve(struct site *s, bool is_due)
 {
 	bool was_open = s->hub.is_open, is_alive = channel_step(&s->hub) && (s->hub.is_open || !is_due);
@@ -63,8 +77,7 @@ static void serve(struct site *s, bool is_due)
 		speak(s);
 	while (web_pipe_next(&s->hub.pipe, FLEET_FRAME_BYTES_MAX, &frame) == 0)
 		if (fleet_decode(&fleet_offer_type, frame, &offer))
-			web_pipe_put(&s->hub.pipe, &fleet_result_type,
-				     &(struct fleet_result){offer.uid, offer.digest, FLEET_PASSED, "", false, 0});
+			pass(s, &offer);
 	if (is_alive && channel_flush(&s->hub))
 		return;
 	channel_close(&s->hub);

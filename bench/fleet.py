@@ -22,6 +22,7 @@ rpc = importlib.import_module("rpc")
 
 SITES: int = measure.scaled(2500, 3)
 IDLE_S = measure.scaled(60, 1)
+SETTLE_S = measure.scaled(8, 1)  # the hub stores the first report of each site
 HEADER_BYTES = 66  # Ethernet, IPv4, and TCP with timestamps
 
 
@@ -59,6 +60,7 @@ def run(hub: Any, site: Any, empty: float) -> bool:
 
     term = hub.status()["term"]
     timed(hub, "all sites enrolled", all_online)
+    time.sleep(SETTLE_S)
     applied, sent, cpu = hub.status()["applied"], bytes_sent(site, hub.port), usage(hub)[1]
     time.sleep(IDLE_S)
     memory, cpu_after = usage(hub)

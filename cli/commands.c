@@ -256,7 +256,7 @@ const struct command core_commands[] = {
 	 "FILE|esxi://[USER@]HOST/VM [--name NAME] [--network NAME[,NAME...]|none] [--configuration ID] "
 	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes] "
 	 "[--parameters FILE] [--image NAME] [--address IP] [--override FILE[,FILE...]] [--env-file FILE] "
-	 "[--profile NAME[,NAME...]]",
+	 "[--profile NAME[,NAME...]] [--rollout NAME]",
 	 "create VMs from an OVA, OVF or VMX file, ESXi, Azure or Compose",
 	 "  kedge import appliance.ova\n"
 	 "  kedge import esxi://root@esx1/office\n"
@@ -274,8 +274,9 @@ const struct command core_commands[] = {
 	 "A Compose file, or its directory, becomes a running container for each service. Its ports are\n"
 	 "published on --address. --name names the stack. Import it again to update the stack: --restart\n"
 	 "restarts the changed services in order. In a conflict, the source wins with --overwrite SERVICE:/PATH.\n"
-	 "--data VOLUME=SOURCE fills a new volume from a directory or a tar file, and may be repeated.",
-	 "--data --restart --overwrite --parameters --image --address --override --env-file --profile "
+	 "--data VOLUME=SOURCE fills a new volume from a directory or a tar file, and may be repeated.\n"
+	 "--rollout makes the stack a rollout of this hub, with its mounted files and secrets.",
+	 "--rollout --data --restart --overwrite --parameters --image --address --override --env-file --profile "
 	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes",
 	 1, command_import},
 	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force] [--decrypt]",

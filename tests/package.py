@@ -64,10 +64,11 @@ class Package(unittest.TestCase):
         package, tree = self.package.replace("/kedge_", "/kedge-witness_"), self.dir + "/witness/"
         run("dpkg-deb", "-x", package, tree)
         self.assertNotRegex(run("dpkg-deb", "-f", package, "Depends", "Recommends"), "qemu|libvirt")
-        self.assertEqual(os.listdir(tree + PROGRAMS), ["kedged"])
+        self.assertEqual(sorted(os.listdir(tree + PROGRAMS)), ["kedge-fleet", "kedged"])
         self.assertIn(self.version, run(tree + "usr/bin/kedge", "--version"))
         units = re.findall(r"systemd/system/(\S+)", run("dpkg-deb", "-c", package))
-        self.assertEqual(sorted(units), ["kedge-witness@.service", "kedged.path", "kedged.service"])
+        self.assertEqual(sorted(units),
+                         ["kedge-witness-host.service", "kedge-witness@.service", "kedged.path", "kedged.service"])
 
     def test_programs_lie_side_by_side(self):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),

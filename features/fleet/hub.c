@@ -33,8 +33,9 @@ static void tick(struct hub *h, usec_t now)
 		summary.critical += site_is_online(s) && s->report.critical > 0;
 		summary.unpatched += s->report.security > 0;
 		summary.awaiting_reboot += s->report.reboots > 0;
-		summary.offline +=
-			s->credential.key[0] && !site_is_online(s) && now > (s->seen ? s->seen : s->added) + HUB_GRACE;
+		summary.offline += site_is_offline(s, now);
+		summary.at_risk += s->report.risk[0] != '\0';
+		summary.drifted += hub_find_drift(h, s) != NULL;
 	}
 	web_pipe_put(&h->kedged, &fleet_summary_type, &summary);
 	if (h->is_listing)
@@ -42,6 +43,11 @@ static void tick(struct hub *h, usec_t now)
 	hub_inherit(h);
 	if (hub_step_rollouts(h, now))
 		h->settled = h->listed;
+	if (h->level < FEATURE_CONVERGENCE)
+		return;
+	hub_send_troubles(h, now);
+	hub_keep_reports(h, now);
+	hub_invite_witnesses(h, now);
 }
 
 static bool serve_kedged(struct hub *h)

@@ -27,9 +27,12 @@ struct connection {
 struct progress {
 	uint64_t rollout_stamp, site_revision; /* from which @wanted was computed */
 	uint64_t wanted;                       /* a digest; 0: the site is not selected */
-	uint64_t offered;
-	bool is_sent; /* @offered, on the current connection */
+	uint64_t fallback;                     /* the same for the previous documents */
+	uint64_t offered, offered_revision;
+	uint64_t allowed; /* what the site was last told that it may apply */
+	bool is_sent;     /* @offered, on the current connection */
 	bool has_long_value;
+	bool is_inherited; /* see hub_inherit() */
 	usec_t next_permit;
 	struct fleet_result result;
 };
@@ -39,14 +42,26 @@ struct site {
 		char name[NAME_BYTES_MAX], window[CALENDAR_BYTES_MAX];
 		uint32_t ring, n_labels;
 		struct named_text labels[LABELS_MAX];
-		struct buf values; /* a packed map */
+		struct buf values, secrets; /* packed maps */
+		char witness_address[ADDRESS_BYTES_MAX], witness_host[NAME_BYTES_MAX];
+		uint32_t max_witnesses;
 	} spec;
 	uint64_t uid, revision, listing;
 	struct fleet_credential credential;
 	struct connection *connection;
 	struct fleet_report report;
-	usec_t seen, seen_wall; /* 0: not by this process */
+	usec_t seen;      /* 0: not by this process */
+	usec_t seen_wall; /* 0: there is no report */
 	usec_t added;
+	struct { /* what the log has of it */
+		uint32_t sum;
+		bool is_offline;
+		usec_t at;
+	} kept;
+	uint8_t named; /* a bit for each enum fleet_trouble_type that has its own alert */
+	usec_t lacks_witness_since, next_invitation;
+	char host[NAME_BYTES_MAX]; /* chosen for its witness */
+	bool is_invited;
 	struct progress *progress[FLEET_ROLLOUTS_MAX]; /* see hub_progress() */
 };
 
@@ -56,7 +71,9 @@ struct rollout_status {
 	enum fleet_state state;
 	uint32_t ring;
 	bool lacks_values, lacks_sites, has_rival;
-	bool has_contents;
+	bool has_contents, awaits_approval, is_blocked;
+	uint32_t tolerate;                      /* when it stopped */
+	uint64_t proven_revision;               /* at which @proven first completed */
 	uint64_t contents[FLEET_RINGS_MAX + 1]; /* for each ring, the digests of its sites, combined */
 	char culprit[NAME_BYTES_MAX];           /* the site that has stopped it, */
 	uint64_t culprit_digest;                /* and with what */
@@ -64,14 +81,27 @@ struct rollout_status {
 	uint64_t inherited; /* of the version and the secrets with which it had completed before the hub was rebuilt */
 };
 
+/* One version of the documents. */
+struct edition {
+	char *documents; /* NULL: there is none */
+	uint64_t id, version;
+	struct buf secrets;         /* a packed map */
+	uint32_t level, next_level; /* fleet_level_needed() at a new site, and at one that has the other edition */
+};
+
 struct rollout {
 	struct fleet_rollout_spec spec;
 	uint64_t uid;     /* 0: the slot is free */
 	uint64_t created; /* the log index */
-	uint64_t revision, listing, version;
-	uint64_t stamp;             /* changes with the spec and the secrets */
-	struct buf secrets, parsed; /* packed: a map, and the result of fleet_check_documents() */
-	uint64_t rivals;            /* a bit for each slot whose documents contradict these */
+	uint64_t revision, listing;
+	struct edition current, previous; /* after a revert, only the former */
+	uint32_t approved;                /* the highest ring, for the current documents */
+	struct buf retries, defaults;     /* packed maps */
+	uint32_t in_progress;             /* sites */
+	usec_t moved;                     /* when a site last made progress */
+	uint64_t stamp;                   /* changes with the spec and the secrets */
+	struct buf parsed;                /* the result of fleet_check_documents() */
+	uint64_t rivals;                  /* a bit for each slot whose documents contradict these */
 	struct err mistake;
 	struct rollout_status stored;
 	char reason[ANSWER_BYTES_MAX];
@@ -81,12 +111,14 @@ struct rollout {
 
 struct hub {
 	struct web_pipe kedged;
-	struct buf figures; /* the list that kedged has */
+	struct buf figures, troubles; /* the lists that kedged has */
+	uint32_t level;               /* of the cluster */
+	usec_t next_keep;
 	int epoll;
 	uint64_t listing;         /* complete ones from kedged */
 	uint64_t listed, settled; /* log indexes: of the last listing, and for struct fleet_summary */
 	uint64_t stamps;
-	bool is_listing, has_new_rollouts;
+	bool is_listing, has_new_rollouts, has_sent_troubles;
 	struct site **sites; /* by name */
 	size_t n_sites;
 	struct rollout rollouts[FLEET_ROLLOUTS_MAX];
@@ -97,6 +129,22 @@ struct hub {
 static inline bool site_is_online(const struct site *s)
 {
 	return s->connection && s->connection->has_reported;
+}
+
+static inline bool site_is_offline(const struct site *s, usec_t now)
+{
+	return s->credential.key[0] && !site_is_online(s) &&
+	       (now > (s->seen ? s->seen : s->added) + HUB_GRACE || (!s->seen && s->kept.is_offline));
+}
+
+static inline bool site_converges(const struct hub *h, const struct site *s)
+{
+	return h->level >= FEATURE_CONVERGENCE && s->report.cluster_level >= FEATURE_CONVERGENCE;
+}
+
+static inline bool site_is_selected(const struct rollout *r, const struct site *s)
+{
+	return !s->spec.witness_address[0] && fleet_selects(&r->spec, s->spec.labels, s->spec.n_labels);
 }
 
 /* hub.c: returns when kedged has closed the link. */
@@ -119,6 +167,27 @@ bool hub_step_rollouts(struct hub *h, usec_t now);
 /* Allocated on first use. */
 struct progress *hub_progress(struct site *s, size_t slot);
 enum fleet_outcome hub_outcome(const struct progress *p);
+
+/* hub_offers.c */
+/* Bring the digests of @p up to date. */
+void hub_refresh(const struct rollout *r, const struct site *s, struct progress *p);
+/* Why the site cannot take @e; NULL: it can. */
+const char *hub_needs_upgrade(const struct edition *e, const struct site *s, const struct progress *p);
+/* The next time at which the site may restart a VM. Never, if this node lacks the time zone. */
+usec_t hub_restart_time(const struct rollout *r, const struct site *s, usec_t wall);
+bool hub_is_in_progress(const struct progress *p);
+void hub_send_offers(const struct hub *h, struct rollout *r, usec_t now);
+
+/* hub_reports.c */
+void hub_load_report(struct site *s, struct message_bin status);
+void hub_keep_reports(struct hub *h, usec_t now);
+void hub_send_troubles(struct hub *h, usec_t now);
+/* The rollout from which the site differs, or NULL. */
+const struct rollout *hub_find_drift(const struct hub *h, const struct site *s);
+
+/* hub_witnesses.c */
+void hub_invite_witnesses(struct hub *h, usec_t now);
+void hub_pass_witness(struct hub *h, struct site *from, struct fleet_witness *w);
 
 /* hub_versions.c */
 /* Count the sites that are unchanged since a rebuild as having passed the rollouts that were complete. */

@@ -105,6 +105,7 @@ static bool admit(struct connection *c)
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 		if (c->site->progress[i]) {
 			c->site->progress[i]->is_sent = false;
+			c->site->progress[i]->allowed = 0;
 			c->site->progress[i]->result = (struct fleet_result){0};
 		}
 	return true;
@@ -155,6 +156,7 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 	struct fleet_report report;
 	struct fleet_result result;
 	struct fleet_reply reply;
+	struct fleet_witness witness;
 	struct fleet_ping ping;
 
 	c->frames++;
@@ -164,6 +166,7 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 		mask_text(report.versions, "");
 		mask_text(report.role, "");
 		mask_text(report.alert, "");
+		mask_text(report.risk, "");
 		for (size_t i = 0; i < FLEET_MONTHS; i++) {
 			mask_text(report.months[i].month, "");
 			mask_text(report.months[i].vm, "");
@@ -172,11 +175,14 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 		c->has_reported = true;
 	} else if (fleet_decode(&fleet_result_type, frame, &result) && result.outcome < FLEET_OUTCOMES) {
 		mask_text(result.text, "");
+		mask_text(result.drift, "");
 		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 			if (result.uid && c->hub->rollouts[i].uid == result.uid)
 				hub_progress(c->site, i)->result = result;
 	} else if (fleet_decode(&fleet_reply_type, frame, &reply)) {
 		take_reply(c, reply);
+	} else if (fleet_decode(&fleet_witness_type, frame, &witness)) {
+		hub_pass_witness(c->hub, c->site, &witness);
 	}
 	c->deadline = clock_boottime() + SILENT_MAX;
 	if (c->has_reported) {

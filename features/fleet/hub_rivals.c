@@ -74,7 +74,7 @@ void hub_find_rival(struct hub *h, const struct rollout *r, struct err *ret)
 	for (size_t k = 0; r->rivals && k < h->n_sites; k++) {
 		const struct site *s = h->sites[k];
 
-		if (!fleet_selects(&r->spec, s->spec.labels, s->spec.n_labels))
+		if (!site_is_selected(r, s))
 			continue;
 		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 			if ((r->rivals >> i & 1) && h->rollouts[i].uid &&

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The hub's copy of its sites. A connection lasts only as long as its key is listed. */
 #include "features/fleet/hub.h"
+#include "features/fleet/files/rollout.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -40,6 +41,7 @@ static void clear(struct site *s)
 {
 	hub_close(s->connection);
 	buf_free(&s->spec.values);
+	buf_free(&s->spec.secrets);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 		free(s->progress[i]);
 }
@@ -56,6 +58,13 @@ static void read_spec(struct site *s, const struct fleet_row *row)
 	memcpy(s->spec.labels, spec.labels, sizeof spec.labels);
 	s->spec.n_labels = spec.n_labels;
 	s->spec.ring = spec.ring;
+	memcpy(s->spec.witness_address, spec.witness_address, sizeof spec.witness_address);
+	memcpy(s->spec.witness_host, spec.witness_host, sizeof spec.witness_host);
+	s->spec.max_witnesses = spec.max_witnesses;
+	buf_free(&s->spec.secrets);
+	if (unpack_str(unpack_key(fleet_open(&u, row->secret), "secrets"), spec.secrets, sizeof spec.secrets))
+		(void)fleet_read_site_secrets(spec.secrets, &s->spec.secrets, NULL);
+	unpack_free(&u);
 	buf_free(&s->spec.values);
 	field_pack(kind_field(&fleet_site_kind, "values"), &spec, &(struct pack){.out = &s->spec.values});
 }
@@ -75,6 +84,8 @@ static void take_site(struct hub *h, const struct fleet_row *row)
 	if (s->uid != row->uid || strcmp(credential.key, s->credential.key) != 0) {
 		clear(s);
 		*s = (struct site){.uid = row->uid, .listing = h->listing, .added = clock_boottime()};
+		if (h->listing == 0 && credential.key[0])
+			hub_load_report(s, row->status);
 	}
 	s->credential = credential;
 	s->revision = row->revision;
@@ -107,6 +118,7 @@ void hub_take_row(struct hub *h, const struct fleet_row *row)
 {
 	h->is_listing = row->kind[0] != '\0';
 	h->listed = h->is_listing ? h->listed : row->revision;
+	h->level = h->is_listing ? h->level : row->level;
 	if (!h->is_listing)
 		end_listing(h);
 	else if (strcmp(row->kind, FLEET_SITE_KIND) == 0)

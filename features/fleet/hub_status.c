@@ -82,6 +82,11 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical);
 	pack_kv_str(p, "alert", r->alert[0] ? r->alert : NULL);
 	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");
+	pack_kv_str(p, "failover", !r->cluster_level || r->is_witness_host ? NULL : r->risk[0] ? "at-risk" : "ok");
+	pack_kv_str(p, "risk", r->risk[0] ? r->risk : NULL);
+	pack_kv_u64(p, "level", r->cluster_level);
+	if (r->is_witness_host)
+		pack_kv_u64(p, "witnesses", r->witnesses);
 	pack_updates(r, p);
 	pack_scan(r, p);
 	pack_availability(r, p);
@@ -98,22 +103,34 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_end(p);
 }
 
-static void pack_progress(const struct hub *h, const struct site *s, struct pack *p)
+static void pack_result(const struct rollout *r, const struct site *s, const struct progress *at, struct pack *p)
 {
 	static const char *const names[FLEET_OUTCOMES] = {"pending", "soaking", "passed", "refused", "alerted"};
+	bool is_current = at->result.digest == at->wanted,
+	     is_previous = !is_current && at->fallback && at->result.digest == at->fallback;
+	const char *reason = is_current || is_previous ? at->result.text : "";
 
+	if (hub_outcome(at) != FLEET_PASSED && hub_needs_upgrade(&r->current, s, at))
+		reason = hub_needs_upgrade(&r->current, s, at);
+	pack_map(p);
+	pack_kv_str(p, "name", r->spec.name);
+	pack_kv_str(p, "state", s->seen ? names[hub_outcome(at)] : "unknown");
+	pack_kv_str(p, "reason", reason[0] ? reason : NULL);
+	if (is_previous)
+		pack_kv_str(p, "previous", names[at->result.outcome]);
+	if (at->result.drift[0])
+		pack_kv_str(p, "drift", at->result.drift);
+	pack_end(p);
+}
+
+static void pack_progress(const struct hub *h, const struct site *s, struct pack *p)
+{
 	pack_array(p);
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++) {
 		const struct progress *at = s->progress[i];
 
-		if (!h->rollouts[i].uid || !at || !at->wanted || at->rollout_stamp != h->rollouts[i].stamp)
-			continue;
-		pack_map(p);
-		pack_kv_str(p, "name", h->rollouts[i].spec.name);
-		pack_kv_str(p, "state", s->seen ? names[hub_outcome(at)] : "unknown");
-		pack_kv_str(p, "reason",
-			    at->result.digest == at->wanted && at->result.text[0] ? at->result.text : NULL);
-		pack_end(p);
+		if (h->rollouts[i].uid && at && at->wanted && at->rollout_stamp == h->rollouts[i].stamp)
+			pack_result(&h->rollouts[i], s, at, p);
 	}
 	pack_end(p);
 }
@@ -127,14 +144,14 @@ static void pack_site(const struct hub *h, const struct site *s, struct pack *p)
 	pack_kv_str(p, "name", s->spec.name);
 	pack_kv_u64(p, "ring", s->spec.ring);
 	pack_kv_str(p, "health", health_of(s));
-	pack_kv_str(p, "seen", s->seen ? seen : NULL);
+	pack_kv_str(p, "seen", s->seen_wall ? seen : NULL);
 	pack_key(p, "labels");
 	pack_map(p);
 	for (size_t i = 0; i < s->spec.n_labels; i++)
 		pack_kv_str(p, s->spec.labels[i].name, s->spec.labels[i].text);
 	pack_end(p);
 	pack_key(p, "report");
-	if (s->seen)
+	if (s->seen_wall)
 		pack_report(&s->report, p);
 	else
 		pack_nil(p);
@@ -155,10 +172,11 @@ static void pack_window(const char *text, struct pack *p)
 
 static void pack_rollout(const struct rollout *r, struct pack *p)
 {
-	uint32_t sites = 0, passed = 0;
+	uint32_t sites = 0, passed = 0, failed = 0;
 
 	for (const struct fleet_ring *ring = r->rings; ring <= r->rings + FLEET_RINGS_MAX; ring++) {
-		sites += ring->passed + ring->failed + ring->busy + ring->offline + ring->incomplete;
+		sites += ring->passed + ring->failed + ring->busy + ring->offline + ring->incomplete + ring->excused;
+		failed += ring->failed + ring->excused;
 		passed += ring->passed;
 	}
 	pack_map(p);
@@ -174,6 +192,9 @@ static void pack_rollout(const struct rollout *r, struct pack *p)
 	pack_window(r->spec.window, p);
 	pack_kv_u64(p, "sites", sites);
 	pack_kv_u64(p, "passed", passed);
+	pack_kv_u64(p, "failed", failed);
+	pack_kv_bool(p, "awaits_approval", r->stored.awaits_approval);
+	pack_kv_bool(p, "blocked", r->stored.is_blocked);
 	pack_kv_str(p, "reason", r->reason[0] ? r->reason : NULL);
 	pack_end(p);
 }

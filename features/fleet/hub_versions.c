@@ -27,38 +27,92 @@ uint64_t hub_digest(struct buf *input)
 	return be64toh(first) >> 11 | 1;
 }
 
-/* After a revert, the version is the earlier one again, so sites that still have that are left alone. */
-static void read_spec(struct rollout *r, const struct fleet_row *row)
+static void set_edition(const struct rollout *r, const char *documents, struct edition *ret)
 {
 	struct buf input = {0};
-	struct unpack u;
 
-	buf_free(&r->secrets);
-	buf_free(&r->parsed);
-	buf_printf(&input, "%llu %s", (unsigned long long)row->uid, row->name); /* one apply gives all the same uid */
-	*r = (struct rollout){.uid = hub_digest(&input), .created = row->uid, .revision = row->revision};
-	note_read(&fleet_rollout_kind, fleet_open(&u, row->spec), &r->spec);
-	unpack_free(&u);
-	if (r->spec.revert) {
-		(void)unpack_str(unpack_key(fleet_open(&u, row->secret), FLEET_PREVIOUS_KEY), r->spec.documents,
-				 sizeof r->spec.documents);
-		unpack_free(&u);
-	}
-	memcpy(r->spec.name, row->name, sizeof r->spec.name);
 	buf_printf(&input, "%llu %u\n", (unsigned long long)r->uid, r->spec.attempt);
 	for (size_t i = 0; i < r->spec.n_site_labels; i++)
 		buf_printf(&input, "%s=%s\n", r->spec.site_labels[i].name, r->spec.site_labels[i].text);
-	buf_append(&input, r->spec.documents, strlen(r->spec.documents));
-	r->version = hub_digest(&input);
-	(void)fleet_check_documents(r->spec.documents, &r->parsed, &r->mistake);
+	buf_append(&input, documents, strlen(documents));
+	ret->version = hub_digest(&input);
+	ret->id = fleet_documents_id(documents);
+	ret->documents = memcpy(xcalloc(1, strlen(documents) + 1), documents, strlen(documents));
+}
+
+/* After a revert, the version is the earlier one again, so sites that still have that are left alone. */
+static void read_editions(struct rollout *r, const struct msgpack_object *secret)
+{
+	static char previous[FLEET_DOCUMENTS_BYTES_MAX];
+	bool has_previous = unpack_str(unpack_key(secret, FLEET_PREVIOUS_KEY), previous, sizeof previous);
+	struct buf earlier = {0};
+
+	set_edition(r, r->spec.revert && has_previous ? previous : r->spec.documents, &r->current);
+	(void)fleet_check_documents(r->current.documents, &r->parsed, &r->mistake);
+	if (has_previous && !r->spec.revert && fleet_check_documents(previous, &earlier, &(struct err){0}) == 0) {
+		set_edition(r, previous, &r->previous);
+		r->previous.level = r->previous.next_level = fleet_level_needed(&earlier, NULL);
+	}
+	r->current.level = fleet_level_needed(&r->parsed, NULL);
+	r->current.next_level = fleet_level_needed(&r->parsed, &earlier);
+	buf_free(&earlier);
+}
+
+static void clear(struct rollout *r)
+{
+	free(r->current.documents);
+	free(r->previous.documents);
+	buf_free(&r->current.secrets);
+	buf_free(&r->previous.secrets);
+	buf_free(&r->retries);
+	buf_free(&r->defaults);
+	buf_free(&r->parsed);
+	memset(r, 0, sizeof *r);
+}
+
+static void read_spec(struct rollout *r, const struct fleet_row *row)
+{
+	const struct msgpack_object *approved;
+	uint64_t id = 0, ring = 0;
+	struct buf input = {0};
+	struct unpack u;
+
+	clear(r);
+	buf_printf(&input, "%llu %s", (unsigned long long)row->uid, row->name); /* one apply gives all the same uid */
+	r->uid = hub_digest(&input);
+	r->created = row->uid;
+	r->revision = row->revision;
+	r->moved = clock_boottime();
+	note_read(&fleet_rollout_kind, fleet_open(&u, row->spec), &r->spec);
+	unpack_free(&u);
+	memcpy(r->spec.name, row->name, sizeof r->spec.name);
+	field_pack(kind_field(&fleet_rollout_kind, "values"), &r->spec, &(struct pack){.out = &r->defaults});
+	read_editions(r, fleet_open(&u, row->secret));
+	if (unpack_key(u.root, FLEET_RETRIES_KEY))
+		unpack_copy(unpack_key(u.root, FLEET_RETRIES_KEY), &r->retries);
+	approved = unpack_key(u.root, FLEET_APPROVED_KEY);
+	if (unpack_u64(unpack_key(approved, "documents"), &id) && id == r->current.id &&
+	    unpack_u64(unpack_key(approved, "ring"), &ring))
+		r->approved = (uint32_t)ring;
+	unpack_free(&u);
+}
+
+/* True: they have changed. */
+static bool set_secrets(struct edition *e, struct message_bin values)
+{
+	if (e->secrets.len == values.n && (values.n == 0 || memcmp(e->secrets.data, values.p, values.n) == 0))
+		return false;
+	e->secrets.len = 0;
+	buf_append(&e->secrets, values.p, values.n);
+	return true;
 }
 
 static uint64_t inheritance_of(const struct rollout *r)
 {
 	struct buf input = {0};
 
-	buf_printf(&input, "%llu\n", (unsigned long long)r->version);
-	buf_append(&input, r->secrets.data, r->secrets.len);
+	buf_printf(&input, "%llu\n", (unsigned long long)r->current.version);
+	buf_append(&input, r->current.secrets.data, r->current.secrets.len);
 	return hub_digest(&input);
 }
 
@@ -81,12 +135,12 @@ void hub_inherit(struct hub *h)
 		for (size_t i = 0; i < h->n_sites; i++) {
 			struct site *s = h->sites[i];
 
-			if (s->revision < r->created && s->credential.key[0] &&
-			    fleet_selects(&r->spec, s->spec.labels, s->spec.n_labels))
+			if (s->revision < r->created && s->credential.key[0] && site_is_selected(r, s))
 				*hub_progress(s, (size_t)(r - h->rollouts)) = (struct progress){
 					.rollout_stamp = r->stamp,
 					.site_revision = s->revision,
 					.wanted = r->stored.inherited,
+					.is_inherited = true,
 					.result = {
 						.uid = r->uid, .digest = r->stored.inherited, .outcome = FLEET_PASSED}};
 		}
@@ -97,13 +151,14 @@ static void read_status(struct rollout *r, const struct msgpack_object *status)
 {
 	struct rollout_status *s = &r->stored;
 	char state[NAME_BYTES_MAX] = "";
-	uint64_t version = 0, ring = 0;
+	uint64_t version = 0, ring = 0, tolerate = 0;
 
 	*s = (struct rollout_status){0};
 	(void)unpack_u64(unpack_key(status, "proven"), &s->proven);
+	(void)unpack_u64(unpack_key(status, "proven_revision"), &s->proven_revision);
 	if (r->revision == r->created && unpack_str(unpack_key(status, "rebuilt"), state, sizeof state))
 		read_rebuilt(r, state);
-	if (!unpack_u64(unpack_key(status, "version"), &version) || version != r->version)
+	if (!unpack_u64(unpack_key(status, "version"), &version) || version != r->current.version)
 		return;
 	(void)unpack_u64(unpack_key(status, "inherited"), &s->inherited);
 	(void)unpack_u64(unpack_key(status, "revision"), &s->revision);
@@ -114,6 +169,10 @@ static void read_status(struct rollout *r, const struct msgpack_object *status)
 	s->lacks_values = unpack_key(status, "lacks_values") != NULL;
 	s->lacks_sites = unpack_key(status, "lacks_sites") != NULL;
 	s->has_rival = unpack_key(status, "has_rival") != NULL;
+	s->awaits_approval = unpack_key(status, "awaits_approval") != NULL;
+	s->is_blocked = unpack_key(status, "blocked") != NULL;
+	(void)unpack_u64(unpack_key(status, "tolerate"), &tolerate);
+	s->tolerate = (uint32_t)tolerate;
 	s->has_contents = unpack_key(status, "digests") != NULL;
 	for (size_t i = 0; i < FLEET_RINGS_MAX; i++)
 		(void)unpack_u64(unpack_at(unpack_key(status, "digests"), i), &s->contents[i + 1]);
@@ -138,12 +197,10 @@ void hub_take_rollout(struct hub *h, const struct fleet_row *row)
 	if (row->has_changed)
 		read_spec(r, row);
 	h->has_new_rollouts |= row->has_changed;
-	if (row->has_changed || r->secrets.len != row->values.n ||
-	    (row->values.n > 0 && memcmp(r->secrets.data, row->values.p, row->values.n) != 0)) {
+	if (set_secrets(&r->current, r->spec.revert && row->previous_values.n ? row->previous_values : row->values))
+		r->stamp = 0;
+	if (set_secrets(&r->previous, row->previous_values.n ? row->previous_values : row->values) || !r->stamp)
 		r->stamp = ++h->stamps;
-		r->secrets.len = 0;
-		buf_append(&r->secrets, row->values.p, row->values.n);
-	}
 	r->listing = h->listing;
 	read_status(r, fleet_open(&u, row->status));
 	unpack_free(&u);
@@ -169,7 +226,13 @@ void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_stat
 	pack_kv_str(&p, "state", hub_state_name(s->state));
 	if (s->ring > 0 && s->ring <= FLEET_RINGS_MAX)
 		pack_kv_u64(&p, "ring", s->ring);
-	pack_kv_str(&p, "reason", s->state == FLEET_STOPPED ? r->reason : NULL);
+	pack_kv_str(&p, "reason", s->state == FLEET_STOPPED || s->is_blocked ? r->reason : NULL);
+	pack_flag(&p, "awaits_approval", s->awaits_approval);
+	pack_flag(&p, "blocked", s->is_blocked);
+	if (s->tolerate)
+		pack_kv_u64(&p, "tolerate", s->tolerate);
+	if (s->proven_revision)
+		pack_kv_u64(&p, "proven_revision", s->proven_revision);
 	pack_flag(&p, "lacks_values", s->lacks_values);
 	pack_flag(&p, "lacks_sites", s->lacks_sites);
 	pack_flag(&p, "has_rival", s->has_rival);
@@ -177,7 +240,7 @@ void hub_save_status(struct hub *h, struct rollout *r, const struct rollout_stat
 		pack_kv_str(&p, "site", s->culprit);
 		pack_kv_u64(&p, "site_digest", s->culprit_digest);
 	}
-	pack_kv_u64(&p, "version", r->version);
+	pack_kv_u64(&p, "version", r->current.version);
 	pack_kv_u64(&p, "revision", r->revision);
 	pack_kv_u64(&p, "proven", s->proven);
 	if (r->stored.inherited == inheritance_of(r))

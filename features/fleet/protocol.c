@@ -33,7 +33,8 @@ TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32,
      F(U32, vms_running), F(U32, warnings), F(U32, critical), F(STR, alert), F(BOOL, has_backups),
      F(U32, backup_alerts), F(U32, policies), F(U32, violations), F(U32, exempted), F(U32, level),
      F(BOOL, knows_updates), F(BOOL, knows_security), F(U32, updates), F(U32, security), F(U32, reboots),
-     F(U32, nodes_asleep), F(U32, clean), F(U32, vulnerable), F(U32, unknown), MONTH(0), MONTH(1));
+     F(U32, nodes_asleep), F(U32, clean), F(U32, vulnerable), F(U32, unknown), MONTH(0), MONTH(1),
+     F(U32, cluster_level), F(STR, risk), F(BOOL, wants_witness), F(BOOL, is_witness_host), F(U32, witnesses));
 #undef S
 #define S struct fleet_offer
 TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),
@@ -41,21 +42,40 @@ TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, so
 #undef S
 #define S struct fleet_result
 TYPE(result, FLEET_RESULT, F(U64, uid), F(U64, digest), F(U32, outcome), F(STR, text), F(BOOL, wants_permit),
-     F(U32, cause));
+     F(U32, cause), F(U64, applied), F(U64, applied_revision), F(U64, held), F(BOOL, is_late), F(BOOL, is_stuck),
+     F(STR, drift));
+#undef S
+#define S struct fleet_terms
+TYPE(terms, FLEET_TERMS, F(U64, uid), F(U64, digest));
+#undef S
+#define S struct fleet_witness
+TYPE(witness, FLEET_WITNESS, F(STR, site), F(STR, token), F(STR, address), F(U32, limit));
+#undef S
+#define S struct fleet_troubles
+TYPE(troubles, FLEET_TROUBLES, F(BIN, list));
+#undef S
+#define S struct fleet_trouble
+TYPE(trouble, FLEET_TROUBLE, F(STR, site), F(U32, type), F(STR, text));
+#undef S
+#define S struct fleet_keep
+TYPE(keep, FLEET_KEEP, F(BIN, list));
+#undef S
+#define S struct fleet_kept
+TYPE(kept, FLEET_KEPT, F(STR, site), F(U64, uid), F(BIN, status));
 #undef S
 #define S struct fleet_permit
 TYPE(permit, FLEET_PERMIT, F(U64, uid), F(U64, digest));
 #undef S
 #define S struct fleet_row
 TYPE(row, FLEET_ROW, F(STR, kind), F(STR, name), F(U64, uid), F(U64, revision), F(BOOL, has_changed), F(BIN, spec),
-     F(BIN, secret), F(BIN, status), F(BIN, values));
+     F(BIN, secret), F(BIN, status), F(BIN, values), F(BIN, previous_values), F(U32, level));
 #undef S
 #define S struct fleet_save
 TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, revision), F(BIN, value));
 #undef S
 #define S struct fleet_summary
 TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, critical), F(BOOL, is_connected), F(STR, problem),
-     F(U64, settled), F(U32, unpatched), F(U32, awaiting_reboot));
+     F(U64, settled), F(U32, unpatched), F(U32, awaiting_reboot), F(U32, at_risk), F(U32, drifted));
 #undef S
 #define S struct fleet_figures
 TYPE(figures, FLEET_FIGURES, F(BIN, list));
@@ -68,7 +88,9 @@ TYPE(credential, FLEET_CREDENTIAL, F(STR, token), F(STR, key), F(U64, expires), 
 #undef S
 #define S struct fleet_record
 TYPE(record, FLEET_RECORD, F(U64, result.uid), F(U64, result.digest), F(U32, result.outcome), F(STR, result.text),
-     F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven), F(STR, objects), F(U32, result.cause));
+     F(U64, soak), F(STR, before), F(STR, tolerated), F(BOOL, is_unproven), F(STR, objects), F(U32, result.cause),
+     F(U64, result.applied), F(U64, result.applied_revision), F(BOOL, result.is_late), F(STR, stopped),
+     F(BOOL, converges), F(BOOL, is_applied));
 #undef S
 
 #define LATER_FIELDS_MAX 80 /* that a later release may add to a message */

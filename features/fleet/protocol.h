@@ -7,19 +7,24 @@
 #include "features/fleet/kinds/fleet.h"
 #include "proto/resource/resource.h"
 
-#define FLEET_PROGRAM         "kedge-fleet"
-#define FLEET_FRAME_BYTES_MAX (2u << 20)
-#define FLEET_HELLO_BYTES_MAX 4096
-#define FLEET_CALLS_MAX       256 /* in progress at a hub */
-#define FLEET_SITE_CALLS_MAX  32
-#define FLEET_CALL_TIME       (30 * USEC_PER_SEC)
-#define FLEET_ALERT_SET_BYTES (128 * 9 + 1) /* a checksum and a space for each alert */
-#define FLEET_OBJECTS_BYTES   (16u << 10)   /* "KIND NAME " for each object of a rollout */
-#define FLEET_PERMIT_TIME     (10 * USEC_PER_SEC)
-#define FLEET_MONTHS          2 /* in a report: the current one, then the previous one */
-#define FLEET_PPM             1000000
-#define FLEET_PREVIOUS_KEY    "previous" /* among the write-only values of a rollout: the documents for a revert */
-#define FLEET_STATE_KEY       "state"    /* among the write-only values of a site or a link */
+#define FLEET_PROGRAM              "kedge-fleet"
+#define FLEET_FRAME_BYTES_MAX      (2u << 20)
+#define FLEET_HELLO_BYTES_MAX      4096
+#define FLEET_CALLS_MAX            256 /* in progress at a hub */
+#define FLEET_SITE_CALLS_MAX       32
+#define FLEET_CALL_TIME            (30 * USEC_PER_SEC)
+#define FLEET_ALERT_SET_BYTES      (128 * 9 + 1) /* a checksum and a space for each alert */
+#define FLEET_OBJECTS_BYTES        (16u << 10)   /* "KIND NAME " for each object of a rollout */
+#define FLEET_PERMIT_TIME          (10 * USEC_PER_SEC)
+#define FLEET_MONTHS               2 /* in a report: the current one, then the previous one */
+#define FLEET_PPM                  1000000
+#define FLEET_PREVIOUS_KEY         "previous" /* among the write-only values of a rollout: the documents for a revert */
+#define FLEET_PREVIOUS_SECRETS_KEY "previous-secrets" /* likewise: the names of their secrets */
+#define FLEET_APPROVED_KEY         "approved"         /* likewise: {documents: their ID, ring: the highest} */
+#define FLEET_RETRIES_KEY          "retries"          /* likewise: a count for each site */
+#define FLEET_TROUBLES_MAX         400                /* alerts that name a site */
+#define FLEET_KEPT_MAX             256                /* reports in one log entry */
+#define FLEET_STATE_KEY            "state"            /* among the write-only values of a site or a link */
 
 enum { FLEET_STREAM_FD = 0, FLEET_SOCKETS_FD = 1 }; /* of kedge-fleet */
 
@@ -40,6 +45,12 @@ enum fleet_message {
 	FLEET_PERMIT,
 	FLEET_FIGURES,
 	FLEET_FIGURE,
+	FLEET_TERMS,
+	FLEET_WITNESS,
+	FLEET_TROUBLES,
+	FLEET_TROUBLE,
+	FLEET_KEEP,
+	FLEET_KEPT,
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
 /* Of a refusal. An earlier release leaves it unknown. */
@@ -97,6 +108,11 @@ struct fleet_report {
 	uint32_t nodes_asleep;
 	uint32_t clean, vulnerable, unknown; /* systems, by the last scan */
 	struct fleet_month months[FLEET_MONTHS];
+	uint32_t cluster_level;      /* 0 below FEATURE_CONVERGENCE */
+	char risk[REASON_BYTES_MAX]; /* why it would not survive the failure of a node; "": it would, or is too old */
+	bool wants_witness;
+	bool is_witness_host;
+	uint32_t witnesses; /* that such a host runs */
 };
 
 struct fleet_offer {
@@ -104,7 +120,7 @@ struct fleet_offer {
 	uint64_t uid, digest, soak;
 	struct message_bin documents;
 	/* packed {values: {PLACEHOLDER: text}, rollouts: [the uid of each at the hub], has_window, is_revert: true or
-	 * absent} */
+	 * absent}. From FEATURE_CONVERGENCE also {revision}, and the flags is_late, is_proven, corrects and prunes. */
 	struct message_bin context;
 };
 
@@ -114,6 +130,25 @@ struct fleet_result {
 	char text[ANSWER_BYTES_MAX];
 	bool wants_permit;
 	uint32_t cause; /* enum fleet_cause */
+	uint64_t applied,
+		applied_revision; /* fleet_documents_id() of what was last applied, and the revision of its offer */
+	uint64_t held;            /* the revision of the offer that the site has in memory */
+	bool is_late;             /* the documents had completed before, so a failure is the site's own */
+	bool is_stuck;            /* it waits for something that the rollout does not bring about */
+	char drift[REASON_BYTES_MAX];
+};
+
+/* The version that the site may apply, or try again, until the next offer or terms, or the end of the connection. */
+struct fleet_terms {
+	uint64_t uid, digest; /* 0: none */
+};
+
+/* Hub to site: empty, an invitation. Site to hub: @token. Hub to host: all, with its first address and its limit. Host
+ * to hub, and hub to site: the @address at which the witness waits. A site's process asks kedged for the token with it.
+ */
+struct fleet_witness {
+	char site[NAME_BYTES_MAX], token[ANSWER_BYTES_MAX], address[ADDRESS_BYTES_MAX];
+	uint32_t limit;
 };
 
 /* The site may restart one VM of this version within FLEET_PERMIT_TIME. */
@@ -130,7 +165,9 @@ struct fleet_row {
 	uint64_t uid, revision;
 	bool has_changed; /* otherwise @spec and @secret are omitted */
 	struct message_bin spec, secret, status;
-	struct message_bin values; /* of a rollout: a packed map of its secrets */
+	struct message_bin values;          /* of a rollout: a packed map of its secrets */
+	struct message_bin previous_values; /* the same for FLEET_PREVIOUS_KEY */
+	uint32_t level;                     /* of the cluster, at the end of the list */
 };
 
 /* Replaces the status of a rollout, or FLEET_STATE_KEY of a site or the link. */
@@ -149,6 +186,7 @@ struct fleet_summary {
 	char problem[REASON_BYTES_MAX];
 	uint64_t settled; /* a hub: the stored states of its rollouts account for the log up to this index */
 	uint32_t unpatched, awaiting_reboot; /* sites of a hub, by their last reports */
+	uint32_t at_risk, drifted;           /* likewise */
 };
 
 /* For the metrics of a hub, after a change. */
@@ -160,6 +198,38 @@ struct fleet_figure {
 	char site[NAME_BYTES_MAX];
 	bool is_previous;
 	uint32_t lowest_ppm, incidents;
+};
+
+enum fleet_trouble_type {
+	FLEET_SITE_OFFLINE,
+	FLEET_SITE_CRITICAL,
+	FLEET_SITE_NODES_DOWN,
+	FLEET_SITE_FAILED,
+	FLEET_SITE_DRIFTED,
+	FLEET_SITE_NO_WITNESS,
+	FLEET_TROUBLE_TYPES
+};
+
+/* For the alerts of a hub, after a change. */
+struct fleet_troubles {
+	struct message_bin list; /* of fleet_trouble */
+};
+
+struct fleet_trouble {
+	char site[NAME_BYTES_MAX]; /* "": those beyond FLEET_TROUBLES_MAX */
+	uint32_t type;
+	char text[ANSWER_BYTES_MAX];
+};
+
+/* Replaces the status of sites. */
+struct fleet_keep {
+	struct message_bin list; /* of fleet_kept */
+};
+
+struct fleet_kept {
+	char site[NAME_BYTES_MAX];
+	uint64_t uid;
+	struct message_bin status;
 };
 
 /* ---- stored under FLEET_STATE_KEY ---- */
@@ -178,12 +248,16 @@ struct fleet_record {
 	char before[FLEET_ALERT_SET_BYTES];    /* the alerts before this version was applied */
 	char tolerated[FLEET_ALERT_SET_BYTES]; /* those before the first version that has not passed */
 	bool is_unproven;                      /* a version was applied, and none has passed since */
-	char objects[FLEET_OBJECTS_BYTES];     /* while it soaks */
+	char objects[FLEET_OBJECTS_BYTES];     /* while it soaks, and from FEATURE_CONVERGENCE afterwards */
+	char stopped[FLEET_ALERT_SET_BYTES];   /* "NAME " for each VM that was stopped for a new system disk */
+	bool converges;                        /* the offer was of FEATURE_CONVERGENCE */
+	bool is_applied;                       /* this version */
 };
 
 extern const struct message_type fleet_call_type, fleet_reply_type, fleet_ping_type, fleet_enrol_type,
 	fleet_report_type, fleet_offer_type, fleet_result_type, fleet_row_type, fleet_save_type, fleet_summary_type,
-	fleet_credential_type, fleet_record_type, fleet_permit_type, fleet_figures_type, fleet_figure_type;
+	fleet_credential_type, fleet_record_type, fleet_permit_type, fleet_figures_type, fleet_figure_type,
+	fleet_terms_type, fleet_witness_type, fleet_troubles_type, fleet_trouble_type, fleet_keep_type, fleet_kept_type;
 
 /* [any] False: @frame is not a valid message of this @type. */
 bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret);

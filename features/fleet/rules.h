@@ -14,12 +14,15 @@ struct fleet_ring {
 	uint32_t busy; /* online, or lost since the documents were sent */
 	uint32_t offline;
 	uint32_t incomplete; /* they lack a value, and have applied nothing */
+	uint32_t excused;    /* failures that are tolerated, or only the site's own */
+	bool needs_approval;
 };
 
 struct fleet_decision {
 	enum fleet_state { FLEET_RUNNING, FLEET_STOPPED, FLEET_COMPLETE } state;
 	uint32_t ring; /* the highest that may have the documents */
 	const char *reason;
+	bool awaits_approval; /* @ring is not open yet */
 };
 
 /* @rings is indexed by ring. @reached is the ring of the previous decision, or 0. */

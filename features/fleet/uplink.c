@@ -125,11 +125,8 @@ static usec_t look(struct uplink *u)
 	return is_busy ? USEC_PER_SEC : LOOK_EVERY;
 }
 
-static void prepare(struct uplink *u)
+void uplink_prepare(struct uplink *u)
 {
-	u->kedged.fd = FLEET_STREAM_FD;
-	while (!u->uid)
-		uplink_pump(u);
 	if (strcmp(u->credential.token, u->link.token) == 0)
 		return;
 	u->credential.is_enrolled = false;
@@ -138,23 +135,40 @@ static void prepare(struct uplink *u)
 	uplink_save(u);
 }
 
+bool uplink_keep_connected(struct uplink *u)
+{
+	bool is_due = !u->hub.is_open && clock_boottime() >= u->next_dial;
+
+	if (!u->hub.is_open) { /* the rollout may have been stopped since */
+		buf_free(&u->offers);
+		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+			u->held[i].allowed = 0;
+	}
+	if (is_due) {
+		reconnect(u);
+		u->dial_backoff =
+			u->hub.is_open ? REDIAL_MIN
+				       : backoff_delay(u->dial_backoff ? u->dial_backoff : REDIAL_MIN, REDIAL_MAX, 1);
+	}
+	if (is_due || u->hub.is_open) /* at random, because all sites lose their hub together */
+		u->next_dial = clock_boottime() + u->dial_backoff / 4 + random_u64() % u->dial_backoff;
+	return is_due;
+}
+
 void uplink_run(void)
 {
 	static struct uplink u;
-	usec_t next_dial = 0, backoff = REDIAL_MIN, looked = 0, pause = 0;
+	usec_t looked = 0, pause = 0;
+	struct fleet_witness witness;
 
-	for (prepare(&u);; uplink_pump(&u)) {
-		bool is_due = !u.hub.is_open && clock_boottime() >= next_dial;
-
-		if (!u.hub.is_open) /* the rollout may have been stopped since */
-			buf_free(&u.offers);
-		if (is_due) {
-			reconnect(&u);
-			backoff = u.hub.is_open ? REDIAL_MIN : backoff_delay(backoff, REDIAL_MAX, 1);
+	u.kedged.fd = FLEET_STREAM_FD;
+	while (!u.uid)
+		uplink_pump(&u);
+	for (uplink_prepare(&u);; uplink_pump(&u)) {
+		if (uplink_keep_connected(&u))
 			pause = 0;
-		}
-		if (is_due || u.hub.is_open) /* at random, because all sites lose their hub together */
-			next_dial = clock_boottime() + backoff / 4 + random_u64() % backoff;
+		if (uplink_next_witness(&u, &witness))
+			uplink_take_witness(&u, &witness);
 		if (clock_boottime() >= looked + (u.offers.len ? USEC_PER_SEC : pause)) {
 			pause = look(&u);
 			looked = clock_boottime();

@@ -23,10 +23,20 @@ struct uplink {
 	struct soak {
 		usec_t applied; /* or when it last waited for a permit */
 		usec_t began, permit_ends;
-		usec_t retry_at, backoff; /* while the offer waits for a job */
-		usec_t outdated_since;    /* since when only restarts are missing; 0: that is not so */
-		bool is_updating;         /* a host update of the rollout is not complete */
+		usec_t retry_at, backoff;              /* while the offer waits for a job */
+		usec_t outdated_since;                 /* since when only restarts are missing; 0: that is not so */
+		bool is_updating;                      /* a host update of the rollout is not complete */
+		char restarted[FLEET_ALERT_SET_BYTES]; /* a checksum and a space for each VM */
 	} soaks[FLEET_ROLLOUTS_MAX];
+	struct held {
+		struct buf offer;  /* the last one */
+		uint64_t allowed;  /* see struct fleet_terms */
+		uint64_t compared; /* the log index at which drift was last looked for */
+		usec_t next_correction;
+	} held[FLEET_ROLLOUTS_MAX];
+	const char *dir;                       /* of a witness host, which has no kedged; otherwise NULL */
+	struct buf witnesses;                  /* a queue of fleet_witness */
+	char inviting_node[ADDRESS_BYTES_MAX]; /* has issued the token for a witness */
 	struct channel hub;
 	usec_t heard, pinged, next_summary;
 	struct fleet_summary summary;
@@ -38,10 +48,21 @@ struct uplink {
 		usec_t next_read, next_refresh;
 	} availability;
 	uint64_t connections;
+	usec_t next_dial, dial_backoff;
 	struct uplink_answer *awaited;
 };
 
-/* uplink.c */
+/* An offer with its context opened. */
+struct task {
+	struct fleet_offer offer;
+	const struct msgpack_object *context;
+	bool is_correction; /* of drift */
+};
+
+/* uplink.c. Connect if that is due. True: it has tried. */
+bool uplink_keep_connected(struct uplink *u);
+/* Begin a new enrolment if the token has changed. */
+void uplink_prepare(struct uplink *u);
 _Noreturn void uplink_run(void);
 
 /* uplink_io.c. The process exits when kedged closes the link, or the fleet link names another hub. */
@@ -51,6 +72,11 @@ void uplink_send(struct uplink *u, const struct message_type *type, const void *
 const struct msgpack_object *uplink_call(struct uplink *u, const char *user, enum net_role role, const char *method,
 					 struct pack *params, struct uplink_answer *ret);
 void uplink_answer_free(struct uplink_answer *a);
+/* Send kedged another request than a call. */
+const struct msgpack_object *uplink_ask(struct uplink *u, const struct message_type *type, const void *message,
+					struct uplink_answer *ret);
+/* Take the first of the queue @witnesses. */
+bool uplink_next_witness(struct uplink *u, struct fleet_witness *ret);
 /* Returns when the credential and the records are committed. */
 void uplink_save(struct uplink *u);
 
@@ -69,6 +95,29 @@ void uplink_update_months(struct uplink *u);
 bool uplink_note_objects(struct fleet_record *r, const struct msgpack_object *changes);
 /* Set the text of @ret unless all of them are ready, and restart a VM if that is due. False: one has failed. */
 bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct fleet_result *ret);
+
+/* uplink_apply.c. PROTO_E_NOT_YET: it waits for a download, a permit or a VM to stop. */
+int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e);
+/* Start the VMs that were stopped for a new system disk. @t is NULL unless it was applied. */
+void uplink_start_stopped(struct uplink *u, struct fleet_record *r, const struct task *t);
+/* Describe how the site differs from @t, or set "". False: that is unknown for now. */
+bool uplink_find_drift(struct uplink *u, const struct task *t, char ret[REASON_BYTES_MAX]);
+
+/* uplink_alerts.c: the alerts before a version is applied. */
+void uplink_note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALERT_SET_BYTES]);
+/* A policy of the rollout only reveals violations, so its alert is no fault. */
+void uplink_accept_policies(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES]);
+/* FLEET_ALERTED, with the alert in @ret. Otherwise FLEET_PASSED, or FLEET_SOAKING if an alert extends the soak. Once
+ * @is_due, earlier versions and other objects have had their time to recover. */
+enum fleet_outcome uplink_judge_alerts(const struct fleet_record *r, const struct msgpack_object *alerts, bool is_due,
+				       char ret[PATH_BYTES_MAX]);
+
+/* uplink_witness.c: do the site's part of getting a witness. */
+void uplink_take_witness(struct uplink *u, const struct fleet_witness *w);
+
+/* witness_host.c */
+_Noreturn void witness_host_run(const char *dir);
+void witness_host_save(const struct uplink *u);
 
 /* uplink_rollouts.c: judge the soaking rollouts by @status, and apply the next offer. True: call it again soon. */
 bool uplink_step_rollouts(struct uplink *u, const struct msgpack_object *status);

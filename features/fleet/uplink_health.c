@@ -37,8 +37,22 @@ bool uplink_note_objects(struct fleet_record *r, const struct msgpack_object *ch
 	return n < sizeof r->objects;
 }
 
-/* A VM that was started with its current definition would gain nothing from another restart. */
-static struct verdict judge(const struct msgpack_object *object)
+static void mark_vm(const char *name, char ret[16])
+{
+	(void)snprintf(ret, 16, "%08x ", crc32c(0, name, strlen(name)));
+}
+
+/* A changed secret leaves the revision of a VM as it is, so that VM is restarted once. @restarted is NULL below
+ * FEATURE_CONVERGENCE. */
+static bool may_gain(const struct verdict *vm, bool is_outdated, const char *restarted)
+{
+	char mark[16];
+
+	mark_vm(vm->name, mark);
+	return is_outdated || (restarted && !strstr(restarted, mark));
+}
+
+static struct verdict judge(const struct msgpack_object *object, const char *restarted)
 {
 	const struct msgpack_object *health = unpack_key(object, "health");
 	char state[NAME_BYTES_MAX] = "", needs[NAME_BYTES_MAX] = "";
@@ -52,14 +66,15 @@ static struct verdict judge(const struct msgpack_object *object)
 	(void)unpack_u64(unpack_key(object, "revision"), &revision);
 	if (strcmp(needs, "repair") == 0)
 		v.rank = RANK_FAILED;
-	else if (strcmp(needs, "restart") == 0 && strcmp(v.kind, "vm") == 0 && in_effect != revision)
+	else if (strcmp(needs, "restart") == 0 && strcmp(v.kind, "vm") == 0 &&
+		 may_gain(&v, in_effect != revision, restarted))
 		v.rank = RANK_RESTARTABLE;
 	else if (strcmp(state, "ready") != 0)
 		v.rank = needs[0] ? RANK_WAITING : RANK_BUSY;
 	return v;
 }
 
-static struct verdict find_worst(struct uplink *u, const char *list, bool *ret_is_updating)
+static struct verdict find_worst(struct uplink *u, const char *list, const char *restarted, bool *ret_is_updating)
 {
 	const struct msgpack_object *objects;
 	const char *all = list;
@@ -85,7 +100,7 @@ static struct verdict find_worst(struct uplink *u, const char *list, bool *ret_i
 		text_fit(worst.reason, sizeof worst.reason, answer.error.text);
 	}
 	for (size_t i = 0; i < unpack_count(objects); i++) {
-		v = judge(unpack_at(objects, i));
+		v = judge(unpack_at(objects, i), restarted);
 		*ret_is_updating |= v.rank != RANK_READY && strcmp(v.kind, HOST_UPDATE_KIND) == 0;
 		if (v.rank > worst.rank)
 			worst = v;
@@ -94,8 +109,9 @@ static struct verdict find_worst(struct uplink *u, const char *list, bool *ret_i
 	return worst;
 }
 
-static void restart(struct uplink *u, struct verdict *vm)
+static void restart(struct uplink *u, struct soak *soak, struct verdict *vm)
 {
+	char mark[16];
 	struct uplink_answer answer;
 	struct buf params = {0};
 	struct pack p = {.out = &params};
@@ -104,6 +120,10 @@ static void restart(struct uplink *u, struct verdict *vm)
 	call_pack(&p, ARGS(ARG_STR("name", vm->name), ARG_NEW_SESSION));
 	(void)uplink_call(u, "rollout", NET_ROLE_OPERATOR, "vm.restart", &p, &answer);
 	text_fit(vm->reason, sizeof vm->reason, answer.error.code ? answer.error.text : "restarting");
+	mark_vm(vm->name, mark);
+	if (!answer.error.code && !strstr(soak->restarted, mark) &&
+	    strlen(soak->restarted) + sizeof mark < sizeof soak->restarted)
+		memcpy(soak->restarted + strlen(soak->restarted), mark, strlen(mark) + 1);
 	vm->rank = answer.error.code == PROTO_E_DENIED ? RANK_FAILED : RANK_BUSY;
 	uplink_answer_free(&answer);
 }
@@ -111,12 +131,12 @@ static void restart(struct uplink *u, struct verdict *vm)
 bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct fleet_result *ret)
 {
 	struct soak *soak = &u->soaks[r - u->records];
-	struct verdict v = find_worst(u, r->objects, &soak->is_updating);
+	struct verdict v = find_worst(u, r->objects, r->converges ? soak->restarted : NULL, &soak->is_updating);
 	usec_t now = clock_boottime();
 	char text[sizeof v + 4] = "";
 
 	if (v.rank == RANK_RESTARTABLE && r->result.wants_permit && now < soak->permit_ends)
-		restart(u, &v);
+		restart(u, soak, &v);
 	if (v.rank != RANK_RESTARTABLE)
 		soak->outdated_since = soak->permit_ends = 0;
 	else if (!soak->outdated_since)

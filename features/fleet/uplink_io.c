@@ -61,8 +61,10 @@ static void take_reply(struct uplink *u, struct fleet_reply *reply)
 
 	if (reply->id == OWN_ID) {
 		CHECK(u->awaited);
-		if (reply->error)
+		if (reply->error) {
 			(void)err_set(&u->awaited->error, -(int)reply->error, "%s", reply->text);
+			u->awaited->error.keys = reply->keys;
+		}
 		buf_append(&u->awaited->bytes, reply->result.p, reply->result.n);
 		u->awaited = NULL;
 		return;
@@ -101,23 +103,55 @@ static bool relay(struct uplink *u, struct fleet_call *call)
 	return false;
 }
 
-static bool take_frame(struct uplink *u, struct message_bin frame)
+/* Terms keep their place among the offers. */
+static void take_order(struct uplink *u, struct message_bin frame)
 {
 	struct fleet_permit permit;
 	struct fleet_offer offer;
-	struct fleet_call call;
+	struct fleet_terms terms;
 
-	if (u->hub.is_token) /* only the site's own key authorizes anything */
-		return false;
-	if (fleet_decode(&fleet_call_type, frame, &call))
-		return relay(u, &call);
 	if (fleet_decode(&fleet_offer_type, frame, &offer))
 		message_encode(&fleet_offer_type, &offer, &u->offers);
+	if (fleet_decode(&fleet_terms_type, frame, &terms))
+		message_encode(&fleet_offer_type, &(struct fleet_offer){.uid = terms.uid, .digest = terms.digest},
+			       &u->offers);
 	if (fleet_decode(&fleet_permit_type, frame, &permit))
 		for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 			if (u->records[i].result.uid == permit.uid && u->records[i].result.digest == permit.digest)
 				u->soaks[i].permit_ends = clock_boottime() + FLEET_PERMIT_TIME;
-	return u->offers.len <= CHANNEL_QUEUE_BYTES_MAX;
+}
+
+static bool take_frame(struct uplink *u, struct message_bin frame)
+{
+	struct fleet_witness witness;
+	struct fleet_reply refusal;
+	struct fleet_call call;
+
+	if (u->hub.is_token) /* only the site's own key authorizes anything */
+		return false;
+	if (fleet_decode(&fleet_call_type, frame, &call)) {
+		if (!u->dir)
+			return relay(u, &call);
+		refusal = fleet_failure(call.id, PROTO_E_DENIED, "a witness host takes no commands");
+		web_pipe_put(&u->hub.pipe, &fleet_reply_type, &refusal);
+		return channel_flush(&u->hub);
+	}
+	if (fleet_decode(&fleet_witness_type, frame, &witness))
+		message_encode(&fleet_witness_type, &witness, &u->witnesses);
+	else if (!u->dir)
+		take_order(u, frame);
+	return u->offers.len + u->witnesses.len <= CHANNEL_QUEUE_BYTES_MAX;
+}
+
+bool uplink_next_witness(struct uplink *u, struct fleet_witness *ret)
+{
+	size_t used;
+
+	if (u->witnesses.len == 0)
+		return false;
+	CHECK(message_decode(&fleet_witness_type, u->witnesses.data, u->witnesses.len, ret, &used) == 0);
+	buf_consume(&u->witnesses, used);
+	return true;
 }
 
 static void serve_hub(struct uplink *u)
@@ -143,7 +177,7 @@ static void run_timers(struct uplink *u, usec_t now)
 		u->pinged = now;
 		uplink_send(u, &fleet_ping_type, &(struct fleet_ping){0});
 	}
-	if (now >= u->next_summary) {
+	if (now >= u->next_summary && !u->dir) {
 		u->next_summary = now + USEC_PER_SEC;
 		u->summary.is_connected = u->hub.is_open && u->reported.len > 0;
 		web_pipe_put(&u->kedged, &fleet_summary_type, &u->summary);
@@ -152,7 +186,7 @@ static void run_timers(struct uplink *u, usec_t now)
 
 void uplink_pump(struct uplink *u)
 {
-	struct pollfd fds[] = {{FLEET_STREAM_FD, u->kedged.out.len ? POLLIN | POLLOUT : POLLIN, 0},
+	struct pollfd fds[] = {{u->kedged.fd, u->kedged.out.len ? POLLIN | POLLOUT : POLLIN, 0},
 			       {u->hub.tls ? u->hub.pipe.fd : -1, u->hub.wants_write ? POLLIN | POLLOUT : POLLIN, 0}};
 
 	(void)poll(fds, ARRAY_LEN(fds), POLL_MS);
@@ -161,16 +195,18 @@ void uplink_pump(struct uplink *u)
 	if (fds[0].revents)
 		serve_kedged(u);
 	run_timers(u, clock_boottime());
-	if (web_pipe_flush(&u->kedged) < 0)
+	if (!u->dir && web_pipe_flush(&u->kedged) < 0)
 		exit(EXIT_SUCCESS);
 }
 
-static void request(struct uplink *u, const struct message_type *type, const void *message, struct uplink_answer *ret)
+const struct msgpack_object *uplink_ask(struct uplink *u, const struct message_type *type, const void *message,
+					struct uplink_answer *ret)
 {
 	*ret = (struct uplink_answer){0};
 	web_pipe_put(&u->kedged, type, message);
 	for (u->awaited = ret; u->awaited;)
 		uplink_pump(u);
+	return fleet_open(&ret->opened, fleet_view(&ret->bytes));
 }
 
 const struct msgpack_object *uplink_call(struct uplink *u, const char *user, enum net_role role, const char *method,
@@ -182,9 +218,9 @@ const struct msgpack_object *uplink_call(struct uplink *u, const char *user, enu
 	call.params = fleet_view(params->out);
 	text_fit(call.user, sizeof call.user, user);
 	text_fit(call.method, sizeof call.method, method);
-	request(u, &fleet_call_type, &call, ret);
+	(void)uplink_ask(u, &fleet_call_type, &call, ret);
 	buf_free(params->out);
-	return fleet_open(&ret->opened, fleet_view(&ret->bytes));
+	return ret->opened.root;
 }
 
 void uplink_answer_free(struct uplink_answer *a)
@@ -198,12 +234,19 @@ void uplink_save(struct uplink *u)
 	struct uplink_answer answer;
 	struct buf state = {0};
 
+	if (u->dir) {
+		witness_host_save(u);
+		return;
+	}
 	message_encode(&fleet_credential_type, &u->credential, &state);
-	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
-		if (u->records[i].result.uid)
-			message_encode(&fleet_record_type, &u->records[i], &state);
-	request(u, &fleet_save_type, &(struct fleet_save){.name = FLEET_LINK_NAME, .value = fleet_view(&state)},
-		&answer);
+	for (struct fleet_record *r = u->records; r < u->records + FLEET_ROLLOUTS_MAX; r++) {
+		if (state.len > RESOURCE_LARGE_BYTES_MAX / 2 && r->result.outcome != FLEET_SOAKING)
+			r->objects[0] = '\0'; /* they will not be pruned */
+		if (r->result.uid)
+			message_encode(&fleet_record_type, r, &state);
+	}
+	(void)uplink_ask(u, &fleet_save_type,
+			 &(struct fleet_save){.name = FLEET_LINK_NAME, .value = fleet_view(&state)}, &answer);
 	uplink_answer_free(&answer);
 	buf_free(&state);
 	if (answer.error.code) /* the next process continues from whatever was committed */

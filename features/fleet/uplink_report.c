@@ -90,6 +90,22 @@ static void add_updates(const struct msgpack_object *nodes, struct fleet_report 
 	}
 }
 
+static void add_failover(const struct uplink *u, const struct msgpack_object *status, struct fleet_report *r)
+{
+	char text[PATH_BYTES_MAX];
+	bool survives = true;
+
+	if (number(status, "level") < FEATURE_CONVERGENCE)
+		return;
+	r->cluster_level = number(status, "level");
+	(void)unpack_bool(unpack_key(status, "survives_node_failure"), &survives);
+	if (!survives && unpack_str(unpack_key(status, "may_fail"), text, sizeof text))
+		text_shorten(r->risk, sizeof r->risk, text);
+	r->wants_witness = u->link.witness && r->nodes == 2;
+	for (size_t i = 0; i < r->nodes; i++)
+		r->wants_witness &= !is(unpack_at(unpack_key(status, "nodes"), i), "role", "witness");
+}
+
 void uplink_report(struct uplink *u, const struct msgpack_object *status)
 {
 	const struct msgpack_object *vms = unpack_key(status, "vms"), *result;
@@ -102,6 +118,7 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 	memcpy(r.role, u->link.role, sizeof r.role);
 	add_nodes(unpack_key(status, "nodes"), &r);
 	add_alerts(unpack_key(status, "alerts"), &r);
+	add_failover(u, status, &r);
 	for (size_t i = 0; i < unpack_count(vms); i++) {
 		r.vms += is(unpack_at(vms, i), "want", "running");
 		r.vms_running += is(unpack_at(vms, i), "state", "running");

@@ -16,7 +16,8 @@ EXEMPT = {
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
                                 node.selftest""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
-                                      fleet-site.token compliance.scan node.check_updates""",
+                                      fleet-site.token fleet-rollout.approve fleet-rollout.retry
+                                      compliance.scan node.check_updates""",
     "It powers a machine off or on": "node.reboot site.reboot site.cancel_reboot node.sleep node.wake",
     "It changes the members, which the conditions do": """node.remove node.evacuate node.address token.seed
                                                           timing.set""",

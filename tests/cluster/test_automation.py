@@ -170,10 +170,10 @@ class Seeded(harness.ClusterCase):
         self.apply({"kind": "secret", "name": "pw", "value": "%s-%d" % (SECRET, self.counts["secret"])})
         self.until(lambda: fleets.sites(self.c)["self"]["health"] != "offline", "the site is online")
         field = self.pick("networks", "image", "passthrough", "memory")
-        for name, value, where in (("wrong", "${values.pw}", field), (DECOY, DECOY, "networks")):
+        for name, value, where in (("wrong", "${values.pw}", field), (DECOY, "${values.decoy}", "memory")):
             wrong = {"networks": {"networks": [value]}, "image": {"disks": [disk("root", image=value)]},
                      "passthrough": {"passthrough": [value]}, "memory": {"memory": value}}[where]
-            document = {"kind": "fleet-rollout", "name": name, "soak": "1s", "secrets": ["pw"],
+            document = {"kind": "fleet-rollout", "name": name, "soak": "1s", "secrets": ["pw"], "values": {"decoy": DECOY},
                         "documents": text_of(stand_ins.vm(name, **wrong))}
             self.run_kedge("fleet", "plan", "-f", "-", text=text_of(document))
             is_stored = self.apply(document)

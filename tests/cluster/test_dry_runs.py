@@ -29,6 +29,7 @@ READS = """
     availability, fleet availability, incidents, vm deleted, wait"""
 ADD_OR_START = """
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
+    fleet approve, fleet host-witnesses, fleet retry,
     encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,
     node undrain, node wake, registry login, restore, site resume, snapshot create, user token, vm clone, vm reconnect,
     vm start, volume attach, volume export"""

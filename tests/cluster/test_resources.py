@@ -22,7 +22,8 @@ EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "n
          "role-grant": {"user": "holder"}, "ova-import": {"url": "http://127.0.0.1:9"},
          "source": {"url": "http://127.0.0.1:9", "paused": True,
                     "signers": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43},
-         "fleet-link": {"addresses": "127.0.0.1:9"}, "fleet-rollout": {"documents": "kind: vm"},
+         "fleet-link": {"addresses": "127.0.0.1:9"}, "fleet-rollout": {"documents": "{kind: project, name: p}"},
+         "image-source": {"url": "http://127.0.0.1:9"},
          "user-token": {"user": "holder"}, "notification": {"url": "http://127.0.0.1:9", "delay": "24h"},
          "metrics-target": {"url": "http://127.0.0.1:9", "interval": "4m"},
          "identity-provider": {"oidc": {"issuer": "https://127.0.0.1:9", "client-id": "kedge"}, "disabled": True},
@@ -113,7 +114,7 @@ class Resources(Requests):
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
             if kind in ("placement-policy", "price-list", "management-address", "vulnerability-scan",
-                        "login-policy"):  # singletons
+                        "login-policy", "download-policy"):  # singletons
                 continue
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)

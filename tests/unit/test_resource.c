@@ -334,9 +334,11 @@ static void written(const char *text, const char *part)
 static void files_of_what_is_there(void **state KEDGE_UNUSED)
 {
 	written(STOPPED, "run: false\n");
-	written("{kind: fleet-rollout, name: r, documents: \"kind: vm\\n\\n---\\n kind: vm\\n\"}",
-		"documents: |\n  kind: vm\n\n  ---\n   kind: vm\n");
-	written("{kind: fleet-rollout, name: r, documents: \" kind: vm\\n\\n\"}", "documents: \" kind");
+	written("{kind: fleet-rollout, name: r, documents: \"{kind: project, name: a}\\n\\n---\\n {kind: project, "
+		"name: b}\\n\"}",
+		"documents: |\n  {kind: project, name: a}\n\n  ---\n   {kind: project, name: b}\n");
+	written("{kind: fleet-rollout, name: r, documents: \" {kind: project, name: a}\\n\\n\"}",
+		"documents: \" {kind");
 	written("kind: vm\nname: 101\nmemory: 1500MB\nboot: {kernel: (kept)}\nha: {priority: 7}\n", "name: \"101\"\n");
 	written(STOPPED "boot: {kernel: ' #a: \"b\" \\c', cmdline: '- {x: y}'}\n", "\"- {x: y}\"");
 	written(STOPPED "boot: {kernel: \"/a\\tb\"}\ncloud-init: {meta-data: ~}\n", "\\u0009");

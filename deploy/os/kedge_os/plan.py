@@ -49,7 +49,7 @@ def checked_seed(seed: Record) -> str:
 def read_nodes(content: bytes) -> tuple[list[Node], str]:
     """Also returns the seed without its host settings."""
     seed = fields.mapping(fields.load(content, "seed.yaml"), "seed.yaml",
-                          ("cluster", "secret", "nodes", "fleet", "host"))
+                          ("cluster", "secret", "nodes", "timing", "fleet", "host"))
     common = fields.mapping(seed.pop("host", {}), "host", HOST_KEYS)
     nodes = []
     for node in seed.get("nodes", []):

@@ -3,6 +3,7 @@
 #include "cli/feature.h"
 #include "features/azure/azure.h"
 #include "features/compose/cli/remove.h"
+#include "features/compose/cli/rollout.h"
 #include "features/compose/cli/update.h"
 #include "features/compose/internal.h"
 #include "proto/call.h"
@@ -126,8 +127,8 @@ static int check_options(const struct args *args, struct err *e)
 	    option_value(args, "--parameters"))
 		return err_set(e, -EINVAL,
 			       "a Compose file takes only --name, --address, --override, --env-file, --profile, "
-			       "--data, --restart, --overwrite, --decrypt and --to");
-	if (args->address && inet_pton(AF_INET, args->address, &address) != 1)
+			       "--data, --restart, --overwrite, --decrypt, --rollout and --to");
+	if (args->address && inet_pton(AF_INET, stack_rollout_address(args), &address) != 1)
 		return err_set(e, -EINVAL, "--address must be an IPv4 address, such as 192.168.1.80");
 	if (args->name && !name_is_valid(args->name))
 		return err_set(e, -EINVAL, "--name must have up to 63 letters, digits and hyphens");
@@ -318,11 +319,15 @@ static int apply(struct compose *c, const struct args *args, struct err *e)
 
 static int import_stack(const struct args *args, struct err *e)
 {
-	struct compose c = {.name = args->name, .address = args->address, .profiles = option_value(args, "--profile")};
+	struct compose c = {.name = args->name,
+			    .address = stack_rollout_address(args),
+			    .profiles = option_value(args, "--profile")};
 	char directory[PATH_MAX];
 	int rc = load_stack(&c, args, directory, e);
 
-	if (rc == 0 && (args->to || args->dry_run))
+	if (rc == 0 && option_value(args, "--rollout"))
+		rc = convert(&c, e) < 0 ? e->code : stack_to_rollout(&c, args, e);
+	else if (rc == 0 && (args->to || args->dry_run))
 		rc = convert(&c, e) < 0 ? e->code : deliver(&c, args, e);
 	else if (rc == 0)
 		rc = apply(&c, args, e);
@@ -335,6 +340,7 @@ static const struct cli_option options[] = {{.name = "--override", .has_value = 
 					    {.name = "--profile", .has_value = true},
 					    {.name = "--data", .has_value = true},
 					    {.name = "--restart"},
+					    {.name = "--rollout", .has_value = true},
 					    {.name = "--overwrite", .has_value = true},
 					    {.name = "--volumes"},
 					    {0}};

@@ -3,14 +3,14 @@
 #include "features/fleet/api/feature.h"
 #include "features/fleet/api/fleet.h"
 
-enum { M_fleet_sites, M_fleet_outdated, M_fleet_availability, M_fleet_incidents };
+enum { M_fleet_sites, M_fleet_outdated, M_fleet_availability, M_fleet_incidents, M_fleet_at_risk };
 
 const struct metric fleet_metrics[] = {
 	[M_fleet_sites] = {"kedge_fleet_sites", "gauge",
 			   "Sites that are online, or offline for two minutes. Only the leader of a hub exports it.",
 			   .labels = {"state"}, .after = "kedge_source_drifted_objects"},
 	[M_fleet_outdated] = {"kedge_fleet_outdated_sites", "gauge",
-			      "Sites whose last report has pending `security` fixes, or a required `reboot`.",
+			      "Sites whose last report has pending `security` fixes, a required `reboot`, or `drift`.",
 			      .labels = {"reason"}, .after = "kedge_fleet_sites"},
 	[M_fleet_availability] =
 		{"kedge_fleet_site_availability_ratio", "gauge",
@@ -19,6 +19,9 @@ const struct metric fleet_metrics[] = {
 	[M_fleet_incidents] = {"kedge_fleet_site_incidents", "gauge",
 			       "Unplanned incidents at an online site, in the `current` or `previous` month.",
 			       .labels = {"site", "month"}, .after = "kedge_fleet_site_availability_ratio"},
+	[M_fleet_at_risk] = {"kedge_fleet_at_risk_sites", "gauge",
+			     "Sites that would not survive the failure of a node, by their last reports.",
+			     .after = "kedge_fleet_site_incidents"},
 	{0},
 };
 
@@ -49,6 +52,8 @@ void fleet_collect(struct api *api, struct buf *out)
 	metric_put(out, &fleet_metrics[M_fleet_sites], "offline", "", sites->offline);
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "security", "", sites->unpatched);
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "reboot", "", sites->awaiting_reboot);
+	metric_put(out, &fleet_metrics[M_fleet_outdated], "drift", "", sites->drifted);
+	metric_put(out, &fleet_metrics[M_fleet_at_risk], "", "", sites->at_risk);
 	if (fleet_state(api)->fleet)
 		collect_figures(&fleet_state(api)->fleet->hub.figures, out);
 }

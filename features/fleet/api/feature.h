@@ -10,7 +10,7 @@ struct fleet_feature_state {
 	uint64_t fleet_sought; /* store_changes() + 1 when its objects were last looked for */
 	struct metrics_fleet {
 		bool is_hub; /* and its leader */
-		uint32_t online, offline, unpatched, awaiting_reboot;
+		uint32_t online, offline, unpatched, awaiting_reboot, at_risk, drifted;
 	} fleet_metrics;
 };
 
@@ -18,8 +18,13 @@ struct fleet_feature_state {
 enum {
 	ALERT_FLEET_ROLLOUT_STOPPED,
 	ALERT_FLEET_VALUES_MISSING,
-	ALERT_FLEET_SITES_OFFLINE,
+	ALERT_FLEET_ROLLOUT_BLOCKED,
+	ALERT_FLEET_SITES_OFFLINE, /* from here in the order of enum fleet_trouble_type */
 	ALERT_FLEET_SITES_CRITICAL,
+	ALERT_FLEET_SITE_NODES_DOWN,
+	ALERT_FLEET_SITE_FAILED,
+	ALERT_FLEET_SITE_DRIFTED,
+	ALERT_FLEET_SITE_NO_WITNESS,
 	ALERT_FLEET_HUB_UNREACHABLE
 };
 

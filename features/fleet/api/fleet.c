@@ -22,29 +22,32 @@ static bool has_any(struct api *api, const char *kind)
 	return store_resource_names(api->store, kind, "", name, 1) > 0;
 }
 
-static void pack_secrets(struct api *api, const char *rollout, struct pack *p)
+/* Packs nothing unless that @part of the rollout has the list @key. */
+static void pack_secrets(struct api *api, const char *rollout, enum resource_part part, const char *key, struct pack *p)
 {
 	char name[NAME_BYTES_MAX], value[FIELD_LINES_BYTES_MAX + 1];
 	const struct msgpack_object *names;
-	struct buf spec = {0};
+	struct buf stored = {0};
 	struct unpack u;
 
-	(void)store_spec(api->store, FLEET_ROLLOUT_KIND, rollout, &spec);
-	names = unpack_key(kind_open(&u, &spec), "secrets");
-	pack_map(p);
-	for (size_t i = 0; unpack_str(unpack_at(names, i), name, sizeof name); i++) {
-		kind_load_secret(api, secret_kind.name, name, "value", value, sizeof value);
-		if (value[0])
-			pack_kv_str(p, name, value);
+	(void)store_resource_part(api->store, FLEET_ROLLOUT_KIND, rollout, part, &stored);
+	names = unpack_key(kind_open(&u, &stored), key);
+	if (names || part == RESOURCE_SPEC) {
+		pack_map(p);
+		for (size_t i = 0; unpack_str(unpack_at(names, i), name, sizeof name); i++) {
+			kind_load_secret(api, secret_kind.name, name, "value", value, sizeof value);
+			if (value[0])
+				pack_kv_str(p, name, value);
+		}
+		pack_end(p);
 	}
-	pack_end(p);
 	unpack_free(&u);
-	buf_free(&spec);
+	buf_free(&stored);
 }
 
 static void send_row(struct fleet_side *side, const char *kind, const char *name)
 {
-	struct buf spec = {0}, secret = {0}, status = {0}, values = {0};
+	struct buf spec = {0}, secret = {0}, status = {0}, values = {0}, previous = {0};
 	struct store *store = side->api->store;
 	struct store_resource stored;
 	struct fleet_row row;
@@ -54,9 +57,12 @@ static void send_row(struct fleet_side *side, const char *kind, const char *name
 		(void)store_resource_part(store, kind, name, RESOURCE_SPEC, &spec);
 		(void)store_resource_part(store, kind, name, RESOURCE_SECRET, &secret);
 	}
-	if (kind == fleet_rollout_kind.name) {
+	if (kind == fleet_rollout_kind.name || side->scan.sent == 0)
 		(void)store_resource_part(store, kind, name, RESOURCE_STATUS, &status);
-		pack_secrets(side->api, name, &(struct pack){.out = &values});
+	if (kind == fleet_rollout_kind.name) {
+		pack_secrets(side->api, name, RESOURCE_SPEC, "secrets", &(struct pack){.out = &values});
+		pack_secrets(side->api, name, RESOURCE_SECRET, FLEET_PREVIOUS_SECRETS_KEY,
+			     &(struct pack){.out = &previous});
 	}
 	row = (struct fleet_row){.uid = stored.uid,
 				 .revision = stored.revision,
@@ -64,7 +70,8 @@ static void send_row(struct fleet_side *side, const char *kind, const char *name
 				 .spec = fleet_view(&spec),
 				 .secret = fleet_view(&secret),
 				 .status = fleet_view(&status),
-				 .values = fleet_view(&values)};
+				 .values = fleet_view(&values),
+				 .previous_values = fleet_view(&previous)};
 	text_fit(row.kind, sizeof row.kind, kind);
 	text_fit(row.name, sizeof row.name, name);
 	web_pipe_put(&side->process.pipe, &fleet_row_type, &row);
@@ -72,6 +79,7 @@ static void send_row(struct fleet_side *side, const char *kind, const char *name
 	buf_free(&secret);
 	buf_free(&status);
 	buf_free(&values);
+	buf_free(&previous);
 }
 
 /* Rollouts come first, so that the process never has a rollout that is newer than its sites. True: there is more. */
@@ -98,15 +106,35 @@ static bool scan_some(struct fleet_side *side, usec_t now)
 	s->spent += clock_boottime() - now;
 	s->next = now + SCAN_PAUSE_FACTOR * s->spent;
 	if (!s->kind)
-		web_pipe_put(&side->process.pipe, &fleet_row_type, &(struct fleet_row){.revision = s->applied});
+		web_pipe_put(&side->process.pipe, &fleet_row_type,
+			     &(struct fleet_row){.revision = s->applied, .level = store_level(store)});
 	return true;
+}
+
+static void dispatch_for_hub(struct fleet_side *side, struct message_bin frame)
+{
+	struct fleet_troubles troubles;
+	struct fleet_figures figures;
+	struct fleet_reply reply;
+	struct fleet_keep keep;
+
+	if (fleet_decode(&fleet_reply_type, frame, &reply)) {
+		fleet_answer(fleet_state(side->api)->fleet, &reply);
+	} else if (fleet_decode(&fleet_figures_type, frame, &figures)) {
+		buf_free(&side->figures);
+		buf_append(&side->figures, figures.list.p, figures.list.n);
+	} else if (fleet_decode(&fleet_troubles_type, frame, &troubles)) {
+		buf_free(&side->troubles);
+		buf_append(&side->troubles, troubles.list.p, troubles.list.n);
+	} else if (fleet_decode(&fleet_keep_type, frame, &keep)) {
+		fleet_serve_keep(side, &keep);
+	}
 }
 
 static void dispatch(struct fleet_side *side, struct message_bin frame)
 {
 	struct fleet_summary summary;
-	struct fleet_figures figures;
-	struct fleet_reply reply;
+	struct fleet_witness witness;
 	struct fleet_call call;
 	struct fleet_save save;
 
@@ -116,13 +144,12 @@ static void dispatch(struct fleet_side *side, struct message_bin frame)
 		side->heard = clock_boottime();
 	} else if (fleet_decode(&fleet_save_type, frame, &save)) {
 		fleet_serve_save(side, &save);
-	} else if (side->is_hub && fleet_decode(&fleet_reply_type, frame, &reply)) {
-		fleet_answer(fleet_state(side->api)->fleet, &reply);
-	} else if (side->is_hub && fleet_decode(&fleet_figures_type, frame, &figures)) {
-		buf_free(&side->figures);
-		buf_append(&side->figures, figures.list.p, figures.list.n);
-	} else if (!side->is_hub && fleet_decode(&fleet_call_type, frame, &call)) {
+	} else if (side->is_hub) {
+		dispatch_for_hub(side, frame);
+	} else if (fleet_decode(&fleet_call_type, frame, &call)) {
 		fleet_serve_call(side, &call);
+	} else if (fleet_decode(&fleet_witness_type, frame, &witness)) {
+		fleet_serve_witness(side);
 	}
 }
 
@@ -180,6 +207,7 @@ static bool step_side(struct fleet_side *side)
 		fleet_process_stop(&side->process);
 		side->summary = (struct fleet_summary){0};
 		side->connected = now;
+		buf_free(&side->troubles);
 		return false;
 	}
 	if (side->summary.is_connected)
@@ -227,9 +255,9 @@ bool fleet_step(struct api *api, struct ctl *ctl)
 	hub = &fleet_state(api)->fleet->hub;
 	has_more = step_side(hub);
 	fleet_expire(fleet_state(api)->fleet, hub->process.is_running ? clock_boottime() : USEC_INFINITY);
-	fleet_state(api)->fleet_metrics =
-		(struct metrics_fleet){hub->process.is_running, hub->summary.online, hub->summary.offline,
-				       hub->summary.unpatched, hub->summary.awaiting_reboot};
+	fleet_state(api)->fleet_metrics = (struct metrics_fleet){
+		hub->process.is_running,      hub->summary.online,  hub->summary.offline, hub->summary.unpatched,
+		hub->summary.awaiting_reboot, hub->summary.at_risk, hub->summary.drifted};
 	return step_side(&fleet_state(api)->fleet->site) || has_more;
 }
 
@@ -246,6 +274,7 @@ void fleet_free(struct api *api)
 	fleet_process_stop(&fleet_state(api)->fleet->hub.process);
 	fleet_process_stop(&fleet_state(api)->fleet->site.process);
 	buf_free(&fleet_state(api)->fleet->hub.figures);
+	buf_free(&fleet_state(api)->fleet->hub.troubles);
 	free(fleet_state(api)->fleet);
 	fleet_state(api)->fleet = NULL;
 }

@@ -19,7 +19,7 @@ struct fleet_side {
 	usec_t connected; /* when the site last had its hub, or began to lead */
 	unsigned busy;    /* requests of the process in progress */
 	struct fleet_summary summary;
-	struct buf figures; /* the list of the last fleet_figures */
+	struct buf figures, troubles; /* the lists of the last fleet_figures and fleet_troubles */
 	struct fleet_scan {
 		const char *kind; /* NULL: none is in progress */
 		char after[NAME_BYTES_MAX];
@@ -43,6 +43,8 @@ struct fleet {
 
 void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call);
 void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save);
+void fleet_serve_keep(struct fleet_side *side, const struct fleet_keep *keep);
+void fleet_serve_witness(struct fleet_side *side);
 /* Replace FLEET_STATE_KEY of an object, which is created with its defaults if necessary. */
 void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *name, struct message_bin state,
 		     struct change *c);
@@ -58,6 +60,14 @@ int method_token_seed(struct api *api, const struct msgpack_object *params, stru
 void fleet_answer(struct fleet *f, struct fleet_reply *reply);
 /* Fail the requests whose deadline is before @now. */
 void fleet_expire(struct fleet *f, usec_t now);
+
+/* ---- fleet_rollouts.c ---- */
+
+extern const struct param params_fleet_approve[], params_fleet_retry[];
+int method_fleet_approve(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_fleet_retry(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* Pack the pairs of @map, except those whose keys are in @keys, which has spaces around each. */
+void fleet_copy_except(const struct msgpack_object *map, const char *keys, struct pack *p);
 
 /* ---- kinds/fleet.c ---- */
 

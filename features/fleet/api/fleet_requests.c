@@ -12,7 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define BUSY_MAX (2 * FLEET_SITE_CALLS_MAX)
+#define BUSY_MAX          (2 * FLEET_SITE_CALLS_MAX)
+#define WITNESS_TOKEN_SEC 120
 
 struct ticket {
 	struct fleet_side *side;
@@ -101,6 +102,35 @@ void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
 	}
 }
 
+static bool lacks_witness(struct store *store)
+{
+	struct store_node nodes[NODES_MAX];
+
+	return store_nodes(store, nodes, NODES_MAX) == 2 && !store_node_is_witness(&nodes[0]) &&
+	       !store_node_is_witness(&nodes[1]);
+}
+
+/* The site's own link allows this one token, whatever the role of the hub. */
+void fleet_serve_witness(struct fleet_side *side)
+{
+	const struct principal who = {.name = "fleet-link", .role = NET_ROLE_ADMIN, .source = "hub"};
+	struct ticket *t = ticket_new(side, 0);
+	struct fleet_link_spec link;
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	if (side->busy > BUSY_MAX || !kind_load(side->api, &fleet_link_ops, FLEET_LINK_NAME, &link) || !link.witness ||
+	    !lacks_witness(side->api->store)) {
+		finish(t, PROTO_E_DENIED, "the site needs no witness");
+		return;
+	}
+	pack_map(&p);
+	call_pack(&p, ARGS(ARG_STR("role", "witness"), ARG_U64("expires_sec", WITNESS_TOKEN_SEC), ARG_NEW_SESSION));
+	pack_end(&p);
+	call_packed(ctl_caller_as(side->ctl, &who), "token.create", &params, called_cb, t);
+	buf_free(&params);
+}
+
 /* An apply keeps the write-only values that are not fields, and deleting the object deletes them. */
 void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *name, struct message_bin state,
 		     struct change *c)
@@ -109,7 +139,7 @@ void fleet_put_state(struct api *api, const struct kind_ops *ops, const char *na
 		.key = resource_key(ops->kind->name, name), .project = PROJECT_DEFAULT, .limit = ops->limit};
 	struct buf spec = {0}, secret = {0};
 	struct pack p = {.out = &secret};
-	char value[FLEET_PROXY_BYTES_MAX];
+	char value[FLEET_SITE_SECRETS_BYTES_MAX];
 
 	(void)store_resource_part(api->store, put.key.kind, name, RESOURCE_SPEC, &spec);
 	pack_map(&p);
@@ -188,5 +218,34 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 		memcpy(t->enrols, key.name, sizeof t->enrols);
 	if (consensus_propose(side->api->consensus, c.bodies.data, c.bodies.len, saved_cb, t) != 0)
 		finish(t, PROTO_E_NO_LEADER, "");
+	change_free(&c);
+}
+
+void fleet_serve_keep(struct fleet_side *side, const struct fleet_keep *keep)
+{
+	struct command_head head = {.level = FEATURE_FLEET, .wall = clock_cluster(), .actor = FLEET_PROGRAM};
+	struct ticket *t = ticket_new(side, 0);
+	struct buf entry = {0};
+	struct store_resource row;
+	struct fleet_kept kept;
+	struct change c = {0};
+
+	for (size_t at = 0, used;
+	     at < keep->list.n && head.bodies < FLEET_KEPT_MAX &&
+	     message_decode(&fleet_kept_type, keep->list.p + at, keep->list.n - at, &kept, &used) == 0;
+	     at += used)
+		if (store_resource(side->api->store, FLEET_SITE_KIND, kept.site, &row) && row.uid == kept.uid &&
+		    kept.status.n <= RESOURCE_STATUS_BYTES_MAX && is_status(kept.status)) {
+			change_add(&c, &command_resource_status_type,
+				   &(struct command_resource_status){resource_key(FLEET_SITE_KIND, kept.site), row.uid,
+								     kept.status});
+			head.bodies++;
+		}
+	command_begin(&head, &entry);
+	buf_append(&entry, c.bodies.data, c.bodies.len);
+	if (head.bodies == 0 || side->busy > BUSY_MAX ||
+	    consensus_propose(side->api->consensus, entry.data, entry.len, saved_cb, t) != 0)
+		finish(t, PROTO_E_NO_LEADER, "");
+	buf_free(&entry);
 	change_free(&c);
 }

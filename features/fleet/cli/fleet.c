@@ -16,9 +16,21 @@
 int fleet_select_site(const struct command *c, const struct args *args, struct err *e)
 {
 	/* These act on this machine, connect elsewhere, or move whole disks. */
-	static const char *const direct[] = {"init",       "join",       "seed",    "recover",          "ui",
-					     "login",      "logout",     "context", "import",           "export",
-					     "cert issue", "node reset", "vm ssh",  "encryption unlock"};
+	static const char *const direct[] = {"init",
+					     "join",
+					     "seed",
+					     "recover",
+					     "ui",
+					     "login",
+					     "logout",
+					     "context",
+					     "import",
+					     "export",
+					     "cert issue",
+					     "node reset",
+					     "vm ssh",
+					     "encryption unlock",
+					     "fleet host-witnesses"};
 	bool is_direct = option_value(args, "--from") || args->address;
 
 	for (size_t i = 0; i < ARRAY_LEN(direct); i++) {
@@ -59,12 +71,7 @@ static int command_fleet_token(const struct args *args, struct err *e)
 
 int fleet_parse_token(const char *token, struct fleet_link_spec *ret, struct err *e)
 {
-	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
-	int used = 0;
-
-	if (sscanf(token, "kedge-fleet:%63[^:]:%64[^:]:%639s%n", ret->site, ret->token, ret->addresses, &used) == 3 &&
-	    !token[used] && name_is_valid(ret->site) && fleet_is_key(ret->token) &&
-	    fleet_addresses_parse(ret->addresses, addresses) > 0)
+	if (fleet_token_parse(token, ret))
 		return 0;
 	return err_set(e, PROTO_E_INVALID,
 		       "invalid enrolment token: copy the whole line that 'kedge fleet token' printed");
@@ -105,7 +112,8 @@ int fleet_create_link(const struct args *args, const struct fleet_link_spec *lin
 	call_pack(&p, ARGS(LINK_ARGS, ARG_STR("where", "enrol"), ARG_STR("site", link->site),
 			   ARG_STR("addresses", link->addresses), ARG_STR("token", link->token),
 			   ARG_STR("role", link->role), ARG_IF(link->proxy[0], ARG_STR("proxy", link->proxy)),
-			   ARG_IF(link->proxy_login[0], ARG_STR("proxy-login", link->proxy_login))));
+			   ARG_IF(link->proxy_login[0], ARG_STR("proxy-login", link->proxy_login)),
+			   ARG_IF(link->witness, ARG_BOOL("witness", true))));
 	pack_end(&p);
 	pack_end(&p);
 	rc = ask_change(args, "resource.apply", &p, &answer, e);
@@ -146,6 +154,7 @@ static int command_fleet_enrol(const struct args *args, struct err *e)
 	if (strcmp(args->words[0], "-") != 0 || !input_read_line(line, sizeof line))
 		text_fit(line, sizeof line, args->words[0]);
 	text_fit(link.role, sizeof link.role, args->role ? args->role : "viewer");
+	link.witness = option_value(args, "--witness") != NULL;
 	rc = fleet_parse_token(text_line(line), &link, e);
 	if (rc == 0 && option_value(args, "--proxy"))
 		rc = fleet_parse_proxy(option_value(args, "--proxy"), &link, e);
@@ -158,6 +167,36 @@ static int command_fleet_enrol(const struct args *args, struct err *e)
 					: "site %s is %s; the hub has the role %s\n",
 			     link.site, args->no_wait ? "connecting" : "connected", link.role);
 	return rc;
+}
+
+static int write_line(const char *dir, const char *name, const char *line, struct err *e)
+{
+	char path[PATH_BYTES_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/%s", dir, name);
+	return file_replace(path, line, strlen(line), 0600, e);
+}
+
+static int command_fleet_host_witnesses(const struct args *args, struct err *e)
+{
+	const char *dir = args->dir ? args->dir : FLEET_HOST_DIR, *listen = args->listen ? args->listen : "0.0.0.0";
+	char line[PATH_BYTES_MAX], address[PATH_BYTES_MAX];
+	struct fleet_link_spec link = {0};
+
+	if (strcmp(args->words[0], "-") != 0 || !input_read_line(line, sizeof line))
+		text_fit(line, sizeof line, args->words[0]);
+	(void)snprintf(address, sizeof address, strchr(listen, ':') ? "[%s]:1" : "%s:1", listen);
+	if (net_address_check(address, NULL) < 0)
+		return err_set(e, PROTO_E_INVALID, "--listen: expected an IP address without a port");
+	if (fleet_parse_token(text_line(line), &link, e) < 0 || file_make_folder(dir, 0700, e) < 0 ||
+	    write_line(dir, FLEET_HOST_LISTEN_FILE, listen, e) < 0 ||
+	    write_line(dir, FLEET_HOST_TOKEN_FILE, line, e) < 0)
+		return e->code;
+	(void)printf(args->json
+			     ? "{\"site\": \"%s\"}\n"
+			     : "witness host %s is set up; start it with: systemctl enable --now kedge-witness-host\n",
+		     link.site);
+	return 0;
 }
 
 static const struct command fleet_commands[] = {
@@ -177,17 +216,26 @@ static const struct command fleet_commands[] = {
 	{"fleet revert", "ROLLOUT [--wait] [--dry-run]", "return to the last earlier documents that completed",
 	 "Sets revert: true. The next apply of the rollout's file clears it.", "--wait --dry-run", 1,
 	 command_fleet_revert},
+	{"fleet approve", "ROLLOUT", "open the ring that awaits approval",
+	 "The approval covers the present documents. Rings are listed in the rollout's approve-rings.", "", 1,
+	 command_fleet_approve},
+	{"fleet retry", "ROLLOUT SITE", "apply a rollout again at one site",
+	 "Also corrects drift, and resumes a rollout that this site has stopped.", "", 2, command_fleet_retry},
 	{"fleet token", "SITE [--address HOST:PORT,...] [--expires 7d]", "print a token for enrolling one site",
 	 "Creates the site if necessary. The token can be used once; treat it like a password. Specify\n"
 	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"
 	 "  kedge fleet-site rm shop-12",
 	 "--address --expires", 1, command_fleet_token},
-	{"fleet enrol", "[--role viewer|operator|admin] [--proxy HOST:PORT] [--no-wait] TOKEN|-",
+	{"fleet enrol", "[--role viewer|operator|admin] [--proxy HOST:PORT] [--witness] [--no-wait] TOKEN|-",
 	 "connect this cluster to a hub",
 	 "The role is the most that the hub may do here; the default is viewer. With - the token is read\n"
-	 "from standard input. To leave the fleet:\n"
+	 "from standard input. --witness takes a witness from a host of the hub. To leave the fleet:\n"
 	 "  kedge fleet-link rm hub",
-	 "--role --proxy --no-wait", 1, command_fleet_enrol},
+	 "--role --proxy --witness --no-wait", 1, command_fleet_enrol},
+	{"fleet host-witnesses", "[--dir DIR] [--listen IP] TOKEN|-", "make this machine a host of witnesses for a hub",
+	 "The token is that of a fleet-site with a witness-address. The machine needs only the package\n"
+	 "kedge-witness.",
+	 "--dir --listen", 1, command_fleet_host_witnesses},
 	{"seed", "[--dir DIR] [--name NODE] [--dry-run] FILE", "form or join a cluster, and enrol it, from a seed file",
 	 "Use the same file on every machine of a site, in any order. Each finds its entry by its IP address,\n"
 	 "or by --name. The command waits for the first node, and can be repeated. --dry-run only checks the\n"
@@ -198,7 +246,8 @@ static const struct command fleet_commands[] = {
 
 static const struct cli_group cli_groups[] = {{fleet_commands, .before = "cert issue"}, {0}};
 
-static const struct cli_option cli_options[] = {{.name = "--proxy", .has_value = true}, {.name = "--csv"}, {0}};
+static const struct cli_option cli_options[] = {
+	{.name = "--proxy", .has_value = true}, {.name = "--csv"}, {.name = "--witness"}, {0}};
 
 static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
 

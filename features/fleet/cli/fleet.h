@@ -15,7 +15,7 @@ int fleet_parse_proxy(const char *proxy, struct fleet_link_spec *ret, struct err
 /* PROTO_E_EXISTS: the cluster has a link. */
 int fleet_create_link(const struct args *args, const struct fleet_link_spec *link, struct err *e);
 
-/* Until it is complete or paused. Fails if it stops. */
+/* Until it is complete, is paused or awaits approval. Fails if it stops. */
 int wait_for_rollout(const struct args *args, const char *name, struct err *e);
 
 /* fleet_status.c: read the sites that @args selects, and print them as JSON or with @print. */
@@ -29,6 +29,8 @@ int command_seed(const struct args *args, struct err *e);
 /* rollout.c */
 int rollout_warn(const struct args *args, void *spec, struct err *e);
 int command_fleet_plan(const struct args *args, struct err *e);
+int command_fleet_approve(const struct args *args, struct err *e);
+int command_fleet_retry(const struct args *args, struct err *e);
 int command_fleet_revert(const struct args *args, struct err *e);
 
 #endif

@@ -80,8 +80,8 @@ static void scan_cell(struct table *t, const struct msgpack_object *scan, bool i
 
 static void print_sites(const struct msgpack_object *sites)
 {
-	static const char *const titles[] = {"SITE",    "RING",       "HEALTH", "NODES",   "VMS",  "VERSION",
-					     "BACKUPS", "COMPLIANCE", "ROLE",   "UPDATES", "SCAN", "NOTE"};
+	static const char *const titles[] = {"SITE",       "RING", "HEALTH",  "NODES", "VMS",      "VERSION", "BACKUPS",
+					     "COMPLIANCE", "ROLE", "UPDATES", "SCAN",  "FAILOVER", "NOTE"};
 	struct table t;
 
 	table_begin(&t, ARRAY_LEN(titles), titles);
@@ -109,12 +109,27 @@ static void print_sites(const struct msgpack_object *sites)
 		cell(&t, report, "role");
 		updates_cell(&t, unpack_key(report, "updates"));
 		scan_cell(&t, unpack_key(report, "scan"), is_offline);
+		cell(&t, report, "failover");
 		if (unpack_is_map(report) && is_offline)
 			table_cell(&t, "last seen %s", text_of(site, "seen", text, sizeof text));
+		else if (unpack_key(report, "witnesses") && !number_of(report, "alerts"))
+			table_cell(&t, "witnesses: %u", (unsigned)number_of(report, "witnesses"));
 		else
-			cell(&t, report, "alert");
+			cell(&t, report, number_of(report, "alerts") ? "alert" : "risk");
 	}
 	table_print(&t, "");
+}
+
+static void reason_cell(struct table *t, const struct msgpack_object *rollout)
+{
+	char text[REASON_BYTES_MAX];
+
+	if (text_of(rollout, "drift", text, sizeof text)[0])
+		table_cell(t, "drift: %s", text);
+	else if (text_of(rollout, "previous", text, sizeof text)[0] && !unpack_is_str(unpack_key(rollout, "reason")))
+		table_cell(t, "the previous version is %s", text);
+	else
+		cell(t, rollout, "reason");
 }
 
 static void print_rollouts(const struct msgpack_object *rollouts, bool is_of_site)
@@ -134,7 +149,7 @@ static void print_rollouts(const struct msgpack_object *rollouts, bool is_of_sit
 			cell(&t, unpack_at(rollouts, i), "ring");
 			ratio_cell(&t, unpack_at(rollouts, i), "passed", "sites");
 		}
-		cell(&t, unpack_at(rollouts, i), "reason");
+		reason_cell(&t, unpack_at(rollouts, i));
 	}
 	table_print(&t, "");
 	for (size_t i = 0; i < unpack_count(rollouts); i++) {

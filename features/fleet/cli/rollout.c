@@ -28,7 +28,7 @@ static void warn_of_document(const char *rollout, const struct msgpack_object *d
 		print_warning("rollout %s: %s", rollout, why.text);
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
 		if (f->is_secret && text_of(doc, f->name, text, sizeof text)[0] && !strstr(text, "${values.") &&
-		    strcmp(text, VALUE_KEPT) != 0)
+		    !strstr(text, "${site.secrets.") && strcmp(text, VALUE_KEPT) != 0)
 			print_warning(
 				"rollout %s: admins of the hub can read the %s of %s in it; use the field secrets",
 				rollout, f->name, k->article);
@@ -74,11 +74,18 @@ static void pack_values(const struct fleet_rollout_spec *r, const struct fleet_s
 		(void)snprintf(name, sizeof name, "values.%.63s", site->values[i].name);
 		pack_kv_str(p, name, site->values[i].text);
 	}
+	for (size_t i = 0; i < r->n_values; i++) {
+		(void)snprintf(name, sizeof name, "values.%.63s", r->values[i].name);
+		pack_kv_str(p, name, r->values[i].text);
+	}
+	for (const char *at = r->documents; (at = strstr(at, "${site.secrets.")); at++)
+		if (sscanf(at, "${%100[^}]", name) == 1)
+			pack_kv_str(p, name, "(secret)");
 	pack_end(p);
 }
 
 static int try_at_site(const struct args *args, const struct fleet_rollout_spec *r, const struct fleet_site_spec *site,
-		       struct rpc_answer *ret, struct err *e)
+		       uint64_t level, struct rpc_answer *ret, struct err *e)
 {
 	struct buf values = {0}, params = {0};
 	struct unpack u = {0};
@@ -92,7 +99,8 @@ static int try_at_site(const struct args *args, const struct fleet_rollout_spec 
 	pack_kv_str(&p, "method", "resource.apply");
 	pack_key(&p, "params");
 	pack_map(&p);
-	call_pack(&p, ARGS(ARG_NEW_SESSION, ARG_BOOL("dry_run", true)));
+	call_pack(&p, ARGS(ARG_NEW_SESSION, ARG_BOOL("dry_run", true),
+			   ARG_IF(level >= FEATURE_IMAGE_SOURCES, ARG_STR("system_disks", "keep"))));
 	rc = fleet_render((struct message_bin){(const uint8_t *)r->documents, strlen(r->documents)}, u.root, &p, e);
 	unpack_free(&u);
 	buf_free(&values);
@@ -105,7 +113,7 @@ static int try_at_site(const struct args *args, const struct fleet_rollout_spec 
 }
 
 /* A call to an offline site would be retried until the timeout. */
-static int check_online(const struct args *args, const char *site, struct err *e)
+static int check_online(const struct args *args, const char *site, uint64_t *ret_level, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	char health[NAME_BYTES_MAX];
@@ -114,6 +122,7 @@ static int check_online(const struct args *args, const char *site, struct err *e
 	if (strcmp(text_of(unpack_at(unpack_key(answer.result, "sites"), 0), "health", health, sizeof health),
 		   "offline") == 0)
 		rc = err_set(e, PROTO_E_UNREACHABLE, "the site is offline");
+	*ret_level = number_of(unpack_key(unpack_at(unpack_key(answer.result, "sites"), 0), "report"), "level");
 	rpc_free(&answer);
 	return rc;
 }
@@ -123,8 +132,9 @@ static void plan_one(struct planning *all, const struct fleet_rollout_spec *r, c
 	struct rpc_answer answer = {0};
 	struct pack *p = &all->results;
 	struct err e = {0};
-	bool is_refused =
-		check_online(all->args, site->name, &e) < 0 || try_at_site(all->args, r, site, &answer, &e) < 0;
+	uint64_t level;
+	bool is_refused = check_online(all->args, site->name, &level, &e) < 0 ||
+			  try_at_site(all->args, r, site, level, &answer, &e) < 0;
 
 	all->n_planned++;
 	all->n_refused += is_refused;
@@ -162,7 +172,7 @@ static void plan_site(struct planning *all, const struct msgpack_object *object)
 		if (doc->kind == &fleet_site_kind && strcmp(document_name(doc), stored.name) == 0)
 			site = (const void *)doc->spec;
 	for (const struct document *doc = all->docs; doc < all->docs + all->n_docs; doc++)
-		if (doc->kind == &fleet_rollout_kind &&
+		if (doc->kind == &fleet_rollout_kind && !site->witness_address[0] &&
 		    fleet_selects((const void *)doc->spec, site->labels, site->n_labels))
 			plan_one(all, (const void *)doc->spec, site);
 }
@@ -222,5 +232,34 @@ int command_fleet_revert(const struct args *args, struct err *e)
 	if (rc == 0)
 		rc = edit_apply(&conditional, "<fleet-rollout>", &text, e);
 	buf_free(&text);
+	return rc;
+}
+
+/* ---- approve and retry ---- */
+
+int command_fleet_approve(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_CHANGE, "fleet-rollout.approve", ARGS(ARG_STR("name", args->words[0])), &answer, e);
+
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("rollout %s continues\n", args->words[0]);
+	rpc_free(&answer);
+	return rc;
+}
+
+int command_fleet_retry(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_CHANGE, "fleet-rollout.retry",
+			  ARGS(ARG_STR("name", args->words[0]), ARG_STR("site", args->words[1])), &answer, e);
+
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("site %s applies rollout %s again\n", args->words[1], args->words[0]);
+	rpc_free(&answer);
 	return rc;
 }

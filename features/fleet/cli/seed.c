@@ -117,6 +117,10 @@ static int complete(const struct args *args, const struct seed_file *s, const st
 		rc = err_set(e, PROTO_E_EXISTS, "this machine belongs to cluster '%s': remove the seed file", cluster);
 	for (size_t i = 1; rc == 0 && is_first && i < s->n_nodes; i++)
 		rc = invite(args, s, s->nodes[i].name, unpack_key(status.result, "nodes"), e);
+	if (rc == 0 && is_first && strcmp(s->timing, "wan") == 0) {
+		rpc_free(&status);
+		rc = ask_call(args, ASK_CHANGE, "timing.set", ARGS(ARG_STR("profile", s->timing)), &status, e);
+	}
 	rpc_free(&status);
 	if (rc < 0 || !is_first || !link->site[0])
 		return rc;
@@ -163,6 +167,7 @@ static int read_seed(const char *path, struct seed_file *s, struct fleet_link_sp
 		rc = net_address_check(s->nodes[i].listen, e);
 	if (rc == 0 && s->fleet.token[0]) {
 		memcpy(link->role, s->fleet.role, sizeof link->role);
+		link->witness = s->fleet.witness;
 		rc = fleet_parse_token(s->fleet.token, link, e);
 		if (rc == 0 && s->fleet.proxy[0])
 			rc = fleet_parse_proxy(s->fleet.proxy, link, e);

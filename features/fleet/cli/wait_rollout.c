@@ -16,9 +16,11 @@ static int judge(const char *name, const struct msgpack_object *rollout, struct 
 	(void)text_of(rollout, "reason", reason, sizeof reason);
 	if (strcmp(text_of(rollout, "state", state, sizeof state), "stopped") == 0)
 		return err_set(e, PROTO_E_CONFLICT, "rollout %s has stopped: %s", name, reason);
-	if (strcmp(state, "running") != 0)
+	if (flag_of(rollout, "awaits_approval"))
+		print_warning("rollout %s: %s", name, reason);
+	if (strcmp(state, "running") != 0 || flag_of(rollout, "awaits_approval"))
 		return 0;
-	return err_set(e, PROTO_E_NOT_YET, "%u of %u sites have passed; %.60s", (unsigned)number_of(rollout, "passed"),
+	return err_set(e, PROTO_E_NOT_YET, "%u of %u sites have passed; %.120s", (unsigned)number_of(rollout, "passed"),
 		       (unsigned)number_of(rollout, "sites"), reason);
 }
 

@@ -17,6 +17,16 @@ int fleet_render(struct message_bin yaml, const struct msgpack_object *values, s
  * the same map with the placeholders. */
 int fleet_check_documents(const char *yaml, struct buf *ret, struct err *e);
 
+/* The cluster feature level that a site needs for @parsed, if that is FEATURE_CONVERGENCE or higher; otherwise 0.
+ * @earlier, which may be NULL, is what the site has now. */
+uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier);
+
+/* Refuse what every site would: invalid values, and files that the rollout does not contain. */
+int fleet_check_values(const struct buf *parsed, struct err *e);
+
+/* Pack the field `secrets` of a site as a map. No error quotes it. */
+int fleet_read_site_secrets(const char *text, struct buf *ret, struct err *e);
+
 /* Refuse a rollout that puts one of its secrets into a field that is not write-only. Such a field is shown to viewers,
  * and quoted in errors, events and alerts. @parsed is from fleet_check_documents(). */
 struct fleet_rollout_spec;

@@ -12,7 +12,7 @@
 
 struct search {
 	const struct fleet_rollout_spec *rollout;
-	char text[2 * FIELD_LINES_BYTES_MAX];
+	char text[FLEET_DOCUMENTS_BYTES_MAX];
 };
 
 /* The name of a secret that @o uses at any depth, or NULL. */
@@ -21,6 +21,8 @@ static const char *find_secret(struct search *s, const struct msgpack_object *o)
 	bool is_text = unpack_str(o, s->text, sizeof s->text);
 	const char *found = NULL;
 
+	if (is_text && strstr(s->text, "${site.secrets."))
+		return "of the site";
 	for (size_t i = 0; is_text && i < s->rollout->n_secrets; i++) {
 		char placeholder[2 * NAME_BYTES_MAX];
 
@@ -66,7 +68,7 @@ int fleet_check_secrets(const struct fleet_rollout_spec *r, const struct buf *pa
 	struct unpack u;
 	int rc = 0;
 
-	if (r->n_secrets == 0 || parsed->len == 0)
+	if (parsed->len == 0)
 		return 0;
 	if (unpack_open(&u, parsed->data, parsed->len) < 0)
 		return err_set(e, -EINVAL, "the documents are nested too deeply");
@@ -77,4 +79,29 @@ int fleet_check_secrets(const struct fleet_rollout_spec *r, const struct buf *pa
 	unpack_free(&u);
 	free(s);
 	return rc;
+}
+
+static int take_secrets(void *arg, const struct yaml_value *v)
+{
+	const struct msgpack_object *key, *value;
+	char name[NAME_BYTES_MAX];
+	struct buf *ret = arg;
+
+	if (!unpack_is_map(v->root) || ret->len > 0)
+		return -EINVAL;
+	for (size_t i = 0; unpack_pair(v->root, i, &key, &value); i++)
+		if (!unpack_str(key, name, sizeof name) || !name_is_valid(name) || !unpack_is_str(value))
+			return -EINVAL;
+	unpack_copy(v->root, ret);
+	return 0;
+}
+
+int fleet_read_site_secrets(const char *text, struct buf *ret, struct err *e)
+{
+	const struct buf yaml = {.data = (uint8_t *)text, .len = strlen(text)};
+
+	if (yaml.len > 0 && yaml_each(&(struct yaml_source){"", &yaml, &(struct err){0}}, take_secrets, ret) < 0)
+		return err_set(e, -EINVAL,
+			       "secrets must be lines of NAME: VALUE; quote a value with special characters");
+	return 0;
 }

@@ -21,6 +21,7 @@ static const struct field fleet_fields[] = {
 	{"token", "from kedge fleet token", TEXT(token), .required = true, .example = "kedge-fleet:..."},
 	{"role", "the most that the hub may do", ENUM(role, "viewer", "operator", "admin"), .preset = "viewer"},
 	{"proxy", "[USER:PASSWORD@]HOST:PORT of an HTTP proxy", TEXT(proxy)},
+	{"witness", "take a witness from a host of the hub", BOOL(witness), .preset = "false"},
 };
 static const struct kind fleet_table = {"fleet", "a fleet", "the enrolment at a hub", FIELDS(fleet_fields)};
 #undef S
@@ -32,6 +33,7 @@ static const struct field fields[] = {
 	 .example = "the output of openssl rand -hex 32"},
 	{"nodes", "the first one forms the cluster", LIST(nodes, node_table), .required = true,
 	 .example = "[{name: n1, listen: '10.0.12.1:7443'}]"},
+	{"timing", "the timing profile; wan for a distant witness", ENUM(timing, "lan", "wan"), .preset = "lan"},
 	{"fleet", "the hub to enrol at", GROUP(fleet, fleet_table)},
 };
 static const struct kind table = {"seed", "a seed file", "an unattended set-up", FIELDS(fields)};
@@ -41,6 +43,8 @@ static int check(const struct seed_file *s, const struct msgpack_object *root, s
 	if (!fleet_is_key(s->secret))
 		return mistake_set(m, unpack_key(root, "secret"),
 				   "secret must be 64 hexadecimal digits: use openssl rand -hex 32");
+	if (s->fleet.witness && s->n_nodes != 2)
+		return mistake_set(m, unpack_key(root, "nodes"), "fleet.witness requires exactly two nodes");
 	for (size_t i = 0; i < s->n_nodes; i++)
 		for (size_t k = 0; k < i; k++)
 			if (strcmp(s->nodes[i].name, s->nodes[k].name) == 0 ||

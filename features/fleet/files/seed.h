@@ -13,11 +13,12 @@ struct seed_node {
 struct seed_fleet {
 	uint64_t said;
 	char token[PATH_BYTES_MAX], role[NAME_BYTES_MAX], proxy[PATH_BYTES_MAX];
+	bool witness;
 };
 
 struct seed_file {
 	uint64_t said;
-	char cluster[NAME_BYTES_MAX], secret[FLEET_KEY_BYTES];
+	char cluster[NAME_BYTES_MAX], secret[FLEET_KEY_BYTES], timing[NAME_BYTES_MAX];
 	uint32_t n_nodes;
 	struct seed_node nodes[NODES_MAX];
 	struct seed_fleet fleet;

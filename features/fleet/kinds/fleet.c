@@ -33,6 +33,25 @@ bool fleet_is_key(const char *text)
 	return strlen(text) == FLEET_KEY_BYTES - 1 && !text[strspn(text, "0123456789abcdef")];
 }
 
+bool fleet_token_parse(const char *token, struct fleet_link_spec *ret)
+{
+	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
+	int used = 0;
+
+	return sscanf(token, "kedge-fleet:%63[^:]:%64[^:]:%639s%n", ret->site, ret->token, ret->addresses, &used) ==
+		       3 &&
+	       !token[used] && name_is_valid(ret->site) && fleet_is_key(ret->token) &&
+	       fleet_addresses_parse(ret->addresses, addresses) > 0;
+}
+
+uint32_t fleet_ring_named(const char *text)
+{
+	char *end;
+	unsigned long ring = strtoul(text, &end, 10);
+
+	return !*end && ring <= FLEET_RINGS_MAX ? (uint32_t)ring : 0;
+}
+
 bool fleet_selects(const struct fleet_rollout_spec *r, const struct named_text *labels, size_t n)
 {
 	size_t matches = 0;
@@ -55,13 +74,22 @@ static int check_window(const char *text, const struct msgpack_object *root, str
 
 static int check_site(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
-	return check_window(((const struct fleet_site_spec *)spec)->window, root, m);
+	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
+	const struct fleet_site_spec *s = spec;
+
+	if (s->witness_address[0] && fleet_addresses_parse(s->witness_address, addresses) != 1)
+		return mistake_set(m, unpack_key(root, "witness-address"), "witness-address must be HOST:PORT");
+	return check_window(s->window, root, m);
 }
 
 static int check_rollout(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct fleet_rollout_spec *r = spec;
 
+	for (size_t i = 0; i < r->n_approve_rings; i++)
+		if (!fleet_ring_named(r->approve_rings[i]))
+			return mistake_set(m, unpack_key(root, "approve-rings"),
+					   "approve-rings takes numbers from 1 to %d", FLEET_RINGS_MAX);
 	if (r->window[0] && !r->restart)
 		return mistake_set(m, unpack_key(root, "window"),
 				   "window limits only restarts: set restart: true, or remove it");
@@ -79,6 +107,14 @@ static const struct field site_fields[] = {
 	 .example = "{memory: 2GiB}"},
 	{"window", "replaces the window of the rollouts that have one", TEXT(window), .in_specs = true,
 	 .level = FEATURE_AUTOMATION, .example = "02:00-04:00 America/Chicago"},
+	{"secrets", "write-only; lines of NAME: VALUE, for ${site.secrets.NAME} in rollouts", LINES(secrets),
+	 .is_secret = true, .stays = true, .level = FEATURE_CONVERGENCE, .example = "'till-key: s3cret'"},
+	{"witness-address", "makes it a host of witnesses: HOST:PORT of the first one, as the sites reach it",
+	 TEXT(witness_address), .in_specs = true, .level = FEATURE_SITE_SETUP, .example = "witness.example.com:7500"},
+	{"max-witnesses", "how many witnesses such a host runs, on consecutive ports", U32(max_witnesses), .min = 1,
+	 .max = FLEET_SITES_MAX, .preset = "250", .in_specs = true, .level = FEATURE_SITE_SETUP},
+	{"witness-host", "the host for the witness of this site; if omitted, the one with the fewest",
+	 NAME(witness_host), .in_specs = true, .level = FEATURE_SITE_SETUP, .example = "witnesses-1"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "High Street"},
 	{"labels", "for selecting sites in rollouts and lists", MAP(labels), .in_specs = true,
@@ -105,6 +141,18 @@ static const struct field rollout_fields[] = {
 	 .in_specs = true, .level = FEATURE_AUTOMATION, .example = "Mon-Fri 02:00-04:00 Europe/Berlin"},
 	{"secrets", "secrets of the hub; each supplies ${values.NAME} to all sites", NAMES(secrets),
 	 .refers_to = "secret", .in_specs = true, .level = FEATURE_AUTOMATION, .example = "[db-password]"},
+	{"values", "what ${values.NAME} stands for at sites that do not set it", LONG_MAP(values), .in_specs = true,
+	 .level = FEATURE_CONVERGENCE, .example = "{memory: 1GiB}"},
+	{"tolerate", "how many sites may fail without stopping the rollout", U32(tolerate), .max = FLEET_SITES_MAX,
+	 .preset = "0", .in_specs = true, .level = FEATURE_CONVERGENCE},
+	{"max-in-progress", "how many sites may apply or soak a new version at a time; 0: a whole ring",
+	 U32(max_in_progress), .max = FLEET_SITES_MAX, .preset = "0", .in_specs = true, .level = FEATURE_CONVERGENCE},
+	{"approve-rings", "rings that get new documents only after `kedge fleet approve`", NAMES(approve_rings),
+	 .in_specs = true, .level = FEATURE_CONVERGENCE, .example = "[3]"},
+	{"correct-drift", "apply the documents again at a site that differs from them, instead of only reporting it",
+	 BOOL(correct_drift), .preset = "false", .in_specs = true, .level = FEATURE_CONVERGENCE},
+	{"prune", "delete the objects that a new version no longer has, except those that hold data", BOOL(prune),
+	 .preset = "false", .in_specs = true, .level = FEATURE_CONVERGENCE},
 	{"revert", "roll out the last earlier documents that had completed, instead of these", BOOL(revert),
 	 .preset = "false", .in_specs = true, .level = FEATURE_AUTOMATION},
 	{"paused", "send the documents to no further site, and restart nothing", BOOL(paused), .preset = "false",
@@ -156,6 +204,8 @@ static const struct field link_fields[] = {
 	 .level = FEATURE_HOST_UPDATES, .example = "proxy.example.com:3128"},
 	{"proxy-login", "write-only; USER:PASSWORD for the proxy's Basic authentication", TEXT(proxy_login),
 	 .is_secret = true, .level = FEATURE_HOST_UPDATES, .example = "shop-12:secret"},
+	{"witness", "while the cluster has two nodes and no witness, take one from a host of the hub", BOOL(witness),
+	 .preset = "false", .in_specs = true, .level = FEATURE_SITE_SETUP},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "head office"},
 };

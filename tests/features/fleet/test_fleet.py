@@ -366,7 +366,10 @@ class Seed(HubCase):
         self.c.command(1, "--site", "shop", "vm", "set", "s", "memory=96MiB")
         self.assertEqual(site.vm(1, "s")["memory_bytes"], 96 << 20)
         site.kill_node(site.leader())  # the next leader has the key, and the alerts from before the rollout
-        self.assertIn("new alert: node", self.wait_rollout(name="r", state="stopped")["reason"])
+        self.c.wait_for(lambda: (fleets.sites(self.c)["shop"]["report"]["nodes_up"],
+                                 fleets.sites(self.c)["shop"]["health"] == "offline") == (2, False), 90, "it reconnects")
+        self.c.holds_for(lambda: fleets.sites(self.c)["shop"]["rollouts"][0]["state"] == "soaking", 5,
+                         "the lost node is not the rollout's fault")
 
 
 if __name__ == "__main__":

@@ -102,6 +102,11 @@ static void judge_rollout(struct api *api, const char *name, struct readiness *r
 		readiness_fail(r, NEEDS_REPAIR, "the rollout has stopped: %s", reason);
 	else if (spec.paused)
 		readiness_wait(r, NEEDS_RESUME, "paused");
+	else if (unpack_key(u.root, "awaits_approval"))
+		readiness_wait(r, NEEDS_RESUME, "ring %u awaits approval (kedge fleet approve)",
+			       (unsigned)number_in(u.root, "ring"));
+	else if (unpack_key(u.root, "blocked"))
+		readiness_wait(r, NEEDS_OTHERS, "%s", reason);
 	else if (unpack_key(u.root, "lacks_sites"))
 		readiness_wait(r, NEEDS_OTHERS, "no enrolled site has its site-labels");
 	else if (strcmp(state, "complete") != 0)
@@ -125,19 +130,53 @@ static bool has_completed(const struct plan *plan, const char *documents)
 }
 
 /* Documents that have completed are kept when they are replaced. */
+static void keep_previous(struct plan *plan, const struct fleet_rollout_spec *old)
+{
+	struct buf stored = plan->secret;
+	struct pack p = {.out = &plan->secret};
+	struct unpack u;
+
+	plan->secret = (struct buf){0};
+	pack_map(&p);
+	pack_kv_str(&p, FLEET_PREVIOUS_KEY, old->documents);
+	fleet_copy_except(kind_open(&u, &stored), " " FLEET_PREVIOUS_KEY " " FLEET_PREVIOUS_SECRETS_KEY " ", &p);
+	if (store_level(plan->api->store) >= FEATURE_CONVERGENCE) {
+		pack_key(&p, FLEET_PREVIOUS_SECRETS_KEY);
+		field_pack(kind_field(&fleet_rollout_kind, "secrets"), old, &p);
+	}
+	pack_end(&p);
+	unpack_free(&u);
+	buf_free(&stored);
+}
+
+static bool has_previous(const struct plan *plan)
+{
+	struct unpack u;
+	bool found = unpack_key(kind_open(&u, &plan->secret), FLEET_PREVIOUS_KEY) != NULL;
+
+	unpack_free(&u);
+	return found;
+}
+
+/* A leader of an earlier release could not read it. */
+static bool needs_convergence(const struct fleet_rollout_spec *spec)
+{
+	return strlen(spec->documents) >= FIELD_LINES_BYTES_MAX || spec->n_secrets > FLEET_SECRETS_MAX_20 ||
+	       strstr(spec->documents, "${site.secrets.");
+}
+
 static int validate_rollout(struct plan *plan, struct mistake *m)
 {
 	const struct fleet_rollout_spec *old = plan->old, *spec = plan->spec;
 	bool is_replaced = old && strcmp(old->documents, spec->documents) != 0;
-	struct pack p = {.out = &plan->secret};
 
-	if (is_replaced && store_level(plan->api->store) >= FEATURE_AUTOMATION && has_completed(plan, old->documents)) {
-		plan->secret.len = 0;
-		pack_map(&p);
-		pack_kv_str(&p, FLEET_PREVIOUS_KEY, old->documents);
-		pack_end(&p);
-	}
-	if (spec->revert && plan->secret.len == 0)
+	if (store_level(plan->api->store) < FEATURE_CONVERGENCE && needs_convergence(spec))
+		return mistake_in(m, NULL, "documents",
+				  "this rollout requires cluster feature level %d: upgrade all nodes of the hub",
+				  FEATURE_CONVERGENCE);
+	if (is_replaced && store_level(plan->api->store) >= FEATURE_AUTOMATION && has_completed(plan, old->documents))
+		keep_previous(plan, old);
+	if (spec->revert && !has_previous(plan))
 		return mistake_in(
 			m, NULL, "revert",
 			"cannot revert, because no earlier documents have completed: correct the documents instead");
@@ -160,17 +199,36 @@ static void find_rollout_alerts(struct trouble_list *l, const char *name)
 				      name, reason)
 				  ->text,
 			  "");
+	else if (unpack_key(u.root, "blocked") && unpack_str(unpack_key(u.root, "reason"), reason, sizeof reason))
+		mask_text(trouble_add(l, &fleet_alerts[ALERT_FLEET_ROLLOUT_BLOCKED], name, "rollout %s is blocked: %s",
+				      name, reason)
+				  ->text,
+			  "");
 	else if (unpack_key(u.root, "lacks_values"))
 		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_VALUES_MISSING], name,
-				  "rollout %s skips sites that lack a value", name);
+				  "rollout %s skips sites that lack a value or an upgrade", name);
 	unpack_free(&u);
 	buf_free(&stored);
+}
+
+static void find_site_alerts(struct trouble_list *l, const struct buf *list)
+{
+	struct fleet_trouble t;
+
+	for (size_t at = 0, used; at < list->len; at += used) {
+		if (message_decode(&fleet_trouble_type, list->data + at, list->len - at, &t, &used) < 0 ||
+		    t.type >= FLEET_TROUBLE_TYPES || (t.site[0] && !name_is_valid(t.site)))
+			return;
+		mask_text(t.text, "");
+		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_OFFLINE + t.type], t.site, "%s", t.text);
+	}
 }
 
 void fleet_find_alerts(struct trouble_list *l)
 {
 	char names[FLEET_ROLLOUTS_MAX][NAME_BYTES_MAX];
 	const struct fleet *f = fleet_state(l->api)->fleet;
+	bool names_sites = store_level(l->api->store) >= FEATURE_CONVERGENCE;
 	size_t n;
 
 	if (!f)
@@ -178,10 +236,11 @@ void fleet_find_alerts(struct trouble_list *l)
 	n = store_resource_names(l->api->store, FLEET_ROLLOUT_KIND, "", names, FLEET_ROLLOUTS_MAX);
 	for (size_t i = 0; i < n; i++)
 		find_rollout_alerts(l, names[i]);
-	if (f->hub.summary.offline > 0)
+	find_site_alerts(l, &f->hub.troubles);
+	if (f->hub.summary.offline > 0 && !names_sites)
 		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_OFFLINE], "", "sites that are offline: %u",
 				  f->hub.summary.offline);
-	if (f->hub.summary.critical > 0)
+	if (f->hub.summary.critical > 0 && !names_sites)
 		(void)trouble_add(l, &fleet_alerts[ALERT_FLEET_SITES_CRITICAL], "", "sites with a critical alert: %u",
 				  f->hub.summary.critical);
 	if (f->site.is_wanted && clock_boottime() > f->site.connected + UNREACHABLE_AFTER)

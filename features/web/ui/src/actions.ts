@@ -138,6 +138,11 @@ const WORDINGS: Record<string, Wording> = {
     text: 'Use this if the user has lost the device. The user’s sessions end, and the password alone is enough to enrol again.',
   },
   'fleet-site.token': { label: 'Create token', text: 'The site enrols with this token, once.' },
+  'fleet-rollout.approve': {
+    label: 'Approve', applies: (rollout: { status?: Doc }) => !!rollout.status?.awaits_approval,
+    text: 'The next ring gets the present documents.',
+  },
+  'fleet-rollout.retry': { label: 'Retry at a site', text: 'The site applies the documents again, which also corrects drift.' },
   'patch-plan.run': { label: 'Run now', text: 'One VM after another is updated, and may reboot. The run stops at the first failure.' },
   'patch-plan.cancel': { label: 'Cancel run', text: 'The run stops, or its failure is dismissed. An installation that has begun still finishes.' },
   'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },

@@ -100,7 +100,7 @@ export function kindOf({ code, object }: Alert, status: Status): string | undefi
 /** The page whose section counts the alert. */
 export function sectionOf(alert: Alert, status: Status): string {
   if (PLAN_ALERTS.includes(alert.code)) return 'recovery-plans';
-  if (/^fleet-(sites|values)/.test(alert.code)) return 'fleet';
+  if (/^fleet-(site|values)/.test(alert.code)) return 'fleet';
   return BACKUP_ALERT.test(alert.code) ? 'backups' : collectionOf(kindOf(alert, status) ?? 'other');
 }
 

@@ -12,7 +12,7 @@ import { button, icon } from './widgets';
 const GUIDES: Record<string, string> = {
   vms: 'vms', snapshots: 'vms/backups', networks: 'networks vms/firewall nodes/network', 'vm-sets': 'vm-sets', patching: 'patch-plans',
   import: 'ova-imports', nodes: 'nodes', disks: 'nodes/storage', placement: 'node-profiles placement-policies', devices: 'devices',
-  planning: 'planning price-lists budgets', updates: 'host-updates', power: 'power', volumes: 'volumes', images: 'images',
+  planning: 'planning price-lists budgets', updates: 'host-updates', power: 'power', volumes: 'volumes', images: 'images image-sources download-policies',
   containers: 'container-registries', 'load-balancers': 'load-balancers', vpn: 'vpns', backups: 'backups backup-policies backup-targets repositories',
   'second-site': 'recovery-plans', monitoring: 'events silences failovers metrics-targets', jobs: 'jobs', audit: 'audit audit-targets',
   policies: 'compliance policies', vulnerabilities: 'vulnerabilities vulnerability-scans', fleet: 'fleet fleet-availability fleet-sites fleet-rollouts fleet-links',

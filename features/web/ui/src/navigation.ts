@@ -53,7 +53,8 @@ const SECTIONS = [
       ['encryption-policies', 'Encryption policy'], ['key-providers', 'Key providers', 'tpm vault kms']),
     group('Policies', ['placement-policies', 'Placement', 'admission balancing'], ['policies', 'Compliance policies'],
       ['vulnerability-scans', 'Vulnerability scan']),
-    group('Automation', ['sources', 'Git sources', 'gitops'], ['apply', 'Apply YAML'], ['fleet-links', 'Link to a hub']),
+    group('Automation', ['sources', 'Git sources', 'gitops'], ['apply', 'Apply YAML'], ['image-sources', 'Image sources'],
+      ['download-policies', 'Download policy', 'rate bandwidth'], ['fleet-links', 'Link to a hub']),
     group('Costs', ['price-lists', 'Prices'], ['budgets', 'Budgets']),
     group('Cluster', ['management-addresses', 'Management address', 'floating virtual ip vip'], ['web-servers', 'Web servers', 'https acme'])),
 ];

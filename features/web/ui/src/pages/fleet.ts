@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The sites and rollouts of a hub. Everything in a report is untrusted text.
+import { actionButtons } from '../actions';
 import { rpc, site as shownSite } from '../api';
 import { showOnce } from '../dialog';
 import { Child, h, Props } from '../dom';
@@ -21,11 +22,13 @@ interface Report {
   scan?: { vulnerable: number; unknown: number } | null;
   updates?: { pending: number | null; security: number | null; reboots: number };
   availability?: Month[];
+  failover?: string | null; risk?: string | null;
 }
-interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null }
+interface Result { name: string; state: string; reason: string | null; drift?: string }
+interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null; rollouts?: Result[] }
 interface Rollout {
   name: string; state: string; ring: number | null; sites: number; passed: number; reason: string | null;
-  next_window?: string | null; revert?: boolean;
+  next_window?: string | null; revert?: boolean; failed?: number; awaits_approval?: boolean; blocked?: boolean;
 }
 interface Fleet { sites: Site[]; rollouts: Rollout[]; next: string | null }
 
@@ -50,8 +53,10 @@ function reported(title: string, text: (report: Report, site: Site) => string): 
   return { title, value, cell: site => site.health === 'offline' ? soft(value(site)) : value(site), class: 'wide' };
 }
 
-function noteOf({ health, seen, report }: Site): string {
-  return health === 'offline' && seen ? `Last seen ${moment(seen)}` : report?.alert ?? '';
+function noteOf({ health, seen, report, rollouts }: Site): string {
+  if (health === 'offline' && seen) return `Last seen ${moment(seen)}`;
+  const result = rollouts?.find(({ reason, drift }) => drift ?? reason);
+  return report?.alert ?? (result ? `${result.name}: ${result.drift ?? result.reason}` : report?.risk ?? '');
 }
 
 function openLink(name: string, style = ''): Child {
@@ -89,6 +94,7 @@ function siteTable(rows: Site[]): Child {
       { title: 'Health', cell: row => badge(TONES[row.health] ?? 'off', row.health), value: row => row.health },
       reported('Nodes', report => `${report.nodes_up}/${report.nodes}${report.nodes_asleep ? ` (${report.nodes_asleep} asleep)` : ''}`),
       reported('VMs', report => `${report.vms_running}/${report.vms}`),
+      reported('Failover', report => report.failover ?? '-'),
       reported('Version', report => report.versions),
       reported('Updates', ({ updates }) =>
         (updates?.security ? `${updates.security} security` : String(updates?.pending ?? '-')) + (updates?.reboots ? ', reboot' : '')),
@@ -101,16 +107,23 @@ function siteTable(rows: Site[]): Child {
   });
 }
 
+function rolloutAction(row: Rollout): Child {
+  const object = { name: row.name, status: row };
+  const action = row.awaits_approval ? 'approve' : row.failed || row.state === 'stopped' ? 'retry' : '';
+  return !!action && actionButtons('fleet-rollout', [object], action, { class: 'small' });
+}
+
 function rolloutTable(rows: Rollout[]): Child {
   return table({
     id: 'rollouts', rows, key: row => row.name, empty: 'No rollouts.',
     columns: [
       { title: 'Rollout', cell: row => hasRole('admin') ? link('fleet-rollout', row.name) : row.name, value: row => row.name },
-      { title: 'State', cell: row => badge(TONES[row.state] ?? 'off', row.state), value: row => row.state },
+      { title: 'State', cell: row => row.blocked ? badge('warn', 'blocked') : badge(TONES[row.state] ?? 'off', row.state), value: row => row.state },
       { title: 'Ring', cell: row => String(row.ring ?? '-') },
-      { title: 'Passed', cell: row => `${row.passed} of ${row.sites}` },
+      { title: 'Passed', cell: row => `${row.passed} of ${row.sites}${row.failed ? `, ${row.failed} failed` : ''}` },
       { title: 'Next window', cell: row => row.next_window && moment(row.next_window), class: 'wide' },
       { title: 'Reason', cell: row => row.reason ?? (row.revert && 'sends the previous documents'), class: 'text long' },
+      { title: '', cell: rolloutAction, class: 'number' },
     ],
   });
 }

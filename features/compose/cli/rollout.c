@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Wraps the documents of a stack in a rollout. Mounted files become documents of kind file, and each secret becomes a
+ * secret of the hub. The settings of an existing rollout stay. */
+#include "features/compose/cli/rollout.h"
+
+#include "base/codec.h"
+#include "base/derive.h"
+#include "features/azure/azure.h"
+#include "features/fleet/kinds/fleet.h"
+#include "proto/resource/write.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define ROLLOUT_FILE "rollout.yaml"
+#define SECRETS_FILE "secrets.yaml"
+#define ANY_ADDRESS  "192.0.2.1"
+
+struct wrapping {
+	const char *name;
+	json_t *files, *secrets; /* documents */
+	size_t bytes;
+};
+
+static const char *member(const json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text ? text : "";
+}
+
+const char *stack_rollout_address(const struct args *args)
+{
+	bool is_placeholder = args->address && strncmp(args->address, "${values.", strlen("${values.")) == 0;
+
+	return is_placeholder && option_value(args, "--rollout") ? ANY_ADDRESS : args->address;
+}
+
+/* ---- files ---- */
+
+static int too_large(struct err *e)
+{
+	return err_set(e, PROTO_E_TOO_MANY, "a rollout holds %u KiB with its files: put the large ones into an image",
+		       FLEET_DOCUMENTS_BYTES_MAX >> 10);
+}
+
+static int add_content(struct wrapping *w, const char *path, json_t *doc, struct err *e)
+{
+	struct buf content = {0}, encoded = {0};
+	json_t *text;
+
+	if (file_read(path, FLEET_DOCUMENTS_BYTES_MAX, &content, e) < 0)
+		return e->code;
+	w->bytes += content.len;
+	buf_append(&content, "", 1);
+	text = strlen((char *)content.data) == content.len - 1 ? json_string((char *)content.data) : NULL;
+	if (text && (strstr((char *)content.data, "${values.") || strstr((char *)content.data, "${site.")))
+		(void)json_object_set_new(doc, "expand", json_true());
+	if (!text)
+		base64_append(content.data, content.len - 1, &encoded);
+	(void)json_object_set_new(doc, text ? "text" : "base64",
+				  text ? text : json_stringn((char *)encoded.data, encoded.len));
+	buf_free(&content);
+	buf_free(&encoded);
+	return 0;
+}
+
+static int add_path(struct wrapping *w, const char *path, const char *name, bool follows, struct err *e);
+
+static int add_children(struct wrapping *w, const char *path, const char *name, struct err *e)
+{
+	struct dirent **entries;
+	int n = scandir(path, &entries, NULL, alphasort), rc = 0;
+
+	if (n < 0)
+		return err_set(e, PROTO_E_INVALID, "read %.200s: %s", path, strerror(errno));
+	for (int i = 0; i < n; i++) {
+		struct buf child = {0}, child_name = {0};
+
+		buf_printf(&child, "%s/%s%c", path, entries[i]->d_name, '\0');
+		buf_printf(&child_name, "%s/%s%c", name, entries[i]->d_name, '\0');
+		if (rc == 0 && strcmp(entries[i]->d_name, ".") != 0 && strcmp(entries[i]->d_name, "..") != 0)
+			rc = add_path(w, (char *)child.data, (char *)child_name.data, false, e);
+		buf_free(&child);
+		buf_free(&child_name);
+		free(entries[i]);
+	}
+	free(entries);
+	return rc;
+}
+
+static int add_path(struct wrapping *w, const char *path, const char *name, bool follows, struct err *e)
+{
+	char mode[8], target[PATH_MAX] = "";
+	struct stat st;
+	json_t *doc;
+
+	if ((follows ? stat(path, &st) : lstat(path, &st)) < 0)
+		return err_set(e, PROTO_E_INVALID, "read %.200s: %s", path, strerror(errno));
+	w->bytes += strlen(name);
+	if (w->bytes + (S_ISREG(st.st_mode) ? (size_t)st.st_size : 0) >= FLEET_DOCUMENTS_BYTES_MAX)
+		return too_large(e);
+	(void)snprintf(mode, sizeof mode, "%04o", st.st_mode & 07777);
+	doc = json_pack("{ss ss ss}", "kind", "file", "name", name, "mode", mode);
+	if (json_array_append_new(w->files, doc) < 0)
+		return err_set(e, PROTO_E_INVALID, "a name in a mounted directory is not UTF-8: rename the file");
+	if (st.st_uid || st.st_gid)
+		(void)json_object_update_new(
+			doc, json_pack("{sI sI}", "uid", (json_int_t)st.st_uid, "gid", (json_int_t)st.st_gid));
+	if (S_ISREG(st.st_mode))
+		return add_content(w, path, doc, e);
+	if (S_ISDIR(st.st_mode)) {
+		(void)json_object_set_new(doc, "directory", json_true());
+		return add_children(w, path, name, e);
+	}
+	if (readlink(path, target, sizeof target - 1) < 0 || json_object_set_new(doc, "link", json_string(target)) < 0)
+		return err_set(e, PROTO_E_INVALID, "%.200s is not a file, a directory or a link: remove it", path);
+	return 0;
+}
+
+/* ---- documents ---- */
+
+static int wrap_container(struct wrapping *w, json_t *doc, struct err *e)
+{
+	json_t *container = json_object_get(doc, "container"), *files = json_object_get(container, "files");
+	int rc = 0;
+
+	if (json_object_get(container, "build"))
+		return err_set(e, PROTO_E_INVALID,
+			       "%s is built here, but sites pull images: push it to a registry, and use `image`",
+			       member(doc, "name"));
+	for (size_t i = 0; rc == 0 && i < json_array_size(files); i++) {
+		json_t *file = json_array_get(files, i), *name;
+
+		if (!member(file, "source")[0])
+			continue;
+		name = json_sprintf("%s/%zu%s", member(doc, "name"), i + 1, strrchr(member(file, "path"), '/'));
+		rc = add_path(w, member(file, "source"), json_string_value(name), true, e);
+		(void)json_object_set_new(file, "source", name);
+	}
+	return rc;
+}
+
+static void wrap_secret(struct wrapping *w, json_t *doc)
+{
+	char name[NAME_BYTES_MAX];
+
+	(void)name_derive(name, sizeof name, "%s.%s", w->name, member(doc, "name"));
+	(void)json_array_append_new(
+		w->secrets, json_pack("{ss ss ss}", "kind", "secret", "name", name, "value", member(doc, "value")));
+	(void)json_object_set_new(doc, "value", json_sprintf("${values.%s}", name));
+}
+
+/* The first document is the stack's network, which would occupy a subnet at every site. */
+static void drop_unused_network(json_t *documents)
+{
+	for (size_t i = 0; i < json_array_size(documents); i++)
+		if (json_array_size(json_object_get(json_array_get(documents, i), "networks")) > 0)
+			return;
+	if (strcmp(member(json_array_get(documents, 0), "kind"), "network") == 0)
+		(void)json_array_remove(documents, 0);
+}
+
+/* A value that has a placeholder already comes from the site. */
+static int wrap(struct wrapping *w, struct compose *c, const char *address, struct err *e)
+{
+	int rc = 0;
+
+	drop_unused_network(c->documents);
+	for (size_t i = 0; rc == 0 && i < json_array_size(c->documents); i++) {
+		json_t *doc = json_array_get(c->documents, i);
+		const char *value = member(doc, "value");
+
+		if (value[0] && !strstr(value, "${site.") && !strstr(value, "${values."))
+			wrap_secret(w, doc);
+		if (address != c->address && strcmp(member(doc, "address"), ANY_ADDRESS) == 0)
+			(void)json_object_set_new(doc, "address", json_string(address));
+		rc = wrap_container(w, doc, e);
+	}
+	return rc;
+}
+
+/* Copy the fields of a rollout's YAML, except those that the stack decides. */
+static void copy_settings(const struct buf *old, struct buf *ret)
+{
+	static const char *const replaced[] = {"documents:", "secrets:", "revert:"};
+	bool skips = false;
+
+	for (size_t at = 0, n; at < old->len; at += n) {
+		const char *line = (const char *)old->data + at, *end = memchr(line, '\n', old->len - at);
+
+		n = end ? (size_t)(end - line) + 1 : old->len - at;
+		skips &= strchr(" -\n", line[0]) != NULL;
+		for (size_t i = 0; i < ARRAY_LEN(replaced); i++)
+			skips |= n >= strlen(replaced[i]) && memcmp(line, replaced[i], strlen(replaced[i])) == 0;
+		if (!skips)
+			buf_printf(ret, "%.*s\n", (int)n - (end != NULL), line);
+	}
+}
+
+static int write_rollout(const struct wrapping *w, json_t *documents, const struct buf *old, struct buf *ret,
+			 struct err *e)
+{
+	struct buf inner = {0};
+	bool fits;
+
+	if (old->len > 0)
+		copy_settings(old, ret);
+	else
+		buf_printf(ret, "kind: " FLEET_ROLLOUT_KIND "\nname: %s\nrestart: true\nprune: true\n", w->name);
+	for (size_t i = 0; i < json_array_size(w->secrets); i++)
+		buf_printf(ret, "%s  - %s\n", i ? "" : "secrets:\n", member(json_array_get(w->secrets, i), "name"));
+	(void)json_array_extend(documents, w->files);
+	azure_write_yaml(documents, &inner);
+	buf_printf(ret, "documents: |\n");
+	for (size_t i = 0; i < inner.len; i++)
+		buf_printf(ret, i == 0 || inner.data[i - 1] == '\n' ? "  %c" : "%c", inner.data[i]);
+	fits = inner.len < FLEET_DOCUMENTS_BYTES_MAX;
+	buf_free(&inner);
+	return fits ? 0 : too_large(e);
+}
+
+/* ---- delivering ---- */
+
+static int write_file(const char *directory, const char *name, const struct buf *text, mode_t mode, struct err *e)
+{
+	char path[PATH_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/%s", directory, name);
+	return file_make_folder(directory, 0755, e) < 0 ? e->code : file_replace(path, text->data, text->len, mode, e);
+}
+
+static int read_old(const struct args *args, const char *name, struct buf *ret, struct err *e)
+{
+	char path[PATH_MAX];
+	int rc;
+
+	if (args->to) {
+		(void)snprintf(path, sizeof path, "%s/" ROLLOUT_FILE, args->to);
+		return access(path, F_OK) == 0 ? file_read(path, YAML_BYTES_MAX, ret, e) : 0;
+	}
+	rc = args->dry_run ? 0 : edit_fetch((struct args[]){*args}, FLEET_ROLLOUT_KIND, name, ret, e);
+	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
+}
+
+static int deliver(const struct args *args, const struct buf *rollout, struct buf *secrets, struct err *e)
+{
+	struct args applying = *args;
+
+	if (args->dry_run)
+		return fwrite(rollout->data, 1, rollout->len, stdout) == rollout->len
+			       ? 0
+			       : err_set(e, -EIO, "write the standard output");
+	if (!args->to) {
+		buf_printf(secrets, "%s", secrets->len > 0 ? "---\n" : "");
+		buf_append(secrets, rollout->data, rollout->len);
+		applying.address = NULL;
+		return edit_apply(&applying, "<rollout>", secrets, e);
+	}
+	if (write_file(args->to, ROLLOUT_FILE, rollout, 0644, e) < 0 ||
+	    (secrets->len > 0 && write_file(args->to, SECRETS_FILE, secrets, 0600, e) < 0))
+		return e->code;
+	if (args->json)
+		(void)printf("{\"has_secrets\": %s}\n", secrets->len > 0 ? "true" : "false");
+	else
+		(void)printf("wrote %s/" ROLLOUT_FILE "%s\n", args->to,
+			     secrets->len > 0 ? "; apply " SECRETS_FILE " first, and keep it out of git" : "");
+	return 0;
+}
+
+int stack_to_rollout(struct compose *c, const struct args *args, struct err *e)
+{
+	struct wrapping w = {option_value(args, "--rollout"), json_array(), json_array(), 0};
+	struct buf old = {0}, rollout = {0}, secrets = {0};
+	int rc = name_is_valid(w.name) ? wrap(&w, c, args->address, e)
+				       : err_set(e, PROTO_E_INVALID, "--rollout: invalid name '%.64s'", w.name);
+
+	if (rc == 0 && option_value(args, "--data"))
+		rc = err_set(e, PROTO_E_INVALID, "--data does not work with --rollout: each site has its own data");
+	for (void *at = json_object_iter(c->notes); rc == 0 && at; at = json_object_iter_next(c->notes, at))
+		print_warning("%s", json_object_iter_key(at));
+	if (rc == 0)
+		rc = read_old(args, w.name, &old, e);
+	if (rc == 0)
+		rc = write_rollout(&w, c->documents, &old, &rollout, e);
+	azure_write_yaml(w.secrets, &secrets);
+	if (rc == 0)
+		rc = deliver(args, &rollout, &secrets, e);
+	json_decref(w.files);
+	json_decref(w.secrets);
+	buf_free(&old);
+	buf_free(&rollout);
+	buf_free(&secrets);
+	return rc;
+}

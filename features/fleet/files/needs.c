@@ -1,0 +1,153 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What the documents of a rollout need of a site, and the mistakes that no site would accept. */
+#include "proto/resource/resource.h"
+#include "base/features.h"
+#include "features/fleet/files/rollout.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const struct msgpack_object *open_parsed(struct unpack *u, const struct buf *parsed)
+{
+	*u = (struct unpack){0};
+	return parsed && parsed->len > 0 && unpack_open(u, parsed->data, parsed->len) == 0 ? u->root : NULL;
+}
+
+static const struct kind *kind_of(const struct msgpack_object *doc)
+{
+	char name[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(doc, "kind"), name, sizeof name);
+	return kind_named(name);
+}
+
+static const struct msgpack_object *mounted_files(const struct msgpack_object *doc)
+{
+	return unpack_key(unpack_key(doc, "container"), "files");
+}
+
+/* ---- levels ---- */
+
+static bool has_new_field(const struct kind *k, const struct msgpack_object *o)
+{
+	bool found = false;
+
+	for (size_t i = 0; unpack_at(o, i); i++)
+		found |= has_new_field(k, unpack_at(o, i));
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
+		if (unpack_key(o, f->name))
+			found |= f->level >= FEATURE_CONVERGENCE ||
+				 (f->of && has_new_field(f->of, unpack_key(o, f->name)));
+	return found;
+}
+
+static bool differ(const struct msgpack_object *a, const struct msgpack_object *b, const char *key)
+{
+	char left[PATH_BYTES_MAX] = "", right[PATH_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(a, key), left, sizeof left);
+	(void)unpack_str(unpack_key(b, key), right, sizeof right);
+	return strcmp(left, right) != 0;
+}
+
+static bool replaces_disk(const struct msgpack_object *doc, const struct msgpack_object *earlier)
+{
+	const struct msgpack_object *disk = unpack_at(unpack_key(doc, "disks"), 0), *old;
+
+	for (size_t i = 0; unpack_key(disk, "image") && (old = unpack_at(earlier, i)); i++)
+		if (!differ(doc, old, "kind") && !differ(doc, old, "name")) {
+			old = unpack_at(unpack_key(old, "disks"), 0);
+			return unpack_key(old, "image") && !differ(disk, old, "name") && differ(disk, old, "image");
+		}
+	return false;
+}
+
+uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier)
+{
+	struct unpack now, before;
+	const struct msgpack_object *root = open_parsed(&now, parsed), *old = open_parsed(&before, earlier), *doc;
+	bool is_new = unpack_key(root, "level") != NULL;
+
+	for (size_t i = 0; !is_new && (doc = unpack_at(unpack_key(root, "documents"), i)); i++)
+		is_new = has_new_field(kind_of(doc), doc) || unpack_key(unpack_at(mounted_files(doc), 0), "source") ||
+			 replaces_disk(doc, unpack_key(old, "documents"));
+	unpack_free(&now);
+	unpack_free(&before);
+	return is_new ? FEATURE_CONVERGENCE : 0;
+}
+
+/* ---- mistakes ---- */
+
+static bool has_placeholder(const struct msgpack_object *o)
+{
+	struct buf packed = {0};
+	bool found;
+
+	unpack_copy(o, &packed);
+	found = memmem(packed.data, packed.len, "${values.", strlen("${values.")) ||
+		memmem(packed.data, packed.len, "${site.", strlen("${site."));
+	buf_free(&packed);
+	return found;
+}
+
+static const char *without_dot(const char *path)
+{
+	return strncmp(path, "./", 2) == 0 ? path + 2 : path;
+}
+
+static int check_file(const struct msgpack_object *files, const struct msgpack_object *path, struct mistake *m)
+{
+	char given[PATH_BYTES_MAX], name[PATH_BYTES_MAX];
+	const struct msgpack_object *key, *value;
+	const char *wanted;
+	size_t n;
+
+	if (!unpack_str(path, given, sizeof given) || !given[0] || strcmp(given, VALUE_KEPT) == 0 ||
+	    has_placeholder(path))
+		return 0;
+	wanted = without_dot(given);
+	n = strlen(wanted);
+	n -= n > 0 && wanted[n - 1] == '/';
+	for (size_t i = 0; unpack_pair(files, i, &key, &value); i++)
+		if (unpack_str(key, name, sizeof name) && strncmp(without_dot(name), wanted, n) == 0 &&
+		    (!without_dot(name)[n] || without_dot(name)[n] == '/'))
+			return 0;
+	return mistake_set(m, path, "the rollout does not contain '%.100s': add a document of kind file with that name",
+			   text_line(given));
+}
+
+/* A mistake at a placeholder depends on the site. */
+static int check_document(const struct msgpack_object *doc, const struct msgpack_object *files, struct mistake *m)
+{
+	const struct msgpack_object *vm = unpack_key(doc, "template") ? unpack_key(doc, "template") : doc, *file;
+	const struct kind *k = kind_of(doc);
+	void *spec = xcalloc(1, k->size);
+	int rc = kind_read(k, doc, "/", spec, m);
+
+	free(spec);
+	if (rc < 0 && !has_placeholder(m->at ? m->at : doc))
+		return rc;
+	rc = check_file(files, unpack_key(unpack_key(vm, "cloud-init"), "user-data"), m);
+	for (size_t i = 0; rc == 0 && (file = unpack_at(mounted_files(vm), i)); i++)
+		rc = check_file(files, unpack_key(file, "source"), m);
+	return rc;
+}
+
+int fleet_check_values(const struct buf *parsed, struct err *e)
+{
+	struct unpack u;
+	const struct msgpack_object *root = open_parsed(&u, parsed), *doc;
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && (doc = unpack_at(unpack_key(root, "documents"), i)); i++) {
+		char name[NAME_BYTES_MAX] = "";
+		struct mistake m = {0};
+
+		(void)unpack_str(unpack_key(doc, "name"), name, sizeof name);
+		if (check_document(doc, unpack_key(root, "files"), &m) < 0)
+			rc = err_set(e, -EINVAL, "documents: %s %s: %s", kind_of(doc)->name, text_line(name), m.text);
+	}
+	unpack_free(&u);
+	return rc;
+}

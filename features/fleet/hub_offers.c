@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What each site is sent of a rollout: the current documents once its ring is open, and until then the last that have
+ * completed, if it lacks those. */
+#include "features/fleet/hub.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define OFFERS_PER_TICK 50
+#define PERMIT_EVERY    (2 * USEC_PER_SEC)
+
+/* ---- values ---- */
+
+/* Only those that the documents use, so that changing another one applies nothing. True: one is long. */
+static bool pack_used(const struct edition *e, const char *prefix, const struct buf *values, struct pack *p)
+{
+	char name[NAME_BYTES_MAX], placeholder[2 * NAME_BYTES_MAX], text[FIELD_LINES_BYTES_MAX + 1];
+	struct unpack u;
+	const struct msgpack_object *map = fleet_open(&u, fleet_view(values)), *key, *value;
+	bool is_long = false;
+
+	for (size_t i = 0; unpack_pair(map, i, &key, &value) && unpack_str(key, name, sizeof name); i++) {
+		(void)snprintf(placeholder, sizeof placeholder, "%s.%s", prefix, name);
+		if (strstr(e->documents, placeholder) && unpack_str(value, text, sizeof text)) {
+			pack_kv_str(p, placeholder, text);
+			is_long |= strlen(text) >= NAME_BYTES_MAX;
+		}
+	}
+	unpack_free(&u);
+	return is_long;
+}
+
+/* A site uses the first value of a name. */
+static bool pack_values(const struct rollout *r, const struct edition *e, const struct site *s, struct pack *p)
+{
+	bool is_long;
+
+	pack_map(p);
+	pack_kv_str(p, "site.name", s->spec.name);
+	is_long = pack_used(e, "values", &e->secrets, p);
+	is_long |= pack_used(e, "values", &s->spec.values, p);
+	is_long |= pack_used(e, "values", &r->defaults, p);
+	is_long |= pack_used(e, "site.secrets", &s->spec.secrets, p);
+	pack_end(p);
+	return is_long;
+}
+
+static uint64_t digest_for(const struct rollout *r, const struct edition *e, const struct site *s, bool *ret_is_long)
+{
+	struct buf input = {0};
+	struct unpack u;
+	uint64_t retries;
+
+	buf_printf(&input, "%llu\n", (unsigned long long)e->version);
+	*ret_is_long = pack_values(r, e, s, &(struct pack){.out = &input});
+	if (unpack_u64(unpack_key(fleet_open(&u, fleet_view(&r->retries)), s->spec.name), &retries))
+		buf_printf(&input, "%llu", (unsigned long long)retries);
+	unpack_free(&u);
+	return hub_digest(&input);
+}
+
+void hub_refresh(const struct rollout *r, const struct site *s, struct progress *p)
+{
+	if (p->rollout_stamp == r->stamp && p->site_revision == s->revision)
+		return;
+	p->rollout_stamp = r->stamp;
+	p->site_revision = s->revision;
+	p->wanted = p->fallback = 0;
+	p->is_inherited = false;
+	if (!s->credential.key[0] || !site_is_selected(r, s))
+		return;
+	p->wanted = digest_for(r, &r->current, s, &p->has_long_value);
+	if (r->previous.documents)
+		p->fallback = digest_for(r, &r->previous, s, &(bool){false});
+}
+
+/* Such a site would refuse the documents, and would not try again after its upgrade. */
+const char *hub_needs_upgrade(const struct edition *e, const struct site *s, const struct progress *p)
+{
+	if (!s->seen)
+		return NULL;
+	if (p->has_long_value && s->report.level < FEATURE_AUTOMATION)
+		return "upgrade it for values of more than 63 bytes";
+	if (s->report.cluster_level < (p->result.digest ? e->next_level : e->level))
+		return "upgrade it: the documents need a newer release";
+	return NULL;
+}
+
+/* ---- permits ---- */
+
+usec_t hub_restart_time(const struct rollout *r, const struct site *s, usec_t wall)
+{
+	struct calendar window;
+
+	if (!r->spec.restart ||
+	    calendar_parse_window(r->spec.window[0] && s->spec.window[0] ? s->spec.window : r->spec.window, &window,
+				  NULL) < 0)
+		return USEC_INFINITY;
+	return calendar_next_open(&window, wall);
+}
+
+static void send_permit(const struct rollout *r, const struct site *s, struct progress *p, usec_t now)
+{
+	usec_t wall = clock_wall();
+
+	if (now < p->next_permit)
+		return;
+	p->next_permit = now + PERMIT_EVERY;
+	if (hub_restart_time(r, s, wall) == wall)
+		hub_send(s->connection, &fleet_permit_type, &(struct fleet_permit){r->uid, p->result.digest});
+}
+
+/* A site of an earlier release has put the offer aside until the window opens, or is removed. */
+static void repeat_offer(const struct rollout *r, const struct site *s, struct progress *p, usec_t now)
+{
+	usec_t wall = clock_wall();
+
+	if (now < p->next_permit)
+		return;
+	send_permit(r, s, p, now);
+	if (r->spec.window[0] && hub_restart_time(r, s, wall) != wall)
+		return;
+	p->is_sent = false;
+	p->next_permit = now + FLEET_PERMIT_TIME / 2;
+}
+
+/* ---- offers ---- */
+
+/* A site of an earlier release does not say what it has applied. */
+static bool is_behind(const struct rollout *r, const struct progress *p)
+{
+	const struct fleet_result *has = &p->result;
+
+	return r->stored.proven_revision && (!has->digest || has->applied || has->is_late) &&
+	       has->applied != r->stored.proven && has->applied_revision < r->stored.proven_revision;
+}
+
+static void pack_flag(struct pack *p, const char *key, bool is_set)
+{
+	if (is_set)
+		pack_kv_bool(p, key, true);
+}
+
+static void offer(const struct hub *h, const struct rollout *r, uint64_t digest, struct site *s,
+		  struct progress *progress)
+{
+	const struct edition *e = digest == progress->wanted ? &r->current : &r->previous;
+	struct fleet_offer message = {.uid = r->uid,
+				      .digest = digest,
+				      .soak = r->spec.soak,
+				      .documents = {(const uint8_t *)e->documents, strlen(e->documents)}};
+	struct buf context = {0};
+	struct pack p = {.out = &context};
+
+	pack_map(&p);
+	pack_key(&p, "values");
+	(void)pack_values(r, e, s, &p);
+	pack_flag(&p, "has_window", r->spec.window[0]);
+	pack_flag(&p, "is_revert", r->spec.revert);
+	if (site_converges(h, s)) {
+		pack_kv_u64(&p, "revision", r->revision);
+		pack_flag(&p, "is_late", e->id == r->stored.proven && is_behind(r, progress));
+		pack_flag(&p, "is_proven", progress->result.applied == r->stored.proven && !r->spec.revert);
+		pack_flag(&p, "corrects", r->spec.correct_drift);
+		pack_flag(&p, "prunes", r->spec.prune);
+	}
+	pack_key(&p, "rollouts");
+	pack_array(&p);
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+		pack_u64(&p, h->rollouts[i].uid);
+	pack_end(&p);
+	pack_end(&p);
+	memcpy(message.rollout, r->spec.name, sizeof message.rollout);
+	message.context = fleet_view(&context);
+	progress->offered = progress->allowed = digest;
+	progress->offered_revision = r->revision;
+	progress->is_sent = true;
+	hub_send(s->connection, &fleet_offer_type, &message);
+	buf_free(&context);
+}
+
+bool hub_is_in_progress(const struct progress *p)
+{
+	return hub_outcome(p) <= FLEET_SOAKING &&
+	       (p->result.digest == p->wanted ? !p->result.is_late : p->offered == p->wanted);
+}
+
+static bool is_open(const struct rollout *r, const struct site *s, const struct progress *p)
+{
+	return r->stored.state != FLEET_STOPPED && s->spec.ring + r->stored.awaits_approval <= r->stored.ring &&
+	       !hub_needs_upgrade(&r->current, s, p) &&
+	       (!r->spec.max_in_progress || r->in_progress < r->spec.max_in_progress || p->result.digest == p->wanted ||
+		p->offered == p->wanted);
+}
+
+/* The digest of the version that the site may apply now, or 0. */
+static uint64_t choose(const struct rollout *r, const struct site *s, const struct progress *p)
+{
+	bool is_current = r->current.id == r->stored.proven;
+	const struct edition *proven = is_current ? &r->current : &r->previous;
+	uint64_t digest = is_current ? p->wanted : p->fallback;
+
+	if (r->spec.paused || !p->wanted || p->is_inherited)
+		return 0;
+	if (is_open(r, s, p))
+		return p->wanted;
+	if (proven->id != r->stored.proven || !r->stored.proven_revision || hub_needs_upgrade(proven, s, p))
+		return 0;
+	if (p->result.digest == digest)
+		return p->result.is_late || p->result.outcome == FLEET_PASSED ? digest : 0;
+	return is_behind(r, p) ? digest : 0;
+}
+
+/* A site that converges keeps the offer, to try again and to find drift. */
+static bool needs_offer(const struct hub *h, const struct rollout *r, const struct site *s, const struct progress *p,
+			uint64_t digest)
+{
+	bool has_it = p->result.digest == digest;
+
+	if (!site_converges(h, s))
+		return (!has_it || p->result.outcome == FLEET_PENDING) && !(p->is_sent && p->offered == digest);
+	return (!has_it || p->result.held != r->revision) &&
+	       !(p->is_sent && p->offered == digest && p->offered_revision == r->revision);
+}
+
+/* Sends one message at most, because that can close the connection. True: it was an offer. */
+static bool serve(const struct hub *h, struct rollout *r, struct site *s, struct progress *p, usec_t now)
+{
+	uint64_t digest = choose(r, s, p);
+
+	if (digest && needs_offer(h, r, s, p, digest)) {
+		r->in_progress += digest == p->wanted && p->offered != digest && p->result.digest != digest;
+		offer(h, r, digest, s, p);
+		return true;
+	}
+	if (site_converges(h, s) && p->allowed != digest) {
+		p->allowed = digest;
+		hub_send(s->connection, &fleet_terms_type, &(struct fleet_terms){r->uid, digest});
+	} else if (digest && p->result.wants_permit && p->result.outcome == FLEET_PENDING && !site_converges(h, s)) {
+		repeat_offer(r, s, p, now);
+	} else if (digest && p->result.wants_permit && p->result.digest == digest) {
+		send_permit(r, s, p, now);
+	}
+	return false;
+}
+
+void hub_send_offers(const struct hub *h, struct rollout *r, usec_t now)
+{
+	for (size_t i = 0, sent = 0; i < h->n_sites && sent < OFFERS_PER_TICK; i++)
+		if (site_is_online(h->sites[i]))
+			sent += serve(h, r, h->sites[i], h->sites[i]->progress[r - h->rollouts], now);
+}

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Which alerts of a site are the fault of a rollout. */
+#include "features/fleet/uplink.h"
+#include "features/policy/kinds/policy.h"
+#include "features/updates/kinds/host_update.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define MARK_BYTES 10
+
+struct alert_id {
+	char code[NAME_BYTES_MAX], object[NAME_BYTES_MAX];
+};
+
+static void write_mark(const struct alert_id *key, char ret[MARK_BYTES])
+{
+	(void)snprintf(ret, MARK_BYTES, "%08x ", crc32c(0, key, sizeof *key));
+}
+
+/* False: the alert is about the fleet itself, or a scan has only revealed it. */
+static bool mark_of(const struct msgpack_object *alert, char ret[MARK_BYTES])
+{
+	struct alert_id key = {0};
+
+	(void)unpack_str(unpack_key(alert, "code"), key.code, sizeof key.code);
+	(void)unpack_str(unpack_key(alert, "object"), key.object, sizeof key.object);
+	write_mark(&key, ret);
+	return strncmp(key.code, "fleet-", strlen("fleet-")) != 0 &&
+	       strncmp(key.code, "vulnerabilities-", strlen("vulnerabilities-")) != 0;
+}
+
+/* Alerts that do not fit will count as new. */
+void uplink_note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALERT_SET_BYTES])
+{
+	ret[0] = '\0';
+	for (size_t i = 0; i < unpack_count(alerts) && strlen(ret) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++)
+		(void)mark_of(unpack_at(alerts, i), ret + strlen(ret));
+}
+
+void uplink_accept_policies(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES])
+{
+	for (size_t i = 0; i < unpack_count(changes) && strlen(marks) + MARK_BYTES <= FLEET_ALERT_SET_BYTES; i++) {
+		struct alert_id key = {.code = "policy-violated"};
+		char kind[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "kind"), kind, sizeof kind);
+		(void)unpack_str(unpack_key(unpack_at(changes, i), "name"), key.object, sizeof key.object);
+		if (strcmp(kind, policy_kind.name) == 0)
+			write_mark(&key, marks + strlen(marks));
+	}
+}
+
+static bool is_about_node(const struct msgpack_object *alert)
+{
+	char code[NAME_BYTES_MAX] = "";
+
+	(void)unpack_str(unpack_key(alert, "code"), code, sizeof code);
+	return strncmp(code, "node-", strlen("node-")) == 0;
+}
+
+/* The disks of a VM are VM.DISK, and the members of a set SET-NUMBER. */
+static bool is_part(const char *object, const char *kind, const char *name)
+{
+	size_t n = strlen(name);
+
+	return strncmp(object, name, n) == 0 && (!object[n] || (object[n] == '.' && strcmp(kind, "vm") == 0) ||
+						 (object[n] == '-' && strcmp(kind, "vm-set") == 0));
+}
+
+/* An alert about redundancy describes the site, even if it names an object of the rollout. */
+static bool is_own(const struct fleet_record *r, const struct msgpack_object *alert, bool has_lost_node)
+{
+	static const char advisory[] = " volume-degraded vm-no-failover backup-key-not-exported ";
+	char code[NAME_BYTES_MAX] = "", object[NAME_BYTES_MAX] = "", word[NAME_BYTES_MAX + 2];
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	const char *list = r->objects;
+
+	if (is_about_node(alert))
+		return strstr(list, HOST_UPDATE_KIND " ") != NULL;
+	(void)unpack_str(unpack_key(alert, "code"), code, sizeof code);
+	(void)unpack_str(unpack_key(alert, "object"), object, sizeof object);
+	(void)snprintf(word, sizeof word, " %s ", code);
+	for (int n = 0; !has_lost_node && !strstr(advisory, word) && sscanf(list, "%63s %63s %n", kind, name, &n) == 2;
+	     list += n)
+		if (is_part(object, kind, name))
+			return true;
+	return false;
+}
+
+static bool is_new(const struct fleet_record *r, const struct msgpack_object *alert, bool is_due)
+{
+	char mark[MARK_BYTES];
+
+	return mark_of(alert, mark) && (!strstr(r->before, mark) || (is_due && !strstr(r->tolerated, mark)));
+}
+
+/* An alert that the cluster has not recorded yet may be transient. */
+enum fleet_outcome uplink_judge_alerts(const struct fleet_record *r, const struct msgpack_object *alerts, bool is_due,
+				       char ret[PATH_BYTES_MAX])
+{
+	enum fleet_outcome outcome = FLEET_PASSED;
+	const struct msgpack_object *alert;
+	bool has_lost_node = false;
+
+	for (size_t i = 0; (alert = unpack_at(alerts, i)); i++)
+		has_lost_node |= is_about_node(alert) && is_new(r, alert, false);
+	for (size_t i = 0; (alert = unpack_at(alerts, i)); i++) {
+		bool counts = !r->converges || is_own(r, alert, has_lost_node);
+
+		if (!is_new(r, alert, is_due) || (is_due && !counts))
+			continue;
+		outcome = FLEET_SOAKING;
+		if (counts && unpack_is_str(unpack_key(alert, "since"))) {
+			(void)unpack_str(unpack_key(alert, "text"), ret, PATH_BYTES_MAX);
+			return FLEET_ALERTED;
+		}
+	}
+	return outcome;
+}

@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The requests with which a site applies an offer: downloads first, then what needs a permit, then the documents. */
+#include "features/fleet/uplink.h"
+#include "features/fleet/files/rollout.h"
+#include "features/updates/kinds/host_update.h"
+#include "proto/effects.h"
+
+#include <stdio.h>
+#include <string.h>
+
+enum submission { SUBMIT_COMPARE, SUBMIT_PREPARE, SUBMIT_APPLY };
+
+static bool says(const struct msgpack_object *map, const char *key, const char *value)
+{
+	char text[ANSWER_BYTES_MAX];
+
+	return unpack_str(unpack_key(map, key), text, sizeof text) && strcmp(text, value) == 0;
+}
+
+static bool converges(const struct task *t)
+{
+	return unpack_key(t->context, "revision") != NULL;
+}
+
+/* ---- the documents ---- */
+
+/* An earlier host update cannot undo a later one, and would install it again. False: no document is left. */
+static bool omit_host_updates(struct pack *p)
+{
+	const struct msgpack_object *all, *doc;
+	struct buf rendered;
+	struct unpack u;
+	bool has_any = false;
+
+	pack_end(p);
+	rendered = *p->out;
+	*p->out = (struct buf){0};
+	*p = (struct pack){.out = p->out};
+	all = fleet_open(&u, fleet_view(&rendered));
+	pack_map(p);
+	pack_key(p, "documents");
+	pack_array(p);
+	for (size_t i = 0; (doc = unpack_at(unpack_key(all, "documents"), i)); i++)
+		if (!says(doc, "kind", HOST_UPDATE_KIND)) {
+			pack_copy(p, doc);
+			has_any = true;
+		}
+	pack_end(p);
+	if (has_any) {
+		pack_key(p, "files");
+		pack_copy(p, unpack_key(all, "files"));
+	}
+	unpack_free(&u);
+	buf_free(&rendered);
+	return has_any;
+}
+
+/* Earlier system disks go only when a proven one is set aside, so a revert always finds its disk. */
+static const struct msgpack_object *submit(struct uplink *u, const struct task *t, enum submission how,
+					   struct uplink_answer *ret)
+{
+	bool omits = unpack_key(t->context, "is_revert") || how == SUBMIT_COMPARE || t->is_correction;
+	char user[2 * NAME_BYTES_MAX];
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	*ret = (struct uplink_answer){0};
+	pack_map(&p);
+	if (fleet_render(t->offer.documents, unpack_key(t->context, "values"), &p, &ret->error) < 0)
+		ret->error.code = PROTO_E_INVALID;
+	if (ret->error.code || (omits && !omit_host_updates(&p))) {
+		buf_free(&params);
+		return NULL;
+	}
+	call_pack(&p, ARGS(ARG_IF(how != SUBMIT_APPLY, ARG_BOOL("dry_run", true)), ARG_NEW_SESSION));
+	if (converges(t)) {
+		pack_kv_bool(&p, "prefetch", how == SUBMIT_PREPARE);
+		pack_kv_str(&p, "system_disks",
+			    unpack_key(t->context, "is_proven") && !t->is_correction ? "replace" : "keep");
+	}
+	(void)snprintf(user, sizeof user, "rollout:%s", t->offer.rollout);
+	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
+}
+
+bool uplink_find_drift(struct uplink *u, const struct task *t, char ret[REASON_BYTES_MAX])
+{
+	struct uplink_answer answer;
+	const struct msgpack_object *changes = unpack_key(submit(u, t, SUBMIT_COMPARE, &answer), "changes"), *change;
+	bool is_known = !call_is_transient(answer.error.code) && answer.error.code != PROTO_E_NOT_YET;
+	struct buf text = {0};
+
+	buf_printf(&text, "%s", answer.error.text);
+	for (size_t i = 0; (change = unpack_at(changes, i)); i++) {
+		char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(change, "kind"), kind, sizeof kind);
+		(void)unpack_str(unpack_key(change, "name"), name, sizeof name);
+		if (!says(change, "action", "none"))
+			buf_printf(&text, "%s%s %s %s", text.len ? ", " : "", kind, name,
+				   says(change, "action", "create") ? "is missing" : "was changed");
+	}
+	buf_append(&text, "", 1);
+	text_fit(ret, REASON_BYTES_MAX, (char *)text.data);
+	buf_free(&text);
+	uplink_answer_free(&answer);
+	return is_known;
+}
+
+/* ---- new system disks ---- */
+
+static int act_on(struct uplink *u, const char *method, const char *kind, const char *name, struct err *e)
+{
+	struct uplink_answer answer;
+	struct buf params = {0};
+	struct pack p = {.out = &params};
+
+	pack_map(&p);
+	call_pack(&p, ARGS(ARG_IF(kind, ARG_STR("kind", kind)), ARG_STR("name", name), ARG_NEW_SESSION));
+	(void)uplink_call(u, "rollout", NET_ROLE_ADMIN, method, &p, &answer);
+	*e = answer.error;
+	uplink_answer_free(&answer);
+	return e->code;
+}
+
+static bool is_to_stay_stopped(const struct task *t, const char *vm)
+{
+	const struct msgpack_object *doc;
+	struct buf rendered = {0};
+	struct pack p = {.out = &rendered};
+	struct unpack u = {0};
+	bool stays = false;
+
+	pack_map(&p);
+	if (fleet_render(t->offer.documents, unpack_key(t->context, "values"), &p, &(struct err){0}) == 0) {
+		pack_end(&p);
+		(void)fleet_open(&u, fleet_view(&rendered));
+	}
+	for (size_t i = 0; (doc = unpack_at(unpack_key(u.root, "documents"), i)); i++)
+		stays |= says(doc, "kind", "vm") && says(doc, "name", vm) && says(doc, "run", "false");
+	unpack_free(&u);
+	buf_free(&rendered);
+	return stays;
+}
+
+void uplink_start_stopped(struct uplink *u, struct fleet_record *r, const struct task *t)
+{
+	const char *list = r->stopped;
+	char vm[NAME_BYTES_MAX];
+
+	for (int n = 0; sscanf(list, "%63s %n", vm, &n) == 1; list += n)
+		if (!(t && is_to_stay_stopped(t, vm)) &&
+		    call_is_transient(act_on(u, "vm.start", NULL, vm, &(struct err){0})))
+			return;
+	r->stopped[0] = '\0';
+}
+
+/* The names are committed first, so that the next process starts them again. */
+static int stop_vms(struct uplink *u, struct fleet_record *r, const struct msgpack_object *effects, struct err *e)
+{
+	const struct msgpack_object *effect;
+	char vm[NAME_BYTES_MAX];
+	size_t n = 0;
+
+	for (size_t i = 0; (effect = unpack_at(effects, i)) && n + sizeof vm < sizeof r->stopped; i++)
+		if (says(effect, "text", EFFECT_TEXT_NEW_DISK) && unpack_str(unpack_key(effect, "name"), vm, sizeof vm))
+			n += (size_t)snprintf(r->stopped + n, sizeof r->stopped - n, "%s ", vm);
+	if (n > 0)
+		uplink_save(u);
+	for (int used = 0, at = 0; sscanf(r->stopped + at, "%63s %n", vm, &used) == 1; at += used)
+		if (act_on(u, "vm.stop", NULL, vm, e) < 0)
+			return e->code;
+	return 0;
+}
+
+/* A host update, a container's new image and a new system disk take effect with the apply, so the whole offer needs a
+ * permit. */
+static void find_disruption(const struct task *t, const struct msgpack_object *plan, struct err *ret)
+{
+	bool has_window = unpack_key(t->context, "has_window") != NULL;
+	const struct msgpack_object *at;
+
+	for (size_t i = 0; has_window && (at = unpack_at(unpack_key(plan, "changes"), i)); i++)
+		if (says(at, "kind", HOST_UPDATE_KIND))
+			(void)err_set(ret, PROTO_E_NOT_YET, "the hosts have to be updated");
+	for (size_t i = 0; (at = unpack_at(unpack_key(plan, "effects"), i)); i++) {
+		char vm[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(at, "name"), vm, sizeof vm);
+		if (says(at, "text", EFFECT_TEXT_NEW_DISK) || (has_window && says(at, "text", EFFECT_TEXT_NEW_IMAGE)))
+			(void)err_set(ret, PROTO_E_NOT_YET, "vm %s: its new image needs a restart", vm);
+	}
+}
+
+static int prepare(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e)
+{
+	struct uplink_answer answer;
+	struct err disruption = {0};
+
+	r->result.wants_permit = false;
+	if (r->stopped[0] || (!converges(t) && !unpack_key(t->context, "has_window")))
+		return 0;
+	find_disruption(t, submit(u, t, SUBMIT_PREPARE, &answer), &disruption);
+	*e = answer.error;
+	r->result.wants_permit = disruption.code && clock_boottime() >= u->soaks[r - u->records].permit_ends;
+	if (r->result.wants_permit)
+		*e = disruption;
+	else if (disruption.code)
+		(void)stop_vms(u, r, unpack_key(answer.opened.root, "effects"), e);
+	uplink_answer_free(&answer);
+	return e->code;
+}
+
+/* ---- pruning ---- */
+
+static bool is_listed(const char *list, const char *kind, const char *name)
+{
+	char k[NAME_BYTES_MAX], other[NAME_BYTES_MAX];
+
+	for (int n = 0; sscanf(list, "%63s %63s %n", k, other, &n) == 2; list += n)
+		if (strcmp(k, kind) == 0 && strcmp(other, name) == 0)
+			return true;
+	return false;
+}
+
+static bool must_stay(const struct uplink *u, const char *kind, const char *name)
+{
+	static const char holders[] = " volume secret project image-source backup-target " HOST_UPDATE_KIND " ";
+	char word[NAME_BYTES_MAX + 2];
+
+	(void)snprintf(word, sizeof word, " %s ", kind);
+	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
+		if (is_listed(u->records[i].objects, kind, name))
+			return true;
+	return strstr(holders, word) != NULL;
+}
+
+/* The second pass deletes what another of them was using. */
+static void prune(struct uplink *u, const char *earlier)
+{
+	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	struct err e;
+
+	for (int pass = 0; pass < 2; pass++)
+		for (int n = 0, at = 0; sscanf(earlier + at, "%63s %63s %n", kind, name, &n) == 2; at += n)
+			if (!must_stay(u, kind, name) && act_on(u, "delete", kind, name, &e) < 0 && pass > 0 &&
+			    e.code != PROTO_E_NOT_FOUND)
+				log_warning("cannot prune %s %s: %s", kind, name, e.text);
+}
+
+int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e)
+{
+	const struct msgpack_object *changes;
+	char earlier[FLEET_OBJECTS_BYTES];
+	struct uplink_answer answer;
+
+	if (prepare(u, r, t, e) < 0)
+		return e->code;
+	changes = unpack_key(submit(u, t, SUBMIT_APPLY, &answer), "changes");
+	uplink_accept_policies(changes, r->before);
+	uplink_accept_policies(changes, r->tolerated);
+	memcpy(earlier, r->objects, sizeof earlier);
+	if (!uplink_note_objects(r, changes))
+		(void)err_set(&answer.error, PROTO_E_TOO_MANY,
+			      "applied, but too many objects to check: split the rollout");
+	*e = answer.error;
+	if (changes && !e->code && unpack_key(t->context, "prunes"))
+		prune(u, earlier);
+	uplink_answer_free(&answer);
+	return e->code;
+}

@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The guide's way from a Compose directory to two sites that run real containers: deployed, updated and reverted."""
+import contextlib
+import os
+
+import fleets
+import git_server
+import harness
+import registry
+import test_rollouts
+from stand_ins import text_of
+
+PROGRAM = b"""#!/bin/sh
+trap 'exit 0' TERM
+n=$(ls /data | wc -l)
+: >/data/$n && sync && echo "version $(cat /version), $(cat /etc/till/till.conf), $DB_PASSWORD, found $n"
+while :; do sleep 1; done
+"""
+COMPOSE = """name: shop
+services:
+  till:
+    image: %s
+    x-kedge: {memory: 192MiB, disk-size: 64MiB, replicas: 1}
+    network_mode: none
+    environment: {DB_PASSWORD: s3cret}
+    volumes: ["data:/data", "./conf:/etc/till:ro"]
+volumes: {data: {}}
+"""
+
+
+class Stack(test_rollouts.Case):
+    slow = True
+    long_needs = ()
+    step_needs = ("container-kernel",)
+
+    def add_site(self, name, ca=None):
+        class Shop(registry.Builder, harness.Cluster):
+            def configure(self, i):
+                super().configure(i)
+                harness.set_option(self.node(i).dir + "/kedge.conf", "jobs", "ca-file", ca or self.ca)
+
+        shop = self.enterContext(Shop(1, name="shop-" + name))
+        self.addCleanup(shop.registry.close)
+        shop.wait_for(lambda: shop.has_room() and shop.registry.listens(), 60, "the site is ready")
+        return shop
+
+    def write(self, shop, version):
+        layers = [registry.busybox({"app": PROGRAM}), registry.layer({"version": b"%d" % version})]
+        image = shop.registry.push("till:%d" % version, layers, Cmd=["/app"])
+        for name, text in (("compose.yaml", COMPOSE % image.removeprefix("docker://")), ("conf/till.conf", "conf %d of ${site.name}" % version)):
+            os.makedirs(os.path.dirname(self.c.root + "/shop/" + name), exist_ok=True)
+            with open(self.c.root + "/shop/" + name, "w", encoding="utf-8") as f:
+                f.write(text)
+
+    def wait_output(self, shop, text):
+        def found():
+            status = self.c.kedge(1, "fleet", "status")["rollouts"]
+            assert all(r["state"] != "stopped" for r in status), status
+            return text in shop.command(1, "vm", "logs", "shop-till", check=False).stdout
+        shop.wait_for(found, 240, text, poll=1)
+
+    def test_a_stack_reaches_two_sites_and_keeps_its_data(self):
+        a = self.add_site("a")
+        b = self.add_site("b", a.ca)
+        repo = self.enterContext(contextlib.closing(git_server.Repository()))
+        self.apply(test_rollouts.rollout(
+            {"kind": "secret", "name": "corp", "value": registry.PASSWORD},
+            {"kind": "container-registry", "name": "corp", "host": a.registry.host, "user": registry.USER, "secret": "corp"},
+            name="login"))
+        test_rollouts.enrol(self.c, "a", a)
+        self.wait_rollout(name="login", state="complete")
+
+        self.write(a, 1)
+        self.c.command(1, "import", self.c.root + "/shop", "--rollout", "shop")
+        self.c.apply(1, self.c.command(1, "get", "fleet-rollout", "shop").stdout + "soak: 1s\n")
+        self.wait_output(a, "version 1, conf 1 of a, s3cret, found 0")
+        test_rollouts.enrol(self.c, "b", b)
+        self.wait_output(b, "version 1, conf 1 of b, s3cret, found 0")
+        self.wait_rollout(name="shop", state="complete", passed=2)
+
+        self.write(a, 2)
+        self.c.command(1, "import", self.c.root + "/shop", "--rollout", "shop")
+        for shop, name in ((a, "a"), (b, "b")):
+            self.wait_output(shop, "version 2, conf 2 of %s, s3cret, found 1" % name)
+        self.wait_rollout(name="shop", state="complete", passed=2)
+        self.c.command(1, "fleet", "revert", "shop")
+        for shop, name in ((a, "a"), (b, "b")):
+            self.wait_output(shop, "version 1, conf 1 of %s, s3cret, found 2" % name)
+
+        self.c.command(1, "import", self.c.root + "/shop", "--rollout", "shop", "--to", self.c.root + "/git")
+        with open(self.c.root + "/git/rollout.yaml", encoding="utf-8") as f:
+            text = f.read()
+        self.assertNotIn("s3cret", text)
+        repo.commit({"rollout.yaml": text + "soak: 1s\n"})
+        self.c.apply(1, text_of({"kind": "source", "name": "git", "url": repo.url, "ca": repo.ca,
+                                 "signers": repo.signers, "role": "admin"}))
+        self.wait_output(a, "version 2, conf 2 of a, s3cret, found 3")
+        self.assertEqual(fleets.sites(self.c)["a"]["rollouts"][0].get("drift"), None)
+
+
+if __name__ == "__main__":
+    harness.main()
