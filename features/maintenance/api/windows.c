@@ -2,6 +2,8 @@
  * Maintenance windows as resources, and what each of them covers. */
 #include "features/maintenance/api/maintenance.h"
 
+#include "agent/api/apply.h"
+#include "agent/api/effects.h"
 #include "agent/api/readiness.h"
 #include "agent/api/scope.h"
 
@@ -91,13 +93,28 @@ bool window_covers(struct api *api, const struct window *w, const struct interru
 
 /* ---- the kind ---- */
 
+static bool any_has_labels(struct api *api, const struct window_spec *spec)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(api->node, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (scope_shows(api, api->caller, "vm", vms[i].spec.name) && has_labels(api, spec, vms[i].spec.name))
+			return true;
+	return false;
+}
+
 /* As with silences, only admins may withhold the cluster's own alerts. */
 static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct window_spec *spec = plan->spec;
 	struct openings o = openings_of(spec);
 	usec_t now = clock_cluster();
+	const struct window_spec *old = plan->old;
 
+	if (spec->temporary && old && !old->temporary)
+		return mistake_in(m, plan->doc, "name",
+				  "a permanent window has this name; choose another, or delete it first");
 	if ((spec->site || spec->n_nodes > 0) && !authorize(plan->api->caller, VERB_ADMINISTER, "node", NULL)) {
 		plan->is_denied = true;
 		return mistake_in(m, plan->doc, spec->site ? "site" : "nodes",
@@ -106,6 +123,8 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (!o.recurs &&
 	    time_between(o.start > now ? o.start : now, o.end) > (usec_t)WINDOW_DAYS_MAX * 86400 * USEC_PER_SEC)
 		return mistake_in(m, plan->doc, "end", "a window can be open for at most %d days", WINDOW_DAYS_MAX);
+	if (spec->temporary && spec->n_match_labels > 0 && !any_has_labels(plan->api, spec))
+		effect_add(plan->places->effects, EFFECT_WARNING, WINDOW_KIND, plan->name, "has labels that no VM has");
 	return 0;
 }
 

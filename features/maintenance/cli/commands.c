@@ -11,6 +11,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+static void warn_if_down(const char *name, const struct msgpack_object *vm)
+{
+	char state[32];
+
+	if (strcmp(text_of(vm, "guest", state, sizeof state), "not-responding") == 0 || strcmp(state, "down") == 0)
+		(void)fprintf(stderr,
+			      "kedge: warning: vm %s is down already, and a window covers only later interruptions; to "
+			      "stop its messages, use kedge alert silence\n",
+			      name);
+}
+
 /* A window belongs to the project of its VMs. */
 static int add_vms(const struct args *args, json_t *doc, struct err *e)
 {
@@ -27,6 +38,7 @@ static int add_vms(const struct args *args, json_t *doc, struct err *e)
 			rc = err_set(e, PROTO_E_INVALID,
 				     "maintenance start: the VMs are in several projects; start a window for each");
 		memcpy(project, own, sizeof project);
+		warn_if_down(args->words[i], unpack_key(answer.result, "vm"));
 		(void)json_array_append_new(names, json_string(args->words[i]));
 		rpc_free(&answer);
 	}
@@ -79,6 +91,10 @@ static int add_times(const struct args *args, json_t *doc, usec_t *ret_start, st
 	*ret_start = clock_wall();
 	if (at && time_read_future("--at", at, ret_start, e) < 0)
 		return e->code;
+	if (*ret_start + seconds * USEC_PER_SEC <= clock_wall())
+		return err_set(e, PROTO_E_INVALID,
+			       "maintenance start: that time has passed; to mark a past incident, use "
+			       "kedge incident note --planned");
 	(void)date_format(*ret_start, DATE_UTC, start, sizeof start);
 	(void)date_format(*ret_start + seconds * USEC_PER_SEC, DATE_UTC, end, sizeof end);
 	if (at)
@@ -149,7 +165,7 @@ static int end(const struct args *args, struct err *e)
 
 static const struct command maintenance_commands[] = {
 	{"maintenance start",
-	 "[VM...] [--label NAME=VALUE] [--node NODE] [--all] --for DURATION [--at TIME] [--reason TEXT]",
+	 "[VM...] [--label NAME=VALUE] [--node NODE] [--all] --for DURATION [--at TIME] [--reason TEXT] [--dry-run]",
 	 "declare planned work on VMs, a node or the site",
 	 "  kedge maintenance start till --for 2h --reason \"updates\"\n"
 	 "  kedge maintenance start --node n2 --at 22:00 --for 1h --reason \"new disk\"\n"

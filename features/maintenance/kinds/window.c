@@ -6,7 +6,8 @@
 #include "proto/resource/kinds.h"
 #include "proto/resource/table.h"
 
-#define MINUTE (60 * USEC_PER_SEC)
+#define MINUTE           (60 * USEC_PER_SEC)
+#define CLOCK_CHANGE_MAX (60 * MINUTE)
 
 struct openings openings_of(const struct window_spec *spec)
 {
@@ -19,7 +20,18 @@ struct openings openings_of(const struct window_spec *spec)
 	return o;
 }
 
-/* On a day on which the clocks change, an opening can last longer than its usual length. */
+/* On a day on which the clocks change, an opening is longer or shorter than usual. */
+static usec_t end_of_opening(const struct calendar *c, usec_t wall)
+{
+	usec_t usual = calendar_previous(c, wall) + c->length * MINUTE, close = usual;
+
+	while (close > wall + MINUTE && !calendar_is_open(c, close - MINUTE))
+		close -= MINUTE;
+	while (close < usual + CLOCK_CHANGE_MAX && calendar_is_open(c, close))
+		close += MINUTE;
+	return close;
+}
+
 usec_t openings_close(const struct openings *o, usec_t wall)
 {
 	usec_t close = o->end;
@@ -27,7 +39,7 @@ usec_t openings_close(const struct openings *o, usec_t wall)
 	if (wall < o->start || wall >= o->end || (o->recurs && !calendar_is_open(&o->calendar, wall)))
 		return 0;
 	if (o->recurs)
-		close = calendar_previous(&o->calendar, wall) + o->calendar.length * MINUTE;
+		close = end_of_opening(&o->calendar, wall);
 	if (close <= wall)
 		close = wall - wall % MINUTE + MINUTE;
 	return close < o->end ? close : o->end;

@@ -83,9 +83,14 @@ class OneNode(Case):
         c = self.c
         c.apply(1, "kind: project\nname: lab\n")
         self.create("ours")
+        for start, closes in ("2037-03-28", "2037-03-29T02:00"), ("2037-10-24", "2037-10-25T03:00"):  # the clocks change
+            c.apply(1, "{kind: maintenance-window, name: weekly, vms: [ours], window: Sun 01:00-04:00 Europe/Berlin, "
+                       f"start: '{start}T00:00:00Z'}}")
+            self.assertIn(closes, c.command(1, "maintenance-window", "ls").stdout)
         stranger = self.context("stranger", "--role", "operator", "--project", "lab")
         for args, text in ((("--all", *stranger), "role admin"), (("--node", "n1", *stranger), "role admin"),
                            (("ours", *stranger), "not found"), (("--node", "n9"), "not found"), ((), "name VMs"),
+                           (("ours", "--name", "weekly"), "permanent"), (("ours", "--at", "2020-01-01"), "has passed"),
                            (("ours", "--at", "25:00"), "invalid time")):
             self.assertIn(text, c.command(1, "maintenance", "start", *args, "--for", "1h", check=False).stderr)
         for fields, text in (({}, "needs an end"), ({"window": "daily"}, "never close"), ({"end": "soon"}, "a time"),
