@@ -42,6 +42,17 @@ int method_vm_observed(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
+/* A check that was removed gives no further sign. */
+static bool gives_signs(struct api *api, const struct store_vm *vm, unsigned signs)
+{
+	struct health_check check;
+
+	if (signs != SIGN_CHECK)
+		return signs != 0;
+	health_check_of(api->store, vm->spec.name, &check);
+	return check.type != HEALTH_NONE;
+}
+
 /* A container's image may have a check, whose times the node does not know. */
 static usec_t boot_time_of(struct api *api, const struct store_vm *vm)
 {
@@ -62,7 +73,7 @@ struct guest_verdict observations_judge(struct api *api, const struct store_vm *
 		return (struct guest_verdict){.state = vm->spec.run ? GUEST_DOWN : GUEST_STOPPED};
 	signs = store_guest_signs(api->store, vm->spec.uuid, &id);
 	if (!store_interruption(api->store, id, &open) || !store_guest(api->store, vm->spec.uuid, &guest))
-		return (struct guest_verdict){.state = signs ? GUEST_UP : GUEST_UNKNOWN};
+		return (struct guest_verdict){.state = gives_signs(api, vm, signs) ? GUEST_UP : GUEST_UNKNOWN};
 	return guest_state_during(&guest, &open, boot_time_of(api, vm), clock_cluster());
 }
 
