@@ -71,18 +71,24 @@ static int check_mail(const struct notification_spec *n, const struct msgpack_ob
 	return 0;
 }
 
-static int check_content(const struct notification_spec *n, const struct msgpack_object *root, struct mistake *m)
+/* Values are escaped for a string, and are no JSON by themselves. */
+static bool has_unquoted_placeholder(const char *body)
 {
-	struct calendar schedule;
-	struct err e = {0};
+	bool is_quoted = false;
 	size_t length;
 
-	if (n->time_zone[0] && !calendar_zone_find(n->time_zone))
-		return mistake_in(m, root, "time-zone", "unknown time zone: use a name such as Europe/Berlin");
-	if (n->summary[0] && calendar_parse_schedule(n->summary, &schedule, &e) < 0)
-		return mistake_in(m, root, "summary", "%s", e.text);
-	if (n->remind && n->remind < USEC_PER_SEC)
-		return mistake_in(m, root, "remind", "remind must be at least 1s, or 0s for no reminders");
+	for (const char *at = body; *at; at += *at == '\\' && at[1] ? 2 : 1) {
+		is_quoted ^= *at == '"';
+		if (!is_quoted && notification_placeholder(at, &length) != PLACEHOLDERS)
+			return true;
+	}
+	return false;
+}
+
+static int check_body(const struct notification_spec *n, const struct msgpack_object *root, struct mistake *m)
+{
+	size_t length;
+
 	if (n->body[0] && n->format[0])
 		return mistake_in(m, root, "body", "body and format exclude each other");
 	for (const char *at = n->body; (at = strstr(at, "{{")); at += 2)
@@ -90,7 +96,24 @@ static int check_content(const struct notification_spec *n, const struct msgpack
 			return mistake_in(m, root, "body",
 					  "body has an unknown placeholder: use {{title}}, {{text}}, {{status}}, "
 					  "{{severity}}, {{cluster}}, {{vms}}, {{time}} or {{link}}");
+	if ((!n->content_type[0] || strcmp(n->content_type, "application/json") == 0) &&
+	    has_unquoted_placeholder(n->body))
+		return mistake_in(m, root, "body", "in a JSON body, a placeholder must be inside double quotes");
 	return 0;
+}
+
+static int check_content(const struct notification_spec *n, const struct msgpack_object *root, struct mistake *m)
+{
+	struct calendar schedule;
+	struct err e = {0};
+
+	if (n->time_zone[0] && !calendar_zone_find(n->time_zone))
+		return mistake_in(m, root, "time-zone", "unknown time zone: use a name such as Europe/Berlin");
+	if (n->summary[0] && calendar_parse_schedule(n->summary, &schedule, &e) < 0)
+		return mistake_in(m, root, "summary", "%s", e.text);
+	if (n->remind && n->remind < USEC_PER_SEC)
+		return mistake_in(m, root, "remind", "remind must be at least 1s, or 0s for no reminders");
+	return check_body(n, root, m);
 }
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
