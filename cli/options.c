@@ -115,9 +115,9 @@ static bool is_in(const char *list, const char *name)
 
 bool command_is_list(const struct command *c)
 {
-	const char *verb = strchr(c->words, ' ');
+	const char *verb = strrchr(c->words, ' ');
 
-	return verb ? strcmp(verb, " ls") == 0 : strcmp(c->words, "incidents") == 0;
+	return verb ? strcmp(verb, " ls") == 0 || strcmp(verb, " deleted") == 0 : strcmp(c->words, "incidents") == 0;
 }
 
 /* A command that lists one spelling of waiting accepts them all. */

@@ -108,7 +108,7 @@ class Selection(test_project_names.Case):
                 selection = self.c.kedge(1, "events", "--since", first, "--until", last)["selection"]
             since, until = (datetime.datetime.fromisoformat(selection[key]).timestamp() for key in ("since", "until"))
             self.assertEqual((until % 86400, until - since), (6 * 3600, round(hours * 3600)))
-            self.assertTrue(started - 86400 <= until <= time.time())
+            self.assertTrue(started - 86400 <= since <= time.time())
         self.assertEqual(self.c.command(1, "events", "--since", "25:00", check=False).returncode, 2)
 
     def test_a_stream_selects_too(self) -> None:

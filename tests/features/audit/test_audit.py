@@ -229,7 +229,7 @@ class Recording(AuditCase):
         self.assertEqual(paged, whole)
         self.assertEqual(self.entries(node="n1", object="secret/page", since="1h"), whole)
         self.assertEqual(self.entries(before="1h") + self.entries(since="2999-01-01"), [])
-        for option, value in (("--since", "yesterday"), ("--limit", "1001"), ("--user", "x" * 300)):
+        for option, value in (("--since", "soon"), ("--limit", "1001"), ("--user", "x" * 300)):
             self.assertEqual(self.c.command(1, "audit", "ls", option, value, check=False).returncode, 2)
         self.assertTrue(self.admin.ok("GET", "/v1/audit/verify")["intact"])
 
