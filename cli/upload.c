@@ -14,6 +14,7 @@
 #define PIECE_MAX_TIME (60 * USEC_PER_SEC)
 #define END_MAX_TIME   (900 * USEC_PER_SEC) /* it is synced, and a large image is checked */
 #define END_PER_GIB    (2 * USEC_PER_SEC)
+#define BLOCK_BYTES    4096
 #define TELL_EVERY     (200 * USEC_PER_MS)
 #define COPIES_MAX     (10 * USEC_PER_SEC)
 #define LOOK_EVERY     (200 * USEC_PER_MS)
@@ -93,61 +94,133 @@ static int exchange(struct net_client *client, const char *method, const struct 
 	return rpc_exchange(client, method, params, clock_boottime() + deadline_request(patience), ret, e);
 }
 
-static int send_all(struct net_client *client, const struct upload *u, struct net_digest *sum,
-		    struct progress *progress, struct rpc_answer *answer, struct err *e)
-{
-	uint8_t *room = xcalloc(1, UPLOAD_CHUNK_BYTES);
-	size_t n = 0;
-	int rc = exchange(client, "upload.begin", NULL, PIECE_MAX_TIME, answer, e);
+struct sending {
+	struct net_client *client;
+	const struct upload *upload;
+	struct progress progress;
+	struct rpc_answer *answer;
+	uint64_t max_zeroes;    /* 0: a node before 0.11, which also needs the digest */
+	uint64_t zeroes;        /* read, and not sent yet */
+	struct net_digest *sum; /* NULL unless the node needs it */
+	uint8_t chunk[UPLOAD_CHUNK_BYTES];
+};
 
-	while (rc == 0 && (n = fread(room, 1, UPLOAD_CHUNK_BYTES, u->file)) > 0) {
-		net_digest_add(sum, room, n);
-		rc = exchange(client, "upload.data", ARGS(ARG_U64("offset", progress->done), ARG_BIN("data", room, n)),
-			      PIECE_MAX_TIME, answer, e);
-		progress->done += n;
-		tell(progress, NULL);
+static bool is_zero(const uint8_t *p, size_t n)
+{
+	return p[0] == 0 && memcmp(p, p + 1, n - 1) == 0;
+}
+
+/* The node stores no block of zeroes. */
+static uint64_t count_data(struct sending *s)
+{
+	uint64_t bytes = 0;
+	ssize_t n;
+
+	for (off_t at = 0; (n = pread(fileno(s->upload->file), s->chunk, sizeof s->chunk, at)) > 0; at += n)
+		for (size_t i = 0; i + BLOCK_BYTES <= (size_t)n; i += BLOCK_BYTES)
+			bytes += is_zero(s->chunk + i, BLOCK_BYTES) ? 0 : BLOCK_BYTES;
+	return bytes;
+}
+
+static int begin_with(struct sending *s, uint64_t expected, struct err *e)
+{
+	return exchange(s->client, "upload.begin", ARGS(ARG_IF(expected > 0, ARG_U64("expected_bytes", expected))),
+			PIECE_MAX_TIME, s->answer, e);
+}
+
+/* A file may take less space there than here, so a refusal is checked against its content. */
+static int send_begin(struct sending *s, struct err *e)
+{
+	uint64_t allocated = 0;
+	struct stat st;
+	int rc;
+
+	if (fstat(fileno(s->upload->file), &st) == 0 && S_ISREG(st.st_mode)) {
+		s->progress.total = (uint64_t)st.st_size;
+		allocated = (uint64_t)(st.st_blocks * 512 < st.st_size ? st.st_blocks * 512 : st.st_size);
 	}
-	if (rc == 0 && ferror(u->file))
-		rc = err_set(e, PROTO_E_INVALID, "read %s: %s", u->label, strerror(errno));
-	free(room);
+	rc = begin_with(s, allocated, e);
+	if (rc == PROTO_E_TOO_MANY && allocated > 0) {
+		tell(&s->progress, ", measuring");
+		rc = begin_with(s, count_data(s), e);
+	} else if (rc == PROTO_E_INVALID && allocated > 0) { /* a node before 0.11 */
+		rc = begin_with(s, 0, e);
+	}
+	s->max_zeroes = rc == 0 ? number_of(s->answer->result, "max_zeroes") : 0;
+	s->sum = s->max_zeroes ? NULL : net_digest_new();
 	return rc;
 }
 
-static int send_end(struct net_client *client, const char *project, const struct upload *u, struct net_digest *sum,
-		    uint64_t bytes, struct rpc_answer *answer, struct err *e)
+static int send_chunk(struct sending *s, size_t n, struct err *e)
 {
-	char digest[DIGEST_BYTES_MAX];
+	uint64_t zeroes = s->zeroes;
 
-	net_digest_end(sum, digest);
-	return exchange(client, "upload.end",
-			ARGS(ARG_STR("digest", digest), ARG_STR("project", project), ARG_STR("name", u->image),
-			     ARG_IF(u->image, ARG_U64("copies", u->copies))),
-			END_MAX_TIME + (bytes >> 30) * END_PER_GIB, answer, e);
+	s->zeroes = 0;
+	return exchange(s->client, "upload.data",
+			ARGS(ARG_U64("offset", s->progress.done - zeroes), ARG_BIN("data", s->chunk, n),
+			     ARG_IF(zeroes > 0, ARG_U64("zeroes", zeroes))),
+			PIECE_MAX_TIME, s->answer, e);
+}
+
+static int send_all(struct sending *s, struct err *e)
+{
+	size_t n;
+	int rc = 0;
+
+	while (rc == 0 && (n = fread(s->chunk, 1, sizeof s->chunk, s->upload->file)) > 0) {
+		if (s->sum)
+			net_digest_add(s->sum, s->chunk, n);
+		if (s->zeroes + n <= s->max_zeroes && is_zero(s->chunk, n))
+			s->zeroes += n;
+		else
+			rc = send_chunk(s, n, e);
+		s->progress.done += n;
+		tell(&s->progress, NULL);
+	}
+	if (rc == 0 && ferror(s->upload->file))
+		return err_set(e, PROTO_E_INVALID, "read %s: %s", s->upload->label, strerror(errno));
+	return rc == 0 && s->zeroes > 0 ? send_chunk(s, 0, e) : rc;
+}
+
+static int send_end(struct sending *s, const char *project, struct err *e)
+{
+	const struct upload *u = s->upload;
+	char digest[DIGEST_BYTES_MAX] = "";
+
+	if (s->sum)
+		net_digest_end(s->sum, digest);
+	return exchange(s->client, "upload.end",
+			ARGS(ARG_IF(s->sum, ARG_STR("digest", digest)), ARG_STR("project", project),
+			     ARG_STR("name", u->image), ARG_IF(u->image, ARG_U64("copies", u->copies))),
+			END_MAX_TIME + (s->progress.done >> 30) * END_PER_GIB, s->answer, e);
 }
 
 int upload_send(const struct args *args, const struct upload *u, struct rpc_answer *ret, struct err *e)
 {
-	struct progress progress = {.label = u->label};
-	struct net_digest *sum;
 	struct net_client *client;
-	struct stat st;
+	struct sending *s;
 	int rc = ask_connect_bulk(args, &client, e);
 
 	if (rc < 0)
 		return rc;
-	if (fstat(fileno(u->file), &st) == 0 && S_ISREG(st.st_mode))
-		progress.total = (uint64_t)st.st_size;
-	sum = net_digest_new();
-	rc = send_all(client, u, sum, &progress, ret, e);
+	s = xcalloc(1, sizeof *s);
+	s->client = client;
+	s->upload = u;
+	s->progress.label = u->label;
+	s->answer = ret;
+	rc = send_begin(s, e);
+	if (rc == 0)
+		rc = send_all(s, e);
 	if (rc == 0 && u->source)
 		rc = source_check(u->source, e);
 	if (rc == 0) {
-		tell(&progress, ", verifying");
-		rc = send_end(client, args->project, u, sum, progress.done, ret, e);
+		tell(&s->progress, ", verifying");
+		rc = send_end(s, args->project, e);
 	}
-	tell_end(&progress);
-	(void)net_digest_free(sum);
+	tell_end(&s->progress);
+	(void)net_digest_free(s->sum);
 	(void)net_client_close(client);
+	free(s);
 	return rc;
 }
 

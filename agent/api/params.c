@@ -88,14 +88,20 @@ const struct param params_have[] = {
 	{0},
 };
 
+const struct param params_upload_begin[] = {
+	{"expected_bytes", PARAM_INTEGER, .help = "refuse at once unless the node has this much disk space for it"},
+	{0},
+};
+
 const struct param params_upload_data[] = {
 	{"offset", PARAM_INTEGER, .help = "the number of bytes sent so far"},
 	{"data", PARAM_BINARY, .help = "the next chunk", .required = true},
+	{"zeroes", PARAM_INTEGER, .help = "the number of zero bytes before the chunk"},
 	{0},
 };
 
 const struct param params_upload_end[] = {
-	{"digest", PARAM_STRING, .help = "the SHA-256 of the file", .required = true},
+	{"digest", PARAM_STRING, .help = "the SHA-256 that the file must have"},
 	{"name", PARAM_STRING, .help = "register the file as an image of this name"},
 	{"copies", PARAM_INTEGER, .help = "the number of nodes that store the image"},
 	{0},

@@ -18,7 +18,8 @@ struct param {
 
 extern const struct param params_name[], params_restart[], params_console[], params_agent[], params_verify[],
 	params_drain[], params_export[], params_force[], params_node[], params_address[], params_have[],
-	params_upload_data[], params_upload_end[], params_events[], params_token[], params_object[], params_list[],
-	params_get[], params_delete[], params_apply[], params_project[], params_any_read[], params_any_change[];
+	params_upload_begin[], params_upload_data[], params_upload_end[], params_events[], params_token[],
+	params_object[], params_list[], params_get[], params_delete[], params_apply[], params_project[],
+	params_any_read[], params_any_change[];
 
 #endif

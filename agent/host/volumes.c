@@ -4,6 +4,7 @@
 #include "agent/host/volumes_internal.h"
 
 #include "agent/node/links.h"
+#include "agent/node/pools.h"
 #include "base/storage/storage.h"
 #include "store/absent.h"
 #include "store/rollback.h"
@@ -432,6 +433,22 @@ static bool is_held(const struct volumes *v, uint64_t *ret)
 		if (!v->locals[i]->status.pool[0])
 			*ret += v->locals[i]->status.has - v->locals[i]->status.shared;
 	return i == v->n_locals;
+}
+
+uint64_t volumes_reserved(const struct volumes *v)
+{
+	size_t n;
+	const struct store_volume *rows = node_volumes(v->config.node, &n);
+	uint64_t promised = 0, held;
+
+	for (const struct store_volume *row = rows; row < rows + n; row++)
+		for (size_t i = 0; i < row->n_members; i++)
+			if (row->members[i].node == v->config.self && replica_is_in_pool(row, &row->members[i], ""))
+				promised += row->grow_to > row->size ? row->grow_to : row->size;
+	if (v->config.overcommit > 100)
+		promised = promised / v->config.overcommit * 100;
+	(void)is_held(v, &held);
+	return promised > held ? promised - held : 0;
 }
 
 void volumes_info(struct volumes *v, struct peer_node_info *ret)

@@ -57,6 +57,9 @@ usec_t volumes_stalled_at(const struct volumes *v, const struct store_volume *ro
 /* Bytes of @row that are served to a client that connects now; they follow the row's, a moment later. */
 uint64_t volumes_size(const struct volumes *v, const struct store_volume *row);
 
+/* Bytes that the replicas in the default pool may still take, as far as they are not overcommitted. */
+uint64_t volumes_reserved(const struct volumes *v);
+
 /* What this node can tell of itself. */
 void volumes_info(struct volumes *v, struct peer_node_info *ret);
 

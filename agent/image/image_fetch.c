@@ -10,6 +10,7 @@
 
 #define PIECE_MAX_TIME (5 * USEC_PER_SEC)
 #define AGAIN_AFTER    USEC_PER_SEC
+#define AGAIN_IF_FULL  (30 * USEC_PER_SEC)
 #define SERVING_MAX    NODES_MAX /* each node asks for one at a time */
 
 enum fetch_state {
@@ -28,8 +29,9 @@ struct image_fetch {
 	struct image_writer *writer;
 	struct buf piece;
 	uint64_t total;
-	usec_t deadline; /* FETCH_ASKED */
-	bool lost;       /* the link, while a job ran */
+	uint64_t lacking; /* as in struct image_trouble */
+	usec_t deadline;  /* FETCH_ASKED */
+	bool lost;        /* the link, while a job ran */
 	int rc;
 	struct err e;
 };
@@ -84,7 +86,8 @@ static void give_up(struct images *im, const char *why)
 
 	log_warning("cannot fetch file %.16s... from node %u: %s; will retry", im->fetch->digest, im->fetch->from, why);
 	t->tries++;
-	t->not_before = clock_boottime() + AGAIN_AFTER;
+	t->lacking = im->fetch->rc == -ENOSPC ? im->fetch->lacking : 0;
+	t->not_before = clock_boottime() + (t->lacking > FETCH_CHUNK_BYTES ? AGAIN_IF_FULL : AGAIN_AFTER);
 	release(im);
 }
 
@@ -117,7 +120,9 @@ static void open_run(struct image_job *j)
 {
 	struct image_fetch *f = (struct image_fetch *)(void *)j;
 
-	f->rc = image_writer_open(j->im->folder, &f->writer, &f->e);
+	f->rc = image_writer_open(&j->im->space, &f->writer, &f->e);
+	if (f->rc == 0 && f->lacking)
+		f->rc = image_writer_expect(f->writer, f->lacking, &f->e);
 }
 
 static void write_run(struct image_job *j)
@@ -125,6 +130,8 @@ static void write_run(struct image_job *j)
 	struct image_fetch *f = (struct image_fetch *)(void *)j;
 
 	f->rc = image_writer_add(f->writer, f->piece.data, f->piece.len, &f->e);
+	if (f->rc == -ENOSPC)
+		f->lacking = image_writer_allocated(f->writer) + f->piece.len;
 }
 
 static void end_run(struct image_job *j)
@@ -216,6 +223,7 @@ void image_fetch_begin(struct images *im, const char *digest)
 		return;
 	f = im->fetch = xcalloc(1, sizeof *f);
 	f->from = from;
+	f->lacking = t->lacking;
 	memcpy(f->digest, digest, sizeof f->digest);
 	f->job.run = open_run;
 	f->job.done = piece_done;
@@ -243,6 +251,14 @@ void images_link_down(struct images *im, node_id_t node)
 		give_up(im, "connection lost");
 }
 
+static bool lacks_space(const struct images *im, const char *digest)
+{
+	for (size_t i = 0; i < im->n_troubles; i++)
+		if (strcmp(im->troubles[i].digest, digest) == 0)
+			return im->troubles[i].lacking > 0;
+	return false;
+}
+
 void image_fetch_describe(const struct images *im, const char *digest, char ret[REASON_BYTES_MAX])
 {
 	const struct image_fetch *f = im->fetch;
@@ -252,6 +268,8 @@ void image_fetch_describe(const struct images *im, const char *digest, char ret[
 			       f->total && f->state != FETCH_OPENING
 				       ? (unsigned long long)(image_writer_bytes(f->writer) * 100 / f->total)
 				       : 0ULL);
+	else if (lacks_space(im, digest))
+		(void)snprintf(ret, REASON_BYTES_MAX, "too large for the disk space that volumes leave free");
 	else if (choose((struct images *)im, digest, 0) == 0)
 		(void)snprintf(ret, REASON_BYTES_MAX, "not on any reachable node");
 	else

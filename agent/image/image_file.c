@@ -16,10 +16,13 @@
 #define READ_BYTES  (256u << 10)
 #define PART        ".part"
 #define SPARE_BYTES (256u << 20) /* that stay free: the cluster's log is on that disk too */
+#define SMALL_BYTES (64u << 20)  /* may take the space of volumes: a VM cannot fail over without its kernel */
 #define CACHED_MAX  (2u << 20)
 
 struct image_writer {
-	char folder[PATH_BYTES_MAX], part[IMAGE_PATH_MAX];
+	const struct image_space *space;
+	bool is_beside_volumes; /* on their file system */
+	char part[IMAGE_PATH_MAX];
 	char digest[DIGEST_BYTES_MAX]; /* once it is finished */
 	int fd;
 	uint64_t bytes;
@@ -41,40 +44,46 @@ void image_path(const char *folder, const char *digest, char ret[IMAGE_PATH_MAX]
 
 /* ---- writing ---- */
 
-int image_writer_open(const char *folder, struct image_writer **ret, struct err *e)
+static int open_file(const struct image_space *space, const char *path, int flags, struct image_writer **ret,
+		     struct err *e)
 {
-	struct image_writer *w = xcalloc(1, sizeof *w);
+	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC | flags, 0600), rc = -errno;
+	char volumes[IMAGE_PATH_MAX];
+	struct stat ours, theirs;
 
-	(void)snprintf(w->folder, sizeof w->folder, "%.1000s", folder);
-	(void)snprintf(w->part, sizeof w->part, "%.1000s/%016llx" PART, folder, (unsigned long long)random_u64());
-	w->fd = open(w->part, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	if (w->fd < 0) {
-		int rc = err_set(e, -errno, "write %s: %s", w->part, strerror(errno));
-
-		free(w);
-		return rc;
+	if (fd < 0) {
+		(void)err_set(e, rc, "write %s: %s", path, strerror(-rc));
+		return rc < 0 ? rc : -EIO;
 	}
-	w->sum = net_digest_new();
-	*ret = w;
+	*ret = xcalloc(1, sizeof **ret);
+	**ret = (struct image_writer){.space = space, .fd = fd, .sum = net_digest_new()};
+	(void)snprintf((*ret)->part, sizeof(*ret)->part, "%s", path);
+	(void)snprintf(volumes, sizeof volumes, "%.1000s/../volumes", space->folder);
+	(*ret)->is_beside_volumes = fstat(fd, &ours) < 0 || stat(volumes, &theirs) < 0 || ours.st_dev == theirs.st_dev;
 	return 0;
 }
 
-int image_writer_resume(const char *folder, const char *path, const _Atomic bool *cancel, struct image_writer **ret,
-			struct err *e)
+int image_writer_open(const struct image_space *space, struct image_writer **ret, struct err *e)
 {
-	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600), rc = 0;
-	struct image_writer *w;
+	char path[IMAGE_PATH_MAX];
+
+	(void)snprintf(path, sizeof path, "%.1000s/%016llx" PART, space->folder, (unsigned long long)random_u64());
+	return open_file(space, path, O_EXCL, ret, e);
+}
+
+int image_writer_resume(const struct image_space *space, const char *path, const _Atomic bool *cancel,
+			struct image_writer **ret, struct err *e)
+{
+	struct image_writer *w = NULL;
+	int rc = open_file(space, path, 0, &w, e);
 	uint8_t *chunk;
 	ssize_t n;
 
-	if (fd < 0)
-		return err_set(e, -errno, "write %s: %s", path, strerror(errno));
-	w = xcalloc(1, sizeof *w);
-	*w = (struct image_writer){.fd = fd, .sum = net_digest_new(), .kept = true};
-	(void)snprintf(w->folder, sizeof w->folder, "%.1000s", folder);
-	(void)snprintf(w->part, sizeof w->part, "%s", path);
+	if (rc < 0)
+		return rc;
+	w->kept = true;
 	chunk = xcalloc(1, READ_BYTES);
-	while ((n = read(fd, chunk, READ_BYTES)) > 0 && !atomic_load(cancel)) {
+	while ((n = read(w->fd, chunk, READ_BYTES)) > 0 && !atomic_load(cancel)) {
 		net_digest_add(w->sum, chunk, (size_t)n);
 		w->bytes += (uint64_t)n;
 	}
@@ -125,15 +134,51 @@ static int write_at(struct image_writer *w, const uint8_t *p, size_t n, struct e
 	return write_behind(w, e);
 }
 
+uint64_t image_writer_allocated(const struct image_writer *w)
+{
+	struct stat st;
+
+	return fstat(w->fd, &st) == 0 ? (uint64_t)st.st_blocks * 512 : w->bytes;
+}
+
+int image_writer_expect(const struct image_writer *w, uint64_t n, struct err *e)
+{
+	uint64_t reserved = w->is_beside_volumes ? atomic_load(&w->space->reserved) : 0, free_bytes;
+	struct statvfs st;
+
+	if (fstatvfs(w->fd, &st) < 0)
+		return 0;
+	free_bytes = (uint64_t)st.f_bavail * st.f_frsize;
+	if (free_bytes < SPARE_BYTES || free_bytes - SPARE_BYTES < n)
+		return err_set(e, -ENOSPC, "write %s: less than %u MiB would be left on the disk", w->part,
+			       SPARE_BYTES >> 20);
+	if (free_bytes - SPARE_BYTES - n >= reserved || image_writer_allocated(w) + n <= SMALL_BYTES)
+		return 0;
+	return err_set(
+		e, -ENOSPC,
+		"not enough disk space: %llu MiB of what is free is provisioned to volumes; delete unused images "
+		"or volumes, or use another node",
+		(unsigned long long)((reserved < free_bytes ? reserved : free_bytes) >> 20));
+}
+
+void image_writer_skip(struct image_writer *w, uint64_t n)
+{
+	static const uint8_t zeroes[HOLE_BYTES];
+
+	w->bytes += n;
+	for (size_t part; n > 0; n -= part) {
+		part = n < sizeof zeroes ? (size_t)n : sizeof zeroes;
+		net_digest_add(w->sum, zeroes, part);
+	}
+}
+
 int image_writer_add(struct image_writer *w, const void *p, size_t n, struct err *e)
 {
 	const uint8_t *at = p;
-	struct statvfs st;
-	int rc = 0;
+	int rc = image_writer_expect(w, n, e);
 
-	if (fstatvfs(w->fd, &st) == 0 && (uint64_t)st.f_bavail * st.f_frsize < SPARE_BYTES + n)
-		return err_set(e, -ENOSPC, "write %s: less than %u MiB would be left on the disk", w->part,
-			       SPARE_BYTES >> 20);
+	if (rc < 0)
+		return rc;
 	net_digest_add(w->sum, p, n);
 	while (n > 0 && rc == 0) {
 		size_t part = n < HOLE_BYTES ? n : HOLE_BYTES;
@@ -177,13 +222,13 @@ int image_writer_keep(struct image_writer *w, struct err *e)
 	char path[IMAGE_PATH_MAX];
 	int fd, rc = 0;
 
-	image_path(w->folder, w->digest, path);
+	image_path(w->space->folder, w->digest, path);
 	if (rename(w->part, path) < 0)
 		return err_set(e, -errno, "rename to %s: %s", path, strerror(errno));
 	w->kept = true;
-	fd = open(w->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	fd = open(w->space->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 || fsync(fd) < 0)
-		rc = err_set(e, -errno, "sync %s: %s", w->folder, strerror(errno));
+		rc = err_set(e, -errno, "sync %s: %s", w->space->folder, strerror(errno));
 	if (fd >= 0)
 		(void)close(fd);
 	return rc;

@@ -13,6 +13,12 @@
 
 struct image_writer;
 
+/* Where new files are written. */
+struct image_space {
+	const char *folder;
+	_Atomic uint64_t reserved; /* bytes that the volumes of the default pool may still take */
+};
+
 /* What is in an image. */
 struct image_info {
 	char format[8]; /* raw | qcow2 */
@@ -26,10 +32,16 @@ bool image_is_digest(const char *text);
 void image_path(const char *folder, const char *digest, char ret[IMAGE_PATH_MAX]);
 
 /* [worker] A new, empty file. */
-int image_writer_open(const char *folder, struct image_writer **ret, struct err *e) KEDGE_MUST_CHECK;
-/* [worker] Continue or create the file @path in @folder. image_writer_free() does not remove it. */
-int image_writer_resume(const char *folder, const char *path, const _Atomic bool *cancel, struct image_writer **ret,
-			struct err *e) KEDGE_MUST_CHECK;
+int image_writer_open(const struct image_space *space, struct image_writer **ret, struct err *e) KEDGE_MUST_CHECK;
+/* [worker] Continue or create the file @path in @space. image_writer_free() does not remove it. */
+int image_writer_resume(const struct image_space *space, const char *path, const _Atomic bool *cancel,
+			struct image_writer **ret, struct err *e) KEDGE_MUST_CHECK;
+/* [worker] -ENOSPC if @n more bytes would take the space of volumes or of the log. */
+int image_writer_expect(const struct image_writer *w, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+/* [worker] Append @n zeroes. */
+void image_writer_skip(struct image_writer *w, uint64_t n);
+/* [worker] The disk space that the file takes. */
+uint64_t image_writer_allocated(const struct image_writer *w);
 /* [worker] Append; what is zero becomes a hole. */
 int image_writer_add(struct image_writer *w, const void *p, size_t n, struct err *e) KEDGE_MUST_CHECK;
 /* [any] */

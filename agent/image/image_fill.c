@@ -36,6 +36,7 @@ struct image_fill {
 	char format[8];
 	uint32_t primary_since;
 	bool may_share;
+	bool is_fresh; /* the image needs no second hash */
 	char uri[URI_BYTES];
 	usec_t patience, not_before;
 	/* the thread's */
@@ -105,7 +106,7 @@ static void write_image(struct image_fill *f)
 	const char *const flush[] = {"qemu-io", "-f", "raw", "-c", "flush", f->uri, NULL};
 
 	image_path(f->im->folder, f->digest, path);
-	f->rc = image_verify(f->im->folder, f->digest, &f->cancel);
+	f->rc = f->is_fresh ? 0 : image_verify(f->im->folder, f->digest, &f->cancel);
 	if (f->rc < 0)
 		(void)snprintf(f->why, sizeof f->why, "the local copy of the image is damaged: %s", strerror(-f->rc));
 	else
@@ -156,6 +157,7 @@ static void begin(struct images *im, const struct store_volume *v)
 	f->im = im;
 	f->patience = FILL_MAX + (v->size >> 30) * FILL_PER_GIB;
 	f->may_share = !v->encrypted && store_level(im->config.store) >= FEATURE_REFLINKS;
+	f->is_fresh = image_is_fresh(im, v->digest);
 	f->primary_since = v->primary_since;
 	memcpy(f->id, v->id, sizeof f->id);
 	memcpy(f->digest, v->digest, sizeof f->digest);

@@ -42,6 +42,13 @@ static const struct magic {
 	{"1AY&SY", 6, 4, "compressed with bzip2: decompress it first"},
 	{"PK\x03\x04", 4, 0, "a zip archive: extract it and add the disk image inside"},
 	{"7z\xbc\xaf\x27\x1c", 6, 0, "a 7z archive: extract it and add the disk image inside"},
+	{"VMA\0", 4, 0, "a Proxmox backup: run 'vma extract', and add the disk images inside"},
+	{"\x89LZO", 4, 0, "compressed with lzop: decompress it first"},
+	{"\x04\x22\x4d\x18", 4, 0, "compressed with lz4: decompress it first"},
+	{"Rar!\x1a\x07", 6, 0, "a RAR archive: extract it and add the disk image inside"},
+	{"MSCF\0\0\0\0", 8, 0, "a cabinet archive: extract it and add the disk image inside"},
+	{"MSWIM\0\0\0", 8, 0, "a WIM archive, which holds files and not a disk"},
+	{"07070", 5, 0, "a cpio archive, which holds files and not a disk"},
 	{"ustar", 5, 257, "a tar archive or OVA: use 'kedge import', or extract it and add the disk image inside"},
 };
 

@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define COPIES_USUAL 2
+#define COPIES_USUAL      2
+#define UPLOAD_ZEROES_MAX (256u << 20) /* in one request, which must hash them */
 
 struct image_upload {
 	struct image_job job;
@@ -20,9 +21,10 @@ struct image_upload {
 	/* the piece, or the end */
 	const uint8_t *data;
 	size_t n;
-	char digest[DIGEST_BYTES_MAX];
-	char name[NAME_BYTES_MAX];    /* "": a file, not an image */
-	char project[NAME_BYTES_MAX]; /* as the request names it, or "" */
+	uint64_t expected, zeroes;     /* of the whole, and before the piece */
+	char digest[DIGEST_BYTES_MAX]; /* "": the client did not hash it */
+	char name[NAME_BYTES_MAX];     /* "": a file, not an image */
+	char project[NAME_BYTES_MAX];  /* as the request names it, or "" */
 	uint32_t copies;
 	struct image_info info;
 	int rc;
@@ -69,13 +71,16 @@ static void open_run(struct image_job *j)
 {
 	struct image_upload *u = (struct image_upload *)(void *)j;
 
-	u->rc = image_writer_open(j->im->folder, &u->writer, &u->e);
+	u->rc = image_writer_open(&j->im->space, &u->writer, &u->e);
+	if (u->rc == 0 && u->expected)
+		u->rc = image_writer_expect(u->writer, u->expected, &u->e);
 }
 
 static void data_run(struct image_job *j)
 {
 	struct image_upload *u = (struct image_upload *)(void *)j;
 
+	image_writer_skip(u->writer, u->zeroes);
 	u->rc = image_writer_add(u->writer, u->data, u->n, &u->e);
 }
 
@@ -83,7 +88,9 @@ static void end_run(struct image_job *j)
 {
 	struct image_upload *u = (struct image_upload *)(void *)j;
 
-	u->rc = image_writer_finish(u->writer, u->digest, &u->e);
+	u->rc = image_writer_finish(u->writer, u->digest[0] ? u->digest : NULL, &u->e);
+	if (u->rc == 0)
+		memcpy(u->digest, image_writer_digest(u->writer), sizeof u->digest);
 	if (u->rc == 0 && u->name[0])
 		u->rc = image_inspect(image_writer_path(u->writer), &j->im->closing, &u->info, &u->e);
 	if (u->rc == 0)
@@ -100,7 +107,7 @@ static void begin_job(struct images *im, struct image_upload *u, struct request 
 	image_job_begin(im, &u->job);
 }
 
-static void piece_done(struct image_job *j)
+static void finish_piece(struct image_job *j, const struct buf *result)
 {
 	struct image_upload *u = (struct image_upload *)(void *)j;
 
@@ -108,9 +115,26 @@ static void piece_done(struct image_job *j)
 	if (u->rc < 0)
 		answer(j->im, u, code_of(u->rc), u->e.text, NULL);
 	else
-		answer(j->im, u, 0, NULL, NULL);
+		answer(j->im, u, 0, NULL, result);
 	if (u->rc < 0 || !u->conn || atomic_load(&j->im->closing))
 		release(j->im, u);
+}
+
+static void piece_done(struct image_job *j)
+{
+	finish_piece(j, NULL);
+}
+
+static void open_done(struct image_job *j)
+{
+	struct buf result = {0};
+	struct pack p = {.out = &result};
+
+	pack_map(&p);
+	pack_kv_u64(&p, "max_zeroes", UPLOAD_ZEROES_MAX);
+	pack_end(&p);
+	finish_piece(j, &result);
+	buf_free(&result);
 }
 
 /* ---- the end ---- */
@@ -174,7 +198,7 @@ static void end_done(struct image_job *j)
 
 /* ---- requests ---- */
 
-static void begin(struct images *im, struct request *r, const void *conn)
+static void begin(struct images *im, struct request *r, const void *conn, const struct msgpack_object *params)
 {
 	struct image_upload *u = find(im, conn);
 
@@ -190,7 +214,9 @@ static void begin(struct images *im, struct request *r, const void *conn)
 	u->next = im->uploads;
 	im->uploads = u;
 	im->n_uploads++;
-	begin_job(im, u, r, open_run, piece_done);
+	(void)unpack_u64(unpack_key(params, "expected_bytes"), &u->expected);
+	image_reserve(im);
+	begin_job(im, u, r, open_run, open_done);
 }
 
 static void data(struct images *im, struct image_upload *u, struct request *r, const struct msgpack_object *params)
@@ -203,17 +229,24 @@ static void data(struct images *im, struct image_upload *u, struct request *r, c
 		im->config.answer(r, PROTO_E_INVALID, "upload: chunks must be sent in order", NULL);
 		return;
 	}
+	u->zeroes = 0;
+	(void)unpack_u64(unpack_key(params, "zeroes"), &u->zeroes);
+	if (u->zeroes > UPLOAD_ZEROES_MAX || offset + u->zeroes > VOLUME_BYTES_MAX) {
+		im->config.answer(r, PROTO_E_INVALID, "upload: too many zeroes", NULL);
+		return;
+	}
 	begin_job(im, u, r, data_run, piece_done);
 }
 
 static void end(struct images *im, struct image_upload *u, struct request *r, const struct msgpack_object *params)
 {
-	const struct msgpack_object *name = unpack_key(params, "name");
+	const struct msgpack_object *name = unpack_key(params, "name"), *digest = unpack_key(params, "digest");
 	uint64_t copies = COPIES_USUAL;
 
 	(void)unpack_u64(unpack_key(params, "copies"), &copies);
 	(void)unpack_str(unpack_key(params, "project"), u->project, sizeof u->project);
-	if (!unpack_str(unpack_key(params, "digest"), u->digest, sizeof u->digest) || !image_is_digest(u->digest))
+	u->digest[0] = '\0';
+	if (digest && (!unpack_str(digest, u->digest, sizeof u->digest) || !image_is_digest(u->digest)))
 		im->config.answer(r, PROTO_E_INVALID, "upload: the digest must have 64 hexadecimal digits", NULL);
 	else if (name && (!unpack_str(name, u->name, sizeof u->name) || !name_is_valid(u->name)))
 		im->config.answer(r, PROTO_E_INVALID,
@@ -235,7 +268,7 @@ void images_request(struct images *im, struct request *r, const void *conn, cons
 	if (atomic_load(&im->closing))
 		im->config.answer(r, PROTO_E_UNREACHABLE, "kedged is stopping", NULL);
 	else if (strcmp(method, "upload.begin") == 0)
-		begin(im, r, conn);
+		begin(im, r, conn, params);
 	else if (!u || u->busy)
 		im->config.answer(r, PROTO_E_INVALID,
 				  u ? "upload: the previous request is still in progress"

@@ -13,6 +13,7 @@
 
 #define LOOK_EVERY USEC_PER_SEC
 #define GOOD_FOR   (30 * USEC_PER_SEC) /* what was read and found right is not read again before a start */
+#define FRESH_FOR  (600 * USEC_PER_SEC)
 
 /* ---- jobs ---- */
 
@@ -59,6 +60,17 @@ static void add_file(void *ctx, const char *digest)
 	memcpy(im->files[im->n_files++].digest, digest, DIGEST_BYTES_MAX);
 }
 
+/* When the file, or what is said of it, was changed last, in nanoseconds; 0: it is not there. Many guests start at once
+ * when a node has died, and often from one kernel: it is read once for all of them. */
+static uint64_t changed_at(const struct images *im, const char *digest)
+{
+	char path[IMAGE_PATH_MAX];
+	struct stat st;
+
+	image_path(im->folder, digest, path);
+	return stat(path, &st) == 0 ? (uint64_t)st.st_ctim.tv_sec * 1000000000 + (uint64_t)st.st_ctim.tv_nsec : 0;
+}
+
 struct image *image_arrived(struct images *im, const char *digest)
 {
 	struct image *i;
@@ -67,7 +79,26 @@ struct image *image_arrived(struct images *im, const char *digest)
 	i = image_find(im, digest);
 	i->used = clock_boottime();
 	i->right = true;
+	i->arrived = i->used;
+	i->written = changed_at(im, digest);
 	return i;
+}
+
+bool image_is_fresh(struct images *im, const char *digest)
+{
+	const struct image *i = image_find(im, digest);
+
+	return i && i->arrived && clock_boottime() - i->arrived < FRESH_FOR && i->written == changed_at(im, digest);
+}
+
+void image_reserve(struct images *im)
+{
+	atomic_store(&im->space.reserved, im->config.volumes ? volumes_reserved(im->config.volumes) : 0);
+}
+
+const struct image_space *images_space(const struct images *im)
+{
+	return &im->space;
 }
 
 const char *images_folder(const struct images *im)
@@ -151,17 +182,6 @@ static void verify_done(struct image_job *j)
 		j->im->next_look = 0;
 	}
 	free(v);
-}
-
-/* When the file, or what is said of it, was changed last, in nanoseconds; 0: it is not there. Many guests start at once
- * when a node has died, and often from one kernel: it is read once for all of them. */
-static uint64_t changed_at(const struct images *im, const char *digest)
-{
-	char path[IMAGE_PATH_MAX];
-	struct stat st;
-
-	image_path(im->folder, digest, path);
-	return stat(path, &st) == 0 ? (uint64_t)st.st_ctim.tv_sec * 1000000000 + (uint64_t)st.st_ctim.tv_nsec : 0;
 }
 
 void image_check(struct images *im, struct image *i)
@@ -434,6 +454,7 @@ void images_step(struct images *im)
 	if (now < im->next_look)
 		return;
 	im->next_look = now + LOOK_EVERY;
+	image_reserve(im);
 	look(im);
 	describe(im);
 }
@@ -445,6 +466,7 @@ struct images *images_open(const struct images_config *config)
 	im->config = *config;
 	im->progress = clock_steady();
 	(void)snprintf(im->folder, sizeof im->folder, "%.900s/images", config->dir);
+	im->space.folder = im->folder;
 	image_scan(im->folder, add_file, im);
 	return im;
 }

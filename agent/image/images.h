@@ -9,6 +9,7 @@
 #include "agent/node/node.h"
 
 struct uv_loop_s;
+struct image_space;
 struct images;
 struct msgpack_object;
 struct request; /* whoever calls images_request() knows what is in it */
@@ -48,8 +49,9 @@ void images_request(struct images *im, struct request *r, const void *conn, cons
 /* What was being sent on it is dropped. */
 void images_conn_closed(struct images *im, const void *conn);
 
-/* [any] The directory for image_writer_open(). */
+/* [any] The directory of the files, and the same for image_writer_open(). */
 const char *images_folder(const struct images *im);
+const struct image_space *images_space(const struct images *im);
 /* Take over a file that image_writer_keep() has stored there. */
 void images_adopt(struct images *im, const char *digest);
 /* Remove the file without waiting for keep_files, unless something uses it. */

@@ -15,6 +15,8 @@ struct image {
 	bool right;       /* found right since the start: when it came, or when it was read */
 	usec_t checked;   /* read from the disk and found right then; 0: not since the start */
 	uint64_t changed; /* the file, before it was read */
+	usec_t arrived;   /* hashed while it came; 0: not since the start */
+	uint64_t written; /* the file, then */
 	bool verifying;
 	bool asking; /* that it is here, or shall go, is being logged */
 };
@@ -24,6 +26,7 @@ struct image_trouble {
 	char digest[DIGEST_BYTES_MAX];
 	unsigned tries;
 	usec_t not_before;
+	uint64_t lacking; /* it takes more disk space than this, which the last try did not find; 0: another cause */
 };
 
 /* Something for a worker: @run there, @done here afterwards. First in the caller's struct. */
@@ -48,6 +51,7 @@ struct image_fill;
 struct images {
 	struct images_config config;
 	char folder[PATH_BYTES_MAX];
+	struct image_space space;
 	struct image *files;
 	size_t n_files;
 	struct image_trouble *troubles;
@@ -70,6 +74,10 @@ void image_job_begin(struct images *im, struct image_job *j);
 struct image *image_find(struct images *im, const char *digest);
 /* It is here, and right. */
 struct image *image_arrived(struct images *im, const char *digest);
+/* Whether it was hashed while it came, a moment ago, and has not been changed since. */
+bool image_is_fresh(struct images *im, const char *digest);
+/* Update what volumes may still take. */
+void image_reserve(struct images *im);
 /* Read it again; what is damaged is dropped, and had anew where it is wanted. */
 void image_check(struct images *im, struct image *i);
 

@@ -33,7 +33,7 @@ static int run_worker(struct job_attempt *a, const char *kind, int input, struct
 static int fetch(struct job_attempt *a, const char *path, const char *sha256, struct image_writer **writer,
 		 struct err *e)
 {
-	int rc = image_writer_resume(images_folder(a->config->core->images), path, &a->control.cancel, writer, e);
+	int rc = image_writer_resume(images_space(a->config->core->images), path, &a->control.cancel, writer, e);
 	uint64_t kept, before;
 
 	if (rc < 0)
@@ -61,7 +61,7 @@ static int decompress(struct job_attempt *a, const char *path, struct image_writ
 		return err_set(e, -EIO, "read %s: %s", path, strerror(errno));
 	if (pread(fd, magic, sizeof magic, 0) == sizeof magic && compression_program(magic, sizeof magic)) {
 		*writer = image_writer_free(*writer);
-		rc = image_writer_open(images_folder(a->config->core->images), writer, e);
+		rc = image_writer_open(images_space(a->config->core->images), writer, e);
 		if (rc == 0)
 			rc = run_worker(a, WORKER_DECOMPRESS, fd, *writer, e);
 		if (rc == 0)

@@ -54,7 +54,7 @@ static int adopt_cb(struct task *t, void *arg)
 static int copy_file(struct task *t, int fd, const char *digest)
 {
 	struct image_writer *writer = NULL;
-	int rc = image_writer_open(images_folder(t->backups->config.core->images), &writer, &t->error);
+	int rc = image_writer_open(images_space(t->backups->config.core->images), &writer, &t->error);
 	uint8_t chunk[COPY_BYTES];
 	ssize_t n;
 

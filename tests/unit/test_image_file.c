@@ -19,6 +19,7 @@
 #define ABC "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
 
 static char folder[] = "/tmp/kt-image-XXXXXX";
+static struct image_space space = {.folder = folder};
 
 static int set_up(void **state)
 {
@@ -55,7 +56,7 @@ static struct image_writer *writer(const void *p, size_t n)
 {
 	struct image_writer *w;
 
-	assert_int_equal(image_writer_open(folder, &w, NULL), 0);
+	assert_int_equal(image_writer_open(&space, &w, NULL), 0);
 	assert_int_equal(image_writer_add(w, p, n, NULL), 0);
 	return w;
 }

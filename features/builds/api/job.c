@@ -85,7 +85,7 @@ static int add_output(struct job_attempt *a, int fd, const char *image, const st
 	uint8_t *chunk = xcalloc(1, CHUNK_BYTES);
 	struct command_image_declaration declaration = {0}; /* the leader fills in the digest */
 	struct image_writer *writer = NULL;
-	int rc = image_writer_open(images_folder(a->config->core->images), &writer, e);
+	int rc = image_writer_open(images_space(a->config->core->images), &writer, e);
 	ssize_t n;
 
 	while (rc == 0 && (n = read(fd, chunk, CHUNK_BYTES)) != 0)

@@ -156,7 +156,7 @@ static int open_file(const struct capture *c, struct image_writer **ret)
 {
 	const struct job_attempt *a = c->attempt;
 
-	return image_writer_resume(images_folder(a->config->core->images), c->path, &a->control.cancel, ret, c->error);
+	return image_writer_resume(images_space(a->config->core->images), c->path, &a->control.cancel, ret, c->error);
 }
 
 static int convert(struct capture *c)
