@@ -43,7 +43,7 @@ class Space(harness.ClusterCase):
         self.assertEqual(added["digest"], hashlib.sha256(b"".join(parts)).hexdigest())
 
         c.kedge(2, "image", "add", "a", large, "--copies", "1")
-        c.apply(1, "{kind: volume, name: copy, image: a, replicas: 1, nodes: [n1]}")
+        c.apply(1, "{kind: volume, name: copy, image: a, size: 80MiB, replicas: 1, nodes: [n1]}")
         c.wait_for(lambda: "too large for the disk space" in c.command(1, "volume", "ls").stdout, 60, "it waits")
         self.assertEqual(self.holders("a"), ["n2"])
 
