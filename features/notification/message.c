@@ -148,7 +148,10 @@ void notice_title(const struct notice *n, char *ret, size_t size)
 	struct buf title = {0};
 
 	buf_printf(&title, "[%s] ", n->cluster);
-	if (n->status == NOTICE_FIRING)
+	if (n->status == NOTICE_FIRING && n->is_aftermath)
+		buf_printf(&title, "resolved: %s %s; warnings that remain: %zu", n->resolved.v[0].code,
+			   n->resolved.v[0].object, n->n_firing);
+	else if (n->status == NOTICE_FIRING)
 		write_alerts_title(n, &title);
 	else if (n->incident)
 		write_incident_title(n, &title);

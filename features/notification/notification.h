@@ -44,6 +44,7 @@ struct notice {
 	enum notice_status status;
 	bool is_of_quorum; /* about the sender's quorum instead of the cluster's alerts */
 	bool is_reminder;
+	bool is_aftermath; /* a cause has ended, and nothing but its consequences is new */
 	const char *cluster, *node;
 	const char *web; /* the address of the web UI */
 	usec_t time;

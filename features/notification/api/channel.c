@@ -119,6 +119,21 @@ void channel_forget(struct channel *c, const char *key)
 	c->delivered.n = kept;
 }
 
+static bool is_aftermath(const struct channel *c, const struct notice_alerts *firing)
+{
+	bool has_consequence = false;
+
+	for (size_t k = 0; k < firing->n; k++) {
+		const struct notice_alert *a = &firing->v[k];
+
+		if (a->is_critical || a->is_folded || !has_key(&c->delivered, a->key))
+			return false;
+		for (size_t i = 0; i < c->delivered.n; i++)
+			has_consequence |= c->delivered.v[i].is_folded && strcmp(c->delivered.v[i].key, a->key) == 0;
+	}
+	return has_consequence;
+}
+
 void channel_prepare(struct channel *c, struct due *due)
 {
 	struct notice *n = &due->notice;
@@ -127,6 +142,7 @@ void channel_prepare(struct channel *c, struct due *due)
 	for (size_t i = 0; i < c->delivered.n && n->firing.n == n->n_firing; i++)
 		if (!has_key(&n->firing, c->delivered.v[i].key))
 			*alerts_add(&n->resolved) = c->delivered.v[i];
+	n->is_aftermath = n->resolved.n > 0 && is_aftermath(c, &n->firing);
 	c->pending = n->firing;
 	c->pending_digest = due->digest;
 }
@@ -135,7 +151,7 @@ static bool needs_reminder(const struct target *t, struct channel *c, const stru
 {
 	usec_t now = clock_cluster();
 
-	if (!has_critical(&n->firing))
+	if (!has_critical(&n->firing) || store_level(c->api->store) < FEATURE_MESSAGES)
 		c->told_critical = 0;
 	else if (!c->told_critical || c->told_critical > now + t->spec.remind) /* the clock was set back */
 		c->told_critical = now;

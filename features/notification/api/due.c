@@ -14,6 +14,7 @@
 #define RECENT          (25ULL * 3600 * USEC_PER_SEC) /* longer than any delay */
 #define SAME_FAILURE    (60 * USEC_PER_SEC)
 #define INCIDENT_WAIT   (75 * USEC_PER_SEC) /* a little longer than an incident can be postponed while VMs are down */
+#define FINDING_OUT     (15 * USEC_PER_SEC)
 #define DIGEST_SILENCED 2 /* all that the receiver was told of is silenced, so its all-clear is still due */
 
 /* ---- the overview ---- */
@@ -78,15 +79,27 @@ static const struct interruption *find_interruption(struct overview *s, const st
 	return NULL;
 }
 
-/* A guest that is still booting after an outage has no alert yet. */
+/* A guest that is still booting after an outage has no alert yet, also if it was restarted meanwhile. */
 static bool is_recovering(struct overview *s)
 {
 	const struct interruption *all;
 
-	for (size_t i = 0, n = overview_recent(s, &all); i < n; i++)
-		if (all[i].end == END_OPEN && !all[i].is_marked && s->silences.now < all[i].recorded + BOOT_TIME_MAX)
+	for (size_t i = 0, n = overview_recent(s, &all); i < n; i++) {
+		struct guest_record guest = {0};
+
+		if (all[i].end != END_OPEN || all[i].is_marked)
+			continue;
+		(void)store_guest(s->api->store, all[i].uuid, &guest);
+		if (s->silences.now < all[i].recorded + BOOT_TIME_MAX || s->silences.now < guest.booted + BOOT_TIME_MAX)
 			return true;
+	}
 	return false;
+}
+
+/* A new leader may end one alert before it has recorded that of a node that failed meanwhile. */
+static bool is_finding_out(const struct target *t)
+{
+	return clock_boottime() - t->leads_since < FINDING_OUT;
 }
 
 /* ---- silences ---- */
@@ -122,6 +135,7 @@ struct selection {
 	struct target *target;
 	const struct incident_progress *told;
 	bool is_for_people;
+	bool has_young; /* an alert that will be due if it lasts */
 	struct due due;
 	struct withheld *withheld;
 };
@@ -205,6 +219,8 @@ static void include_all(struct selection *x, uint32_t severity, bool are_consequ
 		follows = s->causes[i] && is_due_itself(x, s->causes[i]);
 		if (follows || is_due_itself(x, a))
 			include(x, a, follows && x->is_for_people);
+		else if (!store_silence_of(&s->silences, a->key, a->severity))
+			x->has_young = true;
 	}
 }
 
@@ -223,7 +239,7 @@ struct due due_alerts(struct overview *s, struct target *t, const struct inciden
 		include_all(&x, ALERT_WARNING, true);
 	}
 	x.due.digest = absorb_silences(c, x.due.digest, x.withheld, x.due.notice.n_silenced);
-	if (x.due.digest == 0 && c->digest != 0 && is_recovering(s))
+	if (x.due.digest == 0 && c->digest != 0 && (x.has_young || is_finding_out(t) || is_recovering(s)))
 		x.due.awaits_incident = true;
 	free(x.withheld);
 	return x.due;

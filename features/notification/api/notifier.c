@@ -105,6 +105,8 @@ static void load_status(struct api *api, struct target *t)
 	struct buf status = {0};
 	struct unpack u;
 
+	if (stored(api, t->spec.name, "digest") != 0) /* otherwise no all-clear is owed */
+		t->leads_since = clock_boottime();
 	if (c->digest != stored(api, t->spec.name, "digest"))
 		c->delivered.n = 0;
 	c->digest = stored(api, t->spec.name, "digest");

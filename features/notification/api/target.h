@@ -26,7 +26,8 @@ struct target {
 	struct target *next;
 	struct notification_spec spec;
 	uint64_t uid, revision;
-	uint64_t term; /* in which this node, as leader, read the durable status */
+	uint64_t term;      /* in which this node, as leader, read the durable status */
+	usec_t leads_since; /* then */
 	bool is_deleted;
 	struct channel channels[CHANNELS];
 	struct incident_progress incidents, pending_incidents;

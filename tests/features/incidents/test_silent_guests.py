@@ -100,6 +100,7 @@ class OneCause(Case):
         program = self.receiver("hook", severity="critical")
         dead = self.create("till", disks=[stand_ins.disk("root", replicas=2)])
         self.wait_armed()
+        self.kedge("snapshot", "create", "till", "one")
         self.until(lambda: not self.kedge("status")["alerts"], "all is well")
         people.clear()
         self.via = dead % 3 + 1
@@ -118,6 +119,32 @@ class OneCause(Case):
         self.c.holds_for(lambda: len(people) == 1, 6, "silencing causes no message")
         self.power_on(dead)
         self.until(lambda: "all clear" in people[-1]["title"], "the all-clear follows")
+
+    def test_the_return_of_a_node_is_no_new_warning(self):
+        self.via = self.c.leader()
+        self.create("safe", disks=[stand_ins.disk("root", replicas=3)])
+        self.wait_armed()
+        posts = self.inbox("third", delay="8s")
+        absent = self.via % 3 + 1
+        self.power_off(absent)
+        self.until(lambda: posts and self.alert("volume-degraded", "safe.root"), "the failure is sent")
+        self.power_on(absent)
+        self.until(lambda: "all clear" in posts[-1]["title"], "the all-clear follows")
+        self.assertNotIn("warning: volume-degraded", str([post["title"] for post in posts]))
+
+    def test_no_all_clear_hides_a_second_failure(self):
+        self.via = owner = self.create("pos", disks=[stand_ins.disk("root", replicas=3)])
+        self.wait_armed()
+        posts, (first, survivor) = self.inbox("second", delay="2s"), {1, 2, 3} - {owner}
+        self.power_off(first)
+        self.until(lambda: posts, "the first failure is sent")
+        self.power_off(owner)
+        self.until(lambda: [vm["guest"] for vm in self.c.status(survivor, stale=True)["vms"] if vm["name"] == "pos"] ==
+                   ["unknown"], "the guest is unknown without a quorum")
+        self.c.start(first)
+        self.until(lambda: f"n{owner}" in posts[-1]["title"], "the second failure is sent")
+        self.assertNotIn("all clear", str(posts))
+        self.power_on(owner)
 
     def test_the_summary(self):
         self.via = 1
