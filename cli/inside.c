@@ -2,12 +2,16 @@
  * Prints the result of vm.inside. */
 #include "cli/inside.h"
 
+#include "base/date.h"
+#include "cli/exec.h"
 #include "cli/size.h"
+#include "cli/times.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #define CONSOLE_BYTES 2048
+#define FRESH_FOR     (5 * USEC_PER_SEC)
 
 static void print_console(const struct msgpack_object *inside, const char *title, const char *indent)
 {
@@ -33,9 +37,11 @@ void print_inside(const struct args *args, const char *vm)
 	struct rpc_answer answer = {0};
 	char text[CELL_BYTES];
 	uint64_t memory;
+	usec_t sampled;
 
-	(void)ask_call(args, ASK_READ, "vm.inside", ARGS(ARG_STR("name", vm), ARG_BOOL("fresh", true)), &answer,
-		       &(struct err){0});
+	if (ask_call(args, ASK_READ, "vm.inside", ARGS(ARG_STR("name", vm), ARG_BOOL("fresh", true)), &answer,
+		     &(struct err){0}) < 0)
+		print_inside_unsampled(args);
 	inside = answer.result;
 	memory = number_of(inside, "memory_bytes");
 	if (text_of(inside, "os", text, sizeof text)[0])
@@ -45,6 +51,9 @@ void print_inside(const struct args *args, const char *vm)
 	for (size_t i = 0; (fs = unpack_at(unpack_key(inside, "file_systems"), i)); i++)
 		print_use("file system", text_of(fs, "mount", text, sizeof text), number_of(fs, "used_bytes"),
 			  number_of(fs, "total_bytes"));
+	if (date_parse_rfc3339(text_of(inside, "time", text, sizeof text), &sampled) &&
+	    sampled + FRESH_FOR < clock_wall())
+		(void)printf("%-15s %s\n", "sampled", time_localize(text, sizeof text));
 	print_console(inside, "console         ", "                ");
 	rpc_free(&answer);
 }

@@ -2,6 +2,7 @@
  * The alert and the metrics that derive from the samples. */
 #include "features/inside/api/internal.h"
 
+#include "base/codec.h"
 #include "store/guest_state.h"
 
 #include <stdio.h>
@@ -87,24 +88,21 @@ static const struct store_volume *disk_of(struct api *api, const struct store_vm
 	return n == 1 && fs->total_bytes <= disks->size ? disks : NULL;
 }
 
-static bool is_worse(const struct file_system *a, const struct file_system *b)
-{
-	return a->fullness != b->fullness ? a->fullness > b->fullness
-					  : a->total_bytes - a->used_bytes < b->total_bytes - b->used_bytes;
-}
-
-static void add_alert(struct trouble_list *l, const struct store_vm *vm, const struct file_system *fs, size_t n_low)
+/* Each file system has its own key, so that silencing one hides no other. */
+static void add_alert(struct trouble_list *l, const struct store_vm *vm, const struct file_system *fs)
 {
 	const struct store_volume *disk = disk_of(l->api, vm, fs);
 	const char *name = disk_name_of(vm, disk);
-	char more[48] = "";
+	char instance[NAME_BYTES_MAX];
 	struct trouble *t;
 
-	if (n_low > 1)
-		(void)snprintf(more, sizeof more, "; %zu more are nearly full", n_low - 1);
-	t = trouble_add(l, inside_alerts, vm->spec.name, "vm %s: file system %s is %u%% full (%llu MiB free)%s",
+	t = trouble_add(l, inside_alerts, vm->spec.name, "vm %s: file system %s is %u%% full (%llu MiB free)",
 			vm->spec.name, fs->mount, (unsigned)(100 * ((double)fs->used_bytes / (double)fs->total_bytes)),
-			(unsigned long long)((fs->total_bytes - fs->used_bytes) >> 20), more);
+			(unsigned long long)((fs->total_bytes - fs->used_bytes) >> 20));
+	(void)snprintf(instance, sizeof instance, "%.24s/%016llx", vm->spec.name,
+		       (unsigned long long)fnv64(fnv64(FNV64_START, vm->spec.name, strlen(vm->spec.name) + 1),
+						 fs->mount, strlen(fs->mount)));
+	alert_key(inside_alerts, instance, t->key);
 	if (fs->fullness == FULLNESS_FULL)
 		t->severity = ALERT_CRITICAL;
 	if (name)
@@ -116,18 +114,9 @@ static void add_alert(struct trouble_list *l, const struct store_vm *vm, const s
 
 static void find_of_vm(struct trouble_list *l, const struct store_vm *vm, const struct guest_sample *s)
 {
-	const struct file_system *worst = NULL;
-	size_t n_low = 0;
-
-	for (const struct file_system *fs = s->file_systems; fs < s->file_systems + s->n_file_systems; fs++) {
-		if (fs->fullness == FULLNESS_FINE)
-			continue;
-		n_low++;
-		if (!worst || is_worse(fs, worst))
-			worst = fs;
-	}
-	if (worst)
-		add_alert(l, vm, worst, n_low);
+	for (const struct file_system *fs = s->file_systems; fs < s->file_systems + s->n_file_systems; fs++)
+		if (fs->fullness != FULLNESS_FINE)
+			add_alert(l, vm, fs);
 }
 
 static bool has_figures(const struct guest_sample *s)
@@ -144,17 +133,24 @@ static void keep_unrefuted(struct trouble_list *l, const struct store_alert *a)
 
 	if (vm && vm->spec.run && !has_figures(inside_sample(l->api, vm)) &&
 	    store_guest(l->api->store, vm->spec.uuid, &guest) && guest.since <= a->since &&
-	    (guest.booted <= a->since || clock_cluster() < guest.booted + BOOT_TIME_USUAL))
-		trouble_add(l, inside_alerts, a->object, "%s, when its agent last responded", a->text)->severity =
-			(enum alert_severity)a->severity;
+	    (guest.booted <= a->since || clock_cluster() < guest.booted + BOOT_TIME_USUAL)) {
+		struct trouble *t =
+			trouble_add(l, inside_alerts, a->object, "%s, when its agent last responded", a->text);
+
+		t->severity = (enum alert_severity)a->severity;
+		memcpy(t->key, a->key, sizeof t->key);
+	}
 }
 
 void inside_find_alerts(struct trouble_list *l)
 {
-	struct store_alert *known = xrealloc(NULL, ALERTS_MAX * sizeof *known); /* mostly untouched */
 	size_t n;
 	const struct store_vm *vms = node_vms(l->api->node, &n);
+	struct store_alert *known;
 
+	if (store_level(l->api->store) < FEATURE_SILENT_GUESTS)
+		return;
+	known = xrealloc(NULL, ALERTS_MAX * sizeof *known); /* mostly untouched */
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++)
 		if (has_figures(inside_sample(l->api, vm)))
 			find_of_vm(l, vm, inside_sample(l->api, vm));
