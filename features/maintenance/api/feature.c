@@ -39,6 +39,12 @@ static bool covers(struct api *api, const struct window *w, const struct store_a
 	return kind && strcmp(kind, "vm") == 0 && covers_vm(api, w, a->object, now);
 }
 
+/* An older alert would be sent again after each opening. A window without a start covers what its author saw. */
+static bool began_within(const struct window *w, const struct store_alert *a, usec_t now)
+{
+	return !a->since || openings_contain(&w->openings, a->since, now);
+}
+
 static void withhold(struct api *api, const struct store_alert *alerts, size_t n, struct silences *all)
 {
 	const struct maintenance *m = n > 0 ? maintenance_of(api) : NULL;
@@ -53,7 +59,7 @@ static void withhold(struct api *api, const struct store_alert *alerts, size_t n
 		text_fit(terms.reason, sizeof terms.reason,
 			 w->spec.description[0] ? w->spec.description : w->spec.name);
 		for (size_t k = 0; k < n && terms.until; k++)
-			if (covers(api, w, &alerts[k], all->now))
+			if (began_within(w, &alerts[k], all->now) && covers(api, w, &alerts[k], all->now))
 				silences_derive(all, &alerts[k], terms);
 	}
 }

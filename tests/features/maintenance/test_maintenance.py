@@ -3,6 +3,7 @@
 """Maintenance windows and notes decide what counts as planned. The guests are stand-ins."""
 import csv
 import json
+import re
 import time
 
 import harness
@@ -56,6 +57,13 @@ class OneNode(Case):
         overrun = self.ended("till", "exit", count=2)
         self.until(lambda: sent(overrun), "it is sent")
         self.assertEqual(list(observer.disagreements(c.node(1))), [])
+
+    def test_a_scheduled_window_covers_no_older_alert(self):
+        self.create("kiosk")
+        self.until(lambda: self.alert("volume-degraded", "kiosk.root")["since"], "the volume lacks a replica")
+        self.start_window("later", "--all", "--at", time.strftime("%FT%TZ", time.gmtime(time.time() + 3)))
+        self.until(lambda: re.search(r"(?m)^later .* open ", self.c.command(1, "maintenance-window", "ls").stdout), "it opens")
+        self.assertNotIn("silence", self.alert("volume-degraded", "kiosk.root"))
 
     def test_a_note(self):
         c, otto = self.c, self.context("otto", "--role", "operator", "--project", "default")
