@@ -42,6 +42,15 @@ int method_vm_observed(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
+/* Without one, no interruption is recorded. */
+static bool has_leader(struct api *api)
+{
+	struct consensus_view raft;
+
+	consensus_view(api->consensus, &raft);
+	return raft.leader != 0;
+}
+
 /* A check that was removed gives no further sign. */
 static bool gives_signs(struct api *api, const struct store_vm *vm, unsigned signs)
 {
@@ -73,7 +82,8 @@ struct guest_verdict observations_judge(struct api *api, const struct store_vm *
 		return (struct guest_verdict){.state = vm->spec.run ? GUEST_DOWN : GUEST_STOPPED};
 	signs = store_guest_signs(api->store, vm->spec.uuid, &id);
 	if (!store_interruption(api->store, id, &open) || !store_guest(api->store, vm->spec.uuid, &guest))
-		return (struct guest_verdict){.state = gives_signs(api, vm, signs) ? GUEST_UP : GUEST_UNKNOWN};
+		return (struct guest_verdict){.state = has_leader(api) && gives_signs(api, vm, signs) ? GUEST_UP
+												      : GUEST_UNKNOWN};
 	return guest_state_during(&guest, &open, boot_time_of(api, vm), clock_cluster());
 }
 

@@ -22,13 +22,14 @@ bool alert_follows_from(struct api *api, const struct store_alert *alert, node_i
 {
 	const struct alert_type *code = alert->severity == ALERT_CRITICAL ? NULL : alert_code_of_key(alert->key);
 	const struct store_volume *disks = NULL;
-	const struct store_vm *vm;
+	const struct store_vm *vm = NULL;
 	struct store_volume volume;
 	size_t n = 0;
 
 	if (code == &core_alerts[ALERT_VOLUME_DEGRADED])
 		return store_volume(api->store, alert->object, &volume) && lacks_only(&volume, node);
-	vm = code == &core_alerts[ALERT_VM_NO_FAILOVER] ? node_find_vm(api->node, alert->object) : NULL;
+	if (code == &core_alerts[ALERT_VM_NO_FAILOVER] || (code && strcmp(code->code, "snapshots-degraded") == 0))
+		vm = node_find_vm(api->node, alert->object);
 	if (vm)
 		disks = node_guest_disks(api->node, vm, &n);
 	for (size_t i = 0; i < n; i++)

@@ -155,6 +155,8 @@ static void find_alerts(struct trouble_list *l)
 	for (size_t i = 0, n = store_guests_in_boot_loop(l->api->store, now, &all); i < n; i++)
 		(void)trouble_add(l, &alerts[BOOT_LOOP], all[i].vm, "vm %s: its guest keeps rebooting", all[i].vm);
 	free(all);
+	if (store_level(l->api->store) < FEATURE_SILENT_GUESTS)
+		return;
 	for (size_t i = 0, n = store_guests_interrupted(l->api->store, &all); i < n && l->quorum; i++)
 		find_of_guest(l, &all[i], now);
 	free(all);
