@@ -40,7 +40,7 @@ static void write_cb(uv_work_t *work)
 	struct carried_state *state = work->data;
 	struct image_writer *writer = NULL;
 	struct buf disk = {0};
-	int rc = image_writer_open(images_folder(state->api->core->images), &writer, &state->error);
+	int rc = image_writer_open(images_space(state->api->core->images), &writer, &state->error);
 
 	carried_seal(&state->text, state->current->key, &disk);
 	if (rc == 0)
