@@ -52,7 +52,8 @@ class Typed(harness.ClusterCase):
         self.assertEqual(self.period("audit", "ls", "--since", "2026-03-01T08:05", is_terminal=False), [utc, None])
         days = {datetime.datetime.now(ZONE).date() - DAY}
         since = self.period("incidents", "--since", "yesterday 22:00")[0]
-        self.assertIn((since.date(), since.hour), {(day, 22) for day in days | {datetime.datetime.now(ZONE).date() - DAY}})
+        days.add(datetime.datetime.now(ZONE).date() - DAY)
+        self.assertIn((since.date(), since.hour), {(day, 22) for day in days})
         for text in "24:00", "8", "8:5", "2026-02-30", "2026-03-01 8:00 pm", "1969-01-01", "soon", "":
             done = self.c.command(1, "events", "--since", text, check=False)
             self.assertRegex(f"{done.returncode} {done.stderr}", "^2 .*invalid time .*yesterday 22:00", text)
@@ -67,7 +68,8 @@ class Typed(harness.ClusterCase):
                          [("db", "stopped"), ("till", "stopped")])
 
     def test_names_are_completed(self):
-        script = self.c.command(1, "completion").stdout + 'COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _kedge; echo ${COMPREPLY[*]}'
+        script = self.c.command(1, "completion").stdout
+        script += 'COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _kedge; echo ${COMPREPLY[*]}'
         for line, wanted in (("vm start t", "till"), ("vm stop till ", "db till"), ("vm move db --to ", "n1"),
                              ("node drain ", "n1"), ("backup run d", "db"), ("vm create ", ""), ("vm show db ", "")):
             done = subprocess.run(["bash", "-c", script, "bash", KEDGE, "--dir", self.c.node(1).dir, *line.split(" ")],

@@ -42,7 +42,7 @@ class Case(test_incidents.StandIns):
     def inbox(self, name, **fields):
         """The messages of a receiver for people."""
         posts = []
-        server = self.enterContext(stand_in.Server(lambda request: posts.append(json.loads(request.body)) or (200, b"")))
+        server = self.enterContext(stand_in.Server(lambda post: posts.append(json.loads(post.body)) or (200, b"")))
         self.c.apply(self.via, json.dumps({"kind": "notification", "name": name, "url": server.url, "body": TEMPLATE,
                                            "time-zone": "Asia/Kolkata", "link": "https://shop.example.com", **fields}))
         self.addCleanup(self.kedge, "notification", "rm", name)
@@ -81,7 +81,7 @@ class States(Case):
         self.kill_qemu("other")
         crash = self.ended("other", "exit")
         self.until(lambda: later(crash), "a later incident does not wait for the open ones")
-        first = self.until(lambda: any("still critical" in p["title"] for p in posts) and posts[0], "a reminder follows")
+        first = self.until(lambda: any("still critical" in p["title"] for p in posts) and posts[0], "it is repeated")
         self.assertEqual((first["severity"], first["vms"]), ("critical", "till"))
         for text in '| ALERT! "root" {{title}} does not exist', "https://shop.example.com/#/vms/till", " +05:30\n":
             self.assertIn(text, first["text"])

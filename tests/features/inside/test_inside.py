@@ -6,7 +6,8 @@ import re
 import harness
 import monitoring
 
-FILL = "mke2fs /dev/vdb && mkdir -p /srv && mount -t ext2 /dev/vdb /srv; dd if=/dev/zero of=/srv/big bs=1M count=9; sync"
+FILL = ("mke2fs /dev/vdb && mkdir -p /srv && mount -t ext2 /dev/vdb /srv; "
+        "dd if=/dev/zero of=/srv/big bs=1M count=9; sync")
 
 
 class Inside(harness.ClusterCase):
@@ -28,7 +29,8 @@ class Inside(harness.ClusterCase):
                                           extra=disks)))
         c.wait_for(lambda: self.inside("echo up"), harness.BOOT_S, "its agent responds")
         self.inside(FILL)
-        self.assertRegex(c.command(1, "vm", "show", "till").stdout, r"\nguest memory +\S+ ?\w+ of .*\nfile system +/srv: ")
+        self.assertRegex(c.command(1, "vm", "show", "till").stdout,
+                         r"\nguest memory +\S+ ?\w+ of .*\nfile system +/srv: ")
         (alert,) = c.wait_for(self.alerts, 30, "the alert is raised")
         self.assertEqual(alert["severity"], "critical")
         self.assertRegex(alert["remedy"], "kedge vm set till disks.(data|DISK).size=")

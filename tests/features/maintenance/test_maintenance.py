@@ -45,7 +45,8 @@ class OneNode(Case):
         planned, unplanned = [self.crash("till"), self.crash("tagged")], self.crash("other")
         self.until(lambda: sent(unplanned), "the other VM's crash is sent")
         self.assertEqual([(self.is_planned(row), sent(row)) for row in planned], [(True, [])] * 2)
-        self.assertRegex(c.command(1, "availability").stdout, "till, incident .* by the maintenance window work: updates")
+        self.assertRegex(c.command(1, "availability").stdout,
+                         "till, incident .* by the maintenance window work: updates")
         self.assertEqual(self.kedge("incidents", "tagged")["incidents"], [])
 
         self.break_guest("till", "1s")
@@ -62,7 +63,8 @@ class OneNode(Case):
         self.create("kiosk")
         self.until(lambda: self.alert("volume-degraded", "kiosk.root")["since"], "the volume lacks a replica")
         self.start_window("later", "--all", "--at", time.strftime("%FT%TZ", time.gmtime(time.time() + 3)))
-        self.until(lambda: re.search(r"(?m)^later .* open ", self.c.command(1, "maintenance-window", "ls").stdout), "it opens")
+        self.until(lambda: re.search(r"(?m)^later .* open ", self.c.command(1, "maintenance-window", "ls").stdout),
+                   "it opens")
         self.assertNotIn("silence", self.alert("volume-degraded", "kiosk.root"))
 
     def test_a_note(self):
@@ -91,7 +93,7 @@ class OneNode(Case):
         c = self.c
         c.apply(1, "kind: project\nname: lab\n")
         self.create("ours")
-        for start, closes in ("2037-03-28", "2037-03-29T02:00"), ("2037-10-24", "2037-10-25T03:00"):  # the clocks change
+        for start, closes in ("2037-03-28", "2037-03-29T02:00"), ("2037-10-24", "2037-10-25T03:00"):  # clocks change
             c.apply(1, "{kind: maintenance-window, name: weekly, vms: [ours], window: Sun 01:00-04:00 Europe/Berlin, "
                        f"start: '{start}T00:00:00Z'}}")
             self.assertIn(closes, c.command(1, "maintenance-window", "ls").stdout)
