@@ -29,8 +29,8 @@ struct progress {
 	uint64_t wanted;                       /* a digest; 0: the site is not selected */
 	uint64_t fallback;                     /* the same for the previous documents */
 	uint64_t offered, offered_revision;
-	uint64_t allowed; /* what the site was last told that it may apply */
-	bool is_sent;     /* @offered, on the current connection */
+	uint64_t allowed_uid, allowed; /* what the site was last told that it may apply */
+	bool is_sent;                  /* @offered, on the current connection */
 	bool has_long_value;
 	bool is_inherited; /* see hub_inherit() */
 	usec_t next_permit;
@@ -177,6 +177,8 @@ const char *hub_needs_upgrade(const struct edition *e, const struct site *s, con
 usec_t hub_restart_time(const struct rollout *r, const struct site *s, usec_t wall);
 bool hub_is_in_progress(const struct progress *p);
 void hub_send_offers(const struct hub *h, struct rollout *r, usec_t now);
+/* Tell the sites that they may no longer apply the rollouts that were deleted. */
+void hub_withdraw_deleted(const struct hub *h);
 
 /* hub_reports.c */
 void hub_load_report(struct site *s, struct message_bin status);

@@ -67,6 +67,8 @@ void hub_refresh(const struct rollout *r, const struct site *s, struct progress 
 	p->site_revision = s->revision;
 	p->wanted = p->fallback = 0;
 	p->is_inherited = false;
+	if (p->result.uid != r->uid) /* of the slot's previous rollout */
+		p->result = (struct fleet_result){0};
 	if (!s->credential.key[0] || !site_is_selected(r, s))
 		return;
 	p->wanted = digest_for(r, &r->current, s, &p->has_long_value);
@@ -193,6 +195,11 @@ static bool is_open(const struct rollout *r, const struct site *s, const struct 
 		p->offered == p->wanted);
 }
 
+static bool is_withheld(const struct rollout *r)
+{
+	return r->spec.paused || r->stored.has_rival || r->mistake.code;
+}
+
 /* The digest of the version that the site may apply now, or 0. */
 static uint64_t choose(const struct rollout *r, const struct site *s, const struct progress *p)
 {
@@ -200,7 +207,7 @@ static uint64_t choose(const struct rollout *r, const struct site *s, const stru
 	const struct edition *proven = is_current ? &r->current : &r->previous;
 	uint64_t digest = is_current ? p->wanted : p->fallback;
 
-	if (r->spec.paused || !p->wanted || p->is_inherited)
+	if (is_withheld(r) || !p->wanted || p->is_inherited)
 		return 0;
 	if (is_open(r, s, p))
 		return p->wanted;
@@ -228,6 +235,7 @@ static bool serve(const struct hub *h, struct rollout *r, struct site *s, struct
 {
 	uint64_t digest = choose(r, s, p);
 
+	p->allowed_uid = r->uid;
 	if (digest && needs_offer(h, r, s, p, digest)) {
 		r->in_progress += digest == p->wanted && p->offered != digest && p->result.digest != digest;
 		offer(h, r, digest, s, p);
@@ -248,5 +256,20 @@ void hub_send_offers(const struct hub *h, struct rollout *r, usec_t now)
 {
 	for (size_t i = 0, sent = 0; i < h->n_sites && sent < OFFERS_PER_TICK; i++)
 		if (site_is_online(h->sites[i]))
-			sent += serve(h, r, h->sites[i], h->sites[i]->progress[r - h->rollouts], now);
+			sent += serve(h, r, h->sites[i], hub_progress(h->sites[i], (size_t)(r - h->rollouts)), now);
+}
+
+void hub_withdraw_deleted(const struct hub *h)
+{
+	for (size_t i = 0; i < h->n_sites; i++)
+		for (size_t slot = 0; slot < FLEET_ROLLOUTS_MAX && site_is_online(h->sites[i]); slot++) {
+			struct progress *p = h->sites[i]->progress[slot];
+
+			if (!p || !p->allowed || p->allowed_uid == h->rollouts[slot].uid)
+				continue;
+			p->allowed = 0;
+			if (site_converges(h, h->sites[i]))
+				hub_send(h->sites[i]->connection, &fleet_terms_type,
+					 &(struct fleet_terms){p->allowed_uid, 0});
+		}
 }

@@ -136,7 +136,8 @@ static const struct rollout *find_failure(const struct hub *h, const struct site
 
 		if (p && p->wanted && h->rollouts[i].uid == p->result.uid && p->result.cause != FLEET_CAUSE_VALUE &&
 		    (p->result.digest == p->wanted || p->result.digest == p->fallback) &&
-		    (p->result.outcome >= FLEET_REFUSED || (p->result.is_stuck && p->result.is_late)) &&
+		    (p->result.outcome >= FLEET_REFUSED ||
+		     (p->result.is_stuck && (p->result.is_late || h->rollouts[i].spec.tolerate))) &&
 		    strcmp(h->rollouts[i].stored.culprit, s->spec.name) != 0)
 			return &h->rollouts[i];
 	}

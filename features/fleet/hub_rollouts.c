@@ -15,7 +15,8 @@ struct census {
 	struct err excuse;          /* about a failure that does not stop it */
 	char absent[FLEET_RINGS_MAX + 1][NAME_BYTES_MAX]; /* an offline site of each ring; preferably an awaited one */
 	uint32_t failed, passed;
-	uint32_t moving[FLEET_RINGS_MAX + 1]; /* online sites that have yet to pass, and are not stuck */
+	uint32_t stalled[FLEET_RINGS_MAX + 1]; /* busy sites that are stuck or have vanished */
+	uint32_t moving[FLEET_RINGS_MAX + 1];  /* online sites that have yet to pass, and are not stuck */
 };
 
 struct progress *hub_progress(struct site *s, size_t slot)
@@ -75,24 +76,43 @@ static void count_failure(struct rollout *r, const struct site *s, const struct 
 	(void)err_set(&c->failure, PROTO_E_CONFLICT, "site %s: %s", s->spec.name, p->result.text);
 }
 
+static bool is_stuck(const struct rollout *r, const struct progress *p)
+{
+	return p->result.digest == p->wanted && (p->result.is_stuck || (p->result.wants_permit && !r->spec.restart));
+}
+
+/* After a restart of the hub, a site that has not reconnected yet may be soaking. */
+static bool takes_place(const struct site *s, const struct progress *p, usec_t now)
+{
+	return hub_is_in_progress(p) || (!s->seen && s->seen_wall && !site_is_offline(s, now));
+}
+
+static void count_pace(struct rollout *r, const struct site *s, const struct progress *p, usec_t now, struct census *c)
+{
+	r->in_progress += takes_place(s, p, now);
+	c->moving[s->spec.ring] +=
+		site_is_online(s) && !is_stuck(r, p) && (p->result.digest == p->wanted || p->offered == p->wanted);
+	c->stalled[s->spec.ring] +=
+		is_awaited(s, p, now) && hub_is_in_progress(p) && (is_stuck(r, p) || site_is_offline(s, now));
+}
+
 static void count_unfinished(struct rollout *r, const struct site *s, const struct progress *p, usec_t now,
 			     struct census *c)
 {
-	bool has_result = p->result.digest == p->wanted, is_stuck = has_result && p->result.is_stuck;
+	bool has_result = p->result.digest == p->wanted;
 	struct fleet_ring *ring = &r->rings[s->spec.ring];
 
-	if (has_result && p->result.text[0] && (c->notice.code != PROTO_E_NOT_YET || is_stuck))
+	if (has_result && p->result.text[0] && (c->notice.code != PROTO_E_NOT_YET || is_stuck(r, p)))
 		explain_delay(r, s, p, &c->notice);
 	if (!site_is_online(s) && (!c->absent[s->spec.ring][0] || is_awaited(s, p, now)))
 		memcpy(c->absent[s->spec.ring], s->spec.name, sizeof s->spec.name);
-	if (is_stuck && p->result.is_late)
+	if (is_stuck(r, p) && p->result.is_late)
 		ring->excused++;
 	else if (is_awaited(s, p, now))
 		ring->busy++;
 	else
 		ring->offline++;
-	r->in_progress += hub_is_in_progress(p);
-	c->moving[s->spec.ring] += site_is_online(s) && !is_stuck && (has_result || p->offered == p->wanted);
+	count_pace(r, s, p, now, c);
 }
 
 static void count_site(struct rollout *r, const struct site *s, const struct progress *p, usec_t now, struct census *c)
@@ -131,6 +151,22 @@ static void tolerate(struct rollout *r, struct census *c)
 	c->status.culprit_digest = 0;
 }
 
+/* They use what the failures have left of the tolerance. */
+static void tolerate_stalled(struct rollout *r, const struct census *c)
+{
+	uint32_t n = 0;
+
+	for (size_t i = 0; i <= FLEET_RINGS_MAX; i++)
+		n += c->stalled[i];
+	if (c->passed == 0 || c->failed + n > r->spec.tolerate)
+		return;
+	r->in_progress -= n;
+	for (size_t i = 0; i <= FLEET_RINGS_MAX; i++) {
+		r->rings[i].busy -= c->stalled[i];
+		r->rings[i].excused += c->stalled[i];
+	}
+}
+
 static void count(struct hub *h, struct rollout *r, usec_t now, struct census *c)
 {
 	memset(r->rings, 0, sizeof r->rings);
@@ -152,6 +188,7 @@ static void count(struct hub *h, struct rollout *r, usec_t now, struct census *c
 		r->rings[ring].needs_approval = ring > r->approved;
 	}
 	tolerate(r, c);
+	tolerate_stalled(r, c);
 }
 
 /* New values or sites take a rollout back to the first ring that has any. */
@@ -268,8 +305,7 @@ static bool step(struct hub *h, struct rollout *r, usec_t now)
 		hub_save_status(h, r, &c.status, now);
 		return false;
 	}
-	if (!c.status.has_rival && !r->mistake.code)
-		hub_send_offers(h, r, now);
+	hub_send_offers(h, r, now);
 	return true;
 }
 
@@ -289,6 +325,7 @@ bool hub_step_rollouts(struct hub *h, usec_t now)
 {
 	bool are_stored = true;
 
+	hub_withdraw_deleted(h);
 	for (struct rollout *r = next_created(h, NULL); r; r = next_created(h, r))
 		are_stored &= step(h, r, now);
 	return are_stored;

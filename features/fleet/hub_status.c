@@ -79,6 +79,7 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_kv_u64(p, "nodes_asleep", r->nodes_asleep);
 	pack_kv_u64(p, "vms", r->vms);
 	pack_kv_u64(p, "vms_running", r->vms_running);
+	pack_kv_u64(p, "vms_not_up", r->vms_not_up);
 	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical);
 	pack_kv_str(p, "alert", r->alert[0] ? r->alert : NULL);
 	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");

@@ -112,7 +112,8 @@ struct fleet_report {
 	char risk[REASON_BYTES_MAX]; /* why it would not survive the failure of a node; "": it would, or is too old */
 	bool wants_witness;
 	bool is_witness_host;
-	uint32_t witnesses; /* that such a host runs */
+	uint32_t witnesses;  /* that such a host runs */
+	uint32_t vms_not_up; /* they run, but the guest is booting or not responding */
 };
 
 struct fleet_offer {

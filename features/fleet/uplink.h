@@ -26,6 +26,7 @@ struct uplink {
 		usec_t retry_at, backoff;              /* while the offer waits for a job */
 		usec_t outdated_since;                 /* since when only restarts are missing; 0: that is not so */
 		bool is_updating;                      /* a host update of the rollout is not complete */
+		char doubt[REASON_BYTES_MAX];          /* an alert that must clear */
 		char restarted[FLEET_ALERT_SET_BYTES]; /* a checksum and a space for each VM */
 	} soaks[FLEET_ROLLOUTS_MAX];
 	struct held {
@@ -33,6 +34,8 @@ struct uplink {
 		uint64_t allowed;  /* see struct fleet_terms */
 		uint64_t compared; /* the log index at which drift was last looked for */
 		usec_t next_correction;
+		bool has_drift;                /* that a correction can undo */
+		char unpruned[PATH_BYTES_MAX]; /* "KIND NAME " for each object that could not be deleted */
 	} held[FLEET_ROLLOUTS_MAX];
 	const char *dir;                       /* of a witness host, which has no kedged; otherwise NULL */
 	struct buf witnesses;                  /* a queue of fleet_witness */
@@ -56,6 +59,7 @@ struct uplink {
 struct task {
 	struct fleet_offer offer;
 	const struct msgpack_object *context;
+	bool is_unproven;   /* see struct fleet_record */
 	bool is_correction; /* of drift */
 };
 
@@ -100,6 +104,8 @@ bool uplink_check_objects(struct uplink *u, const struct fleet_record *r, struct
 int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e);
 /* Start the VMs that were stopped for a new system disk. @t is NULL unless it was applied. */
 void uplink_start_stopped(struct uplink *u, struct fleet_record *r, const struct task *t);
+/* Try again to delete @unpruned, and describe the first that remains, or set "". */
+void uplink_prune_again(struct uplink *u, struct held *held, char ret[REASON_BYTES_MAX]);
 /* Describe how the site differs from @t, or set "". False: that is unknown for now. */
 bool uplink_find_drift(struct uplink *u, const struct task *t, char ret[REASON_BYTES_MAX]);
 
@@ -107,7 +113,8 @@ bool uplink_find_drift(struct uplink *u, const struct task *t, char ret[REASON_B
 void uplink_note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALERT_SET_BYTES]);
 /* A policy of the rollout only reveals violations, so its alert is no fault. */
 void uplink_accept_policies(const struct msgpack_object *changes, char marks[FLEET_ALERT_SET_BYTES]);
-/* FLEET_ALERTED, with the alert in @ret. Otherwise FLEET_PASSED, or FLEET_SOAKING if an alert extends the soak. Once
+/* FLEET_ALERTED, with the alert in @ret. Otherwise FLEET_PASSED, or FLEET_SOAKING if an alert extends the soak, which
+ * is in @ret if it must clear. Once
  * @is_due, earlier versions and other objects have had their time to recover. */
 enum fleet_outcome uplink_judge_alerts(const struct fleet_record *r, const struct msgpack_object *alerts, bool is_due,
 				       char ret[PATH_BYTES_MAX]);

@@ -69,7 +69,7 @@ static bool is_part(const char *object, const char *kind, const char *name)
 }
 
 /* An alert about redundancy describes the site, even if it names an object of the rollout. */
-static bool is_own(const struct fleet_record *r, const struct msgpack_object *alert, bool has_lost_node)
+static bool is_own(const struct fleet_record *r, const struct msgpack_object *alert)
 {
 	static const char advisory[] = " volume-degraded vm-no-failover backup-key-not-exported ";
 	char code[NAME_BYTES_MAX] = "", object[NAME_BYTES_MAX] = "", word[NAME_BYTES_MAX + 2];
@@ -81,8 +81,7 @@ static bool is_own(const struct fleet_record *r, const struct msgpack_object *al
 	(void)unpack_str(unpack_key(alert, "code"), code, sizeof code);
 	(void)unpack_str(unpack_key(alert, "object"), object, sizeof object);
 	(void)snprintf(word, sizeof word, " %s ", code);
-	for (int n = 0; !has_lost_node && !strstr(advisory, word) && sscanf(list, "%63s %63s %n", kind, name, &n) == 2;
-	     list += n)
+	for (int n = 0; !strstr(advisory, word) && sscanf(list, "%63s %63s %n", kind, name, &n) == 2; list += n)
 		if (is_part(object, kind, name))
 			return true;
 	return false;
@@ -95,7 +94,8 @@ static bool is_new(const struct fleet_record *r, const struct msgpack_object *al
 	return mark_of(alert, mark) && (!strstr(r->before, mark) || (is_due && !strstr(r->tolerated, mark)));
 }
 
-/* An alert that the cluster has not recorded yet may be transient. */
+/* An alert that the cluster has not recorded yet may be transient. One that a node's trouble may have caused neither
+ * passes nor fails the version. */
 enum fleet_outcome uplink_judge_alerts(const struct fleet_record *r, const struct msgpack_object *alerts, bool is_due,
 				       char ret[PATH_BYTES_MAX])
 {
@@ -106,14 +106,15 @@ enum fleet_outcome uplink_judge_alerts(const struct fleet_record *r, const struc
 	for (size_t i = 0; (alert = unpack_at(alerts, i)); i++)
 		has_lost_node |= is_about_node(alert) && is_new(r, alert, false);
 	for (size_t i = 0; (alert = unpack_at(alerts, i)); i++) {
-		bool counts = !r->converges || is_own(r, alert, has_lost_node);
+		bool counts = !r->converges || is_own(r, alert);
+		bool is_doubtful = r->converges && has_lost_node && !is_about_node(alert);
 
 		if (!is_new(r, alert, is_due) || (is_due && !counts))
 			continue;
 		outcome = FLEET_SOAKING;
 		if (counts && unpack_is_str(unpack_key(alert, "since"))) {
 			(void)unpack_str(unpack_key(alert, "text"), ret, PATH_BYTES_MAX);
-			return FLEET_ALERTED;
+			return is_doubtful ? FLEET_SOAKING : FLEET_ALERTED;
 		}
 	}
 	return outcome;

@@ -76,7 +76,8 @@ static const struct msgpack_object *submit(struct uplink *u, const struct task *
 	if (converges(t)) {
 		pack_kv_bool(&p, "prefetch", how == SUBMIT_PREPARE);
 		pack_kv_str(&p, "system_disks",
-			    unpack_key(t->context, "is_proven") && !t->is_correction ? "replace" : "keep");
+			    unpack_key(t->context, "is_proven") && !t->is_unproven && !t->is_correction ? "replace"
+													: "keep");
 	}
 	(void)snprintf(user, sizeof user, "rollout:%s", t->offer.rollout);
 	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
@@ -234,17 +235,31 @@ static bool must_stay(const struct uplink *u, const char *kind, const char *name
 	return strstr(holders, word) != NULL;
 }
 
-/* The second pass deletes what another of them was using. */
-static void prune(struct uplink *u, const char *earlier)
+/* What cannot be deleted is added to @unpruned. */
+static void prune(struct uplink *u, struct held *held, const char *list, char ret[REASON_BYTES_MAX])
 {
 	char kind[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
 	struct err e;
 
-	for (int pass = 0; pass < 2; pass++)
-		for (int n = 0, at = 0; sscanf(earlier + at, "%63s %63s %n", kind, name, &n) == 2; at += n)
-			if (!must_stay(u, kind, name) && act_on(u, "delete", kind, name, &e) < 0 && pass > 0 &&
-			    e.code != PROTO_E_NOT_FOUND)
-				log_warning("cannot prune %s %s: %s", kind, name, e.text);
+	ret[0] = '\0';
+	for (int n = 0; sscanf(list, "%63s %63s %n", kind, name, &n) == 2; list += n) {
+		size_t used = strlen(held->unpruned);
+
+		if (must_stay(u, kind, name) || act_on(u, "delete", kind, name, &e) == 0 || e.code == PROTO_E_NOT_FOUND)
+			continue;
+		(void)snprintf(ret, REASON_BYTES_MAX, "%.20s %.40s was not pruned: %.78s", kind, name, e.text);
+		if (used + sizeof kind + sizeof name < sizeof held->unpruned)
+			(void)snprintf(held->unpruned + used, sizeof held->unpruned - used, "%s %s ", kind, name);
+	}
+}
+
+void uplink_prune_again(struct uplink *u, struct held *held, char ret[REASON_BYTES_MAX])
+{
+	char list[sizeof held->unpruned];
+
+	memcpy(list, held->unpruned, sizeof list);
+	held->unpruned[0] = '\0';
+	prune(u, held, list, ret);
 }
 
 int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t, struct err *e)
@@ -264,7 +279,7 @@ int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t,
 			      "applied, but too many objects to check: split the rollout");
 	*e = answer.error;
 	if (changes && !e->code && unpack_key(t->context, "prunes"))
-		prune(u, earlier);
+		prune(u, &u->held[r - u->records], earlier, (char[REASON_BYTES_MAX]){0});
 	uplink_answer_free(&answer);
 	return e->code;
 }

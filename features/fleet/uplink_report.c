@@ -122,6 +122,8 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 	for (size_t i = 0; i < unpack_count(vms); i++) {
 		r.vms += is(unpack_at(vms, i), "want", "running");
 		r.vms_running += is(unpack_at(vms, i), "state", "running");
+		r.vms_not_up +=
+			is(unpack_at(vms, i), "guest", "booting") || is(unpack_at(vms, i), "guest", "not-responding");
 	}
 	result = uplink_read(u, "resource.list", backup_policy_kind.name, &answer);
 	r.has_backups = unpack_count(unpack_key(result, "resources")) > 0;

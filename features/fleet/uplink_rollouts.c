@@ -41,6 +41,8 @@ static bool watch_objects(struct uplink *u, struct fleet_record *r)
 		conclude(u, r, FLEET_REFUSED, now.text);
 		return false;
 	}
+	if (!now.text[0])
+		text_fit(now.text, sizeof now.text, u->soaks[r - u->records].doubt);
 	if (now.wants_permit || u->soaks[r - u->records].is_updating)
 		u->soaks[r - u->records].applied = clock_boottime();
 	if (now.text[0] || r->result.text[0])
@@ -57,13 +59,14 @@ static bool watch_objects(struct uplink *u, struct fleet_record *r)
 
 static void judge(struct uplink *u, struct fleet_record *r, const struct msgpack_object *alerts)
 {
-	const struct soak *soak = &u->soaks[r - u->records];
+	struct soak *soak = &u->soaks[r - u->records];
 	bool is_over = !r->result.text[0] && clock_boottime() - soak->began >= r->soak;
 	bool is_due =
 		is_over || (!r->result.wants_permit && clock_boottime() - soak->applied >= r->soak + RECOVERY_TIME);
 	char text[PATH_BYTES_MAX] = "";
 	enum fleet_outcome outcome = uplink_judge_alerts(r, alerts, is_due, text);
 
+	text_fit(soak->doubt, sizeof soak->doubt, text);
 	if (outcome == FLEET_ALERTED || (outcome == FLEET_PASSED && is_over))
 		conclude(u, r, outcome, text);
 }
@@ -118,7 +121,7 @@ static void begin(struct uplink *u, struct fleet_record *r, const struct task *t
 static void take_offer(struct uplink *u, const struct fleet_offer *offer)
 {
 	struct unpack context;
-	const struct task t = {*offer, fleet_open(&context, offer->context), false};
+	const struct task t = {.offer = *offer, .context = fleet_open(&context, offer->context)};
 	struct fleet_record *r = t.context ? find_record(u, offer->uid, unpack_key(t.context, "rollouts")) : NULL;
 
 	if (r) {
@@ -245,17 +248,21 @@ static void compare(struct uplink *u, struct fleet_record *r, struct task *t, ui
 
 	if (held->compared != index && uplink_find_drift(u, t, drift)) {
 		held->compared = index;
+		held->has_drift = drift[0] != '\0';
+		if (!held->has_drift && held->allowed == r->result.digest && unpack_key(t->context, "prunes"))
+			uplink_prune_again(u, held, drift);
 		if (strcmp(drift, r->result.drift) != 0) {
 			memcpy(r->result.drift, drift, sizeof drift);
 			uplink_send(u, &fleet_result_type, &r->result);
 		}
 	}
-	if (!r->result.drift[0] || !unpack_key(t->context, "corrects") || held->allowed != r->result.digest ||
+	if (!held->has_drift || !unpack_key(t->context, "corrects") || held->allowed != r->result.digest ||
 	    clock_boottime() < held->next_correction)
 		return;
 	held->next_correction = clock_boottime() + RETRY_MIN;
 	log_info("correcting drift from rollout %s: %s", t->offer.rollout, r->result.drift);
 	t->is_correction = true;
+	held->has_drift = false;
 	begin(u, r, t);
 }
 
@@ -268,6 +275,7 @@ static void pursue(struct uplink *u, struct fleet_record *r, const struct msgpac
 
 	CHECK(message_decode(&fleet_offer_type, held->data, held->len, &t.offer, NULL) == 0);
 	t.context = fleet_open(&context, t.offer.context);
+	t.is_unproven = r->is_unproven;
 	t.is_correction = r->result.is_late && r->result.applied && !unpack_key(t.context, "is_late");
 	(void)unpack_u64(unpack_key(status, "applied"), &index);
 	if (r->converges && r->result.outcome == FLEET_PASSED)

@@ -173,7 +173,8 @@ class Seeded(harness.ClusterCase):
         for name, value, where in (("wrong", "${values.pw}", field), (DECOY, "${values.decoy}", "memory")):
             wrong = {"networks": {"networks": [value]}, "image": {"disks": [disk("root", image=value)]},
                      "passthrough": {"passthrough": [value]}, "memory": {"memory": value}}[where]
-            document = {"kind": "fleet-rollout", "name": name, "soak": "1s", "secrets": ["pw"], "values": {"decoy": DECOY},
+            document = {"kind": "fleet-rollout", "name": name, "soak": "1s", "secrets": ["pw"],
+                        "values": {"decoy": DECOY},
                         "documents": text_of(stand_ins.vm(name, **wrong))}
             self.run_kedge("fleet", "plan", "-f", "-", text=text_of(document))
             is_stored = self.apply(document)

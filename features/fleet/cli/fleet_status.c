@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 /* Packs {sites, rollouts} from all pages. */
 static int fetch(const struct args *args, struct pack *out, struct err *e)
@@ -53,6 +54,15 @@ static void ratio_cell(struct table *t, const struct msgpack_object *map, const 
 		table_cell(t, "-");
 }
 
+static void vms_cell(struct table *t, const struct msgpack_object *report)
+{
+	if (number_of(report, "vms_not_up") > 0 && isatty(STDOUT_FILENO))
+		table_cell(t, "%u/%u (%u not up)", (unsigned)number_of(report, "vms_running"),
+			   (unsigned)number_of(report, "vms"), (unsigned)number_of(report, "vms_not_up"));
+	else
+		ratio_cell(t, report, "vms_running", "vms");
+}
+
 static void updates_cell(struct table *t, const struct msgpack_object *updates)
 {
 	const char *reboot = number_of(updates, "reboots") ? ", reboot" : "";
@@ -99,7 +109,7 @@ static void print_sites(const struct msgpack_object *sites)
 				   (unsigned)number_of(report, "nodes"), (unsigned)number_of(report, "nodes_asleep"));
 		else
 			ratio_cell(&t, report, "nodes_up", "nodes");
-		ratio_cell(&t, report, "vms_running", "vms");
+		vms_cell(&t, report);
 		cell(&t, report, "versions");
 		cell(&t, report, "backups");
 		if (violations > 0)

@@ -100,7 +100,7 @@ static int try_at_site(const struct args *args, const struct fleet_rollout_spec 
 	pack_key(&p, "params");
 	pack_map(&p);
 	call_pack(&p, ARGS(ARG_NEW_SESSION, ARG_BOOL("dry_run", true),
-			   ARG_IF(level >= FEATURE_IMAGE_SOURCES, ARG_STR("system_disks", "keep"))));
+			   ARG_IF(level >= FEATURE_IMAGE_SOURCES, ARG_STR("system_disks", "replace"))));
 	rc = fleet_render((struct message_bin){(const uint8_t *)r->documents, strlen(r->documents)}, u.root, &p, e);
 	unpack_free(&u);
 	buf_free(&values);

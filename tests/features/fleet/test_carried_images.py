@@ -46,7 +46,8 @@ class Images(test_rollouts.Case):
         return rollout(source, stand_ins.vm("till", disks=disks), **fields)
 
     def volumes(self):
-        return {v["name"]: v["id"] for v in self.shop.kedge(1, "volume", "ls")["volumes"] if ".deleted-" not in v["name"]}
+        return {v["name"]: v["id"] for v in self.shop.kedge(1, "volume", "ls")["volumes"]
+                if ".deleted-" not in v["name"]}
 
     def policy(self, **fields):
         self.apply(rollout({"kind": "download-policy", "name": "default", **fields}, name="line"), wait=True)

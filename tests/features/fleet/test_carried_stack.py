@@ -3,12 +3,14 @@
 """The guide's way from a Compose directory to two sites that run real containers: deployed, updated and reverted."""
 import contextlib
 import os
+import re
 
 import fleets
 import git_server
 import harness
 import registry
 import test_rollouts
+import tofu
 from stand_ins import text_of
 
 PROGRAM = b"""#!/bin/sh
@@ -27,6 +29,30 @@ services:
     volumes: ["data:/data", "./conf:/etc/till:ro"]
 volumes: {data: {}}
 """
+HCL = """locals { shop = yamldecode(file("rollout.yaml")) }
+resource "kedge_fleet_rollout" "shop" {
+  name      = local.shop.name
+  documents = local.shop.documents
+  secrets   = try(local.shop.secrets, [])
+  restart   = true
+}
+"""
+
+
+class Terraform(tofu.Case):
+    nodes = 1
+    slow = True
+
+    def test_the_imported_rollout_is_applied_unchanged(self):
+        (self.tf.dir / "conf").mkdir()
+        self.tf.write("compose.yaml", COMPOSE % "example.com/till:1")
+        self.tf.write("conf/till.conf", "of ${site.name}")
+        self.c.command(1, "import", str(self.tf.dir), "--rollout", "shop", "--to", str(self.tf.dir))
+        self.c.command(1, "apply", "-f", str(self.tf.dir / "secrets.yaml"))
+        self.tf.write("main.tf", HCL)
+        self.tf.apply()
+        self.tf.assert_no_changes()
+        self.assertIn('text: "of ${site.name}"', self.spec("fleet-rollout", "shop")["documents"])
 
 
 class Stack(test_rollouts.Case):
@@ -48,7 +74,8 @@ class Stack(test_rollouts.Case):
     def write(self, shop, version):
         layers = [registry.busybox({"app": PROGRAM}), registry.layer({"version": b"%d" % version})]
         image = shop.registry.push("till:%d" % version, layers, Cmd=["/app"])
-        for name, text in (("compose.yaml", COMPOSE % image.removeprefix("docker://")), ("conf/till.conf", "conf %d of ${site.name}" % version)):
+        for name, text in (("compose.yaml", COMPOSE % image.removeprefix("docker://")),
+                           ("conf/till.conf", "conf %d of ${site.name}" % version)):
             os.makedirs(os.path.dirname(self.c.root + "/shop/" + name), exist_ok=True)
             with open(self.c.root + "/shop/" + name, "w", encoding="utf-8") as f:
                 f.write(text)
@@ -66,7 +93,8 @@ class Stack(test_rollouts.Case):
         repo = self.enterContext(contextlib.closing(git_server.Repository()))
         self.apply(test_rollouts.rollout(
             {"kind": "secret", "name": "corp", "value": registry.PASSWORD},
-            {"kind": "container-registry", "name": "corp", "host": a.registry.host, "user": registry.USER, "secret": "corp"},
+            {"kind": "container-registry", "name": "corp", "host": a.registry.host, "user": registry.USER,
+             "secret": "corp"},
             name="login"))
         test_rollouts.enrol(self.c, "a", a)
         self.wait_rollout(name="login", state="complete")
@@ -84,6 +112,9 @@ class Stack(test_rollouts.Case):
         for shop, name in ((a, "a"), (b, "b")):
             self.wait_output(shop, "version 2, conf 2 of %s, s3cret, found 1" % name)
         self.wait_rollout(name="shop", state="complete", passed=2)
+        with open(a.registry.directory + "/registry.log", encoding="utf-8") as f:
+            sizes = re.findall(r'"GET /v2/till/blobs/\S+ HTTP/\S+" 200 (\d+)', f.read())
+        self.assertEqual(sum(int(size) > 100000 for size in sizes), 2, "each site fetches the common layer once")
         self.c.command(1, "fleet", "revert", "shop")
         for shop, name in ((a, "a"), (b, "b")):
             self.wait_output(shop, "version 1, conf 1 of %s, s3cret, found 2" % name)

@@ -75,7 +75,8 @@ class Controls(Case):
         self.assertIn("site d: refused", self.wait_rollout(state="stopped")["reason"])
         self.apply({**gated, "tolerate": 1}, wait=True)
         self.wait_rollout(state="complete", passed=3, failed=1)
-        viewer.apply(1, viewer.command(1, "get", "fleet-link", "hub").stdout.replace("role: viewer\n", "") + "role: admin\n")
+        link = viewer.command(1, "get", "fleet-link", "hub").stdout
+        viewer.apply(1, link.replace("role: viewer\n", "") + "role: admin\n")
         self.c.command(1, "fleet", "retry", "r", "d")
         self.wait_rollout(state="complete", passed=4)
 
@@ -87,8 +88,13 @@ class Controls(Case):
 
         self.wait_rollout(state="complete", passed=4)
         self.apply(rollout(vm(description="3"), soak="2s", **{"max-in-progress": 1}))
-        while (status := self.c.kedge(1, "fleet", "status"))["rollouts"][0]["state"] != "complete" or described(c) != "3":
-            self.assertLessEqual(sum(s["rollouts"][0]["state"] == "soaking" for s in status["sites"] if s["rollouts"]), 1)
+
+        def is_complete():
+            status = self.c.kedge(1, "fleet", "status")
+            self.assertLessEqual(sum(r["state"] == "soaking" for s in status["sites"] for r in s["rollouts"]), 1)
+            return status["rollouts"][0]["state"] == "complete" and described(c) == "3"
+
+        self.c.wait_for(is_complete, 120, "one site after another has passed", poll=0.2)
 
         a.kill_node(1)
         self.restart_hub()
@@ -97,9 +103,20 @@ class Controls(Case):
         self.apply(rollout(vm(description="4")))
         self.wait_reason("site a is offline")
 
+    def test_a_deleted_rollout_corrects_nothing(self):
+        e = self.add_site("e", labels={"own": "e"})
+        self.apply(rollout(vm(description="1"), name="e", **{"correct-drift": True, "site-labels": {"own": "e"}}),
+                   wait=True)
+        self.c.command(1, "fleet-rollout", "rm", "e")
+        self.c.holds_for(lambda: True, 3, "the site learns of it")
+        e.command(1, "vm", "set", "till", "description=local")
+        self.c.holds_for(lambda: described(e) == "local", 12, "the change stays")
+        self.c.command(1, "fleet-site", "rm", "e", "--yes")
+
     def test_validate_refuses_what_every_site_would(self):
         container = {"image": "example.com/till:1", "files": [{"path": "/etc/till", "source": "till.conf"}]}
-        for documents, text in (([vm(memory="much")], "memory"), ([vm(container=container)], "does not contain 'till.conf'"),
+        for documents, text in (([vm(memory="much")], "memory"),
+                                ([vm(container=container)], "does not contain 'till.conf'"),
                                 ([vm(description="${site.secrets.key}")], "would show the value"),
                                 ([vm(), {"kind": "file", "name": "f", "text": "${values.x}"}], "expand: true")):
             done = self.c.command(1, "validate", "-f", "-", text=text_of(rollout(*documents)), check=False)
@@ -122,7 +139,8 @@ class Seeded(Case):
         self.versions[name] += 1
         version = "%d at ${site.name}" % self.versions[name]
         documents = {"app": [vm(project="shop", description=version, **{"cloud-init": {"user-data": "u.yaml"}}),
-                             {"kind": "file", "name": "u.yaml", "text": '#cloud-config\npassword: "${site.secrets.key}"\n'},
+                             {"kind": "file", "name": "u.yaml",
+                              "text": '#cloud-config\npassword: "${site.secrets.key}"\n'},
                              vm("extra-%d" % self.versions[name], project="shop")],
                      "base": [{"kind": "project", "name": "shop"}, vm("base", description=version),
                               {"kind": "secret", "name": "key", "value": "${site.secrets.key}"}]}[name]
@@ -146,12 +164,13 @@ class Seeded(Case):
 
     def test_every_site_converges_and_sees_only_its_own_secrets(self):
         self.sites, self.offline, self.versions = {}, set(), {"app": 0, "base": 0}
-        self.clusters = {name: self.new_cluster(name) for name in "abcd"}  # a later one could take an offline one's port
+        self.clusters = {name: self.new_cluster(name) for name in "abcd"}  # now, while all ports are in use
         self.join("a")
         self.join("b")
         self.publish("app")
         self.publish("base")
-        events = [lambda: self.publish("app"), lambda: self.publish("base"), self.toggle, self.drift] * (8 if harness.LONG else 3)
+        events = [lambda: self.publish("app"), lambda: self.publish("base"), self.toggle, self.drift]
+        events *= 8 if harness.LONG else 3
         events += [self.restart_hub] * 2 + [lambda: self.join("c"), lambda: self.join("d")]
         random.shuffle(events)
         for event in events:
@@ -159,7 +178,8 @@ class Seeded(Case):
             self.c.holds_for(lambda: True, random.uniform(0, 4), "the fleet runs")
         for name in self.offline:
             self.sites[name].start(1)
-        self.c.wait_for(lambda: all(map(self.has_converged, self.sites)), 180, "every site has the last versions", poll=1)
+        self.c.wait_for(lambda: all(map(self.has_converged, self.sites)), 180, "every site has the last versions",
+                        poll=1)
         for name in self.versions:
             self.wait_rollout(name=name, state="complete", passed=4)
         for name, cluster in self.sites.items():
@@ -175,7 +195,8 @@ class EarlierRelease(Case):
         old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_20))
         test_rollouts.enrol(self.c, "b", old)
         new = self.add_site("a")
-        self.apply(rollout(vm(description="${values.text}"), values={"text": "1"}, **{"correct-drift": True}), wait=True)
+        self.apply(rollout(vm(description="${values.text}"), values={"text": "1"}, **{"correct-drift": True}),
+                   wait=True)
         self.assertEqual([described(new), described(old)], ["1", "1"])
         self.apply(rollout(vm(description="2", **{"cloud-init": {"user-data": "u"}}),
                            {"kind": "file", "name": "u", "text": "#cloud-config\nhostname: ${site.name}\n"}), wait=True)
@@ -214,7 +235,8 @@ class Witness(Case):
         def report():
             return fleets.sites(self.c)["shop"]["report"] or {}
 
-        self.c.wait_for(lambda: report().get("nodes_up") == 3 and report()["failover"] == "ok", 120, "it has a witness", poll=0.5)
+        self.c.wait_for(lambda: report().get("nodes_up") == 3 and report()["failover"] == "ok", 120,
+                        "it has a witness", poll=0.5)
         self.wait_described(shop, "shop")
         self.refused("admin", "--site", "shop", "token", "--role", "witness")
         self.refused("takes no commands", "--site", "host", "status")

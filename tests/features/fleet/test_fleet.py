@@ -367,7 +367,8 @@ class Seed(HubCase):
         self.assertEqual(site.vm(1, "s")["memory_bytes"], 96 << 20)
         site.kill_node(site.leader())  # the next leader has the key, and the alerts from before the rollout
         self.c.wait_for(lambda: (fleets.sites(self.c)["shop"]["report"]["nodes_up"],
-                                 fleets.sites(self.c)["shop"]["health"] == "offline") == (2, False), 90, "it reconnects")
+                                 fleets.sites(self.c)["shop"]["health"] == "offline") == (2,
+                                                                                          False), 90, "it reconnects")
         self.c.holds_for(lambda: fleets.sites(self.c)["shop"]["rollouts"][0]["state"] == "soaking", 5,
                          "the lost node is not the rollout's fault")
 

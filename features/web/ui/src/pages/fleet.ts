@@ -17,7 +17,7 @@ import { objectPage } from './resources';
 interface Month { month: string; lowest: number; vm: string | null; vms: number; missed: number; incidents: number }
 interface Report {
   versions: string; nodes: number; nodes_up: number; nodes_asleep?: number;
-  vms: number; vms_running: number; alert: string | null; backups: string;
+  vms: number; vms_running: number; vms_not_up?: number; alert: string | null; backups: string;
   compliance: { violations: number } | null;
   scan?: { vulnerable: number; unknown: number } | null;
   updates?: { pending: number | null; security: number | null; reboots: number };
@@ -93,7 +93,7 @@ function siteTable(rows: Site[]): Child {
       { title: 'Ring', cell: row => String(row.ring), value: row => row.ring, class: 'wide' },
       { title: 'Health', cell: row => badge(TONES[row.health] ?? 'off', row.health), value: row => row.health },
       reported('Nodes', report => `${report.nodes_up}/${report.nodes}${report.nodes_asleep ? ` (${report.nodes_asleep} asleep)` : ''}`),
-      reported('VMs', report => `${report.vms_running}/${report.vms}`),
+      reported('VMs', report => `${report.vms_running}/${report.vms}${report.vms_not_up ? ` (${report.vms_not_up} not up)` : ''}`),
       reported('Failover', report => report.failover ?? '-'),
       reported('Version', report => report.versions),
       reported('Updates', ({ updates }) =>
