@@ -8,7 +8,11 @@
 #include <stdbool.h>
 #include <string.h>
 
+#define STACK_LABEL         "compose-stack" /* of everything that belongs to a stack */
+#define STACK_SERVICE_LABEL "compose-service"
+
 #define CONTAINER_DATA_DISK    "image-data"
+#define CONTAINER_SERVICE_DISK "image-of-"        /* and the start of the digest of a service's image */
 #define CONTAINER_FILES_DISK   "image-files-"     /* and random digits */
 #define CONTAINER_FILES_IMAGE  "container-files-" /* likewise */
 #define CONTAINER_FILES_DIGITS 8
@@ -40,11 +44,23 @@ static inline bool container_is_files_volume(const char *volume)
 	return dot && container_is_files(dot + 1, CONTAINER_FILES_DISK);
 }
 
-/* Whether @disk is the name of the root disk of any image. */
+static inline bool container_is_service_root(const char *disk)
+{
+	return strncmp(disk, CONTAINER_SERVICE_DISK, strlen(CONTAINER_SERVICE_DISK)) == 0;
+}
+
+static inline bool container_is_service_volume(const char *volume)
+{
+	const char *dot = strrchr(volume, '.');
+
+	return dot && container_is_service_root(dot + 1);
+}
+
+/* Whether @disk is the name of the first disk for any image. */
 static inline bool container_is_root(const char *disk)
 {
 	return strncmp(disk, "image-", strlen("image-")) == 0 && strcmp(disk, CONTAINER_DATA_DISK) != 0 &&
-	       !container_is_files(disk, CONTAINER_FILES_DISK);
+	       !container_is_files(disk, CONTAINER_FILES_DISK) && !container_is_service_root(disk);
 }
 
 /* Of a container's volumes after the first: those that kedge-init closes before the program starts. */

@@ -5,7 +5,7 @@ kedge_library(cli SOURCES apply.c apply_files.c apply_print.c ask.c cert.c chang
   service.c show.c inside.c source.c ssh.c upload.c volume.c wait.c witness.c
   aliases.c commands.c context_store.c deadline.c details.c download.c job.c edit.c markdown.c node_reset.c node_stop.c set.c
   cdrom.c confirm.c each.c guest_files.c vm_items.c
-  events.c exec_session.c logs.c
+  events.c exec_repair.c exec_session.c logs.c
   feature.c field_options.c follow.c options.c times.c wording.c
   devices.c
   csv.c dry_run.c input.c shutdown.c

@@ -135,12 +135,12 @@ const struct command core_commands[] = {
 	 "--label filters by label. If it is repeated, all labels must match.\n"
 	 "  kedge vm ls --label shop=12",
 	 "--stale --label --node", 0, command_vm_ls},
-	{"vm logs", "NAME|--label LABEL [--tail LINES] [--follow] [--node NODE]",
+	{"vm logs", "NAME|--label LABEL [--service NAME] [--tail LINES] [--follow] [--node NODE]",
 	 "print what a container or VM has written to its serial console",
 	 "Each node keeps the output of the runs that it has hosted. This shows that of the VM's node, or of\n"
 	 "its last node if it is stopped or has written nothing yet. --node selects a node. With --label, each line\n"
 	 "begins with the name of its VM. The log has no times, so use --tail instead of --since.",
-	 "--label --tail --since --follow --node", 1 | MAY_LACK_LAST, command_vm_logs},
+	 "--label --service --tail --since --follow --node", 1 | MAY_LACK_LAST, command_vm_logs},
 	{"vm show", "NAME [--all]", "show the details of a VM, with its disks and NICs", ALL_HELP, "--stale --all", 1,
 	 command_vm_show},
 	{"vm create",
@@ -230,23 +230,25 @@ const struct command core_commands[] = {
 	 "Looks up the VM's IP address and user, then runs ssh. --timeout limits connecting, not the\n"
 	 "session.",
 	 "--user", MAY_LACK_REST, command_vm_ssh},
-	{"vm exec", "NAME [-i|-it] [--user USER] -- COMMAND...", "run a command in a VM or container",
+	{"vm exec", "NAME [-i|-it] [--user USER] [--service NAME] -- COMMAND...", "run a command in a VM or container",
 	 "  kedge vm exec web -- sh -c 'df -h / | tail -1'\n"
 	 "  kedge vm exec shop-db -it --user postgres -- psql\n"
 	 "kedge exits with the command's exit code. The guest needs no network.\n"
 	 "A VM needs qemu-guest-agent. The command runs as root without standard input, and keeps running\n"
 	 "after Ctrl-C or --timeout.\n"
 	 "In a container, it has the program's environment and user, or --user. -i passes standard input, and\n"
-	 "-it a terminal. Ctrl-C and --timeout send it a signal.",
-	 "-i -t -it --user", MAY_LACK_REST, command_vm_exec},
-	{"vm cp", "FILE|- VM:PATH | VM:PATH FILE|- [--user USER] [--dry-run]",
+	 "-it a terminal. Ctrl-C and --timeout send it a signal. --service selects one of several services.\n"
+	 "A stopped or crashing container boots without its program meanwhile.",
+	 "-i -t -it --user --service", MAY_LACK_REST, command_vm_exec},
+	{"vm cp", "FILE|- VM:PATH | VM:PATH FILE|- [--user USER] [--service NAME] [--dry-run]",
 	 "copy a file to or from a VM or container",
 	 "  kedge vm cp nginx.conf web:/etc/nginx/\n"
 	 "  kedge vm cp web:/var/log/syslog .\n"
 	 "A VM needs qemu-guest-agent, but no network; use SSH for large files. A local file is\n"
 	 "replaced only by a complete copy. A file in the guest is overwritten in place. In a container, the\n"
-	 "program's user reads or writes it, unless --user names another, such as root.",
-	 "--user --dry-run", 2 | PREVIEWS, command_vm_cp},
+	 "program's user reads or writes it, unless --user names another, such as root. A stopped or crashing\n"
+	 "container boots without its program meanwhile.",
+	 "--user --service --dry-run", 2 | PREVIEWS, command_vm_cp},
 	{"vm console", "NAME", "connect to the serial console of a VM",
 	 "Starts with the most recent output. Ctrl-] or --timeout disconnects. Several clients can be\n"
 	 "connected. Piped input is sent to the guest:\n"

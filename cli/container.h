@@ -9,7 +9,8 @@
 /* A container whose image an apply replaces. The last one in an array has no name. */
 struct container_update {
 	char vm[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
-	char old_digest[DIGEST_BYTES_MAX + 8];
+	char old_digests[VM_DISKS_MAX][DIGEST_BYTES_MAX + 8]; /* of the images that it gives up */
+	char old_root[NAME_BYTES_MAX];                        /* "": its first disk stays */
 	bool was_running, was_stopped;
 };
 

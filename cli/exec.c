@@ -134,44 +134,58 @@ int guest_run(const struct guest *g, const struct args *args, struct err *e)
 	return rc;
 }
 
-static int run_anywhere(struct guest *g, const struct args *args, json_t *words, struct err *e)
+static int run_anywhere(struct guest *g, const struct args *args, json_t *request, struct err *e)
 {
 	bool is_terminal = option_flag(args, "-t") || option_flag(args, "-it");
 	bool has_input = is_terminal || option_flag(args, "-i");
 	struct exec_streams streams = {
 		.in = has_input ? STDIN_FILENO : -1, .out = STDOUT_FILENO, .is_terminal = is_terminal};
-	int rc = exec_session_probe(g, e);
+	int rc = exec_session_probe(g, args, e);
 
 	if (rc < 0)
 		return rc;
-	if (rc == 0 && (has_input || args->user))
+	if (rc == 0 && (has_input || args->user || json_object_get(request, "entrypoint")))
 		return err_set(e, PROTO_E_INVALID, "vm exec: -i, -t and --user need a container; use kedge vm ssh %s",
 			       g->vm);
 	if (rc == 0)
 		return guest_run(g, args, e);
 	if (is_terminal && !isatty(STDIN_FILENO))
 		return err_set(e, PROTO_E_INVALID, "vm exec: the standard input is not a terminal; use -i alone");
-	return exec_session_run(g, args, json_pack("{s:O}", "command", words), &streams, e);
+	return exec_session_run(g, args, json_incref(request), &streams, e);
+}
+
+/* Takes @request. */
+static int run_words(const struct args *args, json_t *request, struct err *e)
+{
+	struct guest g = {0};
+	int rc = json_object_set_new(request, "command", pack_words(args, e)) < 0 ? e->code : guest_open(&g, args, e);
+
+	if (rc == 0)
+		rc = run_anywhere(&g, args, request, e);
+	json_decref(request);
+	(void)net_client_close(g.client);
+	repair_end(args);
+	return rc;
 }
 
 int command_vm_exec(const struct args *args, struct err *e)
 {
-	struct guest g;
-	json_t *words;
-	int rc;
-
 	if (args->n_words < 2)
 		return err_set(e, PROTO_E_INVALID, "vm exec: the command is missing: kedge vm exec %s -- COMMAND",
 			       args->words[0]);
-	words = pack_words(args, e);
-	if (!words)
-		return e->code;
-	rc = guest_open(&g, args, e);
-	if (rc == 0)
-		rc = run_anywhere(&g, args, words, e);
-	json_decref(words);
-	(void)net_client_close(g.client);
-	return rc;
+	return run_words(args, json_object(), e);
+}
+
+int exec_entry_point(const struct args *args, struct err *e)
+{
+	json_t *variables = json_array();
+
+	for (size_t i = 0; i < args->env.n; i++)
+		if (!strchr(args->env.v[i], '=') || json_array_append_new(variables, json_string(args->env.v[i])) < 0) {
+			json_decref(variables);
+			return err_set(e, PROTO_E_INVALID, "--env must be NAME=VALUE, in UTF-8");
+		}
+	return run_words(args, json_pack("{s:b, s:o}", "entrypoint", 1, "env", variables), e);
 }
 
 /* ---- what the guest is ---- */

@@ -21,4 +21,7 @@ int guest_run(const struct guest *g, const struct args *args, struct err *e);
 /* What print_inside() prints, from the guest's agent. Nothing if it does not respond. */
 void print_inside_unsampled(const struct args *args);
 
+/* As `kedge vm exec` for a container, but the words follow its entry point, and may be missing. */
+int exec_entry_point(const struct args *args, struct err *e);
+
 #endif

@@ -37,17 +37,19 @@ struct session {
 
 static volatile sig_atomic_t caught;
 
-int exec_session_probe(const struct guest *g, struct err *e)
+int exec_session_probe(const struct guest *g, const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
 	int rc = rpc_exchange(g->client, "vm.show", ARGS(ARG_STR("name", g->vm), ARG_BOOL("stale", true)),
 			      clock_boottime() + deadline_request(PROBE_LIMIT), &answer, e);
-	bool is_container =
-		unpack_is_str(unpack_key(unpack_key(unpack_key(answer.result, "vm"), "container"), "image"));
+	const struct msgpack_object *vm = unpack_key(answer.result, "vm");
+	bool is_container = unpack_is_str(unpack_key(unpack_key(vm, "container"), "image"));
 	json_t *pong;
 
+	if (rc == 0 && is_container && repair_is_needed(vm))
+		rc = args->previews ? EXEC_WOULD_BOOT : repair_begin(args, g, vm, e);
 	rpc_free(&answer);
-	if (rc < 0 || !is_container)
+	if (rc < 0 || rc == EXEC_WOULD_BOOT || !is_container)
 		return rc;
 	pong = ask_guest(g, "kedge-ping", NULL, e);
 	if (pong) {
@@ -229,6 +231,7 @@ static int exchange(struct session *s, struct err *e)
 
 	if (rc < 0 || caught)
 		return rc;
+	repair_renew(s->args);
 	if (deadline_passed())
 		return err_set(e, PROTO_E_TIMED_OUT, "vm %s: timed out; the command gets SIGTERM", s->guest->vm);
 	base64_encode(s->input.data, s->input.len, text);
@@ -269,6 +272,7 @@ static int open_session(struct session *s, json_t *request, struct err *e)
 
 	if (!request || (s->args->user && json_object_set_new(request, "user", json_string(s->args->user)) < 0))
 		return err_set(e, PROTO_E_INVALID, "the names of files and users must be UTF-8");
+	(void)json_object_set_new(request, "service", json_string(option_value(s->args, "--service")));
 	(void)json_object_set_new(request, "terminal", json_boolean(s->streams->is_terminal));
 	add_window(s->streams, request);
 	rc = ask(s, "kedge-open", request, &opened, e);

@@ -319,9 +319,11 @@ static int connect_to_guest(struct copy *c, struct err *e)
 	int rc = ask_connect(c->args, &c->guest.client, e);
 
 	if (rc == 0)
-		rc = exec_session_probe(&c->guest, e);
+		rc = exec_session_probe(&c->guest, c->args, e);
 	if (rc == 0 && c->args->user)
 		return err_set(e, PROTO_E_INVALID, "vm cp: --user needs a container; a VM's agent copies as root");
+	if (rc == EXEC_WOULD_BOOT)
+		return dry_run_report_one(c->args, "start", "vm", c->vm, "boots without its program for the copy", e);
 	c->is_container = rc > 0;
 	return rc < 0 ? rc : 0;
 }
@@ -342,6 +344,7 @@ int command_vm_cp(const struct args *args, struct err *e)
 	if (rc == 0)
 		rc = uploads ? upload(&c, e) : download(&c, e);
 	(void)net_client_close(c.guest.client);
+	repair_end(args);
 	if (rc == 0 && (uploads || strcmp(local, "-") != 0))
 		(void)printf(args->json ? "{\"bytes\": %llu}\n" : "copied %llu bytes\n", (unsigned long long)c.bytes);
 	return rc;

@@ -24,10 +24,12 @@ struct position {
 /* The last one in an array has no name. */
 struct reader {
 	char vm[NAME_BYTES_MAX];
-	int prefix_width; /* 0: lines have no prefix */
-	uint64_t tail;    /* ALL_LINES once the end of the log has been reached */
+	int prefix_width;    /* 0: lines have no prefix */
+	uint64_t tail;       /* ALL_LINES once the end of the log has been reached */
+	const char *service; /* only its lines are printed; NULL: all */
 	struct position at;
 	struct buf held;
+	size_t selected; /* bytes of @held that have passed that filter */
 	struct text_stream output;
 	bool has_warned;
 };
@@ -46,6 +48,26 @@ static void keep_last_lines(struct buf *text, uint64_t lines)
 	buf_consume(text, start);
 }
 
+/* kedge-init begins each line with the name of its service. A line without its end stays unselected. */
+static void select_lines(struct reader *r)
+{
+	size_t at = r->selected, n = strlen(r->service);
+
+	for (const uint8_t *end; at < r->held.len && (end = memchr(r->held.data + at, '\n', r->held.len - at));) {
+		const uint8_t *line = r->held.data + at;
+		size_t length = (size_t)(end + 1 - line), prefix = n + strlen(" | ");
+
+		at += length;
+		if (length <= prefix || memcmp(line, r->service, n) != 0 || memcmp(line + n, " | ", prefix - n) != 0)
+			continue;
+		memmove(r->held.data + r->selected, line + prefix, length - prefix);
+		r->selected += length - prefix;
+	}
+	if (at > r->selected)
+		memmove(r->held.data + r->selected, r->held.data + at, r->held.len - at);
+	r->held.len -= at - r->selected;
+}
+
 /* With a prefix, a line waits for its end, so that those of several VMs do not mix. */
 static void print_held(struct reader *r, bool is_last)
 {
@@ -56,7 +78,7 @@ static void print_held(struct reader *r, bool is_last)
 		const char *end = memchr(line, '\n', r->held.len - at);
 		size_t n = end ? (size_t)(end - line) + 1 : r->held.len - at;
 
-		if (r->prefix_width && !end && !is_last && n < LINE_BYTES_MAX)
+		if (!end && (r->service || (r->prefix_width && !is_last && n < LINE_BYTES_MAX)))
 			break;
 		if (r->prefix_width)
 			(void)printf("%-*s | ", r->prefix_width, r->vm);
@@ -67,6 +89,7 @@ static void print_held(struct reader *r, bool is_last)
 	}
 	(void)fflush(stdout);
 	buf_consume(&r->held, at);
+	r->selected = 0;
 }
 
 /* Returns whether the log may have more. Serial lines end with a carriage return, which is dropped. */
@@ -81,6 +104,8 @@ static bool take_piece(struct reader *r, const struct msgpack_object *result)
 			buf_append(&r->held, data + i, 1);
 	if (r->held.len > before && isatty(STDOUT_FILENO))
 		text_mask_c1((char *)r->held.data + before, r->held.len - before, &r->output);
+	if (r->service)
+		select_lines(r);
 	r->at.node = number_of(result, "node");
 	r->at.after = number_of(result, "after");
 	if (n < CAUGHT_UP_BYTES) {
@@ -287,7 +312,8 @@ static int print_labelled(const struct args *args, uint64_t tail, struct err *e)
 int command_vm_logs(const struct args *args, struct err *e)
 {
 	const char *tail = option_value(args, "--tail");
-	struct reader r = {.tail = tail ? strtoull(tail, NULL, 10) : ALL_LINES};
+	struct reader r = {.tail = tail ? strtoull(tail, NULL, 10) : ALL_LINES,
+			   .service = option_value(args, "--service")};
 
 	if (option_value(args, "--since"))
 		return err_set(
@@ -298,6 +324,8 @@ int command_vm_logs(const struct args *args, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "--tail must be a number of lines, such as 100");
 	if ((args->n_words > 0) == (args->n_labels > 0))
 		return err_set(e, PROTO_E_INVALID, "vm logs: give either a name or --label");
+	if (args->n_labels > 0 && r.service)
+		return err_set(e, PROTO_E_INVALID, "vm logs: --service needs the name of a VM");
 	if (args->n_labels > 0)
 		return labels_check(args, e) < 0 ? e->code : print_labelled(args, r.tail, e);
 	if (strlen(args->words[0]) >= sizeof r.vm)

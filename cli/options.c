@@ -72,6 +72,7 @@ static const struct option_slot core_options[] = {
 	{"-i", .type = OPTION_FLAG, .is_of_feature = true},
 	{"-t", .type = OPTION_FLAG, .is_of_feature = true},
 	{"-it", .type = OPTION_FLAG, .is_of_feature = true},
+	{"--service", .type = OPTION_VALUE, .is_of_feature = true},
 	{"--tail", .type = OPTION_VALUE, .is_of_feature = true},
 	VALUE("--copies", copies),
 	VALUE("--sha256", sha256),

@@ -5,15 +5,19 @@
 #include "cli/apply_outcome.h"
 #include "cli/feature.h"
 #include "cli/follow.h"
+#include "cli/logs.h"
 #include "cli/shutdown.h"
 #include "cli/size.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #define LOOK_EVERY (300 * USEC_PER_MS)
+#define CRASHES    2 /* in a row */
+#define LOG_LINES  "20"
 #define WAIT_USUAL (600 * USEC_PER_SEC)
 
 bool wait_is_wanted(const struct args *args)
@@ -151,6 +155,37 @@ static int wait_without_health(const struct args *args, const char *kind, const 
 	return row->wait ? row->wait(args, name, e) : 0;
 }
 
+/* A container that keeps crashing or fails its check will not recover from its update. A new one may only lack the
+ * services that it needs. */
+static bool has_failed_for_good(const struct follow *f)
+{
+	const struct msgpack_object *container = unpack_key(unpack_key(f->result, "spec"), "container");
+	char state[16];
+
+	return f->ctx && unpack_is_str(unpack_key(container, "image")) &&
+	       (number_of(unpack_key(f->result, "status"), "fails") >= CRASHES ||
+		strcmp(text_of(unpack_key(f->result, "health"), "state", state, sizeof state), "failed") == 0);
+}
+
+static void print_end_of_log(const struct args *args, const char *vm)
+{
+	const struct command logs = {.words = "vm", .n_words = 1, .run = command_vm_logs};
+	struct args reader = {.words = {vm},
+			      .n_words = 1,
+			      .dir = args->dir,
+			      .context = args->context,
+			      .project = args->project,
+			      .site = args->site};
+	char *output = NULL;
+
+	CHECK(option_set(&reader, "--tail", LOG_LINES));
+	if (command_capture(&logs, &reader, &output, &(struct err){0}) == 0) {
+		text_mask_c1(output, strlen(output), NULL);
+		(void)fprintf(stderr, "The log of vm %s ends with:\n%s", vm, output);
+	}
+	free(output);
+}
+
 static int look_at_health(struct follow *f, struct err *e)
 {
 	const struct msgpack_object *health = unpack_key(f->result, "health");
@@ -159,17 +194,27 @@ static int look_at_health(struct follow *f, struct err *e)
 	if (!health || strcmp(text_of(health, "state", text, sizeof text), "ready") == 0 ||
 	    unpack_is_str(unpack_key(health, "needs")))
 		return 0;
+	if (has_failed_for_good(f)) {
+		const struct msgpack_object *status = unpack_key(f->result, "status");
+
+		print_end_of_log(f->args, f->name);
+		return err_set(
+			e, PROTO_E_CONFLICT, "vm %s is failing: %s; the change is committed, so correct or undo it",
+			f->name,
+			text_of(number_of(status, "fails") >= CRASHES ? status : health, "reason", text, sizeof text));
+	}
 	shutdown_allow_for_object(f->args, f->result, &f->allowance);
 	return err_set(e, PROTO_E_NOT_YET, "%s", text_of(health, "reason", text, sizeof text));
 }
 
 /* @ret is the object as it was last read. */
-static int await_health(const struct args *args, const char *kind, const char *name, struct rpc_answer *ret,
-			struct err *e)
+static int await_health(const struct args *args, const char *kind, const char *name, bool gives_up,
+			struct rpc_answer *ret, struct err *e)
 {
 	unsigned seconds = cli_kind_of(kind_named(kind))->wait_sec;
 	struct follow f = FOLLOW(args, look_at_health, .method = "resource.get",
 				 .params = ARGS(ARG_STR("kind", kind), ARG_STR("name", name)), .answer = ret,
+				 .ctx = gives_up ? &gives_up : NULL,
 				 .end = wait_end(args, seconds ? seconds * USEC_PER_SEC : WAIT_USUAL));
 	int rc = follow_object(&f, kind, name, e);
 
@@ -182,7 +227,7 @@ int wait_until_ready(const struct args *args, const char *kind, const char *name
 {
 	char needs[16], reason[ANSWER_BYTES_MAX];
 	struct rpc_answer answer = {0};
-	int rc = await_health(args, kind, name, &answer, e);
+	int rc = await_health(args, kind, name, !args->must_be_new, &answer, e);
 
 	(void)text_of(unpack_key(answer.result, "health"), "needs", needs, sizeof needs);
 	(void)text_of(unpack_key(answer.result, "health"), "reason", reason, sizeof reason);
@@ -200,7 +245,7 @@ int command_wait_ready(const struct args *args, struct err *e)
 {
 	const char *kind = args->words[0], *name = args->words[1];
 	struct rpc_answer answer = {0};
-	int rc = await_health(args, kind, name, &answer, e);
+	int rc = await_health(args, kind, name, false, &answer, e);
 	const struct msgpack_object *health = unpack_key(answer.result, "health");
 	char reason[ANSWER_BYTES_MAX];
 

@@ -119,7 +119,7 @@ static void check_image(virDomainPtr dom, const struct health_check *check, stru
 		hypervisor_error(ev->text, sizeof ev->text);
 	} else if (!response || strstr(response, "\"unhealthy\"")) {
 		ev->health = HEALTH_FAILED;
-		(void)snprintf(ev->text, sizeof ev->text, "the image's HEALTHCHECK %s",
+		(void)snprintf(ev->text, sizeof ev->text, "the container's health check %s",
 			       response ? "fails" : "has no result");
 	}
 	free(response);

@@ -12,6 +12,7 @@
 /* A note is about an object, whose kind is its topic, or has one of these topics. */
 #define NOTE_LEFTOVER "leftover" /* by ID: a volume that a standby has detached, and that nothing has used since */
 #define NOTE_POINT    "point"    /* by UUID: a VM as of the point that its disks hold */
+#define NOTE_MEMBER   "member"   /* by name: a VM that a selector has put into the plan (FEATURE_STACK_RECOVERY) */
 #define NOTE_PEER     "peer"     /* by UUID: a VM as of the other site's configuration */
 
 /* They are stored. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Volumes as members of recovery plans (FEATURE_PLAN_VOLUMES). An export is to a volume what running is to a VM. */
 #include "store/internal.h"
+#include "store/site_notes.h"
 
 #include "base/derive.h"
 #include "store/attachments.h"
@@ -83,13 +84,18 @@ static bool lists(struct store *s, const char *plan, const char *field, const ch
 bool store_site_plan_listing(struct store *s, const char *field, const char *name, char ret[NAME_BYTES_MAX])
 {
 	char next[1][NAME_BYTES_MAX];
+	struct site_note note;
 
 	for (ret[0] = '\0'; store_resource_names(s, SITE_PLAN_KIND, ret, next, 1) > 0;) {
 		memcpy(ret, next[0], NAME_BYTES_MAX);
 		if (lists(s, ret, field, name))
 			return true;
 	}
-	return false;
+	if (strcmp(field, "vms") != 0 || !store_site_note(s, NOTE_MEMBER, name, &note) ||
+	    !store_spec(s, SITE_PLAN_KIND, note.plan, NULL))
+		return false;
+	memcpy(ret, note.plan, NAME_BYTES_MAX);
+	return true;
 }
 
 /* ---- S1: the role ---- */

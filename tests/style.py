@@ -153,6 +153,8 @@ MESSAGE_SEARCHES = {
     "agent/api/views.c": (["REASON_PROGRAM"], STORED_REASON),
     "agent/host/guest_container.c": (["REASON_"], STORED_REASON),
     "agent/node/node_rules.c": (["REASON_"], STORED_REASON),
+    **dict.fromkeys(("features/backup/liveness.c", "features/backup/site/job.c", "features/compose/api/feature.c",
+                     "features/containers/api/repair.c"), (["REASON_"], STORED_REASON)),
     "agent/node/node_power_off.c": (["REASON_"], STORED_REASON),
     "features/metrics/failovers.c": (["REASON_FAILOVER"], STORED_REASON),
     "deploy/terraform/provider/client.go": (["not found"], EARLIER_RELEASE),

@@ -132,7 +132,7 @@ static int check_previous(struct api *api, const struct applying *a, const struc
 	spec_of_vm(api->store, name, old);
 	rc = check_secrets(api, &a->places, &old->container, e);
 	if (rc == 0 && !a->dry_run && !a->places.replaces_root && store_vm(api->store, name, &vm) && vm.owner &&
-	    strcmp(old->container.digest, c->digest) != 0)
+	    (strcmp(old->container.digest, c->digest) != 0 || container_is_update(&old->container, c)))
 		rc = err_set(e, PROTO_E_CONFLICT, "its image can change only while it is stopped: kedge vm stop %s",
 			     name);
 	if (rc == 0 && !a->dry_run && may_ignore_settings(api, doc, old, spec))
@@ -142,6 +142,21 @@ static int check_previous(struct api *api, const struct applying *a, const struc
 				"change the image");
 	free(old);
 	return rc;
+}
+
+static bool has_service_roots(const struct vm_container *c, const struct msgpack_object *disks)
+{
+	for (size_t i = 0; i < c->n_services; i++) {
+		char root[NAME_BYTES_MAX];
+		size_t k = 0;
+
+		container_service_root(c, &c->services[i], root);
+		while (k < unpack_count(disks) && !is_own_disk(unpack_at(disks, k), root))
+			k++;
+		if (k == unpack_count(disks))
+			return false;
+	}
+	return true;
 }
 
 int apply_check_container(struct api *api, const struct applying *a, const struct msgpack_object *doc,
@@ -164,9 +179,8 @@ int apply_check_container(struct api *api, const struct applying *a, const struc
 	if (strcmp(spec->devices, "virtio") != 0 || strcmp(spec->firmware, "bios") != 0)
 		return err_set(e, PROTO_E_INVALID,
 			       "a container boots its kernel directly, with virtio; remove devices and firmware");
-	if (c->digest[0])
-		container_root_name(c->digest, root);
-	if (!root[0] || !is_own_disk(unpack_at(disks, 0), root))
+	container_root_name(c, root);
+	if (!root[0] || !is_own_disk(unpack_at(disks, 0), root) || !has_service_roots(c, disks))
 		return err_set(
 			e, PROTO_E_INVALID,
 			"the command line installs container images; use kedge run, kedge apply or kedge vm pull, "
@@ -182,7 +196,7 @@ bool apply_is_container_root(struct api *api, const struct store_volume *v)
 	bool is_root;
 
 	spec_of_vm(api->store, v->vm, spec);
-	is_root = spec->container.digest[0] && v->disk == 0;
+	is_root = spec->container.digest[0] && (v->disk == 0 || container_is_service_volume(v->name));
 	free(spec);
 	return is_root;
 }

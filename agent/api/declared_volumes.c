@@ -27,7 +27,7 @@ bool declared_by_root(struct store *store, const char *vm, const struct vm_conta
 
 	if (!container_digest_is_valid(c->digest))
 		return false;
-	container_root_name(c->digest, root);
+	container_root_name(c, root);
 	return store_disk_declaration(store, vm, root, ret);
 }
 

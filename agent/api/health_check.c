@@ -59,7 +59,9 @@ static void use_image_check(struct store *store, const char *vm, const struct vm
 	struct command_image_declaration declaration = {.has_check = true};
 	bool is_known = c->check.n_command > 0 || declared_by_root(store, vm, c, &declaration);
 
-	if (strcmp(c->healthcheck, "none") == 0 || (is_known && !declaration.has_check))
+	if (container_is_layered(c)) /* its kedge-init also reports on a program without a check */
+		is_known = declaration.has_check = true;
+	if ((strcmp(c->healthcheck, "none") == 0 && c->n_services == 0) || (is_known && !declaration.has_check))
 		return;
 	ret->type = HEALTH_IMAGE;
 	ret->is_optional = !is_known;
@@ -85,4 +87,9 @@ void health_check_of(struct store *store, const char *vm, struct health_check *r
 	(void)snprintf(ret->path, sizeof ret->path, "%s", check->path[0] ? check->path : "/");
 	if (spec.container.image[0] && !check->type[0] && !store_is_isolated(store, vm))
 		use_image_check(store, vm, &spec.container, ret);
+	if (container_is_in_repair(&spec.container)) { /* nothing serves, and nothing must restart it */
+		ret->type = HEALTH_IMAGE;
+		ret->start_period = IMAGE_BOOT_MAX;
+		ret->failures = 0;
+	}
 }

@@ -73,8 +73,8 @@ bool hotplug_waits_for_guest(struct api *api, const struct store_volume *v, cons
 {
 	const struct store_vm *vm = node_find_vm(api->node, v->vm);
 
-	return (v->disk == 0 && places->replaces_root) || (vm->owner && container_permits(api, v, VM_DETACHING_DISK)) ||
-	       hotplug_is_possible(api, vm);
+	return ((v->disk == 0 || container_is_service_volume(v->name)) && places->replaces_root) ||
+	       (vm->owner && container_permits(api, v, VM_DETACHING_DISK)) || hotplug_is_possible(api, vm);
 }
 
 int hotplug_check_move(struct api *api, const struct store_volume *v, uint32_t to, const char *where, struct err *e)

@@ -230,7 +230,9 @@ static void stamp_of(const struct vm_container *c, char ret[STAMP_BYTES])
 
 	*at_start = *c;
 	text_fit(at_start->restart, sizeof at_start->restart, kind_field(&container_kind, "restart")->preset);
+	text_fit(at_start->repair, sizeof at_start->repair, kind_field(&container_kind, "repair")->preset);
 	at_start->max_retries = 0;
+	at_start->disk_limit = 0;
 	for (size_t i = 0; i < container_kind.n; i++)
 		if (container_kind.fields[i].counts == COUNTS_AT_ONCE)
 			at_start->said &= ~(1ULL << i);

@@ -3,6 +3,7 @@
 #include "agent/image/container_config.h"
 
 #include "base/container_names.h"
+#include "base/derive.h"
 #include "store/declaration.h"
 #include "store/unreadable.h"
 
@@ -51,19 +52,32 @@ static void add_secret(struct store *store, const struct container_pair *entry, 
 	add_value_of(store, entry, ret);
 }
 
+static const struct container_pair *find_placeholder(const struct vm_container *c, const char *word, size_t n)
+{
+	for (const struct container_pair *entry = c->secrets; entry < c->secrets + c->n_secrets; entry++)
+		if (container_is_placeholder(entry) && strcspn(entry->text, "=") == n &&
+		    strncmp(entry->text, word, n) == 0)
+			return entry;
+	return NULL;
+}
+
 static void add_argument(struct store *store, const struct vm_container *c, const char *key, const char *word,
 			 struct buf *ret)
 {
-	size_t n = strlen(word);
+	const struct container_pair *entry = find_placeholder(c, word, strlen(word));
 
-	for (const struct container_pair *entry = c->secrets; entry < c->secrets + c->n_secrets; entry++)
-		if (container_is_placeholder(entry) && strcspn(entry->text, "=") == n &&
-		    strncmp(entry->text, word, n) == 0) {
-			buf_printf(ret, "%s=", key);
-			add_value_of(store, entry, ret);
-			return;
-		}
-	add_even_empty(ret, key, word);
+	if (!entry) {
+		add_even_empty(ret, key, word);
+		return;
+	}
+	buf_printf(ret, "%s=", key);
+	add_value_of(store, entry, ret);
+}
+
+static void add_all(struct buf *ret, const char *key, const struct container_pair *entries, size_t n)
+{
+	for (size_t i = 0; i < n; i++)
+		add(ret, key, entries[i].text);
 }
 
 /* In multiples of @unit, rounded up. */
@@ -86,6 +100,16 @@ static void add_check(struct store *store, const struct vm_container *c, struct 
 	add_number(ret, "check-retries", c->check.retries, 1);
 }
 
+/* Those of @service, which is "" for the container's own program. */
+static void add_imports(const struct vm_container *c, const char *service, struct buf *ret)
+{
+	size_t n = strlen(service);
+
+	for (const struct container_file *f = c->files; f < c->files + c->n_files; f++)
+		if (n ? strncmp(f->path, service, n) == 0 && f->path[n] == ':' : f->path[0] == '/')
+			buf_printf(ret, "import=%s:%s%c", f->mode, f->path + (n ? n + 1 : 0), '\0');
+}
+
 static void add_files(struct store *store, const char *vm, const struct vm_container *c, struct buf *ret)
 {
 	struct buf user_data = {0}, meta_data = {0};
@@ -97,8 +121,7 @@ static void add_files(struct store *store, const char *vm, const struct vm_conta
 	add(ret, "data", disks.has_data ? CONTAINER_DATA_DISK : "");
 	add(ret, "former-root", disks.former);
 	add(ret, "files", disks.files);
-	for (size_t i = 0; i < c->n_files; i++)
-		buf_printf(ret, "import=%s:%s%c", c->files[i].mode, c->files[i].path, '\0');
+	add_imports(c, "", ret);
 	(void)store_vm_seed(store, vm, &user_data, &meta_data);
 	buf_append(&user_data, "", 1);
 	if (user_data.len > strlen(CONTAINER_FILES_SEED))
@@ -122,35 +145,127 @@ static void add_nic(const struct vm_card *nic, struct buf *ret)
 		add(ret, "search", nic->search[i].text);
 }
 
+/* A placeholder stands for a secret after the last equals sign of a line. */
+static void add_lines(struct store *store, const struct vm_container *c, const char *lines, struct buf *ret)
+{
+	for (size_t n; *lines; lines += n + (lines[n] == '\n')) {
+		const struct container_pair *entry;
+		const char *equals;
+
+		n = strcspn(lines, "\n");
+		equals = memrchr(lines, '=', n);
+		if (!equals)
+			continue;
+		entry = find_placeholder(c, equals + 1, (size_t)(lines + n - equals - 1));
+		buf_append(ret, lines, entry ? (size_t)(equals + 1 - lines) : n);
+		if (entry)
+			add_value_of(store, entry, ret);
+		else
+			buf_append(ret, "", 1);
+	}
+}
+
+/* The volumes that have a disk of their own. */
+static void add_disks(struct store *store, const char *vm, const struct vm_container *c, struct buf *ret)
+{
+	for (struct container_use use = {.entry = c->n_mounts}; container_next_use(c, &use);) {
+		char name[NAME_BYTES_MAX];
+		struct store_volume v;
+
+		if (name_of_disk(vm, use.volume, name) && store_volume(store, name, &v) && strcmp(v.vm, vm) == 0 &&
+		    v.disk != VM_DETACHING_DISK)
+			add(ret, "disk", use.volume);
+	}
+}
+
+static void add_runtime(struct store *store, const char *vm, const struct vm_container *c, struct buf *ret)
+{
+	add(ret, "layered", container_is_layered(c) ? "1" : "");
+	add_number(ret, "root-version", c->root_version, 1);
+	add_number(ret, "disk-limit", c->disk_limit, 1);
+	add(ret, "init", c->init ? "true" : "");
+	add(ret, "stop-signal", c->stop_signal);
+	add_number(ret, "shm-size", c->shm_size, 1);
+	add_all(ret, "volume", c->volumes, c->n_volumes);
+	add_all(ret, "tmpfs", c->tmpfs, c->n_tmpfs);
+	add_all(ret, "sysctl", c->sysctls, c->n_sysctls);
+	add_all(ret, "outer-dns", c->dns, c->n_dns);
+	add_all(ret, "group", c->groups, c->n_groups);
+	add_disks(store, vm, c, ret);
+	for (const struct container_service *s = c->services; s < c->services + c->n_services; s++)
+		if (!s->image[0]) {
+			add(ret, "name", s->name);
+			add_lines(store, c, s->settings, ret);
+		}
+}
+
+static void add_services(struct store *store, const struct vm_container *c, struct buf *ret)
+{
+	for (const struct container_service *s = c->services; s < c->services + c->n_services; s++) {
+		char root[NAME_BYTES_MAX];
+
+		if (!s->image[0])
+			continue;
+		container_service_root(c, s, root);
+		add(ret, "service", s->name);
+		add(ret, "root", root);
+		add_imports(c, s->name, ret);
+		add_lines(store, c, s->settings, ret);
+	}
+}
+
+static void add_program(struct store *store, const struct vm_container *c, struct buf *ret)
+{
+	bool runs_command_alone = !c->entrypoint[0] && kind_said(&container_kind, c, "entrypoint");
+	const char *key = runs_command_alone ? "entrypoint" : "command";
+
+	if (c->entrypoint[0])
+		add_argument(store, c, "entrypoint", c->entrypoint, ret);
+	for (size_t i = 0; i < c->n_command; i++)
+		add_argument(store, c, key, c->command[i].text, ret);
+}
+
+/* An earlier kedge-init ignores `idle`, and gets a program that only waits. A later one skips the records before
+ * `idle`, and finds the real program in those named `held`. */
+static void add_idle(struct store *store, const struct vm_container *c, struct buf *ret)
+{
+	struct buf program = {0};
+
+	add(ret, "entrypoint", "/bin/sh");
+	add(ret, "command", "-c");
+	add(ret, "command", "trap 'exit 0' TERM INT QUIT; while :; do sleep 1; done");
+	add(ret, "idle", "1");
+	add_program(store, c, &program);
+	for (size_t at = 0; at < program.len; at += strlen((const char *)program.data + at) + 1)
+		add(ret, "held", (const char *)program.data + at);
+	buf_free(&program);
+}
+
 void container_config_write(struct store *store, const char *vm, const struct vm_spec *spec, struct buf *ret)
 {
 	const struct vm_container *c = &spec->container;
-	bool runs_command_alone = !c->entrypoint[0] && kind_said(&container_kind, c, "entrypoint");
 	char root[NAME_BYTES_MAX];
 	size_t padding;
 
-	container_root_name(c->digest, root);
-	add(ret, "hostname", vm);
+	(container_is_in_repair(c) ? add_idle : add_program)(store, c, ret);
+	container_root_name(c, root);
+	add(ret, "hostname", c->hostname[0] ? c->hostname : vm);
 	add(ret, "root", root);
-	if (c->entrypoint[0])
-		add_argument(store, c, "entrypoint", c->entrypoint, ret);
-	add(ret, "healthcheck", c->healthcheck);
+	add(ret, "healthcheck", container_is_in_repair(c) ? "none" : c->healthcheck);
 	add(ret, "user", c->user);
 	add(ret, "workdir", c->workdir);
-	for (size_t i = 0; i < c->n_command; i++)
-		add_argument(store, c, runs_command_alone ? "entrypoint" : "command", c->command[i].text, ret);
 	add_check(store, c, ret);
 	add_files(store, vm, c, ret);
-	for (size_t i = 0; i < c->n_hosts; i++)
-		add(ret, "host", c->hosts[i].text);
+	add_all(ret, "host", c->hosts, c->n_hosts);
 	for (size_t i = 0; i < c->n_env; i++)
 		add(ret, "env", c->env[i].text);
 	for (size_t i = 0; i < c->n_secrets; i++)
 		add_secret(store, &c->secrets[i], ret);
-	for (size_t i = 0; i < c->n_mounts; i++)
-		add(ret, "mount", c->mounts[i].text);
+	add_all(ret, "mount", c->mounts, c->n_mounts);
+	add_runtime(store, vm, c, ret);
 	for (size_t i = 0; i < spec->n_networks; i++)
 		add_nic(&spec->networks[i], ret);
+	add_services(store, c, ret);
 	padding = DISK_UNIT - ret->len % DISK_UNIT;
 	memset(buf_reserve(ret, padding), 0, padding);
 	ret->len += padding;

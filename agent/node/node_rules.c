@@ -133,12 +133,15 @@ void node_resolve_rules(const struct node *n, const struct vm_placement *placeme
 static void resolve_stored(const struct node *n, const struct msgpack_object *spec, struct vm_rules *ret)
 {
 	struct vm_placement placement;
-	char cpu[NAME_BYTES_MAX] = "";
+	char cpu[NAME_BYTES_MAX] = "", repair[NAME_BYTES_MAX];
 
 	placement_read(spec, &placement);
 	(void)unpack_str(unpack_key(spec, "cpu"), cpu, sizeof cpu);
 	node_resolve_rules(n, &placement, cpu, ret);
 	ret->takeover_wait = placement_read_takeover_wait(spec);
+	if (unpack_str(unpack_key(unpack_key(spec, "container"), "repair"), repair, sizeof repair) &&
+	    strcmp(repair, "no") != 0)
+		ret->own.n_after = 0; /* no program runs, so it needs nothing */
 }
 
 /* For a VM, @ret is its struct vm_rules. A missing object yields the defaults. */

@@ -52,8 +52,9 @@ void core_adopt_image(const struct core *core, const char *digest)
 static void serves_volume_cb(void *api KEDGE_UNUSED, void *arg)
 {
 	struct query *q = arg;
+	const struct store_volume *row = q->input;
 
-	q->result = volumes_serve_one(q->core->volumes, q->input);
+	q->result = volumes_serve_one(q->core->volumes, row) && volumes_size(q->core->volumes, row) >= row->size;
 }
 
 bool core_serves_volume(const struct core *core, const struct store_volume *row)

@@ -15,12 +15,14 @@ kedge_library(backup SOURCES
   definition.c
   destroy.c
   drill.c
+  drill_stack.c
   encrypted.c
   expiry.c
   export.c
   browse/session.c
   hardware.c
   job.c
+  liveness.c
   opened_point.c
   operation.c
   plan.c
@@ -32,6 +34,7 @@ kedge_library(backup SOURCES
   rebuild/job.c
   rebuild/merge.c
   rebuild/objects.c
+  rebuild/stack.c
   rebuild/survey.c
   repository.c
   restore.c
@@ -53,11 +56,13 @@ kedge_library(backup SOURCES
   site/heartbeat.c
   site/job.c
   site/lag.c
+  site/move.c
   site/names.c
   site/nics.c
   site/outlook.c
   site/pass.c
   site/runner.c
+  site/selection.c
   site/sender.c
   site/senders.c
   site/stall.c

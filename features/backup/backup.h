@@ -51,8 +51,9 @@ struct backup_query {
 	bool is_viewer;              /* the caller cannot restore, and leaves some listings to those who can */
 	bool is_rebuild;             /* this cluster's own points count only if @cluster names it */
 	bool with_access;
-	uint64_t index;  /* of the log entry that a probe waits for */
-	usec_t time_max; /* 0: the default */
+	char stack[NAME_BYTES_MAX]; /* of a rebuild: as in struct backup_job */
+	uint64_t index;             /* of the log entry that a probe waits for */
+	usec_t time_max;            /* 0: the default */
 };
 
 struct backups *backups_open(const struct backups_config *config);

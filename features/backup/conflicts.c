@@ -4,7 +4,9 @@
 #include "features/backup/conflicts.h"
 
 #include "agent/api/kinds.h"
+#include "base/container_names.h"
 #include "features/backup/internal.h"
+#include "features/backup/kinds/recovery_plan.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
@@ -62,6 +64,24 @@ static void evade_all(struct task *t, const struct kind_ops *ops, const struct i
 	}
 }
 
+/* A copy must not join the stack or the recovery plan of its original. */
+static void evade_plans(struct store *store, const struct inquiry *q)
+{
+	char names[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
+
+	if (store_level(store) >= FEATURE_STACK_RECOVERY && unpack_key(unpack_key(q->vm, "labels"), STACK_LABEL))
+		drop_label(q->changes, STACK_LABEL);
+	for (size_t i = 0, n = store_resource_names(store, SITE_PLAN_KIND, "", names, ARRAY_LEN(names)); i < n; i++) {
+		struct buf stored = {0};
+		struct unpack u = {0};
+
+		evade(unpack_key(definition_open_spec(store, SITE_PLAN_KIND, names[i], &stored, &u), "match-labels"),
+		      q);
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+}
+
 static int labels_cb(struct task *t, void *arg)
 {
 	const struct inquiry *q = arg;
@@ -71,6 +91,7 @@ static int labels_cb(struct task *t, void *arg)
 	for (size_t i = 0; kind_ops_at(i); i++)
 		if (kind_ops_at(i)->selects_vms)
 			evade_all(t, kind_ops_at(i), q);
+	evade_plans(t->backups->config.store, q);
 	if (q->changes->dropped_labels[0])
 		task_warn(t, "the copy lacks the labels%sso that it gets no clients or patches of its original",
 			  q->changes->dropped_labels);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The definition of a VM inside a point: {version, uuid, mac, machine, site, disk_names, disk_ids, vm}, where `vm` is a
  * document in the flat shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
-#include "features/backup/internal.h"
+#include "features/backup/drill.h"
 #include "store/site_notes.h"
 #include "store/unreadable.h"
 
@@ -390,7 +390,11 @@ static void restore_disk(const struct msgpack_object *disks, size_t i, const str
 	(void)unpack_u64(unpack_key(disk, "replicas"), &replicas);
 	(void)unpack_str(unpack_key(disk, "image"), image, sizeof image);
 	pack_str(images, name_is_valid(image) ? image : "");
-	definition_copy(disk, " name serial disk_name replicas image volume nodes encrypted backup ", p);
+	definition_copy(disk, " name serial disk_name replicas image volume nodes encrypted backup protect labels ", p);
+	if (!changes->drill) {
+		definition_copy_key(disk, "protect", p);
+		definition_copy_key(disk, "labels", p);
+	}
 	if (changes->level >= FEATURE_SKIPPED_DISKS)
 		definition_copy_key(disk, "backup", p);
 	definition_copy_key(unpack_at(unpack_key(changes->own, "disks"), i), "nodes", p);
@@ -441,6 +445,22 @@ static int restore_volume(const struct msgpack_object *volume, const struct defi
 	ret->is_new = true;
 	ret->images = (struct message_bin){ret_images->data, ret_images->len};
 	return 0;
+}
+
+/* One NIC, with the names that the original has in its stack's network, which is the last. */
+static void restore_drill_nic(const struct msgpack_object *nics, const struct definition_changes *changes,
+			      struct pack *p)
+{
+	pack_kv_bool(p, "internal", true);
+	pack_key(p, "networks");
+	pack_array(p);
+	if (unpack_count(nics) > 0) {
+		pack_map(p);
+		pack_kv_str(p, "network", changes->network);
+		definition_copy_key(unpack_at(nics, unpack_count(nics) - 1), "aliases", p);
+		pack_end(p);
+	}
+	pack_end(p);
 }
 
 /* An administrator has allowed trunk and any-mac for one VM in one network. */
@@ -495,6 +515,8 @@ static void restore_labels(const struct msgpack_object *vm, const struct definit
 	if (changes->is_drill) {
 		pack_key(p, BACKUP_DRILL_LABEL);
 		pack_copy(p, unpack_key(vm, "name"));
+		if (changes->drill)
+			pack_kv_str(p, DRILL_JOB_LABEL, changes->drill);
 	} else {
 		definition_copy(unpack_key(vm, "labels"), changes->dropped_labels, p);
 	}
@@ -507,8 +529,8 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 {
 	struct buf skip = {0};
 
-	buf_printf(&skip, " kind name run disks networks placement labels hardware nested dhcp-by-mac %s%s%s%s",
-		   changes->name[0] ? "meta_data " : "",
+	buf_printf(&skip, " kind name run disks networks placement labels hardware nested dhcp-by-mac %s%s%s%s%s",
+		   changes->drill ? "internal firewall protect " : "", changes->name[0] ? "meta_data " : "",
 		   changes->name[0] || changes->network[0] ? "network-config " : "",
 		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
 		   changes->is_drill  ? "priority "
@@ -564,7 +586,7 @@ int definition_restore(const struct msgpack_object *definition, const struct def
 	pack_kv_bool(p, "run", false);
 	restore_fields(vm, changes, p);
 	hardware_restore_version(definition, changes, p);
-	restore_nics(unpack_key(vm, "networks"), changes, p);
+	(changes->drill ? restore_drill_nic : restore_nics)(unpack_key(vm, "networks"), changes, p);
 	restore_disks(definition, changes, p, ret_images);
 	pack_end(p);
 	ret->images = (struct message_bin){ret_images->data, ret_images->len};

@@ -1,20 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Drills: restore a copy without NICs, boot it, and wait for a sign of life. The end of the job removes the copy. */
-#include "features/backup/internal.h"
+#include "features/backup/drill.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-
-#define PROBE_EVERY (250 * USEC_PER_MS)
-
-struct drill {
-	char vm[NAME_BYTES_MAX];
-	node_id_t owner;
-	usec_t wall;
-	uint64_t read; /* of the console */
-	struct buf text;
-};
 
 void backups_begin_drill(const struct backups *b, const char *id, const struct store_repository *row,
 			 const char *console, struct buf *ret)
@@ -32,59 +22,73 @@ void backups_begin_drill(const struct backups *b, const char *id, const struct s
 	message_encode(&command_backup_note_type, &note, ret);
 }
 
-static int look_cb(struct task *t, void *arg)
+static bool console_shows(struct task *t, struct drill *d)
 {
-	struct drill *d = arg;
-	struct store_vm vm;
-
-	if (!store_vm(t->backups->config.store, d->vm, &vm))
-		return err_set(&t->error, -EINVAL, "VM '%s' was deleted", d->vm);
-	if (vm.owner != d->owner)
-		d->read = 0;
-	d->owner = vm.owner;
-	d->wall = clock_cluster();
-	return 0;
-}
-
-static bool console_shows(const char *wanted, struct drill *d, const struct msgpack_object *result)
-{
+	const struct msgpack_object *result = NULL;
 	const uint8_t *data;
 	size_t n;
 
-	if (!unpack_bin(unpack_key(result, "data"), &data, &n) || n == 0)
-		return false;
+	if (d->has_shown ||
+	    task_request(t, t->backups->config.drill_caller, "vm.console",
+			 ARGS(ARG_STR("name", d->life.vm), ARG_U64("node", d->life.owner), ARG_U64("after", d->read)),
+			 &result) < 0 ||
+	    !unpack_bin(unpack_key(result, "data"), &data, &n) || n == 0)
+		return d->has_shown;
 	(void)unpack_u64(unpack_key(result, "after"), &d->read);
 	if (d->text.len > BACKUP_CONSOLE_BYTES_MAX)
 		buf_consume(&d->text, d->text.len - BACKUP_CONSOLE_BYTES_MAX);
 	buf_append(&d->text, data, n);
-	return memmem(d->text.data, d->text.len, wanted, strlen(wanted)) != NULL;
+	d->has_shown = memmem(d->text.data, d->text.len, t->spec.console, strlen(t->spec.console)) != NULL;
+	return d->has_shown;
 }
 
-static bool is_alive(struct task *t, struct drill *d)
+static bool agent_responds(struct task *t, const struct drill *d)
 {
 	const struct msgpack_object *result = NULL;
-	struct caller caller = t->backups->config.drill_caller;
-	const char *console = t->spec.console;
 
-	if (!console[0])
-		return task_request(t, caller, "vm.agent",
-				    ARGS(ARG_STR("name", d->vm), ARG_STR("command", "{\"execute\":\"guest-ping\"}")),
-				    &result) == 0;
-	return task_request(t, caller, "vm.console",
-			    ARGS(ARG_STR("name", d->vm), ARG_U64("node", d->owner), ARG_U64("after", d->read)),
-			    &result) == 0 &&
-	       console_shows(console, d, result);
+	return task_request(t, t->backups->config.drill_caller, "vm.agent",
+			    ARGS(ARG_STR("name", d->life.vm), ARG_STR("command", "{\"execute\":\"guest-ping\"}")),
+			    &result) == 0;
 }
 
-static int fail(struct task *t, const struct drill *d)
+/* A policy's text is meant for whole systems. It counts for a container only if its kedge-init is too old to respond.
+ */
+static bool awaits_text(const struct task *t, const struct drill *d)
+{
+	return t->spec.console[0] &&
+	       (!d->life.is_container || (strcmp(t->spec.console, t->rules.drill.console) != 0 &&
+					  strcmp(d->life.vm + strlen(BACKUP_DRILL_PREFIX), t->job.id) == 0));
+}
+
+int drill_probe(struct task *t, struct drill *d)
+{
+	node_id_t owner = d->life.owner;
+	int rc = liveness_look(t, &d->life);
+	bool is_good, has_shown;
+
+	if (rc < 0)
+		return rc;
+	if (d->life.owner != owner)
+		d->read = 0;
+	is_good = d->life.is_container && liveness_is_good(t, &d->life);
+	has_shown = d->has_shown || (t->spec.console[0] && d->life.owner && console_shows(t, d));
+	if (d->life.is_container)
+		return is_good ? has_shown || !awaits_text(t, d) : has_shown && !d->life.has_responded;
+	return t->spec.console[0] ? has_shown : d->life.owner && agent_responds(t, d);
+}
+
+int drill_fail(struct task *t, const struct drill *d)
 {
 	unsigned long long seconds = t->spec.boot_timeout / USEC_PER_SEC;
 
-	if (!d->owner)
+	if (!d->life.owner && d->life.is_wanted && !d->life.has_responded)
 		return err_set(&t->error, -EINVAL, "no node could start the restored VM within %llu s", seconds);
-	if (t->spec.console[0])
+	if (awaits_text(t, d) && !d->has_shown)
 		return err_set(&t->error, -EINVAL, "the restored guest did not print '%s' within %llu s",
 			       t->spec.console, seconds);
+	if (d->life.is_container)
+		return err_set(&t->error, -EINVAL, "the restored container did not become healthy: %s",
+			       d->life.problem);
 	return err_set(&t->error, -EINVAL,
 		       "the restored guest's agent did not respond within %llu s; without an agent, set drill.console",
 		       seconds);
@@ -93,56 +97,69 @@ static int fail(struct task *t, const struct drill *d)
 static int await_life(struct task *t, struct drill *d)
 {
 	for (usec_t end = clock_boottime() + t->spec.boot_timeout;;) {
-		int rc = task_call(t, look_cb, d);
+		int rc = drill_probe(t, d);
 
-		if (rc < 0 || (d->owner && is_alive(t, d)))
-			return rc;
-		if (clock_boottime() >= end)
-			return fail(t, d);
-		rc = task_sleep(t, PROBE_EVERY);
+		if (rc != 0)
+			return rc < 0 ? rc : 0;
+		if (clock_boottime() >= end || (d->life.is_container && !d->life.is_wanted))
+			return drill_fail(t, d);
+		rc = task_sleep(t, LIVENESS_EVERY);
 		if (rc < 0)
 			return rc;
 	}
 }
 
-static int start_guest(struct task *t, const struct drill *d)
+int drill_start_guest(struct task *t, const struct drill *d)
 {
 	struct command_vm_want start = {.run = true};
 	int rc;
 
-	memcpy(start.name, d->vm, sizeof start.name);
+	memcpy(start.name, d->life.vm, sizeof start.name);
 	message_encode(&command_vm_want_type, &start, &t->effect);
 	rc = task_commit(t, &t->effect);
 	buf_free(&t->effect);
 	return rc;
 }
 
-int drill_run(struct task *t)
+void drill_pass(struct task *t, const struct repository_key *key, const char *point, usec_t restore_time,
+		usec_t boot_time)
 {
-	struct command_backup_note note = {.key = t->spec.source.key, .event = BACKUP_DRILL_PASSED};
-	struct drill d = {0};
+	struct command_backup_note note = {
+		.key = *key, .event = BACKUP_DRILL_PASSED, .restore_time = restore_time, .boot_time = boot_time};
 	struct err slow;
-	usec_t restored;
+
+	if (strcmp(key->uuid, t->spec.source.key.uuid) == 0 &&
+	    backup_drill_is_slow(restore_time + boot_time, &t->rules, &slow))
+		task_warn(t, "%s", slow.text);
+	text_fit(note.text, sizeof note.text, point);
+	message_encode(&command_backup_note_type, &note, &t->effect);
+}
+
+static int drill_alone(struct task *t)
+{
+	struct drill d = {0};
+	usec_t restored, wall;
 	int rc;
 
-	(void)snprintf(d.vm, sizeof d.vm, BACKUP_DRILL_PREFIX "%.20s", t->job.id);
-	rc = restore_vm(t, &(struct definition_changes){.name = d.vm, .network = BACKUP_NO_NETWORK, .is_drill = true});
+	(void)snprintf(d.life.vm, sizeof d.life.vm, BACKUP_DRILL_PREFIX "%.20s", t->job.id);
+	rc = restore_vm(
+		t, &(struct definition_changes){.name = d.life.vm, .network = BACKUP_NO_NETWORK, .is_drill = true});
 	if (rc == 0)
-		rc = start_guest(t, &d);
-	if (rc == 0)
-		rc = task_call(t, look_cb, &d);
+		rc = drill_start_guest(t, &d);
 	restored = clock_boottime();
-	if (rc == 0) {
-		note.restore_time = d.wall > t->job.created ? d.wall - t->job.created : 0;
+	wall = clock_cluster();
+	if (rc == 0)
 		rc = await_life(t, &d);
-	}
 	buf_free(&d.text);
-	if (rc < 0)
-		return rc;
-	note.boot_time = clock_boottime() - restored;
-	if (backup_drill_is_slow(note.restore_time + note.boot_time, &t->rules, &slow))
-		task_warn(t, "%s", slow.text);
-	text_fit(note.text, sizeof note.text, t->spec.point);
-	message_encode(&command_backup_note_type, &note, &t->effect);
-	return 0;
+	if (rc == 0)
+		drill_pass(t, &t->spec.source.key, t->spec.point, wall > t->job.created ? wall - t->job.created : 0,
+			   clock_boottime() - restored);
+	return rc;
+}
+
+int drill_run(struct task *t)
+{
+	int rc = drill_stack(t);
+
+	return rc == 1 ? drill_alone(t) : rc;
 }

@@ -46,6 +46,7 @@ struct backups {
 	struct task *tasks;
 	struct job_gate *gate; /* for the calls of all tasks */
 	_Atomic bool is_closing;
+	uint64_t drills_tidy_at; /* store_changes() when nothing was left of any drill */
 	usec_t next_step, next_lead, next_tidy, next_sweep, next_probes;
 	size_t swept_rows; /* the number of repositories at the last step */
 	bool is_proposing;
@@ -256,6 +257,7 @@ struct definition_changes {
 	const char *name;    /* of a copy, which gets a new identity; "": the original is recreated */
 	const char *network; /* as in struct backup_job */
 	bool is_drill;
+	const char *drill;     /* as in struct backup_job, or NULL */
 	bool drops_privileges; /* trunk and any-mac */
 	size_t nodes;          /* that can hold a replica */
 	uint32_t level;        /* of the cluster */

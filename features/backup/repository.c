@@ -279,7 +279,9 @@ static int collect(struct task *t, const char *point, bool *ret_more)
 	struct repository_result result;
 	int rc = collect_once(t, point, &result);
 
-	while (result.outcome == REPOSITORY_LOCKED && t->job.id[0] && clock_cluster() < t->job.created + LOCKED_WAIT) {
+	/* The first attempt ends, so that the job's error names the lock while the next one waits. */
+	while (result.outcome == REPOSITORY_LOCKED && t->job.error[0] &&
+	       clock_cluster() < t->job.created + LOCKED_WAIT) {
 		log_info("job %s is waiting: %s", t->job.id, t->error.text);
 		rc = let_others_write(t);
 		if (rc < 0)

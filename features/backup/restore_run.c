@@ -48,8 +48,14 @@ static int warn_of_replicas_cb(struct task *t, void *arg KEDGE_UNUSED)
 
 int restore_run(struct task *t)
 {
-	int rc = restore_vm(t, &(struct definition_changes){.name = t->spec.name, .network = t->spec.network});
+	bool is_drill = t->spec.drill[0] != '\0';
+	int rc = restore_vm(t, &(struct definition_changes){.name = t->spec.name,
+							    .network = t->spec.network,
+							    .is_drill = is_drill,
+							    .drill = is_drill ? t->spec.drill : NULL});
 
+	if (is_drill)
+		return rc;
 	if (rc == 0)
 		rc = task_call(t, warn_of_replicas_cb, NULL);
 	return rc == 0 && t->spec.name[0] ? task_call(t, warn_of_copy_cb, NULL) : rc;

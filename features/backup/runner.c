@@ -2,7 +2,7 @@
  * Reconciles this node's tasks with the replicated state: starts scheduled backups, assigns backup jobs to the node,
  * and cancels what has been superseded. As the leader it also starts drills and removes abandoned restores. */
 #include "features/backup/builtin/builtin.h"
-#include "features/backup/internal.h"
+#include "features/backup/drill.h"
 #include "features/backup/restore_order.h"
 #include "features/backup/site/deltas.h"
 #include "features/backup/site/objects.h"
@@ -382,6 +382,8 @@ static void lead(struct backups *b, bool has_drill)
 		begin_drill(b, &commands);
 	if (commands.len == 0)
 		sites_tidy(b, &commands);
+	if (commands.len == 0)
+		drills_tidy(b, &commands);
 	if (commands.len > 0)
 		propose(b, &commands);
 }

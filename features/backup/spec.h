@@ -55,6 +55,9 @@ struct backup_job {
 	/* Likewise the one whose definition replaces that of @point (FEATURE_SITE_NOTES). Then each of its disks has a
 	 * character in @disks: DISK_FIRST plus its position in @point, or one of the other two. */
 	char definitions[DIGEST_BYTES_MAX], disks[VM_DISKS_MAX + 1];
+	/* FEATURE_STACK_RECOVERY: the only stack that a rebuild restores; and the drill for which a restore makes a
+	 * copy. */
+	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
 };
 
 extern const struct message_type backup_job_type; /* for decoding */

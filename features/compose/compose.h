@@ -7,12 +7,13 @@
 #define KEDGE_FEATURES_COMPOSE_COMPOSE_H
 
 #include "base/base.h"
+#include "base/container_names.h"
 
 #include <jansson.h>
 
 #define COMPOSE_FILE_BYTES_MAX (1u << 20)
 #define COMPOSE_WORK_MAX       (16u << 20) /* bytes that aliases, variables and files expand to */
-#define COMPOSE_STACK_LABEL    "compose-stack"
+#define COMPOSE_STACK_LABEL    STACK_LABEL
 
 /* Zero-initialize, apart from the options. Each of those may be NULL. */
 struct compose {
@@ -22,13 +23,21 @@ struct compose {
 	json_t *data;         /* paths of existing data, by VOLUME or SERVICE:/PATH; those that are used are removed */
 	json_t *overwrites;   /* likewise, the mounts whose source wins conflicts */
 
+	/* What the cluster has, if it is known. */
+	bool lacks_runtime; /* FEATURE_STACK_RUNTIME */
+	bool encrypts;
+	json_t *vms;     /* the specs of the stack's VMs, by name */
+	json_t *volumes; /* its keys are the names of the stack's volumes */
+
 	bool is_named_by_directory;
 	json_t *documents;
 	json_t *notes; /* its keys say what is left out */
+	json_t *aging; /* its keys name the VMs that still write into their image, without being asked to */
 	struct err error;
 
 	json_t *pool, *variables, *model; /* private */
 	json_t *sources, *ports, *passwords;
+	json_t *hosts, *binds, *included_variables;
 	size_t work;
 };
 

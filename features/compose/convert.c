@@ -10,14 +10,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define VM_NAME_BYTES (NAME_BYTES_MAX - sizeof "." - CONTAINER_SERIAL_BYTES)
-#define KERNEL_MIB    128 /* added to a memory limit or reservation */
-#define DEFAULT_MIB   512
+#define KERNEL_MIB  128 /* added to a memory limit or reservation */
+#define DEFAULT_MIB 512
 
 static const char converted_keys[] =
 	" image build platform command entrypoint environment env_file user working_dir volumes configs secrets ports"
 	" expose healthcheck networks network_mode container_name hostname links depends_on restart profiles mem_limit"
 	" mem_reservation cpus deploy scale stop_grace_period devices extra_hosts ";
+static const char runtime_keys[] = " sysctls tmpfs init stop_signal shm_size dns group_add ";
 
 json_t *compose_document(struct compose *c, const char *kind, const char *name)
 {
@@ -40,6 +40,10 @@ void service_add_secret(const struct service *s, const char *use, const char *va
 
 	if (s->c->error.code)
 		return;
+	if (s->host) {
+		text_put(value_at(s->container, "secrets"), use, service_share_secret(s, use, value));
+		return;
+	}
 	for (size_t i = 0; (document = json_array_get(s->c->documents, i)); i++)
 		if (strcmp(text_at(document, "name"), name) == 0 && strcmp(text_at(document, "kind"), "secret") == 0)
 			break;
@@ -59,11 +63,6 @@ const char *service_setting(const struct service *s, const char *key, const char
 	return own[0] ? own : text_at(s->c->model, path)[0] ? text_at(s->c->model, path) : otherwise;
 }
 
-const char *compose_vm_name(struct compose *c, const char *service)
-{
-	return compose_name(c, VM_NAME_BYTES, compose_format(c, "%s-%s", c->name, service));
-}
-
 /* ---- the keys of a service ---- */
 
 static void check_settings(struct compose *c, json_t *settings)
@@ -72,8 +71,11 @@ static void check_settings(struct compose *c, json_t *settings)
 	json_t *value;
 
 	MEMBERS_FOREACH (settings, key, value)
-		if (!is_one_of(key, " memory vcpus disk-size replicas "))
-			compose_fail(c, "x-kedge: unknown key '%s': use memory, vcpus, disk-size or replicas", key);
+		if (!is_one_of(key, " memory vcpus disk-size disk-limit replicas root "))
+			compose_fail(
+				c,
+				"x-kedge: unknown key '%s': use memory, vcpus, disk-size, disk-limit, replicas or root",
+				key);
 }
 
 static void check_devices(const struct service *s)
@@ -129,7 +131,9 @@ static void check_keys(const struct service *s)
 		if (is_one_of(key, " volumes_from pid gpus provider ") && !json_is_null(value))
 			service_refuse(s, key,
 				       "a service shares nothing with the host or with other services; remove the key");
-		else if (!is_one_of(key, converted_keys) && strncmp(key, "x-", 2) != 0)
+		else if (is_one_of(key, runtime_keys) && s->c->lacks_runtime)
+			service_note(s, key, "left out until the cluster's upgrade is finished");
+		else if (!is_one_of(key, converted_keys) && !is_one_of(key, runtime_keys) && strncmp(key, "x-", 2) != 0)
 			service_note(s, key, "left out");
 	}
 	MEMBERS_FOREACH (value_at(s->keys, "deploy"), key, value)
@@ -148,14 +152,7 @@ static const char *resource_of(const struct service *s, const char *key, const c
 /* The MiB of a VM whose program has the memory @text, or 0. */
 static unsigned mib_for(const char *text)
 {
-	static const char units[] = "kmg";
-	char *unit;
-	double memory = strtod(text, &unit);
-	const char *power =
-		unit[strspn(unit, " ")] ? strchr(units, tolower((unsigned char)unit[strspn(unit, " ")])) : NULL;
-	double mib = memory * (power ? 1 << 10 * (power - units + 1) : 1) / (1 << 20);
-
-	return mib > 0 && mib < 1e9 ? (unsigned)mib + KERNEL_MIB : 0;
+	return bytes_of(text) ? (unsigned)(bytes_of(text) >> 20) + KERNEL_MIB : 0;
 }
 
 static unsigned vcpus_for(const char *text)
@@ -194,24 +191,63 @@ static void convert_grace_period(const struct service *s)
 
 /* ---- the stack ---- */
 
-static void convert_service(struct compose *c, json_t *services, const char *name)
+static void convert_service(const struct service *s, json_t *services)
+{
+	check_socket(s);
+	service_convert_program(s);
+	check_keys(s);
+	convert_size(s);
+	convert_grace_period(s);
+	service_convert_networks(s, services);
+	service_convert_life(s, services);
+	(void)json_object_set(s->vm, "container", s->container);
+	if (!s->host)
+		service_convert_disks(s);
+	service_convert_mounts(s);
+	service_convert_system(s);
+	service_convert_ports(s);
+	if (s->lines)
+		service_join(s);
+}
+
+static void convert_guest(const struct service *host, json_t *services, const char *name)
+{
+	struct compose *c = host->c;
+	const struct service s = {.c = c,
+				  .name = name,
+				  .vm_name = host->vm_name,
+				  .keys = json_object_get(services, name),
+				  .vm = compose_keep(c, json_pack("{sO}", "labels", value_at(host->vm, "labels"))),
+				  .container = compose_keep(c, json_pack("{s{}}", "secrets")),
+				  .host = host,
+				  .lines = compose_keep(c, json_array())};
+
+	convert_service(&s, services);
+}
+
+static void convert_vm(struct compose *c, json_t *services, const char *name)
 {
 	struct service s = {
 		.c = c, .name = name, .vm_name = compose_vm_name(c, name), .keys = json_object_get(services, name)};
+	json_t *guests = compose_keep(c, json_array()), *value;
+	const char *other;
 
+	MEMBERS_FOREACH (services, other, value)
+		if (strcmp(other, name) != 0 && strcmp(compose_host(c, other), name) == 0)
+			list_add(guests, other);
 	s.vm = compose_document(c, "vm", s.vm_name);
 	s.container = compose_keep(c, json_object());
+	s.old = json_object_get(c->vms, s.vm_name);
+	s.lines = json_array_size(guests) > 0 ? compose_keep(c, json_array()) : NULL;
+	s.has_fixed_disks = c->lacks_runtime || (s.old && !s.lines && !value_at(s.old, "container.disk-limit") &&
+						 json_array_size(value_at(s.old, "container.volumes")) == 0 &&
+						 !service_setting(&s, "disk-limit", NULL));
 	text_put(value_at(s.vm, "labels"), SERVICE_LABEL, compose_name(c, NAME_BYTES_MAX, name));
-	check_socket(&s);
-	service_convert_program(&s);
-	check_keys(&s);
-	convert_size(&s);
-	convert_grace_period(&s);
-	service_convert_networks(&s, services);
-	service_convert_life(&s, services);
-	(void)json_object_set(s.vm, "container", s.container);
-	service_convert_mounts(&s);
-	service_convert_ports(&s);
+	convert_service(&s, services);
+	for (size_t i = 0; !c->error.code && (value = json_array_get(guests, i)); i++)
+		convert_guest(&s, services, value_text(value));
+	if (s.lines)
+		service_close_vm(&s);
 }
 
 /* Each port has one VM, which a check could only cut off. */
@@ -234,9 +270,7 @@ static void check_top_level(struct compose *c)
 	json_t *value;
 
 	MEMBERS_FOREACH (c->model, key, value) {
-		if (strcmp(key, "include") == 0)
-			compose_fail(c, "include: not supported; import the output of `docker compose config`");
-		else if (strcmp(key, "networks") == 0 && json_object_size(value) > 1)
+		if (strcmp(key, "networks") == 0 && json_object_size(value) > 1)
 			compose_note(c, "networks: all services share one new network, and can reach each other");
 		else if (!is_one_of(key, " name version services networks volumes configs secrets ") &&
 			 strncmp(key, "x-", 2) != 0)
@@ -283,15 +317,18 @@ int compose_convert(struct compose *c)
 	c->documents = compose_keep(c, json_array());
 	c->sources = compose_keep(c, json_object());
 	c->ports = compose_keep(c, json_object());
+	c->aging = compose_keep(c, json_object());
 	check_top_level(c);
 	if (json_object_size(services) == 0)
 		compose_fail(c, "no service is enabled: give a Compose file, or use --profile; for resource documents, "
 				"use kedge apply");
 	compose_choose_name(c);
 	(void)json_object_set(compose_document(c, "network", c->name), "managed", json_true());
+	compose_group(c, services);
 	MEMBERS_FOREACH (services, name, value)
-		if (compose_spend(c, json_object_size(services)))
-			convert_service(c, services, name);
+		if (compose_spend(c, json_object_size(services)) && strcmp(compose_host(c, name), name) == 0)
+			convert_vm(c, services, name);
+	compose_break_cycles(c);
 	if (json_object_size(c->ports) > 0)
 		add_balancer(c);
 	for (size_t i = 0; !c->error.code && (value = json_array_get(c->documents, i)); i++)

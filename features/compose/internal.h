@@ -4,11 +4,13 @@
 #define KEDGE_FEATURES_COMPOSE_INTERNAL_H
 
 #include "features/compose/compose.h"
+#include "proto/resource/container.h"
 
 #define COMPOSE_DEPTH_MAX 32 /* of values, of defaults of variables, and of `extends` */
-#define SERVICE_LABEL     "compose-service"
+#define SERVICE_LABEL     STACK_SERVICE_LABEL
 #define REPLACE_MARK      '\1' /* before a key that is tagged !reset or !override */
 #define MEMBERS_FOREACH   json_object_foreach
+#define VM_NAME_BYTES     (NAME_BYTES_MAX - sizeof "." - CONTAINER_SERIAL_BYTES)
 #define DIGITS            "0123456789"
 #define LETTERS           "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
@@ -16,8 +18,20 @@
 struct service {
 	struct compose *c;
 	const char *name, *vm_name;
-	json_t *keys; /* as in the file */
-	json_t *vm, *container;
+	json_t *keys;           /* as in the file */
+	json_t *vm, *container; /* of a guest, they are drafts */
+
+	const struct service *host; /* whose VM it runs in as a guest, or NULL */
+	json_t *lines;              /* its settings as one of several in a VM; NULL: it is alone */
+	json_t *old;                /* the spec that its VM has in the cluster, or NULL */
+	bool has_fixed_disks;       /* one for each volume, as before FEATURE_STACK_RUNTIME */
+};
+
+struct mount {
+	const char *source; /* a normalized path, the name of a volume, or "" */
+	const char *target;
+	const char *part; /* of a volume, with a leading slash, or "" */
+	bool is_bind, is_read_only;
 };
 
 /* ---- value.c ---- */
@@ -64,6 +78,57 @@ void compose_read_variables(struct compose *c, const char *file, const char *tex
 
 /* The services that the profiles enable, by name. */
 json_t *compose_services(struct compose *c);
+/* Merge a file whose relative paths start from @directory, which is relative to the stack's. */
+void compose_add_from(struct compose *c, const char *file, const char *text, const char *directory, unsigned depth);
+
+/* ---- include.c ---- */
+
+/* Add the files that @document includes, and remove that key. */
+void compose_include(struct compose *c, json_t *document, const char *directory, unsigned depth);
+/* Make the relative paths of @document, which start from @directory, start from the stack's. */
+void compose_rebase(struct compose *c, json_t *document, const char *directory);
+
+/* ---- groups.c ---- */
+
+/* Decide which services share a VM, and name the VMs. */
+void compose_group(struct compose *c, json_t *services);
+/* The service whose VM runs @service; often itself. */
+const char *compose_host(const struct compose *c, const char *service);
+const char *compose_vm_name(struct compose *c, const char *service);
+/* Whether @path is @directory, or inside it. */
+bool path_is_below(const char *path, const char *directory);
+/* The widest source among those that services of this VM write, of which @m is a part; NULL: there is none. */
+json_t *service_find_bind(const struct service *s, const struct mount *m);
+
+/* ---- shared_vm.c ---- */
+
+/* Add a line to the settings of a service that shares its VM. */
+void service_add_line(const struct service *s, const char *key, const char *value);
+/* The placeholder for a secret of a guest. */
+const char *service_share_secret(const struct service *s, const char *use, const char *value);
+/* After @s is converted, enter it into its VM. The host comes first. */
+void service_join(const struct service *s);
+/* After all have joined the VM of @host. */
+void service_close_vm(const struct service *host);
+/* After all VMs are converted: two that wait for each other would never start. */
+void compose_break_cycles(struct compose *c);
+
+/* ---- volumes.c ---- */
+
+/* [SOURCE:]TARGET[:OPTIONS], or the long form. */
+struct mount mount_read(const struct service *s, json_t *entry);
+/* A bind mount that can become a volume: neither a file nor a part of the host. */
+bool mount_is_directory(struct compose *c, const struct mount *m);
+bool path_is_of_host(const char *path);
+bool path_looks_like_file(const char *path);
+/* The path by which `files` knows @target. */
+const char *service_path(const struct service *s, const char *target);
+/* Mount the volume of @m. With @needs_disk, or with fixed disks, it gets a disk of its own. */
+/* The volumes of a VM's spec or document, as NAME[/PART] by SERVICE:TARGET. */
+json_t *compose_volumes_of(struct compose *c, json_t *vm);
+void service_add_volume(const struct service *s, const struct mount *m, bool needs_disk);
+/* The sizes, the root and its disk. */
+void service_convert_disks(const struct service *s);
 
 /* ---- files.c ---- */
 
@@ -90,6 +155,9 @@ const char *password_within(struct compose *c, const char *text);
 void service_convert_program(const struct service *s); /* program.c */
 void service_convert_mounts(const struct service *s);  /* mounts.c */
 void service_convert_ports(const struct service *s);   /* ports.c */
+void service_convert_system(const struct service *s);  /* system.c */
+/* system.c: bytes, as in 64m or 1.5gb; 0 if @text is no size. */
+uint64_t bytes_of(const char *text);
 
 void service_convert_networks(const struct service *s, json_t *services); /* networks.c */
 void service_convert_life(const struct service *s, json_t *services);     /* life.c */
@@ -101,7 +169,6 @@ void service_fit_argument(const struct service *s, const char *key, json_t *word
 
 /* Make c->name valid. compose_convert() does so too. */
 void compose_choose_name(struct compose *c);
-const char *compose_vm_name(struct compose *c, const char *service);
 /* Add a document with the stack's label. */
 json_t *compose_document(struct compose *c, const char *kind, const char *name);
 /* Give the container a secret as the variable or the path @use. */

@@ -13,23 +13,42 @@ static bool awaits_exit(json_t *dependency)
 	return strcmp(text_at(dependency, "condition"), "service_completed_successfully") == 0;
 }
 
+/* Is @name one of several in its VM? */
+static bool shares_vm(const struct service *s, const char *name)
+{
+	const char *guest;
+	json_t *unused;
+
+	MEMBERS_FOREACH (s->c->hosts, guest, unused)
+		if (strcmp(compose_host(s->c, guest), compose_host(s->c, name)) == 0)
+			return true;
+	return false;
+}
+
+/* A VM with several services is healthy only once its jobs have completed. */
 static void add_dependency(const struct service *s, const char *name, json_t *dependency, json_t *placement)
 {
-	const char *condition = text_at(dependency, "condition");
+	const char *condition = text_at(dependency, "condition"), *vm = compose_vm_name(s->c, name);
 	bool is_plain = !condition[0] || strcmp(condition, "service_started") == 0;
-	json_t *list = list_at(placement, is_plain                  ? "after"
-					  : awaits_exit(dependency) ? "after-completed"
-								    : "after-healthy");
+	const char *key = is_plain ? "after" : awaits_exit(dependency) ? "after-completed" : "after-healthy";
+	json_t *list;
 
 	if (!is_plain && !awaits_exit(dependency) && strcmp(condition, "service_healthy") != 0)
 		service_refuse(
 			s, "depends_on",
 			"the condition must be service_started, service_healthy or service_completed_successfully");
+	if (s->lines && strcmp(vm, s->vm_name) == 0) {
+		service_add_line(s, key, compose_name(s->c, NAME_BYTES_MAX, name));
+		return;
+	}
+	list = list_at(placement, !is_plain && shares_vm(s, name) ? "after-healthy" : key);
+	if (list_has(list, vm))
+		return;
 	if (json_array_size(list) == VM_AFTER_MAX)
 		service_note(s, "depends_on", "it does not wait for '%s'; each condition takes %d services", name,
 			     VM_AFTER_MAX);
 	else
-		list_add(list, compose_vm_name(s->c, name));
+		list_add(list, vm);
 	if (!is_plain)
 		text_put(placement, "after-timeout", CONDITION_TIMEOUT);
 }
@@ -168,4 +187,6 @@ void service_convert_life(const struct service *s, json_t *services)
 	convert_order(s, services);
 	convert_check(s);
 	convert_restart(s, services);
+	if (s->lines && is_job(s, services))
+		service_add_line(s, "job", "true");
 }

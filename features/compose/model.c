@@ -17,7 +17,8 @@ static json_t *interpolate(struct compose *c, const char *where, json_t *value, 
 	if (!compose_spend(c, VALUE_BYTES) || json_is_null(value))
 		return json_null();
 	if (json_is_string(value))
-		return compose_keep(c, json_string_nocheck(compose_interpolate(c, where, value_text(value), NULL)));
+		return compose_keep(c, json_string_nocheck(compose_interpolate(c, where, value_text(value),
+									       c->included_variables)));
 	copy = compose_keep(c, json_is_array(value) ? json_array() : json_object());
 	for (size_t i = 0; i < json_array_size(value) && !c->error.code; i++)
 		(void)json_array_append(copy, interpolate(c, where, json_array_get(value, i), depth + 1));
@@ -70,9 +71,11 @@ static void list_hosts(struct compose *c, json_t *service)
 /* Give each key one form, so that files can be merged. */
 static void normalize(struct compose *c, const char *name, json_t *service)
 {
-	static const char *const mappings[] = {"environment", "depends_on", "networks"};
+	static const char *const mappings[] = {"environment", "depends_on", "networks", "sysctls"};
+	static const char *const texts_or_lists[] = {"env_file", "tmpfs", "dns"};
 	static const char *const lists[] = {"env_file", "ports",   "expose",   "volumes", "secrets",
-					    "configs",  "devices", "profiles", "links",   "extra_hosts"};
+					    "configs",  "devices", "profiles", "links",   "extra_hosts",
+					    "tmpfs",    "dns",     "group_add"};
 
 	for (size_t i = 0; i < ARRAY_LEN(mappings); i++) {
 		make_mapping(c, service, mappings[i]);
@@ -81,8 +84,10 @@ static void normalize(struct compose *c, const char *name, json_t *service)
 	}
 	list_hosts(c, service);
 	password_remember_all(c, value_at(service, "environment"));
-	if (json_is_string(value_at(service, "env_file")))
-		(void)json_object_set_new(service, "env_file", json_pack("[O]", value_at(service, "env_file")));
+	for (size_t i = 0; i < ARRAY_LEN(texts_or_lists); i++)
+		if (json_is_string(value_at(service, texts_or_lists[i])))
+			(void)json_object_set_new(service, texts_or_lists[i],
+						  json_pack("[O]", value_at(service, texts_or_lists[i])));
 	for (size_t i = 0; i < ARRAY_LEN(lists); i++)
 		if (value_at(service, lists[i]) && !json_is_array(value_at(service, lists[i])))
 			compose_fail(c, "service '%s': %s: expected a list", name, lists[i]);
@@ -151,32 +156,41 @@ static void define_name(struct compose *c, const char *file, json_t *document)
 		compose_define(c, "COMPOSE_PROJECT_NAME", c->name);
 }
 
-static void add_document(struct compose *c, const char *file, json_t *document)
+static void add_document(struct compose *c, const char *file, json_t *document, const char *directory, unsigned depth)
 {
 	json_t *services, *service, *extended = compose_keep(c, json_object());
 	const char *name;
 
 	if (!json_is_object(document) && !json_is_null(document))
 		compose_fail(c, "%s: expected a mapping with the key `services`", file);
-	define_name(c, file, document);
+	if (depth == 0)
+		define_name(c, file, document);
 	document = interpolate(c, file, document, 0);
 	services = value_at(document, "services");
 	MEMBERS_FOREACH (services, name, service)
 		normalize(c, name, service);
+	compose_include(c, document, directory, depth);
+	if (depth > 0)
+		compose_rebase(c, document, directory);
 	MEMBERS_FOREACH (services, name, service)
 		(void)json_object_set(extended, name, extend(c, services, name, 0));
 	(void)json_object_set(document, "services", extended);
 	merge(c, c->model, document);
 }
 
-void compose_add(struct compose *c, const char *file, const char *text)
+void compose_add_from(struct compose *c, const char *file, const char *text, const char *directory, unsigned depth)
 {
 	json_t *documents = compose_parse(c, file, text);
 
 	if (!c->model)
 		c->model = compose_keep(c, json_object());
 	for (size_t i = 0; i < json_array_size(documents); i++)
-		add_document(c, file, json_array_get(documents, i));
+		add_document(c, file, json_array_get(documents, i), directory, depth);
+}
+
+void compose_add(struct compose *c, const char *file, const char *text)
+{
+	compose_add_from(c, file, text, ".", 0);
 }
 
 static bool is_enabled(struct compose *c, const json_t *profiles)

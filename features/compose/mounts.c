@@ -2,25 +2,7 @@
  * Converts the volumes, configs and secrets of a service into disks and files. */
 #include "features/compose/internal.h"
 
-#include "base/derive.h"
-#include "proto/resource/container.h"
-
 #include <string.h>
-
-#define DISK_SIZE "10GiB"
-
-struct mount {
-	const char *source; /* a normalized path, the name of a volume, or "" */
-	const char *target;
-	bool is_bind, is_read_only;
-};
-
-static bool is_below(const char *path, const char *directory)
-{
-	size_t n = strlen(directory);
-
-	return strncmp(path, directory, n) == 0 && (!path[n] || path[n] == '/');
-}
 
 static void add_file(const struct service *s, const char *key, const char *target, const char *text)
 {
@@ -32,8 +14,9 @@ static void add_file(const struct service *s, const char *key, const char *targe
 /* A later one for the same path replaces the earlier one. */
 static void add_source(const struct service *s, const char *target, const char *source, const char *mode)
 {
-	json_t *files = list_at(s->container, "files");
+	json_t *files = list_at((s->host ? s->host : s)->container, "files");
 
+	target = service_path(s, target);
 	for (size_t i = json_array_size(files); i-- > 0 && compose_spend(s->c, 1);)
 		if (strcmp(text_at(json_array_get(files, i), "path"), target) == 0)
 			(void)json_array_remove(files, i);
@@ -54,89 +37,61 @@ static bool add_data(const struct service *s, const struct mount *m)
 	return json_object_del(s->c->data, key) == 0;
 }
 
-/* ---- disks ---- */
+/* ---- volumes ---- */
 
-/* A disk belongs to one VM. @source has to be shared only if somebody writes to it. */
-static void claim(const struct service *s, const struct mount *m, bool writes)
+static void note_separation(const struct service *s, const struct mount *m, bool writes)
 {
-	json_t *first = json_object_get(s->c->sources, m->source), *other;
 	const char *path;
+	json_t *other;
 
 	MEMBERS_FOREACH (s->c->sources, path, other)
 		if (compose_spend(s->c, 1) && m->is_bind && (writes || json_is_true(value_at(other, "writes"))) &&
-		    strcmp(text_at(other, "service"), s->name) != 0 &&
-		    (is_below(path, m->source) || is_below(m->source, path)))
+		    strcmp(compose_host(s->c, text_at(other, "service")), compose_host(s->c, s->name)) != 0 &&
+		    (path_is_below(path, m->source) || path_is_below(m->source, path)))
 			service_note(s, "volumes", "%s shares no files with %s of service '%s'", m->source, path,
 				     text_at(other, "service"));
-	if (first && (writes || json_is_true(value_at(first, "writes"))))
-		service_refuse(s, "volumes",
-			       "%s is also mounted by service '%s', but a disk has one mount; use separate volumes",
-			       m->source, text_at(first, "service"));
+}
+
+/* A disk belongs to one VM. Services that have to share @source are in one already, unless the cluster is too old. */
+static void claim(const struct service *s, const struct mount *m, bool writes)
+{
+	json_t *first = json_object_get(s->c->sources, m->source);
+
+	note_separation(s, m, writes);
+	if (first && (writes || json_is_true(value_at(first, "writes"))) && s->has_fixed_disks &&
+	    (s->c->lacks_runtime || strcmp(text_at(first, "service"), s->name) == 0))
+		service_refuse(
+			s, "volumes",
+			"%s is also mounted by service '%s', but a disk has one mount; add :ro to all, or finish "
+			"the cluster's upgrade and set x-kedge.disk-limit",
+			m->source, text_at(first, "service"));
 	if (!first && m->source[0])
 		(void)json_object_set_new(s->c->sources, m->source,
 					  json_pack("{ss sb}", "service", s->name, "writes", writes));
 }
 
-/* The name must not depend on the other mounts or on this machine, or a later import would lose the data. */
-static const char *disk_name(const struct service *s, const struct mount *m)
+static void add_disk(const struct service *s, const struct mount *m, bool has_data)
 {
-	bool is_named = !m->is_bind && m->source[0];
-	const char *base = is_named ? m->source : strrchr(m->target, '/') + 1;
-	char name[CONTAINER_SERIAL_BYTES + 1] = "v";
-	size_t n = strncmp(base, "image", strlen("image")) == 0 || is_one_of(base, " cidata firmware ");
-
-	for (const char *at = base + strcspn(base, LETTERS DIGITS); *at && n + 1 < sizeof name; at++)
-		name[n++] = strchr(LETTERS DIGITS "_", *at) ? *at : '-';
-	if (!is_named || strcmp(name, base) != 0)
-		name_add_hash(name, sizeof name, is_named ? m->source : m->target);
-	return compose_format(s->c, "%s", name);
-}
-
-static void add_disk(const struct service *s, const struct mount *m)
-{
-	const char *name = disk_name(s, m), *replicas = service_setting(s, "replicas", NULL);
-
-	claim(s, m, true);
-	list_add(list_at(s->container, "mounts"), compose_format(s->c, "%s:%s", name, m->target));
-	(void)json_array_append_new(list_at(s->vm, "disks"),
-				    json_pack("{ss ss ss* s{ss}}", "name", name, "size",
-					      service_setting(s, "disk-size", DISK_SIZE), "replicas", replicas,
-					      "labels", COMPOSE_STACK_LABEL, s->c->name));
+	claim(s, m, !m->is_bind || !m->is_read_only);
+	service_add_volume(s, m, has_data);
 }
 
 static void add_volume(const struct service *s, const struct mount *m)
 {
 	json_t *declared = json_object_get(value_at(s->c->model, "volumes"), m->source);
+	bool has_data = add_data(s, m);
 
 	if (m->source[0] && !declared)
 		service_refuse(s, "volumes", "declare the volume '%s' under the top-level `volumes`", m->source);
-	if (!add_data(s, m) && (value_at(declared, "external") || value_at(declared, "driver_opts")))
+	if (!has_data && (value_at(declared, "external") || value_at(declared, "driver_opts")))
 		service_note(s, "volumes", "%s becomes a new disk; --data %s=SOURCE brings in its data", m->source,
 			     m->source);
-	if (m->is_read_only)
+	if (m->is_read_only && s->has_fixed_disks)
 		service_note(s, "volumes", "%s is writable", m->target);
-	add_disk(s, m);
+	add_disk(s, m, has_data);
 }
 
 /* ---- bind mounts ---- */
-
-static bool is_of_host(const char *path)
-{
-	static const char *const directories[] = {"/proc", "/sys", "/dev", "/run", "/var/run", "/var/lib/docker"};
-
-	for (size_t i = 0; i < ARRAY_LEN(directories); i++)
-		if (is_below(path, directories[i]))
-			return true;
-	return strcmp(path, "/") == 0 || strstr(path, "docker.sock");
-}
-
-static bool looks_like_file(const char *path)
-{
-	const char *base = strrchr(path, '/') + 1, *dot = strrchr(base, '.');
-
-	return strcmp(base, "Caddyfile") == 0 || (dot && (dot > base || strcmp(dot, ".env") == 0) &&
-						  strcmp(dot, ".d") != 0 && strspn(dot + 1, LETTERS) > 0);
-}
 
 static void note_shared_file(const struct service *s, const struct mount *m)
 {
@@ -151,72 +106,67 @@ static void note_shared_file(const struct service *s, const struct mount *m)
 			     m->source, text_at(first, "service"));
 }
 
-static void add_present(const struct service *s, const struct mount *m, bool is_directory)
+/* Of the mounts of one directory in a VM, the first brings its files. */
+static bool is_first_mount(const struct service *s, const struct mount *m)
+{
+	const char *key = compose_format(s->c, "filled %s %s", s->vm_name, m->source);
+	bool is_first = !json_object_get(s->c->sources, key);
+
+	(void)json_object_set_new(s->c->sources, key, json_object());
+	return is_first;
+}
+
+static void add_writable(const struct service *s, const struct mount *m)
 {
 	const char *key = compose_format(s->c, "%s:%s", s->name, m->target);
 
-	if (m->is_read_only)
-		add_source(s, m->target, m->source, "read-only");
-	else if (!is_directory || !add_data(s, m))
-		add_source(s, m->target, m->source,
-			   json_object_del(s->c->overwrites, key) == 0 ? "overwrite" : "writable");
-	if (!is_directory)
-		note_shared_file(s, m);
-	else if (m->is_read_only)
-		claim(s, m, false);
+	add_source(s, m->target, m->source, json_object_del(s->c->overwrites, key) == 0 ? "overwrite" : "writable");
+}
+
+static void add_directory(const struct service *s, const struct mount *m, bool is_present)
+{
+	bool has_data = add_data(s, m);
+
+	if (is_first_mount(s, m) && !has_data && is_present)
+		add_writable(s, m);
+	if (!has_data && !is_present && (m->source[0] != '.' || !s->c->directory))
+		service_note(s, "volumes", "the data in %s is not copied to its disk without --data", m->source);
+	add_disk(s, m, has_data);
+}
+
+static void add_read_only(const struct service *s, const struct mount *m, enum source_type type)
+{
+	if (type == SOURCE_MISSING)
+		service_note(s, "volumes", "%s is not mounted, because %s is not beside the Compose file", m->target,
+			     m->source);
 	else
-		add_disk(s, m);
+		add_source(s, m->target, m->source, "read-only");
+	if (type == SOURCE_FILE)
+		note_shared_file(s, m);
+	else
+		claim(s, m, false);
 }
 
 static void add_bind(const struct service *s, const struct mount *m)
 {
 	enum source_type type = source_type_of(s->c, m->source);
 
-	if (is_one_of(m->source, " /etc/localtime /etc/timezone /lib/modules /dev/net/tun /dev/fuse /dev/shm ")) {
+	if (is_one_of(m->source, " /etc/localtime /etc/timezone ")) {
+		service_note(s, "volumes",
+			     "%s of the host is not mounted, so its time zone is UTC; set the variable TZ", m->source);
+	} else if (is_one_of(m->source, " /lib/modules /dev/net/tun /dev/fuse /dev/shm ")) {
 		service_note(s, "volumes", "%s of the host is not mounted", m->source);
-	} else if (is_of_host(m->source)) {
+	} else if (path_is_of_host(m->source)) {
 		service_refuse(s, "volumes", "a container cannot reach the host's %s; remove the mount or the service",
 			       m->source);
-	} else if (type != SOURCE_MISSING) {
-		add_present(s, m, type == SOURCE_DIRECTORY);
-	} else if (m->is_read_only || looks_like_file(m->target)) {
-		claim(s, m, false);
-		service_note(s, "volumes", "%s is not mounted, because %s is not beside the Compose file", m->target,
-			     m->source);
+	} else if (mount_is_directory(s->c, m) && (!m->is_read_only || service_find_bind(s, m))) {
+		add_directory(s, m, type == SOURCE_DIRECTORY);
+	} else if (m->is_read_only || type == SOURCE_MISSING) {
+		add_read_only(s, m, type);
 	} else {
-		if (!add_data(s, m) && (m->source[0] != '.' || !s->c->directory))
-			service_note(s, "volumes", "the data in %s is not copied to its disk without --data",
-				     m->source);
-		add_disk(s, m);
+		add_writable(s, m);
+		note_shared_file(s, m);
 	}
-}
-
-/* [SOURCE:]TARGET[:OPTIONS], or the long form. */
-static struct mount read_mount(const struct service *s, json_t *entry)
-{
-	struct mount m = {text_at(entry, "source"), text_at(entry, "target"),
-			  strcmp(text_at(entry, "type"), "bind") == 0,
-			  strcmp(text_at(entry, "read_only"), "true") == 0};
-	const char *text = value_text(entry), *colon = strchr(text, ':');
-
-	if (colon) {
-		size_t n = strcspn(colon + 1, ":");
-
-		m.source = compose_format(s->c, "%.*s", (int)(colon - text), text);
-		m.target = compose_format(s->c, "%.*s", (int)n, colon + 1);
-		m.is_bind = strchr("./~", text[0]) != NULL;
-		m.is_read_only = strstr(colon + 1 + n, "ro") != NULL;
-	} else if (text[0]) {
-		m.target = text;
-	}
-	if (m.target[0] != '/')
-		service_refuse(s, "volumes", "the target '%s' must be an absolute path", m.target);
-	if (value_at(entry, "volume.subpath"))
-		service_refuse(s, "volumes", "`subpath` is not supported; use separate volumes");
-	m.target = source_normalize(s->c, compose_format(s->c, "//%s", m.target));
-	if (m.is_bind)
-		m.source = source_normalize(s->c, m.source);
-	return m;
 }
 
 static void convert_volumes(const struct service *s)
@@ -225,10 +175,12 @@ static void convert_volumes(const struct service *s)
 	const char *target;
 
 	for (size_t i = 0; (entry = json_array_get(list, i)); i++)
-		(void)json_object_set(by_target, read_mount(s, entry).target, entry);
+		(void)json_object_set(by_target, mount_read(s, entry).target, entry);
 	MEMBERS_FOREACH (by_target, target, entry) {
-		const struct mount m = read_mount(s, entry);
+		const struct mount m = mount_read(s, entry);
 
+		if (strcmp(text_at(entry, "type"), "tmpfs") == 0 && !s->c->lacks_runtime)
+			continue; /* system.c has it */
 		if (value_at(entry, "type") && !is_one_of(text_at(entry, "type"), " bind volume "))
 			service_note(s, "volumes", "%s of the type %s is not mounted", target, text_at(entry, "type"));
 		else if (m.is_bind)
@@ -272,7 +224,6 @@ void service_convert_mounts(const struct service *s)
 {
 	json_t *entry;
 
-	text_put(s->container, "volume-size", service_setting(s, "disk-size", DISK_SIZE));
 	convert_volumes(s);
 	for (size_t i = 0; (entry = json_array_get(value_at(s->keys, "configs"), i)); i++)
 		convert_grant(s, "configs", "/", entry);

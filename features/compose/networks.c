@@ -148,6 +148,8 @@ void service_convert_networks(const struct service *s, json_t *services)
 	json_t *nics = list_at(s->vm, "networks"), *aliases, *own;
 
 	convert_hosts(s);
+	if (s->lines && strchr(mode, ':'))
+		return;
 	if (mode[0] && !is_one_of(mode, " host bridge default none "))
 		service_refuse(s, "network_mode",
 			       "each service has its own address; remove the key, and use service names");
@@ -157,8 +159,6 @@ void service_convert_networks(const struct service *s, json_t *services)
 		service_note(s, "network_mode", "it gets an address of its own in the network lan");
 		list_add(nics, "lan");
 	}
-	if (value_at(s->keys, "hostname"))
-		service_note(s, "hostname", "the name resolves, but the host name is %s", s->vm_name);
 	aliases = compose_keep(s->c, aliases_of(s, services));
 	if (!mode[0] && join_networks(s, aliases))
 		(void)json_object_set(s->vm, "internal", json_true());

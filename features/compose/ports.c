@@ -44,6 +44,18 @@ static struct range read_range(const struct service *s, const char *text)
 	return (struct range){0};
 }
 
+/* Otherwise one port would silently serve the other service. */
+static void claim_target(const struct service *s, unsigned target, bool is_udp)
+{
+	const char *key = compose_format(s->c, "port %s %u %d", s->vm_name, target, is_udp);
+	const char *other = json_string_value(json_object_get(s->c->sources, key));
+
+	if (other && strcmp(other, s->name) != 0)
+		service_refuse(s, "ports", "it shares a VM with service '%s', which listens on %u too; change one port",
+			       other, target);
+	text_put(s->c->sources, key, s->name);
+}
+
 static void publish(const struct service *s, unsigned port, unsigned target, bool is_udp)
 {
 	const char *name = compose_format(s->c, "%u%s", port, is_udp ? "/udp" : "");
@@ -52,6 +64,8 @@ static void publish(const struct service *s, unsigned port, unsigned target, boo
 		compose_keep(s->c, json_pack("{ss si s{ss}}", "port", name, "target", (int)target, "match-labels",
 					     SERVICE_LABEL, text_at(s->vm, "labels." SERVICE_LABEL)));
 
+	if (s->lines)
+		claim_target(s, target, is_udp);
 	if (old && !json_equal(old, entry))
 		service_refuse(s, "ports", "%s is published twice, but a stack has one address", name);
 	else if (!old && json_object_size(s->c->ports) == BALANCER_PORTS_MAX)

@@ -133,7 +133,7 @@ static void add_variable(const struct service *s, const char *name, const char *
 			       FIELD_LINES_BYTES_MAX >> 10);
 	if (!password_is(name, value) && !password_within(s->c, value) &&
 	    strlen(entry) < sizeof((struct container_word *)0)->text &&
-	    json_array_size(value_at(s->container, "env")) < ARRAY_LEN(((struct vm_container *)0)->env)) {
+	    (s->host || json_array_size(value_at(s->container, "env")) < ARRAY_LEN(((struct vm_container *)0)->env))) {
 		list_add(list_at(s->container, "env"), entry);
 		return;
 	}

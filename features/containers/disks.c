@@ -6,7 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define MIB (1ULL << 20)
+#define MIB          (1ULL << 20)
+#define VOLUMES_SIZE (10ULL << 30) /* as the import of a stack has set it before disks could grow */
 
 const char *container_disk_inherits(bool exists)
 {
@@ -92,9 +93,25 @@ void container_drop_files(struct vm_spec *vm, const char *kept)
 
 /* ---- completion ---- */
 
+bool container_keep_volumes(struct vm_container *c, const struct vm_container *old, bool is_in_stack)
+{
+	if (!is_in_stack || c->volume_size || old->volume_size || !old->digest[0])
+		return false;
+	c->volume_size = VOLUMES_SIZE;
+	c->said |= 1ULL << (kind_field(&container_kind, "volume-size") - container_kind.fields);
+	return true;
+}
+
+static bool is_known(const struct container_supply *s)
+{
+	return s->old && s->old->digest[0];
+}
+
+/* Of the first disk. */
 static bool is_update(const struct vm_spec *vm, const struct container_supply *s)
 {
-	return s->old_digest[0] && strcmp(s->old_digest, vm->container.digest) != 0;
+	return is_known(s) && (strcmp(s->old->digest, vm->container.digest) != 0 ||
+			       container_is_layered(s->old) != container_is_layered(&vm->container));
 }
 
 static int size_of(const struct container_supply *s, const char *disk, uint64_t *ret, struct err *e)
@@ -109,12 +126,11 @@ static int complete_root(struct vm_spec *vm, const struct container_supply *s, s
 	uint64_t size;
 	int rc;
 
-	if ((vm->n_disks == 0 || !container_is_root(root->name)) &&
-	    insert(vm, 0, s->old_digest[0] && s->volume_size, e) < 0)
+	if ((vm->n_disks == 0 || !container_is_root(root->name)) && insert(vm, 0, is_known(s) && s->volume_size, e) < 0)
 		return e->code;
 	if (is_update(vm, s))
 		root->size = 0;
-	container_root_name(vm->container.digest, root->name);
+	container_root_name(&vm->container, root->name);
 	root->image[0] = '\0';
 	rc = size_of(s, root->name, &size, e);
 	if (rc == 0 && size == 0) {
@@ -135,6 +151,8 @@ static int complete_mount(const struct vm_spec *vm, struct volume_spec *disk, co
 	if (disk->image[0] || disk->volume[0] || !container_mounts(&vm->container, disk->name))
 		return 0;
 	rc = size_of(s, disk->name, &size, e);
+	if (rc == 0 && vm->container.disk_limit)
+		enlarge(disk, size);
 	if (rc < 0 || size > 0)
 		return rc;
 	rc = s->image(s->ctx, false, disk->image, &size, e);
@@ -168,8 +186,66 @@ static int complete_former(struct vm_spec *vm, bool has_volumes, const struct co
 	for (size_t i = vm->n_disks; former && i-- > 1;)
 		if (strcmp(vm->disks[i].name, s->present.former) == 0)
 			drop(vm, &vm->disks[i]);
-	container_root_name(s->old_digest, name);
-	return has_volumes && s->present.is_root_older ? add_own(vm, name, 0, s, e) : 0;
+	container_root_name(s->old, name);
+	return has_volumes && s->present.is_root_older && !container_is_layered(s->old) ? add_own(vm, name, 0, s, e)
+											: 0;
+}
+
+static int complete_service(struct vm_spec *vm, const struct container_service *service,
+			    const struct container_supply *s, struct err *e)
+{
+	char name[NAME_BYTES_MAX];
+	struct volume_spec *disk;
+	uint64_t size;
+
+	container_service_root(&vm->container, service, name);
+	if (strcmp(name, vm->disks[0].name) == 0)
+		return 0;
+	if (!s->service_image || !name[0])
+		return err_set_in(e, PROTO_E_INVALID, "container.services",
+				  "service '%s' has another image, which only kedge apply can install here",
+				  service->name);
+	disk = container_add_disk(vm, name, 0, e);
+	if (!disk || size_of(s, name, &size, e) < 0)
+		return e->code;
+	disk->image[0] = '\0';
+	if (size == 0) {
+		disk->encrypted |= vm->disks[0].encrypted;
+		if (s->service_image(s->ctx, service, disk->image, &size, e) < 0)
+			return e->code;
+		size = whole_mib(size + vm->container.space);
+	}
+	enlarge(disk, size);
+	return 0;
+}
+
+static int complete_services(struct vm_spec *vm, const struct container_supply *s, struct err *e)
+{
+	int rc = 0;
+
+	for (size_t i = vm->n_disks; i-- > 1;)
+		if (container_is_service_root(vm->disks[i].name) &&
+		    !container_has_root(&vm->container, vm->disks[i].name))
+			drop(vm, &vm->disks[i]);
+	for (size_t i = 0; rc == 0 && i < vm->container.n_services; i++)
+		rc = complete_service(vm, &vm->container.services[i], s, e);
+	return rc;
+}
+
+/* A volume that has had a disk of its own keeps it. @ret_shares: another one is on the data disk. */
+static int complete_volumes(struct vm_spec *vm, const struct container_supply *s, bool *ret_shares, struct err *e)
+{
+	*ret_shares = vm->container.n_services > 0;
+	for (struct container_use use = {.entry = vm->container.n_mounts}; container_next_use(&vm->container, &use);) {
+		uint64_t size;
+
+		if (container_find_disk(vm, use.volume))
+			continue;
+		if (size_of(s, use.volume, &size, e) < 0 || (size > 0 && !container_add_disk(vm, use.volume, size, e)))
+			return e->code;
+		*ret_shares |= size == 0;
+	}
+	return 0;
 }
 
 static int complete_data(struct vm_spec *vm, const struct container_supply *s, struct err *e)
@@ -178,11 +254,15 @@ static int complete_data(struct vm_spec *vm, const struct container_supply *s, s
 	char declared[PATH_BYTES_MAX], paths[PATH_BYTES_MAX];
 	bool has_volumes = c->volume_size &&
 			   (!s->declared(s->ctx, declared) || container_unmounted(c, declared, paths, sizeof paths));
+	bool shares;
 
 	if (!c->volume_size && c->n_files == 0)
 		return 0;
-	if ((has_volumes || s->present.has_data || container_find_disk(vm, CONTAINER_DATA_DISK)) &&
-	    add_own(vm, CONTAINER_DATA_DISK, has_volumes ? c->volume_size : 0, s, e) < 0)
+	if (complete_volumes(vm, s, &shares, e) < 0)
+		return e->code;
+	shares |= has_volumes;
+	if ((shares || s->present.has_data || container_find_disk(vm, CONTAINER_DATA_DISK)) &&
+	    add_own(vm, CONTAINER_DATA_DISK, shares ? c->volume_size : 0, s, e) < 0)
 		return e->code;
 	return complete_former(vm, has_volumes, s, e);
 }
@@ -195,5 +275,7 @@ int container_complete_disks(struct vm_spec *vm, const struct container_supply *
 		rc = complete_mount(vm, &vm->disks[i], supply, e);
 	if (vm->container.n_files == 0)
 		container_drop_files(vm, "");
+	if (rc == 0)
+		rc = complete_services(vm, supply, e);
 	return rc < 0 ? rc : complete_data(vm, supply, e);
 }

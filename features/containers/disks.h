@@ -9,7 +9,7 @@
 
 struct container_supply {
 	void *ctx;
-	const char *old_digest; /* "": the container is new */
+	const struct vm_container *old; /* NULL, or without a digest: the container is new */
 	struct container_disks present;
 	/* 0 if the disk has no volume yet. NULL for a template. */
 	int (*volume_size)(void *ctx, const char *disk, uint64_t *ret, struct err *e);
@@ -17,9 +17,15 @@ struct container_supply {
 	int (*image)(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t *ret_size, struct err *e);
 	/* The volumes that the root's image declares. False: they are not known. */
 	bool (*declared)(void *ctx, char ret[PATH_BYTES_MAX]);
+	/* As @image, for a service. NULL: the caller cannot install one. */
+	int (*service_image)(void *ctx, const struct container_service *service, char ret[NAME_BYTES_MAX],
+			     uint64_t *ret_size, struct err *e);
 };
 
-/* @vm has its digest. */
+/* A service of a stack from an early release would lose its image's volumes in an update. Returns whether @c has got a
+ * volume-size for them. */
+bool container_keep_volumes(struct vm_container *c, const struct vm_container *old, bool is_in_stack);
+/* @vm has its digests. */
 int container_complete_disks(struct vm_spec *vm, const struct container_supply *supply, struct err *e) KEDGE_MUST_CHECK;
 /* The only fields that an added disk takes from the first one, with spaces around each. It needs the same nodes. The
  * cluster encrypts the new disks of a container that @exists like its others. */

@@ -21,7 +21,7 @@ config=$HOME/.config/containers
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/kedge/container
 installed=/usr/share/kedge/container # a kernel for machines without APT
 modules=(virtio_pci virtio_blk virtio_net af_packet ext4 crc32c_generic button evdev virtio_rng virtio_balloon tun fuse
-	virtio_console ptp_kvm)
+	virtio_console ptp_kvm overlay)
 # The kernel loads these when a program needs them, as VPN services do.
 optional=(wireguard nf_tables nft_{chain_nat,compat,ct,fib_inet,limit,masq,nat,redir,reject_inet} ip{,6}table_{filter,mangle,nat,raw}
 	ip{,6}t_REJECT xt_{addrtype,comment,connmark,conntrack,mark,MASQUERADE,multiport,nat,REDIRECT,state,TCPMSS,tcpudp})
@@ -300,8 +300,8 @@ boot() {
 	EOF
 	cat >"$work/init/hosts" <<-'EOF'
 		address=$(ip -o address show scope global | awk 'NR == 1 { sub("/.*", "", $4); print $4 }')
-		line="${address:-${ip:-127.0.1.1}} $(cat /run/hostname)"
-		grep -qxF "$line" /run/hosts || printf '127.0.0.1 localhost\n::1 localhost\n%s\n' "$line" | cat - /run/hosts.extra >/run/hosts
+		lines=$(sed "s/^/${address:-${ip:-127.0.1.1}} /" /run/names)
+		grep -qxF "$lines" /run/hosts || printf '127.0.0.1 localhost\n::1 localhost\n%s\n' "$lines" | cat - /run/hosts.extra >/run/hosts
 	EOF
 	chmod 755 "$work/init/dhcp"
 	archive "$work/init" | cat "$directory/base.cpio" - >"$work/initrd.img"

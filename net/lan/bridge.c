@@ -269,6 +269,16 @@ static int change_vlans(const char *port, int type, uint32_t first, uint32_t las
 	return ask(msg, NULL, NULL);
 }
 
+void bridge_reflect(const char *port, bool is_on)
+{
+	struct nl_msg *msg = about(RTM_SETLINK, 0, AF_BRIDGE, if_nametoindex(port));
+	struct nlattr *settings = nla_nest_start(msg, IFLA_PROTINFO | NLA_F_NESTED);
+
+	CHECK(settings != NULL && nla_put_u8(msg, IFLA_BRPORT_MODE, is_on) == 0);
+	(void)nla_nest_end(msg, settings);
+	(void)ask(msg, NULL, NULL);
+}
+
 /* One that carries less than the bridge would make the whole bridge carry less.
  * While it is down it is in no VLAN at all: it gets the right one before anything can pass. */
 int bridge_attach(const char *name, const char *bridge, uint32_t vlan, const char *alias, struct err *e)

@@ -37,4 +37,7 @@ uint32_t bridge_tap_vlan(const char *port);
 int bridge_set_trunk(const char *port, const char *bridge, const uint16_t (*ranges)[2], size_t n,
 		     struct err *e) KEDGE_MUST_CHECK;
 
+/* [any] Let frames leave by the port on which they have arrived (hairpin mode). */
+void bridge_reflect(const char *port, bool is_on);
+
 #endif

@@ -95,12 +95,15 @@ bool lan_device_is_down(const char *root, const char *device, char ret_vm[NAME_B
 	return ret_vm[0] && strncmp(device, first, strlen(first) - 1) == 0; /* in any slot */
 }
 
+/* With br_netfilter, a guest's connection to a load balancer that chooses the same guest is bridged, not routed. */
 int lan_device_guard(const char *device, const char *mac, const struct lan_limits *limits, struct err *e)
 {
 	char bridge[IFNAMSIZ];
 	bool is_port = links_master(device, bridge);
 	int rc = filter_guest(device, is_port, mac, limits, e);
 
+	if (rc == 0 && is_port && links_is_ours(bridge))
+		bridge_reflect(device, !limits->options.allows_any_mac);
 	if (rc < 0 || !is_port || !bridge_filters(bridge))
 		return rc;
 	return bridge_set_trunk(device, bridge, limits->options.trunk, limits->options.n_trunk, e);

@@ -148,6 +148,8 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 		remember(&text, false, "asked");
 	buf_printf(&text, "}\nchain to {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "egress" : "ingress", device);
+	if (is_tap) /* what bridge_reflect() sends back */
+		buf_printf(&text, "ether saddr %s ether daddr != %s drop\n", mac, mac);
 	add_options(&text, &limits->options);
 	add_bandwidth(&text, limits);
 	if (in)

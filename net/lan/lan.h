@@ -247,6 +247,7 @@ struct lan_service {
 	bool is_vpn;
 	node_id_t holder;
 	uint64_t epoch; /* of that assignment */
+	bool is_shared; /* its address may be in use by its original at the other site */
 	struct lan_network network;
 	union {
 		struct lan_balancer balancer;

@@ -11,6 +11,8 @@
 #define DIGEST_DIGITS  64
 #define COMMAND_MAX_14 16
 #define SECRETS_MAX_17 16
+#define SECRETS_MAX_20 48
+#define RUNTIME        .level = FEATURE_STACK_RUNTIME
 #define AT_START       .counts = COUNTS_NEXT_START
 #define LIFE           .level = FEATURE_CONTAINER_LIFE
 #define PERIOD         .max = 86400 * USEC_PER_SEC, AT_START
@@ -44,6 +46,27 @@ static const struct field host_fields[] = {
 	{"host", "NAME=ADDRESS", TEXT(text), .required = true, AT_START, .example = "plc=192.168.1.9"},
 };
 static const struct kind host_kind = {"host", "a host", "an entry of /etc/hosts", FIELDS(host_fields)};
+static const struct field volume_fields[] = {
+	{"volume", "NAME:PATH, or NAME/DIRECTORY:PATH for a part of it; :ro may follow", TEXT(text), .required = true,
+	 AT_START, .example = "data:/var/lib/app"},
+};
+static const struct kind volume_use_kind = {"volume", "a volume", "a named directory", FIELDS(volume_fields)};
+static const struct field tmpfs_fields[] = {
+	{"tmpfs", "PATH or PATH:OPTIONS", TEXT(text), .required = true, AT_START, .example = "/run"},
+};
+static const struct kind tmpfs_kind = {"tmpfs", "a tmpfs", "a file system in memory", FIELDS(tmpfs_fields)};
+static const struct field sysctl_fields[] = {
+	{"sysctl", "NAME=VALUE", TEXT(text), .required = true, AT_START, .example = "net.ipv4.ip_forward=1"},
+};
+static const struct kind sysctl_kind = {"sysctl", "a sysctl", "a setting of the kernel", FIELDS(sysctl_fields)};
+static const struct field server_fields[] = {
+	{"server", "an IP address", TEXT(text), .required = true, AT_START, .example = "192.168.1.1"},
+};
+static const struct kind server_kind = {"server", "a server", "a DNS server", FIELDS(server_fields)};
+static const struct field group_fields[] = {
+	{"group", "a name or a number", TEXT(text), .required = true, AT_START, .example = "dialout"},
+};
+static const struct kind user_group_kind = {"group", "a group", "a supplementary group", FIELDS(group_fields)};
 static const struct field probe_word_fields[] = {
 	{"argument", "one word of the command", TEXT(text), .is_exact = true, .required = true, AT_START,
 	 .example = "pg_isready"},
@@ -53,7 +76,8 @@ static const struct kind probe_word_kind = {"argument", "an argument", "an argum
 
 #define S struct container_file
 static const struct field file_fields[] = {
-	{"path", "where the container sees it", TEXT(path), .required = true, AT_START, .example = "/etc/nginx"},
+	{"path", "where the container sees it; SERVICE:PATH for one of its services", TEXT(path), .required = true,
+	 AT_START, .example = "/etc/nginx"},
 	{"source", "a local file or directory, which kedge apply uploads; if omitted, the uploaded one stays",
 	 PATH(source), AT_START, .example = "./nginx"},
 	{"mode",
@@ -62,6 +86,19 @@ static const struct field file_fields[] = {
 	 ENUM(mode, "writable", "overwrite", "read-only", "initial"), .preset = "writable", AT_START},
 };
 static const struct kind file_kind = {"file", "a file", "a mounted file or directory", FIELDS(file_fields)};
+#undef S
+
+#define S struct container_service
+static const struct field service_fields[] = {
+	{"name", "precedes its lines in the log", NAME(name), .required = true, AT_START, .example = "worker"},
+	{"image", "the image in a registry; omitted in the one entry that stands for the container's own program",
+	 TEXT(image), AT_START, .example = "docker://docker.io/library/redis:7"},
+	{"digest", "pins the image", TEXT(digest), .is_computed = true, AT_START},
+	{"settings", "lines KEY=VALUE, as the guide on containers lists them", LINES(settings), AT_START,
+	 .example = "restart=always"},
+};
+static const struct kind service_kind = {"service", "a service", "a program that shares the VM",
+					 FIELDS(service_fields)};
 #undef S
 
 #define S struct container_probe
@@ -124,6 +161,8 @@ static bool needs_life_init(const struct vm_spec *vm)
 
 uint32_t container_init_level(const struct vm_spec *vm)
 {
+	if (container_needs_runtime(&vm->container))
+		return FEATURE_STACK_RUNTIME;
 	if (vm->container.n_files || vm->container.volume_size)
 		return FEATURE_CONTAINER_DISKS;
 	return needs_life_init(vm) ? FEATURE_CONTAINER_LIFE : has_files(&vm->container) ? FEATURE_STACKS : 0;
@@ -140,6 +179,10 @@ static uint32_t level_of(const void *spec, const char **ret_field)
 {
 	const struct vm_container *c = spec;
 
+	if (c->n_secrets > SECRETS_MAX_20) {
+		*ret_field = "over 48 entries in container.secrets";
+		return FEATURE_STACK_RUNTIME;
+	}
 	for (size_t i = 0; i < c->n_secrets; i++)
 		if (container_is_placeholder(&c->secrets[i])) {
 			*ret_field = "$(NAME) in container.secrets";
@@ -196,6 +239,33 @@ static const struct field fields[] = {
 	 .example = "[plc=192.168.1.9]"},
 	{"space", "free space in the root file system when an image is installed", SIZE(space), .min = 1 << 20,
 	 .max = 1ULL << 40, .preset = "512MiB", AT_START},
+	{"root", "fresh starts from the image again whenever the program's settings have changed",
+	 ENUM(root, "keep", "fresh"), .preset = "keep", AT_START, RUNTIME},
+	{"root-version", "another number also gives a fresh root", U32(root_version), .max = UINT32_MAX, .preset = "0",
+	 AT_START, RUNTIME},
+	{"volumes", "named directories on the disk image-data, or on the disk of that name if there is one",
+	 LIST(volumes, volume_use_kind), .by_name = true, AT_START, RUNTIME, .example = "[data:/var/lib/app]"},
+	{"disk-limit", "each disk grows with its data, up to this size", SIZE(disk_limit), .min = 32 << 20,
+	 .max = VOLUME_BYTES_MAX, RUNTIME, .example = "100GiB"},
+	{"hostname", "the host name; the VM's name if omitted", TEXT(hostname), AT_START, RUNTIME, .example = "rabbit"},
+	{"init", "run the program below a process that forwards signals and reaps orphans", BOOL(init),
+	 .preset = "false", AT_START, RUNTIME},
+	{"stop-signal", "asks the program to exit; the image's if omitted", TEXT(stop_signal), AT_START, RUNTIME,
+	 .example = "SIGQUIT"},
+	{"shm-size", "the size of /dev/shm; half of the memory if omitted", SIZE(shm_size), .min = 4096,
+	 .max = 1ULL << 40, AT_START, RUNTIME, .example = "256MiB"},
+	{"tmpfs", "directories in memory", LIST(tmpfs, tmpfs_kind), .by_name = true, AT_START, RUNTIME,
+	 .example = "[/run]"},
+	{"sysctls", "settings of the VM's kernel", LIST(sysctls, sysctl_kind), .by_name = true, AT_START, RUNTIME,
+	 .example = "[net.ipv4.ip_forward=1]"},
+	{"dns", "servers for the names outside its managed networks", LIST(dns, server_kind), .by_name = true, AT_START,
+	 RUNTIME, .example = "[192.168.1.1]"},
+	{"groups", "further groups of the program", LIST(groups, user_group_kind), .by_name = true, AT_START, RUNTIME,
+	 .example = "[dialout]"},
+	{"services", "programs that share the VM, its addresses and its volumes; they need root: fresh",
+	 LIST(services, service_kind), AT_START, RUNTIME},
+	{"repair", "set while kedge vm exec has booted it without its program: the state to which it returns",
+	 ENUM(repair, "no", "stopped", "running"), .preset = "no", RUNTIME},
 };
 const struct kind container_kind = {"container", "a container", "a container image that runs as the VM", FIELDS(fields),
 				    .level = level_of};
@@ -206,12 +276,6 @@ bool container_digest_is_valid(const char *digest)
 
 	return strncmp(digest, CONTAINER_DIGEST_PREFIX, n) == 0 && strlen(digest + n) == DIGEST_DIGITS &&
 	       strspn(digest + n, "0123456789abcdef") == DIGEST_DIGITS;
-}
-
-void container_root_name(const char *digest, char ret[NAME_BYTES_MAX])
-{
-	(void)snprintf(ret, NAME_BYTES_MAX, CONTAINER_ROOT_PREFIX "%.*s", CONTAINER_ROOT_DIGITS,
-		       digest + strlen(CONTAINER_DIGEST_PREFIX));
 }
 
 const char *container_secret_of(const struct container_pair *entry)
@@ -229,7 +293,7 @@ const char *container_mount_of(const struct container_pair *entry, char ret_disk
 	return entry->text[n] ? entry->text + n + 1 : "";
 }
 
-static bool is_reference(const char *image)
+bool container_is_reference(const char *image)
 {
 	static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-/:@";
 	size_t n = strlen(CONTAINER_SCHEME);
@@ -288,7 +352,9 @@ static int check_lists(const struct vm_container *c, const struct msgpack_object
 static int check_files(const struct vm_container *c, const struct msgpack_object *at, struct mistake *m)
 {
 	for (const struct container_file *f = c->files; f < c->files + c->n_files; f++) {
-		if (f->path[0] != '/' || f->path[strlen(f->path) - 1] == '/')
+		const char *path = c->n_services > 0 && strstr(f->path, ":/") ? strchr(f->path, '/') : f->path;
+
+		if (path[0] != '/' || path[strlen(path) - 1] == '/')
 			return mistake_set(m, at,
 					   "container.files: a path must be absolute, and must not end in a slash");
 		for (const struct container_file *other = c->files; other < f; other++)
@@ -302,7 +368,7 @@ int container_check(const struct vm_container *c, const struct msgpack_object *g
 {
 	if (!c->image[0] && !c->digest[0] && c->n_secrets == 0)
 		return 0;
-	if (!is_reference(c->image))
+	if (!container_is_reference(c->image))
 		return mistake_set(m, unpack_key(group, "image"),
 				   "container.image: expected " CONTAINER_SCHEME "REGISTRY/NAME:TAG");
 	if (c->digest[0] && !container_digest_is_valid(c->digest))
@@ -310,25 +376,23 @@ int container_check(const struct vm_container *c, const struct msgpack_object *g
 				   "container.digest: expected " CONTAINER_DIGEST_PREFIX " and 64 hexadecimal digits");
 	if (c->workdir[0] && c->workdir[0] != '/')
 		return mistake_set(m, unpack_key(group, "workdir"), "container.workdir must be an absolute path");
+	if (container_check_runtime(c, group, m) < 0)
+		return -EINVAL;
 	return check_lists(c, group, m) < 0 ? -EINVAL : check_files(c, unpack_key(group, "files"), m);
 }
 
 bool container_mounts(const struct vm_container *c, const char *disk)
 {
-	char name[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < c->n_mounts; i++)
-		if (container_mount_of(&c->mounts[i], name) && strcmp(name, disk) == 0)
+	for (struct container_use use = {0}; container_next_use(c, &use);)
+		if (strcmp(use.volume, disk) == 0)
 			return true;
 	return false;
 }
 
 static bool is_mounted(const struct vm_container *c, const char *path, size_t length)
 {
-	char disk[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < c->n_mounts; i++) {
-		const char *mount = container_mount_of(&c->mounts[i], disk);
+	for (struct container_use use = {0}; container_next_use(c, &use);) {
+		const char *mount = use.path;
 		size_t n = strlen(mount);
 
 		while (n > 0 && mount[n - 1] == '/')

@@ -72,7 +72,7 @@ static void judge_guest(struct api *api, const struct store_vm *vm, struct readi
 		readiness_wait(r, NEEDS_RESTART, "waiting for a restart (%s)", report.text);
 		r->in_effect = report.started;
 	} else if (report.check == HEALTH_CRASHED) {
-		readiness_fail(r, NEEDS_NOTHING, "unhealthy by its image's HEALTHCHECK");
+		readiness_fail(r, NEEDS_NOTHING, "unhealthy by its health check (kedge vm logs)");
 		r->in_effect = r->revision;
 	} else if (is_detailed && report.check != HEALTH_PASSED) {
 		readiness_wait(r, report.check == HEALTH_UNAVAILABLE ? NEEDS_OTHERS : NEEDS_NOTHING, "waiting for %s",

@@ -24,10 +24,14 @@ func implicitVolumes(vm object) []string {
 		return nil
 	}
 	prefix := as[string](vm["name"]) + "." + rootPrefix
-	if as[object](vm["container"])["volume_size"] != nil {
-		return []string{prefix + digest[:rootDigits], prefix + "data"}
+	root := prefix + digest[:rootDigits]
+	if as[object](vm["container"])["root"] == "fresh" {
+		root = root[:len(root)-1] + "r"
 	}
-	return []string{prefix + digest[:rootDigits]}
+	if as[object](vm["container"])["volume_size"] != nil {
+		return []string{root, prefix + "data"}
+	}
+	return []string{root}
 }
 
 func hideImplicitParts(actual, state object) {

@@ -37,7 +37,9 @@ static const struct message_type *type_of(const struct message_bin *encoded, uin
 	for (size_t i = 0; i < ARRAY_LEN(later) && message_id(encoded->p, encoded->n, &id) == 0; i++)
 		if (later[i]->id == id)
 			return later[i];
-	return NULL;
+	*ret_level = FEATURE_STACK_RECOVERY;
+	return message_id(encoded->p, encoded->n, &id) == 0 && id == command_vm_delete_type.id ? &command_vm_delete_type
+											       : NULL;
 }
 
 /* Only a rebuild and a recovery plan store objects. */

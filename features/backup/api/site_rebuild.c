@@ -8,7 +8,10 @@
 
 #include <string.h>
 
-#define AT_HELP     "use the last points up to this UTC time instead of the newest"
+#define AT_HELP "use the last points up to this UTC time instead of the newest"
+#define STACK_PARAM                                                                              \
+	{"stack", PARAM_STRING, .help = "only this stack; the default cluster is then this one", \
+	 .level = FEATURE_STACK_RECOVERY}
 #define ACCESS_HELP "also restore users, tokens and whatever else gives access, even if it was revoked later"
 
 const struct param params_site_rebuild_plan[] = {
@@ -16,6 +19,7 @@ const struct param params_site_rebuild_plan[] = {
 	{"cluster", PARAM_STRING, .help = "the beginning of the lost cluster's ID; required if several are possible"},
 	{"at", PARAM_STRING, .help = AT_HELP},
 	{"restore_access", PARAM_BOOLEAN, .help = ACCESS_HELP},
+	STACK_PARAM,
 	{0},
 };
 
@@ -24,6 +28,7 @@ const struct param params_site_rebuild[] = {
 	{"at", PARAM_STRING, .help = AT_HELP},
 	{"restore_access", PARAM_BOOLEAN, .help = ACCESS_HELP},
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "finish even if some objects cannot be restored"},
+	STACK_PARAM,
 	{0},
 };
 
@@ -45,6 +50,7 @@ void method_site_rebuild_plan(struct api *api, struct request *r)
 	(void)unpack_bool(unpack_key(r->params, "restore_access"), &query.with_access);
 	if (backup_read_name(r->params, "target", query.target, sizeof query.target, &e) < 0 ||
 	    backup_read_name(r->params, "cluster", query.cluster, sizeof query.cluster, &e) < 0 ||
+	    backup_read_name(r->params, "stack", query.stack, sizeof query.stack, &e) < 0 ||
 	    read_time(r->params, query.at, &e) < 0 || backup_check_target(api, query.target, &e) < 0)
 		ctl_answer(r, e.code, e.text, NULL);
 	else
@@ -57,7 +63,8 @@ static int plan_job(struct api *api, const struct msgpack_object *params, struct
 		return err_set(
 			e, PROTO_E_DENIED,
 			"a rebuild can create lasting access; it requires a permanent admin of the whole cluster");
-	if (backup_read_point(api, params, ret, e) < 0)
+	if (backup_read_point(api, params, ret, e) < 0 ||
+	    backup_read_name(params, "stack", ret->stack, sizeof ret->stack, e) < 0)
 		return e->code;
 	if (subject_kind(ret->source.key.uuid) != SUBJECT_CONFIGURATION)
 		return err_set(e, PROTO_E_INVALID, "expected a point of site:configuration, from site.rebuild_plan");
@@ -68,6 +75,7 @@ static int plan_job(struct api *api, const struct msgpack_object *params, struct
 
 int method_site_rebuild(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
-	change_require_level(c, FEATURE_SITE_BACKUP);
+	change_require_level(c,
+			     unpack_is_str(unpack_key(params, "stack")) ? FEATURE_STACK_RECOVERY : FEATURE_SITE_BACKUP);
 	return backup_create_job(api, params, BACKUP_JOB_REBUILD, plan_job, c, e);
 }

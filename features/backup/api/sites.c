@@ -13,6 +13,7 @@
 #include "features/backup/backup.h"
 #include "features/backup/kinds/recovery_plan.h"
 #include "features/backup/site/health.h"
+#include "features/backup/site/selection.h"
 #include "features/backup/skipped.h"
 
 #include <stdio.h>
@@ -158,6 +159,19 @@ static bool find_alert(struct trouble_list *l, const struct recovery_plan_spec *
 	return health.is_unconfirmed;
 }
 
+struct gaps {
+	struct trouble_list *list;
+	const char *plan;
+};
+
+static void gap_cb(void *ctx, const char *vm, const char *problem)
+{
+	const struct gaps *gaps = ctx;
+
+	(void)trouble_add(gaps->list, &backup_alerts[ALERT_SITE_NOT_READY], vm, "vm %s is not in recovery plan %s: %s",
+			  vm, gaps->plan, problem);
+}
+
 void sites_find_alerts(struct trouble_list *l)
 {
 	struct site_plans plans = {0};
@@ -171,6 +185,8 @@ void sites_find_alerts(struct trouble_list *l)
 		site_find_obstacles(backup_state(l->api)->backups, &plans.v[i], &obstacles);
 		for (size_t k = 0; k < plans.v[i].n_members; k++)
 			is_unconfirmed |= find_alert(l, &plans.v[i], k, obstacles.of[k]);
+		selection_find_gaps(&backup_state(l->api)->backups->config, &plans, &plans.v[i], gap_cb,
+				    &(struct gaps){l, plans.v[i].name});
 		if (is_unconfirmed)
 			(void)trouble_add(l, &backup_alerts[ALERT_SITE_UNCONFIRMED], plans.v[i].name,
 					  "recovery plan %s: the other site has never reported its standbys",

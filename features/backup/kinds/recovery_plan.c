@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The fields of a recovery plan. */
 #include "features/backup/kinds/recovery_plan.h"
+#include "base/container_names.h"
 #include "proto/resource/table.h"
 
 #include <arpa/inet.h>
@@ -15,6 +16,29 @@ bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *memb
 		if (strcmp(plan->members[i], member) == 0)
 			return true;
 	return false;
+}
+
+bool recovery_plan_has_selector(const struct recovery_plan_spec *plan)
+{
+	return plan->n_stacks > 0 || plan->n_match_labels > 0;
+}
+
+static bool has_label(const struct msgpack_object *labels, const char *name, const char *wanted)
+{
+	char text[NAME_BYTES_MAX];
+
+	return unpack_str(unpack_key(labels, name), text, sizeof text) && strcmp(text, wanted) == 0;
+}
+
+bool recovery_plan_selects(const struct recovery_plan_spec *plan, const struct msgpack_object *labels)
+{
+	for (size_t i = 0; i < plan->n_stacks; i++)
+		if (has_label(labels, STACK_LABEL, plan->stacks[i]))
+			return true;
+	for (size_t i = 0; i < plan->n_match_labels; i++)
+		if (!has_label(labels, plan->match_labels[i].name, plan->match_labels[i].text))
+			return false;
+	return plan->n_match_labels > 0;
 }
 
 bool recovery_plan_has_set(const struct recovery_plan_spec *plan, const char *set)
@@ -67,8 +91,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (strlen(p->peer) != strlen(EXAMPLE_ID))
 		return mistake_set(m, unpack_key(root, "peer"),
 				   "peer must be a whole cluster ID, as kedge site vms prints it");
-	if (p->n_vms == 0 && p->n_volumes == 0)
-		return mistake_in(m, root, "vms", "vms must name at least one VM, unless the plan has volumes");
+	if (p->n_vms == 0 && p->n_volumes == 0 && !recovery_plan_has_selector(p))
+		return mistake_in(m, root, "vms",
+				  "vms must name at least one VM, unless the plan has stacks, match-labels or volumes");
 	if (vm)
 		return mistake_set(m, unpack_key(root, "vms"), "vms names '%s' twice", vm);
 	if (volume)
@@ -86,8 +111,10 @@ static const struct field mapping_fields[] = {
 	{"from", "a network of the other site", NAME(from), .required = true, .example = "lan"},
 	{"to", "the network at this site; if omitted, it has the same name", NAME(to), .refers_to = "network",
 	 .example = "recovery"},
-	{"test", "the network during a test; if omitted, the NIC is removed for the test", NAME(test),
-	 .refers_to = "network", .example = "isolated"},
+	{"test",
+	 "the network during a test; if omitted, a carried managed network stays without its uplink, and other NICs "
+	 "are removed",
+	 NAME(test), .refers_to = "network", .example = "isolated"},
 	{"keep-addresses", "keep the NIC's address, prefix and gateway; turn it off if the subnets differ",
 	 BOOL(keep_addresses), .preset = "true"},
 };
@@ -113,8 +140,12 @@ static const struct field fields[] = {
 	 .refers_to = "backup-target", .in_specs = true, .is_column = true, .level = FEATURE_BACKUP, .example = "nas"},
 	{"peer", "the ID of the other cluster, as kedge site vms prints it there", NAME(peer), .required = true,
 	 .in_specs = true, .is_column = true, .example = EXAMPLE_ID},
-	{"vms", "the VMs, in the order in which they start; they stop in the reverse order", NAMES(vms),
-	 .in_specs = true, .example = "[db, web]"},
+	{"vms", "the VMs; they start in this order, but each after those that it depends on, and stop in reverse",
+	 NAMES(vms), .in_specs = true, .example = "[db, web]"},
+	{"stacks", "also all present and future services of these stacks", NAMES(stacks), .in_specs = true,
+	 .level = FEATURE_STACK_RECOVERY, .example = "[shop]"},
+	{"match-labels", "also the VMs that have all of these labels; {vm-set: NAME} selects the members of a set",
+	 MAP(match_labels), .in_specs = true, .level = FEATURE_STACK_RECOVERY, .example = "{tier: gold}"},
 	{"volumes", "volumes that are not disks of these VMs", NAMES(volumes), .in_specs = true,
 	 .level = FEATURE_PLAN_VOLUMES, .example = "[archive]"},
 	{"sets", "VM sets that move with the plan, besides those that have a member in vms", NAMES(sets),
@@ -131,8 +162,10 @@ static const struct field fields[] = {
 	 .max = 24000 * HOUR, .preset = "15m", .in_specs = true},
 	{"delay", "pause after a VM has started, before the next one starts", DURATION(delay), .max = HOUR,
 	 .preset = "0s", .in_specs = true},
-	{"timeout", "time for a VM to start; then the next one is started anyway", DURATION(timeout),
-	 .min = USEC_PER_SEC, .max = HOUR, .preset = "2m", .in_specs = true},
+	{"timeout",
+	 "time for a VM to start; then the next one is started anyway. In a test, a container has as long to become "
+	 "healthy",
+	 DURATION(timeout), .min = USEC_PER_SEC, .max = HOUR, .preset = "2m", .in_specs = true},
 	{"allow-unencrypted",
 	 "allow plain volumes for the standbys of encrypted disks, if this site cannot encrypt them",
 	 BOOL(allow_unencrypted), .preset = "false", .in_specs = true, .level = FEATURE_ENCRYPTION},

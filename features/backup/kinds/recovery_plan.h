@@ -32,6 +32,9 @@ struct recovery_plan_spec {
 	char peer[CLUSTER_ID_BYTES];
 	uint32_t n_vms;
 	char vms[RECOVERY_VMS_MAX][NAME_BYTES_MAX];
+	uint32_t n_stacks, n_match_labels;
+	char stacks[RECOVERY_OBJECTS_MAX][NAME_BYTES_MAX];
+	struct named_text match_labels[LABELS_MAX];
 	uint32_t n_volumes;
 	char volumes[RECOVERY_VOLUMES_MAX][NAME_BYTES_MAX];
 	uint32_t n_networks;
@@ -46,13 +49,17 @@ struct recovery_plan_spec {
 	uint32_t n_labels;
 	struct named_text labels[LABELS_MAX];
 
-	/* Set by site_plans_refresh(): the volumes as site_volume_member() names them, then the VMs. */
-	uint32_t n_members;
+	/* Set by site_plans_refresh(), which also appends the selected VMs to the first @n_named of @vms: the volumes
+	 * as site_volume_member() names them, then the VMs. */
+	uint32_t n_named, n_members;
 	char members[RECOVERY_MEMBERS_MAX][NAME_BYTES_MAX];
 };
 
 /* [any] */
 bool recovery_plan_lists(const struct recovery_plan_spec *plan, const char *member);
+bool recovery_plan_has_selector(const struct recovery_plan_spec *plan);
+/* [any] Whether its stacks or its match-labels select a VM with these @labels. */
+bool recovery_plan_selects(const struct recovery_plan_spec *plan, const struct msgpack_object *labels);
 bool recovery_plan_has_set(const struct recovery_plan_spec *plan, const char *set);
 /* [any] That of the other site's @network. Its `to` is never empty. */
 struct network_mapping recovery_plan_mapping(const struct recovery_plan_spec *plan, const char *network);

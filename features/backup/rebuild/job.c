@@ -2,9 +2,12 @@
  * The job that rebuilds a site, stage by stage. Each VM and volume is restored by a job of its own. */
 #include "features/backup/rebuild/rebuild.h"
 
+#include "features/backup/liveness.h"
+
 #include <errno.h>
 
 #define ENCRYPTION_WAIT (600 * USEC_PER_SEC)
+#define CHOOSE_EVERY    (100 * USEC_PER_MS)
 
 static int check_blocked(const struct rebuild *r)
 {
@@ -86,30 +89,84 @@ static int conclude_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Of equal ones, the first. */
-static struct rebuild_item *most_urgent(const struct rebuild *r)
+static bool is_due(const struct rebuild_item *item)
 {
-	struct rebuild_item *best = NULL;
+	return (item->stage == STAGE_DATA || item->priority > 0) && item->action == REBUILD_RESTORE &&
+	       !item->is_visited;
+}
 
+static bool is_being_restored(struct store *store, const struct rebuild_item *item)
+{
+	struct store_job job;
+
+	return item->job[0] && store_job(store, item->job, &job) && job.state <= JOB_RUNNING;
+}
+
+/* A VM starts as its restore ends, and the scheduler makes it wait only for VMs that should run by then. */
+static bool must_wait(const struct rebuild *r, struct store *store, const struct rebuild_item *item)
+{
+	struct dependency d;
+
+	for (size_t i = 0; store_level(store) >= FEATURE_STACK_RECOVERY &&
+			   liveness_dependency(unpack_key(item->definition.root, "vm"), i, &d);
+	     i++) {
+		const struct rebuild_item *other = survey_find(r, resource_key("vm", d.vm));
+
+		if (other && (is_due(other) || is_being_restored(store, other)))
+			return true;
+	}
+	return false;
+}
+
+struct choice {
+	const struct rebuild *rebuild;
+	struct rebuild_item *item; /* NULL: none is left */
+};
+
+/* The most urgent one that need not wait; of equal ones, the first. */
+static int choose_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	struct choice *c = arg;
+	const struct rebuild *r = c->rebuild;
+	struct rebuild_item *waiting = NULL;
+
+	c->item = NULL;
 	for (struct rebuild_item *item = r->items; item < r->items + r->n_items; item++)
-		if ((item->stage == STAGE_DATA || item->priority > 0) && item->action == REBUILD_RESTORE &&
-		    !item->is_visited && (!best || item->priority > best->priority))
-			best = item;
-	return best;
+		if (is_due(item) && (!c->item || item->priority > c->item->priority))
+			*(must_wait(r, store, item) ? &waiting : &c->item) = item;
+	for (size_t i = 0; !c->item && waiting && i < r->n_items; i++)
+		if (is_being_restored(store, &r->items[i]))
+			return CALL_YES;
+	if (!c->item)
+		c->item = waiting; /* in a cycle */
+	return 0;
+}
+
+static int start_restores(struct rebuild *r)
+{
+	struct choice c = {.rebuild = r};
+	int rc;
+
+	do {
+		rc = task_call(r->task, choose_cb, &c);
+		objects_restore(r, c.item);
+		if (rc >= 0)
+			rc = task_sleep(r->task, rc == CALL_YES ? CHOOSE_EVERY : 0) < 0 ? -ECANCELED : rc;
+	} while (rc == CALL_YES || (rc == 0 && c.item));
+	return rc;
 }
 
 /* One failure does not keep the other VMs from running. An image has the priority of the VMs that need it,
  * and precedes them in the configuration. */
 static int restore_data(struct rebuild *r)
 {
-	struct rebuild_item *item;
 	int rc = survey_points(r);
 
-	if (rc < 0)
-		return rc;
-	while (!r->task->control.cancel && (item = most_urgent(r)))
-		objects_restore(r, item);
-	rc = backup_jobs_await(r->task, BACKUP_JOB_RESTORE, 0);
+	if (rc == 0)
+		rc = start_restores(r);
+	if (rc == 0)
+		rc = backup_jobs_await(r->task, BACKUP_JOB_RESTORE, 0);
 	if (rc == 0)
 		rc = task_call(r->task, conclude_cb, r);
 	if (rc == 0)

@@ -243,6 +243,8 @@ int objects_restore_one(struct rebuild *r, struct rebuild_item *item)
 	if (item->stage == STAGE_DATA)
 		return item->point.id[0] ? backup_job_start(t, BACKUP_JOB_RESTORE, &t->spec, item->job)
 					 : define_without_data(r, item);
+	if (r->request.stack[0] && (survey_is(item, "network") || survey_is(item, REBUILD_BALANCER)))
+		return stack_apply(t, item);
 	if (unpack_key(item->object, "digest"))
 		rc = add_file(t, item, &commands);
 	else

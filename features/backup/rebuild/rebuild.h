@@ -37,6 +37,8 @@ struct rebuild_item {
 	char disks[VM_DISKS_MAX + 1]; /* as in struct backup_job; "": the point's definition is used */
 	uint64_t priority;            /* ha.priority plus 1; 0: an image that no VM needs */
 	bool has_no_point, is_visited;
+	bool is_at_home; /* the VM of a stack was deleted here, and not lost with its site */
+	bool has_clash;  /* the subnet of a stack's network is taken */
 };
 
 /* Set the first two members, and call survey_close() in any case. */
@@ -103,6 +105,17 @@ bool merge_has_other_image(const struct msgpack_object *now, const struct msgpac
 bool merge_has_other_files(const struct msgpack_object *now, const struct msgpack_object *then);
 /* Takes @encoded. */
 int merge_replace(struct task *t, struct buf *encoded, struct opened_point *point) KEDGE_MUST_CHECK;
+
+/* ---- stack.c: a rebuild of only the stack r->request.stack ---- */
+
+/* Go back from the configuration @chosen to the last one that has the whole stack. */
+int stack_find_configuration(struct rebuild *r, struct chosen_point *chosen) KEDGE_MUST_CHECK;
+/* [any] After survey_read(), drop the items that the stack does not need. */
+int stack_narrow(struct rebuild *r) KEDGE_MUST_CHECK;
+/* [loop] Whether @item, which is missing, has been decided. */
+bool stack_judge(const struct rebuild *r, struct store *store, struct rebuild_item *item);
+/* Define a network or a load balancer, with the checks of a cluster that is in use. */
+int stack_apply(struct task *t, const struct rebuild_item *item) KEDGE_MUST_CHECK;
 
 /* ---- guards.c ---- */
 

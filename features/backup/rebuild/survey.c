@@ -203,9 +203,11 @@ static void judge(const struct rebuild *r, struct store *store, struct rebuild_i
 			"another one has its name, and may have newer data; rename that VM, or use an empty cluster");
 	else if (survey_exists(store, &item->key))
 		survey_decide(item, REBUILD_KEEP, "");
+	else if (stack_judge(r, store, item))
+		return;
 	else if (gives_access(ops) && !r->request.with_access)
 		survey_decide(item, REBUILD_WITHHOLD, "gives access that may have been revoked; add --restore-access");
-	else if (unpack_key(item->object, "second_site"))
+	else if (unpack_key(item->object, "second_site") && !item->is_at_home)
 		survey_decide(item, REBUILD_WITHHOLD,
 			      is_isolated(item)
 				      ? "was isolated, but its standby is not; use kedge restore --network none"
@@ -288,6 +290,8 @@ int survey_open(struct rebuild *r)
 {
 	int rc = survey_read(r);
 
+	if (rc == 0 && r->request.stack[0])
+		rc = stack_narrow(r);
 	if (rc == 0)
 		rc = guards_open(r);
 	for (size_t i = 0; rc == 0 && i < r->n_items; i++)
@@ -468,13 +472,22 @@ static void plan_run(struct task *t)
 
 	text_fit(r.request.name, sizeof r.request.name, t->query.at);
 	text_fit(t->query.vm, sizeof t->query.vm, subject_of_configuration().vm);
+	memcpy(r.request.stack, t->query.stack, sizeof r.request.stack);
+	if (r.request.stack[0] && !t->query.cluster[0])
+		text_fit(t->query.cluster, sizeof t->query.cluster, t->backups->config.cluster);
 	rc = points_select(t, NULL, &chosen);
-	if (rc == PROTO_E_NOT_FOUND)
+	if (rc == PROTO_E_NOT_FOUND && r.request.stack[0])
+		(void)err_set(&t->error, rc,
+			      "backup-target '%s' has no such point of the configuration, which needs include: "
+			      "[configuration] in a "
+			      "backup policy; kedge restore recreates single VMs",
+			      t->query.target);
+	else if (rc == PROTO_E_NOT_FOUND)
 		(void)err_set(&t->error, rc,
 			      "backup-target '%s' has no such point of another cluster's configuration (kedge backup "
 			      "ls site:configuration); kedge restore recreates single VMs",
 			      t->query.target);
-	if (rc < 0)
+	if (rc < 0 || (r.request.stack[0] && stack_find_configuration(&r, &chosen) < 0))
 		return;
 	r.request.source = chosen.source;
 	memcpy(r.request.point, chosen.id, sizeof chosen.id);

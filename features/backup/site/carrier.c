@@ -2,7 +2,7 @@
  * Watches the other site's configuration for a plan that has standbys. It is read again only if it or this site's
  * configuration has changed. */
 #include "features/backup/site/internal.h"
-#include "features/backup/site/objects.h"
+#include "features/backup/site/selection.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -63,21 +63,29 @@ static bool is_passive(const struct backups_config *config, const char *vm)
 	return !node_find_vm(config->node, vm) || store_site_role(config->store, vm) >= SITE_STANDBY;
 }
 
-/* CALL_YES: there is something to do. */
-static int begin_cb(struct task *t, void *arg)
+static int load_plan_cb(struct task *t, void *arg)
 {
-	const struct backups_config *config = &t->backups->config;
-	const struct store_stamp stamp = store_configuration_stamp(config->store);
 	struct site_plans plans = {0};
-	char job[NAME_BYTES_MAX];
 	struct carrier *c = arg;
 
-	(void)site_plans_refresh(&plans, config->store);
+	(void)site_plans_refresh(&plans, t->backups->config.store);
 	if (site_plan_named(&plans, t->job.object))
 		c->plan = *site_plan_named(&plans, t->job.object);
 	else
 		t->control.cancel = true;
 	site_plans_free(&plans);
+	return 0;
+}
+
+/* CALL_YES: there is something to do. */
+static int begin_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	const struct store_stamp stamp = store_configuration_stamp(config->store);
+	char job[NAME_BYTES_MAX];
+	struct carrier *c = arg;
+
+	(void)load_plan_cb(t, c);
 	c->serves_job = c->is_requested;
 	c->is_due = c->is_requested = false;
 	if (c->serves_job || stamp.count != c->stamp.count || stamp.latest != c->stamp.latest)
@@ -87,6 +95,7 @@ static int begin_cb(struct task *t, void *arg)
 	memcpy(c->note.plan, c->plan.name, sizeof c->note.plan);
 	if (t->control.cancel || (!c->serves_job && store_site_job(config->store, t->job.object, job)))
 		return 0;
+	c->is_busy = recovery_plan_has_selector(&c->plan);
 	for (size_t i = 0; i < c->plan.n_vms; i++)
 		c->is_busy |= is_passive(config, c->plan.vms[i]);
 	return c->is_busy ? CALL_YES : 0;
@@ -143,7 +152,12 @@ static int read_configuration(struct carrier *c, const struct repository_point *
 	(void)unpack_u64(unpack_key(r->configuration.definition.root, "level"), &level);
 	if (level < FEATURE_SITE_NOTES)
 		return 0;
-	rc = task_call(&c->task, fate_read_configuration_cb, carry);
+	if (recovery_plan_has_selector(&c->plan))
+		rc = site_commit_found(&c->task, selection_follow_peer_cb, carry);
+	if (rc == 0)
+		rc = task_call(&c->task, load_plan_cb, c);
+	if (rc == 0)
+		rc = task_call(&c->task, fate_read_configuration_cb, carry);
 	if (rc == 0)
 		rc = carry_objects(carry);
 	if (rc == 0)

@@ -98,7 +98,7 @@ static int check_document(const struct pass *pass, const struct msgpack_object *
 }
 
 /* A guest without its NICs would fail its health check. */
-static void adapt_vm(const struct local *local, struct pack *p)
+static void pack_vm(const struct local *local, struct pack *p)
 {
 	bool has_nics = nics_pack(local, p);
 
@@ -107,6 +107,22 @@ static void adapt_vm(const struct local *local, struct pack *p)
 	if (!has_nics && unpack_key(local->document, "check"))
 		pack_kv_str(p, "check", NULL);
 	note_reset_missing(&vm_kind, local->document, p);
+}
+
+static void adapt_vm(const struct local *local, struct pack *p)
+{
+	struct buf packed = {0};
+	struct pack fields = {.out = &packed};
+	struct unpack u;
+
+	pack_map(&fields);
+	pack_vm(local, &fields);
+	pack_end(&fields);
+	definition_copy(kind_open(&u, &packed), local->bits.confined_nics ? " internal firewall " : "", p);
+	if (local->bits.confined_nics)
+		nics_confine(local, p);
+	unpack_free(&u);
+	buf_free(&packed);
 }
 
 static int adapt(struct local *local, struct pack *p)

@@ -27,6 +27,7 @@ struct local {
 	struct {
 		uint32_t own_disks; /* that stay out of backups, whatever the point says */
 		uint32_t taken_addresses, taken_macs, absent_nics;
+		uint32_t confined_nics; /* that stay in their networks during a test */
 	} bits;
 	struct buf before, commands; /* for an entry of their own, and for that of the definition */
 };
@@ -54,5 +55,7 @@ void disks_delete_roots(struct pass *p);
 void nics_choose(struct local *local);
 /* Returns whether every NIC was kept. */
 bool nics_pack(const struct local *local, struct pack *p);
+/* The fields `internal` and `firewall` of a VM with confined NICs. */
+void nics_confine(const struct local *local, struct pack *p);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The jobs that move a recovery plan between the sites. Each step follows from the rows, so a job can be repeated. */
-#include "features/backup/site/internal.h"
+#include "features/backup/site/move.h"
 
+#include "agent/node/placement.h"
 #include "features/backup/site/objects.h"
-#include "features/backup/site/stall.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -12,44 +12,7 @@
 
 #define POLL_EVERY (50 * USEC_PER_MS)
 
-struct move {
-	struct task *task;
-	enum site_action action;
-	struct recovery_plan_spec plan;
-	uint64_t serial;
-	size_t member;
-	const char *vm; /* that member of the plan, which the following describe */
-	struct site_view view;
-	bool is_wanted, is_running, leads, has_notes;
-	uint64_t fate; /* fate_in_job() */
-	struct site_stall stall;
-	usec_t unhindered; /* when it last had no stall */
-	bool has_waited;   /* for the stall of a member, while the passes of the others had the same time */
-	char reason[REASON_BYTES_MAX];
-	struct err late; /* about the first VM that did not start */
-	bool is_partial; /* a VM that fails is left behind, and the others continue */
-	bool is_left[RECOVERY_MEMBERS_MAX];
-	size_t n_left;
-};
-
 /* ---- looking ---- */
-
-/* A changed plan would leave requests unanswered. */
-static int load_plan(struct task *t, struct move *m)
-{
-	struct site_plans plans = {0};
-	const struct recovery_plan_spec *plan;
-	int rc = 0;
-
-	(void)site_plans_refresh(&plans, t->backups->config.store);
-	plan = site_plan_named(&plans, t->job.object);
-	if (!plan || (m->vm && !recovery_plan_lists(plan, m->vm)))
-		rc = err_set(&t->error, -EINVAL, "the recovery plan was changed or deleted");
-	else if (!m->vm)
-		m->plan = *plan;
-	site_plans_free(&plans);
-	return rc;
-}
 
 static int look_cb(struct task *t, void *arg)
 {
@@ -57,7 +20,7 @@ static int look_cb(struct task *t, void *arg)
 	struct move *m = arg;
 	const struct store_vm *vm;
 	char state[16] = "", active[NAME_BYTES_MAX];
-	int rc = load_plan(t, m);
+	int rc = move_load_plan(t, m);
 
 	if (rc < 0 || !m->vm)
 		return rc;
@@ -68,7 +31,9 @@ static int look_cb(struct task *t, void *arg)
 	if (vm)
 		node_vm_status(config->node, vm, state, m->reason);
 	m->is_wanted = vm && vm->spec.run;
-	m->is_running = strcmp(state, "running") == 0;
+	m->is_running =
+		strcmp(state, "running") == 0 || (vm && !m->is_wanted && strcmp(vm->reason, REASON_COMPLETED) == 0);
+	move_classify(m);
 	m->has_notes = store_level(config->store) >= FEATURE_SITE_NOTES;
 	m->fate = fate_in_job(config->store, &m->view.row, &t->spec);
 	m->leads = node_leads(config->node);
@@ -287,7 +252,8 @@ static int await_start(struct move *m)
 			      m->reason[0] ? m->reason : "timed out", m->vm);
 	if (rc < 0 || !m->is_running)
 		return rc;
-	rc = change(m, decide_record);
+	if (m->action != SITE_BEGIN_TEST || !m->is_container)
+		rc = change(m, decide_record);
 	return rc < 0 || m->member + 1 == m->plan.n_members ? rc : task_sleep(m->task, m->plan.delay);
 }
 
@@ -387,7 +353,9 @@ static int ask_sync(struct move *m)
 
 static int ask_test(struct move *m)
 {
-	return is_standby(m) ? ask(m, SITE_TEST) : 0;
+	int rc = is_standby(m) ? move_warn_of_cut(m) : 0;
+
+	return rc == 0 && is_standby(m) ? ask(m, SITE_TEST) : rc;
 }
 
 static int decide_start_test(struct move *m, struct command_site_put *put, struct buf *ret)
@@ -404,6 +372,18 @@ static int start_test(struct move *m)
 	int rc = change(m, decide_start_test);
 
 	return rc < 0 ? rc : await_start(m);
+}
+
+/* A service may need those that start after it. */
+static int judge_test(struct move *m)
+{
+	int rc;
+
+	if (!m->is_container || m->view.state != SITE_IS_TESTING || m->fate || m->task->spec.no_start ||
+	    m->view.row.test.time >= m->view.row.since)
+		return 0;
+	rc = move_await_health(m);
+	return rc == 1 ? change(m, decide_record) : rc;
 }
 
 static int cancel_test(struct move *m)
@@ -425,7 +405,12 @@ static int begin_test(struct move *m)
 		m->late = m->task->error;
 		return conclude(m, for_each(m, false, cancel_test));
 	}
-	return rc < 0 ? rc : conclude(m, for_each(m, false, start_test));
+	m->vm = NULL; /* new standbys have brought their dependencies */
+	if (rc == 0)
+		rc = look(m);
+	if (rc == 0)
+		rc = for_each(m, false, start_test);
+	return rc < 0 ? rc : conclude(m, for_each(m, false, judge_test));
 }
 
 static int sync_all(struct move *m)
@@ -567,6 +552,8 @@ static int run(struct move *m)
 {
 	int rc = carriers_await(m->task, reads_target(m));
 
+	if (rc == 0)
+		rc = move_select(m);
 	if (rc == 0)
 		rc = reads_target(m) ? follow_names(m) : look(m);
 	if (rc == 0)

@@ -4,20 +4,117 @@
 #include "features/backup/site/define.h"
 #include "store/rename.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 /* Its `to` is the network that the NIC gets now, or empty. */
-static struct network_mapping mapping_of(const struct local *local, const struct msgpack_object *nic)
+static struct network_mapping mapping_of(const struct local *local, size_t i)
 {
+	const struct msgpack_object *nic = unpack_at(unpack_key(local->document, "networks"), i);
 	char network[NAME_BYTES_MAX] = "";
 	struct network_mapping m;
 
 	(void)unpack_str(unpack_key(nic, "network"), network, sizeof network);
 	m = recovery_plan_mapping(&local->pass->plan, network);
-	if (local->is_test)
+	if (local->is_test && !(local->bits.confined_nics >> i & 1))
 		memcpy(m.to, m.test, sizeof m.to);
 	return m;
 }
+
+/* ---- tests ---- */
+
+static bool is_managed_network(struct store *store, const char *network)
+{
+	bool is_outside;
+
+	return conflicts_is_managed(store, network, "", &is_outside);
+}
+
+/* A test must not meet this site's own VMs. */
+static bool is_private(struct store *store, const char *network)
+{
+	struct resource_key *users;
+	bool has_active = false;
+
+	if (store_level(store) < FEATURE_STACK_RECOVERY || !is_managed_network(store, network))
+		return false;
+	users = xcalloc(VMS_MAX, sizeof *users);
+	for (size_t i = 0, n = store_resource_users(store, "network", network, users, VMS_MAX); i < n; i++)
+		has_active |= strcmp(users[i].kind, "vm") == 0
+				      ? store_site_role(store, users[i].name) < SITE_STANDBY
+				      : !store_site_is_dormant(store, users[i].kind, users[i].name) &&
+						strcmp(users[i].kind, SITE_PLAN_KIND) != 0 &&
+						strcmp(users[i].kind, PROJECT_KIND) != 0;
+	free(users);
+	return !has_active;
+}
+
+/* A bit for each of the @n NICs that can stay. Confining a VM would cut it off from an unmanaged test network. */
+static uint32_t find_confined(struct store *store, const struct network_mapping *nics, size_t n)
+{
+	uint32_t bits = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		if (nics[i].test[0] && !is_managed_network(store, nics[i].test))
+			return 0;
+		if (!nics[i].test[0] && is_private(store, nics[i].to))
+			bits |= 1U << i;
+	}
+	return bits;
+}
+
+/* The NICs of a standby already have this site's networks, or those of a running test. */
+static size_t read_mappings(const struct recovery_plan_spec *plan, const struct msgpack_object *vm, bool is_standby,
+			    struct network_mapping ret[VM_CARDS_MAX])
+{
+	const struct msgpack_object *nic;
+	size_t n = 0;
+
+	for (; n < VM_CARDS_MAX && (nic = unpack_at(unpack_key(vm, "networks"), n)); n++) {
+		char network[NAME_BYTES_MAX] = "";
+
+		(void)unpack_str(unpack_key(nic, "network"), network, sizeof network);
+		ret[n] = recovery_plan_mapping(plan, network);
+		for (size_t k = 0; is_standby && k < plan->n_networks; k++)
+			if (strcmp(plan->networks[k].to, network) == 0 || strcmp(plan->networks[k].test, network) == 0)
+				ret[n] = recovery_plan_mapping(plan, plan->networks[k].from);
+	}
+	return n;
+}
+
+bool nics_find_cut(struct store *store, const struct recovery_plan_spec *plan, const char *vm, char ret[NAME_BYTES_MAX])
+{
+	struct network_mapping nics[VM_CARDS_MAX];
+	struct buf stored = {0};
+	struct unpack u = {0};
+	size_t n = read_mappings(plan, definition_open_spec(store, "vm", vm, &stored, &u), true, nics);
+	uint32_t confined = find_confined(store, nics, n);
+
+	unpack_free(&u);
+	buf_free(&stored);
+	for (size_t i = 0; i < n; i++)
+		if (!nics[i].test[0] && !(confined >> i & 1)) {
+			memcpy(ret, nics[i].to, NAME_BYTES_MAX);
+			return true;
+		}
+	return false;
+}
+
+/* An outbound rule would let it reach production. */
+void nics_confine(const struct local *local, struct pack *p)
+{
+	const struct msgpack_object *rule;
+
+	pack_kv_bool(p, "internal", true);
+	pack_key(p, "firewall");
+	pack_array(p);
+	for (size_t i = 0; (rule = unpack_at(unpack_key(local->document, "firewall"), i)); i++)
+		if (!unpack_is_str(unpack_key(rule, "to")))
+			pack_copy(p, rule);
+	pack_end(p);
+}
+
+/* ---- addresses ---- */
 
 static bool shares(const struct msgpack_object *nic, const struct msgpack_object *nics, const char *key)
 {
@@ -92,9 +189,13 @@ void nics_choose(struct local *local)
 {
 	const struct msgpack_object *nics = unpack_key(local->document, "networks"), *nic;
 	struct store *store = local->pass->task->backups->config.store;
+	struct network_mapping all[VM_CARDS_MAX];
 
+	if (local->is_test)
+		local->bits.confined_nics =
+			find_confined(store, all, read_mappings(&local->pass->plan, local->document, false, all));
 	for (size_t i = 0; i < VM_CARDS_MAX && (nic = unpack_at(nics, i)); i++) {
-		const struct network_mapping m = mapping_of(local, nic);
+		const struct network_mapping m = mapping_of(local, i);
 		char address[NAME_BYTES_MAX] = "";
 		bool is_outside, is_managed;
 
@@ -138,7 +239,7 @@ bool nics_pack(const struct local *local, struct pack *p)
 	pack_key(p, "networks");
 	pack_array(p);
 	for (size_t i = 0; i < VM_CARDS_MAX && (nic = unpack_at(nics, i)); i++) {
-		const struct network_mapping m = mapping_of(local, nic);
+		const struct network_mapping m = mapping_of(local, i);
 
 		if (local->bits.absent_nics >> i & 1)
 			continue;

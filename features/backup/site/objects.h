@@ -77,6 +77,14 @@ int names_follow(struct task *t) KEDGE_MUST_CHECK;
 /* 1: a standby with @uuid that is in no plan has got the @name. */
 int names_claim(struct task *t, const char *uuid, const char *name) KEDGE_MUST_CHECK;
 
+/* ---- nics.c ---- */
+
+#define NICS_CUT "has no NIC in network %s during a test; set `test` for it in the plan's networks"
+
+/* [loop] A network in which the standby @vm loses its NIC during a test. */
+bool nics_find_cut(struct store *store, const struct recovery_plan_spec *plan, const char *vm,
+		   char ret[NAME_BYTES_MAX]);
+
 /* ---- outlook.c: everything is [loop] ---- */
 
 /* An object that a plan needs, or a remark on the plan or a member. */

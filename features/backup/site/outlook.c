@@ -71,12 +71,15 @@ static void visit_standby(const struct walk *w, const struct site_vm *row, const
 {
 	const struct backups_config *config = &w->backups->config;
 	const char *fate = fate_name(fate_in_job(config->store, row, job));
+	char network[NAME_BYTES_MAX];
 	struct site_note note;
 	size_t n;
 	const struct store_volume *disks = site_disks(config->store, config->node, row->vm, &n);
 
 	if (fate && !job->no_start && !job->point[0])
 		remark(w, "vm", row->vm, "would not be started, because it was %s where it was active", fate);
+	if (job->site_action == SITE_BEGIN_TEST && nics_find_cut(config->store, w->plan, row->vm, network))
+		remark(w, "vm", row->vm, NICS_CUT, network);
 	fate_of(config->store, row, &note);
 	if (note.vm[0] && strcmp(note.vm, row->vm) != 0)
 		remark(w, "vm", row->vm, "is named %s at the other site; kedge site sync renames it, or says why not",
@@ -93,6 +96,10 @@ static void visit_unmatched(const struct walk *w)
 	struct store *store = w->backups->config.store;
 	const struct recovery_plan_spec *plan = w->plan;
 
+	if (recovery_plan_has_selector(plan) && plan->n_vms == plan->n_named)
+		remark(w, SITE_PLAN_KIND, plan->name,
+		       "selects no VM yet; it finds those of the other site in its backups with include: "
+		       "[configuration]");
 	for (size_t i = 0; i < plan->n_sets; i++)
 		if (!store_spec(store, BACKUP_SET_KIND, plan->sets[i], NULL))
 			remark(w, SITE_PLAN_KIND, plan->name, "names vm-set '%s', which does not exist", plan->sets[i]);

@@ -3,7 +3,7 @@
 #include "features/backup/site/deltas.h"
 #include "features/backup/site/health.h"
 #include "features/backup/site/internal.h"
-#include "features/backup/site/objects.h"
+#include "features/backup/site/selection.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +16,7 @@
 
 struct sites {
 	struct site_plans plans;
-	uint64_t changes;
+	uint64_t changes, selected; /* store_changes() at the last step, and when no member had to be selected */
 	size_t turn;
 	usec_t started[RECOVERY_PLANS_MAX][RECOVERY_MEMBERS_MAX]; /* the last pass */
 	usec_t next;                                              /* nothing is due before, unless the store changes */
@@ -199,13 +199,43 @@ static void tidy_notes(struct backups *b, struct buf *ret)
 	b->next_tidy = n < TIDY_MAX ? clock_boottime() + TIDY_EVERY : 0;
 }
 
+/* A job selects for itself, and its members must stay. */
+static void select_members(struct backups *b, struct buf *ret)
+{
+	struct store *store = b->config.store;
+	struct sites *s = b->sites;
+	char job[NAME_BYTES_MAX];
+
+	if (!s || store_level(store) < FEATURE_STACK_RECOVERY || s->selected == store_changes(store))
+		return;
+	for (size_t i = 0; i < s->plans.n && ret->len == 0; i++)
+		if (!store_site_job(store, s->plans.v[i].name, job))
+			selection_follow_own(&b->config, &s->plans.v[i], ret);
+	if (ret->len == 0 && node_changes(b->config.node) == store_changes(store))
+		s->selected = store_changes(store);
+}
+
+/* The row of a VM that was taken over and deleted keeps a selector from bringing back the other site's version. */
+static bool is_tombstone(const struct backups *b, const char *vm)
+{
+	struct site_vm row;
+
+	store_site_vm(b->config.store, vm, &row);
+	for (size_t i = 0; row.is_own && row.term > 0 && row.role == SITE_ACTIVE && i < b->sites->plans.n; i++)
+		if (recovery_plan_has_selector(&b->sites->plans.v[i]))
+			return true;
+	return false;
+}
+
 void sites_tidy(struct backups *b, struct buf *ret)
 {
 	struct command_site_drop drop = {0};
 
 	while (b->sites && store_site_orphan(b->config.store, drop.vm, drop.vm))
-		if (!site_plan_of(&b->sites->plans, drop.vm))
+		if (!site_plan_of(&b->sites->plans, drop.vm) && !is_tombstone(b, drop.vm))
 			message_encode(&command_site_drop_type, &drop, ret);
+	if (ret->len == 0)
+		select_members(b, ret);
 	if (ret->len == 0)
 		tidy_notes(b, ret);
 }

@@ -24,6 +24,7 @@ struct site_plans {
 	struct recovery_plan_spec *v;
 	size_t n;
 	struct store_stamp stamp; /* private */
+	uint32_t selection;
 };
 
 /* Returns whether they have changed. */

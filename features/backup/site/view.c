@@ -4,6 +4,8 @@
 #include "features/backup/kinds/recovery_plan.h"
 #include "features/backup/subject.h"
 #include "agent/host/marks.h"
+#include "base/codec.h"
+#include "store/site_notes.h"
 #include "store/unreadable.h"
 
 #include <stdio.h>
@@ -19,12 +21,36 @@ static void list_members(struct recovery_plan_spec *plan)
 		memcpy(plan->members[plan->n_members++], plan->vms[i], NAME_BYTES_MAX);
 }
 
+static uint32_t sum_selection(const struct site_plans *plans, struct store *store)
+{
+	uint64_t sum = FNV64_START;
+	size_t i = 0;
+
+	while (i < plans->n && !recovery_plan_has_selector(&plans->v[i]))
+		i++;
+	for (struct site_note note = {0}; i < plans->n && store_site_note_next(store, NOTE_MEMBER, &note);)
+		sum = fnv64(fnv64(sum, note.subject, strlen(note.subject) + 1), note.plan, strlen(note.plan) + 1);
+	return (uint32_t)(sum ^ FNV64_START);
+}
+
+/* A plan that names a VM prevails. */
+static void add_selected(struct site_plans *plans, struct recovery_plan_spec *plan, struct store *store)
+{
+	for (struct site_note note = {0};
+	     recovery_plan_has_selector(plan) && store_site_note_next(store, NOTE_MEMBER, &note);)
+		if (strcmp(note.plan, plan->name) == 0 && plan->n_vms < RECOVERY_VMS_MAX &&
+		    !site_plan_of(plans, note.subject))
+			memcpy(plan->vms[plan->n_vms++], note.subject, NAME_BYTES_MAX);
+	list_members(plan);
+}
+
 bool site_plans_refresh(struct site_plans *plans, struct store *store)
 {
 	struct store_stamp stamp = store_plans_stamp(store);
 	char names[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
 
-	if (stamp.count == plans->stamp.count && stamp.latest == plans->stamp.latest)
+	if (stamp.count == plans->stamp.count && stamp.latest == plans->stamp.latest &&
+	    sum_selection(plans, store) == plans->selection)
 		return false;
 	site_plans_free(plans);
 	plans->stamp = stamp;
@@ -38,10 +64,14 @@ bool site_plans_refresh(struct site_plans *plans, struct store *store)
 			(void)store_unpack(&u, &spec);
 		note_read(&recovery_plan_kind, u.root, &plans->v[i]);
 		memcpy(plans->v[i].name, names[i], NAME_BYTES_MAX);
+		plans->v[i].n_named = plans->v[i].n_vms;
 		list_members(&plans->v[i]);
 		unpack_free(&u);
 		buf_free(&spec);
 	}
+	for (size_t i = 0; i < plans->n; i++)
+		add_selected(plans, &plans->v[i], store);
+	plans->selection = sum_selection(plans, store);
 	return true;
 }
 

@@ -8,6 +8,7 @@
 #include "features/balancer/kinds/management.h"
 #include "features/balancer/kinds/vpn.h"
 #include "store/site_notes.h"
+#include "store/unreadable.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -126,6 +127,26 @@ static void follow_patching(struct api *api, struct services *all)
 		all->entries[i].selected_at = 0;
 }
 
+/* Both sites may be on one LAN. Only an address that the recovery plan has chosen must be vacant before a failover. */
+static bool shares_address(struct store *store, const struct resource_key *key)
+{
+	const struct msgpack_object *mapping;
+	char name[NAME_BYTES_MAX];
+	struct site_note note;
+	struct buf stored = {0};
+	struct unpack u = {0};
+	bool is_mapped = false;
+
+	if (store_site_note(store, key->kind, key->name, &note) &&
+	    store_spec(store, SITE_PLAN_KIND, note.plan, &stored))
+		(void)store_unpack(&u, &stored);
+	for (size_t i = 0; (mapping = unpack_at(unpack_key(u.root, "load-balancers"), i)); i++)
+		is_mapped |= unpack_str(unpack_key(mapping, "name"), name, sizeof name) && strcmp(name, key->name) == 0;
+	unpack_free(&u);
+	buf_free(&stored);
+	return !is_mapped;
+}
+
 static void reload(struct api *api, struct services *all)
 {
 	struct store_resource row;
@@ -153,6 +174,7 @@ static void reload(struct api *api, struct services *all)
 
 		store_status_load(api->store, entry->key.kind, entry->key.name, &service_status_type, &entry->status);
 		entry->is_dormant = store_site_is_dormant(api->store, entry->key.kind, entry->key.name);
+		plan->is_shared = entry->is_dormant && shares_address(api->store, &entry->key);
 		plan->holder = (node_id_t)entry->status.holder;
 		plan->epoch = entry->status.epoch;
 		if (plan->is_vpn)

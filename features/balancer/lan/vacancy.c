@@ -20,7 +20,7 @@
 
 static bool is_probed(const struct service *s)
 {
-	return !s->plan.is_vpn && s->plan.epoch == 0 && s->front.index;
+	return !s->plan.is_vpn && !s->plan.is_shared && s->plan.epoch == 0 && s->front.index;
 }
 
 static void probe(int fd, struct service *s)

@@ -26,6 +26,8 @@ struct completion {
 	struct store_vm vm;    /* zero: it is new */
 	bool lists_root;       /* that of any image */
 	struct store_job pull; /* no ID: none is needed, or it is a dry run */
+	struct store_job service_pulls[ARRAY_LEN(((struct vm_container *)0)->services)]; /* likewise */
+	bool keeps_volumes;                                                              /* it has got a volume-size */
 };
 
 static bool find_disk(const struct completion *x, const char *disk, struct store_volume *ret)
@@ -79,6 +81,19 @@ static int image_cb(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t 
 	return 0;
 }
 
+static int service_image_cb(void *ctx, const struct container_service *service, char ret[NAME_BYTES_MAX],
+			    uint64_t *ret_size, struct err *e KEDGE_UNUSED)
+{
+	const struct completion *x = ctx;
+	struct store_image image;
+
+	if (pulls_output(x->api, &x->service_pulls[service - x->spec.container.services], "root", &image)) {
+		memcpy(ret, image.name, NAME_BYTES_MAX);
+		*ret_size = image.size;
+	}
+	return 0;
+}
+
 static bool declared_cb(void *ctx, char ret[PATH_BYTES_MAX])
 {
 	const struct completion *x = ctx;
@@ -92,7 +107,7 @@ static bool declared_cb(void *ctx, char ret[PATH_BYTES_MAX])
 
 static bool is_update(const struct completion *x)
 {
-	return x->old.digest[0] && strcmp(x->old.digest, x->spec.container.digest) != 0;
+	return container_is_update(&x->old, &x->spec.container);
 }
 
 /* ---- the document ---- */
@@ -163,6 +178,32 @@ static void pack_boot_file(const struct completion *x, const char *key, const ch
 	}
 }
 
+static void pack_container(const struct completion *x, struct pack *p)
+{
+	const struct msgpack_object *given = unpack_key(x->doc, "container");
+	const struct vm_container *c = &x->spec.container;
+
+	pack_key(p, "container");
+	pack_map(p);
+	copy_keys(given, x->keeps_volumes ? " digest services volume-size " : " digest services ", false, p);
+	pack_kv_str(p, "digest", c->digest);
+	if (x->keeps_volumes)
+		pack_kv_u64(p, "volume-size", c->volume_size);
+	if (c->n_services > 0) {
+		pack_key(p, "services");
+		pack_array(p);
+		for (size_t i = 0; i < c->n_services; i++) {
+			pack_map(p);
+			copy_keys(unpack_at(unpack_key(given, "services"), i), " digest ", false, p);
+			if (c->services[i].image[0])
+				pack_kv_str(p, "digest", c->services[i].digest);
+			pack_end(p);
+		}
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
 static void pack_document(const struct completion *x, struct buf *ret)
 {
 	bool has_own_kernel = unpack_is_str(unpack_key(x->doc, "kernel_digest"));
@@ -180,11 +221,7 @@ static void pack_document(const struct completion *x, struct buf *ret)
 		pack_boot_file(x, "kernel", "kernel_digest", CONTAINER_NODE_KERNEL, &p);
 		pack_boot_file(x, "initrd", "initrd_digest", "/container/initrd.img", &p);
 	}
-	pack_key(&p, "container");
-	pack_map(&p);
-	copy_keys(unpack_key(x->doc, "container"), " digest ", false, &p);
-	pack_kv_str(&p, "digest", x->spec.container.digest);
-	pack_end(&p);
+	pack_container(x, &p);
 	pack_disks(x, &p);
 	pack_end(&p);
 }
@@ -212,6 +249,25 @@ static void move_output(const struct completion *x, const char *output)
 }
 
 /* The previous root stays, because it may hold data that should have been on a volume. */
+/* Whether the container has, or has had, `root: fresh`. Its earlier root may then be the only copy of some data. */
+static bool has_layers(const struct completion *x, const char *prefix)
+{
+	struct resource_key key = resource_key("volume", prefix);
+
+	while (builds_next(x->api, &key) && strncmp(key.name, prefix, strlen(prefix)) == 0)
+		if (strlen(key.name) == strlen(prefix) + CONTAINER_ROOT_DIGITS &&
+		    key.name[strlen(key.name) - 1] == CONTAINER_LAYERED_MARK)
+			return true;
+	return container_is_layered(&x->spec.container);
+}
+
+static bool is_spared(const struct completion *x, const char *prefix, const char *disk)
+{
+	return container_has_root(&x->spec.container, disk) ||
+	       (!container_is_service_root(disk) && disk[strlen(disk) - 1] != CONTAINER_LAYERED_MARK &&
+		has_layers(x, prefix));
+}
+
 static void delete_older_roots(const struct completion *x)
 {
 	struct api *api = x->api;
@@ -221,11 +277,12 @@ static void delete_older_roots(const struct completion *x)
 
 	text_fit(key.name, sizeof key.name, prefix);
 	while (builds_next(api, &key) && strncmp(key.name, prefix, n) == 0) {
+		const char *disk = key.name + strlen(x->name) + 1;
 		struct command_volume_delete body;
 		struct store_volume v;
 
-		if (strlen(key.name) != n + CONTAINER_ROOT_DIGITS ||
-		    strcmp(key.name + strlen(x->name) + 1, x->root) == 0 ||
+		if ((strlen(key.name) != n + CONTAINER_ROOT_DIGITS && !container_is_service_root(disk)) ||
+		    strchr(disk, '.') || is_spared(x, prefix, disk) ||
 		    !store_project_may_use(api->store, x->change->applying->places.project, "volume", key.name) ||
 		    !store_volume(api->store, key.name, &v) || v.vm[0] || v.deleting ||
 		    store_is_protected(api->store, "volume", v.name))
@@ -258,6 +315,18 @@ static int replace_image(const struct completion *x, struct err *e)
 
 /* ---- the hook ---- */
 
+static bool lists_service_roots(struct completion *x)
+{
+	for (size_t i = 0; i < x->spec.container.n_services; i++) {
+		char root[NAME_BYTES_MAX];
+
+		container_service_root(&x->spec.container, &x->spec.container.services[i], root);
+		if (!root[0] || !container_find_disk(&x->spec, root))
+			return false;
+	}
+	return true;
+}
+
 /* False: there is nothing to complete. */
 static bool examine(struct completion *x)
 {
@@ -269,9 +338,8 @@ static bool examine(struct completion *x)
 		memcpy(x->spec.container.digest, x->old.digest, sizeof x->old.digest);
 	read_disks(x);
 	x->lists_root = container_is_root(first);
-	if (x->spec.container.digest[0])
-		container_root_name(x->spec.container.digest, x->root);
-	if (!has_digest || !x->lists_root || strcmp(first, x->root) != 0)
+	container_root_name(&x->spec.container, x->root);
+	if (!has_digest || !x->lists_root || strcmp(first, x->root) != 0 || !lists_service_roots(x))
 		return true;
 	/* The command line adds no image for a dry run. */
 	return has_blank_disk(x) && (!x->change->applying->dry_run || x->change->applying->is_documented);
@@ -298,17 +366,24 @@ static bool is_denied(const struct completion *x, struct err *e)
 	return rc == PROTO_E_DENIED;
 }
 
-static int obtain_image(struct completion *x, struct err *e)
+static int resolve(struct completion *x, struct vm_container *c, struct store_job *ret_pull, struct err *e)
 {
-	int rc = pulls_resolve(x->api, x->change->applying, x->name, &x->spec.container, &x->pull, e);
+	int rc = pulls_resolve(x->api, x->change->applying, x->name, c, ret_pull, e);
 
 	if (rc == PROTO_E_NOT_YET && is_denied(x, e)) {
 		change_free(&((struct builds_state *)feature_state(x->api, builds_feature))->wanted);
 		return PROTO_E_DENIED;
 	}
+	return rc;
+}
+
+static int obtain_image(struct completion *x, struct err *e)
+{
+	int rc = resolve(x, &x->spec.container, &x->pull, e);
+
 	if (rc < 0)
 		return rc;
-	container_root_name(x->spec.container.digest, x->root);
+	container_root_name(&x->spec.container, x->root);
 	if (!store_project_exists(x->api->store, x->change->applying->places.project)) {
 		move_output(x, "root");
 		move_output(x, "volume");
@@ -316,10 +391,40 @@ static int obtain_image(struct completion *x, struct err *e)
 	return 0;
 }
 
+/* One after the other: each request waits for the first image that is missing. */
+static int obtain_services(struct completion *x, struct err *e)
+{
+	struct vm_container *c = &x->spec.container, *one = xcalloc(1, sizeof *one);
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < c->n_services; i++) {
+		char root[NAME_BYTES_MAX];
+
+		container_reuse_digests(c, &x->old);
+		container_service_root(c, &c->services[i], root);
+		if (root[0] && (strcmp(root, x->root) == 0 || find_disk(x, root, &(struct store_volume){0})))
+			continue;
+		memcpy(one->image, c->services[i].image, sizeof one->image);
+		memcpy(one->digest, c->services[i].digest, sizeof one->digest);
+		for (size_t k = 0; k < i; k++)
+			if (x->service_pulls[k].id[0] && strcmp(c->services[k].digest, one->digest) == 0)
+				x->service_pulls[i] = x->service_pulls[k];
+		if (!x->service_pulls[i].id[0])
+			rc = resolve(x, one, &x->service_pulls[i], e);
+		memcpy(c->services[i].digest, one->digest, sizeof one->digest);
+	}
+	free(one);
+	return rc;
+}
+
 static int complete(struct completion *x, struct buf *ret, struct err *e)
 {
-	struct container_supply supply = {x, x->old.digest, .volume_size = volume_size_cb, .image = image_cb,
-					  .declared = declared_cb};
+	struct container_supply supply = {x,
+					  &x->old,
+					  .volume_size = volume_size_cb,
+					  .image = image_cb,
+					  .declared = declared_cb,
+					  .service_image = service_image_cb};
 	int rc = 0;
 
 	store_container_disks(x->api->store, x->name, &supply.present);
@@ -328,6 +433,11 @@ static int complete(struct completion *x, struct buf *ret, struct err *e)
 				  "the VM exists and is not a container; choose another name");
 	if (!x->old.digest[0] || !find_disk(x, x->root, &(struct store_volume){0}) || has_blank_disk(x))
 		rc = obtain_image(x, e);
+	if (rc == 0)
+		rc = obtain_services(x, e);
+	if (rc == 0 && is_update(x) && store_level(x->api->store) >= FEATURE_STACK_RUNTIME)
+		x->keeps_volumes = container_keep_volumes(&x->spec.container, &x->old,
+							  unpack_key(unpack_key(x->doc, "labels"), STACK_LABEL));
 	if (rc == 0)
 		rc = container_complete_disks(&x->spec, &supply, e);
 	if (rc == 0 && is_update(x))

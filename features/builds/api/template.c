@@ -44,7 +44,7 @@ static void find_root(struct supplier *s, const struct vm_spec *in)
 	char name[NAME_BYTES_MAX] = "";
 
 	if (s->t->container.digest[0])
-		container_root_name(s->t->container.digest, name);
+		container_root_name(&s->t->container, name);
 	if (!s->root[0] && in && lists_root(in) && strcmp(name, in->disks[0].name) == 0)
 		memcpy(s->root, in->disks[0].image, sizeof s->root);
 }
@@ -121,7 +121,7 @@ static int add_defaults(struct vm_spec *t, struct mistake *m)
 
 static int complete_disks(struct supplier *s, const struct vm_spec *old, struct mistake *m)
 {
-	const struct container_supply supply = {s, old ? old->container.digest : "", .image = image_cb,
+	const struct container_supply supply = {s, old ? &old->container : NULL, .image = image_cb,
 						.declared = declared_cb};
 	struct err e = {0};
 

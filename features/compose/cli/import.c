@@ -2,8 +2,8 @@
  * `kedge import` of a Compose file. */
 #include "cli/feature.h"
 #include "features/azure/azure.h"
-#include "features/compose/cli/remove.h"
 #include "features/compose/cli/rollout.h"
+#include "features/compose/cli/stack.h"
 #include "features/compose/cli/update.h"
 #include "features/compose/internal.h"
 #include "proto/call.h"
@@ -123,11 +123,11 @@ static int check_options(const struct args *args, struct err *e)
 {
 	struct in_addr address;
 
-	if (args->network || args->configuration || args->fingerprint || args->encrypt || args->image ||
+	if (args->network || args->configuration || args->fingerprint || args->image ||
 	    option_value(args, "--parameters"))
 		return err_set(e, -EINVAL,
 			       "a Compose file takes only --name, --address, --override, --env-file, --profile, "
-			       "--data, --restart, --overwrite, --decrypt, --rollout and --to");
+			       "--data, --restart, --overwrite, --encrypt, --decrypt, --rollout and --to");
 	if (args->address && inet_pton(AF_INET, stack_rollout_address(args), &address) != 1)
 		return err_set(e, -EINVAL, "--address must be an IPv4 address, such as 192.168.1.80");
 	if (args->name && !name_is_valid(args->name))
@@ -278,15 +278,72 @@ static int delete_balancer(const struct compose *c, const struct args *args, str
 	return rc;
 }
 
+static json_t *balancer_of(const struct compose *c)
+{
+	json_t *document;
+
+	for (size_t i = 0; (document = json_array_get(c->documents, i)); i++)
+		if (strcmp(text_at(document, "kind"), "load-balancer") == 0)
+			break;
+	return document;
+}
+
+static int apply_balancer(struct compose *c, const struct args *args, json_t *document, struct err *e)
+{
+	struct buf text = {0};
+	int rc;
+
+	azure_write_yaml(compose_keep(c, json_pack("[O]", document)), &text);
+	rc = apply_text(args, "--address", "/", &text, &(bool){false}, e);
+	buf_free(&text);
+	return rc;
+}
+
+/* An address cannot change, so the load balancer is replaced, once a namesake's dry run has shown that this works. */
+static int move_balancer(struct compose *c, const struct args *args, struct err *e)
+{
+	struct args trial = *args;
+	json_t *document = balancer_of(c);
+	int rc;
+
+	trial.dry_run = trial.is_quiet = true;
+	text_put(document, "address", c->address);
+	text_put(document, "name", compose_name(c, NAME_BYTES_MAX, compose_format(c, "%s moved", c->name)));
+	rc = apply_balancer(c, &trial, document, e);
+	text_put(document, "name", c->name);
+	if (rc == 0)
+		rc = delete_balancer(c, args, e);
+	return rc < 0 ? rc : apply_balancer(c, args, document, e);
+}
+
+/* The address moves last, so that a failed pull leaves the stack published. */
+static int apply_documents(const struct stack_update *u, const struct args *args, struct err *e)
+{
+	struct compose *c = u->c;
+	bool moves = u->moves_balancer && balancer_of(c), changed = false;
+	struct buf text = {0};
+	int rc;
+
+	if (moves)
+		text_put(balancer_of(c), "address",
+			 text_at(json_object_get(json_object_get(u->existing, "load-balancer"), c->name), "address"));
+	azure_write_yaml(c->documents, &text);
+	rc = apply_text(args, "the converted stack", "/", &text, &changed, e);
+	buf_free(&text);
+	if (u->drops_balancer && (rc == 0 || changed) && delete_balancer(c, args, e) < 0)
+		return e->code;
+	return rc == 0 && moves ? move_balancer(c, args, e) : rc;
+}
+
 static int apply(struct compose *c, const struct args *args, struct err *e)
 {
 	struct args plain = *args;
 	struct stack_update update = {.c = c, .args = &plain};
 	struct buf text = {0};
-	bool changed = false;
 	int rc;
 
 	plain.name = plain.address = NULL;
+	plain.encrypt = false;
 	rc = stack_update_begin(&update, e);
 	if (rc == 0)
 		rc = convert(c, e);
@@ -304,12 +361,8 @@ static int apply(struct compose *c, const struct args *args, struct err *e)
 		(void)fwrite(text.data, 1, text.len, stderr);
 	if (text.len > 0 && confirm_is_wanted(args))
 		rc = confirm_on_terminal(args, c->name, e);
-	text.len = 0;
-	azure_write_yaml(c->documents, &text);
 	if (rc == 0)
-		rc = apply_text(&plain, "the converted stack", "/", &text, &changed, e);
-	if (update.drops_balancer && (rc == 0 || changed) && delete_balancer(c, &plain, e) < 0)
-		rc = e->code;
+		rc = apply_documents(&update, &plain, e);
 	if (rc == 0)
 		rc = stack_restart(&update, e);
 	buf_free(&update.restarts);
@@ -321,7 +374,8 @@ static int import_stack(const struct args *args, struct err *e)
 {
 	struct compose c = {.name = args->name,
 			    .address = stack_rollout_address(args),
-			    .profiles = option_value(args, "--profile")};
+			    .profiles = option_value(args, "--profile"),
+			    .encrypts = args->encrypt};
 	char directory[PATH_MAX];
 	int rc = load_stack(&c, args, directory, e);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Deletes what has a stack's label, each object before those that it uses. A second run finishes an interrupted one. */
-#include "features/compose/cli/remove.h"
+#include "features/compose/cli/stack.h"
 
 #include "cli/dry_run.h"
 #include "cli/follow.h"
@@ -118,8 +118,7 @@ static int plan(struct removal *r, struct err *e)
 	if (rc == 0)
 		rc = add_volumes(r, e);
 	if (rc == 0 && json_array_size(r->deleted) + json_array_size(r->kept) == 0)
-		return err_set(e, PROTO_E_NOT_FOUND,
-			       "stack '%s' not found (kedge vm ls --label " COMPOSE_STACK_LABEL ")", r->stack);
+		return err_set(e, PROTO_E_NOT_FOUND, "stack '%s' not found (kedge stack ls)", r->stack);
 	for (size_t i = 0; rc == 0 && i < json_array_size(r->deleted); i++) {
 		rc = ask_deletion(r, ASK_DRY_RUN, i, e);
 		if (rc == PROTO_E_CONFLICT && !has_kind(r->deleted, i, "vm"))
@@ -228,7 +227,7 @@ static void report(const struct removal *r)
 		(void)printf("The next import uses this data. To erase it: kedge stack rm %s --volumes\n", r->stack);
 }
 
-static int remove_stack(const struct args *args, struct err *e)
+int command_stack_rm(const struct args *args, struct err *e)
 {
 	struct removal r = {.args = *args, .stack = args->words[0]};
 	char label[2 * NAME_BYTES_MAX];
@@ -256,16 +255,3 @@ static int remove_stack(const struct args *args, struct err *e)
 	json_decref(r.vms);
 	return rc;
 }
-
-static const struct command stack_commands[] = {
-	{"stack rm", "NAME [--volumes] [--dry-run]", "remove an imported Compose stack; its data remains",
-	 "Deletes its load balancer, containers and networks. --volumes also erases its volumes and secrets, then\n"
-	 "or later. Backups remain. Other commands select a stack by its label:\n"
-	 "  kedge vm logs --label compose-stack=shop --tail 20 --follow\n"
-	 "  kedge vm pull --label compose-stack=shop",
-	 "--volumes --dry-run", 1 | PREVIEWS, remove_stack},
-	{0},
-};
-
-const struct cli_group stack_groups[] = {{stack_commands, .before = "registry login"}, {0}};
-const struct cli_section stack_sections[] = {{"Containers", " stack "}, {0}};

@@ -96,6 +96,29 @@ static bool is_agreed(const struct stack_update *u, const json_t *due)
 	return false;
 }
 
+/* A service from an earlier release has written into its image, so it needs another disk for a fresh root. */
+static int replace_root(const struct stack_update *u, const char *name, struct err *e)
+{
+	const struct command command = {.words = "vm set", .n_words = 2, .run = command_set};
+	struct args args = *u->args;
+	char *output = NULL;
+	int rc;
+
+	args.kind = kind_named("vm");
+	args.words[0] = name;
+	args.words[1] = "container.root=fresh";
+	args.n_words = 2;
+	args.restarts = NULL;
+	args.yes = args.no_wait = true;
+	args.wait = false;
+	print_warning("vm %s has changed, and gets a fresh root; to return to the files in its present one, "
+		      "import the present image with `x-kedge: {root: keep}`",
+		      name);
+	rc = command_capture(&command, &args, &output, e);
+	free(output);
+	return rc < 0 ? rc : wait_until_ready(&args, "vm", name, e);
+}
+
 static int start_one(const struct stack_update *u, const char *name, bool waits, struct err *e)
 {
 	bool is_held = list_has(u->held, name);
@@ -105,6 +128,8 @@ static int start_one(const struct stack_update *u, const char *name, bool waits,
 	char *output = NULL;
 	int rc;
 
+	if (!is_held && json_object_get(u->c->aging, name))
+		return replace_root(u, name, e);
 	args.words[0] = name;
 	args.wait = waits && !is_held;
 	args.no_wait = !args.wait;

@@ -4,6 +4,7 @@
 
 #include "base/codec.h"
 #include "features/compose/internal.h"
+#include "features/containers/cli/containers.h"
 #include "proto/call.h"
 #include "proto/resource/size.h"
 
@@ -19,7 +20,9 @@ static const char fields_of_file[] =
 	" container.entrypoint container.command container.env container.secrets container.mounts container.user"
 	" container.workdir container.healthcheck container.files cloud-init vault internal placement.after-healthy"
 	" placement.after-timeout placement.after-completed"
-	" container.check container.restart container.max-retries container.hosts ";
+	" container.check container.restart container.max-retries container.hosts container.volumes container.services"
+	" container.hostname container.init container.stop-signal container.shm-size container.tmpfs container.sysctls"
+	" container.dns container.groups container.repair ";
 
 /* ---- reading the cluster ---- */
 
@@ -73,16 +76,64 @@ static json_t *existing(const struct stack_update *u, const char *kind, const ch
 	return json_object_get(json_object_get(u->existing, kind), name);
 }
 
+/* The disks that Kedge adds to a container have no label, so the name counts. */
+static int fetch_volumes(struct stack_update *u, struct err *e)
+{
+	const char *prefix = compose_format(u->c, "%.8s", u->c->name);
+	const struct msgpack_object *volume;
+	struct rpc_answer answer = {0};
+	char name[NAME_BYTES_MAX];
+	int rc = ask_call(u->args, ASK_READ, "volume.list", NULL, &answer, e);
+
+	u->c->volumes = compose_keep(u->c, json_object());
+	for (size_t i = 0; (volume = unpack_at(unpack_key(answer.result, "volumes"), i)); i++)
+		if (strncmp(text_of(volume, "name", name, sizeof name), prefix, strlen(prefix)) == 0 &&
+		    !flag_of(volume, "deleting"))
+			(void)json_object_set(u->c->volumes, name, json_true());
+	rpc_free(&answer);
+	return rc;
+}
+
+/* An apply would be refused only after it has changed the secrets. */
+static int check_site(const struct stack_update *u, struct err *e)
+{
+	const struct msgpack_object *row;
+	struct rpc_answer answer = {0};
+	char name[NAME_BYTES_MAX], state[NAME_BYTES_MAX];
+	int rc = 0;
+
+	(void)ask_call(u->args, ASK_READ, "site.vms", NULL, &answer, &(struct err){0});
+	for (size_t i = 0; rc == 0 && (row = unpack_at(unpack_key(answer.result, "vms"), i)); i++)
+		if (existing(u, "vm", text_of(row, "name", name, sizeof name)) &&
+		    !is_one_of(text_of(row, "state", state, sizeof state), " active conflict "))
+			rc = err_set(e, PROTO_E_CONFLICT,
+				     "vm '%s' is a standby at this site; import the stack where it is active", name);
+	rpc_free(&answer);
+	return rc;
+}
+
 int stack_update_begin(struct stack_update *u, struct err *e)
 {
+	const struct container_abilities abilities = container_ask_abilities(u->args);
 	struct compose *c = u->c;
 	int rc = 0;
 
+	if (abilities.error.code && abilities.error.code != PROTO_E_UNKNOWN_METHOD)
+		return err_set(e, abilities.error.code, "%s", abilities.error.text);
 	compose_choose_name(c);
 	u->existing = compose_keep(c, json_object());
 	u->is_new = true;
 	for (size_t i = 0; rc == 0 && !c->error.code && i < ARRAY_LEN(kinds); i++)
 		rc = fetch_labelled(u, kinds[i], e);
+	if (rc == 0)
+		rc = u->is_new ? 0 : check_site(u, e);
+	if (rc == 0)
+		rc = fetch_volumes(u, e);
+	c->vms = json_object_get(u->existing, "vm");
+	c->lacks_runtime = !abilities.has_runtime;
+	c->encrypts |= abilities.has_runtime && abilities.encrypts && !u->args->decrypt;
+	u->moves_balancer = c->address && existing(u, "load-balancer", c->name) &&
+			    strcmp(text_at(existing(u, "load-balancer", c->name), "address"), c->address) != 0;
 	if (!c->address)
 		c->address = json_string_value(value_at(existing(u, "load-balancer", c->name), "address"));
 	return rc;
@@ -223,6 +274,54 @@ static void start_if_stopped(struct compose *c, json_t *old, json_t *vm)
 				       text_at(vm, "name")));
 }
 
+/* The disks of a removed stack are used again, but as under Docker, its roots are not. */
+static void renew_root(struct compose *c, json_t *vm)
+{
+	const char *prefix = compose_format(c, "%s." CONTAINER_ROOT_PREFIX, text_at(vm, "name")), *name;
+	json_t *unused;
+
+	if (strcmp(text_at(vm, "container.root"), "fresh") != 0)
+		return;
+	MEMBERS_FOREACH (c->volumes, name, unused) {
+		if (strncmp(name, prefix, strlen(prefix)) != 0 || !container_is_root(strrchr(name, '.') + 1))
+			continue;
+		text_put(value_at(vm, "container"), "root-version",
+			 compose_format(c, "%u", (uint32_t)random_u64() >> 1));
+		if (name[strlen(name) - 1] != CONTAINER_LAYERED_MARK)
+			compose_note(c,
+				     compose_format(c,
+						    "vm '%s' gets a fresh root; volume %s keeps the earlier one, "
+						    "which returns with its IMAGE@DIGEST and `x-kedge: {root: keep}`",
+						    text_at(vm, "name"), name));
+	}
+}
+
+static bool uses_volume(json_t *volumes, const char *entry)
+{
+	size_t n = strcspn(entry, "/");
+	const char *key;
+	json_t *other;
+
+	MEMBERS_FOREACH (volumes, key, other)
+		if (strcspn(value_text(other), "/") == n && strncmp(value_text(other), entry, n) == 0)
+			return true;
+	return false;
+}
+
+/* The plan shows a disk that is detached, but not a directory on image-data. */
+static void note_lost_volumes(struct compose *c, json_t *old, json_t *vm)
+{
+	json_t *before = compose_volumes_of(c, old), *after = compose_volumes_of(c, vm), *name;
+	const char *place;
+
+	MEMBERS_FOREACH (before, place, name)
+		if (value_at(old, "container.disk-limit") && !uses_volume(after, value_text(name)))
+			compose_note(c, compose_format(c,
+						       "the data at %s is no longer mounted; it stays on its disk, and "
+						       "returns with the previous `volumes`",
+						       place));
+}
+
 static int amend(const struct stack_update *u, json_t *document, struct err *e)
 {
 	const char *kind = text_at(document, "kind"), *name = text_at(document, "name");
@@ -234,6 +333,9 @@ static int amend(const struct stack_update *u, json_t *document, struct err *e)
 		rc = amend_disk(u, name, json_array_get(disks, i), e);
 	if (!old && project)
 		(void)json_object_set(document, "project", project);
+	if (!old)
+		renew_root(u->c, document);
+	note_lost_volumes(u->c, old, document);
 	keep_fields(u->c, "", old, document);
 	start_if_stopped(u->c, old, document);
 	return rc;

@@ -13,6 +13,7 @@ struct stack_update {
 	json_t *existing;    /* the specs with the stack's label, by kind and name */
 	bool is_new;         /* there are none */
 	bool drops_balancer; /* the file publishes no port any more */
+	bool moves_balancer; /* it gets another address, which needs a new one */
 	json_t *held;        /* the VMs that stack_restart() starts */
 	struct buf restarts; /* as in struct args; the caller frees it */
 };

@@ -4,6 +4,7 @@
 
 #include "agent/api/scope.h"
 #include "base/container_names.h"
+#include "features/containers/api/internal.h"
 #include "store/declaration.h"
 #include "store/protect.h"
 
@@ -52,6 +53,7 @@ static int show_files(struct api *api, const struct msgpack_object *params, stru
 	pack_kv_bool(out, "is_root_older", disks.is_root_older);
 	pack_kv_bool(out, "is_former_needed", disks.is_former_needed);
 	pack_kv_bool(out, "is_current", disks.are_files_original && has_digest(api, name, digest));
+	pack_kv_bool(out, "has_runtime", store_level(api->store) >= FEATURE_STACK_RUNTIME);
 	pack_kv_bool(out, "encrypts", store_encryption_is_active(api->store));
 	pack_end(out);
 	return 0;
@@ -106,8 +108,44 @@ void containers_delete_replaced(struct api *api, struct change *c)
 static const struct method methods[] = {
 	{"vm.files", METHOD_READ, VERB_READ, "vm", params_files, .is_strict = true, .read = show_files,
 	 .scope = SCOPE_FILTERED, .summary = "Compare a container's files with their source"},
+	{"vm.repair", METHOD_DERIVED, VERB_OPERATE, "vm", params_repair, .is_strict = true, .change = method_vm_repair,
+	 .scope = SCOPE_NAMED, .summary = "Boot a container without its program, or end that"},
+	{"volume.short", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_volume_short},
+	{0},
+};
+
+const struct alert_type containers_alerts[] = {
+	[ALERT_DISK_CANNOT_GROW] = {
+		.code = "disk-cannot-grow", .severity = ALERT_WARNING,
+		.cause = "A container's disk is filling up, and has reached its limit, or its nodes or its project have no room for more.",
+		.remedy = "delete data, raise `container.disk-limit` (`x-kedge.disk-limit` in a Compose file), or make room",
+		.object_kind = "vm",
+	},
 	{0},
 };
 /* clang-format on */
 
-const struct feature containers_feature[] = {{.methods = methods}};
+static bool step(struct api *api)
+{
+	if (store_level(api->store) >= FEATURE_STACK_RUNTIME) {
+		space_step(api);
+		repair_step(api);
+	}
+	return false;
+}
+
+static void release(struct api *api)
+{
+	buf_free(&containers_state(api)->shortages);
+	buf_free(&containers_state(api)->holders);
+}
+
+const struct feature containers_feature[] = {{
+	.state_bytes = sizeof(struct containers_state),
+	.methods = methods,
+	.alerts = containers_alerts,
+	.find_alerts = growth_find_alerts,
+	.step = step,
+	.close = space_free,
+	.free = release,
+}};

@@ -17,7 +17,7 @@
 
 /* The VM as the cluster has it. */
 struct existing {
-	char image[sizeof((struct vm_container *)0)->image], digest[sizeof((struct vm_container *)0)->digest];
+	struct vm_container container;
 	char project[NAME_BYTES_MAX];
 	struct container_disks disks;
 	uint32_t init_level;
@@ -29,8 +29,7 @@ static void read_existing(const struct msgpack_object *stored, struct existing *
 	struct vm_spec *spec = xcalloc(1, sizeof *spec);
 
 	note_read(&vm_kind, stored, spec);
-	memcpy(ret->image, spec->container.image, sizeof ret->image);
-	memcpy(ret->digest, spec->container.digest, sizeof ret->digest);
+	ret->container = spec->container;
 	ret->init_level = container_init_level(spec);
 	free(spec);
 }
@@ -45,7 +44,8 @@ static bool keeps_init(const struct args *args, const struct existing *old, cons
 	for (size_t i = 0; args->pull && i < vm->n_disks; i++)
 		if (!vm->disks[i].backup && container_mounts(c, vm->disks[i].name))
 			return false;
-	return strcmp(old->digest, c->digest) == 0 && old->init_level >= container_init_level(vm);
+	return old->container.digest[0] && !container_is_update(&old->container, c) &&
+	       old->init_level >= container_init_level(vm);
 }
 
 static int ask_named(const struct args *args, const char *method, const char *name, struct rpc_answer *ret,
@@ -78,7 +78,7 @@ static int find_existing(const struct args *args, const char *kind, const char *
 	(void)text_of(answer.result, "project", ret->project, sizeof ret->project);
 	ret->is_wanted = flag_of(spec, "run");
 	rpc_free(&answer);
-	if (rc == 0 && is_vm && !ret->image[0])
+	if (rc == 0 && is_vm && !ret->container.image[0])
 		return err_set(e, PROTO_E_EXISTS, "VM '%s' exists and is not a container; choose another name", name);
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
 }
@@ -93,6 +93,8 @@ int container_find_volume(const struct args *args, const char *vm, const char *d
 	(void)name_of_disk(vm, disk, name);
 	rc = ask_named(args, "volume.show", name, &answer, e);
 	ret->size = number_of(unpack_key(answer.result, "volume"), "size");
+	if (number_of(unpack_key(answer.result, "volume"), "grow_to") > ret->size)
+		ret->size = number_of(unpack_key(answer.result, "volume"), "grow_to");
 	ret->is_encrypted = flag_of(unpack_key(answer.result, "volume"), "encrypted");
 	rpc_free(&answer);
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
@@ -103,24 +105,39 @@ int container_find_volume(const struct args *args, const char *vm, const char *d
 /* A hub relays no uploads. */
 static bool is_pulled_by_node(const struct args *args, const struct existing *old, const struct vm_spec *vm)
 {
-	return (args->site || !HAS_GUEST_INIT) && strcmp(old->image, vm->container.image) != 0;
+	return (args->site || !HAS_GUEST_INIT) && strcmp(old->container.image, vm->container.image) != 0;
 }
 
 /* A document from `kedge get` still has the old digest when its image has been edited. */
 static int choose_digest(const struct args *args, const struct existing *old, struct vm_container *c, struct err *e)
 {
-	bool is_same_image = strcmp(old->image, c->image) == 0;
+	bool is_same_image = strcmp(old->container.image, c->image) == 0;
 	struct mistake m;
 
 	if (args->pull && args->image)
 		text_fit(c->image, sizeof c->image, args->image);
 	if (container_check(c, NULL, &m) < 0)
 		return err_set(e, PROTO_E_INVALID, "%s", m.text);
-	if (args->pull || (!is_same_image && strcmp(old->digest, c->digest) == 0))
+	if (args->pull || (!is_same_image && strcmp(old->container.digest, c->digest) == 0))
 		c->digest[0] = '\0';
 	else if (is_same_image && !c->digest[0])
-		memcpy(c->digest, old->digest, sizeof c->digest);
+		memcpy(c->digest, old->container.digest, sizeof c->digest);
 	return c->digest[0] ? 0 : container_resolve(c->image, c->digest, sizeof c->digest, e);
+}
+
+static int choose_service_digests(const struct args *args, const struct existing *old, struct vm_container *c,
+				  struct err *e)
+{
+	int rc = 0;
+
+	for (size_t i = 0; args->pull && i < c->n_services; i++)
+		c->services[i].digest[0] = '\0';
+	for (struct container_service *s = c->services; rc == 0 && s < c->services + c->n_services; s++) {
+		container_reuse_digests(c, args->pull ? NULL : &old->container);
+		if (s->image[0] && !s->digest[0])
+			rc = container_resolve(s->image, s->digest, sizeof s->digest, e);
+	}
+	return rc;
 }
 
 struct supplier {
@@ -146,6 +163,23 @@ static int image_cb(void *ctx, bool is_root, char ret[NAME_BYTES_MAX], uint64_t 
 
 	if (rc == 0 && *ret_size > 0)
 		container_image_name(s->args->project, is_root ? c->digest : NULL, ret);
+	return rc;
+}
+
+static int service_image_cb(void *ctx, const struct container_service *service, char ret[NAME_BYTES_MAX],
+			    uint64_t *ret_size, struct err *e)
+{
+	const struct supplier *s = ctx;
+	struct vm_container *c = xcalloc(1, sizeof *c);
+	int rc;
+
+	memcpy(c->image, service->image, sizeof c->image);
+	memcpy(c->digest, service->digest, sizeof c->digest);
+	c->volume_size = s->vm->container.volume_size;
+	rc = container_add_image(s->args, c, ret_size, e);
+	if (rc == 0 && *ret_size > 0)
+		container_image_name(s->args->project, c->digest, ret);
+	free(c);
 	return rc;
 }
 
@@ -192,15 +226,50 @@ static int enter_project(struct args *args, const char *named, char project[NAME
 static int complete_parts(const struct args *args, const struct existing *old, struct vm_spec *vm, struct err *e)
 {
 	const struct container_supply supply = {.ctx = &(struct supplier){args, vm},
-						.old_digest = old->digest,
+						.old = &old->container,
 						.present = old->disks,
 						.volume_size = vm->name[0] ? volume_size_cb : NULL,
 						.image = image_cb,
-						.declared = declared_cb};
+						.declared = declared_cb,
+						.service_image = service_image_cb};
 
-	if (choose_digest(args, old, &vm->container, e) < 0 || container_complete_disks(vm, &supply, e) < 0)
+	if (choose_digest(args, old, &vm->container, e) < 0 ||
+	    choose_service_digests(args, old, &vm->container, e) < 0 || container_complete_disks(vm, &supply, e) < 0)
 		return e->code;
 	return complete_boot(&vm->boot, keeps_init(args, old, vm), e);
+}
+
+static void note_replaced(const struct vm_container *old, const struct vm_container *c, struct container_update *ret)
+{
+	char root[NAME_BYTES_MAX];
+	size_t n = 0;
+
+	container_root_name(old, root);
+	if (!container_has_root(c, root))
+		memcpy(ret->old_root, root, sizeof root);
+	if (strcmp(old->digest, c->digest) != 0)
+		memcpy(ret->old_digests[n++], old->digest, sizeof old->digest);
+	for (size_t i = 0; i < old->n_services && n < ARRAY_LEN(ret->old_digests); i++) {
+		container_service_root(old, &old->services[i], root);
+		if (container_is_service_root(root) && !container_has_root(c, root))
+			memcpy(ret->old_digests[n++], old->services[i].digest, sizeof old->digest);
+	}
+}
+
+static bool is_in_stack(const struct vm_spec *vm)
+{
+	for (size_t i = 0; i < vm->n_labels; i++)
+		if (strcmp(vm->labels[i].name, STACK_LABEL) == 0)
+			return true;
+	return false;
+}
+
+static void keep_volumes(const struct args *args, const struct existing *old, struct vm_spec *vm)
+{
+	if (old->container.digest[0] && !old->container.volume_size && is_in_stack(vm) &&
+	    (args->pull || strcmp(old->container.image, vm->container.image) != 0) &&
+	    container_ask_abilities(args).has_runtime)
+		(void)container_keep_volumes(&vm->container, &old->container, true);
 }
 
 static int complete(const struct args *given, struct vm_spec *vm, struct container_update *ret, struct err *e)
@@ -208,16 +277,18 @@ static int complete(const struct args *given, struct vm_spec *vm, struct contain
 	struct args copy = *given, *args = &copy;
 	struct existing old = {0};
 
-	if (find_existing(args, "vm", vm->name, &old, e) < 0 || enter_project(args, vm->project, old.project, e) < 0 ||
-	    container_send_files(args, vm, &old.disks, e) < 0)
+	if (find_existing(args, "vm", vm->name, &old, e) < 0 || enter_project(args, vm->project, old.project, e) < 0)
+		return e->code;
+	keep_volumes(args, &old, vm);
+	if (container_send_files(args, vm, &old.disks, e) < 0)
 		return e->code;
 	if (is_pulled_by_node(args, &old, vm))
 		return 0;
 	if (complete_parts(args, &old, vm, e) < 0)
 		return e->code;
-	if (!old.digest[0] || strcmp(old.digest, vm->container.digest) == 0)
+	if (!container_is_update(&old.container, &vm->container))
 		return 0;
-	memcpy(ret->old_digest, old.digest, sizeof old.digest);
+	note_replaced(&old.container, &vm->container, ret);
 	memcpy(ret->vm, vm->name, sizeof ret->vm);
 	memcpy(ret->project, old.project, sizeof ret->project);
 	ret->was_running = old.is_wanted;
@@ -290,13 +361,15 @@ static int stop(struct args *args, struct container_update *updates, struct err 
 /* The cluster keeps the previous root disk, and deletes those before it. */
 static void delete_old_image(const struct args *args, const struct container_update *u)
 {
-	char previous[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	char name[NAME_BYTES_MAX];
 
-	container_image_name(u->project, u->old_digest, name);
-	(void)request(args, "image.rm", name, &(struct err){0});
-	container_root_name(u->old_digest, previous);
-	(void)fprintf(stderr, "vm %s: volume %s.%s keeps the previous root file system until the next update\n", u->vm,
-		      u->vm, previous);
+	for (size_t i = 0; i < ARRAY_LEN(u->old_digests) && u->old_digests[i][0]; i++) {
+		container_image_name(u->project, u->old_digests[i], name);
+		(void)request(args, "image.rm", name, &(struct err){0});
+	}
+	if (u->old_root[0])
+		(void)fprintf(stderr, "vm %s: volume %s.%s keeps the previous root file system until the next update\n",
+			      u->vm, u->vm, u->old_root);
 }
 
 static void finish(const struct args *args, const struct container_update *updates, bool is_applied)

@@ -43,13 +43,23 @@ static int ask_cluster(struct sending *s, struct container_disks *ret, struct er
 	return rc;
 }
 
+struct container_abilities container_ask_abilities(const struct args *args)
+{
+	struct rpc_answer answer = {0};
+	struct container_abilities ret = {0};
+
+	(void)ask_call(args, ASK_READ, "vm.files", ARGS(ARG_STR("name", "none")), &answer, &ret.error);
+	ret.has_runtime = flag_of(answer.result, "has_runtime");
+	ret.encrypts = flag_of(answer.result, "encrypts");
+	rpc_free(&answer);
+	return ret;
+}
+
 static struct volume_spec *disk_at(struct vm_spec *vm, const char *path)
 {
-	char name[NAME_BYTES_MAX];
-
-	for (size_t i = 0; i < vm->container.n_mounts; i++)
-		if (strcmp(container_mount_of(&vm->container.mounts[i], name), path) == 0)
-			return container_find_disk(vm, name);
+	for (struct container_use use = {0}; container_next_use(&vm->container, &use);)
+		if (strcmp(use.path, path) == 0)
+			return container_find_disk(vm, use.volume);
 	return NULL;
 }
 

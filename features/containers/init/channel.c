@@ -11,20 +11,42 @@
 #define REQUEST_BYTES (128 << 10) /* twice what a node sends */
 #define WRITE_WAIT_MS 5000
 
-/* NULL: there is no such command. */
-static json_t *dispatch(const char *command, const json_t *arguments, const char *health)
+static json_t *echo_id(const json_t *arguments)
 {
-	if (strcmp(command, "guest-sync") == 0) /* from libvirt itself */
-		return json_incref(json_object_get(arguments, "id"));
-	if (strcmp(command, "kedge-health") == 0)
-		return health ? json_string(health) : NULL;
-	if (strcmp(command, "kedge-ping") == 0)
-		return json_object();
-	if (strcmp(command, "kedge-open") == 0)
-		return session_open(arguments);
-	if (strcmp(command, "kedge-exchange") == 0)
-		return session_exchange(arguments);
-	return strcmp(command, "kedge-close") == 0 ? session_close(arguments) : NULL;
+	return json_incref(json_object_get(arguments, "id"));
+}
+
+static json_t *pong(const json_t *arguments)
+{
+	(void)arguments;
+	return json_object();
+}
+
+/* NULL: there is no such command. */
+static json_t *dispatch(const char *command, const json_t *arguments)
+{
+	static const struct {
+		const char *name;
+		json_t *(*run)(const json_t *arguments);
+	} commands[] = {
+		{"guest-sync", echo_id}, /* from libvirt itself */
+		{"guest-ping", pong},
+		{"guest-get-fsinfo", disks_describe},
+		{"guest-get-osinfo", status_system},
+		{"kedge-get-memory", status_memory},
+		{"kedge-health", status_health},
+		{"kedge-services", status_services},
+		{"kedge-space", disks_list_short},
+		{"kedge-ping", pong},
+		{"kedge-open", session_open},
+		{"kedge-exchange", session_exchange},
+		{"kedge-close", session_close},
+	};
+
+	for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
+		if (strcmp(command, commands[i].name) == 0)
+			return commands[i].run(arguments);
+	return NULL;
 }
 
 static bool send_all(int channel, const char *data, size_t left)
@@ -44,11 +66,11 @@ static bool send_all(int channel, const char *data, size_t left)
 	return true;
 }
 
-static void respond(int channel, const char *line, size_t length, const char *health)
+static void respond(int channel, const char *line, size_t length)
 {
 	json_t *request = json_loadb(line, length, 0, NULL);
 	const char *command = json_string_value(json_object_get(request, "execute"));
-	json_t *result = command ? dispatch(command, json_object_get(request, "arguments"), health) : NULL;
+	json_t *result = command ? dispatch(command, json_object_get(request, "arguments")) : NULL;
 	json_t *response = result ? json_pack("{s:o}", "return", result)
 				  : json_pack("{s:{s:s, s:s}}", "error", "class", "CommandNotFound", "desc",
 					      "a container has no guest agent");
@@ -62,7 +84,7 @@ static void respond(int channel, const char *line, size_t length, const char *he
 }
 
 /* It returns after a response, so that a busy client cannot keep kedge-init from its other work. */
-bool channel_serve(int channel, const char *health)
+bool channel_serve(int channel)
 {
 	static char input[REQUEST_BYTES];
 	static size_t length;
@@ -81,7 +103,7 @@ bool channel_serve(int channel, const char *health)
 		length += (size_t)n;
 	}
 	for (; end; end = memchr(input, '\n', length)) {
-		respond(channel, input, (size_t)(end - input), health);
+		respond(channel, input, (size_t)(end - input));
 		length -= (size_t)(end + 1 - input);
 		memmove(input, end + 1, length);
 	}

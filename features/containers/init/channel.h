@@ -8,14 +8,24 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+struct service;
+
 /* ---- channel.c ---- */
 
-/* Respond to what has arrived. @health is NULL without a check. False: the node is not connected. */
-bool channel_serve(int channel, const char *health);
+/* Respond to what has arrived. False: the node is not connected. */
+bool channel_serve(int channel);
+
+/* ---- status.c, disks.c: the caller releases the result. NULL: the command is unknown. ---- */
+
+json_t *status_health(const json_t *arguments);
+json_t *status_services(const json_t *arguments);
+json_t *status_system(const json_t *arguments);
+json_t *status_memory(const json_t *arguments);
+json_t *disks_describe(const json_t *arguments);
+json_t *disks_list_short(const json_t *arguments);
 
 /* ---- session.c ---- */
 
-void sessions_begin(const char *image, const char *settings);
 /* Hang up on commands whose client is gone. */
 void sessions_expire(void);
 void sessions_child_exited(pid_t pid, int status);
@@ -28,6 +38,6 @@ json_t *session_close(const json_t *arguments);
 /* ---- command.c ---- */
 
 /* In a new process with the session's standard streams. @terminal is its path in the container, or empty. */
-_Noreturn void command_execute(const char *image, const char *settings, const json_t *arguments, const char *terminal);
+_Noreturn void command_execute(const struct service *service, const json_t *arguments, const char *terminal);
 
 #endif

@@ -29,14 +29,19 @@ static _Noreturn void give_up(int status, const char *what, const char *name)
 }
 
 /* The last record of a key counts. */
-static const char *with_user(const char *settings, const char *user)
+static const char *with_overrides(const char *settings, const json_t *arguments)
 {
+	const json_t *variables = json_object_get(arguments, "env");
 	struct buf all = {0};
 
 	for (const char *r = settings; *r; r = record_next(r))
 		buf_append(&all, r, strlen(r) + 1);
-	buf_printf(&all, "user=%s", user);
-	buf_append(&all, "\0", 2);
+	if (string_at(arguments, "user"))
+		buf_printf(&all, "user=%s%c", string_at(arguments, "user"), '\0');
+	for (size_t i = 0; i < json_array_size(variables); i++)
+		if (json_is_string(json_array_get(variables, i)))
+			buf_printf(&all, "env=%s%c", json_string_value(json_array_get(variables, i)), '\0');
+	buf_append(&all, "", 1);
 	return (const char *)all.data;
 }
 
@@ -85,30 +90,33 @@ static _Noreturn void write_file(const char *path, mode_t mode)
 	_exit(0);
 }
 
-static _Noreturn void run(const json_t *words)
+/* With @service, the words follow its entry point. */
+static _Noreturn void run(const json_t *words, const struct service *service)
 {
 	const char **argv = xcalloc(json_array_size(words) + 1, sizeof *argv);
 	const char *program;
 
 	for (size_t i = 0; i < json_array_size(words); i++)
 		argv[i] = json_string_value(json_array_get(words, i));
+	if (service)
+		argv = (const char **)program_arguments(service, argv);
 	program = argv[0] ? argv[0] : "";
 	(void)execvp(program, (char *const *)argv);
 	give_up(errno == ENOENT ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE, "run", program);
 }
 
-void command_execute(const char *image, const char *settings, const json_t *arguments, const char *terminal)
+void command_execute(const struct service *service, const json_t *arguments, const char *terminal)
 {
-	const char *user = string_at(arguments, "user");
 	const char *source = string_at(arguments, "read"), *target = string_at(arguments, "write");
 
 	closefrom(STDERR_FILENO + 1); /* a copy would hold the pipes of all sessions open */
-	program_enter(image, user ? with_user(settings, user) : settings, NULL);
+	program_enter(service, with_overrides(service->settings, arguments));
 	if (terminal[0])
 		take_terminal(terminal);
 	if (source)
 		read_file(source, json_is_true(json_object_get(arguments, "probe")));
 	if (target)
 		write_file(target, (mode_t)json_integer_value(json_object_get(arguments, "mode")));
-	run(json_object_get(arguments, "command"));
+	run(json_object_get(arguments, "command"),
+	    json_is_true(json_object_get(arguments, "entrypoint")) ? service : NULL);
 }

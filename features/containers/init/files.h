@@ -28,6 +28,29 @@ void listing_index(struct listing *l);
 const struct bundle_entry *listing_find(const struct listing *l, const char *path);
 void listing_free(struct listing *l);
 
+/* ---- inside.c: paths whose symbolic links must not lead out of @top ---- */
+
+/* <sys/mount.h> conflicts with <linux/fs.h> in older C libraries. */
+int mount_at(const char *source, const char *path, const char *type, unsigned long flags, const char *options);
+int open_below(const char *top, const char *path, uint64_t flags);
+/* Create the directory with its parents. Returns a path by which it can be reached from here. */
+char *directory_below(const char *top, const char *path);
+void mount_below(const char *top, const char *source, const char *path, const char *type, unsigned long flags,
+		 const char *options);
+void bind_file_below(const char *top, const char *source, const char *path);
+
+/* ---- layer.c ---- */
+
+/* Mount the image in @disk at the service's root, below the layer for its present settings. */
+void layer_mount(struct service *s, const char *disk);
+
+/* ---- mounts.c ---- */
+
+/* Mount the volumes, the imported files and the tmpfs of all services. */
+void mounts_make(void);
+/* Last, because the mounts inside read-only ones need their mount points. */
+void mounts_protect(const struct service *s);
+
 /* ---- merge.c ---- */
 
 /* Apply to @directory/data what has changed in the list for @target since the last call. Without such a list, the

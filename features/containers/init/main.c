@@ -2,6 +2,8 @@
  * Prepares the container, waits for its program or for the power button, and powers the VM off. */
 #include "features/containers/init/init.h"
 
+#include "features/containers/init/channel.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -11,15 +13,16 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/reboot.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <termios.h>
 #include <unistd.h>
 
-#define STOP_SECONDS  15 /* for a program that cannot get its stop signal; others have the VM's shutdown-timeout */
-#define BUSY_TICK_MS  1000
-#define IDLE_TICK_MS  10000
+#define TICK_MS       1000
+#define TIGHT_TICK_MS 200 /* while a disk may fill up within a tick */
+#define FILES_MAX     65536
 #define OOM_SECONDS   10 /* a failure so soon after a kill for lack of memory is attributed to it */
 #define ARGUMENTS_MAX 24
 #define NAME          "kedge-init: "
@@ -37,10 +40,11 @@ void say(const char *format, ...)
 
 static _Noreturn void power_off(void)
 {
+	disks_thaw();
 	(void)kill(-1, SIGKILL);
 	while (wait(NULL) > 0)
 		continue;
-	root_close();
+	disks_close();
 	(void)tcdrain(STDERR_FILENO);
 	(void)reboot(RB_POWER_OFF);
 	abort();
@@ -96,8 +100,8 @@ bool busybox(const char *applet, ...)
 	return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
 }
 
-/* Logs each kill, since the program may survive that of a child. Returns whether one was recent. */
-static bool watch_memory(void)
+/* The program may survive the kill of a child. */
+bool watch_memory(void)
 {
 	static unsigned long long seen;
 	static long seen_at;
@@ -111,64 +115,57 @@ static bool watch_memory(void)
 	return seen > 0 && clock_uptime() <= seen_at + OOM_SECONDS;
 }
 
-static void report_exit(int status)
+static void reap(int signals)
 {
-	const char *cause = watch_memory() && status != 0 ? ": out of memory" : "";
-
-	sync(); /* a job that is reported as complete does not run again */
-	if (WIFSIGNALED(status))
-		say("the program was ended by signal %d%s", WTERMSIG(status), cause);
-	else
-		say("the program exited with status %d%s", WEXITSTATUS(status), cause);
-}
-
-/* Reap what has ended. Returns whether that includes @program. */
-static bool has_ended(pid_t program)
-{
+	struct signalfd_siginfo info;
 	int status;
 
+	(void)!read(signals, &info, sizeof info);
 	for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
-		health_child_exited(pid, status);
-		if (pid != program)
-			continue;
-		report_exit(status);
-		return true;
+		sessions_child_exited(pid, status);
+		services_child_exited(pid, status);
 	}
-	return false;
 }
 
-static void supervise(pid_t program, int signals, int channel, const char *image)
+static void each_second(bool is_stopping)
+{
+	static long last = -1;
+
+	if (clock_uptime() == last)
+		return;
+	last = clock_uptime();
+	clock_follow_node();
+	(void)watch_memory();
+	sessions_expire();
+	if (is_stopping)
+		sync(); /* the VM may be forced off at any moment */
+}
+
+static void supervise(int signals, int channel)
 {
 	enum { SIGNALS, BUTTON, CHANNEL, DESCRIPTORS };
 	struct pollfd fds[] = {{signals, POLLIN, 0}, {devices_open_button(), POLLIN, 0}, {channel, POLLIN, 0}};
-	struct signalfd_siginfo info = {0};
 	bool is_stopping = false;
 
-	while (!has_ended(program) &&
-	       poll(fds, DESCRIPTORS, is_stopping || channel >= 0 ? BUSY_TICK_MS : IDLE_TICK_MS) >= 0) {
-		if (fds[SIGNALS].revents && read(signals, &info, sizeof info) > 0 && info.ssi_signo == SIGALRM) {
-			say("the program did not stop within %d s", STOP_SECONDS);
+	while (services_step(is_stopping)) {
+		bool is_tight = !is_stopping && disks_step();
+
+		if (poll(fds, DESCRIPTORS, is_tight ? TIGHT_TICK_MS : TICK_MS) < 0)
 			return;
-		}
 		if (fds[BUTTON].revents) {
 			fds[BUTTON].fd = -1;
 			is_stopping = true;
-			(void)alarm(program_can_stop(program, image) ? 0 : STOP_SECONDS);
-			program_stop(program, image);
+			disks_thaw();
 		}
-		fds[CHANNEL].fd = !fds[CHANNEL].revents || health_respond(channel) ? channel : -1;
-		clock_follow_node();
-		(void)watch_memory();
-		if (is_stopping)
-			sync(); /* the VM may be forced off at any moment */
-		else
-			health_step();
+		fds[CHANNEL].fd = !fds[CHANNEL].revents || channel_serve(channel) ? channel : -1;
+		each_second(is_stopping);
+		if (fds[SIGNALS].revents)
+			reap(signals);
 	}
 }
 
 int main(void)
 {
-	const char *settings, *image;
 	sigset_t wanted;
 	int signals, channel;
 
@@ -177,18 +174,23 @@ int main(void)
 		return 1;
 	}
 	(void)umask(022);
+	(void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILES_MAX, FILES_MAX}); /* one for each mount point */
 	devices_begin();
-	settings = records_read(devices_find_disk("cidata"));
-	image = records_with_check(root_mount(settings), settings);
-	network_begin(settings);
+	services_read(records_read(devices_find_disk("cidata")));
+	roots_mount();
+	network_begin();
 	(void)sigemptyset(&wanted);
 	(void)sigaddset(&wanted, SIGCHLD);
-	(void)sigaddset(&wanted, SIGALRM);
 	signals = sigprocmask(SIG_BLOCK, &wanted, NULL) == 0 ? signalfd(-1, &wanted, SFD_CLOEXEC) : -1;
 	if (signals < 0)
 		fail("watch for signals");
 	clock_follow_node();
-	channel = health_begin(image, settings);
-	supervise(program_start(image, settings), signals, channel, image);
+	channel = devices_open_channel();
+	if (channel < 0 && records_find(services->image, "check", NULL))
+		say("this kernel cannot report the health check; pull the image again, or set "
+		    "container.healthcheck=none");
+	if (services_are_idle())
+		say("no program runs during the repair");
+	supervise(signals, channel);
 	power_off();
 }

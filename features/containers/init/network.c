@@ -2,6 +2,8 @@
  * Configures the NICs, the host name and the resolver. busybox does the work; /dhcp is its script. */
 #include "features/containers/init/init.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <string.h>
@@ -74,8 +76,27 @@ static void add_resolver(void)
 	say("cannot provide DNS at " RESOLVER_ADDRESS);
 }
 
+/* The services of a container share its address. The script /hosts gives it to the names in the file `names`. */
+static const char *list_names(void)
+{
+	const char *lines = "";
+
+	FOR_EACH_SERVICE (s)
+		for (const char *r = s->settings; *r; r = record_next(r)) {
+			const char *name = strchr(r, '=');
+
+			if (!record_value(r, "hostname") && !record_value(r, "name") && !record_value(r, "service") &&
+			    !record_value(r, "alias"))
+				continue;
+			name++;
+			write_file("/run/names", text("%s\n", name));
+			lines = text("%s127.0.1.1 %s\n", lines, name);
+		}
+	return lines;
+}
+
 /* The script /hosts appends hosts.extra whenever it rewrites the file. */
-static void write_hosts(const char *settings, const char *hostname)
+static void write_hosts(const char *settings)
 {
 	const char *extra = "";
 
@@ -86,32 +107,71 @@ static void write_hosts(const char *settings, const char *hostname)
 			extra = text("%s%s %.*s\n", extra, equals + 1, (int)(equals - name), name);
 	}
 	write_file("/run/hosts.extra", extra);
-	write_file("/run/hosts", text("127.0.0.1 localhost\n::1 localhost\n127.0.1.1 %s\n%s", hostname, extra));
+	write_file("/run/hosts", text("127.0.0.1 localhost\n::1 localhost\n%s%s", list_names(), extra));
 }
 
-void network_begin(const char *settings)
+/* Only kedge-init's resolver can tell the names of managed networks from those for the outer servers. */
+static void write_resolver(const char *settings)
 {
-	const char *hostname = records_find(settings, "hostname", "container"), *resolver = "", *search = "";
+	const char *resolver = "", *search = "";
 
-	if (sethostname(hostname, strlen(hostname)) < 0)
-		fail("set the host name");
 	for (const char *r = settings; *r; r = record_next(r)) {
 		if (record_value(r, "dns"))
 			resolver = text("%snameserver %s\n", resolver, record_value(r, "dns"));
+		if (record_value(r, "outer-dns"))
+			write_file("/run/resolv.outer", text("nameserver %s\n", record_value(r, "outer-dns")));
 		if (record_value(r, "search"))
 			search = text("%s %s", search, record_value(r, "search"));
 	}
+	if (!resolver[0] && records_find(settings, "outer-dns", NULL))
+		resolver = "nameserver " RESOLVER_ADDRESS "\n";
 	if (search[0])
 		resolver = text("%ssearch%s\n", resolver, search);
 	write_file("/run/resolv.static", resolver);
 	write_file("/run/resolv.conf", resolver);
-	write_file("/run/hostname", text("%s\n", hostname));
-	write_hosts(settings, hostname);
+}
+
+/* A setting that this kernel lacks is no reason not to run. */
+static void set_sysctl(const char *entry)
+{
+	const char *value = strchr(entry, '=') + 1;
+	char *path = text("/proc/sys/%.*s", (int)(value - 1 - entry), entry);
+	int fd;
+
+	for (char *dot = path; (dot = strchr(dot, '.'));)
+		*dot = '/';
+	fd = open(path, O_WRONLY | O_CLOEXEC);
+	if (fd < 0 || write(fd, value, strlen(value)) < 0)
+		say("cannot set the sysctl %s: %s", entry, strerror(errno));
+	if (fd >= 0)
+		(void)close(fd);
+}
+
+static void bind_files(const struct service *s, const char *hostname)
+{
+	const char *own = text("hostname.%s", s->name);
+
+	write_file(text("/run/%s", own), text("%s\n", records_find(s->settings, "hostname", hostname)));
+	root_bind_file(s, own, "/etc/hostname");
+	root_bind_file(s, "resolv.conf", "/etc/resolv.conf");
+	root_bind_file(s, "hosts", "/etc/hosts");
+}
+
+void network_begin(void)
+{
+	const char *settings = services->settings, *hostname = records_find(settings, "hostname", "container");
+
+	if (sethostname(hostname, strlen(hostname)) < 0)
+		fail("set the host name");
+	write_resolver(settings);
+	write_hosts(settings);
 	write_file("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0"); /* as container runtimes do */
 	write_file("/proc/sys/net/ipv4/ping_group_range", "0 2147483647");
-	root_bind_file("resolv.conf", "/etc/resolv.conf");
-	root_bind_file("hostname", "/etc/hostname");
-	root_bind_file("hosts", "/etc/hosts");
+	for (const char *r = settings; *r; r = record_next(r))
+		if (record_value(r, "sysctl"))
+			set_sysctl(record_value(r, "sysctl"));
+	FOR_EACH_SERVICE (s)
+		bind_files(s, hostname);
 	set_up("lo");
 	add_resolver();
 	for (const char *r = settings; *r; r = record_next(r))

@@ -40,6 +40,38 @@ const char *records_with_check(const char *image, const char *settings)
 	return records;
 }
 
+const char *records_split(const char *records, const char *key, const char **ret)
+{
+	const char *end = *records ? record_next(records) : records;
+	char *copy;
+
+	while (*end && !record_value(end, key))
+		end = record_next(end);
+	copy = calloc(1, (size_t)(end - records) + 1);
+	if (!copy)
+		fail("read the settings");
+	*ret = memcpy(copy, records, (size_t)(end - records));
+	return end;
+}
+
+/* What precedes `idle` is a stand-in for earlier releases. */
+const char *records_without_idle(const char *settings)
+{
+	const char *r = settings;
+	char *copy, *end;
+
+	while (*r && !record_value(r, "idle"))
+		r = record_next(r);
+	if (!*r)
+		return settings;
+	end = copy = calloc(1, BYTES_MAX + 2);
+	if (!copy)
+		fail("read the settings");
+	for (; *r; r = record_next(r))
+		end = stpcpy(end, record_value(r, "held") ? record_value(r, "held") : r) + 1;
+	return copy;
+}
+
 const char *record_next(const char *record)
 {
 	return record + strlen(record) + 1;

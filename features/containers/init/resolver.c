@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #define DNS_PORT      53
+#define LOCAL_LABEL   "\10internal"
 #define MESSAGE_BYTES 4096
 #define SERVERS_MAX   8
 #define QUERIES_MAX   64 /* in progress; further ones wait */
@@ -97,6 +98,17 @@ static size_t receive_best(struct servers *asked, unsigned char ret[MESSAGE_BYTE
 	return length;
 }
 
+/* Whether the name has one label, or ends in that of the managed networks. */
+static bool is_local(const unsigned char *dns, size_t length)
+{
+	size_t last = QUESTION;
+
+	for (size_t at = QUESTION; at < length && dns[at]; at += 1 + (size_t)dns[at])
+		last = at;
+	return last == QUESTION || (last + sizeof LOCAL_LABEL <= length &&
+				    strncasecmp((const char *)dns + last, LOCAL_LABEL, sizeof LOCAL_LABEL) == 0);
+}
+
 /* Replaces the query by the response, and returns its length. A name without dots has no IPv6 address: nginx waits for
  * that response too, which would otherwise depend on the site's uplink. */
 static size_t resolve(unsigned char dns[MESSAGE_BYTES], size_t length)
@@ -112,7 +124,10 @@ static size_t resolve(unsigned char dns[MESSAGE_BYTES], size_t length)
 		return label_end + sizeof in_aaaa;
 	}
 	ask_all("/run/resolv.static", dns, length, &asked);
-	if (asked.n == 0)
+	if (asked.n > 0)
+		return receive_best(&asked, dns);
+	ask_all("/run/resolv.outer", dns, length, &asked);
+	if (asked.n == 0 || is_local(dns, length))
 		ask_all("/run/resolv.dhcp.*", dns, length, &asked);
 	return receive_best(&asked, dns);
 }

@@ -4,7 +4,7 @@
 #include "features/containers/init/channel.h"
 
 #include "base/codec.h"
-#include "features/containers/init/init.h"
+#include "features/containers/init/files.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -39,13 +39,6 @@ struct session {
 };
 
 static struct session sessions[SESSIONS_MAX];
-static const char *image_records, *setting_records;
-
-void sessions_begin(const char *image, const char *settings)
-{
-	image_records = image;
-	setting_records = settings;
-}
 
 static json_int_t number_at(const json_t *object, const char *key)
 {
@@ -111,11 +104,11 @@ static bool open_pipes(struct session *s, int theirs[STREAMS])
 	return true;
 }
 
-static bool open_terminal(struct session *s, int theirs[STREAMS], char ret_path[TERMINAL_BYTES])
+static bool open_terminal(struct session *s, const char *root, int theirs[STREAMS], char ret_path[TERMINAL_BYTES])
 {
 	unsigned number = 0;
 
-	s->fds[IN] = open(ROOT "/dev/pts/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
+	s->fds[IN] = open_below(root, "/dev/pts/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK);
 	if (s->fds[IN] < 0 || unlockpt(s->fds[IN]) < 0 || ioctl(s->fds[IN], TIOCGPTN, &number) < 0)
 		return false;
 	(void)snprintf(ret_path, TERMINAL_BYTES, "/dev/pts/%u", number);
@@ -128,35 +121,39 @@ static bool open_terminal(struct session *s, int theirs[STREAMS], char ret_path[
 	return s->fds[OUT] >= 0;
 }
 
-static bool start(struct session *s, const json_t *arguments, int theirs[STREAMS])
+static bool start(struct session *s, const struct service *service, const json_t *arguments, int theirs[STREAMS])
 {
 	bool has_terminal = json_is_true(json_object_get(arguments, "terminal"));
 	char terminal[TERMINAL_BYTES] = "";
 	uint64_t bits;
 
 	if (getrandom(&bits, sizeof bits, GRND_INSECURE) < 0 ||
-	    !(has_terminal ? open_terminal(s, theirs, terminal) : open_pipes(s, theirs)))
+	    !(has_terminal ? open_terminal(s, service->root, theirs, terminal) : open_pipes(s, theirs)))
 		return false;
 	s->id = (json_int_t)(bits >> 12) + 1; /* exact in a double */
 	resize(s, arguments);
-	s->pid = fork();
+	s->pid = program_fork_beside(service);
 	if (s->pid != 0)
 		return s->pid > 0;
 	for (int i = 0; i < STREAMS; i++)
 		(void)dup2(theirs[i], i);
-	command_execute(image_records, setting_records, arguments, terminal);
+	command_execute(service, arguments, terminal);
 }
 
 json_t *session_open(const json_t *arguments)
 {
 	int theirs[STREAMS] = {-1, -1, -1};
+	const char *name = json_string_value(json_object_get(arguments, "service"));
+	const struct service *service = services->name[0] ? services_find(name) : services;
 	struct session *s = find(0);
 	json_t *result;
 
+	if (!service)
+		return failure("it has no such service (kedge stack show)");
 	if (!s)
 		return failure("too many commands are running in the container; end one, or try again later");
 	*s = (struct session){.fds = {-1, -1, -1}, .used_at = clock_uptime()};
-	if (start(s, arguments, theirs)) {
+	if (start(s, service, arguments, theirs)) {
 		result = json_pack("{s:I}", "session", s->id);
 	} else {
 		result = failure(strerror(errno));

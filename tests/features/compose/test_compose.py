@@ -95,8 +95,6 @@ class Conversion(Files):
     def test_other_refusals(self):
         bomb = "".join(f"x-{i + 1}: &a{i + 1} [{', '.join([f'*a{i}'] * 9)}]\n" for i in range(12))
         for text, why in (
-                ("services: {a: {image: a, volumes: [./d:/d]}, b: {image: a, volumes: ['./d/:/e:ro']}}",
-                 "service 'b': volumes: ./d is also mounted by service 'a'"),
                 ("services: {a: {image: a, ports: ['1:1']}, b: {image: a, ports: ['1:1']}}", "1 is published twice"),
                 ("services: {a: {image: '${TAG:?choose one}'}}", "services.a.image: set the variable TAG.*choose one"),
                 ("services: {a: {image: '${TAG'}}", "services.a.image: invalid variable"),
@@ -130,9 +128,33 @@ class Conversion(Files):
         self.assertEqual([(f["path"], Path(f["source"]).name, f["mode"]) for f in vm["container"]["files"]],
                          [("/etc/app", "conf", "read-only")])
         # Another name would detach the data of every imported stack.
-        self.assertEqual(vm["container"]["mounts"], ["data:/var/lib/data", "state-53f26a8523:/state"])
-        self.assertEqual({disk["size"] for disk in vm["disks"]}, {"1GiB"})
+        self.assertEqual(vm["container"]["volumes"], ["data:/var/lib/data", "state-53f26a8523:/state"])
+        self.assertEqual((vm["container"]["volume-size"], vm["container"]["disk-limit"]), ("1GiB", "100GiB"))
         self.assertIn("/etc/host is not mounted", notes)
+
+    def test_services_that_share_data_share_a_vm(self):
+        documents, notes = self.convert("""
+            services:
+              web: {image: a, volumes: ["pages:/srv:ro"]}
+              worker: {image: b, user: "5", volumes: [pages:/pages], depends_on: [one, web]}
+              vpn: {image: b, network_mode: "service:worker"}
+              one: {image: a, volumes: [./conf:/etc/app]}
+              two: {image: a, volumes: [./conf:/etc/app]}
+            volumes: {pages: }""", files={"conf/a.conf": "a\n"})
+        vms = {name: d for (kind, name), d in documents.items() if kind == "vm"}
+        shared, = (d for d in vms.values() if "services" in d["container"])
+        self.assertEqual(len(vms), 3)
+        self.assertEqual({s["name"] for s in shared["container"]["services"]}, {"web", "worker", "vpn"})
+        self.assertEqual(shared["placement"], {"after": ["shop-one"]})
+        self.assertIn("./conf shares no files with ./conf of service 'one'", notes)
+
+    def test_included_files_have_their_own_directory_and_variables(self):
+        documents, _ = self.convert("include: [db/compose.yaml]\nservices: {web: {image: a, depends_on: [db]}}", files={
+            "db/compose.yaml": "services: {db: {image: 'db:${TAG}', volumes: ['./init:/init:ro']}}",
+            "db/.env": "TAG=17", "db/init/1.sql": ""})
+        container = documents["vm", "shop-db"]["container"]
+        self.assertRegex(container["image"], "db:17$")
+        self.assertRegex(container["files"][0]["source"], "shop/db/init$")
 
     def test_names_order_health_and_size(self):
         documents, notes = self.convert("""

@@ -74,7 +74,8 @@ class SavedFiles(test_compose.Files):
     def test_it_lists_a_directory_that_is_no_longer_shared(self):
         for first, second in (("./d", "./d/sub"), ("./d/sub", "./d")):
             _, notes = self.convert(json.dumps({"services": {"a": {"image": "a", "volumes": [first + ":/a"]},
-                                                             "b": {"image": "a", "volumes": [second + ":/b"]}}}))
+                                                             "b": {"image": "a", "volumes": [second + ":/b"]}}}),
+                                    files={"d/sub/file": ""})
             self.assertIn(f"service 'b': volumes: {second} shares no files with {first} of service 'a'", notes)
 
     def test_output_to_a_full_disk_fails(self):

@@ -19,7 +19,7 @@ const GUIDES: Record<string, string> = {
   users: 'access users user-tokens role-grants', projects: 'projects', incidents: 'incidents availability', maintenance: 'maintenance-windows',
   'two-factor': 'login-policies', identity: 'identity-providers', notifications: 'notifications', secrets: 'secrets',
   certificates: 'certificates', encryption: 'encryption encryption-policies', 'key-providers': 'key-providers', gitops: 'sources', changes: 'apply',
-  'management-address': 'management-addresses', api: 'web-servers',
+  'stack-recovery': 'stacks', 'management-address': 'management-addresses', api: 'web-servers',
 };
 
 export function guideAddress(guide: string): string {

@@ -25,7 +25,8 @@ function group(label: string, ...pages: Entry[]): Tab {
 
 const SECTIONS = [
   section('Overview', 'overview', ['', 'Overview', 'health alerts dashboard']),
-  section('VMs', 'vms', ['vms', 'VMs', 'virtual machines containers firewall snapshots'], ['vm-sets', 'VM sets', 'scale template rolling update'],
+  section('VMs', 'vms', ['vms', 'VMs', 'virtual machines containers firewall snapshots'], ['stacks', 'Stacks', 'compose applications services'],
+    ['vm-sets', 'VM sets', 'scale template rolling update'],
     ['patch-plans', 'Patching', 'guest updates apt packages'], ['ova-imports', 'Imports', 'appliance vmware']),
   section('Nodes', 'nodes', ['nodes', 'Nodes', 'hosts drain maintenance timing smart disk health interfaces nics bonds cpu uptime'], ['node-profiles', 'Profiles', 'zones labels'],
     ['devices', 'Devices', 'usb pci gpu passthrough'], ['planning', 'Planning', 'capacity forecast balance usage cost report'],

@@ -36,7 +36,7 @@ const SPECIAL = new Map<string, [typeof listPage, typeof objectPage]>([
 const FIXED = new Map<string, (name: string, tab: string) => Page>([
   ['', overviewPage], ['nodes', nodesPage], ['images', imagesPage], ['events', eventsPage], ['apply', applyPage],
   ['incidents', later(all => all.incidentsPage)], ['availability', later(all => all.availabilityPage)], ['failovers', later(all => all.failoversPage)],
-  ['console', consolePage], ['silences', later(all => all.silencesPage)],
+  ['stacks', later(all => all.stacksPage)], ['console', consolePage], ['silences', later(all => all.silencesPage)],
   ['fleet', fleetPage], ['fleet-availability', fleetAvailabilityPage],
   ['jobs', later(all => all.tasksPage)], ['planning', later(all => all.planningPage)], ['power', later(all => all.powerPage)],
   ['backups', later(all => all.backupsPage)], ['repositories', later(all => all.repositoriesPage)], ['audit', later(all => all.auditPage)],
@@ -60,6 +60,7 @@ export function openPage([section = '', name = '', tab = '']: string[]): Page {
   if (kind) return pageOfKind(kind, name, tab);
   if (section === 'nodes' && name) return deferredPage(all => all.nodePage(name, tab));
   if (section === 'repositories' && tab) return deferredPage(all => all.repositoryPage(name, tab));
+  if (section === 'stacks' && name) return deferredPage(all => all.stackPage(name));
   if (section === 'incidents' && name) return deferredPage(all => all.incidentPage(name));
   return FIXED.get(section)?.(name, tab) ?? { title: 'Not found', view: () => notFound('This page') };
 }

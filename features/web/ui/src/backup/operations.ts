@@ -258,7 +258,8 @@ export function drill({ vm, target }: Backups): void {
   askFor({
     title: `Run a drill of ${vm}`, confirm: 'Run drill',
     text: () => h('p', {}, `The newest ${target === BUILTIN ? 'snapshot' : `backup on ${target}`} is restored as a temporary VM without NICs, booted and removed. `,
-      `This needs the space and memory of a VM. ${vm} is not affected.`),
+      `This needs the space and memory of a VM. ${vm} is not affected. `,
+      'A container must become healthy. The VMs of a stack are drilled together, in a closed network.'),
     fields: () => ({
       console: {
         'x-kedge-example': 'login:',

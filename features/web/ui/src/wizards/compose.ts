@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A stack of containers from a pasted Compose file, which the server converts.
-import { call, path } from '../api';
+import { call, path, rpc } from '../api';
 import { count } from '../format';
 import { pageOf } from '../route';
 import { Doc } from '../types';
@@ -29,7 +29,9 @@ export function composeSource(): Source {
       yield { name: 'variables', label: 'Variables', type: 'lines', example: 'TAG=1.27', isOptional: true, isExact: true, help: 'As in .env.' };
     },
     async plan({ compose, variables, published, project, stack: name }) {
-      stack = await call<Stack>('POST', path('compose'), { json: { file: compose, variables, name, address: published } });
+      const cluster = await rpc<{ has_runtime?: boolean; encrypts?: boolean }>('vm.files', { name: 'none' });
+      const abilities = { lacks_runtime: !cluster.has_runtime, encrypts: !!(cluster.has_runtime && cluster.encrypts) };
+      stack = await call<Stack>('POST', path('compose'), { json: { file: compose, variables, name, address: published, ...abilities } });
       stack.documents = stack.documents.map(document => ({ ...document, project }));
       return dryRun(stack);
     },

@@ -17,6 +17,7 @@ export { patchingPage } from '../pages/patching';
 export { planningPage } from '../pages/planning';
 export { powerPage } from '../pages/power';
 export { setPage } from '../pages/sets';
+export { stackPage, stacksPage } from '../pages/stacks';
 export { tasksPage } from '../pages/tasks';
 export { updatesPage } from '../pages/updates';
 export { vulnerabilitiesPage } from '../pages/vulnerabilities';

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Asks a container's kedge-init how its programs are doing. */
+#include "features/backup/liveness.h"
+
+#include "agent/node/placement.h"
+#include "base/mask.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+#define STAYS_UP (5 * USEC_PER_SEC) /* a program that cannot read its data usually exits sooner */
+
+static int look_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	struct liveness *v = arg;
+	struct buf stored = {0};
+	struct unpack u = {0};
+	struct store_vm vm;
+
+	if (!store_vm(store, v->vm, &vm))
+		return err_set(&t->error, -EINVAL, "VM '%s' was deleted", v->vm);
+	if (vm.gen != v->gen)
+		v->up_since = 0;
+	v->gen = vm.gen;
+	v->owner = vm.owner;
+	v->is_wanted = vm.spec.run;
+	v->has_completed = !vm.spec.run && strcmp(vm.reason, REASON_COMPLETED) == 0;
+	v->is_container = unpack_key(definition_open_spec(store, "vm", v->vm, &stored, &u), "container") != NULL;
+	if (!vm.spec.run || !v->problem[0])
+		text_fit(v->problem, sizeof v->problem, vm.reason[0] ? vm.reason : "it has not started");
+	unpack_free(&u);
+	buf_free(&stored);
+	return 0;
+}
+
+int liveness_look(struct task *t, struct liveness *v)
+{
+	return task_call(t, look_cb, v);
+}
+
+/* The whole response, or NULL. */
+static json_t *ask(struct task *t, const struct liveness *v, const char *command)
+{
+	const struct msgpack_object *result = NULL;
+	char request[NAME_BYTES_MAX], answer[32 << 10];
+
+	(void)snprintf(request, sizeof request, "{\"execute\":\"%s\"}", command);
+	if (task_request(t, t->backups->config.drill_caller, "vm.agent",
+			 ARGS(ARG_STR("name", v->vm), ARG_STR("command", request)), &result) < 0 ||
+	    !unpack_str(unpack_key(result, "answer"), answer, sizeof answer))
+		return NULL;
+	return json_loads(answer, 0, NULL);
+}
+
+static const char *text_at(const json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text ? text : "";
+}
+
+static void explain(struct task *t, struct liveness *v, const char *health)
+{
+	json_t *response = ask(t, v, "kedge-services"), *service;
+	size_t i;
+
+	(void)snprintf(v->problem, sizeof v->problem, "its health is %.20s", health);
+	json_array_foreach(json_object_get(response, "return"), i, service)
+	{
+		const char *name = text_at(service, "name"), *output = text_at(service, "check-output");
+
+		if (strcmp(text_at(service, "health"), "healthy") == 0)
+			continue;
+		(void)snprintf(v->problem, sizeof v->problem, "%.30s is %.12s and %.12s%s%.60s", name[0] ? name : "it",
+			       text_at(service, "state"), text_at(service, "health"), output[0] ? ": " : "", output);
+		break;
+	}
+	mask_text(v->problem, "");
+	json_decref(response);
+}
+
+/* Without a check, kedge-init responds with an error. */
+bool liveness_is_good(struct task *t, struct liveness *v)
+{
+	json_t *response = v->owner && v->is_wanted ? ask(t, v, "kedge-health") : NULL;
+	const char *health = text_at(response, "return");
+	bool is_healthy = !health[0] || strcmp(health, "healthy") == 0;
+
+	if (!response) {
+		if (v->up_since && v->is_wanted)
+			text_fit(v->problem, sizeof v->problem, "its program keeps ending");
+		v->up_since = 0;
+		return v->has_completed;
+	}
+	v->has_responded = true;
+	if (!v->up_since)
+		v->up_since = clock_boottime();
+	if (!is_healthy)
+		explain(t, v, health);
+	json_decref(response);
+	return is_healthy && clock_boottime() >= v->up_since + STAYS_UP;
+}
+
+bool liveness_dependency(const struct msgpack_object *spec, size_t i, struct dependency *ret)
+{
+	static const char *const conditions[] = {"after", "after-healthy", "after-completed"};
+
+	for (size_t k = 0; k < ARRAY_LEN(conditions); k++) {
+		const struct msgpack_object *names = unpack_key(unpack_key(spec, "placement"), conditions[k]);
+
+		ret->needs_health = k > 0;
+		if (i < unpack_count(names))
+			return unpack_str(unpack_at(names, i), ret->vm, sizeof ret->vm);
+		i -= unpack_count(names);
+	}
+	return false;
+}

@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Restores one stack into a cluster that is in use: its VMs, network and load balancer, and what they refer to. */
+#include "features/backup/rebuild/rebuild.h"
+
+#include "base/container_names.h"
+
+#include <errno.h>
+#include <string.h>
+
+#define LOOK_BACK_MAX 500                  /* configurations */
+#define REMOVAL_TIME  (600 * USEC_PER_SEC) /* a removal has steps, and the configuration may be saved between them */
+
+static bool belongs(const struct rebuild *r, const struct rebuild_item *item)
+{
+	struct unpack u = {0};
+	const struct msgpack_object *spec =
+		survey_is(item, "vm") ? unpack_key(item->definition.root, "vm") : survey_open_part(item, "spec", &u);
+	bool has_label = definition_has_text(unpack_key(spec, "labels"), STACK_LABEL, r->request.stack);
+
+	unpack_free(&u);
+	return has_label && (survey_is(item, "vm") || survey_is(item, "network") || survey_is(item, "secret") ||
+			     survey_is(item, REBUILD_BALANCER));
+}
+
+/* ---- choosing the configuration ---- */
+
+/* The number of the stack's objects in @point, or 0 if none is a VM. */
+static int count_objects(const struct rebuild *r, const struct chosen_point *point)
+{
+	struct rebuild trial = {r->task, .request = r->request};
+	bool has_vm = false;
+	int rc, n = 0;
+
+	trial.request.source = point->source;
+	memcpy(trial.request.point, point->id, sizeof point->id);
+	rc = survey_read(&trial);
+	for (size_t i = 0; rc == 0 && i < trial.n_items; i++)
+		if (belongs(r, &trial.items[i])) {
+			has_vm |= survey_is(&trial.items[i], "vm");
+			n++;
+		}
+	survey_close(&trial);
+	return rc < 0 ? rc : has_vm ? n : 0;
+}
+
+static int step_back(struct task *t, struct chosen_point *point)
+{
+	const struct backup_source source = point->source;
+
+	clock_format(point->time - USEC_PER_MS, t->query.at, sizeof t->query.at);
+	return points_select(t, &source, point);
+}
+
+int stack_find_configuration(struct rebuild *r, struct chosen_point *chosen)
+{
+	bool is_pinned = strcmp(r->request.name, BACKUP_LATEST) != 0;
+	struct chosen_point point = *chosen;
+	usec_t last_seen = 0;
+	int most = 0, rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < LOOK_BACK_MAX; i++) {
+		int n = count_objects(r, &point);
+
+		if (n < 0)
+			return n;
+		if (n > most)
+			*chosen = point;
+		if (n > 0 && !last_seen)
+			last_seen = point.time;
+		most = n > most ? n : most;
+		rc = is_pinned ? PROTO_E_NOT_FOUND : step_back(r->task, &point);
+		if (point.time + REMOVAL_TIME < last_seen)
+			break;
+	}
+	if (rc < 0 && rc != PROTO_E_NOT_FOUND)
+		return rc;
+	r->task->error = (struct err){0};
+	return most > 0 ? 0
+			: err_set(&r->task->error, PROTO_E_NOT_FOUND,
+				  "stack '%s' is in no backup of the configuration%s (kedge backup ls "
+				  "site:configuration)",
+				  r->request.stack, is_pinned ? " at that time" : "");
+}
+
+/* ---- choosing the objects ---- */
+
+static void need_named(struct rebuild *r, const char *kind, const struct msgpack_object *name);
+
+/* @is_visited marks what is needed. */
+static void need(struct rebuild *r, struct rebuild_item *item)
+{
+	struct resource_key key;
+
+	if (!item || item->is_visited)
+		return;
+	item->is_visited = true;
+	need_named(r, PROJECT_KIND, unpack_key(item->object, "project"));
+	need_named(r, REBUILD_FILE, unpack_key(item->object, "kernel"));
+	need_named(r, REBUILD_FILE, unpack_key(item->object, "initrd"));
+	for (size_t i = 0; survey_reference(item, i, &key); i++)
+		if (strcmp(key.kind, "image") != 0 && strcmp(key.kind, "vm") != 0)
+			need(r, survey_find(r, key));
+}
+
+static void need_named(struct rebuild *r, const char *kind, const struct msgpack_object *name)
+{
+	char text[DIGEST_BYTES_MAX];
+
+	if (unpack_str(name, text, sizeof text))
+		need(r, survey_find(r, resource_key(kind, text)));
+}
+
+int stack_narrow(struct rebuild *r)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < r->n_items; i++)
+		if (belongs(r, &r->items[i]))
+			need(r, &r->items[i]);
+	for (size_t i = 0; i < r->n_items; i++) {
+		if (!r->items[i].is_visited) {
+			unpack_free(&r->items[i].definition);
+			continue;
+		}
+		r->items[i].is_visited = false;
+		r->items[n++] = r->items[i];
+	}
+	r->n_items = n;
+	return n > 0 ? 0 : err_set(&r->task->error, -EINVAL, "the configuration has no stack '%s'", r->request.stack);
+}
+
+static bool has_kept_volume(struct store *store, const struct rebuild_item *item)
+{
+	const struct msgpack_object *disks = unpack_key(definition_document(item->definition.root), "disks");
+	char name[NAME_BYTES_MAX];
+	struct store_volume v;
+
+	for (size_t i = 0; unpack_str(unpack_key(unpack_at(disks, i), "volume"), name, sizeof name); i++)
+		if (store_volume(store, name, &v) && !v.deleting)
+			return true;
+	return false;
+}
+
+/* A cluster that deleted its own member of a recovery plan knows that the second site has not taken it over. */
+bool stack_judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)
+{
+	bool is_own = strcmp(r->request.source.cluster, r->task->backups->config.cluster) == 0;
+
+	if (!r->request.stack[0])
+		return false;
+	if (survey_is(item, "network")) {
+		item->has_clash = survey_has_clash(store, item, false);
+		survey_decide(item, REBUILD_RESTORE,
+			      item->has_clash ? "gets another subnet, because its own is taken" : "");
+		return true;
+	}
+	if (survey_is(item, "vm") && has_kept_volume(store, item)) {
+		survey_decide(
+			item, REBUILD_BLOCKED,
+			"its volumes still exist, and may have newer data; import the stack again, or delete them");
+		return true;
+	}
+	item->is_at_home = is_own && !unpack_key(item->object, "standby");
+	return false;
+}
+
+int stack_apply(struct task *t, const struct rebuild_item *item)
+{
+	struct buf documents = {0}, commands = {0};
+	struct pack p = {.out = &documents};
+	char project[NAME_BYTES_MAX] = "";
+	struct unpack u = {0};
+	int rc;
+
+	(void)unpack_str(unpack_key(item->object, "project"), project, sizeof project);
+	message_encode(&command_resource_expect_type, &(struct command_resource_expect){.key = item->key}, &commands);
+	pack_array(&p);
+	pack_map(&p);
+	pack_kv_str(&p, "kind", item->key.kind);
+	pack_kv_str(&p, "name", item->key.name);
+	definition_copy(survey_open_part(item, "spec", &u),
+			item->has_clash ? " kind name number subnet " : " kind name number ", &p);
+	pack_end(&p);
+	pack_end(&p);
+	rc = objects_apply(t, &documents, project, &commands);
+	unpack_free(&u);
+	buf_free(&documents);
+	buf_free(&commands);
+	return rc;
+}

@@ -1,0 +1,229 @@
+// SPDX-License-Identifier: Apache-2.0
+// Compose stacks, and the operations on a whole stack.
+import { rpc } from '../api';
+import { addressOf, BUILTIN, Listing, Point, targets, vmNamed } from '../backup/data';
+import { backUpAll, snapshotAll } from '../backup/operations';
+import { Child, h, redraw } from '../dom';
+import { STAY_OPEN, toast } from '../dialog';
+import { bytes, moment, withoutHint } from '../format';
+import { runJob } from '../jobs';
+import { askFor, Fields } from '../prompt';
+import { Query, query, read } from '../query';
+import { href, Page } from '../route';
+import { hasRole, invalidate } from '../state';
+import { table } from '../table';
+import { Doc, Vm } from '../types';
+import { ago, badge, card, changeButton, facts, heading, joined, link, loaded, note, notFound, soft, Tone } from '../widgets';
+import { Work } from '../wizards/work';
+
+interface Member {
+  name: string; state: string; run: boolean; completed: boolean; after: string[];
+  health: { state: 'ready' | 'progressing' | 'failed'; reason: string | null };
+  services: { name: string; image: string | null }[];
+}
+
+/** Each of `vms` follows those that it depends on. */
+interface Stack {
+  name: string; project: string; state: string; address: string | null; reserved_bytes: number; ready_vms: number;
+  last_backup: string | null; last_drill: string | null; has_configuration_backup: boolean; recovery_plan: string | null;
+  vms: Member[];
+}
+
+interface RebuildPlan { repository: string; point: string; time: string; objects: { kind: string; name: string; action: string; reason: string | null }[] }
+
+const REFRESH_MS = 5000;
+const TONES: Record<string, Tone> = { healthy: 'good', starting: 'busy', testing: 'busy', partial: 'warn', failing: 'bad' };
+
+function stacks(): Query<Stack[]> {
+  return query('stacks', REFRESH_MS, async () => (await read<{ stacks: Stack[] }>('stack.list')).stacks);
+}
+
+function stateBadge({ state }: Stack): Child {
+  return badge(TONES[state] ?? 'off', state);
+}
+
+function vmsOf(stack: Stack): Vm[] {
+  return stack.vms.flatMap(({ name }) => vmNamed(name) ?? []);
+}
+
+function targetFields(): Fields {
+  const names = (targets() ?? []).map(({ name }) => name);
+  return { target: names.length > 0 && { enum: names, default: names[0], description: 'where the backups are' } };
+}
+
+// ---- operations ----
+
+/** The cluster makes each wait for its dependencies, which are requested before it. */
+async function start(members: Member[]): Promise<void> {
+  for (const { name } of members) await rpc('vm.start', { name });
+  invalidate();
+}
+
+async function stop(stack: Stack, work: Work): Promise<void> {
+  for (const { name, run } of [...stack.vms].reverse()) {
+    work.begin(`Shutting down ${name}…`);
+    if (run) await rpc('vm.stop', { name });
+    await work.poll(async () => (await read<{ stacks: Stack[] }>('stack.list', { name: stack.name })).stacks
+      .every(({ vms }) => vms.every(vm => vm.name !== name || vm.state === 'stopped')));
+  }
+  invalidate();
+}
+
+function progressOf(work: Work): () => Child {
+  return () => work.activity && note('busy', work.activity, ' Keep this browser tab open.');
+}
+
+function askStart(stack: Stack): void {
+  askFor({
+    title: `Start ${stack.name}`, confirm: 'Start', text: () => h('p', {}, 'Each service starts after those that it depends on. Completed jobs do not run again.'),
+    submit: () => start(stack.vms.filter(vm => !vm.completed)),
+  });
+}
+
+function askStop(stack: Stack): void {
+  const work = new Work();
+  askFor({
+    title: `Shut down ${stack.name}`, confirm: 'Shut down', isDestructive: true, outcome: progressOf(work),
+    text: () => h('p', {}, 'Each service stops before those that it depends on.'),
+    submit: () => stop(stack, work).finally(() => work.begin('')),
+  });
+}
+
+function askDrill(stack: Stack): void {
+  askFor({
+    title: `Run a drill of ${stack.name}`, confirm: 'Run drill', fields: targetFields,
+    text: () => h('p', {}, 'Copies of the running services are restored from their newest backups into a closed network. ',
+      'The drill passes once all are healthy, and removes them. It needs as much space and memory as the stack, which is not affected.'),
+    submit: ({ target }) => runJob(`Drill of ${stack.name}`, 'backup.drill', { name: (stack.vms.find(vm => vm.run) ?? stack.vms[0])?.name, target }),
+  });
+}
+
+async function findSnapshot(name: string, at: string): Promise<Point> {
+  const ask = (target?: string): Promise<Listing> => rpc<Listing>('backup.points', { name, at, target });
+  const [point] = (await ask(BUILTIN).catch(() => ask())).points;
+  if (point?.snapshot !== at) throw new Error(`${name} has no snapshot named ${at}. Nothing was changed.`);
+  await rpc('backup.rollback', { ...addressOf(point), dry_run: true });
+  return point;
+}
+
+/** After a failure, the stack stays stopped, because its VMs may hold different times. */
+async function rollBack(stack: Stack, snapshot: string, work: Work): Promise<void> {
+  const points = await Promise.all(stack.vms.map(({ name }) => findSnapshot(name, snapshot)));
+  await stop(stack, work);
+  for (const point of points) {
+    work.begin(`Rolling back ${point.vm}…`);
+    await work.completeJob('backup.rollback', addressOf(point));
+  }
+  await start(stack.vms.filter(vm => vm.run));
+  toast(`${stack.name} was rolled back to ${snapshot}`);
+}
+
+function askRollback(stack: Stack): void {
+  const work = new Work();
+  askFor({
+    title: `Roll back ${stack.name}`, confirm: 'Roll back', isDestructive: true, required: ['snapshot'], outcome: progressOf(work),
+    text: () => h('p', {}, 'The stack is shut down, all its disks return to the snapshot, and it starts again. ',
+      'Their current content is first saved as snapshots named before-rollback-…, so you can undo this.'),
+    fields: () => ({ snapshot: { description: 'a name that every VM of the stack has a snapshot of' } }),
+    submit: ({ snapshot }) => rollBack(stack, String(snapshot), work).finally(() => work.begin('')),
+  });
+}
+
+function planView({ time, objects }: RebuildPlan): Child {
+  return [h('p', {}, `The stack as it was defined at ${moment(time)}:`),
+    h('ul.results', {}, objects.map(({ kind, name, action, reason }) =>
+      h('li', {}, h('b', {}, `${kind} ${name}`), badge(action === 'restore' ? 'good' : action === 'keep' ? 'off' : 'bad', action), reason && h('small', {}, reason))))];
+}
+
+/** The first submission shows the plan. */
+function askRestore(): void {
+  let planned: { key: string; plan: RebuildPlan } | undefined;
+  const keyOf = ({ stack, target }: Doc): string => JSON.stringify([stack, target ?? targets()?.[0]?.name]);
+  let isCurrent = false;
+  askFor({
+    title: 'Restore a deleted stack', confirm: () => isCurrent ? 'Restore' : 'Show plan', required: ['stack'],
+    text: () => h('p', {}, 'Its VMs, network, secrets and load balancer return from the newest backups. Nothing that exists is changed.'),
+    fields: () => ({ stack: { description: 'its name' }, ...targetFields() }),
+    outcome: values => (isCurrent = planned?.key === keyOf(values)) && planned && planView(planned.plan),
+    submit: async values => {
+      if (planned?.key === keyOf(values))
+        return runJob(`Restore of ${String(values.stack)}`, 'site.rebuild', { ...values, repository: planned.plan.repository, point: planned.plan.point });
+      planned = { key: keyOf(values), plan: await rpc<RebuildPlan>('site.rebuild_plan', values) };
+      isCurrent = true;
+      redraw();
+      return STAY_OPEN;
+    },
+  });
+}
+
+// ---- pages ----
+
+export function stacksPage(): Page {
+  return {
+    title: 'Stacks',
+    view: () => [
+      heading({
+        title: 'Stacks', lead: 'Applications from Compose files. To add one, choose Create VM.',
+        actions: hasRole('admin') && changeButton('Restore a deleted stack', askRestore),
+      }),
+      h('section.card', {}, loaded(stacks(), rows => table({
+        id: 'stacks', rows, key: row => row.name, hasFilter: true, empty: 'No stacks.',
+        columns: [
+          { title: 'Name', cell: row => h('a', { href: href('stacks', row.name) }, row.name), value: row => row.name },
+          { title: 'State', cell: stateBadge, value: row => row.state },
+          { title: 'Ready VMs', cell: row => `${row.ready_vms} of ${row.vms.filter(vm => !vm.completed).length}`, class: 'number' },
+          { title: 'Address', cell: row => row.address, class: 'wide' },
+          { title: 'Disks', cell: row => bytes(row.reserved_bytes), value: row => row.reserved_bytes, class: 'number wide' },
+          { title: 'Last backup', cell: row => ago(row.last_backup), class: 'wide' },
+          { title: 'Last drill', cell: row => ago(row.last_drill), class: 'wide' },
+        ],
+      }))),
+    ],
+  };
+}
+
+function healthCell({ run, completed, state, health }: Member): Child {
+  const tones = { ready: 'good', progressing: 'busy', failed: 'bad' } as const;
+  if (!run) return badge('off', completed ? 'completed' : state);
+  return [badge(tones[health.state], health.state), health.reason && soft(` ${withoutHint(health.reason)}`)];
+}
+
+function actionsOf(stack: Stack): Child {
+  const runs = stack.vms.some(vm => vm.run);
+  return hasRole('operator', true) && !['standby', 'testing'].includes(stack.state) && [
+    stack.vms.some(vm => !vm.run && !vm.completed) && changeButton('Start', () => askStart(stack)),
+    runs && changeButton('Shut down', () => askStop(stack)),
+    changeButton('Snapshot', () => snapshotAll(vmsOf(stack))), changeButton('Roll back', () => askRollback(stack)),
+    changeButton('Back up', () => backUpAll(vmsOf(stack))), changeButton('Drill', () => askDrill(stack)),
+  ];
+}
+
+function stackView(stack: Stack): Child {
+  return [
+    heading({ title: stack.name, parent: ['Stacks', href('stacks')], mark: stateBadge(stack), actions: actionsOf(stack) }),
+    card('Services', null, table({
+      id: 'stack-services', rows: stack.vms, key: row => row.name, empty: 'No services.',
+      columns: [
+        { title: 'VM', cell: row => link('vm', row.name) },
+        { title: 'Services', cell: row => row.services.map(({ name, image }) => h('div', {}, name, soft(` ${image ?? ''}`))), class: 'text' },
+        { title: 'Health', cell: healthCell, class: 'text' },
+        { title: 'Starts after', cell: row => joined(row.after.map(name => link('vm', name))), class: 'text wide' },
+      ],
+    })),
+    card('Recovery', null, facts([
+      ['Project', stack.project], ['Address', stack.address], ['Disks', bytes(stack.reserved_bytes)],
+      ['Last backup', ago(stack.last_backup)], ['Last drill', ago(stack.last_drill)],
+      ['Recovery plan', stack.recovery_plan ? link('recovery-plan', stack.recovery_plan) : soft('none has all its VMs')],
+    ]), !stack.has_configuration_backup && note('warn', 'A deleted stack can be restored only if a backup policy includes the configuration.')),
+  ];
+}
+
+export function stackPage(name: string): Page {
+  return {
+    title: name,
+    view: () => loaded(stacks(), all => {
+      const stack = all.find(candidate => candidate.name === name);
+      return stack ? stackView(stack) : notFound(`The stack ${name}`);
+    }),
+  };
+}
