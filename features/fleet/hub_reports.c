@@ -85,7 +85,7 @@ static bool is_due(const struct hub *h, const struct site *s, usec_t now)
 {
 	usec_t age = now - s->kept.at, every = h->n_sites * USEC_PER_SEC;
 
-	if (!s->seen_wall || (!s->seen && !site_is_offline(s, now)))
+	if (!s->seen && !site_is_offline(s, now))
 		return false;
 	if (!s->kept.at || s->kept.is_offline != site_is_offline(s, now) || (site_is_online(s) && age > REFRESH_AFTER))
 		return true;

@@ -107,7 +107,7 @@ void uplink_start_stopped(struct uplink *u, struct fleet_record *r, const struct
 /* Try again to delete @unpruned, and describe the first that remains, or set "". */
 void uplink_prune_again(struct uplink *u, struct held *held, char ret[REASON_BYTES_MAX]);
 /* Describe how the site differs from @t, or set "". False: that is unknown for now. */
-bool uplink_find_drift(struct uplink *u, const struct task *t, char ret[REASON_BYTES_MAX]);
+bool uplink_find_drift(struct uplink *u, struct fleet_record *r, const struct task *t, char ret[REASON_BYTES_MAX]);
 
 /* uplink_alerts.c: the alerts before a version is applied. */
 void uplink_note_alerts(const struct msgpack_object *alerts, char ret[FLEET_ALERT_SET_BYTES]);

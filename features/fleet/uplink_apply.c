@@ -83,13 +83,15 @@ static const struct msgpack_object *submit(struct uplink *u, const struct task *
 	return uplink_call(u, user, NET_ROLE_ADMIN, "resource.apply", &p, ret);
 }
 
-bool uplink_find_drift(struct uplink *u, const struct task *t, char ret[REASON_BYTES_MAX])
+bool uplink_find_drift(struct uplink *u, struct fleet_record *r, const struct task *t, char ret[REASON_BYTES_MAX])
 {
 	struct uplink_answer answer;
 	const struct msgpack_object *changes = unpack_key(submit(u, t, SUBMIT_COMPARE, &answer), "changes"), *change;
 	bool is_known = !call_is_transient(answer.error.code) && answer.error.code != PROTO_E_NOT_YET;
 	struct buf text = {0};
 
+	if (!r->objects[0]) /* an earlier release has forgotten them, and a prune needs them */
+		(void)uplink_note_objects(r, changes);
 	buf_printf(&text, "%s", answer.error.text);
 	for (size_t i = 0; (change = unpack_at(changes, i)); i++) {
 		char kind[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "";

@@ -246,7 +246,7 @@ static void compare(struct uplink *u, struct fleet_record *r, struct task *t, ui
 	struct held *held = &u->held[r - u->records];
 	char drift[REASON_BYTES_MAX];
 
-	if (held->compared != index && uplink_find_drift(u, t, drift)) {
+	if (held->compared != index && uplink_find_drift(u, r, t, drift)) {
 		held->compared = index;
 		held->has_drift = drift[0] != '\0';
 		if (!held->has_drift && held->allowed == r->result.digest && unpack_key(t->context, "prunes"))
