@@ -148,10 +148,12 @@ volumes() {
 
 # Fills image/. skopeo skips the layers that the cache has. It converts the configuration, so that is read as it is.
 fetch() { # IMAGE
-	local blob box=$work/box
+	local blob box=$work/box layout=layout.${work##*.}
 	mkdir -p "$cache/layers/sha256" "$box/image"
+	# skopeo renames blobs from the layout into the cache, so both must be in one mount.
 	layer_cache=$cache/layers registry copy --quiet --remove-signatures --dest-shared-blob-dir /layers \
-		--dest-oci-accept-uncompressed-layers "$1" oci:layout
+		--dest-oci-accept-uncompressed-layers "$1" "oci:/layers/$layout"
+	mv -T "$cache/layers/$layout" "$box/layout"
 	blob=$(confine --unshare-net jq -r '.manifests[0].digest' layout/index.json)
 	[[ $blob =~ ^sha256:[0-9a-f]{64}$ ]] || die "the image has no SHA-256 digest"
 	cp -P "$cache/layers/${blob/://}" "$box/image/manifest.json"
@@ -164,6 +166,7 @@ fetch() { # IMAGE
 	registry inspect --config --raw "$1" >"$work/config"
 	mv -T "$work/config" "$box/image/${blob#*:}"
 	find "$cache/layers" -type f -mtime +60 -delete
+	find "$cache/layers" -maxdepth 1 -name 'layout.*' -mtime +1 -exec rm -rf {} + # of pulls that failed
 }
 
 root() {
