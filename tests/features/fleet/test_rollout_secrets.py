@@ -119,7 +119,8 @@ class OwnSite(test_fleet.HubCase):
     def test_only_a_missing_value_counts_as_one(self):
         self.c.apply(1, documents(rollout({"kind": "project", "name": "${values.absent}"})))
         self.c.wait_for(lambda: lacks_values(self.c), 60, "the site lacks a value")
-        self.c.apply(1, documents(rollout({"kind": "project", "name": "} is not set for this site"})))
+        self.c.apply(1, documents({**rollout({"kind": "project", "name": "${values.odd}"}),
+                                   "values": {"odd": "} is not set for this site"}}))
         self.c.wait_for(lambda: "invalid name" in self.wait_rollout(state="stopped")["reason"], 60, "it is refused")
         self.assertFalse(lacks_values(self.c))
 
