@@ -82,12 +82,14 @@ static void explain(struct task *t, struct liveness *v, const char *health)
 	json_decref(response);
 }
 
-/* Without a check, kedge-init responds with an error. */
+/* Without a check, kedge-health fails, which looks like silence. So the ping follows it. */
 bool liveness_is_good(struct task *t, struct liveness *v)
 {
-	json_t *response = v->owner && v->is_wanted ? ask(t, v, "kedge-health") : NULL;
-	const char *health = text_at(response, "return");
-	bool is_healthy = !health[0] || strcmp(health, "healthy") == 0;
+	bool runs = v->owner && v->is_wanted;
+	json_t *verdict = runs ? ask(t, v, "kedge-health") : NULL;
+	json_t *response = verdict || !runs ? verdict : ask(t, v, "kedge-ping");
+	const char *health = text_at(verdict, "return");
+	bool is_healthy = verdict ? strcmp(health, "healthy") == 0 : !v->has_check;
 
 	if (!response) {
 		if (v->up_since && v->is_wanted)
@@ -96,9 +98,10 @@ bool liveness_is_good(struct task *t, struct liveness *v)
 		return v->has_completed;
 	}
 	v->has_responded = true;
+	v->has_check |= verdict != NULL;
 	if (!v->up_since)
 		v->up_since = clock_boottime();
-	if (!is_healthy)
+	if (verdict && !is_healthy)
 		explain(t, v, health);
 	json_decref(response);
 	return is_healthy && clock_boottime() >= v->up_since + STAYS_UP;

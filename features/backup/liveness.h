@@ -13,6 +13,7 @@ struct liveness {
 	bool is_container, is_wanted;
 	bool has_completed; /* its program has exited with the status 0 */
 	bool has_responded; /* its kedge-init, at any time */
+	bool has_check;
 	node_id_t owner;
 	uint64_t gen;
 	usec_t up_since; /* when its kedge-init began to respond; 0: it does not */

@@ -19,10 +19,10 @@ x-kedge: {memory: 192MiB}
 services:
   db:
     image: $HUB/postgresql:1
-    entrypoint: /start.sh
+    command: postgres -c listen_addresses=* -c unix_socket_directories= -c shared_buffers=16MB
     user: postgres
     environment: [PGDATA=/var/lib/postgresql/data/17]
-    volumes: [data:/var/lib/postgresql/data, ./start.sh:/start.sh:ro]
+    volumes: [data:/var/lib/postgresql/data]
     healthcheck: {test: pg_isready -h 127.0.0.1, interval: 3s, start_period: 10m}
     stop_signal: SIGINT
   web:
@@ -41,15 +41,6 @@ services:
     tmpfs: [/tmp]
 volumes: {data: , pages: }
 """,
-    "start.sh": """#!/bin/sh -e
-if [ ! -e "$PGDATA" ]; then
-    initdb --no-sync --auth trust
-    echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
-    echo "CREATE TABLE sales AS SELECT 0 AS amount" | postgres --single postgres
-    sync
-fi
-exec postgres -c listen_addresses=* -c unix_socket_directories= -c shared_buffers=16MB
-""",
     "worker.sh": """while :; do
     psql -h db -U postgres -XAtc 'SELECT sum(amount) FROM sales' >/pages/new && mv /pages/new /pages/sales &&
         touch /tmp/connected
@@ -57,6 +48,18 @@ exec postgres -c listen_addresses=* -c unix_socket_directories= -c shared_buffer
 done
 """,
     "nginx.conf": "user www-data; events {} http { access_log off; server { root /srv; } }"}
+# In an emulated guest, initdb takes minutes, so the image brings the volume's first content.
+INITDB = """mount --rbind /dev "$1/dev" && mount -t tmpfs none "$1/var/lib/postgresql/data" &&
+chroot --userspec 999:999 "$1" env -i PATH="/usr/bin:$2" PGDATA=/var/lib/postgresql/data/17 sh -ec '
+    initdb --no-sync --auth trust --wal-segsize 1
+    echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
+    echo "CREATE TABLE sales AS SELECT 0 AS amount" | postgres --single postgres' >&2 &&
+tar -C "$1" --numeric-owner -c var/lib/postgresql/data"""
+
+
+def database():
+    return subprocess.run(["unshare", "--mount", "sh", "-c", INITDB, "sh", running_services.IMAGES + "/postgresql",
+                           running_services.PostgreSQL.BIN], capture_output=True, check=True).stdout
 
 
 class OnOneLan(harness.Cluster):
@@ -78,9 +81,9 @@ class Recovery(test_site_stack.WithRegistry):
         harness.ip("-n", a, "addr", "add", "10.77.0.254/24", "dev", "br0")
 
     def load(self):
-        for image in ("postgresql", "nginx"):
+        for image, more in (("postgresql", [database()]), ("nginx", [])):
             layer = Path(running_services.IMAGES, image + ".tar").read_bytes()
-            self.registry.push(image + ":1", [layer], compression="zstd",
+            self.registry.push(image + ":1", [layer, *more], compression="zstd",
                                Env=["PATH=/usr/bin:/usr/sbin:" + running_services.PostgreSQL.BIN])
         directory = Path(self.a.root, "shop")
         directory.mkdir()

@@ -43,11 +43,12 @@ class Runtime(stacks.Stacks):
             worker={"image": self.push("2"), "user": "7", "volumes": ["one:/shared:ro"], "restart": "always",
                     "entrypoint": ["/bin/sh", "-c"],
                     "command": ["until [ -e /shared/end ]; do sleep 1; done; echo ends"]},
-            side={"image": self.push("1"), "network_mode": "service:app", "restart": "no", "command": ["sh", "-c", ":"]})
+            side={"image": self.push("1"), "network_mode": "service:app", "restart": "no",
+                  "command": ["sh", "-c", ":"]})
         self.load()
         self.stack("start")
         self.assertEqual(self.stack("exec", "worker", "--", "sh", "-c", "id -u; cat /version").stdout, "7\n2")
-        self.assertEqual(self.stack("run", "worker", "--env", "A=b", "--", "echo $A").stdout, "b\n")
+        self.assertEqual(self.stack("run", "worker", "--env", "A=b", "--", "-c", "echo $A").stdout, "b\n")
         self.stack("exec", "app", "--", "sh", "-c", ": >/one/end")
         self.c.wait_for(lambda: self.stack("logs", "worker").stdout.count("ends") > 1, 60, "the worker restarts")
         self.assertEqual(self.stack("logs", "app").stdout.count("started"), 1)
