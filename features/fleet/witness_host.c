@@ -230,7 +230,7 @@ static void supervise_all(struct host *h, struct fleet_report *ret)
 
 		ret->witnesses += is_member;
 		if (is_member && !in->serving && ret->critical++ == 0)
-			(void)snprintf(ret->alert, sizeof ret->alert, "the witness of site %s is not running",
+			(void)snprintf(ret->alert, sizeof ret->alert, "the witness of site %.63s is not running",
 				       in->site);
 	}
 }
