@@ -276,11 +276,11 @@ class Applied(Services, Files):
         self.assertIn("vm shop-web: created", self.run_kedge("import", path))
         self.assertRegex(self.run_kedge("import", path), r"\A(.*: unchanged\n)+\Z")
         self.assertIn("aliases: [web]", self.run_kedge("get", "vm", "shop-web"))
-        volume = self.c.kedge(1, "volume", "show", "shop-web.data")["volume"]
+        volume = self.c.kedge(1, "volume", "show", "shop-web.image-data")["volume"]
         Path(path).write_text(self.STACK % ", ./app.conf:/etc/app.conf", "utf-8")
         self.run_kedge("import", path)
         self.assertIn("/etc/app.conf", self.run_kedge("get", "vm", "shop-web"))
-        self.assertEqual(self.c.kedge(1, "volume", "show", "shop-web.data")["volume"]["id"], volume["id"])
+        self.assertEqual(self.c.kedge(1, "volume", "show", "shop-web.image-data")["volume"]["id"], volume["id"])
         self.assertRegex(self.run_kedge("import", path), r"\A(.*: unchanged\n)+\Z")
 
     def test_an_import_replaces_no_other_object(self):

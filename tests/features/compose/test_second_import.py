@@ -56,7 +56,7 @@ class SecondImport(Services, test_compose.Files):
         self.load(*self.address, web=WEB | {"ports": ["80:80"], "stop_grace_period": "9s"})
         self.once_filled("vm", "set", self.web, "labels.backup=daily", "ha.priority=7", "description=till",
                          "placement.skip-balancing=true", "qos.disk-iops=500", "container.space=64MiB",
-                         "firewall=[{from: 10.0.0.0/8, ports: [80]}]", "disks.data.size=128MiB")
+                         "firewall=[{from: 10.0.0.0/8, ports: [80]}]", "disks.image-data.size=128MiB")
         self.run_kedge("load-balancer", "set", self.stack, "algorithm=source-hash")
         self.run_kedge("network", "set", self.stack, "labels.floor=2")
         objects = (("vm", self.web), ("load-balancer", self.stack), ("network", self.stack))
@@ -64,7 +64,7 @@ class SecondImport(Services, test_compose.Files):
         self.load(*self.address, web=WEB | {"ports": ["80:80"], "stop_grace_period": "9s"})
         self.assertEqual([self.run_kedge("get", *each) for each in objects], before)
         self.load(*self.address, web=WEB | {"ports": ["80:80"], "volumes": []})
-        self.assertNotRegex(self.run_kedge("get", "vm", self.web), "shutdown-timeout: 9s|name: data")
+        self.assertNotRegex(self.run_kedge("get", "vm", self.web), "shutdown-timeout: 9s|data:/data")
 
     def test_a_directory_of_the_same_name_is_another_stack(self):
         self.load()

@@ -55,7 +55,7 @@ class StackCommands(Services, test_compose.Files):
         self.load("shop", "--address", "10.77.0.80")
         whole = self.state()
 
-        self.assertIn("shop-web.data is erased", self.run_kedge("stack", "rm", "shop", "--volumes", "--dry-run"))
+        self.assertIn("shop-web.image-data is erased", self.run_kedge("stack", "rm", "shop", "--volumes", "--dry-run"))
         ours, theirs = os.openpty()
         self.addCleanup(os.close, ours)
         self.addCleanup(os.close, theirs)
@@ -63,13 +63,13 @@ class StackCommands(Services, test_compose.Files):
         declined = subprocess.run([harness.BUILD + "/kedge", "stack", "rm", "shop", "--dir", self.c.node(1).dir],
                                   stdin=theirs, stderr=theirs, timeout=120, check=False)
         self.assertEqual((declined.returncode, self.state()), (2, whole))
-        self.run_kedge("volume", "set", "shop-web.data", "protect=true")
+        self.run_kedge("volume", "set", "shop-web.image-data", "protect=true")
         with self.assertRaisesRegex(harness.KedgeError, "nothing was removed.*protected"):
             self.run_kedge("stack", "rm", "shop", "--volumes")
-        self.run_kedge("volume", "set", "shop-web.data", "protect=false")
+        self.run_kedge("volume", "set", "shop-web.image-data", "protect=false")
 
         result = json.loads(self.run_kedge("stack", "rm", "shop", "--json"))
-        self.assertIn({"kind": "volume", "name": "shop-web.data"}, result["kept"])
+        self.assertIn({"kind": "volume", "name": "shop-web.image-data"}, result["kept"])
         self.assertEqual(self.state(), without | {"volume": whole["volume"], "secret": whole["secret"]})
         self.load("shop")
         self.assertEqual(self.state()["volume"], whole["volume"])
