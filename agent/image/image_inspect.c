@@ -48,7 +48,6 @@ static const struct magic {
 	{"Rar!\x1a\x07", 6, 0, "a RAR archive: extract it and add the disk image inside"},
 	{"MSCF\0\0\0\0", 8, 0, "a cabinet archive: extract it and add the disk image inside"},
 	{"MSWIM\0\0\0", 8, 0, "a WIM archive, which holds files and not a disk"},
-	{"07070", 5, 0, "a cpio archive, which holds files and not a disk"},
 	{"ustar", 5, 257, "a tar archive or OVA: use 'kedge import', or extract it and add the disk image inside"},
 };
 

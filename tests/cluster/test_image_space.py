@@ -48,7 +48,7 @@ class Space(harness.ClusterCase):
         self.assertEqual(self.holders("a"), ["n2"])
 
     def test_archives_are_refused(self):
-        for head, text in (b"VMA\0", "Proxmox backup"), (b"\x89LZO", "lzop"), (b"070701", "cpio"):
+        for head, text in (b"VMA\0", "Proxmox backup"), (b"\x89LZO", "lzop"), (b"Rar!\x1a\x07", "RAR"):
             path = self.write("archive", head, bytes(MIB - len(head)))
             self.assertIn(text, self.c.command(2, "image", "add", "b", path, check=False).stderr)
 
