@@ -7,7 +7,7 @@
 #include "base/date.h"
 #include "store/store.h"
 
-enum { COMMAND_VM_OBSERVED = 250, COMMAND_INTERRUPTION_NOTE = 253 };
+enum { COMMAND_VM_OBSERVED = 250, COMMAND_INTERRUPTION_NOTE = 255 };
 
 #define INTERRUPTIONS_MAX        4096 /* that have ended: as many planned as unplanned ones */
 #define INTERRUPTIONS_PER_VM_MAX 128  /* likewise */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The findings of a volume outlive its primary, and protect its replicas (V42). */
+#include "store/internal.h"
 #include "tests/unit/store_help.h"
 
 #include <setjmp.h>
@@ -57,11 +58,20 @@ static void repairs_are_counted_once(void **state KEDGE_UNUSED)
 	assert_int_equal(f.repaired, 4);
 }
 
+/* The numbers are defined in many headers. */
+static void no_two_commands_share_a_number(void **state KEDGE_UNUSED)
+{
+	for (size_t i = 0; store_command_type(i); i++)
+		for (size_t k = 0; k < i; k++)
+			assert_int_not_equal(store_command_type(i)->id, store_command_type(k)->id);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_replica_is_removed_until_a_scrub_decides),
 		cmocka_unit_test(repairs_are_counted_once),
+		cmocka_unit_test(no_two_commands_share_a_number),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
