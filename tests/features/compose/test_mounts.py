@@ -79,7 +79,7 @@ class Mounts(stacks.Stacks):
 
     def test_a_full_disk_does_not_prevent_the_start(self):
         self.begin("full")
-        self.describe(app={"image": self.push("1"), "volumes": ["./data:/data"]})
+        self.describe(app={"image": self.push("1"), "volumes": ["./data:/data"], "x-kedge": {"disk-limit": "64MiB"}})
         self.write({"data/a": "old"})
         self.load()
         self.shell("cat /dev/zero >/data/log || sync")
