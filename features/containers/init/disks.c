@@ -159,17 +159,17 @@ json_t *disks_describe(const json_t *arguments)
 	(void)arguments;
 	for (const struct disk *d = disks; d < disks + n_disks; d++) {
 		struct statvfs fs;
-		uint64_t used;
+		uint64_t used, total;
 
 		if (fstatvfs(d->top, &fs) < 0)
 			continue;
 		used = (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize;
+		total = used + (uint64_t)fs.f_bavail * fs.f_frsize;
 		(void)json_array_append_new(list, json_pack("{s:s, s:s, s:s, s:I, s:I, s:[{s:s}]}", "name",
 							    d->device + strlen("/dev/"), "mountpoint",
 							    d->shown ? d->shown : d->serial, "type", "ext4",
 							    "used-bytes", (json_int_t)used, "total-bytes",
-							    (json_int_t)(used + (uint64_t)fs.f_bavail * fs.f_frsize),
-							    "disk", "serial", d->serial));
+							    (json_int_t)total, "disk", "serial", d->serial));
 	}
 	return list;
 }

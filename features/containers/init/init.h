@@ -52,6 +52,7 @@ struct service {
 extern struct service services[];
 extern size_t n_services;
 
+/* NOLINTNEXTLINE(bugprone-macro-parentheses): the argument is declared */
 #define FOR_EACH_SERVICE(s) for (struct service *s = services; s < services + n_services; s++)
 
 /* ---- main.c ---- */
