@@ -25,7 +25,7 @@ class LongReader(unittest.TestCase):
         c.command(1, "backup", "run", "web", "--target", "nas", timeout=300)
         job = c.kedge(1, "job", "show", prune)["job"]
         self.assertIn(job["state"], ("pending", "running"))
-        self.assertFalse(job["error"])
+        self.assertIn("is locked by", job["error"])
         c.command(1, "job", "cancel", export)
         c.wait_for(lambda: c.kedge(1, "job", "show", prune)["job"]["state"] == "succeeded", 90, "the prune succeeds")
 
