@@ -90,7 +90,7 @@ class Selection(test_project_names.Case):
         self.assertEqual(events(c, "network/lan") + events(c, "vm-set") + events(c, "job"), [])
         for words, code in ((["vm/never"], NOT_FOUND), (["vm", "n" * 63], NOT_FOUND), (["only-lab"], NOT_FOUND),
                             (["vm/"], 2), (["/web"], 2), (["vm/a", "b"], 2), (["vm", "n" * 64], 2),
-                            (["--since", "yesterday"], 2), (["--until", "2026-02-30"], 2), (["--since", ""], 2)):
+                            (["--since", "soon"], 2), (["--until", "2026-02-30"], 2), (["--since", ""], 2)):
             self.assertEqual(c.command(1, "events", *words, check=False).returncode, code, words)
 
     def test_paging_backwards(self) -> None:

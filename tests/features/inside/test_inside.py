@@ -1,13 +1,30 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A Linux guest with qemu-guest-agent is sampled, and a full file system is an alert."""
+import json
 import re
 
 import harness
 import monitoring
+import stand_ins
 
 FILL = ("mke2fs /dev/vdb && mkdir -p /srv && mount -t ext2 /dev/vdb /srv; "
         "dd if=/dev/zero of=/srv/big bs=1M count=9; sync")
+
+
+class WithoutAnAgent(harness.ClusterCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = stand_ins.Cluster(1, name=cls.__name__)
+
+    def test_nothing_is_claimed(self):
+        c = self.c
+        c.wait_for(c.has_room, 60, "the node has reported its disk")
+        c.apply(1, json.dumps(stand_ins.vm("mute")))
+        c.wait_for(lambda: (c.vm(1, "mute")["state"], c.vm(1, "mute")["guest"]) == ("running", "unknown"), 60,
+                   "it runs")
+        self.assertNotRegex(c.command(1, "vm", "show", "mute").stdout, r"(?m)^(os|guest memory|file system) ")
+        self.assertNotIn("kedge_vm_filesystem", str(monitoring.exported(c, 1)))
 
 
 class Inside(harness.ClusterCase):
