@@ -19,14 +19,19 @@ ORDER = ["base", "proto", "net", "store", "consensus", "volume", "hypervisor", "
 # the node or the links.
 CORE_ONLY = re.compile(
     r"uv_queue_work|uv_getaddrinfo|uv_fs_|(guests|cards|migrations|power|pki|self|guard_link|engine_link)_|"
-    r"console_(?!find_vm)|volumes_(?!socket|derive_key)|images_(?!folder)|marks_(?!node)|"
+    r"console_(?!find_vm)|volumes_(?!socket|derive_key)|images_(?!folder|space)|marks_(?!node)|"
     r"consensus_(?!view|propose|is_idle)|"
     r"node_(step|receive|set_|drain$|incoming|vm_(started|ended))|net_peer_(add|drop|hint|remove|identity)|"
     r"store_(apply|restore|snapshot|checkpoint)$")
 # The hooks in feature.core, and the functions that are passed to core_call().
 ON_CORE = {("features/balancer/api/feature.c", "cards_set_balancing"),
            ("features/builds/api/uploads.c", "images_expire"),
+           ("features/containers/api/space.c", "guests_call_agent"),
+           ("features/containers/api/space.c", "guests_cancel_calls"),
            ("features/encryption/api/locked.c", "guard_link_step"),
+           ("features/inside/api/probes.c", "console_log_path"),
+           ("features/inside/api/probes.c", "guests_call_agent"),
+           ("features/inside/api/probes.c", "guests_cancel_calls"),
            ("features/metrics/sample.c", "guests_disk_limits"),
            ("features/metrics/sample.c", "guests_memory_used"),
            ("features/outages/api/own_ports.c", "node_set_port_losses"),

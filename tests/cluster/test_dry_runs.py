@@ -26,16 +26,16 @@ READS = """
     fleet status, get, history, image catalog, key-provider test, list, manual, metrics, node devices,
     node hardware, node logs, node versions, notify test, schema, simulate fail, site status, site vms, status,
     support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait, volume resync,
-    availability, fleet availability, incidents, vm deleted, wait"""
+    availability, fleet availability, incidents, vm deleted, wait, stack logs"""
 ADD_OR_START = """
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
     fleet approve, fleet host-witnesses, fleet retry,
     encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,
     node undrain, node wake, registry login, restore, site resume, snapshot create, user token, vm clone, vm reconnect,
-    vm start, volume attach, volume export"""
+    vm start, volume attach, volume export, stack backup, stack snapshot, stack start"""
 KEEP_GUESTS_AND_DATA = "encryption rewrap, timing set, usage, user enrol-totp, user password"
-REMOVE_ONLY_THEIR_OWN = "backup drill, selftest"
-ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm screen, vm ssh"
+REMOVE_ONLY_THEIR_OWN = "backup drill, selftest, stack drill"
+ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm screen, vm ssh, stack exec, stack run"
 HARMLESS = {name.strip() for names in (READS, ADD_OR_START, KEEP_GUESTS_AND_DATA, REMOVE_ONLY_THEIR_OWN,
                                        ACT_INSIDE_THE_GUEST) for name in names.split(",")}
 WEB = stand_ins.vm("web", run=False, disks=[stand_ins.disk("root", replicas=1)])

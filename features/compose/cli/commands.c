@@ -12,7 +12,8 @@ static const struct command stack_commands[] = {
 	 "--tail --follow", 2 | MAY_LACK_LAST, command_stack_logs},
 	{"stack start", "NAME", "start the services of a stack in the order of their dependencies",
 	 "It waits until they are healthy. A job that has completed does not run again.", "", 1, command_stack_start},
-	{"stack stop", "NAME", "stop the services of a stack in reverse order", "", "", 1, command_stack_stop},
+	{"stack stop", "NAME [--dry-run]", "stop the services of a stack in reverse order", "", "--dry-run", 1,
+	 command_stack_stop},
 	{"stack exec", "NAME SERVICE [-i|-it] [--user USER] -- COMMAND...", "run a command in a service",
 	 "  kedge stack exec shop db -it --user postgres -- psql\n"
 	 "It is kedge vm exec for the VM that runs the service.",

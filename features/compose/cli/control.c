@@ -87,11 +87,16 @@ int command_stack_stop(const struct args *args, struct err *e)
 {
 	struct stack s;
 	int rc = stack_open(args, &s, e);
+	char vm[NAME_BYTES_MAX];
 
-	if (rc == 0)
+	for (size_t i = s.n_vms; rc == 0 && args->dry_run && !args->json && i-- > 0;)
+		if (flag_of(unpack_at(s.vms, i), "run"))
+			(void)printf("vm %s would stop\n", stack_vm(&s, i, vm));
+	if (rc == 0 && !args->dry_run)
 		rc = stack_stop(args, &s, e);
 	if (rc == 0)
-		stack_report(args, "stopped", "stopped");
+		stack_report(args, args->dry_run ? "dry_run" : "stopped",
+			     args->dry_run ? "dry run: nothing was changed" : "stopped");
 	stack_close(&s);
 	return rc;
 }
