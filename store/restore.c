@@ -166,6 +166,15 @@ static void set_wanted(struct store *s, const char *vm, bool run, struct store_r
 	store_apply_vm_want(s, &want, r);
 }
 
+/* The job of a volume is named after the copy, or else after the subject. A clone is meant to stay. */
+static bool restores_copy(struct store *s, const struct command_restore_begin *c)
+{
+	struct store_job job;
+
+	return store_job(s, c->job, &job) && strcmp(job.kind, BACKUP_JOB_PREFIX "-restore") == 0 &&
+	       (c->vm[0] ? !c->uuid[0] : strcmp(job.object, c->volumes) == 0);
+}
+
 static void lock_disks(struct store *s, const struct command_restore_begin *c, const char *uuid,
 		       char (*disks)[VOLUME_NAME_ID], size_t n, struct store_result *r)
 {
@@ -177,6 +186,8 @@ static void lock_disks(struct store *s, const struct command_restore_begin *c, c
 		store_refuse(r, PROTO_E_INVALID, "VM '%s': its disks were changed; repeat the command", c->vm);
 	for (size_t i = 0; i < n && r->code == 0; i++) {
 		store_lock_volume(s, disks[i], unpack_at(images.root, i), r);
+		if (r->code == 0 && restores_copy(s, c))
+			store_copy_note(s, disks[i]);
 		if (r->code == 0)
 			sql_write(&s->q, "INSERT INTO restoring VALUES(?,?,?,?,?,?,?)", "ssussuu", disks[i], c->job,
 				  (uint64_t)i, c->vm, uuid, (uint64_t)c->is_new, (uint64_t)c->start);

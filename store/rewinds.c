@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The table `rewinds`. It has wall times, because a restored cluster repeats its log indexes. */
+ * The tables `rewinds` and `restored_copies`. They have wall times, because a restored cluster repeats its log indexes.
+ */
 #include "store/rewinds.h"
 
 #include "store/internal.h"
@@ -21,6 +22,17 @@ uint64_t store_volume_rewound_at(struct store *s, const char *volume)
 	while (sql_row(&s->q, st))
 		at = sql_u64(st, 0);
 	return at;
+}
+
+void store_copy_note(struct store *s, const char *volume)
+{
+	if (s->level >= FEATURE_STACK_RECOVERY)
+		sql_write(&s->q, "REPLACE INTO restored_copies VALUES(?,?)", "su", volume, s->wall);
+}
+
+uint64_t store_volume_copied_at(struct store *s, const char *volume)
+{
+	return sql_number(&s->q, sql_query(&s->q, "SELECT at FROM restored_copies WHERE volume=?", "s", volume));
 }
 
 void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *ret)

@@ -12,7 +12,11 @@ void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *re
 /* [loop] The wall time at which a restore or rollback of the volume with the ID @volume last began; 0: never. */
 uint64_t store_volume_rewound_at(struct store *s, const char *volume);
 
+/* [loop] Likewise, when `kedge restore --as` created it; 0: it is no such copy. */
+uint64_t store_volume_copied_at(struct store *s, const char *volume);
+
 /* For commands. */
 void store_rewind_note(struct store *s, const char *volume);
+void store_copy_note(struct store *s, const char *volume);
 
 #endif

@@ -212,6 +212,7 @@ static const struct table {
 	{"refs", 1, on_reference},
 	{"replicas", 0, on_volume_part},
 	{"resources", 1, on_resource},
+	{"restored_copies", 0, NULL},
 	{"rewinds", 0, on_volume_part},
 	{"rooms", 0, on_volume_part},
 	{"seals", 0, on_volume_part},

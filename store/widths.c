@@ -124,6 +124,7 @@ static const struct store_width widths[] = {
 	{"resources", "project", 4, NAME_BYTES_MAX},
 	{"resources", "owner_kind", 5, NAME_BYTES_MAX},
 	{"resources", "owner_name", 6, NAME_BYTES_MAX},
+	{"restored_copies", "volume", 0, VOLUME_NAME_ID},
 	{"restoring", "volume", 0, VOLUME_NAME_ID},
 	{"restoring", "job", 1, NAME_BYTES_MAX},
 	{"restoring", "vm", 3, NAME_BYTES_MAX},

@@ -5,6 +5,7 @@
 #include "features/backup/skipped.h"
 
 #include "base/backoff.h"
+#include "store/rewinds.h"
 #include "store/unreadable.h"
 
 #include <errno.h>
@@ -150,6 +151,20 @@ static void match_vm(struct backup_plan *plan, struct store *store, const struct
 	buf_free(&spec);
 }
 
+static void note_copies(struct backup_plan *plan, struct store *store, const struct node *node)
+{
+	for (size_t i = 0; i < plan->n_duties; i++) {
+		struct backup_duty *duty = &plan->duties[i];
+		const struct store_vm *vm = node_find_vm(node, duty->vm);
+		size_t n;
+
+		if (subject_kind(duty->key.uuid) == SUBJECT_VOLUME)
+			duty->copied = store_volume_copied_at(store, duty->key.uuid + strlen(BACKUP_VOLUME_ID));
+		else if (vm)
+			duty->copied = store_volume_copied_at(store, node_disks(node, vm, &n)->id);
+	}
+}
+
 static void load_duties(struct backup_plan *plan, struct store *store, const struct node *node)
 {
 	size_t n_vms, n_disks, n_before = plan->n_duties;
@@ -169,6 +184,7 @@ static void load_duties(struct backup_plan *plan, struct store *store, const str
 	}
 	if (includes_more(plan))
 		match_others(plan, store, node);
+	note_copies(plan, store, node);
 	is_same = n_before == plan->n_duties;
 	for (size_t i = 0; is_same && i < n_before; i++)
 		is_same = memcmp(&before[i].key, &plan->duties[i].key, sizeof before[i].key) == 0;
@@ -419,6 +435,12 @@ static bool is_superseded(const struct store_repository *row, usec_t change, use
 	return row->newest < change && change <= wall;
 }
 
+/* A restored copy is usually a rehearsal, and is gone before its first scheduled time. */
+static usec_t first_run(const struct backup_policy_spec *policy, const struct backup_duty *duty, usec_t wall)
+{
+	return run_after(policy->schedule, policy->interval, duty->copied, wall);
+}
+
 usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
@@ -435,7 +457,9 @@ usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty 
 		if (!(duty->policies & 1u << i))
 			continue;
 		due = larger(earliest, run_after("", stricter(backoff, policy->interval), row->attempted, wall));
-		if (!is_superseded(row, duty->rolled_back, wall))
+		if (!row->newest)
+			due = larger(due, first_run(policy, duty, wall));
+		else if (!is_superseded(row, duty->rolled_back, wall))
 			due = larger(due, expiry_of(policy, row->newest, wall));
 		next = stricter(next, next_open(policy, due));
 	}

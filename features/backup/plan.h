@@ -15,6 +15,7 @@ struct backup_duty {
 	char vm[NAME_BYTES_MAX];
 	uint32_t policies;  /* a bit for each index in the plan */
 	usec_t rolled_back; /* when the VM last was; 0: not recently */
+	usec_t copied;      /* when a restore created it as a copy; 0: it is none */
 };
 
 /* Zero-initialize. */

@@ -79,6 +79,21 @@ static void a_schedule_runs_once_a_day(void **state KEDGE_UNUSED)
 	assert_true(backup_is_due(&plan, &duty, AT(23, 5)));
 }
 
+static void a_restored_copy_waits_for_its_first_scheduled_time(void **state KEDGE_UNUSED)
+{
+	struct backup_policy_spec policy = {.interval = DAY / 24, .schedule = "02:00"};
+	struct backup_plan plan = {.policies = &policy, .n_policies = 1, .changed = AT(1, 9)};
+	struct backup_duty duty = {.policies = 1};
+
+	assert_true(backup_is_due(&plan, &duty, AT(1, 9)));
+	duty.copied = AT(1, 9);
+	assert_int_equal(backup_next_run(&plan, &duty, AT(1, 9)), AT(2, 2));
+	assert_false(backup_is_overdue(&plan, &duty, AT(2, 2)));
+	assert_true(backup_is_due(&plan, &duty, AT(5, 9)));
+	policy.schedule[0] = '\0';
+	assert_int_equal(backup_next_run(&plan, &duty, AT(1, 9)), AT(1, 10));
+}
+
 static void check_saved(const struct kind *k)
 {
 	static const char saved[] = " kind name project vcpus memory run kernel initrd cmdline priority user-data "
@@ -120,6 +135,7 @@ int main(void)
 		cmocka_unit_test(an_uncertain_order_is_refused),
 		cmocka_unit_test(each_window_gets_one_point),
 		cmocka_unit_test(a_schedule_runs_once_a_day),
+		cmocka_unit_test(a_restored_copy_waits_for_its_first_scheduled_time),
 		cmocka_unit_test(a_point_has_every_field_of_a_vm),
 		cmocka_unit_test(evidence_expires),
 	};

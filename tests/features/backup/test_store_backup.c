@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Backups in the store: a deposed owner or attempt changes nothing, and no VM starts on half-restored disks. */
 #include "tests/unit/store_help.h"
+#include "store/rewinds.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,6 +11,7 @@
 #include <cmocka.h>
 
 #define VOLUME "000102030405060708090a0b0c0d0e0f"
+#define OTHER  "100102030405060708090a0b0c0d0e0f"
 #define UUID   "11111111-1111-4111-8111-111111111111"
 #define KEY    .key = {.target = "nas", .uuid = UUID}
 
@@ -121,9 +123,26 @@ static void a_cancelled_restore_is_removed(void **state)
 	assert_false(store_abandoned_restore(store_of(state), job));
 }
 
+static void only_a_restored_copy_is_marked(void **state)
+{
+	for (uint32_t level = FEATURE_BACKUP + 1; level <= FEATURE_STACK_RECOVERY; level++)
+		ACCEPT(level, .level = level);
+	ACCEPT(restore_begin, .job = "j", .attempt = 1, .vm = "web", .is_new = true);
+	assert_int_equal(store_volume_copied_at(store_of(state), VOLUME), 0);
+
+	ACCEPT(vm_put, .name = "copy", .uuid = "22222222-2222-4222-8222-222222222222");
+	ACCEPT(volume_create, .id = OTHER, .name = "copy.root", .size = 4096, .replicas = 1, .nodes = {1});
+	ACCEPT(disk, .volume = "copy.root", .vm = "copy");
+	ACCEPT(job_create, .id = "k", .kind = BACKUP_JOB_PREFIX "-restore", .object = "copy");
+	ACCEPT(job_update, .id = "k", .action = JOB_ASSIGN, .node = 1);
+	ACCEPT(restore_begin, .job = "k", .attempt = 1, .vm = "copy", .is_new = true);
+	assert_int_not_equal(store_volume_copied_at(store_of(state), OTHER), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(only_a_restored_copy_is_marked, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_the_owner_commits, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_rollback_locks_the_disks_until_one_succeeds, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_cancelled_restore_is_removed, setup, teardown),
