@@ -239,6 +239,22 @@ static void print_last_backup(const struct args *args)
 	rpc_free(&answer);
 }
 
+static void print_spoofed(const struct args *args, const char *name)
+{
+	const struct msgpack_object *vm;
+	struct rpc_answer answer = {0};
+	char text[NAME_BYTES_MAX];
+
+	(void)ask_call(args, ASK_READ, "metrics.top", ARGS(ARG_STR("kind", "vm")), &answer, &(struct err){0});
+	for (size_t i = 0; (vm = unpack_at(unpack_key(answer.result, "vms"), i)); i++)
+		if (strcmp(text_of(vm, "name", text, sizeof text), name) == 0 && number_of(vm, "spoofed_frames") > 0)
+			(void)printf(
+				"%-15s dropped %llu of its frames for a foreign address or VLAN; see the NIC fields "
+				"any-mac, trunk and address\n",
+				"anti-spoofing", (unsigned long long)number_of(vm, "spoofed_frames"));
+	rpc_free(&answer);
+}
+
 int command_vm_show(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -254,8 +270,10 @@ int command_vm_show(const struct args *args, struct err *e)
 	}
 	if (rc > 0 && print_vm_disks(args, e) < 0)
 		print_warning("cannot list the disks: %s", e->text);
-	if (rc > 0 && is_running)
+	if (rc > 0 && is_running) {
+		print_spoofed(args, args->words[0]);
 		print_inside(args, args->words[0]);
+	}
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }

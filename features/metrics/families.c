@@ -269,6 +269,8 @@ static void put_vm(struct out *o, const struct view *v, const struct view_vm *vm
 	put(o, M_vm_network_receive_bytes_total, name, (double)r->totals[VM_NET_RECEIVE]);
 	put(o, M_vm_network_transmit_bytes_total, name, (double)r->totals[VM_NET_TRANSMIT]);
 	put_vm_waits(o, name, r);
+	if (r->counts_spoofed)
+		put(o, M_vm_spoofed_frames_total, name, (double)r->spoofed);
 	if (r->has_firewall) {
 		put(o, M_vm_firewall_dropped_inbound_total, name, (double)r->drops[true]);
 		put(o, M_vm_firewall_dropped_outbound_total, name, (double)r->drops[false]);

@@ -69,6 +69,7 @@
 	X(vm_network_transmit_bytes_total, counter, "Data sent on all NICs.", "vm") \
 	X(vm_firewall_dropped_inbound_total, counter, "Inbound packets that match no rule of the VM's firewall, including broadcasts.", "vm") \
 	X(vm_firewall_dropped_outbound_total, counter, "The same for outbound packets.", "vm") \
+	X(vm_spoofed_frames_total, counter, "Frames of the guest that anti-spoofing has dropped for their sender or VLAN.", "vm") \
 	X(device_available, gauge, "1 if the passthrough device can be used on the node. Only the leader exports it for other nodes than itself. The label `vm` names the VM that lists it, if any.", "device", "node", "vm") \
 	X(volume_size_bytes, gauge, "The size of the volume.", "volume") \
 	X(volume_allocated_bytes, gauge, "The disk space that the data of the primary replica takes.", "volume") \

@@ -243,6 +243,7 @@ void host_measure_nics(const struct buf *interfaces, const char *dir, struct rep
 		if (!numbers_after((const char *)interfaces->data, label, columns, DEV_COLUMNS))
 			continue;
 		ret->has_firewall |= filter_add_drops(device, ret->drops);
+		ret->counts_spoofed |= filter_add_spoofed(device, &ret->spoofed);
 		is_reversed = is_tap(device);
 		ret->totals[VM_NET_RECEIVE] += columns[is_reversed ? DEV_SENT : DEV_RECEIVED];
 		ret->totals[VM_NET_TRANSMIT] += columns[is_reversed ? DEV_RECEIVED : DEV_SENT];

@@ -27,7 +27,7 @@ TYPE(report_vm, PEER_METRICS_VM, F(STR, name), F(U64, gen), F(BOOL, is_running),
      COUNTER(VM_CPU_US), COUNTER(VM_DISK_READ), COUNTER(VM_DISK_WRITE), COUNTER(VM_NET_RECEIVE),
      COUNTER(VM_NET_TRANSMIT), F(BOOL, has_firewall), F(U64, drops[0]), F(U64, drops[1]), F(U64, guest_memory_bytes),
      F(BOOL, has_cpu_waits), F(BOOL, has_disk_waits), COUNTER(VM_CPU_WAIT_US), COUNTER(VM_CPU_THROTTLED_US),
-     COUNTER(VM_DISK_THROTTLED_US));
+     COUNTER(VM_DISK_THROTTLED_US), F(BOOL, counts_spoofed), F(U64, spoofed));
 #undef T
 
 #define T struct report_volume

@@ -75,7 +75,8 @@ struct report_vm {
 	uint32_t measured;
 	uint64_t memory_bytes; /* resident */
 	uint64_t totals[VM_COUNTERS], rates[VM_COUNTERS];
-	bool has_firewall;
+	bool has_firewall, counts_spoofed;
+	uint64_t spoofed;
 	uint64_t drops[2];                  /* as filter_add_drops() counts them */
 	uint64_t guest_memory_bytes;        /* in use, as its balloon driver reports it; 0: unknown */
 	bool has_cpu_waits, has_disk_waits; /* false from earlier releases */

@@ -229,6 +229,8 @@ static void pack_vm(const struct view *v, const struct view_vm *vm, struct pack 
 	pack_latency(v, vm->disk, p);
 	if (vm->report.guest_memory_bytes)
 		pack_kv_u64(p, "guest_memory_bytes", vm->report.guest_memory_bytes);
+	if (vm->report.counts_spoofed)
+		pack_kv_u64(p, "spoofed_frames", vm->report.spoofed);
 	if (vm->report.has_firewall) {
 		pack_kv_u64(p, "dropped_inbound", vm->report.drops[true]);
 		pack_kv_u64(p, "dropped_outbound", vm->report.drops[false]);

@@ -11,6 +11,11 @@
 #define GIVEN "_given" /* behind a device's name: its second table */
 #define CUT   "_cut"
 
+#define SPOOFED       "spoofed"
+#define DROP_SPOOFED  " counter name \"" SPOOFED "\" drop\n"
+#define SPOOF_COUNTER "counter " SPOOFED " {\n}\n"
+#define SECOND_TAG    "vlan type { 8021q, 8021ad }"
+
 const char *const filter_directions[FILTER_DIRECTIONS] = {"outbound", "inbound"};
 
 /* Frees @body. */
@@ -49,6 +54,9 @@ static void add_rules(struct buf *text, const struct lan_limits *limits, bool in
 	const char *end = in ? "saddr" : "daddr";
 
 	buf_printf(text, "chain %s {\n", filter_directions[in]);
+	/* The rules cannot see behind a priority tag, but the receiver would. */
+	buf_printf(text, "vlan type { ip, ip6, 8021q, 8021ad } counter name \"%s\" drop\n", filter_directions[in]);
+	buf_printf(text, "ether type 8021ad counter name \"%s\" drop\n", filter_directions[in]);
 	buf_printf(text, limits->filters_ping ? "icmp type != echo-request return\nicmpv6 type != echo-request return\n"
 					      : "meta l4proto { 1, 58 } return\n");
 	buf_printf(text, "ether type != { ip, ip6 } return\n"
@@ -86,34 +94,43 @@ static bool has_rules(const struct lan_limits *limits, bool in)
 	return false;
 }
 
-/* A second tag could reach another VLAN, where a switch removes the first. */
-static void add_options(struct buf *text, const struct lan_options *options)
+/* Passes the VLANs of the trunk, and VLAN 0, whose tag has only a priority. A second tag could reach another VLAN,
+ * where a switch removes the first. */
+static void add_vlans(struct buf *text, const struct lan_options *options, const char *drop)
 {
-	if (options->is_unplugged)
-		buf_printf(text, "drop\n");
-	if (options->n_trunk == 0)
-		return;
-	buf_printf(text, "ether type 8021ad drop\nether type 8021q @ll,128,16 { 0x8100, 0x88a8 } drop\n");
+	buf_printf(text, "ether type 8021ad%s" SECOND_TAG "%s", drop, drop);
 	for (size_t i = 0; i < options->n_trunk; i++)
 		buf_printf(text, options->trunk[i][0] == options->trunk[i][1] ? "vlan id != %u " : "vlan id != %u-%u ",
 			   options->trunk[i][0], options->trunk[i][1]);
-	buf_printf(text, "drop\n");
+	buf_printf(text, "vlan id != 0%s", drop);
 }
 
-/* A tagged frame would be in another VLAN. */
+/* Drops what has a sender that is @condition. A macvtap's rules see a tagged frame as it was sent, and a tap's without
+ * its tag. */
+static void add_senders(struct buf *text, const char *protocol, const char *condition)
+{
+	const char *field = strcmp(protocol, "arp") == 0 ? "saddr ip" : "saddr";
+
+	buf_printf(text, "%s %s %s" DROP_SPOOFED, protocol, field, condition);
+	buf_printf(text, "vlan type %s %s %s %s" DROP_SPOOFED, protocol, protocol, field, condition);
+}
+
 static void add_sender(struct buf *text, const char *mac, const struct lan_limits *limits)
 {
-	const char *address = limits->address;
+	bool is_v6 = strchr(limits->address, ':') != NULL;
+	char others[LAN_ADDRESS_BYTES_MAX + 32];
 
+	if (limits->options.is_unplugged)
+		buf_printf(text, "drop\n");
 	if (!limits->options.allows_any_mac)
-		buf_printf(text, "ether saddr != %s drop\n", mac);
-	if (limits->options.n_trunk == 0)
-		buf_printf(text, "ether type { 8021q, 8021ad } drop\n");
-	if (address[0] && strchr(address, ':'))
-		buf_printf(text, "ip6 saddr != { ::, fe80::/10, %s } drop\n", address);
-	else if (address[0])
-		buf_printf(text, "arp saddr ip != { 0.0.0.0, %s } drop\nip saddr != { 0.0.0.0, %s } drop\n", address,
-			   address);
+		buf_printf(text, "ether saddr != %s" DROP_SPOOFED, mac);
+	add_vlans(text, &limits->options, DROP_SPOOFED);
+	if (!limits->address[0])
+		return;
+	(void)snprintf(others, sizeof others, "!= { %s, %s }", is_v6 ? "::, fe80::/10" : "0.0.0.0", limits->address);
+	add_senders(text, is_v6 ? "ip6" : "ip", others);
+	if (!is_v6)
+		add_senders(text, "arp", others);
 }
 
 static void add_bandwidth(struct buf *text, const struct lan_limits *limits)
@@ -127,6 +144,7 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	bool in = has_rules(limits, true), out = has_rules(limits, false);
 	struct buf text = {0};
 
+	buf_printf(&text, SPOOF_COUNTER);
 	for (int i = 0; i < FILTER_DIRECTIONS && limits->n > 0; i++)
 		buf_printf(&text, "counter %s {\n}\n", filter_directions[i]);
 	if (in) {
@@ -140,7 +158,6 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	buf_printf(&text, "chain from {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
 		   is_tap ? "ingress" : "egress", device);
 	add_sender(&text, mac, limits);
-	add_options(&text, &limits->options);
 	add_bandwidth(&text, limits);
 	if (out)
 		buf_printf(&text, "jump outbound\n");
@@ -150,7 +167,10 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 		   is_tap ? "egress" : "ingress", device);
 	if (is_tap) /* what bridge_reflect() sends back */
 		buf_printf(&text, "ether saddr %s ether daddr != %s drop\n", mac, mac);
-	add_options(&text, &limits->options);
+	if (limits->options.is_unplugged)
+		buf_printf(&text, "drop\n");
+	if (limits->options.n_trunk > 0)
+		add_vlans(&text, &limits->options, " drop\n");
 	add_bandwidth(&text, limits);
 	if (in)
 		buf_printf(&text, "jump inbound\n");
@@ -167,6 +187,15 @@ bool filter_add_drops(const char *device, uint64_t sums[FILTER_DIRECTIONS])
 	for (int i = 0; i < FILTER_DIRECTIONS && found; i++)
 		found = tables_add_packets(device, filter_directions[i], &sums[i]);
 	return found;
+}
+
+bool filter_add_spoofed(const char *device, uint64_t *sum)
+{
+	char table[IFNAMSIZ + 8];
+
+	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
+	(void)tables_add_packets(table, SPOOFED, sum);
+	return tables_add_packets(device, SPOOFED, sum);
 }
 
 int filter_cut(const char *device, bool is_cut, struct err *e)
@@ -213,10 +242,12 @@ int filter_given(const char *device, bool is_tap, const char *vm, const struct l
 	}
 	add_given(&text, vm, given, n, false);
 	add_given(&text, vm, given, n, true);
-	buf_printf(&text,
-		   "chain from {\ntype filter hook %s device \"%s\" priority 1\npolicy accept\n"
-		   "arp saddr ip @v4 drop\nip saddr @v4 drop\nip6 saddr @v6 drop\n}\n",
+	buf_printf(&text, SPOOF_COUNTER "chain from {\ntype filter hook %s device \"%s\" priority 1\npolicy accept\n",
 		   is_tap ? "ingress" : "egress", device);
+	add_senders(&text, "arp", "@v4");
+	add_senders(&text, "ip", "@v4");
+	add_senders(&text, "ip6", "@v6");
+	buf_printf(&text, "}\n");
 	return set_table("netdev", table, &text, e);
 }
 

@@ -16,6 +16,8 @@ extern const char *const filter_directions[FILTER_DIRECTIONS];
 
 /* [any] Add the packets that the guest's firewall has dropped since its last change. False: it has none. */
 bool filter_add_drops(const char *device, uint64_t sums[FILTER_DIRECTIONS]);
+/* Add the frames of the guest on @device that had a foreign sender or VLAN. False if they are not counted. */
+bool filter_add_spoofed(const char *device, uint64_t *sum);
 
 /* [any] While @is_cut, no frame passes @device, whatever filter_guest() allows. */
 int filter_cut(const char *device, bool is_cut, struct err *e);

@@ -94,7 +94,7 @@ export interface Series { name: string; unit: string; node?: string; values: (nu
 export interface History { start: number; step_sec: number; series: Series[] }
 export type Waits = Partial<Record<'cpu_wait' | 'cpu_throttled' | 'disk_throttled' | 'disk_latency', number | null>> & { waits_for?: string | null };
 export interface Top {
-  vms: (Waits & { name: string; cpu: number | null; dropped_inbound?: number; dropped_outbound?: number })[];
+  vms: (Waits & { name: string; cpu: number | null; dropped_inbound?: number; dropped_outbound?: number; spoofed_frames?: number })[];
   nodes: { name: string; cpu: number | null; memory_used_bytes: number | null }[];
   volumes?: { name: string; allocated_bytes: number | null }[];
 }

@@ -74,7 +74,10 @@ function directionCard(subject: Subject, direction: Direction): Child {
 }
 
 export function firewallTab(subject: Subject): Child {
+  const spoofed = top()?.vms.find(vm => vm.name === subject.name)?.spoofed_frames ?? 0;
   return [
+    spoofed > 0 && note('warn', `Anti-spoofing has dropped ${count(spoofed, 'frame')} with a foreign address or VLAN. `
+      + 'If the guest needs them, as for VRRP, set any-mac or trunk on its NIC in the YAML.'),
     h('div.columns.even', {}, DIRECTIONS.map(direction => directionCard(subject, direction))),
     h('p.soft', {}, `The rules apply to all NICs, and take effect immediately. Replies, ${subject.spec['filter-ping'] ? '' : 'ping, '}ARP and DHCP always pass.`),
   ];
