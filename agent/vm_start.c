@@ -48,7 +48,8 @@ static void collect(const struct agent *agent, const struct store_vm *vm, struct
 		memcpy(ret->spec.networks[i].mac, cards.v[i].mac, sizeof ret->spec.networks[i].mac);
 	ret->how.has_fixed_layout = ret->spec.hardware >= VM_HARDWARE_FIXED_LAYOUT;
 	ret->how.cpu_level = vm_cpu_level(ret->spec.cpu);
-	text_fit(ret->row.spec.machine, sizeof ret->row.spec.machine, vm_machine(ret->spec.hardware, vm->spec.machine));
+	text_fit(ret->row.spec.machine, sizeof ret->row.spec.machine,
+		 vm_machine(ret->spec.hardware, ret->spec.devices, vm->spec.machine));
 	if (ret->spec.hardware >= VM_HARDWARE_GENERATION)
 		derive_generation(agent->store, vm, ret->how.generation);
 }

@@ -142,6 +142,7 @@
 #define FEATURE_IMAGE_SOURCES  21 /* an image is a resource, and a new one replaces a VM's system disk */
 #define FEATURE_SITE_SETUP     21 /* the hub keeps the reports, secrets and witnesses of its sites */
 #define FEATURE_STACK_RECOVERY 21 /* plans, snapshots and drills select by stack or label */
+#define FEATURE_KEPT_HARDWARE  21 /* SCSI, the legacy machine, and what else a moved guest knows of its hardware */
 #define FEATURE_STACK_RUNTIME  21 /* services share a VM, their disks grow, and more of Compose takes effect */
 
 #endif

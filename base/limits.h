@@ -29,8 +29,10 @@
 #define VM_PLUGGED_MAX           (VM_DISKS_MAX + VM_ATTACHED_MAX)
 #define ATTACHMENT_TAG_BYTES     9
 #define VM_CDROMS_MAX            2
-#define VM_SATA_PORTS            6
-#define VM_CARDS_MAX             8 /* NICs */
+#define VM_SATA_PORTS            6 /* of one controller */
+#define VM_IDE_PORTS             4
+#define VM_CARDS_MAX             10 /* NICs */
+#define VM_CARDS_MAX_20          8  /* up to cluster feature level 20 */
 #define VM_CARDS_RESERVED        4 /* every guest has PCI buses for these, before those of its disks and cloud-init data */
 #define VM_CARD_BUS(slot)        ((slot) <= VM_CARDS_RESERVED ? (slot) : (slot) + VM_DISKS_MAX + 1) /* both from 1 */
 #define VM_DEVICES_MAX           4   /* passthrough devices */

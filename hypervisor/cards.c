@@ -185,19 +185,24 @@ static int unplug(const struct change *c, struct err *e)
 }
 
 /* As the guest was started; its definition may have changed since. */
-static bool is_compatible(const struct change *c)
+static char *describe(const struct change *c, const struct lan_place *place, bool in_own_slot)
 {
-	char *xml = virDomainGetXMLDesc(c->dom, 0);
-	bool ret = xml && platform_is_compatible(xml);
+	struct hypervisor_event ignored = {0};
+	xmlDocPtr definition = running_load(c->dom, &ignored);
+	enum hypervisor_devices devices = platform_running_devices(definition);
+	struct hypervisor_card card = *c->card;
+	char model[RUNNING_TEXT_BYTES];
 
-	free(xml);
-	return ret;
+	if (definition && running_text(definition, model, "interface[target/@dev='%s']/model/@type", c->device))
+		text_fit(card.model, sizeof card.model, model);
+	xmlFreeDoc(definition);
+	return domain_card(c->vm->name, &card, c->h->config.root, place, in_own_slot, devices);
 }
 
 /* In the device that is there: from one bridge to another without the guest noticing. */
 static int move(const struct change *c, struct err *e)
 {
-	char *xml = domain_card(c->vm->name, c->card, c->h->config.root, &c->place, false, is_compatible(c));
+	char *xml = describe(c, &c->place, false);
 	int rc = virDomainUpdateDeviceFlags(c->dom, xml, VIR_DOMAIN_AFFECT_LIVE);
 
 	free(xml);
@@ -206,7 +211,7 @@ static int move(const struct change *c, struct err *e)
 
 static bool attach(const struct change *c, const struct lan_place *place, bool in_own_slot)
 {
-	char *xml = domain_card(c->vm->name, c->card, c->h->config.root, place, in_own_slot, is_compatible(c));
+	char *xml = describe(c, place, in_own_slot);
 	int rc = virDomainAttachDeviceFlags(c->dom, xml, VIR_DOMAIN_AFFECT_LIVE);
 
 	free(xml);

@@ -4,6 +4,7 @@
  */
 #include "hypervisor/domain_xml.h"
 
+#include "hypervisor/buses_xml.h"
 #include "hypervisor/cpu_xml.h"
 #include "hypervisor/passthrough.h"
 #include "hypervisor/platform_xml.h"
@@ -19,9 +20,10 @@
 
 #define PORTS_SLOT     1 /* on the first bus: the ports that network cards are behind */
 #define PORTS_PER_SLOT 8
-#define PORTS_MAX      (VM_CARDS_MAX + VM_DISKS_MAX + 1)
-#define PORTS_LIMIT    (PORTS_MAX + VM_ATTACHED_MAX) /* with volume slots */
-#define PORTS_SPARE    4                             /* for hot-plugged disks */
+#define PORTS_MAX      (VM_CARDS_MAX_20 + VM_DISKS_MAX + 1)
+#define PORTS_LATE     (VM_CARDS_MAX - VM_CARDS_MAX_20)           /* follow those, in a VM that has such NICs */
+#define PORTS_LIMIT    (PORTS_MAX + PORTS_LATE + VM_ATTACHED_MAX) /* with volume slots */
+#define PORTS_SPARE    4                                          /* for hot-plugged disks */
 #define RNG_SLOT       0x1a
 #define USB_SLOT       0x1b
 #define VIDEO_SLOT     0x1d
@@ -69,12 +71,12 @@ static void add_boot(xmlNodePtr domain, const struct hypervisor_vm *vm, const st
 }
 
 /* The guest catches up on missed ticks. The HPET is slow to emulate, and keeps idle guests busy. */
-static void add_timers(xmlNodePtr clock)
+static void add_timers(xmlNodePtr clock, bool has_hpet)
 {
 	static const char *const timers[][3] = {
 		{"rtc", "tickpolicy", "catchup"}, {"pit", "tickpolicy", "delay"}, {"hpet", "present", "no"}};
 
-	for (size_t i = 0; i < ARRAY_LEN(timers); i++) {
+	for (size_t i = 0; i < ARRAY_LEN(timers) - (has_hpet ? 1 : 0); i++) {
 		xmlNodePtr timer = child(clock, "timer", NULL);
 
 		attribute(timer, "name", timers[i][0]);
@@ -95,7 +97,7 @@ static void add_hardware(xmlNodePtr domain, const struct hypervisor_vm *vm, bool
 	clock = child(domain, "clock", NULL);
 	attribute(clock, "offset", vm->platform.has_local_clock ? "localtime" : "utc");
 	if (vm->platform.is_version_4)
-		add_timers(clock);
+		add_timers(clock, vm->platform.devices == HYPERVISOR_LEGACY);
 	platform_add_features(domain, features, clock, &vm->platform);
 	(void)child(domain, "on_poweroff", "destroy");
 	(void)child(domain, "on_reboot", "restart");
@@ -121,15 +123,15 @@ unsigned domain_disk_bus(unsigned i)
 
 /* QEMU cannot distinguish a lost block (V41) from an engine that it has stopped waiting for. So read errors reach the
  * guest only if QEMU always waits. Any other error pauses the guest, which does not see it. */
-static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *disk, size_t i, bool is_sata,
-			   const struct domain_place *place)
+static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *disk, size_t i,
+			   enum hypervisor_devices kind, const struct domain_place *place)
 {
 	char delay[16];
 	xmlNodePtr node = child(devices, "disk", NULL), driver, source, host, target;
 	char name[DOMAIN_TARGET_BYTES];
 
 	domain_disk_target(i, name);
-	name[0] = is_sata ? 's' : 'v';
+	name[0] = kind == HYPERVISOR_VIRTIO ? 'v' : 's';
 	attribute(node, "type", "network");
 	attribute(node, "device", "disk");
 	driver = child(node, "driver", NULL);
@@ -150,10 +152,8 @@ static xmlNodePtr add_disk(xmlNodePtr devices, const struct hypervisor_disk *dis
 		attribute(child(source, "reconnect", NULL), "delay", delay);
 	target = child(node, "target", NULL);
 	attribute(target, "dev", name);
-	attribute(target, "bus", is_sata ? "sata" : "virtio");
+	attribute(target, "bus", buses_of_disks(kind));
 	(void)child(node, "serial", "%s", disk->serial);
-	if (is_sata)
-		platform_add_sata_port(node, i);
 	return node;
 }
 
@@ -216,7 +216,7 @@ static void add_address(xmlNodePtr node, unsigned bus, unsigned slot, unsigned f
 }
 
 /* Root ports for buses 1 to @n. The guest names a NIC after its VM_CARD_BUS(). */
-static void add_slots(xmlNodePtr devices, unsigned n)
+static void add_slots(xmlNodePtr devices, unsigned n, const struct hypervisor_cards *cards)
 {
 	char index[12];
 	xmlNodePtr node;
@@ -228,6 +228,9 @@ static void add_slots(xmlNodePtr devices, unsigned n)
 		attribute(node, "index", index);
 		attribute(node, "model", "pcie-root-port");
 		add_address(node, 0, PORTS_SLOT + i / PORTS_PER_SLOT, i % PORTS_PER_SLOT);
+		for (const struct hypervisor_card *card = cards->v; card < cards->v + cards->n; card++)
+			if (card->pci_slot && VM_CARD_BUS(card->slot + 1) == i + 1)
+				buses_number_port(node, i + 1, card->pci_slot);
 	}
 }
 
@@ -235,6 +238,7 @@ static void add_slots(xmlNodePtr devices, unsigned n)
 static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hypervisor_card *card, const char *root,
 			   const struct lan_place *place, const struct hypervisor_platform *platform)
 {
+	const char *model = card->model[0] ? card->model : buses_nic_model(platform->devices);
 	bool is_own = lan_device_is_own(place);
 	char device[IFNAMSIZ];
 	xmlNodePtr node = child(devices, "interface", NULL), target;
@@ -248,8 +252,8 @@ static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hype
 	attribute(target, "dev", device);
 	if (is_own)
 		attribute(target, "managed", "no");
-	attribute(child(node, "model", NULL), "type", platform->is_compatible ? "e1000e" : "virtio");
-	if (card->queues && !platform->is_compatible)
+	attribute(child(node, "model", NULL), "type", model);
+	if (card->queues && strcmp(model, "virtio") == 0)
 		number_attribute(child(node, "driver", NULL), "queues", card->queues);
 	if (card->options.is_unplugged)
 		attribute(child(node, "link", NULL), "state", "down");
@@ -258,9 +262,17 @@ static xmlNodePtr add_card(xmlNodePtr devices, const char *vm, const struct hype
 	return node;
 }
 
+static void place_card(xmlNodePtr node, const struct hypervisor_card *card, enum hypervisor_devices kind)
+{
+	if (kind == HYPERVISOR_LEGACY)
+		(void)buses_place_on_root(node, card->legacy_slot, 0);
+	else
+		add_address(node, VM_CARD_BUS(card->slot + 1), 0, 0);
+}
+
 /* The serial port is the console (libvirt adds the alias). What the guest says is in the file, whoever is connected to
  * the socket. A path that is too long for a socket leaves the file alone. */
-static void add_console(xmlNodePtr devices, const struct domain_place *place)
+static void add_console(xmlNodePtr devices, const struct domain_place *place, size_t port)
 {
 	xmlNodePtr node = child(devices, "serial", NULL), source = child(node, "source", NULL), file = source;
 	bool has_socket = strlen(place->typed) < SOCKET_PATH_BYTES;
@@ -273,7 +285,7 @@ static void add_console(xmlNodePtr devices, const struct domain_place *place)
 	}
 	attribute(file, has_socket ? "file" : "path", place->console);
 	attribute(file, "append", "on");
-	attribute(child(node, "target", NULL), "port", "0");
+	number_attribute(child(node, "target", NULL), "port", port);
 }
 
 /* Where the path that libvirt chooses may be too long, the socket is next to that of the console. */
@@ -329,11 +341,20 @@ static void add_screen(xmlNodePtr devices)
 	attribute(child(node, "listen", NULL), "type", "none");
 }
 
+static unsigned count_late_ports(const struct hypervisor_vm *vm)
+{
+	for (size_t i = 0; i < vm->cards.n; i++)
+		if (vm->cards.v[i].slot >= VM_CARDS_MAX_20)
+			return PORTS_LATE;
+	return 0;
+}
+
 /* A VM without volume slots gets the ports that it had in earlier releases. @n_disks includes the cloud-init disk. */
 static unsigned count_ports(const struct hypervisor_vm *vm, unsigned n_disks)
 {
 	unsigned n_attached = (unsigned)vm->n_attached, n;
-	unsigned own = n_disks - n_attached + (vm->has_fixed_layout && !vm->platform.is_compatible ? PORTS_SPARE : 0);
+	unsigned own = n_disks - n_attached +
+		       (vm->has_fixed_layout && vm->platform.devices == HYPERVISOR_VIRTIO ? PORTS_SPARE : 0);
 	unsigned most = (vm->n_disks - n_attached > VM_DISKS_MAX_10 ? VM_DISKS_MAX : VM_DISKS_MAX_10) + 1;
 	unsigned slots = vm->platform.volume_slots > n_attached ? vm->platform.volume_slots : n_attached;
 
@@ -341,8 +362,27 @@ static unsigned count_ports(const struct hypervisor_vm *vm, unsigned n_disks)
 	n = n > 0 ? domain_disk_bus(n - 1) : VM_CARDS_RESERVED;
 	for (size_t i = 0; i < vm->cards.n && n < PORTS_MAX; i++)
 		if (vm->cards.v[i].slot >= VM_CARDS_RESERVED)
-			return PORTS_MAX;
-	return n;
+			n = PORTS_MAX;
+	return n + count_late_ports(vm);
+}
+
+/* The disk @i, or the cloud-init disk after the last. That and the attached volumes are always virtio. */
+static void add_any_disk(xmlNodePtr devices, const struct hypervisor_vm *vm, unsigned i,
+			 const struct domain_place *place)
+{
+	enum hypervisor_devices kind = i < vm->n_disks - vm->n_attached ? vm->platform.devices : HYPERVISOR_VIRTIO;
+	bool is_volume = i < vm->n_disks;
+	xmlNodePtr node = is_volume ? add_disk(devices, &vm->disks[i], i, kind, place) : add_seed(devices, vm->seed, i);
+	unsigned bus = domain_disk_bus(i);
+
+	if (kind != HYPERVISOR_VIRTIO)
+		buses_place_disk(node, &vm->platform, i);
+	if (vm->platform.is_version_4 && is_volume && (kind == HYPERVISOR_VIRTIO || kind == HYPERVISOR_SCSI))
+		add_discard_granularity(node);
+	if (vm->is_prepared && is_volume)
+		domain_add_geometry(node, vm->disks[i].size);
+	if (vm->has_fixed_layout && kind == HYPERVISOR_VIRTIO && vm->platform.devices != HYPERVISOR_LEGACY)
+		add_address(node, bus > PORTS_MAX ? bus + count_late_ports(vm) : bus, 0, 0);
 }
 
 /* Without the fixed layout, libvirt puts disks on the lowest free buses, and there they must stay. The ports that
@@ -352,30 +392,19 @@ static void add_nics_and_disks(xmlNodePtr devices, const struct hypervisor_vm *v
 	unsigned n_disks = (unsigned)vm->n_disks + (vm->seed[0] ? 1 : 0);
 	xmlNodePtr node;
 
-	if (vm->has_fixed_layout || vm->cards.n)
-		add_slots(devices, count_ports(vm, n_disks));
+	if ((vm->has_fixed_layout || vm->cards.n) && vm->platform.devices != HYPERVISOR_LEGACY)
+		add_slots(devices, count_ports(vm, n_disks), &vm->cards);
+	buses_add_disk_controllers(devices, &vm->platform, vm->n_disks - vm->n_attached);
 	for (size_t i = 0; i < vm->cards.n; i++) {
 		node = add_card(devices, vm->name, &vm->cards.v[i], place->root, &place->cards[i], &vm->platform);
-		add_address(node, VM_CARD_BUS(vm->cards.v[i].slot + 1), 0, 0);
+		place_card(node, &vm->cards.v[i], vm->platform.devices);
 	}
-	for (unsigned i = 0; i < n_disks; i++) {
-		bool is_sata = i < vm->n_disks - vm->n_attached && vm->platform.is_compatible;
-
-		node = i < vm->n_disks ? add_disk(devices, &vm->disks[i], i, is_sata, place)
-				       : add_seed(devices, vm->seed, i);
-		if (vm->platform.is_version_4 && i < vm->n_disks && !is_sata)
-			add_discard_granularity(node);
-		if (vm->is_prepared && i < vm->n_disks)
-			domain_add_geometry(node, vm->disks[i].size);
-		if (vm->has_fixed_layout && !is_sata)
-			add_address(node, domain_disk_bus(i), 0, 0);
-	}
+	for (unsigned i = 0; i < n_disks; i++)
+		add_any_disk(devices, vm, i, place);
 }
 
-/* A tablet keeps the guest's pointer under the viewer's. */
-static void add_usb(xmlNodePtr devices, const struct hypervisor_vm *vm)
+static void add_usb3(xmlNodePtr devices, bool has_tablet, bool has_others)
 {
-	bool has_tablet = platform_is_graphical(&vm->platform), has_others = passthrough_has_usb(&vm->hostdevs);
 	xmlNodePtr node = child(devices, "controller", NULL);
 
 	attribute(node, "type", "usb");
@@ -384,6 +413,18 @@ static void add_usb(xmlNodePtr devices, const struct hypervisor_vm *vm)
 		attribute(node, "ports", "8"); /* libvirt would otherwise add a slow hub */
 	if (has_tablet || has_others)
 		add_address(node, 0, USB_SLOT, 0);
+}
+
+/* A tablet keeps the guest's pointer under the viewer's. */
+static void add_usb(xmlNodePtr devices, const struct hypervisor_vm *vm)
+{
+	bool has_tablet = platform_is_graphical(&vm->platform);
+	xmlNodePtr node;
+
+	if (vm->platform.devices == HYPERVISOR_LEGACY)
+		buses_add_usb2(devices, USB_SLOT);
+	else
+		add_usb3(devices, has_tablet, passthrough_has_usb(&vm->hostdevs));
 	if (!has_tablet)
 		return;
 	node = child(devices, "input", NULL);
@@ -404,6 +445,7 @@ static void add_rng(xmlNodePtr devices)
 static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const struct domain_place *place)
 {
 	xmlNodePtr devices = child(domain, "devices", NULL), node;
+	size_t console_port = vm->platform.passes_com1 ? passthrough_port_after(&vm->hostdevs) : 0;
 
 	add_usb(devices, vm);
 	for (size_t i = 0; i < vm->hostdevs.n; i++)
@@ -413,8 +455,8 @@ static void add_devices(xmlNodePtr domain, const struct hypervisor_vm *vm, const
 	platform_add_devices(devices, &vm->platform, place->tpm);
 	if (vm->platform.has_rng)
 		add_rng(devices);
-	add_console(devices, place);
-	passthrough_add_serial_ports(devices, &vm->hostdevs);
+	add_console(devices, place, console_port);
+	passthrough_add_serial_ports(devices, &vm->hostdevs, console_port);
 	if (strcmp(place->type, "test") != 0)
 		add_agent(devices, place);
 	node = child(devices, "memballoon", NULL);
@@ -472,7 +514,8 @@ char *domain_xml(const struct hypervisor_vm *vm, const struct domain_place *plac
 		add_hardware(domain, vm, strcmp(place->type, "kvm") == 0);
 		add_devices(domain, vm, place);
 		qos_add(domain, vm);
-		platform_add_bios_uuid(domain, &vm->platform);
+		platform_add_smbios(domain, &vm->platform);
+		buses_show_slot_numbers(domain);
 		if (vm->own_files && strcmp(place->type, "test") != 0)
 			add_owner(domain, place);
 		xmlDocDumpMemory(doc, &text, NULL);
@@ -494,7 +537,7 @@ char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned 
 
 	CHECK(doc && devices);
 	(void)xmlDocSetRootElement(doc, devices);
-	node = add_disk(devices, disk, letter, false, place);
+	node = add_disk(devices, disk, letter, HYPERVISOR_VIRTIO, place);
 	if (is_version_4)
 		add_discard_granularity(node);
 	add_address(node, bus, 0, 0);
@@ -506,9 +549,9 @@ char *domain_disk(const struct hypervisor_disk *disk, unsigned letter, unsigned 
 /* ---- one card ---- */
 
 char *domain_card(const char *vm, const struct hypervisor_card *card, const char *root, const struct lan_place *place,
-		  bool in_own_slot, bool is_compatible)
+		  bool in_own_slot, enum hypervisor_devices kind)
 {
-	const struct hypervisor_platform platform = {.is_compatible = is_compatible};
+	const struct hypervisor_platform platform = {.devices = kind};
 	xmlDocPtr doc = xmlNewDoc(BAD_CAST "1.0");
 	xmlNodePtr devices = xmlNewNode(NULL, BAD_CAST "devices"), node;
 	char *ret;
@@ -517,7 +560,7 @@ char *domain_card(const char *vm, const struct hypervisor_card *card, const char
 	(void)xmlDocSetRootElement(doc, devices);
 	node = add_card(devices, vm, card, root, place, &platform);
 	if (in_own_slot)
-		add_address(node, VM_CARD_BUS(card->slot + 1), 0, 0);
+		place_card(node, card, kind);
 	ret = dump(node);
 	xmlFreeDoc(doc);
 	return ret;

@@ -45,6 +45,6 @@ void domain_add_geometry(xmlNodePtr disk, uint64_t size);
 
 /* [any] The part of it that is one card of the VM @vm, to be freed. Without @in_own_slot it has no PCI address. */
 char *domain_card(const char *vm, const struct hypervisor_card *card, const char *root, const struct lan_place *place,
-		  bool in_own_slot, bool is_compatible);
+		  bool in_own_slot, enum hypervisor_devices kind);
 
 #endif

@@ -73,10 +73,11 @@ static unsigned free_letter(xmlDocPtr definition)
 /* As the guest was started; its definition may have changed since. Only the fixed layout preserves crashed guests. */
 static const char *obstacle(const struct disks *d)
 {
-	char text[RUNNING_TEXT_BYTES];
+	enum hypervisor_devices devices = platform_running_devices(d->definition);
 
-	if (running_text(d->definition, text, "../description") && strcmp(text, PLATFORM_COMPATIBLE) == 0)
-		return "SATA disks cannot be hot-plugged";
+	if (devices != HYPERVISOR_VIRTIO)
+		return devices == HYPERVISOR_COMPATIBLE ? "SATA disks cannot be hot-plugged"
+							: "SCSI and IDE disks cannot be hot-plugged";
 	if (!running_text(d->definition, NULL, "../on_crash[.='preserve']"))
 		return "hardware version 1 cannot hot-plug disks";
 	return free_port(d->definition) ? NULL : "no free PCI slot";

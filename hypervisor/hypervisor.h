@@ -17,7 +17,7 @@
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
 #define HYPERVISOR_VERSION        23
-#define HYPERVISOR_STAMP_BYTES    176
+#define HYPERVISOR_STAMP_BYTES    224
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* of hardware versions 1 to 3 */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
@@ -59,8 +59,11 @@ struct hypervisor_disk {
 struct hypervisor_card {
 	struct lan_network network;
 	char mac[18];
-	uint32_t slot;   /* where the guest finds it, below VM_CARDS_MAX */
-	uint32_t queues; /* 0: one */
+	uint32_t slot;        /* where the guest finds it, below VM_CARDS_MAX */
+	uint32_t queues;      /* 0: one */
+	uint32_t pci_slot;    /* after which the guest names it; 0: none */
+	uint32_t legacy_slot; /* its place in a legacy machine */
+	char model[8];        /* "": as the VM's devices imply */
 	struct lan_options options;
 	char address[LAN_ADDRESS_BYTES_MAX];
 };
@@ -99,15 +102,24 @@ struct hypervisor_use {
 	bool has_available;
 };
 
+enum hypervisor_devices {
+	HYPERVISOR_VIRTIO,
+	HYPERVISOR_COMPATIBLE, /* SATA and e1000e */
+	HYPERVISOR_SCSI,       /* virtio-scsi and virtio-net */
+	HYPERVISOR_LEGACY,     /* i440FX with IDE, e1000 and USB 2 */
+};
+
 /* The hardware options. All zero is the hardware of earlier releases. */
 struct hypervisor_platform {
-	bool is_compatible; /* SATA and e1000e instead of virtio */
+	enum hypervisor_devices devices;
+	bool has_nic_models, passes_com1;
 	bool is_uefi, has_secure_boot, has_tpm, has_local_clock, has_hyperv, has_rng, finds_loader;
 	uint32_t sockets; /* 0: one */
 	uint32_t volume_slots;
 	char bios_uuid[40]; /* "": the domain's */
-	bool is_version_3;  /* of the hardware, or later: one socket, more CPU flags, the 2023 secure boot CAs */
-	bool is_version_4;  /* or later: a generation ID, the usual timers, a discard granularity */
+	char bios_serial[65];
+	bool is_version_3; /* of the hardware, or later: one socket, more CPU flags, the 2023 secure boot CAs */
+	bool is_version_4; /* or later: a generation ID, the usual timers, a discard granularity */
 	bool hides_nesting;
 	bool stays_off; /* on-shutdown: stop */
 	size_t n_boot;  /* 0: the disk, then the CD-ROM */

@@ -2,6 +2,7 @@
  * The definition of a domain that receives a running guest. It derives from the source's, not from the VM's row: the
  * row may have changes that wait for a restart, and an older release may have chosen other devices. */
 #include "hypervisor/incoming_xml.h"
+#include "hypervisor/buses_xml.h"
 #include "hypervisor/domain_xml.h"
 #include "hypervisor/platform_xml.h"
 
@@ -183,7 +184,8 @@ static int adapt(xmlNodePtr domain, xmlNodePtr local, const struct hypervisor_vm
 		take(first(devices, "channel"), first(own, "channel"), "source");
 	remove_all(domain, "capabilities"); /* a source that was rolled back leaves a quick start in */
 	remove_all(domain, "commandline");
-	platform_add_bios_uuid(domain, &vm->platform);
+	platform_add_smbios(domain, &vm->platform);
+	buses_show_slot_numbers(domain);
 	platform_add_option(domain, "-incoming", "defer");
 	return rc;
 }

@@ -222,7 +222,8 @@ static virDomainPtr create_with_latest_machine(struct hypervisor *h, const struc
 	free(xml);
 	if (!is_removed || h->is_test)
 		return NULL;
-	(void)snprintf(latest.machine, sizeof latest.machine, HYPERVISOR_MACHINE_LATEST);
+	(void)snprintf(latest.machine, sizeof latest.machine,
+		       vm->platform.devices == HYPERVISOR_LEGACY ? "pc" : HYPERVISOR_MACHINE_LATEST);
 	xml = domain_xml(&latest, place);
 	dom = virDomainCreateXML(h->conn, xml, VIR_DOMAIN_START_PAUSED);
 	if (dom)
@@ -471,12 +472,14 @@ void job_shutdown(struct hypervisor *h, const char *vm, struct hypervisor_event 
 
 /* QEMU learns a size when it connects, and sees that its connection has ended when it uses the disk. A guest that
  * leaves the disk alone would keep the old size: so a sector is read. */
-static void touch(virDomainPtr dom, size_t disk)
+static void touch(virDomainPtr dom, const char *target)
 {
 	char command[96], *said = NULL;
 
 	(void)snprintf(command, sizeof command,
-		       "qemu-io -d /machine/peripheral/virtio-disk%zu/virtio-backend \"read 0 512\"", disk);
+		       target[0] == 'v' ? "qemu-io -d /machine/peripheral/virtio-disk%zu/virtio-backend \"read 0 512\""
+					: "qemu-io -d scsi0-0-0-%zu \"read 0 512\"",
+		       domain_disk_index(target));
 	(void)virDomainQemuMonitorCommand(dom, command, &said, VIR_DOMAIN_QEMU_MONITOR_COMMAND_HMP);
 	free(said);
 }
@@ -499,11 +502,12 @@ void job_resize(struct hypervisor *h, const struct hypervisor_vm *vm, struct hyp
 	for (size_t i = 0; definition && i < vm->n_disks && ev->code == 0; i++) {
 		char target[RUNNING_TEXT_BYTES];
 
-		if (!running_text(definition, target, "disk[source/@name='%s']/target[@bus='virtio']/@dev",
+		if (!running_text(definition, target,
+				  "disk[source/@name='%s']/target[@bus='virtio' or @bus='scsi']/@dev",
 				  vm->disks[i].volume))
-			continue; /* a SATA disk, or one that is not plugged in */
+			continue; /* a SATA or IDE disk, or one that is not plugged in */
 		if (!is_resized(dom, target, vm->disks[i].size))
-			touch(dom, domain_disk_index(target));
+			touch(dom, target);
 		else if (!vm->announces_sizes)
 			continue;
 		if (virDomainBlockResize(dom, target, vm->disks[i].size, VIR_DOMAIN_BLOCK_RESIZE_BYTES) < 0)

@@ -63,14 +63,24 @@ xmlNodePtr passthrough_add(xmlNodePtr devices, const struct hypervisor_hostdevs 
 	return node;
 }
 
-void passthrough_add_serial_ports(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs)
+size_t passthrough_port_after(const struct hypervisor_hostdevs *hostdevs)
 {
-	for (size_t i = 0, port = 1; i < hostdevs->n; i++) {
+	size_t port = 0;
+
+	for (size_t i = 0; i < hostdevs->n; i++)
+		port += hostdevs->v[i].is_serial && port < ISA_PORTS - 1;
+	return port;
+}
+
+void passthrough_add_serial_ports(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs, size_t console_port)
+{
+	for (size_t i = 0, port = 0; i < hostdevs->n; i++) {
 		char alias[RUNNING_TEXT_BYTES];
 		xmlNodePtr node, target;
 
 		if (!hostdevs->v[i].is_serial)
 			continue;
+		port += port == console_port;
 		node = child(devices, "serial", NULL);
 		attribute(node, "type", "dev");
 		attribute(child(node, "source", NULL), "path", hostdevs->v[i].path);

@@ -19,6 +19,8 @@ bool passthrough_prepare(struct hypervisor *h, const struct hypervisor_hostdevs 
 			 const struct account *account, struct hypervisor_event *ev);
 
 /* After the console, which is the first port. */
-void passthrough_add_serial_ports(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs);
+void passthrough_add_serial_ports(xmlNodePtr devices, const struct hypervisor_hostdevs *hostdevs, size_t console_port);
+/* The ISA port that is left for the console if the serial devices come first. */
+size_t passthrough_port_after(const struct hypervisor_hostdevs *hostdevs);
 
 #endif

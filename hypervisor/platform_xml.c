@@ -2,6 +2,8 @@
  * The parts of a domain's definition that the hardware options add. */
 #include "hypervisor/platform_xml.h"
 
+#include "hypervisor/buses_xml.h"
+
 #include <libxml/parser.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,9 +18,15 @@
 /* QEMU acknowledges a flash write even if it fails, so it has to wait for kedge-firmware until kedged kills it. */
 #define VARIABLES_RECONNECT_SEC "86400"
 
+/* What a running domain says about itself. */
+static const char *const descriptions[] = {[HYPERVISOR_COMPATIBLE] = "devices: compatible",
+					   [HYPERVISOR_SCSI] = "devices: scsi",
+					   [HYPERVISOR_LEGACY] = "devices: legacy"};
+
 bool platform_is_graphical(const struct hypervisor_platform *platform)
 {
-	return platform->is_compatible || platform->is_uefi || platform->has_hyperv;
+	return platform->devices == HYPERVISOR_COMPATIBLE || platform->devices == HYPERVISOR_LEGACY ||
+	       platform->is_uefi || platform->has_hyperv;
 }
 
 bool platform_boots_from_network(const struct hypervisor_platform *platform)
@@ -100,8 +108,8 @@ void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr cl
 		attribute(child(features, "smm", NULL), "state", "on");
 	if (platform->has_hyperv)
 		add_hyperv(features, clock, platform->is_version_3);
-	if (platform->is_compatible)
-		(void)child(domain, "description", PLATFORM_COMPATIBLE);
+	if (descriptions[platform->devices])
+		(void)child(domain, "description", "%s", descriptions[platform->devices]);
 	if (!hides_sleep_states(platform))
 		return;
 	pm = child(domain, "pm", NULL);
@@ -109,9 +117,14 @@ void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr cl
 	attribute(child(pm, "suspend-to-disk", NULL), "enabled", "no");
 }
 
-bool platform_is_compatible(const char *running)
+enum hypervisor_devices platform_running_devices(xmlDocPtr running)
 {
-	return strstr(running, "<description>" PLATFORM_COMPATIBLE "<") != NULL;
+	xmlNodePtr node = running ? find_child(xmlDocGetRootElement(running), "description") : NULL;
+
+	for (size_t i = HYPERVISOR_COMPATIBLE; node && node->children && i < ARRAY_LEN(descriptions); i++)
+		if (xmlStrEqual(node->children->content, BAD_CAST descriptions[i]))
+			return (enum hypervisor_devices)i;
+	return HYPERVISOR_VIRTIO;
 }
 
 xmlNsPtr platform_qemu_namespace(xmlNodePtr domain)
@@ -133,28 +146,23 @@ void platform_add_option(xmlNodePtr domain, const char *option, const char *valu
 }
 
 /* libvirt insists that the UUID in its own SMBIOS settings is the domain's. */
-void platform_add_bios_uuid(xmlNodePtr domain, const struct hypervisor_platform *platform)
+void platform_add_smbios(xmlNodePtr domain, const struct hypervisor_platform *platform)
 {
-	char value[64];
+	struct buf value = {0};
 
-	(void)snprintf(value, sizeof value, "type=1,uuid=%s", platform->bios_uuid);
-	if (platform->bios_uuid[0])
-		platform_add_option(domain, "-smbios", value);
+	buf_printf(&value, "type=1%s%s%s", platform->bios_uuid[0] ? ",uuid=" : "", platform->bios_uuid,
+		   platform->bios_serial[0] ? ",serial=" : "");
+	for (const char *c = platform->bios_serial; *c; c++)
+		buf_printf(&value, *c == ',' ? ",%c" : "%c", *c); /* a single comma would begin another option */
+	buf_append(&value, "", 1);
+	if (platform->bios_uuid[0] || platform->bios_serial[0])
+		platform_add_option(domain, "-smbios", (const char *)value.data);
+	buf_free(&value);
 }
 
 /* ---- devices ---- */
 
-void platform_add_sata_port(xmlNodePtr disk, size_t port)
-{
-	xmlNodePtr address = child(disk, "address", NULL);
-	const char unit[] = {(char)('0' + port), '\0'};
-
-	attribute(address, "type", "drive");
-	attribute(address, "controller", "0");
-	attribute(address, "unit", unit);
-}
-
-static xmlNodePtr add_drive(xmlNodePtr devices, size_t i, const char *medium)
+static xmlNodePtr add_drive(xmlNodePtr devices, size_t i, const char *medium, enum hypervisor_devices kind)
 {
 	xmlNodePtr node = child(devices, "disk", NULL), driver = child(node, "driver", NULL), target;
 	const char name[] = {'s', 'd', (char)(FIRST_DRIVE + i), '\0'};
@@ -169,19 +177,17 @@ static xmlNodePtr add_drive(xmlNodePtr devices, size_t i, const char *medium)
 	}
 	target = child(node, "target", NULL);
 	attribute(target, "dev", name);
-	attribute(target, "bus", "sata");
+	attribute(target, "bus", kind == HYPERVISOR_LEGACY ? "ide" : "sata");
 	(void)child(node, "readonly", NULL);
 	return node;
 }
 
-/* Disks take the first SATA ports, and drives the last. */
 void platform_add_devices(xmlNodePtr devices, const struct hypervisor_platform *platform, const char *tpm)
 {
 	xmlNodePtr node;
 
 	for (size_t i = 0; i < platform->n_drives; i++)
-		platform_add_sata_port(add_drive(devices, i, platform->media[i]),
-				       VM_SATA_PORTS - platform->n_drives + i);
+		buses_place_drive(add_drive(devices, i, platform->media[i], platform->devices), platform, i);
 	if (!platform->has_tpm)
 		return;
 	node = child(devices, "tpm", NULL);
@@ -215,7 +221,7 @@ char *platform_changed_drive(const char *running, size_t i, const char *medium)
 	while (old && !has_value(find_child(old, "target"), "dev", name))
 		old = old->next;
 	if (old && !has_value(find_child(old, "source"), "file", medium)) {
-		xmlNodePtr drive = add_drive(devices, i, medium);
+		xmlNodePtr drive = add_drive(devices, i, medium, platform_running_devices(doc));
 
 		(void)xmlAddChild(drive, xmlDocCopyNode(find_child(old, "address"), doc, 1));
 		ret = dump(drive);

@@ -6,8 +6,6 @@
 #include "hypervisor/hypervisor.h"
 #include "hypervisor/xml.h"
 
-#define PLATFORM_COMPATIBLE "devices: compatible" /* the description of such a domain */
-
 /* Whether the guest is likely to be used through its screen. */
 bool platform_is_graphical(const struct hypervisor_platform *platform);
 bool platform_boots_from_network(const struct hypervisor_platform *platform);
@@ -18,10 +16,9 @@ void platform_add_firmware(xmlNodePtr os, const struct hypervisor_platform *plat
 void platform_add_devices(xmlNodePtr devices, const struct hypervisor_platform *platform, const char *tpm);
 void platform_add_features(xmlNodePtr domain, xmlNodePtr features, xmlNodePtr clock,
 			   const struct hypervisor_platform *platform);
-void platform_add_sata_port(xmlNodePtr disk, size_t port);
 
-/* Whether the domain with the definition @running has compatible devices. */
-bool platform_is_compatible(const char *running);
+/* The devices with which the domain with the definition @running, which may be NULL, was started. */
+enum hypervisor_devices platform_running_devices(xmlDocPtr running);
 /* The definition of its CD-ROM drive @i with @medium, to be freed. NULL if it has that medium, or no such drive. */
 char *platform_changed_drive(const char *running, size_t i, const char *medium);
 
@@ -29,7 +26,8 @@ char *platform_changed_drive(const char *running, size_t i, const char *medium);
 xmlNsPtr platform_qemu_namespace(xmlNodePtr domain);
 /* Append an option that libvirt does not know to QEMU's command line. */
 void platform_add_option(xmlNodePtr domain, const char *option, const char *value);
-void platform_add_bios_uuid(xmlNodePtr domain, const struct hypervisor_platform *platform);
+/* The system's UUID and serial number. */
+void platform_add_smbios(xmlNodePtr domain, const struct hypervisor_platform *platform);
 
 /* The NIC on @device with another link state, for free(); NULL if it has that state. */
 char *platform_changed_link(xmlDocPtr running, const char *device, bool is_down);

@@ -41,6 +41,10 @@ static void add_io_threads(xmlNodePtr domain, const struct hypervisor_vm *vm)
 {
 	size_t threads = (vm->vcpus - 1) / IO_THREAD_VCPUS + 1, i = 0;
 
+	if (vm->platform.devices == HYPERVISOR_SCSI) {
+		(void)child(domain, "iothreads", "1");
+		return; /* its controller uses the thread */
+	}
 	(void)child(domain, "iothreads", "%zu", threads < vm->n_disks || !vm->n_disks ? threads : vm->n_disks);
 	for (xmlNodePtr node = find_child(domain, "devices")->children; node && i < vm->n_disks; node = node->next)
 		if (strcmp((const char *)node->name, "disk") == 0)

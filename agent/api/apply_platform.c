@@ -86,6 +86,21 @@ static size_t count_guest_disks(const struct msgpack_object *doc, bool is_uefi)
 	return is_uefi && strcmp(name, FIRMWARE_DISK) == 0 ? n - 1 : n;
 }
 
+static int check_ports(struct api *api, const struct vm_spec *spec, size_t used, struct err *e)
+{
+	bool is_legacy = strcmp(spec->devices, "legacy") == 0;
+	bool has_one_controller =
+		strcmp(spec->devices, "compatible") == 0 && store_level(api->store) < FEATURE_KEPT_HARDWARE;
+
+	if (is_legacy ? used <= VM_IDE_PORTS : !has_one_controller || used <= VM_SATA_PORTS)
+		return 0;
+	return err_set_in(
+		e, PROTO_E_INVALID, "devices",
+		"devices: %s allows at most %d disks and CD-ROM drives together%s; remove some, or use virtio",
+		spec->devices, is_legacy ? VM_IDE_PORTS : VM_SATA_PORTS,
+		is_legacy ? "" : " until the cluster has feature level 21");
+}
+
 int apply_check_platform(struct api *api, const struct msgpack_object *doc, const struct vm_spec *spec, struct err *e)
 {
 	bool is_uefi = strcmp(spec->firmware, "uefi") == 0;
@@ -99,12 +114,8 @@ int apply_check_platform(struct api *api, const struct msgpack_object *doc, cons
 	if (!is_uefi && (spec->secure_boot || spec->tpm))
 		return err_set_in(e, PROTO_E_INVALID, spec->tpm ? "tpm" : "secure-boot", "%s requires firmware: uefi",
 				  spec->tpm ? "tpm" : "secure-boot");
-	if (strcmp(spec->devices, "compatible") == 0 && count_guest_disks(doc, is_uefi) + spec->n_cdrom > VM_SATA_PORTS)
-		return err_set_in(
-			e, PROTO_E_INVALID, "devices",
-			"devices: compatible allows at most %d disks and CD-ROM drives together; remove some, or use "
-			"virtio",
-			VM_SATA_PORTS);
+	if (rc == 0)
+		rc = check_ports(api, spec, count_guest_disks(doc, is_uefi) + spec->n_cdrom, e);
 	for (size_t i = 0; i < spec->n_cdrom && rc == 0; i++)
 		rc = err_field(e, check_medium(api, spec->cdrom[i], e), "cdrom.%zu", i);
 	return rc;

@@ -26,6 +26,8 @@ const char *hotplug_obstacle(struct api *api, const struct store_vm *vm)
 		ret = "hardware version 1 cannot hot-plug disks";
 	else if (strcmp(spec->devices, "compatible") == 0)
 		ret = "SATA disks cannot be hot-plugged";
+	else if (strcmp(spec->devices, "virtio") != 0)
+		ret = "SCSI and IDE disks cannot be hot-plugged";
 	else if (spec->container.image[0])
 		ret = "a container keeps its disks mounted";
 	free(spec);

@@ -397,6 +397,8 @@ static void card_on(struct store *store, const struct vm_card *c, const char *ma
 		    struct hypervisor_card *ret)
 {
 	ret->slot = c->slot - 1;
+	ret->pci_slot = c->pci_slot;
+	text_fit(ret->model, sizeof ret->model, nic_options_model(c) ? c->model : "");
 	nic_options_of(c, &ret->options);
 	(void)network_on(store, c->network, node, &ret->network);
 	mac_of_slot(mac, ret->slot, ret->mac);
@@ -423,7 +425,9 @@ void cards_on(struct store *store, const char *vm, const char *node, struct hype
 	ret->filters_ping = spec.filter_ping || spec.internal;
 	ret->bandwidth = spec.qos.network_bandwidth;
 	for (size_t i = 0; i < ret->n; i++) {
-		ret->v[i].queues = qos_nic_queues(&spec, row.spec.vcpus);
+		if (!ret->v[i].model[0] || strcmp(ret->v[i].model, "virtio") == 0)
+			ret->v[i].queues = qos_nic_queues(&spec, row.spec.vcpus);
+		ret->v[i].legacy_slot = vm_legacy_pci_slot(&spec.networks[i]);
 		ret->v[i].options.is_unplugged |= store_is_isolated(store, vm);
 	}
 }

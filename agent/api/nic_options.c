@@ -16,8 +16,17 @@ void nic_options_of(const struct vm_card *nic, struct lan_options *ret)
 		ret->n_trunk += vlan_range_parse(&nic->trunk[i], ret->trunk[ret->n_trunk]);
 }
 
+const char *nic_options_model(const struct vm_card *nic)
+{
+	return nic->model[0] && strcmp(nic->model, "auto") != 0 ? nic->model : NULL;
+}
+
 void nic_options_pack(const struct vm_card *nic, struct pack *p)
 {
+	if (nic_options_model(nic))
+		pack_kv_str(p, "model", nic->model);
+	if (nic->pci_slot)
+		pack_kv_u64(p, "pci-slot", nic->pci_slot);
 	if (nic->unplugged)
 		pack_kv_bool(p, "unplugged", true);
 	if (nic->any_mac)

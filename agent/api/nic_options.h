@@ -15,4 +15,7 @@ void nic_options_pack(const struct vm_card *nic, struct pack *p);
 
 void nic_options_of(const struct vm_card *nic, struct lan_options *ret);
 
+/* [any] The model that @nic asks for; NULL if it follows the VM's devices. */
+const char *nic_options_model(const struct vm_card *nic);
+
 #endif

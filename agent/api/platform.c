@@ -2,6 +2,7 @@
  * Converts the hardware fields of a VM for the node that runs it. */
 #include "agent/api/platform.h"
 
+#include "agent/api/nic_options.h"
 #include "agent/api/qos.h"
 #include "agent/api/spec.h"
 #include "proto/resource/resource.h"
@@ -18,12 +19,22 @@ static enum hypervisor_boot boot_device(const char *name)
 	return strcmp(name, "cdrom") == 0 ? HYPERVISOR_BOOT_CDROM : HYPERVISOR_BOOT_NETWORK;
 }
 
+static enum hypervisor_devices device_set(const char *name)
+{
+	if (strcmp(name, "compatible") == 0)
+		return HYPERVISOR_COMPATIBLE;
+	if (strcmp(name, "scsi") == 0)
+		return HYPERVISOR_SCSI;
+	return strcmp(name, "legacy") == 0 ? HYPERVISOR_LEGACY : HYPERVISOR_VIRTIO;
+}
+
 void platform_of(struct store *store, struct images *images, const char *vm, struct hypervisor_platform *ret)
 {
 	struct vm_spec *spec = xcalloc(1, sizeof *spec);
 
 	spec_of_vm(store, vm, spec);
-	*ret = (struct hypervisor_platform){.is_compatible = strcmp(spec->devices, "compatible") == 0,
+	*ret = (struct hypervisor_platform){.devices = device_set(spec->devices),
+					    .passes_com1 = strcmp(spec->com1, "passthrough") == 0,
 					    .is_uefi = strcmp(spec->firmware, "uefi") == 0,
 					    .has_secure_boot = spec->secure_boot,
 					    .has_tpm = spec->tpm,
@@ -42,6 +53,9 @@ void platform_of(struct store *store, struct images *images, const char *vm, str
 					    .n_boot = spec->n_boot_order,
 					    .n_drives = spec->n_cdrom};
 	memcpy(ret->bios_uuid, spec->bios_uuid, sizeof ret->bios_uuid);
+	memcpy(ret->bios_serial, spec->bios_serial, sizeof ret->bios_serial);
+	for (size_t i = 0; i < spec->n_networks; i++)
+		ret->has_nic_models |= nic_options_model(&spec->networks[i]) != NULL;
 	for (size_t i = 0; i < spec->n_boot_order; i++)
 		ret->boot[i] = boot_device(spec->boot_order[i].device);
 	for (size_t i = 0; i < spec->n_cdrom; i++)

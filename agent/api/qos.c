@@ -16,12 +16,13 @@ struct hypervisor_qos qos_of(const struct vm_spec *spec)
 {
 	const struct vm_scaling *s = &spec->scaling;
 	const struct vm_qos *q = &spec->qos;
+	bool is_virtio = strcmp(spec->devices, "compatible") != 0 && strcmp(spec->devices, "legacy") != 0;
 	struct hypervisor_qos ret = {.cpu_weight = q->cpu_weight == 100 ? 0 : q->cpu_weight,
 				     .cpu_limit = q->cpu_limit % 100,
 				     .disk_iops = q->disk_iops,
 				     .disk_bandwidth = q->disk_bandwidth,
 				     .reports_free_pages = q->free_page_reporting,
-				     .has_parallel_io = q->parallel_io && strcmp(spec->devices, "compatible") != 0,
+				     .has_parallel_io = q->parallel_io && is_virtio,
 				     .min_vcpus = s->min_vcpus,
 				     .max_vcpus = s->max_vcpus,
 				     .min_memory = s->min_memory,

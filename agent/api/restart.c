@@ -176,6 +176,21 @@ void restart_explain(const struct buf *args, const struct store_vm *vm, struct v
 		restart_add_field(report, "networks");
 }
 
+/* Only between virtio and compatible: the start stamp records the other choices. */
+static bool has_other_devices(const struct buf *args, const struct hypervisor_platform *platform)
+{
+	bool nics_tell = !platform->has_nic_models;
+	bool has_compatible = has_value(args, "driver", "ide-hd") || (nics_tell && has_value(args, "driver", "e1000e"));
+	bool has_virtio =
+		count(args, "\"werror\":\"stop\"") > 0 || (nics_tell && has_value(args, "driver", "virtio-net-pci"));
+
+	if (count(args, "-i440fx-") > 0 || has_value(args, "driver", "virtio-scsi-pci"))
+		return false;
+	if (platform->devices == HYPERVISOR_COMPATIBLE)
+		return has_virtio && !has_compatible;
+	return platform->devices == HYPERVISOR_VIRTIO && has_compatible;
+}
+
 void restart_explain_platform(const struct buf *args, const struct hypervisor_platform *platform, struct peer_wait *ret)
 {
 	char topology[32], uuid[64];
@@ -197,15 +212,12 @@ void restart_explain_platform(const struct buf *args, const struct hypervisor_pl
 		{"qos.free-page-reporting", "\"free-page-reporting\":true", platform->qos.reports_free_pages},
 		{"qos.parallel-io", "\"qom-type\":\"iothread\"", platform->qos.has_parallel_io},
 	};
-	bool has_compatible, has_virtio;
 
 	if (args->len == 0 || args->data[args->len - 1] != '\0')
 		return;
 	(void)snprintf(topology, sizeof topology, ",sockets=%u,dies=1,", platform->sockets > 1 ? platform->sockets : 1);
 	(void)snprintf(uuid, sizeof uuid, "type=1,uuid=%s", platform->bios_uuid);
-	has_compatible = has_value(args, "driver", "ide-hd") || has_value(args, "driver", "e1000e");
-	has_virtio = count(args, "\"werror\":\"stop\"") > 0 || has_value(args, "driver", "virtio-net-pci");
-	if (platform->is_compatible ? has_virtio && !has_compatible : has_compatible)
+	if (has_other_devices(args, platform))
 		add(ret->text, "devices");
 	for (size_t i = 0; i < ARRAY_LEN(signs); i++)
 		if ((count(args, signs[i].argument) > 0) != signs[i].is_wanted)

@@ -40,6 +40,7 @@ int spec_note(const struct kind *k, const struct buf *old, const struct msgpack_
 
 static void show(struct api *api, const struct kind *k, const char *name, const char *machine, struct pack *p)
 {
+	char devices[NAME_BYTES_MAX] = "";
 	uint64_t hardware = 0;
 	struct unpack u = {0};
 	struct buf note = {0};
@@ -48,7 +49,8 @@ static void show(struct api *api, const struct kind *k, const char *name, const 
 		(void)store_unpack(&u, &note);
 	if (machine) {
 		(void)unpack_u64(unpack_key(u.root, "hardware"), &hardware);
-		pack_kv_str(p, "machine", vm_machine(hardware, machine));
+		(void)unpack_str(unpack_key(u.root, "devices"), devices, sizeof devices);
+		pack_kv_str(p, "machine", vm_machine(hardware, devices, machine));
 	}
 	note_show(k, u.root, p);
 	unpack_free(&u);

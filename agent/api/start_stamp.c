@@ -3,6 +3,8 @@
  * invisible to the guest, and survives migrations and restarts of kedged. Later releases must keep the checksums. */
 #include "agent/api/restart.h"
 
+#include "agent/api/nic_options.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +12,7 @@
 
 #define PREFIX       "ua-kedge-"
 #define SECRETS_MARK "-z"
-#define SETTINGS_MAX (6 + VM_CARDS_MAX)
+#define SETTINGS_MAX (9 + VM_CARDS_MAX)
 #define MARK_BYTES   sizeof "-01234567"
 
 _Static_assert(sizeof PREFIX + 20 + SETTINGS_MAX * MARK_BYTES <= HYPERVISOR_STAMP_BYTES, "all settings fit");
@@ -34,6 +36,8 @@ static struct setting setting_of(const char *field, struct buf *value)
 
 static void add_static_settings(const struct vm_card *nic, struct buf *ret)
 {
+	if (nic_options_model(nic) || nic->pci_slot)
+		buf_printf(ret, "%s@%u ", nic->model, nic->pci_slot);
 	if (nic->prefix)
 		buf_printf(ret, "%s/%u %s", nic->address, nic->prefix, nic->gateway);
 	for (size_t i = 0; i < nic->n_dns; i++)
@@ -54,7 +58,7 @@ static struct setting setting_of_nic(const struct vm_card *nic)
 	s = setting_of("networks", &value);
 	s.is_unset = is_unset;
 	s.mark[1] = 'n';
-	s.mark[2] = (char)('0' + nic->slot);
+	s.mark[2] = (char)(nic->slot < 10 ? '0' + nic->slot : 'a' + nic->slot - 10);
 	if (is_unset)
 		s.mark[3] = '\0';
 	return s;
@@ -69,9 +73,25 @@ static struct setting setting_of_slots(uint32_t slots)
 	return s;
 }
 
+/* A setting that earlier releases lack, so that it has no mark while @text is empty. */
+static struct setting setting_if_set(const char *field, char letter, const char *text)
+{
+	struct buf value = {0};
+	struct setting s;
+
+	buf_printf(&value, "%s", text);
+	s = setting_of(field, &value);
+	s.is_unset = !text[0];
+	s.mark[1] = letter;
+	if (s.is_unset)
+		s.mark[2] = '\0';
+	return s;
+}
+
 static size_t list_settings(struct store *store, const char *vm, const struct vm_spec *spec,
 			    struct setting ret[SETTINGS_MAX])
 {
+	bool has_later_devices = strcmp(spec->devices, "scsi") == 0 || strcmp(spec->devices, "legacy") == 0;
 	struct buf value = {0};
 	size_t n = 0;
 
@@ -89,6 +109,9 @@ static size_t list_settings(struct store *store, const char *vm, const struct vm
 		buf_printf(&value, "%s %s\n", spec->login.user, spec->login.ssh_keys[i].key);
 	ret[n++] = setting_of("login", &value);
 	ret[n++] = setting_of_slots(spec->volume_slots);
+	ret[n++] = setting_if_set("devices", 'h', has_later_devices ? spec->devices : "");
+	ret[n++] = setting_if_set("bios-serial", 's', spec->bios_serial);
+	ret[n++] = setting_if_set("com1", 'p', strcmp(spec->com1, "passthrough") == 0 ? spec->com1 : "");
 	for (size_t i = 0; i < spec->n_networks; i++)
 		ret[n++] = setting_of_nic(&spec->networks[i]);
 	return n;

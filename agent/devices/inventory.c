@@ -128,7 +128,8 @@ static bool selects(const struct device_node *entry, const struct hardware *h)
 {
 	const char *location = h->is_pci ? entry->address : entry->port;
 
-	return strcmp(entry->id, h->id) == 0 && (!entry->serial[0] || strcmp(entry->serial, h->serial) == 0) &&
+	return (strcmp(entry->id, h->id) == 0 || strcmp(entry->id, DEVICE_ID_ANY) == 0) &&
+	       (!entry->serial[0] || strcmp(entry->serial, h->serial) == 0) &&
 	       (!location[0] || strcmp(location, h->location) == 0);
 }
 
@@ -136,6 +137,8 @@ static void explain_absence(bool is_pci, const struct device_node *entry, char r
 {
 	if (is_pci)
 		(void)snprintf(ret, REASON_BYTES_MAX, "no PCI device %s is at %s", entry->id, entry->address);
+	else if (strcmp(entry->id, DEVICE_ID_ANY) == 0)
+		(void)snprintf(ret, REASON_BYTES_MAX, "no USB device is plugged in at port %s", entry->port);
 	else
 		(void)snprintf(ret, REASON_BYTES_MAX, "no USB device %s%s%.60s is plugged in%s%s", entry->id,
 			       entry->serial[0] ? " with serial " : "", entry->serial,

@@ -103,7 +103,7 @@ int guests_verify(struct guests *g, const struct store_vm *vm, const struct volu
 		return guest->verification.gen == vm->gen ? guest->verification.result : -ESTALE;
 	guest->verification.gen = vm->gen;
 	guest_define(g, vm, &(struct guests_start){.seed = ""}, volumes, &v);
-	if (g->ops->verify && (v.platform.is_uefi || v.platform.is_compatible)) {
+	if (g->ops->verify && (v.platform.is_uefi || v.platform.devices != HYPERVISOR_VIRTIO)) {
 		guest->verification.result = -EAGAIN;
 		g->ops->verify(g->hypervisor, &v, vm->gen);
 	}

@@ -534,7 +534,7 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 		   changes->name[0] || changes->network[0] ? "network-config " : "",
 		   strcmp(changes->network, BACKUP_NO_NETWORK) == 0 ? "check " : "",
 		   changes->is_drill  ? "priority "
-		   : changes->name[0] ? "bios-uuid "
+		   : changes->name[0] ? "bios-uuid bios-serial "
 				      : "");
 	for (const struct field *f = vm_kind.fields; f < vm_kind.fields + vm_kind.n; f++) {
 		if (!hardware_is_local(f))

@@ -127,6 +127,8 @@ struct vm_card {
 	uint32_t n_dns, n_search;
 	struct dns_entry dns[DNS_ENTRIES_MAX], search[DNS_ENTRIES_MAX];
 	bool unplugged, any_mac;
+	char model[8];     /* "auto": as the VM's devices imply */
+	uint32_t pci_slot; /* 0: none */
 	uint32_t n_trunk;
 	struct vlan_range trunk[TRUNK_RANGES_MAX];
 	uint32_t n_aliases;
@@ -146,11 +148,15 @@ struct boot_device {
 #define VM_HARDWARE_GENERATION   4 /* the first with a generation ID */
 #define VM_HARDWARE_LATEST       4
 #define VM_MACHINE_4             "pc-q35-10.0" /* the package depends on a QEMU that has it */
+#define VM_MACHINE_LEGACY        "pc-i440fx-10.0"
+#define VM_PCI_SLOT_MAX          8191 /* the field of a PCI Express port has 13 bits */
 
 /* [any] The hardware version of a new VM at the cluster feature level @level. */
 uint32_t vm_hardware_latest(uint32_t level);
-/* [any] QEMU's machine type for a VM with this @hardware version, whose row has @stored. */
-const char *vm_machine(uint64_t hardware, const char *stored);
+/* [any] QEMU's machine type for a VM with this @hardware version and these @devices, whose row has @stored. */
+const char *vm_machine(uint64_t hardware, const char *devices, const char *stored);
+/* [any] The slot of @nic on the only PCI bus of a legacy machine. */
+uint32_t vm_legacy_pci_slot(const struct vm_card *nic);
 /* [any] The x86-64 level of the model @cpu; 0 for host. And the reverse. */
 uint32_t vm_cpu_level(const char *cpu);
 const char *vm_cpu_name(uint32_t level);
@@ -159,11 +165,11 @@ struct vm_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint32_t vcpus, sockets;
-	char cpu[16], bios_uuid[40];
+	char cpu[16], bios_uuid[40], bios_serial[65];
 	uint64_t memory;
 	bool run, protect, filter_ping, internal;
 	uint32_t hardware; /* version */
-	char devices[12], firmware[8], clock[8], on_shutdown[8];
+	char devices[12], firmware[8], clock[8], on_shutdown[8], com1[12];
 	usec_t shutdown_timeout;
 	bool secure_boot, tpm, hyperv, rng, find_loader, nested, dhcp_by_mac;
 	uint32_t n_cdrom;

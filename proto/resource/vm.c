@@ -133,6 +133,11 @@ static const struct field card_fields[] = {
 	 LIST(trunk, vlan_kind), .by_name = true, .level = FEATURE_APPLIANCES, .example = "[10, 20-29]"},
 	{"any-mac", "the guest may send from any MAC address; requires an admin and a network with a bridge",
 	 BOOL(any_mac), .preset = "false", .level = FEATURE_APPLIANCES},
+	{"model", "the NIC that the guest sees; auto follows the VM's devices",
+	 ENUM(model, "auto", "virtio", "e1000e", "e1000", "rtl8139", "vmxnet3"), .preset = "auto",
+	 .counts = COUNTS_NEXT_START, .level = FEATURE_KEPT_HARDWARE},
+	{"pci-slot", "the slot number after which Linux names the NIC, such as 18 for ens18; 0 for none", U32(pci_slot),
+	 .max = VM_PCI_SLOT_MAX, .preset = "0", .counts = COUNTS_NEXT_START, .level = FEATURE_KEPT_HARDWARE},
 };
 static const struct kind card_kind = {"network", "a NIC", "a NIC", FIELDS(card_fields)};
 #undef S
@@ -187,8 +192,10 @@ const char *vm_cpu_name(uint32_t level)
 	return cpu_models[level > 0 && level <= ARRAY_LEN(cpu_models) ? level - 1 : 0];
 }
 
-const char *vm_machine(uint64_t hardware, const char *stored)
+const char *vm_machine(uint64_t hardware, const char *devices, const char *stored)
 {
+	if (strcmp(devices, "legacy") == 0)
+		return VM_MACHINE_LEGACY;
 	return hardware >= VM_HARDWARE_GENERATION ? VM_MACHINE_4 : stored;
 }
 
@@ -201,6 +208,20 @@ uint32_t vm_hardware_latest(uint32_t level)
 	return version;
 }
 
+static const uint32_t devices_levels[] = {0, FEATURE_PLATFORM, FEATURE_KEPT_HARDWARE, FEATURE_KEPT_HARDWARE};
+
+static uint32_t level_of_nics(const void *spec, const char **ret_field)
+{
+	const struct vm_spec *vm = spec;
+
+	*ret_field = "networks";
+	for (size_t i = 0; i < vm->n_networks; i++)
+		if (i >= VM_CARDS_MAX_20 || vm->networks[i].slot > VM_CARDS_MAX_20)
+			return FEATURE_KEPT_HARDWARE;
+	return 0;
+}
+
+#define KEPT      .in_specs = true, .level = FEATURE_KEPT_HARDWARE, .counts = COUNTS_NEXT_START
 #define APPLIANCE .in_specs = true, .level = FEATURE_APPLIANCES, .counts = COUNTS_NEXT_START
 #define PLATFORM  .in_specs = true, .level = FEATURE_PLATFORM
 
@@ -232,8 +253,11 @@ static const struct field vm_fields[] = {
 	 "the virtual hardware version; if omitted, a new VM gets the latest and an existing VM keeps its version",
 	 U32(hardware), .min = 1, .max = VM_HARDWARE_LATEST, .preset = "1", .in_specs = true, .stays = true,
 	 .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG, .levels = hardware_levels},
-	{"devices", "compatible provides SATA disks and Intel e1000e NICs, for guests without virtio drivers",
-	 ENUM(devices, "virtio", "compatible"), .preset = "virtio", PLATFORM, .counts = COUNTS_NEXT_START},
+	{"devices",
+	 "compatible provides SATA disks and Intel e1000e NICs, for guests without virtio drivers; scsi provides "
+	 "virtio-scsi disks; legacy is an i440FX machine with IDE, e1000 and USB 2",
+	 ENUM(devices, "virtio", "compatible", "scsi", "legacy"), .preset = "virtio", PLATFORM,
+	 .counts = COUNTS_NEXT_START, .levels = devices_levels},
 	{"firmware", "if omitted, a new VM gets uefi if its image requires it, and an existing VM keeps its firmware",
 	 ENUM(firmware, "bios", "uefi"), .preset = "bios", PLATFORM, .stays = true, .counts = COUNTS_NEXT_START},
 	{"secure-boot", "start only boot loaders signed by Microsoft or Debian; requires uefi", BOOL(secure_boot),
@@ -244,6 +268,10 @@ static const struct field vm_fields[] = {
 	 BOOL(find_loader), .preset = "false", APPLIANCE},
 	{"bios-uuid", "the system UUID that the guest sees; the VM's own if omitted", TEXT(bios_uuid), APPLIANCE,
 	 .example = "01004d56-0302-0504-0607-08090a0b0c0d"},
+	{"bios-serial", "the system serial number that the guest sees; none if omitted", TEXT(bios_serial), KEPT,
+	 .example = "SN-0042"},
+	{"com1", "the guest's first serial port; with passthrough, the console follows the serial devices",
+	 ENUM(com1, "console", "passthrough"), .preset = "console", KEPT},
 	{"clock", "the time in the hardware clock; local is the node's time zone, as Windows expects",
 	 ENUM(clock, "utc", "local"), .preset = "utc", PLATFORM, .counts = COUNTS_NEXT_START},
 	{"hyperv", "provide Hyper-V enlightenments, which speed up Windows", BOOL(hyperv), .preset = "false", PLATFORM,
@@ -311,12 +339,18 @@ static const struct field vm_fields[] = {
 	{"notes", "free-form text of several lines, visible to viewers", LINES(notes), .in_specs = true,
 	 .is_live = true, .level = FEATURE_VM_NOTES, .example = "Call the vendor before an update."},
 };
-const struct kind vm_kind = {
-	"vm", "a VM", "a virtual machine", FIELDS(vm_fields), .check = vm_spec_check, .writes_blocks = true};
+const struct kind vm_kind = {"vm",
+			     "a VM",
+			     "a virtual machine",
+			     FIELDS(vm_fields),
+			     .check = vm_spec_check,
+			     .level = level_of_nics,
+			     .writes_blocks = true};
 
 const struct kind vm_template_kind = {"template",
 				      "a template",
 				      "the definition of each member",
 				      .size = sizeof(S),
 				      .fields = vm_fields + VM_TEMPLATE_SKIPS,
-				      .n = ARRAY_LEN(vm_fields) - VM_TEMPLATE_SKIPS};
+				      .n = ARRAY_LEN(vm_fields) - VM_TEMPLATE_SKIPS,
+				      .level = level_of_nics};

@@ -79,6 +79,53 @@ static int check_aliases(const struct vm_spec *vm, const struct msgpack_object *
 	return 0;
 }
 
+/* The chipset has the slots below these, and Kedge's other devices those above. */
+#define LEGACY_SLOT_FIRST  3
+#define LEGACY_SLOT_LAST   24
+#define LEGACY_PASSTHROUGH 16 /* the slot of the first such device */
+
+uint32_t vm_legacy_pci_slot(const struct vm_card *nic)
+{
+	return nic->pci_slot || !nic->slot ? nic->pci_slot : LEGACY_SLOT_FIRST + nic->slot - 1;
+}
+
+/* What is wrong with the PCI slot of the NIC @n, or NULL. */
+static const char *check_pci_slot(const struct vm_spec *vm, size_t n)
+{
+	bool is_legacy = strcmp(vm->devices, "legacy") == 0;
+	uint32_t slot = is_legacy ? vm_legacy_pci_slot(&vm->networks[n]) : vm->networks[n].pci_slot;
+
+	for (size_t i = 0; slot && i < n; i++)
+		if (slot == (is_legacy ? vm_legacy_pci_slot(&vm->networks[i]) : vm->networks[i].pci_slot))
+			return "two NICs have the same PCI slot; give each its own pci-slot";
+	if (!is_legacy || slot == 0)
+		return NULL;
+	if (slot < LEGACY_SLOT_FIRST || slot > LEGACY_SLOT_LAST)
+		return "with devices: legacy, pci-slot must be from 3 to 24";
+	if (slot >= LEGACY_PASSTHROUGH && slot < LEGACY_PASSTHROUGH + vm->n_passthrough)
+		return "with devices: legacy, passthrough devices take the slots from 16; choose another pci-slot";
+	return NULL;
+}
+
+/* @root may be NULL. */
+static int check_kept_hardware(const struct vm_spec *vm, const struct msgpack_object *root, struct mistake *m)
+{
+	char path[ERR_FIELD_BYTES];
+
+	for (const char *c = vm->bios_serial; *c; c++)
+		if (*c < ' ' || *c > '~')
+			return mistake_in(m, root, "bios-serial", "bios-serial must be printable ASCII");
+	if (strcmp(vm->devices, "legacy") == 0 && strcmp(vm->firmware, "uefi") == 0)
+		return mistake_in(m, root, "devices",
+				  "devices: legacy requires firmware: bios; use compatible for UEFI");
+	for (size_t n = 0; n < vm->n_networks; n++) {
+		(void)snprintf(path, sizeof path, "networks.%zu.pci-slot", n);
+		if (check_pci_slot(vm, n))
+			return mistake_in(m, root, path, "%s", check_pci_slot(vm, n));
+	}
+	return check_aliases(vm, root, m);
+}
+
 int vm_spec_check_hardware(const struct vm_spec *vm, uint32_t vcpus, const struct msgpack_object *root,
 			   struct mistake *m)
 {
@@ -100,9 +147,10 @@ int vm_spec_check_hardware(const struct vm_spec *vm, uint32_t vcpus, const struc
 		for (size_t i = 0; i < nic->n_trunk; i++)
 			if (!vlan_range_parse(&nic->trunk[i], (uint16_t[2]){0}))
 				return mistake_in(m, root, path,
-						  "trunk must list VLANs from 1 to 4094, such as [10, 20-29]");
+						  "trunk must list VLANs from 1 to 4094, such as [10, 20-29]; priority "
+						  "tags always pass");
 	}
-	return check_aliases(vm, root, m);
+	return check_kept_hardware(vm, root, m);
 }
 
 int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mistake *m)

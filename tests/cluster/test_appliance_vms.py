@@ -145,6 +145,26 @@ class Appliance(harness.ClusterCase):
         scale.write(b"12 kg\n")
         self.c.wait_for(lambda: self.run_in_guest("cat /weights") == "12 kg", 30, "the guest reads")
 
+    def test_a_serial_port_as_com1(self):
+        link = pathlib.Path("/dev/ttyKEDGEB" + self.c.tag)
+        self.addCleanup(link.unlink)
+        scale = self.plug_in(link)
+        self.c.apply(1, "{kind: device, name: first, type: serial, nodes: {n1: {path: %s}}}" % link)
+        self.define(passthrough=["first"], com1="passthrough")
+        self.addCleanup(self.remove)
+        self.c.wait_for(lambda: scale.write(b"\nc1 echo weigh #end\n") and select.select([scale], [], [], 0.5)[0] and
+                        b"<c1>weigh" in scale.read(10000), harness.BOOT_S, "the shell on ttyS0 responds there")
+
+    def test_the_slot_number_and_serial_number(self):
+        self.define({"pci-slot": 192}, **{"bios-serial": "a,b c"})
+        self.addCleanup(self.remove)
+        self.assertEqual(self.run_in_guest("cat /sys/class/dmi/id/product_serial"), "a,b c")
+        address = self.run_in_guest("cat /sys/bus/pci/slots/192/address")
+        self.assertIn("/%s.0/" % address, self.run_in_guest("readlink -f /sys/class/net/eth0"))
+        self.passing(FOREIGN)
+        self.c.wait_for(lambda: "anti-spoofing   dropped" in self.c.command(1, "vm", "show", "till").stdout, 60,
+                        "the drops are shown")
+
     def test_refusals(self):
         c, context = self.c, self.c.root + "/operator"
         c.command(1, "cert", "issue", "otto", "--role", "operator", "-f", context)

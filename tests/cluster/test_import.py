@@ -50,7 +50,7 @@ EXPECTED = {
     "disk-capacity-property.ovf": [(1, 512, "bios", [5120], [])],
     "idePvScsi.ovf": [(1, 256, "bios", [8, 4], ["00:50:56:0e:00:fa"])],
     "iosv.ovf": [(1, 384, "bios", [1024, 128], [None] * 2)],
-    "iosv.ovf --configuration 1CPU-3GB-16NIC": [(1, 3072, "bios", [1024, 128], [None] * 8)],
+    "iosv.ovf --configuration 1CPU-3GB-16NIC": [(1, 3072, "bios", [1024, 128], [None] * 10)],
     "photon5.ovf": [(1, 2048, "uefi", [16384], [None])],
     "ubuntu.2.0.ovf": [(1, 512, "bios", [8192], ["08:00:27:2a:fb:4e"])],
     "ubuntu24.10.ovf": [(2, 1024, "bios", [10240], [None])],
@@ -113,7 +113,7 @@ class Descriptors(Case):
                               for vm in plan["vms"]], expected, words)
 
     def test_dry_run_prints_documents(self):
-        nics = "".join(appliances.nic(mac) for mac in ("00-50-56-AA-00-01", "01:00:00:00:00:01", *[""] * 7))
+        nics = "".join(appliances.nic(mac) for mac in ("00-50-56-AA-00-01", "01:00:00:00:00:01", *[""] * 9))
         self.write("a.ovf", ovf("My  app (v2)\x9b", ["absent.vmdk", None], 1000, nics).encode("utf-16")
                    .replace("UTF-8".encode("utf-16-le"), "UTF-16".encode("utf-16-le")))
         text = self.run_kedge("import", "a.ovf", "--dry-run", "--network", "front,back").stdout
@@ -121,8 +121,8 @@ class Descriptors(Case):
             "kind": "vm", "name": "My-app-v2", "run": False, "vcpus": 2, "memory": "96MiB", "firmware": "bios",
             "on-shutdown": "stop", "devices": "compatible",
             "disks": [{"name": "disk0", "size": "4KiB"}, {"name": "disk1", "size": "4KiB"}],
-            "networks": [{"network": "front", "mac": "00:50:56:aa:00:01"}] + [{"network": "back"}] * 7}])
-        for omitted in ("Floppy 1", "invalid MAC address '01:", "at most 8"):
+            "networks": [{"network": "front", "mac": "00:50:56:aa:00:01"}] + [{"network": "back"}] * 9}])
+        for omitted in ("Floppy 1", "invalid MAC address '01:", "at most 10"):
             self.assertRegex(text, "# left out: .*" + omitted)
 
     def test_vmx(self):

@@ -152,7 +152,7 @@ class Networks(Shop):
         self.assertEqual(networks("[lan]"), [one])
         self.assertEqual(networks("[lan, {network: lan}]"), [one, two])
         self.assertEqual(networks("[{network: lan, slot: 2}]"), [two], "the second keeps its place without the first")
-        for text, why in (("[%s]" % ", ".join(["lan"] * 64), "at most 8 networks"),
+        for text, why in (("[%s]" % ", ".join(["lan"] * 64), "at most 10 networks"),
                           ("[wan]", "network not found"),
                           ("[{network: lan, mac: 52:54:00:12:34:56}, {network: lan, mac: 52:54:00:12:34:56}]",
                            "two NICs have the same MAC address"),

@@ -156,7 +156,7 @@ class Definitions(harness.ClusterCase):
                                ("cdrom: [none, none, none]", "at most 2"),
                                ("boot-order: [disk, disk]", "lists disk twice"),
                                ("boot-order: [floppy]", "cdrom"),
-                               ("devices: compatible\n" + many, "at most 6 disks and CD-ROM drives"),
+                               ("devices: legacy\n" + many, "at most 4 disks and CD-ROM drives"),
                                ("firmware: uefi\n" + many, "at most 15 other disks")):
             self.assertIn(reason, self.refused("apply", "-f", "-", text=VM % ("bad", fields)))
         self.assertIn("at most 54", self.refused("apply", "-f", "-", text=VM % ("x" * 55, "firmware: uefi")))

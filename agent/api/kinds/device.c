@@ -13,10 +13,18 @@ static bool differ(const char *a, const char *b)
 	return a[0] && b[0] && strcmp(a, b) != 0;
 }
 
+/* Only a USB entry accepts any ID. */
+static bool ids_overlap(const struct device_node *a, const struct device_node *b)
+{
+	if (strcmp(a->id, DEVICE_ID_ANY) == 0 || strcmp(b->id, DEVICE_ID_ANY) == 0)
+		return !a->address[0] && !b->address[0] && !a->path[0] && !b->path[0];
+	return strcmp(a->id, b->id) == 0;
+}
+
 /* Could both entries select the same hardware? */
 static bool overlap(const struct device_node *a, const struct device_node *b)
 {
-	return b && strcmp(a->id, b->id) == 0 && !differ(a->serial, b->serial) && !differ(a->port, b->port) &&
+	return b && ids_overlap(a, b) && !differ(a->serial, b->serial) && !differ(a->port, b->port) &&
 	       !differ(a->address, b->address) && !differ(a->path, b->path);
 }
 

@@ -66,8 +66,8 @@ static const char *find_exclusive(const struct vm_spec *vm)
 	for (size_t i = 0; i < vm->n_disks; i++)
 		if (vm->disks[i].volume[0])
 			return "disks.volume";
-	if (vm->bios_uuid[0])
-		return "bios-uuid";
+	if (vm->bios_uuid[0] || vm->bios_serial[0])
+		return vm->bios_uuid[0] ? "bios-uuid" : "bios-serial";
 	if (vm->cloud_init.meta_data[0])
 		return "cloud-init.meta-data";
 	return vm->n_passthrough > 0 ? "passthrough" : NULL;

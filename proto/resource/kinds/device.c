@@ -58,6 +58,8 @@ static const char *check_node(const char *type, const struct device_node *n)
 		return check_serial(n);
 	if (n->path[0])
 		return "only a serial port has a path";
+	if (strcmp(n->id, DEVICE_ID_ANY) == 0 && strcmp(type, "usb") == 0)
+		return n->port[0] ? check_usb(n) : "id: any requires a port";
 	if (!matches(n->id, "xxxx:xxxx"))
 		return "id must be the vendor and product in lower case, such as 046d:c52b";
 	return strcmp(type, "usb") == 0 ? check_usb(n) : check_pci(n);
@@ -84,11 +86,22 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	return 0;
 }
 
+static uint32_t level_of_ids(const void *spec, const char **ret_field)
+{
+	const struct device_spec *d = spec;
+
+	*ret_field = "id: any";
+	for (size_t i = 0; i < d->n_nodes; i++)
+		if (strcmp(d->nodes[i].id, DEVICE_ID_ANY) == 0)
+			return FEATURE_KEPT_HARDWARE;
+	return 0;
+}
+
 #define S struct device_node
 static const struct field node_fields[] = {
 	{"node", "node name", NAME(node), .required = true, .refers_to = "node", .example = "n1"},
-	{"id", "vendor and product ID in hexadecimal", TEXT(id), .required = true, .instead = "path",
-	 .example = "0529:0001"},
+	{"id", "vendor and product ID in hexadecimal; any selects whatever is at a USB port", TEXT(id),
+	 .required = true, .instead = "path", .example = "0529:0001"},
 	{"serial", "USB: the serial number, to distinguish devices with the same id", TEXT(serial),
 	 .example = "A50285BI"},
 	{"port", "USB: the port that the device is plugged into, for the same purpose", TEXT(port), .example = "1-2.4"},
@@ -115,5 +128,6 @@ static const struct field fields[] = {
 	{"labels", "for filtering lists: kedge device ls --label shop=12", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12}"},
 };
-const struct kind device_kind = {"device", "a device", "USB, PCI or serial hardware of the nodes that one VM can use",
-				 FIELDS(fields), .check = check};
+const struct kind device_kind = {
+	"device",       "a device",     "USB, PCI or serial hardware of the nodes that one VM can use",
+	FIELDS(fields), .check = check, .level = level_of_ids};

@@ -6,6 +6,7 @@
 #include "proto/resource/spec.h"
 
 #define DEVICE_ID_BYTES       10 /* "0529:0001" */
+#define DEVICE_ID_ANY         "any"
 #define DEVICE_SERIAL_BYTES   128
 #define DEVICE_LOCATION_BYTES 32 /* a USB port or a PCI address */
 

@@ -15,6 +15,7 @@ import { pageOf } from '../route';
 import { state } from '../state';
 import { Doc, Json, Schema, Status, Vm } from '../types';
 import { badge, card, empty, joined, link, note, soft } from '../widgets';
+import { DEVICES } from '../wizards/system';
 import { addButton, rowButtons } from './controls';
 
 const NO_CHECK = 'none';
@@ -94,7 +95,7 @@ function systemRows(subject: Subject, vm: Vm): (Row | false)[] {
     healthCheckRow(subject),
     isMachine && row('Firmware', firmwareText(vm),
       { firmware: { ...NOT_COMPUTED, description: 'an installed system usually boots with only one of them' }, 'secure-boot': {}, tpm: {} }),
-    isMachine && row('Devices', vm.devices === 'compatible' ? 'SATA and e1000e' : 'virtio', { devices: {}, clock: {}, hyperv: {}, rng: {} }),
+    isMachine && row('Devices', DEVICES.find(([name]) => name === vm.devices)?.[1] ?? 'virtio', { devices: {}, clock: {}, hyperv: {}, rng: {} }),
     bootOrderRow(subject),
     row('Passthrough', vm.passthrough?.length ? joined(vm.passthrough.map(name => link('device', name))) : soft('none'),
       { passthrough: { description: 'devices from Nodes, Devices. The VM runs only where all of them are. Stop it to change them.' } }),
@@ -202,6 +203,8 @@ function editNic(subject: Subject, nic?: Doc): void {
         dns: (isStatic || !!nic?.dns) && { title: 'DNS servers', description: '' },
         search: (isStatic || !!nic?.search) && { title: 'Search domains', description: '' },
         mac: { title: 'MAC address', description: '', 'x-kedge-computed': true },
+        model: !!nic?.model && nic.model !== 'auto' && {},
+        'pci-slot': !!nic?.['pci-slot'] && { title: 'PCI slot' },
         trunk: !!nic?.trunk && {},
         'any-mac': !!nic?.['any-mac'] && {},
         unplugged: {},

@@ -19,7 +19,7 @@ import { Definition, dryRun } from './work';
 /** As `kedge vm create --windows`. */
 const WINDOWS: Doc = { devices: 'compatible', firmware: 'uefi', 'secure-boot': true, tpm: true, clock: 'local', hyperv: true, 'on-shutdown': 'stop' };
 const FIRMWARE: Option[] = [['', 'Automatic'], ['bios', 'BIOS'], ['uefi', 'UEFI']];
-const DEVICES: Option[] = [['', 'virtio'], ['compatible', 'SATA and e1000e']];
+export const DEVICES: Option[] = [['', 'virtio'], ['compatible', 'SATA and e1000e'], ['scsi', 'virtio-scsi'], ['legacy', 'IDE and e1000']];
 const USER_DATA = 'user-data';
 const PASSWORD_MAX = 128;
 
