@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The leader assigns each service to a node (L52 to L54), and logs its health. */
+ * The leader assigns each service to a node (L52 to L54), and logs its health.
+ *
+ * Load balancers with the same address form a group, which is assigned as one service (L84). Any other service is a
+ * group of one. */
 #include "features/balancer/api/services.h"
 #include "features/balancer/api/feature.h"
 #include "features/balancer/holder.h"
@@ -43,32 +46,74 @@ static const struct msgpack_object *error_of(struct api *api, const struct resou
 		       : controller_report(api, node, "http", "outage");
 }
 
-static struct holder_node describe_node(struct api *api, const struct resource_key *key, node_id_t node)
+struct group {
+	struct service_entry *members[HELD_MAX];
+	size_t n, n_awake;
+	struct service_entry *first; /* whose status is that of the group */
+};
+
+static bool outranks(const struct service_status *a, const struct service_status *b)
 {
-	const struct msgpack_object *report = controller_report(api, node, key->kind, key->name);
+	return !a->holder != !b->holder ? a->holder != 0 : a->epoch > b->epoch;
+}
+
+static struct group group_of(struct services *all, const struct lan_service *plan)
+{
+	struct group g = {0};
+
+	for (size_t i = 0; i < all->n; i++) {
+		const struct lan_service *other = &all->plans[i];
+		struct service_entry *entry = &all->entries[i];
+
+		if (other != plan &&
+		    (plan->is_vpn || other->is_vpn || strcmp(other->balancer.address, plan->balancer.address) != 0))
+			continue;
+		g.members[g.n++] = entry;
+		g.n_awake += !entry->is_dormant;
+		if (!g.first || outranks(&entry->status, &g.first->status))
+			g.first = entry;
+	}
+	CHECK(g.first != NULL);
+	return g;
+}
+
+/* A node that can serve only some members is a last resort. */
+static struct holder_node describe_node(struct api *api, const struct group *g, node_id_t node)
+{
 	const struct services *all = balancer_state(api)->services;
+	size_t reports = 0, errors = 0;
 	struct holder_node ret = {0};
 	struct node_peer_status peer;
 
-	if (!report)
+	for (size_t i = 0; i < g->n; i++) {
+		const struct resource_key *key = &g->members[i]->key;
+
+		if (g->members[i]->is_dormant || !controller_report(api, node, key->kind, key->name))
+			continue;
+		reports++;
+		errors += unpack_is_str(error_of(api, key, node));
+	}
+	if (reports == 0)
 		return ret;
 	node_peer_status(api->node, node, &peer);
 	ret.is_up = peer.lease;
-	ret.is_draining = peer.info.draining;
-	ret.has_error = unpack_is_str(error_of(api, key, node)) ||
-			(peer.info.is_stalled && strcmp(key->kind, MANAGEMENT_KIND) == 0);
+	ret.is_draining = peer.info.draining || errors > 0 || g->first->is_avoided[node];
+	ret.has_error = errors == reports || (peer.info.is_stalled && g->first->is_management);
 	for (size_t i = 0; i < all->n; i++)
 		ret.held += all->entries[i].status.holder == node;
 	return ret;
 }
 
-static void assign(struct api *api, struct service_entry *entry, struct service_status *s, struct change *c)
+static node_id_t choose(struct api *api, const struct group *g, const char **ret_reason)
 {
+	struct service_entry *entry = g->first;
+	const struct service_status *s = &entry->status;
 	struct holder_view view = {.holder = (node_id_t)s->holder};
-	struct store_node node;
-	const char *reason;
 	node_id_t next;
 
+	for (size_t i = 0; i < g->n; i++)
+		if (g->members[i] != entry)
+			g->members[i]->seen_term = 0; /* its own wait begins when the others are gone */
 	if (entry->seen_term != api->controllers->term || entry->seen_epoch != s->epoch) {
 		entry->seen_term = api->controllers->term;
 		entry->seen_epoch = s->epoch;
@@ -79,25 +124,42 @@ static void assign(struct api *api, struct service_entry *entry, struct service_
 	else                                                         /* L53, L54 */
 		view.is_free = clock_steady() - entry->seen_since >= node_timing(api->node)->takeover ||
 			       report_of(api, s->previous, &entry->key, s->epoch);
-	for (node_id_t id = 1; id <= NODES_MAX; id++) {
-		view.nodes[id] = describe_node(api, &entry->key, id);
-		view.nodes[id].is_draining |= entry->is_avoided[id];
+	for (node_id_t id = 1; id <= NODES_MAX; id++)
+		view.nodes[id] = describe_node(api, g, id);
+	next = holder_choose(&view, ret_reason);
+	if (!next && entry->is_avoided[view.holder])
+		*ret_reason = "HTTP is off on the node";
+	return g->n_awake > 0 ? next : 0;
+}
+
+/* A move changes all members in one entry. Otherwise, one that joins or leaves the group changes alone. */
+static void assign(struct api *api, const struct group *g, struct change *c)
+{
+	const char *reason;
+	node_id_t next = choose(api, g, &reason);
+	bool moves = next != g->first->status.holder;
+
+	for (size_t i = 0; i < g->n; i++) {
+		const struct service_entry *entry = g->members[i];
+		struct service_status s = entry->status;
+		struct store_node node;
+
+		s.holder = entry->is_dormant ? 0 : next;
+		if (!moves && s.holder == entry->status.holder)
+			continue;
+		s.previous = moves ? g->first->status.holder : 0; /* only a move releases the address */
+		s.epoch = store_applied(api->store);
+		if (entry->is_management)
+			s.up = 0;
+		if (s.holder != entry->status.holder &&
+		    store_node(api->store, (node_id_t)(s.holder ? s.holder : entry->status.holder), &node))
+			controller_add_event(c, &entry->key, "%s %s: %s", s.holder ? "assigned to" : "withdrawn from",
+					     node.name,
+					     entry->is_dormant ? "its VMs are at another site"
+					     : moves           ? reason
+							       : "the node holds its address");
+		controller_add_status(api, c, &entry->key, &service_status_type, &s);
 	}
-	next = holder_choose(&view, &reason);
-	if (entry->is_dormant) {
-		next = 0;
-		reason = "its VMs are at another site";
-	}
-	if (next == s->holder)
-		return;
-	s->previous = s->holder;
-	s->holder = next;
-	if (entry->is_management)
-		s->up = 0;
-	s->epoch = store_applied(api->store);
-	if (store_node(api->store, next ? next : view.holder, &node))
-		controller_add_event(c, &entry->key, "%s %s: %s", next ? "assigned to" : "withdrawn from", node.name,
-				     !next && entry->is_avoided[view.holder] ? "HTTP is off on the node" : reason);
 }
 
 /* That of the holder; without one, that of any node if none is usable. */
@@ -157,17 +219,19 @@ static void applied_cb(void *ctx KEDGE_UNUSED, int status KEDGE_UNUSED, const st
 
 bool service_lead(struct api *api, struct service_entry *entry, const struct lan_service *plan)
 {
+	const struct group g = group_of(balancer_state(api)->services, plan);
 	struct service_status status = entry->status;
 	struct change c = {0};
 
-	assign(api, entry, &status, &c);
-	if (status.holder == entry->status.holder) {
+	if (g.first == entry)
+		assign(api, &g, &c);
+	if (c.n_bodies == 0) {
 		if (clock_boottime() < entry->next_status || !controller_is_informed(api) ||
 		    node_failover_is_near(api->node))
 			return false;
 		entry->next_status = clock_boottime() + STATUS_EVERY;
 		summarize(api, entry, plan, &status);
+		controller_add_status(api, &c, &entry->key, &service_status_type, &status);
 	}
-	controller_add_status(api, &c, &entry->key, &service_status_type, &status);
 	return controller_propose(api, &entry->key, &c, applied_cb, NULL);
 }

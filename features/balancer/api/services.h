@@ -52,6 +52,8 @@ void services_pack_report(struct api *api, struct pack *p);
 void management_plan(struct api *api, struct service_entry *entry, struct lan_service *plan);
 /* Refuse a new object whose @address the cluster already uses. 0 or mistake_set(). */
 int balancer_claim_address(const struct plan *plan, const char *address, struct mistake *m);
+/* Refuse a load balancer that has another's address without sharing it, or one of its ports. Likewise. */
+int balancer_check_sharing(const struct plan *plan, struct mistake *m);
 
 /* ---- service_backends.c ---- */
 

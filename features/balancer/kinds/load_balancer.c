@@ -112,6 +112,8 @@ static const struct field fields[] = {
 	PROJECT_FIELD,
 	{"address", "an unused IPv4 address in the nodes' subnet, outside the DHCP range", TEXT(address),
 	 .required = true, .counts = COUNTS_NEVER, .in_specs = true, .is_column = true, .example = "192.168.1.80"},
+	{"shares-address", "other load balancers of the project may have the same address, with other ports",
+	 BOOL(shares_address), .preset = "false", .in_specs = true, .level = FEATURE_STACK_RUNTIME},
 	{"network", "the network of the address; not a managed one", NAME(network), .refers_to = "network",
 	 .preset = "lan", .counts = COUNTS_NEVER, .in_specs = true},
 	{"ports", "the published ports", LIST(ports, port_kind), .by_name = true, .required = true, .in_specs = true,

@@ -34,6 +34,7 @@ struct balancer_spec {
 	struct named_text match_labels[LABELS_MAX], labels[LABELS_MAX];
 	struct balancer_check check;
 	usec_t drain;
+	bool shares_address;
 	char description[DESCRIPTION_BYTES_MAX];
 };
 

@@ -188,9 +188,10 @@ static void write_port(const struct service *s, size_t index, struct buf *ret)
 			backends[n++] = s->probes[i].address;
 	if (n == 0)
 		return;
-	buf_printf(ret, IP_RULE "publish ip daddr %s %s dport %u dnat to %s mod %zu%s map {", b->address,
-		   port->is_udp ? "udp" : "tcp", port->port, b->hashes_source ? "jhash ip saddr" : "numgen inc", n,
-		   b->hashes_source ? " seed 1" : "");
+	/* First, because another load balancer may already drop the rest of the address's packets. */
+	buf_printf(ret, "insert rule ip " SERVICES_TABLE " publish ip daddr %s %s dport %u dnat to %s mod %zu%s map {",
+		   b->address, port->is_udp ? "udp" : "tcp", port->port,
+		   b->hashes_source ? "jhash ip saddr" : "numgen inc", n, b->hashes_source ? " seed 1" : "");
 	for (size_t i = 0; i < n; i++)
 		buf_printf(ret, " %zu : %s,", i, ip_text(backends[i]).text);
 	buf_printf(ret, " } : %u\n", port->target);

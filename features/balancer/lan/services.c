@@ -116,7 +116,8 @@ static void find_lost(const struct lan_services *all, const struct lan_service *
 		bool is_lost = all->v[i]->is_held && !all->v[i]->plan.is_vpn;
 
 		for (size_t k = 0; k < n; k++)
-			is_lost &= !is_same(&all->v[i]->plan, &plans[k]) || plans[k].holder != all->self;
+			is_lost &= plans[k].is_vpn || plans[k].holder != all->self ||
+				   strcmp(plans[k].balancer.address, all->v[i]->plan.balancer.address) != 0;
 		if (is_lost)
 			buf_append(ret, all->v[i]->plan.balancer.address, sizeof(struct ip_text));
 	}

@@ -133,6 +133,26 @@ class Address(Case):
     def apply_and_wait(self, document):
         return self.c.command(None, "apply", "--wait", "-f", "-", text=json.dumps(document), check=False, timeout=150)
 
+    def test_those_with_one_address_move_together(self):
+        def holders():
+            return {self.c.kedge(None, KIND, "show", name)["status"]["node"] for name in names}
+
+        names = ["front", "second"]
+        second = balancer(name="second", ports=[81], shares_address=True)
+        self.apply(balancer())
+        first = self.holder(state="empty")
+        self.assertIn("already publishes port 80", self.apply({**second, "ports": [80]}, check=False).stderr)
+        self.apply(second)
+        self.addCleanup(self.kedge, KIND, "rm", "second")
+        self.assertEqual(self.holder("second", state="empty"), first)
+        self.kedge("node", "drain", f"n{first}")
+        self.until(lambda: len(self.shows(ADDRESS, "nft", "list", "ruleset")) == 1 and len(holders()) == 1 and
+                   not holders() & {None, f"n{first}"}, "both have left the drained node")
+        self.kedge("node", "undrain", f"n{first}")
+        moved = self.holder("second", state="empty")
+        self.kedge(KIND, "rm", "front")
+        self.assertEqual(self.holder("second", state="empty"), moved)
+
     def test_invalid_ones_are_refused(self):
         self.publish(address=ADDRESS)
         self.apply({"kind": "project", "name": "shop"})

@@ -20,7 +20,7 @@ bool balancers_exist(struct store *store)
 static const char *find_user(const struct plan *plan, const char *address)
 {
 	bool is_balancer = plan->kind == &load_balancer_kind;
-	const struct resource_key key = resource_key(BALANCER_KIND, is_balancer ? plan->name : "");
+	const struct resource_key key = resource_key(BALANCER_KIND, "");
 	struct nic_index *index = &plan->places->existing;
 	struct store_node nodes[NODES_MAX];
 	char text[LAN_ADDRESS_BYTES_MAX];
@@ -39,9 +39,10 @@ static const char *find_user(const struct plan *plan, const char *address)
 	for (size_t i = 0; i < index->n_observed; i++)
 		if (strstr(index->observed[i].text, text))
 			return "a VM";
-	if (service_value_is_taken(plan->api, plan->places->documents, &key, "address", address))
-		return is_balancer ? "another load balancer" : "a load balancer";
-	return is_balancer ? management_address_user(plan->api, plan->places->documents, address) : NULL;
+	if (is_balancer)
+		return management_address_user(plan->api, plan->places->documents, address);
+	return service_value_is_taken(plan->api, plan->places->documents, &key, "address", address) ? "a load balancer"
+												    : NULL;
 }
 
 int balancer_claim_address(const struct plan *plan, const char *address, struct mistake *m)
@@ -66,6 +67,7 @@ static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct balancer_spec *b = plan->spec;
 	struct err e = {0};
+	int rc;
 
 	if (!may_use(plan, b->network) || !may_use(plan, b->backend_network))
 		return mistake_reference(m,
@@ -79,7 +81,8 @@ static int validate(struct plan *plan, struct mistake *m)
 	plan->is_denied = !plan->old && apply_check_address(plan->api, plan->places, b->address, &e) < 0;
 	if (plan->is_denied)
 		return mistake_in(m, NULL, "address", "%s", e.text);
-	return balancer_claim_address(plan, b->address, m);
+	rc = balancer_claim_address(plan, b->address, m);
+	return rc < 0 ? rc : balancer_check_sharing(plan, m);
 }
 
 static void pack_references(const struct plan *plan, struct pack *p)
