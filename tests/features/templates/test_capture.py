@@ -83,7 +83,9 @@ class Capture(test_backups.Backups):
         self.assertEqual((self.instantiate("base"), self.instantiate("blank")), (CONTENT, bytes(4 * MIB)))
         self.assertIn("firmware: uefi", self.run_kedge("get", "vm", "from-base"))
         jobs = [job for job in self.c.kedge(1, "job", "ls")["jobs"] if job["object"] in ("base", "blank")]
-        self.assertEqual({(job["node"], job["attempt"]) for job in jobs}, {("n2", 1)})
+        self.assertEqual({job["node"] for job in jobs}, {"n2"})
+        elsewhere = pathlib.Path(self.c.node(1).log).read_text("latin-1")
+        self.assertEqual([job for job in jobs if f"job {job['id']}: starting" in elsewhere], [])
         self.c.apply(1, text_of(stand_ins.vm("wanted", disks=[disk("root", replicas=1)])))
         for words, reason in (("base --vm golden", "already exists"), ("x --vm nobody", "not found"),
                               ("x --vm golden --disk firmware", "no disk"), ("x --vm wanted", "kedge vm stop"),
