@@ -9,6 +9,7 @@
 #include <string.h>
 
 #define STACK_LABEL         "compose-stack" /* of everything that belongs to a stack */
+#define STACK_SCALE_LABEL   "compose-scale" /* only with the value 0: the service does not start with its stack */
 #define STACK_SERVICE_LABEL "compose-service"
 
 #define CONTAINER_DATA_DISK    "image-data"

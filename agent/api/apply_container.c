@@ -120,6 +120,26 @@ static int check_files(const struct msgpack_object *doc, const struct vm_contain
 	return 0;
 }
 
+/* A client of release 0.10 gives each volume a disk of its own, which would hide the data on the shared one. */
+static int check_volumes_stay(struct api *api, const struct msgpack_object *disks, const char *vm,
+			      const struct vm_container *old, struct err *e)
+{
+	for (struct container_use use = {.entry = old->n_mounts}; container_next_use(old, &use);)
+		for (size_t i = 0; i < unpack_count(disks); i++) {
+			char name[NAME_BYTES_MAX];
+
+			apply_disk_volume(vm, unpack_at(disks, i), name);
+			if (is_own_disk(unpack_at(disks, i), use.volume) &&
+			    !store_volume(api->store, name, &(struct store_volume){0}))
+				return err_set_in(
+					e, PROTO_E_CONFLICT, "disks",
+					"a new disk '%s' would hide the volume of that name on " CONTAINER_DATA_DISK
+					"; upgrade the kedge command, or choose another name",
+					use.volume);
+		}
+	return 0;
+}
+
 /* A guest cannot lose its root file system. A dry run passes: the command line stops the VM after it. */
 static int check_previous(struct api *api, const struct applying *a, const struct msgpack_object *doc, const char *name,
 			  const struct vm_spec *spec, struct err *e)
@@ -135,6 +155,8 @@ static int check_previous(struct api *api, const struct applying *a, const struc
 	    (strcmp(old->container.digest, c->digest) != 0 || container_is_update(&old->container, c)))
 		rc = err_set(e, PROTO_E_CONFLICT, "its image can change only while it is stopped: kedge vm stop %s",
 			     name);
+	if (rc == 0 && api->caller->role != NET_ROLE_NODE)
+		rc = check_volumes_stay(api, unpack_key(doc, "disks"), name, &old->container, e);
 	if (rc == 0 && !a->dry_run && may_ignore_settings(api, doc, old, spec))
 		rc = err_set_in(e, PROTO_E_CONFLICT,
 				container_init_level(spec) == FEATURE_STACKS ? "container.secrets" : "container",

@@ -222,7 +222,8 @@ static void add_program(struct store *store, const struct vm_container *c, struc
 	if (c->entrypoint[0])
 		add_argument(store, c, "entrypoint", c->entrypoint, ret);
 	for (size_t i = 0; i < c->n_command; i++)
-		add_argument(store, c, key, c->command[i].text, ret);
+		add_argument(store, c, c->entrypoint[0] && i < c->entrypoint_words ? "entrypoint" : key,
+			     c->command[i].text, ret);
 }
 
 /* An earlier kedge-init ignores `idle`, and gets a program that only waits. A later one skips the records before

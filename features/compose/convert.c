@@ -257,6 +257,8 @@ static void add_balancer(struct compose *c)
 	const char *name;
 
 	text_put(balancer, "address", c->address);
+	if (!c->lacks_runtime)
+		(void)json_object_set(balancer, "shares-address", json_true());
 	text_put(balancer, "backend-network", c->name);
 	(void)json_object_set_new(balancer, "match-labels", json_pack("{ss}", COMPOSE_STACK_LABEL, c->name));
 	(void)json_object_set_new(balancer, "check", json_pack("{ss}", "type", "none"));

@@ -180,10 +180,13 @@ void service_convert_life(const struct service *s, json_t *services)
 {
 	const char *scale = value_at(s->keys, "scale") ? "scale" : "deploy.replicas";
 
-	if (strcmp(text_at(s->keys, scale), "0") == 0)
+	if (strcmp(text_at(s->keys, scale), "0") == 0) {
 		(void)json_object_set(s->vm, "run", json_false());
-	else if (value_at(s->keys, scale) && strcmp(text_at(s->keys, scale), "1") != 0)
+		if (!s->lines)
+			text_put(value_at(s->vm, "labels"), STACK_SCALE_LABEL, "0");
+	} else if (value_at(s->keys, scale) && strcmp(text_at(s->keys, scale), "1") != 0) {
 		service_note(s, scale, "one container runs");
+	}
 	convert_order(s, services);
 	convert_check(s);
 	convert_restart(s, services);

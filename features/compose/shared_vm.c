@@ -54,10 +54,13 @@ static const char *fit(const struct service *s, const char *use, const char *val
 
 static void add_words(const struct service *s, const char *key, const char *field)
 {
+	size_t leading =
+		strcmp(field, "command") == 0 ? strtoul(text_at(s->container, "entrypoint-words"), NULL, 10) : 0;
 	json_t *word;
 
 	for (size_t i = 0; (word = json_array_get(value_at(s->container, field), i)); i++)
-		service_add_line(s, key, fit(s, compose_format(s->c, "%s-%zu", key, i + 1), value_text(word)));
+		service_add_line(s, i < leading ? "entrypoint" : key,
+				 fit(s, compose_format(s->c, "%s-%zu", key, i + 1), value_text(word)));
 }
 
 static void add_environment(const struct service *s)

@@ -54,6 +54,7 @@ struct vm_container {
 	char healthcheck[8], restart[12];
 	uint32_t max_retries;
 	struct container_probe check;
+	uint32_t entrypoint_words;
 	char entrypoint[256], user[NAME_BYTES_MAX], workdir[256];
 	uint64_t space, volume_size;
 	uint32_t n_command, n_env, n_secrets, n_mounts, n_hosts, n_files;

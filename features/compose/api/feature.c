@@ -109,6 +109,11 @@ static bool has_completed(const struct store_vm *vm)
 	return !vm->spec.run && strcmp(vm->reason, REASON_COMPLETED) == 0;
 }
 
+static bool is_disabled(const struct stack_vm *m)
+{
+	return !m->vm->spec.run && unpack_key(unpack_key(m->spec.root, "labels"), STACK_SCALE_LABEL);
+}
+
 static struct tally tally_of(struct api *api, const struct stack_vms *stack)
 {
 	struct tally t = {0};
@@ -120,7 +125,7 @@ static struct tally tally_of(struct api *api, const struct stack_vms *stack)
 		t.wanted += m->vm->spec.run;
 		t.ready += state == READINESS_READY;
 		t.failed += state == READINESS_FAILED;
-		t.halted += !m->vm->spec.run && !has_completed(m->vm);
+		t.halted += !m->vm->spec.run && !has_completed(m->vm) && !is_disabled(m);
 		t.standbys += store_site_role(api->store, m->vm->spec.name) >= SITE_STANDBY;
 	}
 	return t;
@@ -202,6 +207,7 @@ static void pack_vm(struct api *api, const struct stack_vms *stack, struct stack
 	pack_kv_str(p, "state", state);
 	pack_kv_bool(p, "run", m->vm->spec.run);
 	pack_kv_bool(p, "completed", has_completed(m->vm));
+	pack_kv_bool(p, "disabled", is_disabled(m));
 	pack_kv_bool(p, "has_points", has_points(api, m->vm));
 	readiness_pack(api, &vm_ops, m->vm->spec.name, p);
 	pack_key(p, "after");

@@ -61,9 +61,14 @@ int stack_stop(const struct args *args, const struct stack *s, struct err *e)
 	return rc;
 }
 
+static bool is_wanted(const struct stack *s, size_t i)
+{
+	return !flag_of(unpack_at(s->vms, i), "completed") && !flag_of(unpack_at(s->vms, i), "disabled");
+}
+
 static bool is_due(const struct stack *s, size_t i)
 {
-	return !flag_of(unpack_at(s->vms, i), "run") && !flag_of(unpack_at(s->vms, i), "completed");
+	return !flag_of(unpack_at(s->vms, i), "run") && is_wanted(s, i);
 }
 
 int command_stack_start(const struct args *args, struct err *e)
@@ -73,7 +78,7 @@ int command_stack_start(const struct args *args, struct err *e)
 	bool *chosen = xcalloc(s.n_vms + 1, sizeof *chosen);
 
 	for (size_t i = 0; i < s.n_vms; i++)
-		chosen[i] = !flag_of(unpack_at(s.vms, i), "completed");
+		chosen[i] = is_wanted(&s, i);
 	if (rc == 0)
 		rc = stack_start(args, &s, chosen, e);
 	if (rc == 0)

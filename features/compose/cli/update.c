@@ -22,7 +22,7 @@ static const char fields_of_file[] =
 	" placement.after-timeout placement.after-completed"
 	" container.check container.restart container.max-retries container.hosts container.volumes container.services"
 	" container.hostname container.init container.stop-signal container.shm-size container.tmpfs container.sysctls"
-	" container.dns container.groups container.repair ";
+	" container.dns container.groups container.repair container.entrypoint-words labels." STACK_SCALE_LABEL " ";
 
 /* ---- reading the cluster ---- */
 

@@ -80,12 +80,12 @@ class Mounts(stacks.Stacks):
     def test_a_full_disk_does_not_prevent_the_start(self):
         self.begin("full")
         self.describe(app={"image": self.push("1"), "volumes": ["./data:/data"], "x-kedge": {"disk-limit": "64MiB"}})
-        self.write({"data/a": "old"})
+        self.write({"data/a": "old" * 1000000})  # for a larger file, the import would grow the disk
         self.load()
         self.shell("cat /dev/zero >/data/log || sync")
         self.write({"data/a": "new" * 1000000})
         self.assertIn("/data/a is not updated, because its disk is full", self.load("--restart"))
-        self.assertEqual(self.shell("cat /data/a"), "old")
+        self.assertEqual(self.shell("head -c3 /data/a"), "old")
 
     def test_existing_data_and_the_environment(self):
         self.begin("data")
@@ -119,7 +119,7 @@ class Mounts(stacks.Stacks):
             self.load()
         self.run_kedge("vm", "stop", self.vm, "--wait")
         self.load()
-        self.assertEqual(self.shell("ls -A /one; cat /two/.wh.table"), "rows")
+        self.assertEqual(self.shell("test ! -e /one; cat /two/.wh.table"), "rows")
 
 
 class FromLevel19(stacks.Stacks, test_previous_release.Upgrade):
@@ -143,18 +143,19 @@ class FromLevel19(stacks.Stacks, test_previous_release.Upgrade):
         return directory
 
     def test_a_stack_keeps_running_and_keeps_its_data(self):
-        def describe(version, script):
+        def describe(version, script, **more):
             image = self.push(version, {"data/flows": b"sample " + version.encode(), "db": None}, Volumes={"/db": {}},
                               Cmd=["/bin/sh", "-c", script + stacks.IDLE])
             self.describe(app={"image": image, "environment": ["PASSWORD=monday"],
-                               "volumes": ["./data:/data", "one:/one", "./app.conf:/app.conf:ro", "./stale:/live"]})
+                               "volumes": ["./data:/data", "one:/one", "./app.conf:/app.conf:ro", "./stale:/live"], **more})
 
         c = self.c
         self.begin("old")
         c.wait_for(lambda: c.status(1)["level"] == 19, 60, "the cluster has its level")
         self.write({"data/flows": "f", "data/sub/settings": "s", "app.conf": "c", "stale/db": "\0", "stale/wal": ""})
         os.chown(self.directory / "data/sub", 1000, 1000)
-        describe("1", "printf 1 >/data/own; printf 2 >/one/own; printf 3 >/db/own; echo 4 >/live/db; sync; ")
+        first = "printf 1 >/data/own; printf 2 >/one/own; printf 3 >/db/own; echo 4 >/live/db; echo 5 >>/mine; sync; "
+        describe("1", first)
         self.load(programs=self.old_client())
         c.wait_for(lambda: "started" in self.log(), 400, "it runs", poll=1)
         with self.assertRaisesRegex(harness.KedgeError, "requires cluster feature level 20"):
@@ -178,6 +179,10 @@ class FromLevel19(stacks.Stacks, test_previous_release.Upgrade):
             self.assertEqual(self.shell("cd /data; cat /version flows sub/settings /app.conf own /one/own /db/own"),
                              version + "fsc123")
             self.assertRegex(self.load(), "vm old-app: unchanged")
+            self.shell("test ! -e /mine")
+        describe("1", first, **{"x-kedge": {"root": "keep"}})
+        self.load("--restart")
+        c.wait_for(lambda: self.shell("cat /mine").split() == ["5", "5"], 60, "what it wrote into its root is back")
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ import { ago, badge, card, changeButton, facts, heading, joined, link, loaded, n
 import { Work } from '../wizards/work';
 
 interface Member {
-  name: string; state: string; run: boolean; completed: boolean; after: string[];
+  name: string; state: string; run: boolean; completed: boolean; disabled: boolean; after: string[];
   health: { state: 'ready' | 'progressing' | 'failed'; reason: string | null };
   services: { name: string; image: string | null }[];
 }
@@ -76,7 +76,7 @@ function progressOf(work: Work): () => Child {
 function askStart(stack: Stack): void {
   askFor({
     title: `Start ${stack.name}`, confirm: 'Start', text: () => h('p', {}, 'Each service starts after those that it depends on. Completed jobs do not run again.'),
-    submit: () => start(stack.vms.filter(vm => !vm.completed)),
+    submit: () => start(stack.vms.filter(vm => !vm.completed && !vm.disabled)),
   });
 }
 
@@ -171,7 +171,7 @@ export function stacksPage(): Page {
         columns: [
           { title: 'Name', cell: row => h('a', { href: href('stacks', row.name) }, row.name), value: row => row.name },
           { title: 'State', cell: stateBadge, value: row => row.state },
-          { title: 'Ready VMs', cell: row => `${row.ready_vms} of ${row.vms.filter(vm => !vm.completed).length}`, class: 'number' },
+          { title: 'Ready VMs', cell: row => `${row.ready_vms} of ${row.vms.filter(vm => !vm.completed && !vm.disabled).length}`, class: 'number' },
           { title: 'Address', cell: row => row.address, class: 'wide' },
           { title: 'Disks', cell: row => bytes(row.reserved_bytes), value: row => row.reserved_bytes, class: 'number wide' },
           { title: 'Last backup', cell: row => ago(row.last_backup), class: 'wide' },
@@ -191,7 +191,7 @@ function healthCell({ run, completed, state, health }: Member): Child {
 function actionsOf(stack: Stack): Child {
   const runs = stack.vms.some(vm => vm.run);
   return hasRole('operator', true) && !['standby', 'testing'].includes(stack.state) && [
-    stack.vms.some(vm => !vm.run && !vm.completed) && changeButton('Start', () => askStart(stack)),
+    stack.vms.some(vm => !vm.run && !vm.completed && !vm.disabled) && changeButton('Start', () => askStart(stack)),
     runs && changeButton('Shut down', () => askStop(stack)),
     changeButton('Snapshot', () => snapshotAll(vmsOf(stack))), changeButton('Roll back', () => askRollback(stack)),
     changeButton('Back up', () => backUpAll(vmsOf(stack))), changeButton('Drill', () => askDrill(stack)),
