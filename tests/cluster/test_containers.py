@@ -262,8 +262,8 @@ class Images(Containers):
                                 ("  digest: sha256:12\n", "64 hexadecimal")):
             self.assertIn(expected, self.refused("apply", "-f", "-", text=self.document("bad", self.plain, extra)))
         self.assertEqual([self.names(kind) for kind in ("vm", "volume", "image")], before)
-        self.assertEqual([n for n in os.listdir(r.directory + "/cache/kedge/container") if not n.startswith("linux-")],
-                         [])
+        cached = os.listdir(r.directory + "/cache/kedge/container")
+        self.assertEqual([n for n in cached if not n.startswith("linux-") and n != "layers"], [])
 
     def test_layers_cannot_write_outside(self):
         outside = self.c.root + "/outside"

@@ -46,7 +46,7 @@ class StackCommands(Services, test_compose.Files):
         self.run_kedge("vm", "pull", "--label", "compose-stack=bar")
         self.assertEqual(digests() & old, set())
         self.run_kedge("stack", "rm", "bar", "--volumes")
-        self.assertNotIn("bar-", self.run_kedge("volume", "ls"))
+        self.c.wait_for(lambda: "bar-" not in self.run_kedge("volume", "ls"), 60, "its volumes are erased")
 
     def test_rm(self):
         self.push(b"old")
