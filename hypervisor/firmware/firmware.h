@@ -76,7 +76,9 @@ enum { TPM_CONTROL_QEMU, TPM_CONTROL_SWTPM, TPM_DATA_QEMU, TPM_DATA_SWTPM, TPM_E
 struct tpm {
 	int ends[TPM_ENDS]; /* -1: not connected */
 	int memory;         /* swtpm's state file */
+	char directory[32]; /* in which that file gets a name; "" once it is removed */
 	int32_t pid;
+	bool has_name;       /* or has had it */
 	bool is_new;         /* the volume had no state, and the guest has not started it yet */
 	bool is_initialized; /* QEMU has sent CMD_INIT */
 	bool is_shut_down;   /* and CMD_SHUTDOWN */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Runs swtpm with its state in a memfd, and relays its two channels. A response passes only after the state that
+ * Runs swtpm with its state in memory, and relays its two channels. A response passes only after the state that
  * produced it is in the volume. */
 #include "hypervisor/firmware/firmware.h"
 
@@ -10,17 +10,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define SWTPM        "/usr/bin/swtpm"
+#define STATE_FILE   "%s/state"
 #define RELAY_BYTES  (64u << 10)
 #define CMD_INIT     "\0\0\0\2" /* of the control channel; four bytes of flags follow */
 #define CMD_SHUTDOWN "\0\0\0\3"
-#define HEADER_BYTES 10 /* of a response: a tag, its size and its code */
+#define CMD_SET_BLOB "\0\0\0\15" /* a migration sends the state before CMD_INIT */
+#define HEADER_BYTES 10          /* of a response: a tag, its size and its code */
 
 /* swtpm parses the guest's commands as QEMU's user, but outside its sandbox. Where guests share that user, the
  * engine would serve it any volume. */
@@ -36,17 +37,50 @@ static bool confine(void)
 	return is_complete && seccomp_load(filter) == 0;
 }
 
-static _Noreturn void become_swtpm(int memory, int control, pid_t parent)
+static _Noreturn void become_swtpm(const char *directory, int control, pid_t parent)
 {
 	char state[64], channel[48];
 	int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 
-	(void)snprintf(state, sizeof state, "backend-uri=file:///proc/self/fd/%d", dup(memory));
+	(void)snprintf(state, sizeof state, "backend-uri=file://" STATE_FILE, directory);
 	(void)snprintf(channel, sizeof channel, "type=unixio,clientfd=%d", dup(control));
 	if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && dup2(null, STDOUT_FILENO) >= 0 &&
 	    dup2(null, STDERR_FILENO) >= 0 && confine())
 		(void)execl(SWTPM, SWTPM, "socket", "--tpm2", "--tpmstate", state, "--ctrl", channel, NULL);
 	_exit(127);
+}
+
+static int create_state_file(struct tpm *t)
+{
+	text_fit(t->directory, sizeof t->directory, "/dev/shm/kedge-tpm-XXXXXX");
+	return mkdtemp(t->directory) ? open(t->directory, O_RDWR | O_TMPFILE | O_CLOEXEC, 0600) : -1;
+}
+
+/* swtpm refuses a symbolic link such as /proc/self/fd/N. So the file gets a name, but only from the first command that
+ * needs it until the end of CMD_INIT, because a process that is killed would leave the keys behind. */
+static int name_state_file(struct tpm *t, const uint8_t *command, size_t n)
+{
+	char own[32], path[64];
+
+	if (t->has_name || n < 8 || (memcmp(command, CMD_INIT, 4) != 0 && memcmp(command, CMD_SET_BLOB, 4) != 0))
+		return 0;
+	t->has_name = true;
+	(void)snprintf(own, sizeof own, "/proc/self/fd/%d", t->memory);
+	(void)snprintf(path, sizeof path, STATE_FILE, t->directory);
+	return linkat(AT_FDCWD, own, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0 ? 0 : -errno;
+}
+
+/* Without the directory, a swtpm that opened the name again would fail, and not start a second state. */
+static void hide_state_file(struct tpm *t)
+{
+	char path[64];
+
+	if (!t->directory[0])
+		return;
+	(void)snprintf(path, sizeof path, STATE_FILE, t->directory);
+	(void)unlink(path);
+	(void)rmdir(t->directory);
+	t->directory[0] = '\0';
 }
 
 int tpm_start(struct tpm *t, const struct buf *state, struct err *e)
@@ -56,13 +90,13 @@ int tpm_start(struct tpm *t, const struct buf *state, struct err *e)
 
 	if (access(SWTPM, X_OK) < 0)
 		return err_set(e, -ENOENT, "cannot run swtpm; install the packages swtpm and swtpm-tools on this node");
-	t->memory = memfd_create("tpm", MFD_CLOEXEC);
+	t->memory = create_state_file(t);
 	if (t->memory < 0 || (state->len > 0 && write(t->memory, state->data, state->len) != (ssize_t)state->len) ||
 	    socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
-		return err_set(e, -EIO, "prepare the TPM: %s", strerror(errno));
+		return err_set(e, -EIO, "prepare the TPM in /dev/shm: %s", strerror(errno));
 	t->pid = fork();
 	if (t->pid == 0)
-		become_swtpm(t->memory, pair[1], self);
+		become_swtpm(t->directory, pair[1], self);
 	if (t->pid < 0)
 		return err_set(e, -EAGAIN, "start swtpm: %s", strerror(errno));
 	(void)close(pair[1]);
@@ -151,10 +185,14 @@ int tpm_relay(struct tpm *t, size_t end, struct state *s)
 		return rc == -EAGAIN ? 0 : rc;
 	if (fd >= 0)
 		return interpose(t, data, n, fd);
+	if (end == TPM_CONTROL_QEMU)
+		rc = name_state_file(t, data, n);
 	if (end == TPM_CONTROL_QEMU && n == 8 && memcmp(data, CMD_INIT, 4) == 0)
 		t->is_initialized = true;
 	if (end == TPM_CONTROL_QEMU && n == 4 && memcmp(data, CMD_SHUTDOWN, 4) == 0)
 		t->is_shut_down = true;
+	if (end == TPM_CONTROL_SWTPM && t->is_initialized)
+		hide_state_file(t);
 	if (end == TPM_DATA_SWTPM && t->is_initialized)
 		rc = settle(t, data, n, s);
 	return rc < 0 ? rc : stream_write(t->ends[end ^ 1], data, n);
@@ -167,6 +205,7 @@ bool tpm_close(struct tpm *t)
 			(void)close(t->ends[i]);
 		t->ends[i] = -1;
 	}
+	hide_state_file(t);
 	(void)kill(t->pid, SIGKILL);
 	(void)waitpid(t->pid, NULL, 0);
 	return t->is_shut_down;
