@@ -255,13 +255,17 @@ const struct command core_commands[] = {
 	 "  echo reboot | kedge vm console till-7",
 	 "", 1, command_vm_console},
 	{"import",
-	 "FILE|esxi://[USER@]HOST/VM [--name NAME] [--network NAME[,NAME...]|none] [--configuration ID] "
+	 "FILE|esxi://[USER@]HOST/VM [DISK...] [--name NAME] [--network NAME[,NAME...]|none] [--pool POOL] "
+	 "[--replicas N] [--memory SIZE] [--vcpus N] [--configuration ID] "
 	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes] "
 	 "[--parameters FILE] [--image NAME] [--address IP] [--override FILE[,FILE...]] [--env-file FILE] "
 	 "[--profile NAME[,NAME...]] [--rollout NAME]",
-	 "create VMs from an OVA, OVF or VMX file, ESXi, Azure or Compose",
+	 "create VMs from another hypervisor, disks, Azure or Compose",
 	 "  kedge import appliance.ova\n"
 	 "  kedge import esxi://root@esx1/office\n"
+	 "  kedge import 100.conf /dev/pve/vm-100-disk-0 --pool hdd\n"
+	 "FILE is an OVA, an OVF or VMX file, a .conf or a .vma backup of Proxmox VE, the XML of a libvirt\n"
+	 "domain, the directory of a Hyper-V export, or a disk. Name the disks that are not next to it.\n"
 	 "Shows what it will create and what it leaves out, and prompts. The VMs are stopped. --network\n"
 	 "names the networks of the NICs in order; the default is lan. --configuration selects an OVF\n"
 	 "deployment option. --dry-run prints the VM documents, and needs neither disks nor a cluster.\n"
@@ -279,8 +283,9 @@ const struct command core_commands[] = {
 	 "--data VOLUME=SOURCE fills a new volume from a directory or a tar file, and may be repeated.\n"
 	 "--rollout makes the stack a rollout of this hub, with its mounted files and secrets.",
 	 "--rollout --data --restart --overwrite --parameters --image --address --override --env-file --profile "
-	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes",
-	 1, command_import},
+	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes "
+	 "--pool --replicas --memory --vcpus",
+	 1 | MAY_LACK_REST, command_import},
 	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
 	 "write a VM to an OVA, or one disk to an image file",
 	 "  kedge export web --to web.ova\n"

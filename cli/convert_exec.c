@@ -3,6 +3,7 @@
 #include "cli/convert.h"
 
 #include "base/helper.h"
+#include "cli/convert/package.h"
 #include "cli/feature.h"
 
 #include <errno.h>
@@ -25,8 +26,10 @@ static bool is_stack(const char *path)
 {
 	const char *extension = strrchr(path, '.');
 	struct stat st;
+	char disks[PATH_BYTES_MAX + sizeof HYPERV_DISKS];
 
-	if (strstr(path, "://"))
+	(void)snprintf(disks, sizeof disks, "%s/" HYPERV_DISKS, path);
+	if (strstr(path, "://") || access(disks, F_OK) == 0)
 		return false;
 	return (extension && (strcasecmp(extension, ".yaml") == 0 || strcasecmp(extension, ".yml") == 0)) ||
 	       (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
@@ -36,15 +39,21 @@ int command_import(const struct args *args, struct err *e)
 {
 	static const char *const of_azure[] = {".json", ".jsonc", ".bicep", ".bicepparam", ".zip"};
 	const char *extension = strrchr(args->words[0], '.');
+	bool is_template = false;
 
+	for (size_t i = 0; extension && !strstr(args->words[0], "://") && i < ARRAY_LEN(of_azure); i++)
+		is_template |= strcasecmp(extension, of_azure[i]) == 0;
+	if ((is_template || is_stack(args->words[0])) &&
+	    (args->n_words > 1 || option_value(args, "--pool") || option_value(args, "--replicas")))
+		return err_set(e, PROTO_E_INVALID,
+			       "further files, --pool and --replicas apply only to the import of a VM");
 	if (is_stack(args->words[0]))
 		return cli_import_stack(args, e);
 	if (option_value(args, "--override") || option_value(args, "--env-file") || option_value(args, "--profile"))
 		return err_set(e, PROTO_E_INVALID,
 			       "--override, --env-file and --profile need a Compose file, FILE.yaml");
-	for (size_t i = 0; extension && !strstr(args->words[0], "://") && i < ARRAY_LEN(of_azure); i++)
-		if (strcasecmp(extension, of_azure[i]) == 0)
-			return cli_import_template(args, e);
+	if (is_template)
+		return cli_import_template(args, e);
 	if (option_value(args, "--parameters") || args->image || args->address)
 		return err_set(e, PROTO_E_INVALID,
 			       "--parameters, --image and --address need an Azure template, FILE.json");

@@ -6,7 +6,6 @@
 #include "cli/upload.h"
 #include "cli/convert/convert.h"
 
-#include <glob.h>
 #include <string.h>
 #include <strings.h>
 
@@ -20,25 +19,6 @@ static enum disk_format format_of(struct package *p)
 		format = disk_format_of(&file);
 	part_close(&file);
 	return format;
-}
-
-/* The parent of a checkpoint is a valid disk, but lacks all later writes. They are in NAME_GUID.avhdx. */
-static int check_checkpoints(const char *path, struct err *e)
-{
-	const char *dot = strrchr(path, '.');
-	struct buf pattern = {0};
-	glob_t found = {0};
-	int rc = 0;
-
-	for (const char *c = path; dot && c < dot; c++)
-		buf_printf(&pattern, strchr("*?[\\", *c) ? "\\%c" : "%c", *c);
-	buf_printf(&pattern, "_*-*-*-*-*.[aA][vV][hH][dD]*");
-	buf_append(&pattern, "", 1);
-	if (glob((char *)pattern.data, 0, NULL, &found) == 0)
-		rc = err_set(e, PROTO_E_INVALID, DISK_CHECKPOINT "; its newer data is in %.150s", found.gl_pathv[0]);
-	globfree(&found);
-	buf_free(&pattern);
-	return rc;
 }
 
 static int check_digest(const char *path, const char *sha256, struct err *e)
@@ -81,7 +61,7 @@ int convert_source_open(const char *from, const char *sha256, struct source *ret
 		return source_open(from, sha256, ret, e);
 	}
 	if (format == DISK_VHD || format == DISK_VHDX)
-		rc = check_checkpoints(from, e);
+		rc = disk_check_checkpoints(from, e);
 	if (rc == 0 && sha256)
 		rc = check_digest(from, sha256, e);
 	if (rc == 0)

@@ -26,6 +26,7 @@ static int adapt_to_level(struct import *im, struct err *e)
 	int rc = ask_local_status(&im->args, &status, e);
 
 	im->is_for_old_level = rc == 0 && number_of(status.result, "level") < FEATURE_APPLIANCES;
+	import_choose_hardware(im, number_of(status.result, "level"));
 	if (im->is_for_old_level)
 		appliance_leave_out(&im->appliance, "CPU sockets, BIOS UUIDs, unplugged NICs and find-loader, until "
 						    "the cluster's upgrade is complete");
@@ -33,7 +34,7 @@ static int adapt_to_level(struct import *im, struct err *e)
 	return rc;
 }
 
-static int check_cluster(struct import *im, struct err *e)
+int import_check_cluster(struct import *im, struct err *e)
 {
 	int rc = disk_stream_check_access(&im->args, e);
 
@@ -46,6 +47,8 @@ static int check_cluster(struct import *im, struct err *e)
 		for (size_t k = 0; rc == 0 && k < m->n_disks; k++)
 			rc = import_check_absent(im, "volume", im->disks[i][k].volume, e);
 	}
+	if (rc == 0 && im->has_variables)
+		rc = import_check_absent(im, "volume", im->firmware.volume, e);
 	if (rc == 0)
 		rc = apply_machines(im, true, e);
 	if (rc < 0 && !im->args.encrypt && err_is(e, DETAIL_ENCRYPTION_OFF))
@@ -59,7 +62,7 @@ static int check_files(struct import *im, struct err *e)
 {
 	int rc = 0;
 
-	if (im->package->is_remote)
+	if (im->backup || im->package->is_remote)
 		return 0;
 	transfer_step("verifying the manifest");
 	if (package_has_suffix(im->package->main, ".ovf"))
@@ -71,7 +74,7 @@ static int check_files(struct import *im, struct err *e)
 	return rc < 0 ? rc : 0;
 }
 
-static int confirm(const struct import *im, struct err *e)
+int import_confirm(const struct import *im, struct err *e)
 {
 	if (!im->args.json || !im->args.yes)
 		import_print_plan(im, im->args.json ? stderr : stdout);
@@ -80,20 +83,27 @@ static int confirm(const struct import *im, struct err *e)
 	return err_set(e, PROTO_E_INVALID, "not confirmed; nothing was imported (--yes skips the prompt)");
 }
 
+int import_create_machines(struct import *im, struct err *e)
+{
+	int rc = import_write_variables(im, e);
+
+	return rc < 0 ? rc : apply_machines(im, false, e);
+}
+
 static int run(struct import *im, struct err *e)
 {
-	int rc = check_cluster(im, e);
+	int rc = import_check_cluster(im, e);
 
 	if (rc == 0)
-		rc = confirm(im, e);
+		rc = import_confirm(im, e);
 	if (rc < 0)
 		return rc;
 	transfer_catch_signals();
 	rc = check_files(im, e);
 	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++)
-		rc = import_write_disks(im, i, e);
+		rc = im->backup ? import_write_backup(im, e) : import_write_disks(im, i, e);
 	if (rc == 0)
-		rc = apply_machines(im, false, e);
+		rc = import_create_machines(im, e);
 	if (transfer_end(rc, e) < 0) {
 		deadline_clear();
 		import_undo(im);
@@ -103,7 +113,7 @@ static int run(struct import *im, struct err *e)
 
 static int convert(struct import *im, struct err *e)
 {
-	int rc = check_files(im, e);
+	int rc = im->backup ? import_unpack_backup(im, e) : check_files(im, e);
 
 	return rc < 0 ? rc : import_write_files(im, e);
 }
@@ -128,6 +138,20 @@ static void print_result(const struct import *im, bool dry_run)
 	}
 }
 
+void import_free(struct import *im)
+{
+	for (size_t i = 0; i < MACHINES_MAX * VM_DISKS_MAX; i++)
+		disk_close(&im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX].disk);
+	if (im->backup)
+		part_close(&im->backup_file);
+	(void)vma_free(im->backup);
+	(void)package_free(im->package);
+	appliance_free(&im->appliance);
+	buf_free(&im->variables);
+	explicit_bzero(im->password, sizeof im->password);
+	free(im);
+}
+
 int command_import(const struct args *args, struct err *e)
 {
 	struct import *im = xcalloc(1, sizeof *im);
@@ -136,9 +160,11 @@ int command_import(const struct args *args, struct err *e)
 
 	im->args = *args;
 	rpc_keep_connection(true);
-	rc = import_read(im, source, e);
+	rc = import_read(im, e);
 	if (rc == 0)
 		rc = import_adapt(im, e);
+	if (rc == 0 && (args->dry_run || args->to))
+		import_choose_hardware(im, FEATURE_KEPT_HARDWARE);
 	if (rc == 0 && !args->dry_run)
 		rc = args->to ? convert(im, e) : run(im, e);
 	if (rc == 0)
@@ -148,12 +174,7 @@ int command_import(const struct args *args, struct err *e)
 			       !strstr(source, "://") ? source
 			       : im->host[0]          ? im->host
 						      : "URL");
-	for (size_t i = 0; i < MACHINES_MAX * VM_DISKS_MAX; i++)
-		disk_close(&im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX].disk);
-	(void)package_free(im->package);
-	buf_free(&im->appliance.left_out);
-	explicit_bzero(im->password, sizeof im->password);
+	import_free(im);
 	rpc_keep_connection(false);
-	free(im);
 	return transfer_end(rc, e);
 }

@@ -7,8 +7,7 @@
 
 #include <string.h>
 
-#define VM_NAME_MAX    48 /* "export:NAME.disk0" must be a name too */
-#define SATA_DISKS_MAX 6
+#define VM_NAME_MAX 48 /* "export:NAME.disk0" must be a name too */
 
 /* ---- options ---- */
 
@@ -31,6 +30,38 @@ static int read_networks(struct import *im, struct err *e)
 	return 0;
 }
 
+static int read_storage(struct import *im, struct err *e)
+{
+	const char *pool = option_value(&im->args, "--pool"), *replicas = option_value(&im->args, "--replicas");
+	uint64_t n = 0;
+	int at = 0;
+
+	if (pool && !name_is_valid(pool))
+		return err_set(e, PROTO_E_INVALID, "--pool: invalid name '%.80s' (kedge pool ls)", pool);
+	if (replicas && (!machine_number(replicas, 1, &n) || n < 1 || n > REPLICAS_MAX))
+		return err_set(e, PROTO_E_INVALID, "--replicas: expected a number from 1 to %d", REPLICAS_MAX);
+	if (pool)
+		at = snprintf(im->storage, sizeof im->storage, ", pool: \"%s\"", pool);
+	if (replicas)
+		(void)snprintf(im->storage + at, sizeof im->storage - (size_t)at, ", replicas: %u", (unsigned)n);
+	return 0;
+}
+
+static int read_size(struct import *im, struct err *e)
+{
+	struct machine *m = &im->appliance.machines[0];
+
+	if (!im->args.memory && !im->args.vcpus)
+		return 0;
+	if (im->appliance.n_machines > 1)
+		return err_set(e, PROTO_E_INVALID, "--memory and --vcpus require a package with a single VM");
+	if (im->args.memory && !size_parse(im->args.memory, &m->memory))
+		return err_set(e, PROTO_E_INVALID, "--memory: expected a size such as 8GiB");
+	if (im->args.vcpus && !machine_number(im->args.vcpus, 1, &m->vcpus))
+		return err_set(e, PROTO_E_INVALID, "--vcpus: expected a number");
+	return machine_check(&im->appliance, m, e);
+}
+
 static int set_name(struct import *im, struct err *e)
 {
 	const char *name = im->args.name;
@@ -47,15 +78,12 @@ static int set_name(struct import *im, struct err *e)
 	return 0;
 }
 
-static void note_platform(struct appliance *a, const struct machine *m)
+static void note_platform(struct appliance *a, const struct machine *m, bool has_variables)
 {
-	if (m->is_uefi)
+	if (m->is_uefi && !has_variables)
 		appliance_leave_out(a, "%s: the UEFI variables, such as boot entries", m->name);
 	if (m->has_tpm)
 		appliance_leave_out(a, "%s: the content of the TPM; BitLocker will need its recovery key", m->name);
-	if (m->n_disks > SATA_DISKS_MAX)
-		appliance_leave_out(a, "%s: SATA, which has only %d ports; the guest needs virtio drivers", m->name,
-				    SATA_DISKS_MAX);
 }
 
 int import_adapt(struct import *im, struct err *e)
@@ -64,6 +92,10 @@ int import_adapt(struct import *im, struct err *e)
 	char certificate[PACKAGE_NAME_BYTES];
 	int rc = read_networks(im, e);
 
+	if (rc == 0)
+		rc = read_storage(im, e);
+	if (rc == 0)
+		rc = read_size(im, e);
 	if (rc == 0 && im->args.name)
 		rc = set_name(im, e);
 	for (size_t i = 0; rc == 0 && i < a->n_machines; i++) {
@@ -77,28 +109,38 @@ int import_adapt(struct import *im, struct err *e)
 			(void)name_derive(im->disks[i][k].volume, NAME_BYTES_MAX, "%s.disk%zu", m->name, k);
 		m->n_nics = im->networks[0][0] ? m->n_nics : 0;
 		m->is_encrypted = im->args.encrypt || (m->is_encrypted && !im->args.decrypt);
-		note_platform(a, m);
+		note_platform(a, m, im->has_variables);
 	}
+	(void)name_derive(im->firmware.volume, NAME_BYTES_MAX, "%s." FIRMWARE_DISK, a->machines[0].name);
+	if (!im->package)
+		return rc;
 	package_sibling(im->package, ".cert", certificate);
 	if (!im->package->is_remote && package_has(im->package, certificate))
 		appliance_leave_out(a, "the check of the signature in %.100s", certificate);
 	return rc;
 }
 
+void import_choose_hardware(struct import *im, uint64_t level)
+{
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		machine_choose_hardware(&im->appliance, &im->appliance.machines[i], level >= FEATURE_KEPT_HARDWARE);
+}
+
 /* ---- documents ---- */
 
-/* A guest from another hypervisor may lack virtio drivers. */
 static void write_platform(const struct machine *m, struct buf *ret)
 {
 	buf_printf(ret, "firmware: %s\non-shutdown: stop\n", m->is_uefi ? "uefi" : "bios");
-	if (m->n_disks <= SATA_DISKS_MAX)
-		buf_printf(ret, "devices: compatible\n");
+	if (m->bus != BUS_VIRTIO)
+		buf_printf(ret, "devices: %s\n", machine_devices(m));
 	if (m->has_secure_boot)
 		buf_printf(ret, "secure-boot: true\n");
 	if (m->has_tpm)
 		buf_printf(ret, "tpm: true\n");
-	if (m->is_windows)
-		buf_printf(ret, "clock: local\nhyperv: true\n");
+	if (m->clock == CLOCK_LOCAL || (m->clock == CLOCK_BY_SYSTEM && m->is_windows))
+		buf_printf(ret, "clock: local\n");
+	if (m->is_windows && m->age != GUEST_WITHOUT_AHCI)
+		buf_printf(ret, "hyperv: true\n");
 }
 
 static void write_identity(const struct machine *m, struct buf *ret)
@@ -107,6 +149,12 @@ static void write_identity(const struct machine *m, struct buf *ret)
 		buf_printf(ret, "sockets: %llu\n", (unsigned long long)(m->vcpus / m->cores));
 	if (m->uuid[0])
 		buf_printf(ret, "bios-uuid: \"%s\"\n", m->uuid);
+	if (m->serial[0]) {
+		buf_printf(ret, "bios-serial: \"");
+		for (const char *c = m->serial; *c; c++)
+			buf_printf(ret, strchr("\"\\", *c) ? "\\%c" : "%c", *c);
+		buf_printf(ret, "\"\n");
+	}
 	if (m->is_uefi && !m->is_windows)
 		buf_printf(ret, "find-loader: true\n");
 }
@@ -123,6 +171,12 @@ static void write_nics(const struct import *im, const struct machine *m, struct 
 		buf_printf(ret, "\n- {network: \"%s\"", im->networks[i]);
 		if (m->nics[i].mac[0])
 			buf_printf(ret, ", mac: \"%s\"", m->nics[i].mac);
+		if (strcmp(m->nics[i].model, machine_usual_nic(m)) != 0)
+			buf_printf(ret, ", model: %s", m->nics[i].model);
+		if (m->nics[i].pci_slot)
+			buf_printf(ret, ", pci-slot: %u", (unsigned)m->nics[i].pci_slot);
+		if (m->nics[i].bus)
+			buf_printf(ret, ", slot: %u", (unsigned)m->nics[i].bus);
 		buf_printf(ret, "%s}", m->nics[i].is_unplugged ? ", unplugged: true" : "");
 		n++;
 	}
@@ -150,7 +204,8 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 		buf_printf(ret, "- {name: disk%zu, size: %s", i, size);
 		if (im->args.to && m->disks[i].file[0])
 			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, i);
-		buf_printf(ret, "%s%s}%s\n", m->is_encrypted ? ", encrypted: true" : "", unpin ? ", nodes: []" : "",
+		buf_printf(ret, "%s%s%s}%s\n", im->storage, m->is_encrypted ? ", encrypted: true" : "",
+			   unpin ? ", nodes: []" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
 	}
 	write_nics(im, m, ret);
@@ -170,20 +225,25 @@ static const char *plain(const char *text, char ret[PACKAGE_NAME_BYTES])
 	return text_plain(ret);
 }
 
-static const char *next_left_out(const struct import *im, const char *previous)
+static const char *next_note(const struct buf *all, const char *previous)
 {
-	const struct buf *all = &im->appliance.left_out;
 	size_t at = previous ? (size_t)(previous - (const char *)all->data) + strlen(previous) + 1 : 0;
 
 	return at < all->len ? (const char *)all->data + at : NULL;
 }
 
-void import_print_left_out(const struct import *im, const char *prefix, FILE *to)
+static void print_notes(const struct buf *all, const char *prefix, const char *title, FILE *to)
 {
 	char text[PACKAGE_NAME_BYTES];
 
-	for (const char *item = next_left_out(im, NULL); item; item = next_left_out(im, item))
-		(void)fprintf(to, "%sleft out: %s\n", prefix, plain(item, text));
+	for (const char *item = next_note(all, NULL); item; item = next_note(all, item))
+		(void)fprintf(to, "%s%s: %s\n", prefix, title, plain(item, text));
+}
+
+void import_print_left_out(const struct import *im, const char *prefix, FILE *to)
+{
+	print_notes(&im->appliance.left_out, prefix, "left out", to);
+	print_notes(&im->appliance.changed, prefix, "changed", to);
 }
 
 static void print_machine(const struct import *im, const struct machine *m, FILE *to)
@@ -259,11 +319,21 @@ static void pack_machine(const struct import *im, size_t index, struct pack *p)
 	pack_end(p);
 }
 
+static void pack_notes(struct pack *p, const char *key, const struct buf *all)
+{
+	char text[PACKAGE_NAME_BYTES];
+
+	pack_key(p, key);
+	pack_array(p);
+	for (const char *item = next_note(all, NULL); item; item = next_note(all, item))
+		pack_str(p, plain(item, text));
+	pack_end(p);
+}
+
 void import_print_json(const struct import *im, bool is_imported)
 {
 	struct buf packed = {0}, documents = {0};
 	struct pack p = {.out = &packed};
-	char text[PACKAGE_NAME_BYTES];
 	struct unpack result;
 
 	import_documents(im, false, &documents);
@@ -276,11 +346,8 @@ void import_print_json(const struct import *im, bool is_imported)
 	for (size_t i = 0; i < im->appliance.n_machines; i++)
 		pack_machine(im, i, &p);
 	pack_end(&p);
-	pack_key(&p, "left_out");
-	pack_array(&p);
-	for (const char *item = next_left_out(im, NULL); item; item = next_left_out(im, item))
-		pack_str(&p, plain(item, text));
-	pack_end(&p);
+	pack_notes(&p, "left_out", &im->appliance.left_out);
+	pack_notes(&p, "changed", &im->appliance.changed);
 	pack_kv_str(&p, "documents", (char *)documents.data);
 	pack_end(&p);
 	CHECK(unpack_open(&result, packed.data, packed.len) == 0);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define SCHEME     "esxi://"
@@ -71,26 +72,82 @@ static int read_password(struct import *im, struct err *e)
 	return 0;
 }
 
+static bool has_any_suffix(const char *name, const char *const *suffixes)
+{
+	while (*suffixes && !package_has_suffix(name, *suffixes))
+		suffixes++;
+	return *suffixes != NULL;
+}
+
+static bool is_of_qemu(const char *name)
+{
+	return package_has_suffix(name, ".conf") || package_has_suffix(name, ".xml");
+}
+
+static bool is_device(const char *path)
+{
+	struct stat st;
+
+	return stat(path, &st) == 0 && S_ISBLK(st.st_mode);
+}
+
+/* Anything would pass as a raw disk, so the name must say that it is one. */
+static int open_disks(struct import *im, struct err *e)
+{
+	static const char *const suffixes[] = {".qcow2", ".raw", ".img",   ".vmdk", ".vhdx",
+					       ".vhd",   ".vdi", ".avhdx", ".avhd", NULL};
+
+	for (size_t i = 0; i < im->args.n_words; i++)
+		if (!has_any_suffix(im->args.words[i], suffixes) && !is_device(im->args.words[i]))
+			return err_set(
+				e, PROTO_E_INVALID,
+				"expected an .ova, .ovf or .vmx file, a .conf or .vma of Proxmox VE, libvirt's .xml, a "
+				"Hyper-V export, an Azure template's .json, or disks (.qcow2, .raw, .img, .vmdk, "
+				".vhdx, .vhd, .vdi or block devices)");
+	return package_from_disks(im->args.words, im->args.n_words, false, transfer_watch, &im->package, e);
+}
+
+static int open_local(struct import *im, const char *source, struct err *e)
+{
+	static const char *const backups[] = {".vma", ".vma.zst", ".vma.gz", ".vma.lzo", NULL};
+	static const char *const whole[] = {".ova", ".tar", ".ovf", ".vmx", NULL};
+	struct stat st;
+	bool is_directory = stat(source, &st) == 0 && S_ISDIR(st.st_mode);
+	int rc;
+
+	if (strstr(source, "vzdump-lxc-"))
+		return err_set(e, PROTO_E_INVALID, "this is an LXC container; only VMs can be imported");
+	if (is_of_qemu(source))
+		return package_from_disks(im->args.words, im->args.n_words, true, transfer_watch, &im->package, e);
+	if (!is_directory && !has_any_suffix(source, backups) && !has_any_suffix(source, whole))
+		return open_disks(im, e);
+	if (im->args.n_words > 1)
+		return err_set(e, PROTO_E_INVALID, "further files can follow only a .conf, an .xml or a disk");
+	if (is_directory)
+		return package_from_hyperv(source, transfer_watch, &im->package, e);
+	if (package_has_suffix(source, ".ovf") || package_has_suffix(source, ".vmx"))
+		return package_from_directory(source, transfer_watch, &im->package, e);
+	rc = import_read_backup(im, source, e); /* a node has lost the name of an upload */
+	if (rc != PROTO_E_NOT_FOUND || has_any_suffix(source, backups))
+		return rc;
+	return package_from_ova(source, transfer_watch, &im->package, e);
+}
+
 static int open_package(struct import *im, const char *source, struct err *e)
 {
 	const struct esxi_source esxi = {im->host, im->vm, im->user, im->password, im->args.fingerprint};
 	int rc;
 
 	if (strncasecmp(source, SCHEME, strlen(SCHEME)) == 0) {
-		rc = read_url(im, source, e);
+		rc = im->args.n_words > 1 ? err_set(e, PROTO_E_INVALID, "expected a single URL")
+					  : read_url(im, source, e);
 		if (rc == 0)
 			rc = read_password(im, e);
 		return rc < 0 ? rc : package_from_esxi(&esxi, transfer_watch, &im->package, e);
 	}
 	if (strstr(source, "://"))
 		return err_set(e, PROTO_E_INVALID, "only esxi:// URLs are supported; download the file first");
-	if (package_has_suffix(source, ".ova"))
-		return package_from_ova(source, transfer_watch, &im->package, e);
-	if (package_has_suffix(source, ".ovf") || package_has_suffix(source, ".vmx"))
-		return package_from_directory(source, transfer_watch, &im->package, e);
-	return err_set(e, PROTO_E_INVALID,
-		       "expected an .ova, .ovf or .vmx file, or an Azure template's .json; for a single disk, use "
-		       "kedge image add and kedge vm create");
+	return open_local(im, source, e);
 }
 
 /* A dry run needs no disks, so it leaves the size of a missing one unknown. */
@@ -106,21 +163,54 @@ static int measure(struct import *im, struct machine *m, struct err *e)
 	return 0;
 }
 
-int import_read(struct import *im, const char *source, struct err *e)
+/* The plan depends on the boot disk's controller. A disk that cannot be opened is reported later. */
+static void find_boot_disk(struct import *im, size_t machine)
+{
+	const struct machine *m = &im->appliance.machines[machine];
+	bool is_mixed = false;
+
+	for (size_t i = 1; i < m->n_disks; i++)
+		is_mixed |= strcmp(m->disks[i].controller, m->disks[0].controller) != 0;
+	for (size_t i = 0; is_mixed && !m->names_boot_disk && !im->package->is_remote && i < m->n_disks; i++)
+		if (import_open_disk(im, machine, i, &(struct err){0}) < 0)
+			disk_close(&im->disks[machine][i].disk);
+}
+
+static int parse(struct import *im, struct buf *text, struct err *e)
+{
+	const char *name = im->package->main;
+	char title[PACKAGE_NAME_BYTES + 3];
+	int rc;
+
+	if (package_has_suffix(name, ".ovf"))
+		return ovf_parse(text, im->args.configuration, &im->appliance, e);
+	if (package_has_suffix(name, ".disks"))
+		return import_describe_disks(im, (char *)text->data, e);
+	if (!is_of_qemu(name))
+		return vmx_parse((char *)text->data, &im->appliance, e);
+	(void)snprintf(title, sizeof title, "vm-%.*s", (int)strcspn(name, "."), name);
+	rc = package_has_suffix(name, ".xml") ? libvirt_parse(text, &im->appliance, e)
+					      : proxmox_parse((char *)text->data, title, &im->appliance, e);
+	return rc < 0 ? rc : import_find_disks(im, e);
+}
+
+int import_read(struct import *im, struct err *e)
 {
 	struct buf text = {0};
-	int rc = open_package(im, source, e);
+	int rc = open_package(im, im->args.words[0], e);
 
-	if (rc == 0)
-		rc = package_text(im->package, im->package->main, &text, e);
-	if (rc == 0 && package_has_suffix(im->package->main, ".ovf"))
-		rc = ovf_parse(&text, im->args.configuration, &im->appliance, e);
-	else if (rc == 0 && im->args.configuration)
+	if (rc == 0 && im->args.configuration && (im->backup || !package_has_suffix(im->package->main, ".ovf")))
 		rc = err_set(e, PROTO_E_INVALID, "--configuration applies only to OVF");
-	else if (rc == 0)
-		rc = vmx_parse((char *)text.data, &im->appliance, e);
+	if (rc < 0 || im->backup)
+		return rc;
+	rc = package_text(im->package, im->package->main, &text, e);
+	if (rc == 0)
+		rc = parse(im, &text, e);
 	buf_free(&text);
-	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++)
+	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++) {
 		rc = measure(im, &im->appliance.machines[i], e);
+		if (rc == 0)
+			find_boot_disk(im, i);
+	}
 	return rc;
 }

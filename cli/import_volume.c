@@ -14,13 +14,6 @@
 #define BLOCK_BYTES 4096
 #define WAIT_MAX    (120 * USEC_PER_SEC)
 
-/* All disks of a VM get the nodes of its first disk, so that the VM can start without moving a replica. */
-struct placement {
-	char nodes[REPLICAS_MAX * (NAME_BYTES_MAX + 4)]; /* the items of a YAML list */
-	char writer[NAME_BYTES_MAX];                     /* exports them */
-	char contacted[NAME_BYTES_MAX];
-};
-
 /* ---- requests ---- */
 
 static int show(const struct import *im, const char *method, const char *name, struct rpc_answer *ret, struct err *e)
@@ -74,11 +67,11 @@ int import_check_absent(const struct import *im, const char *kind, const char *n
 
 /* ---- the states of a volume ---- */
 
-typedef bool (*volume_test)(const struct msgpack_object *volume, struct placement *place);
+typedef bool (*volume_test)(const struct msgpack_object *volume, struct import_placement *place);
 
 struct awaited {
 	volume_test test;
-	struct placement *place;
+	struct import_placement *place;
 };
 
 static int look(struct follow *f, struct err *e)
@@ -90,7 +83,8 @@ static int look(struct follow *f, struct err *e)
 	return err_set(e, PROTO_E_NOT_YET, "timed out waiting for volume '%s' (kedge status)", f->name);
 }
 
-static int wait_for(const struct import *im, const char *name, volume_test test, struct placement *place, struct err *e)
+static int wait_for(const struct import *im, const char *name, volume_test test, struct import_placement *place,
+		    struct err *e)
 {
 	struct follow f = FOLLOW(&im->args, look, .method = "volume.show", .params = ARGS(ARG_STR("name", name)),
 				 .ctx = &(struct awaited){test, place}, .name = name);
@@ -99,7 +93,7 @@ static int wait_for(const struct import *im, const char *name, volume_test test,
 }
 
 /* Also completes @place. The contacted node is the best writer, because the data passes through it anyway. */
-static bool is_placed(const struct msgpack_object *volume, struct placement *place)
+static bool is_placed(const struct msgpack_object *volume, struct import_placement *place)
 {
 	const struct msgpack_object *replicas = unpack_key(volume, "replicas");
 	char node[NAME_BYTES_MAX];
@@ -120,7 +114,7 @@ static bool is_placed(const struct msgpack_object *volume, struct placement *pla
 	return true;
 }
 
-static bool is_served(const struct msgpack_object *volume, struct placement *place)
+static bool is_served(const struct msgpack_object *volume, struct import_placement *place)
 {
 	char primary[NAME_BYTES_MAX];
 
@@ -128,21 +122,21 @@ static bool is_served(const struct msgpack_object *volume, struct placement *pla
 	       strcmp(text_of(volume, "primary", primary, sizeof primary), place->writer) == 0;
 }
 
-static bool is_unexported(const struct msgpack_object *volume, struct placement *place KEDGE_UNUSED)
+static bool is_unexported(const struct msgpack_object *volume, struct import_placement *place KEDGE_UNUSED)
 {
 	return !flag_of(volume, "exported");
 }
 
-static bool is_never(const struct msgpack_object *volume KEDGE_UNUSED, struct placement *place KEDGE_UNUSED)
+static bool is_never(const struct msgpack_object *volume KEDGE_UNUSED, struct import_placement *place KEDGE_UNUSED)
 {
 	return false;
 }
 
-static int unexport(const struct import *im, const char *name, struct err *e)
+int import_unexport(const struct import *im, const char *volume, struct err *e)
 {
-	int rc = change(im, "volume.unexport", name, NULL, NULL, e);
+	int rc = change(im, "volume.unexport", volume, NULL, NULL, e);
 
-	return rc < 0 ? rc : wait_for(im, name, is_unexported, NULL, e);
+	return rc < 0 ? rc : wait_for(im, volume, is_unexported, NULL, e);
 }
 
 uint64_t import_volume_size(uint64_t bytes)
@@ -150,16 +144,28 @@ uint64_t import_volume_size(uint64_t bytes)
 	return bytes ? (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES : BLOCK_BYTES;
 }
 
-/* A volume that somebody else has created meanwhile is neither written nor deleted. */
-static int create(const struct import *im, struct import_disk *d, uint64_t size, struct placement *place, struct err *e)
+static int find_contacted(const struct import *im, struct import_placement *place, struct err *e)
 {
-	struct buf text = {0};
-	int rc;
+	struct rpc_answer status = {0};
+	int rc = ask_local_status(&im->args, &status, e);
 
-	buf_printf(&text, "kind: volume\nname: \"%s\"\nsize: %llu\nnodes: [%s]\n", d->volume,
-		   (unsigned long long)import_volume_size(size), place->nodes);
-	if (d->is_encrypted)
-		buf_printf(&text, "encrypted: true\n");
+	(void)text_of(status.result, "node", place->contacted, sizeof place->contacted);
+	rpc_free(&status);
+	return rc;
+}
+
+/* A volume that somebody else has created meanwhile is neither written nor deleted. */
+int import_create_volume(struct import *im, size_t machine, struct import_disk *d, uint64_t size, struct err *e)
+{
+	struct import_placement *place = &im->places[machine];
+	struct buf text = {0};
+	int rc = place->contacted[0] ? 0 : find_contacted(im, place, e);
+
+	if (rc < 0)
+		return rc;
+	buf_printf(&text, "{kind: volume, name: \"%s\", size: %llu, nodes: [%s]%s%s}\n", d->volume,
+		   (unsigned long long)import_volume_size(size), place->nodes, im->storage,
+		   im->appliance.machines[machine].is_encrypted ? ", encrypted: true" : "");
 	rc = import_apply(im, &text, false, e);
 	buf_free(&text);
 	d->is_created = rc == 0;
@@ -171,7 +177,7 @@ static int create(const struct import *im, struct import_disk *d, uint64_t size,
 /* ---- writing ---- */
 
 /* The engine's own socket, or -1 if it is on another machine or not accessible. */
-static int connect_locally(const struct import *im, const struct placement *place)
+static int connect_locally(const struct import *im, const struct import_placement *place)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	int fd;
@@ -186,50 +192,73 @@ static int connect_locally(const struct import *im, const struct placement *plac
 	return -1;
 }
 
-static int with_connection(const struct import *im, const struct import_disk *d, const struct placement *place,
-			   int (*use)(const struct disk *disk, int fd, const char *volume, struct err *e),
-			   struct err *e)
+int import_connect(const struct import *im, size_t machine, const struct import_disk *d, struct import_link *ret,
+		   struct err *e)
 {
-	struct disk_stream stream = {.args = &im->args};
-	int fd = connect_locally(im, place), rc;
+	int rc;
 
-	if (fd >= 0) {
-		rc = use(&d->disk, fd, d->volume, e);
-		(void)close(fd);
+	*ret = (struct import_link){.fd = connect_locally(im, &im->places[machine]), .stream = {.args = &im->args}};
+	ret->is_local = ret->fd >= 0;
+	if (ret->is_local)
+		return 0;
+	memcpy(ret->stream.node, im->places[machine].writer, sizeof ret->stream.node);
+	rc = disk_stream_open(&ret->stream, "volume", d->volume, e);
+	ret->fd = rc < 0 ? rc : disk_stream_attach(&ret->stream, 0, e);
+	if (ret->fd < 0)
+		disk_stream_close(&ret->stream);
+	return ret->fd < 0 ? ret->fd : 0;
+}
+
+int import_disconnect(struct import_link *link, int rc, struct err *e)
+{
+	if (link->is_local) {
+		(void)close(link->fd);
 		return rc;
 	}
-	memcpy(stream.node, place->writer, sizeof stream.node);
-	rc = disk_stream_open(&stream, "volume", d->volume, e);
-	fd = rc < 0 ? rc : disk_stream_attach(&stream, 0, e);
-	rc = fd < 0 ? fd : disk_stream_detach(&stream, use(&d->disk, fd, d->volume, e), e);
-	disk_stream_close(&stream);
+	rc = disk_stream_detach(&link->stream, rc, e);
+	disk_stream_close(&link->stream);
 	return rc;
 }
 
-static int fill_once(const struct import *im, const struct import_disk *d, struct placement *place, struct err *e)
+int import_export(struct import *im, size_t machine, const struct import_disk *d, struct err *e)
 {
-	int rc = change(im, "volume.export", d->volume, "node", place->writer, e);
+	int rc = change(im, "volume.export", d->volume, "node", im->places[machine].writer, e);
+
+	return rc < 0 ? rc : wait_for(im, d->volume, is_served, &im->places[machine], e);
+}
+
+static int with_connection(const struct import *im, size_t machine, const struct import_disk *d,
+			   int (*use)(const struct disk *disk, int fd, const char *volume, struct err *e),
+			   struct err *e)
+{
+	struct import_link link;
+	int rc = import_connect(im, machine, d, &link, e);
+
+	return rc < 0 ? rc : import_disconnect(&link, use(&d->disk, link.fd, d->volume, e), e);
+}
+
+static int fill_once(struct import *im, size_t machine, const struct import_disk *d, struct err *e)
+{
+	int rc = import_export(im, machine, d, e);
 
 	if (rc == 0)
-		rc = wait_for(im, d->volume, is_served, place, e);
+		rc = with_connection(im, machine, d, disk_to_nbd, e);
 	if (rc == 0)
-		rc = with_connection(im, d, place, disk_to_nbd, e);
-	if (rc == 0)
-		rc = with_connection(im, d, place, disk_flush, e);
+		rc = with_connection(im, machine, d, disk_flush, e);
 	return rc < 0 ? err_wrap(e, rc, "write %s", d->volume) : 0;
 }
 
 /* A lost lease or connection ends the session. What an earlier attempt wrote is correct, so zeroes are still skipped.
  */
-static int fill(const struct import *im, const struct import_disk *d, struct placement *place, struct err *e)
+static int fill(struct import *im, size_t machine, const struct import_disk *d, struct err *e)
 {
 	unsigned attempt = 0;
 	int rc;
 
 	do
-		rc = fill_once(im, d, place, e);
+		rc = fill_once(im, machine, d, e);
 	while (!strstr(e->text, "error while reading") && transfer_may_retry(rc, ++attempt, e));
-	return rc < 0 ? rc : unexport(im, d->volume, e);
+	return rc < 0 ? rc : import_unexport(im, d->volume, e);
 }
 
 static void rank_disk(struct machine *m, size_t disk, const struct disk *d)
@@ -258,7 +287,10 @@ int import_open_disk(struct import *im, size_t machine, size_t disk, struct err 
 			return err_set(e, PROTO_E_NOT_FOUND, "the chunk %.100s is missing", chunk);
 	}
 	transfer_step("%s %s", im->package->is_remote ? "downloading" : "checking", source->file);
-	rc = disk_open(im->package, source->file, source->is_gzip, d, e);
+	rc = strcmp(source->format, "raw") == 0 ? disk_open_raw(im->package, source->file, d, e)
+						: disk_open(im->package, source->file, source->is_gzip, d, e);
+	if (rc == 0 && d->format == DISK_RAW && source->format[0] && strcmp(source->format, "raw") != 0)
+		rc = err_set(e, PROTO_E_INVALID, "not a %s file that can be read; convert it to qcow2", source->format);
 	if (rc == 0 && d->format == DISK_RAW && d->size < source->size)
 		rc = err_set(e, PROTO_E_INVALID, "unknown disk format, or a truncated raw disk");
 	if (rc == 0 && d->size > source->size)
@@ -268,26 +300,27 @@ int import_open_disk(struct import *im, size_t machine, size_t disk, struct err 
 	return rc < 0 ? err_wrap(e, rc, "%.100s", source->file) : 0;
 }
 
+int import_write_disk(struct import *im, size_t machine, struct import_disk *d, uint64_t size, struct err *e)
+{
+	int rc;
+
+	transfer_step("writing %s", d->volume);
+	rc = import_create_volume(im, machine, d, size, e);
+	if (rc == 0 && d->disk.size > 0)
+		rc = fill(im, machine, d, e);
+	disk_close(&d->disk);
+	return rc;
+}
+
 int import_write_disks(struct import *im, size_t machine, struct err *e)
 {
 	const struct machine *m = &im->appliance.machines[machine];
-	struct rpc_answer status = {0};
-	struct placement place = {0};
-	int rc = ask_local_status(&im->args, &status, e);
+	int rc = 0;
 
-	(void)text_of(status.result, "node", place.contacted, sizeof place.contacted);
-	rpc_free(&status);
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
-		struct import_disk *d = &im->disks[machine][i];
-
-		d->is_encrypted = m->is_encrypted;
 		rc = import_open_disk(im, machine, i, e);
-		transfer_step("writing %s", d->volume);
 		if (rc == 0)
-			rc = create(im, d, m->disks[i].size, &place, e);
-		if (rc == 0 && m->disks[i].file[0])
-			rc = fill(im, d, &place, e);
-		disk_close(&d->disk);
+			rc = import_write_disk(im, machine, &im->disks[machine][i], m->disks[i].size, e);
 	}
 	return rc;
 }
@@ -296,7 +329,7 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
  * free for another attempt. */
 static int remove_volume(const struct import *im, const char *name, struct err *e)
 {
-	int rc = unexport(im, name, e);
+	int rc = import_unexport(im, name, e);
 
 	if (rc == 0)
 		rc = change(im, "delete", name, "kind", "volume", e);
@@ -307,8 +340,10 @@ static int remove_volume(const struct import *im, const char *name, struct err *
 
 void import_undo(struct import *im)
 {
-	for (size_t i = 0; i < MACHINES_MAX * VM_DISKS_MAX; i++) {
-		const struct import_disk *d = &im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX];
+	for (size_t i = 0; i <= MACHINES_MAX * VM_DISKS_MAX; i++) {
+		const struct import_disk *d = i < MACHINES_MAX * VM_DISKS_MAX
+						      ? &im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX]
+						      : &im->firmware;
 		struct err why = {0};
 
 		if (d->is_created && remove_volume(im, d->volume, &why) < 0)

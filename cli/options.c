@@ -74,6 +74,8 @@ static const struct option_slot core_options[] = {
 	{"-it", .type = OPTION_FLAG, .is_of_feature = true},
 	{"--service", .type = OPTION_VALUE, .is_of_feature = true},
 	{"--tail", .type = OPTION_VALUE, .is_of_feature = true},
+	{"--pool", .type = OPTION_VALUE, .is_of_feature = true},
+	{"--replicas", .type = OPTION_VALUE, .is_of_feature = true},
 	VALUE("--copies", copies),
 	VALUE("--sha256", sha256),
 	VALUE("--download", download),

@@ -22,7 +22,6 @@
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
 #define HYPERVISOR_FIRMWARE_PROGRAM "kedge-firmware"
-#define HYPERVISOR_FIRMWARE_BYTES   (4u << 20) /* of the volume with a VM's UEFI variables and TPM state */
 #define HYPERVISOR_BOOT_DEVICES     3
 
 struct hypervisor;

@@ -6,6 +6,7 @@
 #include "agent/api/spec.h"
 #include "proto/resource/resource.h"
 #include "base/derive.h"
+#include "base/firmware_volume.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -195,7 +196,7 @@ bool apply_firmware_is_reused(struct api *api, const struct msgpack_object *doc,
 bool apply_firmware_follows(struct api *api, const struct store_volume *disk, const struct wanted *changed,
 			    struct store_volume *ret_old, struct wanted *ret)
 {
-	*ret = (struct wanted){.size = HYPERVISOR_FIRMWARE_BYTES};
+	*ret = (struct wanted){.size = FIRMWARE_VOLUME_BYTES};
 	if (!disk->vm[0] || disk->disk != 0 || !name_of_disk(disk->vm, FIRMWARE_DISK, ret->name) ||
 	    !store_volume(api->store, ret->name, ret_old) || ret_old->disk != VM_FIRMWARE_DISK ||
 	    strcmp(ret_old->vm, disk->vm) != 0)
@@ -207,7 +208,7 @@ bool apply_firmware_follows(struct api *api, const struct store_volume *disk, co
 int apply_firmware_disk(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,
 			struct wanted disks[VM_DISKS_MAX], size_t *n, struct err *e)
 {
-	struct wanted w = {.size = HYPERVISOR_FIRMWARE_BYTES, .replicas = REPLICAS_DEFAULT};
+	struct wanted w = {.size = FIRMWARE_VOLUME_BYTES, .replicas = REPLICAS_DEFAULT};
 
 	if (!wants_uefi(api, doc, vm))
 		return 0;

@@ -9,5 +9,8 @@
 #include "cli/convert/machine.h"
 #include "cli/convert/output.h"
 #include "cli/convert/package.h"
+#include "cli/convert/receiver.h"
+#include "cli/convert/target.h"
+#include "cli/convert/vma.h"
 
 #endif

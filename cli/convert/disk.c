@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define CHECK_LEAKS 3 /* the exit code of qemu-img check for unused clusters */
@@ -34,14 +35,17 @@ static void keep(struct disk *d, int fd)
 static void set_name(struct disk *d, const struct part *file)
 {
 	char range[100] = "";
+	struct stat st;
+	bool is_device = fstat(file->fd, &st) == 0 && S_ISBLK(st.st_mode);
 
 	if (file->offset > 0) /* tar pads members to whole sectors */
 		(void)snprintf(range, sizeof range, "{\"driver\":\"raw\",\"offset\":%llu,\"size\":%llu,\"file\":",
 			       (unsigned long long)file->offset,
 			       (unsigned long long)(file->size + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES);
 	CHECK(snprintf(d->name, sizeof d->name,
-		       "json:{\"driver\":%s,\"file\":%s{\"driver\":\"file\",\"filename\":\"/dev/fd/%d\"}%s}",
-		       drivers[d->format], range, file->fd, range[0] ? "}" : "") < (int)sizeof d->name);
+		       "json:{\"driver\":%s,\"file\":%s{\"driver\":\"%s\",\"filename\":\"/dev/fd/%d\"}%s}",
+		       drivers[d->format], range, is_device ? "host_device" : "file", file->fd,
+		       range[0] ? "}" : "") < (int)sizeof d->name);
 }
 
 /* ---- VMDK descriptors ---- */
@@ -220,6 +224,22 @@ int disk_open(struct package *p, const char *name, bool is_gzip, struct disk *re
 	if (rc == 0)
 		rc = read_size(ret, e);
 	return rc < 0 ? rc : check_clusters(ret, e);
+}
+
+int disk_from_part(const struct part *file, watch_fn watch, struct disk *ret, struct err *e)
+{
+	*ret = (struct disk){.format = DISK_RAW, .watch = watch};
+	keep(ret, file->fd);
+	set_name(ret, file);
+	return read_size(ret, e);
+}
+
+int disk_open_raw(struct package *p, const char *name, struct disk *ret, struct err *e)
+{
+	struct part file = {.fd = -1};
+	int rc = package_open(p, name, &file, e);
+
+	return rc < 0 ? rc : disk_from_part(&file, p->watch, ret, e);
 }
 
 void disk_close(struct disk *d)

@@ -28,8 +28,13 @@ enum disk_format disk_format_of(const struct part *file);
 /* format.c: refuse a file that depends on another one, and truncation that qemu-img would not detect. */
 int disk_check_header(const struct part *file, enum disk_format format, struct err *e);
 
+/* format.c: refuse the VHD or VHDX @path if a checkpoint file is next to it. */
+int disk_check_checkpoints(const char *path, struct err *e);
+
 /* Open the image @name and check it. Call disk_close() in any case. Messages do not name the image. */
 int disk_open(struct package *p, const char *name, bool is_gzip, struct disk *ret, struct err *e);
+/* The same for a disk that is raw, whatever its guest has written. */
+int disk_open_raw(struct package *p, const char *name, struct disk *ret, struct err *e);
 void disk_close(struct disk *d);
 
 /* The virtual size, without opening the extents of a VMDK descriptor. */
@@ -38,8 +43,17 @@ int disk_measure(struct package *p, const char *name, uint64_t *ret, struct err 
 /* How likely the firmware can boot the disk, by its first sectors; 0: it cannot. */
 unsigned disk_boot_rank(const struct disk *d, bool is_uefi);
 
+/* Set either flag if the partition table indicates it. */
+void disk_guess_system(const struct disk *d, bool *is_uefi, bool *is_windows);
+
 /* Write the content to the empty file @fd. */
 int disk_to_qcow2(const struct disk *d, int fd, struct err *e);
+
+/* boot.c: append the first @n bytes. */
+int disk_read_start(const struct disk *d, size_t n, struct buf *ret, struct err *e);
+
+/* Make the raw @file a disk, which then owns it. */
+int disk_from_part(const struct part *file, watch_fn watch, struct disk *ret, struct err *e);
 
 /* Write the content to the zeroed NBD export @volume on the socket @fd. qemu-img does not report a failure of its last
  * flush, so disk_flush() must follow on a new connection. */

@@ -4,6 +4,7 @@
 #include "cli/convert/disk.h"
 #include "cli/convert/vmdk.h"
 
+#include <glob.h>
 #include <string.h>
 
 #define TRUNCATED "the %s file is truncated; copy or download it again"
@@ -156,4 +157,23 @@ int disk_check_header(const struct part *file, enum disk_format format, struct e
 	default:
 		return 0;
 	}
+}
+
+/* The parent of a checkpoint is a valid disk, but lacks all later writes. They are in NAME_GUID.avhdx. */
+int disk_check_checkpoints(const char *path, struct err *e)
+{
+	const char *dot = strrchr(path, '.');
+	struct buf pattern = {0};
+	glob_t found = {0};
+	int rc = 0;
+
+	for (const char *c = path; dot && c < dot; c++)
+		buf_printf(&pattern, strchr("*?[\\", *c) ? "\\%c" : "%c", *c);
+	buf_printf(&pattern, "_*-*-*-*-*.[aA][vV][hH][dD]*");
+	buf_append(&pattern, "", 1);
+	if (glob((char *)pattern.data, 0, NULL, &found) == 0)
+		rc = err_set(e, PROTO_E_INVALID, DISK_CHECKPOINT "; its newer data is in %.150s", found.gl_pathv[0]);
+	globfree(&found);
+	buf_free(&pattern);
+	return rc;
 }

@@ -14,15 +14,49 @@
 #define DERIVED_NAME_MAX 40 /* leaves space for the names of its volumes and their exports */
 #define MAC_DIGITS       12
 
-void appliance_leave_out(struct appliance *a, const char *fmt, ...)
+KEDGE_PRINTF(2, 0) static void add_note(struct buf *list, const char *fmt, va_list ap)
 {
 	char text[300];
+
+	(void)vsnprintf(text, sizeof text, fmt, ap);
+	buf_append(list, text, strlen(text) + 1);
+}
+
+void appliance_leave_out(struct appliance *a, const char *fmt, ...)
+{
 	va_list ap;
 
 	va_start(ap, fmt);
-	(void)vsnprintf(text, sizeof text, fmt, ap);
+	add_note(&a->left_out, fmt, ap);
 	va_end(ap);
-	buf_append(&a->left_out, text, strlen(text) + 1);
+}
+
+void appliance_note_change(struct appliance *a, const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	add_note(&a->changed, fmt, ap);
+	va_end(ap);
+}
+
+void appliance_free(struct appliance *a)
+{
+	buf_free(&a->left_out);
+	buf_free(&a->changed);
+}
+
+int machine_locate_disk(struct machine_disk *disk, const char *location, struct err *e)
+{
+	const char *name = location;
+
+	if (strlen(location) >= sizeof disk->location)
+		return err_set(e, PROTO_E_INVALID, "the path %.100s is too long", location);
+	while (strpbrk(name, "/:"))
+		name++;
+	text_fit(disk->location, sizeof disk->location, location);
+	text_fit(disk->file, sizeof disk->file, name);
+	return package_check_name(name, e) < 0 ? err_wrap(e, PROTO_E_INVALID, "%.100s", location) : 0;
 }
 
 void machine_set_name(struct machine *m, const char *title)
@@ -72,23 +106,25 @@ static bool read_mac(const char *text, char ret[MAC_TEXT_BYTES])
 	return digits == MAC_DIGITS && strchr("02468ace", ret[1]) && strcmp(ret, "00:00:00:00:00:00") != 0;
 }
 
-void machine_add_nic(struct appliance *a, struct machine *m, const char *mac, const char *network, bool is_unplugged)
+struct machine_nic *machine_add_nic(struct appliance *a, struct machine *m, const char *mac, const char *network,
+				    bool is_unplugged)
 {
 	struct machine_nic *nic;
 
 	if (m->n_nics == VM_CARDS_MAX) {
 		appliance_leave_out(a, "%s: the NIC in '%.60s', because a VM has at most %d", m->name, network,
 				    VM_CARDS_MAX);
-		return;
+		return NULL;
 	}
 	nic = &m->nics[m->n_nics++];
 	nic->is_unplugged = is_unplugged;
 	text_fit(nic->network, sizeof nic->network, network);
 	if (read_mac(mac, nic->mac))
-		return;
+		return nic;
 	nic->mac[0] = '\0';
 	if (mac[0])
 		appliance_leave_out(a, "%s: the invalid MAC address '%.30s'", m->name, mac);
+	return nic;
 }
 
 void machine_move_disk_first(struct machine *m, size_t disk)
@@ -102,6 +138,48 @@ void machine_move_disk_first(struct machine *m, size_t disk)
 bool machine_is_windows(const char *type)
 {
 	return strncasecmp(type, "win", strlen("win")) == 0 || strncasecmp(type, "longhorn", strlen("longhorn")) == 0;
+}
+
+static bool matches_any(const char *text, const char *const *patterns)
+{
+	while (*patterns && fnmatch(*patterns, text, FNM_CASEFOLD) != 0)
+		patterns++;
+	return *patterns != NULL;
+}
+
+/* The names are those of VMware, VirtualBox, Proxmox VE and libosinfo. */
+void machine_set_age(struct machine *m, const char *type)
+{
+	static const char *const without_ahci[] = {
+		"*win*xp*", "winnet*", "win*2000*", "win*2003*", "win*nt", "win*nt4*", "win9[58]",   "winme", "win31*",
+		"dos*",     "wxp",     "w2k",       "w2k3",      "l24",    "*/win/2k", "*/win/2k3*", NULL};
+	static const char *const without_xhci[] = {"*vista*", "*longhorn*", "windows7*",  "win7",       "windows2008*",
+						   "w2k8",    "*/win/7",    "*/win/2k8*", "windows 7*", NULL};
+
+	m->age = matches_any(type, without_ahci)   ? GUEST_WITHOUT_AHCI
+		 : matches_any(type, without_xhci) ? GUEST_WITHOUT_XHCI
+						   : GUEST_CURRENT;
+}
+
+void machine_set_vmware_serial(struct machine *m, const char *uuid)
+{
+	char plain[40], *to = m->serial;
+	size_t n = 0;
+
+	machine_uuid(uuid, false, plain);
+	for (const char *c = plain; *c; c += c[2] == '-' ? 3 : 2, n++) {
+		to = stpcpy(to, n == 0 ? "VMware-" : n == 8 ? "-" : " ");
+		to = mempcpy(to, c, 2);
+	}
+	*to = '\0';
+}
+
+/* The bits from 10 on select a function of the bridge, which the slot's name counts on from the first one. */
+uint64_t machine_vmware_slot(const char *number)
+{
+	uint64_t n = 0;
+
+	return machine_number(number, 1, &n) && n < 8 << 10 ? (n & 0x3ff) + (n >> 10) : 0;
 }
 
 void machine_uuid(const char *text, bool swaps, char ret[40])

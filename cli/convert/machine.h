@@ -9,17 +9,31 @@
 #define MACHINE_TEXT_BYTES 128
 #define MAC_TEXT_BYTES     18
 
+#define MACHINE_WORD_BYTES 40
+
+/* The values of the VM field "devices", by their disk controller. */
+enum machine_bus { BUS_OTHER, BUS_IDE, BUS_SATA, BUS_VIRTIO, BUS_VIRTIO_SCSI };
+
 struct machine_disk {
 	char file[PACKAGE_NAME_BYTES]; /* in the package; "": an empty disk */
 	uint64_t size;                 /* 0: only the file has it */
 	bool is_gzip;
-	uint64_t chunks; /* of the file; 0: it is whole, or their number is unknown */
+	uint64_t chunks;                     /* of the file; 0: it is whole, or their number is unknown */
+	char controller[MACHINE_WORD_BYTES]; /* "ide", "sata", "virtio", "virtio-scsi", another name, or "": unknown */
+	/* of a QEMU host */
+	char id[MACHINE_WORD_BYTES];       /* of the device */
+	char location[PACKAGE_NAME_BYTES]; /* a path, or a volume of @pool or of a Proxmox storage; "": neither */
+	char pool[MACHINE_TEXT_BYTES];
+	char format[MACHINE_WORD_BYTES]; /* "": the content decides */
 };
 
 struct machine_nic {
 	char mac[MAC_TEXT_BYTES]; /* "": none specified */
 	char network[MACHINE_TEXT_BYTES];
 	bool is_unplugged;
+	char model[MACHINE_WORD_BYTES]; /* "": unknown */
+	uint64_t pci_slot, bus;         /* Linux names it ensN or enpNs0; 0: it does not, or this is unknown */
+	uint64_t vlan;
 };
 
 struct machine {
@@ -32,18 +46,28 @@ struct machine {
 	size_t boot_disk;
 	unsigned boot_rank;
 	bool is_uefi, has_secure_boot, has_tpm, is_windows;
-	bool is_encrypted; /* its volumes in Kedge, not its files */
+	char serial[MACHINE_TEXT_BYTES];
+	enum { CLOCK_BY_SYSTEM, CLOCK_UTC, CLOCK_LOCAL } clock;
+	enum { GUEST_CURRENT, GUEST_WITHOUT_XHCI, GUEST_WITHOUT_AHCI } age;
+	bool has_usb;
+	bool has_legacy_virtio;        /* the devices of an i440fx machine also offer virtio 0.9 */
+	struct machine_disk variables; /* of UEFI, if it has a file */
+	enum machine_bus bus;          /* in Kedge */
+	bool is_encrypted;             /* its volumes in Kedge, not its files */
 	size_t n_disks, n_nics;
 	struct machine_disk disks[VM_DISKS_MAX];
 	struct machine_nic nics[VM_CARDS_MAX];
 };
 
-/* Zero-initialize; buf_free() @left_out. */
+/* Zero-initialize. */
 struct appliance {
 	struct machine machines[MACHINES_MAX];
 	size_t n_machines;
 	struct buf left_out; /* strings, each with its terminator */
+	struct buf changed;  /* likewise */
 };
+
+void appliance_free(struct appliance *a);
 
 /* ovf.c: @configuration is the ID of a deployment option, or NULL for the default. */
 int ovf_parse(const struct buf *text, const char *configuration, struct appliance *ret, struct err *e);
@@ -51,18 +75,46 @@ int ovf_parse(const struct buf *text, const char *configuration, struct applianc
 /* vmx.c: modifies @text. */
 int vmx_parse(char *text, struct appliance *ret, struct err *e);
 
+/* proxmox.c: a VM's configuration. Modifies @text. @title names a VM without a name. */
+int proxmox_parse(char *text, const char *title, struct appliance *ret, struct err *e);
+
+/* libvirt.c: a domain. A disk with the missing file LIBVIRT_BLOCKER only keeps it from starting. */
+#define LIBVIRT_BLOCKER "/nonexistent/moved-to-kedge"
+int libvirt_parse(const struct buf *text, struct appliance *ret, struct err *e);
+
+/* hardware.c: choose the controller and the NICs, and list what differs from the source. Without @is_current, only the
+ * hardware of clusters below FEATURE_KEPT_HARDWARE is used. */
+void machine_choose_hardware(struct appliance *a, struct machine *m, bool is_current);
+/* The value of the field "devices", and the NIC model that it implies. */
+const char *machine_devices(const struct machine *m);
+const char *machine_usual_nic(const struct machine *m);
+
+/* uefi.c: false unless @flash starts with a variable store of UEFI_FLASH_BYTES. */
+#define UEFI_FLASH_BYTES (528u << 10)
+bool uefi_inspect(const struct buf *flash, bool *ret_has_secure_boot);
+
 /* ovf_write.c: the descriptor for @m, whose disk i is a streamOptimized VMDK of @file_bytes[i] bytes. */
 void ovf_write(const struct machine *m, const uint64_t *file_bytes, struct buf *ret);
 
 /* For the parsers. */
 void appliance_leave_out(struct appliance *a, const char *fmt, ...) KEDGE_PRINTF(2, 3);
+void appliance_note_change(struct appliance *a, const char *fmt, ...) KEDGE_PRINTF(2, 3);
 void machine_set_name(struct machine *m, const char *title);
 int machine_add_disk(struct machine *m, const struct machine_disk *disk, struct err *e);
-/* @mac may be "", and may lack separators. */
-void machine_add_nic(struct appliance *a, struct machine *m, const char *mac, const char *network, bool is_unplugged);
+/* @mac may be "", and may lack separators. NULL: the NIC is left out. */
+struct machine_nic *machine_add_nic(struct appliance *a, struct machine *m, const char *mac, const char *network,
+				    bool is_unplugged);
 void machine_move_disk_first(struct machine *m, size_t disk);
 /* Is VMware's name of a guest system one of Windows? */
 bool machine_is_windows(const char *type);
+/* Set the age from the name that any hypervisor has for the guest system. */
+void machine_set_age(struct machine *m, const char *type);
+/* Set the serial number that VMware derives from the bytes of @uuid. */
+void machine_set_vmware_serial(struct machine *m, const char *uuid);
+/* The N of ensN for VMware's pciSlotNumber, or 0. */
+uint64_t machine_vmware_slot(const char *number);
+/* Set the location, and the file to its last component. */
+int machine_locate_disk(struct machine_disk *disk, const char *location, struct err *e);
 /* @text has 32 hexadecimal digits, with any separators; otherwise @ret is "". VMware lists the bytes of the SMBIOS
  * table, whose first three fields are little-endian to Windows, and to all guests from its hardware version 13: @swaps
  * converts either way. */

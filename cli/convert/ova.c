@@ -60,15 +60,26 @@ static void ova_free(struct package *p)
 	free(o->members);
 }
 
-/* The first descriptor is the main one. macOS adds "._NAME" for the attributes of NAME. */
+static size_t descriptor_rank(const char *name)
+{
+	static const char *const suffixes[] = {".xml", ".conf", ".vmx", ".disks", ".ovf"};
+	size_t rank = ARRAY_LEN(suffixes);
+
+	while (rank > 0 && !package_has_suffix(name, suffixes[rank - 1]))
+		rank--;
+	return rank;
+}
+
+/* The first descriptor of the highest rank is the main one. macOS adds "._NAME" for the attributes of NAME. */
 static void note_descriptor(struct ova *o, const char *name)
 {
 	const char *slash = strrchr(name, '/'), *base = slash ? slash + 1 : name;
 
-	if (o->package.main[0] || !package_has_suffix(base, ".ovf") || strncmp(base, "._", 2) == 0)
+	if (descriptor_rank(base) <= descriptor_rank(o->package.main) || strncmp(base, "._", 2) == 0)
 		return;
 	text_fit(o->package.main, sizeof o->package.main, base);
 	memcpy(o->directory, name, (size_t)(base - name));
+	o->directory[base - name] = '\0';
 }
 
 static int add(struct ova *o, struct archive_entry *entry, uint64_t offset, struct err *e)
@@ -113,7 +124,8 @@ static int index_members(struct ova *o, struct err *e)
 			     : err_set(e, PROTO_E_INVALID, INCOMPLETE);
 	(void)archive_read_free(a);
 	if (rc == 0 && !o->package.main[0])
-		rc = err_set(e, PROTO_E_INVALID, "the archive contains no .ovf descriptor");
+		rc = err_set(e, PROTO_E_INVALID,
+			     "the archive contains no .ovf descriptor, nor a .vmx, .conf or .xml file");
 	return rc;
 }
 

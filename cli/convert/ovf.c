@@ -11,7 +11,7 @@
 #define ITEMS_MAX 256
 
 /* CIM_ResourceAllocationSettingData.ResourceType */
-enum { CPU = 3, MEMORY = 4, IDE = 5, SCSI = 6, ETHERNET = 10, DISK = 17, SATA = 20, DISPLAY = 24 };
+enum { CPU = 3, MEMORY = 4, IDE = 5, SCSI = 6, ETHERNET = 10, DISK = 17, SATA = 20, USB = 23, DISPLAY = 24 };
 enum { LOGICAL_DISK = 31 }; /* OVF 2's name for a disk */
 
 enum field {
@@ -39,6 +39,7 @@ static const char *const field_names[FIELDS] = {
 
 struct item {
 	const char *fields[FIELDS];
+	const xmlNode *node;
 	bool is_conditional;
 };
 
@@ -186,6 +187,7 @@ static int collect_items(struct reader *r, const xmlNode *hardware)
 		item = item_for(r, node);
 		if (!item)
 			return err_set(r->e, PROTO_E_INVALID, "the VM has more than %d devices", ITEMS_MAX);
+		item->node = node;
 		for (size_t i = 0; i < FIELDS; i++)
 			if (xml_child(node, field_names[i]))
 				item->fields[i] = xml_text(xml_child(node, field_names[i]));
@@ -248,13 +250,36 @@ static int read_disk(struct reader *r, const char *id, struct machine_disk *ret)
 	return xml_attribute(disk, "fileRef")[0] ? read_file(r, xml_attribute(disk, "fileRef"), ret) : 0;
 }
 
-/* @host is "ovf:/disk/ID" or "ovf:/file/ID"; VirtualBox omits the scheme. */
-static int add_disk(struct reader *r, const char *host)
+static const char *config_value(const xmlNode *hardware, const char *key)
 {
+	return xml_attribute(xml_find(hardware, "Config", "key", key), "value");
+}
+
+static const char *controller_of(const struct reader *r, const struct item *disk)
+{
+	for (const struct item *c = r->items; disk->fields[PARENT][0] && c < r->items + r->n_items; c++) {
+		const char *model = c->fields[SUBTYPE];
+
+		if (strcmp(c->fields[ID], disk->fields[PARENT]) != 0)
+			continue;
+		if (number_in(c, TYPE) == IDE)
+			return "ide";
+		if (number_in(c, TYPE) == SATA && !strcasestr(model, "nvme") && !strcasestr(model, "virtio"))
+			return "sata";
+		return model[0] ? model : "scsi";
+	}
+	return "";
+}
+
+/* @host is "ovf:/disk/ID" or "ovf:/file/ID"; VirtualBox omits the scheme. */
+static int add_disk(struct reader *r, const struct item *item)
+{
+	const char *host = item->fields[HOST];
 	const char *path = strncmp(host, "ovf:", 4) == 0 ? host + 4 : host;
 	struct machine_disk disk = {0};
 	int rc;
 
+	text_fit(disk.controller, sizeof disk.controller, controller_of(r, item));
 	if (strncmp(path, "/file/", strlen("/file/")) == 0)
 		rc = read_file(r, path + strlen("/file/"), &disk);
 	else if (strncmp(path, "/disk/", strlen("/disk/")) == 0)
@@ -272,13 +297,20 @@ static bool is_false(const char *text)
 /* VirtualBox has the MAC addresses only in its own section. */
 static void add_nic(struct reader *r, const struct item *item)
 {
+	struct machine_nic *nic;
+
 	while (r->vbox_adapter && strcmp(xml_attribute(r->vbox_adapter, "enabled"), "true") != 0)
 		r->vbox_adapter = xml_next(r->vbox_adapter, "Adapter");
-	machine_add_nic(r->appliance, r->machine,
-			item->fields[ADDRESS][0] ? item->fields[ADDRESS] : xml_attribute(r->vbox_adapter, "MACAddress"),
-			item->fields[CONNECTION],
-			is_false(item->fields[AUTOMATIC]) || is_false(xml_attribute(r->vbox_adapter, "cable")));
+	nic = machine_add_nic(r->appliance, r->machine,
+			      item->fields[ADDRESS][0] ? item->fields[ADDRESS]
+						       : xml_attribute(r->vbox_adapter, "MACAddress"),
+			      item->fields[CONNECTION],
+			      is_false(item->fields[AUTOMATIC]) || is_false(xml_attribute(r->vbox_adapter, "cable")));
 	r->vbox_adapter = xml_next(r->vbox_adapter, "Adapter");
+	if (!nic)
+		return;
+	text_fit(nic->model, sizeof nic->model, item->fields[SUBTYPE]);
+	nic->pci_slot = machine_vmware_slot(config_value(item->node, "slotInfo.pciSlotNumber"));
 }
 
 /* 1: Kedge has no such device. */
@@ -290,7 +322,7 @@ static int add_item(struct reader *r, const struct item *item)
 
 	(void)machine_number(f[TYPE], 1, &type);
 	if (is_disk(item))
-		return add_disk(r, f[HOST]);
+		return add_disk(r, item);
 	if (type == CPU)
 		m->cores = number_in(item, CORES);
 	if (type == CPU || type == MEMORY) {
@@ -316,17 +348,13 @@ static void leave_out(struct reader *r, const struct item *item)
 	uint64_t type = 0;
 
 	(void)machine_number(f[TYPE], 1, &type);
+	r->machine->has_usb |= type == USB;
 	if (type != IDE && type != SCSI && type != SATA && type != DISPLAY)
 		appliance_leave_out(r->appliance, "%s: the device '%.60s'%s", r->machine->name,
 				    f[TITLE][0] ? f[TITLE] : f[CAPTION], f[HOST][0] ? " and its medium" : "");
 }
 
 /* ---- systems ---- */
-
-static const char *config_value(const xmlNode *hardware, const char *key)
-{
-	return xml_attribute(xml_find(hardware, "Config", "key", key), "value");
-}
 
 static void read_platform(struct reader *r, const xmlNode *hardware)
 {
@@ -342,6 +370,8 @@ static void read_platform(struct reader *r, const xmlNode *hardware)
 				 "true") == 0;
 	m->is_windows = machine_is_windows(xml_attribute(os, "osType")) ||
 			strcasestr(xml_text(xml_child(os, "Description")), "Windows") != NULL;
+	machine_set_age(m, xml_attribute(os, "osType")[0] ? xml_attribute(os, "osType")
+							  : xml_text(xml_child(os, "Description")));
 }
 
 static void read_identity(struct reader *r, const xmlNode *hardware)
@@ -355,6 +385,8 @@ static void read_identity(struct reader *r, const xmlNode *hardware)
 		machine_uuid(xml_attribute(r->vbox, "uuid"), false, m->uuid);
 	else
 		machine_uuid(config_value(hardware, "uuid"), m->is_windows || strcmp(family, "vmx-13") >= 0, m->uuid);
+	if (strncmp(family, "vmx-", strlen("vmx-")) == 0)
+		machine_set_vmware_serial(m, config_value(hardware, "uuid"));
 	for (const xmlNode *node = xml_child(hardware, NULL); node; node = xml_next(node, NULL))
 		machine_note_setting(r->appliance, m, xml_attribute(node, "key"), xml_attribute(node, "value"));
 }

@@ -21,8 +21,18 @@ struct package {
 /* The directory that contains the file @path. */
 int package_from_directory(const char *path, watch_fn watch, struct package **ret, struct err *e);
 
-/* ova.c: the tar archive @path, which is read in place. */
+/* ova.c: the tar archive @path, which is read in place. Its descriptor may have any format. */
 int package_from_ova(const char *path, watch_fn watch, struct package **ret, struct err *e);
+
+/* disk_set.c: files and block devices in any directories. The descriptor is the first one, or else a generated list of
+ * their names, one per line. "disk1=PATH" gives a file the name disk1. */
+#define PACKAGE_DISK_LIST "kedge.disks"
+int package_from_disks(const char *const *paths, size_t n, bool has_descriptor, watch_fn watch, struct package **ret,
+		       struct err *e);
+
+/* disk_set.c: the same for the directory of a Hyper-V export. */
+#define HYPERV_DISKS "Virtual Hard Disks"
+int package_from_hyperv(const char *directory, watch_fn watch, struct package **ret, struct err *e);
 
 /* esxi.c: the directory of a VM that is powered off, on ESXi or vCenter. The strings must outlive the package. */
 struct esxi_source {

@@ -116,6 +116,17 @@ static int locate_disk(struct vmx *v, const char *path, struct machine_disk *ret
 	return 0;
 }
 
+static void read_controller(const struct vmx *v, const char *device, char ret[MACHINE_WORD_BYTES])
+{
+	char adapter[DEVICE_BYTES];
+	const char *model;
+
+	(void)snprintf(adapter, sizeof adapter, "%.*s", (int)strcspn(device, ":"), device);
+	model = get(v, adapter, ".virtualDev");
+	adapter[strcspn(adapter, "0123456789")] = '\0';
+	text_fit(ret, MACHINE_WORD_BYTES, model[0] ? model : adapter);
+}
+
 static int add_drive(struct vmx *v, const char *device, struct err *e)
 {
 	const char *type = get(v, device, ".deviceType"), *file = get(v, device, ".fileName");
@@ -130,6 +141,7 @@ static int add_drive(struct vmx *v, const char *device, struct err *e)
 	}
 	if (strlen(file) >= sizeof disk.file)
 		return err_set(e, PROTO_E_INVALID, "%s: the file name is too long", device);
+	read_controller(v, device, disk.controller);
 	return locate_disk(v, file, &disk, e) < 0 ? PROTO_E_INVALID : machine_add_disk(v->machine, &disk, e);
 }
 
@@ -168,6 +180,7 @@ static void add_nics(struct vmx *v)
 {
 	for (unsigned i = 0; i < INSTANCES; i++) {
 		char device[DEVICE_BYTES];
+		struct machine_nic *nic;
 		const char *network;
 		bool is_static;
 
@@ -177,9 +190,14 @@ static void add_nics(struct vmx *v)
 		network = get(v, device, ".networkName");
 		is_static = strcasecmp(get(v, device, ".addressType"), "static") == 0 ||
 			    get(v, device, ".generatedAddress")[0] == '\0';
-		machine_add_nic(v->appliance, v->machine, get(v, device, is_static ? ".address" : ".generatedAddress"),
-				network[0] ? network : get(v, device, ".connectionType"),
-				strcasecmp(get(v, device, ".startConnected"), "false") == 0);
+		nic = machine_add_nic(v->appliance, v->machine,
+				      get(v, device, is_static ? ".address" : ".generatedAddress"),
+				      network[0] ? network : get(v, device, ".connectionType"),
+				      strcasecmp(get(v, device, ".startConnected"), "false") == 0);
+		if (!nic)
+			continue;
+		text_fit(nic->model, sizeof nic->model, get(v, device, ".virtualDev"));
+		nic->pci_slot = machine_vmware_slot(get(v, device, ".pciSlotNumber"));
 	}
 }
 
@@ -211,6 +229,9 @@ static void read_identity(struct vmx *v)
 	struct machine *m = v->machine;
 
 	m->is_windows = machine_is_windows(get(v, "", "guestOS"));
+	m->has_usb = is_present(v, "usb") || is_present(v, "ehci");
+	machine_set_age(m, get(v, "", "guestOS"));
+	machine_set_vmware_serial(m, get(v, "", "uuid.bios"));
 	m->cores = strtoull(get(v, "", "cpuid.coresPerSocket"), NULL, 10);
 	machine_uuid(get(v, "", "uuid.bios"), m->is_windows || strtoul(get(v, "", "virtualHW.version"), NULL, 10) >= 13,
 		     m->uuid);

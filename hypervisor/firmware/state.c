@@ -2,6 +2,8 @@
  * The firmware volume. docs/internals/firmware.md describes its format. */
 #include "hypervisor/firmware/firmware.h"
 
+#include "base/firmware_volume.h"
+
 #include <endian.h>
 #include <errno.h>
 #include <libnbd.h>
@@ -11,25 +13,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#define MAGIC          "KEDGEFW1"
 #define BLOCK_BYTES    ((size_t)4096)
 #define SECTOR_BYTES   ((size_t)512)
-#define VARIABLES_AT   ((uint64_t)64 << 10)
 #define TPM_SLOT_BYTES ((uint64_t)1 << 20) /* slot 0 is the second MiB, slot 1 the third */
 #define RETRY_MS       20
 
 /* The vendor GUID and the name of edk2's SecureBootEnable. Its one byte of data follows. */
 static const char secure_boot_enable[] = "\xc7\x0b\xa3\xf0\x08\xaf\x56\x45\x99\xc4\x00\x10\x09\xc9\x3a\x44"
 					 "S\0e\0c\0u\0r\0e\0B\0o\0o\0t\0E\0n\0a\0b\0l\0e\0\0";
-
-/* The first block of the volume and of each TPM slot. Little endian. */
-struct header {
-	char magic[8];
-	uint64_t sequence;
-	uint32_t bytes;
-	uint32_t checksum; /* CRC-32C of the above, and of a slot's data */
-	uint8_t zeroes[BLOCK_BYTES - 24];
-};
 
 /* ---- I/O ---- */
 
@@ -112,31 +103,17 @@ static int read_into(struct state *s, uint64_t offset, size_t n, struct buf *ret
 
 /* ---- headers ---- */
 
-static uint32_t checksum(const struct header *h, const uint8_t *data, size_t n)
+static bool is_blank(const struct firmware_header *h)
 {
-	uint32_t crc = crc32c(0, h, offsetof(struct header, checksum));
-
-	return htole32(n > 0 ? crc32c(crc, data, n) : crc);
-}
-
-static struct header make_header(uint64_t sequence, size_t bytes)
-{
-	struct header h = {.sequence = htole64(sequence), .bytes = htole32((uint32_t)bytes)};
-
-	memcpy(h.magic, MAGIC, sizeof h.magic);
-	return h;
-}
-
-static bool is_blank(const struct header *h)
-{
-	static const struct header blank;
+	static const struct firmware_header blank;
 
 	return memcmp(h, &blank, sizeof blank) == 0;
 }
 
-static bool is_plausible(const struct header *h, size_t bytes_max)
+static bool is_plausible(const struct firmware_header *h, size_t bytes_max)
 {
-	return memcmp(h->magic, MAGIC, sizeof h->magic) == 0 && h->bytes != 0 && le32toh(h->bytes) <= bytes_max;
+	return memcmp(h->magic, FIRMWARE_MAGIC, sizeof h->magic) == 0 && h->bytes != 0 &&
+	       le32toh(h->bytes) <= bytes_max;
 }
 
 /* ---- loading ---- */
@@ -144,14 +121,14 @@ static bool is_plausible(const struct header *h, size_t bytes_max)
 /* The header is written last, so an interrupted attempt leaves a blank volume. */
 static int initialize(struct state *s, const char *template, struct err *e)
 {
-	struct header h;
+	struct firmware_header h;
 	int rc = file_read(template, VARIABLES_BYTES_MAX, &s->variables, e);
 
 	if (rc < 0 || s->variables.len == 0 || s->variables.len % BLOCK_BYTES != 0)
 		return err_set(e, -ENOENT, "cannot use %s; install the package ovmf on this node", template);
-	h = make_header(0, s->variables.len);
-	h.checksum = checksum(&h, NULL, 0);
-	rc = write_durably(s, s->variables.data, s->variables.len, VARIABLES_AT, e);
+	h = firmware_header_make(0, s->variables.len);
+	h.checksum = firmware_header_checksum(&h, NULL, 0);
+	rc = write_durably(s, s->variables.data, s->variables.len, FIRMWARE_VARIABLES_AT, e);
 	return rc < 0 ? rc : write_durably(s, &h, sizeof h, 0, e);
 }
 
@@ -160,12 +137,12 @@ static int load_tpm_slot(struct state *s, unsigned slot, struct err *e)
 {
 	uint64_t at = (slot + 1) * TPM_SLOT_BYTES;
 	struct buf data = {0};
-	struct header h = {0};
+	struct firmware_header h = {0};
 	int rc = perform(s, READ, &h, sizeof h, at, e);
 
 	if (rc == 0 && is_plausible(&h, TPM_BYTES_MAX) && le64toh(h.sequence) > s->tpm_sequence)
 		rc = read_into(s, at + sizeof h, le32toh(h.bytes), &data, e);
-	if (rc == 0 && data.len > 0 && h.checksum == checksum(&h, data.data, data.len)) {
+	if (rc == 0 && data.len > 0 && h.checksum == firmware_header_checksum(&h, data.data, data.len)) {
 		s->tpm.len = 0;
 		buf_append(&s->tpm, data.data, data.len);
 		s->tpm_sequence = le64toh(h.sequence);
@@ -187,15 +164,15 @@ static int load_tpm(struct state *s, struct err *e)
 
 int state_load(struct state *s, const char *template, struct err *e)
 {
-	struct header h = {0};
+	struct firmware_header h = {0};
 	int rc = perform(s, READ, &h, sizeof h, 0, e);
 
 	if (rc < 0)
 		return rc;
 	if (template && is_blank(&h))
 		rc = initialize(s, template, e);
-	else if (is_plausible(&h, VARIABLES_BYTES_MAX) && h.checksum == checksum(&h, NULL, 0))
-		rc = read_into(s, VARIABLES_AT, le32toh(h.bytes), &s->variables, e);
+	else if (is_plausible(&h, VARIABLES_BYTES_MAX) && h.checksum == firmware_header_checksum(&h, NULL, 0))
+		rc = read_into(s, FIRMWARE_VARIABLES_AT, le32toh(h.bytes), &s->variables, e);
 	else
 		rc = err_set(
 			e, -EBADMSG,
@@ -239,7 +216,7 @@ static int write_sector(struct state *s, size_t sector, struct err *e)
 	s->is_dirty = true;
 	s->dirty_sector = sector;
 	return perform(s, WRITE, s->variables.data + sector * SECTOR_BYTES, SECTOR_BYTES,
-		       VARIABLES_AT + sector * SECTOR_BYTES, e);
+		       FIRMWARE_VARIABLES_AT + sector * SECTOR_BYTES, e);
 }
 
 int state_write_variables(struct state *s, size_t offset, const uint8_t *p, size_t n, struct err *e)
@@ -279,14 +256,14 @@ int state_set_secure_boot(struct state *s, bool is_on, struct err *e)
 
 int state_write_tpm(struct state *s, const uint8_t *p, size_t n, struct err *e)
 {
-	struct header h = make_header(s->tpm_sequence + 1, n);
+	struct firmware_header h = firmware_header_make(s->tpm_sequence + 1, n);
 	uint8_t *slot;
 	int rc;
 
 	CHECK(s->is_loaded && n > 0 && n <= TPM_BYTES_MAX);
 	if (n == s->tpm.len && memcmp(p, s->tpm.data, n) == 0)
 		return 0;
-	h.checksum = checksum(&h, p, n);
+	h.checksum = firmware_header_checksum(&h, p, n);
 	slot = xcalloc(1, sizeof h + padded(n));
 	memcpy(slot, &h, sizeof h);
 	memcpy(slot + sizeof h, p, n);

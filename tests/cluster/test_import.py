@@ -199,7 +199,7 @@ class Descriptors(Case):
                 ("outside the archive", "a.ova", tar({"a.ovf": good.encode(), "../a.vmdk": b"x"})),
                 ("is a link", "a.ova", tar({"a.ovf": good.encode(), "a.vmdk": str(secret)})),
                 ("truncated", "a.ova", tar({"a.ovf": good.encode(), "a.vmdk": bytes(MIB)})[:MIB // 2]),
-                ("kedge image add", "a.vhdx", "")):
+                ("expected an .ova", "a.iso", "")):
             with self.subTest(expected=expected, name=name):
                 self.refused(expected, "import", self.write(name, data), "--dry-run")
         self.refused("the descriptor has: none", "import", self.write("a.ovf", good), "--configuration", "x")

@@ -54,7 +54,7 @@ static void parse_machines(struct buf *text, bool is_ovf)
 	CHECK(rc == 0 || e.text[0]);
 	for (size_t i = 0; rc == 0 && i < a->n_machines; i++)
 		check_machine(&a->machines[i]);
-	buf_free(&a->left_out);
+	appliance_free(a);
 	free(a);
 }
 

@@ -12,6 +12,7 @@
 
 #define OVA                "appliance.ova"
 #define LEFT_OUT           "# left out: "
+#define CHANGED            "# changed: "
 #define LEFT_OUT_BYTES_MAX 3000
 
 static int convert(const struct build_spec *spec, struct err *e)
@@ -59,6 +60,8 @@ static void pack_left_out(char *text, struct pack *p)
 	pack_array(p);
 	while (rest && strncmp(rest, LEFT_OUT, strlen(LEFT_OUT)) == 0 && rest - text < LEFT_OUT_BYTES_MAX)
 		pack_str(p, strsep(&rest, "\n") + strlen(LEFT_OUT));
+	while (rest && strncmp(rest, CHANGED, strlen(CHANGED)) == 0 && rest - text < LEFT_OUT_BYTES_MAX)
+		pack_str(p, strsep(&rest, "\n") + strlen("# "));
 	if (rest && rest[0] == '#')
 		pack_str(p, "more, which kedge import --dry-run lists");
 	pack_end(p);
