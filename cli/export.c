@@ -59,9 +59,14 @@ static void warn_of_fields(const struct vm_spec *spec)
 		if (!strstr(carried, word) && kind_said(&vm_kind, spec, f->name))
 			buf_printf(&names, "%s%s", names.len ? ", " : "", f->name);
 	}
-	for (size_t i = 0; i < spec->n_networks; i++)
+	if (strcmp(spec->devices, "scsi") == 0 || strcmp(spec->devices, "legacy") == 0)
+		buf_printf(&names, "%sdevices (the guest needs drivers for SATA and E1000)", names.len ? ", " : "");
+	for (size_t i = 0; i < spec->n_networks; i++) {
 		if (spec->networks[i].n_trunk > 0 || spec->networks[i].any_mac)
 			buf_printf(&names, "%strunk and any-mac of NIC %zu", names.len ? ", " : "", i);
+		if (spec->networks[i].pci_slot || strcmp(spec->networks[i].model, "auto") != 0)
+			buf_printf(&names, "%smodel and pci-slot of NIC %zu", names.len ? ", " : "", i);
+	}
 	if (names.len > 0)
 		print_warning("left out: %.*s", (int)names.len, (char *)names.data);
 	buf_free(&names);

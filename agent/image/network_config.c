@@ -73,7 +73,11 @@ void network_config_write(const struct vm_spec *vm, struct buf *ret)
 	for (unsigned slot = 1; slot <= VM_CARDS_RESERVED; slot++) {
 		if (used & 1U << slot)
 			continue;
-		buf_printf(ret, "  enp%us0:\n    optional: true\n", slot);
+		if (strcmp(vm->devices, "legacy") == 0)
+			buf_printf(ret, "  ens%u:\n", vm_legacy_pci_slot(&(struct vm_card){.slot = slot}));
+		else
+			buf_printf(ret, "  enp%us0:\n", slot);
+		buf_printf(ret, "    optional: true\n");
 		write_dhcp(vm, (VM_CARDS_RESERVED + slot) * METRIC_STEP, true, ret);
 	}
 }

@@ -125,6 +125,57 @@ static void want_members(struct task *t, const char *set, bool run)
 
 /* ---- handover ---- */
 
+static bool is_mapped(const struct recovery_plan_spec *plan, const char *balancer)
+{
+	for (size_t i = 0; i < plan->n_balancers; i++)
+		if (strcmp(plan->balancers[i].name, balancer) == 0)
+			return true;
+	return false;
+}
+
+/* A census reads all VMs, so it is taken only of those that share an address, and once. */
+static bool is_planned(const struct backups_config *config, const struct recovery_plan_spec *plan, const char *balancer,
+		       signed char *known)
+{
+	const struct resource_key key = resource_key(REBUILD_BALANCER, balancer);
+
+	if (!*known)
+		*known = take_census(config, plan, &key).has_planned ? 1 : -1;
+	return *known > 0;
+}
+
+/* Both sites may be on one LAN, unless the plan gives the load balancer an address for each. */
+int dormant_check_addresses(const struct backups_config *config, const struct recovery_plan_spec *plan, struct err *e)
+{
+	char names[BALANCERS_MAX][NAME_BYTES_MAX], addresses[BALANCERS_MAX][NET_BYTES_MAX] = {0};
+	size_t n = store_resource_names(config->store, REBUILD_BALANCER, "", names, BALANCERS_MAX);
+	signed char known[BALANCERS_MAX] = {0};
+
+	for (size_t i = 0; i < n; i++) {
+		struct buf stored = {0};
+		struct unpack u = {0};
+
+		if (!store_site_is_dormant(config->store, REBUILD_BALANCER, names[i]))
+			(void)unpack_str(
+				unpack_key(definition_open_spec(config->store, REBUILD_BALANCER, names[i], &stored, &u),
+					   "address"),
+				addresses[i], sizeof addresses[i]);
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+	for (size_t i = 0; i < n; i++)
+		for (size_t k = 0; k < n && addresses[i][0] && !is_mapped(plan, names[i]); k++)
+			if (k != i && strcmp(addresses[i], addresses[k]) == 0 &&
+			    is_planned(config, plan, names[i], &known[i]) &&
+			    !is_planned(config, plan, names[k], &known[k]))
+				return err_set(e, -EINVAL,
+					       "load balancer '%s' shares %s with '%s', so both sites would serve it; "
+					       "add that one's "
+					       "VMs to the plan, or set load-balancers in it",
+					       names[i], addresses[i], names[k]);
+	return 0;
+}
+
 static int lend_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;

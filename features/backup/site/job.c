@@ -311,11 +311,18 @@ static int ask_release(struct move *m)
 	return m->view.state == SITE_IS_LEAVING ? ask(m, SITE_CHECK) : 0;
 }
 
+static int check_addresses_cb(struct task *t, void *plan)
+{
+	return dormant_check_addresses(&t->backups->config, plan, &t->error);
+}
+
 /* A point of the running VMs proves that the target works, and keeps the final point small. */
 static int hand_over(struct move *m)
 {
-	int rc = carriers_publish(m->task, m->plan.target);
+	int rc = task_call(m->task, check_addresses_cb, &m->plan);
 
+	if (rc == 0)
+		rc = carriers_publish(m->task, m->plan.target);
 	if (rc == 0)
 		rc = ask_all(m, ask_copy);
 	if (rc == -EINVAL)

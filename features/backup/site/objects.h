@@ -109,6 +109,8 @@ void outlook_find_obstacle(const struct backups *b, const struct recovery_plan_s
 bool dormant_is_in_use(const struct backups_config *config, const struct resource_key *key);
 /* [loop] Whether the set moves with @plan. */
 bool dormant_has_set(struct store *store, const struct recovery_plan_spec *plan, const char *set);
+/* [loop] -EINVAL if a load balancer would leave with @plan, and another with the same address would stay. */
+int dormant_check_addresses(const struct backups_config *config, const struct recovery_plan_spec *plan, struct err *e);
 /* After the members have left. */
 int dormant_hand_over(struct task *t, const struct recovery_plan_spec *plan) KEDGE_MUST_CHECK;
 /* After members were taken over. Sets wait for the last one. */

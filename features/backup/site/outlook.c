@@ -109,6 +109,25 @@ static void visit_unmatched(const struct walk *w)
 			       plan->balancers[i].name);
 }
 
+/* A set replaces its members with each update, and their standbys stay. */
+static void visit_leftovers(const struct walk *w)
+{
+	const struct backups_config *config = &w->backups->config;
+	char plan[NAME_BYTES_MAX];
+	struct err e = {0};
+	size_t n;
+	const struct store_vm *vms = node_vms(config->node, &n);
+
+	if (dormant_check_addresses(config, w->plan, &e) < 0)
+		remark(w, SITE_PLAN_KIND, w->plan->name, "cannot be handed over: %s", e.text);
+	for (size_t i = 0; i < n && recovery_plan_has_selector(w->plan); i++)
+		if (!vms[i].deleting && store_site_role(config->store, vms[i].spec.name) == SITE_STANDBY &&
+		    !store_site_plan_listing(config->store, "vms", vms[i].spec.name, plan))
+			remark(w, "vm", vms[i].spec.name,
+			       "is a standby that no plan has any more; kedge vm erase %s frees its space",
+			       vms[i].spec.name);
+}
+
 void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan, const struct backup_job *job,
 		  outlook_visit visit, void *ctx)
 {
@@ -130,6 +149,7 @@ void outlook_list(const struct backups *b, const struct recovery_plan_spec *plan
 			visit_standby(&w, &v.row, job);
 	}
 	visit_unmatched(&w);
+	visit_leftovers(&w);
 	if (n_active > 0 && !backup_plan_duty(&b->plan, &key))
 		remark(&w, SITE_PLAN_KIND, plan->name,
 		       "carries no networks, secrets, load balancers or sets to the other site; add include: "

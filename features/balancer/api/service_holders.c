@@ -97,10 +97,12 @@ static struct holder_node describe_node(struct api *api, const struct group *g, 
 		return ret;
 	node_peer_status(api->node, node, &peer);
 	ret.is_up = peer.lease;
-	ret.is_draining = peer.info.draining || errors > 0 || g->first->is_avoided[node];
+	ret.is_draining = peer.info.draining || g->first->is_avoided[node];
 	ret.has_error = errors == reports || (peer.info.is_stalled && g->first->is_management);
 	for (size_t i = 0; i < all->n; i++)
 		ret.held += all->entries[i].status.holder == node;
+	if (errors > 0)
+		ret.held = HELD_MAX;
 	return ret;
 }
 
@@ -147,7 +149,7 @@ static void assign(struct api *api, const struct group *g, struct change *c)
 		s.holder = entry->is_dormant ? 0 : next;
 		if (!moves && s.holder == entry->status.holder)
 			continue;
-		s.previous = moves ? g->first->status.holder : 0; /* only a move releases the address */
+		s.previous = next ? 0 : g->first->status.holder; /* only a withdrawal of all releases the address */
 		s.epoch = store_applied(api->store);
 		if (entry->is_management)
 			s.up = 0;

@@ -59,6 +59,20 @@ class Selection(Shop):
         move(b, a)
         self.assertEqual(vms(a)["shop-new"]["state"], "running")
 
+    def test_a_shared_address_is_not_split_between_the_sites(self):
+        a, b = self.a, self.b
+        apply(a, *(document for name, port in (("till", 80), ("blog", 81)) for document in (
+            vm(name + "-app", labels={"compose-stack": name}),
+            {"kind": "load-balancer", "name": name, "address": "10.77.0.90", "shares-address": True, "ports": [port],
+             "match-labels": {"compose-stack": name}, "check": {"type": "none"}})))
+        for c in (a, b):
+            self.plan(c, [], stacks=["till"])
+        self.sync("till-app")
+        self.assertIn("shares 10.77.0.90 with 'blog'", a.command(1, "site", "vms").stderr)
+        with self.assertRaisesRegex(harness.KedgeError, "no VM was stopped"):
+            run(a, "site", "handover", "shop", "--yes")
+        self.assertEqual(vms(a)["till-app"]["want"], "running")
+
     def test_a_test_keeps_the_private_network_and_the_order(self):
         a, b = self.a, self.b
         apply(a, service("web", ["shop-app"], networks=["lan", "shop"], firewall=[{"to": "any"}]))
