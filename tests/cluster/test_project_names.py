@@ -170,9 +170,10 @@ class Reuse(Case):
         return re.compile("|".join(map(re.escape, marks + ["was deleted, but"] * (project == OLD))))
 
     def state(self, project: str) -> list[Any]:
-        """Everything that a change by another project would show in."""
+        """Everything that a change by another project would show in. A cancelled drill's VM is removed late."""
         rows = [(kind, r["name"], r["revision"]) for kind in recipes(project)
-                for r in self.ok(project, "resource.list", kind=kind)["resources"] if r["project"] == project]
+                for r in self.ok(project, "resource.list", kind=kind)["resources"]
+                if r["project"] == project and not r["name"].startswith("drill-")]
         rows += [(b["repository"], b["points"]) for b in self.ok(project, "backup.list")["backups"]]
         rows += [(job["id"], job["state"]) for job in self.ok(project, "job.list")["jobs"]]
         return rows + [image["name"] for image in self.ok(project, "image.list")["images"]]
