@@ -255,7 +255,7 @@ const struct command core_commands[] = {
 	 "  echo reboot | kedge vm console till-7",
 	 "", 1, command_vm_console},
 	{"import",
-	 "FILE|esxi://[USER@]HOST/VM [DISK...] [--name NAME] [--network NAME[,NAME...]|none] [--pool POOL] "
+	 "FILE|URL [DISK...] [--name NAME] [--network NAME[,NAME...]|none] [--pool POOL] "
 	 "[--replicas N] [--memory SIZE] [--vcpus N] [--configuration ID] "
 	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes] "
 	 "[--parameters FILE] [--image NAME] [--address IP] [--override FILE[,FILE...]] [--env-file FILE] "
@@ -263,9 +263,12 @@ const struct command core_commands[] = {
 	 "create VMs from another hypervisor, disks, Azure or Compose",
 	 "  kedge import appliance.ova\n"
 	 "  kedge import esxi://root@esx1/office\n"
+	 "  kedge import proxmox://root@pve1/100\n"
 	 "  kedge import 100.conf /dev/pve/vm-100-disk-0 --pool hdd\n"
 	 "FILE is an OVA, an OVF or VMX file, a .conf or a .vma backup of Proxmox VE, the XML of a libvirt\n"
 	 "domain, the directory of a Hyper-V export, or a disk. Name the disks that are not next to it.\n"
+	 "proxmox://[USER@]HOST/ID and libvirt://[USER@]HOST/NAME move a running VM over SSH: its disks are\n"
+	 "copied, and after a second prompt it is shut down there and started here.\n"
 	 "Shows what it will create and what it leaves out, and prompts. The VMs are stopped. --network\n"
 	 "names the networks of the NICs in order; the default is lan. --configuration selects an OVF\n"
 	 "deployment option. --dry-run prints the VM documents, and needs neither disks nor a cluster.\n"

@@ -129,6 +129,8 @@ static void print_result(const struct import *im, bool dry_run)
 		import_documents(im, false, &text);
 		(void)printf("%.*s", (int)text.len, (char *)text.data);
 		buf_free(&text);
+	} else if (import_is_warm(im->args.words[0])) {
+		(void)printf("vm %s: moved, and running\n", im->appliance.machines[0].name);
 	} else {
 		if (im->n_verified > 0)
 			(void)printf("manifest: %d files verified\n", im->n_verified);
@@ -152,6 +154,19 @@ void import_free(struct import *im)
 	free(im);
 }
 
+static int import_cold(struct import *im, struct err *e)
+{
+	int rc = import_read(im, e);
+
+	if (rc == 0)
+		rc = import_adapt(im, e);
+	if (rc == 0 && (im->args.dry_run || im->args.to))
+		import_choose_hardware(im, FEATURE_KEPT_HARDWARE);
+	if (rc == 0 && !im->args.dry_run)
+		rc = im->args.to ? convert(im, e) : run(im, e);
+	return rc;
+}
+
 int command_import(const struct args *args, struct err *e)
 {
 	struct import *im = xcalloc(1, sizeof *im);
@@ -160,13 +175,7 @@ int command_import(const struct args *args, struct err *e)
 
 	im->args = *args;
 	rpc_keep_connection(true);
-	rc = import_read(im, e);
-	if (rc == 0)
-		rc = import_adapt(im, e);
-	if (rc == 0 && (args->dry_run || args->to))
-		import_choose_hardware(im, FEATURE_KEPT_HARDWARE);
-	if (rc == 0 && !args->dry_run)
-		rc = args->to ? convert(im, e) : run(im, e);
+	rc = import_is_warm(source) ? import_warm(im, e) : import_cold(im, e);
 	if (rc == 0)
 		print_result(im, args->dry_run || args->to);
 	else /* a URL may contain a password */

@@ -60,6 +60,14 @@ void import_free(struct import *im);
 /* import_source.c: open the package that the command's words name, and read its descriptor. */
 int import_read(struct import *im, struct err *e);
 
+/* Is @source the URL of a running VM? If so, import_read_host() reads it. */
+bool import_is_warm(const char *source);
+struct qemu_host;
+int import_read_host(struct import *im, struct qemu_host *ret, struct err *e);
+
+/* import_warm.c: read, adapt and move the VM at that URL, and start it. */
+int import_warm(struct import *im, struct err *e);
+
 /* import_disks.c: find and open the files that the definition of a QEMU host names. */
 int import_find_disks(struct import *im, struct err *e);
 /* Make up a VM for the disks in @list, which has one name per line and is modified. */

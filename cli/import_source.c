@@ -2,6 +2,7 @@
  * Finds and reads the descriptor that kedge import was given. */
 #include "cli/import.h"
 
+#include "cli/convert/qemu_host.h"
 #include "cli/input.h"
 #include "cli/transfer.h"
 
@@ -13,6 +14,8 @@
 #include <unistd.h>
 
 #define SCHEME     "esxi://"
+#define PROXMOX    "proxmox://"
+#define LIBVIRT    "libvirt://"
 #define HOST_BYTES "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]"
 
 static void url_decode(const char *text, const char *end, char ret[PATH_BYTES_MAX])
@@ -35,7 +38,7 @@ static void url_decode(const char *text, const char *end, char ret[PATH_BYTES_MA
 
 static int read_url(struct import *im, const char *url, struct err *e)
 {
-	const char *start = url + strlen(SCHEME), *slash = start + strcspn(start, "/");
+	const char *start = strstr(url, "://") + strlen("://"), *slash = start + strcspn(start, "/");
 	const char *at = memrchr(start, '@', (size_t)(slash - start)), *last = strrchr(start, '@');
 
 	if (last && memchr(start, ':', (size_t)(last - start))) /* a password can contain slashes */
@@ -50,7 +53,35 @@ static int read_url(struct import *im, const char *url, struct err *e)
 	if (slash[0])
 		url_decode(slash + 1, slash + strlen(slash), im->vm);
 	if (im->vm[0] == '\0' || im->host[0] == '\0' || im->host[strspn(im->host, HOST_BYTES)])
-		return err_set(e, PROTO_E_INVALID, "invalid URL: expected esxi://[USER@]HOST[:PORT]/VM");
+		return err_set(e, PROTO_E_INVALID, "invalid URL: expected %.*s[USER@]HOST[:PORT]/VM",
+			       (int)(start - url), url);
+	return 0;
+}
+
+bool import_is_warm(const char *source)
+{
+	return strncasecmp(source, PROXMOX, strlen(PROXMOX)) == 0 || strncasecmp(source, LIBVIRT, strlen(LIBVIRT)) == 0;
+}
+
+/* ssh takes the port separately, and an IPv6 address without brackets. */
+int import_read_host(struct import *im, struct qemu_host *ret, struct err *e)
+{
+	const char *url = im->args.words[0], *name;
+	size_t n;
+
+	if (im->args.n_words > 1 || im->args.to || im->args.configuration || im->args.fingerprint)
+		return err_set(e, PROTO_E_INVALID,
+			       "a running VM takes no further files, --to, --configuration or --fingerprint");
+	if (read_url(im, url, e) < 0)
+		return PROTO_E_INVALID;
+	name = im->host + (im->host[0] == '[');
+	n = strcspn(name, im->host[0] == '[' ? "]" : ":");
+	ret->is_proxmox = strncasecmp(url, PROXMOX, strlen(PROXMOX)) == 0;
+	(void)snprintf(ret->destination, sizeof ret->destination, "%.200s@%.*s", im->user, (int)(n % 256), name);
+	text_fit(ret->port, sizeof ret->port, strchr(name + n, ':') ? strchr(name + n, ':') + 1 : "");
+	text_fit(ret->vm, sizeof ret->vm, im->vm);
+	if (ret->is_proxmox && ret->vm[strspn(ret->vm, "0123456789")])
+		return err_set(e, PROTO_E_INVALID, "name the VM by its ID, as in " PROXMOX "root@pve1/100 (qm list)");
 	return 0;
 }
 
@@ -146,7 +177,8 @@ static int open_package(struct import *im, const char *source, struct err *e)
 		return rc < 0 ? rc : package_from_esxi(&esxi, transfer_watch, &im->package, e);
 	}
 	if (strstr(source, "://"))
-		return err_set(e, PROTO_E_INVALID, "only esxi:// URLs are supported; download the file first");
+		return err_set(e, PROTO_E_INVALID,
+			       "only esxi://, proxmox:// and libvirt:// URLs are supported; download the file first");
 	return open_local(im, source, e);
 }
 

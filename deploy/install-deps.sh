@@ -52,7 +52,7 @@ test_packages=("${basic_test_packages[@]}" ccache clang clang-format clang-forma
 	skopeo bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
 	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils
-	node-typescript chromium chromium-driver
+	node-typescript chromium chromium-driver libvirt-clients
 	bc bison flex libelf-dev lz4 nettle-dev syslinux syslinux-common dropbear-bin)
 kubernetes_packages=(golang-go golang-google-grpc-dev golang-golang-x-sys-dev)
 terraform_packages=(golang-go golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev

@@ -100,7 +100,7 @@ OWNED_LIBRARIES = {
            "metrics", "migration", "devices", "audit", "pki", "service", "web"],
     "png": ["cli"],
     "libwebsockets": ["web"],
-    "libnbd": ["firmware", "repository"],
+    "libnbd": ["convert", "firmware", "repository"],
     "openssl": ["fleet", "keys", "web", "repository", "convert"],
     "curl": ["http"],
     "archive": ["convert", "layers", "support"],

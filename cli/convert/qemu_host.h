@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A running VM on a Proxmox VE or libvirt host, reached over one SSH connection. [worker] */
+#ifndef KEDGE_CONVERT_QEMU_HOST_H
+#define KEDGE_CONVERT_QEMU_HOST_H
+
+#include "base/base.h"
+
+#include <jansson.h>
+
+/* Set the first four fields. */
+struct qemu_host {
+	bool is_proxmox;
+	char destination[PATH_BYTES_MAX], port[8]; /* [USER@]HOST; "": the usual port */
+	char vm[PATH_BYTES_MAX];                   /* its ID or name */
+	char directory[32];                        /* private to this process, on this machine */
+	char control[48];
+};
+
+enum qemu_host_action {
+	HOST_DESCRIBE,  /* prints the definition; fails unless the VM runs and can be moved */
+	HOST_READ_FILE, /* of a location and a format: prints its raw content */
+	HOST_QMP,       /* of a command: prints the response */
+	HOST_SHUT_DOWN, /* does not wait */
+	HOST_IS_OFF,    /* prints "off" if QEMU has exited */
+	HOST_BLOCK,     /* from then on, the VM cannot start; fails unless it is off */
+	HOST_RESTART,   /* undoes both */
+	HOST_ACTIONS
+};
+
+/* ssh may prompt on the terminal. Call qemu_host_close() in any case. */
+int qemu_host_open(struct qemu_host *h, struct err *e);
+void qemu_host_close(struct qemu_host *h);
+
+/* @first and @second are the action's arguments, or NULL. @ret may be NULL. Once the connection is lost, all calls
+ * fail. */
+int qemu_host_run(const struct qemu_host *h, enum qemu_host_action action, const char *first, const char *second,
+		  struct buf *ret, struct err *e);
+/* Takes @arguments, which may be NULL. @ret, which may be NULL, gets the result, for json_decref(). */
+int qemu_host_qmp(const struct qemu_host *h, const char *command, json_t *arguments, json_t **ret, struct err *e);
+/* Returns a port on the host's loopback interface that leads to the local socket @path. */
+int qemu_host_forward(const struct qemu_host *h, const char *path, struct err *e);
+/* The command with which an administrator of the host lets the VM start again. */
+void qemu_host_way_back(const struct qemu_host *h, struct buf *ret);
+
+#endif
