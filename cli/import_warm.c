@@ -225,6 +225,23 @@ static int finish_disks(struct warm_move *w, struct err *e)
 	return 0;
 }
 
+/* The source must not be shut down for a VM that the cluster would refuse to start. */
+static int check_start(const struct warm_move *w, struct err *e)
+{
+	static const char stopped[] = "\nrun: false", started[] = "\nrun: true ";
+	struct buf text = {0};
+	uint8_t *run;
+	int rc;
+
+	import_documents(w->im, false, &text);
+	run = memmem(text.data, text.len, stopped, strlen(stopped));
+	CHECK(run != NULL);
+	memcpy(run, started, sizeof started - 1);
+	rc = import_apply(w->im, &text, true, e);
+	buf_free(&text);
+	return rc;
+}
+
 static int cut_over(struct warm_move *w, struct err *e)
 {
 	int rc = 0;
@@ -283,6 +300,8 @@ static int move(struct warm_move *w, struct err *e)
 {
 	int rc = import_check_cluster(w->im, e);
 
+	if (rc == 0)
+		rc = check_start(w, e);
 	if (rc == 0)
 		rc = import_confirm(w->im, e);
 	if (rc < 0)
