@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The time from a source's power-off until its guest writes on the reference site, for disks with much and little data.
 
-The source is a boot sector on a real libvirt host, with a second disk that is full. Its SSH connection is local, and the
-two replicas are 1 Gbit/s apart."""
+The source is a boot sector on a real libvirt host, with a second disk that is full. Its SSH connection is local, and
+the two replicas are 1 Gbit/s apart."""
 import importlib
 import os
 import pathlib

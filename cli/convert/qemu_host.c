@@ -25,11 +25,11 @@
 	"f=$(mktemp); trap 'rm -f \"$f\"' EXIT; qemu-img convert -U -f \"$3\" -O raw " path " \"$f\"; cat \"$f\""
 
 static const char *const on_libvirt[HOST_ACTIONS] = {
-	[HOST_DESCRIBE] = "i=$(virsh dominfo --domain \"$1\")\n"
-			  "echo \"$i\" | grep -q '^State: *running' || fail 'the VM does not run; start it, or import "
-			  "its files'\n"
-			  "echo \"$i\" | grep -q '^Persistent: *yes' || fail 'the VM is transient; define it first'\n"
-			  "virsh dumpxml --domain \"$1\"",
+	[HOST_DESCRIBE] = ("i=$(virsh dominfo --domain \"$1\")\n"
+			   "echo \"$i\" | grep -q '^State: *running' || fail 'the VM does not run; start it, or import "
+			   "its files'\n"
+			   "echo \"$i\" | grep -q '^Persistent: *yes' || fail 'the VM is transient; define it first'\n"
+			   "virsh dumpxml --domain \"$1\""),
 	[HOST_READ_FILE] = READ_FILE("\"$2\""),
 	[HOST_QMP] = "virsh qemu-monitor-command --domain \"$1\" \"$2\"",
 	[HOST_SHUT_DOWN] = "virsh shutdown --domain \"$1\"",
@@ -37,27 +37,28 @@ static const char *const on_libvirt[HOST_ACTIONS] = {
 	[HOST_BLOCK] = "virsh attach-disk --domain \"$1\" " LIBVIRT_BLOCKER
 		       " vdzz --config --sourcetype file --targetbus virtio\n"
 		       "[ \"$(virsh domstate --domain \"$1\")\" = 'shut off' ] || fail 'the VM has been started again'",
-	[HOST_RESTART] = "virsh detach-disk --domain \"$1\" vdzz --config || :\n"
-			 "[ \"$(virsh domstate --domain \"$1\")\" != 'shut off' ] || virsh start --domain \"$1\""};
+	[HOST_RESTART] = ("virsh detach-disk --domain \"$1\" vdzz --config || :\n"
+			  "[ \"$(virsh domstate --domain \"$1\")\" != 'shut off' ] || virsh start --domain \"$1\"")};
 
 /* qm takes a second to start, so what is repeated avoids it. */
 static const char *const on_proxmox[HOST_ACTIONS] = {
 	[HOST_DESCRIBE] =
-		"s=$(qm status \"$1\")\n"
-		"[ \"$s\" = 'status: running' ] || fail 'the VM does not run; start it, or import its files'\n"
-		"c=$(qm config \"$1\" --current)\n"
-		"if printf '%s' \"$c\" | grep -q '^lock:'; then fail 'the VM is locked; wait for its task'; fi\n"
-		"printf '%s' \"$c\"",
+		("s=$(qm status \"$1\")\n"
+		 "[ \"$s\" = 'status: running' ] || fail 'the VM does not run; start it, or import its files'\n"
+		 "c=$(qm config \"$1\" --current)\n"
+		 "if printf '%s' \"$c\" | grep -q '^lock:'; then fail 'the VM is locked; wait for its task'; fi\n"
+		 "printf '%s' \"$c\""),
 	[HOST_READ_FILE] = "p=$(pvesm path \"$2\"); " READ_FILE("\"$p\""),
-	[HOST_QMP] = "perl -MIO::Socket::UNIX -e 'alarm 60; $s = IO::Socket::UNIX->new($ARGV[0]) or die \"QMP: $!\\n\";"
-		     " for $c (q({\"execute\": \"qmp_capabilities\"}), $ARGV[1]) { print $s \"$c\\n\";"
-		     " do { $_ = <$s> // die \"QMP has closed\\n\" } until /^\\{\"(return|error)\"/ } print'"
-		     " \"/var/run/qemu-server/$1.qmp\" \"$2\"",
+	[HOST_QMP] =
+		("perl -MIO::Socket::UNIX -e 'alarm 60; $s = IO::Socket::UNIX->new($ARGV[0]) or die \"QMP: $!\\n\";"
+		 " for $c (q({\"execute\": \"qmp_capabilities\"}), $ARGV[1]) { print $s \"$c\\n\";"
+		 " do { $_ = <$s> // die \"QMP has closed\\n\" } until /^\\{\"(return|error)\"/ } print'"
+		 " \"/var/run/qemu-server/$1.qmp\" \"$2\""),
 	[HOST_SHUT_DOWN] = "nohup qm shutdown \"$1\" --timeout 600 >/dev/null 2>&1 </dev/null &",
 	[HOST_IS_OFF] =
 		"p=$(cat \"/var/run/qemu-server/$1.pid\" 2>/dev/null || echo none); [ -d \"/proc/$p\" ] || echo off",
-	[HOST_BLOCK] = "qm set \"$1\" --lock migrate\n"
-		       "[ \"$(qm status \"$1\")\" = 'status: stopped' ] || fail 'the VM has been started again'",
+	[HOST_BLOCK] = ("qm set \"$1\" --lock migrate\n"
+			"[ \"$(qm status \"$1\")\" = 'status: stopped' ] || fail 'the VM has been started again'"),
 	[HOST_RESTART] = "qm unlock \"$1\"; [ \"$(qm status \"$1\")\" != 'status: stopped' ] || qm start \"$1\""};
 
 static void quote(const char *word, struct buf *ret)
@@ -194,13 +195,14 @@ int qemu_host_forward(const struct qemu_host *h, const char *path, struct err *e
 int qemu_host_run(const struct qemu_host *h, enum qemu_host_action action, const char *first, const char *second,
 		  struct buf *ret, struct err *e)
 {
-	const char *const words[] = {h->vm, first, second, NULL};
+	const char *const words[] = {first, second, NULL};
 	struct buf script = {0};
 	int rc;
 
 	buf_printf(&script, "export LC_ALL=C PATH=\"$PATH:/usr/sbin\" "
 			    "LIBVIRT_DEFAULT_URI=\"${LIBVIRT_DEFAULT_URI:-qemu:///system}\"\n"
-			    "fail() { echo \"$1\" >&2; exit 1; }\nset -e --");
+			    "fail() { echo \"$1\" >&2; exit 1; }\nset -e -- ");
+	quote(h->vm, &script);
 	for (size_t i = 0; words[i]; i++) {
 		buf_printf(&script, " ");
 		quote(words[i], &script);

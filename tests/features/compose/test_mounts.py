@@ -147,7 +147,8 @@ class FromLevel19(stacks.Stacks, test_previous_release.Upgrade):
             image = self.push(version, {"data/flows": b"sample " + version.encode(), "db": None}, Volumes={"/db": {}},
                               Cmd=["/bin/sh", "-c", script + stacks.IDLE])
             self.describe(app={"image": image, "environment": ["PASSWORD=monday"],
-                               "volumes": ["./data:/data", "one:/one", "./app.conf:/app.conf:ro", "./stale:/live"], **more})
+                               "volumes": ["./data:/data", "one:/one", "./app.conf:/app.conf:ro", "./stale:/live"],
+                               **more})
 
         c = self.c
         self.begin("old")
