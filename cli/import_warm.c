@@ -10,12 +10,14 @@
 #include "cli/convert/mirror.h"
 #include "cli/transfer.h"
 
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #define POLL_US      100000
-#define COPY_POLLS   5 /* pauses between two looks at a long copy */
+#define COPY_POLLS   5                   /* pauses between two looks at a long copy */
+#define LATE_MAX     (30 * USEC_PER_SEC) /* after a failure, for a guest that is already shutting down */
 #define SHUTDOWN_MAX (600 * USEC_PER_SEC)
 
 struct moved_disk {
@@ -35,22 +37,16 @@ struct warm_move {
 
 /* ---- the definition ---- */
 
-static int read_definition(struct warm_move *w, struct err *e)
+static int read_definition(const struct warm_move *w, struct appliance *ret, struct err *e)
 {
 	struct buf text = {0};
-	char path[PATH_BYTES_MAX];
 	int rc = qemu_host_run(&w->host, HOST_DESCRIBE, NULL, NULL, &text, e);
 
-	(void)snprintf(path, sizeof path, "%s/definition", w->host.directory);
-	if (rc == 0)
-		rc = file_replace(path, text.data, text.len, 0600, e);
-	if (rc == 0)
-		rc = package_from_directory(path, transfer_watch, &w->im->package, e);
 	buf_append(&text, "", 1);
 	text.len--;
 	if (rc == 0)
-		rc = w->host.is_proxmox ? proxmox_parse((char *)text.data, w->host.vm, &w->im->appliance, e)
-					: libvirt_parse(&text, &w->im->appliance, e);
+		rc = w->host.is_proxmox ? proxmox_parse((char *)text.data, w->host.vm, ret, e)
+					: libvirt_parse(&text, ret, e);
 	buf_free(&text);
 	return rc;
 }
@@ -65,6 +61,30 @@ static int measure_disks(struct warm_move *w, struct err *e)
 		w->machine->disks[i].size = w->disks[i].mirror.size;
 	}
 	json_decref(blocks);
+	return rc;
+}
+
+/* The copy can take hours. This also fails if the VM has been locked or paused since. */
+static int check_unchanged(const struct warm_move *w, struct err *e)
+{
+	struct appliance *now = xcalloc(1, sizeof *now);
+	json_t *blocks = NULL;
+	int rc = read_definition(w, now, e);
+	bool is_same = now->machines[0].n_disks == w->machine->n_disks;
+
+	if (rc == 0)
+		rc = qemu_host_qmp(&w->host, "query-block", NULL, &blocks, e);
+	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++) {
+		struct mirror found = {0};
+
+		rc = mirror_find(&found, blocks, w->machine->disks[i].id, i, e);
+		is_same &= found.size == w->disks[i].mirror.size;
+	}
+	if (rc == 0 && !is_same)
+		rc = err_set(e, PROTO_E_CONFLICT, "the source's disks have changed; repeat the command");
+	json_decref(blocks);
+	appliance_free(now);
+	free(now);
 	return rc;
 }
 
@@ -149,6 +169,26 @@ static int await_mirrors(struct warm_move *w, bool in_step, struct err *e)
 	}
 }
 
+/* The mirrors are followed meanwhile. Another answer asks again, because refusing would discard the copy. */
+static int await_consent(struct warm_move *w, struct err *e)
+{
+	char line[64] = "";
+
+	(void)transfer_end(0, e);
+	(void)fprintf(
+		stderr,
+		"The disks are copied, and follow the source. The cutover shuts it down, and starts the VM here.\n");
+	while (strcmp(line, "cutover\n") != 0) {
+		(void)fprintf(stderr, "Type 'cutover' to continue, or press Ctrl-C to give up: ");
+		while (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, 2000) <= 0)
+			if (await_mirrors(w, false, e) < 0)
+				return e->code;
+		if (!fgets(line, sizeof line, stdin))
+			return err_set(e, PROTO_E_INVALID, "the cutover was not confirmed");
+	}
+	return 0;
+}
+
 static int copy(struct warm_move *w, struct err *e)
 {
 	int rc = 0;
@@ -157,48 +197,45 @@ static int copy(struct warm_move *w, struct err *e)
 	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
 		rc = begin_disk(w, i, e);
 	rc = rc < 0 ? rc : await_mirrors(w, false, e);
-	if (rc < 0 || w->im->args.yes)
-		return rc;
-	(void)transfer_end(0, e);
-	(void)fprintf(
-		stderr,
-		"The disks are copied, and follow the source. The cutover shuts it down, and starts the VM here.\n");
-	if (!confirmed(&w->im->args, "cutover"))
-		return err_set(e, PROTO_E_INVALID, "the cutover was not confirmed");
-	transfer_catch_signals();
-	return 0;
+	return rc < 0 || w->im->args.yes ? rc : await_consent(w, e);
 }
 
 /* ---- the cutover ---- */
+
+static int is_off(const struct warm_move *w, struct err *e)
+{
+	struct buf state = {0};
+	int rc = qemu_host_run(&w->host, HOST_IS_OFF, NULL, NULL, &state, e);
+
+	rc = rc < 0 ? rc : state.len >= strlen("off") && memmem(state.data, state.len, "off", strlen("off"));
+	buf_free(&state);
+	return rc;
+}
 
 /* 1: QEMU has exited. It ends the jobs when it does, so a missing job is a failure only if QEMU still responds after.
  */
 static int look_at_shutdown(struct warm_move *w, struct err *e)
 {
-	struct buf state = {0};
 	json_t *jobs = NULL;
 	int rc = 0;
 
-	if (qemu_host_qmp(&w->host, "query-block-jobs", NULL, &jobs, &(struct err){0}) < 0) {
-		rc = qemu_host_run(&w->host, HOST_IS_OFF, NULL, NULL, &state, e);
-		rc = rc < 0 ? rc : state.len >= strlen("off") && memmem(state.data, state.len, "off", strlen("off"));
-	} else if (follow(w, jobs, e) < 0 &&
-		   qemu_host_qmp(&w->host, "query-status", NULL, NULL, &(struct err){0}) == 0) {
+	if (qemu_host_qmp(&w->host, "query-block-jobs", NULL, &jobs, &(struct err){0}) < 0)
+		rc = is_off(w, e);
+	else if (follow(w, jobs, e) < 0 && qemu_host_qmp(&w->host, "query-status", NULL, NULL, &(struct err){0}) == 0)
 		rc = PROTO_E_INVALID;
-	}
 	json_decref(jobs);
-	buf_free(&state);
 	return rc;
 }
 
 static int shut_down(struct warm_move *w, struct err *e)
 {
+	const char *name = strrchr(w->host.directory, '/') + 1;
 	usec_t deadline = clock_boottime() + SHUTDOWN_MAX;
 	int rc;
 
 	transfer_step("shutting the source down");
 	w->source = SOURCE_SHUTS_DOWN;
-	rc = qemu_host_run(&w->host, HOST_SHUT_DOWN, NULL, NULL, NULL, e);
+	rc = qemu_host_run(&w->host, HOST_SHUT_DOWN, name, NULL, NULL, e);
 	while (rc == 0 && (rc = look_at_shutdown(w, e)) == 0) {
 		rc = clock_boottime() < deadline
 			     ? transfer_watch(0, e)
@@ -207,7 +244,7 @@ static int shut_down(struct warm_move *w, struct err *e)
 	}
 	if (rc > 0)
 		w->source = SOURCE_IS_OFF;
-	return rc < 0 ? rc : qemu_host_run(&w->host, HOST_BLOCK, NULL, NULL, NULL, e);
+	return rc < 0 ? rc : qemu_host_run(&w->host, HOST_BLOCK, name, NULL, NULL, e);
 }
 
 /* QEMU's exit has closed the connections, and each receiver then flushes its volume. */
@@ -252,30 +289,51 @@ static int cut_over(struct warm_move *w, struct err *e)
 	if (rc == 0)
 		rc = await_mirrors(w, true, e);
 	if (rc == 0)
+		rc = check_unchanged(w, e);
+	if (rc == 0)
 		rc = shut_down(w, e);
 	if (rc == 0 && w->im->has_variables) /* the guest may have changed them since */
 		read_variables(w);
 	return rc < 0 ? rc : finish_disks(w, e);
 }
 
+/* The connection may be what has failed. */
+static int restart_source(struct warm_move *w, struct err *e)
+{
+	usec_t deadline = clock_boottime() + LATE_MAX;
+	int rc;
+
+	qemu_host_close(&w->host);
+	rc = qemu_host_open(&w->host, e);
+	while (rc == 0 && (rc = is_off(w, e)) == 0 && clock_boottime() < deadline)
+		(void)usleep(COPY_POLLS * POLL_US);
+	if (rc == 0)
+		return err_set(e, PROTO_E_TIMED_OUT, "it still runs, but has been asked to shut down");
+	if (rc > 0 && w->source == SOURCE_IS_OFF)
+		(void)qemu_host_run(&w->host, HOST_UNBLOCK, NULL, NULL, NULL, &(struct err){0});
+	return rc < 0 ? rc : qemu_host_run(&w->host, HOST_START, NULL, NULL, NULL, e);
+}
+
 static int give_back(struct warm_move *w, int rc, struct err *e)
 {
-	struct err why = {0};
 	struct buf command = {0};
+	struct err why = {0};
+	bool runs;
 
 	deadline_clear();
-	import_undo(w->im);
-	if (w->source == SOURCE_RUNS)
-		return err_wrap(e, rc, "the source keeps running");
-	if (qemu_host_run(&w->host, HOST_RESTART, NULL, NULL, NULL, &why) == 0)
-		return err_wrap(e, rc,
-				w->source == SOURCE_IS_OFF ? "the source has been started again"
-							   : "check whether the source has shut down");
+	runs = w->source == SOURCE_RUNS || restart_source(w, &why) == 0;
 	qemu_host_way_back(&w->host, &command);
-	print_warning("cannot start the source again: %s; on its host, run `%.*s`, and start it", why.text,
-		      (int)command.len, (char *)command.data);
+	if (!runs)
+		print_warning("check the source, and start it if it is off: %s", why.text);
+	if (!runs && w->source == SOURCE_IS_OFF)
+		print_warning("if it does not start, run this on its host: %.*s", (int)command.len,
+			      (char *)command.data);
 	buf_free(&command);
-	return rc;
+	import_undo(w->im);
+	if (!runs)
+		return rc;
+	return err_wrap(e, rc,
+			w->source == SOURCE_RUNS ? "the source keeps running" : "the source has been started again");
 }
 
 static int start(const struct warm_move *w, struct err *e)
@@ -327,7 +385,7 @@ int import_warm(struct import *im, struct err *e)
 	if (rc == 0)
 		rc = qemu_host_open(&w->host, e);
 	if (rc == 0)
-		rc = read_definition(w, e);
+		rc = read_definition(w, &im->appliance, e);
 	if (rc == 0)
 		rc = measure_disks(w, e);
 	if (rc == 0) {

@@ -21,6 +21,8 @@
 #define WORDS_MAX        24
 #define UNBLOCK_LIBVIRT  "virsh detach-disk %s vdzz --config"
 
+#define EVENTS "\"$HOME/.$2\"" /* QEMU's, in their order, up to the guest's power-off */
+
 #define READ_FILE(path) \
 	"f=$(mktemp); trap 'rm -f \"$f\"' EXIT; qemu-img convert -U -f \"$3\" -O raw " path " \"$f\"; cat \"$f\""
 
@@ -32,13 +34,19 @@ static const char *const on_libvirt[HOST_ACTIONS] = {
 			   "virsh dumpxml --domain \"$1\""),
 	[HOST_READ_FILE] = READ_FILE("\"$2\""),
 	[HOST_QMP] = "virsh qemu-monitor-command --domain \"$1\" \"$2\"",
-	[HOST_SHUT_DOWN] = "virsh shutdown --domain \"$1\"",
+	[HOST_SHUT_DOWN] =
+		("(virsh qemu-monitor-event --domain \"$1\" --loop --timeout 700 | sed '/event SHUTDOWN/q' >" EVENTS
+		 " &\n"
+		 "sleep 0.5; virsh shutdown --domain \"$1\") >/dev/null 2>&1 &"),
 	[HOST_IS_OFF] = "s=$(virsh domstate --domain \"$1\"); [ \"$s\" != 'shut off' ] || echo off",
-	[HOST_BLOCK] = "virsh attach-disk --domain \"$1\" " LIBVIRT_BLOCKER
-		       " vdzz --config --sourcetype file --targetbus virtio\n"
-		       "[ \"$(virsh domstate --domain \"$1\")\" = 'shut off' ] || fail 'the VM has been started again'",
-	[HOST_RESTART] = ("virsh detach-disk --domain \"$1\" vdzz --config || :\n"
-			  "[ \"$(virsh domstate --domain \"$1\")\" != 'shut off' ] || virsh start --domain \"$1\"")};
+	[HOST_BLOCK] =
+		("e=$(cat " EVENTS " || :); rm -f " EVENTS "\n"
+		 "case $e in *BLOCK_JOB_[CE]*kedge-move*) fail 'the copy has ended before the guest'; esac\n"
+		 "virsh attach-disk --domain \"$1\" " LIBVIRT_BLOCKER
+		 " vdzz --config --sourcetype file --targetbus virtio\n"
+		 "[ \"$(virsh domstate --domain \"$1\")\" = 'shut off' ] || fail 'the VM has been started again'"),
+	[HOST_UNBLOCK] = "virsh detach-disk --domain \"$1\" vdzz --config",
+	[HOST_START] = "[ \"$(virsh domstate --domain \"$1\")\" != 'shut off' ] || virsh start --domain \"$1\""};
 
 /* qm takes a second to start, so what is repeated avoids it. */
 static const char *const on_proxmox[HOST_ACTIONS] = {
@@ -48,7 +56,7 @@ static const char *const on_proxmox[HOST_ACTIONS] = {
 		 "c=$(qm config \"$1\" --current)\n"
 		 "if printf '%s' \"$c\" | grep -q '^lock:'; then fail 'the VM is locked; wait for its task'; fi\n"
 		 "printf '%s' \"$c\""),
-	[HOST_READ_FILE] = "p=$(pvesm path \"$2\"); " READ_FILE("\"$p\""),
+	[HOST_READ_FILE] = READ_FILE("\"$(pvesm path \"$2\")\""),
 	[HOST_QMP] =
 		("perl -MIO::Socket::UNIX -e 'alarm 60; $s = IO::Socket::UNIX->new($ARGV[0]) or die \"QMP: $!\\n\";"
 		 " for $c (q({\"execute\": \"qmp_capabilities\"}), $ARGV[1]) { print $s \"$c\\n\";"
@@ -59,7 +67,8 @@ static const char *const on_proxmox[HOST_ACTIONS] = {
 		"p=$(cat \"/var/run/qemu-server/$1.pid\" 2>/dev/null || echo none); [ -d \"/proc/$p\" ] || echo off",
 	[HOST_BLOCK] = ("qm set \"$1\" --lock migrate\n"
 			"[ \"$(qm status \"$1\")\" = 'status: stopped' ] || fail 'the VM has been started again'"),
-	[HOST_RESTART] = "qm unlock \"$1\"; [ \"$(qm status \"$1\")\" != 'status: stopped' ] || qm start \"$1\""};
+	[HOST_UNBLOCK] = "if qm config \"$1\" --current | grep -qx 'lock: migrate'; then qm unlock \"$1\"; fi",
+	[HOST_START] = "[ \"$(qm status \"$1\")\" != 'status: stopped' ] || qm start \"$1\""};
 
 static void quote(const char *word, struct buf *ret)
 {
@@ -172,6 +181,7 @@ void qemu_host_close(struct qemu_host *h)
 		(void)unlinkat(dirfd(all), entry->d_name, 0);
 	(void)closedir(all);
 	(void)rmdir(h->directory);
+	h->directory[0] = '\0';
 }
 
 int qemu_host_forward(const struct qemu_host *h, const char *path, struct err *e)

@@ -20,10 +20,11 @@ enum qemu_host_action {
 	HOST_DESCRIBE,  /* prints the definition; fails unless the VM runs and can be moved */
 	HOST_READ_FILE, /* of a location and a format: prints its raw content */
 	HOST_QMP,       /* of a command: prints the response */
-	HOST_SHUT_DOWN, /* does not wait */
+	HOST_SHUT_DOWN, /* of a name for a file; does not wait */
 	HOST_IS_OFF,    /* prints "off" if QEMU has exited */
-	HOST_BLOCK,     /* from then on, the VM cannot start; fails unless it is off */
-	HOST_RESTART,   /* undoes both */
+	HOST_BLOCK,     /* of the same name: the VM can no longer start; fails unless it is off */
+	HOST_UNBLOCK,
+	HOST_START, /* unless it runs */
 	HOST_ACTIONS
 };
 

@@ -191,8 +191,9 @@ static int receive(struct receiver *r, struct err *e)
 
 	CHECK(r->received < wanted);
 	n = recv(r->client, to + r->received, wanted - r->received, MSG_DONTWAIT);
-	if (n <= 0)
-		return n == 0 || errno != EAGAIN;
+	if (n <= 0) /* a QEMU that exits in order says so first */
+		return n < 0 && errno == EAGAIN ? 0
+						: err_set(e, PROTO_E_INVALID, "the connection from the source is lost");
 	r->received += (size_t)n;
 	if (r->received < wanted)
 		return 0;
