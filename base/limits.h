@@ -73,8 +73,8 @@
 #define MEMORY_BYTES_MAX  (4ULL << 40)
 #define MEMORY_STEP_BYTES (128ULL << 20) /* of live resizing: a memory block of Linux */
 
-#define FRAME_BYTES_MAX       (1u << 20)  /* a message on a peer link or the control port */
-#define REQUEST_VALUES_MAX    (96u << 10) /* numbers, texts, lists and maps in a request: each takes its time */
+#define FRAME_BYTES_MAX       (1u << 20)   /* a message on a peer link or the control port */
+#define REQUEST_VALUES_MAX    (104u << 10) /* numbers, texts, lists and maps in a request: each takes its time */
 #define ENTRY_BYTES_MAX       (576u << 10)
 #define SNAPSHOT_BYTES_MAX    (592u << 20) /* holds every table at its limit (store/bounds.c) */
 #define SNAPSHOT_CHUNK_BYTES  (128u << 10)

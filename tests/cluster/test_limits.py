@@ -48,7 +48,7 @@ class Documents(OneNode):
     def test_too_many_values(self):
         labels = "labels: {%s}\n" % ", ".join("l%d: v" % i for i in range(16))
         self.assert_refused(stopped_vms(range(DOCUMENTS), labels + "networks: [lan, lan, lan, lan]\n"),
-                            "98304 values")
+                            "106496 values")
 
 
 class Sizes(OneNode):
