@@ -54,8 +54,10 @@ static int read_definition(const struct warm_move *w, struct appliance *ret, str
 static int measure_disks(struct warm_move *w, struct err *e)
 {
 	json_t *blocks = NULL;
-	int rc = qemu_host_qmp(&w->host, "query-block", NULL, &blocks, e);
+	int rc = mirror_check_host(&w->host, e);
 
+	if (rc == 0)
+		rc = qemu_host_qmp(&w->host, "query-block", NULL, &blocks, e);
 	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++) {
 		rc = mirror_find(&w->disks[i].mirror, blocks, w->machine->disks[i].id, i, e);
 		w->machine->disks[i].size = w->disks[i].mirror.size;

@@ -33,6 +33,21 @@ static bool is_device(const char *qdev, const char *id)
 	return id[0] && strcspn(qdev, "/") == strlen(id) && strncmp(qdev, id, strlen(id)) == 0;
 }
 
+/* Before 7.2, QEMU can crash when the guest writes while a synchronous job starts. */
+int mirror_check_host(const struct qemu_host *h, struct err *e)
+{
+	json_t *version = NULL;
+	int major = 0, minor = 0, rc = qemu_host_qmp(h, "query-version", NULL, &version, e);
+
+	(void)json_unpack(version, "{s{si si}}", "qemu", "major", &major, "minor", &minor);
+	json_decref(version);
+	if (rc == 0 && (major < 7 || (major == 7 && minor < 2)))
+		return err_set(e, PROTO_E_INVALID,
+			       "the VM runs in QEMU %d.%d, and a warm move needs 7.2; stop it, and import its files",
+			       major, minor);
+	return rc;
+}
+
 int mirror_find(struct mirror *m, const json_t *blocks, const char *id, size_t i, struct err *e)
 {
 	const json_t *block, *inserted = NULL;

@@ -18,6 +18,8 @@ struct mirror {
 	struct receiver *receiver;
 };
 
+/* Refuse a QEMU that a mirror could crash. */
+int mirror_check_host(const struct qemu_host *h, struct err *e);
 /* Find the disk with the device ID @id, which is number @i of the move, among the @blocks of query-block. */
 int mirror_find(struct mirror *m, const json_t *blocks, const char *id, size_t i, struct err *e);
 /* The blank @target belongs to the mirror until mirror_end(). */

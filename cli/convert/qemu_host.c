@@ -24,7 +24,7 @@
 #define EVENTS "\"$HOME/.$2\"" /* QEMU's, in their order, up to the guest's power-off */
 
 #define READ_FILE(path) \
-	"f=$(mktemp); trap 'rm -f \"$f\"' EXIT; qemu-img convert -U -f \"$3\" -O raw " path " \"$f\"; cat \"$f\""
+	("f=$(mktemp); trap 'rm -f \"$f\"' EXIT; qemu-img convert -U -f \"$3\" -O raw " path " \"$f\"; cat \"$f\"")
 
 static const char *const on_libvirt[HOST_ACTIONS] = {
 	[HOST_DESCRIBE] = ("i=$(virsh dominfo --domain \"$1\")\n"
