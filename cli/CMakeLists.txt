@@ -20,7 +20,8 @@ install(TARGETS kedge)
 
 # The same command line, with import, export and support-bundle.
 kedge_program(kedge-convert SOURCES disk_stream.c export.c import.c import_files.c import_plan.c import_source.c import_volume.c
-  import_backup.c import_disks.c import_firmware.c import_warm.c support.c LINK kedge_cli kedge_convert kedge_support kedge_volume_record)
+  import_backup.c import_cleanup.c import_disks.c import_firmware.c import_warm.c support.c
+  LINK kedge_cli kedge_convert kedge_support kedge_volume_record)
 kedge_install_beside(kedge-convert)
 file(RELATIVE_PATH helper_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge)
 target_compile_definitions(kedge PRIVATE KEDGE_HELPER_DIRECTORY="${helper_directory}")

@@ -256,7 +256,7 @@ const struct command core_commands[] = {
 	 "", 1, command_vm_console},
 	{"import",
 	 "FILE|URL [DISK...] [--name NAME] [--network NAME[,NAME...]|none] [--pool POOL] "
-	 "[--replicas N] [--memory SIZE] [--vcpus N] [--configuration ID] "
+	 "[--replicas N] [--memory SIZE] [--vcpus N] [--force] [--configuration ID] "
 	 "[--fingerprint SHA256] [--encrypt|--decrypt] [--to DIRECTORY] [--dry-run] [--yes] "
 	 "[--parameters FILE] [--image NAME] [--address IP] [--override FILE[,FILE...]] [--env-file FILE] "
 	 "[--profile NAME[,NAME...]] [--rollout NAME]",
@@ -269,6 +269,7 @@ const struct command core_commands[] = {
 	 "domain, the directory of a Hyper-V export, or a disk. Name the disks that are not next to it.\n"
 	 "proxmox://[USER@]HOST/ID and libvirt://[USER@]HOST/NAME move a running VM over SSH: its disks are\n"
 	 "copied, and after a second prompt it is shut down there and started here.\n"
+	 "--memory and --vcpus change the size. --force replaces the volumes of an import that was cut off.\n"
 	 "Shows what it will create and what it leaves out, and prompts. The VMs are stopped. --network\n"
 	 "names the networks of the NICs in order; the default is lan. --configuration selects an OVF\n"
 	 "deployment option. --dry-run prints the VM documents, and needs neither disks nor a cluster.\n"
@@ -287,7 +288,7 @@ const struct command core_commands[] = {
 	 "--rollout makes the stack a rollout of this hub, with its mounted files and secrets.",
 	 "--rollout --data --restart --overwrite --parameters --image --address --override --env-file --profile "
 	 "--name --network --configuration --fingerprint --encrypt --decrypt --to --dry-run --yes "
-	 "--pool --replicas --memory --vcpus",
+	 "--pool --replicas --memory --vcpus --force",
 	 1 | MAY_LACK_REST, command_import},
 	{"export", "VM --to FILE [--disk NAME] [--freeze] [--force] [--decrypt]",
 	 "write a VM to an OVA, or one disk to an image file",

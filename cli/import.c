@@ -45,11 +45,11 @@ int import_check_cluster(struct import *im, struct err *e)
 
 		rc = import_check_absent(im, "vm", m->name, e);
 		for (size_t k = 0; rc == 0 && k < m->n_disks; k++)
-			rc = import_check_absent(im, "volume", im->disks[i][k].volume, e);
+			rc = import_check_free(im, &im->disks[i][k], e);
 	}
 	if (rc == 0 && im->has_variables)
-		rc = import_check_absent(im, "volume", im->firmware.volume, e);
-	if (rc == 0)
+		rc = import_check_free(im, &im->firmware, e);
+	if (rc == 0 && !im->disks[0][0].is_stale) /* its volumes would be in the way */
 		rc = apply_machines(im, true, e);
 	if (rc < 0 && !im->args.encrypt && err_is(e, DETAIL_ENCRYPTION_OFF))
 		return err_wrap(e, rc,
@@ -87,6 +87,9 @@ int import_create_machines(struct import *im, struct err *e)
 {
 	int rc = import_write_variables(im, e);
 
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		for (size_t k = 0; rc == 0 && k < im->appliance.machines[i].n_disks; k++)
+			rc = import_check_owned(im, &im->disks[i][k], e);
 	return rc < 0 ? rc : apply_machines(im, false, e);
 }
 
@@ -142,6 +145,7 @@ static void print_result(const struct import *im, bool dry_run)
 
 void import_free(struct import *im)
 {
+	import_guard_stop(im);
 	for (size_t i = 0; i < MACHINES_MAX * VM_DISKS_MAX; i++)
 		disk_close(&im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX].disk);
 	if (im->backup)

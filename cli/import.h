@@ -13,6 +13,7 @@ struct import_disk {
 	char volume[NAME_BYTES_MAX];
 	struct disk disk;
 	bool is_created;
+	bool is_stale; /* an earlier import has left the volume */
 };
 
 /* All volumes of a VM get the nodes of its first one, so that the VM can start without moving a replica. */
@@ -45,6 +46,9 @@ struct import {
 	struct buf variables; /* empty until a backup is extracted */
 	struct import_disk firmware;
 	int n_verified; /* files in the manifest */
+	char mark[64];  /* the description of its unfinished volumes; "": it has created none */
+	pid_t guard;
+	int guard_fd;
 	/* of esxi:// */
 	char host[PATH_BYTES_MAX], vm[PATH_BYTES_MAX], user[PATH_BYTES_MAX], password[PATH_BYTES_MAX];
 };
@@ -77,7 +81,7 @@ int import_describe_disks(struct import *im, char *list, struct err *e);
 int import_adapt(struct import *im, struct err *e);
 /* Once, before any documents are made. */
 void import_choose_hardware(struct import *im, uint64_t level);
-/* The VM documents. With @unpin, they remove the node lists that import_write_disks() has set. */
+/* The VM documents. With @unpin, they remove the node lists and marks that import_create_volume() has set. */
 void import_documents(const struct import *im, bool unpin, struct buf *ret);
 void import_print_plan(const struct import *im, FILE *to);
 void import_print_left_out(const struct import *im, const char *prefix, FILE *to);
@@ -103,6 +107,15 @@ int import_unexport(const struct import *im, const char *volume, struct err *e);
 int import_write_disk(struct import *im, size_t machine, struct import_disk *d, uint64_t size, struct err *e);
 /* Create and fill the volumes of one VM. */
 int import_write_disks(struct import *im, size_t machine, struct err *e);
+int import_remove_volume(const struct import *im, const char *name, struct err *e);
+
+/* import_cleanup.c: like import_check_absent(), but --force accepts the volume of an unfinished import. */
+int import_check_free(const struct import *im, struct import_disk *d, struct err *e);
+/* Before the first volume is created: delete those, choose the mark, and start the guard. */
+int import_begin(struct import *im, struct err *e);
+void import_guard_stop(struct import *im);
+/* Fails if another import has replaced the volume. */
+int import_check_owned(const struct import *im, const struct import_disk *d, struct err *e);
 /* Delete all volumes that were created, and warn about those that remain. */
 void import_undo(struct import *im);
 

@@ -205,7 +205,7 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 		if (im->args.to && m->disks[i].file[0])
 			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, i);
 		buf_printf(ret, "%s%s%s}%s\n", im->storage, m->is_encrypted ? ", encrypted: true" : "",
-			   unpin ? ", nodes: []" : "",
+			   unpin ? ", nodes: [], description: \"\"" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
 	}
 	write_nics(im, m, ret);

@@ -161,16 +161,16 @@ int import_create_volume(struct import *im, size_t machine, struct import_disk *
 	struct buf text = {0};
 	int rc = place->contacted[0] ? 0 : find_contacted(im, place, e);
 
+	if (rc == 0 && !im->mark[0])
+		rc = import_begin(im, e);
 	if (rc < 0)
 		return rc;
-	buf_printf(&text, "{kind: volume, name: \"%s\", size: %llu, nodes: [%s]%s%s}\n", d->volume,
-		   (unsigned long long)import_volume_size(size), place->nodes, im->storage,
-		   im->appliance.machines[machine].is_encrypted ? ", encrypted: true" : "");
+	buf_printf(&text, "{kind: volume, name: \"%s\", description: \"%s\", size: %llu, nodes: [%s]%s%s}\n", d->volume,
+		   d == &im->firmware ? "" : im->mark, (unsigned long long)import_volume_size(size), place->nodes,
+		   im->storage, im->appliance.machines[machine].is_encrypted ? ", encrypted: true" : "");
 	rc = import_apply(im, &text, false, e);
 	buf_free(&text);
-	d->is_created = rc == 0;
-	if (call_is_transient(rc) && rc != PROTO_E_NO_LEADER)
-		print_warning("the empty volume '%s' may have been created (kedge volume rm %s)", d->volume, d->volume);
+	d->is_created = rc == 0 || call_is_transient(rc);
 	return rc < 0 ? rc : wait_for(im, d->volume, is_placed, place, e);
 }
 
@@ -222,8 +222,10 @@ int import_disconnect(struct import_link *link, int rc, struct err *e)
 
 int import_export(struct import *im, size_t machine, const struct import_disk *d, struct err *e)
 {
-	int rc = change(im, "volume.export", d->volume, "node", im->places[machine].writer, e);
+	int rc = import_check_owned(im, d, e);
 
+	if (rc == 0)
+		rc = change(im, "volume.export", d->volume, "node", im->places[machine].writer, e);
 	return rc < 0 ? rc : wait_for(im, d->volume, is_served, &im->places[machine], e);
 }
 
@@ -327,7 +329,7 @@ int import_write_disks(struct import *im, size_t machine, struct err *e)
 
 /* The cluster refuses this for a volume of a VM, so an import that did succeed stays intact. Waits until the name is
  * free for another attempt. */
-static int remove_volume(const struct import *im, const char *name, struct err *e)
+int import_remove_volume(const struct import *im, const char *name, struct err *e)
 {
 	int rc = import_unexport(im, name, e);
 
@@ -336,19 +338,4 @@ static int remove_volume(const struct import *im, const char *name, struct err *
 	if (rc == 0)
 		rc = wait_for(im, name, is_never, NULL, e);
 	return rc == PROTO_E_NOT_FOUND ? 0 : rc;
-}
-
-void import_undo(struct import *im)
-{
-	for (size_t i = 0; i <= MACHINES_MAX * VM_DISKS_MAX; i++) {
-		const struct import_disk *d = i < MACHINES_MAX * VM_DISKS_MAX
-						      ? &im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX]
-						      : &im->firmware;
-		struct err why = {0};
-
-		if (d->is_created && remove_volume(im, d->volume, &why) < 0)
-			print_warning(
-				"volume '%s' remains: %s; to delete it: kedge volume unexport %s; kedge volume rm %s",
-				d->volume, why.text, d->volume, d->volume);
-	}
 }

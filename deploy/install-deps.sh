@@ -44,7 +44,7 @@ run_packages=(busybox-static conntrack cpio dnsmasq-base iproute2 kmod procps py
 run_backports=(libvirt-daemon libvirt-daemon-driver-qemu qemu-system-x86)
 basic_test_packages=(python3-yaml python3-aiosmtpd python3-cryptography python3-websocket python3-jsonschema python3-libnbd
 	python3-selenium openssl openssh-client nftables strace libnbd-bin nbdkit e2fsprogs mount debsecan restic
-	wireguard-tools wireguard-go curl zstd bzip2 btrfs-progs oathtool zbar-tools)
+	wireguard-tools wireguard-go curl zstd lzop bzip2 btrfs-progs oathtool zbar-tools)
 test_packages=("${basic_test_packages[@]}" ccache clang clang-format clang-format-19 pmccabe python3 openssh-server
 	gnupg iproute2 openapi-specification fio xfsprogs fdisk libfuse3-dev
 	libclang-rt-dev llvm clang-tidy-19 shellcheck flake8 mypy zsh prometheus nut-server nut-client

@@ -67,7 +67,7 @@ def _with_sum(data, at):
     return data[:at] + hashlib.md5(data).digest() + data[at + 16:]
 
 
-def vma(conf, drives):
+def vma(conf, drives, is_shuffled=True):
     """An archive by vma_spec.txt. The clusters of all drives are shuffled, as a running guest's writes cause."""
     identity, blobs = bytes(range(16)), bytearray(1)
 
@@ -84,7 +84,8 @@ def vma(conf, drives):
     parts = [_with_sum((head + table.ljust(8192, b"\0") + blobs).ljust(size, b"\0"), 32)]
     clusters = [(device, at // CLUSTER, data[at:at + CLUSTER].ljust(CLUSTER, b"\0"))
                 for device, data in enumerate(drives.values(), 1) for at in range(0, len(data), CLUSTER)]
-    random.Random(1).shuffle(clusters)
+    if is_shuffled:
+        random.Random(1).shuffle(clusters)
     for first in range(0, len(clusters), PER_EXTENT):
         infos, stored = b"", []
         for device, number, data in clusters[first:first + PER_EXTENT]:

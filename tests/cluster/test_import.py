@@ -224,7 +224,7 @@ class WithCluster(Case):
         self.env["KEDGE_DIR"] = self.c.node(1).dir
 
     def names(self, kind):
-        return sorted(row["name"] for row in self.c.kedge(1, kind, "ls")[kind + "s"])
+        return sorted(row["name"] for row in self.c.kedge(1, kind, "ls")[kind + "s"] if ".deleted-" not in row["name"])
 
     def leftovers(self):
         return super().leftovers(), self.names("vm"), self.names("volume"), self.names("image")
@@ -281,7 +281,7 @@ class Formats(WithCluster):
 
     def test_hardware_survives_an_export(self):
         fields = {"vcpus": 4, "sockets": 2, "firmware": "uefi", "tpm": True, "boot-order": ["network", "disk"],
-                  "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "unplugged": True}]}
+                  "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "model": "e1000", "unplugged": True}]}
         self.c.apply(1, json.dumps({"kind": "vm", "name": "full", "run": False, "memory": "64MiB", "rng": True,
                                     "disks": [{"name": "root", "size": "1MiB"}], **fields}))
         self.assertIn("left out: rng\n", self.run_kedge("export", "full", "--to", "full.ova").stderr)
@@ -301,7 +301,7 @@ class Formats(WithCluster):
         self.assert_volume("mixed.disk0", first + bytes(MIB) + second)
         self.kedge("export", "mixed", "--to", "b.ova")
         again = self.kedge("import", "b.ova", "--dry-run")["documents"]
-        self.assertEqual(re.sub("bios-uuid.*\n", "", again), self.kedge("import", "a.vmx", "--dry-run")["documents"])
+        self.assertEqual(re.sub("bios-.*\n|, model: e1000", "", again), self.kedge("import", "a.vmx", "--dry-run")["documents"])
 
     def test_gzip_and_a_pax_archive_with_a_directory(self):
         files = {"a.ovf": ovf("zipped", ["ä.vmdk.gz"], file_attributes='ovf:compression="gzip"').encode(),
@@ -395,7 +395,7 @@ class Formats(WithCluster):
         self.c.apply(1, "kind: volume\nname: taken.disk1\nsize: 4MiB\nreplicas: 1\n")
         self.refused("volume 'taken.disk1' already exists", "import", "a.ova", "--yes", "--name", "taken")
 
-    def interfered(self, number, *args, meanwhile=None):
+    def interfered(self, number, *args, meanwhile=None, afterwards=None):
         """Runs kedge through a proxy. At its first disk.io it gets the signal @number, or @meanwhile makes it fail, or
         else it loses the connection."""
         started, struck = queue.Queue(), threading.Event()
@@ -424,8 +424,10 @@ class Formats(WithCluster):
                                       stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
                     started.put(process)
                     said = process.communicate(timeout=600)[1]
+                if afterwards:
+                    afterwards()
                 proxy.shutdown()
-        self.assertEqual(process.returncode, 2 if meanwhile else 1 if number else 0, said)
+        self.assertEqual(process.returncode, 2 if meanwhile else -number if number == signal.SIGKILL else 1 if number else 0, said)
         return said
 
     def test_an_interrupt_leaves_nothing(self):
@@ -436,6 +438,23 @@ class Formats(WithCluster):
             for args in (("import", "a.ovf", "--yes"), ("export", "complete", "--to", "a.ova")):
                 self.assert_one_line(self.interfered(number, *args), "interrupted")
                 self.assertEqual(self.leftovers(), before)
+
+    def test_a_killed_import_leaves_nothing(self):
+        self.write("a.vmdk", self.stream(8))
+        self.write("a.ovf", ovf("killed", [None, "a.vmdk"]))
+        self.interfered(signal.SIGKILL, "import", "a.ovf", "--yes", afterwards=lambda: self.c.wait_for(
+            lambda: "killed" not in str(self.names("volume")), 120, "the volumes are deleted"))
+
+    def test_only_an_unfinished_import_is_replaced(self):
+        self.write("a.vmdk", self.stream(8))
+        self.write("a.ovf", ovf("again", ["a.vmdk"]))
+        self.c.apply(1, "{kind: volume, name: again.disk0, size: 8MiB, replicas: 1, description: unfinished import 1}")
+        self.refused("--force replaces it", "import", "a.ovf", "--yes")
+        self.kedge("import", "a.ovf", "--yes", "--force")
+        self.c.delete("again")
+        self.c.wait_for(lambda: "again" not in self.names("vm"), 60, "the VM is deleted")
+        self.refused("volume 'again.disk0' already exists", "import", "a.ovf", "--yes", "--force")
+        self.assert_volume("again.disk0", content(8))
 
     def test_export_keeps_a_file_that_appears_meanwhile(self):
         self.kedge("import", self.write("a.ovf", ovf("late", [None])), "--yes")

@@ -154,10 +154,25 @@ class Volumes(test_import.WithCluster):
         self.assertEqual((vm["name"], vm["firmware"], vm["memory"], vm["disks"][0]["name"]),
                          ("office", "uefi", "1GiB", "disk1"))
         self.assert_volume("office.disk1", system)
+        self.kedge("vm", "set", "office", "networks.0.mac=00:15:5d:01:02:03")
         (folder / "data_0A1B2C3D-0000-0000-0000-000000000000.avhdx").touch()
         self.refused("checkpoint", "import", "office", "--name", "other", "--yes")
         self.kedge("import", self.write("bare.raw", content(8)), str(folder / "office.vhdx"), "--name", "bare", "--yes")
         self.assert_volume("bare.disk0", content(8))
+
+
+class Guest(test_import.WithCluster):
+    slow = True
+    cluster_type = harness.Cluster
+
+    def test_a_guest_of_proxmox_boots_from_scsi(self):
+        code = b"\xba\xf8\x03" + b"".join(b"\xb0%c\xee" % c for c in b"imported\n") + b"\xf4\xeb\xfd"
+        archive = vma(CONF, {"scsi0": content(1), "scsi1": code.ljust(510, b"\0") + b"\x55\xaa" + content(2)[512:]})
+        self.c.wait_for(lambda: self.c.status()["nodes"][0]["memory_bytes"], 120, "the hypervisor is ready")
+        self.kedge("import", self.write("a.vma", archive), "--vcpus", "2", "--network", "none", "--yes")
+        self.kedge("vm", "start", "shop")
+        console = pathlib.Path(self.c.node(1).dir, "console/shop.log")
+        self.c.wait_for(lambda: b"imported" in console.read_bytes(), 180, "the boot sector has run")
 
 
 if __name__ == "__main__":
