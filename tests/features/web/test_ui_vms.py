@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Uploads, menus, deletion, and actions on several VMs in the web UI. One node; no guest runs."""
+import gzip
 import json
 import os
 import pathlib
@@ -13,6 +14,7 @@ import browser
 import disks
 import first_release
 import harness
+import qemu_hosts
 import test_ui
 import web
 import wizard_case
@@ -116,6 +118,19 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
         b.shows("Wall-2", "h1")
         self.holds("Wall-2.disk0", appliances.content(1))
         self.assertEqual(self.stored("ova-import"), {})
+
+    def test_upload_from_proxmox(self):
+        b, conf = self.b, "memory: 64\nscsihw: virtio-scsi-pci\nscsi0: local-lvm:vm-7-disk-0\n"
+        definition, disk = self.local_file("7.conf", conf.encode()), self.local_file("vm-7-disk-0", appliances.content(3))
+        backup = self.local_file("dump.vma.gz", gzip.compress(qemu_hosts.vma(conf, {"scsi0": appliances.content(3)})))
+        for name, files in (("7", "%s\n%s" % (disk, definition)), ("dump", backup)):
+            self.begin_task("vms", "Import OVA")
+            self.proceed(ova=files)
+            self.proceed(network="none")
+            b.click("Create VM")
+            b.shows("i440fx becomes q35", ".wizard .note")
+            self.finish_task("Done")
+            self.holds(name + ".disk0", appliances.content(3))
 
     def test_upload_a_vmdk(self):
         b = self.b

@@ -27,7 +27,7 @@ const SECTIONS = [
   section('Overview', 'overview', ['', 'Overview', 'health alerts dashboard']),
   section('VMs', 'vms', ['vms', 'VMs', 'virtual machines containers firewall snapshots'], ['stacks', 'Stacks', 'compose applications services'],
     ['vm-sets', 'VM sets', 'scale template rolling update'],
-    ['patch-plans', 'Patching', 'guest updates apt packages'], ['ova-imports', 'Imports', 'appliance vmware']),
+    ['patch-plans', 'Patching', 'guest updates apt packages'], ['ova-imports', 'Imports', 'appliance vmware proxmox libvirt hyper-v']),
   section('Nodes', 'nodes', ['nodes', 'Nodes', 'hosts drain maintenance timing smart disk health interfaces nics bonds cpu uptime'], ['node-profiles', 'Profiles', 'zones labels'],
     ['devices', 'Devices', 'usb pci gpu passthrough'], ['planning', 'Planning', 'capacity forecast balance usage cost report'],
     ['host-updates', 'Updates', 'upgrade patch security versions kernel'], ['power', 'Power', 'site shutdown rolling reboot']),

@@ -39,7 +39,7 @@ export async function examine(file: File): Promise<Chosen> {
 
 /** An ISO keeps its suffix, which tells it from a disk. */
 export function nameOfFile(file: File | undefined): string {
-  return (file?.name ?? '').replace(/(-flat)?\.(qcow2|img|raw|vmdk|vhdx?|vdi|ova)$/i, '').replace(/[^\w.-]+/g, '-').replace(/^(.{59}).*?(\.iso)?$/i, '$1$2');
+  return (file?.name ?? '').replace(/(-flat)?\.(qcow2|img|raw|vmdk|vhdx?|vdi|ova|ovf|vmx|conf|xml|tar|vma(\.\w+)?)$/i, '').replace(/[^\w.-]+/g, '-').replace(/^(.{59}).*?(\.iso)?$/i, '$1$2');
 }
 
 async function send(method: string, url: string, file: File, work: Work): Promise<string> {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A new VM that brings its own hardware: a clone, or an imported appliance.
 import { rpc, site } from '../api';
+import { archive } from '../archive';
 import { vmNamed } from '../backup/data';
 import { COPY_TEXT } from '../backup/operations';
 import { h } from '../dom';
@@ -19,6 +20,8 @@ import { dryRun, Work } from './work';
 interface Import { state: string; job: string | null; error: string | null; left_out?: string[] }
 
 const LOCATIONS: Option[] = [['upload', 'On this computer'], ['url', 'On a web server']];
+const DEFINITION = /\.(ovf|vmx|conf|xml)$/i, DISK = /\.(qcow2|img|raw|vmdk|vhdx?|vdi)$/i;
+const CHANGED = 'changed: ';
 /** For the dry run, which precedes the upload. */
 const NO_DIGEST = '0'.repeat(64);
 
@@ -62,6 +65,13 @@ async function importResult(name: string, work: Work): Promise<Import | false> {
   return false;
 }
 
+function differences(notes: string[]): string {
+  const omitted = notes.filter(text => !text.startsWith(CHANGED));
+  const changed = notes.filter(text => text.startsWith(CHANGED)).map(text => text.slice(CHANGED.length));
+  return [omitted.length > 0 ? ['These parts were left out:', ...omitted] : [], changed.length > 0 ? ['This hardware has changed:', ...changed] : []]
+    .flat().join('\n');
+}
+
 function* urlQuestions(): Questions {
   yield {
     name: 'url', label: 'URL of the OVA file', example: 'https://files.example.org/appliance.ova', check: checkUrl,
@@ -74,22 +84,36 @@ function* urlQuestions(): Questions {
   };
 }
 
-function ovaProblem({ file, format }: Chosen): string | false {
+/** Several files become one archive, with a list of the disks if none is a definition. */
+async function examineAll(first: File, files: File[]): Promise<Chosen> {
+  if (files.length === 1 && !DEFINITION.test(first.name)) return examine(first);
+  const definition = files.find(file => DEFINITION.test(file.name));
+  const list = definition ? [] : [new File([files.map(file => file.name).join('\n')], 'kedge.disks')];
+  return { file: archive([...list, ...files], (definition ?? first).name), format: 'ova', size: 0 };
+}
+
+function ovaProblem({ file, format }: Chosen, names: string[]): string | false {
+  if (names.length === 1 && DEFINITION.test(file.name)) return 'This file only describes the VM. Select its disks together with it.';
+  if (names.length > 1 && !DEFINITION.test(file.name) && !names.every(name => DISK.test(name))) return 'Select one definition with its disks, or only disks.';
   if (format === 'foreign' || format === 'descriptor') return 'This file is a single disk. Choose “Disk image” above.';
-  return format !== 'ova' && !/\.ova$/i.test(file.name) && 'This file is not an OVA. Export the VM as one .ova file, or import an .ovf or .vmx with kedge import.';
+  return format !== 'ova' && !/\.(ova|vma(\.\w+)?)$/i.test(file.name) && 'This file is neither an OVA nor a backup of a Proxmox VE VM.';
 }
 
 export function ovaSource(): Source {
-  let chosen: Chosen | undefined;
+  let chosen: Chosen | undefined, names: string[] = [];
   return {
     *questions(answers) {
       if (!site) yield { name: 'location', label: 'The file is', options: LOCATIONS, initial: 'upload' };
       if (answers.location !== 'upload') yield* urlQuestions();
       else {
         yield {
-          name: 'ova', label: 'OVA file', type: 'file', check: () => chosen && ovaProblem(chosen),
-          help: ['For a VM on ESXi or vCenter, export it as an OVA, or run ', h('code', {}, 'kedge import esxi://HOST/VM'), '.'],
-          onfile: async file => void (chosen = await examine(file)),
+          name: 'ova', label: 'Files', type: 'file', takesSeveral: true, check: () => chosen && ovaProblem(chosen, names),
+          help: ['An OVA, a .vma backup of Proxmox VE, or a .conf, .xml, .ovf or .vmx together with its disks. ',
+            'For a VM on ESXi or vCenter, export it as an OVA, or run ', h('code', {}, 'kedge import esxi://HOST/VM'), '.'],
+          onfile: async (first, files) => {
+            chosen = await examineAll(first, files);
+            names = files.map(file => file.name);
+          },
         };
       }
       yield 'Machine';
@@ -116,7 +140,7 @@ export function ovaSource(): Source {
       const isOneVm = await rpc('resource.get', { kind: 'vm', name }).then(() => true, () => false);
       return {
         name, message: `Imported ${name}`, page: isOneVm ? pageOf('vm', name) : listOf('vm'),
-        view: omitted.length > 0 ? () => note('warn', ['These parts were left out:', ...omitted].join('\n')) : undefined,
+        view: omitted.length > 0 ? () => note('warn', differences(omitted)) : undefined,
       };
     },
   };

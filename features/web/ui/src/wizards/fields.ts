@@ -36,7 +36,8 @@ export interface Field {
   outside?: RegExp;
   /** Removes credentials from the answer, for the review. Passwords need none. */
   mask?(value: string): string;
-  onfile?(file: File): Promise<void>;
+  onfile?(file: File, all: File[]): Promise<void>;
+  takesSeveral?: boolean;
 }
 
 export const YES = 'yes';
@@ -103,12 +104,12 @@ function sizeInput({ field, value, props, set }: Control): Child {
 /** A file input cannot be given its file back when its step is shown again, so the name is drawn separately. */
 function fileInput({ field, value, props, set }: Control): VNode {
   const onchange: Props['onchange'] = async ({ target }) => {
-    const file = target.files?.[0];
+    const files = [...target.files ?? []], [file] = files;
     if (!file) return;
-    await field.onfile?.(file);
-    set(file.name);
+    await field.onfile?.(file, files);
+    set(files.map(({ name }) => name).join(', '));
   };
-  return h('div.wizard-file', {}, value ? h('b', {}, value) : 'Choose a file, or drop it here', h('input', { ...props, type: 'file', onchange }));
+  return h('div.wizard-file', {}, value ? h('b', {}, value) : 'Choose a file, or drop it here', h('input', { ...props, type: 'file', multiple: field.takesSeveral, onchange }));
 }
 
 function choices({ field, value, props, set }: Control): Child {

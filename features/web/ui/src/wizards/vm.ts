@@ -17,7 +17,7 @@ const SOURCES: Option[] = [
   ['container', 'Container', 'From a registry'],
   ['compose', 'Compose', 'A pasted stack'],
   ['clone', 'Clone', 'A copy of a VM'],
-  ['ova', 'OVA', 'An appliance'],
+  ['ova', 'OVA', 'An appliance, or a VM from another hypervisor'],
 ];
 
 export function createVm(typed: Answers): Wizard {
