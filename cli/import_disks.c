@@ -34,6 +34,10 @@ static int find_disk(struct import *im, size_t i, struct err *e)
 	struct machine_disk *d = &m->disks[i];
 	char alias[32];
 
+	if (d->is_luks)
+		return err_set(e, PROTO_E_INVALID,
+			       "the host encrypts the disk %.100s; move the running VM with libvirt://HOST/NAME",
+			       d->file);
 	(void)snprintf(alias, sizeof alias, "disk%zu", i);
 	if (package_has(im->package, alias))
 		text_fit(d->file, sizeof d->file, alias);

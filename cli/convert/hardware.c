@@ -160,6 +160,8 @@ void machine_choose_hardware(struct appliance *a, struct machine *m, bool is_cur
 	CHECK(m->boot_disk < m->n_disks);
 	m->bus = choose_bus(m, is_current);
 	note_controllers(a, m);
+	if (m->is_reordered || m->boot_disk > 0)
+		appliance_note_change(a, "%s: the boot disk becomes the first one; names such as sdb change", m->name);
 	choose_nics(a, m, is_current);
 	check_serial(a, m, is_current);
 	if (m->has_legacy_virtio && (m->bus == BUS_VIRTIO || m->bus == BUS_VIRTIO_SCSI))

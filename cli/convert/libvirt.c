@@ -110,6 +110,14 @@ static int add_disk(struct domain *d, const xmlNode *node, struct err *e)
 		appliance_leave_out(d->appliance, "%s: the sharing of %.20s; the VM gets its own copy", m->name, name);
 	if (read_source(xml_child(node, "source"), of(node, "driver", "type"), &disk, e) < 0)
 		return err_wrap(e, PROTO_E_INVALID, "disk %.20s", name);
+	if (number(of(node, "blockio", "logical_block_size")) > SECTOR_BYTES)
+		appliance_note_change(
+			d->appliance,
+			"%s: the sectors of %.20s become 512 bytes; its partition table must be written again", m->name,
+			name);
+	if (xml_child(node, "readonly"))
+		appliance_note_change(d->appliance, "%s: the read-only disk %.20s becomes writable", m->name, name);
+	disk.is_luks = xml_child(node, "encryption") || xml_child(xml_child(node, "source"), "encryption");
 	text_fit(disk.controller, sizeof disk.controller, controller_of(d, node));
 	text_fit(disk.id, sizeof disk.id, of(node, "alias", "name"));
 	if (boot_order_of(node) < d->disk_order) {
@@ -138,6 +146,8 @@ static void add_nic(struct domain *d, const xmlNode *node)
 	nic->vlan = number(of(xml_child(node, "vlan"), "tag", "id"));
 	if (boot_order_of(node) < d->nic_order)
 		d->nic_order = boot_order_of(node);
+	if (xml_child(node, "mtu"))
+		appliance_leave_out(d->appliance, "%s: the MTU of NIC %zu", d->machine->name, d->machine->n_nics - 1);
 	if (xml_child(node, "filterref"))
 		appliance_leave_out(d->appliance, "%s: the network filter '%.60s' (kedge vm firewall)",
 				    d->machine->name, of(node, "filterref", "filter"));

@@ -131,6 +131,7 @@ void machine_move_disk_first(struct machine *m, size_t disk)
 {
 	struct machine_disk moved = m->disks[disk];
 
+	m->is_reordered |= disk > 0;
 	memmove(&m->disks[1], &m->disks[0], disk * sizeof moved);
 	m->disks[0] = moved;
 }

@@ -21,6 +21,7 @@ struct machine_disk {
 	uint64_t chunks;                     /* of the file; 0: it is whole, or their number is unknown */
 	char controller[MACHINE_WORD_BYTES]; /* "ide", "sata", "virtio", "virtio-scsi", another name, or "": unknown */
 	/* of a QEMU host */
+	bool is_luks;                      /* only its QEMU can read it */
 	char id[MACHINE_WORD_BYTES];       /* of the device */
 	char location[PACKAGE_NAME_BYTES]; /* a path, or a volume of @pool or of a Proxmox storage; "": neither */
 	char pool[MACHINE_TEXT_BYTES];
@@ -43,6 +44,7 @@ struct machine {
 	char uuid[40];  /* as the guest sees it; "": none specified */
 	enum { NETWORK_BOOT_NEVER, NETWORK_BOOT_FIRST, NETWORK_BOOT_LAST } network_boot;
 	bool names_boot_disk; /* it is the first one; otherwise their content decides */
+	bool is_reordered;    /* that has changed the order of the disks */
 	size_t boot_disk;
 	unsigned boot_rank;
 	bool is_uefi, has_secure_boot, has_tpm, is_windows;

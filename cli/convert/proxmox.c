@@ -138,6 +138,12 @@ static int add_drive(struct conf *c, const char *bus, const char *key, struct er
 		appliance_leave_out(c->appliance, "%s: the CD-ROM drive %s", c->machine->name, key);
 		return 0;
 	}
+	if (is_true(property(c, value, "ro", false)))
+		appliance_note_change(c->appliance, "%s: the read-only disk %s becomes writable", c->machine->name,
+				      key);
+	if (is_true(property(c, value, "shared", false)))
+		appliance_leave_out(c->appliance, "%s: any sharing of %s; the VM gets its own copy", c->machine->name,
+				    key);
 	if (strncmp(scsi, "virtio-scsi", strlen("virtio-scsi")) == 0)
 		scsi = "virtio-scsi";
 	text_fit(disk.controller, sizeof disk.controller, strcmp(bus, "scsi") == 0 ? scsi : bus);
@@ -226,6 +232,8 @@ static void add_nic(struct conf *c, unsigned number)
 	memcpy(nic->model, model, sizeof model);
 	nic->pci_slot = number < NICS_ON_BUS_0 && !c->is_q35 ? FIRST_NIC_SLOT + number : 0;
 	(void)machine_number(property(c, value, "tag", false), 1, &nic->vlan);
+	if (property(c, value, "mtu", false)[0])
+		appliance_leave_out(c->appliance, "%s: the MTU of %s", m->name, key);
 	if (property(c, value, "trunks", false)[0])
 		appliance_leave_out(c->appliance, "%s: the VLAN trunk of %s (set trunk)", m->name, key);
 	if (is_true(property(c, value, "firewall", false)))

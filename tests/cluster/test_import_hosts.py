@@ -37,7 +37,7 @@ class Definitions(test_import.Case):
                              {"network": "lan", "mac": "bc:24:11:00:00:02", "pci-slot": 20, "model": "e1000",
                               "unplugged": True}]})
             self.assertRegex(left_out, r"(?s)CD-ROM drive ide2.*firewall.*snapshots \(1\).*pending")
-            self.assertRegex(changed, "(?s)NIC 1 was in VLAN 20.*virtio 1.0.*CPU model")
+            self.assertRegex(changed, "(?s)boot disk becomes the first.*NIC 1 was in VLAN 20.*virtio 1.0.*CPU model")
         self.assertIn("NIC 0 may get another interface name", self.plan("100.conf", CONF + "machine: q35\n")[2])
         self.assertIn("lsi becomes SATA", self.plan("100.conf", CONF.replace("scsihw", "#"))[2])
 
@@ -51,6 +51,8 @@ class Definitions(test_import.Case):
             "bios-serial": "SN-7", "boot-order": ["network", "disk"], "disks": [{"name": "disk0", "size": "4MiB"}],
             "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "slot": 3}]})
         self.assertEqual(left_out, "web: the device 'sound' (ich9)")
+        self.assertRegex(self.plan("web.xml", DOMAIN.replace(
+            "<boot order='2'/>", "<readonly/><blockio logical_block_size='4096'/>"))[2], "512 bytes.*\n.*writable")
         self.write("web_VARS.fd", VARIABLES.with_name("OVMF_VARS.fd").read_bytes())
         self.assertIn("UEFI variables", self.plan("web.xml", DOMAIN)[1])
 
@@ -88,6 +90,7 @@ class Definitions(test_import.Case):
                 ("--replicas", "100.conf", CONF, "--replicas", "0"),
                 ("not a libvirt domain", "web.xml", "<network/>"),
                 ("flatten it", "web.xml", DOMAIN),
+                ("host encrypts", "web.xml", DOMAIN.replace("<boot order='2'/>", "<encryption format='luks'/>")),
                 ("not a VMA archive", "a.vma", "text"),
                 ("damaged", "a.vma", vma(CONF, {})[:5000]),
                 ("expected an .ova", "a.img.xz", "x")):
@@ -173,6 +176,15 @@ class Guest(test_import.WithCluster):
         self.kedge("vm", "start", "shop")
         console = pathlib.Path(self.c.node(1).dir, "console/shop.log")
         self.c.wait_for(lambda: b"imported" in console.read_bytes(), 180, "the boot sector has run")
+
+    def test_the_firmware_uses_imported_variables(self):
+        subprocess.run(["virt-fw-vars", "-i", VARIABLES, "-o", "web_VARS.fd", "--append-boot-filepath", "\\kept.efi"],
+                       cwd=self.dir, check=True, capture_output=True)
+        convert(content(1), self.dir / "web.qcow2", "qcow2")
+        self.kedge("import", self.write("web.xml", DOMAIN), "--vcpus", "1", "--network", "none", "--yes")
+        self.kedge("vm", "start", "web")
+        console = pathlib.Path(self.c.node(1).dir, "console/web.log")
+        self.c.wait_for(lambda: b"kept.efi" in console.read_bytes(), 180, "the firmware tries the boot entry")
 
 
 if __name__ == "__main__":
