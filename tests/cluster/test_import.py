@@ -284,7 +284,7 @@ class Formats(WithCluster):
                   "networks": [{"network": "lan", "mac": "52:54:00:00:00:07", "model": "e1000", "unplugged": True}]}
         self.c.apply(1, json.dumps({"kind": "vm", "name": "full", "run": False, "memory": "64MiB", "rng": True,
                                     "disks": [{"name": "root", "size": "1MiB"}], **fields}))
-        self.assertIn("left out: rng\n", self.run_kedge("export", "full", "--to", "full.ova").stderr)
+        self.assertIn("left out: rng, model", self.run_kedge("export", "full", "--to", "full.ova").stderr)
         self.assertIn(b">vmware.sata.ahci<", (self.dir / "full.ova").read_bytes())
         found = yaml.safe_load(self.kedge("import", "full.ova", "--dry-run")["documents"])
         self.assertEqual({key: found[key] for key in fields}, fields)

@@ -63,6 +63,7 @@ class Wizards:
             element = b.wait(lambda selector=selector: b.find(selector), "the field " + name)
             kind = element.get_property("type")
             if kind == "file":
+                b.script("arguments[0].value = ''", element)  # WebDriver adds to a multiple choice
                 element.send_keys(str(value))
                 b.shows(os.path.basename(value), ".wizard-file")
             elif kind == "select-one":
