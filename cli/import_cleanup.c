@@ -15,7 +15,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define MARK "unfinished import "
+#define DISKS (1 + MACHINES_MAX * VM_DISKS_MAX)
+#define MARK  "unfinished import "
 
 /* 1: the volume has a mark that starts with @mark. */
 static int has_mark(const struct import *im, const char *volume, const char *mark, struct err *e)
@@ -61,9 +62,7 @@ int import_check_free(const struct import *im, struct import_disk *d, struct err
 /* In this order, the firmware volume is deleted while the first disk still has its mark. */
 static struct import_disk *disk_at(struct import *im, size_t i)
 {
-	if (i-- == 0)
-		return &im->firmware;
-	return i < MACHINES_MAX * VM_DISKS_MAX ? &im->disks[i / VM_DISKS_MAX][i % VM_DISKS_MAX] : NULL;
+	return i == 0 ? &im->firmware : &im->disks[(i - 1) / VM_DISKS_MAX][(i - 1) % VM_DISKS_MAX];
 }
 
 static int remove_marked(const struct import *im, const struct import_disk *d, const char *mark, struct err *e)
@@ -75,9 +74,8 @@ static int remove_marked(const struct import *im, const struct import_disk *d, c
 
 void import_undo(struct import *im)
 {
-	const struct import_disk *d;
-
-	for (size_t i = 0; (d = disk_at(im, i)); i++) {
+	for (size_t i = 0; i < DISKS; i++) {
+		const struct import_disk *d = disk_at(im, i);
 		struct err why = {0};
 
 		if (d->is_created && remove_marked(im, d, im->mark, &why) < 0)
@@ -90,15 +88,14 @@ void import_undo(struct import *im)
 static _Noreturn void stand_by(struct import *im, int fd)
 {
 	int null = open("/dev/null", O_RDWR);
-	struct import_disk *d;
 	char word;
 
 	(void)setsid();
 	if (dup2(fd, 0) < 0 || dup2(null, 1) < 0 || dup2(null, 2) < 0 || close_range(3, ~0U, 0) < 0 ||
 	    TEMP_FAILURE_RETRY(read(0, &word, 1)) != 0)
 		_exit(0);
-	for (size_t i = 0; (d = disk_at(im, i)); i++)
-		d->is_created = d->volume[0] != '\0';
+	for (size_t i = 0; i < DISKS; i++)
+		disk_at(im, i)->is_created = disk_at(im, i)->volume[0] != '\0';
 	deadline_clear();
 	import_undo(im);
 	_exit(0);
@@ -122,12 +119,11 @@ static void guard_start(struct import *im)
 
 int import_begin(struct import *im, struct err *e)
 {
-	const struct import_disk *d;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (d = disk_at(im, i)); i++)
-		if (d->is_stale)
-			rc = remove_marked(im, d, MARK, e);
+	for (size_t i = 0; rc == 0 && i < DISKS; i++)
+		if (disk_at(im, i)->is_stale)
+			rc = remove_marked(im, disk_at(im, i), MARK, e);
 	if (rc < 0)
 		return rc;
 	(void)snprintf(im->mark, sizeof im->mark, MARK "%016llx", (unsigned long long)random_u64());

@@ -82,7 +82,7 @@ class Disks(unittest.TestCase):
     test_backup = benchmark("--size", "8", "--rounds", "1", "--only", "speed", rivals=["restic", "nbdkit"])
     test_checksums = benchmark(*ONE_ROW)
     test_convert = benchmark("--size", "8", "--rounds", "1")
-    test_cold_import = benchmark("--size", "4")
+    test_cold_import = benchmark("--size", "4", "--rounds", "1")
     test_warm_move = benchmark("--sizes", "4")
     test_encryption = benchmark(*ONE_ROW, rivals=["qemu-nbd"])
     test_engine = benchmark()

@@ -301,7 +301,8 @@ class Formats(WithCluster):
         self.assert_volume("mixed.disk0", first + bytes(MIB) + second)
         self.kedge("export", "mixed", "--to", "b.ova")
         again = self.kedge("import", "b.ova", "--dry-run")["documents"]
-        self.assertEqual(re.sub("bios-.*\n|, model: e1000", "", again), self.kedge("import", "a.vmx", "--dry-run")["documents"])
+        self.assertEqual(re.sub("bios-.*\n|, model: e1000", "", again),
+                         self.kedge("import", "a.vmx", "--dry-run")["documents"])
 
     def test_gzip_and_a_pax_archive_with_a_directory(self):
         files = {"a.ovf": ovf("zipped", ["ä.vmdk.gz"], file_attributes='ovf:compression="gzip"').encode(),
@@ -427,7 +428,8 @@ class Formats(WithCluster):
                 if afterwards:
                     afterwards()
                 proxy.shutdown()
-        self.assertEqual(process.returncode, 2 if meanwhile else -number if number == signal.SIGKILL else 1 if number else 0, said)
+        expected = 2 if meanwhile else -number if number == signal.SIGKILL else 1 if number else 0
+        self.assertEqual(process.returncode, expected, said)
         return said
 
     def test_an_interrupt_leaves_nothing(self):

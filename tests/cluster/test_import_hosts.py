@@ -65,10 +65,11 @@ class Definitions(test_import.Case):
         vm, _, changed = plan("ide", "guestOS=winxppro", "ethernet0.virtualDev=vlance")
         self.assertEqual((vm["devices"], vm["networks"][0]["model"]), ("legacy", "rtl8139"))
         self.assertIn("vlance, becomes", changed)
+        uuid = "56 4d 00 01 02 03 04 05-06 07 08 09 0a 0b 0c 0d"
         vm, _, changed = plan("scsi", "scsi0.virtualDev=pvscsi", "ethernet0.pciSlotNumber=192",
-                              "ethernet0.virtualDev=vmxnet3", "uuid.bios=56 4d 00 01 02 03 04 05-06 07 08 09 0a 0b 0c 0d")
-        self.assertEqual((vm["networks"], vm["bios-serial"]), ([{"network": "lan", "model": "vmxnet3", "pci-slot": 192}],
-                                                               "VMware-56 4d 00 01 02 03 04 05-06 07 08 09 0a 0b 0c 0d"))
+                              "ethernet0.virtualDev=vmxnet3", "uuid.bios=" + uuid)
+        self.assertEqual((vm["networks"], vm["bios-serial"]),
+                         ([{"network": "lan", "model": "vmxnet3", "pci-slot": 192}], "VMware-" + uuid))
         self.assertIn("pvscsi becomes SATA; the guest boots only if its initramfs", changed)
         self.assertIn("xHCI", plan("sata", "guestOS=windows7-64", "ehci.present=TRUE")[2])
 
@@ -136,7 +137,8 @@ class Volumes(test_import.WithCluster):
         for suffix, program in (("", "cat"), (".zst", "zstd"), (".gz", "gzip"), (".lzo", "lzop")):
             name = "dump" + suffix[1:]
             data = subprocess.run([program], input=archive, capture_output=True, check=True).stdout
-            plan = self.kedge("import", self.write("a.vma" + suffix, data), "--name", name, "--network", "none", "--yes")
+            plan = self.kedge("import", self.write("a.vma" + suffix, data), "--name", name, "--network", "none",
+                              "--yes")
             self.assertIn("the data of scsi2", str(plan["left_out"]))
             self.assert_volume(name + ".disk0", drives["scsi1"])
             self.assert_volume(name + ".disk1", drives["scsi0"])
