@@ -3,7 +3,7 @@
 #include "cli/convert.h"
 
 #include "base/helper.h"
-#include "cli/convert/package.h"
+#include "cli/convert/convert.h"
 #include "cli/feature.h"
 
 #include <errno.h>

@@ -2,7 +2,6 @@
  * Finds and reads the descriptor that kedge import was given. */
 #include "cli/import.h"
 
-#include "cli/convert/qemu_host.h"
 #include "cli/input.h"
 #include "cli/transfer.h"
 

@@ -7,7 +7,6 @@
  * that start deletes the volumes, and leaves the source running or starts it again. */
 #include "cli/import.h"
 
-#include "cli/convert/mirror.h"
 #include "cli/transfer.h"
 
 #include <poll.h>

@@ -74,7 +74,8 @@ LAYER_NAMES = [*LAYERS, *FEATURES, "auth", "keys", "repository"]
 
 # Any layer includes these directly. They are not in base/base.h, so that a change does not rebuild everything.
 UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine", "crash", "data_dir", "date",
-                                                   "derive", "helper", "listen", "mask", "notify", "spawn", "utf16")] + [
+                                                   "derive", "firmware_volume", "helper", "listen",
+                                                   "mask", "notify", "spawn", "utf16")] + [
     "proto/call.h", "proto/replica_label.h", "proto/resource/label.h", "proto/unpack_mask.h",
     "net/leased.h", "net/validity.h", "store/rewinds.h", "base/container_names.h",
     "net/records.h", "store/background.h", "store/copy.h", "store/doubts.h", "store/patching.h", "store/unreadable.h",
@@ -135,7 +136,7 @@ BANNED_CALLS = ["sprintf", "vsprintf", "strcpy", "strcat", "strtok", "atoi", "at
 SINGLE_IMPLEMENTATIONS = [
     (r"(?:= |\()v?fork\(\)|posix_spawnp?\([^)]", "base/spawn.c",  # these run their own code in the child
      ["agent/guard/spare.c", "features/containers/init/", "cli/convert/tool.c", "cli/edit.c", "cli/source.c", "hypervisor/firmware/",
-      "features/builds/worker/tool.c"]),
+      "cli/import_cleanup.c", "features/builds/worker/tool.c"]),
     (r'"/proc/self/exe"', "base/helper.c", []),
     (r"\bset(?:res?)?uid\(", "base/confine.c", ["features/containers/init/"]),
     (r'2 \* \w+, (?:3, )?"%0?2x"|"%%%02X"|(?i:0x0*100000001b3|0x0?1000193)|EVP_(?:En|De)codeBlock|mbedtls_base64_',

@@ -7,8 +7,10 @@
 
 #include "cli/convert/disk.h"
 #include "cli/convert/machine.h"
+#include "cli/convert/mirror.h"
 #include "cli/convert/output.h"
 #include "cli/convert/package.h"
+#include "cli/convert/qemu_host.h"
 #include "cli/convert/receiver.h"
 #include "cli/convert/target.h"
 #include "cli/convert/vma.h"

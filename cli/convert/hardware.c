@@ -5,8 +5,6 @@
  * for which most systems have a driver, or IDE for those that predate SATA. */
 #include "cli/convert/machine.h"
 
-#include "proto/resource/spec.h"
-
 #include <string.h>
 #include <strings.h>
 
@@ -14,6 +12,7 @@
 #define OLD_SATA_DISKS_MAX 6
 #define LEGACY_SLOT_FIRST  3
 #define LEGACY_SLOT_LAST   24
+#define SERIAL_BYTES_MAX   64
 #define SLOT_LAST          8191
 
 static const struct {
@@ -145,7 +144,7 @@ static void choose_nics(struct appliance *a, struct machine *m, bool is_current)
 
 static void check_serial(struct appliance *a, struct machine *m, bool is_current)
 {
-	bool is_valid = is_current && strlen(m->serial) < sizeof((struct vm_spec *)NULL)->bios_serial;
+	bool is_valid = is_current && strlen(m->serial) <= SERIAL_BYTES_MAX;
 
 	for (const char *c = m->serial; *c; c++)
 		is_valid &= *c >= ' ' && *c <= '~';
