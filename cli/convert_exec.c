@@ -35,14 +35,21 @@ static bool is_stack(const char *path)
 	       (stat(path, &st) == 0 && S_ISDIR(st.st_mode));
 }
 
+static bool is_of_azure(const char *path)
+{
+	static const char *const extensions[] = {".json", ".jsonc", ".bicep", ".bicepparam", ".zip"};
+	const char *extension = strrchr(path, '.');
+
+	for (size_t i = 0; extension && !strstr(path, "://") && i < ARRAY_LEN(extensions); i++)
+		if (strcasecmp(extension, extensions[i]) == 0)
+			return true;
+	return false;
+}
+
 int command_import(const struct args *args, struct err *e)
 {
-	static const char *const of_azure[] = {".json", ".jsonc", ".bicep", ".bicepparam", ".zip"};
-	const char *extension = strrchr(args->words[0], '.');
-	bool is_template = false;
+	bool is_template = is_of_azure(args->words[0]);
 
-	for (size_t i = 0; extension && !strstr(args->words[0], "://") && i < ARRAY_LEN(of_azure); i++)
-		is_template |= strcasecmp(extension, of_azure[i]) == 0;
 	if ((is_template || is_stack(args->words[0])) &&
 	    (args->n_words > 1 || option_value(args, "--pool") || option_value(args, "--replicas")))
 		return err_set(e, PROTO_E_INVALID,

@@ -17,6 +17,7 @@ struct extraction {
 	unsigned devices[VM_DISKS_MAX], variables; /* their numbers in the archive; 0: it has none */
 	struct target *targets[VM_DISKS_MAX];
 	struct import_link links[VM_DISKS_MAX];
+	bool has_write_failed;
 	struct part files[VM_DISKS_MAX]; /* instead of the targets */
 };
 
@@ -78,8 +79,12 @@ static int store(void *extraction, unsigned device, uint64_t offset, const uint8
 	for (size_t i = 0; i < VM_DISKS_MAX; i++) {
 		if (x->devices[i] != device)
 			continue;
-		if (x->targets[i])
-			return target_write(x->targets[i], offset, data, n, transfer_watch, e);
+		if (x->targets[i]) {
+			int rc = target_write(x->targets[i], offset, data, n, transfer_watch, e);
+
+			x->has_write_failed = rc < 0;
+			return rc;
+		}
 		errno = ENOSPC;
 		if (pwrite(x->files[i].fd, data, n, (off_t)offset) != (ssize_t)n)
 			return err_set(e, PROTO_E_INVALID, "write a temporary file: %s", strerror(errno));
@@ -134,15 +139,17 @@ static int open_target(struct extraction *x, size_t i, struct err *e)
 	return rc < 0 ? import_disconnect(&x->links[i], rc, e) : 0;
 }
 
-static int write_once(struct import *im, struct err *e)
+static int write_once(struct import *im, bool *ret_is_unreadable, struct err *e)
 {
 	struct extraction *x = extraction_new(im);
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < VM_DISKS_MAX; i++)
 		rc = x->devices[i] ? open_target(x, i, e) : 0;
-	if (rc == 0)
+	if (rc == 0) {
 		rc = extract(x, e);
+		*ret_is_unreadable = rc < 0 && !x->has_write_failed;
+	}
 	for (size_t i = 0; i < VM_DISKS_MAX; i++) {
 		if (!x->targets[i])
 			continue;
@@ -158,16 +165,17 @@ static int write_once(struct import *im, struct err *e)
 /* What an earlier attempt wrote is correct, so zeroes are still skipped. */
 static int write_all(struct import *im, struct err *e)
 {
-	int rc = write_once(im, e);
+	bool is_unreadable = false;
+	int rc = write_once(im, &is_unreadable, e);
 
-	for (unsigned attempt = 1; !strstr(e->text, VMA_DAMAGED) && transfer_may_retry(rc, attempt, e); attempt++) {
+	for (unsigned attempt = 1; !is_unreadable && transfer_may_retry(rc, attempt, e); attempt++) {
 		struct vma *again = NULL;
 
 		if (vma_open(&im->backup_file, &again, e) < 0)
 			return PROTO_E_INVALID;
 		(void)vma_free(im->backup);
 		im->backup = again;
-		rc = write_once(im, e);
+		rc = write_once(im, &is_unreadable, e);
 	}
 	return rc;
 }

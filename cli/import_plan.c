@@ -86,18 +86,23 @@ static void note_platform(struct appliance *a, const struct machine *m, bool has
 		appliance_leave_out(a, "%s: the content of the TPM; BitLocker will need its recovery key", m->name);
 }
 
-int import_adapt(struct import *im, struct err *e)
+static int read_options(struct import *im, struct err *e)
 {
-	struct appliance *a = &im->appliance;
-	char certificate[PACKAGE_NAME_BYTES];
 	int rc = read_networks(im, e);
 
 	if (rc == 0)
 		rc = read_storage(im, e);
 	if (rc == 0)
 		rc = read_size(im, e);
-	if (rc == 0 && im->args.name)
-		rc = set_name(im, e);
+	return rc == 0 && im->args.name ? set_name(im, e) : rc;
+}
+
+int import_adapt(struct import *im, struct err *e)
+{
+	struct appliance *a = &im->appliance;
+	char certificate[PACKAGE_NAME_BYTES];
+	int rc = read_options(im, e);
+
 	for (size_t i = 0; rc == 0 && i < a->n_machines; i++) {
 		struct machine *m = &a->machines[i];
 

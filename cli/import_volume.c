@@ -273,6 +273,19 @@ static void rank_disk(struct machine *m, size_t disk, const struct disk *d)
 	}
 }
 
+static int open_as_described(struct package *p, const struct machine_disk *source, struct disk *d, struct err *e)
+{
+	bool is_raw = strcmp(source->format, "raw") == 0;
+	int rc = is_raw ? disk_open_raw(p, source->file, d, e) : disk_open(p, source->file, source->is_gzip, d, e);
+
+	if (rc < 0 || d->format != DISK_RAW)
+		return rc;
+	if (source->format[0] && !is_raw)
+		return err_set(e, PROTO_E_INVALID, "not a %s file that can be read; convert it to qcow2",
+			       source->format);
+	return d->size < source->size ? err_set(e, PROTO_E_INVALID, "unknown disk format, or a truncated raw disk") : 0;
+}
+
 int import_open_disk(struct import *im, size_t machine, size_t disk, struct err *e)
 {
 	struct machine_disk *source = &im->appliance.machines[machine].disks[disk];
@@ -289,12 +302,7 @@ int import_open_disk(struct import *im, size_t machine, size_t disk, struct err 
 			return err_set(e, PROTO_E_NOT_FOUND, "the chunk %.100s is missing", chunk);
 	}
 	transfer_step("%s %s", im->package->is_remote ? "downloading" : "checking", source->file);
-	rc = strcmp(source->format, "raw") == 0 ? disk_open_raw(im->package, source->file, d, e)
-						: disk_open(im->package, source->file, source->is_gzip, d, e);
-	if (rc == 0 && d->format == DISK_RAW && source->format[0] && strcmp(source->format, "raw") != 0)
-		rc = err_set(e, PROTO_E_INVALID, "not a %s file that can be read; convert it to qcow2", source->format);
-	if (rc == 0 && d->format == DISK_RAW && d->size < source->size)
-		rc = err_set(e, PROTO_E_INVALID, "unknown disk format, or a truncated raw disk");
+	rc = open_as_described(im->package, source, d, e);
 	if (rc == 0 && d->size > source->size)
 		source->size = d->size;
 	if (rc == 0)

@@ -85,13 +85,23 @@ static int open_device(const char *path, struct part *ret, struct err *e)
 	return size < 0 ? err_set(e, PROTO_E_INVALID, "%s", strerror(errno)) : 0;
 }
 
+static int open_path(struct named_file *f, const char *path, watch_fn watch, struct err *e)
+{
+	struct stat st;
+	int rc = stat(path, &st) == 0 && S_ISBLK(st.st_mode) ? open_device(path, &f->device, e)
+							     : package_from_directory(path, watch, &f->directory, e);
+
+	if (rc == 0 && (package_has_suffix(path, ".vhdx") || package_has_suffix(path, ".vhd")))
+		rc = disk_check_checkpoints(path, e);
+	return rc;
+}
+
 static int add(struct disk_set *s, const char *path, struct err *e)
 {
 	const char *name = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
 	size_t key = strncmp(path, "disk", strlen("disk")) == 0 ? strspn(path, "disk0123456789") : 0;
 	struct named_file *f = &s->files[s->n];
 	char alias[PACKAGE_NAME_BYTES];
-	struct stat st;
 	int rc;
 
 	if (key > 0 && path[key] == '=') {
@@ -110,11 +120,7 @@ static int add(struct disk_set *s, const char *path, struct err *e)
 	s->n++;
 	f->device.fd = -1;
 	text_fit(f->name, sizeof f->name, name);
-	rc = stat(path, &st) == 0 && S_ISBLK(st.st_mode)
-		     ? open_device(path, &f->device, e)
-		     : package_from_directory(path, s->package.watch, &f->directory, e);
-	if (rc == 0 && (package_has_suffix(path, ".vhdx") || package_has_suffix(path, ".vhd")))
-		rc = disk_check_checkpoints(path, e);
+	rc = open_path(f, path, s->package.watch, e);
 	return rc < 0 && s->n > 1 ? err_wrap(e, rc, "%.100s", path) : rc;
 }
 

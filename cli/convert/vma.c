@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define DAMAGED          VMA_DAMAGED " (%s); copy it again"
+#define DAMAGED          "the backup is truncated or damaged (%s); copy it again"
 #define HEADER_BYTES_MAX (16u << 20)
 #define TOTAL_BYTES_MAX  (VM_DISKS_MAX * VOLUME_BYTES_MAX)
 

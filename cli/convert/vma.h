@@ -6,7 +6,6 @@
 #include "cli/convert/part.h"
 
 #define VMA_DEVICES 256
-#define VMA_DAMAGED "the backup is truncated or damaged"
 
 struct vma;
 
