@@ -46,6 +46,16 @@ static void read_hardware(const struct vm_spec *spec, struct machine *m)
 	}
 }
 
+static void name_nic_fields(const struct vm_spec *spec, struct buf *names)
+{
+	for (size_t i = 0; i < spec->n_networks; i++) {
+		if (spec->networks[i].n_trunk > 0 || spec->networks[i].any_mac)
+			buf_printf(names, "%strunk and any-mac of NIC %zu", names->len ? ", " : "", i);
+		if (spec->networks[i].pci_slot || strcmp(spec->networks[i].model, "auto") != 0)
+			buf_printf(names, "%smodel and pci-slot of NIC %zu", names->len ? ", " : "", i);
+	}
+}
+
 static void warn_of_fields(const struct vm_spec *spec)
 {
 	static const char carried[] =
@@ -61,12 +71,7 @@ static void warn_of_fields(const struct vm_spec *spec)
 	}
 	if (strcmp(spec->devices, "scsi") == 0 || strcmp(spec->devices, "legacy") == 0)
 		buf_printf(&names, "%sdevices (the guest needs drivers for SATA and E1000)", names.len ? ", " : "");
-	for (size_t i = 0; i < spec->n_networks; i++) {
-		if (spec->networks[i].n_trunk > 0 || spec->networks[i].any_mac)
-			buf_printf(&names, "%strunk and any-mac of NIC %zu", names.len ? ", " : "", i);
-		if (spec->networks[i].pci_slot || strcmp(spec->networks[i].model, "auto") != 0)
-			buf_printf(&names, "%smodel and pci-slot of NIC %zu", names.len ? ", " : "", i);
-	}
+	name_nic_fields(spec, &names);
 	if (names.len > 0)
 		print_warning("left out: %.*s", (int)names.len, (char *)names.data);
 	buf_free(&names);

@@ -7,6 +7,8 @@ OWN_PAUSES = {
     "cli/rpc.c": "it repeats one request",
     "cli/console.c": "its thread reconnects for as long as the user stays",
     "cli/node_stop.c": "it polls local processes, not the cluster",
+    "cli/import_warm.c": "it polls another host's QEMU, not the cluster",
+    "cli/convert/mirror.c": "it polls another host's QEMU, not the cluster",
     "features/containers/init/devices.c": "it runs in the guest",
     "features/containers/init/program.c": "it runs in the guest",
     "features/web/cli/ui_proxy.c": "its thread probes the nodes for as long as the proxy runs",

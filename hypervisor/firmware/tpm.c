@@ -174,6 +174,17 @@ static int settle(struct tpm *t, const uint8_t *response, size_t n, struct state
 	return rc < 0 ? rc : save(t, s);
 }
 
+static int note_command(struct tpm *t, const uint8_t *data, size_t n)
+{
+	int rc = name_state_file(t, data, n);
+
+	if (n == 8 && memcmp(data, CMD_INIT, 4) == 0)
+		t->is_initialized = true;
+	if (n == 4 && memcmp(data, CMD_SHUTDOWN, 4) == 0)
+		t->is_shut_down = true;
+	return rc;
+}
+
 /* QEMU probes the data channel before CMD_INIT, when an incoming guest's TPM is still empty. */
 int tpm_relay(struct tpm *t, size_t end, struct state *s)
 {
@@ -186,11 +197,7 @@ int tpm_relay(struct tpm *t, size_t end, struct state *s)
 	if (fd >= 0)
 		return interpose(t, data, n, fd);
 	if (end == TPM_CONTROL_QEMU)
-		rc = name_state_file(t, data, n);
-	if (end == TPM_CONTROL_QEMU && n == 8 && memcmp(data, CMD_INIT, 4) == 0)
-		t->is_initialized = true;
-	if (end == TPM_CONTROL_QEMU && n == 4 && memcmp(data, CMD_SHUTDOWN, 4) == 0)
-		t->is_shut_down = true;
+		rc = note_command(t, data, n);
 	if (end == TPM_CONTROL_SWTPM && t->is_initialized)
 		hide_state_file(t);
 	if (end == TPM_DATA_SWTPM && t->is_initialized)
