@@ -135,14 +135,15 @@
 #define FEATURE_SICK_PARTS    21 /* nodes report their links and waits, and a replica can be set aside */
 #define FEATURE_ALERT_RELAYS  21 /* any node can deliver a notification for the leader */
 
-#define FEATURE_SILENT_GUESTS  21 /* a guest that gave signs of life and stays down is an alert */
-#define FEATURE_MAINTENANCE    21 /* maintenance windows, and notes on incidents */
-#define FEATURE_MESSAGES       21 /* receivers have a time zone, a link, reminders, a summary and a template */
-#define FEATURE_CONVERGENCE    21 /* a site keeps converging to its rollouts, which tolerate failures */
-#define FEATURE_IMAGE_SOURCES  21 /* an image is a resource, and a new one replaces a VM's system disk */
-#define FEATURE_SITE_SETUP     21 /* the hub keeps the reports, secrets and witnesses of its sites */
-#define FEATURE_STACK_RECOVERY 21 /* plans, snapshots and drills select by stack or label */
-#define FEATURE_KEPT_HARDWARE  21 /* SCSI, the legacy machine, and what else a moved guest knows of its hardware */
-#define FEATURE_STACK_RUNTIME  21 /* services share a VM, their disks grow, and more of Compose takes effect */
+#define FEATURE_SILENT_GUESTS   21 /* a guest that gave signs of life and stays down is an alert */
+#define FEATURE_MAINTENANCE     21 /* maintenance windows, and notes on incidents */
+#define FEATURE_MESSAGES        21 /* receivers have a time zone, a link, reminders, a summary and a template */
+#define FEATURE_CONVERGENCE     21 /* a site keeps converging to its rollouts, which tolerate failures */
+#define FEATURE_IMAGE_SOURCES   21 /* an image is a resource, and a new one replaces a VM's system disk */
+#define FEATURE_SITE_SETUP      21 /* the hub keeps the reports, secrets and witnesses of its sites */
+#define FEATURE_STACK_RECOVERY  21 /* plans, snapshots and drills select by stack or label */
+#define FEATURE_KEPT_HARDWARE   21 /* SCSI, the legacy machine, and what else a moved guest knows of its hardware */
+#define FEATURE_STACK_RUNTIME   21 /* services share a VM, their disks grow, and more of Compose takes effect */
+#define FEATURE_INSTANT_RESTORE 21 /* a VM runs while it is restored, and restored copies are marked */
 
 #endif

@@ -41,7 +41,9 @@ static const struct message_field engine_row_fields[] = {F(STR, id),
 							 F(U32, forgotten_from),
 							 F(BOOL, awaits_cold),
 							 F(BIN, label),
-							 F(U64, aside)};
+							 F(U64, aside),
+							 F(U32, fetch),
+							 F(U64, client_size)};
 TYPE(engine_row, ENGINE_ROW);
 #undef T
 
@@ -147,7 +149,13 @@ static const struct message_field engine_status_fields[] = {F(STR, id),
 							    F(U64, traffic.last_at),
 							    F(U64, traffic.stalled_at),
 							    F(U64, slow_flush_us),
-							    F(U64, usual_flush_us)};
+							    F(U64, usual_flush_us),
+							    F(BOOL, fetch.is_known),
+							    F(BOOL, fetch.is_complete),
+							    F(U64, fetch.absent),
+							    F(U64, fetch.damaged),
+							    F(U64, fetch.bytes_per_sec),
+							    F(U64, fetch.idle_us)};
 TYPE(engine_status, ENGINE_STATUS);
 #undef T
 
@@ -166,7 +174,7 @@ TYPE(engine_finding, ENGINE_FINDING);
 
 #define T struct engine_about
 static const struct message_field engine_about_fields[] = {F(STR, version), F(BOOL, leaving), F(BOOL, has_views),
-							   F(BOOL, has_encryption)};
+							   F(BOOL, has_encryption), F(BOOL, has_fetch)};
 TYPE(engine_about, ENGINE_ABOUT);
 #undef T
 

@@ -106,6 +106,8 @@ struct engine_row {
 	bool awaits_cold;         /* V58: a replica that is in sync must begin a new incarnation */
 	struct message_bin label; /* from replica_label_encode(); empty below FEATURE_POOL_IMPORT */
 	uint64_t aside;           /* V79: the nodes whose replicas are set aside; may change within a version */
+	uint32_t fetch;           /* enum fetch_stage */
+	uint64_t client_size;     /* R1: what follows is hidden from clients; 0: nothing is */
 };
 
 struct engine_member {
@@ -124,6 +126,7 @@ struct engine_about {
 	bool leaving;
 	bool has_views;      /* it supports ENGINE_VIEW */
 	bool has_encryption; /* an older engine would ignore engine_row.encrypted, and store plaintext */
+	bool has_fetch;      /* an older engine would serve zeroes for absent blocks */
 };
 
 /* The replica here was given up by commit: close it, erase its files, then say ENGINE_DROPPED. Also where there are
@@ -233,6 +236,15 @@ struct engine_findings {
 		F(BOOL, findings.is_complete), F(U64, findings.counter), F(U64, findings.repaired),           \
 		F(U32, findings.repaired_node)
 
+/* Of a volume that is used while it is restored, from its primary. */
+struct engine_fetch {
+	bool is_known;            /* it has read the map */
+	bool is_complete;         /* the map is empty and flushed */
+	uint64_t absent, damaged; /* bytes; the damaged ones are absent too */
+	uint64_t bytes_per_sec;
+	uint64_t idle_us; /* since a block last arrived */
+};
+
 /* A volume that is open here; once a second, and at once when @serves, @problem or the seal changes. */
 struct engine_status {
 	char id[VOLUME_NAME_ID];
@@ -271,6 +283,7 @@ struct engine_status {
 	uint64_t moved; /* bytes of @has that were copied */
 	char move_problem[REASON_BYTES_MAX];
 	uint64_t slow_flush_us, usual_flush_us; /* V77: of its pool; both 0 unless that is slow */
+	struct engine_fetch fetch;
 };
 
 /* 0 stands for no sync. */

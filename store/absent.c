@@ -91,7 +91,7 @@ struct replica_label store_replica_label(struct store *s, const struct store_vol
 	if (name_is_valid(v->vm)) /* an export is not */
 		memcpy(label.vm, v->vm, sizeof label.vm);
 	label.replicas = v->replicas;
-	label.is_filling = v->filling;
+	label.is_filling = v->filling || fetch_is_unfinished(v->fetch);
 	return label;
 }
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Applying log entries: each once, in one transaction with its index, with the same result on every node. */
+#include "store/fetch.h"
 #include "store/internal.h"
 #include "base/shorten.h"
 #include "store/absent.h"
@@ -141,6 +142,8 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(backup_handoff)    \
 	X(restore_begin)     \
 	X(restore_filled)    \
+	X(restore_fetch)     \
+	X(restore_fetched)   \
 	X(restore_end)       \
 	X(restore_unlock)    \
 	X(site_put)          \

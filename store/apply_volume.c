@@ -524,6 +524,11 @@ void store_apply_volume_grow(struct store *s, const struct command_volume_grow *
 			     v.image);
 		return;
 	}
+	if (fetch_is_unfinished(v.fetch)) {
+		store_refuse(r, PROTO_E_CONFLICT,
+			     "volume '%s' is being restored; try again when that is complete (kedge job ls)", c->name);
+		return;
+	}
 	v.grow_to = c->size;
 	store_event_add(s, "volume", c->name, "resize to %llu MiB requested by %s", (unsigned long long)(c->size >> 20),
 			s->actor);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The rows of backup repositories: command formats, queries and transitions. */
+#include "store/fetch.h"
 #include "store/internal.h"
 #include "store/backup_watch.h"
 
@@ -417,6 +418,13 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 	st = sql_query(&s->q, "SELECT count(*), 0 FROM backup_watches WHERE target=? AND held_before", "s", target);
 	if (store_read_stamp(s, st).count > 0) {
 		store_refuse(r, PROTO_E_CONFLICT, TARGET_ON_HOLD, target);
+		return false;
+	}
+	if (store_target_is_fetched_from(s, target)) {
+		store_refuse(
+			r, PROTO_E_CONFLICT,
+			"backup-target '%s' has data that a restored VM still lacks; wait for its job (kedge job ls)",
+			target);
 		return false;
 	}
 	sql_write(&s->q, "DELETE FROM repositories WHERE target=?", "s", target);

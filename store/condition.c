@@ -4,6 +4,7 @@
 
 #include "store/attachments.h"
 #include "store/deleted.h"
+#include "store/fetch.h"
 
 #include <string.h>
 
@@ -20,7 +21,9 @@ enum vm_condition store_vm_condition(struct store *s, const struct store_vm *vm)
 		return role == SITE_ACTIVE ? VM_IS_ISOLATED : VM_IS_ISOLATED_STANDBY;
 	if (role == SITE_TESTING)
 		return VM_IS_TEST_COPY;
-	return role == SITE_ACTIVE ? VM_IS_ORDINARY : VM_IS_STANDBY;
+	if (role != SITE_ACTIVE)
+		return VM_IS_STANDBY;
+	return store_vm_is_fetching(s, vm->spec.name) ? VM_IS_RESTORING : VM_IS_ORDINARY;
 }
 
 static bool awaits_erasure(struct store *s, const struct store_volume *v)

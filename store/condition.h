@@ -14,10 +14,11 @@ enum vm_condition {
 	VM_IS_TEST_COPY,        /* a standby that may run for a test failover */
 	VM_IS_STANDBY,          /* another site has its original, or it is being handed over */
 	VM_IS_ISOLATED,
+	VM_IS_RESTORING, /* it can run, but a disk is still being fetched from a backup target */
 	VM_IS_ORDINARY,
 };
 
-/* Likewise. Whether it is being filled, and its role in a recovery plan, are independent of this. */
+/* Likewise. Whether it is being filled or fetched, and its role in a recovery plan, are independent of this. */
 enum volume_condition {
 	VOLUME_IS_DELETING, /* its replicas are being erased */
 	VOLUME_IS_EXPORTED,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Jobs: command formats, queries and state transitions. */
+#include "store/fetch.h"
 #include "store/internal.h"
 
 #define COLUMNS "id, kind, object, actor, summary, error, state, attempt, node, created, updated"
@@ -132,9 +133,13 @@ void store_apply_job_create(struct store *s, const struct command_job_create *c,
 static void transition(struct store *s, struct store_job *job, const struct command_job_update *c)
 {
 	uint32_t action = c->action == JOB_RETRY && job->attempt >= JOB_ATTEMPTS_MAX ? JOB_FAIL : c->action;
-	enum job_state to = transitions[action].to;
-	const char *error = c->error[0] || to == JOB_SUCCEEDED ? c->error : job->error;
+	enum job_state to;
+	const char *error;
 
+	if (action == JOB_FAIL && store_job_is_fetching(s, c->id))
+		action = JOB_RETRY;
+	to = transitions[action].to;
+	error = c->error[0] || to == JOB_SUCCEEDED ? c->error : job->error;
 	if (action == JOB_ASSIGN) {
 		job->attempt++;
 		job->node = c->node;
@@ -162,6 +167,10 @@ void store_apply_job_update(struct store *s, const struct command_job_update *c,
 			     store_job_state_name(job.state));
 	else if (c->action != JOB_CANCEL && c->attempt != job.attempt && !PLANTED(job_unfenced))
 		store_refuse(r, PROTO_E_CONFLICT, "job '%s': attempt %u was superseded", c->id, c->attempt);
+	else if ((c->action == JOB_CANCEL || c->action == JOB_SUCCEED) && store_job_is_fetching(s, c->id))
+		store_refuse(r, PROTO_E_CONFLICT,
+			     "job '%s' restores disks that are in use; to end it, delete the VM and its volumes",
+			     c->id);
 	else if (c->action == JOB_EXPIRE)
 		sql_write(&s->q, "DELETE FROM jobs WHERE id=?", "s", c->id);
 	else

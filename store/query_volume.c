@@ -50,7 +50,8 @@ bool store_replica_lost_power(const struct store_replica *r)
 	"SELECT id, name, volumes.size, replicas, vm, disk, version, epoch, primary_node, primary_since, fork, cold, " \
 	"vm_epoch, deleting, degraded, image, digest, format, filled, "                                                \
 	"growing.size, created, idle.since, id IN encrypted_volumes, "                                                 \
-	"undecided, unreadable, findings.nodes, repaired, counter, counted, pools.pool FROM volumes "                  \
+	"undecided, unreadable, findings.nodes, repaired, counter, counted, pools.pool, "                              \
+	"fetches.state, fetches.size FROM volumes LEFT JOIN fetches ON fetches.volume = volumes.id "                   \
 	"LEFT JOIN pools ON pools.volume = volumes.id AND pools.node = 0 "                                             \
 	"LEFT JOIN findings ON findings.volume = volumes.id "                                                          \
 	"LEFT JOIN sources ON sources.volume = volumes.id "                                                            \
@@ -131,6 +132,8 @@ static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
 						.counted = sql_u64(st, 28)};
 	ret->encrypted = sql_u64(st, 22);
 	sql_str(st, 29, ret->pool, sizeof ret->pool);
+	ret->fetch = (uint32_t)sql_u64(st, 30);
+	ret->fetch_size = sql_u64(st, 31);
 }
 
 size_t store_volumes(struct store *s, struct store_volume *ret, size_t max)

@@ -2,6 +2,7 @@
  * Volumes that are filled from a backup, and the removal of what an unsuccessful restore has created. */
 #include "store/internal.h"
 #include "store/deleted.h"
+#include "store/fetch.h"
 #include "store/rewinds.h"
 
 #include <string.h>
@@ -231,23 +232,65 @@ void store_apply_restore_begin(struct store *s, const struct command_restore_beg
 
 /* ---- ending ---- */
 
-void store_apply_restore_filled(struct store *s, const struct command_restore_filled *c, struct store_result *r)
+static bool find_unmoved(struct store *s, const char *id, uint32_t primary_since, struct store_volume *ret,
+			 struct store_result *r)
 {
-	struct store_volume v;
-
-	if (!is_current(s, c->job, c->attempt, r))
-		return;
-	if (!store_volume_by_id(s, c->volume, &v) || v.deleting)
+	if (!store_volume_by_id(s, id, ret) || ret->deleting)
 		store_refuse(r, PROTO_E_NOT_FOUND, "a volume was deleted during the restore");
-	else if (v.primary_since != c->primary_since)
-		store_refuse(r, PROTO_E_CONFLICT, "the primary of volume '%s' changed during the restore", v.name);
-	else
-		sql_write(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", c->volume);
+	else if (ret->primary_since != primary_since)
+		store_refuse(r, PROTO_E_CONFLICT, "the primary of volume '%s' changed during the restore", ret->name);
+	return r->code == 0;
 }
 
 static bool find_vm(struct store *s, const struct store_restoring *row, struct store_vm *ret)
 {
 	return store_vm(s, row->vm, ret) && strcmp(ret->spec.uuid, row->uuid) == 0;
+}
+
+static void start_if_wanted(struct store *s, const struct store_restoring *row, struct store_result *r)
+{
+	struct store_vm vm;
+
+	if (row->start && find_vm(s, row, &vm) && !vm.deleting && store_site_role(s, row->vm) == SITE_ACTIVE)
+		set_wanted(s, row->vm, true, r);
+}
+
+/* R8: once all disks have their maps, the VM starts, and is no longer the job's to start or to delete. */
+static void hand_over(struct store *s, const char *job, struct store_result *r)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	size_t n = store_restoring(s, job, rows);
+	struct store_volume v;
+
+	for (size_t i = 0; i < n; i++)
+		if (store_volume_by_id(s, rows[i].volume, &v) && v.filling)
+			return;
+	for (size_t i = 0; i < n; i++)
+		if (store_volume_by_id(s, rows[i].volume, &v) && v.fetch == FETCH_PREPARING)
+			store_fetch_set(s, &v, FETCH_RUNNING);
+	sql_write(&s->q, "UPDATE restoring SET is_new=0, start=0 WHERE job=?", "s", job);
+	if (n > 0)
+		start_if_wanted(s, &rows[0], r);
+}
+
+void store_apply_restore_filled(struct store *s, const struct command_restore_filled *c, struct store_result *r)
+{
+	struct store_volume v;
+
+	if (!is_current(s, c->job, c->attempt, r) || !find_unmoved(s, c->volume, c->primary_since, &v, r))
+		return;
+	sql_write(&s->q, "UPDATE sources SET filled=1 WHERE volume=?", "s", c->volume);
+	if (v.fetch == FETCH_PREPARING)
+		hand_over(s, c->job, r);
+}
+
+void store_apply_restore_fetched(struct store *s, const struct command_restore_fetched *c, struct store_result *r)
+{
+	struct store_volume v;
+
+	if (is_current(s, c->job, c->attempt, r) && find_unmoved(s, c->volume, c->primary_since, &v, r) &&
+	    store_volume_is_fetching(&v))
+		store_fetch_set(s, &v, FETCH_COMPLETE);
 }
 
 /* False: the VM has not stopped yet. */
@@ -284,13 +327,11 @@ void store_apply_restore_end(struct store *s, const struct command_restore_end *
 	struct store_restoring rows[VM_DISKS_MAX];
 	size_t n = store_restoring(s, c->job, rows);
 	struct store_job job;
-	struct store_vm vm;
 
 	if (n == 0 || (store_job(s, c->job, &job) && job.state <= JOB_RUNNING))
 		return;
-	if (c->keep && rows[0].start && find_vm(s, &rows[0], &vm) && !vm.deleting &&
-	    store_site_role(s, rows[0].vm) == SITE_ACTIVE)
-		set_wanted(s, rows[0].vm, true, r);
+	if (c->keep)
+		start_if_wanted(s, &rows[0], r);
 	if (!c->keep && rows[0].is_new) {
 		if (!remove_vm(s, &rows[0], r))
 			return;
@@ -313,7 +354,12 @@ void store_apply_restore_unlock(struct store *s, const struct command_restore_un
 
 	if (!store_volume_must_find(s, c->volume, &v, r))
 		return;
-	if (!store_volume_is_restoring(&v))
+	if (store_volume_is_fetching(&v)) {
+		store_fetch_set(s, &v, FETCH_ABANDONED);
+		store_event_add(s, "volume", v.name, "unlocked by %s; what was not restored reads as zeroes", s->actor);
+		return;
+	}
+	if (!store_volume_is_restoring(&v) || v.fetch == FETCH_PREPARING)
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s' is not locked by a restore", v.name);
 	else if (is_busy(s, v.id))
 		store_refuse(r, PROTO_E_CONFLICT, "volume '%s' is being restored; cancel the job first (kedge job ls)",

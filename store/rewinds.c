@@ -26,7 +26,7 @@ uint64_t store_volume_rewound_at(struct store *s, const char *volume)
 
 void store_copy_note(struct store *s, const char *volume)
 {
-	if (s->level >= FEATURE_STACK_RECOVERY)
+	if (s->level >= FEATURE_INSTANT_RESTORE)
 		sql_write(&s->q, "REPLACE INTO restored_copies VALUES(?,?)", "su", volume, s->wall);
 }
 

@@ -6,6 +6,7 @@
 #ifndef KEDGE_STORE_STORE_H
 #define KEDGE_STORE_STORE_H
 
+#include "proto/fetch.h"
 #include "store/backup.h"
 #include "store/bounds.h"
 #include "store/command.h"
@@ -160,6 +161,8 @@ struct store_volume {
 	uint64_t created; /* wall */
 	uint64_t used;    /* wall time of its last use; 0: it is in use, or that is not known */
 	struct store_findings findings;
+	uint32_t fetch;      /* enum fetch_stage */
+	uint64_t fetch_size; /* its size then, which places its map */
 };
 
 struct store_image {
@@ -210,6 +213,12 @@ struct store_cluster {
 static inline bool store_volume_is_restoring(const struct store_volume *v)
 {
 	return v->filling && !v->digest[0];
+}
+
+/* R8: it can be used, but some of its blocks are only on a backup target. */
+static inline bool store_volume_is_fetching(const struct store_volume *v)
+{
+	return (v->fetch == FETCH_RUNNING || v->fetch == FETCH_ABANDONED) && !v->deleting;
 }
 
 /* [any] NULL: none there. */

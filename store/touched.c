@@ -188,6 +188,7 @@ static const struct table {
 	{"failing_nodes", 0, on_node},
 	{"failure_codes", 0, NULL},
 	{"failures", 0, on_vm_part},
+	{"fetches", 0, on_volume_part},
 	{"findings", 0, on_volume_part},
 	{"growing", 0, on_growth},
 	{"guest_labels", 0, NULL},

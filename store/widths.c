@@ -56,6 +56,7 @@ static const struct store_width widths[] = {
 	{"failure_codes", "vm", 0, NAME_BYTES_MAX},
 	{"failures", "vm", 0, NAME_BYTES_MAX},
 	{"failures", "cause", 4, REASON_BYTES_MAX},
+	{"fetches", "volume", 0, VOLUME_NAME_ID},
 	{"findings", "volume", 0, VOLUME_NAME_ID},
 	{"former_copies", "uuid", 0, UUID_BYTES},
 	{"former_copies", "newest_point", 8, DIGEST_BYTES_MAX},

@@ -2,6 +2,7 @@
  * The engine's loop: volumes come and go with the store, guests are let in. */
 #include "volume/engine_internal.h"
 #include "volume/engine_preview.h"
+#include "volume/fetch.h"
 #include "volume/pages.h"
 #include "volume/shadow_engine.h"
 #include "volume/view.h"
@@ -61,6 +62,11 @@ static void nbd_closed(void *ctx)
 	part_closed(ctx);
 }
 
+static void fetch_nbd_closed(void *ctx)
+{
+	((struct engine *)ctx)->fetch_nbd = NULL;
+}
+
 /* The guests are gone and all I/O has ended: now the rest. */
 static void close_rest(struct engine *g)
 {
@@ -89,7 +95,8 @@ static void forget_erased(struct engine *g)
 	for (struct vol **at = &g->vols; *at;) {
 		struct vol *v = *at;
 
-		if (v->step != VOL_ERASED || v->jobs > 0 || (g->nbd && nbd_server_uses(g->nbd, v))) {
+		if (v->step != VOL_ERASED || v->jobs > 0 || (g->nbd && nbd_server_uses(g->nbd, v)) ||
+		    (g->fetch_nbd && nbd_server_uses(g->fetch_nbd, v))) {
 			at = &v->next;
 			continue;
 		}
@@ -117,16 +124,19 @@ static void timer_cb(uv_timer_t *timer)
 	}
 	if (g->nbd)
 		nbd_server_look(g->nbd);
+	if (g->fetch_nbd && !g->closing)
+		nbd_server_look(g->fetch_nbd);
 	for (struct vol *v = g->vols; v; v = v->next) {
 		if (g->closing)
 			vol_end(v);
+		fetch_turn(v, now);
 		vol_step(v, now);
 		gate_turn(v);
 		guest_admit(v);
 		shadows_turn(v, now);
 		all_closed &= v->step >= VOL_CLOSED && v->jobs == 0;
 	}
-	if (g->closing && !g->nbd && all_closed && g->pools.jobs == 0)
+	if (g->closing && !g->nbd && !g->fetch_nbd && all_closed && g->pools.jobs == 0)
 		close_rest(g);
 	else if (g->closing)
 		leave_if_stuck(g, now);
@@ -139,6 +149,8 @@ void engine_close(struct engine *g, void (*cb)(void *ctx), void *ctx)
 	g->closing = true;
 	g->parts = 2;
 	nbd_server_close(g->nbd, nbd_closed, g);
+	if (g->fetch_nbd)
+		nbd_server_close(g->fetch_nbd, fetch_nbd_closed, g);
 }
 
 static int prepare(struct engine *g, struct err *e)

@@ -3,6 +3,8 @@
  * with what it has when kedged dies, and changes no epoch by itself. */
 #include "volume/engine_agent.h"
 
+#include "proto/fetch.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -132,7 +134,10 @@ static bool read_row(const struct engine_row *r, uint8_t ret_id[VOLUME_ID_BYTES]
 	return r->key.n == (r->encrypted ? ENGINE_KEY_BYTES : 0) && volume_id_parse(r->id, ret_id) &&
 	       name_is_valid(pool_shown(r->pool)) && name_is_valid(pool_shown(r->wanted_pool)) &&
 	       name_is_valid(r->name) && volume_size_is_valid(r->size) && r->version > 0 &&
-	       r->serve <= ENGINE_SERVE_EXPORT && read_members(&r->members, ret);
+	       r->serve <= ENGINE_SERVE_EXPORT && r->fetch <= FETCH_COMPLETE &&
+	       (!fetch_is_unfinished(r->fetch) ||
+		(volume_size_is_valid(r->client_size) && fetch_map_end(r->client_size) == r->size)) &&
+	       read_members(&r->members, ret);
 }
 
 /* Does the row know what was opened here? */
@@ -183,6 +188,8 @@ static void adopt(struct vol *v, const struct engine_row *r, const struct volume
 	v->agent.seal = r->seal;
 	v->agent.is_accepted = r->seal_state == ENGINE_SEAL_ACCEPTED;
 	v->agent.aside = r->aside;
+	v->agent.fetch = r->fetch;
+	v->agent.client_size = r->client_size;
 	if (v->step == VOL_OPEN)
 		volume_core_set_aside(v->core, r->aside);
 	seal_row(v);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Performs the effects of a volume's core. */
 #include "volume/engine_agent.h"
+#include "volume/fetch.h"
 #include "volume/pages.h"
 #include "volume/shadow_engine.h"
 #include "volume/view.h"
@@ -110,6 +111,7 @@ static void fx_drop_clients(void *ctx)
 {
 	((struct vol *)ctx)->scrub.repaired = 0; /* the store may get another primary's counter now */
 	views_step_down(ctx);
+	fetch_step_down(ctx);
 	vol_drop_clients(ctx);
 }
 

@@ -2,7 +2,7 @@
  * What the engine answers the NBD server: which volumes there are, whether they are served here, where they have holes.
  */
 #include "proto/proto.h"
-#include "volume/engine_internal.h"
+#include "volume/fetch.h"
 #include "volume/scope.h"
 #include "volume/shadow_engine.h"
 #include "volume/view.h"
@@ -75,6 +75,11 @@ static void request_over(void *ctx, struct volume_request *r, int rc)
 		nbd_request_done(request, rc);
 }
 
+void guest_refuse(struct vol *v, struct volume_request *r, int rc)
+{
+	request_over(v, r, rc);
+}
+
 void guest_end(struct vol *v, struct volume_request *r, int rc)
 {
 	traffic_progress(&v->traffic, r, clock_boottime());
@@ -120,7 +125,7 @@ void guest_drop(void *ctx, struct volume_request *r)
 {
 	struct vol *v = ctx;
 
-	if (view_takes_reply(r, -ECANCELED) || restore_takes_reply(r, -ECANCELED))
+	if (view_takes_reply(r, -ECANCELED) || restore_takes_reply(r, -ECANCELED) || fetch_takes_reply(r, -ECANCELED))
 		return;
 	v->g->spin.requests--;
 	guest_end(v, r, -ECANCELED);
@@ -130,7 +135,7 @@ void guest_reply(void *ctx, struct volume_request *r, int rc)
 {
 	struct vol *v = ctx;
 
-	if (view_takes_reply(r, rc) || restore_takes_reply(r, rc))
+	if (view_takes_reply(r, rc) || restore_takes_reply(r, rc) || fetch_takes_reply(r, rc))
 		return;
 	if (!v->g->store->allows(v)) {
 		guest_drop(v, r);
@@ -142,6 +147,14 @@ void guest_reply(void *ctx, struct volume_request *r, int rc)
 	guest_end(v, r, rc);
 }
 
+void guest_begin(struct vol *v, struct volume_request *r)
+{
+	if (window_takes(r))
+		window_submit(&v->window, r, clock_boottime());
+	else
+		guest_pass(v, r);
+}
+
 static void guest_submit(void *ctx, struct nbd_request *r)
 {
 	struct vol *v = r->volume;
@@ -149,10 +162,8 @@ static void guest_submit(void *ctx, struct nbd_request *r)
 	(void)ctx;
 	r->began = clock_boottime();
 	traffic_begin(&v->traffic, &r->req, r->began);
-	if (window_takes(&r->req))
-		window_submit(&v->window, &r->req, r->began);
-	else
-		guest_pass(v, &r->req);
+	if (!fetch_is_unfinished(v->agent.fetch) || !fetch_holds(v, &r->req))
+		guest_begin(v, &r->req);
 }
 
 static void guest_gone(void *ctx, void *volume, uint64_t client)
@@ -160,6 +171,7 @@ static void guest_gone(void *ctx, void *volume, uint64_t client)
 	struct vol *v = volume;
 
 	(void)ctx;
+	fetch_drop_client(v, client);
 	window_drop_client(&v->window, client);
 	gate_drop_client(v, client);
 	if (v->core)
@@ -240,6 +252,10 @@ static void guest_extents(void *ctx, struct nbd_request *r)
 	(void)ctx;
 	if (v->step != VOL_OPEN || !v->g->store->allows(v)) {
 		nbd_request_dropped(r);
+		return;
+	}
+	if (fetch_is_unfinished(v->agent.fetch)) { /* an absent block is a hole in the file */
+		nbd_extents_done(r, 0, &(struct nbd_extent){.length = r->req.length}, 1);
 		return;
 	}
 	x = xcalloc(1, sizeof *x);

@@ -71,6 +71,8 @@ struct vol_agent {
 	uint32_t forgotten_from; /* likewise */
 	bool awaits_cold;        /* likewise */
 	uint64_t aside;          /* likewise */
+	uint32_t fetch;          /* likewise */
+	uint64_t client_size;    /* likewise */
 };
 
 /* The seal of the files here (engine_seal.c). */
@@ -110,6 +112,7 @@ struct engine_views {
 
 struct bulk_handover;
 struct closed;
+struct fetch;
 struct link;
 struct links;
 struct message_type;
@@ -189,14 +192,15 @@ struct vol {
 	struct vol_label label;
 	struct vol_views views;
 	struct vol_shadows shadows;
-	uint64_t room;     /* of the files, as the core knows; 0: nothing is open */
-	uint64_t growing;  /* they are made larger; 0: no */
-	usec_t grow_again; /* not before */
-	bool force;        /* the next opening is in a new incarnation (V13) */
-	bool has_left;     /* closed_leave() has begun */
-	usec_t again;      /* VOL_FAILED: when */
-	unsigned fails;    /* to open it, in a row */
-	unsigned breaks;   /* V13, in a row, the first one not counted */
+	struct fetch *fetch; /* NULL unless it leads a volume with absent blocks (fetch.h) */
+	uint64_t room;       /* of the files, as the core knows; 0: nothing is open */
+	uint64_t growing;    /* they are made larger; 0: no */
+	usec_t grow_again;   /* not before */
+	bool force;          /* the next opening is in a new incarnation (V13) */
+	bool has_left;       /* closed_leave() has begun */
+	usec_t again;        /* VOL_FAILED: when */
+	unsigned fails;      /* to open it, in a row */
+	unsigned breaks;     /* V13, in a row, the first one not counted */
 	usec_t broke_at;
 	node_id_t greeted_by; /* while nothing was open: who led it */
 	usec_t greeted_at;
@@ -235,6 +239,8 @@ struct engine {
 	int watches; /* inotify, for the seals; -1: this engine makes none */
 	struct disk_io *disk;
 	struct nbd_server *nbd;
+	struct nbd_server *fetch_nbd; /* NULL until a volume is fetched */
+	usec_t fetch_listen_at;
 	struct links *links;
 	struct sock *sock;
 	struct ask *ask;
@@ -448,6 +454,8 @@ void links_introduce(struct links *s, struct vol *v); /* a core that is new, to 
 extern const struct nbd_callbacks engine_guest_callbacks; /* but for the context */
 void guest_init(struct vol *v);
 void guest_admit(struct vol *v); /* after an event of the core: the next writes of its window */
+void guest_begin(struct vol *v, struct volume_request *r);          /* one that needs no absent block */
+void guest_refuse(struct vol *v, struct volume_request *r, int rc); /* one that has not begun */
 void guest_pass(struct vol *v, struct volume_request *r);
 void guest_end(struct vol *v, struct volume_request *r, int rc); /* -ECANCELED: without an answer */
 void guest_reply(void *ctx, struct volume_request *r, int rc);   /* effects of the core */

@@ -3,7 +3,7 @@
 #include "volume/engine_preview.h"
 
 #include "base/derive.h"
-#include "volume/engine_internal.h"
+#include "volume/fetch.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 
 static bool has_preview(const struct vol *v)
 {
-	return v->agent.standby && v->step == VOL_OPEN && !key_is_missing(v);
+	return v->agent.standby && v->step == VOL_OPEN && !key_is_missing(v) && !fetch_is_unfinished(v->agent.fetch);
 }
 
 static int open_cb(void *ctx, const char *name, bool is_asked, struct nbd_export *ret)

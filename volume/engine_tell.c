@@ -2,6 +2,7 @@
  * The engine in cluster mode, what kedged is told: what is open, who leads and serves, which links stand; at once where
  * a failover waits for it, else once a second. And who may use a volume here (L23). */
 #include "volume/engine_agent.h"
+#include "volume/fetch.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -116,8 +117,12 @@ static void add_core(const struct vol *v, usec_t now, struct engine_status *ret,
 	ret->has_checksums = v->checksums.sums != NULL;
 	ret->unchecked = checksums_missing(v);
 	ret->waiting = st.waiting;
+	ret->fetch = fetch_status(v, now);
 	if (ret->leads && !ret->problem[0] && v->health.full_at && now < v->health.full_at + 2 * STATUS_EVERY)
 		text_fit(ret->problem, sizeof ret->problem, "a write is waiting for disk space; free some on its node");
+	if (!ret->problem[0] && fetch_is_stalled(v, now))
+		text_fit(ret->problem, sizeof ret->problem,
+			 "a request is waiting for the backup target of its restore (kedge job ls)");
 	ret->scrubbing = st.scrub.on;
 	ret->scrub_at = st.scrub.block * VOLUME_BLOCK_BYTES;
 	ret->scrub_bad = st.scrub.wrong + st.scrub.undecided + st.scrub.lost;
@@ -225,7 +230,7 @@ void agent_moved(struct vol *v)
 
 void tell_about(struct engine *g, bool leaving)
 {
-	struct engine_about msg = {.leaving = leaving, .has_views = true, .has_encryption = true};
+	struct engine_about msg = {.leaving = leaving, .has_views = true, .has_encryption = true, .has_fetch = true};
 
 	(void)snprintf(msg.version, sizeof msg.version, "%s", version_own());
 	tell(g, &engine_about_type, &msg);

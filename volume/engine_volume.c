@@ -63,7 +63,9 @@ void vol_path(const struct vol *v, char ret[PATH_BYTES_MAX + 64])
 
 uint64_t vol_size(const struct vol *v)
 {
-	return v->core ? volume_core_client_size(v->core) : v->row.size;
+	uint64_t size = v->core ? volume_core_client_size(v->core) : v->row.size;
+
+	return v->agent.client_size && v->agent.client_size < size ? v->agent.client_size : size;
 }
 
 const struct volume_member *vol_member(const struct vol *v)

@@ -157,6 +157,19 @@ static void pack_backup(struct api *api, struct pack *p, const struct store_volu
 	pack_kv_str(p, "newest_backup", backup ? time : NULL);
 }
 
+static void pack_restore(struct pack *p, const struct engine_fetch *f)
+{
+	pack_key(p, "restoring");
+	pack_map(p);
+	if (f->is_known) {
+		pack_kv_u64(p, "absent_bytes", f->absent);
+		pack_kv_u64(p, "damaged_bytes", f->damaged);
+	}
+	if (f->bytes_per_sec)
+		pack_kv_u64(p, "remaining_ms", f->absent * 1000 / f->bytes_per_sec);
+	pack_end(p);
+}
+
 static void pack_volume(struct api *api, struct pack *p, const struct store_volume *v)
 {
 	const struct store_findings findings = findings_of(api, v);
@@ -183,6 +196,8 @@ static void pack_volume(struct api *api, struct pack *p, const struct store_volu
 	pack_kv_bool(p, "encrypted", v->encrypted);
 	pack_kv_str(p, "pool", pool_shown(v->pool));
 	pack_kv_bool(p, "filling", v->filling);
+	if (store_volume_is_fetching(v))
+		pack_restore(p, &s.fetch);
 	pack_kv_u64(p, "replicas_wanted", v->replicas);
 	pack_key(p, "nodes_wanted");
 	pack_array(p);

@@ -36,7 +36,7 @@ struct channel {
 	bool has_told;   /* all that stood when we came */
 	bool is_leaving; /* it said so: its end is no death */
 	bool is_again;   /* to the engine whose connection had just ended: it may be dying */
-	bool has_views, has_encryption;
+	bool has_views, has_encryption, has_fetch;
 	bool has_warned; /* that it lacks encryption */
 	char version[64];
 	unsigned silent;
@@ -272,6 +272,7 @@ static void about_came(struct engine_link *l, const void *msg)
 	l->channel->is_leaving = m->leaving;
 	l->channel->has_views = m->has_views;
 	l->channel->has_encryption = m->has_encryption;
+	l->channel->has_fetch = m->has_fetch;
 }
 
 static void marked_came(struct engine_link *l, const void *msg)
@@ -446,11 +447,11 @@ bool engine_link_row(struct engine_link *l, const struct engine_row *row)
 {
 	struct channel *c = l->channel;
 
-	if (!c || !row->encrypted || c->has_encryption)
+	if (!c || ((!row->encrypted || c->has_encryption) && (!row->client_size || c->has_fetch)))
 		return say(l, &engine_row_type, row, ORDERS_BYTES_MAX);
 	if (c->has_told && !c->has_warned) {
-		log_error("volume %s: the running volume engine (%s) does not support encryption; restart kedge-vol",
-			  row->name, c->version);
+		log_error("volume %s: the running volume engine (%s) does not support %s; restart kedge-vol", row->name,
+			  c->version, row->client_size ? "instant restores" : "encryption");
 		c->has_warned = true;
 	}
 	return false;

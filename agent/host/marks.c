@@ -118,13 +118,15 @@ static const struct store_volume *check_disks(const struct marks *m, struct mark
 	const struct node *node = m->config.node;
 	const struct store_vm *vm = node_find_vm(node, k->request.vm);
 	const struct store_volume *disks = find_volume(node, k->request.vm);
-	bool is_filling = false;
+	bool is_filling = false, is_fetching = false;
 
 	*ret_n = disks != NULL;
 	if (vm)
 		disks = node_disks(node, vm, ret_n);
-	for (size_t i = 0; i < *ret_n; i++)
+	for (size_t i = 0; i < *ret_n; i++) {
 		is_filling |= disks[i].filling;
+		is_fetching |= fetch_is_unfinished(disks[i].fetch);
+	}
 	if (!vm && !disks)
 		fail(k, -ENOENT, "the VM does not exist");
 	else if (vm && *ret_n > 0 && marks_node(node, vm) == 0)
@@ -133,6 +135,8 @@ static const struct store_volume *check_disks(const struct marks *m, struct mark
 		fail(k, -EREMOTE, "the VM's disks have moved to another node");
 	else if (is_filling)
 		fail(k, -EAGAIN, "a disk of the VM is still being initialized");
+	else if (is_fetching) /* R9 */
+		fail(k, -EAGAIN, "a disk of the VM is still being restored");
 	else if (!node_lease_valid(node) || !node_knows(node))
 		fail(k, -EAGAIN, "this node has no lease; check its connection to the cluster");
 	return disks;

@@ -168,6 +168,7 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 			       .forgotten_from = l->was_open ? 0 : l->start_epoch + 1,
 			       .awaits_cold = store_volume_awaits_cold(row),
 			       .aside = aside_of(v, row),
+			       .fetch = row->fetch,
 			       .encrypted = row->encrypted};
 	uint8_t key[ENGINE_KEY_BYTES];
 	const struct replica_label own = store_replica_label(v->config.store, row, v->config.self);
@@ -176,6 +177,10 @@ static bool tell_row(struct volumes *v, const struct store_volume *row, uint32_t
 
 	if (row->encrypted && !volumes_derive_key(v->config.store, row->id, key))
 		return false;
+	if (row->fetch != FETCH_NEVER && row->size < fetch_map_end(row->fetch_size)) { /* R1 */
+		m.size = fetch_map_end(row->fetch_size);
+		m.client_size = row->size;
+	}
 	m.key = (struct message_bin){key, row->encrypted ? sizeof key : 0};
 	memcpy(m.id, row->id, sizeof m.id);
 	memcpy(m.name, row->name, sizeof m.name);

@@ -37,6 +37,7 @@ kedge_library(backup SOURCES
   rebuild/stack.c
   rebuild/survey.c
   repository.c
+  instant.c
   restore.c
   restore_run.c
   restore_order.c

@@ -87,6 +87,7 @@ struct task {
 	bool is_target_full;
 	bool is_writer;               /* it may become the repository's owner */
 	_Atomic bool is_streaming;    /* a pass that only waits for deltas, and applies them */
+	_Atomic bool is_copying;      /* an instant restore that also fetches what no client waits for */
 	uint64_t gen;                 /* as the owner; 0 before the claim */
 	struct buf effect;            /* commands that commit together with the job's outcome or handoff */
 	struct capture *capture;      /* while a mark is in progress */
@@ -176,6 +177,8 @@ int operation_await_ready(struct operation *op) KEDGE_MUST_CHECK;
 int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd) KEDGE_MUST_CHECK;
 /* Send @step, and replace it by the answer. */
 int operation_step(struct operation *op, struct repository_step *step) KEDGE_MUST_CHECK;
+/* Handle the messages that have arrived. @heard_at is the time of the last one. */
+int operation_poll(struct operation *op, usec_t *heard_at) KEDGE_MUST_CHECK;
 /* Wait for the result. */
 int operation_finish(struct operation *op) KEDGE_MUST_CHECK;
 /* operation_open(), then operation_finish(). */
@@ -337,6 +340,15 @@ int restore_run(struct task *t);
 int restore_roll_back(struct task *t);
 int drill_run(struct task *t);
 int export_run(struct task *t);
+
+/* ---- instant.c ---- */
+
+/* Fetch the absent blocks of the job's volumes. The task's effect marks them as complete. */
+int instant_fetch(struct task *t) KEDGE_MUST_CHECK;
+/* [any] @position is the disk's in the point. */
+void instant_describe_disk(size_t position, const struct store_volume *v, struct repository_disk *ret);
+/* [loop] -EAGAIN: a VM depends on this repository, so nothing may be deleted from it. */
+int instant_check_pin(const struct backups *b, const struct repository_key *key, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- rollback_check.c ---- */
 

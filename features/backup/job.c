@@ -2,12 +2,14 @@
  * One attempt of a backup job: runs its kind, and reports the outcome. */
 #include "features/backup/builtin/builtin.h"
 #include "features/backup/internal.h"
+#include "store/fetch.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-#define BACKLOG_MAX     8 /* so that users can still start jobs */
+#define BACKLOG_MAX     8  /* so that users can still start jobs */
+#define FETCHING_MAX    48 /* of JOBS_ACTIVE_MAX */
 #define BACKLOG_POLL    (100 * USEC_PER_MS)
 #define VERIFY_ATTEMPTS 5 /* 30 s of pauses */
 
@@ -105,7 +107,7 @@ bool backup_job_writes(const char *kind)
 
 struct backlog {
 	const char *kind;
-	size_t n;
+	size_t n, fetching; /* the latter are among the former, and have started their VMs */
 };
 
 static int count_cb(struct task *t, void *arg)
@@ -116,8 +118,13 @@ static int count_cb(struct task *t, void *arg)
 	const struct store_job *jobs = jobs_all(t->backups->config.jobs, &n);
 
 	backlog->n = store_abandoned_restore(t->backups->config.store, id);
+	backlog->fetching = 0;
 	for (size_t i = 0; i < n; i++)
-		backlog->n += jobs[i].state <= JOB_RUNNING && strcmp(jobs[i].kind, backlog->kind) == 0;
+		if (jobs[i].state <= JOB_RUNNING && strcmp(jobs[i].kind, backlog->kind) == 0) {
+			backlog->n++;
+			backlog->fetching += backlog->fetching < FETCHING_MAX &&
+					     store_job_is_fetching(t->backups->config.store, jobs[i].id);
+		}
 	return 0;
 }
 
@@ -130,7 +137,7 @@ int backup_jobs_await(struct task *t, const char *kind, size_t left)
 		rc = task_sleep(t, BACKLOG_POLL);
 		if (rc == 0)
 			rc = task_call(t, count_cb, &backlog);
-	} while (rc == 0 && backlog.n > left);
+	} while (rc == 0 && backlog.n > (left ? left + backlog.fetching : 0));
 	return rc;
 }
 

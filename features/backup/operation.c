@@ -143,6 +143,9 @@ static int prepare_cb(struct task *t, void *arg)
 		store_repository_state(config->store, &source->key, &op->state, &op->tokens);
 	if (needs_ownership(op) && op->row.gen != t->gen)
 		return err_set(&t->error, -EAGAIN, "another node has taken over the repository");
+	if ((op->request.operation == REPOSITORY_COLLECT || op->request.operation == REPOSITORY_DESTROY) &&
+	    instant_check_pin(t->backups, &source->key, &t->error) < 0)
+		return -EAGAIN;
 	op->request.generation = op->copies ? t->gen : op->row.gen;
 	store_watch_load(config->store, &source->key, &watch);
 	op->request.held_before = watch.held_before;
@@ -474,6 +477,19 @@ int operation_step(struct operation *op, struct repository_step *step)
 	while (rc == 0 && op->step)
 		rc = op->is_over ? err_set(&op->task->error, -EAGAIN, REPOSITORY_PROGRAM " ended early") : receive(op);
 	op->step = NULL;
+	return rc;
+}
+
+int operation_poll(struct operation *op, usec_t *heard_at)
+{
+	int rc = 0;
+
+	while (rc == 0 && !op->is_over && poll(&(struct pollfd){.fd = op->socket, .events = POLLIN}, 1, 0) > 0) {
+		*heard_at = clock_boottime();
+		rc = receive(op);
+	}
+	if (rc == 0 && clock_boottime() >= *heard_at + REPOSITORY_SILENCE)
+		return err_set(&op->task->error, -EAGAIN, "the target does not respond");
 	return rc;
 }
 

@@ -18,7 +18,7 @@
 
 /* What the cluster knows of the job. */
 struct situation {
-	bool has_begun, can_encrypt;
+	bool has_begun, is_handed_over, can_encrypt;
 	uint32_t level;
 	size_t nodes;
 };
@@ -31,6 +31,7 @@ static int situation_cb(struct task *t, void *arg)
 	struct situation *ret = arg;
 
 	*ret = (struct situation){.has_begun = store_restoring(store, t->job.id, rows) > 0};
+	ret->is_handed_over = t->spec.instant && ret->has_begun && !rows[0].is_new;
 	ret->nodes = store_hosts(store, nodes, NODES_MAX);
 	ret->level = store_level(store);
 	ret->can_encrypt = store_encryption_is_active(store);
@@ -124,12 +125,14 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	pack_array(&p);
 	rc = definition_restore(point->definition.root, changes, &p, &begin, &images, &t->error);
 	pack_end(&p);
+	begin.start |= t->spec.instant == BACKUP_INSTANT_START;
 	message_encode(&command_restore_begin_type, &begin, &encoded);
 	if (rc == 0)
 		rc = submit_definition(t, ARGS(ARG_BIN("commands", files->data, files->len),
 					       ARG_IF(holders, ARG_U64("preferred_nodes", holders)),
 					       ARG_COPY("isolation", unpack_key(point->definition.root, "isolation")),
 					       ARG_PACKED("documents", &documents),
+					       ARG_IF(t->spec.instant, ARG_BOOL("instant", true)),
 					       ARG_BIN("begin", encoded.data, encoded.len)));
 	buf_free(&documents);
 	buf_free(&images);
@@ -238,6 +241,8 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 		operation_disk_name((size_t)position, disk->name);
 	fill->has_data |= position >= 0;
 	text_fit(disk->export, sizeof disk->export, v->name);
+	if (t->spec.instant && position >= 0)
+		instant_describe_disk((size_t)position, v, disk);
 }
 
 static int fill_cb(struct task *t, void *arg)
@@ -281,7 +286,10 @@ int restore_send_disk(struct operation *op, const struct repository_disk *disk)
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0), rc;
 	char path[PATH_BYTES_MAX];
 
-	volumes_socket(op->task->backups->config.dir, path);
+	if (op->task->spec.instant)
+		(void)snprintf(path, sizeof path, "%.900s/" FETCH_SOCKET, op->task->backups->config.dir);
+	else
+		volumes_socket(op->task->backups->config.dir, path);
 	text_fit(address.sun_path, sizeof address.sun_path, path);
 	if (fd < 0 || connect(fd, (const struct sockaddr *)&address, sizeof address) < 0)
 		rc = err_set(&op->task->error, -EAGAIN, "connect to the volume engine: %s", strerror(errno));
@@ -329,6 +337,8 @@ static int write_disks(struct task *t, struct fill *fill)
 
 	if (rc < 0)
 		return rc;
+	if (t->spec.instant)
+		op.request.operation = REPOSITORY_FETCH_MAP;
 	choose_checks(&row, fill, &op.request);
 	memcpy(op.request.point, t->spec.point, sizeof op.request.point);
 	memcpy(op.request.previous, fill->held.point, sizeof op.request.previous);
@@ -370,7 +380,16 @@ static int fill_disks(struct task *t, struct fill *fill)
 
 static int yield_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
-	return restore_must_wait(t->backups, &t->job, t->spec.source.key.target) ? -EREMOTE : 0;
+	return !t->spec.instant && restore_must_wait(t->backups, &t->job, t->spec.source.key.target) ? -EREMOTE : 0;
+}
+
+/* The entry that records the maps also starts the VM. */
+static int begin_fetching(struct task *t)
+{
+	int rc = task_commit(t, &t->effect);
+
+	buf_free(&t->effect);
+	return rc < 0 ? -EAGAIN : instant_fetch(t);
 }
 
 int restore_vm(struct task *t, const struct definition_changes *changes)
@@ -379,6 +398,8 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 	struct situation situation;
 	int rc = task_call(t, situation_cb, &situation);
 
+	if (rc == 0 && situation.is_handed_over)
+		return instant_fetch(t);
 	if (rc == 0 && !situation.has_begun) {
 		all.nodes = situation.nodes;
 		all.level = situation.level;
@@ -389,7 +410,9 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 	} else if (rc == 0 && !all.is_drill) {
 		rc = recall_conflicts(t, &all);
 	}
-	return rc < 0 ? rc : fill_disks(t, &(struct fill){.is_resumed = situation.has_begun});
+	if (rc == 0)
+		rc = fill_disks(t, &(struct fill){.is_resumed = situation.has_begun});
+	return rc == 0 && t->spec.instant ? begin_fetching(t) : rc;
 }
 
 /* ---- rollback ---- */

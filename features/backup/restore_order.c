@@ -35,11 +35,27 @@ static bool is_copy(const struct backups *b, const struct store_job *job)
 	return backup_job_load(b->config.store, job->id, &spec) && spec.name[0];
 }
 
+static bool has_only_damage_left(const struct backups *b, const struct store_job *job)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	uint64_t absent = 0, damaged = 0;
+	struct engine_status s;
+	struct store_volume v;
+
+	for (size_t n = store_restoring(b->config.store, job->id, rows); n-- > 0;)
+		if (store_volume_by_id(b->config.store, rows[n].volume, &v) && store_volume_is_fetching(&v) &&
+		    node_volume_status(b->config.node, &v, &s)) {
+			absent += s.fetch.absent;
+			damaged += s.fetch.damaged;
+		}
+	return damaged > 0 && damaged == absent;
+}
+
 /* A copy is not production, and a job that pauses after a failure does not use the link. */
 static bool may_delay(const struct backups *b, const struct store_job *job, const struct store_job *waiting)
 {
 	return (job->state == JOB_RUNNING || (job->state == JOB_PENDING && !job->error[0])) &&
-	       (!is_copy(b, job) || is_copy(b, waiting));
+	       (!is_copy(b, job) || is_copy(b, waiting)) && !has_only_damage_left(b, job);
 }
 
 /* One that is defining its VM may be more urgent. One whose node is down must not hold up the
@@ -70,11 +86,17 @@ bool restore_must_wait(const struct backups *b, const struct store_job *job, con
 	size_t rivals = 0;
 
 	for (const struct task *t = b->tasks; t; t = t->next)
-		if (is_restore_from(&t->job, target) && strcmp(t->job.id, job->id) != 0) {
+		if (is_restore_from(&t->job, target) && strcmp(t->job.id, job->id) != 0 &&
+		    (!t->spec.instant || t->is_copying)) {
 			int64_t other = priority_of(b, &t->job, NULL);
 
 			rivals += own == UNDEFINED ? other == UNDEFINED : other >= own;
 		}
 	return rivals >= JOBS_PER_TARGET ||
 	       (own >= 0 && !store_target_is_builtin(target) && is_outranked(b, job, own, target));
+}
+
+bool restore_may_copy(const struct task *t)
+{
+	return !restore_must_wait(t->backups, &t->job, t->spec.source.key.target);
 }

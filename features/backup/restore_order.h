@@ -10,5 +10,7 @@
 
 /* [loop] Whether this node must not run the restore @job from @target yet. */
 bool restore_must_wait(const struct backups *b, const struct store_job *job, const char *target);
+/* [loop] Whether the instant restore @t may begin to fetch what no client waits for. */
+bool restore_may_copy(const struct task *t);
 
 #endif

@@ -7,6 +7,7 @@
 #include "features/backup/site/deltas.h"
 #include "features/backup/site/objects.h"
 #include "features/metrics/runs.h"
+#include "store/fetch.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -190,7 +191,8 @@ static node_id_t node_of(const struct backups *b, const struct store_job *job, c
 	struct store_volume v;
 
 	for (size_t i = 0; i < n; i++)
-		if (store_volume_by_id(b->config.store, rows[i].volume, &v) && v.filling && !v.deleting)
+		if (store_volume_by_id(b->config.store, rows[i].volume, &v) &&
+		    (v.filling || store_volume_is_fetching(&v)) && !v.deleting)
 			return v.primary;
 	if (n == 0 && backup_job_writes(job->kind) &&
 	    subject_find(b->config.store, b->config.node, spec->source.vm, spec->source.key.uuid, &subject))
@@ -198,8 +200,18 @@ static node_id_t node_of(const struct backups *b, const struct store_job *job, c
 	return spec->node;
 }
 
-static bool must_wait(const struct backups *b, const struct store_job *job, const char *target)
+/* A guest may be waiting for an instant restore, which therefore has no long pauses, and limits only its copying. */
+static bool must_wait(const struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
+	const char *target = spec->source.key.target;
+	struct store_job first = *job;
+
+	if (spec->instant && store_job_is_fetching(b->config.store, job->id))
+		first.attempt = 1;
+	if (job->error[0] && !job_is_due(&first, clock_cluster()))
+		return true;
+	if (spec->instant && strcmp(job->kind, BACKUP_JOB_RESTORE) == 0)
+		return false;
 	if (strcmp(job->kind, BACKUP_JOB_RESTORE) == 0)
 		return restore_must_wait(b, job, target);
 	return count_tasks(b, backup_job_run, target) >= JOBS_PER_TARGET;
@@ -211,8 +223,7 @@ static void assign(struct backups *b, const struct store_job *job, const struct 
 	node_id_t node = node_of(b, job, spec);
 	struct buf commands = {0};
 
-	if ((node ? node != b->config.self : !node_leads(b->config.node)) ||
-	    (job->error[0] && !job_is_due(job, clock_cluster())) || must_wait(b, job, spec->source.key.target))
+	if ((node ? node != b->config.self : !node_leads(b->config.node)) || must_wait(b, job, spec))
 		return;
 	memcpy(update.id, job->id, sizeof update.id);
 	message_encode(&command_job_update_type, &update, &commands);
@@ -273,7 +284,7 @@ static bool can_mark(const struct backups *b, const struct backup_duty *duty)
 	if (!subject_find(b->config.store, b->config.node, duty->vm, duty->key.uuid, &s))
 		return false;
 	for (size_t i = 0; i < s.n_disks; i++)
-		if (s.disks[i].filling)
+		if (s.disks[i].filling || fetch_is_unfinished(s.disks[i].fetch))
 			return false;
 	return (!s.vm || s.n_disks > 0) && take_node(&b->config, &s) == b->config.self;
 }

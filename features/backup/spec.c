@@ -36,10 +36,11 @@ static const struct message_field fields[] = {
 	F(STR, disks),
 	F(STR, stack),
 	F(STR, drill),
+	F(U32, instant),
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 
-/* Nodes reject a spec with fields that they do not know, so the last ten are sent only if they are used. */
+/* Nodes reject a spec with fields that they do not know, so the last eleven are sent only if they are used. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;
@@ -52,7 +53,8 @@ void backup_job_encode(const struct backup_job *job, struct buf *ret)
 				job->definitions[0] != '\0',
 				job->disks[0] != '\0',
 				job->stack[0] != '\0',
-				job->drill[0] != '\0'};
+				job->drill[0] != '\0',
+				job->instant != BACKUP_NOT_INSTANT};
 
 	for (size_t i = ARRAY_LEN(is_used); i > 0 && !is_used[i - 1]; i--)
 		type.n_fields--;

@@ -32,6 +32,9 @@ struct backup_source {
 /* Which of the volumes that a restore creates are encrypted. */
 enum backup_encryption { BACKUP_AS_SOURCE, BACKUP_ENCRYPT, BACKUP_DECRYPT };
 
+/* Whether a VM can run while it is restored. */
+enum backup_instant { BACKUP_NOT_INSTANT, BACKUP_INSTANT_IF_IT_RAN, BACKUP_INSTANT_START };
+
 enum { DISK_RESTORED = '+', DISK_BLANK = '-', DISK_FIRST = 'a' };
 
 /* It is stored in the log, and holds no credentials. */
@@ -58,6 +61,7 @@ struct backup_job {
 	/* FEATURE_STACK_RECOVERY: the only stack that a rebuild restores; and the drill for which a restore makes a
 	 * copy. */
 	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
+	uint32_t instant; /* enum backup_instant (FEATURE_INSTANT_RESTORE) */
 };
 
 extern const struct message_type backup_job_type; /* for decoding */

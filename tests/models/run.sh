@@ -36,6 +36,7 @@ build members_model -pthread
 build recover_model
 build repair_model
 build hole_model
+build fetch_model
 build checksum_model
 build seal_model
 build snapshot_model
@@ -142,6 +143,10 @@ done
 run 0 hole_model
 for switch in nosums inflight pending oneside nocut; do
 	run 1 hole_model $switch
+done
+run 0 fetch_model
+for switch in nogate unrecorded blindfill noflush nomap earlyend; do
+	run 1 fetch_model $switch
 done
 run 0 checksum_model
 for switch in noverify trustcrashed clearfirst blindsalvage doubtwins peerstays doubtends nofinding doubtstays; do

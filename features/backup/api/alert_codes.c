@@ -127,6 +127,27 @@ const struct alert_type backup_alerts[] = {
 		.remedy = "run `kedge site vms` at both sites; check their links to the target, and that both plans have an `rpo`",
 		.resolved = "is within the RPO of its recovery plan again",
 	},
+	[ALERT_RESTORE_UNFINISHED] = {
+		.code = "restore-unfinished", .severity = ALERT_WARNING,
+		.cause = "The VM has started with `--instant`, and part of its disks is still only on the backup target.",
+		.remedy = "keep the target reachable until the job ends (kedge job ls)",
+		.resolved = "no longer depends on a backup target",
+		.object_kind = "vm",
+	},
+	[ALERT_RESTORE_STALLED] = {
+		.code = "restore-stalled", .severity = ALERT_CRITICAL,
+		.cause = "An instant restore cannot read its target. The guest's requests for absent data wait.",
+		.remedy = "make the target reachable; the restore continues automatically",
+		.resolved = "is no longer waiting for a backup target",
+		.object_kind = "vm",
+	},
+	[ALERT_RESTORE_DAMAGED] = {
+		.code = "restore-damaged", .severity = ALERT_CRITICAL,
+		.cause = "An instant restore has found missing or corrupt data. Reading it fails, and writing it pauses the guest.",
+		.remedy = "repair the target's files, or accept zeroes with `kedge volume unlock VOLUME --accept-data-loss`",
+		.resolved = "no longer lacks damaged data",
+		.object_kind = "vm",
+	},
 	{0},
 };
 /* clang-format on */

@@ -223,4 +223,5 @@ void backup_health_find_alerts(struct trouble_list *l)
 		find_unmatched(l, &plan->policies[i], plan->labels_match & 1u << i);
 	find_at_risk(l, plan);
 	find_orphans(l, plan);
+	restoring_find_alerts(l);
 }

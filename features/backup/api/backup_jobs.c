@@ -61,6 +61,8 @@ const struct param params_backup_restore[] = {
 	 .help = "the VM's name from backup.points, if another cluster's repository has a former one"},
 	{"ignore_policies", PARAM_BOOLEAN, "restore even if a policy denies it; requires an admin",
 	 .level = FEATURE_SITE_BACKUP},
+	{"instant", PARAM_BOOLEAN, "start the VM at once, and restore its disks while it runs",
+	 .level = FEATURE_INSTANT_RESTORE},
 	{0},
 };
 
@@ -303,6 +305,8 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 		change_require_level(c, FEATURE_ENCRYPTION);
 	if (job.ignores_policies)
 		change_require_level(c, FEATURE_SITE_BACKUP);
+	if (job.instant)
+		change_require_level(c, FEATURE_INSTANT_RESTORE);
 	backup_job_create(id, kind, &job, &c->bodies);
 	c->n_bodies++;
 	return 0;
@@ -484,6 +488,28 @@ static int check_not_undeletable(struct api *api, const struct backup_source *so
 		       vm.spec.name);
 }
 
+bool backup_wants_instant(const struct msgpack_object *params)
+{
+	bool wants = false;
+
+	(void)unpack_bool(unpack_key(params, "instant"), &wants);
+	return wants;
+}
+
+static int plan_instant(struct api *api, struct backup_job *ret, struct err *e)
+{
+	if (subject_kind(ret->source.key.uuid) != SUBJECT_VM || store_target_is_builtin(ret->source.key.target))
+		return err_set(e, PROTO_E_INVALID,
+			       "--instant restores only VMs, and only from a backup target; omit it");
+	if (ret->name[0] && strcmp(ret->network, BACKUP_NO_NETWORK) != 0 &&
+	    store_has_isolated(api->store, ret->source.vm, ret->source.key.uuid))
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"the original is isolated, but --instant would start a copy that is not; add --network none");
+	ret->instant = BACKUP_INSTANT_START;
+	return 0;
+}
+
 static int plan_restore(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (backup_read_point(api, params, ret, e) < 0 ||
@@ -494,6 +520,8 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 	(void)unpack_bool(unpack_key(params, "ignore_policies"), &ret->ignores_policies);
 	if (ret->ignores_policies && ret->is_restricted)
 		return err_set(e, PROTO_E_DENIED, "only an admin of the whole cluster can ignore policies");
+	if (backup_wants_instant(params) && plan_instant(api, ret, e) < 0)
+		return e->code;
 	if (subject_kind(ret->source.key.uuid) != SUBJECT_VM)
 		return plan_volume(api, params, ret, e);
 	if (ret->name[0] && check_copy_name(api, ret, e) < 0)

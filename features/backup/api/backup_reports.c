@@ -7,6 +7,7 @@
 #include "features/backup/api/sites.h"
 #include "features/backup/internal.h"
 #include "store/backup_watch.h"
+#include "store/fetch.h"
 #include "store/rename.h"
 #include "store/site_notes.h"
 #include "store/site_report.h"
@@ -37,6 +38,9 @@ static const struct message_type *type_of(const struct message_bin *encoded, uin
 	for (size_t i = 0; i < ARRAY_LEN(later) && message_id(encoded->p, encoded->n, &id) == 0; i++)
 		if (later[i]->id == id)
 			return later[i];
+	*ret_level = FEATURE_INSTANT_RESTORE;
+	if (message_id(encoded->p, encoded->n, &id) == 0 && id == command_restore_fetched_type.id)
+		return &command_restore_fetched_type;
 	*ret_level = FEATURE_STACK_RECOVERY;
 	return message_id(encoded->p, encoded->n, &id) == 0 && id == command_vm_delete_type.id ? &command_vm_delete_type
 											       : NULL;
@@ -214,5 +218,12 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 		return rc;
 	add_isolation(params, begin.vm, c);
 	change_add(c, &command_restore_begin_type, &begin);
+	if (backup_wants_instant(params)) {
+		struct command_restore_fetch fetch = {0};
+
+		memcpy(fetch.job, begin.job, sizeof fetch.job);
+		change_add(c, &command_restore_fetch_type, &fetch);
+		change_require_level(c, FEATURE_INSTANT_RESTORE);
+	}
 	return 0;
 }

@@ -19,6 +19,7 @@ struct trouble_list;
 /* clang-format on */
 
 /* Read and authorize those parameters. */
+bool backup_wants_instant(const struct msgpack_object *params);
 int backup_read_point(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);
 
 typedef int (*job_planner)(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e);

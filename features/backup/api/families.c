@@ -27,7 +27,8 @@ enum {
 	M_backup_last_verification_timestamp_seconds,
 	M_backup_last_drill_timestamp_seconds,
 	M_backup_last_drill_duration_seconds,
-	M_backup_drill_goal_seconds
+	M_backup_drill_goal_seconds,
+	M_restore_absent_bytes
 };
 
 const struct metric backup_metrics[] = {
@@ -85,6 +86,9 @@ const struct metric backup_metrics[] = {
 	[M_backup_drill_goal_seconds] = {"kedge_backup_drill_goal_seconds", "gauge",
 					 "The time that a drill should not exceed.", .labels = {"vm", "target"},
 					 .object_kind = "vm"},
+	[M_restore_absent_bytes] = {"kedge_restore_absent_bytes", "gauge",
+				    "What an instant restore has yet to fetch; absent for other volumes.",
+				    .labels = {"volume"}, .object_kind = "volume"},
 	{0},
 };
 
@@ -187,5 +191,6 @@ void backup_collect(struct api *api, struct buf *out)
 	for (size_t i = 0; i < n_vms; i++)
 		put_standby(api, out, vms[i].spec.name);
 	put_members(api, out);
+	restoring_collect(api, out, &backup_metrics[M_restore_absent_bytes]);
 	free(rows);
 }

@@ -26,7 +26,10 @@ enum {
 	ALERT_SITE_CONFLICT,
 	ALERT_SITE_NOT_READY,
 	ALERT_SITE_UNCONFIRMED,
-	ALERT_SITE_LAGGING
+	ALERT_SITE_LAGGING,
+	ALERT_RESTORE_UNFINISHED,
+	ALERT_RESTORE_STALLED,
+	ALERT_RESTORE_DAMAGED
 };
 
 extern const struct feature backup_feature[];
@@ -35,6 +38,10 @@ extern const struct alert_type backup_alerts[];
 extern const struct metric backup_metrics[];
 
 void backup_collect(struct api *api, struct buf *out);
+
+/* restoring.c */
+void restoring_find_alerts(struct trouble_list *l);
+void restoring_collect(struct api *api, struct buf *out, const struct metric *absent);
 
 static inline struct backup_feature_state *backup_state(struct api *api)
 {

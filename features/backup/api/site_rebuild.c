@@ -28,6 +28,8 @@ const struct param params_site_rebuild[] = {
 	{"at", PARAM_STRING, .help = AT_HELP},
 	{"restore_access", PARAM_BOOLEAN, .help = ACCESS_HELP},
 	{"accept_data_loss", PARAM_BOOLEAN, .help = "finish even if some objects cannot be restored"},
+	{"instant", PARAM_BOOLEAN, "start the VMs at once, and restore their disks while they run",
+	 .level = FEATURE_INSTANT_RESTORE},
 	STACK_PARAM,
 	{0},
 };
@@ -70,6 +72,8 @@ static int plan_job(struct api *api, const struct msgpack_object *params, struct
 		return err_set(e, PROTO_E_INVALID, "expected a point of site:configuration, from site.rebuild_plan");
 	(void)unpack_bool(unpack_key(params, "restore_access"), &ret->with_access);
 	(void)unpack_bool(unpack_key(params, "accept_data_loss"), &ret->accept_loss);
+	if (backup_wants_instant(params))
+		ret->instant = BACKUP_INSTANT_IF_IT_RAN;
 	return read_time(params, ret->name, e);
 }
 

@@ -2,6 +2,7 @@
  * The last resort for a volume whose restore cannot be completed. */
 #include "features/backup/api/backups.h"
 #include "agent/api/effects.h"
+#include "agent/api/ctl_internal.h"
 
 const struct param params_volume_unlock[] = {
 	{"name", PARAM_STRING, "the volume", .required = true, .level = FEATURE_BACKUP},
@@ -12,16 +13,21 @@ const struct param params_volume_unlock[] = {
 int method_volume_unlock(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_restore_unlock body = {0};
-	bool accepts = false;
+	struct store_volume v;
+	bool accepts = false, is_fetching;
 
-	(void)api;
 	if (backup_read_name(params, "name", body.volume, sizeof body.volume, e) < 0)
 		return e->code;
+	is_fetching = store_volume(api->store, body.volume, &v) && store_volume_is_fetching(&v);
 	if (!unpack_bool(unpack_key(params, "accept_data_loss"), &accepts) || !accepts)
-		return err_set(
-			e, PROTO_E_INVALID,
-			"the volume may hold parts of two points; repeat the rollback, or add --accept-data-loss");
-	effect_add(c->effects, EFFECT_WARNING, "volume", body.volume, "becomes usable with parts of two points");
+		return err_set(e, PROTO_E_INVALID,
+			       is_fetching ? "what has not been restored would become zeroes; wait for the job, or add "
+					     "--accept-data-loss"
+					   : "the volume may hold parts of two points; repeat the rollback, or add "
+					     "--accept-data-loss");
+	effect_add(c->effects, EFFECT_WARNING, "volume", body.volume,
+		   is_fetching ? "gets zeroes for what has not been restored"
+			       : "becomes usable with parts of two points");
 	change_add(c, &command_restore_unlock_type, &body);
 	change_require_level(c, FEATURE_BACKUP);
 	return 0;

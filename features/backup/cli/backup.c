@@ -162,6 +162,7 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 {
 	struct point point;
 	char done[300];
+	bool is_instant = option_flag(args, "--instant"), is_stopped = copy && !is_instant;
 	int rc = backup_find_named_point(args, &point, e);
 
 	if (rc < 0)
@@ -170,12 +171,13 @@ static int restore(const struct args *args, const char *copy, struct buf *warnin
 		(void)snprintf(done, sizeof done, "restored from %s as volume %.63s", point.time, copy);
 	else
 		(void)snprintf(done, sizeof done, "restored from %s@%s%s%.63s", point.vm, point.time,
-			       copy ? "; to start it: kedge vm start " : "", copy ? copy : "");
+			       is_stopped ? "; to start it: kedge vm start " : "", is_stopped ? copy : "");
 	return run_last_job(args, "backup.restore",
 			    ARGS(POINT_ARGS(&point), ARG_STR("as", copy),
 				 ARG_IF(point.is_renamed, ARG_STR("vm", point.vm)), ARG_STR("network", args->network),
 				 ENCRYPTION_ARG(args),
-				 ARG_IF(option_flag(args, "--ignore-policies"), ARG_BOOL("ignore_policies", true))),
+				 ARG_IF(option_flag(args, "--ignore-policies"), ARG_BOOL("ignore_policies", true)),
+				 ARG_IF(is_instant, ARG_BOOL("instant", true))),
 			    copy && !strchr(point.vm, ':') ? copy : point.vm, done, warnings, e);
 }
 

@@ -38,14 +38,15 @@ static const struct command site_commands[] = {
 	 "kept as snapshots handover-*. Only the blocks that differ are copied.",
 	 "--from --unplanned --skip-sync --no-start --yes --detach --dry-run", 1 | PREVIEWS, command_site_failback},
 	{"site rebuild",
-	 "TARGET [-f FILE --key FILE] [--cluster ID] [--at TIME] [--restore-access] [--dry-run] [--yes]",
+	 "TARGET [-f FILE --key FILE] [--cluster ID] [--at TIME] [--restore-access] [--instant] [--dry-run] [--yes]",
 	 "recreate a lost cluster's configuration, VMs and volumes here",
 	 "  kedge site rebuild nas -f site.yaml --key nas.key --dry-run\n"
 	 "-f defines TARGET and its secret from FILE, also in a dry run, and ignores the other documents. The\n"
 	 "command lists what it can and cannot restore, and creates only what is missing. Users, tokens and\n"
 	 "whatever else gives access need --restore-access. --at uses the last points up to a UTC time.\n"
-	 "--accept-data-loss finishes even if some objects cannot be restored.",
-	 "-f --key --cluster --at --restore-access --accept-data-loss --dry-run --yes --detach", 1,
+	 "--accept-data-loss finishes even if some objects cannot be restored. --instant starts the\n"
+	 "VMs at once, and restores their disks while they run.",
+	 "-f --key --cluster --at --restore-access --instant --accept-data-loss --dry-run --yes --detach", 1,
 	 command_site_rebuild},
 	{0},
 };
@@ -130,7 +131,7 @@ static const struct command backup_commands[] = {
 	 command_backup_target_test},
 	{"restore",
 	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] "
-	 "[--ignore-policies] [--detach]",
+	 "[--instant] [--ignore-policies] [--detach]",
 	 "recreate a VM from a backup",
 	 "  kedge restore web\n"
 	 "  kedge restore web@2026-03-01T14:30 --as web-old\n"
@@ -138,9 +139,12 @@ static const struct command backup_commands[] = {
 	 "POINT is a snapshot, an ID, or a UTC time, which selects the last point up to it. The default is\n"
 	 "the newest point. The VM starts if it was running. --as creates a stopped copy with a new identity\n"
 	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
+	 "--instant starts the VM at once, even a copy. It depends on the target until its disks are complete,\n"
+	 "and from its start the restore can neither fail nor be cancelled.\n"
 	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.\n"
 	 "With --ignore-policies, an admin restores a point that a policy denies.",
-	 "--as --network --target --cluster --encrypt --decrypt --ignore-policies --detach", 1, command_restore},
+	 "--as --network --target --cluster --encrypt --decrypt --instant --ignore-policies --detach", 1,
+	 command_restore},
 	{"snapshot create", "VM...|--label LABEL NAME [--target NAME] [--freeze] [--detach]", "take a snapshot of a VM",
 	 "It is stored on two nodes of the cluster, or with --target on a backup target. It stays until it is\n"
 	 "deleted, also after kedge vm rm.",
@@ -183,6 +187,7 @@ static const struct cli_option cli_options[] = {
 	{.name = "--no-start"},
 	{.name = "--restore-access"},
 	{.name = "--ignore-policies"},
+	{.name = "--instant"},
 	{.name = "--at", .has_value = true},
 	{.name = "--key", .has_value = true, .before = "--to"},
 	{.name = "--target", .has_value = true},

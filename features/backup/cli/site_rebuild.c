@@ -170,7 +170,8 @@ static int rebuild(const struct args *args, const struct msgpack_object *plan, c
 	rc = ask_call(args, ASK_CHANGE, "site.rebuild",
 		      ARGS(REBUILD_ARGS(args), ARG_COPY("repository", unpack_key(plan, "repository")),
 			   ARG_COPY("point", unpack_key(plan, "point")),
-			   ARG_BOOL("accept_data_loss", args->accept_data_loss)),
+			   ARG_BOOL("accept_data_loss", args->accept_data_loss),
+			   ARG_IF(option_flag(args, "--instant"), ARG_BOOL("instant", true))),
 		      &answer, e);
 	(void)text_of(answer.result, "id", ret_id, NAME_BYTES_MAX);
 	rpc_free(&answer);

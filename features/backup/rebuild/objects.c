@@ -240,6 +240,8 @@ int objects_restore_one(struct rebuild *r, struct rebuild_item *item)
 	}
 	if (strchr(item->disks, DISK_RESTORED) && backup_jobs_await(t, BACKUP_JOB_RESTORE, 0) < 0)
 		return t->error.code;
+	if (item->stage == STAGE_DATA && item->point.id[0] && survey_is(item, "vm"))
+		t->spec.instant = r->request.instant;
 	if (item->stage == STAGE_DATA)
 		return item->point.id[0] ? backup_job_start(t, BACKUP_JOB_RESTORE, &t->spec, item->job)
 					 : define_without_data(r, item);

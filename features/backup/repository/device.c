@@ -295,6 +295,12 @@ int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, s
 	return 0;
 }
 
+int device_trim(struct device *d, uint64_t offset, uint64_t n, struct err *e)
+{
+	progress.activity++;
+	return nbd_trim(d->nbd, n, offset, 0) < 0 ? fail(d, "write", e) : 0;
+}
+
 int device_flush(struct device *d, struct err *e)
 {
 	return d->nbd && nbd_flush(d->nbd, 0) < 0 ? fail(d, "flush", e) : 0;

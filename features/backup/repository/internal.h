@@ -30,6 +30,7 @@ struct state {
 struct lock {
 	pthread_mutex_t mutex; /* the watching thread refreshes and releases it */
 	bool is_held, is_exclusive, is_lost;
+	_Atomic bool outlasts; /* the process, until it is stale */
 	struct id id;
 	usec_t refresh_at;
 };
@@ -208,6 +209,9 @@ int foresee_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int collect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int destroy_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int export_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int fetch_absent_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int fetch_map_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int fetch_wanted_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int list_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int probe_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int protect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;

@@ -213,7 +213,7 @@ void lock_release_cb(void *repository)
 	struct repository *r = repository;
 
 	(void)pthread_mutex_lock(&r->lock.mutex);
-	if (r->lock.is_held)
+	if (r->lock.is_held && !r->lock.outlasts)
 		remove_lock(r, &r->lock.id);
 	r->lock.is_held = false;
 	(void)pthread_mutex_unlock(&r->lock.mutex);

@@ -27,16 +27,28 @@ static const struct operation {
 	int (*run)(struct repository *r, struct err *e);
 	bool is_owner, opens;
 } operations[] = {
-	{REPOSITORY_BACKUP, backup_run, true, true},       {REPOSITORY_COLLECT, collect_run, true, true},
-	{REPOSITORY_REPAIR, verify_run, true, true},       {REPOSITORY_DESTROY, destroy_run, true, false},
-	{REPOSITORY_LIST, list_run, false, true},          {REPOSITORY_SHOW, show_run, false, true},
-	{REPOSITORY_RESTORE, restore_run, false, true},    {REPOSITORY_VERIFY, verify_run, false, true},
-	{REPOSITORY_EXPORT, export_run, false, true},      {REPOSITORY_PROBE, probe_run, false, false},
-	{REPOSITORY_BROWSE, browse_run, false, false},     {REPOSITORY_MIRROR, mirror_run, true, false},
-	{REPOSITORY_SERVE, serve_run, false, false},       {REPOSITORY_PROTECT, protect_run, false, false},
-	{REPOSITORY_SCRUB, scrub_run, false, true},        {REPOSITORY_FORESEE, foresee_run, false, true},
-	{REPOSITORY_DELTAS, deltas_run, false, true},      {REPOSITORY_ANNOUNCE, heartbeats_run, false, false},
+	{REPOSITORY_BACKUP, backup_run, true, true},
+	{REPOSITORY_COLLECT, collect_run, true, true},
+	{REPOSITORY_REPAIR, verify_run, true, true},
+	{REPOSITORY_DESTROY, destroy_run, true, false},
+	{REPOSITORY_LIST, list_run, false, true},
+	{REPOSITORY_SHOW, show_run, false, true},
+	{REPOSITORY_RESTORE, restore_run, false, true},
+	{REPOSITORY_VERIFY, verify_run, false, true},
+	{REPOSITORY_EXPORT, export_run, false, true},
+	{REPOSITORY_PROBE, probe_run, false, false},
+	{REPOSITORY_BROWSE, browse_run, false, false},
+	{REPOSITORY_MIRROR, mirror_run, true, false},
+	{REPOSITORY_SERVE, serve_run, false, false},
+	{REPOSITORY_PROTECT, protect_run, false, false},
+	{REPOSITORY_SCRUB, scrub_run, false, true},
+	{REPOSITORY_FORESEE, foresee_run, false, true},
+	{REPOSITORY_DELTAS, deltas_run, false, true},
+	{REPOSITORY_ANNOUNCE, heartbeats_run, false, false},
 	{REPOSITORY_LISTEN, heartbeats_run, false, false},
+	{REPOSITORY_FETCH_MAP, fetch_map_run, false, true},
+	{REPOSITORY_FETCH_ABSENT, fetch_absent_run, false, true},
+	{REPOSITORY_FETCH_WANTED, fetch_wanted_run, false, true},
 };
 
 /* The lock lasts until the process exits, and keeps kedged from removing the directory.
@@ -99,7 +111,8 @@ static int perform(const struct operation *op, struct repository *r, struct err 
 
 static bool has_deadline(const struct operation *op)
 {
-	return op->run == deltas_run || op->run == heartbeats_run;
+	return op->run == deltas_run || op->run == heartbeats_run || op->run == fetch_map_run ||
+	       op->run == fetch_wanted_run;
 }
 
 static int run(struct repository *r, struct err *e)

@@ -71,6 +71,10 @@ enum repository_operation {
 	 */
 	REPOSITORY_ANNOUNCE, /* creates the path */
 	REPOSITORY_LISTEN,
+	/* Readers like RESTORE. Their disks are exports as in proto/fetch.h, and have the volume's size in `bytes`. */
+	REPOSITORY_FETCH_MAP,    /* marks the blocks that are not zeroes as absent */
+	REPOSITORY_FETCH_ABSENT, /* fills them, or reports them as damaged */
+	REPOSITORY_FETCH_WANTED, /* the same for those that clients wait for, until none is absent */
 };
 
 /* The newest point of each of so many hours, days and so on, in local time. All zero: keep everything. Named points and

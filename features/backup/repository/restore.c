@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Writes the disks of a point. It first lists the chunks that differ, and then fetches them in the order of packs. */
-#include "features/backup/repository/device.h"
+#include "features/backup/repository/restore.h"
+
 #include "features/backup/repository/prefetch.h"
 #include "features/backup/repository/shadows/shadows.h"
-#include "features/backup/repository/spool.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -11,40 +11,9 @@
 #include <string.h>
 
 #define ATTEMPTS     5
-#define JOBS         TARGET_REQUESTS_MAX
-#define JOB_PIECES   256
 #define FLIGHT_BYTES (32u << 20) /* of all jobs */
 #define GAP_SHARE    12 /* to save requests, a job may also read so small a share of chunks that it does not need */
 #define WRITE_BYTES  (1u << 20)
-
-struct piece {
-	struct blob blob;
-	size_t disk;
-	uint64_t chunk;
-};
-
-/* One ranged read of a pack. */
-struct job {
-	struct task task;
-	struct restore *restore;
-	struct spool_range range;
-	uint64_t spooled, gap_bytes;
-	struct piece pieces[JOB_PIECES];
-	size_t n;
-	struct codec codec;
-	struct buf sealed, plain;
-};
-
-struct restore {
-	struct repository *r;
-	struct inputs inputs;
-	struct manifest point, previous;
-	const struct disk *disks[REPOSITORY_DISKS_MAX];
-	struct device devices[REPOSITORY_DISKS_MAX];
-	bool writes; /* otherwise this pass only checks */
-	struct spool spool;
-	struct job jobs[JOBS];
-};
 
 /* What the destination of one disk holds. */
 struct comparison {
@@ -76,7 +45,7 @@ static int held_chunk(struct comparison *c, uint64_t chunk, struct id *ret, stru
 	return 0;
 }
 
-static int plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const struct id *id, bool is_zero, struct err *e)
+int restore_plan_chunk(struct restore *s, size_t disk, uint64_t chunk, const struct id *id, bool is_zero, struct err *e)
 {
 	struct blob b = {0};
 
@@ -114,7 +83,7 @@ static int plan_disk(struct restore *s, size_t i, struct err *e)
 		if (rc == 0)
 			rc = held_chunk(&c, chunk, &held, e);
 		if (rc == 0 && !id_equal(&wanted, &held))
-			rc = plan_chunk(s, i, chunk, &wanted, id_equal(&wanted, zero_id(&c.zero, chunk)), e);
+			rc = restore_plan_chunk(s, i, chunk, &wanted, id_equal(&wanted, zero_id(&c.zero, chunk)), e);
 	}
 	device_stop_reading(c.device);
 	cursor_free(&cursor);
@@ -166,7 +135,35 @@ static bool open_piece(struct job *j, const struct piece *p)
 	return false;
 }
 
-static int run_job(struct task *t)
+int restore_note_damage(struct restore *s, size_t disk, uint64_t chunk, struct err *e)
+{
+	const struct disk *d = s->disks[disk];
+
+	return device_trim(&s->devices[disk], chunk * d->chunk_bytes, disk_chunk_length(d, chunk), e);
+}
+
+/* A guest gets an error for what this reports, so each chunk has a second chance in a request of its own. */
+static int salvage(struct job *j)
+{
+	struct restore *s = j->restore;
+	int rc = 0;
+
+	for (const struct piece *p = j->pieces; rc == 0 && p < j->pieces + j->n; p++) {
+		j->range.start = p->blob.offset;
+		j->plain.len = 0;
+		rc = read_pack(s->r, &j->range.pack, p->blob.offset, p->blob.length, &j->sealed, &j->task.e);
+		if (rc == 0 && open_piece(j, p)) {
+			rc = device_write(&s->devices[p->disk], p->chunk * s->disks[p->disk]->chunk_bytes,
+					  j->plain.data, j->plain.len, &j->task.e);
+		} else if (rc == 0 || rc == -EBADMSG) {
+			j->has_damage = true;
+			rc = restore_note_damage(s, p->disk, p->chunk, &j->task.e);
+		}
+	}
+	return rc;
+}
+
+static int copy_range(struct task *t)
 {
 	struct job *j = CONTAINER_OF(t, struct job, task);
 	struct restore *s = j->restore;
@@ -189,6 +186,14 @@ static int run_job(struct task *t)
 		first = p + 1;
 	}
 	return rc;
+}
+
+static int run_job(struct task *t)
+{
+	struct job *j = CONTAINER_OF(t, struct job, task);
+	int rc = copy_range(t);
+
+	return rc == -EBADMSG && j->restore->skips_damage ? salvage(j) : rc;
 }
 
 /* A chunk can occur several times. */
@@ -224,9 +229,10 @@ static int finish_job(struct restore *s, struct job *j, struct err *e)
 {
 	int rc = task_wait(&j->task, e);
 
-	if (rc == -EBADMSG)
+	if (rc == -EBADMSG || j->has_damage)
 		(void)suspect_pack(s->r, j->pieces[0].blob.pack, NULL);
 	j->gap_bytes = j->n = 0;
+	j->has_damage = false;
 	return rc;
 }
 
@@ -280,7 +286,7 @@ static int locate_again(struct restore *s, struct err *e)
 }
 
 /* A collection that began before this restore may move blobs. */
-static int fetch_all(struct restore *s, struct err *e)
+int restore_fetch_all(struct restore *s, struct err *e)
 {
 	uint64_t done = progress.done;
 	int rc = fetch_once(s, e);
@@ -344,24 +350,21 @@ static int restore_disks(struct restore *s, struct err *e)
 	bool checks_first = false;
 	int rc = 0;
 
-	(void)CACHE_RUN(s->r->cache, "CREATE TEMP TABLE work (hash BLOB, blob INT, disk INT, chunk INT)", "");
-	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++) {
-		rc = open_disk(s, i, e);
+	for (size_t i = 0; i < s->inputs.n_disks; i++)
 		checks_first |= holds_content(s->inputs.disks[i].holds);
-	}
 	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
 		rc = plan_disk(s, i, e);
 	if (rc == 0 && checks_first) {
 		progress.total += progress.total;
 		if (s->r->location.target != REPOSITORY_COPIES) /* it would take space that volumes may need */
 			spool_open(&s->spool);
-		rc = fetch_all(s, e);
+		rc = restore_fetch_all(s, e);
 	}
 	if (rc < 0)
 		return rc;
 	s->writes = true;
 	s->r->result.is_untouched = false;
-	rc = fetch_all(s, e);
+	rc = restore_fetch_all(s, e);
 	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++) {
 		rc = write_zeroes(s, i, e);
 		if (rc == 0)
@@ -405,7 +408,7 @@ static int load_points(struct restore *s, struct err *e)
 	return rc < 0 ? rc : offer_shadows(s, point, previous, e);
 }
 
-int restore_run(struct repository *r, struct err *e)
+int restore_perform(struct repository *r, int (*body)(struct restore *s, struct err *e), struct err *e)
 {
 	struct restore *s = xcalloc(1, sizeof *s);
 	int rc = repository_load(r, false, e);
@@ -416,7 +419,11 @@ int restore_run(struct repository *r, struct err *e)
 	if (rc == 0)
 		rc = inputs_receive((struct repository_ready){0}, &s->inputs, e);
 	if (rc == 0)
-		rc = restore_disks(s, e);
+		(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE work (hash BLOB, blob INT, disk INT, chunk INT)", "");
+	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
+		rc = open_disk(s, i, e);
+	if (rc == 0)
+		rc = body(s, e);
 	for (size_t i = 0; i < s->inputs.n_disks; i++)
 		device_close(&s->devices[i]);
 	for (size_t i = 0; i < JOBS; i++) {
@@ -427,4 +434,9 @@ int restore_run(struct repository *r, struct err *e)
 	spool_close(&s->spool);
 	free(s);
 	return rc;
+}
+
+int restore_run(struct repository *r, struct err *e)
+{
+	return restore_perform(r, restore_disks, e);
 }

@@ -32,6 +32,7 @@ static bool can_have_snapshot(struct api *api, const struct store_vm *vm)
 	case VM_IS_ORDINARY:
 	case VM_IS_ISOLATED:
 		return true;
+	case VM_IS_RESTORING:
 	case VM_IS_EXPORT:
 	case VM_IS_DELETING:
 	case VM_IS_ISOLATED_STANDBY:

@@ -46,6 +46,7 @@ const char *guest_obstacle(struct store *store, const struct store_vm *vm)
 	case VM_IS_TEST_COPY:
 		return vm->spec.run ? "a test copy" : "stopped";
 	case VM_IS_STANDBY:
+	case VM_IS_RESTORING:
 	case VM_IS_ORDINARY:
 		break;
 	}

@@ -34,6 +34,9 @@ static int check_condition(struct api *api, const struct store_vm *vm, struct er
 		return err_set_in(e, PROTO_E_CONFLICT, "vm",
 				  "VM '%s' is isolated, but its copies would not be; run `kedge vm reconnect %s` first",
 				  name, name);
+	case VM_IS_RESTORING:
+		return err_set_in(e, PROTO_E_CONFLICT, "vm",
+				  "VM '%s' is being restored; try again when that is complete (kedge job ls)", name);
 	case VM_IS_TEST_COPY:
 	case VM_IS_STANDBY:
 	case VM_IS_ORDINARY:

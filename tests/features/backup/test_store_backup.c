@@ -125,7 +125,7 @@ static void a_cancelled_restore_is_removed(void **state)
 
 static void only_a_restored_copy_is_marked(void **state)
 {
-	for (uint32_t level = FEATURE_BACKUP + 1; level <= FEATURE_STACK_RECOVERY; level++)
+	for (uint32_t level = FEATURE_BACKUP + 1; level <= FEATURE_INSTANT_RESTORE; level++)
 		ACCEPT(level, .level = level);
 	ACCEPT(restore_begin, .job = "j", .attempt = 1, .vm = "web", .is_new = true);
 	assert_int_equal(store_volume_copied_at(store_of(state), VOLUME), 0);

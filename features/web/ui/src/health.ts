@@ -68,6 +68,7 @@ export function volumeState(volume: Volume, status: Status): State {
   const text = away ? `${count}, ${away} unreachable` : count;
   if (!status.quorum) return ['off', 'unknown'];
   if (volume.filling) return ['busy', 'initializing'];
+  if (volume.restoring && !volume.problem) return ['busy', 'restoring'];
   if (inSync >= volume.replicas_wanted && !volume.problem) return ['good', text];
   const alert = status.alerts.find(a => a.object === volume.name && /^(volume|replicas?|export)-/.test(a.code));
   return [!alert ? 'busy' : alert.severity === 'critical' ? 'bad' : 'warn', text];

@@ -41,7 +41,8 @@ export interface Replica {
 
 export interface Volume {
   name: string; project?: string; size: number; grow_to: number | null; vm: string | null; exported: boolean; export_node?: string;
-  image: string | null; encrypted?: boolean; filling: boolean; replicas_wanted: number; replicas: Replica[]; problem: string | null;
+  image: string | null; encrypted?: boolean; filling: boolean; restoring?: { absent_bytes?: number; remaining_ms?: number };
+  replicas_wanted: number; replicas: Replica[]; problem: string | null;
   attachment?: { owner: string; serial: string; plugged: boolean }; detaching?: boolean;
   scrub?: { running: boolean; at_bytes: number; bad_blocks: number; passes: number };
   description?: string | null; labels?: Labels;

@@ -164,17 +164,19 @@ export function restore(point: Point): void {
     name: isCopy(values) && { description: 'of the new VM' },
     network: networkField(),
     volumes: VOLUMES,
+    instant: point.target !== BUILTIN && { type: 'boolean', description: 'start the VM at once, and restore its disks while it runs' },
     'ignore-policies': hasRole('admin') && { type: 'boolean', description: 'restore even if a policy denies it' },
   });
   askFor({
     title: `Restore ${point.vm}`, confirm: 'Restore', fields, required: ['name'], initial: { name: `${point.vm}-restored` },
     text: values => [h('p', {}, `From ${describe(point)}.`), skippedNote(point, 'restored blank'),
       isCopy(values) ? h('p', {}, !canRecreate && `${point.vm} is not changed. `, COPY_TEXT) : originalText(point)],
-    submit: async ({ name, network, volumes, 'ignore-policies': ignores }) => {
+    submit: async ({ name, network, volumes, instant, 'ignore-policies': ignores }) => {
       if (name) checkNewName(String(name));
       await runJob(`Restore of ${point.vm}${name ? ` as ${name}` : ''}`, 'backup.restore',
         { ...addressOf(point), ...!point.repository.includes(`/${point.vm}.`) && !name && { vm: point.vm },
-          as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined });
+          as: name, network: networkOf(network), encrypted: encryptedOf(volumes), ignore_policies: ignores || undefined,
+          instant: instant || undefined });
     },
   });
 }

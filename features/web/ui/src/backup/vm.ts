@@ -24,9 +24,11 @@ export function noTarget(vm?: string): Child {
 
 /** A restore or rollback that is writing the VM's disks. */
 export function restoreProgress(vm: Vm, status: Status): Child {
-  const job = status.volumes.some(volume => volume.vm === vm.name && volume.filling) &&
+  const job = status.volumes.some(volume => volume.vm === vm.name && (volume.filling || volume.restoring)) &&
     backupJobs(vm.name).find(other => other.object === vm.name && isActive(other) && /restore|rollback|clone/.test(other.kind));
-  return job && note('busy', h('b', {}, `${jobTitle(job)} in progress. `), jobDetail(job));
+  const isInstant = status.volumes.some(volume => volume.vm === vm.name && volume.restoring);
+  return job && note('busy', h('b', {}, `${jobTitle(job)} in progress. `),
+    isInstant && 'Until it ends, the VM depends on the backup target and gets no backups. ', jobDetail(job));
 }
 
 /** Snapshots inside the cluster are not backups. */

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The part of a restore in which its volumes are in use (docs/internals/instant-restore.md). On the primary's node it
+ * keeps two processes alive, and records the end when the engine reports it. The progress is in the volumes' maps, so
+ * an attempt, like a process, can end at any time. */
+#include "features/backup/restore_order.h"
+
+#include "store/fetch.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#define LOOK_EVERY    (40 * USEC_PER_MS)
+#define RESTART_AFTER (500 * USEC_PER_MS)
+#define REPEAT_AFTER  (30 * USEC_PER_SEC) /* what is left is damaged, and a backup may repair it */
+#define REPORT_AFTER  (30 * USEC_PER_SEC) /* of failures, which then end the attempt and so become its error */
+#define EXIT_WAIT     USEC_PER_SEC
+
+/* The disks of which this node is the primary. */
+struct disks {
+	size_t n, n_with_data;
+	struct command_restore_fetched fetched[VM_DISKS_MAX];
+	struct repository_disk with_data[VM_DISKS_MAX];
+};
+
+struct state {
+	struct disks own;
+	bool has_others, is_complete, may_copy;
+};
+
+struct process {
+	struct operation op;
+	enum repository_operation operation;
+	bool is_running, has_disks;
+	usec_t start_at, heard_at, failing_since;
+};
+
+static void add_disk(const struct task *t, size_t disk, const struct store_volume *v, struct disks *own)
+{
+	struct command_restore_fetched *fetched = &own->fetched[own->n++];
+	int position = backup_job_disk(&t->spec, disk);
+
+	memcpy(fetched->job, t->job.id, sizeof fetched->job);
+	memcpy(fetched->volume, v->id, sizeof fetched->volume);
+	fetched->attempt = t->job.attempt;
+	fetched->primary_since = v->primary_since;
+	if (position >= 0)
+		instant_describe_disk((size_t)position, v, &own->with_data[own->n_with_data++]);
+}
+
+void instant_describe_disk(size_t position, const struct store_volume *v, struct repository_disk *ret)
+{
+	operation_disk_name(position, ret->name);
+	text_fit(ret->export, sizeof ret->export, v->id);
+	ret->holds = REPOSITORY_HOLDS_ZEROES;
+	ret->bytes = v->fetch_size;
+}
+
+static int state_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	struct store_restoring rows[VM_DISKS_MAX];
+	size_t n = store_restoring(config->store, t->job.id, rows);
+	uint64_t absent = 0;
+	bool is_known = true;
+	struct state *ret = arg;
+
+	memset(ret, 0, sizeof *ret);
+	ret->is_complete = true;
+	for (size_t i = 0; i < n; i++) {
+		struct engine_status s = {0};
+		struct store_volume v;
+
+		if (!store_volume_by_id(config->store, rows[i].volume, &v) || !store_volume_is_fetching(&v))
+			continue;
+		ret->has_others |= v.primary != config->self;
+		if (v.primary != config->self)
+			continue;
+		add_disk(t, rows[i].disk, &v, &ret->own);
+		is_known &= node_volume_status(config->node, &v, &s) && s.fetch.is_known && s.epoch >= v.primary_since;
+		ret->is_complete &= is_known && s.fetch.is_complete;
+		absent += s.fetch.absent;
+	}
+	if (is_known) {
+		t->control.total = absent > t->control.total ? absent : t->control.total;
+		t->control.done = t->control.total - absent;
+	}
+	ret->may_copy = t->is_copying || restore_may_copy(t);
+	return 0;
+}
+
+static void stop(struct process *p)
+{
+	if (p->is_running)
+		operation_close(&p->op);
+	p->is_running = p->has_disks = false;
+}
+
+static int drive(struct task *t, struct process *p, const struct disks *own)
+{
+	int rc = 0;
+
+	if (!p->is_running) {
+		p->op = (struct operation){.task = t, .request.operation = p->operation};
+		memcpy(p->op.request.point, t->spec.point, sizeof p->op.request.point);
+		p->is_running = true;
+		p->heard_at = clock_boottime();
+		rc = operation_open(&p->op);
+	}
+	if (rc == 0)
+		rc = operation_poll(&p->op, &p->heard_at);
+	if (rc < 0 || !p->op.is_ready || p->has_disks)
+		return rc;
+	p->has_disks = true;
+	for (size_t i = 0; rc == 0 && i < own->n_with_data; i++)
+		rc = restore_send_disk(&p->op, &own->with_data[i]);
+	return rc < 0 ? rc : operation_send(&p->op, &repository_start_type, &(struct repository_point){0}, -1);
+}
+
+/* Returns an error once the process has been failing for long. */
+static int supervise(struct task *t, struct process *p, const struct disks *own)
+{
+	usec_t now = clock_boottime();
+	int rc;
+
+	if (now < p->start_at || own->n_with_data == 0)
+		return 0;
+	rc = drive(t, p, own);
+	if (rc == 0 && !p->op.is_over) {
+		if (p->has_disks && now > p->start_at + REPORT_AFTER)
+			p->failing_since = 0;
+		return 0;
+	}
+	stop(p);
+	p->start_at = clock_boottime() + (rc < 0 ? RESTART_AFTER : REPEAT_AFTER);
+	if (rc < 0 && !p->failing_since)
+		log_warning("job %s: %s; trying again", t->job.id, t->error.text);
+	p->failing_since = rc == 0 ? 0 : p->failing_since ? p->failing_since : now;
+	return rc < 0 && now >= p->failing_since + REPORT_AFTER ? -EAGAIN : 0;
+}
+
+/* It then removes its lock. */
+static void await_exit(struct task *t, struct process *p)
+{
+	for (usec_t end = clock_boottime() + EXIT_WAIT; p->has_disks && !p->op.is_over && clock_boottime() < end;)
+		if (operation_poll(&p->op, &p->heard_at) < 0 || (!p->op.is_over && task_sleep(t, LOOK_EVERY) < 0))
+			return;
+}
+
+/* Until these disks are complete, or no longer those of this node. */
+static int fetch(struct task *t, struct state *state)
+{
+	struct process wanted = {.operation = REPOSITORY_FETCH_WANTED}, absent = {.operation = REPOSITORY_FETCH_ABSENT};
+	const struct disks own = state->own;
+	int rc = 0;
+
+	while (rc == 0 && !state->is_complete && memcmp(own.fetched, state->own.fetched, sizeof own.fetched) == 0) {
+		rc = supervise(t, &wanted, &own);
+		if (rc == 0 && state->may_copy && !t->control.cancel)
+			(void)supervise(t, &absent, &own); /* its failure must not interrupt the other */
+		t->is_copying = absent.is_running;
+		if (rc == 0)
+			rc = task_sleep(t, LOOK_EVERY);
+		if (rc == 0)
+			rc = task_call(t, state_cb, state);
+	}
+	if (rc == 0 && state->is_complete)
+		await_exit(t, &wanted);
+	stop(&wanted);
+	stop(&absent);
+	t->is_copying = false;
+	return rc;
+}
+
+int instant_fetch(struct task *t)
+{
+	struct state state;
+	int rc = task_call(t, state_cb, &state);
+
+	while (rc == 0 && !state.is_complete)
+		rc = fetch(t, &state);
+	if (rc < 0)
+		return rc;
+	for (size_t i = 0; i < state.own.n; i++)
+		message_encode(&command_restore_fetched_type, &state.own.fetched[i], &t->effect);
+	return state.has_others ? -EREMOTE : 0;
+}
+
+/* R10 */
+int instant_check_pin(const struct backups *b, const struct repository_key *key, struct err *e)
+{
+	size_t n;
+	const struct store_job *jobs = jobs_all(b->config.jobs, &n);
+	struct backup_job spec;
+
+	for (size_t i = 0; i < n; i++)
+		if (jobs[i].state <= JOB_RUNNING && strcmp(jobs[i].kind, BACKUP_JOB_RESTORE) == 0 &&
+		    backup_job_load(b->config.store, jobs[i].id, &spec) && spec.instant &&
+		    strcmp(spec.source.key.target, key->target) == 0 && strcmp(spec.source.key.uuid, key->uuid) == 0)
+			return err_set(e, -EAGAIN,
+				       "%s is running from these backups; wait until job %s has restored it",
+				       jobs[i].object, jobs[i].id);
+	return 0;
+}
