@@ -47,6 +47,7 @@ class Agents(unittest.TestCase):
     test_changes = benchmark("--only", "1", rivals=[ETCD])
     test_deltas = benchmark(rivals=[MINIO])
     test_idle_site = benchmark(rivals=[MINIO])
+    test_instant_restore = benchmark()
     test_aged_restore = benchmark("--rounds", "1", rivals=[MINIO, "restic", "nbdkit"])
     test_fleet = benchmark()
     test_limits = benchmark("--vms", "2", "--policies", "2")

@@ -1,0 +1,273 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""A VM runs while it is restored. A client of its disk takes the place of the guest."""
+import errno
+import glob
+import os
+import random
+import threading
+import time
+import unittest
+from typing import Any
+
+import disks
+import encrypted
+import harness
+import stand_ins
+from replicated import SECTOR, engines, run, stores
+
+MIB = 1 << 20
+SIZE = 24 * MIB + 3 * SECTOR
+PATIENCE_S = 180
+GROW = ("vm", "set", "copy", "disks.root.size=64MiB")
+
+
+class Guest:
+    """Repeats a request until it is answered, as QEMU does, and knows what each sector may hold."""
+
+    def __init__(self, cluster: Any, volume: str, content: bytes) -> None:
+        self.cluster, self.volume = cluster, volume
+        self.expected = bytearray(content)
+        self.client: Any = None
+
+    def disconnect(self) -> None:
+        if self.client:
+            self.client.close()
+        self.client = None
+
+    def call(self, request: str, *args: Any) -> Any:
+        deadline = time.monotonic() + PATIENCE_S
+        while True:
+            try:
+                self.client = self.client or engines.Client(random.choice(self.cluster.nodes).dir + "/run/nbd.sock",
+                                                            self.volume)
+                return getattr(self.client, request)(*args)
+            except (OSError, engines.Disconnected) as e:
+                self.disconnect()
+                if getattr(e, "errno", None) == errno.EIO or time.monotonic() > deadline:
+                    raise
+                time.sleep(0.05)
+
+    def check(self, offset: int, length: int) -> None:
+        assert self.call("read", offset, length) == self.expected[offset:offset + length], (offset, length)
+
+    def check_all(self) -> None:
+        for offset in range(0, len(self.expected), MIB):
+            self.check(offset, min(MIB, len(self.expected) - offset))
+
+    def work(self, rng: random.Random, requests: int) -> None:
+        for _ in range(requests):
+            length = rng.choice((1, 2, 16, 33)) * SECTOR
+            offset = rng.choice((rng.randrange((SIZE - length) // SECTOR) * SECTOR,) * 9 + (SIZE - length,))
+            request = rng.choice(("read", "read", "write", "write", "trim", "zero"))
+            if request == "read":
+                self.check(offset, length)
+                continue
+            data = rng.randbytes(length) if request == "write" else bytes(length)
+            self.call(request, offset, data if request == "write" else length)
+            self.expected[offset:offset + length] = data
+
+
+class Case(unittest.TestCase):
+    nodes = 1
+    is_encrypted = False
+
+    def setUp(self) -> None:
+        c = self.c = stand_ins.Cluster(self.nodes, name=type(self).__name__, own_disks=self.nodes > 1)
+        self.addCleanup(c.close)
+        if self.is_encrypted:
+            self.addCleanup(encrypted.enable(c).close)
+        seed = os.environ.get("KEDGE_TEST_SEED", "1")
+        self.rng = random.Random(seed + type(self).__name__)
+        os.mkdir(c.root + "/bucket")
+        self.store = stores.Scripted(c.root + "/bucket")
+        self.addCleanup(self.store.close)
+        c.apply(None, stand_ins.text_of({"kind": "secret", "name": "s3", "value": "secret"},
+                                        {"kind": "backup-target", "name": "bucket", "type": "s3", "secret": "s3",
+                                         "url": self.store.location["url"], "account": "account"}))
+        c.apply(None, stand_ins.text_of(stand_ins.vm("till", disks=[stand_ins.disk("root", size=SIZE),
+                                                                    stand_ins.disk("data")])), True, "--wait")
+        original = Guest(c, "till.root", bytes(SIZE))
+        for offset, length in ((0, 9 * MIB), (12 * MIB + SECTOR, SIZE - 12 * MIB - SECTOR)):
+            original.expected[offset:offset + length] = data = self.rng.randbytes(length)
+            original.call("write", offset, data)
+        original.disconnect()
+        run(c, "backup", "run", "till")
+        self.guest = Guest(c, "copy.root", bytes(original.expected))
+        self.addCleanup(self.guest.disconnect)
+        self.is_complete = threading.Event()
+        self.addCleanup(self.is_complete.set)
+
+    def restore(self) -> None:
+        """Until is_complete is set, the target withholds its last chunks from all but small requests."""
+        is_complete = self.is_complete
+
+        class Gated(stores.Handler):
+            def get(self, name: str, body: bytes) -> Any:
+                response = super().get(name, body)
+                if "/data/" in name and len(response.body) > 900 << 10:
+                    is_complete.wait()
+                return response
+        self.store.RequestHandlerClass = Gated
+        self.job = self.c.kedge(None, "restore", "till", "--as", "copy", "--instant", "--detach",
+                                *["--encrypt"] * self.is_encrypted)["id"]
+        self.c.wait_for(lambda: self.c.qemus("copy"), PATIENCE_S, "the copy runs")
+
+    def state(self) -> str:
+        return str(self.c.kedge(None, "job", "show", self.job)["job"]["state"])
+
+    def await_alert(self, code: str) -> None:
+        self.c.wait_for(lambda: code in {a["code"] for a in self.c.status(None)["alerts"]}, PATIENCE_S, code)
+
+    def refused(self, *args: str) -> str:
+        done = self.c.command(None, *args, check=False)
+        self.assertNotEqual(done.returncode, 0, done.stdout)
+        return str(done.stderr)
+
+    def finish(self) -> None:
+        self.is_complete.set()
+        self.c.wait_for(lambda: self.state() == "succeeded", PATIENCE_S, "the restore ends")
+        self.guest.check_all()
+
+
+class Seeded(Case):
+    """P3: every read, and the final disk, is the point plus the acknowledged writes."""
+    nodes = 3
+
+    def primary(self) -> int:
+        volume = self.c.wait_for(lambda: disks.is_whole(self.c, None, "copy.root") and
+                                 disks.volume(self.c, None, "copy.root"), PATIENCE_S, "all replicas are in sync")
+        return int(volume["primary"].lstrip("n"))
+
+    def kill_engine(self) -> None:
+        self.c.kill(self.primary(), "kedge-vol")
+
+    def restart_agent(self) -> None:
+        node = self.primary()
+        self.c.kill(node)
+        self.c.start(node)
+
+    def fail_over(self) -> None:
+        node = self.primary()
+        self.c.power_cut(node)
+        self.guest.work(self.rng, 3)
+        self.c.start(node)
+
+    def cut_power(self) -> None:
+        self.primary()
+        self.guest.call("flush")
+        for node in self.c.nodes:
+            self.c.power_cut(node.number)
+        for node in self.c.nodes:
+            self.c.start(node.number)
+
+    def lose_target(self) -> None:
+        until = time.monotonic() + 3
+
+        def hook(_method: str, _name: str) -> None:
+            if time.monotonic() < until:
+                raise stores.Response(0)
+        self.store.hook = hook
+
+    def test_faults(self) -> None:
+        self.restore()
+        faults = [self.kill_engine, self.restart_agent, self.fail_over, self.cut_power, self.lose_target]
+        self.rng.shuffle(faults)
+        for fault in faults:
+            self.guest.work(self.rng, 3)
+            self.c.wait_for(lambda: (disks.volume(self.c, None, "copy.root") or {}).get("restoring", {})
+                            .get("absent_bytes"), PATIENCE_S, "the fault meets absent blocks")
+            fault()
+        self.guest.work(self.rng, 10)
+        self.is_complete.set()
+        self.guest.work(self.rng, 100)
+        self.finish()
+        self.primary()
+        self.assertEqual(disks.volume(self.c, None, "copy.root")["encrypted"], self.is_encrypted)
+        self.assertTrue(disks.same([disks.data(self.c, node.number, "copy.root") for node in self.c.nodes]))
+
+
+class Encrypted(Seeded):
+    slow = True
+    is_encrypted = True
+
+
+class Operations(Case):
+    def test_others_wait_and_the_volume_becomes_ordinary(self) -> None:
+        c = self.c
+        self.restore()
+        self.guest.work(self.rng, 10)
+        self.await_alert("restore-unfinished")
+        self.assertRegex(run(c, "metrics"), r'kedge_restore_absent_bytes{volume="copy.root"} [1-9]')
+        for command in (("backup", "run", "copy"), ("snapshot", "create", "copy", "now"),
+                        GROW):
+            self.assertIn("is being restored", self.refused(*command))
+        self.assertIn("in use", self.refused("job", "cancel", self.job))
+        run(c, "backup", "key", "export", "bucket")
+        self.assertIn("still lacks", self.refused("backup-target", "rm", "bucket"))
+        prune = c.kedge(None, "backup", "prune", "till", "--detach")["id"]
+        c.wait_for(lambda: "running from" in str(c.kedge(None, "job", "show", prune)), PATIENCE_S, "the prune waits")
+        run(c, "vm", "kill", "copy", "--wait")
+        self.is_complete.set()
+        c.wait_for(lambda: self.state() == "succeeded", PATIENCE_S, "it ends without the guest")
+        self.assertFalse(c.qemus("copy"))
+        run(c, "vm", "start", "copy")
+        self.guest.check_all()
+        run(c, "backup", "run", "copy")
+        run(c, *GROW)
+        c.wait_for(lambda: disks.volume(c, None, "copy.root")["size"] == 64 * MIB, PATIENCE_S, "it has grown")
+        self.guest.expected += bytes(64 * MIB - SIZE)
+        c.wait_for(lambda: self.guest.disconnect() or self.guest.call("flush") or self.guest.client.size == 64 * MIB,
+                   PATIENCE_S, "clients see that")
+        self.guest.check_all()
+        run(c, "backup", "run", "copy")
+        run(c, "restore", "copy", "--as", "third", "--instant")
+        self.guest.disconnect()
+        self.guest.volume = "third.root"
+        self.guest.check_all()
+
+    def test_damage_is_an_error_until_it_is_given_up(self) -> None:
+        pack = max(glob.glob(self.c.root + "/bucket/**/data/*/*", recursive=True), key=os.path.getsize)
+        os.chmod(pack, 0o644)
+        with open(pack, "r+b") as f:
+            f.seek(MIB)
+            f.write(bytes(16))
+        self.is_complete.set()
+        self.restore()
+        self.await_alert("restore-damaged")
+        lost = []
+        for offset in range(0, SIZE - (64 << 10), 64 << 10):
+            try:
+                self.guest.check(offset, 64 << 10)
+            except OSError as e:
+                self.assertEqual(e.errno, errno.EIO)
+                lost.append(offset)
+        self.assertIn(len(lost), (1, 2))
+        self.assertNotEqual(self.state(), "succeeded")
+        self.guest.check(SIZE - SECTOR, SECTOR)
+        run(self.c, "volume", "unlock", "copy.root", "--accept-data-loss")
+        for offset in lost:
+            self.guest.expected[offset:offset + (64 << 10)] = bytes(64 << 10)
+        self.finish()
+
+
+class Outage(Case):
+    slow = True
+
+    def test_a_request_waits_for_the_target(self) -> None:
+        def refuse(_method: str, _name: str) -> None:
+            raise stores.Response(503)
+        self.restore()
+        self.store.hook = refuse
+        reader = threading.Thread(target=self.guest.check_all)
+        reader.start()
+        self.await_alert("restore-stalled")
+        self.assertTrue(reader.is_alive())
+        self.store.reset()
+        self.is_complete.set()
+        reader.join()
+        self.finish()
+
+
+if __name__ == "__main__":
+    harness.main()
