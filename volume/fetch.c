@@ -355,6 +355,7 @@ static void adopt_map(struct fetch *f)
 	memcpy(f->saving, f->stored, f->map_bytes);
 	for (uint64_t i = 0; i < f->map_bytes; i++)
 		f->n_absent += (uint64_t)__builtin_popcount(f->absent[i]);
+	f->v->agent.next_status = 0;
 	f->step = MAP_IDLE;
 }
 

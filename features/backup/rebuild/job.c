@@ -179,6 +179,7 @@ int rebuild_run(struct task *t)
 	struct rebuild r = {t, .request = t->spec, .restore = objects_restore_one};
 	int rc = backup_jobs_await(t, BACKUP_JOB_RESTORE, 0); /* those of an earlier attempt */
 
+	t->spec.instant = BACKUP_NOT_INSTANT; /* it is for the jobs that this one starts */
 	if (rc == 0)
 		rc = survey_open(&r);
 	if (r.lacks_newest)

@@ -222,6 +222,15 @@ static int add_file(struct task *t, const struct rebuild_item *item, struct buf 
 	return rc;
 }
 
+static int start_restore(struct rebuild *r, struct rebuild_item *item)
+{
+	struct backup_job job = r->task->spec;
+
+	if (survey_is(item, "vm"))
+		job.instant = r->request.instant;
+	return backup_job_start(r->task, BACKUP_JOB_RESTORE, &job, item->job);
+}
+
 int objects_restore_one(struct rebuild *r, struct rebuild_item *item)
 {
 	struct task *t = r->task;
@@ -240,11 +249,8 @@ int objects_restore_one(struct rebuild *r, struct rebuild_item *item)
 	}
 	if (strchr(item->disks, DISK_RESTORED) && backup_jobs_await(t, BACKUP_JOB_RESTORE, 0) < 0)
 		return t->error.code;
-	if (item->stage == STAGE_DATA && item->point.id[0] && survey_is(item, "vm"))
-		t->spec.instant = r->request.instant;
 	if (item->stage == STAGE_DATA)
-		return item->point.id[0] ? backup_job_start(t, BACKUP_JOB_RESTORE, &t->spec, item->job)
-					 : define_without_data(r, item);
+		return item->point.id[0] ? start_restore(r, item) : define_without_data(r, item);
 	if (r->request.stack[0] && (survey_is(item, "network") || survey_is(item, REBUILD_BALANCER)))
 		return stack_apply(t, item);
 	if (unpack_key(item->object, "digest"))

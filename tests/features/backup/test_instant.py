@@ -1,10 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """A VM runs while it is restored. A client of its disk takes the place of the guest."""
+import contextlib
 import errno
 import glob
+import itertools
 import os
+import pathlib
 import random
+import re
 import threading
 import time
 import unittest
@@ -17,9 +21,21 @@ import stand_ins
 from replicated import SECTOR, engines, run, stores
 
 MIB = 1 << 20
-SIZE = 24 * MIB + 3 * SECTOR
-PATIENCE_S = 180
-GROW = ("vm", "set", "copy", "disks.root.size=64MiB")
+SIZE = 56 * MIB + 3 * SECTOR
+PATIENCE_S = 120
+GROW = ("vm", "set", "copy", "disks.root.size=80MiB")
+
+
+def is_background(port: int) -> bool:
+    """Whether the connection from @port belongs to a process that has lowered its priority."""
+    rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text(encoding="ascii").splitlines()]
+    sockets = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{port:04X}")}
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            if os.getpriority(os.PRIO_PROCESS, int(pid)) > os.getpriority(os.PRIO_PROCESS, 0) and \
+                    any(os.readlink(path) in sockets for path in glob.glob(f"/proc/{pid}/fd/*")):
+                return True
+    return False
 
 
 class Guest:
@@ -88,7 +104,7 @@ class Case(unittest.TestCase):
         c.apply(None, stand_ins.text_of(stand_ins.vm("till", disks=[stand_ins.disk("root", size=SIZE),
                                                                     stand_ins.disk("data")])), True, "--wait")
         original = Guest(c, "till.root", bytes(SIZE))
-        for offset, length in ((0, 9 * MIB), (12 * MIB + SECTOR, SIZE - 12 * MIB - SECTOR)):
+        for offset, length in ((0, 26 * MIB), (29 * MIB + SECTOR, SIZE - 29 * MIB - SECTOR)):
             original.expected[offset:offset + length] = data = self.rng.randbytes(length)
             original.call("write", offset, data)
         original.disconnect()
@@ -98,17 +114,21 @@ class Case(unittest.TestCase):
         self.is_complete = threading.Event()
         self.addCleanup(self.is_complete.set)
 
-    def restore(self) -> None:
-        """Until is_complete is set, the target withholds its last chunks from all but small requests."""
-        is_complete = self.is_complete
+    def withhold(self) -> None:
+        """Until is_complete is set, the target withholds most of what no client has asked for."""
+        is_complete, requests = self.is_complete, itertools.count()
 
         class Gated(stores.Handler):
             def get(self, name: str, body: bytes) -> Any:
                 response = super().get(name, body)
-                if "/data/" in name and len(response.body) > 900 << 10:
+                if "/data/" in name and len(response.body) > 500 << 10 and not is_complete.is_set() and \
+                        next(requests) % 16 and is_background(self.client_address[1]):
                     is_complete.wait()
                 return response
         self.store.RequestHandlerClass = Gated
+
+    def restore(self) -> None:
+        self.withhold()
         self.job = self.c.kedge(None, "restore", "till", "--as", "copy", "--instant", "--detach",
                                 *["--encrypt"] * self.is_encrypted)["id"]
         self.c.wait_for(lambda: self.c.qemus("copy"), PATIENCE_S, "the copy runs")
@@ -184,7 +204,7 @@ class Seeded(Case):
         self.finish()
         self.primary()
         self.assertEqual(disks.volume(self.c, None, "copy.root")["encrypted"], self.is_encrypted)
-        self.assertTrue(disks.same([disks.data(self.c, node.number, "copy.root") for node in self.c.nodes]))
+        self.assertTrue(disks.same(disks.whole_data(self.c, "copy.root").values()))
 
 
 class Encrypted(Seeded):
@@ -198,7 +218,8 @@ class Operations(Case):
         self.restore()
         self.guest.work(self.rng, 10)
         self.await_alert("restore-unfinished")
-        self.assertRegex(run(c, "metrics"), r'kedge_restore_absent_bytes{volume="copy.root"} [1-9]')
+        c.wait_for(lambda: re.search(r'kedge_restore_absent_bytes{volume="copy.root"} [1-9]', run(c, "metrics")),
+                   PATIENCE_S, "the metric is known")
         for command in (("backup", "run", "copy"), ("snapshot", "create", "copy", "now"),
                         GROW):
             self.assertIn("is being restored", self.refused(*command))
@@ -215,9 +236,9 @@ class Operations(Case):
         self.guest.check_all()
         run(c, "backup", "run", "copy")
         run(c, *GROW)
-        c.wait_for(lambda: disks.volume(c, None, "copy.root")["size"] == 64 * MIB, PATIENCE_S, "it has grown")
-        self.guest.expected += bytes(64 * MIB - SIZE)
-        c.wait_for(lambda: self.guest.disconnect() or self.guest.call("flush") or self.guest.client.size == 64 * MIB,
+        c.wait_for(lambda: disks.volume(c, None, "copy.root")["size"] == 80 * MIB, PATIENCE_S, "it has grown")
+        self.guest.expected += bytes(80 * MIB - SIZE)
+        c.wait_for(lambda: self.guest.disconnect() or self.guest.call("flush") or self.guest.client.size == 80 * MIB,
                    PATIENCE_S, "clients see that")
         self.guest.check_all()
         run(c, "backup", "run", "copy")
@@ -249,6 +270,43 @@ class Operations(Case):
         for offset in lost:
             self.guest.expected[offset:offset + (64 << 10)] = bytes(64 << 10)
         self.finish()
+
+
+class Rebuild(Case):
+    slow = True
+
+    def test_a_vm_runs_before_the_rebuild_ends(self) -> None:
+        old = self.c
+        old.apply(None, "{kind: backup-policy, name: all, target: bucket, include: [configuration]}")
+        run(old, "backup", "run", "site:configuration")
+        target = {"kind": "backup-target", "name": "bucket", "type": "s3", "secret": "s3", "account": "account",
+                  "url": self.store.location["url"], "key": run(old, "backup", "key", "export", "bucket").strip()}
+        old.kill_node(1)
+        c = self.c = self.guest.cluster = stand_ins.Cluster(1, name="rebuilt")
+        self.addCleanup(c.close)
+        c.apply(None, stand_ins.text_of({"kind": "secret", "name": "s3", "value": "secret"}, target))
+        self.withhold()
+        self.job = c.kedge(None, "site", "rebuild", "bucket", "--instant", "--yes", "--detach")["id"]
+        self.guest.volume = "till.root"
+        self.guest.work(self.rng, 10)
+        self.assertIn("restoring", disks.volume(c, None, "till.root"))
+        self.finish()
+
+
+class Boot(unittest.TestCase):
+    slow = True
+
+    def test_a_real_guest_continues_its_log(self) -> None:
+        c = harness.Cluster(1, name="Boot")
+        self.addCleanup(c.close)
+        os.mkdir(c.root + "/nas")
+        c.create("shop", extra="networks: []\ndisks: [{name: disk0, size: 5MiB}]\n")
+        c.apply(1, f"{{kind: backup-target, name: nas, type: directory, path: {c.root}/nas}}")
+        written = c.wait_for(lambda: disks.last_written(c, "shop", 1), PATIENCE_S, "the guest writes")
+        run(c, "backup", "run", "shop")
+        run(c, "restore", "shop", "--as", "copy", "--instant")
+        c.wait_for(lambda: disks.last_written(c, "copy", 1), PATIENCE_S, "the copy writes")
+        self.assertGreater(min(t.n for t in disks.told(c, "copy", 1) if t.what == "wrote"), written)
 
 
 class Outage(Case):
