@@ -122,7 +122,7 @@ class Case(unittest.TestCase):
             def get(self, name: str, body: bytes) -> Any:
                 response = super().get(name, body)
                 if "/data/" in name and len(response.body) > 500 << 10 and not is_complete.is_set() and \
-                        next(requests) % 16 and is_background(self.client_address[1]):
+                        next(requests) not in range(0, 160, 16) and is_background(self.client_address[1]):
                     is_complete.wait()
                 return response
         self.store.RequestHandlerClass = Gated
