@@ -168,9 +168,10 @@ void store_apply_job_update(struct store *s, const struct command_job_update *c,
 	else if (c->action != JOB_CANCEL && c->attempt != job.attempt && !PLANTED(job_unfenced))
 		store_refuse(r, PROTO_E_CONFLICT, "job '%s': attempt %u was superseded", c->id, c->attempt);
 	else if ((c->action == JOB_CANCEL || c->action == JOB_SUCCEED) && store_job_is_fetching(s, c->id))
-		store_refuse(r, PROTO_E_CONFLICT,
-			     "job '%s' restores disks that are in use; to end it, delete the VM and its volumes",
-			     c->id);
+		store_refuse(
+			r, PROTO_E_CONFLICT,
+			"job '%s' restores disks that are in use; to give them up, run kedge vm erase VM --after 0",
+			c->id);
 	else if (c->action == JOB_EXPIRE)
 		sql_write(&s->q, "DELETE FROM jobs WHERE id=?", "s", c->id);
 	else

@@ -147,6 +147,15 @@ static void await_exit(struct task *t, struct process *p)
 			return;
 }
 
+static bool are_same(const struct disks *a, const struct disks *b)
+{
+	for (size_t i = 0; i < a->n && i < b->n; i++)
+		if (strcmp(a->fetched[i].volume, b->fetched[i].volume) != 0 ||
+		    a->fetched[i].primary_since != b->fetched[i].primary_since)
+			return false;
+	return a->n == b->n;
+}
+
 /* Until these disks are complete, or no longer those of this node. */
 static int fetch(struct task *t, struct state *state)
 {
@@ -154,7 +163,7 @@ static int fetch(struct task *t, struct state *state)
 	const struct disks own = state->own;
 	int rc = 0;
 
-	while (rc == 0 && !state->is_complete && memcmp(own.fetched, state->own.fetched, sizeof own.fetched) == 0) {
+	while (rc == 0 && !state->is_complete && are_same(&own, &state->own)) {
 		rc = supervise(t, &wanted, &own);
 		if (rc == 0 && state->may_copy && !t->control.cancel)
 			(void)supervise(t, &absent, &own); /* its failure must not interrupt the other */

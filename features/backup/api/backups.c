@@ -14,6 +14,7 @@
 #include "store/backup_watch.h"
 #include "base/derive.h"
 #include "store/condition.h"
+#include "store/fetch.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -63,10 +64,13 @@ int backup_check_condition(struct api *api, const struct store_vm *vm, const cha
 	case VM_IS_STANDBY:
 		return err_set(e, PROTO_E_CONFLICT, "VM '%s' is a standby; %s at the site where it is active", name,
 			       action);
-	case VM_IS_RESTORING:
-		return err_set(e, PROTO_E_CONFLICT,
-			       "VM '%s' is being restored; %s when that is complete (kedge job ls)", name, action);
 	case VM_IS_ISOLATED:
+	case VM_IS_RESTORING:
+		if (store_vm_is_fetching(api->store, name))
+			return err_set(e, PROTO_E_CONFLICT,
+				       "VM '%s' is being restored; %s when that is complete (kedge job ls)", name,
+				       action);
+		break;
 	case VM_IS_ORDINARY:
 		break;
 	}

@@ -51,7 +51,7 @@ static void find_alerts_of(struct trouble_list *l, const struct store_job *job)
 	if (sum.is_known && sum.bytes_per_sec && sum.idle_us < STALLED_AFTER)
 		(void)snprintf(left, sizeof left, "; %llu MiB are left, about %llu min",
 			       (unsigned long long)(sum.absent >> 20),
-			       (unsigned long long)(sum.absent / sum.bytes_per_sec / 60 + 1));
+			       (unsigned long long)sum.absent / sum.bytes_per_sec / 60 + 1);
 	(void)trouble_add(l, &backup_alerts[ALERT_RESTORE_UNFINISHED], name,
 			  "%s %s depends on backup target %s, and gets no backups, until it is restored%s", noun, name,
 			  target, left);

@@ -5,6 +5,7 @@
 #include "agent/api/effects.h"
 #include "store/owners.h"
 #include "store/condition.h"
+#include "store/fetch.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -31,7 +32,7 @@ static bool can_have_snapshot(struct api *api, const struct store_vm *vm)
 	switch (store_vm_condition(api->store, vm)) {
 	case VM_IS_ORDINARY:
 	case VM_IS_ISOLATED:
-		return true;
+		return !store_vm_is_fetching(api->store, vm->spec.name);
 	case VM_IS_RESTORING:
 	case VM_IS_EXPORT:
 	case VM_IS_DELETING:

@@ -272,6 +272,29 @@ class Operations(Case):
         self.finish()
 
 
+class Life(Case):
+    slow = True
+    nodes = 3
+
+    def test_it_follows_the_vm_until_that_is_erased(self) -> None:
+        c = self.c
+        self.restore()
+        disks.whole_data(c, "copy.root")
+        for line, volume in (("vm move copy", "copy.root"), ("vm kill copy --wait", None),
+                             ("vm rename copy shop", None), ("vm start shop --wait", "shop.root"),
+                             ("vm rm shop --wait --yes", None), ("vm undelete shop", None),
+                             ("vm start shop --wait", "shop.root"),
+                             ("vm set shop disks.root.replicas=3", "shop.root")):
+            run(c, *line.split())
+            if volume:
+                self.guest.disconnect()
+                self.guest.volume = volume
+                self.guest.work(self.rng, 4)
+        self.assertIn("restoring", disks.volume(c, None, "shop.root"))
+        run(c, "vm", "erase", "shop", "--after", "0", "--yes")
+        c.wait_for(lambda: self.state() not in ("pending", "running"), PATIENCE_S, "the job ends")
+
+
 class Rebuild(Case):
     slow = True
 
