@@ -87,9 +87,10 @@ class Guest:
 class Case(unittest.TestCase):
     nodes = 1
     is_encrypted = False
+    make: Any = stand_ins.Cluster
 
     def setUp(self) -> None:
-        c = self.c = stand_ins.Cluster(self.nodes, name=type(self).__name__, own_disks=self.nodes > 1)
+        c = self.c = self.make(self.nodes, name=type(self).__name__, own_disks=self.nodes > 1)
         self.addCleanup(c.close)
         if self.is_encrypted:
             self.addCleanup(encrypted.enable(c).close)
@@ -101,18 +102,22 @@ class Case(unittest.TestCase):
         c.apply(None, stand_ins.text_of({"kind": "secret", "name": "s3", "value": "secret"},
                                         {"kind": "backup-target", "name": "bucket", "type": "s3", "secret": "s3",
                                          "url": self.store.location["url"], "account": "account"}))
-        c.apply(None, stand_ins.text_of(stand_ins.vm("till", disks=[stand_ins.disk("root", size=SIZE),
-                                                                    stand_ins.disk("data")])), True, "--wait")
-        original = Guest(c, "till.root", bytes(SIZE))
+        content = self.define()
+        run(c, "backup", "run", "till")
+        self.guest = Guest(c, "copy.root", content)
+        self.addCleanup(self.guest.disconnect)
+        self.is_complete = threading.Event()
+        self.addCleanup(self.is_complete.set)
+
+    def define(self) -> bytes:
+        own = [stand_ins.disk("root", size=SIZE), stand_ins.disk("data")]
+        self.c.apply(None, stand_ins.text_of(stand_ins.vm("till", disks=own)), True, "--wait")
+        original = Guest(self.c, "till.root", bytes(SIZE))
         for offset, length in ((0, 26 * MIB), (29 * MIB + SECTOR, SIZE - 29 * MIB - SECTOR)):
             original.expected[offset:offset + length] = data = self.rng.randbytes(length)
             original.call("write", offset, data)
         original.disconnect()
-        run(c, "backup", "run", "till")
-        self.guest = Guest(c, "copy.root", bytes(original.expected))
-        self.addCleanup(self.guest.disconnect)
-        self.is_complete = threading.Event()
-        self.addCleanup(self.is_complete.set)
+        return bytes(original.expected)
 
     def withhold(self) -> None:
         """Until is_complete is set, the target withholds most of what no client has asked for."""
@@ -131,7 +136,7 @@ class Case(unittest.TestCase):
         self.withhold()
         self.job = self.c.kedge(None, "restore", "till", "--as", "copy", "--instant", "--detach",
                                 *["--encrypt"] * self.is_encrypted)["id"]
-        self.c.wait_for(lambda: self.c.qemus("copy"), PATIENCE_S, "the copy runs")
+        self.c.wait_for(lambda: (self.c.vm(None, "copy") or {}).get("state") == "running", PATIENCE_S, "the copy runs")
 
     def state(self) -> str:
         return str(self.c.kedge(None, "job", "show", self.job)["job"]["state"])
@@ -280,18 +285,14 @@ class Life(Case):
         c = self.c
         self.restore()
         disks.whole_data(c, "copy.root")
-        for line, volume in (("vm move copy", "copy.root"), ("vm kill copy --wait", None),
-                             ("vm rename copy shop", None), ("vm start shop --wait", "shop.root"),
-                             ("vm rm shop --wait --yes", None), ("vm undelete shop", None),
-                             ("vm start shop --wait", "shop.root"),
-                             ("vm set shop disks.root.replicas=3", "shop.root")):
-            run(c, *line.split())
-            if volume:
-                self.guest.disconnect()
-                self.guest.volume = volume
-                self.guest.work(self.rng, 4)
-        self.assertIn("restoring", disks.volume(c, None, "shop.root"))
-        run(c, "vm", "erase", "shop", "--after", "0", "--yes")
+        for lines in (("vm kill copy --wait", "vm start copy --wait"),
+                      ("vm rm copy --wait --yes", "vm undelete copy", "vm start copy --wait"),
+                      ("vm set copy disks.root.replicas=3",)):
+            for line in lines:
+                run(c, *line.split())
+            self.guest.work(self.rng, 4)
+        self.assertIn("restoring", disks.volume(c, None, "copy.root"))
+        run(c, "vm", "erase", "copy", "--after", "0", "--yes")
         c.wait_for(lambda: self.state() not in ("pending", "running"), PATIENCE_S, "the job ends")
 
 
@@ -316,20 +317,33 @@ class Rebuild(Case):
         self.finish()
 
 
-class Boot(unittest.TestCase):
+class RealGuest(Case):
     slow = True
+    nodes = 3
+    make = harness.Cluster
 
-    def test_a_real_guest_continues_its_log(self) -> None:
-        c = harness.Cluster(1, name="Boot")
-        self.addCleanup(c.close)
-        os.mkdir(c.root + "/nas")
-        c.create("shop", extra="networks: []\ndisks: [{name: disk0, size: 5MiB}]\n")
-        c.apply(1, f"{{kind: backup-target, name: nas, type: directory, path: {c.root}/nas}}")
-        written = c.wait_for(lambda: disks.last_written(c, "shop", 1), PATIENCE_S, "the guest writes")
-        run(c, "backup", "run", "shop")
-        run(c, "restore", "shop", "--as", "copy", "--instant")
-        c.wait_for(lambda: disks.last_written(c, "copy", 1), PATIENCE_S, "the copy writes")
-        self.assertGreater(min(t.n for t in disks.told(c, "copy", 1) if t.what == "wrote"), written)
+    def define(self) -> bytes:
+        image, content = pathlib.Path(self.c.root, "random.raw"), self.rng.randbytes(32 * MIB)
+        image.write_bytes(content)
+        run(self.c, "image", "add", "random", str(image))
+        self.c.create("till", extra="networks: []\n"
+                      "disks: [{name: log, size: 5MiB}, {name: root, size: 32MiB, image: random}]\n")
+        self.written = self.c.wait_for(lambda: max(self.writes("till"), default=0), PATIENCE_S, "the guest writes")
+        return content
+
+    def writes(self, vm: str) -> list[int]:
+        return [t.n for node in self.c.nodes for t in disks.told(self.c, vm, node.number) if t.what == "wrote"]
+
+    def test_it_continues_its_log_and_migrates(self) -> None:
+        c = self.c
+        run(c, "vm", "kill", "till", "--wait")
+        self.restore()
+        self.assertGreater(min(c.wait_for(lambda: self.writes("copy"), PATIENCE_S, "the copy writes")), self.written)
+        disks.whole_data(c, "copy.root")
+        run(c, "vm", "move", "copy")
+        self.guest.check(30 * MIB, MIB)  # beside a real guest, a client can only read
+        self.assertIn("restoring", disks.volume(c, None, "copy.root"))
+        self.finish()
 
 
 class Outage(Case):
