@@ -6,6 +6,7 @@
 #include "proto/bulk.h"
 #include "proto/engine.h"
 #include "proto/error.h"
+#include "proto/fetch.h"
 #include "proto/member.h"
 #include "proto/message.h"
 #include "proto/pack.h"

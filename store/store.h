@@ -6,7 +6,6 @@
 #ifndef KEDGE_STORE_STORE_H
 #define KEDGE_STORE_STORE_H
 
-#include "proto/fetch.h"
 #include "store/backup.h"
 #include "store/bounds.h"
 #include "store/command.h"

@@ -105,6 +105,14 @@ static void forget_erased(struct engine *g)
 	}
 }
 
+static void admit_waiting_clients(struct engine *g)
+{
+	if (g->nbd)
+		nbd_server_look(g->nbd);
+	if (g->fetch_nbd && !g->closing)
+		nbd_server_look(g->fetch_nbd);
+}
+
 static void timer_cb(uv_timer_t *timer)
 {
 	struct engine *g = timer->data;
@@ -122,10 +130,7 @@ static void timer_cb(uv_timer_t *timer)
 		pages_trim();
 		g->next_trim = now + TRIM_EVERY;
 	}
-	if (g->nbd)
-		nbd_server_look(g->nbd);
-	if (g->fetch_nbd && !g->closing)
-		nbd_server_look(g->fetch_nbd);
+	admit_waiting_clients(g);
 	for (struct vol *v = g->vols; v; v = v->next) {
 		if (g->closing)
 			vol_end(v);

@@ -3,8 +3,6 @@
  * with what it has when kedged dies, and changes no epoch by itself. */
 #include "volume/engine_agent.h"
 
-#include "proto/fetch.h"
-
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -453,8 +453,8 @@ static void measure(struct fetch *f, usec_t now)
 	if (now < f->rate_at + RATE_EVERY)
 		return;
 	rate = f->filled * USEC_PER_SEC / (now - f->rate_at);
-	f->rate = f->rate ? (3 * f->rate + rate) / 4 : rate;
 	f->filled_at = f->filled ? now : f->filled_at;
+	f->rate = f->rate && now < f->filled_at + PATIENCE ? (3 * f->rate + rate) / 4 : rate;
 	f->rate_at = now;
 	f->filled = 0;
 }

@@ -3,7 +3,6 @@
 #ifndef KEDGE_VOLUME_FETCH_H
 #define KEDGE_VOLUME_FETCH_H
 
-#include "proto/fetch.h"
 #include "volume/engine_internal.h"
 
 /* What a primary knows during one term. */

@@ -12,8 +12,9 @@
 
 #define LOOK_EVERY    (40 * USEC_PER_MS)
 #define RESTART_AFTER (500 * USEC_PER_MS)
-#define REPEAT_AFTER  (30 * USEC_PER_SEC) /* what is left is damaged, and a backup may repair it */
-#define REPORT_AFTER  (30 * USEC_PER_SEC) /* of failures, which then end the attempt and so become its error */
+#define REPEAT_AFTER  (30 * USEC_PER_SEC)  /* what is left is damaged, and a backup may repair it */
+#define REPORT_AFTER  (30 * USEC_PER_SEC)  /* of failures, which then end the attempt and so become its error */
+#define REPORT_AGAIN  (600 * USEC_PER_SEC) /* if clients are served, which that interrupts */
 #define EXIT_WAIT     USEC_PER_SEC
 
 /* The disks of which this node is the primary. */
@@ -31,6 +32,7 @@ struct state {
 struct process {
 	struct operation op;
 	enum repository_operation operation;
+	usec_t pause_max, report_after;
 	bool is_running, has_disks;
 	usec_t start_at, heard_at, failing_since;
 };
@@ -120,23 +122,27 @@ static int drive(struct task *t, struct process *p, const struct disks *own)
 /* Returns an error once the process has been failing for long. */
 static int supervise(struct task *t, struct process *p, const struct disks *own)
 {
-	usec_t now = clock_boottime();
+	usec_t now = clock_boottime(), pause;
 	int rc;
 
 	if (now < p->start_at || own->n_with_data == 0)
 		return 0;
 	rc = drive(t, p, own);
-	if (rc == 0 && !p->op.is_over) {
-		if (p->has_disks && now > p->start_at + REPORT_AFTER)
-			p->failing_since = 0;
+	if (rc == 0 && !p->op.is_over)
+		return 0;
+	stop(p);
+	if (rc == 0) {
+		p->failing_since = 0;
+		p->start_at = clock_boottime() + REPEAT_AFTER;
 		return 0;
 	}
-	stop(p);
-	p->start_at = clock_boottime() + (rc < 0 ? RESTART_AFTER : REPEAT_AFTER);
-	if (rc < 0 && !p->failing_since)
+	if (!p->failing_since) {
 		log_warning("job %s: %s; trying again", t->job.id, t->error.text);
-	p->failing_since = rc == 0 ? 0 : p->failing_since ? p->failing_since : now;
-	return rc < 0 && now >= p->failing_since + REPORT_AFTER ? -EAGAIN : 0;
+		p->failing_since = now;
+	}
+	pause = RESTART_AFTER + (now - p->failing_since) / 2;
+	p->start_at = clock_boottime() + (pause < p->pause_max ? pause : p->pause_max);
+	return now >= p->failing_since + p->report_after ? -EAGAIN : 0;
 }
 
 /* It then removes its lock. */
@@ -159,14 +165,22 @@ static bool are_same(const struct disks *a, const struct disks *b)
 /* Until these disks are complete, or no longer those of this node. */
 static int fetch(struct task *t, struct state *state)
 {
-	struct process wanted = {.operation = REPOSITORY_FETCH_WANTED}, absent = {.operation = REPOSITORY_FETCH_ABSENT};
+	struct process wanted = {
+		.operation = REPOSITORY_FETCH_WANTED, .pause_max = 2 * USEC_PER_SEC, .report_after = REPORT_AFTER};
+	struct process absent = {.operation = REPOSITORY_FETCH_ABSENT,
+				 .pause_max = REPEAT_AFTER,
+				 .report_after = t->job.error[0] ? REPORT_AGAIN : REPORT_AFTER};
+	uint64_t done = t->control.done;
 	const struct disks own = state->own;
 	int rc = 0;
 
 	while (rc == 0 && !state->is_complete && are_same(&own, &state->own)) {
+		if (done != t->control.done)
+			wanted.failing_since = absent.failing_since = 0;
+		done = t->control.done;
 		rc = supervise(t, &wanted, &own);
 		if (rc == 0 && state->may_copy && !t->control.cancel)
-			(void)supervise(t, &absent, &own); /* its failure must not interrupt the other */
+			rc = supervise(t, &absent, &own);
 		t->is_copying = absent.is_running;
 		if (rc == 0)
 			rc = task_sleep(t, LOOK_EVERY);

@@ -3,8 +3,6 @@
  * one copies everything that is absent, in the order of packs, and the other only what clients are waiting for. */
 #include "features/backup/repository/restore.h"
 
-#include "proto/fetch.h"
-
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -119,15 +119,20 @@ class Case(unittest.TestCase):
         original.disconnect()
         return bytes(original.expected)
 
+    def has_begun(self) -> bool:
+        """Whether large responses are those of disks."""
+        return True
+
     def withhold(self) -> None:
         """Until is_complete is set, the target withholds most of what no client has asked for."""
-        is_complete, requests = self.is_complete, itertools.count()
+        is_complete, has_begun, requests = self.is_complete, self.has_begun, itertools.count()
 
         class Gated(stores.Handler):
             def get(self, name: str, body: bytes) -> Any:
                 response = super().get(name, body)
                 if "/data/" in name and len(response.body) > 500 << 10 and not is_complete.is_set() and \
-                        next(requests) not in range(0, 160, 16) and is_background(self.client_address[1]):
+                        has_begun() and next(requests) not in range(0, 160, 16) and \
+                        is_background(self.client_address[1]):
                     is_complete.wait()
                 return response
         self.store.RequestHandlerClass = Gated
@@ -331,6 +336,9 @@ class RealGuest(Case):
         self.written = self.c.wait_for(lambda: max(self.writes("till"), default=0), PATIENCE_S, "the guest writes")
         return content
 
+    def has_begun(self) -> bool:
+        return bool(self.c.vm(1, "copy"))
+
     def writes(self, vm: str) -> list[int]:
         return [t.n for node in self.c.nodes for t in disks.told(self.c, vm, node.number) if t.what == "wrote"]
 
@@ -348,6 +356,19 @@ class RealGuest(Case):
 
 class Outage(Case):
     slow = True
+
+    def test_a_restore_that_stands_still_is_an_alert(self) -> None:
+        pack = max(glob.glob(self.c.root + "/bucket/**/data/*/*", recursive=True), key=os.path.getsize)
+
+        def deny(_method: str, name: str) -> None:
+            if name.endswith(os.path.basename(pack)):
+                raise stores.Response(403, code="AccessDenied")
+        self.store.hook = deny
+        self.is_complete.set()
+        self.restore()
+        self.await_alert("restore-stalled")
+        self.store.reset()
+        self.finish()
 
     def test_a_request_waits_for_the_target(self) -> None:
         def refuse(_method: str, _name: str) -> None:
