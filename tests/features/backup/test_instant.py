@@ -337,7 +337,7 @@ class RealGuest(Case):
         return content
 
     def has_begun(self) -> bool:
-        return bool(self.c.vm(1, "copy"))
+        return "restoring" in (disks.volume(self.c, 1, "copy.root") or {})
 
     def writes(self, vm: str) -> list[int]:
         return [t.n for node in self.c.nodes for t in disks.told(self.c, vm, node.number) if t.what == "wrote"]
