@@ -55,7 +55,8 @@ def restore(c: Any, target: str, data: int, *options: str) -> tuple[float, float
     c.wait_for(lambda: c.qemus(vm), PATIENCE_S, "the guest runs", poll=0.1)
     runs, latency = time.monotonic() - began, read_ms(c, vm, data)
     ended = ended or await_end()
-    c.command(1, "vm", "kill", vm, "--wait")
+    c.command(1, "vm", "erase", vm, "--after", "0", "--yes")
+    c.wait_for(lambda: len(c.kedge(1, "volume", "ls")["volumes"]) == 1, PATIENCE_S, "its space is free")
     return runs, ended, latency
 
 
