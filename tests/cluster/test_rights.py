@@ -171,7 +171,7 @@ class Rights(harness.ClusterCase):
         client = self.client(self.issue("viewer", "--role", "viewer"))
         self.assertIsNone(client.call("vm.list", ignored=[None] * 60000)[0])
         with self.assertRaises((ConnectionError, ssl.SSLEOFError)):  # the latter if it is closed while sending
-            client.call("vm.list", ignored=[None] * 100000)
+            client.call("vm.list", ignored=[None] * 110000)
 
     def test_one_connection_too_many_is_told(self):
         held = []

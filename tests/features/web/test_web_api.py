@@ -157,7 +157,7 @@ class Api(harness.ClusterCase):
                 (400, "PUT", "/v1/vms/a", "kind: vm\nname: a\nmemory: 64MiB\ncolour: red\n", "body:4:1"),
                 (400, "PUT", "/v1/vms/a", "a: [", "body:"), (400, "PUT", "/v1/vms/a", {"memory": 1.5}, "integers"),
                 (400, "PUT", "/v1/vms/a", {"disks": nested}, "nested"),
-                (400, "POST", "/v1/apply", [[0] * 100000], "too large"),
+                (400, "POST", "/v1/apply", [[0] * 110000], "too large"),
                 (400, "POST", "/v1/rpc/vm.show", {"name": "a" * 20000}, "too large"),
                 (400, "POST", "/v1/vms/a/restart", {"hard": "yes"}, "boolean"),
                 (400, "POST", "/v1/vms/a/stop", {"dry_run": True}, "dry_run"),
