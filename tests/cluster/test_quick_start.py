@@ -45,6 +45,7 @@ class QuickStart(unittest.TestCase):
         self.assertTrue(is_quick)
         self.assertFalse(self.start("windows", "hyperv: true\n")[0])
         self.c.restart_with("hypervisor", "quick-start", "no")
+        self.c.wait_for(lambda: self.log().count("libvirt 11.3.0") > 1, 60, "libvirt has probed QEMU again")
         self.assertEqual(self.start("plain"), (False, cpuid))
         self.assertNotIn("without quick-start", self.log())
 
