@@ -97,7 +97,8 @@ class Api(harness.ClusterCase):
             if verb == "GET" and "application/json" in op["responses"].get("200", {}).get("content", {}):
                 query = {"/v1/capacity/simulate": "?fail=n1", "/v1/compliance/results": "?policy=read"}.get(path, "")
                 response = self.admin.request(verb, path.replace("{name}", "n1" if "nodes" in path else "read") + query)
-                self.assertIn(response.status, (200, 404) if "{" in path else (200,), path)
+                expected = (409,) if path.endswith("/inside") else (200, 404) if "{" in path else (200,)
+                self.assertIn(response.status, expected, path)
                 self.conforms(response, verb, path)
         kinds = self.admin.ok("GET", "/v1/schema")["kinds"]
         self.assertEqual([kind["schema"] for kind in kinds], self.c.kedge(1, "schema")["oneOf"])
@@ -306,7 +307,8 @@ class Api(harness.ClusterCase):
             self.assertTrue(is_read or verb != "GET" or "101" in op["responses"], path)
             for viewer in viewers:
                 status = self.attempt(viewer, verb, path, op)
-                self.assertIn(status, (200, 400, 404) if op["x-kedge-role"] == "viewer" else (403,), (verb, path))
+                allowed = (200, 400, 404, 409) if op["x-kedge-method"] == "vm.inside" else (200, 400, 404)
+                self.assertIn(status, allowed if op["x-kedge-role"] == "viewer" else (403,), (verb, path))
                 denied += status == 403
         self.assertGreater(denied, 150)
         events = self.admin.ok("GET", "/v1/events?limit=1000")["events"]
