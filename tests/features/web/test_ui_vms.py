@@ -121,7 +121,8 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
 
     def test_upload_from_proxmox(self):
         b, conf = self.b, "memory: 64\nscsihw: virtio-scsi-pci\nscsi0: local-lvm:vm-7-disk-0\n"
-        definition, disk = self.local_file("7.conf", conf.encode()), self.local_file("vm-7-disk-0", appliances.content(3))
+        definition = self.local_file("7.conf", conf.encode())
+        disk = self.local_file("vm-7-disk-0", appliances.content(3))
         backup = self.local_file("dump.vma.gz", gzip.compress(qemu_hosts.vma(conf, {"scsi0": appliances.content(3)})))
         for name, files in (("7", "%s\n%s" % (disk, definition)), ("dump", backup)):
             self.begin_task("vms", "Import OVA")
