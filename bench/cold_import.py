@@ -3,7 +3,8 @@
 """kedge import on the reference site, beside qemu-img convert to a volume that is already exported.
 
 The disk is random, and gets two replicas, so all of it crosses a link. The import's time includes the creation of the
-volume and of the VM. Its target is 85% of the link, or 0.9 times the rate of qemu-img."""
+volume and of the VM, and any resync that follows. Its target is 85% of the link, or 0.9 times the rate
+of qemu-img."""
 import importlib
 import os
 import pathlib
@@ -41,6 +42,10 @@ def qemu_img(site: Any, path: str) -> float:
 def kedge_import(site: Any, path: str) -> float:
     seconds = timed(measure.harness.BUILD + "/kedge", "--dir", site.node(1).dir, "import", path, "--name", "moved",
                     "--network", "none", "--replicas", "2", "--yes")
+    ended = time.monotonic()
+    site.wait_for(lambda: not site.kedge(1, "volume", "show", "moved.disk0")["volume"]["degraded_since"], 600,
+                  "both replicas are in sync", poll=0.1)
+    seconds += time.monotonic() - ended
     site.delete("moved")
     site.delete_volumes(["moved.disk0"])
     return seconds
