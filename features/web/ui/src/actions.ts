@@ -10,7 +10,7 @@ import { formView } from './form';
 import { removal } from './members';
 import { isMoving } from './migration';
 import { effectsView, effectTexts } from './outcome';
-import { drainBlockers, query } from './query';
+import { drainForecast, query } from './query';
 import { collectionOf, go, listOf, NEW, pageOf } from './route';
 import { hasRole, invalidate, kindNamed, state } from './state';
 import { taskButton } from './tasks';
@@ -100,7 +100,7 @@ const WORDINGS: Record<string, Wording> = {
     text: 'The node’s VMs move live to other nodes; those that cannot are shut down and restarted there. ' +
       'It accepts none until it is undrained or rebooted.',
     affected: ([name]) => state.status?.vms.filter(vm => vm.node === name).map(vm => vm.name) ?? [],
-    warning: ([name = '']) => drainBlockers(name),
+    warning: ([name = '']) => drainForecast(name)?.warning,
   },
   'node.undrain': { isImmediate: true, applies: (node: ClusterNode) => node.state === 'draining' && !node.leaving },
   'node.set_aside': {

@@ -5,7 +5,7 @@ import { toast } from './dialog';
 import { Child, h } from './dom';
 import { capitalize, duration } from './format';
 import { askFor } from './prompt';
-import { drainBlockers, query, Query, read } from './query';
+import { drainForecast, query, Query, read } from './query';
 import { go, listOf } from './route';
 import { hasRole, invalidate, state } from './state';
 import { ClusterNode, Plan } from './types';
@@ -80,14 +80,14 @@ export function removalProgress(node: ClusterNode): Child {
   const attempt = (change: () => Promise<unknown>) => (): unknown => change().then(invalidate, error => toast(messageOf(error), true));
   const problem = node.state === 'down' ? 'the node is down; start it, or remove it as a dead node' : data.obstacle;
   const needsDrain = data.step === 'drain' && node.state !== 'draining';
-  const blockers = needsDrain && drainBlockers(name);
+  const forecast = needsDrain ? drainForecast(name) : undefined;
   const step = needsDrain ? 'Its data is copied. Drain it to move its VMs to other nodes'
     : [STEPS[data.step], data.progress].filter(Boolean).join(': ');
   return h('div', { 'data-removal': data.step }, note(problem ? 'warn' : 'busy',
     h('p', {}, h('b', {}, 'Removal in progress. '), withCode(capitalize(problem ?? step)), '.'),
-    blockers && h('p', {}, blockers),
+    forecast?.warning && h('p', {}, forecast.warning),
     hasRole('admin') && h('div.actions', {},
-      !problem && blockers === '' && changeButton('Drain now', attempt(() => call('POST', path('nodes', name, 'drain'), { json: {} })), { class: 'primary' }),
+      !problem && forecast?.strandsVms === false && changeButton('Drain now', attempt(() => call('POST', path('nodes', name, 'drain'), { json: {} })), { class: 'primary' }),
       !problem && data.step === 'remove' && changeButton('Remove now', () => finish(name), { class: 'primary' }),
       changeButton('Cancel removal', attempt(() => cancel(node))))));
 }

@@ -121,12 +121,12 @@ export function tasks(limit: number, maxAgeMs: number): Query<{ active: number; 
 interface DrainForecast { drain_blockers?: { vm: string; reason: string }[]; departure_reason?: string | null }
 
 /** A sentence for each VM that a drain would leave without a node, and one for the quorum. Undefined until that is known. */
-export function drainBlockers(name: string): string | undefined {
+export function drainForecast(name: string): { warning: string; strandsVms: boolean } | undefined {
   const { data } = query(`node.show ${name}`, 2000, () => read<DrainForecast>('node.show', { name }));
-  return data && [
-    ...(data.drain_blockers ?? []).map(({ vm, reason }) => `No other node can run ${vm}: ${reason}.`),
-    ...data.departure_reason ? [`${name} ${data.departure_reason}.`] : [],
-  ].join('\n');
+  if (!data) return undefined;
+  const stranded = (data.drain_blockers ?? []).map(({ vm, reason }) => `No other node can run ${vm}: ${reason}.`);
+  const departure = data.departure_reason ? [`${name} ${data.departure_reason}.`] : [];
+  return { warning: [...stranded, ...departure].join('\n'), strandsVms: stranded.length > 0 };
 }
 
 export function failovers(vm?: string): Query<Failover[]> {
