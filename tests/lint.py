@@ -22,6 +22,7 @@ import lint_cache
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BUILD = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev")
 CLANG_TIDY = "clang-tidy-19"  # Debian 12 and 13 both have it; each release has other checks
+FLAKE8 = ["/usr/bin/python3", "-m", "flake8"]
 BASELINE = "bd67d0c"
 # The baseline's top-level directories that are subdirectories now, and their parents.
 PARENTS = {"cmake": "deploy/", "lan": "net/", "models": "tests/", "resource": "proto/",
@@ -53,7 +54,7 @@ TOOLS = [
           "--checks=clang-diagnostic-*,-bugprone-signed-char-misuse", "--header-filter=[.]hpp$"],
          "int main()\n{\n\tint unused;\n}\n"),
     Tool("shellcheck", ".sh", True, ["shellcheck", "--external-sources"], "#!/bin/sh\nls $1\n"),
-    Tool("flake8", ".py", True, ["/usr/bin/python3", "-m", "flake8", "--max-line-length=120"], "import os\n"),
+    Tool("flake8", ".py", True, [*FLAKE8, "--max-line-length=120"], "import os\n"),
     Tool("mypy", ".py", False, ["/usr/bin/python3", "-m", "mypy", "--strict", "--follow-imports=silent",
                                 "--cache-dir=build/mypy"], "x: int = ''\n"),
     # Only --strict rejects this sample.
@@ -103,15 +104,22 @@ def complaint(done):
     return done.stdout + "exit code %d\n" % done.returncode if done.returncode else ""
 
 
-def cached_findings(argv, paths, keys):
-    def check(path):
-        done = run(*argv, path)
-        if done.returncode == 0:
-            lint_cache.add(keys.get(path))
+def cached_findings(argv, paths, keys, group_size=1):
+    def check(group):
+        done = run(*argv, *group)
+        for path in group if done.returncode == 0 else ():
+            lint_cache.add(keys[path])
         return complaint(done)
 
+    paths = [path for path in paths if not lint_cache.has(keys[path])]
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        return "".join(pool.map(check, [path for path in paths if not lint_cache.has(keys.get(path))]))
+        return "".join(pool.map(check, [paths[i:i + group_size] for i in range(0, len(paths), group_size)]))
+
+
+def tidy_keys(argv, paths, header_pattern):
+    """Any header of the project may be included by a file whose dependencies the build has not recorded."""
+    inputs = run("git", "ls-files", "-co", "--exclude-standard", header_pattern, ".clang-tidy").stdout.split()
+    return lint_cache.standalone_keys([CLANG_TIDY], argv, ROOT, paths, inputs)
 
 
 def findings(tool, paths, all_paths):
@@ -122,12 +130,13 @@ def findings(tool, paths, all_paths):
         return "accepted a faulty sample"
     if tool.name == "clang-tidy":
         headers = {path for path in all_paths if path.endswith(".h")}
-        return cached_findings([*tool.argv, "--header-filter=" + "|".join(sorted(headers))], paths,
-                               lint_cache.keys(CLANG_TIDY, ROOT, BUILD, headers))
+        argv = [*tool.argv, "--header-filter=" + "|".join(sorted(headers))]
+        keys = tidy_keys(argv, paths, "*.h") | lint_cache.keys(CLANG_TIDY, ROOT, BUILD, headers)
+        return cached_findings(argv, paths, keys)
     if tool.suffix == ".cpp":
-        headers = run("git", "ls-files", "-co", "--exclude-standard", "*.hpp").stdout.split()
-        keys = lint_cache.standalone_keys(CLANG_TIDY, tool.argv, ROOT, paths, headers)
-        return cached_findings(tool.argv, paths, keys)
+        return cached_findings(tool.argv, paths, tidy_keys(tool.argv, paths, "*.hpp"))
+    if tool.name == "flake8":  # it takes longer to start than to check a file
+        return cached_findings(tool.argv, paths, lint_cache.standalone_keys(FLAKE8, tool.argv, ROOT, paths, ()), 40)
     if tool.name == "go vet":  # checks whole packages; a _test.go is checked by the test that adds it to its package
         paths = [path for path in paths if not path.endswith("_test.go")]
         paths = sorted({"./" + os.path.relpath(os.path.dirname(os.path.join(ROOT, path)), ROOT) for path in paths})

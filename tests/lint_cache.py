@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Remembers the files that clang-tidy has accepted, as ccache remembers objects.
+"""Remembers the files that clang-tidy and flake8 have accepted, as ccache remembers objects.
 
 A key covers the tool's version and configuration, the compiler flags, and the file with everything that it includes."""
 import collections
@@ -13,7 +13,7 @@ import subprocess
 
 import cache
 
-DIRECTORY = pathlib.Path(cache.DIRECTORY, "clang-tidy")
+DIRECTORY = pathlib.Path(cache.DIRECTORY, "lint")
 
 
 @functools.cache
@@ -45,19 +45,17 @@ def keys(program, root, build, checked_headers):
             for path, builds in inputs.items() if all(builds)}
 
 
-def standalone_keys(program, argv, root, paths, headers):
-    """For files that are checked with @argv alone, and include only @headers and the standard library."""
-    shared = [subprocess.check_output([program, "--version"], text=True), argv,
-              [digest_of(os.path.join(root, path)) for path in (".clang-tidy", *sorted(headers))]]
-    return {path: hashlib.sha256(repr([shared, digest_of(os.path.join(root, path))]).encode()).hexdigest()
-            for path in paths}
+def standalone_keys(program, argv, root, paths, inputs):
+    """For files that are checked with @argv alone, and depend only on the files @inputs and the system's libraries."""
+    shared = repr([subprocess.check_output([*program, "--version"], text=True), argv,
+                   [digest_of(os.path.join(root, path)) for path in sorted(inputs)]]).replace(root, "")
+    return {path: hashlib.sha256((shared + digest_of(os.path.join(root, path))).encode()).hexdigest() for path in paths}
 
 
 def has(key):
-    return key is not None and (DIRECTORY / key).exists()
+    return (DIRECTORY / key).exists()
 
 
 def add(key):
-    if key is not None:
-        DIRECTORY.mkdir(parents=True, exist_ok=True)
-        (DIRECTORY / key).touch()
+    DIRECTORY.mkdir(parents=True, exist_ok=True)
+    (DIRECTORY / key).touch()

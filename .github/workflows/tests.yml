@@ -21,7 +21,7 @@ jobs:
       CACHE_PATHS: |
         ~/.cache/ccache
         ~/.cache/go-build
-        ~/.cache/kedge/clang-tidy
+        ~/.cache/kedge/lint
         ~/.cache/kedge/releases
         ~/.cache/kedge/test-kernel
       CCACHE_MAXSIZE: 500M
