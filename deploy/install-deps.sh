@@ -51,7 +51,7 @@ basic_test_packages=(python3-yaml python3-aiosmtpd python3-cryptography python3-
 	wireguard-tools wireguard-go curl zstd lzop bzip2 btrfs-progs oathtool zbar-tools)
 test_packages=("${basic_test_packages[@]}" ccache clang clang-format "${linters[@]}" pmccabe python3 openssh-server
 	gnupg iproute2 openapi-specification fio xfsprogs fdisk libfuse3-dev
-	libclang-rt-dev llvm shellcheck flake8 mypy zsh prometheus nut-server nut-client
+	libclang-rt-dev lld llvm shellcheck flake8 mypy zsh prometheus nut-server nut-client
 	"debian-installer-$installer-netboot-amd64" xorriso mtools gvncviewer python3-pil tesseract-ocr
 	skopeo bubblewrap jq docker-registry apache2-utils rsyslog rsyslog-gnutls
 	lego pebble clevis tpm2-tools tang socat softhsm2 opensc gnutls-bin

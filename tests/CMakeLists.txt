@@ -9,7 +9,7 @@ foreach(part ${parts})
 endforeach()
 # Those that wait longest begin first: several run at a time.
 set_tests_properties(unit_engine_damage unit_lan_places unit_hypervisor unit_engine_link unit_engine_pair
-  old_libraft_is_refused PROPERTIES COST 100)
+  PROPERTIES COST 100)
 add_subdirectory(example)
 add_subdirectory(reference)
 add_subdirectory(sim)

@@ -240,7 +240,6 @@ class CutOfThree(Cut):
 
 
 class Power(DiskCase):
-    needs_linux = True
     own_disks = True
 
     def test_all_nodes_lose_power(self):

@@ -11,8 +11,8 @@
 
 #include <cmocka.h>
 
-#ifdef __SANITIZE_ADDRESS__ /* which makes these searches twenty times slower */
-#define SEEDS 25
+#ifdef KEDGE_SANITIZED /* these searches are then twenty times slower */
+#define SEEDS 15
 #else
 #define SEEDS 150
 #endif

@@ -299,10 +299,10 @@ static void test_lanes(void **state KEDGE_UNUSED)
 
 static void need_guest(bool as_root)
 {
-	if (access(GUEST_FOLDER "/vmlinuz", R_OK) == 0 && access(GUEST_FOLDER "/initrd.img", R_OK) == 0 &&
+	if (access(GUEST_FOLDER "/vmlinuz", R_OK) == 0 && access(BIOS_GUEST_FOLDER "/vmlinuz", R_OK) == 0 &&
 	    access("/usr/bin/qemu-system-x86_64", X_OK) == 0 && (geteuid() == 0 || !as_root))
 		return;
-	print_message("    needs deploy/guest/build.sh, qemu-system-x86_64%s\n", as_root ? " and root" : "");
+	print_message("    needs tests/run.sh guest, qemu-system-x86_64%s\n", as_root ? " and root" : "");
 	skip();
 }
 
@@ -464,8 +464,8 @@ static struct hypervisor_vm real_vm(char ret_uri[128])
 	struct hypervisor_vm vm = vm_named("web");
 
 	(void)snprintf(ret_uri, 128, "qemu:///embed?root=%s/libvirt", dir);
-	(void)snprintf(vm.kernel, sizeof vm.kernel, GUEST_FOLDER "/vmlinuz");
-	(void)snprintf(vm.initrd, sizeof vm.initrd, GUEST_FOLDER "/initrd.img");
+	(void)snprintf(vm.kernel, sizeof vm.kernel, BIOS_GUEST_FOLDER "/vmlinuz");
+	(void)snprintf(vm.initrd, sizeof vm.initrd, BIOS_GUEST_FOLDER "/initrd.img");
 	(void)snprintf(vm.cmdline, sizeof vm.cmdline, "console=ttyS0 no_timer_check quiet kedge.test=<&\"");
 	vm.vcpus = 1; /* as in the cluster tests, because an emulated SMP boot can hang on a busy host */
 	return vm;

@@ -17,8 +17,10 @@ kedge_test(unit_scheduler_primary SOURCES unit/node/test_scheduler_primary.c LIN
 kedge_test(unit_guard SOURCES unit/host/test_guard.c LINK kedge_guard_core)
 kedge_test(unit_lease SOURCES unit/consensus/test_lease.c LINK kedge_consensus)
 kedge_test(unit_raft_traps SOURCES unit/consensus/test_raft_traps.c LINK kedge_consensus)
-add_test(NAME old_libraft_is_refused COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/consensus/old_libraft.py)
-set_tests_properties(old_libraft_is_refused PROPERTIES TIMEOUT 400)
+if(NOT KEDGE_SANITIZE) # it runs only CMake
+  add_test(NAME old_libraft_is_refused COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/consensus/old_libraft.py)
+  set_tests_properties(old_libraft_is_refused PROPERTIES TIMEOUT 400 COST 100)
+endif()
 kedge_test(unit_member SOURCES unit/consensus/test_member.c ${store_help}
   LINK kedge_store kedge_scheduler kedge_volume_engine)
 kedge_test(unit_self SOURCES unit/consensus/test_self.c LINK kedge_consensus)

@@ -31,6 +31,11 @@
 #define PEM        "-----BEGIN EC PRIVATE KEY-----\nMARKER\n"
 #define LAST_INDEX 20
 #define STEPS_MIN  40
+#ifdef KEDGE_SANITIZED /* the plain build tries every step */
+#define STRIDE 5
+#else
+#define STRIDE 1
+#endif
 
 #define EXT4_SHUTDOWN     _IOR('X', 125, uint32_t)
 #define EXT4_NO_LOG_FLUSH 2
@@ -302,7 +307,7 @@ static void interrupt_each_step(enum fault kind)
 	fault = kind;
 	fault_step = 0;
 	do {
-		fault_step++;
+		fault_step += STRIDE;
 		*steps = 0;
 		restore_plain_node();
 		if (kind == FAULT_POWER_LOSS)
