@@ -104,7 +104,7 @@ def simulation(name, preset, *args, built_by="build", timeout_s=3600, slow=False
 
 
 def injected_bugs(preset):
-    return [simulation("planted", preset, "--planted", "tests/sim/planted.seeds"),
+    return [simulation("planted", preset, "--planted", "tests/sim/planted.seeds", slow=True),
             simulation("volume-planted", preset, "--planted", "tests/volume_sim/planted.seeds")]
 
 
@@ -185,8 +185,8 @@ def functional(preset, single_cases=()):
 def everything(preset, seed):
     offset = seed * 2048 % 900000  # each kind of history has a million seeds
     steps = [*functional(preset, DEFAULT),
-             *(step for step in simulations(preset, 8, 100, "-short") if step.name in DEFAULT),
-             *simulations(preset, 32, 400, offset=offset),
+             *simulations(preset, 8, 100, "-short"),
+             *simulations(preset, 48, 600, offset=offset, slow=True),
              simulation("simulation-disks", preset, "--seed", 1024 + offset, "--step", 4, "--seeds", 32, slow=True),
              build("build-asan-sim", "asan", "kedge-sim", "kedge-voters-sim", "kedge-volume-sim"),
              *simulations("asan", 4, 50, "-asan", offset, built_by="build-asan-sim", slow=True),

@@ -62,6 +62,7 @@ def is_in_schema(schema, field):
 
 
 class Fields(unittest.TestCase):
+    slow = True
     maxDiff = None
 
     @classmethod

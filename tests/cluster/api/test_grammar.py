@@ -228,6 +228,8 @@ class WithCluster(harness.ClusterCase):
 
 
 class ValidFields(unittest.TestCase):
+    slow = True
+
     def setUp(self):
         self.c = self.enterContext(harness.NoGuests(1, name="ValidFields"))
         self.c.wait_for(self.c.has_room, 30, "the node has reported its disk")

@@ -24,6 +24,7 @@ FULL_S = 7  # a replica may be 5 s late
 
 
 class BusyLink(unittest.TestCase):
+    slow = True
     mbit = 200  # a busy machine fills this too
     rebuilt_mib = 12
 

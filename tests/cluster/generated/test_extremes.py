@@ -344,6 +344,7 @@ def call_methods(site, methods):
 
 
 class Fields(unittest.TestCase):
+    slow = True
     under_asan = True
 
     def test_both_ends_of_every_field(self):
@@ -379,6 +380,7 @@ class Fields(unittest.TestCase):
 
 
 class Methods(unittest.TestCase):
+    slow = True
     under_asan = True
 
     def test_every_method_on_every_kind(self):

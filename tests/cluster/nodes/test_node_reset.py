@@ -88,6 +88,7 @@ class Rejoin(unittest.TestCase):
 
 
 class WithGuest(unittest.TestCase):
+    slow = True
     needs_linux = True
 
     def test_directory_with_a_space(self):

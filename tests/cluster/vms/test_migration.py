@@ -194,6 +194,12 @@ class Migration(harness.ClusterCase):
         guest.check_history()
         self.assertIn("drained or shut down", guest.row()["reason"])
 
+
+class Hardware(harness.ClusterCase):
+    slow = True
+    needs_linux = True
+    namespaces = True
+
     def test_guest_keeps_its_hardware(self):
         """The target needs the running machine: with the NIC that was plugged in, and without the pending memory."""
         c = self.c

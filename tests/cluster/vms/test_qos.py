@@ -170,6 +170,7 @@ class WithoutHotPlug(harness.ClusterCase):
 class Cgroups(harness.ClusterCase):
     """libvirt sees only a cgroup that this process creates for itself. tests/kvm.py covers cgroup v2."""
 
+    slow = True
     needs_linux = True
 
     @classmethod

@@ -29,6 +29,7 @@ def decode_png(data):
 
 
 class Screen(harness.ClusterCase):
+    slow = True
     needs_linux = True
     nodes = 2
 

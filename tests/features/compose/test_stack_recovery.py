@@ -32,6 +32,8 @@ class Shop(TwoSites):
 
 
 class Selection(Shop):
+    slow = True
+
     def test_members_come_and_go_without_an_edit(self):
         a, b = self.a, self.b
         self.protect("shop-db", "shop-app")
@@ -89,6 +91,8 @@ class Selection(Shop):
 
 
 class Restore(Shop):
+    slow = True
+
     def test_a_deleted_stack_returns(self):
         a = self.a
         apply(a, vm("other"))

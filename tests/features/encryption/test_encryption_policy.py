@@ -406,6 +406,7 @@ class Enabling(Case):
 
 @unittest.skipUnless(key_servers.has_vault(), "Vault is not installed")
 class VaultAtHeadquarters(Case):
+    slow = True
     step_needs = ("servers",)
 
     @classmethod
@@ -524,6 +525,7 @@ class Upgrade(Case):
 
 
 class Page(test_ui.UiCase):
+    slow = True
     nodes = 1
 
     @classmethod

@@ -51,6 +51,8 @@ class Case(test_rollouts.Case):
 
 
 class Controls(Case):
+    slow = True
+
     def test_approvals_late_sites_failures_and_drift(self):
         a, b = self.add_site("a"), self.add_site("b")
         self.apply(rollout(vm(description="1"), vm("old")), wait=True)
@@ -128,6 +130,8 @@ class Controls(Case):
 
 class Seeded(Case):
     """KEDGE_TEST_SEED selects the events."""
+
+    slow = True
 
     def secret_of(self, name):
         return 'key-of-%s-": #%d' % (name, harness.SEED)

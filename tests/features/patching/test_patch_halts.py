@@ -7,6 +7,7 @@ from key_servers import document
 
 
 class Halts(test_patching.Case):
+    slow = True
     nodes = 1
 
     def plan_for(self, *args: str) -> str:

@@ -10,6 +10,7 @@ from test_sites import Sites, alerts, content, run, site, states
 
 
 class LostTarget(Sites):
+    slow = True
     nodes_of_b = 3
 
     def begin_test(self, vm, extra=""):

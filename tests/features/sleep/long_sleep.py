@@ -50,6 +50,7 @@ class Faults(test_sleep.Case):
 
 
 class Maintenance(test_sleep.Case):
+    slow = True
     nodes = 4
 
     def test_a_rolling_reboot_leaves_it_out(self):
@@ -76,6 +77,7 @@ class Maintenance(test_sleep.Case):
 
 
 class Encryption(test_sleep.Case):
+    slow = True
     nodes = 4
 
     def test_its_key_stays_usable(self):
@@ -101,6 +103,7 @@ class Encryption(test_sleep.Case):
 
 
 class Membership(test_sleep.Case):
+    slow = True
     nodes = 4
 
     def test_an_expiring_certificate_and_a_removal_wake_it(self):
@@ -122,6 +125,8 @@ class Membership(test_sleep.Case):
 
 
 class Policy(test_sleep.Case):
+    slow = True
+
     def test_only_a_tested_node_sleeps_and_a_vm_wakes_it(self):
         c, spare = self.c, self.spare
         self.sleep(spare)
@@ -160,6 +165,7 @@ class Disks(test_sleep.Case):
 
 
 class Reserve(test_sleep.Case):
+    slow = True
     nodes = 4
 
     def test_a_running_vm_fails_over_to_the_node_that_it_has_woken(self):
