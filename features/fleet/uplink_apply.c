@@ -276,11 +276,13 @@ int uplink_apply(struct uplink *u, struct fleet_record *r, const struct task *t,
 	uplink_accept_policies(changes, r->before);
 	uplink_accept_policies(changes, r->tolerated);
 	memcpy(earlier, r->objects, sizeof earlier);
+	if (!answer.error.code) /* even if it had only host updates, and so nothing to apply */
+		r->objects[0] = '\0';
 	if (!uplink_note_objects(r, changes))
 		(void)err_set(&answer.error, PROTO_E_TOO_MANY,
 			      "applied, but too many objects to check: split the rollout");
 	*e = answer.error;
-	if (changes && !e->code && unpack_key(t->context, "prunes"))
+	if (!e->code && unpack_key(t->context, "prunes"))
 		prune(u, &u->held[r - u->records], earlier, (char[REASON_BYTES_MAX]){0});
 	uplink_answer_free(&answer);
 	return e->code;
