@@ -41,17 +41,21 @@ static void begin_object(struct store *store, const struct resource_key *key, st
 		pack_kv_str(p, "project", project);
 }
 
-/* The former name of a renamed VM, for each target that stores its backups under it. */
-static void pack_directories(struct store *store, char (*targets)[NAME_BYTES_MAX], size_t n, const char *uuid,
-			     struct pack *p)
+/* The former name of a renamed VM or volume, for each target that stores its backups under it. The row of a volume that
+ * was renamed with its VM still has that name. */
+static void pack_directories(struct store *store, char (*targets)[NAME_BYTES_MAX], size_t n, const char *name,
+			     const char *uuid, struct pack *p)
 {
 	bool is_open = false;
 
 	for (size_t i = 0; i < n; i++) {
 		const struct repository_key key = repository_key(targets[i], uuid);
 		char directory[NAME_BYTES_MAX];
+		struct store_repository row;
 
 		store_repository_directory(store, &key, directory);
+		if (!directory[0] && store_repository(store, &key, &row) && strcmp(row.vm, name) != 0)
+			text_fit(directory, sizeof directory, subject_bare_name(row.vm));
 		if (!directory[0])
 			continue;
 		if (!is_open) {
@@ -73,7 +77,7 @@ static void pack_subject(const struct backups *b, const char *name, const char *
 
 	pack_kv_str(p, "subject", name);
 	pack_kv_str(p, "uuid", uuid);
-	pack_directories(b->config.store, targets, n, uuid, p);
+	pack_directories(b->config.store, targets, n, name, uuid, p);
 	pack_key(p, "targets");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++) {

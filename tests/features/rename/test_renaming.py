@@ -119,17 +119,26 @@ class Renaming(test_backups.StoppedVms):
             os.mkdir(new.root + "/nas")
             target = test_backups.target_yaml("nas", new.root + "/nas")
             test_rebuild.wait_ready(lost)
-            policy = {"kind": "backup-policy", "name": "all", "target": "nas", "include": ["configuration"]}
+            policy = {"kind": "backup-policy", "name": "all", "target": "nas",
+                      "include": ["configuration", "volumes"]}
             lost.apply(1, target + "\n---\n" + text_of(stopped("first"), policy))
-            test_rebuild.wait_backed_up(lost, "first", "site:configuration")
+            disks = [stand_ins.disk(name, replicas=1) for name in ("root", "data")]
+            lost.apply(1, text_of(stand_ins.vm("old", run=False, disks=disks)))
+            lost.apply(1, text_of(stand_ins.vm("old", run=False, disks=disks[:1])))
+            test_rebuild.wait_backed_up(lost, "first", "old", "volume:old.data", "site:configuration")
+            lost.apply(1, text_of(stand_ins.vm("old", run=False, disks=disks)))
             lost.command(1, "vm", "rename", "first", "second")
+            lost.command(1, "vm", "rename", "old", "new")
+            lost.apply(1, text_of(stand_ins.vm("new", run=False, disks=disks[:1])))
             lost.command(1, "backup", "run", "site:configuration")
             key, before = lost.command(1, "backup", "key", "export", "nas").stdout, lost.vm(1, "second")["uuid"]
             lost.kill_node(1)
             test_rebuild.wait_ready(new)
             new.command(1, "site", "rebuild", "nas", "-f", test_rebuild.write(new, "site.yaml", target), "--yes",
                         "--key", test_rebuild.write(new, "key", key), timeout=300)
-            self.assertEqual([(vm["name"], vm["uuid"]) for vm in new.kedge(1, "vm", "ls")["vms"]], [("second", before)])
+            vms = {vm["name"]: vm["uuid"] for vm in new.kedge(1, "vm", "ls")["vms"]}
+            self.assertEqual((sorted(vms), vms["second"]), (["new", "second"], before))
+            self.assertIn("new.data", [volume["name"] for volume in new.kedge(1, "volume", "ls")["volumes"]])
 
     def test_projects_and_roles(self) -> None:
         c = self.c
