@@ -72,7 +72,7 @@ class Package(unittest.TestCase):
 
     def test_programs_lie_side_by_side(self):
         self.assertEqual(sorted(os.listdir(self.tree + PROGRAMS)),
-                         ["kedge-backup", "kedge-container", "kedge-convert", "kedge-files",
+                         ["kedge-backup", "kedge-container", "kedge-convert", "kedge-disks", "kedge-files",
                           "kedge-firewall", "kedge-firmware", "kedge-fleet",
                           "kedge-git", "kedge-guard", "kedge-host",
                           "kedge-hypervisor.so", "kedge-init", "kedge-keys", "kedge-layers", "kedge-migrate", "kedge-records.so",
