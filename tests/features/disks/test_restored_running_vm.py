@@ -50,7 +50,8 @@ class Failover(Case):
     slow = True
 
     def is_decided(self):
-        return disks.is_whole(self.c, 1, self.volume) or "newer" in disks.volume(self.c, 1, self.volume)["problem"]
+        replicas = disks.volume(self.c, 1, self.volume)["replicas"]
+        return disks.is_whole(self.c, 1, self.volume) or any(replica["kept"] for replica in replicas)
 
     def test_the_only_current_replica_is_not_overwritten(self):
         c = self.c
