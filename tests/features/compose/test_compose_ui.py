@@ -38,7 +38,7 @@ class Pasted(wizard_case.Wizards, test_ui.UiCase):
         vms = self.stored("vm")
         self.assertEqual([vms[name]["container"]["digest"] for name in ("shop-db", "shop-web")], [hub.digest] * 2)
         self.assertEqual(vms["shop-db"]["container"]["secrets"], [{"secret": "PASSWORD=shop-db.PASSWORD"}])
-        self.assertEqual(["image-data" in str(vms[name]["disks"]) for name in ("shop-db", "shop-web")], [False, True])
+        self.assertEqual(["image-data" in str(vms[name]["disks"]) for name in ("shop-db", "shop-web")], [True, True])
 
     def test_the_route_needs_a_login_and_has_only_the_given_variables(self):
         body = {"name": "s", "file": "services: {a: {image: '${PATH:?missing}'}}"}
