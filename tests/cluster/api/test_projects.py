@@ -138,8 +138,6 @@ class Isolation(Case):
     CLOSED = ("user", "device", "identity-provider", "role-grant", "key-provider")  # each has an object hidden-KIND
     OWNED = ("vm", "volume", "network", "secret")
 
-    clients = {}
-
     @classmethod
     def connect(cls, who, node):
         """Connections are reused, because handshakes would take most of the time."""
@@ -159,7 +157,8 @@ class Isolation(Case):
                 {"kind": "secret", "name": prefix + "-secret", "value": text, "description": text},
                 {"kind": "volume", "name": prefix + "-volume", "size": "1MiB", "replicas": 1, "description": text},
                 vm(prefix + "-vm", disks=disk(), description=text, networks=[prefix + "-network", "shared"]),
-                vm(prefix + "-other"), project=owner)
+                vm(prefix + "-other", labels={"compose-stack": prefix + "-vm", "compose-service": "other"}),
+                project=owner)
         cls.await_disk(prefix + "-vm.root")
         cls.cli(admin, "snapshot", "create", prefix + "-vm", text)
         point = cls.until(lambda: cls.ok(admin, "backup.points", name=prefix + "-vm")["points"], "the snapshot")[0]
@@ -169,6 +168,7 @@ class Isolation(Case):
 
     @classmethod
     def setUpClass(cls):
+        cls.clients = {}
         super().setUpClass()
         c = cls.cluster
         cls.put(cls.admin, {"kind": "network", "name": "shared", "bridge": "br0"},
@@ -275,7 +275,7 @@ class Isolation(Case):
                     self.assert_discreet(params, (error, result))
                     if name == "backup.points":
                         self.assertEqual((result["points"], result["repositories"]), ([], []))
-                    elif name == "vm.files":  # which also serves containers that do not exist yet
+                    elif name in ("vm.files", "stack.list"):  # which also answer for names that do not exist
                         self.assertEqual((error, result), self.call(self.intruder, name, {**params, "name": "absent"}))
                     elif name != "upload.end":  # test_names_stay_unique
                         self.assertIn(error and error["symbol"], ("denied", "not-found", "exists"), (name, params))
@@ -285,13 +285,13 @@ class Isolation(Case):
         """Shows that the generated requests are refused for their objects, and not for being malformed."""
         for method in self.ok(self.admin, "api.describe")["methods"]:
             for params in self.attacks(method, self.own) if method["projects"] and method["verb"] == "read" else []:
-                if method["name"] == "resource.impact":  # most objects are in use
+                if method["name"] in ("resource.impact", "vm.inside"):  # most objects are in use, and no VM runs
                     error, _ = self.call(self.intruder, method["name"], params)
                     self.assertIn(error and error["symbol"], (None, "conflict"), params)
                 elif method["name"] != "metrics.history" or params["kind"] in ("vm", "volume"):
                     self.ok(self.intruder, method["name"], **params)
         for method in ("status", "vm.list", "volume.list", "network.list", "image.list", "job.list", "events",
-                       "metrics", "backup.list", "project.list"):
+                       "metrics", "backup.list", "project.list", "stack.list"):
             self.assertRegex(str(self.ok(self.intruder, method)), r"\bour(-|s\b)", method)
             self.assertIn("hidden", str(self.ok(self.admin, method)), method)
             self.assert_discreet(method, self.ok(self.admin, method, project="ours"))
