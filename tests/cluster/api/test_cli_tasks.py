@@ -97,8 +97,8 @@ class Tasks(test_cli.Case):
         self.do("vm rm --label role=none", code=NOT_FOUND)
         self.do("vm rm c --label role=till", code=INVALID)
         self.do("vm rm --label role=till --wait --yes")
-        self.assertRegex(self.do("vm rm a c", code=NOT_FOUND), r"\Akedge: a: .*\n\Z")
-        self.do("vm show c", code=NOT_FOUND)
+        self.assertRegex(self.do("vm rm a c", code=NOT_FOUND), r"\Akedge: a: .*\nkedge: c: skipped, .*\n\Z")
+        self.do("vm show c")
 
     def test_prompts(self):
         self.do("apply -f -", text=VM % "db" + "disks: [{name: root, size: 1MiB, replicas: 1}]\n")
