@@ -29,7 +29,7 @@ HOLDERS = [{"kind": kind, "name": "holder", **fields} for kind, fields in {
     "identity-provider": test_resources.EXTRA["identity-provider"]}.items()]
 # What a template cannot have, and containers, which need a registry (test_builds.py).
 EXCLUDED = r"vm-set\.template\.(networks\.(address|mac|prefix|gateway|dns|search)|disks\.volume|passthrough|" \
-           r"bios-uuid|cloud-init\.meta-data)|vm(-set\.template)?\.container"
+           r"bios-(uuid|serial)|cloud-init\.meta-data)|vm(-set\.template)?\.container"
 
 
 def bases(root, certificate, key):
@@ -120,7 +120,7 @@ class Fields(tofu.Case):
 
     def candidates(self, name, field):
         """The default comes last."""
-        example, default = field.get("x-kedge-example", "a"), field.get("default")
+        example, default = field.get("x-kedge-example", "a").strip("'"), field.get("default")
         if name in self.values:
             return self.values[name]
         if "x-kedge-refers-to" in field:
