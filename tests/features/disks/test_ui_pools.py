@@ -54,8 +54,10 @@ class Pools(test_ui.UiCase):
         b.shows("books loses its files that were set aside", "dialog")
         b.fill("confirmation", "n1")
         b.submit("Discard")
-        c.wait_for(lambda: not copy.exists(), pools.DEADLINE, "they are erased")
-        b.wait(lambda: ", set aside" not in b.text("main"), "the page no longer lists them")
+        c.wait_for(lambda: not copy.exists() and not pools.row(c, 1, "default")["unused"], pools.DEADLINE,
+                   "they are erased")
+        b.wait(lambda: "Reserved" in (page := b.text("main")) and ", set aside" not in page,
+               "the page lists the pools, but not those files")
         shutil.copytree(files, files.with_name("b" * 32), ignore=shutil.ignore_patterns("seal"))
         c.wait_for(lambda: [f["id"] for f in pools.row(c, 1, "default")["unused"]] == ["b" * 32], pools.DEADLINE,
                    "the next ones are found", poll=0.5)
