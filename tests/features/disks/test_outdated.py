@@ -35,10 +35,12 @@ class OutdatedPair(unittest.TestCase):
     def test_one_command_continues(self) -> None:
         c = self.enterContext(witnessed.Witnessed("outdated", guests=True))
         c.wait_for(lambda: all(n["disk_free_bytes"] for n in c.status(1)["nodes"][:2]), DEADLINE, "disks")
-        c.apply(1, c.vm_yaml("archive", run=False, extra="disks: [{name: root, size: 4MiB}]\n"))
         dead = c.create("till", extra=DISKS)
         left, name, names = 3 - dead, "n%d" % dead, ("archive.root", "till.data", "till.root")
+        # After a takeover it would not count as unchanged, so its primary must be on the node that fails last.
+        c.apply(1, c.vm_yaml("archive", run=False, extra="disks: [{name: root, size: 4MiB, nodes: [%s]}]\n" % name))
         c.wait_for(lambda: all(disks.is_whole(c, 1, volume) for volume in names), DEADLINE, "all is in sync")
+        self.assertEqual(disks.volume(c, 1, "archive.root")["primary"], name)
         self.assertIn("is up", c.command(1, "node", "abandon", name, "--dry-run", check=False).stderr)
         c.kill_node(left)
         c.wait_for(lambda: all(disks.in_sync(c, dead, volume) == [name] for volume in names), DEADLINE, "one is left")
