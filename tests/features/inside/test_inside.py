@@ -42,8 +42,9 @@ class Inside(harness.ClusterCase):
         c = self.c
         disks = "networks: []\ndisks: [{name: root, size: 8MiB, replicas: 1}, {name: data, size: 4MiB, replicas: 1}]\n"
         c.wait_for(c.has_room, 60, "all nodes have reported their disks")
+        guest = harness.DEMO_GUEST  # the minimal kernel has no file system for disks
         c.apply(1, c.with_agent(c.vm_yaml("till", cmdline=harness.CMDLINE + " kedge.pause=30", memory="160MiB",
-                                          extra=disks)))
+                                          extra=disks, guest=guest), guest))
         c.wait_for(lambda: self.inside("echo up"), harness.BOOT_S, "its agent responds")
         self.inside(FILL)
         self.assertRegex(c.command(1, "vm", "show", "till").stdout,

@@ -26,8 +26,9 @@ class Guest(test_ui.UiCase):
     def test_figures_and_console_window(self):
         b, c = self.b, self.c
         disks = "networks: []\ndisks: [{name: root, size: 8MiB, replicas: 1}, {name: data, size: 4MiB, replicas: 1}]\n"
+        guest = harness.DEMO_GUEST  # the minimal kernel has no file system for disks
         c.apply(1, c.with_agent(c.vm_yaml("till", cmdline=harness.CMDLINE + " kedge.pause=30", memory="160MiB",
-                                          extra=disks)))
+                                          extra=disks, guest=guest), guest))
         self.log_in()
         c.wait_for(lambda: self.inside("echo up"), harness.BOOT_S, "its agent responds")
         self.inside("mke2fs /dev/vdb; mkdir '/<b>'; mount -t ext2 /dev/vdb '/<b>'; dd if=/dev/zero of='/<b>/x'; sync")
