@@ -135,6 +135,8 @@ class Nodes(Case):
         second, self.via = self.c.node(self.c.qemus("till")[0].node).number, first
         self.start_window("node", "--node", f"n{second}")
         people.clear()
+        # A leader that fails before it has recorded a delivery makes the next one repeat the message.
+        self.c.holds_for(lambda: not people, 2 * MESSAGE_S, "the window itself is no message")
         self.power_off(second)
         row = self.ended("till", "node-lost", count=2)
         self.until(lambda: self.is_planned(row) and self.alert("node-down", f"n{second}")["silence"], "it is planned")
