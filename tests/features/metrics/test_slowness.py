@@ -70,7 +70,7 @@ class Slowness(harness.ClusterCase):
         for args in (("--since", "42h", "--until", "38h"), ("4h", "--until", "38h")):
             rows = c.command(1, "history", "node", "n1", *args).stdout.splitlines()[1:]
             self.assertIn([row.split()[1] for row in rows], (["99.9%"] * 4, ["99.9%"] * 5))
-        for args in (("--since", "1h", "--until", "2h"), ("--until", "2999-01-01"), ("--until", "soon")):
+        for args in (("--since", "1h", "--until", "2h"), ("--since", "2999-01-01"), ("--until", "soon")):
             self.assertEqual(c.command(1, "history", "node", "n1", *args, check=False).returncode, 2, args)
 
 
