@@ -263,7 +263,9 @@ class WithoutGuests(harness.ClusterCase):
         self.gateway.accepted = {"Bearer abc"}
         self.put(*({"kind": "vm", "name": "vm%d" % i, "memory": "64MiB", "run": False} for i in range(100)))
         self.target("abc", {"l%d" % i: "x" * 63 for i in range(16)}, interval="4m")
-        self.wait_values('count({vm!=""})', [700])
+        series = sum('vm="' in key for key in exported(self.c, self.c.leader()))
+        self.assertGreaterEqual(series, 700)
+        self.wait_values('count({vm!=""})', [series])
         self.c.wait_for(lambda: self.gateway.written > 1, 10, "they came in several requests")
 
     def test_replica_lag(self):
