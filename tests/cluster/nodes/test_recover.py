@@ -3,6 +3,7 @@
 """`kedge recover`: survivors of a lost majority continue, and the old members cannot disturb them (M18 to M22)."""
 import contextlib
 import os
+import sqlite3
 import unittest
 
 import disks
@@ -179,8 +180,9 @@ class OutdatedReplica(unittest.TestCase):
         os.mkdir(c.root + "/nas")
         c.apply(2, "{kind: backup-target, name: nas, type: directory, path: %s/nas}" % c.root)
         c.command(2, "backup", "run", "volume:data", timeout=DEADLINE)
-        c.apply(2, "{kind: secret, name: later, value: x}")
-        c.wait_for(lambda: c.command(1, "secret", "show", "later", "--stale"), DEADLINE, "n1 knows of the backup")
+        with contextlib.closing(sqlite3.connect("file:%s/state.db?mode=ro" % c.node(1).dir, uri=True)) as db:
+            c.wait_for(lambda: db.execute("SELECT 1 FROM repositories WHERE newest > 0").fetchall(), DEADLINE,
+                       "n1 has stored that the backup exists")
 
     def test_waits_for_force(self):
         with membership.Cluster(2, name="recover-outdated") as c:
