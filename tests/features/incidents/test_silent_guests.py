@@ -119,6 +119,7 @@ class OneCause(Case):
         self.c.holds_for(lambda: len(people) == 1, 6, "silencing causes no message")
         self.power_on(dead)
         self.until(lambda: "all clear" in people[-1]["title"], "the all-clear follows")
+        self.kedge("snapshot", "rm", "till", "one", "--yes")  # it would raise an alert once the VM is deleted
 
     def test_the_return_of_a_node_is_no_new_warning(self):
         self.via = self.c.leader()
@@ -145,6 +146,7 @@ class OneCause(Case):
         self.until(lambda: f"n{owner}" in posts[-1]["title"], "the second failure is sent")
         self.assertNotIn("all clear", str(posts))
         self.power_on(owner)
+        self.until(lambda: "all clear" in posts[-1]["title"], "the all-clear follows")
 
     def test_the_summary(self):
         self.via = 1

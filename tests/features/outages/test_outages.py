@@ -15,6 +15,7 @@ import witnessed
 
 VM, VOLUME = "till", "till.root"
 FLAP_S = 4
+PROBE = re.compile(r"\bk[0-9a-f]{10}n\d")  # kedged briefly adds these interfaces to a new bridge, to check the firewall
 DISK = "disks: [{name: root, size: 8MiB, replicas: %d}]\n"
 
 
@@ -101,7 +102,8 @@ class Resets(WithoutGuests):
     def configuration(self, node):
         commands = ("-br link", "-br address", "route show table all", "-6 route show table all",
                     "neighbour show nud permanent")
-        return [sorted(self.inside(node, "ip", *command.split()).splitlines()) for command in commands]
+        return {line for command in commands for line in self.inside(node, "ip", *command.split()).splitlines()
+                if not PROBE.search(line)}
 
     def configure(self, node, *commands):
         for command in commands:
@@ -113,7 +115,11 @@ class Resets(WithoutGuests):
         c, losses, before = self.c, self.losses(node), self.configuration(node)
         c.partition(node, ways=("output",))
         c.wait_for(lambda: self.losses(node) > losses, 60, "the port is reset")
-        c.wait_for(lambda: self.configuration(node) == before, 30, f"the configuration is {before} again")
+        try:
+            c.wait_for(lambda: self.configuration(node) == before, 30, "the configuration is back")
+        except harness.Late:
+            print("lost or added:", *sorted(before ^ self.configuration(node)), sep="\n")
+            raise
         c.holds_for(lambda: self.losses(node) == losses + 1, 8, "there is no second reset")
         c.heal(node)
         c.wait_for(lambda: f"kedged reset its ports; eth0 lost its carrier once ({losses + 1} since boot)"

@@ -111,6 +111,8 @@ class Copies(Pair):
         self.run_kedge("vm", "erase", "office", "--after", "0", "--yes")
         self.until(lambda: self.run_kedge("restore", "office", "--target", "nas"), "the VM is restored")
         self.assertIn("[n2, n1]", self.run_kedge("get", "vm", "office"))
+        c.start(2)
+        self.wait_healed("office.root")
 
     def test_a_damaged_copy_does_not_replace_the_older_one(self):
         c = self.c
