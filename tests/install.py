@@ -4,6 +4,7 @@
 
 usage: tests/install.py [--release trixie]      this machine's own release of Debian unless said otherwise
        tests/install.py --short                 what every CI run tries: the newest package in build/packages
+       tests/install.py --short --features      the same, with the features that depend on the packaged units
 
 --prepare only builds the packages and the machines' files, and --prepared then tests those.
 The machines are those of tests/machines.py; the guest is emulated. Ends with `N passed, N failed`.
@@ -318,9 +319,10 @@ def is_lean(lab, *_):
     assert not re.findall(r"^(?:libgtk|libgstreamer|mesa|libx11|linux-image).*", names, re.MULTILINE), names
 
 
-SHORT = (form, is_lean, host_integration, pools, download, follow_git, build_on_a_node, serve_web, everyday_tasks,
-         start_guest, back_up, support_bundle, restart_all, upgrade_all, reboot_all, switch_off, pull_plug,
-         shut_down_site, encrypt)
+SHORT = (form, is_lean, start_guest, upgrade_all, pull_plug)
+FEATURES = (form, host_integration, pools, download, follow_git, build_on_a_node, serve_web, everyday_tasks,
+            start_guest, back_up, support_bundle, restart_all, upgrade_all, reboot_all, switch_off, pull_plug,
+            shut_down_site, encrypt)
 ALL = (seed, form, download, build_on_a_node, serve_web, everyday_tasks, units, watchdog_unit, pools, start_guest,
        own_files, own_disks, back_up, restart, upgrade, reboot_all, switch_off, reboot, pull_plug, shut_down_site,
        paste, purge, remove_frozen, libvirtd)
@@ -330,6 +332,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--release", default=own_release())
     parser.add_argument("--short", action="store_true")
+    parser.add_argument("--features", action="store_true")
     parser.add_argument("--prepare", action="store_true")
     parser.add_argument("--prepared", action="store_true")
     args = parser.parse_args()
@@ -347,7 +350,7 @@ def main() -> int:
     passed = failed = 0
     try:
         lab.begin()
-        for step in SHORT if args.short else ALL:
+        for step in FEATURES if args.features else SHORT if args.short else ALL:
             step(lab, *packages)
             print("ok     " + step.__name__, flush=True)
             passed += 1

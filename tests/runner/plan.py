@@ -24,6 +24,9 @@ LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "
            "cluster-sick_parts.HeavyLoad", "cluster-sick_parts.Rounds",
            "cluster-uefi.Windows", "debian13", "disks-storage_faults.Campaign+long", "kvm", "models+long",
            "os-host-image", "patching-patch_debian.Debian", "readme", "systemd+long", "systemd-trixie", "unit-tsan"}
+# They repeat the same code on large or many inputs, so CI runs them only without sanitizers.
+LONG_UNITS = ("^unit_(engine_damage|interruptions|node_rollback|node_volume|placement_properties|store_generated"
+              "|store_level|store_work)$")
 # The soak tests' own defaults apply only to --long.
 SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN_MINUTES": "5",
                "KEDGE_SITE_MINUTES": "5", "KEDGE_TEST_MOVES": "60"}
@@ -83,8 +86,8 @@ def fixtures():
             setup("packages", "tests/install.py", "--short", "--prepare", needs=("build",))]
 
 
-def unit(name, preset, built_by="build", **options):
-    return Step(name, ["tests/runner/unit.sh", "build/" + preset], needs=(built_by, "guest"), weight=FIRST,
+def unit(name, preset, built_by="build", selection=(), **options):
+    return Step(name, ["tests/runner/unit.sh", "build/" + preset, *selection], needs=(built_by, "guest"), weight=FIRST,
                 timeout_s=2700, **options)
 
 
@@ -136,8 +139,9 @@ def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), slow=
 
 def installations():
     containers = ("guest", "container-kernel")
-    return [on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", *containers),
-                    slow=False),
+    return [on_host("systemd", "tests/install.py", "--short", "--prepared", needs=("packages", "guest"), slow=False),
+            on_host("systemd-features", "tests/install.py", "--short", "--features", "--prepared",
+                    needs=("packages", *containers)),
             on_host("systemd" + discovery.LONG_SUFFIX, "tests/install.py", needs=("build", *containers)),
             on_host("systemd-trixie", "tests/install.py", "--release", "trixie", needs=("build", *containers)),
             on_host("systemd-witness", "tests/installed/install_witness.py"),
@@ -178,7 +182,9 @@ def fuzzers(seconds, seed=0):
 def functional(preset, single_cases=()):
     scripts = installations()
     return [*basics(preset), *fixtures(), *static_checks(), unit("unit", preset),
-            build("build-asan", "unit"), unit("unit-asan", "unit", "build-asan"), *injected_bugs(preset), *scripts,
+            build("build-asan", "unit"), unit("unit-asan", "unit", "build-asan", ("-E", LONG_UNITS)),
+            unit("unit-asan-long", "unit", "build-asan", ("-R", LONG_UNITS), slow=True),
+            *injected_bugs(preset), *scripts,
             *discovery.steps(single_cases, but={step.source for step in scripts})]
 
 

@@ -19,6 +19,8 @@ HELD = '#!/bin/sh\nwhile [ "$1" = convert ] && [ -e "$0.hold" ]; do sleep 0.1; d
 
 
 class Replay(unittest.TestCase):
+    slow = True
+
     def hold_conversions(self):
         program = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kt-replay-")), "qemu-img")
         program.write_text(HELD % shutil.which("qemu-img"))

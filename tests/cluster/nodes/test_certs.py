@@ -496,6 +496,7 @@ class EarlierRelease(unittest.TestCase):
 
 
 class Page(test_ui.UiCase):
+    slow = True
     nodes = 1
 
     @classmethod

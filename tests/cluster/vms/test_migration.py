@@ -16,7 +16,7 @@ MIB = 1 << 20
 NOT_FOUND, CONFLICT, DENIED = 3, 5, 6
 
 
-class Migration(harness.ClusterCase):
+class Case(harness.ClusterCase):
     """The cases share one guest, whose disk has replicas on two of the three nodes."""
 
     needs_linux = True
@@ -55,6 +55,8 @@ class Migration(harness.ClusterCase):
         self.assertEqual(done.returncode, code, done.stderr)
         self.assertRegex(done.stderr, pattern)
 
+
+class Move(Case):
     def test_move_keeps_the_guest_and_its_console(self):
         c, guest = self.c, self.guest
         terminal = test_console.Terminal(c, self.third, guest.name)
@@ -74,6 +76,10 @@ class Migration(harness.ClusterCase):
         terminal.type("still there?")
         c.wait_for(lambda: b"?" in guest.console_path(self.target).read_bytes(), 30, "the guest reads its console")
         self.assertEqual(c.kedge(1, "failovers")["failovers"], [])
+
+
+class Migration(Case):
+    slow = True
 
     def test_move_without_a_target_prefers_a_replica(self):
         self.assertEqual(self.guest.move(None)["to"], "n%d" % self.target)

@@ -70,6 +70,8 @@ class Case(harness.ClusterCase):
 
 
 class BrokenNodes(Case):
+    slow = True
+
     def test_a_vm_leaves_and_its_node_is_not_relied_on(self):
         c = self.c
         self.define("till", "n1, n2")

@@ -12,6 +12,8 @@ MIB = 1 << 20
 
 
 class Space(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = stand_ins.Cluster(2, name=cls.__name__, form=False)

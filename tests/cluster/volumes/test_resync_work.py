@@ -57,6 +57,8 @@ class SparseCase(Case):
 
 
 class Sparse(SparseCase):
+    slow = True
+
     def test_replaced_node_has_kept_its_pool(self):
         self.reinstall(2)
         self.punch(2, self.offsets[1])

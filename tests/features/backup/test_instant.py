@@ -172,6 +172,7 @@ class Case(unittest.TestCase):
 
 class Seeded(Case):
     """P3: every read, and the final disk, is the point plus the acknowledged writes."""
+    slow = True
     nodes = 3
 
     def primary(self) -> int:

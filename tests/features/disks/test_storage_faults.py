@@ -562,6 +562,7 @@ class Faults(unittest.TestCase):
 
 
 class Campaign(Faults):
+    slow = True
     long_needs = ()
 
     def play(self):

@@ -51,6 +51,7 @@ def lacks_values(hub):
 
 
 class OwnSite(test_fleet.HubCase):
+    slow = True
     nodes = 1
 
     @classmethod

@@ -220,6 +220,8 @@ class OneNode(Case):
 
 
 class ThreeNodes(Case):
+    slow = True
+
     @classmethod
     def setUpClass(cls) -> None:
         cls.cluster = c = harness.NoGuests(3, namespaces=True, name="two-factor-3")

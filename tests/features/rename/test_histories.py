@@ -22,6 +22,8 @@ def stopped(name: str) -> str:
 
 
 class Histories(test_backups.StoppedVms):
+    slow = True
+
     def back_up(self, vm: str, target: str = "nas") -> Any:
         self.c.wait_for(lambda: self.run_kedge("backup", "run", vm, "--target", target), DEADLINE, "it is backed up")
         return self.points(vm)[-1]

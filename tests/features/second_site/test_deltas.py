@@ -187,6 +187,7 @@ class Moving(Case):
 
 class Faults(Case):
     """Each round ends with the loss of the first site, and a failover."""
+    slow = True
     long_needs = ()
     nodes, rounds, faults = (3, 6, 8) if harness.LONG else (1, 1, 5)
 

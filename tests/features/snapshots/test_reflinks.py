@@ -428,6 +428,8 @@ class NodeLoss(Reflinks):
 
 
 class MovingReplica(Reflinks):
+    slow = True
+
     @classmethod
     def setUpClass(cls) -> None:
         cls.cluster = c = membership.Cluster(3, namespaces=True, name=cls.__name__, form=False)

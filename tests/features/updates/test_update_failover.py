@@ -13,6 +13,8 @@ class WithGuests(update_hosts.Cluster):
 
 
 class Failover(harness.ClusterCase):
+    slow = True
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = WithGuests(3, name=cls.__name__)
