@@ -211,10 +211,10 @@ class Fleet(harness.ClusterCase):
                          fleets.token(hub, name, "--address", "hub.invalid:443"), timeout=90)
             hub.apply(1, text_of({"kind": "fleet-site", "name": name, "ring": ring}))
 
-    def roll_out(self, attempt, text, window="00:00-24:00"):
+    def roll_out(self, attempt, text, window="00:00-24:00", more=()):
         update = {"kind": "host-update", "name": "hosts", "allow-restart": True, "attempt": attempt}
-        self.c.apply(1, text_of({"kind": "fleet-rollout", "name": "r", "soak": "1s", "documents": text_of(update),
-                                 "restart": True, "window": window}))
+        self.c.apply(1, text_of({"kind": "fleet-rollout", "name": "r", "soak": "1s", "prune": True,
+                                 "documents": text_of(update, *more), "restart": True, "window": window}))
         self.c.wait_for(lambda: text in str(self.c.kedge(1, "fleet", "status")["rollouts"]), 120, text, poll=0.5)
 
     def wait_security(self, count):
@@ -235,10 +235,12 @@ class Fleet(harness.ClusterCase):
         self.assertEqual((self.b.hosts[1].words("version"), self.b.requests), (["0.8.1"], [(1, "reboot")]))
         self.wait_security(0)
         self.a.put("fail-refresh", "no route")
-        self.roll_out(3, "no route")
+        self.roll_out(3, "no route", more=[{"kind": "vm", "name": "added", "memory": "64MiB", "run": False}])
+        self.assertIn("added", self.a.command(1, "vm", "ls").stdout)
         self.a.command(1, "host-update", "rm", "hosts")
         self.c.command(1, "fleet", "revert", "r", "--wait", timeout=240)
         self.assertNotIn("hosts", self.a.command(1, "host-update", "ls").stdout)
+        self.a.wait_for(lambda: not self.a.kedge(1, "vm", "ls")["vms"], 30, "the revert has pruned the VM")
 
     def test_logs_pass_through_the_hub_for_an_admin(self):
         path = self.c.root + "/bundle.tar.gz"
