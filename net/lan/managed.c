@@ -407,9 +407,13 @@ static int write_hosts(struct managed *m, const struct managed_plan *p, bool *re
 	*ret_changed = !m->is_served || both.len != m->told.len ||
 		       (both.len > 0 && memcmp(both.data, m->told.data, both.len) != 0);
 	if (*ret_changed) {
-		rc = file_replace(m->dhcp, dhcp.data, dhcp.len, 0600, e);
+		rc = file_make_folder(p->run, 0711, e); /* only the embedded libvirt creates it otherwise */
+		if (rc == 0)
+			rc = file_replace(m->dhcp, dhcp.data, dhcp.len, 0600, e);
 		if (rc == 0)
 			rc = file_replace(m->hosts, hosts.data, hosts.len, 0600, e);
+	}
+	if (*ret_changed && rc == 0) { /* else the next call tries again */
 		buf_free(&m->told);
 		m->told = both;
 		both = (struct buf){0};

@@ -4,9 +4,11 @@
 import os
 import re
 import subprocess
+import unittest
 
 import disks
 import harness
+import stand_ins
 
 ROUTER, PC = "10.77.0.254", "10.77.0.100"
 
@@ -420,6 +422,15 @@ class Managed(Shop):
         c.command(2, "vm", "exec", "one", "--", "timeout", "25", "wget", "-q", "-O", "/long", "http://%s/long" % addresses[1])
         c.start(nodes[0])
         c.wait_formed()
+
+
+class WithoutEmbeddedLibvirt(unittest.TestCase):
+    def test_a_managed_network_serves_addresses(self):
+        """Only the embedded driver creates the directory of the DHCP server's files by itself."""
+        with stand_ins.Cluster(1, namespaces=True, name=type(self).__name__) as c:
+            c.apply(1, "kind: network\nname: back\nmanaged: true\nencrypt: false\n")
+            sockets = ["nsenter", "--net=/run/netns/" + c.node(1).namespace, "ss", "-Hlun", "sport = :67"]
+            c.wait_for(lambda: subprocess.check_output(sockets), 10, "the DHCP server listens")
 
 
 if __name__ == "__main__":
