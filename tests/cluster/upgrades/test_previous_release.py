@@ -211,7 +211,7 @@ class HardwareVersion(Upgrade):
             harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
             self.install(i, harness.BUILD)
         c.wait_for(lambda: c.status()["level"] >= 10, 60, "the level rises")
-        self.assertEqual(self.version_of_new("late"), "4")
+        self.assertEqual(self.version_of_new("late"), "5")
         c.apply(1, text)
         self.assertIn("hardware: 2", c.command(1, "get", "vm", "till").stdout)
         c.wait_for(lambda: c.vm(1, "till")["state"] == "running", 60, "it runs")
