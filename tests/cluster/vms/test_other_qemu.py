@@ -58,7 +58,7 @@ class OtherQemu(unittest.TestCase):
         return done.stderr
 
     def test_the_targets_reason_is_shown(self):
-        self.assertRegex(self.refusal("device"), "n2: QEMU: .*ib700")
+        self.assertRegex(self.refusal("device"), "n2: .*QEMU: .*ib700")  # either node may notice first
 
     def test_longer_queues_are_refused_before_the_copy(self):
         version = re.search(r"version (\d+)\.(\d+)", subprocess.check_output([QEMU, "--version"], text=True))
