@@ -25,8 +25,8 @@ LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "
            "cluster-uefi.Windows", "debian13", "disks-storage_faults.Campaign+long", "kvm", "models+long",
            "os-host-image", "patching-patch_debian.Debian", "readme", "systemd+long", "systemd-trixie", "unit-tsan"}
 # They repeat the same code on large or many inputs, so CI runs them only without sanitizers.
-LONG_UNITS = ("^unit_(engine_damage|interruptions|node_rollback|node_volume|placement_properties|store_generated"
-              "|store_level|store_work)$")
+LONG_UNITS = ("^unit_(engine_damage|interruptions|log_integrity|node_rollback|node_volume|placement_properties"
+              "|storage_convert|store_generated|store_level|store_work)$")
 # The soak tests' own defaults apply only to --long.
 SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN_MINUTES": "5",
                "KEDGE_SITE_MINUTES": "5", "KEDGE_TEST_MOVES": "60"}

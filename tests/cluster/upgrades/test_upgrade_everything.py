@@ -29,6 +29,7 @@ def text_of(documents):
 
 
 class PreviousRelease(test_previous_release.Upgrade):
+    slow = True
     release = first_release.PREVIOUS
     step_needs = ("release-" + release[:7],)
 

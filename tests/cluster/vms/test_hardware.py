@@ -49,6 +49,7 @@ def move(c, vm, to):
 
 
 class Version4(harness.ClusterCase):
+    slow = True
     nodes = 1
     namespaces = True
 

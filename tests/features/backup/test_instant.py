@@ -234,6 +234,8 @@ class Encrypted(Seeded):
 
 
 class Operations(Case):
+    slow = True
+
     def test_others_wait_and_the_volume_becomes_ordinary(self) -> None:
         c = self.c
         self.restore()

@@ -291,6 +291,8 @@ class Messages(StandIns):
 
 
 class Site(StandIns):
+    slow = True
+
     def test_lost_quorum(self):
         c = self.c
         self.via = self.create("cold")

@@ -191,6 +191,7 @@ class Scrub(Decay):
 
 
 class Alone(Decay):
+    slow = True
     kinds = ("xfs",)
     set_clock, restart = test_clock.Clocks.set_clock, test_clock.Clocks.restart
 
