@@ -3,6 +3,7 @@
 """Guests as machines of the network that the nodes are in: a switch, a router with DHCP, and a computer, `pc`."""
 import os
 import re
+import shutil
 import subprocess
 import unittest
 
@@ -428,6 +429,8 @@ class WithoutEmbeddedLibvirt(unittest.TestCase):
     def test_a_managed_network_serves_addresses(self):
         """Only the embedded driver creates the directory of the DHCP server's files by itself."""
         with stand_ins.Cluster(1, namespaces=True, name=type(self).__name__) as c:
+            # The harness may have created it for a cached capabilities file.
+            shutil.rmtree(c.node(1).dir + "/libvirt", ignore_errors=True)
             c.apply(1, "kind: network\nname: back\nmanaged: true\nencrypt: false\n")
             sockets = ["nsenter", "--net=/run/netns/" + c.node(1).namespace, "ss", "-Hlun", "sport = :67"]
             c.wait_for(lambda: subprocess.check_output(sockets), 10, "the DHCP server listens")
