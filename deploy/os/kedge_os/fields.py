@@ -7,6 +7,8 @@ import yaml  # type: ignore
 
 from .host import Failure, Record
 
+NOT_TEXT = re.compile(r"[\0\ud800-\udfff]")  # YAML can escape these, but no path or file can hold them
+
 
 def load(content: str | bytes, what: str) -> Any:
     try:
@@ -31,7 +33,8 @@ def mapping(value: Any, what: str, keys: Iterable[str]) -> Record:
 
 def text(record: Record, key: str, pattern: str, example: str, required: bool = False) -> str:
     value = record.get(key, "")
-    if not isinstance(value, str) or ((value or required) and not re.fullmatch(pattern, value, re.ASCII)):
+    if (not isinstance(value, str) or NOT_TEXT.search(value)
+            or ((value or required) and not re.fullmatch(pattern, value, re.ASCII))):
         raise Failure(f"{key} is {'invalid' if value else 'missing'}: use {example}")
     return value
 

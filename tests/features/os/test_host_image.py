@@ -118,14 +118,14 @@ class HostImage(unittest.TestCase):
     def test_generated_seeds_are_refused_or_saved_unchanged(self):
         valid = {"bridge": ["true", "false"], "bridge-vlans": [[], "7", ["1", "20-4094"]], "vlan": ["", "1", "7"],
                  "interfaces": ["enp1s0", ["enp2s0", "enp1s0"]], "time-zone": ["", "UTC", "Asia/Tokyo"]}
-        odd = ["", "0", "-1", "9-2", "1-", "4095", "yes", "7\nDHCP=yes", "UTC\n", "\0", "\u0667", [[]], {"a": "b"}]
+        odd = ["", "0", "-1", "9-2", "1-", "4095", "yes", "7\nDHCP=yes", "UTC\n", "\0", "\ud800", "\u0667", [[]],
+               {"a": "b"}]
         self.enterContext(mock.patch.object(plan, "checked_seed", json.dumps))
         accepted = 0
-        for _ in range(300):
+        for change in [{key: value} for key in plan.HOST_KEYS for value in odd] + [{}] * 90:
             seed = fields.load(SEED, "the seed")
             seed["host"] |= {key: random.choice(values) for key, values in valid.items()}
-            if random.random() < 0.7:
-                seed["nodes"][0]["host"][random.choice([*valid, *plan.HOST_KEYS])] = random.choice(odd)
+            seed["nodes"][0]["host"] |= change
             try:
                 p = plan.from_seed(json.dumps(seed).encode(), disks.scan())
             except host.Failure:
