@@ -54,6 +54,7 @@ build move_model
 build timing_model
 build quiet_model
 build departure_model
+build sole_voter_model
 build holder_model
 build update_model
 build view_model
@@ -123,6 +124,10 @@ done
 run 0 departure_model
 for switch in selfonly regain keepout leap hasty nowait; do
 	run 1 departure_model $switch
+done
+run 0 sole_voter_model
+for switch in unstored demotion promotion; do
+	run 1 sole_voter_model $switch
 done
 run 0 quiet_model
 for switch in lateping nowake rarebeat rarerenew; do
