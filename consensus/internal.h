@@ -136,6 +136,9 @@ struct consensus {
 		struct send_done *v;
 		size_t n, cap;
 	} sent;
+	struct {
+		struct unstored_message *first, *last;
+	} unstored;
 	struct bulk out[NODES_MAX + 1], in[NODES_MAX + 1]; /* by node */
 	bool snapshotting;                                 /* from fsm.snapshot to fsm.snapshot_finalize */
 	struct {
@@ -227,6 +230,10 @@ bool witness_receive(struct consensus *c, node_id_t from, const uint8_t *p, size
 
 /* roles.c: pass @m to libraft. */
 void roles_deliver(struct consensus *c, struct raft_message *m);
+
+/* unstored.c: true if @m waits for this node's disk (M28). It is then passed to links_send() again, or canceled. */
+bool unstored_hold(struct consensus *c, struct raft_io_send *req, const struct raft_message *m, raft_io_send_cb cb);
+void unstored_step(struct consensus *c);
 
 /* quiet.c */
 void quiet_step(struct consensus *c);

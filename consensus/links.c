@@ -184,6 +184,8 @@ int links_send(struct raft_io *io, struct raft_io_send *req, const struct raft_m
 		sent_add(c, req, cb, RAFT_NOCONNECTION);
 		return 0;
 	}
+	if (unstored_hold(c, req, message, cb))
+		return 0;
 	if (quiet_omits(c, to, message)) {
 		sent_add(c, req, cb, 0);
 		return 0;
@@ -368,6 +370,7 @@ void links_step(struct consensus *c)
 	size_t n = c->sent.n;
 
 	deliver_held(c);
+	unstored_step(c);
 	for (size_t i = 1; i <= NODES_MAX; i++)
 		if (c->out[i].bytes.len)
 			bulk_push(c, &c->out[i]);

@@ -1,6 +1,6 @@
 # The simulator compiles the files with planted bugs once more. The others come from the libraries.
 set(planted_sources
-  consensus/election.c consensus/lease_leader.c consensus/lease_node.c consensus/self.c agent/guard/core.c
+  consensus/election.c consensus/lease_leader.c consensus/lease_node.c consensus/self.c consensus/unstored.c agent/guard/core.c
   agent/node/node.c agent/node/node_instance.c agent/node/node_leader.c agent/node/node_migration.c agent/node/node_movable.c agent/node/node_prepared.c agent/node/node_started.c
   agent/node/node_failures.c agent/node/node_hearing.c agent/node/node_interruptions.c agent/node/node_start_queue.c
   agent/node/node_outages.c agent/node/node_timing.c agent/scheduler/disks.c agent/service/core_end.c agent/service/service_end.c

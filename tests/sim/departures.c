@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Orderly departures (M26, M27). Among the other faults, nodes are drained, and powered off once the leader allows it.
- * After the healing, one member fails and a node leaves: the last one must keep its lease, also get it again after its
- * own power loss, and hand back all votes. */
+ * The only voter loses power while it stores an entry (M28). After the healing, one member fails and a node leaves: the
+ * last one must keep its lease, also get it again after its own power loss, and hand back all votes. */
 #include "agent/node/departure.h"
 #include "tests/sim/world.h"
 
 #define LOOK_EVERY (50 * USEC_PER_MS)
+#define CUT_AFTER  (20 * USEC_PER_MS)  /* enough for an entry to reach a standby */
 #define ENOUGH     (30 * USEC_PER_SEC) /* for any step of the scenario */
 
 static bool may_leave(struct world *w, unsigned node)
@@ -43,6 +44,36 @@ static void random_event(struct world *w, struct event *e)
 		node_drain(h->node, !node_is_draining(h->node));
 }
 
+static void cut_event(struct world *w, struct event *e)
+{
+	if (!w->healing || e->a)
+		switch_off(w, e->node, ENOUGH / 10);
+}
+
+/* By the latest or by the committed configuration. */
+static bool leads_alone(struct host *h)
+{
+	struct consensus_view view;
+	unsigned voters = 0, former = 0;
+
+	consensus_view(h->consensus, &view);
+	for (size_t i = 0; i < view.n_members; i++) {
+		voters += view.members[i].role == CONSENSUS_VOTER;
+		former += view.members[i].was_voter;
+	}
+	return view.is_leader && view.n_members > 1 && (voters == 1 || former == 1);
+}
+
+usec_t sim_departures_append(struct world *w, unsigned node, bool is_change)
+{
+	if (!w->departs || !leads_alone(&w->hosts[node]))
+		return 0;
+	if (w->healing ? w->appends_to_cut == 0 || --w->appends_to_cut > 0 : !sim_chance(w, is_change ? 150 : 20))
+		return 0;
+	sim_after(w, CUT_AFTER, cut_event, OWNER_MACHINE, node)->a = w->healing;
+	return 2 * CUT_AFTER;
+}
+
 void sim_departures_start(struct world *w)
 {
 	if (w->departs)
@@ -61,17 +92,30 @@ static bool has_lease(struct world *w, unsigned node)
 	return w->hosts[node].agent_up && node_lease_valid(w->hosts[node].node);
 }
 
-static void leave(struct world *w, unsigned leaver, unsigned survivor)
+static void await_release(struct world *w, unsigned leaver)
 {
 	usec_t end = w->now + ENOUGH;
 
-	node_drain(w->hosts[leaver].node, true);
 	while (!w->violation && w->now < end && !may_leave(w, leaver))
 		sim_run(w, w->now + LOOK_EVERY);
 	if (!may_leave(w, leaver))
 		sim_violate(w, "M26", "the quorum keeps depending on the drained node %u", leaver);
+}
+
+/* The survivor may lose power while it stores the demotion, or the event that follows it. */
+static void leave(struct world *w, unsigned leaver, unsigned survivor)
+{
+	unsigned cut = w->appends_to_cut = (unsigned)sim_random(w, 3);
+
+	node_drain(w->hosts[leaver].node, true);
+	await_release(w, leaver);
+	if (cut) {
+		sim_run(w, w->now + ENOUGH / 2);
+		await_release(w, leaver);
+	}
+	w->appends_to_cut = 0;
 	sim_machine_crash(w, leaver);
-	for (end = w->now + ENOUGH; !w->violation && w->now < end; sim_run(w, w->now + LOOK_EVERY))
+	for (usec_t end = w->now + ENOUGH; !w->violation && w->now < end; sim_run(w, w->now + LOOK_EVERY))
 		if (!has_lease(w, survivor))
 			sim_violate(w, "M26", "node %u loses its lease after node %u has left", survivor, leaver);
 }

@@ -295,10 +295,10 @@ static void write_event(struct world *w, struct event *e)
 	}
 }
 
-static struct write *enqueue(struct sim_io *s, enum op_kind kind)
+static struct write *enqueue(struct sim_io *s, enum op_kind kind, usec_t longer)
 {
 	struct write *x = xcalloc(1, sizeof *x);
-	usec_t delay = 100 + sim_random(s->w, s->w->hosts[s->node].disk_delay * 2);
+	usec_t delay = longer + 100 + sim_random(s->w, s->w->hosts[s->node].disk_delay * 2);
 
 	x->kind = kind;
 	x->done_at = s->w->now + delay;
@@ -317,7 +317,8 @@ static struct write *enqueue(struct sim_io *s, enum op_kind kind)
 static int io_append(struct raft_io *io, struct raft_io_append *req, const struct raft_entry entries[], unsigned n,
 		     raft_io_append_cb cb)
 {
-	struct write *x = enqueue(of(io), OP_APPEND);
+	struct sim_io *s = of(io);
+	struct write *x = enqueue(s, OP_APPEND, sim_departures_append(s->w, s->node, entries[0].type == RAFT_CHANGE));
 
 	x->append = req;
 	x->append_cb = cb;
@@ -333,14 +334,14 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
 
 static int io_truncate(struct raft_io *io, raft_index index)
 {
-	enqueue(of(io), OP_TRUNCATE)->index = index;
+	enqueue(of(io), OP_TRUNCATE, 0)->index = index;
 	return 0;
 }
 
 static int io_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
 			   const struct raft_snapshot *s, raft_io_snapshot_put_cb cb)
 {
-	struct write *x = enqueue(of(io), OP_SNAPSHOT);
+	struct write *x = enqueue(of(io), OP_SNAPSHOT, 0);
 	struct raft_buffer conf;
 
 	CHECK(raft_configuration_encode(&s->configuration, &conf) == 0 && s->n_bufs == 1);

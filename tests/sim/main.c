@@ -84,6 +84,7 @@ static const char *const bugs[] = {
 	"abandoned_start",
 	"believe_accuser",
 	"impatient",
+	"unstored",
 };
 
 /* Clocks run wider apart than real ones, so that forgetting it shows within a run; in stories wider still. */

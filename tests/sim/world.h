@@ -210,6 +210,7 @@ struct world {
 	bool late;     /* runs at the current level, and ends with the power cuts of late.c */
 	bool migrates; /* runs at the current level, with migrations.c */
 	bool prepares;
+	unsigned appends_to_cut;     /* of the only voter, until it loses power; 0: never */
 	bool departs;                /* with departures.c */
 	bool is_sick, is_sick_alone; /* with sick.c; without other faults */
 	bool outages;                /* with outages.c */
@@ -391,6 +392,8 @@ void sim_witness_check_end(struct world *w);
 
 /* departures.c */
 void sim_departures_start(struct world *w);
+/* @node appends to its log. Returns how much longer that takes, because the node is about to lose power. */
+usec_t sim_departures_append(struct world *w, unsigned node, bool is_change);
 void sim_departures_heal(struct world *w);
 void sim_departures_run(struct world *w);
 /* The one-way delay of a frame when w->is_wan. */

@@ -381,6 +381,101 @@ static void nobody_is_sent_what_it_does_not_know(void **state)
 	buf_free(&bytes[1]);
 }
 
+/* ---- the only voter (M28) ---- */
+
+static raft_index latest_sent;
+static void note_index(void *ctx, struct raft_message *m)
+{
+	const struct raft_append_entries *a = &m->append_entries;
+
+	(void)ctx;
+	assert_int_equal(m->type, RAFT_APPEND_ENTRIES);
+	if (a->prev_log_index + a->n_entries > latest_sent)
+		latest_sent = a->prev_log_index + a->n_entries;
+	if (a->n_entries) {
+		raft_free(a->entries[0].batch);
+		raft_free(a->entries);
+	}
+}
+
+/* Node 2 confirms whatever it is sent. Returns the last index that it has seen. */
+static raft_index answer_all(struct fixture *f)
+{
+	struct raft_message m = {.type = RAFT_APPEND_ENTRIES_RESULT, .server_id = 2, .server_address = "127.0.0.1:2"};
+	size_t n = f->n_frames;
+
+	for (; f->n_frames > 0; buf_free(&f->frames[f->n_frames])) {
+		const struct buf *frame = &f->frames[--f->n_frames];
+
+		assert_int_equal(wire_decode(1, "x", frame->data, frame->len, note_index, NULL), 0);
+	}
+	m.append_entries_result = (struct raft_append_entries_result){
+		.version = 1, .term = f->c->raft.current_term, .last_log_index = latest_sent};
+	if (n > 0)
+		f->c->recv(f->c->io, &m);
+	return latest_sent;
+}
+
+static void settle(struct fixture *f, bool is_replicated)
+{
+	struct raft *raft = &f->c->raft;
+
+	for (usec_t end = clock_boottime() + 20 * USEC_PER_SEC;
+	     raft->legacy.change || raft->configuration_uncommitted_index ||
+	     raft->last_stored < raft_last_index(raft) || (is_replicated && latest_sent < raft_last_index(raft));) {
+		assert_true(clock_boottime() < end);
+		turn(f);
+		(void)answer_all(f);
+	}
+}
+
+/* The loop does not run here, so the last entry cannot have been stored. */
+static void assert_sent_at_once(struct fixture *f, bool is_expected)
+{
+	raft_index last = raft_last_index(&f->c->raft);
+
+	consensus_step(f->c);
+	assert_true(f->c->raft.last_stored < last);
+	assert_int_equal(answer_all(f) == last, is_expected);
+	settle(f, true);
+}
+
+static void add_standby(struct fixture *f)
+{
+	latest_sent = 0;
+	f->c->election.leader_ms = 60000; /* node 2 is silent while this test is not scheduled */
+	consensus_step(f->c);
+	assert_int_equal(raft_add(&f->c->raft, &f->c->change, 2, "127.0.0.1:2", NULL), 0);
+	settle(f, false);
+	assert_true(consensus_set_voter(f->c, 2, false));
+	settle(f, true);
+}
+
+static void the_only_voter_sends_what_it_has_stored(void **state)
+{
+	struct fixture *f = *state;
+
+	add_standby(f);
+	propose(f, 1);
+	assert_sent_at_once(f, false);
+	assert_true(consensus_set_voter(f->c, 2, true));
+	assert_sent_at_once(f, false);
+	propose(f, 2);
+	assert_sent_at_once(f, true); /* two voters store an entry at the same time */
+	assert_true(consensus_set_voter(f->c, 2, false));
+	assert_sent_at_once(f, false);
+}
+
+static void unstored_entries_are_not_sent_when_it_closes(void **state)
+{
+	struct fixture *f = *state;
+
+	add_standby(f);
+	propose(f, 1);
+	close_node(f);
+	assert_int_equal(f->n_frames, 0);
+}
+
 /* ---- receiving ---- */
 
 static void a_change_of_members_is_first_in_its_batch(void **state)
@@ -777,6 +872,8 @@ int main(void)
 		TEST(a_full_or_broken_link_makes_raft_probe),
 		TEST(what_raft_sends_is_copied),
 		TEST(nobody_is_sent_what_it_does_not_know),
+		TEST(the_only_voter_sends_what_it_has_stored),
+		TEST(unstored_entries_are_not_sent_when_it_closes),
 		TEST(a_change_of_members_is_first_in_its_batch),
 		TEST(the_senders_address_outlives_a_change),
 		TEST(a_truncated_configuration_is_refused),
