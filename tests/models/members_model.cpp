@@ -33,16 +33,16 @@ enum { FOLLOWER, CANDIDATE, LEADER };
 
 /* ---- budgets and planted mistakes, by name on the command line ---- */
 static int NODES = 3, EL = 2, DATA = 1, DOWN = 2, SAVE = 1, RESTORE = 1, MOVE = 0, CLONE = 0, HOT = 0, IMAGE = 0, RENEW = 1,
-	   DAMAGE = 0, FOUND = 1, REMOVE = 0, EAGER = 0, APART = 0, LIVE = 0, GB = 1, THREADS = 2, LEN = 7, TRACE = 0;
+	   DAMAGE = 0, DEMOTE = 0, FOUND = 1, REMOVE = 0, EAGER = 0, APART = 0, LIVE = 0, GB = 1, THREADS = 2, LEN = 7, TRACE = 0;
 static int today, memseen, onewitness, backword, sameid, counts, foundfew, foundany, trusthot, nomark, memback, norecord, early,
 	nobarrier, holdback, imageblind, noconsent, nofound, votersonly, votersasked, anystart,
-	novouch, vouchany, vouchearly, unchecked, noclaim;
+	novouch, vouchany, vouchearly, unchecked, noclaim, vouchsole, vouchstandby;
 static const struct { const char *name; int *p; } flags[] = {
 #define F(x) {#x, &x}
 	F(NODES), F(EL), F(DATA), F(DOWN), F(SAVE), F(RESTORE), F(MOVE), F(CLONE), F(HOT), F(IMAGE), F(RENEW), F(FOUND), F(REMOVE), F(EAGER), F(APART), F(LIVE), F(GB),
 	F(THREADS), F(LEN), F(TRACE), F(today), F(memseen), F(onewitness), F(backword), F(sameid), F(counts), F(foundfew), F(foundany), F(trusthot),
 	F(nomark), F(memback), F(norecord), F(early), F(nobarrier), F(holdback), F(imageblind), F(noconsent), F(nofound), F(votersonly), F(votersasked), F(anystart),
-	F(novouch), F(vouchany), F(vouchearly), F(DAMAGE), F(unchecked), F(noclaim)};
+	F(novouch), F(vouchany), F(vouchearly), F(DAMAGE), F(unchecked), F(noclaim), F(DEMOTE), F(vouchsole), F(vouchstandby)};
 
 /* ---- state ---- */
 struct Member { u8 life : 3, voter : 1; };  /* raft server id = (node, life); life 0: never there, or removed for good */
@@ -67,7 +67,7 @@ struct State {
 	u8 said;                            /* it was said that changes may be lost */
 	u8 leader[TMAX + 9];                /* by term: machine + 1 */
 	u8 glen; Entry g[LMAX]; u8 gterm[LMAX]; /* what is committed, and by the leader of which term */
-	u8 el, data, down, nsave, nrest, nmove, nclone, nrenew, nfound, nremove, ndamage;
+	u8 el, data, down, nsave, nrest, nmove, nclone, nrenew, nfound, nremove, ndamage, ndemote;
 };
 static const char *why(const char *text) { return text; }
 
@@ -127,6 +127,15 @@ static bool gone_majority(const State &s)
 	for (int i = 0; i < 3; i++) mask |= (s.gone[i] & 1) << i;
 	return majority(c, mask);
 }
+/* Whoever restores the only voter gives up the entries and terms that it alone has: give_up(). */
+static bool is_only_voter(const State &s, int node)
+{
+	State alone = s;
+	Member own[3];
+	config(s.m[node].f, s.m[node].f.len, own);
+	for (int i = 0; i < 3; i++) alone.gone[i] = i == node;
+	return DEMOTE && (gone_majority(alone) || majority(own, 1 << node));
+}
 static void lose(State &s, int from) { s.glen = from; memset(&s.g[from], 0, sizeof s.g[0] * (LMAX - from)); memset(&s.gterm[from], 0, LMAX - from); }
 /* It was said that changes may be lost, and that was so: gone is what none of the members has any more, and nothing else. */
 static void say(State &s)
@@ -135,6 +144,14 @@ static void say(State &s)
 	s.said = 1;
 	for (int i = 0; i < 3; i++) { int k = common(s.m[i].f.log, s.m[i].f.len, s.g, s.glen); if (k > has) has = k; }
 	if (gone_majority(s) && has < s.glen) lose(s, has);
+}
+
+static void give_up(State &s, int node)
+{
+	int known = 0;
+	say(s);
+	for (int i = 0; i < 3; i++) if (last_term(s.m[i].f) > known) known = last_term(s.m[i].f);
+	for (int t = known + 1; t < TMAX + 9; t++) if (s.leader[t] == node + 1) s.leader[t] = 0;
 }
 
 static const char *committed(State &s, const Folder &f, int n)
@@ -220,6 +237,10 @@ static bool can_vouch(const State &s, int p, int i)
 	if (novouch || i > 2 || p > 2 || i == p || !m.up || !m.f.back || !is_free(x) || (x.f.mending && !vouchearly)) return false;
 	config(x.f, x.f.len, c);
 	if (c[i].life != m.f.life || !only_two(x.f, x.f.len, p, i)) return false;
+	if (c[3 - p - i].life && !c[3 - p - i].voter && !vouchstandby) return false; /* it may be a voter in the restored log */
+	Member own[3];
+	config(m.f, m.f.len, own);
+	if (majority(own, 1 << i) && !m.f.lost && !vouchsole) return false; /* it would lead without the other */
 	bool done = at <= s.glen && common(x.f.log, at, s.g, s.glen) == at; /* it may know that the change of members is committed */
 	return done || only_two(x.f, at - 1, p, i);
 }
@@ -496,7 +517,7 @@ static void expand(const State &s, Out &o)
 				bool forgot = f.term != m.f.term || f.vote != m.f.vote || f.len != m.f.len || memcmp(f.log, m.f.log, sizeof f.log) || f.life != m.f.life;
 				for (int p = 0; p < NODES; p++) heard &= p == n || !remembers(f, s.m[p].f.seen[n]);
 				if (IMAGE && forgot && !heard && !imageblind) continue;
-				STEP("restore", t.m[i].f = f; t.gone[n] |= forgot | (f.starts != m.f.starts) << 1; t.nrest++);
+				STEP("restore", t.m[i].f = f; t.gone[n] |= forgot | (f.starts != m.f.starts) << 1; t.nrest++; if (is_only_voter(s, n)) give_up(t, n));
 			}
 			if (i < 3 && s.ndamage < DAMAGE && m.f.len) STEP("damage", damage(t.m[i].f); t.ndamage++);
 			if (i < 3 && s.nmove < MOVE && !m.f.copied) STEP("move", t.m[i].f.copied = 1; t.nmove++);
@@ -552,6 +573,11 @@ static void expand(const State &s, Out &o)
 				Member c[3];
 				config(m.f, m.f.len, c);
 				if (k != n && c[k].life) STEP("an administrator removes a node", Entry e{}; e.term = m.f.term; e.conf = 1; memcpy(e.m, c, sizeof e.m); e.m[k] = Member{}; t.m[i].f.log[t.m[i].f.len++] = e; t.m[i].match[k] = 0; t.nremove++);
+			}
+			if (s.ndemote < DEMOTE && settled(m) && m.f.len < LEN) for (int k = 0; k < 3; k++) {
+				Member c[3];
+				config(m.f, m.f.len, c);
+				if (k != n && c[k].voter) STEP("a voter is demoted", Entry e{}; e.term = m.f.term; e.conf = 1; memcpy(e.m, c, sizeof e.m); e.m[k].voter = 0; t.m[i].f.log[t.m[i].f.len++] = e; t.ndemote++);
 			}
 			State u = s; bad = commit(u, i);
 			if (bad || u.m[i].commit != m.commit) { t = u; emit(o, t, bad, "commit"); }

@@ -73,6 +73,10 @@ run 1 members_model unchecked EL=1 SAVE=0 DAMAGE=2
 run 1 members_model noclaim EL=1 SAVE=0 DAMAGE=2
 run 1 members_model today EL=1 DOWN=2
 run 1 members_model vouchany EL=1 DOWN=2
+run 0 members_model NODES=2 DEMOTE=1 HOT=1 LIVE=5
+run 1 members_model vouchsole NODES=2 DEMOTE=1 HOT=1
+run 0 members_model DOWN=1 DEMOTE=1 HOT=1 DATA=0 RENEW=0 FOUND=0
+run 1 members_model vouchstandby DOWN=1 DEMOTE=1 HOT=1 DATA=0 RENEW=0 FOUND=0
 run 0 recover_model
 for switch in keepvote standing hasty anylog nofilter early forget noroster noleap; do
 	run 1 recover_model $switch
