@@ -230,6 +230,8 @@ bool witness_receive(struct consensus *c, node_id_t from, const uint8_t *p, size
 
 /* roles.c: pass @m to libraft. */
 void roles_deliver(struct consensus *c, struct raft_message *m);
+/* The server's ID; 0: there are several voters. */
+raft_id roles_only_voter(const struct raft_configuration *conf);
 
 /* unstored.c: true if @m waits for this node's disk (M28). It is then passed to links_send() again, or canceled. */
 bool unstored_hold(struct consensus *c, struct raft_io_send *req, const struct raft_message *m, raft_io_send_cb cb);

@@ -16,6 +16,17 @@ static struct raft_server *server_of(const struct consensus *c, node_id_t node)
 	return NULL;
 }
 
+raft_id roles_only_voter(const struct raft_configuration *conf)
+{
+	unsigned voters = 0;
+	raft_id id = 0;
+
+	for (unsigned i = 0; i < conf->n; i++)
+		if (conf->servers[i].role == RAFT_VOTER && ++voters == 1)
+			id = conf->servers[i].id;
+	return voters == 1 ? id : 0;
+}
+
 bool consensus_set_voter(struct consensus *c, node_id_t node, bool votes)
 {
 	const struct raft_server *server = server_of(c, node);
@@ -45,7 +56,7 @@ bool consensus_restore_voter(struct consensus *c, node_id_t node)
 	return false;
 }
 
-/* A voter forgets its leader when it campaigns, which a standby never does. */
+/* A voter forgets its leader when it campaigns, which a standby or spare never does. */
 static void forget_silent_leader(struct consensus *c, const struct raft_message *request)
 {
 	raft_id *leader = &c->raft.follower_state.current_leader.id;
@@ -56,12 +67,13 @@ static void forget_silent_leader(struct consensus *c, const struct raft_message 
 		*leader = 0;
 }
 
-/* A candidate asks only the voters in its own log, and that may have a promotion which the standby has missed. */
+/* A candidate asks only the voters in its own log, and that may have a promotion which this node has missed. */
 void roles_deliver(struct consensus *c, struct raft_message *m)
 {
 	struct raft_server *self = m->type == RAFT_REQUEST_VOTE ? server_of(c, c->self) : NULL;
+	int role = self ? self->role : RAFT_VOTER;
 
-	if (!self || self->id != c->raft.id || self->role != RAFT_STANDBY) {
+	if (role == RAFT_VOTER || self->id != c->raft.id) {
 		c->recv(c->io, m);
 		return;
 	}
@@ -69,5 +81,5 @@ void roles_deliver(struct consensus *c, struct raft_message *m)
 	self->role = RAFT_VOTER;
 	c->recv(c->io, m);
 	CHECK(self == server_of(c, c->self) && c->raft.state == RAFT_FOLLOWER);
-	self->role = RAFT_STANDBY;
+	self->role = role;
 }

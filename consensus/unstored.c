@@ -15,20 +15,11 @@ struct unstored_message {
 	raft_io_send_cb cb;
 };
 
-static bool has_one_voter(const struct raft_configuration *conf)
-{
-	unsigned voters = 0;
-
-	for (unsigned i = 0; i < conf->n; i++)
-		voters += conf->servers[i].role == RAFT_VOTER;
-	return voters == 1;
-}
-
 /* Now, or after a crash that loses the latest change of the members. */
 static bool is_only_voter(const struct raft *raft)
 {
-	return has_one_voter(&raft->configuration) || (raft->configuration_uncommitted_index > raft->last_stored &&
-						       has_one_voter(&raft->configuration_committed));
+	return roles_only_voter(&raft->configuration) || (raft->configuration_uncommitted_index > raft->last_stored &&
+							  roles_only_voter(&raft->configuration_committed));
 }
 
 static bool is_current(const struct raft *raft, const struct raft_append_entries *append)

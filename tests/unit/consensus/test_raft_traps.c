@@ -667,6 +667,27 @@ static void a_late_answer_to_a_pre_vote_is_not_heard(void **state)
 	f->c->raft.state = leads;
 }
 
+/* The leader may have stepped down before it sent the promotion. */
+static void a_spare_grants_its_vote(void **state)
+{
+	struct fixture *f = *state;
+	struct raft *raft = &f->c->raft;
+	struct raft_message beat = {.type = RAFT_APPEND_ENTRIES}, request = {.type = RAFT_REQUEST_VOTE};
+
+	beat.append_entries.term = raft->current_term + 1;
+	request.request_vote = (struct raft_request_vote){
+		.term = raft->current_term + 2, .candidate_id = 2, .last_log_index = 100, .last_log_term = 100};
+	post(f, &beat, told_cb);
+	post(f, &request, told_cb);
+	assert_int_equal(consensus_receive(f->c, 2, f->frames[0].data, f->frames[0].len), 0);
+	raft->configuration.servers[0].role = RAFT_SPARE;
+	assert_int_equal(consensus_receive(f->c, 2, f->frames[1].data, f->frames[1].len), 0);
+	assert_int_equal(sent(f)->type, RAFT_REQUEST_VOTE_RESULT);
+	assert_true(sent(f)->request_vote_result.vote_granted);
+	assert_int_equal(raft->configuration.servers[0].role, RAFT_SPARE);
+	consensus_step(f->c);
+}
+
 static void a_snapshot_goes_out_with_its_own_term(void **state)
 {
 	struct fixture *f = *state;
@@ -883,6 +904,7 @@ int main(void)
 		TEST(pieces_end_with_their_link),
 		TEST(a_refused_pre_vote_tells_the_true_term),
 		TEST(a_late_answer_to_a_pre_vote_is_not_heard),
+		TEST(a_spare_grants_its_vote),
 		TEST(a_snapshot_goes_out_with_its_own_term),
 		TEST(a_snapshot_of_an_old_term_confirms_nothing),
 		TEST(entries_below_the_commit_index_are_never_refused),
