@@ -246,8 +246,8 @@ class Witness(Case):
         self.refused("takes no commands", "--site", "host", "status")
 
         host.kill()
+        self.c.wait_for(lambda: report()["failover"] == "at-risk", 60, "the witness is missed", poll=0.5)
         self.assertIn("1 of 3 nodes are down", self.wait_alert("fleet-site-nodes-down", "shop"))
-        self.assertEqual(report()["failover"], "at-risk")
         self.spawn("kedge-fleet", "witnesses", directory)
         self.c.wait_for(lambda: report()["failover"] == "ok", 60, "the witness returns", poll=0.5)
         shop.kill_node(2)
