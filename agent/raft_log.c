@@ -104,6 +104,7 @@ int raft_log_check(struct agent *agent, const struct consensus_config *config, s
 		remove_file(agent, ACCEPT_LOSS); /* consent does not carry over to later damage */
 	self->log_term = ret->last_term;
 	self->log_index = ret->last_index;
+	self->is_only_voter = ret->is_only_voter;
 	if (ret->verdict == INTEGRITY_OK)
 		return 0;
 	self->log = log;

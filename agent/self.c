@@ -283,7 +283,7 @@ static bool are_only_two(const struct agent *agent, const struct consensus_view 
 		const struct consensus_member *m = &raft->members[i];
 		bool votes = m->role == CONSENSUS_VOTER || m->was_voter;
 
-		voters += votes;
+		voters += votes || m->role == CONSENSUS_STANDBY; /* which may be a voter in the restored log */
 		known += votes && (m->node == node || m->node == agent->config.id);
 	}
 	return voters == 2 && known == 2;

@@ -3,6 +3,7 @@
  * missing files. So libraft loads the log on a private loop, and the result is compared with the watermark. */
 #include "consensus/integrity.h"
 
+#include "consensus/internal.h"
 #include "consensus/watermark.h"
 
 #include <dirent.h>
@@ -146,6 +147,23 @@ static bool is_readable(const struct raft_snapshot *snapshot)
 	       store_image_index(snapshot->bufs[0].base, snapshot->bufs[0].len, cluster, &index) != -EBADMSG;
 }
 
+static bool is_only_voter(const struct log_content *log, uint64_t server)
+{
+	for (size_t i = log->n; i-- > 0;) {
+		struct raft_configuration conf;
+		bool is_alone;
+
+		if (log->entries[i].type != RAFT_CHANGE)
+			continue;
+		if (raft_configuration_decode(&log->entries[i].buf, &conf) != 0)
+			return false; /* libraft will not start */
+		is_alone = roles_only_voter(&conf) == server;
+		raft_configuration_close(&conf);
+		return is_alone;
+	}
+	return log->snapshot && roles_only_voter(&log->snapshot->configuration) == server;
+}
+
 /* Returns the reason, or NULL. */
 static const char *lost_entries(const struct watermark *found, const struct watermark *mark)
 {
@@ -212,6 +230,7 @@ int integrity_check(const struct consensus_config *config, bool had_entries, str
 	struct log_session s = {0};
 	const char *reason = s.disk.io.errmsg;
 	struct err failure = {0};
+	bool is_alone = false;
 	int rc = log_session_open(&s, config, e);
 
 	if (rc < 0)
@@ -222,6 +241,7 @@ int integrity_check(const struct consensus_config *config, bool had_entries, str
 		found = watermark_of(config->server, &log);
 		/* A witness's snapshot is encrypted. The watermark has its checksum. */
 		reason = config->is_witness || is_readable(log.snapshot) ? NULL : "the snapshot is unreadable";
+		is_alone = is_only_voter(&log, config->server);
 		log_content_free(&log);
 	}
 	if (!mark.server)
@@ -229,6 +249,7 @@ int integrity_check(const struct consensus_config *config, bool had_entries, str
 	if (rc == 0 || rc == -EUCLEAN) {
 		rc = 0;
 		judge(&found, &mark, reason, ret);
+		ret->is_only_voter = is_alone;
 		ret->state_is_complete = store_applied(config->store) >= larger(mark.last_command, 1);
 	} else {
 		rc = err_set(e, rc, "%s", failure.text);

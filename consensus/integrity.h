@@ -20,6 +20,7 @@ struct integrity {
 	uint64_t server;                /* that wrote the watermark; 0: there is none */
 	uint64_t term;                  /* the highest that this node is known to have reached */
 	uint64_t last_term, last_index; /* where the log ends, or ended before it was damaged */
+	bool is_only_voter;             /* by the latest configuration in the log */
 	bool state_is_complete;         /* the store has applied every change that the log had */
 };
 

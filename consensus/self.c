@@ -233,6 +233,8 @@ static bool vouched(struct self *s)
 		s->log_term = s->log_index = 0;
 		return false;
 	}
+	if (s->is_only_voter) /* it would lead without the other, so M7 applies */
+		return false;
 	move_to(s, SELF_MENDING);
 	return true;
 }

@@ -85,8 +85,9 @@ struct self {
 	bool has_leader;              /* somebody could give it a new server */
 	uint64_t log_term, log_index; /* of the last entry, where the server is over */
 	enum self_log log;
-	bool has_state;    /* the store was not empty when the log was found damaged */
-	bool accepts_loss; /* log_index is the store's, and log_term is only an upper bound */
+	bool is_only_voter; /* by that log */
+	bool has_state;     /* the store was not empty when the log was found damaged */
+	bool accepts_loss;  /* log_index is the store's, and log_term is only an upper bound */
 };
 
 /* What the judge knows beside. */

@@ -240,6 +240,19 @@ static void the_other_of_two_vouches(void **state)
 	assert_int_equal(greet(f, 1, 2, &again), NET_REFUSED_VOUCHED);
 }
 
+static void the_only_voter_of_its_log_accepts_no_vouching(void **state)
+{
+	struct fixture *f = *state;
+	bool again;
+
+	a_hot_copy(f, 2);
+	f->only_two = f->node[2].is_only_voter = true;
+	f->node[2].log_index = 7;
+	assert_int_equal(greet(f, 2, 1, &again), NET_REFUSED_VOUCHED);
+	assert_true(!again && f->node[2].state == SELF_BACK);
+	assert_int_equal(f->node[2].log_index, 7); /* its log may be the best one */
+}
+
 /* The end of the log is read at each start. */
 static void restart(struct fixture *f, unsigned n, uint64_t log_term, uint64_t log_index)
 {
@@ -435,6 +448,7 @@ int main(void)
 		TEST(all_were_copied),
 		TEST(only_the_start_that_asked_begins_anew),
 		TEST(the_other_of_two_vouches),
+		TEST(the_only_voter_of_its_log_accepts_no_vouching),
 		TEST(the_best_log_begins_anew),
 		TEST(no_founder_until_a_retiring_node_has_read_its_log),
 		TEST(too_few_may_vote),
