@@ -42,6 +42,7 @@ PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|run/f
 # Likewise for descriptors: of the first guest network, of the first snapshot, and the links between engines.
 OPENED_ONCE = {"kedged has anon_inode:[eventfd] open": 1, "kedged has /memfd:reserve (deleted) open": 1,
                "kedge-vol has socket open": 2, "kedge-fds has socket open": 2}
+LISTENING = "00010000"  # in /proc/net/unix
 
 
 class Ledger:
@@ -390,8 +391,13 @@ def is_at_rest(volume):
 
 
 def descriptors(pid, node):
+    listeners = {}
+    with contextlib.suppress(OSError):
+        rows = map(str.split, pathlib.Path(f"/proc/{pid}/net/unix").read_text().splitlines())
+        listeners = {f"socket:[{row[6]}]": row[7] for row in rows if row[3] == LISTENING and row[7:]}
     for link in glob.glob(f"/proc/{pid}/fd/*"):
         with contextlib.suppress(OSError):
-            name = os.readlink(link).removeprefix(node.dir + "/")
+            name = os.readlink(link)
+            name = listeners.get(name, name).removeprefix(node.dir + "/")
             if not PERMANENT.match(name) or name.endswith("(deleted)"):
                 yield re.sub(r":\[\d+\]$|(?<=^/dev/shm/).*", "", name)
