@@ -425,7 +425,7 @@ bool node_should_report_broken(const struct scheduler_view *view, const struct s
 /* Where @v is in sync, and open in that incarnation, as of node_disks_view(). */
 node_set_t node_confirmed_replicas(const struct node *n, const struct store_volume *v);
 bool node_disk_is_dead(const struct node *n, node_id_t node);
-/* The next step in moving @v off a dead disk on which it was never opened. Returns the number of bodies. */
+/* The next step in moving @v off a dead disk or node that has never opened it. Returns the number of bodies. */
 uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view *view, const struct store_volume *v,
 			       struct buf *bodies);
 /* REMOVE where it is in sync, then MEMBER -x. Returns the number of bodies. */

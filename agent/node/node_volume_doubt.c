@@ -91,7 +91,7 @@ bool node_disk_is_dead(const struct node *n, node_id_t node)
 	return n->leader_nodes[node].info.disk_is_dead && n->leader.leading && node_lease_is_fresh(n, node);
 }
 
-/* ---- a volume that was created on a dead disk ---- */
+/* ---- a volume that was created on a dead disk or node ---- */
 
 static bool is_on_dead_disk(const struct node *n, const struct store_replica *r)
 {
@@ -133,9 +133,12 @@ uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view
 			       struct buf *bodies)
 {
 	struct command_volume_member join = {.add = true, .reason = "the primary's disk is dead"};
-	bool has_candidate = false;
+	bool has_candidate = false, is_disk_dead;
 
-	if (!is_unwritten(v) || !is_on_dead_disk(n, store_volume_on(v, v->primary)) || !node_is_settled(n))
+	if (!is_unwritten(v) || !node_is_settled(n))
+		return 0;
+	is_disk_dead = is_on_dead_disk(n, store_volume_on(v, v->primary));
+	if (!is_disk_dead && !node_is_over(n, v->primary))
 		return 0;
 	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++) {
 		struct engine_status s = {0};
@@ -147,7 +150,7 @@ uint32_t node_replace_unopened(const struct node *n, const struct scheduler_view
 			return add_heir(n, v, r, bodies);
 		has_candidate = true;
 	}
-	join.node = has_candidate ? 0 : scheduler_substitute(view, &n->disk_views[v - n->volumes]);
+	join.node = has_candidate || !is_disk_dead ? 0 : scheduler_substitute(view, &n->disk_views[v - n->volumes]);
 	if (!join.node)
 		return 0;
 	memcpy(join.id, v->id, sizeof join.id);

@@ -109,6 +109,21 @@ class Replicas(Case):
             self.wait_running(vm)
         self.assertEqual(disks.volume(self.c, 1, "old.root")["primary"], "n3")
 
+    def test_a_new_volume_leaves_a_node_that_failed_before_opening_it(self) -> None:
+        self.begin(3, "ext4")
+        subprocess.run(["chattr", "+i", self.volumes], check=True)
+        self.define("double", "n3", "n2")
+        self.assertEqual(disks.volume(self.c, 1, "double.root")["primary"], "n3")
+        self.c.apply(1, "{kind: volume, name: loose, size: 1MiB, replicas: 2, nodes: [n3, n2]}")
+        self.c.cut(3)
+        self.c.wait_for(lambda: disks.volume(self.c, 1, "loose")["primary"] == "n2", 60, "n2 takes over", poll=0.3)
+        self.c.command(1, "node", "fence-ack", "n3", "--yes")  # the VM has never been movable (P1)
+        self.wait_running("double")
+        subprocess.run(["chattr", "-i", self.volumes], check=True)
+        self.c.power_on(3)
+        for volume in "double.root", "loose":
+            self.wait_replicas(volume, "n2", "n3")
+
     def test_unused_primaries_follow_their_nodes(self) -> None:
         self.begin(2)
         for node in "n1", "n2":

@@ -41,6 +41,11 @@ bool lease_leader_may_take(const struct lease_leader *l KEDGE_UNUSED, const stru
 	return !up[owner];
 }
 
+bool node_is_over(const struct node *node, node_id_t id)
+{
+	return node_is_settled(node) && !up[id];
+}
+
 bool node_lease_is_fresh(const struct node *node KEDGE_UNUSED, node_id_t id)
 {
 	return up[id];
