@@ -102,6 +102,8 @@ struct instance_end node_read_end(const struct node *n, node_id_t from, const st
 		end.at = time_between(m->wall - m->ended_wall, n->env.wall(n->env.ctx));
 	if (end.cause != CAUSE_NODE_POWER)
 		return end;
+	if (last_request < n->leader.since) /* later requests went to another leader */
+		last_request = 0;
 	if (last_request && wall_of(n, last_request) + n->config.timing->lease >= end.at)
 		return (struct instance_end){end.cause, wall_of(n, last_request), n->config.timing->lease};
 	if (n->past.was_reset && end.at < wall_of(n, n->past.started))
