@@ -154,6 +154,7 @@ class HungStarts(Case):
         c = self.c
         c.command(1, "volume", "create", "half", "--size", "1MiB", "--replicas", "1", "--wait")
         rest = pathlib.Path(c.node(1).dir, "volumes", disks.volume(c, 1, "half")["id"] + ".new")
+        c.wait_for(rest.with_suffix("").exists, DEADLINE, "the engine has renamed its own directory")
         rest.mkdir()
         (rest / "data").touch()
         c.command(1, "volume", "rm", "half")
