@@ -408,6 +408,7 @@ class Faults(unittest.TestCase):
         self.for_all(self.verify)
         for mark in pathlib.Path(node.dir).glob("volumes/snapshots/*/foreign"):
             shutil.rmtree(mark.parent)
+        faulty_disks.run("sync", "-f", node.dir + "/volumes")  # or the next power cut brings them back
 
     def misplace_disks(self, rng):
         def are_listed():
