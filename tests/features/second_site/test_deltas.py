@@ -164,6 +164,7 @@ class Moving(Case):
     def test_a_test_a_handover_and_a_failback(self) -> None:
         a, b, writer = self.a, self.b, self.protect("moved")
         written = len(writer.acknowledged)
+        self.pair.await_current("moved")
         run(b, "site", "failover", "moved", "--test", "--no-start")
         self.assertGreaterEqual(writer.instant_at(b), written)
         run(b, "site", "failover", "moved", "--end-test")
