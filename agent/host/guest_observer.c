@@ -93,6 +93,8 @@ void guest_observe_resume(struct guests *g, struct guest *guest)
 {
 	if (guest->qos.has_booted_here)
 		boots(g, guest, node_vm_start_time(g->node, guest->vm));
+	else if (!guest->observer.is_adopted)
+		guest->observer.arrived = clock_boottime();
 }
 
 void guest_observe_reset(struct guests *g, struct guest *guest)
@@ -247,13 +249,14 @@ static bool is_complete(const struct guests *g, const struct guest *guest, const
 				 check->type == HEALTH_NONE || check->is_optional || guest->health.unavailable);
 }
 
-/* I3: this corrects what the leader has presumed, and what was lost with a previous kedged. */
+/* I3: this corrects what the leader has presumed, and what was lost with a previous kedged or a migration. */
 static void compare_with_record(struct guests *g, struct guest *guest)
 {
 	const struct store_vm *row = node_find_vm(g->node, guest->vm);
 	struct guest_observer *o = &guest->observer;
 	struct guest_record record;
 	enum interruption_end end;
+	usec_t since;
 
 	if (!row || row->gen != guest->gen || !row->spec.run || row->end_gen >= row->gen || o->is_booting ||
 	    o->stall_cause)
@@ -264,9 +267,9 @@ static void compare_with_record(struct guests *g, struct guest *guest)
 		return;
 	}
 	end = response(g, guest);
+	since = !o->up_since && end == END_RUNNING ? o->arrived : o->up_since;
 	if (end != END_OPEN)
-		report(g, guest,
-		       (struct command_vm_observed){.type = OBSERVED_STILL_UP, .end = end, .at = o->up_since});
+		report(g, guest, (struct command_vm_observed){.type = OBSERVED_STILL_UP, .end = end, .at = since});
 }
 
 void guests_observe_step(struct guests *g, usec_t now)

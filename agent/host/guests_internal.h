@@ -86,6 +86,7 @@ struct guest_observer {
 	bool is_adopted, has_had_disks;
 	bool is_booting, awaits_network;
 	usec_t booted, up_since; /* 0: before this kedged knew it */
+	usec_t arrived;          /* by a live migration, or 0 */
 	usec_t last_good;        /* examination */
 	uint32_t stall_cause;    /* enum interruption_cause; 0: it does not stand still */
 	usec_t stalled, respond_by;

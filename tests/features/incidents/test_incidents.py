@@ -421,6 +421,24 @@ class Guest(Observed):
         self.assertEqual(self.observer.check()["unhealthy"], 1)
 
 
+class Migrated(Case):
+    slow = True
+
+    def test_the_target_ends_what_the_source_left_open(self):
+        """A check that fails keeps the record open, as a report does that the migration overtakes."""
+        c, text = self.c, self.c.vm_yaml("moved", memory="32MiB")
+        self.create("moved", text + "ha: {check: {type: agent, start-period: 1h}}\n")
+        self.kill_qemu("moved")
+        self.until(lambda: self.records("moved")[0]["booted"], "it has booted again")
+        self.kedge("vm", "move", "moved")
+        moved = time.time()
+        c.holds_for(lambda: not self.records("moved")[0]["end"], 2 * TOLERANCE_S, "its check still fails")
+        c.apply(1, text)
+        row = self.ended("moved", "exit")
+        self.assertEqual(row["ended_by"], "running")
+        self.assertLess(Record(row).end, moved + TOLERANCE_S, row)
+
+
 class BlockedDisk(Observed):
     slow = True
 
