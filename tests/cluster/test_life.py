@@ -34,6 +34,7 @@ class Life:
         self.site, self.random = site, random.Random(harness.SEED)
         self.admins = [Admin(site, name, harness.SEED) for name in "abc"]
         self.tried, self.succeeded, self.faults = [], [], []
+        self.unjudged = collections.Counter()  # refusals in the rounds that accept any reason
         self.engine_kills = []  # (node, time)
         self.until = 0  # the administrators stop after this many operations in all
         self.is_over = threading.Event()
@@ -48,6 +49,7 @@ class Life:
                 except NotNow:
                     continue
                 except Refused:
+                    self.unjudged[operation.__name__] += not self.site.is_strict and admin.changes > changes
                     self.is_over.wait(0.5)  # or an outage would use up the round
                 if admin.changes > changes:
                     self.tried.append(operation.__name__)
@@ -149,7 +151,7 @@ def live(case, operations, has_witness):
         site.log(", ".join(f"{name} {life.succeeded.count(name)}/{n}" for name, n in sorted(tried.items())))
         site.check_empty()
         case.assertFalse(site.unjustified, "no guarantee requires these refusals")
-        case.assertLessEqual({name for name, n in tried.items() if n >= TRIES_TO_SUCCEED}, set(life.succeeded))
+        case.assertLessEqual({name for name, n in life.unjudged.items() if n >= TRIES_TO_SUCCEED}, set(life.succeeded))
         case.assertGreater(len(life.succeeded), len(life.tried) / 3)
 
 
