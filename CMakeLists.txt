@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 cmake_minimum_required(VERSION 3.25)
-project(kedge VERSION 0.11.0 LANGUAGES C)
+project(kedge VERSION 0.12.0 LANGUAGES C)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON) # GNU C11: cleanup attribute, getrandom, pidfd

@@ -149,4 +149,9 @@
 #define FEATURE_ACTIVE_SIZE     21 /* the active size is a field of a volume, and grows in new volumes */
 #define FEATURE_HARDWARE_5      21 /* hardware version 5, with an I/O thread and 4 KiB physical sectors */
 
+#define FEATURE_REHEARSALS    22 /* standbys report their rehearsals, and voters the next hops of their links */
+#define FEATURE_NODE_EVIDENCE 22 /* nodes report their clock, their inodes and the memory of other programs */
+#define FEATURE_VERIFIED_AGE  22 /* the verification of a backup target records the age of its oldest data */
+#define FEATURE_FIRST_STARTS  22 /* a VM whose node failed before its first start is placed again */
+
 #endif

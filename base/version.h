@@ -5,7 +5,7 @@
 
 /* The newest cluster level that this release knows: which entries of the log, which rules and which tables
  * (docs/internals/wire.md, "Levels"). */
-#define CLUSTER_LEVEL 21
+#define CLUSTER_LEVEL 22
 
 /* [any] "0.1.0". */
 const char *version_own(void);

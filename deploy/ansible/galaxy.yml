@@ -1,6 +1,6 @@
 namespace: kedge
 name: kedge
-version: 0.11.0
+version: 0.12.0
 readme: README.md
 authors: [Kedge developers <kedge@example.org>]
 description: Kedge clusters from Ansible. Installs the nodes, looks after VMs and volumes, lists the VMs as an inventory.

@@ -30,10 +30,12 @@ LEVEL_17 = "a2d25d459dd48b2d6be605ffb48641bde80f2043"
 LEVEL_18 = "3e8c35ccdb463bad23687b4c027b9696717ee3ba"
 LEVEL_19 = "0dab8e412eb818a3b56366178115c581157bc6c6"
 LEVEL_20 = "11f8fa7a764fae39506161a918319fb1b95f684f"
-PREVIOUS = LEVEL_20  # CI builds only this release and the first
-DIRECT = (COMMIT, LEVEL_5, LEVEL_9, LEVEL_13, LEVEL_19, LEVEL_20)  # an upgrade straight from each is tested
+LEVEL_21 = "5ffec676d452ab816a23eae68658142c4a174e6c"
+PREVIOUS = LEVEL_21  # CI builds only this release and the first
+# An upgrade straight from each is tested.
+DIRECT = (COMMIT, LEVEL_5, LEVEL_9, LEVEL_13, LEVEL_19, LEVEL_20, LEVEL_21)
 RELEASES = (COMMIT, LEVEL_5, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9, LEVEL_12, LEVEL_13, LEVEL_15, LEVEL_16, LEVEL_17,
-            LEVEL_18, LEVEL_19, LEVEL_20)
+            LEVEL_18, LEVEL_19, LEVEL_20, LEVEL_21)
 PROGRAMS = ("kedged", "kedge", "kedge-guard", "kedge-vol", "kedge-hypervisor.so")
 LEVEL_6_PROGRAMS = ("kedge-firewall", "kedge-worker")
 LATER_PROGRAMS = (*LEVEL_6_PROGRAMS, "kedge-migrate", "kedge-backup", "kedge-firmware")

@@ -42,7 +42,7 @@ def benchmark(*args, rivals=()):
 class Agents(unittest.TestCase):
     slow = True
     needs_linux = True
-    step_needs = ("etcd", "servers", "release-11f8fa7")
+    step_needs = ("etcd", "servers", "release-5ffec67")
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
     test_deltas = benchmark(rivals=[MINIO])
