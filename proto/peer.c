@@ -86,7 +86,11 @@ static const struct message_field peer_node_info_fields[] = {F(U64, memory_bytes
 							     F(U32, cpu_level),
 							     F(BIN, links),
 							     F(STR, port),
-							     F(U32, port_mbit)};
+							     F(U32, port_mbit),
+							     F(BIN, rehearsals),
+							     F(U32, clock_sync),
+							     F(U32, lacks_inodes),
+							     F(U64, foreign_bytes)};
 TYPE(peer_node_info, PEER_NODE_INFO);
 #undef T
 

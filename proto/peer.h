@@ -39,6 +39,7 @@ enum peer_id {
 	PEER_LINK,     /* only inside PEER_NODE_INFO; defined in agent/node/node_links.c */
 	PEER_NOTICE,   /* these are defined in features/notification/api/relay.c */
 	PEER_NOTICE_OUTCOME,
+	PEER_REHEARSAL,          /* only inside PEER_NODE_INFO; defined in agent/node/node_evidence.c */
 	PEER_CRASHES = 49,       /* defined in agent/crashes.c */
 	PEER_SOFTWARE = 50,      /* defined in features/updates/api/reports.c */
 	PEER_DISKS = 51,         /* defined in features/disks/api/feature.c */
@@ -167,6 +168,10 @@ struct peer_migration_report {
 
 extern const struct message_type peer_migration_offer_type, peer_migration_accept_type, peer_migration_report_type;
 
+enum peer_clock_sync { CLOCK_SYNC_UNKNOWN, CLOCK_SYNC_YES, CLOCK_SYNC_NO };
+
+enum peer_file_system { FILE_SYSTEM_HOME = 1 << 0, FILE_SYSTEM_VOLUMES = 1 << 1 };
+
 /* Node to leader, about once a second: what it is and has. */
 struct peer_node_info {
 	uint64_t memory_bytes;
@@ -213,10 +218,14 @@ struct peer_node_info {
 	bool is_last_resort;               /* it is draining, but takes VMs that have no other node */
 	bool disk_is_dead;                 /* the one with its replicas is unreadable or read-only */
 	bool has_leased_address;
-	uint32_t cpu_level;        /* the highest x86-64 level that its guests can have; 0: not reported */
-	struct message_bin links;  /* PEER_LINK for each other member */
-	char port[NAME_BYTES_MAX]; /* the physical interfaces below its address; "": unknown */
-	uint32_t port_mbit;        /* their lowest negotiated speed; 0: unknown */
+	uint32_t cpu_level;            /* the highest x86-64 level that its guests can have; 0: not reported */
+	struct message_bin links;      /* PEER_LINK for each other member */
+	char port[NAME_BYTES_MAX];     /* the physical interfaces below its address; "": unknown */
+	uint32_t port_mbit;            /* their lowest negotiated speed; 0: unknown */
+	struct message_bin rehearsals; /* PEER_REHEARSAL for each object that it might take over */
+	uint32_t clock_sync;           /* enum peer_clock_sync */
+	uint32_t lacks_inodes;         /* enum peer_file_system: those that have almost no free inodes */
+	uint64_t foreign_bytes;        /* memory that other programs have used for a long time */
 };
 
 /* What the owner sees of an instance. */

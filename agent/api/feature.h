@@ -8,6 +8,7 @@
 #include "agent/api/alerts/troubles.h"
 
 struct silences;
+struct standby_check;
 
 /* A client whose ClientHello asks for a feature's protocol. It has proved nothing yet. */
 struct feature_client {
@@ -44,6 +45,7 @@ struct feature {
 	const struct alert_type *alerts;
 	const struct metric *metrics;
 	const struct job_kind *const *jobs;
+	const struct standby_check *standby_checks; /* agent/api/standby/checks.h */
 	void (*find_alerts)(struct trouble_list *l);
 	/* Add a silence for each of the @n recorded alerts whose messages it withholds (agent/api/alerts/silences.h).
 	 */

@@ -5,6 +5,7 @@ kedge_library(node SOURCES
   node_departure.c
   node_devices.c
   node_drain.c
+  node_evidence.c
   node_export.c
   node_failures.c
   node_forecast.c

@@ -2,6 +2,7 @@
  * A node's decisions as a whole: its life, its frames, its turn. */
 #include "agent/node/node.h"
 
+#include "agent/node/evidence_internal.h"
 #include "agent/node/links_internal.h"
 #include "agent/node/pools.h"
 
@@ -25,6 +26,7 @@ struct node *node_new(const struct node_config *config, const struct node_env *e
 	n->vm_networks = xcalloc(VMS_MAX, sizeof *n->vm_networks);
 	n->standings = xcalloc(NODES_MAX + 1, sizeof *n->standings);
 	n->links = node_links_new();
+	n->evidence = node_evidence_new();
 	lease_voter_init(&n->voter, env->now(env->ctx));
 	node_timing_init(n);
 	node_rules_init(n);
@@ -56,6 +58,7 @@ struct node *node_free(struct node *n)
 	free(n->vm_networks);
 	free(n->standings);
 	node_links_free(n->links);
+	node_evidence_free(n->evidence);
 	free(n->volumes);
 	free(n->disks);
 	free(n->disk_views);
@@ -299,10 +302,11 @@ static void tell_info(struct node *n, const struct consensus_view *raft)
 	n->info.devices = (struct message_bin){n->devices_told.data, n->devices_told.len};
 	node_links_report(n, &links);
 	n->info.links = (struct message_bin){links.data, links.len};
+	n->info.rehearsals = node_evidence_report(n);
 	n->info.wall = n->env.wall(n->env.ctx);
 	node_send(n, raft->leader, &peer_node_info_type, &n->info);
 	n->info.vms = n->info.volumes = n->info.waits = n->info.networks = n->info.doubts = (struct message_bin){0};
-	n->info.devices = n->info.links = (struct message_bin){0};
+	n->info.devices = n->info.links = n->info.rehearsals = (struct message_bin){0};
 	n->info_told_to = raft->leader;
 	n->next_info = now + INFO_EVERY;
 	buf_free(&vms);

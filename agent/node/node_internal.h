@@ -278,6 +278,7 @@ struct node {
 	struct scheduler_disk *disk_views;
 	struct node_rules rules;
 	struct node_links *links;
+	struct node_evidence *evidence;
 	struct store_standing *standings; /* by node ID */
 	struct own_outage outage;
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The node as leader: rounds and grants, what other nodes tell, and the moves of VMs. */
+#include "agent/node/evidence_internal.h"
 #include "agent/node/links_internal.h"
 #include "agent/node/pools.h"
 
@@ -168,7 +169,9 @@ static void receive_info(struct node *n, node_id_t from, struct peer_node_info *
 	l->info_at = now_of(n);
 	l->ahead = (int64_t)(info->wall - n->env.wall(n->env.ctx));
 	hear_states(n, from, &info->vms);
-	l->info.vms = l->info.links = (struct message_bin){0};
+	if (from != n->config.self)
+		node_evidence_receive(n, from, info->rehearsals);
+	l->info.vms = l->info.links = l->info.rehearsals = (struct message_bin){0};
 	buf_consume(&l->volumes, l->volumes.len);
 	buf_append(&l->volumes, info->volumes.p, info->volumes.n);
 	l->info.volumes = (struct message_bin){l->volumes.data, l->volumes.len};

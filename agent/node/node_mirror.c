@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A copy of a node for another thread. It derives from its own store what the original derives from the store, and is
  * given the rest. Its clock stands at the moment of the copy, so that a late reader sees no lease as expired. */
-#include "agent/node/node_internal.h"
+#include "agent/node/evidence_internal.h"
 
 #include <string.h>
 
@@ -50,6 +50,20 @@ static void transfer_reports(struct transfer *t, struct node *n, node_id_t from,
 			node_told_changed(n, from);
 }
 
+static void transfer_evidence(struct transfer *t, struct node *n, node_id_t id)
+{
+	const struct buf *packed = &n->evidence->of[id].packed;
+	size_t len = packed->len;
+
+	TRANSFER(t, len);
+	if (t->out) {
+		buf_append(t->out, packed->data, len);
+		return;
+	}
+	node_evidence_receive(n, id, (struct message_bin){t->in, len});
+	t->in += len;
+}
+
 static void transfer_peer(struct transfer *t, struct node *n, node_id_t id)
 {
 	struct leader_node *l = &n->leader_nodes[id], kept = *l;
@@ -61,6 +75,7 @@ static void transfer_peer(struct transfer *t, struct node *n, node_id_t id)
 	l->doubts = kept.doubts;
 	l->devices = kept.devices;
 	node_rules_follow_cpu(n, id);
+	transfer_evidence(t, n, id);
 	transfer_reports(t, n, id,
 			 (struct buf *[]){&l->volumes, &l->waits, &l->networks, &l->doubts, &l->devices, NULL});
 }
@@ -69,6 +84,7 @@ static void transfer_own(struct transfer *t, struct node *n)
 {
 	TRANSFER(t, n->lease);
 	TRANSFER(t, n->draining);
+	TRANSFER(t, n->evidence->software_changes);
 	TRANSFER(t, n->info);
 	transfer_reports(t, n, n->config.self,
 			 (struct buf *[]){&n->volumes_told, &n->waits_told, &n->networks_told, &n->doubts_told,

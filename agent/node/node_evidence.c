@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Keeps the records of rehearsals. A node holds its own in memory only, so every start of kedged makes all of them due.
+ * It sends the complete list with each report to the leader, which decodes a list only if its bytes have changed. Every
+ * list is sorted by kind and name. */
+#include "agent/node/evidence_internal.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define AGE_STEP_S  60
+#define RECORDS_MAX (4 * VMS_MAX) /* of one node */
+
+#define F(kind, field) MESSAGE_FIELD(struct rehearsal, kind, field)
+static const struct message_field fields[] = {F(STR, kind),   F(STR, name),  F(U64, inputs),
+					      F(U32, result), F(U32, age_s), F(STR, cause)};
+static const struct message_type rehearsal_type = {PEER_REHEARSAL, "peer_rehearsal", sizeof(struct rehearsal),
+						   ARRAY_LEN(fields), fields};
+
+static int compare(const struct rehearsal *r, const char *kind, const char *name)
+{
+	int order = strcmp(r->kind, kind);
+
+	return order ? order : strcmp(r->name, name);
+}
+
+/* Returns the index of the first record that does not precede this object. */
+static size_t position(const struct rehearsal_list *list, const char *kind, const char *name)
+{
+	size_t low = 0, high = list->n;
+
+	while (low < high) {
+		size_t middle = low + (high - low) / 2;
+
+		if (compare(&list->v[middle], kind, name) < 0)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+static void pack_own(struct node *n)
+{
+	struct rehearsal_list *own = &n->evidence->of[n->config.self];
+
+	own->packed.len = 0;
+	for (size_t i = 0; i < own->n; i++) {
+		CHECK(i == 0 || compare(&own->v[i - 1], own->v[i].kind, own->v[i].name) < 0);
+		message_encode(&rehearsal_type, &own->v[i], &own->packed);
+	}
+	n->evidence->changes++;
+}
+
+struct node_evidence *node_evidence_new(void)
+{
+	return xcalloc(1, sizeof(struct node_evidence));
+}
+
+void node_evidence_free(struct node_evidence *e)
+{
+	for (size_t i = 0; i <= NODES_MAX; i++) {
+		free(e->of[i].v);
+		buf_free(&e->of[i].packed);
+	}
+	free(e);
+}
+
+void node_record_rehearsal(struct node *n, const struct rehearsal *r)
+{
+	struct rehearsal_list *own = &n->evidence->of[n->config.self];
+	size_t at = position(own, r->kind, r->name);
+	bool exists = at < own->n && compare(&own->v[at], r->kind, r->name) == 0;
+
+	CHECK(!n->mirror.reads && r->result <= REHEARSAL_FAILED);
+	if (!exists && (r->result == REHEARSAL_PENDING || own->n == RECORDS_MAX))
+		return;
+	if (r->result == REHEARSAL_PENDING) {
+		memmove(own->v + at, own->v + at + 1, (--own->n - at) * sizeof *r);
+	} else {
+		if (!exists) {
+			own->v = xrealloc(own->v, (own->n + 1) * sizeof *r);
+			memmove(own->v + at + 1, own->v + at, (own->n++ - at) * sizeof *r);
+		}
+		own->v[at] = *r;
+		own->v[at].age_s = 0;
+	}
+	pack_own(n);
+	n->next_info = 0;
+}
+
+struct message_bin node_evidence_report(struct node *n)
+{
+	struct rehearsal_list *own = &n->evidence->of[n->config.self];
+	usec_t now = n->env.now(n->env.ctx);
+
+	if (now >= n->evidence->next_aging) {
+		for (size_t i = 0; i < own->n && n->evidence->next_aging; i++)
+			own->v[i].age_s += AGE_STEP_S;
+		n->evidence->next_aging = now + AGE_STEP_S * USEC_PER_SEC;
+		pack_own(n);
+	}
+	return (struct message_bin){own->packed.data, own->packed.len};
+}
+
+/* A record that is malformed or out of order ends the list. */
+void node_evidence_receive(struct node *n, node_id_t from, struct message_bin packed)
+{
+	struct rehearsal_list *list = &n->evidence->of[from];
+	struct rehearsal r;
+	size_t used, capacity = 0;
+
+	CHECK(from <= NODES_MAX);
+	if (packed.n == list->packed.len && (packed.n == 0 || memcmp(packed.p, list->packed.data, packed.n) == 0))
+		return;
+	list->packed.len = list->n = 0;
+	buf_append(&list->packed, packed.p, packed.n);
+	for (size_t at = 0; at < packed.n && list->n < RECORDS_MAX; at += used) {
+		if (message_decode(&rehearsal_type, packed.p + at, packed.n - at, &r, &used) < 0 ||
+		    (list->n > 0 && compare(&list->v[list->n - 1], r.kind, r.name) >= 0))
+			break;
+		if (list->n == capacity) {
+			capacity = 2 * capacity + 8;
+			list->v = xrealloc(list->v, capacity * sizeof r);
+		}
+		if (r.result > REHEARSAL_FAILED) /* of a later release */
+			r.result = REHEARSAL_PENDING;
+		list->v[list->n++] = r;
+	}
+	n->evidence->changes++;
+}
+
+const struct rehearsal *node_find_rehearsal(const struct node *n, node_id_t node, const char *kind, const char *name)
+{
+	const struct rehearsal_list *list = &n->evidence->of[node];
+	size_t at = position(list, kind, name);
+
+	CHECK(node <= NODES_MAX);
+	return at < list->n && compare(&list->v[at], kind, name) == 0 ? &list->v[at] : NULL;
+}
+
+struct rehearsal node_rehearsal(const struct node *n, node_id_t node, const char *kind, const char *name,
+				uint64_t inputs)
+{
+	const struct rehearsal *r = node_find_rehearsal(n, node, kind, name);
+
+	return r && (r->result == REHEARSAL_FAILED || r->inputs == inputs) ? *r : (struct rehearsal){0};
+}
+
+const struct rehearsal *node_rehearsals(const struct node *n, node_id_t node, size_t *ret_n)
+{
+	CHECK(node <= NODES_MAX);
+	*ret_n = n->evidence->of[node].n;
+	return n->evidence->of[node].v;
+}
+
+bool node_expects_rehearsals(const struct node *n)
+{
+	return store_level(n->config.store) >= FEATURE_REHEARSALS;
+}
+
+uint64_t node_software_changes(const struct node *n)
+{
+	return n->evidence->software_changes;
+}
+
+void promise_limit(struct promise *p, enum promise_answer answer, const char *kind, const char *name, node_id_t standby,
+		   const char *cause_format, ...)
+{
+	char cause[2 * PROMISE_CAUSE_BYTES];
+	va_list ap;
+
+	if (answer <= p->answer)
+		return;
+	*p = (struct promise){.answer = answer, .standby = standby};
+	text_fit(p->kind, sizeof p->kind, kind ? kind : "");
+	text_fit(p->name, sizeof p->name, name ? name : "");
+	va_start(ap, cause_format);
+	(void)vsnprintf(cause, sizeof cause, cause_format, ap);
+	va_end(ap);
+	text_fit(p->cause, sizeof p->cause, cause);
+}
