@@ -2,6 +2,8 @@
  * The thread that runs clients' requests, alerts, jobs and features, and its supervision by the core. */
 #include "agent/service_loop.h"
 
+#include "agent/api/standby/checks.h"
+
 #include <stdlib.h>
 
 #define TURN_MS           120 /* the core wakes it before that */
@@ -32,6 +34,7 @@ static void close_all(struct service *s)
 	uv_close((uv_handle_t *)&s->timer, NULL);
 	bridge_close(s->api.core->bridge);
 	(void)ctl_step(s->api.ctl); /* responds to the changes in flight, and audits them */
+	standby_checks_close(&s->api);
 	features_close(&s->api);
 	jobs_close(s->api.jobs);
 	net_close(s->api.net, net_closed_cb, NULL);
@@ -56,6 +59,7 @@ static void check_cb(uv_check_t *check)
 	has_more |= ctl_step(api->ctl);
 	FEATURES_WITH (step)
 		has_more |= (*f)->step(api);
+	standby_checks_step(api);
 	alerts_step(s->alerts);
 	jobs_step(api->jobs);
 	service_port_step(s);
@@ -204,6 +208,7 @@ bool service_free(struct agent *agent)
 	uv_close((uv_handle_t *)&s->wake, NULL);
 	(void)uv_run(&s->loop, UV_RUN_DEFAULT);
 	CHECK(uv_loop_close(&s->loop) == 0);
+	standby_checks_free(&s->api);
 	controllers_free(&s->api);
 	(void)ctl_free(s->api.ctl);
 	features_free(&s->api);
