@@ -193,6 +193,7 @@ class Seeded(Case):
 
 
 class EarlierRelease(Case):
+    slow = True
     step_needs = ("release-11f8fa7",)
 
     def test_its_sites_take_the_rollouts_that_they_can(self):
