@@ -66,7 +66,9 @@ def build(release: str, built: str = "") -> list[str]:
     if release == own_release():
         out = ["--out", ROOT + "/build/packages/quick", "--built", built] if built else [
             "--out", ROOT + "/build/packages/next", "--werror", "--build-dir", ROOT + "/build/package-next"]
-        return run(ROOT + "/deploy/package.sh", "--next", *out).split()
+        lock = ROOT + "/build/package-next.lock"  # the steps kvm and os-host-image run together
+        os.makedirs(os.path.dirname(lock), exist_ok=True)
+        return run("flock", "--close", lock, ROOT + "/deploy/package.sh", "--next", *out).split()
     assert release == "trixie", "packages are built for this machine's own release, or for trixie"
     said = run(ROOT + "/tests/debian13.sh", "--dir", ROOT + "/build/debian13", "--sets", "build package",
                "deploy/package.sh --next")

@@ -19,7 +19,6 @@ LANES = {"tests/cluster": "cluster", "tests/cluster/*": "cluster", "tests/featur
 # Listing does not depend on these being installed, and does not wait for them to load.
 LIBRARIES = ("PIL", "aiosmtpd", "cryptography", "jsonschema", "nbd", "selenium", "virt", "websocket", "yaml")
 LONG_SUFFIX = "+long"
-ASAN_SUFFIX = "+asan"
 
 
 class Placeholders:
@@ -78,15 +77,15 @@ def names_only_guestless(test_class):
 
 
 def sanitized(step):
-    """LeakSanitizer must trace its process, which the confined helpers forbid."""
+    """@step on the ASan build. LeakSanitizer is off: it must trace its process, which the confined helpers forbid."""
     return dataclasses.replace(
-        step, name=step.name + ASAN_SUFFIX, argv=["tests/runner/sanitized.sh", *step.argv], slow=True,
+        step, argv=["tests/runner/sanitized.sh", *step.argv], is_sanitized=True,
         needs=tuple("build-asan" if name == "build" else name for name in step.needs),
-        env={"KEDGE_BUILD": os.path.abspath("build/unit"), "ASAN_OPTIONS": "detect_leaks=0"})
+        env={**step.env, "KEDGE_BUILD": os.path.abspath("build/unit"), "ASAN_OPTIONS": "detect_leaks=0"})
 
 
 def steps_in(path, lane, single_cases=()):
-    """Each class, its long and sanitized forms, and each of its cases that is named in @single_cases."""
+    """Each class, its long form, and each of its cases that is named in @single_cases."""
     directory = "cluster" if path.startswith("tests/cluster/") else path.split("/")[-2]
     prefix = "%s-%s" % (directory, os.path.basename(path)[:-3].removeprefix("test_"))
     try:
@@ -101,13 +100,11 @@ def steps_in(path, lane, single_cases=()):
         needs = basics + getattr(each, "step_needs", ())
         step = Step(name, [sys.executable, path, "__main__.%s." % each.__name__], needs=needs, timeout_s=2700,
                     lane=getattr(each, "step_lane", lane), source=path, slow=vars(each).get("slow", False))
-        yield step
+        is_guestless = lane == "disk" or ("test-guest" not in needs and names_only_guestless(each))
+        yield dataclasses.replace(step, under_asan=getattr(each, "under_asan", is_guestless))
         if hasattr(each, "long_needs"):
             yield dataclasses.replace(step, name=name + LONG_SUFFIX, needs=needs + each.long_needs, slow=True,
                                       env={"KEDGE_TEST_LONG": "1"})
-        is_guestless = lane == "disk" or ("test-guest" not in needs and names_only_guestless(each))
-        if getattr(each, "under_asan", is_guestless):
-            yield sanitized(step)
         for case in dir(each):
             if "%s.%s" % (name, case) in single_cases:
                 yield dataclasses.replace(step, name="%s.%s" % (name, case), needs=basics, slow=False,

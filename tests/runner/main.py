@@ -14,8 +14,11 @@ import subprocess
 import sys
 import zlib
 
+import budget
 import discovery
+import due
 import plan
+import recorder
 import report
 import schedule
 import times
@@ -23,14 +26,16 @@ import times
 MODES = {
     "ci": "also lint, sanitizers, the package, guarantees, two upgrades and every class that is not slow",
     "release": "also the table of conditions, short lives with a new seed, and the slow steps that protect the most",
-    "all": "every step with a new seed, including clusters under ASan, fuzzers, models and TSan; takes hours",
+    "all": "every step with a new seed, including fuzzers, models and TSan; takes hours",
+    "due": "the steps of --all that have not passed since the last release",
     "quick": "static checks, unit tests, a short simulation and one real cluster",
     "long": "all functional tests with more rounds and seeds, hour-long soak tests and full-size benchmarks",
     "asan": "unit tests and simulators under ASan and UBSan",
     "tsan": "unit tests and simulators under TSan",
     "coverage": "line coverage of unit tests and simulators, by directory",
 }
-TIERED = (None, "ci", "release", "all")  # each runs a part of the next
+RECORDED = ("release", "due", "all")  # these write the record of passes, and run classes without guests under ASan
+TIERED = (None, "ci", *RECORDED)  # each runs a part of the steps of plan.everything()
 CI_SEED = 1
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 CORES = len(os.sched_getaffinity(0))
@@ -53,6 +58,7 @@ def arguments(argv=None):
     parser.add_argument("--jobs", type=int, default=schedule.default_jobs(CORES),
                         help="clusters that run simultaneously (%(default)s)")
     parser.add_argument("--shard", type=shard, metavar="K/N", help="run only the Kth of N parts of the steps")
+    parser.add_argument("--minutes", type=int, metavar="N", help="with --due, start only what fits into N minutes")
     parser.add_argument("--resume", action="store_true", help="skip the steps that passed in the last such run")
     parser.add_argument("--record", action="store_true", help="write the measured times to tests/runner/steps.tsv")
     parser.add_argument("--list", action="store_true", help="print the steps instead of running them")
@@ -63,10 +69,12 @@ def arguments(argv=None):
     args.mode = "fuzz" if args.fuzz else args.mode
     if args.record and args.mode not in TIERED:
         parser.error("--record does not work with --%s, whose steps have other sizes" % args.mode)
+    if args.minutes is not None and (args.mode != "due" or args.minutes < 0):
+        parser.error("--minutes needs --due, and a number that is not negative")
     seed = os.environ.get("KEDGE_TEST_SEED")
     if seed is not None and not seed.isdecimal():
         parser.error("KEDGE_TEST_SEED must be a number")
-    has_new_seed = args.mode in ("release", "all", "long")
+    has_new_seed = args.mode in (*RECORDED, "long")
     args.seed = int(seed or (random.SystemRandom().randrange(2, 10**9) if has_new_seed else CI_SEED))
     args.is_default = args.mode is None and args.words in ([], ["build-release"])
     args.preset = ("release" if args.is_default else
@@ -80,10 +88,17 @@ def known_steps(args):
              plan.fuzzers(args.fuzz) if args.fuzz else
              plan.sanitizer(args.mode) if args.mode in ("asan", "tsan") else getattr(plan, args.mode)())
     for step in steps:
-        step.is_optional &= args.mode not in ("release", "all")
-        if args.mode == "release" and step.name.startswith("cluster-life."):
+        step.is_optional &= args.mode not in RECORDED
+        if args.mode in RECORDED and step.name.startswith("cluster-life."):
             step.env = {"KEDGE_LIFE_OPERATIONS": plan.RELEASE_LIFE_OPERATIONS, **step.env}
+    if args.mode in TIERED:
+        steps = [discovery.sanitized(step) if runs_under_asan(args, step) else step for step in steps]
     return times.annotate(steps)
+
+
+def runs_under_asan(args, step):
+    words = [word.removesuffix(schedule.ASAN_SUFFIX) for word in args.words if word.endswith(schedule.ASAN_SUFFIX)]
+    return step.under_asan and (args.mode in RECORDED or any(schedule.matches(step, word) for word in words))
 
 
 def is_offered(args, step):
@@ -92,8 +107,8 @@ def is_offered(args, step):
         return step.name in plan.DEFAULT
     if args.mode in ("ci", "release"):
         return step.kind != "setup" and (not step.slow or (args.mode == "release" and plan.is_in_release(step)))
-    if args.mode is None and step.name.endswith(discovery.ASAN_SUFFIX):
-        return any(word.endswith(discovery.ASAN_SUFFIX) and schedule.matches(step, word) for word in args.words)
+    if args.mode in RECORDED and not plan.is_regular(step):
+        return args.mode == "all" and any("+" in word and schedule.matches(step, word) for word in args.words)
     return args.mode is not None or step.name not in plan.LONGEST or step.name in args.words
 
 
@@ -103,7 +118,8 @@ def select(args, steps):
 
 
 def omissions(args, known):
-    left = [step.slow for step in known if step.kind != "setup" and not is_offered(args, step)]
+    left = [step.slow for step in known
+            if step.kind != "setup" and plan.is_regular(step) and not is_offered(args, step)]
     groups = [(left.count(False), "steps of CI, such as lint, sanitizers, the package, guarantees and upgrades", "ci"),
               (left.count(True), "slow steps", "all")]
     return ["%d %s (tests/run.sh --%s)" % group for group in groups if group[0] and not args.words]
@@ -128,8 +144,8 @@ def interrupted(number, _frame):
 
 
 def sources_checksum():
-    """Without the recorded times, which a run may change itself."""
-    script = "git rev-parse HEAD && git diff HEAD -- . ':!tests/runner/steps.tsv'"
+    """Without the files that a run may change itself."""
+    script = "git rev-parse HEAD && git diff HEAD -- . ':!tests/runner/*.tsv' ':!docs/reference/tested.md'"
     return zlib.crc32(subprocess.run(["sh", "-c", script], capture_output=True, check=False).stdout)
 
 
@@ -147,7 +163,11 @@ def keep_seed(args):
         path.write_text(str(args.seed), "utf-8")
 
 
-def run(args, known, steps):
+def budget_of(args, steps):
+    return budget.Budget(steps, schedule.lanes(args.jobs, CORES), CORES, report.LOGS)
+
+
+def run(args, known, steps, on_outcome=lambda _: None):
     revision = sources_checksum()
     journal = journal_of(args)
     passed = journal.passed() if args.resume and args.mode != "coverage" else {}  # its counters are reset
@@ -168,18 +188,47 @@ def run(args, known, steps):
         journal.add(outcome)
         report.step(outcome)
         record([outcome])
+        on_outcome(outcome)
+        if outcome.name in setups and not outcome.failed:
+            with report.despite_failure(report.LOGS):
+                budget.marker(report.LOGS, outcome.name).touch()
 
+    setups = {step.name for step in steps if step.kind == "setup"}
     record([outcome for outcome in earlier if outcome.revision == revision])
     for number in STOP_SIGNALS:
         signal.signal(number, interrupted)
     report.log("%d steps, KEDGE_TEST_SEED=%d" % (len(steps), args.seed))
-    outcomes = schedule.run(steps, schedule.lanes(args.jobs, CORES), report.LOGS, finished)
+    if args.minutes is None:
+        outcomes = schedule.run(steps, schedule.lanes(args.jobs, CORES), report.LOGS, finished)
+    else:
+        outcomes = budget_of(args, steps).run(report.BEGAN + args.minutes * 60, finished)
     outdated = sum(outcome.revision != revision for outcome in earlier)
     if outdated:
         report.log("warning: %d of the counted steps ran before the sources were changed" % outdated)
     if args.seed != CI_SEED:
         report.log("to repeat a step of this run, set KEDGE_TEST_SEED=%d" % args.seed)
     return earlier + outcomes
+
+
+def run_and_record(args, known, selected):
+    """Returns the exit code."""
+    record = recorder.Recorder([step for step in known if plan.is_regular(step)])
+    if record.obstacle and args.mode == "due":
+        sys.exit("run.sh: no pass could be recorded, because %s; --all NAME runs a step regardless" % record.obstacle)
+    record.update_page()
+    outcomes = run(args, known, due.select(selected, CORES) if args.mode == "due" else selected, record.add)
+    for obstacle, count in record.unrecorded.items():
+        report.log("warning: %d passes were not recorded, because %s" % (count, obstacle))
+    if args.mode == "due":
+        report.log(due.summary(selected, budget_of(args, selected)))
+    return report.summarize(outcomes, omissions(args, known))
+
+
+def list_steps(args, steps):
+    if args.mode != "due":
+        return ["%-8s %s" % (step.lane, step.name) for step in steps]
+    estimates = budget_of(args, due.select(steps, CORES))
+    return [*due.listing(estimates, args.minutes), due.summary(steps, estimates)]
 
 
 def main():
@@ -198,8 +247,10 @@ def main():
         print("run.sh: %s" % e, file=sys.stderr)
         return 2
     if args.list:
-        print("\n".join("%-8s %s" % (step.lane, step.name) for step in steps))
+        print("\n".join(list_steps(args, steps)))
         return 0
+    if args.mode in RECORDED:
+        return run_and_record(args, known, steps)
     return report.summarize(run(args, known, steps), omissions(args, known))
 
 

@@ -24,6 +24,12 @@ LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "
            "cluster-sick_parts.HeavyLoad", "cluster-sick_parts.Rounds",
            "cluster-uefi.Windows", "debian13", "disks-storage_faults.Campaign+long", "kvm", "models+long",
            "os-host-image", "patching-patch_debian.Debian", "readme", "systemd+long", "systemd-trixie", "unit-tsan"}
+# The long forms that have further cases. The others only add rounds, and are left to --long.
+REGULAR_LONG_FORMS = {"cluster-docs.Tutorial+long", "systemd+long", "web-tasks.Tasks+long"}
+# The steps that are not due on a smaller machine: the cores that each needs, and why.
+MORE_CORES = {"cluster-kubernetes_cluster.Kubernetes":
+              (4, "it emulates four vCPUs, and on fewer cores the API server fails its probes")}
+UNMEASURED_LONGEST_S = 1800
 # They repeat the same code on large or many inputs, so CI runs them only without sanitizers.
 LONG_UNITS = ("^unit_(engine_damage|interruptions|log_integrity|node_rollback|node_volume|placement_properties"
               "|storage_convert|store_generated|store_level|store_work)$")
@@ -33,24 +39,31 @@ SHORT_SOAKS = {"KEDGE_DAY_S": "300", "KEDGE_TEST_SOAK_S": "300", "KEDGE_TEST_WAN
 
 
 def is_in_release(step):
-    """A pattern does not select the long and sanitized forms of a class."""
+    """A pattern does not select the long form of a class."""
     return "+" not in step.name and any(fnmatch.fnmatchcase(step.name, pattern) for pattern in RELEASE)
+
+
+def is_regular(step):
+    """Whether @step must pass in every release. A single case of default.txt runs as a part of its class."""
+    is_long = step.name.endswith(discovery.LONG_SUFFIX)
+    return step.name in REGULAR_LONG_FORMS or not (is_long or ".test_" in step.name)
 
 
 def python(name, script, *argv, **options):
     return Step(name, [sys.executable, script, *argv], source=script, **options)
 
 
-def setup(name, *argv, lane="fetch", weight=FIRST, **options):
-    """Not isolated: it may download packages."""
-    return Step(name, list(argv), lane=lane, kind="setup", isolated=False, weight=weight, timeout_s=3600, **options)
+def setup(name, *argv, lane="fetch", weight=FIRST, cold_s=60, **options):
+    """Not isolated: it may download packages. @cold_s is roughly its time on one core, with empty caches."""
+    return Step(name, list(argv), lane=lane, kind="setup", isolated=False, weight=weight, timeout_s=3600,
+                wall_s=cold_s, cpu_s=cold_s, **options)
 
 
-def build(name, preset, *targets, weight=FIRST):
+def build(name, preset, *targets, weight=FIRST, cold_s=660):
     """The package is built as users build it, and the test programs are then added to its build directory."""
     first = 'deploy/package.sh --werror --build-dir "build/$0"' if preset == PACKAGE else 'cmake --preset "$0"'
     return setup(name, "sh", "-c", first + ' && cmake --build "build/$0" --target "$@"', preset, *(targets or ["all"]),
-                 lane="build", weight=weight)
+                 lane="build", weight=weight, cold_s=cold_s)
 
 
 def basics(preset):
@@ -61,28 +74,30 @@ def basics(preset):
 
 def fixtures():
     return [setup("test-guest", "tests/guest/build.sh", "build/guest", "build/test-guest", needs=("guest",),
-                  lane="build"),
-            *(setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, lane="build")
+                  lane="build", cold_s=730),
+            *(setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, lane="build",
+                    cold_s=300)
               for commit in first_release.RELEASES),
             setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/package/kedge", "--mirror",
                   "build/terraform", needs=("build",), lane="build"),
             setup("container-kernel", "sh", "-c",
                   "XDG_CACHE_HOME=$PWD/build/cache features/containers/kedge-container.sh kernel", needs=("guest",)),
-            setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE),
+            setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE,
+                  cold_s=240),
             setup("uefi-guest", sys.executable, "tests/cluster/vms/uefi_guest.py"),
             setup("etcd", sys.executable, "bench/lib/etcd.py", is_optional=True),
             setup("vcsim", "tests/cluster/vcsim/build.sh", is_optional=True),
             setup("servers", "tests/install-servers.sh", is_optional=True),
             *(setup("mbedtls-" + version, "tests/cluster/nodes/other_mbedtls.sh", version, lane="build",
-                    is_optional=True)
+                    is_optional=True, cold_s=300)
               for version in ("3.6.3.1", "4.1.0")),
             setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel"),
             setup("kubernetes-driver", "features/kubernetes/build.sh", lane="build"),
             setup("kubernetes-programs", "tests/kubernetes/programs.sh", "build/kubernetes", is_optional=True),
             setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes",
-                  needs=("debian-image", "kubernetes-programs")),
-            setup("service-images", "tests/cluster/servers/service_images.sh", "build/service-images"),
-            setup("arm64-packages", "deploy/package-arm64.sh", lane="build"),
+                  needs=("debian-image", "kubernetes-programs"), cold_s=180),
+            setup("service-images", "tests/cluster/servers/service_images.sh", "build/service-images", cold_s=240),
+            setup("arm64-packages", "deploy/package-arm64.sh", lane="build", cold_s=400),
             setup("packages", "tests/install.py", "--short", "--prepare", needs=("build",))]
 
 
@@ -94,6 +109,7 @@ def unit(name, preset, built_by="build", selection=(), **options):
 def static_checks():
     return [python("count", "tests/count.py", "--self-test"),
             python("runner", "tests/runner/selftest.py", "__main__.Runner.", "__main__.Selection."),
+            python("runner-due", "tests/runner/selftest_due.py"),
             python("runner-ci", "tests/runner/selftest.py", "__main__.Ci.", needs=("build",)),
             python("style", "tests/style.py", timeout_s=3600, **FILLER),
             python("symbols", "tests/symbols.py", needs=("build",)),
@@ -131,9 +147,9 @@ def simulations(preset, seeds, volume_seeds, suffix="", offset=0, **options):
             for name, first, count, *more in kinds]
 
 
-def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), slow=True, **options):
+def on_host(name, script, *argv, timeout_s=3600, needs=("build", "guest"), slow=True, lane="alone", **options):
     """Needs the package mirror or the host's cgroups, and creates its own namespaces."""
-    return Step(name, [sys.executable] * script.endswith(".py") + [script, *argv], lane="alone", needs=needs,
+    return Step(name, [sys.executable] * script.endswith(".py") + [script, *argv], lane=lane, needs=needs,
                 isolated=False, timeout_s=timeout_s, source=script, slow=slow, **options)
 
 
@@ -160,10 +176,11 @@ def installations():
             on_host("package", "tests/package.py"),
             on_host("kernel", "tests/kernel.py"),
             on_host("disks-disk-devices", "tests/features/disks/emulated_disks.py"),
-            on_host("os-host-image", "tests/features/os/emulated_image.py", needs=("build",), timeout_s=14400),
+            on_host("os-host-image", "tests/features/os/emulated_image.py", needs=("build",), timeout_s=14400,
+                    lane="emulator"),
             on_host("os-debian-kernel", "tests/features/os/emulated_bridge.py"),
             on_host("watchdog", "tests/watchdog.py"),
-            on_host("kvm", "tests/kvm.py", timeout_s=7200, needs=("build", "guest", "debian-image")),
+            on_host("kvm", "tests/kvm.py", timeout_s=7200, needs=("build", "guest", "debian-image"), lane="emulator"),
             on_host("ansible", "tests/playbook.py"),
             on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
             on_host("debian13", "tests/debian13.sh", needs=(), timeout_s=14400, kind="check"),
@@ -177,6 +194,12 @@ def fuzzers(seconds, seed=0):
             *(Step("fuzz-" + name, ["tests/runner/fuzz.sh", name, str(seconds), str(seed)], kind="check", lane="cpu",
                    needs=("build-fuzz",), timeout_s=seconds + 300, slow=True)
               for name in names)]
+
+
+def models():
+    return [Step("models", ["tests/models/run.sh"], timeout_s=3600, slow=True, **FILLER),
+            Step("models" + discovery.LONG_SUFFIX, ["tests/models/run.sh", "--long"], timeout_s=14400, slow=True,
+                 **FILLER)]
 
 
 def functional(preset, single_cases=()):
@@ -194,12 +217,10 @@ def everything(preset, seed):
              *simulations(preset, 8, 100, "-short"),
              *simulations(preset, 48, 600, offset=offset, slow=True),
              simulation("simulation-disks", preset, "--seed", 1024 + offset, "--step", 4, "--seeds", 32, slow=True),
-             build("build-asan-sim", "asan", "kedge-sim", "kedge-voters-sim", "kedge-volume-sim"),
+             build("build-asan-sim", "asan", "kedge-sim", "kedge-voters-sim", "kedge-volume-sim", cold_s=300),
              *simulations("asan", 4, 50, "-asan", offset, built_by="build-asan-sim", slow=True),
              build("build-tsan", "tsan"), unit("unit-tsan", "tsan", "build-tsan", slow=True),
-             *fuzzers(FUZZ_S, seed),
-             Step("models", ["tests/models/run.sh"], timeout_s=3600, slow=True, **FILLER),
-             Step("models" + discovery.LONG_SUFFIX, ["tests/models/run.sh", "--long"], slow=True, **FILLER)]
+             *fuzzers(FUZZ_S, seed), *models()]
     if preset != PACKAGE:
         steps[0].name = "build-" + preset
     soaks = {name: os.environ.get(name, value) for name, value in SHORT_SOAKS.items()}
@@ -210,7 +231,7 @@ def everything(preset, seed):
             step.needs = tuple(name for name in step.needs if name != "test-guest")
             step.env["KEDGE_TEST_DEMO_GUEST"] = "1"
         if step.name in LONGEST:
-            step.timeout_s = 14400
+            step.timeout_s, step.wall_s, step.cpu_s = 14400, UNMEASURED_LONGEST_S, UNMEASURED_LONGEST_S
     return steps
 
 
@@ -221,7 +242,7 @@ def quick():
 
 
 def long(seed):
-    steps = [step for step in functional(PACKAGE) if not step.name.endswith(discovery.ASAN_SUFFIX)]
+    steps = [*functional(PACKAGE), *models()]
     names = {step.name for step in steps}
     for step in steps:
         step.timeout_s, step.env = max(step.timeout_s, 7200), {"KEDGE_TEST_LONG": "1", "KEDGE_TEST_SEED": str(seed)}

@@ -8,6 +8,7 @@ Each step belongs to a lane, which limits how many of its kind run simultaneousl
     fetch     downloads and prepares a fixture
     disk      saturates the disk
     cpu       only computes, mostly at low priority, while the others wait
+    emulator  boots emulated machines, on about one core: only another such step runs with it
     alone     is timing-sensitive: nothing else runs with it
 
 An overloaded machine finishes no sooner, and its guests miss their deadlines. So beyond one step per core, a step of
@@ -16,6 +17,7 @@ normal priority starts only if its recorded load fits beside that of the others,
 import collections
 import dataclasses
 import itertools
+import math
 import os
 import time
 import zlib
@@ -26,6 +28,8 @@ from step import Outcome, Running
 WINDOW_S = 3
 SPARE_CPUS = 0.3
 LOAD_PER_CORE = 0.8
+ASAN_SUFFIX = "+asan"
+EXCLUSIVE = ("alone", "emulator")  # lanes whose steps run with no step of another lane
 
 Cost = collections.namedtuple("Cost", "wall_s load")
 UNRECORDED = Cost(60, 0.7)  # as with one busy guest
@@ -34,6 +38,11 @@ UNRECORDED = Cost(60, 0.7)  # as with one busy guest
 def cost(step):
     # Half a second more, because the load of a very short step says little.
     return UNRECORDED if step.wall_s is None else Cost(step.wall_s, step.cpu_s / (step.wall_s + 0.5))
+
+
+def duration_s(step):
+    """The expected duration. The recorded one of a background step is mostly its wait for the other steps."""
+    return step.cpu_s if step.is_background and step.cpu_s is not None else cost(step).wall_s
 
 
 class Headroom:
@@ -58,11 +67,14 @@ def default_jobs(cores):
 
 
 def lanes(jobs, cores):
-    return {"cluster": jobs, "build": min(2, cores), "fetch": 1, "disk": min(2, jobs), "cpu": min(jobs, cores)}
+    return {"cluster": jobs, "build": min(2, cores), "fetch": 1, "disk": min(2, jobs), "cpu": min(jobs, cores),
+            "emulator": min(2, jobs, cores), "alone": 1}
 
 
 def matches(step, word):
-    """A feature's classes are also found as cluster-FILE.CLASS."""
+    """A feature's classes are also found as cluster-FILE.CLASS, and a class under ASan as CLASS+asan."""
+    if word.endswith(ASAN_SUFFIX):
+        return step.is_sanitized and matches(step, word.removesuffix(ASAN_SUFFIX))
     alias = "cluster-" + step.name.partition("-")[2] if step.source.startswith("tests/features/") else ""
     return word.lower() in step.name.lower() or word.lower() in alias.lower()
 
@@ -98,10 +110,10 @@ def with_needs(steps, wanted):
 def has_slot(step, running, limits, has_headroom, cores):
     """May @step start beside the steps @running?"""
     busy = [other.lane for other in running]
-    if step.lane == "alone":
-        return not busy
-    if "alone" in busy or busy.count(step.lane) >= limits[step.lane]:
+    if busy.count(step.lane) >= limits[step.lane]:
         return False
+    if any(lane in EXCLUSIVE for lane in (step.lane, *busy)):
+        return all(lane == step.lane for lane in busy)
     foreground = [other for other in running if not other.is_background]
     if step.is_background or step.kind == "setup" or len(foreground) < max(2, cores):
         return True
@@ -110,7 +122,7 @@ def has_slot(step, running, limits, has_headroom, cores):
 
 def order(step):
     """Disk steps start early: their lane is narrow, so the run would end with them."""
-    return step.lane == "alone", -step.weight, step.lane != "disk", -cost(step).wall_s
+    return step.lane in EXCLUSIVE, -step.weight, step.lane != "disk", -cost(step).wall_s
 
 
 def new_tags():
@@ -119,8 +131,17 @@ def new_tags():
     return ("%s%d.%d" % (outer + "-" if outer else "", os.getpid(), i) for i in itertools.count())
 
 
-def run(steps, limits, logs, report):
-    """Calls @report with each outcome, and returns them all. An exception stops the steps that still run."""
+def drop_late(waiting, deadline):
+    """The steps of @waiting that can still end before @deadline, and the setup steps that they need."""
+    left_s = deadline - time.monotonic()
+    kept = [step for step in waiting if step.kind == "setup" or step.is_repeat or duration_s(step) <= left_s]
+    needed = {name for step in kept for name in step.needs}
+    return [step for step in kept if step.kind != "setup" or step.name in needed]
+
+
+def run(steps, limits, logs, report, deadline=math.inf):
+    """Calls @report with each outcome, and returns them all. An exception stops the steps that still run.
+    A step that would end after @deadline does not start, and has no outcome."""
     waiting, tags = sorted(steps, key=order), new_tags()
     running, done, headroom, cores = [], {}, Headroom(), len(os.sched_getaffinity(0))
     janitor = Janitor()
@@ -140,7 +161,8 @@ def run(steps, limits, logs, report):
     try:
         while waiting or running:
             has_headroom = headroom.is_available()
-            is_building = any(step.lane == "build" and step.name not in done for step in steps)
+            waiting = waiting if deadline == math.inf else drop_late(waiting, deadline)
+            is_building = any(step.lane == "build" for step in (*waiting, *(r.step for r in running)))
             for step in [s for s in waiting if all(name in done for name in s.needs)]:
                 broken = [name for name in step.needs if done[name].failed]
                 if broken:

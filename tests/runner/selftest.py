@@ -21,6 +21,7 @@ import plan
 import processes
 import report
 import schedule
+import tested
 import times
 from step import Outcome, Step
 
@@ -140,6 +141,15 @@ class Runner(Case):
         self.assertFalse(starts(heavy, [heavy, heavy]))
         self.assertFalse(starts(light, [heavy, heavy], False))
         self.assertFalse(starts(light, [light] * 4))
+
+    def test_emulated_machines_run_only_with_each_other(self):
+        def starts(lane, *busy):
+            return schedule.has_slot(shell("new", "", lane=lane), [shell("old", "", lane=each) for each in busy],
+                                     schedule.lanes(4, 2), True, 2)
+
+        self.assertTrue(starts("emulator") and starts("emulator", "emulator") and starts("alone"))
+        for lanes in (("emulator", "cpu"), ("cpu", "emulator"), ("alone", "emulator"), ("emulator",) * 3):
+            self.assertFalse(starts(*lanes), lanes)
 
     def test_a_background_step_has_a_low_priority(self):
         script = "test $(nice) -gt %d && %s" % (min(os.nice(0), 18), PASS)
@@ -276,7 +286,9 @@ class Selection(Case):
         pathlib.Path(self.dir, "new/test_added.py").write_text(NEW_CLASSES)
         self.enterContext(mock.patch.object(discovery, "LANES", {self.dir + "/new": "cluster"}))
         ci, everything = selected("--ci", "added"), selected("--all", "added")
-        self.assertEqual(everything.keys() - ci.keys(), {"new-added.Slow", "new-added.Guestless+asan", "build-asan"})
+        self.assertEqual(everything.keys() - ci.keys(), {"new-added.Slow", "build-asan"})
+        self.assertEqual([name for name, step in everything.items() if step.is_sanitized], ["new-added.Guestless"])
+        self.assertEqual(selected("--due", "added").keys(), everything.keys())
         self.assertEqual(self.run_steps(Step("new", ci["new-added.Cheap"].argv))["new"].passed, 1)
 
     def test_each_step_is_in_one_shard_with_all_that_it_needs(self):
@@ -291,8 +303,23 @@ class Selection(Case):
 
     def test_the_longest_and_the_sanitized_steps_must_be_asked_for(self):
         self.assertEqual([name for name in selected("patching", "audit") if name in plan.LONGEST or "asan" in name], [])
-        names = {*plan.LONGEST, "audit-audit.Failures+asan"}
-        self.assertLessEqual(names, selected(*names).keys())
+        self.assertLessEqual(plan.LONGEST, selected(*plan.LONGEST).keys())
+        steps = selected("audit.Failures+asan")
+        self.assertEqual(steps.keys(), {"audit-audit.Failures", "build-asan", "guest"})
+        self.assertEqual(steps["audit-audit.Failures"].env["KEDGE_BUILD"], os.path.abspath("build/unit"))
+
+    def test_the_full_run_has_each_class_once_and_ci_tests_the_package(self):
+        steps = selected("--all")
+        self.assertEqual({name for name in steps if "+" in name or ".test_" in name}, plan.REGULAR_LONG_FORMS)
+        self.assertLessEqual({name.partition(".test_")[0] for name in selected("--ci")}, steps.keys())
+        self.assertLessEqual(plan.MORE_CORES.keys(), steps.keys())
+        self.assertEqual([name for name, step in selected("--ci").items() if step.is_sanitized], [])
+        self.assertIn("models+long", selected("--long"))
+
+    def test_every_feature_has_a_row_and_every_row_has_steps(self):
+        names = [name for name, step in selected("--all").items() if step.kind != "setup"]
+        features = [path.name for path in pathlib.Path("features").iterdir() if path.is_dir()]
+        self.assertEqual(tested.problems(tested.PATH.read_text("utf-8"), names, features), [], "see %s" % tested.PATH)
 
     def test_a_missing_server_fails_only_the_full_run(self):
         for mode, counts in (("--ci", (1, 0, 1)), ("--all", (0, 1, 0))):

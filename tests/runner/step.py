@@ -40,8 +40,10 @@ class Step:
     env: dict = dataclasses.field(default_factory=dict)
     source: str = ""
     slow: bool = False      # CI leaves it out
+    under_asan: bool = False  # a class without guests, which the runs for a release start on the ASan build
+    is_sanitized: bool = False  # this run does so
     is_optional: bool = False  # it installs a server, whose tests are skipped if that fails
-    wall_s: float = None    # both from steps.tsv
+    wall_s: float = None    # both from steps.tsv, or else an estimate in plan.py
     cpu_s: float = None
     is_repeat: bool = False
 
