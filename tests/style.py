@@ -535,7 +535,7 @@ def rule_size(tree):
 
 
 def rule_machine(tree):
-    paths = r"/wo" r"rk/[a-z]|/ho" r"me/[a-z]+/"
+    paths = r"/wo" r"rk/[a-z]|/ho" r"me/[a-z]+/|\.\./sha" r"red\b|ROOT \+ ./\.\./"
     for s in tree.sources:
         for line, m in s.find(paths, s.text):
             yield s.path, line, "'%s...' is a path of one machine" % m.group(0)
@@ -641,6 +641,7 @@ def planted():
     yield rule_leftover, "dead code", {"base/x.c": HEAD + "#if 0\nint base_x;\n#endif\n"}
     yield rule_size, "a long file", {"base/x.c": HEAD + "\n".join("extern int base_%d;" % i for i in range(620)) + "\n"}
     yield rule_machine, "a path", {"docs/x.md": "see /wo" "rk/shared/file\n"}
+    yield rule_machine, "a directory beside the repository", {"tests/x.py": "SAMPLES = '../sha" "red/ovf'\n"}
     yield rule_logging, "a library that logs", {"net/x.c": function("net_x", "\tlog_info(\"hello\");\n")}
     yield rule_logging, "a library that prints", {"net/x.c": function("net_x", "\tfprintf(stderr, \"hello\");\n")}
     yield rule_guard, "another guard", {"base/x.h": header("X_H", "int base_x(void);")}

@@ -37,7 +37,7 @@ KEDGE = harness.BUILD + "/kedge"
 GIB = 1 << 30
 STREAM = "subformat=streamOptimized"
 VCSIM = pathlib.Path(harness.ROOT, "build", "vcsim")
-SAMPLES = pathlib.Path(os.environ.get("KEDGE_OVF_SAMPLES", harness.ROOT + "/../shared/ovf"))
+SAMPLES = pathlib.Path(os.environ.get("KEDGE_OVF_SAMPLES", harness.ROOT + "/build/ovf-samples"))
 
 # The test descriptors of govmomi and COT. For each VM: vCPUs, MiB of memory, firmware, MiB of each disk, MAC addresses.
 EXPECTED = {
