@@ -80,6 +80,9 @@ class Baseline:
 def main() -> int:
     args = measure.parse(measure.parser(__doc__))
     harness.BUILD = measure.engines.BUILD  # type: ignore[attr-defined]
+    if not os.path.isdir(registry.CACHE + "/kedge/container"):
+        subprocess.run([harness.ROOT + "/features/containers/kedge-container.sh", "kernel"], check=True,
+                       env={**os.environ, "XDG_CACHE_HOME": registry.CACHE}, stdout=sys.stderr)
     with harness.Cluster(1, name="containers") as cluster, measure.Folder() as folder:
         server = registry.Registry(cluster.root + "/registry")
         try:
@@ -97,4 +100,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    measure.run(main)
+    measure.run(main, needs=["docker-registry", "htpasswd"])

@@ -16,6 +16,8 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "cluster"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import missing  # noqa: E402
 import disks  # noqa: E402
 import harness  # noqa: E402
 
@@ -216,6 +218,7 @@ def main():
     parser.add_argument("--runs", type=int, default=20)
     parser.add_argument("--only", choices=("disks", "many", "nodes", "leaders"))
     args = parser.parse_args()
+    missing.require(harness.BUILD + "/kedged")
     with harness.Cluster(name="bench") as cluster:
         cluster.wait_for(lambda: all(n["accel"] for n in cluster.status(1)["nodes"]), 60, "every node can run guests")
         if args.only in (None, "disks"):

@@ -17,7 +17,9 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
 sys.path.insert(0, os.path.join(ROOT, "bench", "lib"))
-FROM = os.environ.get("KEDGE_BUILD", os.path.join(ROOT, "build", "release"))
+import missing  # noqa: E402
+
+FROM = missing.BUILD
 PLACES = {"bench_hypervisor.so": "kedge-hypervisor.so", "bench_guest": "qemu-stand-in"}
 IDLE_S, SETTLE_S, WAIT_S = 10, 3, 120
 AT_ONCE = 250
@@ -35,6 +37,7 @@ def programs(build=FROM):
     return folder
 
 
+missing.require(FROM + "/bench_guest")
 BUILD = programs()
 os.environ["KEDGE_BUILD"] = BUILD
 os.environ["LD_PRELOAD"] = os.path.join(FROM, "bench_machine.so")

@@ -299,4 +299,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    measure.run(main)
+    measure.run(main, needs=["fio"])

@@ -12,8 +12,8 @@ import time
 from typing import Any
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path.insert(0, os.path.join(ROOT, "tests", "cluster"))
-os.environ.setdefault("KEDGE_BUILD", os.path.join(ROOT, "build", "release"))
+sys.path[:0] = [os.path.join(ROOT, "bench", "lib"), os.path.join(ROOT, "tests", "cluster")]
+import missing  # noqa: E402
 import browser  # type: ignore  # noqa: E402
 import harness  # type: ignore  # noqa: E402
 
@@ -108,6 +108,7 @@ def main() -> None:
     parser.add_argument("--vms", type=int, default=500, metavar="N")
     parser.add_argument("--only", choices=parts)
     args = parser.parse_args()
+    missing.require("chromium", "chromedriver")
     for name in [args.only] if args.only else parts:
         with harness.Cluster(3, name="ui") as c:
             c.witness.stop()

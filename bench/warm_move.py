@@ -75,4 +75,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    measure.run(main)
+    measure.run(main, needs=["libvirtd", "virsh", "sshd", "socat"])

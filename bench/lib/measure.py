@@ -14,9 +14,10 @@ import sys
 import tempfile
 import time
 
+import missing
+
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(ROOT, "tests", "volume"))
-os.environ.setdefault("KEDGE_BUILD", os.path.join(ROOT, "build", "release"))
 import engines  # noqa: E402
 import harness  # noqa: E402
 
@@ -93,8 +94,11 @@ def interrupted(number, _):
     sys.exit(128 + number)
 
 
-def run(main):
-    """Run @main, then end every engine that is still there. The exit code is main's, or 1 with a line."""
+def run(main, needs=()):
+    """Run @main, then end every engine that is still there. The exit code is main's, or 1 with a line.
+    @needs: programs that are checked first."""
+    if not {"-h", "--help"} & set(sys.argv):
+        missing.require(*needs)
     began = time.monotonic()
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, interrupted)

@@ -67,6 +67,9 @@ class Disk:
 
     @staticmethod
     def _serve(file, size):
+        assert os.path.exists(harness.BUILD + "/model-disk"), (
+            "%s/model-disk is missing: run deploy/install-deps.sh for libfuse3-dev, and then configure and build again"
+            % harness.BUILD)
         pathlib.Path(file).touch()
         with open(os.memfd_create("disk"), "r+b") as content:
             content.truncate(size)

@@ -39,6 +39,25 @@ def benchmark(*args, rivals=()):
     return case
 
 
+class Missing(unittest.TestCase):
+    """A benchmark names what the machine lacks, in one line."""
+
+    def complaint(self, *argv, **environment):
+        done = subprocess.run([sys.executable, *argv], env={**os.environ, **environment}, cwd=harness.ROOT + "/bench",
+                              capture_output=True, text=True, check=False)
+        self.assertEqual((done.returncode, done.stderr.count("\n")), (1, 1), done.stderr)
+        return done.stderr
+
+    def test_a_program_is_named(self):
+        empty = self.enterContext(tempfile.TemporaryDirectory())
+        self.assertIn("reference.py: fio is missing: run deploy/", self.complaint("reference.py", PATH=empty))
+        script = "from lib import missing; import subprocess, sys; subprocess.run(sys.argv[1:])"
+        self.assertRegex(self.complaint("-c", script, empty + "/bench_card"), "/bench_card is missing: .*cmake --build")
+
+    def test_a_module_is_named(self):
+        self.assertIn("the Python module selenium is missing", self.complaint("-S", "ui.py"))
+
+
 class Agents(unittest.TestCase):
     slow = True
     needs_linux = True
