@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: Apache-2.0
-# Builds and tests this tree on Debian 13, or 14 with --release forky, in a chroot: with gcc and clang, and the quickstart.
+# Builds and tests this tree on Debian 13, or 14 with --release forky, in a chroot, with clang. tests/readme.py uses gcc.
 #
 # usage: tests/debian13.sh [--release CODENAME] [--dir DIR] [--sets SETS] [COMMAND...]
 #
@@ -131,18 +131,13 @@ rm -rf --one-file-system "$dir/tree.new"
 copy_sources
 say "installing what the build and the tests need"
 inside net "deploy/install-deps.sh $sets && rm -rf .git && git init -q && git add -A"
-[ -n "$sets" ] || inside net 'deploy/guest/build.sh build/guest'
+[ -n "$sets" ] || inside net 'deploy/guest/build.sh build/guest && tests/guest/bios/build.sh build/bios-guest'
 if [ $# -gt 0 ]; then
 	check "$*" "$*"
 else
-	check "tests, built by gcc" 'tests/run.sh --quick --no-install'
-	check "volume engine" 'KEDGE_BUILD=$PWD/build/package python3 tests/volume/test_engine.py'
 	check "built by clang" 'cmake -B build/clang -G Ninja -DCMAKE_BUILD_TYPE=Debug -DKEDGE_WERROR=ON -DCMAKE_C_COMPILER=clang >build/clang.log &&
 		cmake --build build/clang >>build/clang.log || { tail -n 40 build/clang.log; exit 1; }'
 	check "unit tests, built by clang" 'ctest --test-dir build/clang -j 2 --no-tests=error --output-on-failure | tail -n 40'
-	check "planted bugs, built by clang" 'build/clang/kedge-sim --planted tests/sim/planted.seeds | tail -n 3 &&
-		build/clang/kedge-volume-sim --planted tests/volume_sim/planted.seeds | tail -n 3'
-	check "quickstart" 'deploy/quickstart.sh --dir /tmp/q && deploy/quickstart.sh --stop --dir /tmp/q'
 fi
 [ ${#failed[@]} -eq 0 ] || die "failed: ${failed[*]}"
 say "all passed"

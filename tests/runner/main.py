@@ -108,7 +108,8 @@ def is_offered(args, step):
     if args.mode in ("ci", "release"):
         return step.kind != "setup" and (not step.slow or (args.mode == "release" and plan.is_in_release(step)))
     if args.mode in RECORDED and not plan.is_regular(step):
-        return args.mode == "all" and any("+" in word and schedule.matches(step, word) for word in args.words)
+        return args.mode == "all" and any(word.endswith(discovery.LONG_SUFFIX) and schedule.matches(step, word)
+                                          for word in args.words)
     return args.mode is not None or step.name not in plan.LONGEST or step.name in args.words
 
 
@@ -197,7 +198,7 @@ def run(args, known, steps, on_outcome=lambda _: None):
     record([outcome for outcome in earlier if outcome.revision == revision])
     for number in STOP_SIGNALS:
         signal.signal(number, interrupted)
-    report.log("%d steps, KEDGE_TEST_SEED=%d" % (len(steps), args.seed))
+    report.log("%s%d steps, KEDGE_TEST_SEED=%d" % ("at most " * (args.minutes is not None), len(steps), args.seed))
     if args.minutes is None:
         outcomes = schedule.run(steps, schedule.lanes(args.jobs, CORES), report.LOGS, finished)
     else:

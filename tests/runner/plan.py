@@ -44,9 +44,11 @@ def is_in_release(step):
 
 
 def is_regular(step):
-    """Whether @step must pass in every release. A single case of default.txt runs as a part of its class."""
-    is_long = step.name.endswith(discovery.LONG_SUFFIX)
-    return step.name in REGULAR_LONG_FORMS or not (is_long or ".test_" in step.name)
+    """Whether @step must pass in every release. A single case of default.txt runs as a part of its class, and a slow
+    class as a part of its regular long form."""
+    if step.name.endswith(discovery.LONG_SUFFIX):
+        return step.name in REGULAR_LONG_FORMS
+    return ".test_" not in step.name and not (step.slow and step.name + discovery.LONG_SUFFIX in REGULAR_LONG_FORMS)
 
 
 def python(name, script, *argv, **options):

@@ -135,9 +135,9 @@ class Routine(harness.ClusterCase):
         self.assertTrue(disks.same([disks.data(c, i, vm + ".root") for i in (1, 2) for vm in ("saved", "cloned")]))
 
 
+REPEATED = test_witness.Losses, test_witness.Quiet, test_witness.Restores, test_witness.Secrecy, test_witness.Failover
 for suffix, (history, table) in HISTORIES.items():
-    for base in (Routine, test_witness.Losses, test_witness.Quiet, test_witness.Restores, test_witness.Secrecy,
-                 test_witness.Failover):
+    for base in (Routine, *REPEATED * (suffix != "Second")):  # AllReplaced has the witness in the second row too
         title = base.__name__ + suffix
         globals()[title] = type(title, (base,), {"slow": True, "history": history, "table": table})
 del base  # or it would be loaded as a class of this file
