@@ -299,7 +299,7 @@ class Reuse(Case):
         self.use_every_method(NEW, OLD)
 
 
-class Generated(Case):
+class Upgrade(Case):
     slow = True
     step_needs = ("release-89b78be",)
 
@@ -323,6 +323,8 @@ class Generated(Case):
         c.wait_for(lambda: c.status(1)["level"] == first_release.current_level(), DEADLINE, "the level has risen")
         self.assertEqual(recorded(), before)
 
+
+class Generated(Case):
     def plan_for(self, who: str, **plan: Any) -> str:
         return self.ok(who, "vm.patch", plan={"match-labels": {"os": "debian"}, **plan}, dry_run=True)["plan"]
 

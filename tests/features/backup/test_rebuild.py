@@ -111,8 +111,7 @@ class Site(test_backups.StoppedVms):
 
 
 class Parts(test_backups.StoppedVms):
-    slow = True
-    step_needs = ("servers", "release-c24a275")
+    step_needs = ("servers",)
 
     def add_policy(self, fields):
         self.c.apply(1, "{kind: backup-policy, name: p, target: nas, %s}" % fields)
@@ -273,6 +272,11 @@ class Parts(test_backups.StoppedVms):
             new.command(1, "site", "rebuild", "past", "-f", file, "--key", write(new, "key", self.key), "--yes",
                         timeout=300)
             self.assertEqual(self.content_of(new, "erp.root"), self.image)
+
+
+class OldRelease(test_backups.StoppedVms):
+    slow = True
+    step_needs = ("release-c24a275",)
 
     def test_an_old_release_s_repository_restores_and_continues(self):
         old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_9))

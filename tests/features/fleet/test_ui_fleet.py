@@ -9,14 +9,13 @@ import test_ui
 from monitoring import exported
 
 
-class Fleet(test_ui.UiCase):
-    slow = True
-    step_needs = ("release-c24a275",)
-
+class Case(test_ui.UiCase):
     @classmethod
     def create_cluster(cls):
         return harness.NoGuests(1, name=cls.__name__)
 
+
+class Fleet(Case):
     def test_reports_are_shown_as_text(self):
         self.log_in()
         self.b.go("fleet")
@@ -45,6 +44,11 @@ class Fleet(test_ui.UiCase):
         self.assertRegex(c.command(1, "fleet", "availability").stdout, "2026-10 +98.7500% +=<b>x +1/3 +4 +last seen")
         self.assertIn('"2026-10","\'=<b>x",98.7500,3,1,4', c.command(1, "fleet", "availability", "--csv").stdout)
         c.wait_for(lambda: series not in exported(c, 1), 60, "an offline site has no figure")
+
+
+class OlderRelease(Case):
+    slow = True
+    step_needs = ("release-c24a275",)
 
     def test_hub_with_an_older_release(self):
         hub = self.enterContext(first_release.Cluster(1, "Fleet-hub", first_release.LEVEL_9))
