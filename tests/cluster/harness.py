@@ -384,6 +384,12 @@ class Cluster:
             raise KedgeError(["kedge", *args], done)
         return done
 
+    def refusal(self, i, *args, **options):
+        """Like command(), but it must fail."""
+        done = self.command(i, *args, check=False, **options)
+        assert done.returncode != 0, "kedge %s was not refused: %s" % (" ".join(args), done.stdout)
+        return done
+
     def kedge(self, i, *args, json=True, check=True, timeout=COMMAND_S):
         """Like command(), but gives the parsed answer; with json=False, what was printed."""
         if not json:
@@ -393,6 +399,14 @@ class Cluster:
 
     def status(self, i=1, stale=False):
         return self.kedge(i, "status", *(["--stale"] if stale else []))
+
+    def alerts_with(self, code, i=1):
+        """The alerts with @code, as node @i reports them."""
+        return [alert for alert in self.status(i)["alerts"] if alert["code"] == code]
+
+    def alert_pairs(self, i=1):
+        """The code and the object of each alert, as node @i reports them."""
+        return {(alert["code"], alert["object"]) for alert in self.status(i)["alerts"]}
 
     def vm(self, i, name):
         """The row of `vm ls`, or None."""
@@ -739,6 +753,12 @@ def error_lines(done):
     return [line for line in done.stderr.splitlines() if not line.startswith("kedge: no quorum, retrying")]
 
 
+def only_error(done):
+    """The standard error of a `kedge` command, which must have one error line."""
+    assert len(error_lines(done)) == 1, "not one error line: " + done.stderr
+    return done.stderr
+
+
 def tail(path, n):
     try:
         with open(path, encoding="utf-8", errors="replace") as f:
@@ -846,6 +866,7 @@ class ClusterCase(unittest.TestCase):
     namespaces = False
     own_disks = False
     cluster = None
+    deadline_s, poll_s = 60, POLL_S  # of until()
 
     @classmethod
     def setUpClass(cls):
@@ -877,6 +898,9 @@ class ClusterCase(unittest.TestCase):
 
     def tearDown(self):
         self.c.witness.check()
+
+    def until(self, condition, what):
+        return self.c.wait_for(condition, self.deadline_s, what, poll=self.poll_s)
 
 
 class Result(unittest.TestResult):

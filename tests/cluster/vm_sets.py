@@ -17,12 +17,11 @@ def vm_set(name, member, **fields):
 
 
 class Sets(harness.ClusterCase):
+    deadline_s, poll_s = 120, 0.1
+
     def setUp(self):
         super().setUp()
         self.until(lambda: self.c.has_room() and self.kedge("status")["level"] >= 9, "the cluster is ready")
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, 120, what, poll=0.1)
 
     def kedge(self, *args):
         return self.c.kedge(None, *args)

@@ -112,7 +112,7 @@ class Downloads(JobCase):
     nodes = 1
 
     def alerts(self):
-        return [alert["object"] for alert in self.c.status()["alerts"] if alert["code"] == "job-failed"]
+        return [alert["object"] for alert in self.c.alerts_with("job-failed")]
 
     def test_compressed_and_redirected(self):
         for name, body in (("raw", DISK), ("gz", gzip.compress(DISK)), ("xz", lzma.compress(DISK, preset=0))):

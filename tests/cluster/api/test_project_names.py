@@ -9,7 +9,7 @@ import os
 import pathlib
 import random
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import first_release
@@ -52,6 +52,7 @@ def name_of(kind: str) -> str:
 
 class Case(harness.ClusterCase):
     nodes = 1
+    deadline_s = DEADLINE
 
     def setUp(self) -> None:
         self.cluster = self.c = self.enterContext(harness.NoGuests(self.nodes, name=type(self).__name__))
@@ -86,9 +87,6 @@ class Case(harness.ClusterCase):
 
     def put(self, *documents: Json) -> None:
         self.ok("admin", "resource.apply", documents=documents)
-
-    def until(self, condition: Callable[[], Any], what: str) -> Any:
-        return self.c.wait_for(condition, DEADLINE, what)
 
     def finish(self, job: Json) -> None:
         def state() -> str:

@@ -75,7 +75,7 @@ class Case(unittest.TestCase):
         return browser
 
     def alerts(self, code, i=1):
-        return {alert["object"]: alert["text"] for alert in self.c.status(i)["alerts"] if alert["code"] == code}
+        return {alert["object"]: alert["text"] for alert in self.c.alerts_with(code, i)}
 
     def wait_closed(self, connection):
         with contextlib.suppress(ConnectionError):

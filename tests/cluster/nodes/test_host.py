@@ -31,7 +31,7 @@ class Host(harness.ClusterCase):
         self.c.wait_for(lambda: self.c.status(1)["nodes"][1]["accel"], 120, "n2's hypervisor is ready")
 
     def test_fallback_to_emulation_is_a_warning(self):
-        alerts = [(a["object"], a["severity"]) for a in self.c.status(1)["alerts"] if a["code"] == "kvm-unavailable"]
+        alerts = [(a["object"], a["severity"]) for a in self.c.alerts_with("kvm-unavailable")]
         self.assertEqual(alerts, [("n2", "warning")])
 
     def test_running_guest_does_not_inherit_oom_protection(self):

@@ -93,7 +93,7 @@ class SingleNode(Case):
         c = self.c
 
         def alerts():
-            return [a["text"] for a in c.status()["alerts"] if a["code"] == "nic-not-applied"]
+            return [a["text"] for a in c.alerts_with("nic-not-applied")]
 
         text = "{kind: vm, name: bios, memory: 64MiB, disks: [{name: root, size: 4MiB, replicas: 1}]}"
         c.wait_for(lambda: c.apply(1, text), 60, "a VM without an operating system is accepted")
@@ -146,7 +146,7 @@ class SingleNode(Case):
         self.assertFalse(self.pings(self.pc, "10.107.1.66"), "also on a node that is meant to be a router")
 
         c.apply(1, c.vm_yaml("idle", run=False, extra="networks: [back]\n"))
-        alert, = c.wait_for(lambda: [a for a in c.status(1)["alerts"] if a["code"] == "network-unencrypted"], 60,
+        alert, = c.wait_for(lambda: c.alerts_with("network-unencrypted"), 60,
                             "the missing encryption is reported")
         self.assertIn("kernel", alert["remedy"], "wireguard-tools may be installed already")
 

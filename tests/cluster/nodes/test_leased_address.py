@@ -14,7 +14,7 @@ class LeasedAddress(unittest.TestCase):
 
     def test_init_selftest_and_status_warn(self):
         def reported():
-            return [a["object"] for a in c.status(1)["alerts"] if a["code"] == "node-address-leased"]
+            return [a["object"] for a in c.alerts_with("node-address-leased")]
 
         c = self.enterContext(harness.NoGuests(2, namespaces=True, name="leased"))
         self.lease(c, "3600")

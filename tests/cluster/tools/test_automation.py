@@ -47,6 +47,7 @@ def top_level(field):
 class Seeded(harness.ClusterCase):
     slow = True
     long_needs = ()
+    deadline_s, poll_s = DEADLINE, 0.15
 
     @classmethod
     def setUpClass(cls):
@@ -79,9 +80,6 @@ class Seeded(harness.ClusterCase):
     def search(self, channel, text):
         self.assertEqual([line[:1000] for line in text.splitlines() if SECRET in line.lower()], [], channel)
         self.counts["decoy in " + channel] += DECOY in text
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, DEADLINE, what, poll=0.15)
 
     def objects(self, kind):
         return {r["name"]: r for r in self.call("resource.list", kind=kind)["resources"]}

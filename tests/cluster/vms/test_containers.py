@@ -64,8 +64,7 @@ class Containers(harness.ClusterCase):
         return done.stdout
 
     def refused(self, *args, text=""):
-        done = self.c.command(None, *args, check=False, timeout=300, text=text)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
+        done = self.c.refusal(None, *args, timeout=300, text=text)
         lines = [line for line in done.stderr.splitlines() if not line.startswith("pulling ")]
         self.assertEqual(len(lines), 1, done.stderr)
         return lines[0]

@@ -44,9 +44,7 @@ class Definitions(harness.ClusterCase):
         return self.c.kedge(1, "vm", "show", vm)["vm"]
 
     def refused(self, *args, text=""):
-        done = self.c.command(1, *args, text=text, check=False)
-        self.assertEqual((done.returncode != 0, len(harness.error_lines(done))), (True, 1), done.stderr)
-        return done.stderr
+        return harness.only_error(self.c.refusal(1, *args, text=text))
 
     def test_uefi_is_detected_once_and_can_be_overridden(self):
         disk = "disks: [{name: root, size: 2MiB, image: %s}]"

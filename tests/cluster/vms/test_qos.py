@@ -28,6 +28,7 @@ class Guest(harness.ClusterCase):
     """The cases share one guest, and run in the order of their names."""
     slow = True
     namespaces = True
+    deadline_s, poll_s = 120, 0.5
 
     @classmethod
     def setUpClass(cls):
@@ -54,9 +55,6 @@ class Guest(harness.ClusterCase):
 
     def row(self):
         return self.c.vm(self.c.leader(), "db")
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, 120, what, poll=0.5)
 
     def qemu(self):
         return self.until(lambda: len(qemus := self.c.qemus("db")) == 1 and qemus[0], "there is one QEMU")

@@ -42,7 +42,7 @@ class Case(harness.ClusterCase):
         return self.c.wait_for(lambda: self.c.runs_on(vm), seconds, vm + " runs")
 
     def blamed(self):
-        return [a["object"] for a in self.c.status(1)["alerts"] if a["code"] == "node-fails-vms"]
+        return [a["object"] for a in self.c.alerts_with("node-fails-vms")]
 
     def start_in_hung_libvirt(self, vm):
         """Returns the pipe for which libvirt waits."""

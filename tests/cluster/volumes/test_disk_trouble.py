@@ -292,10 +292,7 @@ class Removed(AwayCase):
         self.c.witness.check() # what DiskCase tidies up would need all nodes
 
     def refused(self, text, *args):
-        i = self.c.leader()
-        done = self.c.command(i, *args, check=False)
-        self.assertNotEqual(done.returncode, 0)
-        self.assertIn(text, done.stderr)
+        self.assertIn(text, self.c.refusal(self.c.leader(), *args).stderr)
 
     def remove(self, i):
         return ("node", "remove", "n%d" % i, "--yes")

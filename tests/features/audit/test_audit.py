@@ -111,7 +111,7 @@ class AuditCase(harness.ClusterCase):
         self.c.wait_formed()
 
     def alerts(self, code, i=1):
-        return [alert for alert in self.c.status(i)["alerts"] if alert["code"] == code]
+        return self.c.alerts_with(code, i)
 
     def metric(self, name, i):
         text = self.c.kedge(i, "metrics", json=False)

@@ -27,7 +27,7 @@ class Expiry(harness.ClusterCase):
 
     def expect(self, code, *objects):
         def found():
-            return {a["object"]: a["text"] for a in self.c.status(1)["alerts"] if a["code"] == code}
+            return {a["object"]: a["text"] for a in self.c.alerts_with(code)}
 
         self.c.wait_for(lambda: found().keys() == set(objects), 20, f"{code} for {objects}")
         return found()

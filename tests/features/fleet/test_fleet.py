@@ -45,9 +45,7 @@ class HubCase(harness.ClusterCase):
         return self.c.wait_for(found, 90, "a rollout has %s" % wanted, poll=0.2)
 
     def refused(self, text, *args):
-        done = self.c.command(None, *args, check=False)
-        self.assertNotEqual(done.returncode, 0, args)
-        self.assertIn(text, done.stderr)
+        self.assertIn(text, self.c.refusal(None, *args).stderr)
 
 
 class ThreeSites(HubCase):

@@ -29,6 +29,7 @@ def validate(path):
 class GitOps(harness.ClusterCase):
     slow = True
     long_needs = ()
+    deadline_s, poll_s = DEADLINE, 0.2
 
     @classmethod
     def setUpClass(cls):
@@ -48,9 +49,6 @@ class GitOps(harness.ClusterCase):
 
     def kedge(self, *args):
         return self.c.kedge(self.node, *args)
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, DEADLINE, what, poll=0.2)
 
     def source(self, name="site", **fields):
         return document("source", name, **{"url": self.repo.url, "ca": self.repo.ca, "signers": self.repo.signers,

@@ -27,7 +27,7 @@ class Credentials(harness.ClusterCase):
         return self.c.apply(1, json.dumps({"kind": "user", "name": name, **fields}), True, *options).stdout
 
     def alerts(self, code):
-        return {a["object"]: a["text"] for a in self.c.status(1)["alerts"] if a["code"] == code}
+        return {a["object"]: a["text"] for a in self.c.alerts_with(code)}
 
     def token(self, user, *options):
         issued = self.c.kedge(1, "user", "token", user, *options)

@@ -81,7 +81,7 @@ class OidcCase(harness.ClusterCase):
         return self.c.kedge(i, "identity-provider", "show", name)["status"]
 
     def alerts(self, code, i=1):
-        return [alert for alert in self.c.status(i)["alerts"] if alert["code"] == code]
+        return self.c.alerts_with(code, i)
 
     def attempt(self, i=1, source=None, **credentials):
         """The client and the response. It waits out the limit for the whole node."""

@@ -36,7 +36,7 @@ class Inside(harness.ClusterCase):
         return self.c.command(1, "vm", "exec", "till", "--", "/bin/busybox", "sh", "-c", script).stdout
 
     def alerts(self):
-        return [a for a in self.c.status(1)["alerts"] if a["code"] == "vm-file-system-full"]
+        return self.c.alerts_with("vm-file-system-full")
 
     def test_a_full_file_system(self):
         c = self.c

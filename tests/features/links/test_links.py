@@ -27,7 +27,7 @@ class Cables(harness.ClusterCase):
         return json.loads(self.inside(node, "ip", "-j", "route", "get", self.c.node(peer).host))[0]["dev"]
 
     def problems(self):
-        return " ".join(alert["text"] for alert in self.c.status()["alerts"] if alert["code"] == "path-lost")
+        return " ".join(alert["text"] for alert in self.c.alerts_with("path-lost"))
 
     def wait_healthy(self):
         def is_healthy(node):

@@ -77,7 +77,7 @@ class Activity(harness.ClusterCase):
     def test_saturation(self):
         """The kernel's counters claim that the CPUs have been busy for years."""
         def alerts():
-            return sorted(a["object"] for a in self.c.status()["alerts"] if a["code"] == "node-cpu-saturated")
+            return sorted(a["object"] for a in self.c.alerts_with("node-cpu-saturated"))
 
         self.c.wait_for(lambda: None not in [n["cpu"] for n in self.c.kedge(1, "top")["nodes"]], 30, "all measure")
         self.assertEqual(alerts(), [])
@@ -92,7 +92,7 @@ class Activity(harness.ClusterCase):
 
     def test_memory_pressure(self):
         def alerts():
-            return sorted(a["object"] for a in self.c.status()["alerts"] if a["code"] == "memory-pressure")
+            return sorted(a["object"] for a in self.c.alerts_with("memory-pressure"))
 
         def claim(percent, ratio):
             os.pwrite(file.fileno(), b"some avg10=0.00 avg60=%05.2f avg300=0.00 total=2500000\n" % percent, 0)

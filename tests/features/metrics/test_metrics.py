@@ -201,7 +201,7 @@ class WithoutGuests(harness.ClusterCase):
         self.c.wait_for(lambda: self.prometheus.values(expression) == values, 40, "%s is %s" % (expression, values))
 
     def alerts(self):
-        return [a for a in self.c.status(1)["alerts"] if a["code"] == "metrics-push-failing"]
+        return self.c.alerts_with("metrics-push-failing")
 
     def test_oauth2_through_a_leader_change(self):
         c = self.c

@@ -29,7 +29,7 @@ class Cables(harness.ClusterCase):
         harness.ip("-n", self.c.hub, "link", "set", f"p{node}", state)
 
     def alerts(self, asked):
-        return {a["object"]: a["text"] for a in self.c.status(asked)["alerts"] if a["code"] == "node-intermittent"}
+        return {a["object"]: a["text"] for a in self.c.alerts_with("node-intermittent", asked)}
 
     def returns(self, asked):
         return self.c.command(asked, "events", "--limit", "500").stdout.count("without a reboot")

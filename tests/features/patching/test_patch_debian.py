@@ -32,9 +32,7 @@ class Debian(test_patching.Case, test_networks.Shop):
     slow = True
     nodes = 1
     step_needs = ("debian-image",)
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, 1200, what, poll=2)
+    deadline_s, poll_s = 1200, 2
 
     def publish(self, name, version, port=80, script=""):
         """The image has no guest agent, so that of the test guest is packaged too."""

@@ -28,9 +28,7 @@ def guest_yaml(c, name, extra):
 
 class Case(harness.ClusterCase):
     needs_linux = True
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, 240, what, poll=0.5)
+    deadline_s, poll_s = 240, 0.5
 
     def create(self, name, extra=DISKS):
         self.until(self.c.has_room, "the nodes have reported")
@@ -128,7 +126,7 @@ class Runs(Case):
         self.assertEqual(done.stdout, "0 patched, 0 up to date, 0 skipped, 2 incomplete\n")
         self.assertIn("vm a: a reboot is required", done.stderr)
         self.assertIn("apt holds back libc6 libshop", c.command(1, "events").stdout)
-        self.assertEqual([alert["object"] for alert in c.status()["alerts"] if alert["code"] == "patch-incomplete"],
+        self.assertEqual([alert["object"] for alert in c.alerts_with("patch-incomplete")],
                          ["weekly"])
         c.command(1, "patch-plan", "cancel", "weekly")
         self.assertNotIn("patch-incomplete", str(c.status()["alerts"]))

@@ -30,7 +30,7 @@ class Case(harness.ClusterCase):
             self.c.delete(vm)
 
     def alerts(self):
-        return {(a["code"], a["object"]) for a in self.c.status()["alerts"]}
+        return self.c.alert_pairs()
 
     def key(self, vm):
         return history_files.key_of("vm/" + self.c.kedge(1, "vm", "show", vm)["vm"]["uuid"])

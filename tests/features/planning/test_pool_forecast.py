@@ -35,7 +35,7 @@ class Pools(unittest.TestCase):
         self.assertAlmostEqual(found[NAME]["forecast"]["limit_in_hours"], 100, delta=10)
         self.assertRegex(c.kedge(1, "capacity", "--forecast", json=False), r"pool %s .* in 4\.\d days" % NAME)
 
-        alerts = c.wait_for(lambda: [a for a in c.status(1)["alerts"] if a["code"] == "pool-filling"], 60, "an alert")
+        alerts = c.wait_for(lambda: c.alerts_with("pool-filling"), 60, "an alert")
         self.assertEqual([a["object"] for a in alerts], [NAME])
 
 

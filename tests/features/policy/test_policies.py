@@ -25,12 +25,11 @@ def vm(name, **fields):
 
 
 class Case(harness.ClusterCase):
+    deadline_s, poll_s = 90, 0.3
+
     def setUp(self):
         super().setUp()
         self.until(self.c.has_room, "all nodes have reported")
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, 90, what, poll=0.3)
 
     def define(self, *conditions, effect="deny", **fields):
         self.c.apply(1, document("policy", "rule", effect=effect, conditions=conditions, **fields))

@@ -42,8 +42,7 @@ class Quiet(http.server.SimpleHTTPRequestHandler):
 
 
 class Case(harness.ClusterCase):
-    def until(self, condition, what):
-        return self.c.wait_for(condition, 180, what, poll=0.5)
+    deadline_s, poll_s = 180, 0.5
 
     def define(self, feed, **fields):
         self.c.apply(1, document("vulnerability-scan", "default", feed=feed, **fields))

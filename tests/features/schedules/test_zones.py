@@ -26,7 +26,7 @@ class Zones(harness.ClusterCase):
             return c.kedge(1, "patch-plan", "show", "weekly")["status"]["next_run"] or "never"
 
         def alert() -> str:
-            return "".join(a["text"] for a in c.status()["alerts"] if a["code"] == "time-zone-unknown")
+            return "".join(a["text"] for a in c.alerts_with("time-zone-unknown"))
 
         c, zones = self.c, ("/usr/share/zoneinfo/Asia", self.c.root + "/zones/Asia")
         shutil.copytree(*zones)

@@ -27,22 +27,18 @@ def noise(seed, size=4 * MIB):
 
 
 class Snapshots(harness.ClusterCase):
+    deadline_s, poll_s = DEADLINE, 0.25
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = membership.Cluster(cls.nodes, name=cls.__name__, own_disks=cls.own_disks)
         c.wait_for(lambda: c.has_room() and c.status(1)["level"] >= 7, DEADLINE, "the cluster has its level")
 
-    def until(self, condition, what):
-        return self.c.wait_for(condition, DEADLINE, what, poll=0.25)
-
     def run_kedge(self, *args):
         return self.c.command(None, *args, timeout=300).stdout
 
     def refused(self, *args):
-        done = self.c.command(None, *args, check=False, timeout=300)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertEqual(len(harness.error_lines(done)), 1, done.stderr)
-        return done.stderr
+        return harness.only_error(self.c.refusal(None, *args, timeout=300))
 
     def define(self, vm, content, nodes=(1,)):
         """Create the stopped @vm if necessary, and write @content to its disk."""
@@ -99,7 +95,7 @@ class Snapshots(harness.ClusterCase):
                    "restic accepts the copy on n%d" % i)  # a collection may be running
 
     def alerts(self):
-        return {(a["code"], a["object"]) for a in self.c.status(None)["alerts"]}
+        return self.c.alert_pairs(None)
 
     def fill(self, i, leave):
         """Leave so many bytes free on the node's disk."""

@@ -26,6 +26,7 @@ PASSWORD = "correct horse"
 
 class Management(harness.ClusterCase):
     slow = True
+    deadline_s, poll_s = 60, 0.2
 
     @classmethod
     def setUpClass(cls):
@@ -42,9 +43,6 @@ class Management(harness.ClusterCase):
         self.apply(DOCUMENT)
         self.until(lambda: all(web.Client(node).is_up() for node in self.c.nodes), "HTTP is on")
         self.holder()
-
-    def until(self, condition, what):
-        return self.c.wait_for(condition, 60, what, poll=0.2)
 
     def apply(self, document, check=True):
         return self.c.apply(None, json.dumps(document), check)
