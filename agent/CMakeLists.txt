@@ -14,6 +14,7 @@ kedge_program(kedged SOURCES
   level.c
   link_counts.c
   memory.c
+  next_hops.c
   out.c
   pki.c
   port.c

@@ -84,6 +84,7 @@ struct agent {
 	struct address_check address_check;
 	struct crashes *crashes; /* NULL on a witness */
 	struct iteration iteration;
+	usec_t next_hops_at; /* USEC_INFINITY during a lookup */
 	struct pki *pki;
 	uint64_t peers_known; /* store_changes() when the links were last set up */
 	usec_t next_links, next_address;

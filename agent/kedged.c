@@ -2,6 +2,7 @@
  * kedged: the agent of a node. It wires the parts, turns once per round of its loop, and performs what is decided. */
 #include "agent/agent.h"
 #include "agent/link_counts.h"
+#include "agent/next_hops.h"
 #include "base/crash.h"
 #include "base/resident.h"
 #include "agent/descriptors.h"
@@ -220,6 +221,7 @@ static void parts_step(struct agent *agent, usec_t now)
 	reserve_step(agent, now);
 	slow_step(agent, now);
 	link_counts_step(agent);
+	next_hops_step(agent);
 	memory_step(agent, now);
 	tell_leadership(agent);
 	log_unreadable(agent);

@@ -257,6 +257,8 @@ static int open_node(struct agent *agent, struct err *e)
 				     .vm_describe = vm_describe_cb,
 				     .vm_verify = vm_verify_cb,
 				     .vm_promote = vm_promote_cb,
+				     .vm_rehearse = vm_rehearse_cb,
+				     .rehearsal_cancel = rehearsal_cancel_cb,
 				     .vm_resume = vm_resume_cb,
 				     .vm_shutdown = vm_shutdown_cb,
 				     .vm_kill = vm_kill_cb,

@@ -3,6 +3,7 @@
 #include "agent/service_loop.h"
 
 #include "agent/api/standby/checks.h"
+#include "agent/api/standby/promise.h"
 
 #include <stdlib.h>
 
@@ -209,6 +210,7 @@ bool service_free(struct agent *agent)
 	(void)uv_run(&s->loop, UV_RUN_DEFAULT);
 	CHECK(uv_loop_close(&s->loop) == 0);
 	standby_checks_free(&s->api);
+	routers_free(&s->api);
 	controllers_free(&s->api);
 	(void)ctl_free(s->api.ctl);
 	features_free(&s->api);

@@ -3,6 +3,7 @@
 #include "agent/vm_start.h"
 
 #include "agent/agent.h"
+#include "base/blank_export.h"
 #include "proto/resource/resource.h"
 #include "store/volumes/rewinds.h"
 
@@ -105,4 +106,34 @@ void vm_promote_cb(void *ctx, const struct store_vm *vm)
 
 	service_event(agent, &(struct feature_event){.type = EVENT_VM_STARTS, .vm = vm});
 	guests_promote(agent->guests, vm, agent->volumes);
+}
+
+/* An engine outlives an upgrade until it is restarted. */
+static bool has_blank_export(const struct agent *agent)
+{
+	const struct peer_node_info *info = node_own_info(agent->node);
+
+	return info->has_engine && strverscmp(info->engine_version, NBD_BLANK_SINCE) >= 0;
+}
+
+bool vm_rehearse_cb(void *ctx, const struct store_vm *vm)
+{
+	struct agent *agent = ctx;
+	struct buf seed = {0};
+	struct inputs in;
+	size_t n_disks;
+
+	(void)node_guest_disks(agent->node, vm, &n_disks);
+	if (agent->stop_by || (n_disks > 0 && !has_blank_export(agent)) || !images_ready(agent->images, vm))
+		return false;
+	collect(agent, vm, &in);
+	seed_file_content(agent->store, vm, &in.spec, &seed);
+	guests_rehearse(agent->guests, &in.row, &in.how, agent->volumes, seed.len > 0);
+	buf_free(&seed);
+	return true;
+}
+
+void rehearsal_cancel_cb(void *ctx)
+{
+	guests_cancel_rehearsal(((struct agent *)ctx)->guests);
 }

@@ -9,5 +9,7 @@ void vm_start_cb(void *ctx, const struct store_vm *vm);
 bool vm_describe_cb(void *ctx, const struct store_vm *vm, struct buf *ret);
 int vm_verify_cb(void *ctx, const struct store_vm *vm);
 void vm_promote_cb(void *ctx, const struct store_vm *vm);
+bool vm_rehearse_cb(void *ctx, const struct store_vm *vm);
+void rehearsal_cancel_cb(void *ctx);
 
 #endif

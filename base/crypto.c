@@ -5,6 +5,7 @@
 #include <nettle/chacha-poly1305.h>
 #include <nettle/hkdf.h>
 #include <nettle/hmac.h>
+#include <nettle/md5.h>
 #include <nettle/memops.h>
 #include <nettle/nettle-meta.h>
 #include <nettle/version.h>
@@ -16,6 +17,16 @@
 #else
 #define SIZED(bytes, next) bytes, next
 #endif
+
+void crypto_md5(const void *p, size_t n, uint8_t ret[CRYPTO_MD5_BYTES])
+{
+	struct md5_ctx md5;
+
+	md5_init(&md5);
+	if (n > 0)
+		md5_update(&md5, n, p);
+	md5_digest(&md5, SIZED(CRYPTO_MD5_BYTES, ret));
+}
 
 void crypto_hash_begin(struct crypto_hash *h, enum crypto_algorithm algorithm)
 {

@@ -12,6 +12,7 @@
 #define CRYPTO_KEY_BYTES    32
 #define CRYPTO_NONCE_BYTES  12
 #define CRYPTO_TAG_BYTES    16
+#define CRYPTO_MD5_BYTES    16
 #define CRYPTO_SHA1_BYTES   20
 #define CRYPTO_SHA256_BYTES 32
 #define CRYPTO_SHA512_BYTES 64
@@ -32,6 +33,8 @@ void crypto_hash_add(struct crypto_hash *h, const void *p, size_t n);
 size_t crypto_hash_end(struct crypto_hash *h, uint8_t *ret);
 
 void crypto_sha256(const void *p, size_t n, uint8_t ret[CRYPTO_SHA256_BYTES]);
+/* Only for checksums that others have chosen, such as those of dpkg. */
+void crypto_md5(const void *p, size_t n, uint8_t ret[CRYPTO_MD5_BYTES]);
 void crypto_hmac_sha1(const void *key, size_t key_bytes, const void *p, size_t n, uint8_t ret[CRYPTO_SHA1_BYTES]);
 void crypto_hmac_sha256(const void *key, size_t key_bytes, const void *p, size_t n, uint8_t ret[CRYPTO_SHA256_BYTES]);
 

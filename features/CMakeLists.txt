@@ -5,6 +5,7 @@ set(KEDGE_FEATURES
   links
   waits
   outages
+  rehearsals
   planning
   incidents
   inside

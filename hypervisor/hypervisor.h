@@ -16,7 +16,7 @@
 
 #define HYPERVISOR_MODULE         "kedge-hypervisor.so"
 #define HYPERVISOR_SYMBOL         "kedge_hypervisor"
-#define HYPERVISOR_VERSION        24
+#define HYPERVISOR_VERSION        25
 #define HYPERVISOR_STAMP_BYTES    248
 #define HYPERVISOR_MACHINE        "pc-q35-7.2" /* of hardware versions 1 to 3 */
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
@@ -153,6 +153,7 @@ struct hypervisor_vm {
 	char machine[32];
 	bool has_fixed_layout; /* every NIC slot is reserved; otherwise libvirt assigns free ones to disks */
 	bool is_prepared;      /* for start(): its disks are not served yet, so QEMU must not read them (V38) */
+	bool is_rehearsal;     /* for start(): a scratch VM, which is removed again at once -> REHEARSED */
 	uint32_t vcpus;
 	uint32_t cpu_level;                 /* of x86-64; 0: the node's own CPU */
 	char generation[40];                /* the VM generation ID, or "" */
@@ -229,6 +230,7 @@ enum hypervisor_event_kind {
 	HYPERVISOR_ONLINE,      /* see use */
 	HYPERVISOR_NIC_EJECTED, /* by the guest, on request or not; without gen */
 	HYPERVISOR_VERIFIED,    /* code 0; or negative, and text says why the QEMU must not run */
+	HYPERVISOR_REHEARSED,   /* code 0; or negative, and text says why the VM would not start. Nothing is left */
 };
 
 struct hypervisor_event {

@@ -6,6 +6,7 @@
 #include "hypervisor/firmware.h"
 #include "hypervisor/jobs.h"
 #include "hypervisor/migrate.h"
+#include "hypervisor/rehearsal.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -48,6 +49,10 @@ static void finish(struct hypervisor *h, struct lane *l)
 
 static void start(struct hypervisor *h, const struct job *job, struct hypervisor_event *ev)
 {
+	if (job->spec.is_rehearsal) {
+		job_rehearse(h, &job->spec, &job->is_cancelled, ev);
+		return;
+	}
 	if (!job->is_cancelled) {
 		job_start(h, &job->spec, job->command, &job->is_cancelled, ev);
 		return;

@@ -23,6 +23,11 @@ static const char *const descriptions[] = {[HYPERVISOR_COMPATIBLE] = "devices: c
 					   [HYPERVISOR_SCSI] = "devices: scsi",
 					   [HYPERVISOR_LEGACY] = "devices: legacy"};
 
+const char *platform_firmware_code(const struct hypervisor_platform *platform)
+{
+	return platform->has_secure_boot ? CODE_SECURE : CODE;
+}
+
 bool platform_is_graphical(const struct hypervisor_platform *platform)
 {
 	return platform->devices == HYPERVISOR_COMPATIBLE || platform->devices == HYPERVISOR_LEGACY ||
@@ -58,7 +63,7 @@ void platform_add_firmware(xmlNodePtr os, const struct hypervisor_platform *plat
 
 	if (!platform->is_uefi)
 		return;
-	loader = child(os, "loader", "%s", platform->has_secure_boot ? CODE_SECURE : CODE);
+	loader = child(os, "loader", "%s", platform_firmware_code(platform));
 	attribute(loader, "readonly", "yes");
 	attribute(loader, "secure", platform->has_secure_boot ? "yes" : "no");
 	attribute(loader, "type", "pflash");

@@ -32,4 +32,7 @@ void platform_add_smbios(xmlNodePtr domain, const struct hypervisor_platform *pl
 /* The NIC on @device with another link state, for free(); NULL if it has that state. */
 char *platform_changed_link(xmlDocPtr running, const char *device, bool is_down);
 
+/* [any] The path of the UEFI firmware. */
+const char *platform_firmware_code(const struct hypervisor_platform *platform);
+
 #endif

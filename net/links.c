@@ -76,6 +76,18 @@ bool net_peer_segments(const struct net *net, node_id_t node, struct net_segment
 	return net_socket_segments(fd, ret);
 }
 
+bool net_peer_addresses(const struct net *net, node_id_t node, struct sockaddr_storage *ret_own,
+			struct sockaddr_storage *ret_peer)
+{
+	const struct net_peer *p = peer_find(net, node);
+	socklen_t own_bytes = sizeof *ret_own, peer_bytes = sizeof *ret_peer;
+	int fd;
+
+	return p && p->active && p->active->state == SESSION_OPEN && uv_fileno(&p->active->handle, &fd) == 0 &&
+	       getsockname(fd, (struct sockaddr *)ret_own, &own_bytes) == 0 &&
+	       getpeername(fd, (struct sockaddr *)ret_peer, &peer_bytes) == 0;
+}
+
 const struct net_route *net_peer_route(const struct net *net, node_id_t node)
 {
 	const struct net_peer *p = peer_find(net, node);

@@ -18,6 +18,8 @@ kedge_library(host SOURCES
   guest_platform.c
   guest_prepared.c
   guest_qos.c
+  guest_rehearsal.c
+  guest_shutdown.c
   guest_start.c
   guest_usb.c
   guests.c

@@ -25,9 +25,6 @@
 #define LINGER_AFTER (5 * USEC_PER_SEC) /* a large one takes a while to give its memory back */
 #define LOOK_EVERY   (USEC_PER_SEC)
 
-#define AGENT_SHUTDOWN_AFTER (10 * USEC_PER_SEC)
-#define AGENT_SHUTDOWN_EVERY (30 * USEC_PER_SEC)
-
 #define CLOSE_TIMEOUT             (5 * USEC_PER_SEC)
 #define CLOSE_TIMEOUT_WITH_GUESTS (250 * USEC_PER_MS) /* the next kedged must renew their lease in time */
 
@@ -334,6 +331,9 @@ static void handle(struct guests *g, const struct hypervisor_event *ev)
 	case HYPERVISOR_VERIFIED:
 		guest_verified(g, ev);
 		break;
+	case HYPERVISOR_REHEARSED:
+		guest_rehearsed(g, ev);
+		break;
 	case HYPERVISOR_FORGOTTEN:
 		break;
 	}
@@ -488,35 +488,6 @@ void guests_step(struct guests *g, const struct volumes *volumes)
 	guests_observe_step(g, now);
 }
 
-static void ignore_cb(void *ctx KEDGE_UNUSED, const char *answer KEDGE_UNUSED, const char *error KEDGE_UNUSED)
-{
-}
-
-/* Windows can ignore the power button. The button goes first, because the agent closes programs by force. The agent
- * does not respond to this command, so nothing waits for it. */
-static void shut_down_by_agent(struct guests *g, struct guest *guest, usec_t now)
-{
-	if (now >= guest->health.stopping_until)
-		guest->next_agent_shutdown = now + AGENT_SHUTDOWN_AFTER;
-	if (now < guest->next_agent_shutdown)
-		return;
-	guest->next_agent_shutdown = now + AGENT_SHUTDOWN_EVERY;
-	(void)guests_call_agent(g, guest->vm, guest->gen, "{\"execute\": \"guest-shutdown\"}", ignore_cb, NULL);
-}
-
-void guests_shutdown(struct guests *g, const char *vm, uint64_t gen)
-{
-	struct guest *guest = guest_find(g, vm, gen);
-
-	if (guest) {
-		shut_down_by_agent(g, guest, clock_boottime());
-		guest_health_stopping(guest);
-	}
-	log_info("vm %s: ACPI shutdown requested", vm);
-	if (g->ops)
-		g->ops->shutdown(g->hypervisor, vm, gen);
-}
-
 void guests_kill(struct guests *g, const char *vm, uint64_t gen)
 {
 	struct guest *guest = guest_find(g, vm, gen);
@@ -584,6 +555,7 @@ bool guests_close(struct guests *g)
 	}
 	buf_free(&g->unprepared);
 	uv_close((uv_handle_t *)&g->wake, NULL);
+	uv_close((uv_handle_t *)&g->software, NULL);
 	return is_closed;
 }
 

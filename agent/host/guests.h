@@ -91,6 +91,10 @@ bool guests_describe(struct guests *g, const struct store_vm *vm, const struct g
 		     const struct volumes *volumes, struct buf *ret);
 int guests_verify(struct guests *g, const struct store_vm *vm, const struct volumes *volumes);
 void guests_promote(struct guests *g, const struct store_vm *vm, const struct volumes *volumes);
+/* Like vm_rehearse(). With @has_seed, the scratch VM gets a blank cloud-init disk. */
+void guests_rehearse(struct guests *g, const struct store_vm *vm, const struct guests_start *how,
+		     const struct volumes *volumes, bool has_seed);
+void guests_cancel_rehearsal(struct guests *g);
 void guests_resume(struct guests *g, const char *vm, uint64_t gen);
 void guests_shutdown(struct guests *g, const char *vm, uint64_t gen);
 void guests_kill(struct guests *g, const char *vm, uint64_t gen);

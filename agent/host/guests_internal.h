@@ -160,6 +160,7 @@ struct guests {
 	void *module;
 	struct hypervisor *hypervisor;
 	uv_async_t wake;
+	uv_fs_poll_t software;
 	struct guest *list;
 	char root[PATH_BYTES_MAX + 16]; /* what every guest's command line holds; "": not known */
 	char console_dir[PATH_BYTES_MAX];
@@ -213,6 +214,11 @@ void guest_unmark_prepared(const struct guests *g, const char *vm);
 bool guest_may_be_prepared(const struct guests *g, const char *vm);
 void guests_report_unprepared(struct guests *g);
 void guest_verified(struct guests *g, const struct hypervisor_event *ev);
+
+/* guest_rehearsal.c */
+/* Tell the node about each change of the installed packages, until @g->software is closed. */
+void guests_watch_software(struct guests *g);
+void guest_rehearsed(struct guests *g, const struct hypervisor_event *ev);
 
 /* guest_start.c */
 void guest_define(const struct guests *g, const struct store_vm *vm, const struct guests_start *how,

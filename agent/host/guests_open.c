@@ -98,6 +98,7 @@ int guests_open(const struct guests_config *config, struct guests **ret, struct 
 	g->platform_ctx = config->ctx;
 	CHECK(uv_async_init(g->loop, &g->wake, guests_wake_cb) == 0);
 	g->wake.data = g;
+	guests_watch_software(g);
 	*ret = g;
 	if (strcmp(config->uri, "none") == 0)
 		return 0;

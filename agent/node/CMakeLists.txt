@@ -21,6 +21,7 @@ kedge_library(node SOURCES
   node_own.c
   node_power_off.c
   node_prepared.c
+  node_quorum.c node_rehearsals.c node_risks.c node_standbys.c node_view.c
   node_rules.c node_rules_link.c
   node_shutdown.c
   node_slots.c

@@ -39,6 +39,23 @@ bool node_expects_rehearsals(const struct node *n);
 /* Increases when this node's software has been updated, so that all its rehearsals are due again. */
 uint64_t node_software_changes(const struct node *n);
 
+/* Core loop: the installed packages have changed. */
+void node_software_changed(struct node *n);
+/* Core loop: vm_rehearse() has ended. @problem is NULL if the VM would start. */
+void node_vm_rehearsed(struct node *n, const char *problem);
+
+/* Returns whether @node should rehearse @row, which is one of node_vms(). */
+bool node_stands_by(const struct node *n, node_id_t node, const struct store_vm *row);
+/* Returns the inputs that a current record of @row has. */
+uint64_t node_rehearsal_inputs(struct node *n, const struct store_vm *row);
+
+/* The leader's core loop: make every host rehearse everything again, and disregard its records until it has begun
+ * (L94). Returns the number of that round. Repeating the request with this number instead of 0 restarts no host that
+ * has it. */
+uint64_t node_request_rehearsals(struct node *n, uint64_t round);
+/* The last round that was requested from this leader, or 0. */
+uint64_t node_rehearsal_round(const struct node *n);
+
 /* Ordered from best to worst. */
 enum promise_answer { PROMISE_YES, PROMISE_UNVERIFIED, PROMISE_NO };
 

@@ -14,7 +14,8 @@ struct link_report {
 	bool is_up;
 	bool is_recent; /* something was lost within the last 5 s */
 	uint32_t sent, lost;
-	uint32_t seconds; /* in which something was lost */
+	uint32_t seconds;  /* in which something was lost */
+	uint64_t next_hop; /* the MAC address of the router on the way; 0: none, or unknown */
 };
 
 /* All zero at first. */

@@ -13,6 +13,8 @@ struct node;
 
 /* In every turn. A few times a second, it calls @read for each other member; false: there is no link. */
 void node_links_measure(struct node *n, bool (*read)(void *ctx, node_id_t node, struct net_segments *ret), void *ctx);
+/* Packets for @node go to the router with the address @mac, or directly if that is 0. */
+void node_links_set_hop(struct node *n, node_id_t node, uint64_t mac);
 /* Any frame has come from @from. */
 void node_links_heard(struct node *n, node_id_t from);
 /* On both loops of the leader: the share of packets that is lost at the port of @node, in thousandths; 0: no loss

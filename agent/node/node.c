@@ -156,6 +156,9 @@ bool node_receive(struct node *n, node_id_t from, const uint8_t *p, size_t len)
 	case PEER_OUTAGE:
 		node_outage_receive(n, from, p, len);
 		return true;
+	case PEER_REHEARSAL:
+		node_round_receive(n, p, len);
+		return true;
 	case PEER_PREPARE:
 		if (message_decode(&peer_prepare_type, p, len, &prepare, NULL) == 0)
 			node_prepared_receive(n, &prepare);
@@ -334,6 +337,7 @@ void node_step(struct node *n)
 	node_lease_step(n, &raft);
 	node_outage_step(n, &raft);
 	node_instances_step(n, &raft);
+	node_rehearsals_step(n);
 	tell_info(n, &raft);
 }
 

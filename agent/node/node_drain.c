@@ -3,6 +3,8 @@
  * down, and each is placed elsewhere as soon as it has ended (L10, L16). */
 #include "agent/node/links_internal.h"
 
+#include "base/shorten.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -80,6 +82,21 @@ static bool runs_on(const struct scheduler_vm *vm, node_id_t node)
 	return vm->owner == node && vm->run && !vm->is_export;
 }
 
+/* Returns whether @to would lose @vm, by the same evidence as in a failover. A network that is as bad on the VM's own
+ * node is no reason to stay. */
+static bool would_lose(struct node *n, const struct scheduler_view *view, size_t vm, node_id_t to,
+		       char ret_reason[REASON_BYTES_MAX])
+{
+	enum scheduler_fate fate = scheduler_takeover_fate(view, &view->vms[vm], to);
+	struct promise p = {0};
+
+	if (fate == SCHEDULER_UNHEARD && view->vms[vm].networks & node_doubts(n, view->vms[vm].owner))
+		return false;
+	node_judge_fate(n, vm, fate, to, &p);
+	text_shorten(ret_reason, REASON_BYTES_MAX, p.cause);
+	return p.answer == PROMISE_NO;
+}
+
 /* Runs the real scheduler on a copy of the view in which the drain has already stopped the VMs. */
 void node_drain_blockers(struct node *n, node_id_t node, node_drain_blocker found, void *ctx)
 {
@@ -106,6 +123,8 @@ void node_drain_blockers(struct node *n, node_id_t node, node_drain_blocker foun
 	n_moves = scheduler_plan(&view, moves, view.n_vms);
 	for (size_t i = 0; i < n_moves; i++)
 		if (moves[i].to) {
+			if (runs_on(&vms[moves[i].vm], node) && would_lose(n, &view, moves[i].vm, moves[i].to, reason))
+				found(ctx, vms[moves[i].vm].name, reason);
 			vms[moves[i].vm].owner = moves[i].to;
 			vms[moves[i].vm].out = SCHEDULER_IN;
 		}

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Keeps the records of rehearsals. A node holds its own in memory only, so every start of kedged makes all of them due.
  * It sends the complete list with each report to the leader, which decodes a list only if its bytes have changed. Every
- * list is sorted by kind and name. */
+ * list is sorted by kind and name. The number of a requested round travels as a record without a kind, in both
+ * directions, and precedes the others. */
 #include "agent/node/evidence_internal.h"
 
 #include <stdarg.h>
@@ -46,11 +47,12 @@ static void pack_own(struct node *n)
 	struct rehearsal_list *own = &n->evidence->of[n->config.self];
 
 	own->packed.len = 0;
+	if (own->round)
+		message_encode(&rehearsal_type, &(struct rehearsal){.inputs = own->round}, &own->packed);
 	for (size_t i = 0; i < own->n; i++) {
 		CHECK(i == 0 || compare(&own->v[i - 1], own->v[i].kind, own->v[i].name) < 0);
 		message_encode(&rehearsal_type, &own->v[i], &own->packed);
 	}
-	n->evidence->changes++;
 }
 
 struct node_evidence *node_evidence_new(void)
@@ -64,6 +66,7 @@ void node_evidence_free(struct node_evidence *e)
 		free(e->of[i].v);
 		buf_free(&e->of[i].packed);
 	}
+	free(e->inputs);
 	free(e);
 }
 
@@ -73,7 +76,7 @@ void node_record_rehearsal(struct node *n, const struct rehearsal *r)
 	size_t at = position(own, r->kind, r->name);
 	bool exists = at < own->n && compare(&own->v[at], r->kind, r->name) == 0;
 
-	CHECK(!n->mirror.reads && r->result <= REHEARSAL_FAILED);
+	CHECK(!n->mirror.reads && r->kind[0] && r->result <= REHEARSAL_FAILED);
 	if (!exists && (r->result == REHEARSAL_PENDING || own->n == RECORDS_MAX))
 		return;
 	if (r->result == REHEARSAL_PENDING) {
@@ -86,6 +89,21 @@ void node_record_rehearsal(struct node *n, const struct rehearsal *r)
 		own->v[at] = *r;
 		own->v[at].age_s = 0;
 	}
+	pack_own(n);
+	n->next_info = 0;
+}
+
+void node_forget_rehearsals(struct node *n, bool (*matches)(const struct node *n, const struct rehearsal *r))
+{
+	struct rehearsal_list *own = &n->evidence->of[n->config.self];
+	size_t kept = 0;
+
+	for (size_t i = 0; i < own->n; i++)
+		if (!matches(n, &own->v[i]))
+			own->v[kept++] = own->v[i];
+	if (kept == own->n)
+		return;
+	own->n = kept;
 	pack_own(n);
 	n->next_info = 0;
 }
@@ -114,12 +132,16 @@ void node_evidence_receive(struct node *n, node_id_t from, struct message_bin pa
 	CHECK(from <= NODES_MAX);
 	if (packed.n == list->packed.len && (packed.n == 0 || memcmp(packed.p, list->packed.data, packed.n) == 0))
 		return;
-	list->packed.len = list->n = 0;
+	list->packed.len = list->n = list->round = 0;
 	buf_append(&list->packed, packed.p, packed.n);
 	for (size_t at = 0; at < packed.n && list->n < RECORDS_MAX; at += used) {
 		if (message_decode(&rehearsal_type, packed.p + at, packed.n - at, &r, &used) < 0 ||
 		    (list->n > 0 && compare(&list->v[list->n - 1], r.kind, r.name) >= 0))
 			break;
+		if (!r.kind[0]) {
+			list->round = r.inputs;
+			continue;
+		}
 		if (list->n == capacity) {
 			capacity = 2 * capacity + 8;
 			list->v = xrealloc(list->v, capacity * sizeof r);
@@ -128,8 +150,82 @@ void node_evidence_receive(struct node *n, node_id_t from, struct message_bin pa
 			r.result = REHEARSAL_PENDING;
 		list->v[list->n++] = r;
 	}
-	n->evidence->changes++;
 }
+
+/* ---- rounds ---- */
+
+static void begin_round(struct node *n, uint64_t round)
+{
+	struct rehearsal_list *own = &n->evidence->of[n->config.self];
+
+	if (round <= own->round)
+		return;
+	own->round = round;
+	own->n = 0;
+	pack_own(n);
+	n->next_info = 0;
+	node_software_changed(n);
+}
+
+void node_round_receive(struct node *n, const uint8_t *p, size_t len)
+{
+	struct rehearsal request;
+
+	if (message_decode(&rehearsal_type, p, len, &request, NULL) == 0 && !n->config.is_witness)
+		begin_round(n, request.inputs);
+}
+
+/* Drop the records of a host that has not begun the requested round, and send it the request. */
+static void insist(struct node *n, node_id_t node)
+{
+	struct rehearsal_list *list = &n->evidence->of[node];
+	struct store_node row;
+
+	if (list->round >= n->evidence->round || !store_node(n->config.store, node, &row) ||
+	    store_node_is_witness(&row))
+		return;
+	if (node != n->config.self)
+		list->packed.len = list->n = 0;
+	node_send(n, node, &rehearsal_type, &(struct rehearsal){.inputs = n->evidence->round});
+}
+
+void node_evidence_heard(struct node *n, node_id_t from, struct message_bin packed)
+{
+	if (from == n->config.self)
+		return;
+	node_evidence_receive(n, from, packed);
+	insist(n, from);
+}
+
+/* The time makes the number exceed those of earlier leaders, also on a node that is down now. */
+uint64_t node_request_rehearsals(struct node *n, uint64_t round)
+{
+	struct node_evidence *e = n->evidence;
+	uint64_t next = n->env.wall(n->env.ctx);
+
+	for (size_t i = 0; i <= NODES_MAX; i++)
+		next = e->of[i].round >= next ? e->of[i].round + 1 : next;
+	round = round && round < next ? round : next;
+	if (round <= e->round)
+		return round;
+	e->round = round;
+	for (size_t i = 0; i < n->n_nodes; i++)
+		insist(n, n->nodes[i].node);
+	return round;
+}
+
+uint64_t node_rehearsal_round(const struct node *n)
+{
+	return n->evidence->round;
+}
+
+void node_software_changed(struct node *n)
+{
+	n->evidence->software_changes++;
+	node_rehearsals_restart(n);
+}
+
+/* ---- queries ---- */
 
 const struct rehearsal *node_find_rehearsal(const struct node *n, node_id_t node, const char *kind, const char *name)
 {

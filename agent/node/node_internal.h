@@ -4,6 +4,7 @@
 #define KEDGE_NODE_NODE_INTERNAL_H
 
 #include "agent/node/node.h"
+#include "agent/node/risk.h"
 #include "agent/node/shutdown.h"
 #include "agent/node/unreliable.h"
 
@@ -189,6 +190,7 @@ struct leader_node {
 	usec_t before_at;            /* when the last one of the session before came; 0: none */
 	bool was_sound, was_unsound; /* its engine, as this leader heard it last; neither: not heard yet */
 	struct scheduler_flaps flaps;
+	struct node_reach reach;
 	unsigned port_loss; /* see node_port_loss() */
 	usec_t lapsed_at;   /* when L8 last held for it; 0: never */
 	usec_t next_verdict[UNRELIABLE_CAUSES];
@@ -204,6 +206,9 @@ struct explaining {
 	struct scheduler_view view;
 	struct scheduler_node *nodes;
 	struct scheduler_vm *vms; /* NULL: it is not made yet */
+	struct vm_copies {
+		node_set_t in_sync, usable; /* the nodes with all disks; and those of them with free space */
+	} *copies;                          /* likewise */
 };
 
 /* The applied placement rules. */
@@ -495,6 +500,9 @@ network_set_t node_lacks(const struct node *n, node_id_t node);
 /* Those in which its guests would not be heard. */
 network_set_t node_doubts(const struct node *n, node_id_t node);
 network_set_t node_unplugged(const struct node *n, node_id_t node);
+/* Returns the first of @networks in which guests of @node would not be heard, with the reason; or NULL. */
+const char *node_doubted_network(const struct node *n, node_id_t node, network_set_t networks,
+				 char ret_problem[REASON_BYTES_MAX]);
 /* As leader: shut down a VM whose uplink has no carrier, so that it starts on a node that has one. */
 void node_carrier_step(struct node *n, const struct scheduler_view *view, bool has_moved);
 /* As leader: end the current instance of @row by ACPI shutdown. */

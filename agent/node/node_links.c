@@ -18,8 +18,8 @@
 #define HANDOVERS_FOR  (3600 * USEC_PER_SEC)
 
 #define F(kind, field) MESSAGE_FIELD(struct link_report, kind, field)
-static const struct message_field fields[] = {F(U32, node), F(BOOL, is_up), F(BOOL, is_recent),
-					      F(U32, sent), F(U32, lost),   F(U32, seconds)};
+static const struct message_field fields[] = {F(U32, node), F(BOOL, is_up),  F(BOOL, is_recent), F(U32, sent),
+					      F(U32, lost), F(U32, seconds), F(U64, next_hop)};
 static const struct message_type link_report_type = {PEER_LINK, "peer_link", sizeof(struct link_report),
 						     ARRAY_LEN(fields), fields};
 
@@ -59,11 +59,17 @@ void node_links_measure(struct node *n, bool (*read)(void *ctx, node_id_t node, 
 	}
 }
 
+void node_links_set_hop(struct node *n, node_id_t node, uint64_t mac)
+{
+	n->links->next_hops[node] = mac;
+}
+
 void node_links_report(struct node *n, struct buf *ret)
 {
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
-		const struct link_report report = link_meter_report(&n->links->meters[node], node, now_of(n));
+		struct link_report report = link_meter_report(&n->links->meters[node], node, now_of(n));
 
+		report.next_hop = n->links->next_hops[node];
 		if (report.is_up || report.lost)
 			message_encode(&link_report_type, &report, ret);
 	}
@@ -88,6 +94,24 @@ void node_links_heard(struct node *n, node_id_t from)
 
 /* ---- the leader ---- */
 
+/* The witness is the member that is usually behind a router, so its next hop is kept first. */
+static void note_reach(struct node *n, node_id_t from, const struct link_report *row)
+{
+	struct node_reach *kept = &n->leader_nodes[from].reach, reach = {.changed_at = kept->changed_at};
+	size_t n_hops = 0;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		reach.reached |= row[node].is_up ? node_set_of(node) : 0;
+	for (int is_witness = 1; is_witness >= 0; is_witness--)
+		for (const struct store_node *peer = n->nodes; peer < n->nodes + n->n_nodes; peer++)
+			if (row[peer->node].next_hop && store_node_is_witness(peer) == is_witness &&
+			    n_hops < NODE_HOPS_MAX)
+				reach.hops[n_hops++] = (struct node_hop){peer->node, row[peer->node].next_hop};
+	if (reach.reached != kept->reached || !kept->changed_at)
+		reach.changed_at = now_of(n);
+	*kept = reach;
+}
+
 void node_links_receive(struct node *n, node_id_t from, struct message_bin reports)
 {
 	struct link_report *row = n->links->matrix.reports[from], report;
@@ -99,6 +123,7 @@ void node_links_receive(struct node *n, node_id_t from, struct message_bin repor
 	     at += used)
 		if (report.node <= NODES_MAX)
 			row[report.node] = report;
+	note_reach(n, from, row);
 }
 
 static void complete_matrix(struct node *n, usec_t now)

@@ -85,6 +85,7 @@ static void transfer_own(struct transfer *t, struct node *n)
 	TRANSFER(t, n->lease);
 	TRANSFER(t, n->draining);
 	TRANSFER(t, n->evidence->software_changes);
+	TRANSFER(t, n->evidence->round);
 	TRANSFER(t, n->info);
 	transfer_reports(t, n, n->config.self,
 			 (struct buf *[]){&n->volumes_told, &n->waits_told, &n->networks_told, &n->doubts_told,

@@ -115,6 +115,18 @@ network_set_t node_doubts(const struct node *n, node_id_t node)
 	return reported(n, &n->leader_nodes[node].doubts, false);
 }
 
+const char *node_doubted_network(const struct node *n, node_id_t node, network_set_t networks,
+				 char ret_problem[REASON_BYTES_MAX])
+{
+	networks &= node_doubts(n, node);
+	for (size_t bit = 0; bit <= n->n_networks; bit++)
+		if (networks & NETWORK_BIT(bit)) {
+			node_network_problem(n, node, name_of(n, bit), ret_problem);
+			return name_of(n, bit);
+		}
+	return NULL;
+}
+
 /* Seldom does a node lack one, and then it is looked up once for each state. */
 void node_networks_know(struct node *n, network_set_t lacking)
 {

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What a node, above all the leader, can say of nodes and VMs: who is up, what runs, what may fail, why something
- * waits. */
-#include "agent/node/node_internal.h"
-#include "agent/node/pools.h"
+ * What a node, above all the leader, can say of nodes and VMs: who is up, what runs, why something waits. */
+#include "agent/node/evidence_internal.h"
 
-#include "agent/node/risk.h"
 #include "base/date.h"
 
 #include <stdio.h>
@@ -46,155 +43,6 @@ void node_peer_status(struct node *n, node_id_t peer, struct node_peer_status *r
 	ret->silent = now_of(n) - (h->granted ? h->wait_from : n->leader.since);
 }
 
-/* ---- what may fail ---- */
-
-bool node_keeps_quorum(struct node *n, node_set_t failed)
-{
-	struct consensus_view raft;
-	size_t voters = 0, left = 0;
-
-	consensus_view(n->config.consensus, &raft);
-	for (size_t i = 0; i < raft.n_members; i++) {
-		node_id_t node = raft.members[i].node;
-
-		if (raft.members[i].role != CONSENSUS_VOTER)
-			continue;
-		voters++;
-		left += !(failed & node_set_of(node)) && (node == n->config.self || node_lease_is_fresh(n, node));
-	}
-	return left > voters / 2;
-}
-
-bool node_disk_is_full(const struct node_peer_status *s)
-{
-	return s->info.disk_room && s->promised > s->info.disk_room && s->info.disk_free < NODE_ROOM_NONE;
-}
-
-/* What the scheduler's forecast does not see. */
-struct node_risk {
-	node_id_t node;            /* whose failure would stop */
-	const struct store_vm *vm; /* this VM or export */
-	const char *reason;
-};
-
-static bool is_several(node_set_t nodes)
-{
-	return (nodes & (nodes - 1)) != 0;
-}
-
-/* The nodes where the pool of @v is full or unusable. In @full_default, that is so for the default one. */
-static node_set_t lacking_room(const struct node *n, const struct store_volume *v, node_set_t full_default)
-{
-	node_set_t nodes = 0;
-	struct node_pool pool;
-
-	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
-		if (!r->pool[0])
-			nodes |= full_default & node_set_of(r->node);
-		else if (!node_pool(n, r->node, r->pool, &pool) || !pool_is_usable(pool.report.state) ||
-			 node_pool_is_full(&pool))
-			nodes |= node_set_of(r->node);
-	return nodes;
-}
-
-/* @hosts can run VMs. */
-static struct node_risk risk_of(const struct node *n, const struct store_vm *vm, node_set_t hosts, node_set_t full)
-{
-	size_t count;
-	const struct store_volume *disks = node_guest_disks(n, vm, &count);
-	node_set_t in_sync = vm->is_export ? ~(node_set_t)0 : hosts | node_set_of(vm->owner), usable = NODE_SET_ALL;
-	struct node_risk risk = {.node = vm->owner, .vm = vm};
-
-	for (size_t i = 0; i < count; i++) {
-		in_sync &= node_confirmed_replicas(n, &disks[i]);
-		usable &= ~lacking_room(n, &disks[i], full);
-	}
-	usable &= in_sync;
-	if (count > 0 && !is_several(usable)) {
-		risk.node = usable ? (node_id_t)__builtin_ctzll(usable) + 1 : vm->owner;
-		risk.reason = is_several(in_sync) ? "its other replicas are on full disks"
-						  : "no other replica is known to be in sync";
-	} else if (!vm->movable && !vm->is_export) { /* L21 */
-		risk.reason = scheduler_fate_text(SCHEDULER_UNARMED);
-	}
-	return risk;
-}
-
-static bool find_risk(struct node *n, struct node_risk *ret)
-{
-	node_set_t hosts = 0, full = 0;
-
-	for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes; row++) {
-		struct node_peer_status s;
-
-		node_peer_status(n, row->node, &s);
-		hosts |= s.info.runs_vms && !row->failing_gen ? node_set_of(row->node) : 0;
-		full |= node_disk_is_full(&s) ? node_set_of(row->node) : 0;
-	}
-	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++) {
-		struct node_risk risk;
-
-		if (!vm->owner || !vm->spec.run || n->rules.vms[vm - n->vms].own.is_preemptible)
-			continue;
-		risk = risk_of(n, vm, hosts, full);
-		if (risk.reason) {
-			*ret = risk;
-			return true;
-		}
-	}
-	return false;
-}
-
-static void describe_risk(const struct node *n, const struct node_risk *risk, char ret[NODE_TOLERANCE_BYTES])
-{
-	struct store_node node = {0};
-
-	(void)store_node(n->config.store, risk->node, &node);
-	(void)snprintf(ret, NODE_TOLERANCE_BYTES, "If node %s fails, %s %s stops: %s.", node.name,
-		       risk->vm->is_export ? "volume" : "vm",
-		       risk->vm->spec.name + (risk->vm->is_export ? strlen(STORE_EXPORT) : 0), risk->reason);
-}
-
-/* False: the forecast tolerates the failure of @node. */
-static bool describe_loss(struct node *n, const struct store_node *node, char ret[NODE_TOLERANCE_BYTES])
-{
-	const struct scheduler_loss *loss;
-	struct store_node target = {0};
-
-	if (!node_keeps_quorum(n, node_set_of(node->node))) {
-		(void)snprintf(ret, NODE_TOLERANCE_BYTES, "No node may fail%s.",
-			       n->n_nodes == 1   ? ": add two more"
-			       : n->n_nodes == 2 ? ": add a third"
-						 : " now");
-		return true;
-	}
-	loss = &node_losses(n)->of[node->node];
-	if (loss->vms > 0) {
-		describe_risk(n, &(struct node_risk){node->node, &n->vms[loss->first], scheduler_fate_text(loss->fate)},
-			      ret);
-	} else if (loss->overcommitted) {
-		(void)store_node(n->config.store, loss->overcommitted, &target);
-		(void)snprintf(ret, NODE_TOLERANCE_BYTES, "If node %s fails, its VMs overcommit the memory of node %s.",
-			       node->name, target.name);
-	}
-	return !scheduler_tolerates(loss);
-}
-
-bool node_describe_tolerance(struct node *n, char ret[NODE_TOLERANCE_BYTES])
-{
-	struct node_risk risk;
-
-	for (size_t i = 0; i < n->n_nodes; i++)
-		if (describe_loss(n, &n->nodes[i], ret))
-			return false;
-	if (find_risk(n, &risk)) {
-		describe_risk(n, &risk, ret);
-		return false;
-	}
-	text_fit(ret, NODE_TOLERANCE_BYTES, "Any one node may fail.");
-	return true;
-}
-
 /* What the owner told last about this generation; false: nothing. */
 static bool told_state(struct node *n, const struct store_vm *row, char ret[16])
 {
@@ -217,6 +65,7 @@ const struct scheduler_view *node_view_to_explain(struct node *n)
 		return &x->view;
 	consensus_view(n->config.consensus, &raft);
 	node_view(n, &raft, &x->view, &x->nodes, &x->vms);
+	node_standbys_view(n, true, x->vms);
 	return &x->view;
 }
 
@@ -224,6 +73,7 @@ void node_explained(struct node *n)
 {
 	free(n->explaining.nodes);
 	free(n->explaining.vms);
+	free(n->explaining.copies);
 	n->explaining = (struct explaining){0};
 }
 

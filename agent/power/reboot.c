@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The leader's decisions during a rolling reboot: what stands against it, and when the next step may begin. */
 #include "agent/node/departure.h"
+#include "agent/node/risk.h"
 #include "agent/power/internal.h"
 
 #include <stdarg.h>
@@ -52,6 +53,7 @@ static void check_node(const struct power_node *n, struct power_problems *l)
 static void check_quorum(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)
 {
 	struct consensus_view raft;
+	struct promise links = {0};
 	size_t voters = 0, left = 0;
 
 	consensus_view(p->config.consensus, &raft);
@@ -63,8 +65,11 @@ static void check_quorum(struct power *p, const struct power_view *view, node_id
 		voters++;
 		left += member != node && view->nodes[member].is_up;
 	}
+	node_judge_quorum(p->config.node, node_set_of(node), NULL, &links);
 	if (left <= voters / 2)
 		add_problem(l, "the cluster has no quorum while %s %s", view->nodes[node].name, absence(l));
+	else if (links.answer == PROMISE_NO && links.cause[0])
+		add_problem(l, "while %s %s, %s", view->nodes[node].name, absence(l), links.cause);
 }
 
 static void check_others(struct power *p, const struct power_view *view, node_id_t node, struct power_problems *l)

@@ -150,6 +150,17 @@ enum scheduler_fate scheduler_forecast_fate(const struct scheduler_forecast *f, 
 	return fate_of(&l, &f->vms[vm]);
 }
 
+enum scheduler_fate scheduler_takeover_fate(const struct scheduler_view *view, const struct scheduler_vm *vm,
+					    node_id_t to)
+{
+	if (vm->cannot_start & node_set_of(to))
+		return SCHEDULER_CANNOT_START;
+	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++)
+		if (node->node == to && vm->networks & (node->doubts | node->unplugged))
+			return SCHEDULER_UNHEARD;
+	return vm->unverified & node_set_of(to) ? SCHEDULER_UNVERIFIED : SCHEDULER_ALL_GO_ON;
+}
+
 const char *scheduler_fate_text(enum scheduler_fate fate)
 {
 	static const char *const texts[] = {
@@ -159,6 +170,9 @@ const char *scheduler_fate_text(enum scheduler_fate fate)
 		[SCHEDULER_TIED] = "a PCI device prevents automatic failover",
 		[SCHEDULER_FORBIDDEN] = "its placement rules exclude the other nodes that could run it",
 		[SCHEDULER_UNARMED] = "its failover is still being set up",
+		[SCHEDULER_CANNOT_START] = "its rehearsal has failed on the node that would take it over",
+		[SCHEDULER_UNHEARD] = "one of its networks does not work on the node that would take it over",
+		[SCHEDULER_UNVERIFIED] = "the node that would take it over has not rehearsed it yet",
 	};
 
 	return texts[fate];
@@ -185,6 +199,23 @@ static void add_overcommitment(const struct scheduler_forecast *before, const st
 	}
 }
 
+/* Count the VM with the index @i, which the failure has moved, if its new node would lose it. */
+static void add_takeover(const struct scheduler_forecast *after, size_t i, struct scheduler_loss *loss)
+{
+	node_id_t to = after->vms[i].owner;
+	enum scheduler_fate fate = scheduler_takeover_fate(&after->view, &after->vms[i], to);
+
+	if (fate == SCHEDULER_UNVERIFIED) {
+		loss->unverified = i;
+		loss->unverified_on = to;
+	} else if (fate != SCHEDULER_ALL_GO_ON) {
+		loss->vms++;
+		loss->first = i;
+		loss->fate = fate;
+		loss->target = to;
+	}
+}
+
 struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, const struct scheduler_forecast *after)
 {
 	node_set_t up_before = before ? nodes_up(before) : 0, up = nodes_up(after);
@@ -195,9 +226,15 @@ struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, co
 	for (size_t i = after->view.n_vms; i-- > 0;) {
 		const struct scheduler_vm *vm = &after->vms[i];
 
-		if (!vm->run || vm->is_export || vm->rules.is_preemptible || runs(vm, up) ||
+		if (!vm->run || vm->is_export || vm->rules.is_preemptible ||
 		    (before && !runs(&before->vms[i], up_before)))
 			continue;
+		if (runs(vm, up)) {
+			if (before && vm->owner != before->vms[i].owner)
+				add_takeover(after, i, &loss);
+			continue;
+		}
+		loss.target = 0;
 		loss.vms++;
 		loss.first = i;
 		loss.fate = fate_of(&l, vm);

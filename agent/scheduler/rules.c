@@ -238,6 +238,8 @@ void scheduler_judge(const struct scheduler_view *view, size_t vm, struct schedu
 		ret[i].drawback = drawback_of(rules_penalty(&c, &view->vms[vm], &view->nodes[i]));
 		if (view->nodes[i].is_failing)
 			ret[i].drawback = "has failed to run a VM, so a failover tries it last";
+		if (view->vms[vm].cannot_start & node_set_of(view->nodes[i].node))
+			ret[i].drawback = "has failed its rehearsal, so a failover tries it last";
 	}
 }
 

@@ -80,8 +80,15 @@ static uint32_t disk_distance(const struct layout *l, const struct choice *c, co
 	return rules_can_store(node, vm, false) ? 1 : 2;
 }
 
-/* Of the nodes in @among, the one that the soft rules favour; then one with its disks, one where it may stay, one that
- * its first disk is wanted on, the one with the most free memory, and the lower number. A lapsed owner is left out. */
+/* Only a failover prefers a node that has rehearsed it. Other starts would depend on the timing of the rehearsals. */
+static bool is_unproven(const struct scheduler_vm *vm, node_id_t node)
+{
+	return vm->out == SCHEDULER_LAPSED && vm->unverified & node_set_of(node);
+}
+
+/* Of the nodes in @among, the one that the soft rules favour; then for a failover one that has rehearsed it, one with
+ * its disks, one where it may stay, one that its first disk is wanted on, the one with the most free memory, and the
+ * lower number. A lapsed owner is left out. */
 static node_id_t best_of(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm,
 			 node_set_t among, unsigned wishes)
 {
@@ -97,8 +104,9 @@ static node_id_t best_of(const struct layout *l, const struct choice *c, const s
 
 		if (!(among & node_set_of(node->node)) || !is_wished(node, u, vm, wishes))
 			continue;
-		cost = 16 * rules_penalty(c, vm, node) + 4 * disk_distance(l, c, vm, node) +
-		       2U * !may_stay(vm, node->node) + !(vm->n_disks && scheduler_is_named(vm->disks, node->node));
+		cost = 32 * rules_penalty(c, vm, node) + 16U * is_unproven(vm, node->node) +
+		       4 * disk_distance(l, c, vm, node) + 2U * !may_stay(vm, node->node) +
+		       !(vm->n_disks && scheduler_is_named(vm->disks, node->node));
 		free_bytes = node->memory_bytes > u->memory_bytes ? node->memory_bytes - u->memory_bytes : 0;
 		if (found == 0 || cost < least_cost || (cost == least_cost && free_bytes > most_free)) {
 			found = node->node;
@@ -113,7 +121,7 @@ static node_id_t best_of(const struct layout *l, const struct choice *c, const s
  * administrator starts may try a failing node, which could otherwise never recover (L68). */
 static node_set_t avoid_failures(const struct scheduler_view *v, const struct scheduler_vm *vm, node_set_t able)
 {
-	node_set_t owner = node_set_of(vm->owner), failing = 0;
+	node_set_t owner = node_set_of(vm->owner), failing = vm->cannot_start;
 	node_set_t untried = able & ~vm->failed_on & ~(vm->elsewhere ? owner : 0);
 
 	if (!untried && vm->elsewhere) {

@@ -136,11 +136,13 @@ struct scheduler_vm {
 	network_set_t networks; /* that it has cards in: those that some node lacks count */
 	bool ending;            /* its instance shall end */
 	enum scheduler_out out;
-	const char *why;      /* it failed; NULL or "": not known */
-	bool failed;          /* SCHEDULER_STOPPED: it ended by itself */
-	bool elsewhere;       /* and could not be started on its node: rather on another one */
-	usec_t not_before;    /* back-off */
-	node_set_t failed_on; /* where it has failed repeatedly (L66) */
+	const char *why;         /* it failed; NULL or "": not known */
+	bool failed;             /* SCHEDULER_STOPPED: it ended by itself */
+	bool elsewhere;          /* and could not be started on its node: rather on another one */
+	usec_t not_before;       /* back-off */
+	node_set_t failed_on;    /* where it has failed repeatedly (L66) */
+	node_set_t cannot_start; /* where its rehearsal has failed */
+	node_set_t unverified;   /* where no rehearsal of its definition has passed */
 	/* It may be placed only where all of these can be led. */
 	size_t n_disks;
 	const struct scheduler_disk *disks;
@@ -314,6 +316,10 @@ enum scheduler_fate {
 	SCHEDULER_TIED,      /* a device prevents its automatic failover */
 	SCHEDULER_FORBIDDEN, /* its placement rules exclude the nodes that could run it */
 	SCHEDULER_UNARMED,   /* another node could run it, but it is not movable yet (L20) */
+	/* It would be placed on a node, */
+	SCHEDULER_CANNOT_START, /* whose rehearsal has failed */
+	SCHEDULER_UNHEARD,      /* where one of its networks does not work */
+	SCHEDULER_UNVERIFIED,   /* that has not rehearsed it yet; this is no loss */
 };
 
 /* ---- placement rules ---- */
@@ -365,6 +371,10 @@ node_id_t scheduler_forecast_node(const struct scheduler_forecast *f, size_t vm)
 /* [any] Why @vm (index) should run but does not; otherwise SCHEDULER_ALL_GO_ON. */
 enum scheduler_fate scheduler_forecast_fate(const struct scheduler_forecast *f, size_t vm);
 
+/* [any] What becomes of @vm if it is placed on @to. */
+enum scheduler_fate scheduler_takeover_fate(const struct scheduler_view *view, const struct scheduler_vm *vm,
+					    node_id_t to);
+
 /* [any] That reason in words; NULL for SCHEDULER_ALL_GO_ON. */
 const char *scheduler_fate_text(enum scheduler_fate fate);
 
@@ -373,9 +383,12 @@ struct scheduler_loss {
 	size_t vms;               /* that stop */
 	size_t first;             /* the index of one of them */
 	enum scheduler_fate fate; /* of that one */
+	node_id_t target;         /* on which that one would be placed in vain, or 0 */
 	uint64_t
 		shortfall_bytes; /* the memory of those that only lack capacity, and what others take beyond a budget */
 	node_id_t overcommitted; /* a node that takes over more than its memory budget allows, or 0 */
+	size_t unverified;       /* the index of a VM that would be placed on */
+	node_id_t unverified_on; /* this node, which has not rehearsed it; 0: there is none */
 };
 
 static inline bool scheduler_tolerates(const struct scheduler_loss *loss)

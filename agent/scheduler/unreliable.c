@@ -11,7 +11,8 @@
 static bool is_healthy(const struct layout *l, const struct scheduler_node *node, const struct scheduler_vm *vm)
 {
 	return !node->is_unreliable && !node->is_flapping && !node->is_failing && !node->is_away && !node->unsound &&
-	       !node->disk_fails && !(vm->networks & (node->doubts | node->unplugged)) &&
+	       !node->disk_fails && !(vm->cannot_start & node_set_of(node->node)) &&
+	       !(vm->networks & (node->doubts | node->unplugged)) &&
 	       use_is_within_budget(node, &l->uses[node->node], vm);
 }
 

@@ -209,8 +209,13 @@ static char *describe(const struct hypervisor_vm *vm)
 
 static void start(struct hypervisor *h, const struct hypervisor_vm *vm, uint64_t gen)
 {
-	struct hypervisor_event e = {.gen = gen, .cards = vm->cards, .answer = describe(vm)};
+	struct hypervisor_event e = {.gen = gen, .cards = vm->cards};
 
+	if (vm->is_rehearsal) {
+		tell_kind(h, HYPERVISOR_REHEARSED, vm->name, gen);
+		return;
+	}
+	e.answer = describe(vm);
 	(void)snprintf(e.vm, sizeof e.vm, "%s", vm->name);
 	for (size_t i = 0; i < vm->n_disks; i++)
 		e.sizes[i] = vm->disks[i].size;

@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 void print_admission_warning(const struct args *args, const struct msgpack_object *result)
 {
@@ -54,6 +55,13 @@ static void print_if_set(const char *prefix, const struct msgpack_object *map, c
 		(void)printf("%s%s", prefix, text);
 }
 
+static bool failover_is(const struct msgpack_object *map, const char *answer)
+{
+	char text[16];
+
+	return strcmp(text_of(map, "failover", text, sizeof text), answer) == 0;
+}
+
 static void print_explanation(const struct msgpack_object *result)
 {
 	static const char *const titles[] = {"NODE", "ZONE", "ELIGIBLE", "REASON"};
@@ -66,7 +74,7 @@ static void print_explanation(const struct msgpack_object *result)
 	print_if_set(": ", result, "reason");
 	print_if_set(".\nIf its node fails, it ", failover, "outcome");
 	print_if_set(" on ", failover, "to");
-	print_if_set(": ", failover, "reason");
+	print_if_set(failover_is(failover, "unverified") ? ", but " : ": ", failover, "reason");
 	(void)printf(".\n\n");
 	table_begin(&t, ARRAY_LEN(titles), titles);
 	for (size_t i = 0; (node = unpack_at(unpack_key(result, "nodes"), i)); i++) {
@@ -94,8 +102,10 @@ static void failure_cell(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "%" PRIu64 " %s", stopped, stopped == 1 ? "VM stops" : "VMs stop");
 	else if (number_of(failure, "shortfall_bytes") > 0)
 		table_cell(t, "memory is overcommitted");
+	else if (failover_is(failure, "no"))
+		table_text_cell(t, failure, "cause");
 	else
-		table_cell(t, "tolerated");
+		table_cell(t, "%s", failover_is(failure, "unverified") ? "not verified yet" : "tolerated");
 }
 
 static void print_zones(const struct msgpack_object *zones)
@@ -142,9 +152,11 @@ static void print_capacity(const struct msgpack_object *result)
 	}
 	table_print(&t, "");
 	print_zones(unpack_key(result, "zones"));
-	(void)printf("\nN+1: %s", flag_of(result, "n_plus_1") ? "yes" : "no (see kedge simulate fail NODE)");
-	if (!flag_of(result, "n_plus_1")) {
-		char may_fail[400];
+	(void)printf("\nN+1: %s", failover_is(result, "unverified") ? "not verified yet"
+				  : flag_of(result, "n_plus_1")     ? "yes"
+								    : "no (see kedge simulate fail NODE)");
+	if (!flag_of(result, "n_plus_1") || failover_is(result, "unverified")) {
+		char may_fail[ANSWER_BYTES_MAX];
 
 		if (text_of(result, "may_fail", may_fail, sizeof may_fail)[0])
 			(void)printf("\n%s", wording_of(may_fail));
@@ -160,6 +172,38 @@ int command_capacity(const struct args *args, struct err *e)
 	return ask_and_print(args, "capacity.show", NULL, print_capacity, e);
 }
 
+static bool has_stopping_vm(const struct msgpack_object *result)
+{
+	const struct msgpack_object *vm;
+	char outcome[16];
+
+	for (size_t i = 0; (vm = unpack_at(unpack_key(result, "vms"), i)); i++)
+		if (strcmp(text_of(vm, "outcome", outcome, sizeof outcome), "stops") == 0)
+			return true;
+	return false;
+}
+
+/* A leader of an earlier release sends no cause. The table below has that of each VM. */
+static void print_tolerance(const struct msgpack_object *result)
+{
+	char cause[ANSWER_BYTES_MAX];
+
+	(void)text_of(result, "cause", cause, sizeof cause);
+	if (failover_is(result, "unverified"))
+		(void)printf(" is not verified yet: %s", cause);
+	else if (flag_of(result, "tolerated"))
+		(void)printf(" is tolerated");
+	else if (!flag_of(result, "quorum"))
+		(void)printf(" is not tolerated: %s", cause[0] ? cause : "the cluster loses its quorum");
+	else if (unpack_is_str(unpack_key(result, "overcommitted")))
+		print_if_set(" is not tolerated: it overcommits the memory of ", result, "overcommitted");
+	else if (!cause[0] || has_stopping_vm(result))
+		(void)printf(" is not tolerated");
+	else
+		(void)printf(" is not tolerated: %s", cause);
+	(void)printf(".\n");
+}
+
 static void print_simulation(const struct msgpack_object *result)
 {
 	static const char *const titles[] = {"VM", "OUTCOME", "FROM", "TO", "REASON"};
@@ -170,11 +214,7 @@ static void print_simulation(const struct msgpack_object *result)
 
 	for (size_t i = 0; i < unpack_count(failed); i++)
 		(void)printf("%s%s", i ? ", " : "A failure of ", text_copy(unpack_at(failed, i), name, sizeof name));
-	(void)printf(" is %stolerated%s", flag_of(result, "tolerated") ? "" : "not ",
-		     flag_of(result, "quorum") ? "" : ": the cluster loses its quorum");
-	if (flag_of(result, "quorum"))
-		print_if_set(": it overcommits the memory of ", result, "overcommitted");
-	(void)printf(".\n");
+	print_tolerance(result);
 	if (unpack_count(vms) == 0)
 		return;
 	(void)printf("\n");

@@ -69,6 +69,14 @@ static void pack_availability(const struct fleet_report *r, struct pack *p)
 	pack_end(p);
 }
 
+/* Returns NULL for a site that does not report it. */
+static const char *failover_of(const struct fleet_report *r)
+{
+	if (!r->cluster_level || r->is_witness_host)
+		return NULL;
+	return r->risk[0] ? "at-risk" : r->is_unverified ? "unverified" : "ok";
+}
+
 static void pack_report(const struct fleet_report *r, struct pack *p)
 {
 	pack_map(p);
@@ -83,7 +91,7 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 	pack_kv_u64(p, "alerts", (uint64_t)r->warnings + r->critical);
 	pack_kv_str(p, "alert", r->alert[0] ? r->alert : NULL);
 	pack_kv_str(p, "backups", r->backup_alerts ? "failing" : r->has_backups ? "ok" : "none");
-	pack_kv_str(p, "failover", !r->cluster_level || r->is_witness_host ? NULL : r->risk[0] ? "at-risk" : "ok");
+	pack_kv_str(p, "failover", failover_of(r));
 	pack_kv_str(p, "risk", r->risk[0] ? r->risk : NULL);
 	pack_kv_u64(p, "level", r->cluster_level);
 	if (r->is_witness_host)

@@ -35,7 +35,7 @@ TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32,
      F(BOOL, knows_updates), F(BOOL, knows_security), F(U32, updates), F(U32, security), F(U32, reboots),
      F(U32, nodes_asleep), F(U32, clean), F(U32, vulnerable), F(U32, unknown), MONTH(0), MONTH(1),
      F(U32, cluster_level), F(STR, risk), F(BOOL, wants_witness), F(BOOL, is_witness_host), F(U32, witnesses),
-     F(U32, vms_not_up));
+     F(U32, vms_not_up), F(BOOL, is_unverified));
 #undef S
 #define S struct fleet_offer
 TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),

@@ -114,6 +114,7 @@ struct fleet_report {
 	bool is_witness_host;
 	uint32_t witnesses;  /* that such a host runs */
 	uint32_t vms_not_up; /* they run, but the guest is booting or not responding */
+	bool is_unverified;  /* it has no risk, but a rehearsal is pending */
 };
 
 struct fleet_offer {

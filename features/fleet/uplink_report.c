@@ -101,6 +101,7 @@ static void add_failover(const struct uplink *u, const struct msgpack_object *st
 	(void)unpack_bool(unpack_key(status, "survives_node_failure"), &survives);
 	if (!survives && unpack_str(unpack_key(status, "may_fail"), text, sizeof text))
 		text_shorten(r->risk, sizeof r->risk, text);
+	r->is_unverified = is(status, "failover", "unverified");
 	r->wants_witness = u->link.witness && r->nodes == 2;
 	for (size_t i = 0; i < r->nodes; i++)
 		r->wants_witness &= !is(unpack_at(unpack_key(status, "nodes"), i), "role", "witness");

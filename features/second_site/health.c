@@ -2,6 +2,8 @@
  * Derives the problems of a member from its row and the reports. No rule compares the clocks of the two sites. */
 #include "features/second_site/health.h"
 
+#include "agent/node/risk.h"
+#include "base/shorten.h"
 #include "features/second_site/channel.h"
 #include "features/second_site/lag.h"
 #include "features/second_site/objects.h"
@@ -24,6 +26,23 @@ static ptrdiff_t find_standby(const struct backups_config *config, const char *n
 	size_t n;
 
 	return vm && store_site_role(config->store, name) == SITE_STANDBY ? vm - node_vms(config->node, &n) : -1;
+}
+
+/* Find the obstacle of the member @i, which is the VM with the index @vm: no node for it, or one that would lose it. */
+static void judge_standby(struct node *node, const struct scheduler_forecast *f, size_t vm, size_t i,
+			  struct site_obstacles *ret)
+{
+	node_id_t to = scheduler_forecast_node(f, vm);
+	struct promise p = {0};
+
+	if (!to) {
+		scheduler_explain(&f->view, vm, ret->of[i]);
+		return;
+	}
+	node_judge_fate(node, vm, scheduler_takeover_fate(&f->view, &f->vms[vm], to), to, &p);
+	ret->is_unverified[i] = p.answer == PROMISE_UNVERIFIED;
+	if (p.answer == PROMISE_NO)
+		text_shorten(ret->of[i], sizeof ret->of[i], p.cause);
 }
 
 /* The standbys are placed together, because they compete for capacity. */
@@ -57,7 +76,7 @@ void site_find_obstacles(const struct backups *b, const struct recovery_plan_spe
 		if (standbys[i] >= 0 && lack[0])
 			memcpy(ret->of[i], lack, sizeof lack);
 		else if (standbys[i] >= 0)
-			scheduler_explain(&forecast->view, (size_t)standbys[i], ret->of[i]);
+			judge_standby(b->config.node, forecast, (size_t)standbys[i], i, ret);
 	free(forecast);
 	free(vms);
 }

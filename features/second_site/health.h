@@ -13,6 +13,7 @@ struct backups;
 /* Why each member of a plan would not start after a failover; "": it would, or is no standby. */
 struct site_obstacles {
 	char of[RECOVERY_MEMBERS_MAX][REASON_BYTES_MAX];
+	bool is_unverified[RECOVERY_MEMBERS_MAX]; /* the node that would start it has not rehearsed that yet */
 };
 
 struct site_health {

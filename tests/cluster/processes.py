@@ -29,13 +29,14 @@ class Process:
 
     @functools.cached_property
     def guest(self):
-        """The VM that this QEMU runs; None for anything else, also for libvirt's capability probes."""
+        """The VM that this QEMU runs; None for anything else, also for libvirt's capability probes and rehearsals."""
         if not self.program.startswith("qemu"):
             return None
         for flag, value in zip(self.argv, self.argv[1:]):
             if flag == "-name":
                 first = value.split(",")[0]
-                return long_names.shorten(first[len("guest="):]) if first.startswith("guest=") else None
+                is_guest = first.startswith("guest=") and not first.startswith("guest=_rehearsal-")
+                return long_names.shorten(first[len("guest="):]) if is_guest else None
         return None
 
     def is_prepared(self, node_dir):

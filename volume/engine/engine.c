@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The engine's loop: volumes come and go with the store, guests are let in. */
 #include "volume/engine/engine_internal.h"
-#include "volume/engine/engine_preview.h"
+#include "volume/engine/engine_blank.h"
 #include "volume/views/fetch.h"
 #include "volume/replica/pages.h"
 #include "volume/views/shadow_engine.h"
@@ -185,7 +185,7 @@ static int prepare(struct engine *g, struct err *e)
 
 static int serve(struct engine *g, struct err *e)
 {
-	struct nbd_callbacks cb = preview_callbacks();
+	struct nbd_callbacks cb = blank_callbacks();
 	struct nbd_limits limits = nbd_limits_default;
 	char path[PATH_BYTES_MAX + 32];
 

@@ -23,7 +23,7 @@
 #include "agent/api/apply/spec.h"
 #include "agent/api/objects/views.h"
 #include "agent/node/links.h"
-#include "agent/node/risk.h"
+#include "agent/api/standby/promise.h"
 #include "proto/resource/resource.h"
 #include "agent/scheduler/scheduler.h"
 #include "store/vms/failures.h"
@@ -544,9 +544,11 @@ static void pack_tolerance(struct api *api, struct pack *p)
 {
 	char text[NODE_TOLERANCE_BYTES];
 	bool is_known = node_leads(api->node) && !scope_is_member(api->caller);
+	enum promise_answer answer = is_known ? promise_of_cluster(api, text) : PROMISE_UNVERIFIED;
 
 	if (is_known)
-		pack_kv_bool(p, "survives_node_failure", node_describe_tolerance(api->node, text));
+		pack_kv_bool(p, "survives_node_failure", answer != PROMISE_NO);
+	pack_kv_str(p, "failover", is_known ? promise_answer_name(answer) : NULL);
 	pack_kv_str(p, "may_fail", is_known ? text : NULL);
 }
 

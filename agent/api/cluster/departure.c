@@ -4,6 +4,7 @@
 
 #include "agent/api/objects/effects.h"
 #include "agent/node/departure.h"
+#include "agent/node/risk.h"
 
 #include <stdio.h>
 
@@ -12,7 +13,13 @@ static enum departure describe(struct api *api, const struct store_node *node, c
 {
 	struct store_node survivor = {0};
 	const struct departure_forecast f = node_departure(api->node, node->node);
+	struct promise links = {0};
 
+	node_judge_quorum(api->node, node_set_of(node->node), NULL, &links);
+	if (f.state == DEPARTURE_SAFE && links.answer == PROMISE_NO && links.cause[0]) {
+		(void)snprintf(ret_text, ANSWER_BYTES_MAX, "is needed: while it is off, %s", links.cause);
+		return DEPARTURE_BLOCKED;
+	}
 	(void)store_node(api->store, f.survivor, &survivor);
 	ret_text[0] = '\0';
 	if (f.state == DEPARTURE_PENDING)

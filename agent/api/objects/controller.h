@@ -17,6 +17,7 @@ struct controllers {
 		usec_t received;
 	} reports[NODES_MAX + 1];
 	struct standby_checks *standby_checks; /* on the service loop; private to agent/api/standby/checks.c */
+	struct routers *routers;               /* likewise, to agent/api/standby/routers.c */
 };
 
 void node_report_keep(struct node_report *r, struct message_bin packed, usec_t received); /* copies @packed */

@@ -3,6 +3,7 @@
 #include "agent/api/vms/networks.h"
 
 #include "agent/api/cluster/members.h"
+#include "agent/api/vms/macs.h"
 #include "agent/api/vms/nic_options.h"
 #include "agent/api/vms/qos.h"
 #include "agent/api/kinds.h"
@@ -385,12 +386,6 @@ bool network_lan_is_unused(struct store *store)
 	char name[1][NAME_BYTES_MAX];
 
 	return store_count_vms(store) > 0 && store_network_vms(store, LAN, name, 1) == 0;
-}
-
-/* The VM's own address is for the first card; the others have one that follows from it. */
-static void mac_of_slot(const char *mac, uint32_t slot, char ret[18])
-{
-	(void)snprintf(ret, 18, "%02x%.15s", (unsigned)(strtoul(mac, NULL, 16) + 4 * slot) & 0xff, mac + 2);
 }
 
 static void card_on(struct store *store, const struct vm_card *c, const char *mac, const char *node,

@@ -4,7 +4,7 @@
 
 #include "agent/api/cluster/witness.h"
 #include "agent/api/requests/scope.h"
-#include "agent/node/risk.h"
+#include "agent/api/standby/promise.h"
 #include "proto/resource/resource.h"
 
 #include <stdlib.h>
@@ -19,7 +19,7 @@ const struct param params_simulate[] = {
 #define ZONE_PREFIX "zone:"
 
 struct simulation {
-	bool has_quorum;
+	struct promise quorum;
 	struct scheduler_forecast before, after;
 };
 
@@ -62,7 +62,7 @@ static struct simulation *simulate(struct api *api, const struct scheduler_view 
 {
 	struct simulation *s = xrealloc(NULL, sizeof *s);
 
-	s->has_quorum = node_keeps_quorum(api->node, failed);
+	s->quorum = promise_of_quorum(api, failed);
 	scheduler_forecast(view, &s->before);
 	scheduler_forecast_failure(&s->before, failed, &s->after);
 	return s;
@@ -71,23 +71,43 @@ static struct simulation *simulate(struct api *api, const struct scheduler_view 
 struct outcome {
 	const char *result; /* NULL: the VM is not affected */
 	node_id_t from, to;
-	const char *reason;
+	enum promise_answer answer;
+	char reason[NODE_TOLERANCE_BYTES];
 };
 
-static struct outcome outcome_of(const struct simulation *s, node_set_t failed, size_t vm)
+static struct outcome outcome_with(const char *result, node_id_t from, node_id_t to, enum promise_answer answer,
+				   const char *reason)
+{
+	struct outcome o = {.result = result, .from = from, .to = to, .answer = answer};
+
+	text_fit(o.reason, sizeof o.reason, reason);
+	return o;
+}
+
+static struct outcome outcome_of(struct api *api, const struct simulation *s, node_set_t failed, size_t vm)
 {
 	node_id_t from = scheduler_forecast_node(&s->before, vm), to = scheduler_forecast_node(&s->after, vm);
-	bool is_hit = failed & node_set_of(from);
+	bool is_hit = failed & node_set_of(from), has_quorum = s->quorum.answer != PROMISE_NO;
+	char reason[NODE_TOLERANCE_BYTES];
+	struct promise p = s->quorum;
+	size_t n;
 
-	if (!from || s->before.vms[vm].is_export || (!s->has_quorum && !is_hit && s->before.vms[vm].is_immovable))
+	if (!from || s->before.vms[vm].is_export || (!has_quorum && !is_hit && s->before.vms[vm].is_immovable))
 		return (struct outcome){0};
-	if (!s->has_quorum)
-		return (struct outcome){is_hit ? "stops" : "freezes", from, 0, "the cluster loses its quorum"};
+	promise_describe(&p, reason);
+	if (!has_quorum)
+		return outcome_with(is_hit ? "stops" : "freezes", from, 0, PROMISE_NO, reason);
 	if (s->after.is_preempted[vm])
-		return (struct outcome){"preempted", from, to, "a VM with a higher priority needs its capacity"};
+		return outcome_with("preempted", from, to, PROMISE_NO,
+				    "a VM with a higher priority needs its capacity");
 	if (!to)
-		return (struct outcome){"stops", from, 0, scheduler_fate_text(scheduler_forecast_fate(&s->after, vm))};
-	return (struct outcome){is_hit ? "restarts" : NULL, from, to, NULL};
+		node_judge_fate(api->node, vm, scheduler_forecast_fate(&s->after, vm), 0, &p);
+	else if (is_hit)
+		node_judge_fate(api->node, vm, scheduler_takeover_fate(&s->after.view, &s->after.vms[vm], to), to, &p);
+	node_judge_replicas(api->node, failed, &node_vms(api->node, &n)[vm], &p);
+	if (p.answer == PROMISE_NO)
+		return outcome_with("stops", from, 0, p.answer, p.cause);
+	return outcome_with(is_hit ? "restarts" : NULL, from, to, p.answer, p.cause);
 }
 
 static void pack_outcome(struct api *api, const char *vm, const struct outcome *o, struct pack *p)
@@ -97,7 +117,8 @@ static void pack_outcome(struct api *api, const char *vm, const struct outcome *
 	pack_kv_str(p, "outcome", o->result);
 	pack_kv_str(p, "from", name_of(api, o->from));
 	pack_kv_str(p, "to", name_of(api, o->to));
-	pack_kv_str(p, "reason", o->reason);
+	pack_kv_str(p, "reason", o->reason[0] ? o->reason : NULL);
+	pack_kv_str(p, "failover", promise_answer_name(o->answer));
 	pack_end(p);
 }
 
@@ -145,12 +166,14 @@ int method_capacity_simulate(struct api *api, const struct msgpack_object *param
 	const struct scheduler_view *view = leader_view(api, e);
 	struct scheduler_loss loss;
 	node_set_t failed = 0;
+	struct promise promise;
 	struct simulation *s;
 
 	if (!view || read_failed(api, view, params, &failed, e) < 0)
 		return e->code;
 	s = simulate(api, view, failed);
 	loss = scheduler_loss(&s->before, &s->after);
+	promise = promise_of_failure(api, failed, &loss);
 	pack_map(out);
 	pack_key(out, "failed");
 	pack_array(out);
@@ -158,13 +181,14 @@ int method_capacity_simulate(struct api *api, const struct msgpack_object *param
 		if (failed & node_set_of(view->nodes[i].node))
 			pack_str(out, name_of(api, view->nodes[i].node));
 	pack_end(out);
-	pack_kv_bool(out, "quorum", s->has_quorum);
-	pack_kv_bool(out, "tolerated", s->has_quorum && scheduler_tolerates(&loss));
+	pack_kv_bool(out, "quorum", s->quorum.answer != PROMISE_NO);
+	pack_kv_bool(out, "tolerated", promise.answer != PROMISE_NO);
+	promise_pack(api, &promise, out);
 	pack_overcommitted(api, &loss, out);
 	pack_key(out, "vms");
 	pack_array(out);
 	for (size_t i = 0; i < view->n_vms; i++) {
-		struct outcome o = outcome_of(s, failed, i);
+		struct outcome o = outcome_of(api, s, failed, i);
 
 		if (o.result && scope_shows(api, api->caller, "vm", view->vms[i].name))
 			pack_outcome(api, view->vms[i].name, &o, out);
@@ -201,7 +225,7 @@ static void pack_failover(struct api *api, const struct scheduler_view *view, si
 {
 	node_set_t failed = node_set_of(view->vms[vm].owner);
 	struct simulation *s = simulate(api, view, failed);
-	struct outcome o = outcome_of(s, failed, vm);
+	struct outcome o = outcome_of(api, s, failed, vm);
 
 	if (o.result)
 		pack_outcome(api, view->vms[vm].name, &o, p);
@@ -263,13 +287,16 @@ static void pack_load(const struct scheduler_view *view, size_t i, struct pack *
 
 static void pack_failure(struct api *api, struct simulation *s, node_set_t failed, struct pack *p)
 {
-	bool has_quorum = node_keeps_quorum(api->node, failed);
+	bool has_quorum = promise_of_quorum(api, failed).answer != PROMISE_NO;
 	struct scheduler_loss loss;
+	struct promise promise;
 
 	scheduler_forecast_failure(&s->before, failed, &s->after);
 	loss = scheduler_loss(&s->before, &s->after);
+	promise = promise_of_failure(api, failed, &loss);
 	pack_key(p, "failure");
 	pack_map(p);
+	promise_pack(api, &promise, p);
 	pack_kv_bool(p, "quorum", has_quorum);
 	pack_kv_u64(p, "stopped_vms", loss.vms);
 	pack_kv_u64(p, "shortfall_bytes", loss.shortfall_bytes);
@@ -301,6 +328,7 @@ int method_capacity_show(struct api *api, const struct msgpack_object *params, s
 {
 	const struct scheduler_view *view = leader_view(api, e);
 	char may_fail[NODE_TOLERANCE_BYTES];
+	enum promise_answer answer;
 	struct simulation *s;
 
 	(void)params;
@@ -321,7 +349,9 @@ int method_capacity_show(struct api *api, const struct msgpack_object *params, s
 	pack_end(out);
 	pack_key(out, "zones");
 	pack_zones(api, s, out);
-	pack_kv_bool(out, "n_plus_1", node_describe_tolerance(api->node, may_fail));
+	answer = promise_of_cluster(api, may_fail);
+	pack_kv_bool(out, "n_plus_1", answer != PROMISE_NO);
+	pack_kv_str(out, "failover", promise_answer_name(answer));
 	pack_kv_str(out, "may_fail", may_fail);
 	pack_kv_u64(out, "waiting_vms", scheduler_loss(NULL, &s->before).vms);
 	pack_kv_str(out, "admission", node_policy(api->node)->admission);

@@ -73,9 +73,10 @@ static void pack_record(struct pack *p, const char *key, const struct site_recor
 	pack_end(p);
 }
 
-static void pack_member(struct api *api, const struct recovery_plan_spec *plan, size_t member, const char *obstacle,
-			struct pack *p)
+static void pack_member(struct api *api, const struct recovery_plan_spec *plan, size_t member,
+			const struct site_obstacles *obstacles, struct pack *p)
 {
+	const char *obstacle = obstacles->of[member];
 	struct skipped_disks skipped;
 	struct site_health health;
 	enum site_state state;
@@ -92,6 +93,7 @@ static void pack_member(struct api *api, const struct recovery_plan_spec *plan, 
 	pack_kv_str(p, "uuid", v.exists ? v.row.uuid : NULL);
 	pack_kv_str(p, "state", site_state_name(state));
 	pack_kv_bool(p, "blocked", state == SITE_IS_READY && health.is_blocked);
+	pack_kv_bool(p, "unverified", state == SITE_IS_READY && obstacles->is_unverified[member]);
 	pack_time(p, "peer_reported", health.reports.heard);
 	pack_time(p, "point_time", v.exists && v.row.role >= SITE_STANDBY ? v.row.point_time : 0);
 	pack_kv_bool(p, "released", v.state == SITE_IS_READY && v.row.is_released);
@@ -110,6 +112,7 @@ static void pack_member(struct api *api, const struct recovery_plan_spec *plan, 
 
 int method_site_vms(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
 {
+	static const struct site_obstacles none;
 	struct site_plans plans = {0};
 
 	(void)params;
@@ -122,7 +125,7 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 	pack_array(out);
 	for (size_t i = 0; i < plans.n; i++)
 		for (size_t k = 0; k < plans.v[i].n_volumes; k++)
-			pack_member(api, &plans.v[i], k, "", out);
+			pack_member(api, &plans.v[i], k, &none, out);
 	pack_end(out);
 	pack_key(out, "vms");
 	pack_array(out);
@@ -131,7 +134,7 @@ int method_site_vms(struct api *api, const struct msgpack_object *params, struct
 
 		site_find_obstacles(backup_state(api)->backups, &plans.v[i], &obstacles);
 		for (size_t k = plans.v[i].n_volumes; k < plans.v[i].n_members; k++)
-			pack_member(api, &plans.v[i], k, obstacles.of[k], out);
+			pack_member(api, &plans.v[i], k, &obstacles, out);
 	}
 	pack_end(out);
 	pack_end(out);

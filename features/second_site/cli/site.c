@@ -5,6 +5,7 @@
 #include "cli/objects/dry_run.h"
 #include "cli/output/times.h"
 #include "features/backup/cli/backup.h"
+#include "features/rehearsals/cli/rehearsals.h"
 #include "features/second_site/cli/site_state.h"
 #include "features/second_site/cli/site_wait.h"
 
@@ -395,6 +396,23 @@ static int preview(const struct args *args, const struct args *there, bool is_fa
 	return rc;
 }
 
+/* Try the start of each standby, so that check_obstacles() has fresh results. Only a failed trial refuses the failover:
+ * the site may have an earlier release, or a trial may hang. */
+static void rehearse(const struct args *args)
+{
+	struct rpc_answer answer = {0};
+	struct err e = {0};
+
+	if (option_flag(args, "--no-start"))
+		return;
+	if (!args->json)
+		(void)printf("rehearsing the start of the standbys\n");
+	(void)fflush(stdout);
+	if (rehearsals_run(args, &answer, &e) < 0)
+		print_warning("the start of the standbys is not verified: %s", e.text);
+	rpc_free(&answer);
+}
+
 /* The standby is brought up to date while the other site still runs the VMs, which keeps the downtime short. */
 static int run_steps(const struct args *args, const struct args *there, bool gives_way, struct err *e)
 {
@@ -405,8 +423,10 @@ static int run_steps(const struct args *args, const struct args *there, bool giv
 			      e);
 	if (rc == 0 && there->context)
 		rc = run_step(args, "site.sync", "updating the standbys", false, e);
-	if (rc == 0 && there->context)
+	if (rc == 0 && there->context) {
+		rehearse(args);
 		rc = check_obstacles(args, e);
+	}
 	if (rc == 0 && there->context)
 		rc = run_step(there, "site.handover", "stopping the VMs at the other site", false, e);
 	return rc < 0 ? rc : run_step(args, "site.failover", "taking over the VMs", true, e);

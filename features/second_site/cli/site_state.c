@@ -88,7 +88,7 @@ static void add_note(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "both sites ran it; snapshot %s has this site's version",
 			   text_of(row, "snapshot", text, sizeof text));
 	else
-		table_cell(t, "-");
+		table_cell(t, "%s", flag_of(row, "unverified") ? "its start is not verified yet" : "-");
 }
 
 static void print_objects(const struct args *args, const struct msgpack_object *objects)

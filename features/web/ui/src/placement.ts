@@ -7,22 +7,24 @@ import { query } from './query';
 import { state } from './state';
 import { table } from './table';
 import { Doc } from './types';
-import { card, facts, link, loaded, soft } from './widgets';
+import { badge, card, facts, link, loaded, note, soft } from './widgets';
 
-interface Outcome { name: string; outcome: string; to: string | null; reason: string | null }
+interface Outcome { name: string; outcome: string; to: string | null; reason: string | null; failover?: string }
 interface Explanation { failover: Outcome | null; nodes: { name: string; eligible: boolean; reason: string | null }[] }
-interface Domain { name: string; failure: { quorum: boolean; stopped_vms: number; shortfall_bytes: number; overcommitted?: string | null } }
+interface Verdict { failover?: 'yes' | 'no' | 'unverified'; cause?: string | null }
+interface Domain { name: string; failure: Verdict & { quorum: boolean; stopped_vms: number; shortfall_bytes: number; overcommitted?: string | null } }
 interface Capacity { nodes: Domain[]; zones: Domain[]; admission: string }
-interface Simulation { quorum: boolean; vms: Outcome[] }
+interface Rehearsal { node: string; kind: string; name: string; result: string; age_s: number | null; cause: string | null }
+interface Simulation extends Verdict { quorum: boolean; vms: Outcome[] }
 
 function leaderCard<T>(title: string, method: string, parameters: Doc, view: (data: T) => Child): Child {
   if (!state.status?.quorum) return null;
   return card(title, null, loaded(query(method + JSON.stringify(parameters), 5000, () => rpc<T>(method, parameters)), view));
 }
 
-function outcomeText({ outcome, to, reason }: Outcome): string {
+function outcomeText({ outcome, to, reason, failover }: Outcome): string {
   const target = outcome === 'preempted' ? `, restarts on ${to}` : ` on ${to}`;
-  return `${outcome}${to ? target : ''}${reason ? `: ${withoutHint(reason)}` : ''}`;
+  return `${outcome}${to ? target : ''}${reason ? `${failover === 'unverified' ? ', but' : ':'} ${withoutHint(reason)}` : ''}`;
 }
 
 export function placementCard(name: string): Child {
@@ -35,7 +37,9 @@ export function placementCard(name: string): Child {
 
 function failureText({ failure }: Domain): string {
   if (!failure.quorum) return 'quorum is lost';
-  if (failure.stopped_vms === 0) return failure.overcommitted ? `overcommits the memory of ${failure.overcommitted}` : 'tolerated';
+  if (failure.stopped_vms === 0 && failure.overcommitted) return `overcommits the memory of ${failure.overcommitted}`;
+  if (failure.failover === 'unverified') return `not verified yet: ${failure.cause}`;
+  if (failure.stopped_vms === 0) return failure.cause ? withoutHint(failure.cause) : 'tolerated';
   const stopped = failure.stopped_vms === 1 ? '1 VM stops' : `${failure.stopped_vms} VMs stop`;
   return failure.shortfall_bytes ? `${stopped}; no capacity for ${bytes(failure.shortfall_bytes)}` : stopped;
 }
@@ -49,11 +53,29 @@ export function capacityCard(): Child {
 }
 
 export function failureCard(node: string): Child {
-  return leaderCard<Simulation>('If this node fails', 'capacity.simulate', { fail: node }, ({ quorum, vms }) => table({
-    id: 'simulation', rows: vms, key: vm => vm.name, empty: quorum ? 'No VM is affected.' : 'The cluster loses its quorum.',
+  return leaderCard<Simulation>('If this node fails', 'capacity.simulate', { fail: node }, ({ quorum, vms, failover, cause }) => [
+    quorum && cause && vms.every(vm => vm.failover === 'yes') && note('warn', `${failover === 'no' ? 'Not tolerated' : 'Not verified yet'}: ${cause}.`),
+    table({
+      id: 'simulation', rows: vms, key: vm => vm.name, empty: quorum ? 'No VM is affected.' : 'The cluster loses its quorum.',
+      columns: [
+        { title: 'VM', cell: vm => link('vm', vm.name), value: vm => vm.name },
+        { title: 'Outcome', cell: outcomeText, value: vm => vm.outcome, class: 'text' },
+      ],
+    }),
+  ]);
+}
+
+const TONES: Record<string, 'good' | 'bad'> = { passed: 'good', failed: 'bad' };
+
+export function rehearsalCard(node: string): Child {
+  return leaderCard<{ rehearsals: Rehearsal[] }>('Rehearsals', 'rehearsal.list', {}, ({ rehearsals }) => table({
+    id: 'rehearsals', rows: rehearsals.filter(row => row.node === node), key: row => `${row.kind}/${row.name}`,
+    empty: 'This node is no standby for anything.',
     columns: [
-      { title: 'VM', cell: vm => link('vm', vm.name), value: vm => vm.name },
-      { title: 'Outcome', cell: outcomeText, value: vm => vm.outcome, class: 'text' },
+      { title: 'Object', cell: row => `${row.kind} ${row.name}`, value: row => `${row.kind} ${row.name}` },
+      { title: 'Result', cell: row => badge(TONES[row.result] ?? 'busy', row.result), value: row => row.result },
+      { title: 'Age', cell: ({ age_s: age }) => age === null ? '-' : `${Math.round(age / 60)} min`, value: row => row.age_s ?? 0 },
+      { title: 'Cause', cell: row => row.cause ?? '', value: row => row.cause ?? '', class: 'text' },
     ],
   }));
 }

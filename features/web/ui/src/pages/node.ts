@@ -10,7 +10,7 @@ import { duration } from '../format';
 import { hardwareOf, Interface, speedOf, typeOf } from '../hardware';
 import { alertsAbout, isOff, nodeState, stateBadge } from '../health';
 import { removalProgress, removeButton } from '../members';
-import { failureCard } from '../placement';
+import { failureCard, rehearsalCard } from '../placement';
 import { poolsCard } from '../pools';
 import { networks } from '../query';
 import { listOf, Page, pageOf } from '../route';
@@ -87,7 +87,8 @@ export function nodePage(name: string, tab: string): Page {
     const ifOn = (view: () => Child): Child => isOff(node) ? h('section.card', {}, empty(`${name} is ${node.state}, so it cannot report this.`)) : view();
     const volumes = status.volumes.filter(volume => volume.replicas.some(replica => replica.node === name));
     const views: Record<string, () => Child> = {
-      vms: () => [card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)), !isMember() && failureCard(name)],
+      vms: () => [card('VMs', null, vmTable(`vms on ${name}`, status.vms.filter(vm => vm.node === name), status)), !isMember() && failureCard(name),
+        !isMember() && rehearsalCard(name)],
       storage: () => [poolsCard(name), unusedFilesCard(name), !isMember() && !isOff(node) && [drivesCard(name), disksCard(name)],
         card('Volumes with a replica here', null, volumeTable('node volumes', volumes, status))],
       network: () => ifOn(() => interfacesCard(node)),

@@ -25,6 +25,7 @@ const STATES: Record<SiteVm['state'], State> = {
 
 function stateOf(vm: SiteVm): State {
   const [tone, text] = STATES[vm.state];
+  if (vm.unverified && !vm.problem && !vm.blocked) return ['busy', `${text}, not verified yet`];
   return [vm.problem && tone !== 'bad' ? 'warn' : tone, vm.blocked ? 'blocked' : text];
 }
 

@@ -20,7 +20,7 @@ export interface SiteVm {
   released: boolean;
   /** This site has handed it over, and the other has not taken it yet. */
   handed_over: boolean;
-  diverged: boolean; snapshot: string | null; problem: string | null; blocked?: boolean;
+  diverged: boolean; snapshot: string | null; problem: string | null; blocked?: boolean; unverified?: boolean;
   last_test: Measurement | null; last_failover: Measurement | null;
   skipped_disks?: string[];
 }

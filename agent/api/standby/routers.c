@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Finds the links between members that pass through a VM, by comparing the MAC address of each reported next hop with
+ * those of all NICs. The sorted table of NICs is built only once a member has a next hop, and again after a definition
+ * has changed. */
+#include "agent/api/standby/promise.h"
+
+#include "agent/api/objects/controller.h"
+#include "agent/api/vms/macs.h"
+#include "net/lan/next_hop.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+struct nic {
+	uint64_t mac;
+	char vm[NAME_BYTES_MAX];
+};
+
+struct routers {
+	struct buf nics; /* struct nic, sorted by @mac */
+	uint64_t stamp;
+	struct routed_links links;
+	struct routed_link storage[NODES_MAX * NODE_HOPS_MAX];
+};
+
+static int compare_macs(const void *a, const void *b)
+{
+	const struct nic *x = a, *y = b;
+
+	return (x->mac > y->mac) - (x->mac < y->mac);
+}
+
+static void list_nics(struct api *api, struct routers *r)
+{
+	size_t n;
+	const struct store_vm *vms = node_vms(api->node, &n);
+	char macs[VM_CARDS_MAX][18];
+
+	r->stamp = store_list_stamp(api->store, STORE_SPECS);
+	r->nics.len = 0;
+	for (const struct store_vm *vm = vms; vm < vms + n; vm++)
+		for (size_t i = 0, count = vm->is_export ? 0 : macs_of_vm(api->store, vm, macs); i < count; i++) {
+			struct nic nic = {.mac = lan_mac_number(macs[i])};
+
+			memcpy(nic.vm, vm->spec.name, sizeof nic.vm);
+			buf_append(&r->nics, &nic, sizeof nic);
+		}
+	if (r->nics.len > 0)
+		qsort(r->nics.data, r->nics.len / sizeof(struct nic), sizeof(struct nic), compare_macs);
+}
+
+/* Returns the placed VM that has @mac, or NULL. A stopped copy of it may have the same address. */
+static const struct store_vm *vm_with(struct api *api, struct routers *r, uint64_t mac)
+{
+	const struct nic key = {.mac = mac}, *all, *end, *found;
+
+	if (r->stamp != store_list_stamp(api->store, STORE_SPECS))
+		list_nics(api, r);
+	if (r->nics.len == 0)
+		return NULL;
+	all = (const struct nic *)(const void *)r->nics.data;
+	end = all + r->nics.len / sizeof key;
+	found = bsearch(&key, all, (size_t)(end - all), sizeof key, compare_macs);
+	while (found && found > all && found[-1].mac == mac)
+		found--;
+	for (; found && found < end && found->mac == mac; found++) {
+		const struct store_vm *vm = node_find_vm(api->node, found->vm);
+
+		if (vm && vm->owner)
+			return vm;
+	}
+	return NULL;
+}
+
+const struct routed_links *routers_find(struct api *api)
+{
+	const struct scheduler_view *view = node_view_to_explain(api->node);
+	struct routers *r = api->controllers->routers;
+
+	if (!r)
+		r = api->controllers->routers = xcalloc(1, sizeof *r);
+	r->links = (struct routed_links){.v = r->storage};
+	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
+		const struct node_hop *hops = node_reach(api->node, node->node)->hops;
+
+		for (size_t i = 0; i < NODE_HOPS_MAX && hops[i].peer && node->is_up; i++) {
+			const struct store_vm *router = vm_with(api, r, hops[i].mac);
+
+			if (router)
+				r->storage[r->links.n++] = (struct routed_link){node->node, hops[i].peer, router};
+		}
+	}
+	CHECK(r->links.n <= ARRAY_LEN(r->storage));
+	return &r->links;
+}
+
+void routers_free(struct api *api)
+{
+	if (!api->controllers || !api->controllers->routers)
+		return;
+	buf_free(&api->controllers->routers->nics);
+	free(api->controllers->routers);
+	api->controllers->routers = NULL;
+}
