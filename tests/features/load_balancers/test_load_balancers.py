@@ -42,8 +42,8 @@ class Case(Sets, Shop):
                  for n in self.c.nodes}
         return {bytes.fromhex(link[0]["address"].replace(":", "")): i for i, link in links.items()}
 
-    def inside(self, vm, command):
-        return self.c.command(None, "vm", "exec", vm, "--", "/bin/sh", "-c", command).stdout
+    def inside(self, vm, command, asked=None):
+        return self.c.command(asked, "vm", "exec", vm, "--", "/bin/sh", "-c", command).stdout
 
     def with_agent(self, **fields):
         return json.loads(self.c.with_agent(json.dumps(template(memory="128MiB", **fields))))
@@ -276,9 +276,10 @@ class Managed(Case):
         server.listen()
         server.settimeout(30)
 
-        def check_both_directions():
+        def check_both_directions(asked=None):
             self.until(lambda: traffic.attempt(self.pc, "10.8.0.50"), "the peer reaches the guest")
-            self.until(lambda: self.inside("till", "nc -w 5 172.20.0.1 9000 -e /bin/true && echo ok"), "and back")
+            self.until(lambda: self.inside("till", "nc -w 5 172.20.0.1 9000 -e /bin/true && echo ok", asked),
+                       "and back")
             connection, source = server.accept()
             connection.close()
             self.assertEqual(source[0], "10.8.0.50")
@@ -293,7 +294,7 @@ class Managed(Case):
         try:
             self.until(lambda: c.node(holder).host + ":" not in self.run_in(self.pc, "wg", "show", device).stdout,
                        "another node has the tunnel")
-            check_both_directions()
+            check_both_directions(holder % 3 + 1)  # the search for the leader would wait for the stopped node
         finally:
             c.cont(holder)
         self.kedge("vpn", "rm", "company")
