@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 void images_cdrom_path(struct images *im, const char *name, char ret[PATH_BYTES_MAX])
 {
@@ -14,6 +15,10 @@ void images_cdrom_path(struct images *im, const char *name, char ret[PATH_BYTES_
 	if (store_image(im->config.store, name, &image) && strcmp(image.format, "raw") == 0 &&
 	    image_find(im, image.digest))
 		images_path(im, image.digest, ret);
+	if (ret[0] && access(ret, R_OK) < 0) { /* QEMU would refuse to start */
+		image_check(im, image_find(im, image.digest));
+		ret[0] = '\0';
+	}
 }
 
 static bool is_coming(struct images *im, const char *digest)

@@ -276,6 +276,19 @@ void image_fetch_describe(const struct images *im, const char *digest, char ret[
 		(void)snprintf(ret, REASON_BYTES_MAX, "waiting to be fetched from another node");
 }
 
+bool image_fetch_has_prospect(struct images *im, const char *digest, char ret_obstacle[REASON_BYTES_MAX])
+{
+	unsigned copies = (unsigned)__builtin_popcountll(store_holders(im->config.store, digest));
+
+	if (lacks_space(im, digest) || choose(im, digest, 0) == 0)
+		image_fetch_describe(im, digest, ret_obstacle);
+	else if (trouble_of(im, digest)->tries > copies)
+		(void)snprintf(ret_obstacle, REASON_BYTES_MAX, "not arriving from other nodes; see the node's log");
+	else
+		return true;
+	return false;
+}
+
 static void receive_data(struct images *im, node_id_t from, const struct peer_file_data *m)
 {
 	struct image_fetch *f = im->fetch;

@@ -2,6 +2,8 @@
  * Files of images in DIR/images. */
 #include "agent/image/image_file.h"
 
+#include "agent/image/scrub.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -250,6 +252,11 @@ struct image_writer *image_writer_free(struct image_writer *w)
 
 int image_verify(const char *folder, const char *digest, const _Atomic bool *cancel)
 {
+	return image_scrub(folder, digest, 0, cancel);
+}
+
+int image_scrub(const char *folder, const char *digest, uint64_t bytes_per_sec, const _Atomic bool *cancel)
+{
 	char path[IMAGE_PATH_MAX], found[DIGEST_BYTES_MAX];
 	struct net_digest *sum;
 	uint8_t *room;
@@ -267,6 +274,8 @@ int image_verify(const char *folder, const char *digest, const _Atomic bool *can
 			net_digest_add(sum, room, (size_t)n);
 		else if (errno != EINTR)
 			rc = -errno;
+		if (n > 0 && bytes_per_sec)
+			(void)usleep((useconds_t)((uint64_t)n * USEC_PER_SEC / bytes_per_sec));
 		if (cancel && atomic_load(cancel))
 			rc = -ECANCELED;
 	}

@@ -3,6 +3,7 @@
 #include "agent/image/images.h"
 
 #include "agent/image/images_internal.h"
+#include "agent/image/scrub.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -197,6 +198,23 @@ void image_check(struct images *im, struct image *i)
 	v->job.done = verify_done;
 	memcpy(v->digest, i->digest, sizeof v->digest);
 	image_job_begin(im, &v->job);
+}
+
+void images_confirm(struct images *im, const char *digest)
+{
+	if (!image_find(im, digest) && changed_at(im, digest))
+		(void)image_arrived(im, digest);
+}
+
+bool images_replace(struct images *im, const char *digest, char ret_obstacle[REASON_BYTES_MAX])
+{
+	struct image *i = image_find(im, digest);
+
+	if (atomic_load(&im->closing))
+		return true;
+	if (i)
+		image_check(im, i);
+	return i || image_fetch_has_prospect(im, digest, ret_obstacle);
 }
 
 /* ---- telling ---- */

@@ -98,6 +98,8 @@ void image_fetch_step(struct images *im);
 /* Get it from another node, unless one is being got. */
 void image_fetch_begin(struct images *im, const char *digest);
 void image_fetch_close(struct images *im);
+/* Is there a reachable copy, and has no attempt with every such copy failed? If not, @ret_obstacle says why. */
+bool image_fetch_has_prospect(struct images *im, const char *digest, char ret_obstacle[REASON_BYTES_MAX]);
 /* "fetched from n2: 12 %", or why it is not. */
 void image_fetch_describe(const struct images *im, const char *digest, char ret[REASON_BYTES_MAX]);
 

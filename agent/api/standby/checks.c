@@ -89,10 +89,10 @@ void standby_trial_end(struct standby_trial *t, enum rehearsal_result result, co
 {
 	struct object *o = CONTAINER_OF(t, struct object, trial);
 	const struct standby_check *check = o->list->check;
-	bool is_unconfirmed = result == REHEARSAL_FAILED && o->back_off == 0 && o->record.result == REHEARSAL_PASSED &&
-			      o->record.inputs == o->inputs;
+	bool is_unconfirmed =
+		cause && o->back_off == 0 && o->record.result == REHEARSAL_PASSED && o->record.inputs == o->inputs;
 
-	CHECK(o->is_running && o->list->running > 0 && (result == REHEARSAL_FAILED) == (cause != NULL));
+	CHECK(o->is_running && o->list->running > 0 && (result != REHEARSAL_FAILED || cause));
 	o->is_running = false;
 	o->list->running--;
 	t->work = NULL;
@@ -103,10 +103,12 @@ void standby_trial_end(struct standby_trial *t, enum rehearsal_result result, co
 	}
 	if (!is_unconfirmed)
 		record(o, result, cause);
-	o->back_off = result == REHEARSAL_PASSED ? 0 : o->back_off ? 2 * o->back_off : RETRY_MIN;
+	o->back_off = result == REHEARSAL_PASSED && !cause ? 0 : o->back_off ? 2 * o->back_off : RETRY_MIN;
 	if (o->back_off > check->retry_max)
 		o->back_off = check->retry_max;
-	o->due = clock_boottime() + (o->back_off ? o->back_off : check->period);
+	o->due = clock_boottime() + (o->back_off == 0         ? check->period
+				     : t->pause > o->back_off ? t->pause
+							      : o->back_off);
 }
 
 /* The object that has waited longest goes first, so that slow failures do not starve the others. */
@@ -132,6 +134,7 @@ static void begin_due(struct standby_objects *all, usec_t now)
 			break;
 		o->is_running = true;
 		o->trial.cancel = false;
+		o->trial.pause = 0;
 		all->running++;
 		all->check->begin(&o->trial);
 	}
@@ -160,24 +163,13 @@ void standby_add(struct standby_objects *all, const char *name, uint64_t inputs)
 		o = all->v[all->n++] = xcalloc(1, sizeof *o);
 		o->list = all;
 		o->trial.api = all->api;
+		o->trial.kind = all->check->kind;
 		text_fit(o->trial.name, sizeof o->trial.name, name);
 	}
 	if (o->inputs != inputs)
 		make_due(o);
 	o->inputs = inputs;
 	o->is_listed = true;
-}
-
-static void list_resources(struct api *api, struct standby_objects *all)
-{
-	char name[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX];
-	struct store_resource row;
-
-	while (store_resource_names(api->store, all->check->kind, name, next, 1) > 0) {
-		memcpy(name, next[0], sizeof name);
-		if (store_resource(api->store, all->check->kind, name, &row))
-			standby_add(all, name, row.revision);
-	}
 }
 
 static void remove_unlisted(struct standby_objects *all)
@@ -212,7 +204,7 @@ static void reload(struct api *api, struct standby_checks *checks)
 			all->v[i]->is_listed = false;
 		/* A single host is nobody's standby. */
 		if (__builtin_popcountll(checks->hosts) > 1)
-			(all->check->list ? all->check->list : list_resources)(api, all);
+			all->check->list(api, all->check->kind, all);
 		remove_unlisted(all);
 	}
 }
@@ -237,6 +229,7 @@ static struct standby_checks *current(struct api *api)
 	checks = api->controllers->standby_checks;
 	if (!checks) {
 		checks = api->controllers->standby_checks = xcalloc(1, sizeof *checks);
+		add_lists(api, checks, standby_file_checks);
 		FEATURES_WITH (standby_checks)
 			add_lists(api, checks, (*f)->standby_checks);
 		reload(api, checks);
@@ -361,6 +354,28 @@ void standby_require_any(const struct standby_question *q, node_set_t nodes)
 void standby_require_all(const struct standby_question *q, node_set_t nodes)
 {
 	require(q, nodes, false);
+}
+
+bool standby_have_passed(const struct standby_question *q, node_set_t nodes)
+{
+	node_id_t node;
+
+	return !nodes || select_record(q, nodes, false, &node).result == REHEARSAL_PASSED;
+}
+
+node_set_t standby_with_replicas(const struct standby_question *q, const struct store_volume *disks, size_t n)
+{
+	node_set_t nodes = q->survivors;
+
+	for (size_t k = 0; k < n; k++) {
+		const struct store_volume *v = &disks[k];
+		node_set_t in_sync = 0;
+
+		for (size_t i = 0; i < v->n_members; i++)
+			in_sync |= v->members[i].in_sync ? node_set_of(v->members[i].node) : 0;
+		nodes &= in_sync;
+	}
+	return nodes;
 }
 
 /* Returns the worst answer that the loss of the object can cause. */

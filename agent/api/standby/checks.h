@@ -12,9 +12,11 @@ struct standby_objects;
 /* One attempt to check an object on this node. It stays valid until standby_trial_end(). */
 struct standby_trial {
 	struct api *api;
+	const char *kind;
 	char name[NAME_BYTES_MAX];
 	_Atomic bool cancel; /* the result is no longer needed; any thread may read it */
 	void *work;          /* for the check */
+	usec_t pause;        /* the check may set a longer wait before the next trial than the back-off */
 	uint64_t notes[2];   /* for the check's next trial of this object; zero whenever a full trial is due */
 };
 
@@ -36,9 +38,8 @@ struct standby_check {
 	/* An object that fails its check on the failed hosts too is out of order already, so nothing is lost. */
 	bool excuses_broken;
 
-	/* Call standby_add() for each object, from the applied state alone. NULL: each resource of @kind, whose inputs
-	 * are its revision. */
-	void (*list)(struct api *api, struct standby_objects *all);
+	/* Call standby_add() for each object, from the applied state alone. */
+	void (*list)(struct api *api, const char *kind, struct standby_objects *all);
 	/* Start a trial without blocking. standby_trial_end() must follow, also from inside, unless kedged stops. */
 	void (*begin)(struct standby_trial *t);
 	/* Called after @cancel was set. May be NULL. */
@@ -52,17 +53,25 @@ struct standby_check {
 /* A change of @inputs invalidates the object's results. */
 void standby_add(struct standby_objects *all, const char *name, uint64_t inputs);
 
-/* @cause follows "node n2 ", as in "cannot reach ...", and viewers can read it. It is NULL unless the trial has failed.
- * REHEARSAL_PENDING: there is no verdict yet, so the trial is repeated soon. */
+/* @cause follows "node n2 ", as in "cannot reach ...", and viewers can read it. A failure needs one, and
+ * a pass may have one as a remark for the check's judge(). REHEARSAL_PENDING: there is no verdict yet, so the trial is
+ * repeated soon. */
 void standby_trial_end(struct standby_trial *t, enum rehearsal_result result, const char *cause);
 
 /* Limit the promise unless one of @nodes has passed, or unless all have. Without nodes, they do nothing. */
 void standby_require_any(const struct standby_question *q, node_set_t nodes);
 void standby_require_all(const struct standby_question *q, node_set_t nodes);
+/* Whether standby_require_all() would have no finding. */
+bool standby_have_passed(const struct standby_question *q, node_set_t nodes);
+/* The survivors that have an in-sync replica of each of the @n @disks. */
+node_set_t standby_with_replicas(const struct standby_question *q, const struct store_volume *disks, size_t n);
 /* Withdraw the promise for a @cause on @node that is known without a trial. */
 void standby_refuse(const struct standby_question *q, node_id_t node, const char *cause);
 
 /* ---- for kedged ---- */
+
+/* checks_files.c: the core's own table. */
+extern const struct standby_check standby_file_checks[];
 
 /* On the leader: limit @p by what the survivors of @failed could not show, or have not shown yet. */
 void standby_checks_judge(struct api *api, node_set_t failed, struct promise *p);
