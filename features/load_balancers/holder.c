@@ -2,9 +2,11 @@
  * A service moves only if it must, because a move ends its connections. */
 #include "features/load_balancers/holder.h"
 
+/* Each flaw outweighs all lesser ones together. */
 static uint32_t cost(const struct holder_node *node)
 {
-	return node->is_draining ? HELD_MAX + 1 + node->held : node->held;
+	return (4u * node->has_failed_check + 2u * node->is_draining + node->is_unverified) * (HELD_MAX + 1) +
+	       node->held;
 }
 
 node_id_t holder_choose(const struct holder_view *view, const char **ret_reason)

@@ -16,7 +16,8 @@ struct holder_view {
 	bool is_free;     /* no node can still be serving it */
 	struct holder_node {
 		bool is_up, is_draining, has_error;
-		uint32_t held; /* services */
+		uint32_t held;                        /* services */
+		bool is_unverified, has_failed_check; /* its standby check (api/service_checks.c) */
 	} nodes[NODES_MAX + 1];
 };
 

@@ -29,6 +29,12 @@ static void follow(struct api *api)
 		services_step(api);
 }
 
+const struct services *balancer_follow(struct api *api)
+{
+	follow(api);
+	return balancer_state(api)->services;
+}
+
 static bool step(struct api *api)
 {
 	follow(api);
@@ -66,6 +72,7 @@ const struct feature load_balancers_feature[] = {{
 	.find_alerts = services_find_alerts,
 	.metrics = balancer_metrics,
 	.collect = balancer_collect,
+	.standby_checks = service_checks,
 	.step = step,
 	.free = release,
 	.objects.address_user = address_user,

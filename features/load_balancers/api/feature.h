@@ -4,6 +4,7 @@
 #define KEDGE_FEATURES_BALANCER_API_FEATURE_H
 
 #include "agent/api/feature.h"
+#include "agent/api/standby/checks.h"
 
 struct balancer_feature_state {
 	struct services *services; /* created on first use */
@@ -17,7 +18,11 @@ enum { ALERT_BALANCER_DOWN, ALERT_BALANCER_DEGRADED, ALERT_VPN_DOWN, ALERT_MANAG
 extern const struct feature load_balancers_feature[];
 extern const struct kind_ops load_balancer_ops, vpn_ops, management_ops;
 extern const struct alert_type balancer_alerts[];
+extern const struct standby_check service_checks[];
 extern const struct metric balancer_metrics[];
+
+/* Bring the services up to date with the store. NULL: there have never been any. */
+const struct services *balancer_follow(struct api *api);
 
 void balancer_collect(struct api *api, struct buf *out);
 

@@ -4,6 +4,7 @@
  * Load balancers with the same address form a group, which is assigned as one service (L84). Any other service is a
  * group of one. */
 #include "features/load_balancers/api/services.h"
+#include "agent/node/evidence.h"
 #include "features/load_balancers/api/feature.h"
 #include "features/load_balancers/holder.h"
 #include "features/load_balancers/kinds/management.h"
@@ -46,6 +47,11 @@ static const struct msgpack_object *error_of(struct api *api, const struct resou
 		       : controller_report(api, node, "http", "outage");
 }
 
+bool service_error_on(struct api *api, const struct resource_key *key, node_id_t node, char ret[REASON_BYTES_MAX])
+{
+	return unpack_str(error_of(api, key, node), ret, REASON_BYTES_MAX);
+}
+
 struct group {
 	struct service_entry *members[HELD_MAX];
 	size_t n, n_awake;
@@ -77,6 +83,16 @@ static struct group group_of(struct services *all, const struct lan_service *pla
 	return g;
 }
 
+/* The first assignment disregards pending checks, or every new service would go to the node that checks fastest. */
+static void add_check(struct api *api, const struct service_entry *entry, node_id_t node, struct holder_node *ret)
+{
+	uint32_t result =
+		node_rehearsal(api->node, node, entry->key.kind, entry->key.name, service_check_inputs(entry)).result;
+
+	ret->has_failed_check |= result == REHEARSAL_FAILED;
+	ret->is_unverified |= result == REHEARSAL_PENDING && entry->status.epoch != 0;
+}
+
 /* A node that can serve only some members is a last resort. */
 static struct holder_node describe_node(struct api *api, const struct group *g, node_id_t node)
 {
@@ -91,6 +107,7 @@ static struct holder_node describe_node(struct api *api, const struct group *g, 
 		if (g->members[i]->is_dormant || !controller_report(api, node, key->kind, key->name))
 			continue;
 		reports++;
+		add_check(api, g->members[i], node, &ret);
 		errors += unpack_is_str(error_of(api, key, node));
 	}
 	if (reports == 0)
@@ -132,6 +149,18 @@ static node_id_t choose(struct api *api, const struct group *g, const char **ret
 	if (!next && entry->is_avoided[view.holder])
 		*ret_reason = "HTTP is off on the node";
 	return g->n_awake > 0 ? next : 0;
+}
+
+node_id_t service_successor(struct api *api, const struct lan_service *plan, node_set_t failed)
+{
+	const struct group g = group_of(balancer_state(api)->services, plan);
+	struct holder_view view = {.is_free = true};
+	const char *reason;
+
+	for (node_id_t id = 1; id <= NODES_MAX; id++)
+		if (!(failed & node_set_of(id)))
+			view.nodes[id] = describe_node(api, &g, id);
+	return holder_choose(&view, &reason);
 }
 
 /* A move changes all members in one entry. Otherwise, one that joins or leaves the group changes alone. */

@@ -80,8 +80,17 @@ const struct msgpack_object *service_report(struct api *api, const struct resour
 					    const struct service_status *status);
 /* Whether that @report gives a backend or peer this @state. */
 bool service_target_is(const struct msgpack_object *report, const char *target, const char *state);
+/* True: @node reports that it cannot serve it, for the reason @ret. */
+bool service_error_on(struct api *api, const struct resource_key *key, node_id_t node, char ret[REASON_BYTES_MAX]);
+/* On the leader: the node that would hold it if its holder were among the nodes that have @failed; 0: none. */
+node_id_t service_successor(struct api *api, const struct lan_service *plan, node_set_t failed);
 /* On a settled leader. True: it has proposed an entry. */
 bool service_lead(struct api *api, struct service_entry *entry, const struct lan_service *plan);
+
+/* ---- service_checks.c ---- */
+
+/* What a node's standby check of the service depends on. */
+uint64_t service_check_inputs(const struct service_entry *entry);
 
 /* ---- service_view.c ---- */
 

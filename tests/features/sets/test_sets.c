@@ -171,16 +171,31 @@ static void test_a_service_moves_only_if_it_must(void **state KEDGE_UNUSED)
 	const struct holder_node down = {0}, idle = {.is_up = true}, busy = {.is_up = true, .held = 9};
 	const struct holder_node draining = {.is_up = true, .is_draining = true},
 				 broken = {.is_up = true, .has_error = true};
+	const struct holder_node unverified = {.is_up = true, .is_unverified = true},
+				 failed = {.is_up = true, .has_failed_check = true};
 	const struct {
 		node_id_t holder;
 		bool is_free;
 		struct holder_node first, second;
 		node_id_t next;
 	} cases[] = {
-		{0, false, idle, idle, 0},   {0, true, busy, idle, 2},      {0, true, draining, busy, 2},
-		{0, true, broken, down, 0},  {1, false, busy, idle, 1},     {1, false, down, idle, 1},
-		{1, true, down, idle, 2},    {1, false, draining, idle, 0}, {1, false, draining, draining, 1},
-		{1, false, broken, idle, 0}, {1, false, broken, broken, 1},
+		{0, false, idle, idle, 0},
+		{0, true, busy, idle, 2},
+		{0, true, draining, busy, 2},
+		{0, true, broken, down, 0},
+		{1, false, busy, idle, 1},
+		{1, false, down, idle, 1},
+		{1, true, down, idle, 2},
+		{1, false, draining, idle, 0},
+		{1, false, draining, draining, 1},
+		{1, false, broken, idle, 0},
+		{1, false, broken, broken, 1},
+		{0, true, unverified, busy, 2},
+		{0, true, failed, unverified, 2},
+		{0, true, failed, down, 1},
+		{1, false, failed, idle, 1},
+		{1, false, draining, failed, 1},
+		{1, false, draining, unverified, 0},
 	};
 	const char *reason;
 
