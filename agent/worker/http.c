@@ -249,6 +249,7 @@ static void configure_post(struct transfer *t, const struct http_post *post, str
 	SET(POSTFIELDS, post->body ? post->body : "");
 	if (post->is_get)
 		SET(HTTPGET, 1L);
+	SET(CUSTOMREQUEST, post->method);
 	SET(WRITEFUNCTION, response_cb);
 	SET(WRITEDATA, post->response);
 	if (post->user) {

@@ -58,6 +58,7 @@ struct http_post {
 	const char *user, *password; /* for basic authentication; NULL: none */
 	struct buf *response; /* receives the body, also of an error, up to HTTP_RESPONSE_BYTES_MAX; may be NULL */
 	bool is_get;          /* send a GET without a body instead */
+	const char *method;   /* with @is_get: its name, if it is not GET */
 	long seconds;         /* the time limit; 0: 30 s */
 	long status;          /* set by the call; 0: there was no response */
 };

@@ -78,7 +78,10 @@ static void describe(const struct delivery_request *r, struct worker_notify *ret
 	(void)snprintf(ret->user, sizeof ret->user, "%s", to->user);
 	(void)snprintf(ret->from, sizeof ret->from, "%s", to->from);
 	(void)snprintf(ret->to, sizeof ret->to, "%s", to->to);
-	notice_title(r->notice, ret->subject, sizeof ret->subject);
+	ret->accepts_any_status = r->notice->status == NOTICE_CONTACT;
+	ret->is_probe = r->notice->status == NOTICE_PROBE || ret->accepts_any_status;
+	if (!ret->is_probe)
+		notice_title(r->notice, ret->subject, sizeof ret->subject);
 	ret->starttls = to->starttls;
 	ret->needs_all_recipients = r->notice->status == NOTICE_TEST;
 	text_fit(ret->token_url, sizeof ret->token_url, to->oauth2.token_url);
@@ -97,7 +100,9 @@ struct delivery_parcel delivery_pack(const struct delivery_request *r, struct bu
 
 	describe(r, &spec, e);
 	is_mail = notification_is_mail(spec.url);
-	if (is_mail)
+	if (spec.is_probe)
+		buf_append(body, "", 1); /* unused */
+	else if (is_mail)
 		notice_text(r->notice, r->to, body);
 	else
 		notice_webhook(r->notice, r->to, body, &headers);

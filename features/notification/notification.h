@@ -37,7 +37,17 @@ struct notice_incident {
 	struct buf further; /* lines about some of those */
 };
 
-enum notice_status { NOTICE_FIRING, NOTICE_RESOLVED, NOTICE_TEST, NOTICE_HEARTBEAT, NOTICE_INCIDENT, NOTICE_SUMMARY };
+enum notice_status {
+	NOTICE_FIRING,
+	NOTICE_RESOLVED,
+	NOTICE_TEST,
+	NOTICE_HEARTBEAT,
+	NOTICE_INCIDENT,
+	NOTICE_SUMMARY,
+	/* These deliver nothing (worker/notify.h), and need FEATURE_REHEARSALS: an older relay would send them. */
+	NOTICE_PROBE,
+	NOTICE_CONTACT,
+};
 
 /* One message. It always describes the whole current state of its scope, so a lost or repeated one does no harm. */
 struct notice {

@@ -43,6 +43,7 @@ const struct feature notification_feature[] = {{
 	.methods = methods,
 	.alerts = notification_alerts,
 	.find_alerts = notifier_find_alerts,
+	.standby_checks = notification_checks,
 	.open = open_feature,
 	.step = step,
 	.close = close_feature,

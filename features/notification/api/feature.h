@@ -4,6 +4,7 @@
 #define KEDGE_FEATURES_NOTIFICATION_API_FEATURE_H
 
 #include "agent/api/feature.h"
+#include "agent/api/standby/checks.h"
 #include "features/notification/api/relay.h"
 
 struct notification_feature_state {
@@ -18,6 +19,7 @@ enum { ALERT_NOTIFICATION_FAILING };
 extern const struct feature notification_feature[];
 extern const struct kind_ops notification_ops;
 extern const struct alert_type notification_alerts[];
+extern const struct standby_check notification_checks[];
 
 static inline struct notification_feature_state *notification_state(struct api *api)
 {

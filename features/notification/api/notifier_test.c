@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The method notification.test: the receiving node sends a test message, then a heartbeat, and reports the outcome. */
+ * The method notification.test: the receiving node sends a test message, then a heartbeat, and reports the outcome.
+ * After the message, it has each other host probe the receiver. */
 #include "features/notification/api/notifier.h"
 
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/kinds.h"
+#include "agent/node/evidence.h"
 #include "features/notification/api/feature.h"
 #include "features/notification/kinds/notification.h"
 
@@ -13,6 +15,14 @@
 
 #define TEST_TIME (20 * USEC_PER_SEC) /* less than a client waits */
 
+struct other_host {
+	struct notifier_test *test;
+	struct store_node row;
+	struct sending *probe; /* in progress */
+	bool is_tested;
+	char error[ANSWER_BYTES_MAX];
+};
+
 struct notifier_test {
 	struct api *api;
 	struct request *request;
@@ -21,7 +31,23 @@ struct notifier_test {
 	usec_t deadline;
 	struct sending *delivery;
 	bool is_heartbeat;
+	struct other_host others[NODES_MAX];
+	size_t n_others, n_probing;
 };
+
+static void pack_others(const struct notifier_test *t, struct pack *p)
+{
+	pack_key(p, "other_nodes");
+	pack_array(p);
+	for (const struct other_host *host = t->others; host < t->others + t->n_others; host++) {
+		pack_map(p);
+		pack_kv_str(p, "node", host->row.name);
+		pack_kv_bool(p, "tested", host->is_tested);
+		pack_kv_str(p, "error", host->error[0] ? host->error : NULL);
+		pack_end(p);
+	}
+	pack_end(p);
+}
 
 static void finish(struct notifier_test *t, int code, const char *text)
 {
@@ -32,11 +58,57 @@ static void finish(struct notifier_test *t, int code, const char *text)
 	pack_kv_str(&p, "node", t->api->name);
 	pack_kv_bool(&p, "message", t->spec.url[0]);
 	pack_kv_bool(&p, "heartbeat", t->spec.heartbeat[0]);
+	pack_others(t, &p);
 	pack_end(&p);
 	ctl_answer(t->request, code, text, &result);
 	buf_free(&result);
 	notification_state(t->api)->notifier_test = NULL;
 	free(t);
+}
+
+static void other_probed_cb(void *ctx, const char *error)
+{
+	struct other_host *host = ctx;
+
+	host->probe = NULL;
+	host->is_tested = !error || clock_boottime() < host->test->deadline;
+	text_fit(host->error, sizeof host->error, error && host->is_tested ? error : "");
+	if (--host->test->n_probing == 0)
+		finish(host->test, 0, "");
+}
+
+/* If the webhook refuses the probe of a node that has just delivered, a refusal says nothing about the others. */
+static void own_probed_cb(void *ctx, const char *error)
+{
+	const struct notice probe = {.status = error ? NOTICE_CONTACT : NOTICE_PROBE};
+	struct notifier_test *t = ctx;
+
+	t->delivery = NULL;
+	for (struct other_host *host = t->others; host < t->others + t->n_others; host++) {
+		if (clock_boottime() >= t->deadline || !net_peer_is_up(t->api->net, host->row.node))
+			continue;
+		host->probe = relay_send(t->api, host->row.node, &t->spec, probe, other_probed_cb, host);
+		t->n_probing++;
+	}
+	if (t->n_probing == 0)
+		finish(t, 0, "");
+}
+
+/* False: there are none to test. */
+static bool probe_others(struct notifier_test *t)
+{
+	struct store_node hosts[NODES_MAX];
+	size_t n = t->spec.url[0] && node_expects_rehearsals(t->api->node)
+			   ? store_hosts(t->api->store, hosts, NODES_MAX)
+			   : 0;
+
+	for (size_t i = 0; i < n; i++)
+		if (hosts[i].node != t->api->self)
+			t->others[t->n_others++] = (struct other_host){.test = t, .row = hosts[i]};
+	if (t->n_others == 0 || clock_boottime() >= t->deadline)
+		return false;
+	t->delivery = relay_send(t->api, 0, &t->spec, (struct notice){.status = NOTICE_PROBE}, own_probed_cb, t);
+	return true;
 }
 
 static void send_next(struct notifier_test *t, bool is_heartbeat);
@@ -50,6 +122,8 @@ static void sent_cb(void *ctx, const char *error)
 		send_next(t, true);
 		return;
 	}
+	if (!error && probe_others(t))
+		return;
 	(void)snprintf(text, sizeof text, "notification %s: node %s cannot deliver the %s: %.400s", t->spec.name,
 		       t->api->name, t->is_heartbeat ? "heartbeat" : "message",
 		       error && clock_boottime() < t->deadline ? error : "no response within 20 s");
@@ -75,9 +149,12 @@ void notifier_test_step(struct api *api, bool is_closing)
 	if (is_closing)
 		t->deadline = 0;
 	memcpy(name, t->spec.name, sizeof name);
-	if (t->delivery) {
-		if (clock_boottime() >= t->deadline)
-			relay_cancel(t->delivery);
+	if (t->delivery || t->n_probing > 0) {
+		if (clock_boottime() < t->deadline)
+			return;
+		relay_cancel(t->delivery);
+		for (size_t i = 0; i < t->n_others; i++)
+			relay_cancel(t->others[i].probe);
 	} else if (clock_boottime() >= t->deadline) {
 		finish(t, PROTO_E_CONFLICT,
 		       "this node has not received the notification's definition: use another node");
@@ -104,7 +181,9 @@ void method_notification_test(struct api *api, struct request *r)
 		return;
 	}
 	t = notification_state(api)->notifier_test = xcalloc(1, sizeof *t);
-	*t = (struct notifier_test){.api = api, .request = r, .deadline = clock_boottime() + TEST_TIME};
+	t->api = api;
+	t->request = r;
+	t->deadline = clock_boottime() + TEST_TIME;
 	(void)unpack_str(unpack_key(r->params, "name"), t->spec.name, sizeof t->spec.name);
 	call_send(ctl_caller_as(r->ctl, &r->who), "resource.get",
 		  ARGS(ARG_STR("kind", notification_kind.name), ARG_STR("name", t->spec.name)), read_cb, t);

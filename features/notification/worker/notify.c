@@ -12,7 +12,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define MAIL_SECONDS 30L
+#define MAIL_SECONDS  30L
+#define PROBE_SECONDS 8L
 
 static int read_request(const struct worker *w, struct worker_notify *ret, struct buf *ret_body, struct err *e)
 {
@@ -67,6 +68,16 @@ static int send_webhook(const struct worker *w, struct worker_notify *n, const s
 	return rc;
 }
 
+/* A server that does not implement OPTIONS, or wants a login first, has still admitted this node. */
+static int probe_webhook(const struct worker *w, const struct worker_notify *n, struct err *e)
+{
+	struct http_post post = {.url = n->url, .is_get = true, .method = "OPTIONS", .seconds = PROBE_SECONDS};
+	int rc = http_post(w, &post, e);
+	bool is_refused = post.status == 403 || post.status == 407 || (post.status >= 502 && post.status <= 504);
+
+	return post.status != 0 && (!is_refused || n->accepts_any_status) ? 0 : rc;
+}
+
 static int webhook_run(const struct worker *w, struct err *e)
 {
 	struct worker_notify n;
@@ -74,7 +85,7 @@ static int webhook_run(const struct worker *w, struct err *e)
 	int rc = read_request(w, &n, &body, e);
 
 	if (rc == 0)
-		rc = send_webhook(w, &n, &body, e);
+		rc = n.is_probe ? probe_webhook(w, &n, e) : send_webhook(w, &n, &body, e);
 	buf_free(&body);
 	return rc;
 }
@@ -162,6 +173,45 @@ static const char *remedy(CURLcode code)
 	}
 }
 
+/* libcurl decodes a custom request like a URL. */
+static CURLcode send_command(CURL *curl, const char *command, const char *argument)
+{
+	char *escaped = curl_easy_escape(curl, argument, 0);
+	struct buf line = {0};
+	CURLcode code;
+
+	CHECK(escaped != NULL);
+	buf_printf(&line, "%s%s", command, escaped);
+	buf_append(&line, "", 1);
+	SET(CUSTOMREQUEST, (char *)line.data);
+	code = curl_easy_perform(curl);
+	curl_free(escaped);
+	buf_free(&line);
+	return code;
+}
+
+/* The commands share one connection, which ends before DATA. libcurl closes it after a refusal, so each recipient needs
+ * a transaction of its own. */
+static CURLcode probe_mail(CURL *curl, const struct worker_notify *n, const struct curl_slist *recipients)
+{
+	char sender[sizeof n->from + 2];
+	CURLcode code = CURLE_OK;
+
+	(void)snprintf(sender, sizeof sender, "<%s>", n->from);
+	SET(UPLOAD, 0L);
+	SET(NOBODY, 1L);
+	SET(TIMEOUT, PROBE_SECONDS);
+	for (const struct curl_slist *r = recipients; r; r = r->next) {
+		code = send_command(curl, "MAIL FROM:", sender);
+		if (code != CURLE_OK)
+			break;
+		code = send_command(curl, "RCPT TO:", r->data);
+		if (code == CURLE_OK)
+			break;
+	}
+	return code;
+}
+
 static int send_mail(const struct worker *w, const struct worker_notify *n, const char *token, const struct buf *body,
 		     struct err *e)
 {
@@ -182,9 +232,9 @@ static int send_mail(const struct worker *w, const struct worker_notify *n, cons
 	configure(curl, n, token);
 	SET(HEADERFUNCTION, reply_cb);
 	SET(HEADERDATA, &refusals);
-	SET(MAIL_RCPT, recipients);
+	SET(MAIL_RCPT, n->is_probe ? NULL : recipients);
 	SET(READDATA, input);
-	code = curl_easy_perform(curl);
+	code = n->is_probe ? probe_mail(curl, n, recipients) : curl_easy_perform(curl);
 	curl_easy_cleanup(curl);
 	curl_slist_free_all(recipients);
 	(void)fclose(input);

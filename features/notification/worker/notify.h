@@ -17,6 +17,10 @@ struct worker_notify {
 	char headers[512];         /* WORKER_WEBHOOK; one per line */
 	bool is_get;
 	char token_url[1024], client_id[256], scope[256], refresh_token[4096]; /* WORKER_MAIL with XOAUTH2 */
+	/* Deliver nothing. A mail server is asked to accept the login, the sender and one recipient. A webhook gets an
+	 * OPTIONS request without the secret, and must not answer it with an error of a firewall or a proxy. */
+	bool is_probe;
+	bool accepts_any_status; /* in such a probe of a webhook */
 };
 
 extern const struct message_type worker_notify_type;

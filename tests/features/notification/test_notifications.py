@@ -177,7 +177,9 @@ class Notifications(harness.ClusterCase):
     def test_notify_test(self):
         box, mail = self.mail_server(tls=False)
         self.define("try", url=self.url + "/try", user="me", secret="key", heartbeat=self.url + "/beat", delay="1h")
-        self.assertEqual(self.c.kedge(2, "notify", "test", "try"), {"node": "n2", "message": True, "heartbeat": True})
+        others = [{"node": name, "tested": True, "error": None} for name in ("n1", "n3")]
+        self.assertEqual(self.c.kedge(2, "notify", "test", "try"),
+                         {"node": "n2", "message": True, "heartbeat": True, "other_nodes": others})
         self.assertEqual(self.posts("/try", status="test")[0]["authorization"],
                          "Basic " + base64.b64encode(b"me:s3cret").decode())
         self.put("try", delay="1h", **mail)
