@@ -1,6 +1,7 @@
 kedge_library(store SOURCES
   apply.c command.c level.c query.c schema.c store.c
   backups/backup.c backups/backup_site.c backups/backup_watch.c backups/former_copies.c backups/restore.c backups/site.c
+  backups/verified.c
   backups/site_notes.c backups/site_report.c backups/site_volume.c backups/snapshots.c
   cluster/apply_address.c cluster/apply_clock.c cluster/apply_node.c cluster/apply_recover.c cluster/apply_remove.c
   cluster/encryption.c cluster/members.c cluster/pki.c cluster/power.c cluster/sleep.c cluster/unreliable.c

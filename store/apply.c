@@ -6,6 +6,7 @@
 #include "store/volumes/absent.h"
 #include "store/vms/attachments.h"
 #include "store/backups/backup_watch.h"
+#include "store/backups/verified.h"
 #include "store/volumes/copy.h"
 #include "store/volumes/declaration.h"
 #include "store/vms/failures.h"
@@ -138,6 +139,7 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(backup_commit)     \
 	X(backup_note)       \
 	X(backup_watch)      \
+	X(backup_slices)     \
 	X(backup_key)        \
 	X(backup_handoff)    \
 	X(restore_begin)     \

@@ -92,6 +92,7 @@ extern const char *const store_hashed_15[];
 extern const char *const store_hashed_18[];
 extern const char *const store_hashed_20[];
 extern const char *const store_hashed_21[];
+extern const char *const store_hashed_22[];
 
 /* Every command; NULL after the last. */
 const struct message_type *store_command_type(size_t i);

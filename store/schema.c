@@ -105,6 +105,9 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS backup_watches(target TEXT NOT NULL, uuid TEXT NOT NULL,"
 	" held_before INTEGER NOT NULL, finding TEXT NOT NULL, disks INTEGER NOT NULL, usual BLOB NOT NULL,"
 	" unusual BLOB NOT NULL, PRIMARY KEY(target, uuid)) WITHOUT ROWID;"
+	/* store/backups/verified.h (level 22). */
+	"CREATE TABLE IF NOT EXISTS verified_slices(target TEXT NOT NULL, uuid TEXT NOT NULL, next INTEGER NOT NULL,"
+	" seconds BLOB NOT NULL, PRIMARY KEY(target, uuid)) WITHOUT ROWID;"
 	/* store/backups/site.h (level 7). */
 	"CREATE TABLE IF NOT EXISTS site_vms(vm TEXT PRIMARY KEY, version INTEGER DEFAULT 0, role INTEGER DEFAULT 0,"
 	" request INTEGER DEFAULT 0, serial INTEGER DEFAULT 0, content BLOB);"
@@ -325,5 +328,10 @@ const char *const store_hashed_21[] = {
 	"SELECT id, is_planned, written FROM interruption_notes ORDER BY 1 DESC LIMIT 16",
 	"SELECT node, cause, since, until FROM unreliable_nodes ORDER BY 1, 2",
 	"SELECT node, until, count, longest, id FROM outages ORDER BY 1",
+	NULL,
+};
+
+const char *const store_hashed_22[] = {
+	"SELECT target, uuid, next FROM verified_slices ORDER BY 1, 2",
 	NULL,
 };

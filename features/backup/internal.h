@@ -28,6 +28,7 @@ struct capture;
 struct mark_base;
 struct opened_point;
 struct sites;
+struct standby_trial;
 struct task;
 
 /* What the leader knows of a target. */
@@ -100,7 +101,8 @@ struct task {
 
 	struct request *request; /* of a query */
 	struct backup_query query;
-	struct files_request files; /* of the request, if the task reads single files */
+	struct files_request files;  /* of the request, if the task reads single files */
+	struct standby_trial *trial; /* that the task performs, or NULL */
 	usec_t idle_since;
 	struct buf answer;
 	usec_t deadline;

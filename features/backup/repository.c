@@ -2,6 +2,8 @@
  * Ownership, verification, repair and collection of a repository. */
 #include "features/backup/internal.h"
 
+#include "store/backups/verified.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -104,19 +106,24 @@ int repository_protect(struct task *t)
 
 /* ---- verification ---- */
 
-/* Points that a concurrent collection deletes look lost, so damage that was found beside the owner is confirmed. */
-static int verify(struct task *t, uint32_t percent, uint64_t bandwidth)
+_Static_assert(VERIFIED_SLICES == REPOSITORY_SLICES, "the store records the slices that kedge-backup reads");
+
+/* Points that a concurrent collection deletes look lost, so damage that was found beside the owner is confirmed. It
+ * reads from slices->first on, and sets slices->count. */
+static int verify(struct task *t, uint32_t percent, uint64_t bandwidth, struct command_backup_slices *slices)
 {
 	for (bool is_first = true;; is_first = false) {
 		struct operation op = {.task = t,
 				       .request = {.operation = REPOSITORY_VERIFY,
 						   .read_percent = percent,
+						   .first_slice = slices->first,
 						   .bytes_per_sec = bandwidth},
 				       .shows_progress = true};
 		struct store_repository row;
 		int rc = operation_run(&op);
 
 		operation_close(&op);
+		slices->count = op.result.slices;
 		if (is_first && rc < 0 && repository_row(t, &row) == 0 && row.revision != op.row.revision)
 			continue;
 		repository_note_damage(t, &op);
@@ -128,10 +135,33 @@ static int verify(struct task *t, uint32_t percent, uint64_t bandwidth)
 
 int repository_verify(struct task *t)
 {
-	int rc = verify(t, 100, 0);
+	int rc = verify(t, 100, 0, &(struct command_backup_slices){0});
 
 	if (rc == 0)
 		repository_note(t, BACKUP_VERIFIED, "");
+	return rc;
+}
+
+/* CALL_YES: the cluster records slices. Below that level, a sample begins at a random one. */
+static int first_slice_cb(struct task *t, void *arg)
+{
+	struct store *store = t->backups->config.store;
+	struct command_backup_slices *slices = arg;
+	bool is_recorded = store_level(store) >= FEATURE_VERIFIED_AGE;
+
+	slices->first =
+		is_recorded ? store_next_slice(store, &slices->key) : (uint32_t)(random_u64() % VERIFIED_SLICES);
+	return is_recorded ? CALL_YES : 0;
+}
+
+static int verify_sample(struct task *t)
+{
+	struct command_backup_slices slices = {.key = t->spec.source.key};
+	int level = task_call(t, first_slice_cb, &slices);
+	int rc = level < 0 ? level : verify(t, t->rules.verify_percent, t->rules.bandwidth, &slices);
+
+	if (rc == 0 && level == CALL_YES && task_commit_one(t, &command_backup_slices_type, &slices) < 0)
+		log_debug("vm %s: verified slices not recorded, ignoring: %s", t->spec.source.vm, t->error.text);
 	return rc;
 }
 
@@ -139,7 +169,7 @@ void repository_sample(struct task *t)
 {
 	const struct backup_source *source = &t->spec.source;
 
-	if (verify(t, t->rules.verify_percent, t->rules.bandwidth) == 0)
+	if (verify_sample(t) == 0)
 		repository_note(t, BACKUP_SAMPLED, "");
 	else if (!t->control.cancel)
 		log_warning("vm %s: verification of %s failed: %s", source->vm, source->key.target, t->error.text);

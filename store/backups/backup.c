@@ -3,6 +3,7 @@
 #include "store/volumes/fetch.h"
 #include "store/internal.h"
 #include "store/backups/backup_watch.h"
+#include "store/backups/verified.h"
 
 #include <string.h>
 
@@ -377,6 +378,7 @@ void store_apply_backup_note(struct store *s, const struct command_backup_note *
 		sql_write(&s->q, "DELETE FROM repositories WHERE target=? AND uuid=?", "ss", c->key.target,
 			  c->key.uuid);
 		store_watches_tidy(s);
+		store_slices_tidy(s);
 		store_event_add(s, "vm", row.vm, "backups on %s deleted", c->key.target);
 		store_event_assign_to_backups(s, &row);
 		return;
@@ -426,5 +428,6 @@ bool store_target_release(struct store *s, const char *target, struct store_resu
 	}
 	sql_write(&s->q, "DELETE FROM repositories WHERE target=?", "s", target);
 	store_watches_tidy(s);
+	store_slices_tidy(s);
 	return true;
 }

@@ -78,6 +78,7 @@ const struct store_bound store_bounds[] = {
 	{"certificates", STORE_REVOCATIONS_MAX, 512},
 	{"repositories", REPOSITORIES_MAX, 15U << 10}, /* 12 KiB are the repository's state */
 	{"backup_watches", REPOSITORIES_MAX, 384},
+	{"verified_slices", REPOSITORIES_MAX, 528},
 	{"snapshot_copies", (uint64_t)REPOSITORIES_MAX *SNAPSHOT_COPIES_MAX, 64},
 	{"former_copies", FORMER_ROWS_MAX, 192 + FORMER_STATE_BYTES_TOTAL / FORMER_ROWS_MAX},
 	{"images", IMAGES_MAX, 192},

@@ -150,6 +150,8 @@ static const struct store_width widths[] = {
 	{"tokens", "role", 2, FIELD(store_node, role)},
 	{"uefi_images", "name", 0, NAME_BYTES_MAX},
 	{"unreliable_nodes", "detail", 5, REASON_BYTES_MAX},
+	{"verified_slices", "target", 0, NAME_BYTES_MAX},
+	{"verified_slices", "uuid", 1, UUID_BYTES},
 	{"vm_files", "vm", 1, NAME_BYTES_MAX},
 	{"vm_files", "kernel_digest", 2, DIGEST_BYTES_MAX},
 	{"vm_files", "initrd_digest", 3, DIGEST_BYTES_MAX},

@@ -5,6 +5,7 @@
  * Besides crashes, it finds a text column without a width, a reader that is narrower than its column, and a
  * copy that differs from its original. */
 #include "store/backups/backup_watch.h"
+#include "store/backups/verified.h"
 #include "store/volumes/copy.h"
 #include "store/internal.h"
 #include "store/database/widths.h"
@@ -316,6 +317,7 @@ static void begin_operations(struct store *s)
 	GIVEN(s, migration_begin, "b", gen_of(s, "b"), .target = 2);
 	GIVEN(s, backup_claim, {NAME, UUID}, NAME, .node = 1, .gen = 1);
 	GIVEN(s, backup_watch, .watch = {.key = {NAME, UUID}, .held_before = 1}, .usual = rates, .unusual = rates);
+	GIVEN(s, backup_slices, .key = {NAME, UUID}, .first = 98, .count = 5);
 	GIVEN(s, backup_claim, {BUILTIN_TARGET, UUID}, NAME, .node = 1, .gen = 1);
 	GIVEN(s, job_create, .id = NAME, .kind = "restore", .object = NAME);
 	GIVEN(s, job_update, NAME, JOB_ASSIGN, .node = 1);

@@ -7,6 +7,7 @@
 #include "features/second_site/api/sites.h"
 #include "features/backup/internal.h"
 #include "store/backups/backup_watch.h"
+#include "store/backups/verified.h"
 #include "store/volumes/fetch.h"
 #include "store/vms/rename.h"
 #include "store/backups/site_notes.h"
@@ -41,6 +42,9 @@ static const struct message_type *type_of(const struct message_bin *encoded, uin
 	*ret_level = FEATURE_INSTANT_RESTORE;
 	if (message_id(encoded->p, encoded->n, &id) == 0 && id == command_restore_fetched_type.id)
 		return &command_restore_fetched_type;
+	*ret_level = FEATURE_VERIFIED_AGE;
+	if (message_id(encoded->p, encoded->n, &id) == 0 && id == command_backup_slices_type.id)
+		return &command_backup_slices_type;
 	*ret_level = FEATURE_STACK_RECOVERY;
 	return message_id(encoded->p, encoded->n, &id) == 0 && id == command_vm_delete_type.id ? &command_vm_delete_type
 											       : NULL;

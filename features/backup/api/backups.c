@@ -12,6 +12,7 @@
 #include "features/backup/skipped.h"
 #include "features/backup/kinds/backup_target.h"
 #include "store/backups/backup_watch.h"
+#include "store/backups/verified.h"
 #include "base/derive.h"
 #include "store/vms/condition.h"
 #include "store/volumes/fetch.h"
@@ -197,6 +198,7 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_kv_str(p, "hold", watch.held_before ? watch.finding : NULL);
 	pack_time(p, "verified", row->verified);
 	pack_time(p, "sampled", row->sampled);
+	pack_time(p, "verified_since", store_verified_since(api->store, row, clock_cluster()));
 	pack_time(p, "pruned", row->collected > row->created ? row->collected : 0);
 	pack_kv_u64(p, "prune_failures", row->prune_failures);
 	pack_kv_str(p, "prune_error", row->prune_error[0] ? row->prune_error : NULL);

@@ -6,6 +6,7 @@
 #include "features/second_site/lag.h"
 #include "features/backup/skipped.h"
 #include "store/backups/backup_watch.h"
+#include "store/backups/verified.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -25,6 +26,7 @@ enum {
 	M_backup_consecutive_failures,
 	M_backup_consecutive_prune_failures,
 	M_backup_last_verification_timestamp_seconds,
+	M_backup_verified_since_timestamp_seconds,
 	M_backup_last_drill_timestamp_seconds,
 	M_backup_last_drill_duration_seconds,
 	M_backup_drill_goal_seconds,
@@ -76,6 +78,10 @@ const struct metric backup_metrics[] = {
 		{"kedge_backup_last_verification_timestamp_seconds", "gauge",
 		 "When a verification, of all data or of a sample, last found no damage, in Unix time.",
 		 .labels = {"vm", "target"}, .object_kind = "vm"},
+	[M_backup_verified_since_timestamp_seconds] =
+		{"kedge_backup_verified_since_timestamp_seconds", "gauge",
+		 "When the least recently verified data was written or last read back, in Unix time.",
+		 .labels = {"vm", "target"}, .object_kind = "vm"},
 	[M_backup_last_drill_timestamp_seconds] = {"kedge_backup_last_drill_timestamp_seconds", "gauge",
 						   "When a drill last passed, in Unix time.",
 						   .labels = {"vm", "target"}, .object_kind = "vm"},
@@ -96,6 +102,7 @@ static void put_repository(struct api *api, struct buf *out, const struct store_
 {
 	const char *vm = row->vm, *target = row->key.target;
 	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
+	usec_t verified_since = store_verified_since(api->store, row, clock_cluster());
 	struct skipped_disks skipped;
 	struct backup_rules rules;
 
@@ -112,6 +119,9 @@ static void put_repository(struct api *api, struct buf *out, const struct store_
 	if (row->verified || row->sampled)
 		metric_put(out, &backup_metrics[M_backup_last_verification_timestamp_seconds], vm, target,
 			   metric_seconds(row->verified > row->sampled ? row->verified : row->sampled));
+	if (verified_since)
+		metric_put(out, &backup_metrics[M_backup_verified_since_timestamp_seconds], vm, target,
+			   metric_seconds(verified_since));
 	if (!row->drill.passed)
 		return;
 	metric_put(out, &backup_metrics[M_backup_last_drill_timestamp_seconds], vm, target,

@@ -186,6 +186,7 @@ const struct feature backup_feature[] = {{
 	.find_alerts = find_alerts,
 	.metrics = backup_metrics,
 	.collect = backup_collect,
+	.standby_checks = backup_checks,
 	.open = open_feature,
 	.close = close_feature,
 	.free = release,

@@ -4,6 +4,7 @@
 #define KEDGE_FEATURES_BACKUP_API_FEATURE_H
 
 #include "agent/api/feature.h"
+#include "agent/api/standby/checks.h"
 
 struct backup_feature_state {
 	struct backups *backups;
@@ -35,6 +36,7 @@ enum {
 extern const struct feature backup_feature[];
 extern const struct kind_ops backup_target_ops, backup_policy_ops, recovery_plan_ops;
 extern const struct alert_type backup_alerts[];
+extern const struct standby_check backup_checks[];
 extern const struct metric backup_metrics[];
 
 void backup_collect(struct api *api, struct buf *out);

@@ -3,6 +3,7 @@
 #include "features/backup/cli/backup.h"
 #include "features/backup/kinds/skipped_disks.h"
 
+#include "base/date.h"
 #include "cli/arguments/size.h"
 #include "cli/output/times.h"
 #include "features/backup/kinds/backup_target.h"
@@ -105,6 +106,19 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		add_normal_state(t, row);
 }
 
+/* The age of the data that was verified least recently. */
+static void add_verified(struct table *t, const struct msgpack_object *row)
+{
+	const usec_t day = 86400 * USEC_PER_SEC, now = clock_wall();
+	char text[32];
+	usec_t since;
+
+	if (date_parse_rfc3339(text_of(row, "verified_since", text, sizeof text), &since))
+		table_cell(t, "within %llu d", (unsigned long long)((now > since ? now - since : 0) / day + 1));
+	else
+		table_cell(t, "-");
+}
+
 static void add_drill(struct table *t, const struct msgpack_object *drill)
 {
 	unsigned long long seconds = number_of(drill, "goal_ms") / 1000;
@@ -161,8 +175,8 @@ static void print_unprotected(const struct args *args, const struct msgpack_obje
 
 static int list_summary(const struct args *args, struct err *e)
 {
-	static const char *const titles[] = {"VM",   "TARGET", "POINTS",     "NEWEST",
-					     "NEXT", "STORED", "LAST DRILL", "STATE"};
+	static const char *const titles[] = {"VM",     "TARGET",   "POINTS",     "NEWEST", "NEXT",
+					     "STORED", "VERIFIED", "LAST DRILL", "STATE"};
 	struct rpc_answer answer = {0};
 	int rc = ask_and_maybe_print(args, "backup.list", &answer, e);
 	const struct msgpack_object *rows = unpack_key(answer.result, "backups");
@@ -181,6 +195,7 @@ static int list_summary(const struct args *args, struct err *e)
 			add_text(&t, row, "newest", CELL_BYTES);
 			add_text(&t, row, "next_run", CELL_BYTES);
 			add_size(&t, row, "stored_bytes");
+			add_verified(&t, row);
 			add_drill(&t, unpack_key(row, "drill"));
 			if (!add_hold(&t, row))
 				add_state(&t, row);

@@ -152,6 +152,17 @@ static int probe_writable(struct repository *r, struct err *e)
 	return rc < 0 ? rc : removed;
 }
 
+int find_run(struct repository *r, struct err *e)
+{
+	struct buf keys = {0};
+	int rc = target_list(&r->target, "keys", &keys, e);
+
+	if (rc == 0 && keys.len == 0)
+		rc = err_set(e, -ENOENT, "the existing backups are missing; mount the same storage on every node");
+	buf_free(&keys);
+	return rc;
+}
+
 int probe_run(struct repository *r, struct err *e)
 {
 	int rc;

@@ -213,6 +213,7 @@ int fetch_absent_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int fetch_map_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int fetch_wanted_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int list_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+int find_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int probe_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int protect_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 int restore_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;

@@ -46,6 +46,7 @@ static const struct operation {
 	{REPOSITORY_FETCH_MAP, fetch_map_run, false, true},
 	{REPOSITORY_FETCH_ABSENT, fetch_absent_run, false, true},
 	{REPOSITORY_FETCH_WANTED, fetch_wanted_run, false, true},
+	{REPOSITORY_FIND, find_run, false, false},
 };
 
 /* The lock lasts until the process exits, and keeps kedged from removing the directory.

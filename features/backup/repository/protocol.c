@@ -16,7 +16,7 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
      F(U32, keep.daily), F(U32, keep.weekly), F(U32, keep.monthly), F(U32, keep.yearly), F(U64, keep.within_sec),
      F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
      F(U32, patience_sec), F(BOOL, wants_shadows), F(U64, held_before), F(BOOL, wants_digests), F(BOOL, reads_changes),
-     F(U64, deltas_before), F(BOOL, shares_link), F(STR, reader));
+     F(U64, deltas_before), F(BOOL, shares_link), F(STR, reader), F(U32, first_slice));
 #undef T
 
 #define T struct repository_location
@@ -78,7 +78,7 @@ TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 #define T struct repository_result
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
      F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched), F(U64, lost_bytes),
-     F(BOOL, has_damage));
+     F(BOOL, has_damage), F(U32, slices));
 #undef T
 
 uint32_t repository_chunk_bytes(uint64_t disk_bytes)

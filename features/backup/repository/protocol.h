@@ -75,6 +75,8 @@ enum repository_operation {
 	REPOSITORY_FETCH_MAP,    /* marks the blocks that are not zeroes as absent */
 	REPOSITORY_FETCH_ABSENT, /* fills them, or reports them as damaged */
 	REPOSITORY_FETCH_WANTED, /* the same for those that clients wait for, until none is absent */
+	/* Needs no password. */
+	REPOSITORY_FIND, /* fails unless `path` has a repository */
 };
 
 /* The newest point of each of so many hours, days and so on, in local time. All zero: keep everything. Named points and
@@ -83,6 +85,8 @@ struct repository_keep {
 	uint32_t last, hourly, daily, weekly, monthly, yearly;
 	uint64_t within_sec; /* before the third newest point */
 };
+
+#define REPOSITORY_SLICES 100
 
 struct repository_request {
 	uint32_t operation;
@@ -99,7 +103,8 @@ struct repository_request {
 	/* COLLECT: forget missing and damaged points instead of applying `keep` (B13). MIRROR: do not check the points.
 	 */
 	bool accept_loss;
-	/* VERIFY, REPAIR: chosen at random. RESTORE: of the shadows, before `ready`. MIRROR: 100 repairs all copies. */
+	/* VERIFY, REPAIR: from `first_slice` on. RESTORE: of the shadows, before `ready`. MIRROR: 100 repairs all
+	 * copies. */
 	uint32_t read_percent;
 	uint64_t bytes_per_sec; /* to and from the target; 0: unlimited */
 	uint64_t quota_bytes; /* BACKUP: of the repository; 0: unlimited. MIRROR: what a new copy must be able to add */
@@ -112,6 +117,7 @@ struct repository_request {
 	uint64_t deltas_before; /* COLLECT: also delete the deltas of chains with a lower number */
 	bool shares_link;       /* with deltas, which many requests at a time would crowd out */
 	char reader[NAME_BYTES_MAX]; /* this cluster, if the repository is another's: its lock names it (B11) */
+	uint32_t first_slice;        /* VERIFY: of the REPOSITORY_SLICES, into which packs are divided by their names */
 };
 
 enum repository_target {
@@ -328,6 +334,7 @@ struct repository_result {
 	bool is_untouched;   /* RESTORE: it failed before its first write. False does not prove a write */
 	uint64_t lost_bytes; /* BACKUP: of the new point */
 	bool has_damage;     /* a copy is damaged, even if the operation has succeeded with another */
+	uint32_t slices;     /* VERIFY: how many were read, from `first_slice` on and wrapping around */
 };
 
 enum repository_message {

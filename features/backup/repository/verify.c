@@ -52,19 +52,48 @@ static int finish_job(struct repository *r, struct job *j, struct err *e)
 	return rc;
 }
 
+/* How far the slice of a pack is behind the request's first one. A name is a hash, so the slices have similar sizes. */
+static uint32_t distance_of(struct repository *r, int64_t pack)
+{
+	const struct id name = cache_pack_name(r->cache, pack);
+	uint32_t slice = (uint32_t)(name.bytes[0] << 8 | name.bytes[1]) * REPOSITORY_SLICES >> 16;
+
+	return (slice + REPOSITORY_SLICES - r->request.first_slice % REPOSITORY_SLICES) % REPOSITORY_SLICES;
+}
+
+/* The slices that it takes to reach `read_percent` of the data, and the empty ones after them. */
+static uint32_t count_slices(struct repository *r)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache,
+					     "SELECT id, bytes FROM packs p WHERE counts"
+					     " AND NOT ifnull((SELECT is_tree FROM blobs WHERE pack = p.id), 0)",
+					     "");
+	uint64_t bytes[REPOSITORY_SLICES] = {0}, total = 0, taken = 0;
+	uint32_t n = 0;
+
+	while (cache_next(r->cache, s)) {
+		bytes[distance_of(r, cache_number(s, 0))] += (uint64_t)cache_number(s, 1);
+		total += (uint64_t)cache_number(s, 1);
+	}
+	while (n < REPOSITORY_SLICES && (bytes[n] == 0 || taken * 100 < total * r->request.read_percent))
+		taken += bytes[n++];
+	return n;
+}
+
 /* Packs of trees are always in the sample, because every point depends on them. */
 static void sample_packs(struct repository *r, struct buf *ret, struct buf *ret_others)
 {
-	struct sqlite3_stmt *s =
-		cache_query(r->cache,
-			    "SELECT id, (SELECT is_tree FROM blobs WHERE pack = p.id) OR name IN suspects"
-			    " FROM packs p WHERE counts",
-			    "");
+	struct sqlite3_stmt *s;
 
+	r->result.slices = count_slices(r);
+	s = cache_query(r->cache,
+			"SELECT id, (SELECT is_tree FROM blobs WHERE pack = p.id) OR name IN suspects"
+			" FROM packs p WHERE counts",
+			"");
 	while (cache_next(r->cache, s)) {
 		int64_t pack = cache_number(s, 0);
 
-		buf_append(cache_number(s, 1) || random_u64() % 100 < r->request.read_percent ? ret : ret_others, &pack,
+		buf_append(cache_number(s, 1) || distance_of(r, pack) < r->result.slices ? ret : ret_others, &pack,
 			   sizeof pack);
 	}
 }

@@ -20,7 +20,7 @@ export interface Drill { passed: string; restore_ms: number; boot_ms: number; go
 export interface Backups {
   vm: string; vm_exists: boolean; target: string; repository: string; scheduled: boolean; overdue: boolean;
   points: number; newest: string | null; stored_bytes: number; error: string | null; damage: string | null;
-  verified: string | null; sampled?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
+  verified: string | null; sampled?: string | null; verified_since?: string | null; pruned?: string | null; prune_error?: string | null; drill: Drill | null;
   problem?: string | null;
   skipped_disks?: string[];
   hold?: string | null;

@@ -29,10 +29,11 @@ function lastCheck({ verified, sampled }: Backups): number {
   return Math.max(Date.parse(verified ?? '') || 0, Date.parse(sampled ?? '') || 0);
 }
 
-/** A scheduled verification reads only a sample of the data. */
+/** A scheduled verification reads only a sample, so some data is older than the last one. */
 function verifiedCell(row: Backups): Child {
-  const { verified, sampled } = row;
-  return [ago(verified), sampled && lastCheck(row) > (Date.parse(verified ?? '') || 0) && h('small.detail', {}, 'a sample ', ago(sampled))];
+  const { verified, sampled, verified_since: since } = row;
+  return [ago(verified), sampled && lastCheck(row) > (Date.parse(verified ?? '') || 0) && h('small.detail', {}, 'a sample ', ago(sampled)),
+    since && since !== verified && h('small.detail', { title: 'All data was written or read back since then' }, 'oldest data ', ago(since))];
 }
 
 function nextRun(when?: string | null): Child {
