@@ -22,6 +22,7 @@
 #define HYPERVISOR_MACHINE_LATEST "q35"        /* used once QEMU has removed a VM's machine type */
 
 #define HYPERVISOR_FIRMWARE_PROGRAM "kedge-firmware"
+#define HYPERVISOR_REHEARSAL        "_rehearsal-" /* begins the name of a scratch VM */
 #define HYPERVISOR_BOOT_DEVICES     3
 
 struct hypervisor;

@@ -56,6 +56,18 @@ static bool is_left_socket(const struct hypervisor *h, const char *name, const s
 	return is_left;
 }
 
+/* No rehearsal has begun yet. */
+static bool is_of_rehearsal(const struct hypervisor *h KEDGE_UNUSED, const char *name, const struct stat *st)
+{
+	return S_ISREG(st->st_mode) && strncmp(name, HYPERVISOR_REHEARSAL, strlen(HYPERVISOR_REHEARSAL)) == 0;
+}
+
+/* The lock of its kedge-firmware is in the same directory, and is needed to stop that process. */
+static bool is_left_seed(const struct hypervisor *h, const char *name, const struct stat *st)
+{
+	return is_of_rehearsal(h, name, st) && strstr(name, ".cidata");
+}
+
 static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int type KEDGE_UNUSED,
 		     struct FTW *at KEDGE_UNUSED)
 {
@@ -111,4 +123,9 @@ void leftovers_remove(const struct hypervisor *h)
 	}
 	sweep(h, h->config.console_dir, is_left_socket);
 	sweep_interfaces(h);
+	sweep(h, h->config.console_dir, is_of_rehearsal);
+	(void)snprintf(path, sizeof path, "%s/../run", h->config.console_dir);
+	sweep(h, path, is_left_seed);
+	(void)snprintf(path, sizeof path, "%s/log/qemu", h->config.root);
+	sweep(h, path, is_of_rehearsal);
 }

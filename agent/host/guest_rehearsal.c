@@ -19,7 +19,7 @@ static uint64_t name_scratch(const struct guests *g, char ret[NAME_BYTES_MAX])
 {
 	uint64_t id = fnv64(FNV64_START, g->dir, strlen(g->dir));
 
-	(void)snprintf(ret, NAME_BYTES_MAX, "_rehearsal-%08x", (unsigned)(id >> 32));
+	(void)snprintf(ret, NAME_BYTES_MAX, HYPERVISOR_REHEARSAL "%08x", (unsigned)(id >> 32));
 	return id;
 }
 

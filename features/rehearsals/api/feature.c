@@ -136,7 +136,7 @@ static int method_start(struct api *api, const struct msgpack_object *params, st
 static const struct method methods[] = {
 	{"rehearsal.list", METHOD_READ, VERB_READ, "node", .read = method_list_rehearsals,
 	 .summary = "List what each node has rehearsed", .route = "GET /v1/rehearsals"},
-	{"rehearsal.start", METHOD_READ, VERB_OPERATE, "node", params_start, .is_strict = true, .on_core = true,
+	{"rehearsal.start", METHOD_READ, VERB_OPERATE, "vm", params_start, .is_strict = true, .on_core = true,
 	 .read = method_start, .summary = "Make every node rehearse everything again", .route = "POST /v1/rehearsals"},
 	{0},
 };
