@@ -3,6 +3,7 @@
 // grant carries a log index, and an expired lease freezes the guest before a failover. The leader's requests are left
 // out: node 1 may prepare and discard at any time, which covers every wrong, late or lost request.
 // The firmware state (L69) changes whenever the guest runs on node 0, and a preview may return any value.
+// Node 1 may also rehearse at any time (L90). The scratch QEMU has blank firmware state, and no slot or mark.
 //
 // usage: prepared_model [SWITCH]     exit: 0 holds, 1 broken, 2 unknown switch. README.md lists the switches.
 #include "explorer.hpp"
@@ -10,7 +11,7 @@
 namespace {
 
 // Entry G of the log places generation G: on node 0 if G is even. Node 1 begins by having run generation 1.
-constexpr int ENTRIES = 5, PREPARED = 9;
+constexpr int ENTRIES = 5, PREPARED = 9, BLANK = 2;
 
 enum Field {
 	LAST,
@@ -31,6 +32,7 @@ enum Field {
 	FIRMWARE, // what the volume has
 	LOADED,   // what node 1's QEMU has
 	VERIFIED, // the generation in which the two were found equal
+	SCRATCH,  // a rehearsal's QEMU exists, under a name of its own
 	FIELDS
 };
 
@@ -77,7 +79,7 @@ void restart_steps(const State &s)
 	if (s[RESTARTS])
 		return;
 	t[RESTARTS] = t[APPLIED] = 1;
-	t[GRANTED] = 0;
+	t[GRANTED] = t[SCRATCH] = 0; // `started` has no generation for that name
 	model.step(s, "kedged restarts, and rebuilds its state", s[GEN] == PREPARED ? without_qemu(t) : t);
 	t[GEN] = s[GEN] ? s[STARTED] : 0;
 	t[IS_THAWED] = 0;
@@ -113,6 +115,15 @@ void start_steps(const State &s, bool may)
 	}
 }
 
+// No other step reads SCRATCH, so a real start never waits for a rehearsal.
+void rehearsal_steps(const State &s)
+{
+	model.step(s, s[SCRATCH] ? "the scratch QEMU is killed" : "a scratch QEMU is created", {{SCRATCH, !s[SCRATCH]}});
+	if (model.has("namesake") && s[GEN] == 0 && !is_node_1(s[APPLIED]))
+		model.step(s, "a scratch QEMU is created under the VM's name",
+			   {{GEN, PREPARED}, {CREATED_FROM, s[DEFINITION]}, {LOADED, BLANK}});
+}
+
 void instance_steps(const State &s)
 {
 	const bool knows = s[GRANTED] && s[APPLIED] >= s[GRANTED], may = s[HAS_LEASE] && knows;
@@ -144,6 +155,7 @@ const char *visit(const State &s)
 		return "the guest sees stale firmware state";
 	cluster_steps(s);
 	restart_steps(s);
+	rehearsal_steps(s);
 	instance_steps(s);
 	return nullptr;
 }
@@ -155,7 +167,8 @@ int main(int argc, char **argv)
 	State first{};
 
 	if (!model.configure(argc, argv,
-			     {"early", "anygen", "reuse", "unsaved", "outdated", "recall", "unverified", "hasty", "once"}))
+			     {"early", "anygen", "reuse", "unsaved", "outdated", "recall", "unverified", "hasty", "once",
+			      "namesake"}))
 		return 2;
 	first[LAST] = first[APPLIED] = 2;
 	first[OTHER_RUNS] = first[STARTED] = first[STOPPED] = 1;

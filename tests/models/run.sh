@@ -106,7 +106,7 @@ for switch in nohanded nocas nosync samegen early stray noindex oldstate timeout
 	run 1 migration_model $switch
 done
 run 0 prepared_model
-for switch in early anygen reuse unsaved outdated recall unverified hasty once; do
+for switch in early anygen reuse unsaved outdated recall unverified hasty once namesake; do
 	run 1 prepared_model $switch
 done
 run 0 move_model
