@@ -115,8 +115,10 @@ class Life:
     def check(self):
         self.site.log("healing")
         self.site.settle()
+        with self.site.keeps_promise():
+            writes = self.site.check_data()
         self.site.log(f"CHECKED {len(self.tried)} operations ({len(self.succeeded)} succeeded), {len(self.faults)} "
-                      f"faults; the disks hold {self.site.check_data()} acknowledged writes")
+                      f"faults; the disks hold {writes} acknowledged writes")
 
     def run_round(self, absence, until):
         self.site.log(f"ROUND {absence.__name__ if absence else 'complete'}")

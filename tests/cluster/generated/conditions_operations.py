@@ -459,6 +459,12 @@ def drain(v):
     v.do("node undrain " + node)
 
 
+@row("rehearsal.start", runs=True, alone=True)
+def rehearse(v):
+    v.do("rehearsal run")
+    assert v.site.c.kedge(None, "rehearsal", "ls")["complete"]
+
+
 @row("site.shutdown site.resume", runs=True, alone=True)
 def shut_down(v):
     running = {vm["name"] for vm in v.site.rows("vm") if vm["want"] == "running"}

@@ -347,6 +347,11 @@ def rotate_ca(a):
 
 
 @operation(1)
+def rehearse(a):
+    a.kedge("rehearsal", "run")
+
+
+@operation(1)
 def silence(a):
     alert = a.random.choice(require(a.kedge("alert", "ls")["alerts"]))
     a.kedge("alert", "silence", alert["code"], "--for", "1m", "--reason", "known")

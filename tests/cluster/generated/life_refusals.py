@@ -33,6 +33,8 @@ RULES = [
     # P8: a member that was stolen would get the new key.
     Rule("cert rotate-ca", (CONFLICT,), r"n\d is down\. If it was stolen", ONE_ABSENT),
     Rule("cert rotate-ca", (NOT_YET,), "the rotation continues", FAULT),
+    # A node or its engine has failed during its rehearsals.
+    Rule("rehearsal run", (CONFLICT, NOT_YET), "rehearsal", FAULT),
     # The alert has cleared since it was listed, or another administrator has ended the silence.
     Rule("alert (un)?silence", (NOT_FOUND,), "not found", ALWAYS),
     # A further failure has joined the incident since it was listed.

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The site of test_life.py: its machines, and what must hold once it has healed and once it is empty."""
 import collections
+import concurrent.futures
 import contextlib
 import glob
 import json
@@ -282,6 +283,26 @@ class Site:
         yield from (f"volume {volume}" for volume in self.rows("volume") if not self.is_at_rest(volume))
         if not self.absent and self.c.kedge(self.first, "cert", "ls")["ca"]["rotation"] not in (None, "complete"):
             yield "the CA is being rotated"
+
+    @contextlib.contextmanager
+    def keeps_promise(self):
+        """A settled, complete site never says no, and says yes again after it has rehearsed everything."""
+        refusals, is_over = set(), threading.Event()
+
+        def watch():
+            while not self.absent and not is_over.wait(0.2):
+                status = self.c.status(self.first)
+                refusals.update([status["may_fail"]] * (status["failover"] == "no"))
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            watcher = pool.submit(watch)
+            try:
+                yield
+                answer = self.c.kedge(self.first, "rehearsal", "run", timeout=SETTLE_S)
+            finally:
+                is_over.set()
+            watcher.result()
+        assert not refusals and (self.absent or answer["failover"] == "yes"), (refusals, answer)
 
     def wrong_qemus(self, vms):
         """Paused and prepared ones count too."""

@@ -64,6 +64,7 @@ class Agents(unittest.TestCase):
     step_needs = ("etcd", "servers", "release-5ffec67")
     test_api = benchmark(rivals=[ETCD])
     test_changes = benchmark("--only", "1", rivals=[ETCD])
+    test_rehearsals = benchmark()
     test_deltas = benchmark(rivals=[MINIO])
     test_idle_site = benchmark(rivals=[MINIO])
     test_instant_restore = benchmark()

@@ -61,6 +61,8 @@ static void parse_node(char *text, node_id_t id, struct scheduler_node *node, st
 			node->is_flapping = true;
 		else if (is(&w, "emulated"))
 			node->host = SCHEDULER_EMULATED;
+		else if (is(&w, "unplugged"))
+			node->doubts = node->unplugged = NETWORK_BIT(0);
 		else if (is(&w, "full"))
 			node->disk_free = 0;
 		else if (is(&w, "label"))
@@ -100,6 +102,12 @@ static bool parse_state(const struct word *w, struct scheduler_vm *vm, struct sc
 		vm->waiting_since = NOW - w->number * USEC_PER_SEC;
 	else if (is(w, "new"))
 		vm->first_start_since = NOW - w->number * USEC_PER_SEC;
+	else if (is(w, "nic"))
+		vm->networks = NETWORK_BIT(0);
+	else if (is(w, "broken"))
+		vm->cannot_start |= node_set_of(w->number);
+	else if (is(w, "untried"))
+		vm->unverified |= node_set_of(w->number);
 	else if (is(w, "disk"))
 		for (const char *digit = w->value; *digit; digit++)
 			add_replica(disk, (node_id_t)(*digit - '0'));

@@ -18,7 +18,7 @@ struct world {
 
 /* clang-format off */
 /* A node is its zone, or "-", followed by any of:
- *   down  drained  flapping  emulated  full (its disk)  label=VALUE
+ *   down  drained  flapping  emulated  full (its disk)  unplugged  label=VALUE
  * Nodes are numbered from 1. Each has capacity for VMs with sizes that add up to 4.
  *
  * A VM is its name, followed by any of:
@@ -26,6 +26,7 @@ struct world {
  *   nodes=NODES  zone=NAME  label=VALUE  prefer=VALUE  spread  preemptible
  *   with=GROUP  apart=GROUP, and after either: soft  zones
  *   after=VM (delay 10 s, timeout 60 s)  ran=SECONDS  waited=SECONDS (default 5)
+ *   nic  broken=NODE (its rehearsal has failed there)  untried=NODE
  *   new, or new=SECONDS since its first start was due
  * NODES has one digit for each node. */
 /* clang-format on */

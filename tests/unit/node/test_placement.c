@@ -37,6 +37,14 @@ static const struct situation starts[] = {
 	{"a preference beats free memory", "-,- label=p", "a on=2, b prefer=p", "2 2"},
 	{"the preferred node is full", "-,- label=p", "a on=2 size=4, b prefer=p", "2 1"},
 	{"KVM beats a preference", "-,- label=p emulated", "a prefer=p", "1"},
+	/* Rehearsals */
+	{"failover avoids a failed rehearsal", "- down,-,-", "a on=1 broken=2, b on=3 size=3", "3 3"},
+	{"but tries that node if it is the last", "- down,-", "a on=1 broken=2", "2"},
+	{"failover prefers a verified node", "- down,-,-", "a on=1 untried=2, b on=3 size=3", "3 3"},
+	{"but does not wait for one", "- down,-", "a on=1 untried=2", "2"},
+	{"untried beats broken", "- down,-,-", "a on=1 broken=2 untried=3, b on=3 size=3", "3 3"},
+	{"a preference beats a verification", "- down,- label=p,-", "a on=1 untried=2 prefer=p", "2"},
+	{"other starts ignore what is pending", "-,-", "a untried=2, b on=1", "2 1"},
 	/* Anti-affinity */
 	{"apart despite free memory", "-,-", "a on=2 size=3, b apart=g, c apart=g", "2 1 2"},
 	{"more members than nodes", "-,-", "a apart=g, b apart=g, c apart=g", "1 2 -"},
@@ -187,6 +195,10 @@ static const struct situation verdicts[] = {
 
 /* If node 1 fails: the VMs that stop, and the size of those that only lack capacity. */
 static const struct situation losses[] = {
+	{"the only standby has failed its rehearsal", "-,-", "a on=1 broken=2", "1 0"},
+	{"another standby has not", "-,-,-", "a on=1 broken=2", "0 0"},
+	{"the standby has no carrier", "-,- unplugged", "a on=1 nic, b on=1", "1 0"},
+	{"a pending rehearsal is no loss", "-,-", "a on=1 untried=2", "0 0"},
 	{"enough capacity", "-,-", "a on=1 size=2, b on=2 size=2", "0 0"},
 	{"fragmented capacity", "-,-,-", "a on=1 size=3, b on=2 size=2, c on=3 size=2", "1 3"},
 	{"a pending start counts", "-,-", "a on=1 size=3, b size=2", "1 3"},

@@ -1,0 +1,280 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The latent faults of promises.tsv. Each is planted on entry, and repaired on exit."""
+import contextlib
+import ctypes
+import glob
+import itertools
+import json
+import os
+import pathlib
+import subprocess
+
+import harness
+import latent_faults
+import traffic
+from promise_sites import CLIENT, MANAGEMENT, TILL, web_vm
+
+FAULTS = {}  # by name: what the site needs in addition, and the fault
+NUMBERS = itertools.count()
+ROUTER = "10.77.0.254"
+
+
+def fault(needs=None):
+    def register(function):
+        FAULTS[function.__name__.replace("_", "-")] = needs, contextlib.contextmanager(function)
+        return function
+    return register
+
+
+def run(*argv):
+    subprocess.run(argv, check=True)
+
+
+@contextlib.contextmanager
+def replaced(c, i, path, content=b""):
+    """In place of the file at @path, node @i sees @content, which is bytes or the path of another file."""
+    stand_in, path = content, os.path.realpath(path)
+    if isinstance(content, bytes):
+        stand_in = pathlib.Path(c.root, f"damaged-{next(NUMBERS)}")
+        stand_in.write_bytes(content)
+    with open(f"/proc/{c.agent(i)}/ns/mnt", "rb") as namespace:
+        call_inside(namespace, "mount", str(stand_in), path)
+        try:
+            yield
+        finally:
+            call_inside(namespace, "umount2", path)
+
+
+def call_inside(namespace, function, *paths):
+    """In a child that executes no program there, because its libraries may be the damaged files."""
+    bind, detach, libc = 4096, 2, ctypes.CDLL(None)
+    arguments = [*map(os.fsencode, paths), *((None, bind, None) if function == "mount" else (detach,))]
+    pid = os.fork()
+    if pid == 0:
+        os._exit(bool(libc.setns(namespace.fileno(), 0) or getattr(libc, function)(*arguments)))
+    assert os.waitpid(pid, 0)[1] == 0, f"{function} {paths}"
+
+
+@contextlib.contextmanager
+def changed(command, do, undo):
+    run(*command, *do)
+    try:
+        yield
+    finally:
+        run(*command, *undo)
+
+
+# --- what some faults need ---
+
+def office(s):
+    """UEFI, a TPM, a boot from the network, and a tap device in a managed network."""
+    network = {"kind": "network", "name": "back", "managed": True}
+    if s.c is not s.first:
+        s.c.apply(1, json.dumps(network))
+    s.apply(network, {"kind": "vm", "name": "office", "memory": "128MiB", "firmware": "uefi", "tpm": True,
+                      "boot-order": ["network"], "networks": ["back"], "disks": s.disks(), "qos": {"cpu-limit": 10}})
+    s.first.wait_for(lambda: s.first.vm(1, "office")["state"] == "running", 60, "it runs")
+    assert s.first.vm(1, "office")["node"] == "n1"
+    s.probes["office"] = lambda: s.vm_runs("office")
+
+
+def router(s):
+    forwards = "sysctl.net.ipv4.ip_forward=1 sysctl.net.ipv4.conf.default.send_redirects=0"
+    s.apply(web_vm("router", "lan", ROUTER, forwards + " sysctl.net.ipv4.conf.all.send_redirects=0", disks=s.disks()))
+    s.c.wait_for(lambda: s.serves(ROUTER), harness.BOOT_S, "the router is up")
+    assert s.c.vm(1, "router")["node"] == "n1"
+
+
+def management_address(s):
+    def accepts():
+        with contextlib.suppress(OSError), traffic.open_socket(s.c.hub) as client:
+            client.settimeout(1)
+            client.connect((MANAGEMENT, harness.PORT))
+            return True
+        return False
+
+    s.publish("management", accepts, {"kind": "management-address", "name": "default", "address": MANAGEMENT})
+
+
+def medium(s):
+    pathlib.Path(s.c.root, "tools.iso").write_bytes(b"tools" * 4096)
+    s.first.command(1, "image", "add", "tools", s.c.root + "/tools.iso")
+    s.apply(web_vm("kiosk", "tills", "10.77.1.51", disks=s.disks(), cdrom=["tools"]))
+    s.c.wait_for(latent_faults.stored_file(s.c, s.standby, s.c.root + "/tools.iso").exists, 60, "the standby has it")
+    s.probes["kiosk"] = lambda: s.vm_runs("kiosk") and s.serves("10.77.1.51")
+
+
+def backups(s):
+    def is_saved():
+        return s.c.command(s.standby, "backup", "run", "till", "--target", "nas", check=False).returncode == 0
+
+    os.mkdir(s.c.root + "/nas")
+    s.apply({"kind": "backup-target", "name": "nas", "type": "directory", "path": s.c.root + "/nas"},
+            {"kind": "backup-policy", "name": "daily", "target": "nas", "vms": ["till"], "interval": "1d"})
+    s.c.wait_for(is_saved, 60, "a backup succeeds")
+    s.probes["backup"] = is_saved
+
+
+def everything(s):
+    for add in (office,) if s.c is not s.first else (office, management_address, backups):
+        add(s)
+
+
+@fault(everything)
+def none(s):
+    yield
+
+
+# --- the quorum ---
+
+@fault(router)
+def witness_behind_router_vm(s):
+    with contextlib.ExitStack() as routes:
+        for own, peer in (2, 3), (3, 2):
+            route = f"{s.c.node(peer).host}/32", "via", ROUTER
+            routes.enter_context(changed(["ip", "-n", s.c.node(own).namespace, "route"], ["add", *route], ["del", *route]))
+        yield
+
+
+@fault()
+def survivors_not_linked(s):
+    route = "blackhole", s.c.node(3).host
+    with changed(["ip", "-n", s.c.node(2).namespace, "route"], ["add", *route], ["del", *route]):
+        yield
+
+
+@contextlib.contextmanager
+def exhausted(directory, option, used):
+    """The tmpfs at @directory has nothing left of one resource."""
+    with changed(["mount", directory, "-o"], [f"remount,{option}={used(os.statvfs(directory))}"],
+                 ["remount,size=1g,nr_inodes=100k"]):
+        yield
+
+
+@fault()
+def standby_without_inodes(s):
+    with exhausted(s.c.node(s.standby).dir, "nr_inodes", lambda fs: fs.f_files - fs.f_ffree):
+        yield
+
+
+@fault()
+def witness_without_inodes(s):
+    with exhausted(s.c.node(3).dir, "nr_inodes", lambda fs: fs.f_files - fs.f_ffree):
+        yield
+
+
+@fault()
+def witness_full(s):
+    with exhausted(s.c.node(3).dir, "nr_blocks", lambda fs: fs.f_blocks - fs.f_bfree + 4):
+        yield
+
+
+# --- networks ---
+
+@fault()
+def no_carrier(s):
+    with changed(["ip", "-n", s.c.hub, "link", "set", f"t{s.standby}"], ["down"], ["up"]):
+        yield
+
+
+@fault()
+def wrong_switch(s):
+    with changed(["ip", "-n", s.c.hub, "link", "set", f"t{s.standby}", "master"], ["other"], ["tills"]):
+        yield
+
+
+@fault()
+def uplink_renamed(s):
+    link = ["ip", "-n", s.c.node(s.standby).namespace, "link", "set"]
+    with changed(link, ["eth1", "down", "name", "eno2"], ["eno2", "name", "eth1", "up"]):
+        yield
+
+
+# --- addresses, alerts and backups; any surviving host could take these over ---
+
+@fault()
+def balancer_without_address(s):
+    with contextlib.ExitStack() as addresses:
+        for i in s.survivors:
+            address = f"10.77.1.{i}/24", "dev", "eth1"
+            addresses.enter_context(changed(["ip", "-n", s.c.node(i).namespace, "addr"], ["del", *address],
+                                            ["add", *address]))
+        yield
+
+
+@fault()
+def backend_admits_one_node(s):
+    with latent_faults.blocked(s.c, s.survivors, TILL, 80):
+        yield
+
+
+@fault(management_address)
+def http_off(s):
+    with latent_faults.http_off(s.c, s.survivors):
+        yield
+
+
+@fault()
+def webhook_admits_one_node(s):
+    with latent_faults.blocked(s.c, s.survivors, CLIENT, s.receiver.server_port):
+        yield
+
+
+@fault(backups)
+def backup_mount_missing(s):
+    with latent_faults.unmounted(s.c, s.standby, s.c.root + "/nas"):
+        yield
+
+
+# --- QEMU and its files ---
+
+def add_empty_file(name, pattern, needs=None):
+    def plant(s):
+        with replaced(s.c, s.standby, glob.glob(pattern)[0]):
+            yield
+
+    plant.__name__ = name
+    fault(needs)(plant)
+
+
+add_empty_file("bios", "/usr/share/seabios/bios-256k.bin")
+add_empty_file("kernel_loader", "/usr/share/qemu/linuxboot_dma.bin")
+add_empty_file("qemu_library", "/usr/lib/*/libpixman-1.so.0")
+add_empty_file("uefi_code", "/usr/share/OVMF/OVMF_CODE_4M.fd", office)
+add_empty_file("swtpm", "/usr/bin/swtpm", office)
+add_empty_file("nic_rom", "/usr/share/qemu/efi-virtio.rom", office)
+add_empty_file("tun_device", "/dev/net/tun", office)
+
+
+@fault()
+def bios_of_the_right_size(s):
+    path = "/usr/share/seabios/bios-256k.bin"
+    with replaced(s.c, s.standby, path, b"\xf4" * os.path.getsize(path)):  # HLT
+        yield
+
+
+@fault()
+def qemu_modules_missing(s):
+    with latent_faults.unmounted(s.c, s.standby, glob.glob("/usr/lib/*/qemu")[0]):
+        yield
+
+
+@fault(medium)
+def iso_deleted(s):
+    latent_faults.stored_file(s.c, s.standby, s.c.root + "/tools.iso").unlink()
+    yield
+
+
+@fault()
+def kernel_damaged(s):
+    with latent_faults.lost_file(s.c, [s.standby], harness.GUEST + "/vmlinuz", latent_faults.damage):
+        yield
+
+
+# --- rules ---
+
+@fault()
+def placement_rule(s):
+    s.c.command(1, "vm", "set", "till", "placement.nodes=[n1]")
+    yield
+    s.c.command(s.standby, "vm", "set", "till", "placement.nodes=[]")
