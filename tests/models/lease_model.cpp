@@ -109,6 +109,7 @@ static int verbose = 0;                            // 1: show each state of the 
 	X(movleader)    \
 	X(movnover)     \
 	X(movunguard)   \
+	X(movunstarted) \
 	X(kill)
 #define DEFINE(name) static int bug_##name = 0;
 MISTAKES(DEFINE)
@@ -557,6 +558,9 @@ static const char *what_is_broken(const State &s)
 			moved |= v.log[i].type == MOVE;
 	if (!moved && s.h[0].vm == NONE)
 		return "P5: the VM is gone, though nobody took it over";
+	for (const Voter &v : s.v)
+		if (movable && !applied(v).movable && s.h[0].started <= applied(v).gen)
+			return "P6: no other node may take the VM over, though its owner has never started it";
 	if (s.h[0].vm == RUNS && s.h[1].vm == RUNS)
 		return "P1: the VM executes on two nodes";
 	return s.both ? "P2: it is started while its former owner still executes" : NULL;
@@ -723,7 +727,8 @@ static void movable_steps(const State &s, int l)
 		emit(t, MOVABLE_ALONE);
 	}
 	t = s;
-	if (s.withdrawals < 2 && r.movable && r.owner == 0 && !in_flight(v)) {
+	bool has_started = s.h[0].started > r.gen; // what the owner's report shows, however late it arrives
+	if (s.withdrawals < 2 && r.movable && r.owner == 0 && !in_flight(v) && (has_started || bug_movunstarted)) {
 		t.withdrawals++;
 		append(t.v[l], UNMOVABLE, 0, r.mver);
 		emit(t, WITHDRAW);

@@ -65,6 +65,7 @@ run 0 lease_model EL=0 MV=3 movable doubled
 run 0 lease_model EL=1 MV=1 noack lag
 run 0 lease_model EL=0 MV=3 movable noack lag
 run 1 lease_model nlnowait
+run 1 lease_model movunstarted movable EL=0 MV=3
 run 0 members_model EL=1 DOWN=2 LIVE=50
 run 0 members_model NODES=2 EL=1 DOWN=3 SAVE=2 RESTORE=2 LIVE=50
 run 0 members_model EL=1 SAVE=0 DAMAGE=2 LIVE=5

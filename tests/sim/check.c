@@ -36,6 +36,24 @@ void sim_check_step(struct world *w)
 		}
 }
 
+uint64_t *sim_resumed(struct world *w, const char *vm)
+{
+	CHECK(vm[2] >= '0' && vm[2] < '0' + SIM_VMS);
+	return &w->resumed[vm[2] - '0'];
+}
+
+/* L21: only a VM that has started on its owner may have to wait for that node. */
+void sim_check_movable(struct world *w, unsigned node)
+{
+	const struct node *n = w->hosts[node].node;
+
+	for (const struct store_vm *vm = n->vms; vm < n->vms + n->n_vms; vm++)
+		if (vm->owner && !vm->movable && store_level(w->hosts[node].store) >= FEATURE_FIRST_STARTS &&
+		    *sim_resumed(w, vm->spec.name) < vm->gen)
+			sim_violate(w, "P6", "%s is not movable, but generation %llu has never started", vm->spec.name,
+				    (unsigned long long)vm->gen);
+}
+
 /* A node reads only rows that were changed, and decides by what it has: that must be what the store has. */
 void sim_check_copy(struct world *w, unsigned node)
 {

@@ -208,6 +208,8 @@ void sim_vm_resume(void *ctx, const char *vm, uint64_t gen)
 	struct world *w = world_of(ctx);
 	struct process *p = sim_process(h, vm, gen);
 
+	if (gen > *sim_resumed(w, vm))
+		*sim_resumed(w, vm) = gen;
 	if (p)
 		sim_after(w, USEC_PER_MS + sim_random(w, 5 * USEC_PER_MS), resume_event, OWNER_MACHINE, h->id)->a =
 			(uint64_t)p->pid;

@@ -46,6 +46,7 @@ static const char *const bugs[] = {
 	"movleader",
 	"movnover",
 	"movunguard",
+	"movunstarted",
 	"eager_cold",
 	"ack_before_slowest",
 	"accept_old_ballot",

@@ -221,10 +221,11 @@ struct world {
 	bool acts;                   /* people do what they should not (acts.c) */
 	unsigned created[16];        /* how often somebody was told that they did so */
 	uint64_t proposals;
-	unsigned pinned;  /* VMs that were unmovable when that node died: a bit each */
-	unsigned dead;    /* a node that stays without power after all others are healed; 0: none */
-	unsigned witness; /* the node that is one; 0: none */
-	bool is_wan;      /* every link has round trips of 500 ms and loses 5 % of its packets */
+	uint64_t resumed[SIM_VMS]; /* the highest generation of each VM that an agent has resumed */
+	unsigned pinned;           /* VMs that were unmovable when that node died: a bit each */
+	unsigned dead;             /* a node that stays without power after all others are healed; 0: none */
+	unsigned witness;          /* the node that is one; 0: none */
+	bool is_wan;               /* every link has round trips of 500 ms and loses 5 % of its packets */
 	bool healing;
 	int32_t next_pid;
 
@@ -436,6 +437,8 @@ void sim_stories_start(struct world *w);
 /* ---- check.c ---- */
 void sim_check_step(struct world *w);
 /* Does it decide by what the store has? */
+uint64_t *sim_resumed(struct world *w, const char *vm);
+void sim_check_movable(struct world *w, unsigned node);
 void sim_check_copy(struct world *w, unsigned node);
 void sim_check_agreement(struct world *w, unsigned node);
 void sim_check_end(struct world *w);

@@ -117,7 +117,6 @@ class Replicas(Case):
         self.c.apply(1, "{kind: volume, name: loose, size: 1MiB, replicas: 2, nodes: [n3, n2]}")
         self.c.cut(3)
         self.c.wait_for(lambda: disks.volume(self.c, 1, "loose")["primary"] == "n2", 60, "n2 takes over", poll=0.3)
-        self.c.command(1, "node", "fence-ack", "n3", "--yes")  # the VM has never been movable (P1)
         self.wait_running("double")
         subprocess.run(["chattr", "-i", self.volumes], check=True)
         self.c.power_on(3)
