@@ -26,6 +26,7 @@ kedge_library(volume_engine SOURCES
   engine/engine_direct.c engine/engine_effects.c engine/engine_erase.c engine/engine_guests.c engine/engine_io.c
   engine/engine_key.c engine/engine_label.c engine/engine_leave.c engine/engine_links.c engine/engine_loss.c
   engine/engine_blank.c engine/engine_meta.c engine/engine_pace.c engine/engine_preview.c engine/engine_room.c engine/engine_scrub.c
+  engine/engine_speeds.c
   engine/engine_seal.c engine/engine_sock.c engine/engine_stamps.c engine/engine_static.c engine/engine_sums.c
   engine/engine_tell.c engine/engine_volume.c engine/gate.c engine/static.c engine/static_file.c
   io/closer.c io/disk_do.c io/disk_io.c io/disk_sync.c io/scope.c io/scratch.c io/spin.c io/workers.c

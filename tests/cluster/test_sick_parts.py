@@ -127,6 +127,9 @@ class Rounds(unittest.TestCase):
             with self.subTest(name_of(r)), Site("sick-" + r.name) as c:
                 self.play(c, r, FAULTS[r.name])
 
+    def disturb(self, c, sick):
+        """Called once the fault has begun."""
+
     def play(self, c, r, fault):
         if fault.pool == "hdd":
             c.add_hard_disks(*NODES)
@@ -137,6 +140,7 @@ class Rounds(unittest.TestCase):
             verdicts = Verdicts(c, sick, r)
             before = db.rate_over(NORMAL_S)
             with fault.begin(c, sick, r.amount):
+                self.disturb(c, sick)
                 began = db.mark()
                 verdicts.watch(ALERT_S, until=lambda: verdicts.right)
                 during, alert = db.rate_since(began), verdicts.right
@@ -150,6 +154,19 @@ class Rounds(unittest.TestCase):
             db.stop_and_verify()
         self.assertFalse(verdicts.wrong, "these alerts blame a healthy part")
         self.assertTrue(alert or during > before / 2, f"no alert names the part within {ALERT_S} s: {seen}")
+
+
+class Restarted(Rounds):
+    """The new engine has never seen the disk at its usual speed."""
+
+    slow = True
+
+    def test_the_alert_names_the_part(self):
+        with Site("sick-restarted") as c:
+            self.play(c, choose_round("flush:100:peer:follower"), FAULTS["flush"])
+
+    def disturb(self, c, sick):
+        c.kill(sick, "kedge-vol")
 
 
 class HeavyLoad(unittest.TestCase):

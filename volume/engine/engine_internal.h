@@ -481,4 +481,8 @@ struct vol *engine_find(struct engine *g, const char *name);
 /* ---- engine_pace.c ---- */
 void pace_turn(struct engine *g, usec_t now);
 
+/* ---- engine_speeds.c ---- */
+/* After a period in which @p was written. */
+void speeds_step(struct pool *p, usec_t now);
+
 #endif

@@ -72,6 +72,8 @@ static void judge_pool(struct engine *g, struct pool *p, usec_t length, usec_t n
 		v = v->next;
 	p->device_bytes = v ? device_bytes(v) : 0;
 	pace_disk_judge(&p->disk.pace, before && p->device_bytes > before ? p->device_bytes - before : 0, length, now);
+	if (v)
+		speeds_step(p, now);
 }
 
 void pace_turn(struct engine *g, usec_t now)

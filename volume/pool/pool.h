@@ -46,6 +46,10 @@ struct pool {
 	} room;
 	struct backlog_disk disk;
 	uint64_t device_bytes; /* engine_pace.c */
+	struct pool_speeds {   /* engine_speeds.c */
+		struct speeds_note noted;
+		usec_t next_look; /* USEC_INFINITY: a job is under way */
+	} speeds;
 };
 
 struct engine_pool_list {

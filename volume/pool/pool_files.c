@@ -342,6 +342,21 @@ static uint64_t identity_of(int volumes)
 	return st.stx_ino ^ ((uint64_t)st.stx_btime.tv_sec * 1000000000 + st.stx_btime.tv_nsec);
 }
 
+uint64_t pool_volumes_identity(const char *dir)
+{
+	char path[PATH_BYTES_MAX + 16];
+	uint64_t identity;
+	int fd;
+
+	(void)snprintf(path, sizeof path, "%s/volumes", dir);
+	fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	if (fd < 0)
+		return 0;
+	identity = identity_of(fd);
+	(void)close(fd);
+	return identity;
+}
+
 struct pool_probe pool_probe(const char *dir, const char *name)
 {
 	struct pool_probe p = {.state = POOL_OK};

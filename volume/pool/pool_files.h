@@ -72,4 +72,7 @@ struct pool_probe {
 /* Of the pool in @dir. It blocks while the file system does. */
 struct pool_probe pool_probe(const char *dir, const char *name);
 
+/* Tells the directory `volumes` in @dir from a copy of it, and from that of another disk. 0: there is none. */
+uint64_t pool_volumes_identity(const char *dir);
+
 #endif

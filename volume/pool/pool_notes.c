@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The file `ID` has the line "POOL NUMBER HISTORY". The file `cleanup` has lines "POOL IDENTITY" and
- * "POOL IDENTITY ID". The file `ID.epoch` has the line "EPOCH". Numbers are hexadecimal. */
+ * "POOL IDENTITY ID". The file `ID.epoch` has the line "EPOCH". The file `POOL.speeds` has the line
+ * "IDENTITY TIME...". Numbers are hexadecimal. */
 #include "volume/pool/pool_notes.h"
 
 #include <dirent.h>
@@ -157,6 +158,54 @@ int notes_read_places(const char *dir, struct buf *ret, struct err *e)
 	if (d)
 		(void)closedir(d);
 	return error && error != ENOENT ? err_set(e, -error, "read '%s': %s", path, strerror(error)) : 0;
+}
+
+/* ---- speeds ---- */
+
+static void speeds_path(const char *dir, const char *pool, char ret[PATH_BYTES + NAME_BYTES_MAX])
+{
+	(void)snprintf(ret, PATH_BYTES + NAME_BYTES_MAX, "%s/" NOTES "/%s.speeds", dir, pool_shown(pool));
+}
+
+int notes_put_speeds(const char *dir, const char *pool, const struct speeds_note *note)
+{
+	char path[PATH_BYTES + NAME_BYTES_MAX];
+	struct buf line = {0};
+	int fd, rc;
+
+	path_of(dir, "", path);
+	if (access(path, F_OK) < 0)
+		(void)mkdir(path, 0700);
+	speeds_path(dir, pool, path);
+	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	if (fd < 0)
+		return -errno;
+	buf_printf(&line, "%016" PRIx64, note->identity);
+	for (size_t i = 0; i < PACE_CLASSES; i++)
+		buf_printf(&line, " %016" PRIx64, note->usual[i]);
+	buf_append(&line, "\n", 1);
+	rc = write(fd, line.data, line.len) == (ssize_t)line.len ? 0 : -EIO;
+	(void)close(fd);
+	buf_free(&line);
+	return rc;
+}
+
+struct speeds_note notes_read_speeds(const char *dir, const char *pool, uint64_t identity)
+{
+	char path[PATH_BYTES + NAME_BYTES_MAX], *rest;
+	struct speeds_note note = {0};
+	struct buf text = {0};
+	bool is_valid;
+
+	speeds_path(dir, pool, path);
+	is_valid = file_read(path, FILE_BYTES_MAX, &text, NULL) == 0;
+	buf_append(&text, "", 1);
+	rest = (char *)text.data;
+	is_valid = is_valid && parse_number(strsep(&rest, " "), &note.identity) && note.identity == identity;
+	for (size_t i = 0; i < PACE_CLASSES && is_valid; i++)
+		is_valid = parse_number(strsep(&rest, " \n"), &note.usual[i]) && note.usual[i] <= UINT32_MAX;
+	buf_free(&text);
+	return is_valid ? note : (struct speeds_note){.identity = identity};
 }
 
 /* ---- epochs ---- */

@@ -5,6 +5,7 @@
 #ifndef KEDGE_VOLUME_POOL_NOTES_H
 #define KEDGE_VOLUME_POOL_NOTES_H
 
+#include "volume/core/pace.h"
 #include "volume/pool/pool_files.h"
 
 /* The move that has led a replica to its pool. */
@@ -27,6 +28,16 @@ void notes_put_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES], uint32_
 void notes_remove_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES]);
 /* False: there is none. */
 bool notes_read_epoch(const char *dir, const uint8_t id[VOLUME_ID_BYTES], uint32_t *ret);
+
+/* V77: the usual flush times of the disk with @identity. The note is not synced. */
+struct speeds_note {
+	uint64_t identity;
+	usec_t usual[PACE_CLASSES];
+};
+
+int notes_put_speeds(const char *dir, const char *pool, const struct speeds_note *note) KEDGE_MUST_CHECK;
+/* The times are 0 if the note is missing or damaged, or names another disk. */
+struct speeds_note notes_read_speeds(const char *dir, const char *pool, uint64_t identity);
 
 /* The disk of a pool, and perhaps an erased replica that may have left something on it. */
 struct cleanup_note {
