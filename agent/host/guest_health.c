@@ -56,6 +56,8 @@ static void load_check(struct guests *g, struct guest *guest)
 	h->state = (struct health_state){.last_tick = h->state.last_tick, .is_stale = true};
 	h->unavailable = 0;
 	h->next_report = 0;
+	if (guest->observer.awaited_check > guest->observer.up_since) /* I5: it was down while the old check failed */
+		guest->observer.up_since = guest->observer.awaited_check;
 }
 
 /* The cluster records only a guest's most recent addresses, so the one that passed last is added. */

@@ -122,14 +122,16 @@ void guest_observe_exit(struct guests *g, const struct guest *guest)
 /* I5: the best evidence that this guest can give. END_OPEN: it has not given that yet. */
 static enum interruption_end response(struct guests *g, struct guest *guest)
 {
-	const struct guest_observer *o = &guest->observer;
+	struct guest_observer *o = &guest->observer;
 	const struct guest_health *h = &guest->health;
 	enum health_result result = guests_health(g, guest->vm, guest->gen);
 
 	if (result == HEALTH_SKIPPED || h->verdict[0])
 		return END_OPEN;
-	if (h->check.type != HEALTH_NONE && !h->check.is_optional && result != HEALTH_UNAVAILABLE)
+	if (h->check.type != HEALTH_NONE && !h->check.is_optional && result != HEALTH_UNAVAILABLE) {
+		o->awaited_check = h->state.has_passed ? 0 : clock_boottime();
 		return h->state.has_passed ? END_CHECK : END_OPEN;
+	}
 	if (!o->awaits_network)
 		return END_RUNNING;
 	return cards_heard_at(g->cards, guest->vm) >= o->booted ? END_NETWORK : END_OPEN;

@@ -88,6 +88,7 @@ struct guest_observer {
 	usec_t booted, up_since; /* 0: before this kedged knew it */
 	usec_t arrived;          /* by a live migration, or 0 */
 	usec_t last_good;        /* examination */
+	usec_t awaited_check;    /* when it last lacked a first pass of its check; 0: it has passed, or has no check */
 	uint32_t stall_cause;    /* enum interruption_cause; 0: it does not stand still */
 	usec_t stalled, respond_by;
 	bool has_powered_off;

@@ -423,20 +423,46 @@ class Guest(Observed):
 
 class Migrated(Case):
     slow = True
+    needs_linux = True
+    namespaces = True
 
     def test_the_target_ends_what_the_source_left_open(self):
-        """A check that fails keeps the record open, as a report does that the migration overtakes."""
-        c, text = self.c, self.c.vm_yaml("moved", memory="32MiB")
-        self.create("moved", text + "ha: {check: {type: agent, start-period: 1h}}\n")
+        """A guest that no longer uses its network keeps the record open, as does a report that a move overtakes."""
+        c, nic = self.c, "networks: [back]\n"
+        harness.build_guest(harness.BIOS_GUEST)
+        c.apply(1, "kind: network\nname: back\nmanaged: true\nencrypt: false\n")
+        self.create("moved", c.vm_yaml("moved", extra=nic))
+        self.until(lambda: c.vm(1, "moved")["answers_at"], "it has an address", harness.BOOT_S)
+        c.apply(1, c.vm_yaml("moved", extra=nic, guest=harness.BIOS_GUEST))
         self.kill_qemu("moved")
         self.until(lambda: self.records("moved")[0]["booted"], "it has booted again")
+        c.holds_for(lambda: not self.records("moved")[0]["end"], 1, "the source waits for its network")
         self.kedge("vm", "move", "moved")
         moved = time.time()
-        c.holds_for(lambda: not self.records("moved")[0]["end"], 2 * TOLERANCE_S, "its check still fails")
-        c.apply(1, text)
         row = self.ended("moved", "exit")
         self.assertEqual(row["ended_by"], "running")
-        self.assertLess(Record(row).end, moved + TOLERANCE_S, row)
+        self.assertLess(Record(row).end, moved + 0.1, "the end is the arrival, and not the target's report")
+
+
+class RemovedCheck(Case):
+    slow = True
+    nodes = 2
+
+    def test_the_downtime_stays(self):
+        c = self.c
+        for vm in "stays", "moved":
+            text = c.vm_yaml(vm, memory="32MiB")
+            self.create(vm, text + "ha: {check: {type: agent, start-period: 1h}}\n")
+            self.kill_qemu(vm)
+            self.until(lambda vm=vm: self.records(vm)[0]["booted"], "it has booted again")
+            if vm == "moved":
+                self.kedge("vm", "move", vm)
+            c.holds_for(lambda vm=vm: not self.records(vm)[0]["end"], 2 * TOLERANCE_S, "its check still fails")
+            removed = time.time()
+            c.apply(1, text)
+            row = self.ended(vm, "exit")
+            self.assertEqual(row["ended_by"], "running")
+            self.assertGreater(Record(row).end, removed - TOLERANCE_S, row)
 
 
 class BlockedDisk(Observed):
