@@ -33,6 +33,24 @@ void ask_begin(struct pack *p, struct buf *params)
 	pack_map(p);
 }
 
+/* A single document does not say that it is outdated, so the node's status is asked. kedge status has its own line. */
+static void warn_if_outdated(const struct args *args, const char *method, const struct msgpack_object *result)
+{
+	static bool has_warned;
+	struct rpc_answer status = {0};
+
+	if (has_warned || strcmp(method, "status") == 0)
+		return;
+	if (args->stale && strcmp(method, "resource.get") == 0 &&
+	    ask_local_status(args, &status, &(struct err){0}) == 0)
+		result = status.result;
+	has_warned = flag_of(result, "outdated");
+	if (has_warned)
+		(void)fprintf(stderr,
+			      "kedge: warning: the node has no quorum or is catching up, so this may be out of date\n");
+	rpc_free(&status);
+}
+
 int ask_within(const struct args *args, const char *method, struct pack *p, usec_t timeout, struct rpc_answer *ret,
 	       struct err *e)
 {
@@ -46,6 +64,8 @@ int ask_within(const struct args *args, const char *method, struct pack *p, usec
 		rc = rpc_call(&target, method, p->out, deadline_request(timeout), ret, e);
 	has_contact |= rc == 0;
 	buf_free(p->out);
+	if (rc == 0)
+		warn_if_outdated(args, method, ret->result);
 	return rc;
 }
 

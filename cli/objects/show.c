@@ -379,6 +379,8 @@ static void print_status(const struct args *args, const struct msgpack_object *s
 		     text_of(s, "node", text, sizeof text), flag_of(s, "stale") ? ", from local state" : "");
 	if (!quorum)
 		(void)printf("NO LEADER. The following is this node's local state and may be out of date.\n");
+	else if (flag_of(s, "outdated"))
+		(void)printf("This node has no lease or is catching up. The following may be out of date.\n");
 	(void)printf("\n");
 	print_nodes(unpack_key(s, "nodes"), "  ");
 	(void)printf("\n");

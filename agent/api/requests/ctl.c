@@ -111,7 +111,7 @@ static bool is_change(const struct request *r)
 	return r->method->kind == METHOD_CHANGE || r->method->kind == METHOD_DERIVED;
 }
 
-static bool is_stale(const struct request *r)
+bool ctl_is_stale(const struct request *r)
 {
 	bool stale = false;
 
@@ -383,7 +383,7 @@ static void time_out(struct request *r)
 /* For whoever can answer it. */
 static void look(struct request *r)
 {
-	if (is_stale(r))
+	if (ctl_is_stale(r))
 		ctl_answer_now(r);
 	else if (r->method->catches_up)
 		catch_up(r);
@@ -447,6 +447,8 @@ bool ctl_step(struct ctl *ctl)
 	bool had_waited = ctl->waits_since != 0;
 
 	ctl->waits = ctl->goes_on = false;
+	if (node_knows(ctl->api->node))
+		ctl->current_at = clock_boottime();
 	list_cache_step(ctl->api);
 	step_some(ctl, true); /* first: guests may wait for what their nodes ask */
 	ctl->until = clock_boottime() + TURN_TIME;

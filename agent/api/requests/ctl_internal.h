@@ -73,12 +73,15 @@ struct ctl {
 	bool waits;                      /* a derived change does, in this turn */
 	usec_t waits_since;              /* since when, or since the last one got through */
 	usec_t until;                    /* when this turn has worked enough */
+	usec_t current_at;               /* when this node's state was last known to be current (L6) */
 	bool goes_on;                    /* there is more to do than this turn had time for */
 };
 
 /* Then say whose it is and what it says, and begin it. It is freed when its answer was handed out. */
 struct request *ctl_request_new(struct ctl *ctl, const struct principal *who, const char *actor);
 void ctl_request_begin(struct request *r);
+/* Does @r ask for the local state? */
+bool ctl_is_stale(const struct request *r);
 
 /* ctl_submit.c: the same for a request that originates in this process. */
 void ctl_request_submit(struct request *r, const char *method, const struct buf *params, reply_fn done, void *ctx);
