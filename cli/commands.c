@@ -329,7 +329,8 @@ const struct command core_commands[] = {
 	 "scrub a volume: compare its replicas and repair them",
 	 "Bad blocks are found by checksum or by majority, and repaired. If neither decides, --primary-wins\n"
 	 "selects the primary's data. If no replica can read a block, --accept-data-loss overwrites its\n"
-	 "unreadable sectors with zeroes, and accepts those that only fail their checksums.",
+	 "unreadable sectors with zeroes, and accepts those that only fail their checksums.\n"
+	 "The command fails if blocks remain unreadable or in conflict.",
 	 "--label --primary-wins --accept-data-loss --dry-run", 1 | FOR_EACH | PREVIEWS, command_volume_verify},
 	{"volume force", "NAME --node NODE --accept-data-loss [--yes] [--dry-run]",
 	 "choose the replica to continue with (discards data)",

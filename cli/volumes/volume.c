@@ -374,10 +374,13 @@ int command_volume_verify(const struct args *args, struct err *e)
 	if (args->json)
 		(void)printf("{\"bad_blocks\": %llu, \"unrepaired_blocks\": %llu}\n", (unsigned long long)s.bad,
 			     (unsigned long long)s.unrepaired);
-	else if (s.unrepaired)
-		(void)printf("volume %s: %llu blocks are unreadable or in conflict: see kedge status\n", args->words[0],
-			     (unsigned long long)s.unrepaired);
-	else if (s.bad == 0)
+	if (s.unrepaired)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "volume %s: %llu blocks are unreadable or in conflict: see kedge status", args->words[0],
+			       (unsigned long long)s.unrepaired);
+	if (args->json)
+		return 0;
+	if (s.bad == 0)
 		(void)printf(s.whole ? "volume %s: all replicas are identical\n"
 				     : "volume %s: no differences found, but out-of-sync replicas were not compared "
 				       "(kedge volume ls)\n",

@@ -2,8 +2,11 @@
 """What the demo guest says that it wrote to its disk, and what is there: two witnesses that are not Kedge's."""
 import glob
 import hashlib
+import json
 import os
 import sys
+
+import harness
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../deploy"))
 import guest_log  # noqa: E402
@@ -73,3 +76,15 @@ def same(paths):
 
 def folders(cluster, i):
     return [os.path.basename(p) for p in glob.glob(cluster.node(i).dir + "/volumes/*")]
+
+
+def verify(c, i, name, *options, timeout=harness.COMMAND_S):
+    """The result of a scrub. The command fails if, and only if, it leaves blocks unrepaired."""
+    argv = ["volume", "verify", name, *options, "--json"]
+    done = c.command(i, *argv, check=False, timeout=timeout)
+    if not done.stdout:
+        raise harness.KedgeError(["kedge", *argv], done)
+    found = json.loads(done.stdout)
+    if bool(done.returncode) != bool(found["unrepaired_blocks"]):
+        raise AssertionError(f"exit code {done.returncode} with {found}")
+    return found

@@ -46,7 +46,7 @@ class Case(unittest.TestCase):
         self.c.wait_for(lambda: text in self.c.command(1, "events").stdout, 30, text, poll=0.5)
 
     def verify(self, *options):
-        return self.c.kedge(1, "volume", "verify", "books", *options)["unrepaired_blocks"]
+        return disks.verify(self.c, 1, "books", *options)["unrepaired_blocks"]
 
     def engine_says(self, node, text):
         argv = [harness.BUILD + "/kedge-vol", "--status", self.c.node(node).dir]

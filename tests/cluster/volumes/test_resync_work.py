@@ -47,7 +47,7 @@ class SparseCase(Case):
         subprocess.run(["fallocate", "--punch-hole", "-o", str(offset), "-l", str(MIB), self.files[i]], check=True)
 
     def verify(self):
-        return self.c.kedge(1, "volume", "verify", NAME, timeout=SPARSE_S + harness.LOAD_MARGIN_S)["unrepaired_blocks"]
+        return disks.verify(self.c, 1, NAME, timeout=SPARSE_S + harness.LOAD_MARGIN_S)["unrepaired_blocks"]
 
     def assert_intact(self, *numbers):
         for i in numbers:

@@ -69,7 +69,7 @@ class Reflinks(test_snapshots.Snapshots):
         self.assertEqual(self.scrub(volume), (0, 0))
 
     def scrub(self, volume: str) -> tuple[int, int]:
-        found = self.c.kedge(None, "volume", "verify", volume)
+        found = disks.verify(self.c, None, volume)
         return found["bad_blocks"], found["unrepaired_blocks"]
 
     def add_image(self, name: str, content: bytes) -> None:
