@@ -13,6 +13,7 @@ kedge_program(kedged SOURCES
   kedged.c descriptors.c
   level.c
   link_counts.c
+  machine_check.c
   memory.c
   next_hops.c
   out.c

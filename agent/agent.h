@@ -5,6 +5,7 @@
 
 #include "agent/api/feature.h"
 #include "agent/config.h"
+#include "agent/machine_check.h"
 #include "agent/refusals.h"
 #include "agent/host/host.h"
 #include "agent/image/image.h"
@@ -82,6 +83,7 @@ struct agent {
 	struct refusals refusals;
 	struct hung hung;
 	struct address_check address_check;
+	struct machine_check machine_check;
 	struct crashes *crashes; /* NULL on a witness */
 	struct iteration iteration;
 	usec_t next_hops_at; /* USEC_INFINITY during a lookup */
@@ -342,6 +344,10 @@ bool reserve_is_needed(const struct agent *agent);
 bool reserve_helps(const struct agent *agent);
 /* The same after a start that failed with @e. */
 bool reserve_helps_start(const struct agent *agent, const struct err *e);
+/* The part of reserve_open() that a witness needs. */
+void reserve_open_inodes(const struct agent *agent);
+/* [any] Delete reserved files until @needed inodes are free. */
+void reserve_release_inodes(const struct agent *agent, unsigned needed);
 /* Once per turn. */
 void reserve_step(struct agent *agent, usec_t now);
 

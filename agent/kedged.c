@@ -114,6 +114,8 @@ static void info_step(struct agent *agent, usec_t now)
 	marks_info(agent->marks, &info);
 	hung_step(agent, now, &info);
 	address_check_step(agent, now, &info);
+	machine_check_clock(&agent->machine_check, now, &info);
+	machine_check_memory(&agent->machine_check, agent->page, now, &info);
 	info.is_stalled = service_is_stalled(agent);
 	info.slow_sync_ms = consensus_slow_sync_ms(agent->consensus);
 	memcpy(info.other_name, agent->other_name, sizeof info.other_name);

@@ -4,7 +4,10 @@
  *
  * Whoever fills the disk takes each byte that comes free. So only a quarter is released unasked, for libvirt's files
  * and the like. The rest goes to writes of log and state that have just failed, each as much as it needs
- * (room_retry()). */
+ * (room_retry()).
+ *
+ * Inodes can run out too. The directory `reserve.inodes` has empty files, of which one is deleted before a vital file
+ * is replaced, and half at a start. */
 #include "agent/agent.h"
 
 #include <errno.h>
@@ -19,6 +22,7 @@
 #define PIECE       (1LL << 20)
 #define LOW         (12ULL << 20)
 #define START_NEEDS (32ULL << 20) /* libraft opens its log, and makes the next files */
+#define INODES      32
 #define LOOK_EVERY  USEC_PER_SEC
 #define MAKE_EVERY  (10 * USEC_PER_SEC)
 
@@ -30,6 +34,56 @@ static uint64_t free_for_us(const struct agent *agent)
 	if (statvfs(agent->config.dir, &st) < 0)
 		return UINT64_MAX;
 	return (uint64_t)(geteuid() == 0 ? st.f_bfree : st.f_bavail) * st.f_frsize;
+}
+
+static uint64_t free_inodes(const struct agent *agent)
+{
+	struct statvfs st;
+
+	return statvfs(agent->config.dir, &st) == 0 && st.f_files > 0 ? st.f_ffree : UINT64_MAX;
+}
+
+static void inode_path(const struct agent *agent, unsigned number, char ret[PATH_BYTES_MAX + 32])
+{
+	(void)snprintf(ret, PATH_BYTES_MAX + 32, "%s/reserve.inodes/%u", agent->config.dir, number);
+}
+
+/* Only while as many again stay free. */
+static void keep_inodes(const struct agent *agent)
+{
+	char path[PATH_BYTES_MAX + 32];
+
+	inode_path(agent, 0, path);
+	if (access(path, F_OK) == 0 || free_inodes(agent) < 2ULL * INODES)
+		return;
+	folder_path(agent, "reserve.inodes", path);
+	(void)mkdir(path, 0700);
+	for (unsigned number = INODES; number-- > 0;) { /* number 0 is created last, and released first */
+		int fd;
+
+		inode_path(agent, number, path);
+		fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+		if (fd < 0)
+			return;
+		(void)close(fd);
+	}
+}
+
+void reserve_release_inodes(const struct agent *agent, unsigned needed)
+{
+	char path[PATH_BYTES_MAX + 32];
+	uint64_t has = free_inodes(agent);
+
+	for (unsigned number = 0; number < INODES && has < needed; number++) {
+		inode_path(agent, number, path);
+		has += unlink(path) == 0;
+	}
+}
+
+void reserve_open_inodes(const struct agent *agent)
+{
+	reserve_release_inodes(agent, INODES / 2);
+	keep_inodes(agent);
 }
 
 static off_t size_of(const char *path)
@@ -82,6 +136,7 @@ void reserve_open(const struct agent *agent)
 	folder_path(agent, "reserve", path);
 	room_set_reserve(path);
 	store_use_reserve();
+	reserve_open_inodes(agent);
 	if (free_for_us(agent) < LOW)
 		release_quarter(agent);
 }
@@ -95,6 +150,7 @@ static void make_work(uv_work_t *work)
 	off_t wanted, has;
 	int fd;
 
+	keep_inodes(agent);
 	folder_path(agent, "reserve", path);
 	if (!room_look(agent->config.dir, &room))
 		return;

@@ -85,6 +85,7 @@ static int write_file(const struct agent *agent, const struct buf *content, stru
 	folder_path(agent, "self", path);
 	(void)snprintf(aside, sizeof aside, "%s.new", path);
 	(void)unlink(aside);
+	reserve_release_inodes(agent, 1);
 	fd = open(aside, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return err_set(e, -errno, "write '%s': %s", aside, strerror(errno));

@@ -23,6 +23,7 @@ static void save_cb(uv_work_t *work)
 	char path[PATH_BYTES_MAX + 32];
 
 	folder_path(agent, "started", path);
+	reserve_release_inodes(agent, 1);
 	agent->started_rc =
 		file_replace_vital(path, agent->started.data, agent->started.len, 0600, &agent->started_error);
 }

@@ -202,6 +202,8 @@ static void report_step(struct agent *agent, usec_t now)
 	text_fit(info.version, sizeof info.version, version_own());
 	text_fit(info.agent_version, sizeof info.agent_version, version_own());
 	address_check_step(agent, now, &info);
+	machine_check_clock(&agent->machine_check, now, &info);
+	info.lacks_inodes = disk_room_lacks_inodes(agent->config.dir) ? FILE_SYSTEM_HOME : 0;
 	node_set_info(agent->node, &info);
 	while (refusals_due(&agent->refusals, now, line))
 		log_warning("%s", line);
@@ -255,6 +257,8 @@ static int start(struct agent *agent, struct err *e)
 
 	if (rc == 0)
 		rc = folder_lock(agent, e);
+	if (rc == 0)
+		reserve_open_inodes(agent);
 	if (rc == 0)
 		rc = agent_open_pki(agent, e);
 	if (rc == 0)

@@ -37,7 +37,7 @@ struct watermark_writer {
 	struct raft_io inner; /* the wrapped functions */
 	struct disk *disk;    /* until it is detached */
 	struct consensus_callbacks cb;
-	char path[PATH_BYTES_MAX + 32];
+	char path[PATH_BYTES_MAX + 32], log_dir[PATH_BYTES_MAX + 32];
 	int fd;
 	struct watermark mark;
 	uint64_t last_index, last_command; /* including appends in flight */
@@ -271,6 +271,24 @@ static struct watermark_writer *writer_of(struct raft_io *io)
 	return CONTAINER_OF(io, struct disk, io)->writer;
 }
 
+static bool has_metadata(const struct watermark_writer *w, int number)
+{
+	char path[sizeof w->log_dir + 32];
+
+	(void)snprintf(path, sizeof path, "%s/metadata%d", w->log_dir, number);
+	return access(path, F_OK) == 0;
+}
+
+/* libraft writes its two metadata files in turn, and creates each at its first use. That can be during an election,
+ * where a lack of inodes is fatal. Storing the same vote again creates them now. libraft's other files, which are
+ * segments and snapshots, are retried. */
+static void create_metadata(struct watermark_writer *w, struct raft_io *io, raft_id vote)
+{
+	for (int i = 0; i < 2 && !(has_metadata(w, 1) && has_metadata(w, 2)); i++)
+		if (w->inner.set_vote(io, vote) != 0)
+			return; /* the node can still follow the present leader */
+}
+
 static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot, raft_index *start,
 		struct raft_entry *entries[], size_t *n)
 {
@@ -280,6 +298,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
 
 	if (rv != 0)
 		return rv;
+	create_metadata(w, io, *vote);
 	w->mark = watermark_of(w->mark.server, &(struct log_content){*term, *vote, *snapshot, *start, *entries, *n});
 	w->last_index = w->mark.last_index;
 	w->last_command = w->mark.last_command;
@@ -515,6 +534,7 @@ void watermark_attach(struct disk *d, const struct consensus_config *config, con
 
 	*w = (struct watermark_writer){.inner = d->io, .disk = d, .cb = *cb, .fd = -1, .mark.server = config->server};
 	(void)snprintf(w->path, sizeof w->path, "%s", config->watermark);
+	(void)snprintf(w->log_dir, sizeof w->log_dir, "%s", config->dir);
 	CHECK(config->server != 0 && uv_timer_init(config->loop, &w->pause) == 0);
 	w->work.data = w->write.work.data = w->pause.data = w;
 	CHECK(pthread_mutex_init(&w->write.lock, NULL) == 0);

@@ -8,4 +8,7 @@
 /* [loop] Of the node's folder @dir, where volumes take up @held bytes already; NULL: that is not known. */
 void disk_room_info(const char *dir, const uint64_t *held, struct peer_node_info *ret);
 
+/* [loop] Can the file system with @path create almost no more files? */
+bool disk_room_lacks_inodes(const char *path);
+
 #endif

@@ -5,6 +5,7 @@
 
 #include "agent/host/cards.h"
 #include "agent/host/console.h"
+#include "agent/host/disk_room.h"
 #include "agent/host/guard_link.h"
 #include "agent/host/guest_files.h"
 #include "agent/host/guests.h"

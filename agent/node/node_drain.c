@@ -140,7 +140,8 @@ void node_drain_blockers(struct node *n, node_id_t node, node_drain_blocker foun
 
 uint64_t node_memory_free(const struct node *n, node_id_t node, uint64_t memory_bytes)
 {
-	const struct scheduler_node host = {.node = node, .memory_bytes = memory_bytes};
+	const struct scheduler_node host = {
+		.node = node, .memory_bytes = memory_bytes, .foreign_bytes = n->leader_nodes[node].info.foreign_bytes};
 	struct scheduler_vm *vms = xcalloc(n->n_vms + 1, sizeof *vms);
 	struct scheduler_view view = {.n_nodes = 1, .nodes = &host, .vms = vms};
 	uint64_t bytes;

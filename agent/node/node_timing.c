@@ -108,8 +108,11 @@ void node_witness_limit(const struct node *n, node_id_t from, struct peer_node_i
 	for (size_t i = 0; i < n->n_nodes; i++) {
 		if (n->nodes[i].node != from || !store_node_is_witness(&n->nodes[i]))
 			continue;
-		struct peer_node_info kept = {
-			.applied = info->applied, .wall = info->wall, .has_leased_address = info->has_leased_address};
+		struct peer_node_info kept = {.applied = info->applied,
+					      .wall = info->wall,
+					      .has_leased_address = info->has_leased_address,
+					      .clock_sync = info->clock_sync,
+					      .lacks_inodes = info->lacks_inodes & FILE_SYSTEM_HOME};
 
 		memcpy(kept.version, info->version, sizeof kept.version);
 		memcpy(kept.agent_version, info->agent_version, sizeof kept.agent_version);

@@ -65,6 +65,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.replicas = l->replicas,
 			.can_run = is_up && l->info.runs_vms && !node_holds_vms(n),
 			.memory_bytes = l->info.memory_bytes,
+			.foreign_bytes = l->info.foreign_bytes,
 			.cpus = l->info.cpus,
 			.cpu_level = l->info.cpu_level,
 			.cpu_model = l->info.cpu_model,

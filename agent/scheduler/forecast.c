@@ -190,7 +190,7 @@ static void add_overcommitment(const struct scheduler_forecast *before, const st
 	for (size_t i = 0; i < after->view->n_nodes; i++) {
 		const struct scheduler_node *node = &after->view->nodes[i];
 		const struct use *u = &after->uses[node->node];
-		uint64_t excess = scheduler_memory_excess(node->memory_bytes, u->memory_bytes, u->guests);
+		uint64_t excess = scheduler_node_excess(node, u->memory_bytes, u->guests);
 
 		if (excess > 0 && targets & node_set_of(node->node)) {
 			loss->overcommitted = node->node;

@@ -20,8 +20,7 @@ bool use_is_within_budget(const struct scheduler_node *node, const struct use *u
 {
 	bool adds = vm->owner != node->node;
 
-	return !scheduler_memory_excess(node->memory_bytes, u->memory_bytes + (adds ? vm->memory_bytes : 0),
-					u->guests + adds);
+	return !scheduler_node_excess(node, u->memory_bytes + (adds ? vm->memory_bytes : 0), u->guests + adds);
 }
 
 bool use_fits(const struct scheduler_view *view, const struct scheduler_node *node, const struct use *u,
@@ -29,7 +28,9 @@ bool use_fits(const struct scheduler_view *view, const struct scheduler_node *no
 {
 	if (vm->owner == node->node) /* it is counted there already */
 		return true;
-	return u->guests < view->guests_max && (!vm->is_new || use_is_within_budget(node, u, vm)) &&
+	return u->guests < view->guests_max &&
+	       (!vm->is_new ||
+		!scheduler_memory_excess(node->memory_bytes, u->memory_bytes + vm->memory_bytes, u->guests + 1)) &&
 	       u->memory_bytes + vm->memory_bytes <= node->memory_bytes / 100 * SCHEDULER_MEMORY_PERCENT &&
 	       u->vcpus + vm->vcpus <= (uint64_t)node->cpus * SCHEDULER_VCPUS_PER_CPU;
 }

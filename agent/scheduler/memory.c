@@ -19,16 +19,32 @@ uint64_t scheduler_memory_budget(uint64_t node_bytes)
 	return share < rest ? share : rest;
 }
 
+uint64_t scheduler_node_budget(const struct scheduler_node *node)
+{
+	uint64_t budget = scheduler_memory_budget(node->memory_bytes);
+	uint64_t left = node->memory_bytes > node->foreign_bytes ? node->memory_bytes - node->foreign_bytes : 0;
+
+	return left < budget ? left : budget;
+}
+
+static uint64_t excess(uint64_t needed, uint64_t budget)
+{
+	return needed > budget ? (((needed - budget - 1) >> 20) + 1) << 20 : 0;
+}
+
 uint64_t scheduler_memory_excess(uint64_t node_bytes, uint64_t guest_bytes, size_t guests)
 {
-	uint64_t needed = scheduler_memory_needed(guest_bytes, guests), budget = scheduler_memory_budget(node_bytes);
+	return excess(scheduler_memory_needed(guest_bytes, guests), scheduler_memory_budget(node_bytes));
+}
 
-	return needed > budget ? (((needed - budget - 1) >> 20) + 1) << 20 : 0;
+uint64_t scheduler_node_excess(const struct scheduler_node *node, uint64_t guest_bytes, size_t guests)
+{
+	return excess(scheduler_memory_needed(guest_bytes, guests), scheduler_node_budget(node));
 }
 
 uint64_t scheduler_memory_free(const struct scheduler_view *view, size_t node)
 {
-	uint64_t budget = scheduler_memory_budget(view->nodes[node].memory_bytes), used = QEMU_BYTES;
+	uint64_t budget = scheduler_node_budget(&view->nodes[node]), used = QEMU_BYTES;
 
 	for (size_t i = 0; i < view->n_vms; i++)
 		if (view->vms[i].owner == view->nodes[node].node && !view->vms[i].is_export)

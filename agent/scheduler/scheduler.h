@@ -48,6 +48,7 @@ struct scheduler_node {
 	uint64_t unpromised;     /* of them, to the replicas that it has */
 	uint32_t replicas;       /* that it has */
 	uint64_t memory_bytes;
+	uint64_t foreign_bytes; /* of that, in lasting use by anything but its guests */
 	uint32_t cpus;
 	uint32_t cpu_level; /* of x86-64; 0: unknown */
 	uint64_t cpu_model;
@@ -193,6 +194,11 @@ uint64_t scheduler_memory_budget(uint64_t node_bytes);
 
 /* [any] By how much these VMs exceed the budget, rounded up to MiB; 0: they fit. */
 uint64_t scheduler_memory_excess(uint64_t node_bytes, uint64_t guest_bytes, size_t guests);
+
+/* [any] The same two, less what other programs use beyond the host's reserve. These serve predictions and preferences,
+ * and never prevent a start (P6). */
+uint64_t scheduler_node_budget(const struct scheduler_node *node);
+uint64_t scheduler_node_excess(const struct scheduler_node *node, uint64_t guest_bytes, size_t guests);
 
 /* Virtual CPUs per real one. */
 #define SCHEDULER_VCPUS_PER_CPU 16

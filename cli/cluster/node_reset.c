@@ -38,7 +38,7 @@ static const char *const owned[] = {"volumes",         "volumes.closed",  "pool-
 				    "backup",          "libvirt",         "console",    "log",
 				    "metrics",         "audit",           "run",        "pki",
 				    "unlock",          "unlock.new",      "encrypted",  "encrypted.new",
-				    "identity",        "bootstrap",       "reserve",    "started",
+				    "identity",        "bootstrap",       "reserve*",   "started",
 				    "crashes",         "skipped-entries", "wg.key",     "net[0-9]*.dhcp",
 				    "net[0-9]*.hosts", "state.db*",       "self",       "log-watermark",
 				    "accept-log-loss", "raft.*",          "raft"};

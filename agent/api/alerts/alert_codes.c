@@ -106,6 +106,20 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 			 "cannot be renamed.",
 		.remedy = "set `name = NAME` in its kedge.conf, or remove the node and join it again",
 	},
+	[ALERT_NODE_CLOCK_WRONG] = {
+		.code = "node-clock-wrong", .severity = ALERT_WARNING,
+		.cause = "The clock of a node or witness differs by more than 30 s from that of most voters, or from a "
+			 "synchronized one if theirs are not. Failover is unaffected, but the node may reject signatures, "
+			 "certificates of other services and one-time codes.",
+		.remedy = "run `timedatectl set-ntp true` on NAME and let it reach a time server, or set its clock",
+	},
+	[ALERT_NODE_CLOCK_UNSYNCHRONIZED] = {
+		.code = "node-clock-unsynchronized", .severity = ALERT_WARNING,
+		.cause = "For 6 hours since kedged started, the kernel of a node or witness has reported its clock as not "
+			 "synchronized. chrony needs `rtcsync` to report otherwise. Silence the alert at a site without a "
+			 "time server.",
+		.remedy = "run `timedatectl set-ntp true` on NAME, and let it reach a time server on UDP port 123",
+	},
 	[ALERT_STATE_DIVERGED] = {
 		.code = "state-diverged", .legacy_key = "state", .severity = ALERT_CRITICAL,
 		.cause = "Two nodes have different cluster state at the same log index. This indicates a bug in "
@@ -139,7 +153,8 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	[ALERT_MEMORY_OVERCOMMITTED] = {
 		.code = "memory-overcommitted", .severity = ALERT_WARNING,
 		.cause = "The node's VMs and QEMU's overhead exceed its [budget](../guides/placement.md#memory-budget), "
-			 "for example after a failover. The kernel may kill a guest.",
+			 "for example after a failover, or because other programs use its memory. The kernel may kill a "
+			 "guest.",
 		.remedy = "stop or shrink a VM on NAME, or restart one so that it moves",
 	},
 	[ALERT_LINK_SLOW] = {
@@ -256,7 +271,8 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 		.code = "disk-space-low", .legacy_key = "room", .severity = ALERT_WARNING,
 		.cause = "The data directory has less than 256 MiB free, or volumes are overprovisioned and less than 10% "
 			 "of their space is free. Either is critical below 80 MiB. Replicas on a full disk fall out of "
-			 "sync, and writes to the last one wait.",
+			 "sync, and writes to the last one wait. It is also critical if the data directory of a node or "
+			 "witness, or the default pool, has fewer than 100 free inodes.",
 		.remedy = "free up space on NAME or enlarge its file system",
 	},
 	[ALERT_DISK_SLOW] = {

@@ -3,6 +3,7 @@
 #include "agent/api/alerts/troubles.h"
 
 #include "agent/api/cluster/certs.h"
+#include "agent/api/alerts/clocks.h"
 #include "agent/api/alerts/defects.h"
 #include "agent/api/cluster/departure.h"
 #include "agent/api/feature.h"
@@ -123,9 +124,27 @@ static void find_of_room(struct trouble_list *l, const struct store_node *node, 
 	}
 }
 
+/* XFS and ZFS also run out of inodes when they are full, which is then the better explanation. */
+static void find_of_space(struct trouble_list *l, const struct store_node *node, const struct node_peer_status *s)
+{
+	size_t before = l->n;
+	struct trouble *t;
+
+	if (s->info.has_engine)
+		find_of_room(l, node, s);
+	if (l->n > before || !s->info.lacks_inodes)
+		return;
+	t = trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
+			"node %s: the file system of its %s has almost no free inodes, so new files may fail",
+			node->name, s->info.lacks_inodes & FILE_SYSTEM_HOME ? "data directory" : "volumes");
+	t->severity = ALERT_CRITICAL;
+	text_fit(t->remedy, sizeof t->remedy, "delete unneeded files there; `du --inodes -x` finds them");
+}
+
 static void find_of_host(struct trouble_list *l, const struct store_node *node, const struct peer_node_info *info)
 {
-	uint64_t bytes = 0, budget = scheduler_memory_budget(info->memory_bytes);
+	const struct scheduler_node host = {.memory_bytes = info->memory_bytes, .foreign_bytes = info->foreign_bytes};
+	uint64_t bytes = 0, budget = scheduler_node_budget(&host);
 	char cause[FAILURE_CAUSE_BYTES];
 	size_t n, guests = 0;
 	const struct store_vm *vms = node_vms(l->api->node, &n);
@@ -141,11 +160,12 @@ static void find_of_host(struct trouble_list *l, const struct store_node *node, 
 			bytes += vms[i].spec.memory_bytes + vms[i].excess_memory_bytes;
 			guests++;
 		}
-	if (budget > 0 && scheduler_memory_excess(info->memory_bytes, bytes, guests))
+	if (info->memory_bytes > 0 && scheduler_node_excess(&host, bytes, guests))
 		trouble_add(l, &core_alerts[ALERT_MEMORY_OVERCOMMITTED], node->name,
-			    "node %s: its VMs need %llu MiB of memory, but its budget is %llu MiB", node->name,
+			    "node %s: its VMs need %llu MiB of memory, but its budget is %llu MiB%s", node->name,
 			    (unsigned long long)(scheduler_memory_needed(bytes, guests) >> 20),
-			    (unsigned long long)(budget >> 20));
+			    (unsigned long long)(budget >> 20),
+			    budget < scheduler_memory_budget(info->memory_bytes) ? " because of other programs" : "");
 }
 
 static void find_of_readiness(struct trouble_list *l, const struct store_node *node, const struct node_view *v)
@@ -190,8 +210,7 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 		return;
 	find_of_readiness(l, node, &v);
 	find_of_host(l, node, &v.status.info);
-	if (v.status.info.has_engine)
-		find_of_room(l, node, &v.status);
+	find_of_space(l, node, &v.status);
 	node_peer_status(l->api->node, node->node, &told);
 	if (told.info.disk_hangs)
 		trouble_add(l, &core_alerts[ALERT_DISK_UNRESPONSIVE], node->name,
@@ -469,6 +488,7 @@ static void find_all(struct trouble_list *l)
 	defects_find_alerts(l);
 	for (size_t i = 0; i < n_nodes; i++)
 		find_of_node(l, &nodes[i], &raft);
+	clocks_find_alerts(l, nodes, n_nodes);
 	find_of_links(l, nodes, n_nodes);
 	find_of_lan(l, nodes, n_nodes);
 	for (size_t i = 0; i < n_networks; i++) {

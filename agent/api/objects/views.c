@@ -70,6 +70,7 @@ void view_look_at(struct api *api, const struct store_node *node, const struct c
 	ret->role = role_of(node, raft);
 	if (node->node == api->self) {
 		api_call_core(api, own_info_cb, &ret->status.info);
+		ret->status.info.foreign_bytes = node_own_info(api->node)->foreign_bytes;
 		ret->status.info.applied = store_applied(api->store);
 		ret->status.info.draining = node_is_draining(api->node);
 		ret->status.heard = true;
@@ -156,6 +157,7 @@ static void pack_node(struct api *api, struct pack *p, const struct store_node *
 	pack_kv_u64(p, "vms", store_vms_on(api->store, node->node));
 	pack_kv_u64(p, "memory_bytes", v.status.info.memory_bytes);
 	pack_kv_u64(p, "memory_free_bytes", node_memory_free(api->node, node->node, v.status.info.memory_bytes));
+	pack_kv_u64(p, "memory_foreign_bytes", v.status.info.foreign_bytes);
 	pack_kv_u64(p, "cpus", v.status.info.cpus);
 	pack_kv_str(p, "accel", v.status.info.accel);
 	pack_kv_str(p, "best_cpu", v.status.info.cpu_level ? vm_cpu_name(v.status.info.cpu_level) : NULL);

@@ -7,8 +7,8 @@ import harness
 
 WARNING = "may be out of date"
 READS = ("vm ls --stale", "node ls --stale", "node show n1 --stale", "volume ls --stale", "events --stale",
-         "network ls --stale", "get all --stale", "placement-policy ls --stale", "placement-policy show default --stale",
-         "audit ls", "top", "metrics")
+         "network ls --stale", "get all --stale", "placement-policy ls --stale",
+         "placement-policy show default --stale", "audit ls", "top", "metrics")
 
 
 class Outdated(unittest.TestCase):

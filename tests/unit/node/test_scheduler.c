@@ -293,6 +293,31 @@ static void a_failover_beyond_the_budget_is_not_tolerated(void **state KEDGE_UNU
 	assert_int_equal(loss_of(&v, 1).vms, 1);
 }
 
+static void other_programs_count_in_predictions_but_prevent_no_start(void **state KEDGE_UNUSED)
+{
+	struct scheduler_view v = view_of(1);
+	uint64_t idle = scheduler_memory_free(&v, 1);
+
+	nodes[1].foreign_bytes = nodes[1].memory_bytes - scheduler_memory_budget(nodes[1].memory_bytes);
+	assert_int_equal(scheduler_memory_free(&v, 1), idle); /* the host's reserve covers that much */
+	nodes[1].foreign_bytes = UINT64_MAX;
+	assert_int_equal(scheduler_memory_free(&v, 1), 0);
+	vms[0].owner = 1;
+	assert_int_equal(loss_of(&v, 1).overcommitted, 0); /* node 3 takes it */
+	nodes[2].can_run = false;
+	assert_int_equal(loss_of(&v, 1).overcommitted, 2);
+
+	nodes[0].is_up = nodes[0].can_run = false;
+	vms[0].out = SCHEDULER_LAPSED;
+	assert_int_equal(scheduler_plan(&v, moves, 4), 1);
+	assert_int_equal(moves[0].to, 2);
+	vms[0].owner = 0; /* the first start of a standby is a failover too */
+	vms[0].out = SCHEDULER_IN;
+	vms[0].is_new = true;
+	assert_int_equal(scheduler_plan(&v, moves, 4), 1);
+	assert_int_equal(moves[0].to, 2);
+}
+
 static void a_vm_that_fails_everywhere_visits_every_node(void **state KEDGE_UNUSED)
 {
 	struct scheduler_view v = view_of(1);
@@ -443,6 +468,7 @@ int main(void)
 		TEST(a_node_gets_no_more_than_it_can_watch),
 		TEST(what_a_death_would_stop),
 		TEST(a_failover_beyond_the_budget_is_not_tolerated),
+		TEST(other_programs_count_in_predictions_but_prevent_no_start),
 		TEST(a_vm_that_fails_everywhere_visits_every_node),
 		TEST(a_shrunk_vm_keeps_its_space_while_it_runs),
 	};
