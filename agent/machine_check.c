@@ -8,7 +8,6 @@
 #include "agent/machine_check.h"
 
 #include "base/base.h"
-#include "base/guard_page.h"
 #include "proto/proto.h"
 
 #include <stdlib.h>

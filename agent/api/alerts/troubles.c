@@ -21,6 +21,7 @@
 #include "agent/api/alerts/routine.h"
 #include "agent/api/requests/scope.h"
 #include "agent/api/alerts/silences.h"
+#include "agent/api/alerts/space.h"
 #include "agent/api/apply/spec.h"
 #include "agent/api/objects/views.h"
 #include "agent/node/links.h"
@@ -34,8 +35,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SILENT   (1500 * USEC_PER_MS)
-#define ROOM_LOW (256ULL << 20) /* bytes, of the file system with a node's folder: log and state need some of it */
+#define SILENT (1500 * USEC_PER_MS)
 
 /* ---- nodes ---- */
 
@@ -92,53 +92,6 @@ static void silent_node(struct trouble_list *l, const struct store_node *node, c
 static bool shall_run_vms(const struct node_view *v)
 {
 	return v->status.info.memory_bytes > 0 && strcmp(v->role, "witness") != 0;
-}
-
-static void find_of_room(struct trouble_list *l, const struct store_node *node, const struct node_peer_status *s)
-{
-	uint64_t home = s->info.disk_room ? s->info.home_free : s->info.disk_free, lacking;
-
-	lacking = s->info.disk_room && s->promised > s->info.disk_room ? s->promised - s->info.disk_room : 0;
-	if (node_disk_is_full(s)) {
-		struct trouble *t =
-			trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
-				    "node %s: disk is nearly full (%llu MiB free); writes to its volumes may wait",
-				    node->name, (unsigned long long)(s->info.disk_free >> 20));
-
-		t->severity = ALERT_CRITICAL;
-	} else if (home < ROOM_LOW) {
-		struct trouble *t = trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
-						"node %s: disk is nearly full (%llu MiB free)", node->name,
-						(unsigned long long)(home >> 20));
-
-		if (home < NODE_ROOM_NONE)
-			t->severity = ALERT_CRITICAL;
-	} else if (lacking && s->info.disk_free < s->info.disk_room / 10) {
-		trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
-			    "node %s: disk is nearly full (%llu MiB free) and overprovisioned by %llu MiB", node->name,
-			    (unsigned long long)(s->info.disk_free >> 20), (unsigned long long)(lacking >> 20));
-	} else if (s->info.disk_free < NODE_ROOM_NONE) {
-		trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
-			    "node %s: the disk for replicas and snapshots is nearly full (%llu MiB free)", node->name,
-			    (unsigned long long)(s->info.disk_free >> 20));
-	}
-}
-
-/* XFS and ZFS also run out of inodes when they are full, which is then the better explanation. */
-static void find_of_space(struct trouble_list *l, const struct store_node *node, const struct node_peer_status *s)
-{
-	size_t before = l->n;
-	struct trouble *t;
-
-	if (s->info.has_engine)
-		find_of_room(l, node, s);
-	if (l->n > before || !s->info.lacks_inodes)
-		return;
-	t = trouble_add(l, &core_alerts[ALERT_DISK_SPACE_LOW], node->name,
-			"node %s: the file system of its %s has almost no free inodes, so new files may fail",
-			node->name, s->info.lacks_inodes & FILE_SYSTEM_HOME ? "data directory" : "volumes");
-	t->severity = ALERT_CRITICAL;
-	text_fit(t->remedy, sizeof t->remedy, "delete unneeded files there; `du --inodes -x` finds them");
 }
 
 static void find_of_host(struct trouble_list *l, const struct store_node *node, const struct peer_node_info *info)
@@ -210,7 +163,7 @@ static void find_of_node(struct trouble_list *l, const struct store_node *node, 
 		return;
 	find_of_readiness(l, node, &v);
 	find_of_host(l, node, &v.status.info);
-	find_of_space(l, node, &v.status);
+	space_find_alerts(l, node, &v.status);
 	node_peer_status(l->api->node, node->node, &told);
 	if (told.info.disk_hangs)
 		trouble_add(l, &core_alerts[ALERT_DISK_UNRESPONSIVE], node->name,
