@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reports a condition of the machine only once it has lasted, so that a boot or a short job changes no claim.
  *
- * The clock is unsynchronized once the kernel has flagged it so for CLOCK_GRACE. Foreign memory is all memory that the
+ * The clock is unsynchronized once every reading has said so for CLOCK_GRACE. Foreign memory is all memory that the
  * kernel cannot reclaim, less that of this node's guests. It includes the system and Kedge's services. The report has
  * the lowest sample of the last MEMORY_WINDOW: it is 0 during the first window, rises late and falls with the next
  * sample. */
@@ -10,13 +10,19 @@
 #include "base/base.h"
 #include "proto/proto.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/timex.h>
+#include <unistd.h>
 
 #define CLOCK_GRACE     (6ULL * 3600 * USEC_PER_SEC)
 #define MEMORY_WINDOW   (300 * USEC_PER_SEC)
 #define TABLE_BYTES_MAX 65536
+
+#define TIMESYNC_DIR         "/run/systemd/timesync"
+#define TIMESYNC_AGE_MAX_SEC 7200 /* it polls at least every 2048 s */
 
 /* Tests shorten both durations. */
 static usec_t duration(usec_t usual)
@@ -26,13 +32,29 @@ static usec_t duration(usec_t usual)
 	return seconds ? strtoull(seconds, NULL, 10) * USEC_PER_SEC : usual;
 }
 
-void machine_check_clock(struct machine_check *c, usec_t now, struct peer_node_info *ret)
+/* The sandbox of a node's kedged forbids adjtimex(). systemd-timesyncd touches a file at each synchronization instead;
+ * other NTP clients leave the state unknown. */
+static enum peer_clock_sync read_sync(void)
 {
 	int state = adjtimex(&(struct timex){0});
+	struct stat st;
 
-	if (state != TIME_ERROR) {
+	if (state >= 0)
+		return state == TIME_ERROR ? CLOCK_SYNC_NO : CLOCK_SYNC_YES;
+	if (stat(TIMESYNC_DIR "/synchronized", &st) == 0)
+		return llabs((long long)(clock_wall() / USEC_PER_SEC) - st.st_mtime) < TIMESYNC_AGE_MAX_SEC
+			       ? CLOCK_SYNC_YES
+			       : CLOCK_SYNC_NO;
+	return errno == ENOENT && access(TIMESYNC_DIR, F_OK) == 0 ? CLOCK_SYNC_NO : CLOCK_SYNC_UNKNOWN;
+}
+
+void machine_check_clock(struct machine_check *c, usec_t now, struct peer_node_info *ret)
+{
+	enum peer_clock_sync sync = read_sync();
+
+	if (sync != CLOCK_SYNC_NO) {
 		c->unsynchronized_since = 0;
-		ret->clock_sync = state < 0 ? CLOCK_SYNC_UNKNOWN : CLOCK_SYNC_YES;
+		ret->clock_sync = sync;
 		return;
 	}
 	if (c->unsynchronized_since == 0)

@@ -127,7 +127,7 @@ class Rounds(unittest.TestCase):
             with self.subTest(name_of(r)), Site("sick-" + r.name) as c:
                 self.play(c, r, FAULTS[r.name])
 
-    def disturb(self, c, sick):
+    def disturb(self, c, verdicts):
         """Called once the fault has begun."""
 
     def play(self, c, r, fault):
@@ -140,7 +140,7 @@ class Rounds(unittest.TestCase):
             verdicts = Verdicts(c, sick, r)
             before = db.rate_over(NORMAL_S)
             with fault.begin(c, sick, r.amount):
-                self.disturb(c, sick)
+                self.disturb(c, verdicts)
                 began = db.mark()
                 verdicts.watch(ALERT_S, until=lambda: verdicts.right)
                 during, alert = db.rate_since(began), verdicts.right
@@ -165,8 +165,9 @@ class Restarted(Rounds):
         with Site("sick-restarted") as c:
             self.play(c, choose_round("flush:100:peer:follower"), FAULTS["flush"])
 
-    def disturb(self, c, sick):
-        c.kill(sick, "kedge-vol")
+    def disturb(self, c, verdicts):
+        verdicts.usual.add(("disk-slow", f"n{verdicts.sick}"))  # kedged raises that by a fixed limit
+        c.kill(verdicts.sick, "kedge-vol")
 
 
 class HeavyLoad(unittest.TestCase):

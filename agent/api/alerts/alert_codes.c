@@ -115,9 +115,9 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_NODE_CLOCK_UNSYNCHRONIZED] = {
 		.code = "node-clock-unsynchronized", .severity = ALERT_WARNING,
-		.cause = "For 6 hours since kedged started, the kernel of a node or witness has reported its clock as not "
-			 "synchronized. chrony needs `rtcsync` to report otherwise. Silence the alert at a site without a "
-			 "time server.",
+		.cause = "For 6 hours since kedged started, the clock of a node or witness has not been synchronized. "
+			 "On a node, Kedge can tell that only with systemd-timesyncd. On a witness, chrony needs "
+			 "`rtcsync`. Silence the alert at a site without a time server.",
 		.remedy = "run `timedatectl set-ntp true` on NAME, and let it reach a time server on UDP port 123",
 	},
 	[ALERT_STATE_DIVERGED] = {

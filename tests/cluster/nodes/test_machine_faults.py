@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import subprocess
+import time
 import unittest
 import uuid
 from typing import Any
@@ -35,6 +36,8 @@ int clock_gettime(clockid_t clock, struct timespec *ret)
 }
 int adjtimex(struct timex *t)
 {
+    if (getenv("CLOCK_SANDBOXED"))
+        return -1;
     return access(getenv("CLOCK_FREE"), F_OK) == 0 ? TIME_ERROR : TIME_OK;
 }
 """
@@ -45,14 +48,14 @@ def alerts(c: harness.Cluster, *codes: str, i: int = 1) -> dict[tuple[str, str],
 
 
 class WithClocks(harness.Cluster):
-    lasting = {"KEDGE_LASTING_SEC": "2"}
+    environment = {"KEDGE_LASTING_SEC": "2"}
 
     def start(self, i: int) -> None:
         library, node = self.root + "/clock.so", self.node(i)
         if not os.path.exists(library):
             subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-xc", "-"], input=CLOCK, text=True, check=True)
         with mock.patch.dict(os.environ, LD_PRELOAD=library, CLOCK_BEHIND=node.dir + ".behind",
-                             CLOCK_FREE=node.dir + ".free", **self.lasting):
+                             CLOCK_FREE=node.dir + ".free", **self.environment):
             super().start(i)
 
     def set_clock(self, i: int, behind: int = 0, has_ntp: bool = True) -> None:
@@ -104,10 +107,29 @@ class Clocks(unittest.TestCase):
         c.set_clock(1, has_ntp=False)
         c.wait_clock_alerts((UNSYNCHRONIZED, "n1"))
         c.kill_node(1)
-        c.lasting = {}
+        c.environment = {}
         c.start(1)
         c.wait_formed()
         c.holds_for(lambda: not alerts(c, WRONG, UNSYNCHRONIZED), 3.5, "the usual grace period is long")
+
+    def test_a_sandboxed_node_reads_the_mark_of_timesyncd(self) -> None:
+        c = self.enterContext(ClocksAlone(1, name="timesyncd"))
+        node, run = c.node(1), pathlib.Path(c.root, "run")
+        mark = run / "systemd/timesync/synchronized"
+        run.mkdir()
+        c.kill_node(1)
+        c.environment = {"KEDGE_LASTING_SEC": "0", "CLOCK_SANDBOXED": "1"}
+        mounted = ["unshare", "--mount", "sh", "-c", f'mount --bind {run} /run && exec "$@"', "-"]
+        with mock.patch.object(node, "inside", mounted.__add__):
+            c.start(1)
+        c.wait_formed()
+        c.holds_for(lambda: not alerts(c, UNSYNCHRONIZED), 1.5, "nothing is known without timesyncd")
+        mark.parent.mkdir(parents=True)
+        c.wait_clock_alerts((UNSYNCHRONIZED, "n1"))
+        mark.touch()
+        c.wait_clock_alerts()
+        os.utime(mark, (time.time() - DAY,) * 2)
+        c.wait_clock_alerts((UNSYNCHRONIZED, "n1"))
 
 
 class FewInodes(Witnessed):
