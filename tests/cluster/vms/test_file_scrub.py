@@ -55,7 +55,7 @@ class Scrub(harness.ClusterCase):
 
     def test_a_file_without_a_good_copy_withdraws_the_promise(self):
         with latent_faults.lost_file(self.c, NODES, self.kernel, latent_faults.damage):
-            self.rehearse()
+            self.assertEqual(self.c.command(None, "rehearsal", "run", check=False, timeout=100).returncode, 5)
             wait_claim(self.c, "no", f"node n{self.owner} fails", "vm till")
             cause = self.c.wait_for(lambda: self.failures().get(f"n{self.standby}"), 60, "the standby has a record")
             self.assertIn("lacks file " + stored_file(self.c, self.standby, self.kernel).name[:16], cause)
