@@ -3,16 +3,20 @@
 import contextlib
 import ctypes
 import glob
+import http.client
 import itertools
 import json
 import os
 import pathlib
+import ssl
 import subprocess
+from unittest import mock
 
 import harness
 import latent_faults
 import traffic
 from promise_sites import CLIENT, MANAGEMENT, TILL, web_vm
+from test_machine_faults import CLOCK
 
 FAULTS = {}  # by name: what the site needs in addition, and the fault
 NUMBERS = itertools.count()
@@ -86,14 +90,15 @@ def router(s):
 
 
 def management_address(s):
-    def accepts():
-        with contextlib.suppress(OSError), traffic.open_socket(s.c.hub) as client:
-            client.settimeout(1)
-            client.connect((MANAGEMENT, harness.PORT))
-            return True
+    def answers():
+        client = http.client.HTTPSConnection(MANAGEMENT, harness.PORT, timeout=2, context=ssl._create_unverified_context())
+        with contextlib.suppress(OSError, http.client.HTTPException), traffic.inside(s.c.hub), contextlib.closing(client):
+            client.request("GET", "/readyz")
+            return client.getresponse().status == 200
         return False
 
-    s.publish("management", accepts, {"kind": "management-address", "name": "default", "address": MANAGEMENT})
+    with latent_faults.http_off(s.c, s.survivors):  # which leaves n1
+        s.publish("management", answers, {"kind": "management-address", "name": "default", "address": MANAGEMENT})
 
 
 def medium(s):
@@ -113,6 +118,19 @@ def backups(s):
             {"kind": "backup-policy", "name": "daily", "target": "nas", "vms": ["till"], "interval": "1d"})
     s.c.wait_for(is_saved, 60, "a backup succeeds")
     s.probes["backup"] = is_saved
+
+
+def follower(s):
+    s.apply(web_vm("kiosk", "tills", "10.77.1.51", disks=s.disks()))
+    s.c.wait_for(lambda: s.c.runs_on("kiosk") == 1, harness.BOOT_S, "it runs on n1")
+    s.probes["kiosk"] = lambda: s.vm_runs("kiosk")
+
+
+def restart(s, i, meanwhile=lambda: None, **environment):
+    s.c.kill_node(i)
+    meanwhile()
+    with mock.patch.dict(os.environ, environment):
+        s.c.start(i)
 
 
 def everything(s):
@@ -167,6 +185,87 @@ def witness_without_inodes(s):
 def witness_full(s):
     with exhausted(s.c.node(3).dir, "nr_blocks", lambda fs: fs.f_blocks - fs.f_bfree + 4):
         yield
+
+
+@fault()
+def standby_full(s):
+    with exhausted(s.c.node(s.standby).dir, "nr_blocks", lambda fs: fs.f_blocks - fs.f_bfree + 4):
+        yield
+
+
+@contextlib.contextmanager
+def read_only(s, i):
+    """The member's data moves to an ext4, which then reacts to an error."""
+    directory, image, mount = s.c.node(i).dir, s.c.root + "/ext4.img", s.c.root + "/ext4"
+
+    def move():
+        run("mkfs.ext4", "-qF", "-e", "remount-ro", "-d", directory, image, "1G")
+        run("mount", "-o", "loop", image, directory)
+
+    def move_back():
+        run("umount", "--lazy", directory)
+        os.makedirs(mount, exist_ok=True)
+        run("cp", "--sparse=always", image, image + ".copy")
+        run("mount", "-o", "loop", image + ".copy", mount)
+        run("find", directory, "-mindepth", "1", "-delete")
+        run("cp", "-aT", mount, directory)
+        run("umount", mount)
+        os.unlink(image)
+
+    restart(s, i, move)
+    s.c.wait_for(lambda: s.claim() == "yes", 90, "the member is back")
+    device = subprocess.check_output(["findmnt", "-nt", "ext4", "-o", "SOURCE", directory], text=True).strip()
+    pathlib.Path("/sys/fs/ext4", os.path.basename(device), "trigger_fs_error").write_text("test", "utf-8")
+    yield
+    restart(s, i, move_back)
+
+
+@fault()
+def standby_read_only(s):
+    with read_only(s, s.standby):
+        yield
+
+
+@fault()
+def witness_read_only(s):
+    with read_only(s, 3):
+        yield
+
+
+# --- the standby's machine ---
+
+@fault()
+def run_full(s):
+    with latent_faults.unmounted(s.c, s.standby, "/run"):
+        run("nsenter", "--mount", "--target", str(s.c.agent(s.standby)), "mount", "-o", "remount,nr_inodes=1", "/run")
+        yield
+
+
+@fault()
+def clock_behind(s):
+    """By eight years."""
+    library, offset = s.c.root + "/clock.so", pathlib.Path(s.c.root, "behind")
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-xc", "-"], input=CLOCK, text=True, check=True)
+    offset.touch()
+    restart(s, s.standby, LD_PRELOAD=library, CLOCK_BEHIND=str(offset), CLOCK_FREE=str(offset))
+    os.truncate(offset, 8 * 365 * 86400)
+    yield
+    offset.unlink()
+
+
+@fault()
+def memory_taken(s):
+    meminfo = f"MemTotal: {os.sysconf('SC_PHYS_PAGES') * os.sysconf('SC_PAGESIZE') >> 10} kB\nMemAvailable: 10240 kB\n"
+    with mock.patch.object(s.c.node(s.standby), "inside", with_meminfo(s, meminfo)):
+        restart(s, s.standby, KEDGE_LASTING_SEC="1")
+    yield
+    restart(s, s.standby)
+
+
+def with_meminfo(s, text):
+    inside, path = s.c.node(s.standby).inside, pathlib.Path(s.c.root, "meminfo")
+    path.write_text(text, "utf-8")
+    return lambda argv: inside(["sh", "-c", f'mount --bind {path} /proc/meminfo && exec "$@"', "-", *argv])
 
 
 # --- networks ---
@@ -228,9 +327,10 @@ def backup_mount_missing(s):
 
 # --- QEMU and its files ---
 
-def add_empty_file(name, pattern, needs=None):
+def add_empty_file(name, patterns, needs=None):
     def plant(s):
-        with replaced(s.c, s.standby, glob.glob(pattern)[0]):
+        paths = [path for pattern in patterns.split() for path in glob.glob(pattern)]
+        with replaced(s.c, s.standby, paths[0]):
             yield
 
     plant.__name__ = name
@@ -242,7 +342,7 @@ add_empty_file("kernel_loader", "/usr/share/qemu/linuxboot_dma.bin")
 add_empty_file("qemu_library", "/usr/lib/*/libpixman-1.so.0")
 add_empty_file("uefi_code", "/usr/share/OVMF/OVMF_CODE_4M.fd", office)
 add_empty_file("swtpm", "/usr/bin/swtpm", office)
-add_empty_file("nic_rom", "/usr/share/qemu/efi-virtio.rom", office)
+add_empty_file("nic_rom", "/usr/share/qemu/efi-virtio.rom /usr/lib/ipxe/qemu/efi-virtio.rom", office)
 add_empty_file("tun_device", "/dev/net/tun", office)
 
 
@@ -278,3 +378,10 @@ def placement_rule(s):
     s.c.command(1, "vm", "set", "till", "placement.nodes=[n1]")
     yield
     s.c.command(s.standby, "vm", "set", "till", "placement.nodes=[]")
+
+
+@fault(follower)
+def start_order(s):
+    s.c.command(1, "vm", "set", "kiosk", "placement.after=till", "placement.after-delay=4m")
+    yield
+    s.c.command(s.standby, "vm", "set", "kiosk", "placement.after=[]")
