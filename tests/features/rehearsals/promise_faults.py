@@ -10,6 +10,7 @@ import os
 import pathlib
 import ssl
 import subprocess
+import time
 from unittest import mock
 
 import harness
@@ -189,8 +190,19 @@ def witness_full(s):
 
 @fault()
 def standby_full(s):
-    with exhausted(s.c.node(s.standby).dir, "nr_blocks", lambda fs: fs.f_blocks - fs.f_bfree + 4):
+    """Also of the space that kedged frees by deleting its reserve."""
+    def fill():
+        with contextlib.suppress(OSError), filler.open("ab", buffering=0) as f:
+            while f.write(bytes(1 << 20)):
+                pass
+
+    filler = pathlib.Path(s.c.node(s.standby).dir, "filler")
+    with exhausted(filler.parent, "nr_blocks", lambda fs: fs.f_blocks - fs.f_bfree + 256):
+        for _ in range(20):
+            fill()
+            time.sleep(0.5)
         yield
+        filler.unlink()
 
 
 @contextlib.contextmanager
@@ -237,7 +249,8 @@ def witness_read_only(s):
 @fault()
 def run_full(s):
     with latent_faults.unmounted(s.c, s.standby, "/run"):
-        run("nsenter", "--mount", "--target", str(s.c.agent(s.standby)), "mount", "-o", "remount,nr_inodes=1", "/run")
+        run("nsenter", "--mount", "--target", str(s.c.agent(s.standby)), "sh", "-c",
+            "mount -o remount,nr_blocks=1 /run && echo full >/run/filler")
         yield
 
 
