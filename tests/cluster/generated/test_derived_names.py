@@ -24,9 +24,7 @@ class Case(harness.ClusterCase):
         return self.c.command(1, *args, timeout=120).stdout
 
     def refused(self, expected, *args):
-        done = self.c.command(1, *args, check=False)
-        self.assertNotEqual(done.returncode, 0)
-        self.assertIn(expected, done.stderr)
+        self.assertIn(expected, self.c.refusal(1, *args).stderr)
 
     def add_target(self):
         os.makedirs(self.c.root + "/nas", exist_ok=True)

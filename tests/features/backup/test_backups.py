@@ -32,7 +32,7 @@ def wait_ready(c):
 
 
 def alerts(c, i=1):
-    return {(a["code"], a["object"]) for a in c.status(i)["alerts"]}
+    return c.alert_pairs(i)
 
 
 def guest_init(*replacements):
@@ -71,10 +71,7 @@ class Backups(harness.ClusterCase):
         return self.c.command(None, *args, timeout=300).stdout
 
     def refused(self, *args, cluster=None):
-        done = (cluster or self.c).command(1, *args, check=False, timeout=300)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertEqual(len(harness.error_lines(done)), 1, done.stderr)
-        return done.stderr
+        return harness.only_error((cluster or self.c).refusal(1, *args, timeout=300))
 
     def add_second_target(self, name, text):
         """restic() then uses its key."""

@@ -160,9 +160,7 @@ class Case(unittest.TestCase):
         self.c.wait_for(lambda: code in {a["code"] for a in self.c.status(None)["alerts"]}, PATIENCE_S, code)
 
     def refused(self, *args: str) -> str:
-        done = self.c.command(None, *args, check=False)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        return str(done.stderr)
+        return str(self.c.refusal(None, *args).stderr)
 
     def finish(self) -> None:
         self.is_complete.set()

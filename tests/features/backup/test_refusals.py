@@ -12,9 +12,7 @@ import stand_ins
 
 class Refusals(unittest.TestCase):
     def refused(self, *args: str) -> str:
-        done = self.c.command(len(self.c.nodes), *args, check=False)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        return str(done.stderr)
+        return str(self.c.refusal(len(self.c.nodes), *args).stderr)
 
     def define(self, *names: str, run: bool = False) -> None:
         disks = [stand_ins.disk(name, replicas=1) for name in names]

@@ -59,7 +59,7 @@ class Case(unittest.TestCase):
         return list(pools.row(self.c, i, pool).get("unused", []))
 
     def alerts(self, code: str) -> str:
-        return "".join(alert["text"] for alert in self.c.status()["alerts"] if alert["code"] == code)
+        return "".join(alert["text"] for alert in self.c.alerts_with(code))
 
     def unplug(self, i: int) -> None:
         self.c.kill_node(i)

@@ -45,7 +45,7 @@ class LateNode(moving_disks.Case):
             self.wait_whole(name)
         self.assertEqual(disks.in_sync(c, 1, "full"), ["n2"])
         with self.subTest("the command that keeps the current data comes first"):
-            (alert,) = [alert for alert in c.status()["alerts"] if alert["code"] == "replica-kept"]
+            (alert,) = c.alerts_with("replica-kept")
             self.assertEqual(alert["remedy"].split("`")[1], "kedge node discard-kept n3")
             self.assertNotIn("--accept-data-loss", str(c.status()["alerts"]))
         self.until(lambda: "as it was kept on n3 and 2 more" in self.alerts("pool-unused-files"), "they are reported")

@@ -17,7 +17,7 @@ DISKS = "disks: [{name: root, size: 32MiB}, {name: data, size: 4MiB}]\n"
 
 
 def alerts(c: harness.Cluster, i: int, code: str) -> list[dict[str, Any]]:
-    return [alert for alert in c.status(i)["alerts"] if alert["code"] == code]
+    return c.alerts_with(code, i)
 
 
 def replica(c: harness.Cluster, i: int, volume: str, node: int) -> dict[str, Any]:

@@ -101,9 +101,7 @@ class Case(harness.ClusterCase):
     needs_linux = True
 
     def refused(self, c, *args):
-        done = c.command(None, *args, check=False, timeout=300)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        return done.stderr
+        return c.refusal(None, *args, timeout=300).stderr
 
     def assert_volume(self, c, name, is_encrypted, text):
         """The flag, and whether the primary replica has @text, which the volume is known to hold."""

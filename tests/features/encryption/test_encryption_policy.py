@@ -55,7 +55,7 @@ class Case(harness.ClusterCase):
         return list(encrypted.status(self.c)["nodes"].values())
 
     def alerts(self, code):
-        return sorted(a["object"] for a in self.c.status(self.c.leader())["alerts"] if a["code"] == code)
+        return sorted(a["object"] for a in self.c.alerts_with(code, self.c.leader()))
 
     def wait_healthy(self):
         def is_healthy(node):

@@ -23,6 +23,7 @@ class KeyProviders(harness.ClusterCase):
     slow = True
     step_needs = ("servers",)
     vault = None
+    deadline_s, poll_s = DEADLINE, 0.3
 
     @classmethod
     def setUpClass(cls):
@@ -37,13 +38,8 @@ class KeyProviders(harness.ClusterCase):
         super().setUp()
         self.c.wait_formed()
 
-    def until(self, condition, what):
-        return self.c.wait_for(condition, DEADLINE, what, poll=0.3)
-
     def refused(self, pattern, *args, text="", node=1):
-        done = self.c.command(node, *args, text=text, check=False)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertRegex(done.stderr, pattern)
+        self.assertRegex(self.c.refusal(node, *args, text=text).stderr, pattern)
 
     def invalid(self, pattern, text, *args):
         self.refused(pattern, "apply", "-f", "-", *args, text=text)

@@ -167,7 +167,7 @@ class Notifications(harness.ClusterCase):
         self.define("flaky", heartbeat=self.url + "/hidden-path", **{"heartbeat-interval": "1s"})
 
         def alerts():
-            return [a for a in self.c.status(1)["alerts"] if a["code"] == "notification-failing"]
+            return self.c.alerts_with("notification-failing")
 
         self.assertNotIn("hidden-path", str(self.c.wait_for(alerts, 60, "the failure is an alert")))
         self.c.wait_for(lambda: "503" in str(self.c.kedge(1, "notification", "show", "flaky")["status"]), 30, "why")

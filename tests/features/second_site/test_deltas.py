@@ -18,7 +18,7 @@ SIZE = 4 << 20
 
 
 def alerts(cluster: Any) -> set[tuple[str, str]]:
-    return {(a["code"], a["object"]) for a in cluster.status(None)["alerts"]}
+    return cluster.alert_pairs(None)
 
 
 def hang_up(*_: str) -> None:

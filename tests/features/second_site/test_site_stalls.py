@@ -45,9 +45,7 @@ class Sites(unittest.TestCase):
                          if e["effect"] in ("blocked", "warning") and e["kind"] != "recovery-plan")
 
     def refused(self, *words: str) -> str:
-        done = self.b.command(None, *words, check=False, timeout=DEADLINE)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        return str(done.stderr)
+        return str(self.b.refusal(None, *words, timeout=DEADLINE).stderr)
 
 
 class FullDisk(Sites):

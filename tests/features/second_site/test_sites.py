@@ -21,7 +21,7 @@ MIB = 1 << 20
 
 
 def alerts(c):
-    return {(a["code"], a["object"]) for a in c.status(None)["alerts"]}
+    return c.alert_pairs(None)
 
 
 def states(c):
@@ -81,10 +81,7 @@ class Sites(unittest.TestCase):
                 run(c, "recovery-plan", "rm", plan)
 
     def refused(self, c, *args, text=""):
-        done = c.command(None, *args, check=False, timeout=300, text=text)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        self.assertEqual(len(harness.error_lines(done)), 1, done.stderr)
-        return done.stderr
+        return harness.only_error(c.refusal(None, *args, timeout=300, text=text))
 
     def restic(self, point, *args):
         argv = ["restic", "--no-cache", "--no-lock", "-r", "%s/%s" % (self.nas, point["repository"]), *args]

@@ -128,6 +128,4 @@ class TwoSites(unittest.TestCase):
         run(self.b, "site", "sync", "shop")
 
     def refused(self, c: Any, *args: str) -> str:
-        done = c.command(1, *args, check=False, timeout=300)
-        self.assertNotEqual(done.returncode, 0, done.stdout)
-        return str(harness.error_lines(done)[0])
+        return str(harness.error_lines(c.refusal(1, *args, timeout=300))[0])
