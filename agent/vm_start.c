@@ -3,6 +3,7 @@
 #include "agent/vm_start.h"
 
 #include "agent/agent.h"
+#include "agent/node/evidence.h"
 #include "base/blank_export.h"
 #include "proto/resource/resource.h"
 #include "store/volumes/rewinds.h"
@@ -119,13 +120,20 @@ static bool has_blank_export(const struct agent *agent)
 bool vm_rehearse_cb(void *ctx, const struct store_vm *vm)
 {
 	struct agent *agent = ctx;
+	char cause[REASON_BYTES_MAX];
 	struct buf seed = {0};
 	struct inputs in;
 	size_t n_disks;
 
 	(void)node_guest_disks(agent->node, vm, &n_disks);
-	if (agent->stop_by || (n_disks > 0 && !has_blank_export(agent)) || !images_ready(agent->images, vm))
+	if (agent->stop_by || (n_disks > 0 && !has_blank_export(agent)))
 		return false;
+	if (!images_ready(agent->images, vm)) {
+		if (!images_are_lost(agent->images, vm, cause))
+			return false;
+		node_vm_rehearsed(agent->node, cause);
+		return true;
+	}
 	collect(agent, vm, &in);
 	seed_file_content(agent->store, vm, &in.spec, &seed);
 	guests_rehearse(agent->guests, &in.row, &in.how, agent->volumes, seed.len > 0);

@@ -407,6 +407,21 @@ bool images_ready(struct images *im, const struct store_vm *vm)
 	return kernel && initrd;
 }
 
+bool images_are_lost(struct images *im, const struct store_vm *vm, char ret_cause[REASON_BYTES_MAX])
+{
+	const char *digests[] = {vm->kernel_digest, vm->initrd_digest};
+	char obstacle[REASON_BYTES_MAX];
+
+	for (size_t i = 0; i < ARRAY_LEN(digests); i++) {
+		if (!digests[i][0] || image_find(im, digests[i]) || image_fetch_has_prospect(im, digests[i], obstacle))
+			continue;
+		(void)snprintf(ret_cause, REASON_BYTES_MAX, "its %s is missing here, and %.*s", i ? "initrd" : "kernel",
+			       REASON_BYTES_MAX - 40, obstacle);
+		return true;
+	}
+	return false;
+}
+
 usec_t images_progress(const struct images *im, const struct store_vm *vm)
 {
 	const char *digests[] = {vm->kernel_digest, vm->initrd_digest};

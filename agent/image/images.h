@@ -63,6 +63,8 @@ void images_link_down(struct images *im, node_id_t node);
 
 /* Are the files of @vm here, and were they read and found right just now? If not, that is seen to. */
 bool images_ready(struct images *im, const struct store_vm *vm);
+/* Whether this node lacks the kernel or initrd of @vm, and cannot get it. */
+bool images_are_lost(struct images *im, const struct store_vm *vm, char ret_cause[REASON_BYTES_MAX]);
 /* When something last came towards the files of @vm; 0: they are here, whether they were read or not. USEC_INFINITY is
  * never returned: before anything came it is the agent's start. */
 usec_t images_progress(const struct images *im, const struct store_vm *vm);

@@ -57,8 +57,8 @@ struct node_env {
 	int (*vm_verify)(void *ctx, const struct store_vm *vm);
 	/* In place of vm_start(): the prepared QEMU of @vm has the generation @vm->gen from now on (L62). */
 	void (*vm_promote)(void *ctx, const struct store_vm *vm);
-	/* Try to start a scratch copy of @vm (L90); node_vm_rehearsed() follows, also after rehearsal_cancel(). False:
-	 * it cannot be tried now. Both may be NULL: nothing is ever rehearsed. */
+	/* Try to start a scratch copy of @vm (L90); node_vm_rehearsed() follows, possibly from inside, and also
+	 * after rehearsal_cancel(). False: it cannot be tried now. Both may be NULL: nothing is ever rehearsed. */
 	bool (*vm_rehearse)(void *ctx, const struct store_vm *vm);
 	void (*rehearsal_cancel)(void *ctx);
 	void (*vm_resume)(void *ctx, const char *vm, uint64_t gen);

@@ -139,13 +139,16 @@ static bool begin(struct node *n, struct node_trials *t, const struct store_vm *
 
 	CHECK(!t->vm[0] && row->owner != n->config.self);
 	node_networks_know(n, lacking);
-	if (n->vm_networks[row - n->vms] & lacking || !n->env.vm_rehearse(n->env.ctx, row))
+	if (n->vm_networks[row - n->vms] & lacking)
 		return false;
 	memcpy(t->vm, row->spec.name, sizeof t->vm);
 	t->inputs = inputs;
 	t->began = now_of(n);
 	t->is_cancelled = false;
-	return true;
+	if (n->env.vm_rehearse(n->env.ctx, row))
+		return true;
+	t->vm[0] = '\0';
+	return false;
 }
 
 /* Returns whether a trial has begun. */

@@ -72,8 +72,6 @@ void standby_refuse(const struct standby_question *q, node_id_t node, const char
 
 /* checks_files.c: the core's own table. */
 extern const struct standby_check standby_file_checks[];
-/* Whether @node has no good copy of a file of @vm, and cannot get one. */
-bool standby_lacks_file(struct api *api, node_id_t node, const struct store_vm *vm);
 
 /* On the leader: limit @p by what the survivors of @failed could not show, or have not shown yet. */
 void standby_checks_judge(struct api *api, node_set_t failed, struct promise *p);

@@ -15,7 +15,6 @@
 #include <sys/stat.h>
 #include <uv.h>
 
-#define KIND                "file"
 #define NAME_DIGITS         16 /* of the digest, as in the log */
 #define SCRUB_EVERY         (86400 * USEC_PER_SEC)
 #define SCRUB_BYTES_PER_SEC (50u << 20)
@@ -145,17 +144,6 @@ static bool uses_file(struct api *api, const struct store_vm *vm, const char *na
 	return is_used;
 }
 
-bool standby_lacks_file(struct api *api, node_id_t node, const struct store_vm *vm)
-{
-	size_t n;
-	const struct rehearsal *records = node_rehearsals(api->node, node, &n);
-
-	for (const struct rehearsal *r = records; r < records + n; r++)
-		if (r->result == REHEARSAL_FAILED && strcmp(r->kind, KIND) == 0 && uses_file(api, vm, r->name))
-			return true;
-	return false;
-}
-
 /* The finding names the VM, because no user knows a file by its digest. */
 static void judge(const struct standby_question *q)
 {
@@ -181,7 +169,7 @@ static void judge(const struct standby_question *q)
 }
 
 const struct standby_check standby_file_checks[] = {
-	{KIND, .period = 30 * USEC_PER_SEC, .retry_max = 8 * USEC_PER_SEC, .parallel = 1, .list = list, .begin = begin,
-	 .judge = judge},
+	{"file", .period = 30 * USEC_PER_SEC, .retry_max = 8 * USEC_PER_SEC, .parallel = 1, .list = list,
+	 .begin = begin, .judge = judge},
 	{0},
 };

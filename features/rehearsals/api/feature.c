@@ -14,7 +14,6 @@ const char *rehearsal_result_name(enum rehearsal_result result)
 	return names[result];
 }
 
-/* A trial that cannot begin is left out, because nobody should wait for it. Its obstacle has an alert. */
 static void visit_vms(struct api *api, const struct scheduler_node *node, rehearsal_visit visit, void *ctx)
 {
 	const struct scheduler_view *view = node_view_to_explain(api->node);
@@ -30,8 +29,7 @@ static void visit_vms(struct api *api, const struct scheduler_node *node, rehear
 				   node_rehearsal_inputs(api->node, &rows[i]));
 		text_fit(r.kind, sizeof r.kind, REHEARSAL_VM);
 		memcpy(r.name, rows[i].spec.name, sizeof r.name);
-		if (r.result != REHEARSAL_PENDING || (node->can_run && !(view->vms[i].networks & node->lacks) &&
-						      !standby_lacks_file(api, node->node, &rows[i])))
+		if (r.result != REHEARSAL_PENDING || (node->can_run && !(view->vms[i].networks & node->lacks)))
 			visit(ctx, node->node, &r);
 	}
 }

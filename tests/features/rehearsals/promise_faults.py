@@ -98,6 +98,7 @@ def management_address(s):
             return client.getresponse().status == 200
         return False
 
+    s.c.command(1, "user", "password", "anna", "--role", "admin", text="correct horse")  # which turns HTTP on
     with latent_faults.http_off(s.c, s.survivors):  # which leaves n1
         s.publish("management", answers, {"kind": "management-address", "name": "default", "address": MANAGEMENT})
 

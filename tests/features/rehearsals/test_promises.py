@@ -62,7 +62,8 @@ def check(fault, column):
             await_claims(site, answer)
             print(f"    {fault}, {column}: {answer}: {site.explanation()}", flush=True)
             if cell in ("works", "guest", "office", "client"):
-                assert site.refuses_planned_move() == (answer == "no"), "a planned move has another answer"
+                site.c.wait_for(lambda: site.refuses_planned_move() == (answer == "no"), CLAIM_S,
+                                "a planned move has the same answer", poll=0.3)
         await_claims(site, "yes")
         with plant(site):
             await_claims(site, answer)
