@@ -24,14 +24,6 @@
 #define TIMESYNC_DIR         "/run/systemd/timesync"
 #define TIMESYNC_AGE_MAX_SEC 7200 /* it polls at least every 2048 s */
 
-/* Tests shorten both durations. */
-static usec_t duration(usec_t usual)
-{
-	const char *seconds = getenv("KEDGE_LASTING_SEC");
-
-	return seconds ? strtoull(seconds, NULL, 10) * USEC_PER_SEC : usual;
-}
-
 /* The sandbox of a node's kedged forbids adjtimex(). systemd-timesyncd touches a file at each synchronization instead;
  * other NTP clients leave the state unknown. */
 static enum peer_clock_sync read_sync(void)
@@ -60,7 +52,8 @@ void machine_check_clock(struct machine_check *c, usec_t now, struct peer_node_i
 	if (c->unsynchronized_since == 0)
 		c->unsynchronized_since = now;
 	CHECK(c->unsynchronized_since <= now);
-	ret->clock_sync = now - c->unsynchronized_since >= duration(CLOCK_GRACE) ? CLOCK_SYNC_NO : CLOCK_SYNC_UNKNOWN;
+	ret->clock_sync = now - c->unsynchronized_since >= machine_check_duration(CLOCK_GRACE) ? CLOCK_SYNC_NO
+											       : CLOCK_SYNC_UNKNOWN;
 }
 
 /* The file as a string in which every line follows a newline. */
@@ -119,7 +112,7 @@ static uint64_t guest_bytes(struct guard_page *page)
 void machine_check_memory(struct machine_check *c, struct guard_page *page, usec_t now, struct peer_node_info *ret)
 {
 	if (now >= c->next_sample) {
-		c->next_sample = now + duration(MEMORY_WINDOW) / MEMORY_SAMPLES;
+		c->next_sample = now + machine_check_duration(MEMORY_WINDOW) / MEMORY_SAMPLES;
 		c->foreign[c->n_samples++ % MEMORY_SAMPLES] = less(unreclaimable_bytes(), guest_bytes(page));
 	}
 	ret->foreign_bytes = UINT64_MAX;

@@ -5,6 +5,8 @@
 
 #include "base/base.h"
 
+#include <stdlib.h>
+
 #define MEMORY_SAMPLES 10
 
 struct guard_page;
@@ -23,5 +25,13 @@ void machine_check_clock(struct machine_check *c, usec_t now, struct peer_node_i
 
 /* Set @ret->foreign_bytes. @page lists this node's guests. */
 void machine_check_memory(struct machine_check *c, struct guard_page *page, usec_t now, struct peer_node_info *ret);
+
+/* [any] How long a condition must last to count. It is @usual, unless a test shortens it. */
+static inline usec_t machine_check_duration(usec_t usual)
+{
+	const char *seconds = getenv("KEDGE_LASTING_SEC");
+
+	return seconds ? strtoull(seconds, NULL, 10) * USEC_PER_SEC : usual;
+}
 
 #endif

@@ -72,7 +72,7 @@ def define(cluster: Any, count: int) -> None:
                      and cluster.console("neighbour", 2), 300, "all guests run")
     if any(vm["node"] != "n1" for vm in cluster.kedge(1, "vm", "ls")["vms"] if vm["name"] != "neighbour"):
         raise measure.Failed("not all VMs were placed on n1; is the machine overloaded?")
-    cluster.command(1, "rehearsal", "run", timeout=300)
+    cluster.command(1, "rehearsal", "run", check=False, timeout=300)  # the neighbour cannot fail over
 
 
 def rehearse(cluster: Any) -> Cost:

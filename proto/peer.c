@@ -100,10 +100,10 @@ TYPE(peer_vm_state, PEER_VM_STATE);
 #undef T
 
 #define T struct peer_wait
-static const struct message_field peer_wait_fields[] = {F(STR, object),      F(STR, text),        F(BOOL, no_carrier),
-							F(U64, gen),         F(U64, compared),    F(U64, started),
-							F(U32, check),       F(U32, pending),     F(STR, nic_failure),
-							F(STR, qos_failure), F(U64, plugged_gen), F(STR, plugged)};
+static const struct message_field peer_wait_fields[] = {
+	F(STR, object),      F(STR, text),    F(BOOL, no_carrier),   F(U64, gen),         F(U64, compared),
+	F(U64, started),     F(U32, check),   F(U32, pending),       F(STR, nic_failure), F(STR, qos_failure),
+	F(U64, plugged_gen), F(STR, plugged), F(BOOL, is_unanswered)};
 TYPE(peer_wait, PEER_WAIT);
 #undef T
 

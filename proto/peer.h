@@ -249,7 +249,8 @@ enum peer_pending {
 struct peer_wait {
 	char object[NAME_BYTES_MAX]; /* a VM's or a network's name, or a volume's id */
 	char text[REASON_BYTES_MAX];
-	bool no_carrier; /* the network's uplink is down or has no carrier */
+	bool no_carrier;    /* the network's uplink is down or has no carrier */
+	bool is_unanswered; /* no other node answers a guest's MAC address in the network */
 	/* Of a guest; otherwise 0. */
 	uint64_t gen;
 	uint64_t compared; /* the revision of the VM that @text is about */

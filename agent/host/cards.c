@@ -287,7 +287,7 @@ void cards_doubts(struct cards *c, struct buf *ret)
 	for (size_t i = 0; i <= c->n_networks; i++) {
 		struct peer_wait w = {0};
 
-		lan_network_doubt(c->lan, i, w.text);
+		w.is_unanswered = lan_network_doubt(c->lan, i, w.text);
 		w.no_carrier = lan_network_is_unplugged(c->lan, i);
 		(void)snprintf(w.object, sizeof w.object, "%s", i < c->n_networks ? c->networks[i].name : "lan");
 		if (w.text[0])

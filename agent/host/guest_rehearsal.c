@@ -14,10 +14,10 @@
 #define SOFTWARE          "/var/lib/dpkg/status"
 #define SOFTWARE_EVERY_MS 10000
 
-/* The name is no valid name of a VM. Its number tells apart the nodes that share a libvirtd. */
+/* The name is no valid name of a VM. Its number tells apart the nodes that share a LAN or a libvirtd. */
 static uint64_t name_scratch(const struct guests *g, char ret[NAME_BYTES_MAX])
 {
-	uint64_t id = fnv64(FNV64_START, g->dir, strlen(g->dir));
+	uint64_t id = fnv64(fnv64(FNV64_START, g->health.node, strlen(g->health.node)), g->dir, strlen(g->dir));
 
 	(void)snprintf(ret, NAME_BYTES_MAX, HYPERVISOR_REHEARSAL "%08x", (unsigned)(id >> 32));
 	return id;

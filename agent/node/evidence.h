@@ -18,8 +18,9 @@ struct rehearsal {
 	char name[NAME_BYTES_MAX];
 	uint64_t inputs; /* identifies the definition that was tried, such as its revision */
 	uint32_t result; /* enum rehearsal_result */
-	uint32_t age_s;  /* in reports, rounded down to a minute */
+	uint32_t age_s;  /* in reports, rounded to 10 s */
 	char cause[REASON_BYTES_MAX];
+	bool is_due; /* a failure from before the last round or update, which counts until it has been tried again */
 };
 
 /* Core loop: replace this node's record of an object, with the age 0. REHEARSAL_PENDING removes the record. */
@@ -49,7 +50,7 @@ bool node_stands_by(const struct node *n, node_id_t node, const struct store_vm 
 /* Returns the inputs that a current record of @row has. */
 uint64_t node_rehearsal_inputs(struct node *n, const struct store_vm *row);
 
-/* The leader's core loop: make every host rehearse everything again, and disregard its records until it has begun
+/* The leader's core loop: make every host rehearse everything again, and disregard its passes until it has begun
  * (L94). Returns the number of that round. Repeating the request with this number instead of 0 restarts no host that
  * has it. */
 uint64_t node_request_rehearsals(struct node *n, uint64_t round);

@@ -54,7 +54,7 @@ void node_round_receive(struct node *n, const uint8_t *p, size_t len);
 
 /* node_rehearsals.c */
 void node_rehearsals_step(struct node *n);
-/* Make all VMs due. Failures stay on record until their next trial. */
+/* Cancel the trial, and begin a sweep. */
 void node_rehearsals_restart(struct node *n);
 
 /* node_standbys.c */

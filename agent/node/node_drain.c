@@ -90,7 +90,7 @@ static bool would_lose(struct node *n, const struct scheduler_view *view, size_t
 	enum scheduler_fate fate = scheduler_takeover_fate(view, &view->vms[vm], to);
 	struct promise p = {0};
 
-	if (fate == SCHEDULER_UNHEARD && view->vms[vm].networks & node_doubts(n, view->vms[vm].owner))
+	if (fate == SCHEDULER_UNHEARD && view->vms[vm].networks & node_certain_doubts(n, view->vms[vm].owner))
 		return false;
 	node_judge_fate(n, vm, fate, to, &p);
 	text_shorten(ret_reason, REASON_BYTES_MAX, p.cause);

@@ -10,12 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define AGE_STEP_S  60
+#define AGE_STEP_S  10
 #define RECORDS_MAX (4 * VMS_MAX) /* of one node */
 
 #define F(kind, field) MESSAGE_FIELD(struct rehearsal, kind, field)
-static const struct message_field fields[] = {F(STR, kind),   F(STR, name),  F(U64, inputs),
-					      F(U32, result), F(U32, age_s), F(STR, cause)};
+static const struct message_field fields[] = {F(STR, kind),  F(STR, name),  F(U64, inputs), F(U32, result),
+					      F(U32, age_s), F(STR, cause), F(BOOL, is_due)};
 static const struct message_type rehearsal_type = {PEER_REHEARSAL, "peer_rehearsal", sizeof(struct rehearsal),
 						   ARRAY_LEN(fields), fields};
 
@@ -42,16 +42,14 @@ static size_t position(const struct rehearsal_list *list, const char *kind, cons
 	return low;
 }
 
-static void pack_own(struct node *n)
+static void pack_list(struct rehearsal_list *list)
 {
-	struct rehearsal_list *own = &n->evidence->of[n->config.self];
-
-	own->packed.len = 0;
-	if (own->round)
-		message_encode(&rehearsal_type, &(struct rehearsal){.inputs = own->round}, &own->packed);
-	for (size_t i = 0; i < own->n; i++) {
-		CHECK(i == 0 || compare(&own->v[i - 1], own->v[i].kind, own->v[i].name) < 0);
-		message_encode(&rehearsal_type, &own->v[i], &own->packed);
+	list->packed.len = 0;
+	if (list->round)
+		message_encode(&rehearsal_type, &(struct rehearsal){.inputs = list->round}, &list->packed);
+	for (size_t i = 0; i < list->n; i++) {
+		CHECK(i == 0 || compare(&list->v[i - 1], list->v[i].kind, list->v[i].name) < 0);
+		message_encode(&rehearsal_type, &list->v[i], &list->packed);
 	}
 }
 
@@ -89,7 +87,7 @@ void node_record_rehearsal(struct node *n, const struct rehearsal *r)
 		own->v[at] = *r;
 		own->v[at].age_s = 0;
 	}
-	pack_own(n);
+	pack_list(own);
 	n->next_info = 0;
 }
 
@@ -104,7 +102,7 @@ void node_forget_rehearsals(struct node *n, bool (*matches)(const struct node *n
 	if (kept == own->n)
 		return;
 	own->n = kept;
-	pack_own(n);
+	pack_list(own);
 	n->next_info = 0;
 }
 
@@ -117,7 +115,7 @@ struct message_bin node_evidence_report(struct node *n)
 		for (size_t i = 0; i < own->n && n->evidence->next_aging; i++)
 			own->v[i].age_s += AGE_STEP_S;
 		n->evidence->next_aging = now + AGE_STEP_S * USEC_PER_SEC;
-		pack_own(n);
+		pack_list(own);
 	}
 	return (struct message_bin){own->packed.data, own->packed.len};
 }
@@ -154,6 +152,20 @@ void node_evidence_receive(struct node *n, node_id_t from, struct message_bin pa
 
 /* ---- rounds ---- */
 
+/* Drop the passes, and mark the failures as due. */
+static void outdate(struct rehearsal_list *list)
+{
+	size_t kept = 0;
+
+	for (size_t i = 0; i < list->n; i++)
+		if (list->v[i].result == REHEARSAL_FAILED) {
+			list->v[kept] = list->v[i];
+			list->v[kept++].is_due = true;
+		}
+	list->n = kept;
+	pack_list(list);
+}
+
 static void begin_round(struct node *n, uint64_t round)
 {
 	struct rehearsal_list *own = &n->evidence->of[n->config.self];
@@ -161,9 +173,6 @@ static void begin_round(struct node *n, uint64_t round)
 	if (round <= own->round)
 		return;
 	own->round = round;
-	own->n = 0;
-	pack_own(n);
-	n->next_info = 0;
 	node_software_changed(n);
 }
 
@@ -175,7 +184,7 @@ void node_round_receive(struct node *n, const uint8_t *p, size_t len)
 		begin_round(n, request.inputs);
 }
 
-/* Drop the records of a host that has not begun the requested round, and send it the request. */
+/* Outdate the records of a host that has not begun the requested round, and send it the request. */
 static void insist(struct node *n, node_id_t node)
 {
 	struct rehearsal_list *list = &n->evidence->of[node];
@@ -185,7 +194,7 @@ static void insist(struct node *n, node_id_t node)
 	    store_node_is_witness(&row))
 		return;
 	if (node != n->config.self)
-		list->packed.len = list->n = 0;
+		outdate(list);
 	node_send(n, node, &rehearsal_type, &(struct rehearsal){.inputs = n->evidence->round});
 }
 
@@ -222,6 +231,8 @@ uint64_t node_rehearsal_round(const struct node *n)
 void node_software_changed(struct node *n)
 {
 	n->evidence->software_changes++;
+	outdate(&n->evidence->of[n->config.self]);
+	n->next_info = 0;
 	node_rehearsals_restart(n);
 }
 

@@ -499,6 +499,8 @@ void node_networks_refresh(struct node *n, bool vms_are_new);
 network_set_t node_lacks(const struct node *n, node_id_t node);
 /* Those in which its guests would not be heard. */
 network_set_t node_doubts(const struct node *n, node_id_t node);
+/* Without those in which no other node answers: there, the others may be at fault. */
+network_set_t node_certain_doubts(const struct node *n, node_id_t node);
 network_set_t node_unplugged(const struct node *n, node_id_t node);
 /* Returns the first of @networks in which guests of @node would not be heard, with the reason; or NULL. */
 const char *node_doubted_network(const struct node *n, node_id_t node, network_set_t networks,

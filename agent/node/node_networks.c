@@ -78,8 +78,10 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
+enum report_filter { ANY_REPORT, ONLY_UNPLUGGED, ONLY_UNANSWERED };
+
 /* The networks that the reports in @b name. */
-static network_set_t reported(const struct node *n, const struct buf *b, bool only_unplugged)
+static network_set_t reported(const struct node *n, const struct buf *b, enum report_filter filter)
 {
 	struct peer_wait w;
 	size_t at = 0, used;
@@ -89,7 +91,7 @@ static network_set_t reported(const struct node *n, const struct buf *b, bool on
 		const char *found = bsearch(w.object, n->networks, n->n_networks, NAME_BYTES_MAX, compare_names);
 
 		at += used;
-		if (only_unplugged && !w.no_carrier)
+		if ((filter == ONLY_UNPLUGGED && !w.no_carrier) || (filter == ONLY_UNANSWERED && !w.is_unanswered))
 			continue;
 		if (strcmp(w.object, LAN) == 0)
 			ret |= NETWORK_BIT(0);
@@ -107,12 +109,17 @@ network_set_t node_lacks(const struct node *n, node_id_t node)
 	if (l->info.no_lan[0] == '\0' && l->networks.len == 0)
 		return 0;
 	return (is_lacking(n, node, LAN, problem) ? NETWORK_BIT(0) : 0) |
-	       reported(n, node == n->config.self ? &n->networks_told : &l->networks, false);
+	       reported(n, node == n->config.self ? &n->networks_told : &l->networks, ANY_REPORT);
 }
 
 network_set_t node_doubts(const struct node *n, node_id_t node)
 {
-	return reported(n, &n->leader_nodes[node].doubts, false);
+	return reported(n, &n->leader_nodes[node].doubts, ANY_REPORT);
+}
+
+network_set_t node_certain_doubts(const struct node *n, node_id_t node)
+{
+	return node_doubts(n, node) & ~reported(n, &n->leader_nodes[node].doubts, ONLY_UNANSWERED);
 }
 
 const char *node_doubted_network(const struct node *n, node_id_t node, network_set_t networks,
@@ -156,7 +163,8 @@ void node_networks_know(struct node *n, network_set_t lacking)
 
 network_set_t node_unplugged(const struct node *n, node_id_t node)
 {
-	return reported(n, &n->leader_nodes[node].networks, true) | reported(n, &n->leader_nodes[node].doubts, true);
+	return reported(n, &n->leader_nodes[node].networks, ONLY_UNPLUGGED) |
+	       reported(n, &n->leader_nodes[node].doubts, ONLY_UNPLUGGED);
 }
 
 /* Nodes of older releases do not report their carrier, so nothing moves before all are upgraded. */

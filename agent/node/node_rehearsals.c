@@ -62,6 +62,8 @@ static void note_failure(struct node *n, struct node_trials *t, const char *caus
 		t->retry_pause = backoff_next(RETRY_FIRST, RETRY_MAX, has_failed ? t->retry_pause : 0);
 		t->next_retry = now_of(n) + t->retry_pause;
 		t->failed_once[0] = '\0';
+		if (!has_failed)
+			log_warning("vm %s: this node could not take it over: %s", t->vm, cause);
 		record(n, t->vm, t->inputs, REHEARSAL_FAILED, cause);
 		return;
 	}
@@ -109,7 +111,6 @@ void node_rehearsals_restart(struct node *n)
 	struct node_trials *t = &n->evidence->trials;
 
 	cancel(n, t);
-	node_forget_rehearsals(n, is_passed_vm);
 	t->next_retry = t->retry_pause = t->next_sweep = 0;
 	t->failed_once[0] = '\0';
 }
@@ -163,7 +164,7 @@ static bool visit(struct node *n, struct node_trials *t, const struct store_vm *
 		return false;
 	}
 	inputs = node_rehearsal_inputs(n, row);
-	if (last && last->inputs == inputs)
+	if (last && last->inputs == inputs && !last->is_due)
 		return false;
 	if (begin(n, t, row, inputs))
 		return true;

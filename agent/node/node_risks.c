@@ -29,7 +29,7 @@ void node_judge_fate(struct node *n, size_t vm, enum scheduler_fate fate, node_i
 			      node.name, name);
 	else if (fate == SCHEDULER_CANNOT_START && last)
 		promise_limit(p, PROMISE_NO, kind, name, target, "node %s cannot start it: %s", node.name, last->cause);
-	else if (network)
+	else if (network && problem[0])
 		promise_limit(p, PROMISE_NO, kind, name, target, "on node %s, it would be cut off from network %s: %s",
 			      node.name, network, problem);
 	else

@@ -60,7 +60,9 @@ static void view_node(struct node *n, node_id_t node, const uint64_t *inputs, st
 	size_t count, vm = 0;
 	const struct rehearsal *records = node_rehearsals(n, node, &count);
 
-	for (const struct rehearsal *r = records; r < records + count; r++) {
+	for (size_t i = 0; i < count; i++) {
+		const struct rehearsal *r = &records[i];
+
 		if (strcmp(r->kind, REHEARSAL_VM) != 0)
 			continue;
 		while (vm < n->n_vms && strcmp(n->vms[vm].spec.name, r->name) < 0)

@@ -509,7 +509,7 @@ void lan_network_problem(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
 	lan_unlock(lan);
 }
 
-void lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
+bool lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
 {
 	char network[NAME_BYTES_MAX] = "lan";
 
@@ -518,8 +518,10 @@ void lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
 	if (i < lan->n_networks)
 		memcpy(network, lan->networks[i].name, sizeof network);
 	lan_unlock(lan);
-	if (ret[0] == '\0')
-		calls_doubt(lan->calls, network, ret);
+	if (ret[0])
+		return false;
+	calls_doubt(lan->calls, network, ret);
+	return ret[0] != '\0';
 }
 
 bool lan_network_is_unplugged(struct lan *lan, size_t i)

@@ -192,8 +192,9 @@ void lan_problem(struct lan *lan, char ret[REASON_BYTES_MAX]);
 void lan_set_networks(struct lan *lan, const struct lan_network *networks, size_t n);
 /* [loop] Why guests cannot use the @i-th of them; "": they can. */
 void lan_network_problem(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX]);
-/* [loop] Why guests would not be heard in the @i-th of them, or, behind the last one, in `lan`; "": they would. */
-void lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX]);
+/* [loop] Why guests would not be heard in the @i-th of them, or, behind the last one, in `lan`; "": they would.
+ * Returns whether the reason is that no other node answers there. */
+bool lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX]);
 /* [loop] Whether the uplink of that network is down or has no carrier. */
 bool lan_network_is_unplugged(struct lan *lan, size_t i);
 /* [loop] VMs have other networks, but none `lan`: this node says nothing there in the name of others. */

@@ -266,10 +266,14 @@ void standby_checks_step(struct api *api)
 		begin_due(&checks->lists[i], now);
 }
 
+/* A failure stays on record until the next result, which is recorded even if it is the same. */
 static void forget(struct object *o)
 {
 	make_due(o);
-	record(o, REHEARSAL_PENDING, NULL);
+	if (o->record.result == REHEARSAL_FAILED)
+		o->record.cause[0] = '\0';
+	else
+		record(o, REHEARSAL_PENDING, NULL);
 }
 
 void standby_checks_restart(struct api *api)

@@ -75,7 +75,7 @@ extern const struct standby_check standby_file_checks[];
 
 /* On the leader: limit @p by what the survivors of @failed could not show, or have not shown yet. */
 void standby_checks_judge(struct api *api, node_set_t failed, struct promise *p);
-/* Forget this node's results, and make all its checks due. */
+/* Forget this node's passes, and make all its checks due. */
 void standby_checks_restart(struct api *api);
 
 /* Once per iteration, after the features. */

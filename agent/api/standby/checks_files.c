@@ -3,7 +3,8 @@
  *
  * A trial looks at the file's change time. It reads the whole file, at a bounded rate, if that time has changed, if the
  * last read is a day old, or if a full trial is due. The core replaces a missing or damaged file from another node. The
- * result is pending while that is under way, and a failure if it is impossible. */
+ * result is pending while that is under way, and a failure if it is impossible. A large file passes its first trial by
+ * being there, and is read in the second, so that an installer's image does not hold up the answer for minutes. */
 #include "agent/api/standby/checks.h"
 
 #include "agent/image/scrub.h"
@@ -18,6 +19,7 @@
 #define NAME_DIGITS         16 /* of the digest, as in the log */
 #define SCRUB_EVERY         (86400 * USEC_PER_SEC)
 #define SCRUB_BYTES_PER_SEC (50u << 20)
+#define LARGE_BYTES         (256 << 20)
 
 enum { NOTE_CHANGED, NOTE_SCRUBBED }; /* the change time of the intact file, and the time of that read */
 
@@ -29,7 +31,7 @@ struct scrub {
 	uint64_t changed;
 	usec_t scrubbed;
 	int rc;
-	bool is_coming;
+	bool is_coming, is_unread;
 	char obstacle[REASON_BYTES_MAX];
 };
 
@@ -78,7 +80,10 @@ static void scrub_work(uv_work_t *work)
 	changed = (uint64_t)st.st_ctim.tv_sec * 1000000000 + (uint64_t)st.st_ctim.tv_nsec;
 	if (s->scrubbed && changed == s->changed && clock_boottime() - s->scrubbed < SCRUB_EVERY)
 		return;
+	s->is_unread = s->changed == 0 && st.st_size > LARGE_BYTES;
 	s->changed = changed;
+	if (s->is_unread)
+		return;
 	s->scrubbed = clock_boottime();
 	s->rc = image_scrub(s->folder, s->digest, SCRUB_BYTES_PER_SEC, &s->trial->cancel);
 }
@@ -101,7 +106,7 @@ static void scrubbed_cb(uv_work_t *work, int status KEDGE_UNUSED)
 	bool is_lost = s->rc == -ENOENT || s->rc == -EBADMSG || s->rc == -EIO;
 	char cause[2 * REASON_BYTES_MAX];
 
-	if (!t->cancel && (s->rc == 0 || is_lost))
+	if (!t->cancel && !s->is_unread && (s->rc == 0 || is_lost))
 		api_call_core(t->api, conclude_cb, s);
 	t->notes[NOTE_CHANGED] = s->changed;
 	t->notes[NOTE_SCRUBBED] = s->rc == 0 ? s->scrubbed : 0;
@@ -169,7 +174,7 @@ static void judge(const struct standby_question *q)
 }
 
 const struct standby_check standby_file_checks[] = {
-	{"file", .period = 30 * USEC_PER_SEC, .retry_max = 8 * USEC_PER_SEC, .parallel = 1, .list = list,
+	{"file", .period = 30 * USEC_PER_SEC, .retry_max = 8 * USEC_PER_SEC, .parallel = 2, .list = list,
 	 .begin = begin, .judge = judge},
 	{0},
 };

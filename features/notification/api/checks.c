@@ -7,13 +7,16 @@
  */
 #include "agent/api/standby/checks.h"
 #include "features/notification/api/feature.h"
+#include "features/notification/worker/notify.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define PERIOD       (1800 * USEC_PER_SEC)
 #define REFUSALS_MAX 8 /* after which a webhook probably refuses every probe, and gets one per period */
-#define LOGIN_PAUSE  (300 * USEC_PER_SEC) /* mail servers lock an account after repeated failed logins */
+#define LOGIN_PAUSE  (300 * USEC_PER_SEC)      /* mail servers lock an account after repeated failed logins */
+#define DENIED_PAUSE (6 * 3600 * USEC_PER_SEC) /* and ban an address, which all hosts may share */
 
 enum { NOTE_FAILURES, NOTE_REFUSALS }; /* in a row */
 
@@ -47,13 +50,15 @@ static void list(struct api *api, const char *kind, struct standby_objects *all)
 
 static void send_probe(struct standby_trial *t, enum notice_status status);
 
-static void choose_pause(struct standby_trial *t, bool has_failed, bool is_refused)
+static void choose_pause(struct standby_trial *t, const char *error, bool is_refused)
 {
 	const struct notification_spec *spec = &((const struct probing *)t->work)->spec;
 
-	t->notes[NOTE_FAILURES] = has_failed ? t->notes[NOTE_FAILURES] + 1 : 0;
+	t->notes[NOTE_FAILURES] = error ? t->notes[NOTE_FAILURES] + 1 : 0;
 	t->notes[NOTE_REFUSALS] = is_refused ? t->notes[NOTE_REFUSALS] + 1 : 0;
-	if (t->notes[NOTE_REFUSALS] > REFUSALS_MAX)
+	if (error && notification_is_mail(spec->url) && strstr(error, NOTIFICATION_LOGIN_REMEDY))
+		t->pause = DENIED_PAUSE;
+	else if (t->notes[NOTE_REFUSALS] > REFUSALS_MAX)
 		t->pause = PERIOD;
 	else if (t->notes[NOTE_FAILURES] > 1 && notification_is_mail(spec->url) && spec->user[0])
 		t->pause = LOGIN_PAUSE;
@@ -71,7 +76,7 @@ static void probed_cb(void *ctx, const char *error)
 		send_probe(t, NOTICE_CONTACT);
 		return;
 	}
-	choose_pause(t, error != NULL, is_refused);
+	choose_pause(t, error, is_refused);
 	(void)snprintf(cause, sizeof cause, "%s (kedge notify test %s)",
 		       !error    ? "is refused by its webhook"
 		       : is_mail ? "cannot use its mail server"

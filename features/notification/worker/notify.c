@@ -167,7 +167,7 @@ static const char *remedy(CURLcode code)
 	case CURLE_PEER_FAILED_VERIFICATION:
 		return " (for a private CA, set [jobs] ca-file in kedge.conf)";
 	case CURLE_LOGIN_DENIED:
-		return " (check user and secret)";
+		return NOTIFICATION_LOGIN_REMEDY;
 	default:
 		return "";
 	}

@@ -5,6 +5,9 @@
 
 #include "proto/proto.h"
 
+/* Ends the error of a refused login. */
+#define NOTIFICATION_LOGIN_REMEDY " (check user and secret)"
+
 #define WORKER_WEBHOOK "webhook"
 #define WORKER_MAIL    "mail"
 

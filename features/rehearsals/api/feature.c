@@ -14,6 +14,7 @@ const char *rehearsal_result_name(enum rehearsal_result result)
 	return names[result];
 }
 
+/* Nobody should wait for a trial that cannot begin. Its obstacle has an alert. */
 static void visit_vms(struct api *api, const struct scheduler_node *node, rehearsal_visit visit, void *ctx)
 {
 	const struct scheduler_view *view = node_view_to_explain(api->node);
@@ -21,6 +22,7 @@ static void visit_vms(struct api *api, const struct scheduler_node *node, rehear
 	const struct store_vm *rows = node_vms(api->node, &n);
 
 	for (size_t i = 0; i < n; i++) {
+		bool can_begin = node->can_run && !(view->vms[i].networks & node->lacks);
 		struct rehearsal r;
 
 		if (!node_stands_by(api->node, node->node, &rows[i]))
@@ -29,7 +31,8 @@ static void visit_vms(struct api *api, const struct scheduler_node *node, rehear
 				   node_rehearsal_inputs(api->node, &rows[i]));
 		text_fit(r.kind, sizeof r.kind, REHEARSAL_VM);
 		memcpy(r.name, rows[i].spec.name, sizeof r.name);
-		if (r.result != REHEARSAL_PENDING || (node->can_run && !(view->vms[i].networks & node->lacks)))
+		r.is_due &= can_begin;
+		if (r.result != REHEARSAL_PENDING || can_begin)
 			visit(ctx, node->node, &r);
 	}
 }
@@ -53,7 +56,7 @@ void rehearsals_visit(struct api *api, const struct scheduler_node *node, rehear
 struct list {
 	struct api *api;
 	struct pack *out;
-	uint64_t counts[REHEARSAL_FAILED + 1];
+	uint64_t counts[REHEARSAL_FAILED + 1], due;
 };
 
 static void pack_cb(void *ctx, node_id_t node, const struct rehearsal *r)
@@ -61,6 +64,7 @@ static void pack_cb(void *ctx, node_id_t node, const struct rehearsal *r)
 	struct list *l = ctx;
 
 	l->counts[r->result]++;
+	l->due += r->is_due;
 	pack_map(l->out);
 	pack_kv_str(l->out, "node", node_profile(l->api->node, node)->name);
 	pack_kv_str(l->out, "kind", r->kind);
@@ -75,17 +79,37 @@ static void pack_cb(void *ctx, node_id_t node, const struct rehearsal *r)
 	pack_end(l->out);
 }
 
+/* A follower has only its own records, and no answer. */
+static void pack_own(struct list *l)
+{
+	size_t n;
+	const struct rehearsal *records = node_rehearsals(l->api->node, l->api->self, &n);
+
+	pack_map(l->out);
+	pack_key(l->out, "rehearsals");
+	pack_array(l->out);
+	for (size_t i = 0; i < n; i++)
+		pack_cb(l, l->api->self, &records[i]);
+	pack_end(l->out);
+	pack_kv_bool(l->out, "complete", false);
+	pack_kv_bool(l->out, "enabled", node_expects_rehearsals(l->api->node));
+	pack_kv_str(l->out, "failover", NULL);
+	pack_kv_str(l->out, "may_fail", NULL);
+	pack_end(l->out);
+}
+
 static int method_list_rehearsals(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
-				  struct err *e)
+				  struct err *e KEDGE_UNUSED)
 {
 	struct list l = {.api = api, .out = out};
 	char may_fail[NODE_TOLERANCE_BYTES];
 	const struct scheduler_view *view;
 	bool awaits_checks = false;
 
-	if (!node_leads(api->node))
-		return err_set(e, PROTO_E_INVALID,
-			       "only the leader has all rehearsals; repeat the request without stale");
+	if (!node_leads(api->node)) {
+		pack_own(&l);
+		return 0;
+	}
 	view = node_view_to_explain(api->node);
 	pack_map(out);
 	pack_key(out, "rehearsals");
@@ -100,9 +124,11 @@ static int method_list_rehearsals(struct api *api, const struct msgpack_object *
 	pack_end(out);
 	for (size_t i = 0; i < ARRAY_LEN(l.counts); i++)
 		pack_kv_u64(out, rehearsal_result_name(i), l.counts[i]);
-	pack_kv_bool(out, "complete", l.counts[REHEARSAL_PENDING] == 0 && !awaits_checks);
+	pack_kv_bool(out, "complete", l.counts[REHEARSAL_PENDING] + l.due == 0 && !awaits_checks);
+	pack_kv_u64(out, "due_again", l.due);
+	pack_kv_bool(out, "enabled", node_expects_rehearsals(api->node));
 	pack_kv_u64(out, "round", node_rehearsal_round(api->node));
-	pack_kv_str(out, "failover", promise_answer_name(promise_of_cluster(api, may_fail)));
+	pack_kv_str(out, "failover", promise_answer_value(api, promise_of_cluster(api, may_fail)));
 	pack_kv_str(out, "may_fail", may_fail);
 	pack_end(out);
 	return 0;
@@ -142,6 +168,7 @@ static const struct method methods[] = {
 };
 
 const struct feature rehearsals_feature[] = {{
+	.state_bytes = sizeof(struct rehearsals_state),
 	.methods = methods,
 	.alerts = rehearsals_alerts,
 	.metrics = rehearsals_metrics,

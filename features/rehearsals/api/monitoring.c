@@ -1,10 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The alerts and metrics of rehearsals, and of the links that a quorum would need. */
+#include "agent/machine_check.h"
+#include "base/blank_export.h"
 #include "features/rehearsals/api/rehearsals.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
 #include <string.h>
+
+#define PENDING_MAX (900 * USEC_PER_SEC)
+#define LOOKS       30 /* in that time */
 
 enum { FAILED, QUORUM };
 
@@ -13,7 +18,7 @@ const struct alert_type rehearsals_alerts[] = {
 		{.code = "rehearsal-failed",
 		 .severity = ALERT_WARNING,
 		 .cause = "The node has [rehearsed](../guides/rehearsals.md) taking over a VM or a service, and could "
-			  "not.",
+			  "not. Or its rehearsal of a VM has been pending for 15 minutes.",
 		 .remedy = "see `kedge rehearsal ls`, repair the node, and run `kedge rehearsal run`",
 		 .resolved = "has no failed rehearsal any more"},
 	[QUORUM] = {.code = "quorum-at-risk",
@@ -85,7 +90,8 @@ static bool has_failure(struct api *api, node_id_t node)
 	return n > 0;
 }
 
-static void find_failures(struct trouble_list *l, const struct scheduler_node *node)
+/* Returns whether there is an alert. */
+static bool find_failures(struct trouble_list *l, const struct scheduler_node *node)
 {
 	const char *name = name_of(l->api, node->node);
 	struct failures f = {.api = l->api};
@@ -98,7 +104,42 @@ static void find_failures(struct trouble_list *l, const struct scheduler_node *n
 	if (f.count > 0)
 		(void)trouble_add(l, &rehearsals_alerts[FAILED], name, "node %s could not take over %s %s%s: %s%s",
 				  name, f.first.kind, f.first.name, more,
-				  strcmp(f.first.kind, REHEARSAL_VM) ? "it " : "", f.first.cause);
+				  strcmp(f.first.kind, REHEARSAL_VM) ? "the node " : "", f.first.cause);
+	return f.count > 0;
+}
+
+static void pending_cb(void *first, node_id_t node KEDGE_UNUSED, const struct rehearsal *r)
+{
+	if (r->result == REHEARSAL_PENDING && !((struct rehearsal *)first)->name[0])
+		*(struct rehearsal *)first = *r;
+}
+
+/* A look that follows a long pause, as on a new leader, begins a new wait. */
+static void find_long_wait(struct trouble_list *l, const struct scheduler_node *node)
+{
+	struct rehearsal_wait *w =
+		&((struct rehearsals_state *)feature_state(l->api, rehearsals_feature))->of[node->node];
+	usec_t now = clock_boottime(), limit = machine_check_duration(PENDING_MAX);
+	const char *name = name_of(l->api, node->node);
+	struct node_peer_status peer;
+	struct rehearsal first = {0};
+	struct trouble *t;
+
+	if (now >= w->looked + limit / LOOKS || (w->first.name[0] && now >= w->since + limit)) {
+		rehearsals_visit(l->api, node, pending_cb, &first);
+		if (strcmp(first.name, w->first.name) != 0 || now > w->looked + PENDING_MAX / 2)
+			w->since = now;
+		w->first = first;
+		w->looked = now;
+	}
+	if (!w->first.name[0] || w->looked <= w->since + limit)
+		return;
+	t = trouble_add(l, &rehearsals_alerts[FAILED], name, "node %s has not managed to rehearse vm %s", name,
+			w->first.name);
+	node_peer_status(l->api->node, node->node, &peer);
+	if (strverscmp(peer.info.engine_version, NBD_BLANK_SINCE) < 0)
+		text_fit(t->remedy, sizeof t->remedy,
+			 "restart its kedge-vol, which is not running or of an earlier release");
 }
 
 /* ---- links ---- */
@@ -159,7 +200,8 @@ void rehearsals_find_alerts(struct trouble_list *l)
 		return;
 	view = node_view_to_explain(l->api->node);
 	for (const struct scheduler_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
-		find_failures(l, node);
+		if (!find_failures(l, node))
+			find_long_wait(l, node);
 		if (!find_missing_link(l, view, node->node))
 			find_routed_link(l, node->node);
 	}

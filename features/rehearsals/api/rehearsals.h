@@ -6,6 +6,18 @@
 #include "agent/api/feature.h"
 #include "agent/api/standby/promise.h"
 
+/* The first pending rehearsal of a node, as the leader last saw it. */
+struct rehearsal_wait {
+	struct rehearsal first;
+	usec_t since, looked;
+};
+
+struct rehearsals_state {
+	struct rehearsal_wait of[NODES_MAX + 1];
+};
+
+extern const struct feature rehearsals_feature[];
+
 /* feature.c: on the leader, call @visit for each record of @node, and for each VM that it has yet to rehearse. */
 typedef void (*rehearsal_visit)(void *ctx, node_id_t node, const struct rehearsal *r);
 void rehearsals_visit(struct api *api, const struct scheduler_node *node, rehearsal_visit visit, void *ctx);

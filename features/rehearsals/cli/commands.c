@@ -10,6 +10,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #define POLL_EVERY (100 * USEC_PER_MS)
 #define PATIENCE   (120 * USEC_PER_SEC) /* longer than one trial */
@@ -22,7 +23,7 @@ static void age_cell(struct table *t, const struct msgpack_object *row)
 	if (!unpack_u64(unpack_key(row, "age_s"), &age_s))
 		table_cell(t, "-");
 	else
-		table_cell(t, "%s", age_s ? span_text(age_s * USEC_PER_SEC, span) : "<1m");
+		table_cell(t, "%s", age_s >= 60 ? span_text(age_s / 60 * 60 * USEC_PER_SEC, span) : "<1m");
 }
 
 static void print_list(const struct msgpack_object *result)
@@ -43,7 +44,9 @@ static void print_list(const struct msgpack_object *result)
 		}
 		table_print(&t, "");
 	} else {
-		(void)printf("No node has anything to rehearse.\n");
+		(void)puts(flag_of(result, "enabled")
+				   ? "No available node has anything to rehearse."
+				   : "Nodes do not rehearse until the rollback window of the upgrade has ended.");
 	}
 	(void)printf("\n%s\n", wording_of(text_of(result, "may_fail", text, sizeof text)));
 }
@@ -72,7 +75,8 @@ static int start(const struct args *args, struct waiting *w, struct err *e)
 static int look(struct follow *f, struct err *e)
 {
 	struct waiting *w = f->ctx;
-	uint64_t done = number_of(f->result, "passed") + number_of(f->result, "failed");
+	uint64_t done =
+		number_of(f->result, "passed") + number_of(f->result, "failed") - number_of(f->result, "due_again");
 
 	if (number_of(f->result, "round") < w->round)
 		return start(f->args, w, e) < 0 ? e->code : err_set(e, PROTO_E_NOT_YET, "rehearsals are starting");
@@ -100,6 +104,8 @@ static int run(const struct args *args, struct err *e)
 	struct rpc_answer answer = {0};
 	int rc = rehearsals_run(args, &answer, e);
 	uint64_t failed = number_of(answer.result, "failed");
+	char text[16];
+	bool is_refused = strcmp(text_of(answer.result, "failover", text, sizeof text), "no") == 0;
 
 	if (answer.result && args->json)
 		print_json(answer.result, 0);
@@ -110,6 +116,9 @@ static int run(const struct args *args, struct err *e)
 	if (rc == 0 && failed > 0)
 		return err_set(e, PROTO_E_CONFLICT, "%" PRIu64 " %s failed; repair the cause, and repeat the command",
 			       failed, failed == 1 ? "rehearsal has" : "rehearsals have");
+	if (rc == 0 && is_refused)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "no rehearsal has failed, but not every node may fail; see kedge status");
 	return rc;
 }
 
@@ -119,8 +128,9 @@ static const struct command rehearsal_commands[] = {
 	 "that it might hold. No guest executes, and no disk is used.",
 	 "", 0, list},
 	{"rehearsal run", "", "rehearse every failover now, and wait for the results",
-	 "Run it after a repair, or before maintenance. It interrupts nothing, and fails if a rehearsal does.", "", 0,
-	 run},
+	 "Run it after a repair, or before maintenance. It interrupts nothing, and fails if a rehearsal does,\n"
+	 "or if the cluster would not survive the failure of some node.",
+	 "", 0, run},
 	{0},
 };
 

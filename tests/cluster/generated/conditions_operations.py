@@ -6,6 +6,7 @@ import pathlib
 from collections.abc import Callable
 
 import stand_ins
+from conditions_cell import Refusal
 from conditions_site import CONTENT, NETWORK, POOL, PROJECT, TARGET
 
 ROWS = {}
@@ -461,7 +462,11 @@ def drain(v):
 
 @row("rehearsal.start", runs=True, alone=True)
 def rehearse(v):
-    v.do("rehearsal run")
+    try:
+        v.do("rehearsal run")
+    except Refusal as refusal:  # the answer is about the whole site
+        if "no rehearsal has failed" not in refusal.text:
+            raise
     assert v.site.c.kedge(None, "rehearsal", "ls")["complete"]
 
 

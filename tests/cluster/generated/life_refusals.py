@@ -33,6 +33,8 @@ RULES = [
     # P8: a member that was stolen would get the new key.
     Rule("cert rotate-ca", (CONFLICT,), r"n\d is down\. If it was stolen", ONE_ABSENT),
     Rule("cert rotate-ca", (NOT_YET,), "the rotation continues", FAULT),
+    # The exit code also reports that some node may not fail at the moment.
+    Rule("rehearsal run", (CONFLICT,), "no rehearsal has failed", ALWAYS),
     # A node or its engine has failed during its rehearsals.
     Rule("rehearsal run", (CONFLICT, NOT_YET), "rehearsal", FAULT),
     # The alert has cleared since it was listed, or another administrator has ended the silence.

@@ -298,7 +298,8 @@ class Site:
             watcher = pool.submit(watch)
             try:
                 yield
-                answer = self.c.kedge(self.first, "rehearsal", "run", timeout=SETTLE_S)
+                answer = json.loads(self.c.command(self.first, "rehearsal", "run", "--json", timeout=SETTLE_S,
+                                                   check=not self.absent).stdout)
             finally:
                 is_over.set()
             watcher.result()

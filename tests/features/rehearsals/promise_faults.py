@@ -383,6 +383,8 @@ def iso_deleted(s):
 def kernel_damaged(s):
     with latent_faults.lost_file(s.c, [s.standby], harness.GUEST + "/vmlinuz", latent_faults.damage):
         yield
+    if s.c is not s.first:  # its only host has no other to fetch it from
+        restart(s, s.standby)
 
 
 # --- rules ---

@@ -293,6 +293,23 @@ static void a_round_disregards_earlier_reports(void **state KEDGE_UNUSED)
 	buf_free(&earlier);
 }
 
+static void a_round_keeps_failures_until_they_are_tried_again(void **state KEDGE_UNUSED)
+{
+	struct rehearsal failure = {.kind = REHEARSAL_VM, .result = REHEARSAL_FAILED, .cause = "no BIOS"};
+
+	run_for(10 * SEC);
+	memcpy(failure.name, n->vms[0].spec.name, sizeof failure.name);
+	failure.inputs = node_rehearsal_inputs(n, &n->vms[0]);
+	node_record_rehearsal(n, &failure);
+	node_evidence_heard(n, 3, node_evidence_report(n));
+	(void)node_request_rehearsals(n, 0);
+	for (size_t i = 0; i < 2; i++)
+		assert_true(node_rehearsal(n, i ? 3 : n->config.self, REHEARSAL_VM, failure.name, 0).is_due);
+	run_for(10 * SEC);
+	node_evidence_heard(n, 3, node_evidence_report(n));
+	assert_true(is_verified_on_3());
+}
+
 static void a_damaged_report_yields_a_sorted_list(void **state KEDGE_UNUSED)
 {
 	struct buf report = {0};
@@ -388,6 +405,7 @@ int main(void)
 		T(a_hung_trial_fails),
 		cmocka_unit_test_setup_teardown(nothing_is_tried_while_a_rollback_is_possible, set_up_mixed, tear_down),
 		T(a_round_disregards_earlier_reports),
+		T(a_round_keeps_failures_until_they_are_tried_again),
 		T(a_damaged_report_yields_a_sorted_list),
 		T(every_set_of_links_is_judged),
 		T(a_router_counts_only_if_it_fails_too),

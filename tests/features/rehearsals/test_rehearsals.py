@@ -4,11 +4,14 @@
 import glob
 import json
 import os
+import unittest
+from unittest import mock
 
 import disks
 import harness
 import latent_faults
 import processes
+import stand_ins
 from latent_faults import wait_claim
 from promise_faults import replaced
 
@@ -57,6 +60,8 @@ class Standbys(harness.ClusterCase):
             with replaced(c, sound, BIOS):
                 self.assertEqual(self.rehearse(), (5, self.standbys))
                 wait_claim(c, "no", f"node n{self.owner} fails", "vm till stops", "reinstall the package seabios")
+                stand_ins.call(c.node(c.leader()), "rehearsal.start")
+                c.holds_for(lambda: latent_faults.claim(c)[0] == "no", 1.5, "a new round forgets no failure")
                 self.assertIn("is not tolerated", c.command(None, "simulate", "fail", f"n{self.owner}").stdout)
                 self.assertIn("cannot start it", c.refusal(self.owner, "node", "drain").stderr)
             wait_claim(c, "yes")
@@ -65,7 +70,7 @@ class Standbys(harness.ClusterCase):
             self.addCleanup(c.start, self.owner)
             self.until(lambda: c.runs_on("till") == sound, "it runs on the verified node")
             self.assertEqual(c.vm(sound, "till")["fails"], 0)
-        self.assertEqual(self.rehearse(), (0, []))
+        self.assertEqual(self.rehearse(), (5, []))  # a node is down
 
     def test_a_node_that_dies_in_a_rehearsal_cleans_up(self):
         c, standby = self.c, self.c.node(self.standbys[0])
@@ -84,7 +89,7 @@ class Standbys(harness.ClusterCase):
         c.start(standby.number)
         self.until(lambda: processes.has_ended(pid), "the next kedged kills it")
         self.until(lambda: self.rehearse() == (0, []), "it rehearses again")
-        self.assertEqual(glob.glob(standby.dir + "/**/*_rehearsal*", recursive=True), [])
+        self.until(lambda: not glob.glob(standby.dir + "/**/*_rehearsal*", recursive=True), "no file is left")
 
     def test_a_hanging_rehearsal_does_not_delay_a_failover(self):
         c = self.c
@@ -102,6 +107,21 @@ class Standbys(harness.ClusterCase):
         self.addCleanup(c.start, self.owner)
         c.wait_started("till", harness.FAILOVER_S, but=[self.owner])
         self.until(lambda: c.runs_on("till", but=[self.owner]), "it runs")
+
+
+class LongWait(unittest.TestCase):
+    slow = True
+
+    def test_a_rehearsal_that_stays_pending_raises_the_alert(self):
+        self.enterContext(mock.patch.dict(os.environ, KEDGE_LASTING_SEC="3"))
+        c = self.enterContext(Site(2, name="long-wait"))
+        os.mkfifo(c.root + "/hanging")
+        with replaced(c, 2, BIOS, c.root + "/hanging"):
+            c.create("till", extra="networks: []\n")
+            (alert,) = c.wait_for(lambda: c.alerts_with("rehearsal-failed", c.leader()), 40, "the alert is raised")
+            self.assertEqual(alert["text"], "node n2 has not managed to rehearse vm till")
+        c.command(1, "vm", "stop", "till", "--hard")
+        c.wait_for(lambda: not c.alerts_with("rehearsal-failed", c.leader()), 20, "the alert ends")
 
 
 if __name__ == "__main__":
