@@ -120,7 +120,7 @@ class LongWait(unittest.TestCase):
             c.create("till", extra="networks: []\n")
             (alert,) = c.wait_for(lambda: c.alerts_with("rehearsal-failed", c.leader()), 40, "the alert is raised")
             self.assertEqual(alert["text"], "node n2 has not managed to rehearse vm till")
-        c.command(1, "vm", "stop", "till", "--hard")
+        c.command(1, "vm", "kill", "till", "--yes")
         c.wait_for(lambda: not c.alerts_with("rehearsal-failed", c.leader()), 20, "the alert ends")
 
 

@@ -54,7 +54,7 @@ class Bios(unittest.TestCase):
         c.command(1, "vm", "start", vm)
         while len(c.console(vm, 2)) == before and not c.vm(1, vm)["fails"] and time.monotonic() < deadline:
             time.sleep(0.2)
-        c.command(1, "vm", "stop", vm, "--hard", "--wait")
+        c.command(1, "vm", "kill", vm, "--wait", "--yes")
         return len(c.console(vm, 2)) > before
 
     def trace(self, vm="twin"):
