@@ -92,8 +92,10 @@ def router(s):
 
 def management_address(s):
     def answers():
-        client = http.client.HTTPSConnection(MANAGEMENT, harness.PORT, timeout=2, context=ssl._create_unverified_context())
-        with contextlib.suppress(OSError, http.client.HTTPException), traffic.inside(s.c.hub), contextlib.closing(client):
+        context = ssl.create_default_context(cafile=s.c.node(1).dir + "/pki/ca.crt")
+        client = http.client.HTTPSConnection(MANAGEMENT, harness.PORT, timeout=2, context=context)
+        with contextlib.suppress(OSError, http.client.HTTPException), traffic.inside(s.c.hub), \
+                contextlib.closing(client):
             client.request("GET", "/readyz")
             return client.getresponse().status == 200
         return False
@@ -152,7 +154,8 @@ def witness_behind_router_vm(s):
     with contextlib.ExitStack() as routes:
         for own, peer in (2, 3), (3, 2):
             route = f"{s.c.node(peer).host}/32", "via", ROUTER
-            routes.enter_context(changed(["ip", "-n", s.c.node(own).namespace, "route"], ["add", *route], ["del", *route]))
+            command = ["ip", "-n", s.c.node(own).namespace, "route"]
+            routes.enter_context(changed(command, ["add", *route], ["del", *route]))
         yield
 
 

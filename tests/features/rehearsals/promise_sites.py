@@ -82,7 +82,7 @@ class Site:
 
     def add_till(self):
         c = self.first
-        c.wait_for(lambda: c.has_room() and all(row["accel"] for row in c.status()["nodes"] if row["role"] != "witness"),
+        c.wait_for(lambda: c.has_room() and all(n["accel"] for n in c.status()["nodes"] if n["role"] != "witness"),
                    60, "the hosts can run guests")
         self.apply({"kind": "network", "name": "tills", "uplink": "eth1"},
                    web_vm("till", {"network": "tills", "address": TILL}, TILL, disks=self.disks(),
@@ -145,7 +145,8 @@ class Site:
 
     def refuses_planned_move(self):
         done = self.c.command(1, "node", "drain", "n1", "--dry-run", "--json", check=False)
-        return bool(done.returncode) or any(e["effect"] in ("stop", "blocked") for e in json.loads(done.stdout)["effects"])
+        return bool(done.returncode) or any(e["effect"] in ("stop", "blocked")
+                                            for e in json.loads(done.stdout)["effects"])
 
     # --- the failure ---
 
@@ -193,7 +194,8 @@ class SecondSite(Site):
         target = {"kind": "backup-target", "name": "nas", "type": "directory", "path": self.c.root + "/nas"}
         self.apply(target)
         key = self.first.command(1, "backup", "key", "export", "nas").stdout.strip()
-        self.c.apply(1, stand_ins.text_of({**target, "key": key}, {"kind": "network", "name": "tills", "uplink": "eth1"}))
+        network = {"kind": "network", "name": "tills", "uplink": "eth1"}
+        self.c.apply(1, stand_ins.text_of({**target, "key": key}, network))
         self.first.command(1, "cert", "issue", "ada", "--role", "admin", "-f", self.context)
 
     def protect(self):

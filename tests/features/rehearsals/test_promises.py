@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Plants each latent fault of promises.tsv on each kind of site, records every claim, and then causes the failure.
 
-A cell is `works` if Kedge must keep its promise, and everything must then work. Otherwise it names what the failure takes
-away, and Kedge must have said no. `cautious` is a no whose failure may do no harm. KEDGE_TEST_FAULTS selects rows."""
+A cell is `works` if Kedge must keep its promise, and everything must then work. Otherwise it names what the failure
+takes away, and Kedge must have said no. `cautious` is a no whose failure may do no harm.
+KEDGE_TEST_FAULTS selects rows."""
 import contextlib
 import csv
 import os

@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Traces a real start, and then empties each file that it has opened, on the standby alone.
 
-For each file, the promise must agree with a real start of the same VM on that node. At the end, a real failover meets all
-the files that were found harmless."""
+For each file, the promise must agree with a real start of the same VM on that node. At the end, a real failover meets
+all the files that were found harmless."""
 import contextlib
 import os
 import re
@@ -59,8 +59,8 @@ class Bios(unittest.TestCase):
 
     def trace(self, vm="twin"):
         log = self.c.root + "/trace"
-        with subprocess.Popen(["strace", "-f", "-z", "-e", "trace=openat,execve", "-o", log, "-p", str(self.c.agent(2))],
-                              stderr=subprocess.PIPE, text=True) as tracer:
+        command = ["strace", "-f", "-z", "-e", "trace=openat,execve", "-o", log, "-p", str(self.c.agent(2))]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as tracer:
             self.assertIn("attached", tracer.stderr.readline())
             began = time.monotonic()
             self.assertTrue(self.starts(vm))
@@ -68,7 +68,7 @@ class Bios(unittest.TestCase):
             tracer.communicate()
         self.traced_s = time.monotonic() - began
         with open(log, encoding="utf-8") as f:
-            paths = {os.path.realpath(path) for path in re.findall(r'(?:openat\(AT_FDCWD, |execve\()"(/[^"]+)"', f.read())}
+            paths = set(map(os.path.realpath, re.findall(r'(?:openat\(AT_FDCWD, |execve\()"(/[^"]+)"', f.read())))
         return {path for path in paths if os.path.isfile(path) and not path.startswith(NO_FILES)}
 
     def files(self):
