@@ -114,7 +114,7 @@ static void add_verified(struct table *t, const struct msgpack_object *row)
 	usec_t since;
 
 	if (date_parse_rfc3339(text_of(row, "verified_since", text, sizeof text), &since))
-		table_cell(t, "within %llu d", (unsigned long long)((now > since ? now - since : 0) / day + 1));
+		table_cell(t, "within %llu d", (now > since ? now - since : 0) / day + 1ULL);
 	else
 		table_cell(t, "-");
 }

@@ -39,7 +39,7 @@ ALERTS_OF_ONE_NODE = {"volume-degraded", "vm-no-failover", "snapshots-degraded"}
 COMMIT_S = 2  # of what an engine requested just before it was killed
 # Files that a node creates when it first needs them, and that belong to no object.
 PERMANENT = re.compile(r"(raft|log|audit|metrics|libvirt/cache)/|state\.db|run/fetch\.sock|"
-                       r"(started|pki/(keyring|trust)|.*volumes/\.(spare|snapshots-owner))$")
+                       r"(started|pki/(keyring|trust)|pool-notes/.*\.speeds|.*volumes/\.(spare|snapshots-owner))$")
 # Likewise for descriptors: of the first guest network, of the first snapshot, and the links between engines.
 OPENED_ONCE = {"kedged has anon_inode:[eventfd] open": 1, "kedged has /memfd:reserve (deleted) open": 1,
                "kedge-vol has socket open": 2, "kedge-fds has socket open": 2}

@@ -37,7 +37,7 @@ int fdatasync(int fd)
 
 int rename(const char *from, const char *to)
 {
-	if (strstr(to, "/pool-notes/") && !strstr(to, "/cleanup"))
+	if (strstr(to, "/pool-notes/") && !strstr(to, "/cleanup") && !strstr(to, ".speeds"))
 		reach("complete");
 	return (int)syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0);
 }
