@@ -3,8 +3,9 @@
 """What the rehearsals of 30 VMs cost a standby, beside starting and killing the same QEMU without Kedge or libvirt.
 
 Each VM is the BIOS guest with a replicated disk and a NIC. All run on n1, and n2 is their standby. The CPU time and the
-writes are those of its kedged, its engine and their children, less what they need without rehearsals. A further guest
-runs on the standby, and its pauses are the gaps between the lines that it prints five times a second."""
+writes are those of its kedged, its engine and their children, less what they need without rehearsals. libvirt
+detaches QEMU, so the CPU time of the bare one is added. A further guest runs on the standby, and its pauses are the
+gaps between the lines that it prints five times a second."""
 import argparse
 import importlib
 import pathlib
@@ -113,7 +114,7 @@ def main() -> int:
             end = time.monotonic() + busy[-1].seconds
             idle.append(observe(cluster, lambda: time.monotonic() >= end))
             bare.append(start_bare(cluster.qemu("vm00", 1).cmdline))
-    cpu = [(b.cpu_s - i.cpu_s) / args.vms for b, i in zip(busy, idle)]
+    cpu = [(b.cpu_s - i.cpu_s) / args.vms + qemu for b, i, qemu in zip(busy, idle, bare)]
     written = [(b.written - i.written) / args.vms for b, i in zip(busy, idle)]
     per_day = max(args.vms, TRIALS_PER_DAY_MIN)
     share = 100 * statistics.median(cpu) * per_day / DAY_S

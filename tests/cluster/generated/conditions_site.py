@@ -41,7 +41,7 @@ PAGE = 4096
 KINDS = ("recovery-plan", "backup-policy", "vm-set", "vm", "volume", "image", "network", "secret", "user-token", "user",
          "project")
 # Files that a node creates when it first needs them, and that belong to no object.
-PERMANENT = re.compile(r"(raft|log|audit|metrics)/|state\.db|run/fetch\.sock|"
+PERMANENT = re.compile(r"(raft|log|audit|metrics)/|state\.db|run/fetch\.sock|pool-notes/.*\.speeds$|"
                        r"(started|pki/(keyring|trust|web\.(crt|key))|.*volumes/\.(spare|snapshots-owner))$")
 # Tables that keep a bounded history.
 HISTORY = {"events", "jobs", "sessions", "answers", "tokens", "certificates", "windows", "guests", "interruptions",

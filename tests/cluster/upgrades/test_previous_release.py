@@ -94,7 +94,7 @@ class PreviousRelease(Upgrade):
         self.assertEqual(c.snapshot("till", owner)[0], boot, "the guest was restarted")
         self.assertEqual(c.kedge(1, "get", "network", "back", json=False), network)
         self.assertEqual(len(c.status()["vms"]), 8)
-        self.check_active_size(4 << 30)
+        self.check_active_size((256 if level >= 21 else 4) << 30)  # the default when the volume was created
         c.command(1, "volume", "set", "till.root", "active-size=64GiB")
         self.check_active_size(64 << 30)
 
