@@ -62,8 +62,6 @@ static void note_failure(struct node *n, struct node_trials *t, const char *caus
 		t->retry_pause = backoff_next(RETRY_FIRST, RETRY_MAX, has_failed ? t->retry_pause : 0);
 		t->next_retry = now_of(n) + t->retry_pause;
 		t->failed_once[0] = '\0';
-		if (!has_failed)
-			log_warning("vm %s: this node could not take it over: %s", t->vm, cause);
 		record(n, t->vm, t->inputs, REHEARSAL_FAILED, cause);
 		return;
 	}
