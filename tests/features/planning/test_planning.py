@@ -103,8 +103,13 @@ class History(Case):
     def test_forecast_from_the_history_of_another_node(self):
         c = self.c
         self.assertIn("too short", c.kedge(1, "capacity", "--forecast", json=False))
-        limit = c.wait_for(lambda: c.kedge(1, "capacity", "--forecast")["resources"][1]["limit"], 60, "a sample")
-        self.assertAlmostEqual(limit / c.status()["nodes"][0]["memory_bytes"], 1.8, delta=0.2, msg="N+1")
+        node_bytes = c.status()["nodes"][0]["memory_bytes"]
+
+        def limit_of_all_nodes():  # the first sample can precede a node's report
+            found = c.kedge(1, "capacity", "--forecast")["resources"][1]["limit"]
+            return found and abs(found / node_bytes - 1.8) <= 0.2 and found
+
+        limit = c.wait_for(limit_of_all_nodes, 150, "a sample with the N+1 limit of three nodes")
         history_files.write_hours(c.node(2), 500, lambda h: {history_files.key_of("cluster/"): (
             2 + math.sin(h * math.pi / 12), 4, limit * (0.76 + h / 1000), limit, 0.5, 0.9)})
 
