@@ -222,7 +222,7 @@ class Placement(harness.ClusterCase):
         self.assertEqual(http.request("PUT", "/v1/placement-policies/default", {"admission": "ignore"}).status, 403)
         self.assertEqual(http.ok("GET", "/v1/capacity/simulate?fail=front"),
                          {"failed": ["n1", "n2"], "quorum": False, "tolerated": False, "overcommitted": None,
-                          "vms": []})
+                          "vms": [], "failover": "no", "cause": "the cluster loses its quorum", "standby": None})
         self.assertEqual([zone["failure"]["quorum"] for zone in http.ok("GET", "/v1/capacity")["zones"]], [False, True])
         self.assertEqual(http.ok("GET", "/v1/vms/a/explain")["nodes"][0]["obstacle"], "selector")
 
