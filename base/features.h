@@ -152,6 +152,9 @@
 #define FEATURE_REHEARSALS    22 /* standbys report their rehearsals, and voters the next hops of their links */
 #define FEATURE_NODE_EVIDENCE 22 /* nodes report their clock, their inodes and the memory of other programs */
 #define FEATURE_VERIFIED_AGE  22 /* the verification of a backup target records the age of its oldest data */
+#define FEATURE_ROUTER_VMS    22 /* NICs may route or use further addresses, and networks go without gateway or DHCP */
+#define FEATURE_NETWORK_TESTS 22 /* nodes report the tests of each network, and guests' addresses for each NIC */
+#define FEATURE_DENY_RULES    22 /* firewall rules can deny and name a protocol, and nodes diagnose lost traffic */
 #define FEATURE_FIRST_STARTS  22 /* a VM whose node failed before its first start is placed again */
 
 #endif

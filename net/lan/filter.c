@@ -18,19 +18,6 @@
 
 const char *const filter_directions[FILTER_DIRECTIONS] = {"outbound", "inbound"};
 
-/* Frees @body. */
-static int set_table(const char *family, const char *name, struct buf *body, struct err *e)
-{
-	int rc;
-
-	buf_append(body, "", 1);
-	rc = tables_set(family, name, (const char *)body->data, e);
-	buf_free(body);
-	return rc;
-}
-
-/* ---- a guest's ---- */
-
 /* No connections are known at this place, so what an answer is has to be told otherwise: of TCP all but the first
  * segment, of UDP what comes from where something was sent to. */
 static void add_sets(struct buf *text, const char *name)
@@ -117,20 +104,27 @@ static void add_senders(struct buf *text, const char *protocol, const char *cond
 
 static void add_sender(struct buf *text, const char *mac, const struct lan_limits *limits)
 {
+	const struct lan_options *options = &limits->options;
 	bool is_v6 = strchr(limits->address, ':') != NULL;
-	char others[LAN_ADDRESS_BYTES_MAX + 32];
+	struct buf others = {0};
 
-	if (limits->options.is_unplugged)
+	if (options->is_unplugged)
 		buf_printf(text, "drop\n");
-	if (!limits->options.allows_any_mac)
+	if (!options->allows_any_mac)
 		buf_printf(text, "ether saddr != %s" DROP_SPOOFED, mac);
-	add_vlans(text, &limits->options, DROP_SPOOFED);
+	add_vlans(text, options, DROP_SPOOFED);
 	if (!limits->address[0])
 		return;
-	(void)snprintf(others, sizeof others, "!= { %s, %s }", is_v6 ? "::, fe80::/10" : "0.0.0.0", limits->address);
-	add_senders(text, is_v6 ? "ip6" : "ip", others);
+	buf_printf(&others, "!= { %s, %s", is_v6 ? "::, fe80::/10" : "0.0.0.0", limits->address);
+	for (size_t i = 0; i < options->n_extra; i++)
+		if ((strchr(options->extra[i], ':') != NULL) == is_v6)
+			buf_printf(&others, ", %s", options->extra[i]);
+	buf_append(&others, " }", sizeof " }");
+	if (!options->forwards)
+		add_senders(text, is_v6 ? "ip6" : "ip", (const char *)others.data);
 	if (!is_v6)
-		add_senders(text, "arp", others);
+		add_senders(text, "arp", (const char *)others.data);
+	buf_free(&others);
 }
 
 static void add_bandwidth(struct buf *text, const struct lan_limits *limits)
@@ -177,7 +171,7 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	if (out)
 		remember(&text, true, "heard");
 	buf_printf(&text, "}\n");
-	return set_table("netdev", device, &text, e);
+	return tables_set_buf("netdev", device, &text, e);
 }
 
 bool filter_add_drops(const char *device, uint64_t sums[FILTER_DIRECTIONS])
@@ -211,60 +205,46 @@ int filter_cut(const char *device, bool is_cut, struct err *e)
 	for (int out = 0; out < 2; out++)
 		buf_printf(&text, "chain %s {\ntype filter hook %s device \"%s\" priority -1\npolicy drop\n}\n",
 			   out ? "out" : "in", out ? "egress" : "ingress", device);
-	return set_table("netdev", table, &text, e);
+	return tables_set_buf("netdev", table, &text, e);
 }
 
-static void add_given(struct buf *text, const char *vm, const struct lan_given *given, size_t n, bool is_v6)
+static void add_foreign(struct buf *text, const char *const *foreign, bool is_v6)
 {
 	const char *separator = "elements = { ";
 
-	buf_printf(text, "set %s {\ntype %s\n", is_v6 ? "v6" : "v4", is_v6 ? "ipv6_addr" : "ipv4_addr");
-	for (size_t i = 0; i < n; i++) {
-		if (strcmp(given[i].vm, vm) == 0 || (strchr(given[i].address, ':') != NULL) != is_v6)
+	buf_printf(text, "set %s {\ntype %s\nflags interval\nauto-merge\n", is_v6 ? "v6" : "v4",
+		   is_v6 ? "ipv6_addr" : "ipv4_addr");
+	for (; *foreign; foreign++) {
+		if ((strchr(*foreign, ':') != NULL) != is_v6)
 			continue;
-		buf_printf(text, "%s%s", separator, given[i].address);
+		buf_printf(text, "%s%s", separator, *foreign);
 		separator = ", ";
 	}
 	buf_printf(text, "%s}\n", separator[0] == ',' ? " }\n" : "");
 }
 
 /* In a table of its own, since it changes with other VMs. */
-int filter_given(const char *device, bool is_tap, const char *vm, const struct lan_given *given, size_t n,
-		 struct err *e)
+int filter_foreign(const char *device, bool is_tap, const char *const *foreign, bool forwards, struct err *e)
 {
 	char table[IFNAMSIZ + 8];
 	struct buf text = {0};
 
 	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
-	if (n == 0) {
+	if (!foreign[0]) {
 		tables_remove("netdev", table);
 		return 0;
 	}
-	add_given(&text, vm, given, n, false);
-	add_given(&text, vm, given, n, true);
+	add_foreign(&text, foreign, false);
+	add_foreign(&text, foreign, true);
 	buf_printf(&text, SPOOF_COUNTER "chain from {\ntype filter hook %s device \"%s\" priority 1\npolicy accept\n",
 		   is_tap ? "ingress" : "egress", device);
 	add_senders(&text, "arp", "@v4");
-	add_senders(&text, "ip", "@v4");
-	add_senders(&text, "ip6", "@v6");
+	if (!forwards) {
+		add_senders(&text, "ip", "@v4");
+		add_senders(&text, "ip6", "@v6");
+	}
 	buf_printf(&text, "}\n");
-	return set_table("netdev", table, &text, e);
-}
-
-/* ---- the node's own device ---- */
-
-int filter_node(const char *device, const char *macs, struct err *e)
-{
-	struct buf text = {0};
-
-	buf_printf(&text,
-		   "set guests {\ntype ether_addr\nelements = { %s }\n}\n"
-		   "chain in {\ntype filter hook ingress device \"%s\" priority 0\npolicy accept\n"
-		   "ether saddr != @guests drop\n}\n"
-		   "chain out {\ntype filter hook egress device \"%s\" priority 0\npolicy accept\n"
-		   "ether daddr != @guests drop\n}\n",
-		   macs, device, device);
-	return set_table("netdev", device, &text, e);
+	return tables_set_buf("netdev", table, &text, e);
 }
 
 void filter_remove(const char *device)
@@ -274,93 +254,4 @@ void filter_remove(const char *device)
 	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
 	tables_remove("netdev", device);
 	tables_remove("netdev", table);
-}
-
-/* ---- networks of the cluster ---- */
-
-/* Of guests' TCP between the nodes. With all that is put around it, it fits into the 1280 bytes that every path lets
- * through, as what the nodes themselves send: many a VPN loses more without a word. */
-#define SEGMENT_BYTES 1070
-
-static void add_addresses(struct buf *text, const char **nodes, bool is_v6)
-{
-	const char *separator = "";
-
-	for (; *nodes; nodes++) {
-		if ((strchr(*nodes, ':') != NULL) != is_v6)
-			continue;
-		buf_printf(text, "%s%s", separator, *nodes);
-		separator = ", ";
-	}
-}
-
-static bool has_version(const char **nodes, bool is_v6)
-{
-	for (; *nodes; nodes++)
-		if ((strchr(*nodes, ':') != NULL) == is_v6)
-			return true;
-	return false;
-}
-
-int filter_tunnel(const char *tunnel, const char *gateway, const char **nodes, uint16_t port, struct err *e)
-{
-	struct buf text = {0};
-	int rc;
-
-	for (int out = 0; out < 2; out++)
-		buf_printf(&text,
-			   "chain %s {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n"
-			   "arp saddr ip %s drop\narp daddr ip %s drop\nudp dport { 67, 68 } drop\n"
-			   "tcp flags syn tcp option maxseg size set %d\n}\n",
-			   out ? "to" : "from", out ? "egress" : "ingress", tunnel, gateway, gateway, SEGMENT_BYTES);
-	rc = set_table("netdev", tunnel, &text, e);
-	if (rc < 0)
-		return rc;
-	buf_printf(&text, "chain from {\ntype filter hook prerouting priority -300\npolicy accept\n");
-	for (int v6 = 0; v6 < 2; v6++) {
-		if (!has_version(nodes, v6)) {
-			buf_printf(&text, "meta nfproto ipv%d udp dport %u drop\n", v6 ? 6 : 4, port);
-			continue;
-		}
-		buf_printf(&text, "udp dport %u %s saddr != { ", port, v6 ? "ip6" : "ip");
-		add_addresses(&text, nodes, v6);
-		buf_printf(&text, " } drop\n");
-	}
-	buf_printf(&text, "}\n");
-	return set_table("inet", tunnel, &text, e);
-}
-
-void filter_tunnel_remove(const char *tunnel)
-{
-	tables_remove("netdev", tunnel);
-	tables_remove("inet", tunnel);
-}
-
-int filter_gateway(const char *bridge, const char *subnet, struct err *e)
-{
-	struct buf text = {0};
-
-	buf_printf(&text,
-		   "chain out {\ntype nat hook postrouting priority 100\npolicy accept\n"
-		   "ip saddr %s ip daddr != %s masquerade\n}\n",
-		   subnet, subnet);
-	buf_printf(&text,
-		   "chain in {\ntype filter hook input priority 0\npolicy accept\n"
-		   "ip daddr %s iifname != \"%s\" iifname != \"lo\" drop\niifname != \"%s\" accept\n"
-		   "ct state { established, related } accept\nudp dport { 53, 67 } accept\ntcp dport 53 accept\n"
-		   "ip protocol 1 accept\ndrop\n}\n",
-		   subnet, bridge, bridge);
-	buf_printf(&text,
-		   "chain through {\ntype filter hook forward priority 0\npolicy accept\n"
-		   "ct status dnat accept\niifname \"kp*\" accept\n" /* a VPN's own rules restrict its device */
-		   "iifname \"%s\" oifname \"kn*\" oifname != \"%s\" drop\n"
-		   "oifname != \"%s\" accept\niifname \"%s\" accept\n"
-		   "ct state { established, related } accept\ndrop\n}\n",
-		   bridge, bridge, bridge, bridge);
-	return set_table("ip", bridge, &text, e);
-}
-
-void filter_gateway_remove(const char *bridge)
-{
-	tables_remove("ip", bridge);
 }

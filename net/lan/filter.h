@@ -22,23 +22,10 @@ bool filter_add_spoofed(const char *device, uint64_t *sum);
 /* [any] While @is_cut, no frame passes @device, whatever filter_guest() allows. */
 int filter_cut(const char *device, bool is_cut, struct err *e);
 
-/* [any] The guest @vm behind @device speaks as none of the addresses that others were @given. */
-int filter_given(const char *device, bool is_tap, const char *vm, const struct lan_given *given, size_t n,
-		 struct err *e) KEDGE_MUST_CHECK;
-
-/* [any] The node's own @device carries frames from and to its guests only: the rest of the network never learns the
- * node's address there. @macs: those of the guests, separated by commas. */
-int filter_node(const char *device, const char *macs, struct err *e) KEDGE_MUST_CHECK;
-
-/* [any] What concerns the gateway @gateway of a network of the cluster, and its DHCP, does not cross the @tunnel: each
- * node has one of its own. Only @nodes, addresses with NULL behind the last, speak to UDP @port. */
-int filter_tunnel(const char *tunnel, const char *gateway, const char **nodes, uint16_t port,
-		  struct err *e) KEDGE_MUST_CHECK;
-void filter_tunnel_remove(const char *tunnel);
-/* [any] Guests behind @bridge reach the outside of @subnet in this machine's name, of it itself only names and
- * addresses, and no other network of the cluster. Only replies and DNAT are routed in. */
-int filter_gateway(const char *bridge, const char *subnet, struct err *e) KEDGE_MUST_CHECK;
-void filter_gateway_remove(const char *bridge);
+/* [any] The guest behind @device uses none of the @foreign addresses or subnets, which end with NULL and may overlap.
+ * A guest that @forwards may send IP packets from them, but cannot claim them by ARP or NDP. */
+int filter_foreign(const char *device, bool is_tap, const char *const *foreign, bool forwards,
+		   struct err *e) KEDGE_MUST_CHECK;
 
 /* [any] Remove the table of @device, if it has one. */
 void filter_remove(const char *device);

@@ -3,7 +3,6 @@
  * kernel's network lock, nor for a storm of broadcasts. */
 #include "net/lan/lan_internal.h"
 
-#include "net/lan/filter.h"
 #include "net/lan/inspect.h"
 #include "net/lan/links.h"
 #include "net/lan/tables.h"
@@ -36,7 +35,7 @@ void lan_unlock(struct lan *lan)
 	CHECK(pthread_mutex_unlock(&lan->lock) == 0);
 }
 
-static void wake(struct lan *lan)
+void lan_wake(struct lan *lan)
 {
 	const uint64_t one = 1;
 
@@ -72,18 +71,6 @@ static void tell(struct lan *lan, const struct card *card, const char *address)
 	memcpy(event.device, card->device, sizeof event.device);
 	text_fit(event.address, sizeof event.address, address);
 	lan_emit(lan, &event);
-}
-
-/* A guest that says it is another node, or the router, must not get what this node sends them. */
-static bool is_protected(struct lan *lan, const char *address)
-{
-	bool found = false;
-
-	lan_lock(lan);
-	for (size_t i = 0; i < PROTECTED_MAX; i++)
-		found |= strcmp(lan->protected[i], address) == 0;
-	lan_unlock(lan);
-	return found || links_is_gateway(address);
 }
 
 static void reach(struct lan *lan, struct card *card, const char *address)
@@ -126,7 +113,7 @@ static void heard(struct lan *lan, struct card *card, const char *mac, const cha
 	}
 	if (atomic_exchange(&card->is_awaited, false) && at)
 		tell(lan, card, address);
-	if (at || is_protected(lan, address))
+	if (at || lan_is_protected(lan, card, address))
 		return;
 	at = card->addresses[card->n_addresses++ % CARD_ADDRESSES];
 	leave(lan, card, at);
@@ -159,29 +146,6 @@ static void read_card(struct lan *lan, struct card *card)
 		if (n > 0 && watch_address(frame, (size_t)n, mac, address))
 			heard(lan, card, mac, address);
 	}
-}
-
-/* A change that comes meanwhile is done in the next turn. */
-static void keep_given(struct lan *lan, struct card *card)
-{
-	struct lan_given *given;
-	struct err e = {0};
-	uint64_t givens;
-	size_t n;
-
-	lan_lock(lan);
-	givens = lan->givens;
-	n = lan->n_given;
-	given = givens == card->givens ? NULL : xcalloc(n + 1, sizeof *given);
-	if (given && n > 0)
-		memcpy(given, lan->given, n * sizeof *given);
-	lan_unlock(lan);
-	if (!given)
-		return;
-	card->givens = givens;
-	if (filter_given(card->device, card->is_port, card->vm, given, n, &e) < 0)
-		log_warning("vm %s: IP spoofing protection is not active: %s", card->vm, e.text);
-	free(given);
 }
 
 /* The neighbour entries on the node's own device are the addresses that the previous kedged had learned. */
@@ -325,7 +289,7 @@ static void turn(struct lan *lan)
 		if (card->fd < 0)
 			open_card(lan, card);
 		if (card->fd >= 0)
-			keep_given(lan, card);
+			lan_keep_given(lan, card);
 		fds[at++] = (struct pollfd){.fd = card->fd, .events = POLLIN};
 	}
 	for (card = cards; card; card = card->next)
@@ -397,7 +361,7 @@ void lan_watch(struct lan *lan, const char *vm, const char *device, const char *
 	card->next = lan->cards;
 	lan->cards = card;
 	lan_unlock(lan);
-	wake(lan);
+	lan_wake(lan);
 }
 
 void lan_guests_adopted(struct lan *lan)
@@ -431,7 +395,7 @@ void lan_unwatch(struct lan *lan, const char *vm)
 	for (struct card *i = lan->cards; i; i = i->next)
 		i->ended |= strcmp(i->vm, vm) == 0;
 	lan_unlock(lan);
-	wake(lan);
+	lan_wake(lan);
 }
 
 void lan_unwatch_device(struct lan *lan, const char *device)
@@ -440,16 +404,7 @@ void lan_unwatch_device(struct lan *lan, const char *device)
 	for (struct card *i = lan->cards; i; i = i->next)
 		i->ended |= strcmp(i->device, device) == 0;
 	lan_unlock(lan);
-	wake(lan);
-}
-
-void lan_protect(struct lan *lan, size_t i, const char *address)
-{
-	CHECK(i < PROTECTED_MAX);
-	lan_lock(lan);
-	lan->look_now |= strcmp(lan->protected[i], address) != 0;
-	(void)snprintf(lan->protected[i], sizeof lan->protected[i], "%s", address);
-	lan_unlock(lan);
+	lan_wake(lan);
 }
 
 void lan_problem(struct lan *lan, char ret[REASON_BYTES_MAX])
@@ -472,7 +427,7 @@ void lan_set_networks(struct lan *lan, const struct lan_network *networks, size_
 		memset(lan->doubts, 0, sizeof lan->doubts);
 		memset(lan->unplugged, 0, sizeof lan->unplugged);
 		lan->look_now = true;
-		wake(lan);
+		lan_wake(lan);
 	}
 	lan_unlock(lan);
 }
@@ -484,22 +439,6 @@ void lan_set_secret(struct lan *lan, const void *secret, size_t n)
 	buf_append(&lan->secret, secret, n);
 	lan_unlock(lan);
 	calls_set_secret(lan->calls, secret, n);
-}
-
-void lan_set_given(struct lan *lan, const struct lan_given *given, size_t n)
-{
-	lan_lock(lan);
-	if (n != lan->n_given || (n > 0 && memcmp(given, lan->given, n * sizeof *given) != 0)) {
-		free(lan->given);
-		lan->given = xcalloc(n + 1, sizeof *given);
-		if (n > 0)
-			memcpy(lan->given, given, n * sizeof *given);
-		lan->n_given = n;
-		lan->givens++;
-		lan->look_now = true;
-		wake(lan);
-	}
-	lan_unlock(lan);
 }
 
 void lan_network_problem(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
@@ -570,7 +509,7 @@ struct lan *lan_close(struct lan *lan)
 	lan_lock(lan);
 	lan->stopping = true;
 	lan_unlock(lan);
-	wake(lan);
+	lan_wake(lan);
 	CHECK(pthread_join(lan->thread, NULL) == 0);
 	lan_close_networks(lan);
 	tables_close();

@@ -6,11 +6,11 @@
 #define KEDGE_LAN_LAN_H
 
 #include "base/base.h"
+#include "net/lan/assigned.h"
+#include "net/lan/policy.h"
 #include "net/lan/service.h"
 
 #include <net/if.h>
-
-#define LAN_ADDRESS_BYTES_MAX 46
 
 /* Where guests are connected. */
 struct lan_place {
@@ -38,8 +38,10 @@ struct lan_network {
 	uint32_t number; /* of one that the cluster makes, which has a subnet and a bridge of its own; 0: it is
 			    another's */
 	char subnet[LAN_ADDRESS_BYTES_MAX + 4];
-	bool encrypt;     /* what goes between the nodes */
-	bool second_port; /* it uses the UDP port after that of `listen` */
+	bool encrypt;       /* what goes between the nodes */
+	bool second_port;   /* it uses the UDP port after that of `listen` */
+	bool lacks_gateway; /* of a managed network: the nodes provide no gateway, NAT, DHCP or DNS */
+	bool lacks_dhcp;    /* no DHCP server is expected, or provided */
 };
 
 /* [any] WireGuard and plain VXLAN cannot share a UDP port. Sets @second_port for the managed networks that differ in
@@ -50,50 +52,6 @@ void lan_assign_ports(struct lan_network *networks, size_t n);
  * what to do. */
 int lan_find_network(const struct lan_network *n, const char *listen, struct lan_place *ret,
 		     struct err *e) KEDGE_MUST_CHECK;
-
-/* ---- what a guest may send and get ---- */
-
-#define LAN_RULES_MAX 512
-
-/* Lets something through that begins outside (@in) or inside. */
-struct lan_rule {
-	bool in;
-	char net[LAN_ADDRESS_BYTES_MAX + 4]; /* the other end: an address or a network; "": any */
-	bool is_udp;
-	uint16_t first, last; /* port; 0: all, and every protocol */
-};
-
-#define LAN_TRUNK_RANGES_MAX 16
-
-/* Of one NIC. It has no padding. */
-struct lan_options {
-	bool is_unplugged, allows_any_mac;
-	uint16_t n_trunk, trunk[LAN_TRUNK_RANGES_MAX][2]; /* the first and the last of each range of tagged VLANs */
-};
-
-/* [worker] Check that the bridge of @device can serve @options, and make switches learn @mac in each VLAN. */
-int lan_trunk_announce(const char *device, const char *mac, const struct lan_options *options,
-		       struct err *e) KEDGE_MUST_CHECK;
-
-struct lan_limits {
-	char address[LAN_ADDRESS_BYTES_MAX]; /* it speaks as no other; "": as it likes */
-	size_t n;
-	struct lan_rule rules[LAN_RULES_MAX]; /* where none is for a direction, all passes */
-	uint64_t bandwidth;                   /* bytes per second in each direction; 0: any */
-	bool filters_ping;
-	struct lan_options options;
-};
-
-#define LAN_ALIASES_MAX 8
-
-/* An address that a VM was given: no other guest can speak as it. */
-struct lan_given {
-	char vm[NAME_BYTES_MAX];
-	char network[NAME_BYTES_MAX];
-	char mac[18];
-	char address[LAN_ADDRESS_BYTES_MAX];
-	char aliases[LAN_ALIASES_MAX][NAME_BYTES_MAX]; /* further DNS names; the unused ones are empty */
-};
 
 /* ---- the devices of guests: [any], each call blocks for a moment ---- */
 
@@ -133,8 +91,6 @@ struct lan_path {
  * or not directly on the NIC's network. -EIO. */
 int lan_guest_path(const char *device, const char *mac, const char *address, struct lan_path *ret,
 		   struct err *e) KEDGE_MUST_CHECK;
-/* [any] Whether a guest's firewall accepts TCP connections from @source to @port. */
-bool lan_rules_admit(const struct lan_rule *rules, size_t n, const char *source, uint16_t port);
 
 /* ---- the node's own way to its guests, and their addresses ---- */
 
@@ -180,10 +136,6 @@ void lan_unwatch(struct lan *lan, const char *vm);
 void lan_await_guest(struct lan *lan, const char *vm);
 /* [loop] It has no such card any more. */
 void lan_unwatch_device(struct lan *lan, const char *device);
-/* [loop] No guest gets what this node sends to @address, whatever the guest says: it is member @i's. */
-void lan_protect(struct lan *lan, size_t i, const char *address);
-/* [loop] The addresses that VMs were given. */
-void lan_set_given(struct lan *lan, const struct lan_given *given, size_t n);
 /* [loop] Why this node has no network for guests; "": it has. */
 void lan_problem(struct lan *lan, char ret[REASON_BYTES_MAX]);
 

@@ -104,6 +104,8 @@ struct lan {
 
 void lan_lock(struct lan *lan);
 void lan_unlock(struct lan *lan);
+/* [any] Begin the thread's next iteration now. */
+void lan_wake(struct lan *lan);
 
 void lan_unlisten(struct card *card);
 /* Queue a copy of @event for lan_poll(). */

@@ -4,6 +4,7 @@
 #include "net/lan/lan_internal.h"
 
 #include "net/lan/filter.h"
+#include "net/lan/filter_host.h"
 #include "net/lan/inspect.h"
 #include "net/lan/links.h"
 

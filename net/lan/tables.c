@@ -399,3 +399,13 @@ void tables_close(void)
 	nft_close(&all->nft);
 	unlock();
 }
+
+int tables_set_buf(const char *family, const char *name, struct buf *body, struct err *e)
+{
+	int rc;
+
+	buf_append(body, "", 1);
+	rc = tables_set(family, name, (const char *)body->data, e);
+	buf_free(body);
+	return rc;
+}

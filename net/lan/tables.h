@@ -18,6 +18,8 @@ void tables_close(void);
 /* [any] Replace a table atomically, unless it already has this @body. The name of a netdev table is that of its
  * device, optionally followed by '_' and a suffix. */
 int tables_set(const char *family, const char *name, const char *body, struct err *e) KEDGE_MUST_CHECK;
+/* [any] The same, and free @body. */
+int tables_set_buf(const char *family, const char *name, struct buf *body, struct err *e) KEDGE_MUST_CHECK;
 /* [any] Delete a table if it exists. */
 void tables_remove(const char *family, const char *name);
 /* [any] Whether the table was set by this process or inherited from the previous one. */

@@ -100,7 +100,11 @@ struct firewall_rule {
 	char from[NET_BYTES_MAX], to[NET_BYTES_MAX]; /* one of them: "any", an address, or a network */
 	uint32_t n_ports;
 	struct firewall_port ports[FIREWALL_PORTS_MAX];
+	bool deny;
+	char protocol[8]; /* a name or a number; "": that of the ports, or any */
 };
+
+extern const struct kind firewall_rule_kind;
 
 #define DNS_ENTRIES_MAX 3
 #define NIC_ALIASES_MAX 8
@@ -117,6 +121,14 @@ struct dns_entry {
 struct vlan_range {
 	uint64_t said;
 	char text[16];
+};
+
+#define NIC_EXTRA_ADDRESSES_MAX 8
+
+/* An IP address or a subnet. */
+struct nic_address {
+	uint64_t said;
+	char text[NET_BYTES_MAX];
 };
 
 struct vm_card {
@@ -136,6 +148,9 @@ struct vm_card {
 	struct vlan_range trunk[TRUNK_RANGES_MAX];
 	uint32_t n_aliases;
 	struct dns_entry aliases[NIC_ALIASES_MAX];
+	bool forwards;
+	uint32_t n_extra_addresses;
+	struct nic_address extra_addresses[NIC_EXTRA_ADDRESSES_MAX];
 };
 
 #define BOOT_DEVICES_MAX 3
@@ -224,7 +239,7 @@ struct network_spec {
 	uint32_t vlan;
 	bool managed;
 	char subnet[NET_BYTES_MAX];
-	bool encrypt;
+	bool encrypt, gateway, dhcp;
 	uint32_t number; /* 0: not chosen yet, or it is not managed */
 	uint32_t n_nodes;
 	struct network_node nodes[NODES_MAX];

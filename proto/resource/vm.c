@@ -142,24 +142,6 @@ static const struct field card_fields[] = {
 static const struct kind card_kind = {"network", "a NIC", "a NIC", FIELDS(card_fields)};
 #undef S
 
-#define S struct firewall_port
-static const struct field port_fields[] = {
-	{"port", "TCP port or port range; append /udp for UDP", TEXT(port), .required = true, .example = "53/udp"},
-};
-static const struct kind port_kind = {"port", "a port", "ports", FIELDS(port_fields)};
-#undef S
-
-#define S struct firewall_rule
-static const struct field rule_fields[] = {
-	{"from", "allowed source of inbound traffic: an IP address, a subnet, or any", TEXT(from), .required = true,
-	 .instead = "to", .example = "192.168.1.0/24"},
-	{"to", "allowed destination of outbound traffic: an IP address, a subnet, or any", TEXT(to), .example = "any"},
-	{"ports", "allowed ports; all ports if omitted", LIST(ports, port_kind), .by_name = true,
-	 .example = "[22, 8000-8100, 53/udp]"},
-};
-static const struct kind rule_kind = {"rule", "a rule", "allowed traffic", FIELDS(rule_fields)};
-#undef S
-
 #define S struct boot_device
 static const struct field boot_device_fields[] = {
 	{"device", "the first disk, the first CD-ROM drive or the first NIC", ENUM(device, "disk", "cdrom", "network"),
@@ -307,9 +289,9 @@ static const struct field vm_fields[] = {
 	 BOOL(dhcp_by_mac), .preset = "false", .in_specs = true, .stays = true, .counts = COUNTS_NEXT_START,
 	 .level = FEATURE_HARDWARE_4},
 	{"firewall",
-	 "firewall allow rules. With any from rule, other inbound connections are blocked; with any to rule, other "
-	 "outbound ones. Replies, ARP, DHCP and by default ping pass",
-	 LIST(firewall, rule_kind), .max_10 = 16, .in_specs = true, .example = "[{from: any, ports: [443]}]"},
+	 "firewall rules; the first match decides. With any from rule that allows, other inbound connections are "
+	 "blocked, and likewise for to rules. Replies, ARP, DHCP and by default ping pass",
+	 LIST(firewall, firewall_rule_kind), .max_10 = 16, .in_specs = true, .example = "[{from: any, ports: [443]}]"},
 	{"filter-ping", "the firewall also blocks ping, unless a rule without ports allows it", BOOL(filter_ping),
 	 .preset = "false", .in_specs = true, .level = FEATURE_ISOLATION},
 	{"internal",

@@ -5,6 +5,7 @@
 #include "agent/api/apply/apply_files.h"
 #include "agent/api/apply/apply_guest.h"
 #include "agent/api/apply/apply_networks.h"
+#include "agent/api/vms/firewall.h"
 #include "agent/api/apply/apply_platform.h"
 #include "agent/api/apply/apply_spec.h"
 #include "agent/api/apply/apply_volume.h"
@@ -367,7 +368,7 @@ int apply_vm_document(struct api *api, const struct msgpack_object *doc, const c
 	rc = apply_networks(api, doc, &a->places, where, name,
 			    a->has_lan && a->is_silent && apply_gets_lan(api, &a->places), &completed, e);
 	if (rc == 0)
-		rc = apply_firewall(doc, where, name, e);
+		rc = firewall_check(doc, where, name, e);
 	if (rc == 0 && completed.len > 0)
 		CHECK(unpack_open(&u, completed.data, completed.len) == 0);
 	if (rc == 0)

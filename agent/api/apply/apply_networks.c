@@ -369,27 +369,6 @@ static bool is_mac_taken(struct api *api, struct apply_places *places, const cha
 	return false;
 }
 
-int apply_firewall(const struct msgpack_object *doc, const char *where, const char *vm, struct err *e)
-{
-	struct lan_rule rules[LAN_RULES_MAX];
-	struct mistake m = {0};
-	struct vm_spec *spec;
-	const char *wrong = NULL;
-
-	if (unpack_count(unpack_key(doc, "firewall")) == 0)
-		return 0;
-	spec = xcalloc(1, sizeof *spec);
-	if (kind_read_specs(&vm_kind, doc, false, spec, &m) < 0)
-		wrong = m.text;
-	else
-		(void)firewall_rules(spec, rules, &wrong);
-	free(spec);
-	if (!wrong)
-		return 0;
-	(void)err_set(e, PROTO_E_INVALID, "%s%svm '%s': firewall: %s", where, where[0] ? ": " : "", vm, wrong);
-	return err_field(e, PROTO_E_INVALID, "firewall");
-}
-
 /* The hardware version, which determines the NIC slots, is chosen when the VM is created. */
 static bool gets_latest_hardware(struct api *api, const char *vm)
 {

@@ -14,9 +14,6 @@ bool apply_has_lan(struct api *api);
 int apply_networks(struct api *api, const struct msgpack_object *doc, struct apply_places *places, const char *where,
 		   const char *vm, bool has_lan, struct buf *ret, struct err *e);
 
-/* [any] Is its firewall right? 0 or a PROTO_E_*. */
-int apply_firewall(const struct msgpack_object *doc, const char *where, const char *vm, struct err *e);
-
 /* In the store, or by an earlier document of the request. */
 bool apply_network_is_managed(struct api *api, const struct apply_places *places, const char *name);
 

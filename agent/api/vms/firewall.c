@@ -2,6 +2,9 @@
  * The firewall of a VM. */
 #include "agent/api/vms/firewall.h"
 
+#include "hypervisor/hypervisor.h"
+#include "proto/error.h"
+
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>
@@ -94,4 +97,33 @@ size_t firewall_rules(const struct vm_spec *spec, struct lan_rule ret[LAN_RULES_
 			*ret_wrong = wrong;
 	}
 	return n;
+}
+
+void firewall_of(const struct vm_spec *spec, struct hypervisor_cards *ret)
+{
+	ret->n_rules = firewall_rules(spec, ret->rules, NULL);
+	for (size_t i = 0; spec->internal && i < ret->n; i++)
+		ret->n_rules = firewall_confine(ret->v[i].network.subnet, ret->rules, ret->n_rules);
+	ret->filters_ping = spec->filter_ping || spec->internal;
+}
+
+int firewall_check(const struct msgpack_object *doc, const char *where, const char *vm, struct err *e)
+{
+	struct lan_rule rules[LAN_RULES_MAX];
+	struct mistake m = {0};
+	struct vm_spec *spec;
+	const char *wrong = NULL;
+
+	if (unpack_count(unpack_key(doc, "firewall")) == 0)
+		return 0;
+	spec = xcalloc(1, sizeof *spec);
+	if (kind_read_specs(&vm_kind, doc, false, spec, &m) < 0)
+		wrong = m.text;
+	else
+		(void)firewall_rules(spec, rules, &wrong);
+	free(spec);
+	if (!wrong)
+		return 0;
+	(void)err_set(e, PROTO_E_INVALID, "%s%svm '%s': firewall: %s", where, where[0] ? ": " : "", vm, wrong);
+	return err_field(e, PROTO_E_INVALID, "firewall");
 }

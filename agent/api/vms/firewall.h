@@ -14,6 +14,13 @@ size_t firewall_rules(const struct vm_spec *spec, struct lan_rule ret[LAN_RULES_
  */
 size_t firewall_confine(const char *subnet, struct lan_rule rules[LAN_RULES_MAX], size_t n);
 
+struct hypervisor_cards;
+
+/* [any] Set the rules of @ret, whose NICs are set already. */
+void firewall_of(const struct vm_spec *spec, struct hypervisor_cards *ret);
+/* [any] Check the rules of the VM document @doc. 0 or a PROTO_E_*. */
+int firewall_check(const struct msgpack_object *doc, const char *where, const char *vm, struct err *e);
+
 /* [any] Is it an address, or, where @bits may be there, a network such as 10.0.0.0/8? */
 bool is_ip(const char *text, bool bits);
 

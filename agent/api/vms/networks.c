@@ -414,10 +414,7 @@ void cards_on(struct store *store, const char *vm, const char *node, struct hype
 	ret->n = spec.n_networks;
 	for (size_t i = 0; i < ret->n; i++)
 		card_on(store, &spec.networks[i], row.mac, node, &ret->v[i]);
-	ret->n_rules = firewall_rules(&spec, ret->rules, NULL);
-	for (size_t i = 0; spec.internal && i < ret->n; i++)
-		ret->n_rules = firewall_confine(ret->v[i].network.subnet, ret->rules, ret->n_rules);
-	ret->filters_ping = spec.filter_ping || spec.internal;
+	firewall_of(&spec, ret);
 	ret->bandwidth = spec.qos.network_bandwidth;
 	for (size_t i = 0; i < ret->n; i++) {
 		if (!ret->v[i].model[0] || strcmp(ret->v[i].model, "virtio") == 0)
@@ -484,92 +481,6 @@ struct lan_given *networks_given(struct store *store, size_t *ret_n)
 	return ret;
 }
 
-/* ---- shown ---- */
-
-static void pack_node(struct api *api, const char *network, const struct store_node *node, struct pack *p)
-{
-	struct node_peer_status status;
-	struct lan_network place;
-	char problem[REASON_BYTES_MAX];
-
-	node_peer_status(api->node, node->node, &status);
-	node_network_problem(api->node, node->node, network, problem);
-	pack_map(p);
-	pack_kv_str(p, "node", node->name);
-	if (!network_on(api->store, network, node->name, &place))
-		place = (struct lan_network){0};
-	pack_kv_str(p, "device", place.card[0] ? place.card : NULL);
-	pack_key(p, "vlan");
-	if (place.vlan)
-		pack_u64(p, place.vlan);
-	else
-		pack_nil(p);
-	pack_kv_str(p, "problem", problem[0] ? problem : status.heard ? NULL : "not reported yet");
-	pack_end(p);
-}
-
-static void pack_network(struct api *api, const char *network, const struct store_node *nodes, size_t n, struct pack *p)
-{
-	char(*vms)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *vms);
-	size_t n_vms = store_network_vms(api->store, network, vms, VMS_MAX);
-
-	pack_map(p);
-	pack_kv_str(p, "name", network);
-	scope_pack_project(api, "network", network, p);
-	pack_key(p, "nodes");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(nodes[i].role, "witness") != 0)
-			pack_node(api, network, &nodes[i], p);
-	pack_end(p);
-	pack_key(p, "vms");
-	pack_array(p);
-	for (size_t i = 0; i < n_vms; i++)
-		if (scope_shows(api, api->caller, "vm", vms[i]))
-			pack_str(p, vms[i]);
-	pack_end(p);
-	spec_show(api, &network_kind, network, p);
-	pack_end(p);
-	free(vms);
-}
-
-int network_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
-{
-	char names[NETWORKS_MAX][NAME_BYTES_MAX];
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_networks(api->store, names, NETWORKS_MAX), n_nodes;
-
-	(void)params;
-	(void)e;
-	n_nodes = store_nodes(api->store, nodes, NODES_MAX);
-	pack_map(out);
-	pack_key(out, "networks");
-	pack_array(out);
-	if (scope_shows(api, api->caller, "network", LAN))
-		pack_network(api, LAN, nodes, n_nodes, out);
-	for (size_t i = 0; i < n; i++)
-		if (scope_shows(api, api->caller, "network", names[i]))
-			pack_network(api, names[i], nodes, n_nodes, out);
-	pack_end(out);
-	pack_end(out);
-	return 0;
-}
-
-static void pack_status(struct api *api, const char *network, struct pack *p)
-{
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
-
-	pack_map(p);
-	pack_key(p, "nodes");
-	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(nodes[i].role, "witness") != 0)
-			pack_node(api, network, &nodes[i], p);
-	pack_end(p);
-	pack_end(p);
-}
-
 const struct kind_ops network_ops = {
 	.kind = &network_kind,
 	.access = {.read = NET_ROLE_VIEWER,
@@ -578,6 +489,6 @@ const struct kind_ops network_ops = {
 		   .grants = ACCESS_OWNED},
 	.limit = NETWORKS_MAX,
 	.validate = validate,
-	.status = pack_status,
+	.status = network_pack_status,
 	.legacy_level = LEVEL,
 };

@@ -19,6 +19,8 @@ bool network_choose(struct api *api, struct apply_places *places, const struct v
 
 /* A method_read. */
 int network_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* The `status` of the kind. */
+void network_pack_status(struct api *api, const char *network, struct pack *p);
 
 /* @network as it is on the node called @node. False: there is none of that name. */
 bool network_on(struct store *store, const char *network, const char *node, struct lan_network *ret);

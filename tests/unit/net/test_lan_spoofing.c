@@ -140,11 +140,11 @@ static void await_link(int tap, int wire)
 
 static void check_frames(const char *device, int tap, bool is_tap)
 {
-	const struct lan_given given = {.vm = "other", .address = "10.7.0.59"};
+	const char *const foreign[] = {"10.7.0.59", NULL};
 	int wire = open_switch();
 	struct err e = {0};
 
-	if (lan_device_up(device, &e) < 0 || filter_given(device, is_tap, "web", &given, 1, &e) < 0)
+	if (lan_device_up(device, &e) < 0 || filter_foreign(device, is_tap, foreign, false, &e) < 0)
 		fail_msg("%s", e.text);
 	await_link(tap, wire);
 	for (size_t i = 0; i < ARRAY_LEN(frames); i++) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A network that the cluster makes: two nodes, each in a network namespace of this test, reach each other in it. */
 #include "net/lan/filter.h"
+#include "net/lan/filter_host.h"
 #include "net/lan/lan.h"
 #include "net/lan/links.h"
 #include "net/lan/passage.h"

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * What may pass the node's own devices. Each call blocks for a moment. */
+#ifndef KEDGE_LAN_FILTER_HOST_H
+#define KEDGE_LAN_FILTER_HOST_H
+
+#include "base/base.h"
+
+/* [any] The node's own @device carries frames from and to its guests only: the rest of the network never learns the
+ * node's address there. @macs: those of the guests, separated by commas. */
+int filter_node(const char *device, const char *macs, struct err *e) KEDGE_MUST_CHECK;
+
+/* [any] What concerns the gateway @gateway of a network of the cluster, and its DHCP, does not cross the @tunnel: each
+ * node has one of its own. Only @nodes, addresses with NULL behind the last, speak to UDP @port. */
+int filter_tunnel(const char *tunnel, const char *gateway, const char **nodes, uint16_t port,
+		  struct err *e) KEDGE_MUST_CHECK;
+void filter_tunnel_remove(const char *tunnel);
+/* [any] Guests behind @bridge reach the outside of @subnet in this machine's name, of it itself only names and
+ * addresses, and no other network of the cluster. Only replies and DNAT are routed in. */
+int filter_gateway(const char *bridge, const char *subnet, struct err *e) KEDGE_MUST_CHECK;
+void filter_gateway_remove(const char *bridge);
+
+#endif
