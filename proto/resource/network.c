@@ -35,6 +35,13 @@ static const struct field fields[] = {
 	 "encrypt a managed network between the nodes with WireGuard; if omitted, enabled when the node that handles "
 	 "the request supports it",
 	 BOOL(encrypt), .in_specs = true, .stays = true, .preset = "false"},
+	{"gateway", "false: a managed network has no gateway, NAT, DHCP or DNS, so that a router VM can provide them",
+	 BOOL(gateway), .in_specs = true, .preset = "true", .level = FEATURE_ROUTER_VMS},
+	{"dhcp", "false: the network has no DHCP server, so a managed one runs none, and no alert expects one",
+	 BOOL(dhcp), .in_specs = true, .preset = "true", .level = FEATURE_ROUTER_VMS},
+	{"managed-range",
+	 "only for the network lan: the IPv4 range, from /8 to /24, from which managed networks get automatic subnets",
+	 TEXT(managed_range), .in_specs = true, .level = FEATURE_ROUTER_VMS, .example = "172.28.0.0/16"},
 	{"nodes", "overrides for nodes that use a different bridge, interface or VLAN", LIST(nodes, node_kind),
 	 .in_specs = true, .is_live = true, .by_key = true, .example = "{n2: {bridge: br1}}"},
 	{"description", "free-form description", TEXT(description), .in_specs = true,

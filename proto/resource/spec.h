@@ -239,6 +239,7 @@ struct network_spec {
 	uint32_t vlan;
 	bool managed;
 	char subnet[NET_BYTES_MAX];
+	char managed_range[NET_BYTES_MAX];
 	bool encrypt, gateway, dhcp;
 	uint32_t number; /* 0: not chosen yet, or it is not managed */
 	uint32_t n_nodes;

@@ -106,6 +106,14 @@ static const struct field vlan_fields[] = {
 static const struct kind vlan_kind = {"vlan", "a VLAN", "tagged VLANs", FIELDS(vlan_fields)};
 #undef S
 
+#define S struct nic_address
+static const struct field extra_address_fields[] = {
+	{"address", "an IP address or a subnet", TEXT(text), .required = true, .example = "192.168.1.60"},
+};
+static const struct kind extra_address_kind = {"extra-address", "an address", "a further address",
+					       FIELDS(extra_address_fields)};
+#undef S
+
 #define S struct vm_card
 static const struct field card_fields[] = {
 	{"network", "network name: lan (the node's own network) or one from kedge network ls", NAME(network),
@@ -133,6 +141,13 @@ static const struct field card_fields[] = {
 	 LIST(trunk, vlan_kind), .by_name = true, .level = FEATURE_APPLIANCES, .example = "[10, 20-29]"},
 	{"any-mac", "the guest may send from any MAC address; requires an admin and a network with a bridge",
 	 BOOL(any_mac), .preset = "false", .level = FEATURE_APPLIANCES},
+	{"forwards",
+	 "the guest is a router: it may send packets from any IP address, and be the nodes' gateway; requires an admin",
+	 BOOL(forwards), .preset = "false", .level = FEATURE_ROUTER_VMS},
+	{"extra-addresses",
+	 "further IP addresses or subnets that the guest may use, and that other NICs may list too; requires an admin",
+	 LIST(extra_addresses, extra_address_kind), .by_name = true, .level = FEATURE_ROUTER_VMS,
+	 .example = "[192.168.1.60]"},
 	{"model", "the NIC that the guest sees; auto follows the VM's devices",
 	 ENUM(model, "auto", "virtio", "e1000e", "e1000", "rtl8139", "vmxnet3"), .preset = "auto",
 	 .counts = COUNTS_NEXT_START, .level = FEATURE_KEPT_HARDWARE},

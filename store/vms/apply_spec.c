@@ -57,7 +57,13 @@ size_t store_vms_saying(struct store *s, const char *field, char (*ret)[NAME_BYT
 
 size_t store_networks(struct store *s, char (*ret)[NAME_BYTES_MAX], size_t max)
 {
-	return store_resource_names(s, "network", "", ret, max);
+	size_t n = store_resource_names(s, "network", "", ret, max);
+
+	/* The document of lan defines no network. */
+	for (size_t i = 0; i < n; i++)
+		if (strcmp(ret[i], "lan") == 0)
+			return i + store_resource_names(s, "network", "lan", ret + i, max - i);
+	return n;
 }
 
 /* From FEATURE_RESOURCES on, networks are written by COMMAND_RESOURCE_PUT, which carries its own limit. */

@@ -202,6 +202,25 @@ static const char *choose(struct api *api, const char *name, struct apply_places
 	return is_taken ? "the subnet overlaps that of another network" : NULL;
 }
 
+/* Its document holds only settings. */
+static int validate_lan(struct plan *plan, struct mistake *m)
+{
+	const struct network_spec *s = plan->spec;
+	uint32_t first, last;
+
+	if (s->bridge[0] || s->uplink[0] || s->vlan || s->n_nodes || s->managed || s->subnet[0] || s->number ||
+	    s->encrypt || !s->gateway)
+		return mistake_in(m, NULL, "name",
+				  "lan is built in and uses the interface with the node's IP address; its document can "
+				  "set only dhcp, managed-range, description and labels");
+	if (s->managed_range[0] && !lan_subnet(s->managed_range, &first, &last))
+		return mistake_in(m, NULL, "managed-range",
+				  "invalid range; expected a form such as 172.28.0.0/16, with a prefix from /8 to /24");
+	plan->level = FEATURE_ROUTER_VMS;
+	plan->feature = "a document for lan";
+	return 0;
+}
+
 static int validate(struct plan *plan, struct mistake *m)
 {
 	struct network_spec *spec = plan->spec;
@@ -209,9 +228,7 @@ static int validate(struct plan *plan, struct mistake *m)
 	const char *wrong;
 
 	if (strcmp(plan->name, LAN) == 0)
-		return mistake_in(
-			m, NULL, "name",
-			"lan is built in and cannot be defined; it uses the interface with the node's IP address");
+		return validate_lan(plan, m);
 	if (check(plan->api, spec, &e) < 0)
 		return mistake_from(m, &e, "");
 	if (level_of(spec) == LEVEL_VLAN) {
@@ -326,7 +343,11 @@ static void place_of(const struct network_spec *s, const char *node, struct lan_
 	const char *bridge = s->bridge, *uplink = s->uplink;
 	uint32_t vlan = s->vlan;
 
+	ret->lacks_dhcp = !s->dhcp;
+	if (ret->is_lan)
+		return;
 	if (s->managed) {
+		ret->lacks_gateway = !s->gateway;
 		ret->is_bridge = true;
 		ret->number = s->number;
 		ret->encrypt = s->encrypt;
@@ -358,10 +379,8 @@ bool network_on(struct store *store, const char *network, const char *node, stru
 	memset(ret, 0, sizeof *ret); /* they are compared byte by byte */
 	(void)snprintf(ret->name, sizeof ret->name, "%s", network);
 	ret->is_lan = strcmp(network, LAN) == 0;
-	if (ret->is_lan)
-		return true;
 	if (!store_spec(store, "network", network, NULL))
-		return false;
+		return ret->is_lan;
 	spec = xcalloc(1, sizeof *spec);
 	read_spec(store, network, spec);
 	place_of(spec, node, ret);
