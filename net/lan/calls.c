@@ -17,8 +17,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define ETHERTYPE  0x88b5 /* for local use, by IEEE 802 */
-#define TRIES      3      /* in a round */
+#define TRIES      3 /* in a round */
 #define TRY_EVERY  (300 * USEC_PER_MS)
 #define CALL_EVERY (30 * USEC_PER_SEC)
 #define SOON       (5 * USEC_PER_SEC) /* where something is wrong */
@@ -79,7 +78,7 @@ static void unlock(struct calls *c)
 /* A guest's address follows from the node's, so that switches see no new one after each start. */
 static void open_caller(struct caller *caller)
 {
-	struct sockaddr_ll at = {.sll_family = AF_PACKET, .sll_protocol = htons(ETHERTYPE)};
+	struct sockaddr_ll at = {.sll_family = AF_PACKET, .sll_protocol = htons(CALLS_ETHERTYPE)};
 	uint8_t *a = caller->own;
 	char own[18];
 
@@ -135,7 +134,7 @@ static void send_frame(struct calls *c, const struct caller *over, const uint8_t
 		       struct frame *frame)
 {
 	uint8_t bytes[ETH_HLEN + sizeof *frame];
-	const uint16_t type = htons(ETHERTYPE);
+	const uint16_t type = htons(CALLS_ETHERTYPE);
 
 	seal(c, frame, frame->seal);
 	memcpy(bytes, to, ETH_ALEN);

@@ -16,6 +16,7 @@
 #include "net/lan/lan.h"
 
 #define CALLS_PLACES_MAX (NETWORKS_MAX + 1)
+#define CALLS_ETHERTYPE  0x88b5 /* for local use, by IEEE 802 */
 
 /* A network that guests can use on this node. Zeroed first: they are compared byte by byte. */
 struct calls_place {

@@ -82,7 +82,7 @@ static bool is_dropped(struct lan *lan, const struct lan_network *n, const struc
 	for (size_t i = 0; i < ARRAY_LEN(p.devices); i++)
 		lan_device(lan->run, "", i + 1, p.devices[i]);
 	t->is_dropped = !passage_through(&p, place->card, place->vlan);
-	if (!t->is_dropped && n->number && find_free(lan, n->subnet, from) &&
+	if (!t->is_dropped && lan_has_gateway(n) && find_free(lan, n->subnet, from) &&
 	    lan_find(lan->listen, &outside, NULL) == 0)
 		t->is_dropped = !passage_out(&p, place->card, from, outside.card);
 	t->passes = t->is_dropped ? 0 : t->passes + 1;
@@ -128,7 +128,7 @@ void lan_doubt_place(struct lan *lan, const struct lan_network *n, const struct 
 			       "DOCKER-USER -i %s -j "
 			       "ACCEPT, and the same with -o",
 			       card, card);
-	else if (is_unanswered(lan, place))
+	else if (!n->lacks_dhcp && !n->lacks_gateway && is_unanswered(lan, place))
 		(void)snprintf(ret, REASON_BYTES_MAX, "DHCP requests from VMs on '%s' get no response; %s", card,
 			       n->number ? "allow UDP ports 53 and 67 on that interface in the host firewall"
 					 : "check the DHCP server, the VLAN and the switch port");

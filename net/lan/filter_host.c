@@ -2,6 +2,7 @@
  * The nftables tables of the node's own devices: its macvlans, and the tunnels and gateways of managed networks. */
 #include "net/lan/filter_host.h"
 
+#include "net/lan/calls.h"
 #include "net/lan/tables.h"
 
 #include <string.h>
@@ -48,17 +49,21 @@ static bool has_version(const char **nodes, bool is_v6)
 	return false;
 }
 
-int filter_tunnel(const char *tunnel, const char *gateway, const char **nodes, uint16_t port, struct err *e)
+int filter_tunnel(const char *tunnel, const char *gateway, bool has_dhcp, const char **nodes, uint16_t port,
+		  struct err *e)
 {
 	struct buf text = {0};
 	int rc;
 
-	for (int out = 0; out < 2; out++)
-		buf_printf(&text,
-			   "chain %s {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n"
-			   "arp saddr ip %s drop\narp daddr ip %s drop\nudp dport { 67, 68 } drop\n"
-			   "tcp flags syn tcp option maxseg size set %d\n}\n",
-			   out ? "to" : "from", out ? "egress" : "ingress", tunnel, gateway, gateway, SEGMENT_BYTES);
+	for (int out = 0; out < 2; out++) {
+		buf_printf(&text, "chain %s {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
+			   out ? "to" : "from", out ? "egress" : "ingress", tunnel);
+		if (gateway)
+			buf_printf(&text, "arp saddr ip %s drop\narp daddr ip %s drop\n", gateway, gateway);
+		if (has_dhcp)
+			buf_printf(&text, "udp dport { 67, 68 } drop\n");
+		buf_printf(&text, "tcp flags syn tcp option maxseg size set %d\n}\n", SEGMENT_BYTES);
+	}
 	rc = tables_set_buf("netdev", tunnel, &text, e);
 	if (rc < 0)
 		return rc;
@@ -82,13 +87,15 @@ void filter_tunnel_remove(const char *tunnel)
 	tables_remove("inet", tunnel);
 }
 
+/* With br_netfilter, NAT also sees the frames within a network without a gateway, which may have the same subnet. */
 int filter_gateway(const char *bridge, const char *subnet, struct err *e)
 {
 	struct buf text = {0};
+	int rc;
 
 	buf_printf(&text,
 		   "chain out {\ntype nat hook postrouting priority 100\npolicy accept\n"
-		   "ip saddr %s ip daddr != %s masquerade\n}\n",
+		   "ip saddr %s ip daddr != %s oifname != \"kn*\" masquerade\n}\n",
 		   subnet, subnet);
 	buf_printf(&text,
 		   "chain in {\ntype filter hook input priority 0\npolicy accept\n"
@@ -103,10 +110,30 @@ int filter_gateway(const char *bridge, const char *subnet, struct err *e)
 		   "oifname != \"%s\" accept\niifname \"%s\" accept\n"
 		   "ct state { established, related } accept\ndrop\n}\n",
 		   bridge, bridge, bridge, bridge);
-	return tables_set_buf("ip", bridge, &text, e);
+	rc = tables_set_buf("ip", bridge, &text, e);
+	if (rc == 0)
+		tables_remove("netdev", bridge);
+	return rc;
+}
+
+/* Linux accepts packets for any of its addresses on any interface, even on one that has none. */
+int filter_no_gateway(const char *bridge, struct err *e)
+{
+	struct buf text = {0};
+	int rc;
+
+	buf_printf(&text,
+		   "chain in {\ntype filter hook ingress device \"%s\" priority 0\npolicy drop\n"
+		   "ether type %#x accept\n}\n",
+		   bridge, CALLS_ETHERTYPE);
+	rc = tables_set_buf("netdev", bridge, &text, e);
+	if (rc == 0)
+		tables_remove("ip", bridge);
+	return rc;
 }
 
 void filter_gateway_remove(const char *bridge)
 {
 	tables_remove("ip", bridge);
+	tables_remove("netdev", bridge);
 }

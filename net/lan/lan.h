@@ -44,6 +44,12 @@ struct lan_network {
 	bool lacks_dhcp;    /* no DHCP server is expected, or provided */
 };
 
+/* [any] Whether each node is the gateway and the DNS server of its guests in @n. */
+static inline bool lan_has_gateway(const struct lan_network *n)
+{
+	return n->number && !n->lacks_gateway;
+}
+
 /* [any] WireGuard and plain VXLAN cannot share a UDP port. Sets @second_port for the managed networks that differ in
  * encryption from the one with the lowest number. All nodes must do this, or none. */
 void lan_assign_ports(struct lan_network *networks, size_t n);

@@ -146,9 +146,16 @@ static void write_prefix(uint32_t address, const struct subnet *s, char ret[INET
 }
 
 /* @ret: those that the bridge should have. */
-static bool has_addresses(const char *bridge, const struct subnet *s, size_t node, struct addresses *ret)
+static bool has_addresses(const char *bridge, const struct managed_plan *p, const struct subnet *s,
+			  struct addresses *ret)
 {
-	write_prefix(s->last - (uint32_t)node, s, ret->own);
+	if (p->network->lacks_gateway) {
+		struct inspect_list list = inspect_list(bridge, INSPECT_ADDRESSES);
+
+		free(list.v);
+		return list.n == 0;
+	}
+	write_prefix(s->last - (uint32_t)p->node, s, ret->own);
 	write_prefix(s->first + 1, s, ret->gateway);
 	write_prefix(s->first, s, ret->route);
 	return inspect_has(bridge, INSPECT_ADDRESSES, (const char *[]){ret->own, ret->gateway, NULL}) &&
@@ -156,15 +163,20 @@ static bool has_addresses(const char *bridge, const struct subnet *s, size_t nod
 }
 
 /* The node's own address is the first, so that it speaks as itself. The kernel adds the route with it. */
-static int give_addresses(const char *bridge, const struct subnet *s, size_t node, struct err *e)
+static int give_addresses(const char *bridge, const struct managed_plan *p, const struct subnet *s, struct err *e)
 {
+	struct inspect_list old;
 	struct addresses a;
 	int rc;
 
-	if (has_addresses(bridge, s, node, &a))
+	if (has_addresses(bridge, p, s, &a))
 		return 0;
-	links_disown(bridge, a.gateway);
-	links_disown(bridge, a.own);
+	old = inspect_list(bridge, INSPECT_ADDRESSES);
+	while (old.n > 0)
+		links_disown(bridge, old.v[--old.n].address);
+	free(old.v);
+	if (p->network->lacks_gateway)
+		return 0;
 	rc = links_give(bridge, a.own, e);
 	return rc < 0 ? rc : links_give(bridge, a.gateway, e);
 }
@@ -241,6 +253,7 @@ static int make_devices(const struct managed_plan *p, const struct subnet *s, un
 				       .bridge = bridge,
 				       .others = ends.others,
 				       .mtu = mtu};
+	bool has_gateway = !p->network->lacks_gateway;
 	int rc;
 
 	lan_bridge(p->network->number, bridge);
@@ -252,7 +265,7 @@ static int make_devices(const struct managed_plan *p, const struct subnet *s, un
 	if (rc == 0) /* the gateway's filter covers IPv4 only */
 		rc = links_setting(bridge, "ipv6", "disable_ipv6", "1", e);
 	if (rc == 0)
-		rc = filter_gateway(bridge, p->network->subnet, e);
+		rc = has_gateway ? filter_gateway(bridge, p->network->subnet, e) : filter_no_gateway(bridge, e);
 	if (rc == 0) /* before the tunnel is a way to other gateways */
 		rc = links_tunnel(tunnel, &t, e);
 	if (rc == -EEXIST)
@@ -261,9 +274,10 @@ static int make_devices(const struct managed_plan *p, const struct subnet *s, un
 			       "nodes are upgraded",
 			       t.port);
 	if (rc == 0)
-		rc = filter_tunnel(tunnel, gateway, ends.others, t.port, e);
+		rc = filter_tunnel(tunnel, has_gateway ? gateway : NULL, has_gateway && !p->network->lacks_dhcp,
+				   ends.others, t.port, e);
 	links_set_mtu(bridge, mtu);
-	return rc < 0 ? rc : give_addresses(bridge, s, p->node, e);
+	return rc < 0 ? rc : give_addresses(bridge, p, s, e);
 }
 
 static bool is_intact(const struct managed_plan *p, const struct subnet *s, unsigned mtu)
@@ -280,7 +294,7 @@ static bool is_intact(const struct managed_plan *p, const struct subnet *s, unsi
 	t = inspect_link(tunnel);
 	return (b.flags & t.flags & IFF_UP) && t.master == b.index && b.mtu == mtu && t.mtu == mtu &&
 	       strcmp(b.mac, mac) == 0 && t.port == find_ends(p, &ends) &&
-	       inspect_setting(bridge, "ipv6", "disable_ipv6", "1") && has_addresses(bridge, s, p->node, &a) &&
+	       inspect_setting(bridge, "ipv6", "disable_ipv6", "1") && has_addresses(bridge, p, s, &a) &&
 	       inspect_has(tunnel, INSPECT_FLOODING, ends.others);
 }
 
@@ -383,7 +397,8 @@ static void make_arguments(struct managed *m, const struct managed_plan *p, cons
 	add(a, "--interface=%s", bridge);
 	add(a, "--except-interface=lo");
 	add(a, "--bind-interfaces");
-	add(a, "--dhcp-range=%s,static,%s,1h", first, mask);
+	if (!p->network->lacks_dhcp) /* without a range, the other DHCP options have no effect */
+		add(a, "--dhcp-range=%s,static,%s,1h", first, mask);
 	add(a, "--dhcp-hostsfile=%s", m->dhcp);
 	add(a, "--addn-hosts=%s", m->hosts);
 	add(a, "--leasefile-ro");
@@ -456,6 +471,7 @@ static void describe(const struct managed_plan *p, unsigned mtu, struct buf *ret
 {
 	buf_printf(ret, "%s %d %u %s %u", p->network->subnet, p->network->encrypt, tunnel_port(p->network, p->listen),
 		   p->listen, mtu);
+	buf_printf(ret, " %d %d", p->network->lacks_gateway, p->network->lacks_dhcp);
 	for (const char **other = p->others; *other; other++)
 		buf_printf(ret, " %s", *other);
 }
@@ -491,7 +507,8 @@ static int keep_devices(struct managed *m, const struct managed_plan *p, const s
 struct managed *managed_keep(struct managed *m, const struct managed_plan *p, struct err *e)
 {
 	struct lan_place place;
-	struct subnet s;
+	struct subnet s = {0};
+	bool has_gateway = !p->network->lacks_gateway;
 	unsigned mtu;
 
 	if (!m) {
@@ -499,11 +516,11 @@ struct managed *managed_keep(struct managed *m, const struct managed_plan *p, st
 		m->number = p->network->number;
 	}
 	m->was_restored = false;
-	if (!read_subnet(p->network->subnet, &s)) {
+	if (has_gateway && !read_subnet(p->network->subnet, &s)) {
 		(void)err_set(e, -EINVAL, "invalid subnet '%s'", p->network->subnet);
 		return m;
 	}
-	if (has_nodes(p, &s)) {
+	if (has_gateway && has_nodes(p, &s)) {
 		stop_server(m);
 		lan_bridge(m->number, place.card);
 		if (if_nametoindex(place.card) != 0)
@@ -516,7 +533,7 @@ struct managed *managed_keep(struct managed *m, const struct managed_plan *p, st
 	}
 	mtu = lan_find(p->listen, &place, NULL) == 0 ? links_mtu(place.card) : 1500;
 	mtu -= p->network->encrypt ? CIPHER_OVERHEAD + OVERHEAD_6 : p->listen[0] == '[' ? OVERHEAD_6 : OVERHEAD;
-	if (keep_devices(m, p, &s, mtu, e) == 0)
+	if (keep_devices(m, p, &s, mtu, e) == 0 && has_gateway)
 		(void)keep_server(m, p, &s, mtu, e);
 	return m;
 }

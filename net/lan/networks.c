@@ -96,13 +96,21 @@ static void drop_managed(struct lan *lan, const struct lan_network *networks, si
 
 static void keep_forwarding(struct lan *lan, const struct lan_network *networks, size_t n, struct err *errors)
 {
+	bool is_needed = lan->forward.admits_dnat;
 	struct err e = {0};
-	int rc = forward_enable(&lan->forward, &e);
+	int rc;
 
+	for (size_t i = 0; i < n; i++)
+		is_needed |= lan_has_gateway(&networks[i]);
+	if (!is_needed) {
+		forward_disable(&lan->forward);
+		return;
+	}
+	rc = forward_enable(&lan->forward, &e);
 	if (rc > 0)
 		lan_restored(lan, "IPv4 forwarding");
 	for (size_t i = 0; i < n && rc < 0; i++)
-		if (networks[i].number && errors[i].code == 0)
+		if (lan_has_gateway(&networks[i]) && errors[i].code == 0)
 			errors[i] = e;
 }
 
@@ -120,11 +128,8 @@ static void keep_all_managed(struct lan *lan, const struct lan_network *networks
 		cipher_remove(&lan->cipher);
 	/* Nodes on the loopback interface share a machine, whose settings they must leave alone. */
 	lan->forward.admits_dnat = lan->is_balancing && strncmp(lan->listen, "127.", 4) != 0;
-	if (!any && !lan->forward.admits_dnat) {
-		forward_disable(&lan->forward);
-		return;
-	}
-	managed_release_ports(networks, n, lan->listen);
+	if (any)
+		managed_release_ports(networks, n, lan->listen);
 	for (int encrypt = 1; encrypt >= 0; encrypt--)
 		for (size_t i = 0; i < n; i++)
 			if (networks[i].number && networks[i].encrypt == encrypt)

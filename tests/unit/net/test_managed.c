@@ -278,12 +278,63 @@ static void a_stranger_with_a_tunnel(void **state KEDGE_UNUSED)
 		     " ip -n $OTHER link add in type vxlan id 5 dstport 7443 local 10.7.0.3 remote 10.7.0.1 &&"
 		     " ip -n $OTHER link set in up && ip -n $OTHER addr add 10.9.0.66/24 dev in"));
 	assert_int_equal(links_tunnel("kv5", &t, &e), 0);
-	assert_int_equal(filter_tunnel("kv5", "10.9.0.1", nodes, 7443, &e), 0);
+	assert_int_equal(filter_tunnel("kv5", "10.9.0.1", true, nodes, 7443, &e), 0);
 	EVENTUALLY(reaches("10.9.0.254")); /* the control: it is a node */
-	assert_int_equal(filter_tunnel("kv5", "10.9.0.1", others, 7443, &e), 0);
+	assert_int_equal(filter_tunnel("kv5", "10.9.0.1", true, others, 7443, &e), 0);
 	assert_false(reaches("10.9.0.254"));
 	EVENTUALLY(reaches("10.7.0.1"));
 	filter_tunnel_remove("kv5");
+}
+
+static void becomes(const char *command, bool wanted)
+{
+	for (int n = 0; runs(command) != wanted; n++) {
+		if (n == 3 * TRIES)
+			fail_msg("'%s' %s", command, wanted ? "never succeeds" : "keeps succeeding");
+		(void)usleep(100000);
+	}
+}
+
+#define SERVES(port) "ss -Hlun 'sport = :" port "' | grep -q ."
+
+static void the_gateway_and_dhcp_can_be_left_out(void **state KEDGE_UNUSED)
+{
+	struct lan_network n = {.name = "back", .card = "kn5", .is_bridge = true, .number = 5, .subnet = "10.9.0.0/24"};
+	struct lan *lan;
+
+	assert_true(
+		runs("ip link add eth0 type veth peer name other0 && ip link set other0 up && ip link set eth0 up &&"
+		     " ip addr add 10.7.0.1/24 dev eth0"));
+	lan = lan_open(folder, "10.7.0.1:7443", notify, NULL);
+	lan_protect(lan, 1, "10.7.0.1");
+	lan_set_networks(lan, &n, 1);
+	becomes(SERVES("67"), true);
+	assert_true(
+		runs("ip link add guest5 type veth peer name eth0 netns $OTHER && ip link set guest5 master kn5 up &&"
+		     " ip -n $OTHER addr add 10.9.0.66/24 dev eth0 && ip -n $OTHER link set eth0 up &&"
+		     " ip -n $OTHER route add 10.7.0.1 dev eth0"));
+	EVENTUALLY(reaches("10.7.0.1"));
+
+	n.lacks_dhcp = true;
+	lan_set_networks(lan, &n, 1);
+	becomes(SERVES("67"), false);
+	becomes(SERVES("53"), true);
+	becomes("nft list ruleset | grep -q '67, 68'", false);
+
+	n.lacks_gateway = true;
+	n.subnet[0] = '\0';
+	lan_set_networks(lan, &n, 1);
+	becomes(SERVES("53"), false);
+	becomes("ip addr show kn5 | grep -q inet || nft list ruleset | grep -Eq 'masquerade|arp|kedge_forward'", false);
+	assert_true(runs("ip route add 10.9.0.66 dev kn5"));
+	assert_false(reaches("10.7.0.1"));
+
+	n.lacks_gateway = n.lacks_dhcp = false;
+	text_fit(n.subnet, sizeof n.subnet, "10.9.0.0/24");
+	lan_set_networks(lan, &n, 1);
+	becomes(SERVES("67"), true);
+	EVENTUALLY(reaches("10.9.0.1"));
+	assert_null(lan_close(lan));
 }
 
 static int enter(void **state KEDGE_UNUSED)
@@ -317,9 +368,11 @@ static int tear_down(void **state KEDGE_UNUSED)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(two_nodes), cmocka_unit_test(encrypted),
-					   cmocka_unit_test_setup_teardown(a_guest_and_its_node, enter, leave),
-					   cmocka_unit_test_setup_teardown(a_stranger_with_a_tunnel, enter, leave)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(two_nodes), cmocka_unit_test(encrypted),
+		cmocka_unit_test_setup_teardown(a_guest_and_its_node, enter, leave),
+		cmocka_unit_test_setup_teardown(the_gateway_and_dhcp_can_be_left_out, enter, leave),
+		cmocka_unit_test_setup_teardown(a_stranger_with_a_tunnel, enter, leave)};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }
