@@ -269,14 +269,24 @@ static int change_vlans(const char *port, int type, uint32_t first, uint32_t las
 	return ask(msg, NULL, NULL);
 }
 
-void bridge_reflect(const char *port, bool is_on)
+static int set_port_flag(const char *port, int flag, bool is_on)
 {
 	struct nl_msg *msg = about(RTM_SETLINK, 0, AF_BRIDGE, if_nametoindex(port));
 	struct nlattr *settings = nla_nest_start(msg, IFLA_PROTINFO | NLA_F_NESTED);
 
-	CHECK(settings != NULL && nla_put_u8(msg, IFLA_BRPORT_MODE, is_on) == 0);
+	CHECK(settings != NULL && nla_put_u8(msg, flag, is_on) == 0);
 	(void)nla_nest_end(msg, settings);
-	(void)ask(msg, NULL, NULL);
+	return ask(msg, NULL, NULL);
+}
+
+void bridge_reflect(const char *port, bool is_on)
+{
+	(void)set_port_flag(port, IFLA_BRPORT_MODE, is_on);
+}
+
+bool bridge_stop_learning(const char *port)
+{
+	return set_port_flag(port, IFLA_BRPORT_LEARNING, false) == 0;
 }
 
 /* One that carries less than the bridge would make the whole bridge carry less.

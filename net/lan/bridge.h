@@ -39,5 +39,7 @@ int bridge_set_trunk(const char *port, const char *bridge, const uint16_t (*rang
 
 /* [any] Let frames leave by the port on which they have arrived (hairpin mode). */
 void bridge_reflect(const char *port, bool is_on);
+/* [any] Keep the bridge from learning the senders of the frames that arrive at @port. */
+bool bridge_stop_learning(const char *port) KEDGE_MUST_CHECK;
 
 #endif

@@ -3,8 +3,10 @@
  * Protocols are numbers (1: ICMP, 58: that of IPv6, 17: UDP), since a small machine lacks the file with their names. */
 #include "net/lan/filter.h"
 
+#include "net/lan/drops.h"
 #include "net/lan/tables.h"
 
+#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -12,8 +14,8 @@
 #define CUT   "_cut"
 
 #define SPOOFED       "spoofed"
-#define DROP_SPOOFED  " counter name \"" SPOOFED "\" drop\n"
 #define SPOOF_COUNTER "counter " SPOOFED " {\n}\n"
+#define PASS_PROBES   "meta mark %#x accept\n"
 #define SECOND_TAG    "vlan type { 8021q, 8021ad }"
 
 const char *const filter_directions[FILTER_DIRECTIONS] = {"outbound", "inbound"};
@@ -29,39 +31,71 @@ static void add_sets(struct buf *text, const char *name)
 			   name, version, version);
 }
 
-static void add_port(struct buf *text, const struct lan_rule *rule)
+static void add_match(struct buf *text, const struct lan_rule *rule)
 {
+	if (rule->net[0])
+		buf_printf(text, "%s %s %s", strchr(rule->net, ':') ? "ip6" : "ip", rule->in ? "saddr" : "daddr",
+			   rule->net);
 	if (rule->first)
 		buf_printf(text, " %s dport %u-%u", rule->is_udp ? "udp" : "tcp", rule->first, rule->last);
+	else if (rule->protocol)
+		buf_printf(text, rule->protocol == IPPROTO_ICMP ? " meta l4proto { %u, 58 }" : " meta l4proto %u",
+			   rule->protocol);
 }
 
-/* What goes @in, or out: the answers to what is in the set @asked, and what the rules name. */
-static void add_rules(struct buf *text, const struct lan_limits *limits, bool in, const char *asked)
+/* Count and drop what matches @rule, or everything. Broadcasts and flooded frames may be another project's traffic, so
+ * an inbound drop is recorded only if it was addressed to @mac. */
+static void add_block(struct buf *text, const char *mac, bool in, const struct lan_rule *rule, enum drop_reason reason)
 {
-	const char *end = in ? "saddr" : "daddr";
-
-	buf_printf(text, "chain %s {\n", filter_directions[in]);
-	/* The rules cannot see behind a priority tag, but the receiver would. */
-	buf_printf(text, "vlan type { ip, ip6, 8021q, 8021ad } counter name \"%s\" drop\n", filter_directions[in]);
-	buf_printf(text, "ether type 8021ad counter name \"%s\" drop\n", filter_directions[in]);
-	buf_printf(text, limits->filters_ping ? "icmp type != echo-request return\nicmpv6 type != echo-request return\n"
-					      : "meta l4proto { 1, 58 } return\n");
-	buf_printf(text, "ether type != { ip, ip6 } return\n"
-			 "udp sport { 67, 68, 546, 547 } udp dport { 67, 68, 546, 547 } return\n"
-			 "ip frag-off & 0x1fff != 0 return\n"
-			 "tcp flags & (syn | ack) != syn return\n");
-	for (int version = 4; version <= 6; version += 2)
-		buf_printf(text, "%s %s . udp sport . udp dport @%s%d return\n", version == 4 ? "ip" : "ip6", end,
-			   asked, version);
-	for (const struct lan_rule *rule = limits->rules; rule < limits->rules + limits->n; rule++) {
-		if (rule->in != in)
-			continue;
-		if (rule->net[0])
-			buf_printf(text, "%s %s %s", strchr(rule->net, ':') ? "ip6" : "ip", end, rule->net);
-		add_port(text, rule);
-		buf_printf(text, " return\n");
+	if (in) {
+		if (rule)
+			add_match(text, rule);
+		buf_printf(text, " ether daddr != %s counter name \"%s\" drop\n", mac, filter_directions[in]);
 	}
-	buf_printf(text, "counter name \"%s\" drop\n}\n", filter_directions[in]);
+	if (rule)
+		add_match(text, rule);
+	buf_printf(text, " counter name \"%s\"", filter_directions[in]);
+	drops_add_verdict(text, reason, rule ? rule->index : 0);
+}
+
+/* What passes whatever the rules are: replies, which for UDP are in the set @asked, and what a network needs to work.
+ * Without IGMP's queries and reports, a snooping switch removes the guest from its multicast groups. */
+static void add_exemptions(struct buf *text, bool in, const char *asked)
+{
+	buf_printf(text, "tcp flags & (syn | ack) != syn return\n"
+			 "icmp type != echo-request return\nicmpv6 type != echo-request return\n"
+			 "ether type != { ip, ip6 } return\n"
+			 "udp sport { 67, 68, 546, 547 } udp dport { 67, 68, 546, 547 } return\n"
+			 "ip frag-off & 0x1fff != 0 return\n");
+	for (int version = 4; version <= 6; version += 2)
+		buf_printf(text, "%s %s . udp sport . udp dport @%s%d return\n", version == 4 ? "ip" : "ip6",
+			   in ? "saddr" : "daddr", asked, version);
+	buf_printf(text, "ip protocol 2 ip daddr 224.0.0.0/4 return\n");
+}
+
+/* The chain for what goes @in, or out. lan_rules_judge() predicts it. */
+static void add_rules(struct buf *text, const char *mac, const struct lan_limits *limits, bool in, const char *asked)
+{
+	buf_printf(text, "chain %s_tagged {\n", filter_directions[in]);
+	add_block(text, mac, in, NULL, in ? DROP_TAGGED_IN : DROP_TAGGED_OUT);
+	/* The rules cannot see behind a priority tag, but the receiver would. */
+	buf_printf(text, "}\nchain %s {\n", filter_directions[in]);
+	buf_printf(text, "vlan type { ip, ip6, 8021q, 8021ad } goto %s_tagged\n", filter_directions[in]);
+	buf_printf(text, "ether type 8021ad goto %s_tagged\n", filter_directions[in]);
+	add_exemptions(text, in, asked);
+	for (const struct lan_rule *rule = limits->rules; rule < limits->rules + limits->n; rule++) {
+		if (rule->in == in && rule->denies) {
+			add_block(text, mac, in, rule, in ? DROP_DENIED_IN : DROP_DENIED_OUT);
+		} else if (rule->in == in) {
+			add_match(text, rule);
+			buf_printf(text, " return\n");
+		}
+	}
+	if (!limits->filters_ping)
+		buf_printf(text, "meta l4proto { 1, 58 } return\n");
+	if (lan_rules_restrict(limits->rules, limits->n, in))
+		add_block(text, mac, in, NULL, in ? DROP_UNMATCHED_IN : DROP_UNMATCHED_OUT);
+	buf_printf(text, "}\n");
 }
 
 /* What the other direction may answer to. It follows the rules, or a dropped packet would open the way back. */
@@ -81,25 +115,49 @@ static bool has_rules(const struct lan_limits *limits, bool in)
 	return false;
 }
 
+/* End the current rule. @reason 0: the frame is not the guest's, so it is neither counted nor recorded. */
+static void add_spoofed(struct buf *text, enum drop_reason reason)
+{
+	if (!reason) {
+		buf_printf(text, " drop\n");
+		return;
+	}
+	buf_printf(text, " counter name \"" SPOOFED "\"");
+	drops_add_verdict(text, reason, 0);
+}
+
 /* Passes the VLANs of the trunk, and VLAN 0, whose tag has only a priority. A second tag could reach another VLAN,
  * where a switch removes the first. */
-static void add_vlans(struct buf *text, const struct lan_options *options, const char *drop)
+static void add_vlans(struct buf *text, const struct lan_options *options, enum drop_reason reason)
 {
-	buf_printf(text, "ether type 8021ad%s" SECOND_TAG "%s", drop, drop);
+	buf_printf(text, "ether type 8021ad");
+	add_spoofed(text, reason);
+	buf_printf(text, SECOND_TAG);
+	add_spoofed(text, reason);
 	for (size_t i = 0; i < options->n_trunk; i++)
 		buf_printf(text, options->trunk[i][0] == options->trunk[i][1] ? "vlan id != %u " : "vlan id != %u-%u ",
 			   options->trunk[i][0], options->trunk[i][1]);
-	buf_printf(text, "vlan id != 0%s", drop);
+	buf_printf(text, "vlan id != 0");
+	add_spoofed(text, reason);
 }
+
+enum sender { SENDER_ARP, SENDER_IP, SENDER_IP6, SENDER_NDP };
 
 /* Drops what has a sender that is @condition. A macvtap's rules see a tagged frame as it was sent, and a tap's without
  * its tag. */
-static void add_senders(struct buf *text, const char *protocol, const char *condition)
+static void add_senders(struct buf *text, enum sender sender, const char *condition, enum drop_reason reason)
 {
-	const char *field = strcmp(protocol, "arp") == 0 ? "saddr ip" : "saddr";
+	static const char *const protocols[] = {"arp", "ip", "ip6", "ip6"};
+	const char *protocol = protocols[sender];
 
-	buf_printf(text, "%s %s %s" DROP_SPOOFED, protocol, field, condition);
-	buf_printf(text, "vlan type %s %s %s %s" DROP_SPOOFED, protocol, protocol, field, condition);
+	for (int is_tagged = 0; is_tagged < 2; is_tagged++) {
+		if (is_tagged)
+			buf_printf(text, "vlan type %s ", protocol);
+		buf_printf(text, "%s saddr%s %s", protocol, sender == SENDER_ARP ? " ip" : "", condition);
+		if (sender == SENDER_NDP) /* only a packet that was not routed has this hop limit */
+			buf_printf(text, " ip6 hoplimit 255");
+		add_spoofed(text, reason);
+	}
 }
 
 static void add_sender(struct buf *text, const char *mac, const struct lan_limits *limits)
@@ -110,9 +168,11 @@ static void add_sender(struct buf *text, const char *mac, const struct lan_limit
 
 	if (options->is_unplugged)
 		buf_printf(text, "drop\n");
-	if (!options->allows_any_mac)
-		buf_printf(text, "ether saddr != %s" DROP_SPOOFED, mac);
-	add_vlans(text, options, DROP_SPOOFED);
+	if (!options->allows_any_mac) {
+		buf_printf(text, "ether saddr != %s", mac);
+		add_spoofed(text, DROP_MAC);
+	}
+	add_vlans(text, options, DROP_VLAN);
 	if (!limits->address[0])
 		return;
 	buf_printf(&others, "!= { %s, %s", is_v6 ? "::, fe80::/10" : "0.0.0.0", limits->address);
@@ -121,16 +181,31 @@ static void add_sender(struct buf *text, const char *mac, const struct lan_limit
 			buf_printf(&others, ", %s", options->extra[i]);
 	buf_append(&others, " }", sizeof " }");
 	if (!options->forwards)
-		add_senders(text, is_v6 ? "ip6" : "ip", (const char *)others.data);
-	if (!is_v6)
-		add_senders(text, "arp", (const char *)others.data);
+		add_senders(text, is_v6 ? SENDER_IP6 : SENDER_IP, (const char *)others.data, DROP_ADDRESS);
+	if (!is_v6 || options->forwards)
+		add_senders(text, is_v6 ? SENDER_NDP : SENDER_ARP, (const char *)others.data, DROP_ADDRESS);
 	buf_free(&others);
 }
 
-static void add_bandwidth(struct buf *text, const struct lan_limits *limits)
+/* Only the guest's own frames are recorded: the sender of another may belong to another project. */
+static void add_bandwidth(struct buf *text, const struct lan_limits *limits, bool in)
 {
-	if (limits->bandwidth)
-		buf_printf(text, "limit rate over %llu bytes/second drop\n", (unsigned long long)limits->bandwidth);
+	if (!limits->bandwidth)
+		return;
+	buf_printf(text, "limit rate over %llu bytes/second", (unsigned long long)limits->bandwidth);
+	if (in)
+		buf_printf(text, " drop\n");
+	else
+		drops_add_verdict(text, DROP_BANDWIDTH, 0);
+}
+
+/* The node reaches a guest behind a macvtap by sending on that device, where the guest's own frames leave. */
+static void begin_from(struct buf *text, const char *device, bool is_tap, int priority)
+{
+	buf_printf(text, "chain from {\ntype filter hook %s device \"%s\" priority %d\npolicy accept\n",
+		   is_tap ? "ingress" : "egress", device, priority);
+	if (!is_tap)
+		buf_printf(text, PASS_PROBES, FILTER_PROBE_MARK);
 }
 
 int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits, struct err *e)
@@ -139,20 +214,21 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	struct buf text = {0};
 
 	buf_printf(&text, SPOOF_COUNTER);
+	drops_add_recorder(&text, DROPS_FRAMES | (in || out ? DROPS_PACKETS : 0) |
+					  (limits->address[0] ? DROPS_PACKETS | DROPS_ARP : 0));
 	for (int i = 0; i < FILTER_DIRECTIONS && limits->n > 0; i++)
 		buf_printf(&text, "counter %s {\n}\n", filter_directions[i]);
 	if (in) {
 		add_sets(&text, "asked");
-		add_rules(&text, limits, true, "asked");
+		add_rules(&text, mac, limits, true, "asked");
 	}
 	if (out) {
 		add_sets(&text, "heard");
-		add_rules(&text, limits, false, "heard");
+		add_rules(&text, mac, limits, false, "heard");
 	}
-	buf_printf(&text, "chain from {\ntype filter hook %s device \"%s\" priority 0\npolicy accept\n",
-		   is_tap ? "ingress" : "egress", device);
+	begin_from(&text, device, is_tap, 0);
 	add_sender(&text, mac, limits);
-	add_bandwidth(&text, limits);
+	add_bandwidth(&text, limits, false);
 	if (out)
 		buf_printf(&text, "jump outbound\n");
 	if (in)
@@ -164,14 +240,41 @@ int filter_guest(const char *device, bool is_tap, const char *mac, const struct 
 	if (limits->options.is_unplugged)
 		buf_printf(&text, "drop\n");
 	if (limits->options.n_trunk > 0)
-		add_vlans(&text, &limits->options, " drop\n");
-	add_bandwidth(&text, limits);
+		add_vlans(&text, &limits->options, 0);
+	add_bandwidth(&text, limits, true);
 	if (in)
 		buf_printf(&text, "jump inbound\n");
 	if (out)
 		remember(&text, true, "heard");
 	buf_printf(&text, "}\n");
 	return tables_set_buf("netdev", device, &text, e);
+}
+
+void filter_expect_udp(const char *device, const struct lan_ip *peer, uint16_t peer_port, uint16_t port)
+{
+	char text[LAN_ADDRESS_BYTES_MAX], element[LAN_ADDRESS_BYTES_MAX + 48];
+
+	(void)snprintf(element, sizeof element, "{ %s . %u . %u timeout 10s }", lan_ip_format(peer, text), peer_port,
+		       port);
+	(void)tables_run_on_set(device, "add element", peer->is_v6 ? "asked6" : "asked4", element, NULL, NULL);
+}
+
+bool filter_is_foreign(const char *device, const struct lan_ip *ip)
+{
+	char table[IFNAMSIZ + 8], text[LAN_ADDRESS_BYTES_MAX], element[LAN_ADDRESS_BYTES_MAX + 8];
+
+	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
+	(void)snprintf(element, sizeof element, "{ %s }", lan_ip_format(ip, text));
+	return tables_run_on_set(table, "get element", ip->is_v6 ? "v6" : "v4", element, NULL, NULL);
+}
+
+void filter_read_drops(const char *device, struct buf *ret)
+{
+	char table[IFNAMSIZ + 8];
+
+	(void)snprintf(table, sizeof table, "%s" GIVEN, device);
+	drops_read(device, ret);
+	drops_read(table, ret);
 }
 
 bool filter_add_drops(const char *device, uint64_t sums[FILTER_DIRECTIONS])
@@ -236,13 +339,13 @@ int filter_foreign(const char *device, bool is_tap, const char *const *foreign, 
 	}
 	add_foreign(&text, foreign, false);
 	add_foreign(&text, foreign, true);
-	buf_printf(&text, SPOOF_COUNTER "chain from {\ntype filter hook %s device \"%s\" priority 1\npolicy accept\n",
-		   is_tap ? "ingress" : "egress", device);
-	add_senders(&text, "arp", "@v4");
-	if (!forwards) {
-		add_senders(&text, "ip", "@v4");
-		add_senders(&text, "ip6", "@v6");
-	}
+	buf_printf(&text, SPOOF_COUNTER);
+	drops_add_recorder(&text, DROPS_PACKETS | DROPS_ARP);
+	begin_from(&text, device, is_tap, 1);
+	add_senders(&text, SENDER_ARP, "@v4", DROP_FOREIGN);
+	if (!forwards)
+		add_senders(&text, SENDER_IP, "@v4", DROP_FOREIGN);
+	add_senders(&text, forwards ? SENDER_NDP : SENDER_IP6, "@v6", DROP_FOREIGN);
 	buf_printf(&text, "}\n");
 	return tables_set_buf("netdev", table, &text, e);
 }

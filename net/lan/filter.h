@@ -11,6 +11,16 @@
 int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits,
 		 struct err *e) KEDGE_MUST_CHECK;
 
+/* The socket mark of the node's frames for a guest behind a macvtap. They are filtered only as inbound ones. */
+#define FILTER_PROBE_MARK 0x4b520000u
+
+/* [worker] Admit a UDP reply from @peer, as if the guest had sent the request through @device. */
+void filter_expect_udp(const char *device, const struct lan_ip *peer, uint16_t peer_port, uint16_t port);
+/* [worker] Whether filter_foreign() keeps the guest from claiming @ip. */
+bool filter_is_foreign(const char *device, const struct lan_ip *ip);
+/* [worker] Append the struct drop (net/lan/drops.h) of @device to @ret, in no order. A drop may appear twice. */
+void filter_read_drops(const char *device, struct buf *ret);
+
 #define FILTER_DIRECTIONS 2
 extern const char *const filter_directions[FILTER_DIRECTIONS];
 

@@ -19,8 +19,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define OWNER_FLAG "\n\tflags owner"
-#define BODY_FLAGS (NFT_CTX_OUTPUT_NUMERIC_PROTO | NFT_CTX_OUTPUT_STATELESS)
+#define OWNER_FLAG   "\n\tflags owner"
+#define DYNAMIC_FLAG "flags dynamic"
+#define BODY_FLAGS   (NFT_CTX_OUTPUT_NUMERIC_PROTO | NFT_CTX_OUTPUT_STATELESS)
 
 static bool has_option(int fd, int option, int wanted)
 {
@@ -101,11 +102,42 @@ const char *nft_execute(struct nft *nft, const char *commands, struct err *e)
 	return NULL;
 }
 
+const char *nft_execute_json(struct nft *nft, const char *commands)
+{
+	const unsigned flags = nft_ctx_output_get_flags(nft->ctx);
+	const char *output;
+
+	nft_ctx_output_set_flags(nft->ctx, NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_NUMERIC_PROTO);
+	output = nft_execute(nft, commands, NULL);
+	nft_ctx_output_set_flags(nft->ctx, flags);
+	return output;
+}
+
 /* libnftables has no call for this, but frees its cache after any error. A syntax error never reaches the kernel. */
 void nft_drop_cache(struct nft *nft)
 {
 	if (nft->ctx && nft->has_cache)
 		(void)nft_execute(nft, "}\n", NULL);
+}
+
+static size_t count_of(const char *text, const char *part)
+{
+	size_t n = 0;
+
+	for (; (text = strstr(text, part)); text++)
+		n++;
+	return n;
+}
+
+/* A set's elements are its last lines. */
+static void remove_dynamic_elements(char *body)
+{
+	for (char *set = strstr(body, DYNAMIC_FLAG); set; set = strstr(set + 1, DYNAMIC_FLAG)) {
+		char *elements = strstr(set, "\n\t\telements = "), *end = strstr(set, "\n\t}");
+
+		if (elements && end && elements < end)
+			memmove(elements, end, strlen(end) + 1);
+	}
 }
 
 char *nft_table_body(struct nft *nft, const char *family, const char *name)
@@ -117,7 +149,7 @@ char *nft_table_body(struct nft *nft, const char *family, const char *name)
 	nft_ctx_output_set_flags(nft->ctx, BODY_FLAGS | NFT_CTX_OUTPUT_TERSE);
 	text = nft_execute(nft, command, NULL);
 	nft_ctx_output_set_flags(nft->ctx, BODY_FLAGS);
-	if (text && strstr(text, "\tset ") && !strstr(text, "flags dynamic"))
+	if (text && count_of(text, "\tset ") > count_of(text, DYNAMIC_FLAG))
 		text = nft_execute(nft, command, NULL);
 	nft_ctx_output_set_flags(nft->ctx, NFT_CTX_OUTPUT_NUMERIC_PROTO);
 	if (!text)
@@ -129,6 +161,7 @@ char *nft_table_body(struct nft *nft, const char *family, const char *name)
 	end = strrchr(text, '}');
 	body = strndup(text, end ? (size_t)(end - text) : 0);
 	CHECK(body != NULL);
+	remove_dynamic_elements(body);
 	return body;
 }
 

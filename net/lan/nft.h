@@ -19,6 +19,8 @@ void nft_use_socket(struct nft *nft, int fd);
 
 /* Run @commands as one transaction. Returns the output, valid until the next call, or NULL on failure. */
 const char *nft_execute(struct nft *nft, const char *commands, struct err *e);
+/* The same, with the output as JSON and protocols as numbers. */
+const char *nft_execute_json(struct nft *nft, const char *commands);
 /* Free the library's copy of the ruleset, which takes 512 KiB per table. The next command reads it again. */
 void nft_drop_cache(struct nft *nft);
 /* The body of a table, without the owner flag, counts and the elements of dynamic sets. free() it. NULL if it is

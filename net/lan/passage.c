@@ -3,26 +3,25 @@
 #include "net/lan/passage.h"
 
 #include "net/lan/bridge.h"
+#include "net/lan/frame.h"
 #include "net/lan/links.h"
 #include "net/lan/tables.h"
 
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <linux/if_packet.h>
-#include <net/ethernet.h>
-#include <netinet/ip.h>
-#include <netinet/ip_icmp.h>
+#include <netinet/ether.h>
 #include <poll.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define HEADER  10 /* before each frame of a tap */
-#define TRIES   3
-#define AT_ALL  10 /* tries until the bridge takes note of the port */
-#define WAIT_MS 200
-#define POLL_MS 20 /* the agent must restart within its lease, so it cannot wait for a probe */
+#define HEADER     10 /* before each frame of a tap */
+#define MARK_BYTES 16
+#define TRIES      3
+#define AT_ALL     10 /* tries until the bridge takes note of the port */
+#define WAIT_MS    200
+#define POLL_MS    20 /* the agent must restart within its lease, so it cannot wait for a probe */
 
 /* Both for examples only (RFC 5737), and one that no switch passes on. */
 #define EXAMPLE "192.0.2.1"
@@ -31,48 +30,39 @@
 
 static const char *const macs[] = {"0a:6b:70:61:73:01", "0a:6b:70:61:73:02"};
 
+/* Its last bytes are random, and identify it whatever its addresses are by then. */
 struct packet {
-	uint8_t header[HEADER];
-	uint8_t to[ETH_ALEN], from[ETH_ALEN];
-	uint8_t type[2];
-	uint8_t ip[20], icmp[8];
-	uint8_t mark[16]; /* by which it is known again, whatever its addresses are then */
+	uint8_t bytes[HEADER + LAN_FRAME_BYTES];
+	size_t n;
 };
 
-static void write_mac(const char *mac, uint8_t ret[ETH_ALEN])
+static struct packet ping(const char *sender, const char *receiver, const char *from)
 {
-	(void)sscanf(mac, "%hhx:%hhx:%hhx:%hhx:%hhx:%hhx", &ret[0], &ret[1], &ret[2], &ret[3], &ret[4], &ret[5]);
+	uint8_t mark[MARK_BYTES];
+	struct lan_frame f = {
+		.kind = FRAME_ECHO, .from_port = (uint16_t)random_u64(), .payload = mark, .payload_bytes = sizeof mark};
+	struct packet packet = {0};
+
+	random_bytes(mark, sizeof mark);
+	(void)ether_aton_r(sender, &f.sender);
+	(void)ether_aton_r(receiver, &f.receiver);
+	(void)lan_ip_parse(from, &f.from);
+	(void)lan_ip_parse(OUTSIDE, &f.to);
+	packet.n = HEADER + frame_build(&f, packet.bytes + HEADER);
+	return packet;
 }
 
-static uint16_t sum_of(const uint8_t *p, size_t n)
+/* The same with an experimental EtherType, and another mark. */
+static struct packet without_ip(struct packet packet)
 {
-	uint32_t sum = 0;
-
-	for (size_t i = 0; i < n; i += 2)
-		sum += (uint32_t)p[i] << 8 | p[i + 1];
-	while (sum >> 16)
-		sum = (sum & 0xffff) + (sum >> 16);
-	return htons((uint16_t)~sum);
+	memcpy(packet.bytes + HEADER + offsetof(struct ether_header, ether_type), "\x88\xb5", 2);
+	random_bytes(packet.bytes + packet.n - MARK_BYTES, MARK_BYTES);
+	return packet;
 }
 
-/* A ping. */
-static void write_packet(const char *from, const char *to, struct packet *ret)
+static bool send_packet(int tap, const struct packet *packet)
 {
-	struct iphdr ip = {.version = 4, .ihl = 5, .ttl = 8, .protocol = IPPROTO_ICMP};
-	struct icmphdr icmp = {.type = ICMP_ECHO};
-
-	memcpy(ret->type, "\x08\x00", 2);
-	random_bytes(ret->mark, sizeof ret->mark);
-	ip.tot_len = htons(sizeof ret->ip + sizeof ret->icmp + sizeof ret->mark);
-	(void)inet_pton(AF_INET, from, &ip.saddr);
-	(void)inet_pton(AF_INET, to, &ip.daddr);
-	memcpy(ret->ip, &ip, sizeof ret->ip);
-	ip.check = sum_of(ret->ip, sizeof ret->ip);
-	memcpy(ret->ip, &ip, sizeof ret->ip);
-	random_bytes(&icmp.un.echo.id, sizeof icmp.un.echo.id);
-	memcpy(ret->icmp, &icmp, sizeof ret->icmp);
-	icmp.checksum = sum_of(ret->icmp, sizeof ret->icmp + sizeof ret->mark);
-	memcpy(ret->icmp, &icmp, sizeof ret->icmp);
+	return write(tap, packet->bytes, packet->n) == (ssize_t)packet->n;
 }
 
 /* Sees what leaves by @card, too. */
@@ -91,7 +81,7 @@ static int watch(const char *card)
 
 static bool comes(const struct passage *p, int fd, const struct packet *packet)
 {
-	const size_t at = offsetof(struct packet, mark) - HEADER;
+	const size_t at = packet->n - HEADER - MARK_BYTES;
 	const usec_t until = clock_boottime() + WAIT_MS * USEC_PER_MS;
 	struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
 	uint8_t frame[256];
@@ -103,8 +93,7 @@ static bool comes(const struct passage *p, int fd, const struct packet *packet)
 			return true;
 		(void)poll(&poll_fd, 1, POLL_MS);
 		n = recv(fd, frame, sizeof frame, 0);
-		if (n >= (ssize_t)(at + sizeof packet->mark) &&
-		    memcmp(frame + at, packet->mark, sizeof packet->mark) == 0)
+		if (n >= (ssize_t)(at + MARK_BYTES) && memcmp(frame + at, packet->bytes + HEADER + at, MARK_BYTES) == 0)
 			return true;
 	}
 	return false;
@@ -117,7 +106,7 @@ static bool arrives(const struct passage *p, int tap, const struct packet *packe
 	bool ret = fd < 0;
 
 	for (int i = 0; i < tries && !ret; i++)
-		ret = write(tap, packet, sizeof *packet) != sizeof *packet || comes(p, fd, packet);
+		ret = !send_packet(tap, packet) || comes(p, fd, packet);
 	if (fd >= 0)
 		(void)close(fd);
 	return ret;
@@ -126,10 +115,8 @@ static bool arrives(const struct passage *p, int tap, const struct packet *packe
 /* What is no IP passes every firewall: it tells whether the bridge works at all, and shall arrive at @near. */
 static bool passes(const struct passage *p, int tap, const struct packet *packet, const char *near, const char *far)
 {
-	struct packet other = *packet;
+	const struct packet other = without_ip(*packet);
 
-	memcpy(other.type, "\x88\xb5", 2);
-	random_bytes(other.mark, sizeof other.mark);
 	return !arrives(p, tap, &other, near, AT_ALL) || arrives(p, tap, packet, far, TRIES);
 }
 
@@ -185,7 +172,8 @@ uint64_t passage_version(const char *bridge)
 /* The first frame tells the bridge where the second port is. */
 bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 {
-	struct packet hello = {.type = {0x88, 0xb5}}, packet = {0};
+	const struct packet hello = without_ip(ping(macs[1], NOWHERE, EXAMPLE)),
+			    packet = ping(macs[0], macs[1], EXAMPLE);
 	int fds[2] = {-1, -1};
 	bool ret = true;
 
@@ -193,12 +181,7 @@ bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 		return true;
 	for (size_t i = 0; i < 2; i++)
 		fds[i] = plug(p, i, bridge, vlan);
-	write_packet(EXAMPLE, OUTSIDE, &packet);
-	write_mac(macs[0], packet.from);
-	write_mac(macs[1], packet.to);
-	write_mac(macs[1], hello.from);
-	write_mac(NOWHERE, hello.to);
-	if (fds[0] >= 0 && fds[1] >= 0 && write(fds[1], &hello, sizeof hello) == sizeof hello)
+	if (fds[0] >= 0 && fds[1] >= 0 && send_packet(fds[1], &hello))
 		ret = passes(p, fds[0], &packet, p->devices[1], p->devices[1]);
 	for (size_t i = 0; i < 2; i++)
 		unplug(p, i, fds[i]);
@@ -207,15 +190,13 @@ bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 
 bool passage_out(const struct passage *p, const char *bridge, const char *from, const char *card)
 {
-	struct packet packet = {0};
+	struct packet packet;
 	int fd = plug(p, 0, bridge, 0);
 	char gateway[18];
 	bool ret = true;
 
 	links_address(bridge, gateway);
-	write_packet(from, OUTSIDE, &packet);
-	write_mac(macs[0], packet.from);
-	write_mac(gateway, packet.to);
+	packet = ping(macs[0], gateway, from);
 	if (fd >= 0 && links_reach(card, OUTSIDE, NOWHERE, NULL) == 0)
 		ret = passes(p, fd, &packet, bridge, card);
 	links_leave(card, OUTSIDE);

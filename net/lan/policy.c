@@ -1,34 +1,53 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Evaluates a guest's firewall rules. */
+ * Evaluates a guest's rules as the tables of filter.c do. A seeded test compares the two. */
 #include "net/lan/policy.h"
 
-#include <netlink/addr.h>
-#include <string.h>
+#include <netinet/in.h>
 
-static bool contains(const char *subnet, const char *address)
+static bool matches(const struct lan_rule *rule, const struct lan_flow *flow)
 {
-	int family = strchr(address, ':') ? AF_INET6 : AF_INET;
-	struct nl_addr *a = NULL, *b = NULL;
-	bool ret = nl_addr_parse(subnet, family, &a) == 0 && nl_addr_parse(address, family, &b) == 0 &&
-		   nl_addr_cmp_prefix(a, b) == 0;
+	if (rule->in != flow->in || (rule->net[0] && !lan_ip_within(&flow->peer, rule->net)))
+		return false;
+	if (rule->first == 0)
+		return rule->protocol == 0 || rule->protocol == flow->protocol;
+	return flow->protocol == (rule->is_udp ? IPPROTO_UDP : IPPROTO_TCP) && flow->port >= rule->first &&
+	       flow->port <= rule->last;
+}
 
-	nl_addr_put(a);
-	nl_addr_put(b);
-	return ret;
+bool lan_rules_restrict(const struct lan_rule *rules, size_t n, bool in)
+{
+	for (size_t i = 0; i < n; i++)
+		if (rules[i].in == in && !rules[i].denies)
+			return true;
+	return false;
+}
+
+struct lan_verdict lan_rules_judge(const struct lan_rule *rules, size_t n, bool filters_ping,
+				   const struct lan_flow *flow)
+{
+	for (size_t i = 0; i < n; i++)
+		if (matches(&rules[i], flow))
+			return (struct lan_verdict){!rules[i].denies, &rules[i]};
+	return (struct lan_verdict){
+		!lan_rules_restrict(rules, n, flow->in) || (flow->protocol == IPPROTO_ICMP && !filters_ping), NULL};
 }
 
 bool lan_rules_admit(const struct lan_rule *rules, size_t n, const char *source, uint16_t port)
 {
-	bool is_open = true;
+	struct lan_flow flow = {.in = true, .protocol = IPPROTO_TCP, .port = port};
 
-	for (const struct lan_rule *r = rules; r < rules + n; r++) {
-		bool has_port = r->first == 0 || (!r->is_udp && port >= r->first && port <= r->last);
+	return lan_ip_parse(source, &flow.peer) && lan_rules_judge(rules, n, false, &flow).passes;
+}
 
-		if (!r->in)
-			continue;
-		if (has_port && (r->net[0] == '\0' || contains(r->net, source)))
+bool lan_limits_grant(const struct lan_limits *limits, const struct lan_ip *ip)
+{
+	struct lan_ip own;
+
+	if (!lan_ip_parse(limits->address, &own) || own.is_v6 != ip->is_v6 || lan_ip_equal(&own, ip) ||
+	    lan_ip_within(ip, "fe80::/10"))
+		return true;
+	for (size_t i = 0; i < limits->options.n_extra; i++)
+		if (lan_ip_within(ip, limits->options.extra[i]))
 			return true;
-		is_open = false;
-	}
-	return is_open;
+	return false;
 }

@@ -3,18 +3,18 @@
 #ifndef KEDGE_LAN_POLICY_H
 #define KEDGE_LAN_POLICY_H
 
-#include "base/base.h"
+#include "net/lan/ip.h"
 
-#define LAN_ADDRESS_BYTES_MAX 46
+#define LAN_RULES_MAX 528
 
-#define LAN_RULES_MAX 512
-
-/* Lets something through that begins outside (@in) or inside. */
+/* Allows or denies connections that begin outside (@in) or inside. */
 struct lan_rule {
-	bool in;
+	bool in, denies;
 	char net[LAN_ADDRESS_BYTES_MAX + 4]; /* the other end: an address or a network; "": any */
 	bool is_udp;
-	uint16_t first, last; /* port; 0: all, and every protocol */
+	uint8_t protocol;     /* of a rule without ports; 0: any. IPPROTO_ICMP includes ICMPv6. */
+	uint16_t first, last; /* port; 0: all */
+	uint16_t index;       /* in the VM's document */
 };
 
 #define LAN_TRUNK_RANGES_MAX 16
@@ -36,12 +36,33 @@ int lan_trunk_announce(const char *device, const char *mac, const struct lan_opt
 struct lan_limits {
 	char address[LAN_ADDRESS_BYTES_MAX]; /* it speaks as no other; "": as it likes */
 	size_t n;
-	struct lan_rule rules[LAN_RULES_MAX]; /* where none is for a direction, all passes */
+	struct lan_rule rules[LAN_RULES_MAX]; /* see lan_rules_judge() */
 	uint64_t bandwidth;                   /* bytes per second in each direction; 0: any */
 	bool filters_ping;
 	struct lan_options options;
 };
 
+/* The first packet of a connection, or a ping. */
+struct lan_flow {
+	bool in;
+	struct lan_ip peer;
+	uint8_t protocol; /* IPPROTO_ICMP for a ping of either family */
+	uint16_t port;    /* its destination */
+};
+
+struct lan_verdict {
+	bool passes;
+	const struct lan_rule *rule; /* that decided; NULL: the default of the direction */
+};
+
+/* [any] What filter_guest() does with @flow. The first matching rule decides. Without one, it passes if no rule allows
+ * anything in its direction, or if it is a ping and not @filters_ping. */
+struct lan_verdict lan_rules_judge(const struct lan_rule *rules, size_t n, bool filters_ping,
+				   const struct lan_flow *flow);
+/* [any] Whether any rule allows traffic in that direction, which blocks all other. */
+bool lan_rules_restrict(const struct lan_rule *rules, size_t n, bool in);
+/* [any] Whether the NIC's own address and grants let it claim @ip. The addresses of other VMs are not considered. */
+bool lan_limits_grant(const struct lan_limits *limits, const struct lan_ip *ip);
 /* [any] Whether a guest's firewall accepts TCP connections from @source to @port. */
 bool lan_rules_admit(const struct lan_rule *rules, size_t n, const char *source, uint16_t port);
 

@@ -35,6 +35,11 @@ int tables_reconcile(struct err *e) KEDGE_MUST_CHECK;
 /* [worker] Keep the holder process running while there are tables, and stop it when there are none. */
 int tables_hold(struct err *e) KEDGE_MUST_CHECK;
 
+/* [worker] Run "@verb netdev TABLE @set @elements" for both copies of the netdev table @name, if it has that set.
+ * @each may be NULL, and gets each output as JSON. Returns whether any succeeded. */
+bool tables_run_on_set(const char *name, const char *verb, const char *set, const char *elements,
+		       void (*each)(void *ctx, const char *json), void *ctx);
+
 /* Add the packets of the named @counter in a netdev table to @sum. False: there is no such counter. */
 bool tables_add_packets(const char *name, const char *counter, uint64_t *sum);
 
