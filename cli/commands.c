@@ -184,13 +184,15 @@ const struct command core_commands[] = {
 	 "  kedge vm nic add web back address=10.1.0.5/24\n"
 	 "The other NICs keep their addresses. kedge explain vm.networks lists the fields.",
 	 "--dry-run --wait", MAY_LACK_REST, command_vm_nic},
-	{"vm firewall", "add VM FIELD=VALUE... | rm VM INDEX|FIELD=VALUE... | ls VM [--dry-run] [--wait]",
+	{"vm firewall",
+	 "add VM FIELD=VALUE... [--before INDEX] | rm VM INDEX|FIELD=VALUE... | ls VM [--dry-run] [--wait]",
 	 "add, remove or list firewall rules",
 	 "  kedge vm firewall add web from=10.0.0.0/8 ports=22,443\n"
+	 "  kedge vm firewall add web to=192.168.0.0/16 deny=true --before 0\n"
 	 "  kedge vm firewall rm web from=any\n"
-	 "The first rule with from blocks all other inbound connections, and the first with to all other\n"
-	 "outbound ones. rm must match exactly one rule.",
-	 "--dry-run --wait", MAY_LACK_REST, command_vm_firewall},
+	 "The first matching rule decides. A rule that allows a from blocks all other inbound connections, and\n"
+	 "one that allows a to all other outbound ones. rm must match exactly one rule.",
+	 "--before --dry-run --wait", MAY_LACK_REST, command_vm_firewall},
 	{"vm insert", "NAME IMAGE [--dry-run]", "put an ISO image into a VM's CD-ROM drive",
 	 "Uses the first empty drive, or else replaces the medium in the first drive. A running guest sees\n"
 	 "the change immediately. A VM without a drive gets one at its next start.",

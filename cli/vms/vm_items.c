@@ -88,12 +88,21 @@ static bool has_all(json_t *value, json_t *wanted)
 }
 
 /* A second NIC in a network is another one, but a second equal rule is not. */
-static void add_item(const struct items *items, json_t *item)
+static int add_item(const struct args *args, const struct items *items, json_t *item, struct err *e)
 {
-	for (size_t i = 0; i < json_array_size(items->list) && strcmp(items->command, "firewall") == 0; i++)
+	const char *before = option_value(args, "--before");
+	const size_t n = json_array_size(items->list), at = before ? strtoul(before, NULL, 10) : n;
+
+	if (before && (!before[0] || before[strspn(before, "0123456789")] || at > n))
+		return err_set(e, PROTO_E_INVALID, "invalid --before; give an index from kedge vm firewall ls %s",
+			       args->words[1]);
+	for (size_t i = 0; i < n && strcmp(items->command, "firewall") == 0; i++)
 		if (has_all(json_array_get(items->list, i), item) && has_all(item, json_array_get(items->list, i)))
-			return;
-	(void)json_array_append(items->list, item);
+			return at >= i ? 0
+				       : err_set(e, PROTO_E_EXISTS,
+						 "the rule exists at index %zu; remove it first to move it", i);
+	(void)json_array_insert(items->list, at, item);
+	return 0;
 }
 
 static int remove_item(const struct args *args, const struct items *items, json_t *wanted, struct err *e)
@@ -118,20 +127,25 @@ static int remove_item(const struct args *args, const struct items *items, json_
 	return 0;
 }
 
-static bool any_has(const json_t *list, const char *key)
+static bool denies(const json_t *rule)
+{
+	return json_is_true(json_object_get(rule, "deny"));
+}
+
+static bool any_allows(const json_t *list, const char *key)
 {
 	for (size_t i = 0; i < json_array_size(list); i++)
-		if (json_object_get(json_array_get(list, i), key))
+		if (json_object_get(json_array_get(list, i), key) && !denies(json_array_get(list, i)))
 			return true;
 	return false;
 }
 
-/* The first or the last firewall rule of a direction changes what happens to all other traffic. */
+/* The first or the last allow rule of a direction changes what happens to all other traffic. */
 static void warn_of_default(const json_t *before, const json_t *after, const char *key, const char *direction)
 {
-	if (any_has(before, key) != any_has(after, key))
-		print_warning(any_has(after, key) ? "this rule blocks all other %s connections"
-						  : "without this rule, all %s connections are allowed",
+	if (any_allows(before, key) != any_allows(after, key))
+		print_warning(any_allows(after, key) ? "this rule blocks all other %s connections"
+						     : "without this rule, all %s connections are allowed",
 			      direction);
 }
 
@@ -141,7 +155,7 @@ static int change(const struct args *args, const struct items *items, struct err
 	int rc = describe(args, items->field, described, e);
 
 	if (rc == 0 && aliases_is_add(args->words[0]))
-		add_item(items, json_array_get(described, 0));
+		rc = add_item(args, items, json_array_get(described, 0), e);
 	else if (rc == 0)
 		rc = remove_item(args, items, json_array_get(described, 0), e);
 	warn_of_default(before, items->list, "from", "inbound");

@@ -105,6 +105,8 @@ struct firewall_rule {
 };
 
 extern const struct kind firewall_rule_kind;
+/* [any] Whether @rule allows TCP or UDP. */
+bool firewall_rule_opens_ports(const struct firewall_rule *rule);
 
 #define DNS_ENTRIES_MAX 3
 #define NIC_ALIASES_MAX 8

@@ -10,13 +10,14 @@
  * what that is, or NULL. */
 size_t firewall_rules(const struct vm_spec *spec, struct lan_rule ret[LAN_RULES_MAX], const char **ret_wrong);
 
-/* [any] Add a rule to the @n of @rules, which allows outbound traffic to @subnet; "" allows none. Returns their number.
- */
-size_t firewall_confine(const char *subnet, struct lan_rule rules[LAN_RULES_MAX], size_t n);
+/* [any] Append what @rule matches, as in "to=10.0.0.0/8 ports=22". */
+void firewall_describe(const struct firewall_rule *rule, struct buf *ret);
+/* [any] The name of an IP protocol, or NULL. */
+const char *firewall_protocol_name(uint8_t number);
 
 struct hypervisor_cards;
 
-/* [any] Set the rules of @ret, whose NICs are set already. */
+/* [any] Set the rules of @ret, whose NICs are set already. Those of `internal` have the index FIREWALL_RULES_MAX. */
 void firewall_of(const struct vm_spec *spec, struct hypervisor_cards *ret);
 /* [any] Check the rules of the VM document @doc. 0 or a PROTO_E_*. */
 int firewall_check(const struct msgpack_object *doc, const char *where, const char *vm, struct err *e);

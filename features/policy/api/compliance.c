@@ -42,7 +42,7 @@ static bool opens_all_ports(const struct vm_spec *vm, const char *from)
 	size_t n = 0;
 
 	for (const struct firewall_rule *rule = vm->firewall; rule < vm->firewall + vm->n_firewall; rule++) {
-		if (!range_matches(from, RANGE_WITHIN, rule->from))
+		if (!firewall_rule_opens_ports(rule) || !range_matches(from, RANGE_WITHIN, rule->from))
 			continue;
 		if (rule->n_ports == 0)
 			return true;
@@ -52,6 +52,12 @@ static bool opens_all_ports(const struct vm_spec *vm, const char *from)
 	return range_is_covered("1-65535", ports, n) || range_is_covered("1-65535/udp", ports, n);
 }
 
+static bool denies_all(const struct firewall_rule *rule)
+{
+	return rule->deny && strcmp(rule->from, RANGE_ANY) == 0 && rule->n_ports == 0 && !rule->protocol[0];
+}
+
+/* Narrower deny rules are disregarded, so they cannot make a VM compliant. */
 static bool is_filtered(const struct vm_spec *vm)
 {
 	const char *unfiltered[FIREWALL_RULES_MAX] = {0};
@@ -59,7 +65,7 @@ static bool is_filtered(const struct vm_spec *vm)
 	size_t n = 0;
 
 	for (const struct firewall_rule *rule = vm->firewall; rule < vm->firewall + vm->n_firewall; rule++) {
-		has_rule |= rule->from[0] != '\0';
+		has_rule |= rule->from[0] && (!rule->deny || denies_all(rule));
 		if (rule->from[0] && opens_all_ports(vm, rule->from))
 			unfiltered[n++] = rule->from;
 	}

@@ -323,6 +323,12 @@ static void test_member(struct test *t, const struct field *f, const void *spec,
 	test_value(t, label, (char *)t->value.data);
 }
 
+/* A condition on rules is about what they allow. */
+static bool is_deny_rule(const struct field *f, const void *spec, uint32_t i)
+{
+	return f->of == &firewall_rule_kind && ((const struct firewall_rule *)(const void *)ITEM_AT(f, spec, i))->deny;
+}
+
 static void walk_spec(struct test *t, const struct kind *k, const void *spec, const char *path,
 		      const struct label *parent)
 {
@@ -336,9 +342,11 @@ static void walk_spec(struct test *t, const struct kind *k, const void *spec, co
 		test_member(t, f, spec, rest, &label);
 		return;
 	}
-	if (n == 0 && !t->c->is[0] && strcmp(parent->name, "firewall") == 0) /* a rule without ports allows all */
-		test_value(t, &label, RANGE_ANY);
+	if (n == 0 && !t->c->is[0] && k == &firewall_rule_kind && firewall_rule_opens_ports(spec))
+		test_value(t, &label, RANGE_ANY); /* a rule without ports allows all */
 	for (uint32_t i = 0; i < n; i++) {
+		if (is_deny_rule(f, spec, i) && strcmp(rest, "deny") != 0)
+			continue;
 		if (f->type == FIELD_LIST && strcmp(f->of->fields->name, "name") == 0)
 			label.item = item_name(f, spec, i);
 		if (f->of)
