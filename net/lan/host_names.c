@@ -68,7 +68,7 @@ void host_names_write(const char *network, const struct lan_given *given, size_t
 	struct claim *claims = xcalloc(n + 1, sizeof *claims), *end = claims;
 
 	for (size_t i = 0; i < n; i++)
-		if (strcmp(given[i].network, network) == 0)
+		if (given[i].address[0] && strcmp(given[i].network, network) == 0)
 			*end++ = claim_of(&given[i]);
 	qsort(claims, (size_t)(end - claims), sizeof *claims, compare_claims);
 	for (struct claim *c = claims, *holder = claims; c < end; c++) {

@@ -54,6 +54,12 @@ struct own {
 	char card[IFNAMSIZ]; /* "": it is free */
 	char device[IFNAMSIZ];
 	bool is_needed, is_made, told;
+	bool lacks_detours, detour_failed;
+};
+
+struct network_segment {
+	char network[NAME_BYTES_MAX];
+	struct lan_segment segment;
 };
 
 struct entry {
@@ -80,11 +86,14 @@ struct lan {
 	char vlans[NETWORKS_MAX + 1][IFNAMSIZ]; /* the VLAN device that each network last had */
 	char tables_problem[REASON_BYTES_MAX];
 	bool holder_failed;
+	struct network_segment segments[NETWORKS_MAX + 1];
+	size_t n_segments;
 	struct card *departed; /* the NICs of guests that may just have migrated away */
 	bool knows_guests;     /* @has_guests, read before this iteration's cards */
 	pthread_mutex_t lock;  /* of what follows */
 	_Atomic bool stopping;
 	_Atomic bool is_balancing;
+	_Atomic bool has_given;
 	bool has_guests, has_networks; /* the agent has reported them since it started */
 	bool unplugged[NETWORKS_MAX + 1];
 	struct card *cards; /* the thread alone takes one out */
@@ -121,6 +130,8 @@ void lan_keep_tables(struct lan *lan);
 
 /* own.c: the node has a device at each card with an address of its own and guests, and none elsewhere. */
 void lan_keep_own(struct lan *lan, struct card *cards);
+/* detours.c: route the node through those of its guests that are its gateways. */
+void lan_keep_detours(struct lan *lan, struct own *own, const struct card *cards);
 /* The device that reaches guests at @card; NULL: they are reached as all others are. */
 const char *lan_own_at(const struct lan *lan, const char *card);
 

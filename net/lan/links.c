@@ -3,6 +3,7 @@
 #include "net/lan/links.h"
 
 #include "base/derive.h"
+#include "net/lan/routes.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -527,7 +528,7 @@ int links_reach(const char *name, const char *address, const char *mac, struct e
 
 	if (sock && to && if_nametoindex(name)) {
 		route = new_route(name, to);
-		rc = rtnl_route_add(sock, route, NLM_F_CREATE | NLM_F_REPLACE);
+		rc = routes_admit_guest(name, address) ? rtnl_route_add(sock, route, NLM_F_CREATE | NLM_F_REPLACE) : 0;
 		rtnl_route_put(route);
 		if (rc == 0)
 			rc = set_neighbour(sock, name, to, mac);
@@ -546,6 +547,7 @@ void links_leave(const char *name, const char *address)
 	struct rtnl_route *route;
 
 	if (sock && to && if_nametoindex(name)) {
+		routes_drop_detours(name, address);
 		route = new_route(name, to);
 		(void)rtnl_route_delete(sock, route, 0);
 		(void)set_neighbour(sock, name, to, NULL);
@@ -555,38 +557,9 @@ void links_leave(const char *name, const char *address)
 	nl_socket_free(sock);
 }
 
-struct search {
-	struct nl_addr *address;
-	bool found;
-};
-
-static void look_at_hop(struct rtnl_nexthop *hop, void *ctx)
-{
-	struct search *search = ctx;
-	struct nl_addr *over = rtnl_route_nh_get_gateway(hop);
-
-	search->found |= over && nl_addr_cmp(over, search->address) == 0;
-}
-
-static void look_at_route(struct nl_object *route, void *ctx)
-{
-	rtnl_route_foreach_nexthop((struct rtnl_route *)route, look_at_hop, ctx);
-}
-
 bool links_is_gateway(const char *address)
 {
-	struct search search = {.address = parse(address, AF_UNSPEC)};
-	struct nl_sock *sock = open_socket();
-	struct nl_cache *routes = NULL;
-
-	if (sock && search.address &&
-	    rtnl_route_alloc_cache(sock, nl_addr_get_family(search.address), 0, &routes) == 0) {
-		nl_cache_foreach(routes, look_at_route, &search);
-		nl_cache_free(routes);
-	}
-	nl_addr_put(search.address);
-	nl_socket_free(sock);
-	return search.found;
+	return routes_have_gateway("", address);
 }
 
 int links_own(const char *name, const char *address, struct err *e)

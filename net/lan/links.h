@@ -61,9 +61,10 @@ struct links_tunnel {
 /* [any] Make it anew, up. */
 int links_tunnel(const char *name, const struct links_tunnel *t, struct err *e) KEDGE_MUST_CHECK;
 
-/* [any] @address (IPv4 or IPv6) is reached over the device @name, at @mac. Replaces what was known of it. */
+/* [any] @address (IPv4 or IPv6) is reached over the device @name, at @mac. Replaces what was known of it. If
+ * routes_admit_guest() denies the route, only sockets that are bound to the device reach it. */
 int links_reach(const char *name, const char *address, const char *mac, struct err *e) KEDGE_MUST_CHECK;
-/* [any] The route of links_reach() goes; one that is not there is no error. */
+/* [any] The route of links_reach() goes, with its detours; one that is not there is no error. */
 void links_leave(const char *name, const char *address);
 
 /* [any] Does a route of this machine lead over the router @address? */

@@ -194,6 +194,7 @@ static void keep(struct lan *lan, struct own *own, struct card *cards)
 	own->is_made = rc == 0;
 	if (!is_new && !copy_addresses(own)) {
 		lan_keep_routes(lan, own, cards);
+		lan_keep_detours(lan, own, cards);
 		lan_solicit_unresolved(own, cards);
 		return;
 	}
@@ -221,6 +222,8 @@ static void mark_needed(struct lan *lan, struct card *cards)
 
 void lan_keep_own(struct lan *lan, struct card *cards)
 {
+	if (cards)
+		lan_keep_segments(lan);
 	mark_needed(lan, cards);
 	for (struct own *own = lan->own; own < lan->own + OWN_MAX; own++) {
 		if (own->is_needed) {

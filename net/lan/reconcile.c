@@ -5,6 +5,7 @@
 #include "net/lan/bridge.h"
 #include "net/lan/inspect.h"
 #include "net/lan/links.h"
+#include "net/lan/routes.h"
 #include "net/lan/tables.h"
 
 #include <net/ethernet.h>
@@ -157,7 +158,8 @@ static bool restore_routes(const struct own *own, const struct card *card, const
 	for (size_t i = 0; i < CARD_ADDRESSES; i++) {
 		const char *address = card->addresses[i];
 
-		if (address[0] && (!inspect_find(routes, address) || !inspect_find(neighbours, address)))
+		if (address[0] && (!inspect_find(neighbours, address) ||
+				   (!inspect_find(routes, address) && routes_admit_guest(own->device, address))))
 			restored |= links_reach(own->device, address, card->mac, NULL) == 0;
 	}
 	return restored;

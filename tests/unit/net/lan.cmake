@@ -2,6 +2,7 @@
 kedge_test(unit_lan SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_lan_places SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_places.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_lan_spoofing SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_spoofing.c ${lan_help} LINK kedge_lan)
+kedge_test(unit_lan_router SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_router.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_managed SOURCES unit/net/test_managed.c LINK kedge_lan)
 kedge_test(unit_lan_vhost SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_vhost.c ${lan_help} LINK kedge_lan)
 kedge_test(unit_lan_reconcile SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_lan_reconcile.c ${lan_help} LINK kedge_lan)
