@@ -10,6 +10,7 @@
 
 #define SERVICES_TABLE "kedge_services"
 #define IP_RULE        "add rule ip " SERVICES_TABLE " "
+#define VPN_LOCAL_MAX  64
 #define PASSED         "0x6b700000" /* the mark of a packet that has passed the gate */
 
 /* The node's interface and IPv4 subnet in a network; host byte order. */
@@ -56,6 +57,10 @@ struct service {
 	/* A VPN: */
 	char device[IFNAMSIZ], public_key[48];
 	bool is_configured, is_connected[VPN_PEERS_MAX];
+	struct local_subnets { /* of the node's interfaces, inside a wider subnet of a peer */
+		size_t n;
+		struct lan_prefix v[VPN_LOCAL_MAX];
+	} local;
 };
 
 struct ip_text {
@@ -116,7 +121,7 @@ bool vacancy_describe(const struct service *s, struct lan_service_state *state);
 /* ---- vpn.c ---- */
 
 void vpn_name_device(struct service *s, node_id_t self);
-void vpn_look(struct service *s);
+void vpn_look(struct service *s, const char *listen);
 void vpn_write_rules(const struct service *s, struct buf *ret);
 /* Remove the devices and routes of all other VPNs of this node. */
 void vpn_sweep(struct service *const *services, size_t n, node_id_t self);

@@ -240,7 +240,7 @@ static void do_slow_task(struct lan_services *all)
 		return;
 	first->next_look = clock_boottime() + LOOK_EVERY;
 	if (first->plan.is_vpn)
-		vpn_look(first);
+		vpn_look(first, all->listen);
 	else
 		balancer_look(first, all->listen);
 }

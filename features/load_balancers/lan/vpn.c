@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The WireGuard peers of a managed network. The holder runs the tunnel, and the other nodes route to the holder. The
- * routes are in a table that only traffic from the network's bridge uses, so they never affect the node itself. */
+ * routes are in a table that only traffic from the network's bridge uses, so they never affect the node itself. The
+ * subnets of the node's interfaces stay out of a peer's wider subnet, as they would in a single routing table. */
 #include "net/lan/links.h"
 #include "features/load_balancers/lan/internal.h"
+#include "net/lan/routes.h"
 #include "net/lan/tables.h"
 
 #include <errno.h>
@@ -67,13 +69,48 @@ static void change_rule(const char *verb, unsigned number, bool flushes)
 	(void)run_with_file("ip", "-force", "-batch", &text, NULL);
 }
 
+/* Whether a peer has a wider subnet than @local, and none has the same. */
+static bool is_inside_peer(const struct lan_vpn *vpn, const struct lan_prefix *local)
+{
+	struct lan_prefix remote;
+	bool is_inside = false;
+
+	for (const struct lan_peer *p = vpn->peers; p < vpn->peers + vpn->n_peers; p++)
+		for (size_t i = 0; p->subnets[i][0]; i++) {
+			if (!lan_prefix_parse(p->subnets[i], &remote) || !lan_prefix_contains(&remote, local))
+				continue;
+			if (remote.bits == local->bits)
+				return false;
+			is_inside = true;
+		}
+	return is_inside;
+}
+
+/* The routes are set from scratch after a change. */
+static void find_local(struct service *s, const char *listen)
+{
+	struct local_subnets local = {0};
+	const struct host_subnet *all;
+	struct buf found = {0};
+
+	if (!routes_list_subnets(listen, &found))
+		return;
+	all = (const void *)found.data;
+	for (size_t i = 0; i < found.len / sizeof *all && local.n < VPN_LOCAL_MAX; i++)
+		if (all[i].is_connected && !all[i].is_internal && is_inside_peer(&s->plan.vpn, &all[i].subnet))
+			local.v[local.n++] = all[i].subnet;
+	s->is_configured &= local.n == s->local.n && memcmp(local.v, s->local.v, sizeof local.v) == 0;
+	s->local = local;
+	buf_free(&found);
+}
+
 static int set_routes(const struct service *s, struct err *e)
 {
 	const struct lan_network *network = &s->plan.network;
 	unsigned table = TABLE_BASE + network->number;
 	uint32_t first = 0, last = 0;
 	struct buf text = {0};
-	char hop[64];
+	char hop[64], local[LAN_PREFIX_BYTES_MAX];
 
 	(void)lan_subnet(network->subnet, &first, &last);
 	if (s->is_held || !s->plan.holder)
@@ -85,6 +122,10 @@ static int set_routes(const struct service *s, struct err *e)
 	for (const struct lan_peer *p = s->plan.vpn.peers; p < s->plan.vpn.peers + s->plan.vpn.n_peers; p++)
 		for (size_t i = 0; p->subnets[i][0]; i++)
 			buf_printf(&text, "route replace %s %s table %u\n", p->subnets[i], hop, table);
+	for (size_t i = 0; i < s->local.n; i++) {
+		lan_prefix_format(&s->local.v[i], local);
+		buf_printf(&text, "route replace throw %s table %u\n", local, table);
+	}
 	buf_printf(&text, "route replace throw %s table %u\n", network->subnet, table);
 	return run_with_file("ip", "-4", "-batch", &text, e);
 }
@@ -142,13 +183,28 @@ static int keep_device(struct service *s, struct err *e)
 	return rc < 0 ? rc : links_set(s->device, IFF_UP, 0, e);
 }
 
-void vpn_look(struct service *s)
+void vpn_look(struct service *s, const char *listen)
 {
 	struct err *e = &s->error;
 
 	*e = (struct err){0};
+	find_local(s, listen);
 	s->is_configured = keep_device(s, e) == 0 && require_gate(s, e) == 0 &&
 			   (s->is_configured || configure(s, e) == 0) && set_routes(s, e) == 0 && read_state(s, e) == 0;
+}
+
+/* Matches the packets for the subnet @text of a peer. */
+static void write_match(const struct service *s, const char *text, struct buf *ret)
+{
+	char local[LAN_PREFIX_BYTES_MAX];
+	struct lan_prefix remote;
+
+	buf_printf(ret, "iifname \"kn%u\" ip daddr %s", s->plan.network.number, text);
+	for (size_t i = 0; i < s->local.n && lan_prefix_parse(text, &remote); i++) {
+		lan_prefix_format(&s->local.v[i], local);
+		if (lan_prefix_contains(&remote, &s->local.v[i]))
+			buf_printf(ret, " ip daddr != %s", local);
+	}
 }
 
 /* Traffic for a peer keeps its source address, and never leaves unencrypted, even while its route is missing. */
@@ -166,12 +222,12 @@ void vpn_write_rules(const struct service *s, struct buf *ret)
 	buf_printf(ret, IP_RULE "through oifname \"%s\" tcp flags syn tcp option maxseg size set rt mtu\n", s->device);
 	for (const struct lan_peer *p = vpn->peers; p < vpn->peers + vpn->n_peers; p++) {
 		for (size_t i = 0; p->subnets[i][0]; i++) {
-			buf_printf(ret,
-				   IP_RULE
-				   "through iifname \"kn%u\" ip daddr %s oifname != \"kn%u\" oifname != \"%s\" drop\n",
-				   number, p->subnets[i], number, s->device);
-			buf_printf(ret, IP_RULE "source iifname \"kn%u\" ip daddr %s snat to ip saddr\n", number,
-				   p->subnets[i]);
+			buf_printf(ret, IP_RULE "through ");
+			write_match(s, p->subnets[i], ret);
+			buf_printf(ret, " oifname != \"kn%u\" oifname != \"%s\" drop\n" IP_RULE "source ", number,
+				   s->device);
+			write_match(s, p->subnets[i], ret);
+			buf_printf(ret, " snat to ip saddr\n");
 		}
 	}
 }

@@ -82,11 +82,63 @@ static void test_only_the_holder_has_peers(void **state)
 	await("ip link; nft list ruleset", "kp5n1", false);
 }
 
+/* Routes and rules need no real tunnel, so a bridge and a script stand in for WireGuard. */
+static char stand_in[] = "/tmp/kedge-wg-XXXXXX";
+
+static int open_without_wireguard(void **state)
+{
+	char text[8192];
+
+	assert_non_null(mkdtemp(stand_in));
+	(void)snprintf(text, sizeof text, "cd %s && printf '#!/bin/sh\\necho a b\\n' >wg && chmod 755 wg", stand_in);
+	run(text);
+	(void)snprintf(text, sizeof text, "%s:%s", stand_in, getenv("PATH"));
+	assert_int_equal(setenv("PATH", text, 1), 0);
+	return open_services(state);
+}
+
+static int close_without_wireguard(void **state)
+{
+	char command[64];
+	int rc = close_services(state);
+
+	(void)snprintf(command, sizeof command, "rm -r %s", stand_in);
+	run(command);
+	return rc;
+}
+
+/* Docker's subnet on this node says nothing about the same one at the peer's site. */
+static void test_a_wide_peer_leaves_local_subnets_alone(void **state)
+{
+	static struct lan_service s = {.name = "hq",
+				       .is_vpn = true,
+				       .holder = 1,
+				       .network = {.number = 6, .subnet = "10.9.6.0/24"},
+				       .vpn = {KEY, 51820, 1, {{"hq", PEER, "10.7.0.9:51820", {"10.0.0.0/8"}}}}};
+
+	run("ip link add kp6n1 type bridge && ip link add kn6 up alias kedge type bridge && ip addr add 10.9.6.254/24 "
+	    "dev kn6 &&"
+	    " ip link add docker0 up type bridge && ip addr add 10.17.0.1/16 dev docker0");
+	lan_services_set(*state, &s, 1, clock_boottime() + LONG);
+	await("ip route show table 7443006", "throw 10.7.0.0/24", true);
+	await("nft list ruleset", "ip daddr != 10.7.0.0/24", true);
+	assert_true(says("ip route show table 7443006", "10.0.0.0/8 dev kp6n1"));
+	assert_false(says("ip route show table 7443006; nft list ruleset", "10.17.0.0/16"));
+	run("ip addr add 10.20.0.1/24 dev other0");
+	await("ip route show table 7443006", "throw 10.20.0.0/24", true);
+	run("ip addr del 10.20.0.1/24 dev other0");
+	await("ip route show table 7443006; nft list ruleset", "10.20.0.0/24", false);
+	lan_services_set(*state, &s, 0, 0);
+	await("ip link; nft list ruleset", "kp6n1", false);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_the_kernel_closes_the_gate, open_services, close_services),
 		cmocka_unit_test_setup_teardown(test_only_the_holder_has_peers, open_services, close_services),
+		cmocka_unit_test_setup_teardown(test_a_wide_peer_leaves_local_subnets_alone, open_without_wireguard,
+						close_without_wireguard),
 	};
 
 	return cmocka_run_group_tests(tests, set_up, tear_down);
