@@ -172,7 +172,7 @@ static void tell_networks(struct agent *agent)
 		struct lan_given own[VM_CARDS_MAX];
 
 		cards_set_given_to(agent->cards, touched.keys[i], own,
-				   networks_given_to(agent->store, touched.keys[i], own));
+				   networks_granted_to(agent->store, touched.keys[i], own));
 	}
 	if (!touched.all)
 		return;

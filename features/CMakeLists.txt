@@ -3,6 +3,7 @@ set(KEDGE_FEATURES
   metrics
   disks
   links
+  subnets
   waits
   outages
   rehearsals

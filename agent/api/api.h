@@ -205,8 +205,10 @@ void spec_of_vm(struct store *store, const char *name, struct vm_spec *ret);
 
 /* The cards with which @vm would start on the node called @node. */
 void cards_on(struct store *store, const char *vm, const char *node, struct hypervisor_cards *ret);
-/* The addresses that VMs were given, to be freed. */
+/* The NICs that have an address or a grant, to be freed. */
 struct lan_given *networks_given(struct store *store, size_t *ret_n);
+size_t networks_granted_to(struct store *store, const char *vm, struct lan_given ret[VM_CARDS_MAX]);
+/* Only those with an address. */
 size_t networks_given_to(struct store *store, const char *vm, struct lan_given ret[VM_CARDS_MAX]);
 /* [loop] Are there VMs, and has none of them a card in `lan`? Before the first one it is what they will have. */
 bool network_lan_is_unused(struct store *store);

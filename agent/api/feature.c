@@ -64,12 +64,13 @@ int features_admit(struct api *api, const struct change *c, const struct kind_op
 	return rc;
 }
 
-const char *features_address_user(struct api *api, const struct msgpack_object *documents, const char *address)
+const char *features_address_user(struct api *api, const struct apply_places *places, const char *network,
+				  const char *address)
 {
 	const char *user = NULL;
 
 	FEATURES_WITH (objects.address_user)
-		user = user ? user : (*f)->objects.address_user(api, documents, address);
+		user = user ? user : (*f)->objects.address_user(api, places, network, address);
 	return user;
 }
 

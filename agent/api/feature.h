@@ -84,9 +84,12 @@ struct feature {
 				   struct err *e);
 		/* True: it has set the delegate of @a, which plans this dry run of a directory. */
 		bool (*preview_directory)(struct api *api, const struct msgpack_object *params, struct applying *a);
-		/* What has this IP address, in the store or in @documents, such as "a load balancer"; or NULL. */
-		const char *(*address_user)(struct api *api, const struct msgpack_object *documents,
+		/* What has this IP address in @network, in the store or in the request, such as "a load balancer"; or
+		 * NULL. */
+		const char *(*address_user)(struct api *api, const struct apply_places *places, const char *network,
 					    const char *address);
+		/* Append a struct used_subnet (agent/api/vms/subnets.h) for each that a managed network could hide. */
+		void (*list_subnets)(struct api *api, struct buf *ret);
 		/* For a secret whose value is fetched from outside. */
 		int (*check_secret)(struct plan *plan, struct mistake *m);
 		void (*pack_secret_status)(struct api *api, const char *name, struct pack *p);
@@ -140,7 +143,8 @@ void features_free(struct api *api);
 bool features_judge(struct api *api, const struct change *c, const struct kind *k);
 int features_admit(struct api *api, const struct change *c, const struct kind_ops *ops, void *spec, const char *project,
 		   struct err *e) KEDGE_MUST_CHECK;
-const char *features_address_user(struct api *api, const struct msgpack_object *documents, const char *address);
+const char *features_address_user(struct api *api, const struct apply_places *places, const char *network,
+				  const char *address);
 enum login_admission features_admit_login(struct api *api, struct net_conn *conn, const uint8_t *request, size_t n,
 					  struct principal *ret);
 bool features_login_has_ended(struct api *api, const struct net_identity *certificate);

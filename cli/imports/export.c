@@ -51,6 +51,8 @@ static void name_nic_fields(const struct vm_spec *spec, struct buf *names)
 	for (size_t i = 0; i < spec->n_networks; i++) {
 		if (spec->networks[i].n_trunk > 0 || spec->networks[i].any_mac)
 			buf_printf(names, "%strunk and any-mac of NIC %zu", names->len ? ", " : "", i);
+		if (spec->networks[i].n_extra_addresses > 0 || spec->networks[i].forwards)
+			buf_printf(names, "%sforwards and extra-addresses of NIC %zu", names->len ? ", " : "", i);
 		if (spec->networks[i].pci_slot || strcmp(spec->networks[i].model, "auto") != 0)
 			buf_printf(names, "%smodel and pci-slot of NIC %zu", names->len ? ", " : "", i);
 	}

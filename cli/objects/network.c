@@ -80,8 +80,12 @@ static void add_row(struct table *t, const struct msgpack_object *network)
 	char text[CELL_BYTES];
 
 	if (flag_of(network, "managed")) {
-		buf_printf(&places, "%s VXLAN overlay, %sencrypted", text_of(network, "subnet", text, sizeof text),
-			   flag_of(network, "encrypt") ? "" : "not ");
+		bool has_gateway = true;
+
+		(void)unpack_bool(unpack_key(network, "gateway"), &has_gateway);
+		(void)text_of(network, "subnet", text, sizeof text);
+		buf_printf(&places, "%s%sVXLAN overlay, %s%sencrypted", text, text[0] ? " " : "",
+			   has_gateway ? "" : "no gateway, ", flag_of(network, "encrypt") ? "" : "not ");
 		buf_append(&places, "", 1);
 	} else {
 		describe_places(nodes, &places);

@@ -117,12 +117,12 @@ bool conflicts_is_managed(struct store *store, const char *network, const char *
 	return managed;
 }
 
-bool conflicts_find_user(struct store *store, const char *vm, const char *key, const char *value,
+bool conflicts_find_user(struct store *store, const char *vm, const char *network, const char *key, const char *value,
 			 char ret[NAME_BYTES_MAX])
 {
 	char(*names)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *names);
 	size_t n = store_vms_saying(store, value, names, VMS_MAX);
-	bool taken = false;
+	bool is_global = !network || store_level(store) < FEATURE_ROUTER_VMS, taken = false;
 
 	for (size_t i = 0; i < n && !taken; i++) {
 		struct buf stored = {0};
@@ -131,7 +131,8 @@ bool conflicts_find_user(struct store *store, const char *vm, const char *key, c
 			unpack_key(definition_open_spec(store, "vm", names[i], &stored, &u), "networks");
 
 		for (size_t k = 0; k < unpack_count(nics) && strcmp(names[i], vm) != 0; k++)
-			taken |= definition_has_text(unpack_at(nics, k), key, value);
+			taken |= definition_has_text(unpack_at(nics, k), key, value) &&
+				 (is_global || definition_has_text(unpack_at(nics, k), "network", network));
 		memcpy(ret, names[i], NAME_BYTES_MAX);
 		unpack_free(&u);
 		buf_free(&stored);
@@ -158,7 +159,7 @@ static int addresses_cb(struct task *t, void *arg)
 			continue;
 		if (is_outside)
 			task_warn(t, "the VM has a new address, because %s is outside its network's subnet", address);
-		else if (conflicts_find_user(store, t->spec.source.vm, "address", address, user))
+		else if (conflicts_find_user(store, t->spec.source.vm, network, "address", address, user))
 			task_warn(t, "the VM has a new address, because another VM has %s", address);
 		else
 			continue;
@@ -171,12 +172,17 @@ static int addresses_cb(struct task *t, void *arg)
 static void find_privileges(struct task *t, const struct inquiry *q)
 {
 	const struct msgpack_object *nics = unpack_key(q->vm, "networks"), *nic;
+	bool has_bridging = false, has_routing = false;
 
-	for (size_t i = 0; t->spec.is_restricted && (nic = unpack_at(nics, i)); i++)
-		q->changes->drops_privileges |=
-			unpack_count(unpack_key(nic, "trunk")) > 0 || unpack_key(nic, "any-mac");
-	if (q->changes->drops_privileges)
+	for (size_t i = 0; t->spec.is_restricted && (nic = unpack_at(nics, i)); i++) {
+		has_bridging |= unpack_count(unpack_key(nic, "trunk")) > 0 || unpack_key(nic, "any-mac");
+		has_routing |= unpack_count(unpack_key(nic, "extra-addresses")) > 0 || unpack_key(nic, "forwards");
+	}
+	q->changes->drops_privileges |= has_bridging || has_routing;
+	if (has_bridging)
 		task_warn(t, "trunk and any-mac were left out, because only an admin can set them");
+	if (has_routing)
+		task_warn(t, "forwards and extra-addresses were left out, because only an admin can set them");
 }
 
 int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes)

@@ -7,8 +7,8 @@
 
 /* @ret_is_outside: of the network's subnet. */
 bool conflicts_is_managed(struct store *store, const char *network, const char *address, bool *ret_is_outside);
-/* A VM other than @vm with a NIC whose @key has this @value. */
-bool conflicts_find_user(struct store *store, const char *vm, const char *key, const char *value,
+/* A VM other than @vm with a NIC whose @key has this @value, in @network unless that is NULL. */
+bool conflicts_find_user(struct store *store, const char *vm, const char *network, const char *key, const char *value,
 			 char ret[NAME_BYTES_MAX]);
 
 #endif

@@ -469,20 +469,20 @@ static void restore_drill_nic(const struct msgpack_object *nics, const struct de
 	pack_end(p);
 }
 
-/* An administrator has allowed trunk and any-mac for one VM in one network. */
 static void restore_nics(const struct msgpack_object *nics, const struct definition_changes *changes, struct pack *p)
 {
 	bool has_nics = strcmp(changes->network, BACKUP_NO_NETWORK) != 0;
 	bool keeps_addresses = !changes->name[0] && !changes->network[0];
+	bool keeps_grants = keeps_addresses && !changes->drops_privileges; /* they are for one VM in one network */
 	uint32_t taken = changes->taken_addresses;
-	char skip[80];
+	char skip[128];
 
 	pack_key(p, "networks");
 	pack_array(p);
 	for (size_t i = 0; has_nics && i < unpack_count(nics); i++, taken >>= 1) {
 		(void)snprintf(skip, sizeof skip, " %s%s%s%s",
 			       keeps_addresses && !(taken & 1) ? "" : "address prefix gateway ",
-			       keeps_addresses && !changes->drops_privileges ? "" : "trunk any-mac ",
+			       keeps_grants ? "" : "trunk any-mac forwards extra-addresses ",
 			       changes->name[0] ? "mac aliases " : "", changes->network[0] ? "network " : "");
 		pack_map(p);
 		definition_copy(unpack_at(nics, i), skip, p);

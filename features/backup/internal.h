@@ -263,7 +263,7 @@ struct definition_changes {
 	const char *network; /* as in struct backup_job */
 	bool is_drill;
 	const char *drill;     /* as in struct backup_job, or NULL */
-	bool drops_privileges; /* trunk and any-mac */
+	bool drops_privileges; /* trunk, any-mac, forwards and extra-addresses */
 	size_t nodes;          /* that can hold a replica */
 	uint32_t level;        /* of the cluster */
 	enum backup_encryption encryption;

@@ -156,8 +156,8 @@ static void take_addresses(struct store *store, struct local *local, const char 
 }
 
 /* Of two standbys, the one with the later point has an address. Returns whether the NIC must do without it. */
-static bool yields(struct store *store, struct local *local, const struct msgpack_object *nic, const char *key,
-		   bool is_managed)
+static bool yields(struct store *store, struct local *local, const struct msgpack_object *nic, const char *network,
+		   const char *key, bool is_managed)
 {
 	char value[NAME_BYTES_MAX], user[NAME_BYTES_MAX];
 	const struct pass *p = local->pass;
@@ -167,7 +167,7 @@ static bool yields(struct store *store, struct local *local, const struct msgpac
 	struct site_vm row;
 
 	if (!unpack_str(unpack_key(nic, key), value, sizeof value) ||
-	    !conflicts_find_user(store, p->row.vm, key, value, user))
+	    !conflicts_find_user(store, p->row.vm, network, key, value, user))
 		return false;
 	if (!local->has_notes || !define_is_sibling(p, user, &row))
 		return is_managed;
@@ -206,9 +206,9 @@ void nics_choose(struct local *local)
 		}
 		(void)unpack_str(unpack_key(nic, "address"), address, sizeof address);
 		is_managed = conflicts_is_managed(store, m.to, address, &is_outside);
-		if (!m.keep_addresses || is_outside || yields(store, local, nic, "address", is_managed))
+		if (!m.keep_addresses || is_outside || yields(store, local, nic, m.to, "address", is_managed))
 			local->bits.taken_addresses |= 1U << i;
-		if (yields(store, local, nic, "mac", false))
+		if (yields(store, local, nic, NULL, "mac", false))
 			local->bits.taken_macs |= 1U << i;
 	}
 }
@@ -229,6 +229,7 @@ static void pack_own_address(const struct local *local, const struct msgpack_obj
 		definition_copy_key(own, "address", p);
 		definition_copy_key(own, "prefix", p);
 		definition_copy_key(own, "gateway", p);
+		definition_copy_key(own, "extra-addresses", p);
 	}
 }
 
@@ -245,8 +246,9 @@ bool nics_pack(const struct local *local, struct pack *p)
 			continue;
 		pack_map(p);
 		definition_copy(nic,
-				local->bits.taken_addresses >> i & 1 ? " network mac address prefix gateway "
-								     : " network mac ",
+				local->bits.taken_addresses >> i & 1
+					? " network mac address prefix gateway extra-addresses "
+					: " network mac ",
 				p);
 		pack_kv_str(p, "network", m.to);
 		if (!(local->bits.taken_macs >> i & 1))

@@ -4,6 +4,7 @@
 
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_networks.h"
+#include "agent/api/apply/apply_warnings.h"
 #include "agent/api/apply/apply_platform.h"
 #include "agent/api/apply/apply_container.h"
 #include "agent/api/vms/health_check.h"
@@ -41,12 +42,12 @@ static int check_network_config(const struct vm_spec *spec, struct err *e)
 	return 0;
 }
 
-static bool had_address(struct api *api, const char *vm, const char *address)
+static bool had_address(struct api *api, const char *vm, const struct vm_card *nic)
 {
 	struct lan_given given[VM_CARDS_MAX];
 
 	for (size_t i = 0, n = networks_given_to(api->store, vm, given); i < n; i++)
-		if (strcmp(given[i].address, address) == 0)
+		if (strcmp(given[i].address, nic->address) == 0 && strcmp(given[i].network, nic->network) == 0)
 			return true;
 	return false;
 }
@@ -56,7 +57,7 @@ static int check_addresses(struct api *api, struct applying *a, const char *vm, 
 {
 	for (const struct vm_card *nic = spec->networks; nic < spec->networks + spec->n_networks; nic++)
 		if (nic->address[0] && !apply_network_is_managed(api, &a->places, nic->network) &&
-		    !had_address(api, vm, nic->address) && apply_check_address(api, &a->places, nic->address, e) < 0)
+		    !had_address(api, vm, nic) && apply_check_address(api, &a->places, nic->address, e) < 0)
 			return err_field(e, e->code, "networks.%td.address", nic - spec->networks);
 	return 0;
 }
@@ -77,6 +78,7 @@ int apply_guest(struct api *api, struct applying *a, const struct msgpack_object
 	int rc;
 
 	read_result(api->store, doc, vm, spec);
+	apply_warn_of_internal(api, &a->places, vm, spec);
 	node_resolve_rules(api->node, &spec->placement, spec->cpu, &a->places.vm.rules);
 	a->places.is_protected = spec->protect;
 	error = health_check_validate(spec);

@@ -2,7 +2,8 @@
  * The part of apply that is about network cards. */
 #include "agent/api/apply/apply_networks.h"
 
-#include "agent/api/feature.h"
+#include "agent/api/apply/nic_addresses.h"
+#include "agent/api/apply/replaced_nics.h"
 #include "agent/api/vms/firewall.h"
 #include "agent/api/vms/networks.h"
 #include "agent/api/vms/nic_options.h"
@@ -36,6 +37,7 @@ static void tidy(struct vm_spec *vm)
 {
 	for (size_t i = 0; i < vm->n_networks; i++) {
 		struct vm_card *c = &vm->networks[i];
+		struct lan_prefix extra;
 		struct in6_addr ip;
 
 		for (char *at = c->mac; *at; at++)
@@ -43,6 +45,9 @@ static void tidy(struct vm_spec *vm)
 		static_address_split(c);
 		if (inet_pton(AF_INET6, c->address, &ip) == 1)
 			CHECK(inet_ntop(AF_INET6, &ip, c->address, sizeof c->address) != NULL);
+		for (size_t k = 0; k < c->n_extra_addresses; k++)
+			if (lan_prefix_parse(c->extra_addresses[k].text, &extra))
+				lan_prefix_format(&extra, c->extra_addresses[k].text);
 	}
 }
 
@@ -96,22 +101,19 @@ static bool is_network(struct api *api, const struct msgpack_object *documents, 
 	return false;
 }
 
-/* A guest with a node's address would cut that off. What is wrong, or NULL. */
-static const char *check_address(struct api *api, const char *address)
+/* What is wrong, or NULL. */
+static const char *check_address(const char *text, bool may_be_subnet)
 {
-	struct store_node nodes[NODES_MAX];
-	size_t n_nodes = store_nodes(api->store, nodes, NODES_MAX), n = strlen(address);
-	bool is_v6 = strchr(address, ':') != NULL;
-	uint8_t ip[16];
+	struct lan_prefix p, subnet;
 
-	if (!is_ip(address, false) || inet_pton(is_v6 ? AF_INET6 : AF_INET, address, ip) != 1)
+	if (!lan_prefix_parse(text, &p) || (!may_be_subnet && strchr(text, '/')))
 		return "invalid IP address; expected a form such as 192.168.1.50";
-	if (ip[0] == 0 || ip[0] == 0xff || (!is_v6 && (ip[0] == 127 || ip[0] >= 224)))
+	if (p.ip.bytes[0] == 0 || p.ip.bytes[0] == 0xff ||
+	    (!p.ip.is_v6 && (p.ip.bytes[0] == 127 || p.ip.bytes[0] >= 224)))
 		return "the address is not a valid host address";
-	for (size_t i = 0; i < n_nodes; i++)
-		if (strncmp(nodes[i].address + is_v6, address, n) == 0 && strchr("]:", nodes[i].address[n + is_v6]))
-			return "the address belongs to a node (kedge node ls)";
-	return NULL;
+	subnet = lan_prefix_subnet(p);
+	return memcmp(&p, &subnet, sizeof p) == 0 ? NULL
+						  : "the subnet has host bits; omit the prefix length for one address";
 }
 
 static int check_networks(struct api *api, const struct msgpack_object *documents, const struct vm_spec *new,
@@ -129,16 +131,17 @@ static int check_networks(struct api *api, const struct msgpack_object *document
 	return 0;
 }
 
-static const char *check(struct api *api, const struct vm_spec *new, size_t i, const char **ret_field)
+static const char *check(const struct vm_spec *new, size_t i, const char **ret_field)
 {
 	const struct vm_card *c = &new->networks[i];
 
 	*ret_field = "address";
-	if (c->address[0] && check_address(api, c->address))
-		return check_address(api, c->address);
-	for (size_t k = 0; k < i; k++)
-		if (c->address[0] && strcmp(c->address, new->networks[k].address) == 0)
-			return "two NICs have the same address";
+	if (c->address[0] && check_address(c->address, false))
+		return check_address(c->address, false);
+	*ret_field = "extra-addresses";
+	for (size_t k = 0; k < c->n_extra_addresses; k++)
+		if (check_address(c->extra_addresses[k].text, true))
+			return check_address(c->extra_addresses[k].text, true);
 	*ret_field = "mac";
 	if (c->mac[0] && !is_mac(c->mac))
 		return "invalid MAC address; expected a unicast address such as 52:54:00:12:34:56";
@@ -154,12 +157,7 @@ static const char *check(struct api *api, const struct vm_spec *new, size_t i, c
 
 bool apply_network_is_managed(struct api *api, const struct apply_places *places, const char *name)
 {
-	struct lan_network network;
-
-	for (size_t i = 0; i < places->n_managed; i++)
-		if (strcmp(places->managed[i].name, name) == 0)
-			return true;
-	return network_on(api->store, name, "", &network) && network.number != 0;
+	return network_find_managed(api, places, name, &(struct apply_managed){0});
 }
 
 static int check_nics(struct api *api, const struct apply_places *places, const struct vm_spec *new, const char *where,
@@ -167,10 +165,12 @@ static int check_nics(struct api *api, const struct apply_places *places, const 
 {
 	for (size_t i = 0; i < new->n_networks; i++) {
 		const struct vm_card *nic = &new->networks[i];
-		const char *field, *wrong = check(api, new, i, &field);
+		const char *field, *wrong = check(new, i, &field);
+		struct apply_managed managed = {0};
 
+		(void)network_find_managed(api, places, nic->network, &managed);
 		if (!wrong)
-			wrong = static_address_check(nic, apply_network_is_managed(api, places, nic->network), &field);
+			wrong = static_address_check(nic, managed.has_dhcp, &field);
 		if (wrong)
 			return refuse_nic(e, where, vm, i, field, wrong);
 	}
@@ -228,75 +228,6 @@ bool apply_has_lan(struct api *api)
 	struct lan_place place;
 
 	return store_level(api->store) >= LEVEL && lan_find(api->listen, &place, NULL) == 0;
-}
-
-/* The VM that was given an address of @new already; false: none. */
-static bool find_taken(struct api *api, struct apply_places *places, const char *vm, const struct vm_spec *new,
-		       size_t *ret_nic, char ret[REASON_BYTES_MAX])
-{
-	struct nic_index *index = &places->existing;
-	char text[SCOPE_VM_TEXT_BYTES];
-	const char *user;
-
-	for (size_t k = 0; k < new->n_networks; k++) {
-		if (new->networks[k].address[0] == '\0')
-			continue;
-		*ret_nic = k;
-		user = features_address_user(api, places->documents, new->networks[k].address);
-		if (user) {
-			(void)snprintf(ret, REASON_BYTES_MAX, "%s already has the address %s", user,
-				       new->networks[k].address);
-			return true;
-		}
-		nic_index_load_assigned(index, api);
-		for (size_t i = 0; i < index->n_assigned; i++) {
-			const struct lan_given *g = &index->assigned[i];
-
-			if (strcmp(g->address, new->networks[k].address) != 0 || strcmp(g->vm, vm) == 0)
-				continue;
-			(void)snprintf(ret, REASON_BYTES_MAX, "%s already has the address %s",
-				       scope_name_vm(api, places->project, g->vm, text), g->address);
-			return true;
-		}
-	}
-	return false;
-}
-
-static bool has_address(const struct vm_spec *vm, const char *address)
-{
-	for (size_t i = 0; i < vm->n_networks; i++)
-		if (strcmp(vm->networks[i].address, address) == 0)
-			return true;
-	return false;
-}
-
-/* A guest that has by DHCP what another VM is given now would be silenced. */
-static bool find_user(struct api *api, struct apply_places *places, const char *vm, const struct vm_spec *old,
-		      const struct vm_spec *new, size_t *ret_nic, char ret[REASON_BYTES_MAX])
-{
-	struct nic_index *index = &places->existing;
-	char text[SCOPE_VM_TEXT_BYTES];
-
-	for (size_t k = 0; k < new->n_networks; k++) {
-		const char *address = new->networks[k].address;
-		char wanted[LAN_ADDRESS_BYTES_MAX + 2];
-
-		if (address[0] == '\0' || has_address(old, address))
-			continue;
-		*ret_nic = k;
-		(void)snprintf(wanted, sizeof wanted, " %.45s,", address);
-		nic_index_load_observed(index, api);
-		for (size_t i = 0; i < index->n_observed; i++) {
-			const struct nic_owner *user = &index->observed[i];
-
-			if (!strstr(user->text, wanted) || strcmp(user->vm, vm) == 0)
-				continue;
-			(void)snprintf(ret, REASON_BYTES_MAX, "%s uses the address %s",
-				       scope_name_vm(api, places->project, user->vm, text), address);
-			return true;
-		}
-	}
-	return false;
 }
 
 static uint64_t number_of(const char *mac)
@@ -383,6 +314,7 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	const struct msgpack_object *said = unpack_key(doc, "networks");
 	struct vm_spec old = {0}, new = {0};
 	char taken[REASON_BYTES_MAX];
+	struct nic_refusal refusal;
 	struct mistake m = {0};
 	bool is_latest = gets_latest_hardware(api, vm);
 	size_t nic = 0;
@@ -402,12 +334,12 @@ int apply_networks(struct api *api, const struct msgpack_object *doc, struct app
 	if (check_networks(api, places->documents, &new, where, vm, e) < 0 ||
 	    check_nics(api, places, &new, where, vm, e) < 0)
 		return PROTO_E_INVALID;
-	if (find_taken(api, places, vm, &new, &nic, taken) || find_user(api, places, vm, &old, &new, &nic, taken))
-		return refuse_nic(e, where, vm, nic, "address", taken);
+	if (!nic_addresses_assign(api, places, vm, &old, &new, &refusal))
+		return refuse_nic(e, where, vm, refusal.nic, refusal.field, refusal.text);
 	if (is_mac_taken(api, places, vm, &new, &nic, taken))
 		return refuse_nic(e, where, vm, nic, "mac", taken);
-	if (!network_choose(api, places, &old, &new, &nic, taken))
-		return refuse_nic(e, where, vm, nic, new.networks[nic].address[0] ? "address" : "network", taken);
+	if (said)
+		replaced_nics_of_vm(api, places, vm, &old, &new);
 	write_document(doc, &new, ret);
 	return nic_options_check(api, places->documents, &old, &new, where, e);
 }

@@ -36,10 +36,17 @@ struct apply_places {
 	/* hardware addresses that its cards were given, their others, and the networks that it defines */
 	uint64_t macs[APPLY_ADDRESSES_MAX];
 	size_t n_macs;
-	uint32_t addresses[APPLY_ADDRESSES_MAX];
-	size_t n_addresses;
+	struct apply_address {
+		struct lan_prefix address;
+		uint8_t network; /* an index into @networks */
+		bool is_extra;
+	} addresses[APPLY_ADDRESSES_MAX];
+	size_t n_addresses, n_networks;
+	char networks[NETWORKS_MAX + 1][NAME_BYTES_MAX];
 	struct apply_managed {
 		char name[NAME_BYTES_MAX], subnet[LAN_ADDRESS_BYTES_MAX + 4];
+		uint32_t number;
+		bool has_gateway, has_dhcp;
 	} managed[NETWORKS_MAX];
 	size_t n_managed;
 	struct nic_index existing;

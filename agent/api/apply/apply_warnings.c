@@ -5,6 +5,7 @@
 #include "agent/api/apply/declared_volumes.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/apply/spec.h"
+#include "agent/api/vms/networks.h"
 #include "base/derive.h"
 
 #include <stdlib.h>
@@ -83,6 +84,19 @@ static void warn_of_container(struct api *api, const char *vm, const char *image
 	if (!c->entrypoint[0] && c->n_command == 0 && kind_said(&container_kind, c, "entrypoint"))
 		effect_add(effects, EFFECT_WARNING, "vm", vm,
 			   "runs its image's entry point, because an empty entrypoint needs a command");
+}
+
+void apply_warn_of_internal(struct api *api, const struct apply_places *places, const char *vm,
+			    const struct vm_spec *spec)
+{
+	struct apply_managed network;
+
+	for (size_t i = 0; spec->internal && i < spec->n_networks; i++)
+		if (network_find_managed(api, places, spec->networks[i].network, &network) && !network.subnet[0])
+			effect_add(places->effects, EFFECT_WARNING, "vm", vm,
+				   "is internal, so it can open no connections in %s, which has no subnet; set one "
+				   "there, or add a rule with to",
+				   network.name);
 }
 
 void apply_warn(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v, struct buf *effects)

@@ -13,16 +13,8 @@
 
 void nic_index_load_assigned(struct nic_index *index, struct api *api)
 {
-	if (index->assigned)
-		return;
-	index->assigned = networks_given(api->store, &index->n_assigned);
-	index->ipv4 = xcalloc(index->n_assigned + 1, sizeof *index->ipv4);
-	for (size_t i = 0; i < index->n_assigned; i++) {
-		struct in_addr in;
-
-		if (inet_pton(AF_INET, index->assigned[i].address, &in) == 1)
-			index->ipv4[i] = ntohl(in.s_addr);
-	}
+	if (!index->assigned)
+		index->assigned = networks_given(api->store, &index->n_assigned);
 }
 
 void nic_index_load_macs(struct nic_index *index, struct api *api)
@@ -140,11 +132,9 @@ uint32_t nic_index_find_free(struct nic_index *index, struct api *api, const uin
 	size_t n;
 	bool *used;
 
-	nic_index_load_assigned(index, api);
 	load_former(index, api);
-	n = index->n_assigned + n_given + index->n_former + 1; /* one of so many addresses must be unused */
+	n = n_given + index->n_former + 1; /* one of so many addresses must be unused */
 	used = xcalloc(n, sizeof *used);
-	mark_used(index->ipv4, index->n_assigned, from, used, n);
 	mark_used(given, n_given, from, used, n);
 	while (used[lowest - from])
 		lowest++;
@@ -160,7 +150,6 @@ uint32_t nic_index_find_free(struct nic_index *index, struct api *api, const uin
 void nic_index_free(struct nic_index *index)
 {
 	free(index->assigned);
-	free(index->ipv4);
 	free(index->macs);
 	free(index->observed);
 	free(index->former);

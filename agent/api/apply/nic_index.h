@@ -21,7 +21,6 @@ struct former_address {
 /* Zero it first. Each list is NULL until its function below has loaded it. */
 struct nic_index {
 	struct lan_given *assigned;
-	uint32_t *ipv4; /* one for each of @assigned, in host byte order; 0: IPv6 */
 	size_t n_assigned;
 	struct nic_owner *macs;
 	size_t n_macs;
@@ -40,7 +39,7 @@ void nic_index_load_macs(struct nic_index *index, struct api *api);
 /* The IP addresses at which placed guests were seen, as " A, B,": each between a space and a comma. */
 void nic_index_load_observed(struct nic_index *index, struct api *api);
 
-/* An IPv4 address from @from to below @end that is neither assigned nor in @given, or 0. Those of VMs that can be
+/* An IPv4 address from @from to below @end that is not in @given, or 0. Those of VMs that can be
  * undeleted come last. */
 uint32_t nic_index_find_free(struct nic_index *index, struct api *api, const uint32_t *given, size_t n_given,
 			     uint32_t from, uint32_t end);

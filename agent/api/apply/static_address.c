@@ -68,13 +68,13 @@ static const char *check_dns(const struct vm_card *nic)
 	return NULL;
 }
 
-const char *static_address_check(const struct vm_card *nic, bool is_managed, const char **ret_field)
+const char *static_address_check(const struct vm_card *nic, bool has_dhcp, const char **ret_field)
 {
 	const char *error = NULL;
 
 	*ret_field = "address";
 	if (nic->prefix || nic->gateway[0]) {
-		if (is_managed)
+		if (has_dhcp)
 			return "a managed network configures its guests by DHCP; remove the prefix length and gateway";
 		if (nic->prefix == 0 || nic->address[0] == '\0')
 			return "a static configuration requires an address with a prefix length, such as "

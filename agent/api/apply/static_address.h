@@ -9,7 +9,7 @@
 void static_address_split(struct vm_card *nic);
 
 /* [any] Returns an error message about @ret_field, or NULL. The address itself must be valid or empty. */
-const char *static_address_check(const struct vm_card *nic, bool is_managed, const char **ret_field);
+const char *static_address_check(const struct vm_card *nic, bool has_dhcp, const char **ret_field);
 
 /* [any] Add the settings of @nic that are set to an open map. */
 void static_address_pack(const struct vm_card *nic, struct pack *p);

@@ -6,13 +6,16 @@
 #include "agent/api/vms/macs.h"
 #include "agent/api/vms/nic_options.h"
 #include "agent/api/vms/qos.h"
+#include "agent/api/vms/subnets.h"
+#include "agent/api/apply/nic_addresses.h"
+#include "agent/api/apply/replaced_nics.h"
+#include "agent/api/objects/controller.h"
 #include "agent/api/kinds.h"
 #include "agent/api/vms/firewall.h"
 #include "agent/api/requests/scope.h"
 #include "agent/api/apply/spec.h"
 #include "store/database/unreadable.h"
 
-#include <arpa/inet.h>
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -83,6 +86,11 @@ static int check(struct api *api, const struct network_spec *s, struct err *e)
 {
 	int rc = s->managed ? check_managed(s, e) : check_place(s->bridge, s->uplink, e);
 
+	if (rc == 0 && s->managed_range[0])
+		return err_set_in(e, -EINVAL, "managed-range", "set managed-range in the document of the network lan");
+	if (rc == 0 && !s->managed && !s->gateway)
+		return err_set_in(e, -EINVAL, "gateway",
+				  "only a managed network has a gateway to omit; remove gateway");
 	if (rc == 0 && !s->managed && !s->bridge[0] && !s->uplink[0] && s->n_nodes == 0)
 		return err_set_in(e, -EINVAL, "bridge",
 				  "specify a bridge or an uplink: the host interface that VMs attach to");
@@ -104,7 +112,7 @@ static uint32_t level_of(const struct network_spec *s)
 	return (s->bridge[0] && has_vlan) || has_own ? LEVEL_VLAN : LEVEL;
 }
 
-static void read_spec(struct store *store, const char *network, struct network_spec *ret)
+void network_read(struct store *store, const char *network, struct network_spec *ret)
 {
 	struct buf note = {0};
 	struct unpack u = {0};
@@ -117,89 +125,39 @@ static void read_spec(struct store *store, const char *network, struct network_s
 	buf_free(&note);
 }
 
-/* ---- what is chosen for a managed one ---- */
-
-static uint32_t ip_of(const char *text)
-{
-	struct in_addr in;
-
-	return inet_pton(AF_INET, text, &in) == 1 ? ntohl(in.s_addr) : 0;
-}
-
-static bool overlap(const char *a, const char *b)
-{
-	uint32_t first[2], last[2];
-
-	return lan_subnet(a, &first[0], &last[0]) && lan_subnet(b, &first[1], &last[1]) && first[0] <= last[1] &&
-	       first[1] <= last[0];
-}
-
-/* Such a network would cut the nodes off from each other, and nobody could delete it any more. */
-static bool has_nodes(struct api *api, const char *subnet)
-{
-	struct store_node nodes[NODES_MAX];
-	size_t n = store_nodes(api->store, nodes, NODES_MAX);
-	uint32_t first = 0, last = 0;
-	bool ret = false;
-
-	(void)lan_subnet(subnet, &first, &last);
-	for (size_t i = 0; i < n; i++) {
-		char host[LAN_ADDRESS_BYTES_MAX];
-
-		lan_host(nodes[i].address, host);
-		ret |= ip_of(host) && ip_of(host) >= first && ip_of(host) <= last;
-	}
-	return ret;
-}
-
 /* Guests in it have addresses of it. */
-static bool is_moved(struct api *api, const char *name, const struct network_spec *s)
+static bool is_moved(const struct plan *plan)
 {
-	struct network_spec *old = xcalloc(1, sizeof *old);
+	const struct network_spec *old = plan->old, *s = plan->spec;
 	char vm[1][NAME_BYTES_MAX];
-	bool ret;
 
-	read_spec(api->store, name, old);
-	ret = old->managed != s->managed ||
-	      (s->managed && (strcmp(old->subnet, s->subnet) != 0 || old->number != s->number));
-	free(old);
-	return ret && store_network_vms(api->store, name, vm, 1) > 0;
+	return old &&
+	       (old->managed != s->managed ||
+		(s->managed && (strcmp(old->subnet, s->subnet) != 0 || old->number != s->number))) &&
+	       store_network_vms(plan->api->store, plan->name, vm, 1) > 0;
 }
 
-/* Its number is above that of all others; its subnet follows from it, unless it is said. What is wrong, or NULL. */
-static const char *choose(struct api *api, const char *name, struct apply_places *places, struct network_spec *s)
+/* The addresses of NICs, load balancers and VPNs depend on these. */
+static int check_services(const struct plan *plan, struct mistake *m)
 {
-	char names[NETWORKS_MAX][NAME_BYTES_MAX];
-	size_t n = store_networks(api->store, names, NETWORKS_MAX);
-	struct network_spec *other = xcalloc(1, sizeof *other);
-	uint32_t highest = 0;
-	bool is_taken = false;
+	const struct network_spec *old = plan->old, *s = plan->spec;
+	struct resource_key *users;
+	const char *field;
+	int rc = 0;
 
-	for (size_t i = 0; i < n; i++) {
-		read_spec(api->store, names[i], other);
-		highest = other->number > highest ? other->number : highest;
-	}
-	if (s->number == 0)
-		s->number = highest + 1 + (uint32_t)places->n_managed;
-	if (s->subnet[0] == '\0')
-		(void)snprintf(s->subnet, sizeof s->subnet, "10.%u.%u.0/24", 107 + s->number / 256 % 100,
-			       s->number % 256);
-	for (size_t i = 0; i < n; i++) {
-		read_spec(api->store, names[i], other);
-		is_taken |= strcmp(names[i], name) != 0 && overlap(other->subnet, s->subnet);
-	}
-	free(other);
-	for (size_t i = 0; i < places->n_managed; i++)
-		is_taken |= overlap(places->managed[i].subnet, s->subnet);
-	if (places->n_managed < NETWORKS_MAX) {
-		struct apply_managed *m = &places->managed[places->n_managed++];
-
-		(void)snprintf(m->name, sizeof m->name, "%s", name);
-		(void)snprintf(m->subnet, sizeof m->subnet, "%s", s->subnet);
-	}
-	if (has_nodes(api, s->subnet))
-		return "the subnet overlaps a node's address; choose another, such as subnet: 10.9.0.0/24";
-	return is_taken ? "the subnet overlaps that of another network" : NULL;
+	if (!old || !s->managed || (old->gateway == s->gateway && (old->dhcp == s->dhcp || !s->gateway)))
+		return 0;
+	field = old->gateway != s->gateway ? "gateway" : "dhcp";
+	users = xcalloc(VMS_MAX, sizeof *users);
+	for (size_t i = 0, n = store_resource_users(plan->api->store, "network", plan->name, users, VMS_MAX);
+	     i < n && rc == 0; i++)
+		if (strcmp(users[i].kind, PROJECT_KIND) != 0 && kind_named(users[i].kind))
+			rc = mistake_in(
+				m, NULL, field,
+				"%s cannot change while %s uses the network; move that to another network first", field,
+				kind_named(users[i].kind)->article);
+	free(users);
+	return rc;
 }
 
 /* Its document holds only settings. */
@@ -213,6 +171,9 @@ static int validate_lan(struct plan *plan, struct mistake *m)
 		return mistake_in(m, NULL, "name",
 				  "lan is built in and uses the interface with the node's IP address; its document can "
 				  "set only dhcp, managed-range, description and labels");
+	if (plan->places->project[0] && strcmp(plan->places->project, PROJECT_DEFAULT) != 0)
+		return mistake_in(m, NULL, "project",
+				  "lan cannot belong to a project; list it in the project's networks");
 	if (s->managed_range[0] && !lan_subnet(s->managed_range, &first, &last))
 		return mistake_in(m, NULL, "managed-range",
 				  "invalid range; expected a form such as 172.28.0.0/16, with a prefix from /8 to /24");
@@ -225,7 +186,6 @@ static int validate(struct plan *plan, struct mistake *m)
 {
 	struct network_spec *spec = plan->spec;
 	struct err e = {0};
-	const char *wrong;
 
 	if (strcmp(plan->name, LAN) == 0)
 		return validate_lan(plan, m);
@@ -238,100 +198,68 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (spec->managed) {
 		if (!plan_has(plan, "encrypt"))
 			spec->encrypt = lan_can_encrypt();
-		wrong = choose(plan->api, plan->name, plan->places, spec);
-		if (wrong)
-			return mistake_field(m, mistake_set(m, NULL, "%s", wrong), "subnet");
+		if (subnets_choose(plan, m) < 0)
+			return -EINVAL;
 		plan_set(plan, "subnet");
 		plan_set(plan, "number");
 		plan_set(plan, "encrypt");
 	}
-	if (is_moved(plan->api, plan->name, spec))
+	if (is_moved(plan))
 		return mistake_in(m, NULL, spec->managed ? "subnet" : "managed",
 				  "managed, subnet and number cannot change while VMs use the network; move them to "
 				  "another network first");
+	if (check_services(plan, m) < 0 || nic_addresses_check_network(plan, m) < 0)
+		return -EINVAL;
+	replaced_nics_of_network(plan);
 	return 0;
 }
 
-/* ---- addresses in managed ones ---- */
+/* ---- as a request leaves them ---- */
 
-bool network_find_subnet(struct api *api, const struct apply_places *places, const char *name, uint32_t *first,
-			 uint32_t *last)
+bool network_load(struct api *api, const struct apply_places *places, const char *name, struct network_spec *ret)
+{
+	const struct msgpack_object *doc = apply_find(places->documents, "network", name);
+	struct buf stored = {0}, merged = {0};
+	bool exists = store_spec(api->store, "network", name, &stored);
+	bool is_merged = doc && spec_note(&network_kind, &stored, doc, &merged, &(struct mistake){0}) == 0;
+	struct unpack u;
+
+	*ret = (struct network_spec){0};
+	note_read(&network_kind, kind_open(&u, is_merged ? &merged : &stored), ret);
+	text_fit(ret->name, sizeof ret->name, name);
+	unpack_free(&u);
+	buf_free(&stored);
+	buf_free(&merged);
+	return exists || is_merged || strcmp(name, LAN) == 0;
+}
+
+struct apply_managed network_as_managed(const char *name, const struct network_spec *s)
+{
+	struct apply_managed m = {.number = s->number, .has_gateway = s->gateway, .has_dhcp = s->gateway && s->dhcp};
+
+	text_fit(m.name, sizeof m.name, name);
+	text_fit(m.subnet, sizeof m.subnet, s->subnet);
+	return m;
+}
+
+bool network_find_managed(struct api *api, const struct apply_places *places, const char *name,
+			  struct apply_managed *ret)
 {
 	struct network_spec *s;
 	bool found;
 
 	for (size_t i = 0; i < places->n_managed; i++)
-		if (strcmp(places->managed[i].name, name) == 0)
-			return lan_subnet(places->managed[i].subnet, first, last);
+		if (strcmp(places->managed[i].name, name) == 0) {
+			*ret = places->managed[i];
+			return true;
+		}
 	s = xcalloc(1, sizeof *s);
-	read_spec(api->store, name, s);
-	found = s->managed && lan_subnet(s->subnet, first, last);
+	network_read(api->store, name, s);
+	found = s->managed;
+	if (found)
+		*ret = network_as_managed(name, s);
 	free(s);
 	return found;
-}
-
-static bool is_given(const struct apply_places *places, uint32_t address)
-{
-	for (size_t i = 0; i < places->n_addresses; i++)
-		if (places->addresses[i] == address)
-			return true;
-	return false;
-}
-
-/* The first is the gateway's; the last ones are the nodes' own. 0: none is free. */
-static uint32_t find_free(struct api *api, struct apply_places *places, uint32_t first, uint32_t last)
-{
-	return nic_index_find_free(&places->existing, api, places->addresses, places->n_addresses, first + 2,
-				   last - NODES_MAX);
-}
-
-static void keep_address(const struct vm_spec *old, struct vm_card *card)
-{
-	for (size_t i = 0; i < old->n_networks; i++)
-		if (old->networks[i].slot == card->slot && strcmp(old->networks[i].network, card->network) == 0)
-			memcpy(card->address, old->networks[i].address, sizeof card->address);
-}
-
-/* What is wrong with the address that a file gives a card, or NULL. */
-static const char *check_address(const struct apply_places *places, const char *address, uint32_t first, uint32_t last)
-{
-	uint32_t ip = ip_of(address);
-
-	if (ip && is_given(places, ip))
-		return "an earlier VM in this file has the address";
-	return last && (ip < first + 2 || ip >= last) ? "the network's address range for VMs does not include" : NULL;
-}
-
-bool network_choose(struct api *api, struct apply_places *places, const struct vm_spec *old, struct vm_spec *new,
-		    size_t *ret_nic, char ret[REASON_BYTES_MAX])
-{
-	for (size_t i = 0; i < new->n_networks; i++) {
-		struct vm_card *card = &new->networks[i];
-		uint32_t first = 0, last = 0, address;
-		bool is_managed = network_find_subnet(api, places, card->network, &first, &last);
-		const char *wrong = card->address[0] ? check_address(places, card->address, first, last) : NULL;
-		struct in_addr in;
-
-		*ret_nic = i;
-		if (wrong) {
-			(void)snprintf(ret, REASON_BYTES_MAX, "%s %s", wrong, card->address);
-			return false;
-		}
-		if (card->address[0] == '\0' && is_managed) {
-			keep_address(old, card);
-			address = card->address[0] ? ip_of(card->address) : find_free(api, places, first, last);
-			in.s_addr = htonl(address);
-			if (address == 0) {
-				(void)snprintf(ret, REASON_BYTES_MAX, "network '%s' has no free address",
-					       card->network);
-				return false;
-			}
-			CHECK(inet_ntop(AF_INET, &in, card->address, sizeof card->address) != NULL);
-		}
-		if (card->address[0] && places->n_addresses < APPLY_ADDRESSES_MAX)
-			places->addresses[places->n_addresses++] = ip_of(card->address);
-	}
-	return true;
 }
 
 /* ---- as they are on a node ---- */
@@ -372,6 +300,60 @@ static void place_of(const struct network_spec *s, const char *node, struct lan_
 	(void)snprintf(ret->card, sizeof ret->card, "%s", bridge[0] ? bridge : uplink);
 }
 
+/* Only the node knows the interface of its lan. Until it has reported that, it is assumed to be like this one. */
+static void locate_lan(struct api *api, node_id_t node, struct lan_network *ret)
+{
+	const struct msgpack_object *report = controller_report(api, node, SUBNETS_REPORT, "lan");
+	struct lan_place place;
+
+	if (unpack_str(unpack_key(report, "interface"), ret->card, sizeof ret->card)) {
+		(void)unpack_bool(unpack_key(report, "is_bridge"), &ret->is_bridge);
+	} else if (lan_find(api->listen, &place, NULL) == 0) {
+		memcpy(ret->card, place.card, sizeof ret->card);
+		ret->is_bridge = place.is_bridge;
+	}
+}
+
+struct lan_network network_locate(struct api *api, const struct network_spec *s, const struct store_node *node)
+{
+	struct lan_network network = {.is_lan = strcmp(s->name, LAN) == 0};
+
+	place_of(s, node->name, &network);
+	if (network.is_lan)
+		locate_lan(api, node->node, &network);
+	return network;
+}
+
+static bool meet_on_a_node(struct api *api, const struct network_spec both[2])
+{
+	struct store_node nodes[NODES_MAX];
+
+	for (size_t i = 0, n = store_hosts(api->store, nodes, NODES_MAX); i < n; i++) {
+		struct lan_network a = network_locate(api, &both[0], &nodes[i]);
+		struct lan_network b = network_locate(api, &both[1], &nodes[i]);
+		struct lan_segment first = lan_segment_of(a.card, a.vlan), second = lan_segment_of(b.card, b.vlan);
+
+		if (a.card[0] && b.card[0] && lan_segment_is_same(&first, &second))
+			return true;
+	}
+	return false;
+}
+
+/* Nodes of earlier releases reserve an address in all networks. */
+bool networks_share_addresses(struct api *api, const struct apply_places *places, const char *a, const char *b)
+{
+	struct network_spec *both;
+	bool is_shared;
+
+	if (strcmp(a, b) == 0 || store_level(api->store) < FEATURE_ROUTER_VMS)
+		return true;
+	both = xcalloc(2, sizeof *both);
+	is_shared = !network_load(api, places, a, &both[0]) || !network_load(api, places, b, &both[1]) ||
+		    (!both[0].managed && !both[1].managed && meet_on_a_node(api, both));
+	free(both);
+	return is_shared;
+}
+
 bool network_on(struct store *store, const char *network, const char *node, struct lan_network *ret)
 {
 	struct network_spec *spec;
@@ -382,7 +364,7 @@ bool network_on(struct store *store, const char *network, const char *node, stru
 	if (!store_spec(store, "network", network, NULL))
 		return ret->is_lan;
 	spec = xcalloc(1, sizeof *spec);
-	read_spec(store, network, spec);
+	network_read(store, network, spec);
 	place_of(spec, node, ret);
 	free(spec);
 	return true;
@@ -445,18 +427,33 @@ void cards_on(struct store *store, const char *vm, const char *node, struct hype
 
 _Static_assert(NIC_ALIASES_MAX == LAN_ALIASES_MAX, "every alias is served");
 
-static void read_aliases(const struct msgpack_object *aliases, struct lan_given *ret)
+/* An item is a text, or a map that has it as @key. */
+static void read_item(const struct msgpack_object *list, size_t i, const char *key, char *ret, size_t size)
 {
-	for (size_t i = 0; i < unpack_count(aliases) && i < LAN_ALIASES_MAX; i++) {
-		const struct msgpack_object *alias = unpack_at(aliases, i);
+	const struct msgpack_object *item = unpack_at(list, i);
 
-		(void)unpack_str(unpack_is_str(alias) ? alias : unpack_key(alias, "alias"), ret->aliases[i],
-				 sizeof ret->aliases[i]);
-	}
+	(void)unpack_str(unpack_is_str(item) ? item : unpack_key(item, key), ret, size);
+}
+
+/* False: it has neither an address nor a grant. */
+static bool read_given(const struct msgpack_object *nic, struct lan_given *ret)
+{
+	const struct msgpack_object *aliases = unpack_key(nic, "aliases"), *extra = unpack_key(nic, "extra-addresses");
+
+	(void)unpack_str(unpack_key(nic, "address"), ret->address, sizeof ret->address);
+	(void)unpack_str(unpack_key(nic, "network"), ret->network, sizeof ret->network);
+	(void)unpack_str(unpack_key(nic, "mac"), ret->mac, sizeof ret->mac);
+	(void)unpack_bool(unpack_key(nic, "forwards"), &ret->forwards);
+	ret->has_trunk = unpack_count(unpack_key(nic, "trunk")) > 0;
+	for (size_t i = 0; i < unpack_count(aliases) && i < LAN_ALIASES_MAX; i++)
+		read_item(aliases, i, "alias", ret->aliases[i], sizeof ret->aliases[i]);
+	for (size_t i = 0; i < unpack_count(extra) && i < LAN_EXTRA_MAX; i++)
+		read_item(extra, i, "address", ret->extra[i], sizeof ret->extra[i]);
+	return ret->address[0] || ret->forwards || ret->has_trunk || ret->extra[0][0];
 }
 
 /* Reads the packed NICs directly: parsing the whole spec, with its firewall, costs many times as much. */
-size_t networks_given_to(struct store *store, const char *vm, struct lan_given ret[VM_CARDS_MAX])
+size_t networks_granted_to(struct store *store, const char *vm, struct lan_given ret[VM_CARDS_MAX])
 {
 	const struct msgpack_object *nic;
 	struct buf note = {0};
@@ -470,16 +467,14 @@ size_t networks_given_to(struct store *store, const char *vm, struct lan_given r
 		struct lan_given g = {0};
 		uint64_t slot = 0;
 
-		if (!unpack_str(unpack_key(nic, "address"), g.address, sizeof g.address) || !g.address[0])
+		if (!read_given(nic, &g))
 			continue;
 		if (n == 0 && !store_vm(store, vm, &row))
 			break;
 		memcpy(g.vm, row.spec.name, sizeof g.vm);
-		(void)unpack_str(unpack_key(nic, "network"), g.network, sizeof g.network);
 		(void)unpack_u64(unpack_key(nic, "slot"), &slot);
-		if (!unpack_str(unpack_key(nic, "mac"), g.mac, sizeof g.mac) || !g.mac[0])
+		if (!g.mac[0])
 			mac_of_slot(row.mac, (uint32_t)slot - 1, g.mac);
-		read_aliases(unpack_key(nic, "aliases"), &g);
 		ret[n++] = g;
 	}
 	unpack_free(&u);
@@ -487,14 +482,35 @@ size_t networks_given_to(struct store *store, const char *vm, struct lan_given r
 	return n;
 }
 
+size_t networks_given_to(struct store *store, const char *vm, struct lan_given ret[VM_CARDS_MAX])
+{
+	size_t n = 0;
+
+	for (size_t i = 0, all = networks_granted_to(store, vm, ret); i < all; i++)
+		if (ret[i].address[0])
+			memmove(&ret[n++], &ret[i], sizeof *ret);
+	return n;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(a, b);
+}
+
 struct lan_given *networks_given(struct store *store, size_t *ret_n)
 {
-	char(*vms)[NAME_BYTES_MAX] = xcalloc(VMS_MAX, sizeof *vms);
-	size_t n_vms = store_vms_saying(store, "address", vms, VMS_MAX), n = 0;
-	struct lan_given *ret = xcalloc(n_vms * VM_CARDS_MAX + 1, sizeof *ret);
+	static const char *const fields[] = {"address", "extra-addresses", "forwards", "trunk"};
+	char(*vms)[NAME_BYTES_MAX] = xcalloc(ARRAY_LEN(fields) * VMS_MAX, sizeof *vms);
+	size_t n_vms = 0, n = 0;
+	struct lan_given *ret;
 
+	for (size_t i = 0; i < ARRAY_LEN(fields); i++)
+		n_vms += store_vms_saying(store, fields[i], vms + n_vms, VMS_MAX);
+	qsort(vms, n_vms, sizeof *vms, compare_names);
+	ret = xcalloc(n_vms * VM_CARDS_MAX + 1, sizeof *ret);
 	for (size_t i = 0; i < n_vms; i++)
-		n += networks_given_to(store, vms[i], ret + n);
+		if (i == 0 || strcmp(vms[i], vms[i - 1]) != 0)
+			n += networks_granted_to(store, vms[i], ret + n);
 	free(vms);
 	*ret_n = n;
 	return ret;

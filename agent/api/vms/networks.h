@@ -8,14 +8,9 @@
 
 #include "net/lan/lan.h"
 
-struct vm_spec;
+struct network_spec;
 
 #define LAN "lan" /* the network of the node's own card: it needs no definition */
-
-/* Choose an address for each card of @new, VM @vm's, in a network that the cluster makes and has none: the one that its
- * card in @old had, or a free one. False: @ret says what is wrong with the card @ret_nic. */
-bool network_choose(struct api *api, struct apply_places *places, const struct vm_spec *old, struct vm_spec *new,
-		    size_t *ret_nic, char ret[REASON_BYTES_MAX]);
 
 /* A method_read. */
 int network_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
@@ -25,8 +20,18 @@ void network_pack_status(struct api *api, const char *network, struct pack *p);
 /* @network as it is on the node called @node. False: there is none of that name. */
 bool network_on(struct store *store, const char *network, const char *node, struct lan_network *ret);
 
-/* [loop] The addresses of a managed network, in the store or in an earlier document of the request. */
-bool network_find_subnet(struct api *api, const struct apply_places *places, const char *name, uint32_t *first,
-			 uint32_t *last);
+/* The stored fields of @network, or the defaults. */
+void network_read(struct store *store, const char *network, struct network_spec *ret);
+/* The same with its document in the request, and its name. False: there is neither. */
+bool network_load(struct api *api, const struct apply_places *places, const char *name, struct network_spec *ret);
+/* Where the guests of @s are connected on @node. Unlike network_on(), it names the interface of lan. */
+struct lan_network network_locate(struct api *api, const struct network_spec *s, const struct store_node *node);
+/* Whether an address of the network @a is taken in @b too: they are the same segment on some node. */
+bool networks_share_addresses(struct api *api, const struct apply_places *places, const char *a, const char *b);
+
+struct apply_managed network_as_managed(const char *name, const struct network_spec *s);
+/* A managed network in the store, or in an earlier document of the request. */
+bool network_find_managed(struct api *api, const struct apply_places *places, const char *name,
+			  struct apply_managed *ret);
 
 #endif

@@ -146,9 +146,12 @@ static void clash_cb(void *ctx, const struct resource_key *key KEDGE_UNUSED,
 	uint32_t first[2], last[2];
 
 	read_network(spec, &c->other);
-	if (lan_subnet(c->wanted.subnet, &first[0], &last[0]) && lan_subnet(c->other.subnet, &first[1], &last[1]))
-		c->is_found |= (c->by_number && c->wanted.number == c->other.number) ||
-			       (first[0] <= last[1] && first[1] <= last[0]);
+	if (!c->wanted.managed || !c->other.managed)
+		return;
+	c->is_found |= c->by_number && c->wanted.number == c->other.number;
+	if (c->wanted.gateway && c->other.gateway && lan_subnet(c->wanted.subnet, &first[0], &last[0]) &&
+	    lan_subnet(c->other.subnet, &first[1], &last[1]))
+		c->is_found |= first[0] <= last[1] && first[1] <= last[0];
 }
 
 bool survey_has_clash(struct store *store, const struct rebuild_item *item, bool by_number)

@@ -8,12 +8,11 @@
 #include "features/gitops/api/source_plan.h"
 
 #include "agent/api/apply/apply.h"
-#include "agent/api/vms/networks.h"
+#include "agent/api/apply/nic_addresses.h"
 #include "agent/api/apply/spec.h"
 #include "proto/resource/note.h"
 #include "store/vms/deleted.h"
 
-#include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -227,25 +226,6 @@ static void find_newer(const struct source_plan *plan, const struct stored_inven
 
 /* ---- amending its document ---- */
 
-static bool is_free(struct api *api, struct apply_places *places, const struct vm_card *nic)
-{
-	uint32_t first, last, address;
-	struct in_addr in;
-
-	if (inet_pton(AF_INET, nic->address, &in) != 1 ||
-	    !network_find_subnet(api, places, nic->network, &first, &last))
-		return false;
-	address = ntohl(in.s_addr);
-	nic_index_load_assigned(&places->existing, api);
-	for (size_t i = 0; i < places->existing.n_assigned; i++)
-		if (places->existing.ipv4[i] == address)
-			return false;
-	for (size_t i = 0; i < places->n_addresses; i++)
-		if (places->addresses[i] == address)
-			return false;
-	return address > first + 1 && address < last - NODES_MAX;
-}
-
 /* The NIC of @spec that takes the place of @old, or NULL. */
 static struct vm_card *find_successor(struct vm_spec *spec, const struct vm_card *old)
 {
@@ -277,7 +257,7 @@ static void restore_nics(struct source_plan *plan, const struct pruned_vm *vm, s
 		nic = find_successor(spec, &old);
 		if (nic)
 			nic->slot = old.slot;
-		if (nic && !nic->address[0] && is_free(plan->api, &plan->change.applying->places, &old))
+		if (nic && !nic->address[0] && nic_address_is_free(plan->api, &plan->change.applying->places, &old))
 			memcpy(nic->address, old.address, sizeof old.address);
 	}
 }

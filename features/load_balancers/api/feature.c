@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Registers load balancers and VPNs with kedged. */
 #include "features/load_balancers/api/feature.h"
+#include "agent/api/vms/networks.h"
 #include "features/load_balancers/api/services.h"
 #include "features/load_balancers/kinds/load_balancer.h"
 
@@ -56,13 +57,15 @@ static void core_close(struct api *api)
 		all->lan = lan_services_close(all->lan);
 }
 
-static const char *address_user(struct api *api, const struct msgpack_object *documents, const char *address)
+static const char *address_user(struct api *api, const struct apply_places *places, const char *network,
+				const char *address)
 {
-	const struct resource_key none = {.kind = BALANCER_KIND};
-
-	return service_value_is_taken(api, documents, &none, "address", address)
-		       ? "a load balancer"
-		       : management_address_user(api, documents, address);
+	if (balancer_has_address(api, places, network, address))
+		return "a load balancer";
+	return management_address_user(api, places->documents, address) &&
+			       networks_share_addresses(api, places, network, LAN)
+		       ? "the management-address"
+		       : NULL;
 }
 
 const struct feature load_balancers_feature[] = {{
@@ -76,6 +79,7 @@ const struct feature load_balancers_feature[] = {{
 	.step = step,
 	.free = release,
 	.objects.address_user = address_user,
+	.objects.list_subnets = vpn_list_subnets,
 	.core.step = follow,
 	.core.report = core_report,
 	.core.close = core_close,

@@ -34,6 +34,12 @@ static inline struct balancer_feature_state *balancer_state(struct api *api)
 /* kinds/load_balancer.c */
 bool balancers_exist(struct store *store);
 
+/* kinds/shared_address.c: whether a load balancer, stored or requested, has @address in the segment of @network. */
+bool balancer_has_address(struct api *api, const struct apply_places *places, const char *network, const char *address);
+
+/* kinds/vpn.c: for objects.list_subnets. */
+void vpn_list_subnets(struct api *api, struct buf *ret);
+
 /* kinds/management.c: a name for messages if @address is the management address; otherwise NULL. */
 const char *management_address_user(struct api *api, const struct msgpack_object *documents, const char *address);
 

@@ -2,6 +2,8 @@
  * Server operations for load balancers. */
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_networks.h"
+#include "agent/api/apply/nic_addresses.h"
+#include "agent/api/vms/networks.h"
 #include "features/load_balancers/api/feature.h"
 #include "features/load_balancers/api/services.h"
 #include "features/load_balancers/kinds/load_balancer.h"
@@ -21,7 +23,7 @@ static const char *find_user(const struct plan *plan, const char *address)
 {
 	bool is_balancer = plan->kind == &load_balancer_kind;
 	const struct resource_key key = resource_key(BALANCER_KIND, "");
-	struct nic_index *index = &plan->places->existing;
+	const char *network = is_balancer ? ((const struct balancer_spec *)plan->spec)->network : LAN;
 	struct store_node nodes[NODES_MAX];
 	char text[LAN_ADDRESS_BYTES_MAX];
 
@@ -30,15 +32,8 @@ static const char *find_user(const struct plan *plan, const char *address)
 		if (strcmp(text, address) == 0)
 			return "a node";
 	}
-	nic_index_load_assigned(index, plan->api);
-	for (size_t i = 0; i < index->n_assigned; i++)
-		if (strcmp(index->assigned[i].address, address) == 0)
-			return "a VM";
-	nic_index_load_observed(index, plan->api);
-	(void)snprintf(text, sizeof text, " %s,", address);
-	for (size_t i = 0; i < index->n_observed; i++)
-		if (strstr(index->observed[i].text, text))
-			return "a VM";
+	if (nic_address_has_vm(plan->api, plan->places, network, address))
+		return "a VM";
 	if (is_balancer)
 		return management_address_user(plan->api, plan->places->documents, address);
 	return service_value_is_taken(plan->api, plan->places->documents, &key, "address", address) ? "a load balancer"
@@ -66,6 +61,7 @@ static bool may_use(const struct plan *plan, const char *network)
 static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct balancer_spec *b = plan->spec;
+	struct apply_managed backends;
 	struct err e = {0};
 	int rc;
 
@@ -78,6 +74,11 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (apply_network_is_managed(plan->api, plan->places, b->network))
 		return mistake_in(m, NULL, "network",
 				  "the address cannot be in a managed network: name that as backend-network");
+	if (network_find_managed(plan->api, plan->places, b->backend_network, &backends) && !backends.has_gateway)
+		return mistake_in(m, NULL, "backend-network",
+				  "network '%s' has no gateway, so the nodes cannot reach its VMs: forward the port in "
+				  "its router VM, or use another network",
+				  b->backend_network);
 	plan->is_denied = !plan->old && apply_check_address(plan->api, plan->places, b->address, &e) < 0;
 	if (plan->is_denied)
 		return mistake_in(m, NULL, "address", "%s", e.text);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Decides whether a load balancer may have the address of others, which are stored or in the same request. */
 #include "agent/api/apply/apply.h"
+#include "agent/api/vms/networks.h"
 #include "features/load_balancers/api/feature.h"
 #include "features/load_balancers/api/services.h"
 #include "features/load_balancers/kinds/load_balancer.h"
@@ -78,4 +79,36 @@ int balancer_check_sharing(const struct plan *plan, struct mistake *m)
 			rc = check_pair(plan, names[i], other, m);
 	free(other);
 	return rc;
+}
+
+static bool is_at(struct api *api, const struct apply_places *places, const struct msgpack_object *balancer,
+		  const char *network, const char *address)
+{
+	char text[NAME_BYTES_MAX], own[NAME_BYTES_MAX] = LAN;
+
+	(void)unpack_str(unpack_key(balancer, "network"), own, sizeof own);
+	return unpack_str(unpack_key(balancer, "address"), text, sizeof text) && strcmp(text, address) == 0 &&
+	       networks_share_addresses(api, places, network, own);
+}
+
+bool balancer_has_address(struct api *api, const struct apply_places *places, const char *network, const char *address)
+{
+	char names[BALANCERS_MAX][NAME_BYTES_MAX], kind[NAME_BYTES_MAX];
+	const struct msgpack_object *doc;
+	bool found = false;
+
+	for (size_t i = 0; !found && (doc = unpack_at(places->documents, i)); i++)
+		found = unpack_str(unpack_key(doc, "kind"), kind, sizeof kind) && strcmp(kind, BALANCER_KIND) == 0 &&
+			is_at(api, places, doc, network, address);
+	for (size_t i = 0, n = store_resource_names(api->store, BALANCER_KIND, "", names, BALANCERS_MAX);
+	     i < n && !found; i++) {
+		struct buf stored = {0};
+		struct unpack u;
+
+		(void)store_spec(api->store, BALANCER_KIND, names[i], &stored);
+		found = is_at(api, places, kind_open(&u, &stored), network, address);
+		unpack_free(&u);
+		buf_free(&stored);
+	}
+	return found;
 }

@@ -29,7 +29,10 @@ const RULES: Record<string, Record<string, Rule>> = {
     'scaling.min-vcpus scaling.min-memory scaling.period': has('automatic'),
   },
   'vm-set': { count: own => !isSet((own.scale as Doc | undefined)?.max) },
-  network: { 'bridge uplink vlan nodes': lacks('managed'), 'subnet number encrypt': has('managed') },
+  network: {
+    'bridge uplink vlan nodes': lacks('managed'), 'subnet number encrypt gateway': has('managed'),
+    dhcp: own => own.gateway !== false, 'managed-range': own => own.name === 'lan',
+  },
   'load-balancer': { 'check.path check.host': own => own.type === 'http' },
   secret: { value: lacks('vault') },
   'web-server': { 'certificate private-key': lacks('acme'), acme: lacks('certificate') },

@@ -207,6 +207,8 @@ function editNic(subject: Subject, nic?: Doc): void {
         'pci-slot': !!nic?.['pci-slot'] && { title: 'PCI slot' },
         trunk: !!nic?.trunk && {},
         'any-mac': !!nic?.['any-mac'] && {},
+        forwards: { title: 'Router' },
+        'extra-addresses': { title: 'Extra addresses' },
         unplugged: {},
       });
     },
@@ -222,7 +224,8 @@ function nicRows(subject: Subject, vmStatus: Doc): Row[] {
   return nics.map((nic, i) => {
     const name = `NIC ${i + 1}`, mac = nic.mac ?? valueAt(vmStatus, `macs.${i}`);
     return [
-      name, dotted(link('network', String(nic.network)), addressOf(nic), !!mac && h('code', {}, String(mac)), !!nic.unplugged && badge('off', 'unplugged')),
+      name, dotted(link('network', String(nic.network)), addressOf(nic), !!mac && h('code', {}, String(mac)), !!nic.forwards && 'router',
+        !!nic.unplugged && badge('off', 'unplugged')),
       rowButtons(name, {
         Edit: () => editNic(subject, nic),
         Remove: () => amend(subject, {

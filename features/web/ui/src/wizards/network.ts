@@ -14,6 +14,7 @@ import { dryRun } from './work';
 const TYPES: Option[] = [
   ['physical', 'Physical or VLAN', 'On an interface, bond or bridge of the nodes, with your own DHCP server'],
   ['managed', 'Private', 'Spans the nodes, with DHCP, DNS and outbound NAT by Kedge'],
+  ['isolated', 'Behind a router VM', 'Spans the nodes, without a gateway, DHCP or DNS'],
 ];
 /** No interface can have this name. */
 const NONE = '/';
@@ -75,7 +76,7 @@ function choiceOn(answers: Answers, { node }: Host): string | undefined {
 }
 
 function warnings(answers: Answers): string[] {
-  if (answers.type === 'managed') return [];
+  if (answers.type !== 'physical') return [];
   const without = hosts().filter(host => choiceOn(answers, host) === NONE), unknown = hosts().filter(host => !host.interfaces && !host.isPending);
   const unplugged = hosts().filter(host => (interfaceOn(host, choiceOn(answers, host))?.state ?? 'up') !== 'up');
   return [
@@ -112,6 +113,7 @@ function documentOf(answers: Answers): Doc {
   const { name, project, description, type, subnet } = answers, vlan = answers.vlan ? Number(answers.vlan) : undefined;
   const common = { kind: 'network', name, project, description };
   if (type === 'managed') return { ...common, managed: true, subnet };
+  if (type === 'isolated') return { ...common, managed: true, gateway: false };
   const nodes = hosts().flatMap(host => {
     const own = answers[`on-${host.node}`];
     return own && own !== NONE ? [{ node: host.node, ...placeOf(own, interfaceOn(host, own)) }] : [];
@@ -130,7 +132,7 @@ export function createNetwork(): Wizard {
       yield* projectQuestion('operator');
       if (answers.type === 'managed') {
         yield { name: 'subnet', label: 'Subnet', example: '10.9.0.0/24', isOptional: true, isHalf: true, about: /^subnet$/, help: 'If blank, Kedge chooses a free one.' };
-      } else {
+      } else if (answers.type === 'physical') {
         yield 'Interface';
         yield* physicalQuestions(answers);
       }
