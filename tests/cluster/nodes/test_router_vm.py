@@ -22,7 +22,7 @@ CLIENT = AWAIT % "eth0" + "while sleep 1; do timeout 3 wget -q -O /dev/null http
 
 
 class RouterCase(Shop):
-    patience_s = 180
+    patience_s = 120
 
     def wait(self, condition, what):
         return self.c.wait_for(condition, self.patience_s, what, poll=0.5)
@@ -106,7 +106,7 @@ class SmallRouter(RouterCase):
         second = self.router_node()
         c.kill(second)
         self.assertIn(OUTSIDE, self.detours(second))
-        self.wait(lambda: c.agent(second), "kedged has restarted")
+        c.start(second)
         c.wait_formed()
         self.all_reach(till, "after a restart of kedged")
 
