@@ -324,8 +324,9 @@ static int admit_cb(struct task *t, void *arg)
 		bool is_carried = acts(item) || survey_is(item, "vm") || survey_is(item, "secret") ||
 				  survey_is(item, PROJECT_KIND);
 
-		if (survey_is(item, "network"))
-			is_carried = strcmp(recovery_plan_mapping(c->plan, item->key.name).to, item->key.name) == 0;
+		if (survey_is(item, "network")) /* each site has its own lan */
+			is_carried = strcmp(item->key.name, "lan") != 0 &&
+				     strcmp(recovery_plan_mapping(c->plan, item->key.name).to, item->key.name) == 0;
 		if (is_file(item))
 			is_carried = !survey_exists(t->backups->config.store, &item->key);
 		item->action = is_carried ? REBUILD_RESTORE : REBUILD_KEEP;

@@ -119,7 +119,8 @@ static void core_step(struct api *api)
 	struct subnets_state *s = feature_state(api, subnets_feature);
 	usec_t now = clock_boottime();
 
-	if (s->look || now < s->next_look || strncmp(api->listen, "127.", 4) == 0)
+	if (s->look || now < s->next_look || strncmp(api->listen, "127.", 4) == 0 ||
+	    strncmp(api->listen, "[::1]", 5) == 0)
 		return;
 	s->next_look = now + LOOK_EVERY;
 	s->look = xcalloc(1, sizeof *s->look);

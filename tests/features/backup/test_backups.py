@@ -433,20 +433,22 @@ class Identity(StoppedVms):
         operator = ("--context", c.root + "/otto.kedge")
         self.run_kedge("cert", "issue", "otto", "--role", "operator", "-f", operator[1])
         c.apply(1, "{kind: network, name: wan, bridge: br7}\n---\n{kind: vm, name: wall, memory: 64MiB, run: false, "
-                   "labels: {old: 1}, networks: [{network: wan, trunk: [10], any-mac: true}], "
+                   "labels: {old: 1}, networks: [{network: wan, trunk: [10], any-mac: true, forwards: true, "
+                   "extra-addresses: [10.9.9.9]}], "
                    "disks: [{name: root, size: 1MiB}]}")
         self.run_kedge("backup", "run", "wall")
         self.erase("wall")
         done = c.command(1, "restore", "wall", *operator)
-        self.assertNotRegex(self.run_kedge("get", "vm", "wall"), "trunk|any-mac")
+        self.assertNotRegex(self.run_kedge("get", "vm", "wall"), "trunk|any-mac|forwards|extra-addresses")
         self.assertIn("trunk and any-mac", done.stderr)
+        self.assertIn("forwards and extra-addresses", done.stderr)
         self.erase("wall")
         c.apply(1, "{kind: policy, name: big, applies-to: vm, selector: {old: 1}, effect: deny, "
                    "conditions: [{field: spec.vcpus, at-least: 2}]}")
         self.assertIn("--ignore-policies", self.refused("restore", "wall"))
         self.assertIn("admin", self.refused("restore", "wall", "--ignore-policies", *operator))
         self.run_kedge("restore", "wall", "--ignore-policies")
-        self.assertIn("any-mac", self.run_kedge("get", "vm", "wall"))
+        self.assertRegex(self.run_kedge("get", "vm", "wall"), "any-mac.*forwards.*extra-addresses")
 
     def test_a_network_with_another_subnet(self):
         network = "{kind: network, name: moved, managed: true, subnet: 10.%d.0.0/24}"
