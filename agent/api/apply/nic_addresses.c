@@ -323,7 +323,7 @@ int nic_addresses_check_network(const struct plan *plan, struct mistake *m)
 	if (!has_moved(plan))
 		return 0;
 	nic_index_load_assigned(index, plan->api);
-	for (size_t i = 0; i < index->n_assigned; i++) {
+	for (size_t i = 0; index->assigned && i < index->n_assigned; i++) {
 		c.nic = index->assigned[i];
 		if (strcmp(c.nic.network, plan->name) == 0 && find_stored(&c, c.nic.address))
 			return mistake_set(

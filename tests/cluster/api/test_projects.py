@@ -381,8 +381,10 @@ class Isolation(Case):
     def test_names_stay_unique(self):
         done = self.cli(self.intruder, "image", "add", "hidden0-image", self.c.root + "/image", check=False)
         self.assertIn("already exists", done.stderr)
-        address = next(nic["address"] for nic in self.ok(self.admin, "vm.show", name="hidden0-vm")["vm"]["networks"])
-        text = self.refuses("invalid", self.intruder, vm("a", networks=[{"network": "shared", "address": address}]))
+        nics = [{"network": "shared", "address": "192.168.7.7"}]
+        self.put(self.admin, vm("hidden-static", project="hidden-team", networks=nics))
+        self.addCleanup(self.ok, self.admin, "delete", kind="vm", name="hidden-static")
+        text = self.refuses("invalid", self.intruder, vm("a", networks=nics))
         self.assertIn("a VM of another project already has the address", text)
 
     def test_a_digest_does_not_give_access_to_a_file(self):

@@ -51,7 +51,8 @@ class RouterCase(Shop):
         self.addCleanup(server.wait)
         self.addCleanup(server.kill)
         self.c.apply(1, self.scripted("till", CLIENT, "networks: [shop]\nplacement: {nodes: [n3]}\n"))
-        return self.wait(lambda: re.search(r"10\.20\.0\.\d+", self.answers("till") or ""), "the router has leased an address")[0]
+        return self.wait(lambda: re.search(r"10\.20\.0\.\d+", self.answers("till") or ""),
+                         "the router has leased an address")[0]
 
     def is_served(self, source, when):
         def count():
@@ -93,7 +94,8 @@ class SmallRouter(RouterCase):
         for n in c.nodes:
             harness.ip("-n", n.namespace, "route", "add", "default", "via", OUTSIDE)
         c.apply(1, "kind: network\nname: shop\nmanaged: true\ngateway: false\n" + self.scripted(
-            "router", self.script, "placement: {nodes: [n1, n2]}\nnetworks: [{network: lan, address: %s, forwards: true}, "
+            "router", self.script, "placement: {nodes: [n1, n2]}\n"
+            "networks: [{network: lan, address: %s, forwards: true}, "
             "{network: shop, address: 10.20.0.1, forwards: true}]\n" % OUTSIDE, "kedge.ip=%s/24" % OUTSIDE))
         till = self.start_client()
         self.all_reach(till, "at first")
