@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What comes over the net, and to whom it goes. */
 #include "agent/agent.h"
+
+#include "agent/api/vms/networks.h"
 #include "agent/node/links.h"
 
 #include <stdio.h>
@@ -159,7 +161,7 @@ static void follow_member(struct agent *agent, node_id_t node, const struct stor
 
 static void tell_networks(struct agent *agent)
 {
-	struct lan_network networks[NETWORKS_MAX];
+	struct lan_network networks[NETWORKS_MAX], lan;
 	struct store_touched touched;
 	struct lan_given *given;
 	size_t n;
@@ -178,9 +180,22 @@ static void tell_networks(struct agent *agent)
 		return;
 	n = networks_on(agent->store, agent->config.name, networks);
 	cards_set_networks(agent->cards, networks, n);
+	cards_set_static(agent->cards, network_on(agent->store, LAN, agent->config.name, &lan) && lan.lacks_dhcp);
 	given = networks_given(agent->store, &n);
 	cards_set_given(agent->cards, given, n);
 	free(given);
+}
+
+/* A node that is down or restarts has no link, and is not missed in the overlays. */
+static void test_networks(struct agent *agent)
+{
+	node_set_t peers = 0;
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++)
+		if (node != agent->config.id && net_peer_is_up(agent->net, node))
+			peers |= node_set_of(node);
+	if (store_level(agent->store) >= FEATURE_NETWORK_TESTS)
+		cards_start_tests(agent->cards, peers);
 }
 
 /* By the rows of the state, and by the log's members: after a power cut the state may be older than the log, and only
@@ -206,6 +221,7 @@ void port_step(struct agent *agent)
 	n = store_nodes(agent->store, rows, NODES_MAX);
 	recovery_step(agent, rows, n, cluster.node_max);
 	tell_networks(agent);
+	test_networks(agent);
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		const struct store_node *row = at < n && rows[at].node == node ? &rows[at++] : NULL;
 

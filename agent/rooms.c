@@ -408,7 +408,10 @@ static void addresses_cb(void *ctx, const char *vm, uint64_t gen, char ret[REASO
 	struct store_vm row = {.gen = gen};
 
 	text_fit(row.spec.name, sizeof row.spec.name, vm);
-	store_vm_answers(((struct agent *)ctx)->store, &row, ret);
+	if (gen == 0)
+		store_vm_last_addresses(((struct agent *)ctx)->store, vm, ret);
+	else
+		store_vm_answers(((struct agent *)ctx)->store, &row, ret);
 }
 
 static struct cards *open_cards(struct agent *agent)

@@ -226,6 +226,7 @@ struct peer_node_info {
 	uint32_t clock_sync;           /* enum peer_clock_sync */
 	uint32_t lacks_inodes;         /* enum peer_file_system: those that have almost no free inodes */
 	uint64_t foreign_bytes;        /* memory that other programs have used for a long time */
+	uint32_t upstream;             /* enum peer_upstream: what it is known to have */
 };
 
 /* What the owner sees of an instance. */
@@ -245,6 +246,13 @@ enum peer_pending {
 	PENDING_HARDWARE = 1 << 5,
 };
 
+/* What a node offers as the gateway of managed networks. */
+enum peer_upstream {
+	UPSTREAM_ROUTE = 1,    /* a default route */
+	UPSTREAM_DNS = 2,      /* a DNS server that responds */
+	UPSTREAM_RESOLVER = 4, /* one that is configured, and does not refuse; reported only as a lack */
+};
+
 /* What a VM or a volume waits for on this node, or what is wrong with a network there, in words. */
 struct peer_wait {
 	char object[NAME_BYTES_MAX]; /* a VM's or a network's name, or a volume's id */
@@ -260,6 +268,15 @@ struct peer_wait {
 	char nic_failure[REASON_BYTES_MAX], qos_failure[REASON_BYTES_MAX];
 	uint64_t plugged_gen; /* of the guest that @plugged is about; @gen is 0 while its NICs change */
 	char plugged[VM_ATTACHED_MAX * ATTACHMENT_TAG_BYTES + 1]; /* attachment_tag() of each that its QEMU has */
+	/* Of a doubt about a network, whose @text may then be empty (agent/node/network_faults.h). */
+	bool is_dhcp;                /* @text concerns only guests without an address */
+	bool is_everywhere;          /* no other node is better off */
+	uint32_t lacks;              /* enum peer_upstream */
+	uint32_t port;               /* UDP, of the overlay */
+	uint64_t unreached, unheard; /* node sets: overlay traffic is lost with these, and from these */
+	/* Set by the leader. */
+	uint64_t cut_from; /* those of @unreached that confirm it */
+	bool is_cut;       /* that is what @text says */
 };
 
 /* Send what the file @digest has at @offset: one piece, then it is asked for the next. */

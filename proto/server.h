@@ -7,6 +7,7 @@
 #define KEDGE_PROTO_SERVER_H
 
 #include "base/base.h"
+#include "base/node_set.h"
 
 #define SERVER_NODE_BITS 6
 #define SERVER_KEY_BITS  42 /* of the start's name */
@@ -18,12 +19,6 @@ _Static_assert(NODES_MAX == 1 << SERVER_NODE_BITS, "a server's number has room f
 static inline node_id_t number_node(uint32_t number)
 {
 	return (number - 1) % NODES_MAX + 1;
-}
-
-/* Sets of nodes have one bit for each ID. The set of node 0 is empty. */
-static inline uint64_t node_set_of(node_id_t node)
-{
-	return node ? 1ULL << (node - 1) : 0;
 }
 
 /* The first server of a node has the node's number. */

@@ -372,6 +372,8 @@ size_t store_held_by(struct store *s, uint32_t node, struct store_file *ret, siz
 bool store_vm_seed(struct store *s, const char *vm, struct buf *ret_user_data, struct buf *ret_meta_data);
 /* The addresses at which @vm answers, ", " between them, of the instance that its row names; "": not known yet. */
 void store_vm_answers(struct store *s, const struct store_vm *vm, char ret[REASON_BYTES_MAX]);
+/* The same of whichever instance reported last. Another host may have them by now. */
+void store_vm_last_addresses(struct store *s, const char *vm, char ret[REASON_BYTES_MAX]);
 /* Append the packed map that the table `specs` has of the "vm", "volume" or "network" @name; false: it has none. @ret
  * may be NULL. */
 bool store_spec(struct store *s, const char *kind, const char *name, struct buf *ret);

@@ -1,4 +1,5 @@
 kedge_library(host SOURCES
+  address_list.c
   bulk_maker.c
   cards.c
   console.c

@@ -2,6 +2,7 @@
  * The network cards of the guests on this node. */
 #include "agent/host/cards.h"
 
+#include "agent/host/address_list.h"
 #include "agent/host/repairs.h"
 #include "base/codec.h"
 #include "net/lan/lan.h"
@@ -11,25 +12,21 @@
 #include <string.h>
 #include <uv.h>
 
-#define ADDRESSES_MAX 4                   /* that are told of one guest: those heard last */
-#define TELL_EVERY    (10 * USEC_PER_SEC) /* of one guest, whatever it claims */
-#define AGAIN_AFTER   (1 * USEC_PER_SEC)  /* what was not taken */
-#define LOOK_EVERY    (1 * USEC_PER_SEC)  /* whether its definition has other cards */
-#define TRY_EVERY     (60 * USEC_PER_SEC) /* to give it cards that it could not get */
-
-struct address {
-	char text[LAN_ADDRESS_BYTES_MAX];
-	char device[IFNAMSIZ]; /* "" if a previous kedged learned it */
-};
+#define TELL_EVERY  (10 * USEC_PER_SEC) /* of one guest, whatever it claims */
+#define TELL_COST   (60 * USEC_PER_SEC) /* the average interval, if its addresses keep changing */
+#define TELL_CREDIT (10 * TELL_COST)
+#define AGAIN_AFTER (1 * USEC_PER_SEC)  /* what was not taken */
+#define LOOK_EVERY  (1 * USEC_PER_SEC)  /* whether its definition has other cards */
+#define TRY_EVERY   (60 * USEC_PER_SEC) /* to give it cards that it could not get */
 
 struct watched {
 	struct watched *next;
 	char vm[NAME_BYTES_MAX];
 	uint64_t gen;
-	struct address addresses[ADDRESSES_MAX];
-	size_t n;
-	bool is_new, asking;
-	usec_t not_before, heard_at;
+	struct address_list addresses;
+	char recorded[REASON_BYTES_MAX]; /* as far as this node knows */
+	bool is_new, is_unsure, asking;  /* @is_unsure: a report may have been lost */
+	usec_t not_before, paid_until, heard_at;
 	/* the cards that it has */
 	uint64_t digest;
 	bool known;       /* not by an agent that found it running */
@@ -53,7 +50,9 @@ struct cards {
 	bool has_stepped;
 	size_t n_networks;
 	struct lan_network networks[NETWORKS_MAX];
-	struct buf given; /* struct lan_given, in the order of the VMs' names */
+	bool reports_tests;
+	struct buf faults; /* struct network_fault */
+	struct buf given;  /* struct lan_given, in the order of the VMs' names */
 };
 
 static struct watched *find(struct cards *c, const char *vm)
@@ -67,22 +66,39 @@ static struct watched *find(struct cards *c, const char *vm)
 
 /* ---- what is heard ---- */
 
-static void heard(struct watched *w, const char *address, const char *device)
+static uint32_t slot_bit(const struct cards *c, const char *vm, const char *device)
 {
-	size_t i = 0;
+	char name[IFNAMSIZ];
 
-	while (i < w->n && strcmp(w->addresses[i].text, address) != 0)
-		i++;
-	if (i == w->n) {
-		if (w->n == ADDRESSES_MAX)
-			memmove(w->addresses, w->addresses + 1, --w->n * sizeof w->addresses[0]);
-		i = w->n++;
-		text_fit(w->addresses[i].text, sizeof w->addresses[i].text, address);
-		w->is_new = true;
+	for (uint32_t slot = 0; slot < VM_CARDS_MAX; slot++) {
+		lan_device(c->config.root, vm, slot, name);
+		if (strcmp(name, device) == 0)
+			return 1u << slot;
 	}
-	if (device[0])
+	return 0;
+}
+
+static void heard(struct cards *c, struct watched *w, const struct lan_event *ev)
+{
+	if (ev->kind == LAN_ADDRESS) {
+		address_list_add(&w->addresses, ev->address, slot_bit(c, w->vm, ev->device));
 		w->heard_at = clock_boottime();
-	text_fit(w->addresses[i].device, sizeof w->addresses[i].device, device);
+	} else {
+		address_list_remove(&w->addresses, ev->address, slot_bit(c, w->vm, ev->device));
+	}
+	w->is_new = true;
+}
+
+void cards_addresses(struct cards *c, const char *vm, char ret[REASON_BYTES_MAX])
+{
+	const struct watched *w = find(c, vm);
+
+	address_list_format(w ? &w->addresses : &(struct address_list){0}, ret);
+}
+
+void cards_set_paused(struct cards *c, const char *vm, bool is_paused)
+{
+	lan_set_paused(c->lan, vm, is_paused);
 }
 
 void cards_await_guest(struct cards *c, const char *vm)
@@ -97,30 +113,36 @@ usec_t cards_heard_at(struct cards *c, const char *vm)
 	return w ? w->heard_at : 0;
 }
 
-/* Otherwise the first address seen after a restart of kedged would replace all others. */
-static void recall_addresses(struct cards *c, struct watched *w)
+/* The record does not name the NICs, so each of @slots may have an address until it fails to confirm that. */
+static void recall_addresses(struct cards *c, struct watched *w, uint32_t slots)
 {
 	char known[REASON_BYTES_MAX], *rest = NULL;
 
 	c->config.addresses(c->config.ctx, w->vm, w->gen, known);
+	memcpy(w->recorded, known, sizeof known);
 	for (const char *at = strtok_r(known, ", ", &rest); at; at = strtok_r(NULL, ", ", &rest))
-		heard(w, at, "");
-	w->is_new = false;
+		address_list_add(&w->addresses, at, slots);
 }
 
-/* An address of an unknown device is dropped too; it returns when the guest next uses it. */
-static void forget_addresses(struct watched *w, const char *device)
+static void forget_addresses(struct watched *w, uint32_t slot)
 {
-	size_t kept = 0;
+	size_t n = w->addresses.n;
 
-	for (size_t i = 0; i < w->n; i++)
-		if (w->addresses[i].device[0] && strcmp(w->addresses[i].device, device) != 0)
-			w->addresses[kept++] = w->addresses[i];
-	if (kept == w->n)
+	address_list_remove(&w->addresses, NULL, 1u << slot);
+	if (w->addresses.n == n)
 		return;
-	w->n = kept;
 	w->is_new = true;
 	w->not_before = 0;
+}
+
+/* Also after a restart or a failover, the guest is asked for its previous addresses: it may never send unprompted. */
+static void watch_nic(struct cards *c, const char *vm, const char *device, const struct hypervisor_card *nic)
+{
+	char known[REASON_BYTES_MAX];
+
+	c->config.addresses(c->config.ctx, vm, 0, known);
+	lan_watch(c->lan, vm, device, nic->mac, known);
+	lan_set_forwarding(c->lan, device, nic->options.forwards);
 }
 
 /* cards_due() then asks the hypervisor for the missing NIC. */
@@ -154,7 +176,7 @@ static void wake_cb(uv_async_t *wake)
 		else if (w && ev.kind == LAN_DEVICE_LOST)
 			device_lost(w);
 		else if (w)
-			heard(w, ev.address, ev.device);
+			heard(c, w, &ev);
 	}
 }
 
@@ -181,7 +203,8 @@ static void told_cb(void *ctx, const struct reply *reply)
 	if (w && w->gen == t->gen) {
 		w->asking = false;
 		if (code < 0 && code != PROTO_E_CONFLICT && code != PROTO_E_UNKNOWN_METHOD) {
-			w->is_new = true;
+			w->is_new = w->is_unsure = true;
+			w->paid_until -= TELL_COST;
 			w->not_before = clock_boottime() + AGAIN_AFTER;
 		}
 	}
@@ -190,16 +213,19 @@ static void told_cb(void *ctx, const struct reply *reply)
 
 static void tell(struct cards *c, struct watched *w, usec_t now)
 {
-	char addresses[ADDRESSES_MAX * (LAN_ADDRESS_BYTES_MAX + 2)] = "", text[REASON_BYTES_MAX];
-	struct told *t = xcalloc(1, sizeof *t);
+	char text[REASON_BYTES_MAX];
+	struct told *t;
 
-	for (size_t i = 0; i < w->n; i++)
-		(void)snprintf(addresses + strlen(addresses), sizeof addresses - strlen(addresses), "%s%s",
-			       i ? ", " : "", w->addresses[i].text);
-	text_fit(text, sizeof text, addresses);
+	address_list_format(&w->addresses, text);
 	w->is_new = false;
+	if (!w->is_unsure && strcmp(text, w->recorded) == 0)
+		return;
+	memcpy(w->recorded, text, sizeof text);
+	w->is_unsure = false;
 	w->asking = true;
-	w->not_before = now + TELL_EVERY;
+	w->paid_until = (w->paid_until > now ? w->paid_until : now) + TELL_COST;
+	w->not_before = now + (w->paid_until > now + TELL_CREDIT ? TELL_COST : TELL_EVERY);
+	t = xcalloc(1, sizeof *t);
 	*t = (struct told){.all = c, .gen = w->gen};
 	memcpy(t->vm, w->vm, sizeof t->vm);
 	call_change(c->config.caller, "vm.answers",
@@ -221,7 +247,10 @@ void cards_step(struct cards *c)
 
 void cards_info(struct cards *c, struct peer_node_info *ret)
 {
+	const struct lan_upstream upstream = lan_upstream(c->lan);
+
 	lan_problem(c->lan, ret->no_lan);
+	ret->upstream = (upstream.has_route ? UPSTREAM_ROUTE : 0U) | (upstream.has_dns ? UPSTREAM_DNS : 0U);
 }
 
 void cards_set_networks(struct cards *c, const struct lan_network *networks, size_t n)
@@ -282,6 +311,46 @@ void cards_set_unused(struct cards *c, bool lan_is_unused)
 	lan_set_unused(c->lan, lan_is_unused);
 }
 
+void cards_set_static(struct cards *c, bool lan_lacks_dhcp)
+{
+	lan_set_static(c->lan, lan_lacks_dhcp);
+}
+
+void cards_start_tests(struct cards *c, node_set_t peers)
+{
+	c->reports_tests = true;
+	lan_set_peers(c->lan, peers);
+}
+
+void cards_set_faults(struct cards *c, const struct network_fault *faults, size_t n)
+{
+	c->faults.len = 0;
+	buf_append(&c->faults, faults, n * sizeof *faults);
+}
+
+/* An older leader would take a report without a text for a doubt. */
+static void add_tests(struct cards *c, size_t i, struct peer_wait *w)
+{
+	const struct network_fault *faults = (const void *)c->faults.data;
+	const struct lan_finding finding = lan_network_finding(c->lan, i);
+	const struct lan_upstream upstream = lan_upstream(c->lan);
+
+	w->is_dhcp = finding.is_dhcp;
+	if (!c->reports_tests || i == c->n_networks)
+		return;
+	w->unreached = finding.unreached;
+	w->unheard = finding.unheard;
+	w->port = finding.port;
+	if (lan_has_gateway(&c->networks[i]))
+		w->lacks = (upstream.lacks_route ? UPSTREAM_ROUTE : 0U) | (upstream.lacks_dns ? UPSTREAM_DNS : 0U) |
+			   (upstream.is_refused ? UPSTREAM_RESOLVER : 0U);
+	for (size_t k = 0; k < c->faults.len / sizeof *faults && !w->text[0]; k++)
+		if (strcmp(faults[k].network, w->object) == 0) {
+			memcpy(w->text, faults[k].text, sizeof w->text);
+			w->is_everywhere = faults[k].is_everywhere;
+		}
+}
+
 void cards_doubts(struct cards *c, struct buf *ret)
 {
 	for (size_t i = 0; i <= c->n_networks; i++) {
@@ -290,7 +359,8 @@ void cards_doubts(struct cards *c, struct buf *ret)
 		w.is_unanswered = lan_network_doubt(c->lan, i, w.text);
 		w.no_carrier = lan_network_is_unplugged(c->lan, i);
 		(void)snprintf(w.object, sizeof w.object, "%s", i < c->n_networks ? c->networks[i].name : "lan");
-		if (w.text[0])
+		add_tests(c, i, &w);
+		if (w.text[0] || w.unreached || w.lacks)
 			message_encode(&peer_wait_type, &w, ret);
 	}
 }
@@ -306,20 +376,21 @@ void cards_watch(struct cards *c, const char *vm, uint64_t gen)
 {
 	struct hypervisor_cards cards;
 	struct watched *w = xcalloc(1, sizeof *w);
-	char known[REASON_BYTES_MAX], device[IFNAMSIZ];
+	char device[IFNAMSIZ];
+	uint32_t slots = 0;
 
 	(void)snprintf(w->vm, sizeof w->vm, "%s", vm);
 	w->gen = gen;
 	w->next = c->list;
 	c->list = w;
-	recall_addresses(c, w);
-	c->config.addresses(c->config.ctx, vm, gen, known);
 	cards_of(c, vm, &cards);
 	for (size_t i = 0; i < cards.n; i++) {
 		lan_device(c->config.root, vm, cards.v[i].slot, device);
 		if (if_nametoindex(device)) /* otherwise the first cards_due() creates it */
-			lan_watch(c->lan, vm, device, cards.v[i].mac, known);
+			watch_nic(c, vm, device, &cards.v[i]);
+		slots |= 1u << cards.v[i].slot;
 	}
+	recall_addresses(c, w, slots);
 }
 
 void cards_unwatch(struct cards *c, const char *vm, uint64_t gen)
@@ -329,6 +400,7 @@ void cards_unwatch(struct cards *c, const char *vm, uint64_t gen)
 			continue;
 		lan_unwatch(c->lan, vm);
 		*at = w->next;
+		free(w->addresses.v);
 		free(w);
 		return;
 	}
@@ -355,26 +427,36 @@ static struct watched *find_gen(const struct cards *c, const char *vm, uint64_t 
 	return w;
 }
 
+static void follow_slot(struct cards *c, struct watched *w, const struct hypervisor_event *ev, uint32_t slot)
+{
+	bool is_replaced = ev->slots & 1u << slot;
+	char device[IFNAMSIZ];
+
+	lan_device(c->config.root, w->vm, slot, device);
+	if (is_replaced)
+		lan_unwatch_device(c->lan, device);
+	if (is_replaced && (ev->code == 0 || if_nametoindex(device) == 0))
+		forget_addresses(w, slot);
+	for (const struct hypervisor_card *nic = ev->cards.v; nic < ev->cards.v + ev->cards.n; nic++) {
+		if (nic->slot != slot)
+			continue;
+		/* A device that is missing after a success has just been deleted, which only a watch reports. */
+		if (is_replaced && (ev->code == 0 || if_nametoindex(device)))
+			watch_nic(c, w->vm, device, nic);
+		else
+			lan_set_forwarding(c->lan, device, nic->options.forwards);
+	}
+}
+
 void cards_told(struct cards *c, const struct hypervisor_event *ev)
 {
 	struct watched *w = find_gen(c, ev->vm, ev->gen);
-	char device[IFNAMSIZ];
 
 	if (!w)
 		return;
 	w->changing = false;
-	for (uint32_t slot = 0; slot < VM_CARDS_MAX; slot++) {
-		if (!(ev->slots & 1u << slot))
-			continue;
-		lan_device(c->config.root, w->vm, slot, device);
-		lan_unwatch_device(c->lan, device);
-		if (ev->code == 0 || if_nametoindex(device) == 0)
-			forget_addresses(w, device);
-		/* A device that is missing after a success has just been deleted, which only a watch reports. */
-		for (size_t i = 0; i < ev->cards.n; i++)
-			if (ev->cards.v[i].slot == slot && (ev->code == 0 || if_nametoindex(device)))
-				lan_watch(c->lan, w->vm, device, ev->cards.v[i].mac, "");
-	}
+	for (uint32_t slot = 0; slot < VM_CARDS_MAX; slot++)
+		follow_slot(c, w, ev, slot);
 	lan_set_changing(c->lan, w->vm, false);
 	w->failed = ev->code < 0;
 	if (w->failed) {
@@ -492,10 +574,13 @@ struct cards *cards_free(struct cards *c)
 		struct watched *w = c->list;
 
 		c->list = w->next;
+		free(w->addresses.v);
 		free(w);
 	}
-	if (c)
+	if (c) {
 		buf_free(&c->given);
+		buf_free(&c->faults);
+	}
 	free(c);
 	return NULL;
 }

@@ -16,7 +16,8 @@ struct cards_config {
 	const char *listen;       /* likewise */
 	const struct buf *secret; /* the key of the cluster's CA; empty on a node without it */
 	const char *node;         /* this node's name; must outlive the cards */
-	/* The addresses that the cluster has recorded for the instance @gen of @vm, separated by ", ". */
+	/* The addresses that the cluster has recorded for the instance @gen of @vm, separated by ", ".
+	 * 0: for the last instance that had a record. */
 	void (*addresses)(void *ctx, const char *vm, uint64_t gen, char ret[REASON_BYTES_MAX]);
 	/* The cards of @vm by its definition. */
 	void (*of_vm)(void *ctx, const char *vm, struct hypervisor_cards *ret);
@@ -37,6 +38,10 @@ void cards_of(const struct cards *c, const char *vm, struct hypervisor_cards *re
 void cards_watch(struct cards *c, const char *vm, uint64_t gen);
 void cards_unwatch(struct cards *c, const char *vm, uint64_t gen);
 
+/* The current addresses of the guest, in the form of the record, which may lag. */
+void cards_addresses(struct cards *c, const char *vm, char ret[REASON_BYTES_MAX]);
+/* The addresses of a guest that does not execute do not expire. */
+void cards_set_paused(struct cards *c, const char *vm, bool is_paused);
 /* When the guest last used a new address, or any after cards_await_guest(). 0: never. */
 usec_t cards_heard_at(struct cards *c, const char *vm);
 void cards_await_guest(struct cards *c, const char *vm);
@@ -65,6 +70,18 @@ void cards_step(struct cards *c);
 void cards_set_networks(struct cards *c, const struct lan_network *networks, size_t n);
 /* VMs have other networks, but none `lan`. */
 void cards_set_unused(struct cards *c, bool lan_is_unused);
+/* No DHCP server is expected in `lan`. */
+void cards_set_static(struct cards *c, bool lan_lacks_dhcp);
+/* The cluster has FEATURE_NETWORK_TESTS. @peers: the nodes to which this one is connected now. */
+void cards_start_tests(struct cards *c, node_set_t peers);
+
+/* A part of a network that a feature provides, such as its VPN, does not work on this node. */
+struct network_fault {
+	char network[NAME_BYTES_MAX], text[REASON_BYTES_MAX];
+	bool is_everywhere;
+};
+
+void cards_set_faults(struct cards *c, const struct network_fault *faults, size_t n);
 /* The cluster has load balancers. */
 void cards_set_balancing(struct cards *c, bool is_balancing);
 /* The addresses that VMs of the cluster were given. */

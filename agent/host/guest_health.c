@@ -60,16 +60,30 @@ static void load_check(struct guests *g, struct guest *guest)
 		guest->observer.up_since = guest->observer.awaited_check;
 }
 
-/* The cluster records only a guest's most recent addresses, so the one that passed last is added. */
-static void add_addresses(struct guests *g, const struct guest *guest, struct hypervisor_vm *vm)
+/* Whether @list, which has the form of the record, has other addresses of the family of @address, but not itself. */
+static bool is_replaced(const char *address, char *list)
 {
-	const struct store_vm *row = node_find_vm(g->node, guest->vm);
-	char recorded[REASON_BYTES_MAX] = "";
+	bool has_family = false;
+	char *rest = NULL;
 
-	if (row)
-		store_vm_answers(g->health.store, row, recorded);
-	(void)snprintf(vm->addresses, sizeof vm->addresses, "%s, %s", guest->health.address,
-		       strcmp(recorded, guest->health.address) == 0 ? "" : recorded);
+	for (const char *at = strtok_r(list, ", ", &rest); at; at = strtok_r(NULL, ", ", &rest)) {
+		if (strcmp(at, address) == 0)
+			return false;
+		has_family |= !strchr(at, ':') == !strchr(address, ':');
+	}
+	return has_family;
+}
+
+/* The addresses of a hung guest expire, and its check must still fail. So one is remembered, until the guest has
+ * replaced it. */
+static void add_addresses(struct guests *g, struct guest *guest, struct hypervisor_vm *vm)
+{
+	char current[REASON_BYTES_MAX], scratch[REASON_BYTES_MAX], *last = guest->health.address;
+
+	cards_addresses(g->cards, guest->vm, current);
+	if (!last[0] || is_replaced(last, memcpy(scratch, current, sizeof scratch)))
+		(void)snprintf(last, sizeof guest->health.address, "%.*s", (int)strcspn(current, ","), current);
+	(void)snprintf(vm->addresses, sizeof vm->addresses, "%s, %s", last, strcmp(current, last) == 0 ? "" : current);
 	cards_of(g->cards, guest->vm, &vm->cards);
 }
 
@@ -116,6 +130,8 @@ void guest_health_step(struct guests *g, struct guest *guest, const struct volum
 	if (h->next_examine == 0) /* spread out guests that were adopted together */
 		h->next_examine = now + random_u64() % EXAMINE_EVERY;
 	can_run = has_lease(g) && guest_can_run(g, guest, volumes);
+	if (can_run != h->can_run)
+		cards_set_paused(g->cards, guest->vm, !can_run);
 	h->can_run = can_run;
 	health_tick(&h->state, can_run, now);
 	if (can_run && !h->is_busy && now >= h->next_examine)

@@ -17,7 +17,7 @@ kedge_library(node SOURCES
   node_migration.c
   node_mirror.c
   node_movable.c
-  node_networks.c
+  network_faults.c node_networks.c
   node_own.c
   node_power_off.c
   node_prepared.c

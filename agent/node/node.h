@@ -280,6 +280,8 @@ struct peer_wait node_report_of(const struct node *n, node_id_t node, const char
 /* Why guests cannot use @network, "lan" too, on @node, or would not be heard in it, as it told last; "": all is well.
  */
 void node_network_problem(const struct node *n, node_id_t node, const char *network, char ret[REASON_BYTES_MAX]);
+/* The first such problem that affects the running VM @name; "": none does. */
+void node_vm_network_fault(struct node *n, const char *name, char ret[REASON_BYTES_MAX]);
 /* Why no other node could run @vm though each of its disks has another replica, and what to do; "": one could, or a
  * replica is missing, which is the volume's own problem. */
 void node_disks_apart(const struct node *n, const struct store_vm *vm, char ret[REASON_BYTES_MAX]);

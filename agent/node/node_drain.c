@@ -110,6 +110,7 @@ void node_drain_blockers(struct node *n, node_id_t node, node_drain_blocker foun
 
 	consensus_view(n->config.consensus, &raft);
 	node_view(n, &raft, &view, &nodes, &vms);
+	scheduler_forget_cuts(nodes, view.n_nodes, node_set_of(node));
 	for (size_t i = 0; i < view.n_nodes; i++)
 		if (nodes[i].node == node || nodes[i].is_failing)
 			nodes[i].can_run = false;

@@ -501,6 +501,9 @@ network_set_t node_lacks(const struct node *n, node_id_t node);
 network_set_t node_doubts(const struct node *n, node_id_t node);
 /* Without those in which no other node answers: there, the others may be at fault. */
 network_set_t node_certain_doubts(const struct node *n, node_id_t node);
+/* The leader has received the doubts of @node. */
+void node_judge_doubts(struct node *n, node_id_t node, struct message_bin reports);
+void node_view_cuts(const struct node *n, struct scheduler_node *node);
 network_set_t node_unplugged(const struct node *n, node_id_t node);
 /* Returns the first of @networks in which guests of @node would not be heard, with the reason; or NULL. */
 const char *node_doubted_network(const struct node *n, node_id_t node, network_set_t networks,

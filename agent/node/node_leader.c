@@ -181,8 +181,7 @@ static void receive_info(struct node *n, node_id_t from, struct peer_node_info *
 	buf_consume(&l->networks, l->networks.len);
 	buf_append(&l->networks, info->networks.p, info->networks.n);
 	l->info.networks = (struct message_bin){l->networks.data, l->networks.len};
-	buf_consume(&l->doubts, l->doubts.len);
-	buf_append(&l->doubts, info->doubts.p, info->doubts.n);
+	node_judge_doubts(n, from, info->doubts);
 	l->info.doubts = (struct message_bin){l->doubts.data, l->doubts.len};
 	buf_consume(&l->devices, l->devices.len);
 	buf_append(&l->devices, info->devices.p, info->devices.n);

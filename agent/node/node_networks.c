@@ -3,6 +3,10 @@
  * state, in the order of their names. */
 #include "agent/node/node_internal.h"
 
+#include "agent/node/network_faults.h"
+#include "base/shorten.h"
+
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,20 +28,36 @@ void node_set_doubts(struct node *n, const void *p, size_t len)
 	buf_append(&n->doubts_told, p, len);
 }
 
-/* What @b has of @network: struct peer_wait, one after the other. */
+/* @b has struct peer_wait, one after the other. */
+static bool next_report(const struct buf *b, size_t *at, struct peer_wait *ret)
+{
+	size_t used;
+
+	if (*at >= b->len || message_decode(&peer_wait_type, b->data + *at, b->len - *at, ret, &used) != 0)
+		return false;
+	*at += used;
+	return true;
+}
+
+/* Searches from @at, and advances that past the report if there is one. */
+static bool seek(const struct buf *b, size_t *at, const char *network, struct peer_wait *ret)
+{
+	for (size_t next = *at; next_report(b, &next, ret);)
+		if (strcmp(ret->object, network) == 0) {
+			*at = next;
+			return true;
+		}
+	return false;
+}
+
 static bool find(const struct buf *b, const char *network, char ret[REASON_BYTES_MAX])
 {
 	struct peer_wait w;
-	size_t at = 0, used;
 
-	while (at < b->len && message_decode(&peer_wait_type, b->data + at, b->len - at, &w, &used) == 0) {
-		at += used;
-		if (strcmp(w.object, network) != 0)
-			continue;
-		memcpy(ret, w.text, sizeof w.text);
-		return true;
-	}
-	return false;
+	if (!seek(b, &(size_t){0}, network, &w))
+		return false;
+	memcpy(ret, w.text, sizeof w.text);
+	return ret[0] != '\0';
 }
 
 static bool is_lacking(const struct node *n, node_id_t node, const char *network, char ret[REASON_BYTES_MAX])
@@ -52,10 +72,53 @@ static bool is_lacking(const struct node *n, node_id_t node, const char *network
 	return ret[0] || find(is_self ? &n->networks_told : &l->networks, network, ret);
 }
 
+/* Only the leader has judged the doubts. Those of a node that is down are out of date. */
+static const struct buf *doubts_of(const struct node *n, node_id_t node)
+{
+	static const struct buf none;
+
+	if (!n->leader.leading && node == n->config.self)
+		return &n->doubts_told;
+	return n->leader.leading && node != n->config.self && !node_lease_is_fresh(n, node)
+		       ? &none
+		       : &n->leader_nodes[node].doubts;
+}
+
 void node_network_problem(const struct node *n, node_id_t node, const char *network, char ret[REASON_BYTES_MAX])
 {
 	if (!is_lacking(n, node, network, ret))
-		(void)find(node == n->config.self ? &n->doubts_told : &n->leader_nodes[node].doubts, network, ret);
+		(void)find(doubts_of(n, node), network, ret);
+}
+
+/* All nodes list the networks in one order, so each node's reports are read once. */
+void node_judge_doubts(struct node *n, node_id_t node, struct message_bin reports)
+{
+	const struct buf raw = {.data = (void *)(uintptr_t)reports.p, .len = reports.n};
+	struct buf *judged = &n->leader_nodes[node].doubts;
+	size_t at = 0, cursors[NODES_MAX + 1] = {0};
+	struct peer_wait w, theirs;
+
+	buf_consume(judged, judged->len);
+	while (next_report(&raw, &at, &w)) {
+		struct network_reports others = {0};
+
+		for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes; row++) {
+			const struct leader_node *l = &n->leader_nodes[row->node];
+
+			if (!node_lease_is_fresh(n, row->node))
+				continue;
+			others.upstream |= l->info.upstream;
+			if (row->node == node || !(w.unreached & node_set_of(row->node)) ||
+			    !seek(&l->doubts, &cursors[row->node], w.object, &theirs))
+				continue;
+			others.nodes[row->node].name = row->name;
+			others.nodes[row->node].unreached = theirs.unreached;
+			others.nodes[row->node].unheard = theirs.unheard;
+		}
+		network_faults_judge(&w, node, &others);
+		if (w.text[0] || w.unreached)
+			message_encode(&peer_wait_type, &w, judged);
+	}
 }
 
 static const char *name_of(const struct node *n, size_t bit)
@@ -78,27 +141,40 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(a, b);
 }
 
+/* 0: there is no such network. */
+static network_set_t bit_of(const struct node *n, const char *network)
+{
+	const char *found = bsearch(network, n->networks, n->n_networks, NAME_BYTES_MAX, compare_names);
+
+	if (strcmp(network, LAN) == 0)
+		return NETWORK_BIT(0);
+	return found ? NETWORK_BIT(1 + (found - (const char *)n->networks) / NAME_BYTES_MAX) : 0;
+}
+
 enum report_filter { ANY_REPORT, ONLY_UNPLUGGED, ONLY_UNANSWERED };
 
-/* The networks that the reports in @b name. */
+/* The networks for which the reports in @b make a node worse than others. */
 static network_set_t reported(const struct node *n, const struct buf *b, enum report_filter filter)
 {
 	struct peer_wait w;
-	size_t at = 0, used;
 	network_set_t ret = 0;
 
-	while (at < b->len && message_decode(&peer_wait_type, b->data + at, b->len - at, &w, &used) == 0) {
-		const char *found = bsearch(w.object, n->networks, n->n_networks, NAME_BYTES_MAX, compare_names);
-
-		at += used;
-		if ((filter == ONLY_UNPLUGGED && !w.no_carrier) || (filter == ONLY_UNANSWERED && !w.is_unanswered))
-			continue;
-		if (strcmp(w.object, LAN) == 0)
-			ret |= NETWORK_BIT(0);
-		else if (found)
-			ret |= NETWORK_BIT(1 + (found - (const char *)n->networks) / NAME_BYTES_MAX);
-	}
+	for (size_t at = 0; next_report(b, &at, &w);)
+		if (w.text[0] && !w.is_everywhere && (filter != ONLY_UNPLUGGED || w.no_carrier) &&
+		    (filter != ONLY_UNANSWERED || w.is_unanswered))
+			ret |= bit_of(n, w.object);
 	return ret;
+}
+
+void node_view_cuts(const struct node *n, struct scheduler_node *node)
+{
+	struct peer_wait w;
+
+	for (size_t at = 0; next_report(&n->leader_nodes[node->node].doubts, &at, &w);)
+		if (w.is_cut) {
+			node->cuts |= bit_of(n, w.object);
+			node->cut_from |= w.cut_from;
+		}
 }
 
 network_set_t node_lacks(const struct node *n, node_id_t node)
@@ -157,6 +233,54 @@ void node_networks_know(struct node *n, network_set_t lacking)
 	}
 	n->networks_known |= lacking;
 	free(names);
+}
+
+/* ---- the faults of a running VM ---- */
+
+/* A node of @nodes that runs a VM in @network, or 0. */
+static node_id_t find_user(const struct node *n, network_set_t network, node_set_t nodes)
+{
+	for (size_t i = 0; nodes && i < n->n_vms; i++)
+		if (n->vm_networks[i] & network && nodes & node_set_of(n->vms[i].owner))
+			return n->vms[i].owner;
+	return 0;
+}
+
+/* A cut affects the VMs at both of its ends, and missing DHCP only those without an IPv4 address. */
+static void describe_fault(struct node *n, const struct store_vm *vm, const struct peer_wait *w,
+			   char ret[REASON_BYTES_MAX])
+{
+	network_set_t network = bit_of(n, w->object);
+	char addresses[REASON_BYTES_MAX] = "", text[2 * REASON_BYTES_MAX] = "";
+	struct store_node other;
+
+	node_networks_know(n, network);
+	if (!(n->vm_networks[vm - n->vms] & network))
+		return;
+	if (w->is_dhcp)
+		store_vm_answers(n->config.store, vm, addresses);
+	if (w->text[0] && !strchr(addresses, '.'))
+		(void)snprintf(text, sizeof text, "network %s: %s", w->object, w->text);
+	else if (store_node(n->config.store, find_user(n, network, w->cut_from), &other))
+		(void)snprintf(text, sizeof text, "network %s: the VMs on node %s are unreachable (kedge network ls)",
+			       w->object, other.name);
+	text_shorten(ret, REASON_BYTES_MAX, text);
+}
+
+void node_vm_network_fault(struct node *n, const char *name, char ret[REASON_BYTES_MAX])
+{
+	const struct store_vm *vm = node_find_vm(n, name);
+	const struct buf *lacking;
+	struct peer_wait w;
+
+	ret[0] = '\0';
+	if (!vm || !vm->owner)
+		return;
+	lacking = vm->owner == n->config.self ? &n->networks_told : &n->leader_nodes[vm->owner].networks;
+	for (size_t at = 0; !ret[0] && next_report(lacking, &at, &w);)
+		describe_fault(n, vm, &w, ret);
+	for (size_t at = 0; !ret[0] && next_report(doubts_of(n, vm->owner), &at, &w);)
+		describe_fault(n, vm, &w, ret);
 }
 
 /* ---- uplinks without carrier ---- */

@@ -76,6 +76,7 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.is_unreliable = node_unreliable(n, n->nodes[i].node) != NULL,
 		};
 		node_pools_view(n, &ret[i]);
+		node_view_cuts(n, &ret[i]);
 		lacking |= ret[i].lacks | ret[i].doubts;
 	}
 	scheduler_shun_failing_disks(ret, n->n_nodes);

@@ -33,6 +33,13 @@ static void place(struct scheduler_vm *vm, node_id_t to)
 	vm->is_new = vm->ending = vm->is_immovable = vm->elsewhere = false;
 }
 
+void scheduler_forget_cuts(struct scheduler_node *nodes, size_t n, node_set_t gone)
+{
+	for (struct scheduler_node *node = nodes; node < nodes + n; node++)
+		if (!(node->cut_from & ~gone))
+			node->doubts &= ~node->cuts;
+}
+
 static void fail_nodes(struct scheduler_forecast *f, node_set_t failed)
 {
 	for (struct scheduler_node *node = f->nodes; node < f->nodes + f->view.n_nodes; node++) {
@@ -41,6 +48,7 @@ static void fail_nodes(struct scheduler_forecast *f, node_set_t failed)
 		if (failed & node_set_of(node->node))
 			node->is_up = node->can_run = false;
 	}
+	scheduler_forget_cuts(f->nodes, f->view.n_nodes, failed);
 	for (struct scheduler_vm *vm = f->vms; vm < f->vms + f->view.n_vms; vm++)
 		if (failed & node_set_of(vm->owner) && vm->out == SCHEDULER_IN && !vm->is_immovable &&
 		    !vm->devices.ties)

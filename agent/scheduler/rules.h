@@ -5,9 +5,6 @@
 
 #include "proto/proto.h"
 
-typedef uint64_t node_set_t;
-#define NODE_SET_ALL UINT64_MAX
-
 /* A VM's membership in a group. All members belong to one project, and have the same mode and scope. */
 struct scheduler_group {
 	uint16_t id;

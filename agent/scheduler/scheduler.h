@@ -43,10 +43,12 @@ struct scheduler_node {
 	network_set_t lacks;  /* networks that guests cannot use there, a bit each */
 	network_set_t doubts; /* and those in which they would not be heard: they are placed elsewhere if they can be */
 	network_set_t unplugged; /* those of both whose uplink has no carrier: running VMs move away if they can */
-	bool unsound;            /* its engine cannot be relied on: disks are led and placed elsewhere if they can be */
-	uint64_t disk_free;      /* bytes for replicas */
-	uint64_t unpromised;     /* of them, to the replicas that it has */
-	uint32_t replicas;       /* that it has */
+	network_set_t cuts;      /* those of @doubts whose only fault is that the overlay to @cut_from is cut */
+	node_set_t cut_from;
+	bool unsound;        /* its engine cannot be relied on: disks are led and placed elsewhere if they can be */
+	uint64_t disk_free;  /* bytes for replicas */
+	uint64_t unpromised; /* of them, to the replicas that it has */
+	uint32_t replicas;   /* that it has */
 	uint64_t memory_bytes;
 	uint64_t foreign_bytes; /* of that, in lasting use by anything but its guests */
 	uint32_t cpus;
@@ -380,6 +382,8 @@ enum scheduler_fate scheduler_forecast_fate(const struct scheduler_forecast *f, 
 /* [any] What becomes of @vm if it is placed on @to. */
 enum scheduler_fate scheduler_takeover_fate(const struct scheduler_view *view, const struct scheduler_vm *vm,
 					    node_id_t to);
+/* No VMs will run on the nodes @gone, so a node that is cut off only from them misses nothing. */
+void scheduler_forget_cuts(struct scheduler_node *nodes, size_t n, node_set_t gone);
 
 /* [any] That reason in words; NULL for SCHEDULER_ALL_GO_ON. */
 const char *scheduler_fate_text(enum scheduler_fate fate);

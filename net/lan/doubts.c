@@ -11,8 +11,9 @@
 #include <string.h>
 
 #define TRY_EVERY (60 * USEC_PER_SEC)
-#define TRY_AGAIN (10 * USEC_PER_SEC)        /* where packets were dropped */
-#define PASSES    2                          /* an inconclusive probe passes too */
+#define TRY_AGAIN (10 * USEC_PER_SEC) /* where packets were dropped, and to look for a change */
+#define PASSES    2                   /* an inconclusive probe passes too */
+#define FAILURES  3
 #define REPEAT    (USEC_PER_SEC * 12 * 3600) /* although nothing has changed */
 
 /* ---- the firewall ---- */
@@ -76,7 +77,7 @@ static bool is_dropped(struct lan *lan, const struct lan_network *n, const struc
 	if (now < t->next || lan->stopping)
 		return t->is_dropped;
 	if (has_passed(t, now)) {
-		t->next = now + TRY_EVERY;
+		t->next = now + TRY_AGAIN;
 		return false;
 	}
 	for (size_t i = 0; i < ARRAY_LEN(p.devices); i++)
@@ -90,13 +91,60 @@ static bool is_dropped(struct lan *lan, const struct lan_network *n, const struc
 	return t->is_dropped;
 }
 
-/* ---- guests that get no address ---- */
+/* ---- the gateway ---- */
 
-#define ASKED_MAX 4 /* a client asks again after some seconds */
+/* dnsmasq may be restarting or slow. The firewall is blamed only after several failures in a row, between which dnsmasq
+ * has always responded to the node itself. */
+static void try_services(struct lan *lan, const struct lan_network *n, struct managed_test *test)
+{
+	struct tried *t = &test->services;
+	struct passage p = {.cancel = &lan->stopping};
+	char from[INET_ADDRSTRLEN];
+	usec_t now = clock_boottime();
+	uint16_t port;
+
+	if (!test->dns.has_passed && !t->is_dropped)
+		test->failures = 0;
+	if (now < t->next || !test->dns.has_passed || lan->stopping)
+		return;
+	memcpy(t->place.card, n->card, sizeof t->place.card);
+	t->next = now + TRY_AGAIN;
+	if (has_passed(t, now) || !find_free(lan, n->subnet, from))
+		return;
+	lan_device(lan->run, "", 1, p.devices[0]);
+	port = passage_blocked_port(&p, n->card, from, test->dns.server, !n->lacks_dhcp);
+	test->failures = port ? test->failures + 1 : 0;
+	t->is_dropped = test->failures >= FAILURES;
+	t->passes = port ? 0 : t->passes + 1;
+	t->next = clock_boottime() + (t->is_dropped ? TRY_AGAIN : port ? USEC_PER_SEC : TRY_EVERY);
+	test->blocked_port = port;
+}
+
+void lan_doubt_gateway(struct lan *lan, const struct lan_network *n, const struct managed *m, struct managed_test *test,
+		       char ret[REASON_BYTES_MAX])
+{
+	if (managed_server_fails(m, ret))
+		return;
+	try_services(lan, n, test);
+	if (dns_test_has_failed(&test->dns))
+		(void)snprintf(
+			ret, REASON_BYTES_MAX,
+			"dnsmasq on '%s' does not respond; allow UDP port 53 in the host firewall, or restart kedged",
+			n->card);
+	else if (test->services.is_dropped)
+		(void)snprintf(
+			ret, REASON_BYTES_MAX,
+			"the host firewall drops %s requests from VMs; allow input from '%s' to UDP ports 53 and 67 "
+			"and TCP port 53",
+			test->blocked_port == DNS_PORT ? "DNS" : "DHCP", n->card);
+}
+
+/* ---- guests that get no address ---- */
 
 /* Only the thread itself takes a card out of the list. */
 static bool is_unanswered(struct lan *lan, const struct lan_place *place)
 {
+	usec_t now = clock_boottime();
 	const struct card *card;
 	bool ret = false;
 
@@ -104,8 +152,21 @@ static bool is_unanswered(struct lan *lan, const struct lan_place *place)
 	card = lan->cards;
 	lan_unlock(lan);
 	for (; card; card = card->next)
-		ret |= card->asked >= ASKED_MAX && strcmp(card->at, place->card) == 0;
+		ret |= lan_awaits_lease(card, now) && strcmp(card->at, place->card) == 0 &&
+		       (!place->vlan || card->vlan == place->vlan);
 	return ret;
+}
+
+bool lan_doubt_leases(struct lan *lan, const struct lan_network *n, const struct lan_place *place,
+		      char ret[REASON_BYTES_MAX])
+{
+	if (n->lacks_dhcp || !is_unanswered(lan, place))
+		return false;
+	(void)snprintf(ret, REASON_BYTES_MAX, "DHCP requests from VMs on '%s' get no response; %s", place->card,
+		       lan_has_gateway(n) ? "allow UDP ports 53 and 67 on that interface in the host firewall"
+		       : n->number        ? "check the VM that serves DHCP, or set dhcp: false"
+					  : "check the DHCP server, the VLAN and the switch port, or set dhcp: false");
+	return true;
 }
 
 /* ---- as a whole ---- */
@@ -128,10 +189,6 @@ void lan_doubt_place(struct lan *lan, const struct lan_network *n, const struct 
 			       "DOCKER-USER -i %s -j "
 			       "ACCEPT, and the same with -o",
 			       card, card);
-	else if (!n->lacks_dhcp && !n->lacks_gateway && is_unanswered(lan, place))
-		(void)snprintf(ret, REASON_BYTES_MAX, "DHCP requests from VMs on '%s' get no response; %s", card,
-			       n->number ? "allow UDP ports 53 and 67 on that interface in the host firewall"
-					 : "check the DHCP server, the VLAN and the switch port");
 }
 
 /* Where a guest's port is in another VLAN than the bridge itself, the node cannot call as a guest. */

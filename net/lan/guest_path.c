@@ -25,6 +25,7 @@ struct lookup {
 	int ifindex; /* of an on-link unicast route; 0: there is none */
 	char source[LAN_ADDRESS_BYTES_MAX];
 	char mac[18]; /* of the neighbour; "": unresolved */
+	bool is_permanent;
 };
 
 static void read_route(struct nlmsghdr *header, struct lookup *l)
@@ -47,6 +48,7 @@ static void read_neighbour(struct nlmsghdr *header, struct lookup *l)
 	const struct nlattr *a = nlmsg_find_attr(header, sizeof(struct ndmsg), NDA_LLADDR);
 	const uint8_t *m = a && nla_len(a) == 6 ? nla_data(a) : NULL;
 
+	l->is_permanent = ((const struct ndmsg *)nlmsg_data(header))->ndm_state & NUD_PERMANENT;
 	if (m)
 		(void)snprintf(l->mac, sizeof l->mac, "%02x:%02x:%02x:%02x:%02x:%02x", m[0], m[1], m[2], m[3], m[4],
 			       m[5]);
@@ -76,17 +78,31 @@ static int request(struct lookup *l, int type, int flags, void *header, size_t s
 	return rc < 0 ? rc : nl_recvmsgs_default(l->sock);
 }
 
+static int read_entry(struct lookup *l)
+{
+	struct ndmsg get = {.ndm_family = (uint8_t)nl_addr_get_family(l->to), .ndm_ifindex = l->ifindex};
+
+	return request(l, RTM_GETNEIGH, 0, &get, sizeof get);
+}
+
+/* As a packet would, it makes the kernel resolve the address or verify a stale entry. It unpins a permanent one. */
+static int use_entry(struct lookup *l)
+{
+	struct ndmsg use = {
+		.ndm_family = (uint8_t)nl_addr_get_family(l->to), .ndm_ifindex = l->ifindex, .ndm_flags = NTF_USE};
+
+	CHECK(!l->is_permanent);
+	return request(l, RTM_NEWNEIGH, NLM_F_CREATE | NLM_F_ACK, &use, sizeof use);
+}
+
 static bool resolve(struct lookup *l)
 {
-	struct ndmsg get = {.ndm_family = (uint8_t)nl_addr_get_family(l->to), .ndm_ifindex = l->ifindex}, use = get;
-
-	use.ndm_flags = NTF_USE;
-	(void)request(l, RTM_GETNEIGH, 0, &get, sizeof get);
-	for (int i = 0; i < RESOLVE_TRIES && !l->mac[0]; i++) {
-		if (i == 0 && request(l, RTM_NEWNEIGH, NLM_F_CREATE | NLM_F_ACK, &use, sizeof use) < 0)
+	(void)read_entry(l);
+	for (int i = 0; i < RESOLVE_TRIES && !l->mac[0] && !l->is_permanent; i++) {
+		if (i == 0 && use_entry(l) < 0)
 			return false;
 		(void)poll(NULL, 0, RESOLVE_PAUSE_MS);
-		if (request(l, RTM_GETNEIGH, 0, &get, sizeof get) < 0)
+		if (read_entry(l) < 0)
 			return false;
 	}
 	return true;
@@ -122,15 +138,35 @@ static bool is_v4_mapped(const struct nl_addr *address)
 	return nl_addr_get_family(address) == AF_INET6 && IN6_IS_ADDR_V4MAPPED(v6);
 }
 
-static int find_path(struct lookup *l, const char *device, const char *mac, struct lan_path *ret, struct err *e)
+/* Looks up the route. Returns a libnl error. Call close_lookup() in any case. */
+static int open_lookup(struct lookup *l, const char *address)
 {
-	struct rtmsg route = {.rtm_family = (uint8_t)nl_addr_get_family(l->to),
-			      .rtm_dst_len = (uint8_t)nl_addr_get_prefixlen(l->to)};
+	struct rtmsg route = {0};
+	int rc;
 
+	*l = (struct lookup){.sock = nl_socket_alloc()};
+	rc = l->sock ? nl_connect(l->sock, NETLINK_ROUTE) : -NLE_NOMEM;
+	if (rc == 0)
+		rc = nl_addr_parse(address, strchr(address, ':') ? AF_INET6 : AF_INET, &l->to);
+	if (rc < 0 || is_v4_mapped(l->to))
+		return rc;
+	route.rtm_family = (uint8_t)nl_addr_get_family(l->to);
+	route.rtm_dst_len = (uint8_t)nl_addr_get_prefixlen(l->to);
 	nl_socket_disable_auto_ack(l->sock);
 	(void)nl_socket_modify_cb(l->sock, NL_CB_VALID, NL_CB_CUSTOM, reply_cb, l);
-	if (is_v4_mapped(l->to) || request(l, RTM_GETROUTE, 0, &route, sizeof route) < 0 ||
-	    !if_indextoname((unsigned)l->ifindex, ret->interface) || !is_adjacent(ret->interface, device))
+	(void)request(l, RTM_GETROUTE, 0, &route, sizeof route);
+	return 0;
+}
+
+static void close_lookup(struct lookup *l)
+{
+	nl_addr_put(l->to);
+	nl_socket_free(l->sock);
+}
+
+static int find_path(struct lookup *l, const char *device, const char *mac, struct lan_path *ret, struct err *e)
+{
+	if (!if_indextoname((unsigned)l->ifindex, ret->interface) || !is_adjacent(ret->interface, device))
 		return err_set(e, -ENETUNREACH, "the node has no direct route to the guest");
 	memcpy(ret->source, l->source, sizeof ret->source);
 	if (!resolve(l))
@@ -142,13 +178,26 @@ static int find_path(struct lookup *l, const char *device, const char *mac, stru
 
 int lan_guest_path(const char *device, const char *mac, const char *address, struct lan_path *ret, struct err *e)
 {
-	struct lookup l = {.sock = nl_socket_alloc()};
-	int rc = l.sock ? nl_connect(l.sock, NETLINK_ROUTE) : -NLE_NOMEM;
+	struct lookup l;
+	int rc = open_lookup(&l, address);
 
-	if (rc == 0)
-		rc = nl_addr_parse(address, strchr(address, ':') ? AF_INET6 : AF_INET, &l.to);
 	rc = rc == 0 ? find_path(&l, device, mac, ret, e) : err_set(e, -EIO, "%s", nl_geterror(rc));
-	nl_addr_put(l.to);
-	nl_socket_free(l.sock);
+	close_lookup(&l);
 	return rc;
+}
+
+struct lan_neighbour lan_neighbour(const char *address)
+{
+	struct lan_neighbour found = {0};
+	struct lookup l;
+
+	if (open_lookup(&l, address) == 0 && l.ifindex) {
+		(void)read_entry(&l);
+		found.interface = (unsigned)l.ifindex;
+		memcpy(found.mac, l.mac, sizeof found.mac);
+		if (!l.is_permanent)
+			(void)use_entry(&l);
+	}
+	close_lookup(&l);
+	return found;
 }

@@ -3,8 +3,6 @@
  * kernel's network lock, nor for a storm of broadcasts. */
 #include "net/lan/lan_internal.h"
 
-#include "net/lan/inspect.h"
-#include "net/lan/links.h"
 #include "net/lan/tables.h"
 #include "net/lan/watch.h"
 
@@ -63,78 +61,9 @@ void lan_emit(struct lan *lan, const struct lan_event *event)
 	lan->notify(lan->ctx);
 }
 
-static void tell(struct lan *lan, const struct card *card, const char *address)
-{
-	struct lan_event event = {.kind = LAN_ADDRESS};
-
-	memcpy(event.vm, card->vm, sizeof event.vm);
-	memcpy(event.device, card->device, sizeof event.device);
-	text_fit(event.address, sizeof event.address, address);
-	lan_emit(lan, &event);
-}
-
-static void reach(struct lan *lan, struct card *card, const char *address)
-{
-	const char *own = lan_own_at(lan, card->at);
-	struct err e = {0};
-
-	if (own && links_reach(own, address, card->mac, &e) < 0)
-		log_warning("vm %s: unreachable from this node: %s", card->vm, e.text);
-	else if (own)
-		lan_solicit(card, own, address);
-}
-
-static void leave(struct lan *lan, const struct card *card, char *address)
-{
-	const char *own = lan_own_at(lan, card->at);
-
-	if (own && address[0])
-		links_leave(own, address);
-	address[0] = '\0';
-}
-
-static char *find_address(struct card *card, const char *address)
-{
-	for (size_t i = 0; i < CARD_ADDRESSES; i++)
-		if (strcmp(card->addresses[i], address) == 0)
-			return card->addresses[i];
-	return NULL;
-}
-
-/* Somebody speaks as @address. An address that the guest had and another machine has now is the other's. */
-static void heard(struct lan *lan, struct card *card, const char *mac, const char *address)
-{
-	char *at = find_address(card, address);
-
-	if (strcmp(mac, card->mac) != 0) {
-		if (at)
-			leave(lan, card, at);
-		return;
-	}
-	if (atomic_exchange(&card->is_awaited, false) && at)
-		tell(lan, card, address);
-	if (at || lan_is_protected(lan, card, address))
-		return;
-	at = card->addresses[card->n_addresses++ % CARD_ADDRESSES];
-	leave(lan, card, at);
-	text_fit(at, LAN_ADDRESS_BYTES_MAX, address);
-	reach(lan, card, address);
-	tell(lan, card, address);
-}
-
-static void count_asked(struct card *card, const uint8_t *frame, size_t n)
-{
-	char mac[18];
-	enum watch_lease what = watch_lease(frame, n, mac);
-
-	if (what != WATCH_NO_LEASE && strcmp(mac, card->mac) == 0)
-		card->asked = what == WATCH_ASKS ? card->asked + 1 : 0;
-}
-
 static void read_card(struct lan *lan, struct card *card)
 {
 	uint8_t frame[WATCH_BYTES_MAX];
-	char mac[18], address[LAN_ADDRESS_BYTES_MAX];
 
 	for (int i = 0; i < FRAMES_A_TURN; i++) {
 		ssize_t n = recv(card->fd, frame, sizeof frame, 0);
@@ -142,33 +71,15 @@ static void read_card(struct lan *lan, struct card *card)
 		if (n < 0 && errno != EINTR)
 			return;
 		if (n > 0)
-			count_asked(card, frame, (size_t)n);
-		if (n > 0 && watch_address(frame, (size_t)n, mac, address))
-			heard(lan, card, mac, address);
+			lan_learn(lan, card, frame, (size_t)n);
 	}
-}
-
-/* The neighbour entries on the node's own device are the addresses that the previous kedged had learned. */
-static void recall(struct lan *lan, struct card *card, const char *own)
-{
-	struct inspect_list known = inspect_list(own, INSPECT_NEIGHBOURS);
-
-	for (size_t i = 0; i < known.n; i++)
-		if (strcmp(known.v[i].mac, card->mac) == 0)
-			heard(lan, card, card->mac, known.v[i].address);
-	free(known.v);
 }
 
 static void open_card(struct lan *lan, struct card *card)
 {
-	const char *own = lan_own_at(lan, card->at);
 	struct err e = {0};
 
-	for (size_t i = 0; i < CARD_ADDRESSES; i++)
-		if (card->addresses[i][0])
-			reach(lan, card, card->addresses[i]);
-	if (own && card->n_addresses == 0)
-		recall(lan, card, own);
+	lan_resume_addresses(lan, card);
 	card->fd = watch_open(card->device, &e);
 	if (card->fd < 0 && !card->told)
 		log_warning("vm %s: cannot detect its IP addresses: %s", card->vm, e.text);
@@ -178,8 +89,7 @@ static void open_card(struct lan *lan, struct card *card)
 static void close_card(struct lan *lan, struct card *card)
 {
 	lan_note_departure(lan, card);
-	for (size_t i = 0; i < CARD_ADDRESSES; i++)
-		leave(lan, card, card->addresses[i]);
+	lan_leave_addresses(lan, card);
 	lan_unlisten(card);
 	free(card);
 }
@@ -251,11 +161,12 @@ static void look_around(struct lan *lan, struct card *cards)
 	usec_t now = clock_boottime();
 	struct lan_place place;
 	struct err e = {0};
+	bool is_tick = now >= lan->next_tick; /* the tests count these, so further looks must not hurry them */
 	int rc;
 
-	if (!take_look_now(lan) && now < lan->next_look && lan->had_cards == (cards != NULL))
+	if (!take_look_now(lan) && !is_tick && now < lan->next_look && lan->had_cards == (cards != NULL))
 		return;
-	lan->next_look = now + LOOK_EVERY_MS * USEC_PER_MS;
+	lan->next_look = USEC_INFINITY;
 	lan->had_cards = cards != NULL;
 	lan_keep_tables(lan);
 	lan_keep_own(lan, cards);
@@ -263,9 +174,16 @@ static void look_around(struct lan *lan, struct card *cards)
 	lan_lock(lan);
 	text_fit(lan->problem, sizeof lan->problem, rc < 0 ? e.text : "");
 	lan_unlock(lan);
-	lan_look_at_networks(lan);
-	for (struct card *i = cards; i; i = i->next)
+	lan_look_at_networks(lan, is_tick);
+	for (struct card *i = cards; i; i = i->next) {
 		lan_keep_device(lan, i);
+		if (is_tick && i->fd >= 0 && !i->is_paused)
+			lan_verify_addresses(lan, i);
+	}
+	if (is_tick)
+		lan->next_tick = clock_boottime() + LOOK_EVERY_MS * USEC_PER_MS;
+	if (lan->next_look > lan->next_tick)
+		lan->next_look = lan->next_tick;
 }
 
 static void turn(struct lan *lan)
@@ -356,6 +274,7 @@ void lan_watch(struct lan *lan, const char *vm, const char *device, const char *
 	(void)snprintf(card->device, sizeof card->device, "%s", device);
 	(void)snprintf(card->mac, sizeof card->mac, "%s", mac);
 	text_fit(card->expected, sizeof card->expected, expected);
+	lan_expect_addresses(card);
 	card->fd = -1;
 	lan_lock(lan);
 	card->next = lan->cards;
@@ -377,6 +296,24 @@ void lan_set_changing(struct lan *lan, const char *vm, bool is_changing)
 	for (struct card *i = lan->cards; i; i = i->next)
 		if (strcmp(i->vm, vm) == 0)
 			i->is_changing = is_changing;
+	lan_unlock(lan);
+}
+
+void lan_set_paused(struct lan *lan, const char *vm, bool is_paused)
+{
+	lan_lock(lan);
+	for (struct card *i = lan->cards; i; i = i->next)
+		if (strcmp(i->vm, vm) == 0)
+			i->is_paused = is_paused;
+	lan_unlock(lan);
+}
+
+void lan_set_forwarding(struct lan *lan, const char *device, bool forwards)
+{
+	lan_lock(lan);
+	for (struct card *i = lan->cards; i; i = i->next)
+		if (strcmp(i->device, device) == 0)
+			i->may_proxy = forwards;
 	lan_unlock(lan);
 }
 
@@ -425,6 +362,7 @@ void lan_set_networks(struct lan *lan, const struct lan_network *networks, size_
 		memcpy(lan->networks, networks, n * sizeof *networks);
 		memset(lan->problems, 0, sizeof lan->problems);
 		memset(lan->doubts, 0, sizeof lan->doubts);
+		memset(lan->findings, 0, sizeof lan->findings);
 		memset(lan->unplugged, 0, sizeof lan->unplugged);
 		lan->look_now = true;
 		lan_wake(lan);
@@ -461,6 +399,36 @@ bool lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX])
 		return false;
 	calls_doubt(lan->calls, network, ret);
 	return ret[0] != '\0';
+}
+
+struct lan_finding lan_network_finding(struct lan *lan, size_t i)
+{
+	struct lan_finding ret;
+
+	lan_lock(lan);
+	ret = lan->findings[i];
+	lan_unlock(lan);
+	return ret;
+}
+
+struct lan_upstream lan_upstream(struct lan *lan)
+{
+	struct lan_upstream ret;
+
+	lan_lock(lan);
+	ret = lan->upstream;
+	lan_unlock(lan);
+	return ret;
+}
+
+void lan_set_peers(struct lan *lan, node_set_t peers)
+{
+	lan->peers = peers;
+}
+
+void lan_set_static(struct lan *lan, bool lacks_dhcp)
+{
+	lan->lacks_dhcp = lacks_dhcp;
 }
 
 bool lan_network_is_unplugged(struct lan *lan, size_t i)

@@ -6,11 +6,13 @@
 #define KEDGE_LAN_LAN_H
 
 #include "base/base.h"
+#include "base/node_set.h"
 #include "net/lan/assigned.h"
 #include "net/lan/policy.h"
 #include "net/lan/service.h"
 
 #include <net/if.h>
+#include <string.h>
 
 /* Where guests are connected. */
 struct lan_place {
@@ -27,6 +29,12 @@ int lan_find(const char *listen, struct lan_place *ret, struct err *e) KEDGE_MUS
 
 /* [any] The address in @listen: "10.0.0.1:7443" or "[fd00::1]:7443". */
 void lan_host(const char *listen, char ret[LAN_ADDRESS_BYTES_MAX]);
+
+/* [any] Nodes on the loopback interface share a machine, whose settings and networks are not theirs to judge. */
+static inline bool lan_is_loopback(const char *listen)
+{
+	return strncmp(listen, "127.", 4) == 0 || strncmp(listen, "[::1]", 5) == 0;
+}
 
 /* A network as it is on this node. */
 struct lan_network {
@@ -98,14 +106,23 @@ struct lan_path {
 int lan_guest_path(const char *device, const char *mac, const char *address, struct lan_path *ret,
 		   struct err *e) KEDGE_MUST_CHECK;
 
+struct lan_neighbour {
+	unsigned interface; /* the index; 0: the address is not directly on a network of this node */
+	char mac[18];       /* "": unresolved */
+};
+
+/* [worker] Where the kernel would send a packet for @address now. It does not wait, but has the entry refreshed. */
+struct lan_neighbour lan_neighbour(const char *address);
+
 /* ---- the node's own way to its guests, and their addresses ---- */
 
 struct lan;
 
 enum lan_event_kind {
-	LAN_ADDRESS,     /* the guest @vm uses @address on @device */
-	LAN_DEVICE_LOST, /* @device of @vm was deleted or detached, and can be created again */
-	LAN_RESTORED,    /* @text names kernel state that was changed from outside and has been restored */
+	LAN_ADDRESS,         /* the guest @vm uses @address on @device */
+	LAN_ADDRESS_EXPIRED, /* it has given that up, or has not confirmed an expected address */
+	LAN_DEVICE_LOST,     /* @device of @vm was deleted or detached, and can be created again */
+	LAN_RESTORED,        /* @text names kernel state that was changed from outside and has been restored */
 };
 
 struct lan_event {
@@ -129,13 +146,17 @@ bool lan_subnet(const char *text, uint32_t *ret_first, uint32_t *ret_last);
 /* The name of the bridge of the network @number that the cluster makes. */
 void lan_bridge(uint32_t number, char ret[IFNAMSIZ]);
 
-/* [loop] The guest @vm runs with a card @mac, whose device is @device. @expected: the addresses that it is known
- * to have on any NIC, separated by commas. */
+/* [loop] The guest @vm runs with a card @mac, whose device is @device. @expected: the addresses that it has or
+ * had on any NIC, separated by commas. Each is reported once it is confirmed. */
 void lan_watch(struct lan *lan, const char *vm, const char *device, const char *mac, const char *expected);
 /* [loop] All guests that outlived the previous kedged are watched now; routes to any others can be removed. */
 void lan_guests_adopted(struct lan *lan);
 /* [loop] While the hypervisor changes the NICs of @vm, their devices are not restored. */
 void lan_set_changing(struct lan *lan, const char *vm, bool is_changing);
+/* [loop] While the guest does not execute, its addresses do not age. */
+void lan_set_paused(struct lan *lan, const char *vm, bool is_paused);
+/* [loop] The guest behind @device is a router, which may reply for addresses that are not its own. */
+void lan_set_forwarding(struct lan *lan, const char *device, bool forwards);
 /* [loop] It has ended. */
 void lan_unwatch(struct lan *lan, const char *vm);
 /* [loop] Report the next address that @vm uses, even if it is known. */
@@ -153,6 +174,28 @@ void lan_network_problem(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX]);
 /* [loop] Why guests would not be heard in the @i-th of them, or, behind the last one, in `lan`; "": they would.
  * Returns whether the reason is that no other node answers there. */
 bool lan_network_doubt(struct lan *lan, size_t i, char ret[REASON_BYTES_MAX]);
+/* The rest of what this node has found out about a network. It takes the other nodes' findings to judge it. */
+struct lan_finding {
+	bool is_dhcp;                  /* the doubt is that guests get no lease */
+	node_set_t unreached, unheard; /* overlay traffic is lost with these nodes, and from these */
+	uint16_t port;                 /* UDP, of the overlay */
+};
+
+/* What this node offers as a gateway. Where both of a pair are false, it is not known. */
+struct lan_upstream {
+	bool has_route, lacks_route; /* a default route */
+	bool has_dns, lacks_dns;     /* a server that responds to what dnsmasq forwards */
+	bool is_refused;             /* no server is configured, or it refuses */
+};
+
+/* [loop] Of the same network. */
+struct lan_finding lan_network_finding(struct lan *lan, size_t i);
+/* [loop] All is unknown while no network has a gateway. */
+struct lan_upstream lan_upstream(struct lan *lan);
+/* [loop] The overlays are tested with @peers: the nodes to which this one is connected. */
+void lan_set_peers(struct lan *lan, node_set_t peers);
+/* [loop] No DHCP server is expected in `lan`. */
+void lan_set_static(struct lan *lan, bool lacks_dhcp);
 /* [loop] Whether the uplink of that network is down or has no carrier. */
 bool lan_network_is_unplugged(struct lan *lan, size_t i);
 /* [loop] VMs have other networks, but none `lan`: this node says nothing there in the name of others. */
@@ -184,10 +227,12 @@ struct lan_balancer {
 	} check;
 	struct lan_backend {
 		char vm[NAME_BYTES_MAX];
-		uint32_t addresses[4];  /* host byte order, or 0; the first one in the backend network is used */
-		bool is_withheld;       /* it is probed, but gets no new connections */
-		uint32_t skipped_ports; /* a bit for each of @ports that it does not serve */
-		uint16_t check_port;    /* instead of check.port, if it skips some ports */
+		uint32_t addresses[VM_CARDS_MAX]; /* host byte order, or 0; the first one in the backend network is used
+						   */
+		bool is_withheld;                 /* it is probed, but gets no new connections */
+		uint32_t skipped_ports;           /* a bit for each of @ports that it does not serve */
+		uint16_t check_port;              /* instead of check.port, if it skips some ports */
+		uint64_t macs[3]; /* of its NICs in the backend network, as lan_mac_number(); none: any */
 	} backends[BACKENDS_MAX];
 };
 

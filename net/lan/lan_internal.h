@@ -6,12 +6,15 @@
 #include "net/lan/calls.h"
 #include "net/lan/cipher.h"
 #include "net/lan/forward.h"
+#include "net/lan/gateway_test.h"
+#include "net/lan/heartbeat.h"
 #include "net/lan/lan.h"
+#include "net/lan/learned.h"
 #include "net/lan/managed.h"
 
 #include <pthread.h>
 
-#define CARD_ADDRESSES 8 /* that a card may have; more push out the oldest */
+#define CARD_ADDRESSES ((size_t)LEARNED_MAX)
 #define PROTECTED_MAX  (NODES_MAX + 1)
 
 /* A guest's card. */
@@ -20,21 +23,23 @@ struct card {
 	char vm[NAME_BYTES_MAX];
 	char device[IFNAMSIZ];
 	char mac[18];
-	char addresses[CARD_ADDRESSES][LAN_ADDRESS_BYTES_MAX];
-	size_t n_addresses; /* heard; the last of them are there */
-	int fd;             /* -1: not open yet */
-	bool told;          /* that it cannot be opened */
-	bool ended;         /* under the lock */
-	uint64_t givens;    /* of struct lan, that its filter knows */
-	unsigned asked;     /* for an address, since it was answered last */
-	char at[IFNAMSIZ];  /* the card or the bridge that its device is on */
-	unsigned index;     /* of the device; 0 until lan_locate() */
-	uint32_t vlan;      /* of a bridge port */
+	struct learned learned;
+	char addresses[CARD_ADDRESSES][LAN_ADDRESS_BYTES_MAX]; /* those of them that are routed to it; else "" */
+	int fd;                                                /* -1: not open yet */
+	bool told;                                             /* that it cannot be opened */
+	bool ended;                                            /* under the lock */
+	uint64_t givens;                                       /* of struct lan, that its filter knows */
+	unsigned asked;                                        /* for an address, since it was answered last */
+	usec_t asked_at;
+	bool rests;        /* between its attempts */
+	char at[IFNAMSIZ]; /* the card or the bridge that its device is on */
+	unsigned index;    /* of the device; 0 until lan_locate() */
+	uint32_t vlan;     /* of a bridge port */
 	bool is_port, is_ours, was_up, was_missing;
 	bool is_changing;                /* under the lock */
 	char expected[REASON_BYTES_MAX]; /* addresses that its VM had before */
 	unsigned solicitations;
-	_Atomic bool is_awaited;
+	_Atomic bool is_awaited, is_paused, may_proxy;
 	usec_t next_solicitation;
 };
 
@@ -45,6 +50,15 @@ struct tried {
 	uint64_t version; /* passage_version() */
 	unsigned passes;  /* in a row, with that version */
 	bool is_dropped;
+};
+
+/* The tests of a managed network. */
+struct managed_test {
+	struct heartbeat heartbeat;
+	struct dns_test dns;
+	struct tried services; /* whether guests get through to dnsmasq */
+	unsigned failures;     /* of that, in a row */
+	uint16_t blocked_port;
 };
 
 /* The node's own device at a card with guests. */
@@ -71,13 +85,15 @@ struct lan {
 	char listen[ADDRESS_BYTES_MAX];
 	struct own own[OWN_MAX];
 	bool is_clean, had_cards, look_now;
-	usec_t next_look;
+	usec_t next_look, next_tick;
 	usec_t next_tables_open; /* only the loop uses it */
 	void (*notify)(void *ctx);
 	void *ctx;
 	pthread_t thread;
 	int wake;
-	struct managed *managed[NETWORKS_MAX]; /* those that the cluster makes; NULL: none */
+	struct managed *managed[NETWORKS_MAX];    /* those that the cluster makes; NULL: none */
+	struct managed_test *tests[NETWORKS_MAX]; /* of these */
+	struct upstream_test upstream_test;
 	char run[PATH_BYTES_MAX];
 	struct calls *calls;
 	struct tried tried[NETWORKS_MAX + 1];
@@ -92,7 +108,10 @@ struct lan {
 	bool knows_guests;     /* @has_guests, read before this iteration's cards */
 	pthread_mutex_t lock;  /* of what follows */
 	_Atomic bool stopping;
-	_Atomic bool is_balancing;
+	_Atomic bool is_balancing, lacks_dhcp;
+	_Atomic node_set_t peers;
+	struct lan_finding findings[NETWORKS_MAX + 1];
+	struct lan_upstream upstream;
 	_Atomic bool has_given;
 	bool has_guests, has_networks; /* the agent has reported them since it started */
 	bool unplugged[NETWORKS_MAX + 1];
@@ -135,8 +154,20 @@ void lan_keep_detours(struct lan *lan, struct own *own, const struct card *cards
 /* The device that reaches guests at @card; NULL: they are reached as all others are. */
 const char *lan_own_at(const struct lan *lan, const char *card);
 
+/* nic_addresses.c: [any] before @card is listed, prepare it to confirm its expected addresses. */
+void lan_expect_addresses(struct card *card);
+/* Route its addresses again, and adopt those of the previous kedged. */
+void lan_resume_addresses(struct lan *lan, struct card *card);
+void lan_leave_addresses(struct lan *lan, struct card *card);
+/* Process a frame from its socket. */
+void lan_learn(struct lan *lan, struct card *card, const uint8_t *bytes, size_t n);
+/* Probe and expire its addresses; once per tick. */
+void lan_verify_addresses(struct lan *lan, struct card *card);
+/* Whether its guest has no IPv4 address in use, and keeps requesting one in vain. */
+bool lan_awaits_lease(const struct card *card, usec_t now);
+
 /* solicit.c: ask the guest for @address by ARP or NDP, through the interface @from, if they share a subnet. */
-void lan_solicit(const struct card *card, const char *from, const char *address);
+bool lan_solicit(const struct card *card, const char *from, const char *address);
 /* Ask for the expected addresses that none of @cards has. True: call it again after SOLICIT_EVERY_MS. */
 bool lan_solicit_expected(const struct lan *lan, const struct card *cards, struct card *card);
 /* The same for a guest that has left, which must learn the MAC address that other hosts use for this node. */
@@ -147,10 +178,16 @@ void lan_solicit_unresolved(const struct own *own, const struct card *cards);
 #define SOLICIT_EVERY_MS 200
 
 /* networks.c: keep what the cluster makes, and say what is wrong with the others. */
-void lan_look_at_networks(struct lan *lan);
+void lan_look_at_networks(struct lan *lan, bool is_tick);
 /* doubts.c: why guests at @place would not be heard; "": they would, as far as this node alone can tell. */
 void lan_doubt_place(struct lan *lan, const struct lan_network *n, const struct lan_place *place,
 		     char ret[REASON_BYTES_MAX]);
+/* The same for the gateway of the managed network @m. */
+void lan_doubt_gateway(struct lan *lan, const struct lan_network *n, const struct managed *m, struct managed_test *test,
+		       char ret[REASON_BYTES_MAX]);
+/* The same by the guests' own DHCP requests, which show a fault but not its cause. Returns whether there is one. */
+bool lan_doubt_leases(struct lan *lan, const struct lan_network *n, const struct lan_place *place,
+		      char ret[REASON_BYTES_MAX]);
 /* The nodes call each other there, if they can. */
 void lan_add_call(const struct lan_network *n, const struct lan_place *place, bool is_silent,
 		  struct calls_place *places, size_t *n_places);

@@ -20,11 +20,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#define OVERHEAD    50 /* bytes of a frame that the tunnel needs; more by IPv6 */
-#define OVERHEAD_6  70
-#define VXLAN_PORT  4789 /* inside the encryption; the other one is the nodes' own */
-#define DAYS        (24 * 3600 * USEC_PER_SEC)
-#define AGAIN_AFTER 2 /* seconds, for a server that has ended */
+#define OVERHEAD     50 /* bytes of a frame that the tunnel needs; more by IPv6 */
+#define OVERHEAD_6   70
+#define VXLAN_PORT   4789 /* inside the encryption; the other one is the nodes' own */
+#define DAYS         (24 * 3600 * USEC_PER_SEC)
+#define AGAIN_AFTER  2 /* seconds, for a server that has ended */
+#define STABLE_AFTER (4 * USEC_PER_SEC * AGAIN_AFTER)
 
 struct managed {
 	uint32_t number;
@@ -37,6 +38,8 @@ struct managed {
 	pthread_t server;
 	bool is_served;
 	_Atomic bool stopping;
+	_Atomic int status;                /* of its last exit */
+	_Atomic usec_t exited, failing_at; /* when that was, and the last one that followed another */
 };
 
 /* "10.9.0.0/24" */
@@ -342,6 +345,12 @@ static void *serve(void *ctx)
 		rc = child_run(&c, &said);
 
 		if (!m->stopping) {
+			usec_t now = clock_boottime();
+
+			m->status = rc;
+			if (m->exited && now < m->exited + STABLE_AFTER)
+				m->failing_at = now;
+			m->exited = now;
 			log_warning("network: dnsmasq exited (%d), restarting it: %.200s", rc, (char *)said.data);
 			(void)sleep(AGAIN_AFTER);
 		}
@@ -541,6 +550,22 @@ struct managed *managed_keep(struct managed *m, const struct managed_plan *p, st
 bool managed_was_restored(const struct managed *m)
 {
 	return m->was_restored;
+}
+
+/* The exit statuses are those of a shell, and of dnsmasq(8). */
+bool managed_server_fails(const struct managed *m, char ret[REASON_BYTES_MAX])
+{
+	int status = m->status;
+
+	if (!m->failing_at || clock_boottime() >= m->failing_at + STABLE_AFTER)
+		return false;
+	(void)snprintf(ret, REASON_BYTES_MAX, "no DHCP or DNS: %s",
+		       status == 127 ? "dnsmasq is missing; apt install dnsmasq-base"
+		       : status == 2
+			       ? "dnsmasq cannot bind port 53 or 67; make the program that has it (ss -lntup) listen "
+				 "only on its own interfaces"
+			       : "dnsmasq keeps exiting; see journalctl -u kedged");
+	return true;
 }
 
 uint32_t managed_number(const struct managed *m)

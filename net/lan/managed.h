@@ -26,6 +26,9 @@ uint32_t managed_number(const struct managed *m);
 /* Whether the last managed_keep() undid a change from outside. */
 bool managed_was_restored(const struct managed *m);
 
+/* True: its dnsmasq keeps exiting, and @ret says why and what to do. */
+bool managed_server_fails(const struct managed *m, char ret[REASON_BYTES_MAX]);
+
 /* The UDP port that the network uses on the wire. */
 uint16_t managed_port(const struct lan_network *network, const char *listen);
 /* Delete the tunnels that occupy a UDP port which @networks do not assign to them. */

@@ -82,6 +82,17 @@ static void keep_managed(struct lan *lan, const struct lan_network *network, str
 	free(given);
 }
 
+static void free_managed(struct lan *lan, size_t i, bool forever)
+{
+	lan->managed[i] = managed_free(lan->managed[i], forever);
+	if (!lan->tests[i])
+		return;
+	heartbeat_close(&lan->tests[i]->heartbeat);
+	dns_test_close(&lan->tests[i]->dns);
+	free(lan->tests[i]);
+	lan->tests[i] = NULL;
+}
+
 static void drop_managed(struct lan *lan, const struct lan_network *networks, size_t n)
 {
 	for (size_t i = 0; i < NETWORKS_MAX; i++) {
@@ -90,7 +101,7 @@ static void drop_managed(struct lan *lan, const struct lan_network *networks, si
 		for (size_t k = 0; k < n && lan->managed[i]; k++)
 			is_wanted |= networks[k].number == managed_number(lan->managed[i]);
 		if (lan->managed[i] && !is_wanted)
-			lan->managed[i] = managed_free(lan->managed[i], true);
+			free_managed(lan, i, true);
 	}
 }
 
@@ -126,8 +137,7 @@ static void keep_all_managed(struct lan *lan, const struct lan_network *networks
 	drop_managed(lan, networks, n);
 	if (!any_encrypted && (any || lan->cipher.plan.len > 0))
 		cipher_remove(&lan->cipher);
-	/* Nodes on the loopback interface share a machine, whose settings they must leave alone. */
-	lan->forward.admits_dnat = lan->is_balancing && strncmp(lan->listen, "127.", 4) != 0;
+	lan->forward.admits_dnat = lan->is_balancing && !lan_is_loopback(lan->listen);
 	if (any)
 		managed_release_ports(networks, n, lan->listen);
 	for (int encrypt = 1; encrypt >= 0; encrypt--)
@@ -165,26 +175,95 @@ static bool lacks_carrier(const struct lan_network *network, const struct lan_pl
 	return true;
 }
 
+/* One look at one network. */
+struct look {
+	const struct lan_network *network;
+	char doubt[REASON_BYTES_MAX];
+	bool is_unplugged;
+	struct lan_finding finding;
+	uint32_t resolver; /* the address of its dnsmasq, unless that has failed */
+};
+
+/* The other nodes are the hosts among the peers. */
+static node_set_t overlay_peers(struct lan *lan)
+{
+	node_set_t hosts = 0;
+
+	lan_lock(lan);
+	for (node_id_t node = 1; node < PROTECTED_MAX; node++)
+		hosts |= lan->protected[node][0] ? node_set_of(node) : 0;
+	lan_unlock(lan);
+	return hosts & lan->peers;
+}
+
+static void test_managed(struct lan *lan, struct look *look, bool is_tick)
+{
+	const struct lan_network *n = look->network;
+	struct managed **m = n->number && !lan_is_loopback(lan->listen) ? find_managed(lan, n->number) : NULL;
+	struct managed_test *test;
+	uint32_t first, last;
+
+	if (!m || !*m)
+		return;
+	if (!lan->tests[m - lan->managed])
+		lan->tests[m - lan->managed] = xcalloc(1, sizeof *test);
+	test = lan->tests[m - lan->managed];
+	if (is_tick)
+		heartbeat_tick(&test->heartbeat, n->card, overlay_peers(lan));
+	look->finding.unreached = heartbeat_unreached(&test->heartbeat);
+	look->finding.unheard = heartbeat_unheard(&test->heartbeat);
+	look->finding.port = managed_port(n, lan->listen);
+	if (n->lacks_gateway || !lan_subnet(n->subnet, &first, &last)) {
+		dns_test_close(&test->dns);
+		return;
+	}
+	if (is_tick)
+		dns_test_tick(&test->dns, first + 1);
+	if (!look->doubt[0])
+		lan_doubt_gateway(lan, n, *m, test, look->doubt);
+	look->resolver = dns_test_has_failed(&test->dns) ? 0 : first + 1;
+}
+
 /* What was found, @i-th, unless the list has changed meanwhile: then it is looked at again at once. */
-static void keep_found(struct lan *lan, size_t i, const char *problem, const char *doubt, bool is_unplugged)
+static void keep_found(struct lan *lan, size_t i, const char *problem, const struct look *look)
 {
 	lan_lock(lan);
 	if (!lan->look_now && i < lan->n_networks)
 		text_fit(lan->problems[i], sizeof lan->problems[i], problem);
 	if (!lan->look_now) {
-		text_fit(lan->doubts[i], sizeof lan->doubts[i], doubt);
-		lan->unplugged[i] = is_unplugged;
+		text_fit(lan->doubts[i], sizeof lan->doubts[i], look->doubt[0] ? look->doubt : lan->tables_problem);
+		lan->unplugged[i] = look->is_unplugged;
+		lan->findings[i] = look->finding;
 	}
 	lan_unlock(lan);
 }
 
-void lan_look_at_networks(struct lan *lan)
+static void test_upstream(struct lan *lan, bool has_gateway, uint32_t resolver)
+{
+	if (has_gateway && !lan_is_loopback(lan->listen))
+		upstream_test_tick(&lan->upstream_test, resolver);
+	else
+		upstream_test_close(&lan->upstream_test);
+	lan_lock(lan);
+	lan->upstream = upstream_test_result(&lan->upstream_test);
+	lan_unlock(lan);
+}
+
+static void test_network(struct lan *lan, struct look *look, const struct lan_place *place, bool is_tick)
+{
+	lan_doubt_place(lan, look->network, place, look->doubt);
+	test_managed(lan, look, is_tick);
+	look->finding.is_dhcp = !look->doubt[0] && lan_doubt_leases(lan, look->network, place, look->doubt);
+}
+
+void lan_look_at_networks(struct lan *lan, bool is_tick)
 {
 	struct lan_network networks[NETWORKS_MAX + 1];
 	struct calls_place calls[CALLS_PLACES_MAX];
 	size_t n, n_calls = 0;
 	struct err errors[NETWORKS_MAX + 1] = {0};
-	bool is_unused, has_networks;
+	bool is_unused, has_networks, has_gateway = false;
+	uint32_t resolver = 0;
 
 	lan_lock(lan);
 	n = lan->n_networks;
@@ -192,23 +271,27 @@ void lan_look_at_networks(struct lan *lan)
 	is_unused = lan->is_unused;
 	has_networks = lan->has_networks;
 	lan_unlock(lan);
-	networks[n] = (struct lan_network){.name = "lan", .is_lan = true};
+	networks[n] = (struct lan_network){.name = "lan", .is_lan = true, .lacks_dhcp = lan->lacks_dhcp};
 	if (has_networks)
 		keep_all_managed(lan, networks, n, errors);
 	for (size_t i = 0; i <= n; i++) {
+		struct look look = {.network = &networks[i]};
 		struct lan_place place;
 		struct err *e = &errors[i];
-		char doubt[REASON_BYTES_MAX] = "";
 		int rc = e->code < 0 ? e->code : find_place(lan, i, &networks[i], &place, e);
-		bool is_unplugged = rc == 0 ? lacks_carrier(&networks[i], &place, doubt) : rc == -ENETDOWN;
 
-		if (rc == 0 && !is_unplugged) {
-			lan_doubt_place(lan, &networks[i], &place, doubt);
+		look.is_unplugged = rc == 0 ? lacks_carrier(&networks[i], &place, look.doubt) : rc == -ENETDOWN;
+		if (rc == 0 && !look.is_unplugged) {
+			test_network(lan, &look, &place, is_tick);
 			lan_add_call(&networks[i], &place, i == n && is_unused, calls, &n_calls);
 		}
-		keep_found(lan, i, rc < 0 ? e->text : "", doubt[0] ? doubt : lan->tables_problem, is_unplugged);
+		keep_found(lan, i, rc < 0 ? e->text : "", &look);
+		has_gateway |= lan_has_gateway(&networks[i]);
+		resolver = resolver ? resolver : look.resolver;
 	}
 	calls_set(lan->calls, calls, n_calls);
+	if (is_tick)
+		test_upstream(lan, has_gateway, resolver);
 }
 
 void lan_set_balancing(struct lan *lan, bool is_balancing)
@@ -223,7 +306,8 @@ void lan_close_networks(struct lan *lan)
 {
 	for (size_t i = 0; i < NETWORKS_MAX; i++)
 		if (lan->managed[i])
-			lan->managed[i] = managed_free(lan->managed[i], false);
+			free_managed(lan, i, false);
+	upstream_test_close(&lan->upstream_test);
 	cipher_free(&lan->cipher);
 	free(lan->forward.v);
 }

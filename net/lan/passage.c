@@ -4,6 +4,7 @@
 
 #include "net/lan/bridge.h"
 #include "net/lan/frame.h"
+#include "net/lan/gateway_test.h"
 #include "net/lan/links.h"
 #include "net/lan/tables.h"
 
@@ -202,4 +203,93 @@ bool passage_out(const struct passage *p, const char *bridge, const char *from, 
 	links_leave(card, OUTSIDE);
 	unplug(p, 0, fd);
 	return ret;
+}
+
+/* ---- the gateway's own services ---- */
+
+#define DHCP_SERVER  67
+#define DHCP_CLIENT  68
+#define DHCP_BYTES   300
+#define SERVER_TRIES 5 /* a program responds, not the kernel */
+
+/* Repeat @request until a frame of the kind @wanted returns. That of DHCP comes from the node's own address. */
+static bool is_responded(const struct passage *p, int tap, const struct lan_frame *request, enum frame_kind wanted,
+			 int tries)
+{
+	uint8_t out[HEADER + LAN_FRAME_BYTES] = {0}, in[HEADER + ETH_FRAME_LEN];
+	const size_t size = HEADER + frame_build(request, out + HEADER);
+	usec_t next = 0;
+	struct lan_frame f;
+
+	while (!p->cancel || !*p->cancel) {
+		ssize_t n = poll(&(struct pollfd){.fd = tap, .events = POLLIN}, 1, next ? POLL_MS : 0) > 0
+				    ? read(tap, in, sizeof in)
+				    : 0;
+
+		if (n > HEADER && frame_parse(in + HEADER, (size_t)n - HEADER, &f) && f.kind == wanted &&
+		    lan_ip_equal(&f.to, &request->from) && f.from_port == request->to_port)
+			return true;
+		if (clock_boottime() < next)
+			continue;
+		if (tries-- == 0)
+			return false;
+		next = clock_boottime() + WAIT_MS * USEC_PER_MS;
+		(void)!write(tap, out, size);
+	}
+	return true;
+}
+
+/* DHCPINFORM requests no lease (RFC 2131, 3.4). */
+static void write_inform(const struct lan_frame *f, uint8_t ret[DHCP_BYTES])
+{
+	static const uint8_t head[] = {1, 1, ETH_ALEN, 0, 'k', 'e', 'd', 'g'},
+			     options[] = {99, 130, 83, 99, 53, 1, 8, 255};
+
+	memset(ret, 0, DHCP_BYTES);
+	memcpy(ret, head, sizeof head);
+	memcpy(ret + 12, f->from.bytes, 4);
+	memcpy(ret + 28, &f->sender, ETH_ALEN);
+	memcpy(ret + 236, options, sizeof options);
+}
+
+/* The ARP request shows that the port works, and tells the kernel where to send the responses. */
+static uint16_t find_blocked(const struct passage *p, int tap, struct lan_frame *f, bool has_dhcp)
+{
+	uint8_t inform[DHCP_BYTES];
+	struct lan_frame dns = *f, dhcp;
+
+	if (!is_responded(p, tap, f, FRAME_ADVERTISE, AT_ALL))
+		return 0;
+	dns.kind = FRAME_UDP;
+	dhcp = dns;
+	dns.from_port = (uint16_t)(0xc000 | random_u64());
+	dns.to_port = DNS_PORT;
+	dns.payload = dns_test_query;
+	dns.payload_bytes = sizeof dns_test_query;
+	if (!is_responded(p, tap, &dns, FRAME_UDP, SERVER_TRIES))
+		return DNS_PORT;
+	write_inform(f, inform);
+	dhcp.from_port = DHCP_CLIENT;
+	dhcp.to_port = DHCP_SERVER;
+	dhcp.payload = inform;
+	dhcp.payload_bytes = sizeof inform;
+	return has_dhcp && !is_responded(p, tap, &dhcp, FRAME_UDP, SERVER_TRIES) ? DHCP_SERVER : 0;
+}
+
+uint16_t passage_blocked_port(const struct passage *p, const char *bridge, const char *from, uint32_t gateway,
+			      bool has_dhcp)
+{
+	struct lan_frame f = {.kind = FRAME_SOLICIT};
+	int fd = plug(p, 0, bridge, 0);
+	uint16_t port = 0;
+	char mac[18];
+
+	links_address(bridge, mac);
+	(void)ether_aton_r(macs[0], &f.sender);
+	(void)ether_aton_r(mac, &f.receiver);
+	memcpy(f.to.bytes, &(uint32_t){htonl(gateway)}, sizeof gateway);
+	if (fd >= 0 && lan_ip_parse(from, &f.from))
+		port = find_blocked(p, fd, &f, has_dhcp);
+	unplug(p, 0, fd);
+	return port;
 }

@@ -22,4 +22,8 @@ bool passage_through(const struct passage *p, const char *bridge, uint32_t vlan)
 /* From the cluster's own network behind @bridge, as the free address @from, to whatever is behind @card. */
 bool passage_out(const struct passage *p, const char *bridge, const char *from, const char *card);
 
+/* From that network to DNS and DHCP at its @gateway. Returns a UDP port at which there is no response, or 0. */
+uint16_t passage_blocked_port(const struct passage *p, const char *bridge, const char *from, uint32_t gateway,
+			      bool has_dhcp);
+
 #endif

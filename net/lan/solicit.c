@@ -2,17 +2,14 @@
  * ARP requests and neighbour solicitations to guests. A node has one MAC address for its own guests and another for all
  * other hosts (own.c), so a migration invalidates the guest's entries for two nodes. A request corrects the entry for
  * its sender. The reply confirms an address that the guest had before a migration or a restart of kedged. */
-#include "net/lan/arp_packet.h"
+#include "net/lan/frame.h"
 #include "net/lan/inspect.h"
 #include "net/lan/lan_internal.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <netinet/ether.h>
-#include <netinet/icmp6.h>
-#include <netinet/ip6.h>
 #include <netpacket/packet.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -21,22 +18,9 @@
 #define DEPARTURE_ATTEMPTS 7  /* at doubling intervals, over 13 s */
 #define UNRESOLVED_MAX     32 /* at a time; a scan of the network leaves many more */
 
-/* RFC 4861, 4.3 */
-struct solicitation {
-	struct ip6_hdr ip;
-	struct nd_neighbor_solicit icmp;
-	struct nd_opt_hdr option;
-	struct ether_addr sender;
-};
-_Static_assert(sizeof(struct solicitation) == 72, "it has no padding");
-
 struct request {
 	struct sockaddr_ll to;
-	size_t size;
-	union {
-		struct ether_arp v4;
-		struct solicitation v6;
-	} packet;
+	struct lan_frame frame;
 };
 
 union ip_address {
@@ -84,32 +68,6 @@ static bool find_source(const char *interface, int family, const union ip_addres
 	return is_found;
 }
 
-static struct solicitation solicitation_of(const struct ether_addr *sender, struct in6_addr source,
-					   struct in6_addr target)
-{
-	struct solicitation s;
-	const uint16_t length = sizeof s - sizeof s.ip;
-	const uint8_t *bytes = (const uint8_t *)&s;
-	uint32_t sum = (uint32_t)length + IPPROTO_ICMPV6; /* of the pseudo-header, without its addresses */
-
-	memset(&s, 0, sizeof s);
-	s.ip.ip6_vfc = 6 << 4;
-	s.ip.ip6_plen = htons(length);
-	s.ip.ip6_nxt = IPPROTO_ICMPV6;
-	s.ip.ip6_hlim = 255;
-	s.ip.ip6_src = source;
-	s.ip.ip6_dst = s.icmp.nd_ns_target = target;
-	s.icmp.nd_ns_type = ND_NEIGHBOR_SOLICIT;
-	s.option = (struct nd_opt_hdr){ND_OPT_SOURCE_LINKADDR, 1};
-	s.sender = *sender;
-	for (size_t i = offsetof(struct ip6_hdr, ip6_src); i < sizeof s; i += 2)
-		sum += (uint32_t)bytes[i] << 8 | bytes[i + 1];
-	while (sum >> 16)
-		sum = (sum & 0xffff) + (sum >> 16);
-	s.icmp.nd_ns_cksum = htons((uint16_t)~sum);
-	return s;
-}
-
 static int family_of(const char *address)
 {
 	return strchr(address, ':') ? AF_INET6 : AF_INET;
@@ -120,55 +78,42 @@ static bool build_request(const char *interface, const char *from, const char *a
 {
 	union ip_address target = {.bytes = {0}}, source = target;
 	int family = family_of(address);
+	bool is_v6 = family == AF_INET6;
 	struct inspect_link link;
-	struct ether_addr own;
 
 	if (inet_pton(family, address, &target) != 1 || !find_source(interface, family, &target, &source))
 		return false;
 	link = inspect_link(from);
-	if (!ether_aton_r(link.mac, &own))
-		return false;
-	ret->to = (struct sockaddr_ll){.sll_family = AF_PACKET, .sll_ifindex = (int)link.index, .sll_halen = ETH_ALEN};
-	if (family == AF_INET) {
-		ret->to.sll_protocol = htons(ETH_P_ARP);
-		ret->packet.v4 = arp_request(&own, source.v4.s_addr, target.v4.s_addr);
-		ret->size = sizeof ret->packet.v4;
-	} else {
-		ret->to.sll_protocol = htons(ETH_P_IPV6);
-		ret->packet.v6 = solicitation_of(&own, source.v6, target.v6);
-		ret->size = sizeof ret->packet.v6;
-	}
-	return true;
+	ret->to = (struct sockaddr_ll){.sll_family = AF_PACKET, .sll_ifindex = (int)link.index};
+	ret->frame = (struct lan_frame){.kind = FRAME_SOLICIT, .from.is_v6 = is_v6, .to.is_v6 = is_v6};
+	memcpy(ret->frame.from.bytes, source.bytes, sizeof source.bytes);
+	memcpy(ret->frame.to.bytes, target.bytes, sizeof target.bytes);
+	return ether_aton_r(link.mac, &ret->frame.sender) != NULL;
 }
 
 static int open_socket(void)
 {
-	return socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	return socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 }
 
-static void send_request(int fd, const struct request *request, const struct card *card)
+static bool send_request(int fd, struct request *request, const struct card *card)
 {
-	struct sockaddr_ll to = request->to;
-	struct ether_addr guest;
+	uint8_t bytes[LAN_FRAME_BYTES];
 
-	if (!ether_aton_r(card->mac, &guest))
-		return;
-	memcpy(to.sll_addr, &guest, ETH_ALEN);
-	(void)sendto(fd, &request->packet, request->size, 0, (const struct sockaddr *)&to, sizeof to);
+	return ether_aton_r(card->mac, &request->frame.receiver) &&
+	       sendto(fd, bytes, frame_build(&request->frame, bytes), 0, (const struct sockaddr *)&request->to,
+		      sizeof request->to) > 0;
 }
 
-void lan_solicit(const struct card *card, const char *from, const char *address)
+bool lan_solicit(const struct card *card, const char *from, const char *address)
 {
 	struct request request;
-	int fd;
+	int fd = build_request(card->at, from, address, &request) ? open_socket() : -1;
+	bool is_sent = fd >= 0 && send_request(fd, &request, card);
 
-	if (!build_request(card->at, from, address, &request))
-		return;
-	fd = open_socket();
-	if (fd < 0)
-		return;
-	send_request(fd, &request, card);
-	(void)close(fd);
+	if (fd >= 0)
+		(void)close(fd);
+	return is_sent;
 }
 
 static bool is_known(const struct card *cards, const char *address)
@@ -194,7 +139,7 @@ bool lan_solicit_expected(const struct lan *lan, const struct card *cards, struc
 	memcpy(list, card->expected, sizeof list);
 	for (const char *at = strtok_r(list, ", ", &rest); at; at = strtok_r(NULL, ", ", &rest))
 		if (!is_known(cards, at)) {
-			lan_solicit(card, own, at);
+			(void)lan_solicit(card, own, at);
 			is_pending = true;
 		}
 	if (!is_pending || ++card->solicitations == ATTEMPTS)
@@ -221,7 +166,7 @@ void lan_solicit_unresolved(const struct own *own, const struct card *cards)
 			continue;
 		for (const struct card *card = cards; card; card = card->next)
 			if (strcmp(card->at, own->card) == 0 && !has_family(card, family_of(wanted.v[i].address)))
-				send_request(fd, &request, card);
+				(void)send_request(fd, &request, card);
 	}
 	if (fd >= 0)
 		(void)close(fd);
@@ -251,7 +196,7 @@ bool lan_solicit_departed(struct lan *lan, const struct card *cards)
 		if (now >= card->next_solicitation) {
 			for (size_t i = 0; i < CARD_ADDRESSES; i++)
 				if (!is_known(cards, card->addresses[i]))
-					lan_solicit(card, card->at, card->addresses[i]);
+					(void)lan_solicit(card, card->at, card->addresses[i]);
 			card->next_solicitation = now + (SOLICIT_EVERY_MS * USEC_PER_MS << card->solicitations++);
 		}
 		if (card->solicitations < DEPARTURE_ATTEMPTS) {

@@ -64,3 +64,12 @@ void store_vm_answers(struct store *s, const struct store_vm *vm, char ret[REASO
 	while (sql_row(&s->q, st))
 		sql_str(st, 0, ret, REASON_BYTES_MAX);
 }
+
+void store_vm_last_addresses(struct store *s, const char *vm, char ret[REASON_BYTES_MAX])
+{
+	sqlite3_stmt *st = sql_query(&s->q, "SELECT addresses FROM addresses WHERE tenant='default' AND vm=?", "s", vm);
+
+	ret[0] = '\0';
+	while (sql_row(&s->q, st))
+		sql_str(st, 0, ret, REASON_BYTES_MAX);
+}

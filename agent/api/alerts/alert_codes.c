@@ -172,8 +172,9 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_NETWORK_UNAVAILABLE] = {
 		.code = "network-unavailable", .legacy_key = "network", .severity = ALERT_WARNING,
-		.cause = "The network is unusable on some nodes, so VMs with a NIC in it cannot run there. The "
-			 "text gives the reason for the first such node.",
+		.cause = "The network is unusable on some nodes, or fails one of their "
+			 "[tests](networks.md#network-tests), so its VMs avoid them. The text gives the reason and the "
+			 "remedy for the first such node.",
 		.remedy = "see `kedge network ls` for the affected nodes",
 	},
 	[ALERT_NETWORK_UNENCRYPTED] = {

@@ -265,6 +265,8 @@ static void look_at_vm(struct api *api, const struct store_vm *vm, struct vm_liv
 		node_wait(api->node, vm->owner, vm->spec.name, ret->restart);
 	else if (strcmp(ret->state, "frozen") == 0 && !ret->waits[0])
 		(void)snprintf(ret->waits, sizeof ret->waits, "its node's lease has expired (kedge status)");
+	if (strcmp(ret->state, "running") == 0 && !ret->waits[0] && !vm->deleting)
+		node_vm_network_fault(api->node, vm->spec.name, ret->waits);
 	ret->guest = guest_state_code(observations_judge(api, vm).state);
 	ret->is_settled = routine_vm_is_settled(vm, ret->state, ret->waits);
 	ret->migration = node_migration_status(api->node, vm, &ret->percent);

@@ -2,8 +2,10 @@
  * Selects the backends of a load balancer. */
 #include "features/load_balancers/api/services.h"
 #include "agent/api/objects/member_status.h"
+#include "agent/api/vms/networks.h"
 #include "features/load_balancers/api/feature.h"
 #include "features/load_balancers/kinds/load_balancer.h"
+#include "net/lan/next_hop.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>
@@ -90,6 +92,24 @@ static void add_addresses(const struct selection *s, char *list, struct lan_back
 	}
 }
 
+/* A NIC that may use any MAC address cannot be told from another host. */
+static void add_macs(const struct selection *s, const char *vm, struct lan_backend *ret)
+{
+	struct hypervisor_cards nics;
+	size_t n = 0;
+
+	cards_on(s->api->store, vm, s->api->name, &nics);
+	for (const struct hypervisor_card *nic = nics.v; nic < nics.v + nics.n; nic++) {
+		if (strcmp(nic->network.name, s->network) != 0)
+			continue;
+		if (nic->options.allows_any_mac || n == ARRAY_LEN(ret->macs)) {
+			memset(ret->macs, 0, sizeof ret->macs);
+			return;
+		}
+		ret->macs[n++] = lan_mac_number(nic->mac);
+	}
+}
+
 static void describe(const struct selection *s, const struct store_vm *vm, const struct msgpack_object *nics,
 		     struct lan_backend *ret)
 {
@@ -104,6 +124,7 @@ static void describe(const struct selection *s, const struct store_vm *vm, const
 		    !unpack_str(unpack_key(unpack_at(nics, i), "address"), addresses, sizeof addresses))
 			store_vm_answers(s->api->store, vm, addresses);
 	add_addresses(s, addresses, ret);
+	add_macs(s, vm->spec.name, ret);
 }
 
 static void find_nodes(struct selection *s)

@@ -3,6 +3,7 @@
 #include "features/load_balancers/api/services.h"
 
 #include "agent/api/vms/networks.h"
+#include "base/shorten.h"
 #include "features/load_balancers/api/feature.h"
 #include "features/load_balancers/kinds/load_balancer.h"
 #include "features/load_balancers/kinds/management.h"
@@ -10,8 +11,12 @@
 #include "store/backups/site_notes.h"
 #include "store/database/unreadable.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define FAULTS_EVERY USEC_PER_SEC
+#define FAULT_LAG    (8 * USEC_PER_SEC) /* its network may be starting */
 
 bool services_exist(struct api *api)
 {
@@ -206,6 +211,42 @@ static void select_next(struct api *api, struct services *all)
 	}
 }
 
+static void find_vpn_error(struct services *all, const char *name, char ret[REASON_BYTES_MAX])
+{
+	struct lan_service_state state;
+
+	ret[0] = '\0';
+	for (size_t i = 0; lan_services_state(all->lan, i, &state); i++)
+		if (state.is_vpn && strcmp(state.name, name) == 0)
+			memcpy(ret, state.error, sizeof state.error);
+}
+
+/* Every node routes its own guests to a VPN, whichever node holds it. If none does, it works nowhere. */
+static void report_vpn_faults(struct api *api, struct services *all, usec_t now)
+{
+	struct network_fault faults[VPNS_MAX] = {0};
+	char error[REASON_BYTES_MAX], text[2 * REASON_BYTES_MAX];
+	size_t n = 0;
+
+	all->next_faults = now + FAULTS_EVERY;
+	for (size_t i = 0; i < all->n && n < ARRAY_LEN(faults); i++) {
+		struct service_entry *entry = &all->entries[i];
+		const struct lan_service *plan = &all->plans[i];
+
+		if (!plan->is_vpn || entry->is_dormant || lan_is_loopback(api->listen))
+			continue;
+		find_vpn_error(all, plan->name, error);
+		entry->failing_since = !error[0] ? 0 : entry->failing_since ? entry->failing_since : now;
+		if (!error[0] || now < entry->failing_since + FAULT_LAG)
+			continue;
+		(void)snprintf(text, sizeof text, "no route to vpn %s: %s", plan->name, error);
+		text_shorten(faults[n].text, sizeof faults[n].text, text);
+		memcpy(faults[n].network, plan->network.name, sizeof faults[n].network);
+		faults[n++].is_everywhere = !plan->holder;
+	}
+	cards_set_faults(api->cards, faults, n);
+}
+
 void services_step(struct api *api)
 {
 	struct services *all = balancer_state(api)->services;
@@ -218,6 +259,8 @@ void services_step(struct api *api)
 		select_next(api, all);
 	if (api->side != BRIDGE_CORE)
 		return;
+	if (clock_boottime() >= all->next_faults)
+		report_vpn_faults(api, all, clock_boottime());
 	if (node_knows(api->node)) { /* L50 */
 		lan_services_set(all->lan, all->is_sent ? NULL : all->plans, all->n, node_lease_deadline(api->node));
 		all->is_sent = true;

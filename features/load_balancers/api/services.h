@@ -23,6 +23,7 @@ struct service_entry {
 	bool is_management, has_partial_check;
 	bool needs_patched;             /* on the holder: no backend is up but those that patching drains */
 	bool is_avoided[NODES_MAX + 1]; /* like a draining node */
+	usec_t failing_since;           /* of a VPN, on this node; or 0 */
 	/* On the leader: */
 	uint64_t seen_term, seen_epoch;
 	usec_t seen_since, next_status;
@@ -33,6 +34,7 @@ struct services {
 	struct lan_services *lan;
 	uint64_t changes;
 	bool is_sent;
+	usec_t next_faults;
 	size_t n, cursor;
 	struct service_entry entries[HELD_MAX];
 	struct lan_service plans[HELD_MAX];

@@ -197,6 +197,45 @@ static void write_port(const struct service *s, size_t index, struct buf *ret)
 	buf_printf(ret, " } : %u\n", port->target);
 }
 
+static void hook_owners(unsigned index, struct buf *ret)
+{
+	char interface[IFNAMSIZ];
+
+	if (if_indextoname(index, interface))
+		buf_printf(ret,
+			   "add chain netdev " SERVICES_TABLE
+			   " back%u { type filter hook egress device \"%s\" priority 0; }\n"
+			   "flush chain netdev " SERVICES_TABLE " back%u\n"
+			   "add rule netdev " SERVICES_TABLE " back%u meta mark " PASSED " jump owners\n",
+			   index, interface, index, index);
+}
+
+/* A client's packet for the address of a backend leaves only to that backend's MAC address, whatever ARP has been told.
+ * The exceptions come first, because two backends may claim one address. */
+static void write_owners(const struct service *s, struct buf *ret)
+{
+	const struct lan_balancer *b = &s->plan.balancer;
+	unsigned hooked = s->back.index;
+
+	if (b->n_backends > 0)
+		hook_owners(hooked, ret);
+	for (size_t i = 0; i < b->n_backends; i++) {
+		const struct probe *p = &s->probes[i];
+		const uint64_t *macs = b->backends[i].macs;
+
+		if (!p->address || !macs[0])
+			continue;
+		if (p->interface != s->back.index && p->interface != hooked) /* the macvlan, for a local guest */
+			hook_owners(hooked = p->interface, ret);
+		for (size_t k = 0; k < ARRAY_LEN(b->backends[i].macs) && macs[k]; k++)
+			buf_printf(ret,
+				   "insert rule netdev " SERVICES_TABLE " owners ip daddr %s @ll,0,48 %#llx accept\n",
+				   ip_text(p->address).text, (unsigned long long)macs[k]);
+		buf_printf(ret, "add rule netdev " SERVICES_TABLE " owners ip daddr %s drop\n",
+			   ip_text(p->address).text);
+	}
+}
+
 /* Without a backend, packets are dropped and not rejected, so that clients retransmit across a failover. */
 void balancer_write_rules(struct service *s, struct buf *ret)
 {
@@ -216,6 +255,7 @@ void balancer_write_rules(struct service *s, struct buf *ret)
 		   "add rule netdev " SERVICES_TABLE " out%u meta protocol arp jump claims\n"
 		   "add rule netdev " SERVICES_TABLE " claims arp saddr ip %s jump gate\n",
 		   s->front.index, s->front.interface, s->front.index, s->front.index, b->address);
+	write_owners(s, ret);
 	buf_printf(ret, IP_RULE "arrive " TO_GATE, b->address);
 	buf_printf(ret, IP_RULE "leave " TO_GATE, b->address);
 	buf_printf(ret, IP_RULE "source ct original ip daddr %s masquerade\n", b->address);

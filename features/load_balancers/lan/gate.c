@@ -20,6 +20,7 @@ static const struct {
 	const char *family, *name, *hook, *rule;
 } chains[] = {
 	{"netdev", "claims", NULL, NULL},
+	{"netdev", "owners", NULL, NULL},
 	{"ip", "publish", NULL, NULL},
 	{"ip", "arrive", "filter hook prerouting priority -141", NULL},
 	{"ip", "leave", "filter hook output priority -141", NULL},

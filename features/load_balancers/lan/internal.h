@@ -30,6 +30,9 @@ struct probe {
 	size_t received;
 	uint32_t failures;
 	bool is_up, was_used;
+	bool is_taken; /* another host responds at its address */
+	usec_t next_verification;
+	unsigned interface; /* the index of the one that leads to it, or 0 */
 	const char *reason; /* of the last failure */
 };
 
@@ -88,7 +91,7 @@ int gate_renew(struct gate *g, usec_t deadline, struct err *e);
 /* ---- probe.c ---- */
 
 /* Start a probe that is due, and advance a running one. True: @ret is what it waits for. */
-bool probe_step(struct probe *p, const struct lan_check *check, struct pollfd *ret);
+bool probe_step(struct probe *p, const struct lan_balancer *b, const struct lan_backend *backend, struct pollfd *ret);
 void probe_cancel(struct probe *p);
 
 /* ---- balancer.c ---- */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * A TCP or HTTP probe of a backend that never blocks. */
+#include "net/lan/next_hop.h"
 #include "net/lan/service.h"
 #include "features/load_balancers/lan/internal.h"
 
@@ -8,6 +9,7 @@
 #include <unistd.h>
 
 #define BODY_BYTES_MAX 65536
+#define VERIFY_EVERY   USEC_PER_SEC /* the MAC address */
 
 void probe_cancel(struct probe *p)
 {
@@ -72,7 +74,20 @@ static void receive(struct probe *p, const struct lan_check *check)
 	finish(p, check, health_http_passes(status) ? NULL : status ? "HTTP error status" : "no HTTP response");
 }
 
-bool probe_step(struct probe *p, const struct lan_check *check, struct pollfd *ret)
+/* The rules keep clients from another host in any case (balancer.c). This keeps them from waiting for it. */
+static void verify(struct probe *p, const struct lan_backend *backend)
+{
+	const struct lan_neighbour found = lan_neighbour(ip_text(p->address).text);
+	bool is_own = !found.mac[0];
+
+	for (size_t i = 0; i < ARRAY_LEN(backend->macs); i++)
+		is_own |= backend->macs[i] == lan_mac_number(found.mac);
+	p->is_taken = !is_own;
+	p->interface = found.interface;
+	p->next_verification = clock_boottime() + VERIFY_EVERY;
+}
+
+static void advance(struct probe *p, const struct lan_check *check)
 {
 	bool is_due = clock_boottime() >= p->due;
 
@@ -86,6 +101,24 @@ bool probe_step(struct probe *p, const struct lan_check *check, struct pollfd *r
 		finish(p, check, "timed out");
 	else if (is_due)
 		start(p, check);
+}
+
+bool probe_step(struct probe *p, const struct lan_balancer *b, const struct lan_backend *backend, struct pollfd *ret)
+{
+	struct lan_check check = b->check;
+	bool was_up = p->is_up;
+
+	if (backend->skipped_ports)
+		check.port = backend->check_port;
+	if (!p->is_taken)
+		advance(p, &check);
+	if (p->address && backend->macs[0] && (p->is_up > was_up || clock_boottime() >= p->next_verification))
+		verify(p, backend);
+	p->is_taken &= backend->macs[0] != 0;
+	if (p->is_taken) {
+		p->is_up = false;
+		finish(p, &check, "another host has its address");
+	}
 	*ret = (struct pollfd){.fd = p->fd, .events = p->phase == PROBE_READING ? POLLIN : POLLOUT};
 	return p->phase != PROBE_IDLE;
 }

@@ -161,13 +161,8 @@ static size_t probe_all(struct service *s, struct pollfd *ret)
 	const struct lan_balancer *b = &s->plan.balancer;
 	size_t n = 0;
 
-	for (size_t i = 0; s->is_held && !s->plan.is_vpn && i < b->n_backends; i++) {
-		struct lan_check check = b->check;
-
-		if (b->backends[i].skipped_ports)
-			check.port = b->backends[i].check_port;
-		n += probe_step(&s->probes[i], &check, &ret[n]);
-	}
+	for (size_t i = 0; s->is_held && !s->plan.is_vpn && i < b->n_backends; i++)
+		n += probe_step(&s->probes[i], b, &b->backends[i], &ret[n]);
 	return n;
 }
 

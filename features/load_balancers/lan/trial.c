@@ -19,12 +19,8 @@ static size_t probe_once(struct service *s)
 	size_t n = 0, up = 0;
 
 	for (size_t i = 0; i < b->n_backends; i++) {
-		struct lan_check check = b->check;
-
-		if (b->backends[i].skipped_ports)
-			check.port = b->backends[i].check_port;
 		if (!b->backends[i].is_withheld && !s->probes[i].is_up)
-			n += probe_step(&s->probes[i], &check, &fds[n]);
+			n += probe_step(&s->probes[i], b, &b->backends[i], &fds[n]);
 		up += s->probes[i].is_up;
 	}
 	if (up < b->n_backends)

@@ -79,6 +79,40 @@ static bool has_text(const struct msgpack_object *map, const char *key, const ch
 	return strcmp(text_of(map, key, value, sizeof value), text) == 0;
 }
 
+/* A problem has the form "cause; remedy". One in a network that no VM uses is only a warning. */
+static void check_network(struct selftest *t, const char *node, const struct msgpack_object *network, char *problem)
+{
+	char name[NAME_BYTES_MAX], detail[NAME_BYTES_MAX + ANSWER_BYTES_MAX + 2], *remedy = strstr(problem, "; ");
+
+	if (remedy)
+		*remedy = '\0';
+	(void)snprintf(detail, sizeof detail, "%s: %s", text_of(network, "name", name, sizeof name), problem);
+	selftest_report(t, node, "networks", unpack_count(unpack_key(network, "vms")) ? "failed" : "warning", detail,
+			remedy ? remedy + 2 : "see kedge network ls");
+}
+
+/* The nodes test the networks all the time, and only the leader has the verdicts. */
+static void check_networks(struct selftest *t, const char *node)
+{
+	const struct msgpack_object *network, *item;
+	struct rpc_answer answer = {0};
+	char problem[ANSWER_BYTES_MAX];
+	struct err e = {0};
+	size_t faults = 0;
+
+	if (ask_call(t->args, ASK_READ, "network.list", NULL, &answer, &e) < 0)
+		selftest_report(t, node, "networks", "unknown", e.text, "see kedge status");
+	for (size_t i = 0; (network = unpack_at(unpack_key(answer.result, "networks"), i)); i++)
+		for (size_t k = 0; (item = unpack_at(unpack_key(network, "nodes"), k)); k++)
+			if (has_text(item, "node", node) && text_of(item, "problem", problem, sizeof problem)[0]) {
+				check_network(t, node, network, problem);
+				faults++;
+			}
+	if (faults == 0 && e.code == 0)
+		selftest_report(t, node, "networks", "ok", "the node's tests have found no problem", NULL);
+	rpc_free(&answer);
+}
+
 /* The next node that can run VMs, in a ring, so that each also receives one. */
 static const char *find_target(const struct msgpack_object *nodes, size_t source, char ret[NAME_BYTES_MAX])
 {
@@ -129,6 +163,7 @@ static int check_nodes(struct selftest *t, const struct msgpack_object *nodes, s
 		}
 		if (check_hardware(t, name, e) < 0)
 			return PROTO_E_DENIED;
+		check_networks(t, name);
 		if (!has_text(node, "state", "up"))
 			selftest_report(t, name, "boot", "unknown", text_of(node, "state", other, sizeof other),
 					"undrain the node, or see kedge status");
@@ -182,8 +217,8 @@ static int selftest(const struct args *args, struct err *e)
 
 static const struct command selftest_commands[] = {
 	{"selftest", "[NODE]", "check the hardware of new nodes, and try a VM on each",
-	 "Checks KVM, split-lock detection, the clock, file systems, sync latency, link speed, offloads and\n"
-	 "the MTU. It then boots a throwaway VM\n"
+	 "Checks KVM, split-lock detection, the clock, file systems, sync latency, link speed, offloads,\n"
+	 "the MTU and the guest networks. It then boots a throwaway VM\n"
 	 "of 64 MiB on each node, lets it write, takes a snapshot, migrates it to the next node and removes it,\n"
 	 "also after Ctrl-C. Other guests are left alone. Exits with 1 if a check has failed.\n"
 	 "A sync fails above 50 ms and warns above 10 ms, a clock fails beyond 2 s, and a link warns below\n"

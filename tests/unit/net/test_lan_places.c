@@ -240,8 +240,17 @@ static void a_guest_gets_no_address(void **state KEDGE_UNUSED)
 	for (int i = 0; i < 4; i++)
 		lease(tap, MAC, 68);
 	await_network_doubt(lan, "get no response");
+	lan_set_static(lan, true);
+	await_network_doubt(lan, "");
+	lan_set_static(lan, false);
+	await_network_doubt(lan, "get no response");
+	ask(tap, MAC, "10.7.0.57"); /* it has been given a static address */
+	await_network_doubt(lan, "");
+	for (int i = 0; i < 4; i++)
+		lease(tap, MAC, 68);
+	await_network_doubt(lan, "get no response");
 	/* A managed network. This comes last, because it reads what only the LAN's thread may use. */
-	lan_doubt_place(lan, &(struct lan_network){.number = 5}, &eth0, doubt);
+	assert_true(lan_doubt_leases(lan, &(struct lan_network){.number = 5}, &eth0, doubt));
 	assert_non_null(strstr(doubt, "in the host firewall"));
 	assert_null(lan_close(lan));
 	lan_device_remove(device);

@@ -5,10 +5,12 @@
 #include "net/lan/links.h"
 #include "net/lan/tables.h"
 
+#include <netinet/in.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -35,15 +37,16 @@ static int close_services(void **state)
 
 static void test_the_kernel_closes_the_gate(void **state)
 {
-	static struct lan_service s = {.name = "web",
-				       .holder = 1,
-				       .network.is_lan = true,
-				       .balancer = {.address = "10.7.0.80",
-						    .backend_network.is_lan = true,
-						    .n_ports = 1,
-						    .n_backends = 1,
-						    .ports = {{80, 8080, false}},
-						    .backends = {{"a", {0x0a070032}, false, 0, 0}}}};
+	static struct lan_service s = {
+		.name = "web",
+		.holder = 1,
+		.network.is_lan = true,
+		.balancer = {.address = "10.7.0.80",
+			     .backend_network.is_lan = true,
+			     .n_ports = 1,
+			     .n_backends = 1,
+			     .ports = {{80, 8080, false}},
+			     .backends = {{.vm = "a", .addresses = {0x0a070032}, .macs = {0x525400010203}}}}};
 	int renewals = 0;
 
 	lan_services_set(*state, &s, 1, clock_boottime() + LONG);
@@ -57,6 +60,58 @@ static void test_the_kernel_closes_the_gate(void **state)
 	await("nft list ruleset", "jhash", true);
 	*state = lan_services_close(*state);
 	await(PING, "bytes from", false);
+}
+
+static void await_backend(struct lan_services *all, const char *wanted)
+{
+	static struct lan_service_state s;
+
+	for (int i = 0; !lan_services_state(all, 0, &s) || s.n == 0 || strcmp(s.targets[0].state, wanted) != 0; i++) {
+		assert_true(i < LAN_POLLS);
+		(void)usleep(20000);
+	}
+}
+
+/* Whether a packet of a client that the load balancer has sent to its backend can leave the node. */
+static bool leaves(void)
+{
+	const struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(8080), .sin_addr = {htonl(0x0a070032)}};
+	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	bool is_sent;
+
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_MARK, &(int){0x6b700000}, sizeof(int)), 0);
+	assert_int_equal(setsockopt(fd, SOL_IP, IP_RECVERR, &(int){1}, sizeof(int)), 0);
+	is_sent = sendto(fd, "x", 1, 0, (const struct sockaddr *)&to, sizeof to) == 1;
+	(void)close(fd);
+	return is_sent;
+}
+
+static void test_another_host_with_a_backends_address_gets_no_client(void **state)
+{
+	static struct lan_service s = {
+		.name = "web",
+		.holder = 1,
+		.epoch = 1,
+		.network.is_lan = true,
+		.balancer = {.address = "10.7.0.80",
+			     .backend_network.is_lan = true,
+			     .n_ports = 1,
+			     .n_backends = 1,
+			     .ports = {{80, 8080, true}},
+			     .backends = {{.vm = "a", .addresses = {0x0a070032}, .macs = {0x525400010203}}}}};
+
+	run("ip neigh replace 10.7.0.50 dev eth0 lladdr " MAC);
+	lan_services_set(*state, &s, 1, clock_boottime() + LONG);
+	await_backend(*state, "up");
+	await("nft list ruleset", "jump owners", true);
+	assert_true(leaves());
+	run("ip neigh replace 10.7.0.50 dev eth0 lladdr " OTHER);
+	assert_false(leaves());
+	await_backend(*state, "down");
+	assert_true(says("ip neigh show 10.7.0.50", "PERMANENT"));
+	run("ip neigh replace 10.7.0.50 dev eth0 lladdr " MAC);
+	await_backend(*state, "up");
+	run("ip neigh del 10.7.0.50 dev eth0");
 }
 
 static void test_only_the_holder_has_peers(void **state)
@@ -136,6 +191,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(test_the_kernel_closes_the_gate, open_services, close_services),
+		cmocka_unit_test_setup_teardown(test_another_host_with_a_backends_address_gets_no_client, open_services,
+						close_services),
 		cmocka_unit_test_setup_teardown(test_only_the_holder_has_peers, open_services, close_services),
 		cmocka_unit_test_setup_teardown(test_a_wide_peer_leaves_local_subnets_alone, open_without_wireguard,
 						close_without_wireguard),
