@@ -15,7 +15,8 @@ class Addresses(Shop):
         text = c.with_agent(c.vm_yaml("till", cmdline=harness.CMDLINE + " kedge.ip=%s/24" % FIRST, extra=extra))
         c.wait_for(lambda: c.apply(1, text, check=False).returncode == 0, 60, "it is accepted")
         self.addCleanup(c.delete, "till")
-        c.wait_for(lambda: c.command(1, "vm", "exec", "till", "--", "true", check=False).returncode == 0, 120, "it boots")
+        c.wait_for(lambda: c.command(1, "vm", "exec", "till", "--", "true", check=False).returncode == 0, 120,
+                   "it boots")
         self.inside("arping -U -c 1 -I eth0 " + FIRST)
         self.expect(FIRST)
 

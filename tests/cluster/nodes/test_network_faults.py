@@ -139,7 +139,7 @@ class Pair(Case):
     slow = True
 
     def test_the_survivor_misses_no_peer(self):
-        """n3 has no overlay, as a witness has none."""
+        """The VM can use only the two ends of the cut."""
         c = self.c
         self.apply(BACK)
         self.start_vm("app", "n1, n2")
@@ -220,7 +220,11 @@ class Gateway(Case):
             self.unblock(2)
             self.expect_none()
 
-    def test_a_vpn_without_its_device(self):
+
+class Vpn(Case):
+    slow = True
+
+    def test_a_node_without_its_device(self):
         """Another kind of device has its name on one node."""
         c = self.c
         number = 100 + c.agent(1) % 9000  # wireguard-go's sockets are shared by all namespaces
@@ -229,11 +233,12 @@ class Gateway(Case):
             device = "kp%dn%d" % (number, node.number)
             kind = "bridge" if node.number == 2 else "wireguard"
             if self.run_in(node.namespace, "ip", "link", "add", device, "type", kind).returncode != 0:
-                process = subprocess.Popen(["nsenter", "--net=/run/netns/" + node.namespace, "wireguard-go", "-f", device],
+                process = subprocess.Popen(node.inside(["wireguard-go", "-f", device]),
                                            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
                 self.addCleanup(process.wait)
                 self.addCleanup(process.terminate)
-                c.wait_for(lambda n=node, d=device: self.run_in(n.namespace, "wg", "show", d).returncode == 0, 60, device)
+                c.wait_for(lambda n=node, d=device: self.run_in(n.namespace, "wg", "show", d).returncode == 0,
+                           60, device)
         self.apply({"kind": "secret", "name": "key", "value": subprocess.check_output(["wg", "genkey"], text=True)})
         self.apply({"kind": "vpn", "name": "hq", "network": "site", "secret": "key", "peers": [
             {"name": "hq", "public-key": "xTIBA5rboUvnH4htodjb6e697QjLERt1NAB4mZqp8Dg=", "endpoint": ROUTER + ":51820",
@@ -262,7 +267,8 @@ class Dhcp(Case):
 
     def test_lan_without_a_server(self):
         c = self.c
-        self.run_in(c.hub, "nft", "table inet fw { chain out { type filter hook input priority 0; udp dport 67 drop; }; }")
+        self.run_in(c.hub, "nft",
+                    "table inet fw { chain in { type filter hook input priority 0; udp dport 67 drop; }; }")
         self.start_client("lan")
         self.request_in_vain()
         self.expect("n1", "check the DHCP server", "lan")
