@@ -29,6 +29,8 @@ class Visitor(web.Client):
 class Users(harness.ClusterCase):
     """One node, so that a change has been applied there when the command returns."""
 
+    under_asan = False  # its allocator keeps the memory that hashing returns
+
     @classmethod
     def setUpClass(cls):
         cls.cluster = harness.NoGuests(1, name=cls.__name__)
