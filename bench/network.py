@@ -2,12 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """What guests' networks cost, and how soon a guest answers again.
 
-usage: bench/network.py [PART...] [--rounds N] [--seconds S] [--build DIR] [--json FILE]
+usage: bench/network.py [PART...] [--rounds N] [--seconds S] [--build DIR] [--against DIR] [--json FILE]
 
 parts (all of them unless some are named):
   tcp       between guests on two nodes, through the devices that Kedge makes, beside the same devices joined by hand: a
             macvtap on each node's card, and a bridge with a VXLAN. A small program stands for QEMU, since emulated guests
-            are too slow to show a difference
+            are too slow to show a difference. --against adds the devices of another build, such as a release's
   failover  a node dies until its guest answers the first ping, beside the same guest without a network until it counts
 
 Sides take turns, A B A B, ten pairs unless told; a ratio is the median of the rounds' ratios. Nodes and guests are
@@ -85,18 +85,18 @@ BY_HAND = {
 class Pair:
     """Two nodes on a cable, each with a guest."""
 
-    def __init__(self, folder, what, by_hand):
+    def __init__(self, folder, what, by_hand, build=None):
         nodes, self.guests = ([Namespace(folder) for _ in range(2)] for _ in range(2))
         nodes[0].run("ip link add eth0 type veth peer name eth0 netns %d" % nodes[1].holder.pid)
         for me, node in enumerate(nodes, 1):
             node.run("ip addr add 10.7.0.%d/24 dev eth0; ip link set eth0 up" % me)
         for me, (node, guest) in enumerate(zip(nodes, self.guests), 1):
-            run, mac = "%s/%s-%d-%d" % (folder.path, what, by_hand, me), MAC % me
+            run, mac = "%s/%s-%d" % (folder.path, what, node.holder.pid), MAC % me
             os.mkdir(run)
             if by_hand:
                 node.run(BY_HAND[what].format(me=me, other=3 - me, mac=mac, mac_end=mac[2:],
                                                index=500000 + node.holder.pid))
-            wait_ready(folder, node.inside(engines.BUILD + "/bench_card", "mine" if by_hand else what,
+            wait_ready(folder, node.inside((build or engines.BUILD) + "/bench_card", "mine" if by_hand else what,
                                            "-" if by_hand else "10.7.0.%d:7443" % me, str(guest.holder.pid), mac,
                                            "1450" if what == "managed" else "1500", run))
             guest.run("ip addr add 10.9.0.%d/24 dev eth0" % (me + 49))
@@ -120,11 +120,17 @@ def tcp(args, folder):
     report = {}
     for what, text in (("lan", "a NIC in lan"), ("managed", "a network of the cluster")):
         sides = {"kedge": Pair(folder, what, False), "by hand": Pair(folder, what, True)}
+        if args.against:
+            sides["against"] = Pair(folder, what, False, os.path.abspath(args.against))
         seen = measure.in_turn(args.rounds, sides, lambda s: s.speed(args.seconds))
         more = measure.ratio(seen["kedge"], seen["by hand"])
         print("    %-28s%20s%20s   x %.2f %s" % (text, measure.spread(seen["kedge"]), measure.spread(seen["by hand"]), more,
                                                measure.verdict(more >= GOAL)), flush=True)
         report[what] = {"seen": seen, "ratio": more}
+        if args.against:
+            report[what]["ratio_against"] = measure.ratio(seen["kedge"], seen["against"])
+            print("    %-48s%20s   x %.2f" % ("  with " + args.against, measure.spread(seen["against"]),
+                                              report[what]["ratio_against"]), flush=True)
     return report
 
 
@@ -203,6 +209,7 @@ PARTS = {"tcp": tcp, "failover": deaths}
 def main():
     p = measure.parser(__doc__)
     p.set_defaults(rounds=10)
+    p.add_argument("--against", metavar="DIR", help="another build, with bench_card")
     p.add_argument("parts", nargs="*", metavar="PART", help="one or more of: " + ", ".join(PARTS))
     args = measure.parse(p)
     report = {}
