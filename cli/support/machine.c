@@ -24,6 +24,7 @@ static const struct probe {
 	{"node/packages.txt", {"dpkg-query", "--show"}},
 	{"node/interfaces.txt", {"ip", "-details", "-statistics", "address"}},
 	{"node/routes.txt", {"ip", "route", "show", "table", "all"}},
+	{"node/nftables.txt", {"nft", "--terse", "list", "ruleset"}},
 	{"node/filesystems.txt", {"df", "--local", "--human-readable", "--output"}},
 };
 
