@@ -129,7 +129,9 @@ static int remove_item(const struct args *args, const struct items *items, json_
 
 static bool denies(const json_t *rule)
 {
-	return json_is_true(json_object_get(rule, "deny"));
+	const char *text = json_string_value(json_object_get(rule, "deny"));
+
+	return text && (strcasecmp(text, "true") == 0 || strcasecmp(text, "yes") == 0 || strcasecmp(text, "on") == 0);
 }
 
 static bool any_allows(const json_t *list, const char *key)

@@ -208,14 +208,21 @@ static void begin_from(struct buf *text, const char *device, bool is_tap, int pr
 		buf_printf(text, PASS_PROBES, FILTER_PROBE_MARK);
 }
 
+/* Each set costs time at every start, so a NIC has only those that it can fill. */
+static unsigned details_of(const struct lan_limits *limits)
+{
+	if (limits->address[0])
+		return DROPS_FRAMES | DROPS_PACKETS | DROPS_ARP;
+	return limits->n > 0 ? DROPS_FRAMES | DROPS_PACKETS : DROPS_FRAMES;
+}
+
 int filter_guest(const char *device, bool is_tap, const char *mac, const struct lan_limits *limits, struct err *e)
 {
 	bool in = has_rules(limits, true), out = has_rules(limits, false);
 	struct buf text = {0};
 
 	buf_printf(&text, SPOOF_COUNTER);
-	drops_add_recorder(&text, DROPS_FRAMES | (in || out ? DROPS_PACKETS : 0) |
-					  (limits->address[0] ? DROPS_PACKETS | DROPS_ARP : 0));
+	drops_add_recorder(&text, details_of(limits));
 	for (int i = 0; i < FILTER_DIRECTIONS && limits->n > 0; i++)
 		buf_printf(&text, "counter %s {\n}\n", filter_directions[i]);
 	if (in) {

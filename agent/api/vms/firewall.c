@@ -3,7 +3,6 @@
 #include "agent/api/vms/firewall.h"
 
 #include "hypervisor/hypervisor.h"
-#include "proto/error.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

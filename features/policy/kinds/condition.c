@@ -324,9 +324,10 @@ static void test_member(struct test *t, const struct field *f, const void *spec,
 }
 
 /* A condition on rules is about what they allow. */
-static bool is_deny_rule(const struct field *f, const void *spec, uint32_t i)
+static bool is_skipped(const struct field *f, const void *spec, uint32_t i, const char *path)
 {
-	return f->of == &firewall_rule_kind && ((const struct firewall_rule *)(const void *)ITEM_AT(f, spec, i))->deny;
+	return f->of == &firewall_rule_kind &&
+	       ((const struct firewall_rule *)(const void *)ITEM_AT(f, spec, i))->deny && strcmp(path, "deny") != 0;
 }
 
 static void walk_spec(struct test *t, const struct kind *k, const void *spec, const char *path,
@@ -345,7 +346,7 @@ static void walk_spec(struct test *t, const struct kind *k, const void *spec, co
 	if (n == 0 && !t->c->is[0] && k == &firewall_rule_kind && firewall_rule_opens_ports(spec))
 		test_value(t, &label, RANGE_ANY); /* a rule without ports allows all */
 	for (uint32_t i = 0; i < n; i++) {
-		if (is_deny_rule(f, spec, i) && strcmp(rest, "deny") != 0)
+		if (is_skipped(f, spec, i, rest))
 			continue;
 		if (f->type == FIELD_LIST && strcmp(f->of->fields->name, "name") == 0)
 			label.item = item_name(f, spec, i);
