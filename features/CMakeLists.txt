@@ -21,6 +21,7 @@ set(KEDGE_FEATURES
   policy
   scans
   load_balancers
+  reach
   patching
   containers
   carried

@@ -84,3 +84,14 @@ void address_list_format(const struct address_list *l, char ret[REASON_BYTES_MAX
 	append_family(l, false, ret);
 	append_family(l, true, ret);
 }
+
+void address_list_format_nic(const struct address_list *l, uint32_t slot, char ret[REASON_BYTES_MAX])
+{
+	struct address_list own = {0};
+
+	for (size_t i = 0; i < l->n; i++)
+		if (l->v[i].slots & slot)
+			address_list_add(&own, l->v[i].text, slot);
+	address_list_format(&own, ret);
+	free(own.v);
+}

@@ -22,5 +22,7 @@ void address_list_add(struct address_list *l, const char *address, uint32_t slot
 void address_list_remove(struct address_list *l, const char *address, uint32_t slots);
 /* As many as fit, separated by ", ": IPv4 before IPv6, and older ones first. */
 void address_list_format(const struct address_list *l, char ret[REASON_BYTES_MAX]);
+/* The same for the NIC with the bit @slot. */
+void address_list_format_nic(const struct address_list *l, uint32_t slot, char ret[REASON_BYTES_MAX]);
 
 #endif

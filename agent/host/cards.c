@@ -96,6 +96,13 @@ void cards_addresses(struct cards *c, const char *vm, char ret[REASON_BYTES_MAX]
 	address_list_format(w ? &w->addresses : &(struct address_list){0}, ret);
 }
 
+void cards_addresses_on(struct cards *c, const char *vm, const char *device, char ret[REASON_BYTES_MAX])
+{
+	const struct watched *w = find(c, vm);
+
+	address_list_format_nic(w ? &w->addresses : &(struct address_list){0}, slot_bit(c, vm, device), ret);
+}
+
 void cards_set_paused(struct cards *c, const char *vm, bool is_paused)
 {
 	lan_set_paused(c->lan, vm, is_paused);

@@ -40,6 +40,8 @@ void cards_unwatch(struct cards *c, const char *vm, uint64_t gen);
 
 /* The current addresses of the guest, in the form of the record, which may lag. */
 void cards_addresses(struct cards *c, const char *vm, char ret[REASON_BYTES_MAX]);
+/* The same for its NIC behind @device. */
+void cards_addresses_on(struct cards *c, const char *vm, const char *device, char ret[REASON_BYTES_MAX]);
 /* The addresses of a guest that does not execute do not expire. */
 void cards_set_paused(struct cards *c, const char *vm, bool is_paused);
 /* When the guest last used a new address, or any after cards_await_guest(). 0: never. */

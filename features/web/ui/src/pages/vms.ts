@@ -179,7 +179,7 @@ export function vmPage(kind: Kind, name: string, tab: string): Page {
     if (log) return log.view(vm, status);
     if (tab === 'backups') return backupsTab(vm, status);
     if (tab === 'hardware') return loaded(resource(kind, name), object => hardwareTab(subjectOf(kind, object), object.status, vm, status));
-    if (tab === 'firewall') return loaded(resource(kind, name), object => firewallTab(subjectOf(kind, object)));
+    if (tab === 'firewall') return loaded(resource(kind, name), object => firewallTab(subjectOf(kind, object), vm.state === 'running'));
     if (tab === 'events' || tab === 'failovers') {
       return h('div.columns.even', {}, card('Events', null, eventsAbout('vm', name, EVENTS_SHOWN)),
         h('div', {}, incidentsCard(name), card('Failovers', null, loaded(failovers(name), timeline))));

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The result of vm.drops. */
+#include "features/reach/api/reach.h"
+
+#include "agent/api/vms/firewall.h"
+#include "net/lan/drops.h"
+#include "net/lan/filter.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define LISTED_MAX 50 /* of each NIC */
+
+static const struct {
+	const char *code, *text;
+	bool in;
+} reasons[DROP_REASONS] = {
+	[DROP_DENIED_OUT] = {"rule", "denied by rule"},
+	[DROP_DENIED_IN] = {"rule", "denied by rule", true},
+	[DROP_UNMATCHED_OUT] = {"no-rule", "no outbound rule allows it"},
+	[DROP_UNMATCHED_IN] = {"no-rule", "no inbound rule allows it", true},
+	[DROP_TAGGED_OUT] = {"priority-tag", "rules cannot examine a packet with a priority tag"},
+	[DROP_TAGGED_IN] = {"priority-tag", "rules cannot examine a packet with a priority tag", true},
+	[DROP_MAC] = {"mac", "anti-spoofing: not the NIC's MAC address"},
+	[DROP_VLAN] = {"vlan", "anti-spoofing: a VLAN outside the NIC's trunk"},
+	[DROP_ADDRESS] = {"address", "anti-spoofing: not the NIC's address"},
+	[DROP_FOREIGN] = {"foreign-address", "anti-spoofing: the address of another VM"},
+	[DROP_BANDWIDTH] = {"bandwidth", "above qos.network-bandwidth"},
+};
+
+static int by_age(const void *a, const void *b)
+{
+	const struct drop *x = a, *y = b;
+
+	if (x->age_sec != y->age_sec)
+		return x->age_sec < y->age_sec ? -1 : 1;
+	return x->port != y->port ? x->port - y->port : strcmp(x->to, y->to);
+}
+
+static bool is_listed(const struct drop *d, const struct drop *const *listed, size_t n)
+{
+	for (const struct drop *const *at = listed; at < listed + n; at++)
+		if ((*at)->reason == d->reason && (*at)->protocol == d->protocol && (*at)->port == d->port &&
+		    strcmp((*at)->from, d->from) == 0 && strcmp((*at)->to, d->to) == 0)
+			return true;
+	return false;
+}
+
+static void pack_number(struct pack *p, const char *key, bool is_set, uint64_t value)
+{
+	pack_key(p, key);
+	if (is_set)
+		pack_u64(p, value);
+	else
+		pack_nil(p);
+}
+
+static void pack_drop(const struct inquiry *i, const struct reach_nic *nic, const struct drop *d, struct pack *p)
+{
+	const bool has_rule = d->reason == DROP_DENIED_OUT || d->reason == DROP_DENIED_IN;
+	const char *protocol = d->detail == DROPS_ARP ? "arp" : firewall_protocol_name(d->protocol);
+	struct buf text = {0};
+	char number[4];
+
+	(void)snprintf(number, sizeof number, "%u", d->protocol);
+	buf_printf(&text, "%s", reasons[d->reason].text);
+	if (has_rule && d->rule < i->spec.n_firewall) {
+		buf_printf(&text, " %u (", d->rule);
+		firewall_describe(&i->spec.firewall[d->rule], &text);
+		buf_printf(&text, ")");
+	}
+	buf_append(&text, "", 1);
+	pack_map(p);
+	pack_kv_u64(p, "nic", nic->index);
+	pack_kv_str(p, "network", nic->network);
+	pack_kv_u64(p, "age_seconds", d->age_sec);
+	pack_kv_str(p, "direction", filter_directions[reasons[d->reason].in]);
+	pack_kv_str(p, "protocol", d->detail == DROPS_FRAMES ? NULL : protocol ? protocol : number);
+	pack_kv_str(p, "source", d->from);
+	pack_kv_str(p, "destination", d->to[0] ? d->to : NULL);
+	pack_number(p, "port", d->port, d->port);
+	pack_kv_str(p, "reason", reasons[d->reason].code);
+	pack_number(p, "rule", has_rule, d->rule);
+	pack_kv_str(p, "text", (char *)text.data);
+	pack_end(p);
+	buf_free(&text);
+}
+
+static void pack_nic(const struct inquiry *i, const struct reach_nic *nic, struct pack *p)
+{
+	const struct drop *listed[LISTED_MAX];
+	struct buf all = {0};
+	struct drop *drops;
+	size_t n, n_listed = 0;
+
+	filter_read_drops(nic->device, &all);
+	drops = (void *)all.data;
+	n = all.len / sizeof *drops;
+	if (n > 0)
+		qsort(drops, n, sizeof *drops, by_age);
+	for (size_t k = 0; k < n && n_listed < LISTED_MAX; k++)
+		if (!is_listed(&drops[k], listed, n_listed)) {
+			listed[n_listed++] = &drops[k];
+			pack_drop(i, nic, &drops[k], p);
+		}
+	buf_free(&all);
+}
+
+void inquiry_list_drops(struct inquiry *i, struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "name", i->question.vm);
+	pack_key(p, "drops");
+	pack_array(p);
+	for (size_t k = 0; k < i->question.n_nics; k++)
+		pack_nic(i, &i->nics[k], p);
+	pack_end(p);
+	pack_end(p);
+}

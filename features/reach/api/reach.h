@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The methods vm.reach and vm.drops, which the VM's node serves on a worker thread. */
+#ifndef KEDGE_REACH_API_REACH_H
+#define KEDGE_REACH_API_REACH_H
+
+#include "agent/api/feature.h"
+#include "features/reach/diagnosis.h"
+
+#include <uv.h>
+
+extern const struct feature reach_feature[];
+
+/* What a request reads from the state before its thread starts. */
+struct inquiry {
+	uv_work_t work;
+	struct api *api;
+	struct request *request;
+	void (*run)(struct inquiry *i, struct pack *out); /* [worker] */
+	struct reach_question question;
+	struct reach_nic nics[VM_CARDS_MAX];
+	struct vm_spec spec, peer_spec;
+	struct buf result;
+};
+
+/* question.c: describe the VM that @i->request names. */
+int inquiry_read_vm(struct inquiry *i, struct err *e) KEDGE_MUST_CHECK;
+/* Add the host, the port and the direction. */
+int inquiry_read_target(struct inquiry *i, struct err *e) KEDGE_MUST_CHECK;
+
+/* drop_list.c: [worker] the result of vm.drops. */
+void inquiry_list_drops(struct inquiry *i, struct pack *out);
+
+#endif
