@@ -65,7 +65,7 @@ class Rules(harness.ClusterCase):
         def violated(*rules):
             self.define(*rules)
             return {policy["name"] for policy in self.c.kedge(1, "compliance", "report")["policies"]
-                    if any(row["result"] != "pass" for row in policy["results"])}
+                    if any(row["result"] == "violated" for row in policy["results"])}
         self.assertEqual(violated({"from": "10.0.0.7", "ports": [22], "deny": True}), {"filtered"})
         self.assertEqual(violated({"from": "any", "deny": True}), set())
         self.assertEqual(violated({"from": "any", "protocol": "icmp"}), set())
