@@ -63,10 +63,7 @@ static node_id_t confirm_cuts(struct peer_wait *w, node_id_t node, const struct 
 	return first;
 }
 
-static const char no_resolver[] =
-	"guests cannot resolve outside names: the node has no DNS server, or it refuses; check "
-	"/etc/resolv.conf";
-
+/* What no node has is not missed: the site may be isolated, or resolve only its own names. */
 static const char *missing_upstream(uint32_t lacks, uint32_t elsewhere)
 {
 	if (lacks & elsewhere & UPSTREAM_ROUTE)
@@ -74,7 +71,8 @@ static const char *missing_upstream(uint32_t lacks, uint32_t elsewhere)
 	if (!(elsewhere & UPSTREAM_DNS))
 		return NULL;
 	if (lacks & UPSTREAM_RESOLVER)
-		return no_resolver;
+		return "guests cannot resolve outside names: the node has no DNS server, or it refuses; check "
+		       "/etc/resolv.conf";
 	return lacks & UPSTREAM_DNS
 		       ? "guests cannot resolve outside names: the node's DNS servers do not respond; check "
 			 "/etc/resolv.conf and the route to them"
@@ -97,9 +95,5 @@ void network_faults_judge(struct peer_wait *w, node_id_t node, const struct netw
 	} else if (peer) {
 		describe_cut(w, node, peer, others);
 		w->is_cut = true;
-	} else if (!w->text[0] && w->lacks & UPSTREAM_RESOLVER && !(w->lacks & UPSTREAM_ROUTE) &&
-		   others->upstream & UPSTREAM_ROUTE) { /* the site is not isolated */
-		text_fit(w->text, sizeof w->text, no_resolver);
-		w->is_everywhere = true;
 	}
 }

@@ -246,20 +246,36 @@ static node_id_t find_user(const struct node *n, network_set_t network, node_set
 	return 0;
 }
 
-/* A cut affects the VMs at both of its ends, and missing DHCP only those without an IPv4 address. */
+/* Whether @vm has fewer IPv4 addresses than NICs. */
+static bool lacks_address(struct node *n, const struct store_vm *vm)
+{
+	char addresses[REASON_BYTES_MAX];
+	struct buf spec = {0};
+	struct unpack u = {0};
+	size_t dots = 0, nics = 1;
+
+	store_vm_answers(n->config.store, vm, addresses);
+	for (const char *c = addresses; *c; c++)
+		dots += *c == '.';
+	if (store_spec(n->config.store, "vm", vm->spec.name, &spec) && unpack_open(&u, spec.data, spec.len) == 0)
+		nics = unpack_count(unpack_key(u.root, "networks"));
+	unpack_free(&u);
+	buf_free(&spec);
+	return dots / 3 < nics;
+}
+
+/* A cut affects the VMs at both of its ends, and missing DHCP only those that lack an address. */
 static void describe_fault(struct node *n, const struct store_vm *vm, const struct peer_wait *w,
 			   char ret[REASON_BYTES_MAX])
 {
 	network_set_t network = bit_of(n, w->object);
-	char addresses[REASON_BYTES_MAX] = "", text[2 * REASON_BYTES_MAX] = "";
+	char text[2 * REASON_BYTES_MAX] = "";
 	struct store_node other;
 
 	node_networks_know(n, network);
 	if (!(n->vm_networks[vm - n->vms] & network))
 		return;
-	if (w->is_dhcp)
-		store_vm_answers(n->config.store, vm, addresses);
-	if (w->text[0] && !strchr(addresses, '.'))
+	if (w->text[0] && (!w->is_dhcp || lacks_address(n, vm)))
 		(void)snprintf(text, sizeof text, "network %s: %s", w->object, w->text);
 	else if (store_node(n->config.store, find_user(n, network, w->cut_from), &other))
 		(void)snprintf(text, sizeof text, "network %s: the VMs on node %s are unreachable (kedge network ls)",

@@ -30,7 +30,8 @@ struct reach_nic {
 struct reach_peer {
 	char name[NAME_BYTES_MAX]; /* "": it is none */
 	bool is_stopped, is_isolated;
-	struct lan_limits limits; /* only the rules */
+	char macs[VM_CARDS_MAX * 18 + 1]; /* separated by spaces; "": it may use any */
+	struct lan_limits limits;         /* only the rules */
 };
 
 struct reach_question {

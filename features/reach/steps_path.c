@@ -85,7 +85,8 @@ static enum outcome resolve(struct walk *w, const struct lan_ip *ip, struct ethe
 /* ---- the route ---- */
 
 struct strays {
-	bool ends_at_request; /* that the guest resolves the sender is response enough */
+	bool ends_at_request;  /* that the guest resolves the sender is response enough */
+	struct lan_ip ignored; /* the control, which the guest may still be resolving for an earlier diagnosis */
 	bool has_request;
 	struct lan_ip unresolved; /* what the guest has last requested in vain */
 };
@@ -95,7 +96,7 @@ static bool is_reaction(const struct exchange *x, const struct lan_frame *frame,
 	struct strays *s = x->ctx;
 	const bool is_for_sender = s->has_request && lan_ip_equal(&s->unresolved, &x->probes[0].from);
 
-	if (frame->kind == FRAME_SOLICIT && is_from_guest && !is_for_sender &&
+	if (frame->kind == FRAME_SOLICIT && is_from_guest && !is_for_sender && !lan_ip_equal(&frame->to, &s->ignored) &&
 	    !lan_ip_equal(&frame->to, &frame->from)) {
 		s->has_request = true;
 		s->unresolved = frame->to;
@@ -121,19 +122,20 @@ static enum outcome send_strays(struct walk *w, const struct lan_ip *from, struc
 	return walk_exchange(w, &x, ret);
 }
 
-/* Whether the guest reacts to strays from an address next to its own. */
-static bool reacts_to_neighbour(struct walk *w, const struct lan_ip *but)
+/* The sender of the control: an address next to the guest's that is neither @but nor its gateway. */
+static struct lan_ip neighbour_of(const struct walk *w, const struct lan_ip *but)
 {
 	struct lan_ip neighbour = w->own;
 	const size_t last = lan_ip_size(&neighbour) - 1;
-	struct lan_frame reaction;
 
-	for (uint8_t bits = 1; bits < 4; bits++) {
-		neighbour.bytes[last] = w->own.bytes[last] ^ bits;
-		if (neighbour.bytes[last] != 0 && neighbour.bytes[last] != 0xff && !lan_ip_equal(&neighbour, but))
+	for (uint8_t bits = 1; bits < 8; bits++) {
+		const uint8_t byte = neighbour.bytes[last] = w->own.bytes[last] ^ bits;
+
+		if (byte > 1 && byte < 254 && !lan_ip_equal(&neighbour, but) &&
+		    !lan_ip_within(&neighbour, w->nic->gateway))
 			break;
 	}
-	return send_strays(w, &neighbour, &(struct strays){.ends_at_request = true}, &reaction) == RESPONDED;
+	return neighbour;
 }
 
 /* The next hop of a guest that does not reveal it: the host itself, the configured gateway, or the node's. */
@@ -162,7 +164,7 @@ static void assume_next_hop(struct walk *w, const struct lan_ip *to)
 /* Set the next hop for @to. Only a failure is noted, as that of @step. */
 static bool find_route(struct walk *w, const char *step, const struct lan_ip *to)
 {
-	struct strays s = {0};
+	struct strays s = {.ignored = neighbour_of(w, to)};
 	struct lan_frame reaction;
 	const enum outcome outcome = send_strays(w, to, &s, &reaction);
 
@@ -180,23 +182,41 @@ static bool find_route(struct walk *w, const char *step, const struct lan_ip *to
 			"the guest expects %s in network %s, where nothing responds at that address; check the host, "
 			"and the guest's prefix length",
 			TEXT_OF(to), w->nic->network);
-	if (!reacts_to_neighbour(w, to)) {
+	if (send_strays(w, &s.ignored, &(struct strays){.ends_at_request = true}, &reaction) != RESPONDED) {
 		assume_next_hop(w, to);
 		return true;
 	}
 	if (s.has_request)
-		return walk_note(
-			w, step, REACH_FAILED,
-			"nothing responds at %s, which is probably the guest's gateway for %s; check the router",
-			TEXT_OF(&s.unresolved), TEXT_OF(to));
+		return walk_note(w, step, REACH_FAILED,
+				 "nothing responds at %s; if that is the guest's gateway, check the router, and "
+				 "otherwise its route to %s",
+				 TEXT_OF(&s.unresolved), TEXT_OF(to));
 	return walk_note(
 		w, step, REACH_FAILED,
 		"the guest has no route to %s on this NIC, or its own firewall blocks that host; check its gateway",
 		TEXT_OF(to));
 }
 
+static const char *format_mac(const struct ether_addr *mac, char ret[18])
+{
+	const uint8_t *m = mac->ether_addr_octet;
+
+	(void)snprintf(ret, 18, "%02x:%02x:%02x:%02x:%02x:%02x", m[0], m[1], m[2], m[3], m[4], m[5]);
+	return ret;
+}
+
+/* Addresses belong to their network, so the peer's may be that of another host here. */
+static bool is_another_host(struct walk *w, struct ether_addr *ret)
+{
+	char mac[18];
+
+	return w->q->peer.macs[0] && !(w->hop == HOP_SEEN && strstr(w->q->peer.macs, format_mac(&w->next_hop, mac))) &&
+	       resolve(w, &w->host, ret) == RESPONDED && !strstr(w->q->peer.macs, format_mac(ret, mac));
+}
+
 bool step_route(struct walk *w)
 {
+	struct ether_addr other;
 	char mac[18];
 
 	if (lan_ip_is_group(&w->host) || lan_ip_equal(&w->host, &w->own)) {
@@ -214,13 +234,14 @@ bool step_route(struct walk *w)
 	}
 	if (!find_route(w, "route", &w->host))
 		return false;
-	if (w->hop == HOP_SEEN) {
-		const uint8_t *m = w->next_hop.ether_addr_octet;
-
-		(void)snprintf(mac, sizeof mac, "%02x:%02x:%02x:%02x:%02x:%02x", m[0], m[1], m[2], m[3], m[4], m[5]);
+	if (is_another_host(w, &other))
+		return walk_note(w, "route", REACH_FAILED,
+				 "in network %s, %s belongs to %s and not to VM %s; connect both to one network, or "
+				 "change an address",
+				 w->nic->network, TEXT_OF(&w->host), format_mac(&other, mac), w->q->peer.name);
+	if (w->hop == HOP_SEEN)
 		return walk_note(w, "route", REACH_PASSED, "the guest sends packets for %s to %s", TEXT_OF(&w->host),
-				 mac);
-	}
+				 format_mac(&w->next_hop, mac));
 	(void)walk_note(w, "route", REACH_UNVERIFIED, "the guest's own firewall hides its routes%s",
 			w->hop != HOP_UNKNOWN ? ""
 					      : ", and neither the host nor a known gateway responds in its network");

@@ -19,7 +19,8 @@
 #include <unistd.h>
 
 #define VERSION    1
-#define RECENT     2 /* ticks; those of two nodes drift */
+#define RECENT     2                 /* ticks; those of two nodes drift */
+#define SENT_BYTES (ETH_HLEN + 1110) /* as the largest TCP segment that filter_tunnel() lets guests send */
 #define FRAMES_MAX (16 * NODES_MAX)
 
 struct beat {
@@ -73,15 +74,17 @@ static void receive(struct heartbeat *h, const uint8_t own[ETH_ALEN])
 	}
 }
 
-static void send_beat(const struct heartbeat *h, const uint8_t own[ETH_ALEN], node_id_t to)
+static void send_beat(const struct heartbeat *h, const uint8_t own[ETH_ALEN], node_id_t to, size_t mtu)
 {
+	uint8_t frame[SENT_BYTES] = {0};
 	struct beat b = {
 		.header.ether_type = htons(CALLS_ETHERTYPE), .version = VERSION, .confirms = h->silent[to] < RECENT};
 
 	memcpy(b.header.ether_shost, own, ETH_ALEN);
 	memcpy(b.header.ether_dhost, own, ETH_ALEN);
 	b.header.ether_dhost[ETH_ALEN - 1] = (uint8_t)to;
-	(void)!write(h->fd, &b, sizeof b);
+	memcpy(frame, &b, sizeof b);
+	(void)!write(h->fd, frame, mtu + ETH_HLEN < sizeof frame ? mtu + ETH_HLEN : sizeof frame);
 }
 
 void heartbeat_tick(struct heartbeat *h, const char *bridge, node_set_t peers)
@@ -103,7 +106,7 @@ void heartbeat_tick(struct heartbeat *h, const char *bridge, node_set_t peers)
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		CHECK(h->silent[node] <= h->unconfirmed[node]);
 		if (peers & node_set_of(node) && node != own[ETH_ALEN - 1])
-			send_beat(h, own, node);
+			send_beat(h, own, node, link.mtu);
 		else
 			h->silent[node] = h->unconfirmed[node] = 0;
 	}

@@ -4,6 +4,7 @@
 
 #include "proto/resource/internal.h"
 #include "proto/resource/size.h"
+#include "proto/resource/spec.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -299,6 +300,15 @@ static void compare_map(struct diff *d, const struct field *f, const void *from,
 			tell_entry(d, f, ENTRY_NAME(f, from, i), ENTRY_TEXT(f, from, i), NULL, path);
 }
 
+/* With a rule that denies, the order of all rules matters, so the list is one value. */
+static bool is_ordered(const struct field *f, const void *spec)
+{
+	for (uint32_t i = 0; f->of == &firewall_rule_kind && i < MEMBER_AT(uint32_t, spec, f->count); i++)
+		if (((const struct firewall_rule *)(const void *)ITEM_AT(f, spec, i))->deny)
+			return true;
+	return false;
+}
+
 static void compare(struct diff *d, const struct kind *k, const void *from, const void *to, const char *path)
 {
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++) {
@@ -310,7 +320,7 @@ static void compare(struct diff *d, const struct kind *k, const void *from, cons
 			continue;
 		if (f->type == FIELD_GROUP) {
 			compare(d, f->of, &MEMBER_AT(char, from, f->offset), &MEMBER_AT(char, to, f->offset), here);
-		} else if (f->type == FIELD_LIST) {
+		} else if (f->type == FIELD_LIST && !is_ordered(f, from) && !is_ordered(f, to)) {
 			compare_list(d, f, from, to, here);
 		} else if (f->type == FIELD_MAP) {
 			compare_map(d, f, from, to, here);

@@ -174,7 +174,8 @@ static int validate_lan(struct plan *plan, struct mistake *m)
 	if (plan->places->project[0] && strcmp(plan->places->project, PROJECT_DEFAULT) != 0)
 		return mistake_in(m, NULL, "project",
 				  "lan cannot belong to a project; list it in the project's networks");
-	if (s->managed_range[0] && !lan_subnet(s->managed_range, &first, &last))
+	if (s->managed_range[0] && (!lan_subnet(s->managed_range, &first, &last) || first >> 24 == 0 ||
+				    first >> 24 == 127 || first >> 24 >= 224))
 		return mistake_in(m, NULL, "managed-range",
 				  "invalid range; expected a form such as 172.28.0.0/16, with a prefix from /8 to /24");
 	plan->level = FEATURE_ROUTER_VMS;

@@ -85,7 +85,8 @@ static bool has_extra_address(const struct vm_card *nic, const char *address)
 static bool may_route(const struct vm_spec *old, const struct vm_card *nic)
 {
 	for (const struct vm_card *before = old->networks; before < old->networks + old->n_networks; before++) {
-		bool has_all = strcmp(before->network, nic->network) == 0 && (before->forwards || !nic->forwards);
+		bool has_all = before->slot == nic->slot && strcmp(before->network, nic->network) == 0 &&
+			       (!nic->forwards || (before->forwards && strcmp(before->address, nic->address) == 0));
 
 		for (size_t i = 0; i < nic->n_extra_addresses; i++)
 			has_all &= has_extra_address(before, nic->extra_addresses[i].text);
@@ -123,7 +124,8 @@ int nic_options_check(struct api *api, const struct msgpack_object *documents, c
 			       nic->forwards ? "forwards" : "extra-addresses");
 		if (!is_admin && !may_route(old, nic))
 			return err_set_in(e, PROTO_E_DENIED, field,
-					  "%s: only an admin of the whole cluster can set forwards or extra-addresses",
+					  "%s: only an admin of the whole cluster can set forwards or extra-addresses, "
+					  "or change the address of a NIC that forwards",
 					  where);
 		if (is_granted(old, nic))
 			continue;

@@ -16,17 +16,17 @@ static const struct {
 	const char *code, *text;
 	bool in;
 } reasons[DROP_REASONS] = {
-	[DROP_DENIED_OUT] = {"rule", "denied by rule"},
+	[DROP_DENIED_OUT] = {"rule", "denied by rule", false},
 	[DROP_DENIED_IN] = {"rule", "denied by rule", true},
-	[DROP_UNMATCHED_OUT] = {"no-rule", "no outbound rule allows it"},
+	[DROP_UNMATCHED_OUT] = {"no-rule", "no outbound rule allows it", false},
 	[DROP_UNMATCHED_IN] = {"no-rule", "no inbound rule allows it", true},
-	[DROP_TAGGED_OUT] = {"priority-tag", "rules cannot examine a packet with a priority tag"},
+	[DROP_TAGGED_OUT] = {"priority-tag", "rules cannot examine a packet with a priority tag", false},
 	[DROP_TAGGED_IN] = {"priority-tag", "rules cannot examine a packet with a priority tag", true},
-	[DROP_MAC] = {"mac", "anti-spoofing: not the NIC's MAC address"},
-	[DROP_VLAN] = {"vlan", "anti-spoofing: a VLAN outside the NIC's trunk"},
-	[DROP_ADDRESS] = {"address", "anti-spoofing: not the NIC's address"},
-	[DROP_FOREIGN] = {"foreign-address", "anti-spoofing: the address of another VM"},
-	[DROP_BANDWIDTH] = {"bandwidth", "above qos.network-bandwidth"},
+	[DROP_MAC] = {"mac", "anti-spoofing: not the NIC's MAC address", false},
+	[DROP_VLAN] = {"vlan", "anti-spoofing: a VLAN outside the NIC's trunk", false},
+	[DROP_ADDRESS] = {"address", "anti-spoofing: not the NIC's address; a router needs forwards", false},
+	[DROP_FOREIGN] = {"foreign-address", "anti-spoofing: the address of another VM", false},
+	[DROP_BANDWIDTH] = {"bandwidth", "above qos.network-bandwidth", false},
 };
 
 static int by_age(const void *a, const void *b)

@@ -159,6 +159,11 @@ static void take_peer(struct inquiry *i, const struct store_vm *vm)
 	peer->is_isolated = store_is_isolated(i->api->store, peer->name);
 	cards_on(i->api->store, peer->name, i->api->name, cards);
 	read_rules(cards, &peer->limits);
+	for (size_t k = 0; k < cards->n; k++)
+		(void)snprintf(peer->macs + 18 * k, 19, "%-17s ", cards->v[k].mac);
+	for (size_t k = 0; k < cards->n; k++)
+		if (cards->v[k].options.allows_any_mac)
+			peer->macs[0] = '\0';
 	free(cards);
 }
 

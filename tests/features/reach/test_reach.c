@@ -28,6 +28,7 @@
 static bool is_tap;
 static uint64_t seed, random_state;
 static struct reach_nic nic;
+static struct reach_peer peer;
 static struct reach_report report;
 
 static uint32_t next_random(void)
@@ -69,6 +70,7 @@ static const struct reach_step *diagnose(const char *host, const struct lan_flow
 				    .n_nics = 1,
 				    .nics = &nic,
 				    .describe_rule = describe_rule};
+	q.peer = peer;
 	text_fit(q.host, sizeof q.host, host);
 	reach_diagnose(&q, &report);
 	while (step->result != report.result)
@@ -174,8 +176,6 @@ static const struct reach_step *diagnose_until(const char *host, const struct la
 		step = diagnose(host, flow, patience);
 		if (step->result == result && strcmp(step->name, name) == 0 && strstr(step->text, text))
 			break;
-		if (report.result == REACH_PASSED)
-			break;
 	}
 	return step;
 }
@@ -270,6 +270,16 @@ static void faults_beyond_the_nic(void **state KEDGE_UNUSED)
 	}
 }
 
+static void the_peer_is_another_host(void **state KEDGE_UNUSED)
+{
+	reset_nic();
+	guard();
+	peer = (struct reach_peer){.name = "plc", .macs = OTHER};
+	expect("10.7.0.9", false, REACH_FAILED, "route", "and not to VM plc");
+	expect("10.7.0.9", true, REACH_FAILED, "route", "and not to VM plc");
+	peer = (struct reach_peer){0};
+}
+
 static void faults_at_the_nic(void **state KEDGE_UNUSED)
 {
 	struct err e = {0};
@@ -347,6 +357,7 @@ static int close_stage(void **state KEDGE_UNUSED)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test(generated_flows), cmocka_unit_test(faults_beyond_the_nic),
+					   cmocka_unit_test(the_peer_is_another_host),
 					   cmocka_unit_test(faults_at_the_nic),
 					   cmocka_unit_test(multicast_behind_rules)};
 	const char *given = getenv("KEDGE_TEST_SEED");

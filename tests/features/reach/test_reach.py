@@ -19,10 +19,10 @@ class Rules(harness.ClusterCase):
     def setUpClass(cls):
         cls.cluster = harness.NoGuests(1, name=cls.__name__)
 
-    def define(self, *rules, check=True):
+    def define(self, *rules, check=True, options=()):
         text = json.dumps({"kind": "vm", "name": "till", "memory": "64MiB", "run": False, "networks": [],
                            "firewall": rules})
-        return self.c.command(1, "apply", "-f", "-", text=text, check=check)
+        return self.c.command(1, "apply", "-f", "-", *options, text=text, check=check)
 
     def setUp(self):
         super().setUp()
@@ -47,6 +47,11 @@ class Rules(harness.ClusterCase):
         self.assertEqual(self.firewall("rm", "till", "from=10.0.0.7", "deny=false").returncode, 3)
         self.assertEqual(self.firewall("rm", "till", "from=10.0.0.7", "deny=true").returncode, 0)
         self.assertIn("invalid --before", self.firewall("add", "till", "to=10.0.0.1", "--before", "9").stderr)
+
+    def test_a_dry_run_shows_a_new_order(self):
+        rules = {"from": "10.0.0.0/8", "deny": True}, {"from": "any", "ports": [22]}
+        self.define(*rules)
+        self.assertRegex(self.define(*reversed(rules), options=["--dry-run"]).stdout, r"firewall: .*deny.*22.* -> .*22.*deny")
 
     def test_invalid_rules(self):
         for fields, text in (({"protocol": "http"}, "invalid protocol"), ({"protocol": 256}, "invalid protocol"),

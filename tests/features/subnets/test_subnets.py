@@ -119,6 +119,7 @@ class Documents(Case):
         c = self.c
         self.refused(network("lan", "uplink: eno2"), "lan is built in")
         self.refused(network("lan", "managed-range: 172.28.0.0/25"), "invalid range")
+        self.refused(network("lan", "managed-range: 127.0.0.0/8"), "invalid range")
         self.refused(network("x", "managed: true, managed-range: 172.28.0.0/16"), "document of the network lan")
         c.apply(1, network("lan", "dhcp: false, managed-range: 172.28.4.0/24") + network("ranged"))
         self.assertIn("subnet: 172.28.4.0/24", self.stored("network", "ranged"))

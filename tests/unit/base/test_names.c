@@ -52,9 +52,9 @@ static void each_vm_has_a_host_name_of_its_own(void **state KEDGE_UNUSED)
 
 static void an_alias_is_shared_but_takes_no_host_name(void **state KEDGE_UNUSED)
 {
-	static const struct lan_given given[] = {{"a", "shop", "m1", "a1", {"DB", "web_app"}},
-						 {"db", "shop", "m2", "a2", {"web_app"}},
-						 {"c", "back", "m3", "a3", {"other"}}};
+	static const struct lan_given given[] = {{"a", "shop", "m1", "a1", .aliases = {"DB", "web_app"}},
+						 {"db", "shop", "m2", "a2", .aliases = {"web_app"}},
+						 {"c", "back", "m3", "a3", .aliases = {"other"}}};
 	struct buf dhcp = {0}, hosts = {0};
 
 	host_names_write("shop", given, ARRAY_LEN(given), &dhcp, &hosts);

@@ -86,10 +86,10 @@ static void an_isolated_site_is_not_broken(void **state KEDGE_UNUSED)
 	expect(&r, 1, all, "");
 	r.upstream = UPSTREAM_ROUTE;
 	expect(&r, 1, all, "no default route");
-	expect(&r, 1, UPSTREAM_DNS, ""); /* the site's line is down */
-	expect(&r, 1, UPSTREAM_RESOLVER, "has no DNS server");
-	assert_true(judge(&r, 1, UPSTREAM_RESOLVER).is_everywhere);
+	expect(&r, 1, UPSTREAM_DNS, "");      /* the site's line is down */
+	expect(&r, 1, UPSTREAM_RESOLVER, ""); /* or it resolves only its own names */
 	r.upstream |= UPSTREAM_DNS;
+	expect(&r, 1, UPSTREAM_RESOLVER, "has no DNS server");
 	expect(&r, 1, UPSTREAM_DNS, "do not respond");
 	assert_false(judge(&r, 1, UPSTREAM_RESOLVER).is_everywhere);
 }
