@@ -160,11 +160,17 @@ static int check_services(const struct plan *plan, struct mistake *m)
 	return rc;
 }
 
+static bool is_unicast_range(const char *range)
+{
+	uint32_t first, last;
+
+	return lan_subnet(range, &first, &last) && first >> 24 != 0 && first >> 24 != 127 && first >> 24 < 224;
+}
+
 /* Its document holds only settings. */
 static int validate_lan(struct plan *plan, struct mistake *m)
 {
 	const struct network_spec *s = plan->spec;
-	uint32_t first, last;
 
 	if (s->bridge[0] || s->uplink[0] || s->vlan || s->n_nodes || s->managed || s->subnet[0] || s->number ||
 	    s->encrypt || !s->gateway)
@@ -174,8 +180,7 @@ static int validate_lan(struct plan *plan, struct mistake *m)
 	if (plan->places->project[0] && strcmp(plan->places->project, PROJECT_DEFAULT) != 0)
 		return mistake_in(m, NULL, "project",
 				  "lan cannot belong to a project; list it in the project's networks");
-	if (s->managed_range[0] && (!lan_subnet(s->managed_range, &first, &last) || first >> 24 == 0 ||
-				    first >> 24 == 127 || first >> 24 >= 224))
+	if (s->managed_range[0] && !is_unicast_range(s->managed_range))
 		return mistake_in(m, NULL, "managed-range",
 				  "invalid range; expected a form such as 172.28.0.0/16, with a prefix from /8 to /24");
 	plan->level = FEATURE_ROUTER_VMS;

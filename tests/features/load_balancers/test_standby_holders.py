@@ -12,6 +12,7 @@ import traffic
 from latent_faults import wait_claim
 
 ADDRESS, BACKEND, PC = "10.77.0.80", "10.77.0.60", "10.77.0.100"
+BACKEND_MAC = "52:54:00:77:00:60"
 KIND = "load-balancer"
 
 
@@ -29,6 +30,7 @@ class Standbys(harness.ClusterCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = c = stand_ins.Cluster(3, namespaces=True, name=cls.__name__)
+        harness.ip("-n", c.hub, "link", "set", "br0", "address", BACKEND_MAC)
         for address in PC, BACKEND:
             harness.ip("-n", c.hub, "addr", "add", address + "/24", "dev", "br0")
         harness.ip("-n", c.hub, "link", "set", "lo", "up")
@@ -38,7 +40,7 @@ class Standbys(harness.ClusterCase):
         cls.addClassCleanup(server.server_close)
         cls.addClassCleanup(server.shutdown)
         c.apply(1, json.dumps(stand_ins.vm("web", disks=[stand_ins.disk("root", replicas=3)], labels={"app": "web"},
-                                           networks=[{"network": "lan", "address": BACKEND}])))
+                                           networks=[{"network": "lan", "address": BACKEND, "mac": BACKEND_MAC}])))
 
     def setUp(self):
         super().setUp()
