@@ -155,6 +155,9 @@
 #define FEATURE_ROUTER_VMS    22 /* NICs may route or use further addresses, and networks go without gateway or DHCP */
 #define FEATURE_NETWORK_TESTS 22 /* nodes report the tests of each network, and guests' addresses for each NIC */
 #define FEATURE_DENY_RULES    22 /* firewall rules can deny and name a protocol, and nodes diagnose lost traffic */
+#define FEATURE_HOLDS         22 /* one actor at a time disturbs a VM, and host updates recur */
+#define FEATURE_REBALANCING   22 /* balancing moves replicas, and VMs return after a drain */
+#define FEATURE_SET_RESERVE   22 /* VM sets stop growing at the failover reserve */
 #define FEATURE_FIRST_STARTS  22 /* a VM whose node failed before its first start is placed again */
 
 #endif

@@ -57,6 +57,7 @@ struct scheduler_node {
 	uint64_t devices; /* the passthrough devices that are usable there, a bit each */
 	node_set_t zone;  /* the nodes in its zone; empty: it is a zone of its own */
 	bool is_flapping;
+	bool is_in_maintenance;                 /* a maintenance window for it is open */
 	bool is_unreliable;                     /* by the leader's verdict: VMs avoid and leave it (L74) */
 	bool is_failing;                        /* it cannot run a VM that another node can (L67) */
 	bool has_slept;                         /* its replicas were moved for that */
@@ -65,6 +66,10 @@ struct scheduler_node {
 	bool lacks_default;                     /* its default pool is dead */
 	struct scheduler_pool pools[POOLS_MAX]; /* the named ones; @disk_free and @unpromised are the default one's */
 };
+
+/* [any] Why no automatic actor places anything on @node while another could take it, as words that follow the node's
+ * name; NULL: there is no such reason. */
+const char *scheduler_avoids(const struct scheduler_node *node);
 
 /* [any] All zero if @node lacks it. */
 struct scheduler_pool scheduler_pool(const struct scheduler_node *node, pool_id_t id);
@@ -412,63 +417,5 @@ struct scheduler_loss scheduler_loss(const struct scheduler_forecast *before, co
 /* [any] How long to wait before a guest that ended by itself @fails times in a row is started again: at once the first
  * time, then 1 s doubling to a minute. It never gives up. */
 usec_t scheduler_backoff(uint32_t fails);
-
-/* ---- balancing ----
- *
- * A node's load is the larger of two shares: of its CPUs that its VMs use, and of its memory that they are assigned. */
-
-#define BALANCE_MOVES_MAX 256
-
-struct balance_vm {
-	float cpus;    /* that it keeps busy */
-	bool is_fixed; /* it must not be moved */
-	bool is_baseline;
-};
-
-struct balance_volume {
-	uint64_t size;
-	uint32_t wanted;
-	node_set_t holders, in_sync, pinned;
-	pool_id_t pool;
-};
-
-struct balance_input {
-	const struct scheduler_view *view;
-	const struct balance_vm *vms; /* in the order of the view */
-	size_t n_volumes;
-	const struct balance_volume *volumes;
-	bool packs;
-	float threshold;    /* the load above which a node gives up VMs */
-	float tolerance;    /* the difference between two nodes that is left alone */
-	node_set_t hot;     /* they give up their busy VMs */
-	node_set_t shunned; /* they receive none */
-	node_set_t voters;
-};
-
-enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_SEPARATE, BALANCE_PACK };
-
-struct balance_move {
-	size_t vm;
-	node_id_t from, to;
-	enum balance_cause cause;
-	float from_load, to_load; /* before this move */
-};
-
-/* Too large for the stack. The arrays of nodes are indexed by ID. */
-struct balance_plan {
-	size_t n_moves;
-	struct balance_move moves[BALANCE_MOVES_MAX];
-	float before[NODES_MAX + 1], after[NODES_MAX + 1];
-	node_set_t spare;                        /* pack: after the moves, all of these can be switched off */
-	const char *needed_for[NODES_MAX + 1];   /* pack: why another available node cannot */
-	const char *stays_loaded[NODES_MAX + 1]; /* why a node stays above the threshold */
-	bool is_partial;                         /* the search reached its work limit */
-
-	struct scheduler_forecast state, trial, failed; /* private */
-};
-
-/* [any] Choose live migrations that spread the load or free nodes. Under constant load, repeatedly making the first
- * move ends with an empty plan. */
-void scheduler_balance(const struct balance_input *in, struct balance_plan *ret);
 
 #endif

@@ -70,3 +70,16 @@ bool scheduler_evacuate(const struct scheduler_view *view, const struct schedule
 	}
 	return first != NULL;
 }
+
+const char *scheduler_avoids(const struct scheduler_node *node)
+{
+	if (node->is_draining)
+		return "is drained";
+	if (node->is_in_maintenance)
+		return "is in maintenance";
+	if (node->is_unreliable || node->is_flapping)
+		return "is unreliable";
+	if (node->is_failing || node->disk_fails || node->unsound)
+		return "has a fault";
+	return node->is_away ? "is away" : NULL;
+}

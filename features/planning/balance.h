@@ -3,7 +3,7 @@
 #ifndef KEDGE_FEATURES_PLANNING_BALANCE_H
 #define KEDGE_FEATURES_PLANNING_BALANCE_H
 
-#include "agent/scheduler/scheduler.h"
+#include "features/planning/plan.h"
 
 struct metrics;
 struct node;

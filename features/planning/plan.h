@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Chooses the moves of balancing.
+ *
+ * A node's load is the larger of two shares: of its CPUs that its VMs use, and of its memory that they are assigned. */
+#ifndef KEDGE_FEATURES_PLANNING_PLAN_H
+#define KEDGE_FEATURES_PLANNING_PLAN_H
+
+#include "agent/scheduler/scheduler.h"
+
+#define BALANCE_MOVES_MAX 256
+
+struct balance_vm {
+	float cpus;    /* that it keeps busy */
+	bool is_fixed; /* it must not be moved */
+	bool is_baseline;
+};
+
+struct balance_volume {
+	uint64_t size;
+	uint32_t wanted;
+	node_set_t holders, in_sync, pinned;
+	pool_id_t pool;
+};
+
+struct balance_input {
+	const struct scheduler_view *view;
+	const struct balance_vm *vms; /* in the order of the view */
+	size_t n_volumes;
+	const struct balance_volume *volumes;
+	bool packs;
+	float threshold;    /* the load above which a node gives up VMs */
+	float tolerance;    /* the difference between two nodes that is left alone */
+	node_set_t hot;     /* they give up their busy VMs */
+	node_set_t shunned; /* they receive none */
+	node_set_t voters;
+};
+
+enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_SEPARATE, BALANCE_PACK };
+
+struct balance_move {
+	size_t vm;
+	node_id_t from, to;
+	enum balance_cause cause;
+	float from_load, to_load; /* before this move */
+};
+
+/* Too large for the stack. The arrays of nodes are indexed by ID. */
+struct balance_plan {
+	size_t n_moves;
+	struct balance_move moves[BALANCE_MOVES_MAX];
+	float before[NODES_MAX + 1], after[NODES_MAX + 1];
+	node_set_t spare;                        /* pack: after the moves, all of these can be switched off */
+	const char *needed_for[NODES_MAX + 1];   /* pack: why another available node cannot */
+	const char *stays_loaded[NODES_MAX + 1]; /* why a node stays above the threshold */
+	bool is_partial;                         /* the search reached its work limit */
+
+	struct scheduler_forecast state, trial, failed; /* private */
+};
+
+/* [any] Choose live migrations that spread the load or free nodes. Under constant load, repeatedly making the first
+ * move ends with an empty plan. */
+void scheduler_balance(const struct balance_input *in, struct balance_plan *ret);
+
+#endif
