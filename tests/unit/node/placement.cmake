@@ -1,5 +1,5 @@
 kedge_test_objects(placement_world SOURCES ${CMAKE_CURRENT_LIST_DIR}/placement_world.c LINK kedge_node)
-foreach(name placement placement_properties balance)
+foreach(name placement placement_properties balance reserve)
   kedge_test(unit_${name} SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_${name}.c ${placement_world} LINK kedge_node)
 endforeach()
 target_link_libraries(unit_placement PRIVATE kedge_backup)
