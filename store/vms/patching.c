@@ -27,27 +27,39 @@ static bool is_current(struct store *s, const struct progress *p)
 	return store_resource(s, "vm", p->vm, &row) && row.uid == p->uid;
 }
 
-static bool is_between(struct store *s, const char *vm, enum patch_phase first, enum patch_phase last)
+/* Any VM if @vm is NULL. */
+static bool find_between(struct store *s, const char *vm, enum patch_phase first, enum patch_phase last,
+			 struct progress *ret)
 {
 	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
-	struct progress p;
 
 	for (size_t i = 0, n = store_resource_names(s, KIND, "", names, PATCH_PLANS_MAX); i < n; i++) {
-		store_status_load(s, KIND, names[i], &progress_type, &p);
-		if (p.phase >= first && p.phase <= last && strcmp(p.vm, vm) == 0 && is_current(s, &p))
+		store_status_load(s, KIND, names[i], &progress_type, ret);
+		if (ret->phase >= first && ret->phase <= last && (!vm || strcmp(ret->vm, vm) == 0) &&
+		    is_current(s, ret))
 			return true;
 	}
 	return false;
 }
 
+bool store_find_patched(struct store *s, const char *vm, char ret[NAME_BYTES_MAX])
+{
+	struct progress p;
+
+	if (!find_between(s, vm, PATCH_CHECKING, PATCH_PHASES - 1, &p))
+		return false;
+	memcpy(ret, p.vm, sizeof p.vm);
+	return true;
+}
+
 bool store_is_being_patched(struct store *s, const char *vm)
 {
-	return is_between(s, vm, PATCH_INSTALLING, PATCH_REBOOTING);
+	return find_between(s, vm, PATCH_INSTALLING, PATCH_REBOOTING, &(struct progress){0});
 }
 
 bool store_is_being_rolled_back(struct store *s, const char *vm)
 {
-	return is_between(s, vm, PATCH_STOPPING, PATCH_RESTORING);
+	return find_between(s, vm, PATCH_STOPPING, PATCH_RESTORING, &(struct progress){0});
 }
 
 void store_drained_for_patching(struct store *s, char ret[PATCH_PLANS_MAX][NAME_BYTES_MAX])

@@ -30,6 +30,8 @@ enum patch_phase {
 	PATCH_PHASES,
 };
 
+/* Has a plan chosen @vm, or any VM if that is NULL, and not finished with it? @ret is its name. */
+bool store_find_patched(struct store *s, const char *vm, char ret[NAME_BYTES_MAX]);
 /* Is a plan installing updates in @vm, or rebooting it? */
 bool store_is_being_patched(struct store *s, const char *vm);
 /* Does a plan need @vm to stay stopped? */
