@@ -6,12 +6,14 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define LOOK_EVERY    USEC_PER_SEC
 #define RETRY_AFTER   (10 * USEC_PER_SEC)
 #define MEASURE_EVERY (10 * USEC_PER_SEC)
 #define MEASURE_SOON  (2 * USEC_PER_SEC)
+#define REFUSALS      2 /* before they are reported: one may be due to an election or a concurrent change */
 
 /* Would this node be overcommitted if @vm had @size? */
 static bool is_too_large(const struct guests *g, const struct store_vm *vm, struct vm_size size)
@@ -49,6 +51,7 @@ static void load(struct guests *g, struct guest *guest)
 	q->revision = row.revision;
 	q->wanted = platform.qos;
 	q->next_tune = 0;
+	q->refusals = 0;
 }
 
 static void request(struct guests *g, struct guest *guest, const struct store_vm *row, bool tunes)
@@ -88,19 +91,44 @@ void guest_qos_step(struct guests *g, struct guest *guest, const struct volumes 
 
 /* ---- automatic resizing ---- */
 
-static void resized_cb(void *ctx KEDGE_UNUSED, const struct reply *reply)
+struct resize {
+	struct guests *g;
+	char vm[NAME_BYTES_MAX];
+	uint64_t gen;
+};
+
+static void note_refusal(struct guest *guest, const char *cause)
 {
-	if (reply->error.code)
-		log_warning("an automatic resize was refused: %s", reply->error.text);
+	struct guest_qos *q = &guest->qos;
+	char text[2 * REASON_BYTES_MAX];
+
+	(void)snprintf(text, sizeof text, GUEST_QOS_FAILED "an automatic resize: %.*s", REASON_BYTES_MAX, cause);
+	text_fit(q->refusal, sizeof q->refusal, text);
+	if (q->refusals++ == 0)
+		log_warning("vm %s: %s", guest->vm, text);
+}
+
+static void resized_cb(void *ctx, const struct reply *reply)
+{
+	struct resize *r = ctx;
+	struct guest *guest = guest_find(r->g, r->vm, r->gen);
+
+	if (guest && reply->error.code)
+		note_refusal(guest, reply->error.text);
+	free(r);
 }
 
 static void submit_resize(struct guests *g, const struct guest *guest, const struct sizing_advice *advice)
 {
+	struct resize *r = xcalloc(1, sizeof *r);
+
+	*r = (struct resize){.g = g, .gen = guest->gen};
+	memcpy(r->vm, guest->vm, sizeof r->vm);
 	call_change(g->health.caller, "vm.resize",
 		    ARGS(ARG_STR("name", guest->vm), ARG_U64("revision", guest->qos.revision),
 			 ARG_U64("vcpus", advice->size.vcpus), ARG_U64("memory", advice->size.memory_bytes),
 			 ARG_STR("reason", advice->reason)),
-		    resized_cb, NULL);
+		    resized_cb, r);
 }
 
 /* A resource that has not followed the last resize is not resized further in that direction. */
@@ -130,9 +158,11 @@ static void end_period(struct guests *g, struct guest *guest, const struct store
 
 	sizing_scale(&in, &guest->qos.quiet, &advice);
 	if (advice.verdict == SIZING_STARVED && is_too_large(g, row, advice.size))
-		log_warning("vm %s cannot grow, because its node has no capacity: %s", guest->vm, advice.reason);
+		note_refusal(guest, "its node has no capacity; move it, or stop or shrink another VM");
 	else if (advice.verdict != SIZING_FITS)
 		submit_resize(g, guest, &advice);
+	else
+		guest->qos.refusals = 0;
 }
 
 /* ---- results ---- */
@@ -197,7 +227,9 @@ const char *guests_qos_problem(struct guests *g, const char *vm, uint64_t gen)
 {
 	const struct guest *guest = guest_find(g, vm, gen);
 
-	return guest ? guest->qos.problem : NULL;
+	if (!guest)
+		return NULL;
+	return !guest->qos.problem[0] && guest->qos.refusals >= REFUSALS ? guest->qos.refusal : guest->qos.problem;
 }
 
 uint64_t guests_memory_used(struct guests *g, const char *vm, uint64_t gen)

@@ -74,6 +74,8 @@ struct guest_qos {
 	struct hypervisor_use use, period_start;
 	struct sizing_quiet quiet;
 	char problem[REASON_BYTES_MAX];
+	uint32_t refusals; /* of automatic resizes, in consecutive periods */
+	char refusal[REASON_BYTES_MAX];
 };
 
 struct guest_container {

@@ -2,7 +2,9 @@
  * Checks proposed VMs before they are committed: their rules, and the capacity that is left for a node failure. */
 #include "agent/node/node_internal.h"
 
+#include "agent/node/growth.h"
 #include "agent/node/profiles.h"
+#include "agent/scheduler/reserve.h"
 #include "proto/resource/resource.h"
 
 #include <stdlib.h>
@@ -144,6 +146,7 @@ static void apply_proposal(const struct vm_proposal *p, struct scheduler_vm *vm,
 	if (vm->n_disks > 0 || !p->replicas[0] || vm->rules.affinity.id || vm->rules.anti_affinity.is_hard)
 		return;
 	disk->primary = p->replicas[0];
+	disk->wanted = 2; /* it may begin with one replica because a node is down */
 	for (size_t i = 0; i < REPLICAS_MAX && p->replicas[i]; i++)
 		disk->replicas[disk->n_replicas++] =
 			(struct scheduler_replica){.node = p->replicas[i], .good = true, .in_sync = true};
@@ -165,33 +168,53 @@ static void drop_foreign_rules(const struct draft *d, struct scheduler_vm *vms, 
 		}
 }
 
+/* A copy of the leader's view. */
+struct draft_view {
+	struct scheduler_view view;
+	struct scheduler_node nodes[NODES_MAX];
+	struct scheduler_vm *vms;
+	struct scheduler_disk *disks;
+};
+
+static void view_init(struct node *n, const struct draft *d, bool with_proposals, struct draft_view *ret)
+{
+	struct scheduler_view *view = &ret->view;
+
+	*view = *node_view_to_explain(n);
+	ret->vms = xcalloc(d->n_vms, sizeof *ret->vms);
+	ret->disks = xcalloc(d->n_vms, sizeof *ret->disks);
+	view->nodes = memcpy(ret->nodes, view->nodes, view->n_nodes * sizeof *ret->nodes);
+	for (size_t i = 0; i < view->n_nodes && with_proposals && d->supposed; i++)
+		ret->nodes[i].zone = node_zone(d->supposed, ret->nodes[i].node);
+	view->vms = memcpy(ret->vms, view->vms, view->n_vms * sizeof *ret->vms);
+	if (with_proposals)
+		view->n_vms = d->n_vms;
+	for (size_t i = 0; i < view->n_vms && with_proposals; i++) {
+		ret->vms[i].rules = d->rules[i];
+		if (d->proposals[i])
+			apply_proposal(d->proposals[i], &ret->vms[i], &ret->disks[i]);
+	}
+	if (!d->supposed)
+		drop_foreign_rules(d, ret->vms, view->n_vms);
+}
+
+static void view_free(struct draft_view *v)
+{
+	free(v->disks);
+	free(v->vms);
+}
+
 /* Returns the shortfalls of all cases together. */
 static uint64_t forecast(struct node *n, const struct draft *d, bool with_proposals, struct node_losses *ret)
 {
-	struct scheduler_view view = *node_view_to_explain(n);
-	struct scheduler_vm *vms = xcalloc(d->n_vms, sizeof *vms);
-	struct scheduler_disk *disks = xcalloc(d->n_vms, sizeof *disks);
-	struct scheduler_node nodes[NODES_MAX];
+	struct draft_view v;
 	uint64_t total = 0;
 
-	view.nodes = memcpy(nodes, view.nodes, view.n_nodes * sizeof *nodes);
-	for (size_t i = 0; i < view.n_nodes && with_proposals && d->supposed; i++)
-		nodes[i].zone = node_zone(d->supposed, nodes[i].node);
-	view.vms = memcpy(vms, view.vms, view.n_vms * sizeof *vms);
-	if (with_proposals)
-		view.n_vms = d->n_vms;
-	for (size_t i = 0; i < view.n_vms && with_proposals; i++) {
-		vms[i].rules = d->rules[i];
-		if (d->proposals[i])
-			apply_proposal(d->proposals[i], &vms[i], &disks[i]);
-	}
-	if (!d->supposed)
-		drop_foreign_rules(d, vms, view.n_vms);
-	node_forecast_losses(&view, ret);
+	view_init(n, d, with_proposals, &v);
+	node_forecast_losses(&v.view, ret);
 	for (size_t i = 0; i <= NODES_MAX; i++)
 		total += ret->of[i].shortfall_bytes;
-	free(disks);
-	free(vms);
+	view_free(&v);
 	return total;
 }
 
@@ -273,6 +296,39 @@ int node_admit(struct node *n, const struct vm_proposal *proposals, size_t count
 	free(d.named);
 	free(d.rules);
 	return rc;
+}
+
+static struct reserve_verdict judge_growth(struct node *n, const struct draft *d)
+{
+	struct reserve_scratch *scratch = xrealloc(NULL, sizeof *scratch);
+	struct draft_view before, after;
+	struct reserve_verdict verdict;
+
+	view_init(n, d, false, &before);
+	view_init(n, d, true, &after);
+	verdict = reserve_judge(&before.view, &after.view, scratch);
+	view_free(&after);
+	view_free(&before);
+	free(scratch);
+	return verdict;
+}
+
+int node_admit_growth(struct node *n, const struct vm_proposal *proposals, size_t count, struct err *e)
+{
+	struct reserve_verdict verdict;
+	struct draft d;
+
+	if (count == 0 || strcmp(n->rules.policy->admission, "ignore") == 0)
+		return 0;
+	draft_init(n, proposals, count, &d);
+	verdict = judge_growth(n, &d);
+	free(d.named);
+	free(d.rules);
+	if (verdict.obstacle == RESERVE_NONE)
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT, "%s; stop or shrink a VM, or add a node",
+		       verdict.obstacle == RESERVE_NEEDED ? "the remaining capacity is reserved for a failover"
+							  : "no node has enough capacity");
 }
 
 node_id_t node_supposed_stranding(struct node *n, const struct node *supposed, const struct vm_proposal *proposals,

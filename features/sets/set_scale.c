@@ -23,7 +23,8 @@ static uint32_t lowest_count(const struct set_demand *d, const char **ret_cause)
 	return predicted > n ? predicted : n;
 }
 
-/* A member that is not measured counts as idle for scaling out, and prevents scaling in. */
+/* An unmeasured member counts as idle for scaling out, and prevents scaling in. One that is refused, waits or boots has
+ * no load. */
 static uint32_t count_for_load(const struct set_demand *d, uint32_t lowest)
 {
 	uint32_t n = members_for(d, d->load);
@@ -32,7 +33,7 @@ static uint32_t count_for_load(const struct set_demand *d, uint32_t lowest)
 		return 0; /* outside its schedule; even an idle guest has some load */
 	if (n > d->current)
 		return members_for(d, d->load / TOLERANCE) > d->current ? n : d->current;
-	if (d->measured < d->current)
+	if (d->unmeasured > 0)
 		return d->current;
 	return n > lowest ? n : lowest;
 }
@@ -70,4 +71,10 @@ uint32_t set_scale(const struct set_demand *d, struct set_pressure *pressure, ch
 	}
 	*pressure = (struct set_pressure){0};
 	return count;
+}
+
+/* One idle member shows that the others do not fail for lack of help: a hung guest can be busy too. */
+bool set_is_overloaded(const struct set_demand *d)
+{
+	return d->target_percent && d->measured > 0 && d->measured < d->max && 100 * d->least_load > d->target_percent;
 }

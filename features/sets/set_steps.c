@@ -137,3 +137,17 @@ struct set_step set_next_step(const struct set_member *members, size_t n, uint32
 	}
 	return step;
 }
+
+/* The set keeps its size, and replaces members without a surge. */
+struct set_step set_step_at_limit(const struct set_member *members, size_t n, uint32_t desired, uint32_t min)
+{
+	const struct census c = count(members, n);
+	struct set_step step = set_next_step(members, n, c.active < desired ? c.active : desired, 0);
+	bool is_needed = step.action == SET_DRAIN && serves(&members[step.member]) && c.ready <= (min ? min : 1);
+
+	if (c.present < min || is_needed)
+		return set_next_step(members, n, desired, 1);
+	if (c.active < desired && c.ready == c.present && c.wanted == c.active)
+		step.state = "limited";
+	return step;
+}

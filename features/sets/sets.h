@@ -13,9 +13,11 @@ struct set_demand {
 	uint32_t current, min, max;
 	uint32_t scheduled;      /* the minimum of the periods in effect */
 	uint32_t target_percent; /* 0: the load is ignored */
-	uint32_t measured;       /* the ready members that @load covers */
+	uint32_t measured;       /* the members that @load covers: proven and running, whatever their checks say */
 	double load, forecast;
 	usec_t out_after, in_after, now;
+	uint32_t unmeasured; /* the proven members that may carry a load which @load lacks */
+	double least_load;   /* of a measured member */
 };
 
 /* For how long the load has called for a change. Zero-initialize; losing it only delays scaling. */
@@ -27,6 +29,10 @@ struct set_pressure {
 
 /* The desired count. @ret_reason is set if that differs from the current one. */
 uint32_t set_scale(const struct set_demand *d, struct set_pressure *pressure, char ret_reason[REASON_BYTES_MAX]);
+
+/* Are all members busy, while the set may still grow? A failed check then calls for more members, not for other ones.
+ */
+bool set_is_overloaded(const struct set_demand *d);
 
 /* ---- set_steps.c ---- */
 
@@ -57,11 +63,15 @@ struct set_step {
 	enum set_action { SET_WAIT, SET_CREATE, SET_PROVE, SET_HALT, SET_DRAIN, SET_DELETE } action;
 	size_t member;
 	const char *reason; /* static */
-	const char *state;  /* ready, scaling, updating, degraded or halted */
+	const char *state;  /* ready, scaling, updating, degraded, halted or limited */
 	uint32_t ready, updated;
 	bool precedes_replacement; /* SET_DRAIN: the set needs the member, and makes way for its successor */
 };
 
 struct set_step set_next_step(const struct set_member *members, size_t n, uint32_t desired, uint32_t surge);
+
+/* The step that replaces a SET_CREATE if the new member would not pass reserve_judge(). It is still SET_CREATE for a
+ * member that the user has asked for: up to @min, and one more to update those without an interruption. */
+struct set_step set_step_at_limit(const struct set_member *members, size_t n, uint32_t desired, uint32_t min);
 
 #endif

@@ -5,6 +5,7 @@
 #include "agent/api/feature.h"
 #include "agent/api/vms/restart.h"
 #include "agent/api/alerts/troubles.h"
+#include "agent/node/growth.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -71,21 +72,17 @@ int qos_plan_size(struct api *api, const struct vm_spec *spec, struct command_vm
 	return 0;
 }
 
-/* Nobody reads a warning here, so growth that would cost N+1 is refused unless the policy ignores that. */
 static int admit(struct api *api, const struct store_vm *vm, const struct command_vm_put *v, struct err *e)
 {
 	struct vm_proposal proposal = node_proposal_of(api->node, vm);
-	struct admission result = {0};
 
-	if ((v->vcpus <= vm->spec.vcpus && v->memory_bytes <= vm->spec.memory_bytes) ||
-	    strcmp(node_policy(api->node)->admission, "ignore") == 0)
+	if (v->vcpus <= vm->spec.vcpus && v->memory_bytes <= vm->spec.memory_bytes)
 		return 0;
+	if (node_failover_is_near(api->node))
+		return err_set(e, PROTO_E_CONFLICT, "a failover may be due");
 	proposal.vcpus = v->vcpus;
 	proposal.memory_bytes = v->memory_bytes;
-	if (node_failover_is_near(api->node) || node_admit(api->node, &proposal, 1, &result, e) < 0 ||
-	    result.shortfall_bytes)
-		return err_set(e, PROTO_E_CONFLICT, "VM '%s' would take capacity that a failover needs", v->name);
-	return 0;
+	return node_admit_growth(api->node, &proposal, 1, e);
 }
 
 int method_vm_resize(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)

@@ -22,6 +22,12 @@ const struct alert_type sets_alerts[] = {
 		.remedy = "see the members in `kedge vm-set show NAME`",
 		.object_kind = "vm-set",
 	},
+	[ALERT_VM_SET_LIMITED] = {
+		.code = "vm-set-limited", .severity = ALERT_WARNING,
+		.cause = "A VM set needs more members than fit without the [failover reserve](../guides/vm-sets.md#the-failover-reserve).",
+		.remedy = "free some capacity or add a node (`kedge capacity`), make the members preemptible, or lower `scale.max`",
+		.object_kind = "vm-set",
+	},
 	{0},
 };
 /* clang-format on */

@@ -12,7 +12,7 @@ struct sets_feature_state {
 };
 
 /* Indexes into sets_alerts. */
-enum { ALERT_VM_SET_REFUSED, ALERT_VM_SET_HALTED, ALERT_VM_SET_DEGRADED };
+enum { ALERT_VM_SET_REFUSED, ALERT_VM_SET_HALTED, ALERT_VM_SET_DEGRADED, ALERT_VM_SET_LIMITED };
 
 extern const struct feature sets_feature[];
 extern const struct kind_ops vm_set_ops;

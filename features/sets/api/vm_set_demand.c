@@ -30,6 +30,27 @@ double vm_set_forecast(struct api *api, const char *set, const struct member_vm 
 		     : NAN;
 }
 
+/* A new member is busy booting without serving anyone. While no member runs, the demand is unknown. */
+static void measure(struct api *api, const struct member_vm *members, size_t n, struct set_demand *d)
+{
+	uint32_t proven = 0;
+	double load;
+
+	for (const struct member_vm *m = members; m < members + n; m++) {
+		proven += m->status.phase == SET_PROVEN;
+		if (m->status.phase != SET_PROVEN || !m->is_running)
+			continue;
+		if (!metrics_member_load(metrics_state(api)->metrics, m->vm, &load)) {
+			d->unmeasured++;
+			continue;
+		}
+		d->least_load = d->measured++ ? fmin(d->least_load, load) : load;
+		d->load += load;
+	}
+	if (d->measured == 0)
+		d->unmeasured = proven;
+}
+
 void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct member_vm *members, size_t n,
 		   struct set_demand *ret)
 {
@@ -44,16 +65,8 @@ void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct 
 				   .out_after = scale->out_after,
 				   .in_after = scale->in_after,
 				   .now = clock_boottime()};
-	for (const struct member_vm *m = members; scale->cpu && m < members + n; m++) {
-		double load;
-
-		/* A guest that boots is busy without serving anyone. */
-		if (m->status.phase == SET_PROVEN && m->condition == SET_PASSING &&
-		    metrics_member_load(metrics_state(api)->metrics, m->vm, &load)) {
-			ret->load += load;
-			ret->measured++;
-		}
-	}
+	if (scale->cpu)
+		measure(api, members, n, ret);
 }
 
 usec_t vm_set_next_period(const struct vm_set_scale *scale, usec_t wall)

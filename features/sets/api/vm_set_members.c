@@ -10,6 +10,7 @@
 #include <string.h>
 
 #define CRASH_RECENT (120 * USEC_PER_SEC) /* twice the longest pause before a restart */
+#define ARRIVAL_MAX  (10 * USEC_PER_SEC)  /* from a migration to the report of the first check */
 #define DISKS_MAX    ((size_t)GROUP_VMS_MAX * VM_DISKS_MAX)
 
 void member_add_status(struct change *c, const struct resource_key *set, const char *vm,
@@ -39,6 +40,18 @@ static enum set_condition judge_backend(struct api *api, struct member_vm *m)
 	return verdict.is_down ? SET_FAILING : SET_EXCUSED;
 }
 
+/* Nobody checks a guest from the switch of a live migration until its new node has done so. */
+static bool is_switching(const struct store_vm *vm, uint64_t result)
+{
+	const struct store_migration *m = &vm->migration;
+
+	if (m->state == MIGRATION_COPYING)
+		return result == HEALTH_SKIPPED;
+	return m->id == vm->gen && result != HEALTH_CRASHED &&
+	       (m->state == MIGRATION_SWITCHED ||
+		(m->state == MIGRATION_DONE && clock_cluster() < m->ended + ARRIVAL_MAX));
+}
+
 static enum set_condition judge_guest(struct api *api, struct member_vm *m)
 {
 	const struct msgpack_object *report = controller_report(api, m->vm->owner, "vm", m->vm->spec.name);
@@ -50,7 +63,7 @@ static enum set_condition judge_guest(struct api *api, struct member_vm *m)
 	}
 	if (unpack_u64(unpack_at(report, 0), &gen) && gen == m->vm->gen)
 		(void)unpack_u64(unpack_at(report, 1), &result);
-	if (result == HEALTH_PASSED)
+	if (result == HEALTH_PASSED || (m->status.phase == SET_PROVEN && is_switching(m->vm, result)))
 		return judge_backend(api, m);
 	text_fit(m->reason, sizeof m->reason,
 		 result == HEALTH_UNAVAILABLE ? "ha.check cannot run" : "ha.check has not passed");
@@ -70,7 +83,8 @@ static void judge(struct api *api, struct member_vm *m)
 	node_peer_status(api->node, m->vm->owner, &node);
 	node_vm_status(api->node, m->vm, state, m->reason);
 	m->is_lost = m->vm->owner && !node.lease;
-	if (strcmp(state, "running") == 0 && m->vm->spec.run && !m->is_lost)
+	m->is_running = strcmp(state, "running") == 0 && m->vm->spec.run && !m->is_lost;
+	if (m->is_running)
 		m->condition = judge_guest(api, m);
 	else /* the pauses of a crash loop are the guest's fault */
 		m->condition = is_restarting(m->vm) && !m->is_lost ? SET_FAILING : SET_EXCUSED;

@@ -4,6 +4,7 @@
 
 #include "agent/api/objects/effects.h"
 #include "agent/api/vms/placement.h"
+#include "agent/node/growth.h"
 #include "proto/resource/kinds/project.h"
 
 #include <stdio.h>
@@ -189,16 +190,12 @@ static int try_steps(const struct plan *plan, const struct census *c, uint64_t v
 	return 0;
 }
 
-static int try_placement(const struct plan *plan, const struct census *c, uint64_t version,
-			 const struct member_needs *needs, struct err *e)
+/* The outdated members stop, and new ones complete the set. Returns the number of proposals. */
+static size_t propose_members(const struct plan *plan, const struct census *c, uint64_t version,
+			      const struct member_needs *needs, struct vm_proposal all[2 * GROUP_VMS_MAX])
 {
-	struct vm_proposal all[2 * GROUP_VMS_MAX];
-	struct admission a;
 	size_t n = 0;
 
-	if (node_matches_none(plan->api->node, &needs->proposal.rules))
-		return err_set(e, PROTO_E_CONFLICT,
-			       "no node matches template.placement; check nodes, zones and node-labels, and cpu");
 	for (size_t i = 0; i < c->n; i++)
 		if (c->members[i].status.version != version) {
 			all[n] = node_proposal_of(plan->api->node, c->members[i].vm);
@@ -211,7 +208,19 @@ static int try_placement(const struct plan *plan, const struct census *c, uint64
 		if (i > c->current) /* its disks will be elsewhere */
 			all[n].replicas[0] = 0;
 	}
-	if (node_admit(plan->api->node, all, n, &a, e) < 0)
+	return n;
+}
+
+static int try_placement(const struct plan *plan, const struct census *c, uint64_t version,
+			 const struct member_needs *needs, struct err *e)
+{
+	struct vm_proposal all[2 * GROUP_VMS_MAX];
+	struct admission a;
+
+	if (node_matches_none(plan->api->node, &needs->proposal.rules))
+		return err_set(e, PROTO_E_CONFLICT,
+			       "no node matches template.placement; check nodes, zones and node-labels, and cpu");
+	if (node_admit(plan->api->node, all, propose_members(plan, c, version, needs, all), &a, e) < 0)
 		return e->code;
 	placement_add_effect(plan->api, &a, plan->places->effects);
 	if (a.shortfall_bytes > 0 && (!a.failed || placement_enforces_reserve(plan->api)))
@@ -219,13 +228,68 @@ static int try_placement(const struct plan *plan, const struct census *c, uint64
 	return 0;
 }
 
+/* The controller creates further members only where they cost no failover. */
+static void drop_limited(const struct plan *plan, struct census *c)
+{
+	const struct vm_set_scale *scale = &((const struct vm_set_spec *)plan->spec)->scale;
+	size_t certain = c->n > scale->min ? c->n : scale->min;
+
+	if (scale->max && certain < c->desired && store_level(plan->api->store) >= FEATURE_SET_RESERVE)
+		c->desired = certain;
+}
+
 void vm_set_predict_obstacles(const struct plan *plan, uint64_t version, const struct member_needs *needs)
+{
+	struct err e = {0};
+	struct census c;
+	int rc;
+
+	take_census(plan, version, &c);
+	rc = try_steps(plan, &c, version, needs, &e);
+	drop_limited(plan, &c);
+	if (rc < 0 || try_placement(plan, &c, version, needs, &e) < 0)
+		effect_add(plan->places->effects, EFFECT_BLOCKED, VM_SET_KIND, plan->name,
+			   "cannot get all its members: %s", e.text);
+}
+
+/* ---- the largest size ---- */
+
+static size_t largest_size(const struct vm_set_scale *scale)
+{
+	uint32_t n = scale->min;
+
+	for (size_t i = 0; i < scale->n_schedule; i++)
+		if (scale->schedule[i].min > n)
+			n = scale->schedule[i].min;
+	return scale->cpu ? scale->max : n;
+}
+
+bool vm_set_may_grow(const struct plan *plan)
+{
+	const struct vm_set_spec *set = plan->spec;
+
+	return !set->paused && set->scale.max && largest_size(&set->scale) > set->scale.min;
+}
+
+static int try_growth(const struct plan *plan, const struct census *c, uint64_t version,
+		      const struct member_needs *needs, struct err *e)
+{
+	struct vm_proposal all[2 * GROUP_VMS_MAX];
+
+	if (store_level(plan->api->store) < FEATURE_SET_RESERVE || node_failover_is_near(plan->api->node))
+		return 0;
+	return node_admit_growth(plan->api->node, all, propose_members(plan, c, version, needs, all), e);
+}
+
+void vm_set_predict_limit(const struct plan *plan, uint64_t version, const struct member_needs *needs)
 {
 	struct err e = {0};
 	struct census c;
 
 	take_census(plan, version, &c);
-	if (try_steps(plan, &c, version, needs, &e) < 0 || try_placement(plan, &c, version, needs, &e) < 0)
-		effect_add(plan->places->effects, EFFECT_BLOCKED, VM_SET_KIND, plan->name,
-			   "cannot get all its members: %s", e.text);
+	c.desired = largest_size(&((const struct vm_set_spec *)plan->spec)->scale);
+	if (c.n < c.desired &&
+	    (try_steps(plan, &c, version, needs, &e) < 0 || try_growth(plan, &c, version, needs, &e) < 0))
+		effect_add(plan->places->effects, EFFECT_WARNING, VM_SET_KIND, plan->name,
+			   "cannot grow to %zu members: %s", c.desired, e.text);
 }

@@ -356,6 +356,8 @@ static int predict(struct plan *plan, const struct vm_set_private *private, bool
 
 	if (rc == 0 && creates)
 		vm_set_predict_obstacles(plan, private->version, &needs);
+	if (rc == 0 && vm_set_may_grow(plan) && (is_new || creates || try_member(plan, private, &needs, m) == 0))
+		vm_set_predict_limit(plan, private->version, &needs);
 	if (rc < 0)
 		effect_add(plan->places->effects, EFFECT_BLOCKED, VM_SET_KIND, plan->name, "cannot create a member: %s",
 			   m->text);

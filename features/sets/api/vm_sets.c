@@ -3,6 +3,7 @@
 #include "features/sets/api/vm_sets.h"
 
 #include "agent/api/apply/apply_place.h"
+#include "agent/node/growth.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/load_balancers/api/services.h"
@@ -20,6 +21,7 @@
 #define RETRY_AFTER  (5 * USEC_PER_SEC)
 #define RETRY_LOGGED (60 * USEC_PER_SEC) /* after a refusal that cost a log entry */
 #define CRASHES      3
+#define CHECK_PAUSE  500 /* times the duration of a check of the reserve, which all sets may repeat */
 
 struct member_timers {
 	uint64_t number;
@@ -33,7 +35,10 @@ struct set_timers {
 	struct set_pressure pressure;
 	struct err refusal;
 	usec_t retry_at, refuse_at;
-	bool is_blocked; /* the store has refused a step other than a creation */
+	struct err limit;   /* why no further member fits */
+	usec_t limit_until; /* that is not checked again before */
+	usec_t alert_at;    /* 0: the set is not limited */
+	bool is_blocked;    /* the store has refused a step other than a creation */
 	struct member_timers members[GROUP_VMS_MAX];
 };
 
@@ -58,7 +63,9 @@ struct visit {
 	size_t n;
 	struct member_vm members[GROUP_VMS_MAX];
 	struct set_member seen[GROUP_VMS_MAX];
+	struct set_demand demand;
 	struct change change;
+	bool may_retry;
 	bool awaits_node; /* a refusal is not reported yet */
 };
 
@@ -67,6 +74,16 @@ bool vm_sets_exist(struct api *api)
 	char name[1][NAME_BYTES_MAX];
 
 	return store_resource_names(api->store, VM_SET_KIND, "", name, 1) > 0;
+}
+
+bool vm_set_stays_limited(struct api *api, const char *name)
+{
+	const struct vm_sets *sets = sets_state(api)->sets;
+
+	for (size_t i = 0; sets && sets->term == api->controllers->term && i < VM_SETS_MAX; i++)
+		if (strcmp(sets->all[i].name, name) == 0)
+			return sets->all[i].alert_at && clock_boottime() >= sets->all[i].alert_at;
+	return false;
 }
 
 static struct set_timers *find_timers(struct api *api, const char *name)
@@ -84,7 +101,7 @@ static struct set_timers *find_timers(struct api *api, const char *name)
 	text_fit(t->name, sizeof t->name, name);
 	if (t->revision != row.revision) {
 		t->revision = row.revision;
-		t->retry_at = 0;
+		t->retry_at = t->limit_until = 0;
 		t->pressure = (struct set_pressure){0};
 	}
 	return t;
@@ -116,8 +133,9 @@ static bool is_drained(struct api *api, const struct member_vm *m, struct member
 static struct set_member observe_member(const struct visit *v, const struct member_vm *m, struct member_timers *t)
 {
 	bool passes = m->condition == SET_PASSING;
+	bool is_busy = !passes && m->status.phase == SET_PROVEN && m->is_running && set_is_overloaded(&v->demand);
 
-	set_observe(&t->health, m->condition, v->spec.min_ready, clock_boottime());
+	set_observe(&t->health, is_busy ? SET_EXCUSED : m->condition, v->spec.min_ready, clock_boottime());
 	return (struct set_member){
 		.number = (uint32_t)m->status.number,
 		.phase = (enum set_phase)m->status.phase,
@@ -142,6 +160,8 @@ static void observe(struct visit *v)
 	v->version = private.version;
 	buf_free(&private.user_data);
 	v->n = vm_set_members(v->api, v->key.name, v->members);
+	vm_set_demand(v->api, &v->spec, v->members, v->n, &v->demand);
+	v->demand.current = (uint32_t)v->status.desired;
 	for (size_t i = 0; i < v->n; i++) {
 		timers[i].number = v->members[i].status.number;
 		for (size_t k = 0; k < GROUP_VMS_MAX; k++)
@@ -157,15 +177,12 @@ static void observe(struct visit *v)
 static void scale(struct visit *v)
 {
 	char reason[REASON_BYTES_MAX];
-	struct set_demand demand;
 
-	vm_set_demand(v->api, &v->spec, v->members, v->n, &demand);
-	demand.current = (uint32_t)v->status.desired;
-	v->status.desired = set_scale(&demand, &v->timers->pressure, reason);
-	if (v->status.desired == demand.current)
+	v->status.desired = set_scale(&v->demand, &v->timers->pressure, reason);
+	if (v->status.desired == v->demand.current)
 		return;
 	text_fit(v->status.scaled, sizeof v->status.scaled, reason);
-	controller_add_event(&v->change, &v->key, "scaling from %u to %u: %s", demand.current,
+	controller_add_event(&v->change, &v->key, "scaling from %u to %u: %s", v->demand.current,
 			     (unsigned)v->status.desired, reason);
 }
 
@@ -207,6 +224,53 @@ static void create(struct visit *v, const char *reason)
 	v->status.last_number = number;
 }
 
+/* A member that is refused for another reason is left to create(). */
+static bool exceeds_limit(struct visit *v)
+{
+	uint32_t number = member_next_number(v->api, v->key.name, (uint32_t)v->status.last_number);
+	struct set_timers *t = v->timers;
+	usec_t began = clock_boottime();
+	struct change trial = {0};
+	bool exceeds =
+		vm_set_plan_member(v->api, &v->spec, number, &trial, &(struct err){0}) == 0 &&
+		node_admit_growth(v->api->node, trial.applying->proposals, trial.applying->n_proposals, &t->limit) < 0;
+
+	change_free(&trial);
+	t->limit_until = exceeds ? began + RETRY_AFTER + CHECK_PAUSE * (clock_boottime() - began) : 0;
+	return exceeds;
+}
+
+/* Replace a creation that would take the failover reserve. Only waiting may rely on an earlier check. */
+static bool limit(struct visit *v, struct set_step *step)
+{
+	struct set_step instead;
+
+	if (step->action != SET_CREATE || !v->may_retry || store_level(v->api->store) < FEATURE_SET_RESERVE)
+		return false;
+	instead = set_step_at_limit(v->seen, v->n, (uint32_t)v->status.desired, v->demand.min);
+	if (instead.action == SET_CREATE ||
+	    !((instead.action == SET_WAIT && clock_boottime() < v->timers->limit_until) || exceeds_limit(v)))
+		return false;
+	*step = instead;
+	return true;
+}
+
+static void note_limit(struct visit *v, bool is_limited)
+{
+	struct set_timers *t = v->timers;
+
+	if (!is_limited) {
+		t->alert_at = 0;
+		return;
+	}
+	text_fit(v->status.error, sizeof v->status.error, t->limit.text);
+	if (!t->alert_at)
+		t->alert_at = clock_boottime() + v->spec.scale.out_after;
+	if (strcmp(v->status.state, "limited") != 0)
+		controller_add_event(&v->change, &v->key, "limited to %zu of %u members: %s", v->n,
+				     (unsigned)v->status.desired, t->limit.text);
+}
+
 static void advance(struct visit *v, const struct set_step *step)
 {
 	static const struct {
@@ -240,32 +304,31 @@ static bool is_replaceable(struct visit *v, const struct store_vm *old)
 	return rc == 0;
 }
 
-static bool may_remove(struct visit *v, const struct set_step *step, bool may_retry)
+static bool may_remove(struct visit *v, const struct set_step *step)
 {
 	const struct store_vm *vm = v->members[step->member].vm;
 
 	return store_check_unprotected(v->api->store, "vm", vm->spec.name, &v->timers->refusal) == 0 &&
-	       (!step->precedes_replacement || (may_retry && is_replaceable(v, vm)));
+	       (!step->precedes_replacement || (v->may_retry && is_replaceable(v, vm)));
 }
 
 /* False: the step was refused. */
 static bool act(struct visit *v, const struct set_step *step)
 {
 	struct set_timers *t = v->timers;
-	bool may_retry = clock_boottime() >= t->retry_at;
 
-	if (t->is_blocked && !may_retry)
+	if (t->is_blocked && !v->may_retry)
 		return false;
 	t->is_blocked = false;
 	if (v->change.n_bodies > 0 ||
 	    vm_set_erase_disk(v->api, &v->spec, &v->change, &sets_state(v->api)->sets->object) ||
 	    step->action == SET_WAIT)
 		return true;
-	if (step->action == SET_DRAIN && !may_remove(v, step, may_retry))
+	if (step->action == SET_DRAIN && !may_remove(v, step))
 		return false;
 	if (step->action != SET_CREATE)
 		advance(v, step);
-	else if (may_retry)
+	else if (v->may_retry)
 		create(v, step->reason);
 	return v->change.n_bodies > 0;
 }
@@ -288,7 +351,7 @@ static void rest(struct visit *v)
 	*s = (struct vm_set_status){t->revision, s->desired, .last_number = s->last_number, .state = "standby"};
 	if (s->desired == 0 || v->spec.paused || vm_set_members(v->api, v->key.name, v->members) >= s->desired)
 		return;
-	if (clock_boottime() >= t->retry_at) {
+	if (v->may_retry) {
 		if (vm_set_plan_member(v->api, &v->spec, member_next_number(v->api, v->key.name, 0), &trial,
 				       &t->refusal) == 0)
 			t->refusal = (struct err){0};
@@ -303,6 +366,7 @@ static void decide(struct visit *v)
 {
 	struct vm_set_status *s = &v->status;
 	struct set_step step;
+	bool is_at_limit;
 
 	if (store_site_is_dormant(v->api->store, VM_SET_KIND, v->key.name)) {
 		rest(v);
@@ -312,6 +376,7 @@ static void decide(struct visit *v)
 	if (!v->spec.paused)
 		scale(v);
 	step = set_next_step(v->seen, v->n, (uint32_t)s->desired, v->spec.surge);
+	is_at_limit = !v->spec.paused && limit(v, &step);
 	s->error[0] = '\0';
 	if (v->spec.paused) {
 		step.state = "paused";
@@ -319,7 +384,10 @@ static void decide(struct visit *v)
 	} else if (!act(v, &step)) {
 		step.state = "refused";
 		text_fit(s->error, sizeof s->error, v->timers->refusal.text);
+		if (is_at_limit)
+			retry_later(v);
 	}
+	note_limit(v, strcmp(step.state, "limited") == 0);
 	if (strcmp(s->state, "degraded") != 0 || strcmp(step.state, "scaling") != 0)
 		text_fit(s->state, sizeof s->state, step.state);
 	s->revision = v->timers->revision;
@@ -369,6 +437,7 @@ static void visit(struct api *api, const char *name)
 	CHECK(kind_load(api, &vm_set_ops, name, &v->spec));
 	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &v->status);
 	v->awaits_node = place_awaits_node(api, &v->timers->refuse_at);
+	v->may_retry = clock_boottime() >= v->timers->retry_at;
 	decide(v);
 	if (!v->status.error[0] || !v->awaits_node)
 		controller_add_status(api, &v->change, &v->key, &vm_set_status_type, &v->status);

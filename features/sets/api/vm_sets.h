@@ -54,6 +54,10 @@ int vm_set_check_spread(struct api *api, const struct vm_set_spec *set, size_t m
 bool vm_set_predict_removals(const struct plan *plan, uint64_t version);
 /* Add what would keep it from creating them. */
 void vm_set_predict_obstacles(const struct plan *plan, uint64_t version, const struct member_needs *needs);
+/* Can the set grow by itself beyond its minimum? */
+bool vm_set_may_grow(const struct plan *plan);
+/* Add a warning if it could not reach its largest size. */
+void vm_set_predict_limit(const struct plan *plan, uint64_t version, const struct member_needs *needs);
 
 /* ---- vm_set_members.c ---- */
 
@@ -61,7 +65,7 @@ struct member_vm {
 	const struct store_vm *vm; /* valid until the next node_step() */
 	struct member_status status;
 	enum set_condition condition;
-	bool is_lost;
+	bool is_lost, is_running;
 	char reason[REASON_BYTES_MAX]; /* why it is not passing */
 };
 
@@ -90,6 +94,8 @@ void vm_set_demand(struct api *api, const struct vm_set_spec *set, const struct 
 
 bool vm_sets_exist(struct api *api);
 void vm_sets_step(struct api *api);
+/* Has this leader seen the set limited for its scale.out-after? */
+bool vm_set_stays_limited(struct api *api, const char *name);
 
 /* ---- kinds/vm_set.c ---- */
 

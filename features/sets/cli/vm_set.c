@@ -44,6 +44,8 @@ static void print_set(const char *name, const struct msgpack_object *status)
 	(void)printf("vm-set %s is %s\n", name, text);
 	if (text_of(status, "error", text, sizeof text)[0])
 		(void)printf("Error: %s\n", text);
+	if (text_of(status, "limit", text, sizeof text)[0])
+		(void)printf("Limit: %s\n", text);
 	if (text_of(status, "scaled", text, sizeof text)[0])
 		(void)printf("Last scaling: %s\n", text);
 	if (text_of(status, "next_period", text, sizeof text)[0])
@@ -87,7 +89,7 @@ static int look(struct follow *f, struct err *e)
 	if (strcmp(state, "refused") == 0)
 		return err_set(e, PROTO_E_CONFLICT, "vm-set %s: %s", f->name,
 			       text_of(status, "error", text, sizeof text));
-	if (strcmp(state, "ready") == 0 || strcmp(state, "paused") == 0)
+	if (strcmp(state, "ready") == 0 || strcmp(state, "limited") == 0 || strcmp(state, "paused") == 0)
 		return 0;
 	describe_progress(status, text);
 	return err_set(e, PROTO_E_NOT_YET, "%s", text);

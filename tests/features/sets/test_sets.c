@@ -21,33 +21,35 @@ static void test_scaling(void **state KEDGE_UNUSED)
 		double load, forecast;
 		uint32_t count, seconds;
 		const char *reason;
+		uint32_t unmeasured;
 	} cases[] = {
-		{0, 0, 0, 0, 0, 2, 0, "definition"},
-		{9, 9, 0, 9, 0, 8, 0, "maximum"},
-		{2, 2, 5, 0, 0, 5, 0, "schedule"},
-		{2, 2, 3, 0, 1.9, 4, 0, "forecast"},
-		{2, 2, 0, 0, 99, 8, 0, "forecast"},
-		{2, 2, 0, 1.8, 0, 4, 60, "load is 90%"},
-		{2, 2, 0, 1.05, 0, 2, 999, ""},
-		{4, 2, 0, 2, 0, 4, 999, ""}, /* two are still booting */
-		{6, 6, 0, 1.2, 0, 3, 300, "load is 20%"},
-		{6, 6, 4, 0, 0, 4, 300, "load is 0%"},
-		{6, 5, 0, 0, 0, 6, 999, ""},
-		{6, 6, 0, 0, 3, 6, 999, ""},
+		{0, 0, 0, 0, 0, 2, 0, "definition", 0},
+		{9, 9, 0, 9, 0, 8, 0, "maximum", 0},
+		{2, 2, 5, 0, 0, 5, 0, "schedule", 0},
+		{2, 2, 3, 0, 1.9, 4, 0, "forecast", 0},
+		{2, 2, 0, 0, 99, 8, 0, "forecast", 0},
+		{2, 2, 0, 1.8, 0, 4, 60, "load is 90%", 0},
+		{2, 2, 0, 1.05, 0, 2, 999, "", 0},
+		{4, 2, 0, 2, 0, 4, 999, "", 0}, /* two are still booting */
+		{6, 6, 0, 1.2, 0, 3, 300, "load is 20%", 0},
+		{6, 6, 4, 0, 0, 4, 300, "load is 0%", 0},
+		{6, 5, 0, 0, 0, 6, 999, "", 1},
+		{6, 2, 0, 0, 0, 2, 300, "load is 0%", 0}, /* four were refused, or wait */
+		{6, 6, 0, 0, 3, 6, 999, "", 0},
 	};
 
 	for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-		struct set_demand d = {cases[i].current,
-				       2,
-				       8,
-				       cases[i].scheduled,
-				       50,
-				       cases[i].measured,
-				       cases[i].load,
-				       cases[i].forecast,
-				       60 * SECOND,
-				       300 * SECOND,
-				       0};
+		struct set_demand d = {.current = cases[i].current,
+				       .min = 2,
+				       .max = 8,
+				       .scheduled = cases[i].scheduled,
+				       .target_percent = 50,
+				       .measured = cases[i].measured,
+				       .unmeasured = cases[i].unmeasured,
+				       .load = cases[i].load,
+				       .forecast = cases[i].forecast,
+				       .out_after = 60 * SECOND,
+				       .in_after = 300 * SECOND};
 		struct set_pressure pressure = {0};
 		char reason[REASON_BYTES_MAX] = "";
 		uint32_t count;
@@ -58,6 +60,20 @@ static void test_scaling(void **state KEDGE_UNUSED)
 		assert_int_equal(d.now, cases[i].seconds * SECOND);
 		assert_non_null(strstr(reason, cases[i].reason));
 	}
+}
+
+static void test_overload_needs_busy_members_and_a_way_out(void **state KEDGE_UNUSED)
+{
+	struct set_demand d = {.max = 3, .target_percent = 50, .measured = 2, .least_load = 0.8};
+
+	assert_true(set_is_overloaded(&d));
+	d.measured = 3;
+	assert_false(set_is_overloaded(&d));
+	d.measured = 2;
+	d.least_load = 0.1;
+	assert_false(set_is_overloaded(&d));
+	d.target_percent = 0;
+	assert_false(set_is_overloaded(&d));
 }
 
 static void test_a_failover_is_not_held_against_a_member(void **state KEDGE_UNUSED)
@@ -76,7 +92,8 @@ static void test_a_failover_is_not_held_against_a_member(void **state KEDGE_UNUS
 struct world {
 	struct set_member m[GROUP_VMS_MAX];
 	uint32_t n, desired, surge, created, seed;
-	bool is_broken; /* new members fail */
+	bool is_broken;      /* new members fail */
+	uint32_t min, limit; /* the members that fit; 0: any number */
 };
 
 static uint32_t draw(struct world *w, uint32_t below)
@@ -107,8 +124,13 @@ static struct set_step run(struct world *w)
 
 	for (unsigned i = 0; i < 1000; i++) {
 		step = set_next_step(w->m, w->n, w->desired, w->surge);
+		if (step.action == SET_CREATE && w->limit && w->n >= w->limit) {
+			step = set_step_at_limit(w->m, w->n, w->desired, w->min);
+			assert_true(step.action != SET_CREATE || w->n <= w->min);
+		}
 		if (step.action == SET_DRAIN && w->m[step.member].phase == SET_PROVEN && w->m[step.member].is_ready)
-			assert_true(step.ready + (w->surge == 0) > w->desired);
+			assert_true(w->limit ? step.ready > w->min && step.ready >= w->limit
+					     : step.ready + (w->surge == 0) > w->desired);
 		if (step.action == SET_CREATE) {
 			w->m[w->n++] = (struct set_member){.number = ++w->created, .is_current = true};
 			assert_true(w->n <= w->desired + w->surge);
@@ -149,6 +171,22 @@ static void test_updates_converge_or_halt(void **state KEDGE_UNUSED)
 			w.is_broken = true;
 			assert_string_equal(run(&w).state, "halted");
 			assert_int_equal(run(&w).ready, w.desired - (w.surge == 0));
+		}
+	}
+}
+
+static void test_a_limited_set_is_still_updated_and_repaired(void **state KEDGE_UNUSED)
+{
+	for (uint32_t seed = 0; seed < 200; seed++) {
+		struct world w = {.seed = seed, .surge = 1 + seed % 2, .min = 1 + seed / 2 % 3, .limit = 1 + seed % 5};
+		uint32_t size = w.limit > w.min ? w.limit : w.min;
+
+		for (int round = 0; round < 3; round++) {
+			disturb(&w);
+			w.desired = size + seed / 6 % 3;
+			assert_string_equal(run(&w).state, w.desired > size ? "limited" : "ready");
+			assert_int_equal(w.n, size);
+			assert_int_equal(run(&w).updated, size);
 		}
 	}
 }
@@ -214,6 +252,8 @@ int main(void)
 		cmocka_unit_test(test_a_service_moves_only_if_it_must),
 		cmocka_unit_test(test_a_failover_is_not_held_against_a_member),
 		cmocka_unit_test(test_updates_converge_or_halt),
+		cmocka_unit_test(test_overload_needs_busy_members_and_a_way_out),
+		cmocka_unit_test(test_a_limited_set_is_still_updated_and_repaired),
 		cmocka_unit_test(test_a_common_outage_removes_no_proven_member),
 	};
 

@@ -63,6 +63,12 @@ static void pack_schedule(struct api *api, const char *name, struct pack *p)
 	free(set);
 }
 
+/* Its stored error is then the cause, and no failure. */
+static bool is_limited(const struct vm_set_status *s)
+{
+	return strcmp(s->state, "limited") == 0;
+}
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	struct store_resource row;
@@ -76,7 +82,8 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	pack_kv_u64(p, "ready", s.ready);
 	pack_kv_u64(p, "updated", s.updated);
 	pack_kv_str(p, "scaled", s.scaled[0] ? s.scaled : NULL);
-	pack_kv_str(p, "error", s.error[0] ? s.error : NULL);
+	pack_kv_str(p, "error", s.error[0] && !is_limited(&s) ? s.error : NULL);
+	pack_kv_str(p, "limit", is_limited(&s) ? s.error : NULL);
 	pack_schedule(api, name, p);
 	pack_members(api, name, p);
 	pack_end(p);
@@ -103,12 +110,12 @@ static void judge(struct api *api, const char *name, struct readiness *r)
 		readiness_wait(r, NEEDS_NOTHING, "pending");
 	else if (strcmp(s.state, "paused") == 0)
 		readiness_wait(r, NEEDS_RESUME, "paused");
-	else if (s.error[0])
+	else if (s.error[0] && !is_limited(&s))
 		readiness_fail(r, NEEDS_REPAIR, "%s", s.error);
 	else if (strcmp(s.state, "halted") == 0)
 		readiness_fail(r, NEEDS_REPAIR, "a new member failed, and the update is halted (kedge vm-set show %s)",
 			       name);
-	else if (strcmp(s.state, "ready") != 0 || n < s.desired)
+	else if (is_limited(&s) ? n < s.ready : strcmp(s.state, "ready") != 0 || n < s.desired)
 		readiness_wait(r, NEEDS_NOTHING, "%s: %u desired, %u ready, %u updated", s.state, (unsigned)s.desired,
 			       (unsigned)s.ready, (unsigned)s.updated);
 	else
@@ -145,7 +152,10 @@ void vm_sets_find_alerts(struct trouble_list *l)
 		store_status_load(l->api->store, VM_SET_KIND, names[i], &vm_set_status_type, &s);
 		if (strcmp(s.state, "standby") == 0) /* its recovery plan has the alert */
 			continue;
-		if (s.error[0])
+		if (is_limited(&s) && vm_set_stays_limited(l->api, names[i]))
+			(void)trouble_add(l, &sets_alerts[ALERT_VM_SET_LIMITED], names[i], "vm-set %s cannot grow: %s",
+					  names[i], s.error);
+		else if (s.error[0] && !is_limited(&s))
 			(void)trouble_add(l, &sets_alerts[ALERT_VM_SET_REFUSED], names[i], "vm-set %s: %s", names[i],
 					  s.error);
 		else if (strcmp(s.state, "halted") == 0)
