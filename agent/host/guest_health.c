@@ -118,6 +118,14 @@ static void await_resume(struct guests *g, struct guest *guest, const struct vol
 		restart(g, guest, "QEMU did not start its guest, and was killed", true);
 }
 
+/* Also during the copy of a live migration. A probe skips a guest that is paused for the switch. */
+static bool can_examine(struct guests *g, const struct guest *guest, const struct volumes *volumes)
+{
+	if (!guest->outgoing)
+		return guest_can_run(g, guest, volumes);
+	return guests_is_running(g, guest->vm, guest->gen) && guest_disks_are_served(g, guest, volumes);
+}
+
 void guest_health_step(struct guests *g, struct guest *guest, const struct volumes *volumes, usec_t now)
 {
 	struct guest_health *h = &guest->health;
@@ -129,7 +137,7 @@ void guest_health_step(struct guests *g, struct guest *guest, const struct volum
 		return;
 	if (h->next_examine == 0) /* spread out guests that were adopted together */
 		h->next_examine = now + random_u64() % EXAMINE_EVERY;
-	can_run = has_lease(g) && guest_can_run(g, guest, volumes);
+	can_run = has_lease(g) && can_examine(g, guest, volumes);
 	if (can_run != h->can_run)
 		cards_set_paused(g->cards, guest->vm, !can_run);
 	h->can_run = can_run;
@@ -248,10 +256,11 @@ static void examined(struct guests *g, struct guest *guest, const struct hypervi
 		text_fit(h->address, sizeof h->address, ev->text);
 	(void)snprintf(reason, sizeof reason, "%s%s", has_crashed ? "" : REASON_UNHEALTHY, ev->text);
 	is_dead = health_probe_finished(&h->state, &h->check, ev->health);
-	/* An update stops services, and a restart would interrupt dpkg. The guest still counts as unhealthy. */
-	if (h->state.failures > 0 && store_is_being_patched(g->health.store, guest->vm))
+	/* An update stops services, and a restart would interrupt dpkg. A migration throttles the guest, and may have
+	 * handed it over. The guest still counts as unhealthy. */
+	if (h->state.failures > 0 && (guest->outgoing || store_is_being_patched(g->health.store, guest->vm)))
 		h->state.failures = 1;
-	else if (is_dead)
+	else if (is_dead && !guest->outgoing)
 		restart(g, guest, reason, has_crashed);
 }
 

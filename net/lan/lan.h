@@ -213,6 +213,7 @@ struct lan_balancer {
 	char address[16];
 	struct lan_network backend_network;
 	bool hashes_source;
+	bool tries_failed; /* backends, if none passes its check */
 	size_t n_ports, n_backends;
 	struct lan_port {
 		uint16_t port, target;

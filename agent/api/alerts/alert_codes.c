@@ -233,7 +233,7 @@ const struct alert_type core_alerts[ALERT_CODES + 1] = {
 	},
 	[ALERT_QOS_NOT_APPLIED] = {
 		.code = "qos-not-applied", .severity = ALERT_WARNING,
-		.cause = "The VM runs without one of its [limits or its new size](../guides/sizing.md). Its node keeps trying.",
+		.cause = "The VM runs without one of its [limits or its new size](../guides/sizing.md), or an automatic resize was refused. Its node keeps trying.",
 		.remedy = "change the field with `kedge edit vm NAME`, or move the VM to a suitable node",
 		.object_kind = "vm",
 	},

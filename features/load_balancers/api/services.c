@@ -46,6 +46,7 @@ static void load_balancer(struct api *api, struct service_entry *entry, struct l
 	memcpy(entry->network, spec.network, NAME_BYTES_MAX);
 	memcpy(entry->backend_network, spec.backend_network[0] ? spec.backend_network : spec.network, NAME_BYTES_MAX);
 	memcpy(b->address, spec.address, sizeof b->address);
+	b->tries_failed = !spec.check.partial; /* a standby database fails its check on purpose */
 	b->hashes_source = strcmp(spec.algorithm, "source-hash") == 0;
 	b->check = (struct lan_check){(uint16_t)spec.check.port, "", spec.check.interval, spec.check.timeout,
 				      spec.check.failures,       ""};

@@ -176,6 +176,49 @@ void balancer_release_gate(void)
 	tables_remove("ip", BALANCED_TABLE);
 }
 
+static bool is_offered(const struct lan_backend *backend, size_t port)
+{
+	return !backend->is_withheld && !(backend->skipped_ports >> port & 1);
+}
+
+/* The owner of its address must be enforceable (write_owners()). A client that is certain to get an error is better
+ * dropped, so that it retransmits. */
+static bool is_worth_trying(const struct service *s, size_t i, const struct lan_port *port)
+{
+	const struct lan_balancer *b = &s->plan.balancer;
+	const struct lan_backend *backend = &b->backends[i];
+	const struct probe *p = &s->probes[i];
+	uint16_t checked = backend->skipped_ports ? backend->check_port : b->check.port;
+
+	return b->tries_failed && p->address && p->reason && backend->macs[0] && !p->is_taken &&
+	       (!p->error || (p->error == ECONNREFUSED && (port->is_udp || port->target != checked)));
+}
+
+/* Backends that all fail their check may only be overloaded, and are then better than none. */
+static bool gets_clients(const struct service *s, size_t i, size_t port)
+{
+	const struct lan_balancer *b = &s->plan.balancer;
+
+	if (!is_offered(&b->backends[i], port) || s->probes[i].is_up)
+		return is_offered(&b->backends[i], port);
+	for (size_t k = 0; k < b->n_backends; k++)
+		if (is_offered(&b->backends[k], port) && s->probes[k].is_up)
+			return false;
+	return is_worth_trying(s, i, &b->ports[port]);
+}
+
+static void follow_use(struct service *s, size_t i)
+{
+	bool is_used = false;
+
+	for (size_t port = 0; port < s->plan.balancer.n_ports; port++)
+		is_used |= gets_clients(s, i, port);
+	if (is_used)
+		s->probes[i].was_used = true;
+	else if (!s->probes[i].is_up)
+		retire(s, &s->probes[i]);
+}
+
 static void write_port(const struct service *s, size_t index, struct buf *ret)
 {
 	const struct lan_balancer *b = &s->plan.balancer;
@@ -184,7 +227,7 @@ static void write_port(const struct service *s, size_t index, struct buf *ret)
 	size_t n = 0;
 
 	for (size_t i = 0; i < b->n_backends; i++)
-		if (s->probes[i].is_up && !b->backends[i].is_withheld && !(b->backends[i].skipped_ports >> index & 1))
+		if (gets_clients(s, i, index))
 			backends[n++] = s->probes[i].address;
 	if (n == 0)
 		return;
@@ -243,12 +286,8 @@ void balancer_write_rules(struct service *s, struct buf *ret)
 
 	if (!s->is_held || !s->front.index)
 		return;
-	for (size_t i = 0; i < b->n_backends; i++) {
-		if (!s->probes[i].is_up)
-			retire(s, &s->probes[i]);
-		else if (!b->backends[i].is_withheld)
-			s->probes[i].was_used = true;
-	}
+	for (size_t i = 0; i < b->n_backends; i++)
+		follow_use(s, i);
 	buf_printf(ret,
 		   "add chain netdev " SERVICES_TABLE " out%u { type filter hook egress device \"%s\" priority 0; }\n"
 		   "flush chain netdev " SERVICES_TABLE " out%u\n"

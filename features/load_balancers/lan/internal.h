@@ -30,6 +30,7 @@ struct probe {
 	size_t received;
 	uint32_t failures;
 	bool is_up, was_used;
+	int error;     /* of the last probe's connect() */
 	bool is_taken; /* another host responds at its address */
 	usec_t next_verification;
 	unsigned interface; /* the index of the one that leads to it, or 0 */

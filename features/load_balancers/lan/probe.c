@@ -23,8 +23,15 @@ static void finish(struct probe *p, const struct lan_check *check, const char *f
 	probe_cancel(p);
 	p->due = clock_boottime() + check->interval;
 	p->reason = failure;
+	p->error = 0;
 	p->failures = failure ? p->failures + 1 : 0;
 	p->is_up = !failure || (p->is_up && p->failures < check->failures);
+}
+
+static void fail_to_connect(struct probe *p, const struct lan_check *check, int error)
+{
+	finish(p, check, error == ECONNREFUSED ? "connection refused" : "unreachable");
+	p->error = error;
 }
 
 static void start(struct probe *p, const struct lan_check *check)
@@ -39,7 +46,7 @@ static void start(struct probe *p, const struct lan_check *check)
 	p->phase = PROBE_CONNECTING;
 	p->received = 0;
 	if (connect(p->fd, (const struct sockaddr *)&to, sizeof to) < 0 && errno != EINPROGRESS)
-		finish(p, check, "unreachable");
+		fail_to_connect(p, check, errno);
 }
 
 static void connected(struct probe *p, const struct lan_check *check)
@@ -48,7 +55,7 @@ static void connected(struct probe *p, const struct lan_check *check)
 
 	(void)getsockopt(p->fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error});
 	if (error)
-		finish(p, check, error == ECONNREFUSED ? "connection refused" : "unreachable");
+		fail_to_connect(p, check, error);
 	else if (!check->path[0])
 		finish(p, check, NULL);
 	else if (health_http_send(p->fd, check->host[0] ? check->host : ip_text(p->address).text, check->port,
