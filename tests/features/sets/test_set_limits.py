@@ -12,7 +12,6 @@ class Reserve(Sets):
     """The two selected nodes have the memory for four members, and N+1 for two. The guests touch little of it."""
 
     slow = True
-    needs_linux = True
     nodes = 3
 
     def test_a_set_stops_at_the_reserve(self):
@@ -58,17 +57,6 @@ class Load(Sets, test_networks.Shop):
         self.apply(vm_set("till", member, project="shop", scale=scale))
         self.reach("till", desired=1)
 
-    def test_a_busy_member_that_fails_its_check_gets_help(self):
-        member = template("kedge.pause=", disks=[{"name": "root", "size": "4MiB"}])
-        scale = {"max": 2, "cpu": 2, "out-after": "1h"}
-        self.apply(vm_set("busy", member, scale=scale))
-        self.addCleanup(self.remove, "busy")
-        self.reach("busy")
-        self.kedge("vm", "set", "busy-1", "ha.check={type: tcp, port: 81}")
-        self.reach("busy", "degraded")
-        self.apply(vm_set("busy", member, scale={**scale, "out-after": "1s"}))
-        self.until(lambda: self.status("busy")["desired"] == 2, "it scales out")
-
     def test_a_member_that_migrates_stays_ready(self):
         self.apply(vm_set("web", template(ha={"check": {"type": "http", "interval": "1s", "timeout": "10s"}})))
         self.addCleanup(self.remove, "web")
@@ -82,6 +70,22 @@ class Load(Sets, test_networks.Shop):
 
         self.until(lambda: is_ready()["node"] == target, "it has moved")
         self.c.holds_for(is_ready, 12, "it stays ready")
+
+
+class Busy(Sets, test_networks.Shop):
+    slow = True
+    needs_linux = True
+
+    def test_a_busy_member_that_fails_its_check_gets_help(self):
+        member = template("kedge.pause=", memory="128MiB", disks=[{"name": "root", "size": "4MiB"}])
+        scale = {"max": 2, "cpu": 2, "out-after": "1h"}
+        self.apply(vm_set("busy", member, scale=scale))
+        self.addCleanup(self.remove, "busy")
+        self.reach("busy")
+        self.kedge("vm", "set", "busy-1", "ha.check={type: tcp, port: 81}")
+        self.reach("busy", "degraded")
+        self.apply(vm_set("busy", member, scale={**scale, "out-after": "1s"}))
+        self.until(lambda: self.status("busy")["desired"] == 2, "it scales out")
 
 
 if __name__ == "__main__":
