@@ -2,6 +2,7 @@
  * The leader's decisions about jobs. */
 #include "agent/job/leader.h"
 
+#include "agent/node/unreliable.h"
 #include "base/backoff.h"
 
 #include <string.h>
@@ -23,8 +24,8 @@ static bool awaits_node(const struct store_job *job, usec_t wall)
 	return job->state == JOB_PENDING && !store_job_is_backup(job->kind) && job_is_due(job, wall);
 }
 
-/* The first attempt goes to the least busy node, preferably not a vote-only one. Retries visit the nodes in turn,
- * because only some may be able to reach the service. */
+/* The first attempt goes to the least busy node, preferably neither an avoided nor a vote-only one. Retries visit
+ * the nodes in turn, because only some may be able to reach the service. */
 static node_id_t choose_node(const struct store_job *job, const struct job_node *nodes, const unsigned *load)
 {
 	unsigned best_cost = 0;
@@ -32,7 +33,8 @@ static node_id_t choose_node(const struct store_job *job, const struct job_node 
 
 	for (unsigned i = 0; i < NODES_MAX; i++) {
 		node_id_t id = (job->node + i) % NODES_MAX + 1;
-		unsigned cost = job->attempt ? 0 : load[id] + (nodes[id].runs_vms ? 0 : JOBS_PER_NODE);
+		unsigned cost =
+			job->attempt ? 0 : load[id] + JOBS_PER_NODE * (2U * nodes[id].is_avoided + !nodes[id].runs_vms);
 
 		if (nodes[id].is_available && load[id] < JOBS_PER_NODE && (!best || cost < best_cost)) {
 			best = id;
@@ -108,6 +110,7 @@ bool job_next_entry(struct node *node, struct store *store, const struct store_j
 		nodes[id].is_available = peer.lease && peer.heard && !peer.info.draining && !peer.info.disk_hangs &&
 					 !peer.info.is_stalled;
 		nodes[id].runs_vms = peer.info.runs_vms;
+		nodes[id].is_avoided = node_avoids(node, id) != NULL;
 	}
 	if (!job_decide(jobs, n, nodes, wall, &update))
 		return false;

@@ -11,7 +11,7 @@
 #define JOB_RETENTION   (USEC_PER_SEC * 7 * 86400)
 
 struct job_node {
-	bool is_available, is_lost, runs_vms;
+	bool is_available, is_lost, runs_vms, is_avoided;
 };
 
 /* [any] The cluster time from which a pending job may start. */

@@ -286,6 +286,7 @@ struct node {
 	struct node_evidence *evidence;
 	struct store_standing *standings; /* by node ID */
 	struct own_outage outage;
+	node_set_t in_maintenance; /* node_set_maintenance() */
 
 	struct instance *instances;
 	size_t n_instances, cap_instances;

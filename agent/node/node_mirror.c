@@ -84,6 +84,7 @@ static void transfer_own(struct transfer *t, struct node *n)
 {
 	TRANSFER(t, n->lease);
 	TRANSFER(t, n->draining);
+	TRANSFER(t, n->in_maintenance);
 	TRANSFER(t, n->evidence->software_changes);
 	TRANSFER(t, n->evidence->round);
 	TRANSFER(t, n->info);

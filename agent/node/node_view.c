@@ -35,6 +35,37 @@ static bool is_flapping(struct node *n, const struct consensus_view *raft, node_
 	return scheduler_is_flapping(&l->flaps, is_down, now_of(n), policy->flap_limit, policy->flap_period);
 }
 
+/* What scheduler_avoids() reads. @raft may be NULL if @ret is up. */
+static void view_standing(struct node *n, const struct consensus_view *raft, const struct store_node *row,
+			  struct scheduler_node *ret)
+{
+	const struct peer_node_info *info = &n->leader_nodes[row->node].info;
+
+	ret->is_away = is_away(n, row->node, ret->is_up) || store_node_is_vacated(row);
+	ret->is_draining = info->draining;
+	ret->unsound = info->engine_unsound;
+	ret->disk_fails = ret->is_up && info->disk_fails;
+	ret->is_failing = row->failing_gen != 0;
+	ret->is_flapping = is_flapping(n, raft, row->node, ret->is_up);
+	ret->is_unreliable = node_unreliable(n, row->node) != NULL;
+	ret->is_in_maintenance = n->in_maintenance & node_set_of(row->node);
+}
+
+const char *node_avoids(struct node *n, node_id_t node)
+{
+	struct scheduler_node standing = {.is_up = true};
+
+	for (const struct store_node *row = n->nodes; row < n->nodes + n->n_nodes; row++)
+		if (row->node == node && n->leader_nodes[node].info_at && node_lease_is_fresh(n, node))
+			view_standing(n, NULL, row, &standing);
+	return scheduler_avoids(&standing);
+}
+
+void node_set_maintenance(struct node *n, node_set_t nodes)
+{
+	n->in_maintenance = nodes;
+}
+
 static size_t view_nodes(struct node *n, const struct consensus_view *raft, struct scheduler_node *ret)
 {
 	network_set_t lacking = 0;
@@ -47,16 +78,12 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 		ret[i] = (struct scheduler_node){
 			.node = n->nodes[i].node,
 			.is_up = is_up,
-			.is_away = is_away(n, n->nodes[i].node, is_up) || store_node_is_vacated(&n->nodes[i]),
 			.has_slept = n->nodes[i].has_slept,
-			.is_draining = l->info.draining,
 			.is_last_resort = is_up && l->info.is_last_resort && !node_holds_vms(n),
 			.has_engine =
 				l->info.has_engine && (!l->info.disk_is_dead || node_told_pool(n, n->nodes[i].node, 0)),
 			.lacks_default = l->info.disk_is_dead,
 			.host = scheduler_host_of(&l->info),
-			.unsound = l->info.engine_unsound,
-			.disk_fails = is_up && l->info.disk_fails,
 			.lacks = node_lacks(n, n->nodes[i].node),
 			.unplugged = node_unplugged(n, n->nodes[i].node),
 			.doubts = node_doubts(n, n->nodes[i].node),
@@ -71,10 +98,8 @@ static size_t view_nodes(struct node *n, const struct consensus_view *raft, stru
 			.cpu_model = l->info.cpu_model,
 			.devices = node_ready_devices(n, n->nodes[i].node),
 			.zone = node_zone(n, n->nodes[i].node),
-			.is_failing = n->nodes[i].failing_gen != 0,
-			.is_flapping = is_flapping(n, raft, n->nodes[i].node, is_up),
-			.is_unreliable = node_unreliable(n, n->nodes[i].node) != NULL,
 		};
+		view_standing(n, raft, &n->nodes[i], &ret[i]);
 		node_pools_view(n, &ret[i]);
 		node_view_cuts(n, &ret[i]);
 		lacking |= ret[i].lacks | ret[i].doubts;

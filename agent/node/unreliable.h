@@ -18,6 +18,13 @@ const struct store_unreliable *node_verdict(const struct node *n, node_id_t node
 /* The first that holds, for any cause; likewise. */
 const struct store_unreliable *node_unreliable(const struct node *n, node_id_t node);
 
+/* ---- node_view.c ---- */
+
+/* scheduler_avoids() for a node that is up, without building a view; NULL for any other. Only the leader knows. */
+const char *node_avoids(struct node *n, node_id_t node);
+/* On the core loop: a maintenance window is open for these nodes. */
+void node_set_maintenance(struct node *n, node_set_t nodes);
+
 /* ---- node_outages.c ---- */
 
 /* The fields port and port_mbit of this node's reports; node_set_info() keeps them. */

@@ -157,7 +157,8 @@ static bool named_are_up(const struct scheduler_view *v, const struct scheduler_
 }
 
 /* Rather one whose engine is sound, then one with all pools of the VM, then one whose room was not promised to others,
- * then one that has the VM's other disks, then one that runs guests best, then one with few replicas. */
+ * then one that has the VM's other disks, then one that is not avoided, then one that runs guests best, then one with
+ * few replicas. */
 static bool is_better(const struct scheduler_disk *d, const struct scheduler_node *a, const struct scheduler_node *b)
 {
 	bool a_beside = d->beside & node_bit(a->node), b_beside = d->beside & node_bit(b->node);
@@ -172,8 +173,8 @@ static bool is_better(const struct scheduler_disk *d, const struct scheduler_nod
 		return a_has_room;
 	if (a_beside != b_beside)
 		return a_beside;
-	if (a->is_failing != b->is_failing)
-		return b->is_failing;
+	if (!scheduler_avoids(a) != !scheduler_avoids(b))
+		return !scheduler_avoids(a);
 	return a->host != b->host ? a->host < b->host : a->replicas < b->replicas;
 }
 

@@ -10,7 +10,7 @@ static bool has_preference(const struct scheduler_view *view, const struct sched
 	bool found = rules->affinity.id || rules->anti_affinity.id || rules->avoided;
 
 	for (size_t i = 0; i < view->n_nodes && !found; i++)
-		found = view->nodes[i].is_flapping || view->nodes[i].is_unreliable;
+		found = view->nodes[i].can_run && scheduler_avoids(&view->nodes[i]);
 	return found;
 }
 

@@ -141,8 +141,7 @@ static uint64_t rank_of(const struct scheduler_vm *vm, const struct scheduler_mi
 			node_set_t for_group, const struct scheduler_node *node)
 {
 	uint64_t rank = 64U * !(vm->cannot_start & node_set_of(node->node)) +
-			32U * !(node->is_failing || node->is_unreliable) +
-			16U * !(vm->networks & (node->doubts | node->unplugged)) +
+			32U * !(vm->networks & (node->doubts | node->unplugged)) + 16U * !scheduler_avoids(node) +
 			8U * !(vm->n_disks && (node->unsound || node->disk_fails)) +
 			4U * ((for_group & node_set_of(node->node)) != 0) + 2U * scheduler_has_disks(vm, node->node) +
 			(node->node != m->failed_on);

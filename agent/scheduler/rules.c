@@ -8,7 +8,7 @@ enum {
 	PENALTY_AFFINITY = 1 << 1,
 	PENALTY_RIVAL = 1 << 2,
 	PENALTY_ZONE_RIVAL = 1 << 10,
-	PENALTY_FLAPPING = 1 << 18,
+	PENALTY_AVOIDED = 1 << 18,
 };
 
 const struct scheduler_vm *rules_next_partner(const struct scheduler_view *view, const struct scheduler_vm *vm,
@@ -131,13 +131,24 @@ enum scheduler_obstacle rules_obstacle(const struct choice *c, const struct sche
 	return vm->rules.affinity.is_hard && is_apart(c, node) ? OBSTACLE_AFFINITY : OBSTACLE_NONE;
 }
 
+/* L68: a failing node recovers only by running a VM, so one that an administrator starts may try it. */
+static const char *avoidance(const struct scheduler_vm *vm, const struct scheduler_node *node)
+{
+	struct scheduler_node otherwise;
+
+	if (vm->owner || !node->is_failing)
+		return scheduler_avoids(node);
+	otherwise = *node;
+	otherwise.is_failing = false;
+	return scheduler_avoids(&otherwise);
+}
+
 uint32_t rules_penalty(const struct choice *c, const struct scheduler_vm *vm, const struct scheduler_node *node)
 {
 	int zone_rivals = c->zone_rivals[node->node] + ((c->reserved & node_set_of(node->node)) != 0);
 
-	return (uint32_t)(PENALTY_FLAPPING * (node->is_flapping || node->is_unreliable) +
-			  PENALTY_ZONE_RIVAL * zone_rivals + PENALTY_RIVAL * c->rivals[node->node] +
-			  PENALTY_AFFINITY * is_apart(c, node->node) +
+	return (uint32_t)(PENALTY_AVOIDED * (avoidance(vm, node) != NULL) + PENALTY_ZONE_RIVAL * zone_rivals +
+			  PENALTY_RIVAL * c->rivals[node->node] + PENALTY_AFFINITY * is_apart(c, node->node) +
 			  PENALTY_LABELS * ((vm->rules.avoided & node_set_of(node->node)) != 0));
 }
 
@@ -215,10 +226,10 @@ const struct scheduler_vm *rules_blocker(const struct layout *l, const struct sc
 	return NULL;
 }
 
-static const char *drawback_of(uint32_t penalty)
+static const char *drawback_of(const struct scheduler_node *node, uint32_t penalty)
 {
-	if (penalty >= PENALTY_FLAPPING)
-		return "is flapping or unreliable";
+	if (penalty >= PENALTY_AVOIDED)
+		return scheduler_avoids(node);
 	if (penalty >= PENALTY_RIVAL)
 		return "is shared with another VM of the anti-affinity group";
 	if (penalty >= PENALTY_AFFINITY)
@@ -235,7 +246,7 @@ void scheduler_judge(const struct scheduler_view *view, size_t vm, struct schedu
 	rules_choice(&l, &view->vms[vm], FOR_START, &c);
 	for (size_t i = 0; i < view->n_nodes; i++) {
 		ret[i].obstacle = layout_obstacle(&l, &c, &view->vms[vm], &view->nodes[i]);
-		ret[i].drawback = drawback_of(rules_penalty(&c, &view->vms[vm], &view->nodes[i]));
+		ret[i].drawback = drawback_of(&view->nodes[i], rules_penalty(&c, &view->vms[vm], &view->nodes[i]));
 		if (view->nodes[i].is_failing)
 			ret[i].drawback = "has failed to run a VM, so a failover tries it last";
 		if (view->vms[vm].cannot_start & node_set_of(view->nodes[i].node))

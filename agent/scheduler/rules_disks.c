@@ -55,6 +55,8 @@ static node_id_t best_holder(const struct scheduler_view *view, const struct sch
 
 		for (size_t k = 0; k < ARRAY_LEN(sets); k++)
 			rank = rank << 1 | ((sets[k] & node_set_of(node->node)) != 0);
+		rank = rank << 1 |
+		       (as_holder >= RANK_HAS_DATA || !scheduler_avoids(node)); /* no data leaves for that */
 		rank = (rank << 3 | as_holder) << 32 | (as_holder < RANK_HAS_DATA ? UINT32_MAX - node->replicas : 0);
 		if (as_holder && rank > highest && !scheduler_is_named(d, node->node)) {
 			highest = rank;

@@ -10,8 +10,7 @@
 
 static bool is_healthy(const struct layout *l, const struct scheduler_node *node, const struct scheduler_vm *vm)
 {
-	return !node->is_unreliable && !node->is_flapping && !node->is_failing && !node->is_away && !node->unsound &&
-	       !node->disk_fails && !(vm->cannot_start & node_set_of(node->node)) &&
+	return !scheduler_avoids(node) && !(vm->cannot_start & node_set_of(node->node)) &&
 	       !(vm->networks & (node->doubts | node->unplugged)) &&
 	       use_is_within_budget(node, &l->uses[node->node], vm);
 }
@@ -78,7 +77,7 @@ const char *scheduler_avoids(const struct scheduler_node *node)
 	if (node->is_in_maintenance)
 		return "is in maintenance";
 	if (node->is_unreliable || node->is_flapping)
-		return "is unreliable";
+		return "is flapping or unreliable";
 	if (node->is_failing || node->disk_fails || node->unsound)
 		return "has a fault";
 	return node->is_away ? "is away" : NULL;

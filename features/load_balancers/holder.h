@@ -16,6 +16,7 @@ struct holder_view {
 	bool is_free;     /* no node can still be serving it */
 	struct holder_node {
 		bool is_up, is_draining, has_error;
+		bool is_avoided, is_unreliable;       /* see scheduler_avoids(); the second is one of its reasons */
 		uint32_t held;                        /* services */
 		bool is_unverified, has_failed_check; /* its standby check (api/service_checks.c) */
 	} nodes[NODES_MAX + 1];

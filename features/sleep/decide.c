@@ -231,14 +231,26 @@ static bool follow(const struct sleep_input *in, node_id_t id, struct sleep_chan
 
 /* ---- waking ---- */
 
-/* One of @nodes, preferably one that is known to wake. */
+/* Higher is better. Every node that sleeps is away. */
+static unsigned rank_to_wake(const struct sleep_input *in, node_id_t id)
+{
+	const struct scheduler_view *view = in->cluster.view;
+	struct scheduler_node woken = {0};
+
+	for (size_t i = 0; i < view->n_nodes; i++)
+		if (view->nodes[i].node == id)
+			woken = view->nodes[i];
+	woken.is_away = woken.is_draining = false;
+	return 2U * !scheduler_avoids(&woken) + in->nodes[id].record.is_proven;
+}
+
+/* One of @nodes, preferably one that placements will not avoid, and then one that is known to wake. */
 static bool wake(const struct sleep_input *in, node_set_t nodes, const char *why, struct sleep_change *c)
 {
 	node_id_t best = 0;
 
 	for (node_id_t id = 1; id <= NODES_MAX; id++)
-		if (nodes & node_set_of(id) &&
-		    (!best || in->nodes[id].record.is_proven > in->nodes[best].record.is_proven))
+		if (nodes & node_set_of(id) && (!best || rank_to_wake(in, id) > rank_to_wake(in, best)))
 			best = id;
 	*c = (struct sleep_change){best, .record = in->nodes[best].record};
 	return best && enter(c, SLEEP_WAKING, "waking: %s", why);
@@ -322,12 +334,23 @@ static bool wake_needed(const struct sleep_input *in, struct sleep_change *c)
 
 /* ---- the policy ---- */
 
+/* The replicas of @id would move to such a node, and its capacity would be relied on. */
+static bool is_another_avoided(const struct sleep_input *in, node_id_t id)
+{
+	const struct scheduler_view *view = in->cluster.view;
+
+	for (const struct scheduler_node *n = view->nodes; n < view->nodes + view->n_nodes; n++)
+		if (n->node != id && in->nodes[n->node].record.phase == SLEEP_AWAKE && scheduler_avoids(n))
+			return true;
+	return false;
+}
+
 static bool is_spare(const struct sleep_input *in, node_id_t id)
 {
 	const struct sleep_node *n = &in->nodes[id];
 
 	return n->record.is_proven && !n->record.failure[0] && n->spare_for >= in->sleep_after && !n->is_draining &&
-	       !has_vms(in->cluster.view, id) &&
+	       !has_vms(in->cluster.view, id) && !is_another_avoided(in, id) &&
 	       mean_load(in, id) <= in->cluster.threshold - in->cluster.tolerance / 2 && !sleep_refusal(in, id);
 }
 

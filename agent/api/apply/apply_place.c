@@ -206,8 +206,7 @@ static size_t rank(struct api *api, const struct apply_places *places, const str
 			continue;
 		node_peer_status(api->node, node, &status);
 		w += (uint64_t)scheduler_host_of(&status.info) << 32; /* a VM can only run where its disks are */
-		w += (uint64_t)(nodes[i].failing_gen != 0) << 32;
-		w += (uint64_t)(node_unreliable(api->node, node) != NULL) << 32;
+		w += (uint64_t)(node_avoids(api->node, node) != NULL) << 32;
 		w += (uint64_t)((places->preferred_nodes & node_set_of(node)) == 0) << 30;
 		w += (uint64_t)((places->vm.rules.own.avoided & node_set_of(node)) != 0) << 31;
 		w += (uint64_t)((places->vm.rules.own.excluded & node_set_of(node)) != 0) << 40;

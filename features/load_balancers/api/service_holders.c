@@ -5,6 +5,7 @@
  * group of one. */
 #include "features/load_balancers/api/services.h"
 #include "agent/node/evidence.h"
+#include "agent/node/unreliable.h"
 #include "features/load_balancers/api/feature.h"
 #include "features/load_balancers/holder.h"
 #include "features/load_balancers/kinds/management.h"
@@ -115,6 +116,8 @@ static struct holder_node describe_node(struct api *api, const struct group *g, 
 	node_peer_status(api->node, node, &peer);
 	ret.is_up = peer.lease;
 	ret.is_draining = peer.info.draining || g->first->is_avoided[node];
+	ret.is_avoided = node_avoids(api->node, node) != NULL;
+	ret.is_unreliable = node_unreliable(api->node, node) != NULL;
 	ret.has_error = errors == reports || (peer.info.is_stalled && g->first->is_management);
 	for (size_t i = 0; i < all->n; i++)
 		ret.held += all->entries[i].status.holder == node;

@@ -64,6 +64,12 @@ static void withhold(struct api *api, const struct store_alert *alerts, size_t n
 	}
 }
 
+static bool step(struct api *api)
+{
+	maintenance_follow_nodes(api);
+	return maintenance_step(api);
+}
+
 static void release(struct api *api)
 {
 	free(((struct maintenance *)feature_state(api, maintenance_feature))->windows);
@@ -75,6 +81,6 @@ const struct feature maintenance_feature[] = {{
 	.state_bytes = sizeof(struct maintenance),
 	.kinds = kinds,
 	.withhold = withhold,
-	.step = maintenance_step,
+	.step = step,
 	.free = release,
 }};

@@ -21,6 +21,9 @@ struct maintenance {
 	uint64_t term; /* in which this node has looked at the marks */
 	usec_t next_look;
 	bool has_open_marks, is_proposing;
+
+	node_set_t nodes; /* in maintenance, as the core was told */
+	usec_t next_nodes;
 };
 
 extern const struct feature maintenance_feature[];
@@ -34,6 +37,9 @@ bool window_selects_vm(struct api *api, const struct window *w, const char *vm);
 bool window_has_node(const struct window *w, const char *node);
 /* A VM's window excuses only what its guest does, and not the failure of its node. */
 bool window_covers(struct api *api, const struct window *w, const struct interruption *i, usec_t now);
+
+/* Keep the core informed of the nodes that an open window names, so that placements avoid them. */
+void maintenance_follow_nodes(struct api *api);
 
 /* ---- marks.c ---- */
 

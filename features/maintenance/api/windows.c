@@ -6,9 +6,12 @@
 #include "agent/api/objects/effects.h"
 #include "agent/api/objects/readiness.h"
 #include "agent/api/requests/scope.h"
+#include "agent/node/unreliable.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+#define NODES_EVERY (250 * USEC_PER_MS)
 
 static bool load(struct api *api, const char *name, struct window *ret)
 {
@@ -89,6 +92,33 @@ bool window_covers(struct api *api, const struct window *w, const struct interru
 		return true;
 	return i->cause < CAUSE_EVICTED && store_guest(api->store, i->uuid, &guest) && !guest.deleted &&
 	       window_selects_vm(api, w, guest.vm);
+}
+
+static void set_nodes_cb(void *core, void *nodes)
+{
+	node_set_maintenance(((struct api *)core)->node, *(node_set_t *)nodes);
+}
+
+/* Every node does it, so that a new leader knows. A window for the site favours no node. */
+void maintenance_follow_nodes(struct api *api)
+{
+	struct maintenance *m = feature_state(api, maintenance_feature);
+	node_set_t nodes = 0;
+
+	if (clock_boottime() < m->next_nodes)
+		return;
+	m->next_nodes = clock_boottime() + NODES_EVERY;
+	for (size_t i = 0, n = maintenance_of(api)->n_windows; i < n; i++) {
+		const struct window *w = &m->windows[i];
+
+		if (w->spec.n_nodes == 0 || !openings_close(&w->openings, clock_cluster()))
+			continue;
+		for (size_t k = 0; k < w->spec.n_nodes; k++)
+			nodes |= node_set_of(method_find_node(api, w->spec.nodes[k]));
+	}
+	if (nodes != m->nodes)
+		api_call_core(api, set_nodes_cb, &nodes);
+	m->nodes = nodes;
 }
 
 /* ---- the kind ---- */

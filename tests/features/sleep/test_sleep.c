@@ -236,6 +236,19 @@ static void expect_asleep(unsigned n)
 	assert_int_equal(run(20), 0);
 }
 
+static void maintenance_keeps_others_on_and_its_node_off(void **state KEDGE_UNUSED)
+{
+	build("-,-,-,-,-", "a on=1");
+	w.nodes[1].is_in_maintenance = true;
+	expect_asleep(0);
+	w.nodes[1].is_in_maintenance = false;
+	expect_asleep(2);
+	w.nodes[3].is_in_maintenance = true;
+	set_power(2, false);
+	expect_asleep(1);
+	assert_int_equal(in.nodes[4].record.phase, SLEEP_ASLEEP);
+}
+
 static void an_old_stand_in_does_not_count(void **state KEDGE_UNUSED)
 {
 	build("-,-,-,-,-", "a on=1");
@@ -524,6 +537,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(refusals),
 		cmocka_unit_test(one_stand_in_for_each_failure),
+		cmocka_unit_test(maintenance_keeps_others_on_and_its_node_off),
 		cmocka_unit_test(an_old_stand_in_does_not_count),
 		cmocka_unit_test(a_waking_node_gets_no_replica),
 		cmocka_unit_test(a_replica_stays_where_the_networks_are),
