@@ -81,15 +81,15 @@ class UnderLoad(Case):
         self.assertEqual(list(self.members("web")), ["web-1"])
 
     def test_backends_that_all_fail_are_still_tried(self):
-        self.apply(vm_set("web", template(), count=1))
+        self.apply(vm_set("web", template(memory="128MiB"), count=1))
         self.addCleanup(self.remove, "web")
         self.reach("web")
         self.publish(check={"port": 81}, drain="0s")
         self.until(lambda: traffic.attempt(self.pc, ADDRESS), "a client is served")
         self.until(lambda: self.status("front", KIND)["down"] == 1, "the check fails")
         self.kedge("vm-set", "scale", "web", "2")
-        self.until(lambda: self.status("front", KIND)["down"] == 2 and
-                   "address" not in str(self.status("front", KIND)["backends"]), "a withheld member fails too")
+        self.until(lambda: [b["reason"] for b in self.status("front", KIND)["backends"]] == ["connection refused"] * 2,
+                   "a withheld member fails too")
         self.assertEqual(len({traffic.get(self.pc, ADDRESS) for _ in range(6)}), 1)
         self.apply(balancer(check={"port": 81, "partial": True}, drain="0s"))
         self.until(lambda: not traffic.attempt(self.pc, ADDRESS), "a partial check excludes them")

@@ -50,7 +50,7 @@ class Load(Sets, test_networks.Shop):
     def test_a_set_that_was_refused_scales_in(self):
         self.apply({"kind": "project", "name": "shop", "quota": {"vms": 2}})
         scale = {"max": 4, "cpu": 90, "in-after": "1s"}
-        member = template(networks=[])
+        member = template(memory="128MiB", networks=[])
         self.apply(vm_set("till", member, project="shop", scale={**scale, "schedule": [{"min": 4}]}))
         self.addCleanup(self.remove, "till")
         self.reach("till", "refused", desired=4, ready=2)
@@ -58,7 +58,8 @@ class Load(Sets, test_networks.Shop):
         self.reach("till", desired=1)
 
     def test_a_member_that_migrates_stays_ready(self):
-        self.apply(vm_set("web", template(ha={"check": {"type": "http", "interval": "1s", "timeout": "10s"}})))
+        check = {"type": "http", "interval": "1s", "timeout": "10s"}
+        self.apply(vm_set("web", template(memory="128MiB", ha={"check": check})))
         self.addCleanup(self.remove, "web")
         target = "n%d" % (int(self.members("web")["web-1"]["node"][1:]) % 3 + 1)
         self.kedge("vm", "move", "web-1", "--to", target, "--no-wait")
