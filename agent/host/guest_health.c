@@ -233,6 +233,13 @@ static bool shows_life(const struct guest_health *h, enum health_result result)
 	return h->check.type == HEALTH_NONE ? result != HEALTH_CRASHED : h->is_checking && result == HEALTH_PASSED;
 }
 
+/* An update stops services, and a restart would interrupt dpkg. A migration throttles the guest, and may have handed
+ * it over. The guest still counts as unhealthy. */
+static bool is_excused(const struct guests *g, const struct guest *guest)
+{
+	return guest->outgoing || store_is_being_patched(g->health.store, guest->vm);
+}
+
 static void examined(struct guests *g, struct guest *guest, const struct hypervisor_event *ev)
 {
 	struct guest_health *h = &guest->health;
@@ -256,9 +263,7 @@ static void examined(struct guests *g, struct guest *guest, const struct hypervi
 		text_fit(h->address, sizeof h->address, ev->text);
 	(void)snprintf(reason, sizeof reason, "%s%s", has_crashed ? "" : REASON_UNHEALTHY, ev->text);
 	is_dead = health_probe_finished(&h->state, &h->check, ev->health);
-	/* An update stops services, and a restart would interrupt dpkg. A migration throttles the guest, and may have
-	 * handed it over. The guest still counts as unhealthy. */
-	if (h->state.failures > 0 && (guest->outgoing || store_is_being_patched(g->health.store, guest->vm)))
+	if (h->state.failures > 0 && is_excused(g, guest))
 		h->state.failures = 1;
 	else if (is_dead && !guest->outgoing)
 		restart(g, guest, reason, has_crashed);
