@@ -54,6 +54,11 @@ struct power {
 	char waiting[REASON_BYTES_MAX]; /* what the reboot waits for */
 	uint64_t finished;              /* see power_update_proceed() */
 	bool needs_reboot;
+	struct {
+		uint64_t revision;
+		usec_t until;
+		char wait[REASON_BYTES_MAX];
+	} permit; /* see power_update_permit() */
 };
 
 /* power.c */

@@ -94,6 +94,9 @@ void power_reboot_begin(struct power *p, uint64_t nodes, usec_t duration, bool f
  */
 void power_update_proceed(struct power *p, uint64_t revision, bool needs_reboot);
 
+/* O6: the update in the record with @revision may drain its node within the next seconds, unless @wait is a text. */
+void power_update_permit(struct power *p, uint64_t revision, const char *wait);
+
 /* End the operation with @state. The text becomes its outcome and an event. */
 void power_end(struct power_change *c, enum power_state state, const char *fmt, ...) KEDGE_PRINTF(3, 4);
 

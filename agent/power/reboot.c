@@ -3,12 +3,14 @@
 #include "agent/node/departure.h"
 #include "agent/node/risk.h"
 #include "agent/power/internal.h"
+#include "store/vms/patching.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#define PATIENCE (60 * USEC_PER_SEC) /* a problem that lasts so long ends the reboot */
+#define PATIENCE    (60 * USEC_PER_SEC) /* a problem that lasts so long ends the reboot */
+#define PERMIT_TIME (5 * USEC_PER_SEC)
 
 /* ---- problems ---- */
 
@@ -144,6 +146,18 @@ static void check_volumes(struct power *p, const struct power_view *view, struct
 	}
 }
 
+/* A person's reboot does not wait for a patch plan, so it names what it would cut short. */
+static void check_patches(struct power *p, const struct power_view *view, uint64_t nodes, struct power_problems *l)
+{
+	char reason[ANSWER_BYTES_MAX];
+
+	for (const struct store_vm *vm = view->vms; vm < view->vms + view->n_vms; vm++)
+		if (vm->owner && (nodes & power_node_bit(vm->owner)) &&
+		    store_is_being_patched(p->config.store, vm->spec.name) &&
+		    !p->config.can_migrate(p->config.ctx, vm, reason))
+			add_problem(l, "vm %s is being patched (kedge patch-plan ls)", vm->spec.name);
+}
+
 void power_reboot_check(struct power *p, uint64_t nodes, struct power_problems *ret)
 {
 	struct power_view view;
@@ -161,6 +175,7 @@ void power_reboot_check(struct power *p, uint64_t nodes, struct power_problems *
 			check_others(p, &view, i, ret);
 			check_guests(p, &view, i, ret);
 		}
+	check_patches(p, &view, nodes, ret);
 	check_volumes(p, &view, ret);
 }
 
@@ -241,6 +256,27 @@ void power_update_proceed(struct power *p, uint64_t revision, bool needs_reboot)
 	p->needs_reboot = needs_reboot;
 }
 
+void power_update_permit(struct power *p, uint64_t revision, const char *wait)
+{
+	p->permit.revision = revision;
+	p->permit.until = clock_boottime() + PERMIT_TIME;
+	text_fit(p->permit.wait, sizeof p->permit.wait, wait ? wait : "");
+}
+
+/* O6. Neither the deadline nor the patience runs meanwhile. */
+static bool awaits_permit(struct power *p, const struct store_power *r, usec_t now)
+{
+	bool is_recent = p->permit.revision == r->revision && now < p->permit.until;
+
+	if (!r->is_update || r->state != POWER_CHECKING || (is_recent && !p->permit.wait[0]))
+		return false;
+	text_fit(p->waiting, sizeof p->waiting, is_recent ? p->permit.wait : "");
+	p->timed_from = now;
+	p->progress = (struct power_progress){0};
+	p->problem_since = 0;
+	return true;
+}
+
 /* O2: an update runs unattended, so even a forced one takes no node down while another is missing. */
 static void check_departure(struct power *p, const struct power_view *view, const struct store_power *r,
 			    struct power_problems *l)
@@ -304,6 +340,17 @@ static const char *purpose_of(const struct store_power *r)
 	return r->is_update ? "an update" : r->stays_off ? "a shutdown" : "a reboot";
 }
 
+static void begin_drain(const struct power_view *view, struct power_change *c)
+{
+	struct store_power *r = &c->record;
+
+	r->state = POWER_DRAINING;
+	r->boots[r->node] = view->nodes[r->node].boot;
+	if (r->is_update) /* the other nodes have counted the wait for the permit */
+		r->due = view->wall + r->duration;
+	power_event(c, view->nodes[r->node].name, "draining for %s", purpose_of(r));
+}
+
 static void advance_shutdown(const struct power_node *n, struct power_change *c)
 {
 	if (c->record.state == POWER_DRAINING) {
@@ -320,9 +367,7 @@ static void advance(const struct power *p, const struct power_view *view, struct
 	const struct power_node *n = &view->nodes[r->node];
 
 	if (r->state == POWER_CHECKING) {
-		r->state = POWER_DRAINING;
-		r->boots[r->node] = n->boot;
-		power_event(c, n->name, "draining for %s", purpose_of(r));
+		begin_drain(view, c);
 	} else if (r->stays_off) {
 		advance_shutdown(n, c);
 	} else if (r->state == POWER_DRAINING && r->is_update) {
@@ -491,6 +536,8 @@ bool power_reboot_decide(struct power *p, const struct power_view *view, struct 
 
 	if (handle_upset(p, view, what, c) || yield_to_failover(p, view, c))
 		return true;
+	if (awaits_permit(p, &c->record, now))
+		return false;
 	examine(p, view, &c->record, &problems, &waits);
 	if (problems.n == 0 && waits.n == 0) {
 		advance(p, view, c);

@@ -81,6 +81,8 @@ const char *turn_steps(const State &s)
 	const int x = s[NODE];
 	const bool all_up = !s[DOWN] && !s[DOWN + 1];
 
+	if (s[STEP] == CHECKING)
+		model.step(s, "the window closes", {{STEP, IDLE}});
 	if (s[STEP] == CHECKING && all_up)
 		model.step(s, "drain", {{STEP, DRAINING}, {SAME_BOOT, 1}});
 	if (s[STEP] == DRAINING && all_up && s[EMPTY + x])

@@ -6,6 +6,7 @@
 
 struct call {
 	uint64_t revision;
+	const char *wait;
 	bool is_due, needs_reboot, level, drain;
 };
 
@@ -54,6 +55,18 @@ static void proceed_cb(void *core, void *arg)
 void site_update_proceed(struct api *api, uint64_t revision, bool needs_reboot)
 {
 	api_call_core(api, proceed_cb, &(struct call){.revision = revision, .needs_reboot = needs_reboot});
+}
+
+static void permit_cb(void *core, void *arg)
+{
+	const struct call *c = arg;
+
+	power_update_permit(((struct api *)core)->power, c->revision, c->wait);
+}
+
+void site_update_permit(struct api *api, uint64_t revision, const char *wait)
+{
+	api_call_core(api, permit_cb, &(struct call){.revision = revision, .wait = wait});
 }
 
 static void hold_cb(void *core, void *arg)

@@ -12,6 +12,7 @@ void site_add_power(const struct store_power *record, struct change *c);
 void site_describe_power(struct api *api, char ret[EVENT_BYTES_MAX]);
 bool site_update_is_due(struct api *api, uint64_t revision);
 void site_update_proceed(struct api *api, uint64_t revision, bool needs_reboot);
+void site_update_permit(struct api *api, uint64_t revision, const char *wait);
 void site_update_hold(struct api *api, bool level, bool drain);
 
 #endif

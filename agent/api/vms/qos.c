@@ -3,6 +3,7 @@
 #include "agent/api/vms/qos.h"
 
 #include "agent/api/feature.h"
+#include "agent/api/vms/holds.h"
 #include "agent/api/vms/restart.h"
 #include "agent/api/alerts/troubles.h"
 #include "agent/node/growth.h"
@@ -103,6 +104,8 @@ int method_vm_resize(struct api *api, const struct msgpack_object *params, struc
 	if (!vm || !vm->owner || !vcpus || !store_resource(api->store, "vm", name, &resource) ||
 	    resource.revision != revision)
 		return err_set(e, PROTO_E_CONFLICT, "VM '%s' has changed meanwhile", name);
+	if (holds_ask(api, ACTOR_RESIZE, vm, "", e) != HOLD_NONE)
+		return e->code = PROTO_E_CONFLICT;
 	v = vm->spec;
 	v.vcpus = (uint32_t)vcpus;
 	(void)unpack_u64(unpack_key(params, "memory"), &v.memory_bytes);

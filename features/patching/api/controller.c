@@ -2,13 +2,10 @@
  * The leader's loop over the patch plans, and their schedules. */
 #include "features/patching/api/patching.h"
 
-#include "base/codec.h"
-
 #include <stdlib.h>
 #include <string.h>
 
-#define STEP_EVERY (100 * USEC_PER_MS)   /* while a plan runs */
-#define LATE_MAX   (3600 * USEC_PER_SEC) /* guests must not reboot whenever a site is switched on */
+#define STEP_EVERY (100 * USEC_PER_MS) /* while a plan runs */
 
 void patch_begin(struct patch_status *s)
 {
@@ -32,29 +29,18 @@ static void note_overrun(struct patch_step *s)
 
 static void follow_schedule(struct patch_step *s)
 {
-	const char *text = s->spec->schedule;
-	uint64_t hash = text[0] ? fnv64(FNV64_START, text, strlen(text)) : 0;
 	struct patch_status *t = s->status;
-	usec_t wall = clock_cluster();
-	bool is_due = hash && hash == t->schedule && wall >= t->due;
-	struct calendar schedule;
+	enum schedule_event event = schedule_step(s->spec->schedule, clock_cluster(), &t->schedule, &t->due);
 
-	if (calendar_parse_schedule(text, &schedule, NULL) < 0 && hash)
-		return;
-	/* A clock that is set back a little does not repeat a run. */
-	if (is_due || hash != t->schedule || (hash && t->due > calendar_next(&schedule, wall + LATE_MAX)))
-		t->due = hash ? calendar_next(&schedule, wall) : 0;
-	t->schedule = hash;
-	if (!is_due)
+	if (event == SCHEDULE_WAIT)
 		return;
 	note_overrun(s);
 	if (t->phase >= PATCH_HALTED)
 		return;
 	patch_begin(t);
-	if (wall - calendar_previous(&schedule, wall) > LATE_MAX) {
+	if (event == SCHEDULE_MISSED) {
 		t->phase = PATCH_FAILED;
-		text_fit(t->error, sizeof t->error,
-			 "the cluster was unavailable at the scheduled time, or lacked its time zone");
+		text_fit(t->error, sizeof t->error, SCHEDULE_MISSED_TEXT);
 	}
 	controller_add_event(&s->change, &s->key, "%s", t->error[0] ? t->error : "started on schedule");
 }
@@ -101,19 +87,6 @@ static struct patch_run *run_of(const struct patch_step *s)
 	return r;
 }
 
-/* A guest that a site shutdown has stopped is not at fault. */
-static void advance(struct patch_step *s)
-{
-	struct store_power power;
-
-	s->run = run_of(s);
-	store_power(s->api->store, &power);
-	if (s->run && store_power_is_active(&power) && !power.is_reboot)
-		s->run->since = s->run->healthy_since = s->now;
-	else if (s->run)
-		patch_advance(s);
-}
-
 static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)
 {
 	((struct patching *)ctx)->is_proposing = false;
@@ -128,8 +101,10 @@ static void lead_plan(struct api *api, const char *name, usec_t now)
 	if (!patch_load(api, name, &plan) || (!plan.spec.schedule[0] && !plan.status.due && !plan.status.token))
 		return;
 	if (patch_is_running(&plan.status)) {
-		advance(&s);
-		if (!s.run || !s.run->awaits_window)
+		s.run = run_of(&s);
+		if (s.run)
+			patch_advance(&s);
+		if (!s.run || !s.run->is_held)
 			all->next_step = now + STEP_EVERY;
 	}
 	follow_schedule(&s);

@@ -12,10 +12,12 @@
 
 #include "agent/api/objects/controller.h"
 #include "agent/api/feature.h"
+#include "agent/api/vms/holds.h"
 #include "features/patching/kinds/patch_plan.h"
 #include "store/vms/patching.h"
 
 #define PATCH_TEXT_BYTES 280
+#define PATCH_WAS_HELD   1 /* another actor has used up a part of the window */
 
 struct patch_status {
 	uint64_t phase, token;
@@ -30,8 +32,8 @@ struct patch_status {
 	uint64_t is_drained, was_serving;     /* load balancers avoid @vm; it passed their checks before */
 	uint64_t failed;                      /* VMs that the run has passed over, */
 	char first_failure[PATCH_TEXT_BYTES]; /* and why */
-	uint64_t postponed;                   /* the hash of the name of the VM that was last postponed */
-	uint64_t overran;                     /* a scheduled run was left out for this one */
+	uint64_t postponed; /* the hash of the name of the VM that was last postponed, or PATCH_WAS_HELD */
+	uint64_t overran;   /* a scheduled run was left out for this one */
 };
 
 struct patch_plan {
@@ -45,7 +47,8 @@ struct patch_run {
 	uint64_t token, term;
 	usec_t since, healthy_since, drained_since, next_request;
 	uint64_t gen; /* of the VM, at @healthy_since */
-	bool awaits_window, has_reached_guest;
+	bool is_held; /* by its window or another actor */
+	bool has_reached_guest;
 	struct pending_call call;
 	int64_t pid;
 	char repository[PATH_BYTES_MAX], point[DIGEST_BYTES_MAX];

@@ -43,36 +43,9 @@ static bool has_windows(const struct patch_step *s)
 
 /* ---- before the update ---- */
 
-static bool is_taken(struct api *api, const char *vm, uint64_t uid)
-{
-	char names[PATCH_PLANS_MAX][NAME_BYTES_MAX];
-
-	for (size_t i = 0, n = patch_names(api, names); i < n; i++) {
-		const struct patch_status other = patch_status_of(api, names[i]);
-
-		if (other.phase > PATCH_CHOOSING && strcmp(other.vm, vm) == 0 && other.uid == uid)
-			return true;
-	}
-	return false;
-}
-
-static int check_window(const struct patch_step *s, struct err *e)
-{
-	usec_t wall = clock_cluster();
-	struct calendar window;
-	char time[32];
-
-	if (calendar_parse_window(s->spec->window, &window, e) < 0)
-		return PROTO_E_NOT_YET;
-	if (calendar_is_open(&window, wall))
-		return 0;
-	clock_format(calendar_next(&window, wall), time, sizeof time);
-	return err_set(e, PROTO_E_NOT_YET, "waiting for its window, which opens at %s", time);
-}
-
 static bool is_open(const struct patch_step *s)
 {
-	return check_window(s, &(struct err){0}) == 0;
+	return holds_ask(s->api, ACTOR_PATCH, NULL, s->spec->window, &(struct err){0}) != HOLD_WINDOW;
 }
 
 /* The VM starts over, but only once: it may never fit into the window. */
@@ -118,21 +91,17 @@ static int choose(struct patch_step *s, struct err *e)
 {
 	const struct store_vm *vm = patch_next_vm(s->api, s->spec, s->status->vm);
 	struct store_resource row;
-	struct store_power power;
+	enum hold hold;
 
 	if (!vm)
 		return conclude(s, e);
-	s->run->awaits_window = check_window(s, &s->run->delay) < 0;
-	if (s->run->awaits_window) {
-		s->run->since = s->now;
+	hold = holds_ask(s->api, ACTOR_PATCH, vm, s->spec->window, &s->run->delay);
+	s->run->is_held = hold != HOLD_NONE;
+	if (hold > HOLD_WINDOW && has_windows(s) && !s->status->postponed)
+		s->status->postponed = PATCH_WAS_HELD;
+	if (hold != HOLD_NONE)
 		return PROTO_E_NOT_YET;
-	}
-	store_power(s->api->store, &power);
-	if (store_power_is_active(&power))
-		return wait_for(s, "the nodes are rebooting or shutting down (kedge site status)");
 	(void)store_resource(s->api->store, "vm", vm->spec.name, &row);
-	if (is_taken(s->api, vm->spec.name, row.uid))
-		return wait_for(s, "another plan is patching it");
 	if (has_windows(s))
 		memcpy(s->status->previous, s->status->vm, sizeof s->status->previous);
 	memcpy(s->status->vm, vm->spec.name, sizeof s->status->vm);
@@ -469,6 +438,8 @@ static usec_t time_limit(const struct patch_step *s)
 	usec_t health = s->spec->health_timeout;
 
 	switch (s->status->phase) {
+	case PATCH_CHOOSING:
+		return USEC_INFINITY;
 	case PATCH_PREPARING:
 		return s->run->has_reached_guest || s->spec->step_timeout < AGENT_PATIENCE ? s->spec->step_timeout
 											   : AGENT_PATIENCE;
@@ -488,12 +459,30 @@ static usec_t time_limit(const struct patch_step *s)
 	}
 }
 
+/* True: the phase must take no step. */
+static bool follow_holds(struct patch_step *s)
+{
+	hold_set_t holds = holds_of(s->api, s->vm);
+	struct patch_run *r = s->run;
+
+	if (r->is_held)
+		r->delay.code = 0;
+	r->is_held = !hold_clock_runs(holds);
+	if (r->is_held) {
+		r->since = r->healthy_since = s->now;
+		holds_explain_stop(holds, &r->delay);
+	}
+	return hold_interrupts(holds);
+}
+
 void patch_advance(struct patch_step *s)
 {
 	const struct patch_run *r = s->run;
 	struct err e = {0};
 	int rc = s->status->phase == PATCH_CHOOSING ? 0 : find_vm(s, &e);
 
+	if (rc == 0 && s->vm && follow_holds(s))
+		return;
 	if (rc == 0)
 		rc = phases[s->status->phase].run(s, &e);
 	if (rc == PROTO_E_NOT_YET && s->now - r->since > time_limit(s))

@@ -148,7 +148,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 {
 	const struct patch_status s = patch_status_of(api, name);
 	const struct patch_run *r = patch_find_run(api, name);
-	bool is_delayed = r && r->token == s.token && r->delay.code && s.phase != PATCH_REBOOTING;
+	bool is_delayed = r && r->token == s.token && r->delay.code && (s.phase != PATCH_REBOOTING || r->is_held);
 	char progress[PATCH_TEXT_BYTES] = "";
 
 	if (patch_is_running(&s))

@@ -45,7 +45,7 @@ static const struct user {
 	  offsetof(struct backup_policy_spec, drill.schedule)}},
 	{&patch_plan_kind, {offsetof(struct patch_plan_spec, schedule), offsetof(struct patch_plan_spec, window)}},
 	{&scan_kind, {offsetof(struct scan_spec, schedule)}},
-	{&host_update_kind, {offsetof(struct host_update_spec, window)}},
+	{&host_update_kind, {offsetof(struct host_update_spec, window), offsetof(struct host_update_spec, schedule)}},
 	{&fleet_site_kind, {offsetof(struct fleet_site_spec, window)}},
 	{&fleet_rollout_kind, {offsetof(struct fleet_rollout_spec, window)}},
 	{&window_kind, {offsetof(struct window_spec, window)}},

@@ -4,6 +4,7 @@
 
 #include "agent/api/apply/apply_place.h"
 #include "agent/node/growth.h"
+#include "agent/api/vms/holds.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/load_balancers/api/services.h"
@@ -312,6 +313,13 @@ static bool may_remove(struct visit *v, const struct set_step *step)
 	       (!step->precedes_replacement || (v->may_retry && is_replaceable(v, vm)));
 }
 
+/* Removing a member that does not serve is a repair, and a count of 0 is a person's command. */
+static bool is_held(const struct visit *v, const struct set_step *step)
+{
+	return step->action == SET_DRAIN && v->seen[step->member].is_ready && v->status.desired > 0 &&
+	       holds_ask(v->api, ACTOR_SET, v->members[step->member].vm, "", &(struct err){0}) != HOLD_NONE;
+}
+
 /* False: the step was refused. */
 static bool act(struct visit *v, const struct set_step *step)
 {
@@ -322,7 +330,7 @@ static bool act(struct visit *v, const struct set_step *step)
 	t->is_blocked = false;
 	if (v->change.n_bodies > 0 ||
 	    vm_set_erase_disk(v->api, &v->spec, &v->change, &sets_state(v->api)->sets->object) ||
-	    step->action == SET_WAIT)
+	    step->action == SET_WAIT || is_held(v, step))
 		return true;
 	if (step->action == SET_DRAIN && !may_remove(v, step))
 		return false;

@@ -3,6 +3,7 @@
 #include "features/sleep/api/sleep.h"
 
 #include "agent/api/cluster/members.h"
+#include "agent/api/vms/holds.h"
 #include "agent/job/job.h"
 #include "features/encryption/plan.h"
 #include "features/encryption/report.h"
@@ -164,7 +165,7 @@ static void add_cluster(struct api *api, size_t n_nodes, struct sleep_survey *s)
 	const struct placement_policy_spec *policy = node_policy(api->node);
 	struct balance_input *c = &s->in.cluster;
 	struct consensus_view raft;
-	struct store_power power;
+	hold_set_t holds = holds_of(api, NULL);
 
 	c->view = node_view_to_explain(api->node);
 	c->volumes = s->volumes = balance_volumes(api->node, &c->n_volumes);
@@ -177,9 +178,8 @@ static void add_cluster(struct api *api, size_t n_nodes, struct sleep_survey *s)
 	s->in.voters_wanted = policy->voters == 5 && n_nodes >= 5 ? 5 : 3;
 	if (strcmp(policy->balancing, "automatic") == 0 && strcmp(policy->balance_strategy, "pack") == 0)
 		s->in.sleep_after = policy->sleep_after;
-	store_power(api->store, &power);
-	s->in.is_shutting_down = store_power_holds_vms(&power);
-	s->in.is_rebooting = store_power_is_active(&power) && power.is_reboot;
+	s->in.is_shutting_down = holds & HOLD_BIT(HOLD_SITE);
+	s->in.is_rebooting = hold_obstacle(ACTOR_HOSTS_QUEUE, holds, NULL, 0) > HOLD_SITE;
 	s->in.wall = clock_cluster();
 }
 

@@ -40,6 +40,7 @@ static void fail(struct decision *d, const char *fmt, ...)
 	va_start(ap, fmt);
 	(void)vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
+	d->update->status.may_recur = d->update->status.phase < UPDATE_INSTALLING && !d->unconfirmed;
 	enter(d, UPDATE_FAILED);
 	text_fit(d->update->status.error, sizeof d->update->status.error, text);
 	text_fit(event, sizeof event, text);
@@ -63,6 +64,22 @@ static bool is_same_or_later(const char *from, const char *to)
 	return a.major == b.major ? b.minor >= a.minor : b.major > a.major;
 }
 
+static bool is_current(const struct decision *d, size_t i)
+{
+	const struct software *s = report_of(d, i);
+
+	return strcmp(s->version, d->update->status.target) == 0 && !s->pending && !s->needs_reboot;
+}
+
+/* A schedule mostly finds nothing. No node is then taken through its steps, unless one has yet to be confirmed (O3). */
+static bool is_needless(const struct decision *d)
+{
+	for (size_t i = 0; i < d->n_nodes; i++)
+		if (!is_current(d, i))
+			return false;
+	return d->update->spec.schedule[0] && !d->unconfirmed;
+}
+
 static void choose_target(struct decision *d)
 {
 	const char *wanted = d->update->spec.version, *target = wanted[0] ? wanted : report_of(d, 0)->available;
@@ -83,7 +100,9 @@ static void choose_target(struct decision *d)
 		}
 	}
 	memcpy(d->update->status.target, target, NAME_BYTES_MAX);
-	enter(d, UPDATE_DOWNLOADING);
+	enter(d, is_needless(d) ? UPDATE_DONE : UPDATE_DOWNLOADING);
+	if (d->update->status.phase == UPDATE_DONE)
+		controller_add_event(&d->change, &d->key, "nothing to install");
 }
 
 static void prepare(struct decision *d)
@@ -104,13 +123,6 @@ static void prepare(struct decision *d)
 }
 
 /* ---- node by node ---- */
-
-static bool is_current(const struct decision *d, size_t i)
-{
-	const struct software *s = report_of(d, i);
-
-	return strcmp(s->version, d->update->status.target) == 0 && !s->pending && !s->needs_reboot;
-}
 
 /* O3: a node that may have a bad update goes first. The leader goes last, so that leadership changes once. */
 static int rank_of(const struct decision *d, size_t i)
@@ -180,6 +192,25 @@ static void take_result(struct decision *d, const char *node, struct software re
 	site_add_power(&d->power, &d->change);
 }
 
+/* O6. Without allow-restart, a node that may have a bad update would stay drained until the next window (O4). */
+static void permit_drain(struct decision *d)
+{
+	struct update *u = d->update;
+	bool must_finish = u->status.unconfirmed == d->power.node && !u->spec.allow_restart;
+	struct err why = {0};
+	enum hold hold = holds_ask_all(d->api, ACTOR_HOSTS_DRAIN, must_finish ? "" : u->spec.window, &why);
+
+	site_update_permit(d->api, d->power.revision, hold == HOLD_NONE ? NULL : why.text);
+	if (hold != HOLD_WINDOW)
+		return;
+	u->status.node = 0;
+	u->status.was_postponed = true;
+	d->power.state = POWER_CANCELLED;
+	text_fit(d->power.outcome, sizeof d->power.outcome, "update postponed: its window has closed");
+	site_add_power(&d->power, &d->change);
+	controller_add_event(&d->change, &d->key, "postponed, because the window has closed");
+}
+
 static void follow_node(struct decision *d)
 {
 	struct update_status *s = &d->update->status;
@@ -196,8 +227,39 @@ static void follow_node(struct decision *d)
 		s->node = 0;
 	} else if (!store_power_is_active(r)) {
 		fail(d, "%s", r->outcome);
+	} else if (r->state == POWER_CHECKING) {
+		permit_drain(d);
 	} else if (report && report->task == r->revision && store_node(d->api->store, r->node, &node)) {
 		take_result(d, node.name, *report);
+	}
+}
+
+/* ---- the schedule ---- */
+
+static void leave_out(struct decision *d, const char *why)
+{
+	text_fit(d->update->status.left_out, sizeof d->update->status.left_out, why);
+	controller_add_event(&d->change, &d->key, "a scheduled run was left out: %s", why);
+}
+
+/* A run that has only waited for its first window does all that the next one would. One that is late may begin if a
+ * window protects the guests. */
+static void follow_schedule(struct decision *d)
+{
+	const struct host_update_spec *spec = &d->update->spec;
+	struct update_status *s = &d->update->status;
+	enum schedule_event event = schedule_step(spec->schedule, clock_cluster(), &s->schedule, &s->due);
+
+	if (event == SCHEDULE_WAIT || update_is_halted(s))
+		return;
+	if (s->phase < UPDATE_DONE) {
+		if (!spec->window[0] || s->confirmed || s->node || s->was_postponed)
+			leave_out(d, "the previous one had not finished");
+	} else if (event == SCHEDULE_MISSED && !spec->window[0]) {
+		leave_out(d, SCHEDULE_MISSED_TEXT);
+	} else {
+		update_reset(s);
+		controller_add_event(&d->change, &d->key, "started on schedule");
 	}
 }
 
@@ -206,6 +268,7 @@ static void follow_node(struct decision *d)
 static void decide(struct decision *d, struct update *u, bool is_any_busy)
 {
 	bool may_go = u->status.phase < UPDATE_DONE && !is_any_busy && !update_waits(d->api, u, &(struct err){0});
+	const struct message_type type = update_status_type(&u->spec);
 
 	d->update = u;
 	d->key = resource_key(HOST_UPDATE_KIND, u->spec.name);
@@ -216,7 +279,8 @@ static void decide(struct decision *d, struct update *u, bool is_any_busy)
 		take_next(d);
 	else if (may_go)
 		prepare(d);
-	controller_add_status(d->api, &d->change, &d->key, &update_status_type, &u->status);
+	follow_schedule(d);
+	controller_add_status(d->api, &d->change, &d->key, &type, &u->status);
 }
 
 static void proposed_cb(void *ctx, int status KEDGE_UNUSED, const struct store_result *result KEDGE_UNUSED)

@@ -13,11 +13,17 @@
 #include <string.h>
 
 #define F(kind, field) MESSAGE_FIELD(struct update_status, kind, field)
-static const struct message_field fields[] = {F(U64, digest), F(U64, attempt), F(U64, unconfirmed), F(U64, phase),
-					      F(U64, task),   F(U64, node),    F(U64, power),       F(U64, confirmed),
-					      F(STR, target), F(STR, error)};
-const struct message_type update_status_type = {0, "update_status", sizeof(struct update_status), ARRAY_LEN(fields),
-						fields};
+static const struct message_field fields[] = {
+	F(U64, digest),   F(U64, attempt), F(U64, unconfirmed), F(U64, phase),         F(U64, task),
+	F(U64, node),     F(U64, power),   F(U64, confirmed),   F(STR, target),        F(STR, error),
+	F(U64, schedule), F(U64, due),     F(U64, may_recur),   F(U64, was_postponed), F(STR, left_out)};
+#define SCHEDULE_FIELDS 5 /* the last ones */
+
+struct message_type update_status_type(const struct host_update_spec *spec)
+{
+	return (struct message_type){0, "update_status", sizeof(struct update_status),
+				     ARRAY_LEN(fields) - (spec->schedule[0] ? 0 : SCHEDULE_FIELDS), fields};
+}
 
 static uint64_t digest_of(const struct host_update_spec *s)
 {
@@ -27,19 +33,46 @@ static uint64_t digest_of(const struct host_update_spec *s)
 	return fnv64(FNV64_START, text, strlen(text));
 }
 
+void update_reset(struct update_status *s)
+{
+	*s = (struct update_status){.digest = s->digest,
+				    .attempt = s->attempt,
+				    .power = s->power,
+				    .unconfirmed = s->unconfirmed,
+				    .schedule = s->schedule,
+				    .due = s->due};
+}
+
+usec_t update_next_run(const struct update *u)
+{
+	struct update_status s = u->status;
+
+	if (update_is_halted(&s) || calendar_parse_schedule(u->spec.schedule, &(struct calendar){0}, NULL) < 0)
+		return 0;
+	(void)schedule_step(u->spec.schedule, clock_cluster(), &s.schedule, &s.due);
+	return s.due;
+}
+
 static struct update load(struct api *api, const char *name)
 {
 	struct update u = {0};
+	struct message_type type;
+	bool is_requested;
 
 	(void)kind_load(api, &host_update_ops, name, &u.spec);
-	store_status_load(api->store, HOST_UPDATE_KIND, name, &update_status_type, &u.status);
+	type = update_status_type(&u.spec);
+	store_status_load(api->store, HOST_UPDATE_KIND, name, &type, &u.status);
 	if (u.status.node)
 		return u;
 	if (u.status.unconfirmed && !store_node(api->store, (node_id_t)u.status.unconfirmed, &(struct store_node){0}))
 		u.status.unconfirmed = 0;
-	if (u.status.digest != digest_of(&u.spec) || u.spec.attempt > u.status.attempt)
-		u.status = (struct update_status){
-			.digest = digest_of(&u.spec), .power = u.status.power, .unconfirmed = u.status.unconfirmed};
+	is_requested = u.spec.attempt > u.status.attempt && u.spec.attempt > 1;
+	if (u.status.digest != digest_of(&u.spec) || is_requested) {
+		update_reset(&u.status);
+		if (u.spec.schedule[0] && !is_requested && !u.status.unconfirmed)
+			u.status.phase = UPDATE_IDLE;
+	}
+	u.status.digest = digest_of(&u.spec);
 	u.status.attempt = u.spec.attempt;
 	return u;
 }
@@ -68,7 +101,7 @@ size_t update_nodes(struct api *api, const struct update *u, struct store_node r
 {
 	size_t count = 0;
 
-	if (u->status.phase == UPDATE_DONE)
+	if (u->status.phase == UPDATE_DONE || u->status.phase == UPDATE_IDLE)
 		return 0;
 	for (size_t i = 0, n = store_hosts(api->store, ret, NODES_MAX); i < n; i++)
 		if ((!u->spec.node[0] || strcmp(u->spec.node, ret[i].name) == 0) &&
@@ -118,22 +151,9 @@ static int check_drains(struct api *api, const struct update *u, struct err *e)
 
 static int check_start(struct api *api, const struct update *u, struct err *e)
 {
-	usec_t wall = clock_cluster();
-	struct store_power power;
-	struct calendar window;
-	char time[32];
-
-	if (calendar_parse_window(u->spec.window, &window, e) < 0)
+	if (holds_ask(api, ACTOR_HOSTS_QUEUE, NULL, u->spec.window, e) != HOLD_NONE)
 		return e->code;
-	clock_format(calendar_next_open(&window, wall), time, sizeof time);
-	if (!calendar_is_open(&window, wall))
-		return err_set(e, PROTO_E_NOT_YET, "waiting for its window, which opens at %s", time);
-	if (awaits_level(api, u->status.target))
-		return explain_level(api, e);
-	store_power(api->store, &power);
-	return store_power_is_active(&power)
-		       ? err_set(e, PROTO_E_NOT_YET, "waiting for another operation (kedge site status)")
-		       : check_drains(api, u, e);
+	return awaits_level(api, u->status.target) ? explain_level(api, e) : check_drains(api, u, e);
 }
 
 bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
@@ -168,7 +188,7 @@ static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
 	uint64_t set = 0;
 
 	if (old && digest_of(old) == digest_of(&u.spec) && old->attempt >= u.spec.attempt &&
-	    old->allow_restart == u.spec.allow_restart)
+	    old->allow_restart == u.spec.allow_restart && (old->schedule[0] || !u.spec.schedule[0]))
 		return 0;
 	for (size_t i = 0, n = update_nodes(plan->api, &u, nodes); i < n; i++)
 		set |= power_node_bit(nodes[i].node);
@@ -201,12 +221,15 @@ static void readiness(struct api *api, const char *name, struct readiness *ret)
 
 static void status(struct api *api, const char *name, struct pack *p)
 {
-	static const char *const states[] = {"new", "checking", "downloading", "installing", "done", "failed"};
+	static const char *const states[] = {"new", "checking", "downloading", "installing", "done", "failed", "idle"};
 	const struct update u = load(api, name);
 	struct store_node nodes[NODES_MAX];
 	size_t n = update_nodes(api, &u, nodes);
 	const char *state = u.status.phase < ARRAY_LEN(states) ? states[u.status.phase] : "unknown";
+	usec_t next_run = update_next_run(&u);
+	char time[32];
 
+	clock_format(next_run, time, sizeof time);
 	pack_map(p);
 	pack_kv_str(p, "state", u.status.phase == UPDATE_INSTALLING && !u.status.node ? "waiting" : state);
 	pack_kv_str(p, "target", u.status.target[0] ? u.status.target : NULL);
@@ -216,26 +239,34 @@ static void status(struct api *api, const char *name, struct pack *p)
 		pack_str(p, nodes[i].name);
 	pack_end(p);
 	pack_kv_str(p, "error", u.status.error[0] ? u.status.error : NULL);
+	pack_kv_str(p, "next_run", next_run ? time : NULL);
+	pack_kv_str(p, "left_out", u.status.left_out[0] ? u.status.left_out : NULL);
 	pack_end(p);
 }
 
-/* An update that continued would reboot the new nodes during the recovery. */
+/* An update that continued would reboot the new nodes during the recovery. A schedule resumes, unless it had
+ * halted. */
 static void restore_status(const void *spec, const struct msgpack_object *old, struct buf *ret)
 {
 	const struct host_update_spec *update = spec;
+	const struct message_type type = update_status_type(update);
 	struct update_status s = {0};
 
+	(void)unpack_u64(unpack_key(old, "may_recur"), &s.may_recur);
 	(void)unpack_u64(unpack_key(old, "digest"), &s.digest);
 	(void)unpack_u64(unpack_key(old, "attempt"), &s.attempt);
 	(void)unpack_u64(unpack_key(old, "phase"), &s.phase);
 	(void)unpack_str(unpack_key(old, "target"), s.target, sizeof s.target);
-	if (s.phase != UPDATE_DONE || s.digest != digest_of(update) || s.attempt < update->attempt)
+	if (update->schedule[0] && !update_is_halted(&s))
+		s = (struct update_status){
+			.digest = digest_of(update), .attempt = update->attempt, .phase = UPDATE_IDLE};
+	else if (s.phase != UPDATE_DONE || s.digest != digest_of(update) || s.attempt < update->attempt)
 		s = (struct update_status){
 			.digest = digest_of(update),
 			.attempt = update->attempt,
 			.phase = UPDATE_FAILED,
 			.error = "not complete at the lost site's last backup; raise attempt to run it, or delete it"};
-	store_status_pack(&update_status_type, &s, ret);
+	store_status_pack(&type, &s, ret);
 }
 
 const struct kind_ops host_update_ops = {.kind = &host_update_kind,

@@ -141,7 +141,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 
 /* ---- alerts ---- */
 
-enum { FAILED, BLOCKED, OVERDUE, REBOOT, STALE, BACKPORT };
+enum { FAILED, BLOCKED, OVERDUE, REBOOT, STALE, BACKPORT, MISSED };
 
 const struct alert_type updates_alerts[] = {
 	[FAILED] =
@@ -158,7 +158,7 @@ const struct alert_type updates_alerts[] = {
 	[OVERDUE] = {.code = "security-updates-overdue",
 		     .severity = ALERT_WARNING,
 		     .cause = "The node has had pending security fixes for 14 days.",
-		     .remedy = "run `kedge node update --all`"},
+		     .remedy = "run `kedge node update --all`, and add `--schedule` to repeat that"},
 	[REBOOT] = {.code = "reboot-required",
 		    .severity = ALERT_WARNING,
 		    .cause = "Installed updates take effect only after a reboot.",
@@ -173,6 +173,14 @@ const struct alert_type updates_alerts[] = {
 		      .cause = "The node's QEMU is from [Debian 12's "
 			       "backports](../guides/install.md#backports-on-debian-12), which get no security fixes.",
 		      .remedy = "upgrade NAME to Debian 13"},
+	[MISSED] =
+		{.code = "host-update-missed",
+		 .severity = ALERT_WARNING,
+		 .cause =
+			 "A [scheduled run](../guides/updates.md#schedules) of a host update was left out, because the "
+			 "cluster was unavailable or the previous run had not finished.",
+		 .remedy = "widen the window if runs overlap; the next run ends the alert, and raising `attempt` "
+			   "starts one"},
 	{0},
 };
 
@@ -212,6 +220,10 @@ void updates_find_alerts(struct trouble_list *l)
 			trouble_add(l, &updates_alerts[FAILED], u->spec.name, "host-update %s: %s", u->spec.name,
 				    u->status.error)
 				->at_once = true;
+		if (u->status.left_out[0])
+			(void)trouble_add(l, &updates_alerts[MISSED], u->spec.name,
+					  "host-update %s has left out a scheduled run: %s", u->spec.name,
+					  u->status.left_out);
 	}
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		const struct software *s = updates_report(l->api, id);
@@ -224,7 +236,7 @@ void updates_find_alerts(struct trouble_list *l)
 
 /* ---- metrics ---- */
 
-enum { INFO, PENDING, SECURITY, NEEDS_REBOOT, REMAINING };
+enum { INFO, PENDING, SECURITY, NEEDS_REBOOT, REMAINING, NEXT_RUN };
 
 const struct metric updates_metrics[] = {
 	[INFO] = {"kedge_node_software_info", "gauge", "Always 1; the version is that of Kedge's package or image.",
@@ -237,6 +249,9 @@ const struct metric updates_metrics[] = {
 			  .labels = {"node"}},
 	[REMAINING] = {"kedge_host_update_remaining_nodes", "gauge", "Nodes that the host update has yet to confirm.",
 		       .labels = {"update"}},
+	[NEXT_RUN] = {"kedge_host_update_next_run_timestamp_seconds", "gauge",
+		      "When the host update runs next; absent without a schedule, and while that is halted.",
+		      .labels = {"update"}},
 	{0},
 };
 
@@ -266,7 +281,12 @@ void updates_collect(struct api *api, struct buf *out)
 		if (s && s->version[0])
 			collect_node(nodes[i].name, s, out);
 	}
-	for (size_t i = 0, n = updates_load(api, all); i < n; i++)
+	for (size_t i = 0, n = updates_load(api, all); i < n; i++) {
+		uint64_t next_run = update_next_run(&all[i]) / USEC_PER_SEC;
+
 		metric_put(out, &updates_metrics[REMAINING], all[i].spec.name, "",
 			   (double)update_nodes(api, &all[i], nodes));
+		if (next_run)
+			metric_put(out, &updates_metrics[NEXT_RUN], all[i].spec.name, "", (double)next_run);
+	}
 }

@@ -3,19 +3,30 @@
  * task from the replicated state, passes it to kedge-host, and reports the result to all others.
  *
  *   new --> checking --> downloading --> installing (a power record for each node) --> done
- *                                        any of them --> failed */
+ *                                        any of them --> failed
+ *
+ * An update with a schedule starts as idle, and becomes new at each scheduled time unless it is running or halted. */
 #ifndef KEDGE_FEATURES_UPDATES_API_UPDATES_H
 #define KEDGE_FEATURES_UPDATES_API_UPDATES_H
 
 #include "agent/api/objects/controller.h"
 #include "agent/api/feature.h"
 #include "agent/api/cluster/power_update.h"
+#include "agent/api/vms/holds.h"
 #include "features/updates/kinds/host_update.h"
 
 #define UPDATES_MAX 8
 
 /* Stored. */
-enum update_phase { UPDATE_NEW, UPDATE_CHECKING, UPDATE_DOWNLOADING, UPDATE_INSTALLING, UPDATE_DONE, UPDATE_FAILED };
+enum update_phase {
+	UPDATE_NEW,
+	UPDATE_CHECKING,
+	UPDATE_DOWNLOADING,
+	UPDATE_INSTALLING,
+	UPDATE_DONE,
+	UPDATE_FAILED,
+	UPDATE_IDLE
+};
 
 struct update_status {
 	uint64_t digest; /* of the version and the node in the definition */
@@ -27,6 +38,11 @@ struct update_status {
 	uint64_t power;     /* the ID of the last power record */
 	uint64_t confirmed; /* a bit for each node */
 	char target[NAME_BYTES_MAX], error[ANSWER_BYTES_MAX];
+	/* Stored only with a schedule (FEATURE_HOLDS): */
+	uint64_t schedule, due;          /* see schedule_step() */
+	uint64_t may_recur;              /* the run has failed before its first node */
+	uint64_t was_postponed;          /* a window has closed before a node's drain */
+	char left_out[REASON_BYTES_MAX]; /* why a scheduled run was */
 };
 
 struct update {
@@ -63,6 +79,11 @@ struct updates {
 	bool is_proposing;
 };
 
+static inline bool update_is_halted(const struct update_status *s)
+{
+	return s->phase == UPDATE_FAILED && !s->may_recur;
+}
+
 extern const struct feature updates_feature[];
 
 static inline struct updates *updates_of(struct api *api)
@@ -72,7 +93,11 @@ static inline struct updates *updates_of(struct api *api)
 
 /* kind.c. A changed definition makes the status new, once no node is being updated. */
 extern const struct kind_ops host_update_ops;
-extern const struct message_type update_status_type;
+struct message_type update_status_type(const struct host_update_spec *spec);
+/* Begin another run. */
+void update_reset(struct update_status *s);
+/* The cluster time of its next scheduled run; 0: there is none. */
+usec_t update_next_run(const struct update *u);
 size_t updates_load(struct api *api, struct update ret[UPDATES_MAX]);
 node_id_t updates_unconfirmed(const struct update *all, size_t n); /* 0: none */
 /* Those that it has yet to confirm. */

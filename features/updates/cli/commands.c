@@ -13,7 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MANUAL     "manual" /* the host-update of `kedge node update` */
+#define MANUAL     "manual"    /* the host-update of `kedge node update` */
+#define SCHEDULED  "scheduled" /* and with --schedule */
 #define POLL_EVERY (500 * USEC_PER_MS)
 
 /* ---- node versions ---- */
@@ -132,11 +133,16 @@ static int require_report(const struct args *args KEDGE_UNUSED, const char *name
 		       text_of(node, "problem", problem, sizeof problem));
 }
 
+static const char *name_of(const struct args *args)
+{
+	return option_value(args, "--schedule") ? SCHEDULED : MANUAL;
+}
+
 static int get_update(const struct args *args, struct rpc_answer *ret, struct err *e)
 {
 	rpc_free(ret);
 	return ask_call(args, ASK_READ, "resource.get",
-			ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", MANUAL)), ret, e);
+			ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", name_of(args))), ret, e);
 }
 
 /* Which nodes need a restart is only known once they have installed their updates. */
@@ -166,10 +172,12 @@ static int preview(const struct args *args, struct pack *p, struct err *e)
 
 static int start(const struct args *args, struct rpc_answer *answer, struct err *e)
 {
+	const char *schedule = option_value(args, "--schedule");
 	const struct arg *fields =
-		ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", MANUAL), ARG_STR("where", "node update"),
-		     ARG_STR("node", args->all ? NULL : args->words[0]), ARG_STR("version", args->to),
-		     ARG_STR("window", option_value(args, "--window")), ARG_STR("deadline", args->deadline));
+		ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", name_of(args)), ARG_STR("schedule", schedule),
+		     ARG_STR("where", "node update"), ARG_STR("node", args->all ? NULL : args->words[0]),
+		     ARG_STR("version", args->to), ARG_STR("window", option_value(args, "--window")),
+		     ARG_STR("deadline", args->deadline));
 	int rc = get_update(args, answer, e);
 	uint64_t attempt = rc == 0;
 	struct buf params = {0};
@@ -185,7 +193,7 @@ static int start(const struct args *args, struct rpc_answer *answer, struct err 
 	pack_map(&p);
 	call_pack(&p, fields);
 	pack_kv_bool(&p, "allow-restart", option_flag(args, "--allow-restart"));
-	pack_kv_u64(&p, "attempt", attempt + 1);
+	pack_kv_u64(&p, "attempt", schedule && attempt ? attempt : attempt + 1);
 	pack_end(&p);
 	pack_end(&p);
 	return args->previews ? preview(args, &p, e) : ask_change(args, "resource.apply", &p, answer, e);
@@ -220,22 +228,37 @@ static int confirm(const struct args *args, struct err *e)
 {
 	if (args->n_words + args->all != 1)
 		return err_set(e, PROTO_E_INVALID, "node update: specify either NODE or --all");
+	if (option_value(args, "--schedule") && (args->insists_on_waiting || !option_value(args, "--schedule")[0]))
+		return err_set(e, PROTO_E_INVALID,
+			       "node update: --schedule needs a time, such as 'Sun 02:00', and cannot wait");
 	if (!args->all && check_listed(args, "node", args->words[0], e) < 0)
 		return e->code;
 	if (!args->yes)
-		(void)fprintf(stderr, "%s will be drained, updated and, if necessary, rebooted.\n",
-			      args->all ? "One node after another" : args->words[0]);
+		(void)fprintf(stderr, "%s will be drained, updated and, if necessary, rebooted%s.\n",
+			      args->all ? "One node after another" : args->words[0],
+			      option_value(args, "--schedule") ? " at each scheduled time" : "");
 	if (!confirmed(args, "update"))
 		return err_set(e, PROTO_E_INVALID,
 			       "node update: not confirmed, nothing was changed (use --yes to confirm)");
 	return each_node(args, require_report, e);
 }
 
+static void print_next_run(const struct msgpack_object *status)
+{
+	char time[NAME_BYTES_MAX];
+
+	if (text_of(status, "next_run", time, sizeof time)[0])
+		(void)printf("scheduled; the next run is at %s\n", time);
+	else
+		(void)printf("scheduled, but no run is due: kedge host-update show " SCHEDULED "\n");
+}
+
 static int node_update(const struct args *args, struct err *e)
 {
-	bool waits = args->insists_on_waiting || (!args->no_wait && !option_value(args, "--window"));
+	bool is_scheduled = option_value(args, "--schedule") != NULL;
+	bool waits = args->insists_on_waiting || (!args->no_wait && !is_scheduled && !option_value(args, "--window"));
 	struct rpc_answer answer = {0};
-	char version[NAME_BYTES_MAX];
+	char text[NAME_BYTES_MAX];
 	int rc = confirm(args, e);
 
 	if (rc == 0)
@@ -246,7 +269,9 @@ static int node_update(const struct args *args, struct err *e)
 		print_json(answer.result, 0);
 	else if (rc == 0 && waits)
 		(void)printf("update complete at version %s\n",
-			     text_of(unpack_key(answer.result, "status"), "target", version, sizeof version));
+			     text_of(unpack_key(answer.result, "status"), "target", text, sizeof text));
+	else if (rc == 0 && is_scheduled)
+		print_next_run(unpack_key(answer.result, "status"));
 	else if (rc == 0)
 		(void)printf("started; for its progress: kedge host-update show " MANUAL "\n");
 	rpc_free(&answer);
@@ -280,14 +305,15 @@ static const struct command update_commands[] = {
 	{"node versions", "[--refresh]", "show the software and pending updates of the nodes",
 	 "Nodes fetch the list of updates daily; --refresh fetches it now.", "--refresh", 0, node_versions},
 	{"node update",
-	 "NODE|--all [--to VERSION] [--window WINDOW] [--allow-restart] [--deadline 2h] [--no-wait] [--yes] "
-	 "[--dry-run]",
+	 "NODE|--all [--to VERSION] [--schedule TIMES] [--window WINDOW] [--allow-restart] [--deadline 2h] "
+	 "[--no-wait] [--yes] [--dry-run]",
 	 "update the operating system and Kedge, node by node",
 	 "VMs migrate live, and the update stops at the first failure. --allow-restart proceeds although VMs\n"
 	 "or the quorum are interrupted. The command applies the host-update '" MANUAL "'. To cancel it:\n"
-	 "  kedge host-update rm " MANUAL,
-	 "--all --to --window --allow-restart --deadline --no-wait --yes --dry-run", 1 | MAY_LACK_LAST | PREVIEWS,
-	 node_update},
+	 "  kedge host-update rm " MANUAL "\n"
+	 "With --schedule, it applies the host-update '" SCHEDULED "', which runs at those times instead of now.",
+	 "--all --to --schedule --window --allow-restart --deadline --no-wait --yes --dry-run",
+	 1 | MAY_LACK_LAST | PREVIEWS, node_update},
 	{"node logs", "NODE [kedge|updates|kernel|system] [--limit 200]", "print the end of a node's journal",
 	 "The default is the log of Kedge's services. Through a hub:\n"
 	 "  kedge --site shop-12 node logs n1 kernel",
@@ -296,8 +322,11 @@ static const struct command update_commands[] = {
 };
 
 static const struct cli_group groups[] = {{update_commands, .before = "node reboot"}, {0}};
-static const struct cli_option options[] = {
-	{.name = "--refresh"}, {.name = "--window", .has_value = true}, {.name = "--allow-restart"}, {0}};
+static const struct cli_option options[] = {{.name = "--refresh"},
+					    {.name = "--window", .has_value = true},
+					    {.name = "--schedule", .has_value = true},
+					    {.name = "--allow-restart"},
+					    {0}};
 static const struct cli_section sections[] = {{"Nodes", " " HOST_UPDATE_KIND " "}, {0}};
 static const struct cli_kind kinds[] = {{&host_update_kind, {"state", "target", "error"}, .wait_sec = 86400}, {0}};
 

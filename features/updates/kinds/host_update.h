@@ -12,7 +12,7 @@
 struct host_update_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX], version[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
-	char window[CALENDAR_BYTES_MAX];
+	char window[CALENDAR_BYTES_MAX], schedule[CALENDAR_BYTES_MAX];
 	bool allow_restart;
 	uint32_t attempt;
 	usec_t deadline;

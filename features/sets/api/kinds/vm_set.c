@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations and alerts for VM sets. */
+#include "agent/api/vms/holds.h"
 #include "agent/api/alerts/troubles.h"
 #include "agent/api/objects/readiness.h"
 #include "features/sets/api/feature.h"
@@ -69,13 +70,28 @@ static bool is_limited(const struct vm_set_status *s)
 	return strcmp(s->state, "limited") == 0;
 }
 
+/* What the removal of a member waits for; empty: nothing. */
+static struct err find_wait(struct api *api, const char *name, const struct vm_set_status *s)
+{
+	const struct resource_key key = resource_key(VM_SET_KIND, name);
+	char members[GROUP_VMS_MAX][NAME_BYTES_MAX];
+	size_t n = store_resource_owned(api->store, &key, "vm", members, GROUP_VMS_MAX);
+	struct err why = {0};
+
+	for (size_t i = 0; i < n && !why.code && (s->ready > s->desired || strcmp(s->state, "updating") == 0); i++)
+		(void)holds_ask(api, ACTOR_SET, node_find_vm(api->node, members[i]), "", &why);
+	return why;
+}
+
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
 	struct store_resource row;
 	struct vm_set_status s;
+	struct err wait;
 
 	(void)store_resource(api->store, VM_SET_KIND, name, &row);
 	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &s);
+	wait = find_wait(api, name, &s);
 	pack_map(p);
 	pack_kv_str(p, "state", s.revision == row.revision ? s.state : "pending");
 	pack_kv_u64(p, "desired", s.desired);
@@ -84,6 +100,7 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	pack_kv_str(p, "scaled", s.scaled[0] ? s.scaled : NULL);
 	pack_kv_str(p, "error", s.error[0] && !is_limited(&s) ? s.error : NULL);
 	pack_kv_str(p, "limit", is_limited(&s) ? s.error : NULL);
+	pack_kv_str(p, "delay", wait.code ? wait.text : NULL);
 	pack_schedule(api, name, p);
 	pack_members(api, name, p);
 	pack_end(p);

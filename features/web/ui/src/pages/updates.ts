@@ -9,7 +9,7 @@ import { Page } from '../route';
 import { hasRole, invalidate } from '../state';
 import { table } from '../table';
 import { Kind, Resource } from '../types';
-import { badge, card, changeButton, heading, link, loaded, segmented, soft, Tone, withCode } from '../widgets';
+import { badge, card, changeButton, heading, link, loaded, segmented, soft, time, Tone, withCode } from '../widgets';
 
 interface Software {
   name: string; version: string | null; available: string | null; os: string | null; kernel: string | null; qemu: string | null;
@@ -18,8 +18,8 @@ interface Software {
 
 interface Versions { nodes: Software[]; witness?: { name: string; version: string | null } }
 
-const KIND = 'host-update', MANUAL = 'manual';
-const TONES: Record<string, Tone> = { done: 'good', failed: 'bad', waiting: 'off' };
+const KIND = 'host-update', MANUAL = 'manual', SCHEDULED = 'scheduled';
+const TONES: Record<string, Tone> = { done: 'good', failed: 'bad', waiting: 'off', idle: 'off' };
 const LOGS: [string, string][] = [['kedge', 'Kedge'], ['updates', 'Updates'], ['kernel', 'Kernel'], ['system', 'System']];
 
 function stateOf(node: Software): Child {
@@ -59,7 +59,8 @@ function updateTable(updates: Resource[]): Child {
       { title: 'Name', cell: update => link(KIND, update.name) },
       { title: 'State', cell: ({ status }) => badge(TONES[String(status.state)] ?? 'busy', String(status.state)) },
       { title: 'Version', cell: ({ status }) => String(status.target ?? '') },
-      { title: 'Note', cell: ({ health }) => withCode(health?.reason ?? ''), class: 'text long' },
+      { title: 'Next run', cell: ({ status }) => status.next_run ? time(String(status.next_run)) : '', class: 'wide' },
+      { title: 'Note', cell: ({ health, status }) => withCode(health?.reason || (status.left_out ? `A run was left out: ${String(status.left_out)}` : '')), class: 'text long' },
     ],
   });
 }
@@ -71,12 +72,14 @@ function askForUpdate(): void {
     fields: () => ({
       version: { description: 'of Kedge; the newest if empty' },
       window: { description: 'such as Sun 02:00-05:00 Europe/Berlin; now if empty' },
+      schedule: { description: 'repeat it, such as Sun 02:00 Europe/Berlin; once if empty' },
       'allow-restart': { type: 'boolean', default: false, description: 'proceed although VMs or the quorum are interrupted' },
     }),
     submit: async values => {
-      const last = (await rpc<{ resources: Resource[] }>('resource.list', { kind: KIND })).resources.find(({ name }) => name === MANUAL);
-      const attempt = last ? Number(last.spec.attempt ?? 1) + 1 : 1;
-      await rpc('resource.apply', { documents: [{ kind: KIND, name: MANUAL, ...values, attempt }] });
+      const name = values.schedule ? SCHEDULED : MANUAL;
+      const last = (await rpc<{ resources: Resource[] }>('resource.list', { kind: KIND })).resources.find(update => update.name === name);
+      const attempt = last ? Number(last.spec.attempt ?? 1) + (name === MANUAL ? 1 : 0) : 1;
+      await rpc('resource.apply', { documents: [{ kind: KIND, name, ...values, attempt }] });
       invalidate();
     },
   });
