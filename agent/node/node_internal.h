@@ -3,6 +3,7 @@
 #ifndef KEDGE_NODE_NODE_INTERNAL_H
 #define KEDGE_NODE_NODE_INTERNAL_H
 
+#include "agent/node/relocation.h"
 #include "agent/node/node.h"
 #include "agent/node/risk.h"
 #include "agent/node/shutdown.h"
@@ -281,6 +282,8 @@ struct node {
 	struct scheduler_devices vm_devices[VMS_MAX]; /* in the order of vms */
 
 	struct scheduler_disk *disk_views;
+	struct relocation relocation;
+	usec_t relocation_ends;
 	struct node_rules rules;
 	struct node_links *links;
 	struct node_evidence *evidence;

@@ -278,10 +278,30 @@ static void fetch_disks(struct node *n, const struct store_vm *row, struct disk_
 	}
 }
 
+void node_relocate(struct node *n, const struct relocation *r)
+{
+	n->relocation = *r;
+	n->relocation_ends = n->env.now(n->env.ctx) + RELOCATION_LASTS;
+}
+
+static void follow_relocation(struct node *n, const struct scheduler_view *view)
+{
+	const struct store_vm *row = view->now < n->relocation_ends ? node_find_vm(n, n->relocation.vm) : NULL;
+	const struct disk_range range = row ? n->disks[row - n->vms] : (struct disk_range){0};
+
+	for (struct scheduler_disk *d = n->disk_views + range.first; d < n->disk_views + range.first + range.n; d++) {
+		if (d->nodes[0] || d->wanted != (uint32_t)__builtin_popcountll(n->relocation.holders))
+			continue;
+		for (node_set_t left = n->relocation.holders; left; left &= left - 1)
+			scheduler_want_replicas(d, 1, (node_id_t)__builtin_ctzll(left) + 1);
+	}
+}
+
 void node_disks_gather(struct node *n, const struct scheduler_view *view)
 {
 	for (size_t i = 0; i < n->n_vms; i++)
 		scheduler_mark_unfit(view, &n->disk_views[n->disks[i].first], n->disks[i].n);
+	follow_relocation(n, view);
 	scheduler_follow_rules(view, n->disk_views);
 	for (size_t i = 0; i < n->n_vms; i++) {
 		struct scheduler_disk *disks = &n->disk_views[n->disks[i].first];

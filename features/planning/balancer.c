@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Runs scheduler_balance() on a copy of the leader's view: for balance.show, and periodically in the automatic mode. */
+ * Runs scheduler_balance() on a copy of the leader's view: for balance.show, and periodically for alerts and moves. */
 #include "features/planning/internal.h"
+
+#include "agent/api/objects/controller.h"
+#include "agent/api/vms/holds.h"
+#include "agent/api/vms/home.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -9,6 +13,7 @@
 
 #define WARM_DEGREES  10 /* below the maximum, from which a node receives no VMs */
 #define COMMAND_BYTES 256
+#define WANTED_EVERY  (10 * USEC_PER_SEC)
 
 struct balancing {
 	struct study study;
@@ -20,10 +25,20 @@ struct balancing {
 	struct balance_volume *volumes;
 	struct balance_input input;
 	struct balance_plan plan;
+	struct mover mover;
+	bool is_member[VMS_MAX]; /* of a VM set */
+	node_set_t unsettled;    /* the nodes that have been up for less than a period */
 };
 
 /* ---- on the loop ---- */
 
+static bool has_just_failed(const struct balancing *b, const char *vm)
+{
+	return strcmp(vm, b->mover.failed_vm) == 0 &&
+	       clock_boottime() - b->mover.failed_at < b->study.policy.balance_cooldown;
+}
+
+/* The migration of a drain begins no cooldown. */
 static void copy_vms(struct balancing *b, const struct scheduler_view *view)
 {
 	const struct study *s = &b->study;
@@ -46,8 +61,14 @@ static void copy_vms(struct balancing *b, const struct scheduler_view *view)
 			b->disks[n_disks] = view->vms[i].disks[k];
 			b->disks[n_disks++].name = "";
 		}
-		b->loads[i].is_fixed =
-			migration_is_active(last) || s->view.wall - last->ended < s->policy.balance_cooldown;
+		b->loads[i].home = last->id ? (node_id_t)home_of(s->m->config.store, &rows[i]).node : 0;
+		b->loads[i].is_fixed = migration_is_active(last) || strcmp(rows[i].spec.name, b->mover.vm) == 0 ||
+				       has_just_failed(b, rows[i].spec.name);
+		if (last->state == MIGRATION_DONE &&
+		    s->view.wall - last->ended < NO_RETURN_COOLDOWNS * s->policy.balance_cooldown)
+			b->loads[i].left = last->source;
+		b->loads[i].is_cooling = s->view.wall - last->ended < s->policy.balance_cooldown &&
+					 !(b->loads[i].home && last->state == MIGRATION_DONE);
 	}
 }
 
@@ -85,6 +106,7 @@ static void balancing_begin(struct study *s)
 		return;
 	}
 	view = node_view_to_explain(s->m->config.node);
+	b->mover = s->m->planning->mover;
 	b->view = *view;
 	b->view.nodes = memcpy(b->nodes, view->nodes, view->n_nodes * sizeof *view->nodes);
 	b->view.vms = b->vms;
@@ -99,12 +121,17 @@ static void balancing_begin(struct study *s)
 
 /* ---- on the worker thread ---- */
 
+static bool is_automatic(const struct placement_policy_spec *policy)
+{
+	return strcmp(policy->balancing, "automatic") == 0;
+}
+
 /* Automatic moves involve only the VMs and nodes that have been observed for a whole period. */
 static void add_measurements(struct balancing *b)
 {
 	const struct study *s = &b->study;
 	const struct planning *p = s->m->planning;
-	usec_t age_min = s->request ? 0 : s->policy.balance_period;
+	usec_t age_min = s->request || b->mover.is_applying || !is_automatic(&s->policy) ? 0 : s->policy.balance_period;
 	bool is_off = strcmp(s->policy.balancing, "off") == 0;
 
 	for (size_t i = 0; i < b->view.n_vms; i++) {
@@ -114,6 +141,9 @@ static void add_measurements(struct balancing *b)
 		if (!vm || !vm->owner)
 			continue;
 		b->loads[i].cpus = load_of_vm(s, vm);
+		b->loads[i].lasting_cpus = fminf(b->loads[i].cpus, subject->lasting_cpus.value);
+		b->is_member[i] = subject->owner_key && b->vms[i].rules.anti_affinity.id;
+		b->loads[i].is_awaited = b->is_member[i] || s->policy.return_after_drain;
 		b->loads[i].is_baseline = subject->is_baseline;
 		b->loads[i].is_fixed |=
 			is_off || !subject->is_balanced || !vm->report.is_running || subject->cpus.age < age_min;
@@ -123,6 +153,8 @@ static void add_measurements(struct balancing *b)
 		if (p->temperatures[id].age < age_min ||
 		    p->temperatures[id].value >= (float)s->policy.max_temperature - WARM_DEGREES)
 			b->input.shunned |= node_set_of(id);
+		if (p->temperatures[id].age < s->policy.balance_period)
+			b->unsettled |= node_set_of(id);
 		if (s->view.nodes[id].is_voter)
 			b->input.voters |= node_set_of(id);
 	}
@@ -139,12 +171,27 @@ static void describe(const struct balancing *b, const struct balance_move *move,
 		(void)snprintf(ret, COMMAND_BYTES, "the load of %s is %.0f%%, and that of %s is %.0f%%",
 			       name_of(b, move->from), move->from_load * 100, name_of(b, move->to),
 			       move->to_load * 100);
+	else if (move->cause == BALANCE_RESERVE)
+		(void)snprintf(ret, COMMAND_BYTES, "more VMs can then fail over");
+	else if (move->cause == BALANCE_RETURN)
+		(void)snprintf(ret, COMMAND_BYTES, "a drain has moved it away from %s", name_of(b, move->to));
 	else if (move->cause == BALANCE_SEPARATE)
 		(void)snprintf(ret, COMMAND_BYTES, "%s or its zone runs fewer VMs of the anti-affinity group",
 			       name_of(b, move->to));
 	else
 		(void)snprintf(ret, COMMAND_BYTES, "%s %s", name_of(b, move->from),
 			       move->cause == BALANCE_HEAT ? "is overheating" : "can be freed");
+}
+
+static const char *name_move(const struct balancing *b, const struct balance_move *move, char ret[COMMAND_BYTES])
+{
+	if (move->to == move->from)
+		(void)snprintf(ret, COMMAND_BYTES, "a replica of %s from %s to %s", b->vms[move->vm].name,
+			       name_of(b, move->dropped), name_of(b, move->added));
+	else
+		(void)snprintf(ret, COMMAND_BYTES, "%s%s to %s", b->vms[move->vm].name,
+			       move->added ? " with its disks" : "", name_of(b, move->to));
+	return ret;
 }
 
 static void pack_move(const struct balancing *b, const struct balance_move *move, struct pack *p)
@@ -158,8 +205,22 @@ static void pack_move(const struct balancing *b, const struct balance_move *move
 	describe(b, move, text);
 	pack_kv_str(p, "reason", text);
 	(void)snprintf(text, sizeof text, "kedge vm move %s --to %s", b->vms[move->vm].name, name_of(b, move->to));
-	pack_kv_str(p, "command", text);
+	pack_kv_str(p, "command", move->to == move->from ? "kedge balance --apply" : text);
+	pack_kv_str(p, "text", name_move(b, move, text));
+	pack_kv_str(p, "replica_from", move->added ? name_of(b, move->dropped) : NULL);
+	pack_kv_str(p, "replica_to", move->added ? name_of(b, move->added) : NULL);
 	pack_end(p);
+}
+
+/* Programs make each of `moves` with vm.move, so those of a replica alone are listed apart. */
+static void pack_moves(struct balancing *b, const char *key, bool of_replicas)
+{
+	pack_key(&b->study.out, key);
+	pack_array(&b->study.out);
+	for (const struct balance_move *move = b->plan.moves; move < b->plan.moves + b->plan.n_moves; move++)
+		if ((move->to == move->from) == of_replicas)
+			pack_move(b, move, &b->study.out);
+	pack_end(&b->study.out);
 }
 
 static void pack_node(struct balancing *b, const struct scheduler_node *node)
@@ -204,50 +265,86 @@ static void balancing_run(struct study *s)
 		if (!view_node_by_id(&s->view, b->nodes[i].node)->is_witness)
 			pack_node(b, &b->nodes[i]);
 	pack_end(&s->out);
-	pack_key(&s->out, "moves");
-	pack_array(&s->out);
-	for (size_t i = 0; i < b->plan.n_moves; i++)
-		pack_move(b, &b->plan.moves[i], &s->out);
-	pack_end(&s->out);
+	pack_moves(b, "moves", false);
+	pack_moves(b, "replica_moves", true);
+	pack_kv_bool(&s->out, "has_reserve_after", b->plan.has_reserve);
+	pack_kv_bool(&s->out, "applying", b->mover.is_applying);
+	pack_kv_str(&s->out, "moving", b->mover.vm[0] ? b->mover.what : NULL);
+	pack_kv_str(&s->out, "waiting", b->mover.is_applying && b->mover.wait.code ? b->mover.wait.text : NULL);
+	pack_kv_u64(&s->out, "moved", b->mover.n_done);
+	pack_kv_str(&s->out, "failure", b->mover.failure[0] ? b->mover.failure : NULL);
 	pack_end(&s->out);
 }
 
 /* ---- on the loop again ---- */
 
-/* One migration at a time, and none during maintenance. */
-static bool may_move(struct metrics *m)
+/* One move at a time. @vm may be NULL. */
+static bool may_move(struct metrics *m, const struct store_vm *vm)
 {
 	struct node *node = m->config.node;
-	struct store_power power;
 	size_t n;
 	const struct store_vm *vms = node_vms(node, &n);
 
-	if (strcmp(node_policy(node)->balancing, "automatic") != 0 || !node_leads(node) || node_failover_is_near(node))
+	if (!node_leads(node) || node_failover_is_near(node) || m->planning->mover.vm[0])
 		return false;
 	for (size_t i = 0; i < n; i++)
 		if (migration_is_active(&vms[i].migration))
 			return false;
-	store_power(m->config.store, &power);
-	return !store_power_is_active(&power);
+	return holds_ask(m->config.api, ACTOR_MOVE, vm, "", &m->planning->mover.wait) == HOLD_NONE;
 }
 
-static void start_move(const struct balancing *b, const struct balance_move *move)
+static void start_first_move(const struct balancing *b)
 {
-	const struct metrics_config *config = &b->study.m->config;
-	const struct store_vm *vm = node_find_vm(config->node, b->vms[move->vm].name);
-	char reason[COMMAND_BYTES];
+	const struct balance_move *move = &b->plan.moves[0];
+	struct metrics *m = b->study.m;
+	const struct store_vm *vm = node_find_vm(m->config.node, b->vms[move->vm].name);
+	const bool returns = move->cause == BALANCE_RETURN && b->loads[move->vm].is_awaited &&
+			     !(b->unsettled & node_set_of(move->to));
+	char what[COMMAND_BYTES], reason[COMMAND_BYTES];
 
 	describe(b, move, reason);
-	if (vm && vm->gen == b->vms[move->vm].gen)
-		planning_move_vm(config->api, vm->spec.name, name_of(b, move->to), reason);
+	if (vm && vm->gen == b->vms[move->vm].gen && may_move(m, vm) &&
+	    (returns || is_automatic(&b->study.policy) || (b->mover.is_applying && m->planning->mover.is_applying)))
+		mover_begin(m, vm->spec.name, move, name_move(b, move, what), reason);
+}
+
+/* Load alone raises no alert. */
+static void advise(const struct balancing *b, struct balance_advice *advice)
+{
+	const usec_t since = advice->moves[0] ? advice->since : clock_boottime();
+	bool is_urgent = b->plan.adds_reserve;
+	char what[COMMAND_BYTES];
+	size_t used = 0, n_named = 0;
+
+	*advice = (struct balance_advice){
+		.adds_reserve = b->plan.adds_reserve, .has_reserve = b->plan.has_reserve, .since = since};
+	for (const struct balance_move *move = b->plan.moves; move < b->plan.moves + b->plan.n_moves; move++)
+		is_urgent |= move->cause == BALANCE_SEPARATE && b->is_member[move->vm];
+	for (; is_urgent && n_named < b->plan.n_moves; n_named++) {
+		if (used + strlen(name_move(b, &b->plan.moves[n_named], what)) + sizeof ", and 256 more" >=
+		    sizeof advice->moves)
+			break;
+		used += (size_t)snprintf(advice->moves + used, sizeof advice->moves - used, "%s%.190s",
+					 used ? ", " : "", what);
+	}
+	if (is_urgent && n_named < b->plan.n_moves)
+		(void)snprintf(advice->moves + used, sizeof advice->moves - used,
+			       used ? ", and %zu more" : "%zu VMs or replicas", b->plan.n_moves - n_named);
 }
 
 static void conclude(const struct balancing *b, struct planning *p)
 {
-	p->is_balancing = false;
-	p->outlook = (struct balance_outlook){.spare = b->plan.spare};
-	for (node_id_t id = 1; id <= NODES_MAX; id++)
-		p->outlook.load += b->plan.before[id];
+	p->outlook = (struct balance_outlook){0};
+	if (is_automatic(&b->study.policy)) {
+		p->outlook.spare = b->plan.spare;
+		for (node_id_t id = 1; id <= NODES_MAX; id++)
+			p->outlook.load += b->plan.before[id];
+	}
+	advise(b, &p->advice);
+	if (b->plan.n_moves > 0)
+		start_first_move(b);
+	else if (b->mover.is_applying && may_move(b->study.m, NULL))
+		p->mover.is_applying = false;
 }
 
 struct balance_outlook balance_outlook(const struct metrics *m)
@@ -261,10 +358,9 @@ static void balancing_done(struct study *s)
 {
 	struct balancing *b = (struct balancing *)s;
 
-	if (!s->request)
+	s->m->planning->is_balancing &= s->request != NULL;
+	if (!s->request && s->error.code == 0)
 		conclude(b, s->m->planning);
-	if (!s->request && s->error.code == 0 && b->plan.n_moves > 0 && may_move(s->m))
-		start_move(b, &b->plan.moves[0]);
 	free(b->disks);
 	free(b->volumes);
 }
@@ -277,13 +373,59 @@ void planning_balance(struct metrics *m, struct request *r)
 	study_start(m, &b->study);
 }
 
+int planning_apply_moves(struct metrics *m, bool applies, struct err *e)
+{
+	struct mover *v = &m->planning->mover;
+
+	if (!node_leads(m->config.node) || !controller_is_informed(m->config.api))
+		return err_set(e, PROTO_E_NO_LEADER, "the leader has just changed; repeat the request");
+	if (applies && strcmp(node_policy(m->config.node)->balancing, "off") == 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "balancing is off; run kedge placement-policy set default balancing=recommend");
+	if (!applies) {
+		mover_cancel(m);
+	} else if (!v->is_applying) {
+		v->is_applying = true;
+		v->n_done = 0;
+		v->failure[0] = v->failed_vm[0] = '\0';
+	}
+	return 0;
+}
+
+struct balance_advice *planning_advice(struct metrics *m)
+{
+	return m && node_leads(m->config.node) ? &m->planning->advice : NULL;
+}
+
+/* A single node, or a cluster without VMs, has nothing to balance. Packing may free its nodes, however. */
+static bool is_needed(struct metrics *m)
+{
+	const struct placement_policy_spec *policy = node_policy(m->config.node);
+	struct store_node hosts[2];
+	size_t n_vms;
+
+	(void)node_vms(m->config.node, &n_vms);
+	return is_automatic(policy) || m->planning->mover.is_applying ||
+	       (strcmp(policy->balancing, "off") != 0 && n_vms > 0 && store_hosts(m->config.store, hosts, 2) > 1);
+}
+
 void balancer_step(struct metrics *m, usec_t now)
 {
 	struct planning *p = m->planning;
+	usec_t pause = node_policy(m->config.node)->balance_period / 5;
 
-	if (now - p->balanced_at < node_policy(m->config.node)->balance_period / 5 || p->is_balancing || !may_move(m))
+	if (!mover_step(m, now) || p->is_balancing)
 		return;
-	p->balanced_at = now;
-	p->is_balancing = true;
-	planning_balance(m, NULL);
+	if (p->mover.is_applying ||
+	    (p->advice.is_wanted && !is_automatic(node_policy(m->config.node)) && pause > WANTED_EVERY))
+		pause = p->mover.is_applying ? 0 : WANTED_EVERY;
+	if (now - p->balanced_at < pause)
+		return;
+	if (!is_needed(m)) {
+		p->advice = (struct balance_advice){0};
+	} else if (may_move(m, NULL)) {
+		p->balanced_at = now;
+		p->is_balancing = true;
+		planning_balance(m, NULL);
+	}
 }

@@ -6,6 +6,7 @@
 #include "features/metrics/internal.h"
 #include "features/planning/balance.h"
 #include "features/planning/ledger.h"
+#include "features/planning/mover.h"
 #include "proto/resource/resource.h"
 
 /* The series of the history row "cluster/". The order is part of the file format. */
@@ -31,7 +32,7 @@ struct subject {
 	uint64_t owner_key; /* in the history; 0: it has no owner */
 	size_t n_labels;
 	struct named_text *labels;
-	struct average cpus;
+	struct average cpus, lasting_cpus;
 	struct prediction prediction;
 };
 
@@ -41,6 +42,8 @@ struct planning {
 	uint64_t read_index; /* specs up to this revision have been passed to the worker */
 	bool is_ticking, is_balancing, is_budgeting;
 	struct balance_outlook outlook;
+	struct mover mover;
+	struct balance_advice advice;
 	node_id_t next_peer;
 	node_set_t overheating; /* a copy of @hot */
 	struct buf budgets;     /* struct budget_status each */

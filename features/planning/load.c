@@ -211,10 +211,12 @@ void load_observe(struct study *s, struct history_table *ret)
 		float cpus = cpus_of(vm->report.measured, vm->report.rates[VM_CPU_US]);
 
 		if (!vm->owner) {
-			subject->cpus = (struct average){0};
+			subject->cpus = subject->lasting_cpus = (struct average){0};
 			continue;
 		}
 		average_add(&subject->cpus, cpus, elapsed, s->policy.balance_period);
+		subject->lasting_cpus.age = LASTING_PERIODS * s->policy.balance_period; /* so it grows from 0 */
+		average_add(&subject->lasting_cpus, cpus, elapsed, subject->lasting_cpus.age);
 		if (subject->owner_key)
 			load_append_row(&owners, subject->owner_key, isnan(cpus) ? subject->cpus.value : cpus);
 		if (p->sized_hour != s->now_sec / HISTORY_COARSE_SEC)

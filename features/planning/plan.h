@@ -7,12 +7,19 @@
 
 #include "agent/scheduler/scheduler.h"
 
-#define BALANCE_MOVES_MAX 256
+#define BALANCE_MOVES_MAX   256
+#define NO_RETURN_COOLDOWNS 144 /* for which the load moves no VM back, or it would follow each daily peak */
+#define LASTING_PERIODS     72  /* of balancing, over which lasting CPU use is averaged */
 
 struct balance_vm {
-	float cpus;    /* that it keeps busy */
-	bool is_fixed; /* it must not be moved */
+	float cpus;         /* that it keeps busy */
+	float lasting_cpus; /* the part of those that is no passing peak */
+	bool is_fixed;      /* neither it nor its replicas may move */
+	bool is_cooling;    /* it has just migrated, so only its replicas may move */
 	bool is_baseline;
+	node_id_t home;  /* from which a drain has moved it, or 0 */
+	node_id_t left;  /* by its last migration, within NO_RETURN_COOLDOWNS; or 0 */
+	bool is_awaited; /* it returns there even if balancing only recommends, so that move is planned first */
 };
 
 struct balance_volume {
@@ -35,13 +42,15 @@ struct balance_input {
 	node_set_t voters;
 };
 
-enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_SEPARATE, BALANCE_PACK };
+enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_SEPARATE, BALANCE_PACK, BALANCE_RETURN, BALANCE_RESERVE };
 
 struct balance_move {
 	size_t vm;
-	node_id_t from, to;
+	node_id_t from, to; /* equal if only a replica moves */
 	enum balance_cause cause;
 	float from_load, to_load; /* before this move */
+	node_id_t added, dropped; /* each disk gets a replica on the one, and loses that on the other; 0: none does */
+	node_set_t holders;       /* of the disks afterwards, if @added */
 };
 
 /* Too large for the stack. The arrays of nodes are indexed by ID. */
@@ -52,13 +61,15 @@ struct balance_plan {
 	node_set_t spare;                        /* pack: after the moves, all of these can be switched off */
 	const char *needed_for[NODES_MAX + 1];   /* pack: why another available node cannot */
 	const char *stays_loaded[NODES_MAX + 1]; /* why a node stays above the threshold */
+	bool adds_reserve, has_reserve;          /* the moves make a failure cost less; nothing at all */
 	bool is_partial;                         /* the search reached its work limit */
 
 	struct scheduler_forecast state, trial, failed; /* private */
+	struct scheduler_disk disks[BALANCE_MOVES_MAX]; /* likewise: each stands for all disks of a moved VM */
 };
 
-/* [any] Choose live migrations that spread the load or free nodes. Under constant load, repeatedly making the first
- * move ends with an empty plan. */
+/* [any] Choose moves of VMs and replicas that spread the load, restore N+1 or free nodes. Under constant load,
+ * repeatedly making the first move ends with an empty plan. */
 void scheduler_balance(const struct balance_input *in, struct balance_plan *ret);
 
 #endif

@@ -25,6 +25,10 @@ void planning_advise(struct metrics *m, struct request *r, const struct project_
 void planning_usage(struct metrics *m, struct request *r, const struct usage_query *query);
 /* Leader only. */
 void planning_balance(struct metrics *m, struct request *r);
+/* Leader only: make the recommended moves until there are none, or stop that. */
+int planning_apply_moves(struct metrics *m, bool applies, struct err *e) KEDGE_MUST_CHECK;
+/* NULL unless this node is the leader. */
+struct balance_advice *planning_advice(struct metrics *m);
 
 /* [any] The first day of the month that contains @day. */
 uint32_t planning_month_of(uint32_t day);
@@ -60,7 +64,5 @@ void planning_step(struct metrics *m, usec_t now);
 void planning_receive(struct metrics *m, node_id_t from, const uint8_t *p, size_t n);
 void planning_close(struct metrics *m);
 void planning_free(struct planning *p);
-
-void planning_move_vm(struct api *api, const char *vm, const char *to, const char *reason);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Generic resources: applying their commands. */
 #include "store/internal.h"
+#include "store/vms/home.h"
 #include "store/history/silences.h"
 #include "store/backups/site_notes.h"
 
@@ -140,7 +141,7 @@ static void add_put_event(struct store *s, const struct command_resource_put *c,
 	else if (strcmp(kind, SILENCE_KIND) == 0)
 		store_silence_event(s, c->spec);
 	else if (strcmp(kind, "web-session") != 0 && strcmp(kind, SITE_NOTE_KIND) != 0 &&
-		 !store_encryption_event(s, kind))
+		 strcmp(kind, HOME_KIND) != 0 && !store_encryption_event(s, kind))
 		store_event_add(s, kind, name, "%s by %s", exists ? "definition changed" : "defined", s->actor);
 }
 
@@ -213,7 +214,8 @@ void store_apply_resource_delete(struct store *s, const struct command_resource_
 	/* Any user's request may clean up old logins. The audit trail records logouts and revocations. */
 	if (strcmp(c->key.kind, "login") != 0 && strcmp(c->key.kind, "login-revocation") != 0 &&
 	    strcmp(c->key.kind, "web-session") != 0 && strcmp(c->key.kind, INVENTORY_KIND) != 0 &&
-	    strcmp(c->key.kind, SITE_NOTE_KIND) != 0 && strcmp(c->key.kind, SILENCE_KIND) != 0)
+	    strcmp(c->key.kind, SITE_NOTE_KIND) != 0 && strcmp(c->key.kind, HOME_KIND) != 0 &&
+	    strcmp(c->key.kind, SILENCE_KIND) != 0)
 		store_event_add(s, c->key.kind, c->key.name, "deleted by %s", s->actor);
 }
 

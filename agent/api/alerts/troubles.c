@@ -452,13 +452,13 @@ static void find_all(struct trouble_list *l)
 		trouble_add(l, &core_alerts[ALERT_STATE_NEARLY_FULL], "", "the cluster state is near its limit of %s",
 			    quota);
 	find_of_addresses(l);
+	placement_find_alerts(l); /* a feature may know a better remedy */
 	FEATURES_WITH (find_alerts)
 		(*f)->find_alerts(l);
 	jobs_find_alerts(l);
 	site_find_alerts(l);
 	hotplug_find_alerts(l);
 	passthrough_find_alerts(l);
-	placement_find_alerts(l);
 	qos_find_alerts(l);
 	certs_find_alerts(l);
 	for (size_t i = 0; i < n_nodes && node_leads(api->node); i++)

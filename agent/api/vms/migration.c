@@ -4,6 +4,7 @@
 
 #include "agent/api/objects/effects.h"
 #include "agent/api/objects/controller.h"
+#include "agent/api/vms/home.h"
 #include "proto/resource/resource.h"
 
 #include <stdio.h>
@@ -111,6 +112,8 @@ int method_vm_move(struct api *api, const struct msgpack_object *params, struct 
 	if (target == 0)
 		return err_set(e, PROTO_E_CONFLICT, "cannot move VM '%s': %s", vm->spec.name, reason);
 	begin(vm, (struct command_migration_begin){.target = target, .time_limit = seconds * USEC_PER_SEC}, c);
+	if (home_of(api->store, vm).node != target) /* a return that fails is tried again */
+		home_forget(api, vm->spec.name, c);
 	if (store_node(api->store, target, &node))
 		effect_add(c->effects, EFFECT_MOVE, "vm", vm->spec.name, "is migrated live to %s", node.name);
 	return 0;
@@ -198,6 +201,8 @@ int method_vm_evacuate(struct api *api, const struct msgpack_object *params, str
 					       .time_limit = default_time_limit(api),
 					       .is_drain = owner.info.draining || !owner.info.disk_fails},
 	      c);
+	if (owner.info.draining)
+		home_remember(api, vm, c);
 	return 0;
 }
 

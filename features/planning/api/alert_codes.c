@@ -9,6 +9,12 @@ const struct alert_type planning_alerts[] = {
 		.cause = "The node's CPU has reached the placement policy's [`max-temperature`](../guides/balancing.md#overheating-nodes).",
 		.remedy = "check the fans and the ventilation of NAME; `kedge balance` shows which VMs to move",
 	},
+	[ALERT_MOVES_RECOMMENDED] = {
+		.code = "moves-recommended", .severity = ALERT_WARNING,
+		.cause = "For a whole `balance-period`, [balancing](../guides/balancing.md) has had moves that add to the failover reserve, "
+			 "or that spread a VM set. The remedy names them.",
+		.remedy = "see `kedge balance`, and run `kedge balance --apply`",
+	},
 	[ALERT_BUDGET_WARNING] = {
 		.code = "budget-warning", .severity = ALERT_WARNING,
 		.cause = "This month's cost has reached the [budget's](../guides/planning.md#budgets) `warn-at`, or there is no price list.",

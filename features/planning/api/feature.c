@@ -21,6 +21,8 @@ static const struct method methods[] = {
 	{"vm.balance", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_vm_balance},
 	{"balance.show", METHOD_READ, VERB_READ, "node", .is_strict = true, .local = method_balance_show,
 	 .route = "GET /v1/balance", .summary = "List the migrations that would balance the load"},
+	{"balance.apply", METHOD_READ, VERB_OPERATE, "vm", params_balance_apply, .is_strict = true,
+	 .read = method_balance_apply, .route = "POST /v1/balance", .summary = "Make those moves, one at a time"},
 	{0},
 };
 /* clang-format on */

@@ -10,7 +10,13 @@ struct planning_feature_state {
 };
 
 /* Indexes into planning_alerts. */
-enum { ALERT_NODE_OVERHEATING, ALERT_BUDGET_WARNING, ALERT_BUDGET_EXCEEDED, ALERT_POOL_FILLING };
+enum {
+	ALERT_NODE_OVERHEATING,
+	ALERT_MOVES_RECOMMENDED,
+	ALERT_BUDGET_WARNING,
+	ALERT_BUDGET_EXCEEDED,
+	ALERT_POOL_FILLING
+};
 
 extern const struct feature planning_feature[];
 extern const struct kind_ops price_list_ops, budget_ops;

@@ -3,6 +3,7 @@
 #include "features/planning/api/planning.h"
 
 #include "agent/api/requests/ctl_internal.h"
+#include "agent/api/vms/holds.h"
 #include "agent/api/vms/migration.h"
 #include "agent/api/requests/scope.h"
 #include "agent/api/alerts/troubles.h"
@@ -10,6 +11,7 @@
 #include "features/metrics/api/feature.h"
 #include "features/planning/api/feature.h"
 #include "features/planning/kinds/price_list.h"
+#include "features/planning/mover.h"
 #include "features/planning/planning.h"
 #include "proto/resource/resource.h"
 
@@ -36,6 +38,23 @@ void method_capacity_forecast(struct api *api, struct request *r)
 void method_balance_show(struct api *api, struct request *r)
 {
 	planning_balance(metrics_state(api)->metrics, r);
+}
+
+const struct param params_balance_apply[] = {
+	{"cancel", PARAM_BOOLEAN, .help = "begin no further move"},
+	{0},
+};
+
+int method_balance_apply(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
+{
+	bool cancels = false;
+
+	(void)unpack_bool(unpack_key(params, "cancel"), &cancels);
+	if (planning_apply_moves(metrics_state(api)->metrics, !cancels, e) < 0)
+		return e->code;
+	pack_map(out);
+	pack_end(out);
+	return 0;
 }
 
 void method_advice_list(struct api *api, struct request *r)
@@ -127,11 +146,42 @@ static void find_filling_pools(struct trouble_list *l)
 					  POOL_WARNING_HOURS / 24);
 }
 
+/* Where moves would help, they replace the advice to add a node. */
+static void find_moves(struct trouble_list *l)
+{
+	struct balance_advice *advice = planning_advice(metrics_state(l->api)->metrics);
+	bool is_named = false;
+
+	if (!advice)
+		return;
+	for (struct trouble *t = l->v; t < l->v + l->n; t++) {
+		if (t->code != &core_alerts[ALERT_FAILOVER_CAPACITY_LOW])
+			continue;
+		advice->is_wanted |= !advice->adds_reserve;
+		if (advice->adds_reserve)
+			(void)snprintf(
+				t->remedy, sizeof t->remedy, "run `kedge balance --apply`, which %s by moving %s",
+				advice->has_reserve ? "restores the reserve" : "adds to the reserve", advice->moves);
+		is_named |= advice->adds_reserve;
+	}
+	if (!is_named && advice->moves[0] &&
+	    clock_boottime() - advice->since >= node_policy(l->api->node)->balance_period) {
+		struct trouble *t =
+			trouble_add(l, &planning_alerts[ALERT_MOVES_RECOMMENDED], "", "%s",
+				    advice->adds_reserve ? "moving VMs or replicas would let more VMs fail over"
+							 : "members of a VM set share a node, although they need not");
+
+		(void)snprintf(t->remedy, sizeof t->remedy, "run `kedge balance --apply`, which moves %s",
+			       advice->moves);
+	}
+}
+
 void planning_find_alerts(struct trouble_list *l)
 {
 	const struct budget_status *b;
 
 	find_filling_pools(l);
+	find_moves(l);
 	for (size_t i = 0; (b = planning_budget(metrics_state(l->api)->metrics, i)); i++)
 		if (!b->has_prices)
 			(void)trouble_add(l, &planning_alerts[ALERT_BUDGET_WARNING], b->name,
@@ -155,29 +205,24 @@ void planning_find_alerts(struct trouble_list *l)
 	}
 }
 
-static void submitted_cb(void *ctx KEDGE_UNUSED, const struct reply *reply)
-{
-	if (reply->error.code)
-		log_info("an automatic change was refused: %s", reply->error.text);
-}
-
-void planning_move_vm(struct api *api, const char *vm, const char *to, const char *reason)
-{
-	call_change(api_caller(api), "vm.balance",
-		    ARGS(ARG_STR("name", vm), ARG_STR("to", to), ARG_STR("reason", reason)), submitted_cb, NULL);
-}
-
-/* vm.move, with an event that gives the reason. */
+/* vm.move, with an event that gives the reason. The move of a replica needs only the event. */
 int method_vm_balance(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	char vm[NAME_BYTES_MAX] = "", reason[ANSWER_BYTES_MAX] = "", text[2 * ANSWER_BYTES_MAX];
 	struct command_node_event event = {0};
+	const struct store_vm *row;
+	bool is_replica = false;
 
 	(void)unpack_str(unpack_key(params, "name"), vm, sizeof vm);
 	(void)unpack_str(unpack_key(params, "reason"), reason, sizeof reason);
 	(void)unpack_str(unpack_key(params, "to"), event.name, sizeof event.name);
-	(void)snprintf(text, sizeof text, "receives VM %s for balancing: %s", vm, reason);
+	row = node_find_vm(api->node, vm);
+	if (row && holds_ask(api, ACTOR_MOVE, row, "", e) != HOLD_NONE)
+		return e->code;
+	(void)unpack_bool(unpack_key(params, "replica"), &is_replica);
+	(void)snprintf(text, sizeof text, "receives %sVM %s for balancing: %s", is_replica ? "a replica of " : "", vm,
+		       reason);
 	text_fit(event.text, sizeof event.text, text);
 	change_add(c, &command_node_event_type, &event);
-	return method_vm_move(api, params, c, e);
+	return is_replica ? 0 : method_vm_move(api, params, c, e);
 }

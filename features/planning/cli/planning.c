@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * `kedge capacity --forecast`, `kedge balance`, `kedge advise` and `kedge usage`. */
 #include "cli/output/csv.h"
+#include "cli/client/follow.h"
 #include "cli/feature.h"
 #include "cli/cluster/placement.h"
 #include "features/planning/kinds/price_list.h"
@@ -151,8 +152,9 @@ static void print_balance(const struct msgpack_object *result)
 	static const char *const titles[] = {"NODE", "LOAD", "AFTER MOVES", "TEMPERATURE", "NOTE"};
 	static const char *const move_titles[] = {"VM", "REASON", "COMMAND"}, *const keys[] = {"vm", "reason",
 											       "command"};
-	const struct msgpack_object *node, *moves = unpack_key(result, "moves");
-	char mode[16], strategy[16];
+	const struct msgpack_object *node, *moves = unpack_key(result, "moves"),
+					   *copies = unpack_key(result, "replica_moves");
+	char mode[16], strategy[16], text[REASON_BYTES_MAX];
 	struct table t;
 
 	(void)printf("Balancing: %s, %s; the load threshold is %.0f%%\n\n", text_of(result, "mode", mode, sizeof mode),
@@ -166,16 +168,53 @@ static void print_balance(const struct msgpack_object *result)
 		note_cell(&t, node);
 	}
 	table_print(&t, "");
-	(void)printf("\n%s", unpack_count(moves) ? "" : "No move is recommended.\n");
+	(void)printf("\n%s", unpack_count(moves) + unpack_count(copies) ? "" : "No move is recommended.\n");
 	if (unpack_count(moves))
 		print_rows(moves, ARRAY_LEN(keys), move_titles, keys);
+	for (size_t i = 0; i < unpack_count(copies); i++)
+		(void)printf("Move %s, so that it can fail over.\n",
+			     text_of(unpack_at(copies, i), "text", text, sizeof text));
 	if (flag_of(result, "partial"))
 		(void)printf("The search reached its limit; further moves may follow.\n");
+	if (*text_of(result, "moving", text, sizeof text))
+		(void)printf("Moving %s.\n", text);
+	else if (unpack_count(moves) + unpack_count(copies) > 0 && unpack_key(result, "applying"))
+		(void)printf("kedge balance --apply makes these moves.\n");
+}
+
+static int look_at_moves(struct follow *f, struct err *e)
+{
+	char text[2 * REASON_BYTES_MAX];
+
+	if (*text_of(f->result, "moving", text, sizeof text))
+		return err_set(e, PROTO_E_NOT_YET, "moving %s", text);
+	if (flag_of(f->result, "applying"))
+		return err_set(e, PROTO_E_NOT_YET, "%s",
+			       *text_of(f->result, "waiting", text, sizeof text) ? text : "planning the next move");
+	if (*text_of(f->result, "failure", text, sizeof text))
+		return err_set(e, PROTO_E_CONFLICT, "cannot move %s", text);
+	if (unpack_count(unpack_key(f->result, "moves")) + unpack_count(unpack_key(f->result, "replica_moves")) > 0)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "moves remain after a cancellation or a change of the leader; repeat the command");
+	return 0;
 }
 
 static int command_balance(const struct args *args, struct err *e)
 {
-	return ask_and_print(args, "balance.show", NULL, print_balance, e);
+	const bool applies = option_flag(args, "--apply"), cancels = args->cancel;
+	struct rpc_answer answer = {0};
+	struct follow f = FOLLOW(args, look_at_moves, .method = "balance.show", .every = 2 * USEC_PER_SEC,
+				 .display = FOLLOW_LINES);
+	int rc = 0;
+
+	if (applies && cancels)
+		return err_set(e, PROTO_E_INVALID, "--apply and --cancel exclude each other");
+	if (applies || cancels)
+		rc = ask_call(args, ASK_READ, "balance.apply", ARGS(ARG_BOOL("cancel", cancels)), &answer, e);
+	rpc_free(&answer);
+	if (rc == 0 && applies && !args->no_wait)
+		rc = cli_follow(&f, e);
+	return rc < 0 ? rc : ask_and_print(args, "balance.show", NULL, print_balance, e);
 }
 
 /* ---- advise ---- */
@@ -309,9 +348,11 @@ static int command_usage(const struct args *args, struct err *e)
 }
 
 static const struct command planning_commands[] = {
-	{"balance", "", "show the load of the nodes, and the migrations that would balance it",
-	 "Changes nothing. The placement policy selects the strategy, and can make the moves automatic.", "", 0,
-	 command_balance},
+	{"balance", "[--apply [--no-wait] | --cancel]", "show or make the moves that balance the load and restore N+1",
+	 "Without an option, it changes nothing. --apply moves one VM or replica at a time, until no move is left,\n"
+	 "and continues if the command is interrupted. --cancel stops that. The placement policy selects the\n"
+	 "strategy, and can make the moves automatic.",
+	 "--apply --cancel --no-wait", 0, command_balance},
 	{"advise", "", "list oversized, starved and idle VMs, and unused volumes and images",
 	 "Changes nothing. Each finding comes with the command that resolves it.", "", 0, command_advise},
 	{"usage", "[YYYY-MM | --since DATE [--before DATE]] [--by project|label:NAME] [--target PERCENT] [--csv]",
@@ -326,6 +367,7 @@ static const struct cli_group cli_groups[] = {{planning_commands, .before = "cer
 
 static const struct cli_option cli_options[] = {
 	{.name = "--csv"},
+	{.name = "--apply"},
 	{.name = "--by", .has_value = true, .before = "--size"},
 	{.name = "--since", .has_value = true, .before = "--copies"},
 	{.name = "--before", .has_value = true, .before = "--copies"},

@@ -47,6 +47,8 @@ static const struct field fields[] = {
 	 "how long guests stay frozen on a silent node before they fail over; if omitted, the minimum of 2.4 s",
 	 DURATION(takeover_wait), .min = USEC_PER_SEC, .max = TAKEOVER_WAIT_MAX, .in_specs = true,
 	 .level = FEATURE_TAKEOVER_WAIT, .example = "10s"},
+	{"return-after-drain", "move VMs back after a drain or a host update, even if balancing only recommends",
+	 BOOL(return_after_drain), .preset = "false", .in_specs = true, .level = FEATURE_REBALANCING},
 };
 
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)

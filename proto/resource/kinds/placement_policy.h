@@ -14,6 +14,7 @@ struct placement_policy_spec {
 	bool spread_replicas;
 	uint32_t flap_limit, voters;
 	usec_t flap_period, takeover_wait;
+	bool return_after_drain;
 	char balancing[12], balance_strategy[8];
 	uint32_t balance_threshold, balance_tolerance, max_temperature;
 	usec_t balance_period, balance_cooldown, sleep_after;

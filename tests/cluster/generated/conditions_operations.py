@@ -15,7 +15,7 @@ EXEMPT = {
     "It changes nothing": "image.have node.logs recovery.plan site.rebuild_plan backup.files backup.fetch",
     "It is the same as apply": "resource.apply",
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
-                                node.selftest node.start_selftest vm.repair""",
+                                node.selftest node.start_selftest vm.repair balance.apply vm.reach""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
                                       fleet-site.token fleet-rollout.approve fleet-rollout.retry
                                       compliance.scan node.check_updates""",

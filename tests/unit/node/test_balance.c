@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Balancing: a table of situations, and its properties in random clusters. */
+#include "features/planning/plan.h"
 #include "tests/unit/node/placement_world.h"
 
 #include <setjmp.h>
@@ -12,11 +13,12 @@
 #define SEEDS 400
 
 /* Nodes have 8 CPUs, and 1 to 3 are the voters. The digit in a VM's name is the CPUs that it uses. The result lists the
- * moves, and then the nodes that can be switched off. */
+ * moves, with the replica nodes after one that copies, and then the nodes that can be switched off. */
 /* clang-format off */
 static const struct situation {
 	const char *title, *nodes, *vms, *expected;
-	bool packs;
+	bool packs, is_lasting;
+	node_id_t home; /* of the first VM */
 	node_set_t hot, shunned;
 	const char *cause; /* a part of the reason why node 1 stays overloaded */
 } situations[] = {
@@ -26,10 +28,20 @@ static const struct situation {
 	{"within the tolerance", "-,-", "a5 on=1, b1 on=1, c5 on=2", .expected = ""},
 	{"a move would only shift the load", "-,-,-", "a8 on=1", .expected = "", .cause = "low enough"},
 	{"only to a replica", "-,-,-", "a3 on=1 disk=13, b4 on=1 disk=1, c1 on=3", .expected = "a3>3"},
+	{"a peak copies no disks", "-,-,-", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", .expected = "", .cause = "peak"},
+	{"a lasting load does", "-,-,-", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "a3>3@23", .is_lasting = true},
+	{"but not while a node is missing", "-,-,-,- drained", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "", .is_lasting = true},
+	{"nor without space", "-,-,- full", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "", .is_lasting = true},
+	{"a new node restores N+1", "-,-,-", "a0 on=1 disk=12 size=2, b0 on=1 disk=12, c0 on=2 disk=12 size=2, d0 on=2 disk=12", .expected = "a0>1@13 c0>2@23"},
+	{"with a migration for the load", "-,-,-", "a0 on=1 disk=12 size=2, b0 on=1 disk=12 size=2, c0 on=2 disk=12 size=2, d0 on=2 disk=12 size=2", .expected = "a0>3@13 b0>1@13 c0>2@23"},
+	{"only where its rules allow", "-,-,-", "a0 on=1 disk=12 size=3 nodes=12, b0 on=2 disk=12 size=3 nodes=12", .expected = ""},
+	{"a drained VM returns", "-,-", "a0 on=2 disk=12", "a0>1", .home = 1},
+	{"but not to an avoided node", "- flapping,-", "a0 on=2 disk=12", "", .home = 1},
+	{"nor to one that has filled up", "-,-", "a2 on=2, b5 on=1", "", .home = 1},
 	{"hard anti-affinity", "-,-", "a3 on=1 apart=g, b4 on=1, c0 on=2 apart=g", .expected = "b4>2"},
 	{"soft anti-affinity", "-,-", "a3 on=1 apart=g soft, b4 on=1, c0 on=2 apart=g soft", .expected = "b4>2"},
 	{"a soft group is spread again", "-,-,-", "a0 on=1 apart=g soft, b0 on=1 apart=g soft, c0 on=2 apart=g soft", .expected = "a0>3"},
-	{"with its disks if necessary", "-,-,-", "a0 on=1 disk=12 apart=g soft, b0 on=1 disk=12 apart=g soft, c0 on=2 apart=g soft", .expected = "a0>3"},
+	{"with its disks if necessary", "-,-,-", "a0 on=1 disk=12 apart=g soft, b0 on=1 disk=12 apart=g soft, c0 on=2 apart=g soft", .expected = "a0>3@23"},
 	{"but not beyond the threshold", "-,-", "a1 on=1 apart=g soft, b1 on=1 apart=g soft, c5 on=2", .expected = ""},
 	{"nor to an equally crowded node", "-,-", "a0 on=1 apart=g soft, b0 on=1 apart=g soft, c0 on=2 apart=g soft", .expected = ""},
 	{"affinity", "-,-", "a3 on=1 with=g, b4 on=1 with=g", .expected = "", .cause = "unsuitable"},
@@ -71,6 +83,14 @@ static void balance(const struct situation *s)
 			  &plan);
 }
 
+static void describe(const struct balance_move *move, struct buf *text)
+{
+	buf_printf(text, " %s>%u%s", w.vms[move->vm].name, move->to, move->added ? "@" : "");
+	for (node_id_t id = 1; id <= WORLD_NODES; id++)
+		if (move->holders & node_set_of(id))
+			buf_printf(text, "%u", id);
+}
+
 static void table(void **state KEDGE_UNUSED)
 {
 	for (const struct situation *s = situations; s < situations + ARRAY_LEN(situations); s++) {
@@ -78,10 +98,13 @@ static void table(void **state KEDGE_UNUSED)
 
 		world_parse(s->nodes, s->vms, &w);
 		for (size_t i = 0; i < w.view.n_vms; i++)
-			loads[i].cpus = (float)(w.vms[i].name[1] - '0');
+			loads[i] =
+				(struct balance_vm){.cpus = (float)(w.vms[i].name[1] - '0'),
+						    .lasting_cpus = (float)(s->is_lasting * (w.vms[i].name[1] - '0')),
+						    .home = i ? 0 : s->home};
 		balance(s);
 		for (size_t i = 0; i < plan.n_moves; i++)
-			buf_printf(&text, " %s>%u", w.vms[plan.moves[i].vm].name, plan.moves[i].to);
+			describe(&plan.moves[i], &text);
 		for (node_id_t id = 1; id <= WORLD_NODES; id++)
 			if (plan.spare & node_set_of(id))
 				buf_printf(&text, " off%u", id);
@@ -111,7 +134,7 @@ static struct situation generate(unsigned short seed)
 	nodes[2 * n_nodes - 1] = '\0';
 	for (unsigned i = 0, n = 2 + draw(2 * n_nodes); i < n; i++) {
 		buf_printf(&vms, "%svm%u %s", i ? "," : "", i, rules[draw(ARRAY_LEN(rules))]);
-		loads[i].cpus = (float)draw(draw(2) ? 600 : 100) / 100;
+		loads[i] = (struct balance_vm){.cpus = (float)draw(draw(2) ? 600 : 100) / 100};
 	}
 	buf_append(&vms, "", 1);
 	world_parse(nodes, (char *)vms.data, &w);

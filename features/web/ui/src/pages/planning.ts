@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 // Forecasts, balancing, advice and usage.
+import { canWrite } from '../actions';
 import { rpc } from '../api';
+import { ask } from '../dialog';
 import { Child, h } from '../dom';
 import { count, percent } from '../format';
 import { Frame, outlines, plot, scaleOf, timeTicks } from '../plot';
 import { query } from '../query';
 import { Page } from '../route';
-import { isMember, state } from '../state';
+import { invalidate, isMember, state } from '../state';
 import { table } from '../table';
-import { badge, card, copyButton, empty, facts, heading, link, loaded, segmented, soft } from '../widgets';
+import { badge, card, changeButton, copyButton, empty, facts, heading, link, loaded, note, segmented, soft } from '../widgets';
 
 interface Outlook { expected: number[]; low: number[]; high: number[]; limit_in_hours: number | null }
 interface Resource {
@@ -16,7 +18,11 @@ interface Resource {
 }
 interface Forecast { start: number; step_sec: number; history_hours_min: number; resources: Resource[] }
 interface NodeLoad { name: string; load: number; overheating: boolean; spare: boolean; replicas: number; overloaded_because: string | null }
-interface Balance { mode: string; strategy: string; nodes: NodeLoad[]; moves: { vm: string; reason: string; command: string }[] }
+interface Move { vm: string; reason: string; command: string; text?: string }
+interface Balance {
+  mode: string; strategy: string; nodes: NodeLoad[]; moves: Move[];
+  replica_moves?: Move[]; applying?: boolean; moving?: string | null; failure?: string | null;
+}
 interface Finding { kind: string; name: string; finding: string; reason: string; command: string }
 interface Figures {
   vcpu_hours: number; memory_gib_hours: number; disk_gib_hours: number; cost: number | null; availability: number | null; meets_target: boolean | null;
@@ -71,14 +77,31 @@ function nodeLoad({ name, load, overheating, spare, replicas, overloaded_because
     spare && soft(`can be switched off once its VMs${replicas ? ' and replicas' : ''} have moved`)]];
 }
 
+function movesOf({ moves, replica_moves = [] }: Balance): Move[] {
+  return [...moves, ...replica_moves];
+}
+
+function balanceButton(balance?: Balance): Child {
+  if (!balance || balance.applying === undefined || !canWrite('vm') || (!balance.applying && movesOf(balance).length === 0)) return null;
+  const cancel = balance.applying;
+  return changeButton(cancel ? 'Stop moving' : 'Make these moves', () => ask({
+    title: cancel ? 'Stop moving' : 'Make these moves', confirm: cancel ? 'Stop' : 'Move',
+    body: () => h('p', {}, cancel ? 'A migration that has begun still finishes.'
+      : 'Kedge moves one VM or replica at a time, until no move is left. The guests keep running.'),
+    submit: () => rpc('balance.apply', { cancel }).then(invalidate),
+  }), { class: 'small' });
+}
+
 function balanceCard(): Child {
-  return card('Balancing', null, loaded(report<Balance>('balance.show'), ({ mode, strategy, nodes, moves }) => [
-    h('div.spread', {}, facts([['Mode', `${mode}, ${strategy}`], ...nodes.map(nodeLoad)])),
+  const result = query('balance.show', 10e3, () => rpc<Balance>('balance.show'));
+  return card('Balancing', balanceButton(result.data), loaded(result, balance => [
+    h('div.spread', {}, facts([['Mode', `${balance.mode}, ${balance.strategy}`], ...balance.nodes.map(nodeLoad)])),
+    balance.moving ? note('busy', `Moving ${balance.moving}.`) : balance.failure && note('warn', `Could not move ${balance.failure}.`),
     table({
-      id: 'moves', rows: moves, key: move => move.vm, empty: 'No move is recommended.',
+      id: 'moves', rows: movesOf(balance), key: move => move.vm, empty: 'No move is recommended.',
       columns: [
-        { title: 'VM', cell: move => link('vm', move.vm) }, { title: 'Reason', cell: move => move.reason, class: 'text' },
-        { title: 'Command', cell: command, class: 'text' },
+        { title: 'VM', cell: move => link('vm', move.vm) }, { title: 'Move', cell: move => move.text, class: 'text' },
+        { title: 'Reason', cell: move => move.reason, class: 'text' }, { title: 'Command', cell: command, class: 'text' },
       ],
     })]));
 }
