@@ -49,6 +49,7 @@ struct planning {
 	struct buf budgets;     /* struct budget_status each */
 	struct buf published;   /* a copy of @owners */
 	struct buf published_pools;
+	struct filling published_filling;
 
 	/* [worker] */
 	struct subject *subjects; /* sorted */
@@ -59,7 +60,8 @@ struct planning {
 	struct ledger ledger;
 	usec_t observed_at, next_save, next_repair;
 	uint64_t sized_hour;
-	struct buf pools; /* struct pool_outlook each, as of @pools_hour */
+	struct buf pools;       /* struct pool_outlook each, as of @pools_hour */
+	struct filling filling; /* likewise */
 	uint64_t pools_hour;
 };
 

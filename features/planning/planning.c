@@ -31,6 +31,7 @@ struct tick {
 	struct buf request, owners;
 	struct history_table rows;
 	node_set_t overheating;
+	struct filling filling;
 };
 
 static void tick_begin(struct study *s)
@@ -70,6 +71,7 @@ static void tick_run(struct study *s)
 	load_observe(s, &t->rows);
 	buf_append(&t->owners, p->owners.data, p->owners.len);
 	t->overheating = p->hot;
+	t->filling = p->filling;
 	if (p->ledger.dir && s->view.has_quorum)
 		tick_ledger(t);
 }
@@ -82,6 +84,7 @@ static void tick_done(struct study *s)
 	p->is_ticking = false;
 	if (s->error.code == 0) {
 		p->overheating = t->overheating;
+		p->published_filling = t->filling;
 		p->published.len = p->published_pools.len = 0;
 		buf_append(&p->published_pools, s->pools.data, s->pools.len);
 		buf_append(&p->published, t->owners.data, t->owners.len);

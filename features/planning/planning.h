@@ -35,23 +35,30 @@ uint32_t planning_month_of(uint32_t day);
 
 struct budget_status {
 	char name[NAME_BYTES_MAX];
-	bool has_prices;
+	bool has_prices, selects_nothing;
 	double spent, amount, warn_at;
 };
 
 /* NULL past the last. @m may be NULL, here and below. */
 const struct budget_status *planning_budget(const struct metrics *m, size_t i);
 
-#define POOL_WARNING_HOURS 168
+#define FILLING_HOURS (21 * 24)
 
 struct pool_outlook {
 	char name[NAME_BYTES_MAX];
 	float share;         /* that is used, on its fullest node */
-	float full_in_hours; /* NaN: not within POOL_WARNING_HOURS, or this node is not the leader */
+	float full_in_hours; /* NaN: not within FILLING_HOURS, or this node is not the leader */
 };
 
 /* NULL past the last. There are none without a named pool. */
 const struct pool_outlook *planning_pool(const struct metrics *m, size_t i);
+
+/* What is expected to reach its limit within FILLING_HOURS. Nothing, unless this node is the leader. */
+struct filling {
+	bool memory, only_pool;
+};
+
+struct filling planning_filling(const struct metrics *m);
 
 bool planning_is_overheating(const struct metrics *m, node_id_t node);
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * In a cluster with several storage pools, each has a row in the history: the used share of its fullest node. */
+ * Finds the storage and the memory that will run out. In a cluster with several storage pools, each has a row in the
+ * history: the used share of its fullest node. */
 #include "features/disks/api/pools.h"
 #include "features/planning/internal.h"
 #include "features/planning/trend.h"
@@ -7,6 +8,8 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define GROWTH_MIN 0.01 /* of the limit, within FILLING_HOURS */
 
 static void add_use(void *ctx, const char *name, float share)
 {
@@ -51,18 +54,47 @@ void pools_read_hours(const struct study *s, const char *name, size_t n, float *
 	free(means);
 }
 
+/* NaN: not within FILLING_HOURS. A series that hardly grows never fills, even if it is above @limit. */
+static float hours_until(const float values[HISTORY_POINTS_MAX], float limit, size_t history_min)
+{
+	struct trend t;
+
+	if (!trend_fit(values, HISTORY_POINTS_MAX, &t) || t.hours < history_min ||
+	    !(t.slope * FILLING_HOURS > GROWTH_MIN * limit))
+		return NAN;
+	for (size_t h = 0; h < t.hours && h < FILLING_HOURS; h++)
+		if (trend_at(&t, h).expected >= limit)
+			return (float)h;
+	return NAN;
+}
+
 static float hours_until_full(const struct study *s, const char *name)
 {
 	float values[HISTORY_POINTS_MAX];
-	struct trend t;
 
 	pools_read_hours(s, name, ARRAY_LEN(values), values);
-	if (!trend_fit(values, ARRAY_LEN(values), &t) || t.slope <= 0)
-		return NAN;
-	for (size_t h = 0; h < t.hours && h < POOL_WARNING_HOURS; h++)
-		if (trend_at(&t, h).expected >= DISK_LIMIT)
-			return (float)h;
-	return NAN;
+	return hours_until(values, DISK_LIMIT, TREND_HOURS_MIN);
+}
+
+/* The memory limit is the last week's highest, because nodes sleep or are missing. A week of history also keeps the
+ * first VMs of a new site from looking like a trend. */
+static struct filling forecast_cluster(const struct study *s)
+{
+	struct history_mean *means = load_read_means(s, history_key("cluster", ""), HISTORY_POINTS_MAX);
+	float memory[HISTORY_POINTS_MAX], disk[HISTORY_POINTS_MAX];
+	float limit = load_of_cluster(s).values[CLUSTER_MEMORY_LIMIT];
+
+	for (size_t i = 0; i < HISTORY_POINTS_MAX; i++) {
+		const struct history_point point = history_mean_point(&means[i]);
+
+		memory[i] = point.values[CLUSTER_MEMORY];
+		disk[i] = point.values[CLUSTER_DISK];
+		if (i >= HISTORY_POINTS_MAX - TREND_WEEK)
+			limit = fmaxf(limit, point.values[CLUSTER_MEMORY_LIMIT]);
+	}
+	free(means);
+	return (struct filling){.memory = hours_until(memory, limit, TREND_WEEK) >= 0,
+				.only_pool = s->pools.len == 0 && hours_until(disk, DISK_LIMIT, TREND_WEEK) >= 0};
 }
 
 /* A forecast is made once per hour, by the leader. */
@@ -88,6 +120,10 @@ void pools_observe(struct study *s, struct buf *rows)
 		load_append_row(rows, history_key("pool", pools[i].name), pools[i].share);
 		pools[i].full_in_hours = outlook_of(s, pools[i].name);
 	}
+	if (s->view.leader != s->view.self || s->m->history.is_stopping)
+		p->filling = (struct filling){0};
+	else if (p->pools_hour != s->now_sec / HISTORY_COARSE_SEC)
+		p->filling = forecast_cluster(s);
 	p->pools_hour = s->view.leader == s->view.self ? s->now_sec / HISTORY_COARSE_SEC : 0;
 	p->pools.len = 0;
 	buf_append(&p->pools, s->pools.data, s->pools.len);
@@ -98,4 +134,9 @@ const struct pool_outlook *planning_pool(const struct metrics *m, size_t i)
 	const struct buf *all = m ? &m->planning->published_pools : NULL;
 
 	return all && i < all->len / sizeof(struct pool_outlook) ? (struct pool_outlook *)all->data + i : NULL;
+}
+
+struct filling planning_filling(const struct metrics *m)
+{
+	return m ? m->planning->published_filling : (struct filling){0};
 }

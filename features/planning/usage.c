@@ -317,6 +317,7 @@ struct budgeting {
 	size_t n;
 	struct budget_spec specs[BUDGETS_MAX];
 	struct ledger_row sums[BUDGETS_MAX];
+	bool selects_nothing[BUDGETS_MAX];
 };
 
 static bool covers(const struct budget_spec *budget, const struct ledger_row *row)
@@ -327,6 +328,21 @@ static bool covers(const struct budget_spec *budget, const struct ledger_row *ro
 		has_project |= strcmp(budget->projects[i], row->project) == 0;
 	return has_project && strcmp(budget->selector->name, row->label) == 0 &&
 	       strcmp(budget->selector->text, row->value) == 0;
+}
+
+static bool selects_nothing(const struct planning *p, const struct budget_spec *budget)
+{
+	struct ledger_row row = {0};
+
+	for (const struct subject *s = p->subjects; s && s < p->subjects + p->n_subjects; s++)
+		for (size_t i = 0; i < s->n_labels; i++) {
+			memcpy(row.project, s->project, sizeof row.project);
+			memcpy(row.label, s->labels[i].name, sizeof row.label);
+			memcpy(row.value, s->labels[i].text, sizeof row.value);
+			if (covers(budget, &row))
+				return false;
+		}
+	return budget->selector->name[0] != '\0';
 }
 
 static void budgets_begin(struct study *s)
@@ -345,6 +361,8 @@ static void budgets_run(struct study *s)
 	struct budgeting *b = (struct budgeting *)s;
 	uint32_t today = (uint32_t)(s->now_sec / DAY_SEC);
 
+	for (size_t k = 0; k < b->n; k++)
+		b->selects_nothing[k] = selects_nothing(s->m->planning, &b->specs[k]);
 	for (uint32_t number = planning_month_of(today); number <= today; number++) {
 		struct ledger_day day;
 
@@ -368,6 +386,7 @@ static void budgets_done(struct study *s)
 	p->budgets.len = 0;
 	for (size_t i = 0; i < b->n; i++) {
 		struct budget_status status = {.has_prices = b->prices.exist,
+					       .selects_nothing = b->selects_nothing[i],
 					       .spent = round(cost_of(&b->prices, &b->sums[i]) * 100) / 100,
 					       .amount = decimal_value(b->specs[i].amount)};
 

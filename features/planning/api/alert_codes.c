@@ -17,7 +17,7 @@ const struct alert_type planning_alerts[] = {
 	},
 	[ALERT_BUDGET_WARNING] = {
 		.code = "budget-warning", .severity = ALERT_WARNING,
-		.cause = "This month's cost has reached the [budget's](../guides/planning.md#budgets) `warn-at`, or there is no price list.",
+		.cause = "This month's cost has reached the [budget's](../guides/planning.md#budgets) `warn-at`, there is no price list, or its selector matches nothing.",
 		.remedy = "see `kedge usage` and `kedge advise`",
 	},
 	[ALERT_BUDGET_EXCEEDED] = {
@@ -27,9 +27,14 @@ const struct alert_type planning_alerts[] = {
 	},
 	[ALERT_POOL_FILLING] = {
 		.code = "pool-filling", .severity = ALERT_WARNING,
-		.cause = "The use of a [pool](../guides/pools.md) is growing, and is [expected](../guides/planning.md#forecast) to reach 90% on a node within 7 days. "
-			 "Only a cluster with several pools has this alert.",
-		.remedy = "free some space in the pool, or move volumes to another; see `kedge capacity --forecast`",
+		.cause = "The use of a [pool](../guides/pools.md) is growing, and is [expected](../guides/planning.md#forecast) to reach 90% on a node within 21 days.",
+		.remedy = "free some space in the pool, enlarge it, or move volumes to another; see `kedge capacity --forecast`",
+	},
+	[ALERT_MEMORY_FILLING] = {
+		.code = "memory-filling", .severity = ALERT_WARNING,
+		.cause = "The memory assigned to VMs is growing, and is [expected](../guides/planning.md#forecast) to reach the failover reserve, "
+			 "or a single node's capacity, within 21 days.",
+		.remedy = "add memory or a node, or shrink VMs; see `kedge capacity --forecast` and `kedge advise`",
 	},
 	{0},
 };

@@ -135,15 +135,26 @@ void method_usage_report(struct api *api, struct request *r)
 }
 
 /* The texts contain no changing figures, so that they are logged once. */
-static void find_filling_pools(struct trouble_list *l)
+static void add_filling_pool(struct trouble_list *l, const char *pool)
 {
+	(void)trouble_add(l, &planning_alerts[ALERT_POOL_FILLING], pool,
+			  "pool %s is expected to be 90%% full within %d days", pool, FILLING_HOURS / 24);
+}
+
+static void find_filling(struct trouble_list *l)
+{
+	const struct filling filling = planning_filling(metrics_state(l->api)->metrics);
 	const struct pool_outlook *pool;
 
+	if (filling.memory)
+		(void)trouble_add(l, &planning_alerts[ALERT_MEMORY_FILLING], "",
+				  "the VMs are expected to exceed the cluster's memory limit within %d days",
+				  FILLING_HOURS / 24);
+	if (filling.only_pool && !planning_pool(metrics_state(l->api)->metrics, 0))
+		add_filling_pool(l, POOL_DEFAULT);
 	for (size_t i = 0; (pool = planning_pool(metrics_state(l->api)->metrics, i)); i++)
 		if (pool->full_in_hours >= 0)
-			(void)trouble_add(l, &planning_alerts[ALERT_POOL_FILLING], pool->name,
-					  "pool %s is expected to be 90%% full within %d days", pool->name,
-					  POOL_WARNING_HOURS / 24);
+			add_filling_pool(l, pool->name);
 }
 
 /* Where moves would help, they replace the advice to add a node. */
@@ -180,7 +191,7 @@ void planning_find_alerts(struct trouble_list *l)
 {
 	const struct budget_status *b;
 
-	find_filling_pools(l);
+	find_filling(l);
 	find_moves(l);
 	for (size_t i = 0; (b = planning_budget(metrics_state(l->api)->metrics, i)); i++)
 		if (!b->has_prices)
@@ -193,6 +204,9 @@ void planning_find_alerts(struct trouble_list *l)
 			(void)trouble_add(l, &planning_alerts[ALERT_BUDGET_WARNING], b->name,
 					  "budget %s: this month's cost is at least %.2f of %.2f", b->name, b->warn_at,
 					  b->amount);
+		else if (b->selects_nothing)
+			(void)trouble_add(l, &planning_alerts[ALERT_BUDGET_WARNING], b->name,
+					  "budget %s: no VM or volume matches its selector", b->name);
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		const struct node_profile_spec *node = planning_is_overheating(metrics_state(l->api)->metrics, id)
 							       ? node_profile(l->api->node, id)

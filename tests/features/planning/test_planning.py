@@ -175,7 +175,10 @@ class Usage(Case):
         c.create("till", extra=DISK +
                  "project: shop\nlabels: {team: %s}\nplacement: {nodes: [n3]}\n" % json.dumps(formula))
         c.wait_for(lambda: {a for a in self.alerts() if "budget" in a[0]} ==
-                   {("budget-exceeded", "tight"), ("budget-warning", "early")}, 90, "two budgets raise alerts")
+                   {("budget-exceeded", "tight"), ("budget-warning", "early"), ("budget-warning", "other")}, 90,
+                   "the budgets raise alerts")
+        c.wait_for(lambda: [a["object"] for a in c.alerts_with("budget-warning") if "selector" in a["text"]] ==
+                   ["other"], 60, "only one selects nothing")
         shop = self.groups()["shop"]
         self.assertAlmostEqual(shop["cost"], shop["vcpu_hours"] * 3600, delta=0.5)
         self.assertAlmostEqual(shop["memory_gib_hours"], shop["vcpu_hours"] / 8, delta=0.0002)

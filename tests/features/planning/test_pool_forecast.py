@@ -39,5 +39,29 @@ class Pools(unittest.TestCase):
         self.assertEqual([a["object"] for a in alerts], [NAME])
 
 
+class EverySite(unittest.TestCase):
+    slow = True
+
+    def alerts_after(self, c, hours, growth):
+        """The leader makes its forecast when it starts, and then once per hour."""
+        limit = 2 ** 50
+        c.kill_node(1)
+        for old in pathlib.Path(c.node(1).dir, "metrics").glob("hours-*"):
+            old.unlink()
+        history_files.write_hours(c.node(1), hours, lambda h: {history_files.key_of("cluster/"): (
+            1, 4, limit * (0.92 + growth * h), limit, 0.82 + growth * h, 0.9)})
+        c.start(1)
+        c.wait_formed()
+        return lambda: {(a["code"], a["object"] or "") for a in c.kedge(1, "status")["alerts"] if "filling" in a["code"]}
+
+    def test_memory_and_the_only_pool(self):
+        c = self.enterContext(harness.NoGuests(1, name="site-forecast"))
+        for hours, growth in (100, 1 / 1000), (500, 0):
+            alerts = self.alerts_after(c, hours, growth)
+            c.holds_for(lambda alerts=alerts: not alerts(), 25, "a short or flat history raises nothing")
+        alerts = self.alerts_after(c, 500, 1 / 4000)
+        c.wait_for(lambda: alerts() == {("memory-filling", ""), ("pool-filling", "default")}, 60, "two weeks are left")
+
+
 if __name__ == "__main__":
     harness.main()
