@@ -64,7 +64,8 @@ TOP_DIRECTORIES = ["agent", "base", "bench", "cli", "consensus", "debian", "depl
 PUBLIC_HEADERS = {"agent/api/feature.h": "agent", "agent/api/standby/checks.h": "agent", "agent/image/scrub.h": "api",
                   "agent/config.h": "api", "agent/job/attempt.h": "api",
                   "agent/node/pools.h": "host", "agent/node/risk.h": "api",
-                  "agent/node/started.h": "agent", "agent/scheduler/disks.h": "node", "agent/scheduler/holds.h": "api"}
+                  "agent/node/started.h": "agent", "agent/scheduler/disks.h": "node", "agent/scheduler/holds.h": "api",
+                  "store/vms/home.h": "api"}
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:

@@ -3,7 +3,7 @@
 #ifndef KEDGE_NODE_RELOCATION_H
 #define KEDGE_NODE_RELOCATION_H
 
-#include "agent/scheduler/rules.h"
+#include "agent/scheduler/scheduler.h"
 
 struct node;
 
@@ -15,7 +15,7 @@ struct relocation {
 
 #define RELOCATION_LASTS (120 * USEC_PER_SEC)
 
-/* [core] Replace the relocation. It lapses unless this is repeated within RELOCATION_LASTS. */
+/* [loop] Replace the relocation. It lapses unless this is repeated within RELOCATION_LASTS. */
 void node_relocate(struct node *n, const struct relocation *r);
 
 #endif

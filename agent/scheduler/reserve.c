@@ -5,9 +5,11 @@
  * replicas in sync: a site keeps scaling while a node is away, but only as far as it has N+1 afterwards. Growth is
  * refused if it makes a failure worse: from tolerated to overcommitted, or to a VM without capacity. Where a failure
  * leaves VMs without capacity anyway, there is no reserve to keep, and only VMs with a higher priority than the growing
- * ones are protected. A VM that cannot fail over for another reason, as on a single node, needs no reserve. */
+ * ones are protected. A VM that cannot fail over for another reason, as on a single node, needs no reserve.
+ * While VMs or replicas are moving, the growth must pass both before those moves and after them. */
 #include "agent/scheduler/reserve.h"
 
+#include "agent/scheduler/disks.h"
 #include "agent/scheduler/internal.h"
 
 #include <string.h>
@@ -48,18 +50,40 @@ static void merge_disks(const struct scheduler_view *view, const struct schedule
 					(struct scheduler_replica){.node = n->node, .good = true, .in_sync = true};
 }
 
-static void settle_as_it_is(const struct scheduler_view *view, struct reserve_side *s)
+static bool is_moving(const struct scheduler_vm *vm)
+{
+	for (size_t i = 0; vm->n_disks > 0 && i < vm->disks->n_replicas; i++)
+		if (scheduler_is_displaced(vm->disks, vm->disks->replicas[i].node))
+			return true;
+	return vm->target != 0;
+}
+
+/* @d is the merged disk of @vm. Its replicas end up on the nodes that are named, if there are enough of those. */
+static void finish_move(struct scheduler_vm *vm, struct scheduler_disk *d)
+{
+	vm->owner = vm->target ? vm->target : vm->owner;
+	vm->target = 0;
+	if (vm->n_disks == 0 || d->wanted == 0 || !d->nodes[d->wanted - 1])
+		return;
+	for (d->n_replicas = 0; d->n_replicas < d->wanted; d->n_replicas++)
+		d->replicas[d->n_replicas] =
+			(struct scheduler_replica){.node = d->nodes[d->n_replicas], .good = true, .in_sync = true};
+}
+
+static void settle(const struct scheduler_view *view, bool after_moves, struct reserve_side *s)
 {
 	struct scheduler_view healed = *view;
 
 	for (size_t i = 0; i < view->n_vms; i++) {
 		s->vms[i] = view->vms[i];
 		s->vms[i].unverified = 0;
-		if (view->vms[i].n_disks == 0)
-			continue;
-		merge_disks(view, &view->vms[i], &s->disks[i]);
-		s->vms[i].disks = &s->disks[i];
-		s->vms[i].n_disks = 1;
+		if (view->vms[i].n_disks > 0) {
+			merge_disks(view, &view->vms[i], &s->disks[i]);
+			s->vms[i].disks = &s->disks[i];
+			s->vms[i].n_disks = 1;
+		}
+		if (after_moves && is_moving(&view->vms[i]))
+			finish_move(&s->vms[i], &s->disks[i]);
 	}
 	healed.vms = s->vms;
 	scheduler_forecast(&healed, &s->state);
@@ -150,16 +174,16 @@ static uint32_t growing_priority(const struct scheduler_view *before, const stru
 	return priority;
 }
 
-struct reserve_verdict reserve_judge(const struct scheduler_view *before, const struct scheduler_view *after,
-				     struct reserve_scratch *s)
+static struct reserve_verdict judge(const struct scheduler_view *before, const struct scheduler_view *after,
+				    bool after_moves, struct reserve_scratch *s)
 {
 	const struct reserve_verdict full = {.obstacle = RESERVE_NO_CAPACITY};
 	uint32_t priority;
 
 	CHECK(before->n_nodes == after->n_nodes && before->n_vms <= after->n_vms && after->n_vms <= VMS_MAX);
 	priority = growing_priority(before, after);
-	settle_as_it_is(before, &s->before);
-	settle_as_it_is(after, &s->after);
+	settle(before, after_moves, &s->before);
+	settle(after, after_moves, &s->after);
 	if (displaces(&s->before.state, &s->after.state, 0)) /* a failover or a start that is still pending */
 		return full;
 	return_nodes(&s->before);
@@ -175,4 +199,15 @@ struct reserve_verdict reserve_judge(const struct scheduler_view *before, const 
 		if (worsens_failure(s, n->node, priority))
 			return (struct reserve_verdict){RESERVE_NEEDED, n->node};
 	return (struct reserve_verdict){.obstacle = RESERVE_NONE};
+}
+
+struct reserve_verdict reserve_judge(const struct scheduler_view *before, const struct scheduler_view *after,
+				     struct reserve_scratch *s)
+{
+	const struct reserve_verdict verdict = judge(before, after, false, s);
+
+	for (size_t i = 0; i < before->n_vms && verdict.obstacle == RESERVE_NONE; i++)
+		if (is_moving(&before->vms[i]))
+			return judge(before, after, true, s);
+	return verdict;
 }

@@ -126,11 +126,27 @@ static bool is_automatic(const struct placement_policy_spec *policy)
 	return strcmp(policy->balancing, "automatic") == 0;
 }
 
+static void add_temperatures(struct balancing *b, usec_t age_min)
+{
+	const struct study *s = &b->study;
+	const struct planning *p = s->m->planning;
+
+	b->input.hot = p->hot;
+	for (node_id_t id = 1; id <= s->view.n_nodes; id++) {
+		if (p->temperatures[id].age < age_min ||
+		    p->temperatures[id].value >= (float)s->policy.max_temperature - WARM_DEGREES)
+			b->input.shunned |= node_set_of(id);
+		if (p->temperatures[id].age < s->policy.balance_period)
+			b->unsettled |= node_set_of(id);
+		if (s->view.nodes[id].is_voter)
+			b->input.voters |= node_set_of(id);
+	}
+}
+
 /* Automatic moves involve only the VMs and nodes that have been observed for a whole period. */
 static void add_measurements(struct balancing *b)
 {
 	const struct study *s = &b->study;
-	const struct planning *p = s->m->planning;
 	usec_t age_min = s->request || b->mover.is_applying || !is_automatic(&s->policy) ? 0 : s->policy.balance_period;
 	bool is_off = strcmp(s->policy.balancing, "off") == 0;
 
@@ -148,16 +164,7 @@ static void add_measurements(struct balancing *b)
 		b->loads[i].is_fixed |=
 			is_off || !subject->is_balanced || !vm->report.is_running || subject->cpus.age < age_min;
 	}
-	b->input.hot = p->hot;
-	for (node_id_t id = 1; id <= s->view.n_nodes; id++) {
-		if (p->temperatures[id].age < age_min ||
-		    p->temperatures[id].value >= (float)s->policy.max_temperature - WARM_DEGREES)
-			b->input.shunned |= node_set_of(id);
-		if (p->temperatures[id].age < s->policy.balance_period)
-			b->unsettled |= node_set_of(id);
-		if (s->view.nodes[id].is_voter)
-			b->input.voters |= node_set_of(id);
-	}
+	add_temperatures(b, age_min);
 }
 
 static const char *name_of(const struct balancing *b, node_id_t node)

@@ -27,6 +27,7 @@ static void relocate(struct metrics *m, const char *vm, node_set_t holders)
 	struct relocation r = {.holders = holders};
 
 	text_fit(r.vm, sizeof r.vm, vm);
+	node_relocate(m->config.node, &r); /* for the checks of growth on this loop */
 	api_call_core(m->config.api, relocate_cb, &r);
 }
 

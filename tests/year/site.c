@@ -91,6 +91,9 @@ const struct scheduler_view *site_look(struct site *s)
 		const struct vm *vm = &s->vms[i];
 
 		s->disks[i] = vm->disk;
+		for (node_id_t id = 1; id <= s->n_nodes; id++)
+			if (vm->holders & node_set_of(id))
+				scheduler_want_replicas(&s->disks[i], 1, id);
 		for (size_t k = 0; k < vm->disk.n_replicas; k++)
 			s->nodes[vm->disk.replicas[k].node - 1].replicas++;
 		s->views[i] = (struct scheduler_vm){.name = vm->name,
@@ -233,23 +236,20 @@ static node_set_t nodes_of(const struct scheduler_disk *d)
 }
 
 /* As the mover does, a relocation ends when it is complete or has lost a node. */
-static void name_holders(struct site *s, struct vm *vm, struct scheduler_disk *named)
+static void follow_relocation(struct site *s, struct vm *vm)
 {
 	if (!vm->target && (nodes_of(&vm->disk) == vm->holders || !(vm->holders & node_set_of(vm->owner))))
 		vm->holders = 0;
 	for (node_id_t id = 1; id <= s->n_nodes; id++)
 		if (vm->holders & node_set_of(id) && !site_is_up(s, id))
 			vm->holders = 0;
-	for (node_id_t id = 1; id <= s->n_nodes; id++)
-		if (vm->holders & node_set_of(id))
-			scheduler_want_replicas(named, 1, id);
 }
 
 static void change_replicas(struct site *s)
 {
-	(void)site_look(s);
 	for (size_t i = 0; i < s->n_vms; i++)
-		name_holders(s, &s->vms[i], &s->disks[i]);
+		follow_relocation(s, &s->vms[i]);
+	(void)site_look(s);
 	scheduler_follow_rules(&s->view, s->disks);
 	for (size_t i = 0; i < s->n_vms; i++) {
 		struct scheduler_disk *d = &s->vms[i].disk;

@@ -3,7 +3,6 @@
 #include "agent/api/vms/home.h"
 
 #include "agent/api/objects/controller.h"
-#include "store/objects/owners.h"
 
 #include <string.h>
 
