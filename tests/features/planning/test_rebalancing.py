@@ -60,7 +60,7 @@ class NewNode(Case):
         self.assertIn("n3", self.nodes_of(*names).values())
         for name in names:
             volume = disks.volume(c, 1, name + ".root")
-            self.assertEqual((len(volume["members"]), volume["nodes_wanted"] or []), (2, []), "nothing is pinned")
+            self.assertEqual((len(volume["replicas"]), volume["nodes_wanted"] or []), (2, []), "nothing is pinned")
 
         self.until(lambda: self.kedge("status")["failover"] == "yes", "the failover is promised")
         placed = list(self.nodes_of(*names).values())
@@ -78,7 +78,7 @@ class Return(Case):
 
     def test_vms_return_and_a_set_regains_its_spread(self):
         c = self.c
-        self.apply(policy(), vm("till"), vm_set("web", template(networks=[]), count=3))
+        self.apply(policy(), vm("till", memory="128MiB"), vm_set("web", template(networks=[], memory="128MiB"), count=3))
         members = list(self.members("web"))
         boots = self.boots("till", *members)
         before = self.nodes_of("till", *members)
