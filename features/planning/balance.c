@@ -28,6 +28,12 @@ static void return_home(struct search *s, size_t vm)
 
 /* ---- spreading ---- */
 
+/* A VM that could go back at once would follow each daily peak. */
+static bool has_lately_left(const struct search *s, size_t vm, node_id_t node)
+{
+	return node == s->in->vms[vm].left && node != s->in->vms[vm].home;
+}
+
 /* How urgent and useful the move is; 0: not at all. Half the tolerance remains as a margin against moving back. */
 static float merit_of(const struct search *s, size_t vm, node_id_t to)
 {
@@ -38,7 +44,7 @@ static float merit_of(const struct search *s, size_t vm, node_id_t to)
 
 	if (in->hot & node_set_of(from) && in->vms[vm].cpus >= BUSY_CPUS && raised <= in->threshold)
 		return 1000 + in->vms[vm].cpus - raised / 100;
-	if (to == in->vms[vm].left && to != in->vms[vm].home)
+	if (has_lately_left(s, vm, to))
 		return 0;
 	if (high <= in->threshold || high - search_load(s, to) <= in->tolerance || raised > high - in->tolerance / 2 ||
 	    high - left < GAIN_MIN)
@@ -116,7 +122,7 @@ static void separate(struct search *s, size_t i, bool may_copy)
 		return;
 	rules_choice(&s->layout, vm, FOR_MIGRATION, &c);
 	for (const struct scheduler_node *to = s->view->nodes; to < s->view->nodes + s->view->n_nodes; to++)
-		if (crowding_at(&c, to->node) < crowding_at(&c, best) &&
+		if (crowding_at(&c, to->node) < crowding_at(&c, best) && !has_lately_left(s, i, to->node) &&
 		    search_load_with(s, to->node, i, 1) <= s->in->threshold &&
 		    search_may_move(s, i, to, may_copy && search_can_copy(s, i)))
 			best = to->node;
