@@ -6,7 +6,8 @@
  * refused if it makes a failure worse: from tolerated to overcommitted, or to a VM without capacity. Where a failure
  * leaves VMs without capacity anyway, there is no reserve to keep, and only VMs with a higher priority than the growing
  * ones are protected. A VM that cannot fail over for another reason, as on a single node, needs no reserve.
- * While VMs or replicas are moving, the growth must pass both before those moves and after them. */
+ * While VMs or replicas are moving, the growth must pass whether those moves end before the waiting VMs are placed,
+ * after that, or never. */
 #include "agent/scheduler/reserve.h"
 
 #include "agent/scheduler/disks.h"
@@ -16,13 +17,17 @@
 
 enum shortage { SHORTAGE_NONE, SHORTAGE_OVERCOMMITTED, SHORTAGE_VMS_DOWN };
 
+/* When the moves in progress end, relative to the placement of the VMs that wait. */
+enum moves { MOVES_GO_ON, MOVES_END_FIRST, MOVES_END_LAST };
+
 /* ---- the complete site ---- */
 
-static bool has_replica(const struct scheduler_disk *d, node_id_t node)
+/* An additional replica that is still being copied is no standby yet, and replaces another once it is. */
+static bool has_replica(const struct scheduler_disk *d, const struct scheduler_node *node)
 {
-	for (size_t i = 0; i < d->n_replicas; i++)
-		if (d->replicas[i].node == node && !d->replicas[i].leaving)
-			return true;
+	for (const struct scheduler_replica *r = d->replicas; r < d->replicas + d->n_replicas; r++)
+		if (r->node == node->node && !r->leaving)
+			return r->good || !node->can_run || d->n_replicas <= d->wanted;
 	return false;
 }
 
@@ -30,7 +35,7 @@ static bool has_replica(const struct scheduler_disk *d, node_id_t node)
 static bool will_store(const struct scheduler_node *node, const struct scheduler_vm *vm)
 {
 	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
-		if (!has_replica(d, node->node) && !(!node->can_run && d->n_replicas < d->wanted) &&
+		if (!has_replica(d, node) && !(!node->can_run && d->n_replicas < d->wanted) &&
 		    !(node->has_slept && d->wanted > 1 && !vm->has_pinned_disks))
 			return false;
 	return true;
@@ -43,9 +48,8 @@ static void merge_disks(const struct scheduler_view *view, const struct schedule
 	ret->n_replicas = 0;
 	for (int pass = 0; pass < 2; pass++)
 		for (const struct scheduler_node *n = view->nodes; n < view->nodes + view->n_nodes; n++)
-			if (ret->n_replicas < SCHEDULER_REPLICAS_MAX &&
-			    has_replica(vm->disks, n->node) == (pass == 0) && (n->memory_bytes || n->has_slept) &&
-			    will_store(n, vm))
+			if (ret->n_replicas < SCHEDULER_REPLICAS_MAX && has_replica(vm->disks, n) == (pass == 0) &&
+			    (n->memory_bytes || n->has_slept) && will_store(n, vm))
 				ret->replicas[ret->n_replicas++] =
 					(struct scheduler_replica){.node = n->node, .good = true, .in_sync = true};
 }
@@ -70,7 +74,14 @@ static void finish_move(struct scheduler_vm *vm, struct scheduler_disk *d)
 			(struct scheduler_replica){.node = d->nodes[d->n_replicas], .good = true, .in_sync = true};
 }
 
-static void settle(const struct scheduler_view *view, bool after_moves, struct reserve_side *s)
+static void finish_moves(const struct scheduler_view *view, struct scheduler_vm *vms, struct scheduler_disk *disks)
+{
+	for (size_t i = 0; i < view->n_vms; i++)
+		if (is_moving(&view->vms[i]))
+			finish_move(&vms[i], &disks[i]);
+}
+
+static void settle(const struct scheduler_view *view, enum moves moves, struct reserve_side *s)
 {
 	struct scheduler_view healed = *view;
 
@@ -82,11 +93,13 @@ static void settle(const struct scheduler_view *view, bool after_moves, struct r
 			s->vms[i].disks = &s->disks[i];
 			s->vms[i].n_disks = 1;
 		}
-		if (after_moves && is_moving(&view->vms[i]))
-			finish_move(&s->vms[i], &s->disks[i]);
 	}
 	healed.vms = s->vms;
+	if (moves == MOVES_END_FIRST)
+		finish_moves(view, s->vms, s->disks);
 	scheduler_forecast(&healed, &s->state);
+	if (moves == MOVES_END_LAST)
+		finish_moves(view, s->state.vms, s->disks);
 }
 
 static const struct scheduler_node *smallest_host(const struct scheduler_view *view)
@@ -175,15 +188,15 @@ static uint32_t growing_priority(const struct scheduler_view *before, const stru
 }
 
 static struct reserve_verdict judge(const struct scheduler_view *before, const struct scheduler_view *after,
-				    bool after_moves, struct reserve_scratch *s)
+				    enum moves moves, struct reserve_scratch *s)
 {
 	const struct reserve_verdict full = {.obstacle = RESERVE_NO_CAPACITY};
 	uint32_t priority;
 
 	CHECK(before->n_nodes == after->n_nodes && before->n_vms <= after->n_vms && after->n_vms <= VMS_MAX);
 	priority = growing_priority(before, after);
-	settle(before, after_moves, &s->before);
-	settle(after, after_moves, &s->after);
+	settle(before, moves, &s->before);
+	settle(after, moves, &s->after);
 	if (displaces(&s->before.state, &s->after.state, 0)) /* a failover or a start that is still pending */
 		return full;
 	return_nodes(&s->before);
@@ -204,10 +217,13 @@ static struct reserve_verdict judge(const struct scheduler_view *before, const s
 struct reserve_verdict reserve_judge(const struct scheduler_view *before, const struct scheduler_view *after,
 				     struct reserve_scratch *s)
 {
-	const struct reserve_verdict verdict = judge(before, after, false, s);
+	struct reserve_verdict verdict = {.obstacle = RESERVE_NONE};
+	enum moves last = MOVES_GO_ON;
 
-	for (size_t i = 0; i < before->n_vms && verdict.obstacle == RESERVE_NONE; i++)
+	for (size_t i = 0; i < before->n_vms; i++)
 		if (is_moving(&before->vms[i]))
-			return judge(before, after, true, s);
+			last = MOVES_END_LAST;
+	for (enum moves moves = MOVES_GO_ON; moves <= last && verdict.obstacle == RESERVE_NONE; moves++)
+		verdict = judge(before, after, moves, s);
 	return verdict;
 }

@@ -146,20 +146,33 @@ static void spread(struct search *s)
 			separate(s, vm, may_copy);
 }
 
+/* Is a new VM about to be placed? A move could change its node, and the plan would not have judged that one. */
+static bool awaits_first_start(const struct search *s)
+{
+	for (size_t i = 0; i < s->view->n_vms; i++)
+		if (s->in->view->vms[i].is_new && !s->in->view->vms[i].owner && s->view->vms[i].owner)
+			return true;
+	return false;
+}
+
 void scheduler_balance(const struct balance_input *in, struct balance_plan *ret)
 {
 	struct search s;
 
 	search_begin(&s, in, ret);
-	spread(&s);
-	search_restore_reserve(&s);
-	if (in->packs)
+	ret->is_deferred = awaits_first_start(&s);
+	if (!ret->is_deferred) {
+		spread(&s);
+		search_restore_reserve(&s);
+	}
+	if (!ret->is_deferred && in->packs)
 		search_pack(&s);
 	ret->has_reserve = true;
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		ret->has_reserve &= s.costs[id].count == 0;
 		ret->after[id] = search_load(&s, id);
-		if (ret->after[id] > in->threshold && !ret->is_partial && ret->n_moves < BALANCE_MOVES_MAX)
+		if (ret->after[id] > in->threshold && !ret->is_partial && !ret->is_deferred &&
+		    ret->n_moves < BALANCE_MOVES_MAX)
 			ret->stays_loaded[id] = explain_load(&s, id);
 	}
 }

@@ -266,6 +266,7 @@ static void balancing_run(struct study *s)
 	pack_kv_str(&s->out, "strategy", s->policy.balance_strategy);
 	study_pack(s, "threshold", b->input.threshold, 2);
 	pack_kv_bool(&s->out, "partial", b->plan.is_partial);
+	pack_kv_bool(&s->out, "deferred", b->plan.is_deferred);
 	pack_key(&s->out, "nodes");
 	pack_array(&s->out);
 	for (size_t i = 0; i < b->view.n_nodes; i++)
@@ -366,7 +367,7 @@ static void balancing_done(struct study *s)
 	struct balancing *b = (struct balancing *)s;
 
 	s->m->planning->is_balancing &= s->request != NULL;
-	if (!s->request && s->error.code == 0)
+	if (!s->request && s->error.code == 0 && !b->plan.is_deferred)
 		conclude(b, s->m->planning);
 	free(b->disks);
 	free(b->volumes);

@@ -63,6 +63,7 @@ struct balance_plan {
 	const char *stays_loaded[NODES_MAX + 1]; /* why a node stays above the threshold */
 	bool adds_reserve, has_reserve;          /* the moves make a failure cost less; nothing at all */
 	bool is_partial;                         /* the search reached its work limit */
+	bool is_deferred;                        /* nothing was searched, because a new VM awaits its node */
 
 	struct scheduler_forecast state, trial, failed; /* private */
 	struct scheduler_disk disks[BALANCE_MOVES_MAX]; /* likewise: each stands for all disks of a moved VM */

@@ -168,7 +168,10 @@ static void print_balance(const struct msgpack_object *result)
 		note_cell(&t, node);
 	}
 	table_print(&t, "");
-	(void)printf("\n%s", unpack_count(moves) + unpack_count(copies) ? "" : "No move is recommended.\n");
+	if (flag_of(result, "deferred"))
+		(void)printf("\nMoves are planned once every new VM has a node.\n");
+	else
+		(void)printf("\n%s", unpack_count(moves) + unpack_count(copies) ? "" : "No move is recommended.\n");
 	if (unpack_count(moves))
 		print_rows(moves, ARRAY_LEN(keys), move_titles, keys);
 	for (size_t i = 0; i < unpack_count(copies); i++)
