@@ -3,6 +3,7 @@
 #include "store/backups/backup_site.h"
 
 #include "store/internal.h"
+#include "store/vms/home.h"
 #include "store/backups/site_notes.h"
 #include "store/history/silences.h"
 
@@ -13,8 +14,8 @@ struct store_stamp store_configuration_stamp(struct store *s)
 					  "SELECT count(*) + (SELECT count(*) << 32 FROM images)"
 					  " + (SELECT count(*) << 48 FROM deleted_disks WHERE erases),"
 					  " max(revision) + (SELECT ifnull(max(created), 0) FROM images) FROM resources"
-					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?, ?, ?)",
-					  "sss", STORE_ENCRYPTED_NODE_KIND, SITE_NOTE_KIND, SILENCE_KIND));
+					  " WHERE kind NOT IN ('login', 'login-revocation', 'web-session', ?, ?, ?, ?)",
+					  "ssss", STORE_ENCRYPTED_NODE_KIND, SITE_NOTE_KIND, SILENCE_KIND, HOME_KIND));
 }
 
 struct store_stamp store_isolations_stamp(struct store *s)

@@ -2,6 +2,7 @@
  * The limit of every table. Most follow from the limit of their objects; the others are quotas, enforced here. A quota
  * refuses only an entry that defines something and increases the usage, so deletions and failovers always work. */
 #include "store/internal.h"
+#include "store/vms/home.h"
 #include "store/backups/site_report.h"
 
 #include "store/volumes/declaration.h"
@@ -138,12 +139,12 @@ const char *store_nearly_full(struct store *s, unsigned percent)
 	return NULL;
 }
 
-/* Administrators must still log in, and nodes unlock. These kinds have small limits of their own. */
+/* Administrators must still log in, nodes unlock, and drains migrate. These kinds have small limits of their own. */
 static bool is_vital(const char *kind)
 {
-	static const char *const kinds[] = {"login",           "login-revocation",
-					    "web-session",     STORE_DATA_KEY_KIND,
-					    STORE_REWRAP_KIND, STORE_ENCRYPTED_NODE_KIND};
+	static const char *const kinds[] = {
+		"login",           "login-revocation",        "web-session", STORE_DATA_KEY_KIND,
+		STORE_REWRAP_KIND, STORE_ENCRYPTED_NODE_KIND, HOME_KIND};
 
 	for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
 		if (strcmp(kind, kinds[i]) == 0)

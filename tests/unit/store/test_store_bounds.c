@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Every table has a limit, the limits fit a snapshot, and a full state still deletes, fails over and keeps P4. */
 #include "store/internal.h"
+#include "store/backups/backup_site.h"
+#include "store/vms/home.h"
 #include "tests/unit/store/store_help.h"
 
 #include <setjmp.h>
@@ -178,6 +180,20 @@ static void a_full_state_refuses_only_growth(void **state KEDGE_UNUSED)
 	assert_string_equal(store_nearly_full(f.s, 80), "bytes of definitions");
 }
 
+/* A drain stores the home in the entry that begins the migration. */
+static void a_home_is_no_definition(void **state KEDGE_UNUSED)
+{
+	struct store_stamp before, after;
+
+	rise_to(CLUSTER_LEVEL);
+	FILL(16384, "INSERT INTO resources(kind, name, uid, revision) SELECT 'small', i, 1, 1 FROM n");
+	assert_int_equal(put("secret", "a", 1), PROTO_E_TOO_MANY);
+	before = store_configuration_stamp(f.s);
+	assert_int_equal(put(HOME_KIND, "vm", 0), 0);
+	after = store_configuration_stamp(f.s);
+	assert_true(after.count == before.count && after.latest == before.latest);
+}
+
 static void join_tokens_are_limited(void **state KEDGE_UNUSED)
 {
 	rise_to(FEATURE_BOUNDED_STATE);
@@ -195,6 +211,7 @@ int main(void)
 		TEST(answers_expire_but_nothing_applies_twice),
 		TEST(the_answers_of_an_older_release_leave_the_snapshot),
 		TEST(a_full_state_refuses_only_growth),
+		TEST(a_home_is_no_definition),
 		TEST(join_tokens_are_limited),
 	};
 
