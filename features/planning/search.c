@@ -273,6 +273,14 @@ bool search_try(struct search *s, size_t vm, node_id_t to, enum balance_cause ca
 	}
 }
 
+/* A node that has not reported to this leader looks like one that only votes, so its replicas decide. */
+static bool is_missing(const struct scheduler_node *node)
+{
+	if (node->is_away || (node->host == SCHEDULER_VOTE_ONLY && (node->is_up || node->replicas == 0)))
+		return false;
+	return !node->can_run || node->is_in_maintenance;
+}
+
 void search_begin(struct search *s, const struct balance_input *in, struct balance_plan *plan)
 {
 	*s = (struct search){.in = in, .plan = plan, .view = &plan->state.view, .is_complete = true};
@@ -281,8 +289,7 @@ void search_begin(struct search *s, const struct balance_input *in, struct balan
 	scheduler_forecast_limit(&plan->state);
 	recount(s);
 	for (const struct scheduler_node *node = in->view->nodes; node < in->view->nodes + in->view->n_nodes; node++)
-		s->is_complete &= node->is_away || node->host == SCHEDULER_VOTE_ONLY ||
-				  (node->can_run && !node->is_in_maintenance);
+		s->is_complete &= !is_missing(node);
 	for (node_id_t id = 1; id <= NODES_MAX; id++) {
 		plan->before[id] = search_load(s, id);
 		if (s->layout.uses[id].guests > 0)

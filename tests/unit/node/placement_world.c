@@ -55,6 +55,8 @@ static void parse_node(char *text, node_id_t id, struct scheduler_node *node, st
 	while (next_word(&text, &w)) {
 		if (is(&w, "down"))
 			node->is_up = false;
+		else if (is(&w, "unheard")) /* since before the last election */
+			*node = (struct scheduler_node){.node = id, .host = SCHEDULER_VOTE_ONLY, .replicas = w.number};
 		else if (is(&w, "drained"))
 			node->is_draining = true;
 		else if (is(&w, "flapping"))

@@ -31,6 +31,8 @@ static const struct situation {
 	{"a peak copies no disks", "-,-,-", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", .expected = "", .cause = "peak"},
 	{"a lasting load does", "-,-,-", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "a3>3@23", .is_lasting = true},
 	{"but not while a node is missing", "-,-,-,- drained", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "", .is_lasting = true},
+	{"which may be the former leader", "-,-,-,- unheard=1", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "", .is_lasting = true},
+	{"but is no witness", "-,-,-,- unheard=0", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "a3>3@23", .is_lasting = true},
 	{"nor without space", "-,-,- full", "a3 on=1 disk=12, b4 on=1 disk=12, c5 on=2", "", .is_lasting = true},
 	{"a new node restores N+1", "-,-,-", "a0 on=1 disk=12 size=2, b0 on=1 disk=12, c0 on=2 disk=12 size=2, d0 on=2 disk=12", .expected = "a0>1@13 c0>2@23"},
 	{"with a migration for the load", "-,-,-", "a0 on=1 disk=12 size=2, b0 on=1 disk=12 size=2, c0 on=2 disk=12 size=2, d0 on=2 disk=12 size=2", .expected = "a0>3@13 b0>1@13 c0>2@23"},
@@ -79,7 +81,7 @@ static void balance(const struct situation *s)
 			volumes[i].in_sync = volumes[i].holders |= node_set_of(w.disks[i].replicas[k].node);
 	}
 	scheduler_balance(&(struct balance_input){&w.view, loads, w.view.n_vms, volumes, s->packs, 0.7f, 0.2f, s->hot,
-						  s->shunned, 7},
+						  s->shunned, 7, false},
 			  &plan);
 }
 
