@@ -160,7 +160,8 @@ void scheduler_balance(const struct balance_input *in, struct balance_plan *ret)
 	struct search s;
 
 	search_begin(&s, in, ret);
-	ret->is_deferred = awaits_first_start(&s);
+	ret->has_new_vm = awaits_first_start(&s);
+	ret->is_deferred = ret->has_new_vm && !in->has_waited;
 	if (!ret->is_deferred) {
 		spread(&s);
 		search_restore_reserve(&s);

@@ -99,6 +99,7 @@ struct balance_volume *balance_volumes(const struct node *node, size_t *ret_n)
 static void balancing_begin(struct study *s)
 {
 	struct balancing *b = (struct balancing *)s;
+	const usec_t new_vm_since = s->m->planning->new_vm_since;
 	const struct scheduler_view *view;
 
 	if (!node_leads(s->m->config.node)) {
@@ -115,6 +116,7 @@ static void balancing_begin(struct study *s)
 					  .packs = strcmp(s->policy.balance_strategy, "pack") == 0,
 					  .threshold = (float)s->policy.balance_threshold / 100,
 					  .tolerance = (float)s->policy.balance_tolerance / 100};
+	b->input.has_waited = new_vm_since && clock_boottime() - new_vm_since >= s->policy.balance_period;
 	copy_vms(b, view);
 	b->input.volumes = b->volumes = balance_volumes(s->m->config.node, &b->input.n_volumes);
 }
@@ -342,6 +344,15 @@ static void advise(const struct balancing *b, struct balance_advice *advice)
 
 static void conclude(const struct balancing *b, struct planning *p)
 {
+	if (!b->plan.has_new_vm)
+		p->new_vm_since = 0;
+	else if (!p->new_vm_since)
+		p->new_vm_since = clock_boottime();
+	if (b->plan.is_deferred) {
+		(void)err_set(&p->mover.wait, PROTO_E_NOT_YET, "waiting for a new VM to get its node");
+		return;
+	}
+	p->mover.wait = (struct err){0};
 	p->outlook = (struct balance_outlook){0};
 	if (is_automatic(&b->study.policy)) {
 		p->outlook.spare = b->plan.spare;
@@ -367,7 +378,7 @@ static void balancing_done(struct study *s)
 	struct balancing *b = (struct balancing *)s;
 
 	s->m->planning->is_balancing &= s->request != NULL;
-	if (!s->request && s->error.code == 0 && !b->plan.is_deferred)
+	if (!s->request && s->error.code == 0)
 		conclude(b, s->m->planning);
 	free(b->disks);
 	free(b->volumes);

@@ -43,6 +43,7 @@ struct planning {
 	bool is_ticking, is_balancing, is_budgeting;
 	struct balance_outlook outlook;
 	struct mover mover;
+	usec_t new_vm_since; /* every periodic plan has seen a VM that awaits its first node; 0: the last has not */
 	struct balance_advice advice;
 	node_id_t next_peer;
 	node_set_t overheating; /* a copy of @hot */

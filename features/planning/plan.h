@@ -40,6 +40,7 @@ struct balance_input {
 	node_set_t hot;     /* they give up their busy VMs */
 	node_set_t shunned; /* they receive none */
 	node_set_t voters;
+	bool has_waited; /* long enough for new VMs, whose disks or start order can take hours */
 };
 
 enum balance_cause { BALANCE_LOAD, BALANCE_HEAT, BALANCE_SEPARATE, BALANCE_PACK, BALANCE_RETURN, BALANCE_RESERVE };
@@ -63,7 +64,7 @@ struct balance_plan {
 	const char *stays_loaded[NODES_MAX + 1]; /* why a node stays above the threshold */
 	bool adds_reserve, has_reserve;          /* the moves make a failure cost less; nothing at all */
 	bool is_partial;                         /* the search reached its work limit */
-	bool is_deferred;                        /* nothing was searched, because a new VM awaits its node */
+	bool has_new_vm, is_deferred;            /* one awaits its node; nothing was searched for that reason */
 
 	struct scheduler_forecast state, trial, failed; /* private */
 	struct scheduler_disk disks[BALANCE_MOVES_MAX]; /* likewise: each stands for all disks of a moved VM */

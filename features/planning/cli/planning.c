@@ -169,7 +169,7 @@ static void print_balance(const struct msgpack_object *result)
 	}
 	table_print(&t, "");
 	if (flag_of(result, "deferred"))
-		(void)printf("\nMoves are planned once every new VM has a node.\n");
+		(void)printf("\nMoves are planned once every new VM has a node, or after one balance-period.\n");
 	else
 		(void)printf("\n%s", unpack_count(moves) + unpack_count(copies) ? "" : "No move is recommended.\n");
 	if (unpack_count(moves))

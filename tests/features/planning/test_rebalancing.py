@@ -69,6 +69,31 @@ class NewNode(Case):
         self.until(lambda: len(nodes := self.nodes_of(*names)) == 4 and fullest not in nodes.values(), "all fail over")
 
 
+class Obstacles(Case):
+    """Three VMs overload n1."""
+
+    slow = True
+    nodes = 2
+
+    def crowd(self, names, member):
+        c = self.c
+        memory = "%dMiB" % (c.status()["nodes"][0]["memory_bytes"] * 25 // 100 >> 20)
+        c.command(None, "node", "drain", "n2")
+        self.apply(policy(), *({"kind": "vm", "name": name, **member, "memory": memory} for name in names))
+        for name in names:
+            self.addCleanup(c.delete, name)
+        self.boots(*names)
+        c.command(None, "node", "undrain", "n2")
+        self.until(lambda: self.kedge("balance")["moves"], "a move is recommended")
+
+    def test_a_vm_that_waits_for_its_first_start_only_delays_the_moves(self):
+        self.crowd("abc", template(networks=[]))
+        self.apply(vm("late", placement={"after": ["a"], "after-delay": "1h", "after-timeout": "1h"}))
+        self.addCleanup(self.c.delete, "late")
+        self.c.command(None, "balance", "--apply", timeout=180)
+        self.assertEqual(sorted(self.nodes_of("late", *"abc").values()), ["n1", "n1", "n2"])
+
+
 class Return(Case):
     slow = True
 
