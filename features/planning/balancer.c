@@ -32,12 +32,6 @@ struct balancing {
 
 /* ---- on the loop ---- */
 
-static bool has_just_failed(const struct balancing *b, const char *vm)
-{
-	return strcmp(vm, b->mover.failed_vm) == 0 &&
-	       clock_boottime() - b->mover.failed_at < b->study.policy.balance_cooldown;
-}
-
 /* The migration of a drain begins no cooldown. */
 static void copy_vms(struct balancing *b, const struct scheduler_view *view)
 {
@@ -63,7 +57,7 @@ static void copy_vms(struct balancing *b, const struct scheduler_view *view)
 		}
 		b->loads[i].home = last->id ? (node_id_t)home_of(s->m->config.store, &rows[i]).node : 0;
 		b->loads[i].is_fixed = migration_is_active(last) || strcmp(rows[i].spec.name, b->mover.vm) == 0 ||
-				       has_just_failed(b, rows[i].spec.name);
+				       mover_has_failed(&b->mover, rows[i].spec.name, s->policy.balance_cooldown);
 		if (last->state == MIGRATION_DONE &&
 		    s->view.wall - last->ended < NO_RETURN_COOLDOWNS * s->policy.balance_cooldown)
 			b->loads[i].left = last->source;
@@ -405,8 +399,8 @@ int planning_apply_moves(struct metrics *m, bool applies, struct err *e)
 		mover_cancel(m);
 	} else if (!v->is_applying) {
 		v->is_applying = true;
-		v->n_done = 0;
-		v->failure[0] = v->failed_vm[0] = '\0';
+		v->n_done = v->n_failed = 0;
+		v->failure[0] = '\0';
 	}
 	return 0;
 }

@@ -40,11 +40,24 @@ static void finish(struct metrics *m, const char *failure)
 		relocate(m, "", 0);
 	v->n_done += !failure;
 	if (failure) {
-		memcpy(v->failed_vm, v->vm, sizeof v->failed_vm);
+		struct failed_move *f = &v->failed[v->n_failed++ % MOVER_FAILURES_MAX];
+
+		memcpy(f->vm, v->vm, sizeof f->vm);
+		f->at = clock_boottime();
 		(void)snprintf(v->failure, sizeof v->failure, "%.150s: %.150s", v->what, failure);
-		v->failed_at = clock_boottime();
+		log_info("balancing cannot move %s", v->failure);
+		v->is_applying &= v->n_failed <= MOVER_FAILURES_MAX; /* it would try the first again, without end */
 	}
 	v->vm[0] = '\0';
+}
+
+bool mover_has_failed(const struct mover *v, const char *vm, usec_t cooldown)
+{
+	for (size_t i = 0; i < v->n_failed && i < MOVER_FAILURES_MAX; i++)
+		if (strcmp(v->failed[i].vm, vm) == 0 &&
+		    (v->is_applying || clock_boottime() - v->failed[i].at < cooldown))
+			return true;
+	return false;
 }
 
 /* ---- following a move ---- */

@@ -6,6 +6,8 @@
 #include "agent/node/relocation.h"
 #include "features/planning/plan.h"
 
+#define MOVER_FAILURES_MAX 32
+
 struct metrics;
 
 /* All zero on a node that is not the leader. */
@@ -15,11 +17,13 @@ struct mover {
 	char what[REASON_BYTES_MAX]; /* that move in words */
 	struct balance_move move;    /* its index of the VM is meaningless */
 	usec_t began;
-	uint64_t n_done;                    /* since the user asked */
-	char failed_vm[NAME_BYTES_MAX];     /* of the last move that has failed, */
-	char failure[2 * REASON_BYTES_MAX]; /* and why */
-	usec_t failed_at;
-	struct err wait; /* for another actor, before the next move */
+	uint64_t n_done, n_failed;          /* since the user asked */
+	char failure[2 * REASON_BYTES_MAX]; /* the last one in words */
+	struct failed_move {
+		char vm[NAME_BYTES_MAX];
+		usec_t at;
+	} failed[MOVER_FAILURES_MAX]; /* a ring */
+	struct err wait;              /* for another actor, before the next move */
 	usec_t next_tidying;
 };
 
@@ -35,6 +39,8 @@ struct balance_advice {
 bool mover_step(struct metrics *m, usec_t now);
 void mover_begin(struct metrics *m, const char *vm, const struct balance_move *move, const char *what,
 		 const char *reason);
+/* [any] Has a move of @vm failed within @cooldown, or during the user's present request? */
+bool mover_has_failed(const struct mover *v, const char *vm, usec_t cooldown);
 /* Give up the present move of replicas, and begin no further one for the user. */
 void mover_cancel(struct metrics *m);
 

@@ -93,6 +93,16 @@ class Obstacles(Case):
         self.c.command(None, "balance", "--apply", timeout=180)
         self.assertEqual(sorted(self.nodes_of("late", *"abc").values()), ["n1", "n1", "n2"])
 
+    def test_refused_moves_are_passed_over(self):
+        """These guests cannot release a disk, which prevents their migration."""
+        root, data = ({"name": name, "size": "8MiB"} for name in ("root", "data"))
+        self.crowd("def", template(networks=[], disks=[root, data]))
+        for name in "de":
+            self.c.command(None, "vm", "set", name, "disks=" + json.dumps([root]))
+        done = self.c.command(None, "balance", "--apply", timeout=180, check=False)
+        self.assertRegex(done.stderr, "cannot move e to n2: .* has not released")
+        self.assertEqual(self.nodes_of(*"def"), {"d": "n1", "e": "n1", "f": "n2"})
+
 
 class Return(Case):
     slow = True
