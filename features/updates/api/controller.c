@@ -31,6 +31,14 @@ static void enter(struct decision *d, enum update_phase phase)
 	s->node = 0;
 }
 
+/* Could the failure of this run be due to the update? Not while no node is drained or unconfirmed. */
+static bool has_touched_a_node(const struct decision *d)
+{
+	const struct update_status *s = &d->update->status;
+
+	return d->unconfirmed || s->unconfirmed || (s->node && d->power.boots[s->node]);
+}
+
 KEDGE_PRINTF(2, 3)
 static void fail(struct decision *d, const char *fmt, ...)
 {
@@ -40,7 +48,7 @@ static void fail(struct decision *d, const char *fmt, ...)
 	va_start(ap, fmt);
 	(void)vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
-	d->update->status.may_recur = d->update->status.phase < UPDATE_INSTALLING && !d->unconfirmed;
+	d->update->status.may_recur = !has_touched_a_node(d);
 	enter(d, UPDATE_FAILED);
 	text_fit(d->update->status.error, sizeof d->update->status.error, text);
 	text_fit(event, sizeof event, text);

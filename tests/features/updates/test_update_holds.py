@@ -91,9 +91,26 @@ class Schedules(harness.ClusterCase):
     def wait_state(self, state):
         self.c.wait_for(lambda: self.status()["state"] == state, 90, state, poll=0.5)
 
-    def test_runs_recur_until_one_fails(self):
+    def setUp(self):
+        super().setUp()
         c = self.c
+        c.command(1, "host-update", "rm", "scheduled", check=False)
+        for name, text in (("calls", ""), ("version", "0.8.0"), ("available", "0.8.0")):
+            c.put(name, text)
         wait_reports(c)
+
+    def test_a_run_that_drains_nothing_does_not_halt_the_schedule(self):
+        """The reboot would lose the quorum, as it would in a pair without its witness."""
+        c = self.c
+        c.put("available", "0.8.1")
+        c.command(1, "host-update", "create", "scheduled", "schedule=" + CLOSED.replace(" ", " 02:00 "), "deadline=1s",
+                  "attempt=2", check=False)
+        self.wait_state("failed")
+        self.assertIn("quorum", self.status()["error"])
+        self.assertTrue(self.status()["next_run"])
+
+    def test_runs_recur_until_one_fails(self):
+        c, power = self.c, self.c.power()
         update = ("node", "update", "--all", "--yes", "--allow-restart", "--schedule")
         self.assertIn("schedule", c.command(1, *update, "sometimes", check=False).stderr)
         self.assertIn("the next run is at", c.command(1, *update, CLOSED.replace(" ", " 02:00 ")).stdout)
@@ -103,7 +120,7 @@ class Schedules(harness.ClusterCase):
 
         c.command(1, *update, ",".join(time.strftime("%H:%M", time.gmtime(time.time() + 60 * i)) for i in range(1, 13)))
         self.await_next_time("nothing to install")
-        self.assertEqual((c.called("download"), c.power()), ([], None))
+        self.assertEqual((c.called("download"), c.power()), ([], power))
 
         c.put("available", "0.8.1")
         c.put("fail-download", "no route")
