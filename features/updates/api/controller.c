@@ -148,6 +148,7 @@ static void begin_node(struct decision *d, size_t i)
 	usec_t wall = clock_cluster();
 
 	u->status.node = d->nodes[i].node;
+	u->status.began = 0;
 	u->status.power = random_u64() | 1;
 	d->power = (struct store_power){.revision = d->power.revision,
 					.id = u->status.power,
@@ -267,11 +268,27 @@ static void follow_schedule(struct decision *d)
 		leave_out(d, SCHEDULE_MISSED_TEXT);
 	} else {
 		update_reset(s);
+		s->began = clock_cluster();
 		controller_add_event(&d->change, &d->key, "started on schedule");
 	}
 }
 
+/* Without a window, a run that has waited days for a node would disturb the guests whenever that returns. */
+static bool is_too_late(const struct update *u)
+{
+	const struct update_status *s = &u->status;
+
+	return s->began && !u->spec.window[0] && s->phase < UPDATE_DONE &&
+	       clock_cluster() > s->began + u->spec.deadline;
+}
+
 /* ---- the step ---- */
+
+static void give_up(struct decision *d)
+{
+	enter(d, UPDATE_IDLE);
+	leave_out(d, "it could not begin within its deadline");
+}
 
 static void decide(struct decision *d, struct update *u, bool is_any_busy)
 {
@@ -283,6 +300,8 @@ static void decide(struct decision *d, struct update *u, bool is_any_busy)
 	d->n_nodes = update_nodes(d->api, u, d->nodes);
 	if (u->status.node)
 		follow_node(d);
+	else if (is_too_late(u))
+		give_up(d);
 	else if (may_go && u->status.phase == UPDATE_INSTALLING)
 		take_next(d);
 	else if (may_go)

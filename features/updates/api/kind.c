@@ -14,10 +14,10 @@
 
 #define F(kind, field) MESSAGE_FIELD(struct update_status, kind, field)
 static const struct message_field fields[] = {
-	F(U64, digest),   F(U64, attempt), F(U64, unconfirmed), F(U64, phase),         F(U64, task),
-	F(U64, node),     F(U64, power),   F(U64, confirmed),   F(STR, target),        F(STR, error),
-	F(U64, schedule), F(U64, due),     F(U64, may_recur),   F(U64, was_postponed), F(STR, left_out)};
-#define SCHEDULE_FIELDS 5 /* the last ones */
+	F(U64, digest),    F(U64, attempt),       F(U64, unconfirmed), F(U64, phase), F(U64, task),     F(U64, node),
+	F(U64, power),     F(U64, confirmed),     F(STR, target),      F(STR, error), F(U64, schedule), F(U64, due),
+	F(U64, may_recur), F(U64, was_postponed), F(STR, left_out),    F(U64, began)};
+#define SCHEDULE_FIELDS 6 /* the last ones */
 
 struct message_type update_status_type(const struct host_update_spec *spec)
 {

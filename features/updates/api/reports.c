@@ -178,7 +178,7 @@ const struct alert_type updates_alerts[] = {
 		 .severity = ALERT_WARNING,
 		 .cause =
 			 "A [scheduled run](../guides/updates.md#schedules) of a host update was left out, because the "
-			 "cluster was unavailable or the previous run had not finished.",
+			 "cluster or a node was unavailable, or the previous run had not finished.",
 		 .remedy = "widen the window if runs overlap; the next run ends the alert, and raising `attempt` "
 			   "starts one"},
 	{0},

@@ -40,6 +40,7 @@ struct update_status {
 	char target[NAME_BYTES_MAX], error[ANSWER_BYTES_MAX];
 	/* Stored only with a schedule (FEATURE_HOLDS): */
 	uint64_t schedule, due;          /* see schedule_step() */
+	uint64_t began;                  /* when the schedule started this run; 0 from its first node on */
 	uint64_t may_recur;              /* the run has failed before a node's drain */
 	uint64_t was_postponed;          /* a window has closed before a node's drain */
 	char left_out[REASON_BYTES_MAX]; /* why a scheduled run was */

@@ -19,6 +19,11 @@ def wait_reports(c):
     c.wait_for(lambda: all(node["version"] for node in c.versions()), 60, "all nodes report", poll=0.5)
 
 
+def soon():
+    """A schedule with each of the next twelve minutes."""
+    return ",".join(time.strftime("%H:%M", time.gmtime(time.time() + 60 * i)) for i in range(1, 13))
+
+
 class Patches(test_patching.Case):
     slow = True
 
@@ -83,8 +88,10 @@ class Schedules(harness.ClusterCase):
     def status(self):
         return show(self.c, "scheduled")["status"]
 
+    def last_operation(self):
+        return (self.c.power() or {}).get("id")
+
     def await_next_time(self, event):
-        """The schedule has each of the next twelve minutes."""
         count = self.c.command(1, "events").stdout.count(event)
         self.c.wait_for(lambda: self.c.command(1, "events").stdout.count(event) > count, 150, event, poll=0.5)
 
@@ -109,8 +116,18 @@ class Schedules(harness.ClusterCase):
         self.assertIn("quorum", self.status()["error"])
         self.assertTrue(self.status()["next_run"])
 
+    def test_a_blocked_run_does_not_begin_at_any_time(self):
+        c = self.c
+        c.put("available", "0.8.1")
+        c.command(1, "node", "drain", "n1")
+        self.addCleanup(c.command, 1, "node", "undrain", "n1")
+        c.command(1, "node", "update", "--all", "--yes", "--allow-restart", "--deadline", "5s", "--schedule", soon())
+        self.await_next_time("left out: it could not begin")
+        self.assertEqual((self.status()["state"], c.called("install")), ("idle", []))
+        c.wait_for(lambda: "host-update-missed" in c.alerts(), 60, "the alert", poll=0.5)
+
     def test_runs_recur_until_one_fails(self):
-        c, power = self.c, self.c.power()
+        c, power = self.c, self.last_operation()
         update = ("node", "update", "--all", "--yes", "--allow-restart", "--schedule")
         self.assertIn("schedule", c.command(1, *update, "sometimes", check=False).stderr)
         self.assertIn("the next run is at", c.command(1, *update, CLOSED.replace(" ", " 02:00 ")).stdout)
@@ -118,9 +135,9 @@ class Schedules(harness.ClusterCase):
         next_run = exported(c, 1)['kedge_host_update_next_run_timestamp_seconds{update="scheduled"}']
         self.assertGreater(next_run, time.time())
 
-        c.command(1, *update, ",".join(time.strftime("%H:%M", time.gmtime(time.time() + 60 * i)) for i in range(1, 13)))
+        c.command(1, *update, soon())
         self.await_next_time("nothing to install")
-        self.assertEqual((c.called("download"), c.power()), ([], power))
+        self.assertEqual((c.called("download"), self.last_operation()), ([], power))
 
         c.put("available", "0.8.1")
         c.put("fail-download", "no route")
