@@ -65,8 +65,9 @@ void __wrap_scheduler_balance(const struct balance_input *in, struct balance_pla
 	for (size_t i = 0; i < view.n_vms; i++) {
 		vms[i].has_pinned_disks |= injected == BUG_NO_COPIES;
 		loads[i].home = injected == BUG_NO_RETURN ? 0 : loads[i].home;
+		loads[i].left = injected == BUG_NO_HYSTERESIS ? 0 : loads[i].left;
 	}
-	if (injected == BUG_NO_TOLERANCE)
+	if (injected == BUG_NO_HYSTERESIS)
 		changed.tolerance = -0.4f;
 	is_balancing = true;
 	__real_scheduler_balance(&changed, ret);

@@ -128,7 +128,7 @@ static void injected_bugs_are_caught(void **state KEDGE_UNUSED)
 	static const char *const expected[BUGS] = {
 		[BUG_NO_RESERVE] = "N+1",
 		[BUG_BLIND_BALANCING] = "N+1",
-		[BUG_NO_TOLERANCE] = "oscillation",
+		[BUG_NO_HYSTERESIS] = "oscillation",
 		[BUG_NO_COPIES] = "N+1",
 		[BUG_NO_RETURN] = "no VM has returned",
 		[BUG_NO_SCALING_IN] = "unsettled",
