@@ -18,13 +18,14 @@ ORDER = ["base", "proto", "net", "store", "consensus", "volume", "hypervisor", "
 # What only the core loop may call: libuv's pool, the modules that act on this node, and all that steps or changes Raft,
 # the node or the links.
 CORE_ONLY = re.compile(
-    r"uv_queue_work|uv_getaddrinfo|uv_fs_|(guests|cards|migrations|power|pki|self|guard_link|engine_link)_|"
+    r"uv_queue_work|uv_getaddrinfo|uv_fs_|(guests|migrations|power|pki|self|guard_link|engine_link)_|cards_(?!on$)|"
     r"console_(?!find_vm)|volumes_(?!socket|derive_key)|images_(?!folder|space)|marks_(?!node)|"
     r"consensus_(?!view|propose|is_idle)|"
     r"node_(step|receive|set_|drain$|incoming|vm_(started|ended))|net_peer_(add|drop|hint|remove|identity)|"
     r"store_(apply|restore|snapshot|checkpoint)$")
 # The hooks in feature.core, and the functions that are passed to core_call().
 ON_CORE = {("features/load_balancers/api/feature.c", "cards_set_balancing"),
+           ("features/load_balancers/api/services.c", "cards_set_faults"),
            ("features/builds/api/uploads.c", "images_expire"),
            ("features/containers/api/space.c", "guests_call_agent"),
            ("features/containers/api/space.c", "guests_cancel_calls"),
@@ -32,10 +33,12 @@ ON_CORE = {("features/load_balancers/api/feature.c", "cards_set_balancing"),
            ("features/inside/api/probes.c", "console_log_path"),
            ("features/inside/api/probes.c", "guests_call_agent"),
            ("features/inside/api/probes.c", "guests_cancel_calls"),
+           ("features/maintenance/api/windows.c", "node_set_maintenance"),
            ("features/metrics/sample.c", "guests_disk_limits"),
            ("features/metrics/sample.c", "guests_memory_used"),
            ("features/outages/api/own_ports.c", "node_set_port_losses"),
            ("features/outages/api/own_ports.c", "node_set_ports"),
+           ("features/reach/api/question.c", "cards_addresses_on"),
            ("features/sets/api/feature.c", "guests_pack_health")}
 
 

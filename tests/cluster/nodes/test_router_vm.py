@@ -172,7 +172,7 @@ class Guide(RouterCase):
         guide = pathlib.Path(harness.ROOT, "docs/guides/router.md").read_text()
         guide = guide.replace("192.168.1.2", OUTSIDE).replace("192.168.1.1", ROUTER)
         documents, user_data = map(textwrap.dedent, re.findall(r"```\w+\n(.*?) *```", guide, re.DOTALL)[:2])
-        pathlib.Path(c.root, "router-data").write_text(user_data)
+        pathlib.Path(c.root, "user-data").write_text(user_data)
         subprocess.run([os.path.join(harness.ROOT, "deploy/debian-image.sh"), "--release", "trixie", "--out",
                         cache.DEBIAN_IMAGE], check=True)
         self.wait(c.has_room, "all nodes have reported their disks")

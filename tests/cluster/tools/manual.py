@@ -2,6 +2,7 @@
 """Reads the Markdown pages of a directory tree: their code blocks, headings and links."""
 import os
 import re
+import textwrap
 
 FENCE = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 CODE_SPAN = re.compile(r"`([^`]+)`")
@@ -13,7 +14,7 @@ class Page:
         self.prose = FENCE.sub("", text)
 
     def blocks(self, language):
-        return [body for tag, body in FENCE.findall(self.text) if tag == language]
+        return [textwrap.dedent(body) for tag, body in FENCE.findall(self.text) if tag == language]
 
     def code_spans(self):
         return [" ".join(span.split()) for span in CODE_SPAN.findall(self.prose)]
