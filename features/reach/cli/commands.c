@@ -27,9 +27,11 @@ static int read_target(const char *text, struct target *ret, struct err *e)
 	(void)snprintf(ret->host, sizeof ret->host, "%.*s", (int)length, host);
 	if (rest[0] == ':' && isdigit((unsigned char)rest[1]))
 		ret->port = strtoull(rest + 1, &end, 10);
-	if (ret->port && *end == '/')
-		text_fit(ret->protocol, sizeof ret->protocol, end + 1);
-	else if (ret->port ? *end : *rest)
+	if (end && ret->port)
+		rest = end;
+	if (ret->port && *rest == '/')
+		text_fit(ret->protocol, sizeof ret->protocol, rest + 1);
+	else if (*rest)
 		return err_set(e, PROTO_E_INVALID, "invalid target '%.80s'; expected HOST, HOST:PORT or HOST:PORT/udp",
 			       text);
 	return 0;

@@ -52,7 +52,8 @@ class EverySite(unittest.TestCase):
             1, 4, limit * (0.92 + growth * h), limit, 0.82 + growth * h, 0.9)})
         c.start(1)
         c.wait_formed()
-        return lambda: {(a["code"], a["object"] or "") for a in c.kedge(1, "status")["alerts"] if "filling" in a["code"]}
+        return lambda: {(a["code"], a["object"] or "") for a in c.kedge(1, "status")["alerts"]
+                        if "filling" in a["code"]}
 
     def test_memory_and_the_only_pool(self):
         c = self.enterContext(harness.NoGuests(1, name="site-forecast"))

@@ -38,7 +38,8 @@ class Rules(harness.ClusterCase):
         self.assertEqual(self.firewall("add", "till", "to=192.168.0.0/16", "deny=true", "--before", "0").stderr, "")
         self.assertIn("rule 0 denies", self.firewall("add", "till", "to=192.168.1.1", "ports=53/udp").stderr)
         self.assertEqual(self.firewall("add", "till", "to=192.168.1.1", "protocol=udp", "--before", "0").returncode, 0)
-        self.assertEqual(self.firewall("add", "till", "from=10.0.0.7", "deny=true").stderr, "", "nothing else is blocked")
+        self.assertEqual(self.firewall("add", "till", "from=10.0.0.7", "deny=true").stderr, "",
+                         "nothing else is blocked")
         self.assertEqual([line.split() for line in self.firewall("ls", "till").stdout.splitlines()],
                          [["INDEX", "FROM", "TO", "PROTOCOL", "DENY"], ["0", "-", "192.168.1.1", "udp", "-"],
                           ["1", "-", "192.168.0.0/16", "-", "yes"], ["2", "-", "any", "-", "-"],
@@ -51,7 +52,8 @@ class Rules(harness.ClusterCase):
     def test_a_dry_run_shows_a_new_order(self):
         rules = {"from": "10.0.0.0/8", "deny": True}, {"from": "any", "ports": [22]}
         self.define(*rules)
-        self.assertRegex(self.define(*reversed(rules), options=["--dry-run"]).stdout, r"firewall: .*deny.*22.* -> .*22.*deny")
+        self.assertRegex(self.define(*reversed(rules), options=["--dry-run"]).stdout,
+                         r"firewall: .*deny.*22.* -> .*22.*deny")
 
     def test_invalid_rules(self):
         for fields, text in (({"protocol": "http"}, "invalid protocol"), ({"protocol": 256}, "invalid protocol"),
@@ -189,7 +191,8 @@ class Guests(Shop):
         c, node, port = self.c, self.c.node(1), harness.free_port(1)
         c.apply(1, "{kind: web-server, name: default}")
         relay = subprocess.Popen(["socat", "TCP-LISTEN:%d,bind=127.0.0.1,reuseaddr,fork" % port, "EXEC:nsenter "
-                                  "--net=/run/netns/%s socat - TCP\\:%s" % (node.namespace, node.listen.replace(":", "\\:"))])
+                                  "--net=/run/netns/%s socat - TCP\\:%s"
+                                  % (node.namespace, node.listen.replace(":", "\\:"))])
         self.addCleanup(relay.wait)
         self.addCleanup(relay.kill)
         b = browser.Browser(c)

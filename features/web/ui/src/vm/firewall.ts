@@ -98,7 +98,7 @@ function directionCard(subject: Subject, direction: Direction): Child {
         {
           title: '', class: 'number',
           cell: rule => rowButtons(label(rule), {
-            Up: isOrdered && rule !== rules[0] && (() => moveUp(subject, rule, rules[rules.indexOf(rule) - 1])),
+            Up: isOrdered && rule !== rules[0] && (() => moveUp(subject, rule, rules[rules.indexOf(rule) - 1] ?? rule)),
             Edit: () => editRule(subject, direction, rule), Remove: () => removeRule(subject, direction, rule),
           }),
         },
