@@ -18,6 +18,11 @@ def vm(name, **fields):
 
 
 class Case(Sets):
+    def setUp(self):
+        super().setUp()
+        self.until(lambda: all(node["accel"] for node in self.kedge("status")["nodes"] if node["role"] != "witness"),
+                   "every node can run VMs")
+
     def nodes_of(self, *names):
         return {row["name"]: row["node"] for row in self.kedge("vm", "ls")["vms"]
                 if row["name"] in names and row["state"] == "running"}
