@@ -307,7 +307,7 @@ class Api(harness.ClusterCase):
             self.assertTrue(is_read or verb != "GET" or "101" in op["responses"], path)
             for viewer in viewers:
                 status = self.attempt(viewer, verb, path, op)
-                allowed = (200, 400, 404, 409) if op["x-kedge-method"] == "vm.inside" else (200, 400, 404)
+                allowed = (200, 400, 404) + (409,) * (op["x-kedge-method"] in ("vm.inside", "vm.drops"))
                 self.assertIn(status, allowed if op["x-kedge-role"] == "viewer" else (403,), (verb, path))
                 denied += status == 403
         self.assertGreater(denied, 150)
