@@ -46,7 +46,8 @@ class NewNode(Case):
         memory = "%dMiB" % (c.status()["nodes"][0]["memory_bytes"] * 35 // 100 >> 20)
         self.apply(policy(), *(vm(name, memory=memory) for name in names))
         boots = self.boots(*names)
-        self.assertIn("add a node", self.until(lambda: self.alerts_with("failover-capacity-low"), "N+1 is lost")[0]["remedy"])
+        alerts = self.until(lambda: self.alerts_with("failover-capacity-low"), "N+1 is lost")
+        self.assertIn("add a node", alerts[0]["remedy"])
         self.assertEqual([self.kedge("balance")[key] for key in ("moves", "replica_moves")], [[], []])
 
         c.join(3, c.token(1))
@@ -118,7 +119,8 @@ class Return(Case):
 
     def test_vms_return_and_a_set_regains_its_spread(self):
         c = self.c
-        self.apply(policy(), vm("till", memory="128MiB"), vm_set("web", template(networks=[], memory="128MiB"), count=3))
+        web = vm_set("web", template(networks=[], memory="128MiB"), count=3)
+        self.apply(policy(), vm("till", memory="128MiB"), web)
         members = list(self.members("web"))
         boots = self.boots("till", *members)
         before = self.nodes_of("till", *members)
