@@ -1,6 +1,7 @@
 kedge_library(identity SOURCES
   cache.c
   identity.c
+  names.c
   run.c
   ticket.c
   totp.c

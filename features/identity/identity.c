@@ -12,8 +12,9 @@
 #define SUMMARY_ENTRY_BYTES_MAX 96
 
 #define F(kind, field) MESSAGE_FIELD(struct identity, kind, field)
-static const struct message_field fields[] = {F(STR, provider),  F(STR, binding), F(STR, user),        F(STR, groups),
-					      F(STR, app_roles), F(STR, methods), F(U32, groups_state)};
+static const struct message_field fields[] = {F(STR, provider),     F(STR, binding),   F(STR, user),
+					      F(STR, groups),       F(STR, app_roles), F(STR, methods),
+					      F(U32, groups_state), F(STR, subject),   F(STR, alias)};
 const struct message_type identity_type = {1, "identity", sizeof(struct identity), ARRAY_LEN(fields), fields};
 
 bool identity_provider_is_oidc(const struct identity_provider *p)

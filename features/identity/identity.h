@@ -12,7 +12,8 @@
 #include "proto/resource/resource.h"
 
 /* A principal's name is "PROVIDER/USER". No other name contains a slash, so it cannot collide. */
-#define IDENTITY_USER_BYTES_MAX (PRINCIPAL_BYTES_MAX - NAME_BYTES_MAX)
+#define IDENTITY_USER_BYTES_MAX    (PRINCIPAL_BYTES_MAX - NAME_BYTES_MAX)
+#define IDENTITY_SUBJECT_BYTES_MAX 256
 
 enum identity_groups { IDENTITY_GROUPS_LISTED, IDENTITY_GROUPS_MISSING, IDENTITY_GROUPS_OVERAGE };
 
@@ -25,6 +26,9 @@ struct identity {
 	char app_roles[2048];
 	char methods[512];     /* of authentication: the values of the MFA claim */
 	uint32_t groups_state; /* enum identity_groups */
+	/* Both are empty in what was stored before FEATURE_STABLE_PEOPLE. */
+	char subject[IDENTITY_SUBJECT_BYTES_MAX]; /* the SID or the claim sub, which a rename does not change */
+	char alias[IDENTITY_TEXT_BYTES_MAX];      /* the user principal name or the email address, if there is one */
 };
 
 extern const struct message_type identity_type;
@@ -53,6 +57,17 @@ bool identity_has_group(const struct identity_provider *p, const struct identity
 
 /* [any] "PROVIDER/USER". */
 void identity_name(const struct identity *id, char ret[PRINCIPAL_BYTES_MAX]);
+
+/* [any] A valid resource name that stands for the provider and the subject of @id; empty if it has no subject. */
+void identity_person(const struct identity *id, char ret[PERSON_BYTES]);
+
+/* [any] @text in lower case, also outside ASCII. It is cut to fit. */
+void identity_fold(const char *text, char *ret, size_t size);
+bool identity_name_equals(const char *a, const char *b);
+
+/* [any] Could an administrator mean @id by @name? Several people can fit, and some providers let users choose their
+ * alias, so this must not give rights. @p is NULL if the provider was removed. */
+bool identity_is_called(const struct identity_provider *p, const struct identity *id, const char *name);
 
 /* [any] Does @p still accept @id, from the IP address @source? PROTO_E_DENIED, with the reason in @e. */
 int identity_check(const struct identity_provider *p, const struct identity *id, const char *source,

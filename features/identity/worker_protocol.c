@@ -9,7 +9,8 @@
 
 #define T struct oidc_metadata
 TYPE(oidc_metadata, 40, F(STR, authorization_endpoint), F(STR, token_endpoint), F(STR, device_endpoint),
-     F(BOOL, uses_basic), F(BOOL, sends_issuer), F(U32, n_keys), F(BIN, keys), F(STR, userinfo_endpoint));
+     F(BOOL, uses_basic), F(BOOL, sends_issuer), F(U32, n_keys), F(BIN, keys), F(STR, userinfo_endpoint),
+     F(STR, logout_endpoint));
 #undef T
 
 #define T struct oidc_input
@@ -22,5 +23,6 @@ TYPE(oidc_input, 41, F(U32, operation), F(STR, policy.issuer), F(STR, policy.cli
 #define T struct oidc_output
 TYPE(oidc_output, 42, F(U32, outcome), F(STR, reason), F(BOOL, has_fetched), F(BIN, metadata), F(BIN, response),
      F(STR, user), F(BIN, groups), F(BIN, roles), F(BIN, methods), F(BOOL, lacks_groups), F(BOOL, has_overage),
-     F(U64, issued_sec), F(BIN, signed_part));
+     F(U64, issued_sec), F(BIN, signed_part), F(STR, subject), F(STR, alias), F(U64, authenticated_sec),
+     F(BIN, id_token));
 #undef T

@@ -6,6 +6,8 @@
 #include "net/net.h"
 #include "store/store.h"
 
+#define PERSON_BYTES 33
+
 /* Set by the node that authenticated the request, and forwarded with it. */
 struct principal {
 	enum net_role role; /* in the whole cluster. NONE: the holder of a join token; MEMBER: only @grants count */
@@ -13,6 +15,7 @@ struct principal {
 	struct net_grant grants[GRANTS_MAX];
 	char project[NAME_BYTES_MAX]; /* the request's parameter `project`, which limits it; "": there is none */
 	char name[PRINCIPAL_BYTES_MAX];
+	char person[PERSON_BYTES];      /* of a provider's user: identity_person(). It is not forwarded. */
 	char source[ADDRESS_BYTES_MAX]; /* the client's IP address, or "local socket"; empty: unknown */
 	bool is_temporary; /* a role grant has raised one of the roles, so it may create nothing that gives a role */
 	bool is_relayed;   /* a node composed the request on the principal's behalf, after an upload or a join handshake

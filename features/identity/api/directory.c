@@ -164,6 +164,8 @@ static void admit(struct query *q, const struct identity_provider *p, const stru
 		deny(q, "the account's name is not usable");
 		return;
 	}
+	(void)unpack_str(unpack_key(account, "sid"), identity.subject, sizeof identity.subject);
+	(void)unpack_str(unpack_key(account, "alias"), identity.alias, sizeof identity.alias);
 	for (size_t i = 0; i < unpack_count(names); i++)
 		if (unpack_str(unpack_at(names, i), text, sizeof text))
 			buf_printf(&groups, "%s\n", text);

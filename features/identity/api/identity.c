@@ -18,6 +18,7 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 	if (identity_check(p, id, source, e) < 0)
 		return PROTO_E_DENIED;
 	identity_name(id, who.name);
+	identity_person(id, who.person);
 	text_fit(who.source, sizeof who.source, source);
 	for (const struct identity_rule *rule = p->spec.rules; rule < p->spec.rules + p->spec.n_rules; rule++)
 		if (identity_rule_applies(p, rule, id, source))

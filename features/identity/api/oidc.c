@@ -123,6 +123,8 @@ static int read_identity(struct provider *p, const struct oidc_output *out, stru
 	if (!identity_cache_use(&p->cache, clock_cluster(), out->signed_part, out->issued_sec))
 		return err_set(e, PROTO_E_DENIED, "the ID token was already used: log in again");
 	p->is_dirty = true;
+	text_fit(ret->subject, sizeof ret->subject, out->subject);
+	text_fit(ret->alias, sizeof ret->alias, out->alias);
 	groups = copy_list(out->groups);
 	roles = copy_list(out->roles);
 	methods = copy_list(out->methods);

@@ -218,14 +218,36 @@ static int read_user(const struct oidc_policy *policy, const json_t *claims, str
 	return 0;
 }
 
+static bool copy_name(const char *name, char ret[OIDC_TEXT_BYTES_MAX])
+{
+	if (!name[0] || strlen(name) >= OIDC_TEXT_BYTES_MAX || text_mistake(name) || strpbrk(name, "\t\r\n"))
+		return false;
+	memcpy(ret, name, strlen(name) + 1);
+	return true;
+}
+
+/* A subject that was cut could be someone else's. Section 2 limits it to 255 ASCII characters. */
+static int read_person(const json_t *claims, struct id_token *ret, struct err *e)
+{
+	static const char *const names[] = {"preferred_username", "email", "upn"};
+
+	if (!copy_name(id_token_text(claims, "sub"), ret->subject))
+		return err_set(e, -EACCES, "the claim 'sub' of the ID token must have at most 255 printable bytes");
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		if (strcasecmp(id_token_text(claims, names[i]), ret->user) != 0 &&
+		    copy_name(id_token_text(claims, names[i]), ret->alias))
+			break;
+	(void)get_time(claims, "auth_time", &ret->authenticated_sec);
+	return 0;
+}
+
 int id_token_read_claims(const struct oidc_policy *policy, const json_t *claims, struct id_token *ret, struct err *e)
 {
 	const json_t *groups = find_claim(claims, policy->groups_claim);
 
 	if (check_parties(policy, claims, e) < 0 || check_times(policy->now_sec, claims, &ret->issued_sec, e) < 0 ||
-	    read_user(policy, claims, ret, e) < 0)
+	    read_user(policy, claims, ret, e) < 0 || read_person(claims, ret, e) < 0)
 		return -EACCES;
-	text_fit(ret->subject, sizeof ret->subject, id_token_text(claims, "sub"));
 	read_list(groups, &ret->groups);
 	read_list(find_claim(claims, policy->roles_claim), &ret->roles);
 	read_list(find_claim(claims, policy->mfa_claim), &ret->methods);

@@ -9,11 +9,11 @@
 
 /* Zero-initialize. The lists have one entry per line. */
 struct id_token {
-	char user[OIDC_TEXT_BYTES_MAX], subject[OIDC_TEXT_BYTES_MAX];
+	char user[OIDC_TEXT_BYTES_MAX], subject[OIDC_TEXT_BYTES_MAX], alias[OIDC_TEXT_BYTES_MAX];
 	struct buf groups, roles, methods;
 	bool lacks_groups, has_overage;
-	uint64_t issued_sec;
-	size_t signed_bytes; /* of the token: its header and its payload */
+	uint64_t issued_sec, authenticated_sec; /* the latter is 0 without auth_time */
+	size_t signed_bytes;                    /* of the token: its header and its payload */
 };
 
 /* Verify @token with the JWK set @keys. -ENOKEY: newer keys might help. -EACCES: it is invalid. The text in @e quotes

@@ -259,8 +259,8 @@ static bool is_in_token(struct query *q, LDAPMessage *entry, struct berval *cons
 	return found;
 }
 
-/* MS-DTYP, section 2.4.2. */
-static void pack_sid(struct pack *out, const struct berval *sid)
+/* MS-DTYP, section 2.4.2. @key is NULL in an array. */
+static void pack_sid(struct pack *out, const char *key, const struct berval *sid)
 {
 	const uint8_t *p = (const uint8_t *)sid->bv_val;
 	unsigned long long authority = 0;
@@ -274,6 +274,8 @@ static void pack_sid(struct pack *out, const struct berval *sid)
 	for (size_t i = SID_HEAD_BYTES; i < sid->bv_len; i += 4)
 		buf_printf(&text, "-%u", p[i] | p[i + 1] << 8 | p[i + 2] << 16 | (unsigned)p[i + 3] << 24);
 	buf_append(&text, "", 1);
+	if (key)
+		pack_key(out, key);
 	pack_str(out, text_of(&text));
 	buf_free(&text);
 }
@@ -294,7 +296,7 @@ static int pack_group_batch(struct query *q, struct berval *const *sids, size_t 
 
 	buf_printf(&filter, "(|");
 	for (size_t i = 0; i < n; i++) {
-		pack_sid(&q->out, sids[i]);
+		pack_sid(&q->out, NULL, sids[i]);
 		add_equality(&filter, "objectSid", sids[i]->bv_val, sids[i]->bv_len);
 	}
 	buf_append(&filter, ")", sizeof ")");
@@ -328,6 +330,7 @@ static int pack_groups(struct query *q, LDAPMessage *account, struct err *e)
 static int pack_account(struct query *q, LDAPMessage *account, struct err *e)
 {
 	char name[TEXT_BYTES_MAX], flags[TEXT_BYTES_MAX];
+	struct berval **sid;
 
 	if (read_text(q, account, "userAccountControl", flags) && strtoul(flags, NULL, 10) & ACCOUNT_DISABLE)
 		return refuse(q, "the account is disabled");
@@ -336,6 +339,12 @@ static int pack_account(struct query *q, LDAPMessage *account, struct err *e)
 	for (char *c = name; *c; c++)
 		*c = (char)tolower((unsigned char)*c);
 	pack_kv_str(&q->out, "user", name);
+	if (read_text(q, account, "userPrincipalName", name))
+		pack_kv_str(&q->out, "alias", name);
+	sid = ldap_get_values_len(q->ldap, account, "objectSid");
+	CHECK(sid && sid[0]); /* it is in the token */
+	pack_sid(&q->out, "sid", sid[0]);
+	ldap_value_free_len(sid);
 	return pack_groups(q, account, e);
 }
 
@@ -343,7 +352,8 @@ static int pack_account(struct query *q, LDAPMessage *account, struct err *e)
  * and the SID of the bind decides. */
 static int find_account(struct query *q, struct berval *const *token, struct err *e)
 {
-	static const char *const attributes[] = {"sAMAccountName", "objectSid", "userAccountControl", NULL};
+	static const char *const attributes[] = {"sAMAccountName", "userPrincipalName", "objectSid",
+						 "userAccountControl", NULL};
 	const char *name = text_of(&q->principal_name);
 	LDAPMessage *result = NULL, *entry;
 	struct buf filter = {0};

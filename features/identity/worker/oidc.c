@@ -94,6 +94,7 @@ static int read_document(const struct exchange *x, const json_t *document, struc
 		return -EIO;
 	(void)read_endpoint(document, "device_authorization_endpoint", ret->device_endpoint, NULL);
 	(void)read_endpoint(document, "userinfo_endpoint", ret->userinfo_endpoint, NULL);
+	(void)read_endpoint(document, "end_session_endpoint", ret->logout_endpoint, NULL);
 	ret->uses_basic = !methods || id_token_lists(methods, "client_secret_basic");
 	ret->sends_issuer = json_is_true(json_object_get(document, "authorization_response_iss_parameter_supported"));
 	return 0;
@@ -183,6 +184,10 @@ static int verify(struct exchange *x, struct message_bin token, struct err *e)
 	if (x->in.needs_groups && x->token.lacks_groups && !x->token.has_overage)
 		query_userinfo(x);
 	memcpy(x->out.user, x->token.user, sizeof x->out.user);
+	memcpy(x->out.subject, x->token.subject, sizeof x->out.subject);
+	memcpy(x->out.alias, x->token.alias, sizeof x->out.alias);
+	x->out.authenticated_sec = x->token.authenticated_sec;
+	x->out.id_token = token;
 	x->out.groups = view(&x->token.groups);
 	x->out.roles = view(&x->token.roles);
 	x->out.methods = view(&x->token.methods);

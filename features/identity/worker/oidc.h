@@ -29,6 +29,7 @@ struct oidc_metadata {
 	uint32_t n_keys;
 	struct message_bin keys;                    /* a JWK set */
 	char userinfo_endpoint[OIDC_URL_BYTES_MAX]; /* "": none */
+	char logout_endpoint[OIDC_URL_BYTES_MAX];   /* "": none */
 };
 
 /* What an ID token must satisfy, and the claims to read from it. */
@@ -64,6 +65,9 @@ struct oidc_output {
 	bool lacks_groups, has_overage;
 	uint64_t issued_sec;
 	struct message_bin signed_part;
+	char subject[OIDC_TEXT_BYTES_MAX], alias[OIDC_TEXT_BYTES_MAX];
+	uint64_t authenticated_sec; /* 0: it has no auth_time */
+	struct message_bin id_token;
 };
 
 enum oidc_outcome { OIDC_UNREACHABLE, OIDC_REFUSED, OIDC_SUCCEEDED };

@@ -57,6 +57,35 @@ static void named_groups_survive_a_long_list(void **state KEDGE_UNUSED)
 	buf_free(&groups);
 }
 
+static void a_person_has_several_names_and_one_id(void **state KEDGE_UNUSED)
+{
+	static const struct identity_provider p = {.spec = {.name = "ad", .ldap.domain = "corp.example"}};
+	static const char *const names[] = {"Özlem", "özlem", "ÖZLEM@Corp.Example", "s-1-5-21-7", "κωστας@example.com",
+					    "Κωστασ"};
+	static const char *const others[] = {"", "ozlem", "özlem@example.com", "özle", "S-1-5-21-70", "\xc3"};
+	struct identity id = {
+		.provider = "ad", .user = "Özlem", .subject = "S-1-5-21-7", .alias = "ΚΩΣΤΑΣ@example.com"};
+	char before[PERSON_BYTES], after[PERSON_BYTES], cut[4];
+
+	for (size_t i = 0; i < ARRAY_LEN(names); i++)
+		if (!identity_is_called(&p, &id, names[i]))
+			fail_msg("%s", names[i]);
+	for (size_t i = 0; i < ARRAY_LEN(others); i++)
+		if (identity_is_called(&p, &id, others[i]))
+			fail_msg("%s", others[i]);
+	assert_false(identity_name_equals("\u212Aim", "kim"));
+	identity_fold("ÄÖ", cut, sizeof cut);
+	assert_string_equal(cut, "ä");
+
+	identity_person(&id, before);
+	text_fit(id.user, sizeof id.user, "renamed");
+	identity_person(&id, after);
+	assert_string_equal(before, after);
+	text_fit(id.provider, sizeof id.provider, "other");
+	identity_person(&id, after);
+	assert_string_not_equal(before, after);
+}
+
 static void tickets_expire_and_depend_on_the_key(void **state KEDGE_UNUSED)
 {
 	static const uint8_t key[IDENTITY_TICKET_KEY_BYTES] = {1}, other_key[IDENTITY_TICKET_KEY_BYTES] = {2};
@@ -156,6 +185,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(networks_contain_addresses),
 		cmocka_unit_test(named_groups_survive_a_long_list),
+		cmocka_unit_test(a_person_has_several_names_and_one_id),
 		cmocka_unit_test(tickets_expire_and_depend_on_the_key),
 		cmocka_unit_test(clocks_may_differ_by_the_skew),
 		cmocka_unit_test(a_clock_that_is_set_back_revives_no_token),
