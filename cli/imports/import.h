@@ -84,6 +84,8 @@ int import_adapt(struct import *im, struct err *e);
 void import_choose_hardware(struct import *im, uint64_t level);
 /* The VM documents. With @unpin, they remove the node lists and marks that import_create_volume() has set. */
 void import_documents(const struct import *im, bool unpin, struct buf *ret);
+/* What follows the other fields of a disk of @m. Without it, the cluster decides. */
+const char *import_encryption(const struct import *im, const struct machine *m);
 void import_print_plan(const struct import *im, FILE *to);
 void import_print_left_out(const struct import *im, const char *prefix, FILE *to);
 void import_print_json(const struct import *im, bool is_imported);

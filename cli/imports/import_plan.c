@@ -211,7 +211,7 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, i);
 		if (im->keeps_sectors)
 			buf_printf(ret, ", small-sectors: true");
-		buf_printf(ret, "%s%s%s}%s\n", im->storage, m->is_encrypted ? ", encrypted: true" : "",
+		buf_printf(ret, "%s%s%s}%s\n", im->storage, import_encryption(im, m),
 			   unpin ? ", nodes: [], description: \"\"" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
 	}
@@ -271,6 +271,11 @@ static void print_machine(const struct import *im, const struct machine *m, FILE
 		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s%s\n", i, im->networks[i],
 			      plain(m->nics[i].network, text), m->nics[i].mac[0] ? m->nics[i].mac : "new MAC address",
 			      m->nics[i].is_unplugged ? ", unplugged" : "");
+}
+
+const char *import_encryption(const struct import *im, const struct machine *m)
+{
+	return m->is_encrypted ? ", encrypted: true" : im->args.decrypt ? ", encrypted: false" : "";
 }
 
 void import_print_plan(const struct import *im, FILE *to)

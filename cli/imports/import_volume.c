@@ -167,7 +167,7 @@ int import_create_volume(struct import *im, size_t machine, struct import_disk *
 		return rc;
 	buf_printf(&text, "{kind: volume, name: \"%s\", description: \"%s\", size: %llu, nodes: [%s]%s%s}\n", d->volume,
 		   d == &im->firmware ? "" : im->mark, (unsigned long long)import_volume_size(size), place->nodes,
-		   im->storage, im->appliance.machines[machine].is_encrypted ? ", encrypted: true" : "");
+		   im->storage, import_encryption(im, &im->appliance.machines[machine]));
 	rc = import_apply(im, &text, false, e);
 	buf_free(&text);
 	d->is_created = rc == 0 || call_is_transient(rc);

@@ -406,6 +406,8 @@ static void restore_disk(const struct msgpack_object *disks, size_t i, const str
 	definition_copy_key(unpack_at(unpack_key(changes->own, "disks"), i), "nodes", p);
 	if (changes->encryption == BACKUP_ENCRYPT || (changes->encryption == BACKUP_AS_SOURCE && encrypted_disk(disk)))
 		pack_kv_bool(p, "encrypted", true);
+	else if (changes->encryption == BACKUP_DECRYPT)
+		pack_kv_bool(p, "encrypted", false);
 	if (changes->is_drill || replicas <= changes->nodes)
 		pack_kv_u64(p, "replicas", changes->is_drill ? 1 : replicas);
 }

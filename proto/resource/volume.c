@@ -17,7 +17,8 @@
 	 NAME(pool), .preset = POOL_DEFAULT, .is_computed = true, .level = FEATURE_POOLS, .example = "hdd"}, \
 	{"image", "image to initialize the volume from at creation", NAME(image), .refers_to = "image", \
 	 .counts = COUNTS_NEVER, .example = "debian-12"}, \
-	{"encrypted", "encrypt the data (requires an encryption-policy); the default for disks added to an encrypted VM", \
+	{"encrypted", "encrypt the data (requires an encryption-policy); the default with its new-volumes: encrypted, and for " \
+	 "disks added to an encrypted VM", \
 	 BOOL(encrypted), .preset = "false", .is_computed = true, .counts = COUNTS_NEVER, .level = FEATURE_ENCRYPTION, .example = "true"}, \
 	{"protect", "refuse to delete the volume; if omitted, an existing volume keeps its setting", BOOL(protect), \
 	 .preset = "false", .in_specs = true, .stays = true, .level = FEATURE_PROTECT}, \

@@ -35,9 +35,10 @@ def status(c, i=None):
     return {**found, "nodes": {node["name"]: node for node in found["nodes"]}}
 
 
-def start_enabling(c, *groups):
-    """Returns the recovery key."""
-    done = c.command(c.leader(), "encryption", "enable", *groups, "--yes", "--no-wait", "--json")
+def start_enabling(c, *groups, new_volumes="plain"):
+    """Returns the recovery key. With @new_volumes None, the command chooses."""
+    setting = ("--new-volumes", new_volumes) if new_volumes and "new_volumes" in status(c) else ()
+    done = c.command(c.leader(), "encryption", "enable", *groups, *setting, "--yes", "--no-wait", "--json")
     return json.loads(done.stdout)["recovery_key"]
 
 
@@ -45,12 +46,12 @@ def wait_active(c):
     c.wait_for(lambda: status(c)["state"] == "active", DEADLINE_S, "encryption is active")
 
 
-def enable(c, host="127.0.0.1"):
+def enable(c, host="127.0.0.1", new_volumes="plain"):
     """Every kedged restarts once. With namespaces, @host is an address of this process that the nodes can reach."""
     tang = key_servers.Tang(host)
     try:
         c.apply(c.leader(), tang.provider("tang"))
-        encryption = Encryption(tang, start_enabling(c, "tang"))
+        encryption = Encryption(tang, start_enabling(c, "tang", new_volumes=new_volumes))
         wait_active(c)
         return encryption
     except BaseException:

@@ -8,6 +8,9 @@
 /* Read the field into @ret. Returns what is wrong with it, or NULL. */
 const char *encrypted_read(const struct msgpack_object *doc, struct wanted *ret);
 
+/* Whether encryption is active, and its policy has `new-volumes: encrypted`. */
+bool encrypted_is_site_default(struct store *store);
+
 /* Whether a disk that is added to the VM @name without the field is encrypted. */
 bool encrypted_by_default(struct api *api, const char *name);
 

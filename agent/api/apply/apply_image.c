@@ -7,6 +7,7 @@
 #include "agent/api/apply/apply_image.h"
 
 #include "agent/api/apply/apply.h"
+#include "agent/api/apply/apply_encrypted.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/apply/spec.h"
 #include "base/container_names.h"
@@ -154,7 +155,7 @@ int apply_set_disk_aside(struct api *api, struct apply_places *places, const str
 	effect_add(places->effects, EFFECT_REPLACE, "volume", w->name, "is replaced by %s image %s, and stays as %s",
 		   ret_earlier->id[0] ? "the earlier disk with" : "a new disk from", w->image, detach.volume);
 	w->replicas = w->has_replicas ? w->replicas : old->replicas;
-	w->encrypted = w->has_encrypted ? w->encrypted : old->encrypted;
+	w->encrypted = w->has_encrypted ? w->encrypted : old->encrypted || encrypted_is_site_default(api->store);
 	if (!w->has_nodes)
 		memcpy(w->nodes, old->nodes, sizeof w->nodes);
 	return 0;

@@ -275,6 +275,8 @@ int apply_volume(struct api *api, const struct msgpack_object *doc, const char *
 	if (rc < 0)
 		return rc;
 	exists = store_volume(api->store, w.name, &old);
+	if (!exists && !w.has_encrypted)
+		w.encrypted = encrypted_is_site_default(api->store);
 	rc = exists ? change_with_firmware(api, &w, where, &old, places, c, e)
 		    : create(api, &w, where, beside, places, c, e);
 	if (rc == 0 && !exists) {

@@ -160,6 +160,7 @@ static void of_document(struct api *api, const struct msgpack_object *doc, const
 	uint64_t replicas;
 
 	*ret = old ? *old : (struct volume_spec){.replicas = REPLICAS_USUAL, .pool = POOL_DEFAULT};
+	ret->encrypted |= !old && encrypted_is_site_default(api->store);
 	(void)unpack_str(unpack_key(doc, "name"), ret->name, sizeof ret->name);
 	(void)unpack_str(unpack_key(doc, "image"), ret->image, sizeof ret->image);
 	(void)unpack_str(unpack_key(doc, "pool"), ret->pool, sizeof ret->pool);

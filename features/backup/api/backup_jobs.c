@@ -19,7 +19,7 @@
 	{"name", PARAM_STRING, "the VM", .required = true, .level = FEATURE_BACKUP}, \
 	{"target", PARAM_STRING, .help = "the backup target; required if several are possible. The default for a snapshot is builtin"}
 #define ENCRYPTED_PARAM \
-	{"encrypted", PARAM_BOOLEAN, "whether the new volumes are encrypted; if omitted, each is like its source", .level = FEATURE_ENCRYPTION}
+	{"encrypted", PARAM_BOOLEAN, "whether the new volumes are encrypted; if omitted, each is if its source is, or all new volumes are", .level = FEATURE_ENCRYPTION}
 /* clang-format on */
 
 const struct param params_backup_run[] = {

@@ -58,7 +58,7 @@ static const struct command vm_commands[] = {
 	 "  kedge vm clone web web-test\n"
 	 "The copy is stopped, and has a new UUID, new MAC addresses and no static IP addresses. With\n"
 	 "--target and without POINT, the VM is backed up to that target first, and the backup stays.\n"
-	 "Each volume is encrypted if its source is; --encrypt and --decrypt override that.\n"
+	 "A volume is encrypted if its source is, or all new ones are; --encrypt and --decrypt override that.\n"
 	 "The copy keeps the UEFI variables and the TPM with its keys, because its disks may be encrypted\n"
 	 "with them. To replace both, first turn off such encryption (BitLocker) in the copy and stop it:\n"
 	 "  kedge vm set web-test firmware=bios secure-boot=false tpm=false\n"
@@ -141,7 +141,7 @@ static const struct command backup_commands[] = {
 	 "instead. --network connects all NICs to another network. A restore that fails leaves nothing behind.\n"
 	 "--instant starts the VM at once, even a copy. It depends on the target until its disks are complete,\n"
 	 "and from its start the restore can neither fail nor be cancelled.\n"
-	 "Each volume is encrypted if its source was; --encrypt and --decrypt override that.\n"
+	 "A volume is encrypted if its source was, or all new ones are; --encrypt and --decrypt override that.\n"
 	 "With --ignore-policies, an admin restores a point that a policy denies.",
 	 "--as --network --target --cluster --encrypt --decrypt --instant --ignore-policies --detach", 1,
 	 command_restore},

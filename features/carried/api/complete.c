@@ -113,7 +113,8 @@ static int pack_disk(const struct completion *x, const char *name, const struct 
 	if (given)
 		copy_keys(given, " name size ", false, p);
 	else
-		copy_keys(unpack_at(x->disks, 0), container_disk_inherits(true), true, p);
+		copy_keys(unpack_at(x->disks, 0), container_disk_inherits(exists || strcmp(name, x->disk) != 0), true,
+			  p);
 	if (strcmp(name, x->disk) == 0 && x->image[0])
 		pack_kv_str(p, "image", x->image);
 	else if (encrypts && !exists && strcmp(name, x->disk) != 0)

@@ -28,6 +28,12 @@ const struct alert_type encryption_alerts[] = {
 			 "[locked](../guides/encryption.md#locked-nodes) after a reboot.",
 		.remedy = "do not reboot NAME without the recovery key; see `kedge encryption status`",
 	},
+	[ALERT_VOLUMES_UNENCRYPTED] = {
+		.code = "volumes-unencrypted", .severity = ALERT_WARNING,
+		.cause = "Encryption at rest is active, but [plain volumes or old snapshots](../guides/encrypted-volumes.md) "
+			 "are readable on a stolen node. It is not raised if the policy has `new-volumes: plain`.",
+		.remedy = "see `kedge encryption status`, and run `kedge vm encrypt` for each VM",
+	},
 	{0},
 };
 /* clang-format on */

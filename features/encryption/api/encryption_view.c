@@ -80,26 +80,41 @@ static usec_t readable_until(struct api *api)
 	return until;
 }
 
-static void pack_unencrypted(struct api *api, struct pack *p)
+/* Append the names, of NAME_BYTES_MAX each. A deleted volume stays readable until its replicas are erased. */
+static void find_plain_volumes(struct api *api, struct buf *ret)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(api->node, &n);
+
+	for (size_t i = 0; i < n; i++)
+		if (!volumes[i].encrypted)
+			buf_append(ret, volumes[i].name, NAME_BYTES_MAX);
+}
+
+/* Likewise, of their VMs. */
+static void find_plain_snapshots(struct api *api, struct buf *ret)
 {
 	struct store_repository *rows;
-	size_t n_volumes, n_rows = store_repositories(api->store, &rows);
-	const struct store_volume *volumes = node_volumes(api->node, &n_volumes);
+	size_t n = store_repositories(api->store, &rows);
 	usec_t until = readable_until(api);
 
-	pack_key(p, "unencrypted_volumes");
-	pack_array(p);
-	for (size_t i = 0; i < n_volumes; i++)
-		if (!volumes[i].encrypted)
-			pack_str(p, volumes[i].name);
-	pack_end(p);
-	pack_key(p, "unencrypted_snapshots");
-	pack_array(p);
-	for (size_t i = 0; i < n_rows; i++)
+	for (size_t i = 0; i < n; i++)
 		if (store_target_is_builtin(rows[i].key.target) && rows[i].created <= until)
-			pack_str(p, rows[i].vm);
-	pack_end(p);
+			buf_append(ret, rows[i].vm, NAME_BYTES_MAX);
 	free(rows);
+}
+
+static void pack_names(struct api *api, const char *key, void (*find)(struct api *, struct buf *), struct pack *p)
+{
+	struct buf names = {0};
+
+	find(api, &names);
+	pack_key(p, key);
+	pack_array(p);
+	for (size_t at = 0; at < names.len; at += NAME_BYTES_MAX)
+		pack_str(p, (const char *)names.data + at);
+	pack_end(p);
+	buf_free(&names);
 }
 
 int method_encryption_status(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e)
@@ -119,7 +134,10 @@ int method_encryption_status(struct api *api, const struct msgpack_object *param
 	field_pack(kind_field(&encryption_policy_kind, "require"), &policy, out);
 	pack_kv_str(out, "recovery_key_id", id);
 	pack_kv_str(out, "recovery_public_key", policy.recovery_public_key);
-	pack_unencrypted(api, out);
+	if (store_level(api->store) >= FEATURE_ENCRYPT_NEW)
+		pack_kv_str(out, "new_volumes", policy.new_volumes[0] ? policy.new_volumes : "plain");
+	pack_names(api, "unencrypted_volumes", find_plain_volumes, out);
+	pack_names(api, "unencrypted_snapshots", find_plain_snapshots, out);
 	pack_key(out, "nodes");
 	pack_array(out);
 	for (size_t i = 0; i < n; i++)
@@ -159,6 +177,25 @@ static void find_of_node(struct trouble_list *l, const char *node, const struct 
 		(void)trouble_add(l, &encryption_alerts[ALERT_KEY_PROVIDER_FAILING], node, "%s: %s", node, reason);
 }
 
+static void find_readable(struct trouble_list *l)
+{
+	struct buf volumes = {0}, snapshots = {0};
+	const struct alert_type *alert = &encryption_alerts[ALERT_VOLUMES_UNENCRYPTED];
+
+	find_plain_volumes(l->api, &volumes);
+	find_plain_snapshots(l->api, &snapshots);
+	if (volumes.len > NAME_BYTES_MAX)
+		(void)trouble_add(l, alert, "", "%zu volumes are not encrypted, such as %s",
+				  volumes.len / NAME_BYTES_MAX, (const char *)volumes.data);
+	else if (volumes.len > 0)
+		(void)trouble_add(l, alert, "", "volume %s is not encrypted", (const char *)volumes.data);
+	else if (snapshots.len > 0)
+		(void)trouble_add(l, alert, "", "the snapshots of %s%s are not encrypted; delete them all",
+				  (const char *)snapshots.data, snapshots.len > NAME_BYTES_MAX ? " and others" : "");
+	buf_free(&volumes);
+	buf_free(&snapshots);
+}
+
 void encryption_find_alerts(struct trouble_list *l)
 {
 	struct encryption_policy_spec policy;
@@ -173,4 +210,7 @@ void encryption_find_alerts(struct trouble_list *l)
 		encryption_report_load(l->api->store, &nodes[i], &report);
 		find_of_node(l, nodes[i].name, &report);
 	}
+	if (store_level(l->api->store) >= FEATURE_ENCRYPT_NEW && store_encryption_is_active(l->api->store) &&
+	    strcmp(policy.new_volumes, "plain") != 0)
+		find_readable(l);
 }

@@ -3,7 +3,7 @@
 #include "features/encryption/api/feature.h"
 #include "features/encryption/kinds/encryption_policy.h"
 
-enum { M_encryption_active, M_node_encrypted, M_node_can_unlock, M_key_provider_up };
+enum { M_encryption_active, M_node_encrypted, M_node_can_unlock, M_key_provider_up, M_volumes_unencrypted };
 
 const struct metric encryption_metrics[] = {
 	[M_encryption_active] = {"kedge_encryption_active", "gauge",
@@ -16,8 +16,21 @@ const struct metric encryption_metrics[] = {
 	[M_key_provider_up] = {"kedge_key_provider_up", "gauge",
 			       "1 if the key provider worked at the node's last check.",
 			       .labels = {"node", "provider"}},
+	[M_volumes_unencrypted] = {"kedge_volumes_unencrypted", "gauge",
+				   "Volumes that are not encrypted. Absent without an encryption policy.",
+				   .labels = {NULL}},
 	{0},
 };
+
+static size_t count_plain(struct api *api)
+{
+	size_t n, plain = 0;
+	const struct store_volume *volumes = node_volumes(api->node, &n);
+
+	for (size_t i = 0; i < n; i++)
+		plain += !volumes[i].encrypted;
+	return plain;
+}
 
 void encryption_collect(struct api *api, struct buf *out)
 {
@@ -28,6 +41,7 @@ void encryption_collect(struct api *api, struct buf *out)
 	if (!encryption_policy_load(api->store, &policy))
 		return;
 	metric_put(out, &encryption_metrics[M_encryption_active], "", "", store_encryption_is_active(api->store));
+	metric_put(out, &encryption_metrics[M_volumes_unencrypted], "", "", count_plain(api));
 	for (size_t i = 0, n = store_hosts(api->store, nodes, NODES_MAX); i < n; i++) {
 		encryption_report_load(api->store, &nodes[i], &r);
 		metric_put(out, &encryption_metrics[M_node_encrypted], nodes[i].name, "",

@@ -13,7 +13,13 @@ struct encryption_feature_state {
 };
 
 /* Indexes into encryption_alerts. */
-enum { ALERT_SECRET_FETCH_FAILING, ALERT_ENCRYPTION_PENDING, ALERT_KEY_PROVIDER_FAILING, ALERT_UNLOCK_FAILING };
+enum {
+	ALERT_SECRET_FETCH_FAILING,
+	ALERT_ENCRYPTION_PENDING,
+	ALERT_KEY_PROVIDER_FAILING,
+	ALERT_UNLOCK_FAILING,
+	ALERT_VOLUMES_UNENCRYPTED
+};
 
 extern const struct feature encryption_feature[];
 extern const struct kind_ops encryption_policy_ops, key_provider_ops;

@@ -12,12 +12,14 @@ static const struct command key_provider_commands[] = {
 };
 
 static const struct command encryption_commands[] = {
-	{"encryption enable", "PROVIDER[,PROVIDER...]... [-f FILE] [--no-wait] [--yes] [--dry-run]",
-	 "encrypt the state and the keys on every node",
+	{"encryption enable",
+	 "PROVIDER[,PROVIDER...]... [--new-volumes encrypted|plain] [-f FILE] [--no-wait] [--yes] [--dry-run]",
+	 "encrypt the state, the keys and new volumes on every node",
 	 "  kedge encryption enable tpm tang-site,vault-hq\n"
 	 "Each argument is a group of key providers. After a reboot, a node needs one provider of every\n"
-	 "group. The recovery key is printed once, or written to FILE. Encryption cannot be turned off.",
-	 "-f --no-wait --yes --dry-run", 1 | MAY_LACK_REST | PREVIEWS, command_encryption_enable},
+	 "group. The recovery key is printed once, or written to FILE. Encryption cannot be turned off.\n"
+	 "With --new-volumes plain, only the volumes that set encrypted: true are encrypted.",
+	 "--new-volumes -f --no-wait --yes --dry-run", 1 | MAY_LACK_REST | PREVIEWS, command_encryption_enable},
 	{"encryption status", "[--stale]", "show whether each node is encrypted and could unlock", "", "--stale", 0,
 	 command_encryption_status},
 	{"encryption unlock", "[-f FILE]", "unlock this machine's node with the recovery key",
@@ -45,7 +47,10 @@ static const struct cli_section cli_sections[] = {{"Encryption", " encryption en
 
 static const struct cli_report reports[] = {{"cluster/encryption.json", "encryption.status"}, {0}};
 
+static const struct cli_option options[] = {{.name = "--new-volumes", .has_value = true}, {0}};
+
 const struct cli_feature encryption_cli[] = {{
+	.options = options,
 	.groups = cli_groups,
 	.sections = cli_sections,
 	.prepare_join = encryption_prepare_join,

@@ -129,6 +129,11 @@ static void print_status(const struct msgpack_object *status)
 		print_problems(unpack_at(nodes, i));
 	for (size_t i = 0; i < unpack_count(nodes); i++)
 		print_dependencies(unpack_at(nodes, i));
+	if (has(status, "new_volumes", "encrypted"))
+		(void)puts("\nNew volumes are encrypted.");
+	else if (has(status, "new_volumes", "plain"))
+		(void)puts("\nNew volumes are plain by default; set new-volumes: encrypted with kedge edit "
+			   "encryption-policy default");
 	print_names("\nVolumes that are readable on a stolen node: ", unpack_key(status, "unencrypted_volumes"));
 	print_names("\nVMs whose snapshots are readable on a stolen node, until you delete them all: ",
 		    unpack_key(status, "unencrypted_snapshots"));
@@ -238,8 +243,7 @@ static int follow(const struct args *args, enum goal goal, struct err *e)
 	else if (!args->json && rc == 0)
 		(void)puts("started; kedge encryption status shows the progress");
 	if (!args->json && rc == 0 && goal == GOAL_ACTIVE)
-		(void)puts(
-			"\nExisting volumes and snapshots stay unencrypted: see kedge vm clone --help for --encrypt.");
+		(void)puts("\nExisting volumes and snapshots stay unencrypted: see kedge vm encrypt --help.");
 	rpc_free(&status);
 	return rc;
 }
@@ -471,6 +475,19 @@ static int refuse_second_policy(const struct msgpack_object *status, struct err 
 				: "");
 }
 
+/* A cluster whose status lacks the setting would refuse it. */
+static int choose_new_volumes(const struct args *args, const struct msgpack_object *status,
+			      struct encryption_policy_spec *policy, struct err *e)
+{
+	const char *value = option_value(args, "--new-volumes");
+
+	if (value && strcmp(value, "encrypted") != 0 && strcmp(value, "plain") != 0)
+		return err_set(e, PROTO_E_INVALID, "--new-volumes must be encrypted or plain");
+	if (value || unpack_key(status, "new_volumes"))
+		text_fit(policy->new_volumes, sizeof policy->new_volumes, value ? value : "encrypted");
+	return 0;
+}
+
 int command_encryption_enable(const struct args *args, struct err *e)
 {
 	struct encryption_policy_spec policy = {0};
@@ -487,6 +504,8 @@ int command_encryption_enable(const struct args *args, struct err *e)
 		rc = ask_status(args, &status, e);
 	if (rc == 0 && !has(status.result, "state", "off"))
 		rc = refuse_second_policy(status.result, e);
+	if (rc == 0)
+		rc = choose_new_volumes(args, status.result, &policy, e);
 	rpc_free(&status);
 	if (rc == 0)
 		rc = set_new_key(args, &policy, NULL, e);

@@ -92,6 +92,11 @@ static const struct field fields[] = {
 	 .example = "00000000000000000000000000000000000000000000000000000000000000008a9136aa"},
 	{"check-interval", "time between each node's checks that it could unlock", DURATION(check_interval),
 	 .min = USEC_PER_SEC, .max = USEC_PER_SEC * 7 * 24 * 3600, .preset = "1h", .in_specs = true, .is_column = true},
+	{"new-volumes",
+	 "what a new volume or disk is, unless it sets encrypted; plain also ends the alert volumes-unencrypted; if "
+	 "omitted, the policy keeps its setting, and without one they are plain",
+	 ENUM(new_volumes, "encrypted", "plain"), .in_specs = true, .stays = true, .level = FEATURE_ENCRYPT_NEW,
+	 .example = "encrypted"},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true, .is_column = true,
 	 .example = "recovery key in the safe at headquarters"},
 };

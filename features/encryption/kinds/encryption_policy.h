@@ -28,6 +28,7 @@ struct encryption_policy_spec {
 	struct encryption_group require[ENCRYPTION_GROUPS_MAX];
 	char recovery_public_key[RECOVERY_PUBLIC_TEXT_BYTES];
 	usec_t check_interval;
+	char new_volumes[NAME_BYTES_MAX]; /* "": nobody has decided */
 	char description[DESCRIPTION_BYTES_MAX];
 };
 

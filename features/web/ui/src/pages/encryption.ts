@@ -18,7 +18,7 @@ interface NodeState {
 
 interface Status {
   state: string; require: { 'any-of': string[] }[]; recovery_key_id: string; nodes: NodeState[];
-  unencrypted_volumes: string[]; unencrypted_snapshots: string[];
+  new_volumes?: string; unencrypted_volumes: string[]; unencrypted_snapshots: string[];
 }
 
 function rewrap(): void {
@@ -67,6 +67,7 @@ function content(status: Status): Child {
       ['State', badge(status.state === 'active' ? 'good' : 'warn', status.state)],
       ['Requires', groups.map(group => groups.length > 1 && group.includes(' ') ? `(${group})` : group).join(' and ')],
       ['Recovery key', h('code', {}, status.recovery_key_id)],
+      ['New volumes', status.new_volumes === 'encrypted' ? 'Encrypted' : 'Plain by default'],
       ['Unencrypted volumes', status.unencrypted_volumes.join(', ') || 'None'],
       ['VMs with unencrypted snapshots', status.unencrypted_snapshots.join(', ') || 'None'],
     ])),

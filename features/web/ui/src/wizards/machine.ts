@@ -16,7 +16,7 @@ export const NO_NETWORK = 'none';
 export const START: Field = { name: 'start', label: 'Start it after creation', type: 'check', initial: YES };
 export const ENCRYPTED: Field = {
   name: 'encrypted', label: 'Encrypt the disk', type: 'check', isAdvanced: true, about: /(^|\.)encrypt(ed)?$/,
-  help: 'Requires an encryption policy, and cannot be changed later.',
+  help: 'Requires an encryption policy. If that encrypts new volumes, the disk is encrypted in any case.',
 };
 
 export function vmNameField(initial?: string): Field {
