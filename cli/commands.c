@@ -424,12 +424,12 @@ const struct command core_commands[] = {
 	 "For editors that use the YAML language server, start each file with:\n"
 	 "  # yaml-language-server: $schema=kedge.schema.json",
 	 "", 0, command_schema},
-	{"cert issue", "NAME [--role viewer|operator|admin] [--expires 365d] [-f FILE|-]",
+	{"cert issue", "NAME [--role viewer|auditor|operator|admin] [--expires 365d] [-f FILE|-]",
 	 "create a context file for remote access",
 	 "  kedge cert issue otto --role operator    # on a node; writes otto.kedge\n"
 	 "  kedge vm ls --context otto.kedge         # on the other computer\n"
 	 "A viewer has read-only access, an operator can also change VMs and volumes, and an admin has\n"
-	 "full access.",
+	 "full access. An auditor is a viewer who also reads the audit trail and who has access.",
 	 "--role --expires -f", 1, command_cert_issue},
 	{"cert ls", "[--stale]", "list the CA and the certificates of members and users",
 	 "Certificates that an earlier release issued are not listed, but can be revoked.", "--stale", 0,

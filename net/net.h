@@ -21,7 +21,7 @@ struct net_conn;
 
 /* ---- identities and certificates (pki) ---- */
 
-/* The numbers go over the wire. Among users, a higher one is a weaker role. */
+/* The numbers go over the wire. From ADMIN to VIEWER, a higher one is a weaker role. */
 enum net_role {
 	NET_ROLE_NONE,
 	NET_ROLE_NODE,
@@ -29,7 +29,8 @@ enum net_role {
 	NET_ROLE_OPERATOR,
 	NET_ROLE_VIEWER,
 	NET_ROLE_WITNESS,
-	NET_ROLE_MEMBER, /* a user without a cluster-wide role, whom releases without projects deny everything */
+	NET_ROLE_MEMBER,  /* a user without a cluster-wide role, whom releases without projects deny everything */
+	NET_ROLE_AUDITOR, /* a viewer who also reads the audit trail and who has access; never in a project */
 };
 
 /* A role in one project. The common name "member:ROLE:PROJECT:NAME" gives it. */

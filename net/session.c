@@ -196,7 +196,7 @@ static bool is_welcome_user(const struct net *net, const struct net_identity *id
 	if (net_identity_is_login(id))
 		return !net->is_witness; /* it has no state to check the login against */
 	return id->role == NET_ROLE_ADMIN || id->role == NET_ROLE_OPERATOR || id->role == NET_ROLE_VIEWER ||
-	       id->role == NET_ROLE_MEMBER;
+	       id->role == NET_ROLE_MEMBER || id->role == NET_ROLE_AUDITOR;
 }
 
 static bool is_welcome(const struct session *s)

@@ -351,9 +351,9 @@ static enum net_role role_of(const char *cn, const char **ret_rest)
 	static const struct {
 		const char *prefix;
 		enum net_role role;
-	} roles[] = {{"node:", NET_ROLE_NODE},           {"witness:", NET_ROLE_WITNESS}, {"admin:", NET_ROLE_ADMIN},
-		     {"operator:", NET_ROLE_OPERATOR},   {"viewer:", NET_ROLE_VIEWER},   {"member:", NET_ROLE_MEMBER},
-		     {NET_LOGIN_PREFIX, NET_ROLE_MEMBER}};
+	} roles[] = {{"node:", NET_ROLE_NODE},         {"witness:", NET_ROLE_WITNESS},     {"admin:", NET_ROLE_ADMIN},
+		     {"operator:", NET_ROLE_OPERATOR}, {"viewer:", NET_ROLE_VIEWER},       {"member:", NET_ROLE_MEMBER},
+		     {"auditor:", NET_ROLE_AUDITOR},   {NET_LOGIN_PREFIX, NET_ROLE_MEMBER}};
 
 	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
 		if (strncmp(cn, roles[i].prefix, strlen(roles[i].prefix)) == 0) {

@@ -100,9 +100,12 @@ static int check(const struct args *args, struct issue *i, struct err *e)
 	const char *role = args->role ? args->role : "viewer";
 	uint64_t seconds = DAYS_USUAL * 86400ull;
 
-	if (strcmp(role, "admin") != 0 && strcmp(role, "operator") != 0 && strcmp(role, "viewer") != 0)
-		return err_set(e, PROTO_E_INVALID, "--role: invalid role '%.40s': expected admin, operator or viewer",
-			       role);
+	if (strcmp(role, "admin") != 0 && strcmp(role, "operator") != 0 && strcmp(role, "viewer") != 0 &&
+	    strcmp(role, "auditor") != 0)
+		return err_set(e, PROTO_E_INVALID,
+			       "--role: invalid role '%.40s': expected admin, operator, auditor or viewer", role);
+	if (args->project && strcmp(role, "auditor") == 0)
+		return err_set(e, PROTO_E_INVALID, "the role auditor applies to the whole cluster: omit --project");
 	if (!name_is_valid(args->words[0]))
 		return err_set(e, PROTO_E_INVALID, "invalid name '%.64s': use letters, digits, '.', '_' and '-'",
 			       args->words[0]);

@@ -2,6 +2,9 @@
  * The life cycle of the audit trail, and the queue between the loop and the disk. */
 #include "features/audit/internal.h"
 #include "agent/service/service.h"
+#include "features/audit/kinds/audit_policy.h"
+#include "proto/resource/note.h"
+#include "store/history/interruptions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -137,27 +140,75 @@ static void written_cb(uv_work_t *work, int status)
 		write_step(a, USEC_INFINITY);
 }
 
-static bool has_work(const struct own_chain *c)
+static bool has_work(const struct audit *a, enum stream stream)
 {
-	return c->queue.len > 0 || c->writing_bytes > 0 || !c->durable.is_loaded;
+	const struct own_chain *c = &a->chains[stream];
+
+	return c->queue.len > 0 || c->writing_bytes > 0 || !c->durable.is_loaded ||
+	       c->durable.trail_bytes != a->trail_bytes;
 }
 
 static void write_step(struct audit *a, usec_t now)
 {
 	struct writing *w = &a->writing;
 
-	if (w->is_busy || now < w->not_before ||
-	    (!has_work(&a->chains[STREAM_ACTIONS]) && !has_work(&a->chains[STREAM_REFUSALS])))
+	if (w->is_busy || now < w->not_before || (!has_work(a, STREAM_ACTIONS) && !has_work(a, STREAM_REFUSALS)))
 		return;
 	for (struct own_chain *c = a->chains; c < a->chains + STREAMS; c++) {
 		if (c->queue.len > 0)
 			buf_append(&c->writing, c->queue.data, c->queue.len);
 		buf_free(&c->queue);
 		c->writing_bytes = c->writing.len;
+		c->writer.trail_bytes = a->trail_bytes;
 	}
 	w->is_busy = true;
 	w->began = clock_boottime();
 	CHECK(service_queue_work(a->config.loop, &w->work, write_cb, written_cb) == 0);
+}
+
+/* ---- retention ---- */
+
+static void read_policy(struct audit *a)
+{
+	struct audit_policy_spec policy = {0};
+	struct buf spec = {0};
+	struct unpack u = {0};
+
+	if (store_spec(a->config.store, AUDIT_POLICY_KIND, AUDIT_POLICY_NAME, &spec) &&
+	    unpack_open(&u, spec.data, spec.len) == 0)
+		note_read(kind_named(AUDIT_POLICY_KIND), u.root, &policy);
+	a->trail_bytes = policy.size;
+	unpack_free(&u);
+	buf_free(&spec);
+}
+
+/* A chain will last twice as long as its newest half took to fill. Before that, a burst such as the setup of a site
+ * says nothing. A full chain reaches back no further than it does now. The shorter chain counts. */
+static struct audit_reach find_reach(const struct audit *a, usec_t wall)
+{
+	struct audit_reach reach = {.expected_us = USEC_INFINITY};
+	usec_t limit = USEC_INFINITY;
+
+	for (const struct own_chain *c = a->chains; c < a->chains + STREAMS; c++) {
+		const struct chain_usage *u = &c->durable.usage;
+		usec_t kept = u->oldest ? time_between(u->oldest, wall) : 0;
+
+		if (!c->durable.is_loaded)
+			return (struct audit_reach){0};
+		if (u->half_since && 2 * time_between(u->half_since, wall) < reach.expected_us)
+			reach.expected_us = 2 * time_between(u->half_since, wall);
+		if (u->is_full && kept < limit)
+			limit = kept;
+		if (kept > reach.kept_us)
+			reach.kept_us = kept;
+	}
+	reach.has_expired = limit != USEC_INFINITY;
+	if (reach.has_expired)
+		reach.kept_us = limit;
+	if (limit < reach.expected_us)
+		reach.expected_us = limit;
+	reach.expected_us += reach.expected_us == 0;
+	return reach;
 }
 
 /* ---- as a whole ---- */
@@ -188,7 +239,9 @@ void audit_step(struct audit *a)
 		if (a->next_look == 0 || a->changes != store_changes(a->config.store)) {
 			followers_follow_store(a);
 			forward_follow_store(a);
+			read_policy(a);
 		}
+		a->status.reach = find_reach(a, clock_wall());
 		followers_choose(a, now);
 		a->changes = store_changes(a->config.store);
 		a->next_look = now + LOOK_EVERY;

@@ -178,7 +178,7 @@ static void check_chain(const char *dir, const struct segments *files, struct wa
 			struct check_result *r)
 {
 	struct walk *walks = xcalloc(files->n + 1, sizeof *walks);
-	struct chain c = {.walks = walks + files->n, .is_full = segments_are_full(files)};
+	struct chain c = {.walks = walks + files->n, .is_full = segments_are_full(files, TRAIL_BYTES_MIN)};
 
 	for (size_t i = files->n; i > 0; i--) {
 		struct walk *w = &walks[i - 1];

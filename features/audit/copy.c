@@ -65,7 +65,8 @@ static int extend(const char *dir, int fd, struct segment *at, struct message_bi
 	return segment_append(dir, fd, at, lines, e);
 }
 
-int copy_append(const char *dir, uint32_t own_number, struct segment *at, struct message_bin lines, struct err *e)
+int copy_append(const char *dir, uint32_t own_number, struct segment *at, struct message_bin lines,
+		uint64_t trail_bytes, struct err *e)
 {
 	bool is_start = at->bytes == 0;
 	int rc = segments_prepare(dir, e), fd;
@@ -80,7 +81,7 @@ int copy_append(const char *dir, uint32_t own_number, struct segment *at, struct
 	if (rc == 0 && at->bytes == 0) {
 		segment_remove(dir, at);
 	} else if (rc == 0 && is_start) {
-		segments_expire(dir, at);
+		segments_expire(dir, at, trail_bytes);
 		expire_nodes(dir, own_number, at->number);
 	}
 	return rc;

@@ -26,6 +26,7 @@ static const struct {
 	[AUDIT_OBJECT] = {"object", AUDIT_OBJECT_BYTES_MAX},
 	[AUDIT_DETAIL] = {"detail", AUDIT_DETAIL_BYTES_MAX},
 	[AUDIT_OUTCOME] = {"outcome", 32},
+	[AUDIT_CREDENTIAL_ID] = {"credential", NAME_BYTES_MAX + 16},
 };
 
 const char *entry_field_name(enum audit_field field)
@@ -75,7 +76,8 @@ static void put_field(enum audit_field field, const char *text, struct buf *ret)
 void entry_describe(const struct audit_event *event, struct buf *ret)
 {
 	for (enum audit_field field = AUDIT_USER; field < AUDIT_FIELDS; field++)
-		put_field(field, event->text[field], ret);
+		if (field != AUDIT_CREDENTIAL_ID || (event->text[field] && event->text[field][0]))
+			put_field(field, event->text[field], ret);
 }
 
 void entry_draft(usec_t wall, const char *node, const struct buf *description, uint64_t repeats, struct buf *ret)
@@ -174,6 +176,17 @@ static bool take_hash(struct message_bin *rest, const char *key, char ret[DIGEST
 	return true;
 }
 
+static bool take_field(struct message_bin *rest, enum audit_field field, struct message_bin *ret)
+{
+	struct message_bin before = *rest;
+
+	if (take_text(rest, fields[field].name, ret))
+		return ret->n <= 3 * fields[field].bytes_max;
+	*rest = before;
+	*ret = (struct message_bin){rest->p, 0};
+	return field == AUDIT_CREDENTIAL_ID;
+}
+
 bool entry_parse(struct message_bin line, struct entry *ret)
 {
 	struct message_bin rest = line;
@@ -182,8 +195,7 @@ bool entry_parse(struct message_bin line, struct entry *ret)
 	    ret->link.seq == 0)
 		return false;
 	for (enum audit_field field = 0; field < AUDIT_FIELDS; field++)
-		if (!take_text(&rest, fields[field].name, &ret->text[field]) ||
-		    ret->text[field].n > 3 * fields[field].bytes_max)
+		if (!take_field(&rest, field, &ret->text[field]))
 			return false;
 	ret->line = line;
 	ret->previous.seq = ret->link.seq - 1;

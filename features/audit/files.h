@@ -12,6 +12,7 @@
 #define SEGMENT_BYTES_MAX      (1u << 20)
 #define SEGMENT_BATCH_BYTES    (64u << 10) /* the most that is ever written but not synced */
 #define SEGMENT_NAME_BYTES_MAX 64
+#define TRAIL_BYTES_MIN        (32u << 20) /* and the default size of the actions; the refusals get a quarter */
 #define CHAIN_SEGMENTS_MAX     256
 #define COPIED_NODES_MAX       8 /* whose trails one node keeps */
 
@@ -31,6 +32,13 @@ struct segments {
 	size_t n;
 };
 
+/* How full a chain is. The times are orders of segments. */
+struct chain_usage {
+	usec_t oldest;     /* 0: it is empty */
+	usec_t half_since; /* its newest segments have taken half of its limit since then; 0: it has less than that */
+	bool is_full;
+};
+
 /* ---- segment.c ---- */
 
 void segment_name(const struct segment *s, char ret[SEGMENT_NAME_BYTES_MAX]);
@@ -38,10 +46,11 @@ bool segment_parse_name(const char *name, struct segment *ret);
 bool segment_same_chain(const struct segment *a, const struct segment *b);
 /* Those of the chain of @of; all if it is NULL. A missing directory is empty. */
 int segments_list(const char *dir, const struct segment *of, struct segments *ret, struct err *e) KEDGE_MUST_CHECK;
-/* Is the chain so large that its oldest segments may have expired? */
-bool segments_are_full(const struct segments *chain);
+/* Is the chain so large that its oldest segments may have expired, in a trail of the size @trail_bytes? */
+bool segments_are_full(const struct segments *chain, uint64_t trail_bytes);
+struct chain_usage segments_usage(const struct segments *chain, uint64_t trail_bytes);
 /* Make room in the chain of the new segment @kept. */
-void segments_expire(const char *dir, const struct segment *kept);
+void segments_expire(const char *dir, const struct segment *kept, uint64_t trail_bytes);
 
 /* A descriptor, or a negative errno. */
 int segment_open(const char *dir, const struct segment *s, int flags, struct err *e) KEDGE_MUST_CHECK;
@@ -70,8 +79,10 @@ int segments_prepare(const char *dir, struct err *e) KEDGE_MUST_CHECK;
 
 /* Zero-initialize, and set the number and the stream in @end. */
 struct writer {
-	struct segment end;     /* of what is durable */
-	struct entry_link head; /* the entry there */
+	struct segment end;       /* of what is durable */
+	struct entry_link head;   /* the entry there */
+	uint64_t trail_bytes;     /* may be set between writes; at least TRAIL_BYTES_MIN counts */
+	struct chain_usage usage; /* after the last call of writer_append() */
 	bool is_loaded;
 	bool is_open;         /* this process may append to @end */
 	bool was_interrupted; /* the loaded chain does not end with a marker */
@@ -86,7 +97,7 @@ int writer_append(const char *dir, struct writer *w, struct buf *drafts, struct 
 
 /* Add to a copy those of @lines that continue it at at->bytes. In any case, at->bytes becomes the copy's length. */
 int copy_append(const char *dir, uint32_t own_number, struct segment *at, struct message_bin lines,
-		struct err *e) KEDGE_MUST_CHECK;
+		uint64_t trail_bytes, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- check.c ---- */
 

@@ -87,8 +87,9 @@ struct audit {
 	struct target *targets;
 	struct gather *gathers;
 	unsigned n_reads;
-	uint64_t copying; /* the set of nodes whose copy is being written */
-	uint64_t changes; /* store_changes() when the hosts and targets were read */
+	uint64_t copying;     /* the set of nodes whose copy is being written */
+	uint64_t changes;     /* store_changes() when the hosts and targets were read */
+	uint64_t trail_bytes; /* from the audit policy; 0: there is none */
 	usec_t next_look;
 	bool is_closed;
 };

@@ -16,8 +16,8 @@
 
 static const struct {
 	const char *name;
-	uint64_t bytes_max;
-} streams[STREAMS] = {[STREAM_ACTIONS] = {"actions", 32u << 20}, [STREAM_REFUSALS] = {"refusals", 8u << 20}};
+	unsigned divisor; /* of the trail's size */
+} streams[STREAMS] = {[STREAM_ACTIONS] = {"actions", 1}, [STREAM_REFUSALS] = {"refusals", 4}};
 
 void segment_name(const struct segment *s, char ret[SEGMENT_NAME_BYTES_MAX])
 {
@@ -111,26 +111,54 @@ static uint64_t total_bytes(const struct segments *chain)
 	return total;
 }
 
-/* segments_expire() leaves at least this much. */
-bool segments_are_full(const struct segments *chain)
+static uint64_t bytes_max_of(enum stream stream, uint64_t trail_bytes)
 {
-	return chain->n > 0 && (chain->n + 1 >= CHAIN_SEGMENTS_MAX ||
-				total_bytes(chain) + 2ULL * SEGMENT_BYTES_MAX > streams[chain->v[0].stream].bytes_max);
+	return (trail_bytes > TRAIL_BYTES_MIN ? trail_bytes : TRAIL_BYTES_MIN) / streams[stream].divisor;
 }
 
-void segments_expire(const char *dir, const struct segment *kept)
+/* segments_expire() leaves at least this much. */
+bool segments_are_full(const struct segments *chain, uint64_t trail_bytes)
+{
+	return chain->n > 0 &&
+	       (chain->n + 1 >= CHAIN_SEGMENTS_MAX ||
+		total_bytes(chain) + 2ULL * SEGMENT_BYTES_MAX > bytes_max_of(chain->v[0].stream, trail_bytes));
+}
+
+/* The half is counted generously, because a full chain stays up to two segments below its limit. */
+struct chain_usage segments_usage(const struct segments *chain, uint64_t trail_bytes)
+{
+	struct chain_usage usage = {.is_full = segments_are_full(chain, trail_bytes)};
+	uint64_t bytes = 0;
+
+	for (size_t i = chain->n; i > 0; i--) {
+		const struct segment *s = &chain->v[i - 1];
+
+		bytes += s->bytes;
+		usage.oldest = s->order;
+		if (!usage.half_since && (2 * (chain->n - i + 2) >= CHAIN_SEGMENTS_MAX ||
+					  2 * (bytes + SEGMENT_BYTES_MAX) >= bytes_max_of(s->stream, trail_bytes)))
+			usage.half_since = s->order;
+	}
+	return usage;
+}
+
+/* A new segment displaces at most two full ones. A size that is lowered by mistake, or that a node does not know while
+ * it rebuilds its state, thus erases little. */
+void segments_expire(const char *dir, const struct segment *kept, uint64_t trail_bytes)
 {
 	struct segments chain;
-	uint64_t others;
+	uint64_t others, removed = 0;
 
 	if (segments_list(dir, kept, &chain, NULL) < 0)
 		return;
 	others = total_bytes(&chain) - kept->bytes;
 	for (size_t i = 0; i < chain.n && chain.v[i].order != kept->order; i++) {
-		if (chain.n - i <= CHAIN_SEGMENTS_MAX && others + SEGMENT_BYTES_MAX <= streams[kept->stream].bytes_max)
+		if (chain.n - i <= CHAIN_SEGMENTS_MAX &&
+		    (others - removed + SEGMENT_BYTES_MAX <= bytes_max_of(kept->stream, trail_bytes) ||
+		     removed + chain.v[i].bytes > 2ULL * SEGMENT_BYTES_MAX))
 			break;
 		segment_remove(dir, &chain.v[i]);
-		others -= chain.v[i].bytes;
+		removed += chain.v[i].bytes;
 	}
 	free(chain.v);
 }

@@ -22,6 +22,7 @@ struct task {
 
 	struct search search;
 	struct segment at;
+	uint64_t trail_bytes;
 	bool checks_own;
 };
 
@@ -32,6 +33,7 @@ static struct task *task_new(struct audit *a, struct request *r)
 	t->work.data = t;
 	t->audit = a;
 	t->request = r;
+	t->trail_bytes = a->trail_bytes;
 	return t;
 }
 
@@ -236,7 +238,8 @@ static void copy_cb(uv_work_t *work)
 	struct task *t = work->data;
 	struct pack p = {.out = &t->result};
 
-	t->rc = copy_append(t->audit->dir, t->audit->config.number, &t->at, bytes_of(&t->input), &t->error);
+	t->rc = copy_append(t->audit->dir, t->audit->config.number, &t->at, bytes_of(&t->input), t->trail_bytes,
+			    &t->error);
 	pack_map(&p);
 	pack_kv_u64(&p, "bytes", t->at.bytes);
 	pack_end(&p);

@@ -105,8 +105,17 @@ static int write_batch(const char *dir, struct writer *w, const struct buf *batc
 		return rc;
 	w->end = s;
 	if (is_new)
-		segments_expire(dir, &s);
+		segments_expire(dir, &s, w->trail_bytes);
 	return 0;
+}
+
+static void measure(const char *dir, struct writer *w)
+{
+	struct segments chain;
+
+	if (segments_list(dir, &w->end, &chain, NULL) == 0)
+		w->usage = segments_usage(&chain, w->trail_bytes);
+	free(chain.v);
 }
 
 int writer_append(const char *dir, struct writer *w, struct buf *drafts, struct err *e)
@@ -132,5 +141,6 @@ int writer_append(const char *dir, struct writer *w, struct buf *drafts, struct 
 	if (written > 0)
 		buf_consume(drafts, written);
 	buf_free(&batch);
+	measure(dir, w);
 	return rc;
 }

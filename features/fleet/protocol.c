@@ -13,7 +13,8 @@
 	const struct message_type fleet_##name##_type = {id, #name, sizeof(S), ARRAY_LEN(name##_fields), name##_fields}
 
 #define S struct fleet_call
-TYPE(call, FLEET_CALL, F(U64, id), F(STR, site), F(STR, user), F(U32, role), F(STR, method), F(BIN, params));
+TYPE(call, FLEET_CALL, F(U64, id), F(STR, site), F(STR, user), F(U32, role), F(STR, method), F(BIN, params),
+     F(BOOL, is_auditor));
 #undef S
 #define S struct fleet_reply
 TYPE(reply, FLEET_REPLY, F(U64, id), F(U32, error), F(STR, text), F(BIN, result), F(BOOL, has_keys),

@@ -63,6 +63,7 @@ struct fleet_call {
 	char site[NAME_BYTES_MAX]; /* "": fleet.status, which the hub's kedge-fleet answers */
 	char user[PRINCIPAL_BYTES_MAX];
 	uint32_t role; /* enum net_role */
+	bool is_auditor;
 	char method[NAME_BYTES_MAX];
 	struct message_bin params;
 };

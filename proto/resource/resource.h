@@ -19,6 +19,7 @@
 #include "proto/resource/shape.h"
 #include "proto/resource/size.h"
 #include "proto/resource/spec.h"
+#include "proto/resource/summary.h"
 #include "proto/resource/write.h"
 #include "proto/resource/write_only.h"
 #include "proto/resource/yaml.h"

@@ -35,6 +35,11 @@
 	.size = SIZE_OF(m), .count = offsetof(S, n_##m), .max = SIZE_OF(m) / SIZE_OF(m[0])
 #define LONG_MAP(m) .type = FIELD_MAP, ITEMS(m) /* of struct named_long_text */
 
+/* A cluster-wide role. Further choices may follow those in ROLE_NAMES. */
+#define ROLE_NAMES  "viewer", "auditor", "operator", "admin"
+#define ROLE_LEVELS .levels = ((const uint32_t[5]){[1] = FEATURE_AUDITORS})
+#define ROLE(m)     ENUM(m, ROLE_NAMES), ROLE_LEVELS
+
 /* The row of a kind whose objects belong to projects. Its value is not stored in the spec. */
 #define PROJECT_FIELD                                                                                          \
 	{                                                                                                      \

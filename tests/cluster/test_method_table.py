@@ -10,7 +10,7 @@ import harness
 import rpc
 
 PAGE = pathlib.Path(harness.ROOT, "docs/internals/wire.md")
-TABLE = re.compile(r"(?:^\| `.* \| (?:viewer|operator|admin) \|\n)+", re.M)
+TABLE = re.compile(r"(?:^\| `.* \| (?:viewer|auditor|operator|admin) \|\n)+", re.M)
 COMMON_PARAMETERS = ("session", "num", "project")
 
 

@@ -96,7 +96,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	fd = segment_open(dir, &own, O_WRONLY | O_CREAT, NULL);
 	CHECK(fd >= 0 && write(fd, p, n) == (ssize_t)n && close(fd) == 0);
 	append_as_text(p, n);
-	CHECK(copy_append(dir, 1, &copy, (struct message_bin){p, n}, NULL) == 0);
+	CHECK(copy_append(dir, 1, &copy, (struct message_bin){p, n}, 0, NULL) == 0);
 	check_copies(dir, 1, &copies);
 	CHECK(copies.problems.len == 0);
 	check_own(dir, 1, NULL, 0, &chain);

@@ -10,6 +10,7 @@
 #include "agent/api/apply/apply_spec.h"
 #include "agent/api/apply/apply_volume.h"
 #include "agent/api/apply/apply_warnings.h"
+#include "agent/api/apply/changed_values.h"
 #include "agent/api/vms/attachments.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/feature.h"
@@ -309,6 +310,26 @@ static void tell_update(struct api *api, const struct msgpack_object *doc, const
 		vm_nics_add_effects(api, v->name, doc, a->places.effects);
 }
 
+static void note_vm_values(struct api *api, const struct msgpack_object *doc, const struct command_vm_put *v,
+			   struct change *c)
+{
+	struct vm_spec spec;
+
+	spec_result_vm(api, doc, v, &spec);
+	changed_values_add(api, &vm_ops, v->name, &spec, c);
+}
+
+static void note_volume_values(struct api *api, const struct msgpack_object *doc, const char *name, struct change *c)
+{
+	struct volume_spec volume;
+	struct vm_spec vm;
+
+	if (spec_result_volume(api, doc, name, &volume, &vm))
+		changed_values_add(api, &vm_ops, vm.name, &vm, c);
+	else
+		changed_values_add(api, &volume_ops, name, &volume, c);
+}
+
 static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, const char *where, struct applying *a,
 			  struct change *c, struct err *e)
 {
@@ -316,7 +337,7 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 	struct change rest = {.preferred_nodes = c->preferred_nodes};
 	struct command_vm_put v = {0};
 	struct store_vm old;
-	bool exists, changed, parts_changed = false, disks_changed = false;
+	bool exists, changed, differs, parts_changed = false, disks_changed = false;
 	char name[NAME_BYTES_MAX] = "";
 	int rc;
 
@@ -332,7 +353,8 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 			       &disks_changed, e);
 	if (rc == 0) {
 		changed |= parts_changed;
-		tell(p, "vm", v.name, !exists ? "create" : changed || disks_changed ? "update" : "none");
+		differs = changed || disks_changed;
+		tell(p, "vm", v.name, !exists ? "create" : differs ? "update" : "none");
 		if (exists)
 			tell_update(api, doc, &v, &old, a);
 		apply_tell_taken(api, doc, v.name, p);
@@ -343,6 +365,8 @@ static int add_vm_as_said(struct api *api, const struct msgpack_object *doc, con
 			add_vm(&v, c);
 			apply_warn(api, doc, &v, a->places.effects);
 		}
+		if (differs)
+			note_vm_values(api, doc, &v, c);
 		propose(api, &v, changed, a);
 		append(c, &rest);
 	}
@@ -397,5 +421,7 @@ int apply_volume_document(struct api *api, const struct msgpack_object *doc, con
 	if (store_volume(api->store, name, &old))
 		spec_tell_volume(api, doc, &old, &a->p);
 	pack_end(&a->p);
+	if (strcmp(action, "none") != 0)
+		note_volume_values(api, doc, name, c);
 	return admit_volume(api, c, doc, name, e);
 }

@@ -7,6 +7,7 @@
 #include "agent/api/apply/apply.h"
 #include "agent/api/apply/apply_files.h"
 #include "agent/api/apply/apply_volume.h"
+#include "agent/api/apply/changed_values.h"
 #include "agent/api/feature.h"
 #include "agent/api/kinds.h"
 #include "agent/api/vms/networks.h"
@@ -326,6 +327,7 @@ static int move_and_plan(struct api *api, const struct subject *s, const char *w
 	if (c->n_bodies == before) {
 		a->p = changes;
 		a->p.out->len = length;
+		changed_values_add_move(api, s->ops, s->name, c);
 	}
 	return rc;
 }

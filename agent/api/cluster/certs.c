@@ -145,7 +145,7 @@ int method_cert_record(struct api *api, const struct msgpack_object *params, str
 	if (read_user(api, params, &body, e) < 0)
 		return PROTO_E_INVALID;
 	change_add(c, &command_cert_record_type, &body);
-	change_require_level(c, FEATURE_PKI);
+	change_require_level(c, strcmp(body.role, role_name(NET_ROLE_AUDITOR)) == 0 ? FEATURE_AUDITORS : FEATURE_PKI);
 	return 0;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Creating, updating and deleting objects of any kind. */
 #include "agent/api/apply/apply.h"
+#include "agent/api/apply/changed_values.h"
 #include "agent/api/apply/apply_spec.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/feature.h"
@@ -272,8 +273,10 @@ int resource_plan(struct api *api, const struct kind_ops *ops, const struct msgp
 		rc = features_admit(api, c, ops, spec, plan.places->project, e);
 	if (rc == 0)
 		report(&plan, changed, &c->applying->p);
-	if (rc == 0 && changed)
+	if (rc == 0 && changed) {
 		add_put(ops, &plan, c);
+		changed_values_add(api, ops, name, spec, c);
+	}
 	buf_free(&plan.packed);
 	buf_free(&plan.secret);
 	buf_free(&plan.refs);
@@ -348,8 +351,10 @@ static void delete_dependents(struct api *api, const struct resource_key *key, s
 		const struct kind_ops *ops = kind_ops_named(users[i].kind);
 
 		if (ops && ops->deleted_with &&
-		    (strcmp(ops->deleted_with, key->kind) == 0 || strcmp(ops->deleted_with, KIND_ANY) == 0))
+		    (strcmp(ops->deleted_with, key->kind) == 0 || strcmp(ops->deleted_with, KIND_ANY) == 0)) {
 			change_add(c, &command_resource_delete_type, &(struct command_resource_delete){users[i]});
+			changed_values_add(api, ops, users[i].name, NULL, c);
+		}
 	}
 	free(users);
 }
@@ -377,6 +382,7 @@ int resource_delete(struct api *api, const struct msgpack_object *params, struct
 	} else {
 		return err_set(e, PROTO_E_NOT_FOUND, "%s '%s' not found", body.key.kind, body.key.name);
 	}
+	changed_values_add(api, ops, body.key.name, NULL, c);
 	return 0;
 }
 

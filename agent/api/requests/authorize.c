@@ -12,6 +12,9 @@ static const struct {
 	struct access access;
 } others[] = {
 	{"alert", {.read = NET_ROLE_VIEWER, .write = NET_ROLE_OPERATOR, .grants = ACCESS_OWNED}},
+	{"audit", {.read = NET_ROLE_AUDITOR}},
+	{"certificate", {.read = NET_ROLE_AUDITOR}},
+	{"login", {.read = NET_ROLE_AUDITOR}},
 	{"cluster", {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN}},
 	{"event", {.read = NET_ROLE_VIEWER, .grants = ACCESS_SHOWN}},
 	{"job", {.read = NET_ROLE_VIEWER, .grants = ACCESS_OWNED}},
@@ -33,9 +36,9 @@ const char *verb_name(enum verb verb)
 const char *role_name(enum net_role role)
 {
 	static const char *const names[] = {
-		[NET_ROLE_NONE] = "none",         [NET_ROLE_NODE] = "node",     [NET_ROLE_ADMIN] = "admin",
-		[NET_ROLE_OPERATOR] = "operator", [NET_ROLE_VIEWER] = "viewer", [NET_ROLE_WITNESS] = "witness",
-		[NET_ROLE_MEMBER] = "member"};
+		[NET_ROLE_NONE] = "none",         [NET_ROLE_NODE] = "node",      [NET_ROLE_ADMIN] = "admin",
+		[NET_ROLE_OPERATOR] = "operator", [NET_ROLE_VIEWER] = "viewer",  [NET_ROLE_WITNESS] = "witness",
+		[NET_ROLE_MEMBER] = "member",     [NET_ROLE_AUDITOR] = "auditor"};
 
 	return (size_t)role < ARRAY_LEN(names) ? names[role] : "unknown";
 }
@@ -50,12 +53,12 @@ static struct access access_of(const char *kind)
 	return ops ? ops->access : (struct access){0};
 }
 
-/* A higher number is a weaker role. */
+/* Of an auditor and an operator, neither is weaker. Only reads accept the former, and none requires the latter. */
 static enum net_role weaker(enum net_role role, enum verb verb, struct access access)
 {
 	enum net_role other = verb == VERB_READ ? access.read : verb == VERB_USE ? access.use : access.write;
 
-	return other > role ? other : role;
+	return other > NET_ROLE_ADMIN && (role == NET_ROLE_ADMIN || other == NET_ROLE_VIEWER) ? other : role;
 }
 
 enum net_role authorize_weakest_role(enum verb verb, const char *kind)
@@ -94,7 +97,7 @@ bool authorize(const struct principal *who, enum verb verb, const char *kind, co
 	(void)object;
 	if (who->role == NET_ROLE_NONE)
 		return who->is_relayed && verb == VERB_JOIN;
-	return who->role <= authorize_weakest_role(verb, kind) && !would_outlast(who, verb, kind);
+	return principal_has_role(who, "", authorize_weakest_role(verb, kind)) && !would_outlast(who, verb, kind);
 }
 
 bool authorize_has_projects(const char *kind)
@@ -120,7 +123,8 @@ const char *authorize_owned_kinds(struct buf *ret)
 
 bool authorize_grants_count(enum verb verb, const char *kind)
 {
-	if (verb == VERB_REPORT || verb == VERB_JOIN || verb == VERB_ADMINISTER)
+	if (verb == VERB_REPORT || verb == VERB_JOIN || verb == VERB_ADMINISTER ||
+	    authorize_weakest_role(verb, kind) == NET_ROLE_AUDITOR)
 		return false;
 	return !kind || access_of(kind).grants >= (verb == VERB_READ ? ACCESS_SHOWN : ACCESS_OWNED);
 }
@@ -148,5 +152,8 @@ int authorize_or_deny(const struct principal *who, enum verb verb, const char *k
 			       who->is_temporary ? "a role grant" : "an identity provider");
 	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s%s", proto_error_text(PROTO_E_DENIED),
 		       verb_name(verb), kind ? kind : "resources", object ? " " : "", object ? object : "",
-		       role_name(authorize_weakest_role(verb, kind)), who->n_grants ? " in the whole cluster" : "");
+		       authorize_weakest_role(verb, kind) == NET_ROLE_AUDITOR
+			       ? "admin or auditor"
+			       : role_name(authorize_weakest_role(verb, kind)),
+		       who->n_grants ? " in the whole cluster" : "");
 }

@@ -8,15 +8,19 @@
 
 #define PERSON_BYTES 33
 
+#define CREDENTIAL_BYTES_MAX (NAME_BYTES_MAX + 16)
+
 /* Set by the node that authenticated the request, and forwarded with it. */
 struct principal {
 	enum net_role role; /* in the whole cluster. NONE: the holder of a join token; MEMBER: only @grants count */
+	bool is_auditor;    /* in addition to @role, which is then at least VIEWER, and never AUDITOR */
 	size_t n_grants;
 	struct net_grant grants[GRANTS_MAX];
 	char project[NAME_BYTES_MAX]; /* the request's parameter `project`, which limits it; "": there is none */
 	char name[PRINCIPAL_BYTES_MAX];
-	char person[PERSON_BYTES];      /* of a provider's user: identity_person(). It is not forwarded. */
-	char source[ADDRESS_BYTES_MAX]; /* the client's IP address, or "local socket"; empty: unknown */
+	char person[PERSON_BYTES];             /* of a provider's user: identity_person(). It is not forwarded. */
+	char credential[CREDENTIAL_BYTES_MAX]; /* for the audit trail, such as "user-token/ID"; empty: none */
+	char source[ADDRESS_BYTES_MAX];        /* the client's IP address, or "local socket"; empty: unknown */
 	bool is_temporary; /* a role grant has raised one of the roles, so it may create nothing that gives a role */
 	bool is_relayed;   /* a node composed the request on the principal's behalf, after an upload or a join handshake
 			    */
@@ -34,7 +38,8 @@ enum verb {
 	VERBS,
 };
 
-/* The weakest role for each class of verbs; @write also covers deleting and operating. Unset means admin. */
+/* The weakest role for each class of verbs; @write also covers deleting and operating. Unset means admin.
+ * @read may be AUDITOR if no field but the write-only ones can hold a secret. */
 struct access {
 	enum net_role read, write, use;
 	enum { ACCESS_CLUSTER, ACCESS_SHOWN, ACCESS_OWNED } grants; /* count not at all, for reading, or fully */
@@ -53,7 +58,17 @@ void principal_restrict(struct principal *who, const char *project, enum net_rol
 /* [any] The stronger of the cluster-wide role and the grant; MEMBER if there is neither. */
 enum net_role principal_role_in(const struct principal *who, const char *project);
 
-/* [any] The grants and is_temporary as struct peer_forward carries them. Reading skips what it does not understand. */
+/* [any] Has @who all rights of @role in @project, or in the whole cluster if that is empty? */
+bool principal_has_role(const struct principal *who, const char *project, enum net_role role);
+
+/* [any] The cluster-wide role as users see it: AUDITOR for a viewer who is one. */
+enum net_role principal_shown_role(const struct principal *who);
+const char *principal_role_name(const struct principal *who);
+
+/* [any] Name the credential of @who. @id must not be a secret. */
+void principal_set_credential(struct principal *who, const char *type, const char *id);
+
+/* [any] The grants, flags and credential as struct peer_forward carries them. Reading skips what is unknown. */
 void principal_pack_grants(const struct principal *who, struct buf *ret);
 void principal_read_grants(struct principal *who, const struct message_bin *packed);
 

@@ -128,7 +128,8 @@ static void log_denial(struct request *r)
 		(void)snprintf(from, sizeof from, "node %u", r->from);
 	else
 		text_fit(from, sizeof from, r->who.source);
-	(void)snprintf(what, sizeof what, "%s:%s requested %s", role_name(r->who.role), r->actor, r->method->name);
+	(void)snprintf(what, sizeof what, "%s:%s requested %s", principal_role_name(&r->who), r->actor,
+		       r->method->name);
 	r->ctl->api->refused(r->ctl->api->ctx, r->conn ? net_conn_host(r->conn) : r->host ? r->host : from, what);
 }
 

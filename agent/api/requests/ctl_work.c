@@ -130,6 +130,7 @@ void change_free(struct change *c)
 {
 	buf_free(&c->bodies);
 	buf_free(&c->result);
+	buf_free(&c->values);
 	unpack_free(&c->parsed);
 	buf_free(&c->input);
 	c->applying = applying_free(c->applying);

@@ -25,6 +25,7 @@ struct change {
 	uint32_t level;      /* of the cluster that they need; 0: 1 */
 	struct buf result;   /* one packed value; empty: {} */
 	struct buf *effects; /* for effect_add() in a dry run (agent/api/requests/dry_run.h); NULL in a real one */
+	struct buf values;   /* for the audit trail (agent/api/apply/changed_values.h) */
 
 	char project[NAME_BYTES_MAX]; /* of what apply creates, whatever the documents say; or "" */
 	struct applying *applying;    /* how far apply is; free() it */

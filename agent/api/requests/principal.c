@@ -2,9 +2,12 @@
  * The roles of a principal: one for the whole cluster, and its grants in projects. */
 #include "agent/api/requests/authorize.h"
 
+#include <stdio.h>
 #include <string.h>
 
-#define TEMPORARY ":temporary" /* among the forwarded grants; not a valid project name */
+#define TEMPORARY  ":temporary" /* among the forwarded grants; not a valid project name */
+#define AUDITOR    ":auditor"
+#define CREDENTIAL ":credential"
 
 static bool is_user_role(uint64_t role)
 {
@@ -35,14 +38,27 @@ struct principal principal_of(const struct net_identity *identity)
 	struct principal who = {.role = identity->role};
 
 	text_fit(who.name, sizeof who.name, identity->name);
+	if (identity->role == NET_ROLE_AUDITOR)
+		(void)principal_grant(&who, NULL, NET_ROLE_AUDITOR);
 	(void)principal_grant(&who, identity->grant.project, identity->grant.role);
+	if (identity->proof.key[0] && !identity->number)
+		(void)snprintf(who.credential, sizeof who.credential, "certificate/%.16s", identity->proof.key);
 	return who;
+}
+
+void principal_set_credential(struct principal *who, const char *type, const char *id)
+{
+	(void)snprintf(who->credential, sizeof who->credential, "%.15s/%.63s", type, id);
 }
 
 bool principal_grant(struct principal *who, const char *project, enum net_role role)
 {
 	size_t i;
 
+	if (role == NET_ROLE_AUDITOR && !project) {
+		who->is_auditor = true;
+		role = NET_ROLE_VIEWER;
+	}
 	if (!is_user_role(role))
 		return true;
 	if (!project) {
@@ -67,8 +83,31 @@ enum net_role principal_role_in(const struct principal *who, const char *project
 	return i < who->n_grants ? stronger(who->role, who->grants[i].role) : who->role;
 }
 
+bool principal_has_role(const struct principal *who, const char *project, enum net_role role)
+{
+	if (role == NET_ROLE_AUDITOR)
+		return who->is_auditor || principal_has_role(who, "", NET_ROLE_ADMIN);
+	return who->role != NET_ROLE_NONE && principal_role_in(who, project) <= role;
+}
+
+enum net_role principal_shown_role(const struct principal *who)
+{
+	return who->is_auditor && who->role == NET_ROLE_VIEWER ? NET_ROLE_AUDITOR : who->role;
+}
+
+const char *principal_role_name(const struct principal *who)
+{
+	return role_name(principal_shown_role(who));
+}
+
 void principal_restrict(struct principal *who, const char *project, enum net_role role)
 {
+	if (role == NET_ROLE_AUDITOR) {
+		who->is_auditor = !project[0] && principal_has_role(who, "", NET_ROLE_AUDITOR);
+		role = NET_ROLE_VIEWER;
+	} else if (project[0] || role != NET_ROLE_ADMIN) {
+		who->is_auditor = false;
+	}
 	if (project[0]) {
 		enum net_role there = principal_role_in(who, project);
 
@@ -85,11 +124,15 @@ void principal_pack_grants(const struct principal *who, struct buf *ret)
 {
 	struct pack p = {.out = ret};
 
-	if (who->n_grants == 0 && !who->is_temporary)
+	if (who->n_grants == 0 && !who->is_temporary && !who->is_auditor && !who->credential[0])
 		return;
 	pack_map(&p);
 	if (who->is_temporary)
 		pack_kv_bool(&p, TEMPORARY, true);
+	if (who->is_auditor)
+		pack_kv_bool(&p, AUDITOR, true);
+	if (who->credential[0])
+		pack_kv_str(&p, CREDENTIAL, who->credential);
 	for (size_t i = 0; i < who->n_grants; i++)
 		pack_kv_u64(&p, who->grants[i].project, who->grants[i].role);
 	pack_end(&p);
@@ -103,6 +146,8 @@ void principal_read_grants(struct principal *who, const struct message_bin *pack
 	if (packed->n == 0 || unpack_open(&u, packed->p, packed->n) < 0)
 		return;
 	(void)unpack_bool(unpack_key(u.root, TEMPORARY), &who->is_temporary);
+	(void)unpack_bool(unpack_key(u.root, AUDITOR), &who->is_auditor);
+	(void)unpack_str(unpack_key(u.root, CREDENTIAL), who->credential, sizeof who->credential);
 	for (size_t i = 0; unpack_pair(u.root, i, &key, &value); i++) {
 		char project[NAME_BYTES_MAX];
 		uint64_t role;

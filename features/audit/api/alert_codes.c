@@ -23,6 +23,14 @@ const struct alert_type audit_alerts[] = {
 		.remedy = "check that NAME can reach the syslog server, and `kedge audit-target ls`",
 		.resolved = "forwards its audit trail again",
 	},
+	[ALERT_AUDIT_RETENTION_SHORT] = {
+		.code = "audit-retention-short", .severity = ALERT_WARNING,
+		.cause = "At its recent rate, the node's audit trail will keep entries for less than the "
+			 "[required time](../guides/audit.md#retention), or it already does.",
+		.remedy = "raise the size with `kedge edit audit-policy default`, or stop the client that fills the trail "
+			  "(`kedge audit ls --node NAME`)",
+		.resolved = "keeps its audit trail for the required time again",
+	},
 	{0},
 };
 /* clang-format on */

@@ -17,6 +17,7 @@ const struct param params_audit_list[] = {
 	{"action", PARAM_STRING, .help = "only actions that begin with this"},
 	{"object", PARAM_STRING, .help = "only objects that contain this"},
 	{"outcome", PARAM_STRING, .help = "only this outcome: ok, or an error symbol such as denied"},
+	{"credential", PARAM_STRING, "only this credential, such as user-token/ID", .level = FEATURE_AUDITORS},
 	{"since", PARAM_STRING, .help = "only entries from this UTC time on"},
 	{"before", PARAM_STRING, .help = "only entries before this UTC time, or the 'next' of the previous page"},
 	{"limit", PARAM_INTEGER, .help = "the number of newest entries; 50 by default, at most 1000"},
@@ -48,6 +49,33 @@ void method_audit_copy(struct api *api, struct request *r)
 	audit_serve_copy(audit_state(api)->audit, r, r->from, r->params);
 }
 
+bool audit_reach_of(struct api *api, node_id_t node, struct audit_reach *ret)
+{
+	struct audit_status status;
+
+	if (!metrics_audit_status(metrics_state(api)->metrics, node, &status) || status.reach.expected_us == 0)
+		return false;
+	*ret = status.reach;
+	return true;
+}
+
+static void find_short_trails(struct trouble_list *l)
+{
+	const usec_t required = audit_required_retention(l->api), day = 86400 * USEC_PER_SEC;
+	struct audit_reach reach;
+	struct store_node node;
+
+	for (node_id_t id = 1; required && id <= NODES_MAX; id++)
+		if (audit_reach_of(l->api, id, &reach) && reach.expected_us < required &&
+		    store_node(l->api->store, id, &node))
+			(void)trouble_add(l, &audit_alerts[ALERT_AUDIT_RETENTION_SHORT], node.name,
+					  "node %s: the audit trail %s about %llu of the required %llu days", node.name,
+					  reach.has_expired && reach.kept_us < required ? "keeps only"
+											: "will keep only",
+					  (unsigned long long)(reach.expected_us / day),
+					  (unsigned long long)((required + day - 1) / day));
+}
+
 void audit_find_alerts(struct trouble_list *l)
 {
 	struct audit_status status, worst = {0};
@@ -71,6 +99,7 @@ void audit_find_alerts(struct trouble_list *l)
 					  "node %s: cannot forward the audit trail to %s", node.name,
 					  status.forward_problem);
 	}
+	find_short_trails(l);
 	if (failed_logins >= FAILED_LOGINS_ALERT)
 		(void)trouble_add(l, &audit_alerts[ALERT_LOGIN_FAILURES], "",
 				  "%llu failed logins within %d minutes, such as from %s",

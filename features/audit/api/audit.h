@@ -4,6 +4,8 @@
 #define KEDGE_API_AUDIT_H
 
 #include "agent/api/requests/methods.h"
+#include "features/audit/event.h"
+#include "features/metrics/metrics.h"
 
 struct trouble_list;
 
@@ -11,6 +13,8 @@ struct trouble_list;
 
 /* Record the answered request @r, if its method or its outcome calls for that. */
 void audit_request(const struct request *r);
+/* Record the old and new values of what @c has changed. @event says who did it, and with which outcome. */
+void audit_record_values(struct api *api, const struct change *c, struct audit_event event);
 /* Does that record a change which this node has logged? */
 bool audit_is_applied(const struct request *r);
 
@@ -20,8 +24,9 @@ void audit_http_invalid(struct api *api, const struct web_call *call);
 void audit_http_logout(struct api *api, const struct principal *who);
 /* The user that a login names; empty unless there is such a user. */
 void audit_login_user(struct api *api, const struct msgpack_object *params, char ret[NAME_BYTES_MAX]);
-/* @response is that of users_login(). */
-void audit_http_login(struct api *api, const char *user, const char *source, const struct reply *reply);
+/* @reply is that of users_login(). @credential is what a successful login has created. */
+void audit_http_login(struct api *api, const char *user, const char *source, const char *credential,
+		      const struct reply *reply);
 
 /* ---- audit.c ---- */
 
@@ -32,6 +37,11 @@ void method_audit_verify(struct api *api, struct request *r);
 void method_audit_search(struct api *api, struct request *r);
 void method_audit_check(struct api *api, struct request *r);
 void method_audit_copy(struct api *api, struct request *r);
+
+/* 0: there is no audit policy. */
+usec_t audit_required_retention(struct api *api);
+/* False: there is no recent report of @node. */
+bool audit_reach_of(struct api *api, node_id_t node, struct audit_reach *ret);
 
 void audit_find_alerts(struct trouble_list *l);
 

@@ -2,16 +2,19 @@
  * Turns requests and logins into entries of the audit trail. A method is recorded by its row in the method table.
  *
  * Only valid names, flags, the parameters in `shown` and the owner and ID of a credential are copied from a request,
- * and only the symbol from an error. Everything else may hold a secret. */
+ * and only the symbol from an error. Everything else may hold a secret. The values of objects come from the planned
+ * change, which has only those of valid documents. */
 #include "features/audit/api/audit.h"
 
 #include "agent/api/apply/changed_fields.h"
+#include "agent/api/apply/changed_values.h"
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/requests/dry_run.h"
 #include "agent/api/kinds.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/backup/backup.h"
+#include "proto/resource/resource.h"
 
 #include <jansson.h>
 #include <stdio.h>
@@ -47,8 +50,9 @@ static int outcome_of(const uint8_t *response, size_t n)
 static struct audit_event event_of(const struct principal *who, const char *via, const char *action, int code)
 {
 	return (struct audit_event){{[AUDIT_USER] = who->name,
-				     [AUDIT_ROLE] = who->role == NET_ROLE_NONE ? "" : role_name(who->role),
+				     [AUDIT_ROLE] = who->role == NET_ROLE_NONE ? "" : principal_role_name(who),
 				     [AUDIT_SOURCE] = who->source,
+				     [AUDIT_CREDENTIAL_ID] = who->credential,
 				     [AUDIT_VIA] = via,
 				     [AUDIT_ACTION] = action,
 				     [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}};
@@ -127,6 +131,14 @@ static bool is_passive_screen_call(const struct request *r)
 	       stream != 0 && !(unpack_bin(unpack_key(r->params, "input"), &input, &n) && n > 0);
 }
 
+/* One command of a container's agent begins every session. The order is that in which the agent looks. */
+static const char *session_purpose(const json_t *arguments)
+{
+	if (json_is_string(json_object_get(arguments, "read")))
+		return "read-file";
+	return json_is_string(json_object_get(arguments, "write")) ? "write-file" : "exec";
+}
+
 /* Only its name, because the arguments may hold secrets. */
 static void describe_agent_command(const struct request *r, char ret[AUDIT_DETAIL_BYTES_MAX])
 {
@@ -137,6 +149,9 @@ static void describe_agent_command(const struct request *r, char ret[AUDIT_DETAI
 	const char *name = json_string_value(json_object_get(command, "execute"));
 
 	add_word(ret, AUDIT_DETAIL_BYTES_MAX, "command", "=", name && name_is_valid(name) ? name : "unknown");
+	if (name && strcmp(name, "kedge-open") == 0)
+		add_word(ret, AUDIT_DETAIL_BYTES_MAX, "for", "=",
+			 session_purpose(json_object_get(command, "arguments")));
 	json_decref(command);
 	free(text);
 }
@@ -257,13 +272,13 @@ static const char *via_of(const struct request *r, char ret[VALUE_BYTES_MAX])
 	return strpbrk(r->who.source, ".:") ? "tls" : "socket";
 }
 
-/* A read is sensitive if only administrators may make it. */
+/* A read is sensitive if viewers may not make it. */
 static bool is_sensitive(const struct request *r)
 {
 	char given[NAME_BYTES_MAX];
 	const char *kind = r->method->target ? r->method->target : get_name(r->params, "kind", given) ? given : NULL;
 
-	return kind && authorize_weakest_role(VERB_READ, kind) == NET_ROLE_ADMIN;
+	return kind && authorize_weakest_role(VERB_READ, kind) != NET_ROLE_VIEWER;
 }
 
 /* False: the request is not recorded. */
@@ -301,6 +316,43 @@ static void record_objects(const struct request *r, enum audit_class class, stru
 	} while (i < unpack_count(documents) && class != AUDIT_DENIAL);
 }
 
+/* As many whole values as fit into one entry, or a part of one that is too long by itself. */
+static size_t part_length(const char *text)
+{
+	const size_t most = AUDIT_DETAIL_BYTES_MAX - 1;
+	size_t n = most;
+
+	if (strnlen(text, most + 1) <= most)
+		return strlen(text);
+	while (n > 0 && strncmp(text + n, SUMMARY_SEPARATOR, strlen(SUMMARY_SEPARATOR)) != 0)
+		n--;
+	return n > 0 ? n : most;
+}
+
+void audit_record_values(struct api *api, const struct change *c, struct audit_event event)
+{
+	char detail[AUDIT_DETAIL_BYTES_MAX];
+	struct changed_values v;
+
+	event.text[AUDIT_DETAIL] = detail;
+	for (size_t at = 0; changed_values_next(c, &at, &v);) {
+		event.text[AUDIT_ACTION] = v.action;
+		event.text[AUDIT_OBJECT] = v.object;
+		for (const char *rest = v.text; *rest;) {
+			rest += snprintf(detail, sizeof detail, "%.*s", (int)part_length(rest), rest);
+			if (strncmp(rest, SUMMARY_SEPARATOR, strlen(SUMMARY_SEPARATOR)) == 0)
+				rest += strlen(SUMMARY_SEPARATOR);
+			audit_record(audit_state(api)->audit, AUDIT_CHANGE, &event);
+		}
+	}
+}
+
+/* Without a leader, nothing was logged. */
+static bool may_have_applied(int code)
+{
+	return code == 0 || (call_is_transient(code) && code != PROTO_E_NO_LEADER);
+}
+
 bool audit_is_applied(const struct request *r)
 {
 	enum audit_class class;
@@ -327,6 +379,8 @@ void audit_request(const struct request *r)
 		describe_changes(r, detail);
 	event = event_of(&r->who, via_of(r, via), r->method->name, code);
 	event.text[AUDIT_DETAIL] = detail;
+	if (class == AUDIT_CHANGE && r->change.n_bodies > 0 && may_have_applied(code))
+		audit_record_values(r->ctl->api, &r->change, event);
 	record_objects(r, class, event);
 }
 
@@ -379,7 +433,8 @@ void audit_login_user(struct api *api, const struct msgpack_object *params, char
 		ret[0] = '\0';
 }
 
-void audit_http_login(struct api *api, const char *user, const char *source, const struct reply *reply)
+void audit_http_login(struct api *api, const char *user, const char *source, const char *credential,
+		      const struct reply *reply)
 {
 	const struct msgpack_object *session = reply->result;
 	struct unpack opened = {0};
@@ -390,6 +445,7 @@ void audit_http_login(struct api *api, const char *user, const char *source, con
 	if (session) {
 		(void)unpack_str(unpack_key(session, "user"), who.name, sizeof who.name);
 		(void)unpack_str(unpack_key(session, "role"), role, sizeof role);
+		event.text[AUDIT_CREDENTIAL_ID] = credential;
 		event.text[AUDIT_ROLE] = role;
 		event.text[AUDIT_SOURCE] = source;
 		audit_record(audit_state(api)->audit, AUDIT_ACCESS, &event);

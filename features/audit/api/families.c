@@ -4,7 +4,13 @@
 #include "features/metrics/api/feature.h"
 #include "features/metrics/metrics.h"
 
-enum { M_node_audit_entries_total, M_node_audit_lost_entries_total, M_node_refusals_total, M_node_failed_logins_total };
+enum {
+	M_node_audit_entries_total,
+	M_node_audit_lost_entries_total,
+	M_node_refusals_total,
+	M_node_failed_logins_total,
+	M_node_audit_kept_seconds
+};
 
 const struct metric audit_metrics[] = {
 	[M_node_audit_entries_total] = {"kedge_node_audit_entries_total", "counter",
@@ -17,6 +23,8 @@ const struct metric audit_metrics[] = {
 				   "Refused connections, invalid credentials and denied requests.", .labels = {"node"}},
 	[M_node_failed_logins_total] = {"kedge_node_failed_logins_total", "counter",
 					"Refused logins and bearer tokens.", .labels = {"node"}},
+	[M_node_audit_kept_seconds] = {"kedge_node_audit_kept_seconds", "gauge",
+				       "How far back the node's audit trail reaches.", .labels = {"node"}},
 	{0},
 };
 
@@ -32,5 +40,8 @@ void audit_collect(struct api *api, struct buf *out)
 		metric_put(out, &audit_metrics[M_node_audit_lost_entries_total], node.name, "", (double)s.lost);
 		metric_put(out, &audit_metrics[M_node_refusals_total], node.name, "", (double)s.refusals);
 		metric_put(out, &audit_metrics[M_node_failed_logins_total], node.name, "", (double)s.failed_logins);
+		if (s.reach.expected_us)
+			metric_put(out, &audit_metrics[M_node_audit_kept_seconds], node.name, "",
+				   (double)s.reach.kept_us / USEC_PER_SEC);
 	}
 }

@@ -5,10 +5,9 @@
 #include "features/audit/audit.h"
 #include "features/metrics/api/feature.h"
 
-static const struct kind_ops *const kinds[] = {&audit_target_ops, NULL};
+static const struct kind_ops *const kinds[] = {&audit_target_ops, &audit_policy_ops, NULL};
 
 /* clang-format off */
-/* No role is registered for the kind "audit", so only administrators may read it. */
 static const struct method methods[] = {
 	{"audit.list", METHOD_LOCAL, VERB_READ, "audit", params_audit_list, .is_strict = true,
 	 .local = method_audit_list,

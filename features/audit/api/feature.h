@@ -10,10 +10,10 @@ struct audit_feature_state {
 };
 
 /* Indexes into audit_alerts. */
-enum { ALERT_LOGIN_FAILURES, ALERT_AUDIT_WRITE_FAILING, ALERT_AUDIT_FORWARD_FAILING };
+enum { ALERT_LOGIN_FAILURES, ALERT_AUDIT_WRITE_FAILING, ALERT_AUDIT_FORWARD_FAILING, ALERT_AUDIT_RETENTION_SHORT };
 
 extern const struct feature audit_feature[];
-extern const struct kind_ops audit_target_ops;
+extern const struct kind_ops audit_target_ops, audit_policy_ops;
 extern const struct alert_type audit_alerts[];
 extern const struct metric audit_metrics[];
 

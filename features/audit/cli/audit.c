@@ -40,6 +40,7 @@ static int ask_entries(const struct args *args, struct rpc_answer *ret, struct e
 			     ARG_STR("source", option_value(args, "--source")),
 			     ARG_STR("action", option_value(args, "--action")),
 			     ARG_STR("object", option_value(args, "--object")),
+			     ARG_STR("credential", option_value(args, "--credential")),
 			     ARG_STR("outcome", option_value(args, "--outcome")), ARG_STR("since", period.since),
 			     ARG_STR("before", period.until), ARG_IF(limit, ARG_U64("limit", limit))),
 			ret, e);
@@ -162,10 +163,11 @@ static const struct command audit_commands[] = {
 	{"audit ls", "[FILTER...] [--limit N]", "show who did what from where",
 	 "Prints the last 50 entries of all nodes, or up to 1000 with --limit. Needs no quorum. The filters:\n"
 	 "  --user NAME  --source ADDRESS  --node NODE  --outcome ok|denied|ERROR\n"
-	 "  --action PREFIX  --object PART  --since TIME  --before TIME\n"
+	 "  --action PREFIX  --object PART  --credential TYPE/ID  --since TIME  --before TIME\n"
 	 "A time is in UTC, such as 2026-03-01T08:00Z, or a duration before now.\n"
 	 "  kedge audit ls --object vm/web --since 7d",
-	 "--user --source --node --outcome --action --object --since --before --limit", 0, command_audit_ls},
+	 "--user --source --node --outcome --action --object --credential --since --before --limit", 0,
+	 command_audit_ls},
 	{"audit verify", "", "check the audit trail for changed, missing and reordered entries",
 	 "Checks each node's hash chains, and compares them with the copies on other nodes. Exits with 1 if\n"
 	 "it finds a problem, or else with 13 if a node could not be asked.",
@@ -180,12 +182,13 @@ static const struct cli_option cli_options[] = {
 	{.name = "--action", .has_value = true, .before = "--since"},
 	{.name = "--object", .has_value = true, .before = "--since"},
 	{.name = "--outcome", .has_value = true, .before = "--since"},
+	{.name = "--credential", .has_value = true, .before = "--since"},
 	{.name = "--since", .has_value = true},
 	{.name = "--before", .has_value = true},
 	{0},
 };
 
-static const struct cli_section cli_sections[] = {{"Monitoring", " audit audit-target "}, {0}};
+static const struct cli_section cli_sections[] = {{"Monitoring", " audit audit-policy audit-target "}, {0}};
 
 const struct cli_feature audit_cli[] = {{
 	.groups = cli_groups,

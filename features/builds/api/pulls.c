@@ -12,7 +12,7 @@
 
 #define FAILURE_LASTS (60 * USEC_PER_SEC) /* then the pull is repeated */
 
-const struct kind_ops registry_ops = {.kind = &registry_kind, .limit = REGISTRIES_MAX};
+const struct kind_ops registry_ops = {.kind = &registry_kind, .access.read = NET_ROLE_AUDITOR, .limit = REGISTRIES_MAX};
 
 static bool is_admin(struct api *api)
 {

@@ -62,6 +62,7 @@ static void relay(struct fleet *f, struct request *r, struct fleet_call *call, c
 	unpack_copy(params, &packed);
 	call->params = fleet_view(&packed);
 	call->role = r->who.role;
+	call->is_auditor = r->who.is_auditor;
 	memcpy(call->user, r->who.name, sizeof call->user);
 	web_pipe_put(&f->hub.process.pipe, &fleet_call_type, call);
 	buf_free(&packed);

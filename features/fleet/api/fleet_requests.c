@@ -97,6 +97,7 @@ void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
 	} else {
 		(void)snprintf(who.name, sizeof who.name, "hub:%.250s", call->user);
 		mask_text(who.name, "");
+		who.is_auditor = call->is_auditor;
 		principal_restrict(&who, "", users_role_named(link.role));
 		call_packed(ctl_caller_as(side->ctl, &who), call->method, &params, called_cb, t);
 	}

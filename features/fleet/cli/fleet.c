@@ -226,7 +226,7 @@ static const struct command fleet_commands[] = {
 	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"
 	 "  kedge fleet-site rm shop-12",
 	 "--address --expires", 1, command_fleet_token},
-	{"fleet enrol", "[--role viewer|operator|admin] [--proxy HOST:PORT] [--witness] [--no-wait] TOKEN|-",
+	{"fleet enrol", "[--role viewer|auditor|operator|admin] [--proxy HOST:PORT] [--witness] [--no-wait] TOKEN|-",
 	 "connect this cluster to a hub",
 	 "The role is the most that the hub may do here; the default is viewer. With - the token is read\n"
 	 "from standard input. --witness takes a witness from a host of the hub. To leave the fleet:\n"

@@ -19,7 +19,7 @@ static const struct kind node_table = {"node", "a node", "a machine of the clust
 #define S struct seed_fleet
 static const struct field fleet_fields[] = {
 	{"token", "from kedge fleet token", TEXT(token), .required = true, .example = "kedge-fleet:..."},
-	{"role", "the most that the hub may do", ENUM(role, "viewer", "operator", "admin"), .preset = "viewer"},
+	{"role", "the most that the hub may do", ROLE(role), .preset = "viewer"},
 	{"proxy", "[USER:PASSWORD@]HOST:PORT of an HTTP proxy", TEXT(proxy)},
 	{"witness", "take a witness from a host of the hub", BOOL(witness), .preset = "false"},
 };

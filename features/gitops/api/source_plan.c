@@ -6,6 +6,7 @@
 #include "agent/api/apply/changed_fields.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/requests/scope.h"
+#include "features/audit/api/audit.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
 #include "features/fleet/kinds/fleet.h"
@@ -113,6 +114,7 @@ static void sort_changes(struct source_plan *plan, bool applies)
 	if (plan->applied.len == 0) {
 		plan->change.bodies.len = 0;
 		plan->change.n_bodies = 0;
+		plan->change.values.len = 0;
 		plan->change.applying->effects.len = 0;
 	}
 }
@@ -480,19 +482,24 @@ void source_plan_describe(const struct source_plan *plan, const char *error, str
 	pack_end(&p);
 }
 
+static struct audit_event event_of(const struct source_plan *plan, int code)
+{
+	return (struct audit_event){{[AUDIT_USER] = plan->who.name,
+				     [AUDIT_ROLE] = role_name(plan->who.role),
+				     [AUDIT_VIA] = "git",
+				     [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}};
+}
+
 static void audit_objects(const struct source_plan *plan, const char *action, const struct buf *keys,
 			  const char *fields, int code)
 {
 	char objects[AUDIT_OBJECT_BYTES_MAX], detail[AUDIT_DETAIL_BYTES_MAX];
-	const struct audit_event event = {{[AUDIT_USER] = plan->who.name,
-					   [AUDIT_ROLE] = role_name(plan->who.role),
-					   [AUDIT_VIA] = "git",
-					   [AUDIT_ACTION] = action,
-					   [AUDIT_OBJECT] = objects,
-					   [AUDIT_DETAIL] = detail,
-					   [AUDIT_OUTCOME] = code == 0 ? "ok" : proto_error_symbol(code)}};
+	struct audit_event event = event_of(plan, code);
 	struct resource_key key;
 
+	event.text[AUDIT_ACTION] = action;
+	event.text[AUDIT_OBJECT] = objects;
+	event.text[AUDIT_DETAIL] = detail;
 	(void)snprintf(detail, sizeof detail, "commit=%s%s%s", plan->commit->id, fields[0] ? " fields=" : "", fields);
 	for (size_t at = 0; at < keys->len;) {
 		for (size_t n = 0; at < keys->len && n + sizeof key < sizeof objects; at += sizeof key) {
@@ -513,6 +520,8 @@ void source_plan_audit(const struct source_plan *plan, int code)
 	for (size_t i = 0; code == 0 && i < unpack_count(changes); i++)
 		changed_fields_add(unpack_at(changes, i), fields, sizeof fields);
 	unpack_free(&u);
+	if (code == 0)
+		audit_record_values(plan->api, &plan->change, event_of(plan, code));
 	audit_objects(plan, "apply", &plan->applied, fields, code);
 	audit_objects(plan, "resource.delete", &plan->pruned, "", code);
 }

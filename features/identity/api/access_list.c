@@ -22,7 +22,8 @@ static void pack_row(struct pack *p, const char *name, const char *by, const cha
 	char time[32];
 
 	if (who.role != NET_ROLE_MEMBER)
-		buf_printf(&roles, "%s", role_name(who.role));
+		buf_printf(&roles, "%s%s", principal_role_name(&who),
+			   who.is_auditor && who.role == NET_ROLE_OPERATOR ? ", auditor" : "");
 	for (size_t i = 0; i < who.n_grants; i++)
 		buf_printf(&roles, "%s%s in %s", roles.len ? ", " : "", role_name(who.grants[i].role),
 			   who.grants[i].project);

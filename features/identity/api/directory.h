@@ -9,6 +9,7 @@ struct trouble_list;
 
 struct directory_result {
 	const struct identity *identity; /* NULL: the login failed */
+	char user[PRINCIPAL_BYTES_MAX];  /* for the audit trail; may be empty */
 	struct err error;                /* for the client */
 	char detail[REASON_BYTES_MAX];   /* the reason, for the audit trail */
 };

@@ -65,7 +65,7 @@ static void audit_and_respond(void *ctx, const struct reply *reply)
 {
 	struct exchange *x = ctx;
 
-	audit_http_login(x->api, "", x->from, reply);
+	audit_http_login(x->api, "", x->from, x->who.credential, reply);
 	respond(x, reply);
 }
 
@@ -131,7 +131,7 @@ static void signed_cb(uv_work_t *work, int status KEDGE_UNUSED)
 	ctl_begin_result(&p);
 	pack_kv_str(&p, "id", x->id);
 	pack_kv_str(&p, "user", x->who.name);
-	pack_kv_str(&p, "role", role_name(x->who.role));
+	pack_kv_str(&p, "role", principal_role_name(&x->who));
 	pack_key(&p, "projects");
 	pack_map(&p);
 	for (size_t i = 0; i < x->who.n_grants; i++)
@@ -179,6 +179,7 @@ static void issue(struct exchange *x, const struct identity *identity)
 	if (x->lifetime == 0 || x->lifetime > longest)
 		x->lifetime = longest;
 	(void)snprintf(x->id, sizeof x->id, "%016llx", (unsigned long long)random_u64());
+	principal_set_credential(&x->who, LOGIN_KIND, x->id);
 	logins_add(x->ctl, &x->who, x->id, identity, x->lifetime, added_cb, x);
 }
 
@@ -186,10 +187,13 @@ static void issue(struct exchange *x, const struct identity *identity)
 
 static void password_cb(void *ctx, const struct directory_result *result)
 {
+	struct exchange *x = ctx;
+
+	text_fit(x->who.name, sizeof x->who.name, result->user);
 	if (result->identity)
-		issue(ctx, result->identity);
+		issue(x, result->identity);
 	else
-		refuse(ctx, &result->error, result->detail);
+		refuse(x, &result->error, result->detail);
 }
 
 /* ---- the device flow ---- */

@@ -171,7 +171,10 @@ int logins_authenticate(struct api *api, const struct net_identity *certificate,
 		return err_set(e, PROTO_E_DENIED, "the login was revoked or has expired: " LOG_IN_AGAIN);
 	if (clock_cluster() >= row.expires || is_too_old(provider_of(api, row.user), row.created))
 		return err_set(e, PROTO_E_DENIED, "the login has expired: " LOG_IN_AGAIN);
-	return identity_principal(api, &identity, source, ret, e);
+	if (identity_principal(api, &identity, source, ret, e) < 0)
+		return PROTO_E_DENIED;
+	principal_set_credential(ret, LOGIN_KIND, id);
+	return 0;
 }
 
 static void audit_refusal(struct api *api, struct net_conn *conn, const char *reason)
@@ -466,7 +469,8 @@ static void ended_cb(void *ctx, const struct reply *reply)
 
 	audit_record(audit_state(r->ctl->api)->audit, AUDIT_ACCESS,
 		     &(struct audit_event){{[AUDIT_USER] = r->who.name,
-					    [AUDIT_ROLE] = role_name(r->who.role),
+					    [AUDIT_CREDENTIAL_ID] = r->who.credential,
+					    [AUDIT_ROLE] = principal_role_name(&r->who),
 					    [AUDIT_SOURCE] = r->who.source,
 					    [AUDIT_VIA] = "tls",
 					    [AUDIT_ACTION] = "logout",

@@ -134,7 +134,7 @@ static void add(const struct grant *g, struct principal *who)
 	enum net_role role = users_role_named(g->spec.role);
 	const char *project = g->spec.in_project;
 
-	if (clock_boottime() < g->deadline && role != NET_ROLE_NONE && role < principal_role_in(who, project) &&
+	if (clock_boottime() < g->deadline && role != NET_ROLE_NONE && !principal_has_role(who, project, role) &&
 	    principal_grant(who, project[0] ? project : NULL, role))
 		who->is_temporary = true;
 }
@@ -173,7 +173,8 @@ static void record(struct api *api, const struct principal *who, const char *act
 {
 	char object[AUDIT_OBJECT_BYTES_MAX], detail[AUDIT_DETAIL_BYTES_MAX];
 	const struct audit_event event = {{[AUDIT_USER] = who->name,
-					   [AUDIT_ROLE] = role_name(who->role),
+					   [AUDIT_CREDENTIAL_ID] = who->credential,
+					   [AUDIT_ROLE] = principal_role_name(who),
 					   [AUDIT_SOURCE] = who->source,
 					   [AUDIT_VIA] = "internal",
 					   [AUDIT_ACTION] = action,

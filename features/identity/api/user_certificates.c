@@ -24,17 +24,26 @@ static bool is_held_by(const struct store_certificate *row, const char *user)
 	       strcmp(user, "root") != 0;
 }
 
-/* A lower number is a stronger role. */
-static enum net_role role_for(const struct user_spec *user, const struct store_certificate *row)
+static bool has_role(const struct user_spec *user, const struct store_certificate *row, enum net_role role)
 {
 	struct principal who = users_rights(user);
 
-	return principal_role_in(&who, row->cert.project);
+	return principal_has_role(&who, row->cert.project, role);
 }
 
 static bool exceeds(const struct store_certificate *row, const struct user_spec *user)
 {
-	return users_role_named(row->cert.role) < role_for(user, row);
+	return !has_role(user, row, users_role_named(row->cert.role));
+}
+
+static bool loses_role(const struct user_spec *old, const struct user_spec *user, const struct store_certificate *row)
+{
+	static const enum net_role roles[] = {NET_ROLE_ADMIN, NET_ROLE_OPERATOR, NET_ROLE_AUDITOR, NET_ROLE_VIEWER};
+
+	for (size_t i = 0; i < ARRAY_LEN(roles); i++)
+		if (has_role(old, row, roles[i]) && !has_role(user, row, roles[i]))
+			return true;
+	return false;
 }
 
 static void add_revocation(const struct command_cert_record *certificate, struct change *c)
@@ -58,7 +67,7 @@ void user_certificates_follow(const struct plan *plan, struct change *c)
 	for (const struct store_certificate *row = rows; old && row < rows + n; row++) {
 		if (!is_held_by(row, plan->name) || !exceeds(row, user))
 			continue;
-		if (role_for(old, row) < role_for(user, row) || (user->disabled && !old->disabled)) {
+		if (loses_role(old, user, row) || (user->disabled && !old->disabled)) {
 			add_revocation(&row->cert, c);
 			add_effect(row, plan->places->effects);
 		}

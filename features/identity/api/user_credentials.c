@@ -26,7 +26,7 @@
 
 const struct param params_user_token[] = {
 	{NAME},
-	{"role", PARAM_STRING, .help = "viewer, operator or admin; by default the user's role, or viewer"},
+	{"role", PARAM_STRING, .help = "viewer, auditor, operator or admin; by default the user's role, or viewer"},
 	{"project", PARAM_STRING, .help = "limit the token to this project; a new user gets a role only there"},
 	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds; by default 90 days"},
 	{"renew", PARAM_BOOLEAN, "count the lifetime from the last use", .level = FEATURE_TOKEN_USE},
@@ -36,7 +36,7 @@ const struct param params_user_token[] = {
 const struct param params_user_password[] = {
 	{NAME},
 	{"password", PARAM_STRING, .help = "at least 8 characters", .required = true},
-	{"role", PARAM_STRING, .help = "viewer, operator or admin; by default unchanged, or viewer"},
+	{"role", PARAM_STRING, .help = "viewer, auditor, operator or admin; by default unchanged, or viewer"},
 	{"project", PARAM_STRING, .help = "the role applies to this project; a new user gets no other"},
 	{0},
 };
@@ -88,7 +88,8 @@ static void audit_own_change(const struct credential_update *u, int code)
 {
 	audit_record(audit_state(u->api)->audit, code == 0 ? AUDIT_ACCESS : AUDIT_CREDENTIAL,
 		     &(struct audit_event){{[AUDIT_USER] = u->user,
-					    [AUDIT_ROLE] = role_name(u->request->who.role),
+					    [AUDIT_CREDENTIAL_ID] = u->request->who.credential,
+					    [AUDIT_ROLE] = principal_role_name(&u->request->who),
 					    [AUDIT_SOURCE] = u->who.source,
 					    [AUDIT_VIA] = "http",
 					    [AUDIT_ACTION] = u->request->method->name,
@@ -297,8 +298,8 @@ static enum net_role role_in(const struct msgpack_object *map)
 	return users_role_named(role);
 }
 
-/* The user's strongest role where the update applies. A token without a project applies everywhere. */
-static enum net_role held_role(const struct credential_update *u, const struct msgpack_object *spec)
+/* The user's roles where the update applies. A token without a project applies everywhere. */
+static struct principal held_roles(const struct credential_update *u, const struct msgpack_object *spec)
 {
 	const struct msgpack_object *grants = unpack_key(spec, "projects");
 	struct principal who = {.role = NET_ROLE_MEMBER};
@@ -307,7 +308,7 @@ static enum net_role held_role(const struct credential_update *u, const struct m
 	for (size_t i = 0; i < unpack_count(grants); i++)
 		if (u->project[0] ? is_grant_in(unpack_at(grants, i), u->project) : u->token[0] != '\0')
 			(void)principal_grant(&who, NULL, role_in(unpack_at(grants, i)));
-	return who.role;
+	return who;
 }
 
 static void read_cb(void *ctx, const struct reply *reply)
@@ -315,11 +316,12 @@ static void read_cb(void *ctx, const struct reply *reply)
 	struct credential_update *u = ctx;
 	struct err e = reply->error;
 	const struct msgpack_object *user = reply->result;
-	enum net_role held = user ? held_role(u, unpack_key(user, "spec")) : NET_ROLE_VIEWER;
+	struct principal roles = held_roles(u, unpack_key(user, "spec"));
+	enum net_role held = user ? principal_shown_role(&roles) : NET_ROLE_VIEWER;
 
 	if (u->role == NET_ROLE_NONE)
 		u->role = held == NET_ROLE_MEMBER && (u->project[0] || u->token[0]) ? NET_ROLE_VIEWER : held;
-	if (user && u->token[0] && u->role < held)
+	if (user && u->token[0] && !principal_has_role(&roles, "", u->role))
 		(void)err_set(&e, PROTO_E_CONFLICT, "user '%s' has the role %s, which a token cannot exceed: %s %s",
 			      u->user, held == NET_ROLE_MEMBER ? USER_ROLE_NONE : role_name(held), "kedge edit user",
 			      u->user);
@@ -369,7 +371,7 @@ static struct credential_update *begin(struct api *api, struct request *r)
 	if (!unpack_str(unpack_key(r->params, "name"), u->user, sizeof u->user) || !name_is_valid(u->user))
 		finish(u, PROTO_E_INVALID, "invalid user name: use at most 63 letters, digits, '.', '_' and '-'");
 	else if (role && u->role == NET_ROLE_NONE)
-		finish(u, PROTO_E_INVALID, "the role must be viewer, operator or admin");
+		finish(u, PROTO_E_INVALID, "the role must be viewer, auditor, operator or admin");
 	else
 		return u;
 	return NULL;

@@ -103,7 +103,7 @@ enum net_role users_role_named(const char *name)
 	for (enum net_role role = NET_ROLE_ADMIN; role <= NET_ROLE_VIEWER; role++)
 		if (strcmp(role_name(role), name) == 0)
 			return role;
-	return NET_ROLE_NONE;
+	return strcmp(role_name(NET_ROLE_AUDITOR), name) == 0 ? NET_ROLE_AUDITOR : NET_ROLE_NONE;
 }
 
 void users_format_time(usec_t delay, char ret[USER_TIME_BYTES])
@@ -156,6 +156,7 @@ static bool load_token(struct api *api, const char *token, struct principal *ret
 	    !load_user(api, spec.user, ret) || !token_expiry_admits(api, &spec))
 		return false;
 	principal_restrict(ret, spec.only_project, users_role_named(spec.role));
+	principal_set_credential(ret, user_token_kind.name, spec.name);
 	return true;
 }
 
@@ -188,7 +189,8 @@ static bool load_session(struct api *api, const struct auth_session *s, struct p
 	struct second_factor_claim totp;
 
 	if (s->role != NET_ROLE_NONE) {
-		ret->role = s->role;
+		*ret = (struct principal){.role = NET_ROLE_MEMBER};
+		(void)principal_grant(ret, NULL, s->role);
 		text_fit(ret->name, sizeof ret->name, s->user);
 		return certs_is_valid(api, s->user, &s->proof) && principal_grant(ret, s->grant.project, s->grant.role);
 	}
@@ -202,7 +204,7 @@ static enum net_role role_of_session(struct api *api, const struct auth_session 
 {
 	struct principal who = {0};
 
-	return load_session(api, s, &who) ? who.role : NET_ROLE_NONE;
+	return load_session(api, s, &who) ? principal_shown_role(&who) : NET_ROLE_NONE;
 }
 
 static const struct auth_session *find_session(struct api *api, const char *secret, bool is_code)
@@ -256,6 +258,15 @@ static int authenticate_session(struct api *api, const char *secret, const char 
 	return PROTO_E_DENIED;
 }
 
+void users_name_session(const char *secret, struct principal *who)
+{
+	char id[NAME_BYTES_MAX];
+
+	shared_sessions_id(secret, id);
+	id[16] = '\0';
+	principal_set_credential(who, "web-session", id);
+}
+
 int users_authenticate(struct api *api, const char *secret, const char *from, struct users_use *use,
 		       struct principal *ret, struct err *e)
 {
@@ -267,6 +278,8 @@ int users_authenticate(struct api *api, const char *secret, const char *from, st
 	else if (!load_token(api, secret, &who))
 		rc = err_set(e, PROTO_E_DENIED,
 			     "the token is unknown, expired or revoked: create one with kedge user token");
+	if (rc == 0 && !who.credential[0])
+		users_name_session(secret, &who);
 	if (rc == 0)
 		*ret = who;
 	return rc;
@@ -401,7 +414,8 @@ bool users_admit_identity(struct api *api, const struct identity *id, const char
 	session.identity = xcalloc(1, sizeof *id);
 	*session.identity = *id;
 	log_info("user %s logged in from %s", session.user, from);
-	begin_session(api, session, who.role, providers_find(api, id->provider)->spec.session_lifetime, done, ctx);
+	begin_session(api, session, principal_shown_role(&who),
+		      providers_find(api, id->provider)->spec.session_lifetime, done, ctx);
 	return true;
 }
 
@@ -549,7 +563,8 @@ void users_issue_code(struct api *api, const char *user, const char *hash, const
 /* A code and its session depend on the certificate that created them. Other credentials cannot create one. */
 void method_user_link(struct api *api, struct request *r)
 {
-	struct auth_session code = {.is_code = true, .role = r->who.role, .expires = clock_boottime() + CODE_LIFETIME};
+	struct auth_session code = {
+		.is_code = true, .role = principal_shown_role(&r->who), .expires = clock_boottime() + CODE_LIFETIME};
 	char secret[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
 	struct buf result = {0};
 	struct pack p = {.out = &result};

@@ -65,6 +65,9 @@ void user_certificates_find_alerts(struct trouble_list *l);
 /* access_list.c */
 int method_access_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 
+/* Set the credential of @who to the ID of the session with this @secret. */
+void users_name_session(const char *secret, struct principal *who);
+
 /* Is there at least one user? */
 bool users_exist(struct api *api);
 
@@ -88,7 +91,7 @@ extern const struct param params_user_token[], params_user_password[], params_us
 
 #define USERS_TOKEN_PREFIX "kedge." /* followed by the secret, a dot and the token's name */
 
-/* NET_ROLE_NONE unless @name is viewer, operator or admin. */
+/* NET_ROLE_NONE unless @name is viewer, auditor, operator or admin. */
 enum net_role users_role_named(const char *name);
 /* @delay from now, in the format of user_token_spec.expires. */
 void users_format_time(usec_t delay, char ret[USER_TIME_BYTES]);

@@ -6,13 +6,13 @@
 #include "features/identity/kinds/user.h"
 
 static const struct command identity_commands[] = {
-	{"user password", "NAME [--role viewer|operator|admin]", "set a user's password for the web UI",
+	{"user password", "NAME [--role viewer|auditor|operator|admin]", "set a user's password for the web UI",
 	 "  kedge user password anna --role admin\n"
 	 "  kedge user password otto --role operator --project shop\n"
 	 "Prompts for the password, or reads one line from standard input. Creates the user if necessary,\n"
 	 "by default as a viewer, and ends the user's sessions. The first user turns on HTTP.",
 	 "--role", 1, command_user_password},
-	{"user token", "NAME [--role viewer|operator|admin] [--expires 90d] [--renew]",
+	{"user token", "NAME [--role viewer|auditor|operator|admin] [--expires 90d] [--renew]",
 	 "print a bearer token for the REST API",
 	 "  kedge user token prometheus --role viewer --expires 365d\n"
 	 "Creates the user if necessary, by default as a viewer. A token cannot exceed its user's role.\n"
@@ -50,7 +50,7 @@ static const struct command identity_commands[] = {
 	 "--fingerprint --ca --provider --user --expires --browser --name --force", 1 | MAY_LACK_LAST, command_login},
 	{"logout", "[--dry-run]", "revoke the selected context's login, and delete its key", "", "--dry-run", PREVIEWS,
 	 command_logout},
-	{"grant", "[PROVIDER/]NAME [--group] --role viewer|operator|admin --expires 2h --reason TEXT",
+	{"grant", "[PROVIDER/]NAME [--group] --role viewer|auditor|operator|admin --expires 2h --reason TEXT",
 	 "give a user or a group a role for a limited time",
 	 "  kedge grant anna --role admin --expires 2h --reason 'ticket 4711'\n"
 	 "  kedge grant entra/on-call --group --role operator --project shop --expires 7d --reason holidays\n"

@@ -74,6 +74,8 @@ static int check_conditions(const struct identity_provider_spec *p, const struct
 static int check_rule(const struct identity_provider_spec *p, const struct identity_rule *rule,
 		      const struct msgpack_object *at, struct mistake *m)
 {
+	if (rule->project[0] && strcmp(rule->role, "auditor") == 0)
+		return mistake_in(m, at, "project", "the role auditor applies to the whole cluster: omit the project");
 	if (!rule->group[0] == !rule->app_role[0])
 		return mistake_set(m, at, "a rule needs either group or app-role");
 	if (rule->app_role[0] && !p->oidc.issuer[0])
@@ -153,8 +155,7 @@ static const struct kind conditions_kind = {"conditions", "conditions", "require
 static const struct field rule_fields[] = {
 	{"group", "applies to the members of this group", TEXT(group), .example = "vm-admins"},
 	{"app-role", "applies to users with this application role", TEXT(app_role), .example = "Kedge.Admin"},
-	{"role", "what they may do", ENUM(role, "viewer", "operator", "admin"), .required = true,
-	 .example = "operator"},
+	{"role", "what they may do", ROLE(role), .required = true, .example = "operator"},
 	{"project", "where the role applies; the whole cluster if omitted", NAME(project), .refers_to = "project",
 	 .example = "shop"},
 	{"conditions", "the rule applies only if these hold", GROUP(conditions, conditions_kind)},

@@ -24,6 +24,9 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (!!g->user[0] + !!g->provider_user[0] + !!g->provider_group[0] != 1 || !g->user[0] == !g->provider[0])
 		return mistake_in(m, root, g->provider[0] ? "provider" : "user",
 				  "specify either user, or provider with provider-user or provider-group");
+	if (g->in_project[0] && strcmp(g->role, "auditor") == 0)
+		return mistake_in(m, root, "in-project",
+				  "the role auditor applies to the whole cluster: omit the project");
 	if (role_grant_expiry(g) == 0)
 		return mistake_set(m, unpack_key(root, "expires"),
 				   "expires must be a UTC time such as 2030-01-01T00:00:00Z");
@@ -47,8 +50,8 @@ static const struct field fields[] = {
 	 .example = "anna@example.com"},
 	{"provider-group", "the provider's group whose members get the role", TEXT(provider_group), FIXED,
 	 .example = "on-call"},
-	{"role", "what they may do in addition to their own roles", ENUM(role, "viewer", "operator", "admin"), FIXED,
-	 .required = true, .example = "operator"},
+	{"role", "what they may do in addition to their own roles", ROLE(role), FIXED, .required = true,
+	 .example = "operator"},
 	{"in-project", "the project in which the role applies; if omitted, the whole cluster", NAME(in_project), FIXED,
 	 .refers_to = "project", .example = "shop"},
 	{"expires", "the UTC time at which the grant ends and is deleted", TEXT(expires), FIXED, .required = true,

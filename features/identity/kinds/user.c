@@ -46,7 +46,7 @@ static const struct kind grant_kind = {"grant", "a grant", "a role in one projec
 static const struct field fields[] = {
 	{"kind", "user", .type = FIELD_KIND, .required = true},
 	{"name", "the login name", NAME(name), .required = true, .counts = COUNTS_NEVER, .example = "anna"},
-	{"role", "what the user may do in the whole cluster", ENUM(role, "viewer", "operator", "admin", USER_ROLE_NONE),
+	{"role", "what the user may do in the whole cluster", ENUM(role, ROLE_NAMES, USER_ROLE_NONE), ROLE_LEVELS,
 	 .in_specs = true, .preset = "viewer", .is_column = true},
 	{"projects", "further roles, each in one project", LIST(projects, grant_kind), .in_specs = true,
 	 .level = FEATURE_PROJECTS, .example = "[{name: shop, role: operator}]"},

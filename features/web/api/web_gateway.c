@@ -218,7 +218,7 @@ static bool is_authorized(struct web_gateway *g, const struct web_call *call, co
 
 	if (!m || method_authorize(m, who, NULL, &e) == 0)
 		return true;
-	(void)snprintf(what, sizeof what, "%s:%.63s requested %s", role_name(who->role), who->name, m->name);
+	(void)snprintf(what, sizeof what, "%s:%.63s requested %s", principal_role_name(who), who->name, m->name);
 	g->api->refused(g->api->ctx, call->host, what);
 	audit_http_denied(g->api, who, m);
 	reply_error(g, call, false, PROTO_E_DENIED, e.text);
@@ -260,7 +260,9 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 	store_cluster(g->api->store, &cluster);
 	ctl_begin_result(&p);
 	pack_kv_str(&p, "user", who->name);
-	pack_kv_str(&p, "role", role_name(who->role));
+	pack_kv_str(&p, "role", principal_role_name(who));
+	if (who->is_auditor)
+		pack_kv_bool(&p, "auditor", true);
 	pack_key(&p, "projects");
 	pack_map(&p);
 	for (size_t i = 0; i < who->n_grants; i++)
@@ -278,10 +280,15 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 static void logged_in_cb(void *ctx, const struct reply *response)
 {
 	struct pending *p = ctx;
+	char secret[USERS_SECRET_BYTES_MAX];
+	struct principal who = {0};
 
+	if (unpack_str(unpack_key(response->result, "session"), secret, sizeof secret))
+		users_name_session(secret, &who);
+	explicit_bzero(secret, sizeof secret);
 	/* Asking for the code is a step of a login, not its failure. */
 	if (p->has_totp || strcmp(response->error.keys.field, SECOND_FACTOR_PARAM) != 0)
-		audit_http_login(p->gateway->api, p->user, p->host, response);
+		audit_http_login(p->gateway->api, p->user, p->host, who.credential, response);
 	done_cb(p, response);
 }
 

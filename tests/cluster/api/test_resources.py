@@ -114,7 +114,7 @@ class Resources(Requests):
             if kind == "encryption-policy":  # a singleton that cannot be deleted; test_encryption_policy.py covers it
                 continue
             if kind in ("placement-policy", "price-list", "management-address", "vulnerability-scan",
-                        "login-policy", "download-policy"):  # singletons
+                        "login-policy", "download-policy", "audit-policy"):  # singletons
                 continue
             required = {key: schema["properties"][key].get("x-kedge-example") for key in schema["required"]}
             yield kind, named({**required, **EXTRA.get(kind, {}), "kind": kind}, name)

@@ -12,13 +12,14 @@ import subprocess
 import harness
 import rpc
 
-ROLES = ["admin", "operator", "viewer"]
+INCLUDES = {"admin": ("admin", "operator", "auditor", "viewer"), "operator": ("operator", "viewer"),
+            "auditor": ("auditor", "viewer"), "viewer": ("viewer",)}
 
 
 def documented():
     """{method: the weakest role that may call it}, from the manual's table."""
     with open(os.path.join(harness.ROOT, "docs/internals/wire.md"), encoding="utf-8") as f:
-        rows = re.findall(r"^\| (`.*?) \|.*\| (viewer|operator|admin|nodes) \|$", f.read(), re.M)
+        rows = re.findall(r"^\| (`.*?) \|.*\| (viewer|auditor|operator|admin|nodes) \|$", f.read(), re.M)
     return {method: role for names, role in rows for method in re.findall(r"`([a-z_.]+)`", names)}
 
 
@@ -69,13 +70,12 @@ class Rights(harness.ClusterCase):
     def test_every_method_with_every_role(self):
         methods = documented()
         self.assertGreater(len(methods), 30)
-        for i, role in enumerate(ROLES):
+        for role, included in INCLUDES.items():
             client = self.client(self.issue(role, "--role", role))
             for method, least in methods.items():
                 error, _ = client.call(method)  # without what it needs: only who may not is told so
                 denied = bool(error) and error["symbol"] == "denied"
-                allowed = least != "nodes" and i <= ROLES.index(least)
-                self.assertEqual(denied, not allowed, "%s as %s: %s" % (method, role, error))
+                self.assertEqual(denied, least not in included, "%s as %s: %s" % (method, role, error))
                 client.call(method, stale=True)  # also where that says nothing
             self.assertEqual(client.call("no.such")[0]["symbol"], "unknown-method")
 

@@ -226,7 +226,7 @@ static void test_restarts_are_bounded(void **state)
 static uint64_t copy(struct segment at, uint64_t offset, const struct buf *data, size_t end)
 {
 	at.bytes = offset;
-	assert_int_equal(copy_append(dir, 1, &at, (struct message_bin){data->data + offset, end - offset}, NULL), 0);
+	assert_int_equal(copy_append(dir, 1, &at, (struct message_bin){data->data + offset, end - offset}, 0, NULL), 0);
 	return at.bytes;
 }
 

@@ -398,9 +398,12 @@ class GitOps(harness.ClusterCase):
         self.repo.commit({}, key=None)
         self.until(lambda: self.status("quiet")["state"] == "unsigned", "the commit is noticed")
         self.until(is_quiet, "polls of a bad commit neither download nor write")
-        entries = self.until(lambda: workstation.audit_entries(self.c, None, "--user", "source:quiet"), "the entry")
+        entries = self.until(lambda: workstation.audit_entries(self.c, None, "--user", "source:quiet", "--action",
+                                                               "apply"), "the entry")
         self.assertEqual([(e["object"], e["detail"]) for e in entries],
                          [("vm/quiet0 vm/quiet1 vm/quiet2", "commit=" + head)])
+        created = workstation.audit_entries(self.c, None, "--user", "source:quiet", "--action", "object.create")
+        self.assertEqual({e["object"] for e in created}, {"vm/quiet0", "vm/quiet1", "vm/quiet2"})
 
     def stall_download(self, trigger):
         """Returns the directory in /proc of the git process that waits for the pack."""

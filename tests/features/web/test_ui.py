@@ -552,6 +552,18 @@ class Pages(UiCase):
         b.go("vms/watched/edit")
         b.shows("memory: 128MiB", "pre")
 
+    def test_an_auditor_reads_the_trail_and_sees_no_controls(self):
+        b = self.b
+        self.add_user("ida", "auditor")
+        self.c.command(1, "cert", "issue", "laptop", "-f", self.c.root + "/laptop")
+        self.log_in("ida")
+        for address, text in (("audit", "role: auditor"), ("audit", "web-session/"), ("access", "laptop"),
+                              ("certificates", "laptop"), ("users", "vera"), ("audit-policies", "Audit polic")):
+            b.go(address)
+            b.shows(text, "main")
+            self.assertEqual([label for label in b.texts("button, a")
+                              if label.startswith(("Create", "Add", "Revoke", "Rotate", "Grant"))], [], address)
+
     def test_phone_keyboard_and_dark_mode(self):
         b, name = self.b, "a-vm-with-a-rather-long-name-for-a-phone"
         self.define(name, "description: %s\n" % ("unbroken" * 20))

@@ -312,7 +312,7 @@ void principal_read_grants(struct principal *who KEDGE_UNUSED, const struct mess
 {
 }
 
-const char *role_name(enum net_role role KEDGE_UNUSED)
+const char *principal_role_name(const struct principal *who KEDGE_UNUSED)
 {
 	return "";
 }

@@ -6,6 +6,6 @@
 
 const struct kind_ops audit_target_ops = {
 	.kind = &audit_target_kind,
-	.access = {.read = NET_ROLE_ADMIN, .write = NET_ROLE_ADMIN, .use = NET_ROLE_ADMIN},
+	.access = {.read = NET_ROLE_AUDITOR, .write = NET_ROLE_ADMIN, .use = NET_ROLE_ADMIN},
 	.limit = AUDIT_TARGETS_MAX,
 };

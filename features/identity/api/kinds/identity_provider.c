@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Server operations for identity providers, which only administrators can see. */
+ * Server operations for identity providers, which only administrators and auditors can see. */
 #include "features/identity/api/directory.h"
 #include "agent/api/kinds.h"
 #include "features/identity/api/feature.h"
@@ -19,6 +19,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 }
 
 const struct kind_ops identity_provider_ops = {.kind = &identity_provider_kind,
+					       .access.read = NET_ROLE_AUDITOR,
 					       .limit = IDENTITY_PROVIDERS_MAX,
 					       .outlasts_grant = true,
 					       .gives_access = true,

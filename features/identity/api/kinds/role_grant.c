@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Server operations for role grants, which only administrators can see. */
+ * Server operations for role grants, which only administrators and auditors can see. */
 #include "features/identity/api/identity.h"
 #include "agent/api/kinds.h"
 #include "features/identity/api/feature.h"
@@ -28,6 +28,7 @@ static int validate(struct plan *plan, struct mistake *m)
 }
 
 const struct kind_ops role_grant_ops = {.kind = &role_grant_kind,
+					.access.read = NET_ROLE_AUDITOR,
 					.limit = ROLE_GRANTS_MAX,
 					.outlasts_grant = true,
 					.gives_access = true,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Server operations for users and their tokens, which only administrators can see. */
+ * Server operations for users and their tokens, which only administrators and auditors can see. */
 #include "agent/api/kinds.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/second_factor.h"
@@ -40,6 +40,7 @@ static void status(struct api *api, const char *name, struct pack *p)
 }
 
 const struct kind_ops user_ops = {.kind = &user_kind,
+				  .access.read = NET_ROLE_AUDITOR,
 				  .limit = 256,
 				  .outlasts_grant = true,
 				  .gives_access = true,
@@ -51,6 +52,7 @@ const struct kind_ops user_ops = {.kind = &user_kind,
 				  .amend_yaml = amend_yaml};
 
 const struct kind_ops user_token_ops = {.kind = &user_token_kind,
+					.access.read = NET_ROLE_AUDITOR,
 					.limit = USER_TOKENS_MAX,
 					.outlasts_grant = true,
 					.gives_access = true,

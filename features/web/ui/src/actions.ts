@@ -187,7 +187,7 @@ const DELETE_TEXTS: Record<string, string> = {
 function parameterSchema({ name, type, description }: Parameter): Schema {
   return {
     type, description, writeOnly: name === 'password',
-    enum: name === 'role' ? ['viewer', 'operator', 'admin'] : undefined,
+    enum: name === 'role' ? ['viewer', 'auditor', 'operator', 'admin'] : undefined,
     'x-kedge-computed': name === 'role',
     'x-kedge-refers-to': name === 'node' || kindNamed(name) ? name : undefined,
   };

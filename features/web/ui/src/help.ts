@@ -14,7 +14,7 @@ const GUIDES: Record<string, string> = {
   import: 'ova-imports', nodes: 'nodes', disks: 'nodes/storage', placement: 'node-profiles placement-policies', devices: 'devices',
   planning: 'planning price-lists budgets', updates: 'host-updates', power: 'power', volumes: 'volumes', images: 'images image-sources download-policies',
   containers: 'container-registries', 'load-balancers': 'load-balancers', vpn: 'vpns', backups: 'backups backup-policies backup-targets repositories',
-  'second-site': 'recovery-plans', monitoring: 'events silences failovers metrics-targets', jobs: 'jobs', audit: 'audit audit-targets',
+  'second-site': 'recovery-plans', monitoring: 'events silences failovers metrics-targets', jobs: 'jobs', audit: 'audit audit-policies audit-targets',
   policies: 'compliance policies', vulnerabilities: 'vulnerabilities vulnerability-scans', fleet: 'fleet fleet-availability fleet-sites fleet-rollouts fleet-links',
   users: 'access users user-tokens role-grants', projects: 'projects', incidents: 'incidents availability', maintenance: 'maintenance-windows',
   'two-factor': 'login-policies', identity: 'identity-providers', notifications: 'notifications', secrets: 'secrets',

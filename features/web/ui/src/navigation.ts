@@ -49,7 +49,7 @@ const SECTIONS = [
       ['user-tokens', 'Tokens', 'api'], ['identity-providers', 'Identity providers', 'sso oidc ldap active directory'],
       ['login-policies', 'Login policy', 'two-factor totp mfa 2fa idle timeout session'], ['access', 'Who has access', 'credentials']),
     group('Alerts', ['notifications', 'Notifications', 'email smtp webhook'], ['metrics-targets', 'Metrics targets', 'prometheus'],
-      ['audit-targets', 'Audit targets', 'syslog']),
+      ['audit-policies', 'Audit policy', 'retention'], ['audit-targets', 'Audit targets', 'syslog']),
     group('Security', ['secrets', 'Secrets'], ['certificates', 'Certificates', 'ca tls'], ['encryption', 'Encryption'],
       ['encryption-policies', 'Encryption policy'], ['key-providers', 'Key providers', 'tpm vault kms']),
     group('Policies', ['placement-policies', 'Placement', 'admission balancing'], ['policies', 'Compliance policies'],
@@ -68,7 +68,8 @@ export function pagesOf({ tabs }: Section): Entry[] {
 
 function isOffered([segment]: Entry): boolean {
   const kind = state.kinds.find(candidate => candidate.path === segment);
-  if (['access', 'audit', 'certificates', 'power'].includes(segment)) return hasRole('admin');
+  if (['access', 'audit', 'certificates'].includes(segment)) return hasRole('auditor');
+  if (segment === 'power') return hasRole('admin');
   if (['nodes', 'recovery-plans', 'fleet', 'fleet-availability', 'encryption'].includes(segment)) return !isMember();
   if (segment === 'apply') return hasRole('operator', true);
   return kind ? segment === 'projects' || canRead(kind) : isFixedPage(segment);

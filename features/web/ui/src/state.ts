@@ -4,7 +4,8 @@ import { ApiError, call, messageOf, path, site, socketUrl, whenUnauthorized } fr
 import { redraw } from './dom';
 import { ClusterEvent, Doc, Kind, Role, Session, Status } from './types';
 
-const ROLES: Role[] = ['viewer', 'operator', 'admin'];
+/** Each includes the ones before it, except that an operator is no auditor. */
+const ROLES: Role[] = ['viewer', 'auditor', 'operator', 'admin'];
 const SILENCE_MS = 4000; // the server sends something every 2 s
 const GIVE_UP_MS = 12e3; // longer, so that a large status can still arrive over a slow link
 const RETRY_MS = 1000;
@@ -44,6 +45,7 @@ let eventsWanted = 50;
 
 /** In the whole cluster or, with `orInProject`, in any project. The server decides for each object. */
 export function hasRole(role: Role, orInProject = false): boolean {
+  if (role === 'auditor') return !!state.session?.auditor || hasRole('admin');
   const needed = ROLES.indexOf(role);
   const held = [state.session?.role, ...orInProject ? Object.values(state.session?.projects ?? {}) : []];
   return needed >= 0 && held.some(other => ROLES.indexOf(other as Role) >= needed);
@@ -119,7 +121,9 @@ async function loadSession(): Promise<Login> {
   const { sites } = await call<{ sites: { report: { role: Role } | null }[] }>('GET', `${path('fleet')}?name=${encodeURIComponent(site)}`, { isForHub: true });
   const granted = sites[0]?.report?.role;
   if (!granted) throw new Error(`The site ${site} is not connected to this hub.`);
-  return { ...session, projects: {}, role: ROLES.find(role => role === granted || role === session.role) ?? 'viewer' };
+  const auditor = (!!session.auditor || session.role === 'admin') && ['auditor', 'admin'].includes(granted);
+  const lesser = ROLES.find(role => role === granted || role === session.role) ?? 'viewer';
+  return { ...session, projects: {}, auditor, role: lesser === 'auditor' && !auditor ? 'viewer' : lesser };
 }
 
 /** A node that loses power closes no connection. If another node has taken over the address, waiting is pointless. */

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The parts of the API's responses that the UI reads. docs/internals/wire.md defines them.
 
-export type Role = 'viewer' | 'operator' | 'admin';
+export type Role = 'viewer' | 'auditor' | 'operator' | 'admin';
 export type Json = string | number | boolean | null | undefined | Json[] | Doc;
 export interface Doc { [key: string]: Json }
 export type Labels = Record<string, string>;
 
 /** `node` serves the page. The status may come from another one, the leader. */
-export interface Session { user: string; role: Role | 'member'; projects: Record<string, Role>; node: string }
+export interface Session { user: string; role: Role | 'member'; auditor?: boolean; projects: Record<string, Role>; node: string }
 
 /** A member of projects gets only the fields up to `leaving`. */
 export interface ClusterNode {

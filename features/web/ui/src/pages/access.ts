@@ -30,8 +30,8 @@ export function accessPage(): Page {
     title: 'Who has access',
     view: () => [
       heading({ title: 'Who has access', lead: 'Every valid credential and rule. Root on a node always has access.' }),
-      hasRole('admin') ? loaded(query('access.list', 5000, () => read<{ access: Access[] }>('access.list')), content)
-        : note('warn', 'Only an admin can see who has access.'),
+      hasRole('auditor') ? loaded(query('access.list', 5000, () => read<{ access: Access[] }>('access.list')), content)
+        : note('warn', 'Only an admin or an auditor can see who has access.'),
     ],
   };
 }

@@ -13,7 +13,7 @@ const FORWARD_MS = 15e3; // at most between the entries of one request on two no
 
 interface Entry {
   time: string; node: string; user: string; source: string; via: string; action: string; object: string; detail: string;
-  outcome: string; repeats: number; hash: string;
+  outcome: string; credential?: string; repeats: number; hash: string;
 }
 interface Row extends Entry { until?: string }
 interface Unreachable { node: string; reason: string }
@@ -62,7 +62,8 @@ function entryTable(rows: Row[]): Child {
     id: 'audit', rows, key: entry => `${entry.hash} ${rows.indexOf(entry)}`, hasFilter: true, empty: 'No entries.',
     columns: [
       { title: 'Time', cell: entry => soft(time(entry.time)), value: entry => entry.time },
-      { title: 'User', cell: entry => entry.user, value: entry => entry.user },
+      { title: 'User', cell: entry => [entry.user, !!entry.credential && soft(` ${entry.credential}`)],
+        value: entry => `${entry.user} ${entry.credential ?? ''}` },
       { title: 'From', cell: entry => [entry.source, entry.via && soft(` via ${entry.via}`)], value: entry => entry.source, class: 'wide' },
       { title: 'Action', cell: entry => [entry.action, extent(entry)], value: entry => entry.action },
       { title: 'Object', cell: entry => [entry.object, ' ', soft(entry.detail)], value: entry => `${entry.object} ${entry.detail}`, class: 'text long' },

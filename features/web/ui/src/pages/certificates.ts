@@ -73,7 +73,7 @@ function certificateTable(rows: Certificate[]): Child {
       { title: 'State', cell: row => badge(TONES[row.state] ?? 'warn', row.state), value: row => row.state },
       {
         title: '', class: 'number',
-        cell: row => row.role && row.state === 'valid' &&
+        cell: row => hasRole('admin') && row.role && row.state === 'valid' &&
           changeButton('Revoke', () => revoke(row), { class: 'small', 'aria-label': `Revoke ${row.name}` }),
       },
     ],
@@ -110,7 +110,7 @@ function loginCard({ fingerprint, addresses, logins }: Logins): Child {
         { title: 'Expires', cell: row => moment(row.expires), value: row => row.expires },
         {
           title: '', class: 'number',
-          cell: row => changeButton('Revoke', () => revokeLogin(row), { class: 'small', 'aria-label': `Revoke ${row.user}` }),
+          cell: row => hasRole('admin') && changeButton('Revoke', () => revokeLogin(row), { class: 'small', 'aria-label': `Revoke ${row.user}` }),
         },
       ],
     }));
@@ -124,9 +124,9 @@ export function certificatesPage(): Page {
         title: 'Certificates', lead: 'The certificates of members and of the local administrator are renewed automatically.',
         actions: hasRole('admin') && [changeButton('Revoke by name', revokeName), changeButton('Rotate CA', rotate)],
       }),
-      hasRole('admin') ? loaded(query('cert.list', 5000, () => read<Listing>('cert.list')), content)
-        : note('warn', 'Only an admin can see the certificates.'),
-      hasRole('admin') && loaded(query('login.list', 5000, () => read<Logins>('login.list')), loginCard),
+      hasRole('auditor') ? loaded(query('cert.list', 5000, () => read<Listing>('cert.list')), content)
+        : note('warn', 'Only an admin or an auditor can see the certificates.'),
+      hasRole('auditor') && loaded(query('login.list', 5000, () => read<Logins>('login.list')), loginCard),
     ],
   };
 }

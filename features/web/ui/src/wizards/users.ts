@@ -13,6 +13,7 @@ const PASSWORD_LENGTH_MIN = 8;
 const PASSWORD_BYTES_MAX = 1024;
 const ROLES: Option[] = [
   ['viewer', 'Viewer', 'Sees the state, and changes nothing'],
+  ['auditor', 'Auditor', 'Also reads the audit trail and who has access'],
   ['operator', 'Operator', 'Creates, runs and restores VMs'],
   ['admin', 'Admin', 'Also manages access and settings'],
 ];
@@ -27,7 +28,7 @@ function* passwordQuestions(answers: Answers, label: string): Questions {
 }
 
 function documents({ name, description, role, project }: Answers): Doc[] {
-  return [{ kind: 'user', name, description, ...project ? { role: 'none', projects: [{ name: project, role }] } : { role } }];
+  return [{ kind: 'user', name, description, ...project && role !== 'auditor' ? { role: 'none', projects: [{ name: project, role }] } : { role } }];
 }
 
 export function addUser(): Wizard {
@@ -40,13 +41,13 @@ export function addUser(): Wizard {
       yield { name: 'description', label: 'Full name', isOptional: true, isHalf: true, about: /^description$/ };
       yield* passwordQuestions(answers, 'Password');
       yield { name: 'role', label: 'Role', type: 'cards', options: ROLES, initial: 'viewer' };
-      if (projects.length > 1) yield { name: 'project', label: 'Limit the role', options: [['', 'The whole cluster'], ...projects], isOptional: true };
+      if (projects.length > 1 && answers.role !== 'auditor') yield { name: 'project', label: 'Limit the role', options: [['', 'The whole cluster'], ...projects], isOptional: true };
     },
     plan: answers => dryRun({ documents: documents(answers) }),
     review: answers => ({
       summary: [
         ['User name', answers.name], ['Full name', answers.description],
-        ['Role', `${answers.role} in ${answers.project ? `the project ${answers.project}` : 'the whole cluster'}`],
+        ['Role', `${answers.role} in ${answers.project && answers.role !== 'auditor' ? `the project ${answers.project}` : 'the whole cluster'}`],
       ],
       definition: { documents: documents(answers) },
       after: ['Set the password, which the user can change later'],
