@@ -3,6 +3,7 @@
 #include "features/identity/api/directory.h"
 
 #include "agent/api/alerts/troubles.h"
+#include "base/crc32c.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/users.h"
 #include "features/identity/auth/auth.h"
@@ -18,6 +19,7 @@
 #define RETRY_EVERY    (30 * USEC_PER_SEC) /* while it lasts */
 #define AVOID_TIME     (60 * USEC_PER_SEC) /* a controller that failed is tried last */
 #define ALERT_FAILURES 2
+#define NAMES_KNOWN    1024
 #define REFUSAL        "wrong user name or password, or the account is disabled, locked or expired, or in Protected Users"
 
 struct controller {
@@ -35,7 +37,9 @@ struct directory {
 
 struct directories {
 	struct directory v[IDENTITY_PROVIDERS_MAX];
-	bool is_checking; /* one check at a time leaves the other workers to logins */
+	bool is_checking;            /* one check at a time leaves the other workers to logins */
+	uint32_t known[NAMES_KNOWN]; /* checksums of the last names that were an account's */
+	size_t n_known;
 };
 
 /* A login, or a health check if @user is empty. */
@@ -134,6 +138,50 @@ static const struct identity_provider *note_outcome(const struct query *q, const
 	return p;
 }
 
+/* ---- names in the audit trail ----
+ *
+ * What was typed as the name may be a password. It is recorded only if it ends in the provider's domain, or if the
+ * directory has shown this node that an account has it. */
+
+/* PROVIDER/USER in lower case, without the provider's domain. True: @user had that domain. */
+static bool spell_name(const struct identity_provider *p, const char *user, char ret[PRINCIPAL_BYTES_MAX])
+{
+	const char *at = strchr(user, '@');
+	bool has_domain = at && strcasecmp(at + 1, p->spec.ldap.domain) == 0;
+
+	(void)snprintf(ret, PRINCIPAL_BYTES_MAX, "%s/%.*s", p->spec.name,
+		       (int)(has_domain ? (size_t)(at - user) : strlen(user)), user);
+	for (char *c = ret + strlen(p->spec.name); *c; c++)
+		*c = (char)tolower((unsigned char)*c);
+	return has_domain;
+}
+
+static bool is_known(const struct directories *all, const char *name)
+{
+	uint32_t sum = crc32c(0, name, strlen(name));
+
+	for (size_t i = 0; all && i < all->n_known && i < NAMES_KNOWN; i++)
+		if (all->known[i] == sum)
+			return true;
+	return false;
+}
+
+static void learn_name(struct api *api, const struct identity_provider *p, const char *user)
+{
+	struct directories *all = identity_state(api)->directories;
+	char name[PRINCIPAL_BYTES_MAX];
+
+	(void)spell_name(p, user, name);
+	if (user[0] && !is_known(all, name))
+		all->known[all->n_known++ % NAMES_KNOWN] = crc32c(0, name, strlen(name));
+}
+
+static void name_attempt(struct query *q, const struct identity_provider *p)
+{
+	if (!spell_name(p, q->user, q->result.user) && !is_known(identity_state(q->api)->directories, q->result.user))
+		explicit_bzero(q->result.user, sizeof q->result.user);
+}
+
 /* ---- logins ---- */
 
 static void finish(struct query *q)
@@ -143,7 +191,6 @@ static void finish(struct query *q)
 	free(q);
 }
 
-/* The name is not recorded: it may be a password that was typed into the wrong field. */
 static void deny(struct query *q, const char *reason)
 {
 	(void)snprintf(q->result.detail, sizeof q->result.detail, "%s: %.90s", q->provider, reason);
@@ -166,6 +213,8 @@ static void admit(struct query *q, const struct identity_provider *p, const stru
 	}
 	(void)unpack_str(unpack_key(account, "sid"), identity.subject, sizeof identity.subject);
 	(void)unpack_str(unpack_key(account, "alias"), identity.alias, sizeof identity.alias);
+	learn_name(q->api, p, text);
+	learn_name(q->api, p, identity.alias);
 	for (size_t i = 0; i < unpack_count(names); i++)
 		if (unpack_str(unpack_at(names, i), text, sizeof text))
 			buf_printf(&groups, "%s\n", text);
@@ -227,6 +276,9 @@ static void answered_cb(void *ctx, const struct buf *output, const struct err *e
 	} else if (unpack_open(&u, output->data, output->len) < 0) {
 		deny(q, "invalid output from " WORKER_PROGRAM);
 	} else if (unpack_str(unpack_key(u.root, "refusal"), reason, sizeof reason)) {
+		if (unpack_key(u.root, "is_account"))
+			learn_name(q->api, p, q->user);
+		name_attempt(q, p);
 		deny(q, reason);
 	} else {
 		admit(q, p, u.root);
@@ -254,6 +306,8 @@ void directory_check(struct api *api, const struct identity_provider *provider, 
 	(void)snprintf(q->limit_key, sizeof q->limit_key, "%s/%.*s", q->provider, (int)strcspn(q->user, "@"), q->user);
 	for (char *c = q->limit_key; *c; c++)
 		*c = (char)tolower((unsigned char)*c);
+	if (is_valid && is_user_name(q->user))
+		name_attempt(q, provider);
 	if (!is_valid) {
 		(void)err_set(&q->result.error, PROTO_E_INVALID,
 			      "expected a user of at most %zu bytes and a password of at most %zu", sizeof q->user - 1,
@@ -286,7 +340,7 @@ static void checked_cb(void *ctx, const struct directory_result *result)
 	if (result->identity)
 		(void)users_admit_identity(s->api, result->identity, s->from, s->done, s->ctx);
 	else
-		users_refuse(&result->error, "", result->detail, s->done, s->ctx);
+		users_refuse(&result->error, result->user, result->detail, s->done, s->ctx);
 	free(s);
 }
 

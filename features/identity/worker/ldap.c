@@ -60,10 +60,12 @@ static int fail(const struct query *q, const char *action, int code, struct err 
 	return err_set(e, -EAGAIN, "%s: %s%s%.160s", action, ldap_err2string(code), detail[0] ? ": " : "", detail);
 }
 
-/* Returns 1, which ends the query. */
+/* Returns 1, which ends the query. Every @reason but NULL shows that the name is an account's. */
 static int refuse(struct query *q, const char *reason)
 {
-	pack_kv_str(&q->out, "refusal", reason);
+	pack_kv_str(&q->out, "refusal", reason ? reason : "wrong user name or password");
+	if (reason)
+		pack_kv_bool(&q->out, "is_account", true);
 	return 1;
 }
 
@@ -204,7 +206,7 @@ static const char *reason_of(const char *diagnostic)
 	for (size_t i = 0; i < ARRAY_LEN(reasons); i++)
 		if (strstr(diagnostic, reasons[i][0]))
 			return reasons[i][1];
-	return "wrong user name or password";
+	return NULL;
 }
 
 static int bind_as_user(struct query *q, struct err *e)

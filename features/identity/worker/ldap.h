@@ -4,8 +4,8 @@
  * WORKER_INPUT_FD has a packed map of strings: url, ca (PEM; empty: the system's CAs), domain, search_base, user and
  * password. With an empty user, the worker only checks that the controller responds.
  *
- * The output is a packed map: {user, groups: [name or SID]} or {refusal}. The run fails if the controller gave no
- * verdict, so that another one can be tried. */
+ * The output is a packed map: {user, groups: [name or SID]} or {refusal, is_account}. The run fails if the controller
+ * gave no verdict, so that another one can be tried. */
 #ifndef KEDGE_WORKER_LDAP_H
 #define KEDGE_WORKER_LDAP_H
 

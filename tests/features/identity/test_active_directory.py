@@ -137,6 +137,27 @@ class ActiveDirectory(harness.ClusterCase):
             for secret in (PASSWORD, "Wrong-password-3") if os.path.isfile(path) else ():
                 self.assertNotIn(secret.encode(), pathlib.Path(path).read_bytes(), path)
 
+    def test_failed_logins_name_accounts_and_no_passwords(self):
+        def recorded(name, **fields):
+            self.assertEqual(self.log_in(name, fields.pop("password", "Wrong-password-4"), **fields).status, 401)
+            entries = self.c.wait_for(lambda: workstation.audit_entries(self.c, 1, "--source", self.visitor.address),
+                                      30, "the attempt is recorded")
+            return entries[-1]["user"]
+
+        self.define()
+        self.assertIsNotNone(self.session("anna"))
+        self.assertEqual(recorded("Nora@Kedge.Test"), "corp/nora")
+        self.assertEqual(recorded("anna", provider="corp"), "corp/anna", "she has logged in")
+        self.assertEqual(recorded("anna.adler@example.test"), "corp/anna.adler@example.test")
+        self.assertEqual(recorded("dora", password=PASSWORD, provider="corp"), "corp/dora", "the account is disabled")
+        for typed in ("Marker2027", "P@ssw0rd.Marker", "anna@kedge.testMarker2027"):
+            self.assertEqual(recorded(typed, provider="corp"), "")
+        laptop = workstation.Workstation(self.c)
+        laptop.finish(laptop.start(*laptop.login_arguments(1), "--user", "typo@kedge.test"), "Wrong-password-4\n")
+        self.wait_audited("corp/typo")
+        for path in glob.glob(self.c.root + "/n?/audit/*.jsonl") + [n.log for n in self.c.nodes]:
+            self.assertNotIn(b"marker", pathlib.Path(path).read_bytes().lower(), path)
+
     def test_an_empty_password_never_reaches_the_server(self):
         relay = self.relay()
         self.assertEqual(self.log_in("otto@kedge.test", "").status, 401)
