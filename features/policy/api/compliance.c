@@ -196,6 +196,35 @@ bool compliance_judges(struct api *api, const struct kind_ops *ops, const char *
 	return !ops->is_embedded || !ops->is_embedded(api, name);
 }
 
+/* A result for the kind @k as a whole. The parentheses in @name keep it apart from the names of objects. */
+static void pack_kind_result(const struct kind *k, const char *name, const char *result, const char *evidence,
+			     struct pack *p)
+{
+	pack_map(p);
+	pack_kv_str(p, "kind", k->name);
+	pack_kv_str(p, "name", name);
+	pack_kv_str(p, "project", NULL);
+	pack_kv_str(p, "result", result);
+	pack_kv_str(p, "evidence", evidence);
+	pack_kv_str(p, "exempt_until", NULL);
+	pack_kv_str(p, "exemption_reason", NULL);
+	pack_end(p);
+}
+
+static bool lacks_object(const struct policy_spec *p, const struct compliance_scan *scan)
+{
+	return p->must_exist && !scan->has_selected;
+}
+
+/* A client returns only the name at which a page has ended, so no page ends while the required object is lacking. */
+static bool is_slice_over(const struct policy_spec *p, const struct compliance_scan *scan, usec_t until,
+			  const struct pack *out)
+{
+	if (!out)
+		return clock_boottime() >= until;
+	return !lacks_object(p, scan) && (clock_boottime() >= until || out->out->len >= PAGE_BYTES);
+}
+
 /* Judge the objects after scan->after, for one slice. False: more remain. */
 static bool advance(struct api *api, const struct policy_spec *p, struct compliance_scan *scan, struct pack *out)
 {
@@ -203,20 +232,37 @@ static bool advance(struct api *api, const struct policy_spec *p, struct complia
 	usec_t until = clock_boottime() + (out ? PAGE_TIME : SLICE);
 	char name[1][NAME_BYTES_MAX];
 
-	while (ops && strcmp(p->effect, "default") != 0 &&
-	       store_resource_names(api->store, ops->kind->name, scan->after, name, 1)) {
+	if (!ops || strcmp(p->effect, "default") == 0)
+		return true;
+	while (store_resource_names(api->store, ops->kind->name, scan->after, name, 1)) {
 		void *spec = xcalloc(1, ops->kind->size);
 		struct store_resource row;
 		struct policy_object o = policies_load(api, ops, name[0], &row, spec);
+		bool is_selected = policy_selects(p, &o) && compliance_judges(api, ops, o.name);
 
-		if (policy_selects(p, &o) && compliance_judges(api, ops, o.name) &&
-		    (!out || scope_shows(api, api->caller, ops->kind->name, o.name)))
+		if (is_selected && (!out || scope_shows(api, api->caller, ops->kind->name, o.name)))
 			scan->counts[judge(api, p, o, out)]++;
+		scan->has_selected |= is_selected;
 		free(spec);
 		memcpy(scan->after, name[0], sizeof scan->after);
-		if (clock_boottime() >= until || (out && out->out->len >= PAGE_BYTES))
+		if (is_slice_over(p, scan, until, out))
 			return false;
 	}
+	scan->counts[COMPLIANCE_VIOLATED] += lacks_object(p, scan);
+	if (lacks_object(p, scan) && out)
+		pack_kind_result(ops->kind, "(none)", result_names[COMPLIANCE_VIOLATED],
+				 "the policy selects no object (must-exist)", out);
+	return true;
+}
+
+/* One row stands for all objects of a kind that the caller may not read. No rows would look like compliance. */
+static bool pack_unreadable(struct api *api, const struct kind *k, struct pack *p)
+{
+	struct err e = {0};
+
+	if (scope_check_in(api->caller, VERB_READ, k->name, NULL, &e) == 0)
+		return false;
+	pack_kind_result(k, "(all)", "unchecked", e.text, p);
 	return true;
 }
 
@@ -229,15 +275,14 @@ int method_compliance_results(struct api *api, const struct msgpack_object *para
 
 	(void)unpack_str(unpack_key(params, "policy"), name, sizeof name);
 	(void)unpack_str(unpack_key(params, "after"), scan.after, sizeof scan.after);
+	scan.has_selected = scan.after[0] != '\0';
 	p = policies_find(api, name);
 	if (!p || !kind_named(p->spec.applies_to) || !scope_shows(api, api->caller, policy_kind.name, name))
 		return err_set(e, PROTO_E_NOT_FOUND, "policy '%s' not found (kedge policy ls)", name);
-	if (scope_check_in(api->caller, VERB_READ, kind_named(p->spec.applies_to)->name, NULL, e) < 0)
-		return e->code;
 	pack_map(out);
 	pack_key(out, "results");
 	pack_array(out);
-	is_complete = advance(api, &p->spec, &scan, out);
+	is_complete = pack_unreadable(api, kind_named(p->spec.applies_to), out) || advance(api, &p->spec, &scan, out);
 	pack_end(out);
 	pack_kv_str(out, "next", is_complete ? NULL : scan.after);
 	pack_end(out);

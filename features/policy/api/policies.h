@@ -27,6 +27,7 @@ struct policies {
 		size_t policy;
 		char after[NAME_BYTES_MAX];
 		uint32_t counts[COMPLIANCE_RESULTS];
+		bool has_selected; /* an object up to @after */
 	} scan;
 	usec_t next_step;
 	bool is_reading_packages;

@@ -44,6 +44,8 @@ static const struct field fields[] = {
 	 ENUM(effect, "audit", "deny", "default"), .preset = "audit", .in_specs = true, .is_column = true},
 	{"conditions", "what a selected object must satisfy", LIST(conditions, condition_kind), .in_specs = true,
 	 .example = "[{field: spec.disks.replicas, at-least: 2}]"},
+	{"must-exist", "the policy is also violated while it selects no object", BOOL(must_exist), .preset = "false",
+	 .in_specs = true, .level = FEATURE_AUDITORS},
 	{"auto-fix", "also give the defaults to existing objects, where nothing restarts or is erased", BOOL(auto_fix),
 	 .preset = "false", .in_specs = true, .level = FEATURE_REMEDIATION},
 	{"exemptions", "objects to which the policy does not apply for a time", LIST(exemptions, exemption_kind),
@@ -142,8 +144,10 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 		return kind_unknown(policy->applies_to, unpack_key(root, "applies-to"), m);
 	if (k == &policy_kind)
 		return mistake_set(m, unpack_key(root, "applies-to"), "a policy cannot apply to policies");
-	if (policy->n_conditions == 0)
-		return mistake_in(m, root, "conditions", "a policy needs conditions");
+	if (policy->n_conditions == 0 && !policy->must_exist)
+		return mistake_in(m, root, "conditions", "a policy needs conditions, or must-exist");
+	if (policy->must_exist && strcmp(policy->effect, "audit") != 0)
+		return mistake_in(m, root, "must-exist", "must-exist requires the effect audit");
 	for (size_t i = 0; i < policy->n_exemptions; i++)
 		if (!policy_exemption_end(&policy->exemptions[i]))
 			return mistake_set(

@@ -23,7 +23,7 @@ struct policy_controls {
 struct policy_spec {
 	uint64_t said;
 	char name[NAME_BYTES_MAX], applies_to[NAME_BYTES_MAX], effect[8];
-	bool auto_fix;
+	bool auto_fix, must_exist;
 	uint32_t n_projects, n_selector, n_conditions, n_exemptions;
 	char projects[GRANTS_MAX][NAME_BYTES_MAX];
 	struct named_text selector[4];

@@ -25,7 +25,7 @@ function policyCard({ name, spec }: Resource): Child {
   return card(name, results.data && soft(`${String(spec.effect)}; ${passed} passed`), loaded(results, rows => table({
     id: `compliance-${name}`, rows: rows.filter(row => row.result !== 'passed' || row.skipped_disks), key: row => row.name, empty: 'No violations.',
     columns: [
-      { title: 'Name', cell: row => link(row.kind, row.name), value: row => row.name },
+      { title: 'Name', cell: row => row.name.startsWith('(') ? `${row.kind} ${row.name}` : link(row.kind, row.name), value: row => row.name },
       { title: 'Result', cell: row => badge(row.result === 'violated' ? 'warn' : 'off', row.result), value: row => row.result },
       { title: 'Evidence', cell: row => row.evidence, class: 'text' },
       { title: 'Exemption', cell: row => row.exempt_until && `until ${row.exempt_until}: ${row.exemption_reason}`, class: 'text' },
