@@ -12,6 +12,7 @@
 #include <string.h>
 
 #define NODES_EVERY (250 * USEC_PER_MS)
+#define ADMINS_ONLY "a window for nodes or the site requires the role admin"
 
 static bool load(struct api *api, const char *name, struct window *ret)
 {
@@ -123,18 +124,49 @@ void maintenance_follow_nodes(struct api *api)
 
 /* ---- the kind ---- */
 
-static bool any_has_labels(struct api *api, const struct window_spec *spec)
+/* Labels select only in the window's project, which whoever sees several projects may not expect. */
+static void warn_of_labels(const struct plan *plan)
 {
-	size_t n;
-	const struct store_vm *vms = node_vms(api->node, &n);
+	const char *own = plan->places->project;
+	char project[NAME_BYTES_MAX], other[NAME_BYTES_MAX] = "";
+	size_t n, n_selected = 0;
+	const struct store_vm *vms = node_vms(plan->api->node, &n);
 
-	for (size_t i = 0; i < n; i++)
-		if (scope_shows(api, api->caller, "vm", vms[i].spec.name) && has_labels(api, spec, vms[i].spec.name))
-			return true;
-	return false;
+	for (size_t i = 0; i < n; i++) {
+		const char *vm = vms[i].spec.name;
+
+		if (!has_labels(plan->api, plan->spec, vm) || !store_project_of(plan->api->store, "vm", vm, project))
+			continue;
+		if (strcmp(project, own) == 0)
+			n_selected++;
+		else if (scope_shows(plan->api, plan->api->caller, "vm", vm))
+			memcpy(other, project, sizeof other);
+	}
+	if (other[0])
+		effect_add(
+			plan->places->effects, EFFECT_WARNING, WINDOW_KIND, plan->name,
+			"covers %zu VM%s of project '%s', and none of other projects with these labels: start another "
+			"window with --project %s",
+			n_selected, n_selected == 1 ? "" : "s", own, other);
+	else if (n_selected == 0)
+		effect_add(plan->places->effects, EFFECT_WARNING, WINDOW_KIND, plan->name, "has labels that no VM has");
 }
 
-/* As with silences, only admins may withhold the cluster's own alerts. */
+/* As with silences, only admins decide whether the cluster's own alerts are withheld. @spec may be NULL. */
+static bool is_forbidden(struct api *api, const struct window_spec *spec)
+{
+	return spec && (spec->site || spec->n_nodes > 0) && !authorize(api->caller, VERB_ADMINISTER, "node", NULL);
+}
+
+static int check_delete(struct api *api, const struct resource_key *key, struct err *e)
+{
+	struct window w;
+
+	if (!load(api, key->name, &w) || !is_forbidden(api, &w.spec))
+		return 0;
+	return err_set(e, PROTO_E_DENIED, WINDOW_KIND " '%s': " ADMINS_ONLY, key->name);
+}
+
 static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct window_spec *spec = plan->spec;
@@ -145,16 +177,15 @@ static int validate(struct plan *plan, struct mistake *m)
 	if (spec->temporary && old && !old->temporary)
 		return mistake_in(m, plan->doc, "name",
 				  "a permanent window has this name; choose another, or delete it first");
-	if ((spec->site || spec->n_nodes > 0) && !authorize(plan->api->caller, VERB_ADMINISTER, "node", NULL)) {
+	if (is_forbidden(plan->api, spec) || is_forbidden(plan->api, old)) {
 		plan->is_denied = true;
-		return mistake_in(m, plan->doc, spec->site ? "site" : "nodes",
-				  "a window for nodes or the site requires the role admin");
+		return mistake_in(m, plan->doc, spec->site ? "site" : "nodes", ADMINS_ONLY);
 	}
 	if (!o.recurs &&
 	    time_between(o.start > now ? o.start : now, o.end) > (usec_t)WINDOW_DAYS_MAX * 86400 * USEC_PER_SEC)
 		return mistake_in(m, plan->doc, "end", "a window can be open for at most %d days", WINDOW_DAYS_MAX);
-	if (spec->temporary && spec->n_match_labels > 0 && !any_has_labels(plan->api, spec))
-		effect_add(plan->places->effects, EFFECT_WARNING, WINDOW_KIND, plan->name, "has labels that no VM has");
+	if (spec->temporary && spec->n_match_labels > 0)
+		warn_of_labels(plan);
 	return 0;
 }
 
@@ -216,6 +247,7 @@ const struct kind_ops window_ops = {
 	.limit = WINDOWS_MAX,
 	.rebuild_stage = STAGE_CONTROLLERS,
 	.validate = validate,
+	.check_delete = check_delete,
 	.readiness = readiness,
 	.status = status,
 };

@@ -89,6 +89,23 @@ class OneNode(Case):
         c.command(1, "incident", "note", number, "it was not", "--unplanned")
         self.assertEqual(self.month("db")["downtime_sec"], before)
 
+    def test_labels_select_in_one_project(self):
+        self.c.apply(1, "{kind: project, name: shop}\n---\n"
+                        "{kind: vm, name: cash, project: shop, memory: 64MiB, run: false, labels: {app: pos}}")
+        for name, args, warning in (("here", (), "covers 0 VMs of project 'default'.* --project shop"),
+                                    ("there", ("--project", "shop"), "^$")):
+            done = self.c.command(1, "maintenance", "start", "--label", "app=pos", "--for", "1h", "--name", name, *args)
+            self.addCleanup(self.c.command, 1, "maintenance", "end", name)
+            self.assertRegex(done.stderr, warning)
+
+    def test_only_an_admin_ends_a_window_of_the_site(self):
+        olga = self.context("olga", "--role", "operator")
+        self.start_window("power", "--all")
+        for args in (("maintenance", "end", "power"), ("maintenance-window", "rm", "power"),
+                     ("maintenance-window", "set", "power", "site=false", "match-labels.a=b")):
+            self.assertIn("role admin", self.c.refusal(1, *args, *olga).stderr)
+        self.kedge("maintenance", "end", "power")
+
     def test_rights_and_refusals(self):
         c = self.c
         c.apply(1, "kind: project\nname: lab\n")
