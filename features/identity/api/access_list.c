@@ -5,42 +5,75 @@
 #include "agent/api/kinds.h"
 #include "base/date.h"
 #include "features/identity/api/feature.h"
+#include "features/identity/api/logins.h"
+#include "features/identity/api/people.h"
+#include "features/identity/api/session_rows.h"
 #include "features/identity/api/token_expiry.h"
 #include "features/identity/kinds/identity_provider.h"
+#include "features/identity/kinds/login_policy.h"
 #include "features/identity/kinds/role_grant.h"
 #include "store/cluster/pki.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define SUBJECT_BYTES (NAME_BYTES_MAX + 2 * IDENTITY_TEXT_BYTES_MAX + 32)
+
+struct access_row {
+	const char *name, *by, *id;
+	struct principal who;
+	usec_t expires;
+	usec_t last_used; /* 0: unknown */
+	const char *subject, *alias, *source;
+};
+
+static void pack_time(struct pack *p, const char *key, usec_t time)
+{
+	char text[32];
+
+	pack_kv_str(p, key,
+		    time && time != USEC_INFINITY && date_format(time, DATE_UTC, text, sizeof text) ? text : NULL);
+}
+
+static void pack_text(struct pack *p, const char *key, const char *text)
+{
+	pack_kv_str(p, key, text && text[0] ? text : NULL);
+}
+
+static void pack_access(struct pack *p, const struct access_row *row)
+{
+	const struct principal *who = &row->who;
+	struct buf roles = {0};
+
+	if (row->expires <= clock_cluster())
+		return;
+	if (who->role != NET_ROLE_MEMBER)
+		buf_printf(&roles, "%s%s", principal_role_name(who),
+			   who->is_auditor && who->role == NET_ROLE_OPERATOR ? ", auditor" : "");
+	for (size_t i = 0; i < who->n_grants; i++)
+		buf_printf(&roles, "%s%s in %s", roles.len ? ", " : "", role_name(who->grants[i].role),
+			   who->grants[i].project);
+	buf_printf(&roles, "%s", roles.len ? "" : USER_ROLE_NONE);
+	buf_append(&roles, "", 1);
+	pack_map(p);
+	pack_kv_str(p, "name", row->name);
+	pack_kv_str(p, "by", row->by);
+	pack_kv_str(p, "id", row->id);
+	pack_kv_str(p, "roles", (char *)roles.data);
+	pack_time(p, "expires", row->expires);
+	pack_time(p, "last_used", row->last_used);
+	pack_text(p, "subject", row->subject);
+	pack_text(p, "alias", row->alias);
+	pack_text(p, "source", row->source);
+	pack_end(p);
+	buf_free(&roles);
+}
 
 static void pack_row(struct pack *p, const char *name, const char *by, const char *id, struct principal who,
 		     usec_t expires)
 {
-	struct buf roles = {0};
-	char time[32];
-
-	if (who.role != NET_ROLE_MEMBER)
-		buf_printf(&roles, "%s%s", principal_role_name(&who),
-			   who.is_auditor && who.role == NET_ROLE_OPERATOR ? ", auditor" : "");
-	for (size_t i = 0; i < who.n_grants; i++)
-		buf_printf(&roles, "%s%s in %s", roles.len ? ", " : "", role_name(who.grants[i].role),
-			   who.grants[i].project);
-	buf_printf(&roles, "%s", roles.len ? "" : USER_ROLE_NONE);
-	buf_append(&roles, "", 1);
-	if (expires > clock_cluster()) {
-		pack_map(p);
-		pack_kv_str(p, "name", name);
-		pack_kv_str(p, "by", by);
-		pack_kv_str(p, "id", id);
-		pack_kv_str(p, "roles", (char *)roles.data);
-		pack_kv_str(p, "expires",
-			    expires != USEC_INFINITY && date_format(expires, DATE_UTC, time, sizeof time) ? time
-													  : NULL);
-		pack_end(p);
-	}
-	buf_free(&roles);
+	pack_access(p, &(struct access_row){.name = name, .by = by, .id = id, .who = who, .expires = expires});
 }
 
 static struct principal with_role(const char *role, const char *project)
@@ -69,7 +102,12 @@ static void pack_token(struct api *api, const void *spec, struct pack *p)
 		return;
 	who = users_rights(&user);
 	principal_restrict(&who, token->only_project, users_role_named(token->role));
-	pack_row(p, user.name, user_token_kind.name, token->name, who, token_expiry(api, token));
+	pack_access(p, &(struct access_row){.name = user.name,
+					    .by = user_token_kind.name,
+					    .id = token->name,
+					    .who = who,
+					    .expires = token_expiry(api, token),
+					    .last_used = token_last_use(api, token)});
 }
 
 static void pack_grant(struct api *api KEDGE_UNUSED, const void *spec, struct pack *p)
@@ -131,6 +169,54 @@ static void pack_certificates(struct api *api, struct pack *p)
 	free(rows);
 }
 
+/* False: @p admits nobody. A provider's user without roles is listed, because a rule may apply at another address. */
+static bool load_rights(struct api *api, struct presence *p, struct principal *ret)
+{
+	const struct identity_provider *provider;
+	struct auth_session session = p->session;
+
+	session.identity = p->identity.provider[0] ? &p->identity : NULL;
+	if (strcmp(p->kind, SESSION_KIND) == 0 && people_session_has_ended(api, &session))
+		return false;
+	if (!session.identity)
+		return users_session_rights(api, &p->session, ret);
+	provider = providers_find(api, p->identity.provider);
+	if (identity_principal(api, &p->identity, p->session.source, ret, NULL) < 0)
+		ret->role = NET_ROLE_MEMBER;
+	return provider && !provider->spec.disabled && !logins_is_too_old(api, p->session.user, p->session.created);
+}
+
+/* The stored last use is up to a tenth of the timeout behind. */
+static bool is_idle(struct api *api, const struct presence *p)
+{
+	struct login_policy_spec policy;
+
+	return strcmp(p->kind, SESSION_KIND) == 0 && kind_load(api, &login_policy_ops, LOGIN_POLICY_NAME, &policy) &&
+	       policy.idle_timeout > 0 && clock_cluster() >= p->last_used + policy.idle_timeout * 6 / 5;
+}
+
+static void pack_present(struct api *api, struct pack *out)
+{
+	size_t n;
+	struct presence *all = people_present(api, &n);
+
+	for (struct presence *p = all; p < all + n; p++) {
+		struct access_row row = {.name = p->session.user,
+					 .by = p->kind,
+					 .id = p->row,
+					 .expires = p->session.expires,
+					 .last_used = p->last_used,
+					 .subject = p->identity.subject,
+					 .alias = p->identity.alias,
+					 .source = p->session.source};
+
+		p->row[PEOPLE_ID_LENGTH] = '\0';
+		if (load_rights(api, p, &row.who) && !is_idle(api, p))
+			pack_access(out, &row);
+	}
+	free(all);
+}
+
 int method_access_list(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
 		       struct err *e KEDGE_UNUSED)
 {
@@ -139,6 +225,7 @@ int method_access_list(struct api *api, const struct msgpack_object *params KEDG
 	pack_array(out);
 	pack_each(api, &user_ops, pack_password, out);
 	pack_each(api, &user_token_ops, pack_token, out);
+	pack_present(api, out);
 	pack_certificates(api, out);
 	pack_each(api, &role_grant_ops, pack_grant, out);
 	pack_each(api, &identity_provider_ops, pack_rules, out);

@@ -5,8 +5,10 @@
 #include "agent/api/requests/dry_run.h"
 #include "features/audit/api/audit.h"
 #include "features/identity/api/directory.h"
-#include "features/identity/api/idle.h"
+#include "features/identity/api/last_use.h"
+#include "features/identity/api/listed_sessions.h"
 #include "features/identity/api/logins.h"
+#include "features/identity/api/people.h"
 #include "features/identity/api/role_grants.h"
 #include "features/identity/api/second_factor.h"
 #include "features/identity/api/shared_sessions.h"
@@ -53,7 +55,7 @@ static const struct method methods[] = {
 	{"login.list", METHOD_READ, VERB_READ, LOGIN_KIND, .is_strict = true, .read = method_login_list,
 	 .after = "token.seed", .summary = "List the logins"},
 	{"login.revoke", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_login_revoke, .is_strict = true,
-	 .change = method_login_revoke, .summary = "Revoke logins by ID or by user"},
+	 .change = method_login_revoke, .summary = "Revoke one login or web session, or all that a person holds"},
 	{"login.end", METHOD_LOCAL, VERB_READ, "cluster", .is_strict = true, .local = method_login_end,
 	 .scope = SCOPE_FILTERED, .summary = "End the login of this connection"},
 	{"login.add", METHOD_DERIVED, VERB_READ, "cluster", .is_internal = true, .change = method_login_add,
@@ -72,6 +74,7 @@ static bool step(struct api *api)
 {
 	providers_step(api);
 	second_factor_step(api, clock_boottime());
+	listed_sessions_step(api, users_sessions(api));
 	shared_sessions_step(api);
 	user_credentials_step(api, clock_boottime());
 	role_grants_step(api, clock_boottime());

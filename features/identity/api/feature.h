@@ -22,6 +22,7 @@ struct identity_feature_state {
 	bool shares_sessions;
 	struct session_change *session_changes;
 	usec_t next_session_deletion;
+	usec_t next_session_comparison; /* listed_sessions.c */
 };
 
 /* Indexes into identity_alerts. */

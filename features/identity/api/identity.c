@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Turns an identity into a principal. */
+ * Turns an identity into a principal, or into stored bytes. */
 #include "features/identity/api/identity.h"
 
 #include "features/identity/api/role_grants.h"
@@ -29,4 +29,13 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 		return identity_explain(p, id, source, e);
 	*ret = who;
 	return 0;
+}
+
+void identity_encode(struct api *api, const struct identity *id, struct buf *ret)
+{
+	struct identity stored = *id;
+
+	if (store_level(api->store) < FEATURE_STABLE_PEOPLE)
+		stored.subject[0] = stored.alias[0] = '\0';
+	message_encode(&identity_type, &stored, ret);
 }

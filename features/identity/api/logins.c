@@ -1,37 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The logins in the cluster state. A row's spec is {user, source, created, expires, ca, bytes}, and its secret
- * part is {identity}.
- *
- * Web sessions may be in memory only. Revoking a user therefore also writes a row of REVOCATION_KIND, whose revision
- * ends the sessions that began earlier. */
+ * part is {identity}. */
 #include "features/identity/api/logins.h"
 
 #include "agent/api/requests/ctl_internal.h"
-#include "agent/api/objects/effects.h"
 #include "agent/api/kinds.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
-#include "features/identity/auth/auth.h"
+#include "features/identity/api/last_use.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
-#define LOGINS_MAX      512
 #define LOGINS_PER_USER 8
 #define SPEC_BYTES      512 /* of a row, at most */
 #define LOGOUT_BYTES    256 /* of a login.end request, at most */
-#define REVOCATION_KIND "login-revocation"
-#define REVOCATION_TIME (USEC_PER_SEC * 25 * 3600) /* longer than any session */
 #define LOG_IN_AGAIN    "log in again (kedge login)"
-
-const struct param params_login_revoke[] = {
-	{"id", PARAM_STRING, "the ID of one login", .level = FEATURE_IDENTITY},
-	{"user", PARAM_STRING, "revoke all logins and web sessions of this PROVIDER/USER", .level = FEATURE_IDENTITY},
-	{0},
-};
 
 struct row {
 	char id[NAME_BYTES_MAX];
@@ -75,6 +60,17 @@ static bool load_identity(struct api *api, const char *id, struct identity *ret)
 		message_decode(&identity_type, bytes, n, ret, NULL) == 0;
 	unpack_free(&u);
 	buf_free(&stored);
+	return found;
+}
+
+bool logins_load(struct api *api, const char *id, struct auth_session *ret, struct identity *ret_identity)
+{
+	struct row row;
+	bool found = load_row(api, id, &row) && load_identity(api, id, ret_identity);
+
+	*ret = (struct auth_session){.created = row.created, .expires = row.expires};
+	memcpy(ret->user, row.user, sizeof ret->user);
+	memcpy(ret->source, row.source, sizeof ret->source);
 	return found;
 }
 
@@ -125,22 +121,9 @@ static bool is_too_old(const struct identity_provider *provider, usec_t created)
 	return provider && clock_cluster() >= created + provider->spec.session_lifetime;
 }
 
-static struct resource_key revocation_key(const char *user)
+bool logins_is_too_old(struct api *api, const char *user, usec_t created)
 {
-	char digest[DIGEST_BYTES_MAX];
-
-	auth_digest(user, digest);
-	digest[32] = '\0';
-	return resource_key(REVOCATION_KIND, digest);
-}
-
-bool logins_session_has_ended(struct api *api, const char *user, usec_t created, uint64_t index)
-{
-	struct resource_key key = revocation_key(user);
-	struct store_resource row;
-
-	return is_too_old(provider_of(api, user), created) ||
-	       (store_resource(api->store, key.kind, key.name, &row) && row.revision > index);
+	return is_too_old(provider_of(api, user), created);
 }
 
 bool logins_has_ended(struct api *api, const struct net_identity *certificate)
@@ -171,6 +154,7 @@ int logins_authenticate(struct api *api, const struct net_identity *certificate,
 		return err_set(e, PROTO_E_DENIED, "the login was revoked or has expired: " LOG_IN_AGAIN);
 	if (clock_cluster() >= row.expires || is_too_old(provider_of(api, row.user), row.created))
 		return err_set(e, PROTO_E_DENIED, "the login has expired: " LOG_IN_AGAIN);
+	last_use_note_login(api, id, row.created);
 	if (identity_principal(api, &identity, source, ret, e) < 0)
 		return PROTO_E_DENIED;
 	principal_set_credential(ret, LOGIN_KIND, id);
@@ -248,7 +232,7 @@ void logins_add(struct ctl *ctl, const struct principal *who, const char *id, co
 	struct buf encoded = {0};
 
 	relayed.is_relayed = true;
-	message_encode(&identity_type, identity, &encoded);
+	identity_encode(ctl->api, identity, &encoded);
 	call_change(ctl_caller_as(ctl, &relayed), "login.add",
 		    ARGS(ARG_STR("id", id), ARG_U64("lifetime", lifetime),
 			 ARG_MAP("secret", ARGS(ARG_BIN("identity", encoded.data, encoded.len)))),
@@ -326,7 +310,7 @@ int method_login_added(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
-/* ---- listing and revoking ---- */
+/* ---- listing, and logging out ---- */
 
 void logins_pack_addresses(struct api *api, struct pack *p)
 {
@@ -370,95 +354,12 @@ int method_login_list(struct api *api, const struct msgpack_object *params KEDGE
 		pack_kv_str(out, "source", row->source);
 		pack_time(out, "created", row->created);
 		pack_time(out, "expires", row->expires);
+		pack_time(out, "last_used", last_use_stored(api, LOGIN_KIND, row->id, row->created));
 		pack_end(out);
 	}
 	pack_end(out);
 	pack_end(out);
 	free(rows);
-	return 0;
-}
-
-static void delete_old_revocations(struct api *api, struct change *c)
-{
-	char(*names)[NAME_BYTES_MAX] = xcalloc(LOGINS_MAX, sizeof *names);
-	size_t n = store_resource_names(api->store, REVOCATION_KIND, "", names, LOGINS_MAX);
-
-	for (size_t i = 0; i < n; i++) {
-		struct buf stored = {0};
-		usec_t expires = 0;
-		struct unpack u;
-
-		(void)store_resource_part(api->store, REVOCATION_KIND, names[i], RESOURCE_SPEC, &stored);
-		(void)unpack_u64(unpack_key(kind_open(&u, &stored), "expires"), &expires);
-		if (expires <= clock_cluster())
-			change_add(c, &command_resource_delete_type,
-				   &(struct command_resource_delete){resource_key(REVOCATION_KIND, names[i])});
-		unpack_free(&u);
-		buf_free(&stored);
-	}
-	free(names);
-}
-
-static void end_web_sessions(struct api *api, const char *user, struct change *c)
-{
-	struct command_resource_put body = {
-		.key = revocation_key(user), .project = PROJECT_DEFAULT, .limit = LOGINS_MAX};
-	struct buf spec = {0};
-	struct pack p = {.out = &spec};
-
-	delete_old_revocations(api, c);
-	pack_map(&p);
-	pack_kv_u64(&p, "expires", clock_cluster() + REVOCATION_TIME);
-	pack_end(&p);
-	body.spec = (struct message_bin){spec.data, spec.len};
-	change_add(c, &command_resource_put_type, &body);
-	change_require_level(c, FEATURE_IDENTITY);
-	buf_free(&spec);
-}
-
-/* A directory's users are named by their sAMAccountName in lower case. */
-static void normalize_user(struct api *api, char *user)
-{
-	const struct identity_provider *provider = provider_of(api, user);
-	char *name = strchr(user, IDENTITY_SEPARATOR), *at = strrchr(user, '@');
-
-	if (!name || !provider || identity_provider_is_oidc(provider))
-		return;
-	if (at && strcasecmp(at + 1, provider->spec.ldap.domain) == 0)
-		*at = '\0';
-	for (; *name; name++)
-		*name = (char)tolower((unsigned char)*name);
-}
-
-int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
-{
-	const struct msgpack_object *id = unpack_key(params, "id"), *user = unpack_key(params, "user");
-	struct pack out = {.out = &c->result};
-	char wanted[PRINCIPAL_BYTES_MAX];
-	struct row *rows;
-	size_t n;
-
-	if (!id == !user || !unpack_str(id ? id : user, wanted, sizeof wanted))
-		return err_set(e, PROTO_E_INVALID, "login.revoke: specify either id or user");
-	if (user)
-		normalize_user(api, wanted);
-	rows = load_rows(api, &n);
-	for (size_t i = 0; i < n; i++)
-		if (strcmp(id ? rows[i].id : rows[i].user, wanted) == 0) {
-			add_deletion(&rows[i], c);
-			effect_add(c->effects, EFFECT_REMOVE, LOGIN_KIND, rows[i].id, "of %s is revoked", rows[i].user);
-		}
-	free(rows);
-	if (c->n_bodies == 0 && (id || !strchr(wanted, IDENTITY_SEPARATOR) || !provider_of(api, wanted)))
-		return err_set(e, PROTO_E_NOT_FOUND,
-			       "no login matches '%s': expected an ID or PROVIDER/USER (kedge login ls)", wanted);
-	pack_map(&out);
-	pack_kv_u64(&out, "revoked", c->n_bodies);
-	pack_end(&out);
-	if (user) {
-		end_web_sessions(api, wanted, c);
-		effect_add(c->effects, EFFECT_REMOVE, "user", wanted, "loses any web sessions");
-	}
 	return 0;
 }
 

@@ -10,6 +10,9 @@
 
 #define LOGIN_KIND     "login" /* in the table `resources`, but not a registered kind, so apply cannot write it */
 #define LOGIN_ID_BYTES 17
+#define LOGINS_MAX     512
+
+struct auth_session;
 
 /* ---- logins.c: the rows ---- */
 
@@ -25,8 +28,11 @@ enum login_admission logins_admit(struct api *api, struct net_conn *conn, const 
 /* Is the login revoked or expired, or its provider gone or disabled? Cheap enough for every open connection. */
 bool logins_has_ended(struct api *api, const struct net_identity *certificate);
 
-/* The same for a web session of @user that began at @created on the cluster's clock, and at the log index @index. */
-bool logins_session_has_ended(struct api *api, const char *user, usec_t created, uint64_t index);
+/* Is what @user began at @created older than the provider's lifetime, which may have been lowered since? */
+bool logins_is_too_old(struct api *api, const char *user, usec_t created);
+
+/* The user, source and times of the row @id, and its identity. False: there is no such row. */
+bool logins_load(struct api *api, const char *id, struct auth_session *ret, struct identity *ret_identity);
 
 /* Log the row @id for @identity, whose principal is @who. The result is {index}. */
 void logins_add(struct ctl *ctl, const struct principal *who, const char *id, const struct identity *identity,
@@ -35,10 +41,7 @@ void logins_add(struct ctl *ctl, const struct principal *who, const char *id, co
 /* Pack the key "addresses" with those of the nodes, this one's first. */
 void logins_pack_addresses(struct api *api, struct pack *p);
 
-extern const struct param params_login_revoke[];
-
 int method_login_list(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
-int method_login_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_login_add(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 int method_login_added(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 void method_login_end(struct api *api, struct request *r);

@@ -16,7 +16,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #define LOOK_EVERY (250 * USEC_PER_MS)
 #define ACTOR      "expiry" /* events say "deleted by expiry" */
@@ -154,7 +153,10 @@ static bool covers(const struct role_grant_spec *g, const struct identity_provid
 		return false;
 	if (g->provider_group[0])
 		return identity_has_group(provider, id, g->provider_group);
-	return (identity_provider_is_oidc(provider) ? strcmp : strcasecmp)(g->provider_user, id->user) == 0;
+	if (id->subject[0] && strcmp(g->provider_user, id->subject) == 0)
+		return true;
+	return identity_provider_is_oidc(provider) ? strcmp(g->provider_user, id->user) == 0
+						   : identity_name_equals(g->provider_user, id->user);
 }
 
 void role_grants_add_for_identity(struct api *api, const struct identity_provider *provider, const struct identity *id,

@@ -8,8 +8,10 @@
 
 #define SESSION_KIND "web-session" /* not a registered kind, so no user can read or write it */
 
-/* Pack the parameter `secret` of session.add. In a row, s->expires is by clock_cluster(). */
-void session_row_pack(const struct auth_session *s, struct pack *p);
+/* The name of the row of the session whose secret has @digest. */
+void session_row_name(const char *digest, char ret[NAME_BYTES_MAX]);
+/* Request the row @id for @s, once. In a row, s->expires is by clock_cluster(). */
+void session_row_submit(struct api *api, const char *id, const struct auth_session *s, usec_t lifetime);
 /* False: there is no such row. ret->identity is NULL or @room. */
 bool session_row_load(struct api *api, const char *id, struct auth_session *ret, struct identity *room);
 

@@ -18,6 +18,7 @@ struct session_change {
 	struct session_change *next;
 	char id[NAME_BYTES_MAX];
 	char random[AUTH_SECRET_BYTES]; /* "": the session has ended */
+	bool is_shared;
 	usec_t deadline;
 	shared_sessions_done done; /* NULL: nobody waits */
 	void *ctx;
@@ -29,7 +30,7 @@ void shared_sessions_id(const char *secret, char ret[NAME_BYTES_MAX])
 
 	(void)snprintf(random, sizeof random, "%.64s", secret);
 	auth_digest(random, digest);
-	(void)snprintf(ret, NAME_BYTES_MAX, "%.48s", digest);
+	session_row_name(digest, ret);
 }
 
 static struct session_change *expect(struct api *api, shared_sessions_done done, void *ctx)
@@ -58,20 +59,19 @@ void shared_sessions_enable(struct api *api, bool is_enabled)
 
 void shared_sessions_add(struct api *api, struct auth_session s, usec_t lifetime, shared_sessions_done done, void *ctx)
 {
-	struct buf row = {0};
+	bool is_shared = identity_state(api)->shares_sessions;
 	struct session_change *c;
 
-	if (!identity_state(api)->shares_sessions || !node_lease_valid(api->node)) {
+	if ((!is_shared && store_level(api->store) < FEATURE_STABLE_PEOPLE) || !node_lease_valid(api->node)) {
 		done(ctx, NULL);
 		return;
 	}
 	c = expect(api, done, ctx);
 	auth_secret_new(c->random);
 	shared_sessions_id(c->random, c->id);
-	s.expires = clock_cluster() + lifetime;
-	session_row_pack(&s, &(struct pack){.out = &row});
-	call_change(api_caller(api), "session.add", ARGS(ARG_STR("id", c->id), ARG_PACKED("secret", &row)), NULL, NULL);
-	buf_free(&row);
+	c->is_shared = is_shared;
+	s.node = is_shared ? 0 : api->self;
+	session_row_submit(api, c->id, &s, lifetime);
 }
 
 int shared_sessions_find(struct api *api, const char *secret, struct auth_session *ret, struct identity *room)
@@ -82,7 +82,7 @@ int shared_sessions_find(struct api *api, const char *secret, struct auth_sessio
 		return PROTO_E_DENIED;
 	shared_sessions_id(secret, id);
 	if (session_row_load(api, id, ret, room))
-		return clock_cluster() < ret->expires && !is_changing(api, id) ? 0 : PROTO_E_DENIED;
+		return !ret->node && clock_cluster() < ret->expires && !is_changing(api, id) ? 0 : PROTO_E_DENIED;
 	return store_applied(api->store) < strtoull(secret + AUTH_SECRET_BYTES, NULL, 10) ? PROTO_E_NO_LEADER
 											  : PROTO_E_DENIED;
 }
@@ -109,13 +109,20 @@ void shared_sessions_end(struct api *api, const char *secret, shared_sessions_do
 	submit_deletions(api);
 }
 
+void shared_sessions_delete(struct api *api, const char *id)
+{
+	if (!is_changing(api, id))
+		text_fit(expect(api, NULL, NULL)->id, NAME_BYTES_MAX, id);
+}
+
 void shared_sessions_end_all(struct api *api)
 {
 	char ids[AUTH_SESSIONS_MAX][NAME_BYTES_MAX];
+	struct auth_session s;
 
 	for (size_t i = 0, n = store_resource_names(api->store, SESSION_KIND, "", ids, ARRAY_LEN(ids)); i < n; i++)
-		if (!is_changing(api, ids[i]))
-			memcpy(expect(api, NULL, NULL)->id, ids[i], sizeof ids[i]);
+		if (session_row_load(api, ids[i], &s, NULL) && !s.node)
+			shared_sessions_delete(api, ids[i]);
 }
 
 static void notify(struct session_change *c, const char *secret)
@@ -134,7 +141,7 @@ static bool advance(struct api *api, struct session_change *c)
 
 	if (c->random[0] && exists) {
 		(void)snprintf(secret, sizeof secret, "%s.%llu", c->random, (unsigned long long)row.uid);
-		notify(c, secret);
+		notify(c, c->is_shared ? secret : c->random);
 	} else if ((!c->random[0] && !exists) || clock_boottime() >= c->deadline) {
 		notify(c, NULL);
 	}

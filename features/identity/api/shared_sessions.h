@@ -9,13 +9,14 @@
 /* Called exactly once, possibly at once, and after a few seconds at the latest. */
 typedef void (*shared_sessions_done)(void *ctx, const char *secret);
 
-/* The name that the row of the session with @secret has, if it is shared. */
+/* The name that the row of the session with @secret has. */
 void shared_sessions_id(const char *secret, char ret[NAME_BYTES_MAX]);
 
 /* Whether new sessions are shared. Existing ones stay valid. */
 void shared_sessions_enable(struct api *api, bool is_enabled);
 
-/* @done gets NULL if the session is not shared, as without a quorum. */
+/* @done gets NULL if the session has no row, as without a quorum. A secret without a dot is that of a session that is
+ * only listed (listed_sessions.h). In both cases, the caller keeps the session in memory. */
 void shared_sessions_add(struct api *api, struct auth_session s, usec_t lifetime, shared_sessions_done done, void *ctx);
 
 /* As session_row_load(). PROTO_E_NO_LEADER: this node cannot tell yet. PROTO_E_DENIED: unknown, ended or expired. */
@@ -24,6 +25,8 @@ int shared_sessions_find(struct api *api, const char *secret, struct auth_sessio
 
 /* A session that was found ends on this node at once, and on the others as soon as there is a quorum. */
 void shared_sessions_end(struct api *api, const char *secret, shared_sessions_done done, void *ctx);
+/* The same for the row @id, unless it is being added. */
+void shared_sessions_delete(struct api *api, const char *id);
 void shared_sessions_end_all(struct api *api);
 
 void shared_sessions_step(struct api *api);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A token's stored status is {used, refused}. Only the use of a renewing or an expired token is recorded, about once a
- * day, so that requests cost no log entries. */
+ * A token's stored status is {used, refused}. A use is recorded about once an hour, and a refusal once a day, so that
+ * requests cost no log entries. */
 #include "features/identity/api/token_expiry.h"
 
 #include "agent/api/kinds.h"
@@ -8,6 +8,7 @@
 #include "features/identity/api/feature.h"
 
 #define DAY            (USEC_PER_SEC * 86400)
+#define HOUR           (USEC_PER_SEC * 3600)
 #define NOTICE         (21 * DAY)                    /* or a quarter of the lifetime */
 #define SHORT_LIFETIME (7 * DAY - 60 * USEC_PER_SEC) /* its two times are not taken together */
 #define REFUSAL_MEMORY (8 * DAY)                     /* for a weekly client */
@@ -45,6 +46,11 @@ usec_t token_expiry(struct api *api, const struct user_token_spec *token)
 	return times_of(api, token).expiry;
 }
 
+usec_t token_last_use(struct api *api, const struct user_token_spec *token)
+{
+	return times_of(api, token).used;
+}
+
 /* 0: the token is meant to expire soon. */
 static usec_t notice_of(const struct user_token_spec *token)
 {
@@ -54,10 +60,13 @@ static usec_t notice_of(const struct user_token_spec *token)
 	return lifetime < SHORT_LIFETIME ? 0 : lifetime / 4 < NOTICE ? lifetime / 4 : NOTICE;
 }
 
-static bool is_worth_recording(const struct user_token_spec *token, const struct token_times *t, usec_t now)
+static bool is_worth_recording(struct api *api, const struct user_token_spec *token, const struct token_times *t,
+			       usec_t now)
 {
 	if (now >= t->expiry)
 		return notice_of(token) && now >= t->refused + DAY;
+	if (store_level(api->store) >= FEATURE_STABLE_PEOPLE && now >= t->used + HOUR)
+		return true;
 	return token->renew && (now >= t->used + DAY || now >= t->used + token->renew / RENEWALS_MIN);
 }
 
@@ -71,7 +80,7 @@ bool token_expiry_admits(struct api *api, const struct user_token_spec *token)
 	struct token_times t = times_of(api, token);
 	usec_t now = clock_cluster();
 
-	if (is_worth_recording(token, &t, now) && identity_state(api)->n_token_reports < REPORTS_MAX &&
+	if (is_worth_recording(api, token, &t, now) && identity_state(api)->n_token_reports < REPORTS_MAX &&
 	    store_level(api->store) >= FEATURE_TOKEN_USE) {
 		identity_state(api)->n_token_reports++;
 		call_change(api_caller(api), "user.token_seen", ARGS(ARG_STR("name", token->name)), recorded_cb, api);
@@ -94,7 +103,7 @@ int method_user_token_seen(struct api *api, const struct msgpack_object *params,
 	    !kind_load(api, &user_token_ops, body.key.name, &token))
 		return err_set(e, PROTO_E_NOT_FOUND, "token '%s' not found", body.key.name);
 	t = times_of(api, &token);
-	if (!is_worth_recording(&token, &t, now))
+	if (!is_worth_recording(api, &token, &t, now))
 		return 0;
 	*(now < t.expiry ? &t.used : &t.refused) = now;
 	call_params(ARGS(ARG_U64("used", t.used), ARG_U64("refused", t.refused)), &status);

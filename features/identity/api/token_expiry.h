@@ -8,6 +8,8 @@
 #include "features/identity/kinds/user.h"
 
 usec_t token_expiry(struct api *api, const struct user_token_spec *token);
+/* 0: none is recorded. */
+usec_t token_last_use(struct api *api, const struct user_token_spec *token);
 /* A client has presented @token. False: it has expired. */
 bool token_expiry_admits(struct api *api, const struct user_token_spec *token);
 int method_user_token_seen(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);

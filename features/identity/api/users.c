@@ -7,9 +7,10 @@
 #include "features/identity/api/directory.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/identity.h"
-#include "features/identity/api/idle.h"
+#include "features/identity/api/last_use.h"
 #include "agent/api/kinds.h"
-#include "features/identity/api/logins.h"
+#include "features/identity/api/listed_sessions.h"
+#include "features/identity/api/people.h"
 #include "features/identity/api/role_grants.h"
 #include "features/identity/api/second_factor.h"
 #include "features/identity/api/shared_sessions.h"
@@ -68,6 +69,11 @@ static struct users *users_of(struct api *api)
 		identity_state(api)->users->names.seed = random_u64();
 	}
 	return identity_state(api)->users;
+}
+
+struct auth_sessions *users_sessions(struct api *api)
+{
+	return &users_of(api)->sessions;
 }
 
 struct users *users_free(struct users *users)
@@ -199,6 +205,11 @@ static bool load_session(struct api *api, const struct auth_session *s, struct p
 	       load_user(api, s->user, ret);
 }
 
+bool users_session_rights(struct api *api, const struct auth_session *s, struct principal *ret)
+{
+	return load_session(api, s, ret);
+}
+
 /* NET_ROLE_NONE: the session is no longer valid. */
 static enum net_role role_of_session(struct api *api, const struct auth_session *s)
 {
@@ -242,15 +253,15 @@ static int authenticate_session(struct api *api, const char *secret, const char 
 		return err_set(e, rc, NOT_RECEIVED);
 	if (rc == 0 && !apply_policy(api, secret, &s, use))
 		(void)err_set(e, PROTO_E_DENIED, "the session was idle for too long: log in again");
-	else if (rc == 0 && s.identity && !logins_session_has_ended(api, s.user, s.created, s.index))
+	else if (rc == 0 && (listed_sessions_has_ended(api, &s) || people_session_has_ended(api, &s)))
+		(void)err_set(e, PROTO_E_DENIED, "the session was revoked or has expired: log in again");
+	else if (rc == 0 && s.identity)
 		return identity_principal(api, s.identity, from, ret, e);
-	else if (rc == 0 && !s.identity && load_session(api, &s, ret))
+	else if (rc == 0 && load_session(api, &s, ret))
 		return 0;
 	else
-		(void)err_set(e, PROTO_E_DENIED, "%s",
-			      s.identity
-				      ? "the session was revoked or has expired: log in again"
-				      : "the credential is unknown or has expired: log in again, or check the token");
+		(void)err_set(e, PROTO_E_DENIED,
+			      "the credential is unknown or has expired: log in again, or check the token");
 	if (local)
 		auth_sessions_remove(&users_of(api)->sessions, local);
 	else if (rc == 0)
@@ -263,8 +274,8 @@ void users_name_session(const char *secret, struct principal *who)
 	char id[NAME_BYTES_MAX];
 
 	shared_sessions_id(secret, id);
-	id[16] = '\0';
-	principal_set_credential(who, "web-session", id);
+	id[PEOPLE_ID_LENGTH] = '\0';
+	principal_set_credential(who, SESSION_KIND, id);
 }
 
 int users_authenticate(struct api *api, const char *secret, const char *from, struct users_use *use,
@@ -346,6 +357,7 @@ void users_logout(struct api *api, const char *secret, reply_fn done, void *ctx)
 	const struct auth_session *local = find_session(api, secret, false);
 	struct auth_session shared;
 	int rc = shared_sessions_find(api, secret, &shared, NULL);
+	bool has_row = rc == 0 || (local && local->is_listed);
 	struct waiting *w;
 
 	if (rc == PROTO_E_NO_LEADER) {
@@ -356,26 +368,29 @@ void users_logout(struct api *api, const char *secret, reply_fn done, void *ctx)
 		auth_sessions_remove(&users_of(api)->sessions, local);
 	w = xcalloc(1, sizeof *w);
 	*w = (struct waiting){.done = done, .ctx = ctx};
-	if (rc == 0)
+	if (has_row)
 		shared_sessions_end(api, secret, ended_cb, w);
 	else
 		ended_cb(w, NULL);
 }
 
-static void begun_cb(void *ctx, const char *shared)
+static void begun_cb(void *ctx, const char *secret)
 {
 	char local[AUTH_SECRET_BYTES], expires[USER_TIME_BYTES];
 	struct buf response = {0};
 	struct pack p = {.out = &response};
 	struct waiting *w = ctx;
 
-	if (shared)
+	w->session.is_listed = secret != NULL;
+	if (secret && strchr(secret, '.'))
 		free(w->session.identity);
+	else if (secret)
+		auth_sessions_insert(&users_of(w->api)->sessions, &w->session, clock_boottime(), secret);
 	else
 		auth_sessions_add(&users_of(w->api)->sessions, &w->session, clock_boottime(), local);
 	users_format_time(w->lifetime, expires);
 	ctl_begin_result(&p);
-	pack_kv_str(&p, "session", shared ? shared : local);
+	pack_kv_str(&p, "session", secret ? secret : local);
 	pack_kv_str(&p, "user", w->session.user);
 	pack_kv_str(&p, "role", role_name(w->role));
 	pack_kv_str(&p, "expires", expires);
@@ -388,6 +403,7 @@ static void begin_session(struct api *api, struct auth_session session, enum net
 	struct waiting *w = xcalloc(1, sizeof *w);
 
 	session.is_code = false;
+	session.index = store_applied(api->store);
 	session.created = clock_cluster();
 	session.expires = clock_boottime() + lifetime;
 	*w = (struct waiting){api, done, ctx, session, role, lifetime};
@@ -401,11 +417,12 @@ static void admit(struct api *api, struct auth_session session, reply_fn done, v
 
 bool users_admit_identity(struct api *api, const struct identity *id, const char *from, reply_fn done, void *ctx)
 {
-	struct auth_session session = {.index = store_applied(api->store)};
+	struct auth_session session = {0};
 	struct principal who;
 	struct err e = {0};
 
 	identity_name(id, session.user);
+	text_fit(session.source, sizeof session.source, from);
 	if (identity_principal(api, id, from, &who, &e) < 0) {
 		api->refused(api->ctx, from, "a user of an identity provider has no rights");
 		users_refuse(&e, session.user, e.text, done, ctx);
@@ -419,7 +436,7 @@ bool users_admit_identity(struct api *api, const struct identity *id, const char
 	return true;
 }
 
-static void redeem_code(struct api *api, const struct msgpack_object *value, reply_fn done, void *ctx)
+static void redeem_code(struct api *api, const struct msgpack_object *value, const char *from, reply_fn done, void *ctx)
 {
 	char code[AUTH_SECRET_BYTES];
 	const struct auth_session *found = unpack_str(value, code, sizeof code) ? find_session(api, code, true) : NULL;
@@ -430,6 +447,7 @@ static void redeem_code(struct api *api, const struct msgpack_object *value, rep
 		return;
 	}
 	session = *found;
+	text_fit(session.source, sizeof session.source, from);
 	auth_sessions_remove(&identity_state(api)->users->sessions, found);
 	admit(api, session, done, ctx);
 }
@@ -528,7 +546,7 @@ void users_login(struct api *api, const struct msgpack_object *params, const cha
 	struct login *l;
 
 	if (unpack_key(params, "code")) {
-		redeem_code(api, unpack_key(params, "code"), done, ctx);
+		redeem_code(api, unpack_key(params, "code"), from, done, ctx);
 		return;
 	}
 	if (directory_login(api, params, from, done, ctx))
@@ -536,6 +554,7 @@ void users_login(struct api *api, const struct msgpack_object *params, const cha
 	l = xcalloc(1, sizeof *l);
 	*l = (struct login){.work.data = l, .api = api, .done = done, .ctx = ctx};
 	(void)snprintf(l->from, sizeof l->from, "%s", from);
+	text_fit(l->session.source, sizeof l->session.source, from);
 	if (!unpack_str(unpack_key(params, "user"), l->session.user, NAME_BYTES_MAX) ||
 	    !unpack_str(unpack_key(params, "password"), l->password, sizeof l->password)) {
 		(void)err_set(&e, PROTO_E_INVALID, "expected a user of at most %d bytes and a password of at most %d",

@@ -11,6 +11,8 @@
 
 #define USERS_SECRET_BYTES_MAX 160 /* of a token or a session, terminated */
 
+struct auth_session;
+struct auth_sessions;
 struct identity;
 struct plan;
 struct trouble_list;
@@ -52,6 +54,12 @@ void users_logout(struct api *api, const char *secret, reply_fn done, void *ctx)
 
 /* End all sessions and one-time codes that this node accepts. */
 void users_end_sessions(struct api *api);
+
+/* The sessions and one-time codes in this node's memory. */
+struct auth_sessions *users_sessions(struct api *api);
+
+/* Fill in the zeroed @ret for a session without an identity. False: it is not valid. */
+bool users_session_rights(struct api *api, const struct auth_session *s, struct principal *ret);
 
 /* The permanent roles of @user; none while it is disabled. */
 struct principal users_rights(const struct user_spec *user);

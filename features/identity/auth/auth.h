@@ -46,9 +46,12 @@ struct auth_session {
 	/* Or what an identity provider said. auth_sessions_add() takes ownership, and releases it with free(). */
 	struct identity *identity;
 	usec_t created; /* clock_cluster() */
-	uint64_t index; /* with @identity: what the node had applied then */
+	uint64_t index; /* what the node had applied then */
+	char source[ADDRESS_BYTES_MAX];
+	uint64_t node;  /* in a row: the only node that accepts it; 0: all do */
+	bool is_listed; /* in memory: it has had a row */
 
-	char digest[DIGEST_BYTES_MAX]; /* private */
+	char digest[DIGEST_BYTES_MAX]; /* of the secret; set when it is added */
 };
 
 /* Zero-initialize. */
@@ -60,6 +63,8 @@ struct auth_sessions {
 /* [any] At a limit, this replaces the session that expires first: the user's own, if there is one. */
 void auth_sessions_add(struct auth_sessions *all, const struct auth_session *s, usec_t now,
 		       char ret_secret[AUTH_SECRET_BYTES]);
+/* [any] The same with a secret from auth_secret_new(). */
+void auth_sessions_insert(struct auth_sessions *all, const struct auth_session *s, usec_t now, const char *secret);
 /* [any] NULL: unknown or expired. Valid until the next change. */
 const struct auth_session *auth_sessions_find(const struct auth_sessions *all, const char *secret, usec_t now);
 void auth_sessions_remove(struct auth_sessions *all, const struct auth_session *s);

@@ -35,14 +35,19 @@ static void make_room(struct auth_sessions *all, const char *user, usec_t now)
 		auth_sessions_remove(all, first_own ? first_own : first);
 }
 
-void auth_sessions_add(struct auth_sessions *all, const struct auth_session *s, usec_t now,
-		       char ret_secret[AUTH_SECRET_BYTES])
+void auth_sessions_insert(struct auth_sessions *all, const struct auth_session *s, usec_t now, const char *secret)
 {
 	make_room(all, s->user, now);
 	all->v = xrealloc(all->v, (all->n + 1) * sizeof *s);
 	all->v[all->n] = *s;
+	auth_digest(secret, all->v[all->n++].digest);
+}
+
+void auth_sessions_add(struct auth_sessions *all, const struct auth_session *s, usec_t now,
+		       char ret_secret[AUTH_SECRET_BYTES])
+{
 	auth_secret_new(ret_secret);
-	auth_digest(ret_secret, all->v[all->n++].digest);
+	auth_sessions_insert(all, s, now, ret_secret);
 }
 
 const struct auth_session *auth_sessions_find(const struct auth_sessions *all, const char *secret, usec_t now)

@@ -4,8 +4,8 @@
 
 static void print_access(const struct msgpack_object *result)
 {
-	static const char *const titles[] = {"NAME", "BY", "ID", "ROLES", "EXPIRES"};
-	static const char *const keys[] = {"name", "by", "id", "roles", "expires"};
+	static const char *const titles[] = {"NAME", "BY", "ID", "ROLES", "EXPIRES", "LAST USED", "ALIAS"};
+	static const char *const keys[] = {"name", "by", "id", "roles", "expires", "last_used", "alias"};
 	const struct msgpack_object *rows = unpack_key(result, "access");
 	char text[CELL_BYTES];
 	struct table t;

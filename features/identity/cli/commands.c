@@ -20,8 +20,8 @@ static const struct command identity_commands[] = {
 	 "To list and revoke tokens: kedge user-token ls, kedge user-token rm ID.",
 	 "--role --expires --renew", 1, command_user_token},
 	{"access ls", "[--stale]", "list everyone who has access, and by which credential",
-	 "Lists passwords, tokens, certificates, role grants and the rules of identity providers, unless they\n"
-	 "have expired or are disabled. Root on a node always has access.",
+	 "Lists passwords, tokens, logins, web sessions, certificates, role grants and the rules of identity\n"
+	 "providers, unless they have expired or are disabled. Root on a node always has access.",
 	 "--stale", 0, command_access_ls},
 	{"user enrol-totp", "NAME", "turn on two-factor login for a user",
 	 "Shows a new key, on a terminal also as a QR code, and then prompts for a code from the authenticator\n"
@@ -32,10 +32,13 @@ static const struct command identity_commands[] = {
 	 "Ends the user's sessions. If the login policy has require-totp, the user must then enrol again.", "--dry-run",
 	 1 | PREVIEWS, command_user_reset_totp},
 	{"login ls", "[--stale]", "list the active logins, and print the command that users log in with",
-	 "Sessions of the web UI are not listed.", "--stale", 0, command_login_ls},
-	{"login rm", "[ID] [--user NAME] [--dry-run]", "revoke one login, or all logins and web sessions of a user",
-	 "The user can log in again, unless the identity provider or its rules prevent that.", "--user --dry-run",
-	 1 | MAY_LACK_LAST | PREVIEWS, command_login_rm},
+	 "kedge access ls also lists the sessions of the web UI.", "--stale", 0, command_login_ls},
+	{"login rm", "[ID] [--user NAME] [--dry-run]", "revoke one login or web session, or all that a person has",
+	 "  kedge login rm --user corp/anna.adler@example.com\n"
+	 "NAME is PROVIDER/ and any name or the stable ID of a person, in any case, or a local user, who also\n"
+	 "loses all tokens. A name that matches nothing is an error. kedge access ls shows names and IDs.\n"
+	 "The person can log in again until the account is disabled.",
+	 "--user --dry-run", 1 | MAY_LACK_LAST | PREVIEWS, command_login_rm},
 	/* After its subcommands, because the first match is used. */
 	{"login",
 	 "[ADDRESS] [--fingerprint SHA256 | --ca FILE] [--provider NAME] [--user NAME] [--expires 8h] "

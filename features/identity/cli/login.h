@@ -24,6 +24,9 @@ int command_login_rm(const struct args *args, struct err *e);
 /* False: the certificate of @target is not from kedge login. */
 bool login_describe(const struct rpc_target *target, struct net_identity *ret, usec_t *ret_expires);
 
+/* Is it from kedge login, and has kedge logout deleted its key? */
+bool login_has_logged_out(const struct rpc_target *target);
+
 /* Revoke the login of @target. 0 also if it has no login, or one that has ended. */
 int login_revoke(const struct rpc_target *target, usec_t timeout, struct err *e) KEDGE_MUST_CHECK;
 

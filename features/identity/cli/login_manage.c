@@ -33,13 +33,22 @@ static bool read_without_key(const char *path, struct buf *ret)
 	return true;
 }
 
-int login_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e)
+bool login_has_logged_out(const struct rpc_target *target)
 {
 	struct net_identity id;
 	struct buf text = {0};
 	usec_t expires;
+	bool ret = login_describe(target, &id, &expires) && !read_without_key(target->key, &text);
+
+	buf_free(&text);
+	return ret;
+}
+
+int login_explain_failure(const struct rpc_target *target, bool was_refused, struct err *e)
+{
+	struct net_identity id;
+	usec_t expires;
 	char time[32];
-	bool has_key;
 
 	if (!login_describe(target, &id, &expires)) {
 		if (was_refused)
@@ -48,10 +57,8 @@ int login_explain_failure(const struct rpc_target *target, bool was_refused, str
 				       "(kedge cert issue)");
 		return PROTO_E_UNREACHABLE;
 	}
-	has_key = read_without_key(target->key, &text);
-	buf_free(&text);
 	clock_format(expires, time, sizeof time);
-	if (!has_key)
+	if (login_has_logged_out(target))
 		return err_set(e, PROTO_E_DENIED, "you have logged out: log in again (kedge login)");
 	if (clock_wall() >= expires)
 		return err_set(e, PROTO_E_DENIED, "the login expired at %.19sZ: log in again (kedge login)", time);
@@ -156,28 +163,25 @@ int command_login_ls(const struct args *args, struct err *e)
 	return rc < 0 ? rc : 0;
 }
 
-static void warn_of_no_match(const struct args *args)
+/* A cluster that does not list all web sessions reports no number for them. */
+static void print_revoked(const struct args *args, const struct msgpack_object *result)
 {
-	struct buf users = {0};
-	const struct msgpack_object *logins;
-	struct rpc_answer answer = {0};
-	struct err ignored = {0};
+	const struct msgpack_object *person = unpack_at(unpack_key(result, "people"), 0);
+	bool counts_sessions = unpack_key(result, "sessions") != NULL;
+	char user[PRINCIPAL_BYTES_MAX];
 
-	print_warning("no CLI login matches '%s'; only web sessions with this name, if any, have ended", args->user);
-	logins = ask_call(args, ASK_READ, "login.list", NULL, &answer, &ignored) == 0
-			 ? unpack_key(answer.result, "logins")
-			 : NULL;
-	for (size_t i = 0; i < unpack_count(logins); i++) {
-		char user[CELL_BYTES], line[CELL_BYTES + 4];
-
-		(void)snprintf(line, sizeof line, "  %s\n", text_of(unpack_at(logins, i), "user", user, sizeof user));
-		if (users.len == 0 || !memmem(users.data, users.len, line, strlen(line)))
-			buf_printf(&users, "%s", line);
-	}
-	if (users.len > 0)
-		(void)fprintf(stderr, "These users have CLI logins:\n%.*s", (int)users.len, (const char *)users.data);
-	rpc_free(&answer);
-	buf_free(&users);
+	(void)printf("CLI logins revoked: %llu%s\n", (unsigned long long)number_of(result, "revoked"),
+		     args->user && !counts_sessions ? "; any web sessions with this name have ended" : "");
+	if (counts_sessions)
+		(void)printf("Web sessions ended: %llu\n", (unsigned long long)number_of(result, "sessions"));
+	if (!counts_sessions || !person)
+		return;
+	if (strchr(text_of(person, "user", user, sizeof user), '/'))
+		(void)printf("%s can log in again, unless the account is disabled at the provider.\n", user);
+	else
+		(void)printf(
+			"Tokens revoked: %llu\nAny password and certificates of %s still work (kedge access ls).\n",
+			(unsigned long long)number_of(result, "tokens"), user);
 }
 
 int command_login_rm(const struct args *args, struct err *e)
@@ -186,16 +190,18 @@ int command_login_rm(const struct args *args, struct err *e)
 	int rc;
 
 	if ((args->n_words > 0) == (args->user != NULL))
-		return err_set(e, PROTO_E_INVALID, "specify either an ID or --user (kedge login ls)");
+		return err_set(e, PROTO_E_INVALID, "specify either an ID or --user (kedge access ls)");
 	rc = ask_call(args, ASK_CHANGE, "login.revoke",
 		      ARGS(ARG_STR(args->user ? "user" : "id", args->user ? args->user : args->words[0])), &answer, e);
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);
 	else if (rc == 0)
-		(void)printf("CLI logins revoked: %llu%s\n", (unsigned long long)number_of(answer.result, "revoked"),
-			     args->user ? "; any web sessions with this name have ended" : "");
-	if (rc == 0 && args->user && number_of(answer.result, "revoked") == 0)
-		warn_of_no_match(args);
+		print_revoked(args, answer.result);
+	if (rc == 0 && args->user && number_of(answer.result, "revoked") == 0 && !unpack_key(answer.result, "sessions"))
+		print_warning(
+			"no CLI login matches '%s', and web sessions are not listed until the cluster's upgrade is "
+			"complete: check the name (kedge audit ls --action login)",
+			args->user);
 	rpc_free(&answer);
 	return rc;
 }

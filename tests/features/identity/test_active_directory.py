@@ -243,7 +243,7 @@ class ActiveDirectory(harness.ClusterCase):
         self.assertEqual(json.loads(laptop.finish(process, None).stdout)["user"], "corp/otto")
         self.assertEqual(laptop.ok("vm", "ls")["vms"], [])
         self.assertIn("NAME@", laptop.run("login", "--user", "KEDGE\\otto").stderr)
-        self.assertIn("  corp/otto\n", self.c.command(1, "login", "rm", "--user", "corp/oto").stderr)
+        self.assertIn("nothing was revoked", self.c.command(1, "login", "rm", "--user", "corp/oto", check=False).stderr)
         self.assertGreater(self.c.kedge(1, "login", "rm", "--user", "corp/OTTO@Kedge.Test")["revoked"], 0)
         done = self.c.command(1, "grant", "corp/otto@kedge.test", "--role", "admin", "--expires", "1h", "--reason", "x",
                               check=False)

@@ -82,7 +82,7 @@ class Login(harness.ClusterCase):
 
     def web_session(self):
         browser = web.Client(self.c.node(3))
-        token = self.idp.sign(groups=["admins"])
+        token = self.idp.sign(sub="anna", groups=["admins"])
         self.c.wait_for(lambda: browser.log_in(provider="corp", id_token=token).status == 200, 60, "anna logs in",
                         poll=1)
         browser.ok("GET", "/v1/session")

@@ -136,6 +136,7 @@ class Logins(OidcCase):
         self.wait(lambda: trail() >= {("login", "audited/anna", "ok", ""), ("resource.apply", "audited/anna", "ok", ""),
                                       ("login", "audited/anna", "denied", "no role: no rule"),
                                       ("login", "", "denied", "provider=audited")}, "all are recorded")
+        self.log_in(provider="audited", id_token=self.token(sub="2", preferred_username="otto"))
         admin.ok("POST", "/v1/rpc/login.revoke", {"user": "audited/otto"})
         self.wait(lambda: ("login.revoke", "audited/anna", "ok", "user=audited/ott") in trail(), "it names the user")
         self.assertIn("audited/anna", [e["actor"] for e in admin.ok("GET", "/v1/events?limit=100")["events"]])
