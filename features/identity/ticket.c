@@ -73,6 +73,7 @@ bool identity_ticket_open(const uint8_t key[IDENTITY_TICKET_KEY_BYTES], const ch
 	if (sscanf(ticket, "%*s %*s %63s %287s", ret->provider, ret->redirect_uri) != 2 ||
 	    strtoull(ticket, NULL, 10) <= now)
 		return false;
+	ret->age = now + IDENTITY_TICKET_LIFETIME - strtoull(ticket, NULL, 10);
 	derive(key, "state", ticket, ret->state);
 	derive(key, "nonce", ticket, ret->nonce);
 	derive(key, "verifier", ticket, ret->verifier);

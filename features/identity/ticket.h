@@ -15,6 +15,7 @@
 #define IDENTITY_LOOPBACK "http://127.0.0.1:"
 
 struct identity_ticket {
+	usec_t age;
 	char provider[NAME_BYTES_MAX];
 	char redirect_uri[IDENTITY_REDIRECT_BYTES_MAX];
 	char state[IDENTITY_DERIVED_BYTES], nonce[IDENTITY_DERIVED_BYTES];

@@ -40,7 +40,8 @@ static const char fixed_schemas[] =
 	"  'provider': {'type': 'string'}, 'id_token': {'type': 'string'}, 'ticket': {'type': 'string'},"
 	"  'state': {'type': 'string'}, 'iss': {'type': 'string'}, 'authorization_code': {'type': 'string'}}},"
 	" 'Authorize': {'type': 'object', 'required': ['provider', 'redirect_uri'], 'properties':"
-	"  {'provider': {'type': 'string'}, 'redirect_uri': {'type': 'string'}}},"
+	"  {'provider': {'type': 'string'}, 'redirect_uri': {'type': 'string'},"
+	"  'reauthenticate': {'type': 'boolean'}}},"
 	" 'Certificate': {'type': 'object', 'properties': {'provider': {'type': 'string'},"
 	"  'request': {'type': 'string'}, 'expires_sec': {'type': 'integer'}, 'device_code': {'type': 'string'},"
 	"  'user': {'type': 'string'}, 'password': {'type': 'string', 'writeOnly': true}}},"
@@ -50,7 +51,7 @@ static const char fixed_schemas[] =
 	"{'type': "
 	"'string'},"
 	"  'totp': {'type': 'string', 'enum': ['on', 'off', 'required']}, 'idle_timeout_sec': {'type': 'integer'},"
-	"  'expires': {'type': 'string', 'format': 'date-time'}}}}";
+	"  'logout_url': {'type': 'string'}, 'expires': {'type': 'string', 'format': 'date-time'}}}}";
 
 static void set(json_t *object, const char *key, json_t *value)
 {

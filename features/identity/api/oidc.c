@@ -23,6 +23,7 @@ struct call {
 	struct provider *provider;
 	char binding[DIGEST_BYTES_MAX];
 	enum oidc_operation op;
+	uint64_t max_age_sec;
 	oidc_done done; /* NULL: a check */
 	void *ctx;
 };
@@ -138,6 +139,18 @@ static int read_identity(struct provider *p, const struct oidc_output *out, stru
 	return 0;
 }
 
+/* Both times are by the provider's clock. Some providers never send auth_time, and must keep working. */
+static bool is_authentication_too_old(const struct call *c, const struct oidc_output *out)
+{
+	if (c->max_age_sec == 0 || out->outcome != OIDC_SUCCEEDED)
+		return false;
+	if (out->authenticated_sec == 0)
+		log_warning("identity provider %s sends no auth_time, so Kedge cannot verify that it has prompted "
+			    "the user: add that claim to its ID tokens",
+			    c->provider->applied.spec.name);
+	return out->authenticated_sec > 0 && out->issued_sec > out->authenticated_sec + c->max_age_sec;
+}
+
 /* Anyone can read an error, so the details of an outage are only in the log and the status. */
 static void respond(const struct call *c, const struct oidc_output *out)
 {
@@ -150,6 +163,11 @@ static void respond(const struct call *c, const struct oidc_output *out)
 		result.response = response.root;
 	if (out->outcome == OIDC_REFUSED) {
 		(void)err_set(&result.error, PROTO_E_DENIED, "%s", out->reason);
+	} else if (is_authentication_too_old(c, out)) {
+		(void)err_set(&result.error, PROTO_E_DENIED,
+			      "the authentication at identity provider '%s' is older than the idle timeout: log out "
+			      "there, and log in again",
+			      name);
 	} else if (out->outcome != OIDC_SUCCEEDED) {
 		log_warning("login with identity provider %s: %s", name, out->reason);
 		(void)err_set(&result.error, PROTO_E_UNREACHABLE,
@@ -158,6 +176,7 @@ static void respond(const struct call *c, const struct oidc_output *out)
 	} else if ((c->op == OIDC_VERIFY || c->op == OIDC_TOKEN) &&
 		   read_identity(c->provider, out, &id, &result.error) == 0) {
 		result.identity = &id;
+		result.id_token = out->id_token;
 	}
 	c->done(c->ctx, &result);
 	unpack_free(&response);
@@ -193,7 +212,8 @@ static int start(struct provider *p, const struct oidc_request *request, oidc_do
 	struct buf input = {0};
 	int rc;
 
-	*c = (struct call){.provider = p, .op = request->op, .done = done, .ctx = ctx};
+	*c = (struct call){
+		.provider = p, .op = request->op, .max_age_sec = request->max_age_sec, .done = done, .ctx = ctx};
 	memcpy(c->binding, p->applied.binding, sizeof c->binding);
 	encode_input(p, request, &input);
 	rc = done ? providers_run(p->api, WORKER_OIDC, &input, ran_cb, c, e)

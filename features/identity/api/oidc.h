@@ -14,12 +14,14 @@ struct oidc_request {
 	const char *id_token; /* OIDC_VERIFY */
 	const char *nonce;    /* a token that has a nonce must have this one; may be NULL */
 	bool needs_nonce;
+	uint64_t max_age_sec; /* of the authentication, by the token's iat and auth_time; 0: any */
 };
 
 struct oidc_result {
 	struct err error;                      /* 0, PROTO_E_DENIED or PROTO_E_UNREACHABLE */
 	const struct msgpack_object *response; /* its strings and integers without tokens, also if denied; or NULL */
 	const struct identity *identity;       /* of a valid ID token that was not used before; or NULL */
+	struct message_bin id_token;           /* with @identity */
 };
 
 typedef void (*oidc_done)(void *ctx, const struct oidc_result *result);
@@ -43,7 +45,7 @@ bool oidc_is_login(const struct msgpack_object *params);
 void oidc_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx);
 
 /* The steps before a login, which pack their result into an open map: {providers}, and {url, ticket} for
- * {provider, redirect_uri}. */
+ * {provider, redirect_uri, reauthenticate}. */
 void oidc_list_providers(struct api *api, struct pack *out);
 int oidc_authorize(struct api *api, const struct msgpack_object *params, bool is_loopback, struct pack *out,
 		   struct err *e) KEDGE_MUST_CHECK;

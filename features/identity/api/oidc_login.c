@@ -1,19 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Logins over HTTP: by authorization code with PKCE, or with an ID token that the client has obtained. */
+ * Logins over HTTP: by authorization code with PKCE, or with an ID token that the client has obtained.
+ *
+ * The provider has a session of its own in the browser, which must not undo a logout or the idle timeout. The request
+ * therefore has max_age if there is an idle timeout, and prompt=login if the browser asks for it. A login by code also
+ * returns the URL that ends the provider's session (OpenID Connect RP-Initiated Logout 1.0). */
+#include "agent/api/kinds.h"
+#include "agent/api/requests/ctl_internal.h"
 #include "base/codec.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/identity_provider.h"
 #include "features/identity/api/oidc.h"
 #include "features/identity/api/users.h"
+#include "features/identity/kinds/login_policy.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#define AGE_SLACK_SEC  10   /* between the nodes of a provider */
+#define HINT_BYTES_MAX 3500 /* servers refuse long URLs */
+
 struct login {
 	struct api *api;
 	char provider[NAME_BYTES_MAX]; /* empty unless it exists */
 	char from[ADDRESS_BYTES_MAX];
+	char redirect_uri[IDENTITY_REDIRECT_BYTES_MAX]; /* empty for a presented token */
+	struct buf logout_url;
 	reply_fn done;
 	void *ctx;
 };
@@ -57,9 +69,20 @@ void oidc_list_providers(struct api *api, struct pack *out)
 	pack_end(out);
 }
 
-static void pack_url(const struct identity_provider_spec *spec, const char *endpoint, const struct identity_ticket *t,
-		     struct pack *out)
+/* 0: there is no idle timeout. */
+static uint64_t max_age_sec(struct api *api)
 {
+	struct login_policy_spec policy;
+
+	return kind_load(api, &login_policy_ops, LOGIN_POLICY_NAME, &policy) ? policy.idle_timeout / USEC_PER_SEC : 0;
+}
+
+static void pack_url(const struct provider *p, const char *endpoint, const struct identity_ticket *t,
+		     bool reauthenticates, struct pack *out)
+{
+	const struct identity_provider_spec *spec = &p->applied.spec;
+	unsigned long long max_age = max_age_sec(p->api);
+	char seconds[24];
 	struct buf url = {0};
 
 	buf_printf(&url, "%s%cresponse_type=code", endpoint, strchr(endpoint, '?') ? '&' : '?');
@@ -72,6 +95,11 @@ static void pack_url(const struct identity_provider_spec *spec, const char *endp
 	form_add(&url, "code_challenge_method", "S256");
 	if (spec->conditions.mfa && strcmp(spec->oidc.mfa_claim, "acr") == 0)
 		form_add(&url, "acr_values", spec->oidc.mfa_values);
+	(void)snprintf(seconds, sizeof seconds, "%llu", max_age);
+	if (max_age > 0)
+		form_add(&url, "max_age", seconds);
+	if (reauthenticates)
+		form_add(&url, "prompt", "login");
 	pack_kv_str(out, "url", (const char *)url.data);
 	buf_free(&url);
 }
@@ -82,12 +110,14 @@ int oidc_authorize(struct api *api, const struct msgpack_object *params, bool is
 	char name[NAME_BYTES_MAX] = "", redirect_uri[IDENTITY_REDIRECT_BYTES_MAX] = "";
 	char ticket[IDENTITY_TICKET_BYTES_MAX];
 	usec_t now = clock_boottime();
+	bool reauthenticates = false;
 	const struct provider *p;
 	struct identity_ticket t;
 	struct oidc_metadata m;
 
 	(void)unpack_str(unpack_key(params, "provider"), name, sizeof name);
 	(void)unpack_str(unpack_key(params, "redirect_uri"), redirect_uri, sizeof redirect_uri);
+	(void)unpack_bool(unpack_key(params, "reauthenticate"), &reauthenticates);
 	p = oidc_load(api, name, e);
 	if (!p)
 		return PROTO_E_DENIED;
@@ -101,7 +131,7 @@ int oidc_authorize(struct api *api, const struct msgpack_object *params, bool is
 			       "local user",
 			       name);
 	CHECK(identity_ticket_open(identity_state(api)->providers->ticket_key, ticket, now, &t));
-	pack_url(&p->applied.spec, m.authorization_endpoint, &t, out);
+	pack_url(p, m.authorization_endpoint, &t, reauthenticates, out);
 	pack_kv_str(out, "ticket", ticket);
 	explicit_bzero(&t, sizeof t);
 	return 0;
@@ -119,16 +149,67 @@ static void refuse(const struct login *l, const struct err *e)
 	users_refuse(e, "", detail, l->done, l->ctx);
 }
 
+/* Without the hint, a provider prompts for a confirmation. */
+static void build_logout_url(struct login *l, struct message_bin id_token)
+{
+	const struct provider *p = providers_load(l->api, l->provider);
+	char hint[HINT_BYTES_MAX];
+	struct buf query = {0};
+	struct oidc_metadata m;
+
+	if (!p || !l->redirect_uri[0] || !identity_cache_metadata(&p->cache, clock_cluster(), &m) ||
+	    !m.logout_endpoint[0])
+		return;
+	form_add(&query, "client_id", p->applied.spec.oidc.client_id);
+	form_add(&query, "post_logout_redirect_uri", l->redirect_uri);
+	if (snprintf(hint, sizeof hint, "%.*s", (int)id_token.n, id_token.p) < HINT_BYTES_MAX)
+		form_add(&query, "id_token_hint", hint);
+	buf_printf(&l->logout_url, "%s%c%s%c", m.logout_endpoint, strchr(m.logout_endpoint, '?') ? '&' : '?',
+		   (const char *)query.data, '\0');
+	buf_free(&query);
+}
+
+static void admitted_cb(void *ctx, const struct reply *reply)
+{
+	const struct msgpack_object *key, *value;
+	struct buf response = {0};
+	struct pack p = {.out = &response};
+	char name[NAME_BYTES_MAX];
+	struct login *l = ctx;
+
+	if (reply->error.code == 0)
+		users_refund(l->api, l->from, NULL);
+	if (reply->error.code == 0 && l->logout_url.len > 0) {
+		ctl_begin_result(&p);
+		for (size_t i = 0; unpack_pair(reply->result, i, &key, &value) && unpack_str(key, name, sizeof name);
+		     i++) {
+			pack_key(&p, name);
+			pack_copy(&p, value);
+		}
+		pack_kv_str(&p, "logout_url", (const char *)l->logout_url.data);
+		pack_end(&p);
+		pack_end(&p);
+		call_deliver(&response, l->done, l->ctx);
+	} else {
+		l->done(l->ctx, reply);
+	}
+	buf_free(&response);
+	buf_free(&l->logout_url);
+	free(l);
+}
+
 /* An outage is not refunded, or one address could use up the node's limit and block password logins. */
 static void verified_cb(void *ctx, const struct oidc_result *result)
 {
 	struct login *l = ctx;
 
-	if (!result->identity)
+	if (result->identity) {
+		build_logout_url(l, result->id_token);
+		(void)users_admit_identity(l->api, result->identity, l->from, admitted_cb, l);
+	} else {
 		refuse(l, &result->error);
-	else if (users_admit_identity(l->api, result->identity, l->from, l->done, l->ctx))
-		users_refund(l->api, l->from, NULL);
-	free(l);
+		free(l);
+	}
 }
 
 static int present_token(struct login *l, const struct msgpack_object *params, char *token, struct err *e)
@@ -188,6 +269,9 @@ static int redeem(struct login *l, const struct msgpack_object *params, char *co
 	if (rc == 0) {
 		struct oidc_request request = {OIDC_TOKEN, .nonce = t.nonce, .needs_nonce = true};
 
+		if (max_age_sec(l->api) > 0)
+			request.max_age_sec = max_age_sec(l->api) + t.age / USEC_PER_SEC + AGE_SLACK_SEC;
+		memcpy(l->redirect_uri, t.redirect_uri, sizeof l->redirect_uri);
 		form_add(&form, "grant_type", "authorization_code");
 		form_add(&form, "code", code);
 		form_add(&form, "redirect_uri", t.redirect_uri);

@@ -219,6 +219,15 @@ static int poll_for_approval(struct login *l, const json_t *flow, struct err *e)
 				 : err_set(e, PROTO_E_DENIED, "the code has expired: run kedge login again");
 }
 
+static bool follows_logout(const struct login *l)
+{
+	struct rpc_target old = {0};
+	char path[PATH_BYTES_MAX];
+
+	return context_store_find(l->name, path, NULL) == 0 && context_read(path, &old, NULL) == 0 &&
+	       login_has_logged_out(&old);
+}
+
 static int log_in_with_oidc(struct login *l, struct err *e)
 {
 	json_t *flow = NULL;
@@ -226,8 +235,10 @@ static int log_in_with_oidc(struct login *l, struct err *e)
 
 	if (l->args->user)
 		return err_set(e, PROTO_E_INVALID, "--user is only for Active Directory; this provider uses a browser");
-	if (option_flag(l->args, "--browser"))
+	if (option_flag(l->args, "--browser")) {
+		CHECK(json_object_set_new(l->request, "reauthenticate", json_boolean(follows_logout(l))) == 0);
 		return login_with_browser(&l->server, l->request, &l->result, e);
+	}
 	rc = login_server_call(&l->server, l->request, &flow, e);
 	if (rc < 0)
 		return rc;

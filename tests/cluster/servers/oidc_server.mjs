@@ -114,7 +114,7 @@ async function interact(request, response) {
   if (!user) return provider.interactionFinished(request, response, { error: 'access_denied' });
   const grant = new provider.Grant({ accountId, clientId: params.client_id });
   grant.addOIDCScope(params.scope);
-  const login = { accountId, amr: user.amr, remember: false };
+  const login = { accountId, amr: user.amr, ts: user.authenticated, remember: false };
   return provider.interactionFinished(request, response, { login, consent: { grantId: await grant.save() } });
 }
 

@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Listing and revoking all that one person holds, and what makes a provider prompt again. No guest runs."""
+import time
+import urllib.parse
 from typing import Any
 
 import harness
+import oidc_servers
 import test_oidc
 import web
 
@@ -142,6 +145,23 @@ class Provider(test_oidc.OidcCase):
         self.assertEqual(client.ok("GET", "/v1/session")["role"], "operator")
         self.refused("no role", provider="corp", id_token=self.idp.sign(sub="id-10", preferred_username="renamed"))
 
+    def test_the_idle_timeout_limits_the_age_of_the_authentication(self) -> None:
+        self.define("corp")
+        self.assertFalse({"max_age", "prompt"} & oidc_servers.query_of(self.begin("corp")["url"]).keys())
+        self.c.command(1, "login-policy", "create", "default", "idle-timeout=15m")
+        self.addCleanup(self.c.command, 1, "login-policy", "rm", "default")
+        request = {"provider": "corp", "redirect_uri": self.redirect_uris[0], "reauthenticate": True}
+        query = oidc_servers.query_of(web.Client(self.c.node(1)).ok("POST", "/v1/session/authorize", request)["url"])
+        self.assertEqual((query["max_age"], query["prompt"]), ("900", "login"))
+
+        def extend(url: str) -> str:
+            return url.replace("&max_age=900", "&max_age=86400")
+        self.idp.set_users(stale={"groups": ["admins"], "authenticated": int(time.time()) - 7200})
+        self.refused("older than the idle timeout", **self.code_flow("corp", "stale", edit=extend))
+        _, response = self.attempt(**self.code_flow("corp", "anna"))
+        logout = urllib.parse.urlsplit(response.json["logout_url"])
+        self.assertEqual((logout.path, oidc_servers.query_of(logout.geturl()).keys()),
+                         ("/realms/test/session/end", {"client_id", "post_logout_redirect_uri", "id_token_hint"}))
 
 
 if __name__ == "__main__":

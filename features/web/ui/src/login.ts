@@ -3,7 +3,8 @@
 import { ApiError, call, fieldOf, messageOf, path, site } from './api';
 import { h, redraw, VNode } from './dom';
 import { capitalize } from './format';
-import { logIn, resume, state } from './state';
+import { preference } from './preferences';
+import { logIn, REAUTHENTICATE, resume, state } from './state';
 import { codeField } from './two-factor';
 import { note } from './widgets';
 
@@ -58,7 +59,7 @@ function loadProviders(): void {
 async function beginProviderLogin(provider: Provider): Promise<void> {
   error = '';
   try {
-    const json = { provider: provider.name, redirect_uri: location.origin + '/' };
+    const json = { provider: provider.name, redirect_uri: location.origin + '/', reauthenticate: !!preference(REAUTHENTICATE) };
     const { url, ticket } = await call<{ url: string; ticket: string }>('POST', path('session', 'authorize'), { json, isUnrepeatable: true });
     sessionStorage.setItem(PENDING_KEY, JSON.stringify({ ticket, state: new URL(url).searchParams.get('state'), hash: site ? '#/fleet' : location.hash }));
     location.assign(url);

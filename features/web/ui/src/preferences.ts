@@ -11,7 +11,7 @@ function storage(): Storage | undefined {
 }
 
 export function preference(name: string): string | undefined {
-  return chosen.get(name) ?? storage()?.getItem(`kedge.${name}`) ?? undefined;
+  return storage()?.getItem(`kedge.${name}`) ?? chosen.get(name); // another tab may have changed it
 }
 
 export function setPreference(name: string, value: string): void {

@@ -2,10 +2,15 @@
 // The session, and the cluster's status and events as the watch stream delivers them. A site behind a hub is polled instead.
 import { ApiError, call, messageOf, path, site, socketUrl, whenUnauthorized } from './api';
 import { redraw } from './dom';
+import { preference, setPreference } from './preferences';
 import { ClusterEvent, Doc, Kind, Role, Session, Status } from './types';
 
 /** Each includes the ones before it, except that an operator is no auditor. */
 const ROLES: Role[] = ['viewer', 'auditor', 'operator', 'admin'];
+/** Set while this browser's next login must prompt, although the identity provider may have a session. */
+export const REAUTHENTICATE = 'reauthenticate';
+/** Ends that session. */
+const LOGOUT_URL = 'logout-url';
 const SILENCE_MS = 4000; // the server sends something every 2 s
 const GIVE_UP_MS = 12e3; // longer, so that a large status can still arrive over a slow link
 const RETRY_MS = 1000;
@@ -200,6 +205,7 @@ export async function resume(): Promise<void> {
     const [session, schema] = await Promise.all([loadSession(), call<{ kinds: Kind[] }>('GET', path('schema'), { isForHub: true })]);
     Object.assign(state, { session, kinds: schema.kinds, notice: '' });
     rolesReadAt = Date.now();
+    if (session.idle_timeout_sec) setPreference(REAUTHENTICATE, 'yes');
     if (session.totp === 'required') disconnect();
     else watch();
   } catch (error) {
@@ -210,7 +216,9 @@ export async function resume(): Promise<void> {
 }
 
 export async function logIn(credentials: Record<string, string>): Promise<void> {
-  await call('POST', path('session'), { json: credentials, isUnrepeatable: true });
+  const { logout_url } = await call<{ logout_url?: string }>('POST', path('session'), { json: credentials, isUnrepeatable: true });
+  setPreference(LOGOUT_URL, logout_url ?? '');
+  if (credentials.ticket) setPreference(REAUTHENTICATE, '');
   await resume();
 }
 
@@ -221,9 +229,14 @@ export async function changeCredentials(method: string, json: Doc): Promise<void
 }
 
 export async function logOut(): Promise<void> {
+  const url = preference(LOGOUT_URL);
   await call('DELETE', path('session'));
   disconnect();
-  location.reload(); // leaves nothing of the cluster in memory
+  setPreference(REAUTHENTICATE, 'yes');
+  setPreference(LOGOUT_URL, '');
+  // Both leave nothing of the cluster in memory.
+  if (url?.startsWith('https://')) location.replace(url);
+  else location.reload();
 }
 
 whenUnauthorized(() => {
