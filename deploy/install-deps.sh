@@ -12,6 +12,7 @@
 #   terraform Go and the libraries of the Terraform provider; test includes it
 #   kubernetes  Go and the libraries of the Kubernetes driver; test includes it
 #   guestfs   libguestfs, for the tests of single files in backups; only if it is named
+#   keycloak  Maven and Java, for the tests against Keycloak; only if it is named
 #   vcsim     Go and the sources of VMware's simulator, for the import tests; test includes it
 #
 # It asks dpkg first and does nothing when everything is there. Safe to run any number of times.
@@ -79,9 +80,10 @@ for set in "${sets[@]}"; do
 	terraform) want+=("${terraform_packages[@]}") ;;
 	kubernetes) want+=("${kubernetes_packages[@]}") ;;
 	guestfs) want+=(guestfish libguestfs-xfs) ;;
+	keycloak) want+=(maven default-jre-headless) ;;
 	vcsim) want+=("${vcsim_packages[@]}") ;;
 	*)
-		echo "install-deps: unknown set '$set' (one of: build run test-basic test package machines lint terraform kubernetes guestfs vcsim)" >&2
+		echo "install-deps: unknown set '$set' (one of: build run test-basic test package machines lint terraform kubernetes guestfs keycloak vcsim)" >&2
 		exit 2
 		;;
 	esac

@@ -89,6 +89,7 @@ def fixtures():
             setup("uefi-guest", sys.executable, "tests/cluster/vms/uefi_guest.py"),
             setup("etcd", sys.executable, "bench/lib/etcd.py", is_optional=True),
             setup("vcsim", "tests/cluster/vcsim/build.sh", is_optional=True),
+            setup("keycloak", sys.executable, "tests/cluster/servers/keycloak.py", is_optional=True, cold_s=120),
             setup("servers", "tests/install-servers.sh", is_optional=True),
             *(setup("mbedtls-" + version, "tests/cluster/nodes/other_mbedtls.sh", version, lane="build",
                     is_optional=True, cold_s=300)

@@ -73,14 +73,14 @@ class Server:
         assert done.returncode == 0, "%s: %s" % (argv, done.stderr)
         return done.stdout
 
-    def spawn(self, argv, is_ready, **options):
+    def spawn(self, argv, is_ready, seconds=DEADLINE_S, **options):
         with open(self.path + "/log", "ab") as log:
             self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.path,
                                             env={"PATH": os.environ["PATH"], "HOME": self.path}, **options)
-        self.wait_until(is_ready)
+        self.wait_until(is_ready, seconds)
 
-    def wait_until(self, is_ready):
-        deadline = time.monotonic() + DEADLINE_S
+    def wait_until(self, is_ready, seconds=DEADLINE_S):
+        deadline = time.monotonic() + seconds
         while True:
             assert self.process.poll() is None and time.monotonic() < deadline, harness.tail(self.path + "/log", 20)
             try:
