@@ -30,6 +30,13 @@ static int ask_cluster(const struct args *args, struct issue *i, struct err *e)
 	nodes = unpack_key(answer.result, "nodes");
 	i->has_quorum = flag_of(answer.result, "quorum");
 	i->is_recorded = number_of(answer.result, "level") >= FEATURE_PKI;
+	if (rc == 0 && args->role && strcmp(args->role, "auditor") == 0 &&
+	    number_of(answer.result, "level") < FEATURE_AUDITORS)
+		rc = err_set(
+			e, PROTO_E_CONFLICT,
+			"the role auditor requires cluster feature level %d: upgrade all nodes, and wait until the "
+			"rollback window has ended",
+			FEATURE_AUDITORS);
 	(void)text_of(answer.result, "id", i->cluster, sizeof i->cluster);
 	for (size_t n = 0; rc == 0 && n < unpack_count(nodes) && n < RPC_ADDRESSES_MAX; n++) {
 		char address[ADDRESS_BYTES_MAX];

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The role auditor with each kind of credential, and through a hub."""
+"""The role auditor with each kind of credential, through a hub, and during an upgrade."""
 import json
+import unittest
 
+import first_release
 import fleets
 import harness
 import test_audit
@@ -127,6 +129,39 @@ class ThroughHub(Case):
         self.assertEqual(allowed("access ls"), {"auditor", "admin"})
         entries = site.kedge(1, "audit", "ls", "--user", "hub:the-auditor", "--action", "audit.list", "--outcome", "ok")
         self.assertEqual({entry["role"] for entry in entries["entries"]}, {"auditor"})
+
+
+class Upgrade(unittest.TestCase):
+    slow = True
+    step_needs = ("release-5ffec67",)
+
+    def test_an_earlier_node_gets_nothing_that_it_cannot_read(self) -> None:
+        def upgrade(i: int) -> None:
+            c.kill_node(i)
+            first_release.install(c.node(i), harness.BUILD)
+            harness.set_option(c.node(i).dir + "/kedge.conf", "upgrade", "way-back", "1s")
+            c.start(i)
+            c.wait_formed()
+
+        def credentials(project: str) -> set[str]:
+            c.command(1, "--context", c.root + "/anna", "project", "create", project)
+            entries = c.wait_for(lambda: c.kedge(1, "audit", "ls", "--object", "project/" + project)["entries"], 60,
+                                 "the change is recorded")
+            return {entry["credential"].partition("/")[0] for entry in entries}
+
+        c = self.enterContext(first_release.Cluster(2, "auditors", first_release.LEVEL_21))
+        c.wait_for(lambda: c.status(1)["level"] == 21, 60, "it has its level")
+        upgrade(1)
+        c.command(1, "cert", "issue", "anna", "--role", "admin", "-f", c.root + "/anna")
+        for line in ("user create ida role=auditor", f"cert issue ida --role auditor -f {c.root}/ida",
+                     "audit-policy create default"):
+            c.refusal(1, *line.split())
+        self.assertEqual(credentials("before"), {""})
+        c.wait_for(lambda: c.command(2, "audit", "verify", check=False).returncode == 0, 60, "the trail is intact")
+        upgrade(2)
+        c.wait_for(lambda: all(c.status(i, stale=True)["level"] > 21 for i in (1, 2)), 60, "the level has risen")
+        c.command(1, "user", "create", "ida", "role=auditor")
+        self.assertEqual(credentials("after"), {"certificate"})
 
 
 if __name__ == "__main__":
