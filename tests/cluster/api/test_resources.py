@@ -13,8 +13,8 @@ import zlib
 import first_release
 import harness
 import rpc
+from test_rights import INCLUDES
 
-ROLES = ["admin", "operator", "viewer"]
 # What a valid document needs besides the examples of its required fields.
 EXTRA = {"vm": {"run": False, "memory": "64MiB"}, "volume": {"size": "1MiB"}, "network": {"bridge": "br0"},
          "vm-set": {"count": 0, "template": {"memory": "64MiB", "cdrom": ["none"]}},
@@ -132,9 +132,9 @@ class Resources(Requests):
                 (write, "apply", {"documents": [{**doc, "kind": kind.upper(), "description": "updated"}]}),
                 (write, "delete", key)):
             error, _ = self.call(client, method, **params)
-            expected = None if ROLES.index(role) <= ROLES.index(weakest) else "denied"
+            expected = None if weakest in INCLUDES[role] else "denied"
             self.assertEqual(error and error["symbol"], expected, (role, method, params, error))
-        if ROLES.index(role) > ROLES.index(write):
+        if write not in INCLUDES[role]:
             self.assertEqual(self.get(**key)["revision"], revision)
             self.fails("not-found", "resource.get", kind=kind, name=created["name"])
             return
@@ -145,7 +145,7 @@ class Resources(Requests):
     def test_every_kind_verb_and_role(self):
         roles = documented_roles()
         self.assertEqual(set(roles), set(self.schemas()))
-        for role in ROLES:
+        for role in INCLUDES:
             for kind, doc in self.samples("of-" + role):
                 self.check_verbs(role, kind, doc, *roles[kind])
 
