@@ -4,6 +4,7 @@
 #include "features/encryption/kinds/encryption_policy.h"
 #include "features/encryption/kinds/key_provider.h"
 #include "features/fleet/kinds/fleet.h"
+#include "features/identity/kinds/directory_user.h"
 #include "features/identity/kinds/identity_provider.h"
 #include "features/identity/kinds/role_grant.h"
 #include "features/identity/kinds/user.h"
@@ -33,8 +34,8 @@ bool gitops_may_define(const char *kind)
 	const struct kind *k = kind_named(kind);
 
 	return k && k != &source_kind && k != &user_kind && k != &user_token_kind && k != &role_grant_kind &&
-	       k != &identity_provider_kind && k != &key_provider_kind && k != &encryption_policy_kind &&
-	       k != &fleet_link_kind;
+	       k != &directory_user_kind && k != &identity_provider_kind && k != &key_provider_kind &&
+	       k != &encryption_policy_kind && k != &fleet_link_kind;
 }
 
 static bool has_write_only_field(const struct kind *k)

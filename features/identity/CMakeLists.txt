@@ -1,4 +1,5 @@
 kedge_library(identity SOURCES
+  account.c
   cache.c
   identity.c
   names.c

@@ -36,14 +36,16 @@ static const char fixed_schemas[] =
 	"state,"
 	" iss and authorization_code', 'properties':"
 	"  {'user': {'type': 'string'}, 'password': {'type': 'string', 'writeOnly': true}, 'code': {'type': 'string'},"
-	"  'totp': {'type': 'string', 'writeOnly': true},"
+	"  'totp': {'type': 'string', 'writeOnly': true}, 'secret': {'type': 'string', 'writeOnly': true},"
 	"  'provider': {'type': 'string'}, 'id_token': {'type': 'string'}, 'ticket': {'type': 'string'},"
 	"  'state': {'type': 'string'}, 'iss': {'type': 'string'}, 'authorization_code': {'type': 'string'}}},"
 	" 'Authorize': {'type': 'object', 'required': ['provider', 'redirect_uri'], 'properties':"
 	"  {'provider': {'type': 'string'}, 'redirect_uri': {'type': 'string'},"
 	"  'reauthenticate': {'type': 'boolean'}}},"
+	" 'Totp': {'type': 'object', 'required': ['user'], 'properties': {'user': {'type': 'string'}}},"
 	" 'Certificate': {'type': 'object', 'properties': {'provider': {'type': 'string'},"
 	"  'request': {'type': 'string'}, 'expires_sec': {'type': 'integer'}, 'device_code': {'type': 'string'},"
+	"  'totp': {'type': 'string', 'writeOnly': true}, 'secret': {'type': 'string', 'writeOnly': true},"
 	"  'user': {'type': 'string'}, 'password': {'type': 'string', 'writeOnly': true}}},"
 	" 'Session': {'type': 'object', 'required': ['user', 'role'], 'properties': {'user': {'type': 'string'},"
 	"  'role': {'type': 'string', 'enum': ['viewer', 'auditor', 'operator', 'admin']},"
@@ -51,6 +53,7 @@ static const char fixed_schemas[] =
 	"{'type': "
 	"'string'},"
 	"  'totp': {'type': 'string', 'enum': ['on', 'off', 'required']}, 'idle_timeout_sec': {'type': 'integer'},"
+	"  'must_change_password': {'type': 'boolean'}, 'password_rule': {'type': 'string'},"
 	"  'logout_url': {'type': 'string'}, 'expires': {'type': 'string', 'format': 'date-time'}}}}";
 
 static void set(json_t *object, const char *key, json_t *value)

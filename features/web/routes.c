@@ -22,6 +22,7 @@ static const struct {
 	{HTTP_GET, ROUTE_LOGIN_STEP, "/v1/session/providers", NULL, "List the identity providers for logins"},
 	{HTTP_POST, ROUTE_LOGIN_STEP, "/v1/session/authorize", NULL, "Begin a login by authorization code"},
 	{HTTP_POST, ROUTE_LOGIN_STEP, "/v1/session/certificate", NULL, "Obtain a certificate, as kedge login does"},
+	{HTTP_POST, ROUTE_LOGIN_STEP, "/v1/session/totp", NULL, "Generate a key for a directory user who enrols"},
 	{HTTP_DELETE, ROUTE_LOGOUT, "/v1/session", NULL, "Log out"},
 	{HTTP_GET, ROUTE_SCHEMA, "/v1/schema", NULL, "Describe the resource kinds"},
 	{HTTP_GET, ROUTE_OPENAPI, "/v1/openapi.json", NULL, "Describe this API"},

@@ -4,6 +4,7 @@
 
 #include "agent/api/kinds.h"
 #include "base/date.h"
+#include "features/identity/api/accounts.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/logins.h"
 #include "features/identity/api/people.h"
@@ -84,12 +85,19 @@ static struct principal with_role(const char *role, const char *project)
 	return who;
 }
 
-static void pack_password(struct api *api KEDGE_UNUSED, const void *spec, struct pack *p)
+static void pack_password(struct api *api, const void *spec, struct pack *p)
 {
 	const struct user_spec *user = spec;
+	struct account account;
 
-	if (user->password_hash[0] && !user->disabled)
-		pack_row(p, user->name, "password", NULL, users_rights(user), USEC_INFINITY);
+	if (!user->password_hash[0] || user->disabled)
+		return;
+	(void)accounts_load(api, resource_key(user_kind.name, user->name), &account);
+	pack_access(p, &(struct access_row){.name = user->name,
+					    .by = "password",
+					    .who = users_rights(user),
+					    .expires = USEC_INFINITY,
+					    .last_used = account.last_login});
 }
 
 static void pack_token(struct api *api, const void *spec, struct pack *p)

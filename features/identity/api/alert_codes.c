@@ -23,6 +23,12 @@ const struct alert_type identity_alerts[] = {
 			 "lacks. It still works.",
 		.remedy = "give the user that role, or run `kedge cert revoke NAME`",
 	},
+	[ALERT_ACCOUNT_LOCKED] = {
+		.code = "account-locked", .severity = ALERT_WARNING,
+		.cause = "Too many wrong passwords or codes have [locked an account](../guides/login-policy.md#lockout). "
+			 "Its sessions and tokens still work.",
+		.remedy = "see who tried in `kedge audit ls --action login`, then wait or run `kedge user unlock NAME`",
+	},
 	{0},
 };
 /* clang-format on */

@@ -4,6 +4,7 @@
 
 #include "agent/api/alerts/troubles.h"
 #include "base/crc32c.h"
+#include "features/identity/api/directory_users.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/users.h"
 #include "features/identity/auth/auth.h"
@@ -51,6 +52,7 @@ struct query {
 	unsigned tried; /* a bit for each controller */
 	char user[IDENTITY_USER_BYTES_MAX], password[PASSWORD_BYTES_MAX];
 	char from[ADDRESS_BYTES_MAX], limit_key[PRINCIPAL_BYTES_MAX];
+	struct second_factor_claim offered;
 	struct directory_result result;
 	void (*done)(void *ctx, const struct directory_result *result);
 	void *ctx;
@@ -199,6 +201,18 @@ static void deny(struct query *q, const char *reason)
 	finish(q);
 }
 
+static void second_factor_cb(void *ctx, const struct identity *id, const struct err *e, const char *detail)
+{
+	struct query *q = ctx;
+
+	if (id || !q->offered.code[0])
+		users_refund(q->api, q->from, q->limit_key);
+	q->result.identity = id;
+	q->result.error = *e;
+	text_fit(q->result.detail, sizeof q->result.detail, detail);
+	finish(q);
+}
+
 static void admit(struct query *q, const struct identity_provider *p, const struct msgpack_object *account)
 {
 	const struct msgpack_object *names = unpack_key(account, "groups");
@@ -221,9 +235,8 @@ static void admit(struct query *q, const struct identity_provider *p, const stru
 	buf_append(&groups, "", 1);
 	identity_set_claims(p, &identity, (const char *)groups.data, "", "pwd");
 	buf_free(&groups);
-	users_refund(q->api, q->from, q->limit_key);
-	q->result.identity = &identity;
-	finish(q);
+	identity_name(&identity, q->result.user);
+	directory_users_login(q->api, &identity, &q->offered, q->from, second_factor_cb, q);
 }
 
 /* The first untried controller, preferably one without a recent failure. False: there is none. */
@@ -300,6 +313,8 @@ void directory_check(struct api *api, const struct identity_provider *provider, 
 	bool is_valid = unpack_str(unpack_key(params, "user"), q->user, sizeof q->user) &&
 			unpack_str(unpack_key(params, "password"), q->password, sizeof q->password);
 
+	second_factor_read(params, &q->offered);
+	(void)unpack_str(unpack_key(params, SECOND_FACTOR_SECRET_PARAM), q->offered.secret, sizeof q->offered.secret);
 	q->done = done;
 	q->ctx = ctx;
 	text_fit(q->from, sizeof q->from, from);

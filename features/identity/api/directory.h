@@ -14,7 +14,8 @@ struct directory_result {
 	char detail[REASON_BYTES_MAX];   /* the reason, for the audit trail */
 };
 
-/* Check the {user, password} in @params with the LDAP @provider, within the rate limits of the IP address @from.
+/* Check the {user, password, totp, secret} in @params with the LDAP @provider, within the rate limits of the IP address
+ * @from.
  * @done is called once, possibly before this function returns. */
 void directory_check(struct api *api, const struct identity_provider *provider, const struct msgpack_object *params,
 		     const char *from, void (*done)(void *ctx, const struct directory_result *result), void *ctx);

@@ -4,10 +4,13 @@
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/requests/dry_run.h"
 #include "features/audit/api/audit.h"
+#include "features/identity/api/accounts.h"
 #include "features/identity/api/directory.h"
+#include "features/identity/api/directory_users.h"
 #include "features/identity/api/last_use.h"
 #include "features/identity/api/listed_sessions.h"
 #include "features/identity/api/logins.h"
+#include "features/identity/api/password_rules.h"
 #include "features/identity/api/people.h"
 #include "features/identity/api/role_grants.h"
 #include "features/identity/api/second_factor.h"
@@ -17,8 +20,9 @@
 
 #include <stdlib.h>
 
-static const struct kind_ops *const kinds[] = {&user_ops,       &identity_provider_ops, &user_token_ops,
-					       &role_grant_ops, &login_policy_ops,      NULL};
+static const struct kind_ops *const kinds[] = {
+	&user_ops, &identity_provider_ops, &user_token_ops, &role_grant_ops, &login_policy_ops, &directory_user_ops,
+	NULL};
 
 /* clang-format off */
 /* Anyone with a role may log in and out, hence VERB_READ on the cluster. */
@@ -29,7 +33,7 @@ static const struct method methods[] = {
 	{"user.token", METHOD_LOCAL, VERB_WRITE, "user", params_user_token, .is_strict = true,
 	 .local = method_user_token, .summary = "Create a bearer token"},
 	{"user.password", METHOD_LOCAL, VERB_WRITE, "user", params_user_password, .is_strict = true,
-	 .local = method_user_password, .summary = "Set the password"},
+	 .catches_up = true, .local = method_user_password, .summary = "Set the password"},
 	{"user.change_password", METHOD_LOCAL, VERB_READ, "cluster", params_user_change_password, .is_strict = true,
 	 .local = method_user_change_password, .scope = SCOPE_FILTERED, .summary = "Change your own password"},
 	{"user.new_totp", METHOD_LOCAL, VERB_READ, "cluster", params_user_new_totp, .is_strict = true,
@@ -44,6 +48,18 @@ static const struct method methods[] = {
 	 .local = method_user_reset_totp, .summary = "Turn off two-factor login, and end the user's sessions"},
 	{DRY_RUN "user.reset_totp", METHOD_READ, VERB_WRITE, "user", params_user_reset_totp, .is_strict = true,
 	 .read = method_dry_run_reset_totp},
+	{"user.unlock", METHOD_DERIVED, VERB_OPERATE, "user", params_user_unlock, .is_strict = true,
+	 .change = method_user_unlock, .summary = "End a lockout or inactivity"},
+	{"directory-user.unlock", METHOD_DERIVED, VERB_OPERATE, "directory-user", params_directory_user,
+	 .is_strict = true, .change = method_directory_user_unlock, .summary = "End a lockout"},
+	{"directory-user.reset", METHOD_DERIVED, VERB_DELETE, "directory-user", params_directory_user,
+	 .is_strict = true, .change = method_directory_user_reset,
+	 .summary = "Turn off two-factor login, and end the user's sessions"},
+	{"directory-user.enrol", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true,
+	 .change = method_directory_user_enrol},
+	{"user.attempt", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true, .change = method_user_attempt},
+	{"user.password_checked", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true,
+	 .change = method_user_password_checked},
 	{"user.spend_totp", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true,
 	 .change = method_user_spend_totp},
 	{"user.token_seen", METHOD_DERIVED, VERB_REPORT, "cluster", .is_internal = true,
@@ -75,6 +91,7 @@ static bool step(struct api *api)
 	providers_step(api);
 	second_factor_step(api, clock_boottime());
 	listed_sessions_step(api, users_sessions(api));
+	directory_users_step(api, clock_boottime());
 	shared_sessions_step(api);
 	user_credentials_step(api, clock_boottime());
 	role_grants_step(api, clock_boottime());
@@ -85,6 +102,7 @@ static void close_feature(struct api *api)
 {
 	providers_close(api);
 	second_factor_step(api, UINT64_MAX);
+	directory_users_step(api, UINT64_MAX);
 	shared_sessions_close(api);
 	user_credentials_step(api, UINT64_MAX);
 }
@@ -94,6 +112,7 @@ static void release(struct api *api)
 	providers_free(api);
 	logins_free(api);
 	second_factor_free(api);
+	accounts_free(api);
 	free(identity_state(api)->activities);
 	(void)users_free(identity_state(api)->users);
 	(void)role_grants_free(identity_state(api)->role_grants);
@@ -109,6 +128,7 @@ static void find_alerts(struct trouble_list *l)
 {
 	providers_find_alerts(l);
 	directory_find_alerts(l);
+	accounts_find_alerts(l);
 	token_expiry_find_alerts(l);
 	user_certificates_find_alerts(l);
 }

@@ -14,8 +14,10 @@ struct identity_feature_state {
 	struct role_grants *role_grants;
 	struct second_factor *second_factor;
 	struct activity *activities;
+	struct counted_failures *counted_failures;
 
-	struct credential_update *updates; /* committed, but not yet applied here */
+	struct credential_update *updates;  /* committed, but not yet applied here */
+	struct directory_login *enrolments; /* likewise */
 	unsigned n_token_reports;
 
 	/* shared_sessions.c */
@@ -26,10 +28,11 @@ struct identity_feature_state {
 };
 
 /* Indexes into identity_alerts. */
-enum { ALERT_IDENTITY_PROVIDER_FAILING, ALERT_TOKEN_EXPIRES, ALERT_CERTIFICATE_EXCEEDS_USER };
+enum { ALERT_IDENTITY_PROVIDER_FAILING, ALERT_TOKEN_EXPIRES, ALERT_CERTIFICATE_EXCEEDS_USER, ALERT_ACCOUNT_LOCKED };
 
 extern const struct feature identity_feature[];
-extern const struct kind_ops user_ops, identity_provider_ops, user_token_ops, role_grant_ops, login_policy_ops;
+extern const struct kind_ops user_ops, identity_provider_ops, user_token_ops, role_grant_ops, login_policy_ops,
+	directory_user_ops;
 extern const struct alert_type identity_alerts[];
 
 static inline struct identity_feature_state *identity_state(struct api *api)

@@ -2,6 +2,7 @@
  * Turns an identity into a principal, or into stored bytes. */
 #include "features/identity/api/identity.h"
 
+#include "features/identity/api/directory_users.h"
 #include "features/identity/api/role_grants.h"
 #include "features/identity/api/users.h"
 
@@ -27,6 +28,8 @@ int identity_principal(struct api *api, const struct identity *id, const char *s
 	role_grants_add_for_identity(api, p, id, &who);
 	if (who.role == NET_ROLE_MEMBER && who.n_grants == 0)
 		return identity_explain(p, id, source, e);
+	if (directory_users_admit(api, p, id, e) < 0)
+		return PROTO_E_DENIED;
 	*ret = who;
 	return 0;
 }

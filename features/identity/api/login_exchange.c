@@ -9,6 +9,7 @@
 #include "features/identity/api/directory.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/api/oidc.h"
+#include "features/identity/api/second_factor.h"
 #include "features/identity/api/users.h"
 #include "features/identity/auth/auth.h"
 #include "features/identity/ticket.h"
@@ -36,6 +37,7 @@ struct exchange {
 	char from[ADDRESS_BYTES_MAX];
 	char request[TEXT_BYTES_MAX];
 	usec_t lifetime;
+	bool has_totp;
 	char provider[NAME_BYTES_MAX], verifier[AUTH_SECRET_BYTES];
 
 	struct principal who;
@@ -192,6 +194,8 @@ static void password_cb(void *ctx, const struct directory_result *result)
 	text_fit(x->who.name, sizeof x->who.name, result->user);
 	if (result->identity)
 		issue(x, result->identity);
+	else if (!x->has_totp && second_factor_is_wanted(&result->error))
+		users_refuse(&result->error, "", "", respond, x);
 	else
 		refuse(x, &result->error, result->detail);
 }
@@ -427,6 +431,7 @@ static int begin(struct exchange *x, const struct msgpack_object *params, struct
 	x->lifetime = seconds < UINT32_MAX ? seconds * USEC_PER_SEC : 0;
 	if (identity_provider_is_oidc(provider))
 		return step_oidc(x, params, e);
+	x->has_totp = unpack_key(params, SECOND_FACTOR_PARAM) != NULL;
 	directory_check(x->api, provider, params, x->from, password_cb, x);
 	return 0;
 }

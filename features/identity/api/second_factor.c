@@ -4,6 +4,7 @@
 
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/kinds.h"
+#include "features/identity/api/accounts.h"
 #include "features/identity/api/feature.h"
 #include "features/identity/auth/auth.h"
 
@@ -16,7 +17,7 @@
 #define WINDOW_STEPS 1          /* RFC 6238, section 5.2 */
 #define SEARCH_STEPS (15 * 120) /* for the log only; more than any time zone's offset */
 #define PATIENCE     (5 * USEC_PER_SEC)
-#define USED_MAX     256 /* as many as there can be users */
+#define USED_MAX     256 /* far more than log in within the 90 s of a code */
 #define USED_FILE    "%s/run/totp-steps"
 #define USED_TEXT    "this code was already used: wait for the next one"
 
@@ -44,9 +45,10 @@ struct second_factor {
 	struct spending *spendings;
 };
 
-void second_factor_load(struct api *api, const char *user, struct second_factor_claim *ret)
+void second_factor_load(struct api *api, struct resource_key account, struct second_factor_claim *ret)
 {
-	kind_load_secret(api, user_kind.name, user, USER_TOTP_FIELD, ret->secret, sizeof ret->secret);
+	ret->account = account;
+	kind_load_secret(api, account.kind, account.name, USER_TOTP_FIELD, ret->secret, sizeof ret->secret);
 }
 
 void second_factor_read(const struct msgpack_object *params, struct second_factor_claim *ret)
@@ -115,21 +117,9 @@ static void remember(struct api *api, struct used_step used)
 /* ---- what the cluster has accepted ---- */
 
 /* @attempt tells the repetition of a request from a second use. */
-static bool is_recorded(struct api *api, const char *user, struct used_step used, uint64_t attempt)
+static bool is_recorded(const struct account *a, struct used_step used, uint64_t attempt)
 {
-	uint64_t key = 0, step = 0, by = 0;
-	const struct msgpack_object *status;
-	struct buf stored = {0};
-	struct unpack u;
-
-	(void)store_resource_part(api->store, user_kind.name, user, RESOURCE_STATUS, &stored);
-	status = kind_open(&u, &stored);
-	(void)unpack_u64(unpack_key(status, "totp_key"), &key);
-	(void)unpack_u64(unpack_key(status, "totp_step"), &step);
-	(void)unpack_u64(unpack_key(status, "totp_attempt"), &by);
-	unpack_free(&u);
-	buf_free(&stored);
-	return key == used.key && step >= used.step && by != attempt;
+	return a->totp_key == used.key && a->totp_step >= used.step && a->totp_attempt != attempt;
 }
 
 int method_user_spend_totp(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
@@ -138,19 +128,23 @@ int method_user_spend_totp(struct api *api, const struct msgpack_object *params,
 	struct store_resource row;
 	struct buf status = {0};
 	struct used_step used;
+	struct account a;
 	uint64_t attempt;
 
+	(void)unpack_str(unpack_key(params, "kind"), body.key.kind, sizeof body.key.kind);
 	if (!unpack_str(unpack_key(params, "name"), body.key.name, sizeof body.key.name) ||
 	    !unpack_u64(unpack_key(params, "key"), &used.key) || !unpack_u64(unpack_key(params, "step"), &used.step) ||
 	    !unpack_u64(unpack_key(params, "attempt"), &attempt))
 		return err_set(e, PROTO_E_INVALID, "the request requires name, key, step and attempt");
-	if (!store_resource(api->store, user_kind.name, body.key.name, &row))
+	if (!store_resource(api->store, body.key.kind, body.key.name, &row))
 		return err_set(e, PROTO_E_NOT_FOUND, "user '%s' not found", body.key.name);
-	if (is_recorded(api, body.key.name, used, attempt))
+	(void)accounts_load(api, body.key, &a);
+	if (is_recorded(&a, used, attempt))
 		return err_set(e, PROTO_E_EXISTS, USED_TEXT);
-	call_params(
-		ARGS(ARG_U64("totp_key", used.key), ARG_U64("totp_step", used.step), ARG_U64("totp_attempt", attempt)),
-		&status);
+	a.totp_key = used.key;
+	a.totp_step = used.step;
+	a.totp_attempt = attempt;
+	account_pack(&a, &status);
 	body.uid = row.uid;
 	body.status = (struct message_bin){status.data, status.len};
 	change_add(c, &command_resource_status_type, &body);
@@ -180,7 +174,8 @@ static void spent_cb(void *ctx, const struct reply *reply)
 }
 
 /* Without a lease, the request is still sent: the quorum may return while the code is valid. */
-static void spend(struct api *api, const char *user, struct used_step used, second_factor_done done, void *ctx)
+static void spend(struct api *api, struct resource_key account, struct used_step used, second_factor_done done,
+		  void *ctx)
 {
 	struct spending *s = xcalloc(1, sizeof *s);
 
@@ -189,8 +184,8 @@ static void spend(struct api *api, const char *user, struct used_step used, seco
 		.next = state_of(api)->spendings, .deadline = clock_boottime() + PATIENCE, .done = done, .ctx = ctx};
 	state_of(api)->spendings = s;
 	call_change(api_caller(api), "user.spend_totp",
-		    ARGS(ARG_STR("name", user), ARG_U64("key", used.key), ARG_U64("step", used.step),
-			 ARG_U64("attempt", random_u64() | 1)),
+		    ARGS(ARG_STR("kind", account.kind), ARG_STR("name", account.name), ARG_U64("key", used.key),
+			 ARG_U64("step", used.step), ARG_U64("attempt", random_u64() | 1)),
 		    spent_cb, s);
 	if (!node_lease_valid(api->node))
 		notify(s, &s->refusal);
@@ -260,11 +255,12 @@ static int verify(struct api *api, const char *user, const struct second_factor_
 	struct second_factor *s = state_of(api);
 	usec_t now = clock_cluster(), delay;
 	const struct used_step *last;
+	struct account a;
 
 	if (!claim->code[0])
 		return err_set_in(e, PROTO_E_INVALID, SECOND_FACTOR_PARAM,
 				  "user '%s' has two-factor login: also send the authenticator's code as totp", user);
-	(void)snprintf(text, sizeof text, "%.63s %s", user, claim->secret);
+	(void)snprintf(text, sizeof text, "%.63s %s", claim->account.name, claim->secret);
 	auth_digest(text, id);
 	explicit_bzero(text, sizeof text);
 	id[2 * sizeof ret->key] = '\0';
@@ -278,19 +274,40 @@ static int verify(struct api *api, const char *user, const struct second_factor_
 		return refuse_wrong(user, claim, now, e);
 	}
 	last = find_used(s, ret->key);
-	if ((last->key == ret->key && last->step >= ret->step) || is_recorded(api, user, *ret, 0))
+	(void)accounts_load(api, claim->account, &a);
+	if ((last->key == ret->key && last->step >= ret->step) || is_recorded(&a, *ret, 0))
 		return err_set_in(e, PROTO_E_INVALID, SECOND_FACTOR_PARAM, USED_TEXT);
 	return 0;
 }
 
-void second_factor_check(struct api *api, const char *user, const struct second_factor_claim *claim,
-			 second_factor_done done, void *ctx)
+void second_factor_check(struct api *api, const char *user, struct second_factor_claim *claim, second_factor_done done,
+			 void *ctx)
 {
 	struct used_step used = {0};
 	struct err e = {0};
 
-	if (claim->secret[0] && verify(api, user, claim, &used, &e) == 0)
-		spend(api, user, used, done, ctx);
-	else
+	if (claim->secret[0] && verify(api, user, claim, &used, &e) == 0) {
+		claim->key = used.key;
+		claim->step = used.step;
+		spend(api, claim->account, used, done, ctx);
+	} else {
 		done(ctx, &e);
+	}
+}
+
+const char *second_factor_refuse(struct api *api, const struct second_factor_claim *claim, const char *from,
+				 struct err *e)
+{
+	log_info("user %s gave the right password from %s, but no valid two-factor code", claim->account.name, from);
+	if (e->code != PROTO_E_INVALID)
+		return "two-factor code";
+	e->code = PROTO_E_DENIED;
+	return claim->code[0] && accounts_fail(api, claim->account, from) ? "two-factor code; " ACCOUNT_LOCKED
+									  : "two-factor code";
+}
+
+bool second_factor_is_wanted(const struct err *e)
+{
+	return strcmp(e->keys.field, SECOND_FACTOR_PARAM) == 0 ||
+	       strcmp(e->keys.field, SECOND_FACTOR_SECRET_PARAM) == 0;
 }

@@ -17,9 +17,9 @@ _Static_assert(sizeof(enum net_role) == sizeof(uint32_t), "roles are stored as U
 
 #define F(kind, field) MESSAGE_FIELD(struct auth_session, kind, field)
 static const struct message_field fields[] = {
-	F(STR, user),      F(U64, expires),     F(U32, role), F(STR, grant.project),   F(U32, grant.role),
-	F(STR, proof.key), F(STR, proof.ca_id), F(U64, uid),  F(STR, password_digest), F(U64, created),
-	F(U64, index),     F(STR, source),      F(U64, node)};
+	F(STR, user),      F(U64, expires),     F(U32, role), F(STR, grant.project),        F(U32, grant.role),
+	F(STR, proof.key), F(STR, proof.ca_id), F(U64, uid),  F(STR, password_digest),      F(U64, created),
+	F(U64, index),     F(STR, source),      F(U64, node), F(BOOL, must_change_password)};
 static const struct message_type session_type = {1, "session", sizeof(struct auth_session), ARRAY_LEN(fields), fields};
 
 struct row {

@@ -4,6 +4,8 @@
 
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/requests/dry_run.h"
+#include "base/codec.h"
+#include "features/identity/api/users.h"
 
 #include <qrencode.h>
 #include <stdio.h>
@@ -35,29 +37,54 @@ static void pack_qr_code(const char *text, struct pack *p)
 }
 
 /* Nothing is stored: the client sends the secret back with a code. */
+static void pack_offer(struct api *api, const char *user, struct pack *p)
+{
+	char secret[TOTP_SECRET_BYTES_MAX];
+	struct store_cluster cluster = {0};
+	struct buf uri = {0};
+
+	store_cluster(api->store, &cluster);
+	totp_secret_new(secret);
+	buf_printf(&uri, "otpauth://totp/Kedge:");
+	percent_append(user, PERCENT_COMPONENT, &uri);
+	buf_printf(&uri, "@%.63s?secret=%s&issuer=Kedge", cluster.name, secret);
+	buf_append(&uri, "", 1);
+	pack_kv_str(p, "secret", secret);
+	pack_kv_str(p, "uri", (const char *)uri.data);
+	pack_key(p, "qr");
+	pack_qr_code((const char *)uri.data, p);
+	buf_free(&uri);
+}
+
+int second_factor_offer(struct api *api, const struct msgpack_object *params, const char *from, struct pack *p,
+			struct err *e)
+{
+	char user[PRINCIPAL_BYTES_MAX];
+
+	if (!unpack_str(unpack_key(params, "user"), user, sizeof user))
+		return err_set(e, PROTO_E_INVALID, "expected a user of at most %zu bytes", sizeof user - 1);
+	if (users_charge(api, from, NULL, e) < 0)
+		return PROTO_E_TOO_MANY;
+	pack_offer(api, user, p);
+	return 0;
+}
+
 void method_user_new_totp(struct api *api, struct request *r)
 {
-	char user[PRINCIPAL_BYTES_MAX], secret[TOTP_SECRET_BYTES_MAX], uri[512];
 	const struct msgpack_object *given = unpack_key(r->params, "user");
-	struct store_cluster cluster = {0};
+	char user[PRINCIPAL_BYTES_MAX];
 	struct buf result = {0};
 	struct pack p = {.out = &result};
 
 	text_fit(user, sizeof user, r->who.name);
 	if ((given && !unpack_str(given, user, sizeof user)) || !name_is_valid(user)) {
-		ctl_answer(r, PROTO_E_INVALID, "two-factor login is for local users: specify one (kedge user ls)",
+		ctl_answer(r, PROTO_E_INVALID,
+			   "specify a local user (kedge user ls); users of Active Directory enrol when they log in",
 			   NULL);
 		return;
 	}
-	store_cluster(api->store, &cluster);
-	totp_secret_new(secret);
-	(void)snprintf(uri, sizeof uri, "otpauth://totp/Kedge:%.63s@%.63s?secret=%s&issuer=Kedge", user, cluster.name,
-		       secret);
 	pack_map(&p);
-	pack_kv_str(&p, "secret", secret);
-	pack_kv_str(&p, "uri", uri);
-	pack_key(&p, "qr");
-	pack_qr_code(uri, &p);
+	pack_offer(api, user, &p);
 	pack_end(&p);
 	ctl_answer(r, 0, "", &result);
 	buf_free(&result);
@@ -73,7 +100,7 @@ int method_dry_run_reset_totp(struct api *api, const struct msgpack_object *para
 	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
 	if (!store_resource(api->store, user_kind.name, name, &row))
 		return err_set(e, PROTO_E_NOT_FOUND, "user '%s' not found (kedge user ls)", name);
-	second_factor_load(api, name, &claim);
+	second_factor_load(api, resource_key(user_kind.name, name), &claim);
 	if (claim.secret[0])
 		effect_add(&effects, EFFECT_UNPROTECT, user_kind.name, name,
 			   "loses two-factor login, and all sessions");

@@ -9,7 +9,9 @@
 #include "agent/api/kinds.h"
 #include "features/audit/api/feature.h"
 #include "features/audit/audit.h"
+#include "features/identity/api/accounts.h"
 #include "features/identity/api/feature.h"
+#include "features/identity/api/password_rules.h"
 #include "features/identity/api/second_factor.h"
 #include "features/identity/auth/auth.h"
 
@@ -21,42 +23,6 @@
 #define APPLY_PATIENCE        (2 * USEC_PER_SEC)
 #define TOKEN_SECONDS_DEFAULT (90ULL * 86400)
 #define TOKEN_SECONDS_MAX     (3650ULL * 86400)
-
-#define NAME "name", PARAM_STRING, "the user, who is created if necessary", .required = true, .level = FEATURE_RESOURCES
-
-const struct param params_user_token[] = {
-	{NAME},
-	{"role", PARAM_STRING, .help = "viewer, auditor, operator or admin; by default the user's role, or viewer"},
-	{"project", PARAM_STRING, .help = "limit the token to this project; a new user gets a role only there"},
-	{"expires_sec", PARAM_INTEGER, .help = "the lifetime in seconds; by default 90 days"},
-	{"renew", PARAM_BOOLEAN, "count the lifetime from the last use", .level = FEATURE_TOKEN_USE},
-	{0},
-};
-
-const struct param params_user_password[] = {
-	{NAME},
-	{"password", PARAM_STRING, .help = "at least 8 characters", .required = true},
-	{"role", PARAM_STRING, .help = "viewer, auditor, operator or admin; by default unchanged, or viewer"},
-	{"project", PARAM_STRING, .help = "the role applies to this project; a new user gets no other"},
-	{0},
-};
-
-#define CURRENT "current", PARAM_STRING, "the caller's current password", .required = true
-#define CODE    SECOND_FACTOR_PARAM, PARAM_STRING, .help = "the authenticator's current code"
-#define SECRET  "secret", PARAM_STRING, "from user.new_totp", .required = true, .level = FEATURE_TOTP
-#define USER    "name", PARAM_STRING, "the user", .required = true, .level = FEATURE_TOTP
-
-const struct param params_user_change_password[] = {
-	{CURRENT},
-	{"password", PARAM_STRING, .help = "at least 8 characters", .required = true},
-	{CODE},
-	{0},
-};
-
-const struct param params_user_enrol_totp[] = {{CURRENT}, {SECRET}, {CODE, .required = true}, {0}};
-const struct param params_user_remove_totp[] = {{CURRENT}, {CODE, .required = true}, {0}};
-const struct param params_user_set_totp[] = {{USER}, {SECRET}, {CODE, .required = true}, {0}};
-const struct param params_user_reset_totp[] = {{USER}, {0}};
 
 struct credential_update {
 	uv_work_t work;
@@ -72,6 +38,8 @@ struct credential_update {
 	usec_t deadline;
 	/* user.password */
 	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
+	struct password_history history;
+	bool is_reused;
 	/* a change of the caller's own credentials */
 	char current[PASSWORD_BYTES_MAX], current_hash[PASSWORD_HASH_BYTES_MAX];
 	uint64_t revision; /* of the user with that hash */
@@ -102,7 +70,8 @@ static void pack_renewal(const struct credential_update *u, struct pack *p)
 	char code[USERS_SECRET_BYTES_MAX];
 
 	users_issue_code(u->api, u->user, u->hash[0] ? u->hash : u->current_hash,
-			 u->totp_change == TOTP_REMOVE ? "" : u->totp.secret, code);
+			 u->totp_change == TOTP_REMOVE ? "" : u->totp.secret,
+			 !u->hash[0] && password_must_change(u->api, u->user, u->current), code);
 	pack_kv_str(p, "code", code);
 }
 
@@ -173,6 +142,8 @@ static void applied_cb(void *ctx, const struct reply *reply)
 {
 	struct credential_update *u = ctx;
 
+	if (reply->error.code == 0 && u->hash[0])
+		password_report_check(u->api, u->user, u->password, u->hash);
 	if (reply->error.code != 0 || is_applied_here(u)) {
 		finish(u, reply->error.code, reply->error.text);
 	} else {
@@ -207,7 +178,8 @@ static bool is_replaced(const struct credential_update *u, const char *field)
 {
 	if (u->totp_change != TOTP_KEEP)
 		return strcmp(field, USER_TOTP_FIELD) == 0;
-	return strcmp(field, u->project[0] ? "projects" : "role") == 0 || strcmp(field, "password-hash") == 0;
+	return strcmp(field, u->project[0] ? "projects" : "role") == 0 || strcmp(field, "password-hash") == 0 ||
+	       strcmp(field, USER_HISTORY_FIELD) == 0;
 }
 
 /* @old is the current document, or NULL. */
@@ -225,6 +197,8 @@ static void pack_user(const struct credential_update *u, const struct msgpack_ob
 		pack_kv_str(p, "role", u->role == NET_ROLE_MEMBER ? USER_ROLE_NONE : role_name(u->role));
 	if (u->hash[0])
 		pack_kv_str(p, "password-hash", u->hash);
+	if (u->hash[0] && (u->history.n_kept > 0 || unpack_key(old, USER_HISTORY_FIELD)))
+		password_history_pack(&u->history, p);
 	if (!old) {
 		pack_kv_str(p, "kind", user_kind.name);
 		pack_kv_str(p, "name", u->user);
@@ -345,6 +319,8 @@ static void second_factor_cb(void *ctx, const struct err *e)
 		users_refund(u->api, u->who.source, u->user);
 	else if (u->revision)
 		audit_count_failed_login(audit_state(u->api)->audit, u->who.source);
+	if (u->revision && u->totp_change != TOTP_SET && u->totp.code[0] && e->code == PROTO_E_INVALID)
+		(void)accounts_fail(u->api, u->totp.account, u->who.source);
 	if (e->code == 0)
 		read_user(u);
 	else
@@ -353,6 +329,7 @@ static void second_factor_cb(void *ctx, const struct err *e)
 
 static void check_second_factor(struct credential_update *u)
 {
+	u->totp.account = resource_key(user_kind.name, u->user);
 	second_factor_read(u->request->params, &u->totp);
 	second_factor_check(u->api, u->user, &u->totp, second_factor_cb, u);
 }
@@ -405,7 +382,8 @@ static void hash_work(uv_work_t *work)
 	struct credential_update *u = work->data;
 
 	u->is_wrong = u->revision && !password_matches(u->current_hash, u->current);
-	if (u->is_wrong || !u->password[0] || password_hash(u->password, u->hash) < 0)
+	u->is_reused = !u->is_wrong && password_history_has(&u->history, u->password);
+	if (u->is_wrong || u->is_reused || !u->password[0] || password_hash(u->password, u->hash) < 0)
 		u->hash[0] = '\0';
 }
 
@@ -414,38 +392,43 @@ static void hashed_cb(uv_work_t *work, int status)
 	struct credential_update *u = work->data;
 
 	users_end_hash(u->api);
-	if (u->is_wrong) {
+	if (u->revision && accounts_is_locked(u->api, u->totp.account, u->who.source)) {
+		finish(u, PROTO_E_DENIED, ACCOUNT_LOCKED ": wait, or have an administrator unlock it");
+	} else if (u->is_wrong) {
 		audit_count_failed_login(audit_state(u->api)->audit, u->who.source);
+		(void)accounts_fail(u->api, u->totp.account, u->who.source);
 		refuse_param(u, "current", "the current password is wrong");
-		return;
-	}
-	if (status == 0 && (u->hash[0] || !u->password[0]))
+	} else if (u->is_reused) {
+		if (u->revision)
+			users_refund(u->api, u->who.source, u->user);
+		refuse_param(u, "password", "this password was used recently: choose another");
+	} else if (status == 0 && (u->hash[0] || !u->password[0])) {
 		check_second_factor(u);
-	else
+	} else {
 		finish(u, PROTO_E_INTERNAL, "this node does not have enough memory to hash the password");
-}
-
-static size_t count_characters(const char *text)
-{
-	size_t n = 0;
-
-	for (; *text; text++)
-		n += ((unsigned char)*text & 0xc0) != 0x80;
-	return n;
+	}
 }
 
 /* False: the request has been refused. */
 static bool read_password(struct credential_update *u)
 {
+	char rule[PASSWORD_RULE_BYTES], text[2 * PASSWORD_RULE_BYTES];
+	struct login_policy_spec policy;
+
+	accounts_policy(u->api, &policy);
 	if (unpack_str(unpack_key(u->request->params, "password"), u->password, sizeof u->password) &&
-	    count_characters(u->password) >= PASSWORD_CHARACTERS_MIN)
+	    password_obeys(&policy, u->password))
 		return true;
-	finish(u, PROTO_E_INVALID, "a password must have at least 8 characters and at most 1024 bytes");
+	(void)snprintf(text, sizeof text, "a password must have %s and at most 1024 bytes",
+		       password_rule(&policy, rule));
+	refuse_param(u, "password", text);
 	return false;
 }
 
 static void start_hash(struct credential_update *u)
 {
+	if (u->password[0])
+		password_history_load(u->api, u->user, &u->history);
 	if (users_begin_hash(u->api))
 		CHECK(service_queue_work(u->api->loop, &u->work, hash_work, hashed_cb) == 0);
 	else
@@ -472,7 +455,7 @@ static bool load_current(struct credential_update *u, const char *name)
 	text_fit(u->user, sizeof u->user, name);
 	u->revision = row.revision;
 	kind_load_secret(u->api, user_kind.name, name, "password-hash", u->current_hash, sizeof u->current_hash);
-	second_factor_load(u->api, name, &u->totp);
+	second_factor_load(u->api, resource_key(user_kind.name, name), &u->totp);
 	return u->current_hash[0] != '\0';
 }
 
@@ -498,8 +481,9 @@ static bool load_own(struct credential_update *u)
 		       "this login has no password in the cluster: change it at your identity "
 		       "provider, or have an administrator set one (kedge user password)");
 	else
-		refuse_param(u, "current",
-			     "this login has no password in the cluster: two-factor login is for local users");
+		refuse_param(
+			u, "current",
+			"this login has no password in the cluster, so it cannot change its two-factor login here");
 	return false;
 }
 

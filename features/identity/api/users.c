@@ -22,7 +22,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <uv.h>
 
 #define SESSION_LIFETIME (USEC_PER_SEC * 12 * 3600)
 #define CODE_LIFETIME    (USEC_PER_SEC * 10 * 60)
@@ -37,18 +36,6 @@ struct users {
 	struct auth_sessions sessions;
 	struct throttle addresses, names, node;
 	unsigned n_hashes;
-};
-
-struct login {
-	uv_work_t work;
-	struct api *api;
-	reply_fn done;
-	void *ctx;
-	char from[ADDRESS_BYTES_MAX];
-	struct auth_session session;
-	char password[PASSWORD_BYTES_MAX], hash[PASSWORD_HASH_BYTES_MAX];
-	struct second_factor_claim totp;
-	bool matches;
 };
 
 /* A login or a logout that waits for the cluster. */
@@ -179,12 +166,10 @@ static void bind_session(struct api *api, struct auth_session *s, const char *ha
 	explicit_bzero(both, sizeof both);
 }
 
-/* Bind @s to the stored credentials, and return them. */
-static void describe_password(struct api *api, struct auth_session *s, char ret_hash[PASSWORD_HASH_BYTES_MAX],
-			      struct second_factor_claim *ret_totp)
+void users_bind_password(struct api *api, struct auth_session *s, char *ret_hash, struct second_factor_claim *ret_totp)
 {
 	kind_load_secret(api, user_kind.name, s->user, "password-hash", ret_hash, PASSWORD_HASH_BYTES_MAX);
-	second_factor_load(api, s->user, ret_totp);
+	second_factor_load(api, resource_key(user_kind.name, s->user), ret_totp);
 	bind_session(api, s, ret_hash, ret_totp->secret);
 }
 
@@ -200,7 +185,7 @@ static bool load_session(struct api *api, const struct auth_session *s, struct p
 		text_fit(ret->name, sizeof ret->name, s->user);
 		return certs_is_valid(api, s->user, &s->proof) && principal_grant(ret, s->grant.project, s->grant.role);
 	}
-	describe_password(api, &current, hash, &totp);
+	users_bind_password(api, &current, hash, &totp);
 	return current.uid == s->uid && strcmp(current.password_digest, s->password_digest) == 0 &&
 	       load_user(api, s->user, ret);
 }
@@ -210,8 +195,7 @@ bool users_session_rights(struct api *api, const struct auth_session *s, struct 
 	return load_session(api, s, ret);
 }
 
-/* NET_ROLE_NONE: the session is no longer valid. */
-static enum net_role role_of_session(struct api *api, const struct auth_session *s)
+enum net_role users_session_role(struct api *api, const struct auth_session *s)
 {
 	struct principal who = {0};
 
@@ -234,9 +218,10 @@ static bool apply_policy(struct api *api, const char *secret, const struct auth_
 
 	use->has_password = !s->identity && s->role == NET_ROLE_NONE;
 	if (use->has_password)
-		second_factor_load(api, s->user, &totp);
+		second_factor_load(api, resource_key(user_kind.name, s->user), &totp);
 	use->has_totp = totp.secret[0] != '\0';
 	use->must_enrol = exists && policy.require_totp && use->has_password && !use->has_totp;
+	use->must_change_password = s->must_change_password;
 	use->idle_timeout = exists ? policy.idle_timeout : 0;
 	return !idle_has_expired(api, secret, s->created, use->idle_timeout, use->is_activity);
 }
@@ -410,9 +395,9 @@ static void begin_session(struct api *api, struct auth_session session, enum net
 	shared_sessions_add(api, session, lifetime, begun_cb, w);
 }
 
-static void admit(struct api *api, struct auth_session session, reply_fn done, void *ctx)
+void users_admit(struct api *api, struct auth_session session, reply_fn done, void *ctx)
 {
-	begin_session(api, session, role_of_session(api, &session), SESSION_LIFETIME, done, ctx);
+	begin_session(api, session, users_session_role(api, &session), SESSION_LIFETIME, done, ctx);
 }
 
 bool users_admit_identity(struct api *api, const struct identity *id, const char *from, reply_fn done, void *ctx)
@@ -442,66 +427,14 @@ static void redeem_code(struct api *api, const struct msgpack_object *value, con
 	const struct auth_session *found = unpack_str(value, code, sizeof code) ? find_session(api, code, true) : NULL;
 	struct auth_session session;
 
-	if (!found || role_of_session(api, found) == NET_ROLE_NONE) {
+	if (!found || users_session_role(api, found) == NET_ROLE_NONE) {
 		refuse(done, ctx, PROTO_E_DENIED, "the link has been used or has expired: run kedge ui again");
 		return;
 	}
 	session = *found;
 	text_fit(session.source, sizeof session.source, from);
 	auth_sessions_remove(&identity_state(api)->users->sessions, found);
-	admit(api, session, done, ctx);
-}
-
-static void verify_work(uv_work_t *work)
-{
-	struct login *l = work->data;
-
-	l->matches = password_matches(l->hash, l->password);
-	explicit_bzero(l->password, sizeof l->password);
-}
-
-static void free_login(struct login *l)
-{
-	explicit_bzero(l, sizeof *l);
-	free(l);
-}
-
-/* A client learns that it needs a code by trying without one, which is no failure. */
-static void second_factor_cb(void *ctx, const struct err *error)
-{
-	struct login *l = ctx;
-	struct err e = *error;
-
-	if (e.code == 0 || !l->totp.code[0])
-		users_refund(l->api, l->from, l->session.user);
-	if (e.code == 0 && role_of_session(l->api, &l->session) == NET_ROLE_NONE)
-		(void)err_set(&e, PROTO_E_DENIED, "the user has changed meanwhile: log in again");
-	if (e.code == 0) {
-		log_info("user %s logged in from %s", l->session.user, l->from);
-		admit(l->api, l->session, l->done, l->ctx);
-	} else {
-		log_info("user %s gave the right password from %s, but no valid two-factor code", l->session.user,
-			 l->from);
-		e.code = e.code == PROTO_E_INVALID ? PROTO_E_DENIED : e.code;
-		users_refuse(&e, l->session.user, "two-factor code", l->done, l->ctx);
-	}
-	free_login(l);
-}
-
-static void verified_cb(uv_work_t *work, int status)
-{
-	struct login *l = work->data;
-	struct api *api = l->api;
-
-	users_end_hash(api);
-	if (status == 0 && l->matches && role_of_session(api, &l->session) != NET_ROLE_NONE) {
-		second_factor_check(api, l->session.user, &l->totp, second_factor_cb, l);
-	} else {
-		/* The name is not logged: it may be a password that was typed into the wrong field. */
-		api->refused(api->ctx, l->from, "wrong user name or password");
-		refuse(l->done, l->ctx, PROTO_E_DENIED, "wrong user name or password");
-		free_login(l);
-	}
+	users_admit(api, session, done, ctx);
 }
 
 static usec_t longer(usec_t a, usec_t b)
@@ -533,6 +466,11 @@ int users_charge(struct api *api, const char *from, const char *user, struct err
 	return charge(api, from, user, false, e);
 }
 
+int users_charge_hash(struct api *api, const char *from, const char *user, struct err *e)
+{
+	return charge(api, from, user, true, e);
+}
+
 void users_refund(struct api *api, const char *from, const char *user)
 {
 	throttle_refund(&users_of(api)->addresses, per_address, from);
@@ -542,39 +480,19 @@ void users_refund(struct api *api, const char *from, const char *user)
 
 void users_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx)
 {
-	struct err e = {0};
-	struct login *l;
-
-	if (unpack_key(params, "code")) {
+	if (unpack_key(params, "code"))
 		redeem_code(api, unpack_key(params, "code"), from, done, ctx);
-		return;
-	}
-	if (directory_login(api, params, from, done, ctx))
-		return;
-	l = xcalloc(1, sizeof *l);
-	*l = (struct login){.work.data = l, .api = api, .done = done, .ctx = ctx};
-	(void)snprintf(l->from, sizeof l->from, "%s", from);
-	text_fit(l->session.source, sizeof l->session.source, from);
-	if (!unpack_str(unpack_key(params, "user"), l->session.user, NAME_BYTES_MAX) ||
-	    !unpack_str(unpack_key(params, "password"), l->password, sizeof l->password)) {
-		(void)err_set(&e, PROTO_E_INVALID, "expected a user of at most %d bytes and a password of at most %d",
-			      NAME_BYTES_MAX - 1, PASSWORD_BYTES_MAX - 1);
-	} else if (charge(api, l->from, l->session.user, true, &e) == 0) {
-		describe_password(api, &l->session, l->hash, &l->totp);
-		second_factor_read(params, &l->totp);
-		CHECK(service_queue_work(api->loop, &l->work, verify_work, verified_cb) == 0);
-		return;
-	}
-	free_login(l);
-	refuse(done, ctx, e.code, e.text);
+	else if (!directory_login(api, params, from, done, ctx))
+		password_login(api, params, from, done, ctx);
 }
 
 void users_issue_code(struct api *api, const char *user, const char *hash, const char *totp_secret,
-		      char ret[USERS_SECRET_BYTES_MAX])
+		      bool must_change_password, char ret[USERS_SECRET_BYTES_MAX])
 {
 	struct auth_session code = {.is_code = true, .expires = clock_boottime() + RENEWAL_LIFETIME};
 
 	text_fit(code.user, sizeof code.user, user);
+	code.must_change_password = must_change_password;
 	bind_session(api, &code, hash, totp_secret);
 	auth_sessions_add(&users_of(api)->sessions, &code, clock_boottime(), ret);
 }

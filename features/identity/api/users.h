@@ -15,6 +15,7 @@ struct auth_session;
 struct auth_sessions;
 struct identity;
 struct plan;
+struct second_factor_claim;
 struct trouble_list;
 
 /* A request with a token or a session, and what the login policy says about it. */
@@ -23,6 +24,7 @@ struct users_use {
 
 	bool has_password, has_totp; /* the session is that of a local user, who has two-factor login */
 	bool must_enrol;             /* it may do nothing but set that up */
+	bool must_change_password;   /* and before that, nothing but this */
 	usec_t idle_timeout;         /* 0: none */
 };
 
@@ -95,7 +97,7 @@ extern const struct param params_user_enrol_totp[], params_user_remove_totp[], p
 void user_credentials_step(struct api *api, usec_t now);
 extern const struct param params_user_token[], params_user_password[], params_user_change_password[];
 
-/* ---- shared by users.c and user_credentials.c ---- */
+/* ---- shared by users.c, password_login.c and user_credentials.c ---- */
 
 #define USERS_TOKEN_PREFIX "kedge." /* followed by the secret, a dot and the token's name */
 
@@ -105,9 +107,19 @@ enum net_role users_role_named(const char *name);
 void users_format_time(usec_t delay, char ret[USER_TIME_BYTES]);
 /* A one-time code for a session of @user with these credentials, which the caller has just proved. */
 void users_issue_code(struct api *api, const char *user, const char *hash, const char *totp_secret,
-		      char ret[USERS_SECRET_BYTES_MAX]);
+		      bool must_change_password, char ret[USERS_SECRET_BYTES_MAX]);
 /* Reserve one of the few places for a password hash in progress, and release it. */
 bool users_begin_hash(struct api *api);
 void users_end_hash(struct api *api);
+/* users_charge() and users_begin_hash() in one step. */
+int users_charge_hash(struct api *api, const char *from, const char *user, struct err *e) KEDGE_MUST_CHECK;
+/* Bind @s to the stored credentials of its user, and return them. @ret_hash has PASSWORD_HASH_BYTES_MAX bytes. */
+void users_bind_password(struct api *api, struct auth_session *s, char *ret_hash, struct second_factor_claim *ret_totp);
+/* NET_ROLE_NONE: the session is no longer valid. */
+enum net_role users_session_role(struct api *api, const struct auth_session *s);
+/* Respond to a login with a new @session. */
+void users_admit(struct api *api, struct auth_session session, reply_fn done, void *ctx);
+/* users_login() for a local user. */
+void password_login(struct api *api, const struct msgpack_object *params, const char *from, reply_fn done, void *ctx);
 
 #endif

@@ -43,6 +43,7 @@ struct auth_session {
 	struct net_proof proof; /* of that certificate */
 	uint64_t uid;
 	char password_digest[DIGEST_BYTES_MAX];
+	bool must_change_password;
 	/* Or what an identity provider said. auth_sessions_add() takes ownership, and releases it with free(). */
 	struct identity *identity;
 	usec_t created; /* clock_cluster() */

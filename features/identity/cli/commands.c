@@ -2,6 +2,7 @@
  * The commands and options for users and logins. */
 #include "cli/feature.h"
 #include "features/identity/cli/login.h"
+#include "features/identity/kinds/directory_user.h"
 #include "features/identity/kinds/identity_provider.h"
 #include "features/identity/kinds/user.h"
 
@@ -29,8 +30,13 @@ static const struct command identity_commands[] = {
 	 "Users can also enrol themselves in the web UI.",
 	 "", 1, command_user_enrol_totp},
 	{"user reset-totp", "NAME [--dry-run]", "turn off two-factor login for a user who has lost the device",
-	 "Ends the user's sessions. If the login policy has require-totp, the user must then enrol again.", "--dry-run",
-	 1 | PREVIEWS, command_user_reset_totp},
+	 "Ends the user's sessions. If the login policy has require-totp, the user must then enrol again.\n"
+	 "For Active Directory, NAME is PROVIDER/USER or the SID (kedge directory-user ls).",
+	 "--dry-run", 1 | PREVIEWS, command_user_reset_totp},
+	{"user unlock", "NAME", "let a locked or inactive user log in again",
+	 "Forgets the failed logins, and restarts the login policy's inactivity-limit. For Active Directory,\n"
+	 "NAME is PROVIDER/USER or the SID; a lockout by the domain must be ended there.",
+	 "", 1, command_user_unlock},
 	{"login ls", "[--stale]", "list the active logins, and print the command that users log in with",
 	 "kedge access ls also lists the sessions of the web UI.", "--stale", 0, command_login_ls},
 	{"login rm", "[ID] [--user NAME] [--dry-run]", "revoke one login or web session, or all that a person has",
@@ -47,8 +53,9 @@ static const struct command identity_commands[] = {
 	 "  kedge login 10.0.0.11 --fingerprint 5d41...    # the first time\n"
 	 "  kedge login --context shop-12                  # afterwards\n"
 	 "OpenID Connect shows a code to enter in a browser. Active Directory prompts for the password, or\n"
-	 "reads one line from standard input. The login is saved as a context, named after the cluster\n"
-	 "unless you specify --name. --force replaces a context that is not a login to this cluster.\n"
+	 "reads one line from standard input; a two-factor code is the second line. The login is saved as a\n"
+	 "context, named after the cluster unless you specify --name. --force replaces a context that is not\n"
+	 "a login to this cluster.\n"
 	 "--browser logs in through a browser on this computer instead of with a code.",
 	 "--fingerprint --ca --provider --user --expires --browser --name --force", 1 | MAY_LACK_LAST, command_login},
 	{"logout", "[--dry-run]", "revoke the selected context's login, and delete its key", "", "--dry-run", PREVIEWS,
@@ -76,12 +83,14 @@ static const struct cli_option cli_options[] = {
 };
 
 static const struct cli_section cli_sections[] = {
-	{"Remote access", " access login logout user user-token grant role-grant identity-provider login-policy "},
+	{"Remote access",
+	 " access login logout user user-token grant role-grant identity-provider directory-user login-policy "},
 	{0},
 };
 
 static const struct cli_kind cli_kinds[] = {{&identity_provider_kind, .columns = {"type", "state"}},
-					    {&user_kind, .columns = {"totp"}},
+					    {&user_kind, .columns = {"totp", "state", "last_login"}},
+					    {&directory_user_kind, .columns = {"user", "totp", "state", "last_login"}},
 					    {&user_token_kind, .columns = {"valid_until"}},
 					    {0}};
 

@@ -14,6 +14,7 @@
 
 #define SLOW_DOWN_SEC 5 /* RFC 8628, section 3.5 */
 #define REVOKE_TIME   (10 * USEC_PER_SEC)
+#define CODE_ATTEMPTS 3
 #define PEM_BEGIN     "-----BEGIN CERTIFICATE-----"
 
 struct login {
@@ -146,10 +147,59 @@ static int prepare_request(struct login *l, const json_t *provider, struct err *
 
 /* ---- the two ways to log in ---- */
 
+static int offer_totp(struct login *l, struct err *e)
+{
+	char secret[PASSWORD_LINE_BYTES];
+	json_t *offer = NULL;
+	int rc = login_server_offer_totp(&l->server, login_text(l->request, "user"), &offer, e);
+
+	if (rc < 0)
+		return rc;
+	if (isatty(STDERR_FILENO))
+		totp_print_qr_code(json_object_get(offer, "qr"), stderr);
+	CHECK(set_text(l->request, "secret", login_text(offer, "secret")));
+	text_fit(secret, sizeof secret, login_text(offer, "secret"));
+	(void)fprintf(stderr, "This cluster requires two-factor login. Add this key to your authenticator app: %s\n",
+		      text_plain(secret));
+	json_decref(offer);
+	return 0;
+}
+
+static bool wants(const struct err *e, const char *field)
+{
+	return e->code == PROTO_E_DENIED && strcmp(e->keys.field, field) == 0;
+}
+
+/* @e is the response to the password alone. */
+static int log_in_with_code(struct login *l, struct err *e)
+{
+	bool must_enrol = wants(e, "secret");
+
+	*e = (struct err){0};
+	if (must_enrol && offer_totp(l, e) < 0)
+		return e->code;
+	for (int attempt = 1;; attempt++) {
+		char code[PASSWORD_LINE_BYTES] = "";
+		int rc;
+
+		user_prompt("Code from the app: ", false, code);
+		if (!code[0] || !set_text(l->request, "totp", code))
+			return err_set(e, PROTO_E_DENIED,
+				       "a two-factor code is required: enter it, or send it as the second line of "
+				       "standard input");
+		rc = login_server_call(&l->server, l->request, &l->result, e);
+		if (rc == 0 || !wants(e, "totp") || attempt == CODE_ATTEMPTS || !isatty(STDIN_FILENO))
+			return rc;
+		print_warning("%s", e->text);
+		*e = (struct err){0};
+	}
+}
+
 static int log_in_with_password(struct login *l, struct err *e)
 {
 	char user[PASSWORD_LINE_BYTES], password[PASSWORD_LINE_BYTES];
 	bool is_text;
+	int rc;
 
 	if (l->args->user)
 		text_fit(user, sizeof user, l->args->user);
@@ -164,7 +214,8 @@ static int log_in_with_password(struct login *l, struct err *e)
 	explicit_bzero(password, sizeof password);
 	if (!is_text)
 		return err_set(e, PROTO_E_INVALID, "the user name and the password must be UTF-8");
-	return login_server_call(&l->server, l->request, &l->result, e);
+	rc = login_server_call(&l->server, l->request, &l->result, e);
+	return rc < 0 && (wants(e, "totp") || wants(e, "secret")) ? log_in_with_code(l, e) : rc;
 }
 
 static void show_code(const json_t *flow)

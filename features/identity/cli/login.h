@@ -5,6 +5,8 @@
 
 #include "cli/command.h"
 
+#include <stdio.h>
+
 struct json_t;
 
 /* login.c */
@@ -53,6 +55,10 @@ int login_server_fetch_ca(struct login_server *s, const char *fingerprint, struc
 int login_server_call(const struct login_server *s, const struct json_t *request, struct json_t **ret,
 		      struct err *e) KEDGE_MUST_CHECK;
 
+/* The same for a new key for two-factor login, which the app shows with the name @user. */
+int login_server_offer_totp(const struct login_server *s, const char *user, struct json_t **ret,
+			    struct err *e) KEDGE_MUST_CHECK;
+
 /* A string member, or "". */
 const char *login_text(const struct json_t *object, const char *key);
 
@@ -60,10 +66,17 @@ const char *login_text(const struct json_t *object, const char *key);
 #define PASSWORD_LINE_BYTES 1100 /* more than the server accepts, so that it refuses a truncated line */
 void user_prompt(const char *prompt, bool is_secret, char ret[PASSWORD_LINE_BYTES]);
 
+/* Is @name PROVIDER/USER or a SID? */
+bool user_is_in_directory(const char *name);
+
+/* totp.c: draw the array @rows, whose strings have a 1 for each dark module. */
+void totp_print_qr_code(const struct json_t *rows, FILE *out);
+
 int command_access_ls(const struct args *args, struct err *e);
 int command_grant(const struct args *args, struct err *e);
 int command_user_enrol_totp(const struct args *args, struct err *e);
 int command_user_reset_totp(const struct args *args, struct err *e);
+int command_user_unlock(const struct args *args, struct err *e);
 int command_user_token(const struct args *args, struct err *e);
 int command_user_password(const struct args *args, struct err *e);
 

@@ -107,7 +107,7 @@ static int connect_any(const struct login_server *s, const struct buf *ca, struc
 	return rc == -EINVAL ? PROTO_E_INVALID : PROTO_E_UNREACHABLE;
 }
 
-static int exchange(struct net_client *client, const json_t *request, struct buf *ret, struct err *e)
+static int exchange(struct net_client *client, const char *step, const json_t *request, struct buf *ret, struct err *e)
 {
 	usec_t deadline = clock_boottime() + deadline_request(RESPONSE_TIME);
 	char *body = json_dumps(request, JSON_COMPACT);
@@ -116,9 +116,9 @@ static int exchange(struct net_client *client, const json_t *request, struct buf
 
 	CHECK(body != NULL);
 	buf_printf(&head,
-		   "POST /v1/session/certificate HTTP/1.1\r\nHost: " NET_WEB_NAME "\r\nConnection: close\r\n"
+		   "POST /v1/session/%s HTTP/1.1\r\nHost: " NET_WEB_NAME "\r\nConnection: close\r\n"
 		   "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n",
-		   strlen(body));
+		   step, strlen(body));
 	n = net_client_send(client, head.data, head.len, e);
 	if (n == 0)
 		n = net_client_send(client, body, strlen(body), e);
@@ -142,10 +142,12 @@ static int take_error(const json_t *error, struct err *e)
 		code = PROTO_E_INTERNAL;
 	(void)err_set(e, (int)code, "%s", login_text(error, "text"));
 	(void)text_plain(e->text);
+	(void)err_field(e, (int)code, "%s", login_text(error, "field"));
 	return (int)code;
 }
 
-static int post(const struct login_server *s, const struct buf *ca, const json_t *request, json_t **ret, struct err *e)
+static int post(const struct login_server *s, const struct buf *ca, const char *step, const json_t *request,
+		json_t **ret, struct err *e)
 {
 	struct net_client *client = NULL;
 	struct buf response = {0};
@@ -154,7 +156,7 @@ static int post(const struct login_server *s, const struct buf *ca, const json_t
 	int rc = connect_any(s, ca, &client, e);
 
 	if (rc == 0)
-		rc = exchange(client, request, &response, e);
+		rc = exchange(client, step, request, &response, e);
 	(void)net_client_close(client);
 	buf_append(&response, "", 1);
 	body = strstr((const char *)response.data, "\r\n\r\n");
@@ -174,7 +176,16 @@ static int post(const struct login_server *s, const struct buf *ca, const json_t
 
 int login_server_call(const struct login_server *s, const json_t *request, json_t **ret, struct err *e)
 {
-	return post(s, &s->ca, request, ret, e);
+	return post(s, &s->ca, "certificate", request, ret, e);
+}
+
+int login_server_offer_totp(const struct login_server *s, const char *user, json_t **ret, struct err *e)
+{
+	json_t *request = json_pack("{ss}", "user", user);
+	int rc = post(s, &s->ca, "totp", request, ret, e);
+
+	json_decref(request);
+	return rc;
 }
 
 /* Also accepts the form that openssl prints. */
@@ -209,7 +220,7 @@ int login_server_fetch_ca(struct login_server *s, const char *fingerprint, struc
 	if (!parse_fingerprint(fingerprint, expected))
 		return err_set(e, PROTO_E_INVALID, "--fingerprint: expected 64 hexadecimal digits (kedge login ls)");
 	request = json_object();
-	rc = post(s, NULL, request, &response, e);
+	rc = post(s, NULL, "certificate", request, &response, e);
 	pem = login_text(response, "ca");
 	buf_printf(&s->ca, "%s", pem);
 	if (rc == 0 &&

@@ -3,6 +3,7 @@
 #include "features/identity/cli/login.h"
 #include "features/identity/kinds/user.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -13,26 +14,36 @@
 #define BLACK_ON_WHITE "\033[30;107m"
 #define PLAIN          "\033[0m"
 
-static bool is_dark(const struct msgpack_object *rows, size_t x, size_t y)
+static bool is_dark(const json_t *rows, size_t x, size_t y)
 {
-	char row[ROW_BYTES_MAX];
+	const char *row = x >= MARGIN && y >= MARGIN ? json_string_value(json_array_get(rows, y - MARGIN)) : NULL;
 
-	return x >= MARGIN && y >= MARGIN && unpack_str(unpack_at(rows, y - MARGIN), row, sizeof row) &&
-	       x - MARGIN < strlen(row) && row[x - MARGIN] == '1';
+	return row && x - MARGIN < strlen(row) && row[x - MARGIN] == '1';
 }
 
 /* A character shows two rows. The colours are explicit, because not every app reads an inverted code. */
-static void print_qr_code(const struct msgpack_object *rows)
+void totp_print_qr_code(const json_t *rows, FILE *out)
 {
 	static const char *const blocks[] = {" ", "\u2580", "\u2584", "\u2588"};
-	size_t size = unpack_count(rows) + 2 * MARGIN;
+	size_t size = json_array_size(rows) + 2 * MARGIN;
 
 	for (size_t y = 0; y < size; y += 2) {
-		(void)fputs(BLACK_ON_WHITE, stdout);
+		(void)fputs(BLACK_ON_WHITE, out);
 		for (size_t x = 0; x < size; x++)
-			(void)fputs(blocks[is_dark(rows, x, y) + 2 * is_dark(rows, x, y + 1)], stdout);
-		(void)puts(PLAIN);
+			(void)fputs(blocks[is_dark(rows, x, y) + 2 * is_dark(rows, x, y + 1)], out);
+		(void)fputs(PLAIN "\n", out);
 	}
+}
+
+static void print_qr_code(const struct msgpack_object *packed)
+{
+	json_t *rows = json_array();
+	char row[ROW_BYTES_MAX];
+
+	for (size_t i = 0; unpack_str(unpack_at(packed, i), row, sizeof row); i++)
+		(void)json_array_append_new(rows, json_string(row));
+	totp_print_qr_code(rows, stdout);
+	json_decref(rows);
 }
 
 static void show_secret(const struct args *args, const struct msgpack_object *offer)
@@ -70,9 +81,14 @@ static int confirm(const struct args *args, const struct msgpack_object *offer, 
 int command_user_enrol_totp(const struct args *args, struct err *e)
 {
 	struct rpc_answer user = {0}, offer = {0};
-	int rc = ask_call(args, ASK_READ, "resource.get",
-			  ARGS(ARG_STR("kind", user_kind.name), ARG_STR("name", args->words[0])), &user, e);
+	int rc;
 
+	if (user_is_in_directory(args->words[0]))
+		return err_set(
+			e, PROTO_E_INVALID,
+			"users of Active Directory enrol when they log in: set require-totp in the login policy");
+	rc = ask_call(args, ASK_READ, "resource.get",
+		      ARGS(ARG_STR("kind", user_kind.name), ARG_STR("name", args->words[0])), &user, e);
 	rpc_free(&user);
 	if (rc == 0)
 		rc = ask_call(args, ASK_READ, "user.new_totp", ARGS(ARG_STR("user", args->words[0])), &offer, e);
@@ -96,7 +112,8 @@ int command_user_enrol_totp(const struct args *args, struct err *e)
 int command_user_reset_totp(const struct args *args, struct err *e)
 {
 	struct rpc_answer answer = {0};
-	int rc = ask_call(args, ASK_CHANGE, "user.reset_totp", ARGS(ARG_STR("name", args->words[0])), &answer, e);
+	const char *method = user_is_in_directory(args->words[0]) ? "directory-user.reset" : "user.reset_totp";
+	int rc = ask_call(args, ASK_CHANGE, method, ARGS(ARG_STR("name", args->words[0])), &answer, e);
 
 	if (rc == 0 && args->json)
 		print_json(answer.result, 0);

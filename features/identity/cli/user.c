@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge user token and kedge user password. */
+ * kedge user token, kedge user password and kedge user unlock. */
 #include "features/identity/cli/login.h"
 #include "cli/client/follow.h"
 #include "cli/arguments/input.h"
@@ -126,5 +126,24 @@ int command_user_password(const struct args *args, struct err *e)
 	rpc_free(&answer);
 	if (rc == 0)
 		await_http(args);
+	return rc;
+}
+
+bool user_is_in_directory(const char *name)
+{
+	return strchr(name, '/') || strncmp(name, "S-1-5-21-", strlen("S-1-5-21-")) == 0;
+}
+
+int command_user_unlock(const struct args *args, struct err *e)
+{
+	const char *method = user_is_in_directory(args->words[0]) ? "directory-user.unlock" : "user.unlock";
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_CHANGE, method, ARGS(ARG_STR("name", args->words[0])), &answer, e);
+
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("user %s: unlocked\n", args->words[0]);
+	rpc_free(&answer);
 	return rc;
 }

@@ -5,6 +5,7 @@
 #include "proto/resource/table.h"
 #include "proto/resource/write.h"
 
+#include <errno.h>
 #include <string.h>
 
 bool totp_secret_is_valid(const char *secret)
@@ -14,18 +15,25 @@ bool totp_secret_is_valid(const char *secret)
 	return secret[n] == '\0' && n >= 26 && n < TOTP_SECRET_BYTES_MAX;
 }
 
+int totp_secret_check(const char *value, const struct msgpack_object *root, struct mistake *m)
+{
+	if (!value[0] || strcmp(value, VALUE_KEPT) == 0 || strcmp(value, USER_TOTP_NONE) == 0 ||
+	    totp_secret_is_valid(value))
+		return 0;
+	return mistake_set(m, unpack_key(root, USER_TOTP_FIELD),
+			   USER_TOTP_FIELD " must have " TOTP_SECRET_RULE "; or omit it, and let the user enrol");
+}
+
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct user_spec *user = spec;
-	const char *hash = user->password_hash, *totp = user->totp_secret;
+	const char *hash = user->password_hash;
 
 	if (user->n_projects > 0 && !kind_said(&user_kind, spec, "role"))
 		return mistake_set(m, unpack_key(root, "projects"),
 				   "a user with projects needs a role for the whole cluster too: add role: none");
-	if (totp[0] && strcmp(totp, VALUE_KEPT) != 0 && strcmp(totp, USER_TOTP_NONE) != 0 &&
-	    !totp_secret_is_valid(totp))
-		return mistake_set(m, unpack_key(root, USER_TOTP_FIELD),
-				   USER_TOTP_FIELD " must have " TOTP_SECRET_RULE "; or use kedge user enrol-totp");
+	if (totp_secret_check(user->totp_secret, root, m) < 0)
+		return -EINVAL;
 	if (!hash[0] || strcmp(hash, VALUE_KEPT) == 0 || strcmp(hash, "none") == 0 ||
 	    strncmp(hash, "$argon2id$", strlen("$argon2id$")) == 0)
 		return 0;
@@ -54,6 +62,9 @@ static const struct field fields[] = {
 	 BOOL(disabled), .in_specs = true, .preset = "false", .is_column = true},
 	{"password-hash", "write-only Argon2id hash, set by kedge user password; kept if omitted, removed by none",
 	 TEXT(password_hash), .is_secret = true, .stays = true},
+	{USER_HISTORY_FIELD,
+	 "write-only hashes for the login policy's password-history; kept if omitted, removed by none",
+	 TEXT(earlier_passwords), .is_secret = true, .stays = true, .level = FEATURE_PASSWORD_RULES, .example = "none"},
 	{USER_TOTP_FIELD, "write-only key for two-factor login, set by enrolment; kept if omitted, removed by none",
 	 TEXT(totp_secret), .is_secret = true, .stays = true, .level = FEATURE_TOTP,
 	 .example = "REPLACETHISWITHRANDOMBASE32TEXT2"},

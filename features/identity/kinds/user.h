@@ -16,6 +16,9 @@
 #define TOTP_SECRET_BYTES_MAX 129 /* terminated */
 #define TOTP_SECRET_RULE      "26 to 128 of the base32 characters A to Z and 2 to 7"
 
+#define USER_HISTORY_FIELD     "earlier-passwords"
+#define USER_HISTORY_BYTES_MAX 2816
+
 struct user_grant {
 	uint64_t said;
 	char name[NAME_BYTES_MAX]; /* of the project */
@@ -30,6 +33,7 @@ struct user_spec {
 	struct user_grant projects[GRANTS_MAX];
 	bool disabled;
 	char password_hash[256];
+	char earlier_passwords[USER_HISTORY_BYTES_MAX];
 	char totp_secret[TOTP_SECRET_BYTES_MAX];
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;
@@ -52,6 +56,8 @@ extern const struct kind user_kind;
 
 /* [any] By TOTP_SECRET_RULE. RFC 4226 requires 128 bits. */
 bool totp_secret_is_valid(const char *secret);
+/* [any] For the check of a kind with USER_TOTP_FIELD. */
+int totp_secret_check(const char *value, const struct msgpack_object *root, struct mistake *m);
 
 extern const struct kind user_token_kind;
 

@@ -6,8 +6,10 @@
 #include "features/audit/api/audit.h"
 #include "agent/api/cluster/certs.h"
 #include "agent/api/requests/ctl_internal.h"
+#include "features/identity/api/accounts.h"
 #include "features/identity/api/logins.h"
 #include "features/identity/api/oidc.h"
+#include "features/identity/api/password_rules.h"
 #include "features/identity/api/second_factor.h"
 #include "features/identity/api/users.h"
 #include "features/web/web_link.h"
@@ -158,11 +160,18 @@ static const char *secret_of(const struct web_call *call, char ret[USERS_SECRET_
 	return ret;
 }
 
-/* A call without a method describes the caller or the API. */
-static bool serves_enrolment(const char *method)
+/* What the session must do before it may call @method, or NULL. A call without one describes the caller or the API. */
+static const char *duty_before(const struct users_use *use, const char *method)
 {
-	return !method[0] || strcmp(method, "user.new_totp") == 0 || strcmp(method, "user.enrol_totp") == 0 ||
-	       strcmp(method, "user.activity") == 0;
+	if (!method[0] || strcmp(method, "user.activity") == 0)
+		return NULL;
+	if (use->must_change_password)
+		return strcmp(method, "user.change_password") == 0
+			       ? NULL
+			       : "this cluster requires a new password: change it in the web UI first";
+	if (!use->must_enrol || strcmp(method, "user.new_totp") == 0 || strcmp(method, "user.enrol_totp") == 0)
+		return NULL;
+	return "this cluster requires two-factor login: set it up in the web UI first";
 }
 
 static bool authenticate(struct web_gateway *g, const struct web_call *call, struct users_use *use,
@@ -175,9 +184,8 @@ static bool authenticate(struct web_gateway *g, const struct web_call *call, str
 			 : users_authenticate(g->api, secret_of(call, secret), call->host, use, ret, &e);
 
 	memcpy(ret->source, call->host, sizeof ret->source);
-	if (rc == 0 && use->must_enrol && !serves_enrolment(call->method)) {
-		reply_error(g, call, false, PROTO_E_DENIED,
-			    "this cluster requires two-factor login: set it up in the web UI first");
+	if (rc == 0 && duty_before(use, call->method)) {
+		reply_error(g, call, false, PROTO_E_DENIED, duty_before(use, call->method));
 		return false;
 	}
 	if (rc == 0)
@@ -254,6 +262,8 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 			    const struct principal *who)
 {
 	struct store_cluster cluster = {0};
+	struct login_policy_spec policy;
+	char rule[PASSWORD_RULE_BYTES];
 	struct buf response = {0};
 	struct pack p = {.out = &response};
 
@@ -272,6 +282,11 @@ static void describe_caller(struct web_gateway *g, const struct web_call *call, 
 	pack_kv_str(&p, "node", g->api->name);
 	if (use->has_password)
 		pack_kv_str(&p, "totp", use->has_totp ? "on" : use->must_enrol ? "required" : "off");
+	if (use->must_change_password)
+		pack_kv_bool(&p, "must_change_password", true);
+	accounts_policy(g->api, &policy);
+	if (password_rule_is_strict(&policy))
+		pack_kv_str(&p, "password_rule", password_rule(&policy, rule));
 	if (use->idle_timeout)
 		pack_kv_u64(&p, "idle_timeout_sec", use->idle_timeout / USEC_PER_SEC);
 	reply_result(g, call, &p);
@@ -286,8 +301,7 @@ static void logged_in_cb(void *ctx, const struct reply *response)
 	if (unpack_str(unpack_key(response->result, "session"), secret, sizeof secret))
 		users_name_session(secret, &who);
 	explicit_bzero(secret, sizeof secret);
-	/* Asking for the code is a step of a login, not its failure. */
-	if (p->has_totp || strcmp(response->error.keys.field, SECOND_FACTOR_PARAM) != 0)
+	if (p->has_totp || !second_factor_is_wanted(&response->error))
 		audit_http_login(p->gateway->api, p->user, p->host, who.credential, response);
 	done_cb(p, response);
 }
@@ -319,7 +333,7 @@ static void exchange(struct web_gateway *g, const struct web_call *call)
 	unpack_free(&u);
 }
 
-/* These steps keep no state and contact no server, so they need no rate limit. */
+/* These steps keep no state and contact no server. */
 static void prepare_login(struct web_gateway *g, const struct web_call *call)
 {
 	struct buf response = {0};
@@ -332,6 +346,8 @@ static void prepare_login(struct web_gateway *g, const struct web_call *call)
 		oidc_list_providers(g->api, &p);
 	else if (call->params.n > READ_BYTES_MAX || unpack_open(&u, call->params.p, call->params.n) < 0)
 		(void)err_set(&e, PROTO_E_INVALID, "the request is too large or too deeply nested");
+	else if (strcmp(call->method, "totp") == 0)
+		e.code = second_factor_offer(g->api, u.root, call->host, &p, &e);
 	else
 		e.code = oidc_authorize(g->api, u.root, false, &p, &e);
 	if (e.code == 0)

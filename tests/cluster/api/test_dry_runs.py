@@ -33,7 +33,7 @@ ADD_OR_START = """
     encryption unlock, export, fleet enrol, fleet token, grant, image add, init, join, login, node address,
     node undrain, node wake, registry login, restore, site resume, snapshot create, user token, vm clone, vm reconnect,
     vm start, volume attach, volume export, stack backup, stack snapshot, stack start"""
-KEEP_GUESTS_AND_DATA = "balance, encryption rewrap, timing set, usage, user enrol-totp, user password"
+KEEP_GUESTS_AND_DATA = "balance, encryption rewrap, timing set, usage, user enrol-totp, user password, user unlock"
 REMOVE_ONLY_THEIR_OWN = "backup drill, rehearsal run, selftest, stack drill"
 ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm screen, vm ssh, stack exec, stack run"
 HARMLESS = {name.strip() for names in (READS, ADD_OR_START, KEEP_GUESTS_AND_DATA, REMOVE_ONLY_THEIR_OWN,

@@ -8,6 +8,7 @@ import time
 import authenticator
 import browser
 import harness
+import test_users
 
 sys.path.insert(0, harness.ROOT + "/tests/features/web")
 import test_ui  # noqa: E402
@@ -46,8 +47,8 @@ class TwoFactorPages(test_ui.UiCase):
         self.b.click(None, ".account > button")
         self.b.click(item, ".account button")
 
-    def set_policy(self, field: str) -> None:
-        self.c.command(1, "login-policy", "create", "default", field)
+    def set_policy(self, *fields: str) -> None:
+        self.c.command(1, "login-policy", "create", "default", *fields)
         self.addCleanup(self.c.command, 1, "login-policy", "rm", "default")
 
     def test_enrol_and_turn_off(self) -> None:
@@ -107,6 +108,26 @@ class TwoFactorPages(test_ui.UiCase):
         b.submit("Change password", current=PASSWORD, password="another one", repeated="another one", totp=app.code())
         b.shows("Changed your password")
         b.shows("ida", ".account")
+
+    def test_a_first_password_is_changed_and_a_lockout_ended(self) -> None:
+        b = self.b
+        self.set_policy("change-first-password=true", "password-length=12", "lockout-attempts=1")
+        self.add_user("nina", "admin")
+        self.add_user("lars", "viewer")
+        self.assertEqual(test_users.Visitor(self.c.node(1)).log_in(user="lars", password="wrong").status, 401)
+        b.open(self.url() + "#/users/lars")
+        b.log_in("nina", PASSWORD)
+        b.shows("At least 12 characters")
+        self.inspect("password")
+        b.fill("current", PASSWORD)
+        for password, shown in (("too short", "A password must have"), ("twelve boxers", "Set password")):
+            b.fill("password", password)
+            b.fill("repeated", password)
+            b.click("Change password")
+            b.shows(shown)
+        b.click("Unlock")
+        b.click("Unlock", "dialog button")
+        self.c.wait_for(lambda: self.c.kedge(1, "user", "show", "lars")["status"]["state"] != "locked", 60, "it ends")
 
     def test_input_keeps_a_session_and_polling_does_not(self) -> None:
         b = self.b

@@ -323,7 +323,7 @@ class Api(harness.ClusterCase):
             elif (verb, path) != ("DELETE", "/v1/session"):
                 self.assertEqual(self.attempt(web.Client(self.c.node(1), "kedge.no.such"), verb, path, op), 401, path)
         self.assertEqual(sorted(public), ["/healthz", "/readyz", "/v1/session", "/v1/session/authorize",
-                                          "/v1/session/certificate", "/v1/session/providers"])
+                                          "/v1/session/certificate", "/v1/session/providers", "/v1/session/totp"])
         response = self.expect(401, "GET", "/v1/status", client=web.Client(self.c.node(1)))
         self.assertEqual(response.headers["WWW-Authenticate"], "Bearer")
 

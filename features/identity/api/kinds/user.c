@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Server operations for users and their tokens, which only administrators and auditors can see. */
 #include "agent/api/kinds.h"
+#include "features/identity/api/accounts.h"
 #include "features/identity/api/feature.h"
-#include "features/identity/api/second_factor.h"
 #include "features/identity/api/token_expiry.h"
 #include "features/identity/api/users.h"
 
@@ -27,16 +27,24 @@ static void amend_yaml(struct api *api KEDGE_UNUSED, const void *spec, struct bu
 		buf_printf(text, "role: viewer\n");
 }
 
-/* The stored status is private to second_factor.c. */
 static void status(struct api *api, const char *name, struct pack *p)
 {
-	struct second_factor_claim claim;
+	struct user_spec user = {0};
 
-	second_factor_load(api, name, &claim);
+	(void)kind_load(api, &user_ops, name, &user);
 	pack_map(p);
-	pack_kv_bool(p, "totp", claim.secret[0] != '\0');
+	accounts_pack_status(api, resource_key(user_kind.name, name),
+			     user.disabled            ? "disabled"
+			     : !user.password_hash[0] ? "no-password"
+						      : NULL,
+			     p);
 	pack_end(p);
-	explicit_bzero(&claim, sizeof claim);
+}
+
+static void accompany(const struct plan *plan, struct change *c)
+{
+	user_certificates_follow(plan, c);
+	accounts_follow_user(plan, c);
 }
 
 const struct kind_ops user_ops = {.kind = &user_kind,
@@ -44,8 +52,9 @@ const struct kind_ops user_ops = {.kind = &user_kind,
 				  .limit = 256,
 				  .outlasts_grant = true,
 				  .gives_access = true,
+				  .keeps_status = true,
 				  .validate = validate,
-				  .accompany = user_certificates_follow,
+				  .accompany = accompany,
 				  .release = user_certificates_release,
 				  .deletion_effects = user_certificates_effects,
 				  .status = status,

@@ -146,6 +146,15 @@ const WORDINGS: Record<string, Wording> = {
     label: 'Reset two-factor login', isDestructive: true, applies: (user: { status?: Doc }) => !!user.status?.totp,
     text: 'Use this if the user has lost the device. The user’s sessions end, and the password alone is enough to enrol again.',
   },
+  'user.unlock': {
+    applies: (user: { status?: Doc }) => ['locked', 'inactive'].includes(String(user.status?.state)),
+    text: 'The user can log in again with the present password.',
+  },
+  'directory-user.reset': {
+    label: 'Reset two-factor login', isDestructive: true,
+    text: 'Use this if the user has lost the device. The user’s sessions end, and the password alone is enough to enrol again.',
+  },
+  'directory-user.unlock': { applies: (user: { status?: Doc }) => user.status?.state === 'locked', text: 'The user can try codes again.' },
   'fleet-site.token': { label: 'Create token', text: 'The site enrols with this token, once.' },
   'fleet-rollout.approve': {
     label: 'Approve', applies: (rollout: { status?: Doc }) => !!rollout.status?.awaits_approval,
@@ -181,6 +190,7 @@ const DELETE_TEXTS: Record<string, string> = {
   'backup-policy': 'Its backups and drills stop. The existing points are kept.',
   source: 'The cluster stops following the repository. The objects that it defined are kept.',
   'role-grant': 'The role ends immediately, also in open sessions.',
+  'directory-user': 'The user’s sessions end, and the password alone is enough to enrol again.',
   'user-token': 'The token stops working immediately.',
 };
 

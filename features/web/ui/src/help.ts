@@ -17,7 +17,7 @@ const GUIDES: Record<string, string> = {
   'second-site': 'recovery-plans', monitoring: 'events silences failovers metrics-targets', jobs: 'jobs', audit: 'audit audit-policies audit-targets',
   policies: 'compliance policies', vulnerabilities: 'vulnerabilities vulnerability-scans', fleet: 'fleet fleet-availability fleet-sites fleet-rollouts fleet-links',
   users: 'access users user-tokens role-grants', projects: 'projects', incidents: 'incidents availability', maintenance: 'maintenance-windows',
-  'two-factor': 'login-policies', identity: 'identity-providers', notifications: 'notifications', secrets: 'secrets',
+  'two-factor': 'directory-users', 'login-policy': 'login-policies', identity: 'identity-providers', notifications: 'notifications', secrets: 'secrets',
   certificates: 'certificates', encryption: 'encryption encryption-policies', 'key-providers': 'key-providers', gitops: 'sources', changes: 'apply',
   'stack-recovery': 'stacks', 'management-address': 'management-addresses', api: 'web-servers',
 };

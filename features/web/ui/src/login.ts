@@ -5,7 +5,7 @@ import { h, redraw, VNode } from './dom';
 import { capitalize } from './format';
 import { preference } from './preferences';
 import { logIn, REAUTHENTICATE, resume, state } from './state';
-import { codeField } from './two-factor';
+import { codeField, Offer, offerView } from './two-factor';
 import { note } from './widgets';
 
 interface Provider { name: string; display_name: string; type: string }
@@ -17,21 +17,35 @@ let error = '';
 let isBusy = false;
 /** The password was right, and the user has two-factor login. */
 let needsCode = false;
+/** A new key for a directory user who must enrol. */
+let offer: Offer | undefined;
 let providers: Provider[] | undefined;
 
+function forgetCode(): void {
+  needsCode = false;
+  offer = undefined;
+}
+
+/** Returns normally also if the server asks for a code. */
+async function attempt(data: FormData): Promise<void> {
+  const user = String(data.get('user'));
+  try {
+    await logIn({ user, password: String(data.get('password')), ...needsCode && { totp: String(data.get('totp')) }, ...offer && { secret: offer.secret } });
+    forgetCode();
+  } catch (failure) {
+    if (fieldOf(failure) === 'secret' && !offer) offer = await call<Offer>('POST', path('session', 'totp'), { json: { user }, isForHub: true });
+    else if (needsCode || fieldOf(failure) !== 'totp') throw failure;
+    needsCode = true;
+  }
+}
+
 async function submit(form: HTMLFormElement): Promise<void> {
-  const data = new FormData(form);
   isBusy = true;
   error = '';
-  try {
-    await logIn({ user: String(data.get('user')), password: String(data.get('password')), ...needsCode && { totp: String(data.get('totp')) } });
-    needsCode = false;
-  } catch (failure) {
-    const isAsked = !needsCode && fieldOf(failure) === 'totp';
-    needsCode ||= isAsked;
-    if (!isAsked) error = capitalize(messageOf(failure));
+  await attempt(new FormData(form)).catch((failure: unknown) => {
+    error = capitalize(messageOf(failure));
     form.querySelector<HTMLInputElement>('[name=totp]')?.select();
-  }
+  });
   isBusy = false;
 }
 
@@ -95,8 +109,9 @@ export function loginView(): VNode {
     h('div.providers', {}, providers?.filter(provider => provider.type === 'oidc').map(provider =>
       h('button', { type: 'button', onclick: () => beginProviderLogin(provider) }, `Log in with ${provider.display_name}`))),
     h('label.field', {}, 'User',
-      h('input', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'off', mount: input => input.focus(), oninput: () => needsCode = false })),
+      h('input', { name: 'user', required: true, autocomplete: 'username', autocapitalize: 'off', mount: input => input.focus(), oninput: forgetCode })),
     h('label.field', {}, 'Password', h('input', { name: 'password', type: 'password', required: true, autocomplete: 'current-password' })),
+    offer && [note('warn', 'This cluster requires two-factor login.'), offerView(offer)],
     needsCode && codeField({ mount: input => input.focus() }),
     providers?.filter(provider => provider.type === 'ldap').map(provider =>
       h('p.help', {}, `For ${provider.display_name}, enter your user as name@domain.`)),

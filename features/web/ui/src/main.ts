@@ -7,6 +7,7 @@ import { finishProviderLogin, loginView, redeemLink } from './login';
 import { sectionTabs } from './navigation';
 import { openPage } from './pages';
 import { uploads } from './pages/images';
+import { requiredPasswordView } from './password';
 import { setTheme } from './preferences';
 import { Page, segmentsOf } from './route';
 import { openSearch } from './search';
@@ -43,6 +44,10 @@ function view(): Child {
     return loginView();
   }
   if (session) reloadForAnotherUser(session.user);
+  if (session?.must_change_password && !isReloading) {
+    document.title = 'Change password · Kedge';
+    return requiredPasswordView();
+  }
   if (session?.totp === 'required' && !isReloading) {
     document.title = 'Two-factor login · Kedge';
     return requiredEnrolmentView();

@@ -19,8 +19,12 @@ const HIDDEN_POLL_MS = 60e3;
 const ROLES_MS = 30e3;
 export const EVENTS_MAX = 1000;
 
-/** Only a local user's session has `totp`. With `required`, it can do nothing but set that up. */
-type Login = Session & { totp?: 'on' | 'off' | 'required'; idle_timeout_sec?: number };
+/** Only a local user's session has `totp`. With `required`, it can do nothing but set that up; likewise with `must_change_password`. */
+type Login = Session & { totp?: 'on' | 'off' | 'required'; idle_timeout_sec?: number; must_change_password?: boolean; password_rule?: string };
+
+function isRestricted(session: Login): boolean {
+  return session.totp === 'required' || !!session.must_change_password;
+}
 
 export const state = {
   /** Undefined until the server has responded, null without a session. */
@@ -122,7 +126,7 @@ function reconnectSoon(): void {
 /** At a site, the role is the lesser of the user's and the one that the site has granted. The site enforces that. */
 async function loadSession(): Promise<Login> {
   const session = await call<Login>('GET', path('session'), { timeoutMs: GIVE_UP_MS });
-  if (!site || session.totp === 'required') return session;
+  if (!site || isRestricted(session)) return session;
   const { sites } = await call<{ sites: { report: { role: Role } | null }[] }>('GET', `${path('fleet')}?name=${encodeURIComponent(site)}`, { isForHub: true });
   const granted = sites[0]?.report?.role;
   if (!granted) throw new Error(`The site ${site} is not connected to this hub.`);
@@ -206,7 +210,7 @@ export async function resume(): Promise<void> {
     Object.assign(state, { session, kinds: schema.kinds, notice: '' });
     rolesReadAt = Date.now();
     if (session.idle_timeout_sec) setPreference(REAUTHENTICATE, 'yes');
-    if (session.totp === 'required') disconnect();
+    if (isRestricted(session)) disconnect();
     else watch();
   } catch (error) {
     if (error instanceof ApiError && error.status === 401) return;

@@ -8,7 +8,7 @@ import { changeCredentials, logOut, state } from './state';
 import { button, changeButton, copyButton, note } from './widgets';
 
 /** `qr` has a string for each row, with 1 for a dark module. */
-interface Offer { secret: string; uri: string; qr: string[] }
+export interface Offer { secret: string; uri: string; qr: string[] }
 interface Step { body(): Child; submit(): Promise<void> }
 
 const QUIET_MODULES = 4;
@@ -26,6 +26,14 @@ function qrCode(rows: string[]): VNode {
     role: 'img', 'aria-label': 'QR code of the key', viewBox: `-${QUIET_MODULES} -${QUIET_MODULES} ${size} ${size}`, 'shape-rendering': 'crispEdges',
     style: `display:block;width:${4 * size}px;max-width:100%;margin:0 auto;background:#fff;border-radius:6px;forced-color-adjust:none`,
   }, h('path', { d, stroke: '#000' }));
+}
+
+export function offerView(offer: Offer): Child {
+  return [
+    h('p', { style: 'margin:0' }, 'Scan this with an authenticator app, ', h('a', { href: offer.uri }, 'open it on this device'), ', or type in the key.'),
+    qrCode(offer.qr),
+    h('div.secret', { style: 'margin:0' }, h('code', { style: 'word-break:normal' }, offer.secret.replace(/.{4}(?!$)/g, '$& ')), copyButton(offer.secret)),
+  ];
 }
 
 function proofFields(answers: Record<string, string>): Child {
@@ -52,11 +60,7 @@ function enrolment(): Step {
   call<Offer>('POST', path('rpc', 'user.new_totp'), { json: {}, isForHub: true })
     .then(result => offer = result, (error: unknown) => problem = capitalize(messageOf(error))).finally(redraw);
   return {
-    body: () => problem ? note('bad', problem) : !offer ? h('p.soft', { role: 'status' }, 'Loading…') : stack(
-      h('p', { style: 'margin:0' }, 'Scan this with an authenticator app, ', h('a', { href: offer.uri }, 'open it on this device'), ', or type in the key.'),
-      qrCode(offer.qr),
-      h('div.secret', { style: 'margin:0' }, h('code', { style: 'word-break:normal' }, offer.secret.replace(/.{4}(?!$)/g, '$& ')), copyButton(offer.secret)),
-      proofFields(answers)),
+    body: () => problem ? note('bad', problem) : !offer ? h('p.soft', { role: 'status' }, 'Loading…') : stack(offerView(offer), proofFields(answers)),
     submit: () => change('user.enrol_totp', { ...answers, secret: offer?.secret }),
   };
 }

@@ -19,8 +19,9 @@ import { badge, card, copyButton, empty, facts, heading, joined, labels, link, l
 import { eventsAbout } from './events';
 
 const STATUS_COLUMNS: Record<string, string[]> = {
-  'identity-provider': ['type', 'state'], source: ['state'], user: ['totp'], 'vm-set': ['state', 'desired', 'ready', 'updated'],
+  'identity-provider': ['type', 'state'], source: ['state'], 'vm-set': ['state', 'desired', 'ready', 'updated'],
   'load-balancer': ['state', 'node', 'up', 'down'], vpn: ['state', 'node', 'up', 'down'],
+  user: ['totp', 'state', 'last_login'], 'directory-user': ['user', 'state', 'last_login'],
 };
 
 /** A list in the status that is shown as a table: its key, the kind that its rows name, and its other columns. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Adds a user, and changes the password of the one who is logged in.
 import { rpc } from '../api';
+import { passwordHelp } from '../password';
 import { namesOf } from '../query';
 import { pageOf } from '../route';
 import { changeCredentials, state } from '../state';
@@ -20,7 +21,7 @@ const ROLES: Option[] = [
 
 function* passwordQuestions(answers: Answers, label: string): Questions {
   yield {
-    name: 'password', label, type: 'password', isHalf: true, help: `At least ${PASSWORD_LENGTH_MIN} characters.`,
+    name: 'password', label, type: 'password', isHalf: true, help: passwordHelp(), about: /^password$/,
     check: password => password.length < PASSWORD_LENGTH_MIN ? 'The password is too short.'
       : new Blob([password]).size > PASSWORD_BYTES_MAX && 'The password is too long.',
   };
