@@ -36,10 +36,12 @@ static void tick(struct hub *h, usec_t now)
 		summary.offline += site_is_offline(s, now);
 		summary.at_risk += s->report.risk[0] != '\0';
 		summary.drifted += hub_find_drift(h, s) != NULL;
+		summary.unrevoked += s->revocation.open > 0;
 	}
 	web_pipe_put(&h->kedged, &fleet_summary_type, &summary);
 	if (h->is_listing)
 		return;
+	hub_step_revocations(h, now);
 	hub_inherit(h);
 	if (hub_step_rollouts(h, now))
 		h->settled = h->listed;

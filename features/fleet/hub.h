@@ -8,6 +8,7 @@
 
 #define HUB_HANDSHAKES_MAX 1024
 #define HUB_GRACE          (120 * USEC_PER_SEC) /* for a site to reconnect */
+#define HUB_OWN_CALL       (1ull << 62)         /* in the ID of a call that is not from kedged */
 
 struct connection {
 	struct channel channel;
@@ -62,6 +63,9 @@ struct site {
 	usec_t lacks_witness_since, next_invitation;
 	char host[NAME_BYTES_MAX]; /* chosen for its witness */
 	bool is_invited;
+	struct {
+		uint32_t open, worst; /* a number, and an enum fleet_revoked_state */
+	} revocation;
 	struct progress *progress[FLEET_ROLLOUTS_MAX]; /* see hub_progress() */
 };
 
@@ -124,6 +128,8 @@ struct hub {
 	struct rollout rollouts[FLEET_ROLLOUTS_MAX];
 	struct connection *handshakes[HUB_HANDSHAKES_MAX];
 	size_t accepted;
+	struct revocation *revocations; /* a list */
+	uint64_t own_calls;
 };
 
 static inline bool site_is_online(const struct site *s)
@@ -155,6 +161,8 @@ void hub_accept(struct hub *h);
 void hub_serve(struct connection *c);
 void hub_send(struct connection *c, const struct message_type *type, const void *message);
 void hub_close(struct connection *c); /* NULL is allowed */
+/* False: the first @slots of the connection's calls are in use. */
+bool hub_call(struct connection *c, const struct fleet_call *call, size_t slots);
 void hub_relay(struct hub *h, const struct fleet_call *call);
 
 /* hub_sites.c */
@@ -186,6 +194,12 @@ void hub_keep_reports(struct hub *h, usec_t now);
 void hub_send_troubles(struct hub *h, usec_t now);
 /* The rollout from which the site differs, or NULL. */
 const struct rollout *hub_find_drift(const struct hub *h, const struct site *s);
+
+/* hub_revocations.c */
+void hub_take_revocation(struct hub *h, const struct fleet_row *row);
+void hub_drop_unlisted_revocations(struct hub *h);
+void hub_take_own_reply(struct hub *h, const struct fleet_reply *reply);
+void hub_step_revocations(struct hub *h, usec_t now);
 
 /* hub_witnesses.c */
 void hub_invite_witnesses(struct hub *h, usec_t now);

@@ -15,6 +15,14 @@
 #define UNASKED_BYTES_MAX 4096
 #define UNASKED_PER_TICK  256
 
+static void deliver(struct hub *h, const struct fleet_reply *reply)
+{
+	if (reply->id & HUB_OWN_CALL)
+		hub_take_own_reply(h, reply);
+	else
+		web_pipe_put(&h->kedged, &fleet_reply_type, reply);
+}
+
 void hub_close(struct connection *c)
 {
 	if (!c)
@@ -24,7 +32,7 @@ void hub_close(struct connection *c)
 							"the site disconnected; a change may have been applied");
 
 		if (lost.id)
-			web_pipe_put(&c->hub->kedged, &fleet_reply_type, &lost);
+			deliver(c->hub, &lost);
 	}
 	*c->owner = NULL;
 	(void)epoll_ctl(c->hub->epoll, EPOLL_CTL_DEL, c->channel.pipe.fd, NULL); /* kedged may still have the socket */
@@ -146,7 +154,7 @@ static void take_reply(struct connection *c, struct fleet_reply reply)
 		reply.result = fleet_view(&result);
 	else
 		reply = fleet_failure(reply.id, PROTO_E_INTERNAL, "invalid response from the site");
-	web_pipe_put(&c->hub->kedged, &fleet_reply_type, &reply);
+	deliver(c->hub, &reply);
 	buf_free(&result);
 }
 
@@ -214,20 +222,28 @@ void hub_serve(struct connection *c)
 		hub_close(c);
 }
 
+bool hub_call(struct connection *c, const struct fleet_call *call, size_t slots)
+{
+	usec_t now = clock_boottime();
+
+	for (size_t i = 0; i < slots; i++)
+		if (c->calls[i].deadline < now) {
+			c->calls[i].id = call->id;
+			c->calls[i].deadline = now + FLEET_CALL_TIME;
+			hub_send(c, &fleet_call_type, call);
+			return true;
+		}
+	return false;
+}
+
 void hub_relay(struct hub *h, const struct fleet_call *call)
 {
 	struct site *s = hub_find(h, call->site);
 	struct connection *c = s ? s->connection : NULL;
 	struct fleet_reply refusal = fleet_failure(call->id, c ? PROTO_E_TOO_MANY : PROTO_E_UNREACHABLE, "");
-	usec_t now = clock_boottime();
 
-	for (size_t i = 0; c && i < FLEET_SITE_CALLS_MAX; i++)
-		if (c->calls[i].deadline < now) {
-			c->calls[i].id = call->id;
-			c->calls[i].deadline = now + FLEET_CALL_TIME;
-			hub_send(c, &fleet_call_type, call);
-			return;
-		}
+	if (c && hub_call(c, call, FLEET_SITE_CALLS_MAX))
+		return;
 	(void)snprintf(refusal.text, sizeof refusal.text, "site '%s' %s", call->site,
 		       c ? "has too many requests in progress: retry later" : "is offline (kedge fleet status)");
 	if (s && !s->credential.key[0])

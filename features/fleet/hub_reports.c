@@ -162,7 +162,8 @@ static unsigned troubles_of(const struct hub *h, const struct site *s, usec_t no
 	       (unsigned)(nodes_down(&s->report) > 0) << FLEET_SITE_NODES_DOWN |
 	       (unsigned)(find_failure(h, s) != NULL) << FLEET_SITE_FAILED |
 	       (unsigned)(hub_find_drift(h, s) != NULL) << FLEET_SITE_DRIFTED |
-	       (unsigned)lacks_witness << FLEET_SITE_NO_WITNESS;
+	       (unsigned)lacks_witness << FLEET_SITE_NO_WITNESS |
+	       (unsigned)(s->revocation.worst >= FLEET_REVOKED_REFUSED) << FLEET_SITE_UNREVOKED;
 }
 
 static void add_trouble(const struct hub *h, const struct site *s, enum fleet_trouble_type type, struct buf *list)
@@ -185,6 +186,9 @@ static void add_trouble(const struct hub *h, const struct site *s, enum fleet_tr
 	else if (type == FLEET_SITE_DRIFTED)
 		(void)snprintf(t.text, sizeof t.text, "site %s differs from rollout %s: %s", name, r->spec.name,
 			       s->progress[r - h->rollouts]->result.drift);
+	else if (type == FLEET_SITE_UNREVOKED)
+		(void)snprintf(t.text, sizeof t.text, "a person's access has not ended at site %s, which %s", name,
+			       fleet_revoked_reason(s->revocation.worst));
 	else
 		(void)snprintf(t.text, sizeof t.text, "site %s has asked for a witness, and has none", name);
 	message_encode(&fleet_trouble_type, &t, list);

@@ -108,6 +108,7 @@ static void end_listing(struct hub *h)
 	for (size_t i = 0; i < FLEET_ROLLOUTS_MAX; i++)
 		if (h->rollouts[i].listing != h->listing)
 			h->rollouts[i].uid = 0;
+	hub_drop_unlisted_revocations(h);
 	h->listing++;
 	for (size_t i = 0; i < HUB_HANDSHAKES_MAX; i++)
 		if (h->handshakes[i] && h->handshakes[i]->has_enrolled)
@@ -123,6 +124,8 @@ void hub_take_row(struct hub *h, const struct fleet_row *row)
 		end_listing(h);
 	else if (strcmp(row->kind, FLEET_SITE_KIND) == 0)
 		take_site(h, row);
+	else if (strcmp(row->kind, fleet_revocation_kind) == 0)
+		hub_take_revocation(h, row);
 	else
 		hub_take_rollout(h, row);
 }

@@ -81,6 +81,8 @@ static void pack_report(const struct fleet_report *r, struct pack *p)
 {
 	pack_map(p);
 	pack_kv_str(p, "role", r->role);
+	pack_kv_bool(p, "delegate_identity", r->delegates_identity);
+	pack_kv_bool(p, "delegate_secrets", r->delegates_secrets);
 	pack_kv_str(p, "versions", r->versions);
 	pack_kv_u64(p, "nodes", r->nodes);
 	pack_kv_u64(p, "nodes_up", r->nodes_up);

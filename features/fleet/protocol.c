@@ -36,7 +36,7 @@ TYPE(report, FLEET_REPORT, F(STR, versions), F(STR, role), F(U32, nodes), F(U32,
      F(BOOL, knows_updates), F(BOOL, knows_security), F(U32, updates), F(U32, security), F(U32, reboots),
      F(U32, nodes_asleep), F(U32, clean), F(U32, vulnerable), F(U32, unknown), MONTH(0), MONTH(1),
      F(U32, cluster_level), F(STR, risk), F(BOOL, wants_witness), F(BOOL, is_witness_host), F(U32, witnesses),
-     F(U32, vms_not_up), F(BOOL, is_unverified));
+     F(U32, vms_not_up), F(BOOL, is_unverified), F(BOOL, delegates_identity), F(BOOL, delegates_secrets));
 #undef S
 #define S struct fleet_offer
 TYPE(offer, FLEET_OFFER, F(STR, rollout), F(U64, uid), F(U64, digest), F(U64, soak), F(BIN, documents),
@@ -73,11 +73,12 @@ TYPE(row, FLEET_ROW, F(STR, kind), F(STR, name), F(U64, uid), F(U64, revision), 
      F(BIN, secret), F(BIN, status), F(BIN, values), F(BIN, previous_values), F(U32, level));
 #undef S
 #define S struct fleet_save
-TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, revision), F(BIN, value));
+TYPE(save, FLEET_SAVE, F(U64, id), F(BOOL, is_rollout), F(STR, name), F(U64, revision), F(BIN, value),
+     F(BOOL, is_revocation));
 #undef S
 #define S struct fleet_summary
 TYPE(summary, FLEET_SUMMARY, F(U32, online), F(U32, offline), F(U32, critical), F(BOOL, is_connected), F(STR, problem),
-     F(U64, settled), F(U32, unpatched), F(U32, awaiting_reboot), F(U32, at_risk), F(U32, drifted));
+     F(U64, settled), F(U32, unpatched), F(U32, awaiting_reboot), F(U32, at_risk), F(U32, drifted), F(U32, unrevoked));
 #undef S
 #define S struct fleet_figures
 TYPE(figures, FLEET_FIGURES, F(BIN, list));
@@ -94,6 +95,16 @@ TYPE(record, FLEET_RECORD, F(U64, result.uid), F(U64, result.digest), F(U32, res
      F(U64, result.applied), F(U64, result.applied_revision), F(BOOL, result.is_late), F(STR, stopped),
      F(BOOL, converges), F(BOOL, is_applied));
 #undef S
+#define S struct fleet_revocation
+TYPE(revocation, FLEET_REVOCATION, F(U64, id), F(U64, created), F(STR, user), F(STR, subject), F(STR, by),
+     F(BOOL, is_started), F(U32, unmatched), F(BIN, sites));
+#undef S
+#define S struct fleet_revoked
+TYPE(revoked, FLEET_REVOKED, F(STR, site), F(U32, state), F(U32, names_done), F(U32, failures), F(BOOL, has_matched),
+     F(U32, logins), F(U32, sessions), F(U32, tokens), F(STR, detail));
+#undef S
+
+const char fleet_revocation_kind[] = "fleet-revocation";
 
 #define LATER_FIELDS_MAX 80 /* that a later release may add to a message */
 

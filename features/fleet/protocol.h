@@ -24,7 +24,8 @@
 #define FLEET_RETRIES_KEY          "retries"          /* likewise: a count for each site */
 #define FLEET_TROUBLES_MAX         400                /* alerts that name a site */
 #define FLEET_KEPT_MAX             256                /* reports in one log entry */
-#define FLEET_STATE_KEY            "state"            /* among the write-only values of a site or a link */
+#define FLEET_REVOCATIONS_MAX      1024
+#define FLEET_STATE_KEY            "state" /* among the write-only values of a site or a link */
 
 enum { FLEET_STREAM_FD = 0, FLEET_SOCKETS_FD = 1 }; /* of kedge-fleet */
 
@@ -51,6 +52,8 @@ enum fleet_message {
 	FLEET_TROUBLE,
 	FLEET_KEEP,
 	FLEET_KEPT,
+	FLEET_REVOCATION,
+	FLEET_REVOKED,
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
 /* Of a refusal. An earlier release leaves it unknown. */
@@ -116,6 +119,7 @@ struct fleet_report {
 	uint32_t witnesses;  /* that such a host runs */
 	uint32_t vms_not_up; /* they run, but the guest is booting or not responding */
 	bool is_unverified;  /* it has no risk, but a rehearsal is pending */
+	bool delegates_identity, delegates_secrets;
 };
 
 struct fleet_offer {
@@ -173,13 +177,14 @@ struct fleet_row {
 	uint32_t level;                     /* of the cluster, at the end of the list */
 };
 
-/* Replaces the status of a rollout, or FLEET_STATE_KEY of a site or the link. */
+/* Replaces the status of a rollout, or FLEET_STATE_KEY of a site, a revocation or the link. */
 struct fleet_save {
 	uint64_t id;
 	bool is_rollout;
 	char name[NAME_BYTES_MAX];
 	uint64_t revision; /* a precondition; 0: none */
 	struct message_bin value;
+	bool is_revocation;
 };
 
 /* Every second. */
@@ -190,6 +195,7 @@ struct fleet_summary {
 	uint64_t settled; /* a hub: the stored states of its rollouts account for the log up to this index */
 	uint32_t unpatched, awaiting_reboot; /* sites of a hub, by their last reports */
 	uint32_t at_risk, drifted;           /* likewise */
+	uint32_t unrevoked;                  /* sites of a hub with an open revocation */
 };
 
 /* For the metrics of a hub, after a change. */
@@ -210,6 +216,7 @@ enum fleet_trouble_type {
 	FLEET_SITE_FAILED,
 	FLEET_SITE_DRIFTED,
 	FLEET_SITE_NO_WITNESS,
+	FLEET_SITE_UNREVOKED,
 	FLEET_TROUBLE_TYPES
 };
 
@@ -257,10 +264,45 @@ struct fleet_record {
 	bool is_applied;                       /* this version */
 };
 
+/* At a hub, in a row of fleet_revocation_kind, which has no documents. */
+struct fleet_revocation {
+	uint64_t id, created;
+	char user[PRINCIPAL_BYTES_MAX];    /* as it was typed */
+	char subject[PRINCIPAL_BYTES_MAX]; /* PROVIDER/ID, if the hub knew the person */
+	char by[PRINCIPAL_BYTES_MAX];
+	bool is_started;          /* @sites has had an entry for each site */
+	uint32_t unmatched;       /* entries that were dropped in that state */
+	struct message_bin sites; /* of fleet_revoked */
+};
+
+enum fleet_revoked_state {
+	FLEET_REVOKED_PENDING,
+	FLEET_REVOKED_OFFLINE,
+	FLEET_REVOKED_REFUSED, /* this and the next two need an admin */
+	FLEET_REVOKED_OUTDATED,
+	FLEET_REVOKED_FAILED,
+	FLEET_REVOKED_ENDED, /* final from here */
+	FLEET_REVOKED_UNMATCHED,
+	FLEET_REVOKED_REMOVED,
+	FLEET_REVOKED_STATES
+};
+
+struct fleet_revoked {
+	char site[NAME_BYTES_MAX]; /* "": the hub */
+	uint32_t state;
+	uint32_t names_done, failures; /* they determine the session of the next call */
+	bool has_matched;
+	uint32_t logins, sessions, tokens;
+	char detail[REASON_BYTES_MAX]; /* the error of a failure, or the site's PROVIDER/ID of the person */
+};
+
+extern const char fleet_revocation_kind[];
+
 extern const struct message_type fleet_call_type, fleet_reply_type, fleet_ping_type, fleet_enrol_type,
 	fleet_report_type, fleet_offer_type, fleet_result_type, fleet_row_type, fleet_save_type, fleet_summary_type,
 	fleet_credential_type, fleet_record_type, fleet_permit_type, fleet_figures_type, fleet_figure_type,
-	fleet_terms_type, fleet_witness_type, fleet_troubles_type, fleet_trouble_type, fleet_keep_type, fleet_kept_type;
+	fleet_terms_type, fleet_witness_type, fleet_troubles_type, fleet_trouble_type, fleet_keep_type, fleet_kept_type,
+	fleet_revocation_type, fleet_revoked_type;
 
 /* [any] False: @frame is not a valid message of this @type. */
 bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret);
@@ -275,6 +317,20 @@ bool fleet_month_is_news(const struct fleet_month *reported, const struct fleet_
 /* [any] */
 void fleet_key_new(char ret[FLEET_KEY_BYTES]);
 struct fleet_reply fleet_failure(uint64_t id, int code, const char *text);
+
+/* [any] revocation.c: read the entry at the offset @at, and advance that. */
+bool fleet_revoked_next(const struct fleet_revocation *r, size_t *at, struct fleet_revoked *ret);
+/* [any] Add the @result of login.revoke for @user. */
+void fleet_revoked_add(struct fleet_revoked *entry, const char *user, const struct msgpack_object *result);
+/* [any] The PROVIDER/ID in such a result. False: it has none that fits and differs from @user. */
+bool fleet_revoked_subject(const char *user, const struct msgpack_object *result, char *ret, size_t size);
+/* [any] Continues "the site"; NULL if there is nothing to explain. */
+const char *fleet_revoked_reason(enum fleet_revoked_state state);
+
+static inline bool fleet_revoked_is_open(const struct fleet_revoked *entry)
+{
+	return entry->state < FLEET_REVOKED_ENDED;
+}
 
 static inline struct message_bin fleet_view(const struct buf *b)
 {

@@ -117,6 +117,8 @@ void uplink_report(struct uplink *u, const struct msgpack_object *status)
 	if (!u->hub.is_open)
 		return;
 	memcpy(r.role, u->link.role, sizeof r.role);
+	r.delegates_identity = u->link.delegate_identity;
+	r.delegates_secrets = u->link.delegate_secrets;
 	add_nodes(unpack_key(status, "nodes"), &r);
 	add_alerts(unpack_key(status, "alerts"), &r);
 	add_failover(u, status, &r);

@@ -28,14 +28,14 @@ void gitops_repository_name(const char *url, char ret[PATH_BYTES_MAX])
 	(void)snprintf(ret, PATH_BYTES_MAX, "%.*s", (int)(end - start), url + start);
 }
 
-/* These give lasting access, or control the keys of the nodes. */
+/* These give lasting access, or control the keys of the nodes. Identity providers depend on the source. */
 bool gitops_may_define(const char *kind)
 {
 	const struct kind *k = kind_named(kind);
 
 	return k && k != &source_kind && k != &user_kind && k != &user_token_kind && k != &role_grant_kind &&
-	       k != &directory_user_kind && k != &identity_provider_kind && k != &key_provider_kind &&
-	       k != &encryption_policy_kind && k != &fleet_link_kind;
+	       k != &directory_user_kind && k != &key_provider_kind && k != &encryption_policy_kind &&
+	       k != &fleet_link_kind;
 }
 
 static bool has_write_only_field(const struct kind *k)
@@ -46,11 +46,12 @@ static bool has_write_only_field(const struct kind *k)
 	return false;
 }
 
-/* A revert would not restore a volume's data, a project's grants, a site's enrolment or a write-only value. */
+/* A revert would not restore a volume's data, a project's grants, a site's enrolment, the role grants of a provider's
+ * users or a write-only value. */
 bool gitops_may_prune(const char *kind)
 {
 	const struct kind *k = kind_named(kind);
 
 	return gitops_may_define(kind) && k != &volume_kind && k != &project_kind && k != &fleet_site_kind &&
-	       !has_write_only_field(k);
+	       k != &identity_provider_kind && !has_write_only_field(k);
 }

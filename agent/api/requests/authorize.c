@@ -81,12 +81,18 @@ bool authorize_is_permanent(const struct principal *who)
 	return !who->is_temporary && !identity_is_provider_user(who);
 }
 
+static bool is_kind(const char *kind, const char *wanted)
+{
+	return kind && strcmp(kind, wanted) == 0;
+}
+
 /* A join token, which has no documents, gets its holder the CA key. */
 static bool would_outlast(const struct principal *who, enum verb verb, const char *kind)
 {
 	const struct kind_ops *ops;
 
-	if (verb != VERB_WRITE || !kind || authorize_is_permanent(who))
+	if (verb != VERB_WRITE || !kind || authorize_is_permanent(who) ||
+	    (who->delegation.identity && is_kind(kind, "identity-provider")))
 		return false;
 	ops = kind_ops_named(kind);
 	return ops ? ops->outlasts_grant : strcmp(kind, "token") == 0;
@@ -133,6 +139,8 @@ bool authorize_in(const struct principal *who, enum verb verb, const char *kind,
 {
 	if (authorize(who, verb, kind, NULL))
 		return true;
+	if (who->delegation.secrets && is_kind(kind, "secret") && authorize_grants_count(verb, kind))
+		return true;
 	for (size_t i = 0; i < who->n_grants && authorize_grants_count(verb, kind); i++)
 		if ((!project || strcmp(who->grants[i].project, project) == 0) &&
 		    who->grants[i].role <= authorize_weakest_role(verb, kind))
@@ -140,20 +148,71 @@ bool authorize_in(const struct principal *who, enum verb verb, const char *kind,
 	return false;
 }
 
+static const char *needed_role(enum verb verb, const char *kind)
+{
+	enum net_role role = authorize_weakest_role(verb, kind);
+
+	return role == NET_ROLE_AUDITOR ? "admin or auditor" : role_name(role);
+}
+
+static int deny_lasting_access(const struct principal *who, const char *kind, struct err *e)
+{
+	const char *denied = proto_error_text(PROTO_E_DENIED);
+	const struct delegation *d = &who->delegation;
+
+	if (is_kind(kind, "identity-provider") && d->is_hub)
+		return err_set(
+			e, PROTO_E_DENIED,
+			"%s: the site has not delegated its identity providers to the hub: run `kedge fleet-link "
+			"set hub role=admin delegate-identity=true` there",
+			denied);
+	if (is_kind(kind, "identity-provider") && d->is_source)
+		return err_set(e, PROTO_E_DENIED,
+			       "%s: the source may not define identity providers: set delegate-identity: true in it",
+			       denied);
+	return err_set(e, PROTO_E_DENIED,
+		       "%s: 'write' on %s requires a permanent admin, not %s: run the command on a node%s, or with a "
+		       "certificate from kedge cert issue",
+		       denied, kind,
+		       d->is_hub           ? "the hub"
+		       : d->is_source      ? "a source"
+		       : who->is_temporary ? "one by a role grant"
+					   : "one by an identity provider",
+		       d->is_hub ? " of the site" : "");
+}
+
+/* The hub's admins have the role that the site's link gives. */
+static int deny_hub(const struct principal *who, enum verb verb, const char *kind, const char *object, struct err *e)
+{
+	enum net_role enough = authorize_weakest_role(verb, kind);
+	bool is_secret = is_kind(kind, "secret") && authorize_grants_count(verb, kind);
+
+	if (enough == NET_ROLE_AUDITOR && who->role == NET_ROLE_OPERATOR)
+		enough = NET_ROLE_ADMIN; /* an auditor could no longer operate */
+	(void)err_set(e, PROTO_E_DENIED,
+		      "the site gives its hub the role %s: run `kedge fleet-link set hub role=%s` there",
+		      principal_role_name(who), role_name(enough));
+	if (is_secret && who->delegation.secrets)
+		(void)err_set(e, PROTO_E_DENIED,
+			      "the site's own settings use it, so it is not delegated: choose another name");
+	else if (is_secret && who->role == NET_ROLE_OPERATOR)
+		(void)err_set(e, PROTO_E_DENIED,
+			      "the site has not delegated its secrets to the hub: run `kedge fleet-link set hub "
+			      "delegate-secrets=true` there");
+	return err_wrap(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s", proto_error_text(PROTO_E_DENIED),
+			verb_name(verb), kind ? kind : "resources", object ? " " : "", object ? object : "",
+			needed_role(verb, kind));
+}
+
 int authorize_or_deny(const struct principal *who, enum verb verb, const char *kind, const char *object, struct err *e)
 {
 	if (authorize(who, verb, kind, object))
 		return 0;
-	if (who->role == NET_ROLE_ADMIN && would_outlast(who, verb, kind))
-		return err_set(e, PROTO_E_DENIED,
-			       "%s: 'write' on %s requires a permanent admin, not one by %s: run the command on a "
-			       "node, or with a certificate from kedge cert issue",
-			       proto_error_text(PROTO_E_DENIED), kind,
-			       who->is_temporary ? "a role grant" : "an identity provider");
+	if ((who->role == NET_ROLE_ADMIN || who->delegation.is_hub) && would_outlast(who, verb, kind))
+		return deny_lasting_access(who, kind, e);
+	if (who->delegation.is_hub && authorize_weakest_role(verb, kind) != NET_ROLE_NODE)
+		return deny_hub(who, verb, kind, object, e);
 	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s%s%s requires the role %s%s", proto_error_text(PROTO_E_DENIED),
 		       verb_name(verb), kind ? kind : "resources", object ? " " : "", object ? object : "",
-		       authorize_weakest_role(verb, kind) == NET_ROLE_AUDITOR
-			       ? "admin or auditor"
-			       : role_name(authorize_weakest_role(verb, kind)),
-		       who->n_grants ? " in the whole cluster" : "");
+		       needed_role(verb, kind), who->n_grants ? " in the whole cluster" : "");
 }

@@ -10,6 +10,13 @@
 
 #define CREDENTIAL_BYTES_MAX (NAME_BYTES_MAX + 16)
 
+/* What a permanent admin has entrusted to the cluster's hub or to a source, in addition to its role. */
+struct delegation {
+	bool is_hub, is_source; /* who acts, so that a refusal names the object that limits it */
+	bool identity;          /* an admin may write identity providers, although it is not permanent */
+	bool secrets;           /* an operator has the rights of a project's admin on the secrets of every project */
+};
+
 /* Set by the node that authenticated the request, and forwarded with it. */
 struct principal {
 	enum net_role role; /* in the whole cluster. NONE: the holder of a join token; MEMBER: only @grants count */
@@ -21,6 +28,7 @@ struct principal {
 	char person[PERSON_BYTES];             /* of a provider's user: identity_person(). It is not forwarded. */
 	char credential[CREDENTIAL_BYTES_MAX]; /* for the audit trail, such as "user-token/ID"; empty: none */
 	char source[ADDRESS_BYTES_MAX];        /* the client's IP address, or "local socket"; empty: unknown */
+	struct delegation delegation;
 	bool is_temporary; /* a role grant has raised one of the roles, so it may create nothing that gives a role */
 	bool is_relayed;   /* a node composed the request on the principal's behalf, after an upload or a join handshake
 			    */

@@ -8,6 +8,9 @@
 #define TEMPORARY  ":temporary" /* among the forwarded grants; not a valid project name */
 #define AUDITOR    ":auditor"
 #define CREDENTIAL ":credential"
+#define HUB        ":hub"
+#define IDENTITY   ":identity"
+#define SECRETS    ":secrets"
 
 static bool is_user_role(uint64_t role)
 {
@@ -133,6 +136,11 @@ void principal_pack_grants(const struct principal *who, struct buf *ret)
 		pack_kv_bool(&p, AUDITOR, true);
 	if (who->credential[0])
 		pack_kv_str(&p, CREDENTIAL, who->credential);
+	if (who->delegation.is_hub) { /* a source acts only on the leader */
+		pack_kv_bool(&p, HUB, true);
+		pack_kv_bool(&p, IDENTITY, who->delegation.identity);
+		pack_kv_bool(&p, SECRETS, who->delegation.secrets);
+	}
 	for (size_t i = 0; i < who->n_grants; i++)
 		pack_kv_u64(&p, who->grants[i].project, who->grants[i].role);
 	pack_end(&p);
@@ -148,6 +156,9 @@ void principal_read_grants(struct principal *who, const struct message_bin *pack
 	(void)unpack_bool(unpack_key(u.root, TEMPORARY), &who->is_temporary);
 	(void)unpack_bool(unpack_key(u.root, AUDITOR), &who->is_auditor);
 	(void)unpack_str(unpack_key(u.root, CREDENTIAL), who->credential, sizeof who->credential);
+	(void)unpack_bool(unpack_key(u.root, HUB), &who->delegation.is_hub);
+	(void)unpack_bool(unpack_key(u.root, IDENTITY), &who->delegation.identity);
+	(void)unpack_bool(unpack_key(u.root, SECRETS), &who->delegation.secrets);
 	for (size_t i = 0; unpack_pair(u.root, i, &key, &value); i++) {
 		char project[NAME_BYTES_MAX];
 		uint64_t role;

@@ -106,7 +106,7 @@ int scope_check_in(const struct principal *who, enum verb verb, const char *kind
 {
 	if (authorize_in(who, verb, kind, project))
 		return 0;
-	if (!project || !authorize_grants_count(verb, kind))
+	if (!project || !authorize_grants_count(verb, kind) || who->delegation.is_hub)
 		return scope_deny(who, verb, kind, NULL, e);
 	return err_set(e, PROTO_E_DENIED, "%s: '%s' on %s requires the role %s in project '%s'",
 		       proto_error_text(PROTO_E_DENIED), verb_name(verb), kind,

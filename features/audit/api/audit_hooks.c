@@ -224,7 +224,8 @@ static bool describe_certificate(const struct request *r, char ret[AUDIT_DETAIL_
 /* Says whose credential was issued or revoked. A value that was rejected may be a secret in the wrong field. */
 static void describe_credential(const struct request *r, int code, char ret[AUDIT_DETAIL_BYTES_MAX])
 {
-	static const char *const methods[] = {"cert.record", "cert.revoke", "login.revoke"};
+	static const char *const methods[] = {"cert.record", "cert.revoke", "login.revoke", "fleet.revoke",
+					      "fleet.cancel_revocation"};
 	struct unpack opened;
 	struct reply reply;
 	bool is_credential = false;

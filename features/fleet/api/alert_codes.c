@@ -49,6 +49,11 @@ const struct alert_type fleet_alerts[] = {
 		.cause = "A site of two nodes has waited two minutes for a witness.",
 		.remedy = "check that a witness host is online and not full, and that the site reaches its ports",
 	},
+	[ALERT_FLEET_SITE_UNREVOKED] = {
+		.code = "fleet-site-revocation-open", .severity = ALERT_WARNING,
+		.cause = "A site is online, but has not [ended the access](../guides/fleet.md#leavers) of a person.",
+		.remedy = "find the person and the cause with `kedge fleet revocations`",
+	},
 	[ALERT_FLEET_HUB_UNREACHABLE] = {
 		.code = "fleet-hub-unreachable", .severity = ALERT_WARNING,
 		.cause = "This site has not been connected to its hub for five minutes. VMs are unaffected.",

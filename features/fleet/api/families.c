@@ -10,7 +10,8 @@ const struct metric fleet_metrics[] = {
 			   "Sites that are online, or offline for two minutes. Only the leader of a hub exports it.",
 			   .labels = {"state"}, .after = "kedge_source_drifted_objects"},
 	[M_fleet_outdated] = {"kedge_fleet_outdated_sites", "gauge",
-			      "Sites whose last report has pending `security` fixes, a required `reboot`, or `drift`.",
+			      "Sites whose last report has pending `security` fixes, a required `reboot` or `drift`, "
+			      "or that have an open `revocation`.",
 			      .labels = {"reason"}, .after = "kedge_fleet_sites"},
 	[M_fleet_availability] =
 		{"kedge_fleet_site_availability_ratio", "gauge",
@@ -53,6 +54,7 @@ void fleet_collect(struct api *api, struct buf *out)
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "security", "", sites->unpatched);
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "reboot", "", sites->awaiting_reboot);
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "drift", "", sites->drifted);
+	metric_put(out, &fleet_metrics[M_fleet_outdated], "revocation", "", sites->unrevoked);
 	metric_put(out, &fleet_metrics[M_fleet_at_risk], "", "", sites->at_risk);
 	if (fleet_state(api)->fleet)
 		collect_figures(&fleet_state(api)->fleet->hub.figures, out);

@@ -2,6 +2,7 @@
  * Registers fleets with kedged. */
 #include "features/fleet/api/feature.h"
 #include "features/fleet/api/fleet.h"
+#include "features/identity/api/logins.h"
 
 static const struct kind_ops *const kinds[] = {&fleet_site_ops, &fleet_rollout_ops, &fleet_link_ops, NULL};
 
@@ -19,6 +20,12 @@ static const struct method methods[] = {
 	 .change = method_fleet_approve, .summary = "Open the ring that awaits approval"},
 	{"fleet-rollout.retry", METHOD_CHANGE, VERB_WRITE, FLEET_ROLLOUT_KIND, params_fleet_retry, .is_strict = true,
 	 .change = method_fleet_retry, .summary = "Apply the rollout again at one site"},
+	{"fleet.revoke", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_fleet_revoke, .is_strict = true,
+	 .change = method_fleet_revoke, .summary = "End a person's access at the hub and at every site"},
+	{"fleet.cancel_revocation", METHOD_DERIVED, VERB_DELETE, LOGIN_KIND, params_fleet_revoke, .is_strict = true,
+	 .change = method_fleet_cancel_revocation, .summary = "Send a revocation to no further site"},
+	{"fleet.revocations", METHOD_READ, VERB_READ, LOGIN_KIND, params_fleet_revocations, .is_strict = true,
+	 .read = method_fleet_revocations, .summary = "List the revocations, or the sites of one"},
 	{"token.seed", METHOD_DERIVED, VERB_WRITE, "token", params_token_seed, .is_strict = true,
 	 .change = method_token_seed, .summary = "Create the seed of a new node"},
 	{0},

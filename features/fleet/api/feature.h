@@ -10,7 +10,7 @@ struct fleet_feature_state {
 	uint64_t fleet_sought; /* store_changes() + 1 when its objects were last looked for */
 	struct metrics_fleet {
 		bool is_hub; /* and its leader */
-		uint32_t online, offline, unpatched, awaiting_reboot, at_risk, drifted;
+		uint32_t online, offline, unpatched, awaiting_reboot, at_risk, drifted, unrevoked;
 	} fleet_metrics;
 };
 
@@ -25,6 +25,7 @@ enum {
 	ALERT_FLEET_SITE_FAILED,
 	ALERT_FLEET_SITE_DRIFTED,
 	ALERT_FLEET_SITE_NO_WITNESS,
+	ALERT_FLEET_SITE_UNREVOKED,
 	ALERT_FLEET_HUB_UNREACHABLE
 };
 

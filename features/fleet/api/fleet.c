@@ -82,7 +82,15 @@ static void send_row(struct fleet_side *side, const char *kind, const char *name
 	buf_free(&previous);
 }
 
-/* Rollouts come first, so that the process never has a rollout that is newer than its sites. True: there is more. */
+/* Sites come last, so that the process never has a rollout or a revocation that is newer than its sites. */
+static const char *kind_after(const char *kind)
+{
+	if (kind == fleet_rollout_kind.name)
+		return fleet_revocation_kind;
+	return kind == fleet_revocation_kind ? fleet_site_kind.name : NULL;
+}
+
+/* True: there is more. */
 static bool scan_some(struct fleet_side *side, usec_t now)
 {
 	struct store *store = side->api->store;
@@ -102,7 +110,7 @@ static bool scan_some(struct fleet_side *side, usec_t now)
 		send_row(side, s->kind, names[i]);
 	text_fit(s->after, sizeof s->after, n == SCAN_ROWS ? names[n - 1] : "");
 	if (n < SCAN_ROWS)
-		s->kind = s->kind == fleet_rollout_kind.name ? fleet_site_kind.name : NULL;
+		s->kind = kind_after(s->kind);
 	s->spent += clock_boottime() - now;
 	s->next = now + SCAN_PAUSE_FACTOR * s->spent;
 	if (!s->kind)
@@ -143,7 +151,7 @@ static void dispatch(struct fleet_side *side, struct message_bin frame)
 		side->summary = summary;
 		side->heard = clock_boottime();
 	} else if (fleet_decode(&fleet_save_type, frame, &save)) {
-		fleet_serve_save(side, &save);
+		(side->is_hub && save.is_revocation ? fleet_serve_revocation : fleet_serve_save)(side, &save);
 	} else if (side->is_hub) {
 		dispatch_for_hub(side, frame);
 	} else if (fleet_decode(&fleet_call_type, frame, &call)) {
@@ -257,7 +265,7 @@ bool fleet_step(struct api *api, struct ctl *ctl)
 	fleet_expire(fleet_state(api)->fleet, hub->process.is_running ? clock_boottime() : USEC_INFINITY);
 	fleet_state(api)->fleet_metrics = (struct metrics_fleet){
 		hub->process.is_running,      hub->summary.online,  hub->summary.offline, hub->summary.unpatched,
-		hub->summary.awaiting_reboot, hub->summary.at_risk, hub->summary.drifted};
+		hub->summary.awaiting_reboot, hub->summary.at_risk, hub->summary.drifted, hub->summary.unrevoked};
 	return step_side(&fleet_state(api)->fleet->site) || has_more;
 }
 

@@ -43,6 +43,7 @@ struct fleet {
 
 void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call);
 void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save);
+void fleet_serve_revocation(struct fleet_side *side, const struct fleet_save *save);
 void fleet_serve_keep(struct fleet_side *side, const struct fleet_keep *keep);
 void fleet_serve_witness(struct fleet_side *side);
 /* Replace FLEET_STATE_KEY of an object, which is created with its defaults if necessary. */
@@ -68,6 +69,16 @@ int method_fleet_approve(struct api *api, const struct msgpack_object *params, s
 int method_fleet_retry(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 /* Pack the pairs of @map, except those whose keys are in @keys, which has spaces around each. */
 void fleet_copy_except(const struct msgpack_object *map, const char *keys, struct pack *p);
+
+/* ---- fleet_revocations.c ---- */
+
+extern const struct param params_fleet_revoke[], params_fleet_revocations[];
+int method_fleet_revoke(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_fleet_cancel_revocation(struct api *api, const struct msgpack_object *params, struct change *c,
+				   struct err *e);
+int method_fleet_revocations(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
+/* @state is a fleet_revocation. */
+void fleet_put_revocation(const char *name, struct message_bin state, struct change *c);
 
 /* ---- kinds/fleet.c ---- */
 

@@ -77,12 +77,30 @@ static bool is_valid(const struct fleet_call *call)
 static bool is_direct_only(const char *method)
 {
 	return strcmp(method, "user.link") == 0 || strcmp(method, "fleet-site.call") == 0 ||
+	       strcmp(method, "fleet.revoke") == 0 || strcmp(method, "fleet.cancel_revocation") == 0 ||
 	       strncmp(method, "upload.", strlen("upload.")) == 0;
+}
+
+/* Only the hub's admins get what the site has delegated. A refusal blames the link unless the caller's role is the
+ * limit. */
+static struct principal principal_of_call(const struct fleet_call *call, const struct fleet_link_spec *link)
+{
+	struct principal who = {.role = (enum net_role)call->role, .source = "hub", .is_temporary = true};
+	bool is_admin = call->role == NET_ROLE_ADMIN;
+
+	(void)snprintf(who.name, sizeof who.name, "hub:%.250s", call->user);
+	mask_text(who.name, "");
+	who.is_auditor = call->is_auditor;
+	principal_restrict(&who, "", users_role_named(link->role));
+	who.delegation =
+		(struct delegation){.is_hub = is_admin || who.role != call->role || who.is_auditor != call->is_auditor,
+				    .identity = is_admin && link->delegate_identity,
+				    .secrets = is_admin && link->delegate_secrets && who.role <= NET_ROLE_OPERATOR};
+	return who;
 }
 
 void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
 {
-	struct principal who = {.role = (enum net_role)call->role, .source = "hub", .is_temporary = true};
 	const struct buf params = {.data = (uint8_t *)call->params.p, .len = call->params.n};
 	struct ticket *t = ticket_new(side, call->id);
 	struct fleet_link_spec link;
@@ -95,10 +113,8 @@ void fleet_serve_call(struct fleet_side *side, const struct fleet_call *call)
 	} else if (side->busy > BUSY_MAX || side->process.pipe.out.len > CTL_QUEUE_BYTES_MAX) {
 		finish(t, PROTO_E_TIMED_OUT, "the site is busy with other requests from the hub");
 	} else {
-		(void)snprintf(who.name, sizeof who.name, "hub:%.250s", call->user);
-		mask_text(who.name, "");
-		who.is_auditor = call->is_auditor;
-		principal_restrict(&who, "", users_role_named(link.role));
+		const struct principal who = principal_of_call(call, &link);
+
 		call_packed(ctl_caller_as(side->ctl, &who), call->method, &params, called_cb, t);
 	}
 }
@@ -217,6 +233,28 @@ void fleet_serve_save(struct fleet_side *side, const struct fleet_save *save)
 		fleet_put_state(side->api, ops, key.name, save->value, &c);
 	if (ops == &fleet_site_ops)
 		memcpy(t->enrols, key.name, sizeof t->enrols);
+	if (consensus_propose(side->api->consensus, c.bodies.data, c.bodies.len, saved_cb, t) != 0)
+		finish(t, PROTO_E_NO_LEADER, "");
+	change_free(&c);
+}
+
+void fleet_serve_revocation(struct fleet_side *side, const struct fleet_save *save)
+{
+	const struct command_head head = {
+		.level = FEATURE_HUB_IDENTITY, .wall = clock_cluster(), .actor = FLEET_PROGRAM, .bodies = 2};
+	struct resource_key key = resource_key(fleet_revocation_kind, save->name);
+	struct ticket *t = ticket_new(side, save->id);
+	struct store_resource row;
+	struct change c = {0};
+
+	if (side->busy > BUSY_MAX || save->value.n > RESOURCE_LARGE_BYTES_MAX ||
+	    !store_resource(side->api->store, key.kind, key.name, &row) || save->revision != row.revision) {
+		finish(t, PROTO_E_CONFLICT, "");
+		return;
+	}
+	command_begin(&head, &c.bodies);
+	change_add(&c, &command_resource_expect_type, &(struct command_resource_expect){key, row.revision});
+	fleet_put_revocation(key.name, save->value, &c);
 	if (consensus_propose(side->api->consensus, c.bodies.data, c.bodies.len, saved_cb, t) != 0)
 		finish(t, PROTO_E_NO_LEADER, "");
 	change_free(&c);

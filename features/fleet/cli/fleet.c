@@ -21,7 +21,6 @@ int fleet_select_site(const struct command *c, const struct args *args, struct e
 					     "seed",
 					     "recover",
 					     "ui",
-					     "login",
 					     "logout",
 					     "context",
 					     "import",
@@ -30,8 +29,9 @@ int fleet_select_site(const struct command *c, const struct args *args, struct e
 					     "node reset",
 					     "vm ssh",
 					     "encryption unlock",
+					     "fleet revoke",
 					     "fleet host-witnesses"};
-	bool is_direct = option_value(args, "--from") || args->address;
+	bool is_direct = option_value(args, "--from") || args->address || strcmp(c->words, "login") == 0;
 
 	for (size_t i = 0; i < ARRAY_LEN(direct); i++) {
 		size_t n = strlen(direct[i]);
@@ -113,7 +113,9 @@ int fleet_create_link(const struct args *args, const struct fleet_link_spec *lin
 			   ARG_STR("addresses", link->addresses), ARG_STR("token", link->token),
 			   ARG_STR("role", link->role), ARG_IF(link->proxy[0], ARG_STR("proxy", link->proxy)),
 			   ARG_IF(link->proxy_login[0], ARG_STR("proxy-login", link->proxy_login)),
-			   ARG_IF(link->witness, ARG_BOOL("witness", true))));
+			   ARG_IF(link->witness, ARG_BOOL("witness", true)),
+			   ARG_IF(link->delegate_identity, ARG_BOOL("delegate-identity", true)),
+			   ARG_IF(link->delegate_secrets, ARG_BOOL("delegate-secrets", true))));
 	pack_end(&p);
 	pack_end(&p);
 	rc = ask_change(args, "resource.apply", &p, &answer, e);
@@ -155,6 +157,10 @@ static int command_fleet_enrol(const struct args *args, struct err *e)
 		text_fit(line, sizeof line, args->words[0]);
 	text_fit(link.role, sizeof link.role, args->role ? args->role : "viewer");
 	link.witness = option_value(args, "--witness") != NULL;
+	link.delegate_identity = option_value(args, "--delegate-identity") != NULL;
+	link.delegate_secrets = option_value(args, "--delegate-secrets") != NULL;
+	if (fleet_delegation_mistake(&link))
+		return err_set(e, PROTO_E_INVALID, "--%s (--role)", fleet_delegation_mistake(&link));
 	rc = fleet_parse_token(text_line(line), &link, e);
 	if (rc == 0 && option_value(args, "--proxy"))
 		rc = fleet_parse_proxy(option_value(args, "--proxy"), &link, e);
@@ -221,17 +227,30 @@ static const struct command fleet_commands[] = {
 	 command_fleet_approve},
 	{"fleet retry", "ROLLOUT SITE", "apply a rollout again at one site",
 	 "Also corrects drift, and resumes a rollout that this site has stopped.", "", 2, command_fleet_retry},
+	{"fleet revoke", "USER [--cancel] [--dry-run]",
+	 "end a person's sessions, logins and tokens at the hub and at every site",
+	 "  kedge fleet revoke corp/anna.adler@example.com\n"
+	 "A site that is offline gets it when it returns. A site must have given the hub the role admin.\n"
+	 "Disable the account first, or the person can log in again. --cancel sends it to no further site.",
+	 "--cancel --dry-run", 1 | PREVIEWS, command_fleet_revoke},
+	{"fleet revocations", "[USER]", "show which sites have ended the access of people",
+	 "With USER, as it was typed in kedge fleet revoke, it lists the sites.", "", 1 | MAY_LACK_LAST,
+	 command_fleet_revocations},
 	{"fleet token", "SITE [--address HOST:PORT,...] [--expires 7d]", "print a token for enrolling one site",
 	 "Creates the site if necessary. The token can be used once; treat it like a password. Specify\n"
 	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"
 	 "  kedge fleet-site rm shop-12",
 	 "--address --expires", 1, command_fleet_token},
-	{"fleet enrol", "[--role viewer|auditor|operator|admin] [--proxy HOST:PORT] [--witness] [--no-wait] TOKEN|-",
+	{"fleet enrol",
+	 "[--role viewer|auditor|operator|admin] [--delegate-identity] [--delegate-secrets] [--proxy HOST:PORT] "
+	 "[--witness] [--no-wait] TOKEN|-",
 	 "connect this cluster to a hub",
 	 "The role is the most that the hub may do here; the default is viewer. With - the token is read\n"
-	 "from standard input. --witness takes a witness from a host of the hub. To leave the fleet:\n"
+	 "from standard input. --witness takes a witness from a host of the hub. --delegate-identity lets\n"
+	 "the hub's admins define identity providers here, and --delegate-secrets lets them run containers\n"
+	 "with secrets under the role operator. To leave the fleet:\n"
 	 "  kedge fleet-link rm hub",
-	 "--role --proxy --witness --no-wait", 1, command_fleet_enrol},
+	 "--role --delegate-identity --delegate-secrets --proxy --witness --no-wait", 1, command_fleet_enrol},
 	{"fleet host-witnesses", "[--dir DIR] [--listen IP] TOKEN|-", "make this machine a host of witnesses for a hub",
 	 "The token is that of a fleet-site with a witness-address. The machine needs only the package\n"
 	 "kedge-witness.",
@@ -246,8 +265,12 @@ static const struct command fleet_commands[] = {
 
 static const struct cli_group cli_groups[] = {{fleet_commands, .before = "cert issue"}, {0}};
 
-static const struct cli_option cli_options[] = {
-	{.name = "--proxy", .has_value = true}, {.name = "--csv"}, {.name = "--witness"}, {0}};
+static const struct cli_option cli_options[] = {{.name = "--proxy", .has_value = true},
+						{.name = "--csv"},
+						{.name = "--witness"},
+						{.name = "--delegate-identity"},
+						{.name = "--delegate-secrets"},
+						{0}};
 
 static const struct cli_section cli_sections[] = {{"Fleet", " fleet seed fleet-site fleet-rollout fleet-link "}, {0}};
 

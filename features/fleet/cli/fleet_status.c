@@ -63,6 +63,15 @@ static void vms_cell(struct table *t, const struct msgpack_object *report)
 		ratio_cell(t, report, "vms_running", "vms");
 }
 
+static void role_cell(struct table *t, const struct msgpack_object *report)
+{
+	char role[NAME_BYTES_MAX];
+
+	table_cell(t, "%s%s%s", text_of(report, "role", role, sizeof role)[0] ? role : "-",
+		   flag_of(report, "delegate_identity") ? "+identity" : "",
+		   flag_of(report, "delegate_secrets") ? "+secrets" : "");
+}
+
 static void updates_cell(struct table *t, const struct msgpack_object *updates)
 {
 	const char *reboot = number_of(updates, "reboots") ? ", reboot" : "";
@@ -116,7 +125,7 @@ static void print_sites(const struct msgpack_object *sites)
 			table_cell(&t, "%u violation%s", violations, violations == 1 ? "" : "s");
 		else
 			table_cell(&t, "%s", unpack_is_map(unpack_key(report, "compliance")) ? "ok" : "-");
-		cell(&t, report, "role");
+		role_cell(&t, report);
 		updates_cell(&t, unpack_key(report, "updates"));
 		scan_cell(&t, unpack_key(report, "scan"), is_offline);
 		cell(&t, report, "failover");

@@ -168,7 +168,11 @@ static int read_seed(const char *path, struct seed_file *s, struct fleet_link_sp
 	if (rc == 0 && s->fleet.token[0]) {
 		memcpy(link->role, s->fleet.role, sizeof link->role);
 		link->witness = s->fleet.witness;
+		link->delegate_identity = s->fleet.delegate_identity;
+		link->delegate_secrets = s->fleet.delegate_secrets;
 		rc = fleet_parse_token(s->fleet.token, link, e);
+		if (rc == 0 && fleet_delegation_mistake(link))
+			rc = err_set(e, PROTO_E_INVALID, "%s: fleet: %s", path, fleet_delegation_mistake(link));
 		if (rc == 0 && s->fleet.proxy[0])
 			rc = fleet_parse_proxy(s->fleet.proxy, link, e);
 	}

@@ -29,17 +29,22 @@ static const struct msgpack_object *mounted_files(const struct msgpack_object *d
 
 /* ---- levels ---- */
 
-static bool has_new_field(const struct kind *k, const struct msgpack_object *o)
+static uint32_t higher(uint32_t a, uint32_t b)
 {
-	bool found = false;
+	return a > b ? a : b;
+}
+
+static uint32_t level_of_fields(const struct kind *k, const struct msgpack_object *o)
+{
+	uint32_t level = 0;
 
 	for (size_t i = 0; unpack_at(o, i); i++)
-		found |= has_new_field(k, unpack_at(o, i));
+		level = higher(level, level_of_fields(k, unpack_at(o, i)));
 	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
 		if (unpack_key(o, f->name))
-			found |= f->level >= FEATURE_CONVERGENCE ||
-				 (f->of && has_new_field(f->of, unpack_key(o, f->name)));
-	return found;
+			level = higher(level,
+				       higher(f->level, f->of ? level_of_fields(f->of, unpack_key(o, f->name)) : 0));
+	return level;
 }
 
 static bool differ(const struct msgpack_object *a, const struct msgpack_object *b, const char *key)
@@ -67,14 +72,17 @@ uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier)
 {
 	struct unpack now, before;
 	const struct msgpack_object *root = open_parsed(&now, parsed), *old = open_parsed(&before, earlier), *doc;
-	bool is_new = unpack_key(root, "level") != NULL;
+	uint32_t level = unpack_key(root, "level") ? FEATURE_CONVERGENCE : 0;
 
-	for (size_t i = 0; !is_new && (doc = unpack_at(unpack_key(root, "documents"), i)); i++)
-		is_new = has_new_field(kind_of(doc), doc) || unpack_key(unpack_at(mounted_files(doc), 0), "source") ||
-			 replaces_disk(doc, unpack_key(old, "documents"));
+	for (size_t i = 0; (doc = unpack_at(unpack_key(root, "documents"), i)); i++) {
+		level = higher(level, level_of_fields(kind_of(doc), doc));
+		if (unpack_key(unpack_at(mounted_files(doc), 0), "source") ||
+		    replaces_disk(doc, unpack_key(old, "documents")))
+			level = higher(level, FEATURE_CONVERGENCE);
+	}
 	unpack_free(&now);
 	unpack_free(&before);
-	return is_new ? FEATURE_CONVERGENCE : 0;
+	return level >= FEATURE_CONVERGENCE ? level : 0;
 }
 
 /* ---- mistakes ---- */

@@ -22,6 +22,8 @@ static const struct field fleet_fields[] = {
 	{"role", "the most that the hub may do", ROLE(role), .preset = "viewer"},
 	{"proxy", "[USER:PASSWORD@]HOST:PORT of an HTTP proxy", TEXT(proxy)},
 	{"witness", "take a witness from a host of the hub", BOOL(witness), .preset = "false"},
+	{"delegate-identity", "the hub may define identity providers", BOOL(delegate_identity), .preset = "false"},
+	{"delegate-secrets", "the hub may define and use secrets", BOOL(delegate_secrets), .preset = "false"},
 };
 static const struct kind fleet_table = {"fleet", "a fleet", "the enrolment at a hub", FIELDS(fleet_fields)};
 #undef S

@@ -13,7 +13,7 @@ struct seed_node {
 struct seed_fleet {
 	uint64_t said;
 	char token[PATH_BYTES_MAX], role[NAME_BYTES_MAX], proxy[PATH_BYTES_MAX];
-	bool witness;
+	bool witness, delegate_identity, delegate_secrets;
 };
 
 struct seed_file {

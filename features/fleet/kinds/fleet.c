@@ -167,6 +167,17 @@ const struct kind fleet_rollout_kind = {
 	FIELDS(rollout_fields), .check = check_rollout, .writes_blocks = true};
 #undef S
 
+const char *fleet_delegation_mistake(const struct fleet_link_spec *link)
+{
+	bool is_admin = strcmp(link->role, "admin") == 0;
+
+	if (link->delegate_identity && !is_admin)
+		return "delegate-identity requires the role admin, because a provider's rules can give that role";
+	if (link->delegate_secrets && !is_admin && strcmp(link->role, "operator") != 0)
+		return "delegate-secrets requires the role operator or admin";
+	return NULL;
+}
+
 static int check_link(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	struct fleet_address addresses[FLEET_ADDRESSES_MAX];
@@ -184,6 +195,8 @@ static int check_link(const void *spec, const struct msgpack_object *root, struc
 	if (!fleet_is_key(s->token) && strcmp(s->token, VALUE_KEPT) != 0)
 		return mistake_set(m, unpack_key(root, "token"),
 				   "token must be 64 hexadecimal digits: use kedge fleet enrol");
+	if (fleet_delegation_mistake(s))
+		return mistake_in(m, root, "role", "%s", fleet_delegation_mistake(s));
 	return 0;
 }
 
@@ -206,6 +219,10 @@ static const struct field link_fields[] = {
 	 .is_secret = true, .level = FEATURE_HOST_UPDATES, .example = "shop-12:secret"},
 	{"witness", "while the cluster has two nodes and no witness, take one from a host of the hub", BOOL(witness),
 	 .preset = "false", .in_specs = true, .level = FEATURE_SITE_SETUP},
+	{"delegate-identity", "every admin of the hub may define identity providers here; requires the role admin",
+	 BOOL(delegate_identity), .preset = "false", .in_specs = true, .level = FEATURE_HUB_IDENTITY},
+	{"delegate-secrets", "with the role operator, admins of the hub may define and use the secrets of containers",
+	 BOOL(delegate_secrets), .preset = "false", .in_specs = true, .level = FEATURE_HUB_IDENTITY},
 	{"description", "free-form text, visible to viewers", TEXT(description), .in_specs = true,
 	 .example = "head office"},
 };

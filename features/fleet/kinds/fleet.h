@@ -62,7 +62,7 @@ struct fleet_link_spec {
 	char addresses[FLEET_ADDRESSES_BYTES_MAX];
 	char token[FLEET_KEY_BYTES];
 	char proxy[FLEET_PROXY_BYTES_MAX], proxy_login[FLEET_PROXY_BYTES_MAX];
-	bool witness;
+	bool witness, delegate_identity, delegate_secrets;
 	char description[DESCRIPTION_BYTES_MAX];
 };
 
@@ -77,6 +77,8 @@ size_t fleet_addresses_parse(const char *text, struct fleet_address ret[FLEET_AD
 bool fleet_is_key(const char *text);
 /* [any] Read the site, the secret and the addresses from the output of `kedge fleet token`. */
 bool fleet_token_parse(const char *token, struct fleet_link_spec *ret);
+/* [any] Why the role of @link does not go with what it delegates; NULL: it does. */
+const char *fleet_delegation_mistake(const struct fleet_link_spec *link);
 /* [any] The number of a ring; 0: @text is none. */
 uint32_t fleet_ring_named(const char *text);
 /* [any] Does the rollout select a site with these @n labels? */

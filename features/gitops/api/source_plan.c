@@ -22,10 +22,13 @@
 
 #define IRREVERSIBLE(what) "not pruned, because a revert would not restore its " what ": delete it by hand"
 
-/* Like a temporary admin, a source can neither create lasting access nor name a file on a node. */
+/* Like a temporary admin, a source can neither name a file on a node nor create lasting access, unless that is
+ * delegated. */
 static void set_principal(const struct source_spec *spec, struct principal *who)
 {
-	*who = (struct principal){.role = NET_ROLE_MEMBER, .is_temporary = true};
+	*who = (struct principal){.role = NET_ROLE_MEMBER,
+				  .is_temporary = true,
+				  .delegation = {.is_source = true, .identity = spec->delegate_identity}};
 	(void)snprintf(who->name, sizeof who->name, "source:%s", spec->name);
 	memcpy(who->project, spec->project, sizeof who->project);
 	(void)principal_grant(who, spec->project[0] ? spec->project : NULL,

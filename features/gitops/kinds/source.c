@@ -68,6 +68,10 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (s->accept_rewrite[0] && !source_is_commit(s->accept_rewrite))
 		return mistake_set(m, unpack_key(root, "accept-rewrite"),
 				   "accept-rewrite must be a commit ID of 40 hexadecimal digits");
+	if (s->delegate_identity && (strcmp(s->role, "admin") != 0 || s->project[0]))
+		return mistake_in(m, root, "delegate-identity",
+				  "delegate-identity requires the role admin without in-project, because a provider's "
+				  "rules can give that role");
 	return check_server(s, root, m);
 }
 
@@ -95,6 +99,8 @@ static const struct field fields[] = {
 	 .in_specs = true, .is_column = true},
 	{"in-project", "limits the role to this project; if omitted, it applies to the whole cluster", NAME(project),
 	 .refers_to = "project", .in_specs = true, .example = "shop"},
+	{"delegate-identity", "the files may define identity providers; requires the role admin",
+	 BOOL(delegate_identity), .preset = "false", .in_specs = true, .level = FEATURE_HUB_IDENTITY},
 	{"secret", "holds the password, access token or SSH private key for a private repository", NAME(secret),
 	 .refers_to = "secret", .in_specs = true, .example = "git-token"},
 	{"user", "the user name that is sent with the secret", TEXT(user), .preset = "git", .in_specs = true},

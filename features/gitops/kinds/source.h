@@ -26,7 +26,7 @@ struct source_spec {
 	char user[SOURCE_TEXT_BYTES_MAX];
 	char ca[SOURCE_KEYS_BYTES_MAX];
 	usec_t interval;
-	bool correct_drift, prune, paused;
+	bool correct_drift, prune, paused, delegate_identity;
 	char accept_rewrite[SOURCE_COMMIT_BYTES];
 	char description[DESCRIPTION_BYTES_MAX];
 	uint32_t n_labels;

@@ -32,6 +32,7 @@ static void read_private(const struct buf *stored, struct vm_set_private *ret)
 	(void)unpack_u64(unpack_key(root, "project_role"), &project_role);
 	*ret = (struct vm_set_private){.cluster_role = (uint32_t)cluster_role, .project_role = (uint32_t)project_role};
 	(void)unpack_u64(unpack_key(root, "version"), &ret->version);
+	(void)unpack_bool(unpack_key(root, "has_secrets"), &ret->has_secrets);
 	(void)unpack_str(unpack_key(root, "kernel"), ret->kernel, sizeof ret->kernel);
 	(void)unpack_str(unpack_key(root, "initrd"), ret->initrd, sizeof ret->initrd);
 	if (unpack_bin(unpack_key(root, "user_data"), &text.p, &text.n))
@@ -48,6 +49,8 @@ static void write_private(const struct vm_set_private *private, struct buf *ret)
 	pack_kv_u64(&p, "version", private->version);
 	pack_kv_u64(&p, "cluster_role", private->cluster_role);
 	pack_kv_u64(&p, "project_role", private->project_role);
+	if (private->has_secrets)
+		pack_kv_bool(&p, "has_secrets", true);
 	pack_kv_str(&p, "kernel", private->kernel);
 	pack_kv_str(&p, "initrd", private->initrd);
 	pack_key(&p, "user_data");
@@ -118,7 +121,8 @@ static void pack_member(const struct vm_set_spec *set, const struct vm_set_priva
 static struct principal author_of(struct api *api, const struct vm_set_spec *set, const struct vm_set_private *private,
 				  char ret_project[NAME_BYTES_MAX])
 {
-	struct principal author = {.role = NET_ROLE_MEMBER, .is_temporary = true};
+	struct principal author = {
+		.role = NET_ROLE_MEMBER, .is_temporary = true, .delegation.secrets = private->has_secrets};
 
 	CHECK(store_project_of(api->store, VM_SET_KIND, set->name, ret_project));
 	(void)snprintf(author.name, sizeof author.name, VM_SET_KIND ":%s", set->name);
@@ -405,6 +409,7 @@ int vm_set_validate(struct plan *plan, struct mistake *m)
 	if (rc == 0 && hidden.version != old_version) {
 		hidden.cluster_role = caller->role;
 		hidden.project_role = principal_role_in(caller, plan->places->project);
+		hidden.has_secrets = caller->delegation.secrets;
 	}
 	if (rc == 0)
 		rc = predict(plan, &hidden, hidden.version != old_version, m);

@@ -16,6 +16,7 @@ struct trouble_list;
 struct vm_set_private {
 	uint64_t version;                    /* a hash of the template and its files */
 	uint32_t cluster_role, project_role; /* of the template's author */
+	bool has_secrets;                    /* they were delegated to the author, a hub */
 	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX];
 	struct buf user_data; /* the caller frees it */
 };

@@ -26,7 +26,8 @@ READS = """
     fleet status, get, history, image catalog, key-provider test, list, manual, metrics, node devices,
     node hardware, node logs, node versions, notify test, schema, simulate fail, site status, site vms, status,
     support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait, volume resync,
-    availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach"""
+    availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach,
+    fleet revocations"""
 ADD_OR_START = """
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
     fleet approve, fleet host-witnesses, fleet retry,

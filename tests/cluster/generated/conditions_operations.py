@@ -18,6 +18,7 @@ EXEMPT = {
                                 node.selftest node.start_selftest vm.repair balance.apply vm.reach""",
     "It needs an outside service": """image.download image.install notification.test source.sync fleet-site.call
                                       fleet-site.token fleet-rollout.approve fleet-rollout.retry
+                                      fleet.revoke fleet.cancel_revocation
                                       compliance.scan node.check_updates""",
     "It needs a spare disk": "node.create_pool node.mount_pool",
     "It powers a machine off or on": "node.reboot node.shutdown site.reboot site.cancel_reboot node.sleep node.wake",

@@ -107,6 +107,8 @@ class Stack(test_rollouts.Case):
         self.wait_output(b, "version 1, conf 1 of b, s3cret, found 0")
         self.wait_rollout(name="shop", state="complete", passed=2)
 
+        self.c.command(1, "fleet-rollout", "rm", "login")
+        b.command(1, "fleet-link", "set", "hub", "role=operator", "delegate-secrets=true")
         self.write(a, 2)
         self.c.command(1, "import", self.c.root + "/shop", "--rollout", "shop")
         for shop, name in ((a, "a"), (b, "b")):
@@ -115,6 +117,11 @@ class Stack(test_rollouts.Case):
         with open(a.registry.directory + "/registry.log", encoding="utf-8") as f:
             sizes = re.findall(r'"GET /v2/till/blobs/\S+ HTTP/\S+" 200 (\d+)', f.read())
         self.assertEqual(sum(int(size) > 100000 for size in sizes), 2, "each site fetches the common layer once")
+        template = {"memory": "128MiB", "networks": [],
+                    "container": {"image": "docker://%s/till:2" % a.registry.host, "secrets": ["DB_PASSWORD=pool"]}}
+        self.apply(test_rollouts.rollout({"kind": "secret", "name": "pool", "value": "s3cret"},
+                                         {"kind": "vm-set", "name": "pool", "count": 1, "template": template}, name="pool"))
+        b.wait_for(lambda: "pool-" in b.command(1, "vm", "ls").stdout, 120, "a set has the hub's right to secrets")
         self.c.command(1, "fleet", "revert", "shop")
         for shop, name in ((a, "a"), (b, "b")):
             self.wait_output(shop, "version 1, conf 1 of %s, s3cret, found 2" % name)

@@ -323,7 +323,7 @@ class Seed(HubCase):
     def test_three_machines_form_a_site(self):
         site = self.enterContext(harness.NoGuests(3, form=False, name="seeded"))
         seed = {"cluster": "shop", "secret": random.randbytes(32).hex(),
-                "fleet": {"token": fleets.token(self.c, "shop"), "role": "operator"},
+                "fleet": {"token": fleets.token(self.c, "shop"), "role": "operator", "delegate-secrets": True},
                 "nodes": [{"name": node.name, "listen": node.listen} for node in site.nodes]}
 
         def write(name, **changes):
@@ -356,6 +356,7 @@ class Seed(HubCase):
         site.wait_formed()
         self.refused("second cluster", "seed", path, "--name", "n1", *spare)
         self.wait_online("shop")
+        self.assertIn("operator+secrets", self.c.command(1, "fleet", "status").stdout)
 
         self.roll_out("r", "{kind: vm, name: s, memory: 64MiB, run: false, cloud-init: {user-data: u.yaml}}\n---\n"
                            "{kind: file, name: u.yaml, text: '#cloud-config'}", soak="1h")

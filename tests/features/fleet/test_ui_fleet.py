@@ -28,6 +28,20 @@ class Fleet(Case):
                 self.b.shows(text, "main")
         self.b.shows("Last seen", "main")
 
+    def test_revocation(self):
+        b = self.b
+        fleets.enrol(self.c, "far")
+        self.addCleanup(self.c.command, 1, "fleet-site", "rm", "far")
+        self.log_in()
+        b.go("fleet")
+        b.click("End access")
+        b.submit("End access", user="corp/otto")
+        b.shows("corp/otto open", "main")
+        b.click("Sites", "[aria-label='Sites of corp/otto']")
+        b.shows("far offline gets it when it returns", "dialog")
+        b.submit("Send to no further site")
+        self.assertEqual(self.c.kedge(1, "fleet", "revocations")["revocations"], [])
+
     def test_availability(self):
         b, c, series = self.b, self.c, 'kedge_fleet_site_availability_ratio{site="mall",month="previous"}'
         self.log_in()

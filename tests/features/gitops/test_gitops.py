@@ -359,6 +359,22 @@ class GitOps(harness.ClusterCase):
             self.repo.commit({"site/b.yaml": text})
             self.fails("invalid", "a source cannot define")
 
+    def test_identity_providers_need_a_delegation(self):
+        provider = document("identity-provider", "corp", disabled=True,
+                            oidc={"issuer": "https://127.0.0.1:9", "client-id": "kedge"})
+        self.repo.commit({"site/a.yaml": vm("beside") + provider})
+        self.define(role="admin")
+        self.fails("refused", "set delegate-identity: true")
+        for limit in ({"role": "operator"}, {"role": "admin", "in_project": "default"}):
+            text = self.source(delegate_identity=True, **limit)
+            self.assertIn("requires the role admin", self.c.command(1, "apply", "-f", "-", text=text, check=False).stderr)
+        self.define(role="admin", delegate_identity=True, prune=True)
+        self.assertEqual(self.sync()["state"], "synced")
+        self.repo.commit({"site/a.yaml": vm("beside")})
+        self.sync()
+        self.kedge("identity-provider", "rm", "corp")
+        self.kedge("vm", "rm", "beside", "--yes")
+
     def test_only_permanent_admins_define_sources(self):
         head = self.repo.commit({"site/a.yaml": vm("rest")})
         body = json.loads(self.source().removeprefix("---"))

@@ -154,12 +154,44 @@ static void every_kind_verb_and_role(void **state KEDGE_UNUSED)
 	}
 }
 
+static bool is_gained(enum net_role role, struct delegation delegation, enum verb verb, const char *kind)
+{
+	const struct principal plain = {.role = role, .is_temporary = true};
+	struct principal sent = plain, received = {.role = role};
+	struct buf packed = {0};
+
+	sent.delegation = delegation;
+	principal_pack_grants(&sent, &packed);
+	principal_read_grants(&received, &(struct message_bin){packed.data, packed.len});
+	buf_free(&packed);
+	return authorize_in(&received, verb, kind, "p") != authorize_in(&plain, verb, kind, "p");
+}
+
+static void a_delegation_adds_only_its_kind(void **state KEDGE_UNUSED)
+{
+	const struct delegation hub = {.is_hub = true}, identity = {.is_hub = true, .identity = true},
+				secrets = {.is_hub = true, .secrets = true};
+
+	for (size_t i = 0; kind_at(i); i++)
+		for (enum verb verb = 0; verb < VERBS; verb++) {
+			const char *kind = kind_at(i)->name;
+
+			assert_false(is_gained(NET_ROLE_ADMIN, hub, verb, kind));
+			assert_false(is_gained(NET_ROLE_OPERATOR, hub, verb, kind));
+			assert_int_equal(is_gained(NET_ROLE_ADMIN, identity, verb, kind),
+					 verb == VERB_WRITE && strcmp(kind, "identity-provider") == 0);
+			assert_int_equal(is_gained(NET_ROLE_OPERATOR, secrets, verb, kind),
+					 verb >= VERB_WRITE && verb <= VERB_OPERATE && strcmp(kind, "secret") == 0);
+		}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_kind_refers_to_a_secret),
 		cmocka_unit_test(every_field_is_stored_in_one_place),
 		cmocka_unit_test(every_kind_verb_and_role),
+		cmocka_unit_test(a_delegation_adds_only_its_kind),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,7 +13,7 @@ const CSRF_HEADER = 'X-Kedge-CSRF';
 export const site = new URLSearchParams(location.search).get('site') ?? '';
 
 /** Finds commands in a message, except those that run on a particular machine, at the hub or at a second site. */
-const COMMANDS = /(?<=^|[`(]|[:;] |\b(?:run|use|with|see|from) )kedge (?=[a-z])(?!(?:init|join|recover|node reset|encryption unlock|fleet status)\b|[^`]*` there)/g;
+const COMMANDS = /(?<=^|[`(]|[:;] |\b(?:run|use|with|see|from) )kedge (?=[a-z])(?!(?:init|join|recover|node reset|encryption unlock|fleet (?:status|revo\w+))\b|[^`]*` there)/g;
 
 /** Without --site, a command that is copied from a site's page would act on the hub. */
 export function forSite(text: string): string {

@@ -2,7 +2,7 @@
 // The sites and rollouts of a hub. Everything in a report is untrusted text.
 import { actionButtons } from '../actions';
 import { rpc, site as shownSite } from '../api';
-import { showOnce } from '../dialog';
+import { ask, showOnce } from '../dialog';
 import { Child, h, Props } from '../dom';
 import { availabilityText, count, groupBy, moment } from '../format';
 import { askFor } from '../prompt';
@@ -23,6 +23,7 @@ interface Report {
   updates?: { pending: number | null; security: number | null; reboots: number };
   availability?: Month[];
   failover?: string | null; risk?: string | null;
+  role: string; delegate_identity?: boolean; delegate_secrets?: boolean;
 }
 interface Result { name: string; state: string; reason: string | null; drift?: string }
 interface Site { name: string; ring: number; health: string; seen: string | null; report: Report | null; rollouts?: Result[] }
@@ -31,9 +32,12 @@ interface Rollout {
   next_window?: string | null; revert?: boolean; failed?: number; awaits_approval?: boolean; blocked?: boolean;
 }
 interface Fleet { sites: Site[]; rollouts: Rollout[]; next: string | null }
+interface Revocation { user: string; by: string; created: string; state: string; counts: Record<string, number> }
+interface Revoked { name: string | null; state: string; sessions: number; logins: number; tokens: number; reason: string | null }
 
 const TONES: Record<string, Tone> = {
   ok: 'good', complete: 'good', warning: 'warn', critical: 'bad', offline: 'bad', stopped: 'bad', running: 'busy',
+  ended: 'good', open: 'warn', unmatched: 'bad', refused: 'bad', outdated: 'bad', failed: 'bad',
 };
 
 async function load(after = ''): Promise<Fleet> {
@@ -101,6 +105,7 @@ function siteTable(rows: Site[]): Child {
       reported('Backups', report => report.backups),
       reported('Compliance', ({ compliance }) => !compliance ? '-' : compliance.violations ? count(compliance.violations, 'violation') : 'ok'),
       reported('Scan', scanOf),
+      reported('Role', report => [report.role, report.delegate_identity && 'identity', report.delegate_secrets && 'secrets'].filter(Boolean).join(' + ')),
       { title: 'Note', cell: noteOf, value: noteOf, class: 'text long' },
       { title: '', cell: row => row.report && row.health !== 'offline' && openLink(row.name, 'small'), class: 'number' },
     ],
@@ -128,16 +133,72 @@ function rolloutTable(rows: Rollout[]): Child {
   });
 }
 
+function revoke(): void {
+  askFor({
+    title: 'End access', confirm: 'End access', isDestructive: true, required: ['user'],
+    text: () => h('p', {}, 'Ends the sessions, logins and tokens of a person here and at every site. A site that is offline gets it when it returns. Disable the account first.'),
+    fields: () => ({ user: { description: 'PROVIDER/NAME, or a local user', 'x-kedge-example': 'corp/anna' } }),
+    submit: values => rpc('fleet.revoke', values).then(invalidate),
+  });
+}
+
+function revokedTable({ sites, counts }: Revocation & { sites: Revoked[] }): Child {
+  return [table({
+    id: 'revoked', rows: sites, key: row => row.name ?? '', empty: 'No site has matched.',
+    columns: [
+      { title: 'Site', cell: row => row.name ?? soft('this hub') },
+      { title: 'State', cell: row => badge(TONES[row.state] ?? 'off', row.state) },
+      {
+        title: 'Note', class: 'text long',
+        cell: row => row.reason ?? [count(row.sessions, 'session'), count(row.logins, 'login'), count(row.tokens, 'token')].join(', '),
+      },
+    ],
+  }), !!counts.unmatched && h('p', {}, `The name matches nothing at ${count(counts.unmatched, 'site')}.`)];
+}
+
+function showRevocation(user: string): void {
+  const load = (): Promise<{ revocations: (Revocation & { sites: Revoked[] })[] }> => rpc('fleet.revocations', { user });
+  ask({
+    title: `Revocation of ${user}`, confirm: 'Send to no further site', isDestructive: true,
+    body: () => loaded(query(`fleet.revocations ${user}`, 2000, load), ({ revocations }) => revocations.map(revokedTable)),
+    submit: () => rpc('fleet.cancel_revocation', { user }).then(invalidate),
+  });
+}
+
+function revocationCard(): Child {
+  const load = (): Promise<{ revocations: Revocation[] }> => rpc('fleet.revocations', {});
+  const rows = hasRole('auditor') && query('fleet.revocations', 5000, load).data?.revocations || [];
+  const sites = ({ counts }: Revocation): string =>
+    Object.entries(counts).filter(([, n]) => n).map(([state, n]) => `${n} ${state}`).join(', ');
+  return rows.length > 0 && card('Revocations', null, table({
+    id: 'revocations', rows, key: row => row.user, empty: 'No revocations.',
+    columns: [
+      { title: 'User', cell: row => row.user, value: row => row.user, class: 'text' },
+      { title: 'State', cell: row => badge(TONES[row.state] ?? 'busy', row.state), value: row => row.state },
+      { title: 'Sites', cell: sites, class: 'text' },
+      { title: 'Requested', cell: row => `${moment(row.created)} by ${row.by}`, class: 'wide' },
+      {
+        title: '', class: 'number',
+        cell: row => !shownSite && hasRole('admin') && changeButton('Sites', () => showRevocation(row.user), { class: 'small', 'aria-label': `Sites of ${row.user}` }),
+      },
+    ],
+  }));
+}
+
 function content({ sites, rollouts }: Fleet): Child {
   const totals = [...groupBy(sites, site => site.health)].map(([health, group]) => `${group.length} ${health}`);
-  return [rollouts.length > 0 && card('Rollouts', null, rolloutTable(rollouts)), card('Sites', soft(totals.join(', ')), siteTable(sites))];
+  return [rollouts.length > 0 && card('Rollouts', null, rolloutTable(rollouts)), card('Sites', soft(totals.join(', ')), siteTable(sites)),
+    revocationCard()];
 }
 
 export function fleetPage(): Page {
   return {
     title: 'Fleet',
     view: () => [
-      heading({ title: 'Fleet', lead: 'The clusters that this hub manages.', actions: addSiteButton({ class: 'primary' }) }),
+      heading({
+        title: 'Fleet', lead: 'The clusters that this hub manages.',
+        actions: [!shownSite && hasRole('admin') && changeButton('End access', revoke), addSiteButton({ class: 'primary' })],
+      }),
       loaded(query('fleet.status', 5000, load), content),
     ],
   };
