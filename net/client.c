@@ -314,8 +314,7 @@ int net_client_join(const char *address, const char *bind_host, const char *id, 
 	return fd < 0 ? fd : join_on(fd, id, secret, deadline, ret, e);
 }
 
-/* A listening socket, or a negative errno. */
-static int listen_at(const char *address, struct err *e)
+int net_listen_at(const char *address, struct err *e)
 {
 	struct sockaddr_storage at;
 	int fd, on = 1, rc = net_parse_address(address, &at, e);
@@ -337,7 +336,7 @@ static int listen_at(const char *address, struct err *e)
 int net_client_join_relayed(const char *address, const char *id, const uint8_t secret[32], usec_t deadline,
 			    struct net_client **ret, struct err *e)
 {
-	int listener = listen_at(address, e), rc = -ETIMEDOUT;
+	int listener = net_listen_at(address, e), rc = -ETIMEDOUT;
 
 	if (listener < 0)
 		return listener;

@@ -170,7 +170,7 @@ int session_send(struct session *s, const void *p, size_t n, size_t queue_max);
 void session_drain(struct session *s);
 /* Count that @s is not let in, and tell the agent why. The caller closes it. */
 void session_refused(struct session *s, const char *why);
-enum { ALERT_HANDSHAKE_FAILURE = 40, ALERT_NO_PROTOCOL = 120 };
+enum { ALERT_HANDSHAKE_FAILURE = 40, ALERT_USER_CANCELED = 90, ALERT_NO_PROTOCOL = 120 };
 void session_refuse(struct session *s, uint8_t alert, const char *why);
 /* handover.c: each closes the session. */
 void session_hand_on(struct session *s);
@@ -195,6 +195,12 @@ int front_send(struct net *net, node_id_t node, const void *p, size_t n);
 void conn_session_open(struct session *s, bool is_surplus);
 void conn_session_data(struct session *s, const uint8_t *p, size_t n);
 void conn_session_closed(struct session *s);
+
+/* client.c: a listening socket, or a negative errno. */
+int net_listen_at(const char *address, struct err *e) KEDGE_MUST_CHECK;
+
+/* locked.c: whether @received begins with the response of a locked node. */
+bool net_is_locked_alert(const struct buf *received);
 
 /* net.c */
 int net_parse_address(const char *address, struct sockaddr_storage *ret, struct err *e) KEDGE_MUST_CHECK;

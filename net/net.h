@@ -294,6 +294,14 @@ void net_counters(const struct net *net, struct net_counters *ret);
 /* [loop] Close everything; @cb(ctx) once the last handle is closed and @net is freed. */
 void net_close(struct net *net, void (*cb)(void *ctx), void *ctx);
 
+/* ---- a node that is locked, and therefore has no identity ---- */
+
+/* [any] A non-blocking listening socket, or a negative errno. */
+int net_locked_listen(const char *address, struct err *e) KEDGE_MUST_CHECK;
+
+/* [any] Refuse one waiting connection, without blocking. The client's handshake fails with -ENOKEY. */
+void net_locked_refuse(int listener);
+
 /* ---- the blocking client, for the CLI ---- */
 
 struct net_client;

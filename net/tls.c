@@ -2,6 +2,8 @@
  * TLS 1.2 over memory, by mbedTLS. */
 #include "net/tls.h"
 
+#include "net/internal.h"
+
 #include "proto/proto.h"
 #include "base/storage/storage.h"
 
@@ -275,6 +277,7 @@ static int check_alpn(struct tls *t, struct err *e)
 int tls_handshake(struct tls *t, struct err *e)
 {
 	char text[128];
+	bool is_locked = t->is_client && net_is_locked_alert(&t->in);
 	int rc = mbedtls_ssl_handshake(&t->ssl);
 
 	buf_consume(&t->in, t->in_used);
@@ -287,6 +290,8 @@ int tls_handshake(struct tls *t, struct err *e)
 		return check_alpn(t, e);
 	if (rc == MBEDTLS_ERR_SSL_WANT_READ || rc == MBEDTLS_ERR_SSL_WANT_WRITE)
 		return -EAGAIN;
+	if (is_locked)
+		return err_set(e, -ENOKEY, "the node is locked, and waits for its key providers");
 	tls_error(rc, text, sizeof text);
 	return err_set(e, -EPROTO, "TLS handshake: %s", text);
 }

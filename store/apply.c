@@ -8,6 +8,7 @@
 #include "store/backups/backup_watch.h"
 #include "store/backups/verified.h"
 #include "store/volumes/copy.h"
+#include "store/volumes/successor.h"
 #include "store/volumes/declaration.h"
 #include "store/vms/failures.h"
 #include "store/history/interruptions.h"
@@ -148,6 +149,8 @@ void store_event_add(struct store *s, const char *kind, const char *object, cons
 	X(restore_fetched)   \
 	X(restore_end)       \
 	X(restore_unlock)    \
+	X(successor_begin)   \
+	X(successor_end)     \
 	X(site_put)          \
 	X(site_ask)          \
 	X(site_report)       \

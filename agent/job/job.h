@@ -29,7 +29,8 @@ struct jobs_config {
 struct job_progress {
 	char id[NAME_BYTES_MAX];
 	uint64_t attempt, done, total;
-	usec_t point_time; /* of a backup or snapshot whose content is fixed; else 0 */
+	usec_t point_time;                /* of a backup or snapshot whose content is fixed; else 0 */
+	char waiting[JOB_TEXT_BYTES_MAX]; /* what holds the job up, for a human; "": nothing */
 };
 
 struct jobs *jobs_open(const struct jobs_config *config);

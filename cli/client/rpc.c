@@ -149,6 +149,7 @@ static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_
 {
 	int rc = PROTO_E_UNREACHABLE;
 	struct err refusal = {0}; /* explains more than the error of a node that is down */
+	bool was_refused = false;
 
 	for (size_t i = 0; i < to->n_addresses && rc < 0; i++) {
 		usec_t now = clock_boottime(), left = deadline > now ? deadline - now : 1;
@@ -159,14 +160,19 @@ static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_
 			rc = net_client_tls_bulk(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
 		else
 			rc = net_client_tls(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
+		if (rc == -ENOKEY)
+			(void)err_set(
+				e, rc,
+				"the node is locked; restore its key providers, or run kedge encryption unlock there");
 		if (rc < 0)
 			(void)err_wrap(e, PROTO_E_UNREACHABLE, "cannot connect to kedged at %s", to->addresses[i]);
-		if (rc == -EPROTO && e)
+		if (e && (rc == -EPROTO || (rc == -ENOKEY && !was_refused)))
 			refusal = *e;
+		was_refused |= rc == -EPROTO && e;
 	}
 	if (rc < 0 && refusal.code)
 		*e = refusal;
-	return rc < 0 ? cli_explain_failure(to, refusal.code != 0, e) : 0;
+	return rc < 0 ? cli_explain_failure(to, was_refused, e) : 0;
 }
 
 int rpc_connect(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)

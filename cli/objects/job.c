@@ -19,6 +19,8 @@ static const char *detail_of(const struct msgpack_object *job, char *ret, size_t
 
 	if (text_of(job, "warning", warning, sizeof warning)[0])
 		(void)snprintf(ret, size, "warning: %.*s", (int)(size - sizeof "warning: "), warning);
+	else if (unpack_key(job, "waiting"))
+		(void)text_of(job, "waiting", ret, size);
 	else if (total)
 		(void)snprintf(ret, size, "%.1f of %.1f MiB (%llu%%)", (double)done / (1 << 20),
 			       (double)total / (1 << 20), done * 100 / total);
@@ -127,9 +129,20 @@ static void report_point(const struct args *args, const struct msgpack_object *j
 
 struct job_view {
 	const char *id;
-	char node[NAME_BYTES_MAX], warning[TEXT_BYTES];
+	char node[NAME_BYTES_MAX], warning[TEXT_BYTES], waiting[TEXT_BYTES];
 	struct fixed_point told;
 };
+
+/* The progress line is cut at the terminal's width, and a script gets none. */
+static void report_wait(const struct msgpack_object *job, char told[TEXT_BYTES])
+{
+	char text[TEXT_BYTES];
+
+	if (!text_of(job, "waiting", text, sizeof text)[0] || strcmp(text, told) == 0)
+		return;
+	(void)fprintf(stderr, "kedge: %s\n", text);
+	memcpy(told, text, sizeof text);
+}
 
 static int look(struct follow *f, struct err *e)
 {
@@ -140,6 +153,7 @@ static int look(struct follow *f, struct err *e)
 	(void)text_of(job, "node", view->node, sizeof view->node);
 	(void)text_of(job, "warning", view->warning, sizeof view->warning);
 	report_point(f->args, job, &view->told);
+	report_wait(job, view->waiting);
 	return outcome_of(job, view->id, e);
 }
 

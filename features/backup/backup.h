@@ -39,6 +39,8 @@ struct backups_config {
 	struct caller drill_caller; /* for the console and the agent of a drill's guest */
 	/* Called repeatedly for a scheduled backup; see metrics_note_run(). It fills in the project and the node. */
 	void (*note_run)(struct api *api, const struct repository_key *key, struct run *run);
+	/* Copy the text of the first alert with @code, or leave @ret as it is. */
+	void (*read_alert)(struct api *api, const char *code, char *ret, size_t size);
 	struct api *api;
 };
 

@@ -98,6 +98,8 @@ struct task {
 	uint64_t lost_bytes;          /* and lacks this much */
 	uint32_t needed_disks;        /* a bit for each disk that it must have, even with `backup: false` */
 	usec_t next_progress;
+	char waiting[JOB_TEXT_BYTES_MAX]; /* [loop] see struct job_progress */
+	bool has_waited;                  /* [loop] so the end of the wait is reported too */
 
 	struct request *request; /* of a query */
 	struct backup_query query;

@@ -118,7 +118,8 @@ static void send_progress(const struct backups *b, struct task *t)
 {
 	call_send(b->config.caller, "job.progress",
 		  ARGS(ARG_STR("name", t->job.id), ARG_U64("attempt", t->job.attempt), ARG_U64("done", t->control.done),
-		       ARG_U64("total", t->control.total), ARG_IF(t->point_time, ARG_U64("point_time", t->point_time))),
+		       ARG_U64("total", t->control.total), ARG_IF(t->point_time, ARG_U64("point_time", t->point_time)),
+		       ARG_IF(t->waiting[0], ARG_STR("waiting", t->waiting))),
 		  NULL, NULL);
 }
 
@@ -141,7 +142,7 @@ static void watch(const struct backups *b, struct task *t, usec_t now)
 	note_scheduled(b, t, false);
 	if (!is_wanted(b, t, now)) {
 		t->control.cancel = true;
-	} else if (t->job.id[0] && (t->control.total || t->point_time) && now >= t->next_progress) {
+	} else if (t->job.id[0] && (t->control.total || t->point_time || t->has_waited) && now >= t->next_progress) {
 		t->next_progress = now + PROGRESS_EVERY;
 		send_progress(b, t);
 	}

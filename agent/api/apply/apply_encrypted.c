@@ -98,5 +98,5 @@ int encrypted_check_unchanged(const struct wanted *w, const struct store_volume 
 			     old->encrypted ? "encrypted cannot change after creation; remove encrypted: false, or "
 					      "copy the data to a new volume"
 					    : "encrypted cannot change after creation; remove encrypted: true, or "
-					      "copy the data to a new encrypted volume");
+					      "run kedge volume encrypt first");
 }

@@ -6,6 +6,7 @@
 #include "agent/api/apply/apply_spec.h"
 #include "agent/api/requests/scope.h"
 #include "store/volumes/declaration.h"
+#include "store/volumes/successor.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -159,6 +160,8 @@ static void pack_job(struct api *api, const struct store_job *job, struct pack *
 		pack_kv_u64(p, "total_bytes", progress->total);
 	if (progress && progress->point_time)
 		pack_time(p, "point_time", progress->point_time);
+	if (progress && progress->waiting[0])
+		pack_kv_str(p, "waiting", progress->waiting);
 	pack_kv_str(p, "error", job->state == JOB_SUCCEEDED ? NULL : text);
 	pack_kv_str(p, "warning", job->state == JOB_SUCCEEDED && store_job_is_backup(job->kind) ? text : NULL);
 	if (job->state == JOB_SUCCEEDED && text && !store_job_is_backup(job->kind))
@@ -224,6 +227,7 @@ int method_job_progress(struct api *api, const struct msgpack_object *params, st
 
 	if (read_name(params, progress.id, e) < 0)
 		return PROTO_E_INVALID;
+	(void)unpack_str(unpack_key(params, "waiting"), progress.waiting, sizeof progress.waiting);
 	jobs_set_progress(api->jobs, &progress);
 	pack_map(out);
 	pack_end(out);
@@ -237,6 +241,7 @@ static int add_effect(struct api *api, const struct message_bin *effect, struct 
 	struct command_image_uefi uefi;
 	struct command_image_add add = {0}, next;
 	struct command_resource_put put;
+	struct command_successor_end successor;
 	size_t used = 0;
 
 	for (const uint8_t *p = effect->p, *end = p + effect->n; p < end; p += used) {
@@ -253,6 +258,9 @@ static int add_effect(struct api *api, const struct message_bin *effect, struct 
 			change_require_level(c, FEATURE_DOCKER_RULES);
 		} else if (message_decode(&command_resource_put_type, p, n, &put, &used) == 0) {
 			change_add(c, &command_resource_put_type, &put);
+		} else if (message_decode(&command_successor_end_type, p, n, &successor, &used) == 0) {
+			change_add(c, &command_successor_end_type, &successor);
+			change_require_level(c, FEATURE_ENCRYPT_NEW);
 		} else {
 			return err_set(e, PROTO_E_INVALID, "the leader does not support the result of this job");
 		}

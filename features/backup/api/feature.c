@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Registers backups and recovery sites with kedged. */
 #include "features/backup/api/feature.h"
+#include "agent/api/alerts/troubles.h"
 #include "agent/api/requests/dry_run.h"
 #include "features/backup/api/backups.h"
 #include "features/backup/api/ownership.h"
@@ -104,6 +105,16 @@ static void note_run(struct api *api, const struct repository_key *key, struct r
 	metrics_note_run(metrics_state(api)->metrics, run);
 }
 
+static void read_alert(struct api *api, const char *code, char *ret, size_t size)
+{
+	struct trouble *all;
+
+	for (size_t i = troubles_find(api, true, &all); i-- > 0;)
+		if (strcmp(all[i].code->code, code) == 0)
+			text_fit(ret, size, all[i].text);
+	free(all);
+}
+
 static void open_feature(struct api *api)
 {
 	static const struct principal drill = {.role = NET_ROLE_OPERATOR, .name = "drill"};
@@ -129,6 +140,7 @@ static void open_feature(struct api *api)
 		.caller = api_caller(api),
 		.drill_caller = ctl_caller_as(api->ctl, &drill),
 		.note_run = note_run,
+		.read_alert = read_alert,
 		.api = api};
 
 	backup_state(api)->backups = backups_open(&config);

@@ -6,8 +6,10 @@
 #include "store/volumes/fetch.h"
 
 #include <errno.h>
+#include <stdio.h>
 
 #define ENCRYPTION_WAIT (600 * USEC_PER_SEC)
+#define EXPLAIN_EVERY   USEC_PER_SEC
 #define CHOOSE_EVERY    (100 * USEC_PER_MS)
 
 static int check_blocked(const struct rebuild *r)
@@ -35,31 +37,53 @@ static void restore_stage(struct rebuild *r, enum rebuild_stage stage)
 			objects_restore(r, &r->items[i]);
 }
 
-/* Every kedged restarts meanwhile, and the job then begins again. */
-static int encrypted_cb(struct task *t, void *deadline)
-{
-	struct store *store = t->backups->config.store;
-	char policy[1][NAME_BYTES_MAX];
+struct encryption_wait {
+	usec_t deadline, next_explanation;
+	char cause[140];
+};
 
-	if (store_resource_names(store, "encryption-policy", "", policy, 1) == 0 || store_encryption_is_active(store))
+/* Every kedged restarts meanwhile, and the job then begins again. */
+static int encrypted_cb(struct task *t, void *arg)
+{
+	const struct backups_config *config = &t->backups->config;
+	struct encryption_wait *w = arg;
+	char policy[1][NAME_BYTES_MAX];
+	usec_t now = clock_boottime();
+
+	if (store_resource_names(config->store, "encryption-policy", "", policy, 1) == 0 ||
+	    store_encryption_is_active(config->store)) {
+		t->waiting[0] = '\0';
 		return 0;
-	if (!t->control.cancel && clock_boottime() < *(const usec_t *)deadline)
+	}
+	if (now >= w->next_explanation) {
+		w->next_explanation = now + EXPLAIN_EVERY;
+		config->read_alert(config->api, "encryption-pending", w->cause, sizeof w->cause);
+		(void)snprintf(t->waiting, sizeof t->waiting,
+			       "waiting for encryption: %s; if a key provider is lost, use `kedge edit "
+			       "encryption-policy default`",
+			       w->cause);
+		t->has_waited = true;
+	}
+	if (!t->control.cancel && now < w->deadline)
 		return CALL_AGAIN;
-	return err_set(
-		&t->error, -EINVAL,
-		"encryption is not active yet; correct what kedge encryption status reports, and repeat the command");
+	return err_set(&t->error, -EINVAL,
+		       "encryption is not active yet: %s; correct what kedge encryption status reports, and repeat the "
+		       "command",
+		       w->cause);
 }
 
 static int restore_settings(struct rebuild *r)
 {
+	struct encryption_wait wait = {.cause = "the nodes are converting their files"};
 	int rc = check_blocked(r);
 
 	if (rc < 0)
 		return rc;
 	restore_stage(r, STAGE_ENCRYPTION);
 	rc = check_blocked(r);
+	wait.deadline = clock_boottime() + ENCRYPTION_WAIT;
 	if (rc == 0)
-		rc = task_call(r->task, encrypted_cb, &(usec_t){clock_boottime() + ENCRYPTION_WAIT});
+		rc = task_call(r->task, encrypted_cb, &wait);
 	if (rc == 0)
 		restore_stage(r, STAGE_SETTINGS);
 	return rc;

@@ -25,6 +25,9 @@ void encryption_admit(struct api *api, const struct command_node_add *add, struc
 /* On the leader: why must @node not restart to convert now? False: it may. */
 bool encryption_must_wait(struct api *api, node_id_t node, char ret[REASON_BYTES_MAX]);
 
+/* Whether the snapshots of @vm predate encryption. */
+bool encryption_has_plain_snapshots(struct api *api, const char *vm);
+
 void encryption_find_alerts(struct trouble_list *l);
 
 /* Refuse to delete the policy or a key provider on which a node depends. */

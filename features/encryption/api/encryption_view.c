@@ -104,6 +104,18 @@ static void find_plain_snapshots(struct api *api, struct buf *ret)
 	free(rows);
 }
 
+bool encryption_has_plain_snapshots(struct api *api, const char *vm)
+{
+	struct buf names = {0};
+	bool found = false;
+
+	find_plain_snapshots(api, &names);
+	for (size_t at = 0; at < names.len; at += NAME_BYTES_MAX)
+		found |= strcmp((const char *)names.data + at, vm) == 0;
+	buf_free(&names);
+	return found;
+}
+
 static void pack_names(struct api *api, const char *key, void (*find)(struct api *, struct buf *), struct pack *p)
 {
 	struct buf names = {0};

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Registers encryption and key providers with kedged. */
 #include "features/encryption/api/feature.h"
+#include "features/encryption/api/convert.h"
 #include "features/encryption/api/encryption.h"
 #include "features/encryption/api/vault_secrets.h"
 
@@ -22,11 +23,17 @@ static const struct method methods[] = {
 	 .summary = "Wrap every node's key again"},
 	{"encryption.recovery_key", METHOD_DERIVED, VERB_ADMINISTER, ENCRYPTION_POLICY_KIND, params_recovery_key,
 	 .is_strict = true, .change = method_encryption_recovery_key, .summary = "Replace the recovery key"},
+	{"vm.encrypt", METHOD_DERIVED, VERB_WRITE, "vm", params_vm_encrypt, .is_strict = true, .scope = SCOPE_NAMED,
+	 .change = method_vm_encrypt, .summary = "Encrypt the disks of a stopped VM"},
+	{"volume.encrypt", METHOD_DERIVED, VERB_WRITE, "volume", params_volume_encrypt, .is_strict = true,
+	 .scope = SCOPE_NAMED, .change = method_volume_encrypt, .summary = "Encrypt a volume that is not in use"},
 	{"encryption.report", METHOD_DERIVED, VERB_REPORT, ENCRYPTION_POLICY_KIND, .is_internal = true,
 	 .change = method_encryption_report},
 	{0},
 };
 /* clang-format on */
+
+static const struct job_kind *const jobs[] = {&convert_job, NULL};
 
 static bool step(struct api *api)
 {
@@ -99,6 +106,7 @@ const struct feature encryption_feature[] = {{
 	.state_bytes = sizeof(struct encryption_feature_state),
 	.kinds = kinds,
 	.methods = methods,
+	.jobs = jobs,
 	.alerts = encryption_alerts,
 	.find_alerts = find_alerts,
 	.metrics = encryption_metrics,

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The start of a locked node. kedged waits for the storage key, from the providers or from `kedge encryption unlock`.
- * Meanwhile it supervises the guard, satisfies systemd, and refuses local requests with the reason. */
+ * Meanwhile it supervises the guard, satisfies systemd, and refuses local requests with the reason. Remote clients
+ * learn only that it is locked. */
 #include "features/encryption/api/feature.h"
 
 #include "base/storage/storage.h"
+#include "net/net.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -24,7 +26,7 @@
 struct locked {
 	const struct config *config;
 	struct opener *opener;
-	int listener; /* -1: there is none */
+	int listener, port; /* the local socket and the TCP port; negative: there is none */
 	struct sockaddr_un address;
 	char reason[sizeof((struct err){0}.text)];
 	usec_t ready_at, next_tell, next_log;
@@ -141,7 +143,7 @@ static bool is_locked(const char *dir)
 void agent_wait_for_key(const struct config *config, struct guard_link *guard)
 {
 	const struct keys_options options = agent_keys_options(config);
-	struct locked l = {.config = config, .ready_at = clock_boottime() + READY_AFTER};
+	struct locked l = {.config = config, .port = -1, .ready_at = clock_boottime() + READY_AFTER};
 
 	if (!is_locked(config->dir))
 		return;
@@ -149,15 +151,22 @@ void agent_wait_for_key(const struct config *config, struct guard_link *guard)
 	l.opener = opener_new(config->dir, &options);
 	listen_locally(&l);
 	while (!has_key(&l)) {
-		struct pollfd client = {.fd = l.listener, .events = POLLIN};
+		struct pollfd clients[] = {{.fd = l.listener, .events = POLLIN}, {.fd = l.port, .events = POLLIN}};
 
 		if (guard)
 			guard_link_step(guard);
 		if (clock_boottime() >= l.next_tell)
 			tell(&l, clock_boottime());
-		if (poll(&client, 1, TURN_MS) > 0)
+		if (l.port < 0) /* the address may not be configured yet */
+			l.port = net_locked_listen(config->listen, &(struct err){0});
+		(void)poll(clients, ARRAY_LEN(clients), TURN_MS);
+		if (clients[0].revents)
 			refuse_client(&l);
+		if (clients[1].revents)
+			net_locked_refuse(l.port);
 	}
+	if (l.port >= 0)
+		(void)close(l.port);
 	if (l.listener >= 0)
 		(void)close(l.listener);
 	l.opener = opener_free(l.opener);

@@ -37,7 +37,27 @@ static const struct command encryption_commands[] = {
 	{0},
 };
 
+static const struct command vm_commands[] = {
+	{"vm encrypt", "NAME [--detach] [--dry-run]", "encrypt the disks of a stopped VM",
+	 "  kedge vm stop db --wait\n"
+	 "  kedge vm encrypt db\n"
+	 "Each plain volume is copied to an encrypted one on the same nodes, which need the space for that. It\n"
+	 "is erased only when the copy is verified and all its replicas are in sync. The VM keeps its UUID, its\n"
+	 "addresses, its TPM and the names of its disks. Starting it meanwhile only makes the command fail.",
+	 "--detach --dry-run", 1 | PREVIEWS, command_vm_encrypt},
+	{0},
+};
+
+static const struct command volume_commands[] = {
+	{"volume encrypt", "NAME [--detach] [--dry-run]", "encrypt a volume that is not in use",
+	 "As kedge vm encrypt, for one volume. It may be a disk of a stopped VM.", "--detach --dry-run", 1 | PREVIEWS,
+	 command_volume_encrypt},
+	{0},
+};
+
 static const struct cli_group cli_groups[] = {
+	{vm_commands, .before = "vm move"},
+	{volume_commands, .before = "volume rm"},
 	{key_provider_commands, .before = "job ls"},
 	{encryption_commands, .before = "project ls"},
 	{0},

@@ -10,6 +10,8 @@ int command_encryption_status(const struct args *args, struct err *e);
 int command_encryption_rewrap(const struct args *args, struct err *e);
 int command_encryption_recovery_key(const struct args *args, struct err *e);
 int command_encryption_unlock(const struct args *args, struct err *e);
+int command_vm_encrypt(const struct args *args, struct err *e);
+int command_volume_encrypt(const struct args *args, struct err *e);
 
 /* For kedge join: give the new node in @dir a cached storage key and a recovery slot. */
 int encryption_prepare_join(const char *dir, const char *recovery_public_key, struct err *e);

@@ -396,6 +396,15 @@ def capture(v):
     v.do("image rm {new}")
 
 
+@row("vm.encrypt volume.encrypt", second_disk=True)
+def encrypt(v):
+    v.do("volume encrypt {vm}.data")
+    v.do("vm encrypt {vm}")
+    v.expect_vm(uuid=v.uuid)
+    v.expect_volume("{vm}.root", encrypted=True, vm=v.vm)
+    v.expect_content("{vm}.root")
+
+
 @row("disk.open disk.status disk.io disk.close")
 def export_to_file(v):
     path = v.fill("{root}/{vm}.vhd")

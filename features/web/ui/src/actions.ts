@@ -58,6 +58,12 @@ function shutdownFields(names: string[]): Record<string, Schema> {
   return { shutdown_timeout_sec: { title: 'Timeout in seconds', description } };
 }
 
+function plainVolumes(vms: string[]): string[] {
+  return state.status?.volumes.filter(v => !v.encrypted && vms.includes(v.vm ?? '')).map(v => v.name) ?? [];
+}
+
+const ENCRYPT_TEXT = 'A task copies each plain volume to an encrypted one, and erases it once that copy is verified and in sync.';
+
 const WORDINGS: Record<string, Wording> = {
   'vm.start': { isImmediate: true, applies: (vm: Vm) => vm.want !== 'running' && !vm.deleting },
   'vm.stop': {
@@ -79,6 +85,12 @@ const WORDINGS: Record<string, Wording> = {
     text: 'All its network traffic is cut until you reconnect it, and a snapshot is taken. The guest keeps running, with its consoles and passthrough devices.',
   },
   'vm.reconnect': { applies: (vm: Vm) => !!vm.isolated, text: 'The isolation ends, and the guest can use its networks again.' },
+  'vm.encrypt': {
+    label: 'Encrypt disks', applies: (vm: Vm) => !vm.deleting && plainVolumes([vm.name]).length > 0, affected: plainVolumes,
+    text: `${ENCRYPT_TEXT} The VM keeps its UUID, addresses and TPM. Snapshots from before encryption stay readable until you delete them all.`,
+    warning: names => state.status?.vms.some(vm => names.includes(vm.name) && vm.state !== 'stopped') ? 'Shut the VM down first.' : undefined,
+  },
+  'volume.encrypt': { applies: (v: Volume) => !v.encrypted && !v.exported, text: `${ENCRYPT_TEXT} Its VM must be stopped.` },
   'volume.verify': { text: 'A scrub compares all replicas in the background.' },
   'volume.attach': { applies: (v: Volume) => !v.vm && !v.exported, text: 'The VM needs a free volume slot. Its definition and its backups do not include the volume.' },
   'volume.detach': {

@@ -15,7 +15,7 @@ const TONES: Record<string, Tone> = { succeeded: 'good', failed: 'bad', cancelle
 const TITLES: Record<string, string> = {
   'backup-snapshot': 'Snapshot', 'backup-verify': 'Verification', 'backup-prune': 'Pruning', 'backup-forget': 'Deletion',
   'backup-restore': 'Restore', 'backup-rollback': 'Rollback', 'backup-drill': 'Drill', 'backup-export': 'Export',
-  'backup-rebuild': 'Rebuild', 'image-convert': 'Conversion', 'image-capture': 'Template',
+  'backup-rebuild': 'Rebuild', 'image-convert': 'Conversion', 'image-capture': 'Template', 'volume-encrypt': 'Encryption',
   'backup-clone': 'Clone', 'backup-destroy': 'Repository deletion', 'backup-site': 'Recovery plan',
 };
 
@@ -73,6 +73,7 @@ export function ratioOf({ done_bytes: done = 0, total_bytes: total, percent: sha
 
 export function jobDetail(job: Job): Child {
   if (job.percent !== undefined) return h('span.usage', {}, soft(job.summary), meter(job.percent, 100, 'Progress', 1), `${job.percent}%`);
+  if (job.waiting) return withCode(capitalize(job.waiting));
   if (job.state === 'running' && job.done_bytes !== undefined) {
     return job.total_bytes ? progress(job.done_bytes, job.total_bytes) : bytes(job.done_bytes);
   }

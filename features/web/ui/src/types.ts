@@ -86,7 +86,7 @@ export interface Project {
 export interface Job {
   id: string; kind: string; object: string; summary: string; state: string; node: string | null; attempt: number;
   error: string | null; warning: string | null; actor: string; created: string; updated: string;
-  done_bytes?: number; total_bytes?: number; percent?: number;
+  done_bytes?: number; total_bytes?: number; percent?: number; waiting?: string;
 }
 
 export interface Phase { name: string; start_ms: number; duration_ms: number | null }
