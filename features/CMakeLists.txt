@@ -33,6 +33,7 @@ set(KEDGE_FEATURES
   hosts
   sleep
   fleet
+  assessment
   gitops
   schedules
   expiry

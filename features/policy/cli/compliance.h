@@ -15,5 +15,8 @@ int command_compliance_fix(const struct args *args, struct err *e);
 void compliance_print_table(const struct msgpack_object *report);
 void compliance_print_csv(const struct msgpack_object *report);
 void compliance_print_html(const struct msgpack_object *report);
+void compliance_html_head(const char *title);
+/* Print @markup, and then @value as text. */
+void compliance_html(const char *markup, const struct msgpack_object *value);
 
 #endif

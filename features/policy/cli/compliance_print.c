@@ -106,8 +106,16 @@ void compliance_print_csv(const struct msgpack_object *report)
 
 /* ---- HTML ---- */
 
-/* Print @markup, and then @value as text. */
-static void html(const char *markup, const struct msgpack_object *value)
+void compliance_html_head(const char *title)
+{
+	(void)printf("<!DOCTYPE html>\n<html lang=en><meta charset=utf-8><title>%s</title>\n"
+		     "<style>body{font:14px sans-serif;margin:2em}table{border-collapse:collapse;width:100%%}"
+		     "td,th{border:1px solid #ccc;padding:4px 8px;text-align:left;vertical-align:top}"
+		     ".violated{background:#fee}</style>\n",
+		     title);
+}
+
+void compliance_html(const char *markup, const struct msgpack_object *value)
 {
 	char text[TEXT_BYTES];
 
@@ -120,14 +128,14 @@ static void html_policy(const struct msgpack_object *policy)
 {
 	const struct msgpack_object *row;
 
-	html("<h2>", unpack_key(policy, "name"));
+	compliance_html("<h2>", unpack_key(policy, "name"));
 	(void)printf("</h2>\n<table><tr><th>Kind<th>Name<th>Project<th>Result<th>Evidence<th>Exempt until<th>Reason");
 	for (size_t i = 0; (row = item(policy, "results", i)); i++) {
 		(void)printf("\n<tr%s>", has_result(row, "violated") ? " class=violated" : "");
 		for (size_t k = 0; k < ARRAY_LEN(row_keys); k++) {
-			html("<td>", unpack_key(row, row_keys[k]));
+			compliance_html("<td>", unpack_key(row, row_keys[k]));
 			for (size_t v = 0; strcmp(row_keys[k], "evidence") == 0 && item(row, "vulnerabilities", v); v++)
-				html("<br>", item(row, "vulnerabilities", v));
+				compliance_html("<br>", item(row, "vulnerabilities", v));
 		}
 	}
 	(void)printf("</table>\n");
@@ -137,18 +145,15 @@ void compliance_print_html(const struct msgpack_object *report)
 {
 	const struct msgpack_object *policy;
 
-	html("<!DOCTYPE html>\n<html lang=en><meta charset=utf-8><title>Compliance report</title>\n"
-	     "<style>body{font:14px sans-serif;margin:2em}table{border-collapse:collapse;width:100%}"
-	     "td,th{border:1px solid #ccc;padding:4px 8px;text-align:left;vertical-align:top}"
-	     ".violated{background:#fee}</style>\n<h1>Compliance report: ",
-	     unpack_key(report, "cluster"));
-	html("</h1>\n<p>", unpack_key(report, "time"));
-	html("\n<p>", unpack_key(report, "notice"));
+	compliance_html_head("Compliance report");
+	compliance_html("<h1>Compliance report: ", unpack_key(report, "cluster"));
+	compliance_html("</h1>\n<p>", unpack_key(report, "time"));
+	compliance_html("\n<p>", unpack_key(report, "notice"));
 	(void)printf("\n<table><tr><th>Policy<th>Effect<th>Description<th>PCI DSS<th>ISO 27001<th>SOC 2"
 		     "<th>Passed<th>Violated<th>Exempted<th>Unchecked");
 	for (size_t i = 0; (policy = item(report, "policies", i)); i++) {
 		for (size_t k = 0; k < ARRAY_LEN(policy_keys); k++)
-			html(k ? "<td>" : "\n<tr><td>", unpack_key(policy, policy_keys[k]));
+			compliance_html(k ? "<td>" : "\n<tr><td>", unpack_key(policy, policy_keys[k]));
 		for (size_t k = 0; k < ARRAY_LEN(results); k++)
 			(void)printf("<td>%zu", count(policy, results[k]));
 	}

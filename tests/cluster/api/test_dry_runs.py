@@ -27,7 +27,7 @@ READS = """
     node hardware, node logs, node versions, notify test, schema, simulate fail, site status, site vms, status,
     support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait, volume resync,
     availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach,
-    fleet revocations"""
+    fleet revocations, compliance assess"""
 ADD_OR_START = """
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
     fleet approve, fleet host-witnesses, fleet retry,

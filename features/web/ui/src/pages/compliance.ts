@@ -8,6 +8,7 @@ import { hasRole } from '../state';
 import { table } from '../table';
 import { Resource } from '../types';
 import { badge, card, changeButton, empty, heading, link, loaded, soft, withCode } from '../widgets';
+import { assessmentCard } from './assessment';
 
 interface Result {
   kind: string; name: string; result: string; evidence: string; exempt_until: string | null; exemption_reason: string | null;
@@ -34,6 +35,7 @@ function policyCard({ name, spec }: Resource): Child {
 }
 
 export function compliancePage(): Page {
+  const assessment = assessmentCard();
   return {
     title: 'Compliance',
     view: () => [
@@ -41,6 +43,7 @@ export function compliancePage(): Page {
         title: 'Compliance', lead: withCode('For a report with control numbers and vulnerabilities, run `kedge compliance report`.'),
         actions: hasRole('operator', true) && changeButton('Apply defaults', askForFixes),
       }),
+      hasRole('auditor') && assessment(),
       loaded(query('compliance', 30e3, () => read<{ resources: Resource[] }>('resource.list', { kind: 'policy' })), ({ resources }) => {
         const checks = resources.filter(policy => policy.spec.effect !== 'default');
         return checks.length > 0 ? checks.map(policyCard) : empty('No policy audits or denies anything.');
