@@ -162,7 +162,7 @@
 
 #define FEATURE_ENCRYPT_NEW    22 /* a site encrypts every new volume, and existing VMs can be encrypted */
 #define FEATURE_STABLE_PEOPLE  22 /* logins and sessions carry the provider's ID of the person, and their last use */
-#define FEATURE_PASSWORD_RULES 22 /* the login policy has length, history and lockout, and directory users have TOTP */
+#define FEATURE_PASSWORD_RULES 22 /* password rules and lockout, and TOTP for directory users */
 #define FEATURE_AUDITORS       22 /* the role auditor, and a required retention of the audit trail */
 #define FEATURE_HUB_IDENTITY   22 /* a hub ends logins at its sites, and a site can delegate identity and secrets */
 

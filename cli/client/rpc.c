@@ -144,6 +144,20 @@ int rpc_exchange(struct net_client *client, const char *method, const struct arg
 	return rc;
 }
 
+static int connect_one(const struct rpc_target *to, const char *address, usec_t patience, struct net_client **ret,
+		       struct err *e)
+{
+	int rc = to->is_bulk ? net_client_tls_bulk(address, to->ca, to->cert, to->key, patience, ret, e)
+			     : net_client_tls(address, to->ca, to->cert, to->key, patience, ret, e);
+
+	if (rc == -ENOKEY)
+		(void)err_set(e, rc,
+			      "the node is locked; restore its key providers, or run kedge encryption unlock there");
+	if (rc < 0)
+		(void)err_wrap(e, PROTO_E_UNREACHABLE, "cannot connect to kedged at %s", address);
+	return rc;
+}
+
 /* The first node that answers. One that is off must not use up the time of the others. */
 static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_client **ret, struct err *e)
 {
@@ -156,16 +170,7 @@ static int connect_any(const struct rpc_target *to, usec_t deadline, struct net_
 
 		if (i + 1 < to->n_addresses && left > ADDRESS_PATIENCE)
 			left = ADDRESS_PATIENCE;
-		if (to->is_bulk)
-			rc = net_client_tls_bulk(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
-		else
-			rc = net_client_tls(to->addresses[i], to->ca, to->cert, to->key, left, ret, e);
-		if (rc == -ENOKEY)
-			(void)err_set(
-				e, rc,
-				"the node is locked; restore its key providers, or run kedge encryption unlock there");
-		if (rc < 0)
-			(void)err_wrap(e, PROTO_E_UNREACHABLE, "cannot connect to kedged at %s", to->addresses[i]);
+		rc = connect_one(to, to->addresses[i], left, ret, e);
 		if (e && (rc == -EPROTO || (rc == -ENOKEY && !was_refused)))
 			refusal = *e;
 		was_refused |= rc == -EPROTO && e;

@@ -13,6 +13,7 @@ kedge_library(backup SOURCES
   catalog.c
   conflicts.c
   definition.c
+  definition_restore.c
   destroy.c
   drill.c
   drill_stack.c

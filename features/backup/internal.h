@@ -239,7 +239,7 @@ void take_recall_warning(struct task *t, const struct repository_point *point);
 /* The `run` of a scheduled backup. */
 void take_scheduled(struct task *t);
 
-/* ---- definition.c ---- */
+/* ---- definition.c and definition_restore.c ---- */
 
 /* [loop] */
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret);

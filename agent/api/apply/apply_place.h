@@ -24,6 +24,9 @@ struct wanted {
 
 /* Returns PROTO_E_INVALID. @field is relative to the volume or the disk. */
 int wanted_refuse(struct err *e, const char *where, const char *name, const char *field, const char *what);
+/* apply_wanted.c. @ret has its name already. */
+int wanted_read(struct api *api, const struct msgpack_object *doc, const char *where, struct wanted *ret,
+		struct err *e);
 
 /* Choose nodes for a new volume, preferring those in @beside, and account for them in @places. */
 int place_replicas(struct api *api, const struct wanted *w, const char *where, const uint32_t *beside,

@@ -139,6 +139,17 @@ static void pack_time(struct pack *p, const char *key, usec_t wall)
 	pack_kv_str(p, key, wall ? text : NULL);
 }
 
+static void pack_progress(const struct job_progress *progress, struct pack *p)
+{
+	pack_kv_u64(p, "done_bytes", progress->done);
+	if (progress->total)
+		pack_kv_u64(p, "total_bytes", progress->total);
+	if (progress->point_time)
+		pack_time(p, "point_time", progress->point_time);
+	if (progress->waiting[0])
+		pack_kv_str(p, "waiting", progress->waiting);
+}
+
 static void pack_job(struct api *api, const struct store_job *job, struct pack *p)
 {
 	const struct job_progress *progress = jobs_progress(api->jobs, job);
@@ -155,13 +166,7 @@ static void pack_job(struct api *api, const struct store_job *job, struct pack *
 	pack_kv_str(p, "node", store_node(api->store, job->node, &node) ? node.name : NULL);
 	pack_kv_u64(p, "attempt", job->attempt);
 	if (progress)
-		pack_kv_u64(p, "done_bytes", progress->done);
-	if (progress && progress->total)
-		pack_kv_u64(p, "total_bytes", progress->total);
-	if (progress && progress->point_time)
-		pack_time(p, "point_time", progress->point_time);
-	if (progress && progress->waiting[0])
-		pack_kv_str(p, "waiting", progress->waiting);
+		pack_progress(progress, p);
 	pack_kv_str(p, "error", job->state == JOB_SUCCEEDED ? NULL : text);
 	pack_kv_str(p, "warning", job->state == JOB_SUCCEEDED && store_job_is_backup(job->kind) ? text : NULL);
 	if (job->state == JOB_SUCCEEDED && text && !store_job_is_backup(job->kind))

@@ -46,6 +46,11 @@ static int check_server(const struct source_spec *s, const struct msgpack_object
 	return 0;
 }
 
+static bool is_cluster_admin(const struct source_spec *s)
+{
+	return strcmp(s->role, "admin") == 0 && !s->project[0];
+}
+
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct source_spec *s = spec;
@@ -68,7 +73,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	if (s->accept_rewrite[0] && !source_is_commit(s->accept_rewrite))
 		return mistake_set(m, unpack_key(root, "accept-rewrite"),
 				   "accept-rewrite must be a commit ID of 40 hexadecimal digits");
-	if (s->delegate_identity && (strcmp(s->role, "admin") != 0 || s->project[0]))
+	if (s->delegate_identity && !is_cluster_admin(s))
 		return mistake_in(m, root, "delegate-identity",
 				  "delegate-identity requires the role admin without in-project, because a provider's "
 				  "rules can give that role");

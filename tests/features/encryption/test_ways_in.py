@@ -54,6 +54,7 @@ ROWS = {
                  "deploy/terraform/provider/server.go deploy/terraform/provider/document.go",
     "ansible": "deploy/ansible/plugins/modules/resource.py",
     "restore": """features/backup/api/backup_reports.c features/backup/definition.c features/backup/hardware.c
+                  features/backup/definition_restore.c
                   features/backup/rebuild/guards.c features/backup/rebuild/merge.c""",
 }
 EXEMPT = {
