@@ -109,7 +109,8 @@ class Conversion(harness.ClusterCase):
         self.assertEqual(c.apply(1, document, True, "--json").stdout.count('"action": "none"'), 1)
         self.assertIn("nothing is left", c.command(1, "vm", "encrypt", "db").stdout)
 
-        c.command(1, "vm", "start", "db", "--wait", "--timeout", "20s")
+        c.command(1, "vm", "set", "db", "networks=[]")  # these nodes have no LAN
+        c.command(1, "vm", "start", "db", "--wait")
         c.delete("db")
         for volume in volumes[:2]:
             self.assert_content(volume, True)
