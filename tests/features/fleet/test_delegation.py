@@ -15,7 +15,7 @@ from test_fleet import documents
 PROVIDER = {"kind": "identity-provider", "name": "corp", "disabled": True,
             "oidc": {"issuer": "https://127.0.0.1:9", "client-id": "kedge", "secret": "client"},
             "rules": [{"group": "${site.name}-staff", "role": "operator"}]}
-LASTING = {"user", "user-token", "role-grant", "identity-provider", "source", "fleet-link"}
+LASTING = {"directory-user", "user", "user-token", "role-grant", "identity-provider", "source", "fleet-link"}
 
 
 def secret(name, value="s3cret"):

@@ -96,7 +96,7 @@ class Sites(Case):
             with fleets.Peer(self.c, "site:far", key) as peer:
                 peer.send(fleets.REPORT, "0.12.0", "admin", *[0] * 6, "", False, *[0] * 4, 22, False, False, *[0] * 7,
                           *("", 0, 0, 0, "", 0, 0) * 2, 22)
-                kind, number, _, user, _, method, params = peer.receive()
+                kind, number, _, user, _, method, params, *_ = peer.receive()
                 self.assertEqual((kind, user, method), (fleets.CALL, "root", "login.revoke"))
                 calls.append(params)
                 if len(calls) == 2:
