@@ -65,8 +65,8 @@ class NewNode(Case):
         self.assertEqual(self.boots(*names), boots, "no guest was restarted")
         self.assertIn("n3", self.nodes_of(*names).values())
         for name in names:
-            volume = disks.volume(c, 1, name + ".root")
-            self.assertEqual((len(volume["replicas"]), volume["nodes_wanted"] or []), (2, []), "nothing is pinned")
+            self.until(lambda n=name: len(disks.volume(c, 1, n + ".root")["replicas"]) == 2, "it has two replicas")
+            self.assertFalse(disks.volume(c, 1, name + ".root")["nodes_wanted"], "nothing is pinned")
 
         self.until(lambda: self.kedge("status")["failover"] == "yes", "the failover is promised")
         placed = list(self.nodes_of(*names).values())
