@@ -2,11 +2,11 @@
  * Ends a person's access at every site.
  *
  * A revocation is a row of the hub's log with an entry for each site that was enrolled when it began. The hub calls
- * login.revoke at the site of each open entry whenever that can succeed, first with the name and then with the stable
- * ID that the hub knows for it, and writes the outcomes back. The row may lag behind the calls: the next process
- * repeats them in the same session, so a site reports success again instead of finding nobody. Sites that had nothing
- * are only counted, which keeps the row small while one site stays offline. No name that a site reports goes to another
- * site. */
+ * login.revoke at the site of each open entry whenever that can succeed, and writes the outcomes back. The stable ID
+ * that the hub knows goes before the name, which a site refuses while two people have it. The row may lag behind the
+ * calls: the next process repeats them in the same session, so a site reports success again instead of finding nobody.
+ * Sites that had nothing are only counted, which keeps the row small while one site stays offline. No name that a site
+ * reports goes to another site. */
 #include "features/fleet/hub.h"
 
 #include "base/codec.h"
@@ -220,6 +220,12 @@ static uint64_t session_of(const struct revocation *r, const struct entry *e)
 	return e->was_outdated ? call_new_session() : fnv64(FNV64_START, inputs, sizeof inputs) >> 11 | 1;
 }
 
+/* An outdated site knows no IDs. */
+static const char *name_for(const struct revocation *r, const struct entry *e)
+{
+	return r->head.subject[0] && !e->stored.names_done && !e->was_outdated ? r->head.subject : r->head.user;
+}
+
 static void call(struct hub *h, struct revocation *r, struct entry *e, struct site *s)
 {
 	struct fleet_call request = {
@@ -227,9 +233,7 @@ static void call(struct hub *h, struct revocation *r, struct entry *e, struct si
 	struct buf params = {0};
 
 	e->was_outdated = s->report.cluster_level < FEATURE_HUB_IDENTITY;
-	call_params(ARGS(ARG_STR("user", e->stored.names_done ? r->head.subject : r->head.user),
-			 ARG_SESSION(session_of(r, e), 1)),
-		    &params);
+	call_params(ARGS(ARG_STR("user", name_for(r, e)), ARG_SESSION(session_of(r, e), 1)), &params);
 	request.params = fleet_view(&params);
 	memcpy(request.site, s->spec.name, sizeof request.site);
 	memcpy(request.user, r->head.by, sizeof request.user);

@@ -68,8 +68,8 @@ class Sites(Case):
         self.assertTrue(works(at_b) and works(other))
         self.assertRegex(a.command(1, "audit", "ls").stdout, "hub:root.*login.revoke.*user=anna")
         self.assertRegex(self.c.command(1, "audit", "ls").stdout, "fleet.revoke .*user=anna")
-        self.assertEqual([alert["object"] for alert in self.c.wait_for(lambda: self.c.alerts_with(ALERT), 30, "an alert")],
-                         ["b"])
+        alerts = self.c.wait_for(lambda: self.c.alerts_with(ALERT), 30, "an alert")
+        self.assertEqual([alert["object"] for alert in alerts], ["b"])
         self.assertEqual(exported(self.c, 1)['kedge_fleet_outdated_sites{reason="revocation"}'], 1)
 
         b.command(1, "fleet-link", "set", "hub", "role=admin")
@@ -80,7 +80,8 @@ class Sites(Case):
 
         done = self.revoke("ana")
         self.assertIn("matches no session, login or token at the hub or at any site:", done.stderr)
-        self.assertEqual((self.revocation("ana")["state"], self.revocation("ana")["counts"]["unmatched"]), ("unmatched", 2))
+        stored = self.revocation("ana")
+        self.assertEqual((stored["state"], stored["counts"]["unmatched"]), ("unmatched", 2))
         self.assertEqual(self.revoke("ana", "--cancel").returncode, 0)
         self.assertIn("not found", self.revoke("ana", "--cancel").stderr)
         self.assertIn("invalid user", self.revoke("a\x1bb").stderr)
@@ -121,7 +122,8 @@ class Failover(Case):
         b.kill_node(1)
         self.wait_health("b", "offline")
         done = self.revoke("anna", "--json")
-        self.assertEqual((done.returncode, json.loads(done.stdout)["revocations"][0]["state"]), (0, "open"), done.stderr)
+        self.assertEqual((done.returncode, json.loads(done.stdout)["revocations"][0]["state"]), (0, "open"),
+                         done.stderr)
         self.assertIn("when they return: 1", done.stderr)
         self.wait_ended(at_a)
         self.revoke("otto")
@@ -162,11 +164,14 @@ class Provider(Case):
         self.wait_rollout(name="logins", state="complete", passed=2)
         anna = [self.log_in(cluster, idp, sub="1", preferred_username=name)
                 for cluster, name in ((self.c, "anna"), (a, "Anna"), (b, "maiden-name"))]
-        otto = [self.log_in(cluster, idp, sub="2", preferred_username=name) for cluster, name in ((a, "otto"), (b, "o"))]
+        otto = [self.log_in(cluster, idp, sub="2", preferred_username=name)
+                for cluster, name in ((a, "otto"), (b, "o"))]
+        namesake = self.log_in(a, idp, sub="3", preferred_username="anna")
         b.command(1, "fleet-link", "set", "hub", "role=viewer", "delegate-identity=false")
-        for _ in range(2):
-            self.assertRegex(self.revoke("corp/ANNA").stdout, "b +refused")
-            self.assertEqual(self.revocation("corp/ANNA")["id"], "corp/1", "a repetition keeps the ID")
+        self.assertRegex(self.revoke("corp/ANNA").stdout, r"\na +ended .*\nb +refused")
+        self.wait_ended(anna[1], namesake)
+        self.assertRegex(self.revoke("corp/ANNA").stdout, "b +refused")
+        self.assertEqual(self.revocation("corp/ANNA")["id"], "corp/1", "a repetition keeps the ID")
         b.command(1, "fleet-link", "set", "hub", "role=admin", "delegate-identity=true")
         self.wait_ended(*anna)
         self.assertIn("repeat the command with its ID, corp/2", self.revoke("corp/otto").stdout)
