@@ -310,13 +310,30 @@ static int revoke_user(struct revocation *r, const char *typed, struct err *e)
 	return 0;
 }
 
-static void pack_result(const struct revocation *r, struct pack *out)
+/* One person may have an account at each provider and a local one, which Kedge cannot tell from a namesake's. */
+static const char *find_namesake(const struct revocation *r, const char *typed)
+{
+	const char *separator = strchr(typed, IDENTITY_SEPARATOR), *name = separator ? separator + 1 : typed;
+	char provider[PRINCIPAL_BYTES_MAX];
+
+	(void)snprintf(provider, sizeof provider, "%.*s", separator ? (int)(separator - typed) : 0, typed);
+	for (const struct presence *p = r->all; p < r->all + r->n; p++)
+		if (strcmp(p->identity.provider, provider) != 0 &&
+		    (p->identity.provider[0] ? is_called(r->api, p, p->identity.provider, name)
+					     : identity_name_equals(p->session.user, name)))
+			return p->session.user;
+	return NULL;
+}
+
+static void pack_result(const struct revocation *r, const char *namesake, struct pack *out)
 {
 	pack_map(out);
 	pack_kv_u64(out, "revoked", r->n_logins);
 	if (lists_all_sessions(r->api))
 		pack_kv_u64(out, "sessions", r->n_sessions);
 	pack_kv_u64(out, "tokens", r->n_tokens);
+	if (namesake)
+		pack_kv_str(out, "namesake", namesake);
 	pack_key(out, "people");
 	pack_array(out);
 	if (r->user[0]) {
@@ -341,7 +358,7 @@ int method_login_revoke(struct api *api, const struct msgpack_object *params, st
 	r.all = people_present(api, &r.n);
 	rc = id ? revoke_id(&r, typed, e) : revoke_user(&r, typed, e);
 	if (rc == 0)
-		pack_result(&r, &(struct pack){.out = &c->result});
+		pack_result(&r, id ? NULL : find_namesake(&r, typed), &(struct pack){.out = &c->result});
 	free(r.all);
 	return rc;
 }

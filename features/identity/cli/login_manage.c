@@ -186,6 +186,7 @@ static void print_revoked(const struct args *args, const struct msgpack_object *
 
 int command_login_rm(const struct args *args, struct err *e)
 {
+	char namesake[PRINCIPAL_BYTES_MAX];
 	struct rpc_answer answer = {0};
 	int rc;
 
@@ -202,6 +203,10 @@ int command_login_rm(const struct args *args, struct err *e)
 			"no CLI login matches '%s', and web sessions are not listed until the cluster's upgrade is "
 			"complete: check the name (kedge audit ls --action login)",
 			args->user);
+	if (rc == 0 && text_of(answer.result, "namesake", namesake, sizeof namesake)[0])
+		print_warning(
+			"%s may still be logged in: if that is the same person, repeat the command with that name",
+			namesake);
 	rpc_free(&answer);
 	return rc;
 }

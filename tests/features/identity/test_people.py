@@ -138,6 +138,16 @@ class Provider(test_oidc.OidcCase):
         self.revoke("first").check_returncode()
         self.assertEqual((works(first), works(second)), (False, True))
 
+    def test_an_account_of_that_name_elsewhere_is_pointed_out(self) -> None:
+        self.define("corp")
+        self.c.command(1, "user", "password", "lea", text=PASSWORD)
+        company = self.session("lea-1", "Lea@example.com")
+        self.assertIn("corp/Lea@example.com may still be", self.c.command(1, "login", "rm", "--user", "lea").stderr)
+        local = self.log_in(user="lea", password=PASSWORD)
+        self.assertIn("lea may still be", self.revoke("LEA").stderr)
+        self.assertEqual((works(company), works(local)), (False, True))
+        self.assertEqual(self.c.command(1, "login", "rm", "--user", "lea").stderr, "")
+
     def test_a_grant_to_the_subject_survives_a_rename(self) -> None:
         self.define("corp")
         self.c.command(1, "grant", "corp/id-9", "--role", "operator", "--expires", "1h", "--reason", "audit")
