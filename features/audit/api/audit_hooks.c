@@ -224,8 +224,13 @@ static bool describe_certificate(const struct request *r, char ret[AUDIT_DETAIL_
 /* Says whose credential was issued or revoked. A value that was rejected may be a secret in the wrong field. */
 static void describe_credential(const struct request *r, int code, char ret[AUDIT_DETAIL_BYTES_MAX])
 {
-	static const char *const methods[] = {"cert.record", "cert.revoke", "login.revoke", "fleet.revoke",
-					      "fleet.cancel_revocation"};
+	static const char *const methods[] = {"cert.record",
+					      "cert.revoke",
+					      "login.revoke",
+					      "fleet.revoke",
+					      "fleet.cancel_revocation",
+					      "directory-user.reset",
+					      "directory-user.unlock"};
 	struct unpack opened;
 	struct reply reply;
 	bool is_credential = false;
@@ -237,6 +242,7 @@ static void describe_credential(const struct request *r, int code, char ret[AUDI
 		return;
 	(void)call_open(&opened, r->response.data, r->response.len, &reply);
 	add_text(reply.result, "name", ret);
+	add_text(reply.result, "user", ret);
 	add_text(r->params, "user", ret);
 	add_text(r->params, "id", ret);
 	unpack_free(&opened);

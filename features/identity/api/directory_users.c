@@ -273,6 +273,15 @@ static int find(struct api *api, const struct msgpack_object *params, struct res
 	return rc;
 }
 
+/* The audit trail takes these, because PROVIDER/USER is not the name of an object. */
+static void name_account(struct api *api, struct resource_key key, struct change *c)
+{
+	struct account a;
+
+	(void)accounts_load(api, key, &a);
+	call_params(ARGS(ARG_STR("name", key.name), ARG_IF(a.user[0], ARG_STR("user", a.user))), &c->result);
+}
+
 int method_directory_user_reset(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct command_resource_delete body;
@@ -280,6 +289,7 @@ int method_directory_user_reset(struct api *api, const struct msgpack_object *pa
 
 	if (rc < 0)
 		return rc;
+	name_account(api, body.key, c);
 	effect_add(c->effects, EFFECT_UNPROTECT, body.key.kind, body.key.name,
 		   "loses two-factor login, and all sessions and logins");
 	change_add(c, &command_resource_delete_type, &body);
@@ -292,5 +302,8 @@ int method_directory_user_unlock(struct api *api, const struct msgpack_object *p
 	struct resource_key key;
 	int rc = find(api, params, &key, e);
 
-	return rc < 0 ? rc : accounts_unlock(api, key, c, e);
+	if (rc < 0)
+		return rc;
+	name_account(api, key, c);
+	return accounts_unlock(api, key, c, e);
 }

@@ -77,6 +77,10 @@ class Directory(harness.ClusterCase):
     def status(self, name: str, i: int = 1) -> Any:
         return self.c.kedge(i, "directory-user", "show", self.dc.sid(name))["status"]
 
+    def wait_audited(self, action: str, detail: str) -> None:
+        self.c.wait_for(lambda: any(detail in entry["detail"] for entry in workstation.audit_entries(
+            self.c, self.c.leader(), "--action", action)), DEADLINE, "the audit trail has " + detail)
+
     def test_a_password_alone_gives_nothing(self) -> None:
         self.set_policy()
         earlier, laptop = self.log_in("anna"), workstation.Workstation(self.c)
@@ -120,6 +124,7 @@ class Directory(harness.ClusterCase):
         bert.ok("GET", "/v1/vms")
         self.command("user", "reset-totp", "corp/Berta")
         self.assertEqual(bert.once("GET", "/v1/vms").status, 401)
+        self.wait_audited("directory-user.reset", "name=%s user=corp/berta" % self.dc.sid("bert"))
         self.assertEqual(self.refused("berta")["field"], "secret")
         self.assertEqual(self.command("user", "reset-totp", "corp/berta", check=False).returncode, 3)
 
@@ -157,6 +162,7 @@ class Directory(harness.ClusterCase):
         code = app.code()
         self.assertIn("locked", self.refused("emil", other, totp=code)["text"])
         colleague.ok("POST", "/v1/rpc/directory-user.unlock", {"name": "corp/emil"})
+        self.wait_audited("directory-user.unlock", "user=corp/emil")
         self.command("user", "unlock", "corp/gina")
         self.assertEqual(self.refused("emil", other)["field"], "totp")
         self.log_in("emil", other, totp=code)
