@@ -30,6 +30,7 @@ struct cli_section {
 struct cli_kind {
 	const struct kind *kind;
 	const char *columns[5]; /* at most four keys of its status, for `ls` */
+	const char *added[3];   /* further keys, after the fields, so that released columns keep their places */
 	const char *deleted;    /* follows "deleted" */
 	int (*complete)(const struct args *args, void *spec, struct err *e);   /* before it is applied */
 	int (*wait)(const struct args *args, const char *name, struct err *e); /* for a server without `health` */

@@ -138,7 +138,7 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	const char *keys[TABLE_COLUMNS_MAX] = {"name"}, *titles[TABLE_COLUMNS_MAX];
 	char upper[TABLE_COLUMNS_MAX][NAME_BYTES_MAX] = {{0}};
 	struct table t;
-	size_t n = 1, n_status;
+	size_t n = 1, n_status, n_before_added;
 
 	for (const char *const *key = cli_kind_of(k)->columns; *key; key++)
 		keys[n++] = *key;
@@ -146,6 +146,9 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	for (const struct field *f = k->fields; f < k->fields + k->n && n < TABLE_COLUMNS_MAX; f++)
 		if (f->is_column)
 			keys[n++] = f->name;
+	n_before_added = n;
+	for (const char *const *key = cli_kind_of(k)->added; *key && n < TABLE_COLUMNS_MAX; key++)
+		keys[n++] = *key;
 	for (size_t column = 0; column < n; column++) {
 		const char *title = column == 0 ? k->name : keys[column];
 
@@ -156,7 +159,8 @@ static void print_table(const struct kind *k, const struct msgpack_object *objec
 	table_begin(&t, n, titles);
 	for (size_t i = 0; i < unpack_count(objects); i++)
 		for (size_t column = 0; column < n; column++) {
-			const char *part = column > 0 && column <= n_status ? "status" : "spec";
+			const char *part =
+				(column > 0 && column <= n_status) || column >= n_before_added ? "status" : "spec";
 
 			add_cell(&t, applicable(k, unpack_key(unpack_at(objects, i), part), keys[column]));
 		}

@@ -169,6 +169,13 @@ bool accounts_is_locked(struct api *api, struct resource_key key, const char *fr
 	return look(api, key, from, &v) && is_locked(&v);
 }
 
+bool accounts_is_inactive(struct api *api, struct resource_key key)
+{
+	struct view v;
+
+	return look(api, key, "", &v) && account_is_inactive(&v.account, &v.policy, v.now);
+}
+
 static void report(struct api *api, struct resource_key key, const struct arg *outcome)
 {
 	call_change(api_caller(api), "user.attempt",

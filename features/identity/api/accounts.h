@@ -7,7 +7,8 @@
 #include "agent/api/requests/methods.h"
 #include "features/identity/account.h"
 
-#define ACCOUNT_LOCKED "the account is locked" /* in the audit trail */
+#define ACCOUNT_LOCKED   "the account is locked" /* in the audit trail */
+#define ACCOUNT_INACTIVE "the account is inactive"
 
 struct plan;
 struct trouble_list;
@@ -26,6 +27,7 @@ void accounts_store(struct api *api, struct resource_key key, const struct accou
 
 enum account_client accounts_client(struct api *api, struct resource_key key, const char *from);
 bool accounts_is_locked(struct api *api, struct resource_key key, const char *from);
+bool accounts_is_inactive(struct api *api, struct resource_key key);
 /* Count a wrong password or code. True: this has locked the account. */
 bool accounts_fail(struct api *api, struct resource_key key, const char *from);
 /* Record a login. @user is the name of a directory user, or else empty. */

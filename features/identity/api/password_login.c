@@ -76,15 +76,6 @@ static void second_factor_cb(void *ctx, const struct err *error)
 	free_login(l);
 }
 
-static bool is_inactive(const struct login *l)
-{
-	struct login_policy_spec policy;
-	struct account a;
-
-	accounts_policy(l->api, &policy);
-	return accounts_load(l->api, l->totp.account, &a) && account_is_inactive(&a, &policy, clock_cluster());
-}
-
 static void verify_work(uv_work_t *work)
 {
 	struct login *l = work->data;
@@ -105,8 +96,8 @@ static void verified_cb(uv_work_t *work, int status)
 		deny(l, ACCOUNT_LOCKED);
 	} else if (!l->matches) {
 		deny(l, accounts_fail(api, l->totp.account, l->from) ? "wrong password; " ACCOUNT_LOCKED : "");
-	} else if (is_inactive(l)) {
-		deny(l, "the account is inactive");
+	} else if (accounts_is_inactive(api, l->totp.account)) {
+		deny(l, ACCOUNT_INACTIVE);
 	} else {
 		l->session.must_change_password = password_must_change(api, l->session.user, l->password);
 		password_report_check(api, l->session.user, l->password, l->hash);

@@ -394,6 +394,8 @@ static void hashed_cb(uv_work_t *work, int status)
 	users_end_hash(u->api);
 	if (u->revision && accounts_is_locked(u->api, u->totp.account, u->who.source)) {
 		finish(u, PROTO_E_DENIED, ACCOUNT_LOCKED ": wait, or have an administrator unlock it");
+	} else if (u->revision && accounts_is_inactive(u->api, u->totp.account)) {
+		finish(u, PROTO_E_DENIED, ACCOUNT_INACTIVE ": have an administrator unlock it");
 	} else if (u->is_wrong) {
 		audit_count_failed_login(audit_state(u->api)->audit, u->who.source);
 		(void)accounts_fail(u->api, u->totp.account, u->who.source);
@@ -467,6 +469,7 @@ static struct credential_update *begin_own(struct api *api, struct request *r)
 		.work.data = u, .api = api, .request = r, .who.role = NET_ROLE_ADMIN, .project = ""};
 	memcpy(u->who.name, r->who.name, sizeof u->who.name);
 	memcpy(u->who.source, r->who.source, sizeof u->who.source);
+	memcpy(u->who.credential, r->who.credential, sizeof u->who.credential);
 	(void)unpack_str(unpack_key(r->params, "current"), u->current, sizeof u->current);
 	return u;
 }

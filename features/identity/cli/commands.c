@@ -89,7 +89,7 @@ static const struct cli_section cli_sections[] = {
 };
 
 static const struct cli_kind cli_kinds[] = {{&identity_provider_kind, .columns = {"type", "state"}},
-					    {&user_kind, .columns = {"totp", "state", "last_login"}},
+					    {&user_kind, .columns = {"totp"}, .added = {"state", "last_login"}},
 					    {&directory_user_kind, .columns = {"user", "totp", "state", "last_login"}},
 					    {&user_token_kind, .columns = {"valid_until"}},
 					    {0}};

@@ -69,7 +69,7 @@ class OneNode(Case):
         self.guess("ada", 2)
         self.log_in("ada").ok("GET", "/v1/vms")
         last = self.wait_status("ada", "last_login")
-        self.assertRegex(self.c.command(1, "user", "ls").stdout, r"\nada .*active +" + last)
+        self.assertRegex(self.c.command(1, "user", "ls").stdout, r"\nada +false +viewer +false +active +" + last)
         self.assertRegex(self.c.command(1, "access", "ls").stdout, r"\nada +password .*" + last)
         self.assertNotIn("earlier-passwords", self.c.command(1, "get", "user", "ada").stdout)
 
@@ -118,6 +118,9 @@ class OneNode(Case):
         self.assertEqual(self.change(cora, "wrong", STRONG % 1).error["field"], "current")
         self.assertEqual(self.change(cora, STRONG % 3, STRONG % 4).status, 200)
         self.assertEqual([self.set_password("cora", STRONG % n).returncode for n in (2, 1)], [2, 0])
+        hers = ("--user", "cora", "--action", "object.")
+        (entry,) = self.c.wait_for(lambda: workstation.audit_entries(self.c, 1, *hers), DEADLINE, "it is recorded")
+        self.assertRegex(entry["credential"], "^web-session/")
         for line in ("get user", "user show cora --json", "audit ls --json", "events"):
             self.assertNotIn("argon2", self.c.command(1, *line.split()).stdout)
         self.c.command(1, "login-policy", "set", "default", "password-history=0")
@@ -198,6 +201,10 @@ class OneNode(Case):
         self.assertEqual(self.try_password("hans").status, 401)
         self.wait_audited("hans", "the account is inactive")
         token.ok("GET", "/v1/vms")
+        app = authenticator.App()
+        for method, params in (("user.change_password", {"password": STRONG % 1}),
+                               ("user.enrol_totp", {"secret": app.secret, "totp": app.code()})):
+            self.assertIn("inactive", self.call(token, method, 403, current=PASSWORD, **params)["error"]["text"])
         self.c.wait_for(lambda: self.c.command(1, "user", "unlock", "hans") and self.try_password("hans").status == 200,
                         DEADLINE, "a login follows an unlock within the limit")
 
