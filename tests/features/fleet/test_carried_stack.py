@@ -120,7 +120,8 @@ class Stack(test_rollouts.Case):
         template = {"memory": "128MiB", "networks": [],
                     "container": {"image": "docker://%s/till:2" % a.registry.host, "secrets": ["DB_PASSWORD=pool"]}}
         self.apply(test_rollouts.rollout({"kind": "secret", "name": "pool", "value": "s3cret"},
-                                         {"kind": "vm-set", "name": "pool", "count": 1, "template": template}, name="pool"))
+                                         {"kind": "vm-set", "name": "pool", "count": 1, "template": template},
+                                         name="pool"))
         b.wait_for(lambda: "pool-" in b.command(1, "vm", "ls").stdout, 120, "a set has the hub's right to secrets")
         self.c.command(1, "fleet", "revert", "shop")
         for shop, name in ((a, "a"), (b, "b")):

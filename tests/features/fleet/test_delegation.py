@@ -58,7 +58,7 @@ class Rights(Case):
     slow = True
 
     def rights(self, call):
-        """Every method, and every verb on every kind, that is not denied. All requests are invalid, and change nothing."""
+        """Every method, and every verb on every kind, that is not denied. All requests are invalid, so harmless."""
         requests = {("call", m["name"]): (m["name"], {"project": "not valid"})
                     for m in call("api.describe")[1]["methods"]}
         for schema in self.site.kedge(1, "schema")["oneOf"]:
@@ -82,7 +82,8 @@ class Rights(Case):
             self.assertEqual(plain[role] - own, set(), role)
             self.assertEqual({kind for verb, kind in own - plain[role] if verb != "call"},
                              LASTING if role == "admin" else set())
-        self.assertEqual({verb for verb, _ in plain["viewer"]}, {"call", "read"}, "each sample reaches the authorization")
+        self.assertEqual({verb for verb, _ in plain["viewer"]}, {"call", "read"},
+                         "each sample reaches the authorization")
         self.link("admin", identity=True, secrets=True)
         self.assertEqual(self.rights(admin) ^ plain["admin"], {("write", "identity-provider")})
         self.assertEqual(self.rights(operator), plain["operator"])

@@ -367,7 +367,8 @@ class GitOps(harness.ClusterCase):
         self.fails("refused", "set delegate-identity: true")
         for limit in ({"role": "operator"}, {"role": "admin", "in_project": "default"}):
             text = self.source(delegate_identity=True, **limit)
-            self.assertIn("requires the role admin", self.c.command(1, "apply", "-f", "-", text=text, check=False).stderr)
+            self.assertIn("requires the role admin",
+                          self.c.command(1, "apply", "-f", "-", text=text, check=False).stderr)
         self.define(role="admin", delegate_identity=True, prune=True)
         self.assertEqual(self.sync()["state"], "synced")
         self.repo.commit({"site/a.yaml": vm("beside")})
