@@ -132,6 +132,9 @@ const char store_schema[] =
 	"CREATE TABLE IF NOT EXISTS rewinds(volume TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;"
 	/* Likewise (level 21). */
 	"CREATE TABLE IF NOT EXISTS restored_copies(volume TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;"
+	/* store/volumes/successor.h (level 22). */
+	"CREATE TABLE IF NOT EXISTS origins(volume TEXT PRIMARY KEY, origin TEXT NOT NULL,"
+	" origin_fork INTEGER NOT NULL) WITHOUT ROWID;"
 	/* store/volumes/fetch.h (level 21). */
 	"CREATE TABLE IF NOT EXISTS fetches(volume TEXT PRIMARY KEY, state INTEGER NOT NULL, size INTEGER NOT NULL)"
 	" WITHOUT ROWID;"
@@ -225,14 +228,14 @@ const char *const store_hashed[] = {
 	"SELECT applied, cluster, name, node_max, gen_max, event_max, wall FROM meta",
 	"SELECT node, name, address, zone, role, server, joined FROM nodes ORDER BY node",
 	"SELECT id, secret, role, expires, used FROM tokens ORDER BY id",
-	"SELECT tenant, name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, mac, machine, created,"
-	" is_export, node FROM vms ORDER BY tenant, name",
-	"SELECT tenant, vm, owner, gen, movable, mver, want_movable, end_gen, end_hard, fails, since, deleting,"
-	" confirmed FROM placements ORDER BY tenant, vm",
-	"SELECT tenant, name, id, size, replicas, vm, disk, version, epoch, primary_node, primary_since, fork, cold,"
-	" vm_epoch, deleting, degraded, created FROM volumes ORDER BY tenant, name",
-	"SELECT volume, node, replica, in_sync, incarnation, reported, lost, leaving FROM replicas"
-	" ORDER BY volume, node",
+	("SELECT tenant, name, vcpus, memory, run, kernel, initrd, cmdline, priority, uuid, mac, machine, created,"
+	 " is_export, node FROM vms ORDER BY tenant, name"),
+	("SELECT tenant, vm, owner, gen, movable, mver, want_movable, end_gen, end_hard, fails, since, deleting,"
+	 " confirmed FROM placements ORDER BY tenant, vm"),
+	("SELECT tenant, name, id, size, replicas, vm, disk, version, epoch, primary_node, primary_since, fork, cold,"
+	 " vm_epoch, deleting, degraded, created FROM volumes ORDER BY tenant, name"),
+	("SELECT volume, node, replica, in_sync, incarnation, reported, lost, leaving FROM replicas"
+	 " ORDER BY volume, node"),
 	"SELECT volume, size FROM growing ORDER BY volume",
 	"SELECT volume, node, size FROM rooms ORDER BY volume, node",
 	"SELECT volume, since FROM idle ORDER BY volume",
@@ -333,5 +336,6 @@ const char *const store_hashed_21[] = {
 
 const char *const store_hashed_22[] = {
 	"SELECT target, uuid, next FROM verified_slices ORDER BY 1, 2",
+	"SELECT volume, origin, origin_fork FROM origins ORDER BY 1",
 	NULL,
 };

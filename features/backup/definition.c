@@ -7,6 +7,7 @@
 
 #include "base/derive.h"
 #include "features/backup/subject.h"
+#include "store/volumes/successor.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -178,12 +179,16 @@ static void pack_disk_names(struct store *store, const struct store_volume *disk
 	pack_end(p);
 }
 
-static void pack_disk_ids(const struct store_volume *disks, size_t n, struct pack *p)
+static void pack_disk_ids(struct store *store, const struct store_volume *disks, size_t n, struct pack *p)
 {
 	pack_key(p, "disk_ids");
 	pack_array(p);
-	for (size_t i = 0; i < n; i++)
-		pack_str(p, disks[i].id);
+	for (size_t i = 0; i < n; i++) {
+		char origin[VOLUME_NAME_ID];
+
+		store_volume_origin(store, disks[i].id, origin);
+		pack_str(p, origin);
+	}
 	pack_end(p);
 	if (n > 0 && strcmp(disks->format, BACKUP_SOURCE_FORMAT) == 0)
 		pack_kv_bool(p, "was_restored", true);
@@ -205,7 +210,7 @@ void definition_pack(const struct backups_config *config, const struct store_vm 
 	pack_kv_str(&p, "machine", vm->spec.machine);
 	pack_lineage(config->store, vm->spec.name, vm->spec.uuid, &p);
 	pack_disk_names(config->store, disks, n_disks, &p);
-	pack_disk_ids(disks, n_disks, &p);
+	pack_disk_ids(config->store, disks, n_disks, &p);
 	if (store_is_isolated(config->store, vm->spec.name))
 		pack_kv_bool(&p, "is_isolated", true);
 	pack_key(&p, "vm");
@@ -239,7 +244,7 @@ void definition_pack_volume(const struct backups_config *config, const struct st
 	char project[NAME_BYTES_MAX], member[NAME_BYTES_MAX], uuid[UUID_BYTES];
 
 	site_volume_member(v->name, member);
-	site_volume_uuid(v, uuid);
+	site_volume_uuid(config->store, v, uuid);
 	pack_map(&p);
 	pack_kv_u64(&p, "version", DEFINITION_VERSION);
 	pack_lineage(config->store, member, uuid, &p);

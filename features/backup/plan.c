@@ -156,12 +156,15 @@ static void note_copies(struct backup_plan *plan, struct store *store, const str
 	for (size_t i = 0; i < plan->n_duties; i++) {
 		struct backup_duty *duty = &plan->duties[i];
 		const struct store_vm *vm = node_find_vm(node, duty->vm);
+		char id[VOLUME_NAME_ID];
 		size_t n;
 
-		if (subject_kind(duty->key.uuid) == SUBJECT_VOLUME)
-			duty->copied = store_volume_copied_at(store, duty->key.uuid + strlen(BACKUP_VOLUME_ID));
-		else if (vm)
+		if (subject_kind(duty->key.uuid) == SUBJECT_VOLUME) {
+			site_volume_id(store, duty->key.uuid, id);
+			duty->copied = store_volume_copied_at(store, id);
+		} else if (vm) {
 			duty->copied = store_volume_copied_at(store, node_disks(node, vm, &n)->id);
+		}
 	}
 }
 

@@ -4,6 +4,7 @@
 
 #include "features/backup/internal.h"
 #include "store/vms/devices.h"
+#include "store/volumes/successor.h"
 
 #include <string.h>
 
@@ -71,6 +72,15 @@ uint32_t skipped_by_snapshots(struct store *store, const struct node *node, cons
 													       : 0;
 }
 
+static bool has_token(struct store *store, const struct buf *tokens, const struct store_volume *v)
+{
+	char origin[VOLUME_NAME_ID];
+
+	store_volume_origin(store, v->id, origin);
+	return memmem(tokens->data, tokens->len, v->id, strlen(v->id)) ||
+	       memmem(tokens->data, tokens->len, origin, strlen(origin));
+}
+
 /* Add what the base with @tokens lacks. A skipped disk has an empty token, and the others name their volumes. */
 static void find_gap(struct store *store, const struct node *node, const struct store_vm *vm, const struct buf *tokens,
 		     struct skipped_disks *ret)
@@ -86,8 +96,7 @@ static void find_gap(struct store *store, const struct node *node, const struct 
 	set = ret->set;
 	disks = node_disks(node, vm, &n);
 	for (size_t i = 0; i < n && i < VM_DISKS_MAX; i++)
-		if (disks[i].disk != VM_FIRMWARE_DISK &&
-		    !memmem(tokens->data, tokens->len, disks[i].id, strlen(disks[i].id)))
+		if (disks[i].disk != VM_FIRMWARE_DISK && !has_token(store, tokens, &disks[i]))
 			set |= 1U << i;
 	name_disks(store, disks, n, set, ret);
 }

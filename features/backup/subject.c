@@ -4,8 +4,10 @@
 
 #include "features/backup/plan.h"
 #include "base/derive.h"
+#include "features/backup/drill.h"
 #include "features/backup/kinds/backup_target.h"
 #include "store/vms/condition.h"
+#include "store/volumes/successor.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -72,11 +74,12 @@ static struct backup_source source_of(enum subject_kind kind, const char *name, 
 /* Earlier releases cut a long name without a hash. It is part of a repository's path, so it stays. */
 struct backup_source subject_of_volume(struct store *store, const struct store_volume *v)
 {
-	struct backup_source source = source_of(SUBJECT_VOLUME, v->name, v->id);
+	struct backup_source source = source_of(SUBJECT_VOLUME, v->name, "");
 	size_t prefix = strlen(kinds[SUBJECT_VOLUME].prefix), n;
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
 	struct store_repository row;
 
+	site_volume_uuid(store, v, source.key.uuid);
 	if (prefix + strlen(v->name) < sizeof source.vm)
 		return source;
 	if (store_level(store) < FEATURE_LONG_EXPORTS)
@@ -101,6 +104,21 @@ struct backup_source subject_of_configuration(void)
 	return source_of(SUBJECT_CONFIGURATION, "configuration", "00000000000000000000000000000000");
 }
 
+bool subject_is_drill(struct store *store, const char *kind, const char *name)
+{
+	struct buf stored = {0};
+	struct unpack u = {0};
+	const struct msgpack_object *labels = NULL;
+	bool drill;
+
+	if (strncmp(name, BACKUP_DRILL_PREFIX, strlen(BACKUP_DRILL_PREFIX)) == 0)
+		labels = unpack_key(definition_open_spec(store, kind, name, &stored, &u), "labels");
+	drill = unpack_key(labels, BACKUP_DRILL_LABEL) || unpack_key(labels, DRILL_JOB_LABEL);
+	unpack_free(&u);
+	buf_free(&stored);
+	return drill;
+}
+
 static bool has_own_backups(enum volume_condition condition)
 {
 	switch (condition) {
@@ -123,7 +141,7 @@ bool subject_is_volume(struct store *store, const struct store_volume *v)
 {
 	struct store_resource row;
 
-	if (!has_own_backups(store_volume_condition(store, v)))
+	if (!has_own_backups(store_volume_condition(store, v)) || store_volume_is_pending_successor(store, v))
 		return false;
 	if (begins_with(v->name, BACKUP_DRILL_PREFIX) && strchr(v->name, '.') &&
 	    strcmp(v->format, BACKUP_SOURCE_FORMAT) == 0)
@@ -131,11 +149,13 @@ bool subject_is_volume(struct store *store, const struct store_volume *v)
 	return store_resource(store, "volume", v->name, &row) && !row.owner.kind[0];
 }
 
-static bool find_volume(const struct node *node, const char *id, struct subject *ret)
+static bool find_volume(struct store *store, const struct node *node, const char *uuid, struct subject *ret)
 {
+	char id[VOLUME_NAME_ID];
 	size_t n;
 	const struct store_volume *all = node_volumes(node, &n);
 
+	site_volume_id(store, uuid, id);
 	for (size_t i = 0; i < n && !ret->disks; i++)
 		if (strcmp(all[i].id, id) == 0 && !all[i].deleting)
 			ret->disks = &all[i];
@@ -147,7 +167,7 @@ bool subject_find(struct store *store, const struct node *node, const char *name
 {
 	*ret = (struct subject){.kind = subject_kind(uuid)};
 	if (ret->kind == SUBJECT_VOLUME)
-		return find_volume(node, uuid + TAG_LENGTH, ret);
+		return find_volume(store, node, uuid, ret);
 	if (ret->kind != SUBJECT_VM)
 		return ret->kind == SUBJECT_CONFIGURATION || store_find_file(store, uuid + TAG_LENGTH, ret->digest);
 	ret->vm = node_find_vm(node, name);

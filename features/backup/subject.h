@@ -40,6 +40,9 @@ struct backup_source subject_of_configuration(void);
 /* Everything below is [loop]. */
 struct backup_source subject_of_volume(struct store *store, const struct store_volume *v);
 
+/* Whether the object @name of @kind exists only for a drill. */
+bool subject_is_drill(struct store *store, const char *kind, const char *name);
+
 /* Whether @v has no VM, and is not about to be erased. */
 bool subject_is_volume(struct store *store, const struct store_volume *v);
 

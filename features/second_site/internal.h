@@ -22,13 +22,13 @@ struct lineage {
 struct pass {
 	struct task *task;
 	struct recovery_plan_spec plan;
-	struct site_view view;       /* its row is what the store has */
-	struct site_vm row;          /* the next version */
-	node_id_t primary;           /* of all disks; 0: they have none in common */
-	char at[DIGEST_BYTES_MAX];   /* site_pinned_at(); @newest is then the point that it selects */
-	bool is_patient;             /* it would be repeated after -EAGAIN, and can wait for another member */
-	bool is_leftover;            /* the member is a volume that a standby has detached */
-	char configured[UUID_BYTES]; /* the VM that the other site's configuration has as this member, or "" */
+	struct site_view view;         /* its row is what the store has */
+	struct site_vm row;            /* the next version */
+	node_id_t primary;             /* of all disks; 0: they have none in common */
+	char at[DIGEST_BYTES_MAX];     /* site_pinned_at(); @newest is then the point that it selects */
+	bool is_patient;               /* it would be repeated after -EAGAIN, and can wait for another member */
+	char leftover[VOLUME_NAME_ID]; /* the member's ID, if it is a volume that a standby has detached */
+	char configured[UUID_BYTES];   /* the VM that the other site's configuration has as this member, or "" */
 
 	struct repository_point newest; /* of the other site; task.spec.source is its repository */
 	char identity[UUID_BYTES];      /* of the member in that repository */

@@ -29,9 +29,11 @@ static void read_notes(struct store *store, struct pass *p)
 	struct store_volume v;
 
 	if (site_is_volume(p->row.vm)) {
-		p->is_leftover = store_site_volume(store, p->row.vm, &v) &&
-				 store_site_note(store, NOTE_LEFTOVER, v.id, &note) && !skipped_volume(store, &v) &&
-				 !store_is_protected(store, "volume", v.name);
+		bool is_leftover = store_site_volume(store, p->row.vm, &v) &&
+				   store_site_note(store, NOTE_LEFTOVER, v.id, &note) && !skipped_volume(store, &v) &&
+				   !store_is_protected(store, "volume", v.name);
+
+		text_fit(p->leftover, sizeof p->leftover, is_leftover ? v.id : "");
 		return;
 	}
 	while (store_site_note_next(store, NOTE_PEER, &note))
@@ -157,7 +159,7 @@ static bool counts(const struct pass *p, const struct repository_point *last, co
 {
 	if (last->time < p->newest.time)
 		return false;
-	return is_member(p, identity) || p->configured[0] || p->is_leftover ||
+	return is_member(p, identity) || p->configured[0] || p->leftover[0] ||
 	       (last->time >= p->row.since && (site_is_volume(p->row.vm) || strcmp(last->vm, p->row.vm) == 0));
 }
 
@@ -217,7 +219,7 @@ static int find_newest(struct pass *p)
 		rc = consider_repository(p, op.entries[i].name, &found);
 	operation_close(&op);
 	t->spec.source = found;
-	if (rc == 0 && p->newest.id[0] && p->view.exists && !p->is_leftover && !is_member(p, p->identity))
+	if (rc == 0 && p->newest.id[0] && p->view.exists && !p->leftover[0] && !is_member(p, p->identity))
 		rc = err_set(&t->error, -EINVAL, "the other site has a different %s with this name; to follow it, %s",
 			     p->view.noun,
 			     site_is_volume(p->row.vm) ? "back up this one before you free its name"
@@ -403,7 +405,7 @@ static int adopt_leftover(struct pass *p)
 	p->row.is_own = false;
 	p->row.error[0] = '\0';
 	memcpy(p->row.identity, p->identity, sizeof p->row.identity);
-	text_fit(note.subject, sizeof note.subject, p->row.uuid + strlen(BACKUP_VOLUME_ID));
+	text_fit(note.subject, sizeof note.subject, p->leftover);
 	site_note_delete(&note, &commands);
 	rc = pass_commit(p, &(struct command_site_put){.event = "continues as a standby for another site"}, &commands);
 	buf_free(&commands);
@@ -446,7 +448,7 @@ static int act(struct pass *p)
 	if (!p->view.exists)
 		return follow(p, true);
 	if (p->row.role == SITE_ACTIVE)
-		return p->is_leftover ? adopt_leftover(p) : watch(p);
+		return p->leftover[0] ? adopt_leftover(p) : watch(p);
 	return p->row.request == SITE_TEST ? begin_test(p) : test_snapshot_fall_back(p, follow(p, p->row.request != 0));
 }
 

@@ -116,12 +116,12 @@ bool senders_want_point(const struct backups *b, const struct repository_key *ke
 static uint64_t recorded_chain(const struct backups *b, const struct backup_source *source)
 {
 	struct store_volume v;
-	char member[NAME_BYTES_MAX];
+	char member[NAME_BYTES_MAX], id[VOLUME_NAME_ID];
 	struct site_vm row;
 
 	memcpy(member, source->vm, sizeof member);
-	if (subject_kind(source->key.uuid) == SUBJECT_VOLUME &&
-	    store_volume_by_id(b->config.store, source->key.uuid + strlen(BACKUP_VOLUME_ID), &v))
+	site_volume_id(b->config.store, source->key.uuid, id);
+	if (subject_kind(source->key.uuid) == SUBJECT_VOLUME && store_volume_by_id(b->config.store, id, &v))
 		site_volume_member(v.name, member);
 	store_site_vm(b->config.store, member, &row);
 	return store_target_is_builtin(source->key.target) ? 0 : row.sending.chain;

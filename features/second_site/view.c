@@ -118,7 +118,7 @@ const struct store_volume *site_disks(struct store *store, const struct node *no
 	if (vm)
 		return node_disks(node, vm, ret_n);
 	if (store_site_volume(store, member, &v)) {
-		site_volume_uuid(&v, uuid);
+		site_volume_uuid(store, &v, uuid);
 		(void)subject_find(store, node, member, uuid, &subject);
 	}
 	*ret_n = subject.n_disks;
@@ -192,7 +192,7 @@ void site_view_load(struct store *store, const struct node *node, const char *me
 		ret->is_stopped = !vm->owner && !vm->spec.run;
 		ret->is_isolated = store_is_isolated(store, member);
 	} else if (disks && n > 0) {
-		site_volume_uuid(disks, uuid);
+		site_volume_uuid(store, disks, uuid);
 		adopt(uuid, &ret->row);
 		memcpy(ret->name, disks->name, sizeof ret->name);
 		memcpy(ret->user, disks->vm, sizeof ret->user);

@@ -112,8 +112,11 @@ void site_put_encode(const struct command_site_put *put, struct buf *ret);
 
 /* [any] The member's name is that of the volume's backups, and ends in a hash if it is too long. */
 void site_volume_member(const char *volume, char ret[NAME_BYTES_MAX]);
-void site_volume_uuid(const struct store_volume *v, char ret[UUID_BYTES]);
 bool site_is_volume(const char *member);
+
+/* [loop] What stands for the UUID of @v, and the ID of the volume that has @uuid now. */
+void site_volume_uuid(struct store *s, const struct store_volume *v, char ret[UUID_BYTES]);
+void site_volume_id(struct store *s, const char *uuid, char ret[VOLUME_NAME_ID]);
 
 /* [any] The first changes when a disk is replaced or forced to another replica, the second with a primary. */
 void site_disks_format(const struct store_volume *disks, size_t n, char ret[SITE_DISKS_BYTES]);

@@ -5,6 +5,7 @@
 
 #include "base/derive.h"
 #include "store/vms/attachments.h"
+#include "store/volumes/successor.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -14,9 +15,17 @@ void site_volume_member(const char *volume, char ret[NAME_BYTES_MAX])
 	(void)name_derive(ret, NAME_BYTES_MAX, SITE_VOLUME "%s", volume);
 }
 
-void site_volume_uuid(const struct store_volume *v, char ret[UUID_BYTES])
+void site_volume_uuid(struct store *s, const struct store_volume *v, char ret[UUID_BYTES])
 {
-	(void)snprintf(ret, UUID_BYTES, BACKUP_VOLUME_ID "%s", v->id);
+	char origin[VOLUME_NAME_ID];
+
+	store_volume_origin(s, v->id, origin);
+	(void)snprintf(ret, UUID_BYTES, BACKUP_VOLUME_ID "%s", origin);
+}
+
+void site_volume_id(struct store *s, const char *uuid, char ret[VOLUME_NAME_ID])
+{
+	store_volume_current_id(s, uuid + strnlen(uuid, strlen(BACKUP_VOLUME_ID)), ret);
 }
 
 bool site_is_volume(const char *member)
@@ -172,7 +181,7 @@ bool store_site_admit_volume(struct store *s, const struct command_site_put *c, 
 	if (row->role == SITE_ACTIVE)
 		return false;
 	if (store_site_volume(s, row->vm, &v))
-		site_volume_uuid(&v, uuid);
+		site_volume_uuid(s, &v, uuid);
 	if (uuid[0] && !row->uuid[0] && is_new(s, &v))
 		memcpy(row->uuid, uuid, sizeof uuid);
 	if (!uuid[0] || strcmp(uuid, row->uuid) != 0)

@@ -67,6 +67,7 @@ const struct store_bound store_bounds[] = {
 	{"adaptive_volumes", VOLUMES_MAX, 64},
 	{"restored_copies", VOLUMES_MAX, 64},
 	{"key_ids", VOLUMES_MAX, 96},
+	{"origins", VOLUMES_MAX, 96},
 	{"rooms", MEMBERS_MAX, 64},
 	{"pools", MEMBERS_MAX + VOLUMES_MAX, 128},
 	{"seals", MEMBERS_MAX, 64},

@@ -207,6 +207,7 @@ static const struct table {
 	{"node_numbers", 0, on_node},
 	{"nodes", 1, on_node},
 	{"openings", 0, on_volume_part},
+	{"origins", 0, on_volume_part},
 	{"outages", 0, NULL},
 	{"placements", 1, on_vm_part},
 	{"pools", 0, on_volume_part},

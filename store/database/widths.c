@@ -96,6 +96,8 @@ static const struct store_width widths[] = {
 	{"nodes", "zone", 3, NAME_BYTES_MAX},
 	{"nodes", "role", 4, FIELD(store_node, role)},
 	{"openings", "volume", 0, VOLUME_NAME_ID},
+	{"origins", "volume", 0, VOLUME_NAME_ID},
+	{"origins", "origin", 1, VOLUME_NAME_ID},
 	{"outages", "ports", 9, REASON_BYTES_MAX},
 	{"placements", "vm", 1, NAME_BYTES_MAX},
 	{"placements", "reason", 11, REASON_BYTES_MAX},

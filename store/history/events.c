@@ -6,6 +6,8 @@
  * that names none. */
 #include "store/internal.h"
 
+#include "store/volumes/successor.h"
+
 #include <string.h>
 
 uint64_t store_object_uid(struct store *s, const char *kind, const char *name)
@@ -85,7 +87,8 @@ void store_event_assign_to_backups(struct store *s, const struct store_repositor
 			  "UPDATE events SET object_kind=?1, uid=ifnull((SELECT uid FROM resources WHERE kind=?1 AND "
 			  "name IN"
 			  " (SELECT name FROM vms WHERE uuid=?2"
-			  " UNION ALL SELECT name FROM volumes WHERE '" BACKUP_VOLUME_ID "' || id=?2)), 0)" LAST_EVENT,
+			  " UNION ALL SELECT name FROM volumes WHERE '" BACKUP_VOLUME_ID "' || " VOLUME_ORIGIN_SQL
+			  "=?2)), 0)" LAST_EVENT,
 			  "ss", is_volume ? "volume" : "vm", row->key.uuid);
 }
 

@@ -3,6 +3,7 @@
 #include "store/internal.h"
 
 #include "base/codec.h"
+#include "store/volumes/successor.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -199,8 +200,8 @@ bool store_is_used_beyond(struct store *s, const char *kinds, const char *kind, 
 /* The repositories of the object ?1 ?2, and those that a VM's disks have from their time as unattached volumes. */
 #define ITS_REPOSITORIES                                                       \
 	"(uuid IN (SELECT uuid FROM vms WHERE ?1='vm' AND name=?2) OR uuid IN" \
-	" (SELECT '" BACKUP_VOLUME_ID                                          \
-	"' || id FROM volumes WHERE iif(?1='vm', vm, name)=?2 AND ?1 IN ('vm', 'volume')))"
+	" (SELECT '" BACKUP_VOLUME_ID "' || " VOLUME_ORIGIN_SQL                \
+	" FROM volumes WHERE iif(?1='vm', vm, name)=?2 AND ?1 IN ('vm', 'volume')))"
 
 void store_project_take_along(struct store *s, const struct resource_key *key, const char *project)
 {

@@ -178,7 +178,7 @@ static void rename_volume_backups(struct store *s, const struct store_volume *v,
 	char subject[NAME_BYTES_MAX], uuid[UUID_BYTES];
 
 	site_volume_member(to, subject);
-	site_volume_uuid(v, uuid);
+	site_volume_uuid(s, v, uuid);
 	sql_write(&s->q,
 		  "UPDATE repositories SET vm=?, version=?, directory=iif(directory<>'', directory, substr(vm, ?))"
 		  " WHERE uuid=? AND target<>?",

@@ -49,6 +49,7 @@ void store_volume_delete(struct store *s, const struct store_volume *v)
 	sql_write(&s->q, "DELETE FROM fetches WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM adaptive_volumes WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM key_ids WHERE volume=?", "s", v->id);
+	sql_write(&s->q, "DELETE FROM origins WHERE volume=?", "s", v->id);
 	sql_write(&s->q, "DELETE FROM volumes WHERE id=?", "s", v->id);
 	store_deleted_volume_gone(s, v->id);
 	if (holds_name(s, v))

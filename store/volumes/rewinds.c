@@ -37,12 +37,13 @@ uint64_t store_volume_copied_at(struct store *s, const char *volume)
 
 void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *ret)
 {
-	sqlite3_stmt *st =
-		sql_query(&s->q,
-			  "SELECT id, fork, at FROM volumes INDEXED BY volumes_vm LEFT JOIN rewinds"
-			  " ON volume = id WHERE tenant='default' AND vm=? AND disk NOT IN (?,?,?) ORDER BY disk",
-			  "suuu", vm->spec.name, (uint64_t)VM_ATTACHED_DISK, (uint64_t)VM_DETACHING_DISK,
-			  (uint64_t)VM_FIRMWARE_DISK);
+	sqlite3_stmt *st = sql_query(
+		&s->q,
+		"SELECT ifnull(origin, id), fork + ifnull(origin_fork, 0), at FROM volumes INDEXED BY volumes_vm"
+		" LEFT JOIN rewinds ON rewinds.volume = id LEFT JOIN origins ON origins.volume = id"
+		" WHERE tenant='default' AND vm=? AND disk NOT IN (?,?,?) ORDER BY disk",
+		"suuu", vm->spec.name, (uint64_t)VM_ATTACHED_DISK, (uint64_t)VM_DETACHING_DISK,
+		(uint64_t)VM_FIRMWARE_DISK);
 	char id[VOLUME_NAME_ID];
 
 	buf_printf(ret, "%s", vm->spec.uuid);

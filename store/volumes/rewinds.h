@@ -6,7 +6,7 @@
 #include "store/store.h"
 
 /* [loop] Append a text that changes when the disks of @vm are copies, or have gone back in time by a restore, a
- * rollback or a FORCE. Restarts, failovers, renames and blank disks leave it unchanged. */
+ * rollback or a FORCE. Restarts, failovers, renames, encryption and blank disks leave it unchanged. */
 void store_vm_history(struct store *s, const struct store_vm *vm, struct buf *ret);
 
 /* [loop] The wall time at which a restore or rollback of the volume with the ID @volume last began; 0: never. */

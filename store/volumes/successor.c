@@ -4,7 +4,8 @@
  * The original is neither locked nor changed while it is copied, so a failure at any moment loses nothing. Instead, its
  * stamp proves at the end that nothing has used it. One entry then exchanges the names of the two rows in `volumes`,
  * and deletes the original. Everything that is stored by name, such as the resource with its spec, project, owner and
- * serial number, thereby passes to the successor; what is stored by ID is moved. */
+ * serial number, thereby passes to the successor; what is stored by ID is moved. What is stored elsewhere cannot be,
+ * so the table `origins` keeps the ID of the original. */
 #include "store/volumes/successor.h"
 
 #include "store/internal.h"
@@ -29,6 +30,33 @@ TYPE(command_successor_begin, COMMAND_SUCCESSOR_BEGIN, F(STR, job), F(STR, name)
 #define T struct command_successor_end
 TYPE(command_successor_end, COMMAND_SUCCESSOR_END, F(STR, job), F(STR, original), F(STR, stamp), F(U32, primary_since));
 #undef T
+
+static void translate(struct store *s, const char *query, const char *id, char ret[VOLUME_NAME_ID])
+{
+	sqlite3_stmt *st = sql_query(&s->q, query, "s", id);
+
+	text_fit(ret, VOLUME_NAME_ID, id);
+	while (sql_row(&s->q, st))
+		sql_str(st, 0, ret, VOLUME_NAME_ID);
+}
+
+void store_volume_origin(struct store *s, const char *id, char ret[VOLUME_NAME_ID])
+{
+	translate(s, "SELECT origin FROM origins WHERE volume=?", id, ret);
+}
+
+void store_volume_current_id(struct store *s, const char *origin, char ret[VOLUME_NAME_ID])
+{
+	translate(s, "SELECT volume FROM origins WHERE origin=?", origin, ret);
+}
+
+/* Until the exchange, it is its own origin. */
+bool store_volume_is_pending_successor(struct store *s, const struct store_volume *v)
+{
+	return v->filling &&
+	       sql_number(&s->q, sql_query(&s->q, "SELECT count(*) FROM origins WHERE volume=?1 AND origin=?1", "s",
+					   v->id)) > 0;
+}
 
 /* Each start of a VM draws a generation, and each release of a volume is recorded as its last use. */
 void store_volume_stamp(struct store *s, const struct store_volume *v, char ret[SUCCESSOR_STAMP_BYTES])
@@ -106,7 +134,8 @@ static int check_use(struct store *s, const struct store_volume *v, struct err *
 	return v->vm[0] ? check_vm(s, v->vm, e) : 0;
 }
 
-/* A replica that is out of sync may be the only other copy, and a kept one may be the newest. */
+/* A replica that is out of sync may be the only other copy, a kept one may be the newest, and one that differs from the
+ * primary may be the correct one. */
 int store_check_replaceable(struct store *s, const struct store_volume *v, struct err *e)
 {
 	if (check_use(s, v, e) < 0)
@@ -116,6 +145,9 @@ int store_check_replaceable(struct store *s, const struct store_volume *v, struc
 			e, PROTO_E_CONFLICT,
 			"volume '%s' is being initialized, restored or enlarged; try again when that is complete",
 			v->name);
+	if (v->findings.damage.undecided || v->findings.damage.unreadable)
+		return err_set(e, PROTO_E_CONFLICT,
+			       "volume '%s' has damaged blocks; deal with its alert in `kedge status` first", v->name);
 	for (const struct store_replica *r = v->members; r < v->members + v->n_members; r++)
 		if (!r->leaving && (!r->in_sync || r->lost))
 			return err_set(
@@ -158,8 +190,10 @@ void store_apply_successor_begin(struct store *s, const struct command_successor
 		return;
 	}
 	store_lock_volume(s, v.id, NULL, r);
-	if (r->code == 0)
-		sql_write(&s->q, "INSERT INTO restoring VALUES(?,?,0,'','',1,0)", "ss", v.id, c->job);
+	if (r->code)
+		return;
+	sql_write(&s->q, "INSERT INTO restoring VALUES(?,?,0,'','',1,0)", "ss", v.id, c->job);
+	sql_write(&s->q, "INSERT INTO origins VALUES(?1,?1,0)", "s", v.id);
 }
 
 /* The successor's own rows are those of its lock. */
@@ -203,7 +237,7 @@ static void exchange(struct store *s, struct store_volume *original, struct stor
 void store_apply_successor_end(struct store *s, const struct command_successor_end *c, struct store_result *r)
 {
 	struct command_volume_delete deletion = {0};
-	struct store_volume original, successor;
+	struct store_volume original = {0}, successor = {0};
 	bool is_complete = false;
 	struct err e = {0};
 
@@ -212,11 +246,14 @@ void store_apply_successor_end(struct store *s, const struct command_successor_e
 	else if (store_check_successor(s, c, &original, &successor, &is_complete, &e) < 0)
 		store_refuse(r, PROTO_E_INVALID, "%s", e.text);
 	else if (!is_complete)
-		store_refuse(r, PROTO_E_INVALID, "a replica is out of sync, and the volume stays as it is; try again");
+		store_refuse(r, PROTO_E_INVALID,
+			     "a replica is out of sync or damaged, and the volume stays as it is; try again");
 	if (r->code)
 		return;
 	CHECK(strcmp(original.id, successor.id) != 0 && successor.filling);
 	move_rows(s, original.id, successor.id);
+	sql_write(&s->q, "REPLACE INTO origins VALUES(?,?,?)", "ssu", successor.id, original.id,
+		  (uint64_t)original.fork);
 	exchange(s, &original, &successor);
 	sql_write(&s->q, "UPDATE resources SET revision=? WHERE (kind='volume' AND name=?) OR (kind='vm' AND name=?)",
 		  "uss", s->entry.index, original.name, successor.vm);

@@ -25,6 +25,18 @@ struct command_successor_end {
 
 extern const struct message_type command_successor_begin_type, command_successor_end_type;
 
+/* Backups, other sites and the guest's generation ID know a volume by its *origin*: the ID of the volume that it has
+ * succeeded, or else its own. Whatever describes the files of replicas goes by the ID itself. */
+void store_volume_origin(struct store *s, const char *id, char ret[VOLUME_NAME_ID]);
+/* The reverse: the ID of the volume that has succeeded @origin, or else @origin. */
+void store_volume_current_id(struct store *s, const char *origin, char ret[VOLUME_NAME_ID]);
+
+/* Whether @v is a successor that has not yet taken the place of its original. */
+bool store_volume_is_pending_successor(struct store *s, const struct store_volume *v);
+
+/* The origin of a row of `volumes`, in SQL. */
+#define VOLUME_ORIGIN_SQL "ifnull((SELECT origin FROM origins WHERE origins.volume=volumes.id), volumes.id)"
+
 /* A text that changes whenever the content of @v may have. */
 void store_volume_stamp(struct store *s, const struct store_volume *v, char ret[SUCCESSOR_STAMP_BYTES]);
 

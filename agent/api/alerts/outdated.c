@@ -60,7 +60,7 @@ usec_t outdated_newest_backup(struct api *api, const struct store_volume *v)
 	char uuid[UUID_BYTES];
 	usec_t point = 0, drill;
 
-	(void)snprintf(uuid, sizeof uuid, BACKUP_VOLUME_ID "%s", v->id);
+	site_volume_uuid(api->store, v, uuid);
 	store_last_backup(api->store, vm && !vm->is_export ? vm->spec.uuid : uuid, &point, &drill);
 	return point > v->created ? point : 0;
 }

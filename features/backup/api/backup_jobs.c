@@ -86,11 +86,13 @@ const struct param params_backup_export[] = {
 /* NULL: @source is not of an existing volume. */
 static const struct store_volume *find_volume(struct api *api, const struct backup_source *source)
 {
+	char id[VOLUME_NAME_ID];
 	size_t n;
 	const struct store_volume *volumes = node_volumes(api->node, &n);
 
+	site_volume_id(api->store, source->key.uuid, id);
 	for (size_t i = 0; i < n && subject_kind(source->key.uuid) == SUBJECT_VOLUME; i++)
-		if (strcmp(subject_of_volume(api->store, &volumes[i]).key.uuid, source->key.uuid) == 0)
+		if (strcmp(volumes[i].id, id) == 0)
 			return &volumes[i];
 	return NULL;
 }

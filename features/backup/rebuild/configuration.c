@@ -3,7 +3,6 @@
  *
  * Objects keep their stored form, so a new kind or field needs no change here. */
 #include "features/backup/rebuild/rebuild.h"
-#include "features/backup/drill.h"
 #include "features/second_site/selection.h"
 #include "store/vms/rename.h"
 #include "store/backups/site_notes.h"
@@ -89,21 +88,6 @@ static void pack_subject(const struct backups *b, const char *name, const char *
 	pack_end(p);
 }
 
-static bool is_drill(struct store *store, const char *kind, const char *name)
-{
-	struct buf stored = {0};
-	struct unpack u = {0};
-	const struct msgpack_object *labels = NULL;
-	bool drill;
-
-	if (strncmp(name, BACKUP_DRILL_PREFIX, strlen(BACKUP_DRILL_PREFIX)) == 0)
-		labels = unpack_key(definition_open_spec(store, kind, name, &stored, &u), "labels");
-	drill = unpack_key(labels, BACKUP_DRILL_LABEL) || unpack_key(labels, DRILL_JOB_LABEL);
-	unpack_free(&u);
-	buf_free(&stored);
-	return drill;
-}
-
 static void pack_kind(struct store *store, const char *kind, struct pack *p)
 {
 	struct resource_key key = resource_key(kind, "");
@@ -112,7 +96,7 @@ static void pack_kind(struct store *store, const char *kind, struct pack *p)
 
 	while (store_resource_names(store, kind, key.name, next, 1) > 0) {
 		key = resource_key(kind, next[0]);
-		if (is_drill(store, kind, key.name))
+		if (subject_is_drill(store, kind, key.name))
 			continue;
 		begin_object(store, &key, p);
 		pack_part(store, &key, RESOURCE_SPEC, p);
@@ -171,7 +155,7 @@ static void pack_vms(const struct backups *b, struct pack *p)
 
 	(void)site_plans_refresh(&plans, b->config.store);
 	for (size_t i = 0; i < n; i++)
-		if (!vms[i].is_export && !vms[i].deleting && !is_drill(b->config.store, "vm", vms[i].spec.name))
+		if (!vms[i].is_export && !vms[i].deleting && !subject_is_drill(b->config.store, "vm", vms[i].spec.name))
 			pack_vm(b, &vms[i],
 				site_plan_of(&plans, vms[i].spec.name) ||
 					selection_matches(b->config.store, &plans, vms[i].spec.name),

@@ -4,6 +4,7 @@
 import os
 import pathlib
 import shutil
+import subprocess
 import tempfile
 from typing import Any
 from unittest import mock
@@ -173,6 +174,27 @@ class Conversion(harness.ClusterCase):
             self.assert_content(volume, False)
             self.c.command(1, "volume", "encrypt", volume)
         self.assert_content(volume, True)
+
+    def test_replicas_that_differ_stay_until_someone_decides(self) -> None:
+        c, primary = self.c, self.create("rotten")["primary"]
+        data, status = pathlib.Path(disks.data(c, primary, "rotten")), [harness.BUILD + "/kedge-vol", "--status"]
+
+        def engine_says(text: str) -> bool:
+            found = subprocess.run([*status, c.node(primary).dir], capture_output=True, text=True, check=False).stdout
+            return found.count(text + ": 0") == found.count(text + ":") > 0
+
+        c.wait_for(lambda: engine_says('"intents"'), 30, "a restart compares nothing", poll=0.5)
+        with data.open("r+b") as f:
+            f.write(b"rotten")
+        data.with_name("sums").unlink()
+        c.kill(primary, "kedge-vol")
+        c.wait_for(lambda: data.with_name("sums").exists() and engine_says('"unchecked_bytes"'), 30, "new checksums")
+        c.wait_for(lambda: disks.verify(c, 1, "rotten")["unrepaired_blocks"], 60, "the replicas are compared")
+        c.wait_for(lambda: c.alerts_with("replicas-differ") and len(disks.in_sync(c, 1, "rotten")) == 2, 30,
+                   "that is reported")
+        self.assertIn("damaged blocks", c.refusal(1, "volume", "encrypt", "rotten").stderr)
+        disks.verify(c, 1, "rotten", "--primary-wins")
+        c.wait_for(lambda: c.command(1, "volume", "encrypt", "rotten"), 60, "the decision permits it")
 
     def test_refusals(self) -> None:
         self.assertIn("kedge encryption enable", self.too_early)
