@@ -85,8 +85,17 @@ void finding_forbid_alert(struct finding *f, const struct site_facts *site, cons
 			finding_fail(f, t->remedy[0] ? t->remedy : "see the alert in `kedge status`", "%s", t->text);
 }
 
+void finding_doubt_alert(struct finding *f, const struct site_facts *site, const char *code, const char *why)
+{
+	CHECK(is_alert_code(code));
+	for (const struct trouble *t = site->alerts; t < site->alerts + site->n_alerts; t++)
+		if (strcmp(t->code->code, code) == 0)
+			finding_leave_open(f, "%s: %s", why, t->text);
+}
+
 size_t assessment_visit(const struct site_facts *site, const struct kind_ops *ops,
-			void (*visit)(const void *spec, struct finding *f), struct finding *f)
+			void (*visit)(const struct site_facts *site, const void *spec, struct finding *f),
+			struct finding *f)
 {
 	char(*names)[NAME_BYTES_MAX] = xcalloc(ops->limit, sizeof *names);
 	size_t n = store_resource_names(site->api->store, ops->kind->name, "", names, ops->limit);
@@ -94,7 +103,7 @@ size_t assessment_visit(const struct site_facts *site, const struct kind_ops *op
 
 	for (size_t i = 0; i < n && visit; i++)
 		if (kind_load(site->api, ops, names[i], spec))
-			visit(spec, f);
+			visit(site, spec, f);
 	free(spec);
 	free(names);
 	return n;

@@ -6,6 +6,8 @@
 #include "agent/api/feature.h"
 #include "features/identity/kinds/login_policy.h"
 
+#define NODE_AWAY_REMEDY "repeat the assessment when the node is back, or remove the node"
+
 /* What several checks read. */
 struct site_facts {
 	struct api *api;
@@ -49,10 +51,13 @@ void finding_pass(struct finding *f, const char *fmt, ...) KEDGE_PRINTF(2, 3);
 void finding_leave_open(struct finding *f, const char *fmt, ...) KEDGE_PRINTF(2, 3);
 /* Fail for each alert with @code. */
 void finding_forbid_alert(struct finding *f, const struct site_facts *site, const char *code);
+/* Leave the finding open if there is such an alert, because of @why. */
+void finding_doubt_alert(struct finding *f, const struct site_facts *site, const char *code, const char *why);
 
 /* Call @visit with the spec of each object of a kind. Returns their number. @visit may be NULL. */
 size_t assessment_visit(const struct site_facts *site, const struct kind_ops *ops,
-			void (*visit)(const void *spec, struct finding *f), struct finding *f);
+			void (*visit)(const struct site_facts *site, const void *spec, struct finding *f),
+			struct finding *f);
 
 int method_compliance_judge(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 

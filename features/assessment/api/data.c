@@ -5,6 +5,7 @@
 #include "agent/api/apply/apply_encrypted.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/skipped.h"
+#include "features/backup/subject.h"
 #include "features/encryption/api/encryption.h"
 #include "features/policy/api/policies.h"
 #include "store/vms/condition.h"
@@ -36,7 +37,7 @@ static void check_new_volumes(const struct site_facts *site, struct finding *f)
 	if (is_active(site, f) && !encrypted_is_site_default(site->api->store))
 		finding_fail(f, "kedge encryption-policy set default new-volumes=encrypted",
 			     "a new volume is plain unless its document says otherwise");
-	finding_pass(f, "the server encrypts every new volume");
+	finding_pass(f, "the server encrypts every new volume that does not set `encrypted: false`");
 }
 
 static void forbid_each(struct finding *f, const struct msgpack_object *names, const char *remedy, const char *what)
@@ -60,11 +61,13 @@ static void check_volumes(const struct site_facts *site, struct finding *f)
 	CHECK(method_encryption_status(site->api, NULL, &(struct pack){.out = &packed}, &(struct err){0}) == 0);
 	status = kind_open(&u, &packed);
 	forbid_each(f, unpack_key(status, "unencrypted_volumes"),
-		    "run `kedge vm encrypt NAME` for each VM whose volumes `kedge encryption status` lists", "volume");
+		    "run `kedge vm encrypt` or `kedge volume encrypt` for what `kedge encryption status` lists",
+		    "volume");
 	forbid_each(f, unpack_key(status, "unencrypted_snapshots"),
 		    "delete the snapshots that `kedge encryption status` lists", "the snapshot repository of");
 	(void)node_volumes(site->api->node, &n);
 	finding_pass(f, "all %zu volumes, and the snapshots inside the cluster, are encrypted", n);
+	finding_doubt_alert(f, site, "pool-unused-files", "files without a volume may be plain");
 	unpack_free(&u);
 	buf_free(&packed);
 }
@@ -74,6 +77,14 @@ static void check_keys(const struct site_facts *site, struct finding *f)
 	(void)is_active(site, f);
 	finding_forbid_alert(f, site, "unlock-failing");
 	finding_forbid_alert(f, site, "key-provider-failing");
+	for (const struct store_node *node = site->hosts; node < site->hosts + site->n_hosts; node++) {
+		struct node_peer_status s;
+
+		node_peer_status(site->api->node, node->node, &s);
+		if (!s.lease)
+			finding_fail(f, NODE_AWAY_REMEDY, "node %s is down, and does not check its providers",
+				     node->name);
+	}
 	finding_pass(f, "each node's key is wrapped by the policy's providers, which passed their last check");
 }
 
@@ -108,6 +119,16 @@ static void check_targets(const struct site_facts *site, struct finding *f)
 	finding_pass(f, "a policy and a target exist, no target is failing, and the keys have been exported");
 }
 
+static bool needs_backups(struct api *api, const struct store_vm *vm)
+{
+	const enum vm_condition condition = store_vm_condition(api->store, vm);
+	size_t n_disks;
+
+	(void)node_guest_disks(api->node, vm, &n_disks);
+	return n_disks > 0 && condition != VM_IS_EXPORT && condition != VM_IS_DELETING &&
+	       compliance_judges(api, &vm_ops, vm->spec.name) && !subject_is_drill(api->store, "vm", vm->spec.name);
+}
+
 /* Returns the number of VMs that need backups. */
 static size_t check_ages(const struct site_facts *site, bool of_drills, struct finding *f)
 {
@@ -116,11 +137,8 @@ static size_t check_ages(const struct site_facts *site, bool of_drills, struct f
 
 	for (const struct store_vm *vm = vms; vm < vms + n; vm++) {
 		usec_t backup = 0, drill = 0;
-		size_t n_disks;
 
-		(void)node_guest_disks(site->api->node, vm, &n_disks);
-		if (n_disks == 0 || store_vm_condition(site->api->store, vm) == VM_IS_EXPORT ||
-		    !compliance_judges(site->api, &vm_ops, vm->spec.name))
+		if (!needs_backups(site->api, vm))
 			continue;
 		judged++;
 		store_last_backup(site->api->store, vm->spec.uuid, &backup, &drill);
@@ -134,6 +152,26 @@ static size_t check_ages(const struct site_facts *site, bool of_drills, struct f
 	return judged;
 }
 
+/* The backups of a VM lack its attachments, such as Kubernetes claims. Only their owner knows whether they matter. */
+static void find_other_volumes(struct api *api, struct finding *f)
+{
+	size_t n;
+	const struct store_volume *volumes = node_volumes(api->node, &n);
+
+	for (const struct store_volume *v = volumes; v < volumes + n; v++) {
+		usec_t backup = 0, drill = 0;
+		char uuid[UUID_BYTES];
+
+		if (v->filling || !subject_is_volume(api->store, v) ||
+		    store_site_volume_role(api->store, v->name) != SITE_ACTIVE)
+			continue;
+		site_volume_uuid(api->store, v, uuid);
+		store_last_backup(api->store, uuid, &backup, &drill);
+		if (backup + BACKUP_AGE_MAX < clock_cluster())
+			finding_leave_open(f, "each VM has a recent backup, but volume %s has none", v->name);
+	}
+}
+
 static void check_backups(const struct site_facts *site, struct finding *f)
 {
 	const size_t n = has_target(site, f) ? check_ages(site, false, f) : 0;
@@ -142,11 +180,12 @@ static void check_backups(const struct site_facts *site, struct finding *f)
 
 	finding_forbid_alert(f, site, "backup-damaged");
 	finding_pass(f, "each of the %zu VMs with disks has a backup from the last 26 hours", n);
+	find_other_volumes(site->api, f);
 	for (const struct store_vm *vm = vms; vm < vms + n_vms; vm++) {
 		struct skipped_disks skipped;
 
 		skipped_find_gap(site->api->store, site->api->node, vm, &skipped);
-		if (skipped.set)
+		if (skipped.set && needs_backups(site->api, vm))
 			finding_leave_open(f, "each VM has a recent backup, but those of %s leave out %s",
 					   vm->spec.name, skipped_describe(&skipped).text);
 	}

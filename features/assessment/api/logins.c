@@ -93,19 +93,17 @@ static void check_history(const struct site_facts *site, struct finding *f)
 	finding_pass(f, "a new password must differ from the last %u", site->login_policy.password_history);
 }
 
-static void check_provider_mfa(const void *spec, struct finding *f)
+/* The conditions of its rules are not enough, because a role grant needs no rule. */
+static void check_provider_mfa(const struct site_facts *site KEDGE_UNUSED, const void *spec, struct finding *f)
 {
 	const struct identity_provider_spec *p = spec;
 
-	for (uint32_t i = 0; i < p->n_rules && p->oidc.issuer[0] && !p->disabled && !p->conditions.mfa; i++)
-		if (!p->rules[i].conditions.mfa) {
-			finding_fail(f, "kedge identity-provider set NAME conditions.mfa=true",
-				     "identity provider %s gives a role without a second factor", p->name);
-			return;
-		}
+	if (p->oidc.issuer[0] && !p->disabled && !p->conditions.mfa)
+		finding_fail(f, "kedge identity-provider set NAME conditions.mfa=true",
+			     "identity provider %s does not require a second factor of all its users", p->name);
 }
 
-static void find_directory(const void *spec, struct finding *f)
+static void find_directory(const struct site_facts *site KEDGE_UNUSED, const void *spec, struct finding *f)
 {
 	const struct identity_provider_spec *p = spec;
 
@@ -148,7 +146,7 @@ static void count_system_credentials(const struct site_facts *site, struct findi
 			   count_by(site, "certificate"), count_by(site, "user-token"));
 }
 
-static void find_renewal(const void *spec, struct finding *f)
+static void find_renewal(const struct site_facts *site KEDGE_UNUSED, const void *spec, struct finding *f)
 {
 	const struct user_token_spec *token = spec;
 

@@ -13,8 +13,6 @@
 #define DAY  (24 * 3600 * USEC_PER_SEC)
 #define YEAR (365 * DAY)
 
-#define NODE_AWAY_REMEDY "repeat the assessment when the node is back, or remove the node"
-
 static void require_all_nodes(const struct site_facts *site, struct finding *f)
 {
 	const struct msgpack_object *away = unpack_key(site->trail, "unreachable");
@@ -105,19 +103,30 @@ static void check_clocks(const struct site_facts *site, struct finding *f)
 	}
 }
 
-static void find_receiver(const void *spec, struct finding *f)
+/* A receiver that was never sent an alert has raised none, so the hosts' probes decide. */
+static void find_receiver(const struct site_facts *site, const void *spec, struct finding *f)
 {
 	const struct notification_spec *receiver = spec;
+	struct rehearsal probe;
 
-	if (receiver->url[0] && strcmp(receiver->severity, "critical") != 0)
+	if (!receiver->url[0] || strcmp(receiver->severity, "critical") == 0)
+		return;
+	probe = notification_best_probe(site->api, receiver);
+	if (probe.result == REHEARSAL_FAILED)
+		finding_fail(f, "repair the receiver, and run `kedge rehearsal run`", "notification %s: a node %s",
+			     receiver->name, probe.cause);
+	else if (probe.result == REHEARSAL_PASSED && !probe.cause[0])
 		finding_pass(f, "failures of the trail, its forwarding and the keys are alerts, which go to %s",
 			     receiver->name);
+	else if (f->result != FINDING_PASSED)
+		finding_leave_open(f, "alerts go to %s, which no probe has confirmed: run `kedge notify test %s`",
+				   receiver->name, receiver->name);
 }
 
 static void check_alerting(const struct site_facts *site, struct finding *f)
 {
 	(void)assessment_visit(site, &notification_ops, find_receiver, f);
-	if (f->result != FINDING_PASSED)
+	if (!f->evidence[0])
 		finding_fail(f, "kedge notification create NAME url=URL", "the site has no receiver for warnings");
 	finding_forbid_alert(f, site, "notification-failing");
 }

@@ -33,6 +33,12 @@ static uint64_t revision_of(struct api *api, const char *kind, const char *name)
 	return name[0] && store_resource(api->store, kind, name, &row) ? row.revision : 0;
 }
 
+static uint64_t inputs_of(struct api *api, const struct notification_spec *spec)
+{
+	return revision_of(api, notification_kind.name, spec->name) + revision_of(api, secret_kind.name, spec->secret) +
+	       revision_of(api, secret_kind.name, spec->oauth2.refresh_token);
+}
+
 /* A heartbeat is not checked: its receiver raises the alarm when it stops. */
 static void list(struct api *api, const char *kind, struct standby_objects *all)
 {
@@ -41,9 +47,7 @@ static void list(struct api *api, const char *kind, struct standby_objects *all)
 
 	for (size_t i = 0, n = store_resource_names(api->store, kind, "", names, NOTIFICATIONS_MAX); i < n; i++)
 		if (kind_load(api, &notification_ops, names[i], &spec) && spec.url[0])
-			standby_add(all, names[i],
-				    revision_of(api, kind, names[i]) + revision_of(api, secret_kind.name, spec.secret) +
-					    revision_of(api, secret_kind.name, spec.oauth2.refresh_token));
+			standby_add(all, names[i], inputs_of(api, &spec));
 }
 
 /* ---- trials ---- */
@@ -134,6 +138,22 @@ static void judge(const struct standby_question *q)
 		standby_require_any(q, q->survivors & ~refused);
 	else if (example)
 		standby_refuse(q, example, remark.cause);
+}
+
+struct rehearsal notification_best_probe(struct api *api, const struct notification_spec *spec)
+{
+	struct rehearsal best = {0};
+
+	for (node_id_t node = 1; node <= NODES_MAX; node++) {
+		struct rehearsal r =
+			node_rehearsal(api->node, node, notification_kind.name, spec->name, inputs_of(api, spec));
+
+		if (r.result == REHEARSAL_PASSED && !r.cause[0])
+			return r;
+		if (r.result == REHEARSAL_PASSED || (r.result == REHEARSAL_FAILED && best.result != REHEARSAL_PASSED))
+			best = r;
+	}
+	return best;
 }
 
 const struct standby_check notification_checks[] = {

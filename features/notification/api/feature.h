@@ -26,6 +26,11 @@ static inline struct notification_feature_state *notification_state(struct api *
 	return feature_state(api, notification_feature);
 }
 
+/* ---- checks.c ---- */
+
+/* On the leader: the best result among the hosts' recent probes of a receiver. */
+struct rehearsal notification_best_probe(struct api *api, const struct notification_spec *spec);
+
 /* ---- notifier.c: sends alerts and heartbeats to the outside ---- */
 
 struct notifier *notifier_new(struct api *api);

@@ -8,9 +8,11 @@ import os
 import pathlib
 import re
 import shlex
+import shutil
 import subprocess
 import textwrap
 
+import disks
 import fleets
 import harness
 import key_servers
@@ -18,6 +20,7 @@ import manual
 import stand_in
 import test_audit
 import test_fleet
+import volume_content
 import web
 
 RULES = harness.ROOT + "/deploy/policies/pci-dss.yaml"
@@ -28,7 +31,8 @@ NEEDS_AN_OBJECT = {"inactive-accounts", "idle-timeout", "protected-factors", "lo
 WEAKER = {"require-totp=false": "second-factor", "idle-timeout=16m": "idle-timeout",
           "password-length=11": "password-length", "letters-and-digits=false": "password-length",
           "password-history=3": "password-history", "change-first-password=false": "first-password",
-          "lockout-attempts=11": "lockout", "lockout-duration=29m": "lockout", "inactivity-limit=91d": "inactive-accounts"}
+          "lockout-attempts=11": "lockout", "lockout-duration=29m": "lockout",
+          "inactivity-limit=91d": "inactive-accounts"}
 
 
 def assess(c, *options, node=None):
@@ -46,6 +50,11 @@ def failures_of(site):
 
 def failures(c, node=None):
     return failures_of(assess(c, node=node)[0])
+
+
+def result_of(c, name):
+    found, = (check for check in assess(c)[0]["checks"] if check["id"] == name)
+    return found["result"]
 
 
 def wait_failures(c, wanted, node=None):
@@ -92,6 +101,23 @@ class Checks(harness.ClusterCase):
         c.command(1, "notification", "set", "ops", "severity=critical")
         self.assertIn("alerting", failures(c))
 
+    def test_a_receiver_that_has_never_worked_does_not_count(self):
+        c = self.c
+        c.command(1, "notification", "create", "dead", "url=http://127.0.0.1:%d/" % harness.free_port(1), "delay=24h")
+        self.addCleanup(c.command, 1, "notification", "rm", "dead")
+        self.assertNotEqual(result_of(c, "alerting"), "passed")
+
+    def test_a_second_factor_in_every_rule_is_not_enough(self):
+        """A role grant needs no rule."""
+        c, rest = self.c, self.apply_rules()
+        c.apply(1, json.dumps({"kind": "identity-provider", "name": "corp",
+                               "oidc": {"issuer": "https://127.0.0.1:%d" % harness.free_port(1), "client-id": "kedge"},
+                               "rules": [{"group": "admins", "role": "admin", "conditions": {"mfa": True}}]}))
+        self.addCleanup(c.command, 1, "identity-provider", "rm", "corp")
+        self.assertEqual(set(failures(c)) - rest, {"second-factor"})
+        c.command(1, "identity-provider", "set", "corp", "conditions.mfa=true")
+        self.assertEqual(result_of(c, "second-factor"), "passed")
+
     def test_roles(self):
         for role, status in (("viewer", 403), ("operator", 403), ("auditor", 200), ("admin", 200)):
             response = web.client(self.c, role=role).request("GET", "/v1/compliance/assessment")
@@ -102,9 +128,9 @@ class Checks(harness.ClusterCase):
         for options, result in ((("--expires", "90d"), "passed"), (("--expires", "400d"), "manual"),
                                 (("--expires", "90d", "--renew"), "manual")):
             self.c.command(1, "user", "token", "robot", "--role", "viewer", *options)
-            found, = (check for check in assess(self.c)[0]["checks"] if check["id"] == "token-expiry")
+            found = result_of(self.c, "token-expiry")
             self.c.command(1, "user", "rm", "robot")
-            self.assertEqual(found["result"], result, found)
+            self.assertEqual(found, result, options)
 
     def test_a_password_from_before_the_rules_fails(self):
         c = self.c
@@ -137,7 +163,8 @@ class Guide(harness.ClusterCase):
     def start_syslog(self):
         root, port = self.c.root, harness.free_port(1)
         test_audit.self_signed(root + "/server")
-        pathlib.Path(root, "rsyslog.conf").write_text(test_audit.RSYSLOG.format(root=root, port=port, options=test_audit.TLS))
+        pathlib.Path(root, "rsyslog.conf").write_text(
+            test_audit.RSYSLOG.format(root=root, port=port, options=test_audit.TLS))
         self.syslog = subprocess.Popen(["/usr/sbin/rsyslogd", "-n", "-f", root + "/rsyslog.conf", "-iNONE"],
                                        env={"RSYSLOG_DFLT_LOG_INTERNAL": "1"}, stdout=subprocess.DEVNULL)
         self.addCleanup(self.syslog.wait)
@@ -177,10 +204,24 @@ class Guide(harness.ClusterCase):
         wait_failures(c, ())  # the policy takes a new VM at once
         self.run_block(back_up + report)
         self.assertNotIn("<td>failed", pathlib.Path(c.root, "assessment.html").read_text())
+        self.assertEqual([result_of(c, name) for name in ("alerting", "recent-backups")], ["passed"] * 2)
+
+        drill = c.kedge(1, "backup", "drill", "web", "--console", "never printed", "--detach")
+        c.wait_for(lambda: any(vm["name"].startswith("drill-") for vm in c.status(1)["vms"]), 60, "the drill has a VM")
+        self.assertEqual(failures(c), {})
+        c.command(1, "job", "cancel", drill["id"])
+        c.wait_for(lambda: [vm["name"] for vm in c.status(1)["vms"]] == ["web"], 60, "the drill has ended")
+        self.run_block(back_up)
 
         c.apply(1, "{kind: volume, name: scratch, size: 8MiB, encrypted: false}")
         self.assertIn("scratch", wait_failures(c, {"volumes"})["volumes"]["evidence"])
+        self.assertEqual(result_of(c, "recent-backups"), "manual")
+        volume_content.await_ready(c, "scratch")
+        replica = pathlib.Path(disks.data(c, disks.volume(c, 1, "scratch")["primary"], "scratch")).parent
+        stray = shutil.copytree(replica, replica.with_name("0" * 32))
         c.command(1, "volume", "rm", "scratch")
+        c.wait_for(lambda: result_of(c, "volumes") == "manual", 90, "the files without a volume count", poll=1)
+        shutil.rmtree(stray)
         c.command(1, "backup-policy", "rm", "nightly")
         c.apply(1, c.vm_yaml("db", memory="64MiB", extra="networks: []\ndisks: [{name: root, size: 8MiB}]\n"))
         wait_failures(c, {"backup-targets", "recent-backups", "restore-drills"})
@@ -192,7 +233,8 @@ class Guide(harness.ClusterCase):
 
         away = c.leader()
         c.kill_node(away)
-        for name, check in wait_failures(c, {"forwarding", "recording", "integrity", "retention"}, away % 3 + 1).items():
+        wanted = {"forwarding", "recording", "integrity", "retention", "key-providers"}
+        for name, check in wait_failures(c, wanted, away % 3 + 1).items():
             self.assertTrue(name == "forwarding" or c.node(away).name in check["evidence"], check)
 
 
