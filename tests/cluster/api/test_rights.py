@@ -142,7 +142,8 @@ class Rights(harness.ClusterCase):
         client = self.client(self.issue("otto", "--role", "admin"))
         self.assertIsNone(client.call("token.create", session=11, num=1)[0])
         document = {"kind": "volume", "name": "noted", "size": 4096, "replicas": 1}
-        self.c.wait_for(lambda: client.call("apply", documents=[document], session=12, num=1)[0] is None, 20, "it is made")
+        self.c.wait_for(lambda: client.call("apply", documents=[document], session=12, num=1)[0] is None, 20,
+                        "it is made")
         self.c.command(1, "delete", "volume", "noted")
         told = [e["text"] for e in self.c.kedge(1, "events", "--limit", "500")["events"]]
         self.assertIn("join token created by otto at 127.0.0.1", told)
