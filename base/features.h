@@ -158,6 +158,7 @@
 #define FEATURE_HOLDS         22 /* one actor at a time disturbs a VM, and host updates recur */
 #define FEATURE_REBALANCING   22 /* balancing moves replicas, and VMs return after a drain */
 #define FEATURE_SET_RESERVE   22 /* VM sets stop growing at the failover reserve */
+#define FEATURE_VOLUME_NAMES  22 /* the backups of a volume follow it when it is renamed with its VM */
 #define FEATURE_FIRST_STARTS  22 /* a VM whose node failed before its first start is placed again */
 
 #define FEATURE_ENCRYPT_NEW    22 /* a site encrypts every new volume, and existing VMs can be encrypted */

@@ -7,6 +7,7 @@
 #include "features/snapshots/holders.h"
 #include "features/backup/browse/protocol.h"
 #include "features/backup/plan.h"
+#include "features/backup/repository/repository.h"
 #include "features/second_site/site.h"
 #include "agent/job/job.h"
 
@@ -53,9 +54,19 @@ struct backup_query {
 	bool is_viewer;              /* the caller cannot restore, and leaves some listings to those who can */
 	bool is_rebuild;             /* this cluster's own points count only if @cluster names it */
 	bool with_access;
+	bool is_scheduled;          /* a test that no user has requested */
 	char stack[NAME_BYTES_MAX]; /* of a rebuild: as in struct backup_job */
 	uint64_t index;             /* of the log entry that a probe waits for */
 	usec_t time_max;            /* 0: the default */
+};
+
+/* What this node's last test has measured. Every host takes part in each test. */
+struct target_usage {
+	char name[NAME_BYTES_MAX];
+	uint64_t revision; /* of the target */
+	usec_t measured;   /* cluster time */
+	usec_t expires;    /* boot time */
+	struct repository_space space;
 };
 
 struct backups *backups_open(const struct backups_config *config);
@@ -95,6 +106,16 @@ bool backups_find_set(const struct backups *b, const struct store_repository *ro
 
 /* Why a target has failed the leader's last test, or NULL. */
 const char *backups_target_error(const struct backups *b, const char *target);
+
+/* Slot @i of BACKUP_TARGETS_MAX. NULL: it is free, or its target has been changed or deleted. */
+const struct target_usage *backups_usage_at(const struct backups *b, size_t i);
+const struct target_usage *backups_usage_of(const struct backups *b, const char *target);
+/* [any] NaN: the target cannot tell. */
+float backup_used_share(const struct repository_space *space);
+/* [any] Into an open map. */
+void backup_pack_space(const struct repository_space *space, struct pack *p);
+/* [any] Describe the recycle bin, without a remedy. False: none was found. */
+bool backup_describe_bin(const struct repository_space *space, char ret[BACKUP_TEXT_BYTES_MAX]);
 
 /* Check that the repository of @row may be deleted by the job @id. */
 int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,

@@ -153,7 +153,9 @@ static int check(const struct catalog *c, const struct candidates *all, const ch
 
 	if (gap->code)
 		return err_set(e, PROTO_E_CONFLICT,
-			       "%s; to ignore that, choose with --target, --cluster or a point's ID", gap->text);
+			       "%s; to ignore that, choose another cluster with --cluster, another target with "
+			       "--target, or a point's ID",
+			       gap->text);
 	if (!all->v[0])
 		return not_found(c, at, e);
 	doubt = find_doubt(c, all);

@@ -194,8 +194,9 @@ static int restore_volume(const struct msgpack_object *volume, const struct defi
 	const struct msgpack_object *disks = unpack_key(volume, "disks");
 	struct pack images = {.out = ret_images};
 
-	text_fit(ret->volumes, sizeof ret->volumes, changes->name);
-	if (!changes->name[0])
+	if (changes->name[0])
+		text_fit(ret->volumes, sizeof ret->volumes, changes->name);
+	if (!ret->volumes[0])
 		(void)unpack_str(unpack_key(unpack_at(disks, 0), "volume"), ret->volumes, NAME_BYTES_MAX);
 	pack_map(p);
 	pack_kv_str(p, "kind", "volume");

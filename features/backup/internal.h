@@ -37,6 +37,7 @@ struct target_health {
 	uint64_t revision;
 	node_set_t nodes; /* that were up for the last test */
 	usec_t next;
+	usec_t deadline; /* of the recorded test, which one that began earlier does not replace */
 	char error[BACKUP_TEXT_BYTES_MAX];
 };
 
@@ -54,6 +55,7 @@ struct backups {
 	struct sites *sites; /* NULL until there is a recovery plan */
 	uint64_t plans_checked;
 	struct target_health targets[BACKUP_TARGETS_MAX];
+	struct target_usage usages[BACKUP_TARGETS_MAX];
 	struct {
 		char target[NAME_BYTES_MAX];
 		usec_t until;
@@ -274,7 +276,8 @@ struct definition_changes {
 	uint32_t taken_addresses;                               /* a bit for each NIC that needs a new one */
 };
 
-/* [any] Pack the document for apply, and fill in the VM's part of @ret, whose images are stored in @ret_images. */
+/* [any] Pack the document for apply, and fill in the VM's part of @ret, whose images are stored in @ret_images. A
+ * name in @ret->volumes replaces a volume's name in the point. */
 int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
 		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
 		       struct err *e) KEDGE_MUST_CHECK;

@@ -168,7 +168,7 @@ static bool read_name(struct search *s, struct backup_source *source)
 	if (s->naming_time > NAMING_FOR)
 		return false;
 	s->task->spec.source = *source;
-	if (run(s, &op) == 0 && op.n_points > 0 && name_is_valid(op.points[op.n_points - 1].vm))
+	if (run(s, &op) == 0 && op.n_points > 0 && subject_name_suits(op.points[op.n_points - 1].vm, source->key.uuid))
 		backup_source_rename(source, op.points[op.n_points - 1].vm);
 	operation_close(&op);
 	s->naming_time += clock_boottime() - began;
@@ -180,12 +180,24 @@ static bool read_name(struct search *s, struct backup_source *source)
 	return op.result.outcome != REPOSITORY_WRONG_KEY && op.result.outcome != REPOSITORY_RETRY;
 }
 
+/* A volume is renamed only with its VM, from OLD.DISK to NEW.DISK. */
+static bool may_be_renamed_to(const struct backup_source *source, const char *wanted)
+{
+	const char *disk = strrchr(source->vm, '.'), *wanted_disk = strrchr(wanted, '.');
+
+	if (wanted[0] && !subject_name_suits(wanted, source->key.uuid))
+		return false;
+	if (subject_kind(source->key.uuid) != SUBJECT_VOLUME)
+		return subject_kind(source->key.uuid) == SUBJECT_VM;
+	return disk && (!wanted[0] || (wanted_disk && strcmp(disk, wanted_disk) == 0));
+}
+
 /* The VM that has the name now is known by its UUID, and no other could be meant. A former name stays valid. */
 static void consider(struct search *s, struct backup_source *source, bool *may_read)
 {
 	const char *wanted = s->task->query.vm;
 
-	if (subject_kind(source->key.uuid) == SUBJECT_VM && strcmp(source->cluster, s->found.cluster) != 0) {
+	if (may_be_renamed_to(source, wanted) && strcmp(source->cluster, s->found.cluster) != 0) {
 		if (strcmp(source->key.uuid, s->found.current) == 0)
 			backup_source_rename(source, wanted);
 		else if (*may_read && !s->found.current[0] && strcmp(source->vm, wanted) != 0)
@@ -198,7 +210,7 @@ static void consider(struct search *s, struct backup_source *source, bool *may_r
 static void browse_cluster(struct search *s, const char *target, const char *cluster)
 {
 	struct operation op = {.task = s->task, .request.operation = REPOSITORY_BROWSE, .path = cluster};
-	bool may_read = !strchr(s->task->query.vm, ':');
+	bool may_read = true;
 
 	if (run(s, &op) < 0)
 		warn(s, &op);
@@ -215,7 +227,8 @@ static void browse_cluster(struct search *s, const char *target, const char *clu
 
 static void browse_target(struct search *s, const char *target)
 {
-	struct operation op = {.task = s->task, .request.operation = REPOSITORY_BROWSE, .path = ""};
+	struct operation op = {
+		.task = s->task, .request = {.operation = REPOSITORY_BROWSE, .lists_clusters = true}, .path = ""};
 	const char *wanted = s->task->query.cluster;
 
 	s->task->spec.source = (struct backup_source){.key = repository_key(target, "")};
@@ -226,8 +239,7 @@ static void browse_target(struct search *s, const char *target)
 
 		if (s->task->query.is_rebuild && !wanted[0] && strcmp(cluster, s->found.cluster) == 0)
 			continue;
-		if (name_is_valid(cluster) && strlen(cluster) < UUID_BYTES &&
-		    strncmp(cluster, wanted, strlen(wanted)) == 0)
+		if (strncmp(cluster, wanted, strlen(wanted)) == 0)
 			browse_cluster(s, target, cluster);
 	}
 	operation_close(&op);

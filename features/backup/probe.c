@@ -1,20 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Tests a target from every node. One node keeps a file there while the others look for it, which reveals a directory
- * that is not shared. The leader tests each new or changed target, and repeats that while it fails or is in use. */
+ * that is not shared. It then lists the target as a rebuild would. The leader tests each new or changed target, and
+ * repeats that while it has an alert or is in use. */
 #include "features/backup/internal.h"
+#include "features/planning/planning.h"
+#include "store/backups/verified.h"
 
 #include <errno.h>
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
 #define TEST_EVERY  (3600 * USEC_PER_SEC)
 #define RETRY_AFTER (60 * USEC_PER_SEC)
+#define USAGE_VALID (2 * TEST_EVERY)
+#define OTHERS_FOR  (5 * USEC_PER_SEC) /* to list the directories of other clusters */
+#define BIN_REMEDY  "turn it off on the NAS, then remove or rename its directory"
 
 struct hosts {
 	struct store_node v[NODES_MAX];
 	size_t n;
 	node_set_t up;
 	bool has_newcomer; /* a node that has just joined, and does not know its own name yet */
+};
+
+struct findings {
+	struct repository_space space;
+	struct err other_cluster; /* the first whose directory cannot be listed */
 };
 
 static void load_hosts(const struct backups_config *config, struct hosts *ret)
@@ -37,6 +49,83 @@ static size_t slot_of(const struct backups *b, const char *target)
 	return i;
 }
 
+/* ---- the space ---- */
+
+const struct target_usage *backups_usage_at(const struct backups *b, size_t i)
+{
+	const struct target_usage *usage = &b->usages[i];
+	struct store_resource row;
+
+	return usage->name[0] && store_resource(b->config.store, BACKUP_TARGET_KIND, usage->name, &row) &&
+			       row.revision == usage->revision
+		       ? usage
+		       : NULL;
+}
+
+const struct target_usage *backups_usage_of(const struct backups *b, const char *target)
+{
+	for (size_t i = 0; i < BACKUP_TARGETS_MAX; i++)
+		if (strcmp(b->usages[i].name, target) == 0 && backups_usage_at(b, i))
+			return &b->usages[i];
+	return NULL;
+}
+
+float backup_used_share(const struct repository_space *space)
+{
+	return space->total_bytes ? 1 - (float)space->free_bytes / (float)space->total_bytes : NAN;
+}
+
+bool backup_describe_bin(const struct repository_space *space, char ret[BACKUP_TEXT_BYTES_MAX])
+{
+	(void)snprintf(ret, BACKUP_TEXT_BYTES_MAX,
+		       space->is_bin_unproven
+			       ? "the recycle bin '%s' cannot be checked; if it is on, retention frees no space"
+			       : "the recycle bin '%s' keeps deleted files, so retention frees no space",
+		       space->recycle_bin);
+	return space->recycle_bin[0] != '\0';
+}
+
+void backup_pack_space(const struct repository_space *space, struct pack *p)
+{
+	if (space->total_bytes) {
+		pack_kv_u64(p, "total_bytes", space->total_bytes);
+		pack_kv_u64(p, "free_bytes", space->free_bytes);
+	}
+	pack_kv_str(p, "recycle_bin", space->recycle_bin[0] ? space->recycle_bin : NULL);
+}
+
+static int note_usage_cb(struct task *t, void *arg)
+{
+	const struct target_usage *known = backups_usage_of(t->backups, t->query.target);
+	size_t i = known ? (size_t)(known - t->backups->usages) : 0;
+	const struct repository_result *result = arg;
+	struct store_resource row;
+
+	if (known && known->expires > t->deadline + USAGE_VALID) /* a test that began later has ended first */
+		return 0;
+	while (!known && i < BACKUP_TARGETS_MAX && backups_usage_at(t->backups, i))
+		i++;
+	if (i == BACKUP_TARGETS_MAX || (result->outcome != REPOSITORY_OK && result->outcome != REPOSITORY_FULL) ||
+	    !store_resource(t->backups->config.store, BACKUP_TARGET_KIND, t->query.target, &row) ||
+	    row.revision > t->query.index)
+		return 0;
+	t->backups->usages[i] = (struct target_usage){.revision = row.revision,
+						      .measured = clock_cluster(),
+						      .expires = t->deadline + USAGE_VALID,
+						      .space = result->space};
+	memcpy(t->backups->usages[i].name, t->query.target, NAME_BYTES_MAX);
+	return 0;
+}
+
+/* Closes the probe @op, and passes on @rc. */
+static int end_probe(struct operation *op, int rc)
+{
+	bool has_result = op->is_over;
+
+	operation_close(op);
+	return has_result && task_call(op->task, note_usage_cb, &op->result) < 0 ? -ECANCELED : rc;
+}
+
 /* ---- one test ---- */
 
 static void probe_run(struct task *t)
@@ -50,13 +139,12 @@ static void probe_run(struct task *t)
 	}
 	t->spec.source.key = repository_key(t->query.target, "");
 	text_fit(op.request.previous, sizeof op.request.previous, t->query.at);
-	if (operation_run(&op) == 0) {
+	if (end_probe(&op, operation_run(&op)) == 0) {
 		pack_map(&p);
 		pack_end(&p);
 	} else {
 		t->error.code = PROTO_E_CONFLICT;
 	}
-	operation_close(&op);
 }
 
 static int hosts_cb(struct task *t, void *arg)
@@ -96,7 +184,51 @@ static int ask_others(struct task *t, struct hosts *hosts, const char *token)
 	return 0;
 }
 
-static int test(struct task *t, struct hosts *hosts)
+static int has_points_cb(struct task *t, void *ret)
+{
+	*(bool *)ret = store_target_has_points(t->backups->config.store, t->query.target);
+	return 0;
+}
+
+static int list_cluster(struct task *t, const char *cluster)
+{
+	struct operation op = {.task = t, .request.operation = REPOSITORY_BROWSE, .path = cluster};
+	int rc = operation_run(&op);
+
+	operation_close(&op);
+	return rc;
+}
+
+/* Hundreds of sites may share a target, so only a user's test enters the directories of the others. */
+static int list_as_rebuild(struct task *t, struct findings *found)
+{
+	struct operation op = {
+		.task = t, .request = {.operation = REPOSITORY_BROWSE, .lists_clusters = true}, .path = ""};
+	const char *own = t->backups->config.cluster;
+	usec_t until = clock_boottime() + OTHERS_FOR;
+	bool has_points = false, has_own = false;
+	int rc = task_call(t, has_points_cb, &has_points);
+
+	if (rc == 0)
+		rc = operation_run(&op);
+	for (size_t i = 0; rc == 0 && i < op.n_entries; i++) {
+		if (strcmp(op.entries[i].name, own) == 0) {
+			has_own = true;
+			rc = list_cluster(t, own);
+		} else if (!t->query.is_scheduled && !found->other_cluster.code && clock_boottime() < until &&
+			   list_cluster(t, op.entries[i].name) < 0) {
+			(void)err_set(&found->other_cluster, -EAGAIN,
+				      "a restore on a new cluster will need --cluster %.8s: %s", own, t->error.text);
+		}
+	}
+	operation_close(&op);
+	if (rc == 0 && has_points && !has_own)
+		rc = err_set(&t->error, -ENOENT, "the directory %s is missing; attach the storage that has the backups",
+			     own);
+	return rc < 0 ? err_wrap(&t->error, rc, "a rebuild would find no backups") : 0;
+}
+
+static int test(struct task *t, struct hosts *hosts, struct findings *found)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_PROBE, .path = ""};
 	int rc, others = 0;
@@ -112,7 +244,10 @@ static int test(struct task *t, struct hosts *hosts)
 	}
 	if (rc == 0)
 		rc = operation_finish(&op);
-	operation_close(&op);
+	rc = end_probe(&op, rc);
+	found->space = op.result.space;
+	if (rc == 0 && others == 0)
+		rc = list_as_rebuild(t, found);
 	if (rc == -ECANCELED)
 		(void)err_set(&t->error, rc, "the test timed out");
 	for (size_t i = 0; rc < 0 && i < hosts->n; i++)
@@ -135,8 +270,9 @@ static int record_cb(struct task *t, void *arg)
 	bool has_failed = outcome->rc < 0;
 	struct hosts now;
 
-	if (slot == BACKUP_TARGETS_MAX)
+	if (slot == BACKUP_TARGETS_MAX || health->deadline > t->deadline)
 		return 0;
+	health->deadline = t->deadline;
 	load_hosts(&t->backups->config, &now);
 	if (has_failed && (outcome->asked->has_newcomer || outcome->asked->up & ~(now.up & health->nodes))) {
 		health->nodes = 0;
@@ -147,15 +283,32 @@ static int record_cb(struct task *t, void *arg)
 	return 0;
 }
 
+static void pack_findings(const struct findings *found, struct pack *p)
+{
+	char bin[BACKUP_TEXT_BYTES_MAX], text[sizeof bin + sizeof BIN_REMEDY + 2];
+
+	backup_pack_space(&found->space, p);
+	pack_key(p, "warnings");
+	pack_array(p);
+	if (backup_describe_bin(&found->space, bin)) {
+		(void)snprintf(text, sizeof text, "%s; " BIN_REMEDY, bin);
+		pack_str(p, text);
+	}
+	if (found->other_cluster.code)
+		pack_str(p, found->other_cluster.text);
+	pack_end(p);
+}
+
 static void test_run(struct task *t)
 {
 	struct pack p = {.out = &t->answer};
+	struct findings found = {0};
 	struct hosts hosts;
 	int rc = task_call(t, hosts_cb, &hosts);
 
 	if (rc < 0)
 		return;
-	rc = test(t, &hosts);
+	rc = test(t, &hosts, &found);
 	if (task_call(t, record_cb, &(struct outcome){rc, &hosts}) < 0 || rc < 0) {
 		(void)err_wrap(&t->error, PROTO_E_CONFLICT, "backup-target '%s'", t->query.target);
 		t->error.code = PROTO_E_CONFLICT;
@@ -171,6 +324,7 @@ static void test_run(struct task *t)
 		pack_end(&p);
 	}
 	pack_end(&p);
+	pack_findings(&found, &p);
 	pack_end(&p);
 }
 
@@ -201,6 +355,14 @@ static bool is_used(const struct backups *b, const char *target)
 	return false;
 }
 
+static bool has_alert(const struct backups *b, const struct target_health *health)
+{
+	const struct target_usage *usage = backups_usage_of(b, health->name);
+
+	return health->error[0] ||
+	       (usage && (usage->space.recycle_bin[0] || backup_used_share(&usage->space) >= DISK_LIMIT));
+}
+
 static bool is_being_tested(const struct backups *b, const char *target)
 {
 	for (const struct task *t = b->tasks; t; t = t->next)
@@ -214,7 +376,7 @@ static void consider(struct backups *b, const char *target, usec_t now)
 {
 	size_t slot = slot_of(b, target) < BACKUP_TARGETS_MAX ? slot_of(b, target) : slot_of(b, "");
 	struct target_health *health = b->targets + slot;
-	struct backup_query query = {0};
+	struct backup_query query = {.is_scheduled = true};
 	struct store_resource resource;
 	struct hosts hosts;
 
@@ -224,7 +386,7 @@ static void consider(struct backups *b, const char *target, usec_t now)
 	health->nodes &= hosts.up;
 	if (is_being_tested(b, target))
 		return;
-	if ((now < health->next || !(health->error[0] || is_used(b, target))) &&
+	if ((now < health->next || !(has_alert(b, health) || is_used(b, target))) &&
 	    health->revision == resource.revision && health->nodes == hosts.up)
 		return;
 	text_fit(health->name, sizeof health->name, target);

@@ -122,6 +122,8 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	memcpy(begin.job, t->job.id, sizeof begin.job);
 	if (!unpack_key(point->definition.root, "volume"))
 		memcpy(begin.vm, t->spec.source.vm, sizeof begin.vm);
+	else if (strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0)
+		text_fit(begin.volumes, sizeof begin.volumes, backup_source_new_name(&t->spec.source));
 	pack_array(&p);
 	rc = definition_restore(point->definition.root, changes, &p, &begin, &images, &t->error);
 	pack_end(&p);

@@ -85,6 +85,11 @@ const char *backup_source_directory(const struct backup_source *source)
 	return source->directory[0] ? source->directory : subject_bare_name(source->vm);
 }
 
+const char *backup_source_new_name(const struct backup_source *source)
+{
+	return source->directory[0] && strlen(source->vm) < sizeof source->vm - 1 ? subject_bare_name(source->vm) : "";
+}
+
 struct backup_source backup_source_of(struct store *store, const char *cluster, const struct store_repository *row)
 {
 	struct backup_source source = {.key = row->key};

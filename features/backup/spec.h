@@ -76,6 +76,8 @@ void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH
 bool backup_path_parse(const char *path, struct backup_source *ret);
 /* The name in the path. */
 const char *backup_source_directory(const struct backup_source *source);
+/* The name of a renamed subject, without its prefix. "": it was not renamed, or the name may have been shortened. */
+const char *backup_source_new_name(const struct backup_source *source);
 /* [loop] The repository that @row records for this @cluster. */
 struct backup_source backup_source_of(struct store *store, const char *cluster, const struct store_repository *row);
 /* Give @source the present name of its VM, and keep its path. */

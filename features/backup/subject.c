@@ -56,6 +56,12 @@ const char *subject_bare_name(const char *name)
 	return name + strlen(kinds[kind_of_name(name)].prefix);
 }
 
+bool subject_name_suits(const char *name, const char *uuid)
+{
+	return kind_of_name(name) == subject_kind(uuid) && strlen(name) < NAME_BYTES_MAX &&
+	       name_is_valid(subject_bare_name(name));
+}
+
 const char *subject_noun(const char *name)
 {
 	return kind_of_name(name) == SUBJECT_VM ? "vm " : "";

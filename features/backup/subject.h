@@ -30,6 +30,9 @@ const char *subject_prefix(enum subject_kind kind);
 /* [any] @name without its prefix. */
 const char *subject_bare_name(const char *name);
 
+/* [any] Whether @name is valid for a subject with this ID. */
+bool subject_name_suits(const char *name, const char *uuid);
+
 /* [any] What precedes @name in a sentence. */
 const char *subject_noun(const char *name);
 

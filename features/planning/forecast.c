@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Answers capacity.forecast from the rows of the cluster and of its pools in the history. */
+ * Answers capacity.forecast from the rows of the cluster, its pools and its backup targets in the history. */
 #include "features/planning/internal.h"
 #include "features/planning/trend.h"
 
@@ -9,7 +9,7 @@
 #include <string.h>
 
 #define AHEAD_HOURS_MAX 720
-#define POOLS_SHOWN     16 /* each takes up to 32 KiB of the response */
+#define POOLS_SHOWN     16 /* with backup targets; each takes up to 32 KiB of the response */
 
 struct forecast {
 	struct study study;
@@ -101,18 +101,18 @@ static void pack_resource(struct forecast *f, const char *name, const char *unit
 	pack_end(p);
 }
 
-static void pack_pool(struct forecast *f, const struct pool_outlook *pool)
+static void pack_pool(struct forecast *f, const char *noun, const struct pool_outlook *pool)
 {
 	struct pack *p = &f->study.out;
 	float values[HISTORY_POINTS_MAX] = {0};
-	char name[sizeof "pool " + NAME_BYTES_MAX];
+	char name[sizeof "target " + NAME_BYTES_MAX];
 
 	if (f->n > 0)
-		pools_read_hours(&f->study, pool->name, f->n, values);
-	(void)snprintf(name, sizeof name, "pool %s", pool->name);
+		pools_read_hours(&f->study, pool->key, f->n, values);
+	(void)snprintf(name, sizeof name, "%s %s", noun, pool->name);
 	pack_map(p);
 	pack_kv_str(p, "name", name);
-	pack_kv_str(p, "pool", pool->name);
+	pack_kv_str(p, noun, pool->name);
 	pack_kv_str(p, "unit", "ratio");
 	pack_series(f, values, pool->share, DISK_LIMIT);
 	pack_end(p);
@@ -121,6 +121,7 @@ static void pack_pool(struct forecast *f, const struct pool_outlook *pool)
 static void forecast_run(struct study *s)
 {
 	struct forecast *f = (struct forecast *)s;
+	size_t n_pools = s->pools.len / sizeof(struct pool_outlook);
 
 	pack_map(&s->out);
 	pack_kv_u64(&s->out, "start", f->start_sec);
@@ -131,8 +132,10 @@ static void forecast_run(struct study *s)
 	pack_resource(f, "cpu", "count", CLUSTER_CPU);
 	pack_resource(f, "memory", "bytes", CLUSTER_MEMORY);
 	pack_resource(f, "disk", "ratio", CLUSTER_DISK);
-	for (size_t i = 0; i < s->pools.len / sizeof(struct pool_outlook) && i < POOLS_SHOWN; i++)
-		pack_pool(f, (struct pool_outlook *)s->pools.data + i);
+	for (size_t i = 0; i < n_pools && i < POOLS_SHOWN; i++)
+		pack_pool(f, "pool", (struct pool_outlook *)s->pools.data + i);
+	for (size_t i = 0; i < s->targets.len / sizeof(struct pool_outlook) && n_pools + i < POOLS_SHOWN; i++)
+		pack_pool(f, "target", (struct pool_outlook *)s->targets.data + i);
 	pack_end(&s->out);
 	pack_end(&s->out);
 }

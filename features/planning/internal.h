@@ -12,8 +12,6 @@
 /* The series of the history row "cluster/". The order is part of the file format. */
 enum { CLUSTER_CPU, CLUSTER_CPU_LIMIT, CLUSTER_MEMORY, CLUSTER_MEMORY_LIMIT, CLUSTER_DISK, CLUSTER_DISK_LIMIT };
 
-#define DISK_LIMIT 0.9f
-
 struct prediction {
 	uint64_t key, hour; /* in the history, and when it was made */
 	float cpus;         /* NaN: none */
@@ -49,7 +47,8 @@ struct planning {
 	node_set_t overheating; /* a copy of @hot */
 	struct buf budgets;     /* struct budget_status each */
 	struct buf published;   /* a copy of @owners */
-	struct buf published_pools;
+	struct buf published_pools, published_targets;
+	void (*list_targets)(struct api *api, struct buf *ret);
 	struct filling published_filling;
 
 	/* [worker] */
@@ -62,6 +61,7 @@ struct planning {
 	usec_t observed_at, next_save, next_repair;
 	uint64_t sized_hour;
 	struct buf pools;       /* struct pool_outlook each, as of @pools_hour */
+	struct buf targets;     /* likewise */
 	struct filling filling; /* likewise */
 	uint64_t pools_hour;
 };
@@ -82,6 +82,7 @@ struct study {
 	uint64_t now_sec;
 	bool records_downtime; /* otherwise no time counts towards availability */
 	struct buf pools;      /* struct pool_outlook each, by name */
+	struct buf targets;    /* the same for backup targets, in any order */
 	struct pack out;
 	struct err error;
 
@@ -124,13 +125,13 @@ float load_of_default_pool(const struct study *s);
 
 /* ---- pools.c ---- */
 
-/* Fill in study.pools: first on the [loop], then on the [worker]. */
+/* Fill in study.pools and study.targets: first on the [loop], then on the [worker]. */
 void pools_take(struct study *s);
 void pools_complete(struct study *s);
 /* [worker] Append their rows for the history, and update their outlooks. */
 void pools_observe(struct study *s, struct buf *rows);
 /* [worker] The last @n complete hours, from this node's history. */
-void pools_read_hours(const struct study *s, const char *name, size_t n, float *ret);
+void pools_read_hours(const struct study *s, uint64_t key, size_t n, float *ret);
 
 /* ---- usage.c ---- */
 

@@ -85,8 +85,9 @@ static void tick_done(struct study *s)
 	if (s->error.code == 0) {
 		p->overheating = t->overheating;
 		p->published_filling = t->filling;
-		p->published.len = p->published_pools.len = 0;
+		p->published.len = p->published_pools.len = p->published_targets.len = 0;
 		buf_append(&p->published_pools, s->pools.data, s->pools.len);
+		buf_append(&p->published_targets, s->targets.data, s->targets.len);
 		buf_append(&p->published, t->owners.data, t->owners.len);
 		buf_append(&s->m->sampler.extra_rows, t->rows.rows, t->rows.n * sizeof *t->rows.rows);
 	}
@@ -190,7 +191,9 @@ void planning_free(struct planning *p)
 	buf_free(&p->budgets);
 	buf_free(&p->published);
 	buf_free(&p->published_pools);
+	buf_free(&p->published_targets);
 	buf_free(&p->pools);
+	buf_free(&p->targets);
 	buf_free(&p->owners);
 	free(p->ledger.open.table.rows);
 	free(p);

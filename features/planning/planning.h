@@ -8,6 +8,7 @@
 
 #define USAGE_DAYS_MAX 400
 
+struct api;
 struct metrics;
 struct request;
 
@@ -43,15 +44,23 @@ struct budget_status {
 const struct budget_status *planning_budget(const struct metrics *m, size_t i);
 
 #define FILLING_HOURS (21 * 24)
+#define DISK_LIMIT    0.9f
 
+/* Of a storage pool, or of a backup target. */
 struct pool_outlook {
 	char name[NAME_BYTES_MAX];
+	uint64_t key;        /* in the history */
 	float share;         /* that is used, on its fullest node */
 	float full_in_hours; /* NaN: not within FILLING_HOURS, or this node is not the leader */
 };
 
 /* NULL past the last. There are none without a named pool. */
 const struct pool_outlook *planning_pool(const struct metrics *m, size_t i);
+
+/* @list appends a struct pool_outlook for each backup target whose use is known. It is called for every sample. */
+void planning_watch_targets(struct metrics *m, void (*list)(struct api *api, struct buf *ret));
+/* As full_in_hours. */
+float planning_target_full_in(const struct metrics *m, const char *name);
 
 /* What is expected to reach its limit within FILLING_HOURS. Nothing, unless this node is the leader. */
 struct filling {

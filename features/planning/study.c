@@ -46,6 +46,7 @@ static void done(struct task *t)
 	view_free(&s->view);
 	buf_free(&s->specs);
 	buf_free(&s->pools);
+	buf_free(&s->targets);
 	buf_free(&s->result);
 	free(s);
 }

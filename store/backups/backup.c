@@ -4,6 +4,7 @@
 #include "store/internal.h"
 #include "store/backups/backup_watch.h"
 #include "store/backups/verified.h"
+#include "store/vms/rename.h"
 
 #include <string.h>
 
@@ -271,6 +272,8 @@ void store_apply_backup_claim(struct store *s, const struct command_backup_claim
 	row.gen = c->gen;
 	row.attempted = s->wall;
 	put_row(s, &row);
+	if (exists)
+		store_rename_catch_up(s, &row, c->vm);
 	sql_write(&s->q,
 		  "UPDATE repositories SET project=coalesce((SELECT r.project FROM vms v JOIN resources r"
 		  " ON r.kind='vm' AND r.name=v.name WHERE v.uuid=?2), (SELECT r.project FROM volumes v"

@@ -78,6 +78,42 @@ static void rename_resource(struct store *s, const char *kind, const char *name,
 	store_event_add(s, kind, to, "renamed from %s by %s", name, s->actor);
 }
 
+/* As in rename_backups(). A path has no prefix. */
+static void rename_volume_backups(struct store *s, const struct store_volume *v, const char *to)
+{
+	char subject[NAME_BYTES_MAX], uuid[UUID_BYTES];
+
+	site_volume_member(to, subject);
+	site_volume_uuid(s, v, uuid);
+	sql_write(&s->q,
+		  "UPDATE repositories SET vm=?, version=?, directory=iif(directory<>'', directory, substr(vm, ?))"
+		  " WHERE uuid=? AND target<>?",
+		  "suuss", subject, s->entry.index, (uint64_t)sizeof SITE_VOLUME, uuid, BUILTIN_TARGET);
+}
+
+void store_rename_catch_up(struct store *s, const struct store_repository *row, const char *claimed)
+{
+	char subject[NAME_BYTES_MAX], id[VOLUME_NAME_ID];
+	struct store_volume v;
+
+	if (s->level < FEATURE_VOLUME_NAMES || strcmp(row->vm, claimed) == 0 ||
+	    strncmp(row->key.uuid, BACKUP_VOLUME_ID, strlen(BACKUP_VOLUME_ID)) != 0)
+		return;
+	site_volume_id(s, row->key.uuid, id);
+	if (!store_volume_by_id(s, id, &v))
+		return;
+	site_volume_member(v.name, subject);
+	if (strcmp(subject, claimed) == 0)
+		rename_volume_backups(s, &v, v.name);
+}
+
+static void rename_volume(struct store *s, const struct store_volume *v, const char *to)
+{
+	if (s->level >= FEATURE_VOLUME_NAMES)
+		rename_volume_backups(s, v, to);
+	rename_resource(s, "volume", v->name, to);
+}
+
 static void rename_volumes(struct store *s, const struct command_vm_rename *c, struct store_result *r)
 {
 	char ids[VM_DISKS_MAX][VOLUME_NAME_ID], to[NAME_BYTES_MAX];
@@ -92,7 +128,7 @@ static void rename_volumes(struct store *s, const struct command_vm_rename *c, s
 		else if (sql_run(&s->q, "UPDATE volumes SET name=? WHERE id=?", "ss", to, v.id) < 0)
 			store_refuse(r, PROTO_E_EXISTS, "volume '%s' already exists", to);
 		else
-			rename_resource(s, "volume", v.name, to);
+			rename_volume(s, &v, to);
 	}
 }
 
@@ -170,19 +206,6 @@ void store_apply_vm_rename(struct store *s, const struct command_vm_rename *c, s
 	rename_backups(s, c, vm.spec.uuid);
 	rename_resource(s, "vm", c->name, c->to);
 	store_touch_all(s); /* the hook sees only the former keys */
-}
-
-/* As in rename_backups(). A path has no prefix. */
-static void rename_volume_backups(struct store *s, const struct store_volume *v, const char *to)
-{
-	char subject[NAME_BYTES_MAX], uuid[UUID_BYTES];
-
-	site_volume_member(to, subject);
-	site_volume_uuid(s, v, uuid);
-	sql_write(&s->q,
-		  "UPDATE repositories SET vm=?, version=?, directory=iif(directory<>'', directory, substr(vm, ?))"
-		  " WHERE uuid=? AND target<>?",
-		  "suuss", subject, s->entry.index, (uint64_t)sizeof SITE_VOLUME, uuid, BUILTIN_TARGET);
 }
 
 void store_apply_volume_rename(struct store *s, const struct command_volume_rename *c, struct store_result *r)

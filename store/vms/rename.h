@@ -5,6 +5,8 @@
 
 #include "store/store.h"
 
+struct store_repository;
+
 enum { COMMAND_VM_RENAME = 155, COMMAND_RESOURCE_EDIT, COMMAND_VOLUME_RENAME = 159 };
 
 /* Every row that names the VM follows, and its volumes NAME.DISK become TO.DISK. Specs are not interpreted. */
@@ -36,6 +38,8 @@ void store_repository_directory(struct store *s, const struct repository_key *ke
 
 /* For store_apply() only. */
 void store_rename_migrate(struct store *s);
+/* Give @row the name in a claim, if an earlier level has renamed its volume without it. */
+void store_rename_catch_up(struct store *s, const struct store_repository *row, const char *claimed);
 void store_apply_vm_rename(struct store *s, const struct command_vm_rename *c, struct store_result *r);
 void store_apply_volume_rename(struct store *s, const struct command_volume_rename *c, struct store_result *r);
 void store_apply_resource_edit(struct store *s, const struct command_resource_edit *c, struct store_result *r);

@@ -37,7 +37,7 @@ MESSAGES = {
                     hourly=0, daily=0, weekly=0, monthly=0, yearly=0, within_sec=0, accept_loss=False, read_percent=0,
                     bytes_per_sec=0, quota_bytes=0, repack_bytes=0, patience_sec=0, wants_shadows=False, held_before=0,
                     wants_digests=False, reads_changes=False, deltas_before=0, shares_link=False, reader="",
-                    first_slice=0),
+                    first_slice=0, lists_clusters=False),
     "location": dict(target=0, url="", path="", region="", account="", secret="", password="", ca=b"", proxy="",
                      no_proxy=""),
     "ready": dict(has_base=False, is_unprotected=False, takes_shadows=False),
@@ -52,7 +52,8 @@ MESSAGES = {
                    changes=b""),
     "answer": dict(committed=False),
     "result": dict(outcome=0, error="", point="", done=0, sent=0, received=0, freed_bytes=0, forgotten=0, more=False,
-                   is_untouched=False, lost_bytes=0, has_damage=False, slices=0),
+                   is_untouched=False, lost_bytes=0, has_damage=False, slices=0, total_bytes=0, free_bytes=0,
+                   recycle_bin="", is_bin_unproven=False),
 }
 
 

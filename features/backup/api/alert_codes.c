@@ -59,9 +59,23 @@ const struct alert_type backup_alerts[] = {
 	[ALERT_BACKUP_TARGET_FAILING] = {
 		.code = "backup-target-failing", .severity = ALERT_WARNING,
 		.cause = "A node cannot write, read or list a target, or does not see the files of "
-			 "another node. The test is repeated every minute.",
+			 "another node; or the target is full, or lacks this cluster's backups. The test is repeated every minute.",
 		.remedy = "correct the cause, then check with `kedge backup-target test NAME`",
 		.resolved = "no longer fails its test",
+	},
+	[ALERT_BACKUP_TARGET_FILLING] = {
+		.code = "backup-target-filling", .severity = ALERT_WARNING,
+		.cause = "The target's [storage](../guides/backups.md#free-space) is 90% full, or is expected to be within 21 days.",
+		.remedy = "enlarge it, or free space there, first in its recycle bin and its own snapshots; then run "
+			  "`kedge backup-target test NAME`",
+		.resolved = "has enough free space again",
+	},
+	[ALERT_BACKUP_TARGET_RECYCLING] = {
+		.code = "backup-target-recycling", .severity = ALERT_WARNING,
+		.cause = "The share has a [recycle bin](nas.md#recycle-bins) that keeps deleted files, or one that cannot be "
+			 "checked. A shorter retention would lose points, and free no space.",
+		.remedy = "turn the recycle bin off on the NAS, remove or rename its directory, then run `kedge backup-target test NAME`",
+		.resolved = "no longer has a recycle bin",
 	},
 	[ALERT_BACKUP_POLICY_UNMATCHED] = {
 		.code = "backup-policy-unmatched", .severity = ALERT_WARNING,

@@ -219,6 +219,7 @@ void backup_health_find_alerts(struct trouble_list *l)
 			(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_TARGET_FAILING], targets[i],
 					  "backup target %s: %s", targets[i],
 					  backups_target_error(backups, targets[i]));
+	target_usage_find_alerts(l);
 	for (size_t i = 0; i < plan->n_policies; i++)
 		find_unmatched(l, &plan->policies[i], plan->labels_match & 1u << i);
 	find_at_risk(l, plan);

@@ -240,11 +240,12 @@ static int name_foreign(struct api *api, const struct msgpack_object *params, st
 	size_t n;
 	const struct store_vm *vms = node_vms(api->node, &n);
 
-	if (strcmp(source->cluster, api->cluster) == 0 || subject_kind(source->key.uuid) != SUBJECT_VM ||
+	if (strcmp(source->cluster, api->cluster) == 0 || subject_kind(source->key.uuid) > SUBJECT_VOLUME ||
 	    store_level(api->store) < FEATURE_RENAME)
 		return 0;
-	if (backup_read_name(params, "vm", name, sizeof name, e) < 0)
-		return e->code;
+	if (unpack_key(params, "vm") &&
+	    !(unpack_str(unpack_key(params, "vm"), name, sizeof name) && subject_name_suits(name, source->key.uuid)))
+		return err_set(e, PROTO_E_INVALID, "invalid vm: expected the name that backup.points returns");
 	for (size_t i = 0; i < n && authorize(api->caller, VERB_WRITE, "vm", NULL); i++)
 		if (strcmp(vms[i].spec.uuid, source->key.uuid) == 0)
 			memcpy(name, vms[i].spec.name, sizeof name);

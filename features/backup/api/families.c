@@ -30,6 +30,8 @@ enum {
 	M_backup_last_drill_timestamp_seconds,
 	M_backup_last_drill_duration_seconds,
 	M_backup_drill_goal_seconds,
+	M_backup_target_bytes,
+	M_backup_target_free_bytes,
 	M_restore_absent_bytes
 };
 
@@ -92,6 +94,12 @@ const struct metric backup_metrics[] = {
 	[M_backup_drill_goal_seconds] = {"kedge_backup_drill_goal_seconds", "gauge",
 					 "The time that a drill should not exceed.", .labels = {"vm", "target"},
 					 .object_kind = "vm"},
+	[M_backup_target_bytes] =
+		{"kedge_backup_target_bytes", "gauge",
+		 "The capacity of the target's storage. Absent for S3 and Azure, and two hours after the last test.",
+		 .labels = {"target"}},
+	[M_backup_target_free_bytes] = {"kedge_backup_target_free_bytes", "gauge", "Its free space. Absent likewise.",
+					.labels = {"target"}},
 	[M_restore_absent_bytes] = {"kedge_restore_absent_bytes", "gauge",
 				    "What an instant restore has yet to fetch; absent for other volumes.",
 				    .labels = {"volume"}, .object_kind = "volume"},
@@ -201,6 +209,8 @@ void backup_collect(struct api *api, struct buf *out)
 	for (size_t i = 0; i < n_vms; i++)
 		put_standby(api, out, vms[i].spec.name);
 	put_members(api, out);
+	target_usage_collect(api, out, &backup_metrics[M_backup_target_bytes],
+			     &backup_metrics[M_backup_target_free_bytes]);
 	restoring_collect(api, out, &backup_metrics[M_restore_absent_bytes]);
 	free(rows);
 }

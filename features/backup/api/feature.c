@@ -9,6 +9,7 @@
 #include "features/backup/backup.h"
 #include "features/metrics/api/feature.h"
 #include "features/metrics/runs.h"
+#include "features/planning/planning.h"
 #include "volume/engine/engine.h"
 
 #include <fcntl.h>
@@ -144,6 +145,7 @@ static void open_feature(struct api *api)
 		.api = api};
 
 	backup_state(api)->backups = backups_open(&config);
+	planning_watch_targets(metrics_state(api)->metrics, target_usage_list);
 }
 
 static void close_feature(struct api *api)

@@ -19,6 +19,8 @@ enum {
 	ALERT_BACKUP_UNUSUAL,
 	ALERT_BACKUP_AT_RISK,
 	ALERT_BACKUP_TARGET_FAILING,
+	ALERT_BACKUP_TARGET_FILLING,
+	ALERT_BACKUP_TARGET_RECYCLING,
 	ALERT_BACKUP_POLICY_UNMATCHED,
 	ALERT_BACKUP_ORPHANED,
 	ALERT_BACKUP_PRUNE_FAILING,
@@ -44,6 +46,12 @@ void backup_collect(struct api *api, struct buf *out);
 /* restoring.c */
 void restoring_find_alerts(struct trouble_list *l);
 void restoring_collect(struct api *api, struct buf *out, const struct metric *absent);
+
+/* target_usage.c */
+void target_usage_list(struct api *api, struct buf *ret); /* for planning_watch_targets() */
+void target_usage_pack(struct api *api, const char *target, struct pack *p);
+void target_usage_find_alerts(struct trouble_list *l);
+void target_usage_collect(struct api *api, struct buf *out, const struct metric *total, const struct metric *available);
 
 static inline struct backup_feature_state *backup_state(struct api *api)
 {

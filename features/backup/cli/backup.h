@@ -31,10 +31,14 @@ int command_snapshot_rm(const struct args *args, struct err *e);
 int command_snapshot_rollback(const struct args *args, struct err *e);
 int command_vm_clone(const struct args *args, struct err *e);
 
-/* backup_show.c */
-int command_backup_ls(const struct args *args, struct err *e);
+/* backup_target.c */
 int command_backup_key(const struct args *args, struct err *e);
 int command_backup_target_test(const struct args *args, struct err *e);
+void backup_print_spaces(const struct args *args);
+void backup_print_warnings(const struct msgpack_object *result);
+
+/* backup_show.c */
+int command_backup_ls(const struct args *args, struct err *e);
 int command_snapshot_ls(const struct args *args, struct err *e);
 
 /* Call backup.points with --target and --cluster. @vm and @at may be NULL. */

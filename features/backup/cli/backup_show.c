@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Lists backups and snapshots, tests a target, and prints its key. */
+ * Lists backups and snapshots. */
 #include "features/backup/cli/backup.h"
 #include "features/backup/kinds/skipped_disks.h"
 
@@ -18,18 +18,12 @@
 int backup_ask_points(const struct args *args, const char *vm, const char *at, struct rpc_answer *ret, struct err *e)
 {
 	char utc[TIME_BYTES];
-	const struct msgpack_object *warnings;
 	int rc = ask_call(args, ASK_READ, "backup.points",
 			  ARGS(ARG_STR("name", vm), ARG_STR("at", time_in_utc(at, utc)),
 			       ARG_STR("target", option_value(args, "--target")), ARG_STR("cluster", args->cluster)),
 			  ret, e);
 
-	warnings = unpack_key(ret->result, "warnings");
-	for (size_t i = 0; i < unpack_count(warnings); i++) {
-		char text[sizeof e->text];
-
-		print_warning("%s", text_copy(unpack_at(warnings, i), text, sizeof text));
-	}
+	backup_print_warnings(ret->result);
 	return rc;
 }
 
@@ -202,8 +196,10 @@ static int list_summary(const struct args *args, struct err *e)
 		}
 		table_print(&t, "");
 	}
-	if (rc > 0 && isatty(STDOUT_FILENO))
+	if (rc > 0 && isatty(STDOUT_FILENO)) {
+		backup_print_spaces(args);
 		print_unprotected(args, rows);
+	}
 	rpc_free(&answer);
 	return rc < 0 ? rc : 0;
 }
@@ -317,6 +313,15 @@ static void print_points(const struct msgpack_object *points, const struct msgpa
 	}
 }
 
+/* A node without a quorum may have missed the first point. */
+static int refuse_outdated(const char *what, struct err *e)
+{
+	return err_set(
+		e, PROTO_E_NO_LEADER,
+		"this node knows of no %s, but may have missed some; ask a node that has a quorum (kedge status)",
+		what);
+}
+
 /* A name without a repository is a mistake, unless such a VM or volume exists. */
 static int list_points(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
 {
@@ -327,6 +332,8 @@ static int list_points(const struct args *args, const char *name, struct rpc_ans
 
 	if (rc < 0 || !name || unpack_count(unpack_key(ret->result, "repositories")) > 0)
 		return rc;
+	if (flag_of(ret->result, "outdated"))
+		return refuse_outdated("backups or snapshots with that name", e);
 	is_volume = strncmp(name, VOLUME_PREFIX, strlen(VOLUME_PREFIX)) == 0;
 	if (!is_volume && strchr(name, ':'))
 		return 0;
@@ -367,6 +374,7 @@ int command_backup_ls(const struct args *args, struct err *e)
 	return rc;
 }
 
+/* Returns 1 if the node's state may be out of date. */
 static int pack_snapshots_of(const struct args *args, const char *name, struct pack *p, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -376,6 +384,8 @@ static int pack_snapshots_of(const struct args *args, const char *name, struct p
 	for (size_t i = 0; (point = unpack_at(unpack_key(answer.result, "points"), i)); i++)
 		if (unpack_is_str(unpack_key(point, "snapshot")) || unpack_key(point, "holders"))
 			pack_copy(p, point);
+	if (rc == 0)
+		rc = flag_of(answer.result, "outdated");
 	rpc_free(&answer);
 	return rc;
 }
@@ -393,7 +403,7 @@ static int pack_all_snapshots(const struct args *args, struct pack *p, struct er
 	rpc_free(&answer);
 	if (rc == 0)
 		rc = ask_call(args, ASK_READ, "backup.list", NULL, &answer, e);
-	for (size_t i = 0; rc == 0 && (row = unpack_at(unpack_key(answer.result, "backups"), i)); i++) {
+	for (size_t i = 0; rc >= 0 && (row = unpack_at(unpack_key(answer.result, "backups"), i)); i++) {
 		if (json_object_get(listed, text_of(row, "vm", name, sizeof name)) || number_of(row, "points") == 0 ||
 		    (wanted && strcmp(text_of(row, "target", target, sizeof target), wanted) != 0))
 			continue;
@@ -467,8 +477,12 @@ int command_snapshot_ls(const struct args *args, struct err *e)
 	pack_array(&p);
 	rc = args->n_words ? pack_snapshots_of(args, args->words[0], &p, e) : pack_all_snapshots(args, &p, e);
 	pack_end(&p);
+	if (rc > 0)
+		pack_kv_bool(&p, "outdated", true);
 	pack_end(&p);
 	CHECK(unpack_open(&u, packed.data, packed.len) == 0);
+	if (rc > 0)
+		rc = unpack_count(unpack_key(u.root, "snapshots")) > 0 ? 0 : refuse_outdated("snapshots", e);
 	if (rc == 0 && args->json)
 		print_json(u.root, 0);
 	else if (rc == 0 && unpack_count(unpack_key(u.root, "snapshots")) == 0)
@@ -477,40 +491,5 @@ int command_snapshot_ls(const struct args *args, struct err *e)
 		print_snapshots(unpack_key(u.root, "snapshots"), args->n_words == 0);
 	unpack_free(&u);
 	buf_free(&packed);
-	return rc;
-}
-
-/* ---- targets ---- */
-
-int command_backup_target_test(const struct args *args, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	int rc = ask_and_maybe_print(args, "backup-target.test", &answer, e);
-	const struct msgpack_object *nodes = unpack_key(answer.result, "nodes");
-	char name[NAME_BYTES_MAX];
-
-	for (size_t i = 0; rc > 0 && i < unpack_count(nodes); i++)
-		(void)printf("node %s: %s\n", text_of(unpack_at(nodes, i), "node", name, sizeof name),
-			     flag_of(unpack_at(nodes, i), "tested") ? "ok" : "not tested: down, or not upgraded");
-	rpc_free(&answer);
-	return rc < 0 ? rc : 0;
-}
-
-int command_backup_key(const struct args *args, struct err *e)
-{
-	struct rpc_answer answer = {0};
-	char key[BACKUP_KEY_BYTES_MAX];
-	int rc;
-
-	if (strcmp(args->words[0], "export") != 0)
-		return err_set(e, PROTO_E_INVALID, "usage: kedge backup key export TARGET");
-	rc = ask_call(args, ASK_CHANGE, "backup.export_key", ARGS(ARG_STR("name", args->words[1])), &answer, e);
-	if (rc == 0 && args->json)
-		print_json(answer.result, 0);
-	else if (rc == 0)
-		(void)printf("%s\n", text_of(answer.result, "key", key, sizeof key));
-	rpc_free(&answer);
-	if (rc == 0 && fflush(stdout) != 0)
-		return err_set(e, PROTO_E_INVALID, "the key could not be written; export it again");
 	return rc;
 }

@@ -127,8 +127,10 @@ static const struct command backup_commands[] = {
 	 "as its password.",
 	 "", 2, command_backup_key},
 	{"backup-target test", "NAME", "check a backup target from every node",
-	 "Each node that is up writes, reads, lists and deletes a file, and must see the file of another node.", "", 1,
-	 command_backup_target_test},
+	 "Each node that is up writes, reads, lists and deletes a file, and must see the file of another node.\n"
+	 "The target is then listed as a rebuild would list it. One that is full fails, and a recycle bin causes a\n"
+	 "warning. A terminal also shows the free space.",
+	 "", 1, command_backup_target_test},
 	{"restore",
 	 "VM[@POINT] [--as NAME] [--network NAME|none] [--target NAME] [--cluster ID] [--encrypt|--decrypt] "
 	 "[--instant] [--ignore-policies] [--detach]",

@@ -41,7 +41,7 @@ static void begin_object(struct store *store, const struct resource_key *key, st
 }
 
 /* The former name of a renamed VM or volume, for each target that stores its backups under it. The row of a volume that
- * was renamed with its VM still has that name. */
+ * was renamed below FEATURE_VOLUME_NAMES may still have that name. */
 static void pack_directories(struct store *store, char (*targets)[NAME_BYTES_MAX], size_t n, const char *name,
 			     const char *uuid, struct pack *p)
 {

@@ -77,10 +77,12 @@ int show_run(struct repository *r, struct err *e)
 
 static void entry_cb(void *ctx, const char *name, uint64_t bytes)
 {
+	const struct target *t = ctx;
 	struct repository_entry entry;
 
-	(void)ctx;
 	(void)bytes;
+	if (t->lists_clusters && !repository_is_cluster(name))
+		return;
 	if (name[0] && name[0] != '.' && !text_mistake(name) &&
 	    (size_t)snprintf(entry.name, sizeof entry.name, "%s", name) < sizeof entry.name)
 		supervisor_send(&repository_entry_type, &entry, -1);
@@ -88,7 +90,8 @@ static void entry_cb(void *ctx, const char *name, uint64_t bytes)
 
 int browse_run(struct repository *r, struct err *e)
 {
-	return r->target.driver->list(&r->target, NULL, entry_cb, NULL, e);
+	r->target.lists_clusters = r->request.lists_clusters;
+	return r->target.driver->list(&r->target, NULL, entry_cb, &r->target, e);
 }
 
 static int find_other_probe(struct repository *r, struct buf *seen, struct err *e)
@@ -124,7 +127,7 @@ static int probe_listing(struct repository *r, const struct id *first, struct er
 	return rc < 0 ? rc : removed;
 }
 
-static int probe_writable(struct repository *r, struct err *e)
+static int probe_writable(struct repository *r, struct target_name *ret_deleted, struct err *e)
 {
 	struct buf content = {0}, seen = {0};
 	struct id id;
@@ -147,9 +150,33 @@ static int probe_writable(struct repository *r, struct err *e)
 		rc = find_other_probe(r, &seen, e);
 	if (rc == 0 && r->request.point[0])
 		rc = inputs_receive((struct repository_ready){0}, &(struct inputs){0}, e);
-	removed = target_remove(&r->target, target_name("locks", &id).text, rc == 0 ? e : NULL);
+	*ret_deleted = target_name("locks", &id);
+	removed = target_remove(&r->target, ret_deleted->text, rc == 0 ? e : NULL);
 	buf_free(&seen);
 	return rc < 0 ? rc : removed;
+}
+
+/* A small file still fits where backups are refused. @deleted is NULL if not even that did. */
+static int probe_space(struct repository *r, const char *deleted, struct err *e)
+{
+	const struct target_driver *driver = r->target.driver;
+	struct repository_space *found = &r->result.space;
+	struct target_space space = {0};
+
+	if (driver->measure)
+		driver->measure(&r->target, &space);
+	found->total_bytes = space.total_bytes;
+	found->free_bytes = space.available_bytes;
+	if (driver->find_bin)
+		driver->find_bin(&r->target, deleted, found);
+	if (deleted && target_pack_fits(TARGET_PACK_BYTES, &space))
+		return 0;
+	if (found->recycle_bin[0])
+		return err_set(e, -ENOSPC, "%s is too full for backups; empty its recycle bin '%s', and turn that off",
+			       r->location.url, found->recycle_bin);
+	if (space.total_bytes == 0) /* the server's error stands */
+		return -ENOSPC;
+	return err_set(e, -ENOSPC, "%s is too full for backups; free space there, or enlarge it", r->location.url);
 }
 
 int find_run(struct repository *r, struct err *e)
@@ -165,10 +192,13 @@ int find_run(struct repository *r, struct err *e)
 
 int probe_run(struct repository *r, struct err *e)
 {
+	struct target_name deleted;
 	int rc;
 
-	if (!r->location.as_of)
-		return probe_writable(r, e);
+	if (!r->location.as_of) {
+		rc = probe_writable(r, &deleted, e);
+		return rc == 0 || rc == -ENOSPC ? probe_space(r, rc == 0 ? deleted.text : NULL, e) : rc;
+	}
 	rc = browse_run(r, e);
 	return rc < 0 || !r->request.point[0] ? rc
 					      : inputs_receive((struct repository_ready){0}, &(struct inputs){0}, e);

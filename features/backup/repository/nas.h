@@ -6,7 +6,7 @@
 #ifndef KEDGE_REPOSITORY_NAS_H
 #define KEDGE_REPOSITORY_NAS_H
 
-#include "features/backup/repository/protocol.h"
+#include "features/backup/repository/target.h"
 
 #include <limits.h>
 #include <sys/types.h>
@@ -23,10 +23,6 @@ struct nas_entry {
 	char name[NAME_MAX + 1];
 	uint64_t bytes;
 	bool is_directory;
-};
-
-struct nas_space {
-	uint64_t total_bytes, used_bytes, available_bytes;
 };
 
 struct nas_connection;
@@ -49,12 +45,16 @@ struct nas_client {
 	int (*mkdir)(struct nas_connection *c, const char *path);
 	int (*rmdir)(struct nas_connection *c, const char *path);
 	int (*list)(struct nas_connection *c, const char *path, struct buf *ret); /* appends struct nas_entry */
-	int (*space)(struct nas_connection *c, struct nas_space *ret);
+	int (*space)(struct nas_connection *c, struct target_space *ret);
 
 	size_t step_bytes;        /* the most to read or write in one call */
 	const char *write_remedy; /* for a denied change */
 };
 
 extern const struct nas_client nas_nfs_client, nas_smb_client;
+
+/* nas_bin.c: target_driver.find_bin, on a connection of its own. @deleted is a path, or NULL. */
+void nas_find_bin(const struct nas_client *client, const struct nas_address *address, const char *deleted,
+		  struct repository_space *ret);
 
 #endif

@@ -234,14 +234,13 @@ static int list_directory(struct nas_connection *c, const char *path, struct buf
 	return rc;
 }
 
-static int measure_space(struct nas_connection *c, struct nas_space *ret)
+static int measure_space(struct nas_connection *c, struct target_space *ret)
 {
 	struct nfs_statvfs_64 fs;
 	int rc = status(c, nfs_statvfs64(c->nfs, "/", &fs));
 
 	if (rc == 0)
-		*ret = (struct nas_space){fs.f_blocks * fs.f_frsize, (fs.f_blocks - fs.f_bfree) * fs.f_frsize,
-					  fs.f_bavail * fs.f_frsize};
+		*ret = target_space_of(fs.f_blocks, fs.f_bfree, fs.f_bavail, fs.f_frsize);
 	return rc;
 }
 

@@ -312,8 +312,9 @@ static int list_directory(struct nas_connection *c, const char *path, struct buf
 	return leave(c, smb.getFunctionClosedir(x)(x, directory) == 0);
 }
 
-/* A block has f_bsize bytes for each of its f_frsize sectors. */
-static int measure_space(struct nas_connection *c, struct nas_space *ret)
+/* A block has f_bsize bytes for each of its f_frsize sectors. The total and f_bavail are those of the user's quota, but
+ * f_bfree is the volume's. */
+static int measure_space(struct nas_connection *c, struct target_space *ret)
 {
 	SMBCCTX *x = enter(c);
 	struct statvfs fs = {0};
@@ -321,7 +322,7 @@ static int measure_space(struct nas_connection *c, struct nas_space *ret)
 	uint64_t block = (uint64_t)fs.f_bsize * (fs.f_frsize ? fs.f_frsize : 1);
 
 	if (rc == 0)
-		*ret = (struct nas_space){fs.f_blocks * block, (fs.f_blocks - fs.f_bfree) * block, fs.f_bfree * block};
+		*ret = target_space_of(fs.f_blocks, fs.f_bavail, fs.f_bavail, block);
 	return rc;
 }
 

@@ -16,7 +16,7 @@ TYPE(repository_request, REPOSITORY_REQUEST, F(U32, operation), F(STR, cache), F
      F(U32, keep.daily), F(U32, keep.weekly), F(U32, keep.monthly), F(U32, keep.yearly), F(U64, keep.within_sec),
      F(BOOL, accept_loss), F(U32, read_percent), F(U64, bytes_per_sec), F(U64, quota_bytes), F(U64, repack_bytes),
      F(U32, patience_sec), F(BOOL, wants_shadows), F(U64, held_before), F(BOOL, wants_digests), F(BOOL, reads_changes),
-     F(U64, deltas_before), F(BOOL, shares_link), F(STR, reader), F(U32, first_slice));
+     F(U64, deltas_before), F(BOOL, shares_link), F(STR, reader), F(U32, first_slice), F(BOOL, lists_clusters));
 #undef T
 
 #define T struct repository_location
@@ -78,8 +78,19 @@ TYPE(repository_answer, REPOSITORY_ANSWER, F(BOOL, committed));
 #define T struct repository_result
 TYPE(repository_result, REPOSITORY_RESULT, F(U32, outcome), F(STR, error), F(STR, point), F(U64, done), F(U64, sent),
      F(U64, received), F(U64, freed_bytes), F(U32, forgotten), F(BOOL, more), F(BOOL, is_untouched), F(U64, lost_bytes),
-     F(BOOL, has_damage), F(U32, slices));
+     F(BOOL, has_damage), F(U32, slices), F(U64, space.total_bytes), F(U64, space.free_bytes),
+     F(STR, space.recycle_bin), F(BOOL, space.is_bin_unproven));
 #undef T
+
+bool repository_is_cluster(const char *name)
+{
+	static const char pattern[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+	size_t n = 0;
+
+	while (pattern[n] && name[n] && strchr(pattern[n] == '-' ? "-" : "0123456789abcdef", name[n]))
+		n++;
+	return !pattern[n] && !name[n];
+}
 
 uint32_t repository_chunk_bytes(uint64_t disk_bytes)
 {

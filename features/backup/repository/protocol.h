@@ -54,7 +54,7 @@ enum repository_operation {
 	REPOSITORY_VERIFY,  /* checks all points and reads `read_percent` of the packs; sends each point */
 	REPOSITORY_EXPORT,  /* serves the disks of `point` by name over NBD, read-only, on the socket of `start` */
 	/* These need no repository and no password. */
-	REPOSITORY_PROBE,  /* writes, lists, reads and deletes a file below `path` */
+	REPOSITORY_PROBE,  /* writes, lists, reads and deletes a file below `path`, and measures the space */
 	REPOSITORY_BROWSE, /* sends an entry for each directory directly below `path` */
 	/* Only for REPOSITORY_COPIES. */
 	REPOSITORY_MIRROR, /* as the owner: fences the copies, and gives each the files of the others */
@@ -118,6 +118,7 @@ struct repository_request {
 	bool shares_link;       /* with deltas, which many requests at a time would crowd out */
 	char reader[NAME_BYTES_MAX]; /* this cluster, if the repository is another's: its lock names it (B11) */
 	uint32_t first_slice;        /* VERIFY: of the REPOSITORY_SLICES, into which packs are divided by their names */
+	bool lists_clusters; /* BROWSE: directories that are not named like a cluster's ID are not even opened */
 };
 
 enum repository_target {
@@ -323,6 +324,13 @@ enum repository_outcome {
 	REPOSITORY_NO_COPY,    /* a holder certainly lacks its copy of a built-in repository */
 };
 
+/* What a probe has learned, even one that found the target full. */
+struct repository_space {
+	uint64_t total_bytes, free_bytes; /* a total of 0: the target cannot tell */
+	char recycle_bin[NAME_BYTES_MAX]; /* a directory at the top of the share that keeps deleted files, or "" */
+	bool is_bin_unproven;             /* it cannot be read, or no file could be deleted to try it */
+};
+
 struct repository_result {
 	uint32_t outcome;
 	char error[480];                 /* one line with the cause and the remedy */
@@ -330,11 +338,12 @@ struct repository_result {
 	uint64_t done, sent, received;   /* bytes */
 	uint64_t freed_bytes;
 	uint32_t forgotten;
-	bool more;           /* COLLECT: repack_bytes was reached */
-	bool is_untouched;   /* RESTORE: it failed before its first write. False does not prove a write */
-	uint64_t lost_bytes; /* BACKUP: of the new point */
-	bool has_damage;     /* a copy is damaged, even if the operation has succeeded with another */
-	uint32_t slices;     /* VERIFY: how many were read, from `first_slice` on and wrapping around */
+	bool more;                     /* COLLECT: repack_bytes was reached */
+	bool is_untouched;             /* RESTORE: it failed before its first write. False does not prove a write */
+	uint64_t lost_bytes;           /* BACKUP: of the new point */
+	bool has_damage;               /* a copy is damaged, even if the operation has succeeded with another */
+	uint32_t slices;               /* VERIFY: how many were read, from `first_slice` on and wrapping around */
+	struct repository_space space; /* PROBE */
 };
 
 enum repository_message {
@@ -360,6 +369,8 @@ extern const struct message_type repository_request_type, repository_location_ty
 	repository_progress_type, repository_commit_type, repository_answer_type, repository_result_type,
 	repository_copy_type, repository_step_type;
 
+/* [any] Whether a directory is named like the ID of a cluster. */
+bool repository_is_cluster(const char *name);
 /* [any] The chunk size of a disk. A disk that grows into another size needs a full backup. */
 uint32_t repository_chunk_bytes(uint64_t disk_bytes);
 /* [any] The size of @disk, or 0 if @delta has no such disk. */

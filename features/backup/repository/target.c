@@ -43,9 +43,18 @@ int target_open(struct target *t, const struct repository_location *location, us
 	return err_set(e, -EINVAL, "unknown target type %u: upgrade this node", location->target);
 }
 
-bool target_pack_fits(size_t bytes, uint64_t used_bytes, uint64_t available_bytes)
+struct target_space target_space_of(uint64_t blocks, uint64_t free_blocks, uint64_t available_blocks,
+				    uint64_t block_bytes)
 {
-	return available_bytes >= bytes + RESERVE_BYTES + used_bytes / RESERVE_SHARE;
+	return (struct target_space){blocks * block_bytes,
+				     (free_blocks < blocks ? blocks - free_blocks : 0) * block_bytes,
+				     (available_blocks < blocks ? available_blocks : blocks) * block_bytes};
+}
+
+bool target_pack_fits(size_t bytes, const struct target_space *space)
+{
+	return space->total_bytes == 0 ||
+	       space->available_bytes >= bytes + RESERVE_BYTES + space->used_bytes / RESERVE_SHARE;
 }
 
 struct target_name target_name(const char *directory, const struct id *id)

@@ -11,12 +11,18 @@
 /* Files belong to this user on every node, which a shared file system requires. NFS also maps root to it. */
 #define TARGET_USER           65534
 #define TARGET_FILE_BYTES_MAX (256u << 20)
-#define TARGET_REQUESTS_MAX   32 /* in flight */
+#define TARGET_REQUESTS_MAX   32          /* in flight */
+#define TARGET_PACK_BYTES     (16u << 20) /* the usual size of a pack with data */
 
 struct target;
 
 /* @name is a path below the listed directory. */
 typedef void (*target_found)(void *ctx, const char *name, uint64_t bytes);
+
+/* A total of 0 is unknown. */
+struct target_space {
+	uint64_t total_bytes, used_bytes, available_bytes;
+};
 
 struct target_driver {
 	int (*put)(struct target *t, const char *name, const struct buf *content, struct err *e);
@@ -24,6 +30,10 @@ struct target_driver {
 	int (*remove)(struct target *t, const char *name, struct err *e);
 	/* With a NULL @directory: the directories directly below the target's path. */
 	int (*list)(struct target *t, const char *directory, target_found found, void *ctx, struct err *e);
+	/* The rest may be NULL. One attempt each, which changes @ret only if it finds something. */
+	void (*measure)(struct target *t, struct target_space *ret);
+	/* Look for the file that has just been @deleted, or with NULL for any recycle bin. */
+	void (*find_bin)(struct target *t, const char *deleted, struct repository_space *ret);
 };
 
 struct target {
@@ -35,6 +45,7 @@ struct target {
 	struct buf versions;       /* with as_of: struct target_version, by name */
 	bool has_versions;
 	bool has_short_pages; /* one file each */
+	bool lists_clusters;  /* as in struct repository_request */
 };
 
 /* [main] Needs root for a directory. @creates: create the location's path if it is missing. */
@@ -45,8 +56,12 @@ int target_directory_open(struct target *t, bool creates, struct err *e) KEDGE_M
 int target_nas_open(struct target *t, bool creates, struct err *e) KEDGE_MUST_CHECK;
 int target_http_open(struct target *t, struct err *e) KEDGE_MUST_CHECK;
 
+/* From the fields of statvfs(). Under a quota, a server may report more free space than it has in total. */
+struct target_space target_space_of(uint64_t blocks, uint64_t free_blocks, uint64_t available_blocks,
+				    uint64_t block_bytes);
+
 /* Packs leave space for the index files that a collection must write before it can delete anything. */
-bool target_pack_fits(size_t bytes, uint64_t used_bytes, uint64_t available_bytes);
+bool target_pack_fits(size_t bytes, const struct target_space *space);
 
 struct target_name {
 	char text[112]; /* also holds the directory of a repository */

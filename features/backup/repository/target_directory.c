@@ -88,7 +88,7 @@ static int fail(const struct target *t, const char *verb, const char *name, int 
 		code = -ENOENT;
 	} else if (error == ENOSPC || error == EDQUOT) {
 		code = -ENOSPC;
-		remedy = "; free space there or shorten the retention";
+		remedy = "; free space there, or enlarge it";
 	} else if (error == EROFS) {
 		code = -EACCES;
 		remedy = "; mount it writable";
@@ -156,13 +156,21 @@ static int write_file(int at, const char *name, const struct buf *content)
 	return close(fd) < 0 && !error ? errno : error;
 }
 
-static bool has_space(const struct target *t, const char *name, size_t bytes)
+static void measure(struct target *t, struct target_space *ret)
 {
 	struct statvfs fs;
 
-	return strncmp(name, "data/", 5) != 0 || fstatvfs(t->directory, &fs) < 0 || fs.f_blocks == 0 ||
-	       target_pack_fits(bytes, (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize,
-				(uint64_t)fs.f_bavail * fs.f_frsize);
+	if (fstatvfs(t->directory, &fs) == 0)
+		*ret = target_space_of(fs.f_blocks, fs.f_bfree, fs.f_bavail, fs.f_frsize);
+}
+
+static bool has_space(struct target *t, const char *name, size_t bytes)
+{
+	struct target_space space = {0};
+
+	if (strncmp(name, "data/", 5) == 0)
+		measure(t, &space);
+	return target_pack_fits(bytes, &space);
 }
 
 static int put_file(struct target *t, const char *name, const struct buf *content, struct err *e)
@@ -261,7 +269,7 @@ static int remove_file(struct target *t, const char *name, struct err *e)
 struct walk {
 	target_found found;
 	void *ctx;
-	bool wants_directories;
+	bool wants_directories, wants_clusters;
 };
 
 static int walk_directory(const struct walk *w, int fd, const char *prefix);
@@ -300,7 +308,7 @@ static int walk_directory(const struct walk *w, int fd, const char *prefix)
 			error = errno;
 			break;
 		}
-		if (entry->d_name[0] != '.')
+		if (w->wants_clusters ? repository_is_cluster(entry->d_name) : entry->d_name[0] != '.')
 			error = walk_entry(w, fd, prefix, entry->d_name);
 	}
 	(void)closedir(directory);
@@ -314,12 +322,12 @@ static int list_files(struct target *t, const char *directory, target_found foun
 
 	progress.activity++;
 	if (t->directory >= 0)
-		error = walk_directory(&(struct walk){found, ctx, !directory},
+		error = walk_directory(&(struct walk){found, ctx, !directory, t->lists_clusters},
 				       openat(t->directory, name, OPEN_DIRECTORY), "");
 	return error ? fail(t, "list", name, error, e) : 0;
 }
 
-static const struct target_driver driver = {put_file, get_file, remove_file, list_files};
+static const struct target_driver driver = {put_file, get_file, remove_file, list_files, .measure = measure};
 
 /* Replaces @fd by its subdirectory @name. Only root can pass the directories above a repository. */
 static int descend(int *fd, const char *name, bool creates, bool is_last)

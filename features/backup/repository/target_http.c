@@ -300,8 +300,8 @@ static const struct {
 	int rc;
 	const char *remedy;
 } refusals[] = {
-	{0, "Quota", -ENOSPC, "; raise the quota or shorten the retention"},
-	{507, "", -ENOSPC, "; free space there or shorten the retention"},
+	{0, "Quota", -ENOSPC, "; raise the quota"},
+	{507, "", -ENOSPC, "; free space there, or enlarge it"},
 	{0, "RequestTimeTooSkewed", -EIO, "; correct this node's clock"},
 	{400, "RequestTimeout", -EAGAIN, ""},
 	{400, "IncompleteBody", -EAGAIN, ""},
@@ -531,7 +531,7 @@ int target_get_version(struct target *t, const struct target_version *version, u
 	return perform(q, e);
 }
 
-static const struct target_driver driver = {put_object, get_object, remove_object, list_objects};
+static const struct target_driver driver = {put_object, get_object, remove_object, .list = list_objects};
 
 int target_http_open(struct target *t, struct err *e)
 {

@@ -90,10 +90,12 @@ static int explain(const struct target *t, const char *verb, const char *name, i
 		remedy = "; check the NAS and the network";
 	} else if (rc == -ENOSPC || rc == -EDQUOT) {
 		code = -ENOSPC;
-		remedy = "; free space there or shorten the retention";
+		remedy = "; free space there, and check for a recycle bin";
 	} else if (rc == -EROFS || rc == -EACCES || rc == -EPERM) {
 		code = -EACCES;
 		remedy = rc == -EROFS ? "; make the share writable" : nas.client->write_remedy;
+		if (strcmp(verb, "list") == 0)
+			remedy = "; make it readable";
 	}
 	return err_set(e, code, "cannot %s %s%s: %s%s", verb, t->location->url, path_of(t, name).text, strerror(-rc),
 		       remedy);
@@ -132,7 +134,7 @@ static int begin(struct target *t, const char *name, struct attempt *ret, struct
 	struct err result = {0};
 	uint64_t outages;
 
-	*ret = (struct attempt){.step_bytes = FIRST_STEP};
+	*ret = (struct attempt){.target = t, .step_bytes = FIRST_STEP};
 	(void)pthread_mutex_lock(&nas.mutex);
 	for (outages = nas.outages; is_shared && nas.n_shared == SHARED_MAX && outages == nas.outages;)
 		(void)pthread_cond_wait(&nas.freed, &nas.mutex);
@@ -243,7 +245,7 @@ static int commit_names(struct attempt *a)
 
 static int check_space(const struct attempt *a, const char *name, size_t bytes)
 {
-	struct nas_space space;
+	struct target_space space;
 	int rc;
 
 	if (strncmp(name, "data/", 5) != 0)
@@ -251,7 +253,7 @@ static int check_space(const struct attempt *a, const char *name, size_t bytes)
 	rc = nas.client->space(a->connection, &space);
 	if (rc < 0)
 		return rc;
-	return space.total_bytes == 0 || target_pack_fits(bytes, space.used_bytes, space.available_bytes) ? 0 : -ENOSPC;
+	return target_pack_fits(bytes, &space) ? 0 : -ENOSPC;
 }
 
 /* libsmbclient reconnects between two calls, perhaps to a server that has lost the new name. */
@@ -345,7 +347,7 @@ static int has_files(const struct attempt *a, const char *path, unsigned depth, 
 		rc = found ? found : rc;
 	}
 	buf_free(&entries);
-	if (rc == -EACCES) /* a NAS has private directories, such as #recycle */
+	if (rc == -EACCES || rc == -EPERM) /* it may be another cluster's */
 		return 1;
 	return rc == -ENOENT ? 0 : rc;
 }
@@ -380,6 +382,8 @@ static int read_directory(struct target *t, const char *name, struct buf *ret, s
 	for (size_t i = 0; !name[0] && rc >= 0 && i < COUNT(struct nas_entry, ret); i++) {
 		struct nas_entry *entry = ITEMS(struct nas_entry, ret) + i;
 
+		if (t->lists_clusters && !repository_is_cluster(entry->name))
+			entry->is_directory = false;
 		rc = entry->is_directory ? has_files(&a, join(path.text, entry->name).text, DEPTH_MAX, false) : 0;
 		entry->is_directory = rc > 0;
 	}
@@ -413,6 +417,22 @@ static int walk(struct target *t, const char *directory, const char *below, targ
 static int list_files(struct target *t, const char *directory, target_found found, void *ctx, struct err *e)
 {
 	return walk(t, directory ? directory : "", "", found, ctx, e);
+}
+
+static void measure(struct target *t, struct target_space *ret)
+{
+	struct attempt a;
+
+	if (begin(t, "", &a, &(struct err){0}) < 0)
+		return;
+	(void)end(&a, "measure", "", nas.client->space(a.connection, ret), NULL);
+}
+
+static void find_bin(struct target *t, const char *deleted, struct repository_space *ret)
+{
+	const struct path path = path_of(t, deleted ? deleted : "");
+
+	nas_find_bin(nas.client, &nas.address, deleted ? path.text : NULL, ret);
 }
 
 static bool decode_path(const char *text, char ret[PATH_BYTES_MAX])
@@ -454,7 +474,7 @@ static bool parse_url(const char *url, struct nas_address *ret)
 
 int target_nas_open(struct target *t, bool creates, struct err *e)
 {
-	static const struct target_driver driver = {put_file, get_file, remove_file, list_files};
+	static const struct target_driver driver = {put_file, get_file, remove_file, list_files, measure, find_bin};
 
 	t->driver = &driver;
 	nas.client = t->location->target == REPOSITORY_NFS ? &nas_nfs_client : &nas_smb_client;

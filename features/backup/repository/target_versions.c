@@ -118,4 +118,4 @@ static int refuse_put(struct target *t, const char *name, const struct buf *cont
 	return refuse_change(t, name, e);
 }
 
-const struct target_driver target_versions_driver = {refuse_put, get_version, refuse_change, list_versions};
+const struct target_driver target_versions_driver = {refuse_put, get_version, refuse_change, .list = list_versions};

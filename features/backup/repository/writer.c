@@ -6,7 +6,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define DATA_PACK_BYTES (16u << 20)
 #define TREE_PACK_BYTES (4u << 20) /* readers fetch these whole */
 #define PACK_BLOBS_MAX  8192
 #define HEADER_BYTES    (512u << 10) /* enough for that many blobs */
@@ -112,7 +111,7 @@ static int start_upload(struct writer *w, struct pack_file *pack, struct err *e)
 int writer_add_sealed(struct writer *w, struct blob b, const uint8_t *sealed, struct err *e)
 {
 	struct pack_file *pack = &w->open[b.is_tree];
-	size_t limit = (b.is_tree ? TREE_PACK_BYTES : DATA_PACK_BYTES) - HEADER_BYTES;
+	size_t limit = (b.is_tree ? TREE_PACK_BYTES : TARGET_PACK_BYTES) - HEADER_BYTES;
 
 	if (pack->row && (pack->content.len + b.length > limit || COUNT(struct blob, &pack->blobs) == PACK_BLOBS_MAX)) {
 		int rc = start_upload(w, pack, e);

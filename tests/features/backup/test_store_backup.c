@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Backups in the store: a deposed owner or attempt changes nothing, and no VM starts on half-restored disks. */
 #include "tests/unit/store/store_help.h"
+#include "store/vms/rename.h"
 #include "store/volumes/rewinds.h"
 
 #include <setjmp.h>
@@ -139,9 +140,43 @@ static void only_a_restored_copy_is_marked(void **state)
 	assert_int_not_equal(store_volume_copied_at(store_of(state), OTHER), 0);
 }
 
+/* Returns the row afterwards. */
+static struct store_repository claim(void **state, const struct repository_key *key, const char *name)
+{
+	struct command_backup_claim c = {.key = *key, .node = 1};
+	struct store_repository row;
+
+	(void)store_repository(store_of(state), key, &row);
+	text_fit(c.vm, sizeof c.vm, name);
+	c.version = row.version;
+	c.gen = row.gen + 1;
+	assert_int_equal(apply(*state, &command_backup_claim_type, &c), 0);
+	assert_true(store_repository(store_of(state), key, &row));
+	return row;
+}
+
+static void a_claim_renames_what_an_earlier_level_has_left(void **state)
+{
+	const struct repository_key key = repository_key("nas", BACKUP_VOLUME_ID VOLUME);
+	char directory[NAME_BYTES_MAX];
+
+	for (uint32_t level = FEATURE_BACKUP + 1; level < FEATURE_VOLUME_NAMES; level++)
+		ACCEPT(level, .level = level);
+	ACCEPT(job_update, .id = "j", .action = JOB_CANCEL);
+	(void)claim(state, &key, "volume:web.root");
+	ACCEPT(vm_rename, .name = "web", .to = "shop");
+	assert_string_equal(claim(state, &key, "volume:shop.root").vm, "volume:web.root");
+	ACCEPT(level, .level = FEATURE_VOLUME_NAMES);
+	assert_string_equal(claim(state, &key, "volume:outdated.root").vm, "volume:web.root");
+	assert_string_equal(claim(state, &key, "volume:shop.root").vm, "volume:shop.root");
+	store_repository_directory(store_of(state), &key, directory);
+	assert_string_equal(directory, "web.root");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(a_claim_renames_what_an_earlier_level_has_left, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_a_restored_copy_is_marked, setup, teardown),
 		cmocka_unit_test_setup_teardown(only_the_owner_commits, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_rollback_locks_the_disks_until_one_succeeds, setup, teardown),

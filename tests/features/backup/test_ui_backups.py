@@ -173,6 +173,7 @@ class Backups(test_ui.UiCase):
         self.assertEqual(b.texts("main td button, main .card > header > .actions > button"), ["Refresh"])
         b.go("backup-targets")
         b.shows("nas directory", "table")
+        b.shows("iB of ", "table")
         self.assertEqual(b.texts("main td button, main .button"), [])
 
     def test_problems_markup_and_phone(self):

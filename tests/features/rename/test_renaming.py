@@ -140,6 +140,34 @@ class Renaming(test_backups.StoppedVms):
             self.assertEqual((sorted(vms), vms["second"]), (["new", "second"], before))
             self.assertIn("new.data", [volume["name"] for volume in new.kedge(1, "volume", "ls")["volumes"]])
 
+    def test_the_backups_of_a_volume_follow_it(self) -> None:
+        c, both = self.c, [disk(name, replicas=1) for name in ("root", "data")]
+
+        def define(vm: str, n: int) -> None:
+            c.apply(1, text_of(stand_ins.vm(vm, run=False, disks=both[:n])))
+
+        def volumes(cluster: Any) -> set[str]:
+            return {v["name"] for v in cluster.kedge(1, "volume", "ls")["volumes"]}
+        define("lathe", 2)
+        define("lathe", 1)
+        self.run_kedge("backup", "run", "volume:lathe.data", "--target", "nas")
+        (first,) = self.points("volume:lathe.data")
+        define("lathe", 2)
+        self.run_kedge("vm", "rename", "lathe", "mill")
+        self.assertEqual(self.summary("volume:mill.data")["repository"], first["repository"])
+        self.assertNotIn("volume:lathe.data", self.run_kedge("backup", "ls"))
+        define("mill", 1)
+        self.run_kedge("backup", "run", "volume:mill.data", "--target", "nas")
+        self.assertEqual([p["repository"] for p in self.points("volume:mill.data")], [first["repository"]] * 2)
+        self.run_kedge("volume", "rm", "mill.data", "--yes")
+        c.wait_for(lambda: "mill.data" not in volumes(c), 60, "it is deleted")
+        with harness.NoGuests(1, name="other") as other:
+            test_rebuild.wait_ready(other)
+            other.apply(1, test_backups.target_yaml("nas", self.nas, f"key: {self.key}\n"))
+            for cluster in other, c:
+                cluster.command(1, "restore", "volume:mill.data@" + first["id"], timeout=300)
+                self.assertEqual(volumes(cluster) & {"lathe.data", "mill.data"}, {"mill.data"})
+
     def test_projects_and_roles(self) -> None:
         c = self.c
         c.apply(1, text_of({"kind": "project", "name": "shop"}, stopped("mine", project="shop"),

@@ -2,6 +2,7 @@
  * Server operations for backup targets, and the life of their keys. */
 #include "agent/api/apply/apply.h"
 #include "agent/api/objects/effects.h"
+#include "agent/api/objects/readiness.h"
 #include "agent/api/kinds.h"
 #include "base/codec.h"
 #include "features/backup/api/feature.h"
@@ -79,7 +80,16 @@ static void status(struct api *api, const char *name, struct pack *p)
 	pack_map(p);
 	pack_kv_bool(p, "key_saved", !store_target_key_is_unsaved(api->store, name));
 	pack_kv_str(p, "problem", backups_target_error(backup_state(api)->backups, name));
+	target_usage_pack(api, name, p);
 	pack_end(p);
+}
+
+static void readiness(struct api *api, const char *name, struct readiness *ret)
+{
+	const char *error = backups_target_error(backup_state(api)->backups, name);
+
+	if (error)
+		readiness_fail(ret, NEEDS_OTHERS, "%s", error);
 }
 
 /* The store refuses these too, but a dry run does not reach it. */
@@ -103,4 +113,5 @@ const struct kind_ops backup_target_ops = {
 	.accompany = warn_of_restores,
 	.check_delete = check_delete,
 	.status = status,
+	.readiness = readiness,
 };

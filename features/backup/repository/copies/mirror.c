@@ -441,7 +441,7 @@ static int equalize(const struct repository *r, struct err *e)
 
 /* ---- as a whole ---- */
 
-static const struct target_driver driver = {put_file, get_file, remove_file, list_files};
+static const struct target_driver driver = {put_file, get_file, remove_file, .list = list_files};
 
 static int receive_copy(const struct repository *r, int reserve, struct err *e)
 {

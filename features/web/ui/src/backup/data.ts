@@ -34,6 +34,7 @@ export interface Repository { vm: string; target: string; cluster: string; repos
 export interface Point extends Repository {
   id: string; time: string; snapshot: string | null; frozen: boolean; freeze_failed: boolean; bytes: number; added_bytes: number;
   lost_bytes?: number;
+  renamed?: boolean;
   skipped_disks?: string[];
   holders?: { node: string; available: boolean }[];
 }

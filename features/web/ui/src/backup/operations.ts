@@ -191,7 +191,7 @@ export function restoreVolume(point: Point): void {
     text: () => h('p', {}, `A volume is created from ${describe(point)}.`),
     fields: () => ({ name: { description: 'of the new volume; if blank, its former name' }, volumes: VOLUMES }),
     submit: ({ name, volumes }) =>
-      runJob(`Restore of ${point.vm}`, 'backup.restore', { ...addressOf(point), as: name, encrypted: encryptedOf(volumes) }),
+      runJob(`Restore of ${point.vm}`, 'backup.restore', { ...addressOf(point), ...point.renamed && { vm: point.vm }, as: name, encrypted: encryptedOf(volumes) }),
   });
 }
 
@@ -320,9 +320,10 @@ export function destroy({ vm, target, repository, points }: Backups): void {
 
 /** Resolves to a message for the user. */
 export async function testTarget(name: string): Promise<string> {
-  const { nodes } = await rpc<{ nodes: { node: string; tested: boolean }[] }>('backup-target.test', { name });
+  const { nodes, warnings = [] } = await rpc<{ nodes: { node: string; tested: boolean }[]; warnings?: string[] }>('backup-target.test', { name });
   const names = (tested: boolean): string => nodes.filter(row => row.tested === tested).map(row => row.node).join(', ');
-  return `The target ${name} passed the test on ${names(true)}.${names(false) && ` It was not tested on ${names(false)}.`}`;
+  return `The target ${name} passed the test on ${names(true)}.${names(false) && ` It was not tested on ${names(false)}.`}`
+    + warnings.map(text => ` Warning: ${text}.`).join('');
 }
 
 export function keyAdvice(): Child {

@@ -22,7 +22,7 @@ import { objectPage, resourceTable } from './resources';
 
 const RECENT_JOBS = 3;
 /** The table shows the alerts of single VMs. */
-const GENERAL_ALERTS = ['backup-key-not-exported', 'backup-target-failing', 'backup-policy-unmatched'];
+const GENERAL_ALERTS = ['backup-key-not-exported', 'backup-target-failing', 'backup-target-filling', 'backup-target-recycling', 'backup-policy-unmatched'];
 
 function frame(section: string, lead: string, actions: Child): Child {
   return heading({ title: title(section), lead, actions });
@@ -82,6 +82,14 @@ function keyButton(target: string): Child {
   return hasRole('admin') && changeButton('Download key', () => downloadKey(target), { 'aria-label': `Download key of ${target}` });
 }
 
+/** S3 and Azure do not report their space. */
+function freeSpace({ status }: Resource): Child {
+  const hours = status.limit_in_hours;
+  return !!status.total_bytes && [`${bytes(Number(status.free_bytes))} of ${bytes(Number(status.total_bytes))}`,
+    typeof hours === 'number' && h('small.detail', {}, `90% full in ${count(Math.round(hours / 24), 'day')}`),
+    !!status.recycle_bin && h('small.detail', {}, `recycle bin: ${status.recycle_bin}`)];
+}
+
 export function targetsPage(kind: Kind): Page {
   const stored = ({ name }: Resource): number => sum((backups().data ?? []).filter(row => row.target === name), row => row.stored_bytes);
   const location = ({ spec }: Resource): string => [spec.path ?? spec.url, spec.prefix].filter(Boolean).join('/');
@@ -89,6 +97,7 @@ export function targetsPage(kind: Kind): Page {
     { title: 'Type', cell: row => String(row.spec.type), value: row => String(row.spec.type), class: 'wide' },
     { title: 'Location', cell: location, value: location, class: 'text wide' },
     { title: 'Stored', cell: row => bytes(stored(row)), value: stored, class: 'number wide' },
+    { title: 'Free', cell: row => freeSpace(row) || soft('unknown'), value: row => Number(row.status.free_bytes ?? 0), class: 'number' },
     { title: 'Key', cell: row => row.status.key_saved ? badge('good', 'exported') : badge('warn', 'not exported') },
     { title: '', cell: row => h('div.actions', {}, testButton(row.name), keyButton(row.name)), class: 'number' },
   ];
@@ -99,7 +108,8 @@ export function targetsPage(kind: Kind): Page {
 }
 
 export function targetPage(kind: Kind, name: string, tab: string): Page {
-  return objectPage(kind, name, tab, () => keyButton(name));
+  return objectPage(kind, name, tab, () => keyButton(name),
+    target => ({ free_bytes: freeSpace(target), total_bytes: false, limit_in_hours: false }));
 }
 
 function selection({ spec }: Resource): string {

@@ -4,7 +4,7 @@ import { canWrite } from '../actions';
 import { rpc } from '../api';
 import { ask } from '../dialog';
 import { Child, h } from '../dom';
-import { count, percent } from '../format';
+import { capitalize, count, percent } from '../format';
 import { Frame, outlines, plot, scaleOf, timeTicks } from '../plot';
 import { query } from '../query';
 import { Page } from '../route';
@@ -14,7 +14,7 @@ import { badge, card, changeButton, copyButton, empty, facts, heading, link, loa
 
 interface Outlook { expected: number[]; low: number[]; high: number[]; limit_in_hours: number | null }
 interface Resource {
-  name: string; pool?: string; unit: string; limit: number | null; history: (number | null)[]; history_hours: number; forecast: Outlook | null;
+  name: string; unit: string; limit: number | null; history: (number | null)[]; history_hours: number; forecast: Outlook | null;
 }
 interface Forecast { start: number; step_sec: number; history_hours_min: number; resources: Resource[] }
 interface NodeLoad { name: string; load: number; overheating: boolean; spare: boolean; replicas: number; overloaded_because: string | null }
@@ -45,14 +45,14 @@ function figure(title: string, remark: string, frame: Omit<Frame, 'label'>, ...s
   return h('figure.chart', { key: title }, h('figcaption', {}, h('b', {}, title), soft(remark)), plot({ ...frame, label: `${title}: ${remark}` }, shapes));
 }
 
-function forecastChart({ start, step_sec }: Forecast, { name, pool, unit, limit, history, forecast }: Resource): Child {
+function forecastChart({ start, step_sec }: Forecast, { name, unit, limit, history, forecast }: Resource): Child {
   if (!forecast) return null;
   const scale = scaleOf(Math.max(limit ?? 0, ...forecast.high, ...history.map(value => value ?? 0)), unit);
   const y = (value: number): string => (100 - value / scale * 100).toFixed(1);
   const points = (values: number[]): string[] => values.map((value, i) => `${history.length + i} ${y(value)}`);
   const width = history.length + forecast.expected.length - 1, hours = forecast.limit_in_hours;
   const remark = hours === null ? 'stays below its limit' : `reaches its limit in ${count(Math.round(hours / 24), 'day')}`;
-  return figure(pool ? `Pool ${pool}` : TITLES[name] ?? name, remark,
+  return figure(TITLES[name] ?? capitalize(name), remark,
     { width, scale, unit, ticks: timeTicks(start * 1000, (start + width * step_sec) * 1000) },
     h('path.line', { d: outlines(history, scale).line }),
     h('g.series1', {}, h('path.area', { d: `M${[...points(forecast.high), ...points(forecast.low).reverse()].join('L')}z` }),

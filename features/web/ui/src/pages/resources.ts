@@ -118,7 +118,7 @@ function statusTable(kind: Kind, object: Resource): Child {
   }));
 }
 
-/** Replaces the values of fields. False omits a field. */
+/** Replaces the values of fields and of the status. False omits a field. */
 type Wording = (object: Resource) => Record<string, Child>;
 
 function details(kind: Kind, object: Resource, wording?: Wording): Child {
@@ -129,7 +129,7 @@ function details(kind: Kind, object: Resource, wording?: Wording): Child {
     card('Details', null, facts([
       ['Health', healthView(object)],
       ...fields.map(([name, schema]): [string, Child] => [title(name), worded[name] ?? nestedView(context, name, spec[name], schema)]),
-      ...status.map(([name, value]): [string, Child] => [title(name), withLocalTimes(plainText(value))]),
+      ...status.map(([name, value]): [string, Child] => [title(name), worded[name] ?? withLocalTimes(plainText(value))]),
       ['Used by', object.used_by.length > 0 && joined(object.used_by.map(user => link(user.kind, user.name)))],
     ])),
     card('Events', null, eventsAbout(kind.kind, object.name)));

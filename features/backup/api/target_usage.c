@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * The free space and the recycle bins of backup targets: their status, forecasts, alerts and metrics. */
+#include "agent/api/alerts/troubles.h"
+#include "features/backup/api/feature.h"
+#include "features/backup/internal.h"
+#include "features/metrics/api/feature.h"
+#include "features/metrics/history.h"
+#include "features/planning/planning.h"
+
+#include <math.h>
+
+/* NULL unless the space is known, and was measured recently. */
+static const struct target_usage *recent_at(struct api *api, size_t i)
+{
+	const struct target_usage *usage = backups_usage_at(backup_state(api)->backups, i);
+
+	return usage && usage->space.total_bytes && clock_boottime() < usage->expires ? usage : NULL;
+}
+
+/* The history belongs to the storage, so a target that moves begins another. */
+static uint64_t key_of(struct api *api, const char *target)
+{
+	char location[PATH_BYTES_MAX] = "";
+	struct buf stored = {0};
+	struct unpack u = {0};
+	const struct msgpack_object *spec = definition_open_spec(api->store, BACKUP_TARGET_KIND, target, &stored, &u);
+
+	if (!unpack_str(unpack_key(spec, "url"), location, sizeof location) || !location[0])
+		(void)unpack_str(unpack_key(spec, "path"), location, sizeof location);
+	unpack_free(&u);
+	buf_free(&stored);
+	return history_key(BACKUP_TARGET_KIND, location);
+}
+
+void target_usage_list(struct api *api, struct buf *ret)
+{
+	for (size_t i = 0; i < BACKUP_TARGETS_MAX; i++) {
+		const struct target_usage *usage = recent_at(api, i);
+		struct pool_outlook outlook = {.full_in_hours = NAN};
+
+		if (!usage)
+			continue;
+		text_fit(outlook.name, sizeof outlook.name, usage->name);
+		outlook.key = key_of(api, usage->name);
+		outlook.share = backup_used_share(&usage->space);
+		buf_append(ret, &outlook, sizeof outlook);
+	}
+}
+
+void target_usage_pack(struct api *api, const char *target, struct pack *p)
+{
+	const struct target_usage *usage = backups_usage_of(backup_state(api)->backups, target);
+	float hours = planning_target_full_in(metrics_state(api)->metrics, target);
+	char measured[32];
+
+	if (!usage)
+		return;
+	clock_format(usage->measured, measured, sizeof measured);
+	pack_kv_str(p, "measured", measured);
+	backup_pack_space(&usage->space, p);
+	if (hours >= 0)
+		pack_kv_u64(p, "limit_in_hours", (uint64_t)hours);
+}
+
+/* The texts contain no changing figures, so that they are logged once. */
+static void find_alerts_of(struct trouble_list *l, const struct target_usage *usage)
+{
+	const struct alert_type *filling = &backup_alerts[ALERT_BACKUP_TARGET_FILLING];
+	const char *name = usage->name;
+	char bin[BACKUP_TEXT_BYTES_MAX];
+
+	if (backup_describe_bin(&usage->space, bin))
+		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_TARGET_RECYCLING], name, "backup target %s: %s", name,
+				  bin);
+	if (backup_used_share(&usage->space) >= DISK_LIMIT)
+		(void)trouble_add(l, filling, name, "backup target %s is at least 90%% full", name);
+	else if (planning_target_full_in(metrics_state(l->api)->metrics, name) >= 0)
+		(void)trouble_add(l, filling, name, "backup target %s is expected to be 90%% full within %d days", name,
+				  FILLING_HOURS / 24);
+}
+
+void target_usage_find_alerts(struct trouble_list *l)
+{
+	for (size_t i = 0; i < BACKUP_TARGETS_MAX; i++) {
+		const struct target_usage *usage = backups_usage_at(backup_state(l->api)->backups, i);
+
+		if (usage)
+			find_alerts_of(l, usage);
+	}
+}
+
+void target_usage_collect(struct api *api, struct buf *out, const struct metric *total, const struct metric *available)
+{
+	for (size_t i = 0; i < BACKUP_TARGETS_MAX; i++) {
+		const struct target_usage *usage = recent_at(api, i);
+
+		if (!usage)
+			continue;
+		metric_put(out, total, usage->name, "", (double)usage->space.total_bytes);
+		metric_put(out, available, usage->name, "", (double)usage->space.free_bytes);
+	}
+}
