@@ -16,6 +16,9 @@
 
 #define CHECK_LEAKS 3 /* the exit code of qemu-img check for unused clusters */
 
+#define SAMPLES      64
+#define SAMPLE_BYTES (128u << 10)
+
 static const char *const drivers[] = {
 	[DISK_RAW] = "\"raw\"",
 	[DISK_QCOW2] = "\"qcow2\",\"backing\":null",
@@ -30,6 +33,12 @@ static void keep(struct disk *d, int fd)
 {
 	d->fds = xrealloc(d->fds, (d->n_fds + 1) * sizeof *d->fds);
 	d->fds[d->n_fds++] = fd;
+}
+
+static void note_origin(struct disk *d, const struct part *data)
+{
+	d->origins = xrealloc(d->origins, (d->n_origins + 1) * sizeof *d->origins);
+	d->origins[d->n_origins++] = part_origin_of(data);
 }
 
 static void set_name(struct disk *d, const struct part *file)
@@ -87,8 +96,12 @@ static int add_extent(struct disk *d, struct package *p, const char *descriptor,
 
 	(void)snprintf(name, sizeof name, "%.*s%s", slash ? (int)(slash + 1 - descriptor) : 0, descriptor, x->file);
 	rc = package_open(p, name, &file, e);
-	if (rc == 0)
+	if (rc == 0) {
+		const struct part flat = {file.fd, file.offset + x->start * SECTOR_BYTES, x->sectors * SECTOR_BYTES};
+
+		note_origin(d, x->type == EXTENT_FLAT ? &flat : &file);
 		rc = check_extent(x, &file, p->watch, e);
+	}
 	if (rc < 0) {
 		part_close(&file);
 		return err_wrap(e, rc, "%.100s", x->file);
@@ -206,11 +219,14 @@ int disk_open(struct package *p, const char *name, bool is_gzip, struct disk *re
 	struct part file = {.fd = -1};
 	int rc = package_open(p, name, &file, e);
 
-	if (rc == 0 && is_gzip)
-		rc = part_extract(&file, true, p->watch, e);
 	if (rc < 0)
 		return rc;
-	*ret = (struct disk){.format = disk_format_of(&file), .watch = p->watch};
+	*ret = (struct disk){.watch = p->watch};
+	note_origin(ret, &file);
+	if (is_gzip && (rc = part_extract(&file, true, p->watch, e)) < 0)
+		return rc;
+	ret->format = ret->signature = disk_format_of(&file);
+	p = package_home(p, &name);
 	if (ret->format == DISK_VMDK_DESCRIPTOR) {
 		rc = open_extents(ret, p, name, &file, e);
 		part_close(&file);
@@ -228,7 +244,8 @@ int disk_open(struct package *p, const char *name, bool is_gzip, struct disk *re
 
 int disk_from_part(const struct part *file, watch_fn watch, struct disk *ret, struct err *e)
 {
-	*ret = (struct disk){.format = DISK_RAW, .watch = watch};
+	*ret = (struct disk){.format = DISK_RAW, .signature = disk_format_of(file), .watch = watch};
+	note_origin(ret, file);
 	keep(ret, file->fd);
 	set_name(ret, file);
 	return read_size(ret, e);
@@ -247,7 +264,17 @@ void disk_close(struct disk *d)
 	for (size_t i = 0; i < d->n_fds; i++)
 		(void)close(d->fds[i]);
 	free(d->fds);
+	free(d->origins);
 	*d = (struct disk){0};
+}
+
+bool disk_shares_data(const struct disk *a, const struct disk *b)
+{
+	for (size_t i = 0; i < a->n_origins; i++)
+		for (size_t k = 0; k < b->n_origins; k++)
+			if (part_origins_overlap(&a->origins[i], &b->origins[k]))
+				return true;
+	return false;
 }
 
 int disk_measure(struct package *p, const char *name, uint64_t *ret, struct err *e)
@@ -302,4 +329,35 @@ int disk_flush(const struct disk *d, int fd, const char *volume, struct err *e)
 	tool_nbd_name(fd, volume, target);
 	rc = tool_run(&(struct tool){.argv = argv, .output = fd, .watch = d->watch}, NULL, e);
 	return rc < 0 ? err_wrap(e, rc, "flush") : 0;
+}
+
+/* Both ends hold partition tables. The others are random, and half of them favour the start, where a disk that is
+ * mostly empty has its data. */
+static uint64_t choose_sample(uint64_t i, uint64_t pieces)
+{
+	if (pieces <= SAMPLES || i == 0)
+		return i;
+	if (i == 1)
+		return pieces - 1;
+	return random_u64() % (i % 2 ? pieces : (pieces >> i / 2 % 8) + 1);
+}
+
+/* QEMU's driver blkverify reads from both sides, and exits at the first difference. */
+int disk_compare(const struct disk *d, int fd, const char *volume, struct err *e)
+{
+	char target[TOOL_NAME_BYTES], both[3 * TOOL_NAME_BYTES], reads[SAMPLES][64];
+	const char *argv[SAMPLES + 4] = {"qemu-io", "-r", both};
+	uint64_t pieces = (d->size + SAMPLE_BYTES - 1) / SAMPLE_BYTES;
+
+	tool_nbd_name(fd, volume, target);
+	(void)snprintf(both, sizeof both, "json:{\"driver\":\"blkverify\",\"raw\":%s,\"test\":{\"driver\":\"raw\",%s}",
+		       d->name + strlen("json:"), target + strlen("json:{"));
+	for (uint64_t i = 0; i < SAMPLES && i < pieces; i++) {
+		uint64_t at = choose_sample(i, pieces) % pieces * SAMPLE_BYTES;
+
+		(void)snprintf(reads[i], sizeof reads[i], "-cread -q %llu %llu", (unsigned long long)at,
+			       (unsigned long long)(d->size - at < SAMPLE_BYTES ? d->size - at : SAMPLE_BYTES));
+		argv[3 + i] = reads[i];
+	}
+	return run(d, argv, fd, NULL, e);
 }

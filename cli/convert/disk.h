@@ -15,8 +15,11 @@ enum disk_format { DISK_RAW, DISK_QCOW2, DISK_VMDK, DISK_VMDK_DESCRIPTOR, DISK_V
 /* Zero-initialize. */
 struct disk {
 	enum disk_format format;
-	uint64_t size; /* virtual; 0: not open */
+	enum disk_format signature; /* what the file looks like; it differs only after disk_open_raw() */
+	uint64_t size;              /* virtual; 0: not open */
 	/* private */
+	struct part_origin *origins;
+	size_t n_origins;
 	char name[TOOL_NAME_BYTES];
 	int *fds;
 	size_t n_fds;
@@ -25,6 +28,7 @@ struct disk {
 
 /* format.c: anything unknown is raw. */
 enum disk_format disk_format_of(const struct part *file);
+const char *disk_format_name(enum disk_format format);
 /* format.c: refuse a file that depends on another one, and truncation that qemu-img would not detect. */
 int disk_check_header(const struct part *file, enum disk_format format, struct err *e);
 
@@ -36,6 +40,8 @@ int disk_open(struct package *p, const char *name, bool is_gzip, struct disk *re
 /* The same for a disk that is raw, whatever its guest has written. */
 int disk_open_raw(struct package *p, const char *name, struct disk *ret, struct err *e);
 void disk_close(struct disk *d);
+/* Do two open disks read the same bytes of a file or device? */
+bool disk_shares_data(const struct disk *a, const struct disk *b);
 
 /* The virtual size, without opening the extents of a VMDK descriptor. */
 int disk_measure(struct package *p, const char *name, uint64_t *ret, struct err *e);
@@ -59,5 +65,7 @@ int disk_from_part(const struct part *file, watch_fn watch, struct disk *ret, st
  * flush, so disk_flush() must follow on a new connection. */
 int disk_to_nbd(const struct disk *d, int fd, const char *volume, struct err *e);
 int disk_flush(const struct disk *d, int fd, const char *volume, struct err *e);
+/* Read the volume back, and compare it with the disk: all of a small one, and otherwise samples. */
+int disk_compare(const struct disk *d, int fd, const char *volume, struct err *e);
 
 #endif

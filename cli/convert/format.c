@@ -77,6 +77,15 @@ enum disk_format disk_format_of(const struct part *file)
 	return has_magic(file, 64, "\x7f\x10\xda\xbe") ? DISK_VDI : DISK_RAW;
 }
 
+const char *disk_format_name(enum disk_format format)
+{
+	static const char *const names[] = {
+		[DISK_RAW] = "raw",   [DISK_QCOW2] = "qcow2", [DISK_VMDK] = "vmdk", [DISK_VMDK_DESCRIPTOR] = "vmdk",
+		[DISK_VHDX] = "vhdx", [DISK_VHD] = "vhd",     [DISK_VDI] = "vdi"};
+
+	return names[format];
+}
+
 /* With a capacity of 0, qemu-img would open the extents of the embedded descriptor. */
 static int check_vmdk(const struct part *file, struct err *e)
 {

@@ -6,6 +6,8 @@
 #include <archive_entry.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -132,6 +134,7 @@ static int index_members(struct ova *o, struct err *e)
 int package_from_ova(const char *path, watch_fn watch, struct package **ret, struct err *e)
 {
 	struct ova *o = xcalloc(1, sizeof *o);
+	char real[PATH_MAX];
 	struct stat st;
 	int rc;
 
@@ -143,6 +146,7 @@ int package_from_ova(const char *path, watch_fn watch, struct package **ret, str
 		o->file.size = (uint64_t)st.st_size;
 		rc = S_ISREG(st.st_mode) ? index_members(o, e) : err_set(e, PROTO_E_INVALID, "not a regular file");
 	}
+	(void)snprintf(o->package.place, sizeof o->package.place, "%.1000s:", realpath(path, real) ? real : path);
 	if (rc < 0)
 		(void)package_free(&o->package);
 	else

@@ -72,6 +72,20 @@ int package_text(struct package *p, const char *name, struct buf *ret, struct er
 	return rc;
 }
 
+struct package *package_home(struct package *p, const char **name)
+{
+	return p->home ? p->home(p, name) : p;
+}
+
+void package_path(struct package *p, const char *name, char ret[PACKAGE_PATH_BYTES])
+{
+	size_t n;
+
+	text_fit(ret, PACKAGE_PATH_BYTES, package_home(p, &name)->place);
+	n = strlen(ret);
+	text_fit(ret + n, PACKAGE_PATH_BYTES - n, name);
+}
+
 void package_sibling(const struct package *p, const char *suffix, char ret[PACKAGE_NAME_BYTES])
 {
 	const char *dot = strrchr(p->main, '.');
@@ -145,6 +159,7 @@ int package_from_directory(const char *path, watch_fn watch, struct package **re
 	name = strrchr(d->path, '/') + 1;
 	text_fit(d->package.main, sizeof d->package.main, name);
 	*name = '\0';
+	text_fit(d->package.place, sizeof d->package.place, d->path);
 	*ret = &d->package;
 	return 0;
 }

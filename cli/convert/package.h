@@ -7,6 +7,7 @@
 #include "cli/convert/part.h"
 
 #define PACKAGE_NAME_BYTES 512
+#define PACKAGE_PATH_BYTES 1024
 #define PACKAGE_FILES_MAX  2048
 
 struct package {
@@ -14,6 +15,8 @@ struct package {
 	bool is_remote;                /* opening a file downloads it */
 	watch_fn watch;
 	/* private */
+	char place[PACKAGE_PATH_BYTES];                                /* precedes a name in its path */
+	struct package *(*home)(struct package *p, const char **name); /* optional */
 	int (*open)(struct package *p, const char *name, struct part *ret, struct err *e);
 	void (*free)(struct package *p);
 };
@@ -29,6 +32,15 @@ int package_from_ova(const char *path, watch_fn watch, struct package **ret, str
 #define PACKAGE_DISK_LIST "kedge.disks"
 int package_from_disks(const char *const *paths, size_t n, bool has_descriptor, watch_fn watch, struct package **ret,
 		       struct err *e);
+
+/* disk_set.c: one of those paths, taken apart: [diskN=[FORMAT:]]PATH. */
+struct package_word {
+	char name[PACKAGE_NAME_BYTES]; /* in the package */
+	bool is_alias;
+	const char *format; /* NULL: none is stated */
+	const char *path;
+};
+struct package_word package_read_word(const char *word);
 
 /* disk_set.c: the same for the directory of a Hyper-V export. */
 #define HYPERV_DISKS "Virtual Hard Disks"
@@ -48,6 +60,11 @@ int package_check_name(const char *name, struct err *e);
 /* The caller closes @ret. PROTO_E_NOT_FOUND: there is no such file. Messages do not name the file. */
 int package_open(struct package *p, const char *name, struct part *ret, struct err *e);
 int package_text(struct package *p, const char *name, struct buf *ret, struct err *e);
+
+/* The package in which the references of the file @name are valid. Changes @name to the file's name there. */
+struct package *package_home(struct package *p, const char **name);
+/* Where the file is, for the user. */
+void package_path(struct package *p, const char *name, char ret[PACKAGE_PATH_BYTES]);
 
 /* The name of the descriptor with another @suffix, such as ".mf". */
 void package_sibling(const struct package *p, const char *suffix, char ret[PACKAGE_NAME_BYTES]);

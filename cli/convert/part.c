@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define ZLIB_CONST
@@ -143,4 +144,20 @@ void part_close(struct part *p)
 	if (p->fd >= 0)
 		(void)close(p->fd);
 	p->fd = -1;
+}
+
+struct part_origin part_origin_of(const struct part *p)
+{
+	struct stat st;
+
+	if (fstat(p->fd, &st) < 0 || st.st_nlink == 0)
+		return (struct part_origin){0};
+	if (S_ISBLK(st.st_mode))
+		return (struct part_origin){st.st_rdev, 0, p->offset, p->offset + p->size};
+	return (struct part_origin){st.st_dev, st.st_ino, p->offset, p->offset + p->size};
+}
+
+bool part_origins_overlap(const struct part_origin *a, const struct part_origin *b)
+{
+	return a->device == b->device && a->inode == b->inode && a->start < b->end && b->start < a->end;
 }

@@ -14,6 +14,11 @@ struct part {
 	uint64_t offset, size;
 };
 
+/* The bytes that a part stands for, by whichever path it was opened. */
+struct part_origin {
+	uint64_t device, inode, start, end;
+};
+
 /* Called several times per second during long operations. A negative result, with @e set, cancels the operation. */
 typedef int (*watch_fn)(unsigned percent, struct err *e);
 
@@ -35,6 +40,10 @@ int part_append(void *part, const uint8_t *data, size_t n, struct err *e);
 
 /* Replace @p by a temporary copy that starts at offset 0, decompressed if @is_gzip. On failure @p is closed. */
 int part_extract(struct part *p, bool is_gzip, watch_fn watch, struct err *e);
+
+/* That of a temporary file is empty, because its inode is reused. */
+struct part_origin part_origin_of(const struct part *p);
+bool part_origins_overlap(const struct part_origin *a, const struct part_origin *b);
 
 void part_close(struct part *p);
 

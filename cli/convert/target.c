@@ -13,12 +13,24 @@
 #define MERGED_BYTES     (1u << 20)
 #define FLIGHT_BYTES_MAX (16u << 20)
 #define FLIGHT_MAX       64
+#define SAMPLES          64
+#define SAMPLE_BYTES     (16u << 10)
+
+struct sample {
+	uint64_t offset;
+	size_t length;
+	uint8_t data[SAMPLE_BYTES];
+	struct target_request *read; /* in flight */
+	bool is_equal;
+};
 
 struct target {
 	struct nbd_handle *nbd;
 	size_t requests, bytes; /* in flight */
 	int error;              /* of the first request that failed */
 	struct target_request *merged;
+	struct sample *samples;
+	uint64_t writes; /* from which they were drawn */
 };
 
 static size_t bytes_of(const struct target_request *r)
@@ -64,6 +76,8 @@ int target_submit(struct target *t, struct target_request *r, struct err *e)
 	t->bytes += bytes_of(r);
 	if (r->kind == TARGET_WRITE)
 		cookie = nbd_aio_pwrite(t->nbd, r->data, r->length, r->offset, completion, flags);
+	else if (r->kind == TARGET_READ)
+		cookie = nbd_aio_pread(t->nbd, r->data, r->length, r->offset, completion, 0);
 	else if (r->kind == TARGET_ZERO)
 		cookie = nbd_aio_zero(t->nbd, r->length, r->offset, completion, flags);
 	else
@@ -143,8 +157,23 @@ struct target *target_close(struct target *t)
 		return NULL;
 	nbd_close(t->nbd);
 	free(t->merged);
+	free(t->samples);
 	free(t);
 	return NULL;
+}
+
+/* Reservoir sampling: each write has the same chance, but the first one always stays. */
+static void draw_sample(struct target *t, const struct target_request *r)
+{
+	uint64_t slot = t->writes < SAMPLES ? t->writes : 1 + random_u64() % t->writes;
+
+	if (t->writes++ == 0)
+		t->samples = xcalloc(SAMPLES, sizeof *t->samples);
+	if (slot >= SAMPLES)
+		return;
+	t->samples[slot].offset = r->offset;
+	t->samples[slot].length = r->length < SAMPLE_BYTES ? r->length : SAMPLE_BYTES;
+	memcpy(t->samples[slot].data, r->data, t->samples[slot].length);
 }
 
 static int submit_merged(struct target *t, watch_fn watch, struct err *e)
@@ -155,6 +184,7 @@ static int submit_merged(struct target *t, watch_fn watch, struct err *e)
 	if (rc < 0 || !r)
 		return rc;
 	t->merged = NULL;
+	draw_sample(t, r);
 	return target_submit(t, xrealloc(r, sizeof *r + r->length), e);
 }
 
@@ -190,4 +220,33 @@ int target_flush(struct target *t, watch_fn watch, struct err *e)
 	flush->kind = TARGET_FLUSH;
 	rc = target_submit(t, flush, e);
 	return rc < 0 ? rc : wait_while(t, is_busy, watch, e);
+}
+
+static void compare_cb(void *sample, uint64_t cookie KEDGE_UNUSED)
+{
+	struct sample *s = sample;
+
+	s->is_equal = memcmp(s->read->data, s->data, s->length) == 0;
+}
+
+int target_compare(struct target *t, watch_fn watch, struct err *e)
+{
+	size_t n = t->writes < SAMPLES ? t->writes : SAMPLES;
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < n; i++) {
+		struct sample *s = &t->samples[i];
+
+		s->read = xcalloc(1, sizeof *s->read + s->length);
+		*s->read = (struct target_request){
+			.kind = TARGET_READ, .offset = s->offset, .length = s->length, .done = compare_cb, .ctx = s};
+		rc = target_submit(t, s->read, e);
+	}
+	if (rc == 0)
+		rc = wait_while(t, is_busy, watch, e);
+	for (size_t i = 0; rc == 0 && i < n; i++)
+		if (!t->samples[i].is_equal)
+			rc = err_set(e, PROTO_E_CONFLICT, "the volume differs from what was written at offset %llu",
+				     (unsigned long long)t->samples[i].offset);
+	return rc;
 }

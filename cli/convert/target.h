@@ -10,7 +10,7 @@ struct target;
 
 /* Allocate it with malloc(), with space for the data of a write. */
 struct target_request {
-	enum { TARGET_WRITE, TARGET_ZERO, TARGET_FLUSH } kind;
+	enum { TARGET_WRITE, TARGET_ZERO, TARGET_FLUSH, TARGET_READ } kind;
 	uint64_t offset, length;
 	bool is_durable;
 	void (*done)(void *ctx, uint64_t cookie); /* after a success; may be NULL */
@@ -34,5 +34,7 @@ bool target_is_idle(const struct target *t);
 /* Blocking forms. Adjacent writes are merged, and may remain buffered until the flush. */
 int target_write(struct target *t, uint64_t offset, const uint8_t *data, size_t n, watch_fn watch, struct err *e);
 int target_flush(struct target *t, watch_fn watch, struct err *e);
+/* After a flush: read samples of those writes back. PROTO_E_CONFLICT: one differs. */
+int target_compare(struct target *t, watch_fn watch, struct err *e);
 
 #endif

@@ -112,7 +112,7 @@ static int run(struct import *im, struct err *e)
 		deadline_clear();
 		import_undo(im);
 	}
-	return rc;
+	return rc < 0 ? rc : import_check_replicas(im, e);
 }
 
 static int convert(struct import *im, struct err *e)
@@ -130,6 +130,7 @@ static void print_result(const struct import *im, bool dry_run)
 		import_print_json(im, !dry_run);
 	} else if (dry_run) {
 		import_print_left_out(im, "# ", stdout);
+		import_print_sources(im, stdout);
 		import_documents(im, false, &text);
 		(void)printf("%.*s", (int)text.len, (char *)text.data);
 		buf_free(&text);
@@ -155,6 +156,7 @@ void import_free(struct import *im)
 	(void)package_free(im->package);
 	appliance_free(&im->appliance);
 	buf_free(&im->variables);
+	buf_free(&im->missing);
 	explicit_bzero(im->password, sizeof im->password);
 	free(im);
 }

@@ -11,7 +11,9 @@
 
 struct import_disk {
 	char volume[NAME_BYTES_MAX];
+	size_t number; /* N of diskN */
 	struct disk disk;
+	bool is_format_stated; /* by the user */
 	bool is_created;
 	bool is_stale; /* an earlier import has left the volume */
 };
@@ -30,6 +32,13 @@ struct import_link {
 	struct disk_stream stream;
 };
 
+/* A replica that lacks the data. */
+struct import_missing {
+	const char *volume;
+	char node[NAME_BYTES_MAX]; /* "": it has none yet */
+	bool is_reachable;
+};
+
 struct import {
 	struct args args;
 	struct package *package;
@@ -46,8 +55,9 @@ struct import {
 	bool has_variables;   /* those of UEFI are imported */
 	struct buf variables; /* empty until a backup is extracted */
 	struct import_disk firmware;
-	int n_verified; /* files in the manifest */
-	char mark[64];  /* the description of its unfinished volumes; "": it has created none */
+	int n_verified;     /* files in the manifest */
+	char mark[64];      /* the description of its unfinished volumes; "": it has created none */
+	struct buf missing; /* of struct import_missing */
 	pid_t guard;
 	int guard_fd;
 	/* of esxi:// */
@@ -73,7 +83,9 @@ int import_read_host(struct import *im, struct qemu_host *ret, struct err *e);
 /* import_warm.c: read, adapt and move the VM at that URL, and start it. */
 int import_warm(struct import *im, struct err *e);
 
-/* import_disks.c: find and open the files that the definition of a QEMU host names. */
+/* import_disks.c: open and check the disk's file, if that has not happened yet, and correct the disk's size. */
+int import_open_disk(struct import *im, size_t machine, size_t disk, struct err *e);
+/* Find and open the files that the definition of a QEMU host names. */
 int import_find_disks(struct import *im, struct err *e);
 /* Make up a VM for the disks in @list, which has one name per line and is modified. */
 int import_describe_disks(struct import *im, char *list, struct err *e);
@@ -87,6 +99,8 @@ void import_documents(const struct import *im, bool unpin, struct buf *ret);
 /* What follows the other fields of a disk of @m. Without it, the cluster decides. */
 const char *import_encryption(const struct import *im, const struct machine *m);
 void import_print_plan(const struct import *im, FILE *to);
+/* As comments. */
+void import_print_sources(const struct import *im, FILE *to);
 void import_print_left_out(const struct import *im, const char *prefix, FILE *to);
 void import_print_json(const struct import *im, bool is_imported);
 
@@ -96,8 +110,8 @@ int import_apply(const struct import *im, const struct buf *text, bool dry_run, 
 int import_check_absent(const struct import *im, const char *kind, const char *name, struct err *e);
 /* A valid size for a volume that holds @bytes. */
 uint64_t import_volume_size(uint64_t bytes);
-/* Open and check the disk's file, if that has not happened yet, and correct the disk's size. */
-int import_open_disk(struct import *im, size_t machine, size_t disk, struct err *e);
+/* Create all volumes of a VM but that of its firmware. */
+int import_create_volumes(struct import *im, size_t machine, struct err *e);
 /* The steps of writing one volume of a VM. The export may be repeated after a failure. */
 int import_create_volume(struct import *im, size_t machine, struct import_disk *d, uint64_t size, struct err *e);
 int import_export(struct import *im, size_t machine, const struct import_disk *d, struct err *e);
@@ -106,11 +120,18 @@ int import_connect(const struct import *im, size_t machine, const struct import_
 /* After a successful import_connect(). Returns @rc, the result of the session, or the cause of its failure. */
 int import_disconnect(struct import_link *link, int rc, struct err *e);
 int import_unexport(const struct import *im, const char *volume, struct err *e);
-/* All those steps for the open disk of @d; without one, the volume stays empty. Closes the disk. */
-int import_write_disk(struct import *im, size_t machine, struct import_disk *d, uint64_t size, struct err *e);
+/* The steps after the creation, for the open disk of @d; without one, the volume stays empty. Closes the disk. */
+int import_write_disk(struct import *im, size_t machine, struct import_disk *d, struct err *e);
 /* Create and fill the volumes of one VM. */
 int import_write_disks(struct import *im, size_t machine, struct err *e);
 int import_remove_volume(const struct import *im, const char *name, struct err *e);
+
+/* import_replicas.c: before a write, wait for the reachable replicas of a volume, while they make progress. */
+int import_await_replicas(const struct import *im, const char *volume, struct err *e);
+/* The same for all volumes. Sets im->missing, and warns of each. */
+int import_survey_replicas(struct import *im, struct err *e);
+/* The survey after the VMs are created. PROTO_E_NOT_YET: a reachable replica lacks data, or that is unknown. */
+int import_check_replicas(struct import *im, struct err *e);
 
 /* import_cleanup.c: like import_check_absent(), but --force accepts the volume of an unfinished import. */
 int import_check_free(const struct import *im, struct import_disk *d, struct err *e);

@@ -139,7 +139,7 @@ static int open_target(struct extraction *x, size_t i, struct err *e)
 	return rc < 0 ? import_disconnect(&x->links[i], rc, e) : 0;
 }
 
-static int write_once(struct import *im, bool *ret_is_unreadable, struct err *e)
+static int write_once(struct import *im, bool *ret_is_final, struct err *e)
 {
 	struct extraction *x = extraction_new(im);
 	int rc = 0;
@@ -148,13 +148,17 @@ static int write_once(struct import *im, bool *ret_is_unreadable, struct err *e)
 		rc = x->devices[i] ? open_target(x, i, e) : 0;
 	if (rc == 0) {
 		rc = extract(x, e);
-		*ret_is_unreadable = rc < 0 && !x->has_write_failed;
+		*ret_is_final = rc < 0 && !x->has_write_failed;
 	}
 	for (size_t i = 0; i < VM_DISKS_MAX; i++) {
 		if (!x->targets[i])
 			continue;
 		if (rc == 0)
 			rc = target_flush(x->targets[i], transfer_watch, e);
+		if (rc == 0 && (rc = target_compare(x->targets[i], transfer_watch, e)) < 0) {
+			*ret_is_final = rc == PROTO_E_CONFLICT;
+			(void)err_wrap(e, rc, "compare %s with its source", im->disks[0][i].volume);
+		}
 		(void)target_close(x->targets[i]);
 		rc = import_disconnect(&x->links[i], rc, e);
 	}
@@ -165,17 +169,17 @@ static int write_once(struct import *im, bool *ret_is_unreadable, struct err *e)
 /* What an earlier attempt wrote is correct, so zeroes are still skipped. */
 static int write_all(struct import *im, struct err *e)
 {
-	bool is_unreadable = false;
-	int rc = write_once(im, &is_unreadable, e);
+	bool is_final = false;
+	int rc = write_once(im, &is_final, e);
 
-	for (unsigned attempt = 1; !is_unreadable && transfer_may_retry(rc, attempt, e); attempt++) {
+	for (unsigned attempt = 1; !is_final && transfer_may_retry(rc, attempt, e); attempt++) {
 		struct vma *again = NULL;
 
 		if (vma_open(&im->backup_file, &again, e) < 0)
 			return PROTO_E_INVALID;
 		(void)vma_free(im->backup);
 		im->backup = again;
-		rc = write_once(im, &is_unreadable, e);
+		rc = write_once(im, &is_final, e);
 	}
 	return rc;
 }
@@ -183,10 +187,8 @@ static int write_all(struct import *im, struct err *e)
 int import_write_backup(struct import *im, struct err *e)
 {
 	const struct machine *m = &im->appliance.machines[0];
-	int rc = 0;
+	int rc = import_create_volumes(im, 0, e);
 
-	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)
-		rc = import_create_volume(im, 0, &im->disks[0][i], m->disks[i].size, e);
 	if (rc == 0)
 		rc = write_all(im, e);
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)

@@ -30,7 +30,9 @@ int import_write_variables(struct import *im, struct err *e)
 	}
 	rc = disk_from_part(&file, transfer_watch, &im->firmware.disk, e);
 	if (rc == 0)
-		rc = import_write_disk(im, 0, &im->firmware, FIRMWARE_VOLUME_BYTES, e);
+		rc = import_create_volume(im, 0, &im->firmware, FIRMWARE_VOLUME_BYTES, e);
+	if (rc == 0)
+		rc = import_write_disk(im, 0, &im->firmware, e);
 	disk_close(&im->firmware.disk);
 	return rc;
 }

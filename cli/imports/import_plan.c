@@ -5,6 +5,8 @@
 #include "cli/arguments/size.h"
 #include "base/derive.h"
 
+#include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define VM_NAME_MAX 48 /* "export:NAME.disk0" must be a name too */
@@ -110,8 +112,10 @@ int import_adapt(struct import *im, struct err *e)
 			if (strcmp(a->machines[k].name, m->name) == 0)
 				return err_set(e, PROTO_E_INVALID,
 					       "two VMs are named '%s'; rename one in the descriptor", m->name);
-		for (size_t k = 0; k < m->n_disks; k++)
+		for (size_t k = 0; k < m->n_disks; k++) {
+			im->disks[i][k].number = k;
 			(void)name_derive(im->disks[i][k].volume, NAME_BYTES_MAX, "%s.disk%zu", m->name, k);
+		}
 		m->n_nics = im->networks[0][0] ? m->n_nics : 0;
 		m->is_encrypted = im->args.encrypt || (m->is_encrypted && !im->args.decrypt);
 		note_platform(a, m, im->has_variables);
@@ -253,6 +257,40 @@ void import_print_left_out(const struct import *im, const char *prefix, FILE *to
 	print_notes(&im->appliance.changed, prefix, "changed", to);
 }
 
+/* Where the data of a disk is read from; "": it is empty. */
+static const char *path_of(const struct import *im, const struct machine_disk *d, char ret[PACKAGE_PATH_BYTES])
+{
+	char real[PATH_MAX];
+
+	if (im->package && d->file[0])
+		package_path(im->package, d->file, ret);
+	else if (im->backup && d->file[0])
+		(void)snprintf(ret, PACKAGE_PATH_BYTES, "%.900s:%s",
+			       realpath(im->args.words[0], real) ? real : im->args.words[0], d->id);
+	else
+		text_fit(ret, PACKAGE_PATH_BYTES, d->location[0] && d->file[0] ? d->location : d->file);
+	return text_plain(ret);
+}
+
+static void print_source(const struct import *im, const struct machine_disk *d, FILE *to)
+{
+	char path[PACKAGE_PATH_BYTES], text[PACKAGE_NAME_BYTES];
+
+	(void)fprintf(to, "%s%s", d->file[0] ? "from " : "empty", path_of(im, d, path));
+	if (d->location[0] && strcmp(plain(d->location, text), path) != 0)
+		(void)fprintf(to, " (was %s)", text);
+	(void)fputc('\n', to);
+}
+
+void import_print_sources(const struct import *im, FILE *to)
+{
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		for (size_t k = 0; k < im->appliance.machines[i].n_disks; k++) {
+			(void)fprintf(to, "# %s: ", im->disks[i][k].volume);
+			print_source(im, &im->appliance.machines[i].disks[k], to);
+		}
+}
+
 static void print_machine(const struct import *im, const struct machine *m, FILE *to)
 {
 	char size[32], text[PACKAGE_NAME_BYTES];
@@ -263,9 +301,9 @@ static void print_machine(const struct import *im, const struct machine *m, FILE
 		      m->has_secure_boot ? " with secure boot" : "");
 	for (size_t i = 0; i < m->n_disks; i++) {
 		size_format(m->disks[i].size, size, sizeof size);
-		(void)fprintf(to, "  disk%zu: %s%s, %s%s\n", i, m->disks[i].size ? size : "size unknown",
-			      m->is_encrypted ? ", encrypted" : "", m->disks[i].file[0] ? "from " : "empty",
-			      plain(m->disks[i].file, text));
+		(void)fprintf(to, "  disk%zu: %s%s, ", i, m->disks[i].size ? size : "size unknown",
+			      m->is_encrypted ? ", encrypted" : "");
+		print_source(im, &m->disks[i], to);
 	}
 	for (size_t i = 0; i < m->n_nics; i++)
 		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s%s\n", i, im->networks[i],
@@ -300,6 +338,7 @@ static void pack_optional(struct pack *p, const char *key, const char *text)
 static void pack_machine(const struct import *im, size_t index, struct pack *p)
 {
 	const struct machine *m = &im->appliance.machines[index];
+	char path[PACKAGE_PATH_BYTES];
 
 	pack_map(p);
 	pack_kv_str(p, "name", m->name);
@@ -314,6 +353,7 @@ static void pack_machine(const struct import *im, size_t index, struct pack *p)
 		pack_kv_u64(p, "size", m->disks[i].size);
 		pack_kv_bool(p, "encrypted", m->is_encrypted);
 		pack_optional(p, "file", m->disks[i].file);
+		pack_kv_str(p, "path", m->disks[i].file[0] ? path_of(im, &m->disks[i], path) : NULL);
 		pack_end(p);
 	}
 	pack_end(p);
@@ -342,6 +382,21 @@ static void pack_notes(struct pack *p, const char *key, const struct buf *all)
 	pack_end(p);
 }
 
+static void pack_missing(const struct import *im, struct pack *p)
+{
+	const struct import_missing *missing = (const void *)im->missing.data;
+
+	pack_key(p, "missing_replicas");
+	pack_array(p);
+	for (size_t i = 0; i < im->missing.len / sizeof *missing; i++) {
+		pack_map(p);
+		pack_kv_str(p, "volume", missing[i].volume);
+		pack_optional(p, "node", missing[i].node);
+		pack_end(p);
+	}
+	pack_end(p);
+}
+
 void import_print_json(const struct import *im, bool is_imported)
 {
 	struct buf packed = {0}, documents = {0};
@@ -360,6 +415,7 @@ void import_print_json(const struct import *im, bool is_imported)
 	pack_end(&p);
 	pack_notes(&p, "left_out", &im->appliance.left_out);
 	pack_notes(&p, "changed", &im->appliance.changed);
+	pack_missing(im, &p);
 	pack_kv_str(&p, "documents", (char *)documents.data);
 	pack_end(&p);
 	CHECK(unpack_open(&result, packed.data, packed.len) == 0);

@@ -127,13 +127,16 @@ static int open_disks(struct import *im, struct err *e)
 	static const char *const suffixes[] = {".qcow2", ".raw", ".img",   ".vmdk", ".vhdx",
 					       ".vhd",   ".vdi", ".avhdx", ".avhd", NULL};
 
-	for (size_t i = 0; i < im->args.n_words; i++)
-		if (!has_any_suffix(im->args.words[i], suffixes) && !is_device(im->args.words[i]))
+	for (size_t i = 0; i < im->args.n_words; i++) {
+		const struct package_word w = package_read_word(im->args.words[i]);
+
+		if (!w.format && !has_any_suffix(w.path, suffixes) && !is_device(w.path))
 			return err_set(
 				e, PROTO_E_INVALID,
 				"expected an .ova, .ovf or .vmx file, a .conf or .vma of Proxmox VE, libvirt's .xml, a "
 				"Hyper-V export, an Azure template's .json, or disks (.qcow2, .raw, .img, .vmdk, "
 				".vhdx, .vhd, .vdi or block devices)");
+	}
 	return package_from_disks(im->args.words, im->args.n_words, false, transfer_watch, &im->package, e);
 }
 
@@ -203,8 +206,7 @@ static void find_boot_disk(struct import *im, size_t machine)
 	for (size_t i = 1; i < m->n_disks; i++)
 		is_mixed |= strcmp(m->disks[i].controller, m->disks[0].controller) != 0;
 	for (size_t i = 0; is_mixed && !m->names_boot_disk && !im->package->is_remote && i < m->n_disks; i++)
-		if (import_open_disk(im, machine, i, &(struct err){0}) < 0)
-			disk_close(&im->disks[machine][i].disk);
+		(void)import_open_disk(im, machine, i, &(struct err){0});
 }
 
 static int parse(struct import *im, struct buf *text, struct err *e)

@@ -174,6 +174,17 @@ int import_create_volume(struct import *im, size_t machine, struct import_disk *
 	return rc < 0 ? rc : wait_for(im, d->volume, is_placed, place, e);
 }
 
+int import_create_volumes(struct import *im, size_t machine, struct err *e)
+{
+	const struct machine *m = &im->appliance.machines[machine];
+	int rc = 0;
+
+	transfer_step("creating the volumes of %s", m->name);
+	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)
+		rc = import_create_volume(im, machine, &im->disks[machine][i], m->disks[i].size, e);
+	return rc;
+}
+
 /* ---- writing ---- */
 
 /* The engine's own socket, or -1 if it is on another machine or not accessible. */
@@ -226,7 +237,9 @@ int import_export(struct import *im, size_t machine, const struct import_disk *d
 
 	if (rc == 0)
 		rc = change(im, "volume.export", d->volume, "node", im->places[machine].writer, e);
-	return rc < 0 ? rc : wait_for(im, d->volume, is_served, &im->places[machine], e);
+	if (rc == 0)
+		rc = wait_for(im, d->volume, is_served, &im->places[machine], e);
+	return rc < 0 ? rc : import_await_replicas(im, d->volume, e);
 }
 
 static int with_connection(const struct import *im, size_t machine, const struct import_disk *d,
@@ -260,77 +273,43 @@ static int fill(struct import *im, size_t machine, const struct import_disk *d, 
 	do
 		rc = fill_once(im, machine, d, e);
 	while (!strstr(e->text, "error while reading") && transfer_may_retry(rc, ++attempt, e));
-	return rc < 0 ? rc : import_unexport(im, d->volume, e);
-}
-
-static void rank_disk(struct machine *m, size_t disk, const struct disk *d)
-{
-	unsigned rank = m->n_disks > 1 && !m->names_boot_disk ? disk_boot_rank(d, m->is_uefi) : 0;
-
-	if (rank > m->boot_rank) {
-		m->boot_rank = rank;
-		m->boot_disk = disk;
-	}
-}
-
-static int open_as_described(struct package *p, const struct machine_disk *source, struct disk *d, struct err *e)
-{
-	bool is_raw = strcmp(source->format, "raw") == 0;
-	int rc = is_raw ? disk_open_raw(p, source->file, d, e) : disk_open(p, source->file, source->is_gzip, d, e);
-
-	if (rc < 0 || d->format != DISK_RAW)
-		return rc;
-	if (source->format[0] && !is_raw)
-		return err_set(e, PROTO_E_INVALID, "not a %s file that can be read; convert it to qcow2",
-			       source->format);
-	return d->size < source->size ? err_set(e, PROTO_E_INVALID, "unknown disk format, or a truncated raw disk") : 0;
-}
-
-int import_open_disk(struct import *im, size_t machine, size_t disk, struct err *e)
-{
-	struct machine_disk *source = &im->appliance.machines[machine].disks[disk];
-	struct disk *d = &im->disks[machine][disk].disk;
-	int rc;
-
-	if (source->file[0] == '\0' || d->size > 0)
-		return 0;
-	for (uint64_t i = 0; i < source->chunks; i++) {
-		char chunk[PACKAGE_NAME_BYTES + 24];
-
-		(void)snprintf(chunk, sizeof chunk, "%s.%09llu", source->file, (unsigned long long)i);
-		if (package_check_name(chunk, NULL) < 0 || !package_has(im->package, chunk))
-			return err_set(e, PROTO_E_NOT_FOUND, "the chunk %.100s is missing", chunk);
-	}
-	transfer_step("%s %s", im->package->is_remote ? "downloading" : "checking", source->file);
-	rc = open_as_described(im->package, source, d, e);
-	if (rc == 0 && d->size > source->size)
-		source->size = d->size;
-	if (rc == 0)
-		rank_disk(&im->appliance.machines[machine], disk, d);
-	return rc < 0 ? err_wrap(e, rc, "%.100s", source->file) : 0;
-}
-
-int import_write_disk(struct import *im, size_t machine, struct import_disk *d, uint64_t size, struct err *e)
-{
-	int rc;
-
-	transfer_step("writing %s", d->volume);
-	rc = import_create_volume(im, machine, d, size, e);
-	if (rc == 0 && d->disk.size > 0)
-		rc = fill(im, machine, d, e);
-	disk_close(&d->disk);
 	return rc;
+}
+
+static int read_back(struct import *im, size_t machine, const struct import_disk *d, struct err *e)
+{
+	int rc = with_connection(im, machine, d, disk_compare, e);
+
+	for (unsigned attempt = 1; transfer_may_retry(rc, attempt, e); attempt++) {
+		rc = import_export(im, machine, d, e);
+		if (rc == 0)
+			rc = with_connection(im, machine, d, disk_compare, e);
+	}
+	return rc < 0 ? err_wrap(e, rc, "compare %s with its source", d->volume) : 0;
+}
+
+int import_write_disk(struct import *im, size_t machine, struct import_disk *d, struct err *e)
+{
+	int rc;
+
+	if (d->disk.size == 0)
+		return 0;
+	transfer_step("writing %s", d->volume);
+	rc = fill(im, machine, d, e);
+	if (rc == 0)
+		rc = read_back(im, machine, d, e);
+	disk_close(&d->disk);
+	return rc < 0 ? rc : import_unexport(im, d->volume, e);
 }
 
 int import_write_disks(struct import *im, size_t machine, struct err *e)
 {
-	const struct machine *m = &im->appliance.machines[machine];
-	int rc = 0;
+	int rc = import_create_volumes(im, machine, e);
 
-	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
+	for (size_t i = 0; rc == 0 && i < im->appliance.machines[machine].n_disks; i++) {
 		rc = import_open_disk(im, machine, i, e);
 		if (rc == 0)
-			rc = import_write_disk(im, machine, &im->disks[machine][i], m->disks[i].size, e);
+			rc = import_write_disk(im, machine, &im->disks[machine][i], e);
 	}
 	return rc;
 }

@@ -112,10 +112,8 @@ static int begin_disk(struct warm_move *w, size_t i, struct err *e)
 {
 	struct import_disk *volume = &w->im->disks[0][i];
 	struct moved_disk *d = &w->disks[i];
-	int rc = import_create_volume(w->im, 0, volume, d->mirror.size, e);
+	int rc = import_export(w->im, 0, volume, e);
 
-	if (rc == 0)
-		rc = import_export(w->im, 0, volume, e);
 	if (rc == 0)
 		rc = import_connect(w->im, 0, volume, &d->link, e);
 	d->is_linked = rc == 0;
@@ -192,7 +190,7 @@ static int await_consent(struct warm_move *w, struct err *e)
 
 static int copy(struct warm_move *w, struct err *e)
 {
-	int rc = 0;
+	int rc = import_create_volumes(w->im, 0, e);
 
 	transfer_step("copying the disks");
 	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
@@ -282,7 +280,7 @@ static int check_start(const struct warm_move *w, struct err *e)
 
 static int cut_over(struct warm_move *w, struct err *e)
 {
-	int rc = 0;
+	int rc = import_survey_replicas(w->im, e);
 
 	transfer_step("catching up");
 	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
@@ -352,7 +350,8 @@ static int start(const struct warm_move *w, struct err *e)
 	buf_free(&command);
 	rpc_free(&answer);
 	rc = rc < 0 ? rc : wait_until_so(args, "vm", w->machine->name, e);
-	return rc < 0 ? err_wrap(e, rc, "the VM has been moved, but does not run yet") : 0;
+	return rc < 0 ? err_wrap(e, rc, "the VM has been moved, but does not run yet")
+		      : import_check_replicas(w->im, e);
 }
 
 static int move(struct warm_move *w, struct err *e)

@@ -82,12 +82,23 @@ static void erase_line(void)
 	next_show = 0;
 }
 
+void transfer_warn(const char *fmt, ...)
+{
+	char text[2 * PATH_BYTES_MAX];
+	va_list ap;
+
+	va_start(ap, fmt);
+	(void)vsnprintf(text, sizeof text, fmt, ap);
+	va_end(ap);
+	erase_line();
+	print_warning("%s", text);
+}
+
 bool transfer_may_retry(int rc, unsigned attempt, struct err *e)
 {
 	if (rc == 0 || rc == PROTO_E_DENIED || attempt == ATTEMPTS || is_interrupted || deadline_passed())
 		return false;
-	erase_line();
-	print_warning("%s; starting again", e->text);
+	transfer_warn("%s; starting again", e->text);
 	return true;
 }
 

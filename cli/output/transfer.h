@@ -18,6 +18,9 @@ struct follow;
 /* cli_follow() with short pauses and transfer_watch(), for at most @limit. Then it fails with PROTO_E_TIMED_OUT. */
 int transfer_follow(struct follow *f, usec_t limit, struct err *e);
 
+/* print_warning() in place of the progress line. */
+void transfer_warn(const char *fmt, ...) KEDGE_PRINTF(1, 2);
+
 /* After the failure @rc of attempt number @attempt, from 1: should another one follow? If so, warns. */
 bool transfer_may_retry(int rc, unsigned attempt, struct err *e);
 

@@ -32,6 +32,7 @@ import harness
 import processes
 import rpc
 from appliances import MIB, content, convert, descriptor, ovf, tar
+from qemu_hosts import vma
 
 KEDGE = harness.BUILD + "/kedge"
 GIB = 1 << 30
@@ -396,9 +397,19 @@ class Formats(WithCluster):
         self.c.apply(1, "kind: volume\nname: taken.disk1\nsize: 4MiB\nreplicas: 1\n")
         self.refused("volume 'taken.disk1' already exists", "import", "a.ova", "--yes", "--name", "taken")
 
-    def interfered(self, number, *args, meanwhile=None, afterwards=None):
-        """Runs kedge through a proxy. At its first disk.io it gets the signal @number, or @meanwhile makes it fail, or
-        else it loses the connection."""
+    def test_data_that_changes_on_its_way_is_noticed(self):
+        data = b"original" * (MIB // 2)
+        for name in (self.write("changed.raw", data), self.write("a.vma", vma("scsi0: a:b\n", {"scsi0": data}))):
+            before = self.leftovers()
+            said = self.interfered(0, "import", name, "--yes", "--network", "none", meanwhile=lambda: None,
+                                   status=5 if name == "a.vma" else 2,
+                                   alter=lambda sent: sent.replace(b"original", b"replaced"))
+            self.assert_one_line(said, "compare .*disk0 with its source.*offset")
+            self.assertEqual(self.leftovers(), before)
+
+    def interfered(self, number, *args, meanwhile=None, afterwards=None, alter=bytes, status=2):
+        """Runs kedge through a proxy. At its first disk.io it gets the signal @number, or @meanwhile makes it fail with
+        @status, or else it loses the connection."""
         started, struck = queue.Queue(), threading.Event()
         node = self.c.node(1).dir
 
@@ -415,7 +426,10 @@ class Formats(WithCluster):
                                 started.get().send_signal(number)
                             else:
                                 return
-                        (self.request if ready is server else server).sendall(data)
+                        if ready is server:
+                            self.request.sendall(data)
+                        else:
+                            server.sendall(alter(data))
 
         with tempfile.TemporaryDirectory() as fake:
             os.mkdir(fake + "/run")
@@ -428,7 +442,7 @@ class Formats(WithCluster):
                 if afterwards:
                     afterwards()
                 proxy.shutdown()
-        expected = 2 if meanwhile else -number if number == signal.SIGKILL else 1 if number else 0
+        expected = status if meanwhile else -number if number == signal.SIGKILL else 1 if number else 0
         self.assertEqual(process.returncode, expected, said)
         return said
 
@@ -484,7 +498,7 @@ class Formats(WithCluster):
             os.close(theirs)
             while True:
                 seen += os.read(ours, 4096)
-        self.assertRegex(seen.decode(), "(?s)2 vCPUs, 96 MiB.*MiB, from a.vmdk.*Floppy 1.*Type 'yes'.*checking a.vmdk"
+        self.assertRegex(seen.decode(), "(?s)2 vCPUs, 96 MiB.*MiB, from /.*/a.vmdk.*Floppy 1.*Type 'yes'.*checking a.vmdk"
                                         ".*kedge vm start asked")
 
 

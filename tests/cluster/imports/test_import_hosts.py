@@ -84,7 +84,7 @@ class Definitions(test_import.Case):
                 ("LXC container", "vzdump-lxc-101.tar.zst", ""),
                 ("hibernated", "100.conf", CONF + "lock: suspended\n"),
                 ("no disks", "100.conf", "server { }"),
-                ("two disks are named.*disk2=PATH", "100.conf", CONF + "scsi2: hdd:vm-100-disk-0,size=4M\n"),
+                ("two disks are named.*disk1=PATH", "100.conf", CONF + "scsi2: hdd:vm-100-disk-0,size=4M\n"),
                 ("no disk named other.raw", "100.conf", CONF, "other.raw"),
                 ("truncated", "100.conf", CONF, "short/vm-100-disk-0"),
                 ("not a qcow2 file", "100.conf", CONF, "disk0=other.raw"),
