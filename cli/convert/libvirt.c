@@ -102,6 +102,7 @@ static int add_disk(struct domain *d, const xmlNode *node, struct err *e)
 
 	if (is(device, "cdrom") || is(device, "floppy")) {
 		appliance_leave_out(d->appliance, "%s: the drive %.20s (%s)", m->name, name, device);
+		xml_mark_all(node);
 		return 0;
 	}
 	if (is(of(node, "source", "file"), LIBVIRT_BLOCKER))
@@ -160,10 +161,17 @@ static bool is_provided(const xmlNode *node)
 					    "video",    "audio",      "memballoon", "panic",   "tpm",   "redirdev"};
 
 	for (size_t i = 0; i < ARRAY_LEN(names); i++)
-		if (xml_is(node, names[i]))
+		if (is((const char *)node->name, names[i]))
 			return true;
-	return (xml_is(node, "serial") && !is(xml_attribute(node, "type"), "dev")) ||
-	       (xml_is(node, "watchdog") && is(xml_attribute(node, "model"), "itco"));
+	return (is((const char *)node->name, "serial") && !is(xml_attribute(node, "type"), "dev")) ||
+	       (is((const char *)node->name, "watchdog") && is(xml_attribute(node, "model"), "itco"));
+}
+
+static void leave_out_device(struct domain *d, const xmlNode *node, const char *type)
+{
+	appliance_leave_out(d->appliance, "%s: the device '%.30s' (%.30s)", d->machine->name, (const char *)node->name,
+			    type);
+	xml_mark_all(node);
 }
 
 static int add_devices(struct domain *d, struct err *e)
@@ -182,8 +190,7 @@ static int add_devices(struct domain *d, struct err *e)
 		else if (xml_is(node, "interface"))
 			add_nic(d, node);
 		else if (!is_provided(node))
-			appliance_leave_out(d->appliance, "%s: the device '%.30s' (%.30s)", d->machine->name,
-					    (const char *)node->name, type);
+			leave_out_device(d, node, type);
 	}
 	return rc;
 }
@@ -272,6 +279,13 @@ static void leave_out_settings(struct domain *d)
 				    d->machine->name);
 }
 
+static void unused_cb(void *domain, const char *path)
+{
+	const struct domain *d = domain;
+
+	appliance_note_unused(d->appliance, d->machine->name, path);
+}
+
 static int read_domain(struct domain *d, struct err *e)
 {
 	const char *arch = of(d->os, "type", "arch");
@@ -294,6 +308,7 @@ static int read_domain(struct domain *d, struct err *e)
 		return rc;
 	read_boot_order(d);
 	leave_out_settings(d);
+	xml_list_unread(d->root, unused_cb, d);
 	return machine_check(d->appliance, d->machine, e);
 }
 

@@ -12,6 +12,7 @@
 #include <strings.h>
 
 #define DERIVED_NAME_MAX 40 /* leaves space for the names of its volumes and their exports */
+#define UNUSED_BYTES_MAX (64u << 10)
 #define MAC_DIGITS       12
 
 KEDGE_PRINTF(2, 0) static void add_note(struct buf *list, const char *fmt, va_list ap)
@@ -40,10 +41,24 @@ void appliance_note_change(struct appliance *a, const char *fmt, ...)
 	va_end(ap);
 }
 
+void appliance_note_unused(struct appliance *a, const char *owner, const char *key)
+{
+	char text[300];
+
+	if (a->unused.len > UNUSED_BYTES_MAX)
+		key = "and more";
+	(void)snprintf(text, sizeof text, "%.64s: %.200s", owner, key);
+	for (size_t at = 0; at < a->unused.len; at += strlen((char *)a->unused.data + at) + 1)
+		if (strcmp((char *)a->unused.data + at, text) == 0)
+			return;
+	buf_append(&a->unused, text, strlen(text) + 1);
+}
+
 void appliance_free(struct appliance *a)
 {
 	buf_free(&a->left_out);
 	buf_free(&a->changed);
+	buf_free(&a->unused);
 }
 
 int machine_locate_disk(struct machine_disk *disk, const char *location, struct err *e)
@@ -200,7 +215,7 @@ void machine_uuid(const char *text, bool swaps, char ret[40])
 	*ret = '\0';
 }
 
-void machine_note_setting(struct appliance *a, const struct machine *m, const char *key, const char *value)
+bool machine_note_setting(struct appliance *a, const struct machine *m, const char *key, const char *value)
 {
 	static const char *const keys[] = {"vhv.enable",   "nestedHVEnabled", "vvtd.enable",        "flags.vvtdEnabled",
 					   "*vbs*enabled", "guestinfo.*data", "guestinfo.ovfEnv",   "SMBIOS.*",
@@ -210,11 +225,14 @@ void machine_note_setting(struct appliance *a, const struct machine *m, const ch
 
 	for (size_t i = 0; i < ARRAY_LEN(defaults); i++)
 		if (strcasecmp(value, defaults[i]) == 0)
-			return;
+			return false;
 	for (size_t i = 0; i < ARRAY_LEN(keys); i++)
-		if (fnmatch(keys[i], key, FNM_CASEFOLD) == 0)
+		if (fnmatch(keys[i], key, FNM_CASEFOLD) == 0) {
 			appliance_leave_out(a, "%s: the setting '%.60s'%s", m->name, key,
 					    i < 2 ? " (set nested=true)" : "");
+			return true;
+		}
+	return false;
 }
 
 static void adapt(struct appliance *a, struct machine *m)

@@ -67,6 +67,7 @@ struct appliance {
 	size_t n_machines;
 	struct buf left_out; /* strings, each with its terminator */
 	struct buf changed;  /* likewise */
+	struct buf unused;   /* likewise: "OWNER: KEY" for each key of the definition that has had no effect */
 };
 
 void appliance_free(struct appliance *a);
@@ -101,6 +102,8 @@ void ovf_write(const struct machine *m, const uint64_t *file_bytes, struct buf *
 /* For the parsers. */
 void appliance_leave_out(struct appliance *a, const char *fmt, ...) KEDGE_PRINTF(2, 3);
 void appliance_note_change(struct appliance *a, const char *fmt, ...) KEDGE_PRINTF(2, 3);
+/* @key must not contain a value that may be secret. */
+void appliance_note_unused(struct appliance *a, const char *owner, const char *key);
 void machine_set_name(struct machine *m, const char *title);
 int machine_add_disk(struct machine *m, const struct machine_disk *disk, struct err *e);
 /* @mac may be "", and may lack separators. NULL: the NIC is left out. */
@@ -121,8 +124,8 @@ int machine_locate_disk(struct machine_disk *disk, const char *location, struct 
  * table, whose first three fields are little-endian to Windows, and to all guests from its hardware version 13: @swaps
  * converts either way. */
 void machine_uuid(const char *text, bool swaps, char ret[40]);
-/* List a VMware setting that changes the guest's behaviour and has no equivalent. */
-void machine_note_setting(struct appliance *a, const struct machine *m, const char *key, const char *value);
+/* List a VMware setting that changes the guest's behaviour and has no equivalent. False: it is no such setting. */
+bool machine_note_setting(struct appliance *a, const struct machine *m, const char *key, const char *value);
 int machine_check(struct appliance *a, struct machine *m, struct err *e);
 /* A decimal number, multiplied by @unit. */
 bool machine_number(const char *text, uint64_t unit, uint64_t *ret);

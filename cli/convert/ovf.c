@@ -182,8 +182,10 @@ static int collect_items(struct reader *r, const xmlNode *hardware)
 
 		if (!xml_is(node, "Item") && !xml_is(node, "StorageItem") && !xml_is(node, "EthernetPortItem"))
 			continue;
-		if (!is_selected(r, node) || strcmp(bound, "min") == 0 || strcmp(bound, "max") == 0)
+		if (!is_selected(r, node) || strcmp(bound, "min") == 0 || strcmp(bound, "max") == 0) {
+			xml_mark_all(node);
 			continue;
+		}
 		item = item_for(r, node);
 		if (!item)
 			return err_set(r->e, PROTO_E_INVALID, "the VM has more than %d devices", ITEMS_MAX);
@@ -388,7 +390,8 @@ static void read_identity(struct reader *r, const xmlNode *hardware)
 	if (strncmp(family, "vmx-", strlen("vmx-")) == 0)
 		machine_set_vmware_serial(m, config_value(hardware, "uuid"));
 	for (const xmlNode *node = xml_child(hardware, NULL); node; node = xml_next(node, NULL))
-		machine_note_setting(r->appliance, m, xml_attribute(node, "key"), xml_attribute(node, "value"));
+		if (machine_note_setting(r->appliance, m, xml_attribute(node, "key"), xml_attribute(node, "value")))
+			xml_mark_all(node);
 }
 
 static void name_boot_disk(struct reader *r, const char *id)
@@ -422,8 +425,8 @@ static void leave_out_sections(struct reader *r, const xmlNode *owner, const cha
 	size_t n = 0;
 
 	for (const xmlNode *s = xml_child(owner, "ProductSection"); s; s = xml_next(s, "ProductSection"))
-		for (const xmlNode *p = xml_child(s, "Property"); p; p = xml_next(p, "Property"))
-			n++;
+		for (const xmlNode *p = xml_child(s, "Property"); p; p = xml_next(p, "Property"), n++)
+			xml_mark_all(p);
 	if (n > 0)
 		appliance_leave_out(r->appliance, "%.60s: OVF properties (%zu); the guest gets no OVF environment",
 				    name, n);
@@ -431,6 +434,15 @@ static void leave_out_sections(struct reader *r, const xmlNode *owner, const cha
 		appliance_leave_out(r->appliance, "%.60s: the licence agreement; read it in the descriptor", name);
 	if (xml_child(owner, "StartupSection"))
 		appliance_leave_out(r->appliance, "%.60s: the start order; set ha.priority instead", name);
+}
+
+/* An element Info only describes its section. */
+static void unused_cb(void *reader, const char *path)
+{
+	const struct reader *r = reader;
+
+	if (!package_has_suffix(path, "/Info"))
+		appliance_note_unused(r->appliance, r->machine ? r->machine->name : "descriptor", path);
 }
 
 static int read_system(struct reader *r, const xmlNode *system)
@@ -459,6 +471,7 @@ static int read_system(struct reader *r, const xmlNode *system)
 	if (rc < 0)
 		return rc;
 	read_boot_order(r);
+	xml_list_unread(system, unused_cb, r);
 	return machine_check(a, r->machine, r->e);
 }
 
@@ -508,6 +521,8 @@ int ovf_parse(const struct buf *text, const char *configuration, struct applianc
 		rc = read_systems(&r, r.envelope);
 	if (rc == 0 && ret->n_machines == 0)
 		rc = err_set(e, PROTO_E_INVALID, "not an OVF descriptor: it has no VirtualSystem");
+	r.machine = NULL;
+	xml_list_unread(r.envelope, unused_cb, &r);
 	xmlFreeDoc(doc);
 	return rc;
 }

@@ -17,12 +17,18 @@
 #define NICS_ON_BUS_0  6
 #define VALUE_BYTES    (2 * PACKAGE_NAME_BYTES)
 
+#define ITEMS_MAX 64 /* of a list; further ones count as unused */
+
+struct setting {
+	const char *key, *value;
+	bool is_read, is_list;
+	uint64_t items_read; /* a bit for each */
+};
+
 struct conf {
-	struct {
-		const char *key, *value;
-	} settings[SETTINGS_MAX];
+	struct setting settings[SETTINGS_MAX];
 	size_t n, n_snapshots;
-	bool has_pending, is_q35;
+	bool has_pending, has_description, is_q35;
 	char property[VALUE_BYTES];
 	struct appliance *appliance;
 	struct machine *machine;
@@ -42,6 +48,7 @@ static int split(char *text, struct conf *c, struct err *e)
 			c->has_pending |= is_pending;
 			c->n_snapshots += !is_pending && !colon;
 		}
+		c->has_description |= is_main && line[0] == '#';
 		if (!is_main || line[0] == '#' || !colon)
 			continue;
 		if (c->n == SETTINGS_MAX)
@@ -53,33 +60,49 @@ static int split(char *text, struct conf *c, struct err *e)
 	return 0;
 }
 
-static const char *get_or(const struct conf *c, const char *key, const char *otherwise)
+static const char *get_or(struct conf *c, const char *key, const char *otherwise)
 {
 	for (size_t i = c->n; i-- > 0;)
-		if (strcmp(c->settings[i].key, key) == 0)
+		if (strcmp(c->settings[i].key, key) == 0) {
+			c->settings[i].is_read = true;
 			return c->settings[i].value;
+		}
 	return otherwise;
 }
 
-static const char *get(const struct conf *c, const char *key)
+static const char *get(struct conf *c, const char *key)
 {
 	return get_or(c, key, "");
+}
+
+/* Of the setting whose value @list is. */
+static void mark_items(struct conf *c, const char *list, uint64_t items)
+{
+	for (struct setting *s = c->settings; s < c->settings + c->n; s++)
+		if (s->value == list) {
+			s->is_read = s->is_list = true;
+			s->items_read |= items;
+		}
 }
 
 /* The item @name of a list, or "". With @is_main, its name may be omitted. Valid until the next call. */
 static const char *property(struct conf *c, const char *list, const char *name, bool is_main)
 {
-	size_t n = strlen(name);
+	size_t n = strlen(name), i = 0;
+	uint64_t read = 0;
 
 	c->property[0] = '\0';
-	while (*list) {
-		size_t length = strcspn(list, ",");
-		size_t skip = length > n && strncmp(list, name, n) == 0 && list[n] == '=' ? n + 1 : 0;
+	for (const char *item = list; *item; i++) {
+		size_t length = strcspn(item, ",");
+		size_t skip = length > n && strncmp(item, name, n) == 0 && item[n] == '=' ? n + 1 : 0;
 
-		if (skip || (is_main && !memchr(list, '=', length)))
-			(void)snprintf(c->property, sizeof c->property, "%.*s", (int)(length - skip), list + skip);
-		list += length + (list[length] != '\0');
+		if (skip || (is_main && !memchr(item, '=', length))) {
+			(void)snprintf(c->property, sizeof c->property, "%.*s", (int)(length - skip), item + skip);
+			read = i < ITEMS_MAX ? 1ULL << i : 0;
+		}
+		item += length + (item[length] != '\0');
 	}
+	mark_items(c, list, read);
 	return c->property;
 }
 
@@ -136,6 +159,7 @@ static int add_drive(struct conf *c, const char *bus, const char *key, struct er
 	}
 	if (strcmp(property(c, value, "media", false), "cdrom") == 0) {
 		appliance_leave_out(c->appliance, "%s: the CD-ROM drive %s", c->machine->name, key);
+		mark_items(c, value, UINT64_MAX);
 		return 0;
 	}
 	if (is_true(property(c, value, "ro", false)))
@@ -144,6 +168,8 @@ static int add_drive(struct conf *c, const char *bus, const char *key, struct er
 	if (is_true(property(c, value, "shared", false)))
 		appliance_leave_out(c->appliance, "%s: any sharing of %s; the VM gets its own copy", c->machine->name,
 				    key);
+	if (c->is_q35 && strcmp(bus, "ide") == 0) /* that board has only AHCI */
+		bus = "sata";
 	if (strncmp(scsi, "virtio-scsi", strlen("virtio-scsi")) == 0)
 		scsi = "virtio-scsi";
 	text_fit(disk.controller, sizeof disk.controller, strcmp(bus, "scsi") == 0 ? scsi : bus);
@@ -289,9 +315,11 @@ static void leave_out_others(struct conf *c)
 	for (size_t i = 0; i < c->n; i++) {
 		m->has_usb |= fnmatch("usb[0-9]*", c->settings[i].key, 0) == 0;
 		for (size_t k = 0; k < ARRAY_LEN(others); k++)
-			if (fnmatch(others[k].pattern, c->settings[i].key, 0) == 0)
+			if (fnmatch(others[k].pattern, c->settings[i].key, 0) == 0) {
+				c->settings[i].is_read = true;
 				appliance_leave_out(c->appliance, "%s: %s %.20s (%.80s)", m->name, others[k].what,
 						    c->settings[i].key, c->settings[i].value);
+			}
 	}
 	if (get(c, "serial0")[0] == '/')
 		appliance_leave_out(c->appliance, "%s: the port serial0 (%.80s)", m->name, get(c, "serial0"));
@@ -302,7 +330,33 @@ static void leave_out_others(struct conf *c)
 		appliance_leave_out(c->appliance, "%s: pending changes of the configuration", m->name);
 }
 
-static int check_state(const struct conf *c, struct err *e)
+static void list_unused_items(struct conf *c, const struct setting *s)
+{
+	size_t i = 0;
+
+	for (const char *item = s->value; *item; i++) {
+		size_t length = strcspn(item, ",");
+		char key[MACHINE_TEXT_BYTES];
+
+		(void)snprintf(key, sizeof key, "%.20s.%.*s", s->key, (int)(length < 100 ? length : 100), item);
+		if (length > 0 && (i >= ITEMS_MAX || !(s->items_read >> i & 1)))
+			appliance_note_unused(c->appliance, c->machine->name, key);
+		item += length + (item[length] != '\0');
+	}
+}
+
+static void list_unused(struct conf *c)
+{
+	if (c->has_description)
+		appliance_note_unused(c->appliance, c->machine->name, "description");
+	for (const struct setting *s = c->settings; s < c->settings + c->n; s++)
+		if (!s->is_read)
+			appliance_note_unused(c->appliance, c->machine->name, s->key);
+		else if (s->is_list)
+			list_unused_items(c, s);
+}
+
+static int check_state(struct conf *c, struct err *e)
 {
 	const char *lock = get(c, "lock");
 
@@ -349,6 +403,7 @@ static int read_machine(struct conf *c, const char *title, struct err *e)
 	for (unsigned i = 0; i < UNITS; i++)
 		add_nic(c, i);
 	leave_out_others(c);
+	list_unused(c);
 	return rc < 0 ? rc : machine_check(c->appliance, m, e);
 }
 

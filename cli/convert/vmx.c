@@ -18,6 +18,7 @@
 struct vmx {
 	struct {
 		const char *key, *value;
+		bool is_read;
 	} settings[SETTINGS_MAX];
 	size_t n;
 	struct appliance *appliance;
@@ -63,23 +64,25 @@ static int split(char *text, struct vmx *v, struct err *e)
 }
 
 /* The last value of the key @prefix@name, or "". */
-static const char *get(const struct vmx *v, const char *prefix, const char *name)
+static const char *get(struct vmx *v, const char *prefix, const char *name)
 {
 	size_t n = strlen(prefix);
 
 	for (size_t i = v->n; i-- > 0;)
-		if (strncasecmp(v->settings[i].key, prefix, n) == 0 && strcasecmp(v->settings[i].key + n, name) == 0)
+		if (strncasecmp(v->settings[i].key, prefix, n) == 0 && strcasecmp(v->settings[i].key + n, name) == 0) {
+			v->settings[i].is_read = true;
 			return v->settings[i].value;
+		}
 	return "";
 }
 
-static bool is_present(const struct vmx *v, const char *device)
+static bool is_present(struct vmx *v, const char *device)
 {
 	return strcasecmp(get(v, device, ".present"), "true") == 0;
 }
 
 /* ASCII, and text that the encoding does not fit, stay as they are. */
-static void to_utf8(const struct vmx *v, const char *text, char *ret, size_t size)
+static void to_utf8(struct vmx *v, const char *text, char *ret, size_t size)
 {
 	iconv_t converter = iconv_open("UTF-8", get(v, "", ".encoding"));
 	char *copy = xstrdup(text), *in = copy, *out = ret;
@@ -116,7 +119,7 @@ static int locate_disk(struct vmx *v, const char *path, struct machine_disk *ret
 	return 0;
 }
 
-static void read_controller(const struct vmx *v, const char *device, char ret[MACHINE_WORD_BYTES])
+static void read_controller(struct vmx *v, const char *device, char ret[MACHINE_WORD_BYTES])
 {
 	char adapter[DEVICE_BYTES];
 	const char *model;
@@ -211,11 +214,12 @@ static void leave_out_others(struct vmx *v)
 		const char *key = v->settings[i].key;
 		bool is_handled = false;
 
-		machine_note_setting(v->appliance, v->machine, key, v->settings[i].value);
+		v->settings[i].is_read |= machine_note_setting(v->appliance, v->machine, key, v->settings[i].value);
 		if (!package_has_suffix(key, ".present") || strcasecmp(v->settings[i].value, "true") != 0)
 			continue;
 		for (size_t k = 0; k < ARRAY_LEN(handled); k++)
 			is_handled |= strncasecmp(key, handled[k], strlen(handled[k])) == 0;
+		v->settings[i].is_read |= !is_handled;
 		if (!is_handled)
 			appliance_leave_out(v->appliance, "%s: the device '%.*s'", v->machine->name,
 					    (int)(strlen(key) - suffix), key);
@@ -261,6 +265,9 @@ static int read_machine(struct vmx *v, struct err *e)
 	prefer_original_disk(v);
 	add_nics(v);
 	leave_out_others(v);
+	for (size_t i = 0; i < v->n; i++)
+		if (!v->settings[i].is_read && v->settings[i].key[0] != '.')
+			appliance_note_unused(v->appliance, m->name, v->settings[i].key);
 	return rc < 0 ? rc : machine_check(v->appliance, m, e);
 }
 

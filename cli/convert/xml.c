@@ -3,6 +3,7 @@
 #include "cli/convert/xml.h"
 
 #include <libxml/parser.h>
+#include <stdio.h>
 #include <string.h>
 
 #define SPACES " \t\r\n"
@@ -52,9 +53,29 @@ int xml_parse(const struct buf *text, xmlDoc **ret, struct err *e)
 	return rc;
 }
 
-bool xml_is(const xmlNode *node, const char *name)
+static char is_read, is_all_read; /* their addresses are the marks */
+
+static const xmlNode *mark(const xmlNode *node)
+{
+	if (node && !node->_private)
+		((xmlNode *)node)->_private = &is_read;
+	return node;
+}
+
+void xml_mark_all(const xmlNode *node)
+{
+	if (node)
+		((xmlNode *)node)->_private = &is_all_read;
+}
+
+static bool matches(const xmlNode *node, const char *name)
 {
 	return node && node->type == XML_ELEMENT_NODE && (!name || strcmp((const char *)node->name, name) == 0);
+}
+
+bool xml_is(const xmlNode *node, const char *name)
+{
+	return matches(node, name) && (!name || mark(node));
 }
 
 static const xmlNode *first_from(const xmlNode *node, const char *name)
@@ -76,18 +97,20 @@ const xmlNode *xml_next(const xmlNode *node, const char *name)
 
 const xmlNode *xml_find(const xmlNode *node, const char *name, const char *attribute, const char *value)
 {
-	const xmlNode *child = xml_child(node, name);
+	const xmlNode *child = xml_child(node, NULL);
 
-	while (child && strcmp(xml_attribute(child, attribute), value) != 0)
-		child = xml_next(child, name);
-	return child;
+	while (child && !(matches(child, name) && strcmp(xml_attribute(child, attribute), value) == 0))
+		child = xml_next(child, NULL);
+	return mark(child);
 }
 
 const char *xml_attribute(const xmlNode *node, const char *name)
 {
-	for (const xmlAttr *a = node ? node->properties : NULL; a; a = a->next)
-		if (strcmp((const char *)a->name, name) == 0 && a->children && a->children->content)
+	for (xmlAttr *a = node ? node->properties : NULL; a; a = a->next)
+		if (strcmp((const char *)a->name, name) == 0 && a->children && a->children->content) {
+			a->_private = &is_read;
 			return (const char *)a->children->content;
+		}
 	return "";
 }
 
@@ -103,6 +126,37 @@ const char *xml_text(const xmlNode *node)
 	for (size_t n = strlen(text); n > 0 && strchr(SPACES, text[n - 1]); n--)
 		text[n - 1] = '\0';
 	return text;
+}
+
+/* An entry of a list is known by its key. */
+static void note_element(const xmlNode *node, xml_note_fn note, void *ctx)
+{
+	const char *key = xml_attribute(node, xml_attribute(node, "key")[0] ? "key" : "name");
+	char path[200];
+
+	(void)snprintf(path, sizeof path, key[0] ? "%.40s/%.40s[%.100s]" : "%.40s/%.40s%s",
+		       (const char *)node->parent->name, (const char *)node->name, key);
+	note(ctx, path);
+}
+
+/* libxml2 limits the depth to 256. */
+void xml_list_unread(const xmlNode *node, xml_note_fn note, void *ctx)
+{
+	char path[200];
+
+	if (!node || node->_private == &is_all_read)
+		return;
+	for (const xmlAttr *a = node->properties; a; a = a->next) {
+		(void)snprintf(path, sizeof path, "%.80s@%.80s", (const char *)node->name, (const char *)a->name);
+		if (!a->_private)
+			note(ctx, path);
+	}
+	for (const xmlNode *child = xml_child(node, NULL); child; child = xml_next(child, NULL))
+		if (child->_private)
+			xml_list_unread(child, note, ctx);
+		else
+			note_element(child, note, ctx);
+	xml_mark_all(node);
 }
 
 void xml_escape(const char *text, struct buf *ret)

@@ -23,6 +23,12 @@ const xmlNode *xml_find(const xmlNode *node, const char *name, const char *attri
 const char *xml_attribute(const xmlNode *node, const char *name);
 const char *xml_text(const xmlNode *node);
 
+/* The functions above mark what they find by name. This marks @node with all its content. */
+void xml_mark_all(const xmlNode *node);
+/* Pass all that is unmarked below @node to @note, as "PARENT/ELEMENT" or "ELEMENT@ATTRIBUTE", and mark it. */
+typedef void (*xml_note_fn)(void *ctx, const char *path);
+void xml_list_unread(const xmlNode *node, xml_note_fn note, void *ctx);
+
 /* Append @text as character data. */
 void xml_escape(const char *text, struct buf *ret);
 

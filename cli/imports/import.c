@@ -181,6 +181,7 @@ int command_import(const struct args *args, struct err *e)
 	int rc;
 
 	im->args = *args;
+	import_take_omissions(im);
 	rpc_keep_connection(true);
 	rc = import_is_warm(source) ? import_warm(im, e) : import_cold(im, e);
 	if (rc == 0)

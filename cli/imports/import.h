@@ -11,7 +11,8 @@
 
 struct import_disk {
 	char volume[NAME_BYTES_MAX];
-	size_t number; /* N of diskN */
+	size_t number;             /* N of diskN */
+	char pool[NAME_BYTES_MAX]; /* "": the default one */
 	struct disk disk;
 	bool is_format_stated; /* by the user */
 	bool is_created;
@@ -43,12 +44,14 @@ struct import {
 	struct args args;
 	struct package *package;
 	struct appliance appliance;
-	char networks[VM_CARDS_MAX][NAME_BYTES_MAX]; /* of each VM's NICs, in order; "": none */
+	const char *omissions[ARGS_MAX]; /* the words "diskN=none", which @args then lacks */
+	size_t n_omissions;
+	char networks[MACHINES_MAX][VM_CARDS_MAX][NAME_BYTES_MAX]; /* of each VM's NICs */
 	struct import_disk disks[MACHINES_MAX][VM_DISKS_MAX];
 	struct import_placement places[MACHINES_MAX];
-	char storage[2 * NAME_BYTES_MAX]; /* the YAML fields for --pool and --replicas, each after ", " */
-	bool keeps_sectors;               /* the cluster would give the disks larger physical sectors than they had */
-	bool is_for_old_level;            /* the cluster lacks FEATURE_APPLIANCES */
+	uint64_t replicas;     /* 0: the default */
+	bool keeps_sectors;    /* the cluster would give the disks larger physical sectors than they had */
+	bool is_for_old_level; /* the cluster lacks FEATURE_APPLIANCES */
 	/* of a QEMU host, with a single VM */
 	struct vma *backup;
 	struct part backup_file;
@@ -90,14 +93,25 @@ int import_find_disks(struct import *im, struct err *e);
 /* Make up a VM for the disks in @list, which has one name per line and is modified. */
 int import_describe_disks(struct import *im, char *list, struct err *e);
 
+/* import_choices.c: move the words "diskN=none" from the arguments to im->omissions. */
+void import_take_omissions(struct import *im);
+/* Is the disk @number of the definition of @m among them? */
+bool import_omits(const struct import *im, const struct machine *m, size_t number);
+/* Remove those disks from the VMs, and those that a backup lacks. The others keep their numbers. */
+int import_select_disks(struct import *im, struct err *e);
+/* Apply --pool and --replicas, and --network. */
+int import_choose_storage(struct import *im, struct err *e);
+int import_choose_networks(struct import *im, struct err *e);
+
 /* import_plan.c: apply the options to the appliance. */
 int import_adapt(struct import *im, struct err *e);
 /* Once, before any documents are made. */
 void import_choose_hardware(struct import *im, uint64_t level);
 /* The VM documents. With @unpin, they remove the node lists and marks that import_create_volume() has set. */
 void import_documents(const struct import *im, bool unpin, struct buf *ret);
-/* What follows the other fields of a disk of @m. Without it, the cluster decides. */
-const char *import_encryption(const struct import *im, const struct machine *m);
+/* Append the pool, the replicas and the encryption of the disk @d of @m, each after ", ", where they were chosen. */
+void import_storage_fields(const struct import *im, const struct machine *m, const struct import_disk *d,
+			   struct buf *ret);
 void import_print_plan(const struct import *im, FILE *to);
 /* As comments. */
 void import_print_sources(const struct import *im, FILE *to);

@@ -29,13 +29,7 @@ static void match_disks(struct import *im)
 	for (size_t i = 0; i < m->n_disks; i++) {
 		struct machine_disk *d = &m->disks[i];
 
-		if (vma_find(im->backup, d->id, &d->size)) {
-			memcpy(d->file, d->id, sizeof d->id);
-			continue;
-		}
-		d->file[0] = '\0';
-		appliance_leave_out(&im->appliance, "%s: the data of %s, which the backup lacks; the disk is empty",
-				    m->name, d->id);
+		text_fit(d->file, sizeof d->file, vma_find(im->backup, d->id, &d->size) ? d->id : "");
 	}
 	im->has_variables =
 		m->is_uefi && !im->args.to && vma_find(im->backup, "efidisk0", &size) && size >= UEFI_FLASH_BYTES;
@@ -66,7 +60,7 @@ int import_read_backup(struct import *im, const char *path, struct err *e)
 	if (rc == 0)
 		match_disks(im);
 	buf_free(&text);
-	return rc;
+	return rc < 0 ? rc : import_select_disks(im, e);
 }
 
 static int store(void *extraction, unsigned device, uint64_t offset, const uint8_t *data, size_t n, struct err *e)
@@ -192,7 +186,7 @@ int import_write_backup(struct import *im, struct err *e)
 	if (rc == 0)
 		rc = write_all(im, e);
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)
-		rc = m->disks[i].file[0] ? import_unexport(im, im->disks[0][i].volume, e) : 0;
+		rc = import_unexport(im, im->disks[0][i].volume, e);
 	return rc;
 }
 
@@ -203,8 +197,6 @@ int import_unpack_backup(struct import *im, struct err *e)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++) {
-		if (!x->devices[i])
-			continue;
 		rc = part_create(im->args.to, &x->files[i], e);
 		if (rc == 0 && ftruncate(x->files[i].fd, (off_t)m->disks[i].size) < 0) {
 			rc = err_set(e, PROTO_E_INVALID, "create a temporary file: %s", strerror(errno));

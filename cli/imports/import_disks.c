@@ -260,7 +260,7 @@ static int check_named(const struct import *im, const char *word, struct err *e)
 	const struct package_word w = package_read_word(word);
 
 	for (size_t i = 0; i < m->n_disks; i++)
-		if (strcmp(m->disks[i].file, w.name) == 0)
+		if (strcmp(m->disks[i].file, w.name) == 0 && !import_omits(im, m, i))
 			return 0;
 	if (strcmp(m->variables.file, w.name) == 0)
 		return 0;
@@ -277,7 +277,7 @@ int import_find_disks(struct import *im, struct err *e)
 
 	*defined = *m;
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)
-		rc = find_disk(im, defined, i, e);
+		rc = import_omits(im, m, i) ? 0 : find_disk(im, defined, i, e);
 	free(defined);
 	if (rc == 0)
 		rc = read_variables(im, &m->variables, e);
@@ -303,7 +303,7 @@ static int add_disk(struct import *im, const char *name, struct err *e)
 	if (!strchr(given, '.') || package_has_suffix(given, ".raw"))
 		text_fit(disk.format, sizeof disk.format, "raw");
 	rc = machine_add_disk(m, &disk, e);
-	if (rc < 0)
+	if (rc < 0 || import_omits(im, m, i))
 		return rc;
 	im->disks[0][i].number = i;
 	(void)take_alias(im, name, i);

@@ -9,45 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define VM_NAME_MAX 48 /* "export:NAME.disk0" must be a name too */
+#define VM_NAME_MAX  48 /* "export:NAME.disk0" must be a name too */
+#define LINE_COLUMNS 116
 
 /* ---- options ---- */
-
-/* The last name also applies to all further NICs. */
-static int read_networks(struct import *im, struct err *e)
-{
-	const char *list = im->args.network ? im->args.network : "lan";
-
-	if (strcmp(list, "none") == 0)
-		return 0;
-	for (size_t i = 0; i < VM_CARDS_MAX; i++) {
-		size_t n = strcspn(list, ",");
-
-		(void)snprintf(im->networks[i], NAME_BYTES_MAX, "%.*s", (int)n, list);
-		if (n >= NAME_BYTES_MAX || !name_is_valid(im->networks[i]) || (list[n] && i + 1 == VM_CARDS_MAX))
-			return err_set(e, PROTO_E_INVALID, "--network: expected none, or up to %d names with commas",
-				       VM_CARDS_MAX);
-		list += list[n] ? n + 1 : 0;
-	}
-	return 0;
-}
-
-static int read_storage(struct import *im, struct err *e)
-{
-	const char *pool = option_value(&im->args, "--pool"), *replicas = option_value(&im->args, "--replicas");
-	uint64_t n = 0;
-	int at = 0;
-
-	if (pool && !name_is_valid(pool))
-		return err_set(e, PROTO_E_INVALID, "--pool: invalid name '%.80s' (kedge pool ls)", pool);
-	if (replicas && (!machine_number(replicas, 1, &n) || n < 1 || n > REPLICAS_MAX))
-		return err_set(e, PROTO_E_INVALID, "--replicas: expected a number from 1 to %d", REPLICAS_MAX);
-	if (pool)
-		at = snprintf(im->storage, sizeof im->storage, ", pool: \"%s\"", pool);
-	if (replicas)
-		(void)snprintf(im->storage + at, sizeof im->storage - (size_t)at, ", replicas: %u", (unsigned)n);
-	return 0;
-}
 
 static int read_size(struct import *im, struct err *e)
 {
@@ -90,10 +55,10 @@ static void note_platform(struct appliance *a, const struct machine *m, bool has
 
 static int read_options(struct import *im, struct err *e)
 {
-	int rc = read_networks(im, e);
+	int rc = import_choose_networks(im, e);
 
 	if (rc == 0)
-		rc = read_storage(im, e);
+		rc = import_choose_storage(im, e);
 	if (rc == 0)
 		rc = read_size(im, e);
 	return rc == 0 && im->args.name ? set_name(im, e) : rc;
@@ -112,11 +77,9 @@ int import_adapt(struct import *im, struct err *e)
 			if (strcmp(a->machines[k].name, m->name) == 0)
 				return err_set(e, PROTO_E_INVALID,
 					       "two VMs are named '%s'; rename one in the descriptor", m->name);
-		for (size_t k = 0; k < m->n_disks; k++) {
-			im->disks[i][k].number = k;
-			(void)name_derive(im->disks[i][k].volume, NAME_BYTES_MAX, "%s.disk%zu", m->name, k);
-		}
-		m->n_nics = im->networks[0][0] ? m->n_nics : 0;
+		for (size_t k = 0; k < m->n_disks; k++)
+			(void)name_derive(im->disks[i][k].volume, NAME_BYTES_MAX, "%s.disk%zu", m->name,
+					  im->disks[i][k].number);
 		m->is_encrypted = im->args.encrypt || (m->is_encrypted && !im->args.decrypt);
 		note_platform(a, m, im->has_variables);
 	}
@@ -136,6 +99,22 @@ void import_choose_hardware(struct import *im, uint64_t level)
 }
 
 /* ---- documents ---- */
+
+static size_t index_of(const struct import *im, const struct machine *m)
+{
+	return (size_t)(m - im->appliance.machines);
+}
+
+void import_storage_fields(const struct import *im, const struct machine *m, const struct import_disk *d,
+			   struct buf *ret)
+{
+	if (d->pool[0])
+		buf_printf(ret, ", pool: \"%s\"", d->pool);
+	if (im->replicas)
+		buf_printf(ret, ", replicas: %u", (unsigned)im->replicas);
+	if (m->is_encrypted || im->args.decrypt)
+		buf_printf(ret, ", encrypted: %s", m->is_encrypted ? "true" : "false");
+}
 
 static void write_platform(const struct machine *m, struct buf *ret)
 {
@@ -177,7 +156,7 @@ static void write_nics(const struct import *im, const struct machine *m, struct 
 	for (size_t i = 0; i < m->n_nics; i++) {
 		if (m->nics[i].is_unplugged && im->is_for_old_level)
 			continue;
-		buf_printf(ret, "\n- {network: \"%s\"", im->networks[i]);
+		buf_printf(ret, "\n- {network: \"%s\"", im->networks[index_of(im, m)][i]);
 		if (m->nics[i].mac[0])
 			buf_printf(ret, ", mac: \"%s\"", m->nics[i].mac);
 		if (strcmp(m->nics[i].model, machine_usual_nic(m)) != 0)
@@ -208,15 +187,16 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 	buf_printf(ret, "disks:\n");
 	for (size_t place = 0; place < m->n_disks; place++) {
 		size_t i = place == 0 ? m->boot_disk : place - (place <= m->boot_disk);
+		const struct import_disk *d = &im->disks[index_of(im, m)][i];
 
 		size_write(import_volume_size(m->disks[i].size), size, sizeof size);
-		buf_printf(ret, "- {name: disk%zu, size: %s", i, size);
+		buf_printf(ret, "- {name: disk%zu, size: %s", d->number, size);
 		if (im->args.to && m->disks[i].file[0])
-			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, i);
+			buf_printf(ret, ", image: \"%s.disk%zu\"", m->name, d->number);
 		if (im->keeps_sectors)
 			buf_printf(ret, ", small-sectors: true");
-		buf_printf(ret, "%s%s%s}%s\n", im->storage, import_encryption(im, m),
-			   unpin ? ", nodes: [], description: \"\"" : "",
+		import_storage_fields(im, m, d, ret);
+		buf_printf(ret, "%s}%s\n", unpin ? ", nodes: [], description: \"\"" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
 	}
 	write_nics(im, m, ret);
@@ -251,10 +231,32 @@ static void print_notes(const struct buf *all, const char *prefix, const char *t
 		(void)fprintf(to, "%s%s: %s\n", prefix, title, plain(item, text));
 }
 
+/* The keys of one owner share lines. */
+static void print_unused(const struct buf *all, const char *prefix, FILE *to)
+{
+	char text[PACKAGE_NAME_BYTES];
+	const char *first = NULL;
+	size_t width = 0;
+
+	for (const char *item = next_note(all, NULL); item; item = next_note(all, item)) {
+		size_t owner = strcspn(item, ":") + strlen(": ");
+
+		if (first && strncmp(first, item, owner) == 0 && width + strlen(item) - owner < LINE_COLUMNS) {
+			width += (size_t)fprintf(to, ", %s", plain(item + owner, text));
+			continue;
+		}
+		width = (size_t)fprintf(to, "%s%snot used: %s", first ? "\n" : "", prefix, plain(item, text));
+		first = item;
+	}
+	if (first)
+		(void)fputc('\n', to);
+}
+
 void import_print_left_out(const struct import *im, const char *prefix, FILE *to)
 {
 	print_notes(&im->appliance.left_out, prefix, "left out", to);
 	print_notes(&im->appliance.changed, prefix, "changed", to);
+	print_unused(&im->appliance.unused, prefix, to);
 }
 
 /* Where the data of a disk is read from; "": it is empty. */
@@ -300,20 +302,17 @@ static void print_machine(const struct import *im, const struct machine *m, FILE
 		      m->vcpus == 1 ? "" : "s", size, m->is_uefi ? "UEFI" : "BIOS",
 		      m->has_secure_boot ? " with secure boot" : "");
 	for (size_t i = 0; i < m->n_disks; i++) {
+		const struct import_disk *d = &im->disks[index_of(im, m)][i];
+
 		size_format(m->disks[i].size, size, sizeof size);
-		(void)fprintf(to, "  disk%zu: %s%s, ", i, m->disks[i].size ? size : "size unknown",
-			      m->is_encrypted ? ", encrypted" : "");
+		(void)fprintf(to, "  disk%zu: %s%s%s%s, ", d->number, m->disks[i].size ? size : "size unknown",
+			      d->pool[0] ? " in " : "", d->pool, m->is_encrypted ? ", encrypted" : "");
 		print_source(im, &m->disks[i], to);
 	}
 	for (size_t i = 0; i < m->n_nics; i++)
-		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s%s\n", i, im->networks[i],
+		(void)fprintf(to, "  NIC %zu: in %s (was '%s'), %s%s\n", i, im->networks[index_of(im, m)][i],
 			      plain(m->nics[i].network, text), m->nics[i].mac[0] ? m->nics[i].mac : "new MAC address",
 			      m->nics[i].is_unplugged ? ", unplugged" : "");
-}
-
-const char *import_encryption(const struct import *im, const struct machine *m)
-{
-	return m->is_encrypted ? ", encrypted: true" : im->args.decrypt ? ", encrypted: false" : "";
 }
 
 void import_print_plan(const struct import *im, FILE *to)
@@ -351,6 +350,7 @@ static void pack_machine(const struct import *im, size_t index, struct pack *p)
 		pack_map(p);
 		pack_kv_str(p, "volume", im->disks[index][i].volume);
 		pack_kv_u64(p, "size", m->disks[i].size);
+		pack_optional(p, "pool", im->disks[index][i].pool);
 		pack_kv_bool(p, "encrypted", m->is_encrypted);
 		pack_optional(p, "file", m->disks[i].file);
 		pack_kv_str(p, "path", m->disks[i].file[0] ? path_of(im, &m->disks[i], path) : NULL);
@@ -361,7 +361,7 @@ static void pack_machine(const struct import *im, size_t index, struct pack *p)
 	pack_array(p);
 	for (size_t i = 0; i < m->n_nics; i++) {
 		pack_map(p);
-		pack_kv_str(p, "network", im->networks[i]);
+		pack_kv_str(p, "network", im->networks[index][i]);
 		pack_optional(p, "mac", m->nics[i].mac);
 		pack_kv_bool(p, "unplugged", m->nics[i].is_unplugged);
 		pack_optional(p, "source", m->nics[i].network);
@@ -415,6 +415,7 @@ void import_print_json(const struct import *im, bool is_imported)
 	pack_end(&p);
 	pack_notes(&p, "left_out", &im->appliance.left_out);
 	pack_notes(&p, "changed", &im->appliance.changed);
+	pack_notes(&p, "unused", &im->appliance.unused);
 	pack_missing(im, &p);
 	pack_kv_str(&p, "documents", (char *)documents.data);
 	pack_end(&p);

@@ -240,6 +240,8 @@ int import_read(struct import *im, struct err *e)
 	if (rc == 0)
 		rc = parse(im, &text, e);
 	buf_free(&text);
+	if (rc == 0)
+		rc = import_select_disks(im, e);
 	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++) {
 		rc = measure(im, &im->appliance.machines[i], e);
 		if (rc == 0)

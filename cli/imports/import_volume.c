@@ -165,23 +165,30 @@ int import_create_volume(struct import *im, size_t machine, struct import_disk *
 		rc = import_begin(im, e);
 	if (rc < 0)
 		return rc;
-	buf_printf(&text, "{kind: volume, name: \"%s\", description: \"%s\", size: %llu, nodes: [%s]%s%s}\n", d->volume,
-		   d == &im->firmware ? "" : im->mark, (unsigned long long)import_volume_size(size), place->nodes,
-		   im->storage, import_encryption(im, &im->appliance.machines[machine]));
+	buf_printf(&text, "{kind: volume, name: \"%s\", description: \"%s\", size: %llu, nodes: [%s]", d->volume,
+		   d == &im->firmware ? "" : im->mark, (unsigned long long)import_volume_size(size), place->nodes);
+	import_storage_fields(im, &im->appliance.machines[machine], d, &text);
+	buf_printf(&text, "}\n");
 	rc = import_apply(im, &text, false, e);
 	buf_free(&text);
 	d->is_created = rc == 0 || call_is_transient(rc);
 	return rc < 0 ? rc : wait_for(im, d->volume, is_placed, place, e);
 }
 
+/* The first volume decides the nodes, so those with a pool of their own, which fewer nodes may have, come first. */
 int import_create_volumes(struct import *im, size_t machine, struct err *e)
 {
 	const struct machine *m = &im->appliance.machines[machine];
 	int rc = 0;
 
 	transfer_step("creating the volumes of %s", m->name);
-	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)
-		rc = import_create_volume(im, machine, &im->disks[machine][i], m->disks[i].size, e);
+	for (size_t turn = 0; rc == 0 && turn < 2 * m->n_disks; turn++) {
+		struct import_disk *d = &im->disks[machine][turn % m->n_disks];
+		bool has_own_pool = strcmp(d->pool, im->firmware.pool) != 0 && pool_stored(d->pool)[0];
+
+		if (has_own_pool == (turn < m->n_disks))
+			rc = import_create_volume(im, machine, d, m->disks[turn % m->n_disks].size, e);
+	}
 	return rc;
 }
 

@@ -29,6 +29,7 @@ struct moved_disk {
 struct warm_move {
 	struct import *im;
 	struct machine *machine;
+	size_t n_defined; /* disks, with those that are left out */
 	struct qemu_host host;
 	struct moved_disk disks[VM_DISKS_MAX];
 	enum { SOURCE_RUNS, SOURCE_SHUTS_DOWN, SOURCE_IS_OFF } source;
@@ -71,7 +72,7 @@ static int check_unchanged(const struct warm_move *w, struct err *e)
 	struct appliance *now = xcalloc(1, sizeof *now);
 	json_t *blocks = NULL;
 	int rc = read_definition(w, now, e);
-	bool is_same = now->machines[0].n_disks == w->machine->n_disks;
+	bool is_same = now->machines[0].n_disks == w->n_defined;
 
 	if (rc == 0)
 		rc = qemu_host_qmp(&w->host, "query-block", NULL, &blocks, e);
@@ -386,6 +387,9 @@ int import_warm(struct import *im, struct err *e)
 		rc = qemu_host_open(&w->host, e);
 	if (rc == 0)
 		rc = read_definition(w, &im->appliance, e);
+	w->n_defined = w->machine->n_disks;
+	if (rc == 0)
+		rc = import_select_disks(im, e);
 	if (rc == 0)
 		rc = measure_disks(w, e);
 	if (rc == 0) {
