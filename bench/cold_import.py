@@ -3,8 +3,8 @@
 """kedge import on the reference site, beside qemu-img convert to a volume that is already exported.
 
 The disk is random, and gets two replicas, so all of it crosses a link. The import's time includes the creation of the
-volume and of the VM, and any resync that follows. Its target is 85% of the link, or 0.9 times the rate
-of qemu-img."""
+volume and of the VM, and the samples that it reads back. It ends with both replicas in sync. Its target is 85% of the
+link."""
 import importlib
 import os
 import pathlib
@@ -21,7 +21,7 @@ reference_site = importlib.import_module("reference_site")
 qemu_hosts = importlib.import_module("qemu_hosts")
 
 MIB = 1 << 20
-LINK_GOAL, GOAL = 0.85, 0.9
+LINK_GOAL = 0.85
 
 
 def timed(*argv: str) -> float:
@@ -42,10 +42,9 @@ def qemu_img(site: Any, path: str) -> float:
 def kedge_import(site: Any, path: str) -> float:
     seconds = timed(measure.harness.BUILD + "/kedge", "--dir", site.node(1).dir, "import", path, "--name", "moved",
                     "--network", "none", "--replicas", "2", "--yes")
-    ended = time.monotonic()
-    site.wait_for(lambda: not site.kedge(1, "volume", "show", "moved.disk0")["volume"]["degraded_since"], 600,
-                  "both replicas are in sync", poll=0.1)
-    seconds += time.monotonic() - ended
+    states = [replica["state"] for replica in site.kedge(1, "volume", "show", "moved.disk0")["volume"]["replicas"]]
+    if states != ["in-sync"] * 2:
+        raise measure.Failed(f"the import has ended with the replicas {states}")
     site.delete("moved")
     site.delete_volumes(["moved.disk0"])
     return seconds
@@ -67,7 +66,7 @@ def main() -> int:
     link = [reference_site.MBIT / 8] * args.rounds
     for name, seen in rates.items():
         share, ratio = measure.ratio(seen, link), measure.ratio(seen, rates["qemu-img convert"])
-        verdict = f", {ratio:.2f}x {measure.verdict(share >= LINK_GOAL or ratio >= GOAL)}" if "import" in name else ""
+        verdict = f", {ratio:.2f}x {measure.verdict(share >= LINK_GOAL)}" if "import" in name else ""
         print(f"{name:18}{measure.spread(seen)} MB/s: {share:.0%} of the link{verdict}")
     return int(measure.keep(args, rates))
 

@@ -144,12 +144,15 @@ int mirror_start(struct mirror *m, const struct qemu_host *h, struct target *tar
 
 int mirror_make_synchronous(struct mirror *m, const struct qemu_host *h, struct err *e)
 {
-	if (m->is_synchronous)
-		return 0;
-	m->is_synchronous = true;
-	return qemu_host_qmp(h, "block-job-change",
-			     json_pack("{ss ss ss}", "id", m->name, "type", "mirror", "copy-mode", "write-blocking"),
-			     NULL, e);
+	int rc = 0;
+
+	if (!m->is_synchronous)
+		rc = qemu_host_qmp(
+			h, "block-job-change",
+			json_pack("{ss ss ss}", "id", m->name, "type", "mirror", "copy-mode", "write-blocking"), NULL,
+			e);
+	m->is_synchronous = rc == 0;
+	return rc;
 }
 
 int mirror_follow(struct mirror *m, const json_t *jobs, struct err *e)

@@ -11,10 +11,12 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define OUTPUT_BYTES_MAX (8u << 20)
@@ -34,10 +36,11 @@ static const char *const on_libvirt[HOST_ACTIONS] = {
 			   "virsh dumpxml --domain \"$1\""),
 	[HOST_READ_FILE] = READ_FILE("\"$2\""),
 	[HOST_QMP] = "virsh qemu-monitor-command --domain \"$1\" \"$2\"",
-	[HOST_SHUT_DOWN] =
-		("(virsh qemu-monitor-event --domain \"$1\" --loop --timeout 700 | sed '/event SHUTDOWN/q' >" EVENTS
-		 " &\n"
-		 "sleep 0.5; virsh shutdown --domain \"$1\") >/dev/null 2>&1 &"),
+	[HOST_WATCH] =
+		("(virsh qemu-monitor-event --domain \"$1\" --loop --timeout 900 | sed '/event SHUTDOWN/q' >>" EVENTS
+		 ") >/dev/null 2>&1 &\n"
+		 "sleep 0.5"),
+	[HOST_SHUT_DOWN] = "virsh shutdown --domain \"$1\"",
 	[HOST_IS_OFF] = "s=$(virsh domstate --domain \"$1\"); [ \"$s\" != 'shut off' ] || echo off",
 	[HOST_BLOCK] =
 		("e=$(cat " EVENTS " || :); rm -f " EVENTS "\n"
@@ -62,10 +65,11 @@ static const char *const on_proxmox[HOST_ACTIONS] = {
 		 " for $c (q({\"execute\": \"qmp_capabilities\"}), $ARGV[1]) { print $s \"$c\\n\";"
 		 " do { $_ = <$s> // die \"QMP has closed\\n\" } until /^\\{\"(return|error)\"/ } print'"
 		 " \"/var/run/qemu-server/$1.qmp\" \"$2\""),
-	[HOST_SHUT_DOWN] = "nohup qm shutdown \"$1\" --timeout 600 >/dev/null 2>&1 </dev/null &",
+	[HOST_WATCH] = ":",
+	[HOST_SHUT_DOWN] = "qm shutdown \"$1\" --timeout 60 >&2",
 	[HOST_IS_OFF] =
 		"p=$(cat \"/var/run/qemu-server/$1.pid\" 2>/dev/null || echo none); [ -d \"/proc/$p\" ] || echo off",
-	[HOST_BLOCK] = ("qm set \"$1\" --lock migrate\n"
+	[HOST_BLOCK] = ("n=0; until qm set \"$1\" --lock migrate; do [ $((n += 1)) -lt 5 ]; sleep 2; done\n"
 			"[ \"$(qm status \"$1\")\" = 'status: stopped' ] || fail 'the VM has been started again'"),
 	[HOST_UNBLOCK] = "if qm config \"$1\" --current | grep -qx 'lock: migrate'; then qm unlock \"$1\"; fi",
 	[HOST_START] = "[ \"$(qm status \"$1\")\" != 'status: stopped' ] || qm start \"$1\""};
@@ -117,15 +121,30 @@ static int report(const struct qemu_host *h, int status, int errors, struct err 
 	return PROTO_E_INVALID;
 }
 
-/* Only the master belongs to the terminal, so that an interruption leaves the others to clean up. */
-static int ssh(const struct qemu_host *h, const char *const *options, const char *command, const struct buf *input,
-	       struct buf *ret, struct err *e)
+static int finish(const struct qemu_host *h, struct qemu_host_call *call, struct buf *ret, struct err *e)
+{
+	int status = call->pid > 0 ? spawn_wait(call->pid) : call->pid;
+
+	if (status == 0 && ret)
+		read_back(call->fds[1], ret);
+	status = status == 0 ? 0 : report(h, status, call->fds[2], e);
+	for (size_t i = 0; i < ARRAY_LEN(call->fds); i++)
+		(void)close(call->fds[i]);
+	*call = (struct qemu_host_call){0};
+	return status;
+}
+
+/* finish() reports a failure. Only the master belongs to the terminal, so that an interruption leaves the others to
+ * clean up. */
+static struct qemu_host_call start(const struct qemu_host *h, const char *const *options, const char *command,
+				   const struct buf *input)
 {
 	const char *argv[WORDS_MAX] = {"ssh", "-T", "-S", h->control, "-o", "ForwardAgent=no"};
-	int fds[3], status = -EIO;
+	struct qemu_host_call call = {.pid = -EIO};
+	int *fds = call.fds;
 	size_t n = 6;
 
-	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
+	for (size_t i = 0; i < ARRAY_LEN(call.fds); i++)
 		fds[i] = memfd_create("ssh", MFD_CLOEXEC);
 	while (*options)
 		argv[n++] = *options++;
@@ -134,15 +153,18 @@ static int ssh(const struct qemu_host *h, const char *const *options, const char
 	argv[n++] = h->destination;
 	argv[n] = command;
 	if (fds[2] >= 0 && (!input || pwrite(fds[0], input->data, input->len, 0) == (ssize_t)input->len))
-		status = spawn_run(&(struct spawn){.argv = argv,
-						   .fds = {SPAWN_FD(fds[0]), SPAWN_FD(fds[1]), SPAWN_FD(fds[2])},
-						   .has_own_session = strcmp(argv[6], "-M") != 0});
-	if (status == 0 && ret)
-		read_back(fds[1], ret);
-	status = status == 0 ? 0 : report(h, status, fds[2], e);
-	for (size_t i = 0; i < ARRAY_LEN(fds); i++)
-		(void)close(fds[i]);
-	return status;
+		call.pid = spawn_start(&(struct spawn){.argv = argv,
+						       .fds = {SPAWN_FD(fds[0]), SPAWN_FD(fds[1]), SPAWN_FD(fds[2])},
+						       .has_own_session = strcmp(argv[6], "-M") != 0});
+	return call;
+}
+
+static int ssh(const struct qemu_host *h, const char *const *options, const char *command, struct buf *ret,
+	       struct err *e)
+{
+	struct qemu_host_call call = start(h, options, command, NULL);
+
+	return finish(h, &call, ret, e);
 }
 
 int qemu_host_open(struct qemu_host *h, struct err *e)
@@ -166,7 +188,7 @@ int qemu_host_open(struct qemu_host *h, struct err *e)
 		return err_set(e, PROTO_E_INVALID, "create a directory in /tmp: %s", strerror(errno));
 	}
 	(void)snprintf(h->control, sizeof h->control, "%s/ssh", h->directory);
-	return ssh(h, options, "true", NULL, NULL, e);
+	return ssh(h, options, "true", NULL, e);
 }
 
 void qemu_host_close(struct qemu_host *h)
@@ -176,7 +198,7 @@ void qemu_host_close(struct qemu_host *h)
 
 	if (!all)
 		return;
-	(void)ssh(h, (const char *const[]){"-O", "exit", NULL}, NULL, NULL, NULL, &(struct err){0});
+	(void)ssh(h, (const char *const[]){"-O", "exit", NULL}, NULL, NULL, &(struct err){0});
 	while ((entry = readdir(all)))
 		(void)unlinkat(dirfd(all), entry->d_name, 0);
 	(void)closedir(all);
@@ -191,7 +213,7 @@ int qemu_host_forward(const struct qemu_host *h, const char *path, struct err *e
 	long rc;
 
 	(void)snprintf(forward, sizeof forward, "127.0.0.1:0:%s", path);
-	rc = ssh(h, (const char *const[]){"-O", "forward", "-R", forward, NULL}, NULL, NULL, &port, e);
+	rc = ssh(h, (const char *const[]){"-O", "forward", "-R", forward, NULL}, NULL, &port, e);
 	buf_append(&port, "", 1);
 	rc = rc < 0 ? 0 : strtol((const char *)port.data, NULL, 10);
 	buf_free(&port);
@@ -202,12 +224,12 @@ int qemu_host_forward(const struct qemu_host *h, const char *path, struct err *e
 	return (int)rc;
 }
 
-int qemu_host_run(const struct qemu_host *h, enum qemu_host_action action, const char *first, const char *second,
-		  struct buf *ret, struct err *e)
+static struct qemu_host_call start_action(const struct qemu_host *h, enum qemu_host_action action, const char *first,
+					  const char *second)
 {
 	const char *const words[] = {first, second, NULL};
+	struct qemu_host_call call;
 	struct buf script = {0};
-	int rc;
 
 	buf_printf(&script, "export LC_ALL=C PATH=\"$PATH:/usr/sbin\" "
 			    "LIBVIRT_DEFAULT_URI=\"${LIBVIRT_DEFAULT_URI:-qemu:///system}\"\n"
@@ -218,10 +240,42 @@ int qemu_host_run(const struct qemu_host *h, enum qemu_host_action action, const
 		quote(words[i], &script);
 	}
 	buf_printf(&script, "\n{\n%s\n} </dev/null\n", (h->is_proxmox ? on_proxmox : on_libvirt)[action]);
-	rc = ssh(h, (const char *const[]){"-o", "ControlMaster=no", "-o", "ProxyCommand=false", NULL}, "sh", &script,
-		 ret, e);
+	call = start(h, (const char *const[]){"-o", "ControlMaster=no", "-o", "ProxyCommand=false", NULL}, "sh",
+		     &script);
 	buf_free(&script);
-	return rc;
+	return call;
+}
+
+int qemu_host_run(const struct qemu_host *h, enum qemu_host_action action, const char *first, const char *second,
+		  struct buf *ret, struct err *e)
+{
+	struct qemu_host_call call = start_action(h, action, first, second);
+
+	return finish(h, &call, ret, e);
+}
+
+int qemu_host_begin(const struct qemu_host *h, enum qemu_host_action action, struct qemu_host_call *ret, struct err *e)
+{
+	*ret = start_action(h, action, NULL, NULL);
+	return ret->pid > 0 ? 0 : finish(h, ret, NULL, e);
+}
+
+int qemu_host_poll(const struct qemu_host *h, struct qemu_host_call *call, struct err *e)
+{
+	siginfo_t info = {0};
+
+	CHECK(call->pid > 0);
+	if (waitid(P_PID, (id_t)call->pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == 0)
+		return 0;
+	return finish(h, call, NULL, e) < 0 ? PROTO_E_INVALID : 1;
+}
+
+void qemu_host_abandon(const struct qemu_host *h, struct qemu_host_call *call)
+{
+	if (call->pid <= 0)
+		return;
+	(void)kill(call->pid, SIGKILL);
+	(void)finish(h, call, NULL, &(struct err){0});
 }
 
 int qemu_host_qmp(const struct qemu_host *h, const char *command, json_t *arguments, json_t **ret, struct err *e)

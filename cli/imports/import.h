@@ -144,7 +144,7 @@ int import_remove_volume(const struct import *im, const char *name, struct err *
 int import_await_replicas(const struct import *im, const char *volume, struct err *e);
 /* The same for all volumes. Sets im->missing, and warns of each. */
 int import_survey_replicas(struct import *im, struct err *e);
-/* The survey after the VMs are created. PROTO_E_NOT_YET: a reachable replica lacks data, or that is unknown. */
+/* The survey after the VMs are created. It fails if a reachable replica lacks data, or if that is unknown. */
 int import_check_replicas(struct import *im, struct err *e);
 
 /* import_cleanup.c: like import_check_absent(), but --force accepts the volume of an unfinished import. */

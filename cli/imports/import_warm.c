@@ -3,8 +3,11 @@
  *
  * The source's QEMU mirrors each disk into a new volume while the guest runs. At the cutover, the mirrors become
  * synchronous and the guest is shut down. The volumes are complete only if every mirror has lasted until QEMU's exit.
- * The source is then blocked from starting, and only after that is the VM created and started here. Any failure before
- * that start deletes the volumes, and leaves the source running or starts it again. */
+ * The source is then blocked from starting, and only after that is the VM created and started here.
+ *
+ * A cutover that fails while the mirrors work can be tried again. They stay synchronous, so a guest that obeys late
+ * still completes it. Any other failure before the start deletes the volumes, and leaves the source running or starts
+ * it again. */
 #include "cli/imports/import.h"
 
 #include "cli/output/transfer.h"
@@ -14,10 +17,19 @@
 #include <string.h>
 #include <unistd.h>
 
-#define POLL_US      100000
-#define COPY_POLLS   5                   /* pauses between two looks at a long copy */
-#define LATE_MAX     (30 * USEC_PER_SEC) /* after a failure, for a guest that is already shutting down */
-#define SHUTDOWN_MAX (600 * USEC_PER_SEC)
+#define POLL_US        100000
+#define COPY_POLLS     5                    /* pauses between two looks at a long copy */
+#define LATE_MAX       (30 * USEC_PER_SEC)  /* after a failure, for a guest that is already shutting down */
+#define SHUTDOWN_MAX   (600 * USEC_PER_SEC) /* of one cutover */
+#define REFUSALS_MAX   5                    /* likewise */
+#define AFTER_REFUSAL  (3 * USEC_PER_SEC)   /* until the next request to shut down */
+#define AFTER_REQUEST  (30 * USEC_PER_SEC)
+#define AFTER_CUTOVER  (10 * USEC_PER_SEC)   /* with --yes, until the next one */
+#define UNATTENDED_MAX (3600 * USEC_PER_SEC) /* with --yes, for all of them */
+#define SILENCE_MAX    (300 * USEC_PER_SEC)  /* of QEMU's monitor, which other clients can occupy */
+#define RECHECK_EVERY  (60 * USEC_PER_SEC)
+
+#define DISKS_CHANGED "the source's disks have changed; undo that, or start the move again"
 
 struct moved_disk {
 	struct mirror mirror;
@@ -33,6 +45,11 @@ struct warm_move {
 	struct qemu_host host;
 	struct moved_disk disks[VM_DISKS_MAX];
 	enum { SOURCE_RUNS, SOURCE_SHUTS_DOWN, SOURCE_IS_OFF } source;
+	usec_t silent_since; /* 0: QEMU has answered the last look */
+	/* once the guest has been asked to shut down */
+	struct qemu_host_call request;
+	usec_t watched_at, checked_at;
+	bool has_other_disks; /* at the last check */
 };
 
 /* ---- the definition ---- */
@@ -67,7 +84,7 @@ static int measure_disks(struct warm_move *w, struct err *e)
 }
 
 /* The copy can take hours. This also fails if the VM has been locked or paused since. */
-static int check_unchanged(const struct warm_move *w, struct err *e)
+static int check_unchanged(struct warm_move *w, struct err *e)
 {
 	struct appliance *now = xcalloc(1, sizeof *now);
 	json_t *blocks = NULL;
@@ -79,11 +96,14 @@ static int check_unchanged(const struct warm_move *w, struct err *e)
 	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++) {
 		struct mirror found = {0};
 
-		rc = mirror_find(&found, blocks, w->machine->disks[i].id, i, e);
-		is_same &= found.size == w->disks[i].mirror.size;
+		is_same &= mirror_find(&found, blocks, w->machine->disks[i].id, i, NULL) == 0 &&
+			   found.size == w->disks[i].mirror.size;
 	}
 	if (rc == 0 && !is_same)
-		rc = err_set(e, PROTO_E_CONFLICT, "the source's disks have changed; repeat the command");
+		rc = err_set(e, PROTO_E_CONFLICT, DISKS_CHANGED);
+	if (rc == 0 || rc == PROTO_E_CONFLICT)
+		w->has_other_disks = !is_same;
+	w->checked_at = clock_boottime();
 	json_decref(blocks);
 	appliance_free(now);
 	free(now);
@@ -145,63 +165,6 @@ static int follow(struct warm_move *w, const json_t *jobs, struct err *e)
 	return 0;
 }
 
-/* Until all disks are copied once, or with @in_step, until the volumes have every completed write. */
-static int await_mirrors(struct warm_move *w, bool in_step, struct err *e)
-{
-	for (;;) {
-		uint64_t copied = 0, size = 1;
-		bool is_done = true;
-		json_t *jobs = NULL;
-		int rc = qemu_host_qmp(&w->host, "query-block-jobs", NULL, &jobs, e);
-
-		rc = rc < 0 ? rc : follow(w, jobs, e);
-		json_decref(jobs);
-		for (const struct moved_disk *d = w->disks; d < w->disks + w->machine->n_disks; d++) {
-			is_done &= in_step ? d->mirror.is_in_step : d->mirror.is_copied;
-			copied += d->mirror.copied >> 10;
-			size += d->mirror.size >> 10;
-		}
-		if (rc == 0)
-			rc = transfer_watch((unsigned)(100 * copied / size), e);
-		if (rc < 0 || is_done)
-			return rc;
-		(void)usleep(COPY_POLLS * POLL_US);
-	}
-}
-
-/* The mirrors are followed meanwhile. Another answer asks again, because refusing would discard the copy. */
-static int await_consent(struct warm_move *w, struct err *e)
-{
-	char line[64] = "";
-
-	(void)transfer_end(0, e);
-	(void)fprintf(
-		stderr,
-		"The disks are copied, and follow the source. The cutover shuts it down, and starts the VM here.\n");
-	while (strcmp(line, "cutover\n") != 0) {
-		(void)fprintf(stderr, "Type 'cutover' to continue, or press Ctrl-C to give up: ");
-		while (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, 2000) <= 0)
-			if (await_mirrors(w, false, e) < 0)
-				return e->code;
-		if (!fgets(line, sizeof line, stdin))
-			return err_set(e, PROTO_E_INVALID, "the cutover was not confirmed");
-	}
-	return 0;
-}
-
-static int copy(struct warm_move *w, struct err *e)
-{
-	int rc = import_create_volumes(w->im, 0, e);
-
-	transfer_step("copying the disks");
-	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
-		rc = begin_disk(w, i, e);
-	rc = rc < 0 ? rc : await_mirrors(w, false, e);
-	return rc < 0 || w->im->args.yes ? rc : await_consent(w, e);
-}
-
-/* ---- the cutover ---- */
-
 static int is_off(const struct warm_move *w, struct err *e)
 {
 	struct buf state = {0};
@@ -212,39 +175,208 @@ static int is_off(const struct warm_move *w, struct err *e)
 	return rc;
 }
 
-/* 1: QEMU has exited. It ends the jobs when it does, so a missing job is a failure only if QEMU still responds after.
- */
-static int look_at_shutdown(struct warm_move *w, struct err *e)
+/* 1: QEMU has exited. Otherwise its monitor may only be busy. @e has the failure of the request. */
+static int explain_silence(struct warm_move *w, struct err *e)
+{
+	int rc = is_off(w, e);
+
+	if (rc > 0 && w->source == SOURCE_RUNS)
+		return err_set(e, PROTO_E_INVALID, "the source has stopped before the cutover");
+	if (!w->silent_since)
+		w->silent_since = clock_boottime();
+	return rc == 0 && clock_boottime() > w->silent_since + SILENCE_MAX ? PROTO_E_INVALID : rc;
+}
+
+/* Update the mirrors. 1: QEMU has exited after a request to shut down. It ends the jobs when it does, so a missing job
+ * is then a failure only if QEMU still responds after. */
+static int look(struct warm_move *w, struct err *e)
 {
 	json_t *jobs = NULL;
-	int rc = 0;
+	int rc;
 
-	if (qemu_host_qmp(&w->host, "query-block-jobs", NULL, &jobs, &(struct err){0}) < 0)
-		rc = is_off(w, e);
-	else if (follow(w, jobs, e) < 0 && qemu_host_qmp(&w->host, "query-status", NULL, NULL, &(struct err){0}) == 0)
-		rc = PROTO_E_INVALID;
+	if (qemu_host_qmp(&w->host, "query-block-jobs", NULL, &jobs, e) < 0)
+		return explain_silence(w, e);
+	w->silent_since = 0;
+	rc = follow(w, jobs, e);
 	json_decref(jobs);
+	if (rc < 0 && w->source != SOURCE_RUNS &&
+	    qemu_host_qmp(&w->host, "query-status", NULL, NULL, &(struct err){0}) < 0)
+		return 0;
+	return rc;
+}
+
+static const char *name_of_move(const struct warm_move *w)
+{
+	return strrchr(w->host.directory, '/') + 1;
+}
+
+static int renew_watch(struct warm_move *w, struct err *e)
+{
+	int rc;
+
+	if (w->watched_at && clock_boottime() < w->watched_at + HOST_WATCH_SECONDS * USEC_PER_SEC)
+		return 0;
+	rc = qemu_host_run(&w->host, HOST_WATCH, name_of_move(w), NULL, NULL, e);
+	w->watched_at = rc == 0 ? clock_boottime() : 0;
+	return rc;
+}
+
+/* look(), for every wait. A guest that has been asked can exit at any time, so what the cutover checks is kept current.
+ */
+static int tend(struct warm_move *w, unsigned percent, struct err *e)
+{
+	int rc = transfer_watch(percent, e);
+
+	if (rc == 0)
+		rc = look(w, e);
+	if (rc != 0 || w->source == SOURCE_RUNS)
+		return rc;
+	if (clock_boottime() > w->checked_at + RECHECK_EVERY)
+		(void)check_unchanged(w, &(struct err){0});
+	return renew_watch(w, e);
+}
+
+/* Until all disks are copied once, or with @in_step, until the volumes have every completed write. 1: as for look(). */
+static int await_mirrors(struct warm_move *w, bool in_step, struct err *e)
+{
+	for (unsigned percent = 0;; (void)usleep(COPY_POLLS * POLL_US)) {
+		uint64_t copied = 0, size = 1;
+		int rc = tend(w, percent, e);
+		bool is_done = !w->silent_since;
+
+		for (const struct moved_disk *d = w->disks; d < w->disks + w->machine->n_disks; d++) {
+			is_done &= in_step ? d->mirror.is_in_step : d->mirror.is_copied;
+			copied += d->mirror.copied >> 10;
+			size += d->mirror.size >> 10;
+		}
+		percent = (unsigned)(100 * copied / size);
+		if (rc != 0 || is_done)
+			return rc;
+	}
+}
+
+static int copy(struct warm_move *w, struct err *e)
+{
+	int rc = import_create_volumes(w->im, 0, e);
+
+	transfer_step("copying the disks");
+	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
+		rc = begin_disk(w, i, e);
+	return rc < 0 ? rc : await_mirrors(w, false, e);
+}
+
+/* ---- the cutover: each step returns 1 once the source is off ---- */
+
+/* The mirrors are followed meanwhile. Another answer asks again, because refusing would discard the copy. */
+static int await_consent(struct warm_move *w, struct err *e)
+{
+	char line[64] = "";
+	int rc, look_every_ms = w->source == SOURCE_RUNS ? 2000 : 300;
+
+	(void)transfer_end(0, e);
+	(void)fprintf(stderr, "The disks are copied, and follow the source. %s\n",
+		      w->source == SOURCE_RUNS ? "The cutover shuts it down, and starts the VM here."
+					       : "If it shuts down after all, the VM starts here.");
+	while (strcmp(line, "cutover\n") != 0) {
+		(void)fprintf(stderr, "Type 'cutover' to continue, or press Ctrl-C to give up: ");
+		while (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, look_every_ms) <= 0)
+			if ((rc = tend(w, 0, e)) != 0) {
+				(void)fputc('\n', stderr);
+				return rc;
+			}
+		if (!fgets(line, sizeof line, stdin))
+			return err_set(e, PROTO_E_INVALID, "the cutover was not confirmed");
+	}
+	return 0;
+}
+
+static int pause_until(struct warm_move *w, usec_t end, struct err *e)
+{
+	int rc;
+
+	while ((rc = tend(w, 0, e)) == 0 && clock_boottime() < end)
+		(void)usleep(POLL_US);
+	return rc;
+}
+
+/* Ask once, and show the answer. */
+static int request_shutdown(struct warm_move *w, usec_t deadline, unsigned *refusals, struct err *e)
+{
+	struct err why = {0};
+	int answer = 0, rc = w->request.pid ? 0 : qemu_host_begin(&w->host, HOST_SHUT_DOWN, &w->request, e);
+
+	while (rc == 0 && clock_boottime() < deadline && (answer = qemu_host_poll(&w->host, &w->request, &why)) == 0)
+		rc = pause_until(w, clock_boottime() + POLL_US, e);
+	if (rc != 0 || answer == 0 || (rc = tend(w, 0, e)) != 0)
+		return rc;
+	if (answer < 0 && ++*refusals == REFUSALS_MAX)
+		return err_set(e, PROTO_E_INVALID, "the source does not shut down: %s", why.text);
+	if (answer < 0)
+		transfer_warn("the source has not shut down: %s; asking again", why.text);
+	rc = pause_until(w, clock_boottime() + (answer < 0 ? AFTER_REFUSAL : AFTER_REQUEST), e);
+	if (rc == 0 && answer > 0)
+		transfer_warn("the host has accepted the request to shut down, but the guest still runs; asking again");
 	return rc;
 }
 
 static int shut_down(struct warm_move *w, struct err *e)
 {
-	const char *name = strrchr(w->host.directory, '/') + 1;
 	usec_t deadline = clock_boottime() + SHUTDOWN_MAX;
-	int rc;
+	unsigned refusals = 0;
+	int rc = renew_watch(w, e);
 
 	transfer_step("shutting the source down");
-	w->source = SOURCE_SHUTS_DOWN;
-	rc = qemu_host_run(&w->host, HOST_SHUT_DOWN, name, NULL, NULL, e);
-	while (rc == 0 && (rc = look_at_shutdown(w, e)) == 0) {
-		rc = clock_boottime() < deadline
-			     ? transfer_watch(0, e)
-			     : err_set(e, PROTO_E_TIMED_OUT, "the guest has not shut down within 10 minutes");
-		(void)usleep(POLL_US);
-	}
-	if (rc > 0)
-		w->source = SOURCE_IS_OFF;
-	return rc < 0 ? rc : qemu_host_run(&w->host, HOST_BLOCK, name, NULL, NULL, e);
+	if (rc == 0)
+		w->source = SOURCE_SHUTS_DOWN;
+	while (rc == 0 && clock_boottime() < deadline)
+		rc = request_shutdown(w, deadline, &refusals, e);
+	return rc != 0 ? rc : err_set(e, PROTO_E_TIMED_OUT, "the guest has not shut down within 10 minutes");
+}
+
+/* A mirror cannot become asynchronous again, so what is likely to fail comes before that. */
+static int try_cutover(struct warm_move *w, struct err *e)
+{
+	int rc = check_unchanged(w, e);
+
+	if (rc == 0)
+		rc = import_survey_replicas(w->im, e);
+	transfer_step("catching up");
+	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
+		rc = mirror_make_synchronous(&w->disks[i].mirror, &w->host, e);
+	if (rc == 0)
+		rc = await_mirrors(w, true, e);
+	if (rc == 0)
+		rc = check_unchanged(w, e);
+	return rc == 0 ? shut_down(w, e) : rc;
+}
+
+/* After the cutover has failed with @rc. 0: another one may follow. */
+static int keep_copy(struct warm_move *w, int rc, usec_t began, struct err *e)
+{
+	struct err why = {0};
+	int state = tend(w, 0, &why);
+
+	if (state != 0)
+		return state > 0 ? state : rc;
+	if (w->im->args.yes && (rc == PROTO_E_CONFLICT || clock_boottime() > began + UNATTENDED_MAX))
+		return rc;
+	transfer_warn("the cutover has failed: %s; the copy is kept%s", e->text,
+		      w->im->args.yes ? ", trying again" : "");
+	return w->im->args.yes ? pause_until(w, clock_boottime() + AFTER_CUTOVER, e) : await_consent(w, e);
+}
+
+static int await_power_off(struct warm_move *w, struct err *e)
+{
+	usec_t began = clock_boottime();
+	int rc = w->im->args.yes ? 0 : import_survey_replicas(w->im, e);
+
+	if (rc == 0 && !w->im->args.yes)
+		rc = await_consent(w, e);
+	while (rc == 0)
+		if ((rc = try_cutover(w, e)) < 0)
+			rc = keep_copy(w, rc, began, e);
+	qemu_host_abandon(&w->host, &w->request);
+	return rc;
 }
 
 /* QEMU's exit has closed the connections, and each receiver then flushes its volume. */
@@ -281,17 +413,13 @@ static int check_start(const struct warm_move *w, struct err *e)
 
 static int cut_over(struct warm_move *w, struct err *e)
 {
-	int rc = import_survey_replicas(w->im, e);
+	int rc = await_power_off(w, e);
 
-	transfer_step("catching up");
-	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
-		rc = mirror_make_synchronous(&w->disks[i].mirror, &w->host, e);
-	if (rc == 0)
-		rc = await_mirrors(w, true, e);
-	if (rc == 0)
-		rc = check_unchanged(w, e);
-	if (rc == 0)
-		rc = shut_down(w, e);
+	if (rc < 0)
+		return rc;
+	w->source = SOURCE_IS_OFF;
+	rc = w->has_other_disks ? err_set(e, PROTO_E_CONFLICT, DISKS_CHANGED)
+				: qemu_host_run(&w->host, HOST_BLOCK, name_of_move(w), NULL, NULL, e);
 	if (rc == 0 && w->im->has_variables) /* the guest may have changed them since */
 		read_variables(w);
 	return rc < 0 ? rc : finish_disks(w, e);

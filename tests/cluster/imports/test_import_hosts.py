@@ -9,6 +9,7 @@ import yaml
 import appliances
 import disks
 import harness
+import pools
 import test_import
 from appliances import MIB, content, convert
 from qemu_hosts import CONF, DOMAIN, SECTIONS, UEFI, UUID, vma
@@ -73,6 +74,58 @@ class Definitions(test_import.Case):
         self.assertIn("pvscsi becomes SATA; the guest boots only if its initramfs", changed)
         self.assertIn("xHCI", plan("sata", "guestOS=windows7-64", "ehci.present=TRUE")[2])
 
+    def test_every_key_is_used_or_listed(self):
+        def unused(name, data):
+            plan = self.kedge("import", self.write(name, data), "--dry-run")
+            return {item.partition(": ")[2] for item in plan["unused"]}
+
+        more = "protection: 1\ncipassword: secret\nsata0: a:b,backup=0,mbps_rd=10\nnet3: virtio,rate=5\nlater: x\n"
+        self.assertEqual(unused("100.conf", CONF + more), {
+            "description", "meta", "parent", "scsi0.discard=on", "scsi0.iothread=1", "protection", "cipassword",
+            "sata0.backup=0", "sata0.mbps_rd=10", "net3.rate=5", "later"})
+        self.assertRegex(self.run_kedge("import", "100.conf", "--dry-run").stdout, "# not used: shop: description, meta")
+        more = "<boot order='2'/><iotune><read_iops_sec>9</read_iops_sec></iotune><serial>S</serial>"
+        text = DOMAIN.replace("<boot order='2'/>", more).replace("name='qemu'", "cache='none'")
+        self.assertLessEqual({"disk/iotune", "disk/serial", "driver@cache"}, found := unused("web.xml", text))
+        self.assertFalse({"domain/memory", "mac@address", "source@file", "devices/sound", "sound@model"} & found)
+        text = appliances.VMX.format(name="a", disk="a.vmdk", mac="") + 'tools.syncTime = "TRUE"\n'
+        self.assertLessEqual({"tools.syncTime"}, found := unused("a.vmx", text))
+        self.assertFalse({"memSize", "scsi0:0.fileName", "usb_xhci.present"} & found)
+        text = appliances.ovf("a", [None], extra='<vmw:Config vmw:key="tools.syncTime" vmw:value="true"/>')
+        self.assertEqual(unused("a.ovf", text.replace("</Item>", "<rasd:Limit>9</rasd:Limit></Item>", 1)),
+                         {"VirtualSystem@id", "Envelope/References", "Item/Limit",
+                          "VirtualHardwareSection/Config[tools.syncTime]"})
+
+    def test_ide_of_q35_is_sata(self):
+        self.assertEqual([self.plan("100.conf", "ide0: a:b\n" + more)[0]["devices"] for more in ("", "machine: q35")],
+                         ["legacy", "compatible"])
+
+    def test_networks_are_merged_only_on_request(self):
+        self.write("a.vma", vma(CONF, {"scsi0": content(1)}))
+        self.refused("different networks, 'vmbr0' and 'vmbr1.20'.*--network", "import", "a.vma", "--to", ".")
+        self.assertIn("both become lan; the import refuses", self.plan("100.conf", CONF)[2])
+        for option, expected in (("a", ["a", "a"]), ("a,b", ["a", "b"]), ("vmbr1.20=a,vmbr0=b", ["b", "a"])):
+            vm, _, changed = self.plan("100.conf", CONF, "--network", option)
+            self.assertEqual(([nic["network"] for nic in vm["networks"]], "both become" in changed),
+                             (expected, option == "a"))
+        for option, expected in (("vmbr0=a", "add an item vmbr1.20=NAME"), ("vmbr0=a,b", "expected none"),
+                                 ("vmbr9=a", "no NIC was in 'vmbr9'")):
+            self.refused(expected, "import", "100.conf", "--network", option, "--dry-run")
+
+    def test_disks_of_any_source_are_left_out(self):
+        text = appliances.ovf("a", ["absent.vmdk", None, None])
+        vm, left_out, _ = self.plan("a.ovf", text, "disk0=none", "--pool", "disk2=hdd,ssd")
+        self.assertEqual([(d["name"], d["pool"]) for d in vm["disks"]], [("disk1", "ssd"), ("disk2", "hdd")])
+        self.assertIn("disk0 (absent.vmdk), as requested", left_out)
+        self.kedge("import", "a.ovf", "a.disk0=none", "--to", ".")
+        self.write("vm-100-disk-0", content(1))
+        self.assertEqual(self.plan("100.conf", CONF, "disk0=none")[0]["disks"], [{"name": "disk1", "size": "4MiB"}])
+        self.assertEqual(self.plan("a.raw", content(1), self.write("b.vmdk", "damaged"), "disk1=none")[0]["disks"],
+                         [{"name": "disk0", "size": "4MiB"}])
+        for expected, *words in (("no disk 'disk3'", "disk3=none"), ("no disk 'disk0'", "disk0=none", "--pool", "disk0=a"),
+                                 ("all disks of a are left out", "disk0=none", "disk1=none", "disk2=none")):
+            self.refused(expected, "import", "a.ovf", *words, "--dry-run")
+
     def test_refusals(self):
         self.write("vm-100-disk-0.raw", content(1))
         self.write("other.raw", content(1))
@@ -115,10 +168,22 @@ class Volumes(test_import.WithCluster):
         raw = convert(content(2), self.dir / "vm-100-disk-1.qcow2", "qcow2").ljust(4 * MIB, b"\0")
         self.write("lvm/any", raw)
         self.write("vm-100-disk-2", VARIABLES.read_bytes().ljust(4 * MIB, b"\0"))
-        self.kedge("import", self.write("100.conf", CONF + UEFI + SECTIONS), "disk1=lvm/any", "--yes")
+        self.kedge("import", self.write("100.conf", CONF + UEFI + SECTIONS), "disk1=lvm/any", "--yes",
+                   "--network", "lan")
         self.assert_volume("shop.disk0", content(2))
         self.assert_volume("shop.disk1", raw)
         self.assert_variables("shop")
+
+    def test_a_disk_is_left_out_or_has_its_own_pool(self):
+        pools.Pool(self, 2, "hdd", "ext4").wait("ok")
+        archive = vma("scsi0: a:a\nscsi1: a:b\nscsi2: a:c\n", {f"scsi{i}": content(i) for i in range(3)})
+        self.kedge("import", self.write("a.vma", archive), "disk1=none", "--pool", "disk2=hdd", "--replicas", "1",
+                   "--name", "picked", "--yes")
+        rows = [row for row in self.c.kedge(1, "volume", "ls")["volumes"] if row["vm"] == "picked"]
+        self.assertEqual(sorted((row["name"], row["pool"], row["primary"]) for row in rows),
+                         [("picked.disk0", "default", "n2"), ("picked.disk2", "hdd", "n2")])
+        self.kedge("export", "picked", "--disk", "disk2", "--to", "a.qcow2")
+        self.assert_same(appliances.to_raw(self.dir / "a.qcow2", "qcow2"), content(2), "disk2")
 
     def test_libvirt_with_one_replica(self):
         self.write("web_VARS.fd", VARIABLES.read_bytes())
@@ -133,7 +198,7 @@ class Volumes(test_import.WithCluster):
 
     def test_backups(self):
         drives = {"scsi0": content(4) + b"x" * 4096, "scsi1": content(5), "efidisk0": VARIABLES.read_bytes()}
-        archive = vma(CONF + UEFI + "scsi2: hdd:vm-100-disk-0,backup=0,size=1M\n", drives)
+        archive = vma(CONF + UEFI + "scsi2: hdd:vm-100-disk-0,backup=0,size=16T\n", drives)
         for suffix, program in (("", "cat"), (".zst", "zstd"), (".gz", "gzip"), (".lzo", "lzop")):
             name = "dump" + suffix[1:]
             data = subprocess.run([program], input=archive, capture_output=True, check=True).stdout
@@ -143,9 +208,10 @@ class Volumes(test_import.WithCluster):
             self.assert_volume(name + ".disk0", drives["scsi1"])
             self.assert_volume(name + ".disk1", drives["scsi0"])
             self.assert_variables(name)
+            self.assertNotIn(name + ".disk2", self.names("volume"))
         self.refused("clusters are missing", "import", self.write("a.vma", archive[:archive.rindex(b"VMAE")]),
                      "--name", "cut", "--network", "none", "--yes")
-        self.kedge("import", "a.vma.zst", "--to", ".")
+        self.kedge("import", "a.vma.zst", "--to", ".", "--network", "lan")
         self.assert_same(appliances.to_raw(self.dir / "shop.disk1.qcow2", "qcow2"), drives["scsi0"], "shop.disk1")
 
     def test_hyperv_export_and_bare_disks(self):

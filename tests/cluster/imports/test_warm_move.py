@@ -4,6 +4,7 @@
 import contextlib
 import os
 import pathlib
+import pty
 import re
 import socket
 import subprocess
@@ -87,6 +88,61 @@ class Small(Case):
         host = self.open(source_hosts.Proxmox)
         host.create([make_disk(host.root)])
         self.move(host)
+
+    @contextlib.contextmanager
+    def running(self, *more):
+        """The keyboard of the move, and a function that waits for a text on its stderr."""
+        log = self.host.root / "said"
+        keyboard, terminal = (self.enterContext(open(fd, "r+b", buffering=0)) for fd in pty.openpty())
+
+        def says(text, times=1):
+            self.c.wait_for(lambda: log.read_text().count(text) >= times or move.poll() is not None, 120, text)
+            self.assertGreaterEqual(log.read_text().count(text), times, log.read_text())
+
+        self.c.wait_for(lambda: counts(self.host.printed()), harness.BOOT_S, "the source writes")
+        with log.open("w") as said, subprocess.Popen(
+                [harness.BUILD + "/kedge", *self.command("--dir", self.c.node(1).dir, *more)],
+                stdin=terminal, stdout=subprocess.DEVNULL, stderr=said) as move:
+            try:
+                yield keyboard, says
+                self.assertEqual(move.wait(300), 0, log.read_text())
+            finally:
+                move.terminate()
+        first = self.c.wait_for(lambda: counts(self.printed()), harness.BOOT_S, "it writes here")[0]
+        self.assertEqual(first, counts(self.host.printed())[-1] + 1)
+        self.assertFalse(self.host.runs() or self.host.start())
+        self.c.command(1, "vm", "kill", self.name)
+
+    def test_a_refused_shutdown_is_shown_and_repeated(self):
+        """The second disk is left out, and so need not exist."""
+        host = self.open(source_hosts.Proxmox)
+        host.create([make_disk(host.root)])
+        with (host.root / "conf").open("a") as conf:
+            conf.write("scsi0: /dev/disk/by-id/large,backup=0,size=16T\n")
+        (host.root / "refusal").write_text("can't lock file - got timeout\n")
+        with self.running("disk1=none", "--yes") as (_, says):
+            says("can't lock file - got timeout; asking again")
+            (host.root / "refusal").unlink()
+
+    def test_failed_cutovers_keep_the_copy(self):
+        """First the VM is locked. Then the host refuses, and in the end the guest shuts down at the prompt."""
+        host = self.open(source_hosts.Proxmox)
+        host.create([make_disk(host.root)])
+        with self.running() as (keyboard, says):
+            keyboard.write(b"yes\n")
+            says("Type 'cutover'")
+            (host.root / "lock").write_text("backup")
+            keyboard.write(b"cutover\n")
+            says("the VM is locked; wait for its task; the copy is kept")
+            says("Type 'cutover'", 2)
+            (host.root / "lock").unlink()
+            (host.root / "refusal").write_text("not now\n")
+            keyboard.write(b"cutover\n")
+            says("not now; the copy is kept")
+            says("Type 'cutover'", 3)
+            self.assertEqual((host.root / "asked").read_text(), "\n" * 5)
+            (host.root / "refusal").unlink()
+            host.run(host.root / "bin/qm", "shutdown", "100")
 
     def test_interruptions_leave_only_the_source(self):
         c, host = self.c, self.open(source_hosts.Libvirt)

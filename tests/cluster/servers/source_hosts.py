@@ -43,7 +43,8 @@ status) [ -e $run.pid ] && echo 'status: running' || echo 'status: stopped' ;;
 config) cat conf; [ ! -e lock ] || echo "lock: $(cat lock)" ;;
 set) [ "$3" = --lock ] && echo "$4" >lock ;;
 unlock) rm -f lock ;;
-shutdown) (echo system_powerdown; sleep 1) | socat - UNIX:$run.hmp ;;
+shutdown) echo >>asked; [ ! -e refusal ] || { cat refusal >&2; exit 255; }
+    (echo system_powerdown; sleep 1) | socat - UNIX:$run.hmp ;;
 start) [ ! -e lock ] && exec qemu-system-x86_64 -nodefaults -display none -m 64 -daemonize -pidfile $run.pid \\
     -qmp unix:$run.qmp,server,nowait -monitor unix:$run.hmp,server,nowait \\
     -chardev file,id=c,path=console,append=on -serial chardev:c \\
