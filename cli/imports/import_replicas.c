@@ -129,7 +129,7 @@ int import_check_replicas(struct import *im, struct err *e)
 			rc = err_set(e, PROTO_E_NOT_YET, "volume '%s' is not in sync on %s", missing[i].volume,
 				     missing[i].node);
 	if (rc == 0 && im->missing.len > 0)
-		print_warning("keep the source until `kedge volume ls` shows no problem");
+		print_warning("keep the source until the VM has its replicas (kedge volume ls), or a backup");
 	if (rc == 0)
 		return 0;
 	return err_wrap(e, PROTO_E_NOT_YET,

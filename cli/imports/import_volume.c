@@ -98,7 +98,7 @@ static bool is_placed(const struct msgpack_object *volume, struct import_placeme
 	const struct msgpack_object *replicas = unpack_key(volume, "replicas");
 	char node[NAME_BYTES_MAX];
 
-	if (!flag_of(volume, "led"))
+	if (!flag_of(volume, "led") && number_of(volume, "epoch") <= 1) /* after a join, that flag can lag by seconds */
 		return false;
 	if (place->writer[0])
 		return true;
@@ -118,7 +118,7 @@ static bool is_served(const struct msgpack_object *volume, struct import_placeme
 {
 	char primary[NAME_BYTES_MAX];
 
-	return flag_of(volume, "served") && flag_of(volume, "led") && flag_of(volume, "export_placed") &&
+	return flag_of(volume, "served") && flag_of(volume, "export_placed") &&
 	       strcmp(text_of(volume, "primary", primary, sizeof primary), place->writer) == 0;
 }
 

@@ -498,8 +498,8 @@ class Formats(WithCluster):
             os.close(theirs)
             while True:
                 seen += os.read(ours, 4096)
-        self.assertRegex(seen.decode(), "(?s)2 vCPUs, 96 MiB.*MiB, from /.*/a.vmdk.*Floppy 1.*Type 'yes'.*checking a.vmdk"
-                                        ".*kedge vm start asked")
+        self.assertRegex(seen.decode(), "(?s)2 vCPUs, 96 MiB.*MiB, from /.*/a.vmdk.*Floppy 1.*Type 'yes'"
+                                        ".*checking a.vmdk.*kedge vm start asked")
 
 
 class Guest(WithCluster):

@@ -144,13 +144,15 @@ class Generated(test_import.WithCluster):
             casual = [rng.choice((s.path, f"disk{i}={s.path}")) for i, s in enumerate(sources)
                       if not start or rng.random() < 0.7]
             complete = [f"disk{i}={s.copy_format}:{s.path}" for i, s in enumerate(sources)]
-            options = ("--name", name, "--network", "none", "--memory", "64MiB", "--yes")
+            options = ("--name", name, "--network", "none", "--memory", "64MiB", "--replicas", "1", "--yes")
             with self.subTest(seed=seed, words=start + casual):
                 done = self.run_kedge("import", *start, *casual, *options)
                 if done.returncode:
                     refusals += 1
                     self.assert_one_line(done.stderr, "")
                     self.kedge("import", *start, *complete, *options)
+                else:
+                    self.assertNotIn("warning", done.stderr)
                 for i, source in enumerate(sources):
                     self.assert_volume(f"{name}.disk{i}", source.data)
         self.assertLess(refusals, len(SEEDS))
@@ -199,13 +201,10 @@ class Replicas(test_import.WithCluster):
             self.skipTest("the file system has no immutable directories")
         self.addCleanup(subprocess.run, ["chattr", "-i", volumes], check=True)
         with self.start("stalled") as running:
-            self.c.wait_for(lambda: "stalled" in self.names("vm"), 120, "the VM exists")
-            self.c.holds_for(lambda: running.poll() is None, 1, "the import waits")
-            running.terminate()
             said = running.communicate(timeout=300)[1]
-        self.assertEqual(running.returncode, 1, said)
-        self.assertIn("the VM is imported, but keep the source", said)
-        self.assertIn("stalled.disk0", self.names("volume"))
+        self.assertEqual(running.returncode, 15, said)
+        self.assertRegex(said, "the VM is imported, but keep the source.*not in sync on n3")
+        self.assertIn("stalled", self.names("vm"))
 
     def test_an_unreachable_replica_is_named(self):
         with self.paused_engine(), self.start("away") as running:

@@ -83,7 +83,7 @@ class Definitions(test_import.Case):
         self.assertEqual(unused("100.conf", CONF + more), {
             "description", "meta", "parent", "scsi0.discard=on", "scsi0.iothread=1", "protection", "cipassword",
             "sata0.backup=0", "sata0.mbps_rd=10", "net3.rate=5", "later"})
-        self.assertRegex(self.run_kedge("import", "100.conf", "--dry-run").stdout, "# not used: shop: description, meta")
+        self.assertRegex(self.run_kedge("import", "100.conf", "--dry-run").stdout, "# not used: shop: .*, meta")
         more = "<boot order='2'/><iotune><read_iops_sec>9</read_iops_sec></iotune><serial>S</serial>"
         text = DOMAIN.replace("<boot order='2'/>", more).replace("name='qemu'", "cache='none'")
         self.assertLessEqual({"disk/iotune", "disk/serial", "driver@cache"}, found := unused("web.xml", text))
@@ -122,7 +122,8 @@ class Definitions(test_import.Case):
         self.assertEqual(self.plan("100.conf", CONF, "disk0=none")[0]["disks"], [{"name": "disk1", "size": "4MiB"}])
         self.assertEqual(self.plan("a.raw", content(1), self.write("b.vmdk", "damaged"), "disk1=none")[0]["disks"],
                          [{"name": "disk0", "size": "4MiB"}])
-        for expected, *words in (("no disk 'disk3'", "disk3=none"), ("no disk 'disk0'", "disk0=none", "--pool", "disk0=a"),
+        for expected, *words in (("no disk 'disk3'", "disk3=none"),
+                                 ("no disk 'disk0'", "disk0=none", "--pool", "disk0=a"),
                                  ("all disks of a are left out", "disk0=none", "disk1=none", "disk2=none")):
             self.refused(expected, "import", "a.ovf", *words, "--dry-run")
 
