@@ -20,7 +20,10 @@
 #define QCOW2_DATA_FILE 4            /* bit 2 of the incompatible features */
 #define CHECK_LEAKS     3            /* exit codes of `qemu-img check`: there are clusters that nobody uses */
 
-#define CONVERT_LOCALLY "save it as an uncompressed file and add that with 'kedge image add', which converts it"
+#define EXTRACT              "extract it; then use 'kedge import' for a VM, or add the disk image inside"
+#define IMPORT_OR_EXTRACT    "use 'kedge import', or extract it and add the disk image inside"
+#define DECOMPRESS_OR_IMPORT "decompress it first, or use 'kedge import' for a Proxmox backup"
+#define CONVERT_LOCALLY      "save it as an uncompressed file and add that with 'kedge image add', which converts it"
 
 /* What a raw disk never begins with. */
 static const struct magic {
@@ -34,21 +37,21 @@ static const struct magic {
 	{"conectix", 8, 0, "a VHD image: " CONVERT_LOCALLY},
 	{"QED", 4, 0, "a QED image: convert it with 'qemu-img convert -O qcow2'"},
 	{"\x7f\x10\xda\xbe", 4, 64, "a VDI image: " CONVERT_LOCALLY},
-	{"\x1f\x8b", 2, 0, "compressed with gzip: decompress it first"},
+	{"\x1f\x8b", 2, 0, "compressed with gzip: " DECOMPRESS_OR_IMPORT},
 	{"\xfd"
 	 "7zXZ",
 	 6, 0, "compressed with xz: decompress it first"},
-	{"\x28\xb5\x2f\xfd", 4, 0, "compressed with zstd: decompress it first"},
+	{"\x28\xb5\x2f\xfd", 4, 0, "compressed with zstd: " DECOMPRESS_OR_IMPORT},
 	{"1AY&SY", 6, 4, "compressed with bzip2: decompress it first"},
-	{"PK\x03\x04", 4, 0, "a zip archive: extract it and add the disk image inside"},
-	{"7z\xbc\xaf\x27\x1c", 6, 0, "a 7z archive: extract it and add the disk image inside"},
-	{"VMA\0", 4, 0, "a Proxmox backup: run 'vma extract', and add the disk images inside"},
-	{"\x89LZO", 4, 0, "compressed with lzop: decompress it first"},
+	{"PK\x03\x04", 4, 0, "a zip archive: " EXTRACT},
+	{"7z\xbc\xaf\x27\x1c", 6, 0, "a 7z archive: " EXTRACT},
+	{"VMA\0", 4, 0, "a Proxmox backup: use 'kedge import', which creates its VM"},
+	{"\x89LZO", 4, 0, "compressed with lzop: " DECOMPRESS_OR_IMPORT},
 	{"\x04\x22\x4d\x18", 4, 0, "compressed with lz4: decompress it first"},
-	{"Rar!\x1a\x07", 6, 0, "a RAR archive: extract it and add the disk image inside"},
-	{"MSCF\0\0\0\0", 8, 0, "a cabinet archive: extract it and add the disk image inside"},
+	{"Rar!\x1a\x07", 6, 0, "a RAR archive: " EXTRACT},
+	{"MSCF\0\0\0\0", 8, 0, "a cabinet archive: " EXTRACT},
 	{"MSWIM\0\0\0", 8, 0, "a WIM archive, which holds files and not a disk"},
-	{"ustar", 5, 257, "a tar archive or OVA: use 'kedge import', or extract it and add the disk image inside"},
+	{"ustar", 5, 257, "a tar archive or OVA: " IMPORT_OR_EXTRACT},
 };
 
 static uint64_t big_endian(const uint8_t *p, size_t n)
@@ -205,7 +208,7 @@ static int inspect_head(const char *path, int fd, const uint8_t *head, size_t n,
 	if (is_text(head, n, bytes))
 		return err_set(e, -EINVAL, "the file is text, not a disk image; use the direct download URL");
 	if (is_tar(head))
-		return err_set(e, -EINVAL, "the file is a tar archive: extract it and add the disk image inside");
+		return err_set(e, -EINVAL, "the file is a tar archive: " IMPORT_OR_EXTRACT);
 	return inspect_raw(fd, bytes, ret, e);
 }
 

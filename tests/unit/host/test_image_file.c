@@ -231,6 +231,25 @@ static void what_people_take_for_images(void **state)
 	}
 }
 
+static void archives_point_to_the_import(void **state)
+{
+	static const char *const heads[] = {"VMA",  "PK\x03\x04", "7z\xbc\xaf\x27\x1c", "Rar!\x1a\x07",
+					    "MSCF", "\x1f\x8b",   "\x28\xb5\x2f\xfd",   "\x89LZO"};
+	char path[IMAGE_PATH_MAX];
+	struct image_info info;
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_LEN(heads); i++) {
+		char content[1024] = "";
+		struct err e = {0};
+
+		memcpy(content, heads[i], strlen(heads[i]));
+		put("archive", 0, content, sizeof content, path);
+		assert_int_equal(image_inspect(path, NULL, &info, &e), -EINVAL);
+		assert_non_null(strstr(e.text, "'kedge import'"));
+	}
+}
+
 static void what_servers_send_instead(void **state)
 {
 	static const char *const texts[] = {"<!-- -->\n<html>", "<h1>Nicht gefunden \xe2\x80\x93</h1>",
@@ -390,6 +409,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(formats_are_told_apart, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(truncated_is_refused, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(what_people_take_for_images, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(archives_point_to_the_import, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(what_servers_send_instead, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_disk_shorter_than_its_partitions, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(backing_files_are_refused, set_up, tear_down),

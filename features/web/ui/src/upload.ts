@@ -16,13 +16,13 @@ export interface Chosen { file: File; format: Format; size: number }
 
 const MAGICS: [format: Format, offset: number, text: string][] = [
   ['foreign', 0, 'KDMV'], ['foreign', 0, 'vhdxfile'], ['foreign', 0, 'conectix'], ['foreign', -SECTOR, 'conectix'], ['foreign', 0, '<<< '],
-  ['descriptor', 0, '# Disk Descriptor'], ['ova', 257, 'ustar'], ['iso', 32769, 'CD001'], ['iso', 32769, 'BEA01'],
+  ['descriptor', 0, '# Disk Descriptor'], ['ova', 257, 'ustar'], ['ova', 0, 'VMA\0'], ['iso', 32769, 'CD001'], ['iso', 32769, 'BEA01'],
 ];
 
 /** Why a file cannot become an image. */
 export const NO_IMAGE: Partial<Record<Format, string>> = {
-  ova: 'This file is an OVA, which describes a whole VM. An admin can import it with Create VM and the source “OVA”.',
-  descriptor: 'This VMDK only describes a disk. Choose the file that ends in -flat.vmdk, or, for a split disk, export the VM as an OVA.',
+  ova: 'This file is an archive of a whole VM, such as an OVA. An admin can import it with “Import OVA”, or with kedge import.',
+  descriptor: 'This VMDK only describes a disk. Choose the file that ends in -flat.vmdk, or, for a split disk, use kedge import.',
 };
 
 async function virtualSize(file: File): Promise<number> {
@@ -33,7 +33,7 @@ async function virtualSize(file: File): Promise<number> {
 
 export async function examine(file: File): Promise<Chosen> {
   const found = await Promise.all(MAGICS.map(async ([, offset, text]) => await file.slice(offset, offset + text.length).text() === text));
-  const format = MAGICS[found.indexOf(true)]?.[0] ?? 'disk';
+  const format = MAGICS[found.indexOf(true)]?.[0] ?? (/\.vma\.\w+$/i.test(file.name) ? 'ova' : 'disk');
   return { file, format, size: await virtualSize(file) || (format === 'disk' ? file.size : 0) };
 }
 
