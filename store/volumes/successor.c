@@ -117,8 +117,7 @@ static int check_use(struct store *s, const struct store_volume *v, struct err *
 	switch (store_volume_condition(s, v)) {
 	case VOLUME_IS_DELETING:
 	case VOLUME_IS_AWAITING_ERASURE:
-		return err_set(e, PROTO_E_CONFLICT, "volume '%s' is going to be erased (kedge vm ls --deleted)",
-			       v->name);
+		return err_set(e, PROTO_E_CONFLICT, "volume '%s' is going to be erased (kedge vm deleted)", v->name);
 	case VOLUME_IS_EXPORTED:
 		return err_set(e, PROTO_E_CONFLICT, "volume '%s' is exported; unexport it first", v->name);
 	case VOLUME_IS_DETACHING:
