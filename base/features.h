@@ -161,6 +161,8 @@
 #define FEATURE_VOLUME_NAMES  22 /* the backups of a volume follow it when it is renamed with its VM */
 #define FEATURE_FIRST_STARTS  22 /* a VM whose node failed before its first start is placed again */
 
+#define FEATURE_DIRECT_IMPORTS 22 /* a node writes an import straight into volumes */
+
 #define FEATURE_ENCRYPT_NEW    22 /* a site encrypts every new volume, and existing VMs can be encrypted */
 #define FEATURE_STABLE_PEOPLE  22 /* logins and sessions carry the provider's ID of the person, and their last use */
 #define FEATURE_PASSWORD_RULES 22 /* password rules and lockout, and TOTP for directory users */

@@ -27,7 +27,7 @@ kedge_program(kedge-convert SOURCES
   cluster/support.c
   imports/export.c imports/import.c imports/import_backup.c imports/import_cleanup.c imports/import_disks.c
   imports/import_files.c imports/import_firmware.c imports/import_plan.c imports/import_source.c imports/import_volume.c
-  imports/import_choices.c imports/import_replicas.c imports/import_warm.c
+  imports/import_choices.c imports/import_node.c imports/import_replicas.c imports/import_warm.c
   LINK kedge_cli kedge_convert kedge_support kedge_volume_record)
 kedge_install_beside(kedge-convert)
 file(RELATIVE_PATH helper_directory ${CMAKE_INSTALL_FULL_BINDIR} ${CMAKE_INSTALL_FULL_LIBEXECDIR}/kedge)

@@ -57,10 +57,19 @@ static int read_data(const struct job_process *p, struct pollfd *data, struct er
 	return 0;
 }
 
-/* Success requires both the worker's final report and the end of its output. */
-static int supervise(const struct job_process *p, int control, int data, struct err *e)
+static int read_request(const struct job_process *p, struct pollfd *channel, struct err *e)
 {
-	struct pollfd fds[] = {{.fd = control, .events = POLLIN}, {.fd = data, .events = POLLIN}};
+	if (p->serve && !(channel->revents & (POLLHUP | POLLERR)))
+		return p->serve(p->ctx, channel->fd, e);
+	channel->fd = -1;
+	return 0;
+}
+
+/* Success requires both the worker's final report and the end of its output. */
+static int supervise(const struct job_process *p, int control, int data, int channel, struct err *e)
+{
+	struct pollfd fds[] = {
+		{.fd = control, .events = POLLIN}, {.fd = data, .events = POLLIN}, {.fd = channel, .events = POLLIN}};
 	int rc = send_request(p, control, e);
 
 	while (rc == 0 && (fds[0].fd >= 0 || fds[1].fd >= 0)) {
@@ -69,7 +78,10 @@ static int supervise(const struct job_process *p, int control, int data, struct 
 			return err_set(e, rc, "cancelled");
 		if (rc < 0)
 			return err_set(e, -EAGAIN, "the worker stopped responding");
-		rc = fds[0].revents ? read_report(p, &fds[0], e) : read_data(p, &fds[1], e);
+		if (fds[0].revents)
+			rc = read_report(p, &fds[0], e);
+		else
+			rc = fds[1].revents ? read_data(p, &fds[1], e) : read_request(p, &fds[2], e);
 	}
 	return rc;
 }
@@ -78,17 +90,25 @@ int job_run_worker(const struct job_process *p, struct err *e)
 {
 	struct helper_spec spec = {.program = WORKER_PROGRAM, .fds[WORKER_INPUT_FD] = SPAWN_FD(p->input)};
 	struct helper worker;
-	int data[2], rc;
+	int data[2], channel[2] = {-1, -1}, rc = 0;
 
 	if (pipe2(data, O_CLOEXEC) < 0)
 		return err_set(e, -EAGAIN, "create a pipe: %s", strerror(errno));
 	spec.fds[STDOUT_FILENO] = SPAWN_FD(data[1]);
-	rc = helper_start(&spec, &worker, e);
+	if (p->serve && socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, channel) < 0)
+		rc = err_set(e, -EAGAIN, "create a socket: %s", strerror(errno));
+	spec.fds[WORKER_CHANNEL_FD] = SPAWN_FD(channel[1]);
+	if (rc == 0)
+		rc = helper_start(&spec, &worker, e);
 	(void)close(data[1]);
+	if (channel[1] >= 0)
+		(void)close(channel[1]);
 	if (rc == 0) {
-		rc = supervise(p, worker.socket, data[0], e);
+		rc = supervise(p, worker.socket, data[0], channel[0], e);
 		helper_stop(&worker);
 	}
 	(void)close(data[0]);
+	if (channel[0] >= 0)
+		(void)close(channel[0]);
 	return rc;
 }

@@ -16,6 +16,7 @@ struct job_process {
 	int input; /* becomes WORKER_INPUT_FD; -1: none */
 	struct job_control *control;
 	int (*sink)(void *ctx, const void *p, size_t n, struct err *e); /* for the worker's output; NULL discards it */
+	int (*serve)(void *ctx, int channel, struct err *e); /* a request on WORKER_CHANNEL_FD; NULL: there is none */
 	void *ctx;
 };
 

@@ -59,7 +59,8 @@ static void describe_filling(const struct node *n, const struct store_volume *v,
 	char how[REASON_BYTES_MAX];
 
 	if (store_volume_is_restoring(v)) {
-		text_fit(ret, REASON_BYTES_MAX, "waiting for a restore, rollback or standby update (kedge job ls)");
+		text_fit(ret, REASON_BYTES_MAX,
+			 "waiting for a restore, rollback, import or standby update (kedge job ls)");
 		return;
 	}
 	node_wait(n, v->primary, v->id, how);

@@ -14,6 +14,7 @@
 #define WORKER_IMAGE_DOWNLOAD    "image-download"
 #define WORKER_DECOMPRESS        "decompress"
 #define WORKER_INPUT_FD          3 /* for the kinds that have input */
+#define WORKER_CHANNEL_FD        4 /* SOCK_SEQPACKET, for the kinds that send requests to kedged */
 
 /* [jobs] in kedge.conf. Empty: not set. */
 struct worker_settings {

@@ -2,6 +2,7 @@
  * kedge import: checks everything that can be checked, fills the volumes, and creates the VMs last, in one change. */
 #include "cli/imports/import.h"
 
+#include "base/node_import.h"
 #include "cli/convert.h"
 #include "cli/client/disk_stream.h"
 #include "cli/output/transfer.h"
@@ -59,7 +60,7 @@ int import_check_cluster(struct import *im, struct err *e)
 }
 
 /* Remote disks are downloaded one at a time instead, to limit the temporary space. */
-static int check_files(struct import *im, struct err *e)
+int import_check_files(struct import *im, struct err *e)
 {
 	int rc = 0;
 
@@ -103,7 +104,7 @@ static int run(struct import *im, struct err *e)
 	if (rc < 0)
 		return rc;
 	transfer_catch_signals();
-	rc = check_files(im, e);
+	rc = import_check_files(im, e);
 	for (size_t i = 0; rc == 0 && i < im->appliance.n_machines; i++)
 		rc = im->backup ? import_write_backup(im, e) : import_write_disks(im, i, e);
 	if (rc == 0)
@@ -117,7 +118,7 @@ static int run(struct import *im, struct err *e)
 
 static int convert(struct import *im, struct err *e)
 {
-	int rc = im->backup ? import_unpack_backup(im, e) : check_files(im, e);
+	int rc = im->backup ? import_unpack_backup(im, e) : import_check_files(im, e);
 
 	return rc < 0 ? rc : import_write_files(im, e);
 }
@@ -177,13 +178,16 @@ static int import_cold(struct import *im, struct err *e)
 int command_import(const struct args *args, struct err *e)
 {
 	struct import *im = xcalloc(1, sizeof *im);
-	const char *source = args->words[0];
+	const char *source = args->words[0], *step = getenv(NODE_IMPORT_STEP);
 	int rc;
 
 	im->args = *args;
 	import_take_omissions(im);
 	rpc_keep_connection(true);
-	rc = import_is_warm(source) ? import_warm(im, e) : import_cold(im, e);
+	if (step)
+		rc = import_on_node(im, step, e);
+	else
+		rc = import_is_warm(source) ? import_warm(im, e) : import_cold(im, e);
 	if (rc == 0)
 		print_result(im, args->dry_run || args->to);
 	else /* a URL may contain a password */

@@ -52,6 +52,7 @@ struct import {
 	uint64_t replicas;     /* 0: the default */
 	bool keeps_sectors;    /* the cluster would give the disks larger physical sectors than they had */
 	bool is_for_old_level; /* the cluster lacks FEATURE_APPLIANCES */
+	bool is_on_node;       /* in a job: the volumes exist, and the cluster cannot be asked */
 	/* of a QEMU host, with a single VM */
 	struct vma *backup;
 	struct part backup_file;
@@ -69,6 +70,8 @@ struct import {
 
 /* import.c: check that the cluster can take the VMs, and choose their hardware for it. */
 int import_check_cluster(struct import *im, struct err *e);
+/* Verify the manifest, and open the disks that are local. */
+int import_check_files(struct import *im, struct err *e);
 /* Show the plan, and prompt. */
 int import_confirm(const struct import *im, struct err *e);
 /* Create the VMs, which are stopped, from their finished volumes. */
@@ -161,6 +164,8 @@ void import_undo(struct import *im);
 int import_read_backup(struct import *im, const char *path, struct err *e);
 /* Create the volumes, and extract the archive into them. */
 int import_write_backup(struct import *im, struct err *e);
+/* Read only the UEFI variables. */
+int import_scan_backup(struct import *im, struct err *e);
 /* Extract the archive into temporary files, which become the open disks. */
 int import_unpack_backup(struct import *im, struct err *e);
 
@@ -171,5 +176,11 @@ int import_write_variables(struct import *im, struct err *e);
 
 /* import_files.c: write the disks and vms.yaml, which comes last, into the directory of --to. */
 int import_write_files(struct import *im, struct err *e);
+/* Only vms.yaml; without --to, into the current directory. */
+int import_write_documents(const struct import *im, struct err *e);
+
+/* import_node.c: run a step of base/node_import.h. */
+int import_on_node(struct import *im, const char *step, struct err *e);
+int import_connect_on_node(size_t machine, const struct import_disk *d, struct import_link *ret, struct err *e);
 
 #endif

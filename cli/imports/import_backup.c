@@ -190,6 +190,18 @@ int import_write_backup(struct import *im, struct err *e)
 	return rc;
 }
 
+int import_scan_backup(struct import *im, struct err *e)
+{
+	struct extraction *x = extraction_new(im);
+	int rc;
+
+	memset(x->devices, 0, sizeof x->devices);
+	im->has_variables = false; /* nothing is planned yet */
+	rc = extract(x, e);
+	free(x);
+	return rc;
+}
+
 int import_unpack_backup(struct import *im, struct err *e)
 {
 	const struct machine *m = &im->appliance.machines[0];

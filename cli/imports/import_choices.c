@@ -240,11 +240,11 @@ static int check_plug(struct import *im, const struct plugs *plugs, const struct
 	if (!other)
 		return 0;
 	if (!im->args.network && !im->args.dry_run)
-		return err_set(
-			e, PROTO_E_INVALID,
-			"the NICs are in different networks, '%.60s' and '%.60s'; name a network for each NIC with "
-			"--network NAME,NAME, or merge them with --network lan",
-			other->source, p->source);
+		return err_set(e, PROTO_E_INVALID,
+			       "the NICs are in different networks, '%.60s' and '%.60s'; name a network for each NIC%s",
+			       other->source, p->source,
+			       im->is_on_node ? ", or one for all"
+					      : " with --network NAME,NAME, or merge them with --network lan");
 	appliance_note_change(&im->appliance, "the separate networks '%.60s' and '%.60s' both become %s%s",
 			      other->source, p->source, p->network,
 			      im->args.network ? "" : "; the import refuses that without --network");

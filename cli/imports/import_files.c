@@ -12,7 +12,7 @@ static int create_file(const struct import *im, const char *name, const char *su
 {
 	char path[PATH_MAX];
 
-	(void)snprintf(path, sizeof path, "%s/%s%s", im->args.to, name, suffix);
+	(void)snprintf(path, sizeof path, "%s/%s%s", im->args.to ? im->args.to : ".", name, suffix);
 	*ret = fopen(path, "w+xe");
 	return *ret ? 0 : err_set(e, PROTO_E_INVALID, "create %.300s: %s", path, strerror(errno));
 }
@@ -36,15 +36,20 @@ static int convert_disk(struct import *im, size_t machine, size_t disk, struct e
 
 int import_write_files(struct import *im, struct err *e)
 {
-	struct buf text = {0};
-	FILE *file = NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < im->appliance.n_machines; i++)
 		for (size_t k = 0; rc == 0 && k < im->appliance.machines[i].n_disks; k++)
 			rc = convert_disk(im, i, k, e);
-	if (rc == 0)
-		rc = create_file(im, "vms", ".yaml", &file, e);
+	return rc < 0 ? rc : import_write_documents(im, e);
+}
+
+int import_write_documents(const struct import *im, struct err *e)
+{
+	struct buf text = {0};
+	FILE *file = NULL;
+	int rc = create_file(im, "vms", ".yaml", &file, e);
+
 	if (!file)
 		return rc;
 	import_print_left_out(im, "# ", file);

@@ -134,8 +134,11 @@ static bool is_never(const struct msgpack_object *volume KEDGE_UNUSED, struct im
 
 int import_unexport(const struct import *im, const char *volume, struct err *e)
 {
-	int rc = change(im, "volume.unexport", volume, NULL, NULL, e);
+	int rc;
 
+	if (im->is_on_node)
+		return 0;
+	rc = change(im, "volume.unexport", volume, NULL, NULL, e);
 	return rc < 0 ? rc : wait_for(im, volume, is_unexported, NULL, e);
 }
 
@@ -159,8 +162,11 @@ int import_create_volume(struct import *im, size_t machine, struct import_disk *
 {
 	struct import_placement *place = &im->places[machine];
 	struct buf text = {0};
-	int rc = place->contacted[0] ? 0 : find_contacted(im, place, e);
+	int rc;
 
+	if (im->is_on_node)
+		return 0;
+	rc = place->contacted[0] ? 0 : find_contacted(im, place, e);
 	if (rc == 0 && !im->mark[0])
 		rc = import_begin(im, e);
 	if (rc < 0)
@@ -215,6 +221,8 @@ int import_connect(const struct import *im, size_t machine, const struct import_
 {
 	int rc;
 
+	if (im->is_on_node)
+		return import_connect_on_node(machine, d, ret, e);
 	*ret = (struct import_link){.fd = connect_locally(im, &im->places[machine]), .stream = {.args = &im->args}};
 	ret->is_local = ret->fd >= 0;
 	if (ret->is_local)
@@ -240,8 +248,11 @@ int import_disconnect(struct import_link *link, int rc, struct err *e)
 
 int import_export(struct import *im, size_t machine, const struct import_disk *d, struct err *e)
 {
-	int rc = import_check_owned(im, d, e);
+	int rc;
 
+	if (im->is_on_node)
+		return 0;
+	rc = import_check_owned(im, d, e);
 	if (rc == 0)
 		rc = change(im, "volume.export", d->volume, "node", im->places[machine].writer, e);
 	if (rc == 0)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Volumes that are filled from a backup, and the removal of what an unsuccessful restore has created. */
+#include "store/backups/restore.h"
+
 #include "store/internal.h"
 #include "store/vms/deleted.h"
 #include "store/volumes/fetch.h"
@@ -9,11 +11,12 @@
 
 /* ---- queries ---- */
 
-size_t store_restoring(struct store *s, const char *job, struct store_restoring ret[VM_DISKS_MAX])
+size_t store_restoring_after(struct store *s, const char *job, const char *vm, struct store_restoring ret[VM_DISKS_MAX])
 {
-	sqlite3_stmt *st = sql_query(
-		&s->q, "SELECT volume, disk, vm, uuid, is_new, start FROM restoring WHERE job=? ORDER BY disk", "s",
-		job);
+	sqlite3_stmt *st = sql_query(&s->q,
+				     "SELECT volume, disk, vm, uuid, is_new, start FROM restoring WHERE job=?1 AND"
+				     " vm=(SELECT min(vm) FROM restoring WHERE job=?1 AND (?3 OR vm>?2)) ORDER BY disk",
+				     "ssu", job, vm ? vm : "", (uint64_t)!vm);
 	size_t n = 0;
 
 	while (sql_row_within(&s->q, st, n, VM_DISKS_MAX, 0)) {
@@ -26,6 +29,11 @@ size_t store_restoring(struct store *s, const char *job, struct store_restoring 
 		sql_str(st, 3, row->uuid, sizeof row->uuid);
 	}
 	return n;
+}
+
+size_t store_restoring(struct store *s, const char *job, struct store_restoring ret[VM_DISKS_MAX])
+{
+	return store_restoring_after(s, job, NULL, ret);
 }
 
 bool store_volume_has_restore(struct store *s, const char *id)
@@ -55,6 +63,14 @@ bool store_abandoned_restore(struct store *s, char ret_job[NAME_BYTES_MAX])
 }
 
 /* ---- the attempt ---- */
+
+/* See restore.h. */
+static bool is_of_other_job(struct store *s, const char *id)
+{
+	struct store_job job;
+
+	return s->level >= FEATURE_DIRECT_IMPORTS && store_job(s, id, &job) && !store_job_is_backup(job.kind);
+}
 
 static bool is_current(struct store *s, const char *id, uint32_t attempt, struct store_result *r)
 {
@@ -139,7 +155,8 @@ static bool may_begin(struct store *s, const struct command_restore_begin *c, st
 {
 	struct store_restoring rows[VM_DISKS_MAX];
 
-	if (!is_current(s, c->job, c->attempt, r) || store_restoring(s, c->job, rows) > 0)
+	if (!is_current(s, c->job, c->attempt, r) ||
+	    (!is_of_other_job(s, c->job) && store_restoring(s, c->job, rows) > 0))
 		return false;
 	if (!store_vm(s, c->vm, ret_vm))
 		store_refuse(r, PROTO_E_NOT_FOUND, "VM '%s' not found", c->vm);
@@ -322,23 +339,36 @@ static void remove_volume(struct store *s, const char *id, struct store_result *
 	store_apply_volume_delete(s, &deletion, r);
 }
 
-void store_apply_restore_end(struct store *s, const struct command_restore_end *c, struct store_result *r)
+/* Of the job's first VM. False: there is none, or it has not stopped yet. */
+static bool end_one(struct store *s, const struct command_restore_end *c, struct store_result *r)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
 	size_t n = store_restoring(s, c->job, rows);
-	struct store_job job;
 
-	if (n == 0 || (store_job(s, c->job, &job) && job.state <= JOB_RUNNING))
-		return;
+	if (n == 0)
+		return false;
 	if (c->keep)
 		start_if_wanted(s, &rows[0], r);
 	if (!c->keep && rows[0].is_new) {
 		if (!remove_vm(s, &rows[0], r))
-			return;
+			return false;
 		for (size_t i = 0; i < n && r->code == 0; i++)
 			remove_volume(s, rows[i].volume, r);
+		if (is_of_other_job(s, c->job))
+			store_deleted_forget(s, rows[0].uuid);
 	}
-	sql_write(&s->q, "DELETE FROM restoring WHERE job=?", "s", c->job);
+	sql_write(&s->q, "DELETE FROM restoring WHERE job=? AND vm=?", "ss", c->job, rows[0].vm);
+	return true;
+}
+
+void store_apply_restore_end(struct store *s, const struct command_restore_end *c, struct store_result *r)
+{
+	struct store_job job;
+
+	if (store_job(s, c->job, &job) && job.state <= JOB_RUNNING && !is_of_other_job(s, c->job))
+		return;
+	for (size_t i = 0; i < VOLUMES_MAX && r->code == 0 && end_one(s, c, r);)
+		i++;
 }
 
 /* ---- giving up ---- */

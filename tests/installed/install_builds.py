@@ -88,7 +88,7 @@ def build_on_a_node(lab: Lab, *_: str) -> None:
     listing = lab.machines[int(root["nodes"][0][1:])].sh(
         "debugfs -R 'ls -p rootfs' /var/lib/kedge/images/" + root["digest"])
     assert "/104111/0/0/sudo/" in listing and "/042775/0/0/mail/" in listing, listing
-    wait_for(lambda: "wall" in n1.sh("kedge vm ls"), 90, "the import has created its VM")
+    wait_for(lambda: "imported" in n1.sh("kedge ova-import show wall"), 90, "the import has created its VM")
     n1.sh("kedge source rm apps && kedge ova-import rm wall && kedge container-registry rm own && "
           "kedge vm rm app && kedge vm rm wall && systemctl stop p8082 p8083")
     wait_for(lambda: not json.loads(n1.sh("kedge vm ls --json"))["vms"], 30, "the VMs are deleted")

@@ -18,7 +18,7 @@ static void set_state(struct nbd_conn *c, enum nbd_conn_state state)
 	static const unsigned legal[] = {
 		[NBD_CONN_FLAGS] = TO(OPTION) | TO(ENDED),
 		[NBD_CONN_OPTION] = TO(OPTION) | TO(OPTION_DATA) | TO(ENDED),
-		[NBD_CONN_OPTION_DATA] = TO(OPTION) | TO(COMMAND) | TO(DRAINING) | TO(ENDED),
+		[NBD_CONN_OPTION_DATA] = TO(FLAGS) | TO(OPTION) | TO(COMMAND) | TO(DRAINING) | TO(ENDED),
 		[NBD_CONN_COMMAND] = TO(COMMAND) | TO(PAYLOAD) | TO(DRAINING) | TO(ENDED),
 		[NBD_CONN_PAYLOAD] = TO(COMMAND) | TO(ENDED),
 		[NBD_CONN_DRAINING] = TO(ENDED),

@@ -170,6 +170,7 @@ struct nbd_handshake {
 	bool structured;
 	bool has_context;             /* base:allocation was chosen */
 	char context[NAME_BYTES_MAX]; /* for this export */
+	char bound[NAME_BYTES_MAX];   /* by NBD_OPT_KEDGE_BIND; "": it may open any export */
 	uint32_t option, length;      /* whose data is awaited */
 	struct buf data;
 };

@@ -133,6 +133,17 @@ static bool is_a_guests(const struct nbd_conn *c, const void *volume)
 	return false;
 }
 
+static bool read_name(const struct nbd_conn *c, const struct text *name, char ret[NAME_BYTES_MAX])
+{
+	if (name->n >= NAME_BYTES_MAX || memchr(name->p, '\0', name->n))
+		return false;
+	memcpy(ret, name->p, name->n);
+	ret[name->n] = '\0';
+	if (c->hs.bound[0])
+		memcpy(ret, c->hs.bound, sizeof c->hs.bound);
+	return true;
+}
+
 /* 0: it is here. -ENOENT: answer so. -EAGAIN: it waits. Else the connection has ended. */
 static int open_export(struct nbd_conn *c, const struct text *name, bool is_asked, char ret_name[NAME_BYTES_MAX],
 		       struct nbd_export *ret)
@@ -140,10 +151,8 @@ static int open_export(struct nbd_conn *c, const struct text *name, bool is_aske
 	struct nbd_server *s = c->server;
 	int rc;
 
-	if (name->n >= NAME_BYTES_MAX || memchr(name->p, '\0', name->n))
+	if (!read_name(c, name, ret_name))
 		return -ENOENT;
-	memcpy(ret_name, name->p, name->n);
-	ret_name[name->n] = '\0';
 	rc = s->cb.open(s->cb.ctx, ret_name, is_asked, ret);
 	if (c->state == NBD_CONN_ENDED) /* the server was closed from inside */
 		return -ECANCELED;
@@ -359,7 +368,7 @@ static void option_list(struct nbd_conn *c)
 	uint8_t data[4 + NAME_BYTES_MAX];
 	char name[NAME_BYTES_MAX];
 
-	if (c->hs.data.len > 0) {
+	if (c->hs.data.len > 0 || c->hs.bound[0]) {
 		answer(c, NBD_REP_ERR_INVALID);
 		return;
 	}
@@ -381,6 +390,20 @@ static void option_structured(struct nbd_conn *c)
 	}
 	c->hs.structured = true;
 	answer(c, NBD_REP_ACK);
+}
+
+static void option_bind(struct nbd_conn *c)
+{
+	struct buf *name = &c->hs.data;
+
+	if (c->hs.bound[0] || name->len == 0 || name->len >= NAME_BYTES_MAX || memchr(name->data, '\0', name->len)) {
+		answer(c, NBD_REP_ERR_INVALID);
+		return;
+	}
+	memcpy(c->hs.bound, name->data, name->len);
+	buf_consume(name, name->len);
+	nbd_option_greet(c);
+	nbd_conn_expect(c, NBD_CONN_FLAGS, c->in.head, NBD_CLIENT_FLAGS_BYTES);
 }
 
 static void option_abort(struct nbd_conn *c)
@@ -413,6 +436,9 @@ void nbd_option_data(struct nbd_conn *c)
 	case NBD_OPT_LIST_META_CONTEXT:
 	case NBD_OPT_SET_META_CONTEXT:
 		option_context(c);
+		break;
+	case NBD_OPT_KEDGE_BIND:
+		option_bind(c);
 		break;
 	default:
 		answer(c, NBD_REP_ERR_UNSUP);

@@ -35,6 +35,9 @@ enum nbd_option {
 	NBD_OPT_STRUCTURED_REPLY = 8,
 	NBD_OPT_LIST_META_CONTEXT = 9,
 	NBD_OPT_SET_META_CONTEXT = 10,
+	/* Ours. The data is the export that all later names stand for. The handshake then starts again, so that the
+	 * socket can be passed to a client that must reach no other volume. */
+	NBD_OPT_KEDGE_BIND = 0x4b454447,
 };
 
 #define NBD_REP_ACK          1u

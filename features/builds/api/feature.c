@@ -81,7 +81,11 @@ static int install(struct api *api, const struct msgpack_object *params, struct 
 
 static void release(struct api *api)
 {
-	change_free(&((struct builds_state *)feature_state(api, builds_feature))->wanted);
+	struct builds_state *state = feature_state(api, builds_feature);
+
+	change_free(&state->wanted);
+	for (size_t i = 0; i < JOBS_PER_NODE; i++)
+		pending_call_forget(&state->calls[i].pending);
 }
 
 static const struct kind_ops *const kinds[] = {&import_ops, &registry_ops, NULL};
@@ -94,6 +98,8 @@ static const struct method methods[] = {
 	 .summary = "Make the cluster download an image of the catalog"},
 	{"image.convert", METHOD_CHANGE, VERB_WRITE, "image", params_convert, .is_strict = true,
 	 .change = method_image_convert, .scope = SCOPE_FILTERED, .summary = "Convert an uploaded disk to an image"},
+	{"import.begin", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_import_begin},
+	{"import.end", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = method_import_end},
 	{0},
 };
 

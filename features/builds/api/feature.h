@@ -11,11 +11,21 @@
 #include <sys/types.h>
 
 struct job_attempt;
+struct job_process;
 
 #define BUILD_COPIES 2
 #define BUILD_KEPT   (USEC_PER_SEC * 6 * 3600) /* the images of a pull, and with them the meaning of its tag */
 
+#define IMPORT_FIRST_EPOCH 1 /* the primary_since of a volume that still has its first primary */
+
+/* The request of a running import, which can outlast its job. */
+struct import_call {
+	_Atomic bool is_taken;
+	struct pending_call pending;
+};
+
 struct builds_state {
+	struct import_call calls[JOBS_PER_NODE];
 	struct change wanted; /* a pull that a refused apply has asked for */
 	struct resource_key wanted_by;
 	bool is_proposing;
@@ -32,6 +42,8 @@ extern const struct alert_type builds_alerts[];
 /* job.c: add a job to @c. Its ID is random unless @spec has one. */
 void builds_add_job(struct api *api, const char *kind, const char *summary, const char *project,
 		    struct build_spec *spec, struct change *c);
+/* [worker] Append what the worker has left as BUILD_PLAN in @directory. */
+void builds_read_plan(int directory, struct buf *ret);
 
 /* uploads.c */
 extern const struct param params_convert[];
@@ -61,6 +73,24 @@ void imports_plan(struct api *api, const char *name, struct change *c);
 /* Does an import still need the images of @job? */
 bool imports_need(struct api *api, const struct store_job *job);
 void imports_find_alerts(struct trouble_list *l);
+/* False: @job is not that of an import as it is defined now. */
+bool imports_load(struct api *api, const struct store_job *job, struct import_spec *ret);
+/* Add the VMs of @plan to the empty @c. */
+int imports_apply(struct api *api, const struct import_spec *import, const struct msgpack_object *plan,
+		  struct change *c, struct err *e) KEDGE_MUST_CHECK;
+/* Add the deletion of the VMs that @job has not finished. False: there are none. */
+bool imports_discard(struct api *api, const char *job, struct change *c);
+void imports_add_done(struct api *api, const char *name, struct change *c);
+
+/* import_methods.c */
+int method_import_begin(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int method_import_end(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+/* -EINVAL: the volume has left its VM. */
+int import_find_volume(struct store *store, const struct store_restoring *row, struct store_volume *ret,
+		       struct err *e) KEDGE_MUST_CHECK;
+
+/* import_job.c: [worker] as job_run_worker(). Unless @ret_is_complete, the worker has left images and their plan. */
+int import_job_run(struct job_attempt *a, struct job_process *p, bool *ret_is_complete, struct err *e) KEDGE_MUST_CHECK;
 
 /* controller.c */
 bool builds_step(struct api *api);

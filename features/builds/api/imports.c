@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * An import starts a job, and then creates its VMs in one entry. A failed one starts again when its definition changes.
- */
+ * An import starts a job, which creates its VMs (import_methods.c), or leaves images from which they are created here.
+ * A failed one starts again when its definition changes. */
 #include "features/builds/api/feature.h"
 
 #include "agent/api/apply/apply.h"
@@ -10,6 +10,9 @@
 
 #include <stdio.h>
 #include <string.h>
+
+/* In the status's definition: the job refuses to put several source networks into lan, which `networks: [lan]` does. */
+#define NETWORKS_OMITTED (1ULL << 32)
 
 /* Stored. */
 struct import_status {
@@ -53,7 +56,43 @@ static uint32_t describe(const struct import_spec *import, struct build_spec *re
 	return sum;
 }
 
+static bool is_changed(const struct import_spec *import, const struct import_status *status)
+{
+	struct build_spec spec;
+
+	return describe(import, &spec) != (uint32_t)status->definition ||
+	       (!status->is_done && status->definition & NETWORKS_OMITTED && import->n_networks > 0);
+}
+
+bool imports_load(struct api *api, const struct store_job *job, struct import_spec *ret)
+{
+	return imports_need(api, job) && kind_load(api, &import_ops, job->object, ret) &&
+	       !is_changed(ret, (struct import_status[]){status_of(api, job->object)});
+}
+
 /* ---- steps ---- */
+
+bool imports_discard(struct api *api, const char *job, struct change *c)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	struct command_restore_end end = {0};
+
+	if (store_restoring(api->store, job, rows) == 0)
+		return false;
+	text_fit(end.job, sizeof end.job, job);
+	change_add(c, &command_restore_end_type, &end);
+	change_require_level(c, FEATURE_DIRECT_IMPORTS);
+	return true;
+}
+
+void imports_add_done(struct api *api, const char *name, struct change *c)
+{
+	const struct resource_key key = resource_key(import_kind.name, name);
+	struct import_status status = status_of(api, name);
+
+	status.is_done = true;
+	controller_add_status(api, c, &key, &status_type, &status);
+}
 
 static void release(struct api *api, const char *name, struct change *c)
 {
@@ -67,6 +106,7 @@ static void release(struct api *api, const char *name, struct change *c)
 		change_add(c, &command_job_update_type, &cancel);
 	if (store_resource(api->store, BUILD_PLAN_KIND, name, &(struct store_resource){0}))
 		change_add(c, &command_resource_delete_type, &plan);
+	(void)imports_discard(api, cancel.id, c);
 }
 
 static int check_absent(struct api *api, const char *vm, struct err *e)
@@ -84,17 +124,15 @@ static int check_absent(struct api *api, const char *vm, struct err *e)
 }
 
 /* The plan comes from untrusted input, so it has only the rights of an operator in the project. */
-static int create_vms(struct api *api, const struct import_spec *import, struct change *c, struct err *e)
+int imports_apply(struct api *api, const struct import_spec *import, const struct msgpack_object *plan,
+		  struct change *c, struct err *e)
 {
 	struct principal author = {.role = NET_ROLE_MEMBER, .name = "ova-import"};
-	const struct msgpack_object *plan, *doc;
-	struct buf stored = {0};
-	struct unpack u;
+	const struct principal *caller = api->caller;
+	const struct msgpack_object *doc;
 	int rc = 0;
 
 	(void)principal_grant(&author, import->vm_project, NET_ROLE_OPERATOR);
-	(void)store_resource_part(api->store, BUILD_PLAN_KIND, import->name, RESOURCE_SPEC, &stored);
-	plan = kind_open(&u, &stored);
 	for (size_t i = 0; rc == 0 && (doc = unpack_at(unpack_key(plan, "documents"), i)); i++) {
 		char name[NAME_BYTES_MAX] = "";
 
@@ -105,7 +143,18 @@ static int create_vms(struct api *api, const struct import_spec *import, struct 
 	memcpy(c->project, import->vm_project, sizeof c->project);
 	api->caller = &author;
 	rc = rc < 0 ? rc : apply_resources(api, plan, c, e);
-	api->caller = NULL;
+	api->caller = caller;
+	return rc;
+}
+
+static int create_from_images(struct api *api, const struct import_spec *import, struct change *c, struct err *e)
+{
+	struct buf stored = {0};
+	struct unpack u;
+	int rc;
+
+	(void)store_resource_part(api->store, BUILD_PLAN_KIND, import->name, RESOURCE_SPEC, &stored);
+	rc = imports_apply(api, import, kind_open(&u, &stored), c, e);
 	if (rc < 0)
 		change_free(c);
 	unpack_free(&u);
@@ -134,8 +183,24 @@ static int follow_job(struct api *api, const struct import_spec *import, struct 
 		return err_set(e, PROTO_E_CONFLICT, "its job was cancelled");
 	if (job.state != JOB_SUCCEEDED)
 		return job.state == JOB_FAILED ? err_set(e, PROTO_E_INVALID, "%s", job.error) : 0;
-	status->is_done = create_vms(api, import, c, e) == 0;
+	status->is_done = create_from_images(api, import, c, e) == 0;
 	return status->is_done ? 0 : PROTO_E_INVALID;
+}
+
+static void start(struct api *api, const struct import_spec *import, struct import_status *ret, struct change *c)
+{
+	struct build_spec spec;
+	struct err e = {0};
+
+	*ret = (struct import_status){.definition = describe(import, &spec)};
+	if (import->n_networks == 0 && store_level(api->store) >= FEATURE_DIRECT_IMPORTS) {
+		ret->definition |= NETWORKS_OMITTED;
+		spec.networks[0] = '\0';
+	}
+	if (check_absent(api, import->name, &e) == 0)
+		(void)add_job(api, import, &spec, c, &e);
+	memcpy(ret->job, spec.id, sizeof ret->job);
+	text_fit(ret->error, sizeof ret->error, e.text);
 }
 
 void imports_plan(struct api *api, const char *name, struct change *c)
@@ -143,27 +208,24 @@ void imports_plan(struct api *api, const char *name, struct change *c)
 	const struct builds_state *state = feature_state(api, builds_feature);
 	struct import_status status = status_of(api, name);
 	const struct resource_key key = resource_key(import_kind.name, name);
+	struct store_restoring rows[VM_DISKS_MAX];
 	struct import_spec import;
 	struct build_spec spec;
 	struct err e = {0};
-	uint32_t definition;
 
 	if (status.is_done || !kind_load(api, &import_ops, name, &import))
 		return;
-	definition = describe(&import, &spec);
 	if (state->refusal[0] && strcmp(state->importing, name) == 0) {
 		memcpy(status.error, state->refusal, sizeof status.error);
-	} else if (definition != status.definition) {
+		status.definition = describe(&import, &spec);
+	} else if (is_changed(&import, &status)) {
 		release(api, name, c);
-		if (check_absent(api, name, &e) == 0)
-			(void)add_job(api, &import, &spec, c, &e);
-		status = (struct import_status){0};
-		memcpy(status.job, spec.id, sizeof status.job);
-		text_fit(status.error, sizeof status.error, e.text);
+		if (store_restoring(api->store, status.job, rows) == 0) /* else the next step finds the names free */
+			start(api, &import, &status, c);
 	} else if (!status.error[0] && follow_job(api, &import, &status, c, &e) < 0) {
 		text_fit(status.error, sizeof status.error, e.text);
+		(void)imports_discard(api, status.job, c);
 	}
-	status.definition = definition;
 	controller_add_status(api, c, &key, &status_type, &status);
 }
 
@@ -180,13 +242,12 @@ static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct import_spec *import = plan->spec;
 	struct import_status status = status_of(plan->api, plan->name);
-	struct build_spec spec;
 
 	if (!status.is_done && strlen(plan->name) > UEFI_VM_NAME_MAX)
 		return mistake_in(m, NULL, "name",
 				  "the name is too long for the VM's volumes; use at most %zu characters",
 				  UEFI_VM_NAME_MAX);
-	if (status.is_done && describe(import, &spec) != status.definition)
+	if (status.is_done && is_changed(import, &status))
 		return mistake_set(m, NULL,
 				   "the import is complete; change its VM instead, or import under another name");
 	if (!store_project_exists(plan->api->store, import->vm_project) &&
@@ -202,6 +263,7 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	struct import_status status = status_of(api, name);
 	const struct msgpack_object *left_out;
 	struct buf stored = {0};
+	struct store_job job;
 	struct unpack u;
 
 	(void)store_resource_part(api->store, BUILD_PLAN_KIND, name, RESOURCE_SPEC, &stored);
@@ -210,6 +272,8 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	pack_kv_str(p, "state", status.is_done ? "imported" : status.error[0] ? "failed" : "importing");
 	pack_kv_str(p, "job", status.job[0] ? status.job : NULL);
 	pack_kv_str(p, "error", status.error[0] ? status.error : NULL);
+	if (status.is_done && store_job(api->store, status.job, &job) && job.error[0])
+		pack_kv_str(p, "warning", job.error);
 	if (left_out) {
 		pack_key(p, "left_out");
 		pack_copy(p, left_out);
@@ -224,14 +288,13 @@ static void find_readiness(struct api *api, const char *name, struct readiness *
 	struct import_status status = status_of(api, name);
 	struct store_job job = {0};
 	struct import_spec import;
-	struct build_spec spec;
 
 	(void)store_job(api->store, status.job, &job);
 	if (status.is_done && store_resource(api->store, "vm", name, &(struct store_resource){0}))
 		readiness_include(ret, api, &vm_ops, name);
 	if (status.is_done)
 		return;
-	if (!kind_load(api, &import_ops, name, &import) || describe(&import, &spec) != status.definition)
+	if (!kind_load(api, &import_ops, name, &import) || is_changed(&import, &status))
 		readiness_wait(ret, NEEDS_NOTHING, "the import has not started yet");
 	else if (status.error[0])
 		readiness_fail(ret, NEEDS_REPAIR, "%s", status.error);

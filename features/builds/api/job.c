@@ -126,15 +126,23 @@ static int add_outputs(struct job_attempt *a, int directory, const struct build_
 	return rc;
 }
 
+void builds_read_plan(int directory, struct buf *ret)
+{
+	size_t n = read_own(directory, BUILD_PLAN, buf_reserve(ret, PLAN_BYTES_MAX), PLAN_BYTES_MAX);
+
+	ret->len += n;
+}
+
 static void add_plan(struct job_attempt *a, int directory)
 {
 	struct command_resource_put put = {.key.kind = BUILD_PLAN_KIND, .project = PROJECT_DEFAULT};
-	uint8_t *plan = xcalloc(1, PLAN_BYTES_MAX);
+	struct buf plan = {0};
 
 	memcpy(put.key.name, a->job.object, sizeof put.key.name);
-	put.spec = (struct message_bin){plan, read_own(directory, BUILD_PLAN, plan, PLAN_BYTES_MAX)};
+	builds_read_plan(directory, &plan);
+	put.spec = (struct message_bin){plan.data, plan.len};
 	message_encode(&command_resource_put_type, &put, &a->effect);
-	free(plan);
+	buf_free(&plan);
 }
 
 static int build(struct job_attempt *a, int directory, const struct build_spec *spec, struct err *e)
@@ -142,17 +150,18 @@ static int build(struct job_attempt *a, int directory, const struct build_spec *
 	struct job_process p = {.request = {.spec = {a->spec.data, a->spec.len}, .settings = *a->config->settings},
 				.input = directory,
 				.control = &a->control};
+	bool is_import = strcmp(a->job.kind, JOB_IMPORT) == 0, is_complete = false;
 	int rc = spec->url[0] ? 0 : uploads_take(a, spec->digest, directory, worker_uid(), e);
 
 	memcpy(p.request.kind, a->job.kind, sizeof p.request.kind);
 	if (rc == 0)
-		rc = job_run_worker(&p, e);
-	if (rc < 0)
+		rc = is_import ? import_job_run(a, &p, &is_complete, e) : job_run_worker(&p, e);
+	if (rc < 0 || is_complete)
 		return rc;
 	(void)read_own(directory, BUILD_RESULT, a->result, sizeof a->result - 1);
 	if (text_mistake(a->result))
 		a->result[0] = '\0';
-	if (strcmp(a->job.kind, JOB_IMPORT) == 0)
+	if (is_import)
 		add_plan(a, directory);
 	return add_outputs(a, directory, spec, e);
 }

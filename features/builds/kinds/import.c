@@ -40,7 +40,8 @@ static const struct field fields[] = {
 	 .example = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"},
 	{"vm-project", "the project of the VM", NAME(vm_project), .in_specs = true, .preset = "default"},
 	{"networks",
-	 "of the NICs, in order; the last one also applies to further NICs. lan if omitted; [none] omits the NICs",
+	 "of the NICs, in order; the last one also applies to further NICs. If omitted, lan, unless the source has "
+	 "several networks; [none] omits the NICs",
 	 LIST(networks, nic_kind), .by_name = true, .in_specs = true, .example = "[lan]"},
 	{"configuration", "an OVF deployment option other than the default", TEXT(configuration), .in_specs = true,
 	 .example = "small"},

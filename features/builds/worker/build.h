@@ -32,7 +32,8 @@ int output_check_space(struct err *e) KEDGE_MUST_CHECK;
 /* ---- tool.c ---- */
 
 /* Run the helper @argv[0]. With @is_confined, it has no network, and no files but the directory and the system's
- * programs. @ret_line gets the first line of its output. */
+ * programs. @ret_line gets the first line of its output. Its standard input is WORKER_CHANNEL_FD during the step
+ * NODE_IMPORT_WRITE. */
 int tool_start(const char **argv, bool is_confined, char ret_line[PATH_BYTES_MAX], struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- fetch.c ---- */

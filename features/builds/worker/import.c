@@ -1,25 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Obtains an OVA, lets kedge-convert convert it, and turns its documents into a plan. */
+ * Obtains an OVA, and turns the documents of kedge-convert into a plan. kedge-convert then fills the volumes that
+ * kedged has created from it, or else converts the disks to images. */
 #include "features/builds/worker/build.h"
 
 #include "proto/resource/resource.h"
 #include "base/derive.h"
+#include "base/node_import.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define OVA                "appliance.ova"
 #define LEFT_OUT           "# left out: "
-#define CHANGED            "# changed: "
-#define LEFT_OUT_BYTES_MAX 3000
+#define LEFT_OUT_BYTES_MAX 12000
 
-static int convert(const struct build_spec *spec, struct err *e)
+/* Without a @step, it writes images. */
+static int convert(const struct build_spec *spec, const char *step, struct err *e)
 {
-	const char *argv[12] = {"kedge-convert", "import", OVA, "--to", ".", "--network", spec->networks};
-	size_t n = 7;
+	const char *argv[12] = {"kedge-convert", "import", OVA};
+	size_t n = 3;
 
+	CHECK((step ? setenv(NODE_IMPORT_STEP, step, 1) : unsetenv(NODE_IMPORT_STEP)) == 0);
+	if (!step) {
+		argv[n++] = "--to";
+		argv[n++] = ".";
+	}
+	if (spec->networks[0]) {
+		argv[n++] = "--network";
+		argv[n++] = spec->networks;
+	}
 	if (spec->encrypts)
 		argv[n++] = "--encrypt";
 	if (spec->configuration[0]) {
@@ -45,29 +57,30 @@ static int pack_vm(const struct build_spec *spec, struct vm_spec *vm, size_t num
 	}
 	(void)name_derive(to, UEFI_VM_NAME_MAX + 1, "%s-%s", spec->name, vm->name);
 	text_fit(vm->name, sizeof vm->name, count > 1 ? to : spec->name);
-	vm->run = spec->runs;
 	pack_map(p);
 	shape_pack(&vm_kind, vm, true, p);
 	pack_end(p);
 	return 0;
 }
 
+/* The other notes keep their titles, such as "changed: ". */
 static void pack_left_out(char *text, struct pack *p)
 {
 	char *rest = text;
 
 	pack_key(p, "left_out");
 	pack_array(p);
-	while (rest && strncmp(rest, LEFT_OUT, strlen(LEFT_OUT)) == 0 && rest - text < LEFT_OUT_BYTES_MAX)
-		pack_str(p, strsep(&rest, "\n") + strlen(LEFT_OUT));
-	while (rest && strncmp(rest, CHANGED, strlen(CHANGED)) == 0 && rest - text < LEFT_OUT_BYTES_MAX)
-		pack_str(p, strsep(&rest, "\n") + strlen("# "));
+	while (rest && strncmp(rest, "# ", 2) == 0 && rest - text < LEFT_OUT_BYTES_MAX) {
+		const char *line = strsep(&rest, "\n");
+
+		pack_str(p, line + (strncmp(line, LEFT_OUT, strlen(LEFT_OUT)) == 0 ? strlen(LEFT_OUT) : 2));
+	}
 	if (rest && rest[0] == '#')
 		pack_str(p, "more, which kedge import --dry-run lists");
 	pack_end(p);
 }
 
-static int write_plan(const struct build_spec *spec, struct err *e)
+static int write_plan(const struct build_spec *spec, bool runs, struct err *e)
 {
 	struct buf text = {0}, plan = {0};
 	struct pack p = {.out = &plan};
@@ -81,15 +94,19 @@ static int write_plan(const struct build_spec *spec, struct err *e)
 	pack_map(&p);
 	pack_key(&p, "documents");
 	pack_array(&p);
-	for (size_t i = 0; rc == 0 && i < n; i++)
-		if (documents[i].kind == &vm_kind)
-			rc = pack_vm(spec, &documents[i].vm, i, n, &p, e);
+	for (size_t i = 0; rc == 0 && i < n; i++) {
+		if (documents[i].kind != &vm_kind)
+			continue;
+		documents[i].vm.run = runs;
+		rc = pack_vm(spec, &documents[i].vm, i, n, &p, e);
+	}
 	pack_end(&p);
 	buf_append(&text, "", 1);
 	pack_left_out((char *)text.data, &p);
 	pack_end(&p);
 	if (rc == 0)
 		rc = file_replace(BUILD_PLAN, plan.data, plan.len, 0600, e);
+	(void)unlink("vms.yaml");
 	free(documents);
 	buf_free(&plan);
 	buf_free(&text);
@@ -107,12 +124,28 @@ static int obtain(const struct worker *w, const struct build_spec *spec, struct 
 	return output_close(&file, rc < 0 ? rc : http_get(w, spec->url, output_write, &file, e), spec->digest, e);
 }
 
+/* Announces the plan. False: kedged wants images, as one of an earlier release does, which has no channel. */
+static bool has_volumes(void)
+{
+	uint8_t answer = 0;
+
+	return send(WORKER_CHANNEL_FD, "", 1, MSG_NOSIGNAL) == 1 && recv(WORKER_CHANNEL_FD, &answer, 1, 0) == 1 &&
+	       answer;
+}
+
 int import_run(const struct worker *w, const struct build_spec *spec, struct err *e)
 {
 	int rc = obtain(w, spec, e);
 
 	if (rc == 0)
-		rc = convert(spec, e);
+		rc = convert(spec, NODE_IMPORT_PLAN, e);
+	if (rc == 0)
+		rc = write_plan(spec, false, e);
+	if (rc < 0)
+		return rc;
+	if (has_volumes())
+		return convert(spec, NODE_IMPORT_WRITE, e);
+	rc = convert(spec, NULL, e);
 	(void)unlink(OVA);
-	return rc < 0 ? rc : write_plan(spec, e);
+	return rc < 0 ? rc : write_plan(spec, spec->runs, e);
 }

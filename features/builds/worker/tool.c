@@ -4,6 +4,7 @@
 #include "features/builds/worker/build.h"
 
 #include "base/helper.h"
+#include "base/node_import.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -85,6 +86,13 @@ static _Noreturn void become(const char **argv, bool is_confined, const sigset_t
 	_exit(EXIT_NOT_STARTED);
 }
 
+static int open_input(void)
+{
+	const char *step = getenv(NODE_IMPORT_STEP);
+
+	return step && strcmp(step, NODE_IMPORT_WRITE) == 0 ? WORKER_CHANNEL_FD : open("/dev/null", O_RDONLY);
+}
+
 /* kedged kills the worker. This process then ends the program's group. */
 static _Noreturn void supervise(const char **argv, bool is_confined, int out, pid_t worker)
 {
@@ -96,7 +104,7 @@ static _Noreturn void supervise(const char **argv, bool is_confined, int out, pi
 	(void)sigaddset(&signals, SIGTERM);
 	(void)sigaddset(&signals, SIGCHLD);
 	if (sigprocmask(SIG_BLOCK, &signals, NULL) < 0 || prctl(PR_SET_PDEATHSIG, SIGTERM) < 0 || getppid() != worker ||
-	    setsid() < 0 || dup2(open("/dev/null", O_RDONLY), STDIN_FILENO) < 0 || dup2(out, STDOUT_FILENO) < 0 ||
+	    setsid() < 0 || dup2(open_input(), STDIN_FILENO) < 0 || dup2(out, STDOUT_FILENO) < 0 ||
 	    dup2(out, STDERR_FILENO) < 0 || close_range(3, ~0U, 0) < 0 || (pid = fork()) < 0)
 		_exit(EXIT_NOT_STARTED);
 	if (pid == 0)

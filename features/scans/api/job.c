@@ -145,7 +145,7 @@ static int assess(const struct scan *s, struct err *e)
 	struct command_resource_put put = {resource_key(SCAN_RESULTS_KIND, SCAN_NAME), .project = PROJECT_DEFAULT};
 	struct buf spec = {0}, records = {0}, results = {0};
 	struct job_process worker = {
-		{SCAN_KIND, .settings = *a->config->settings}, s->lists, &a->control, output_cb, &records};
+		{SCAN_KIND, .settings = *a->config->settings}, s->lists, &a->control, output_cb, .ctx = &records};
 	struct pack p = {.out = &results};
 	int rc;
 

@@ -73,7 +73,8 @@ static int read_output(struct order *o)
 static void order_cb(uv_work_t *work)
 {
 	struct order *o = work->data;
-	struct job_process process = {{WORKER_ACME, .settings = o->worker}, -1, &o->control, sink_cb, &o->output};
+	struct job_process process = {
+		{WORKER_ACME, .settings = o->worker}, -1, &o->control, sink_cb, .ctx = &o->output};
 	struct buf spec = {0}, unused = {0};
 
 	if (o->error.code < 0)

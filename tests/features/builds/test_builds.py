@@ -254,7 +254,7 @@ class Builds(harness.ClusterCase):
             self.apply(self.admin, {**document, **fields})
             c.wait_for(lambda t=text: t in str(status()["error"]), 60, text)
             self.assertEqual(self.leftovers(), before)
-        c.wait_for(lambda: "import-failed" in str(c.status(1)["alerts"]), 30, "the failure is an alert")
+        c.wait_for(lambda: "import of wall" in str(c.alerts_with("job-failed")), 30, "the failure is an alert")
         failed = status()["job"]
         c.apply(1, json.dumps(document), True, "--wait")
         c.wait_for(lambda: status()["state"] == "imported", 60, "the VM is created")
@@ -265,6 +265,7 @@ class Builds(harness.ClusterCase):
         self.assertIn("is complete", self.apply(self.admin, {**document, "sha256": "1" * 64}))
         c.command(1, "ova-import", "rm", "wall")
         self.assertIn("already exists", c.apply(1, json.dumps(document), False, "--wait").stderr)
+        c.wait_for(lambda: c.alerts_with("import-failed"), 30, "a failure without a job is an alert too")
 
 
 class Catalog(harness.ClusterCase):

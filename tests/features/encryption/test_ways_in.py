@@ -44,6 +44,7 @@ ROWS = {
              features/web/ui/src/editor.ts features/web/ui/src/vm/hardware.ts""",
     "conversion": "features/encryption/api/convert.c",
     "import": "cli/imports/import_plan.c cli/imports/import_volume.c",
+    "import_by_a_node": "features/builds/api/import_methods.c",
     "container": "features/containers/cli/commands.c features/builds/api/complete.c",
     "stack": "features/compose/volumes.c features/carried/api/complete.c",
     "azure_template": "features/azure/machines.c",
@@ -213,12 +214,14 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
         self.kedge("import", str(self.local_file("a.ova", self.appliance())), "--name", "imported", "--yes")
 
     def test_import_by_a_node(self) -> None:
-        """The disks pass through images, which are plain, and removed afterwards."""
+        """Only the OVA is plain, and it is removed afterwards."""
         ova = self.appliance()
         self.c.apply(1, document("ova-import", "fetched", url=self.serve_https(lambda _: (200, ova)),
                                  sha256=hashlib.sha256(ova).hexdigest(), networks=["none"]))
-        self.await_vm("fetched")
-        self.c.wait_for(lambda: not readable_on(self.c, self.id()), 120, "the images are removed", poll=1)
+        self.c.wait_for(lambda: self.c.kedge(1, "ova-import", "show", "fetched")["status"]["state"] == "imported", 120,
+                        "the import is complete")
+        self.assertNotIn("job-", str(self.c.kedge(1, "image", "ls")))
+        self.c.wait_for(lambda: not readable_on(self.c, self.id()), 120, "the OVA is removed", poll=1)
 
     def test_container(self) -> None:
         self.c.command(1, "apply", "-f", "-", timeout=300, text=text_of(vm(

@@ -133,6 +133,35 @@ class Vms(wizard_case.Wizards, test_ui.UiCase):
             self.finish_task("Done")
             self.holds(name + ".disk0", appliances.content(3))
 
+    def test_import_a_firewall(self):
+        """Its two networks are merged only on request, and a failure leaves nothing."""
+        b, before = self.b, self.files()
+        conf = ("cpuunits: 50\nscsi0: lvm:vm-7-disk-0\nnet0: virtio=BC:24:11:00:00:01,bridge=vmbr0\n"
+                "net1: virtio=BC:24:11:00:00:02,bridge=vmbr1\n")
+        archive = qemu_hosts.vma(conf, {"scsi0": appliances.content(4)})
+        self.c.apply(1, "{kind: network, name: lan}\n---\n{kind: network, name: wan, bridge: br-wan}")
+        self.begin_task("vms", "Import OVA")
+        self.proceed(ova=self.local_file("gate.vma", archive[:archive.rindex(b"VMAE")]))
+        self.proceed(network="")
+        b.click("Create VM")
+        self.is_marked("network", "vmbr1")
+        self.proceed(network="wan", network2="lan")
+        b.click("Create VM")
+        b.shows("clusters are missing", ".wizard-failure")
+        self.assertEqual(self.names("vms", "gate"), [])
+        self.c.wait_for(lambda: self.files() <= before and not self.names("volumes", "gate"), 30, "nothing is left")
+        b.click("Source")
+        self.proceed(ova=self.local_file("gate.vma", archive))
+        self.proceed()
+        b.click("Create VM")
+        b.shows("Imported gate", ".wizard-result")
+        self.assertRegex(b.text(".wizard .note"), "(?s)settings were not used.*cpuunits")
+        self.assertFalse(disks.volume(self.c, 1, "gate.disk0")["filling"])
+        self.assertNotIn("job-", str(self.c.kedge(1, "image", "ls")))
+        self.finish_task("Done")
+        self.holds("gate.disk0", appliances.content(4))
+        self.assertRegex(self.c.command(1, "get", "vm", "gate").stdout, r"(?s)network: wan.*network: lan")
+
     def test_upload_a_vmdk(self):
         b = self.b
         self.begin_task("vms", "Create VM")

@@ -12,16 +12,17 @@ import { Doc } from '../types';
 import { Chosen, examine, nameOfFile, uploadFile, withAdvice } from '../upload';
 import { note } from '../widgets';
 import { Answers, checkUrl, freeName, Option, optionsOf } from './fields';
-import { ENCRYPTED, networkField, networkOptions, Source, START, vmNameField } from './machine';
+import { ENCRYPTED, networkField, networkOptions, NO_NETWORK, Source, START, vmNameField } from './machine';
 import { projectQuestion } from './project';
 import { Questions } from './wizard';
 import { dryRun, Work } from './work';
 
-interface Import { state: string; job: string | null; error: string | null; left_out?: string[] }
+interface Import { state: string; job: string | null; error: string | null; warning?: string; left_out?: string[] }
 
 const LOCATIONS: Option[] = [['upload', 'On this computer'], ['url', 'On a web server']];
 const DEFINITION = /\.(ovf|vmx|conf|xml)$/i, DISK = /\.(qcow2|img|raw|vmdk|vhdx?|vdi)$/i;
-const CHANGED = 'changed: ';
+const HEADINGS = { '': 'These parts were left out:', 'changed: ': 'This hardware has changed:', 'not used: ': 'These settings were not used:' };
+const NIC_FIELDS = ['network', ...[2, 3, 4, 5, 6, 7, 8].map(nic => `network${nic}`)];
 /** For the dry run, which precedes the upload. */
 const NO_DIGEST = '0'.repeat(64);
 
@@ -50,9 +51,30 @@ export const cloneSource: Source = {
   },
 };
 
-function importDocuments({ name, url, sha256 = NO_DIGEST, project, network, encrypted, start }: Answers): Doc[] {
+function networksOf(answers: Answers): string[] | undefined {
+  return answers.network ? NIC_FIELDS.flatMap(name => answers[name] ?? []) : undefined;
+}
+
+/** Only the node reads the definition, so it refuses several source networks unless some are chosen here. */
+function* networkQuestions(answers: Answers): Questions {
+  const field = { ...networkField(), outside: /different networks/ }, isOffline = field.initial === NO_NETWORK;
+  const hasLan = field.initial === 'lan' || (isOffline && networkOptions().some(([name]) => name === 'lan'));
+  const usual: Option[] = hasLan ? [['', 'lan, if the VM has only one']] : [];
+  yield {
+    ...field, options: [...usual, ...networkOptions()], initial: isOffline ? NO_NETWORK : '', isOptional: hasLan,
+    help: 'For a VM in several networks, such as a firewall, choose one for each NIC.',
+  };
+  const options: Option[] = [['', 'As the previous NIC'], ...networkOptions().filter(([name]) => name !== NO_NETWORK)];
+  for (const [previous, name] of NIC_FIELDS.slice(1).entries()) {
+    if ((answers[NIC_FIELDS[previous] ?? ''] ?? NO_NETWORK) === NO_NETWORK) return;
+    yield { name, label: `Network from NIC ${previous + 2} on`, options, isOptional: true, isHalf: true };
+  }
+}
+
+function importDocuments(answers: Answers): Doc[] {
+  const { name, url, sha256 = NO_DIGEST, project, encrypted, start } = answers;
   return [{
-    kind: 'ova-import', name, url, uploaded: !url || undefined, sha256: sha256.toLowerCase(), 'vm-project': project, networks: [network],
+    kind: 'ova-import', name, url, uploaded: !url || undefined, sha256: sha256.toLowerCase(), 'vm-project': project, networks: networksOf(answers),
     encrypt: encrypted && true, run: !!start,
   }];
 }
@@ -66,10 +88,11 @@ async function importResult(name: string, work: Work): Promise<Import | false> {
 }
 
 function differences(notes: string[]): string {
-  const omitted = notes.filter(text => !text.startsWith(CHANGED));
-  const changed = notes.filter(text => text.startsWith(CHANGED)).map(text => text.slice(CHANGED.length));
-  return [omitted.length > 0 ? ['These parts were left out:', ...omitted] : [], changed.length > 0 ? ['This hardware has changed:', ...changed] : []]
-    .flat().join('\n');
+  const prefixOf = (text: string): string => Object.keys(HEADINGS).find(prefix => prefix && text.startsWith(prefix)) ?? '';
+  return Object.entries(HEADINGS).flatMap(([prefix, heading]) => {
+    const lines = notes.filter(text => prefixOf(text) === prefix).map(text => text.slice(prefix.length));
+    return lines.length > 0 ? [heading, ...lines] : [];
+  }).join('\n');
 }
 
 function* urlQuestions(): Questions {
@@ -109,7 +132,7 @@ export function ovaSource(): Source {
         yield {
           name: 'ova', label: 'Files', type: 'file', takesSeveral: true, check: () => chosen && ovaProblem(chosen, names),
           help: ['An OVA, a .vma backup of Proxmox VE, or a .conf, .xml, .ovf or .vmx together with its disks. ',
-            'For a VM on ESXi or vCenter, export it as an OVA, or run ', h('code', {}, 'kedge import esxi://HOST/VM'), '.'],
+            h('code', {}, 'kedge import'), ' needs no upload, chooses pools and disks, and also reads from ESXi and from running VMs.'],
           onfile: async (first, files) => {
             chosen = await examineAll(first, files);
             names = files.map(file => file.name);
@@ -118,16 +141,19 @@ export function ovaSource(): Source {
       }
       yield 'Machine';
       yield vmNameField(answers.ova && freeName('vm', nameOfFile(chosen?.file).slice(0, 48)));
-      yield networkField();
+      yield* networkQuestions(answers);
       yield* projectQuestion('operator');
       yield { ...START, initial: '' };
       yield ENCRYPTED;
     },
     plan: answers => dryRun({ documents: importDocuments(answers) }).then(plan => ({ ...plan, changes: answers.url ? plan.changes : [] })),
     review: answers => ({
-      summary: [['Name', answers.name], ['Project', answers.project], ['From', answers.url ?? answers.ova], ['Size', 'as the appliance specifies'], ['Network', answers.network]],
+      summary: [
+        ['Name', answers.name], ['Project', answers.project], ['From', answers.url ?? answers.ova], ['Size', 'as the appliance specifies'],
+        ['Network', networksOf(answers)?.join(', ') ?? 'lan'],
+      ],
       definition: answers.url ? { documents: importDocuments(answers) } : undefined,
-      after: [answers.url ? 'Download the appliance' : `Upload ${answers.ova} (${bytes(chosen?.file.size ?? 0)})`, 'Verify and convert it',
+      after: [answers.url ? 'Download the appliance' : `Upload ${answers.ova} (${bytes(chosen?.file.size ?? 0)})`, 'Verify it, and write its disks into volumes',
         answers.start ? 'Create its VM, and start it' : 'Create its VM, stopped'],
       warnings: ['The VM keeps its MAC addresses. Do not run it on the same network as its original.'],
     }),
@@ -135,12 +161,13 @@ export function ovaSource(): Source {
       const { name = '', url } = answers, sha256 = url || !chosen ? answers.sha256 : await uploadFile(chosen.file, work);
       work.begin(`Importing ${name}`);
       const imported = work.trial(importDocuments({ ...answers, sha256 }), () => work.poll(() => importResult(name, work)));
-      const { left_out: omitted = [] } = await (url ? imported : imported.catch(withAdvice(work)));
+      const { left_out: omitted = [], warning } = await (url ? imported : imported.catch(withAdvice(work)));
       if (!url) await rpc('delete', { kind: 'ova-import', name }).catch(() => {}); // without its file, it only blocks the name
       const isOneVm = await rpc('resource.get', { kind: 'vm', name }).then(() => true, () => false);
+      const notes = [capitalize(warning ?? ''), differences(omitted)].filter(Boolean);
       return {
         name, message: `Imported ${name}`, page: isOneVm ? pageOf('vm', name) : listOf('vm'),
-        view: omitted.length > 0 ? () => note('warn', differences(omitted)) : undefined,
+        view: notes.length > 0 ? () => notes.map(text => note('warn', text)) : undefined,
       };
     },
   };
