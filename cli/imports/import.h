@@ -112,6 +112,8 @@ int import_adapt(struct import *im, struct err *e);
 void import_choose_hardware(struct import *im, uint64_t level);
 /* The VM documents. With @unpin, they remove the node lists and marks that import_create_volume() has set. */
 void import_documents(const struct import *im, bool unpin, struct buf *ret);
+/* The first VM as a running one, for a dry run. Exported volumes cannot be attached, so a tiny disk may stand in. */
+void import_trial_document(const struct import *im, bool has_stand_in, struct buf *ret);
 /* Append the pool, the replicas and the encryption of the disk @d of @m, each after ", ", where they were chosen. */
 void import_storage_fields(const struct import *im, const struct machine *m, const struct import_disk *d,
 			   struct buf *ret);

@@ -174,16 +174,22 @@ static void write_nics(const struct import *im, const struct machine *m, struct 
 			   m->network_boot == NETWORK_BOOT_FIRST ? "network, disk" : "disk, network");
 }
 
-static void write_machine(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
+static void write_head(const struct import *im, const struct machine *m, bool runs, struct buf *ret)
 {
 	char size[32];
 
 	size_write(m->memory, size, sizeof size);
-	buf_printf(ret, "---\nkind: vm\nname: \"%s\"\nrun: false\nvcpus: %llu\nmemory: %s\n", m->name,
-		   (unsigned long long)m->vcpus, size);
+	buf_printf(ret, "---\nkind: vm\nname: \"%s\"\nrun: %s\nvcpus: %llu\nmemory: %s\n", m->name,
+		   runs ? "true" : "false", (unsigned long long)m->vcpus, size);
 	write_platform(m, ret);
 	if (!im->is_for_old_level)
 		write_identity(m, ret);
+}
+
+static void write_disks(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
+{
+	char size[32];
+
 	buf_printf(ret, "disks:\n");
 	for (size_t place = 0; place < m->n_disks; place++) {
 		size_t i = place == 0 ? m->boot_disk : place - (place <= m->boot_disk);
@@ -198,6 +204,27 @@ static void write_machine(const struct import *im, const struct machine *m, bool
 		import_storage_fields(im, m, d, ret);
 		buf_printf(ret, "%s}%s\n", unpin ? ", nodes: [], description: \"\"" : "",
 			   m->disks[i].size ? "" : " # a placeholder: only the disk file has the size");
+	}
+}
+
+static void write_machine(const struct import *im, const struct machine *m, bool unpin, struct buf *ret)
+{
+	write_head(im, m, false, ret);
+	write_disks(im, m, unpin, ret);
+	write_nics(im, m, ret);
+}
+
+void import_trial_document(const struct import *im, bool has_stand_in, struct buf *ret)
+{
+	const struct machine *m = im->appliance.machines;
+
+	write_head(im, m, true, ret);
+	if (has_stand_in) {
+		buf_printf(ret, "disks: [{name: trial, size: 1MiB");
+		import_storage_fields(im, m, &im->disks[0][m->boot_disk], ret);
+		buf_printf(ret, "}]\n");
+	} else {
+		write_disks(im, m, false, ret);
 	}
 	write_nics(im, m, ret);
 }

@@ -41,7 +41,8 @@ struct moved_disk {
 struct warm_move {
 	struct import *im;
 	struct machine *machine;
-	size_t n_defined; /* disks, with those that are left out */
+	size_t n_defined;      /* disks, with those that are left out */
+	bool accepts_stand_in; /* the cluster's policies do; see import_trial_document() */
 	struct qemu_host host;
 	struct moved_disk disks[VM_DISKS_MAX];
 	enum { SOURCE_RUNS, SOURCE_SHUTS_DOWN, SOURCE_IS_OFF } source;
@@ -333,6 +334,18 @@ static int shut_down(struct warm_move *w, struct err *e)
 	return rc != 0 ? rc : err_set(e, PROTO_E_TIMED_OUT, "the guest has not shut down within 10 minutes");
 }
 
+/* The source must not be shut down for a VM that the cluster would refuse to start. */
+static int check_start(const struct warm_move *w, bool has_stand_in, struct err *e)
+{
+	struct buf text = {0};
+	int rc;
+
+	import_trial_document(w->im, has_stand_in, &text);
+	rc = import_apply(w->im, &text, true, e);
+	buf_free(&text);
+	return rc;
+}
+
 /* A mirror cannot become asynchronous again, so what is likely to fail comes before that. */
 static int try_cutover(struct warm_move *w, struct err *e)
 {
@@ -340,6 +353,8 @@ static int try_cutover(struct warm_move *w, struct err *e)
 
 	if (rc == 0)
 		rc = import_survey_replicas(w->im, e);
+	if (rc == 0 && w->accepts_stand_in)
+		rc = check_start(w, true, e);
 	transfer_step("catching up");
 	for (size_t i = 0; rc == 0 && i < w->machine->n_disks; i++)
 		rc = mirror_make_synchronous(&w->disks[i].mirror, &w->host, e);
@@ -358,7 +373,7 @@ static int keep_copy(struct warm_move *w, int rc, usec_t began, struct err *e)
 
 	if (state != 0)
 		return state > 0 ? state : rc;
-	if (w->im->args.yes && (rc == PROTO_E_CONFLICT || clock_boottime() > began + UNATTENDED_MAX))
+	if (w->im->args.yes && (w->has_other_disks || clock_boottime() > began + UNATTENDED_MAX))
 		return rc;
 	transfer_warn("the cutover has failed: %s; the copy is kept%s", e->text,
 		      w->im->args.yes ? ", trying again" : "");
@@ -392,23 +407,6 @@ static int finish_disks(struct warm_move *w, struct err *e)
 			return rc;
 	}
 	return 0;
-}
-
-/* The source must not be shut down for a VM that the cluster would refuse to start. */
-static int check_start(const struct warm_move *w, struct err *e)
-{
-	static const char stopped[] = "\nrun: false", started[] = "\nrun: true ";
-	struct buf text = {0};
-	uint8_t *run;
-	int rc;
-
-	import_documents(w->im, false, &text);
-	run = memmem(text.data, text.len, stopped, strlen(stopped));
-	CHECK(run != NULL);
-	memcpy(run, started, sizeof started - 1);
-	rc = import_apply(w->im, &text, true, e);
-	buf_free(&text);
-	return rc;
 }
 
 static int cut_over(struct warm_move *w, struct err *e)
@@ -488,11 +486,12 @@ static int move(struct warm_move *w, struct err *e)
 	int rc = import_check_cluster(w->im, e);
 
 	if (rc == 0)
-		rc = check_start(w, e);
+		rc = check_start(w, false, e);
 	if (rc == 0)
 		rc = import_confirm(w->im, e);
 	if (rc < 0)
 		return rc;
+	w->accepts_stand_in = check_start(w, true, &(struct err){0}) == 0;
 	transfer_catch_signals();
 	rc = copy(w, e);
 	rc = end_disks(w, rc < 0 ? rc : cut_over(w, e), e);

@@ -144,6 +144,19 @@ class Small(Case):
             (host.root / "refusal").unlink()
             host.run(host.root / "bin/qm", "shutdown", "100")
 
+    def test_the_source_is_not_shut_down_for_a_vm_that_is_no_longer_admissible(self):
+        host = self.open(source_hosts.Proxmox)
+        host.create([make_disk(host.root)])
+        with self.running() as (keyboard, says):
+            keyboard.write(b"yes\n")
+            says("Type 'cutover'")
+            self.c.apply(1, "{kind: vm, name: %s, memory: 64MiB, run: false, networks: []}" % self.name)
+            keyboard.write(b"cutover\n")
+            says("the copy is kept")
+            self.assertFalse((host.root / "asked").exists())
+            self.c.command(1, "vm", "rm", self.name, "--yes")
+            keyboard.write(b"cutover\n")
+
     def test_interruptions_leave_only_the_source(self):
         c, host = self.c, self.open(source_hosts.Libvirt)
         host.create([make_disk(host.root, test_kept_hardware.COUNTER)])  # which ignores the power button
