@@ -18,6 +18,7 @@
 
 #define SAMPLES      64
 #define SAMPLE_BYTES (128u << 10)
+#define GOLDEN_RATIO 0x9e3779b97f4a7c15ULL
 
 static const char *const drivers[] = {
 	[DISK_RAW] = "\"raw\"",
@@ -331,15 +332,15 @@ int disk_flush(const struct disk *d, int fd, const char *volume, struct err *e)
 	return rc < 0 ? err_wrap(e, rc, "flush") : 0;
 }
 
-/* Both ends hold partition tables. The others are random, and half of them favour the start, where a disk that is
- * mostly empty has its data. */
+/* Both ends hold partition tables. The others are scattered, and half of them favour the start, where a disk that is
+ * mostly empty has its data. They are not random, or a second comparison could miss what the first has found. */
 static uint64_t choose_sample(uint64_t i, uint64_t pieces)
 {
 	if (pieces <= SAMPLES || i == 0)
 		return i;
 	if (i == 1)
 		return pieces - 1;
-	return random_u64() % (i % 2 ? pieces : (pieces >> i / 2 % 8) + 1);
+	return (i * GOLDEN_RATIO >> 32) % (i % 2 ? pieces : (pieces >> i / 2 % 8) + 1);
 }
 
 /* QEMU's driver blkverify reads from both sides, and exits at the first difference. */

@@ -407,6 +407,15 @@ class Formats(WithCluster):
             self.assert_one_line(said, "compare .*disk0 with its source.*offset")
             self.assertEqual(self.leftovers(), before)
 
+    def test_a_repeated_comparison_reads_the_same_samples(self):
+        """Others could miss the fault that the first ones have found."""
+        name = self.write("middle.raw", bytes(MIB) + b"original" * (2 * MIB) + bytes(MIB))
+        said = self.interfered(0, "import", name, "--yes", "--network", "none", meanwhile=lambda: None,
+                               alter=lambda sent: sent.replace(b"original", b"replaced"))
+        offsets = re.findall(r"mismatch at offset (\d+)", said)
+        self.assertEqual(offsets, offsets[:1] * 3, said)
+        self.assertTrue(offsets, said)
+
     def interfered(self, number, *args, meanwhile=None, afterwards=None, alter=bytes, status=2):
         """Runs kedge through a proxy. At its first disk.io it gets the signal @number, or @meanwhile makes it fail with
         @status, or else it loses the connection."""
