@@ -41,7 +41,8 @@ static const EVP_MD *algorithm(const char *name)
 	return strcasecmp(name, "SHA512") == 0 || strcasecmp(name, "SHA2-512") == 0 ? EVP_sha512() : NULL;
 }
 
-static int verify_line(struct package *p, char *line, struct err *e)
+/* 1: the file is verified. */
+static int verify_line(struct package *p, char *line, package_skip_fn skips, const void *ctx, struct err *e)
 {
 	char *name = strchr(line, '('), *end = strrchr(line, ')'), *expected = end ? strchr(end, '=') : NULL;
 	struct part file = {.fd = -1};
@@ -55,6 +56,8 @@ static int verify_line(struct package *p, char *line, struct err *e)
 	type = algorithm(text_line(line));
 	if (!type)
 		return err_set(e, PROTO_E_INVALID, "unsupported algorithm '%.20s'", line);
+	if (skips(ctx, name))
+		return 0;
 	rc = package_open(p, name, &file, e);
 	if (rc == 0)
 		rc = digest(type, &file, p->watch, found, e);
@@ -62,26 +65,27 @@ static int verify_line(struct package *p, char *line, struct err *e)
 	if (rc == 0 && strcasecmp(found, text_line(expected + 1)) != 0)
 		rc = err_set(e, PROTO_E_INVALID,
 			     "checksum mismatch: the file is damaged or was edited; obtain it again");
-	return rc < 0 ? err_wrap(e, rc, "%.100s", name) : 0;
+	return rc < 0 ? err_wrap(e, rc, "%.100s", name) : 1;
 }
 
-int package_verify(struct package *p, struct err *e)
+int package_verify(struct package *p, package_skip_fn skips, const void *ctx, struct err *e)
 {
 	char name[PACKAGE_NAME_BYTES];
 	struct buf text = {0};
-	int rc, n = 0;
+	int rc, lines = 0, n = 0;
 
 	package_sibling(p, ".mf", name);
 	if (!package_has(p, name))
 		return 0;
 	rc = package_text(p, name, &text, e);
-	for (char *rest = (char *)text.data; rc == 0 && rest;) {
+	for (char *rest = (char *)text.data; rc >= 0 && rest;) {
 		char *line = text_line(strsep(&rest, "\r\n"));
 
 		if (line[0] == '\0')
 			continue;
-		rc = ++n > PACKAGE_FILES_MAX ? err_set(e, PROTO_E_INVALID, "more than %d files", PACKAGE_FILES_MAX)
-					     : verify_line(p, line, e);
+		rc = ++lines > PACKAGE_FILES_MAX ? err_set(e, PROTO_E_INVALID, "more than %d files", PACKAGE_FILES_MAX)
+						 : verify_line(p, line, skips, ctx, e);
+		n += rc > 0;
 	}
 	buf_free(&text);
 	return rc < 0 ? err_wrap(e, rc, "manifest") : n;

@@ -71,8 +71,10 @@ void package_sibling(const struct package *p, const char *suffix, char ret[PACKA
 bool package_has(struct package *p, const char *name);
 bool package_has_suffix(const char *name, const char *suffix);
 
-/* manifest.c: verify every file in the manifest. Returns their number, or 0 without a manifest. */
-int package_verify(struct package *p, struct err *e);
+typedef bool (*package_skip_fn)(const void *ctx, const char *name);
+
+/* manifest.c: verify the files in the manifest that are not skipped. Returns their number, or 0 without a manifest. */
+int package_verify(struct package *p, package_skip_fn skips, const void *ctx, struct err *e);
 
 /* manifest.c: append the manifest line of a file. */
 int manifest_add(const char *name, const struct part *file, watch_fn watch, struct buf *ret, struct err *e);

@@ -68,7 +68,7 @@ int import_check_files(struct import *im, struct err *e)
 		return 0;
 	transfer_step("verifying the manifest");
 	if (package_has_suffix(im->package->main, ".ovf"))
-		rc = package_verify(im->package, e);
+		rc = package_verify(im->package, import_omits_file, im, e);
 	im->n_verified = rc > 0 ? rc : 0;
 	for (size_t i = 0; i < im->appliance.n_machines; i++)
 		for (size_t k = 0; rc >= 0 && k < im->appliance.machines[i].n_disks; k++)
@@ -158,6 +158,7 @@ void import_free(struct import *im)
 	appliance_free(&im->appliance);
 	buf_free(&im->variables);
 	buf_free(&im->missing);
+	buf_free(&im->omitted_files);
 	explicit_bzero(im->password, sizeof im->password);
 	free(im);
 }

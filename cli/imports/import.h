@@ -46,6 +46,7 @@ struct import {
 	struct appliance appliance;
 	const char *omissions[ARGS_MAX]; /* the words "diskN=none", which @args then lacks */
 	size_t n_omissions;
+	struct buf omitted_files;                                  /* of those disks, each with a NUL */
 	char networks[MACHINES_MAX][VM_CARDS_MAX][NAME_BYTES_MAX]; /* of each VM's NICs */
 	struct import_disk disks[MACHINES_MAX][VM_DISKS_MAX];
 	struct import_placement places[MACHINES_MAX];
@@ -100,6 +101,8 @@ int import_describe_disks(struct import *im, char *list, struct err *e);
 void import_take_omissions(struct import *im);
 /* Is the disk @number of the definition of @m among them? */
 bool import_omits(const struct import *im, const struct machine *m, size_t number);
+/* A package_skip_fn: has only a disk that was left out needed the file @name? */
+bool import_omits_file(const void *import, const char *name);
 /* Remove those disks from the VMs, and those that a backup lacks. The others keep their numbers. */
 int import_select_disks(struct import *im, struct err *e);
 /* Apply --pool and --replicas, and --network. */

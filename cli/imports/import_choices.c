@@ -50,6 +50,21 @@ bool import_omits(const struct import *im, const struct machine *m, size_t numbe
 	return false;
 }
 
+bool import_omits_file(const void *import, const char *name)
+{
+	const struct import *im = import;
+	const char *omitted = (const char *)im->omitted_files.data;
+
+	for (size_t i = 0; i < im->appliance.n_machines; i++)
+		for (size_t k = 0; k < im->appliance.machines[i].n_disks; k++)
+			if (strcmp(im->appliance.machines[i].disks[k].file, name) == 0)
+				return false;
+	for (size_t at = 0; at < im->omitted_files.len; at += strlen(omitted + at) + 1)
+		if (strcmp(omitted + at, name) == 0)
+			return true;
+	return false;
+}
+
 static int check_omission(const struct import *im, const char *word, struct err *e)
 {
 	for (const struct machine *m = im->appliance.machines; m < im->appliance.machines + im->appliance.n_machines;
@@ -72,6 +87,7 @@ static bool leave_out(struct import *im, const struct machine *m, size_t number)
 				    number, d->id);
 	else
 		return false;
+	buf_append(&im->omitted_files, d->file, strlen(d->file) + 1);
 	return true;
 }
 

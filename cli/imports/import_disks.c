@@ -66,6 +66,21 @@ static int check_size(const struct machine_disk *source, const struct disk *d, s
 		       found, expected, d->size < source->size ? "truncated or " : "");
 }
 
+/* Some exporters state the size of the file as the capacity. An OVF names its files exactly, so their headers count. A
+ * remote disk is opened too late for that: its volume exists. */
+static bool outgrows_descriptor(const struct import *im, const struct machine_disk *source, const struct disk *d)
+{
+	char found[32], expected[32];
+
+	if (!package_has_suffix(im->package->main, ".ovf") || im->package->is_remote || d->format == DISK_RAW ||
+	    !source->size || d->size < source->size + ROUNDING_BYTES)
+		return false;
+	size_write(d->size, found, sizeof found);
+	size_write(source->size, expected, sizeof expected);
+	transfer_warn("%.100s has %s, but %s in the descriptor; all of it is imported", source->file, found, expected);
+	return true;
+}
+
 static int check_unshared(const struct import *im, size_t machine, size_t disk, struct err *e)
 {
 	const struct machine *m = &im->appliance.machines[machine];
@@ -105,7 +120,7 @@ static int open_as_described(struct import *im, size_t machine, size_t disk, str
 		rc = check_unshared(im, machine, disk, e);
 	if (rc == 0)
 		rc = check_format(source, d, d->number, e);
-	return rc < 0 ? rc : check_size(source, &d->disk, e);
+	return rc < 0 || outgrows_descriptor(im, source, &d->disk) ? rc : check_size(source, &d->disk, e);
 }
 
 int import_open_disk(struct import *im, size_t machine, size_t disk, struct err *e)

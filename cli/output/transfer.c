@@ -91,7 +91,7 @@ void transfer_warn(const char *fmt, ...)
 	(void)vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
 	erase_line();
-	print_warning("%s", text);
+	print_warning("%s", text_plain(text));
 }
 
 bool transfer_may_retry(int rc, unsigned attempt, struct err *e)

@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """An import that succeeds has the right bytes in the right disk, on all reachable replicas."""
 import contextlib
+import hashlib
 import json
 import os
 import pathlib
@@ -92,6 +93,22 @@ class Files(test_import.Case):
             self.refused(expected, "import", *words, "--to", ".")
         self.assertTrue(self.converted("a.xml", "disk0=qcow2:x.qcow2") == [content(1)])
         self.assertTrue(self.converted("a.xml", "disk0=raw:x.qcow2")[0].startswith(image))
+
+    def test_an_image_may_exceed_the_capacity_in_its_ovf(self):
+        """Some exporters write the size of the file there."""
+        self.image("a.vmdk", content(1) * 4, "vmdk", test_import.STREAM)
+        done = self.run_kedge("import", self.write("a.ovf", ovf("a", ["a.vmdk"])), "--to", ".")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("a.vmdk has 16MiB, but 4MiB in the descriptor", done.stderr)
+        self.assertTrue(appliances.to_raw(self.dir / "a.disk0.qcow2", "qcow2") == content(1) * 4)
+        self.assertIn("size: 16MiB", (self.dir / "vms.yaml").read_text())
+
+    def test_the_manifest_does_not_need_a_disk_that_is_left_out(self):
+        self.write("a.ovf", ovf("a", [self.write("x", content(1)), "y", "x"]))
+        self.write("a.mf", "".join(f"SHA256({name})= {hashlib.sha256(content(1)).hexdigest()}\n" for name in "xy"))
+        self.assertTrue(self.converted("a.ovf", "disk1=none", "disk2=none") == [content(1)])
+        self.write("x", content(2))
+        self.refused("x: checksum mismatch", "import", "a.ovf", "disk1=none", "disk2=none", "--to", ".")
 
 
 class Source(NamedTuple):
