@@ -58,6 +58,7 @@ static int plan_and_commit(void *arg KEDGE_UNUSED, const struct yaml_value *v)
 	buf_free(&entry);
 	buf_free(&c.bodies);
 	buf_free(&c.result);
+	buf_free(&c.values);
 	free(c.applying);
 	return result.code;
 }
