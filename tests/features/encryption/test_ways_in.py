@@ -8,9 +8,12 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import unittest
+from base64 import b64encode
 from typing import Any
+from unittest import mock
 
 import harness
 import ansible_module
@@ -66,8 +69,9 @@ EXEMPT = {
     "Its disk has only the test's own guest": "features/selftest/cli/trial.c",
     "It runs kedge apply": "deploy/kubernetes/generate.py deploy/os/kedge_os/cli.py",
 }
-COMPOSE = """x-kedge: {memory: 160MiB, disk-size: 16MiB}
-services: {db: {image: "%s", network_mode: none, volumes: ["cards:/data", "./conf:/etc/db:ro"]}}
+COMPOSE = """x-kedge: {memory: 160MiB, disk-size: 32MiB}
+services: {db: {image: "%s", network_mode: none, command: [/bin/busybox, sleep, "600"],
+                volumes: ["cards:/data", "./conf:/etc/db:ro"]}}
 volumes: {cards: {}}
 """
 
@@ -92,22 +96,14 @@ class Table(unittest.TestCase):
         self.assertTrue(is_way_in("deploy/pulumi/x.go", 'post("/v1/apply")'))
 
 
-class Cluster(wizard_case.Cluster):
-    """Its nodes have no hypervisor, so no guest starts."""
-
-    def configure(self, i: int) -> None:
-        super().configure(i)
-        harness.NoGuests.configure(self, i)
-
-
 class Ways(wizard_case.Wizards, test_ui.UiCase):
     slow = True
     nodes = 2
     step_needs = ("container-kernel", "kubernetes-driver", *tofu.Case.step_needs)
 
     @classmethod
-    def create_cluster(cls) -> Cluster:
-        c = Cluster(cls.nodes, name=cls.__name__)
+    def create_cluster(cls) -> harness.Cluster:
+        c = wizard_case.Cluster(cls.nodes, name=cls.__name__)
         cls.enterClassContext(encrypted.enable(c, new_volumes=None))
         return c
 
@@ -160,6 +156,12 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
     def container_image(self) -> str:
         url = self.serve_https(test_builds.TokenRegistry(registry.busybox()))
         host = str(url).removeprefix("https://")
+        home = pathlib.Path(self.c.root, "home")  # the CLI pulls by itself, and the nodes pull for a rollout
+        (home / ".config/containers/certs.d" / host).mkdir(parents=True)
+        shutil.copy(self.c.ca, home / ".config/containers/certs.d" / host)
+        (home / "auth.json").write_text(json.dumps({"auths": {host: {"auth": b64encode(b"otto:s3cret").decode()}}}))
+        self.enterContext(mock.patch.dict(os.environ, HOME=str(home), XDG_CACHE_HOME=registry.CACHE,
+                                          REGISTRY_AUTH_FILE=str(home / "auth.json")))
         self.c.apply(1, document("secret", "hub", value="s3cret") +
                      document("container-registry", self._testMethodName, host=host, user="otto", secret="hub"))
         return host + "/app:v1"
@@ -195,8 +197,8 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
         self.b.go("images")
         self.b.click(selector='[aria-label="Create VM from system"]')
         self.proceed()
-        self.proceed(name="clicked", memory="64", memory_unit="MiB", disk="4", disk_unit="MiB")
-        self.proceed(start=False)
+        self.proceed(name="clicked", memory="64", memory_unit="MiB", disk="4", disk_unit="MiB", start=False)
+        self.proceed()
         self.finish_task("Create VM")
         self.b.go("images")
 
@@ -225,7 +227,7 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
 
     def test_container(self) -> None:
         self.c.command(1, "apply", "-f", "-", timeout=300, text=text_of(vm(
-            "box", memory="128MiB", run=False, disks=[disk("data", size="16MiB")],
+            "box", memory="128MiB", run=False, disks=[disk("data", size="32MiB")],
             container={"image": "docker://" + self.container_image(), "mounts": ["data:/data"]})))
 
     def test_stack(self) -> None:
@@ -244,7 +246,7 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
             "storageProfile": {"osDisk": {"createOption": "FromImage", "diskSizeGB": 1}}}}
         path = self.local_file("arm.json", json.dumps({"$schema": "deploymentTemplate.json#",
                                                        "resources": [machine]}).encode())
-        self.kedge("import", str(path), "--image", "system", "--yes")
+        self.c.apply(1, self.c.command(1, "import", str(path), "--image", "system").stdout)
 
     def test_set(self) -> None:
         self.c.apply(1, text_of({"kind": "vm-set", "name": "pool", "keep-disks": True, "template": template()}))
@@ -265,6 +267,8 @@ class Ways(wizard_case.Wizards, test_ui.UiCase):
         self.connection = kube_api.Connection(c.node(1).host, c.port, self.api.context)
         controller = kube_controller.Controller(self, kube)
         controller.settings["KEDGE_PROJECT"] = "default"
+        c.apply(1, text_of(vm("worker", run=False, labels={"role": "worker"}, **{"volume-slots": 2})))
+        kube.create("nodes", "worker", status={"nodeInfo": {"systemUUID": c.vm(1, "worker")["uuid"]}})
         kube.create(kube_controller.CLAIMS, "data", spec={
             "accessModes": ["ReadWriteOnce"], "storageClassName": "kedge",
             "resources": {"requests": {"storage": "16Mi"}}})
