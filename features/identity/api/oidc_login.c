@@ -260,7 +260,7 @@ static int check_response(struct login *l, const struct msgpack_object *params, 
 static int redeem(struct login *l, const struct msgpack_object *params, char *code, oidc_done done, void *ctx,
 		  struct err *e)
 {
-	struct identity_ticket t;
+	struct identity_ticket t = {0};
 	struct buf form = {0};
 	int rc = unpack_str(unpack_key(params, "authorization_code"), code, OIDC_TOKEN_BYTES_MAX)
 			 ? check_response(l, params, &t, e)
