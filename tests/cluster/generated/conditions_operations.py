@@ -403,6 +403,7 @@ def encrypt(v):
     v.expect_vm(uuid=v.uuid)
     v.expect_volume("{vm}.root", encrypted=True, vm=v.vm)
     v.expect_content("{vm}.root")
+    v.predicted |= {("erase", name) for effect, name in v.predicted if effect == "replace"}  # only the plain copy
 
 
 @row("disk.open disk.status disk.io disk.close")
