@@ -45,7 +45,8 @@ def assess(c, *options, node=None):
 
 
 def failures_of(site):
-    return {check["id"]: check for check in site["checks"] if check["result"] == "failed"}
+    """Without the clocks, which are those of the machine that runs the test."""
+    return {check["id"]: check for check in site["checks"] if check["result"] == "failed" and check["id"] != "clocks"}
 
 
 def failures(c, node=None):
@@ -145,8 +146,8 @@ class Checks(harness.ClusterCase):
         site, = assess(self.c)
         text, table, page = (self.c.command(1, "compliance", "assess", *form, check=False).stdout
                              for form in ((), ("--csv",), ("--html",)))
-        self.assertEqual([(row["id"], row["result"], row["evidence"]) for row in csv.DictReader(io.StringIO(table))],
-                         [(check["id"], check["result"], check["evidence"]) for check in site["checks"]])
+        self.assertEqual(*([(row["id"], row["result"], re.sub(r"\d+", "N", row["evidence"])) for row in rows]
+                           for rows in (csv.DictReader(io.StringIO(table)), site["checks"])))  # the trail grows
         self.assertEqual((text.count("remedy: "), page.count("<td>failed")), (site["failed"],) * 2)
         for form in (text, page):
             self.assertIn("no certification", form)
