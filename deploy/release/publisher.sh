@@ -1,0 +1,16 @@
+# shellcheck shell=sh
+# SPDX-License-Identifier: Apache-2.0
+# Who publishes Kedge, and where. Every script that builds a product reads these settings; the environment overrides them.
+# deploy/release/release.sh refuses to run while one of them is empty.
+
+# The maintainer's name and address, which also receives security reports: `Name <address>`.
+: "${KEDGE_MAINTAINER:=}"
+# The HTTP(S) address at which users find the directory of releases.
+: "${KEDGE_URL:=}"
+# The fingerprint of the GnuPG key that signs releases.
+: "${KEDGE_KEY:=}"
+
+# The field Maintainer of a package, which cannot be empty.
+package_maintainer() {
+	echo "${KEDGE_MAINTAINER:-Unpublished build <nobody@kedge.invalid>}"
+}
