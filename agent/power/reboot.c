@@ -384,7 +384,7 @@ static void advance(const struct power *p, const struct power_view *view, struct
 	} else if (r->state == POWER_SYNCING && r->is_update) {
 		r->state = POWER_CONFIRMING;
 	} else if (r->state == POWER_CONFIRMING) {
-		power_end(c, POWER_DONE, "node %s is up to date", n->name);
+		power_end(c, POWER_DONE, "the update of node %s is complete", n->name);
 	} else if (!take_next(p, view, r)) {
 		power_end(c, POWER_DONE, "reboot complete: %s",
 			  lacks_a_node(view) ? "another node is down; see `kedge status`"

@@ -32,6 +32,7 @@ static void tick(struct hub *h, usec_t now)
 		summary.online += site_is_online(s);
 		summary.critical += site_is_online(s) && s->report.critical > 0;
 		summary.unpatched += s->report.security > 0;
+		summary.unchecked += s->credential.key[0] && !s->report.knows_security;
 		summary.awaiting_reboot += s->report.reboots > 0;
 		summary.offline += site_is_offline(s, now);
 		summary.at_risk += s->report.risk[0] != '\0';

@@ -196,6 +196,7 @@ struct fleet_summary {
 	uint32_t unpatched, awaiting_reboot; /* sites of a hub, by their last reports */
 	uint32_t at_risk, drifted;           /* likewise */
 	uint32_t unrevoked;                  /* sites of a hub with an open revocation */
+	uint32_t unchecked; /* and those that do not know of every node whether it lacks security fixes */
 };
 
 /* For the metrics of a hub, after a change. */

@@ -65,16 +65,33 @@ persist() {
 refresh() { # back_end|persist
 	"$1" refresh
 	echo "$error" >"$STATE/problem"
-	[ -n "$error" ] || touch "$STATE/checked"
+	if [ -z "$error" ]; then
+		touch "$STATE/checked"
+		rm -f "$STATE/failing"
+	elif [ ! -e "$STATE/failing" ]; then
+		touch "$STATE/failing"
+	fi
 }
 
 time_of() {
 	[ ! -e "$STATE/$1" ] || stat -c "$1=%Y" "$STATE/$1"
 }
 
+# The file "offered" is as old as the first offer to replace the running version.
+note_offer() {
+	local version available
+	version=$(sed -n 's/^version=//p' "$RUN/new") available=$(sed -n 's/^available=//p' "$RUN/new")
+	if [[ $available != [0-9]* || $available = "$version" ]]; then
+		rm -f "$STATE/offered"
+	elif ! grep -qsxF "$version" "$STATE/offered"; then
+		echo "$version" >"$STATE/offered"
+	fi
+}
+
 write_status() {
 	local earlier=$error
 	back_end status >"$RUN/new"
+	[ -n "$error" ] || note_offer
 	if [ -n "$error" ]; then
 		echo "problem=$error" >"$RUN/new"
 	elif ! grep -q '^security=[1-9]' "$RUN/new"; then
@@ -90,6 +107,8 @@ write_status() {
 		[ ! -e "$STATE/problem" ] || echo "problem=$(<"$STATE/problem")"
 		time_of checked
 		time_of exposed
+		time_of offered
+		time_of failing
 	} >>"$RUN/new"
 	mv "$RUN/new" "$RUN/status"
 	error=${earlier:-$error}
@@ -99,12 +118,18 @@ perform() { # VERB TASK VERSION
 	case $1:$2 in
 	status:0) ;;
 	check:0)
-		[ "${KEDGE_DAILY_CHECK:-yes}" = no ] || [ -n "$(find "$STATE" -name checked -mmin -$DAY_MINUTES)" ] ||
+		if [ "${KEDGE_DAILY_CHECK:-yes}" = no ]; then
+			rm -f "$STATE/failing"
+		elif [ -z "$(find "$STATE" -name checked -mmin -$DAY_MINUTES)" ]; then
 			refresh back_end
+		fi
 		;;
 	refresh:0) refresh back_end ;;
 	refresh:*) refresh persist ;;
-	download:*) persist download "${3:?}" ;;
+	download:*)
+		KEDGE_PROGRESS=$RUN/progress persist download "${3:?}"
+		rm -f "$RUN/progress"
+		;;
 	install:*)
 		[ ! -e "$KVM" ] || touch "$STATE/had-kvm"
 		echo "${3:?}" >"$STATE/new"

@@ -4,6 +4,7 @@ import argparse
 import json
 import os
 import sys
+from pathlib import Path
 
 from . import console, fields, host, install, network, network_change, plan, update
 
@@ -43,6 +44,12 @@ def show_update(_: argparse.Namespace) -> None:
         print(f"{key}={value}")
 
 
+def offer_update(args: argparse.Namespace) -> None:
+    version = update.offer(args.directory.absolute(), args.version)
+    print(json.dumps({"version": version}) if args.json else
+          f"all nodes are offered {version}; to install it: kedge node update --all")
+
+
 def add_network(parent: argparse.ArgumentParser, output: argparse.ArgumentParser) -> None:
     verbs = parent.add_subparsers(required=True, metavar="COMMAND")
     verbs.add_parser("show", parents=[output], help="print the saved settings").set_defaults(run=show_network)
@@ -80,6 +87,10 @@ def main(argv: list[str]) -> int:
     check = commands.add_parser("check-seed", parents=[output], help="check a seed file for the installer's stick")
     check.add_argument("file", type=argparse.FileType("rb"), help="- is standard input")
     check.set_defaults(run=check_seed)
+    offer = commands.add_parser("offer", parents=[output], help="give all nodes an update from a directory")
+    offer.add_argument("directory", type=Path, help="a copy of the build's directory updates")
+    offer.add_argument("version", nargs="?", help="the newest by default")
+    offer.set_defaults(run=offer_update)
     add_update(commands.add_parser("update"))
     commands.add_parser("install").set_defaults(run=lambda _: install.install())
     commands.add_parser("console").set_defaults(run=lambda _: console.watch())

@@ -3,21 +3,33 @@
 
 A download fills the spare slot, and stages its kernel outside the EFI partition. Only install() changes what boots.
 An entry named kedge_VERSION+LEFT-DONE.efi is on trial; systemd removes the counter once check_boot() has passed.
+The loader starts the newest entry that has tries left, or else the newest of all. A return therefore retires the newer
+entry as kedge_VERSION+0.efi, which still starts if the older one fails its trial.
 """
+import contextlib
+import functools
+import hashlib
 import json
 import re
-import sys
+import shutil
 from pathlib import Path
 
-from . import host
+from . import host, update_list, update_site
 from .host import Failure
+from .update_list import PARTS, Files
 
 URL = "/etc/kedge-os/update-url"
 STAGED = "/var/lib/kedge-os/kernels"
 AVAILABLE = "/var/lib/kedge-os/available"
+OFFERED = "/var/lib/kedge-os/offered.json"  # the result of the last check
+INCOMING = "/var/lib/kedge-os/incoming"  # verified files for sysupdate
 EXPECTED = "/var/lib/kedge-os/accel"  # of the hypervisor, before the update
+LEFT_AT = "/var/lib/kedge-os/level"  # VERSION=LEVEL: the feature level at which it was last updated
+EARLY_LEVELS = {"0.11.0": 21, "0.10.0": 20}  # of releases that do not write that file
+DPKG_STATUS = "/var/lib/dpkg/status"
 ENTRIES = "/efi/EFI/Linux"
 TRIES = 3  # a power cut uses one
+CONFIRMED, UNTRIED, RETIRED = "", f"+{TRIES}", "+0"
 LEASE_S = 60
 BOOT_S = 600
 STEADY_S = 20
@@ -27,87 +39,224 @@ TRANSFERS = {"kedge_@v_@u.verity": PARTITION + "MatchPartitionType=root-verity\n
              "kedge_@v.efi": f"Type=regular-file\nPath={STAGED}\nMatchPattern=kedge_@v.efi"}
 
 
-def sysupdate(*words: str) -> str:
-    url = host.read(URL).replace("%", "%%")
+def sysupdate(*words: str) -> None:
     for number, (source, target) in enumerate(TRANSFERS.items()):
         host.write(f"/run/sysupdate.d/{number}.transfer",
-                   f"[Transfer]\nProtectVersion=%A\nVerify=yes\n[Source]\nType=url-file\nPath={url}\n"
+                   f"[Transfer]\nProtectVersion=%A\n[Source]\nType=regular-file\nPath={INCOMING}\n"
                    f"MatchPattern={source}\n[Target]\nInstancesMax=2\n{target}\n")
-    done = host.attempt("/usr/lib/systemd/systemd-sysupdate", *words)
-    if done.returncode == 0:
-        return done.stdout
-    sys.stderr.write(done.stderr)
-    if re.search("DOWNLOAD INVALID|Failed to retrieve signature", done.stderr):
-        raise Failure("the update has no valid signature or checksum: publish it again, signed with the image's key")
-    raise Failure(f"cannot download the update: check {host.read(URL)} and the journal")
+    host.run("/usr/lib/systemd/systemd-sysupdate", *words)
 
 
 def is_newer(version: str, than: str) -> bool:
     return version != than and host.succeeds("systemd-analyze", "compare-versions", version, "gt", than)
 
 
-def entries() -> dict[str, tuple[Path, str]]:
-    """By version: the file and its remaining tries, which are empty once it is confirmed."""
-    return {found[1]: (file, found[2] or "") for file in host.path(ENTRIES).iterdir()
-            if (found := re.fullmatch(r"kedge_([^+]+)(?:\+(\d+)(?:-\d+)?)?\.efi", file.name))}
+def newest(versions: list[str]) -> str:
+    return functools.reduce(lambda best, version: version if is_newer(version, best) else best, versions)
+
+
+# ---- boot entries ----
+
+def entry(version: str, counter: str) -> str:
+    return f"{ENTRIES}/kedge_{version}{counter}.efi"
+
+
+def counters() -> dict[str, str]:
+    """Of the entries, by version."""
+    return {found[1]: found[2] or CONFIRMED for file in host.path(ENTRIES).iterdir()
+            if (found := re.fullmatch(r"kedge_([^+]+)(\+\d+(?:-\d+)?)?\.efi", file.name))}
+
+
+def set_counter(version: str, counter: str) -> None:
+    file = host.path(entry(version, counters()[version])).replace(host.path(entry(version, counter)))
+    host.sync(file)
+    host.sync(file.parent)
+
+
+def has_failed(counter: str) -> bool:
+    return counter.startswith(RETIRED + "-")
 
 
 def is_on_trial() -> bool:
-    return any(left for version, (_, left) in entries().items() if version == host.version())
+    return counters().get(host.version(), CONFIRMED) not in (CONFIRMED, UNTRIED, RETIRED)
 
 
-def awaiting_reboot() -> list[str]:
-    return [version for version, (_, left) in entries().items() if left != "0" and is_newer(version, host.version())]
+def awaits_reboot() -> bool:
+    """Not if the running version was chosen in the boot menu."""
+    usable = {version: counter for version, counter in counters().items() if not counter.startswith(RETIRED)}
+    upcoming = newest(list(usable) or [host.version()])
+    return upcoming != host.version() and usable[upcoming] == UNTRIED
 
 
-def is_offered(version: str) -> bool:
-    return bool(json.loads(sysupdate("--json=short", "list", version))["available"])
+def retire_newer(version: str) -> None:
+    for other, counter in counters().items():
+        if not counter.startswith(RETIRED) and is_newer(other, version):
+            set_counter(other, RETIRED)
 
 
-def refresh() -> list[str]:
-    """Returns all known versions. One that was downloaded stays known after its withdrawal."""
-    versions: list[str] = json.loads(sysupdate("--json=short", "list"))["all"]
-    host.write(AVAILABLE, next((v for v in versions if is_newer(v, host.version()) and is_offered(v)), ""))
-    return versions
+def keep_running() -> None:
+    """Makes the running version the one that boots."""
+    if counters().get(host.version()) == RETIRED:
+        set_counter(host.version(), CONFIRMED)
+    retire_newer(host.version())
+
+
+def previous() -> str:
+    """The older version in the other slot; empty if there is none."""
+    return next((version for version, counter in counters().items()
+                 if not has_failed(counter) and is_newer(host.version(), version)), "")
+
+
+def level_of(version: str) -> int:
+    """A feature level that this older version is known to support."""
+    release = version.partition("-")[0]
+    if release == host.version().partition("-")[0]:
+        return 9999
+    return max(int(host.setting(LEFT_AT, version) or 0), EARLY_LEVELS.get(release, 0))
+
+
+# ---- offers ----
+
+def offered() -> host.Record:
+    record: host.Record = json.loads(host.read(OFFERED) or '{"versions": {}, "packages": {}}')
+    return record
+
+
+def tidy() -> None:
+    """The site keeps a version's files while any node may need them."""
+    name = host.setting(host.NODE_CONF, "name")
+    running = {host.version() if node["name"] == name else node["version"]
+               for node in update_site.ask("node", "versions").get("nodes", [])}
+    if running:
+        update_site.tidy([files for version, files in offered()["versions"].items()
+                          if not all(running) or any(is_newer(version, other) for other in running)])
+
+
+def load_sources() -> dict[str, tuple[Files, update_list.Reader]]:
+    """A site that was given a newer version from a directory needs no server."""
+    found = {}
+    if offer := update_site.find_offer():
+        with contextlib.suppress(Failure):  # this node may trust other keys than the one that took the offer
+            found = {v: (files, offer[1]) for v, files in update_list.load(offer[1]).items() if v == offer[0]}
+    read = update_list.reader_of(host.read(URL))
+    try:
+        return {version: (files, read) for version, files in update_list.load(read).items()} | found
+    except Failure:
+        if not found:
+            raise
+        return found
+
+
+def refresh() -> None:
+    found = load_sources()
+    best, packages = newest([host.version(), *found]), {}
+    if best != host.version():
+        packages[best] = update_list.read_packages(found[best][1], found[best][0])
+    host.write(OFFERED, json.dumps({"versions": {v: files for v, (files, _) in found.items()}, "packages": packages}))
+    host.write(AVAILABLE, best)
+    tidy()
+
+
+def count_changes(packages: str) -> int:
+    """Of the packages other than Kedge in that list, those that the running image lacks in that version."""
+    installed = set(re.findall(r"(?m)^Package: (\S+)\n(?:.+\n)*?Version: (\S+)", host.read(DPKG_STATUS)))
+    return sum(name != "kedge" and (name, version) not in installed
+               for name, version in re.findall(r"(?m)^([^\s:]+)\S*\t(\S+)", packages))
 
 
 def status() -> dict[str, str]:
-    running, available = host.version(), host.read(AVAILABLE)
-    return {"version": running, "available": available if is_newer(available, running) else running, "pending": "0",
-            "reboot": "yes" if awaiting_reboot() else "no"}
+    running, before = host.version(), previous()
+    available = newest([running, host.read(AVAILABLE) or running])
+    packages = offered()["packages"].get(available)
+    return {"version": running, "available": available,
+            "pending": "0" if available == running else str(count_changes(packages)) if packages else "unknown",
+            "reboot": "yes" if awaits_reboot() else "no", "image": "yes",
+            "built": host.setting("/usr/lib/os-release", "IMAGE_BUILT").strip('"'),
+            "previous": before, "previous_level": str(level_of(before)) if before else ""}
 
+
+def offer(directory: Path, version: str | None) -> str:
+    """Gives all nodes a version from an update directory, by default the newest, and returns it."""
+    versions = update_list.load(lambda name: (directory / name).read_bytes())
+    version = version or newest([host.version(), *versions])
+    if version not in versions or not is_newer(version, host.version()):
+        raise Failure(f"{directory} has no such version that is newer than the running {host.version()}")
+    update_site.add_offer(directory, version, versions[version])
+    return version
+
+
+# ---- the steps of an update ----
 
 def is_staged(version: str) -> bool:
     """sysupdate completes the kernel last. A version that has failed may be damaged, so it is fetched again."""
-    entry = entries().get(version)
-    return host.path(f"{STAGED}/kedge_{version}.efi").exists() and not (entry and entry[1] == "0")
+    return host.path(f"{STAGED}/kedge_{version}.efi").exists() and not has_failed(counters().get(version, ""))
 
 
-def is_needed(version: str) -> bool:
+def check_target(version: str) -> None:
     running = host.version()
-    if version == running:
-        return False
-    if not is_newer(version, running):
-        raise Failure(f"version {version} is older than the running {running}: name a newer one, with its revision")
     if is_on_trial():
         raise Failure(f"version {running} is still on trial and needs the other slot: wait for kedge-os-boot-check")
-    return True
+    if is_newer(version, running):
+        return
+    if version != previous():
+        raise Failure(f"version {version} is older than the running {running}, and not in the other slot")
+    level = update_site.level() if host.is_member() else -1
+    if level == 0:
+        raise Failure("the cluster's feature level is unknown: see kedge status")
+    if level > level_of(version):
+        raise Failure(f"version {version} does not support the cluster's feature level {level}: "
+                      "the rollback window has ended")
 
 
-def download(version: str) -> None:
-    if not is_needed(version):
-        return
-    if version not in refresh() or not is_offered(version):
-        raise Failure(f"version {version} is not offered: publish it at {host.read(URL)}")
-    if is_staged(version):
-        return
+def receive(files: Files, directory: Path) -> None:
+    """The copies are verified where only root can change them."""
+    url = host.read(URL)
+    is_shared = host.is_member() and (update_site.can_download(url) or update_site.stored(files["root"][1]).exists())
+    if is_shared:
+        update_site.download(url, files)
+    for name, digest in (files[part] for part in PARTS):
+        if is_shared:
+            shutil.copyfile(update_site.stored(digest), directory / name)
+        else:
+            update_list.fetch(url, name, directory / name)
+        with (directory / name).open("rb") as file:
+            if hashlib.file_digest(file, "sha256").hexdigest() != digest:
+                raise Failure(f"{name} has the wrong checksum: publish it again")
+
+
+def fill_slot(version: str) -> None:
+    keep_running()
+    own = {f"kedge_{host.version()}{counter}.efi" for counter in (CONFIRMED, UNTRIED)}
     for directory in map(host.path, (ENTRIES, STAGED)):  # no kernel may outlive its root
         for file in directory.glob("kedge_*"):
-            if file.name != f"kedge_{host.version()}.efi":
+            if file.name not in own:
                 file.unlink()
         host.sync(directory)
     sysupdate("--instances-max=1", "vacuum")
     sysupdate("update", version)
+
+
+def download(version: str) -> None:
+    if version == host.version():
+        return
+    check_target(version)
+    if version == previous():
+        return
+    if version not in offered()["versions"]:
+        refresh()
+    if not (files := offered()["versions"].get(version)):
+        raise Failure(f"version {version} is not offered: publish it at {update_list.without_login(host.read(URL))}")
+    if is_staged(version):
+        return
+    incoming = host.path(INCOMING)
+    shutil.rmtree(incoming, ignore_errors=True)
+    incoming.mkdir(0o700)
+    try:
+        with contextlib.suppress(update_site.Cancelled):
+            receive(files, incoming)
+            fill_slot(version)
+    finally:
+        shutil.rmtree(incoming)
 
 
 def record_accel() -> str:
@@ -119,13 +268,22 @@ def record_accel() -> str:
 
 
 def install(version: str) -> None:
-    if not is_needed(version) or version in awaiting_reboot():
+    if version == host.version():
+        keep_running()
         return
-    if not is_staged(version):
+    check_target(version)
+    is_return = version == previous()
+    if not is_return and not is_staged(version):
         download(version)
     if host.is_member() and (problem := host.settle(record_accel, LEASE_S, 0)):
         raise Failure(f"version {version} could not pass its trial, because {problem}: see kedge status")
-    host.write(f"{ENTRIES}/kedge_{version}+{TRIES}.efi", host.path(f"{STAGED}/kedge_{version}.efi").read_bytes())
+    if not is_return:
+        host.write(LEFT_AT, f"{host.version()}={update_site.level()}\n")
+    if version in counters():
+        set_counter(version, UNTRIED)
+    else:
+        host.write(entry(version, UNTRIED), host.path(f"{STAGED}/kedge_{version}.efi").read_bytes())
+    retire_newer(version)
 
 
 def find_problem() -> str:
@@ -158,3 +316,5 @@ def confirm(version: str) -> None:
         raise Failure(f"the node runs {host.version()} instead of {version}: see journalctl -u kedge-os-boot-check")
     if is_on_trial():
         host.run("systemctl", "start", "systemd-bless-boot.service")  # waits for check_boot()
+    keep_running()
+    tidy()

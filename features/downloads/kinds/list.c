@@ -59,7 +59,7 @@ static const struct field policy_fields[] = {
 	{"description", "free-form text", TEXT(description), .in_specs = true, .example = "a shared DSL line"},
 };
 const struct kind download_policy_kind = {"download-policy", "a download policy",
-					  "the rate and the window of image sources and container pulls",
+					  "the rate and the window of image sources, container pulls and host images",
 					  FIELDS(policy_fields), .check = check_policy};
 
 const struct kind_row downloads_kinds[] = {{&image_source_kind, NULL}, {&download_policy_kind, NULL}, {0}};

@@ -11,7 +11,7 @@ const struct metric fleet_metrics[] = {
 			   .labels = {"state"}, .after = "kedge_source_drifted_objects"},
 	[M_fleet_outdated] = {"kedge_fleet_outdated_sites", "gauge",
 			      "Sites whose last report has pending `security` fixes, a required `reboot` or `drift`, "
-			      "or that have an open `revocation`.",
+			      "that have an open `revocation`, or whose security fixes are `unknown`.",
 			      .labels = {"reason"}, .after = "kedge_fleet_sites"},
 	[M_fleet_availability] =
 		{"kedge_fleet_site_availability_ratio", "gauge",
@@ -55,6 +55,7 @@ void fleet_collect(struct api *api, struct buf *out)
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "reboot", "", sites->awaiting_reboot);
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "drift", "", sites->drifted);
 	metric_put(out, &fleet_metrics[M_fleet_outdated], "revocation", "", sites->unrevoked);
+	metric_put(out, &fleet_metrics[M_fleet_outdated], "unknown", "", sites->unchecked);
 	metric_put(out, &fleet_metrics[M_fleet_at_risk], "", "", sites->at_risk);
 	if (fleet_state(api)->fleet)
 		collect_figures(&fleet_state(api)->fleet->hub.figures, out);

@@ -10,7 +10,7 @@ struct fleet_feature_state {
 	uint64_t fleet_sought; /* store_changes() + 1 when its objects were last looked for */
 	struct metrics_fleet {
 		bool is_hub; /* and its leader */
-		uint32_t online, offline, unpatched, awaiting_reboot, at_risk, drifted, unrevoked;
+		uint32_t online, offline, unpatched, awaiting_reboot, at_risk, drifted, unrevoked, unchecked;
 	} fleet_metrics;
 };
 

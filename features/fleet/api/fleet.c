@@ -263,9 +263,10 @@ bool fleet_step(struct api *api, struct ctl *ctl)
 	hub = &fleet_state(api)->fleet->hub;
 	has_more = step_side(hub);
 	fleet_expire(fleet_state(api)->fleet, hub->process.is_running ? clock_boottime() : USEC_INFINITY);
-	fleet_state(api)->fleet_metrics = (struct metrics_fleet){
-		hub->process.is_running,      hub->summary.online,  hub->summary.offline, hub->summary.unpatched,
-		hub->summary.awaiting_reboot, hub->summary.at_risk, hub->summary.drifted, hub->summary.unrevoked};
+	fleet_state(api)->fleet_metrics =
+		(struct metrics_fleet){hub->process.is_running, hub->summary.online,          hub->summary.offline,
+				       hub->summary.unpatched,  hub->summary.awaiting_reboot, hub->summary.at_risk,
+				       hub->summary.drifted,    hub->summary.unrevoked,       hub->summary.unchecked};
 	return step_side(&fleet_state(api)->fleet->site) || has_more;
 }
 

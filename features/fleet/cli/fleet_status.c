@@ -79,7 +79,8 @@ static void updates_cell(struct table *t, const struct msgpack_object *updates)
 
 	if (number_of(updates, "security"))
 		table_cell(t, "%u security%s", (unsigned)number_of(updates, "security"), reboot);
-	else if (unpack_u64(unpack_key(updates, "pending"), &pending))
+	else if (unpack_u64(unpack_key(updates, "pending"), &pending) &&
+		 (pending || unpack_u64(unpack_key(updates, "security"), &(uint64_t){0})))
 		table_cell(t, "%u%s", (unsigned)pending, reboot);
 	else
 		table_cell(t, "%s", reboot[0] ? "reboot" : "-");

@@ -76,7 +76,22 @@ static bool is_current(const struct decision *d, size_t i)
 {
 	const struct software *s = report_of(d, i);
 
-	return strcmp(s->version, d->update->status.target) == 0 && !s->pending && !s->needs_reboot;
+	return strcmp(s->version, d->update->status.target) == 0 && (s->image.is_used || !s->pending) &&
+	       !s->needs_reboot;
+}
+
+/* Do all nodes have the wanted image in one of their slots? They then need no update server. */
+static bool is_return(const struct decision *d)
+{
+	const char *wanted = d->update->spec.version;
+
+	for (size_t i = 0; i < d->n_nodes; i++) {
+		const struct software *s = report_of(d, i);
+
+		if (!s->image.is_used || (strcmp(s->version, wanted) != 0 && strcmp(s->image.previous, wanted) != 0))
+			return false;
+	}
+	return wanted[0] != '\0';
 }
 
 /* A schedule mostly finds nothing. No node is then taken through its steps, unless one has yet to be confirmed (O3). */
@@ -101,7 +116,7 @@ static void choose_target(struct decision *d)
 			     d->nodes[0].name, target, d->nodes[i].name, s->available);
 			return;
 		}
-		if (!is_same_or_later(s->version, target)) {
+		if (!is_same_or_later(s->version, target) && (!target[0] || strcmp(s->image.previous, target) != 0)) {
 			fail(d, "node %s cannot go from %s to %s: specify a version of the same or a later release",
 			     d->nodes[i].name, s->version, target);
 			return;
@@ -124,7 +139,7 @@ static void prepare(struct decision *d)
 		}
 	if (d->n_nodes == 0)
 		fail(d, "node '%s' is a witness, or does not exist (kedge node ls)", d->update->spec.node);
-	else if (s->phase == UPDATE_CHECKING)
+	else if (s->phase == UPDATE_CHECKING || (s->phase == UPDATE_NEW && is_return(d)))
 		choose_target(d);
 	else
 		enter(d, s->phase == UPDATE_NEW ? UPDATE_CHECKING : UPDATE_INSTALLING);

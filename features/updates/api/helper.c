@@ -110,6 +110,16 @@ static uint64_t age_of(uint64_t then)
 	return now > then ? now - then : 1;
 }
 
+static void read_image(struct api *api, const struct buf *lines, struct software_image *ret)
+{
+	char text[NAME_BYTES_MAX];
+
+	ret->is_used = get(lines, "image", text, sizeof text)[0] != '\0';
+	ret->age = age_of(get_number(lines, "built"));
+	if (get_number(lines, "previous_level") >= store_level(api->store))
+		(void)get(lines, "previous", ret->previous, sizeof ret->previous);
+}
+
 /* kedge-host writes the result last, so the status is at least as new. */
 static void report(struct api *api, const struct updates *u)
 {
@@ -122,6 +132,7 @@ static void report(struct api *api, const struct updates *u)
 		return;
 	append_file(u->own.dir, "result", &lines);
 	append_file(u->own.dir, "status", &lines);
+	append_file(u->own.dir, "progress", &lines);
 	updates_mask((char *)lines.data, lines.len);
 	buf_append(&lines, "", 1);
 	(void)get(&lines, "version", s.version, sizeof s.version);
@@ -131,11 +142,16 @@ static void report(struct api *api, const struct updates *u)
 	(void)get(&lines, "qemu", s.qemu, sizeof s.qemu);
 	(void)get(&lines, "problem", s.problem, sizeof s.problem);
 	(void)get(&lines, "error", s.error, sizeof s.error);
+	(void)get(&lines, "progress", s.progress, sizeof s.progress);
 	s.task = get_number(&lines, "task");
 	s.pending = get_number(&lines, "pending");
 	s.security = get_number(&lines, "security");
 	s.checked_age = age_of(get_number(&lines, "checked"));
 	s.security_age = age_of(get_number(&lines, "exposed"));
+	s.offered_age = age_of(get_number(&lines, "offered"));
+	s.failing_age = age_of(get_number(&lines, "failing"));
+	s.lacks_pending = strcmp(get(&lines, "pending", text, sizeof text), "unknown") == 0;
+	read_image(api, &lines, &s.image);
 	s.has_backported_qemu = get(&lines, "backported_qemu", text, sizeof text)[0] != '\0';
 	s.knows_security = get(&lines, "security", text, sizeof text)[0] != '\0';
 	s.needs_reboot = strcmp(get(&lines, "reboot", text, sizeof text), "yes") == 0;

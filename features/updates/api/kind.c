@@ -110,13 +110,14 @@ size_t update_nodes(struct api *api, const struct update *u, struct store_node r
 	return count;
 }
 
-/* One upgrade ends before the next begins, so that at most two releases work together. */
+/* One upgrade ends before the next begins, so that at most two releases work together. A return does not wait. */
 static bool awaits_level(struct api *api, const char *target)
 {
 	struct release own, next;
 
 	return store_level(api->store) < CLUSTER_LEVEL && host_update_release(version_own(), &own) &&
-	       host_update_release(target, &next) && (own.major != next.major || own.minor != next.minor);
+	       host_update_release(target, &next) &&
+	       (own.major == next.major ? own.minor < next.minor : own.major < next.major);
 }
 
 static int explain_level(struct api *api, struct err *e)
@@ -171,9 +172,9 @@ bool update_waits(struct api *api, const struct update *u, struct err *ret_why)
 				       "waiting for node %s, which is down or lacks kedge-host.socket",
 				       nodes[i].name) < 0;
 		if (u->status.task && s->task != u->status.task)
-			return err_set(ret_why, PROTO_E_NOT_YET, "%s updates on %s",
+			return err_set(ret_why, PROTO_E_NOT_YET, "%s updates on %s%s%s",
 				       u->status.phase == UPDATE_CHECKING ? "checking for" : "downloading",
-				       nodes[i].name) < 0;
+				       nodes[i].name, s->progress[0] ? ": " : "", s->progress) < 0;
 	}
 	return n > 0 && u->status.phase == UPDATE_INSTALLING && check_start(api, u, ret_why) < 0;
 }

@@ -6,6 +6,8 @@
 #define DAY_SEC        UINT64_C(86400)
 #define STALE_SEC      (3 * DAY_SEC)
 #define OVERDUE_SEC    (14 * DAY_SEC)
+#define IGNORED_SEC    (30 * DAY_SEC)
+#define OLD_IMAGE_SEC  (60 * DAY_SEC)
 
 #define F(kind, field) MESSAGE_FIELD(struct software, kind, field)
 static const struct message_field fields[] = {F(STR, version),
@@ -23,7 +25,14 @@ static const struct message_field fields[] = {F(STR, version),
 					      F(STR, problem),
 					      F(U64, task),
 					      F(STR, error),
-					      F(BOOL, has_backported_qemu)};
+					      F(BOOL, has_backported_qemu),
+					      F(STR, progress),
+					      F(U64, offered_age),
+					      F(U64, failing_age),
+					      F(BOOL, lacks_pending),
+					      F(BOOL, image.is_used),
+					      F(U64, image.age),
+					      F(STR, image.previous)};
 static const struct message_type software_type = {PEER_SOFTWARE, "peer_software", sizeof(struct software),
 						  ARRAY_LEN(fields), fields};
 
@@ -85,12 +94,14 @@ static void pack_node(const char *name, const struct software *s, struct pack *p
 	pack_text(p, "os", s->os);
 	pack_text(p, "kernel", s->kernel);
 	pack_text(p, "qemu", s->qemu);
-	pack_count(p, "pending", is_checked(s), s->pending);
+	pack_count(p, "pending", is_checked(s) && !s->lacks_pending, s->pending);
 	pack_count(p, "security", is_checked(s) && s->knows_security, s->security);
 	pack_count(p, "checked_sec_ago", s->checked_age > 0, s->checked_age);
 	pack_kv_bool(p, "needs_reboot", s->needs_reboot);
 	pack_kv_bool(p, "is_checking", s->is_checking);
 	pack_text(p, "problem", s->problem);
+	pack_count(p, "image_age_sec", s->image.age > 0, s->image.age);
+	pack_text(p, "previous", s->image.previous);
 	pack_end(p);
 }
 
@@ -141,7 +152,7 @@ int updates_list_versions(struct api *api, const struct msgpack_object *params K
 
 /* ---- alerts ---- */
 
-enum { FAILED, BLOCKED, OVERDUE, REBOOT, STALE, BACKPORT, MISSED };
+enum { FAILED, BLOCKED, OVERDUE, REBOOT, STALE, BACKPORT, MISSED, IGNORED, OLD_IMAGE };
 
 const struct alert_type updates_alerts[] = {
 	[FAILED] =
@@ -165,7 +176,7 @@ const struct alert_type updates_alerts[] = {
 		    .remedy = "run `kedge node reboot NAME`"},
 	[STALE] = {.code = "update-check-failing",
 		   .severity = ALERT_WARNING,
-		   .cause = "The node could reach its repositories before, but has not for three days.",
+		   .cause = "The node has not reached its repositories or its update server for three days.",
 		   .remedy = "check its network and repositories, then run `kedge node versions --refresh`"},
 	/* With this prefix, it does not stop the rollout that reveals it. */
 	[BACKPORT] = {.code = "vulnerabilities-qemu",
@@ -181,6 +192,15 @@ const struct alert_type updates_alerts[] = {
 			 "cluster or a node was unavailable, or the previous run had not finished.",
 		 .remedy = "widen the window if runs overlap; the next run ends the alert, and raising `attempt` "
 			   "starts one"},
+	[IGNORED] = {.code = "update-overdue",
+		     .severity = ALERT_WARNING,
+		     .cause = "The node has been offered a newer version of Kedge's package or image for 30 days.",
+		     .remedy = "run `kedge node update --all`, and add `--schedule` to repeat that"},
+	[OLD_IMAGE] = {.code = "vulnerabilities-old-image",
+		       .severity = ALERT_WARNING,
+		       .cause = "The node's [host image](../guides/host-image.md#updates) is 60 days old, and lacks "
+				"every security fix since then.",
+		       .remedy = "publish a newer image, and run `kedge node update --all`"},
 	{0},
 };
 
@@ -196,7 +216,15 @@ static void find_of_node(struct trouble_list *l, const char *name, const struct 
 				  s->qemu);
 	if (s->needs_reboot)
 		(void)trouble_add(l, &updates_alerts[REBOOT], name, "node %s needs a reboot for its updates", name);
-	if (s->checked_age >= STALE_SEC && s->problem[0])
+	if (s->offered_age >= IGNORED_SEC && s->available[0])
+		(void)trouble_add(l, &updates_alerts[IGNORED], name,
+				  "node %s has been offered an update for %u days: it runs %s instead of %s", name,
+				  (unsigned)(s->offered_age / DAY_SEC), s->version, s->available);
+	if (s->image.age >= OLD_IMAGE_SEC)
+		(void)trouble_add(l, &updates_alerts[OLD_IMAGE], name,
+				  "node %s runs an image that is %u days old, without later security fixes", name,
+				  (unsigned)(s->image.age / DAY_SEC));
+	if ((s->checked_age ? s->checked_age : s->failing_age) >= STALE_SEC && s->problem[0])
 		(void)trouble_add(l, &updates_alerts[STALE], name, "node %s cannot check for updates: %s", name,
 				  s->problem);
 }
@@ -236,7 +264,7 @@ void updates_find_alerts(struct trouble_list *l)
 
 /* ---- metrics ---- */
 
-enum { INFO, PENDING, SECURITY, NEEDS_REBOOT, REMAINING, NEXT_RUN };
+enum { INFO, PENDING, SECURITY, NEEDS_REBOOT, REMAINING, NEXT_RUN, AVAILABLE, IMAGE_AGE };
 
 const struct metric updates_metrics[] = {
 	[INFO] = {"kedge_node_software_info", "gauge", "Always 1; the version is that of Kedge's package or image.",
@@ -252,6 +280,11 @@ const struct metric updates_metrics[] = {
 	[NEXT_RUN] = {"kedge_host_update_next_run_timestamp_seconds", "gauge",
 		      "When the host update runs next; absent without a schedule, and while that is halted.",
 		      .labels = {"update"}},
+	[AVAILABLE] = {"kedge_node_update_available", "gauge",
+		       "1 if a newer version of Kedge's package or image is offered; absent if unknown.",
+		       .labels = {"node"}},
+	[IMAGE_AGE] = {"kedge_node_image_age_seconds", "gauge", "The time since the node's host image was built.",
+		       .labels = {"node"}},
 	{0},
 };
 
@@ -264,7 +297,11 @@ static void collect_node(const char *name, const struct software *s, struct buf 
 	text_fit(info.labels[2], NAME_BYTES_MAX, s->kernel);
 	buf_append(out, &info, sizeof info);
 	metric_put(out, &updates_metrics[NEEDS_REBOOT], name, "", s->needs_reboot);
+	if (s->image.age)
+		metric_put(out, &updates_metrics[IMAGE_AGE], name, "", (double)s->image.age);
 	if (is_checked(s))
+		metric_put(out, &updates_metrics[AVAILABLE], name, "", strcmp(s->available, s->version) != 0);
+	if (is_checked(s) && !s->lacks_pending)
 		metric_put(out, &updates_metrics[PENDING], name, "", (double)s->pending);
 	if (is_checked(s) && s->knows_security)
 		metric_put(out, &updates_metrics[SECURITY], name, "", (double)s->security);

@@ -51,15 +51,26 @@ struct update {
 	struct update_status status;
 };
 
+/* Of a node that runs the host image. */
+struct software_image {
+	bool is_used;
+	uint64_t age;
+	char previous[NAME_BYTES_MAX]; /* the older version in the other slot, if it supports the feature level */
+};
+
 /* PEER_SOFTWARE. Ages are in seconds, and 0 stands for never. */
 struct software {
 	char version[NAME_BYTES_MAX], available[NAME_BYTES_MAX];
 	char os[NAME_BYTES_MAX], kernel[NAME_BYTES_MAX], qemu[NAME_BYTES_MAX];
 	uint64_t pending, security, checked_age, security_age;
 	bool knows_security, needs_reboot, is_checking, has_backported_qemu;
-	char problem[REASON_BYTES_MAX]; /* of the last check */
-	uint64_t task;                  /* the last one that has ended in this boot, */
-	char error[REASON_BYTES_MAX];   /* and why it failed */
+	char problem[REASON_BYTES_MAX];  /* of the last check */
+	uint64_t task;                   /* the last one that has ended in this boot, */
+	char error[REASON_BYTES_MAX];    /* and why it failed */
+	char progress[REASON_BYTES_MAX]; /* of a download */
+	uint64_t offered_age, failing_age;
+	bool lacks_pending;
+	struct software_image image;
 };
 
 struct updates {

@@ -170,13 +170,40 @@ static int preview(const struct args *args, struct pack *p, struct err *e)
 	return rc;
 }
 
-static int start(const struct args *args, struct rpc_answer *answer, struct err *e)
+/* Nodes that have returned already, or were not updated, have no other version to name. */
+static int find_previous(const struct args *args, char ret[NAME_BYTES_MAX], struct err *e)
+{
+	char name[NAME_BYTES_MAX], version[NAME_BYTES_MAX], found[NAME_BYTES_MAX] = "";
+	const struct msgpack_object *node;
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_READ, "site.versions", NULL, &answer, e);
+
+	for (size_t i = 0; rc == 0 && (node = unpack_at(unpack_key(answer.result, "nodes"), i)); i++) {
+		if (!text_of(node, "previous", version, sizeof version)[0] ||
+		    (!args->all && strcmp(text_of(node, "name", name, sizeof name), args->words[0]) != 0))
+			continue;
+		if (found[0] && strcmp(found, version) != 0)
+			rc = err_set(e, PROTO_E_CONFLICT,
+				     "node update: the previous images are %s and %s: specify one node", found,
+				     version);
+		memcpy(found, version, sizeof found);
+	}
+	rpc_free(&answer);
+	if (rc == 0 && !found[0])
+		return err_set(
+			e, PROTO_E_CONFLICT,
+			"node update: there is no previous host image that supports the cluster's feature level");
+	memcpy(ret, found, sizeof found);
+	return rc;
+}
+
+static int start(const struct args *args, const char *version, struct rpc_answer *answer, struct err *e)
 {
 	const char *schedule = option_value(args, "--schedule");
 	const struct arg *fields =
 		ARGS(ARG_STR("kind", HOST_UPDATE_KIND), ARG_STR("name", name_of(args)), ARG_STR("schedule", schedule),
 		     ARG_STR("where", "node update"), ARG_STR("node", args->all ? NULL : args->words[0]),
-		     ARG_STR("version", args->to), ARG_STR("window", option_value(args, "--window")),
+		     ARG_STR("version", version), ARG_STR("window", option_value(args, "--window")),
 		     ARG_STR("deadline", args->deadline));
 	int rc = get_update(args, answer, e);
 	uint64_t attempt = rc == 0;
@@ -243,6 +270,17 @@ static int confirm(const struct args *args, struct err *e)
 	return each_node(args, require_report, e);
 }
 
+static int begin(const struct args *args, struct rpc_answer *answer, struct err *e)
+{
+	bool is_return = args->to && strcmp(args->to, "previous") == 0;
+	char previous[NAME_BYTES_MAX];
+	int rc = confirm(args, e);
+
+	if (rc == 0 && is_return)
+		rc = find_previous(args, previous, e);
+	return rc < 0 ? rc : start(args, is_return ? previous : args->to, answer, e);
+}
+
 static void print_next_run(const struct msgpack_object *status)
 {
 	char time[NAME_BYTES_MAX];
@@ -259,10 +297,8 @@ static int node_update(const struct args *args, struct err *e)
 	bool waits = args->insists_on_waiting || (!args->no_wait && !is_scheduled && !option_value(args, "--window"));
 	struct rpc_answer answer = {0};
 	char text[NAME_BYTES_MAX];
-	int rc = confirm(args, e);
+	int rc = begin(args, &answer, e);
 
-	if (rc == 0)
-		rc = start(args, &answer, e);
 	if (rc == 0)
 		rc = waits ? follow(args, &answer, e) : get_update(args, &answer, e);
 	if (rc == 0 && args->json)
@@ -311,7 +347,8 @@ static const struct command update_commands[] = {
 	 "VMs migrate live, and the update stops at the first failure. --allow-restart proceeds although VMs\n"
 	 "or the quorum are interrupted. The command applies the host-update '" MANUAL "'. To cancel it:\n"
 	 "  kedge host-update rm " MANUAL "\n"
-	 "With --schedule, it applies the host-update '" SCHEDULED "', which runs at those times instead of now.",
+	 "With --schedule, it applies the host-update '" SCHEDULED "', which runs at those times instead of now.\n"
+	 "--to previous returns nodes with the host image to the version that they ran before.",
 	 "--all --to --schedule --window --allow-restart --deadline --no-wait --yes --dry-run",
 	 1 | MAY_LACK_LAST | PREVIEWS, node_update},
 	{"node logs", "NODE [kedge|updates|kernel|system] [--limit 200]", "print the end of a node's journal",

@@ -356,56 +356,6 @@ class HostImage(unittest.TestCase):
             self.move()
         self.assertEqual(self.calls[-1], "kedge node drain")
 
-    def tries(self):
-        return {version: left for version, (_, left) in update.entries().items()}
-
-    def count(self, version, counter):
-        update.entries()[version][0].rename(host.path(f"{update.ENTRIES}/kedge_{version}{counter}.efi"))
-
-    def test_only_install_changes_the_next_boot(self):
-        update.download(NEW)
-        self.assertEqual(self.tries(), {RUNNING: ""})
-        self.calls.clear()
-        for _ in range(2):
-            update.install(NEW)
-            self.assertEqual((self.tries(), update.status()["reboot"]), ({RUNNING: "", NEW: "3"}, "yes"))
-        self.assertNotIn("sysupdate", str(self.calls))
-        self.count(NEW, "+0-3")
-        self.assertEqual(update.status(), {"version": RUNNING, "available": NEW, "pending": "0", "reboot": "no"})
-        update.install(NEW)
-        self.assertEqual(self.tries(), {RUNNING: "", NEW: "3"})
-        self.assertIn("systemd-sysupdate update " + NEW, self.calls)
-
-    def test_withdrawn_version(self):
-        update.download(NEW)
-        self.replies["systemd-sysupdate --json"] = json.dumps({"all": [NEW, RUNNING], "available": False})
-        with self.refused("not offered"):
-            update.download(NEW)
-        self.assertEqual(update.status()["available"], RUNNING)
-
-    def test_install_needs_a_lease(self):
-        self.view["quorum"] = False
-        with self.refused("no lease"):
-            update.install(NEW)
-        self.assertEqual(self.tries(), {RUNNING: ""})
-
-    def test_refused_updates_keep_the_other_slot(self):
-        for version, reason in ((OLD, "is older"), ("0.8.0-9", "not offered")):
-            with self.refused(reason):
-                update.install(version)
-        self.count(RUNNING, "+0-3")
-        with self.refused("still on trial"):
-            update.install(NEW)
-        self.assertEqual(self.tries(), {OLD: "", RUNNING: "0"})
-
-    def test_boot_check(self):
-        update.install(NEW)
-        update.check_boot()
-        for change, reason in (({"accel": "tcg"}, "kvm"), ({"engine": False}, "engine"), ({"state": "down"}, "lease")):
-            self.node.update(change)
-            with self.refused(reason):
-                update.check_boot()
-
     def test_console_keeps_alerts_as_text(self):
         self.replies["kedge status --check"] = "WARNING \\e\x1b[2J"
         console.publish()

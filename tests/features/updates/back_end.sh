@@ -14,7 +14,7 @@ available=$(cat available)
 case $1 in
 status)
 	printf 'version=%s\navailable=%s\npending=0\n' "$version" "$available"
-	if [ "$version" = "$available" ]; then echo security=0; else echo security=2; fi
+	[ -e no-security-archive ] || if [ "$version" = "$available" ]; then echo security=0; else echo security=2; fi
 	[ ! -e staged ] || echo reboot=yes
 	[ ! -e backport ] || echo backported_qemu=yes
 	;;

@@ -230,6 +230,8 @@ class Fleet(harness.ClusterCase):
         (rollout,) = self.c.kedge(1, "fleet", "status")["rollouts"]
         self.assertEqual((rollout["state"], rollout["ring"], self.b.called("refresh")), ("stopped", 1, []))
         self.c.wait_for(lambda: exported(self.c, 1)['kedge_fleet_outdated_sites{reason="security"}'] == 1, 30, "metric")
+        self.assertEqual(exported(self.c, 1)['kedge_fleet_outdated_sites{reason="unknown"}'],
+                         sum(s["report"]["updates"]["security"] is None for s in fleets.sites(self.c).values()))
         self.a.remove_files("fail-*")
         self.roll_out(2, "'complete'")
         self.assertEqual((self.b.hosts[1].words("version"), self.b.requests), (["0.8.1"], [(1, "reboot")]))

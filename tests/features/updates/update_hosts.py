@@ -56,13 +56,15 @@ class Host(socketserver.UnixStreamServer):
 
 
 class Cluster(hosts.HostsWithoutGuests):
+    host_class = Host
+
     def __init__(self, *args, **kwargs):
         self.hosts = {}
         super().__init__(*args, **kwargs)
 
     def _plug_in(self, node):
         super()._plug_in(node)
-        self.hosts[node.number] = Host("%s/host-%d" % (self.root, node.number))
+        self.hosts[node.number] = self.host_class("%s/host-%d" % (self.root, node.number))
 
     def variables(self, node):
         return ["KEDGE_HOST_DIR=%s/host-%d/run" % (self.root, node.number)]

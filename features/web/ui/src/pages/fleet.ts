@@ -101,7 +101,7 @@ function siteTable(rows: Site[]): Child {
       reported('Failover', report => report.failover ?? '-'),
       reported('Version', report => report.versions),
       reported('Updates', ({ updates }) =>
-        (updates?.security ? `${updates.security} security` : String(updates?.pending ?? '-')) + (updates?.reboots ? ', reboot' : '')),
+        (updates?.security ? `${updates.security} security` : String(updates?.pending || (updates?.security === 0 ? updates.pending ?? '-' : '-'))) + (updates?.reboots ? ', reboot' : '')),
       reported('Backups', report => report.backups),
       reported('Compliance', ({ compliance }) => !compliance ? '-' : compliance.violations ? count(compliance.violations, 'violation') : 'ok'),
       reported('Scan', scanOf),

@@ -14,6 +14,7 @@ import { badge, card, changeButton, heading, link, loaded, segmented, soft, time
 interface Software {
   name: string; version: string | null; available: string | null; os: string | null; kernel: string | null; qemu: string | null;
   pending: number | null; security: number | null; needs_reboot: boolean; is_checking: boolean; problem: string | null;
+  image_age_sec?: number | null; previous?: string | null;
 }
 
 interface Versions { nodes: Software[]; witness?: { name: string; version: string | null } }
@@ -25,9 +26,15 @@ const LOGS: [string, string][] = [['kedge', 'Kedge'], ['updates', 'Updates'], ['
 function stateOf(node: Software): Child {
   if (node.is_checking) return badge('busy', 'checking');
   if (node.needs_reboot) return badge('warn', 'reboot required');
-  if (node.pending === null) return badge('off', 'unknown');
   if (node.security) return badge('warn', 'security fixes');
-  return node.pending || node.available !== node.version ? badge('off', 'updates available') : badge('good', 'up to date');
+  if (node.available && (node.pending || node.available !== node.version)) return badge('off', 'updates available');
+  if (node.pending === null || node.problem) return badge('off', 'unknown');
+  return node.security === null ? badge('off', 'security fixes unknown') : badge('good', 'up to date');
+}
+
+function versionOf(node: Software): Child {
+  const notes = [node.image_age_sec && `built ${Math.floor(node.image_age_sec / 86400)} days ago`, node.previous && `previous: ${node.previous}`];
+  return [node.version, ...notes.map(note => note ? h('small.detail', {}, note) : null)];
 }
 
 function softwareTable({ nodes }: { nodes: Software[] }): Child {
@@ -36,10 +43,10 @@ function softwareTable({ nodes }: { nodes: Software[] }): Child {
     columns: [
       { title: 'Node', cell: node => link('node', node.name) },
       { title: 'State', cell: node => [stateOf(node), node.problem && h('small.detail', {}, node.problem)], class: 'text' },
-      { title: 'Version', cell: node => node.version },
+      { title: 'Version', cell: versionOf },
       { title: 'Available', cell: node => node.available, class: 'wide' },
-      { title: 'Updates', cell: node => node.pending, class: 'number wide' },
-      { title: 'Security', cell: node => node.security, class: 'number' },
+      { title: 'Updates', cell: node => node.pending ?? 'unknown', class: 'number wide' },
+      { title: 'Security', cell: node => node.security ?? 'unknown', class: 'number' },
       { title: 'Kernel', cell: node => node.kernel, class: 'wide' },
       { title: 'QEMU', cell: node => node.qemu, class: 'wide' },
       { title: 'OS', cell: node => node.os, class: 'text wide' },
@@ -70,7 +77,7 @@ function askForUpdate(): void {
     title: 'Update all nodes', confirm: 'Update',
     text: () => h('p', {}, 'One node after another is drained, updated and, if necessary, rebooted. The update stops at the first failure.'),
     fields: () => ({
-      version: { description: 'of Kedge; the newest if empty' },
+      version: { description: 'of Kedge, or the previous one of a host image; the newest if empty' },
       window: { description: 'such as Sun 02:00-05:00 Europe/Berlin; now if empty' },
       schedule: { description: 'repeat it, such as Sun 02:00 Europe/Berlin; once if empty' },
       'allow-restart': { type: 'boolean', default: false, description: 'proceed although VMs or the quorum are interrupted' },

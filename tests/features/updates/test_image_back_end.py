@@ -1,0 +1,221 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""The host image's update back end without a cluster: signatures, the server, and what boots next."""
+import json
+import os
+import pathlib
+import ssl
+import subprocess
+import tempfile
+import time
+import unittest
+from unittest import mock
+
+import harness
+import image_hosts
+from image_hosts import DAY_S, host, update, update_list
+
+OLD, RUNNING, NEW = "0.12.0-1", "0.12.0-2", "0.12.0-3"
+
+
+class BackEnd(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.publisher = image_hosts.Publisher(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="kt-gpg-")))
+        cls.addClassCleanup(cls.publisher.close)
+        cls.owner, cls.successor = map(cls.publisher.create_key, ("owner", "successor"))
+        cls.root = cls.publisher.publish(NEW)
+        cls.sums = (cls.publisher.dir / "SHA256SUMS").read_bytes()
+
+    def setUp(self):
+        root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kt-os-")))
+        self.m, self.now = image_hosts.Machine(root), 0
+        self.server = self.enterContext(image_hosts.Server(self.publisher.dir))
+        self.node = {"name": "n1", "state": "up", "engine": True, "accel": "kvm"}
+        self.view = {"quorum": True, "stale": False, "level": 20, "nodes": [self.node]}  # without image sources
+        clock = mock.Mock(monotonic=lambda: self.now, sleep=lambda s: setattr(self, "now", self.now + s))
+        self.enterContext(mock.patch.multiple(host, ROOT=root, attempt=self.attempt, time=clock, sync=lambda _: None))
+        self.enterContext(mock.patch.dict(os.environ, {"PATH": os.environ["PATH"]}, clear=True))
+        for version in (OLD, RUNNING):
+            self.m.install(version, self.server.url, self.owner)
+        self.m.put(host.NODE_CONF, "[node]\nname = n1\n")
+        self.set_list(self.sums)
+
+    def set_list(self, content):
+        (self.publisher.dir / "SHA256SUMS").write_bytes(content)
+        self.publisher.sign("owner")
+
+    def attempt(self, *argv, stdin=""):
+        if argv[0] == "kedge":
+            return subprocess.CompletedProcess(argv, 0, json.dumps(self.view if argv[1] == "status" else {}), "")
+        if argv[:2] == ("systemctl", "is-active"):
+            return subprocess.CompletedProcess(argv, 0, "active", "")
+        return self.m.attempt(*argv, stdin=stdin)
+
+    def refused(self, reason):
+        return self.assertRaisesRegex(host.Failure, reason)
+
+    def state(self, *keys):
+        return tuple(update.status()[key] for key in keys)
+
+    def go_to(self, version):
+        update.download(version)
+        update.install(version)
+        self.assertEqual(self.state("reboot"), ("yes",))
+        self.assertEqual(self.m.boot(), version)
+        update.confirm(version)
+        self.assertEqual(self.state("version", "reboot"), (version, "no"))
+
+    def test_only_install_changes_the_next_boot(self):
+        update.download(NEW)
+        self.assertEqual((self.m.entries(), host.path("/slots/" + NEW).read_bytes()), ([RUNNING], self.root))
+        self.server.is_down = True
+        for _ in range(2):
+            update.install(NEW)
+            self.assertEqual((self.m.entries(), self.state("reboot")), ([RUNNING, NEW + "+3"], ("yes",)))
+        self.assertEqual([self.m.boot() for _ in range(4)], [NEW, NEW, NEW, RUNNING])
+        self.assertEqual(self.state("available", "pending", "reboot"), (NEW, "1", "no"))
+        with self.refused("cannot download"):  # a version that has failed is fetched again
+            update.install(NEW)
+        self.server.is_down = False
+        self.go_to(NEW)
+
+    def test_return_and_update_again_without_the_server(self):
+        self.go_to(NEW)
+        self.server.is_down = True
+        self.assertEqual(self.state("previous"), (RUNNING,))
+        self.go_to(RUNNING)
+        self.assertEqual((self.m.boot(), self.state("previous", "available")), (RUNNING, ("", NEW)))
+        self.go_to(NEW)
+        self.assertEqual(self.m.entries(), [RUNNING, NEW])
+
+    def test_a_return_that_fails_its_trial_falls_back(self):
+        update.install(OLD)
+        self.assertEqual([self.m.boot() for _ in range(4)], [OLD, OLD, OLD, RUNNING])
+        update.confirm(RUNNING)
+        self.assertEqual((self.m.boot(), self.state("previous", "reboot")), (RUNNING, ("", "no")))
+
+    def test_an_installation_can_be_undone_before_the_reboot(self):
+        for version in (OLD, NEW):
+            update.install(version)
+            update.install(RUNNING)
+            self.assertEqual((self.state("reboot"), self.m.boot()), (("no",), RUNNING))
+
+    def test_a_download_after_an_unfinished_return_keeps_the_running_kernel(self):
+        update.install(OLD)
+        update.download(NEW)
+        self.assertEqual(self.m.entries(), [RUNNING])
+
+    def test_a_choice_in_the_boot_menu_needs_no_reboot(self):
+        self.m.boot(choice=OLD)
+        self.assertEqual(self.state("reboot"), ("no",))
+        update.confirm(OLD)
+        self.assertEqual(self.m.boot(), OLD)
+
+    def test_return_only_to_a_release_that_supports_the_level(self):
+        for earlier, level in (("0.11.0-5", 21), ("0.11.1-5", 20)):
+            self.m.rename(self.m.entries()[0], earlier)
+            self.m.put(update.LEFT_AT, "0.11.1-5=20")
+            self.view["level"] = level + 1
+            with self.refused("rollback window has ended"):
+                update.install(earlier)
+            self.view["level"] = level
+            update.download(earlier)
+            self.assertEqual(self.state("previous_level", "reboot"), (str(level), "no"))
+
+    def test_withdrawn_version(self):
+        update.download(NEW)
+        self.set_list(self.sums.partition(b"\n")[2])
+        update.refresh()
+        with self.refused("not offered"):
+            update.download(NEW)
+        self.assertEqual(self.state("available"), (RUNNING,))
+
+    def test_changes_are_unknown_without_a_package_list(self):
+        self.set_list(b"".join(self.sums.splitlines(True)[:3]))
+        update.refresh()
+        self.assertEqual(self.state("available", "pending"), (NEW, "unknown"))
+
+    def test_install_needs_a_lease(self):
+        self.view["quorum"] = False
+        with self.refused("no lease"):
+            update.install(NEW)
+        self.assertEqual(self.m.entries(), [RUNNING])
+
+    def test_refused_updates_keep_the_other_slot(self):
+        self.set_list(b"0" * 64 + self.sums[64:])
+        for version, reason in (("0.11.0-1", "is older"), ("0.12.0-9", "not offered"), (NEW, "wrong checksum")):
+            with self.refused(reason):
+                update.install(version)
+        self.m.rename(RUNNING, RUNNING + "+0-3")
+        with self.refused("still on trial"):
+            update.install(NEW)
+        self.assertEqual(self.m.entries(), [OLD, RUNNING + "+0-3"])
+
+    def test_boot_check(self):
+        update.install(NEW)
+        update.check_boot()
+        for change, reason in (({"accel": "tcg"}, "kvm"), ({"engine": False}, "engine"), ({"state": "down"}, "lease")):
+            self.node.update(change)
+            with self.refused(reason):
+                update.check_boot()
+
+    def test_one_trusted_signature_suffices(self):
+        for keyring in (self.owner, self.successor, self.owner + self.successor):
+            self.m.put(update_list.KEYRINGS[-1], keyring)
+            for keys in (("owner", "successor"), ("successor", "owner")):
+                self.publisher.sign(*keys)
+                update.refresh()
+        (self.publisher.dir / "SHA256SUMS").write_bytes(self.sums + b"\n")
+        with self.refused("no valid signature: publish"):
+            update.refresh()
+
+    def test_a_keyring_in_etc_replaces_that_of_the_image(self):
+        self.publisher.sign("successor")
+        with self.refused("does not trust the key [0-9A-F]{16}"):
+            update.refresh()
+        self.m.put(update_list.KEYRINGS[0], self.successor)
+        update.refresh()
+        self.publisher.sign("owner")
+        with self.refused("does not trust"):
+            update.refresh()
+
+    def test_what_is_no_signature(self):
+        for content in (b"", b"<html>", self.owner, self.publisher.gpg("-u", "owner@example.org", "-o", "-", "--sign",
+                                                                       self.publisher.dir / "SHA256SUMS")):
+            (self.publisher.dir / "SHA256SUMS.gpg").write_bytes(content)
+            with self.refused("no valid signature"):
+                update.refresh()
+
+    def test_a_wrong_clock_is_no_bad_signature(self):
+        def sign(name, days, expiry):
+            then = ("--faked-system-time", "%d!" % (time.time() + days * DAY_S))
+            self.m.put(update_list.KEYRINGS[-1], self.publisher.create_key(name, *then, expiry=expiry))
+            self.publisher.sign(name, options=then)
+
+        sign("future", 265, "never")
+        update.refresh()
+        sign("past", -265, "1d")
+        with self.refused("expired: check the node's clock"):
+            update.refresh()
+
+    def test_private_ca(self):
+        key, certificate = host.path("/key"), host.path("/ca file")
+        host.run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=updates", "-addext",
+                 "subjectAltName=IP:127.0.0.1", "-keyout", str(key), "-out", str(certificate))
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificate, key)
+        self.m.put(update.URL, self.enterContext(image_hosts.Server(self.publisher.dir, context)).url)
+        with self.refused("ca-file and the node's clock"):
+            update.refresh()
+        self.m.put(host.NODE_CONF, f"[jobs]\n; proxy = x\nca-file = {certificate} ; ours\n[other]\nproxy = x\n")
+        update.refresh()
+
+    def test_an_error_shows_no_password(self):
+        self.m.put(update.URL, self.server.url.replace("//", "//shop:hunter2@") + "/missing/")
+        with self.refused(f"SHA256SUMS from {self.server.url}/missing/: .*404"):
+            update.refresh()
+
+
+if __name__ == "__main__":
+    harness.main()
