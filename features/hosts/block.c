@@ -28,6 +28,7 @@
 struct finding {
 	size_t index;
 	char type[NAME_BYTES_MAX], label[NAME_BYTES_MAX], uuid[NAME_BYTES_MAX], use[REASON_BYTES_MAX];
+	char group[NAME_BYTES_MAX], group_id[BLOCK_GROUP_BYTES];
 };
 _Static_assert(sizeof(struct finding) <= PIPE_BUF, "all disks share one pipe");
 
@@ -72,7 +73,17 @@ static bool describe(const char *directory, const char *name, struct block *ret)
 	(void)snprintf(expected, sizeof expected, "%u:%u", major(st.st_rdev), minor(st.st_rdev));
 	ret->number = st.st_rdev;
 	ret->bytes = number_in(ret->sysfs, "size") * SECTOR_BYTES;
-	return strcmp(numbers, expected) == 0 && ret->bytes > 0;
+	return strcmp(numbers, expected) == 0;
+}
+
+/* False also for one that cannot be written, unless it can hold others. */
+static bool describe_disk(const char *directory, const char *name, struct block *ret)
+{
+	if (!describe(directory, name, ret))
+		return false;
+	block_attribute(ret->sysfs, "dm/uuid", ret->mapping);
+	ret->is_hidden = ret->bytes == 0 || number_in(ret->sysfs, "ro");
+	return !ret->is_hidden || ret->mapping[0] || strncmp(name, "md", 2) == 0;
 }
 
 static int is_candidate(const struct dirent *entry)
@@ -95,7 +106,7 @@ static void add_disk(const char *directory, const char *name, struct blocks *all
 	bool fits = true;
 	int n;
 
-	if (all->n == BLOCKS_MAX || !describe(directory, name, disk) || number_in(disk->sysfs, "ro"))
+	if (all->n == BLOCKS_MAX || !describe_disk(directory, name, disk))
 		return;
 	block_attribute(disk->sysfs, "device/model", disk->model);
 	for (size_t i = 0; i < ARRAY_LEN(serials) && !disk->serial[0]; i++)
@@ -109,6 +120,7 @@ static void add_disk(const char *directory, const char *name, struct blocks *all
 		fits &= !is_partition || all->n < BLOCKS_MAX;
 		if (is_partition && fits && describe(disk->sysfs, entries[i]->d_name, all->v + all->n)) {
 			memcpy(all->v[all->n].parent, disk->name, sizeof disk->name);
+			all->v[all->n].is_hidden = disk->is_hidden;
 			all->v[all->n++].sequence = disk->sequence;
 		} else if (is_partition) {
 			usage_set(disk, "has the partition %.31s, which cannot be examined", entries[i]->d_name);
@@ -177,6 +189,12 @@ static void probe(struct block *b)
 	buf_free(&text);
 }
 
+/* Such as the data of a thin pool, or the origin of a snapshot. */
+static bool is_internal(const struct block *b)
+{
+	return b->mapping[0] && b->holder[0];
+}
+
 /* In a child, which must not keep the lock or the connection to kedged. */
 static void examine_disk(struct blocks *all, struct block *disk, int findings)
 {
@@ -187,9 +205,9 @@ static void examine_disk(struct blocks *all, struct block *disk, int findings)
 	for (struct block *b = disk; b < blocks_after(all, disk); b++) {
 		struct finding f = {.index = (size_t)(b - all->v)};
 
-		if (!b->use[0])
+		if (!b->use[0] && !stack_is_held(all, b))
 			usage_find_exclusive(b);
-		if (!b->use[0])
+		if (!b->use[0] && b->bytes > 0 && !is_internal(b))
 			probe(b);
 		if (!b->use[0])
 			usage_find_configured(b);
@@ -197,6 +215,8 @@ static void examine_disk(struct blocks *all, struct block *disk, int findings)
 		memcpy(f.label, b->label, sizeof f.label);
 		memcpy(f.uuid, b->uuid, sizeof f.uuid);
 		memcpy(f.use, b->use, sizeof f.use);
+		memcpy(f.group, b->group, sizeof f.group);
+		memcpy(f.group_id, b->group_id, sizeof f.group_id);
 		if (write(STDOUT_FILENO, &f, sizeof f) != sizeof f)
 			return;
 	}
@@ -226,6 +246,8 @@ static void examine(struct blocks *all)
 		memcpy(b->label, f.label, sizeof f.label);
 		memcpy(b->uuid, f.uuid, sizeof f.uuid);
 		memcpy(b->use, f.use, sizeof f.use);
+		memcpy(b->group, f.group, sizeof f.group);
+		memcpy(b->group_id, f.group_id, sizeof f.group_id);
 	}
 	(void)close(fds[0]);
 }
@@ -244,11 +266,10 @@ static void conclude(const struct blocks *all, struct block *b, uint64_t boot)
 {
 	uint64_t hash = digest(boot, b);
 
-	for (const struct block *part = b + 1; part < blocks_after(all, b); part++) {
+	for (const struct block *part = b + 1; part < blocks_after(all, b); part++)
 		hash = digest(hash, part);
-		if (part->use[0])
-			usage_set(b, "has %s, which %s", part->name, part->use);
-	}
+	if (is_internal(b))
+		usage_set(b, "is part of %s", b->holder);
 	(void)snprintf(b->id, sizeof b->id, "%016" PRIx64, hash);
 }
 
@@ -266,7 +287,10 @@ void blocks_find(const struct msgpack_object *usb, struct blocks *ret)
 	}
 	free((void *)entries);
 	usage_find_active(ret, usb);
+	stack_find(ret);
+	stack_spread_use(ret);
 	examine(ret);
+	stack_spread_use(ret);
 	block_attribute("/proc/sys/kernel/random", "boot_id", boot);
 	for (struct block *b = ret->v; b < ret->v + ret->n; b++)
 		conclude(ret, b, fnv64(FNV64_START, boot, strlen(boot)));

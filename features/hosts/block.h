@@ -8,10 +8,11 @@
 #include <limits.h>
 #include <sys/types.h>
 
-#define BLOCK_NAME_BYTES 32
-#define BLOCK_ID_BYTES   17
-#define BLOCKS_MAX       256
-#define BLOCK_UNKNOWN    "unknown data" /* the type of a device that has no signature, but is not blank */
+#define BLOCK_NAME_BYTES  32
+#define BLOCK_ID_BYTES    17
+#define BLOCK_GROUP_BYTES 33
+#define BLOCKS_MAX        256
+#define BLOCK_UNKNOWN     "unknown data" /* the type of a device that has no signature, but is not blank */
 
 /* A disk or a partition. Texts are printable ASCII, and empty if they do not apply. */
 struct block {
@@ -23,6 +24,10 @@ struct block {
 	char type[NAME_BYTES_MAX], label[NAME_BYTES_MAX], uuid[NAME_BYTES_MAX]; /* of its first signature */
 	char use[REASON_BYTES_MAX];                                             /* continues "it" */
 	char id[BLOCK_ID_BYTES]; /* covers this boot, the medium, and the signatures on it and on its partitions */
+	char group[NAME_BYTES_MAX], group_id[BLOCK_GROUP_BYTES]; /* the volume group of a physical volume */
+	char mapping[NAME_BYTES_MAX];                            /* the start of its UUID in the device mapper */
+	char holder[BLOCK_NAME_BYTES];                           /* one of the devices that are built on it */
+	bool is_hidden; /* a read-only logical volume or an incomplete array, which matters only as a holder */
 };
 
 /* Each disk is followed by its partitions. */
@@ -41,8 +46,19 @@ void block_attribute(const char *directory, const char *name, char ret[NAME_BYTE
 /* usage.c. Each sets `use` unless it is set. This one opens no device. */
 void usage_find_active(struct blocks *all, const struct msgpack_object *usb);
 void usage_find_exclusive(struct block *b);
-/* What needs the signature of @b: a line in /etc/fstab, or a volume group. */
+/* What needs the signature of @b: a line in /etc/fstab. It also sets the volume group. */
 void usage_find_configured(struct block *b);
 void usage_set(struct block *b, const char *format, ...) KEDGE_PRINTF(2, 3);
+
+/* stack.c. Sets `holder`, and `use` where a holder is unknown, or neither an array nor a logical volume. */
+void stack_find(struct blocks *all);
+/* A device is in use if one of its partitions, its holders or the volumes of its group is. */
+void stack_spread_use(struct blocks *all);
+/* Whether @b or one of its partitions has a holder. */
+bool stack_is_held(const struct blocks *all, const struct block *b);
+/* The devices that are built on @disk and its partitions, directly or not. Each precedes those that it is built on. */
+size_t stack_list(const struct blocks *all, const struct block *disk, const struct block *ret[BLOCKS_MAX]);
+/* Deactivate them. Their data stays, and the kernel refuses one that is open. */
+int stack_release(const struct blocks *all, const struct block *disk, struct err *e);
 
 #endif

@@ -134,6 +134,8 @@ static void pack_list(struct pack *p)
 	pack_key(p, "disks");
 	pack_array(p);
 	for (const struct block *b = blocks.v; b < blocks.v + blocks.n; b++) {
+		if (b->is_hidden)
+			continue;
 		pack_map(p);
 		pack_kv_str(p, "id", b->id);
 		pack_kv_str(p, "name", b->name);
@@ -226,6 +228,33 @@ static int plan_loss(struct change *c, const struct block *b, struct err *e)
 	return 0;
 }
 
+/* An array or a logical volume is lost as a whole, even if it also uses other disks. */
+static int plan_stack(struct change *c, struct err *e)
+{
+	const struct block *stack[BLOCKS_MAX];
+	size_t n = stack_list(&blocks, c->block, stack);
+	char text[REASON_BYTES_MAX];
+
+	if (n > 0 && !c->erases)
+		return err_set(e, PROTO_E_CONFLICT, "%s is not blank (part of %s); use --erase", c->block->name,
+			       stack[0]->name);
+	for (size_t i = 0; i < n; i++) {
+		(void)snprintf(text, sizeof text, "%s%.63s%sis deactivated, and loses its part on %.31s",
+			       stack[i]->serial[0] ? "(" : "", stack[i]->serial, stack[i]->serial[0] ? ") " : "",
+			       c->block->name);
+		add_effect(c, "erase", "disk", stack[i]->name, text);
+		for (const struct block *b = stack[i]; b < blocks_after(&blocks, stack[i]); b++)
+			if (plan_loss(c, b, e) < 0)
+				return e->code;
+	}
+	return 0;
+}
+
+static int try_format(struct change *c, struct err *e)
+{
+	return pool_disk_try_format(&c->disk, e) < 0 ? err_wrap(e, PROTO_E_CONFLICT, "%s", c->block->name) : 0;
+}
+
 static int plan_create(struct change *c, struct err *e)
 {
 	char text[REASON_BYTES_MAX];
@@ -240,10 +269,12 @@ static int plan_create(struct change *c, struct err *e)
 	for (const struct block *b = c->block; b < blocks_after(&blocks, c->block); b++)
 		if (plan_loss(c, b, e) < 0)
 			return e->code;
+	if (plan_stack(c, e) < 0)
+		return e->code;
 	(void)snprintf(text, sizeof text, "is formatted with %.4s, and mounted as pool %.63s now and at each boot",
 		       c->filesystem, c->name);
 	add_effect(c, "erase", "disk", c->block->name, text);
-	return pool_disk_try_format(&c->disk, e) < 0 ? err_wrap(e, PROTO_E_CONFLICT, "%s", c->block->name) : 0;
+	return stack_is_held(&blocks, c->block) ? 0 : try_format(c, e);
 }
 
 static void replica_cb(void *change, const char *volume, const char *text)
@@ -270,7 +301,7 @@ static int find_block(struct change *c, struct err *e)
 	char sequence[NAME_BYTES_MAX], disk[PATH_MAX + 8];
 
 	for (const struct block *b = blocks.v; b < blocks.v + blocks.n; b++)
-		if (strcmp(b->id, c->id) == 0)
+		if (!b->is_hidden && strcmp(b->id, c->id) == 0)
 			c->block = b;
 	if (!c->block)
 		return err_set(
@@ -285,6 +316,9 @@ static int find_block(struct change *c, struct err *e)
 	block_attribute(disk, "diskseq", sequence);
 	if (strtoull(sequence, NULL, 10) != c->block->sequence)
 		return err_set(e, PROTO_E_CONFLICT, "%s has just been replaced; list the disks again", c->block->name);
+	text_fit(c->disk.device, sizeof c->disk.device, c->block->path);
+	if (c->creates && stack_is_held(&blocks, c->block))
+		return 0;
 	return pool_disk_check_device(c->block->path, &c->disk, e);
 }
 
@@ -304,13 +338,17 @@ static int plan(struct change *c, struct err *e)
 	return pool_disk_locate(data_dir, &c->disk, e) < 0 ? e->code : pool_disk_check_name(&c->disk, e);
 }
 
-/* The partitions go first, or their file systems could come back to life. */
+/* The partitions go first, or their file systems could come back to life. Two checks need a disk without holders. */
 static int perform(struct change *c, struct err *e)
 {
 	char line[REASON_BYTES_MAX];
 
 	if (!c->creates)
 		return pool_disk_attach(&c->disk, e);
+	if (stack_is_held(&blocks, c->block) &&
+	    (stack_release(&blocks, c->block, e) < 0 || pool_disk_check_device(c->block->path, &c->disk, e) < 0 ||
+	     try_format(c, e) < 0))
+		return e->code;
 	for (const struct block *b = blocks_after(&blocks, c->block); c->erases && b-- > c->block;)
 		if (pool_disk_run((const char *[]){"wipefs", "--all", "--quiet", b->path, NULL}, line, e) < 0)
 			return e->code;

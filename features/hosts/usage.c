@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * What uses a block device. The kernel refuses an exclusive open of one that is mounted in any namespace, or is part of
  * swap or of another device. The other checks name that use, or find those that the kernel does not protect. */
+#include "base/child.h"
 #include "features/disks/devices.h"
 #include "features/disks/pool_disk.h"
 #include "features/hosts/block.h"
@@ -15,6 +16,8 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define PVS_PATIENCE (30 * USEC_PER_SEC)
 
 void usage_set(struct block *b, const char *format, ...)
 {
@@ -153,20 +156,10 @@ void usage_find_active(struct blocks *all, const struct msgpack_object *usb)
 {
 	find_in_table(all, "/proc/self/mounts", "is mounted at ", true);
 	find_in_table(all, "/proc/swaps", "is swap space", false);
-	for (struct block *b = all->v; b < all->v + all->n; b++) {
-		glob_t holders = find_files(b->sysfs, "holders/*");
-
-		if (holders.gl_pathc > 0)
-			usage_set(b, "is part of %s", strrchr(holders.gl_pathv[0], '/') + 1);
-		globfree(&holders);
+	for (struct block *b = all->v; b < all->v + all->n; b++)
 		find_passthrough(b, usb);
-	}
 	find_loops(all);
 	find_processes(all);
-	for (struct block *b = all->v; b < all->v + all->n; b++)
-		for (const struct block *part = b + 1; part < blocks_after(all, b); part++)
-			if (part->use[0])
-				usage_set(b, "has %s, which %s", part->name, part->use);
 }
 
 static bool is_tagged(const char *source, const char *tag, const char *value)
@@ -192,21 +185,57 @@ static bool is_named_by(const struct block *b, const char *source)
 	return is_at(b, source) || is_tagged(source, "UUID=", b->uuid) || is_tagged(source, "LABEL=", b->label);
 }
 
-/* A physical volume without an active logical one has no holder. Without LVM's tools, the host cannot use it. */
+/* Its warnings, as about a missing disk, come first. Without LVM's tools, the host cannot use the group. */
+static void find_group(struct block *b)
+{
+	const char *const argv[] = {
+		"pvs", "--readonly", "--noheadings", "--nameprefixes", "--options=vg_uuid,vg_name", b->path, NULL};
+	char id[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	struct buf text = {0};
+	const char *line;
+	size_t n = 0;
+
+	(void)child_run(&(struct child){.argv = argv, .patience = PVS_PATIENCE}, &text);
+	buf_append(&text, "", 1);
+	line = strstr((const char *)text.data, "LVM2_VG_UUID=");
+	if (line && sscanf(line, "LVM2_VG_UUID='%63[^']' LVM2_VG_NAME='%63[^']", id, name) == 2) {
+		disk_copy_label(name, b->group);
+		for (const char *c = id; *c && n < sizeof b->group_id - 1; c++)
+			if (*c != '-')
+				b->group_id[n++] = *c;
+	}
+	buf_free(&text);
+}
+
+/* An inactive volume has no device file. The device mapper doubles the hyphens in a group's name. */
+static bool is_in_group(const char *source, const char *group)
+{
+	char directory[PATH_BYTES_MAX], mapped[PATH_BYTES_MAX] = "/dev/mapper/";
+	size_t n = strlen(mapped);
+
+	(void)snprintf(directory, sizeof directory, "/dev/%s/", group);
+	for (const char *c = group; *c; c++) {
+		mapped[n++] = *c;
+		if (*c == '-')
+			mapped[n++] = '-';
+	}
+	mapped[n++] = '-';
+	return strncmp(source, directory, strlen(directory)) == 0 ||
+	       (strncmp(source, mapped, n) == 0 && source[n] != '-');
+}
+
 void usage_find_configured(struct block *b)
 {
-	const char *const argv[] = {"pvs", "--readonly", "--noheadings", "--options", "vg_name", b->path, NULL};
-	FILE *table = setmntent(pool_disk_fstab(), "re");
-	char line[REASON_BYTES_MAX], group[NAME_BYTES_MAX] = "";
-	struct err e = {0};
+	FILE *table;
 
+	if (strcmp(b->type, "LVM2_member") == 0)
+		find_group(b);
+	table = setmntent(pool_disk_fstab(), "re");
 	for (const struct mntent *entry; table && (entry = getmntent(table));)
 		if (is_named_by(b, entry->mnt_fsname))
 			usage_set(b, "is in /etc/fstab, for %s", entry->mnt_dir);
+		else if (b->group[0] && is_in_group(entry->mnt_fsname, b->group))
+			usage_set(b, "belongs to the volume group %s, which is in /etc/fstab", b->group);
 	if (table)
 		(void)endmntent(table);
-	if (strcmp(b->type, "LVM2_member") == 0 && pool_disk_run(argv, line, &e) == 0)
-		disk_copy_label(line, group);
-	if (group[0])
-		usage_set(b, "belongs to the volume group %s", group);
 }

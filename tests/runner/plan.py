@@ -179,6 +179,7 @@ def installations():
             on_host("package", "tests/package.py"),
             on_host("kernel", "tests/kernel.py"),
             on_host("disks-disk-devices", "tests/features/disks/emulated_disks.py"),
+            on_host("hosts-used-disks", "tests/features/hosts/emulated_used_disks.py"),
             on_host("os-host-image", "tests/features/os/emulated_image.py", needs=("build",), timeout_s=14400,
                     lane="emulator"),
             on_host("os-debian-kernel", "tests/features/os/emulated_bridge.py"),
