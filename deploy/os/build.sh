@@ -132,7 +132,7 @@ configure_root() {
 	: >"$root/etc/machine-id"
 	ln -sf /run/kedge-os/issue "$root/etc/issue"
 	inside "$root" python3 -m compileall -q /usr/lib/python3/dist-packages/kedge_os
-	inside "$root" systemctl -q enable systemd-networkd kedge-os-{network,console,join,boot-check}.service
+	inside "$root" systemctl -q enable systemd-networkd kedge-os-{network,console,join,admin,boot-check}.service
 	inside "$root" systemctl -q mask {apt-daily,apt-daily-upgrade,dpkg-db-backup,e2scrub_all,xfs_scrub_all}.timer \
 		systemd-sysupdate{,-reboot}.timer systemd-{boot-update,firstboot,repart,hwdb-update}.service \
 		{ldconfig,e2scrub_reap,smartmontools,sshd-keygen,dracut-shutdown}.service sleep.target netavark-dhcp-proxy.{service,socket}

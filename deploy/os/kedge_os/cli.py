@@ -6,7 +6,7 @@ import os
 import sys
 from pathlib import Path
 
-from . import console, fields, host, install, network, network_change, plan, update
+from . import admin, console, fields, host, install, network, network_change, plan, update
 
 
 def show_status(args: argparse.Namespace) -> None:
@@ -93,6 +93,7 @@ def main(argv: list[str]) -> int:
     offer.set_defaults(run=offer_update)
     add_update(commands.add_parser("update"))
     commands.add_parser("install").set_defaults(run=lambda _: install.install())
+    commands.add_parser("create-admin").set_defaults(run=lambda _: admin.create())
     commands.add_parser("console").set_defaults(run=lambda _: console.watch())
     commands.add_parser("check-boot").set_defaults(run=lambda _: update.check_boot())
     args = parser.parse_args(argv)

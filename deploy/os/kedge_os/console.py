@@ -46,7 +46,7 @@ def render(state: host.Record) -> str:
                for i, line in enumerate(state["health"][:HEALTH_LINES])),
              f"Log in   ssh root@{state['address']}, or here if root has a password",
              f"SSH key  {state['ssh_fingerprint']}",
-             f"Web UI   {state['url']} (for the first login, run: kedge ui)"]
+             f"Web UI   {state['url']} (if you have no login, run: kedge ui)"]
     return "\n".join("".join(filter(str.isprintable, line)) for line in lines)
 
 

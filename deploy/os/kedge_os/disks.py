@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Decides which disk may be erased, and partitions it."""
+import contextlib
 import dataclasses
+import enum
 import json
 import os
 import uuid
@@ -8,9 +10,19 @@ import uuid
 from . import host
 from .host import Failure, Record
 
-DATA = "kedge-data"
+ESP, DATA = "kedge-esp", "kedge-data"
+LOADER = "/EFI/systemd/systemd-bootx64.efi"
+ROOT = "/dev/mapper/root"
+LAYOUT = "/run/kedge-os/repart"
 SIZE_MIN = 16 << 30
 BOOT_DRIVERS = "/usr/share/kedge-os/boot-drivers"
+
+
+class Installation(enum.Enum):
+    NONE = "no Kedge"
+    INTERRUPTED = "an interrupted installation of Kedge"
+    BOOTABLE = "Kedge"
+    DAMAGED = "a Kedge node that cannot boot"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -21,9 +33,28 @@ class Disk:
     serial: str
     partitions: dict[str, str]  # devices by label
     holds_root: bool
+    is_read_only: bool
+    content: list[str] = dataclasses.field(compare=False)  # the types of its file systems and the like
+    mappings: list[str] = dataclasses.field(compare=False)  # of the device mapper; each precedes those below it
 
     def is_blank(self) -> bool:
         return not host.run("wipefs", "--no-act", "--noheadings", self.path).strip()
+
+    def has_files(self, label: str, options: str, *patterns: str) -> bool:
+        with host.mounted(self.partitions[label], label, options) as directory:
+            return all(list(host.path(directory).glob(pattern)) for pattern in patterns)
+
+    def installation(self) -> Installation:
+        """Only the installer has written to an interrupted one: the first boot creates /var/log."""
+        if DATA not in self.partitions:
+            return Installation.NONE
+        with contextlib.suppress(Failure, KeyError, OSError):
+            if self.has_files(ESP, "ro", "EFI/Linux/kedge_*.efi", LOADER.lstrip("/")):
+                return Installation.BOOTABLE
+        with contextlib.suppress(Failure, OSError):
+            if not any(self.has_files(DATA, "ro,norecovery", name) for name in ("log", "lib/kedge")):
+                return Installation.INTERRUPTED
+        return Installation.DAMAGED
 
     def missing_drivers(self) -> list[str]:
         """The modules between the system bus and the disk that are neither built in nor in the initrd."""
@@ -35,16 +66,23 @@ class Disk:
         return f"{self.path} ({self.size / 2**30:.0f} GiB, {self.model or 'no model'}, serial {self.serial or 'none'})"
 
 
-def holds_root(device: Record) -> bool:
-    return device["path"] == "/dev/mapper/root" or any(map(holds_root, device.get("children", [])))
+def stack(device: Record) -> list[Record]:
+    """@device and all that is built on it, from the top down."""
+    return [*(above for child in device.get("children", []) for above in stack(child)), device]
+
+
+def describe(disk: Record) -> Disk:
+    paths = [device["path"] for device in stack(disk)]
+    return Disk(disk["path"], disk["size"], (disk["model"] or "").strip(), (disk["serial"] or "").strip(),
+                {part["partlabel"]: part["path"] for part in disk.get("children", [])}, ROOT in paths,
+                bool(disk.get("ro")), sorted({device["fstype"] for device in stack(disk) if device.get("fstype")}),
+                [os.path.basename(path) for path in dict.fromkeys(paths) if path.startswith("/dev/mapper/")])
 
 
 def scan() -> list[Disk]:
     host.run("udevadm", "settle")
-    found = json.loads(host.run("lsblk", "--json", "--bytes", "-o", "NAME,PATH,TYPE,SIZE,MODEL,SERIAL,PARTLABEL"))
-    return [Disk(d["path"], d["size"], (d["model"] or "").strip(), (d["serial"] or "").strip(),
-                 {part["partlabel"]: part["path"] for part in d.get("children", [])}, holds_root(d))
-            for d in found["blockdevices"] if d["type"] == "disk" and d["size"]]
+    found = host.run("lsblk", "--json", "--bytes", "-o", "NAME,PATH,TYPE,SIZE,MODEL,SERIAL,PARTLABEL,FSTYPE,RO")
+    return [describe(d) for d in json.loads(found)["blockdevices"] if d["type"] == "disk" and d["size"]]
 
 
 def select(disks: list[Disk], name: str) -> Disk:
@@ -57,6 +95,8 @@ def select(disks: list[Disk], name: str) -> Disk:
     disk = found[0]
     if disk.holds_root:
         raise Failure(f"disk {disk} holds the installer: name another disk")
+    if disk.is_read_only:
+        raise Failure(f"disk {disk} is read-only: name another disk")
     if disk.size < SIZE_MIN:
         raise Failure(f"disk {disk} is too small: use one with at least {SIZE_MIN >> 30} GiB")
     if missing := disk.missing_drivers():
@@ -70,10 +110,11 @@ def select(disks: list[Disk], name: str) -> Disk:
 
 def select_unattended(disks: list[Disk], name: str, erase: bool) -> Disk:
     disk = select(disks, name)
-    if DATA in disk.partitions:  # a stick that was left in must not wipe the node at its next boot
-        raise Failure(f"Kedge is already installed on {disk}: remove the stick and reboot. "
-                      "If that installation was interrupted, answer the questions")
-    if not disk.is_blank():
+    found = disk.installation()
+    if found in (Installation.BOOTABLE, Installation.DAMAGED):  # a stick that was left in must never wipe a node
+        raise Failure(f"disk {disk} has {found.value}, which a seed file never overwrites: to erase it, answer the "
+                      "questions")
+    if found == Installation.NONE and not disk.is_blank():
         if not erase:
             raise Failure(f"disk {disk} is not blank: set erase: true to destroy its data")
         if name != disk.serial and not name.startswith(("/dev/disk/by-id/", "/dev/disk/by-path/")):
@@ -82,8 +123,31 @@ def select_unattended(disks: list[Disk], name: str, erase: bool) -> Disk:
     return disk
 
 
-def partition(disk: Disk, stick: Disk, root_hash: str) -> dict[str, str]:
-    """Erases @disk, and copies the running version to its first slot. Returns its partitions."""
+def repart(disk: Disk, dry_run: str) -> None:
+    host.run("systemd-repart", "--empty=force", "--dry-run=" + dry_run, "--seed=random", "--definitions=" + LAYOUT,
+             disk.path)
+
+
+def check_stick() -> None:
+    """The kernel compares each block with the root hash."""
+    if not host.succeeds("dd", "if=" + ROOT, "of=/dev/null", "bs=4M"):
+        raise Failure("the stick is damaged: write it again, or use another one")
+
+
+def release(disk: Disk) -> None:
+    """The kernel accepts a new partition table only for a disk that nothing uses."""
+    for name in disk.mappings:
+        if not host.succeeds("dmsetup", "remove", "--retry", name):
+            raise Failure(f"disk {disk} is in use by {name}: unmount that, or reboot")
+    host.run("udevadm", "settle")
+    try:
+        os.close(os.open(host.path(disk.path), os.O_RDONLY | os.O_EXCL))
+    except OSError as error:
+        raise Failure(f"disk {disk} cannot be opened ({error.strerror}): unmount it, or reboot") from None
+
+
+def prepare(disk: Disk, stick: Disk, root_hash: str, esp_uuid: str) -> None:
+    """Tries all that partition() needs, and writes to no disk."""
     root, verity = "kedge_" + host.version(), "verity_" + host.version()
 
     def fixed(kind: str, label: str, size: str, *more: str) -> list[str]:
@@ -92,18 +156,28 @@ def partition(disk: Disk, stick: Disk, root_hash: str) -> dict[str, str]:
     def copy(source: str, half: str) -> list[str]:
         return ["CopyBlocks=" + stick.partitions[source], f"UUID={uuid.UUID(half)}", "ReadOnly=yes"]
 
-    layout = [fixed("esp", "kedge-esp", "1G", "Format=vfat"),
+    layout = [fixed("esp", ESP, "1G", "Format=vfat", "UUID=" + esp_uuid),
               fixed("root", root, "2G", *copy("installer-root", root_hash[:32])),
               fixed("root-verity", verity, "32M", *copy("installer-verity", root_hash[32:])),
               fixed("root", "_empty", "2G"),
               fixed("root-verity", "_empty", "32M"),
               ["Type=linux-generic", "Label=" + DATA, "Format=xfs"]]
     for number, settings in enumerate(layout):
-        host.write(f"/run/kedge-os/repart/{number}.conf", "\n".join(["[Partition]", *settings, ""]))
-    host.run("systemd-repart", "--empty=force", "--dry-run=no", "--seed=random", "--definitions=/run/kedge-os/repart",
-             disk.path)
+        host.write(f"{LAYOUT}/{number}.conf", "\n".join(["[Partition]", *settings, ""]))
+    check_stick()
+    current = next((d for d in scan() if d == disk), None)
+    if not current:
+        raise Failure(f"disk {disk} was removed or replaced: start again")
+    release(current)
+    repart(disk, "yes")
+
+
+def partition(disk: Disk, root_hash: str) -> dict[str, str]:
+    """Erases the prepared @disk, and copies the running version to its first slot. Returns its partitions."""
+    root, verity = "kedge_" + host.version(), "verity_" + host.version()
+    repart(disk, "no")
     host.run("udevadm", "wait", "--timeout=120", "--settle", "/dev/disk/by-partlabel/" + DATA)
     partitions = next(d.partitions for d in scan() if d.path == disk.path)
     if not host.succeeds("veritysetup", "verify", partitions[root], partitions[verity], root_hash):
-        raise Failure(f"the copy on {disk} is damaged: write the stick again, or replace the disk")
+        raise Failure(f"the copy on {disk} is damaged: replace the disk")
     return partitions

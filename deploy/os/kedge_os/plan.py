@@ -6,12 +6,13 @@ import json
 import re
 import tempfile
 
-from . import disks, fields, host, network, time_zone
+from . import admin, disks, fields, host, network, time_zone
 from .host import Failure, Record
 
 HOST_KEYS = ("mac", "serial", "disk", "erase", "ssh-keys", "password-hash", "update-url", "time-zone", "prefix",
              *(key for key in network.KEYS if key != "address"))
 SSH_KEY = r"(ssh|ecdsa|sk)-\S+ [\w+/=]+( .*)?"
+TOKEN = r"kedge-join:\S+:[\da-f]{64}"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -23,6 +24,8 @@ class Plan:
     ssh_keys: list[str]
     seed: str = ""  # for kedge seed
     token: str = ""  # or for kedge join
+    join_options: str = ""
+    admin: str = ""  # for kedge apply, on the node that forms the cluster
     update_url: str = ""
     time_zone: str = time_zone.DEFAULT
 
@@ -33,6 +36,8 @@ class Node:
     name: str
     mac: str
     serial: str
+    token: str
+    admin: str
     given: Record
 
 
@@ -46,19 +51,35 @@ def checked_seed(seed: Record) -> str:
     return content
 
 
+def token_of(record: Record, key: str, required: bool = False) -> str:
+    return fields.text(record, key, TOKEN, "the output of kedge token", required)
+
+
 def read_nodes(content: bytes) -> tuple[list[Node], str]:
-    """Also returns the seed without its host settings."""
+    """Also returns the seed without the installer's settings."""
     seed = fields.mapping(fields.load(content, "seed.yaml"), "seed.yaml",
-                          ("cluster", "secret", "nodes", "timing", "fleet", "host"))
+                          ("cluster", "secret", "nodes", "timing", "fleet", "host", "admin"))
     common = fields.mapping(seed.pop("host", {}), "host", HOST_KEYS)
-    nodes = []
+    first_user = admin.parse(seed.pop("admin")) if "admin" in seed else ""
+    nodes: list[Node] = []
     for node in seed.get("nodes", []):
-        fields.mapping(node, "a node", ("name", "listen", "zone", "host"))
+        fields.mapping(node, "a node", ("name", "listen", "zone", "host", "join"))
         given = common | fields.mapping(node.pop("host", {}), "a node's host", HOST_KEYS)
         mac = fields.text(given, "mac", r"(?i)([\da-f]{2}:){5}[\da-f]{2}", "the form 52:54:00:12:34:56").lower()
         serial = fields.text(given, "serial", ".+", "the machine's serial number")
-        nodes.append(Node(node.get("name"), mac, serial, given | node))
+        token = token_of(node, "join", "join" in node)
+        node.pop("join", None)
+        nodes.append(Node(node.get("name"), mac, serial, token, "" if nodes or token else first_user, given | node))
+    if list(seed) == ["nodes"] and nodes and all(node.token for node in nodes):  # Kedge has the rules for the nodes
+        seed |= {"cluster": "unused", "secret": "0" * 64}
     return nodes, checked_seed(seed)
+
+
+def membership_of(node: Node, for_kedge: str) -> Record:
+    if not node.token:
+        return {"seed": for_kedge, "admin": node.admin}
+    return {"token": node.token, "join_options": " ".join(f"--{key} {node.given[key]}"
+                                                          for key in ("name", "listen", "zone") if node.given.get(key))}
 
 
 def network_of(node: Node, interface_with_mac: str) -> network.Network:
@@ -97,6 +118,9 @@ def check_seed(content: bytes) -> list[str]:
     for a, b in itertools.permutations(nodes, 2):
         if a.mac in ("", b.mac) and a.serial in ("", b.serial):
             raise Failure(f"nodes {a.name} and {b.name} match the same machine: give each its own mac or serial")
+    tokens = [node.token for node in nodes if node.token]
+    if len(set(tokens)) != len(tokens):
+        raise Failure("two nodes have the same join token, which works once: run kedge token for each")
     for node in nodes:
         try:
             network_of(node, "unknown")
@@ -120,5 +144,5 @@ def from_seed(content: bytes, present: list[disks.Disk]) -> Plan:
     node = found[0]
     net = network_of(node, by_mac.get(node.mac, ""))
     network.check_interfaces(net)
-    return Plan(node.name, disks.select_unattended(present, *disk_of(node)), net, *login_of(node), seed=for_kedge,
-                update_url=update_url_of(node), time_zone=time_zone_of(node))
+    return Plan(node.name, disks.select_unattended(present, *disk_of(node)), net, *login_of(node),
+                update_url=update_url_of(node), time_zone=time_zone_of(node), **membership_of(node, for_kedge))

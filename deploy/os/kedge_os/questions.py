@@ -4,9 +4,9 @@ import getpass
 import secrets
 from typing import Callable, TypeVar
 
-from . import disks, fields, host, network, time_zone
+from . import admin, clock, disks, host, network, time_zone
 from .host import Failure
-from .plan import Plan, checked_seed
+from .plan import Plan, checked_seed, token_of
 
 T = TypeVar("T")
 
@@ -34,6 +34,13 @@ def ask_time_zone() -> str:
     return time_zone.checked(ask("Time zone, such as Europe/Berlin; Windows guests follow it", time_zone.DEFAULT))
 
 
+def ask_time(zone: str) -> None:
+    shown = clock.now(zone)
+    answer = ask(f"Time in {zone}", shown)
+    if answer != shown:
+        clock.correct(answer, zone)
+
+
 def ask_network() -> network.Network:
     for name, mac in host.interfaces().items():
         link = "connected" if host.read(f"/sys/class/net/{name}/carrier") == "1" else "no link"
@@ -42,6 +49,7 @@ def ask_network() -> network.Network:
                          "address": ask("Static address outside the DHCP range, such as 10.0.12.1/24"),
                          "gateway": ask("Gateway (optional)"),
                          "dns": ask("DNS servers (optional)").replace(",", " ").split(),
+                         "ntp": ask("NTP servers (optional; otherwise Debian's pool)").replace(",", " ").split(),
                          "vlan": ask("VLAN (optional)"),
                          "bridge": until_valid(ask_bridge)})
     network.check_interfaces(net)
@@ -67,33 +75,39 @@ def ask_cluster(name: str, net: network.Network) -> tuple[str, str]:
         return seed_of(ask("Cluster name", "kedge"), name, net), ""
     if answer == "later":
         return "", ""
-    return "", fields.text({"the token": answer}, "the token", r"kedge-join:\S+:[\da-f]{64}",
-                           "the output of kedge token", True)
+    return "", token_of({"the token": answer}, "the token", True)
 
 
-def ask_password() -> str:
-    password = getpass.getpass("Password for root (US keyboard): ")
-    if len(password) < 12:
-        raise Failure("the password is too short: use at least 12 characters")
+def ask_password(users: str) -> str:
+    password = admin.checked_password(getpass.getpass(f"Password for {users} (US keyboard): "))
     if getpass.getpass("Repeat the password: ") != password:
         raise Failure("the passwords differ: try again")
-    return host.run("openssl", "passwd", "-6", "-stdin", stdin=password + "\n").strip()
+    return password
+
+
+def content_of(disk: disks.Disk) -> str:
+    if disk.is_blank():
+        return "blank"
+    found = disk.installation()
+    return "HAS DATA: " + (found.value if found != disks.Installation.NONE else ", ".join(disk.content) or "partitions")
 
 
 def interview(present: list[disks.Disk]) -> Plan:
     for disk in present:
         if not disk.holds_root:
-            print(f"  {disk}: {'blank' if disk.is_blank() else 'HAS DATA'}"
-                  + (", cannot be booted" if disk.missing_drivers() else ""))
+            print(f"  {disk}: {content_of(disk)}" + (", cannot be booted" if disk.missing_drivers() else ""))
     for name in host.interfaces():  # to detect their links
         network.start(name)
     disk = disks.select(present, ask("Disk to install on"))
     net = until_valid(ask_network)
     zone = until_valid(ask_time_zone)
+    until_valid(lambda: ask_time(zone))
     name = until_valid(lambda: ask_name(net))
     seed, token = until_valid(lambda: ask_cluster(name, net))
-    password_hash = until_valid(ask_password)
+    password = until_valid(lambda: ask_password(f"root, and for {admin.NAME} in the web UI" if seed else "root"))
+    password_hash = host.run("openssl", "passwd", "-6", "-stdin", stdin=password + "\n").strip()
     print(f"Node {name} will have the address {net.address}. All data on {disk} will be destroyed.")
     if ask("Type 'erase' to install") != "erase":
         raise Failure("the installation is cancelled; no disk was changed")
-    return Plan(name, disk, net, password_hash, [], seed=seed, token=token, time_zone=zone)
+    return Plan(name, disk, net, password_hash, [], seed=seed, token=token, time_zone=zone,
+                admin=admin.documents(admin.NAME, admin.hash_of(password)) if seed else "")

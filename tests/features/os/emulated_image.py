@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The host image under OVMF, from a blank disk to the fallback from a broken update.
+"""The host image under OVMF, from a disk with LVM to the fallback from a broken update.
 
 usage: tests/features/os/emulated_image.py [DEB]      without a package for Debian 13, it builds one
 """
+import json
 import os
 import pathlib
 import re
@@ -69,6 +70,7 @@ def install_from_seed(m):
     run("cp", str(next(m.dir.parent.glob("kedge-installer_*.img"))), "stick", cwd=m.dir)
     (m.dir / "seed.yaml").write_text(f"""cluster: shop
 secret: {os.urandom(32).hex()}
+admin: {{password: {PASSWORD}}}
 host:
   prefix: 24
   time-zone: Asia/Tokyo
@@ -76,11 +78,14 @@ host:
   interfaces: [{NICS[0]}, {NICS[1]}]
   ssh-keys: [{(m.dir / "key.pub").read_text().strip()}]
 nodes:
-  - {{name: n1, listen: "{ADDRESS}:7443", host: {{mac: "{MACS[0]}", disk: TARGET}}}}
+  - {{name: n1, listen: "{ADDRESS}:7443", host: {{mac: "{MACS[0]}", disk: TARGET, erase: true}}}}
 """)
     run("mcopy", "-i", "stick@@1M", "seed.yaml", "::", cwd=m.dir)
+    written = (m.dir / "used").stat().st_mtime_ns
     m.start()
+    m.expect("clock shows 20")
     finish_installation(m)
+    assert (m.dir / "used").stat().st_mtime_ns == written, "the installer has written to another volume group"
 
 
 def identity(m):
@@ -98,6 +103,30 @@ def form_cluster(m):
     m.prints("veritysetup status root", "data device: /dev/nvme")
     m.refuses("touch /usr/file", "Read-only")
     m.prints("systemctl is-system-running --wait || systemctl --failed", "running")
+
+
+def log_in_as_admin(m):
+    """No command has turned HTTP on."""
+    reply = m.until(lambda: re.search(r'"role": ?"\w+"', run(
+        "curl", "-sk", "--noproxy", "*", "-m", "120", "-H", "X-Kedge-CSRF: 1", "--json",
+        json.dumps({"user": "admin", "password": PASSWORD}), f"https://{ADDRESS}:7443/v1/session", check=False)),
+        "a login", 15)
+    assert "admin" in reply[0], reply
+    m.eventually("test ! -e /etc/kedge/admin.yaml")
+
+
+def create_pool_on_lvm(m):
+    """udev has activated the old volumes. A listing has only seconds, which an emulated machine can miss."""
+    def used_disk():
+        code, output = m.ssh("kedge pool disks --json")
+        return next((d for d in json.loads(output)["disks"] if d["serial"] == "USED" and not d["use"]),
+                    None) if code == 0 else None
+
+    m.eventually("test -b /dev/pve/root")
+    disk = m.until(used_disk, "the disk with LVM, without a use")
+    m.eventually(f"findmnt /var/lib/kedge/pools/old || kedge pool create old {disk['id']} --node n1 --erase")
+    m.eventually("kedge pool ls | grep -w old | grep -w ok")
+    m.sh("test ! -e /dev/mapper/pve-root; kedge pool rm old")
 
 
 def run_vm(m):
@@ -185,6 +214,15 @@ def keep_data(m):
     m.eventually("kedge vm logs counter | grep boots=2")
 
 
+def leave_stick_in(m):
+    m.sh("sync")
+    m.cut_power()
+    m.start(prefers_stick=True)
+    m.expect("Kedge is already installed")
+    assert m.expect("reboot: Restarting|Disk to") != "Disk to", m.console()
+    assert m.expect("Kedge \\S+ (on n1|installer)").endswith("on n1"), m.console()
+
+
 def peer(m, *words, check=True):
     return run(BUILD + "/kedge", *words, "--dir", str(m.dir / "peer"), check=check)
 
@@ -192,8 +230,8 @@ def peer(m, *words, check=True):
 def install_by_questions(m):
     """The machine joins a node that runs outside it."""
     m.cut_power()
-    m.start(first="stick")
-    m.expect("Kedge is already installed")
+    m.start(prefers_stick=True)
+    m.answer("press Enter", "")
     peer(m, "init", "--name", "peer", "--listen", GATEWAY + ":7443")
     conf = m.dir / "peer/kedge.conf"
     conf.write_text(re.sub(r"(?m)^; uri = .*", "uri = none", conf.read_text()))
@@ -201,13 +239,13 @@ def install_by_questions(m):
     token = m.until(lambda: re.search(r"kedge-join:\S+", peer(m, "token", check=False)), "a token")[0]
     peer(m, "timing", "set", "wan")
     for prompt, line in (("Disk to", "TARGET"), ("LAN interfaces", NICS[0]), ("Static address", ADDRESS + "/24"),
-                         ("Gateway", ""), ("DNS", ""), ("VLAN", ""), ("Bridge", "yes"), ("Time zone", ""),
-                         ("Node name", "n2"), ("Join token", token),
+                         ("Gateway", ""), ("DNS", ""), ("NTP", GATEWAY), ("VLAN", ""), ("Bridge", "yes"),
+                         ("Time zone", ""), ("Time in UTC", ""), ("Node name", "n2"), ("Join token", token),
                          ("Password", PASSWORD), ("Repeat", PASSWORD), ("Type 'erase'", "erase")):
         m.answer(prompt + ".*: ", line)
     finish_installation(m)
     m.cut_power()
-    m.start(first="target")
+    m.start()
     m.until(lambda: has_lease(m), "n2 in the cluster")
     m.answer("n2 login: ", "root")
     m.answer("Password: ", PASSWORD)
@@ -229,8 +267,9 @@ def boot_without_switch(m):
     m.until(lambda: has_lease(m), "a lease through the cable")
 
 
-STEPS = (install_from_seed, form_cluster, run_vm, everyday_tasks, lose_bond_link, change_network, refuse_unsigned,
-         update, fall_back, keep_data, install_by_questions, boot_without_switch)
+STEPS = (install_from_seed, form_cluster, log_in_as_admin, create_pool_on_lvm, run_vm, everyday_tasks, lose_bond_link,
+         change_network, refuse_unsigned, update, fall_back, keep_data, leave_stick_in, install_by_questions,
+         boot_without_switch)
 
 
 def serve(work):

@@ -121,6 +121,7 @@ class HostImage(unittest.TestCase):
         odd = ["", "0", "-1", "9-2", "1-", "4095", "yes", "7\nDHCP=yes", "UTC\n", "\0", "\ud800", "\u0667", [[]],
                {"a": "b"}]
         self.enterContext(mock.patch.object(plan, "checked_seed", json.dumps))
+        self.enterContext(mock.patch.object(plan.admin, "hash_of", str))
         accepted = 0
         for change in [{key: value} for key in plan.HOST_KEYS for value in odd] + [{}] * 90:
             seed = fields.load(SEED, "the seed")
@@ -258,16 +259,17 @@ class HostImage(unittest.TestCase):
 
     def test_seed_never_erases_a_node(self):
         self.devices[2] = block_device("nvme0n1", "0123", disks.DATA)
+        host.write(f"/run/kedge-os/{disks.DATA}/log/journal", "")
         host.write("/run/kedge-os/seed/seed.yaml", SEED.replace("/dev/nvme0n1", "0123\n  erase: true"))
         with mock.patch("builtins.input", side_effect=["/dev/sdb", EOFError]), self.assertRaises(EOFError), \
                 contextlib.redirect_stdout(io.StringIO()) as output:
             install.install()
-        self.assertRegex(output.getvalue(), "(?s)already installed.*another Kedge installation")
+        self.assertRegex(output.getvalue(), "(?s)never overwrites.*another Kedge installation")
         self.assertNotIn("systemd-repart", str(self.calls))
 
     def interview(self, *last):
-        answers = ["/dev/sdb", "enp1s0", "10.0.12.1", "", "", "", "", "enp1s0", "10.0.12.1/24", "", "", "",
-                   "br0", "yes", "Tokyo", "Asia/Tokyo", "N 1", "n1"]
+        answers = ["/dev/sdb", "enp1s0", "10.0.12.1", "", "", "", "", "", "enp1s0", "10.0.12.1/24", "", "", "ntp1", "",
+                   "br0", "yes", "Tokyo", "Asia/Tokyo", "", "N 1", "n1"]
         with mock.patch("builtins.input", side_effect=[*answers, *last]), \
                 mock.patch("getpass.getpass", side_effect=["short", "a" * 12, "b" * 12, "c" * 12, "c" * 12]):
             return questions.interview(disks.scan())
@@ -275,8 +277,10 @@ class HostImage(unittest.TestCase):
     def test_questions_repeat_and_need_consent(self):
         p = self.interview(TOKEN[:-1], TOKEN, "erase")
         self.assertEqual((p.name, p.disk.path, p.token, p.seed), ("n1", "/dev/sdb", TOKEN, ""))
-        self.assertEqual((p.net.device, p.time_zone), ("br0", "Asia/Tokyo"))
-        self.assertEqual(json.loads(self.interview("new", "shop", "erase").seed)["cluster"], "shop")
+        self.assertEqual((p.net.device, p.net.ntp, p.time_zone, p.admin), ("br0", ["ntp1"], "Asia/Tokyo", ""))
+        p = self.interview("new", "shop", "erase")
+        self.assertEqual(json.loads(p.seed)["cluster"], "shop")
+        self.assertIn("$argon2id$", p.admin)
         with self.refused("no disk was changed"):
             self.interview("later", "yes")
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""An emulated UEFI machine with two disks, two NICs on the LAN and a direct cable, in the test's network namespace."""
+"""An emulated UEFI machine with three disks, two NICs on the LAN and a direct cable, in the test's namespace."""
 import json
 import pathlib
 import re
@@ -8,6 +8,7 @@ import socket
 import subprocess
 import time
 
+import lvm_disk
 from machines import run
 
 GATEWAY, ADDRESS = "192.0.2.1", "192.0.2.11"
@@ -31,18 +32,22 @@ class Machine:
     def create(self):
         self.dir.mkdir()
         shutil.copy("/usr/share/OVMF/OVMF_VARS_4M.fd", self.dir / "vars")
-        run("truncate", "-s", "20G", "target", "bystander", cwd=self.dir)
+        run("truncate", "-s", "20G", "bystander", cwd=self.dir)
+        for name in ("target", "used"):
+            lvm_disk.write(self.dir / name, 20 << 30)
         run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "key", cwd=self.dir)
 
-    def start(self, first=None, first_slot=5):
-        """The stick is always plugged in. Without a @first disk, the firmware's own order applies."""
+    def start(self, prefers_stick=False, first_slot=5):
+        """The stick is always plugged in. OVMF drops the boot entries of disks that an explicit order leaves out."""
+        order = {"stick": ",bootindex=0", "target": ",bootindex=1"} if prefers_stick else {}
         argv = """qemu-system-x86_64 -accel tcg -M q35 -cpu qemu64,-svm -m 3072 -nodefaults -display none
             -qmp unix:qmp,server,nowait -chardev socket,id=c,path=serial,server=on,wait=off,logfile=console
             -serial chardev:c -device virtio-rng-pci -device qemu-xhci
             -drive if=pflash,format=raw,readonly=on,file=/usr/share/OVMF/OVMF_CODE_4M.fd
             -drive if=pflash,format=raw,file=vars""".split()
-        for name, model in (("stick", "usb-storage"), ("bystander", "nvme"), ("target", "nvme")):
-            argv += ["-device", f"{model},drive={name},serial={name.upper()}" + ",bootindex=0" * (name == first)]
+        for name, model in (("stick", "usb-storage"), ("bystander", "nvme"), ("target", "nvme"),
+                            ("used", "nvme,addr=10")):
+            argv += ["-device", f"{model},drive={name},serial={name.upper()}" + order.get(name, "")]
             argv += ["-drive", f"if=none,id={name},file={name},format=raw,cache=unsafe,discard=unmap"]
         for i, mac in enumerate(MACS):
             argv += ["-netdev", f"tap,id=tap{i},ifname=tap{i},script=no,downscript=no",
