@@ -161,6 +161,9 @@
 #define FEATURE_VOLUME_NAMES  22 /* the backups of a volume follow it when it is renamed with its VM */
 #define FEATURE_FIRST_STARTS  22 /* a VM whose node failed before its first start is placed again */
 
+#define FEATURE_CLAIMS     22 /* a VM moves without a claim that is unavailable, and a fenced one releases its claims */
+#define FEATURE_SET_DRAINS 22 /* a VM set waits until a leaving member is drained */
+
 #define FEATURE_DIRECT_IMPORTS 22 /* a node writes an import straight into volumes */
 
 #define FEATURE_ENCRYPT_NEW    22 /* a site encrypts every new volume, and existing VMs can be encrypted */

@@ -268,8 +268,7 @@ static void join_set(struct task *t, const struct store_vm *vm)
 	if (may_join(store, &note) || !store_site_is_dormant(store, BACKUP_SET_KIND, note.set))
 		site_note_delete(&note, &t->effect);
 	if (may_join(store, &note)) {
-		store_status_pack(&member_status_type, &(struct member_status){note.number, note.version, note.phase},
-				  &status);
+		member_status_pack(&(struct member_status){note.number, note.version, note.phase, 0}, &status);
 		own.owner = resource_key(BACKUP_SET_KIND, note.set);
 		own.status = (struct message_bin){status.data, status.len};
 	}

@@ -12,9 +12,11 @@ enum set_phase { SET_NEW, SET_PROVEN, SET_HALTED, SET_DRAINING };
 
 struct member_status {
 	uint64_t number, version, phase;
+	uint64_t drain_since; /* the cluster's time; 0: nobody was asked to drain its guest, or that is done */
 };
 
-extern const struct message_type member_status_type;
+/* [any] Append the stored form to @ret. */
+void member_status_pack(const struct member_status *status, struct buf *ret);
 
 /* [loop] Zero for any other VM. */
 struct member_status member_status_of(struct api *api, const char *vm);

@@ -41,6 +41,7 @@ static bool core_report(struct api *api, struct pack *p)
 const struct feature sets_feature[] = {{
 	.state_bytes = sizeof(struct sets_feature_state),
 	.kinds = kinds,
+	.methods = sets_methods,
 	.alerts = sets_alerts,
 	.find_alerts = vm_sets_find_alerts,
 	.metrics = sets_metrics,

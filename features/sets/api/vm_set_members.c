@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The members of a VM set and their disks. A set owns a volume only from the deletion of its member until it is erased.
  */
+#include "agent/api/objects/effects.h"
 #include "features/load_balancers/api/services.h"
 #include "features/sets/api/vm_sets.h"
 #include "features/sets/kinds/vm_set.h"
@@ -18,7 +19,7 @@ void member_add_status(struct change *c, const struct resource_key *set, const c
 {
 	struct buf packed = {0};
 
-	store_status_pack(&member_status_type, status, &packed);
+	member_status_pack(status, &packed);
 	change_add(c, &command_resource_own_type,
 		   &(struct command_resource_own){resource_key("vm", vm), *set, {packed.data, packed.len}});
 	buf_free(&packed);
@@ -106,6 +107,57 @@ size_t vm_set_members(struct api *api, const char *set, struct member_vm ret[GRO
 	}
 	return n;
 }
+
+/* A clock that is set back must not prolong the wait without a bound. */
+bool member_awaits_drain(const struct vm_set_spec *set, const struct member_vm *m)
+{
+	usec_t now = clock_cluster(), since = m->status.drain_since;
+
+	return since && m->is_running && (now > since ? now - since : since - now) < set->drain_timeout;
+}
+
+static const struct param params_drained[] = {
+	{"name", PARAM_STRING, "the VM set", .required = true, .level = FEATURE_SET_DRAINS},
+	{"member", PARAM_STRING, "the member that is leaving", .required = true},
+	{0},
+};
+
+static int confirm_drain(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	char name[NAME_BYTES_MAX] = "", member[NAME_BYTES_MAX] = "";
+	struct store_resource row;
+	struct member_status status;
+	struct resource_key key;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	(void)unpack_str(unpack_key(params, "member"), member, sizeof member);
+	if (!store_resource(api->store, VM_SET_KIND, name, &row))
+		return err_set(e, PROTO_E_NOT_FOUND, "vm-set '%s' not found (kedge vm-set ls)", name);
+	if (!store_resource(api->store, "vm", member, &row) || strcmp(row.owner.kind, VM_SET_KIND) != 0 ||
+	    strcmp(row.owner.name, name) != 0)
+		return err_set_in(e, PROTO_E_NOT_FOUND, "member",
+				  "vm-set '%s' has no member '%s' (kedge vm-set show %s)", name, member, name);
+	status = member_status_of(api, member);
+	if (status.phase != SET_DRAINING)
+		return err_set_in(e, PROTO_E_CONFLICT, "member",
+				  "VM '%s' is not leaving its set; to replace it, run `kedge vm rm %s`", member,
+				  member);
+	if (!status.drain_since)
+		return 0;
+	effect_add(c->effects, EFFECT_REMOVE, "vm", member, "is removed from its set");
+	status.drain_since = 0;
+	key = resource_key(VM_SET_KIND, name);
+	member_add_status(c, &key, member, &status);
+	controller_add_event(c, &key, "%s is drained", member);
+	change_require_level(c, FEATURE_SET_DRAINS);
+	return 0;
+}
+
+const struct method sets_methods[] = {
+	{"vm-set.drained", METHOD_DERIVED, VERB_OPERATE, VM_SET_KIND, params_drained, .is_strict = true,
+	 .scope = SCOPE_NAMED, .change = confirm_drain, .summary = "Let the set remove a member that is leaving"},
+	{0},
+};
 
 /* A new VM would attach the volumes that have its name. */
 static bool is_taken(struct api *api, const char *set, uint32_t number)

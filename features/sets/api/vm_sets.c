@@ -144,7 +144,8 @@ static struct set_member observe_member(const struct visit *v, const struct memb
 		.is_ready = passes && (m->status.phase != SET_NEW || t->health.passing_for >= v->spec.min_ready),
 		.is_unhealthy = t->health.unready_for >= v->spec.ready_timeout,
 		.is_crashing = m->vm->fails >= CRASHES,
-		.is_drained = m->status.phase == SET_DRAINING && is_drained(v->api, m, t),
+		.is_drained = m->status.phase == SET_DRAINING && is_drained(v->api, m, t) &&
+			      !member_awaits_drain(&v->spec, m),
 		.is_deleted = m->vm->deleting,
 		.is_isolated = store_is_isolated(v->api->store, m->vm->spec.name),
 		.is_lost = m->is_lost,
@@ -220,7 +221,8 @@ static void create(struct visit *v, const char *reason)
 	sets->creates = true;
 	sets->object = resource_key("vm", "");
 	(void)name_derive(sets->object.name, NAME_BYTES_MAX, "%s-%u", v->key.name, number);
-	member_add_status(&v->change, &v->key, sets->object.name, &(struct member_status){number, v->version, SET_NEW});
+	member_add_status(&v->change, &v->key, sets->object.name,
+			  &(struct member_status){number, v->version, SET_NEW, 0});
 	controller_add_event(&v->change, &v->key, "creating %s: %s", sets->object.name, reason);
 	v->status.last_number = number;
 }
@@ -285,8 +287,13 @@ static void advance(struct visit *v, const struct set_step *step)
 	if (step->action == SET_DELETE) {
 		sets_state(v->api)->sets->object = resource_key("vm", m->vm->spec.name);
 		member_add_deletion(v->api, &v->spec, m->vm, &v->change);
+		if (m->status.drain_since && m->is_running)
+			controller_add_event(&v->change, &v->key, "deleting %s: not drained within drain-timeout",
+					     m->vm->spec.name);
 		return;
 	}
+	if (step->action == SET_DRAIN && v->spec.drain_timeout)
+		m->status.drain_since = clock_cluster();
 	m->status.phase = effects[step->action].phase;
 	member_add_status(&v->change, &v->key, m->vm->spec.name, &m->status);
 	controller_add_event(&v->change, &v->key, "%s %s: %s", effects[step->action].words, m->vm->spec.name,

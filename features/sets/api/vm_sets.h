@@ -73,6 +73,9 @@ struct member_vm {
 size_t vm_set_members(struct api *api, const char *set, struct member_vm ret[GROUP_VMS_MAX]);
 void member_add_status(struct change *c, const struct resource_key *set, const char *vm,
 		       const struct member_status *status);
+/* Does its removal wait for vm-set.drained? */
+bool member_awaits_drain(const struct vm_set_spec *set, const struct member_vm *m);
+extern const struct method sets_methods[];
 /* The next number after @last that neither a VM nor a volume uses. */
 uint32_t member_next_number(struct api *api, const char *set, uint32_t last);
 bool member_disk_is_disposable(struct api *api, const struct vm_set_spec *set, const struct store_volume *disk);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge vm-set show, scale and wait. */
+ * kedge vm-set show, scale, wait and drained. */
 #include "cli/feature.h"
 
 #include "cli/objects/apply_outcome.h"
@@ -150,6 +150,20 @@ static int command_scale(const struct args *args, struct err *e)
 	return rc;
 }
 
+static int command_drained(const struct args *args, struct err *e)
+{
+	struct rpc_answer answer = {0};
+	int rc = ask_call(args, ASK_CHANGE, "vm-set.drained",
+			  ARGS(ARG_STR("name", args->words[0]), ARG_STR("member", args->words[1])), &answer, e);
+
+	if (rc == 0 && args->json)
+		print_json(answer.result, 0);
+	else if (rc == 0)
+		(void)printf("vm-set %s: %s may be removed\n", args->words[0], args->words[1]);
+	rpc_free(&answer);
+	return rc;
+}
+
 static int complete(const struct args *args, void *spec, struct err *e)
 {
 	struct vm_set_spec *set = spec;
@@ -166,6 +180,9 @@ static const struct command vm_set_commands[] = {
 	 command_scale},
 	{"vm-set wait", "NAME", "wait until all members are ready and updated",
 	 "Fails if the update is halted or a member is refused.", "", 1, command_wait},
+	{"vm-set drained", "NAME MEMBER [--dry-run]", "let the set remove a member that is leaving",
+	 "A set with drain-timeout waits for this. The Kubernetes driver reports it once it has evicted the pods.",
+	 "--dry-run", 2 | PREVIEWS, command_drained},
 	{0},
 };
 

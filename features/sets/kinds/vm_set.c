@@ -199,6 +199,8 @@ static const struct field fields[] = {
 	{"description", "free-form description", TEXT(description), .in_specs = true, .example = "web servers"},
 	{"labels", "for filtering lists; members get template.labels", MAP(labels), .in_specs = true,
 	 .example = "{shop: 12}"},
+	{"drain-timeout", "how long a leaving member keeps running until a program reports it drained; 0 does not wait",
+	 DURATION(drain_timeout), .max = DAY, .preset = "0s", .in_specs = true, .level = FEATURE_SET_DRAINS},
 };
 static struct vm_spec *sample_vm(const void *spec)
 {

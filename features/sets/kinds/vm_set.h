@@ -36,7 +36,7 @@ struct vm_set_spec {
 	char name[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	uint32_t count, surge;
 	struct vm_set_scale scale;
-	usec_t min_ready, ready_timeout;
+	usec_t min_ready, ready_timeout, drain_timeout;
 	bool keep_disks, paused;
 	struct vm_spec template; /* its `said` belongs to vm_template_kind */
 	char description[DESCRIPTION_BYTES_MAX];

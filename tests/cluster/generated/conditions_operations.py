@@ -415,13 +415,15 @@ def export_to_file(v):
 
 # --- the site ---
 
-@row("apply")
+@row("apply vm-set.drained")
 def scale_set(v):
     root = {key: value for key, value in v.fields["disks"][0].items() if key != "protect"}
     v.apply({"kind": "vm-set", "name": v.new, "project": v.project, "count": 1, "min-ready": "0s",
-             "template": stand_ins.template(disks=[root], networks=[NETWORK])})
+             "drain-timeout": "1h", "template": stand_ins.template(disks=[root], networks=[NETWORK])})
     v.expect_vm("{new}-1", state="running")
-    v.do("vm-set scale {new} 0 --wait")
+    v.do("vm-set scale {new} 0")
+    v.expect("its member is leaving", lambda: "awaits_drain" in v.kedge("vm-set show {new} --json"))
+    v.do("vm-set drained {new} {new}-1")
     v.expect("its disks are erased", lambda: not v.volume("{new}-1.root"))
 
 

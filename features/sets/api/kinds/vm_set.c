@@ -20,7 +20,7 @@ static const char *state_of(const struct member_vm *m)
 	return m->status.phase == SET_NEW ? "starting" : m->status.phase == SET_HALTED ? "failed" : "draining";
 }
 
-static void pack_members(struct api *api, const char *name, struct pack *p)
+static void pack_members(struct api *api, const struct vm_set_spec *set, const char *name, struct pack *p)
 {
 	struct member_vm members[GROUP_VMS_MAX];
 	size_t n = vm_set_members(api, name, members);
@@ -44,24 +44,26 @@ static void pack_members(struct api *api, const char *name, struct pack *p)
 		pack_kv_str(p, "state", controller_is_informed(api) ? state_of(m) : "unknown");
 		pack_kv_str(p, "node", store_node(api->store, m->vm->owner, &node) ? node.name : NULL);
 		pack_kv_bool(p, "updated", m->status.version == private.version);
-		pack_kv_str(p, "reason", m->reason[0] ? m->reason : NULL);
+		if (member_awaits_drain(set, m)) {
+			pack_kv_str(p, "reason", "waiting until its guest is drained (kedge vm-set drained)");
+			pack_kv_bool(p, "awaits_drain", true);
+		} else {
+			pack_kv_str(p, "reason", m->reason[0] ? m->reason : NULL);
+		}
 		pack_end(p);
 	}
 	pack_end(p);
 	buf_free(&private.user_data);
 }
 
-static void pack_schedule(struct api *api, const char *name, struct pack *p)
+static void pack_schedule(const struct vm_set_spec *set, struct pack *p)
 {
-	struct vm_set_spec *set = xcalloc(1, sizeof *set);
-	usec_t next = kind_load(api, &vm_set_ops, name, set) ? vm_set_next_period(&set->scale, clock_cluster())
-							     : USEC_INFINITY;
+	usec_t next = vm_set_next_period(&set->scale, clock_cluster());
 	char time[32] = "";
 
 	if (next != USEC_INFINITY)
 		clock_format(next, time, sizeof time);
 	pack_kv_str(p, "next_period", time[0] ? time : NULL);
-	free(set);
 }
 
 /* Its stored error is then the cause, and no failure. */
@@ -85,10 +87,13 @@ static struct err find_wait(struct api *api, const char *name, const struct vm_s
 
 static void pack_status(struct api *api, const char *name, struct pack *p)
 {
+	struct vm_set_spec *set = xcalloc(1, sizeof *set);
 	struct store_resource row;
 	struct vm_set_status s;
 	struct err wait;
 
+	if (!kind_load(api, &vm_set_ops, name, set))
+		memset(set, 0, sizeof *set);
 	(void)store_resource(api->store, VM_SET_KIND, name, &row);
 	store_status_load(api->store, VM_SET_KIND, name, &vm_set_status_type, &s);
 	wait = find_wait(api, name, &s);
@@ -101,9 +106,10 @@ static void pack_status(struct api *api, const char *name, struct pack *p)
 	pack_kv_str(p, "error", s.error[0] && !is_limited(&s) ? s.error : NULL);
 	pack_kv_str(p, "limit", is_limited(&s) ? s.error : NULL);
 	pack_kv_str(p, "delay", wait.code ? wait.text : NULL);
-	pack_schedule(api, name, p);
-	pack_members(api, name, p);
+	pack_schedule(set, p);
+	pack_members(api, set, name, p);
 	pack_end(p);
+	free(set);
 }
 
 static size_t list_members(struct api *api, const char *name, char ret[GROUP_VMS_MAX][NAME_BYTES_MAX])

@@ -175,6 +175,10 @@ const WORDINGS: Record<string, Wording> = {
   'fleet-rollout.retry': { label: 'Retry at a site', text: 'The site applies the documents again, which also corrects drift.' },
   'patch-plan.run': { label: 'Run now', text: 'One VM after another is updated, and may reboot. The run stops at the first failure.' },
   'patch-plan.cancel': { label: 'Cancel run', text: 'The run stops, or its failure is dismissed. An installation that has begun still finishes.' },
+  'vm-set.drained': {
+    label: 'Confirm drain', isDestructive: true, text: 'The set removes the member without waiting any longer for its drain.',
+    applies: (set: { status?: Doc }) => (set.status?.members as Doc[] | undefined)?.some(member => member.awaits_drain) ?? false,
+  },
   'source.sync': { label: 'Sync now', text: 'The cluster fetches the branch and applies a new commit.' },
   'backup-target.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
   'key-provider.test': { label: 'Test', isUnrepeatable: true, isImmediate: true },
