@@ -297,7 +297,7 @@ bool store_volume_must_find(struct store *s, const char *name, struct store_volu
 /* A VM that has an owner may be using it: then false, and @r says so. */
 bool store_volume_is_free(struct store *s, const struct store_volume *v, struct store_result *r);
 /* Are all disks of @vm led by @node? Else MOVE is refused: it comes in one entry with their takeovers. */
-bool store_disks_are_led(struct store *s, const char *vm, uint32_t node);
+bool store_disks_are_led(struct store *s, const char *vm, uint32_t node, bool needs_claims);
 /* The name of a disk of @vm that is not filled yet. False: there is none. */
 bool store_disk_is_filling(struct store *s, const char *vm, char ret[NAME_BYTES_MAX]);
 /* Does anything refer to the file? */

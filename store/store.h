@@ -149,6 +149,7 @@ struct store_volume {
 	uint32_t fork, cold, vm_epoch;
 	bool deleting;
 	bool encrypted;
+	bool is_claim;             /* an attachment that its VM can do without (store/vms/attachments.h) */
 	char pool[NAME_BYTES_MAX]; /* where its replicas shall be; "": the default one */
 	uint64_t degraded;         /* wall time since when fewer replicas than wanted are in sync; 0: they all are */
 	size_t n_members;

@@ -126,7 +126,8 @@ void guest_disks_step(struct guests *g, struct guest *guest, const struct volume
 		d->delay = 0;
 	else if (d->delay == 0 || now < d->next_retry)
 		return;
-	d->has_moved = memcmp(set.wanted, d->set.wanted, sizeof set.wanted) != 0 && d->set.n_wanted > 0;
+	d->has_moved = memcmp(set.wanted, d->set.wanted, sizeof set.wanted) != 0 &&
+		       (d->set.n_wanted > 0 || set.n_attached > 0); /* it may have started without a claim */
 	d->plugged = carry_over(d, &set);
 	d->set = set;
 	d->is_busy = true;

@@ -59,7 +59,8 @@ static void add_disks(const struct guests *g, const struct store_vm *vm, const s
 			memcpy(ret->firmware_volume, disks[i].name, sizeof ret->firmware_volume);
 			continue;
 		}
-		guest_add_disk(&disks[i], volumes_size(volumes, &disks[i]), ret);
+		if (!volumes_leave_out(volumes, vm, &disks[i]))
+			guest_add_disk(&disks[i], volumes_size(volumes, &disks[i]), ret);
 	}
 	guest_describe_disks(g, vm, ret);
 }

@@ -396,7 +396,7 @@ bool volumes_serve(const struct volumes *v, const struct store_vm *vm)
 	const struct store_volume *disks = node_guest_disks(v->config.node, vm, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (!volumes_serve_one(v, &disks[i]))
+		if (!volumes_leave_out(v, vm, &disks[i]) && !volumes_serve_one(v, &disks[i]))
 			return false;
 	return true;
 }
@@ -409,7 +409,7 @@ bool volumes_stand_by(const struct volumes *v, const struct store_vm *vm)
 	for (size_t i = 0; i < n; i++) {
 		const struct local *l = volumes_local(v, disks[i].id);
 
-		if (!l || !l->has_status || !l->status.standby)
+		if (!volumes_leave_out(v, vm, &disks[i]) && (!l || !l->has_status || !l->status.standby))
 			return false;
 	}
 	return true;
@@ -428,7 +428,7 @@ bool volumes_seals_are_stored(const struct volumes *v, const struct store_vm *vm
 	const struct store_volume *disks = node_guest_disks(v->config.node, vm, &n);
 
 	for (size_t i = 0; i < n && store_level(v->config.store) >= COMMAND_SEAL_LEVEL; i++)
-		if (!volumes_seal_is_stored(v, &disks[i]))
+		if (!volumes_leave_out(v, vm, &disks[i]) && !volumes_seal_is_stored(v, &disks[i]))
 			return false;
 	return true;
 }

@@ -38,6 +38,9 @@ int volumes_open(const struct volumes_config *config, struct volumes **ret, stru
 /* Once per turn, after node_step(): what the store says is told, links with those who share a volume are kept. */
 void volumes_step(struct volumes *v);
 
+/* L31: is @row a claim that a QEMU of @vm is created without on this node? The next three ignore those. */
+bool volumes_leave_out(const struct volumes *v, const struct store_vm *vm, const struct store_volume *row);
+
 /* Would all disks of @vm be served to a QEMU that connects now? */
 bool volumes_serve(const struct volumes *v, const struct store_vm *vm);
 

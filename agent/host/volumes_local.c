@@ -78,3 +78,13 @@ bool volumes_await_target(const struct volumes *v, const struct store_volume *ro
 
 	return l && l->has_status && l->status.fetch.is_stalled;
 }
+
+/* A guest that is prepared or incoming gets the claims that the takeover will bring along. */
+bool volumes_leave_out(const struct volumes *v, const struct store_vm *vm, const struct store_volume *row)
+{
+	const struct store_replica *r = store_volume_on(row, v->config.self);
+
+	if (!row->is_claim)
+		return false;
+	return vm->owner == v->config.self ? row->primary != vm->owner : !r || !store_replica_is_good(r);
+}

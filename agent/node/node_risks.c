@@ -76,6 +76,8 @@ static struct vm_copies copies_of(const struct node *n, const struct store_vm *v
 			      .usable = NODE_SET_ALL};
 
 	for (size_t i = 0; i < count; i++) {
+		if (disks[i].is_claim)
+			continue;
 		c.in_sync &= node_confirmed_replicas(n, &disks[i]);
 		c.usable &= ~lacking_room(n, &disks[i], full);
 	}

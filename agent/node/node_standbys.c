@@ -18,7 +18,7 @@ bool node_stands_by(const struct node *n, node_id_t node, const struct store_vm 
 	for (size_t i = 0; i < count; i++) {
 		const struct store_replica *r = store_volume_on(&disks[i], node);
 
-		if (!r || r->leaving)
+		if (!disks[i].is_claim && (!r || r->leaving))
 			return false;
 	}
 	return row->spec.run || store_site_role(n->config.store, row->spec.name) == SITE_STANDBY;

@@ -214,6 +214,7 @@ static struct scheduler_disk view_of(const struct store_volume *v, const struct 
 				   .disputed = v->findings.damage.undecided > 0,
 				   .damaged = v->findings.damage.nodes,
 				   .pool = scheduler_pool_id(v->pool),
+				   .is_claim = v->is_claim,
 				   .filling = v->filling};
 
 	_Static_assert(SCHEDULER_REPLICAS_MAX == ENGINE_REPLICAS_MAX, "each has its place");
@@ -356,7 +357,8 @@ uint32_t node_takeovers(const struct node *n, const struct store_vm *row, node_i
 	uint32_t count = 0;
 
 	for (size_t i = range->first; i < range->first + range->n; i++)
-		count += add_takeover(n, i, to, confirmed, reason, entry);
+		if (!n->volumes[i].is_claim || scheduler_lead(&n->disk_views[i], to) != MEMBER_NEVER) /* L31 */
+			count += add_takeover(n, i, to, confirmed, reason, entry);
 	return count;
 }
 

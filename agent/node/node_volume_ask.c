@@ -459,6 +459,8 @@ void node_disks_apart(const struct node *n, const struct store_vm *row, char ret
 	for (size_t i = 0; i < count; i++) {
 		uint64_t places = places_of(&v[i]);
 
+		if (v[i].is_claim)
+			continue;
 		if (v[i].filling || v[i].replicas < 2 || !(places & ~own))
 			return; /* one is wanted, or left: that is said of the volume */
 		if (!apart && !(all & places & ~own))

@@ -92,7 +92,7 @@ bool scheduler_other_could_run(const struct scheduler_view *v, const struct sche
 			     !(vm->rules.excluded & node_bit(v->nodes[i].node));
 
 		for (size_t d = 0; d < vm->n_disks && could; d++)
-			could = is_in_sync(&vm->disks[d], v->nodes[i].node);
+			could = vm->disks[d].is_claim || is_in_sync(&vm->disks[d], v->nodes[i].node);
 		if (could)
 			return true;
 	}

@@ -30,7 +30,7 @@ static void place(struct scheduler_vm *vm, node_id_t to)
 	end_guest(vm, SCHEDULER_IN);
 	vm->owner = to;
 	vm->bound_for = 0;
-	vm->is_new = vm->ending = vm->is_immovable = vm->elsewhere = false;
+	vm->is_new = vm->ending = vm->is_immovable = vm->elsewhere = vm->may_release = false;
 }
 
 void scheduler_forget_cuts(struct scheduler_node *nodes, size_t n, node_set_t gone)

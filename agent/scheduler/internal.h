@@ -44,6 +44,8 @@ node_set_t layout_domain(const struct layout *l, node_id_t node, bool by_zone);
 enum scheduler_obstacle layout_obstacle(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm,
 					const struct scheduler_node *node);
 bool can_lead_disks(const struct scheduler_view *view, const struct scheduler_vm *vm, node_id_t node);
+/* Of @among, the nodes that can lead the most claims of @vm. */
+node_set_t nodes_with_most_claims(const struct scheduler_vm *vm, node_set_t among);
 
 void use_add(struct use *u, const struct scheduler_vm *vm);
 void use_remove(struct use *u, const struct scheduler_vm *vm);

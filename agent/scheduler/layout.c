@@ -62,12 +62,35 @@ node_set_t layout_domain(const struct layout *l, node_id_t node, bool by_zone)
 	return node_set_of(node) | (by_zone && l->nodes[node] ? l->nodes[node]->zone : 0);
 }
 
+/* L31. A node waits for each volume whose primary it is, so it cannot do without such a claim. */
 bool can_lead_disks(const struct scheduler_view *view, const struct scheduler_vm *vm, node_id_t node)
 {
-	for (size_t i = 0; i < vm->n_disks; i++)
-		if ((vm->disks[i].filling && !view->is_forecast) || scheduler_lead(&vm->disks[i], node) == MEMBER_NEVER)
+	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
+		if ((d->filling && !view->is_forecast) ||
+		    ((!d->is_claim || d->primary == node) && scheduler_lead(d, node) == MEMBER_NEVER))
 			return false;
 	return true;
+}
+
+node_set_t nodes_with_most_claims(const struct scheduler_vm *vm, node_set_t among)
+{
+	node_set_t best = 0;
+	size_t most = 0;
+
+	for (; among; among &= among - 1) {
+		node_id_t node = (node_id_t)__builtin_ctzll(among) + 1;
+		size_t n = 0;
+
+		for (size_t i = 0; i < vm->n_disks; i++)
+			n += vm->disks[i].is_claim && scheduler_lead(&vm->disks[i], node) != MEMBER_NEVER;
+		if (n > most)
+			best = 0;
+		if (n >= most) {
+			best |= node_set_of(node);
+			most = n;
+		}
+	}
+	return best;
 }
 
 enum scheduler_obstacle layout_obstacle(const struct layout *l, const struct choice *c, const struct scheduler_vm *vm,

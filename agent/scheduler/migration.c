@@ -20,12 +20,35 @@ static const struct scheduler_replica *find_replica(const struct scheduler_disk 
 	return NULL;
 }
 
-bool scheduler_has_disks(const struct scheduler_vm *vm, node_id_t node)
+static bool has_disks(const struct scheduler_vm *vm, node_id_t node, bool needs_claims)
 {
-	for (size_t i = 0; i < vm->n_disks; i++)
-		if (vm->disks[i].filling || scheduler_lead(&vm->disks[i], node) != MEMBER_TAKEOVER)
+	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
+		if (d->filling || ((needs_claims || !d->is_claim) && scheduler_lead(d, node) != MEMBER_TAKEOVER))
 			return false;
 	return true;
+}
+
+bool scheduler_has_disks(const struct scheduler_vm *vm, node_id_t node)
+{
+	return has_disks(vm, node, true);
+}
+
+/* A drain copies the claims first: they would have to follow a restarted guest too. One that the guest lacks may never
+ * arrive. */
+static const char *replica_refusal(const struct scheduler_view *v, const struct scheduler_migration *m, node_id_t to)
+{
+	const struct scheduler_vm *vm = &v->vms[m->vm];
+	const struct scheduler_node *source = find_node(v, vm->owner);
+
+	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++) {
+		const struct scheduler_node *primary = d->is_claim ? find_node(v, d->primary) : NULL;
+
+		if (d->is_claim && d->primary != vm->owner && !(primary && primary->is_up))
+			return "cannot get a claim that is unavailable (see kedge volume ls)";
+	}
+	if (m->needs_replicas && !has_disks(vm, to, m->has_begun || !source || !source->is_draining))
+		return "has no in-sync replica of its disks";
+	return NULL;
 }
 
 /* The memory that would be left on @node with @vm; negative: it does not fit. */
@@ -130,9 +153,9 @@ const char *scheduler_migration_refusal(const struct scheduler_view *v, const st
 		return "lacks one of its networks (see kedge status)";
 	if (room_left(v, vm, target) < 0)
 		return "has too little free memory or too few vCPUs";
-	if (m->needs_replicas && !scheduler_has_disks(vm, to))
-		return "has no in-sync replica of its disks";
-	refusal = source && !m->has_begun ? start_refusal(v, source, target, m) : NULL;
+	refusal = replica_refusal(v, m, to);
+	if (!refusal && source && !m->has_begun)
+		refusal = start_refusal(v, source, target, m);
 	return refusal ? refusal : disk_refusal(vm, target);
 }
 

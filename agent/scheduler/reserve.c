@@ -35,7 +35,7 @@ static bool has_replica(const struct scheduler_disk *d, const struct scheduler_n
 static bool will_store(const struct scheduler_node *node, const struct scheduler_vm *vm)
 {
 	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
-		if (!has_replica(d, node) && !(!node->can_run && d->n_replicas < d->wanted) &&
+		if (!d->is_claim && !has_replica(d, node) && !(!node->can_run && d->n_replicas < d->wanted) &&
 		    !(node->has_slept && d->wanted > 1 && !vm->has_pinned_disks))
 			return false;
 	return true;

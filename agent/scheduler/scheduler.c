@@ -146,7 +146,7 @@ static node_set_t candidates(const struct layout *l, const struct choice *c, con
 			able |= node_set_of(l->view->nodes[i].node);
 	if (vm->out == SCHEDULER_LAPSED)
 		able &= ~node_set_of(vm->owner);
-	able = avoid_failures(l->view, vm, able);
+	able = nodes_with_most_claims(vm, avoid_failures(l->view, vm, able));
 	for_group = able ? able & rules_group_nodes(l, c, vm) : 0;
 	if (for_group)
 		able = for_group;
@@ -235,8 +235,11 @@ static bool decide(const struct layout *l, struct claims *claims, size_t i, stru
 	ret->to = best_node(l, vm, claims->barred[i]);
 	if (ret->to && !can_lead_disks(v, vm, ret->to)) /* a first start */
 		return false;
-	if (ret->to == 0 && claims_are_due(v, vm))
-		(void)claims_add(claims, l, vm);
+	if (ret->to == 0 && !(claims_are_due(v, vm) && claims_add(claims, l, vm)) && vm->may_release) { /* L32 */
+		text_fit(ret->reason, sizeof ret->reason,
+			 "its node is unreachable, and no other can run it; its claims are released");
+		return true;
+	}
 	/* Without an owner its disks can be led by who has them, and get in sync where it may run. */
 	return ret->to != 0 || (vm->out == SCHEDULER_STOPPED && vm->n_disks > 0) || is_given_up(v, vm);
 }
@@ -446,7 +449,7 @@ static bool explain_disks(const struct scheduler_view *v, const struct scheduler
 	for (size_t i = 0; i < vm->n_disks; i++) {
 		const char *why = why_no_disk(v, &vm->disks[i]);
 
-		if (!why)
+		if (!why || (vm->disks[i].is_claim && !is_up(v, vm->disks[i].primary)))
 			continue;
 		(void)snprintf(ret, REASON_BYTES_MAX, "disk '%s' %s", vm->disks[i].name, why);
 		return true;

@@ -111,6 +111,7 @@ struct scheduler_disk {
 	uint64_t beside;  /* nodes where other disks of its VM have a replica: 1 << (node - 1) each */
 	bool waited;      /* COLD_WAIT has passed for those that did not report */
 	bool filling;     /* from an image: nobody uses it yet */
+	bool is_claim;    /* its VM may start without it (L31) */
 	bool disputed;    /* it has undecided blocks (V42) */
 	uint64_t damaged; /* nodes whose replicas have unreadable blocks, as in @beside */
 	pool_id_t pool;
@@ -151,7 +152,7 @@ struct scheduler_vm {
 	node_set_t failed_on;    /* where it has failed repeatedly (L66) */
 	node_set_t cannot_start; /* where its rehearsal has failed */
 	node_set_t unverified;   /* where no rehearsal of its definition has passed */
-	/* It may be placed only where all of these can be led. */
+	/* It may be placed only where all of these can be led, except for claims. */
 	size_t n_disks;
 	const struct scheduler_disk *disks;
 	/* An export: it needs no hypervisor, and @node is the only one for it. */
@@ -162,6 +163,7 @@ struct scheduler_vm {
 	struct scheduler_rules rules;
 	node_id_t bound_for; /* the target of its MOVE in flight, or 0 */
 	bool is_immovable;   /* an expired lease permits no failover (L21) */
+	bool may_release;    /* SCHEDULER_LAPSED: other VMs may be waiting for its claims (L32) */
 	/* Since when its guest runs, and since when it needs a start. 0: it does not. */
 	usec_t running_since, waiting_since;
 	usec_t first_start_since; /* since when its first start is due; 0: it may not wait for a better node */

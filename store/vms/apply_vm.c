@@ -223,7 +223,7 @@ static bool can_go(struct store *s, const struct command_move *c, struct store_n
 
 	if (!store_node(s, c->to, to))
 		store_refuse(r, PROTO_E_NOT_FOUND, "node %u not found", c->to);
-	else if (!store_disks_are_led(s, c->vm, c->to) && !PLANTED(splitmove))
+	else if (!store_disks_are_led(s, c->vm, c->to, false) && !PLANTED(splitmove))
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s': %s is not the primary of its disks", c->vm, to->name);
 	else if (store_disk_is_filling(s, c->vm, disk))
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s': disk '%s' is not initialized yet", c->vm, disk);

@@ -6,6 +6,9 @@
 
 #include "store/store.h"
 
+/* A guest may depend on any other attachment as on its own disks, so only these owners' are claims. */
+#define CLAIM_OWNER_PREFIX "kubernetes-"
+
 enum { COMMAND_ATTACHMENT = 221 };
 
 struct command_attachment {
@@ -24,6 +27,9 @@ struct attachment {
 
 /* [loop] False unless an owner has attached @v. It may be detaching. */
 bool store_attachment(struct store *s, const struct store_volume *v, struct attachment *ret);
+
+/* [loop] Is @v attached as a claim (L31, L32), or detaching from that? It is then @is_claim in its row. */
+bool store_is_claim(struct store *s, const struct store_volume *v);
 
 /* [any] The serial number that the guest sees. Guests depend on this rule. */
 void attachment_serial(const char *volume, char ret[DISK_SERIAL_BYTES]);

@@ -84,6 +84,14 @@ bool store_attachment(struct store *s, const struct store_volume *v, struct atta
 	return (v->disk == VM_ATTACHED_DISK || v->disk == VM_DETACHING_DISK) && load_record(s, v->name, ret);
 }
 
+bool store_is_claim(struct store *s, const struct store_volume *v)
+{
+	struct attachment a;
+
+	return s->level >= FEATURE_CLAIMS && store_attachment(s, v, &a) &&
+	       strncmp(a.owner, CLAIM_OWNER_PREFIX, strlen(CLAIM_OWNER_PREFIX)) == 0;
+}
+
 /* The record outlasts the attachment, until the volume becomes the disk of a document. */
 void store_forget_attachment(struct store *s, const char *volume)
 {

@@ -84,7 +84,7 @@ static void switch_owner(struct store *s, const struct store_vm *vm, struct stor
 	struct store_node source, target;
 
 	if (!is_staying_up(vm) || !store_node(s, m->target, &target) ||
-	    !store_disks_are_led(s, vm->spec.name, m->target)) {
+	    !store_disks_are_led(s, vm->spec.name, m->target, true)) {
 		store_refuse(r, PROTO_E_CONFLICT, "VM '%s' is stopping, or its disks cannot follow it", vm->spec.name);
 		return;
 	}

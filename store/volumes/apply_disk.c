@@ -61,17 +61,21 @@ void store_apply_disk(struct store *s, const struct command_disk *c, struct stor
 	store_volume_put(s, &v);
 }
 
-bool store_disks_are_led(struct store *s, const char *vm, uint32_t node)
+bool store_disks_are_led(struct store *s, const char *vm, uint32_t node, bool needs_claims)
 {
 	sqlite3_stmt *st = sql_query(&s->q,
-				     "SELECT count(*) FROM volumes INDEXED BY volumes_vm WHERE tenant='default' AND "
+				     "SELECT name, disk FROM volumes INDEXED BY volumes_vm WHERE tenant='default' AND "
 				     "vm=? AND primary_node<>?",
 				     "su", vm, (uint64_t)node);
-	uint64_t others = 0;
+	struct store_volume v = {0};
+	bool are_led = true;
 
-	while (sql_row(&s->q, st))
-		others = sql_u64(st, 0);
-	return others == 0;
+	while (sql_row(&s->q, st)) {
+		sql_str(st, 0, v.name, sizeof v.name);
+		v.disk = (uint32_t)sql_u64(st, 1);
+		are_led &= !needs_claims && store_is_claim(s, &v);
+	}
+	return are_led;
 }
 
 void store_disks_release(struct store *s, const char *vm, uint64_t since)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reading volumes. */
 #include "store/internal.h"
+#include "store/vms/attachments.h"
 
 #include <string.h>
 
@@ -101,6 +102,13 @@ static void read_wanted(struct store *s, struct store_volume *v)
 		v->nodes[n++] = (uint32_t)sql_u64(st, 0);
 }
 
+static void read_details(struct store *s, struct store_volume *v)
+{
+	read_members(s, v);
+	read_wanted(s, v);
+	v->is_claim = store_is_claim(s, v);
+}
+
 static void read_volume(sqlite3_stmt *st, struct store_volume *ret)
 {
 	memset(ret, 0, sizeof *ret);
@@ -148,10 +156,8 @@ size_t store_volumes(struct store *s, struct store_volume *ret, size_t max)
 	while (sql_row(&s->q, st))
 		if (n < max)
 			read_volume(st, &ret[n++]);
-	for (size_t i = 0; i < n; i++) {
-		read_members(s, &ret[i]);
-		read_wanted(s, &ret[i]);
-	}
+	for (size_t i = 0; i < n; i++)
+		read_details(s, &ret[i]);
 	return n;
 }
 
@@ -163,10 +169,8 @@ static bool read_one(struct store *s, sqlite3_stmt *st, struct store_volume *ret
 		read_volume(st, ret);
 		found = true;
 	}
-	if (found) {
-		read_members(s, ret);
-		read_wanted(s, ret);
-	}
+	if (found)
+		read_details(s, ret);
 	return found;
 }
 

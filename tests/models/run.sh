@@ -50,6 +50,7 @@ build site_model
 build site_delta_model
 build migration_model
 build prepared_model
+build claim_model
 build move_model
 build timing_model
 build quiet_model
@@ -109,6 +110,10 @@ done
 run 0 prepared_model
 for switch in early anygen reuse unsaved outdated recall unverified hasty once namesake; do
 	run 1 prepared_model $switch
+done
+run 0 claim_model
+for switch in unfenced keepgen thawfree anyreplica unsynced anyprimary; do
+	run 1 claim_model $switch
 done
 run 0 move_model
 for switch in nonote latenote earlynote rowfirst search anycopy ungated anyorder noleap; do

@@ -142,6 +142,7 @@ def simulations(preset, seeds, volume_seeds, suffix="", offset=0, **options):
              ("departure-simulation", 7000000, max(seeds // 8, 2)),
              ("outage-simulation", 8000000, max(seeds // 16, 2)),
              ("sick-simulation", 9000000, max(seeds // 32, 2)),
+             ("claim-simulation", 10000000, max(seeds // 64, 2)),
              ("voters-simulation", 1, max(seeds // 6, 1)),
              ("volume-simulation", 1, volume_seeds)]
     if seeds >= 32:

@@ -2,6 +2,8 @@
  * Disks of the simulated VMs: who uses them, what must hold of them, and what makes them fail. */
 #include "tests/sim/disks.h"
 
+#include "store/vms/attachments.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -107,6 +109,7 @@ void sim_disks_end(struct world *w)
 void sim_disks_found(struct world *w, unsigned vm, struct buf *bodies)
 {
 	struct command_volume_create c = {.size = size_of(w), .replicas = replicas_of(w, vm)};
+	struct command_attachment claim = {.owner = CLAIM_OWNER_PREFIX "sim"};
 	struct command_disk d = {0};
 
 	if (!w->disks)
@@ -118,7 +121,12 @@ void sim_disks_found(struct world *w, unsigned vm, struct buf *bodies)
 	memcpy(d.volume, c.name, sizeof d.volume);
 	(void)snprintf(d.vm, sizeof d.vm, "vm%u", vm);
 	message_encode(&command_volume_create_type, &c, bodies);
-	message_encode(&command_disk_type, &d, bodies);
+	memcpy(claim.volume, d.volume, sizeof claim.volume);
+	memcpy(claim.vm, d.vm, sizeof claim.vm);
+	if (w->claims && replicas_of(w, vm) == SIM_NODES) /* no replica can be added here */
+		message_encode(&command_attachment_type, &claim, bodies);
+	else
+		message_encode(&command_disk_type, &d, bodies);
 }
 
 struct sim_volume *sim_volume_named(struct world *w, const char *id)
@@ -133,13 +141,15 @@ struct sim_volume *sim_volume_named(struct world *w, const char *id)
 bool sim_disks_serve(struct world *w, const struct host *h, const struct store_vm *vm)
 {
 	size_t n;
-	const struct store_volume *rows = w->disks ? node_disks(h->node, vm, &n) : NULL;
+	const struct store_volume *rows = w->disks ? node_guest_disks(h->node, vm, &n) : NULL;
 
 	if (!rows)
 		return true;
 	for (size_t i = 0; i < n; i++) {
 		const struct sim_local *l = &sim_volume_named(w, rows[i].id)->locals[h->id];
 
+		if (rows[i].is_claim && rows[i].primary != h->id)
+			continue;
 		if (!w->engines[h->id].linked || !l->has_status || !l->status_serves ||
 		    (l->status_epoch < rows[i].vm_epoch && !PLANTED(stale_vm_epoch)))
 			return false;
@@ -288,7 +298,11 @@ static void check_row(struct world *w, const struct host *h, const struct store_
 
 	if (!r || !r->in_sync)
 		sim_violate(w, "P3", "%s is led by %u, which is not in sync", row->name, row->primary);
-	if (store_vm(h->store, row->vm, &vm) && vm.owner && vm.owner != row->primary)
+	if (!store_vm(h->store, row->vm, &vm) || !vm.owner || vm.owner == row->primary)
+		return;
+	if (row->is_claim)
+		sim_log(w, "%s is on %u without its claim", row->vm, vm.owner);
+	else
 		sim_violate(w, "P3", "%s is on %u (gen %llu), its disk is led by %u", row->vm, vm.owner,
 			    (unsigned long long)vm.gen, row->primary);
 }
@@ -397,7 +411,7 @@ static void reconnect(struct world *w, unsigned node)
 
 static void fault_event(struct world *w, struct event *e)
 {
-	static void (*const kinds[])(struct world * w, unsigned node) = {
+	static void (*const kinds[])(struct world *w, unsigned node) = {
 		sim_engine_crash, engine_stop, bulk_cut, bulk_cut, link_break, slow_disk, stall, reconnect,
 	};
 

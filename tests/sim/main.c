@@ -188,6 +188,8 @@ static void begin(struct world *w, uint64_t seed, bool verbose)
 	w->verbose = verbose;
 	if (seed / 1000000 == SIM_OUTAGE_SEEDS / 1000000)
 		choose_outages(w, seed);
+	else if (seed / 1000000 == SIM_CLAIM_SEEDS / 1000000)
+		w->claims = w->migrates = w->disks = true;
 	else
 		choose_kind(w, seed);
 	sim_sick_reset();

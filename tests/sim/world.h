@@ -15,14 +15,15 @@
 #define SIM_VMS 4
 #define SIM_OPS 4096
 
-#define SIM_WITNESS_SEEDS   2000000 /* from here on, node 3 is a witness and the timing profile changes */
-#define SIM_SLOW_SYNC_SEEDS 3000000 /* from here on, slow_syncs.c */
-#define SIM_SERVICE_SEEDS   4000000 /* and from here on, services.c instead */
-#define SIM_PREPARING_SEEDS 5000000 /* and from here on, starts queue and failovers are prepared */
-#define SIM_BROKEN_SEEDS    6000000 /* and from here on, QEMU is broken on some nodes (broken.c) */
-#define SIM_DEPARTURE_SEEDS 7000000 /* and from here on, none of these, but departures.c */
-#define SIM_OUTAGE_SEEDS    8000000 /* and from here on, outages.c */
-#define SIM_SICK_SEEDS      9000000 /* and from here on, one node has a bad port (sick.c) */
+#define SIM_WITNESS_SEEDS   2000000  /* from here on, node 3 is a witness and the timing profile changes */
+#define SIM_SLOW_SYNC_SEEDS 3000000  /* from here on, slow_syncs.c */
+#define SIM_SERVICE_SEEDS   4000000  /* and from here on, services.c instead */
+#define SIM_PREPARING_SEEDS 5000000  /* and from here on, starts queue and failovers are prepared */
+#define SIM_BROKEN_SEEDS    6000000  /* and from here on, QEMU is broken on some nodes (broken.c) */
+#define SIM_DEPARTURE_SEEDS 7000000  /* and from here on, none of these, but departures.c */
+#define SIM_OUTAGE_SEEDS    8000000  /* and from here on, outages.c */
+#define SIM_SICK_SEEDS      9000000  /* and from here on, one node has a bad port (sick.c) */
+#define SIM_CLAIM_SEEDS     10000000 /* and from here on, half of the volumes are claims */
 
 struct world;
 struct event;
@@ -202,6 +203,7 @@ struct world {
 	struct story story;
 	bool disks;                 /* the VMs have them */
 	bool unsound;               /* and the nodes' engines cannot be relied on, now this one's, now that one's */
+	bool claims;                /* or some have claims instead */
 	bool grows;                 /* they begin small, and get larger */
 	bool flaps;                 /* and their replicas part and meet again all the time */
 	uint64_t disks_seen;        /* index up to which their rows were looked at */

@@ -284,6 +284,15 @@ void view_vm_live(struct api *api, const char *name, struct buf *ret)
 	attachments_add_live(api, vm, ret);
 }
 
+static void pack_reason(struct pack *p, const struct store_vm *vm, const char *waits)
+{
+	pack_kv_str(p, "reason", waits[0] ? waits : vm->deleting ? "being deleted" : vm->reason);
+	if (vm->spec.run && !vm->owner)
+		pack_kv_str(p, "reason_code", "unplaced");
+	pack_kv_bool(p, "program_ended",
+		     !waits[0] && !vm->deleting && strncmp(vm->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0);
+}
+
 static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, bool is_detailed)
 {
 	char answers[REASON_BYTES_MAX], since[32];
@@ -301,10 +310,7 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_str(p, "node", node_name(api, vm->owner, &room));
 	if (is_detailed)
 		attachments_pack(api, vm, p);
-	pack_kv_str(p, "reason", live.waits[0] ? live.waits : vm->deleting ? "being deleted" : vm->reason);
-	pack_kv_bool(p, "program_ended",
-		     !live.waits[0] && !vm->deleting &&
-			     strncmp(vm->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0);
+	pack_reason(p, vm, live.waits);
 	pack_kv_bool(p, "settled", live.is_settled);
 	pack_kv_bool(p, "deleting", vm->deleting);
 	if (store_is_isolated(api->store, vm->spec.name))

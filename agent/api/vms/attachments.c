@@ -202,7 +202,7 @@ static bool is_usable(struct api *api, const struct store_volume *v, const struc
 	return peer.lease && store_replica_is_good(r) && !(node_replica_status(api->node, v, r->node, &s) && s.broken);
 }
 
-/* A VM starts only with all of its volumes, and its node stops it if it is the primary of one that it has lost. */
+/* A VM may need the volume to start, and its node stops it if it is the primary of one that it has lost. */
 static int check_available(struct api *api, const struct store_vm *vm, const struct store_volume *v, struct err *e)
 {
 	for (size_t i = 0; i < v->n_members; i++)

@@ -171,7 +171,7 @@ static bool may_find_target(struct api *api, const struct store_vm *vm)
 		may = nodes[i].node != vm->owner && s.silent < api->timing->takeover &&
 		      (!s.heard || (!s.info.draining && s.info.memory_bytes));
 		for (size_t k = 0; k < n_disks && may; k++)
-			may = store_volume_on(&disks[k], nodes[i].node) != NULL;
+			may = disks[k].is_claim || store_volume_on(&disks[k], nodes[i].node);
 		if (may)
 			return true;
 	}

@@ -12,6 +12,7 @@ kedge_test(unit_store_seal SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_seal.c $
 kedge_test(unit_store_findings SOURCES ${CMAKE_CURRENT_LIST_DIR}/test_store_findings.c ${store_help} LINK kedge_store)
 kedge_test(unit_scheduler SOURCES unit/node/test_scheduler.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_disks SOURCES unit/node/test_scheduler_disks.c LINK kedge_scheduler)
+kedge_test(unit_scheduler_claims SOURCES unit/node/test_scheduler_claims.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_settle SOURCES unit/node/test_scheduler_settle.c LINK kedge_scheduler)
 kedge_test(unit_scheduler_primary SOURCES unit/node/test_scheduler_primary.c LINK kedge_scheduler)
 kedge_test(unit_guard SOURCES unit/host/test_guard.c LINK kedge_guard_core)
