@@ -8,6 +8,7 @@
 #   test      clang, pmccabe, python3 and the foreign tools that the tests set against ours
 #   package   what deploy/package.sh and deploy/repository.sh need
 #   machines  what makes a Debian and boots it in a container, to install the package there
+#   release   what deploy/release/release.sh needs besides Go; only if it is named
 #   lint      what the longer tests look at package and Ansible's role with
 #   terraform Go and the libraries of the Terraform provider; test includes it
 #   kubernetes  Go and the libraries of the Kubernetes driver; test includes it
@@ -76,6 +77,7 @@ for set in "${sets[@]}"; do
 	test) want+=("${test_packages[@]}" "${terraform_packages[@]}" "${kubernetes_packages[@]}" "${vcsim_packages[@]}") ;;
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
+	release) want+=("${package_packages[@]}" "${machines_packages[@]}" git cmark-gfm esbuild python3 python3-yaml zip) ;;
 	lint) want+=("${lint_packages[@]}") ;;
 	terraform) want+=("${terraform_packages[@]}") ;;
 	kubernetes) want+=("${kubernetes_packages[@]}") ;;
@@ -83,7 +85,7 @@ for set in "${sets[@]}"; do
 	keycloak) want+=(maven default-jre-headless) ;;
 	vcsim) want+=("${vcsim_packages[@]}") ;;
 	*)
-		echo "install-deps: unknown set '$set' (one of: build run test-basic test package machines lint terraform kubernetes guestfs keycloak vcsim)" >&2
+		echo "install-deps: unknown set '$set' (one of: build run test-basic test package machines release lint terraform kubernetes guestfs keycloak vcsim)" >&2
 		exit 2
 		;;
 	esac

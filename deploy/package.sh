@@ -3,20 +3,21 @@
 # Builds the Debian package for the release that it runs on, and prints the path of the package.
 # The packages kedge-client and kedge-witness are written to the same directory. On arm64, there are no others.
 #
-# usage: deploy/package.sh [--out DIR] [--next] [--werror] [--build-dir BUILD | --built BUILD]
+# usage: deploy/package.sh [--out DIR] [--version VERSION] [--next] [--werror] [--build-dir BUILD | --built BUILD]
 #
-#   --out DIR          where the packages go; build/packages by default
+#   --out DIR          where the packages go; build/packages by default, which keeps only the latest build
+#   --version VERSION  by default that of deploy/release/version.sh --debian, which differs for each commit
 #   --next             also package the same sources under the next version number, for upgrade tests
 #   --werror           fail on compiler warnings
 #   --build-dir BUILD  compile in BUILD and keep it, so that the next run compiles only what has changed
 #   --built BUILD      package the programs in BUILD instead of compiling them
 #
-# The version comes from CMakeLists.txt. As root, it installs the build dependencies that are missing.
+# As root, it installs the build dependencies that are missing. deploy/package-chroot.sh builds for other releases.
 set -euo pipefail
 
 source_dir=$(cd "$(dirname "$0")/.." && pwd)
-out=$source_dir/build/packages following='' build_dir='' werror=OFF
-arch=${DEB_HOST_ARCH:-$(dpkg --print-architecture)} # set by package-arm64.sh
+out='' version='' following='' build_dir='' werror=OFF
+arch=${DEB_HOST_ARCH:-$(dpkg --print-architecture)} # set by package-chroot.sh
 die() {
 	echo "package: $*" >&2
 	exit 1
@@ -26,6 +27,10 @@ while [ $# -gt 0 ]; do
 	case "$1" in
 	--out)
 		out=${2:?--out needs a directory}
+		shift
+		;;
+	--version)
+		version=${2:?--version needs a version}
 		shift
 		;;
 	--next) following=1 ;;
@@ -40,7 +45,7 @@ while [ $# -gt 0 ]; do
 		shift
 		;;
 	-h | --help)
-		sed -n '3,14s/^# \{0,1\}//p' "$0"
+		sed -n '3,15s/^# \{0,1\}//p' "$0"
 		exit 0
 		;;
 	*)
@@ -54,8 +59,13 @@ if ! (cd "$source_dir" && dpkg-checkbuilddeps -a "$arch") 2>/dev/null; then
 	"$source_dir/deploy/install-deps.sh" build package >&2 ||
 		die "build dependencies are missing; run as root: deploy/install-deps.sh build package"
 fi
-version=$(sed -n 's/^project(kedge VERSION \([0-9.]*\) .*/\1/p' "$source_dir/CMakeLists.txt")
-[ -n "$version" ] || die "CMakeLists.txt specifies no version"
+version=${version:-$("$source_dir/deploy/release/version.sh" --debian)}
+# shellcheck source=deploy/release/publisher.sh
+. "$source_dir/deploy/release/publisher.sh"
+if [ -z "$out" ]; then
+	out=$source_dir/build/packages
+	rm -f "$out"/kedge{,-client,-witness}_*_"$arch".{deb,buildinfo}
+fi
 mkdir -p "$out"
 out=$(cd "$out" && pwd)
 
@@ -76,7 +86,9 @@ cd "$source_dir"
 files | while IFS= read -r -d '' path; do [ ! -e "$path" ] || printf '%s\0' "$path"; done |
 	tar -c --null -T - | tar -x -C "$work/kedge"
 cd "$work/kedge"
-date=$(git -C "$source_dir" log -1 --format=%aD 2>/dev/null || date -R)
+date=$(git -C "$source_dir" log -1 --format=%aD 2>/dev/null || date -R -d "@${SOURCE_DATE_EPOCH:-$EPOCHSECONDS}")
+awk -v maintainer="$(package_maintainer)" '/^Maintainer:/ { $0 = "Maintainer: " maintainer } 1' "$source_dir/debian/control" \
+	>debian/control
 
 package() { # VERSION: one that is built here already gives its objects to the next
 	cat >debian/changelog <<-CHANGELOG
@@ -84,19 +96,20 @@ package() { # VERSION: one that is built here already gives its objects to the n
 
 		  * Kedge $1.
 
-		 -- Kedge developers <kedge@example.org>  $date
+		 -- $(package_maintainer)  $date
 	CHANGELOG
 	if ! DEB_BUILD_OPTIONS="noautodbgsym ${DEB_BUILD_OPTIONS:-}" dpkg-buildpackage -a "$arch" -b -nc -us -uc >"$out/build.log" 2>&1; then
 		tail -n 40 "$out/build.log" >&2
 		die "the build failed (full log: $out/build.log)"
 	fi
-	mv "$work"/*.deb "$out/"
+	mv "$work"/*.{deb,buildinfo} "$out/"
 	[ "$arch" = amd64 ] && echo "$out/kedge_$1_$arch.deb" || echo "$out/kedge-witness_$1_$arch.deb"
 }
 [ ! -t 2 ] || echo "package: building, which takes several minutes (log: $out/build.log)" >&2
 package "$version"
 if [ -n "$following" ]; then
-	next=${version%.*}.$((${version##*.} + 1))
+	release=${version%%-*}
+	next=${release%.*}.$((${release##*.} + 1))${version#"$release"}
 	rm -r debian/debhelper-build-stamp debian/.debhelper
 	package "$next"
 fi

@@ -2,27 +2,37 @@
 # SPDX-License-Identifier: Apache-2.0
 # Builds one version of the host image: OUT/kedge-installer_VERSION.img, and a signed update in OUT/updates.
 #
-# usage: deploy/os/build.sh --package DEB --key KEY --url URL [OPTION...]
+# usage: deploy/os/build.sh --key KEY --url URL [OPTION...]
 #
-#   --package DEB      the kedge package for Debian 13
-#   --key KEY          the GnuPG key that signs the update, and that the image trusts
-#   --url URL          where nodes will find OUT/updates
-#   --revision N       the version is the package's, a hyphen and N; by default the date and time
+#   --package DEB      the kedge package for Debian 13; by default it is built from this checkout
+#   --key KEY          a GnuPG key that signs the update, and that the image trusts; can be repeated
+#   --trust KEY        a further key that the image trusts, such as a successor; can be repeated
+#   --revision N       the version is Kedge's release, a hyphen and N; by default the date and time
 #   --out OUT          build/os by default
+#   --cache DIR        keep Debian's packages there; later builds reuse them, without new security fixes
+#   --no-installer     build only the update
+#   --if-changed       build nothing if the newest version in OUT has the same packages, keys and options
+#   --keep N           delete all but the newest N versions from OUT
+#
+# These options are stored in OUT/options, and apply to later builds until they are given again. '' clears one.
+#
+#   --url URL          where nodes will find OUT/updates
+#   --kernel backports the kernel and firmware of Debian's backports, for new hardware; by default 'stable'
 #   --include LIST     further Debian packages, separated by commas
 #   --drivers LIST     further kernel modules that the boot disk needs, separated by commas
 #   --files DIR        further files, copied over the root
 #   --cmdline WORDS    further kernel parameters, such as console=ttyS0,115200
-#   --cache DIR        keep Debian's packages there; later builds reuse them, without new security fixes
-#   --no-installer     build only the update
 #
 # Needs root, `deploy/install-deps.sh machines package`, and the Debian mirrors of this machine.
 set -euo pipefail
 umask 022
 
 here=$(cd "$(dirname "$0")" && pwd)
-package='' key='' url='' include='' drivers='' files='' cmdline='' cache='' installer=1
+readonly STORED=(url kernel include drivers files cmdline)
+url='' kernel='' include='' drivers='' files='' cmdline=''
+package='' keys=() trusted=() cache='' keep='' installer=1 if_changed=''
 revision=$(date -u +%Y%m%d%H%M) out=$here/../../build/os
+declare -A given=()
 SLOT_BYTES=$((2 << 30)) # as in kedge_os/disks.py
 
 die() {
@@ -31,6 +41,9 @@ die() {
 }
 say() { printf 'os: [%2d:%02d] %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "$*" >&2; }
 uuid() { sed -E 's/(.{8})(.{4})(.{4})(.{4})/\1-\2-\3-\4-/' <<<"$1"; }
+
+# shellcheck source=deploy/os/publish.sh
+. "$here/publish.sh"
 
 # inside TREE COMMAND...: runs Debian 13's own tools, in $work. The mounts end with the command.
 inside() {
@@ -60,13 +73,22 @@ install_debian() {
 		sort -u >"$work/sources.list"
 	grep -q trixie-security "$work/sources.list" ||
 		die "APT has no mirror of Debian's security updates: add one, and run apt-get update"
+	: >"$work/pins"
+	if [ "$kernel" = backports ]; then
+		sed -i -E 's/^(.* trixie)( .*)/&\n\1-backports\2/' "$work/sources.list"
+		printf '%s\n' 'Package: src:linux src:linux-signed-amd64 src:linux-base src:firmware-nonfree' \
+			'Pin: release n=trixie-backports' 'Pin-Priority: 500' >"$work/pins"
+	fi
 	rm -rf --one-file-system "$tree"
 	# shellcheck disable=SC2016
-	INITRD=No ACCOUNTS=$here/accounts.conf unshare --mount --pid --fork --kill-child --mount-proc \
+	INITRD=No ACCOUNTS=$here/accounts.conf PINS=$work/pins unshare --mount --pid --fork --kill-child --mount-proc \
 		mmdebstrap --mode=root --variant=essential --skip=cleanup/apt/lists --dpkgopt=force-unsafe-io \
 		--dpkgopt='path-exclude=/usr/share/'{man,doc,info,locale}'/*' \
 		--dpkgopt='path-include=/usr/share/doc/'{'*/copyright','kedge/*'} \
 		--dpkgopt='path-exclude=/usr/lib/modules/*/kernel/'{sound,drivers/{gpu,media,iio,comedi,net/wireless}}'/*' \
+		--dpkgopt='path-include=/usr/lib/modules/*/kernel/drivers/'{gpu/drm/{drm*,display/*,i915/*,ttm/*},gpu/buddy*} \
+		--dpkgopt='path-include=/usr/lib/modules/*/kernel/drivers/media/'{cec/core/*,rc/rc-core*} \
+		--setup-hook='cp "$PINS" "$1/etc/apt/preferences.d/kernel"' --customize-hook='rm "$1/etc/apt/preferences.d/kernel"' \
 		--essential-hook='systemd-sysusers --root="$1" - <"$ACCOUNTS"' \
 		--include="$(grep -v '^#' "$here/packages" | xargs) $include" trixie "$tree" - <"$work/sources.list" >&2
 }
@@ -84,7 +106,7 @@ download_container_kernel() {
 # It has every driver of local disks, but none that would load a NIC's. The installer refuses disks that need others.
 build_initrd() {
 	cp -r "$here/initrd" "$work/"
-	inside "$tree" dracut -q --force --no-hostonly --early-microcode --nostrip --compress 'zstd -3' --kver "$kernel" \
+	inside "$tree" dracut -q --force --no-hostonly --early-microcode --nostrip --compress 'zstd -3' --kver "$linux" \
 		--modules 'base systemd systemd-initrd systemd-udevd systemd-journald systemd-veritysetup dracut-systemd dm
 			udev-rules rootfs-block fs-lib kernel-modules' \
 		--drivers 'dm-verity erofs xfs overlay efivarfs crc32c_generic =drivers/ata =drivers/scsi =drivers/message
@@ -104,6 +126,12 @@ check_accounts() {
 	[ -z "$loose" ] || die "the accounts $loose have no fixed ID: add them to $here/accounts.conf"
 }
 
+# Of the GPU drivers, the image has only i915, so that the usual small machine lights a monitor that is attached later.
+check_display_driver() {
+	# shellcheck disable=SC2016
+	inside "$tree" sh -ec 'for module in $(modinfo -k "$0" -F depends i915 | tr , " ") i915; do modinfo -k "$0" -n "$module"; done' "$linux"
+}
+
 # The root shares its files with the tree through hard links, so outside /etc they are replaced, never edited.
 configure_root() {
 	mkdir -p "$root"/{efi,var,dev,proc,sys,run,tmp,root,home,mnt,media,srv}
@@ -119,11 +147,12 @@ configure_root() {
 		find "$tree/var" -mindepth 2 -regex '.*/\(dpkg\|apt\|systemd\|journal\|machines\|portables\|dbus\|private\)' -prune -o \
 			-type d -printf 'd /var/%P %#m %U %G\n'
 	} >"$root/usr/lib/tmpfiles.d/zz-kedge-os.conf"
-	sed -i -e "\$a IMAGE_ID=kedge\nIMAGE_VERSION=$version" "$root/usr/lib/os-release"
+	sed -i -e "\$a IMAGE_ID=kedge\nIMAGE_VERSION=$version\nIMAGE_BUILT=$EPOCHSECONDS" "$root/usr/lib/os-release"
+	touch "$root/usr/lib/clock-epoch" # the earliest time that systemd accepts from a machine's clock
 	rm -f "$root"/etc/{ssh/ssh_host_*,resolv.conf,motd} "$root"/usr/lib/systemd/import-pubring.* \
 		"$root"/usr/bin/apt{,-*} "$root"/boot/initrd*
 	rm -r "$root/etc/apt"
-	gpg --export "$key" >"$root/usr/lib/systemd/import-pubring.gpg"
+	gpg --export "${keys[@]}" "${trusted[@]}" >"$root/usr/lib/systemd/import-pubring.gpg"
 	echo "$url" >"$root/etc/kedge-os/update-url"
 	cp "$here/accounts.conf" "$root/usr/lib/sysusers.d/00-kedge-os.conf"
 	touch "$root/usr" # so that systemd-sysusers completes a host's own copy of /etc/passwd
@@ -140,7 +169,7 @@ configure_root() {
 }
 
 build_uki() { # FILE PARAMETERS
-	inside "$tree" ukify build --linux "/boot/vmlinuz-$kernel" --uname "$kernel" --initrd /var/cache/initrd \
+	inside "$tree" ukify build --linux "/boot/vmlinuz-$linux" --uname "$linux" --initrd /var/cache/initrd \
 		--os-release @root/usr/lib/os-release --output "$1" --cmdline "roothash=$hash root=/dev/mapper/root \
 rootfstype=erofs ro quiet panic=10 rd.shell=0 rd.emergency=reboot rd.timeout=300 rd.systemd.wants=kedge-os-data.service \
 systemd.crash_action=reboot systemd.gpt_auto=no systemd.ssh_auto=no net.naming_scheme=v257 intel_iommu=on iommu=pt $2"
@@ -175,61 +204,94 @@ systemd.unit=kedge-os-install.service module_blacklist=md_mod $cmdline"
 	mv "$work/installer.img" "$out/kedge-installer_$version.img"
 }
 
-# systemd finds a root and its hash tree by the two halves of the root hash, which become the partitions' UUIDs.
-publish() {
-	mkdir "$work/updates"
-	mv "$work/root.img" "$work/updates/kedge_${version}_$(uuid "${hash:0:32}").root"
-	mv "$work/verity.img" "$work/updates/kedge_${version}_$(uuid "${hash:32}").verity"
-	mv "$work/kedge.efi" "$work/updates/kedge_$version.efi"
-	chmod 644 "$work"/updates/*
-	(cd "$work/updates" && sha256sum kedge_*) >>"$work/SHA256SUMS"
-	gpg --local-user "$key" --output "$work/SHA256SUMS.gpg" --detach-sign "$work/SHA256SUMS"
-	mv "$work"/updates/* "$work"/SHA256SUMS{,.gpg} "$out/updates/"
+load_options() {
+	local name
+	[ -z "$files" ] || files=$(realpath -m "$files")
+	for name in "${STORED[@]}"; do
+		[[ -z ${given[$name]:-} && -e $out/options ]] || continue
+		printf -v "$name" %s "$(sed -n "s/^$name=//p" "$out/options")"
+		[ -z "${!name}" ] || say "using --$name '${!name}' from $out/options"
+	done
+}
+
+check_options() {
+	local key
+	[[ ${#keys[@]} -gt 0 && $url =~ ^https?:// ]] || die "specify a key and an HTTP(S) URL (see --help)"
+	[[ $kernel =~ ^(|stable|backports)$ ]] || die "unknown kernel '$kernel': use stable or backports"
+	[[ $keep =~ ^(|[1-9][0-9]*)$ ]] || die "--keep needs a number of versions, not '$keep'"
+	[[ -z $files || -d $files ]] || die "the directory $files is missing: restore it, or pass --files ''"
+	[[ -z $if_changed || -z $cache ]] || die "--if-changed needs Debian's latest packages: leave out --cache"
+	[ "$(id -u)" -eq 0 ] || die "must run as root: it creates a chroot"
+	for key in "${keys[@]}"; do
+		gpg --list-secret-keys "$key" >/dev/null || die "GnuPG has no secret key '$key': create it, or set GNUPGHOME"
+	done
+	for key in "${keys[@]}" "${trusted[@]}"; do
+		gpg --list-keys "$key" >/dev/null || die "GnuPG has no key '$key': import it, or set GNUPGHOME"
+		if gpg --list-keys --with-colons "$key" | awk -F: '$1 ~ /^[ps]ub$/ && $12 ~ /s/ && $7 { n++ } END { exit !n }'; then
+			say "warning: key '$key' expires, and nodes keep their copy of it: run gpg --quick-set-expire FINGERPRINT never"
+		fi
+	done
+}
+
+# Sets the image's version from the package, which it builds if none was given.
+prepare_package() {
+	local release
+	if [ -z "$package" ]; then
+		say "build the package for Debian 13"
+		package=$("$here/../package-chroot.sh" --debian trixie | grep '/kedge_[^/]*$')
+	fi
+	[ -f "$package" ] || die "the package $package is missing: leave out --package to build it"
+	# Debian 13 has renamed the libraries whose time_t grew.
+	[[ $(dpkg-deb -f "$package" Depends) = *libuv1t64* ]] ||
+		die "$package is not the package kedge for Debian 13: leave out --package to build it"
+	release=$(dpkg-deb -f "$package" Version)
+	version=${release%%-*}-$revision
+	[[ $version =~ ^[0-9][0-9a-z.-]{0,28}$ ]] || die "invalid version '$version': use up to 29 letters, digits, dots and hyphens"
+	[ ! -e "$out/updates/kedge_$version.efi" ] || die "version $version exists in $out/updates: use another --revision"
 }
 
 while [ $# -gt 0 ]; do
 	case "$1" in
-	--package | --key | --url | --revision | --out | --include | --drivers | --files | --cmdline | --cache)
+	--package | --url | --revision | --out | --kernel | --include | --drivers | --files | --cmdline | --cache | --keep)
 		[ $# -gt 1 ] || die "$1 needs a value (see --help)"
 		printf -v "${1#--}" %s "$2"
+		given[${1#--}]=1
+		shift
+		;;
+	--key | --trust)
+		[ $# -gt 1 ] || die "$1 needs a value (see --help)"
+		if [ "$1" = --key ]; then keys+=("$2"); else trusted+=("$2"); fi
 		shift
 		;;
 	--no-installer) installer='' ;;
-	-h | --help)
-		sed -n '3,19s/^# \{0,1\}//p' "$0"
-		exit 0
-		;;
+	--if-changed) if_changed=1 ;;
+	-h | --help) exec sed -n '3,26s/^# \{0,1\}//p' "$0" ;;
 	*) die "unknown option '$1' (see --help)" ;;
 	esac
 	shift
 done
-[[ -f $package && -n $key && $url =~ ^https?:// ]] || die "specify a package file, a key and an HTTP(S) URL (see --help)"
-[ "$(id -u)" -eq 0 ] || die "must run as root: it creates a chroot"
-gpg --list-secret-keys "$key" >/dev/null || die "GnuPG has no secret key '$key': create it, or set GNUPGHOME"
-if gpg --list-keys --with-colons "$key" | awk -F: '$1 ~ /^[ps]ub$/ && $12 ~ /s/ && $7 { n++ } END { exit !n }'; then
-	say "warning: key '$key' expires, and nodes keep their copy of it: run gpg --quick-set-expire FINGERPRINT never"
-fi
-version=$(dpkg-deb -f "$package" Version)-$revision
-[[ $version =~ ^[0-9][0-9a-z.-]{0,28}$ ]] || die "invalid version '$version': use up to 29 letters, digits, dots and hyphens"
-[ ! -e "$out/updates/kedge_$version.efi" ] || die "version $version exists in $out/updates: use another --revision"
+load_options
+check_options
+prepare_package
 
 mkdir -p "$out/updates" "${cache:-$out}"
 work=$(mktemp -d "$(realpath "${cache:-$out}")/work.XXXXXX")
 trap 'rm -rf --one-file-system "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 tree=$(realpath "${cache:-$work}")/tree root=$work/root
-if [ -e "$out/updates/SHA256SUMS" ]; then # its lines are signed again
-	cp "$out/updates/SHA256SUMS" "$work/"
-	gpg -q --verify "$out/updates/SHA256SUMS.gpg" "$work/SHA256SUMS" ||
-		die "$out/updates/SHA256SUMS has no valid signature: restore it, or use an empty --out"
-fi
+read_published
 
-cached install_debian "$here"/{packages,accounts.conf} <(echo "$include")
-kernel=$(ls "$tree/usr/lib/modules")
-cached build_initrd <(find "$here/initrd" -type f -exec cat {} +) <(echo "$drivers")
+cached install_debian "$here"/{packages,accounts.conf} <(echo "$include ${kernel#stable}")
+linux=$(ls "$tree/usr/lib/modules")
 cached install_kedge "$package"
+describe_build
+if ! report_changes && [ -n "$if_changed" ]; then
+	exit 0
+fi
+cached build_initrd <(find "$here/initrd" -type f -exec cat {} +) <(echo "$drivers")
 cached download_container_kernel "$tree/usr/libexec/kedge/kedge-container"
 check_accounts
+check_display_driver
 say "build version $version"
 configure_root
 build_update
