@@ -206,7 +206,7 @@ def upgrade_all(lab: Lab, _: str, following: str) -> None:
 
 
 def upgrade(lab, _, following):
-    version = run("dpkg-deb", "-f", following, "Version").strip()
+    version = run("dpkg-deb", "-f", following, "Version").partition("-")[0]
     for m in lab.machines.values():
         install(m, following)
         lab.goes_on("upgrade of " + m.name)

@@ -46,7 +46,7 @@ class Package(unittest.TestCase):
                 yield path.name, path.read_text(encoding="utf-8")
 
     def test_one_version(self):
-        self.assertEqual(run("dpkg-deb", "-f", self.package, "Version").strip(), self.version)
+        self.assertRegex(run("dpkg-deb", "-f", self.package, "Version"), r"^%s-\d+(\.g\w+)?$" % re.escape(self.version))
         for program in ("usr/bin/kedge", PROGRAMS + "kedged", PROGRAMS + "kedge-vol"):
             said = run(self.tree + program, "--version").strip()
             self.assertEqual(said, "%s %s" % (os.path.basename(program), self.version))
@@ -176,7 +176,7 @@ class Package(unittest.TestCase):
                "-o", "APT::Sandbox::User=root"]
         os.chmod(self.dir, 0o755)
         run("apt-get", *apt, "update")
-        self.assertIn("Candidate: %s\n" % self.version, run("apt-cache", *apt, "policy", "kedge"))
+        self.assertIn("Candidate: %s-" % self.version, run("apt-cache", *apt, "policy", "kedge"))
 
 
 if __name__ == "__main__":

@@ -90,7 +90,8 @@ class Debian12(System):
         self.assertRegex(outputs[-1], r"\n[1-9]\d* passed, 0 failed\n$")
 
     def test_2_package_builds(self):
-        self.assertIn(re.search(r"apt install \S+ \.(\S+)", README)[1], self.show("deploy/package.sh"))
+        name = pathlib.Path(self.show("deploy/package.sh").split()[-1])
+        self.assertTrue(name.match(re.search(r"apt install \S+ \./(\S+)", README)[1]), name)
 
     def test_3_all_test_packages_leave_the_host_as_it_was(self):
         self.show("deploy/install-deps.sh && deploy/install-deps.sh vcsim")

@@ -86,7 +86,7 @@ install_debian() {
 		--dpkgopt='path-exclude=/usr/share/'{man,doc,info,locale}'/*' \
 		--dpkgopt='path-include=/usr/share/doc/'{'*/copyright','kedge/*'} \
 		--dpkgopt='path-exclude=/usr/lib/modules/*/kernel/'{sound,drivers/{gpu,media,iio,comedi,net/wireless}}'/*' \
-		--dpkgopt='path-include=/usr/lib/modules/*/kernel/drivers/'{gpu/drm/{drm*,display/*,i915/*,ttm/*},gpu/buddy*} \
+		--dpkgopt='path-include=/usr/lib/modules/*/kernel/drivers/'{gpu/drm/{drm*,clients/*,sysfb/*,display/*,i915/*,ttm/*},gpu/buddy*} \
 		--dpkgopt='path-include=/usr/lib/modules/*/kernel/drivers/media/'{cec/core/*,rc/rc-core*} \
 		--setup-hook='cp "$PINS" "$1/etc/apt/preferences.d/kernel"' --customize-hook='rm "$1/etc/apt/preferences.d/kernel"' \
 		--essential-hook='systemd-sysusers --root="$1" - <"$ACCOUNTS"' \

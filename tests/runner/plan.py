@@ -23,7 +23,8 @@ RELEASE_LIFE_OPERATIONS = "150"
 LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "cluster-kubernetes_cluster.Kubernetes",
            "cluster-sick_parts.HeavyLoad", "cluster-sick_parts.Rounds",
            "cluster-uefi.Windows", "debian13", "disks-storage_faults.Campaign+long", "kvm", "models+long",
-           "os-host-image", "patching-patch_debian.Debian", "readme", "systemd+long", "systemd-trixie", "unit-tsan"}
+           "os-host-image", "patching-patch_debian.Debian", "readme", "release-products",
+           "systemd+long", "systemd-trixie", "unit-tsan"}
 # The long forms that have further cases. The others only add rounds, and are left to --long.
 REGULAR_LONG_FORMS = {"cluster-docs.Tutorial+long", "systemd+long", "web-tasks.Tasks+long"}
 # The steps that are not due on a smaller machine: the cores that each needs, and why.
@@ -187,6 +188,7 @@ def installations():
             on_host("watchdog", "tests/watchdog.py"),
             on_host("kvm", "tests/kvm.py", timeout_s=7200, needs=("build", "guest", "debian-image"), lane="emulator"),
             on_host("ansible", "tests/playbook.py"),
+            on_host("release-products", "tests/release.py", needs=(), timeout_s=14400),
             on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
             on_host("debian13", "tests/debian13.sh", needs=(), timeout_s=14400, kind="check"),
             on_host("quickstart", "tests/quickstart.py", needs=("container-kernel",), kind="check")]
