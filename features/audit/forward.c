@@ -39,6 +39,7 @@ struct target {
 	char name[NAME_BYTES_MAX];
 	struct store_resource row;
 	bool is_busy, is_dropped, is_deleted;
+	bool has_succeeded; /* in the last delivery */
 	usec_t not_before;
 	unsigned failures; /* in a row */
 	char problem[REASON_BYTES_MAX];
@@ -181,10 +182,24 @@ static void release(struct target *t)
 		free(t);
 }
 
-static void show_problem(struct audit *a)
+static uint64_t forwarded_revision(const struct audit *a)
+{
+	uint64_t newest = 0;
+
+	for (const struct target *t = a->targets; t; t = t->next) {
+		if (!t->has_succeeded)
+			return 0;
+		if (t->row.revision > newest)
+			newest = t->row.revision;
+	}
+	return newest;
+}
+
+static void update_status(struct audit *a)
 {
 	const struct target *t = a->targets;
 
+	a->status.forwarded_revision = forwarded_revision(a);
 	while (t && t->failures < FAILURES_ALERT)
 		t = t->next;
 	text_fit(a->status.forward_problem, sizeof a->status.forward_problem, t ? t->problem : "");
@@ -208,9 +223,10 @@ static void sent_cb(uv_work_t *work, int status)
 		log_warning("audit target %s; will retry", t->error.text);
 	else if (t->rc == 0 && t->failures > 0)
 		log_info("audit target %s: forwarding again", t->name);
+	t->has_succeeded = t->rc == 0;
 	t->failures = t->rc == 0 ? 0 : t->failures + (t->failures < RETRY_STEPS_MAX);
 	t->not_before = clock_boottime() + SEND_PAUSE * (t->failures ? t->failures : 1);
-	show_problem(t->audit);
+	update_status(t->audit);
 }
 
 static void drop(struct target **at, bool is_deleted)
@@ -267,12 +283,12 @@ void forward_follow_store(struct audit *a)
 		if (!t)
 			add(a, names[i]);
 	}
-	show_problem(a);
+	update_status(a);
 }
 
 static bool is_behind(const struct audit *a, const struct target *t)
 {
-	bool has_more = false;
+	bool has_more = !t->has_succeeded; /* one attempt confirms that an empty trail has nothing to send */
 
 	for (enum stream s = 0; s < STREAMS; s++) {
 		if (!a->chains[s].durable.is_loaded)

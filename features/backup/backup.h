@@ -106,6 +106,8 @@ bool backups_find_set(const struct backups *b, const struct store_repository *ro
 
 /* Why a target has failed the leader's last test, or NULL. */
 const char *backups_target_error(const struct backups *b, const char *target);
+/* Whether a target, as it is defined now, has passed that test. */
+bool backups_target_has_passed(const struct backups *b, const char *target);
 
 /* Slot @i of BACKUP_TARGETS_MAX. NULL: it is free, or its target has been changed or deleted. */
 const struct target_usage *backups_usage_at(const struct backups *b, size_t i);

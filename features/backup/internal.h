@@ -37,7 +37,8 @@ struct target_health {
 	uint64_t revision;
 	node_set_t nodes; /* that were up for the last test */
 	usec_t next;
-	usec_t deadline; /* of the recorded test, which one that began earlier does not replace */
+	usec_t deadline;       /* of the recorded test, which one that began earlier does not replace */
+	uint64_t passed_index; /* the state that the recorded test has used; 0: it has failed */
 	char error[BACKUP_TEXT_BYTES_MAX];
 };
 

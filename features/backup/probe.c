@@ -279,6 +279,7 @@ static int record_cb(struct task *t, void *arg)
 		return 0;
 	}
 	text_fit(health->error, sizeof health->error, has_failed ? t->error.text : "");
+	health->passed_index = has_failed ? 0 : t->query.index;
 	health->next = clock_boottime() + (has_failed ? RETRY_AFTER : TEST_EVERY);
 	return 0;
 }
@@ -345,6 +346,15 @@ const char *backups_target_error(const struct backups *b, const char *target)
 	size_t slot = slot_of(b, target);
 
 	return slot < BACKUP_TARGETS_MAX && b->targets[slot].error[0] ? b->targets[slot].error : NULL;
+}
+
+bool backups_target_has_passed(const struct backups *b, const char *target)
+{
+	size_t slot = slot_of(b, target);
+	struct store_resource row;
+
+	return slot < BACKUP_TARGETS_MAX && store_resource(b->config.store, BACKUP_TARGET_KIND, target, &row) &&
+	       b->targets[slot].passed_index >= row.revision;
 }
 
 static bool is_used(const struct backups *b, const char *target)

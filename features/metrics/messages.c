@@ -20,7 +20,8 @@ TYPE(report, PEER_METRICS, F(U32, measured), F(STR, version), F(U32, cpus), F(U6
      F(STR, audit.failed_login_source), F(STR, audit.write_problem), F(STR, audit.forward_problem), F(U32, temperature),
      F(U32, sync_ms), F(U64, longest_turn_us), F(U32, milliwatts), F(U64, cpu_excess_us), F(BOOL, is_saturated),
      F(BIN, runs), F(BOOL, has_pressure), F(U64, memory_stall_us), F(U32, memory_pressure), F(BOOL, lacks_memory),
-     F(U64, audit.reach.kept_us), F(U64, audit.reach.expected_us), F(BOOL, audit.reach.has_expired));
+     F(U64, audit.reach.kept_us), F(U64, audit.reach.expected_us), F(BOOL, audit.reach.has_expired),
+     F(U64, audit.forwarded_revision));
 #undef T
 
 #define T struct report_vm

@@ -23,6 +23,7 @@ struct audit_status {
 	uint32_t recent_failed_logins; /* within AUDIT_LOGIN_WINDOW_MINUTES */
 	char failed_login_source[ADDRESS_BYTES_MAX];
 	char write_problem[REASON_BYTES_MAX], forward_problem[REASON_BYTES_MAX];
+	uint64_t forwarded_revision; /* the newest of the audit targets, if the last delivery to each has succeeded */
 	struct audit_reach {
 		usec_t kept_us;     /* the age of the oldest entry */
 		usec_t expected_us; /* how long entries last at the recent rate, or USEC_INFINITY; 0: unknown */

@@ -4,6 +4,8 @@
 
 #include "agent/api/apply/apply_encrypted.h"
 #include "features/backup/api/feature.h"
+#include "features/backup/backup.h"
+#include "features/backup/kinds/backup_target.h"
 #include "features/backup/skipped.h"
 #include "features/backup/subject.h"
 #include "features/encryption/api/encryption.h"
@@ -112,11 +114,19 @@ static bool has_target(const struct site_facts *site, struct finding *f)
 
 static void check_targets(const struct site_facts *site, struct finding *f)
 {
+	char names[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
+	const size_t n = store_resource_names(site->api->store, BACKUP_TARGET_KIND, "", names, BACKUP_TARGETS_MAX);
+
 	if (has_target(site, f) && assessment_visit(site, &backup_policy_ops, NULL, f) == 0)
 		finding_fail(f, "kedge backup-policy create NAME target=TARGET", "the site has no backup policy");
 	finding_forbid_alert(f, site, "backup-target-failing");
 	finding_forbid_alert(f, site, "backup-key-not-exported");
-	finding_pass(f, "a policy and a target exist, no target is failing, and the keys have been exported");
+	finding_pass(f,
+		     "a policy and a target exist, each target has passed its test, and the keys have been exported");
+	for (size_t i = 0; i < n; i++)
+		if (!backups_target_has_passed(backup_state(site->api)->backups, names[i]))
+			finding_leave_open(f, "target %s has not been tested yet: run `kedge backup-target test %s`",
+					   names[i], names[i]);
 }
 
 static bool needs_backups(struct api *api, const struct store_vm *vm)

@@ -61,7 +61,11 @@ static void check_forwarding(const struct site_facts *site, struct finding *f)
 			     "the site has no audit target");
 	finding_forbid_alert(f, site, "audit-forward-failing");
 	require_all_nodes(site, f);
-	finding_pass(f, "the trail is forwarded to %zu syslog servers, and no node reports a failure", n);
+	finding_pass(f, "each node's last delivery to %zu syslog servers has succeeded", n);
+	for (const struct store_node *node = site->hosts; node < site->hosts + site->n_hosts; node++)
+		if (!audit_is_forwarded(site->api, node->node))
+			finding_leave_open(f, "node %s has not confirmed its last delivery: repeat the assessment",
+					   node->name);
 }
 
 static void check_retention(const struct site_facts *site, struct finding *f)

@@ -5,6 +5,7 @@
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/alerts/troubles.h"
 #include "features/audit/api/feature.h"
+#include "features/audit/kinds/audit_target.h"
 #include "features/audit/audit.h"
 #include "features/metrics/api/feature.h"
 
@@ -56,6 +57,22 @@ bool audit_reach_of(struct api *api, node_id_t node, struct audit_reach *ret)
 	if (!metrics_audit_status(metrics_state(api)->metrics, node, &status) || status.reach.expected_us == 0)
 		return false;
 	*ret = status.reach;
+	return true;
+}
+
+bool audit_is_forwarded(struct api *api, node_id_t node)
+{
+	char names[AUDIT_TARGETS_MAX][NAME_BYTES_MAX];
+	const size_t n = store_resource_names(api->store, AUDIT_TARGET_KIND, "", names, AUDIT_TARGETS_MAX);
+	struct audit_status status;
+	struct store_resource row;
+
+	if (!metrics_audit_status(metrics_state(api)->metrics, node, &status))
+		return false;
+	for (size_t i = 0; i < n; i++)
+		if (store_resource(api->store, AUDIT_TARGET_KIND, names[i], &row) &&
+		    row.revision > status.forwarded_revision)
+			return false;
 	return true;
 }
 

@@ -42,6 +42,8 @@ void method_audit_copy(struct api *api, struct request *r);
 usec_t audit_required_retention(struct api *api);
 /* False: there is no recent report of @node. */
 bool audit_reach_of(struct api *api, node_id_t node, struct audit_reach *ret);
+/* Whether @node has reported that its last delivery to each of the current audit targets succeeded. */
+bool audit_is_forwarded(struct api *api, node_id_t node);
 
 void audit_find_alerts(struct trouble_list *l);
 

@@ -8,6 +8,7 @@ import os
 import pathlib
 import re
 import shlex
+import socket
 import shutil
 import subprocess
 import textwrap
@@ -107,6 +108,17 @@ class Checks(harness.ClusterCase):
         c.command(1, "notification", "create", "dead", "url=http://127.0.0.1:%d/" % harness.free_port(1), "delay=24h")
         self.addCleanup(c.command, 1, "notification", "rm", "dead")
         self.assertNotEqual(result_of(c, "alerting"), "passed")
+
+    def test_a_server_that_has_not_answered_yet_does_not_count(self):
+        c, silent = self.c, self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        address = "127.0.0.1:%d" % silent.getsockname()[1]
+        for kind, *fields in (("secret", "value=a"), ("audit-target", "url=tls://" + address),
+                              ("backup-target", "type=s3", "url=http://%s/shop" % address, "region=a", "account=a",
+                               "secret=silent", "key=" + "k" * 40),
+                              ("backup-policy", "target=silent")):
+            c.command(1, kind, "create", "silent", *fields, "--no-wait")
+            self.addCleanup(c.command, 1, kind, "rm", "silent")
+        self.assertNotIn("passed", [result_of(c, "forwarding"), result_of(c, "backup-targets")])
 
     def test_a_second_factor_in_every_rule_is_not_enough(self):
         """A role grant needs no rule."""
@@ -228,6 +240,8 @@ class Guide(harness.ClusterCase):
         wait_failures(c, {"backup-targets", "recent-backups", "restore-drills"})
         c.command(1, "vm", "rm", "db", "--yes")
         self.run_block(apply)
+        for name in ("forwarding", "backup-targets"):
+            c.wait_for(lambda: result_of(c, name) == "passed", 60, name + " passes", poll=1)
         self.syslog.kill()
         c.command(1, "vm", "set", "web", "description=till")
         wait_failures(c, {"forwarding"})
