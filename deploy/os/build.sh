@@ -152,6 +152,7 @@ configure_root() {
 	rm -f "$root"/etc/{ssh/ssh_host_*,resolv.conf,motd} "$root"/usr/lib/systemd/import-pubring.* \
 		"$root"/usr/bin/apt{,-*} "$root"/boot/initrd*
 	rm -r "$root/etc/apt"
+	mkdir -p "$root/etc/apt/apt.conf.d" # debsecan warns without it
 	gpg --export "${keys[@]}" "${trusted[@]}" >"$root/usr/lib/systemd/import-pubring.gpg"
 	echo "$url" >"$root/etc/kedge-os/update-url"
 	cp "$here/accounts.conf" "$root/usr/lib/sysusers.d/00-kedge-os.conf"
