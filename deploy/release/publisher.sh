@@ -7,7 +7,7 @@
 : "${KEDGE_MAINTAINER:=}"
 # The HTTP(S) address at which users find the directory of releases.
 : "${KEDGE_URL:=}"
-# The fingerprint of the GnuPG key that signs releases.
+# The fingerprint of the GnuPG key that signs releases. While the key is being changed, there are two.
 : "${KEDGE_KEY:=}"
 # Further keys that nodes trust, such as a successor or a spare, separated by spaces. This setting may be empty.
 : "${KEDGE_NEXT_KEY:=}"
