@@ -8,11 +8,11 @@ entry as kedge_VERSION+0.efi, which still starts if the older one fails its tria
 """
 import contextlib
 import functools
-import hashlib
 import json
 import re
 import shutil
 from pathlib import Path
+from typing import NamedTuple
 
 from . import host, update_list, update_site
 from .host import Failure
@@ -22,7 +22,7 @@ URL = "/etc/kedge-os/update-url"
 STAGED = "/var/lib/kedge-os/kernels"
 AVAILABLE = "/var/lib/kedge-os/available"
 OFFERED = "/var/lib/kedge-os/offered.json"  # the result of the last check
-INCOMING = "/var/lib/kedge-os/incoming"  # verified files for sysupdate
+INCOMING = "/var/lib/kedge-os/incoming"  # files for sysupdate; a partial download stays for the next try
 EXPECTED = "/var/lib/kedge-os/accel"  # of the hypervisor, before the update
 LEFT_AT = "/var/lib/kedge-os/level"  # VERSION=LEVEL: the feature level at which it was last updated
 EARLY_LEVELS = {"0.11.0": 21, "0.10.0": 20}  # of releases that do not write that file
@@ -39,6 +39,12 @@ TRANSFERS = {"kedge_@v_@u.verity": PARTITION + "MatchPartitionType=root-verity\n
              "kedge_@v.efi": f"Type=regular-file\nPath={STAGED}\nMatchPattern=kedge_@v.efi"}
 
 
+class Source(NamedTuple):
+    files: Files
+    read: update_list.Reader
+    is_at_hub: bool
+
+
 def sysupdate(*words: str) -> None:
     for number, (source, target) in enumerate(TRANSFERS.items()):
         host.write(f"/run/sysupdate.d/{number}.transfer",
@@ -49,6 +55,10 @@ def sysupdate(*words: str) -> None:
 
 def is_newer(version: str, than: str) -> bool:
     return version != than and host.succeeds("systemd-analyze", "compare-versions", version, "gt", than)
+
+
+def release_of(version: str) -> str:
+    return version.partition("-")[0]
 
 
 def newest(versions: list[str]) -> str:
@@ -107,10 +117,16 @@ def previous() -> str:
                  if not has_failed(counter) and is_newer(host.version(), version)), "")
 
 
+def left() -> str:
+    """The newer version from which the node has returned or fallen back; empty if there is none."""
+    return next((version for version, counter in counters().items()
+                 if counter.startswith(RETIRED) and is_newer(version, host.version())), "")
+
+
 def level_of(version: str) -> int:
     """A feature level that this older version is known to support."""
-    release = version.partition("-")[0]
-    if release == host.version().partition("-")[0]:
+    release = release_of(version)
+    if release == release_of(host.version()):
         return 9999
     return max(int(host.setting(LEFT_AT, version) or 0), EARLY_LEVELS.get(release, 0))
 
@@ -132,29 +148,49 @@ def tidy() -> None:
                           if not all(running) or any(is_newer(version, other) for other in running)])
 
 
-def load_sources() -> dict[str, tuple[Files, update_list.Reader]]:
-    """A site that was given a newer version from a directory needs no server."""
+def load_offer(version: str, read: update_list.Reader, is_at_hub: bool) -> dict[str, Source]:
+    return {version: Source(files, read, is_at_hub)} if (files := update_list.load(read).get(version)) else {}
+
+
+def load_sources() -> dict[str, Source]:
+    """The hub stands in for a server that fails. A site that was given a version from a directory needs neither."""
     found = {}
     if offer := update_site.find_offer():
         with contextlib.suppress(Failure):  # this node may trust other keys than the one that took the offer
-            found = {v: (files, offer[1]) for v, files in update_list.load(offer[1]).items() if v == offer[0]}
+            found = load_offer(*offer, False)
     read = update_list.reader_of(host.read(URL))
     try:
-        return {version: (files, read) for version, files in update_list.load(read).items()} | found
-    except Failure:
-        if not found:
-            raise
-        return found
+        return {version: Source(files, read, False) for version, files in update_list.load(read).items()} | found
+    except Failure as failure:
+        problem = str(failure)
+    if update_site.has_hub():
+        try:
+            return load_offer(*update_site.ask_hub(), True) | found
+        except Failure as failure:
+            problem = f"{failure}; also {problem}"
+    if not found:
+        raise Failure(problem)
+    return found
 
 
 def refresh() -> None:
     found = load_sources()
     best, packages = newest([host.version(), *found]), {}
     if best != host.version():
-        packages[best] = update_list.read_packages(found[best][1], found[best][0])
-    host.write(OFFERED, json.dumps({"versions": {v: files for v, (files, _) in found.items()}, "packages": packages}))
+        packages[best] = update_list.read_packages(found[best].read, found[best].files)
+    host.write(OFFERED, json.dumps({"versions": {version: source.files for version, source in found.items()},
+                                    "packages": packages,
+                                    "at_hub": [version for version, source in found.items() if source.is_at_hub]}))
     host.write(AVAILABLE, best)
     tidy()
+
+
+def list_builds() -> list[str]:
+    """Of each release, the newest version that can be installed."""
+    usable = [host.version(), *(version for version in offered()["versions"] if is_newer(version, host.version())),
+              *filter(None, [previous()])]
+    releases = dict.fromkeys(map(release_of, usable))
+    return [newest([version for version in usable if release_of(version) == release]) for release in releases]
 
 
 def count_changes(packages: str) -> int:
@@ -172,6 +208,7 @@ def status() -> dict[str, str]:
             "pending": "0" if available == running else str(count_changes(packages)) if packages else "unknown",
             "reboot": "yes" if awaits_reboot() else "no", "image": "yes",
             "built": host.setting("/usr/lib/os-release", "IMAGE_BUILT").strip('"'),
+            "builds": " ".join(list_builds()), "left": left(),
             "previous": before, "previous_level": str(level_of(before)) if before else ""}
 
 
@@ -208,20 +245,35 @@ def check_target(version: str) -> None:
                       "the rollback window has ended")
 
 
-def receive(files: Files, directory: Path) -> None:
+def receive_file(url: str, name: str, digest: str, file: Path) -> None:
+    """From the site's copy if that is intact, and otherwise from the server."""
+    if update_site.stored(digest).exists():
+        shutil.copyfile(update_site.stored(digest), file)
+        if update_list.has_digest(file, digest):
+            return
+        file.unlink()
+        if url == update_site.HUB:
+            raise Failure(f"this node's copy of the update is damaged: delete {update_site.stored(digest)}, "
+                          "and restart kedged")
+    file.touch()
+    if not update_list.has_digest(file, digest):
+        update_list.complete(url, name, file)
+        if not update_list.has_digest(file, digest):
+            file.unlink()
+            raise Failure(f"{name} has the wrong checksum: publish it again")
+
+
+def receive(version: str, files: Files, directory: Path) -> None:
     """The copies are verified where only root can change them."""
-    url = host.read(URL)
-    is_shared = host.is_member() and (update_site.can_download(url) or update_site.stored(files["root"][1]).exists())
-    if is_shared:
+    url = update_site.HUB if version in offered().get("at_hub", []) else host.read(URL)
+    if host.is_member() and (update_site.can_download(url) or update_site.stored(files["root"][1]).exists()):
         update_site.download(url, files)
+    directory.mkdir(0o700, exist_ok=True)
+    for file in directory.iterdir():
+        if file.name not in dict(files.values()):
+            file.unlink()
     for name, digest in (files[part] for part in PARTS):
-        if is_shared:
-            shutil.copyfile(update_site.stored(digest), directory / name)
-        else:
-            update_list.fetch(url, name, directory / name)
-        with (directory / name).open("rb") as file:
-            if hashlib.file_digest(file, "sha256").hexdigest() != digest:
-                raise Failure(f"{name} has the wrong checksum: publish it again")
+        receive_file(url, name, digest, directory / name)
 
 
 def fill_slot(version: str) -> None:
@@ -248,15 +300,12 @@ def download(version: str) -> None:
         raise Failure(f"version {version} is not offered: publish it at {update_list.without_login(host.read(URL))}")
     if is_staged(version):
         return
-    incoming = host.path(INCOMING)
-    shutil.rmtree(incoming, ignore_errors=True)
-    incoming.mkdir(0o700)
-    try:
-        with contextlib.suppress(update_site.Cancelled):
-            receive(files, incoming)
+    with contextlib.suppress(update_site.Cancelled):
+        receive(version, files, host.path(INCOMING))
+        try:
             fill_slot(version)
-    finally:
-        shutil.rmtree(incoming)
+        finally:
+            shutil.rmtree(host.path(INCOMING))
 
 
 def record_accel() -> str:

@@ -15,13 +15,13 @@ KEYRINGS = ("/etc/systemd/import-pubring.gpg", "/usr/lib/systemd/import-pubring.
 PARTS = ("verity", "root", "efi")
 LINE = re.compile(r"([0-9a-f]{64}) [ *](kedge_([0-9][0-9A-Za-z.~-]*)(?:_[0-9a-f-]{36})?\.(verity|root|efi|packages))")
 SMALL_BYTES_MAX = 16 << 20
-CURL_UNTRUSTED = 60
+CURL_NO_RANGES, CURL_UNTRUSTED = 33, 60
 Files = dict[str, tuple[str, str]]  # by suffix: the name and the SHA-256
 Reader = Callable[[str], bytes]
 
 
 def without_login(url: str) -> str:
-    return re.sub(r"(?<=://)[^/]*@", "", url)
+    return re.sub(r"(?<=://).*@", "", url)
 
 
 def job_setting(key: str) -> str:
@@ -45,11 +45,32 @@ def fetch(url: str, name: str, file: Path, *options: str) -> None:
                         "--globoff", "--proto", "=http,https", "--proxy-anyauth", "--connect-timeout", "30",
                         "--speed-time", "60", "--speed-limit", "1", "--output", str(file), *options,
                         stdin=curl_settings(f"{url.rstrip('/')}/{name}"))
+    if done.returncode == CURL_NO_RANGES:
+        file.unlink()
+        fetch(url, name, file)
+        return
     if done.returncode == CURL_UNTRUSTED:
         raise Failure(f"the update server's certificate is not trusted: check [jobs] ca-file and {describe_clock()}")
     if done.returncode != 0:
         cause = re.sub(r"^curl: \(\d+\) ", "", done.stderr.partition("\n")[0])
         raise Failure(f"cannot download {name} from {without_login(url)}: {cause}")
+
+
+def has_digest(file: Path, digest: str) -> bool:
+    with file.open("rb") as content:
+        return hashlib.file_digest(content, "sha256").hexdigest() == digest
+
+
+def complete(url: str, name: str, file: Path) -> None:
+    """Resumes for as long as the file grows."""
+    while True:
+        before = file.stat().st_size
+        try:
+            fetch(url, name, file, "--continue-at", "-")
+            return
+        except Failure:
+            if not file.exists() or file.stat().st_size <= before:
+                raise
 
 
 def reader_of(url: str) -> Reader:

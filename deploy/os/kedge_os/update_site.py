@@ -17,6 +17,7 @@ from .update_list import PARTS, Files
 PREFIX = "host-image-"
 OFFER = PREFIX + "list"  # the signed list that came with files from a directory
 OFFER_MAGIC = b"kedge-os offer\n"
+HUB, HUB_PREFIX = "hub://", "fleet-update-"  # the URL and the names of what `kedge fleet offer` has stored
 STORE = "/var/lib/kedge/images"
 SOURCES_LEVEL = 21
 POLL_S = 2
@@ -63,6 +64,8 @@ def own_sources() -> dict[str, Record]:
 
 def can_download(url: str) -> bool:
     """An image source takes no password, and a job no proxy from the environment."""
+    if url == HUB:
+        return True
     if os.environ.keys() & {"http_proxy", "https_proxy"} and not update_list.job_setting("proxy"):
         return False
     return url == update_list.without_login(url) and level() >= SOURCES_LEVEL
@@ -84,14 +87,26 @@ def end_if_cancelled() -> None:
     raise Cancelled
 
 
+def is_left_out(digest: str) -> bool:
+    """An image has enough copies without a node that has joined later."""
+    image = ask("image", "show", name_of(digest))
+    return bool(image) and host.setting(host.NODE_CONF, "name") not in image["nodes"] and \
+        len(image["nodes"]) >= image["copies_wanted"] and not stored(digest).exists()
+
+
 def request(url: str, missing: list[tuple[str, str]]) -> str:
     """Returns what this node waits for."""
     sources, images = own_sources(), own_images()
     awaited = [(name, digest) for name, digest in missing if digest not in images.values()]
+    for digest in (digest for _, digest in missing if digest in images.values() and is_left_out(digest)):
+        if name_of(digest) not in sources:
+            raise Failure(f"image {name_of(digest)} has no copy for this node: remove it, and offer the update again")
+        remove([name_of(digest)], [])
     for name, digest in awaited:
         status = sources.get(name_of(digest))
         if status is None:
-            source = {"kind": "image-source", "name": name_of(digest), "url": f"{url.rstrip('/')}/{name}",
+            address = HUB + HUB_PREFIX + digest[:16] if url == HUB else f"{url.rstrip('/')}/{name}"
+            source = {"kind": "image-source", "name": name_of(digest), "url": address,
                       "sha256": digest, "copies": count_hosts(), "description": "for a host update"}
             host.run("kedge", "apply", "-f", "-", stdin=json.dumps(source))
         elif status["state"] == "failed":
@@ -122,6 +137,8 @@ def tidy(wanted: list[Files]) -> None:
     """Removes all other files, and failed downloads so that they can begin again."""
     keep = {name_of(digest) for files in wanted for _, digest in files.values()}
     sources, images = own_sources(), own_images()
+    if OFFER in images and not stored(images[OFFER]).exists():
+        return  # this node was away, and cannot know yet what the offer needs
     if keep & (images.keys() - sources.keys()):
         keep.add(OFFER)
     remove([name for name, status in sources.items() if name not in keep or status["state"] == "failed"],
@@ -142,15 +159,31 @@ def add_offer(directory: Path, version: str, files: Files) -> None:
              stdin=OFFER_MAGIC.decode() + json.dumps({"version": version, "files": offer}))
 
 
-def find_offer() -> tuple[str, update_list.Reader] | None:
-    """The version that add_offer() has stored, and its directory."""
-    digest = own_images().get(OFFER)
-    if not digest or not stored(digest).exists():
-        return None
+def open_offer(content: bytes) -> tuple[str, update_list.Reader] | None:
+    """Its version and its directory."""
     try:
-        with stored(digest).open("rb") as file:
-            offer = json.loads(file.read(4 * update_list.SMALL_BYTES_MAX).removeprefix(OFFER_MAGIC))
-        files = {name: base64.b64decode(content) for name, content in offer["files"].items()}
+        offer = json.loads(content)
+        files = {name: base64.b64decode(text) for name, text in offer["files"].items()}
         return str(offer["version"]), lambda name: files.get(name, b"")
     except (ValueError, LookupError, TypeError, AttributeError):
         return None
+
+
+def find_offer() -> tuple[str, update_list.Reader] | None:
+    """What add_offer() has stored."""
+    digest = own_images().get(OFFER)
+    if not digest or not stored(digest).exists():
+        return None
+    with stored(digest).open("rb") as file:
+        return open_offer(file.read(4 * update_list.SMALL_BYTES_MAX).removeprefix(OFFER_MAGIC))
+
+
+def has_hub() -> bool:
+    return bool(ask("fleet-link", "ls").get("resources"))
+
+
+def ask_hub() -> tuple[str, update_list.Reader]:
+    done = host.attempt("kedge", "fleet", "offered", "--json")
+    if done.returncode != 0 or not (offer := open_offer(done.stdout.encode())):
+        raise Failure(done.stderr.strip().rpartition("\n")[2].removeprefix("kedge: ") or "the hub's offer is invalid")
+    return offer

@@ -5,11 +5,15 @@
 Kedge, gpg and curl are real. There are stand-ins for systemd-sysupdate, systemd-boot and systemd-bless-boot.
 As a program, this file is kedge-update for the directory $STATE_DIRECTORY/root.
 """
+import contextlib
 import hashlib
 import http.server
 import os
 import pathlib
 import re
+import select
+import socket
+import socketserver
 import subprocess
 import sys
 import threading
@@ -18,8 +22,9 @@ import urllib.parse
 import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "deploy/os"))
-from kedge_os import cli, host, update, update_list  # noqa: E402
+from kedge_os import cli, host, update, update_list, update_site  # noqa: E402
 
+__all__ = ["host", "update", "update_list", "update_site"]  # for the tests
 DAY_S = 86400
 real_attempt = host.attempt
 
@@ -155,6 +160,29 @@ class Server(http.server.ThreadingHTTPServer):
         self.dir, self.cuts, self.sent, self.is_down = directory, [], 0, False
         self.url = "%s://127.0.0.1:%d" % ("https" if context else "http", self.server_port)
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+
+class Line(socketserver.ThreadingTCPServer):
+    """Forwards to @address, counts what that sends, and breaks the connection at each count in @cuts."""
+    daemon_threads = True
+
+    def __init__(self, address):
+        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+        self.address, self.cuts, self.sent = address.split(":"), [], 0
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def finish_request(self, request, _):
+        with contextlib.suppress(OSError), socket.create_connection(self.address) as far:
+            while data := (source := select.select([request, far], [], [])[0][0]).recv(1 << 16):
+                (request if source is far else far).sendall(data)
+                self.sent += len(data) * (source is far)
+                if self.cuts and self.sent > self.cuts[0]:
+                    del self.cuts[0]
+                    return
 
     def __exit__(self, *_):
         self.shutdown()

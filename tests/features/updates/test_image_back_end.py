@@ -13,7 +13,7 @@ from unittest import mock
 
 import harness
 import image_hosts
-from image_hosts import DAY_S, host, update, update_list
+from image_hosts import DAY_S, host, update, update_list, update_site
 
 OLD, RUNNING, NEW = "0.12.0-1", "0.12.0-2", "0.12.0-3"
 
@@ -33,6 +33,7 @@ class BackEnd(unittest.TestCase):
         self.server = self.enterContext(image_hosts.Server(self.publisher.dir))
         self.node = {"name": "n1", "state": "up", "engine": True, "accel": "kvm"}
         self.view = {"quorum": True, "stale": False, "level": 20, "nodes": [self.node]}  # without image sources
+        self.answers, self.commands = {}, []
         clock = mock.Mock(monotonic=lambda: self.now, sleep=lambda s: setattr(self, "now", self.now + s))
         self.enterContext(mock.patch.multiple(host, ROOT=root, attempt=self.attempt, time=clock, sync=lambda _: None))
         self.enterContext(mock.patch.dict(os.environ, {"PATH": os.environ["PATH"]}, clear=True))
@@ -47,7 +48,9 @@ class BackEnd(unittest.TestCase):
 
     def attempt(self, *argv, stdin=""):
         if argv[0] == "kedge":
-            return subprocess.CompletedProcess(argv, 0, json.dumps(self.view if argv[1] == "status" else {}), "")
+            self.commands.append(" ".join(argv[1:3]))
+            answer = self.view if argv[1] == "status" else self.answers.get(self.commands[-1], {})
+            return subprocess.CompletedProcess(argv, 0, json.dumps(answer), "")
         if argv[:2] == ("systemctl", "is-active"):
             return subprocess.CompletedProcess(argv, 0, "active", "")
         return self.m.attempt(*argv, stdin=stdin)
@@ -85,9 +88,61 @@ class BackEnd(unittest.TestCase):
         self.server.is_down = True
         self.assertEqual(self.state("previous"), (RUNNING,))
         self.go_to(RUNNING)
-        self.assertEqual((self.m.boot(), self.state("previous", "available")), (RUNNING, ("", NEW)))
+        self.assertEqual((self.m.boot(), self.state("previous", "available", "left")), (RUNNING, ("", NEW, NEW)))
         self.go_to(NEW)
-        self.assertEqual(self.m.entries(), [RUNNING, NEW])
+        self.assertEqual((self.m.entries(), self.state("left")), ([RUNNING, NEW], ("",)))
+
+    def test_the_newest_build_of_each_release(self):
+        self.m.rename(OLD, "0.11.0-5")
+        self.set_list(b"".join(b"".join(self.sums.splitlines(True)[:3]).replace(NEW.encode(), version)
+                               for version in (b"0.11.0-9", b"0.12.0-10", b"0.12.0-9", b"0.13.0-1")))
+        update.refresh()
+        self.assertCountEqual(update.status()["builds"].split(), ["0.11.0-5", "0.12.0-10", "0.13.0-1"])
+
+    def test_a_url_with_a_password_resumes(self):
+        self.m.put(update.URL, self.server.url.replace("//", "//shop:hunter2@"))
+        self.view["level"] = 22
+        update.refresh()
+        self.server.cuts = [1000, 2000, 2000, 3000]
+        with self.refused("cannot download"):
+            update.download(NEW)
+        self.server.sent = 0
+        update.download(NEW)
+        (kernel,) = self.publisher.dir.glob("*.efi")
+        self.assertEqual(self.server.sent, len(self.root) - 2000 + kernel.stat().st_size)
+        self.assertEqual(host.path("/slots/" + NEW).read_bytes(), self.root)
+        self.assertFalse(host.path(update.INCOMING).exists())
+
+    def test_a_damaged_copy_of_the_site_is_replaced(self):
+        update.refresh()
+        for _, digest in update.offered()["versions"][NEW].values():
+            self.m.put(f"{update_site.STORE}/{digest}", "damaged")
+        update.download(NEW)
+        self.assertEqual(host.path("/slots/" + NEW).read_bytes(), self.root)
+
+    def test_an_interrupted_write_leaves_no_kernel_and_is_repeated(self):
+        with mock.patch.object(self.m, "put", side_effect=host.Failure("power cut")), self.refused("power cut"):
+            update.install(NEW)
+        self.assertEqual((self.m.entries(), update.is_staged(NEW)), ([RUNNING], False))
+        self.go_to(NEW)
+
+    def test_a_node_that_was_away_keeps_the_offer(self):
+        self.answers = {"node versions": {"nodes": [{"name": "n1"}]},
+                        "image ls": {"images": [{"name": update_site.OFFER, "digest": "1" * 64}]}}
+        update.refresh()
+        self.assertNotIn("image rm", self.commands)
+        self.m.put(f"{update_site.STORE}/{'1' * 64}", "")
+        update.refresh()
+        self.assertIn("image rm", self.commands)
+
+    def test_a_node_that_has_joined_later_does_not_wait_for_a_copy(self):
+        image = {"name": update_site.name_of("1" * 64), "digest": "1" * 64, "nodes": ["n2"], "copies_wanted": 2}
+        self.answers = {"image ls": {"images": [image]}, "image show": image,
+                        "image-source ls": {"resources": [{"name": image["name"], "status": {"state": "ready"}}]}}
+        for wanted in (2, 1):
+            image["copies_wanted"] = wanted
+            update_site.request(self.server.url, [("file", "1" * 64)])
+            self.assertEqual("image-source rm" in self.commands, wanted == 1)
 
     def test_a_return_that_fails_its_trial_falls_back(self):
         update.install(OLD)
@@ -215,6 +270,7 @@ class BackEnd(unittest.TestCase):
         self.m.put(update.URL, self.server.url.replace("//", "//shop:hunter2@") + "/missing/")
         with self.refused(f"SHA256SUMS from {self.server.url}/missing/: .*404"):
             update.refresh()
+        self.assertEqual(update_list.without_login("http://shop:hun/ter@127.0.0.1/a"), "http://127.0.0.1/a")
 
 
 if __name__ == "__main__":
