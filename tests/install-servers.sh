@@ -1,8 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 # Installs the test programs that Debian lacks into build/servers: MinIO, Vault, OpenTofu and Docker Compose with
-# micromamba, and Azurite, oidc-provider, axe-core and Grafana's schema with npm. If one cannot be installed, it fails
-# after trying the others.
+# micromamba, Azurite, oidc-provider, axe-core and Grafana's schema with npm, and Schemathesis and openapi-python-client
+# with pip. If one cannot be installed, it fails after trying the others.
 set -u
 cd "$(dirname "$0")/.." || exit
 servers=$PWD/build/servers status=0
@@ -39,4 +39,8 @@ provide axe-core npm install --prefix "$servers/axe-core" --ignore-scripts --no-
 	--loglevel=error axe-core@4.14.1
 provide grafana-schema npm install --prefix "$servers/grafana-schema" --ignore-scripts --no-audit --no-fund \
 	--no-update-notifier --loglevel=error @grafana/schema@11 typescript@5
+for package in schemathesis==4.32.5 openapi-python-client==0.29.1; do
+	provide "${package%==*}" /usr/bin/python3 -m pip install --quiet --no-compile --only-binary :all: \
+		--target "$servers/${package%==*}" "$package"
+done
 exit "$status"

@@ -2,6 +2,8 @@
  * The OpenAPI document, generated from the route table. It is of version 3.0, which more tools read than 3.1. */
 #include "features/web/routes.h"
 
+#include "features/web/results.h"
+
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,16 +18,6 @@ static const char fixed_schemas[] =
 	"  'symbol': {'type': 'string'}, 'text': {'type': 'string'}, 'detail': {'type': ['string', 'null']},"
 	"  'field': {'type': ['string', 'null']}, 'line': {'type': 'integer'}}}}},"
 	" 'Result': {'type': 'object', 'description': 'The result of the method, as in docs/internals/wire.md'},"
-	" 'Reference': {'type': ['object', 'null'], 'required': ['kind', 'name'],"
-	"  'properties': {'kind': {'type': 'string'}, 'name': {'type': 'string'}}},"
-	" 'Changes': {'type': 'object', 'required': ['changes'], 'properties': {'changes': {'type': 'array', 'items':"
-	"  {'type': 'object', 'required': ['kind', 'name', 'action'], 'properties': {'kind': {'type': 'string'},"
-	"  'name': {'type': 'string'}, 'action': {'type': 'string', 'enum': ['create', 'update', 'none']}, 'restart': "
-	"{'type': "
-	"'boolean'},"
-	"  'fields': {'type': 'array', 'items': {'type': 'object', 'properties': {'field': {'type': 'string'},"
-	"  'from': {'type': ['string', 'null']}, 'to': {'type': ['string', 'null']},"
-	"  'counts': {'type': 'string', 'enum': ['at once', 'next start', 'never']}}}}}}}}},"
 	" 'Events': {'type': 'object', 'required': ['events'], 'properties': {'events': {'type': 'array', 'items':"
 	"  {'type': 'object', 'required': ['id', 'time', 'kind', 'object', 'text'], 'properties':"
 	"  {'id': {'type': 'integer'}, 'time': {'type': 'string', 'format': 'date-time'}, 'kind': {'type': 'string'},"
@@ -98,11 +90,6 @@ static json_t *typed(const char *type)
 	return json_pack("{ss}", "type", type);
 }
 
-static json_t *nullable(const char *type)
-{
-	return json_pack("{s[ss]}", "type", type, "null");
-}
-
 static json_t *array_of(json_t *items)
 {
 	return json_pack("{ss so}", "type", "array", "items", items);
@@ -138,6 +125,19 @@ static void restrict_dialect(json_t *schema)
 	(void)json_object_del(schema, "propertyNames");
 }
 
+/* Generated clients send each `default`, which would override the server's choice and the existing value. */
+static void withhold_defaults(json_t *schema)
+{
+	if (json_is_string(json_object_get(schema, "description")) && json_object_get(schema, "default")) {
+		set(schema, "x-kedge-default", json_incref(json_object_get(schema, "default")));
+		(void)json_object_del(schema, "default");
+	}
+	for (size_t i = 0; i < json_array_size(schema); i++)
+		withhold_defaults(json_array_get(schema, i));
+	for (void *it = json_object_iter(schema); it; it = json_object_iter_next(schema, it))
+		withhold_defaults(json_object_iter_value(it));
+}
+
 static void set_component(json_t *schemas, const struct kind *k, const char *suffix, json_t *schema)
 {
 	json_t *name = camel("", k->name, suffix);
@@ -146,21 +146,43 @@ static void set_component(json_t *schemas, const struct kind *k, const char *suf
 	json_decref(name);
 }
 
+/* A copy of the schema @generic, in which @key has the schema @value. */
+static json_t *narrowed(const json_t *generic, const char *key, json_t *value)
+{
+	json_t *copy = json_deep_copy(generic);
+
+	set(json_object_get(copy, "properties"), key, value);
+	return copy;
+}
+
+/* A response has a placeholder for it, which `writeOnly` would forbid. */
+static void describe_secret(const struct field *f, json_t *schema)
+{
+	(void)json_object_del(schema, "writeOnly");
+	set(schema, "format", json_string("password"));
+	set(schema, "description",
+	    json_sprintf("%s; it is read as " VALUE_KEPT ", which leaves it unchanged", f->help));
+}
+
 static void add_kind_schemas(json_t *schemas, const struct kind *k, json_t *spec)
 {
-	json_t *fields =
-		json_pack("{so so so so so so so so so}", "kind", typed("string"), "name", typed("string"), "project",
-			  typed("string"), "uid", nullable("integer"), "revision", nullable("integer"), "owner",
-			  reference("Reference", ""), "used_by", array_of(reference("Reference", "")), "spec",
-			  reference(k->name, "Spec"), "status", typed("object"));
+	json_t *resource = narrowed(json_object_get(schemas, "Resource"), "spec", reference(k->name, "Spec"));
+	json_t *status = camel("", k->name, "Status");
 
+	if (json_object_get(schemas, json_string_value(status)))
+		set(json_object_get(resource, "properties"), "status", reference(k->name, "Status"));
+	json_decref(status);
+	for (const struct field *f = k->fields; f < k->fields + k->n; f++)
+		if (f->is_secret)
+			describe_secret(f, json_object_get(json_object_get(spec, "properties"), f->name));
+	withhold_defaults(spec);
+	set(spec, "description", json_string(k->help));
+	(void)json_object_del(spec, "title"); /* generators would name the class after it */
 	set_component(schemas, k, "Spec", json_incref(spec));
-	set_component(schemas, k, "",
-		      json_pack("{ss s[ssss] so}", "type", "object", "required", "kind", "name", "spec", "status",
-				"properties", fields));
-	set_component(schemas, k, "List",
-		      json_pack("{ss s[ss] s{so so}}", "type", "object", "required", "resources", "next", "properties",
-				"resources", array_of(reference(k->name, "")), "next", nullable("string")));
+	set_component(schemas, k, "", resource);
+	set_component(
+		schemas, k, "List",
+		narrowed(json_object_get(schemas, "ResourceList"), "resources", array_of(reference(k->name, ""))));
 }
 
 static json_t *components(const struct routes *routes)
@@ -172,6 +194,7 @@ static json_t *components(const struct routes *routes)
 	for (char *quote = text; (quote = strchr(quote, '\''));)
 		*quote = '"';
 	schemas = json_loads(text, 0, NULL);
+	results_add_schemas(schemas);
 	for (size_t i = 0; kind_at(i); i++)
 		add_kind_schemas(schemas, kind_at(i), json_object_get(specs, kind_at(i)->name));
 	json_decref(specs);
@@ -193,6 +216,12 @@ static json_t *param_schema(const json_t *param)
 	if (strcmp(type, "integer") == 0)
 		return json_pack("{ss si}", "type", type, "minimum", 0);
 	return strcmp(type, "array") == 0 ? array_of(json_object()) : typed(type);
+}
+
+/* With it, the result of `status` would lack its required keys. */
+static bool is_hidden(const json_t *param)
+{
+	return strcmp(member_text(param, "name"), "level_only") == 0;
 }
 
 static json_t *parameter(const char *name, const char *in, bool is_required, const char *description, json_t *schema)
@@ -217,7 +246,7 @@ static json_t *parameters(const struct route *r)
 		const json_t *p = json_array_get(params, i);
 		bool is_required = r->type != ROUTE_UPLOAD && json_is_true(json_object_get(p, "required"));
 
-		if (route_has_query(r, p))
+		if (route_has_query(r, p) && !is_hidden(p))
 			append(list, parameter(member_text(p, "name"), "query", is_required,
 					       member_text(p, "description"), param_schema(p)));
 	}
@@ -244,7 +273,7 @@ static json_t *params_schema(const struct route *r)
 		const json_t *p = json_array_get(params, i);
 		const char *name = member_text(p, "name");
 
-		if (param_is_implicit(p) || strcmp(name, key) == 0)
+		if (param_is_implicit(p) || is_hidden(p) || strcmp(name, key) == 0)
 			continue;
 		set(properties, name, param_schema(p));
 		set(json_object_get(properties, name), "description", json_string(member_text(p, "description")));
@@ -292,15 +321,15 @@ static json_t *request_content(const struct route *r)
 
 static json_t *response_content(const struct route *r)
 {
+	const char *result = results_name_of(member_text(r->method, "name"));
+
 	switch (r->type) {
 	case ROUTE_LIST:
 		return content(JSON, reference(r->kind->name, "List"));
 	case ROUTE_GET:
 		return with_text(content(JSON, reference(r->kind->name, "")), YAML);
-	case ROUTE_CREATE:
-	case ROUTE_REPLACE:
-	case ROUTE_APPLY:
-		return content(JSON, reference("Changes", ""));
+	case ROUTE_COMPOSE: /* its method only determines the role */
+		return content(JSON, reference("Result", ""));
 	case ROUTE_EVENTS:
 		return with_text(content(JSON, reference("Events", "")), "text/event-stream");
 	case ROUTE_METRICS:
@@ -311,7 +340,7 @@ static json_t *response_content(const struct route *r)
 	case ROUTE_LOGIN:
 		return content(JSON, reference("Session", ""));
 	default:
-		return content(JSON, reference("Result", ""));
+		return content(JSON, reference(result ? result : "Result", ""));
 	}
 }
 

@@ -430,7 +430,7 @@ static void pack_awaited(struct api *api, struct pack *p, bool is_waiting)
 	uint32_t level = store_level(api->store);
 	size_t n = is_waiting && level < CLUSTER_LEVEL ? store_nodes(api->store, nodes, NODES_MAX) : 0;
 
-	pack_str(p, "level_waits_for");
+	pack_key(p, "level_waits_for");
 	pack_array(p);
 	for (size_t i = 0; i < n; i++)
 		if (nodes[i].node != api->self &&

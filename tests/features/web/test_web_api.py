@@ -97,7 +97,8 @@ class Api(harness.ClusterCase):
             if verb == "GET" and "application/json" in op["responses"].get("200", {}).get("content", {}):
                 query = {"/v1/capacity/simulate": "?fail=n1", "/v1/compliance/results": "?policy=read"}.get(path, "")
                 response = self.admin.request(verb, path.replace("{name}", "n1" if "nodes" in path else "read") + query)
-                expected = (409,) if path.endswith("/inside") else (200, 404) if "{" in path else (200,)
+                needs_guest_or_host = path.endswith(("/inside", "/drops", "/block_devices", "/last_selftest"))
+                expected = (409,) if needs_guest_or_host else (200, 404) if "{" in path else (200,)
                 self.assertIn(response.status, expected, path)
                 self.conforms(response, verb, path)
         kinds = self.admin.ok("GET", "/v1/schema")["kinds"]
