@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Responds to headers that are too long. libwebsockets closes such a connection without a callback; only its log tells.
- */
+ * Responds to headers that are too long or cannot be parsed. libwebsockets closes such a connection without a callback;
+ * only its log tells. */
 #include "features/web/internal.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static SSL *reading; /* lws parses headers right after it has read them */
@@ -25,18 +26,36 @@ static void state_cb(const SSL *ssl, int where, int rc KEDGE_UNUSED)
 	}
 }
 
+static void refuse(const char *status, const char *text)
+{
+	char body[256], response[512];
+	int n = snprintf(
+		body, sizeof body,
+		"{\"error\":{\"code\":%d,\"symbol\":\"invalid\",\"text\":\"%s\",\"detail\":null,\"field\":null}}\n",
+		PROTO_E_INVALID, text);
+
+	n = snprintf(response, sizeof response,
+		     "HTTP/1.1 %s\r\nConnection: close\r\nContent-Type: " TYPE_JSON "\r\nContent-Length: %d\r\n\r\n%s",
+		     status, n, body);
+	(void)SSL_write(reading, response, n);
+	reading = NULL; /* one failure logs several lines */
+}
+
 static void log_cb(int level KEDGE_UNUSED, const char *line)
 {
-	static const char response[] = "HTTP/1.1 431 Request Header Fields Too Large\r\nConnection: close\r\n"
-				       "Content-Type: text/plain\r\nContent-Length: 64\r\n\r\n"
-				       "the request headers exceed 32 KiB: delete the browser's cookies\n";
-
-	if (reading && strstr(line, "Ran out of header data space"))
-		(void)SSL_write(reading, response, (int)strlen(response));
+	if (!reading)
+		return;
+	if (strstr(line, "Ran out of header data space"))
+		refuse("431 Request Header Fields Too Large",
+		       "the request headers exceed 32 KiB: delete the browser's cookies");
+	else if (strstr(line, "forbidding on uri sanitation")) /* lws responds itself */
+		reading = NULL;
+	else if (strstr(line, "lws_parse failed"))
+		refuse("400 Bad Request", "malformed request, or a URL with %00 or too many parameters");
 }
 
 void overflow_watch(SSL_CTX *context)
 {
 	SSL_CTX_set_info_callback(context, state_cb);
-	lws_set_log_level(LLL_ERR, log_cb);
+	lws_set_log_level(LLL_ERR | LLL_NOTICE | LLL_INFO, log_cb);
 }

@@ -173,6 +173,11 @@ class BadRequests(harness.ClusterCase):
             self.assertTrue(all(400 <= s < 500 for s in seen) and (not seen or status in (None, seen[0])),
                             (data[:200], seen))
 
+    def test_unparsable_urls(self):
+        for path in "/v1/vms?label=a%00b", "/v1/vms/a%00", "/v1/vms?" + "a&" * 200:
+            response = self.admin.once("GET", path)
+            self.assertEqual((response.status, response.error["symbol"]), (400, "invalid"), path)
+
     def test_long_headers(self):
         """The server can respond and close the connection while the client is still sending."""
         get = b"GET /v1/session HTTP/1.1\r\nConnection: close\r\n" + self.head
