@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The method vm.rename. See docs/internals/renaming.md. */
+ * The methods vm.rename and volume.set_aside. See docs/internals/renaming.md. */
 #include "agent/api/feature.h"
 
 #include "agent/api/objects/effects.h"
@@ -8,6 +8,7 @@
 #include "base/derive.h"
 #include "features/rename/api/references.h"
 #include "store/volumes/fetch.h"
+#include "store/vms/deleted.h"
 #include "store/vms/patching.h"
 #include "store/backups/site_notes.h"
 
@@ -188,6 +189,42 @@ static int rename_standby(struct api *api, const struct msgpack_object *params, 
 	return add_renaming(api, &rename, &vm, !unpack_key(params, "is_replaced"), c, e);
 }
 
+static int check_left_over(struct api *api, const struct store_volume *v, struct err *e)
+{
+	const struct resource_key key = resource_key("volume", v->name);
+	char project[NAME_BYTES_MAX];
+
+	if (v->vm[0] || !store_project_of(api->store, "volume", v->name, project) ||
+	    !store_deleted_last_user(api->store, project, v->id, "", &(struct deleted_vm){0}))
+		return err_set(e, PROTO_E_CONFLICT, "volume '%s' is not the disk of a deleted VM (kedge vm deleted)",
+			       v->name);
+	if (references_check_volume(api, v->name, e) < 0)
+		return e->code;
+	return references_check_unowned(api, &key, v->name, e);
+}
+
+static int set_volume_aside(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct command_volume_rename rename = {0};
+	char name[NAME_BYTES_MAX] = "";
+	struct store_volume v;
+	unsigned number = 0;
+
+	(void)unpack_str(unpack_key(params, "name"), name, sizeof name);
+	if (!store_volume(api->store, name, &v) || v.deleting)
+		return err_set(e, PROTO_E_NOT_FOUND, "volume '%s' not found (kedge volume ls)", name);
+	if (check_left_over(api, &v, e) < 0)
+		return e->code;
+	do
+		(void)name_derive(rename.to, sizeof rename.to, "%s-old%u", name, ++number);
+	while (store_volume(api->store, rename.to, &(struct store_volume){0}));
+	memcpy(rename.id, v.id, sizeof rename.id);
+	rename.version = v.version;
+	change_add(c, &command_volume_rename_type, &rename);
+	change_require_level(c, FEATURE_UNDELETE);
+	return 0;
+}
+
 static int pack_index(struct api *api, const struct msgpack_object *params KEDGE_UNUSED, struct pack *out,
 		      struct err *e KEDGE_UNUSED)
 {
@@ -203,9 +240,16 @@ static const struct param params_rename[] = {
 	{0},
 };
 
+static const struct param params_set_aside[] = {
+	{"name", PARAM_STRING, "a volume that a deleted VM has left", .required = true, .level = FEATURE_UNDELETE},
+	{0},
+};
+
 static const struct method methods[] = {
 	{"vm.rename", METHOD_DERIVED, VERB_WRITE, "vm", params_rename, .is_strict = true, .scope = SCOPE_FILTERED,
 	 .change = rename_vm, .summary = "Rename a stopped VM"},
+	{"volume.set_aside", METHOD_DERIVED, VERB_WRITE, "volume", params_set_aside, .is_strict = true,
+	 .scope = SCOPE_NAMED, .change = set_volume_aside, .summary = "Rename the disk of a deleted VM to NAME-oldN"},
 	{"site.rename", METHOD_DERIVED, VERB_REPORT, "vm", .is_internal = true, .change = rename_standby,
 	 .applied = pack_index},
 	{0},

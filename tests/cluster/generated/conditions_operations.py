@@ -31,6 +31,7 @@ EXEMPT = {
                                                                                  site.end_test site.sync""",
     "It only changes a credential": """user.password user.set_totp user.reset_totp user.unlock login.revoke
                                        directory-user.reset directory-user.unlock encryption.recovery_key""",
+    "It only renames a volume that no VM has": "volume.set_aside",
     "It only hides an alert": "alert.silence alert.unsilence",
     "It only changes the record of a past incident": "incident.annotate",
     "It is a step of an upload in another format": "image.convert",
