@@ -10,7 +10,7 @@
 #   machines  what makes a Debian and boots it in a container, to install the package there
 #   release   what deploy/release/release.sh needs besides Go; only if it is named
 #   lint      what the longer tests look at package and Ansible's role with
-#   terraform Go and the libraries of the Terraform provider; test includes it
+#   terraform Go and zip, for the Terraform provider; test includes it
 #   kubernetes  Go and the libraries of the Kubernetes driver; test includes it
 #   guestfs   libguestfs, for the tests of single files in backups; only if it is named
 #   keycloak  Maven and Java, for the tests against Keycloak; only if it is named
@@ -61,8 +61,9 @@ test_packages=("${basic_test_packages[@]}" ccache clang clang-format "${linters[
 	node-typescript chromium chromium-driver libvirt-clients
 	bc bison flex libelf-dev lz4 syslinux syslinux-common dropbear-bin)
 kubernetes_packages=(golang-go golang-google-grpc-dev golang-golang-x-sys-dev)
-terraform_packages=(golang-go golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev
-	golang-github-vmihailenco-msgpack.v5-dev)
+terraform_packages=(golang-go zip)
+# A test builds the provider of 0.11.0 from these.
+test_packages+=(golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev golang-github-vmihailenco-msgpack.v5-dev)
 vcsim_packages=(golang-go golang-github-vmware-govmomi-dev)
 package_packages=(debhelper apt-utils gnupg)
 machines_packages=(mmdebstrap systemd-container)

@@ -81,8 +81,9 @@ def fixtures():
             *(setup("release-" + commit[:7], sys.executable, "tests/cluster/first_release.py", commit, lane="build",
                     cold_s=300)
               for commit in first_release.RELEASES),
-            setup("terraform-provider", "deploy/terraform/build.sh", "--kedge", "build/package/kedge", "--mirror",
-                  "build/terraform", needs=("build",), lane="build"),
+            setup("terraform-provider", "sh", "-c",  # 69: no Go, so the tests are skipped
+                  "deploy/terraform/build.sh --kedge build/package/kedge --mirror build/terraform || [ $? = 69 ]",
+                  needs=("build",), lane="build"),
             setup("container-kernel", "sh", "-c",
                   "XDG_CACHE_HOME=$PWD/build/cache features/containers/kedge-container.sh kernel", needs=("guest",)),
             setup("debian-image", "deploy/debian-image.sh", "--release", "trixie", "--out", cache.DEBIAN_IMAGE,

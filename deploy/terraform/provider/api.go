@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 
 	"kedge/rest"
@@ -21,9 +22,11 @@ type resource struct {
 	Health        *health // nil from an older cluster
 }
 
-// isObjectOf reports whether r exists and is not a later object of the same name. An import has no uid yet.
+// isObjectOf reports whether r exists and is not a later object of the same name. An import has no uid yet, and an
+// undeleted VM has a new one.
 func (r *resource) isObjectOf(state object) bool {
-	return r != nil && (state["uid"] == nil || state["uid"] == r.UID)
+	return r != nil &&
+		(state["uid"] == nil || state["uid"] == r.UID || state["uuid"] != nil && state["uuid"] == r.Status["uuid"])
 }
 
 // isDeleting reports whether r only waits for its guest to stop, or for its replicas to be erased.
@@ -84,6 +87,9 @@ func (c *client) apply(p *applyParams) (applyResult, error) {
 		prediction
 	}
 	err := c.Post("/v1/apply", p, &response)
+	if status := rest.StatusOf(err); err != nil && !p.DryRun && (status == 0 || status >= http.StatusInternalServerError) {
+		err = fmt.Errorf("%w\n\nThe change may have been applied. If a new object exists, import it", err)
+	}
 	if err != nil || len(response.Changes) == 0 {
 		return applyResult{}, err
 	}
@@ -95,6 +101,30 @@ func (c *client) dryRun(p *applyParams) (applyResult, error) {
 	dry := *p
 	dry.DryRun = true
 	return c.apply(&dry)
+}
+
+// rehearse is the dry run before a step that cannot be undone. A client that may wait has the images downloaded first.
+func (c *client) rehearse(p *applyParams) error {
+	dry := *p
+	dry.Prefetch = c.WaitTimeout > 0
+	_, err := c.dryRun(&dry)
+	return err
+}
+
+// call invokes a method whose only parameter is a name.
+func (c *client) call(method, name string) error {
+	return c.Post("/v1/rpc/"+method, object{"name": name}, nil)
+}
+
+// findRenamed returns nil if the volume no longer exists. Volumes that were created together share their uid.
+func (c *client) findRenamed(old *resource) (*resource, error) {
+	volumes, err := c.list("volumes")
+	for _, volume := range volumes {
+		if volume.Status["id"] != nil && volume.Status["id"] == old.Status["id"] {
+			return volume, nil
+		}
+	}
+	return nil, err
 }
 
 // delete returns once the object is gone, except for replicas on nodes that are down.

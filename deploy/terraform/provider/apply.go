@@ -7,20 +7,25 @@ package main
 import (
 	"errors"
 	"fmt"
-	"net/http"
-
-	"kedge/rest"
 )
 
 var errGone = errors.New("the object was deleted or recreated after the plan was made; plan again")
 
 // destroy succeeds if the object no longer exists, and leaves another one of the same name alone.
-func (ch *change) destroy(c *client) error {
+func (ch *change) destroy(c *client, private []byte) error {
 	current, err := c.get(ch.kind.plural(), ch.name())
 	if current == nil && err == nil {
 		return c.checkAccess(ch.prior)
 	} else if !current.isObjectOf(ch.prior) {
 		return err
+	}
+	successor, err := ch.kind.unpackSuccessor(private)
+	if successor != nil && err == nil {
+		err = ch.checkSuccessor(c, successor, current)
+	}
+	if err != nil {
+		return fmt.Errorf("it is left unchanged, because its replacement could not be created: %v\n\nIf other resources "+
+			"of this plan remove the obstacle, apply them first, with -target", err)
 	}
 	return ch.kind.hooks.delete(c, ch, current)
 }
@@ -42,14 +47,17 @@ func (ch *change) put(c *client) (state object, revision string, err error) {
 	} else if current == nil {
 		return state, "", errGone
 	}
-	state = as[object](resolve(ch.planned, ch.kind.stateOf(current, state)))
 	if c.waitsForHealth {
 		err = ch.awaitHealth(c)
 	}
 	if err == nil {
 		err = ch.kind.hooks.awaitReady(c, ch)
 	}
-	return state, current.Revision.String(), err
+	revision = current.Revision.String()
+	if ready, _ := c.get(ch.kind.plural(), ch.name()); ready != nil && ready.UID == current.UID {
+		current = ready // for the results, such as addresses
+	}
+	return as[object](resolve(ch.planned, ch.kind.stateOf(current, state))), revision, err
 }
 
 func (ch *change) submit(c *client) error {
@@ -68,20 +76,14 @@ func (ch *change) submit(c *client) error {
 	}
 	p := ch.params(current)
 	ch.addDefaultProject(c, p)
-	if err := ch.kind.hooks.beforeApply(c, ch, p); err != nil {
-		return err
-	}
-	result, err := c.apply(p)
-	if status := rest.StatusOf(err); err != nil && (status == 0 || status >= http.StatusInternalServerError) {
-		return fmt.Errorf("%w\n\nThe change may have been applied. If a new object exists, import it", err)
-	}
+	result, err := ch.kind.hooks.apply(c, ch, p)
 	// A plan cannot know the volumes of an image that no node has pulled yet.
 	for _, e := range result.Effects {
 		if e.Effect == "warning" {
 			ch.warn("Check the definition", "%s %s %s", e.Kind, e.Name, e.Text)
 		}
 	}
-	if result.Restart {
+	if result.Restart && ch.planned["auto_restart"] != true {
 		ch.warn("Restart required", "Some changes take effect at the next start: kedge vm restart %s", ch.name())
 	}
 	return err
@@ -100,6 +102,9 @@ func (ch *change) params(current *resource) *applyParams {
 	if current != nil {
 		p.Preconditions[0]["revision"] = current.Revision
 		ch.keepUnmanaged(p.Documents[0], current.Spec)
+	}
+	if ch.kind.name == "vm" && ch.changesImage() {
+		p.SystemDisks = "keep"
 	}
 	ch.kind.hooks.amendDocument(p, ch.planned, current)
 	return p

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"reflect"
 	"strings"
 	"time"
 
@@ -91,7 +90,7 @@ var errUnknownSettings = errors.New("the provider block depends on values that a
 	"apply their resources first, with -target")
 
 func newClient(ctx context.Context, config object) (c *client, err error) {
-	if !reflect.DeepEqual(resolve(config, nil), config) {
+	if !isKnown(config) {
 		return nil, errUnknownSettings
 	}
 	s := settings(config)

@@ -38,7 +38,7 @@ func objectSource(k *kind) dataSource {
 			return nil, err
 		}
 		values := k.valuesOf(&current)
-		values["status"] = dynamic(current.Status)
+		values["status"] = current.Status
 		return values, nil
 	}}
 }
@@ -82,6 +82,6 @@ func inventorySource(plural string) dataSource {
 		for _, item := range as[[]any](response[plural]) {
 			byName[as[string](as[object](item)["name"])] = item
 		}
-		return object{plural: dynamic(byName)}, err
+		return object{plural: byName}, err
 	}}
 }

@@ -16,6 +16,8 @@ type applyParams struct {
 	Digests       map[string]string `json:"digests,omitempty"`
 	Preconditions []object          `json:"preconditions,omitempty"`
 	DryRun        bool              `json:"dry_run"`
+	Prefetch      bool              `json:"prefetch,omitempty"`
+	SystemDisks   string            `json:"system_disks,omitempty"`
 }
 
 func (f *field) fromDocument(value any) any {

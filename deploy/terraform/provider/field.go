@@ -5,8 +5,10 @@
 package main
 
 import (
-	"encoding/json"
 	"strings"
+
+	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
 
 type fieldType string
@@ -86,25 +88,26 @@ func (f *field) mapChildren(value, other any, visit func(child *field, value, ot
 	return value
 }
 
-// conform adds missing attributes as null, and drops those that f does not have.
-func (f *field) conform(value any) any {
-	return f.mapChildren(value, nil, func(child *field, v, _ any) any { return child.conform(v) })
+var scalarTypes = map[fieldType]tftypes.Type{
+	typeString: tftypes.String, typeNumber: tftypes.Number, typeBool: tftypes.Bool, typeDynamic: tftypes.DynamicPseudoType,
 }
 
-func (f *field) blockSchema() *blockSchema {
-	return &blockSchema{&block{Attributes: f.attributes(false), Description: f.description}}
+func (f *field) schema() *tfprotov6.Schema {
+	return &tfprotov6.Schema{Block: &tfprotov6.SchemaBlock{Attributes: f.attributes(false), Description: f.description}}
 }
 
-func (f *field) attributes(readOnly bool) []*attribute {
-	var result []*attribute
+func (f *field) terraformType() tftypes.Type { return f.schema().ValueType() }
+
+func (f *field) attributes(readOnly bool) []*tfprotov6.SchemaAttribute {
+	var result []*tfprotov6.SchemaAttribute
 	for _, child := range f.fields {
 		result = append(result, child.attribute(readOnly || child.readOnly))
 	}
 	return result
 }
 
-func (f *field) attribute(readOnly bool) *attribute {
-	a := &attribute{
+func (f *field) attribute(readOnly bool) *tfprotov6.SchemaAttribute {
+	a := &tfprotov6.SchemaAttribute{
 		Name:        f.name,
 		Description: f.description,
 		Required:    !readOnly && f.required,
@@ -112,17 +115,22 @@ func (f *field) attribute(readOnly bool) *attribute {
 		Computed:    readOnly || !f.required && (f.computed || f.preset != nil),
 		Sensitive:   !readOnly && f.sensitive,
 	}
+	nest := func(inner *field, mode tfprotov6.SchemaObjectNestingMode) {
+		a.NestedType = &tfprotov6.SchemaObject{Attributes: inner.attributes(readOnly), Nesting: mode}
+	}
 	switch {
 	case f.isScalar():
-		a.Type = must(json.Marshal(f.typ))
+		a.Type = scalarTypes[f.typ]
 	case f.typ == typeObject:
-		a.Nested = &nestedType{f.attributes(readOnly), nestingSingle}
+		nest(f, tfprotov6.SchemaObjectNestingModeSingle)
+	case f.typ == typeList && f.item.isScalar():
+		a.Type = tftypes.List{ElementType: scalarTypes[f.item.typ]}
 	case f.item.isScalar():
-		a.Type = must(json.Marshal([]fieldType{f.typ, f.item.typ}))
+		a.Type = tftypes.Map{ElementType: scalarTypes[f.item.typ]}
 	case f.typ == typeList:
-		a.Nested = &nestedType{f.item.attributes(readOnly), nestingList}
+		nest(f.item, tfprotov6.SchemaObjectNestingModeList)
 	default:
-		a.Nested = &nestedType{f.item.attributes(readOnly), nestingMap}
+		nest(f.item, tfprotov6.SchemaObjectNestingModeMap)
 	}
 	return a
 }

@@ -12,9 +12,13 @@ type hooks interface {
 	amendActual(actual, state object, current *resource)
 	// amendDocument completes the document for state. current is nil for a creation.
 	amendDocument(p *applyParams, state object, current *resource)
-	beforeApply(c *client, ch *change, p *applyParams) error
+	// addResults sets the read-only attributes of state. prior is the state before.
+	addResults(state, prior object, current *resource)
+	apply(c *client, ch *change, p *applyParams) (applyResult, error)
 	// awaitReady waits until dependent resources can use the object.
 	awaitReady(c *client, ch *change) error
+	// checkSuccessor returns an error if the creation next would fail after the deletion ch.
+	checkSuccessor(c *client, ch, next *change, current *resource) error
 	delete(c *client, ch *change, current *resource) error
 }
 
@@ -34,12 +38,20 @@ func hooksFor(kind string) hooks {
 
 type defaultHooks struct{}
 
-func (defaultHooks) amendSchema(*field)                               {}
-func (defaultHooks) amendPlan(*change)                                {}
-func (defaultHooks) amendActual(_, _ object, _ *resource)             {}
-func (defaultHooks) amendDocument(*applyParams, object, *resource)    {}
-func (defaultHooks) beforeApply(*client, *change, *applyParams) error { return nil }
-func (defaultHooks) awaitReady(*client, *change) error                { return nil }
+func (defaultHooks) amendSchema(*field)                            {}
+func (defaultHooks) amendPlan(*change)                             {}
+func (defaultHooks) amendActual(_, _ object, _ *resource)          {}
+func (defaultHooks) amendDocument(*applyParams, object, *resource) {}
+func (defaultHooks) addResults(_, _ object, _ *resource)           {}
+func (defaultHooks) awaitReady(*client, *change) error             { return nil }
+
+func (defaultHooks) apply(c *client, _ *change, p *applyParams) (applyResult, error) {
+	return c.apply(p)
+}
+
+func (defaultHooks) checkSuccessor(c *client, ch, next *change, current *resource) error {
+	return ch.checkTwin(c, next, current)
+}
 
 func (defaultHooks) delete(c *client, ch *change, current *resource) error {
 	return c.delete(ch.kind.plural(), current)

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
+
 	"kedge/rest"
 )
 
@@ -24,16 +26,16 @@ func (f *field) holdsSensitive(value any) bool {
 // attributeAt converts a path in Kedge's document. It ends at an attribute of the resource or at an item of that,
 // because OpenTofu finds nothing deeper in the source. It is nil if config omits the attribute, or if quoting its
 // source could show a sensitive value.
-func (f *field) attributeAt(path string, config object) *attributePath {
+func (f *field) attributeAt(path string, config object) *tftypes.AttributePath {
 	steps := strings.Split(path+".", ".")
 	for _, child := range f.fields {
 		value := config[child.name]
 		if child.key == "" || child.key != steps[0] || value == nil || child.holdsSensitive(value) {
 			continue
 		}
-		result := &attributePath{[]*pathStep{{Attribute: child.name}}}
-		if index, err := strconv.ParseInt(steps[1], 10, 64); err == nil && index < int64(len(as[[]any](value))) {
-			result.Steps = append(result.Steps, &pathStep{Index: &index})
+		result := tftypes.NewAttributePath().WithAttributeName(child.name)
+		if index, err := strconv.Atoi(steps[1]); err == nil && index < len(as[[]any](value)) {
+			return result.WithElementKeyInt(index)
 		}
 		return result
 	}
@@ -41,7 +43,7 @@ func (f *field) attributeAt(path string, config object) *attributePath {
 }
 
 // refusedAttribute returns the part of the configuration that the cluster names in err, or nil.
-func (ch *change) refusedAttribute(err error) *attributePath {
+func (ch *change) refusedAttribute(err error) *tftypes.AttributePath {
 	var failure *rest.Error
 	if !errors.As(err, &failure) {
 		return nil

@@ -9,7 +9,8 @@ type change struct {
 	diagnostics
 	kind                   *kind
 	prior, config, planned object
-	replace                []string // the attributes that force a replacement
+	replace                []string  // the attributes that force a replacement
+	oldDisk                *resource // the system disk that the apply has replaced
 }
 
 func (ch *change) name() string {
@@ -76,8 +77,8 @@ func (f *field) align(value, prior any) any {
 	unmatched := append([]any{}, as[[]any](prior)...)
 	aligned := make([]any, len(as[[]any](value)))
 	for i, item := range as[[]any](value) {
-		id, isKnown := as[object](item)[key].(string)
-		if !isKnown {
+		id, hasID := as[object](item)[key].(string)
+		if !hasID {
 			break // this item could match any of the rest
 		}
 		for j, candidate := range unmatched {

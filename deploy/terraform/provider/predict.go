@@ -21,12 +21,22 @@ func (ch *change) fetchPrediction(c *client, result *prediction) error {
 	if ch.destroysPrior() {
 		return c.Post("/v1/rpc/resource.impact", object{"kind": ch.kind.name, "name": ch.name()}, result)
 	}
-	if ch.renames() {
+	if ch.renames() || ch.name() == "" {
 		return nil // the cluster would take the document for another VM's
 	}
 	current, err := c.get(ch.kind.plural(), ch.name())
 	if err != nil {
 		return err
+	}
+	if ch.prior == nil && current != nil {
+		// This is all that a provider sees of a tainted object. The cluster would take the document for an update.
+		if ch.kind.name == "volume" || ch.planned["delete_disks"] == true {
+			ch.warn("Data may be erased", "The object exists. If this plan replaces it, on_destroy shows what is erased.")
+		}
+		return nil
+	}
+	if !isKnown(ch.config) {
+		return nil
 	}
 	p := ch.params(current)
 	ch.addDefaultProject(c, p)
@@ -34,17 +44,31 @@ func (ch *change) fetchPrediction(c *client, result *prediction) error {
 	return c.Post("/v1/apply", p, result)
 }
 
+func (ch *change) predictSuccessor(c *client) {
+	current, _ := c.get(ch.kind.plural(), ch.name())
+	if !current.isObjectOf(ch.prior) {
+		return
+	}
+	if err := ch.checkSuccessor(c, ch.config, current); err != nil {
+		ch.warn("Cannot be replaced",
+			"The apply would leave it unchanged, because its replacement could not be created: %v", err)
+	}
+}
+
 func (ch *change) predict(c *client) {
-	if reflect.DeepEqual(ch.planned, ch.prior) || ch.config != nil && !reflect.DeepEqual(resolve(ch.config, nil), ch.config) {
+	if reflect.DeepEqual(ch.planned, ch.prior) {
 		return
 	}
 	// New objects can be planned while the cluster is unreachable.
 	once := &client{Client: c.Once(), project: c.project}
+	if ch.destroysPrior() && ch.config != nil {
+		ch.predictSuccessor(once)
+	}
 	var result prediction
 	var lines []string
 	err := ch.fetchPrediction(once, &result)
 	// What is not found is usually created by the same plan, and what uses an object is destroyed before it.
-	if !rest.IsTransient(err) && err != nil && !lacksObject(err) && !ch.destroysPrior() {
+	if !rest.IsTransient(err) && err != nil && (!lacksObject(err) || ch.changesImage()) && !ch.destroysPrior() {
 		lines = append(lines, "The cluster would refuse this now: "+err.Error())
 	}
 	for _, e := range result.Effects {
@@ -54,7 +78,7 @@ func (ch *change) predict(c *client) {
 		}
 	}
 	if len(lines) > 0 {
-		ch.warn(fmt.Sprintf("Effects of %s '%s'", ch.kind.name, ch.name()), "%s", strings.Join(lines, "\n"))
+		ch.diagnostics.warn(fmt.Sprintf("Effects of %s '%s'", ch.kind.name, ch.name()), "%s", strings.Join(lines, "\n"))
 		ch.diagnostics[len(ch.diagnostics)-1:].pointAt(ch.refusedAttribute(err))
 	}
 }

@@ -52,12 +52,16 @@ func (k *kind) stateOf(current *resource, state object) object {
 	}
 	actual["id"], actual["uid"] = current.Name, current.UID
 	k.hooks.amendActual(actual, state, current)
-	return as[object](k.state.merge(actual, state))
+	merged := as[object](k.state.merge(actual, state))
+	k.hooks.addResults(merged, state, current)
+	return merged
 }
 
 func (f *field) merge(actual, state any) any {
 	switch {
 	case actual == kept && (f.writeOnly || !f.isDefault(state)):
+		return state
+	case actual == nil && f.writeOnly && state == "none": // which removes a password
 		return state
 	case state != nil && (f.isScalar() || actual == nil) && f.equivalent(actual, state):
 		return state

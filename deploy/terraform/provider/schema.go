@@ -7,7 +7,7 @@ package main
 import (
 	"encoding/json"
 	"regexp"
-	"sort"
+	"slices"
 	"strings"
 )
 
@@ -119,10 +119,10 @@ func (f *field) setProperties(s *jsonSchema) {
 	f.typ = typeObject
 	for key, property := range s.Properties {
 		child := newField(key, property)
-		child.required = contains(s.Required, key)
+		child.required = slices.Contains(s.Required, key)
 		f.fields = append(f.fields, child)
 	}
-	sort.Slice(f.fields, func(i, j int) bool { return f.fields[i].name < f.fields[j].name })
+	slices.SortFunc(f.fields, func(a, b *field) int { return strings.Compare(a.name, b.name) })
 }
 
 // setItems chooses one form for items that can be a mapping or a scalar: the scalar, if there is only one field.
@@ -145,13 +145,4 @@ func (f *field) setKeyedItems(items *jsonSchema) {
 	f.itemKey = items.Required[0]
 	delete(items.Properties, f.itemKey)
 	f.typ, f.item = typeMap, newField("", items)
-}
-
-func contains(list []string, wanted string) bool {
-	for _, item := range list {
-		if item == wanted {
-			return true
-		}
-	}
-	return false
 }

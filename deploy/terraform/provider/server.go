@@ -1,22 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The gRPC service. A returned error is a protocol violation; anything that a user can fix is a diagnostic.
+// The provider's side of the plugin protocol. A returned error is a protocol violation; anything that a user can fix is
+// a diagnostic.
 
 package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
-	"google.golang.org/grpc"
-
-	"kedge/rpc"
+	tf "github.com/hashicorp/terraform-plugin-go/tfprotov6"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
 
-// Terraform requests only the type names that the schema lists.
 type server struct {
+	// Terraform requests only the types and capabilities that the schema lists, so the other methods stay nil.
+	tf.ProviderServer
+
 	kinds     map[string]*kind
 	sources   map[string]dataSource
 	ctx       context.Context
@@ -34,126 +35,147 @@ func newServer(kinds []*kind) *server {
 	return s
 }
 
-func (s *server) service() *grpc.ServiceDesc {
-	return &grpc.ServiceDesc{ServiceName: "tfplugin6.Provider", HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
-		rpc.Method("GetProviderSchema", s.schema),
-		rpc.Method("ValidateProviderConfig", accept),
-		rpc.Method("ValidateDataResourceConfig", accept),
-		rpc.Method("ValidateResourceConfig", s.validate),
-		rpc.Method("ConfigureProvider", s.configure),
-		rpc.Method("UpgradeResourceState", s.upgrade),
-		rpc.Method("ImportResourceState", s.importState),
-		rpc.Method("ReadResource", s.read),
-		rpc.Method("PlanResourceChange", s.plan),
-		rpc.Method("ApplyResourceChange", s.apply),
-		rpc.Method("ReadDataSource", s.readDataSource),
-		rpc.Method("StopProvider", s.stop),
-	}}
-}
-
-func accept(*emptyMessage) (*emptyMessage, error) { return &emptyMessage{}, nil }
-
-func (s *server) stop(*emptyMessage) (*emptyMessage, error) {
-	s.cancel()
-	return &emptyMessage{}, nil
-}
-
-func (s *server) schema(*emptyMessage) (*schemaResponse, error) {
-	out := &schemaResponse{Provider: providerSchema.blockSchema(), Capabilities: &capabilities{PlanDestroy: true}}
+func (s *server) GetProviderSchema(context.Context, *tf.GetProviderSchemaRequest) (*tf.GetProviderSchemaResponse, error) {
+	out := &tf.GetProviderSchemaResponse{
+		Provider:           providerSchema.schema(),
+		ResourceSchemas:    map[string]*tf.Schema{},
+		DataSourceSchemas:  map[string]*tf.Schema{},
+		ServerCapabilities: &tf.ServerCapabilities{PlanDestroy: true},
+	}
 	for name, k := range s.kinds {
-		out.Resources = append(out.Resources, &namedSchema{name, k.state.blockSchema()})
+		out.ResourceSchemas[name] = k.state.schema()
 	}
 	for name, source := range s.sources {
-		out.DataSources = append(out.DataSources, &namedSchema{name, source.schema.blockSchema()})
+		out.DataSourceSchemas[name] = source.schema.schema()
 	}
 	return out, nil
 }
 
-func (s *server) validate(in *valueRequest) (*diagnosticsResponse, error) {
-	out := &diagnosticsResponse{}
-	config, err := in.Value.decode()
-	spec := s.kinds[in.TypeName].spec
-	for _, f := range spec.fields {
+func (*server) GetResourceIdentitySchemas(context.Context, *tf.GetResourceIdentitySchemasRequest) (
+	*tf.GetResourceIdentitySchemasResponse, error) {
+	return &tf.GetResourceIdentitySchemasResponse{}, nil
+}
+
+func (*server) GetFunctions(context.Context, *tf.GetFunctionsRequest) (*tf.GetFunctionsResponse, error) {
+	return &tf.GetFunctionsResponse{}, nil
+}
+
+func (*server) ValidateProviderConfig(context.Context, *tf.ValidateProviderConfigRequest) (
+	*tf.ValidateProviderConfigResponse, error) {
+	return &tf.ValidateProviderConfigResponse{}, nil
+}
+
+func (*server) ValidateDataResourceConfig(context.Context, *tf.ValidateDataResourceConfigRequest) (
+	*tf.ValidateDataResourceConfigResponse, error) {
+	return &tf.ValidateDataResourceConfigResponse{}, nil
+}
+
+func (s *server) StopProvider(context.Context, *tf.StopProviderRequest) (*tf.StopProviderResponse, error) {
+	s.cancel()
+	return &tf.StopProviderResponse{}, nil
+}
+
+func (s *server) ValidateResourceConfig(_ context.Context, in *tf.ValidateResourceConfigRequest) (
+	*tf.ValidateResourceConfigResponse, error) {
+	k, out := s.kinds[in.TypeName], &tf.ValidateResourceConfigResponse{}
+	config, err := k.state.decode(in.Config)
+	for _, f := range k.spec.fields {
 		var found diagnostics
 		f.validate(in.TypeName+"."+f.name, config[f.name], &found)
-		found.pointAt(spec.attributeAt(f.key, config))
+		found.pointAt(k.spec.attributeAt(f.key, config))
 		out.Diagnostics = append(out.Diagnostics, found...)
 	}
 	return out, err
 }
 
-func (s *server) configure(in *configureRequest) (*diagnosticsResponse, error) {
-	config, err := in.Config.decode()
+func (s *server) ConfigureProvider(_ context.Context, in *tf.ConfigureProviderRequest) (
+	*tf.ConfigureProviderResponse, error) {
+	config, err := providerSchema.decode(in.Config)
 	if err != nil {
 		return nil, err
 	}
-	out := &diagnosticsResponse{}
+	var d diagnostics
 	// New objects can be planned before the cluster's address is known.
 	if s.client, s.clientErr = newClient(s.ctx, config); !errors.Is(s.clientErr, errUnknownSettings) {
-		out.Diagnostics.report("Invalid provider configuration", s.clientErr)
+		d.report("Invalid provider configuration", s.clientErr)
 	}
-	return out, nil
+	return &tf.ConfigureProviderResponse{Diagnostics: d}, nil
 }
 
 // Releases only add fields, so the state needs no versions.
-func (s *server) upgrade(in *upgradeRequest) (*stateResponse, error) {
-	var state object
-	err := json.Unmarshal(in.State.JSON, &state)
-	return &stateResponse{State: encode(as[object](s.kinds[in.TypeName].state.conform(state)))}, err
-}
-
-// Terraform reads the object next.
-func (s *server) importState(in *importRequest) (*importResponse, error) {
-	state := s.kinds[in.TypeName].state.conform(object{"id": in.ID, "name": in.ID})
-	return &importResponse{[]*importedResource{{in.TypeName, encode(as[object](state))}}}, nil
-}
-
-// The private data of a resource is its revision after the last apply.
-func (s *server) read(in *readRequest) (*stateResponse, error) {
-	state, err := in.State.decode()
+func (s *server) UpgradeResourceState(_ context.Context, in *tf.UpgradeResourceStateRequest) (
+	*tf.UpgradeResourceStateResponse, error) {
+	typ := s.kinds[in.TypeName].state.terraformType()
+	value, err := in.RawState.UnmarshalWithOpts(typ,
+		tf.UnmarshalOpts{ValueFromJSONOpts: tftypes.ValueFromJSONOpts{IgnoreUndefinedAttributes: true}})
 	if err != nil {
 		return nil, err
 	}
-	k, out := s.kinds[in.TypeName], &stateResponse{State: in.State, Private: in.Private}
+	state, err := tf.NewDynamicValue(typ, value)
+	return &tf.UpgradeResourceStateResponse{UpgradedState: &state}, err
+}
+
+// Terraform reads the object next.
+func (s *server) ImportResourceState(_ context.Context, in *tf.ImportResourceStateRequest) (
+	*tf.ImportResourceStateResponse, error) {
+	state, err := s.kinds[in.TypeName].state.encode(object{"id": in.ID, "name": in.ID})
+	return &tf.ImportResourceStateResponse{
+		ImportedResources: []*tf.ImportedResource{{TypeName: in.TypeName, State: state}}}, err
+}
+
+// The private data in the state is the object's revision after the last apply.
+func (s *server) ReadResource(_ context.Context, in *tf.ReadResourceRequest) (*tf.ReadResourceResponse, error) {
+	k := s.kinds[in.TypeName]
+	state, err := k.state.decode(in.CurrentState)
+	if err != nil {
+		return nil, err
+	}
+	var d diagnostics
 	summary := fmt.Sprintf("Cannot read %s '%s'", k.name, state["name"])
 	if err = s.clientErr; err == nil {
-		state, err = k.refresh(s.client, state, string(in.Private), &out.Diagnostics)
+		state, err = k.refresh(s.client, state, string(in.Private), &d)
 	}
-	if out.Diagnostics.report(summary, err); err == nil {
-		out.State = encode(state)
+	d.report(summary, err)
+	out := &tf.ReadResourceResponse{NewState: in.CurrentState, Private: in.Private, Diagnostics: d}
+	if err != nil {
+		return out, nil
 	}
-	return out, nil
+	out.NewState, err = k.state.encode(state)
+	return out, err
 }
 
-func (s *server) decodeChange(in *changeRequest) (ch *change, err error) {
-	ch = &change{kind: s.kinds[in.TypeName]}
-	if ch.prior, err = in.Prior.decode(); err != nil {
-		return nil, err
-	}
-	if ch.config, err = in.Config.decode(); err != nil {
-		return nil, err
-	}
-	ch.planned, err = in.Planned.decode()
-	return ch, err
+func (k *kind) decodeChange(prior, config, planned *tf.DynamicValue) (*change, error) {
+	ch := &change{kind: k}
+	var errs [3]error
+	ch.prior, errs[0] = k.state.decode(prior)
+	ch.config, errs[1] = k.state.decode(config)
+	ch.planned, errs[2] = k.state.decode(planned)
+	return ch, errors.Join(errs[:]...)
 }
 
-func (s *server) plan(in *changeRequest) (*planResponse, error) {
-	ch, err := s.decodeChange(in)
+func (s *server) PlanResourceChange(_ context.Context, in *tf.PlanResourceChangeRequest) (
+	*tf.PlanResourceChangeResponse, error) {
+	ch, err := s.kinds[in.TypeName].decodeChange(in.PriorState, in.Config, in.ProposedNewState)
 	if err != nil {
 		return nil, err
 	}
 	if ch.plan(); s.clientErr == nil {
 		ch.predict(s.client)
 	}
-	out := &planResponse{Planned: encode(ch.planned), Private: in.Private, Diagnostics: ch.diagnostics}
-	for _, name := range ch.replace {
-		out.Replace = append(out.Replace, &attributePath{[]*pathStep{{Attribute: name}}})
+	out := &tf.PlanResourceChangeResponse{PlannedPrivate: in.PriorPrivate, Diagnostics: ch.diagnostics}
+	if ch.prior == nil {
+		out.PlannedPrivate = packSuccessor(in.Config)
 	}
-	return out, nil
+	for _, name := range ch.replace {
+		out.RequiresReplace = append(out.RequiresReplace, tftypes.NewAttributePath().WithAttributeName(name))
+	}
+	out.PlannedState, err = ch.kind.state.encode(ch.planned)
+	return out, err
 }
 
-func (s *server) apply(in *changeRequest) (*applyResponse, error) {
-	ch, err := s.decodeChange(in)
+func (s *server) ApplyResourceChange(_ context.Context, in *tf.ApplyResourceChangeRequest) (
+	*tf.ApplyResourceChangeResponse, error) {
+	ch, err := s.kinds[in.TypeName].decodeChange(in.PriorState, in.Config, in.PlannedState)
 	if err != nil {
 		return nil, err
 	}
@@ -164,25 +186,29 @@ func (s *server) apply(in *changeRequest) (*applyResponse, error) {
 	case ch.planned != nil:
 		state, revision, err = ch.put(s.client)
 	default:
-		if verb, err = "delete", ch.destroy(s.client); err == nil {
+		if verb, err = "delete", ch.destroy(s.client, in.PlannedPrivate); err == nil {
 			state = nil
 		}
 	}
 	before := len(ch.diagnostics)
 	ch.report(fmt.Sprintf("Cannot %s %s '%s'", verb, ch.kind.name, ch.name()), err)
 	ch.diagnostics[before:].pointAt(ch.refusedAttribute(err))
-	return &applyResponse{State: encode(state), Private: []byte(revision), Diagnostics: ch.diagnostics}, nil
+	out := &tf.ApplyResourceChangeResponse{Private: []byte(revision), Diagnostics: ch.diagnostics}
+	out.NewState, err = ch.kind.state.encode(state)
+	return out, err
 }
 
-func (s *server) readDataSource(in *valueRequest) (*stateResponse, error) {
-	values, err := in.Value.decode()
+func (s *server) ReadDataSource(_ context.Context, in *tf.ReadDataSourceRequest) (*tf.ReadDataSourceResponse, error) {
+	source := s.sources[in.TypeName]
+	values, err := source.schema.decode(in.Config)
 	if err != nil {
 		return nil, err
 	}
 	if err = s.clientErr; err == nil {
-		values, err = s.sources[in.TypeName].read(s.client, values)
+		values, err = source.read(s.client, values)
 	}
-	out := &stateResponse{State: encode(values)}
-	out.Diagnostics.report("Cannot read "+in.TypeName, err)
-	return out, nil
+	var d diagnostics
+	d.report("Cannot read "+in.TypeName, err)
+	state, err := source.schema.encode(values)
+	return &tf.ReadDataSourceResponse{State: state, Diagnostics: d}, err
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -48,7 +49,7 @@ func (f *field) problem(value any) string {
 		return fmt.Sprintf("must be an integer from %.0f to %.0f", r.Minimum, r.Maximum)
 	case r.MaxItems > 0 && len(as[[]any](value)) > r.MaxItems:
 		return fmt.Sprintf("must have at most %d items", r.MaxItems)
-	case r.Enum != nil && !contains(r.Enum, as[string](value)):
+	case r.Enum != nil && !slices.Contains(r.Enum, as[string](value)):
 		return "must be one of: " + strings.Join(r.Enum, ", ")
 	case r.Pattern == "" || regexp.MustCompile(r.Pattern).MatchString(as[string](value)):
 		return ""

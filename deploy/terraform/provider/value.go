@@ -1,26 +1,22 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Terraform values, represented like decoded JSON: nil, bool, float64, string, []any and object, and also unknown.
+// The provider computes with decoded JSON, as Kedge's documents are: nil, bool, float64, string, []any and object, and
+// also unknown. This file converts that to and from tftypes.
 
 package main
 
 import (
-	"bytes"
-	"encoding/json"
-	"sort"
+	"math/big"
+	"reflect"
 
-	"github.com/vmihailenco/msgpack/v5"
-	"github.com/vmihailenco/msgpack/v5/msgpcode"
+	"github.com/hashicorp/terraform-plugin-go/tfprotov6"
+	"github.com/hashicorp/terraform-plugin-go/tftypes"
 )
 
 type object = map[string]any
 
-type unknownValue struct{}
-
 // unknown is "known after apply".
-var unknown any = unknownValue{}
-
-func (unknownValue) MarshalMsgpack() ([]byte, error) { return []byte{msgpcode.FixExt1, 0, 0}, nil }
+var unknown any = tftypes.UnknownValue
 
 // as returns the zero value of T if v is null, unknown or of another type.
 func as[T any](v any) T {
@@ -36,20 +32,9 @@ func itemAt(list any, i int) any {
 	return nil
 }
 
-func sortedKeys(o object) []string {
-	keys := make([]string, 0, len(o))
-	for key := range o {
-		keys = append(keys, key)
-	}
-	sort.Strings(keys)
-	return keys
-}
-
 // resolve returns a copy of planned in which each unknown is replaced with its counterpart in actual.
 func resolve(planned, actual any) any {
 	switch value := planned.(type) {
-	case unknownValue:
-		return actual
 	case object:
 		result := object{}
 		for key, item := range value {
@@ -63,88 +48,116 @@ func resolve(planned, actual any) any {
 		}
 		return result
 	}
+	if planned == unknown {
+		return actual
+	}
 	return planned
 }
 
-// must is for encoding values, which fails only because of a bug.
-func must[T any](result T, err error) T {
-	if err != nil {
-		panic(err)
+func isKnown(value any) bool { return reflect.DeepEqual(resolve(value, nil), value) }
+
+func (f *field) decode(v *tfprotov6.DynamicValue) (object, error) {
+	if v == nil {
+		return nil, nil
+	}
+	value, err := v.Unmarshal(f.terraformType())
+	return as[object](fromTerraform(value)), err
+}
+
+func (f *field) encode(o object) (*tfprotov6.DynamicValue, error) {
+	typ := f.terraformType()
+	value, err := tfprotov6.NewDynamicValue(typ, toTerraform(typ, o))
+	return &value, err
+}
+
+func fromTerraform(v tftypes.Value) any {
+	var (
+		text   string
+		flag   bool
+		number big.Float
+		items  []tftypes.Value
+		fields map[string]tftypes.Value
+	)
+	switch {
+	case !v.IsKnown():
+		return unknown
+	case v.IsNull():
+		return nil
+	case v.As(&text) == nil:
+		return text
+	case v.As(&flag) == nil:
+		return flag
+	case v.As(&number) == nil:
+		result, _ := number.Float64()
+		return result
+	case v.As(&items) == nil:
+		result := []any{}
+		for _, item := range items {
+			result = append(result, fromTerraform(item))
+		}
+		return result
+	}
+	result := object{}
+	if v.As(&fields) == nil {
+		for key, item := range fields {
+			result[key] = fromTerraform(item)
+		}
 	}
 	return result
 }
 
-func encode(o object) *dynamicValue { return &dynamicValue{must(msgpack.Marshal(o))} }
-
-func (v *dynamicValue) decode() (object, error) {
-	if v == nil {
-		return nil, nil
+// toTerraform takes a missing attribute as null.
+func toTerraform(typ tftypes.Type, v any) tftypes.Value {
+	if v == nil || v == unknown {
+		return tftypes.NewValue(typ, v)
 	}
-	value, err := decodeValue(msgpack.NewDecoder(bytes.NewReader(v.Msgpack)))
-	return as[object](value), err
-}
-
-func decodeValue(d *msgpack.Decoder) (any, error) {
-	code, err := d.PeekCode()
-	switch {
-	case err != nil:
-		return nil, err
-	case msgpcode.IsExt(code):
-		return unknown, d.Skip()
-	case msgpcode.IsFixedMap(code), code == msgpcode.Map16, code == msgpcode.Map32:
-		return decodeObject(d)
-	case msgpcode.IsFixedArray(code), code == msgpcode.Array16, code == msgpcode.Array32:
-		return decodeList(d)
-	case msgpcode.IsString(code), code == msgpcode.Nil, code == msgpcode.True, code == msgpcode.False:
-		return d.DecodeInterface()
-	}
-	return d.DecodeFloat64()
-}
-
-func decodeObject(d *msgpack.Decoder) (object, error) {
-	result := object{}
-	n, err := d.DecodeMapLen()
-	for ; err == nil && n > 0; n-- {
-		var key string
-		if key, err = d.DecodeString(); err == nil {
-			result[key], err = decodeValue(d)
+	items, fields := []tftypes.Value{}, map[string]tftypes.Value{}
+	switch t := typ.(type) {
+	case tftypes.List:
+		for _, item := range as[[]any](v) {
+			items = append(items, toTerraform(t.ElementType, item))
 		}
+		return tftypes.NewValue(t, items)
+	case tftypes.Map:
+		for key, item := range as[object](v) {
+			fields[key] = toTerraform(t.ElementType, item)
+		}
+		return tftypes.NewValue(t, fields)
+	case tftypes.Object:
+		if as[object](v) == nil {
+			return tftypes.NewValue(t, nil)
+		}
+		for key, attribute := range t.AttributeTypes {
+			fields[key] = toTerraform(attribute, as[object](v)[key])
+		}
+		return tftypes.NewValue(t, fields)
 	}
-	return result, err
+	if typ.Is(tftypes.DynamicPseudoType) {
+		return withImpliedType(v)
+	}
+	return tftypes.NewValue(typ, v)
 }
 
-func decodeList(d *msgpack.Decoder) ([]any, error) {
-	result := []any{}
-	n, err := d.DecodeArrayLen()
-	for ; err == nil && n > 0; n-- {
-		var item any
-		item, err = decodeValue(d)
-		result = append(result, item)
-	}
-	return result, err
-}
-
-// dynamic pairs decoded JSON with its type, as an attribute of typeDynamic requires.
-func dynamic(v any) any { return []any{must(json.Marshal(impliedType(v))), v} }
-
-func impliedType(v any) any {
+func withImpliedType(v any) tftypes.Value {
 	switch value := v.(type) {
 	case bool:
-		return typeBool
+		return tftypes.NewValue(tftypes.Bool, v)
 	case float64:
-		return typeNumber
+		return tftypes.NewValue(tftypes.Number, v)
 	case object:
-		types := object{}
+		fields, types := map[string]tftypes.Value{}, map[string]tftypes.Type{}
 		for key, item := range value {
-			types[key] = impliedType(item)
+			fields[key] = withImpliedType(item)
+			types[key] = fields[key].Type()
 		}
-		return []any{"object", types}
+		return tftypes.NewValue(tftypes.Object{AttributeTypes: types}, fields)
 	case []any:
-		types := []any{}
-		for _, item := range value {
-			types = append(types, impliedType(item))
+		items, types := make([]tftypes.Value, len(value)), make([]tftypes.Type, len(value))
+		for i, item := range value {
+			items[i] = withImpliedType(item)
+			types[i] = items[i].Type()
 		}
-		return []any{"tuple", types}
+		return tftypes.NewValue(tftypes.Tuple{ElementTypes: types}, items)
 	}
-	return typeString
+	return tftypes.NewValue(tftypes.String, v)
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// VMs. vm_disks.go, vm_boot.go and vm_container.go have the parts about disks, kernels and containers.
+// VMs. The files vm_*.go have the larger parts.
 
 package main
 
@@ -18,6 +18,7 @@ func (vmHooks) amendSchema(vm *field) {
 	vm.find("container.digest").computed = true
 	amendDiskSchema(vm)
 	amendBootSchema(vm, vm)
+	amendResultSchema(vm)
 }
 
 func (vmHooks) amendPlan(ch *change) {
@@ -29,6 +30,12 @@ func (vmHooks) amendPlan(ch *change) {
 		ch.planContainerDigest()
 	}
 	ch.announceDiskFate()
+	if ch.prior != nil && !ch.destroysPrior() {
+		if ch.changesImage() {
+			ch.announceImage()
+		}
+		ch.planResults()
+	}
 }
 
 // With a named size, the cluster chooses the vCPUs and the memory that the configuration omits.
@@ -67,16 +74,33 @@ func (vmHooks) amendDocument(p *applyParams, state object, current *resource) {
 	p.addBootDigests(as[object](state["boot_digests"]), bootDigests(current))
 }
 
-func (vmHooks) beforeApply(c *client, ch *change, p *applyParams) error {
-	if err := uploadBootFiles(c, p, as[object](ch.planned["boot"])); err != nil {
-		return err
+func (vmHooks) apply(c *client, ch *change, p *applyParams) (applyResult, error) {
+	err := uploadBootFiles(c, p, as[object](ch.planned["boot"]))
+	if err == nil {
+		err = ch.clearLeftoverDisks(c, p)
 	}
-	return ch.refuseLeftoverDisks(c, p)
+	if err != nil {
+		return applyResult{}, err
+	} else if ch.changesImage() {
+		return ch.applyImage(c, p)
+	}
+	return c.apply(p)
 }
 
 func (vmHooks) awaitReady(c *client, ch *change) error {
-	if err := ch.awaitDetached(c); err != nil || ch.planned["run"] == ch.prior["run"] {
-		return err
+	for _, step := range []func(*client) error{
+		ch.restartIfPending, ch.awaitDetached, ch.awaitPower, ch.awaitAddress, ch.disposeOfOldImage,
+	} {
+		if err := step(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (ch *change) awaitPower(c *client) error {
+	if ch.planned["run"] == ch.prior["run"] && ch.oldDisk == nil {
+		return nil
 	}
 	return c.await("vms", ch.name(), func(vm *resource) string {
 		if vm == nil || vm.Status["state"] == vm.Status["want"] {

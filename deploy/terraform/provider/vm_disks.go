@@ -8,11 +8,16 @@ package main
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
+
+	"kedge/rest"
 )
 
 func amendDiskSchema(vm *field) {
-	volumeHooks{}.amendSchema(vm.find("disks"))
+	amendVolumeSchema(vm.find("disks"))
+	addFate(vm)
 	vm.fields = append(vm.fields,
 		&field{name: "delete_disks", typ: typeBool, preset: false,
 			description: "erase the VM's own disks when it is destroyed or replaced; otherwise they remain as volumes"},
@@ -74,6 +79,8 @@ func (ch *change) planDisks() {
 		}
 		if disk["volume"] != nil {
 			ch.planAttachedDisk(disk, config)
+		} else if i == 0 && ch.changesImage() {
+			continue // the new disk can have any size
 		} else if prior := diskIn(ch.prior, volume); prior != nil && prior["volume"] == nil {
 			if schema.changesImmutable(disk, prior) {
 				ch.planDiskReplacement(schema, volume, disk, prior)
@@ -85,7 +92,7 @@ func (ch *change) planDisks() {
 }
 
 func (ch *change) planAttachedDisk(disk, config object) {
-	for _, name := range sortedKeys(disk) {
+	for _, name := range slices.Sorted(maps.Keys(disk)) {
 		if name == "name" || name == "volume" {
 			continue
 		}
@@ -95,7 +102,7 @@ func (ch *change) planAttachedDisk(disk, config object) {
 	}
 }
 
-// Replacing the VM alone would not help, because the new one would find the old volume.
+// Without delete_disks, a replacement would set all of the VM's disks aside for the sake of one.
 func (ch *change) planDiskReplacement(schema *field, volume string, disk, prior object) {
 	if ch.prior["delete_disks"] == true {
 		ch.replace = append(ch.replace, "disks")
@@ -135,18 +142,54 @@ func (ch *change) announceDiskFate() {
 	}
 }
 
-func (ch *change) refuseLeftoverDisks(c *client, p *applyParams) error {
+const volumeInTheWay = "volume '%s' already exists; set reuse_disks = true to use its data, or choose another name"
+
+// clearLeftoverDisks ensures that new disks get new volumes. A new VM has those of a deleted one set aside.
+func (ch *change) clearLeftoverDisks(c *client, p *applyParams) error {
 	if ch.planned["reuse_disks"] == true {
 		return nil
 	}
+	names := ownVolumes(ch.planned)
+	if ch.planned["firmware"] == unknown { // the image may need UEFI
+		names = append(names, ch.name()+".firmware")
+	}
+	for _, name := range names {
+		if _, err := ch.setAside(c, name); err != nil {
+			return err
+		}
+	}
 	result, err := c.dryRun(p)
-	for _, taken := range result.Taken {
-		if diskIn(ch.planned, taken.Volume)["volume"] == nil {
-			return fmt.Errorf("volume '%s' already exists; set reuse_disks = true to use its data, or choose "+
-				"another name", taken.Volume)
+	for _, taken := range result.Taken { // which also has the disks that the cluster adds
+		if diskIn(ch.planned, taken.Volume)["volume"] != nil {
+			continue
+		} else if isFree, err := ch.setAside(c, taken.Volume); err != nil {
+			return err
+		} else if !isFree {
+			return fmt.Errorf(volumeInTheWay, taken.Volume)
 		}
 	}
 	return err
+}
+
+// setAside reports whether the name is free afterwards.
+func (ch *change) setAside(c *client, name string) (isFree bool, err error) {
+	if ch.prior != nil {
+		return false, nil
+	}
+	volume, err := c.get("volumes", name)
+	if volume == nil {
+		return err == nil, err
+	}
+	// The response is lost if the request is repeated, so the volume's name decides.
+	if err = c.call("volume.set_aside", name); rest.IsTransient(err) {
+		return false, err
+	}
+	if volume, err = c.findRenamed(volume); volume == nil || volume.Name == name {
+		return false, err
+	}
+	ch.diagnostics.warn(fmt.Sprintf("Volume '%s' was set aside", name),
+		"Volume '%s' of a deleted VM is now '%s'. To erase it: kedge volume rm %[2]s", name, volume.Name)
+	return true, nil
 }
 
 // awaitDetached waits until the volumes of removed disks can be deleted or attached elsewhere.

@@ -16,8 +16,8 @@ func (ch *change) renames() bool {
 
 // planRename withdraws a replacement that only the name would cause.
 func (ch *change) planRename() {
-	to, isKnown := ch.planned["name"].(string)
-	if !isKnown || len(ch.replace) != 1 || ch.replace[0] != "name" || ch.needsNewDisk() {
+	to, hasName := ch.planned["name"].(string)
+	if !hasName || len(ch.replace) != 1 || ch.replace[0] != "name" || ch.needsNewDisk() {
 		return
 	}
 	ch.replace, ch.planned["id"] = nil, to
@@ -28,7 +28,10 @@ func (ch *change) planRename() {
 
 func (ch *change) needsNewDisk() bool {
 	schema := ch.kind.spec.find("disks").item
-	for _, item := range as[[]any](ch.planned["disks"]) {
+	for i, item := range as[[]any](ch.planned["disks"]) {
+		if i == 0 && ch.changesImage() {
+			continue
+		}
 		disk := as[object](item)
 		prior := diskIn(ch.prior, volumeOf(ch.prior, disk))
 		if disk["volume"] == nil && prior != nil && schema.changesImmutable(disk, prior) {

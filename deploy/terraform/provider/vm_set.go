@@ -10,6 +10,7 @@ type vmSetHooks struct{ defaultHooks }
 
 func (vmSetHooks) amendSchema(set *field) {
 	amendBootSchema(set, set.find("template"))
+	addFate(set)
 	set.fields = append(set.fields, &field{name: "delete_disks", typ: typeBool, preset: false,
 		description: "erase the members' disks when the set is destroyed; otherwise they remain as volumes"})
 }
@@ -19,6 +20,9 @@ func (vmSetHooks) amendPlan(ch *change) {
 		planNamedSize(as[object](ch.config["template"]), as[object](ch.planned["template"]),
 			as[object](ch.prior["template"]))
 		ch.planBootDigests()
+		if ch.changes("delete_disks") {
+			ch.planned["on_destroy"] = unknown
+		}
 	}
 	switch {
 	case !ch.destroysPrior() || len(ownVolumes(as[object](ch.prior["template"]))) == 0:
@@ -39,8 +43,18 @@ func (vmSetHooks) amendDocument(p *applyParams, state object, current *resource)
 	p.addBootDigests(as[object](state["boot_digests"]), bootDigests(current))
 }
 
-func (vmSetHooks) beforeApply(c *client, ch *change, p *applyParams) error {
-	return uploadBootFiles(c, p, as[object](bootOf(ch.planned)))
+func (vmSetHooks) addResults(state, _ object, _ *resource) {
+	state["on_destroy"] = "keeps the disks of its members"
+	if state["delete_disks"] == true {
+		state["on_destroy"] = "erases the disks of its members"
+	}
+}
+
+func (vmSetHooks) apply(c *client, ch *change, p *applyParams) (applyResult, error) {
+	if err := uploadBootFiles(c, p, as[object](bootOf(ch.planned))); err != nil {
+		return applyResult{}, err
+	}
+	return c.apply(p)
 }
 
 // delete waits for the members, which still use the set's project and networks.

@@ -8,8 +8,15 @@ import "fmt"
 
 type volumeHooks struct{ defaultHooks }
 
-// An existing volume keeps every field that a document omits.
 func (volumeHooks) amendSchema(volume *field) {
+	amendVolumeSchema(volume)
+	addFate(volume)
+}
+
+func (volumeHooks) addResults(state, _ object, _ *resource) { state["on_destroy"] = "erases its data" }
+
+// An existing volume keeps every field that a document omits.
+func amendVolumeSchema(volume *field) {
 	for _, name := range []string{"image", "replicas"} {
 		volume.find(name).computed = true
 	}
@@ -38,8 +45,10 @@ func (ch *change) planVolume(volume *field, name string, config, planned, prior 
 	}
 }
 
-func (volumeHooks) awaitReady(c *client, ch *change) error {
-	return c.await("volumes", ch.name(), func(volume *resource) string {
+func (volumeHooks) awaitReady(c *client, ch *change) error { return c.awaitFilled(ch.name()) }
+
+func (c *client) awaitFilled(name string) error {
+	return c.await("volumes", name, func(volume *resource) string {
 		if volume == nil || volume.Status["filling"] != true {
 			return ""
 		}

@@ -50,7 +50,7 @@ class Resources(tofu.Case):
         for document in documents:
             self.assertEqual(self.put({**document, "description": "updated"}, dry_run=True), "none", document)
 
-        other = tofu.Workspace(self.c, self.token)
+        other = self.workspace()
         other.env["KEDGE_WAIT_FOR_HEALTH"] = "false"
         other.write("import.tf", "".join('import {{\n to = {0}.{1}\n id = "{1}"\n}}\n'.format(*t)
                                          for t in types.items()))
@@ -256,8 +256,9 @@ class Resources(tofu.Case):
         root["image"] = "next"
         self.assertIn("A disk cannot be recreated", self.tf.run("plan", status=1))
         del root["image"]
-        self.assertIn("set reuse_disks = true", self.tf.apply("-replace=kedge_vm.db", status=1))
-        vm.update(reuse_disks=True, delete_disks=True)
+        vm["reuse_disks"] = True
+        self.tf.apply("-replace=kedge_vm.db")
+        vm["delete_disks"] = True
         self.tf.apply()
         self.assertEqual(survivors(), set(uids))
         root["image"], vm["delete_disks"] = "next", False
@@ -377,8 +378,7 @@ class Resources(tofu.Case):
         kedge = self.tf.write("kedge", '#!/bin/sh\n[ "$1" = schema ] && cat %s || echo kedge 0.1.0\n' % schema)
         os.chmod(kedge, 0o755)
         mirror = self.tf.dir / "mirror"
-        subprocess.run([harness.ROOT + "/deploy/terraform/build.sh", "--kedge", kedge, "--mirror", mirror], check=True,
-                       timeout=1800)
+        subprocess.run([tofu.BUILD_SH, "--kedge", kedge, "--mirror", mirror], check=True, timeout=1800)
         self.assertIn("v0.1.0", self.tf.run("init", "-upgrade", "-plugin-dir=%s" % mirror))
         project = self.tf.add("project", "mixed")
         self.tf.apply()

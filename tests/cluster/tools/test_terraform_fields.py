@@ -27,9 +27,9 @@ HOLDERS = [{"kind": kind, "name": "holder", **fields} for kind, fields in {
     "secret": {"value": KEY}, "network": {"managed": True, "encrypt": False}, "volume": {"size": "1MiB"},
     "device": {"type": "usb", "nodes": {"n1": {"id": "ffff:fffe"}}}, "key-provider": VAULT, "project": {},
     "identity-provider": test_resources.EXTRA["identity-provider"]}.items()]
-# What a template cannot have, and containers, which need a registry (test_builds.py).
+# What a template cannot have, containers, which need a registry (test_builds.py), and what only the network lan has.
 EXCLUDED = r"vm-set\.template\.(networks\.(address|mac|prefix|gateway|dns|search)|disks\.volume|passthrough|" \
-           r"bios-(uuid|serial)|cloud-init\.meta-data)|vm(-set\.template)?\.container"
+           r"bios-(uuid|serial)|cloud-init\.meta-data)|vm(-set\.template)?\.container|network\.managed-range"
 
 
 def bases(root, certificate, key):
@@ -221,7 +221,8 @@ class Fields(tofu.Case):
         self.tf.assert_no_changes()
         print("    %d fields in %d resources" % (self.count, len(documents)))
         del self.tf.resources["kedge_encryption_policy.default"]
-        self.tf.write("removed.tf", "removed { from = kedge_encryption_policy.default }\n")
+        self.tf.write("removed.tf",
+                      "removed {\n from = kedge_encryption_policy.default\n lifecycle { destroy = false }\n}\n")
         self.tf.apply()
         self.tf.destroy()
         self.assertEqual([d["kind"] for d in documents if self.get(d["kind"], d["name"])], ["encryption-policy"])

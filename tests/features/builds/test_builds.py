@@ -170,8 +170,6 @@ class Builds(harness.ClusterCase):
             self.assertNotRegex(self.apply(self.operator, same), '"create"|"update"|error')
 
     def test_terraform(self):
-        if not os.path.exists(tofu.INSTALLATION + "/installed"):
-            self.skipTest("OpenTofu is not installed")
         tf = tofu.Workspace(self.c, self.tokens[0])
         tf.env["KEDGE_WAIT_FOR_HEALTH"] = "false"
         vm = tf.add("vm", "planned", memory="128MiB", run=False, delete_disks=True,

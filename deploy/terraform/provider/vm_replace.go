@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Checks the successor of a VM. A second VM would conflict with the first in addresses, devices and memory, so the
+// definition is tried as an update, and the new disks as volumes.
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// levelSetAside is the first cluster feature level at which every node has volume.set_aside.
+const levelSetAside = 22
+
+func (vmHooks) checkSuccessor(c *client, ch, next *change, current *resource) error {
+	if next.name() != ch.name() {
+		if err := c.checkFree("vms", next.name()); err != nil {
+			return err
+		}
+	}
+	update := change{kind: ch.kind, config: next.config, planned: maps.Clone(next.planned)}
+	update.planned["name"] = ch.name()
+	p := update.params(current)
+	document := p.Documents[0]
+	document["run"] = next.planned["run"] != false
+	if next.name() == ch.name() && ch.prior["delete_disks"] != true {
+		if next.planned["reuse_disks"] == true {
+			return c.rehearse(p)
+		} else if err := ch.checkSetAside(c); err != nil {
+			return err
+		}
+	}
+	if err := ch.checkNewDisks(c, next, current); err != nil {
+		return err
+	}
+	if c.rehearse(p) == nil {
+		return nil
+	}
+	// An update cannot make every change to the disks and the firmware that a creation can.
+	for _, key := range []string{"disks", "firmware", "secure-boot", "tpm"} {
+		if document[key] = current.Spec[key]; document[key] == nil {
+			delete(document, key)
+		}
+	}
+	return c.rehearse(p)
+}
+
+func (ch *change) checkSetAside(c *client) error {
+	if len(ownVolumes(ch.prior)) == 0 {
+		return nil
+	}
+	var status struct{ Level int }
+	if err := c.Read("/v1/status", &status); err != nil || status.Level >= levelSetAside {
+		return err
+	}
+	return errors.New("the old disks would be in its way; upgrade the cluster, or set reuse_disks or delete_disks")
+}
+
+func (ch *change) checkNewDisks(c *client, next *change, current *resource) error {
+	var together []object
+	project := next.planned["project"]
+	if project == unknown {
+		project = c.project
+	}
+	for i, item := range as[[]any](next.planned["disks"]) {
+		disk := as[object](item)
+		isNew, err := ch.checkVolumeName(c, next, disk)
+		if err != nil {
+			return err
+		} else if !isNew {
+			continue
+		}
+		volume := ch.trialVolume(disk, itemAt(next.config["disks"], i), project)
+		old := diskIn(ch.prior, volumeOf(ch.prior, disk))
+		if ch.prior["delete_disks"] != true || old == nil || old["volume"] != nil || isLarger(disk, old) {
+			together = append(together, volume)
+			continue
+		}
+		// The old disk makes space for this one.
+		if err = tryBeside(func() error { return c.rehearseVolumes(volume) },
+			func() error { return c.rehearseVolumes(ch.trialVolume(old, old, current.Project)) }); err != nil {
+			return err
+		}
+	}
+	if len(together) == 0 {
+		return nil
+	}
+	return c.rehearseVolumes(together...)
+}
+
+func (c *client) rehearseVolumes(documents ...object) error {
+	return c.rehearse(&applyParams{Documents: documents})
+}
+
+// checkVolumeName reports whether disk gets a new volume, and returns an error if it cannot have the one that it names.
+func (ch *change) checkVolumeName(c *client, next *change, disk object) (isNew bool, err error) {
+	name, isOwn := volumeOf(next.planned, disk), disk["volume"] == nil
+	volume, err := c.get("volumes", name)
+	isErased := ch.prior["delete_disks"] == true && slices.Contains(ownVolumes(ch.prior), name)
+	switch {
+	case err != nil:
+		return false, err
+	case (volume == nil || isErased) && !isOwn:
+		return false, fmt.Errorf("volume '%s' would not exist", name)
+	case volume == nil, isErased:
+		return true, nil
+	}
+	user, isReused := as[string](volume.Status["vm"]), !isOwn || next.planned["reuse_disks"] == true
+	switch {
+	case user != "" && user != ch.name():
+		return false, fmt.Errorf("volume '%s' is attached to VM '%s'", name, user)
+	case !isReused && !slices.Contains(ownVolumes(ch.prior), name):
+		return false, fmt.Errorf(volumeInTheWay, name)
+	}
+	return !isReused, nil
+}
+
+func (ch *change) trialVolume(disk object, config, project any) object {
+	document := as[object]((&applyParams{}).convert(ch.kind.spec.find("disks").item, disk, config))
+	document["kind"], document["name"] = "volume", trialName()
+	document["where"] = fmt.Sprintf("disk '%s'", disk["name"])
+	if project != "" {
+		document["project"] = project
+	}
+	return document
+}
