@@ -9,9 +9,9 @@ kedge_library(cli SOURCES
   cluster/cert.c cluster/cert_manage.c cluster/devices.c cluster/drain.c cluster/force.c cluster/init.c cluster/join.c
   cluster/last_replicas.c cluster/node_files.c cluster/node_reset.c cluster/node_stop.c cluster/placement.c
   cluster/power.c cluster/recover.c cluster/remove.c cluster/service.c cluster/witness.c
-  objects/apply.c objects/apply_files.c objects/apply_print.c objects/change.c objects/dry_run.c objects/edit.c
-  objects/events.c objects/get.c objects/job.c objects/kinds.c objects/network.c objects/project.c objects/set.c
-  objects/show.c
+  objects/apply.c objects/apply_files.c objects/apply_health.c objects/apply_print.c objects/change.c objects/dry_run.c
+  objects/edit.c objects/events.c objects/get.c objects/job.c objects/kinds.c objects/merge.c objects/network.c
+  objects/project.c objects/set.c objects/show.c
   output/confirm.c output/csv.c output/details.c output/explain.c output/help.c output/manual.c output/markdown.c
   output/times.c output/transfer.c output/wording.c
   vms/cdrom.c vms/console.c vms/create.c vms/exec.c vms/exec_repair.c vms/exec_session.c vms/guest_files.c vms/inside.c

@@ -59,8 +59,10 @@ struct args {
 	struct buf *restarts;                        /* apply_text() adds each VM that needs one, between newlines */
 	const char *labels[LABELS_ASKED];
 	size_t n_labels;
-	const struct kind *kind; /* named by the first word of the command, or NULL */
-	uint64_t revision;       /* apply_text() requires this revision of its first document; 0: any */
+	const struct kind *kind;   /* named by the first word of the command, or NULL */
+	uint64_t revision;         /* apply_text() requires this revision of its first document; 0: any */
+	const uint64_t *revisions; /* or these of all documents; 0: it must be new */
+	bool merge;
 };
 
 struct command {

@@ -378,7 +378,8 @@ const struct command core_commands[] = {
 	 "  kedge simulate fail n1 n2\n"
 	 "Changes nothing. Write zone:NAME for a zone that has the name of a node.",
 	 "", MAY_LACK_REST, command_simulate_fail},
-	{"apply", "-f FILE|DIRECTORY|- [--dry-run] [--wait]", "create or update resources from a YAML file, atomically",
+	{"apply", "-f FILE|DIRECTORY|- [--merge] [--dry-run] [--wait]",
+	 "create or update resources from a YAML file, atomically",
 	 "  kind: vm\n"
 	 "  name: till-7\n"
 	 "  vcpus: 2\n"
@@ -391,8 +392,10 @@ const struct command core_commands[] = {
 	 "  size: 1GiB\n"
 	 "Paths are relative to the YAML file; the files are uploaded to the cluster. A disk that is no\n"
 	 "longer listed is detached and remains as a volume. On a terminal, or with --wait, the command\n"
-	 "returns when the VMs are running. Ctrl-C stops waiting but does not undo the change.",
-	 "-f --dry-run --wait", 0, command_apply},
+	 "returns when the VMs are running. Ctrl-C stops waiting but does not undo the change.\n"
+	 "With --merge, existing resources keep the fields and disks that the file omits. Mappings are\n"
+	 "merged by key, disks by name, and other lists are replaced. An empty value removes a field.",
+	 "-f --merge --dry-run --wait", 0, command_apply},
 	{"validate", "-f FILE|DIRECTORY|-", "check resource files without a cluster",
 	 "A directory is read by the rules of a source. References, roles and capacity are checked\n"
 	 "only by kedge diff.",

@@ -90,6 +90,7 @@ static const struct option_slot core_options[] = {
 	VALUE("--fingerprint", fingerprint),
 	VALUE("--to", to),
 	VALUE("--deadline", deadline),
+	FLAG("--merge", merge),
 	FLAG("--no-wait", no_wait),
 	FLAG("--cancel", cancel),
 	SLOT("--label", labels, OPTION_LABEL),

@@ -139,9 +139,12 @@ int context_find(const struct args *args, struct rpc_target *t, struct err *e)
 	if (context)
 		return find_remote(context, context != saved, t, e);
 	if (strcmp(dir, NODE_DIR) == 0 && access(NODE_DIR "/kedge.conf", F_OK) < 0 && errno == ENOENT)
-		return err_set(e, PROTO_E_INVALID,
-			       "this machine is not a node yet: run kedge init or kedge join TOKEN. For a remote "
-			       "cluster use --context; for another data directory use --dir or KEDGE_DIR");
+		return err_detail(
+			e,
+			err_set(e, PROTO_E_INVALID,
+				"this machine is not a node yet: run kedge init or kedge join TOKEN. For a remote "
+				"cluster use --context; for another data directory use --dir or KEDGE_DIR"),
+			DETAIL_REFERENCE);
 	if (snprintf(t->dir, sizeof t->dir, "%s", dir) >= (int)sizeof t->dir)
 		return err_set(e, PROTO_E_INVALID, "the path of the data directory is too long");
 	(void)snprintf(t->sock, sizeof t->sock, "%s/run/ctl.sock", t->dir);

@@ -252,12 +252,12 @@ int command_wait_ready(const struct args *args, struct err *e)
 	if (unpack_is_str(unpack_key(health, "needs")))
 		rc = err_set(e, PROTO_E_CONFLICT, "%s %s: %s", kind, name,
 			     text_of(health, "reason", reason, sizeof reason));
-	else if (rc == 0 && !args->json)
-		(void)printf("%s %s: ready\n", kind, name);
-	else if (rc == 0 && health)
+	if (args->json && health)
 		print_json(health, 0);
-	else if (rc == 0)
+	else if (rc == 0 && args->json)
 		(void)puts("{}");
+	else if (rc == 0)
+		(void)printf("%s %s: ready\n", kind, name);
 	rpc_free(&answer);
 	return rc;
 }

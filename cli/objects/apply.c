@@ -4,6 +4,7 @@
 #include "cli/objects/apply_check.h"
 #include "cli/objects/apply_files.h"
 #include "cli/objects/apply_outcome.h"
+#include "cli/objects/merge.h"
 #include "cli/command.h"
 #include "cli/vms/container.h"
 #include "cli/feature.h"
@@ -75,29 +76,38 @@ static void warn_of_user_data(const char *path, const struct buf *text)
 		(void)fprintf(stderr, "kedge: warning: %s\n", why.text);
 }
 
-static int read_seed(const void *ctx KEDGE_UNUSED, const char *key, const char *path, struct buf *ret, struct err *e)
-{
-	int rc = apply_read_seed(path, ret, e);
+struct contents {
+	const struct document *doc;
+	const struct apply_file *files;
+};
 
+static int read_seed(const void *ctx, const char *key, const char *path, struct buf *ret, struct err *e)
+{
+	const char *text = document_inline_text(((const struct contents *)ctx)->doc, key, path);
+	int rc = text ? 0 : apply_read_seed(path, ret, e);
+
+	if (text)
+		buf_append(ret, text, strlen(text));
 	if (rc == 0 && strcmp(key, "user_data") == 0)
-		warn_of_user_data(path, ret);
+		warn_of_user_data(text ? "cloud-init.user-data" : path, ret);
 	return rc;
 }
 
-static const char *find_digest(const void *files, const char *path)
+static const char *find_digest(const void *ctx, const char *path)
 {
-	return apply_files_digest(files, path);
+	return apply_files_digest(((const struct contents *)ctx)->files, path);
 }
 
 /* Servers of every release understand the flat shape. */
 static int pack_document(struct pack *p, const struct document *doc, const struct apply_file *files, struct err *e)
 {
+	const struct shape_files contents = {&(struct contents){doc, files}, find_digest, read_seed};
 	int rc = 0;
 
 	pack_map(p);
 	pack_kv_str(p, "where", doc->where);
 	if (shape_has_flat(doc->kind))
-		rc = shape_pack_flat(doc->kind, doc->spec, &(struct shape_files){files, find_digest, read_seed}, p, e);
+		rc = shape_pack_flat(doc->kind, doc->spec, &contents, p, e);
 	else
 		shape_pack(doc->kind, doc->spec, true, p);
 	pack_end(p);
@@ -147,7 +157,8 @@ static bool is_changed(const struct msgpack_object *result)
 	return unpack_count(unpack_key(result, "prunes")) > 0 || flag_of(result, "partial");
 }
 
-static void pack_precondition(struct pack *p, const struct document *docs, size_t n, uint64_t revision)
+/* Without @revisions, all objects must be new. */
+static void pack_precondition(struct pack *p, const struct document *docs, size_t n, const uint64_t *revisions)
 {
 	pack_key(p, "preconditions");
 	pack_array(p);
@@ -155,7 +166,7 @@ static void pack_precondition(struct pack *p, const struct document *docs, size_
 		pack_map(p);
 		pack_kv_str(p, "kind", docs[i].kind->name);
 		pack_kv_str(p, "name", document_name(&docs[i]));
-		pack_kv_u64(p, "revision", revision);
+		pack_kv_u64(p, "revision", revisions ? revisions[i] : 0);
 		pack_end(p);
 	}
 	pack_end(p);
@@ -164,16 +175,23 @@ static void pack_precondition(struct pack *p, const struct document *docs, size_
 static int report(const struct args *args, const struct msgpack_object *result, struct err *e)
 {
 	const struct msgpack_object *effect;
+	bool waits = !args->dry_run && wait_is_wanted(args);
 	char text[NAME_BYTES_MAX];
+	int rc;
 
 	for (size_t i = 0; args->restarts && (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
 		if (strcmp(text_of(effect, "effect", text, sizeof text), "restart") == 0)
 			buf_printf(args->restarts, "\n%s\n", text_of(effect, "name", text, sizeof text));
-	if (args->json)
-		print_json(result, 0);
-	else
+	if (!args->json)
 		print_plan(result, args->dry_run);
-	return !args->dry_run && wait_is_wanted(args) ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
+	rc = waits ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
+	if (args->json && rc != 0 && rc != PROTO_E_CONFLICT)
+		print_json(result, 0);
+	else if (args->json)
+		print_json_with_health(args, result);
+	else if (rc == 0 && !args->restarts)
+		warn_of_health(args, result, waits);
+	return rc;
 }
 
 static int look_at_apply(struct follow *f, struct err *e)
@@ -258,9 +276,9 @@ static int send_documents(const struct args *args, const struct document *docs, 
 		return rc;
 	}
 	if (args->revision)
-		pack_precondition(&p, docs, 1, args->revision);
-	else if (args->must_be_new)
-		pack_precondition(&p, docs, n, 0);
+		pack_precondition(&p, docs, 1, &args->revision);
+	else if (args->revisions || args->must_be_new)
+		pack_precondition(&p, docs, n, args->revisions);
 	return send_request(args, &p, ret_changed, e);
 }
 
@@ -417,12 +435,14 @@ static int apply(const struct args *args, bool as_source, bool *ret_changed, str
 
 	if (!args->file)
 		return err_set(e, PROTO_E_INVALID, "-f FILE is missing (- for standard input)");
+	if (is_directory(args->file) && args->merge)
+		return err_set(e, PROTO_E_INVALID, "--merge requires a file, not a directory");
 	if (is_directory(args->file))
 		return apply_directory(args, as_source, ret_changed, e);
 	rc = read_file(args->file, &text, folder, e);
 	if (rc == 0)
-		rc = apply_text(args, strcmp(args->file, "-") == 0 ? "<stdin>" : args->file, folder, &text, ret_changed,
-				e);
+		rc = (args->merge ? merge_text : apply_text)(
+			args, strcmp(args->file, "-") == 0 ? "<stdin>" : args->file, folder, &text, ret_changed, e);
 	buf_free(&text);
 	return rc;
 }

@@ -15,29 +15,36 @@ static int check_file(const struct msgpack_object *group, const char *key, const
 
 	if (path[0] == '\0' || strcmp(path, VALUE_KEPT) == 0)
 		return 0;
-	if (stat(path, &st) < 0 || access(path, R_OK) < 0)
-		return mistake_set(m, unpack_key(group, key),
-				   "%s '%.200s': %s (apply uploads this file to the cluster)", key, path,
-				   strerror(errno));
+	if (stat(path, &st) < 0 || access(path, R_OK) < 0) {
+		bool is_missing = errno == ENOENT;
+		int rc = mistake_set(m, unpack_key(group, key),
+				     "%s '%.200s': %s (apply uploads this file to the cluster)", key, path,
+				     strerror(errno));
+
+		return is_missing ? mistake_reference(m, rc, "") : rc;
+	}
 	if (!S_ISREG(st.st_mode))
 		return mistake_set(m, unpack_key(group, key), "%s '%.200s' is not a regular file", key, path);
 	return 0;
 }
 
-static off_t size_of(const char *path)
+static off_t size_of(const char *text, const char *path)
 {
 	struct stat st;
 
+	if (text)
+		return (off_t)strlen(text);
 	return path[0] && stat(path, &st) == 0 ? st.st_size : 0;
 }
 
-static int check_seed(const struct vm_cloud_init *c, const struct msgpack_object *group, struct mistake *m)
+static int check_seed(const struct document *doc, const struct msgpack_object *group, struct mistake *m)
 {
-	int rc = check_file(group, "user-data", c->user_data, m);
+	const struct vm_cloud_init *c = &document_vm(doc)->cloud_init;
+	int rc = doc->user_data ? 0 : check_file(group, "user-data", c->user_data, m);
 
-	if (rc == 0)
+	if (rc == 0 && !doc->meta_data)
 		rc = check_file(group, "meta-data", c->meta_data, m);
-	if (rc == 0 && size_of(c->user_data) + size_of(c->meta_data) > SEED_BYTES_MAX)
+	if (rc == 0 && size_of(doc->user_data, c->user_data) + size_of(doc->meta_data, c->meta_data) > SEED_BYTES_MAX)
 		rc = mistake_set(m, group, "user-data and meta-data together exceed %u KiB", SEED_BYTES_MAX >> 10);
 	return rc;
 }
@@ -51,7 +58,7 @@ int apply_check_files(const struct document *doc, const struct msgpack_object *r
 
 	if (!vm)
 		return 0;
-	rc = check_seed(&vm->cloud_init, unpack_key(at, "cloud-init"), m);
+	rc = check_seed(doc, unpack_key(at, "cloud-init"), m);
 	if (rc == 0 && vm->run)
 		rc = check_file(boot, "kernel", vm->boot.kernel, m);
 	if (rc == 0 && vm->run)

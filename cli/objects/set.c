@@ -14,15 +14,23 @@
 
 #define LABEL "<fields>"
 
+json_t *set_to_json(const struct msgpack_object *o, size_t flags)
+{
+	struct buf text = {0};
+	json_t *ret;
+
+	unpack_json(o, -1, &text);
+	ret = json_loadb((const char *)text.data, text.len, JSON_DECODE_ANY | flags, NULL);
+	buf_free(&text);
+	return ret;
+}
+
 static int to_json(void *arg, const struct yaml_value *v)
 {
 	json_t **ret = arg;
-	struct buf text = {0};
 
-	unpack_json(v->root, -1, &text);
 	json_decref(*ret);
-	*ret = json_loadb((const char *)text.data, text.len, JSON_DECODE_ANY, NULL);
-	buf_free(&text);
+	*ret = set_to_json(v->root, 0);
 	return 0;
 }
 
@@ -42,7 +50,7 @@ static json_t *parse_yaml(const char *label, const struct buf *text, struct err 
 }
 
 /* JSON is valid YAML except for a few characters below U+10000, and YAML rejects escaped surrogate pairs. */
-static void write_yaml(const json_t *doc, struct buf *ret)
+void set_write_yaml(const json_t *doc, struct buf *ret)
 {
 	char *text = json_dumps(doc, JSON_ENCODE_ANY);
 
@@ -185,8 +193,7 @@ static int assign(const struct kind *k, json_t *object, char *path, const char *
 	return err_set(e, PROTO_E_INVALID, "no such field or list item (see kedge get; example: disks.root.size)");
 }
 
-/* A named size and explicit values replace each other. */
-static int prepare_size(json_t *doc, const char *field, bool has_value, struct err *e)
+int set_prepare_size(json_t *doc, const char *field, bool has_value, struct err *e)
 {
 	const json_t *scaling = json_object_get(doc, "scaling");
 	const char *automatic = json_string_value(json_object_get(scaling, "automatic"));
@@ -221,7 +228,7 @@ int set_assign(const struct kind *kind, json_t *object, const char *word, struct
 	(void)snprintf(path, sizeof path, "%.*s", n, word);
 	if (invalid)
 		return err_set(e, PROTO_E_INVALID, "%s %s", path, invalid);
-	if ((kind == &vm_kind && prepare_size(object, path, word[n + 1], e) < 0) ||
+	if ((kind == &vm_kind && set_prepare_size(object, path, word[n + 1], e) < 0) ||
 	    assign(kind, object, path, word + n + 1, e) < 0) {
 		(void)err_wrap(e, PROTO_E_INVALID, "%.*s", n, word);
 		return PROTO_E_INVALID;
@@ -253,7 +260,7 @@ int set_apply(const struct args *args, const char *verb, json_t *doc, int rc, st
 	if (rc < 0) {
 		(void)err_wrap(e, rc, LABEL);
 	} else {
-		write_yaml(doc, &text);
+		set_write_yaml(doc, &text);
 		rc = edit_apply(args, LABEL, &text, e);
 	}
 	original = *e;
@@ -284,7 +291,7 @@ int set_amend(const struct args *args, struct buf *text, struct err *e)
 	json_object_foreach(doc, key, value)
 	{
 		buf_printf(text, "%s: ", key);
-		write_yaml(value, text);
+		set_write_yaml(value, text);
 		buf_printf(text, "\n");
 	}
 	json_decref(doc);

@@ -16,4 +16,11 @@ int set_apply(const struct args *args, const char *verb, json_t *doc, int rc, st
 /* Assign the words after the first one in the document @text, which then has one line for each field. */
 int set_amend(const struct args *args, struct buf *text, struct err *e);
 
+/* NULL: json_loads() with @flags refuses it. */
+json_t *set_to_json(const struct msgpack_object *o, size_t flags);
+/* Append @doc as one line of YAML. */
+void set_write_yaml(const json_t *doc, struct buf *ret);
+/* Call it before @field of the VM @doc is assigned: a named size and explicit values replace each other. */
+int set_prepare_size(json_t *doc, const char *field, bool has_value, struct err *e);
+
 #endif

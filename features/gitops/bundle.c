@@ -74,16 +74,25 @@ static int read_text(const struct gitops_tree *tree, const char *path, struct bu
 	return 0;
 }
 
-static int read_seed(const void *tree, const char *key KEDGE_UNUSED, const char *path, struct buf *ret, struct err *e)
-{
-	int rc = read_text(tree, path, ret, e);
+struct seeds {
+	const struct gitops_tree *tree;
+	const struct document *doc;
+};
 
+static int read_seed(const void *ctx, const char *key, const char *path, struct buf *ret, struct err *e)
+{
+	const struct seeds *seeds = ctx;
+	const char *text = document_inline_text(seeds->doc, key, path);
+	int rc = text ? 0 : read_text(seeds->tree, path, ret, e);
+
+	if (text)
+		buf_append(ret, text, strlen(text));
 	if (rc == 0 && ret->len > SEED_BYTES_MAX)
 		return err_set(e, -EINVAL, "%.200s exceeds %u KiB", path, SEED_BYTES_MAX >> 10);
 	return rc;
 }
 
-static const char *no_digest(const void *tree KEDGE_UNUSED, const char *path KEDGE_UNUSED)
+static const char *no_digest(const void *ctx KEDGE_UNUSED, const char *path KEDGE_UNUSED)
 {
 	return NULL;
 }
@@ -169,7 +178,7 @@ static int add_mounted(struct bundle *b, const struct vm_container *c, struct er
 
 static int add_document(struct bundle *b, const struct document *doc, struct err *e)
 {
-	const struct shape_files files = {b->tree, no_digest, read_seed};
+	const struct shape_files files = {&(struct seeds){b->tree, doc}, no_digest, read_seed};
 	int rc = 0;
 
 	for (int i = 0; i < b->n; i++)

@@ -18,6 +18,8 @@ struct document {
 		char spec[sizeof(struct vm_spec) + FIELD_LINES_BYTES_MAX]; /* of any kind */
 	};
 	char where[PATH_BYTES_MAX + 40]; /* FILE:LINE:COLUMN of the document */
+	/* The texts of proto/resource/inline_text.h, or NULL. They are freed with the array of documents. */
+	const char *user_data, *meta_data;
 };
 
 /* A further check of a document, for what only the caller can know. @root has its keys and values, for the place of a
@@ -39,6 +41,9 @@ const char *document_name(const struct document *doc);
 
 /* [any] The spec of a VM, the template of a VM set, or NULL. */
 const struct vm_spec *document_vm(const struct document *doc);
+
+/* [any] The text that @doc contains for the arguments of shape_files.read(), or NULL if @path is that of a file. */
+const char *document_inline_text(const struct document *doc, const char *key, const char *path);
 
 /* A check that needs the YAML parser, which kedged does not link. A feature with a directory files/ defines NAME_files.
  */

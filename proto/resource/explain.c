@@ -74,8 +74,10 @@ static void add_type(const struct field *f, struct buf *ret)
 		buf_printf(ret, "a string of at most %zu bytes", f->size - 1);
 		break;
 	case FIELD_BOOL:
+		buf_printf(ret, "true or false");
+		break;
 	case FIELD_PATH:
-		buf_printf(ret, "%s", f->type == FIELD_BOOL ? "true or false" : "a path");
+		buf_printf(ret, "a path%s", f->may_be_inline ? ", or the text itself if it has a line break" : "");
 		break;
 	default:
 		scalar_describe(f, ret);

@@ -2,6 +2,7 @@
  * Reading a spec: one walk along the table of its kind. */
 #include "proto/resource/kind.h"
 
+#include "proto/resource/inline_text.h"
 #include "proto/resource/internal.h"
 #include "proto/resource/size.h"
 #include "proto/resource/spec.h"
@@ -180,6 +181,8 @@ static int set_path(const struct reader *r, const struct field *f, const struct 
 {
 	bool is_whole = !r->folder || text[0] == '/' || strcmp(text, VALUE_KEPT) == 0;
 
+	if (f->may_be_inline && inline_text_is(text))
+		return inline_text_mark(f, o, ret, r->m);
 	if (check_text(r, f->name, f->size, o, text) < 0)
 		return -EINVAL;
 	if (text[0] == '\0')

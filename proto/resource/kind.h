@@ -56,6 +56,7 @@ struct field {
 	bool is_computed;      /* the server chooses a value if it is omitted; implied by @stays */
 	bool is_column;        /* shown by the generic `kedge KIND ls` */
 	bool is_exact;         /* TEXT: kept byte for byte, and an empty one differs from none */
+	bool may_be_inline;    /* PATH: the value may be the file's content (proto/resource/inline_text.h) */
 	bool by_name;          /* LIST: an item may be a text alone, which is its first field */
 	bool by_key;           /* LIST: written as a mapping from the first field to the others, as a list too */
 	const char *refers_to; /* NAME, NAMES: the kind of thing that is named, as in `kedge node ls` */

@@ -53,10 +53,10 @@ static const struct kind ha_kind = {"ha", "ha", "failover settings", FIELDS(ha_f
 
 #define S struct vm_cloud_init
 static const struct field cloud_init_fields[] = {
-	{"user-data", "path of the user-data: #cloud-config, a script, or another format that cloud-init supports",
-	 PATH(user_data), .counts = COUNTS_NEXT_START, .example = "./user-data"},
-	{"meta-data", "path of the meta-data; if omitted, the instance ID and hostname are generated", PATH(meta_data),
-	 .counts = COUNTS_NEXT_START, .example = "./meta-data"},
+	{"user-data", "#cloud-config, a script, or another format that cloud-init supports; it is never shown",
+	 PATH(user_data), .may_be_inline = true, .counts = COUNTS_NEXT_START, .example = "./user-data"},
+	{"meta-data", "the meta-data; if omitted, the instance ID and hostname are generated", PATH(meta_data),
+	 .may_be_inline = true, .counts = COUNTS_NEXT_START, .example = "./meta-data"},
 	{"network-config", "the text of a cloud-init network configuration that replaces the generated one",
 	 LINES(network_config), .in_specs = true, .counts = COUNTS_NEXT_START, .level = FEATURE_GUEST_CONFIG},
 };

@@ -170,6 +170,7 @@ int vm_spec_check(const void *spec, const struct msgpack_object *root, struct mi
 		return rc;
 	if (vm->run && vm->boot.kernel[0] == '\0' && vm->n_disks + vm->n_cdrom == 0)
 		return mistake_set(m, root,
-				   "a running VM needs boot.kernel or a disk to boot from (or set run: false)");
+				   "a running VM needs boot.kernel or a disk to boot from (or set run: false); to "
+				   "change only some fields of an existing VM, merge the document");
 	return 0;
 }

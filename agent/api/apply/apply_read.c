@@ -3,6 +3,7 @@
  * convert it to the flat shape that the planners read. */
 #include "agent/api/apply/apply.h"
 #include "agent/api/kinds.h"
+#include "proto/resource/inline_text.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +11,7 @@
 
 /* The request's `digests` and `files`, by path. The server never opens a path of a document. */
 struct attachments {
-	const struct msgpack_object *params;
+	const struct msgpack_object *params, *doc;
 	char *digest;      /* holds the last result of find_digest() */
 	const char *group; /* what precedes the fields of the VM in a path */
 };
@@ -45,14 +46,18 @@ static const char *find_digest(const void *ctx, const char *path)
 
 static int find_text(const void *ctx, const char *key, const char *path, struct buf *ret, struct err *e)
 {
-	char *text = (char *)buf_reserve(ret, SEED_BYTES_MAX + 1);
+	const char *field = strcmp(key, "user_data") == 0 ? "user-data" : "meta-data";
+	const struct attachments *a = ctx;
+	char *text;
 
-	if (!unpack_str(find(ctx, "files", path), text, SEED_BYTES_MAX + 1))
+	if (inline_text_read(a->doc, field, ret))
+		return 0;
+	text = (char *)buf_reserve(ret, SEED_BYTES_MAX + 1);
+	if (!unpack_str(find(a, "files", path), text, SEED_BYTES_MAX + 1))
 		return err_field(e,
 				 err_set(e, PROTO_E_INVALID, "'files' must contain the text of %s (at most %u KiB)",
 					 path + is_relative(path), SEED_BYTES_MAX >> 10),
-				 "%scloud-init.%s", ((const struct attachments *)ctx)->group,
-				 strcmp(key, "user_data") == 0 ? "user-data" : "meta-data");
+				 "%scloud-init.%s", a->group, field);
 	ret->len = strlen(text);
 	return 0;
 }
@@ -125,7 +130,7 @@ static int convert(const struct kind *k, const struct msgpack_object *params, co
 		   struct pack *out, struct err *e)
 {
 	char digest[DIGEST_BYTES_MAX];
-	const struct attachments attachments = {params, digest, k->sample_vm ? "template." : ""};
+	const struct attachments attachments = {params, doc, digest, k->sample_vm ? "template." : ""};
 	const struct shape_files files = {&attachments, find_digest, find_text};
 	void *spec = xcalloc(1, k->size);
 	struct buf fields = {0};

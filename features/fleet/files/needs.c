@@ -3,6 +3,7 @@
 #include "proto/resource/resource.h"
 #include "base/features.h"
 #include "features/fleet/files/rollout.h"
+#include "proto/resource/inline_text.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -112,7 +113,7 @@ static int check_file(const struct msgpack_object *files, const struct msgpack_o
 	size_t n;
 
 	if (!unpack_str(path, given, sizeof given) || !given[0] || strcmp(given, VALUE_KEPT) == 0 ||
-	    has_placeholder(path))
+	    inline_text_is(given) || has_placeholder(path))
 		return 0;
 	wanted = without_dot(given);
 	n = strlen(wanted);

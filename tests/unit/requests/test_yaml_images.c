@@ -107,6 +107,38 @@ static void cloud_init(void **state)
 	refused("kind: volume\nname: a\nsize: 1MiB\ncloud-init: {}\n", "unknown key");
 }
 
+static void inline_texts(void **state)
+{
+	struct document *docs = NULL;
+	struct buf b = {0};
+	size_t n = 0;
+
+	(void)state;
+	buf_printf(&b, "%s",
+		   VM "cloud-init:\n  user-data: |\n    #cloud-config\n    a: b\n---\n"
+		      "{kind: volume, name: v, size: 1MiB}\n---\n"
+		      "{kind: vm, name: b, memory: 64MiB, run: false, cloud-init: {meta-data: \"x: y\\n\", user-data: "
+		      "./user-data}}\n---\n"
+		      "{kind: vm-set, name: s, template: {memory: 64MiB, cdrom: [c], cloud-init: {user-data: '#include "
+		      "u'}}}\n");
+	assert_int_equal(documents_read("f", folder, &b, apply_check_files, &docs, &n, NULL), 0);
+	assert_int_equal(n, 4);
+	assert_string_equal(document_inline_text(&docs[0], "user_data", docs[0].vm.cloud_init.user_data),
+			    "#cloud-config\na: b\n");
+	assert_null(document_inline_text(&docs[0], "user_data", "/another/file"));
+	assert_null(docs[1].user_data);
+	assert_null(docs[2].user_data);
+	assert_string_equal(docs[2].meta_data, "x: y\n");
+	assert_string_equal(docs[3].user_data, "#include u");
+	free(docs);
+
+	b.len = 0;
+	buf_printf(&b, VM "cloud-init: {user-data: \"#!\\n%0*d\"}\n", (int)SEED_BYTES_MAX, 0);
+	buf_append(&b, "", 1);
+	refused((char *)b.data, "user-data is longer than 64 KiB");
+	buf_free(&b);
+}
+
 /* ---- user-data ---- */
 
 static void ignored(const char *text, const char *why)
@@ -163,6 +195,7 @@ static void packed_user_data(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {cmocka_unit_test(images_of_disks_and_volumes), cmocka_unit_test(cloud_init),
+					   cmocka_unit_test(inline_texts),
 					   cmocka_unit_test(user_data_that_guests_ignore),
 					   cmocka_unit_test(packed_user_data)};
 
