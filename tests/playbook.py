@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Ansible's role on three machines with systemd: a real ansible-playbook makes them a cluster, and then changes nothing.
-Before that, what ansible-test says of the collection, as far as it needs no packages from the Internet.
+"""Ansible's role on three machines with systemd: a real ansible-playbook makes them a cluster, and then changes
+nothing. One machine then becomes the witness, and all are upgraded.
 
 usage: tests/playbook.py      the machines are those of tests/machines.py; ends with `N passed, N failed`
 """
-import configparser
 import glob
 import json
 import os
@@ -21,9 +20,7 @@ from machines import ROOT, Lab, find_tree, is_well, newest_package, own_release,
 
 SERVER = "10.77.0.254"
 TOKEN = "kedge-join:"
-ANSIBLE_TEST = "/usr/lib/python3/dist-packages/ansible_test"
-SANITY = ANSIBLE_TEST + "/_util/controller/sanity"
-PLUGINS = {"module": "plugins/modules/resource.py", "inventory": "plugins/inventory/vms.py"}
+ANY_TOKEN = "kedge-(join|witness):"
 # Instead of ssh: the host is the number of the machine's first process, the command is the last word.
 SHELL = """#!/bin/bash
 printf '%s\\n' "$*" >>"${0%/*}/commands"
@@ -37,6 +34,12 @@ PLAYBOOK = """
     - role: kedge.kedge.node
       kedge_nodes: "{{ groups.shop_12 }}"
       kedge_backports: ""  # the machines have them
+- hosts: shop_12[0]
+  gather_facts: false
+  tasks:
+    - kedge.kedge.resource:
+        definition: {kind: volume, name: data, size: 8MiB}
+      when: with_volume | default(ansible_check_mode) | bool
 """
 
 
@@ -69,9 +72,10 @@ class Controller:
 
     def __init__(self, lab, package):
         self.lab, self.dir, self.server = lab, lab.dir + "/controller", None
-        self.log = self.dir + "/log"
-        os.makedirs(self.dir + "/ansible_collections/kedge")
-        os.symlink(ROOT + "/deploy/ansible", self.dir + "/ansible_collections/kedge/kedge")
+        self.log, self.said = self.dir + "/log", ""
+        self.package, self.keys = package, {**os.environ, "GNUPGHOME": self.dir + "/keys"}
+        archive = run(ROOT + "/deploy/ansible/build.sh", "--release", self.dir).strip()
+        self.run("ansible-galaxy", "collection", "install", "-p", self.dir, archive)
         self.write("shell", SHELL)
         os.chmod(self.dir + "/shell", 0o755)
         self.write("play.yml", PLAYBOOK)
@@ -86,15 +90,28 @@ class Controller:
         with open(self.dir + "/" + name, "w", encoding="utf-8") as f:
             f.write(text)
 
+    def publish(self, *packages):
+        for package in packages:
+            shutil.copy(package, self.dir + "/repository")
+        run(ROOT + "/deploy/repository.sh", self.dir + "/repository", env=self.keys)
+        run("gpgconf", "--kill", "all", env=self.keys)
+
+    def next_build(self, name):
+        """The same files, with the version that a later build of the same release has."""
+        files, result = self.dir + "/" + name, "%s/%s_next.deb" % (self.dir, name)
+        run("dpkg-deb", "-R", self.package.replace("/kedge_", "/%s_" % name), files)
+        run("sed", "-i", "-E", "s/^(Version: [^-]*).*/\\1-29990101000000.g1a2b3c4+deb13/",
+            files + "/DEBIAN/control")
+        run("dpkg-deb", "-Znone", "-b", files, result)
+        return result
+
     def serve(self, package):
         """A repository, in the machines' network."""
-        env = {**os.environ, "GNUPGHOME": self.dir + "/keys"}
         os.mkdir(self.dir + "/keys", 0o700)
         os.mkdir(self.dir + "/repository")
-        shutil.copy(package, self.dir + "/repository")
-        run("gpg", "--batch", "--passphrase", "", "--quick-generate-key", "A shop", "default", "sign", "never", env=env)
-        run(ROOT + "/deploy/repository.sh", self.dir + "/repository", env=env)
-        run("gpgconf", "--kill", "all", env=env)
+        run("gpg", "--batch", "--passphrase", "", "--quick-generate-key", "A shop", "default", "sign", "never",
+            env=self.keys)
+        self.publish(package, package.replace("/kedge_", "/kedge-witness_"))
         run("ip", "-n", self.lab.netns, "addr", "add", SERVER + "/24", "dev", "br0")
         with open(self.dir + "/server", "wb") as log:
             self.server = subprocess.Popen(
@@ -104,11 +121,12 @@ class Controller:
     def run(self, *argv, cwd="", check=True, **env):
         env = {**os.environ, "HOME": self.dir, "ANSIBLE_COLLECTIONS_PATH": self.dir, "ANSIBLE_NOCOLOR": "1",
                "PATH": "/usr/sbin:/usr/bin:/sbin:/bin", **env}
-        return run(*argv, env=env, cwd=self.dir + cwd, check=check, timeout=300)
+        return run(*argv, env=env, cwd=self.dir + cwd, check=check, timeout=900, stdin=subprocess.DEVNULL)
 
-    def play(self, *options):
+    def play(self, *options, check=True, **variables):
         """Returns how many things were changed on each machine."""
-        said = self.run("ansible-playbook", "-vvv", "-i", "hosts.json", "play.yml", *options, ANSIBLE_LOG_PATH=self.log)
+        said = self.said = self.run("ansible-playbook", "-vvv", "-i", "hosts.json", "play.yml", *options,
+                                    "-e", json.dumps(variables), check=check, ANSIBLE_LOG_PATH=self.log)
         return {m[1]: int(m[2]) for m in re.finditer(r"^(n\d) +: ok=\d+ +changed=(\d+) ", said, re.MULTILINE)}
 
     def remove(self):
@@ -118,88 +136,6 @@ class Controller:
 
 
 # ---- what is tried, in this order ----
-
-
-def sanity(_, controller):
-    """ansible-test fetches what a test with a list of requirements needs from the Internet. Those run by themselves, with
-    Debian's packages."""
-    copy = "/copy/ansible_collections/kedge/kedge"
-    shutil.copytree(ROOT + "/deploy/ansible", controller.dir + copy)
-    known = controller.run("ansible-test", "sanity", "--list-tests", cwd=copy).splitlines()
-    tests = [name for name in known if re.fullmatch("[a-z-]+", name)
-             and not os.path.exists("%s/_data/requirements/sanity.%s.txt" % (ANSIBLE_TEST, name))]
-    assert "compile" in tests and "validate-modules" not in tests, known
-    controller.run("ansible-test", "sanity", "--python", "%d.%d" % python_version(), *["--test=" + t for t in tests], cwd=copy)
-    for name, test, mistake in (("validate-modules", validate_modules, ("choices: [present, absent]", "choices: [present]")),
-                                ("pep8", pep8, ("def main() -> None:", "def main()->None:")),
-                                ("yamllint", yamllint, ("options:\n", "options: 1\noptions:\n")),
-                                ("pylint", pylint, ("def main() -> None:", "def main() -> None:\n    nothing()"))):
-        objections = test(controller, copy)
-        if any("ModuleNotFoundError" in line or "No module named" in line for line in objections):
-            print("       without %s: Debian lacks a package that it needs" % name)
-            continue
-        assert objections == [], objections
-        with open(controller.dir + copy + "/" + PLUGINS["module"], "r+", encoding="utf-8") as f:
-            text = f.read()
-            assert mistake[0] in text, mistake
-            f.seek(0)
-            f.write(text.replace(*mistake, 1))
-            f.flush()
-            assert test(controller, copy), "a mistake is not found by " + name
-            f.seek(0)
-            f.truncate()
-            f.write(text)
-
-
-def python_version():
-    return tuple(json.loads(run("/usr/bin/python3", "-c", "import sys; print(list(sys.version_info[:2]))")))
-
-
-def tool(controller: Controller, copy: str, *argv: str, **env: str) -> list[str]:
-    """What it says, by lines. It runs in the collection."""
-    env = {"ANSIBLE_COLLECTIONS_PATH": controller.dir + "/copy", **env}
-    return controller.run("/usr/bin/python3", *argv, cwd=copy, check=False, **env).splitlines()
-
-
-def validate_modules(controller, copy):
-    """The licence is not Ansible's."""
-    folder, found = SANITY + "/validate-modules", []
-    for kind, path in PLUGINS.items():
-        found += tool(controller, copy, folder + "/validate.py", "--arg-spec", "--plugin-type", kind, "--collection-version",
-                      "0.1.0", "--collection", "ansible_collections/kedge/kedge", path,
-                      PYTHONPATH=folder + ":" + controller.dir + "/copy")
-    return [line for line in found if "missing-gplv3-license" not in line]
-
-
-def pep8(controller: Controller, copy: str) -> list[str]:
-    with open(SANITY + "/pep8/current-ignore.txt", encoding="utf-8") as f:
-        ignored = ",".join(line for line in f.read().split("\n") if line and not line.startswith("#"))
-    return tool(controller, copy, "-m", "pycodestyle", "--max-line-length=160", "--config=/dev/null", "--ignore=" + ignored,
-                *PLUGINS.values())
-
-
-def yamllint(controller: Controller, copy: str) -> list[str]:
-    """Of all YAML files, and of what the plugins document."""
-    folder = controller.dir + copy
-    paths = [os.path.relpath(path, folder) for path in glob.glob(folder + "/**/*.yml", recursive=True)]
-    assert len(paths) > 5, paths
-    said = "\n".join(tool(controller, copy, SANITY + "/yamllint/yamllinter.py", *paths, *PLUGINS.values()))
-    return [str(m) for m in json.loads(said)["messages"]] if said.startswith("{") else said.splitlines()
-
-
-def pylint(controller: Controller, copy: str) -> list[str]:
-    """With the plugins of ansible-test that its rules for collections do not switch off."""
-    rules, folder = SANITY + "/pylint/config/collection.cfg", SANITY + "/pylint/plugins"
-    config = configparser.ConfigParser()
-    config.read(rules)
-    off = {name.strip() for name in config.get("ansible-test", "disable-plugins", fallback="").split(",")}
-    plugins = {name[:-3] for name in os.listdir(folder) if re.fullmatch("[a-z][a-z_]*.py", name)} - off
-    plugin_path = controller.dir + copy + "/plugins/"
-    return tool(controller, copy, "-m", "pylint", "--score=n", "--reports=n", "--max-line-length=160", "--max-complexity=20",
-                "--rcfile=" + rules, "--load-plugins=" + ",".join(sorted(plugins | {"pylint.extensions.mccabe"})),
-                *PLUGINS.values(), "--collection-name=kedge.kedge", "--collection-version=0.1.0",
-                PYTHONPATH=folder + ":" + controller.dir + "/copy", PYLINTHOME=controller.dir + "/pylint",
-                ANSIBLE_TEST_MODULES_PATH=plugin_path + "modules/", ANSIBLE_TEST_MODULE_UTILS_PATH=plugin_path + "module_utils/")
 
 
 def check_mode(lab, controller):
@@ -227,26 +163,82 @@ def nobody_saw_the_token(lab, controller):
         with open(controller.dir + "/" + name, encoding="utf-8") as f:
             text = f.read()
         assert control in text, "%s lacks %s" % (name, control)
-        assert TOKEN not in text, "the token is in: " + name
+        assert not re.search(ANY_TOKEN, text), "the token is in: " + name
     for m in lab.machines.values():
         assert "ansible" in m.sh("journalctl --no-pager | grep -i ansible | head -n 1"), "modules write to the journal"
-        m.sh("! journalctl --no-pager | grep " + TOKEN)
+        m.sh("! journalctl --no-pager | grep -E '%s'" % ANY_TOKEN)
 
 
 def second_run(_, controller):
     assert controller.play() == {"n1": 0, "n2": 0, "n3": 0}
 
 
+def wipe(machine, other):
+    machine.sh("systemctl stop kedged.path kedged kedge-vol kedge-guard && rm -r /var/lib/kedge && mkdir /var/lib/kedge")
+    wait_for(lambda: "down" in other.sh("kedge node ls | grep " + machine.name), 30, machine.name + " is down")
+    other.sh("kedge node remove %s --yes" % machine.name)
+
+
 def a_new_first_machine(lab, controller):
     """It joins those that are there, and makes no second cluster."""
     n1, n2 = lab.machines[1], lab.machines[2]
-    n1.sh("systemctl stop kedged.path kedged kedge-vol kedge-guard && rm -r /var/lib/kedge && mkdir /var/lib/kedge")
-    wait_for(lambda: "down" in n2.sh("kedge node ls | grep n1"), 30, "n1 is down")
-    n2.sh("kedge node remove n1 --yes")
+    wipe(n1, n2)
     n1.sh("systemctl start kedged.path")
+    controller.play("--check", "--limit", "n1")
+    assert "this machine is not a node yet" in " ".join(controller.said.split())
     assert controller.play("--limit", "n1")["n1"] > 0
     wait_for(lambda: is_well(n2), 60, "all is well again")
     assert len(json.loads(n1.sh("kedge node ls --json"))["nodes"]) == 3
+
+
+def roles(lab):
+    return {n["name"]: n["role"] for n in json.loads(lab.machines[1].sh("kedge node ls --json"))["nodes"]}
+
+
+def a_witness(lab, controller):
+    """It joins by connecting to a node, and then as one that only the nodes can connect to."""
+    n1, n3 = lab.machines[1], lab.machines[3]
+    wipe(n3, n1)
+    n3.sh("apt-get purge -y kedge")
+    controller.play("--limit", "n3", kedge_witness="n3")
+    assert roles(lab)["n3"] == "witness", roles(lab)
+    n3.sh("systemctl stop kedged.path kedged && rm -r /var/lib/kedge/* && systemctl start kedged.path")
+    wait_for(lambda: "down" in n1.sh("kedge node ls | grep n3"), 30, "n3 is down")
+    n1.sh("kedge node remove n3 --yes")
+    controller.play("--limit", "n3", check=False, kedge_witness="n3", kedge_witness_address="nonsense")
+    assert "--address: expected the IP:PORT" in controller.said, controller.said[-3000:]
+    controller.play(kedge_witness="n3", kedge_witness_address=n3.address + ":7443", with_volume=True)
+    assert roles(lab)["n3"] == "witness", roles(lab)
+    n1.sh("! ls -d /run/kedge-token.*")
+
+
+def upgraded(lab):
+    return [m.name for m in lab.machines.values() if "2999" in m.sh("dpkg-query -W 'kedge*'")]
+
+
+def an_upgrade(lab, controller):
+    """n1 gets a file, and the others use the repository."""
+    package = controller.next_build("kedge")
+    controller.publish(package, controller.next_build("kedge-witness"))
+    for m in lab.machines.values():
+        m.sh("apt-get update")
+    assert controller.play(kedge_witness="n3") == {"n1": 0, "n2": 0, "n3": 0}, "a repository upgrades only on request"
+    with open(controller.dir + "/hosts.json", encoding="utf-8") as f:
+        controller.write("hosts.json", f.read().replace(controller.package, package))
+    lab.machines[3].sh("systemctl stop kedged.path kedged")
+    controller.play(check=False, kedge_witness="n3", kedge_upgrade=True, kedge_upgrade_timeout=5)
+    for text in ("the cluster is not ready: node n3 is down", "n2 was not upgraded, because n1 failed"):
+        assert text in controller.said, controller.said[-3000:]
+    assert upgraded(lab) == []
+    lab.machines[3].sh("systemctl start kedged.path kedged")
+    controller.play(kedge_witness="n3", kedge_upgrade=True)
+    assert upgraded(lab) == ["n1", "n2", "n3"]
+    steps = [(task.split("]")[0], host) for task in controller.said.split("TASK [kedge.kedge.node : ")
+             for host in re.findall(r"^(?:ok|changed): \[(n\d)", task, re.MULTILINE)
+             if task.startswith(("Wait until", "Upgrade the package"))]
+    assert steps == [(task, host) for host in ("n1", "n2", "n3") for task in (
+        "Wait until the cluster can spare this machine", "Upgrade the package",
+        "Wait until the cluster has recovered")], steps
 
 
 def main():
@@ -257,7 +249,8 @@ def main():
     try:
         lab.begin()
         controller = Controller(lab, package)
-        for step in (sanity, check_mode, first_run, nobody_saw_the_token, second_run, a_new_first_machine):
+        for step in (check_mode, first_run, second_run, a_new_first_machine, a_witness, nobody_saw_the_token,
+                     an_upgrade):
             step(lab, controller)
             print("ok     " + step.__name__, flush=True)
             passed += 1

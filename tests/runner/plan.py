@@ -189,6 +189,7 @@ def installations():
             on_host("watchdog", "tests/watchdog.py"),
             on_host("kvm", "tests/kvm.py", timeout_s=7200, needs=("build", "guest", "debian-image"), lane="emulator"),
             on_host("ansible", "tests/playbook.py"),
+            on_host("ansible-lint", "tests/collection.py", needs=()),
             on_host("release-products", "tests/release.py", needs=(), timeout_s=14400),
             on_host("readme", "tests/readme.py", needs=(), timeout_s=14400),
             on_host("debian13", "tests/debian13.sh", needs=(), timeout_s=14400, kind="check"),

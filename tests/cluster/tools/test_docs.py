@@ -122,7 +122,9 @@ def resource_examples():
             plays = yaml.safe_load(re.sub(r"{{ lookup\('file', '\S+\.pub'\) }}", key, text))
             for play in plays if isinstance(plays, list) else []:
                 for task in play.get("tasks", []):
-                    yield page.path, yaml.safe_dump(task["kedge.kedge.resource"]["definition"])
+                    options = task["kedge.kedge.resource"]
+                    if not options.keys() & {"merge", "state"}:  # else the document is partial
+                        yield page.path, yaml.safe_dump(options["definition"])
 
 
 class ExampleCluster(harness.Cluster):

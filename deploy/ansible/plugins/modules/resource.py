@@ -16,8 +16,11 @@ options:
     description:
       - A document, a list of documents, or a YAML string in the format of C(kedge apply).
       - C(kedge explain) lists the fields.
+      - A document is the whole definition, so fields and disks that it omits are removed, unless I(merge) is set.
       - Paths refer to the machine where the task runs, and should be absolute.
-      - A definition with write-only fields, such as the value of a secret, is omitted from the result.
+        C(cloud-init.user-data) and C(cloud-init.meta-data) can instead be the text itself, if that has a line break.
+      - A definition with C(cloud-init) or with write-only fields, such as the value of a secret,
+        is omitted from the result.
         Ansible itself prints loop items, so set C(no_log) on a task that loops over secrets.
     type: raw
   src:
@@ -28,9 +31,26 @@ options:
     description:
       - With C(absent) a VM is shut down and deleted; its disks stay, as volumes. A volume is deleted with its data.
       - A document for C(absent) only needs C(kind) and C(name). A file or string must have complete documents.
+      - C(started), C(stopped) and C(restarted) are for VMs, and need a I(definition) that is not a string.
+        A document with only C(kind) and C(name) changes nothing else. One with further fields is also applied.
+      - C(restarted) starts a VM that is stopped. Several VMs restart one after the other, unless I(wait) is false.
     type: str
-    choices: [present, absent]
+    choices: [present, absent, started, stopped, restarted]
     default: present
+  merge:
+    description:
+      - Keep the fields and disks that the documents omit, like C(kedge apply --merge).
+      - Mappings are merged by key and disks by name. Other lists are replaced. An empty value removes a field.
+      - If omitted, it is false for C(present), and true for C(started), C(stopped) and C(restarted).
+    type: bool
+    version_added: 0.12.0
+  allow_restart:
+    description:
+      - Restart a VM whose definition is not in effect without that, even if an earlier run has changed it.
+      - Requires I(wait).
+    type: bool
+    default: false
+    version_added: 0.12.0
   wait:
     description:
       - Wait until the objects are ready or deleted, for 10 minutes plus a VM's shutdown, or a day for a rollout.
@@ -41,9 +61,18 @@ options:
     description:
       - Context file from C(kedge cert issue), for remote access.
     type: path
+  site:
+    description:
+      - The site of a fleet at which to act. The cluster that the task reaches must be its hub.
+      - Kernels and the files of containers cannot be uploaded through a hub.
+    type: str
+    version_added: 0.12.0
 attributes:
   check_mode:
-    description: Reports what would change without changing it.
+    description:
+      - Reports what would change without changing it.
+      - If something is missing that an earlier task may create, such as a network, a file or the cluster itself,
+        the task warns and reports a change.
     support: full
   diff_mode:
     description: Reports the fields that change, with their old and new values.
@@ -59,6 +88,18 @@ EXAMPLES = r"""
       memory: 1GiB
       disks: [{name: root, size: 10GiB, image: debian-13}]
       labels: {shop: 12}
+
+- name: More memory, with a restart if that is necessary
+  kedge.kedge.resource:
+    definition: {kind: vm, name: till-7, memory: 2GiB}
+    merge: true
+    allow_restart: true
+
+- name: A VM of a site is stopped, through its hub
+  kedge.kedge.resource:
+    definition: {kind: vm, name: till-7}
+    state: stopped
+    site: shop-12
 
 - name: All VMs of a shop, from a laptop
   kedge.kedge.resource:
@@ -104,8 +145,18 @@ changes:
       type: list
       elements: dict
     restart:
-      description: Whether some changes only take effect after C(kedge vm restart).
+      description: Whether the VM still needs a restart, for this change or an earlier one.
       type: bool
+    restarted:
+      description: Whether the task has restarted the VM, or would in check mode.
+      type: bool
+      version_added: 0.12.0
+    health:
+      description:
+        - Whether the object is in effect, with C(state), C(reason) and C(needs).
+        - In check mode, only unchanged objects have it.
+      type: dict
+      version_added: 0.12.0
     text:
       description: For a deletion, the document that would recreate the resource.
       type: str
@@ -117,6 +168,7 @@ changes:
 
 import decimal
 import json
+import os
 import re
 import time
 from typing import Any, Union
@@ -126,8 +178,15 @@ from ansible.module_utils.basic import AnsibleModule
 NOT_FOUND = 3  # exit code of kedge
 GONE_S = 600  # as long as kedge apply --wait
 POLL_S = 0.5
+POWER_STATES = ("started", "stopped", "restarted")
+EXPECTED_EFFECTS = ("start", "stop", "restart")  # the task has asked for them, or its health reports them
 
 Documents = Union[list[dict[str, Any]], str]  # as data, or as a text for kedge to read
+Change = dict[str, Any]
+
+
+class Missing(Exception):
+    """In check mode: something does not exist that an earlier task may create."""
 
 
 def plain(value: Any) -> Any:
@@ -157,16 +216,35 @@ class Kedge:
         self.module = module
         self.has_secrets = False
         self.effects: list[dict[str, str]] = []
-        self.command = [module.get_bin_path("kedge", required=True), "--json"]
-        if module.params["context"]:
-            self.command += ["--context", module.params["context"]]
+        self.waits = module.params["wait"] and not module.check_mode
+        self.program = module.get_bin_path("kedge")
+        self.command = [self.program, "--json"]
+        for option in ("context", "site"):
+            if module.params[option]:
+                self.command += ["--" + option, module.params[option]]
+
+    def require_files(self) -> None:
+        src, context = self.module.params["src"], self.module.params["context"] or ""
+        if not self.module.check_mode:
+            self.module.get_bin_path("kedge", required=True)
+        elif not self.program:
+            raise Missing("kedge is not installed")
+        else:
+            for path in (src if src != "-" else None, context if "/" in context else None):  # else a saved context
+                if path and not os.path.exists(path):
+                    raise Missing("%s does not exist" % path)
+
+    def attempt(self, *args: str, text: str = "") -> tuple[int, str, str]:
+        code, out, err = self.module.run_command([*self.command, *args], data=text, binary_data=True)
+        return code, out, err
 
     def run(self, *args: str, text: str = "", missing_ok: bool = False) -> Any:
         """The answer; with @missing_ok, None if there is no such thing."""
-        code, out, err = self.module.run_command([*self.command, *args], data=text, binary_data=True)
+        code, out, err = self.attempt(*args, text=text)
         if code == NOT_FOUND and missing_ok:
             return None
         if code != 0:
+            self.raise_if_missing(*args, text=text)
             self.module.fail_json(msg=explain(err.strip(), "" if self.has_secrets else text), rc=code)
         for line in err.splitlines():
             self.module.warn(line)
@@ -174,14 +252,27 @@ class Kedge:
         self.effects += answer.get("effects", [])
         return answer
 
+    def raise_if_missing(self, *args: str, text: str) -> None:
+        """Repeats a command for the detail of its error, which is harmless in check mode."""
+        if not self.module.check_mode:
+            return
+        lines = self.attempt(*args, "--json-errors", text=text)[2].splitlines()
+        error = json.loads(lines[-1])["error"] if lines and lines[-1].startswith("{") else {}
+        if error.get("detail") == "reference":
+            raise Missing(error["text"])
+
     def hide_secrets(self) -> None:
-        """Keeps a definition that may have write-only fields out of the result and of error messages."""
+        """Keeps a definition that may have secrets out of the result and of error messages."""
         words = set(re.findall(r"[\w-]+", str(self.module.params["definition"]).lower()))
-        for schema in self.run("schema")["oneOf"]:
+        # Without --site and --context: the schema is part of the program.
+        code, out = self.module.run_command([self.program, "--json", "schema"])[:2] if self.program else (1, "")
+        self.has_secrets = code != 0 or bool(words & {"cloud-init", "user-data", "meta-data"})
+        for schema in json.loads(out)["oneOf"] if code == 0 else []:
             fields = schema["properties"]
             if fields["kind"]["const"] in words and any(fields[key].get("writeOnly") for key in words & set(fields)):
                 self.has_secrets = True
-                self.module.params["definition"] = "NOT_LOGGING_PARAMETER"
+        if self.has_secrets:
+            self.module.params["definition"] = "NOT_LOGGING_PARAMETER"
 
 
 def explain(error: str, text: str) -> str:
@@ -204,14 +295,98 @@ def documents_of(module: AnsibleModule) -> Documents:
     return documents
 
 
-def apply(kedge: Kedge, documents: Documents, dry_run: bool) -> list[dict[str, Any]]:
+def apply(kedge: Kedge, documents: Documents, dry_run: bool) -> list[Change]:
     params = kedge.module.params
     # JSON is YAML, and needs no library on the node.
     text = documents if isinstance(documents, str) else "\n---\n".join(
         json.dumps(plain(d), indent=1, ensure_ascii=False) for d in documents)
     options = ["--dry-run"] if dry_run else ["--wait"] if params["wait"] else []
-    changes: list[dict[str, Any]] = kedge.run("apply", "-f", params["src"] or "-", *options, text=text)["changes"]
+    if params["state"] in POWER_STATES if params["merge"] is None else params["merge"]:
+        options.append("--merge")
+    answer = kedge.run("apply", "-f", params["src"] or "-", *options, text=text)
+    health = {(o["kind"], o["name"]): o["health"] for o in answer.get("objects", [])}
+    changes: list[Change] = answer["changes"]
+    for change in changes:
+        set_health(kedge, change, health.get((change["kind"], change["name"])))
     return changes
+
+
+def set_health(kedge: Kedge, change: Change, health: Any) -> None:
+    """After a wait it is final. Before, a VM's node may not have compared the guest with the new definition."""
+    if not health:
+        return
+    change["health"] = health
+    if change["kind"] == "vm" and health["needs"] == "restart":
+        change["restart"] = True
+    elif change.get("restart") and health["state"] == "ready" and kedge.waits:
+        change["restart"] = False
+
+
+# ---- power states ----
+
+
+def read_health(kedge: Kedge, change: Change) -> None:
+    """kedge wait fails for a VM that needs something, but prints its health."""
+    code, out, err = kedge.attempt("wait", "vm", change["name"], *([] if kedge.waits else ["--timeout", "1s"]))
+    health = json.loads(out or "{}")
+    if code != 0 and kedge.waits and not health.get("needs"):
+        kedge.module.fail_json(msg=err.strip(), rc=code, changed=is_changed(change))
+    set_health(kedge, change, health)
+
+
+def switch(kedge: Kedge, name: str, run: bool) -> Change:
+    """Unlike apply, this also works for a VM that a source or a set defines."""
+    found = kedge.run("vm", "show", name, missing_ok=kedge.module.check_mode)
+    if not found:
+        raise Missing("vm %s does not exist" % name)
+    change: Change = {"kind": "vm", "name": name, "action": "none"}
+    if (found["vm"]["want"] == "running") != run:
+        change.update(action="update", fields=[
+            {"field": "run", "from": json.dumps(not run), "to": json.dumps(run), "counts": "at once"}])
+        if not kedge.module.check_mode:
+            kedge.run("vm", "start" if run else "stop", name, *(["--wait"] if kedge.waits else []))
+        elif not run:
+            kedge.run("vm", "stop", name, "--dry-run")
+    if kedge.waits or change["action"] == "none":
+        read_health(kedge, change)
+    return change
+
+
+def is_only_a_name(document: dict[str, Any]) -> bool:
+    return set(document) == {"kind", "name"}
+
+
+def vms_in(module: AnsibleModule, documents: Documents) -> list[dict[str, Any]]:
+    vms = [] if isinstance(documents, str) else documents
+    if vms is not documents or not all(str(d.get("kind")).lower() == "vm" and d.get("name") for d in vms):
+        module.fail_json(msg="state=%s requires documents with kind: vm and a name in definition; convert a string "
+                             "with from_yaml_all" % module.params["state"])
+    return vms
+
+
+def set_power(kedge: Kedge, documents: list[dict[str, Any]]) -> list[Change]:
+    run = kedge.module.params["state"] != "stopped"
+    defined = [{**d, "run": run} for d in documents if not is_only_a_name(d)]
+    applied = {c["name"]: c for c in apply(kedge, defined, kedge.module.check_mode)} if defined else {}
+    return [switch(kedge, str(d["name"]), run) if is_only_a_name(d) else applied[str(d["name"])] for d in documents]
+
+
+def restart_if_due(kedge: Kedge, change: Change) -> None:
+    params = kedge.module.params
+    has_started = change["action"] == "create" or any(f["field"] == "run" for f in change.get("fields") or [])
+    is_wanted = params["state"] == "restarted" and not has_started
+    is_needed = params["allow_restart"] and params["state"] != "stopped" and change.get("restart")
+    if change["kind"] != "vm" or not (is_wanted or is_needed):
+        return
+    change.update(restart=False, restarted=True)
+    change.pop("health", None)
+    options = ["--dry-run"] if kedge.module.check_mode else ["--wait"] if kedge.waits else []
+    kedge.run("vm", "restart", change["name"], *options)
+    if kedge.waits:
+        read_health(kedge, change)
+
+
+# ---- deletion ----
 
 
 def names_in(kedge: Kedge, text: str) -> list[dict[str, Any]]:
@@ -220,7 +395,7 @@ def names_in(kedge: Kedge, text: str) -> list[dict[str, Any]]:
     return answer.get("objects") or apply(kedge, text, dry_run=True)
 
 
-def delete(kedge: Kedge, documents: Documents) -> list[dict[str, Any]]:
+def delete(kedge: Kedge, documents: Documents) -> list[Change]:
     """The last one first: it may need those before it."""
     if isinstance(documents, str):
         documents = names_in(kedge, documents)
@@ -229,11 +404,11 @@ def delete(kedge: Kedge, documents: Documents) -> list[dict[str, Any]]:
     return [delete_one(kedge, str(document["kind"]), str(document["name"])) for document in reversed(documents)]
 
 
-def delete_one(kedge: Kedge, kind: str, name: str) -> dict[str, Any]:
+def delete_one(kedge: Kedge, kind: str, name: str) -> Change:
     found = kedge.run("get", kind, name, missing_ok=True)
     if not found:
         return {"kind": kind, "name": name, "action": "none"}
-    code, plan = kedge.module.run_command([*kedge.command, "delete", kind, name, "--dry-run"])[:2]
+    code, plan = kedge.attempt("delete", kind, name, "--dry-run")[:2]
     if code == 0:  # an older kedge has no --dry-run
         kedge.effects += json.loads(plan).get("effects", [])
     if not kedge.module.check_mode:
@@ -252,7 +427,14 @@ def wait_until_gone(kedge: Kedge, kind: str, name: str) -> None:
         time.sleep(POLL_S)
 
 
-def difference(change: dict[str, Any]) -> dict[str, str]:
+# ---- the result ----
+
+
+def is_changed(change: Change) -> bool:
+    return bool(change["action"] != "none" or change.get("restarted"))
+
+
+def difference(change: Change) -> dict[str, str]:
     """For --diff: a new resource by its name, a changed one by its fields, a deleted one whole."""
     header = "%s %s" % (change["kind"], change["name"])
     fields = change.get("fields") or []
@@ -266,14 +448,54 @@ def difference(change: dict[str, Any]) -> dict[str, str]:
     return {"before_header": header, "after_header": header, "before": before, "after": after}
 
 
+def warn(kedge: Kedge, changes: list[Change]) -> None:
+    """Of side effects, and of what is not in effect."""
+    for effect in kedge.effects:
+        if effect["effect"] not in EXPECTED_EFFECTS:
+            kedge.module.warn("%(kind)s %(name)s %(text)s" % effect)
+    for change in changes:
+        health = change.get("health") or {}
+        if health.get("needs") or health.get("state") == "failed":
+            kedge.module.warn("%s %s is not in effect: %s" % (change["kind"], change["name"], health["reason"]))
+        elif change.get("restart"):
+            kedge.module.warn("vm %s needs a restart for the change to take effect" % change["name"])
+
+
+def guess(kedge: Kedge, documents: Documents) -> list[Change]:
+    """The changes of a task that the cluster cannot preview. Only kedge can read a string."""
+    def action(kind: str, name: str) -> str:
+        return "update" if kedge.program and kedge.attempt("get", kind, name)[0] == 0 else "create"
+
+    names = [] if isinstance(documents, str) else [(str(d.get("kind")), str(d.get("name"))) for d in documents]
+    return [{"kind": kind, "name": name, "action": action(kind, name)} for kind, name in names]
+
+
+def carry_out(kedge: Kedge, documents: Documents) -> list[Change]:
+    module = kedge.module
+    vms = vms_in(module, documents) if module.params["state"] in POWER_STATES else None
+    if module.params["allow_restart"] and not module.params["wait"]:
+        module.fail_json(msg="allow_restart requires wait")
+    kedge.require_files()
+    if module.params["state"] == "absent":
+        return delete(kedge, documents)
+    changes = apply(kedge, documents, module.check_mode) if vms is None else set_power(kedge, vms)
+    for change in changes:
+        restart_if_due(kedge, change)
+    warn(kedge, changes)
+    return changes
+
+
 def main() -> None:
     module = UnloggedModule(
         argument_spec={
             "definition": {"type": "raw"},
             "src": {"type": "path"},
-            "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
+            "state": {"type": "str", "choices": ["present", "absent", *POWER_STATES], "default": "present"},
+            "merge": {"type": "bool"},
+            "allow_restart": {"type": "bool", "default": False},
             "wait": {"type": "bool", "default": True},
             "context": {"type": "path"},
+            "site": {"type": "str"},
         },
         required_one_of=[("definition", "src")],
         mutually_exclusive=[("definition", "src")],
@@ -282,12 +504,15 @@ def main() -> None:
     documents = documents_of(module)
     kedge = Kedge(module)
     kedge.hide_secrets()
-    if module.params["state"] == "absent":
-        changes = delete(kedge, documents)
-    else:
-        changes = apply(kedge, documents, module.check_mode)
+    try:
+        changes = carry_out(kedge, documents)
+        changed = any(is_changed(c) for c in changes)
+    except Missing as e:
+        module.warn("this task was not checked, and fails unless an earlier task creates what is missing: %s" % e)
+        changed = module.params["state"] != "absent"
+        changes = guess(kedge, documents) if changed else []
     differences = [difference(c) for c in changes if c["action"] != "none"]
-    module.exit_json(changed=bool(differences), changes=changes, effects=kedge.effects, diff=differences)
+    module.exit_json(changed=changed, changes=changes, effects=kedge.effects, diff=differences)
 
 
 if __name__ == "__main__":

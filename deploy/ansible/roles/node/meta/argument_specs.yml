@@ -5,6 +5,9 @@ argument_specs:
     description:
       - The first machine of I(kedge_nodes) creates the cluster, unless another is already a member. The others join.
       - Existing nodes keep their membership. Requires root and Debian 12 or 13.
+      - A newer package upgrades one machine of each cluster at a time, and the witness last. Before and after each,
+        the role waits until all nodes are up and all replicas are in sync. It stops at the first failure.
+        This requires the default strategy, C(linear).
     options:
       kedge_nodes:
         description:
@@ -18,7 +21,7 @@ argument_specs:
         type: str
         default: ""
       kedge_repository:
-        description: URL of a repository created by C(deploy/repository.sh) for this Debian release.
+        description: The URL of the APT repository for this Debian release, which is the directory with C(kedge.gpg).
         type: str
         default: ""
       kedge_backports:
@@ -34,3 +37,23 @@ argument_specs:
         type: list
         elements: str
         default: []
+      kedge_witness:
+        description: The name in the inventory of the machine that becomes the witness. It may be in I(kedge_nodes).
+        type: str
+        default: ""
+      kedge_witness_deb:
+        description: The package C(kedge-witness), a file on the controller. If omitted, it comes from the repository.
+        type: str
+        default: ""
+      kedge_witness_address:
+        description: The C(HOST:PORT) at which the nodes reach the witness, if the witness cannot connect to them.
+        type: str
+        default: ""
+      kedge_upgrade:
+        description: Upgrade to the newest package in I(kedge_repository).
+        type: bool
+        default: false
+      kedge_upgrade_timeout:
+        description: How many seconds an upgrade waits for the cluster before and after each machine. With 0, it does not check.
+        type: int
+        default: 600

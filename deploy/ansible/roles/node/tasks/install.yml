@@ -20,7 +20,7 @@
         Pin-Priority: 500
   loop_control:
     label: "{{ item.file }}"
-  when: ansible_facts.distribution_major_version == "12" and kedge_backports | length > 0
+  when: ansible_facts.distribution_major_version == "12" and kedge_backports | length > 0 and not kedge_is_witness
   register: kedge_sources
 
 - name: Get the key of the repository
@@ -41,17 +41,28 @@
 
 - name: Copy the package
   ansible.builtin.copy:
-    src: "{{ kedge_deb }}"
+    src: "{{ kedge_package_file }}"
     dest: /var/cache/apt/kedge.deb
     mode: "0644"
-  when: kedge_deb | length > 0
+  when: kedge_package_file | length > 0
   register: kedge_copy
 
+- name: Fetch the package lists
+  ansible.builtin.apt:
+    update_cache: true
+  changed_when: false
+  when:
+    - not ansible_check_mode
+    - kedge_sources is changed or kedge_list is changed or kedge_upgrade | bool or not kedge_program.stat.exists
+
+# For a member of a cluster, this only determines whether upgrade.yml has anything to do.
 - name: Install the package
   ansible.builtin.apt:
-    deb: "{{ '/var/cache/apt/kedge.deb' if kedge_deb else omit }}"
-    name: "{{ omit if kedge_deb else 'kedge' }}"
+    deb: "{{ '/var/cache/apt/kedge.deb' if kedge_package_file else omit }}"
+    name: "{{ omit if kedge_package_file else kedge_package_name }}"
+    state: "{{ 'latest' if kedge_upgrade | bool and not kedge_package_file else 'present' }}"
     install_recommends: false
-    update_cache: "{{ kedge_sources.changed or kedge_list.changed or not kedge_program.stat.exists }}"
+  check_mode: "{{ ansible_check_mode or kedge_is_member }}"
+  register: kedge_install
   # In check mode the tasks above did nothing, and apt would miss it.
-  when: not ansible_check_mode or not (kedge_sources.changed or kedge_list.changed or kedge_copy.changed)
+  when: not ansible_check_mode or not (kedge_sources is changed or kedge_list is changed or kedge_copy is changed)

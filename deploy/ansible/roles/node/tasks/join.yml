@@ -3,7 +3,7 @@
   ansible.builtin.stat:
     path: /var/lib/kedge/kedge.conf
   delegate_to: "{{ item }}"
-  loop: "{{ kedge_nodes }}"
+  loop: "{{ kedge_hypervisors }}"
   register: kedge_found
 
 - name: Remember them
@@ -14,17 +14,17 @@
   ansible.builtin.command:
     argv: "{{ ['kedge', 'init', '--cluster', kedge_cluster] + kedge_options }}"
     creates: /var/lib/kedge/kedge.conf
-  when: kedge_members | length == 0 and inventory_hostname == kedge_nodes[0]
+  when: kedge_members | length == 0 and inventory_hostname == kedge_hypervisors[0]
 
 # Whoever has the token can join. So it comes by standard input, and no task that has it is logged. What went wrong is
 # told by the last one.
 - name: Join it
-  when: kedge_members | length > 0 or inventory_hostname != kedge_nodes[0]
+  when: kedge_members | length > 0 or inventory_hostname != kedge_hypervisors[0]
   block:
     - name: Get a token
       ansible.builtin.command:
         argv: [kedge, token]
-      delegate_to: "{{ (kedge_members + kedge_nodes)[0] }}"
+      delegate_to: "{{ (kedge_members + kedge_hypervisors)[0] }}"
       register: kedge_token
       changed_when: false
       failed_when: false
