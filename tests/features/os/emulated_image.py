@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import zlib
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests"))
@@ -164,33 +165,48 @@ def change_network(m):
     m.eventually("grep 192.0.2.12 /etc/kedge-os/network.yaml; kedge node ls --json | grep 192.0.2.12")
 
 
+def scan_packages(m):
+    m.sh("cat >/srv/trixie", zlib.compress(b"VERSION 1\nCVE-2030-0001,,a\n\nbash,0,SHRF,98,\n\n\n"))
+    m.prints("kedge vulnerability-scan create default feed=/srv; kedge compliance scan", "high CVE-2030-0001 bash")
+    m.sh("kedge vulnerability-scan rm default; rm /srv/trixie")
+
+
 def refuse_unsigned(m):
-    updates, command = m.dir.parent / "updates", f"{BACK_END} install {version(m, GOOD)}"
+    updates, check = m.dir.parent / "updates", f"{BACK_END} refresh"
     signature, verity = updates / "SHA256SUMS.gpg", next(updates.glob(f"kedge_{version(m, GOOD)}_*.verity"))
     before = m.sh("ls /efi/EFI/Linux; lsblk -no PARTLABEL")
     valid, intact = signature.read_bytes(), verity.read_bytes()
     signature.unlink()
-    m.refuses(command, "no valid signature")
+    m.refuses(check, "cannot download SHA256SUMS.gpg")
     run("gpg", "-u", "stranger@example.org", "-o", str(signature), "--detach-sign", str(updates / "SHA256SUMS"))
-    m.refuses(command, "no valid signature")
+    m.refuses(check, "does not trust the key")
     signature.write_bytes(valid)
     verity.write_bytes(intact[:4096])
-    m.refuses(command, "no valid signature or checksum")
+    m.refuses(f"{BACK_END} install {version(m, GOOD)}", "SHA-256 mismatch")
     verity.write_bytes(intact)
+    m.sh(check)
     assert m.sh("ls /efi/EFI/Linux; lsblk -no PARTLABEL") == before
 
 
+def move_to(m, target, revision):
+    m.sh(f"kedge node update --all --to {target} --allow-restart --no-wait --yes")
+    m.expect(f"Kedge {version(m, revision)} on n1")
+    m.eventually(f"kedge events | grep 'complete at version {version(m, revision)}'")
+    m.prints("ls /efi/EFI/Linux", f"kedge_{version(m, revision)}.efi")
+    m.prints(f"{BACK_END} status", "reboot=no")
+
+
 def update(m):
-    good = version(m, GOOD)
-    m.sh(f"kedge node update --all --to {good} --allow-restart --no-wait --yes")
-    m.expect(f"Kedge {good} on n1")
-    m.eventually("kedge events | grep 'complete at'")
-    m.prints("ls /efi/EFI/Linux", f"kedge_{good}.efi")
+    move_to(m, version(m, GOOD), GOOD)
+
+
+def go_back(m):
+    move_to(m, "previous", FIRST)
 
 
 def fall_back(m):
     """Power cuts use two of the three tries, which saves two boots."""
-    good, broken = version(m, GOOD), version(m, BROKEN)
+    good, broken = version(m, FIRST), version(m, BROKEN)
     m.sh(f"{BACK_END} install {broken}")
     for counter in ("+2-1", "+1-2"):
         m.cut_power()
@@ -268,8 +284,8 @@ def boot_without_switch(m):
 
 
 STEPS = (install_from_seed, form_cluster, log_in_as_admin, create_pool_on_lvm, run_vm, everyday_tasks, lose_bond_link,
-         change_network, refuse_unsigned, update, fall_back, keep_data, leave_stick_in, install_by_questions,
-         boot_without_switch)
+         change_network, scan_packages, refuse_unsigned, update, go_back, fall_back, keep_data, leave_stick_in,
+         install_by_questions, boot_without_switch)
 
 
 def serve(work):
