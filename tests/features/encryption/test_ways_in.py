@@ -67,7 +67,8 @@ EXEMPT = {
     "A standby follows its original, so that it can fail back": """features/second_site/api/sites.c
         features/second_site/disks.c features/second_site/translate.c""",
     "Its disk has only the test's own guest": "features/selftest/cli/trial.c",
-    "It runs kedge apply": "deploy/kubernetes/generate.py deploy/os/kedge_os/cli.py",
+    "It runs kedge apply": "deploy/kubernetes/generate.py deploy/os/kedge_os/cli.py deploy/os/kedge_os/admin.py "
+                           "deploy/os/kedge_os/update_site.py",
 }
 COMPOSE = """x-kedge: {memory: 160MiB, disk-size: 32MiB}
 services: {db: {image: "%s", network_mode: none, command: [/bin/busybox, sleep, "600"],
