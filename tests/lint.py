@@ -2,15 +2,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the linters on every file that was added after the baseline commit, and the type checkers outside tests/.
 
-usage: tests/lint.py [FILE...]
+usage: tests/lint.py [--slow] [FILE...]
 
 clang-tidy reads the compiler flags from KEDGE_BUILD, by default build/dev.
-Without arguments, each tool must first reject a faulty sample.
+Without files, each tool must first reject a faulty sample.
+--slow runs the other checks of Go: staticcheck, and go vet for the programs in tests/.
 """
 import collections
 import concurrent.futures
 import json
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -23,6 +25,9 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 BUILD = os.environ.get("KEDGE_BUILD", ROOT + "/build/dev")
 CLANG_TIDY = "clang-tidy-19"  # Debian 12 and 13 both have it; each release has other checks
 FLAKE8 = ["/usr/bin/python3", "-m", "flake8"]
+GO = ROOT + "/deploy/go/go.sh"
+EXIT_NO_GO = 69
+IS_SLOW, FILES = "--slow" in sys.argv, [word for word in sys.argv[1:] if word != "--slow"]
 BASELINE = "bd67d0c"
 # The baseline's top-level directories that are subdirectories now, and their parents.
 PARENTS = {"cmake": "deploy/", "lan": "net/", "models": "tests/", "resource": "proto/",
@@ -40,6 +45,7 @@ def tsc_flags():
     return [word for name, value in options.items() for word in ("--" + name, str(value).lower())]
 
 
+SELF_ASSIGNMENT = "package main\n\nfunc main() {\n\tx := 1\n\tx = x\n}\n"
 Tool = collections.namedtuple("Tool", "name suffix covers_tests argv faulty")
 TOOLS = [
     # The package's _FORTIFY_SOURCE would hide calls of the C library behind macros. For a file outside the build, such
@@ -63,9 +69,15 @@ TOOLS = [
                                               "--skipLibCheck", "--target", "es2022", "--module", "es2022",
                                               "tests/node.d.ts"], "unknown();\n"),
     # gofmt exits with 0 even if it prints differences.
-    Tool("gofmt", ".go", True, ["sh", "-c", '! gofmt -d "$@" 2>&1 | grep ""', "gofmt"], "package  main\n"),
-    Tool("go vet", ".go", True, [ROOT + "/deploy/go/go.sh", "vet"],
-         "package main\n\nfunc main() {\n\tx := 1\n\tx = x\n}\n"),
+    Tool("gofmt", ".go", True,
+         ["sh", "-c", '! "$("$0" -C deploy/go env GOROOT)/bin/gofmt" -d "$@" 2>&1 | grep ""', GO], "package  main\n"),
+    Tool("go vet", ".go", False, [GO, "-C", "deploy/go", "vet"], SELF_ASSIGNMENT),
+]
+SLOW_TOOLS = [
+    Tool("go vet", ".go", True, [GO, "-C", "deploy/go", "vet"], SELF_ASSIGNMENT),
+    Tool("staticcheck", ".go", False,
+         [GO, "-C", "deploy/go", "tool", "-modfile=%s/tests/staticcheck/go.mod" % ROOT, "staticcheck"],
+         SELF_ASSIGNMENT),
 ]
 
 
@@ -122,11 +134,23 @@ def tidy_keys(argv, paths, header_pattern):
     return lint_cache.standalone_keys([CLANG_TIDY], argv, ROOT, paths, inputs)
 
 
+def module_findings(argv, paths):
+    """Checks whole modules. A program outside any module uses Debian's libraries."""
+    def command(path):
+        directory = os.path.dirname(os.path.join(ROOT, path))
+        for module in (directory, *pathlib.Path(directory).parents):
+            if os.path.exists(os.path.join(module, "go.mod")):
+                return (GO, "-C", str(module), *argv[3:], "./...")
+        return ("env", "GO111MODULE=off", "GOPATH=/usr/share/gocode", GO, "-C", directory, *argv[3:], ".")
+
+    return "".join(complaint(run(*each)) for each in sorted(set(map(command, paths))))
+
+
 def findings(tool, paths, all_paths):
     """Empty if the tool accepts @paths."""
     if not shutil.which(tool.argv[0]):
         return "not installed: add it to deploy/install-deps.sh"
-    if len(sys.argv) == 1 and not rejects_sample(tool):
+    if not FILES and not rejects_sample(tool):
         return "accepted a faulty sample"
     if tool.name == "clang-tidy":
         headers = {path for path in all_paths if path.endswith(".h")}
@@ -137,9 +161,8 @@ def findings(tool, paths, all_paths):
         return cached_findings(tool.argv, paths, tidy_keys(tool.argv, paths, "*.hpp"))
     if tool.name == "flake8":  # it takes longer to start than to check a file
         return cached_findings(tool.argv, paths, lint_cache.standalone_keys(FLAKE8, tool.argv, ROOT, paths, ()), 40)
-    if tool.name == "go vet":  # checks whole packages; a _test.go is checked by the test that adds it to its package
-        paths = [path for path in paths if not path.endswith("_test.go")]
-        paths = sorted({"./" + os.path.relpath(os.path.dirname(os.path.join(ROOT, path)), ROOT) for path in paths})
+    if tool.argv[0] == GO:
+        return module_findings(tool.argv, paths)
     # mypy refuses two scripts without a suffix, and each needs the modules that it imports.
     scripts = [path for path in paths if tool.name == "mypy" and not path.endswith(".py")]
     others = [path for path in paths if path not in scripts]
@@ -155,14 +178,16 @@ def suffix_of(path):
 
 
 def main():
-    paths = sys.argv[1:] or added_files()
+    paths = FILES or added_files()
     if paths is None:
         print("SKIPPED lint: this clone lacks commit %s; fetch the full history" % BASELINE)
         return 0
     passed = failed = 0
-    for tool in TOOLS:
+    for tool in SLOW_TOOLS if IS_SLOW else TOOLS:
         mine = [p for p in paths if suffix_of(p) == tool.suffix and (tool.covers_tests or not p.startswith("tests/"))]
-        if mine:
+        if mine and tool.suffix == ".go" and (probe := run(GO, "version")).returncode == EXIT_NO_GO:
+            print("SKIPPED %s: %s" % (tool.name, probe.stdout.strip()))
+        elif mine:
             found = findings(tool, mine, paths)
             print("%-6s %s: %d files\n%s" % ("FAILED" if found else "ok", tool.name, len(mine), found), flush=True)
             passed, failed = passed + (not found), failed + bool(found)
