@@ -11,7 +11,7 @@
 #   release   what deploy/release/release.sh needs besides Go; only if it is named
 #   lint      what the longer tests look at package and Ansible's role with
 #   terraform Go and zip, for the Terraform provider; test includes it
-#   kubernetes  Go and the libraries of the Kubernetes driver; test includes it
+#   kubernetes  Go for the Kubernetes driver, and the tools in its image; test includes it
 #   guestfs   libguestfs, for the tests of single files in backups; only if it is named
 #   keycloak  Maven and Java, for the tests against Keycloak; only if it is named
 #   vcsim     Go and the sources of VMware's simulator, for the import tests; test includes it
@@ -60,7 +60,7 @@ test_packages=("${basic_test_packages[@]}" ccache clang clang-format "${linters[
 	samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind ldap-utils nfs-ganesha nfs-ganesha-vfs rpcbind
 	node-typescript chromium chromium-driver libvirt-clients
 	bc bison flex libelf-dev lz4 syslinux syslinux-common dropbear-bin)
-kubernetes_packages=(golang-go golang-google-grpc-dev golang-golang-x-sys-dev)
+kubernetes_packages=(golang-go e2fsprogs mount python3 xfsprogs)
 terraform_packages=(golang-go zip)
 # A test builds the provider of 0.11.0 from these.
 test_packages+=(golang-github-hashicorp-go-plugin-dev golang-google-grpc-dev golang-github-vmihailenco-msgpack.v5-dev)

@@ -103,7 +103,7 @@ class Driver:
         digest, mib = hashlib.sha256(package).hexdigest(), len(package) // 2**20 + 1
         self.image, self.content = f"{args.name}-driver-{digest[:8]}", package.ljust(mib * 2**20, b"\0")
         self.values = {"driver_disk": f", {{name: driver, size: {mib}MiB, image: {self.image}}}",
-                       "volume_slots": "  volume-slots: 16\n"}
+                       "volume_slots": "  volume-slots: 16\n", "drain_timeout": "drain-timeout: 15m\n"}
         self.worker_files = {"driver": f"{len(package)} {digest}\n"}
         self.control_files = {**self.worker_files, "kedge-ca.crt": ca.decode().strip() + "\n",
                               "kedge-token": token.decode().strip() + "\n",
@@ -125,7 +125,8 @@ def main() -> None:
               "ca_hash": hashlib.sha256(openssl("pkey", "-pubout", "-outform", "DER", data=key)).hexdigest()}
     control = {"kubeadm.yaml": render("control.yaml", values), "ca.crt": certificate.decode(), "ca.key": key.decode()}
     worker = {"kubeadm.yaml": render("worker.yaml", values)}
-    values.update(driver_disk="", volume_slots="", project_field=f'project: "{args.project}"\n' if args.project else "")
+    values.update(driver_disk="", volume_slots="", drain_timeout="",
+                  project_field=f'project: "{args.project}"\n' if args.project else "")
     commands = [["kedge", "apply", "-f", str(args.directory / "cluster.yaml")]]
     driver = Driver(args, values) if args.driver else None
     if driver:

@@ -20,7 +20,7 @@ RELEASE = [line for line in pathlib.Path(__file__).with_name("release.txt").read
            if line and not line.startswith("#")]
 RELEASE_LIFE_OPERATIONS = "150"
 # Each can take from ten minutes to an hour, so a part of its name does not select it.
-LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Kubelet", "cluster-kubernetes_cluster.Kubernetes",
+LONGEST = {"cluster-docs.Tutorial+long", "cluster-kubernetes_cluster.Package", "cluster-kubernetes_cluster.Kubernetes",
            "cluster-sick_parts.HeavyLoad", "cluster-sick_parts.Rounds",
            "cluster-uefi.Windows", "debian13", "disks-storage_faults.Campaign+long", "kvm", "models+long",
            "os-host-image", "patching-patch_debian.Debian", "readme", "release-products",
@@ -97,8 +97,13 @@ def fixtures():
                     is_optional=True, cold_s=300)
               for version in ("3.6.3.1", "4.1.0")),
             setup("guestfs", "tests/features/backup/guestfs_kernel.sh", "build/guestfs-kernel"),
-            setup("kubernetes-driver", "features/kubernetes/build.sh", lane="build"),
+            # Without Go, these exit with 69, and their tests are skipped.
+            setup("kubernetes-driver", "sh", "-c", "features/kubernetes/build.sh || [ $? = 69 ]", lane="build"),
+            setup("csi-sanity", "sh", "-c", "deploy/go/go.sh -C tests/kubernetes/sanity test -c -vet=off "
+                  '-o "$PWD/build/kubernetes/csi-sanity" || [ $? = 69 ]', lane="build"),
             setup("kubernetes-programs", "tests/kubernetes/programs.sh", "build/kubernetes", is_optional=True),
+            setup("kubernetes-worker", "tests/kubernetes/worker.sh", "build/kubernetes", needs=("kubernetes-programs",),
+                  is_optional=True),
             setup("kubernetes-image", "tests/kubernetes/image.sh", cache.DEBIAN_IMAGE, "build/kubernetes",
                   needs=("debian-image", "kubernetes-programs"), cold_s=180),
             setup("service-images", "tests/cluster/servers/service_images.sh", "build/service-images", cold_s=240),
@@ -118,7 +123,8 @@ def static_checks():
             python("runner-ci", "tests/runner/selftest.py", "__main__.Ci.", needs=("build",)),
             python("style", "tests/style.py", timeout_s=3600, **FILLER),
             python("symbols", "tests/symbols.py", needs=("build",)),
-            python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, weight=1, **FILLER)]
+            python("lint", "tests/lint.py", needs=("build",), timeout_s=3600, weight=1, **FILLER),
+            python("lint-go", "tests/lint.py", "--slow", timeout_s=3600, slow=True, **FILLER)]
 
 
 def simulation(name, preset, *args, built_by="build", timeout_s=3600, slow=False):

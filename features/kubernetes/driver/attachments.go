@@ -8,6 +8,9 @@ import (
 	"fmt"
 	"log"
 
+	storagev1 "k8s.io/api/storage/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"kedge/rest"
 )
 
@@ -17,11 +20,13 @@ const annotationVolume = domain + "/volume"
 
 func (p *pass) owner() string { return "kubernetes-" + p.clusterID }
 
+func (a *volumeAttachment) pvName() string { return valueOf(a.Spec.Source.PersistentVolumeName) }
+
 // volumeOf returns "" if the volume is not known.
 func (p *pass) volumeOf(a *volumeAttachment) string {
-	if name := a.Metadata.Annotations[annotationVolume]; name != "" {
+	if name := a.Annotations[annotationVolume]; name != "" {
 		return name
-	} else if pv := named(p.pvs, a.Spec.Source.PersistentVolumeName); pv != nil {
+	} else if pv := named(p.pvs, a.pvName()); pv != nil {
 		return pv.volume()
 	}
 	return ""
@@ -31,7 +36,7 @@ func (p *pass) volumeOf(a *volumeAttachment) string {
 // be deleted while its pods still run.
 func (p *pass) wanting(v *volume) *volumeAttachment {
 	return find(p.attachments, func(a *volumeAttachment) bool {
-		if a.Metadata.isDeleting() || p.volumeOf(a) != v.Name {
+		if a.meta().isDeleting() || p.volumeOf(a) != v.Name {
 			return false
 		}
 		target := p.vmOf(named(p.nodes, a.Spec.NodeName))
@@ -51,10 +56,10 @@ func (p *pass) syncAttachments() {
 	for _, a := range p.attachments {
 		leaving := detaching[p.volumeOf(a)]
 		switch {
-		case !a.Metadata.isDeleting():
-			p.finish(a.meta(), "AttachFailed", p.publish(a, "attachError", a.Status.AttachError.Message, p.attach(a)))
+		case !a.meta().isDeleting():
+			p.finish(a.meta(), "AttachFailed", p.publish(a, "attachError", a.Status.AttachError, p.attach(a)))
 		case leaving != nil:
-			_ = p.publish(a, "detachError", a.Status.DetachError.Message, leaving) // reported above
+			_ = p.publish(a, "detachError", a.Status.DetachError, leaving) // reported above
 		default:
 			p.finish(a.meta(), "DetachFailed", p.kube.release(a.meta()))
 		}
@@ -62,12 +67,13 @@ func (p *pass) syncAttachments() {
 }
 
 // publish copies a failure into the status, from which Kubernetes reports it on the pod. It returns the failure.
-func (p *pass) publish(a *volumeAttachment, field, published string, failure error) error {
-	if failure == nil || failure == errPending || hasReason(failure, "Conflict") || failure.Error() == published {
+func (p *pass) publish(a *volumeAttachment, field string, published *storagev1.VolumeError, failure error) error {
+	if failure == nil || failure == errPending || failure == errStandby ||
+		hasReason(failure, metav1.StatusReasonConflict) || failure.Error() == valueOf(published).Message {
 		return failure
 	}
-	status := object{field: object{"message": failure.Error(), "time": now()}}
-	_ = p.kube.patch(a.meta(), "/status", object{"status": status}) // the next pass repeats it
+	status := object{field: storagev1.VolumeError{Message: failure.Error(), Time: metav1.Now()}}
+	_ = p.kube.patchStatus(a.meta(), status) // the next pass repeats it
 	return failure
 }
 
@@ -77,7 +83,7 @@ func (p *pass) detach(v *volume) error {
 		return errPending
 	}
 	params := object{"vm": v.Status.VM, "owner": p.owner()}
-	if err := p.kedge.Post(rest.Path("volumes", v.Name)+"/detach", params, nil); err != nil {
+	if err := p.post(rest.Path("volumes", v.Name)+"/detach", params); err != nil {
 		return err
 	}
 	log.Printf("detaching the volume %s from the VM %s", v.Name, v.Status.VM)
@@ -87,8 +93,8 @@ func (p *pass) detach(v *volume) error {
 // isEarly keeps a new pod from data that is about to be replaced, and from a volume that has yet to regain its size: the
 // file system grows when it is mounted. The claim's events have the reason.
 func (p *pass) isEarly(a *volumeAttachment) bool {
-	pv := named(p.pvs, a.Spec.Source.PersistentVolumeName)
-	return pv != nil && !a.Metadata.isHeld() &&
+	pv := named(p.pvs, a.pvName())
+	return pv != nil && !a.meta().isHeld() &&
 		(pv.replacement() != "" || pv.isProvisioned() && pv.exceeds(p.volumes[pv.volume()]))
 }
 
@@ -98,7 +104,7 @@ func (p *pass) attach(a *volumeAttachment) error {
 	case a.Status.Attached && (target == nil || target.Status.Deleting):
 		return nil // Kubernetes deletes it after the Node's pods
 	case name == "":
-		return fmt.Errorf("the PersistentVolume '%s' does not exist", a.Spec.Source.PersistentVolumeName)
+		return fmt.Errorf("the PersistentVolume '%s' does not exist", a.pvName())
 	case target == nil:
 		return fmt.Errorf("the Node '%s' is not a VM of Kedge's project '%s'; run the pod on another Node",
 			a.Spec.NodeName, p.project)
@@ -116,16 +122,16 @@ func (p *pass) attach(a *volumeAttachment) error {
 	case isOurs && (v.Status.Detaching || p.wanting(v) == nil):
 		return errPending
 	case !isOurs || v.Status.VM != target.Name:
-		err = p.kedge.Post(rest.Path("volumes", name)+"/attach", object{"vm": target.Name, "owner": p.owner()}, nil)
+		err = p.post(rest.Path("volumes", name)+"/attach", object{"vm": target.Name, "owner": p.owner()})
 		if logged(err, a.meta(), "attaching the volume %s to the VM %s", name, target.Name) != nil {
 			return err
 		}
 		return errPending
-	case a.Status.Attached && a.Status.AttachError.Message == "":
+	case a.Status.Attached && a.Status.AttachError == nil:
 		return nil
 	case !v.Status.Attachment.Plugged:
 		return errPending
 	}
-	return p.kube.patch(a.meta(), "/status", object{"status": object{"attached": true, "attachError": nil,
-		"attachmentMetadata": object{contextSerial: v.Status.Attachment.Serial}}})
+	return p.kube.patchStatus(a.meta(), object{"attached": true, "attachError": nil,
+		"attachmentMetadata": object{contextSerial: v.Status.Attachment.Serial}})
 }

@@ -6,27 +6,30 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
+	"slices"
 	"strconv"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const (
 	annotationProvisioner   = "volume.kubernetes.io/storage-provisioner"
 	annotationProvisionedBy = "pv.kubernetes.io/provisioned-by"
 	parameterFileSystem     = "csi.storage.k8s.io/fstype"
-	conditionResizePending  = "FileSystemResizePending"
 	volumeBytesMin          = 16 * mib
 )
 
-func (p *pass) volumeName(claimUID string) string { return derivedName("pvc-", p.clusterID, claimUID) }
+func (p *pass) volumeName(c *claim) string { return derivedName("pvc-", p.clusterID, string(c.UID)) }
 
-func (c *claim) pvName() string { return "pvc-" + c.Metadata.UID }
+func (c *claim) pvName() string { return "pvc-" + string(c.UID) }
 
 func (c *claim) wantedBytes() (int64, error) {
-	size, err := c.Spec.Resources.Requests.bytes()
+	size, err := storageBytes(c.Spec.Resources.Requests)
 	if size = (size + mib - 1) / mib * mib; size < volumeBytesMin {
 		size = volumeBytesMin
 	}
@@ -35,15 +38,15 @@ func (c *claim) wantedBytes() (int64, error) {
 
 func (c *claim) checkSupported(size int64) error {
 	for _, mode := range c.Spec.AccessModes {
-		if mode != "ReadWriteOnce" && mode != "ReadWriteOncePod" {
+		if mode != corev1.ReadWriteOnce && mode != corev1.ReadWriteOncePod {
 			return fmt.Errorf("a Kedge volume is attached to one Node at a time; use ReadWriteOnce instead of %s", mode)
 		}
 	}
-	if limit, err := c.Spec.Resources.Limits.bytes(); err == nil && size > limit {
+	if limit, err := storageBytes(c.Spec.Resources.Limits); err == nil && size > limit {
 		return fmt.Errorf("the volume would have %d MiB, which exceeds the claim's limit; raise that", size/mib)
 	}
 	if c.Spec.Selector != nil || c.Spec.DataSource != nil || c.Spec.DataSourceRef != nil ||
-		c.Spec.VolumeAttributesClassName != "" {
+		valueOf(c.Spec.VolumeAttributesClassName) != "" {
 		return errors.New("selector, dataSource and volumeAttributesClassName are not supported; remove them")
 	}
 	return nil
@@ -80,20 +83,21 @@ func (p *pass) provision(c *claim) error {
 	case c.Spec.VolumeName == c.pvName() || named(p.pvs, c.pvName()) != nil:
 		return p.kube.release(m)
 	case m.isHeld() && (m.isDeleting() || c.Spec.VolumeName != ""):
-		if err := p.erase(m, p.volumeName(m.UID)); err != nil {
+		if err := p.erase(m, p.volumeName(c)); err != nil {
 			return err
 		}
 		return p.kube.release(m)
 	case m.isDeleting() || c.Spec.VolumeName != "" || m.Annotations[annotationProvisioner] != driverName:
 		return nil
 	}
-	class := named(p.classes, c.Spec.StorageClassName)
+	className := valueOf(c.Spec.StorageClassName)
+	class := named(p.classes, className)
 	if class == nil || class.Provisioner != driverName {
-		return fmt.Errorf("no StorageClass '%s' has the provisioner %s; create it", c.Spec.StorageClassName, driverName)
+		return fmt.Errorf("no StorageClass '%s' has the provisioner %s; create it", className, driverName)
 	}
 	size, err := p.createVolume(c, class)
 	if err == nil {
-		err = p.kube.do(http.MethodPost, kindPV.path(""), p.pvFor(c, class, size), nil)
+		err = p.kube.create(kindPV, "", p.pvFor(c, class, size), nil)
 	}
 	if err != nil {
 		return err
@@ -103,7 +107,7 @@ func (p *pass) provision(c *claim) error {
 
 // createVolume returns the volume's size, also if an earlier pass has created it.
 func (p *pass) createVolume(c *claim, class *storageClass) (size int64, err error) {
-	name := p.volumeName(c.Metadata.UID)
+	name := p.volumeName(c)
 	document := p.document("volume", name, c.meta())
 	if size, err = c.wantedBytes(); err != nil {
 		return 0, err
@@ -121,78 +125,81 @@ func (p *pass) createVolume(c *claim, class *storageClass) (size int64, err erro
 	return size, logged(p.apply(document, "0"), c.meta(), "created the volume %s", name)
 }
 
-func (p *pass) pvFor(c *claim, class *storageClass, size int64) object {
-	source := object{"driver": driverName, "volumeHandle": p.volumeName(c.Metadata.UID)}
-	if c.Spec.VolumeMode != "Block" {
-		source["volumeAttributes"] = object{attributeFormat: "true"}
+func (p *pass) pvFor(c *claim, class *storageClass, size int64) *corev1.PersistentVolume {
+	source := &corev1.CSIPersistentVolumeSource{Driver: driverName, VolumeHandle: p.volumeName(c)}
+	if valueOf(c.Spec.VolumeMode) != corev1.PersistentVolumeBlock {
+		source.VolumeAttributes = map[string]string{attributeFormat: "true"}
 		// Without a type, the kubelet does not apply a pod's fsGroup.
-		if source["fsType"] = class.Parameters[parameterFileSystem]; source["fsType"] == "" {
-			source["fsType"] = defaultFileSystem
-		}
+		source.FSType = cmp.Or(class.Parameters[parameterFileSystem], defaultFileSystem)
 	}
-	return object{
-		"metadata": object{"name": c.pvName(), "finalizers": []string{finalizer},
-			"annotations": object{annotationProvisionedBy: driverName}},
-		"spec": object{"capacity": object{"storage": fmt.Sprintf("%dMi", size/mib)}, "csi": source,
-			"accessModes": c.Spec.AccessModes, "volumeMode": c.Spec.VolumeMode, "claimRef": c.Metadata.reference(),
-			"storageClassName": class.Metadata.Name, "persistentVolumeReclaimPolicy": class.ReclaimPolicy,
-			"mountOptions": class.MountOptions},
+	return &corev1.PersistentVolume{
+		ObjectMeta: metav1.ObjectMeta{Name: c.pvName(), Finalizers: []string{finalizer},
+			Annotations: map[string]string{annotationProvisionedBy: driverName}},
+		Spec: corev1.PersistentVolumeSpec{Capacity: storageOf(size),
+			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: source},
+			AccessModes:            c.Spec.AccessModes, VolumeMode: c.Spec.VolumeMode, ClaimRef: c.meta().reference(),
+			StorageClassName: class.Name, PersistentVolumeReclaimPolicy: valueOf(class.ReclaimPolicy),
+			MountOptions: class.MountOptions},
 	}
 }
+
+func (pv *persistentVolume) isOurs() bool { return valueOf(pv.Spec.CSI).Driver == driverName }
 
 // pvOf returns nil unless the claim is bound to a PersistentVolume of this driver.
 func (p *pass) pvOf(c *claim) *persistentVolume {
 	pv := named(p.pvs, c.Spec.VolumeName)
-	if pv == nil || pv.Spec.CSI.Driver != driverName || pv.Spec.ClaimRef.UID != c.Metadata.UID {
+	if pv == nil || !pv.isOurs() || valueOf(pv.Spec.ClaimRef).UID != c.UID {
 		return nil
 	}
 	return pv
 }
 
 func (pv *persistentVolume) isProvisioned() bool {
-	return pv.Metadata.Annotations[annotationProvisionedBy] == driverName
+	return pv.Annotations[annotationProvisionedBy] == driverName
 }
 
 // exceeds is true after the restore of a point from before a growth.
 func (pv *persistentVolume) exceeds(v *volume) bool {
-	offered, err := pv.Spec.Capacity.bytes()
+	offered, err := storageBytes(pv.Spec.Capacity)
 	return err == nil && v != nil && v.Status.Size < offered
 }
 
 // grow enlarges the volume and then the PersistentVolume. The kubelet does the rest, and updates the claim's capacity.
 func (p *pass) grow(c *claim) error {
 	pv := p.pvOf(c)
-	if pv == nil || c.Status.Phase != "Bound" || c.Metadata.isDeleting() {
+	if pv == nil || c.Status.Phase != corev1.ClaimBound || c.meta().isDeleting() {
 		return nil
 	}
-	requested, err := c.Spec.Resources.Requests.bytes()
+	requested, err := storageBytes(c.Spec.Resources.Requests)
 	if err != nil {
 		return err
 	}
-	offered, err := pv.Spec.Capacity.bytes()
+	offered, err := storageBytes(pv.Spec.Capacity)
 	if err != nil {
 		return err
 	}
 	// A volume cannot shrink, so a capacity that someone has written by hand is no reason to grow it.
 	switch v := p.volumes[pv.volume()]; {
 	case pv.exceeds(v) && pv.isProvisioned():
-		p.report(c.meta(), "Normal", "Resizing", fmt.Sprintf("Kedge's volume '%s' has only %d MiB, and grows to %s",
-			v.Name, v.Status.Size/mib, pv.Spec.Capacity.Storage))
+		p.report(c.meta(), corev1.EventTypeNormal, "Resizing", fmt.Sprintf("Kedge's volume '%s' has only %d MiB, and grows to %s",
+			v.Name, v.Status.Size/mib, pv.Spec.Capacity.Storage()))
 		return p.growVolume(c, pv, (offered+mib-1)/mib*mib)
 	case requested > offered:
 		size, _ := c.wantedBytes()
 		return p.growVolume(c, pv, size)
 	case pv.exceeds(v):
 		return fmt.Errorf("Kedge's volume '%s' has only %d MiB instead of %s; enlarge it in Kedge", v.Name,
-			v.Status.Size/mib, pv.Spec.Capacity.Storage)
+			v.Status.Size/mib, pv.Spec.Capacity.Storage())
 	}
-	pending := find(c.Status.Conditions, func(each object) bool { return each["type"] == conditionResizePending })
-	if usable, err := c.Status.Capacity.bytes(); err != nil || usable >= offered || pending != nil {
+	pending := corev1.PersistentVolumeClaimCondition{Type: corev1.PersistentVolumeClaimFileSystemResizePending,
+		Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now(),
+		Message: "The volume has grown. Its file system follows while a pod uses it."}
+	isPending := func(each corev1.PersistentVolumeClaimCondition) bool { return each.Type == pending.Type }
+	if usable, err := storageBytes(c.Status.Capacity); err != nil || usable >= offered ||
+		slices.ContainsFunc(c.Status.Conditions, isPending) {
 		return nil
 	}
-	pending = object{"type": conditionResizePending, "status": "True", "lastTransitionTime": now(),
-		"message": "The volume has grown. Its file system follows while a pod uses it."}
-	return p.kube.patch(c.meta(), "/status", object{"status": object{"conditions": append(c.Status.Conditions, pending)}})
+	return p.kube.patchStatus(c.meta(), object{"conditions": append(c.Status.Conditions, pending)})
 }
 
 func (p *pass) growVolume(c *claim, pv *persistentVolume, size int64) error {
@@ -200,7 +207,7 @@ func (p *pass) growVolume(c *claim, pv *persistentVolume, size int64) error {
 	switch {
 	case err != nil || v.Status.Filling:
 	case v.Status.Size >= size:
-		err = p.kube.patch(pv.meta(), "", object{"spec": object{"capacity": object{"storage": fmt.Sprintf("%dMi", size/mib)}}})
+		err = p.kube.patch(pv.meta(), object{"spec": object{"capacity": storageOf(size)}})
 	case v.Status.GrowTo < size:
 		document := object{"kind": "volume", "name": v.Name, "size": fmt.Sprintf("%dMiB", size/mib)}
 		err = logged(p.apply(document, v.Revision), c.meta(), "growing the volume %s to %d MiB", v.Name, size/mib)
@@ -244,25 +251,25 @@ func (p *pass) reportWait(c *claim, message string) {
 		p.counts.waitingClaims++
 	}
 	c.isWaiting = true
-	p.report(c.meta(), "Normal", "WaitingForVolume", message)
+	p.report(c.meta(), corev1.EventTypeNormal, "WaitingForVolume", message)
 }
 
 func (p *pass) reclaim(pv *persistentVolume) error {
 	m := pv.meta()
-	if pv.Spec.CSI.Driver != driverName || !pv.isProvisioned() {
+	if !pv.isOurs() || !pv.isProvisioned() {
 		return nil
 	}
-	erases := pv.Spec.PersistentVolumeReclaimPolicy == "Delete" && pv.Spec.ClaimRef.UID != ""
+	erases := pv.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete && valueOf(pv.Spec.ClaimRef).UID != ""
 	if !erases && m.isDeleting() {
 		return p.kube.release(m)
-	} else if !erases || pv.Status.Phase != "Released" {
+	} else if !erases || pv.Status.Phase != corev1.VolumeReleased {
 		return nil
 	}
 	// The pass may have taken long enough for an administrator to set the policy Retain.
-	var current header
-	if err := p.kube.do(http.MethodGet, m.path(), nil, &current); err != nil {
+	var current metav1.PartialObjectMetadata
+	if err := p.kube.get(m, &current); err != nil {
 		return err
-	} else if current.Metadata.ResourceVersion != m.ResourceVersion {
+	} else if current.ResourceVersion != m.ResourceVersion {
 		return errPending
 	}
 	if err := p.erase(m, pv.volume()); err != nil {
@@ -277,7 +284,7 @@ func (p *pass) reclaim(pv *persistentVolume) error {
 func (p *pass) erase(m *metadata, name string) error {
 	v := p.volumes[name]
 	heir := find(p.pvs, func(pv *persistentVolume) bool {
-		return pv.Spec.CSI.Driver == driverName && (pv.volume() == name || pv.replacement() == name) && pv.Metadata.UID != m.UID
+		return pv.isOurs() && (pv.volume() == name || pv.replacement() == name) && pv.UID != m.UID
 	})
 	switch {
 	case v == nil:
@@ -287,5 +294,5 @@ func (p *pass) erase(m *metadata, name string) error {
 	case v.Status.Attachment.Owner == p.owner():
 		return errPending
 	}
-	return logged(p.kedge.Delete("volumes", name, v.Revision), m, "deleted the volume %s", name)
+	return logged(p.remove("volumes", v.base()), m, "deleted the volume %s", name)
 }

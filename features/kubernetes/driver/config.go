@@ -1,22 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The controller's settings: variables, which systemd reads from controller.conf, and files with credentials.
+// The controller's settings: variables from controller.conf or the chart's ConfigMap, and files with credentials.
 
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
+
+	restclient "k8s.io/client-go/rest"
 
 	"kedge/rest"
 )
+
+// Kedge's node may have failed while the connection was idle. A standby takes over after leaseDuration.
+const kedgeResponseTimeout = 10 * time.Second
 
 type config struct {
 	directory, project      string
@@ -36,7 +44,7 @@ func readConfig(directory string) (c config, err error) {
 		network: os.Getenv("KEDGE_NETWORK"), backendNetwork: os.Getenv("KEDGE_BACKEND_NETWORK"), servesEveryService: true,
 		metricsAddress: os.Getenv("KEDGE_METRICS_ADDRESS")}
 	if c.project == "" {
-		return c, fmt.Errorf("set KEDGE_PROJECT in %s/controller.conf to the project of the workers", directory)
+		return c, errors.New("set KEDGE_PROJECT to the project of the workers")
 	}
 	for _, label := range listSetting("KEDGE_WORKERS") {
 		name, value, isPair := strings.Cut(label, "=")
@@ -75,6 +83,7 @@ func (c *config) transport(caFile, serverName string) (*http.Transport, error) {
 	}
 	transport := rest.NewTransport()
 	transport.TLSClientConfig = &tls.Config{RootCAs: roots, ServerName: serverName, NextProtos: rest.Protocols}
+	transport.ResponseHeaderTimeout = kedgeResponseTimeout
 	return transport, nil
 }
 
@@ -82,8 +91,7 @@ func (c *config) transport(caFile, serverName string) (*http.Transport, error) {
 func (c *config) kedgeClient() (*rest.Client, error) {
 	endpoints, err := rest.CleanEndpoints(listSetting("KEDGE_ENDPOINTS"))
 	if err != nil || len(endpoints) == 0 {
-		return nil, fmt.Errorf("set KEDGE_ENDPOINTS in %s to Kedge's nodes, such as https://10.0.0.1:7443",
-			c.path("controller.conf"))
+		return nil, errors.New("set KEDGE_ENDPOINTS to Kedge's nodes, such as https://10.0.0.1:7443")
 	}
 	transport, err := c.transport("kedge-ca.crt", os.Getenv("KEDGE_TLS_SERVER_NAME"))
 	return &rest.Client{Ctx: context.Background(), Transport: transport, Endpoints: endpoints, Hints: rest.Hints{
@@ -93,12 +101,19 @@ func (c *config) kedgeClient() (*rest.Client, error) {
 	}}, err
 }
 
+// kubeClient uses the pod's service account, unless kedge-kubernetes-connect has stored a token.
 func (c *config) kubeClient() (*kube, error) {
-	endpoints, err := rest.CleanEndpoints([]string{os.Getenv("KUBERNETES_ENDPOINT")})
-	if err != nil {
-		return nil, fmt.Errorf("set KUBERNETES_ENDPOINT in %s to the API server, such as https://10.0.0.50:6443",
-			c.path("controller.conf"))
+	settings := &restclient.Config{BearerTokenFile: c.path("kubernetes-token"),
+		TLSClientConfig: restclient.TLSClientConfig{CAFile: c.path("kubernetes-ca.crt")}}
+	if _, err := os.Stat(settings.BearerTokenFile); err != nil && os.Getenv("KUBERNETES_SERVICE_HOST") != "" {
+		if settings, err = restclient.InClusterConfig(); err != nil {
+			return nil, err
+		}
 	}
-	transport, err := c.transport("kubernetes-ca.crt", "")
-	return &kube{transport, endpoints[0], func() (string, error) { return c.token("kubernetes-token") }}, err
+	endpoints, err := rest.CleanEndpoints([]string{cmp.Or(os.Getenv("KUBERNETES_ENDPOINT"), settings.Host)})
+	if err != nil {
+		return nil, errors.New("set KUBERNETES_ENDPOINT to the API server, such as https://10.0.0.50:6443")
+	}
+	settings.Host = endpoints[0]
+	return newKube(settings)
 }

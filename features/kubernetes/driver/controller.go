@@ -5,15 +5,19 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
 	"log"
-	"net/http"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"kedge/rest"
 )
@@ -32,6 +36,7 @@ type controller struct {
 	config
 	kube     *kube
 	kedge    *rest.Client
+	election election
 	machine  string               // the UUID in this machine's firmware; "" if it has none
 	system   *metadata            // the namespace kube-system, once it is known
 	reported map[string]time.Time // by the object's UID and the message
@@ -55,6 +60,8 @@ type pass struct {
 	vms       map[string]*vm
 	volumes   map[string]*volume
 	balancers map[string]*balancer
+	sets      map[string]*vmSet
+	zones     map[string]string // by Kedge node
 }
 
 func runController(args []string) (err error) {
@@ -75,7 +82,11 @@ func runController(args []string) (err error) {
 		return err
 	} else if c.kube, err = c.kubeClient(); err != nil {
 		return err
-	} else if *once {
+	}
+	hostname, _ := os.Hostname() // a pod's is its name
+	c.election = election{kube: c.kube, identity: hostname + "_" + c.machine, lease: singleton(kindLease)}
+	defer c.election.resign()
+	if *once {
 		return c.runPass()
 	} else if err = c.metrics.listen(c.metricsAddress); err != nil {
 		return fmt.Errorf("KEDGE_METRICS_ADDRESS: %w; use a free address such as :9747", err)
@@ -84,23 +95,42 @@ func runController(args []string) (err error) {
 	return nil
 }
 
+// serve returns after SIGTERM, once the pass has ended.
 func (c *controller) serve() {
+	stop, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer cancel()
 	changed := make(chan struct{}, 1)
 	for _, of := range []kind{kindClaim, kindPV, kindAttachment, kindNode, kindService} {
 		go c.kube.watch(of, changed)
 	}
 	log.Printf("kedge-kubernetes %s: serving with Kedge's project '%s'", version, c.project)
-	for retry := retryInterval; ; time.Sleep(passGap) {
+	for retry := retryInterval; stop.Err() == nil; time.Sleep(passGap) {
 		wait := idleInterval
-		if c.runPass() == nil {
+		if err := c.runPass(); err == errStandby {
+			wait = renewInterval
+		} else if err == nil {
 			retry = retryInterval
 		} else if retry < idleInterval {
 			wait, retry = retry, 2*retry
 		}
+		if c.idle(stop, wait, changed) {
+			retry = retryInterval
+		}
+	}
+}
+
+// idle reports whether a change has ended the wait.
+func (c *controller) idle(stop context.Context, wait time.Duration, changed <-chan struct{}) bool {
+	ctx, cancel := context.WithTimeout(stop, wait)
+	defer cancel()
+	for {
 		select {
 		case <-changed:
-			retry = retryInterval
-		case <-time.After(wait):
+			return true
+		case <-ctx.Done():
+			return false
+		case <-time.After(time.Second):
+			_ = c.election.keepAlive() // the next pass tries to acquire it again
 		}
 	}
 }
@@ -109,16 +139,21 @@ func (c *controller) runPass() error {
 	p := &pass{controller: c, counts: counts{failures: map[string]int{}}}
 	defer c.metrics.record(&p.counts)
 	c.forgetOldReports()
-	if err := p.read(); err != nil {
+	if err := p.read(); err == errStandby {
+		return err
+	} else if err != nil {
 		p.warn(c.system, "KedgeUnavailable", err)
+		c.election.resign() // a standby may be better off
 		return err
 	}
-	p.counts.syncedAt = time.Now().Unix()
+	p.counts.syncedAt, p.counts.isLeader = time.Now().Unix(), true
 	for _, n := range p.nodes {
 		p.finish(n.meta(), "NodeCleanupFailed", p.syncNode(n))
 		p.finish(n.meta(), "NodeTaintFailed", p.syncTaint(n))
+		p.finish(n.meta(), "NodeLabelFailed", p.syncLabels(n))
 	}
 	p.syncAttachments()
+	p.syncDrains()
 	for _, claim := range p.claims {
 		p.finish(claim.meta(), "ProvisioningFailed", p.provision(claim))
 		p.finish(claim.meta(), "VolumeResizeFailed", p.grow(claim))
@@ -134,7 +169,11 @@ func (c *controller) runPass() error {
 
 // finish records the result of a step. An object that has changed meanwhile is only looked at again.
 func (p *pass) finish(m *metadata, reason string, err error) {
-	if err == errPending || hasReason(err, "Conflict") || hasReason(err, "AlreadyExists") || hasReason(err, "NotFound") {
+	if renewal := p.election.keepAlive(); err == nil {
+		err = renewal
+	}
+	if err == errPending || err == errStandby ||
+		hasReason(err, metav1.StatusReasonConflict, metav1.StatusReasonAlreadyExists, metav1.StatusReasonNotFound) {
 		if p.outcome == nil {
 			p.outcome = errPending
 		}
@@ -147,69 +186,32 @@ func (p *pass) finish(m *metadata, reason string, err error) {
 // read fails unless it has everything. Kubernetes comes first: a Kedge object exists before the Kubernetes object that
 // refers to it, so its absence from a later list means that it was deleted.
 func (p *pass) read() (err error) {
-	system := header{metadata{kind: kindNamespace, Name: "kube-system"}}
-	if err = p.kube.do(http.MethodGet, system.Metadata.path(), nil, &system); err != nil {
+	var system metav1.PartialObjectMetadata
+	if err = p.kube.get(systemNamespace(), &system); err != nil {
 		return err
 	}
-	p.system, p.clusterID = system.meta(), system.Metadata.UID
+	p.system, p.clusterID = &metadata{kindNamespace, &system.ObjectMeta}, string(system.UID)
 	for _, step := range []func() error{
-		func() error { return list(p.kube, kindClaim, &p.claims) },
-		func() error { return list(p.kube, kindPV, &p.pvs) },
-		func() error { return list(p.kube, kindClass, &p.classes) },
-		func() error { return list(p.kube, kindAttachment, &p.attachments) },
-		func() error { return list(p.kube, kindNode, &p.nodes) },
-		func() error { return list(p.kube, kindService, &p.services) },
+		p.election.acquire,
+		func() error { return list(p.kube, kindClaim, "", &p.claims) },
+		func() error { return list(p.kube, kindPV, "", &p.pvs) },
+		func() error { return list(p.kube, kindClass, "", &p.classes) },
+		func() error { return list(p.kube, kindAttachment, "", &p.attachments) },
+		func() error { return list(p.kube, kindNode, "", &p.nodes) },
+		func() error { return list(p.kube, kindService, "", &p.services) },
 		func() (err error) { p.kedge.Token, err = p.token("kedge-token"); return },
 		func() (err error) { p.vms, err = listInProject[vm](p.controller, "vms"); return },
 		func() (err error) { p.volumes, err = listInProject[volume](p.controller, "volumes"); return },
 		func() (err error) { p.balancers, err = listInProject[balancer](p.controller, "load-balancers"); return },
+		func() (err error) { p.sets, err = listInProject[vmSet](p.controller, "vm-sets"); return },
+		p.readZones,
 		p.checkScope,
 	} {
 		if err = step(); err != nil {
 			return err
+		} else if err = p.election.keepAlive(); err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-// checkScope fails unless the token sees the project, and that is the project and the Kedge cluster of all earlier
-// passes. Only then does an object that is not listed count as deleted. The machine must be the same too: a clone of the
-// control plane has the token and an etcd of its own, and would detach and delete the volumes of the original.
-func (p *pass) checkScope() error {
-	var visible struct{ Projects []resource }
-	var status struct{ ID string }
-	if err := p.kedge.Post("/v1/rpc/project.list", object{}, &visible); err != nil {
-		return err
-	} else if find(visible.Projects, func(r resource) bool { return r.Name == p.project }).Name == "" {
-		return fmt.Errorf("the token has no role in Kedge's project '%s'; check KEDGE_PROJECT and %s", p.project,
-			p.path("kedge-token"))
-	} else if err := p.kedge.Read("/v1/status", &status); err != nil {
-		return err
-	}
-	var record struct {
-		Data struct{ Cluster, Project, Machine string }
-	}
-	m := metadata{kind: kindConfigMap, Namespace: p.system.Name, Name: "kedge"}
-	err := p.kube.do(http.MethodGet, m.path(), nil, &record)
-	if hasReason(err, "NotFound") {
-		return p.recordScope(&m, status.ID)
-	} else if err == nil && (record.Data.Cluster != status.ID || record.Data.Project != p.project) {
-		return fmt.Errorf("this Kubernetes cluster has used the project '%s' of Kedge's cluster %s, not '%s' of %s; "+
-			"correct the settings, or if the VMs and volumes have moved, run: kubectl -n %s delete configmap %s",
-			record.Data.Project, record.Data.Cluster, p.project, status.ID, m.Namespace, m.Name)
-	} else if err == nil && record.Data.Machine != p.machine {
-		return fmt.Errorf("this Kubernetes cluster's controller runs on the machine %s, and this one may be a copy; "+
-			"only if it replaces that machine for good, run: kubectl -n %s delete configmap %s",
-			record.Data.Machine, m.Namespace, m.Name)
-	}
-	return err
-}
-
-// recordScope waits for a Node in the project, so that a wrong setting is not recorded.
-func (p *pass) recordScope(m *metadata, kedgeID string) error {
-	if find(p.nodes, func(n *node) bool { return p.vmOf(n) != nil }) == nil {
-		return fmt.Errorf("no Node is a VM of Kedge's project '%s'; join a worker, or check KEDGE_PROJECT", p.project)
-	}
-	return p.kube.do(http.MethodPost, m.kind.path(m.Namespace), object{"metadata": object{"name": m.Name},
-		"data": object{"cluster": kedgeID, "project": p.project, "machine": p.machine}}, nil)
 }

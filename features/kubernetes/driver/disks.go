@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Finds a volume's disk, and formats it without ever overwriting data.
+// Finds a volume's disk, and formats it without ever overwriting data. mount-utils would format any disk that blkid does
+// not recognize, also one with a damaged file system.
 
 package main
 
@@ -10,13 +11,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	utilexec "k8s.io/utils/exec"
 )
 
 const (
@@ -74,28 +75,19 @@ func (p *plugin) diskOf(id string, context map[string]string) (*disk, error) {
 	return nil, status.Errorf(codes.FailedPrecondition, "several disks have the serial number %s; detach the others", serial)
 }
 
-// run returns the output, which an error also contains.
-func run(argv ...string) (string, error) {
-	output, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
+// run returns an error that contains the output.
+func run(argv ...string) error {
+	output, err := mounter.Exec.Command(argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", argv[0], err, bytes.Join(bytes.Fields(output), []byte(" ")))
+		return fmt.Errorf("%s: %w: %s", argv[0], err, bytes.Join(bytes.Fields(output), []byte(" ")))
 	}
-	return string(output), nil
-}
-
-func exitCode(err error) int {
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
-		return exit.ExitCode()
-	}
-	return -1
+	return nil
 }
 
 type fileSystem struct {
 	name, options string
 	magic         int64
 	make          func(d *disk, kib int64) []string // must not discard, which would erase the marker
-	grow          func(d *disk, mountPoint string) []string
 	size          func(firstSector []byte) uint64
 }
 
@@ -105,13 +97,11 @@ var fileSystems = []*fileSystem{
 			// Small file systems would get blocks of 1 KiB, and keep them when they grow.
 			return []string{"mkfs.ext4", "-q", "-F", "-b4096", "-m0", "-Enodiscard", d.path, fmt.Sprintf("%dk", kib)}
 		},
-		func(d *disk, _ string) []string { return []string{"resize2fs", d.path} },
 		ext4Bytes},
 	{"xfs", "nouuid", unix.XFS_SUPER_MAGIC, // a restored copy has the UUID of its original
 		func(d *disk, kib int64) []string {
 			return []string{"mkfs.xfs", "-q", "-f", "-K", "-d", fmt.Sprintf("size=%dk", kib), d.path}
 		},
-		func(_ *disk, mountPoint string) []string { return []string{"xfs_growfs", "-d", mountPoint} },
 		xfsBytes},
 }
 
@@ -153,7 +143,9 @@ func (f *fileSystem) check(d *disk) error {
 	const repaired = 1
 	if f.name != "ext4" {
 		return nil
-	} else if _, err := run("e2fsck", "-p", d.path); err != nil && exitCode(err) != repaired {
+	}
+	err := run("e2fsck", "-p", d.path)
+	if exit, ok := errors.AsType[utilexec.ExitError](err); !ok || exit.ExitStatus() != repaired {
 		return err
 	}
 	return nil
@@ -167,12 +159,10 @@ func (d *disk) prepare(name string, mayFormat bool) (*fileSystem, error) {
 			return nil, err
 		}
 	}
-	const nothingFound = 2
-	output, err := run("blkid", "--probe", "--match-tag", "TYPE", "--output", "value", d.path)
-	if err != nil && exitCode(err) != nothingFound {
+	found, err := mounter.GetDiskFormat(d.path)
+	if err != nil {
 		return nil, err
 	}
-	found := strings.TrimSpace(output)
 	if system, err := fileSystemNamed(found); found != "" && err == nil && (name == "" || system == wanted) {
 		return system, nil
 	} else if found == "" {
@@ -200,7 +190,7 @@ func (d *disk) formatIfBlank(system *fileSystem) error {
 			return err
 		}
 	}
-	if _, err := run(system.make(d, offset/1024)...); err != nil {
+	if err := run(system.make(d, offset/1024)...); err != nil {
 		return err
 	} else if err := file.Sync(); err != nil {
 		return err

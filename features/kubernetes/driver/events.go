@@ -5,15 +5,16 @@
 package main
 
 import (
+	"cmp"
 	"log"
-	"net/http"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Kubernetes keeps an event for an hour, so one that is repeated sooner stays visible.
 const repeatInterval = 10 * time.Minute
-
-func now() string { return time.Now().UTC().Format(time.RFC3339) }
 
 func (c *controller) forgetOldReports() {
 	for key, at := range c.reported {
@@ -25,32 +26,28 @@ func (c *controller) forgetOldReports() {
 
 func (p *pass) warn(m *metadata, reason string, failure error) {
 	p.counts.failures[reason]++
-	p.report(m, "Warning", reason, failure.Error())
+	p.report(m, corev1.EventTypeWarning, reason, failure.Error())
 }
 
-// report only logs if m is nil.
+// report records a lasting condition, but not in every pass.
 func (c *controller) report(m *metadata, severity, reason, message string) {
-	about := m
-	if m == nil {
-		about = &metadata{kind: kindNamespace, Name: "kube-system"}
+	key := string(cmp.Or(m, systemNamespace()).UID) + "/" + message
+	if _, isKnown := c.reported[key]; !isKnown {
+		c.reported[key] = time.Now()
+		c.record(m, severity, reason, message)
 	}
-	key := about.UID + "/" + message
-	if _, isKnown := c.reported[key]; isKnown {
+}
+
+// record only logs if m is nil.
+func (c *controller) record(m *metadata, severity, reason, message string) {
+	log.Printf("%v: %v", cmp.Or(m, systemNamespace()), message)
+	if m == nil {
 		return
 	}
-	c.reported[key] = time.Now()
-	log.Printf("%v: %v", about, message)
-	if m == nil {
-		return
-	}
-	namespace := m.Namespace
-	if namespace == "" {
-		namespace = "default"
-	}
-	event := object{"metadata": object{"generateName": "kedge-"}, "involvedObject": m.reference(), "type": severity,
-		"reason": reason, "message": message, "source": object{"component": driverName}, "count": 1,
-		"firstTimestamp": now(), "lastTimestamp": now()}
-	if err := c.kube.do(http.MethodPost, kindEvent.path(namespace), event, nil); err != nil {
+	event := corev1.Event{ObjectMeta: metav1.ObjectMeta{GenerateName: "kedge-"}, InvolvedObject: *m.reference(),
+		Type: severity, Reason: reason, Message: message, Source: corev1.EventSource{Component: driverName}, Count: 1,
+		FirstTimestamp: metav1.Now(), LastTimestamp: metav1.Now()}
+	if err := c.kube.create(kindEvent, cmp.Or(m.Namespace, metav1.NamespaceDefault), event, nil); err != nil {
 		log.Printf("%v: cannot record the event, ignoring: %v", m, err)
 	}
 }

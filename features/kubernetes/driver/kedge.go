@@ -32,8 +32,9 @@ type vm struct {
 		BIOSUUID string `json:"bios-uuid"`
 	}
 	Status struct {
-		UUID, State string
-		Deleting    bool
+		UUID, State, Node, Reason string
+		ReasonCode                string `json:"reason_code"`
+		Deleting                  bool
 	}
 }
 
@@ -91,11 +92,26 @@ func (p *pass) document(kind, name string, origin *metadata) object {
 		"labels": object{labelCluster: p.clusterID, labelObject: origin.UID}}
 }
 
+// post and remove make all changes in Kedge, so that a deposed leader makes none from what it has read earlier.
+func (p *pass) post(path string, params object) error {
+	if err := p.election.confirm(); err != nil {
+		return err
+	}
+	return p.kedge.Post(path, params, nil)
+}
+
+func (p *pass) remove(plural string, r *resource) error {
+	if err := p.election.confirm(); err != nil {
+		return err
+	}
+	return p.kedge.Delete(plural, r.Name, r.Revision)
+}
+
 // apply fails if the object no longer has the revision. The revision "0" requires that it does not exist.
 func (p *pass) apply(document object, revision json.Number) error {
 	precondition := object{"kind": document["kind"], "name": document["name"], "revision": revision}
 	params := object{"documents": []object{document}, "preconditions": []object{precondition}}
-	err := p.kedge.Post("/v1/apply", params, nil)
+	err := p.post("/v1/apply", params)
 	if refusal, ok := err.(*rest.Error); ok { // an event's reader has seen no document
 		refusal.Text = strings.TrimPrefix(refusal.Text, "document 1: ")
 	}

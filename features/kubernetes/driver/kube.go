@@ -1,108 +1,107 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Requests to the Kubernetes API, as plain JSON.
+// Requests to the Kubernetes API. They use client-go's REST client, because its typed clients link every API group.
 
 package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/url"
+	"slices"
 	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
+	"k8s.io/apimachinery/pkg/types"
+	restclient "k8s.io/client-go/rest"
 )
 
 const (
-	kubeTimeout  = 30 * time.Second
+	kubeTimeout  = 10 * time.Second
 	watchTimeout = 10 * time.Minute
 )
 
 type object = map[string]any
 
-type kube struct {
-	transport *http.Transport
-	endpoint  string
-	token     func() (string, error)
+type kube struct{ client *restclient.RESTClient }
+
+func newKube(settings *restclient.Config) (*kube, error) {
+	scheme := runtime.NewScheme()
+	metav1.AddToGroupVersion(scheme, schema.GroupVersion{Version: "v1"})
+	settings.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
+	settings.UserAgent = "kedge-kubernetes/" + version
+	settings.QPS = -1 // a pass sends one request at a time
+	// With HTTP/2, the next request would use the connection to a failed API server again.
+	settings.NextProtos = []string{"http/1.1"}
+	client, err := restclient.UnversionedRESTClientFor(settings)
+	return &kube{client}, err
 }
 
-// kubeError is a refusal by the API server itself. A proxy's 404 is none, so it never counts as a deleted object.
-type kubeError struct {
-	Kind, Reason, Message string
+// hasReason holds only for a refusal by the API server itself, so a proxy's 404 never counts as a deleted object.
+func hasReason(err error, reasons ...metav1.StatusReason) bool {
+	return slices.Contains(reasons, apierrors.ReasonForError(err)) && !apierrors.IsUnexpectedServerError(err)
 }
 
-func (e *kubeError) Error() string { return "Kubernetes: " + e.Message }
-
-func hasReason(err error, reason string) bool {
-	var e *kubeError
-	return errors.As(err, &e) && e.Reason == reason
+// collection does not retry, because the next pass repeats what has failed. An empty namespace means all of them.
+func (k *kube) collection(method string, of kind, namespace string) *restclient.Request {
+	return k.client.Verb(method).AbsPath(of.root()).NamespaceIfScoped(namespace, namespace != "").Resource(of.plural).
+		MaxRetries(0)
 }
 
-// stream calls read with the body of a successful response.
-func (k *kube) stream(method, path string, body any, timeout time.Duration, read func(io.Reader) error) error {
-	var content []byte
-	token, err := k.token()
-	if err == nil && body != nil {
-		content, err = json.Marshal(body)
+func (k *kube) item(method string, m *metadata) *restclient.Request {
+	return k.collection(method, m.kind, m.Namespace).Name(m.Name)
+}
+
+func send(request *restclient.Request, body, result any) error {
+	if body != nil {
+		content, err := json.Marshal(body)
+		if err != nil {
+			return err
+		}
+		request.Body(content)
 	}
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), kubeTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, method, k.endpoint+path, bytes.NewReader(content))
-	if err != nil {
-		return err
+	response := request.Do(ctx)
+	content, _ := response.Raw()
+	err := response.Error()
+	if err == nil && result != nil {
+		err = json.Unmarshal(content, result)
 	}
-	request.Header.Set("Authorization", "Bearer "+token)
-	request.Header.Set("Content-Type", "application/json")
-	if method == http.MethodPatch {
-		request.Header.Set("Content-Type", "application/merge-patch+json")
-	}
-	response, err := k.transport.RoundTrip(request)
 	if err != nil {
 		return fmt.Errorf("Kubernetes: %w", err)
 	}
-	defer response.Body.Close()
-	if response.StatusCode < http.StatusMultipleChoices {
-		return read(response.Body)
-	}
-	var failure kubeError
-	if json.NewDecoder(response.Body).Decode(&failure) != nil || failure.Kind != "Status" {
-		return fmt.Errorf("Kubernetes: unexpected response: %s", response.Status)
-	}
-	return &failure
+	return nil
 }
 
-func (k *kube) do(method, path string, body, result any) error {
-	return k.stream(method, path, body, kubeTimeout, func(r io.Reader) error {
-		content, err := io.ReadAll(r)
-		if err != nil || result == nil {
-			return err
-		}
-		return json.Unmarshal(content, result)
-	})
+func sendJSON(request *restclient.Request, body, result any) error {
+	return send(request.SetHeader("Content-Type", runtime.ContentTypeJSON), body, result)
+}
+
+func (k *kube) get(m *metadata, result any) error {
+	return send(k.item(http.MethodGet, m), nil, result)
+}
+
+func (k *kube) create(of kind, namespace string, body, result any) error {
+	return sendJSON(k.collection(http.MethodPost, of, namespace), body, result)
 }
 
 // list returns the current objects, since a request without a resourceVersion is never answered from a stale cache.
-func list[T any, P interface {
-	*T
-	meta() *metadata
-}](k *kube, of kind, ret *[]P) error {
+func list[T any](k *kube, of kind, fieldSelector string, ret *[]*T) error {
 	for next := ""; ; {
 		var page struct {
-			Metadata struct{ Continue string }
-			Items    []P
+			Metadata metav1.ListMeta
+			Items    []*T
 		}
-		if err := k.do(http.MethodGet, of.path("")+"?limit=500&continue="+url.QueryEscape(next), nil, &page); err != nil {
+		request := k.collection(http.MethodGet, of, "").Param("limit", "500").Param("continue", next)
+		if err := send(request.Param("fieldSelector", fieldSelector), nil, &page); err != nil {
 			return err
-		}
-		for _, item := range page.Items {
-			item.meta().kind = of
 		}
 		if *ret, next = append(*ret, page.Items...), page.Metadata.Continue; next == "" {
 			return nil
@@ -110,26 +109,30 @@ func list[T any, P interface {
 	}
 }
 
-// patch fails with a Conflict if the object has changed since it was read. The subresource is "" or "/status".
-func (k *kube) patch(m *metadata, subresource string, changes object) error {
+// patch fails with a Conflict if the object has changed since it was read. It updates only the metadata that was read.
+func (k *kube) patch(m *metadata, changes object, subresource ...string) error {
 	fields, _ := changes["metadata"].(object)
 	if fields == nil {
 		fields = object{}
 	}
 	fields["resourceVersion"], changes["metadata"] = m.ResourceVersion, fields
-	var result struct{ Metadata metadata }
-	if err := k.do(http.MethodPatch, m.path()+subresource, changes, &result); err != nil {
+	var result metav1.PartialObjectMetadata
+	request := k.item(http.MethodPatch, m).SubResource(subresource...)
+	if err := send(request.SetHeader("Content-Type", string(types.MergePatchType)), changes, &result); err != nil {
 		return err
 	}
-	result.Metadata.kind = m.kind
-	*m = result.Metadata
+	*m.ObjectMeta = result.ObjectMeta
 	return nil
+}
+
+func (k *kube) patchStatus(m *metadata, status object) error {
+	return k.patch(m, object{"status": status}, "status")
 }
 
 // delete fails with a Conflict if the object has changed since it was read.
 func (k *kube) delete(m *metadata) error {
-	preconditions := object{"uid": m.UID, "resourceVersion": m.ResourceVersion}
-	return k.do(http.MethodDelete, m.path(), object{"preconditions": preconditions}, nil)
+	preconditions := metav1.Preconditions{UID: &m.UID, ResourceVersion: &m.ResourceVersion}
+	return sendJSON(k.item(http.MethodDelete, m), metav1.DeleteOptions{Preconditions: &preconditions}, nil)
 }
 
 // hold keeps the object from disappearing until release, and sets its annotations in the same change.
@@ -141,7 +144,7 @@ func (k *kube) hold(m *metadata, annotations map[string]string) error {
 	if annotations != nil {
 		fields["annotations"] = annotations
 	}
-	return k.patch(m, "", object{"metadata": fields})
+	return k.patch(m, object{"metadata": fields})
 }
 
 func (k *kube) release(m *metadata) error {
@@ -149,23 +152,30 @@ func (k *kube) release(m *metadata) error {
 		return nil
 	}
 	others := filter(m.Finalizers, func(name string) bool { return name != finalizer })
-	return k.patch(m, "", object{"metadata": object{"finalizers": others}})
+	return k.patch(m, object{"metadata": object{"finalizers": others}})
 }
 
 // watch signals every change to objects of a kind, forever. Each new watch begins with all objects, so none is missed.
 func (k *kube) watch(of kind, changed chan<- struct{}) {
 	for ; ; time.Sleep(retryInterval) {
+		ctx, cancel := context.WithTimeout(context.Background(), watchTimeout)
 		// A pass reports the same errors.
-		_ = k.stream(http.MethodGet, of.path("")+"?watch=true", nil, watchTimeout, func(r io.Reader) error {
-			for lines := bufio.NewReader(r); ; {
-				if _, _, err := lines.ReadLine(); err != nil {
-					return err
-				}
-				select {
-				case changed <- struct{}{}:
-				default:
-				}
-			}
-		})
+		if events, err := k.collection(http.MethodGet, of, "").Param("watch", "true").Stream(ctx); err == nil {
+			signalLines(bufio.NewReader(events), changed)
+			events.Close()
+		}
+		cancel()
+	}
+}
+
+func signalLines(lines *bufio.Reader, changed chan<- struct{}) {
+	for {
+		if _, _, err := lines.ReadLine(); err != nil {
+			return
+		}
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
 	}
 }

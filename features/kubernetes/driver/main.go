@@ -23,7 +23,7 @@ const (
 
 var version = "unknown" // set by build.sh
 
-const usage = `usage: kedge-kubernetes controller [OPTION...]   on the control plane
+const usage = `usage: kedge-kubernetes controller [OPTION...]   anywhere in the cluster
        kedge-kubernetes node [OPTION...]         beside each kubelet
        kedge-kubernetes --version
 `

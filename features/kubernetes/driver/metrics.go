@@ -20,6 +20,7 @@ type counts struct {
 	syncedAt      int64          // when both APIs were last read completely, in Unix seconds; 0 if never
 	failures      map[string]int // by the reason of their events
 	waitingClaims int
+	isLeader      bool
 }
 
 type metrics struct{ last atomic.Pointer[counts] }
@@ -58,6 +59,11 @@ func (m *metrics) respond(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 	fmt.Fprintln(w, gauge("last_sync_timestamp_seconds", "When Kubernetes and Kedge were last read; 0 if never."), c.syncedAt)
 	fmt.Fprintln(w, gauge("waiting_claims", "Claims whose volume Kedge is still changing."), c.waitingClaims)
+	leaders := 0
+	if c.isLeader {
+		leaders = 1
+	}
+	fmt.Fprintln(w, gauge("leader", "1 if this controller is the leader, and 0 if it stands by."), leaders)
 	name := gauge("failures", "Steps that failed in the last pass, by the reason of their events.")
 	for reason, n := range c.failures {
 		fmt.Fprintf(w, "%s{reason=%q} %d\n", name, reason, n)

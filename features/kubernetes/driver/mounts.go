@@ -5,16 +5,24 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"log"
 	"os"
+	"slices"
 	"strings"
 
+	"github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	mount "k8s.io/mount-utils"
+	utilexec "k8s.io/utils/exec"
 )
+
+var mounter = mount.NewSafeFormatAndMount(&mount.Mounter{}, utilexec.New())
 
 // mounted describes what is mounted at a path: a file system, or a device's node.
 type mounted struct {
@@ -49,77 +57,80 @@ func mountAt(path string) (*mounted, error) {
 	return m, unix.Statfs(path, &m.stats)
 }
 
-// check returns an error with the code if the plugin does not support the capability.
-func (c *volumeCapability) check(code codes.Code) error {
-	if c == nil || c.AccessMode == nil || (c.Block == nil) == (c.Mount == nil) {
+// checkCapability returns an error with the code if the plugin does not support the capability.
+func checkCapability(c *csi.VolumeCapability, code codes.Code) error {
+	if mode := c.GetAccessMode().GetMode(); c.GetAccessMode() == nil || c.GetAccessType() == nil {
 		return status.Error(codes.InvalidArgument, "a volume capability with an access type and mode is required")
-	} else if c.AccessMode.Value != accessSingleNodeWriter && c.AccessMode.Value != accessSingleNodeReaderOnly {
+	} else if mode != csi.VolumeCapability_AccessMode_SINGLE_NODE_WRITER &&
+		mode != csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY {
 		return status.Error(code, "a Kedge volume is attached to one Node at a time; use ReadWriteOnce")
-	} else if c.Mount == nil {
-		return nil
-	} else if _, err := fileSystemNamed(c.Mount.FileSystem); err != nil {
+	} else if _, err := fileSystemNamed(c.GetMount().GetFsType()); err != nil {
 		return status.Error(code, err.Error())
 	}
 	return nil
 }
 
-func (c *volumeCapability) isReadOnly() bool {
-	if c.AccessMode.Value == accessSingleNodeReaderOnly {
-		return true
-	}
-	return c.Mount != nil && strings.Contains(","+strings.Join(c.Mount.Flags, ",")+",", ",ro,")
+func wantsReadOnly(c *csi.VolumeCapability) bool {
+	flags := strings.Join(c.GetMount().GetMountFlags(), ",")
+	return c.GetAccessMode().GetMode() == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY ||
+		slices.Contains(strings.Split(flags, ","), "ro")
 }
 
 // matches reports whether m is what mounting the disk with the capability would give.
-func (m *mounted) matches(d *disk, c *volumeCapability, isReadOnly bool) bool {
-	if m.device != d.number || m.isBlock || c.Mount == nil {
-		return m.device == d.number && m.isBlock == (c.Mount == nil)
+func (m *mounted) matches(d *disk, c *csi.VolumeCapability, isReadOnly bool) bool {
+	if m.device != d.number || m.isBlock || c.GetMount() == nil {
+		return m.device == d.number && m.isBlock == (c.GetMount() == nil)
 	}
-	wanted, _ := fileSystemNamed(c.Mount.FileSystem)
-	return m.isReadOnly() == isReadOnly && (c.Mount.FileSystem == "" || int64(m.stats.Type) == wanted.magic)
+	wanted, _ := fileSystemNamed(c.GetMount().GetFsType())
+	return m.isReadOnly() == isReadOnly && (c.GetMount().GetFsType() == "" || int64(m.stats.Type) == wanted.magic)
 }
 
 func incompatible(path string) error {
 	return status.Errorf(codes.AlreadyExists, "%s has another volume or other options; recreate the pod", path)
 }
 
-func (p *plugin) stage(r *stageRequest) (*emptyMessage, error) {
-	c := r.Capability
-	if err := c.check(codes.FailedPrecondition); err != nil {
+func (p *plugin) NodeStageVolume(_ context.Context, r *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
+	c := r.VolumeCapability
+	if err := checkCapability(c, codes.FailedPrecondition); err != nil {
 		return nil, err
 	}
-	d, err := p.diskOf(r.VolumeID, r.PublishContext)
+	d, err := p.diskOf(r.VolumeId, r.PublishContext)
 	if err != nil {
 		return nil, err
 	}
-	m, err := mountAt(r.StagingPath)
+	m, err := mountAt(r.StagingTargetPath)
 	if err != nil {
 		return nil, err
-	} else if m != nil && !m.matches(d, c, c.isReadOnly()) {
-		return nil, incompatible(r.StagingPath)
-	} else if m != nil || c.Block != nil {
-		d.fill(r.StagingPath)
-		return &emptyMessage{}, nil
+	} else if m != nil && !m.matches(d, c, wantsReadOnly(c)) {
+		return nil, incompatible(r.StagingTargetPath)
+	} else if m != nil || c.GetBlock() != nil {
+		d.fill(r.StagingTargetPath)
+		return &csi.NodeStageVolumeResponse{}, nil
 	}
-	mayFormat := r.VolumeContext[attributeFormat] == "true" && !c.isReadOnly()
-	system, err := d.prepare(c.Mount.FileSystem, mayFormat)
+	mayFormat := r.VolumeContext[attributeFormat] == "true" && !wantsReadOnly(c)
+	system, err := d.prepare(c.GetMount().GetFsType(), mayFormat)
 	if err != nil {
 		return nil, err
 	}
-	options := append([]string{system.options}, c.Mount.Flags...)
-	if c.isReadOnly() {
+	options := append([]string{system.options}, c.GetMount().GetMountFlags()...)
+	if wantsReadOnly(c) {
 		options = append(options, "ro")
 	} else if err := system.check(d); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(r.StagingPath, 0o750); err != nil {
+	if err := os.MkdirAll(r.StagingTargetPath, 0o750); err != nil {
 		return nil, err
 	}
-	_, err = run("mount", "-n", "-t", system.name, "-o", strings.Join(options, ","), "--", d.path, r.StagingPath)
-	if err == nil {
-		d.fill(r.StagingPath)
+	if err := mounter.MountSensitiveWithoutSystemd(d.path, r.StagingTargetPath, system.name, options, nil); err != nil {
+		return nil, err
 	}
-	return &emptyMessage{}, err
+	d.fill(r.StagingTargetPath)
+	return &csi.NodeStageVolumeResponse{}, nil
+}
+
+func (d *disk) grow(path string) error {
+	_, err := mount.NewResizeFs(mounter.Exec).Resize(d.path, path)
+	return err
 }
 
 // fill grows a file system whose disk has grown without the kubelet's knowledge, as after a restore. A failure must not
@@ -130,64 +141,60 @@ func (d *disk) fill(path string) {
 		return
 	}
 	if system := m.fileSystem(); system != nil && !system.fills(d) {
-		if _, err := run(system.grow(d, path)...); err != nil {
+		if err := d.grow(path); err != nil {
 			log.Printf("cannot grow the file system of the disk %s, ignoring: %v", d.serial, err)
 		}
 	}
 }
 
-// unmount needs neither the disk nor a working file system, and succeeds if nothing is mounted.
-func unmount(path string) error {
-	for {
-		if err := unix.Unmount(path, unix.UMOUNT_NOFOLLOW); err == unix.EINVAL || err == unix.ENOENT {
-			return nil
-		} else if err != nil {
-			return &fs.PathError{Op: "unmount", Path: path, Err: err}
-		}
+// NodeUnstageVolume needs neither the disk nor a working file system. The kubelet removes the directory.
+func (p *plugin) NodeUnstageVolume(_ context.Context, r *csi.NodeUnstageVolumeRequest) (*csi.NodeUnstageVolumeResponse, error) {
+	isMounted, err := mounter.IsMountPoint(r.StagingTargetPath)
+	if isMounted || mount.IsCorruptedMnt(err) {
+		err = mounter.Unmount(r.StagingTargetPath)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = nil
 	}
+	return &csi.NodeUnstageVolumeResponse{}, err
 }
 
-func (p *plugin) unstage(r *pathRequest) (*emptyMessage, error) {
-	return &emptyMessage{}, unmount(r.Path)
-}
-
-func (p *plugin) publish(r *publishRequest) (*emptyMessage, error) {
-	c := r.Capability
-	if err := c.check(codes.FailedPrecondition); err != nil {
+func (p *plugin) NodePublishVolume(_ context.Context, r *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
+	c := r.VolumeCapability
+	if err := checkCapability(c, codes.FailedPrecondition); err != nil {
 		return nil, err
 	}
-	isReadOnly := r.ReadOnly || c.isReadOnly()
-	if r.StagingPath == "" {
+	isReadOnly := r.Readonly || wantsReadOnly(c)
+	if r.StagingTargetPath == "" {
 		return nil, status.Error(codes.FailedPrecondition, "the staging path is required")
-	} else if isReadOnly && c.Block != nil {
+	} else if isReadOnly && c.GetBlock() != nil {
 		return nil, status.Error(codes.FailedPrecondition, "a block volume cannot be read-only; remove readOnly")
 	}
-	d, err := p.diskOf(r.VolumeID, r.PublishContext)
+	d, err := p.diskOf(r.VolumeId, r.PublishContext)
 	if err != nil {
 		return nil, err
 	}
 	if m, err := mountAt(r.TargetPath); err != nil || m != nil && m.matches(d, c, isReadOnly) {
-		return &emptyMessage{}, err
+		return &csi.NodePublishVolumeResponse{}, err
 	} else if m != nil {
 		return nil, incompatible(r.TargetPath)
-	} else if c.Block != nil {
+	} else if c.GetBlock() != nil {
 		if err := os.WriteFile(r.TargetPath, nil, 0o600); err != nil {
 			return nil, err
 		}
-		return &emptyMessage{}, bind(d.path, r.TargetPath, false)
+		return &csi.NodePublishVolumeResponse{}, bind(d.path, r.TargetPath, false)
 	}
 	// Otherwise the pod would write to the worker's own disk.
-	if m, err := mountAt(r.StagingPath); err != nil {
+	if m, err := mountAt(r.StagingTargetPath); err != nil {
 		return nil, err
 	} else if m == nil || m.device != d.number {
-		return nil, status.Errorf(codes.FailedPrecondition, "the volume is not staged at %s", r.StagingPath)
+		return nil, status.Errorf(codes.FailedPrecondition, "the volume is not staged at %s", r.StagingTargetPath)
 	} else if err := os.MkdirAll(r.TargetPath, 0o750); err != nil {
 		return nil, err
 	}
-	return &emptyMessage{}, bind(r.StagingPath, r.TargetPath, isReadOnly)
+	return &csi.NodePublishVolumeResponse{}, bind(r.StagingTargetPath, r.TargetPath, isReadOnly)
 }
 
-// bind makes the mount read-only before it appears. With mount(2), an interruption would leave it writable.
+// bind makes the mount read-only before it appears. With mount-utils, an interruption would leave it writable.
 func bind(source, target string, isReadOnly bool) error {
 	tree, err := unix.OpenTree(unix.AT_FDCWD, source, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
@@ -207,13 +214,8 @@ func bind(source, target string, isReadOnly bool) error {
 	return nil
 }
 
-func (p *plugin) unpublish(r *pathRequest) (*emptyMessage, error) {
-	if err := unmount(r.Path); err != nil {
-		return nil, err
-	} else if err := os.Remove(r.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	return &emptyMessage{}, nil
+func (p *plugin) NodeUnpublishVolume(_ context.Context, r *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
+	return &csi.NodeUnpublishVolumeResponse{}, mount.CleanupMountPoint(r.TargetPath, mounter, true)
 }
 
 // volumeAt serves the calls that lack a publish context. It goes by the path, because the ID does not tell the serial
@@ -230,48 +232,41 @@ func (p *plugin) volumeAt(id, path string) (*mounted, *disk, error) {
 	return m, d, nil
 }
 
-func (p *plugin) stats(r *pathRequest) (*statsResponse, error) {
-	if err := checkSubject(r); err != nil {
-		return nil, err
-	}
-	m, d, err := p.volumeAt(r.VolumeID, r.Path)
+func (p *plugin) NodeGetVolumeStats(_ context.Context, r *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
+	m, d, err := p.volumeAt(r.VolumeId, r.VolumePath)
 	if err != nil {
 		return nil, err
 	} else if m.isBlock {
-		return &statsResponse{[]*volumeUsage{{Total: d.bytes, Unit: unitBytes}}}, nil
+		return &csi.NodeGetVolumeStatsResponse{Usage: []*csi.VolumeUsage{{Unit: csi.VolumeUsage_BYTES, Total: d.bytes}}}, nil
 	}
 	s, block := &m.stats, int64(m.stats.Bsize)
-	return &statsResponse{[]*volumeUsage{
-		{int64(s.Bavail) * block, int64(s.Blocks) * block, int64(s.Blocks-s.Bfree) * block, unitBytes},
-		{int64(s.Ffree), int64(s.Files), int64(s.Files - s.Ffree), unitInodes},
+	return &csi.NodeGetVolumeStatsResponse{Usage: []*csi.VolumeUsage{
+		{Unit: csi.VolumeUsage_BYTES, Available: int64(s.Bavail) * block, Total: int64(s.Blocks) * block,
+			Used: int64(s.Blocks-s.Bfree) * block},
+		{Unit: csi.VolumeUsage_INODES, Available: int64(s.Ffree), Total: int64(s.Files), Used: int64(s.Files - s.Ffree)},
 	}}, nil
 }
 
-func (p *plugin) expand(r *expandRequest) (*expandResponse, error) {
-	if r.Capability != nil {
-		if err := r.Capability.check(codes.InvalidArgument); err != nil {
+func (p *plugin) NodeExpandVolume(_ context.Context, r *csi.NodeExpandVolumeRequest) (*csi.NodeExpandVolumeResponse, error) {
+	if r.VolumeCapability != nil {
+		if err := checkCapability(r.VolumeCapability, codes.InvalidArgument); err != nil {
 			return nil, err
 		}
 	}
-	m, d, err := p.volumeAt(r.VolumeID, r.Path)
-	switch c := r.Capacity; {
+	m, d, err := p.volumeAt(r.VolumeId, r.VolumePath)
+	switch c := r.CapacityRange; {
 	case err != nil:
 		return nil, err
-	case c != nil && c.Limit != 0 && d.bytes > c.Limit:
+	case c != nil && c.LimitBytes != 0 && d.bytes > c.LimitBytes:
 		return nil, status.Errorf(codes.OutOfRange, "the disk has %d bytes, and cannot shrink", d.bytes)
-	case c != nil && d.bytes < c.Required: // the kubelet would not repeat the call soon after OutOfRange
+	case c != nil && d.bytes < c.RequiredBytes: // the kubelet would not repeat the call soon after OutOfRange
 		return nil, status.Errorf(codes.Unavailable, "the disk still has only %d bytes", d.bytes)
 	case m.isBlock:
-		return &expandResponse{d.bytes}, nil
+		return &csi.NodeExpandVolumeResponse{CapacityBytes: d.bytes}, nil
 	}
-	path := r.Path
-	if r.StagingPath != "" { // a pod's mount may be read-only
-		path = r.StagingPath
+	if m.fileSystem() == nil {
+		return nil, status.Errorf(codes.InvalidArgument, "%s has neither ext4 nor xfs", r.VolumePath)
 	}
-	system := m.fileSystem()
-	if system == nil {
-		return nil, status.Errorf(codes.InvalidArgument, "%s has neither ext4 nor xfs", r.Path)
-	}
-	_, err = run(system.grow(d, path)...)
-	return &expandResponse{d.bytes}, err
+	err = d.grow(cmp.Or(r.StagingTargetPath, r.VolumePath)) // a pod's mount may be read-only
+	return &csi.NodeExpandVolumeResponse{CapacityBytes: d.bytes}, err
 }

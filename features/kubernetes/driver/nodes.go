@@ -1,18 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Finds the VM of each Node, releases the pods of stopped ones, and deletes Nodes whose VM is gone.
+// Finds the VM of each Node, releases the pods of those that are off, and deletes Nodes whose VM is gone.
 
 package main
 
-import "strings"
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
 
 // A Node without this annotation was never seen in the project. It may be a physical machine, and is never deleted.
 const annotationVM = domain + "/vm-uuid"
 
-const taintOutOfService = "node.kubernetes.io/out-of-service"
-
 func (n *node) isReady() bool {
-	return find(n.Status.Conditions, func(c condition) bool { return c.Type == "Ready" }).Status == "True"
+	return slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
+	})
 }
 
 // vmOf goes by the UUID in the guest's firmware, because names are reused and can be changed. It returns nil for a nil
@@ -29,7 +36,7 @@ func (p *pass) vmOf(n *node) (found *vm) {
 		}
 		if !strings.EqualFold(uuid, n.Status.NodeInfo.SystemUUID) {
 			continue
-		} else if v.Status.UUID == n.Metadata.Annotations[annotationVM] {
+		} else if v.Status.UUID == n.Annotations[annotationVM] {
 			return v
 		}
 		found, isAmbiguous = v, found != nil
@@ -41,14 +48,14 @@ func (p *pass) vmOf(n *node) (found *vm) {
 }
 
 func (p *pass) syncNode(n *node) error {
-	known := n.Metadata.Annotations[annotationVM]
+	known := n.Annotations[annotationVM]
 	if v := p.vmOf(n); v != nil && v.Status.UUID != known {
-		return p.kube.patch(n.meta(), "", object{"metadata": object{"annotations": object{annotationVM: v.Status.UUID}}})
-	} else if v != nil || known == "" || n.Metadata.isDeleting() || !p.isGone(n, known) {
+		return p.kube.patch(n.meta(), object{"metadata": object{"annotations": object{annotationVM: v.Status.UUID}}})
+	} else if v != nil || known == "" || n.meta().isDeleting() || !p.isGone(n, known) {
 		return nil
 	}
 	// Otherwise Kubernetes would wait six minutes for the missing kubelet to unmount its volumes.
-	if err := p.kube.patch(n.meta(), "/status", object{"status": object{"volumesInUse": nil}}); err != nil {
+	if err := p.kube.patchStatus(n.meta(), object{"volumesInUse": nil}); err != nil {
 		return err
 	}
 	return logged(p.kube.delete(n.meta()), n.meta(), "deleted, because its VM is gone")
@@ -65,22 +72,37 @@ func (p *pass) isGone(n *node, uuid string) bool {
 	return !n.isReady() && len(p.vms) > 0
 }
 
+// whyOff returns "" unless no Kedge node may run the guest. One that hangs, shuts down or fails over may still run.
+func (v *vm) whyOff() string {
+	if v.Status.State == "stopped" {
+		return fmt.Sprintf("its VM %s is stopped", v.Name)
+	} else if v.Status.ReasonCode == "unplaced" {
+		return fmt.Sprintf("its VM %s is off, and Kedge cannot start it: %s", v.Name, v.Status.Reason)
+	}
+	return ""
+}
+
 // syncTaint lets Kubernetes delete pods and detach volumes without the kubelet, which is safe only while the guest is
-// off. A VM is "stopped" once no Kedge node may run it; one that hangs, shuts down or fails over is not. The value tells
-// the driver's taint from an administrator's.
+// off. The value tells the driver's taint from an administrator's.
 func (p *pass) syncTaint(n *node) error {
 	v := p.vmOf(n)
 	if v == nil && !n.isReady() {
 		return nil
 	}
-	isOff := v != nil && v.Status.State == "stopped" && !n.isReady()
-	taints := filter(n.Spec.Taints, func(t object) bool { return t["key"] != taintOutOfService || t["value"] != domain })
-	message := "back in service"
-	if isOff && find(n.Spec.Taints, func(t object) bool { return t["key"] == taintOutOfService }) == nil {
-		taints = append(taints, object{"key": taintOutOfService, "value": domain, "effect": "NoExecute", "timeAdded": now()})
-		message = "out of service, because its VM is stopped"
+	isOff := !n.isReady() && v.whyOff() != ""
+	isOutOfService := func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService }
+	taints := filter(n.Spec.Taints, func(t corev1.Taint) bool { return !isOutOfService(t) || t.Value != domain })
+	severity, reason, message := corev1.EventTypeNormal, "BackInService", "back in service"
+	if isOff && !slices.ContainsFunc(n.Spec.Taints, isOutOfService) {
+		taints = append(taints, corev1.Taint{Key: corev1.TaintNodeOutOfService, Value: domain,
+			Effect: corev1.TaintEffectNoExecute, TimeAdded: new(metav1.Now())})
+		severity, reason, message = corev1.EventTypeWarning, "OutOfService", "out of service, because "+v.whyOff()
 	} else if isOff || len(taints) == len(n.Spec.Taints) {
 		return nil
 	}
-	return logged(p.kube.patch(n.meta(), "", object{"spec": object{"taints": taints}}), n.meta(), "%s", message)
+	if err := p.kube.patch(n.meta(), object{"spec": object{"taints": taints}}); err != nil {
+		return err
+	}
+	p.record(n.meta(), severity, reason, message)
+	return nil
 }

@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// The fields of Kubernetes' objects that the controller reads.
+// The kinds of Kubernetes objects that the controller uses.
 
 package main
 
 import (
 	"fmt"
-	"math/big"
-	"regexp"
+	"path"
+	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
+	apiresource "k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 const finalizer = domain + "/cleanup"
@@ -19,161 +24,96 @@ var (
 	kindClaim      = kind{"PersistentVolumeClaim", "v1", "persistentvolumeclaims"}
 	kindPV         = kind{"PersistentVolume", "v1", "persistentvolumes"}
 	kindNode       = kind{"Node", "v1", "nodes"}
+	kindPod        = kind{"Pod", "v1", "pods"}
 	kindService    = kind{"Service", "v1", "services"}
 	kindNamespace  = kind{"Namespace", "v1", "namespaces"}
 	kindConfigMap  = kind{"ConfigMap", "v1", "configmaps"}
 	kindEvent      = kind{"Event", "v1", "events"}
+	kindLease      = kind{"Lease", "coordination.k8s.io/v1", "leases"}
 	kindClass      = kind{"StorageClass", "storage.k8s.io/v1", "storageclasses"}
 	kindAttachment = kind{"VolumeAttachment", "storage.k8s.io/v1", "volumeattachments"}
 )
 
-// path returns the route of the collection. An empty namespace means all of them, or a cluster-wide kind.
-func (k kind) path(namespace string) string {
-	root := "/api/"
+func (k kind) root() string {
 	if strings.Contains(k.apiVersion, "/") {
-		root = "/apis/"
+		return path.Join("/apis", k.apiVersion)
 	}
-	if namespace != "" {
-		return root + k.apiVersion + "/namespaces/" + namespace + "/" + k.plural
-	}
-	return root + k.apiVersion + "/" + k.plural
+	return path.Join("/api", k.apiVersion)
 }
 
+// metadata identifies an object of any kind.
 type metadata struct {
-	kind                 kind
-	Name, Namespace      string
-	UID, ResourceVersion string
-	DeletionTimestamp    string
-	Annotations          map[string]string
-	Finalizers           []string
+	kind kind
+	*metav1.ObjectMeta
 }
 
-func (m *metadata) path() string     { return m.kind.path(m.Namespace) + "/" + m.Name }
-func (m *metadata) isDeleting() bool { return m.DeletionTimestamp != "" }
-
-func (m *metadata) isHeld() bool {
-	return find(m.Finalizers, func(name string) bool { return name == finalizer }) != ""
+// singleton names the driver's one object of a kind. Its namespace is fixed, so that all installations share it.
+func singleton(of kind) *metadata {
+	return &metadata{of, &metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "kedge"}}
 }
+
+func systemNamespace() *metadata {
+	return &metadata{kindNamespace, &metav1.ObjectMeta{Name: metav1.NamespaceSystem}}
+}
+
+func (m *metadata) isDeleting() bool { return m.DeletionTimestamp != nil }
+func (m *metadata) isHeld() bool     { return slices.Contains(m.Finalizers, finalizer) }
 
 func (m *metadata) String() string {
 	return m.kind.name + " " + strings.TrimPrefix(m.Namespace+"/"+m.Name, "/")
 }
 
-func (m *metadata) reference() object {
-	return object{"apiVersion": m.kind.apiVersion, "kind": m.kind.name, "namespace": m.Namespace, "name": m.Name,
-		"uid": m.UID}
+func (m *metadata) reference() *corev1.ObjectReference {
+	return &corev1.ObjectReference{APIVersion: m.kind.apiVersion, Kind: m.kind.name, Namespace: m.Namespace, Name: m.Name,
+		UID: m.UID}
 }
 
-type header struct{ Metadata metadata }
-
-func (h *header) meta() *metadata { return &h.Metadata }
-
-type capacity struct{ Storage string }
-
-type claim struct {
-	header
-	Spec struct {
-		AccessModes                              []string
-		Resources                                struct{ Requests, Limits capacity }
-		StorageClassName, VolumeMode, VolumeName string
-		VolumeAttributesClassName                string
-		Selector, DataSource, DataSourceRef      object
+type (
+	claim struct {
+		corev1.PersistentVolumeClaim
+		isWaiting bool // this pass has counted it
 	}
-	Status struct {
-		Phase      string
-		Capacity   capacity
-		Conditions []object
+	persistentVolume struct{ corev1.PersistentVolume }
+	storageClass     struct{ storagev1.StorageClass }
+	volumeAttachment struct{ storagev1.VolumeAttachment }
+	node             struct{ corev1.Node }
+	pod              struct{ corev1.Pod }
+	service          struct{ corev1.Service }
+)
+
+func (o *claim) meta() *metadata            { return &metadata{kindClaim, &o.ObjectMeta} }
+func (o *persistentVolume) meta() *metadata { return &metadata{kindPV, &o.ObjectMeta} }
+func (o *storageClass) meta() *metadata     { return &metadata{kindClass, &o.ObjectMeta} }
+func (o *volumeAttachment) meta() *metadata { return &metadata{kindAttachment, &o.ObjectMeta} }
+func (o *node) meta() *metadata             { return &metadata{kindNode, &o.ObjectMeta} }
+func (o *pod) meta() *metadata              { return &metadata{kindPod, &o.ObjectMeta} }
+func (o *service) meta() *metadata          { return &metadata{kindService, &o.ObjectMeta} }
+
+// storageBytes rounds up. It accepts only sizes that can be rounded further without an overflow.
+func storageBytes(resources corev1.ResourceList) (int64, error) {
+	size, isSet := resources[corev1.ResourceStorage]
+	if !isSet || size.Sign() < 0 || size.CmpInt64(1<<62) > 0 {
+		return 0, fmt.Errorf("the size '%v' is out of range; request at most 64Ti", &size)
 	}
-	isWaiting bool // this pass has counted it
+	return size.Value(), nil
 }
 
-type persistentVolume struct {
-	header
-	Spec struct {
-		Capacity                      capacity
-		CSI                           struct{ Driver, VolumeHandle string }
-		ClaimRef                      struct{ UID string }
-		PersistentVolumeReclaimPolicy string
-	}
-	Status struct{ Phase string }
+func storageOf(bytes int64) corev1.ResourceList {
+	return corev1.ResourceList{corev1.ResourceStorage: *apiresource.NewQuantity(bytes, apiresource.BinarySI)}
 }
 
-type storageClass struct {
-	header
-	Provisioner, ReclaimPolicy string
-	Parameters                 map[string]string
-	MountOptions               []string
-	AllowedTopologies          []any
-}
-
-type volumeAttachment struct {
-	header
-	Spec struct {
-		Attacher, NodeName string
-		Source             struct{ PersistentVolumeName string }
+// valueOf returns the zero value for an optional field that is not set.
+func valueOf[T any](field *T) (none T) {
+	if field == nil {
+		return none
 	}
-	Status struct {
-		Attached                 bool
-		AttachmentMetadata       map[string]string
-		AttachError, DetachError struct{ Message string }
-	}
-}
-
-type condition struct{ Type, Status string }
-
-type node struct {
-	header
-	Spec   struct{ Taints []object }
-	Status struct {
-		Conditions []condition
-		NodeInfo   struct{ SystemUUID string }
-	}
-}
-
-type service struct {
-	header
-	Spec struct {
-		Type, LoadBalancerClass, LoadBalancerIP string
-		ExternalTrafficPolicy, SessionAffinity  string
-		LoadBalancerSourceRanges, IPFamilies    []string
-		HealthCheckNodePort                     int
-		Ports                                   []struct {
-			Protocol       string
-			Port, NodePort int
-		}
-	}
-	Status struct {
-		LoadBalancer struct{ Ingress []struct{ IP string } }
-	}
-}
-
-var quantityPattern = regexp.MustCompile(`^\+?([0-9.]{1,40}(?:[eE][-+]?[0-9]{1,2})?)([KMGTPE]i|[numkMGTPE]|)$`)
-
-var quantityFactors = map[string]string{"n": "1e-9", "u": "1e-6", "m": "1e-3", "": "1",
-	"k": "1e3", "M": "1e6", "G": "1e9", "T": "1e12", "P": "1e15", "E": "1e18",
-	"Ki": "0x1p10", "Mi": "0x1p20", "Gi": "0x1p30", "Ti": "0x1p40", "Pi": "0x1p50", "Ei": "0x1p60"}
-
-// bytes rounds up. It accepts only sizes that can be rounded further without an overflow.
-func (c capacity) bytes() (int64, error) {
-	if match := quantityPattern.FindStringSubmatch(c.Storage); match != nil {
-		factor, _ := new(big.Rat).SetString(quantityFactors[match[2]])
-		if size, ok := new(big.Rat).SetString(match[1]); ok && size.Mul(size, factor).Cmp(big.NewRat(1<<62, 1)) <= 0 {
-			whole := new(big.Int).Quo(size.Num(), size.Denom()).Int64()
-			if !size.IsInt() {
-				whole++
-			}
-			return whole, nil
-		}
-	}
-	return 0, fmt.Errorf("the size '%s' is out of range; request at most 64Ti", c.Storage)
+	return *field
 }
 
 // find returns the zero value if no item matches.
 func find[T any](items []T, matches func(T) bool) (none T) {
-	for _, item := range items {
-		if matches(item) {
-			return item
-		}
+	if i := slices.IndexFunc(items, matches); i >= 0 {
+		return items[i]
 	}
 	return none
 }
@@ -187,6 +127,6 @@ func filter[T any](items []T, matches func(T) bool) (found []T) {
 	return found
 }
 
-func named[P interface{ meta() *metadata }](items []P, name string) P {
-	return find(items, func(item P) bool { return item.meta().Name == name })
+func named[P interface{ GetName() string }](items []P, name string) P {
+	return find(items, func(item P) bool { return item.GetName() == name })
 }

@@ -5,9 +5,9 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"log"
 	"net"
 	"os"
@@ -17,20 +17,24 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"kedge/rpc"
+	registration "k8s.io/kubelet/pkg/apis/pluginregistration/v1"
 )
 
 const socketCheckInterval = 2 * time.Second
 
 type plugin struct {
+	csi.UnimplementedIdentityServer
+	csi.UnimplementedNodeServer
+	registration.UnimplementedRegistrationServer
+
 	sysfs      string
 	maxVolumes int64
 	busy       sync.Map   // the IDs of volumes with a call in progress
-	fatal      chan error // ends the program, so that systemd starts it again
+	fatal      chan error // ends the program, so that it is started again
 }
 
 func runPlugin(args []string) error {
@@ -66,87 +70,91 @@ func runPlugin(args []string) error {
 }
 
 func (p *plugin) server() *grpc.Server {
-	server := grpc.NewServer()
-	for name, methods := range map[string][]grpc.MethodDesc{
-		"pluginregistration.Registration": {
-			constant("GetInfo", &registrationInfo{"CSIPlugin", driverName, []string{"1.0.0"}}),
-			rpc.Method("NotifyRegistrationStatus", p.registered),
-		},
-		"csi.v1.Identity": {
-			constant("GetPluginInfo", &pluginInfo{driverName, version}),
-			constant("GetPluginCapabilities", &pluginCapabilities{[]*pluginCapability{{&enumMessage{expansionOnline}}}}),
-			constant("Probe", &emptyMessage{}),
-		},
-		"csi.v1.Node": {
-			constant("NodeGetCapabilities", &nodeCapabilities{[]*nodeCapability{{&enumMessage{rpcStageUnstage}},
-				{&enumMessage{rpcVolumeStats}}, {&enumMessage{rpcExpand}}}}),
-			rpc.Method("NodeGetInfo", p.info),
-			rpc.Method("NodeGetVolumeStats", p.stats),
-			exclusive(p, "NodeStageVolume", p.stage),
-			exclusive(p, "NodeUnstageVolume", p.unstage),
-			exclusive(p, "NodePublishVolume", p.publish),
-			exclusive(p, "NodeUnpublishVolume", p.unpublish),
-			exclusive(p, "NodeExpandVolume", p.expand),
-		},
-	} {
-		server.RegisterService(&grpc.ServiceDesc{ServiceName: name, HandlerType: (*any)(nil), Methods: methods}, p)
-	}
+	server := grpc.NewServer(grpc.UnaryInterceptor(p.intercept))
+	registration.RegisterRegistrationServer(server, p)
+	csi.RegisterIdentityServer(server, p)
+	csi.RegisterNodeServer(server, p)
 	return server
 }
 
-func constant[Out any](name string, response *Out) grpc.MethodDesc {
-	return rpc.Method(name, func(*emptyMessage) (*Out, error) { return response, nil })
-}
-
-// A volumeRequest names a volume and a path, and is invalid without them.
-type volumeRequest interface{ subject() (id, path string) }
-
-func (r *stageRequest) subject() (string, string)   { return r.VolumeID, r.StagingPath }
-func (r *publishRequest) subject() (string, string) { return r.VolumeID, r.TargetPath }
-func (r *pathRequest) subject() (string, string)    { return r.VolumeID, r.Path }
-func (r *expandRequest) subject() (string, string)  { return r.VolumeID, r.Path }
-
-func checkSubject(r volumeRequest) error {
-	if id, path := r.subject(); id == "" || path == "" {
-		return status.Error(codes.InvalidArgument, "the volume ID and the path are required")
+// pathOf returns the path that a call on a volume requires.
+func pathOf(request any) string {
+	switch r := request.(type) {
+	case interface{ GetTargetPath() string }:
+		return r.GetTargetPath()
+	case interface{ GetVolumePath() string }:
+		return r.GetVolumePath()
+	case interface{ GetStagingTargetPath() string }:
+		return r.GetStagingTargetPath()
 	}
-	return nil
+	return ""
 }
 
-// exclusive allows one call at a time for each volume. A call continues after the kubelet has given up on it.
-func exclusive[In, Out any](p *plugin, name string, handle func(*In) (*Out, error)) grpc.MethodDesc {
-	return rpc.Method(name, func(in *In) (*Out, error) {
-		request := any(in).(volumeRequest)
-		id, path := request.subject()
-		if err := checkSubject(request); err != nil {
-			return nil, err
-		} else if _, isBusy := p.busy.LoadOrStore(id, true); isBusy {
-			return nil, status.Errorf(codes.Aborted, "another operation on the volume %s is in progress", id)
-		}
-		defer p.busy.Delete(id)
-		out, err := handle(in)
-		if err != nil && status.Code(err) == codes.Unknown {
-			err = status.Errorf(codes.Internal, "volume %s: %v", id, err)
-		}
-		log.Printf("%s %s at %s: %s", name, id, path, strings.TrimSpace(status.Code(err).String()+" "+
-			status.Convert(err).Message()))
-		return out, err
-	})
+// intercept allows one change at a time for each volume. A call continues after the kubelet has given up on it.
+func (p *plugin) intercept(ctx context.Context, request any, call *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	volume, isOnVolume := request.(interface{ GetVolumeId() string })
+	if !isOnVolume {
+		return handle(ctx, request)
+	}
+	id, path := volume.GetVolumeId(), pathOf(request)
+	if id == "" || path == "" {
+		return nil, status.Error(codes.InvalidArgument, "the volume ID and the path are required")
+	} else if call.FullMethod == csi.Node_NodeGetVolumeStats_FullMethodName {
+		return handle(ctx, request)
+	} else if _, isBusy := p.busy.LoadOrStore(id, true); isBusy {
+		return nil, status.Errorf(codes.Aborted, "another operation on the volume %s is in progress", id)
+	}
+	defer p.busy.Delete(id)
+	response, err := handle(ctx, request)
+	if err != nil && status.Code(err) == codes.Unknown {
+		err = status.Errorf(codes.Internal, "volume %s: %v", id, err)
+	}
+	log.Printf("%s %s at %s: %s", filepath.Base(call.FullMethod), id, path,
+		strings.TrimSpace(status.Code(err).String()+" "+status.Convert(err).Message()))
+	return response, err
 }
 
-func (p *plugin) registered(r *registrationStatus) (*emptyMessage, error) {
-	if !r.Registered {
+func (p *plugin) GetInfo(context.Context, *registration.InfoRequest) (*registration.PluginInfo, error) {
+	return &registration.PluginInfo{Type: registration.CSIPlugin, Name: driverName, SupportedVersions: []string{"1.0.0"}}, nil
+}
+
+func (p *plugin) NotifyRegistrationStatus(_ context.Context, r *registration.RegistrationStatus) (*registration.RegistrationStatusResponse, error) {
+	if !r.PluginRegistered {
 		p.fatal <- errors.New("the kubelet refused the registration: " + r.Error)
 	} else {
 		log.Print("registered with the kubelet")
 	}
-	return &emptyMessage{}, nil
+	return &registration.RegistrationStatusResponse{}, nil
 }
 
-func (p *plugin) info(*emptyMessage) (*nodeInfo, error) {
+func (p *plugin) GetPluginInfo(context.Context, *csi.GetPluginInfoRequest) (*csi.GetPluginInfoResponse, error) {
+	return &csi.GetPluginInfoResponse{Name: driverName, VendorVersion: version}, nil
+}
+
+func (p *plugin) GetPluginCapabilities(context.Context, *csi.GetPluginCapabilitiesRequest) (*csi.GetPluginCapabilitiesResponse, error) {
+	online := &csi.PluginCapability_VolumeExpansion{Type: csi.PluginCapability_VolumeExpansion_ONLINE}
+	return &csi.GetPluginCapabilitiesResponse{Capabilities: []*csi.PluginCapability{
+		{Type: &csi.PluginCapability_VolumeExpansion_{VolumeExpansion: online}}}}, nil
+}
+
+func (p *plugin) Probe(context.Context, *csi.ProbeRequest) (*csi.ProbeResponse, error) {
+	return &csi.ProbeResponse{}, nil
+}
+
+func (p *plugin) NodeGetCapabilities(context.Context, *csi.NodeGetCapabilitiesRequest) (*csi.NodeGetCapabilitiesResponse, error) {
+	response := &csi.NodeGetCapabilitiesResponse{}
+	for _, call := range []csi.NodeServiceCapability_RPC_Type{csi.NodeServiceCapability_RPC_STAGE_UNSTAGE_VOLUME,
+		csi.NodeServiceCapability_RPC_GET_VOLUME_STATS, csi.NodeServiceCapability_RPC_EXPAND_VOLUME} {
+		response.Capabilities = append(response.Capabilities, &csi.NodeServiceCapability{
+			Type: &csi.NodeServiceCapability_Rpc{Rpc: &csi.NodeServiceCapability_RPC{Type: call}}})
+	}
+	return response, nil
+}
+
+func (p *plugin) NodeGetInfo(context.Context, *csi.NodeGetInfoRequest) (*csi.NodeGetInfoResponse, error) {
 	uuid, err := os.ReadFile(p.sysfs + "/class/dmi/id/product_uuid")
 	if err != nil {
-		return nil, status.Error(codes.Internal, fmt.Sprintf("%v; run the plugin as root in a Kedge VM", err))
+		return nil, status.Errorf(codes.Internal, "%v; run the plugin as root in a Kedge VM", err)
 	}
-	return &nodeInfo{strings.TrimSpace(string(uuid)), p.maxVolumes}, nil
+	return &csi.NodeGetInfoResponse{NodeId: strings.TrimSpace(string(uuid)), MaxVolumesPerNode: p.maxVolumes}, nil
 }

@@ -8,6 +8,8 @@ package main
 import (
 	"fmt"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
 // The request is on the PersistentVolume. On a claim, it would let any namespace take the data of another.
@@ -15,22 +17,22 @@ const annotationUseVolume = domain + "/use-volume"
 
 // volume returns the name of the volume that pods get now.
 func (pv *persistentVolume) volume() string {
-	if name := pv.Metadata.Annotations[annotationVolume]; name != "" {
+	if name := pv.Annotations[annotationVolume]; name != "" {
 		return name
 	}
-	return pv.Spec.CSI.VolumeHandle
+	return valueOf(pv.Spec.CSI).VolumeHandle
 }
 
 // replacement returns "" unless another volume is requested.
 func (pv *persistentVolume) replacement() string {
-	if name := strings.TrimSpace(pv.Metadata.Annotations[annotationUseVolume]); name != pv.volume() {
+	if name := strings.TrimSpace(pv.Annotations[annotationUseVolume]); name != pv.volume() {
 		return name
 	}
 	return ""
 }
 
 func (p *pass) checkReplacement(v *volume) error {
-	user := find(p.pvs, func(pv *persistentVolume) bool { return pv.Spec.CSI.Driver == driverName && pv.volume() == v.Name })
+	user := find(p.pvs, func(pv *persistentVolume) bool { return pv.isOurs() && pv.volume() == v.Name })
 	switch {
 	case user != nil:
 		return fmt.Errorf("Kedge's volume '%s' belongs to the %v; restore a copy of it", v.Name, user.meta())
@@ -44,7 +46,7 @@ func (p *pass) checkReplacement(v *volume) error {
 
 // isInUse ignores a VolumeAttachment that has not been given a volume yet, because that waits for the replacement.
 func (p *pass) isInUse(name string) bool {
-	return find(p.attachments, func(a *volumeAttachment) bool { return a.Metadata.Annotations[annotationVolume] == name }) != nil
+	return find(p.attachments, func(a *volumeAttachment) bool { return a.Annotations[annotationVolume] == name }) != nil
 }
 
 // adopt marks v like a volume that was created for the claim, so that its backups name the claim too.
@@ -62,7 +64,7 @@ func (p *pass) adopt(v *volume, c *claim) error {
 
 func (p *pass) replace(c *claim) error {
 	pv := p.pvOf(c)
-	if pv == nil || pv.replacement() == "" || c.Metadata.isDeleting() {
+	if pv == nil || pv.replacement() == "" || c.meta().isDeleting() {
 		return nil
 	}
 	previous := pv.volume()
@@ -79,10 +81,10 @@ func (p *pass) replace(c *claim) error {
 		return errPending
 	} else if err = p.adopt(v, c); err != nil {
 		return err
-	} else if err = p.kube.patch(pv.meta(), "", object{"metadata": object{"annotations": object{annotationVolume: v.Name}}}); err != nil {
+	} else if err = p.kube.patch(pv.meta(), object{"metadata": object{"annotations": object{annotationVolume: v.Name}}}); err != nil {
 		return err
 	}
-	p.report(c.meta(), "Normal", "VolumeReplaced",
+	p.report(c.meta(), corev1.EventTypeNormal, "VolumeReplaced",
 		fmt.Sprintf("the claim now uses Kedge's volume '%s'; the driver does not delete '%s'", v.Name, previous))
 	return errPending // it may have to grow
 }

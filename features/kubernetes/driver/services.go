@@ -6,10 +6,14 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
 
 	"kedge/rest"
 )
@@ -20,10 +24,13 @@ const (
 	annotationSourceRanges = "service.beta.kubernetes.io/load-balancer-source-ranges"
 
 	kubeletPort = 10250
+
+	// Bounds the load balancers that a Service holds while it looks for a free address.
+	takenAddressesMax = 8
 )
 
 func (s *service) requestedAddress() string {
-	if address := s.Metadata.Annotations[annotationAddress]; address != "" {
+	if address := s.Annotations[annotationAddress]; address != "" {
 		return address
 	}
 	return s.Spec.LoadBalancerIP
@@ -39,7 +46,7 @@ func (s *service) publishedAddress() string {
 func (s *service) restrictsClients() bool {
 	ranges := strings.Join(s.Spec.LoadBalancerSourceRanges, ",")
 	if ranges == "" {
-		ranges = s.Metadata.Annotations[annotationSourceRanges]
+		ranges = s.Annotations[annotationSourceRanges]
 	}
 	return ranges != "" && strings.TrimSpace(ranges) != "0.0.0.0/0"
 }
@@ -47,15 +54,15 @@ func (s *service) restrictsClients() bool {
 // With the policy Local, a worker drops the traffic unless it has a ready pod, which its service proxy reports. Such a
 // check is partial, or else a VM set would replace the other workers.
 func (s *service) check() object {
-	if s.Spec.ExternalTrafficPolicy == "Local" {
+	if s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal {
 		return object{"type": "http", "port": s.Spec.HealthCheckNodePort, "path": "/healthz", "partial": true}
 	}
 	return object{"port": kubeletPort}
 }
 
 func (p *pass) serves(s *service) bool {
-	class := s.Spec.LoadBalancerClass
-	return s.Spec.Type == "LoadBalancer" && !s.Metadata.isDeleting() &&
+	class := valueOf(s.Spec.LoadBalancerClass)
+	return s.Spec.Type == corev1.ServiceTypeLoadBalancer && !s.meta().isDeleting() &&
 		(class == balancerClass || class == "" && p.servesEveryService)
 }
 
@@ -69,13 +76,13 @@ func (p *pass) syncServices() {
 			continue
 		}
 		name, err := p.syncService(s)
-		keep[s.Metadata.UID] = name
+		keep[string(s.UID)] = name
 		p.finish(s.meta(), "SyncLoadBalancerFailed", err)
 	}
 	for name, b := range p.balancers {
 		kept, isWanted := keep[b.Spec.Labels[labelObject]]
 		if p.isOwn(b) && (!isWanted || kept != "" && kept != name) {
-			err := p.kedge.Delete("load-balancers", name, b.Revision)
+			err := p.remove("load-balancers", b.base())
 			p.finish(p.system, "DeleteLoadBalancerFailed", logged(err, p.system, "deleted the load balancer %s", name))
 			delete(p.applied, name)
 		}
@@ -92,25 +99,44 @@ func (p *pass) isOwn(b *balancer) bool {
 	return b.Name == p.balancerName(b.Spec.Labels[labelObject], b.Spec.Address)
 }
 
-// balancerOf prefers the published address, if the Service has two and requests none.
-func (p *pass) balancerOf(s *service) (found *balancer) {
+// isTaken reports that another host has the address. Kedge has no code for that, but no other error names the address.
+func (b *balancer) isTaken() bool { return strings.Contains(b.Status.Error, b.Spec.Address) }
+
+// balancersOf returns those that could give the Service its address, the best one first. Those whose address is taken
+// stay until another one works, so that no pass tries their address again.
+func (p *pass) balancersOf(s *service) (found []*balancer) {
 	for _, b := range p.balancers {
-		if p.isOwn(b) && b.Spec.Labels[labelObject] == s.Metadata.UID &&
-			(s.requestedAddress() == "" || s.requestedAddress() == b.Spec.Address) &&
-			(found == nil || b.Spec.Address == s.publishedAddress()) {
-			found = b
+		if p.isOwn(b) && b.Spec.Labels[labelObject] == string(s.UID) &&
+			(s.requestedAddress() == "" || s.requestedAddress() == b.Spec.Address) {
+			found = append(found, b)
 		}
 	}
+	rank := func(b *balancer) int {
+		if b.Spec.Address == s.publishedAddress() {
+			return 0
+		} else if !b.isTaken() {
+			return 1
+		}
+		return 2
+	}
+	slices.SortFunc(found, func(a, b *balancer) int { return cmp.Or(rank(a)-rank(b), strings.Compare(a.Name, b.Name)) })
 	return found
 }
 
 // syncService returns the name of the load balancer once its address is published.
 func (p *pass) syncService(s *service) (string, error) {
 	document, err := p.balancerDocument(s)
-	b := p.balancerOf(s)
+	balancers := p.balancersOf(s)
 	if err != nil {
 		return "", err
-	} else if b == nil {
+	} else if len(balancers) == 0 {
+		return "", p.createBalancer(s, document)
+	}
+	b := balancers[0]
+	// Clients may know a requested or a published address, so that never changes.
+	if b.isTaken() && s.requestedAddress() == "" && b.Spec.Address != s.publishedAddress() &&
+		len(balancers) < takenAddressesMax {
+		p.report(s.meta(), corev1.EventTypeNormal, "AddressInUse", "another host has the address "+b.Spec.Address)
 		return "", p.createBalancer(s, document)
 	}
 	document["name"], document["address"] = b.Name, b.Spec.Address
@@ -138,7 +164,7 @@ func (p *pass) publishAddress(s *service, address string) error {
 	} else if address != "" {
 		ingress = []object{{"ip": address}}
 	}
-	return p.kube.patch(s.meta(), "/status", object{"status": object{"loadBalancer": object{"ingress": ingress}}})
+	return p.kube.patchStatus(s.meta(), object{"loadBalancer": object{"ingress": ingress}})
 }
 
 // balancerDocument lacks the name and the address.
@@ -146,12 +172,12 @@ func (p *pass) balancerDocument(s *service) (object, error) {
 	var ports []object
 	switch {
 	case len(p.workers) == 0:
-		return nil, fmt.Errorf("set KEDGE_WORKERS in %s to the labels of the workers' VMs", p.path("controller.conf"))
-	case len(s.Spec.IPFamilies) == 1 && s.Spec.IPFamilies[0] != "IPv4":
+		return nil, errors.New("set KEDGE_WORKERS to the labels of the workers' VMs")
+	case len(s.Spec.IPFamilies) == 1 && s.Spec.IPFamilies[0] != corev1.IPv4Protocol:
 		return nil, errors.New("Kedge's load balancers have no IPv6; add IPv4 to ipFamilies")
 	}
 	for _, port := range s.Spec.Ports {
-		suffix, isSupported := map[string]string{"TCP": "", "UDP": "/udp"}[port.Protocol]
+		suffix, isSupported := map[corev1.Protocol]string{corev1.ProtocolTCP: "", corev1.ProtocolUDP: "/udp"}[port.Protocol]
 		if !isSupported || port.NodePort == 0 {
 			return nil, fmt.Errorf("port %d must use TCP or UDP and have a node port; check protocol and "+
 				"allocateLoadBalancerNodePorts", port.Port)
@@ -160,7 +186,7 @@ func (p *pass) balancerDocument(s *service) (object, error) {
 	}
 	document := p.document("load-balancer", "", s.meta())
 	document["ports"], document["match-labels"], document["check"] = ports, p.workers, s.check()
-	if s.Spec.SessionAffinity == "ClientIP" {
+	if s.Spec.SessionAffinity == corev1.ServiceAffinityClientIP {
 		document["algorithm"] = "source-hash"
 	}
 	for field, value := range map[string]string{"network": p.network, "backend-network": p.backendNetwork} {
@@ -183,7 +209,7 @@ func (p *pass) createBalancer(s *service, document object) (err error) {
 	}
 	for _, address := range candidates {
 		var refusal *rest.Error
-		name := p.balancerName(s.Metadata.UID, address)
+		name := p.balancerName(string(s.UID), address)
 		document["name"], document["address"] = name, address
 		if err = logged(p.apply(document, "0"), s.meta(), "created the load balancer %s at %s", name, address); err == nil {
 			return errPending

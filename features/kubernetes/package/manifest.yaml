@@ -1,14 +1,4 @@
-# What the driver needs in Kubernetes. kedge-kubernetes-connect applies it.
-apiVersion: storage.k8s.io/v1
-kind: CSIDriver
-metadata: {name: csi.kedge.invalid}
-spec: {attachRequired: true, fsGroupPolicy: File}
----
-apiVersion: storage.k8s.io/v1
-kind: StorageClass
-metadata: {name: kedge}
-provisioner: csi.kedge.invalid
-allowVolumeExpansion: true
+# Generated from the Helm chart kedge-kubernetes.
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -22,15 +12,23 @@ metadata:
   namespace: kube-system
   annotations: {kubernetes.io/service-account.name: kedge-kubernetes}
 ---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata:
+  name: kedge
+provisioner: csi.kedge.invalid
+allowVolumeExpansion: true
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: kedge-kubernetes}
 rules:
 - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
-- {apiGroups: [""], resources: [events], verbs: [create]}
+- {apiGroups: [""], resources: [events, pods/eviction], verbs: [create]}
 - {apiGroups: [""], resources: [nodes], verbs: [list, watch, patch, delete]}
 - {apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, watch, create, patch, delete]}
 - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, watch, patch]}
+- {apiGroups: [""], resources: [pods], verbs: [list]}
 - {apiGroups: [""], resources: [services], verbs: [list, watch]}
 - {apiGroups: [""], resources: [nodes/status, persistentvolumeclaims/status, services/status], verbs: [patch]}
 - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [list]}
@@ -49,9 +47,16 @@ metadata: {name: kedge-kubernetes, namespace: kube-system}
 rules:
 - {apiGroups: [""], resources: [configmaps], resourceNames: [kedge], verbs: [get]}
 - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [kedge], verbs: [get, patch]}
+- {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {name: kedge-kubernetes, namespace: kube-system}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: kedge-kubernetes}
 subjects: [{kind: ServiceAccount, name: kedge-kubernetes, namespace: kube-system}]
+---
+apiVersion: storage.k8s.io/v1
+kind: CSIDriver
+metadata: {name: csi.kedge.invalid}
+spec: {attachRequired: true, fsGroupPolicy: File}

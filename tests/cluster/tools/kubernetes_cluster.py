@@ -1,22 +1,27 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""deploy/kubernetes: kubeadm forms a cluster in guests, and a pod serves its claim again after Kedge nodes die."""
+"""Real kubelets in guests, with the driver's chart or with deploy/kubernetes: a pod keeps its claim when nodes die."""
 import contextlib
 import glob
 import json
 import os
 import pathlib
 import re
+import runpy
 import shutil
 import signal
+import socket
 import subprocess
 import sys
+import time
 import unittest
 
 import yaml
 
 import disks
 import harness
+import kube_api
+import kube_controller
 import processes
 from test_networks import ROUTER, Shop
 
@@ -55,11 +60,22 @@ def generate(root, name, *options):
                           cwd=root, capture_output=True, text=True, check=False)
 
 
+def prioritize(qemu):
+    """With a small CPU share, the guest's services time out."""
+    with contextlib.suppress(FileNotFoundError):
+        pathlib.Path("/proc/%d/autogroup" % qemu.pid).write_text("-12")
+
+
 @unittest.skipUnless(shutil.which("micromamba"), "micromamba is needed to install Kubernetes")
 class Example(Shop):
     step_lane = "alone"
     step_needs = ("kubernetes-image", "kubernetes-driver")
     worker, other_vms, addresses = WORKER, (), (BALANCER,)
+
+    @classmethod
+    def setUpClass(cls):
+        kube_api.require(kube_api.PROGRAM)
+        super().setUpClass()
 
     def on_pc(self, *argv):
         done = subprocess.run(["nsenter", "--net=/run/netns/" + self.pc, *argv], capture_output=True, text=True,
@@ -93,11 +109,8 @@ class Example(Shop):
                     log.write_bytes(b"")
 
     def prioritize_guests(self):
-        """With a small CPU share, their services time out."""
         for vm in (*self.other_vms, self.worker):
-            pid = self.wait(lambda vm=vm: self.c.qemus(vm), vm + " runs")[0].pid
-            with contextlib.suppress(FileNotFoundError):
-                pathlib.Path("/proc/%d/autogroup" % pid).write_text("-12")
+            prioritize(self.wait(lambda vm=vm: self.c.qemus(vm), vm + " runs")[0])
 
     def served_boots(self):
         """The boot IDs that pods have written to the claim, once the last is the one that Kubernetes reports."""
@@ -180,7 +193,7 @@ class Example(Shop):
         self.assertNotIn("pvc-", self.ssh("cat /proc/mounts /sys/block/vd*/serial", self.answers(self.worker)))
 
 
-class Kubelet(Example):
+class Package(Example):
     """Only the workers are guests. The control plane and the controller run natively, on the LAN's computer."""
 
     slow = True
@@ -300,6 +313,157 @@ class Kubernetes(Example):
         self.c.wait_formed()
         self.c.start(self.kill_node_of(CONTROL))
         self.delete_application()
+
+
+class Kubelet(harness.ClusterCase):
+    """Two lean workers run the driver from its image and chart. The control plane runs natively."""
+
+    slow = True
+    namespaces = True
+    step_lane = "alone"
+    step_needs = ("kubernetes-worker", "kubernetes-driver", "etcd")
+    deadline_s, poll_s = 900, 1
+    WORKERS = {"w1": ["n1", "n2"], "w2": ["n2", "n1"]}  # the nodes of their disks, so neither can fail over
+    # It sends what the claim has, and then each line that it has flushed.
+    WRITER = ("{ busybox cat /data/log; echo started; n=0; while n=$((n + 1)); echo $NODE-$n >>/data/log && "
+              "busybox sync /data/log; do echo $NODE-$n; busybox sleep 1; done; } | busybox nc %s 9000")
+
+    @classmethod
+    def setUpClass(cls):
+        kube_api.require(kube_api.PROGRAM, kube_api.HELM, kube_api.ETCD, FIXTURES + "/worker/stamp")
+        super().setUpClass()
+        kube_controller.join_lan(cls)
+
+    def wait(self, condition, what):
+        print("    %3d s: waiting until %s" % (time.monotonic() - self.c.began, what), flush=True)
+        return self.until(condition, what)
+
+    def report(self):
+        os.makedirs(harness.LOGS, exist_ok=True)
+        pathlib.Path(harness.LOGS, "kubernetes-objects.log").write_text(
+            self.kube.kubectl("get", "-A", "-owide", "nodes,pods,pvc,volumeattachments,leases,events"))
+
+    def add_worker_image(self, driver_image):
+        disk, busybox = self.c.root + "/worker.raw", pathlib.Path(self.c.root, "busybox.tar")
+        archive = runpy.run_path(harness.ROOT + "/features/kubernetes/image.py")["archive"]
+        files = {"usr/bin/busybox": pathlib.Path("/bin/busybox").read_bytes()}
+        busybox.write_bytes(archive("localhost/busybox:1", files, ["/usr/bin/busybox", "sleep", "inf"]))
+        subprocess.run(["mkfs.ext4", "-q", "-m0", "-d", FIXTURES + "/worker/root", disk, "320M"], check=True,
+                       stdout=subprocess.DEVNULL)
+        files = {"driver.tar": driver_image, "busybox.tar": busybox, "ca.crt": self.kube.certificate}
+        subprocess.run(["debugfs", "-w", disk], check=True, text=True, capture_output=True,
+                       input="cd images\n" + "".join(f"write {path} {name}\n" for name, path in files.items()))
+        self.c.command(1, "image", "add", "worker", disk, "--project", "shop", timeout=WAIT_S)
+
+    def start_workers(self):
+        for i, (name, nodes) in enumerate(self.WORKERS.items()):
+            self.c.apply(1, json.dumps({
+                "kind": "vm", "name": name, "project": "shop", "memory": "1GiB", "volume-slots": 2, "networks": ["lan"],
+                "placement": {"anti-affinity": {"group": "workers"}},
+                "disks": [{"name": "root", "size": "320MiB", "image": "worker", "replicas": 2, "nodes": nodes}],
+                "boot": {"kernel": FIXTURES + "/worker/vmlinuz", "initrd": FIXTURES + "/worker/initrd.img",
+                         "cmdline": "console=ttyS0 quiet no_timer_check cryptomgr.notests mitigations=off norandmaps "
+                                    "init_on_alloc=0 clearcpuid=erms,fsrm NAME=%s ADDRESS=10.77.0.%d SERVER=%s"
+                                    % (name, 61 + i, kube_controller.OWN_ADDRESS)}}))
+        for name in self.WORKERS:
+            prioritize(self.wait(lambda name=name: self.c.qemus(name), name + " runs")[0])
+
+    def install(self, chart):
+        c = self.c
+        token = c.kedge(1, "user", "token", "k8s", "--role", "operator", "--project", "shop")["token"]
+        self.kube.kubectl("-n", "kube-system", "create", "secret", "generic", "kedge", "--from-literal",
+                          "kedge-token=" + token, "--from-file", "kedge-ca.crt=%s/pki/ca.crt" % c.node(1).dir)
+        settings = {"KEDGE_ENDPOINTS": ",".join("https://" + node.listen for node in c.nodes), "KEDGE_PROJECT": "shop"}
+        subprocess.run([kube_api.HELM, "install", "kedge", chart, "--kubeconfig", self.kube.root + "/config", "-n",
+                        "kube-system", "--set-json", "settings=" + json.dumps(settings)], check=True,
+                       capture_output=True, env={"HOME": self.kube.root})
+
+    def deploy(self, worker):
+        """The pod prefers @worker, and has Kubernetes' default tolerations of five minutes."""
+        preference = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [worker]}]}
+        pod = {"securityContext": POD["securityContext"], "automountServiceAccountToken": False,
+               "terminationGracePeriodSeconds": 1,
+               "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
+                   {"weight": 100, "preference": preference}]}},
+               "containers": [{"name": "a", "image": "localhost/busybox:1",
+                               "command": ["busybox", "sh", "-c", self.WRITER % kube_controller.OWN_ADDRESS],
+                               "env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}],
+                               "volumeMounts": [{"name": "data", "mountPath": "/data"}]}]}
+        self.kube.ok("POST", "/apis/apps/v1/namespaces/default/statefulsets", {"metadata": {"name": "db"}, "spec": {
+            "selector": {"matchLabels": {"app": "db"}},
+            "template": {"metadata": {"labels": {"app": "db"}}, "spec": pod},
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": APPLICATION[0][2]}]}})
+
+    def follow_pod(self, listener, what):
+        """Returns a function that returns all that the next pod has sent."""
+        def lines():
+            with contextlib.suppress(BlockingIOError):
+                received.extend(connection.recv(1 << 20, socket.MSG_DONTWAIT))
+            return received.decode().split("\n")[:-1]
+
+        def accept():
+            with contextlib.suppress(BlockingIOError):
+                return listener.accept()[0]
+
+        connection, received = self.enterContext(self.wait(accept, what)), bytearray()
+        return lines
+
+    def leading_worker(self):
+        """Once both controllers run."""
+        pods = json.loads(self.kube.kubectl("-n", "kube-system", "get", "pods", "-ojson"))["items"]
+        running = {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in pods
+                   if pod["status"]["phase"] == "Running"}
+        return len(running) == 4 and running[self.kube.get("leases", "kedge")["spec"]["holderIdentity"].split("_")[0]]
+
+    def is_ready(self, worker):
+        conditions = self.kube.get("nodes", worker)["status"]["conditions"]
+        return any((each["type"], each["status"]) == ("Ready", "True") for each in conditions)
+
+    def grow_and_release_claim(self):
+        """With the remaining tools of the image."""
+        def status():
+            return self.kube.get("persistentvolumeclaims", "data-db-0")["status"]
+
+        self.kube.patch("persistentvolumeclaims", "data-db-0", spec={"resources": {"requests": {"storage": "128Mi"}}})
+        self.wait(lambda: status()["capacity"] == {"storage": "128Mi"}, "the file system has grown")
+        self.kube.kubectl("scale", "statefulset", "db", "--replicas=0")
+        self.wait(lambda: not self.kube.list("volumeattachments"), "the volume is unmounted and detached")
+
+    def test_pod_leaves_a_failed_node_with_its_writes(self):
+        """The worker also has the leading controller."""
+        c, release = self.c, kube_api.release(self.c.root + "/release", "1.0.0")
+        self.kube = kube_api.Real(type(self), kube_controller.OWN_ADDRESS, self.WORKERS)
+        self.addCleanup(self.report)
+        listener = self.enterContext(socket.create_server((kube_controller.OWN_ADDRESS, 9000)))
+        listener.setblocking(False)
+        self.wait(c.has_room, "Kedge is ready")
+        c.apply(1, json.dumps({"kind": "project", "name": "shop", "networks": ["lan"]}))
+        self.add_worker_image(release + "-image.tar")
+        self.start_workers()
+        self.wait(lambda: all(map(self.is_ready, self.WORKERS)), "the workers have joined")
+        self.install(release + ".tgz")
+        lost = self.wait(self.leading_worker, "the driver runs")
+        survivor, = set(self.WORKERS) - {lost}
+
+        self.deploy(lost)
+        first = self.follow_pod(listener, "the pod runs")
+        self.wait(lambda: lost + "-5" in first(), "it writes")
+        self.wait(lambda: all(disks.is_whole(c, None, v["name"]) for v in c.kedge(None, "volume", "ls")["volumes"]),
+                  "the volumes are in sync")
+        host = c.vm(None, lost)["node"]
+        self.assertEqual(self.kube.get("nodes", lost)["metadata"]["labels"]["kedge.invalid/host"], host)
+        c.kill_node(c.node(host).number)
+        self.wait(lambda: not self.is_ready(lost), "Kubernetes notices")
+        noticed_at = time.monotonic()
+        second = self.follow_pod(listener, "the pod runs again")
+        self.wait(lambda: survivor + "-1" in second(), "it writes on " + survivor)
+        delay, flushed = time.monotonic() - noticed_at, first()[1:]
+        print("    the pod wrote again %d s after Kubernetes noticed; %d writes were flushed" % (delay, len(flushed)))
+        self.assertEqual(second()[:len(flushed)], flushed)
+        self.assertLess(delay, 90)
+        self.assertEqual(c.vm(None, lost)["state"], "waiting")
+        self.assertIn("Kedge cannot start it", str(self.kube.list("events")))
+        self.grow_and_release_claim()
 
 
 if __name__ == "__main__":

@@ -9,22 +9,44 @@ import select
 import ssl
 import subprocess
 import threading
+import unittest
 import urllib.parse
 import uuid
 
 import harness
 
 PROGRAMS = harness.ROOT + "/build/kubernetes/programs/bin/"
+HELM = harness.ROOT + "/build/kubernetes/helm/bin/helm"
+PROGRAM = harness.ROOT + "/build/kubernetes-driver/kedge-kubernetes"
 ETCD = harness.ROOT + "/build/etcd/usr/bin/etcd"
 MANIFEST = harness.ROOT + "/features/kubernetes/package/manifest.yaml"
 DRIVER = "csi.kedge.invalid"
-NAMESPACED = ("persistentvolumeclaims", "services", "pods", "events")
+NAMESPACED = ("persistentvolumeclaims", "services", "pods", "events", "poddisruptionbudgets")
+GROUPS = {"leases": "coordination.k8s.io", "poddisruptionbudgets": "policy",
+          **dict.fromkeys(("storageclasses", "volumeattachments", "csinodes"), "storage.k8s.io")}
+
+
+def require(*paths):
+    for path in paths:
+        if not os.path.exists(path):
+            raise unittest.SkipTest("%s is missing; the driver needs Go, and Kubernetes micromamba" % path)
+
+
+def namespace_of(plural):
+    return "default" if plural in NAMESPACED else "kube-system" if plural in ("configmaps", "secrets", "leases") else ""
 
 
 def path_of(plural, name=""):
-    root = "/apis/storage.k8s.io/v1/" if plural in ("storageclasses", "volumeattachments", "csinodes") else "/api/v1/"
-    namespace = "default" if plural in NAMESPACED else "kube-system" if plural in ("configmaps", "secrets") else ""
+    root, namespace = "/apis/%s/v1/" % GROUPS[plural] if plural in GROUPS else "/api/v1/", namespace_of(plural)
     return (root + "namespaces/%s/" % namespace * bool(namespace) + plural + "/" + name).rstrip("/")
+
+
+def release(directory, version):
+    """Returns the beginning of the files' paths."""
+    require(PROGRAM)
+    subprocess.run([harness.ROOT + "/features/kubernetes/build.sh", "--release", directory, "--version", version],
+                   check=True, stdout=subprocess.DEVNULL)
+    return "%s/kedge-kubernetes-%s" % (directory, version)
 
 
 class Connection:
@@ -49,11 +71,11 @@ class Connection:
                 raise
 
 
-def make_certificate(directory):
+def make_certificate(directory, address="127.0.0.1"):
     certificate, key = directory + "/tls.crt", directory + "/tls.key"
     subprocess.run(["openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", key], check=True)
     subprocess.run(["openssl", "req", "-x509", "-key", key, "-subj", "/CN=test", "-addext",
-                    "subjectAltName=IP:127.0.0.1", "-out", certificate], check=True)
+                    "subjectAltName=IP:10.96.0.1,IP:" + address, "-out", certificate], check=True)
     return certificate, key
 
 
@@ -92,7 +114,7 @@ def merged(old, patch):
 
 
 def refusal(status, reason):
-    return status, {"kind": "Status", "reason": reason, "message": reason}
+    return status, {"kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": reason, "message": reason}
 
 
 class StandIn(Api):
@@ -135,7 +157,7 @@ class StandIn(Api):
 
     def add(self, plural, new):
         metadata = new["metadata"]
-        metadata.update(uid=str(uuid.uuid4()), namespace="default" * (plural in NAMESPACED))
+        metadata.update(uid=str(uuid.uuid4()), namespace=namespace_of(plural))
         if metadata.setdefault("name", metadata["uid"]) in self.objects[plural]:
             return refusal(409, "AlreadyExists")
         if plural == "storageclasses":
@@ -154,7 +176,7 @@ class StandIn(Api):
             return refusal(409, "Conflict")
         if method == "GET":
             return 200, old
-        patch = body if method == "PATCH" else {"metadata": {"deletionTimestamp": "now"}}
+        patch = body if method == "PATCH" else {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}
         return self.store(objects, merged(old, patch))
 
     def run_controllers(self):
@@ -174,35 +196,45 @@ class StandIn(Api):
 
 
 class Real(Api):
-    """Without kubelets, so Nodes keep the status that a test gives them. The driver has the package's roles."""
+    """A Node keeps the status that a test gives it, unless it is one of @kubelets, whose tokens are their names."""
 
     CONTROLLERS = ("persistentvolume-binder,persistentvolume-expander,attachdetach,pvc-protection,pv-protection,podgc,"
-                   "serviceaccount,serviceaccount-token")
+                   "serviceaccount,serviceaccount-token,disruption")
+    POD_CONTROLLERS = (",nodelifecycle,taint-eviction-controller,daemonset,deployment,replicaset,statefulset,"
+                       "root-ca-cert-publisher")
 
-    def __init__(self, case):
+    def __init__(self, case, address="127.0.0.1", kubelets=()):
         self.case, root = case, case.cluster.root + "/kubernetes"
         self.processes = {}
         os.mkdir(root)
-        self.root, (self.certificate, key) = root, make_certificate(root)
-        self.connection = Connection("127.0.0.1", 6443, ssl.create_default_context(cafile=self.certificate))
-        self.url, etcd, peer = "https://127.0.0.1:6443", "http://127.0.0.1:2379", "http://127.0.0.1:2380"
-        pathlib.Path(root, "tokens").write_text("admin,admin,admin,system:masters\n")
+        self.root, (self.certificate, key) = root, make_certificate(root, address)
+        self.connection = Connection(address, 6443, ssl.create_default_context(cafile=self.certificate))
+        self.url, etcd, peer = "https://%s:6443" % address, "http://127.0.0.1:2379", "http://127.0.0.1:2380"
+        pathlib.Path(root, "tokens").write_text("admin,admin,admin,system:masters\n" + "".join(
+            f"{name},system:node:{name},{name},system:nodes\n" for name in kubelets))
         pathlib.Path(root, "config").write_text(json.dumps({
             "clusters": [{"name": "a", "cluster": {"server": self.url, "certificate-authority": self.certificate}}],
             "users": [{"name": "a", "user": {"token": "admin"}}], "current-context": "a",
             "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}]}))
         self.start(ETCD, "--data-dir", root + "/etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
                    "--listen-peer-urls", peer)
-        self.start(PROGRAMS + "kube-apiserver", "--etcd-servers", etcd, "--bind-address=127.0.0.1",
-                   "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none", "--authorization-mode=RBAC",
+        self.start(PROGRAMS + "kube-apiserver", "--etcd-servers", etcd, "--bind-address", address, "--allow-privileged",
+                   "--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none", "--authorization-mode=Node,RBAC",
                    "--tls-cert-file", self.certificate, "--tls-private-key-file", key, "--token-auth-file",
                    root + "/tokens", "--service-account-key-file", key, "--service-account-signing-key-file", key,
                    "--watch-cache=false", "--service-account-issuer=test", "--service-cluster-ip-range=10.96.0.0/16")
         case.cluster.wait_for(self.is_up, 300, "the API server is up", poll=0.3)
-        self.start(PROGRAMS + "kube-controller-manager", "--kubeconfig", root + "/config", "--leader-elect=false",
-                   "--secure-port=0", "--controllers", self.CONTROLLERS, "--service-account-private-key-file", key,
+        common = ("--kubeconfig", root + "/config", "--leader-elect=false", "--secure-port=0")
+        self.start(PROGRAMS + "kube-controller-manager", *common, "--service-account-private-key-file", key,
+                   "--controllers", self.CONTROLLERS + self.POD_CONTROLLERS * bool(kubelets),
                    "--root-ca-file", self.certificate, "--pvclaimbinder-sync-period=1s")
-        self.kubectl("apply", "--server-side", "-f", MANIFEST)
+        if kubelets:
+            self.start(PROGRAMS + "kube-scheduler", *common)
+        else:
+            self.connect_package()
+
+    def connect_package(self):
+        self.kubectl("apply", "--server-side", "--force-conflicts", "-f", MANIFEST)
         self.kubectl("-n", "kube-system", "wait", "--for=jsonpath={.data.token}", "--timeout=5m",
                      "secret/kedge-kubernetes")
         self.token = self.kubectl("-n", "kube-system", "get", "secret", "kedge-kubernetes", "-o",

@@ -186,23 +186,48 @@ class Nodes:
             self.lose_node(name)
         self.assertEqual([taints(name) for name in ("w1", "w2", "metal")], [[other, ours], [manual], []])
         for name in ("w1", "w2"):
-            self.c.command(1, "vm", "start", name)
+            self.kube.patch("nodes", name, status={"conditions": [{"type": "Ready", "status": "True"}]})
+        self.controller.reports("out of service, because its VM w1 is stopped")
         self.assertEqual([taints("w1"), taints("w2")], [[other], [manual]])
 
     def test_a_clone_of_the_control_plane_changes_nothing(self):
-        machine = self.controller.directory / "class/dmi/id/product_uuid"
-        machine.parent.mkdir(parents=True)
-        machine.write_text("original\n")
+        self.controller.set_machine("original")
         self.add_claim()
         pv, volume = self.bound()
         self.attach("a", pv, "w1")
-        machine.write_text("clone\n")
+        self.controller.set_machine("clone")
+        self.add_node("clone", "clone")
         self.kube.delete(ATTACHMENTS, "a")
         self.kube.delete(CLAIMS, "data")
         self.controller.reports("may be a copy")
         self.assertEqual(self.vm_of(volume), "w1")
-        machine.write_text("original\n")
+        self.controller.set_machine("original")
         self.controller.until(lambda: not self.kedge("volumes"), "the original deletes the volume")
+        self.controller.set_machine("clone")
+        self.assertEqual(self.controller.run(), 0, "the original has seen it join")
+
+    def test_a_deposed_leader_changes_nothing_in_kedge(self):
+        def fault(_method, path, send):
+            if path == "/v1/status":
+                self.kube.patch("leases", "kedge", spec={"holderIdentity": "another"})
+            return send()
+
+        self.add_claim()
+        pv, volume = self.bound()
+        self.attach("a", pv, "w1")
+        self.add_service("old")
+        self.published("old")
+        self.kube.delete(ATTACHMENTS, "a")
+        self.kube.delete("services", "old")
+        self.add_claim("new")
+        self.controller.fault = fault
+        for _ in "as the leader", "as a standby":
+            self.assertEqual((self.controller.run(), list(self.kedge("volumes")), self.vm_of(volume), self.addresses()),
+                             (1, [volume], "w1", [FIRST]))
+        self.assertIn("another controller is the leader", self.controller.log)
+        self.controller.fault = None
+        self.kube.delete("leases", "kedge")
+        self.bound("new")
 
     def test_nothing_is_deleted_without_sight_of_the_project(self):
         self.assertEqual(self.controller.run(KEDGE_PROJECT="other"), 1)

@@ -11,14 +11,24 @@ import harness
 import kube_api
 import stand_in
 import web
-from kube_api import DRIVER
+from kube_api import DRIVER, PROGRAM
 
-PROGRAM = harness.ROOT + "/build/kubernetes-driver/kedge-kubernetes"
 CLAIMS, PVS, ATTACHMENTS = "persistentvolumeclaims", "persistentvolumes", "volumeattachments"
 FIRST, SECOND, THIRD = ("10.77.0.%d" % i for i in (80, 81, 82))
 PROJECT = {"kind": "project", "name": "shop", "networks": ["lan"], "quota": {"disk": "1GiB"},
            "addresses": ["10.77.0.1", FIRST + "/31", "%s-%s" % (THIRD, THIRD)]}  # the first is the node's
 MIB = 1 << 20
+OWN_ADDRESS = "10.77.0.100"
+
+
+def join_lan(case):
+    """Gives this process an address in the network of the nodes."""
+    hub = case.cluster.hub
+    harness.ip("-n", hub, "link", "add", "test", "type", "veth", "peer", "name", "kedge", "netns", str(os.getpid()))
+    case.addClassCleanup(subprocess.run, ["ip", "link", "del", "kedge"], stderr=subprocess.DEVNULL, check=False)
+    harness.ip("-n", hub, "link", "set", "test", "master", "br0", "up")
+    harness.ip("addr", "add", OWN_ADDRESS + "/24", "dev", "kedge")
+    harness.ip("link", "set", "kedge", "up")
 
 
 class Proxy(stand_in.Server):
@@ -31,6 +41,7 @@ class Controller:
     """Of one Kubernetes cluster. `fault(method, path, send)` can replace a response."""
 
     def __init__(self, case, kube):
+        kube_api.require(PROGRAM)
         self.case, self.kube, self.fault, self.process, self.log = case, kube, None, None, ""
         self.directory = pathlib.Path(case.enterContext(tempfile.TemporaryDirectory()))
         proxies = [case.enterContext(Proxy(lambda r, to=to: self.respond(r, to), *case.certificate))
@@ -56,6 +67,18 @@ class Controller:
         for volume in body.get("resources", []) if request.path == "/v1/volumes" else []:
             volume["status"].get("attachment", {})["plugged"] = self.case.is_plugged
         return status, body
+
+    def set_machine(self, uuid):
+        path = self.directory / "class/dmi/id/product_uuid"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(uuid + "\n")
+
+    def serve(self, **settings):
+        service = self.case.enterContext(subprocess.Popen(
+            [PROGRAM, "controller", "--directory", self.directory, "--sysfs", self.directory],
+            env={**self.settings, **settings}))
+        self.case.addCleanup(service.kill)
+        return service
 
     def run(self, **settings):
         """One pass. Returns its exit code."""
@@ -89,13 +112,9 @@ class Case(harness.ClusterCase):
 
     @classmethod
     def setUpClass(cls):
+        kube_api.require(PROGRAM)
         c = cls.cluster = harness.NoGuests(1, namespaces=True, name=cls.__name__)
-        harness.ip("-n", c.hub, "link", "add", "test", "type", "veth", "peer", "name", "kedge",
-                   "netns", str(os.getpid()))
-        cls.addClassCleanup(subprocess.run, ["ip", "link", "del", "kedge"], stderr=subprocess.DEVNULL, check=False)
-        harness.ip("-n", c.hub, "link", "set", "test", "master", "br0", "up")
-        harness.ip("addr", "add", "10.77.0.100/24", "dev", "kedge")
-        harness.ip("link", "set", "kedge", "up")
+        join_lan(cls)
         c.wait_for(c.has_room, 60, "the node has reported its disk")
         cls.api, cls.certificate = web.client(c), kube_api.make_certificate(c.root)
         cls.connection = kube_api.Connection(c.node(1).host, c.port, cls.api.context)

@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """The Kubernetes controller with a real Kedge node, API server and controller manager, but without kubelets."""
-import os
-import subprocess
-import unittest
+import json
 
 import harness
 import kube_api
 import kube_cases
-from kube_controller import ATTACHMENTS, CLAIMS, PROGRAM, PVS, Case
+from kube_controller import ATTACHMENTS, CLAIMS, PVS, Case
 
 
 class ApiServer(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case):
@@ -17,8 +15,7 @@ class ApiServer(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case)
 
     @classmethod
     def setUpClass(cls):
-        if not (os.path.exists(kube_api.PROGRAMS) and os.path.exists(kube_api.ETCD)):
-            raise unittest.SkipTest("Kubernetes or etcd is missing; tests/kubernetes/programs.sh needs micromamba")
+        kube_api.require(kube_api.PROGRAMS, kube_api.ETCD)
         super().setUpClass()
         cls.real = kube_api.Real(cls)
 
@@ -26,7 +23,7 @@ class ApiServer(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case)
         return self.real
 
     def clear(self):
-        for plural in ("pods", "services", ATTACHMENTS, CLAIMS, PVS, "nodes", "events"):
+        for plural in ("pods", "services", ATTACHMENTS, CLAIMS, PVS, "nodes", "events", "leases"):
             for name in [item["metadata"]["name"] for item in self.kube.list(plural)]:
                 self.kube.request("DELETE", kube_api.path_of(plural, name) + "?gracePeriodSeconds=0")
                 self.kube.request("PATCH", kube_api.path_of(plural, name), {"metadata": {"finalizers": None}})
@@ -39,6 +36,21 @@ class ApiServer(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case)
             "containers": [{"name": "a", "image": "a", "volumeMounts": [{"name": "a", "mountPath": "/a"}]}],
             "volumes": [{"name": "a", "persistentVolumeClaim": {"claimName": "data"}}]}), 30, "the pod is admitted")
 
+    def test_upgraded_package_works_with_its_earlier_roles(self):
+        """They lack the Lease, so only the first controller's machine may act."""
+        def may_elect():
+            return self.kube.request("GET", kube_api.path_of("leases", "kedge"), token=self.kube.token)[0] != 403
+
+        self.addCleanup(self.until, may_elect, "the roles are updated")
+        self.addCleanup(self.kube.connect_package)
+        self.kube.kubectl("-n", "kube-system", "patch", "role", "kedge-kubernetes", "--type=json", "-p",
+                          json.dumps([{"op": "remove", "path": "/rules/2"}] * 2))
+        self.until(lambda: not may_elect(), "the Lease is forbidden")
+        self.add_claim()
+        self.attach("a", self.bound()[0], "w1")
+        self.controller.set_machine(self.kedge("vms")["w1"]["status"]["uuid"])
+        self.controller.reports("may be a copy")
+
     def test_volume_follows_its_pod_when_the_worker_is_deleted(self):
         """With the controller as a service, and without proxies, except that for `plugged`."""
         def wait(condition, what):
@@ -49,11 +61,7 @@ class ApiServer(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case)
 
         (self.controller.directory / "kubernetes-ca.crt").unlink()
         (self.controller.directory / "kubernetes-ca.crt").symlink_to(self.kube.certificate)
-        service = subprocess.Popen([PROGRAM, "controller", "--directory", self.controller.directory,
-                                    "--sysfs", self.controller.directory],
-                                   env={**self.controller.settings, "KUBERNETES_ENDPOINT": self.kube.url})
-        self.addCleanup(service.wait)
-        self.addCleanup(service.kill)
+        self.controller.serve(KUBERNETES_ENDPOINT=self.kube.url)
         self.add_worker("w2")
         self.add_claim()
         volume = wait(self.pv_of, "the claim is bound")["spec"]["csi"]["volumeHandle"]

@@ -2,11 +2,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Kubernetes controller with a real Kedge node and a stand-in for Kubernetes."""
 import itertools
+import time
 
 import harness
 import kube_cases
 import web
-from kube_controller import ATTACHMENTS, CLAIMS, FIRST, MIB, PVS, THIRD, Case
+from kube_controller import ATTACHMENTS, CLAIMS, FIRST, MIB, PVS, SECOND, THIRD, Case, Controller
 
 
 class Logic(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case):
@@ -36,6 +37,52 @@ class Logic(kube_cases.Volumes, kube_cases.Nodes, kube_cases.Services, Case):
         self.attach("b", pv, "here")
         self.assertEqual((self.kedge("volumes")[volume]["project"], self.addresses()), ("default", [FIRST]))
 
+    def test_service_avoids_the_addresses_of_other_hosts(self):
+        for address in FIRST, SECOND:
+            harness.ip("addr", "add", address + "/32", "dev", "kedge")
+            self.addCleanup(harness.ip, "addr", "del", address + "/32", "dev", "kedge")
+        self.add_service()
+        self.assertEqual(self.published(), THIRD)
+        self.controller.settle()
+        self.assertEqual(self.addresses(), [THIRD])
+        self.controller.reports("another host has the address " + FIRST)
+        self.kube.delete("services", "web")
+        self.add_service("chosen", {"kedge.invalid/address": FIRST})
+        self.controller.reports("recreate it with another one")
+        self.controller.run()
+        self.assertEqual((self.address_of("chosen"), self.addresses()), (None, [FIRST]))
+
+    def test_a_standby_takes_over(self):
+        def holder():
+            return self.kube.get("leases", "kedge")["spec"].get("holderIdentity", "").rpartition("_")[2]
+
+        def record(_method, path, send):
+            paths.add(path.partition("?")[0])
+            return send()
+
+        def serve(machine):
+            controller = Controller(self, self.kube)
+            controller.set_machine(machine)
+            controller.fault = record if machine == "b" else None
+            return controller.serve()
+
+        paths = set()
+        for machine in "ab":
+            self.add_node(machine, machine)
+        first = serve("a")
+        self.until(lambda: "kedge.invalid/machine" in self.kube.get("nodes", "b")["metadata"]["annotations"], "a leads")
+        second = serve("b")
+        self.c.holds_for(lambda: holder() == "a", 20, "the idle leader keeps its Lease")
+        self.assertEqual(({path for path in paths if path.startswith("/v1/")}, second.poll()), (set(), None))
+        first.kill()
+        killed_at = time.monotonic()
+        self.add_claim()
+        self.until(self.pv_of, "the standby serves the claim")
+        self.assertEqual(holder(), "b")
+        self.assertGreater(time.monotonic() - killed_at, 10, "the Lease must expire first")
+        second.terminate()
+        self.assertEqual((second.wait(60), holder()), (0, ""))
+
 
 class Interruptions(Case):
     """Being stopped before a request equals being stopped after the previous change, so each change is a case."""
@@ -43,7 +90,7 @@ class Interruptions(Case):
     slow = True
 
     def is_change(self, method, path):
-        return method != "GET" and not path.endswith(("/project.list", "/events"))
+        return method != "GET" and not path.endswith(("/project.list", "/events")) and "/leases" not in path
 
     def life(self, step):
         """@step(condition) runs the controller until the condition holds."""
@@ -132,7 +179,7 @@ class Interruptions(Case):
         self.controller.settle()
         requests, failing, self.controller.fault = [], 0, fault
         self.controller.run()
-        count, expected = len(requests), [r for r in requests if self.is_change(*r)]
+        count, expected = len(requests) - 1, [r for r in requests if self.is_change(*r)]  # the last one resigns
         for failing, response in itertools.product(range(1, count + 1), (
                 (404, b"Not Found"), (200, b'{"items": ['),
                 (503, {"kind": "Status", "error": {"symbol": "no-leader", "text": "no leader"}}))):

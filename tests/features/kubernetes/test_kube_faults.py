@@ -20,9 +20,12 @@ QUOTA_MIB = 100
 class ThreeNodes(Case):
     """The controller reaches the nodes without a proxy, so it sees what they report of their guests."""
 
+    cluster_class = stand_ins.Cluster
+
     @classmethod
     def setUpClass(cls):
-        c = cls.cluster = stand_ins.Cluster(3, name=cls.__name__, own_disks=True)
+        kube_api.require(PROGRAM)
+        c = cls.cluster = cls.cluster_class(3, name=cls.__name__, own_disks=True)
         cls.certificate = kube_api.make_certificate(c.root)
         cls.administer_through(1)
         cls.apply({"kind": "project", "name": "shop", "quota": {"disk": "%dMiB" % QUOTA_MIB}})
@@ -221,6 +224,7 @@ class Faults(ThreeNodes):
         shows('failures{reason="ProvisioningFailed"}', lambda value: value == 1)
         shows('failures{reason="KedgeUnavailable"}', lambda value: value == 0)
         shows("last_sync_timestamp_seconds", lambda value: value > 0)
+        shows("leader", lambda value: value == 1)
         monitoring.promtool("check", "metrics", text=scrape())
         self.kube.delete(CLAIMS, "data")
         shows('failures{reason="ProvisioningFailed"}', lambda value: value == 0)

@@ -1,31 +1,25 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Vets and runs the fuzzers in parsers_test.go."""
-import pathlib
-import shutil
+"""Runs the fuzzer in the driver's addresses_test.go."""
 import subprocess
 import tempfile
 import unittest
 
 import harness
-
-HERE = pathlib.Path(__file__).resolve().parent
+import kube_api
 
 
 class Parsers(unittest.TestCase):
+    slow = True
     step_needs = ("kubernetes-driver",)
 
     def test_fuzzing(self):
-        """Go requires the tests beside the source, and writes its findings there."""
-        copy = self.enterContext(tempfile.TemporaryDirectory())
-        shutil.copytree(harness.ROOT + "/features/kubernetes/driver", copy, dirs_exist_ok=True)
-        shutil.copy(HERE / "parsers_test.go", copy)
-        subprocess.run([harness.ROOT + "/deploy/go/go.sh", "vet"], cwd=copy, check=True)
-        subprocess.run([harness.ROOT + "/deploy/go/go.sh", "test", "-c", "-vet=off", "-o", "fuzzers"], cwd=copy,
-                       check=True)
-        for name in "FuzzRange", "FuzzSize":
-            subprocess.run(["./fuzzers", "-test.fuzz", name, "-test.fuzztime", "20000x", "-test.parallel", "1",
-                            "-test.fuzzcachedir", copy + "/corpus"], cwd=copy, check=True)
+        kube_api.require(kube_api.PROGRAM)
+        work = self.enterContext(tempfile.TemporaryDirectory())
+        subprocess.run([harness.ROOT + "/deploy/go/go.sh", "test", "-c", "-vet=off", "-o", work + "/fuzzer"],
+                       cwd=harness.ROOT + "/features/kubernetes/driver", check=True)
+        subprocess.run(["./fuzzer", "-test.fuzz", "FuzzRange", "-test.fuzztime", "20000x", "-test.parallel", "1",
+                        "-test.fuzzcachedir", work + "/corpus"], cwd=work, check=True)
 
 
 if __name__ == "__main__":

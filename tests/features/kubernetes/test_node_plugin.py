@@ -14,8 +14,9 @@ import unittest
 import urllib.parse
 
 import harness
+from kube_api import PROGRAM, require
 
-PROGRAM = harness.ROOT + "/build/kubernetes-driver/kedge-kubernetes"
+SANITY = harness.ROOT + "/build/kubernetes/csi-sanity"
 MIB = 1 << 20
 OK, INVALID_ARGUMENT, NOT_FOUND, ALREADY_EXISTS, FAILED_PRECONDITION = 0, 3, 5, 6, 9
 ABORTED, OUT_OF_RANGE, INTERNAL, UNAVAILABLE, KILLED = 10, 11, 13, 14, None
@@ -73,9 +74,10 @@ def wait_until(condition):
 
 class NodePlugin(unittest.TestCase):
     slow = True
-    step_needs = ("kubernetes-driver",)
+    step_needs = ("kubernetes-driver", "csi-sanity")
 
     def setUp(self):
+        require(PROGRAM)
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.socket = self.root / "plugins_registry/csi.kedge.invalid.sock"
         self.staging, self.target, self.plugin = self.root / "staging", self.root / "target", None
@@ -163,6 +165,19 @@ class NodePlugin(unittest.TestCase):
         self.call("NodeGetInfo", {}, INTERNAL)
         (self.root / "sys/class/dmi/id/product_uuid").write_text("an-id\n")
         self.assertEqual(self.call("NodeGetInfo", {}), {1: [b"an-id"], 2: [16]})
+
+    def test_csi_sanity(self):
+        """Without the Controller services, which the driver does not have."""
+        require(SANITY)
+        (self.root / "sys/class/dmi/id/product_uuid").write_text("an-id\n")
+        device = self.plug(mib=320)
+        if not CAN_GROW_EXT4:
+            run("mkfs.xfs", device)
+        for service, volume, count in ("Identity", "", 3), ("Node", VOLUME, 21):
+            done = subprocess.run([SANITY, "-ginkgo.no-color", "-ginkgo.focus", "Suite %s Service" % service, "-socket",
+                                   self.socket, "-directory", self.root, "-volume", volume, "-bytes", str(320 * MIB)],
+                                  stdout=subprocess.PIPE, text=True, check=False)
+            self.assertTrue("SUCCESS! -- %d Passed" % count in done.stdout, done.stdout)
 
     def test_exits_so_that_it_registers_again(self):
         self.send("NotifyRegistrationStatus", {2: "no"}, "pluginregistration.Registration")
