@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * The job kind image-download. The file is stored as served, so that the download can resume. It is decompressed only
  * after its checksum matches, and then validated like an upload. */
-#include "agent/job/attempt.h"
+#include "agent/job/hub_download.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -30,9 +30,10 @@ static int run_worker(struct job_attempt *a, const char *kind, int input, struct
 
 /* Completes the file at @path. -ESTALE: the checksum differs, and the part from an earlier run may be the cause. The
  * caller frees @writer, also on failure. */
-static int fetch(struct job_attempt *a, const char *path, const char *sha256, struct image_writer **writer,
-		 struct err *e)
+static int fetch(struct job_attempt *a, const char *path, const struct worker_download *spec,
+		 struct image_writer **writer, struct err *e)
 {
+	bool is_at_hub = strncmp(spec->url, HUB_URL_PREFIX, strlen(HUB_URL_PREFIX)) == 0;
 	int rc = image_writer_resume(images_space(a->config->core->images), path, &a->control.cancel, writer, e);
 	uint64_t kept, before;
 
@@ -41,12 +42,13 @@ static int fetch(struct job_attempt *a, const char *path, const char *sha256, st
 	kept = image_writer_bytes(*writer);
 	do { /* a new attempt would move to a node that has none of the data */
 		before = image_writer_bytes(*writer);
-		rc = run_worker(a, WORKER_IMAGE_DOWNLOAD, -1, *writer, e);
+		rc = is_at_hub ? job_download_from_hub(a, spec, *writer, e)
+			       : run_worker(a, WORKER_IMAGE_DOWNLOAD, -1, *writer, e);
 	} while (rc == -EPIPE && image_writer_bytes(*writer) > before);
 	if (rc == 0)
 		rc = image_writer_finish(*writer, NULL, e);
-	if (rc == 0 && strcmp(image_writer_digest(*writer), sha256) != 0)
-		rc = err_set(e, kept ? -ESTALE : -EINVAL, "SHA-256 mismatch: expected %s, received %s", sha256,
+	if (rc == 0 && strcmp(image_writer_digest(*writer), spec->sha256) != 0)
+		rc = err_set(e, kept ? -ESTALE : -EINVAL, "SHA-256 mismatch: expected %s, received %s", spec->sha256,
 			     image_writer_digest(*writer));
 	return rc;
 }
@@ -81,11 +83,11 @@ static int run(struct job_attempt *a, struct err *e)
 	if (message_decode(&worker_download_type, a->spec.data, a->spec.len, &spec, NULL) < 0)
 		return err_set(e, -EINVAL, "malformed job spec");
 	job_work_path(a, path);
-	rc = fetch(a, path, spec.sha256, &writer, e);
+	rc = fetch(a, path, &spec, &writer, e);
 	if (rc == -ESTALE) {
 		writer = image_writer_free(writer);
 		(void)unlink(path);
-		rc = fetch(a, path, spec.sha256, &writer, e);
+		rc = fetch(a, path, &spec, &writer, e);
 	}
 	if (rc == 0)
 		rc = decompress(a, path, &writer, e);

@@ -57,6 +57,7 @@ static bool serve_kedged(struct hub *h)
 {
 	struct message_bin frame;
 	struct fleet_call call;
+	struct fleet_piece piece;
 	struct fleet_row row;
 
 	if (web_pipe_fill(&h->kedged) < 0)
@@ -66,6 +67,8 @@ static bool serve_kedged(struct hub *h)
 			hub_take_row(h, &row);
 		else if (fleet_decode(&fleet_call_type, frame, &call))
 			(call.site[0] ? hub_relay : hub_answer_status)(h, &call);
+		else if (fleet_decode(&fleet_piece_type, frame, &piece))
+			hub_pass_piece(h, &piece);
 	return true;
 }
 

@@ -17,6 +17,7 @@ struct connection {
 	struct connection **owner; /* the one pointer to it */
 	usec_t deadline;
 	unsigned frames; /* since the last tick */
+	unsigned reads;  /* that kedged has yet to answer */
 	bool polls_write, has_reported, has_enrolled;
 	struct {
 		uint64_t id;
@@ -164,6 +165,7 @@ void hub_close(struct connection *c); /* NULL is allowed */
 /* False: the first @slots of the connection's calls are in use. */
 bool hub_call(struct connection *c, const struct fleet_call *call, size_t slots);
 void hub_relay(struct hub *h, const struct fleet_call *call);
+void hub_pass_piece(struct hub *h, const struct fleet_piece *piece);
 
 /* hub_sites.c */
 struct site *hub_find(const struct hub *h, const char *name);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The hub's end of the connections. A site cannot request anything, and what it sends is attributed to the key of its
- * connection. */
+ * The hub's end of the connections. A site can request only pieces of the offered update, and what it sends is
+ * attributed to the key of its connection. */
 #include "features/fleet/hub.h"
 
 #include "base/mask.h"
@@ -14,6 +14,7 @@
 #define SILENT_MAX        (3 * CHANNEL_PING_EVERY)
 #define UNASKED_BYTES_MAX 4096
 #define UNASKED_PER_TICK  256
+#define READS_MAX         8
 
 static void deliver(struct hub *h, const struct fleet_reply *reply)
 {
@@ -158,6 +159,31 @@ static void take_reply(struct connection *c, struct fleet_reply reply)
 	buf_free(&result);
 }
 
+static void take_read(struct connection *c, struct fleet_read *read)
+{
+	if (c->reads == READS_MAX) {
+		web_pipe_put(&c->channel.pipe, &fleet_piece_type,
+			     &(struct fleet_piece){.id = read->id, .problem = FLEET_BUSY_TEXT});
+		return;
+	}
+	c->reads++;
+	memcpy(read->site, c->channel.site, sizeof read->site);
+	web_pipe_put(&c->hub->kedged, &fleet_read_type, read);
+}
+
+/* It may answer an earlier connection; the site then ignores it. */
+void hub_pass_piece(struct hub *h, const struct fleet_piece *piece)
+{
+	const struct site *s = hub_find(h, piece->site);
+	struct connection *c = s ? s->connection : NULL;
+
+	if (!c)
+		return;
+	c->reads -= c->reads > 0;
+	c->frames -= c->frames > 0 && piece->data.n > 0;
+	hub_send(c, &fleet_piece_type, piece);
+}
+
 /* Unknown messages are ignored, because sites and hubs are upgraded independently. */
 static bool take_frame(struct connection *c, struct message_bin frame)
 {
@@ -166,6 +192,7 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 	struct fleet_reply reply;
 	struct fleet_witness witness;
 	struct fleet_ping ping;
+	struct fleet_read read;
 
 	c->frames++;
 	if (fleet_decode(&fleet_ping_type, frame, &ping)) {
@@ -191,6 +218,8 @@ static bool take_frame(struct connection *c, struct message_bin frame)
 		take_reply(c, reply);
 	} else if (fleet_decode(&fleet_witness_type, frame, &witness)) {
 		hub_pass_witness(c->hub, c->site, &witness);
+	} else if (fleet_decode(&fleet_read_type, frame, &read)) {
+		take_read(c, &read);
 	}
 	c->deadline = clock_boottime() + SILENT_MAX;
 	if (c->has_reported) {

@@ -53,6 +53,12 @@ TYPE(terms, FLEET_TERMS, F(U64, uid), F(U64, digest));
 #define S struct fleet_witness
 TYPE(witness, FLEET_WITNESS, F(STR, site), F(STR, token), F(STR, address), F(U32, limit));
 #undef S
+#define S struct fleet_read
+TYPE(read, FLEET_READ, F(U64, id), F(STR, site), F(STR, name), F(U64, offset), F(U64, length));
+#undef S
+#define S struct fleet_piece
+TYPE(piece, FLEET_PIECE, F(U64, id), F(STR, site), F(STR, problem), F(BOOL, is_missing), F(U64, size), F(BIN, data));
+#undef S
 #define S struct fleet_troubles
 TYPE(troubles, FLEET_TROUBLES, F(BIN, list));
 #undef S

@@ -25,7 +25,10 @@
 #define FLEET_TROUBLES_MAX         400                /* alerts that name a site */
 #define FLEET_KEPT_MAX             256                /* reports in one log entry */
 #define FLEET_REVOCATIONS_MAX      1024
-#define FLEET_STATE_KEY            "state" /* among the write-only values of a site or a link */
+#define FLEET_STATE_KEY            "state"         /* among the write-only values of a site or a link */
+#define FLEET_IMAGE_PREFIX         "fleet-update-" /* in the names of the hub's images that its sites can read */
+#define FLEET_PIECE_BYTES_MAX      (256u << 10)
+#define FLEET_BUSY_TEXT            "the hub is busy with other downloads: retry later"
 
 enum { FLEET_STREAM_FD = 0, FLEET_SOCKETS_FD = 1 }; /* of kedge-fleet */
 
@@ -54,6 +57,8 @@ enum fleet_message {
 	FLEET_KEPT,
 	FLEET_REVOCATION,
 	FLEET_REVOKED,
+	FLEET_READ,
+	FLEET_PIECE,
 };
 enum fleet_outcome { FLEET_PENDING, FLEET_SOAKING, FLEET_PASSED, FLEET_REFUSED, FLEET_ALERTED, FLEET_OUTCOMES };
 /* Of a refusal. An earlier release leaves it unknown. */
@@ -161,6 +166,22 @@ struct fleet_witness {
 /* The site may restart one VM of this version within FLEET_PERMIT_TIME. */
 struct fleet_permit {
 	uint64_t uid, digest;
+};
+
+/* From a site's kedged to that of the hub, whose kedge-fleet sets @site. */
+struct fleet_read {
+	uint64_t id;
+	char site[NAME_BYTES_MAX], name[NAME_BYTES_MAX];
+	uint64_t offset, length;
+};
+
+/* The response. */
+struct fleet_piece {
+	uint64_t id;
+	char site[NAME_BYTES_MAX], problem[REASON_BYTES_MAX];
+	bool is_missing; /* the problem will not pass */
+	uint64_t size;   /* of the image */
+	struct message_bin data;
 };
 
 /* ---- between kedged and kedge-fleet ---- */
@@ -303,7 +324,7 @@ extern const struct message_type fleet_call_type, fleet_reply_type, fleet_ping_t
 	fleet_report_type, fleet_offer_type, fleet_result_type, fleet_row_type, fleet_save_type, fleet_summary_type,
 	fleet_credential_type, fleet_record_type, fleet_permit_type, fleet_figures_type, fleet_figure_type,
 	fleet_terms_type, fleet_witness_type, fleet_troubles_type, fleet_trouble_type, fleet_keep_type, fleet_kept_type,
-	fleet_revocation_type, fleet_revoked_type;
+	fleet_revocation_type, fleet_revoked_type, fleet_read_type, fleet_piece_type;
 
 /* [any] False: @frame is not a valid message of this @type. */
 bool fleet_decode(const struct message_type *type, struct message_bin frame, void *ret);

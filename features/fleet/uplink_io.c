@@ -80,6 +80,7 @@ static void serve_kedged(struct uplink *u)
 {
 	struct message_bin frame;
 	struct fleet_reply reply;
+	struct fleet_read read;
 	struct fleet_row row;
 
 	if (web_pipe_fill(&u->kedged) < 0)
@@ -89,6 +90,8 @@ static void serve_kedged(struct uplink *u)
 			take_reply(u, &reply);
 		else if (fleet_decode(&fleet_row_type, frame, &row) && row.has_changed)
 			take_link(u, &row);
+		else if (fleet_decode(&fleet_read_type, frame, &read))
+			uplink_send(u, &fleet_read_type, &read);
 }
 
 static bool relay(struct uplink *u, struct fleet_call *call)
@@ -109,7 +112,11 @@ static void take_order(struct uplink *u, struct message_bin frame)
 	struct fleet_permit permit;
 	struct fleet_offer offer;
 	struct fleet_terms terms;
+	struct fleet_piece piece;
 
+	if (fleet_decode(&fleet_piece_type, frame, &piece) && piece.data.n <= FLEET_PIECE_BYTES_MAX &&
+	    u->kedged.out.len <= CHANNEL_QUEUE_BYTES_MAX)
+		web_pipe_put(&u->kedged, &fleet_piece_type, &piece);
 	if (fleet_decode(&fleet_offer_type, frame, &offer))
 		message_encode(&fleet_offer_type, &offer, &u->offers);
 	if (fleet_decode(&fleet_terms_type, frame, &terms))

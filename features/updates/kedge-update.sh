@@ -64,12 +64,19 @@ lacking_fixes() { # SIMULATION
 		done
 }
 
+# The newest version of each release.
+builds() {
+	{ installed && echo && apt-cache madison kedge | awk '/ Packages$/ {print $3}'; } | sort --version-sort --reverse |
+		awk -F- '!seen[$1]++ && ++n <= 8' | xargs
+}
+
 status() {
 	local updates all fixes
 	all=$(apt-get --simulate --fix-broken --ignore-hold dist-upgrade) # also what is held or kept back
 	updates=$(plan && unfinished)
 	echo "version=$(installed)"
 	apt-cache policy kedge | awk '$1 == "Candidate:" {print "available=" $2}'
+	echo "builds=$(builds)"
 	echo "pending=$(grep -c . <<<"$updates")"
 	fixes=$(lacking_fixes "$all" | sort -u | wc -l)
 	# Without a security archive, as with a mirror that merges the suites, the number is unknown.

@@ -12,6 +12,7 @@
 #include "agent/api/objects/jobs.h"
 #include "agent/api/objects/readiness.h"
 #include "agent/api/requests/scope.h"
+#include "agent/job/hub_download.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -167,6 +168,11 @@ static int validate(struct plan *plan, struct mistake *m)
 	struct finding f = examine(plan->api, source);
 	struct err e = {0};
 
+	if (strncmp(source->url, HUB_URL_PREFIX, strlen(HUB_URL_PREFIX)) == 0 &&
+	    store_level(plan->api->store) < FEATURE_HUB_IDENTITY)
+		return mistake_in(m, NULL, "url",
+				  "a download from the hub requires cluster feature level %d: finish the upgrade",
+				  FEATURE_HUB_IDENTITY);
 	if (f.state == SOURCE_READY || store_level(plan->api->store) < FEATURE_IMAGE_SOURCES ||
 	    (old && strcmp(old->sha256, source->sha256) == 0 && strcmp(old->url, source->url) == 0))
 		return 0;

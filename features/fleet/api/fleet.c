@@ -125,6 +125,7 @@ static void dispatch_for_hub(struct fleet_side *side, struct message_bin frame)
 	struct fleet_figures figures;
 	struct fleet_reply reply;
 	struct fleet_keep keep;
+	struct fleet_read read;
 
 	if (fleet_decode(&fleet_reply_type, frame, &reply)) {
 		fleet_answer(fleet_state(side->api)->fleet, &reply);
@@ -136,6 +137,8 @@ static void dispatch_for_hub(struct fleet_side *side, struct message_bin frame)
 		buf_append(&side->troubles, troubles.list.p, troubles.list.n);
 	} else if (fleet_decode(&fleet_keep_type, frame, &keep)) {
 		fleet_serve_keep(side, &keep);
+	} else if (fleet_decode(&fleet_read_type, frame, &read)) {
+		fleet_serve_read(side, &read);
 	}
 }
 
@@ -145,6 +148,7 @@ static void dispatch(struct fleet_side *side, struct message_bin frame)
 	struct fleet_witness witness;
 	struct fleet_call call;
 	struct fleet_save save;
+	struct fleet_piece piece;
 
 	if (fleet_decode(&fleet_summary_type, frame, &summary)) {
 		mask_text(summary.problem, "");
@@ -158,6 +162,8 @@ static void dispatch(struct fleet_side *side, struct message_bin frame)
 		fleet_serve_call(side, &call);
 	} else if (fleet_decode(&fleet_witness_type, frame, &witness)) {
 		fleet_serve_witness(side);
+	} else if (fleet_decode(&fleet_piece_type, frame, &piece)) {
+		fleet_take_piece(side, &piece);
 	}
 }
 
@@ -262,7 +268,7 @@ bool fleet_step(struct api *api, struct ctl *ctl)
 		return false;
 	hub = &fleet_state(api)->fleet->hub;
 	has_more = step_side(hub);
-	fleet_expire(fleet_state(api)->fleet, hub->process.is_running ? clock_boottime() : USEC_INFINITY);
+	fleet_expire(fleet_state(api)->fleet, clock_boottime());
 	fleet_state(api)->fleet_metrics =
 		(struct metrics_fleet){hub->process.is_running, hub->summary.online,          hub->summary.offline,
 				       hub->summary.unpatched,  hub->summary.awaiting_reboot, hub->summary.at_risk,

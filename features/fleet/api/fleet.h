@@ -18,6 +18,7 @@ struct fleet_side {
 	usec_t next_start, heard;
 	usec_t connected; /* when the site last had its hub, or began to lead */
 	unsigned busy;    /* requests of the process in progress */
+	unsigned readers; /* of images, on other threads */
 	struct fleet_summary summary;
 	struct buf figures, troubles; /* the lists of the last fleet_figures and fleet_troubles */
 	struct fleet_scan {
@@ -31,11 +32,11 @@ struct fleet_side {
 
 struct fleet {
 	struct fleet_side hub, site;
-	uint64_t calls;
 	struct fleet_waiter {
 		struct request *request; /* NULL: the slot is free */
 		uint64_t id;
 		usec_t deadline;
+		const struct fleet_side *side;
 	} waiters[FLEET_CALLS_MAX];
 };
 
@@ -59,8 +60,19 @@ int method_fleet_token(struct api *api, const struct msgpack_object *params, str
 int method_fleet_token_created(struct api *api, const struct msgpack_object *params, struct pack *out, struct err *e);
 int method_token_seed(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
 void fleet_answer(struct fleet *f, struct fleet_reply *reply);
-/* Fail the requests whose deadline is before @now. */
+/* Keep @r until @side responds, and return the ID for that. 0: there are too many, and it was refused. */
+uint64_t fleet_await(struct fleet *f, const struct fleet_side *side, struct request *r);
+/* NULL: no such request waits. */
+struct request *fleet_take_waiter(struct fleet *f, const struct fleet_side *side, uint64_t id);
+/* Fail the requests whose deadline is before @now, or whose process has exited. */
 void fleet_expire(struct fleet *f, usec_t now);
+
+/* ---- fleet_images.c ---- */
+
+extern const struct param params_fleet_read[];
+void method_fleet_read(struct api *api, struct request *r);
+void fleet_take_piece(struct fleet_side *side, struct fleet_piece *piece);
+void fleet_serve_read(struct fleet_side *side, const struct fleet_read *read);
 
 /* ---- fleet_rollouts.c ---- */
 

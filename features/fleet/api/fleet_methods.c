@@ -41,24 +41,46 @@ const struct param params_token_seed[] = {
 	{0},
 };
 
+/* IDs are random, because a response can outlast the leader that has asked. */
+uint64_t fleet_await(struct fleet *f, const struct fleet_side *side, struct request *r)
+{
+	size_t i = 0;
+
+	while (i < FLEET_CALLS_MAX && f->waiters[i].request)
+		i++;
+	if (i == FLEET_CALLS_MAX || side->process.pipe.out.len > CTL_QUEUE_BYTES_MAX) {
+		ctl_answer(r, PROTO_E_TOO_MANY,
+			   side->is_hub ? "too many concurrent requests to sites: retry later" : FLEET_BUSY_TEXT, NULL);
+		return 0;
+	}
+	f->waiters[i] = (struct fleet_waiter){r, (random_u64() % (1ULL << 40) + 1) * FLEET_CALLS_MAX + i,
+					      clock_boottime() + FLEET_CALL_TIME, side};
+	return f->waiters[i].id;
+}
+
+struct request *fleet_take_waiter(struct fleet *f, const struct fleet_side *side, uint64_t id)
+{
+	struct fleet_waiter *w = &f->waiters[id % FLEET_CALLS_MAX];
+	struct request *r = w->request;
+
+	if (w->id != id || w->side != side)
+		return NULL;
+	w->request = NULL;
+	return r;
+}
+
 static void relay(struct fleet *f, struct request *r, struct fleet_call *call, const struct msgpack_object *params)
 {
 	struct buf packed = {0};
-	size_t i = 0;
 
 	if (!f || !f->hub.process.is_running) {
 		ctl_answer(r, PROTO_E_UNREACHABLE, FLEET_PROGRAM " is not running: see the log of the hub's leader",
 			   NULL);
 		return;
 	}
-	while (i < FLEET_CALLS_MAX && f->waiters[i].request)
-		i++;
-	if (i == FLEET_CALLS_MAX || f->hub.process.pipe.out.len > CTL_QUEUE_BYTES_MAX) {
-		ctl_answer(r, PROTO_E_TOO_MANY, "too many concurrent requests to sites: retry later", NULL);
+	call->id = fleet_await(f, &f->hub, r);
+	if (!call->id)
 		return;
-	}
-	call->id = ++f->calls * FLEET_CALLS_MAX + i;
-	f->waiters[i] = (struct fleet_waiter){r, call->id, clock_boottime() + FLEET_CALL_TIME};
 	unpack_copy(params, &packed);
 	call->params = fleet_view(&packed);
 	call->role = r->who.role;
@@ -71,10 +93,10 @@ static void relay(struct fleet *f, struct request *r, struct fleet_call *call, c
 void fleet_answer(struct fleet *f, struct fleet_reply *reply)
 {
 	const struct buf result = {.data = (uint8_t *)reply->result.p, .len = reply->result.n};
-	struct fleet_waiter *w = &f->waiters[reply->id % FLEET_CALLS_MAX];
+	struct request *r = fleet_take_waiter(f, &f->hub, reply->id);
 	int code = -(int)(reply->error & INT32_MAX);
 
-	if (!w->request || w->id != reply->id)
+	if (!r)
 		return;
 	if (reply->error && proto_error_exit(code) <= 1)
 		code = PROTO_E_INTERNAL;
@@ -84,18 +106,19 @@ void fleet_answer(struct fleet *f, struct fleet_reply *reply)
 	mask_text(reply->keys.detail, "");
 	mask_text(reply->keys.field, "");
 	if (code < 0)
-		ctl_fail_with(w->request, code, reply->text, &reply->keys);
+		ctl_fail_with(r, code, reply->text, &reply->keys);
 	else
-		ctl_answer(w->request, 0, "", &result);
-	w->request = NULL;
+		ctl_answer(r, 0, "", &result);
 }
 
 void fleet_expire(struct fleet *f, usec_t now)
 {
 	for (struct fleet_waiter *w = f->waiters; w < f->waiters + FLEET_CALLS_MAX; w++)
-		if (w->request && w->deadline < now) {
+		if (w->request && (w->deadline < now || !w->side->process.is_running)) {
 			ctl_answer(w->request, PROTO_E_TIMED_OUT,
-				   "the site did not respond; a change may have been applied", NULL);
+				   w->side->is_hub ? "the site did not respond; a change may have been applied"
+						   : "the hub did not respond: check its link, and upgrade it",
+				   NULL);
 			w->request = NULL;
 		}
 }

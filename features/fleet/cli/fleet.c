@@ -29,6 +29,7 @@ int fleet_select_site(const struct command *c, const struct args *args, struct e
 					     "node reset",
 					     "vm ssh",
 					     "encryption unlock",
+					     "fleet offer",
 					     "fleet revoke",
 					     "fleet host-witnesses"};
 	bool is_direct = option_value(args, "--from") || args->address || strcmp(c->words, "login") == 0;
@@ -236,6 +237,13 @@ static const struct command fleet_commands[] = {
 	{"fleet revocations", "[USER]", "show which sites have ended the access of people",
 	 "With USER, as it was typed in kedge fleet revoke, it lists the sites.", "", 1 | MAY_LACK_LAST,
 	 command_fleet_revocations},
+	{"fleet offer", "DIRECTORY [VERSION]", "give the sites of this hub an update of the host image",
+	 "DIRECTORY is a copy of the build's directory updates. The newest version is the default, and\n"
+	 "replaces the earlier offer. Sites use it if they cannot reach their update server. To withdraw it:\n"
+	 "  kedge image rm fleet-update-list",
+	 "", 2 | MAY_LACK_LAST, command_fleet_offer},
+	{"fleet offered", "", "show the version of the host image that this site's hub offers",
+	 "With --json, it adds the signed list of files, which each node verifies.", "", 0, command_fleet_offered},
 	{"fleet token", "SITE [--address HOST:PORT,...] [--expires 7d]", "print a token for enrolling one site",
 	 "Creates the site if necessary. The token can be used once; treat it like a password. Specify\n"
 	 "--address if sites reach the hub by DNS names or through NAT. To revoke a site or its token:\n"

@@ -30,6 +30,10 @@ int command_seed(const struct args *args, struct err *e);
 int command_fleet_revoke(const struct args *args, struct err *e);
 int command_fleet_revocations(const struct args *args, struct err *e);
 
+/* fleet_offer.c */
+int command_fleet_offer(const struct args *args, struct err *e);
+int command_fleet_offered(const struct args *args, struct err *e);
+
 /* rollout.c */
 int rollout_warn(const struct args *args, void *spec, struct err *e);
 int command_fleet_plan(const struct args *args, struct err *e);

@@ -103,17 +103,49 @@ static bool is_needless(const struct decision *d)
 	return d->update->spec.schedule[0] && !d->unconfirmed;
 }
 
+/* What @wanted means for one node. A bare release is its newest build; earlier back ends list no builds. */
+static const char *resolve(const struct software *s, const char *wanted, char ret[NAME_BYTES_MAX])
+{
+	char known[sizeof s->builds + 2 * NAME_BYTES_MAX], *rest = known;
+	size_t n = strlen(wanted);
+
+	(void)snprintf(known, sizeof known, "%s %s %s", s->builds, s->available, s->version);
+	text_fit(ret, NAME_BYTES_MAX, n ? wanted : s->available);
+	for (const char *build; n && !strchr(wanted, '-') && (build = strsep(&rest, " "));)
+		if (strcspn(build, "-") == n && strncmp(build, wanted, n) == 0) {
+			text_fit(ret, NAME_BYTES_MAX, build);
+			break;
+		}
+	return ret;
+}
+
+/* Only an administrator installs a version again that a node has left. */
+static bool skips_left_version(struct decision *d, const char *target)
+{
+	for (size_t i = 0; i < d->n_nodes && d->update->status.began && target[0]; i++)
+		if (strcmp(report_of(d, i)->image.left, target) == 0) {
+			enter(d, UPDATE_IDLE);
+			controller_add_event(&d->change, &d->key, "skipped version %s, from which node %s has returned",
+					     target, d->nodes[i].name);
+			return true;
+		}
+	return false;
+}
+
 static void choose_target(struct decision *d)
 {
-	const char *wanted = d->update->spec.version, *target = wanted[0] ? wanted : report_of(d, 0)->available;
+	const char *wanted = d->update->spec.version;
+	char target[NAME_BYTES_MAX] = "", other[NAME_BYTES_MAX];
 
+	if (skips_left_version(d, resolve(report_of(d, 0), wanted, target)))
+		return;
 	for (size_t i = 0; i < d->n_nodes; i++) {
 		const struct software *s = report_of(d, i);
 
-		if (!wanted[0] && strcmp(s->available, target) != 0) {
+		if (strcmp(resolve(s, wanted, other), target) != 0) {
 			fail(d,
 			     "node %s is offered %s, but %s %s: give them the same repository, or specify the version",
-			     d->nodes[0].name, target, d->nodes[i].name, s->available);
+			     d->nodes[0].name, target, d->nodes[i].name, other);
 			return;
 		}
 		if (!is_same_or_later(s->version, target) && (!target[0] || strcmp(s->image.previous, target) != 0)) {

@@ -115,6 +115,7 @@ static void read_image(struct api *api, const struct buf *lines, struct software
 	char text[NAME_BYTES_MAX];
 
 	ret->is_used = get(lines, "image", text, sizeof text)[0] != '\0';
+	(void)get(lines, "left", ret->left, sizeof ret->left);
 	ret->age = age_of(get_number(lines, "built"));
 	if (get_number(lines, "previous_level") >= store_level(api->store))
 		(void)get(lines, "previous", ret->previous, sizeof ret->previous);
@@ -137,6 +138,7 @@ static void report(struct api *api, const struct updates *u)
 	buf_append(&lines, "", 1);
 	(void)get(&lines, "version", s.version, sizeof s.version);
 	(void)get(&lines, "available", s.available, sizeof s.available);
+	(void)get(&lines, "builds", s.builds, sizeof s.builds);
 	(void)get(&lines, "os", s.os, sizeof s.os);
 	(void)get(&lines, "kernel", s.kernel, sizeof s.kernel);
 	(void)get(&lines, "qemu", s.qemu, sizeof s.qemu);

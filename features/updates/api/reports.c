@@ -32,7 +32,9 @@ static const struct message_field fields[] = {F(STR, version),
 					      F(BOOL, lacks_pending),
 					      F(BOOL, image.is_used),
 					      F(U64, image.age),
-					      F(STR, image.previous)};
+					      F(STR, image.previous),
+					      F(STR, image.left),
+					      F(STR, builds)};
 static const struct message_type software_type = {PEER_SOFTWARE, "peer_software", sizeof(struct software),
 						  ARRAY_LEN(fields), fields};
 

@@ -56,6 +56,7 @@ struct software_image {
 	bool is_used;
 	uint64_t age;
 	char previous[NAME_BYTES_MAX]; /* the older version in the other slot, if it supports the feature level */
+	char left[NAME_BYTES_MAX];     /* the newer version from which the node has returned or fallen back */
 };
 
 /* PEER_SOFTWARE. Ages are in seconds, and 0 stands for never. */
@@ -71,6 +72,7 @@ struct software {
 	uint64_t offered_age, failing_age;
 	bool lacks_pending;
 	struct software_image image;
+	char builds[ANSWER_BYTES_MAX]; /* the newest installable version of each release, separated by spaces */
 };
 
 struct updates {

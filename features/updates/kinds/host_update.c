@@ -45,8 +45,10 @@ static const struct field fields[] = {
 	{"kind", HOST_UPDATE_KIND, .type = FIELD_KIND, .required = true},
 	{"name", "unique among the host updates", NAME(name), .required = true, .counts = COUNTS_NEVER,
 	 .level = FEATURE_HOST_UPDATES, .example = "hosts"},
-	{"version", "of Kedge's package or image; if omitted, the newest in the nodes' repository", TEXT(version),
-	 .in_specs = true, .is_column = true, .example = "0.8.1"},
+	{"version",
+	 "of Kedge's package or image, or a release for its newest build; if omitted, the newest in the nodes' "
+	 "repository",
+	 TEXT(version), .in_specs = true, .is_column = true, .example = "0.8.1"},
 	{"window", "when the update of a node may begin; at any time if omitted", TEXT(window), .in_specs = true,
 	 .is_column = true, .example = "Sun 02:00-05:00 Europe/Berlin"},
 	{"node", "only this node; if omitted, all but a witness", NAME(node), .in_specs = true, .example = "n1"},

@@ -27,7 +27,7 @@ READS = """
     node hardware, node logs, node versions, notify test, schema, simulate fail, site status, site vms, status,
     support-bundle, tasks, top, validate, version, vm explain, vm logs, vm screenshot, vm-set wait, volume resync,
     availability, fleet availability, incidents, vm deleted, wait, stack logs, pool disks, vm drops, vm reach,
-    fleet revocations, compliance assess"""
+    fleet revocations, fleet offered, compliance assess"""
 ADD_OR_START = """
     backup export, backup run, backup verify, cert issue, cert pin, compliance scan, context add, context use,
     fleet approve, fleet host-witnesses, fleet retry,
@@ -35,7 +35,7 @@ ADD_OR_START = """
     node undrain, node wake, registry login, restore, site resume, snapshot create, user token, vm clone, vm reconnect,
     vm start, volume attach, volume export, stack backup, stack snapshot, stack start"""
 KEEP_GUESTS_AND_DATA = "balance, encryption rewrap, timing set, usage, user enrol-totp, user password, user unlock"
-REMOVE_ONLY_THEIR_OWN = "backup drill, rehearsal run, selftest, stack drill"
+REMOVE_ONLY_THEIR_OWN = "backup drill, fleet offer, rehearsal run, selftest, stack drill"
 ACT_INSIDE_THE_GUEST = "vm console, vm exec, vm screen, vm ssh, stack exec, stack run"
 HARMLESS = {name.strip() for names in (READS, ADD_OR_START, KEEP_GUESTS_AND_DATA, REMOVE_ONLY_THEIR_OWN,
                                        ACT_INSIDE_THE_GUEST) for name in names.split(",")}

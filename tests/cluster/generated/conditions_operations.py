@@ -12,7 +12,8 @@ from conditions_site import CONTENT, NETWORK, POOL, PROJECT, TARGET
 ROWS = {}
 # The methods that are not reads and are in no row, by the reason.
 EXEMPT = {
-    "It changes nothing": "image.have node.logs recovery.plan site.rebuild_plan backup.files backup.fetch",
+    "It changes nothing": """image.have node.logs recovery.plan site.rebuild_plan backup.files backup.fetch
+                             fleet-link.read""",
     "It is the same as apply": "resource.apply",
     "It needs a real guest": """vm.console vm.screen vm.agent vm.patch patch-plan.run patch-plan.cancel backup.drill
                                 node.selftest node.start_selftest vm.repair balance.apply vm.reach""",

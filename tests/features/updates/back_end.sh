@@ -15,6 +15,7 @@ case $1 in
 status)
 	printf 'version=%s\navailable=%s\npending=0\n' "$version" "$available"
 	[ -e no-security-archive ] || if [ "$version" = "$available" ]; then echo security=0; else echo security=2; fi
+	[ ! -e more-status ] || cat more-status
 	[ ! -e staged ] || echo reboot=yes
 	[ ! -e backport ] || echo backported_qemu=yes
 	;;

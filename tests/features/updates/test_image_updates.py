@@ -6,8 +6,10 @@ import pathlib
 import subprocess
 import tempfile
 import time
+import unittest
 
 import disks
+import fleets
 import harness
 import image_hosts
 import update_hosts
@@ -164,6 +166,71 @@ class Shop(harness.ClusterCase):
         metrics = exported(c, c.leader())
         self.assertEqual((metrics['kedge_node_update_available{node="n2"}'],
                           metrics['kedge_node_image_age_seconds{node="n2"}'] // DAY_S), (1, 61))
+
+
+class ThroughTheHub(unittest.TestCase):
+    """The site's update server is down throughout."""
+    slow = True
+
+    def setUp(self):
+        self.publisher = image_hosts.Publisher(self.enterContext(tempfile.TemporaryDirectory(prefix="kt-gpg-")))
+        self.addCleanup(self.publisher.close)
+        server = self.enterContext(image_hosts.Server(self.publisher.dir))
+        Site.keyring, Site.proxy, server.is_down = self.publisher.create_key("owner"), server.url, True
+        self.hub = self.enterContext(harness.NoGuests(1, name="hub"))
+        self.c = c = self.enterContext(Site(2, name="shop"))
+        self.line = self.enterContext(image_hosts.Line(self.hub.node(1).listen))
+        token = fleets.token(self.hub, "shop", "--address", "127.0.0.1:%d" % self.line.server_address[1])
+        c.command(1, "fleet", "enrol", "-", text=token, timeout=90)
+        c.wait_for(lambda: all(node["version"] for node in c.versions()), 60, "the nodes report", poll=0.5)
+
+    def offer(self, *args, check=True):
+        return self.hub.command(1, "fleet", "offer", str(self.publisher.dir), *args, check=check)
+
+    def problems(self):
+        return " ".join(str(node["problem"]) for node in self.c.versions("--refresh"))
+
+    def hub_images(self):
+        return {image["name"] for image in self.hub.kedge(1, "image", "ls")["images"]}
+
+    def test_the_site_verifies_downloads_once_and_resumes(self):
+        c, hub, rate, version = self.c, self.hub, 1 << 20, "0.12.0-3"
+        self.assertRegex(self.problems(), "the hub offers no such update.*also cannot download")
+        self.publisher.publish("0.12.0-2")
+        self.publisher.create_key("stranger")
+        self.publisher.sign("stranger")
+        self.offer()
+        self.assertEqual(self.problems().count("does not trust the key"), 2)
+        earlier, root = self.hub_images(), self.publisher.publish(version, 6 << 20)
+        self.assertIn("lists no such host image", self.offer("0.12.0-9", check=False).stderr)
+        self.assertIn("offers version " + version, self.offer().stdout)
+        self.assertEqual(self.hub_images() & earlier, {"fleet-update-list"})
+        self.assertEqual([(n["available"], n["pending"]) for n in c.versions("--refresh")], [(version, 1)] * 2)
+
+        (file,) = self.publisher.dir.glob("*-2.efi")
+        hub.command(1, "image", "add", "private", str(file))
+        c.apply(1, "{kind: image-source, name: other, url: 'hub://private', sha256: %s}" % ("a" * 64))
+        c.wait_for(lambda: "offers no such" in str(c.kedge(1, "image-source", "show", "other")["status"].get("error")),
+                   30, "other images of the hub are refused", poll=0.5)
+        c.command(1, "image-source", "rm", "other")
+
+        c.apply(1, "{kind: download-policy, name: default, rate: %d, window: %s}" % (rate, CLOSED))
+        self.line.sent, self.line.cuts = 0, [2 << 20]
+        c.command(1, "node", "update", "--all", "--yes", "--allow-restart", "--to", "0.12.0", "--no-wait")
+        c.wait_for(lambda: "window" in c.command(1, "host-update", "show", "manual").stdout, 60, "it waits", poll=0.5)
+        c.apply(1, "{kind: download-policy, name: default, rate: %d}" % rate)
+        c.wait_for(lambda: not self.line.cuts, 60, "the line is cut", poll=0.1)
+        c.wait_for(lambda: self.line.sent > 3 << 20, 90, "the download resumes", poll=0.1)
+        began, before = time.monotonic(), self.line.sent
+        c.wait_for(lambda: self.line.sent > len(root), 60, "the rest arrives", poll=0.1)
+        self.assertLess(len(root) - before, (time.monotonic() - began + 0.5) * rate)
+        c.wait_for(lambda: c.kedge(None, "host-update", "show", "manual")["status"]["state"] == "done", 240,
+                   "the update is complete", poll=1)
+        print("    the hub has sent %.3f times the root file system" % (self.line.sent / len(root)))
+        self.assertLess(self.line.sent, 1.1 * len(root))
+        for host in (c.hosts[1], c.hosts[2]):
+            self.assertEqual((host.machine.boot(), (host.machine.root / "slots" / version).read_bytes()),
+                             (version, root))
 
 
 if __name__ == "__main__":

@@ -126,6 +126,29 @@ class Schedules(harness.ClusterCase):
         self.assertEqual((self.status()["state"], c.called("install")), ("idle", []))
         c.wait_for(lambda: "host-update-missed" in c.alerts(), 60, "the alert", poll=0.5)
 
+    def test_a_release_means_its_newest_build(self):
+        c, update = self.c, ("node", "update", "--all", "--yes", "--allow-restart", "--to")
+        self.addCleanup(c.remove_files, "more-status")
+        self.addCleanup(c.command, 1, "host-update", "rm", "manual")
+        c.put("available", "0.9.0-7")
+        c.put("more-status", "builds=0.9.0-7 0.8.10-6 0.8.1-20270105121300.g1a2b3c4")
+        for wanted, target in (("0.8.1", "0.8.1-20270105121300.g1a2b3c4"), ("0.8.10-5", "0.8.10-5")):
+            self.assertIn("complete at version " + target, c.command(1, *update, wanted, timeout=120).stdout)
+        c.remove_files("more-status")  # an earlier back end
+        self.assertIn("complete at version 0.9.0-7", c.command(1, *update, "0.9.0", timeout=120).stdout)
+
+    def test_only_an_admin_installs_a_version_that_a_node_has_left(self):
+        c = self.c
+        self.addCleanup(c.remove_files, "more-status")
+        c.put("available", "0.8.1")
+        c.put("more-status", "image=yes\nleft=0.8.1")
+        c.command(1, "node", "update", "--all", "--yes", "--allow-restart", "--schedule", soon())
+        self.await_next_time("skipped version 0.8.1, from which node n1 has returned")
+        self.assertEqual((self.status()["state"], c.called("download")), ("idle", []))
+        c.command(1, "host-update", "set", "scheduled", "attempt=2", "schedule=" + CLOSED.replace(" ", " 02:00 "))
+        self.wait_state("done")
+        self.assertEqual(c.hosts[1].words("version"), ["0.8.1"])
+
     def test_runs_recur_until_one_fails(self):
         c, power = self.c, self.last_operation()
         update = ("node", "update", "--all", "--yes", "--allow-restart", "--schedule")
