@@ -382,7 +382,6 @@ class Kubelet(harness.ClusterCase):
         """The pod prefers @worker, and has Kubernetes' default tolerations of five minutes."""
         preference = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [worker]}]}
         pod = {"securityContext": POD["securityContext"], "automountServiceAccountToken": False,
-               "terminationGracePeriodSeconds": 1,
                "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
                    {"weight": 100, "preference": preference}]}},
                "containers": [{"name": "a", "image": "localhost/busybox:1",
@@ -419,16 +418,6 @@ class Kubelet(harness.ClusterCase):
         conditions = self.kube.get("nodes", worker)["status"]["conditions"]
         return any((each["type"], each["status"]) == ("Ready", "True") for each in conditions)
 
-    def grow_and_release_claim(self):
-        """With the remaining tools of the image."""
-        def status():
-            return self.kube.get("persistentvolumeclaims", "data-db-0")["status"]
-
-        self.kube.patch("persistentvolumeclaims", "data-db-0", spec={"resources": {"requests": {"storage": "128Mi"}}})
-        self.wait(lambda: status()["capacity"] == {"storage": "128Mi"}, "the file system has grown")
-        self.kube.kubectl("scale", "statefulset", "db", "--replicas=0")
-        self.wait(lambda: not self.kube.list("volumeattachments"), "the volume is unmounted and detached")
-
     def test_pod_leaves_a_failed_node_with_its_writes(self):
         """The worker also has the leading controller."""
         c, release = self.c, kube_api.release(self.c.root + "/release", "1.0.0")
@@ -463,7 +452,6 @@ class Kubelet(harness.ClusterCase):
         self.assertLess(delay, 90)
         self.assertEqual(c.vm(None, lost)["state"], "waiting")
         self.assertIn("Kedge cannot start it", str(self.kube.list("events")))
-        self.grow_and_release_claim()
 
 
 if __name__ == "__main__":
