@@ -21,7 +21,7 @@ jobs:
   publish:
     needs: test
     # A fork has no destination.
-    if: ${{ !cancelled() && needs.test.result != 'failure' && vars.KEDGE_UPLOAD != '' }}
+    if: ${{ !cancelled() && contains(fromJSON('["success", "skipped"]'), needs.test.result) && vars.KEDGE_UPLOAD != '' }}
     runs-on: ubuntu-latest
     timeout-minutes: 180
     environment: release
@@ -36,10 +36,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
-      - name: Select the newest release, to rebuild its image
-        run: |
-          git config --global --add safe.directory "$PWD"
-          [ "$GITHUB_EVENT_NAME" = push ] || git checkout --detach "$(git tag --list 'v[0-9]*' --sort=-version:refname | head -n 1)"
+      - run: git config --global --add safe.directory "$PWD"
       - name: Install the keys
         env:
           SIGNING_KEY: ${{ secrets.KEDGE_SIGNING_KEY }}
@@ -51,5 +48,10 @@ jobs:
           printenv UPLOAD_KEY >/root/upload-key
           printenv UPLOAD_HOST >/root/upload-host
       - run: rsync -rtl "$UPLOAD/" /var/tmp/releases/
+      - name: Select the newest published release, to rebuild its image
+        if: github.event_name != 'push'
+        run: |
+          newest=$(find /var/tmp/releases -maxdepth 1 -regex '.*/[0-9.]+' -printf '%f\n' | sort -V | tail -n 1)
+          git checkout --detach "v$newest"
       - run: deploy/release/release.sh ${{ github.event_name != 'push' && '--only image' || '' }} --cache /var/tmp/cache /var/tmp/releases
       - run: rsync -rtl --delay-updates --delete-delay /var/tmp/releases/ "$UPLOAD/"

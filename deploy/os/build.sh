@@ -211,7 +211,7 @@ load_options() {
 	for name in "${STORED[@]}"; do
 		[[ -z ${given[$name]:-} && -e $out/options ]] || continue
 		printf -v "$name" %s "$(sed -n "s/^$name=//p" "$out/options")"
-		[ -z "${!name}" ] || say "using --$name '${!name}' from $out/options"
+		[ -z "${!name}" ] || say "using --$name '${!name/:\/\/*@/://}' from $out/options"
 	done
 }
 

@@ -17,7 +17,12 @@ release=$(sed -n 's/^project(kedge VERSION \([0-9.]*\) .*/\1/p' CMakeLists.txt)
 	exit 1
 }
 commit=1
-[ ! -e .git ] || commit=$(TZ=UTC git log -1 --abbrev=7 --date=format-local:%Y%m%d%H%M%S --format=%cd.g%h 2>/dev/null) || commit=1
+if [ -e .git ]; then
+	git rev-parse --git-dir >/dev/null # fails, with a remedy, for a checkout of another user
+	if git rev-parse -q --verify HEAD >/dev/null; then
+		commit=$(TZ=UTC git log -1 --no-show-signature --abbrev=7 --date=format-local:%Y%m%d%H%M%S --format=%cd.g%h)
+	fi
+fi
 case "${1:-}" in
 '') echo "$release" ;;
 --debian) echo "$release-$commit" ;;
