@@ -2,6 +2,7 @@
  * The timeouts of shutdowns, and the record of those that had to be forced. */
 #include "agent/node/node_internal.h"
 
+#include "agent/scheduler/stranded.h"
 #include "proto/resource/resource.h"
 #include "store/vms/shutdown.h"
 #include "store/database/unreadable.h"
@@ -58,6 +59,18 @@ void node_vm_forced_off(struct node *n, const char *vm)
 
 	if (i && i->asked_to_end)
 		i->was_forced = true;
+}
+
+bool node_vm_is_stranded(struct node *n, const char *vm)
+{
+	const struct store_vm *row = node_find_vm(n, vm);
+	const struct scheduler_view *view;
+
+	if (!row || !row->owner || !n->leader.leading || node_lease_is_fresh(n, row->owner) ||
+	    store_level(n->config.store) < FEATURE_CLAIMS)
+		return false;
+	view = node_view_to_explain(n);
+	return scheduler_is_stranded(view, &view->vms[row - n->vms]);
 }
 
 static void add_record(struct node *n, const struct store_vm *row, struct command_vm_shutdown record,

@@ -7,8 +7,6 @@
 
 #include <string.h>
 
-#define RELEASE_WAIT (10 * USEC_PER_SEC) /* after a shorter outage, a guest that has no other node thaws in place */
-
 static usec_t now_of(const struct node *n)
 {
 	return n->env.now(n->env.ctx);
@@ -197,8 +195,7 @@ static struct scheduler_vm view_vm(struct node *n, const struct consensus_view *
 	node_disks_of(n, row, &ret);
 	for (size_t i = 0; i < ret.n_disks; i++) {
 		ret.has_pinned_disks |= ret.disks[i].nodes[0] != 0;
-		ret.may_release |= ret.disks[i].is_claim && ret.out == SCHEDULER_LAPSED &&
-				   now_of(n) >= n->leader.holders[row->owner].wait_from + RELEASE_WAIT;
+		ret.may_release |= ret.disks[i].is_claim && ret.out == SCHEDULER_LAPSED && ret.ending && row->end_hard;
 	}
 	return ret;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * How long a guest may take to shut down. Everything is [loop]. */
+ * How long a guest may take to shut down, and whether it is frozen with nowhere to go. Everything is [loop]. */
 #ifndef KEDGE_AGENT_NODE_SHUTDOWN_H
 #define KEDGE_AGENT_NODE_SHUTDOWN_H
 
@@ -11,5 +11,7 @@ usec_t node_shutdown_timeout(const struct node *n, const char *vm);
 usec_t node_longest_shutdown(const struct node *n);
 /* The guest has killed its own program, which ignored the shutdown. */
 void node_vm_forced_off(struct node *n, const char *vm);
+/* L32: is @vm fenced, and unable to fail over? Only a leader can tell. */
+bool node_vm_is_stranded(struct node *n, const char *vm);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Where VMs run. */
 #include "agent/scheduler/internal.h"
+#include "agent/scheduler/stranded.h"
 
 #include "base/backoff.h"
 #include "proto/proto.h"
@@ -236,8 +237,7 @@ static bool decide(const struct layout *l, struct claims *claims, size_t i, stru
 	if (ret->to && !can_lead_disks(v, vm, ret->to)) /* a first start */
 		return false;
 	if (ret->to == 0 && !(claims_are_due(v, vm) && claims_add(claims, l, vm)) && vm->may_release) { /* L32 */
-		text_fit(ret->reason, sizeof ret->reason,
-			 "its node is unreachable, and no other can run it; its claims are released");
+		text_fit(ret->reason, sizeof ret->reason, "forced off while its node is unreachable");
 		return true;
 	}
 	/* Without an owner its disks can be led by who has them, and get in sync where it may run. */
@@ -278,6 +278,16 @@ static bool can_preempt(const struct scheduler_view *v, const struct scheduler_v
 	layout_init(v, &l);
 	claims_init(v, &claims);
 	return claims_are_due(v, vm) && claims_add(&claims, &l, vm);
+}
+
+bool scheduler_is_stranded(const struct scheduler_view *v, const struct scheduler_vm *vm)
+{
+	struct layout l;
+
+	if (vm->out != SCHEDULER_LAPSED || !vm->run || vm->busy)
+		return false;
+	layout_init(v, &l);
+	return best_node(&l, vm, 0) == 0 && !can_preempt(v, vm);
 }
 
 size_t scheduler_plan_last_resort(const struct scheduler_view *v, struct scheduler_move *ret, size_t max)

@@ -19,6 +19,7 @@ enum Field {
 	PRIMARY,
 	OTHER_HAS, // the guest of VM 1 has the volume
 	WAS_LEFT,  // a MOVE has left the volume behind
+	IS_ENDING, // a hard restart was requested, and VM 0 has not been placed since
 	GUEST,     // the generation of the QEMU of VM 0; 0: there is none
 	RUNS = GUEST + 2,
 	HAS = RUNS + 2, // that QEMU has the volume
@@ -44,6 +45,7 @@ State moved(State s, int to)
 {
 	s[OWNER] = to;
 	s[GEN]++;
+	s[IS_ENDING] &= to == NONE;
 	if (s[USER] == 0 && s[IS_DETACHING]) {
 		s[USER] = NONE;
 		s[IS_DETACHING] = 0;
@@ -53,12 +55,17 @@ State moved(State s, int to)
 
 void move_steps(const State &s)
 {
-	const bool is_out = s[OWNER] == NONE || s[IS_DOWN + s[OWNER]];
+	const bool is_fenced = s[OWNER] != NONE && s[IS_DOWN + s[OWNER]];
+	const bool is_out = s[OWNER] == NONE || is_fenced || (s[IS_ENDING] && !s[GUEST + s[OWNER]]);
 
 	if (s[GEN] == GENERATIONS)
 		return;
-	if (s[OWNER] != NONE && (is_out || model.has("unfenced")))
+	if (is_fenced || model.has("late"))
+		model.step(s, "a hard restart is requested", {{IS_ENDING, 1}});
+	if (is_fenced && (s[IS_ENDING] || model.has("unasked")))
 		model.step(s, "VM 0 is released", moved(s, NONE));
+	if (model.has("unfenced"))
+		model.step(s, "a request releases VM 0", {{IS_ENDING, 1}, {OWNER, NONE}, {GEN, s[GEN] + 1}});
 	for (int to = 0; to < 2 && is_out; to++) {
 		State t = moved(s, to);
 
@@ -108,10 +115,10 @@ void volume_steps(const State &s, int node)
 
 void guest_steps(const State &s, int node)
 {
-	const bool is_mine = s[OWNER] == node && s[GUEST + node] == s[GEN];
+	const bool is_mine = s[OWNER] == node && s[GUEST + node] == s[GEN] && !s[IS_ENDING];
 	const bool may_plug = s[USER] == 0 && !s[IS_DETACHING] && (s[PRIMARY] == node || model.has("anyprimary"));
 
-	if (s[OWNER] == node && !s[GUEST + node])
+	if (s[OWNER] == node && !s[GUEST + node] && !s[IS_ENDING])
 		model.step(s, "a guest starts", {{GUEST + node, s[GEN]}, {RUNS + node, 1}, {HAS + node, may_plug}});
 	if (s[GUEST + node] && !is_mine)
 		model.step(s, "an old guest is killed", {{GUEST + node, 0}, {RUNS + node, 0}, {HAS + node, 0}});
@@ -136,6 +143,10 @@ const char *visit(const State &s)
 
 	if (s[RUNS] && s[RUNS + 1])
 		return "the guest runs twice";
+	if (s[OWNER] == NONE && !s[IS_ENDING])
+		return "a frozen guest is given up without a request";
+	if (s[OWNER] != NONE && s[IS_ENDING] && s[RUNS + s[OWNER]])
+		return "a request hits a guest that runs";
 	if ((uses(s, 0) || uses(s, 1)) && s[USER] != 0)
 		return "a guest runs with a volume that it has lost";
 	for (int node = 0; node < 2; node++) {
@@ -163,7 +174,8 @@ int main(int argc, char **argv)
 {
 	State first{};
 
-	if (!model.configure(argc, argv, {"unfenced", "keepgen", "thawfree", "anyreplica", "unsynced", "anyprimary"}))
+	if (!model.configure(argc, argv, {"unasked", "late", "unfenced", "keepgen", "thawfree", "anyreplica",
+					  "unsynced", "anyprimary"}))
 		return 2;
 	first[GEN] = first[GUEST] = first[RUNS] = first[HAS] = first[IN_SYNC] = first[IS_CURRENT] = 1;
 	model.step(first, "VM 0 runs on node 0, which has the only replica", first);

@@ -112,7 +112,7 @@ for switch in early anygen reuse unsaved outdated recall unverified hasty once n
 	run 1 prepared_model $switch
 done
 run 0 claim_model
-for switch in unfenced keepgen thawfree anyreplica unsynced anyprimary; do
+for switch in unasked late unfenced keepgen thawfree anyreplica unsynced anyprimary; do
 	run 1 claim_model $switch
 done
 run 0 move_model

@@ -17,6 +17,7 @@
 #include "agent/api/apply/spec.h"
 #include "agent/api/alerts/troubles.h"
 #include "agent/api/objects/vm_nics.h"
+#include "agent/node/shutdown.h"
 #include "agent/node/unreliable.h"
 #include "proto/resource/resource.h"
 
@@ -252,7 +253,7 @@ bool view_node(struct api *api, struct pack *p, const char *name)
 /* Everything that pack_vm() shows and that does not come from the store must be here: lists are cached by it. */
 struct vm_live {
 	char state[16], waits[REASON_BYTES_MAX], restart[REASON_BYTES_MAX];
-	bool is_settled;
+	bool is_settled, is_stranded;
 	const char *guest, *migration; /* constants */
 	uint32_t percent;
 };
@@ -269,6 +270,7 @@ static void look_at_vm(struct api *api, const struct store_vm *vm, struct vm_liv
 		node_vm_network_fault(api->node, vm->spec.name, ret->waits);
 	ret->guest = guest_state_code(observations_judge(api, vm).state);
 	ret->is_settled = routine_vm_is_settled(vm, ret->state, ret->waits);
+	ret->is_stranded = strcmp(ret->state, "waiting") == 0 && node_vm_is_stranded(api->node, vm->spec.name);
 	ret->migration = node_migration_status(api->node, vm, &ret->percent);
 }
 
@@ -284,11 +286,15 @@ void view_vm_live(struct api *api, const char *name, struct buf *ret)
 	attachments_add_live(api, vm, ret);
 }
 
-static void pack_reason(struct pack *p, const struct store_vm *vm, const char *waits)
+static void pack_reason(struct pack *p, const struct store_vm *vm, const struct vm_live *live)
 {
+	const char *waits = live->waits;
+
 	pack_kv_str(p, "reason", waits[0] ? waits : vm->deleting ? "being deleted" : vm->reason);
 	if (vm->spec.run && !vm->owner)
 		pack_kv_str(p, "reason_code", "unplaced");
+	else if (live->is_stranded)
+		pack_kv_str(p, "reason_code", "fenced");
 	pack_kv_bool(p, "program_ended",
 		     !waits[0] && !vm->deleting && strncmp(vm->reason, REASON_PROGRAM, strlen(REASON_PROGRAM)) == 0);
 }
@@ -310,7 +316,7 @@ static void pack_vm(struct api *api, struct pack *p, const struct store_vm *vm, 
 	pack_kv_str(p, "node", node_name(api, vm->owner, &room));
 	if (is_detailed)
 		attachments_pack(api, vm, p);
-	pack_reason(p, vm, live.waits);
+	pack_reason(p, vm, &live);
 	pack_kv_bool(p, "settled", live.is_settled);
 	pack_kv_bool(p, "deleting", vm->deleting);
 	if (store_is_isolated(api->store, vm->spec.name))

@@ -160,6 +160,8 @@ static int vm_restart(struct api *api, const struct msgpack_object *params, stru
 	if (rc == 0)
 		rc = check_cpu(api, body.name, e);
 	if (rc == 0)
+		rc = shutdown_check_fenced(api, params, body.name, e);
+	if (rc == 0)
 		change_add(c, &command_vm_restart_type, &body);
 	return rc < 0 ? rc : shutdown_plan_timeout(api, params, c, e);
 }

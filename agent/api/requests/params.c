@@ -24,6 +24,7 @@ const struct param params_stop[] = {
 const struct param params_restart[] = {
 	{NAME},
 	{"hard", PARAM_BOOLEAN, .help = "kill the guest instead of shutting it down"},
+	{"if_fenced", PARAM_BOOLEAN, .help = "refuse unless its reason_code is fenced; 0.11.0 ignores this"},
 	{SHUTDOWN_TIMEOUT},
 	{0},
 };

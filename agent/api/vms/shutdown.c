@@ -24,6 +24,35 @@ int shutdown_plan_timeout(struct api *api, const struct msgpack_object *params, 
 	return apply_check_level(api, f->level, "vm", body.vm, f->name, "", e);
 }
 
+struct fencing {
+	const char *vm;
+	bool is_stranded;
+};
+
+/* This loop's copy of the leases may be older than a thaw. */
+static void look_at_lease_cb(void *core, void *arg)
+{
+	struct fencing *f = arg;
+
+	f->is_stranded = node_vm_is_stranded(((struct api *)core)->node, f->vm);
+}
+
+int shutdown_check_fenced(struct api *api, const struct msgpack_object *params, const char *vm, struct err *e)
+{
+	const struct msgpack_object *given = unpack_key(params, "if_fenced");
+	struct fencing f = {.vm = vm};
+	bool is_required = false;
+
+	if (given && !unpack_is_nil(given) && !unpack_bool(given, &is_required))
+		return err_set(e, PROTO_E_INVALID, "VM '%s': if_fenced must be true or false", vm);
+	if (!is_required || !node_find_vm(api->node, vm)) /* the store reports that */
+		return 0;
+	api_call_core(api, look_at_lease_cb, &f);
+	if (f.is_stranded)
+		return 0;
+	return err_set(e, PROTO_E_CONFLICT, "VM '%s' is not fenced, or can fail over; it was not restarted", vm);
+}
+
 void shutdown_pack(struct api *api, const struct store_vm *vm, struct pack *p)
 {
 	if (vm->owner && (!vm->spec.run || vm->end_gen >= vm->gen))

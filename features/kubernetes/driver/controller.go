@@ -152,6 +152,7 @@ func (c *controller) runPass() error {
 		p.finish(n.meta(), "NodeTaintFailed", p.syncTaint(n))
 		p.finish(n.meta(), "NodeLabelFailed", p.syncLabels(n))
 	}
+	p.releaseFenced()
 	p.syncAttachments()
 	p.syncDrains()
 	for _, claim := range p.claims {

@@ -25,18 +25,14 @@ type vmSet struct {
 	Status struct{ Members []member }
 }
 
-func (p *pass) nodeOf(m member) *node {
-	return find(p.nodes, func(n *node) bool { v := p.vmOf(n); return v != nil && v.Name == m.Name })
-}
-
 func (p *pass) syncDrains() {
 	for _, set := range p.sets {
 		// Any other set may be waiting for another Kubernetes cluster.
 		isOurs := p.workers["vm-set"] == set.Name ||
-			slices.ContainsFunc(set.Status.Members, func(m member) bool { return p.nodeOf(m) != nil })
+			slices.ContainsFunc(set.Status.Members, func(m member) bool { return p.nodeOf(m.Name) != nil })
 		for _, m := range filter(set.Status.Members, func(m member) bool { return isOurs && m.AwaitsDrain }) {
 			about, err := p.system, error(nil)
-			if n := p.nodeOf(m); n != nil {
+			if n := p.nodeOf(m.Name); n != nil {
 				about, err = n.meta(), p.drain(n)
 			}
 			if err == nil {

@@ -11,6 +11,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"kedge/rest"
 )
 
 // A Node without this annotation was never seen in the project. It may be a physical machine, and is never deleted.
@@ -47,6 +49,10 @@ func (p *pass) vmOf(n *node) (found *vm) {
 	return found
 }
 
+func (p *pass) nodeOf(vmName string) *node {
+	return find(p.nodes, func(n *node) bool { v := p.vmOf(n); return v != nil && v.Name == vmName })
+}
+
 func (p *pass) syncNode(n *node) error {
 	known := n.Annotations[annotationVM]
 	if v := p.vmOf(n); v != nil && v.Status.UUID != known {
@@ -70,6 +76,43 @@ func (p *pass) isGone(n *node, uuid string) bool {
 		}
 	}
 	return !n.isReady() && len(p.vms) > 0
+}
+
+// blocksClaims reports whether Kubernetes has given up on v, which has claims. Without a Node, a detachment shows that.
+func (p *pass) blocksClaims(v *vm, n *node) bool {
+	for _, each := range p.volumes {
+		if each.Status.VM == v.Name && each.Status.Attachment.Owner == p.owner() &&
+			(n != nil && !n.isReady() || n == nil && each.Status.Detaching) {
+			return true
+		}
+	}
+	return false
+}
+
+// releaseFenced forces off the frozen guests whose pods could run elsewhere. Kedge itself would keep them, and their
+// claims, until their node returns. It refuses the request once the guest has thawed.
+func (p *pass) releaseFenced() {
+	if !slices.ContainsFunc(p.nodes, func(n *node) bool { return n.isReady() && p.vmOf(n) != nil }) {
+		return
+	}
+	for _, v := range p.vms {
+		if v.Status.ReasonCode != "fenced" {
+			continue
+		}
+		about, n := p.system, p.nodeOf(v.Name)
+		if !p.blocksClaims(v, n) {
+			continue
+		} else if n != nil {
+			about = n.meta()
+		}
+		err := p.post(rest.Path("vms", v.Name)+"/restart", object{"hard": true, "if_fenced": true})
+		if err == nil {
+			p.record(about, corev1.EventTypeWarning, "ForcedOff",
+				"the VM "+v.Name+" is fenced, and is forced off to free its claims")
+			err = errPending
+		}
+		p.finish(about, "ForceOffFailed", err)
+	}
 }
 
 // whyOff returns "" unless no Kedge node may run the guest. One that hangs, shuts down or fails over may still run.

@@ -99,7 +99,7 @@ func (p *pass) isOwn(b *balancer) bool {
 	return b.Name == p.balancerName(b.Spec.Labels[labelObject], b.Spec.Address)
 }
 
-// isTaken reports that another host has the address. Kedge has no code for that, but no other error names the address.
+// isTaken reports that the address is another host's, or reserved. There is no code, but only those errors name it.
 func (b *balancer) isTaken() bool { return strings.Contains(b.Status.Error, b.Spec.Address) }
 
 // balancersOf returns those that could give the Service its address, the best one first. Those whose address is taken

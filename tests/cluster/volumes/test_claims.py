@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Claims take no failover from their VM, and a VM that cannot fail over does not keep them (L31, L32)."""
+"""Claims take no failover from their VM, and a VM that cannot fail over releases them on request (L31, L32)."""
 from typing import Any
 
 import harness
 import stand_ins
 import test_hotplug
+import web
 from stand_ins import disk, text_of
 from test_attachments import row_of, volume, worker
 
@@ -17,10 +18,12 @@ class Release(harness.ClusterCase):
 
     slow = True
     deadline_s = 90
+    api: Any
 
     @classmethod
     def setUpClass(cls) -> None:
         cls.cluster = stand_ins.Cluster(cls.nodes, name=cls.__name__)
+        cls.api = web.client(cls.cluster)
 
     def show(self, name: str) -> Any:
         return self.c.kedge(1, "vm", "show", name)["vm"]
@@ -52,7 +55,12 @@ class Release(harness.ClusterCase):
 
         self.until(lambda: last_word().startswith("can " if is_possible else "cannot "), "its failover is settled")
 
-    def test_a_fenced_vm_without_a_place_releases_them(self) -> None:
+    def release(self, name: str) -> str:
+        """The driver's request. Returns the code of its refusal, or ""."""
+        response = self.api.request("POST", f"/v1/vms/{name}/restart", {"hard": True, "if_fenced": True})
+        return "" if response.status == 200 else str(response.error["symbol"])
+
+    def test_a_fenced_vm_without_a_place_releases_them_only_on_request(self) -> None:
         c, apart = self.c, {"anti-affinity": {"group": "workers"}}
         self.start("w2", "n1", placement=apart)
         self.start("w1", "n3", "n1", placement=apart)
@@ -66,11 +74,28 @@ class Release(harness.ClusterCase):
         self.attach("by-hand", "till", "n3", owner="manual")
         self.await_failover("till", False)
         self.assertNotIn("reason_code", self.show("w1"))
+        self.assertEqual((self.release("w1"), self.release("nothing")), ("conflict", "not-found"))
+
+        guest, generation = c.qemu("w1", 3).pid, self.show("w1")["generation"]
+        c.stop(3)
+        self.until(lambda: self.show("w1").get("reason_code") == "fenced", "it is fenced")
+        c.holds_for(lambda: self.show("w1").get("reason_code") == "fenced" and c.qemu("w1", 3).stopped, 15,
+                    "it stays frozen")
+        self.assertEqual(self.release("till"), "conflict", "it needs no lease, and may be running")
+        c.cont(3)
+        self.reach("w1", "n3", data=True)
+        self.assertEqual(self.release("w1"), "conflict")
+        c.holds_for(lambda: self.show("w1")["generation"] == generation, 1, "the late request does nothing")
+        self.assertEqual((c.qemu("w1", 3).pid, c.qemu("w1", 3).stopped), (guest, False), "P5")
+
+        c.forget_outages()
+        self.until(lambda: not row_of(c, "data")["problem"], "the claim is in sync")
         c.kill_node(3)
+        self.until(lambda: not self.release("w1"), "the request is accepted")
         self.until(lambda: self.show("w1").get("reason_code") == "unplaced", "it is released")
         self.assertIn("anti-affinity", self.show("w1")["reason"])
-        for name in "plain", "till":  # their attachments are not claims
-            self.assertEqual((self.show(name)["node"], self.show(name).get("reason_code")), ("n3", None))
+        for name, code in ("plain", "fenced"), ("till", None):
+            self.assertEqual((self.show(name)["node"], self.show(name).get("reason_code")), ("n3", code))
         c.command(1, "volume", "detach", "data", "--wait")
         c.command(1, "volume", "attach", "data", "w2", "--owner", OWNER, "--wait")
         self.reach("w2", "n1", data=True)

@@ -39,7 +39,7 @@ class Labels(test_kube_faults.ThreeNodes):
 class Unplaced(test_kube_faults.ThreeNodes):
     slow = True
 
-    def test_claims_leave_a_worker_that_cannot_fail_over(self):
+    def attach_to_w3(self):
         self.kube.create("storageclasses", "triple", provisioner=kube_api.DRIVER, parameters={"replicas": "3"})
         apart = {"placement": {"anti-affinity": {"group": "workers"}}}
         self.run_worker("w2", ["n1"], **apart)
@@ -47,19 +47,51 @@ class Unplaced(test_kube_faults.ThreeNodes):
         self.add_claim(storageClassName="triple")
         pv, volume = self.bound()
         self.attach("a", pv, "w3")
+        self.until(lambda: not any(v["status"]["problem"] for v in self.kedge("volumes").values()), "all is in sync")
+        return pv, volume
+
+    def code(self):
+        return self.kedge("vms")["w3"]["status"].get("reason_code")
+
+    def check_left_alone(self, why):
+        self.until(lambda: self.code() == "fenced", "the worker is fenced")
+        self.controller.run()
+        self.assertNotIn("forced off", self.controller.log, why)
+        self.assertEqual(self.code(), "fenced", why)
+
+    def set_ready(self, name):
+        self.kube.patch("nodes", name, status={"conditions": [{"type": "Ready", "status": "True"}]})
+
+    def test_claims_leave_a_worker_that_cannot_fail_over(self):
+        pv, volume = self.attach_to_w3()
         self.lose_node("w3")
         self.controller.settle()
         self.assertNotIn("spec", self.kube.get("nodes", "w3"), "the guest may only hang")
-        self.until(lambda: not any(v["status"]["problem"] for v in self.kedge("volumes").values()), "all is in sync")
+        self.set_ready("w3")
         self.c.kill_node(3)
+        self.check_left_alone("Kubernetes still waits for it")
+        for name in "w1", "w2", "w3":
+            self.lose_node(name)
+        self.check_left_alone("no other worker could run its pods")
+        self.set_ready("w2")
         self.controller.reports("out of service, because its VM w3 is off, and Kedge cannot start it: ")
         taint, = self.kube.get("nodes", "w3")["spec"]["taints"]
         self.assertEqual(taint["key"], "node.kubernetes.io/out-of-service")
         self.kube.delete(ATTACHMENTS, "a")
         self.attach("b", pv, "w2")
         self.c.start(3)
-        self.controller.reports("back in service")
+        self.controller.until(lambda: not self.kube.get("nodes", "w3")["spec"], "it is back in service")
         self.assertEqual((self.vm_of(volume), self.kube.get("nodes", "w3")["spec"]), ("w2", {}))
+
+    def test_claims_leave_a_fenced_worker_whose_node_was_deleted(self):
+        pv, volume = self.attach_to_w3()
+        self.c.kill_node(3)
+        self.kube.delete("nodes", "w3")
+        self.check_left_alone("its volume is still wanted there")
+        self.kube.delete(ATTACHMENTS, "a")
+        self.attach("b", pv, "w2")
+        self.assertEqual((self.vm_of(volume), self.code()), ("w2", "unplaced"))
+        self.c.start(3)
 
 
 class Drains(test_kube_faults.ThreeNodes):

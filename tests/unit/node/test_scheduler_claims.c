@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Where a VM with claims is placed, and when it releases them (L31, L32). */
-#include "agent/scheduler/scheduler.h"
+#include "agent/scheduler/stranded.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -79,11 +79,15 @@ static void it_is_released_only_without_a_place(void **state KEDGE_UNUSED)
 {
 	fail_owner();
 	vm.may_release = true;
+	assert_false(scheduler_is_stranded(&view, &vm));
 	assert_int_equal(planned(), 2);
 	nodes[1].can_run = nodes[2].can_run = false;
 	assert_int_equal(planned(), 0);
 	vm.may_release = false;
+	assert_true(scheduler_is_stranded(&view, &vm));
 	assert_int_equal(planned(), -1);
+	vm.out = SCHEDULER_IN;
+	assert_false(scheduler_is_stranded(&view, &vm));
 }
 
 static void only_a_drain_copies_claims_unasked(void **state KEDGE_UNUSED)
