@@ -25,7 +25,8 @@ func (ch *change) destroy(c *client, private []byte) error {
 	}
 	if err != nil {
 		return fmt.Errorf("it is left unchanged, because its replacement could not be created: %v\n\nIf other resources "+
-			"of this plan remove the obstacle, apply them first, with -target", err)
+			"of this plan remove the obstacle, apply them first, with -target. If the obstacle is the object "+
+			"itself, such as its share of a quota, remove it first, with destroy -target", err)
 	}
 	return ch.kind.hooks.delete(c, ch, current)
 }

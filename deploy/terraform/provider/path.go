@@ -44,9 +44,13 @@ func (f *field) attributeAt(path string, config object) *tftypes.AttributePath {
 
 // refusedAttribute returns the part of the configuration that the cluster names in err, or nil.
 func (ch *change) refusedAttribute(err error) *tftypes.AttributePath {
+	return ch.kind.spec.attributeAt(refusedField(err), ch.config)
+}
+
+func refusedField(err error) string {
 	var failure *rest.Error
 	if !errors.As(err, &failure) {
-		return nil
+		return ""
 	}
-	return ch.kind.spec.attributeAt(failure.Field, ch.config)
+	return failure.Field
 }

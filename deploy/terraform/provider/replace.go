@@ -65,6 +65,11 @@ func (ch *change) checkSuccessor(c *client, config object, current *resource) er
 	if ch.prior["delete_disks"] == true && next.planned["delete_disks"] != true {
 		return errors.New("delete_disks is still in effect; apply delete_disks = false before the replacement")
 	}
+	if next.name() != ch.name() {
+		if err := c.checkFree(ch.kind.plural(), next.name()); err != nil {
+			return err
+		}
+	}
 	return ch.kind.hooks.checkSuccessor(c, ch, next, current)
 }
 
@@ -88,39 +93,34 @@ func (ch *change) rehearseAs(c *client, name string) error {
 	return c.rehearse(p)
 }
 
-// tryBeside tries a successor beside the object. That can fail merely because the object still has its address or its
-// share of a quota. Such a refusal proves nothing, and is recognized by control, a copy of the object, being refused too.
-func tryBeside(successor, control func() error) error {
-	err := successor()
-	if err == nil || lacksObject(err) || rest.IsTransient(err) {
-		return err
-	}
-	if err = control(); rest.IsTransient(err) {
-		return err
-	} else if err != nil {
-		return nil
-	}
-	return successor() // again, because another deletion may have made space for the control
+// updateOf returns the definition that ch plans as an update of current.
+func (ch *change) updateOf(current *resource) *applyParams {
+	update := change{kind: ch.kind, config: ch.config, planned: maps.Clone(ch.planned)}
+	update.planned["name"] = current.Name
+	return update.params(current)
 }
 
+// twinName returns a free name under which next can be tried while the object still exists.
+func (ch *change) twinName(next *change) string {
+	if next.name() == ch.name() {
+		return trialName()
+	}
+	return next.name()
+}
+
+// checkTwin tries the successor next to the object. If the two conflict, as in an address, an update can prove the
+// definition instead. That does not hold for data, because an update creates no volumes.
 func (ch *change) checkTwin(c *client, next *change, current *resource) error {
-	name := next.name()
-	if name == ch.name() {
-		name = trialName()
-	} else if err := c.checkFree(ch.kind.plural(), name); err != nil {
+	err := next.rehearseAs(c, ch.twinName(next))
+	switch {
+	case err == nil || rest.IsTransient(err) || ch.kind.holdsData() || next.omitsStoredSecret(current):
+		return err
+	case lacksObject(err):
+		return nil // Terraform deletes an object before it creates the successor of one that it refers to
+	case next.name() != ch.name() && refusedField(err) == "name", c.rehearse(next.updateOf(current)) != nil:
 		return err
 	}
-	err := tryBeside(func() error { return next.rehearseAs(c, name) }, func() error {
-		if next.omitsStoredSecret(current) || isLarger(next.planned, ch.prior) {
-			return nil // the object is no measure of such a successor
-		}
-		same := change{kind: ch.kind, config: ch.prior, planned: ch.prior}
-		return same.rehearseAs(c, trialName())
-	})
-	if lacksObject(err) && !ch.kind.holdsData() {
-		return nil // the same apply usually creates what is missing
-	}
-	return err
+	return nil
 }
 
 func (ch *change) omitsStoredSecret(current *resource) bool {
@@ -130,13 +130,6 @@ func (ch *change) omitsStoredSecret(current *resource) bool {
 		}
 	}
 	return false
-}
-
-// isLarger reports whether a volume or a disk needs more space than another.
-func isLarger(volume, other object) bool {
-	size, _ := parseSize(as[string](volume["size"]), 0)
-	otherSize, _ := parseSize(as[string](other["size"]), 0)
-	return size > otherSize || as[float64](volume["replicas"]) > as[float64](other["replicas"])
 }
 
 func (c *client) checkFree(plural, name string) error {

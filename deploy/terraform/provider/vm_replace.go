@@ -16,14 +16,7 @@ import (
 const levelSetAside = 22
 
 func (vmHooks) checkSuccessor(c *client, ch, next *change, current *resource) error {
-	if next.name() != ch.name() {
-		if err := c.checkFree("vms", next.name()); err != nil {
-			return err
-		}
-	}
-	update := change{kind: ch.kind, config: next.config, planned: maps.Clone(next.planned)}
-	update.planned["name"] = ch.name()
-	p := update.params(current)
+	p := next.updateOf(current)
 	document := p.Documents[0]
 	document["run"] = next.planned["run"] != false
 	if next.name() == ch.name() && ch.prior["delete_disks"] != true {
@@ -33,19 +26,46 @@ func (vmHooks) checkSuccessor(c *client, ch, next *change, current *resource) er
 			return err
 		}
 	}
-	if err := ch.checkNewDisks(c, next, current); err != nil {
+	if err := ch.checkNewDisks(c, next); err != nil {
 		return err
 	}
 	if c.rehearse(p) == nil {
 		return nil
 	}
 	// An update cannot make every change to the disks and the firmware that a creation can.
+	if err := next.stoppedTwin().rehearseAs(c, ch.twinName(next)); err != nil {
+		return err
+	}
 	for _, key := range []string{"disks", "firmware", "secure-boot", "tpm"} {
 		if document[key] = current.Spec[key]; document[key] == nil {
 			delete(document, key)
 		}
 	}
 	return c.rehearse(p)
+}
+
+// stoppedTwin returns the creation ch without what only one VM can have.
+func (ch *change) stoppedTwin() *change {
+	twin := &change{kind: ch.kind, config: maps.Clone(ch.config)}
+	twin.config["run"], twin.config["passthrough"] = false, nil
+	if nics := slices.Clone(as[[]any](ch.config["networks"])); nics != nil {
+		for i, item := range nics {
+			nic := maps.Clone(as[object](item))
+			for _, name := range []string{"mac", "address", "prefix", "gateway", "dns", "search", "aliases",
+				"extra_addresses"} {
+				nic[name] = nil
+			}
+			nics[i] = nic
+		}
+		twin.config["networks"] = nics
+	}
+	if disks := as[[]any](ch.config["disks"]); disks != nil {
+		twin.config["disks"] = slices.DeleteFunc(slices.Clone(disks), func(disk any) bool {
+			return as[object](disk)["volume"] != nil
+		})
+	}
+	twin.plan()
+	return twin
 }
 
 func (ch *change) checkSetAside(c *client) error {
@@ -59,8 +79,8 @@ func (ch *change) checkSetAside(c *client) error {
 	return errors.New("the old disks would be in its way; upgrade the cluster, or set reuse_disks or delete_disks")
 }
 
-func (ch *change) checkNewDisks(c *client, next *change, current *resource) error {
-	var together []object
+func (ch *change) checkNewDisks(c *client, next *change) error {
+	var volumes []object
 	project := next.planned["project"]
 	if project == unknown {
 		project = c.project
@@ -70,29 +90,14 @@ func (ch *change) checkNewDisks(c *client, next *change, current *resource) erro
 		isNew, err := ch.checkVolumeName(c, next, disk)
 		if err != nil {
 			return err
-		} else if !isNew {
-			continue
-		}
-		volume := ch.trialVolume(disk, itemAt(next.config["disks"], i), project)
-		old := diskIn(ch.prior, volumeOf(ch.prior, disk))
-		if ch.prior["delete_disks"] != true || old == nil || old["volume"] != nil || isLarger(disk, old) {
-			together = append(together, volume)
-			continue
-		}
-		// The old disk makes space for this one.
-		if err = tryBeside(func() error { return c.rehearseVolumes(volume) },
-			func() error { return c.rehearseVolumes(ch.trialVolume(old, old, current.Project)) }); err != nil {
-			return err
+		} else if isNew {
+			volumes = append(volumes, ch.trialVolume(disk, itemAt(next.config["disks"], i), project))
 		}
 	}
-	if len(together) == 0 {
+	if len(volumes) == 0 {
 		return nil
 	}
-	return c.rehearseVolumes(together...)
-}
-
-func (c *client) rehearseVolumes(documents ...object) error {
-	return c.rehearse(&applyParams{Documents: documents})
+	return c.rehearse(&applyParams{Documents: volumes})
 }
 
 // checkVolumeName reports whether disk gets a new volume, and returns an error if it cannot have the one that it names.

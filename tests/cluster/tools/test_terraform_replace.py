@@ -72,7 +72,10 @@ class Replacement(Case):
         self.c.wait_for(lambda: not self.get("vm", "host"), 30, "the VM is deleted")
         token = self.c.command(1, "user", "token", "stranger", "--role", "operator", "--project", "apart").stdout
         self.assertEqual(status(web.client(self.c, 1, bearer=token.strip()), "host.root"), 404)
-        self.assertEqual(status(self.api, "host.root"), 200)
+        self.assertIn("is renamed to host.root-old1",
+                      self.c.command(1, "volume", "set-aside", "host.root", "--dry-run").stdout)
+        self.assertEqual(self.c.command(1, "volume", "set-aside", "host.root").stdout,
+                         "volume host.root: renamed to host.root-old1\n")
         self.c.command(1, "vm", "undelete", "host")
         self.assertEqual(self.get("volume", "host.root-old1")["status"]["vm"], "host")
 
@@ -88,6 +91,8 @@ class Replacement(Case):
                                ({"disks": [disk(size="900TiB")]}, "disk 'root'"),
                                ({"disks": [disk(), disk("stray")]}, "'app.stray' already exists"),
                                ({"disks": [{"name": "a", "volume": "app.root"}]}, "'app.root' would not exist"),
+                               ({"firmware": "uefi", "devices": "legacy"}, "requires firmware: bios"),
+                               ({"disks": [disk(), disk()]}, "duplicate disk name"),
                                ({"cloud_init": {"user_data": "(kept)"}}, "no value to keep"),
                                ({"delete_disks": False}, "delete_disks is still in effect")):
             with self.subTest(reason):
@@ -102,7 +107,7 @@ class Replacement(Case):
         self.assertEqual(list(self.volumes("app.")), ["app.stray"])
 
     def test_what_the_old_object_holds_is_no_obstacle(self):
-        self.put({"kind": "project", "name": "full", "quota": {"memory": "64MiB", "disk": "4MiB"}},
+        self.put({"kind": "project", "name": "full", "quota": {"memory": "64MiB", "disk": "8MiB"}},
                  {"kind": "network", "name": "plant", "bridge": "absent0"})
         self.tf.add("vm", "tight", memory="64MiB", run=False, project="full", delete_disks=True,
                     disks=[disk(size="2MiB", replicas=1)])
@@ -110,14 +115,30 @@ class Replacement(Case):
         self.tf.add("vm", "fixed", memory="64MiB", run=False,
                     networks=[{"network": "plant", "address": "192.0.2.9", "mac": "52:54:00:00:00:09"}])
         self.tf.add("secret", "tight", value="a")
+        self.tf.add("network", "tight", managed=True, subnet="10.99.0.0/24")
         self.tf.apply()
+        self.tf.resources["kedge_vm.fixed"]["firmware"] = "uefi"
         output = self.tf.apply("-parallelism=1", *("-replace=" + address for address in self.tf.resources))
-        self.assertIn("4 added, 0 changed, 4 destroyed", output)
+        self.assertIn("5 added, 0 changed, 5 destroyed", output)
         self.assertIn('on_destroy = "erases the volumes tight.root" ->', output)
         self.assertIn('on_destroy = "erases its data" ->', output)
         output = self.tf.destroy()
         self.assertIn("deletes VM 'tight' and the volumes tight.root", output)
         self.assertIn("deletes volume 'tight' with its data", output)
+
+    def test_a_refusal_of_both_objects_proves_nothing(self):
+        project = {"kind": "project", "name": "over"}
+        self.put(project)
+        self.tf.add("vm", "over", **STOPPED, project="over", delete_disks=True, disks=[disk()])
+        self.tf.add("volume", "spare", project="over", size="2MiB")
+        network = self.tf.add("network", "over", managed=True, subnet="10.98.0.0/24")
+        self.tf.apply()
+        self.put({**project, "quota": {"disk": "1MiB"}},
+                 {"kind": "network", "name": "near", "managed": True, "subnet": "10.97.0.0/24"})
+        self.assertIn("destroy -target", self.assert_refused("vm", "over", "quota", "-replace=kedge_vm.over"))
+        self.assert_refused("volume", "spare", "quota", "-replace=kedge_volume.spare")
+        network["subnet"] = "10.97.0.0/24"
+        self.assert_refused("network", "over", "overlaps", "-replace=kedge_network.over")
 
     def test_other_kinds_stay_if_their_successor_is_refused(self):
         volume = self.tf.add("volume", "store", size="1MiB")
