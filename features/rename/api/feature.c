@@ -207,6 +207,7 @@ static int set_volume_aside(struct api *api, const struct msgpack_object *params
 {
 	struct command_volume_rename rename = {0};
 	char name[NAME_BYTES_MAX] = "";
+	struct pack p = {.out = &c->result};
 	struct store_volume v;
 	unsigned number = 0;
 
@@ -222,6 +223,10 @@ static int set_volume_aside(struct api *api, const struct msgpack_object *params
 	rename.version = v.version;
 	change_add(c, &command_volume_rename_type, &rename);
 	change_require_level(c, FEATURE_UNDELETE);
+	effect_add(c->effects, EFFECT_MOVE, "volume", name, "is renamed to %s", rename.to);
+	pack_map(&p);
+	pack_kv_str(&p, "to", rename.to);
+	pack_end(&p);
 	return 0;
 }
 

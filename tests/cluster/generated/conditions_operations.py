@@ -32,7 +32,6 @@ EXEMPT = {
                                                                                  site.end_test site.sync""",
     "It only changes a credential": """user.password user.set_totp user.reset_totp user.unlock login.revoke
                                        directory-user.reset directory-user.unlock encryption.recovery_key""",
-    "It only renames a volume that no VM has": "volume.set_aside",
     "It only hides an alert": "alert.silence alert.unsilence",
     "It only changes the record of a past incident": "incident.annotate",
     "It is a step of an upload in another format": "image.convert",
@@ -195,6 +194,16 @@ def undelete(v):
     v.do("vm undelete {vm} --wait")
     v.expect_vm(uuid=v.uuid, project=v.project, state="running" if v.runs else "stopped")
     v.expect_content("{vm}.root")
+
+
+@row("volume.set_aside", runs=True, backed_up=True)
+def set_disk_aside(v):
+    if v.show():
+        v.do("vm rm {vm} --wait")
+    vm, v.vm = v.vm, v.new  # the cell would take the new name for an erasure
+    v.do(f"volume set-aside {vm}.root")
+    assert not v.volume(vm + ".root")
+    v.expect_content(vm + ".root-old1")
 
 
 # --- disks ---

@@ -128,7 +128,7 @@ class Sample(Case):
 
     def test_cells(self):
         self.check({"erasing": ["undelete"], "isolated": ["delete"], "standby": ["start"],
-                    "node-down": ["create", "snapshot", "clone", "erase-and-create"]})
+                    "node-down": ["create", "snapshot", "clone", "erase-and-create", "set-disk-aside"]})
 
 
 def column(condition):
