@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define INLINE_TEXT_LEVEL 22 /* documents can contain their cloud-init data */
+
 static const struct msgpack_object *open_parsed(struct unpack *u, const struct buf *parsed)
 {
 	*u = (struct unpack){0};
@@ -69,6 +71,16 @@ static bool replaces_disk(const struct msgpack_object *doc, const struct msgpack
 	return false;
 }
 
+/* An older site would take the text for a path, and quote it in an error that viewers can read. */
+static uint32_t level_of_inline_texts(const struct msgpack_object *doc)
+{
+	struct buf text = {0};
+	bool found = inline_text_read(doc, "user-data", &text) || inline_text_read(doc, "meta-data", &text);
+
+	buf_free(&text);
+	return found ? INLINE_TEXT_LEVEL : 0;
+}
+
 uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier)
 {
 	struct unpack now, before;
@@ -76,7 +88,7 @@ uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier)
 	uint32_t level = unpack_key(root, "level") ? FEATURE_CONVERGENCE : 0;
 
 	for (size_t i = 0; (doc = unpack_at(unpack_key(root, "documents"), i)); i++) {
-		level = higher(level, level_of_fields(kind_of(doc), doc));
+		level = higher(level, higher(level_of_fields(kind_of(doc), doc), level_of_inline_texts(doc)));
 		if (unpack_key(unpack_at(mounted_files(doc), 0), "source") ||
 		    replaces_disk(doc, unpack_key(old, "documents")))
 			level = higher(level, FEATURE_CONVERGENCE);

@@ -211,6 +211,18 @@ class EarlierRelease(Case):
         self.assertEqual([described(new), described(old)], ["3", "3"])
 
 
+class PreviousRelease(Case):
+    slow = True
+    step_needs = ("release-5ffec67",)
+
+    def test_its_sites_get_no_inline_user_data(self):
+        old = self.enterContext(first_release.Cluster(1, "old", first_release.LEVEL_21))
+        test_rollouts.enrol(self.c, "b", old)
+        self.apply(rollout(vm(**{"cloud-init": {"user-data": "#cloud-config\npassword: marker\n"}})))
+        self.wait_reason("site b: upgrade it")
+        self.assertNotIn("marker", self.c.command(1, "fleet", "status", "b").stdout)
+
+
 class Witness(Case):
     def spawn(self, *argv):
         with open(self.c.root + "/programs.log", "a", encoding="utf-8") as log:
