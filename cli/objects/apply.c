@@ -182,14 +182,12 @@ static int report(const struct args *args, const struct msgpack_object *result, 
 	for (size_t i = 0; args->restarts && (effect = unpack_at(unpack_key(result, "effects"), i)); i++)
 		if (strcmp(text_of(effect, "effect", text, sizeof text), "restart") == 0)
 			buf_printf(args->restarts, "\n%s\n", text_of(effect, "name", text, sizeof text));
-	if (!args->json)
+	if (args->json)
+		print_json_with_health(args, result);
+	else
 		print_plan(result, args->dry_run);
 	rc = waits ? wait_for_all(args, unpack_key(result, "changes"), e) : 0;
-	if (args->json && rc != 0 && rc != PROTO_E_CONFLICT)
-		print_json(result, 0);
-	else if (args->json)
-		print_json_with_health(args, result);
-	else if (rc == 0 && !args->restarts)
+	if (rc == 0 && !args->json && !args->restarts)
 		warn_of_health(args, result, waits);
 	return rc;
 }

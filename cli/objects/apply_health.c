@@ -13,7 +13,8 @@ static bool is_action(const struct msgpack_object *change, const char *action)
 	return strcmp(text_of(change, "action", text, sizeof text), action) == 0;
 }
 
-/* Only existing VMs cause warnings. After a dry run, a changed object would have the health of its old definition. */
+/* Only existing VMs cause warnings. A changed object would have the health of its old definition after a dry run, and a
+ * passing one in JSON that precedes a wait. */
 static bool is_wanted(const struct args *args, const struct msgpack_object *change)
 {
 	char kind[NAME_BYTES_MAX];
@@ -21,7 +22,7 @@ static bool is_wanted(const struct args *args, const struct msgpack_object *chan
 	if (!args->json &&
 	    (is_action(change, "create") || strcmp(text_of(change, "kind", kind, sizeof kind), "vm") != 0))
 		return false;
-	return !args->dry_run || is_action(change, "none");
+	return is_action(change, "none") || !(args->dry_run || (args->json && args->wait));
 }
 
 /* Pack the health of the next changes from *@at. An object that the caller may not read has no revision. */

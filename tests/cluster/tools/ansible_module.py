@@ -121,6 +121,9 @@ class Ansible(Case):
             answer = self.resource(definition)
             self.assertTrue(answer[outcome])
             self.assertNotIn("marker", json.dumps(answer))
+        for answer in self.resource(secret, state="typo"), self.resource([secret, "no document"]):
+            self.assertTrue(answer["failed"])
+            self.assertNotIn("marker", json.dumps(answer))
 
     def test_a_vm_runs_when_it_is_there(self):
         path = self.folder + "/vm.yaml"

@@ -2,8 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """What automation needs of apply: documents with only some fields, inline user-data, and the health of the result."""
 import contextlib
+import itertools
 import json
 import pathlib
+import signal
 import sqlite3
 import subprocess
 from typing import Any
@@ -115,6 +117,20 @@ class Documents(harness.ClusterCase):
         self.assertEqual(json.loads(self.c.refusal(1, "wait", "vm", "h", "--json").stdout)["needs"], "restart")
         self.c.command(1, "vm", "restart", "h", "--wait")
         self.assertEqual(self.apply(larger).stderr, "")
+
+    def test_json_precedes_the_wait(self) -> None:
+        """A script that is killed during the wait still has the result."""
+        path = self.c.root + "/waiting.yaml"
+        with open(path, "w", encoding="utf-8") as f:
+            f.write(stand_ins.text_of({"kind": "fleet-site", "name": "absent"}, {
+                "kind": "fleet-rollout", "name": "waiting", "documents": "{kind: project, name: p}"}))
+        argv = [harness.BUILD + "/kedge", "--dir", self.c.node(1).dir, "apply", "-f", path, "--json", "--wait"]
+        with subprocess.Popen([*argv, "--timeout", "60s"], stdout=subprocess.PIPE, text=True) as process:
+            assert process.stdout
+            text = "".join(itertools.takewhile(lambda line: line != "}\n", process.stdout))
+            process.kill()
+        self.assertEqual([c["action"] for c in json.loads(text + "}")["changes"]], ["create", "create"])
+        self.assertEqual(process.returncode, -signal.SIGKILL)
 
 
 if __name__ == "__main__":

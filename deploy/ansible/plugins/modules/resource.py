@@ -6,7 +6,7 @@ DOCUMENTATION = r"""
 module: resource
 short_description: Manage the resources of a Kedge cluster
 version_added: 0.1.0
-author: Kedge developers (!UNKNOWN) <kedge@example.org>
+author: Kedge developers (!UNKNOWN)
 description:
   - Applies resource documents atomically, like C(kedge apply).
   - Supports every kind that C(kedge explain) lists, such as VMs, networks, secrets, projects and backup policies.
@@ -205,8 +205,14 @@ def plain(value: Any) -> Any:
 class UnloggedModule(AnsibleModule):
     """AnsibleModule's constructor writes the parameters to the system log, and a definition can contain secrets."""
 
+    may_show_parameters = False
+
     def log(self, msg: str, log_args: Any = None) -> None:
         pass
+
+    def fail_json(self, msg: str, **kwargs: Any) -> None:
+        """The constructor also fails for an invalid parameter, and would return all of them."""
+        super().fail_json(msg, **kwargs, **({} if self.may_show_parameters else {"invocation": {}}))
 
 
 class Kedge:
@@ -300,12 +306,16 @@ def apply(kedge: Kedge, documents: Documents, dry_run: bool) -> list[Change]:
     # JSON is YAML, and needs no library on the node.
     text = documents if isinstance(documents, str) else "\n---\n".join(
         json.dumps(plain(d), indent=1, ensure_ascii=False) for d in documents)
-    options = ["--dry-run"] if dry_run else ["--wait"] if params["wait"] else []
+    command = ["apply", "-f", params["src"] or "-"]
     if params["state"] in POWER_STATES if params["merge"] is None else params["merge"]:
-        options.append("--merge")
-    answer = kedge.run("apply", "-f", params["src"] or "-", *options, text=text)
-    health = {(o["kind"], o["name"]): o["health"] for o in answer.get("objects", [])}
+        command.append("--merge")
+    answer = kedge.run(*command, *(["--dry-run"] if dry_run else ["--wait"] if params["wait"] else []), text=text)
     changes: list[Change] = answer["changes"]
+    objects = answer.get("objects", [])
+    if kedge.waits and not dry_run and sum((o["health"] or {}).get("state") == "ready" for o in objects) < len(changes):
+        # The answer precedes the wait. A dry run now finds the objects unchanged, and so has their health.
+        objects = json.loads(kedge.attempt(*command, "--dry-run", text=text)[1] or "{}").get("objects", [])
+    health = {(o["kind"], o["name"]): o["health"] for o in objects}
     for change in changes:
         set_health(kedge, change, health.get((change["kind"], change["name"])))
     return changes
@@ -504,6 +514,7 @@ def main() -> None:
     documents = documents_of(module)
     kedge = Kedge(module)
     kedge.hide_secrets()
+    module.may_show_parameters = True
     try:
         changes = carry_out(kedge, documents)
         changed = any(is_changed(c) for c in changes)
