@@ -78,7 +78,7 @@ for set in "${sets[@]}"; do
 	test) want+=("${test_packages[@]}" "${terraform_packages[@]}" "${kubernetes_packages[@]}" "${vcsim_packages[@]}") ;;
 	package) want+=("${package_packages[@]}") ;;
 	machines) want+=("${machines_packages[@]}") ;;
-	release) want+=("${package_packages[@]}" "${machines_packages[@]}" git cmark-gfm esbuild python3 python3-yaml zip) ;;
+	release) want+=("${package_packages[@]}" "${machines_packages[@]}" git cmark-gfm esbuild python3 python3-yaml zip ansible-core) ;;
 	lint) want+=("${lint_packages[@]}") ;;
 	terraform) want+=("${terraform_packages[@]}") ;;
 	kubernetes) want+=("${kubernetes_packages[@]}") ;;

@@ -5,7 +5,7 @@
 usage: tests/collection.py      ends with `N passed, N failed`
 
 For a check that needs packages, ansible-test downloads a script from Ansible's own server. Such checks are
-therefore run directly, with Debian's packages.
+therefore run directly, with Debian's packages, or skipped.
 """
 import configparser
 import glob
@@ -148,6 +148,7 @@ def try_check(check: Callable[[str], list[str]], path: str, right: str, wrong: s
 
 def main() -> int:
     passed = failed = 0
+    print("SKIPPED import, runtime-metadata, changelog: ansible-test would download a script from Ansible's server")
     for check, *mistake in CHECKS:
         try:
             findings = try_check(check, *mistake)

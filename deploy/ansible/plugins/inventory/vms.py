@@ -5,7 +5,7 @@ DOCUMENTATION = r"""
 name: vms
 short_description: The VMs of a Kedge cluster
 version_added: 0.1.0
-author: Kedge developers (!UNKNOWN) <kedge@example.org>
+author: Kedge developers (!UNKNOWN)
 description:
   - Queries a cluster with C(kedge vm ls). The file name must end with C(kedge.yml) or C(kedge.yaml).
   - Each VM is in the group C(vms), and in one for its state, its node and each of its labels, as C(state_running),

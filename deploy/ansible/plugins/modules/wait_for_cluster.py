@@ -8,7 +8,7 @@ DOCUMENTATION = r"""
 module: wait_for_cluster
 short_description: Wait until all nodes of a Kedge cluster are up and all replicas are in sync
 version_added: 0.12.0
-author: Kedge developers (!UNKNOWN) <kedge@example.org>
+author: Kedge developers (!UNKNOWN)
 description:
   - Runs on a node, as root. Use it before and after each node of an upgrade or a reboot.
   - A node that was put to sleep is not waited for.
