@@ -171,5 +171,6 @@
 #define FEATURE_PASSWORD_RULES 22 /* password rules and lockout, and TOTP for directory users */
 #define FEATURE_AUDITORS       22 /* the role auditor, and a required retention of the audit trail */
 #define FEATURE_HUB_IDENTITY   22 /* a hub ends logins at its sites, and a site can delegate identity and secrets */
+#define FEATURE_INLINE_TEXT    22 /* documents can contain their cloud-init data */
 
 #endif

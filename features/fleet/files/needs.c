@@ -9,8 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define INLINE_TEXT_LEVEL 22 /* documents can contain their cloud-init data */
-
 static const struct msgpack_object *open_parsed(struct unpack *u, const struct buf *parsed)
 {
 	*u = (struct unpack){0};
@@ -78,7 +76,7 @@ static uint32_t level_of_inline_texts(const struct msgpack_object *doc)
 	bool found = inline_text_read(doc, "user-data", &text) || inline_text_read(doc, "meta-data", &text);
 
 	buf_free(&text);
-	return found ? INLINE_TEXT_LEVEL : 0;
+	return found ? FEATURE_INLINE_TEXT : 0;
 }
 
 uint32_t fleet_level_needed(const struct buf *parsed, const struct buf *earlier)
