@@ -65,7 +65,7 @@ PUBLIC_HEADERS = {"agent/api/feature.h": "agent", "agent/api/standby/checks.h": 
                   "agent/config.h": "api", "agent/job/attempt.h": "api",
                   "agent/node/pools.h": "host", "agent/node/risk.h": "api",
                   "agent/node/started.h": "agent", "agent/scheduler/disks.h": "node", "agent/scheduler/holds.h": "api",
-                  "store/vms/home.h": "api"}
+                  "store/vms/home.h": "api", "agent/scheduler/stranded.h": "node"}
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 with open(os.path.join(ROOT, "features/CMakeLists.txt")) as listing:
@@ -93,7 +93,7 @@ UTILITY_HEADERS = ["base/%s.h" % name for name in ("backoff", "codec", "confine"
     "store/backups/restore.h", "base/node_import.h",
     "store/volumes/successor.h", "store/vms/condition.h", "agent/node/failures.h",
     "agent/node/evidence.h", "agent/node/risk.h", "agent/api/standby/promise.h", "base/blank_export.h", "net/lan/next_hop.h", "base/codec.h",
-    "base/node_set.h", "agent/api/vms/networks.h", "agent/node/growth.h", "agent/scheduler/reserve.h",
+    "base/node_set.h", "proto/resource/inline_text.h", "agent/api/vms/networks.h", "agent/node/growth.h", "agent/scheduler/reserve.h",
     "store/volumes/declaration.h", "store/vms/failures.h", "store/vms/shutdown.h", "agent/node/profiles.h", "agent/node/shutdown.h"]
 
 # A library that has an owner: only these folders include its headers.
@@ -160,6 +160,7 @@ STORED_REASON = "a stored reason, whose beginning is a shared constant"
 OTHER_PROGRAM = "the text of another program"
 OWN_PREFIX = "only shortens the text by a prefix"
 MESSAGE_SEARCHES = {
+    "cli/objects/merge.c": (["original.text"], "it rewrites the place that an error names, and decides nothing"),
     "agent/api/objects/views.c": (["REASON_PROGRAM"], STORED_REASON),
     "agent/host/guest_container.c": (["REASON_"], STORED_REASON),
     "agent/node/node_rules.c": (["REASON_"], STORED_REASON),

@@ -45,7 +45,8 @@ static const struct result_key vm_status[] = {
 	{"node", "string|null", NULL},
 	{"reason", "string", "what it waits for, or its last event"},
 	{"reason_code?", "string",
-	 "`unplaced`: it should run, but has no node and no guest; `fenced`: it is frozen or off, and cannot fail over"},
+	 "`unplaced`: it should run, but has no node and no guest; `fenced`: it is frozen or off, and cannot fail "
+	 "over"},
 	{"since", "time", NULL},
 	{"settled", "boolean", "it runs and has not crashed recently, so `reason` is past"},
 	{"program_ended", "boolean", "`reason` describes how a container's program ended"},

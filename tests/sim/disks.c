@@ -411,7 +411,7 @@ static void reconnect(struct world *w, unsigned node)
 
 static void fault_event(struct world *w, struct event *e)
 {
-	static void (*const kinds[])(struct world *w, unsigned node) = {
+	static void (*const kinds[])(struct world * w, unsigned node) = {
 		sim_engine_crash, engine_stop, bulk_cut, bulk_cut, link_break, slow_disk, stall, reconnect,
 	};
 
