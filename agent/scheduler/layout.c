@@ -65,10 +65,13 @@ node_set_t layout_domain(const struct layout *l, node_id_t node, bool by_zone)
 /* L31. A node waits for each volume whose primary it is, so it cannot do without such a claim. */
 bool can_lead_disks(const struct scheduler_view *view, const struct scheduler_vm *vm, node_id_t node)
 {
-	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
+	for (size_t i = 0; i < vm->n_disks; i++) {
+		const struct scheduler_disk *d = &vm->disks[i];
+
 		if ((d->filling && !view->is_forecast) ||
 		    ((!d->is_claim || d->primary == node) && scheduler_lead(d, node) == MEMBER_NEVER))
 			return false;
+	}
 	return true;
 }
 

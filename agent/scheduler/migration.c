@@ -22,9 +22,12 @@ static const struct scheduler_replica *find_replica(const struct scheduler_disk 
 
 static bool has_disks(const struct scheduler_vm *vm, node_id_t node, bool needs_claims)
 {
-	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++)
+	for (size_t i = 0; i < vm->n_disks; i++) {
+		const struct scheduler_disk *d = &vm->disks[i];
+
 		if (d->filling || ((needs_claims || !d->is_claim) && scheduler_lead(d, node) != MEMBER_TAKEOVER))
 			return false;
+	}
 	return true;
 }
 
@@ -40,7 +43,8 @@ static const char *replica_refusal(const struct scheduler_view *v, const struct 
 	const struct scheduler_vm *vm = &v->vms[m->vm];
 	const struct scheduler_node *source = find_node(v, vm->owner);
 
-	for (const struct scheduler_disk *d = vm->disks; d < vm->disks + vm->n_disks; d++) {
+	for (size_t i = 0; i < vm->n_disks; i++) {
+		const struct scheduler_disk *d = &vm->disks[i];
 		const struct scheduler_node *primary = d->is_claim ? find_node(v, d->primary) : NULL;
 
 		if (d->is_claim && d->primary != vm->owner && !(primary && primary->is_up))
