@@ -51,7 +51,7 @@ class Release(readme.System):
     def setUpClass(cls):
         super().setUpClass()
         work = pathlib.Path(tempfile.mkdtemp(prefix=machines.PREFIX + "release-", dir="/var/tmp"))
-        cls.addClassCleanup(shutil.rmtree, work)
+        cls.addClassCleanup(shutil.rmtree, work, ignore_errors=True)  # gpg-agent removes its own sockets
         cls.site = work / "site"
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=cls.site))
         threading.Thread(target=server.serve_forever, daemon=True).start()

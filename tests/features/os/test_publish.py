@@ -35,7 +35,7 @@ publish
 class Publish(unittest.TestCase):
     def setUp(self):
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="kt-publish-"))
-        self.addCleanup(shutil.rmtree, self.dir)
+        self.addCleanup(shutil.rmtree, self.dir, ignore_errors=True)  # gpg-agent removes its own sockets
         self.env = {**os.environ, "GNUPGHOME": str(self.dir), "GIT_CONFIG_GLOBAL": "/dev/null"}
 
     def run_in(self, *argv, code=0, **env):
