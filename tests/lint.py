@@ -165,9 +165,11 @@ def findings(tool, paths, all_paths):
         return module_findings(tool.argv, paths)
     # mypy refuses two scripts without a suffix, and each needs the modules that it imports.
     scripts = [path for path in paths if tool.name == "mypy" and not path.endswith(".py")]
-    others = [path for path in paths if path not in scripts]
+    # The directory of Ansible's modules has a resource.py, which would hide Python's from the other files.
+    modules = [path for path in paths if tool.name == "mypy" and path.startswith("deploy/ansible/plugins/modules/")]
+    others = [path for path in paths if path not in scripts + modules]
     groups = [[*others, script] for script in scripts] or [others]
-    return "".join(complaint(run(*tool.argv, *group)) for group in groups if group)
+    return "".join(complaint(run(*tool.argv, *group)) for group in [*groups, modules] if group)
 
 
 def suffix_of(path):
