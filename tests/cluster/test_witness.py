@@ -225,7 +225,9 @@ class Secrecy(Case):
         self.c.apply(1, self.c.vm_yaml(tag, run=False, extra="cloud-init: {user-data: %s}\n" % user_data))
         token = self.c.token(1).split(":")[-2]
         self.wait_secret(1, tag, "MARK-secret-" + tag)
-        stored = [row[0] for row in self.query(1, "SELECT secret FROM resources WHERE length(secret) > 16")]
+        query = "SELECT secret FROM resources WHERE length(secret) > 16"
+        self.c.wait_for(lambda: len(self.query(1, query)) >= 3, 30, "the database file has the later changes too")
+        stored = [row[0] for row in self.query(1, query)]
         self.assertGreaterEqual(len(stored), 3, "the secret, the password's hash and the token's hash")
         return [b"MARK-secret-" + tag.encode(), b"MARK-user-data-" + tag.encode(), token.encode(), *stored]
 
