@@ -173,4 +173,7 @@
 #define FEATURE_HUB_IDENTITY   22 /* a hub ends logins at its sites, and a site can delegate identity and secrets */
 #define FEATURE_INLINE_TEXT    22 /* documents can contain their cloud-init data */
 
+#define FEATURE_LOOKUP_FILES   22 /* backups write lookup files, and an instant restore begins without the index */
+#define FEATURE_REPLACED_DISKS 22 /* an instant rollback replaces the disks of a VM */
+
 #endif

@@ -3,6 +3,7 @@ kedge_program(bench_card SOURCES card.c LINK kedge_lan)
 kedge_program(bench_fleet SOURCES fleet.c LINK kedge_fleet_channel)
 kedge_program(bench_placement SOURCES placement.c LINK kedge_node)
 kedge_program(bench_forecast SOURCES forecast.c LINK kedge_planning_rules)
+kedge_program(bench_index SOURCES index.c LINK kedge_repository_format)
 kedge_program(bench_changes SOURCES changes.c LINK kedge_net kedge_proto Threads::Threads)
 
 # A thousand guests on one machine: many.py puts these in the place of libvirt, of the machine's few

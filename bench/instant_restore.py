@@ -4,16 +4,18 @@
 
 rows, which --only selects:
   full     2 GiB of random data: the time until QEMU runs, and until the job ends
-  large    20 GiB, of which 4 KiB in each chunk are random and the rest is zero. The point has as many chunks, trees and
-           index entries as with random data, but a sixteenth of the packs. The VM is erased once QEMU runs.
+  start    the time until QEMU runs and a block in the middle of its disk has been read, for 1 TiB beside 2 GiB. Each
+           disk has 256 random sectors. Generated entries and packs give it the index of a full disk.
   sparse   256 pieces of 1 MiB, spread over 2 TiB
   debian   the time until Debian serves HTTP, beside `kedge vm start` after a plain restore
 
 Every restore begins with empty caches, and writes two replicas. The bucket has the directory's files. It is reached
 through the node's port, and delays each connection and each request by 50 ms; TCP's own reaction to distance is not
 included. Figures are min/median/max of the rounds."""
+import base64
 import contextlib
 import importlib
+import json
 import os
 import pathlib
 import random
@@ -37,7 +39,7 @@ traffic = importlib.import_module("traffic")
 workloads = importlib.import_module("workloads")
 
 MIB = 1 << 20
-FULL_MIB, LARGE_MIB, PIECES = measure.scaled((2 << 10, 20 << 10, 256), (4, 8, 2))
+FULL_MIB, LARGE_MIB, PIECES = measure.scaled((2 << 10, 1 << 20, 256), (4, 64, 2))
 SPARSE_MIB = 2 << 20
 PATIENCE_S, ROUND_TRIP_S = 1800, 0.05
 HUB, GUEST = "10.77.0.253", "10.77.0.60"
@@ -77,16 +79,16 @@ class Bucket(stores.Scripted):  # type: ignore[misc,name-defined]
 
 
 class Bench:
-    """Each row has the VM `web`, which exists only while it is saved or measured."""
+    """Each row has the VM `vm`, which exists only while it is saved or measured."""
 
     def __init__(self, c: Any, rounds: int, stack: contextlib.ExitStack) -> None:
-        self.c, self.rounds = c, rounds
+        self.c, self.rounds, self.vm, self.key = c, rounds, "web", random.randbytes(32).hex()
         os.mkdir(c.root + "/nas")
         measure.harness.ip("-n", c.hub, "addr", "add", HUB + "/24", "dev", "br0")
         with traffic.inside(c.hub):
             bucket = stack.enter_context(contextlib.closing(Bucket(c.root + "/nas")))
         bucket.hook = lambda method, name: time.sleep(ROUND_TRIP_S)
-        target = {"kind": "backup-target", "key": random.randbytes(32).hex()}
+        target = {"kind": "backup-target", "key": self.key}
         c.apply(1, stand_ins.text_of(
             {"kind": "secret", "name": "s3", "value": "secret"},
             {**target, "name": "directory", "type": "directory", "path": c.root + "/nas"},
@@ -101,8 +103,8 @@ class Bench:
         return time.monotonic()
 
     def erase(self) -> None:
-        self.c.command(1, "vm", "kill", "web", "--wait", "--yes", check=False)
-        self.kedge("vm", "erase", "web", "--after", "0", "--yes")
+        self.c.command(1, "vm", "kill", self.vm, "--wait", "--yes", check=False)
+        self.kedge("vm", "erase", self.vm, "--after", "0", "--yes")
         self.wait(lambda: not self.kedge("volume", "ls")["volumes"] and
                   all(job["state"] not in ("pending", "running") for job in self.kedge("job", "ls")["jobs"]),
                   "the disk is erased")
@@ -111,17 +113,27 @@ class Bench:
                 shutil.rmtree(directory)
 
     def save(self) -> None:
-        self.kedge("backup", "run", "web", "--target", "directory")
+        self.kedge("backup", "run", self.vm, "--target", "directory")
         self.erase()
 
-    def save_disk(self, mib: int, **job: object) -> None:
-        self.c.add_volumes(["web.root"], f"{mib}MiB")
-        workloads.fio(workloads.job(self.c.uri(1, "web.root"), refill_buffers=1, end_fsync=1, **job),
+    def pad_index(self, mib: int) -> None:
+        self.kedge("backup", "run", self.vm, "--target", "directory")
+        (directory,) = pathlib.Path(self.c.root, "nas").glob(f"*/{self.vm}.*")
+        key = json.loads(subprocess.check_output(
+            ["restic", "--no-cache", "--no-lock", "--quiet", "--repo", directory, "cat", "masterkey"],
+            env={**os.environ, "RESTIC_PASSWORD": self.key}))
+        chunk = (64 if mib <= 256 << 10 else 256) << 10
+        subprocess.run([measure.harness.BUILD + "/bench_index", directory, str(mib * MIB // chunk), str(chunk)],
+                       input=b"".join(map(base64.b64decode, (key["encrypt"], key["mac"]["k"], key["mac"]["r"]))),
+                       check=True)
+
+    def create(self, mib: int, **job: object) -> None:
+        self.c.add_volumes([self.vm + ".root"], f"{mib}MiB")
+        workloads.fio(workloads.job(self.c.uri(1, self.vm + ".root"), refill_buffers=1, end_fsync=1, **job),
                       seconds=PATIENCE_S)
-        self.kedge("volume", "unexport", "web.root")
-        document = stand_ins.vm("web", run=False, disks=[{"name": "root", "size": f"{mib}MiB"}])
+        self.kedge("volume", "unexport", self.vm + ".root")
+        document = stand_ins.vm(self.vm, run=False, disks=[{"name": "root", "size": f"{mib}MiB"}])
         self.wait(lambda: self.c.apply(1, stand_ins.text_of(document)), "the VM has the disk")
-        self.save()
 
     def restore(self, target: str, *options: str) -> Callable[[], bool]:
         """Returns whether it has ended, with two replicas in sync."""
@@ -129,14 +141,22 @@ class Bench:
             state = stand_ins.call(self.c.node(1), "job.show", name=job)["job"]
             if state["state"] == "failed":
                 raise measure.Failed(state["error"])
-            return bool(state["state"] == "succeeded") and len(self.c.synced()["web.root"]) == 2
+            return bool(state["state"] == "succeeded") and len(self.c.synced()[self.vm + ".root"]) == 2
 
-        job = self.kedge("restore", "web", "--target", target, "--detach", *options)["id"]
+        job = self.kedge("restore", self.vm, "--target", target, "--detach", *options)["id"]
         return has_ended
 
     def runs(self) -> bool:
-        shown = stand_ins.call(self.c.node(1), "vm.show", name="web")
+        shown = stand_ins.call(self.c.node(1), "vm.show", name=self.vm)
         return bool(shown and shown["vm"]["state"] == "running")
+
+    def reads(self) -> bool:
+        if not self.runs():
+            return False
+        node = self.c.node(int(stand_ins.call(self.c.node(1), "vm.show", name=self.vm)["vm"]["node"][1:]))
+        with reference_site.Client(node.dir + "/run/nbd.sock", self.vm + ".root") as client:
+            assert any(client.read(client.size // 2, 4096))
+        return True
 
     def serves(self) -> bool:
         with contextlib.suppress(OSError), traffic.open_socket(self.c.hub, socket.AF_INET, socket.SOCK_STREAM) as s:
@@ -150,7 +170,7 @@ class Bench:
     def time(self, side: str, conditions: Iterable[str]) -> list[float]:
         """The seconds until each condition. @side is a target and the options."""
         began = time.monotonic()
-        known = {"ends": self.restore(*side.split()), "runs": self.runs, "serves": self.serves}
+        known = {"ends": self.restore(*side.split()), "runs": self.runs, "reads": self.reads, "serves": self.serves}
         return [self.wait(known[name], "it " + name) - began for name in conditions]
 
     def in_turn(self, sides: Iterable[str], once: Callable[[str], list[float]]) -> dict[str, list[list[float]]]:
@@ -174,7 +194,8 @@ def show_ratio(name: str, ours: list[float], theirs: list[float], goal: float = 
 
 
 def full(b: Bench) -> None:
-    b.save_disk(FULL_MIB, rw="write", bs="1m", iodepth=4)
+    b.create(FULL_MIB, rw="write", bs="1m", iodepth=4)
+    b.save()
     seen = b.in_turn([target + option for target in TARGETS for option in ("", " --instant")],
                      lambda side: b.time(side, ["runs", "ends"] if "--instant" in side else ["ends"]))
     for target in TARGETS:
@@ -184,19 +205,28 @@ def full(b: Bench) -> None:
         show_ratio(target + ": the whole / a plain restore", ends, plain, 1.2)
 
 
-def only_start(b: Bench) -> None:
-    for side, (runs,) in b.in_turn(TARGETS, lambda side: b.time(side + " --instant", ["runs"])).items():
-        show(side + ": QEMU runs", runs, "s", 10)
+def start(b: Bench) -> None:
+    def once(side: str) -> list[float]:
+        target, b.vm = side.split()
+        return b.time(target + " --instant", ["reads"])
 
-
-def large(b: Bench) -> None:
-    b.save_disk(LARGE_MIB, rw="write:60k", bs="4k", iodepth=32, io_size=LARGE_MIB * MIB // 16)
-    only_start(b)
+    for b.vm, mib in ("small", FULL_MIB), ("large", LARGE_MIB):
+        b.create(mib, rw=f"write:{mib * 1024 // PIECES - 4}k", bs="4k", io_size=PIECES * 4096)
+        b.pad_index(mib)
+        b.save()
+    seen = b.in_turn([f"{target} {vm}" for target in TARGETS for vm in ("small", "large")], once)
+    for target in TARGETS:
+        (small,), (large,) = seen[target + " small"], seen[target + " large"]
+        show(target + ": 2 GiB", small, "s")
+        show(target + ": 1 TiB", large, "s")
+        show_ratio(target + ": 1 TiB / 2 GiB", large, small, 1.5)
 
 
 def sparse(b: Bench) -> None:
-    b.save_disk(SPARSE_MIB, rw=f"write:{SPARSE_MIB // PIECES - 1}m", bs="1m", io_size=PIECES * MIB)
-    only_start(b)
+    b.create(SPARSE_MIB, rw=f"write:{SPARSE_MIB // PIECES - 1}m", bs="1m", io_size=PIECES * MIB)
+    b.save()
+    for side, (runs,) in b.in_turn(TARGETS, lambda side: b.time(side + " --instant", ["runs"])).items():
+        show(side + ": QEMU runs", runs, "s", 10)
 
 
 def debian(b: Bench) -> None:
@@ -226,7 +256,7 @@ def debian(b: Bench) -> None:
 def main() -> int:
     args = measure.parse(measure.parser(__doc__))
     measure.harness.BUILD = measure.engines.BUILD
-    for row in full, large, sparse, *measure.scaled([debian], []):
+    for row in full, start, sparse, *measure.scaled([debian], []):
         if args.only not in row.__name__:
             continue
         with reference_site.Site(name="instant", settings={"overcommit": "1000%"}) as c, \
@@ -239,4 +269,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    measure.run(main, needs=["fio"])
+    measure.run(main, needs=["fio", "restic"])

@@ -9,6 +9,8 @@
  *   map       a bit for each absent block       only while FETCH_PREPARING             -
  *   wanted    numbers of blocks plus 1, then 0  -                                      -
  *
+ * WRITE_ZEROES with NO_HOLE says that blocks of data are zeroes in the point. The new volume needs no write for that.
+ *
  * A write of data begins with a block. It ends with one, or where the point's disk ends. */
 #ifndef KEDGE_PROTO_FETCH_H
 #define KEDGE_PROTO_FETCH_H

@@ -17,6 +17,6 @@ kedge_library(store SOURCES
   volumes/absent.c volumes/apply_disk.c volumes/apply_export.c volumes/apply_image.c volumes/apply_kept.c
   volumes/apply_seal.c volumes/apply_volume.c volumes/apply_volume_delete.c volumes/declaration.c volumes/fetch.c
   volumes/findings.c volumes/query_image.c volumes/query_volume.c volumes/rewinds.c volumes/rollback.c
-  volumes/successor.c volumes/volume_encryption.c volumes/volume_tuning.c
+  volumes/replacement.c volumes/successor.c volumes/volume_encryption.c volumes/volume_tuning.c
   LINK kedge_proto kedge_storage PkgConfig::SQLITE)
 set_source_files_properties(database/touched.c PROPERTIES COMPILE_DEFINITIONS SQLITE_ENABLE_PREUPDATE_HOOK)

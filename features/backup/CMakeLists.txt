@@ -39,6 +39,7 @@ kedge_library(backup SOURCES
   rebuild/survey.c
   repository.c
   instant.c
+  replace.c
   restore.c
   restore_run.c
   restore_order.c

@@ -179,8 +179,7 @@ static int fetch(struct task *t, struct state *state)
 			wanted.failing_since = absent.failing_since = 0;
 		done = t->control.done;
 		rc = supervise(t, &wanted, &own);
-		/* The first process gets the cache that the maps were built with. A second one loads the index again.
-		 */
+		/* The first process gets the cache that the maps were built with. */
 		if (rc == 0 && state->may_copy && !t->control.cancel && (wanted.has_disks || absent.is_running))
 			rc = supervise(t, &absent, &own);
 		t->is_copying = absent.is_running;
@@ -219,7 +218,7 @@ int instant_check_pin(const struct backups *b, const struct repository_key *key,
 	struct backup_job spec;
 
 	for (size_t i = 0; i < n; i++)
-		if (jobs[i].state <= JOB_RUNNING && strcmp(jobs[i].kind, BACKUP_JOB_RESTORE) == 0 &&
+		if (jobs[i].state <= JOB_RUNNING && backup_job_restores(jobs[i].kind) &&
 		    backup_job_load(b->config.store, jobs[i].id, &spec) && spec.instant &&
 		    strcmp(spec.source.key.target, key->target) == 0 && strcmp(spec.source.key.uuid, key->uuid) == 0)
 			return err_set(e, -EAGAIN,

@@ -318,7 +318,7 @@ int encrypted_password_cb(struct task *t, void *location);
 int encrypted_check_repository(struct task *t, const struct store_vm *vm,
 			       const struct repository_ready *ready) KEDGE_MUST_CHECK;
 
-/* ---- opened_point.c, restore.c, drill.c, export.c: the bodies of jobs ---- */
+/* ---- opened_point.c, restore.c, replace.c, drill.c, export.c: the bodies of jobs ---- */
 
 /* The task's point, with its definition. Zero-initialize, and call point_close() in any case. */
 struct opened_point {
@@ -348,8 +348,11 @@ int restore_send_disk(struct operation *op, const struct repository_disk *disk) 
 
 /* Create the VM if that has not been done, and fill its disks. The task's effect marks them as filled. */
 int restore_vm(struct task *t, const struct definition_changes *changes) KEDGE_MUST_CHECK;
+/* Its second part. @is_resumed: an earlier attempt may have written to the disks. */
+int restore_fill(struct task *t, bool is_resumed) KEDGE_MUST_CHECK;
 int restore_run(struct task *t);
 int restore_roll_back(struct task *t);
+int replace_run(struct task *t); /* a rollback with --instant */
 int drill_run(struct task *t);
 int export_run(struct task *t);
 

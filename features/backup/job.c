@@ -72,6 +72,11 @@ static int verify(struct task *t)
 		       : rc;
 }
 
+static int roll_back(struct task *t)
+{
+	return t->spec.instant ? replace_run(t) : restore_roll_back(t);
+}
+
 static const struct backup_kind {
 	const char *name;
 	int (*run)(struct task *t);
@@ -83,7 +88,7 @@ static const struct backup_kind {
 	{BACKUP_JOB_PRUNE, repository_prune, true},
 	{BACKUP_JOB_DESTROY, destroy_run, true},
 	{BACKUP_JOB_FORGET, forget, true},
-	{BACKUP_JOB_ROLLBACK, restore_roll_back, true},
+	{BACKUP_JOB_ROLLBACK, roll_back, true},
 	{BACKUP_JOB_VERIFY, verify, false},
 	{BACKUP_JOB_RESTORE, restore_run, false},
 	{BACKUP_JOB_DRILL, drill_run, false},

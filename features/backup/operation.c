@@ -136,6 +136,16 @@ static bool load_row(const struct backups_config *config, const struct backup_so
 	return false;
 }
 
+/* B24. Before any other restore, reading the index shows early that a point is incomplete. */
+static bool wants_lookup(const struct operation *op)
+{
+	const struct task *t = op->task;
+
+	return store_level(t->backups->config.store) >= FEATURE_LOOKUP_FILES &&
+	       !store_target_is_builtin(t->spec.source.key.target) &&
+	       (op->request.operation != REPOSITORY_SHOW || t->spec.instant);
+}
+
 static int prepare_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -159,6 +169,7 @@ static int prepare_cb(struct task *t, void *arg)
 	if (op->request.operation == REPOSITORY_COLLECT)
 		op->request.deltas_before = senders_first_chain(t->backups, source);
 	op->request.wants_digests = store_level(config->store) >= FEATURE_SHADOW_DIGESTS;
+	op->request.wants_lookup = wants_lookup(op);
 	op->request.shares_link = sites_must_share_link(t);
 	if (source->cluster[0] && strcmp(source->cluster, config->cluster) != 0)
 		text_fit(op->request.reader, sizeof op->request.reader, config->cluster);

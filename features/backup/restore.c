@@ -5,6 +5,7 @@
 #include "features/snapshots/builtin.h"
 #include "features/backup/rebuild/rebuild.h"
 #include "features/backup/restore_order.h"
+#include "store/volumes/replacement.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -270,6 +271,8 @@ static int fill_cb(struct task *t, void *arg)
 	}
 	if (n == 0 || t->control.cancel)
 		return task_cancelled(t);
+	if (store_check_replacements(config->store, t->job.id, &t->error) < 0)
+		return -EINVAL;
 	if (is_served)
 		return 0;
 	return clock_boottime() < fill->deadline ? CALL_AGAIN
@@ -385,11 +388,14 @@ static int yield_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return !t->spec.instant && restore_must_wait(t->backups, &t->job, t->spec.source.key.target) ? -EREMOTE : 0;
 }
 
-/* The entry that records the maps also starts the VM. */
-static int begin_fetching(struct task *t)
+/* With --instant, the entry that records the maps also starts the VM. */
+int restore_fill(struct task *t, bool is_resumed)
 {
-	int rc = task_commit(t, &t->effect);
+	int rc = fill_disks(t, &(struct fill){.is_resumed = is_resumed});
 
+	if (rc < 0 || !t->spec.instant)
+		return rc;
+	rc = task_commit(t, &t->effect);
 	buf_free(&t->effect);
 	return rc < 0 ? -EAGAIN : instant_fetch(t);
 }
@@ -412,9 +418,7 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 	} else if (rc == 0 && !all.is_drill) {
 		rc = recall_conflicts(t, &all);
 	}
-	if (rc == 0)
-		rc = fill_disks(t, &(struct fill){.is_resumed = situation.has_begun});
-	return rc == 0 && t->spec.instant ? begin_fetching(t) : rc;
+	return rc < 0 ? rc : restore_fill(t, situation.has_begun);
 }
 
 /* ---- rollback ---- */

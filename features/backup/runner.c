@@ -211,7 +211,7 @@ static bool must_wait(const struct backups *b, const struct store_job *job, cons
 		first.attempt = 1;
 	if (job->error[0] && !job_is_due(&first, clock_cluster()))
 		return true;
-	if (spec->instant && strcmp(job->kind, BACKUP_JOB_RESTORE) == 0)
+	if (spec->instant && backup_job_restores(job->kind))
 		return false;
 	if (strcmp(job->kind, BACKUP_JOB_RESTORE) == 0)
 		return restore_must_wait(b, job, target);
@@ -233,7 +233,7 @@ static void assign(struct backups *b, const struct store_job *job, const struct 
 
 static void start_job(struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
-	bool is_writer = backup_job_writes(job->kind);
+	bool is_writer = backup_job_writes(job->kind) && !spec->instant;
 	struct task *t;
 
 	if (is_writer && has_writer(b, &spec->source.key))

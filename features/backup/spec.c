@@ -178,6 +178,11 @@ void backup_job_create(const char *id, const char *kind, const struct backup_job
 	buf_free(&spec);
 }
 
+bool backup_job_restores(const char *kind)
+{
+	return strcmp(kind, BACKUP_JOB_RESTORE) == 0 || strcmp(kind, BACKUP_JOB_ROLLBACK) == 0;
+}
+
 bool backup_job_has_target(const struct store_job *job, const char *target)
 {
 	const char *last_word = strrchr(job->summary, ' ');

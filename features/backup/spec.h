@@ -90,6 +90,8 @@ void backup_source_resolve(struct store *store, const char *cluster, struct back
 
 /* Append the command that creates a job. */
 void backup_job_create(const char *id, const char *kind, const struct backup_job *job, struct buf *ret);
+/* Whether jobs of @kind can be instant restores. */
+bool backup_job_restores(const char *kind);
 /* It also works for a job that has ended, whose spec is gone. */
 bool backup_job_has_target(const struct store_job *job, const char *target);
 

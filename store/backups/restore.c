@@ -5,6 +5,7 @@
 #include "store/internal.h"
 #include "store/vms/deleted.h"
 #include "store/volumes/fetch.h"
+#include "store/volumes/replacement.h"
 #include "store/volumes/rewinds.h"
 
 #include <string.h>
@@ -282,6 +283,10 @@ static void hand_over(struct store *s, const char *job, struct store_result *r)
 	for (size_t i = 0; i < n; i++)
 		if (store_volume_by_id(s, rows[i].volume, &v) && v.filling)
 			return;
+	store_exchange_replacements(s, job, r);
+	if (r->code)
+		return;
+	n = store_restoring(s, job, rows);
 	for (size_t i = 0; i < n; i++)
 		if (store_volume_by_id(s, rows[i].volume, &v) && v.fetch == FETCH_PREPARING)
 			store_fetch_set(s, &v, FETCH_RUNNING);

@@ -214,7 +214,7 @@ static void move_rows(struct store *s, const char *from, const char *to)
 }
 
 /* No volume has an ID as its name for longer than this. */
-static void exchange(struct store *s, struct store_volume *original, struct store_volume *successor)
+void store_volume_exchange(struct store *s, struct store_volume *original, struct store_volume *successor)
 {
 	static const char rename[] = "UPDATE volumes SET name=? WHERE id=?";
 
@@ -230,6 +230,9 @@ static void exchange(struct store *s, struct store_volume *original, struct stor
 	original->disk = 0;
 	store_volume_put(s, original);
 	store_volume_put(s, successor);
+	sql_write(&s->q, "UPDATE resources SET revision=? WHERE (kind='volume' AND name=?) OR (kind='vm' AND name=?)",
+		  "uss", s->entry.index, original->name, successor->vm);
+	store_touch_all(s);
 }
 
 /* A job takes only PROTO_E_INVALID as a final refusal of its effect. */
@@ -237,6 +240,7 @@ void store_apply_successor_end(struct store *s, const struct command_successor_e
 {
 	struct command_volume_delete deletion = {0};
 	struct store_volume original = {0}, successor = {0};
+	char origin[VOLUME_NAME_ID];
 	bool is_complete = false;
 	struct err e = {0};
 
@@ -251,11 +255,10 @@ void store_apply_successor_end(struct store *s, const struct command_successor_e
 		return;
 	CHECK(strcmp(original.id, successor.id) != 0 && successor.filling);
 	move_rows(s, original.id, successor.id);
-	sql_write(&s->q, "REPLACE INTO origins VALUES(?,?,?)", "ssu", successor.id, original.id,
-		  (uint64_t)original.fork);
-	exchange(s, &original, &successor);
-	sql_write(&s->q, "UPDATE resources SET revision=? WHERE (kind='volume' AND name=?) OR (kind='vm' AND name=?)",
-		  "uss", s->entry.index, original.name, successor.vm);
+	store_volume_origin(s, original.id, origin);
+	sql_write(&s->q, "DELETE FROM origins WHERE volume=?", "s", original.id);
+	sql_write(&s->q, "REPLACE INTO origins VALUES(?,?,?)", "ssu", successor.id, origin, (uint64_t)original.fork);
+	store_volume_exchange(s, &original, &successor);
 	store_event_add(s, "volume", original.name, "replaced by its %scopy", successor.encrypted ? "encrypted " : "");
 	memcpy(deletion.name, successor.name, sizeof deletion.name);
 	store_apply_volume_delete(s, &deletion, r);

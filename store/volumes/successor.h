@@ -48,7 +48,8 @@ int store_check_replaceable(struct store *s, const struct store_volume *v, struc
 int store_check_successor(struct store *s, const struct command_successor_end *c, struct store_volume *ret_original,
 			  struct store_volume *ret_successor, bool *ret_is_complete, struct err *e) KEDGE_MUST_CHECK;
 
-/* For store_apply() only. */
+/* For the store only. @successor takes the name and the place of @original, which gets its name and no VM. */
+void store_volume_exchange(struct store *s, struct store_volume *original, struct store_volume *successor);
 void store_apply_successor_begin(struct store *s, const struct command_successor_begin *c, struct store_result *r);
 void store_apply_successor_end(struct store *s, const struct command_successor_end *c, struct store_result *r);
 

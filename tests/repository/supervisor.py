@@ -37,7 +37,7 @@ MESSAGES = {
                     hourly=0, daily=0, weekly=0, monthly=0, yearly=0, within_sec=0, accept_loss=False, read_percent=0,
                     bytes_per_sec=0, quota_bytes=0, repack_bytes=0, patience_sec=0, wants_shadows=False, held_before=0,
                     wants_digests=False, reads_changes=False, deltas_before=0, shares_link=False, reader="",
-                    first_slice=0, lists_clusters=False),
+                    first_slice=0, lists_clusters=False, wants_lookup=False),
     "location": dict(target=0, url="", path="", region="", account="", secret="", password="", ca=b"", proxy="",
                      no_proxy=""),
     "ready": dict(has_base=False, is_unprotected=False, takes_shadows=False),

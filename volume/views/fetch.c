@@ -132,18 +132,23 @@ static void end_part(struct order *o, int rc)
 	free(o);
 }
 
+static void note_present(struct fetch *f, uint64_t block)
+{
+	fetch_set_bit(f->absent, block, false);
+	f->n_absent--;
+	f->n_damaged -= fetch_bit(f->damaged, block);
+	fetch_set_bit(f->damaged, block, false);
+	f->is_unsaved = true;
+}
+
 static void end_fill(struct fetch *f, const struct volume_request *r, int rc)
 {
 	for (uint64_t b = r->offset / FETCH_BLOCK_BYTES; b * FETCH_BLOCK_BYTES < r->offset + r->length; b++) {
 		fetch_set_bit(f->filling, b, false);
 		if (rc < 0 || !fetch_bit(f->absent, b))
 			continue;
-		fetch_set_bit(f->absent, b, false);
-		f->n_absent--;
-		f->n_damaged -= fetch_bit(f->damaged, b);
-		fetch_set_bit(f->damaged, b, false);
+		note_present(f, b);
 		f->filled += FETCH_BLOCK_BYTES;
-		f->is_unsaved = true;
 	}
 }
 
@@ -347,6 +352,14 @@ static bool admit(struct fetch *f, usec_t now)
 		}
 	}
 	return needs_map;
+}
+
+/* The turn that follows admits their clients. */
+void fetch_note_zeroes(struct fetch *f, uint64_t offset, uint64_t length)
+{
+	for (uint64_t b = offset / FETCH_BLOCK_BYTES, end = volume_blocks(offset + length); b < end; b++)
+		if (fetch_bit(f->absent, b) && !fetch_bit(f->filling, b))
+			note_present(f, b);
 }
 
 void fetch_note_damage(struct fetch *f, uint64_t offset, uint64_t length)

@@ -39,6 +39,7 @@ struct engine_fetch fetch_status(const struct vol *v, usec_t now);
 /* For fetch_export.c. These answer @r, and need an open volume with v->fetch. */
 void fetch_fill(struct fetch *f, struct nbd_request *r);
 void fetch_prepare(struct fetch *f, struct nbd_request *r);
+void fetch_note_zeroes(struct fetch *f, uint64_t offset, uint64_t length);
 void fetch_note_damage(struct fetch *f, uint64_t offset, uint64_t length);
 void fetch_list_wanted(const struct fetch *f, uint64_t ret[FETCH_WANTED_MAX]);
 

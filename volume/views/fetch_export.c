@@ -37,6 +37,8 @@ static int answer(struct fetch *f, const struct volume_request *q, bool is_data,
 {
 	if (q->kind == VOLUME_TRIM && is_data)
 		fetch_note_damage(f, q->offset, q->length);
+	else if (q->kind == VOLUME_ZERO && is_data)
+		fetch_note_zeroes(f, q->offset, q->length);
 	else if (q->kind == VOLUME_READ && is_map)
 		memcpy(q->data, f->absent + (q->offset - f->map_offset), q->length);
 	else if (q->kind == VOLUME_READ && q->offset == f->map_offset + f->map_bytes)

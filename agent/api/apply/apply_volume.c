@@ -209,6 +209,19 @@ int apply_volume(struct api *api, const struct msgpack_object *doc, const char *
 	return rc;
 }
 
+int apply_volume_beside(struct api *api, const struct msgpack_object *doc, const char *where,
+			uint32_t beside[REPLICAS_MAX], struct apply_places *places, struct change *c, struct err *e)
+{
+	struct wanted w = {0};
+	int rc;
+
+	(void)unpack_str(unpack_key(doc, "name"), w.name, sizeof w.name);
+	rc = wanted_read(api, doc, where, &w, e);
+	if (rc == 0)
+		rc = pool_read(api, places, where, &w, e);
+	return rc < 0 ? rc : create(api, &w, where, beside, places, c, e);
+}
+
 /* ---- the disks of a VM ---- */
 
 size_t apply_disks_count(const struct msgpack_object *doc)

@@ -71,6 +71,10 @@ struct place_space *place_space(struct api *api, struct apply_places *places, no
 int apply_volume(struct api *api, const struct msgpack_object *doc, const char *where, struct apply_places *places,
 		 struct change *c, const char **ret_action, struct err *e);
 
+/* [loop] Create the volume of @doc, whose name is valid. It prefers the nodes in @beside, and adds its own to them. */
+int apply_volume_beside(struct api *api, const struct msgpack_object *doc, const char *where,
+			uint32_t beside[REPLICAS_MAX], struct apply_places *places, struct change *c, struct err *e);
+
 /* [loop] The disks of VM @vm as its document says. The bodies go to @c, behind that of the VM itself; @ret_changed: is
  * there anything to do? */
 int apply_disks(struct api *api, const struct msgpack_object *doc, const char *where, const char *vm,

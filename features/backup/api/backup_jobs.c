@@ -45,13 +45,6 @@ const struct param params_backup_drill[] = {
 
 const struct param params_backup_point[] = {POINT_PARAMS, {0}};
 
-const struct param params_backup_rollback[] = {
-	POINT_PARAMS,
-	{"accept_data_loss", PARAM_BOOLEAN, .help = "do not save the current content as a snapshot first"},
-	{"dry_run", PARAM_BOOLEAN, .help = "only check that the point fits the VM, which may still be running"},
-	{0},
-};
-
 const struct param params_backup_restore[] = {
 	POINT_PARAMS,
 	{"as", PARAM_STRING, .help = "create a stopped copy with this name and a new identity"},

@@ -206,6 +206,8 @@ int method_backup_define(struct api *api, const struct msgpack_object *params, s
 	struct message_bin encoded;
 	int rc = 0;
 
+	if (unpack_key(params, "replace"))
+		return backup_add_replacements(api, params, c, e);
 	if (!unpack_bin(unpack_key(params, "begin"), &encoded.p, &encoded.n) ||
 	    message_decode(&command_restore_begin_type, encoded.p, encoded.n, &begin, NULL) < 0)
 		return err_set(e, PROTO_E_INVALID, "malformed restore request");

@@ -11,6 +11,27 @@
 
 #include <string.h>
 
+const struct param params_backup_rollback[] = {
+	POINT_PARAMS,
+	{"accept_data_loss", PARAM_BOOLEAN, .help = "do not save the current content as a snapshot first"},
+	{"dry_run", PARAM_BOOLEAN, .help = "only check that the point fits the VM, which may still be running"},
+	{"instant", PARAM_BOOLEAN, "start the VM at once on new disks, and keep the former ones as volumes",
+	 .level = FEATURE_REPLACED_DISKS},
+	{0},
+};
+
+static int read_instant(const struct msgpack_object *params, struct backup_job *ret, struct err *e)
+{
+	if (!backup_wants_instant(params))
+		return 0;
+	if (store_target_is_builtin(ret->source.key.target))
+		return err_set(e, PROTO_E_INVALID, "--instant rolls back only from a backup target; omit it");
+	if (ret->accept_loss)
+		return err_set(e, PROTO_E_INVALID, "--instant excludes --accept-data-loss; omit one of them");
+	ret->instant = BACKUP_INSTANT_START;
+	return 0;
+}
+
 static int read_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	const char *name = ret->source.vm;
@@ -35,7 +56,7 @@ static int read_rollback(struct api *api, const struct msgpack_object *params, s
 		return err_set(e, PROTO_E_CONFLICT,
 			       "the point is of an earlier VM named '%s'; restore it with `kedge restore --as NAME`",
 			       name);
-	return 0;
+	return read_instant(params, ret, e);
 }
 
 static bool is_dry_run(const struct msgpack_object *params)
@@ -97,16 +118,22 @@ int method_backup_rollback(struct api *api, const struct msgpack_object *params,
 	struct backup_job job = {0};
 	struct store_repository row;
 
+	if (backup_wants_instant(params))
+		change_require_level(c, FEATURE_REPLACED_DISKS);
 	if (rc < 0 || !c->effects || read_rollback(api, params, &job, e) < 0)
 		return rc;
 	if (check_stopped(node_find_vm(api->node, job.source.vm), NULL) < 0)
 		effect_add(c->effects, EFFECT_BLOCKED, "vm", job.source.vm, "must be stopped first");
-	effect_add(c->effects, job.accept_loss ? EFFECT_ERASE : EFFECT_REPLACE, "vm", job.source.vm,
-		   "has its disks overwritten; their content %s",
-		   job.accept_loss ? "may be lost, and sectors that the point lacks become zeroes" : "is saved first");
+	if (job.instant)
+		rc = backup_foresee_replacements(api, node_find_vm(api->node, job.source.vm), c, e);
+	else
+		effect_add(c->effects, job.accept_loss ? EFFECT_ERASE : EFFECT_REPLACE, "vm", job.source.vm,
+			   "has its disks overwritten; their content %s",
+			   job.accept_loss ? "may be lost, and sectors that the point lacks become zeroes"
+					   : "is saved first");
 	if (strcmp(job.source.cluster, api->cluster) == 0 && store_repository(api->store, &job.source.key, &row) &&
 	    row.damage[0])
 		effect_add(c->effects, EFFECT_WARNING, "vm", job.source.vm,
 			   "has damaged backups on %s, so the rollback may fail: %s", row.key.target, row.damage);
-	return 0;
+	return rc;
 }

@@ -108,6 +108,12 @@ int method_backup_applied(struct api *api, const struct msgpack_object *params, 
 int backup_begin_definition(struct api *api, const struct msgpack_object *params, const char *name, bool is_new,
 			    struct change *c, struct err *e);
 
+/* ---- backup_replace.c ---- */
+
+/* The part of backup.define for an instant rollback, and the same for its dry run. */
+int backup_add_replacements(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e);
+int backup_foresee_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e);
+
 /* ---- backup_holds.c, and what it shares with backup_destroy.c ---- */
 
 struct backup_source;

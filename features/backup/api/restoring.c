@@ -71,7 +71,7 @@ void restoring_find_alerts(struct trouble_list *l)
 	const struct store_job *jobs = jobs_all(l->api->jobs, &n);
 
 	for (size_t i = 0; i < n; i++)
-		if (jobs[i].state <= JOB_RUNNING && strcmp(jobs[i].kind, BACKUP_JOB_RESTORE) == 0)
+		if (jobs[i].state <= JOB_RUNNING && backup_job_restores(jobs[i].kind))
 			find_alerts_of(l, &jobs[i]);
 }
 

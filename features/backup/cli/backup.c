@@ -79,8 +79,9 @@ static int run_job(const struct args *args, const char *method, const struct arg
 
 #define VM_ARGS(args)        ARG_STR("name", (args)->words[0]), ARG_STR("target", option_value(args, "--target"))
 #define ENCRYPTION_ARG(args) ARG_IF((args)->encrypt || (args)->decrypt, ARG_BOOL("encrypted", (args)->encrypt))
-#define ROLLBACK_ARGS(args, point) \
-	POINT_ARGS(point), ARG_IF((args)->accept_data_loss, ARG_BOOL("accept_data_loss", true))
+#define ROLLBACK_ARGS(args, point)                                                               \
+	POINT_ARGS(point), ARG_IF((args)->accept_data_loss, ARG_BOOL("accept_data_loss", true)), \
+		ARG_IF(option_flag(args, "--instant"), ARG_BOOL("instant", true))
 
 static int take(const struct args *args, const char *snapshot, struct err *e)
 {
@@ -272,7 +273,9 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 	if (rc < 0)
 		return rc;
 	(void)snprintf(done, sizeof done, "rolled back to %s%s", point.time,
-		       args->accept_data_loss ? "" : "; the snapshot before-rollback-* has the previous content");
+		       option_flag(args, "--instant") ? "; the volumes *-before-* have the previous content"
+		       : args->accept_data_loss       ? ""
+						      : "; the snapshot before-rollback-* has the previous content");
 	if (args->dry_run)
 		return check_rollback(args, &point, e);
 	return run_job(args, "backup.rollback", ARGS(ROLLBACK_ARGS(args, &point)), point.vm, done, e);

@@ -153,12 +153,15 @@ static const struct command backup_commands[] = {
 	 "--label --target --freeze --detach", 2 | FOR_EACH, command_snapshot_create},
 	{"snapshot ls", "[VM] [--target NAME]", "list the snapshots of one VM, or of all", "", "--target",
 	 1 | MAY_LACK_LAST, command_snapshot_ls},
-	{"snapshot rollback", "VM POINT [--target NAME] [--cluster ID] [--accept-data-loss] [--dry-run] [--detach]",
+	{"snapshot rollback",
+	 "VM POINT [--target NAME] [--cluster ID] [--instant] [--accept-data-loss] [--dry-run] [--detach]",
 	 "return the disks of a stopped VM to a snapshot or point",
 	 "The current content is first saved as a snapshot before-rollback-*. The VM's definition does\n"
 	 "not change. --accept-data-loss skips that snapshot, for storage that is full or read-only.\n"
+	 "--instant starts the VM at once on new disks, which are restored from a backup target while it\n"
+	 "runs. The former disks stay as the volumes NAME-before-JOB until you delete them.\n"
 	 "--dry-run checks that the VM has the point's disks, also while it runs.",
-	 "--target --cluster --accept-data-loss --dry-run --detach", 2 | PREVIEWS, command_snapshot_rollback},
+	 "--target --cluster --instant --accept-data-loss --dry-run --detach", 2 | PREVIEWS, command_snapshot_rollback},
 	{"snapshot rm", "VM NAME [--target NAME] [--detach] [--dry-run]", "delete a snapshot",
 	 "An administrator can also delete any other point by its ID.", "--target --detach --dry-run",
 	 2 | ERASES | PREVIEWS, command_snapshot_rm},

@@ -4,6 +4,7 @@
  * A subtree is reused only from a base that is complete. Any other tree is built from its leaves, because a tree in
  * the index does not prove that its blobs are there too. */
 #include "features/backup/repository/device.h"
+#include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
@@ -553,8 +554,10 @@ int backup_run(struct repository *r, struct err *e)
 		rc = upload(b, &p, e);
 	if (rc == 0)
 		rc = commit(r, &p, e);
-	if (rc == 0)
+	if (rc == 0) {
 		r->result.lost_bytes = p.info.lost_bytes;
+		lookup_update(r);
+	}
 	for (size_t i = 0; i < SEALERS_MAX; i++) {
 		codec_free(&b->sealers[i].codec);
 		buf_free(&b->sealers[i].sealed);

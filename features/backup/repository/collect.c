@@ -3,7 +3,7 @@
  *
  * Unused packs are deleted first. Partly used ones are rewritten afterwards, when a full target has space again. */
 #include "features/backup/repository/deltas/object.h"
-#include "features/backup/repository/internal.h"
+#include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
@@ -286,6 +286,8 @@ int collect_run(struct repository *r, struct err *e)
 		rc = check_points(r, e);
 	if (rc == 0)
 		rc = collect(&c, e);
+	if (rc == 0)
+		lookup_update(r);
 	r->result.freed_bytes = stored_bytes > r->stored_bytes ? stored_bytes - r->stored_bytes : 0;
 	marks_free(&c.marks);
 	deletions_free(&c.deletions);
@@ -320,7 +322,7 @@ int foresee_run(struct repository *r, struct err *e)
  * listing, so that a deposed owner cannot delete the files of a later repository at the same path. */
 int destroy_run(struct repository *r, struct err *e)
 {
-	static const char *const directories[] = {"snapshots",     "index", "data", DELETION_LISTS,
+	static const char *const directories[] = {"snapshots",     "index", "data", DELETION_LISTS, LOOKUP_DIRECTORY,
 						  DELTA_DIRECTORY, "tmp",   "keys", "locks"};
 	struct buf files = {0};
 	int rc = 0;

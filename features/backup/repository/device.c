@@ -278,6 +278,16 @@ int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struc
 	return may_skip_failed_read(d) ? DEVICE_UNREADABLE : fail(d, "read", e);
 }
 
+static int send_zeroes(struct device *d, uint64_t offset, uint64_t n, uint32_t flags, struct err *e)
+{
+	for (uint64_t done = 0; done < n; done += ZERO_BYTES) {
+		progress.activity++;
+		if (nbd_zero(d->nbd, n - done < ZERO_BYTES ? n - done : ZERO_BYTES, offset + done, flags) < 0)
+			return fail(d, "write", e);
+	}
+	return 0;
+}
+
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e)
 {
 	progress.activity++;
@@ -287,12 +297,12 @@ int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, s
 	}
 	if (p)
 		return nbd_pwrite(d->nbd, p, n, offset, 0) < 0 ? fail(d, "write", e) : 0;
-	for (uint64_t done = 0; done < n; done += ZERO_BYTES) {
-		progress.activity++;
-		if (nbd_zero(d->nbd, n - done < ZERO_BYTES ? n - done : ZERO_BYTES, offset + done, 0) < 0)
-			return fail(d, "write", e);
-	}
-	return 0;
+	return send_zeroes(d, offset, n, 0, e);
+}
+
+int device_zero(struct device *d, uint64_t offset, uint64_t n, struct err *e)
+{
+	return send_zeroes(d, offset, n, LIBNBD_CMD_FLAG_NO_HOLE, e);
 }
 
 int device_trim(struct device *d, uint64_t offset, uint64_t n, struct err *e)

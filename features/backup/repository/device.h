@@ -59,6 +59,8 @@ void device_stop_reading(struct device *d);
 int device_read_at(struct device *d, uint64_t offset, void *ret, size_t n, struct err *e) KEDGE_MUST_CHECK;
 /* [any] A NULL @p writes zeroes. */
 int device_write(struct device *d, uint64_t offset, const void *p, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
+/* Zeroes that the server cannot take for a TRIM. */
+int device_zero(struct device *d, uint64_t offset, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
 int device_trim(struct device *d, uint64_t offset, uint64_t n, struct err *e) KEDGE_MUST_CHECK;
 int device_flush(struct device *d, struct err *e) KEDGE_MUST_CHECK;
 

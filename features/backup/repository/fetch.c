@@ -3,6 +3,8 @@
  * one copies everything that is absent, in the order of packs, and the other only what clients are waiting for. */
 #include "features/backup/repository/restore.h"
 
+#include "features/backup/repository/lookup.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,7 +70,17 @@ static int build_map(struct restore *s, const struct disk *disk, uint8_t *map, s
 	return rc;
 }
 
-/* Every attempt writes the same bytes to a new volume. */
+/* Reading all trees would take longer for a larger disk. Its zeroes are found later instead. */
+static void mark_all(const struct disk *disk, uint8_t *map)
+{
+	const uint64_t blocks = fetch_round_up(disk->bytes, FETCH_BLOCK_BYTES) / FETCH_BLOCK_BYTES;
+
+	memset(map, UINT8_MAX, blocks / 8);
+	for (uint64_t block = blocks / 8 * 8; block < blocks; block++)
+		fetch_set_bit(map, block, true);
+}
+
+/* The volume is new. What an earlier attempt has marked in addition are zeroes. */
 static int write_maps(struct restore *s, struct err *e)
 {
 	int rc = check_disks(s, e);
@@ -77,7 +89,10 @@ static int write_maps(struct restore *s, struct err *e)
 		uint64_t bytes = fetch_map_bytes(s->inputs.disks[i].bytes);
 		uint8_t *map = xcalloc(1, bytes);
 
-		rc = build_map(s, s->disks[i], map, e);
+		if (lookup_is_open(s->r))
+			mark_all(s->disks[i], map);
+		else
+			rc = build_map(s, s->disks[i], map, e);
 		for (uint64_t at = 0; rc == 0 && at < bytes; at += MAP_PIECE_BYTES)
 			if (memcmp(map + at, zeroes(), MAP_PIECE_BYTES) != 0)
 				rc = device_write(&s->devices[i], map_offset(s, i) + at, map + at, MAP_PIECE_BYTES, e);
@@ -95,28 +110,58 @@ int fetch_map_run(struct repository *r, struct err *e)
 
 /* ---- filling ---- */
 
-/* R6: only what the repository certainly cannot supply is damaged. */
-static int plan_block(struct restore *s, size_t i, struct cursor *cursor, uint64_t chunk, struct err *e)
+/* Goes through the chunks of one disk, in ascending order. */
+struct planner {
+	struct restore *s;
+	size_t disk;
+	struct cursor cursor;
+	struct zero_ids zero;
+	uint64_t next; /* the chunks below it are dealt with */
+};
+
+static struct planner planner_of(struct restore *s, size_t i)
 {
-	const struct disk *disk = s->disks[i];
+	return (struct planner){s, i, {.r = s->r, .disk = s->disks[i]}, zero_ids(s->disks[i]), 0};
+}
+
+/* @chunk is zeroes. Those that follow it in the same tree go with it. */
+static int report_zeroes(struct planner *p, uint64_t chunk, struct err *e)
+{
+	const struct disk *disk = p->cursor.disk;
+	struct id id;
+
+	while (p->next % DISK_FANOUT && p->next < p->zero.chunks && cursor_chunk(&p->cursor, p->next, &id, e) == 0 &&
+	       id_equal(&id, zero_id(&p->zero, p->next)))
+		p->next++;
+	return device_zero(&p->s->devices[p->disk], chunk * disk->chunk_bytes,
+			   (p->next - 1 - chunk) * disk->chunk_bytes + disk_chunk_length(disk, p->next - 1), e);
+}
+
+/* R6: only what the repository certainly cannot supply is damaged, and only its index can tell. */
+static int plan_chunk(struct planner *p, uint64_t chunk, struct err *e)
+{
 	struct id id;
 	int rc;
 
-	if (chunk >= disk_chunks(disk))
-		return err_set(e, -EINVAL, "the map of disk %s does not belong to the point", disk->name);
-	rc = cursor_chunk(cursor, chunk, &id, e);
+	if (chunk < p->next)
+		return 0;
+	if (chunk >= p->zero.chunks)
+		return err_set(e, -EINVAL, "the map of disk %s does not belong to the point", p->cursor.disk->name);
+	p->next = chunk + 1;
+	rc = cursor_chunk(&p->cursor, chunk, &id, e);
+	if (rc == 0 && id_equal(&id, zero_id(&p->zero, chunk)))
+		return report_zeroes(p, chunk, e);
 	if (rc == 0)
-		rc = restore_plan_chunk(s, i, chunk, &id, false, e);
-	return rc == -EBADMSG ? restore_note_damage(s, i, chunk, e) : rc;
+		rc = restore_plan_chunk(p->s, p->disk, chunk, &id, false, e);
+	return rc == -EBADMSG && !lookup_is_open(p->s->r) ? restore_note_damage(p->s, p->disk, chunk, e) : rc;
 }
 
 static int plan_absent(struct restore *s, size_t i, struct err *e)
 {
 	const uint64_t per_chunk = s->disks[i]->chunk_bytes / FETCH_BLOCK_BYTES;
 	const uint64_t bytes = fetch_map_bytes(s->inputs.disks[i].bytes);
-	struct cursor cursor = {.r = s->r, .disk = s->disks[i]};
+	struct planner p = planner_of(s, i);
 	uint8_t *piece = xcalloc(1, MAP_PIECE_BYTES);
-	uint64_t planned = UINT64_MAX;
 	int rc = 0;
 
 	for (uint64_t at = 0; rc == 0 && at < bytes; at += MAP_PIECE_BYTES) {
@@ -124,12 +169,10 @@ static int plan_absent(struct restore *s, size_t i, struct err *e)
 		if (rc != 0 || memcmp(piece, zeroes(), MAP_PIECE_BYTES) == 0)
 			continue;
 		for (uint64_t bit = 0; rc == 0 && bit < 8 * MAP_PIECE_BYTES; bit++)
-			if (fetch_bit(piece, bit) && planned != (8 * at + bit) / per_chunk) {
-				planned = (8 * at + bit) / per_chunk;
-				rc = plan_block(s, i, &cursor, planned, e);
-			}
+			if (fetch_bit(piece, bit))
+				rc = plan_chunk(&p, (8 * at + bit) / per_chunk, e);
 	}
-	cursor_free(&cursor);
+	cursor_free(&p.cursor);
 	free(piece);
 	return rc;
 }
@@ -154,56 +197,91 @@ static int compare_numbers(const void *a, const void *b)
 	return (*(const uint64_t *)a > *(const uint64_t *)b) - (*(const uint64_t *)a < *(const uint64_t *)b);
 }
 
-/* Adds to @n_wanted and @n_complete. */
-static int plan_wanted(struct restore *s, size_t i, struct cursor *cursor, size_t *n_wanted, size_t *n_complete,
-		       struct err *e)
+/* Together, they take as few round trips as one. */
+static int look_up(struct planner *p, const uint64_t *chunks, size_t n, struct err *e)
 {
-	const uint64_t per_chunk = s->disks[i]->chunk_bytes / FETCH_BLOCK_BYTES;
+	struct id ids[FETCH_WANTED_MAX];
+	size_t n_ids = 0;
+
+	for (size_t k = 0; k < n && lookup_is_open(p->s->r); k++) {
+		int rc = cursor_chunk(&p->cursor, chunks[k], &ids[n_ids], e);
+
+		if (rc < 0)
+			return rc == -EBADMSG ? 0 : rc;
+		n_ids += !id_equal(&ids[n_ids], zero_id(&p->zero, chunks[k]));
+	}
+	return lookup_find(p->s->r, false, ids, n_ids, e);
+}
+
+/* Of all disks. */
+struct demand {
+	size_t n_wanted, n_complete;
+};
+
+static int plan_wanted(struct planner *p, struct demand *demand, struct err *e)
+{
+	struct restore *s = p->s;
+	const uint64_t per_chunk = p->cursor.disk->chunk_bytes / FETCH_BLOCK_BYTES;
 	uint64_t wanted[FETCH_WANTED_MAX];
-	int rc = device_read_at(&s->devices[i], fetch_map_end(s->inputs.disks[i].bytes), wanted, sizeof wanted, e);
+	int rc = device_read_at(&s->devices[p->disk], fetch_map_end(s->inputs.disks[p->disk].bytes), wanted,
+				sizeof wanted, e);
 	size_t n = 0;
 
 	if (rc < 0 || wanted[0] == FETCH_NOTHING_ABSENT) {
-		*n_complete += rc == 0;
+		demand->n_complete += rc == 0;
 		return rc;
 	}
 	for (; n < FETCH_WANTED_MAX && wanted[n]; n++)
 		wanted[n] = (wanted[n] - 1) / per_chunk;
 	qsort(wanted, n, sizeof *wanted, compare_numbers);
+	p->next = 0;
+	rc = look_up(p, wanted, n, e);
 	for (size_t k = 0; rc == 0 && k < n; k++)
-		if (k == 0 || wanted[k] != wanted[k - 1])
-			rc = plan_block(s, i, cursor, wanted[k], e);
-	*n_wanted += n;
+		rc = plan_chunk(p, wanted[k], e);
+	demand->n_wanted += n;
 	return rc;
+}
+
+/* A retreat makes the planned rows invalid. Their blocks are still wanted in the next round. */
+static int serve_wanted(struct restore *s, struct planner *planners, struct demand *ret, struct err *e)
+{
+	const unsigned retreats = s->r->retreats;
+	int rc = 0;
+
+	*ret = (struct demand){0};
+	for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
+		rc = plan_wanted(&planners[i], ret, e);
+	if (ret->n_wanted == 0)
+		return rc;
+	s->skips_damage = !lookup_is_open(s->r);
+	if (rc == 0 && retreats == s->r->retreats)
+		rc = restore_fetch_all(s, e);
+	(void)CACHE_RUN(s->r->cache, "DELETE FROM work", "");
+	return lookup_may_explain(s->r, rc) ? lookup_retreat(s->r, e) : rc;
 }
 
 /* R10: unless it ends with the restore, its lock stays for the successor. */
 static int copy_wanted(struct restore *s, struct err *e)
 {
-	struct cursor cursors[REPOSITORY_DISKS_MAX];
+	struct planner planners[REPOSITORY_DISKS_MAX];
+	struct demand demand = {0};
 	int rc = check_disks(s, e);
-	size_t n_complete = 0;
 	usec_t busy_until = 0;
 
-	s->writes = s->skips_damage = true;
-	s->r->lock.outlasts = true;
+	if (rc < 0)
+		return rc;
+	s->writes = s->r->lock.outlasts = true;
 	for (size_t i = 0; i < s->inputs.n_disks; i++)
-		cursors[i] = (struct cursor){.r = s->r, .disk = s->disks[i]};
-	while (rc == 0 && n_complete < s->inputs.n_disks) {
-		size_t n_wanted = n_complete = 0;
-
-		for (size_t i = 0; rc == 0 && i < s->inputs.n_disks; i++)
-			rc = plan_wanted(s, i, &cursors[i], &n_wanted, &n_complete, e);
-		if (rc < 0 || n_wanted == 0) {
+		planners[i] = planner_of(s, i);
+	while (rc == 0 && demand.n_complete < s->inputs.n_disks) {
+		rc = serve_wanted(s, planners, &demand, e);
+		if (demand.n_wanted > 0)
+			busy_until = clock_boottime() + BUSY_FOR;
+		else
 			supervisor_sleep(clock_boottime() < busy_until ? POLL_BUSY : POLL_IDLE);
-			continue;
-		}
-		rc = restore_fetch_all(s, e);
-		(void)CACHE_RUN(s->r->cache, "DELETE FROM work", "");
-		busy_until = clock_boottime() + BUSY_FOR;
 	}
 	for (size_t i = 0; i < s->inputs.n_disks; i++)
-		cursor_free(&cursors[i]);
+		cursor_free(&planners[i].cursor);
 	s->r->lock.outlasts = rc < 0;
 	return rc;
 }

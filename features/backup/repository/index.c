@@ -20,7 +20,7 @@ static void add_listing(struct repository *r, int64_t pack, int64_t file)
 	(void)CACHE_RUN(r->cache, "REPLACE INTO listed VALUES (?, ?)", "ii", pack, file);
 }
 
-static int64_t add_pack(struct repository *r, const struct id *name, struct buf *blobs)
+int64_t index_add_pack(struct repository *r, const struct id *name, struct buf *blobs)
 {
 	int64_t pack = CACHE_RUN(r->cache, "SELECT id FROM packs WHERE name = ?", "h", name);
 
@@ -46,7 +46,7 @@ static int add_document(struct repository *r, const struct id *name, const struc
 	for (size_t i = 0; i < COUNT(struct index_pack, &f.packs); i++) {
 		struct index_pack *pack = ITEMS(struct index_pack, &f.packs) + i;
 
-		add_listing(r, add_pack(r, &pack->name, &pack->blobs), file);
+		add_listing(r, index_add_pack(r, &pack->name, &pack->blobs), file);
 	}
 	index_file_free(&f);
 	buf_free(&text);
@@ -164,7 +164,7 @@ static int recover_packs(struct repository *r, struct err *e)
 			continue;
 		rc = read_header(r, file, &blobs, e);
 		if (rc == 0)
-			(void)add_pack(r, &file->id, &blobs);
+			(void)index_add_pack(r, &file->id, &blobs);
 		if (rc == -EBADMSG || rc == -EREMCHG)
 			rc = 0;
 	}
@@ -177,7 +177,7 @@ int index_load(struct repository *r, struct err *e)
 	struct buf files = {0};
 	int rc = target_list(&r->target, "index", &files, e);
 
-	r->damaged_indexes.len = 0;
+	r->damaged_indexes.len = r->lookups.len = 0;
 	if (rc == 0)
 		drop_missing_files(r, &files);
 	if (rc == 0)

@@ -53,6 +53,8 @@ struct repository {
 	struct buf forgotten, damaged_snapshots, damaged_indexes;
 	struct buf packs; /* struct target_file */
 	uint64_t stored_bytes;
+	struct buf lookups; /* struct target_file: the lookup files, while they stand in for the index */
+	unsigned retreats;  /* calls of lookup_retreat() */
 	struct repository_change changes[REPOSITORY_DISKS_MAX]; /* of a backup */
 	size_t n_changes;
 };
@@ -69,7 +71,7 @@ int state_commit(struct repository *r, const struct id *base, struct err *e) KED
 
 /* open.c: find the master key and open the cache. The first backup creates the repository. */
 int repository_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* Lock, finish what an earlier owner committed, and load the points and the index. */
+/* Lock, finish what an earlier owner committed, and load the points and, unless lookup_open(), the index. */
 int repository_load(struct repository *r, bool is_exclusive, struct err *e) KEDGE_MUST_CHECK;
 /* [any] A file whose name is its hash. */
 int repository_get(struct repository *r, const char *directory, const struct id *id, struct buf *ret,
@@ -100,6 +102,8 @@ void retention_select(const struct point *points, size_t n, const struct reposit
 
 /* index.c */
 int index_load(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Returns the pack's row. A new one does not count yet. */
+int64_t index_add_pack(struct repository *r, const struct id *name, struct buf *blobs);
 /* Whether index_load() also reads the headers of packs that no index file names. */
 bool index_needs_recovery(const struct repository *r);
 /* Write index files for the uploaded packs that none names. @point: the number of the backup that needs them, or 0. */

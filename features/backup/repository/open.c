@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Creates and opens a repository: its key file, its configuration, and files that are named by their hash. */
 #include "features/backup/repository/copies/copies.h"
-#include "features/backup/repository/internal.h"
+#include "features/backup/repository/lookup.h"
 
 #include <errno.h>
 #include <jansson.h>
@@ -319,7 +319,7 @@ int repository_load(struct repository *r, bool is_exclusive, struct err *e)
 
 	if (rc == 0)
 		rc = points_load(r, e);
-	if (rc == 0)
+	if (rc == 0 && !lookup_open(r))
 		rc = index_load(r, e);
 	if (rc == 0 && r->is_owner && r->state.deletions[0])
 		rc = deletions_resume(r, e);

@@ -2,7 +2,7 @@
  * Extends S3 Object Lock. A bucket's default retention runs from each upload, but a new point needs old files.
  *
  * `config` is extended last, so no other file's lock expires before its own. */
-#include "features/backup/repository/internal.h"
+#include "features/backup/repository/lookup.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -62,7 +62,7 @@ static int extend(struct protection *p, const char *name, struct err *e)
 
 static int extend_all(struct protection *p, struct err *e)
 {
-	static const char *const directories[] = {"keys", "data", "index", "snapshots"};
+	static const char *const directories[] = {"keys", "data", "index", LOOKUP_DIRECTORY, "snapshots"};
 	struct buf files = {0};
 	int rc = 0;
 

@@ -72,7 +72,7 @@ enum repository_operation {
 	REPOSITORY_ANNOUNCE, /* creates the path */
 	REPOSITORY_LISTEN,
 	/* Readers like RESTORE. Their disks are exports as in proto/fetch.h, and have the volume's size in `bytes`. */
-	REPOSITORY_FETCH_MAP,    /* marks the blocks that are not zeroes as absent */
+	REPOSITORY_FETCH_MAP,    /* marks blocks as absent: at least those that are not zeroes */
 	REPOSITORY_FETCH_ABSENT, /* fills them, or reports them as damaged */
 	REPOSITORY_FETCH_WANTED, /* the same for those that clients wait for, until none is absent */
 	/* Needs no password. */
@@ -119,6 +119,7 @@ struct repository_request {
 	char reader[NAME_BYTES_MAX]; /* this cluster, if the repository is another's: its lock names it (B11) */
 	uint32_t first_slice;        /* VERIFY: of the REPOSITORY_SLICES, into which packs are divided by their names */
 	bool lists_clusters; /* BROWSE: directories that are not named like a cluster's ID are not even opened */
+	bool wants_lookup;   /* lookup files are written and verified, or else read instead of the index (B24) */
 };
 
 enum repository_target {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Reads blobs, trees and the disks of a point. Packs of trees are kept in the cache. */
-#include "features/backup/repository/internal.h"
+#include "features/backup/repository/lookup.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -114,7 +114,7 @@ static bool read_other_copy(struct repository *r, const struct id *pack, const s
 	return is_read;
 }
 
-int read_blob(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e)
+static int read_located(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e)
 {
 	struct buf sealed = {0};
 	struct id pack;
@@ -131,6 +131,18 @@ int read_blob(struct repository *r, bool is_tree, const struct id *id, struct bu
 	if (rc == 0 && blob_open(&r->key, &r->codec, &b, sealed.data, ret) < 0 && !read_other_copy(r, &pack, &b, ret))
 		rc = suspect_pack(r, b.pack, e);
 	buf_free(&sealed);
+	return rc;
+}
+
+int read_blob(struct repository *r, bool is_tree, const struct id *id, struct buf *ret, struct err *e)
+{
+	int rc;
+
+	do {
+		rc = lookup_find(r, is_tree, id, 1, e);
+		if (rc == 0)
+			rc = read_located(r, is_tree, id, ret, e);
+	} while (lookup_may_explain(r, rc) && (rc = lookup_retreat(r, e)) == 0);
 	return rc;
 }
 

@@ -2,6 +2,7 @@
  * Writes the disks of a point. It first lists the chunks that differ, and then fetches them in the order of packs. */
 #include "features/backup/repository/restore.h"
 
+#include "features/backup/repository/lookup.h"
 #include "features/backup/repository/prefetch.h"
 #include "features/backup/repository/shadows/shadows.h"
 
@@ -291,7 +292,7 @@ int restore_fetch_all(struct restore *s, struct err *e)
 	uint64_t done = progress.done;
 	int rc = fetch_once(s, e);
 
-	for (int attempt = 1; rc == -EREMCHG && attempt < ATTEMPTS; attempt++) {
+	for (int attempt = 1; rc == -EREMCHG && !lookup_is_open(s->r) && attempt < ATTEMPTS; attempt++) {
 		progress.done = done;
 		rc = locate_again(s, e);
 		if (rc == 0)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Checks a repository without trusting the cache. The owner also removes what is damaged from the index (B13). */
-#include "features/backup/repository/internal.h"
+#include "features/backup/repository/lookup.h"
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
@@ -210,6 +210,7 @@ int verify_run(struct repository *r, struct err *e)
 		rc = copies_check_files(r, &in_copies, e);
 	if (rc < 0)
 		return rc;
+	lookup_verify(r);
 	sample_packs(r, &sample, &others);
 	rc = check_packs(r, &sample, e);
 	if (rc == 0 && CACHE_RUN(r->cache, "SELECT 1 FROM packs WHERE is_damaged LIMIT 1", ""))

@@ -326,6 +326,19 @@ def roll_back_to_backup(v):
     v.expect_content("{vm}.root")
 
 
+@row("backup.rollback", backed_up=True)
+def roll_back_instantly(v):
+    former = v.volume("{vm}.root")
+    v.do("snapshot rollback {vm} %s --target {target} --instant" % v.points()[-1]["id"])
+    v.expect_vm(uuid=v.uuid, state="running")
+    v.expect_volume("{vm}.root", restoring=None, vm=v.vm, encrypted=former["encrypted"])
+    (kept,) = (row for row in v.site.rows("volume") if row["name"].startswith(v.vm + ".root-before-"))
+    assert kept["id"] == former["id"] and not kept["vm"]
+    v.predicted |= {("erase", name) for effect, name in v.predicted if effect == "replace"}  # the name has another ID
+    v.do("vm stop {vm} --wait")
+    v.expect_content("{vm}.root")
+
+
 @row("backup.clone", runs=True, second_disk=True)
 def clone(v):
     v.do("vm clone {vm} {new}", ("backup.clone", {**NAMED, "as": "{new}"}))

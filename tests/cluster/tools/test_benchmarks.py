@@ -67,7 +67,7 @@ class Agents(unittest.TestCase):
     test_rehearsals = benchmark()
     test_deltas = benchmark(rivals=[MINIO])
     test_idle_site = benchmark(rivals=[MINIO])
-    test_instant_restore = benchmark()
+    test_instant_restore = benchmark(rivals=["restic"])
     test_aged_restore = benchmark("--rounds", "1", rivals=[MINIO, "restic", "nbdkit"])
     test_fleet = benchmark()
     test_guest_disk = benchmark(rivals=["nbdkit"])

@@ -447,7 +447,7 @@ class Pause(Case):
     """Each guest's BIOS reads its first sector."""
     slow = True
     make = harness.Cluster
-    DEVICES = ("virtio", "scsi", "compatible")
+    DEVICES = ("virtio", "scsi", "compatible", "legacy")
     # mov dx, 3f8h; then mov al, LETTER and out dx, al for each letter; then hlt for ever
     BOOT_SECTOR = (b"\xba\xf8\x03" + b"".join(b"\xb0%c\xee" % letter for letter in b"has booted\n") +
                    b"\xf4\xeb\xfd").ljust(510, b"\0") + b"\x55\xaa"

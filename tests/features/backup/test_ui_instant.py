@@ -51,6 +51,17 @@ class Pages(test_instant.Case):
         b.submit("Restore", name="copy")
         self.watch(b, "copy")
 
+    def test_a_rollback(self) -> None:
+        run(self.c, "vm", "kill", "till", "--wait")
+        b = self.visit("vms/till/backups")
+        self.withhold()
+        b.click(selector="[aria-label^='Roll back']")
+        b.shows("The VM stays stopped", "dialog")
+        b.click(selector="[name=instant]")
+        b.shows("The VM starts at once on new disks", "dialog")
+        b.submit("Roll back")
+        self.watch(b, "till")
+
     def test_a_rebuild(self) -> None:
         old = self.c
         old.apply(None, "{kind: backup-policy, name: all, target: bucket, include: [configuration]}")

@@ -223,21 +223,27 @@ export function rollBack(point: Point): void {
   void check();
   askFor({
     title: `Roll back ${point.vm}`, confirm: () => obstacle ? 'Check again' : 'Roll back', isDestructive: true,
-    text: () => {
+    fields: () => ({
+      instant: !obstacle && point.target !== BUILTIN && { type: 'boolean', description: 'start the VM at once, and restore its disks while it runs' },
+    }),
+    text: ({ instant }) => {
       const vm = vmNamed(point.vm);
       if (obstacle) return note('bad', `${point.vm} cannot be rolled back to ${describe(point)}: ${obstacle}`);
       return [
         h('p', {}, h('strong', {}, `${point.skipped_disks ? 'The' : 'All'} disks of ${point.vm} return to ${describe(point)}.`), ' The definition does not change.'),
         skippedNote(point, 'not changed'),
-        h('p', {}, 'Their current content is first saved as a snapshot named before-rollback-…, so you can undo this. ',
-          'The VM stays stopped, and cannot start until the rollback has succeeded.'),
+        instant
+          ? [h('p', {}, 'The VM starts at once on new disks. The current ones stay as volumes named …-before-… until you delete them.'),
+            note('warn', `Until the restore ends, the VM depends on the backup target ${point.target} and gets no backups.`)]
+          : h('p', {}, 'Their current content is first saved as a snapshot named before-rollback-…, so you can undo this. ',
+            'The VM stays stopped, and cannot start until the rollback has succeeded.'),
         vm && !isStopped(vm) && (obstacle === undefined ? note('busy', 'Checking that the rollback is possible…') : stopNote(vm)),
       ];
     },
-    submit: async () => {
+    submit: async ({ instant }) => {
       if (obstacle) return check().then(() => STAY_OPEN);
       checkStopped(point.vm);
-      return runJob(`Rollback of ${point.vm}`, 'backup.rollback', addressOf(point));
+      return runJob(`Rollback of ${point.vm}`, 'backup.rollback', { ...addressOf(point), instant: instant || undefined });
     },
   });
 }

@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Creates the volumes that an instant rollback puts in the place of a VM's disks. Each has the name that the former
+ * disk will get. */
+#include "features/backup/api/backups.h"
+
+#include "agent/api/apply/apply_place.h"
+#include "agent/api/apply/apply_volume.h"
+#include "agent/api/kinds.h"
+#include "agent/api/objects/effects.h"
+#include "agent/api/requests/scope.h"
+#include "base/container_names.h"
+#include "base/derive.h"
+#include "features/backup/skipped.h"
+#include "store/vms/protect.h"
+#include "store/volumes/fetch.h"
+#include "store/volumes/replacement.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* All of a VM's disks go to the same nodes, and if possible to those that it has. */
+struct placing {
+	struct apply_places places;
+	uint32_t beside[REPLICAS_MAX];
+};
+
+static void pack_pins(struct api *api, const struct store_volume *disk, struct pack *p)
+{
+	struct store_node node;
+
+	pack_key(p, "nodes");
+	pack_array(p);
+	for (size_t i = 0; i < REPLICAS_MAX && disk->nodes[i]; i++)
+		if (store_node(api->store, disk->nodes[i], &node))
+			pack_str(p, node.name);
+	pack_end(p);
+}
+
+/* What the document says beyond the volume's row describes the former disk, once the names are exchanged. */
+static void pack_document(struct api *api, const struct store_volume *disk, const char *name, struct pack *p)
+{
+	struct store_node hosts[NODES_MAX];
+
+	pack_map(p);
+	pack_kv_str(p, "name", name);
+	pack_kv_u64(p, "size", disk->grow_to ? disk->grow_to : disk->size);
+	if (disk->replicas <= store_hosts(api->store, hosts, NODES_MAX)) /* or else the default, until the exchange */
+		pack_kv_u64(p, "replicas", disk->replicas);
+	pack_kv_bool(p, "encrypted", disk->encrypted);
+	pack_kv_str(p, "pool", pool_shown(disk->pool));
+	if (disk->nodes[0])
+		pack_pins(api, disk, p);
+	if (store_is_protected(api->store, "vm", disk->vm) || store_is_protected(api->store, "volume", disk->name))
+		pack_kv_bool(p, "protect", true);
+	pack_end(p);
+}
+
+static int add_volume(struct api *api, const struct store_volume *disk, const char *name, struct placing *placing,
+		      struct change *c, struct err *e)
+{
+	struct buf doc = {0};
+	struct unpack u;
+	int rc;
+
+	place_add_beside(placing->beside, disk->primary);
+	for (const struct store_replica *r = disk->members; r < disk->members + disk->n_members; r++)
+		if (!r->leaving)
+			place_add_beside(placing->beside, r->node);
+	(void)store_project_of(api->store, "volume", disk->name, placing->places.project);
+	scope_enter(api, placing->places.project, c);
+	pack_document(api, disk, name, &(struct pack){.out = &doc});
+	rc = apply_volume_beside(api, kind_open(&u, &doc), "the new disk", placing->beside, &placing->places, c, e);
+	unpack_free(&u);
+	buf_free(&doc);
+	return rc;
+}
+
+static struct placing *begin_placing(struct api *api)
+{
+	struct placing *placing = xcalloc(1, sizeof *placing);
+
+	apply_places_begin(api, &placing->places);
+	return placing;
+}
+
+static int add_replacement(struct api *api, struct command_restore_replace *replace, struct placing *placing,
+			   struct change *c, struct err *e)
+{
+	struct store_volume disk;
+
+	if (!store_volume_by_id(api->store, replace->original, &disk) || disk.deleting)
+		return err_set(e, PROTO_E_NOT_FOUND, "a disk of the VM was deleted");
+	(void)name_derive(replace->name, sizeof replace->name, "%s-before-%s", disk.name, replace->job);
+	if (add_volume(api, &disk, replace->name, placing, c, e) < 0)
+		return e->code;
+	change_add(c, &command_restore_replace_type, replace);
+	return 0;
+}
+
+int backup_add_replacements(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	struct command_restore_replace replace;
+	struct command_restore_fetch fetch = {0};
+	struct placing *placing;
+	struct message_bin rest;
+	size_t used;
+	int rc = 0;
+
+	if (!unpack_bin(unpack_key(params, "replace"), &rest.p, &rest.n) ||
+	    message_decode_whole(&command_restore_replace_type, rest.p, rest.n, &replace, &used) < 0)
+		return err_set(e, PROTO_E_INVALID, "malformed restore request");
+	if (store_restoring(api->store, replace.job, rows) > 0) /* the request was repeated */
+		return method_backup_applied(api, params, &(struct pack){.out = &c->result}, e);
+	memcpy(fetch.job, replace.job, sizeof fetch.job);
+	placing = begin_placing(api);
+	for (; rc == 0 && rest.n > 0; rest = (struct message_bin){rest.p + used, rest.n - used})
+		rc = message_decode_whole(&command_restore_replace_type, rest.p, rest.n, &replace, &used) < 0
+			     ? err_set(e, PROTO_E_INVALID, "malformed restore request")
+			     : add_replacement(api, &replace, placing, c, e);
+	free(placing);
+	change_add(c, &command_restore_fetch_type, &fetch);
+	change_require_level(c, FEATURE_REPLACED_DISKS);
+	return rc;
+}
+
+int backup_foresee_replacements(struct api *api, const struct store_vm *vm, struct change *c, struct err *e)
+{
+	struct placing *placing = begin_placing(api);
+	size_t n;
+	const struct store_volume *disks = node_disks(api->node, vm, &n);
+	int rc = 0;
+
+	for (size_t i = 0; rc == 0 && i < n; i++) {
+		char name[NAME_BYTES_MAX];
+
+		if (skipped_volume(api->store, &disks[i]) || container_is_files_volume(disks[i].name))
+			continue;
+		(void)name_derive(name, sizeof name, "%s-before-JOB", disks[i].name);
+		rc = add_volume(api, &disks[i], name, placing, c, e);
+		effect_add(c->effects, EFFECT_REPLACE, "volume", disks[i].name,
+			   "is replaced by a new volume, and stays as %s", name);
+	}
+	free(placing);
+	return rc;
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * A rollback with --instant (docs/internals/instant-restore.md, R11). It creates a volume for each disk of the point,
+ * and continues as an instant restore. The entry that starts the VM exchanges the volumes. */
+#include "features/backup/internal.h"
+
+#include "base/container_names.h"
+#include "store/volumes/replacement.h"
+
+#include <errno.h>
+#include <string.h>
+
+struct selection {
+	struct opened_point point;
+	struct buf commands; /* a struct command_restore_replace without a name for each disk */
+};
+
+static int select_cb(struct task *t, void *arg)
+{
+	const struct node *node = t->backups->config.node;
+	struct selection *s = arg;
+	const struct store_volume *disks;
+	size_t n;
+
+	if (rollback_compare_cb(t, &s->point) < 0)
+		return -EINVAL;
+	disks = node_disks(node, node_find_vm(node, t->spec.source.vm), &n);
+	for (size_t i = 0; i < n; i++) {
+		struct command_restore_replace replace = {.attempt = t->job.attempt, .disk = (uint32_t)i};
+
+		if (skipped_has(point_skipped(&s->point), i) || container_is_files_volume(disks[i].name))
+			continue;
+		memcpy(replace.job, t->job.id, sizeof replace.job);
+		memcpy(replace.original, disks[i].id, sizeof replace.original);
+		message_encode(&command_restore_replace_type, &replace, &s->commands);
+	}
+	return s->commands.len > 0 ? 0 : err_set(&t->error, -EINVAL, "the point leaves out all disks; choose another");
+}
+
+static int create_volumes(struct task *t)
+{
+	struct selection s = {0};
+	int rc = point_open(t, &s.point);
+
+	if (rc == 0)
+		rc = task_call(t, select_cb, &s);
+	if (rc == 0 && point_skipped(&s.point)->set)
+		task_warn(t, "not rolled back, because of `backup: false`: %s",
+			  skipped_describe(point_skipped(&s.point)).text);
+	point_close(&s.point);
+	if (rc == 0) {
+		rc = task_change(t, "backup.define", ARGS(ARG_BIN("replace", s.commands.data, s.commands.len)));
+		rc = rc < 0 && rc != -ECANCELED ? -EINVAL : rc;
+	}
+	buf_free(&s.commands);
+	return rc;
+}
+
+enum stage { STAGE_NEW, STAGE_CREATED, STAGE_EXCHANGED };
+
+static int stage_cb(struct task *t, void *arg)
+{
+	struct store_restoring rows[VM_DISKS_MAX];
+	size_t n = store_restoring(t->backups->config.store, t->job.id, rows);
+
+	*(enum stage *)arg = n == 0 ? STAGE_NEW : store_is_replacement(&rows[0]) ? STAGE_CREATED : STAGE_EXCHANGED;
+	return 0;
+}
+
+int replace_run(struct task *t)
+{
+	enum stage stage = STAGE_NEW;
+	int rc = task_call(t, stage_cb, &stage);
+
+	if (rc == 0 && stage == STAGE_EXCHANGED)
+		return instant_fetch(t);
+	if (rc == 0 && stage == STAGE_NEW)
+		rc = create_volumes(t);
+	if (rc == 0)
+		rc = restore_fill(t, stage == STAGE_CREATED);
+	if (rc == -EINVAL && task_call(t, stage_cb, &stage) == 0 && stage != STAGE_EXCHANGED)
+		(void)err_wrap(&t->error, rc, "the disks are unchanged");
+	return rc;
+}

@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0
+ * Writes and deletes lookup files. A new file has the packs that no other has, and absorbs the files of about its own
+ * size. So there are only a few, and what a backup writes follows its change. */
+#include "features/backup/repository/lookup.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define FILE_BLOBS   (2U << 20) /* a file ends with the pack that exceeds this; it then has 22 MiB */
+#define BUCKET_BLOBS 384        /* on average; fewer than one in a billion buckets overflows */
+#define GROWTH       4
+#define NAME_HASH_AT sizeof(uint32_t)
+
+#define UNCOVERED "SELECT id FROM packs WHERE counts AND name NOT NULL AND id NOT IN (SELECT pack FROM covered)"
+
+static uint64_t buckets_for(uint64_t blobs)
+{
+	return (blobs + BUCKET_BLOBS - 1) / BUCKET_BLOBS;
+}
+
+/* Adds the packs of the page that still count to the table `covered`. Returns them minus those that do not. */
+static int64_t cover_page(struct repository *r, const struct id *file, const struct buf *page)
+{
+	int64_t balance = 0;
+
+	for (size_t i = 0; i < LOOKUP_PAGE_PACKS && ITEMS(struct lookup_pack, page)[i].header_length; i++)
+		balance += CACHE_RUN(r->cache,
+				     "INSERT OR IGNORE INTO covered SELECT id, ? FROM packs WHERE name = ? AND counts"
+				     " RETURNING 1",
+				     "hh", file, &ITEMS(struct lookup_pack, page)[i].name)
+				   ? 1
+				   : -1;
+	return balance;
+}
+
+/* -EBADMSG: the file is damaged, or most of its packs are gone or in another. */
+static int cover_file(struct repository *r, const struct target_file *file, struct err *e)
+{
+	const uint64_t start = (uint64_t)lookup_prefix(&file->id) * LOOKUP_SEALED_BYTES;
+	struct buf sealed = {0}, page = {0};
+	int64_t balance = 0;
+	int rc;
+
+	if (start >= file->bytes || file->bytes % LOOKUP_SEALED_BYTES || file->bytes > TARGET_FILE_BYTES_MAX)
+		return -EBADMSG;
+	rc = target_get(&r->target, target_name(LOOKUP_DIRECTORY, &file->id).text, start, file->bytes - start, &sealed,
+			e);
+	for (size_t at = 0; rc == 0 && at < sealed.len; at += LOOKUP_SEALED_BYTES) {
+		page.len = 0;
+		rc = key_unseal(&r->key, sealed.data + at, LOOKUP_SEALED_BYTES, &page);
+		if (rc == 0)
+			balance += cover_page(r, &file->id, &page);
+	}
+	buf_free(&sealed);
+	buf_free(&page);
+	return rc == 0 && balance < 0 ? -EBADMSG : rc;
+}
+
+static void retire(struct repository *r, const struct id *file, struct buf *retired)
+{
+	(void)CACHE_RUN(r->cache, "DELETE FROM covered WHERE file = ?", "h", file);
+	buf_append(retired, file, sizeof *file);
+}
+
+static int compare_sizes(const void *a, const void *b)
+{
+	uint64_t x = ((const struct target_file *)a)->bytes, y = ((const struct target_file *)b)->bytes;
+
+	return (x < y) - (x > y);
+}
+
+/* Fills the table `covered` from the files that stay. @files is sorted, with the largest first. */
+static int choose_files(struct repository *r, struct buf *files, struct buf *ret_retired, struct err *e)
+{
+	struct target_file *all = ITEMS(struct target_file, files);
+	size_t n = 0;
+	uint64_t buckets;
+
+	for (size_t i = 0; i < COUNT(struct target_file, files); i++) {
+		int rc = cover_file(r, &all[i], e);
+
+		if (rc == -EAGAIN)
+			return rc;
+		if (rc < 0)
+			retire(r, &all[i].id, ret_retired);
+		else
+			all[n++] = all[i];
+	}
+	buckets = buckets_for(
+		(uint64_t)CACHE_RUN(r->cache, "SELECT count(*) FROM blobs WHERE pack IN (" UNCOVERED ")", ""));
+	while (n-- > 0 && lookup_prefix(&all[n].id) <= GROWTH * buckets &&
+	       buckets + lookup_prefix(&all[n].id) <= buckets_for(FILE_BLOBS)) {
+		buckets += lookup_prefix(&all[n].id);
+		retire(r, &all[n].id, ret_retired);
+	}
+	return 0;
+}
+
+/* What becomes one file. */
+struct draft {
+	struct buf entries, packs;
+};
+
+static void add_pack(struct repository *r, int64_t row, struct buf *blobs, struct draft *d)
+{
+	struct lookup_pack pack = {.name = cache_pack_name(r->cache, row)};
+	uint64_t offset = 0;
+
+	cache_pack_blobs(r->cache, row, blobs);
+	for (size_t i = 0; i < COUNT(struct blob, blobs); i++) {
+		const struct blob *b = ITEMS(struct blob, blobs) + i;
+		const struct lookup_entry entry = {htole32(lookup_prefix(&b->id)),
+						   htole32((uint32_t)COUNT(struct lookup_pack, &d->packs) + 1)};
+
+		buf_append(&d->entries, &entry, sizeof entry);
+		offset += b->length;
+	}
+	pack.header_offset = htole32((uint32_t)offset);
+	pack.header_length = htole32((uint32_t)(pack_bytes(blobs) - offset - sizeof(uint32_t)));
+	buf_append(&d->packs, &pack, sizeof pack);
+}
+
+static void seal_buckets(const struct key *key, const struct buf *entries, uint32_t buckets, struct buf *ret)
+{
+	struct lookup_entry *pages = xcalloc(buckets, LOOKUP_PAGE_BYTES);
+	uint16_t *used = xcalloc(buckets, sizeof *used);
+
+	for (size_t i = 0; i < COUNT(struct lookup_entry, entries); i++) {
+		const struct lookup_entry entry = ITEMS(struct lookup_entry, entries)[i];
+		size_t bucket = lookup_bucket(le32toh(entry.prefix), buckets);
+
+		if (used[bucket] < LOOKUP_PAGE_ENTRIES)
+			pages[bucket * LOOKUP_PAGE_ENTRIES + used[bucket]++] = entry;
+	}
+	for (size_t i = 0; i < buckets; i++)
+		key_seal(key, pages + i * LOOKUP_PAGE_ENTRIES, LOOKUP_PAGE_BYTES, ret);
+	free(pages);
+	free(used);
+}
+
+static void seal_packs(const struct key *key, const struct buf *packs, struct buf *ret)
+{
+	const size_t step = LOOKUP_PAGE_PACKS * sizeof(struct lookup_pack);
+
+	for (size_t at = 0; at < packs->len; at += step) {
+		uint8_t page[LOOKUP_PAGE_BYTES] = {0};
+
+		memcpy(page, packs->data + at, packs->len - at < step ? packs->len - at : step);
+		key_seal(key, page, sizeof page, ret);
+	}
+}
+
+static int write_draft(struct repository *r, struct draft *d, struct err *e)
+{
+	const uint32_t buckets = (uint32_t)buckets_for(COUNT(struct lookup_entry, &d->entries));
+	struct buf content = {0};
+	struct id name;
+	int rc;
+
+	seal_buckets(&r->key, &d->entries, buckets, &content);
+	seal_packs(&r->key, &d->packs, &content);
+	name = id_of(content.data, content.len);
+	memcpy(&name, &(uint32_t){htole32(buckets)}, NAME_HASH_AT);
+	rc = target_put(&r->target, target_name(LOOKUP_DIRECTORY, &name).text, &content, e);
+	buf_free(&content);
+	d->entries.len = d->packs.len = 0;
+	return rc;
+}
+
+static int write_files(struct repository *r, struct err *e)
+{
+	struct sqlite3_stmt *s = cache_query(r->cache, UNCOVERED, "");
+	struct draft d = {0};
+	struct buf blobs = {0};
+	int rc = 0;
+
+	while (cache_next(r->cache, s)) {
+		if (rc == 0)
+			add_pack(r, cache_number(s, 0), &blobs, &d);
+		if (COUNT(struct lookup_entry, &d.entries) >= FILE_BLOBS)
+			rc = write_draft(r, &d, e);
+	}
+	if (d.entries.len > 0)
+		rc = write_draft(r, &d, e);
+	buf_free(&d.entries);
+	buf_free(&d.packs);
+	buf_free(&blobs);
+	return rc;
+}
+
+void lookup_update(struct repository *r)
+{
+	struct buf files = {0}, retired = {0};
+	struct err e = {0};
+	int rc;
+
+	if (!r->request.wants_lookup)
+		return;
+	(void)CACHE_RUN(r->cache, "CREATE TEMP TABLE covered (pack INTEGER PRIMARY KEY, file BLOB)", "");
+	rc = target_list(&r->target, LOOKUP_DIRECTORY, &files, &e);
+	if (files.len > 0)
+		qsort(files.data, COUNT(struct target_file, &files), sizeof(struct target_file), compare_sizes);
+	if (rc == 0)
+		rc = choose_files(r, &files, &retired, &e);
+	if (rc == 0)
+		rc = write_files(r, &e);
+	for (size_t i = 0; rc == 0 && i < COUNT(struct id, &retired); i++)
+		rc = target_remove(&r->target, target_name(LOOKUP_DIRECTORY, ITEMS(struct id, &retired) + i).text, &e);
+	buf_free(&files);
+	buf_free(&retired);
+}
+
+/* Deleting one loses nothing, so it needs no ownership. */
+void lookup_verify(struct repository *r)
+{
+	struct buf files = {0}, content = {0};
+	struct err e = {0};
+	int rc = r->request.wants_lookup ? target_list(&r->target, LOOKUP_DIRECTORY, &files, &e) : 0;
+
+	for (size_t i = 0; rc != -EAGAIN && i < COUNT(struct target_file, &files); i++) {
+		const struct id *id = &ITEMS(struct target_file, &files)[i].id;
+		const struct target_name name = target_name(LOOKUP_DIRECTORY, id);
+		struct id hash;
+
+		rc = target_get(&r->target, name.text, 0, 0, &content, &e);
+		hash = id_of(content.data, content.len);
+		memcpy(&hash, id, NAME_HASH_AT);
+		if (rc != -EAGAIN && (rc < 0 || !id_equal(&hash, id)))
+			rc = target_remove(&r->target, name.text, &e);
+	}
+	buf_free(&files);
+	buf_free(&content);
+}
