@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The alerts of backups and recovery sites. After a change, run `unit_reference --write`. */
+ * Defines the alert types of backups and recovery sites. After a change, run `unit_reference --write` to update the
+ * reference manual. */
 #include "features/backup/api/feature.h"
 
 /* clang-format off */

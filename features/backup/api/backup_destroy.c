@@ -53,7 +53,8 @@ bool backup_source_matches(struct api *api, const struct backup_source *wanted, 
 	return strcmp(backup_source_directory(&recorded), backup_source_directory(wanted)) == 0;
 }
 
-/* The repositories of a current VM with the name are chosen only if there are no others. */
+/* Selects the one repository that matches @wanted in the caller's projects, and fails if the choice is ambiguous.
+ * Repositories of deleted VMs take precedence over those of an existing VM with the same name. */
 static int choose_row(struct api *api, const struct backup_source *wanted, struct store_repository *ret, struct err *e)
 {
 	struct store_repository *rows;

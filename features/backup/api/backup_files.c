@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The methods that list and read the files inside a point. They need the same rights as its restore. */
+ * The methods that list and read a guest's files inside a restore point. They require the same rights as a restore. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/requests/ctl_internal.h"
@@ -13,7 +13,9 @@ const struct param params_backup_files[] = {
 	{0},
 };
 
-static void serve(struct api *api, struct request *r, bool is_fetch)
+/* Authorizes and validates a backup.files or backup.fetch request, and passes it to the session that reads the
+ * files. */
+static void handle_request(struct api *api, struct request *r, bool is_fetch)
 {
 	const struct msgpack_object *path = unpack_key(r->params, "path");
 	struct files_request request = {.path = "/", .is_fetch = is_fetch};
@@ -39,10 +41,10 @@ static void serve(struct api *api, struct request *r, bool is_fetch)
 
 void method_backup_files(struct api *api, struct request *r)
 {
-	serve(api, r, false);
+	handle_request(api, r, false);
 }
 
 void method_backup_fetch(struct api *api, struct request *r)
 {
-	serve(api, r, true);
+	handle_request(api, r, true);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What speaks against backups that are current: failed or missing verifications, drills, freezes and target tests. */
+ * Finds the problems that put backups at risk even if they are up to date: failed or overdue verifications and drills,
+ * failed freezes, and failed tests of targets. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/requests/ctl_internal.h"
@@ -14,9 +15,10 @@
 
 #include <string.h>
 
+/* An erased set member's backups count as orphaned if they still exist this long after `keep-erased` has passed. */
 #define EXPIRY_GRACE (86400 * USEC_PER_SEC)
 
-/* ---- tests of targets ---- */
+/* ---- the methods that test a backup target ---- */
 
 void method_backup_target_test(struct api *api, struct request *r)
 {
@@ -43,8 +45,9 @@ void method_backup_probe(struct api *api, struct request *r)
 		backups_probe(backup_state(api)->backups, r, &query);
 }
 
-/* ---- one repository ---- */
+/* ---- the problems of one repository ---- */
 
+/* Returns whether @job worked on the repository @row, judging by its VM, target and project. */
 static bool is_job_of(struct api *api, const struct store_job *job, const struct store_repository *row)
 {
 	char project[NAME_BYTES_MAX];
@@ -54,6 +57,7 @@ static bool is_job_of(struct api *api, const struct store_job *job, const struct
 	       (!project[0] || strcmp(project, row->project) == 0);
 }
 
+/* Returns the newest listed drill job for the repository @row, or NULL. */
 static const struct store_job *last_drill(struct api *api, const struct store_repository *row)
 {
 	size_t n;
@@ -65,7 +69,8 @@ static const struct store_job *last_drill(struct api *api, const struct store_re
 	return NULL;
 }
 
-/* Without scheduled drills, cancelling the job dismisses its failure. */
+/* Returns why the last drill of repository @row failed, or NULL if there is no failure to report. A job that was
+ * cancelled or is no longer listed counts as a failure only if a policy schedules drills (@is_scheduled). */
 static const char *drill_failure(struct api *api, const struct store_repository *row, bool is_scheduled)
 {
 	const struct store_job *job = last_drill(api, row);
@@ -106,6 +111,7 @@ bool backup_find_problem(struct api *api, const struct store_repository *row, co
 
 /* ---- alerts ---- */
 
+/* Returns whether a policy backs up the VM or volume with this @uuid to any target. */
 static bool has_duty(const struct backup_plan *plan, const char *uuid)
 {
 	for (size_t i = 0; i < plan->n_duties; i++)
@@ -114,9 +120,10 @@ static bool has_duty(const struct backup_plan *plan, const char *uuid)
 	return false;
 }
 
-/* Whoever backs up a VM expects its attached volumes to be safe too. */
-static bool find_omitted(struct api *api, const struct backup_plan *plan, const struct backup_duty *duty,
-			 struct err *ret)
+/* Returns whether a volume that is attached to the VM of @duty is in no backup policy, or is missing from the VM's
+ * recovery plan. Describes the first such volume in @ret. Users expect a VM's attached volumes to be safe too. */
+static bool find_unprotected_volume(struct api *api, const struct backup_plan *plan, const struct backup_duty *duty,
+				    struct err *ret)
 {
 	const struct store_vm *vm = node_find_vm(api->node, duty->vm);
 	size_t n = 0;
@@ -144,6 +151,7 @@ static bool find_omitted(struct api *api, const struct backup_plan *plan, const 
 	return false;
 }
 
+/* Adds at most one backup-at-risk alert for each subject that a policy backs up. */
 static void find_at_risk(struct trouble_list *l, const struct backup_plan *plan)
 {
 	const char *reported = "";
@@ -154,7 +162,7 @@ static void find_at_risk(struct trouble_list *l, const struct backup_plan *plan)
 
 		if (strcmp(duty->vm, reported) == 0 ||
 		    (!backup_find_problem(l->api, backup_plan_row(plan, &duty->key), duty, &problem) &&
-		     !find_omitted(l->api, plan, duty, &problem)))
+		     !find_unprotected_volume(l->api, plan, duty, &problem)))
 			continue;
 		reported = duty->vm;
 		(void)trouble_add(l, &backup_alerts[ALERT_BACKUP_AT_RISK], duty->vm, "%s%s on target %s: %s",
@@ -163,7 +171,8 @@ static void find_at_risk(struct trouble_list *l, const struct backup_plan *plan)
 	}
 }
 
-/* Backups that will expire need no attention. */
+/* Returns whether @row holds the backups of an erased member of the VM set @set, and nothing will delete them. Backups
+ * that `keep-erased` will expire need no alert. */
 static bool is_orphan(struct api *api, const struct store_repository *row, const char *set)
 {
 	const struct backups *b = backup_state(api)->backups;
@@ -176,6 +185,7 @@ static bool is_orphan(struct api *api, const struct store_repository *row, const
 	return !keep || clock_cluster() > row->attempted + keep + EXPIRY_GRACE;
 }
 
+/* Adds a backup-orphaned alert for each VM set whose erased members have backups that never expire. */
 static void find_orphans(struct trouble_list *l, const struct backup_plan *plan)
 {
 	char set[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX];
@@ -193,6 +203,7 @@ static void find_orphans(struct trouble_list *l, const struct backup_plan *plan)
 	}
 }
 
+/* Adds an alert if @policy names a VM that does not exist, or if its match-labels select no VM. */
 static void find_unmatched(struct trouble_list *l, const struct backup_policy_spec *policy, bool labels_match)
 {
 	const struct alert_type *type = &backup_alerts[ALERT_BACKUP_POLICY_UNMATCHED];

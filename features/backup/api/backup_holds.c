@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The method that releases the hold after an unusual backup. */
+ * The method that releases a hold. After a backup that looks like ransomware, a hold keeps the earlier backups from
+ * expiring. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/objects/effects.h"

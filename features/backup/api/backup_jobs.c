@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The methods that start backup jobs. They refuse what the cluster state already rules out; the job does the rest. */
+ * The methods that start backup jobs. They check what the cluster's state shows; the job checks the repository.  */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/apply/apply_spec.h"
@@ -74,9 +74,9 @@ const struct param params_backup_export[] = {
 	{0},
 };
 
-/* ---- projects ---- */
+/* ---- projects and authorization ---- */
 
-/* NULL: @source is not of an existing volume. */
+/* Returns the volume that the repository @source backs up, or NULL if that is not an existing volume. */
 static const struct store_volume *find_volume(struct api *api, const struct backup_source *source)
 {
 	char id[VOLUME_NAME_ID];
@@ -90,7 +90,7 @@ static const struct store_volume *find_volume(struct api *api, const struct back
 	return NULL;
 }
 
-/* False: this cluster knows neither the subject nor its repository. */
+/* Copies the project of @source to @ret. Returns false if this cluster has neither the subject nor its repository. */
 static bool find_project(struct api *api, const struct backup_source *source, char ret[NAME_BYTES_MAX])
 {
 	const struct store_vm *vm = node_find_vm(api->node, source->vm);
@@ -116,7 +116,7 @@ static bool may_use(struct api *api, const char *project)
 	return project_set_has(&projects, project) && authorize_in(api->caller, VERB_WRITE, "vm", project);
 }
 
-/* What another cluster has written requires a cluster-wide role. */
+/* Fails unless the caller may use the backups in @source. Another cluster's backups require a cluster-wide role. */
 static int check_source(struct api *api, const struct backup_source *source, struct err *e)
 {
 	bool is_cluster_wide = authorize(api->caller, VERB_WRITE, "vm", NULL);
@@ -132,13 +132,13 @@ static int check_source(struct api *api, const struct backup_source *source, str
 
 /* ---- choosing the repository ---- */
 
-static int ambiguous(const char *vm, struct err *e)
+static int fail_ambiguous_target(const char *vm, struct err *e)
 {
 	return err_set(e, PROTO_E_INVALID, "VM '%s': several backup targets are possible; choose one with --target",
 		       vm);
 }
 
-/* The only target of the VM's policies, or else of the cluster. */
+/* Chooses the only target of the subject's policies, or else the cluster's only target. Fails if there are several. */
 static int choose_target(struct api *api, struct backup_source *source, struct err *e)
 {
 	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
@@ -154,7 +154,7 @@ static int choose_target(struct api *api, struct backup_source *source, struct e
 	if (n == 0)
 		return backup_check_target(api, "", e);
 	if (n != 1)
-		return ambiguous(source->vm, e);
+		return fail_ambiguous_target(source->vm, e);
 	memcpy(source->key.target, names[0], NAME_BYTES_MAX);
 	return 0;
 }
@@ -173,13 +173,14 @@ static int read_names(struct api *api, const struct msgpack_object *params, stru
 	return check_target(api, ret->key.target, e);
 }
 
+/* Returns whether repository @row has the @wanted name and target, and has restore points or recorded damage. */
 static bool is_candidate(const struct store_repository *row, const struct backup_source *wanted)
 {
 	return strcmp(row->vm, wanted->vm) == 0 && (row->points > 0 || row->damage[0]) &&
 	       (!wanted->key.target[0] || strcmp(row->key.target, wanted->key.target) == 0);
 }
 
-static bool has_outside_row(const struct store_repository *rows, size_t n, const struct backup_source *wanted)
+static bool has_external_row(const struct store_repository *rows, size_t n, const struct backup_source *wanted)
 {
 	for (size_t i = 0; i < n; i++)
 		if (is_candidate(&rows[i], wanted) && !store_target_is_builtin(rows[i].key.target))
@@ -187,7 +188,7 @@ static bool has_outside_row(const struct store_repository *rows, size_t n, const
 	return false;
 }
 
-/* Those of @vm that the caller may use. */
+/* Loads the repositories named @vm that the caller may use, and returns their number. The caller frees @ret. */
 static size_t load_rows(struct api *api, const char *vm, struct store_repository **ret)
 {
 	size_t all = store_repositories(api->store, ret), n = 0;
@@ -199,21 +200,22 @@ static size_t load_rows(struct api *api, const char *vm, struct store_repository
 	return n;
 }
 
-/* Of several VMs that have had the name, the one with the newest point. The built-in storage is the last choice. */
+/* Finds the repository that `name` and `target` select. If several VMs have had the name, the one with the newest
+ * restore point wins. The built-in storage is chosen only if no backup target has a repository. */
 static int find_row(struct api *api, const struct msgpack_object *params, struct backup_source *ret,
 		    struct store_repository *ret_row, struct err *e)
 {
 	struct store_repository *rows = NULL;
 	int rc = read_names(api, params, ret, e);
 	size_t n = rc == 0 ? load_rows(api, ret->vm, &rows) : 0;
-	bool has_outside = has_outside_row(rows, n, ret);
+	bool has_outside = has_external_row(rows, n, ret);
 
 	*ret_row = (struct store_repository){0};
 	for (size_t i = 0; i < n; i++) {
 		if (!is_candidate(&rows[i], ret) || (has_outside && store_target_is_builtin(rows[i].key.target)))
 			continue;
 		if (ret_row->version && strcmp(ret_row->key.target, rows[i].key.target) != 0)
-			rc = ambiguous(ret->vm, e);
+			rc = fail_ambiguous_target(ret->vm, e);
 		if (rows[i].newest >= ret_row->newest)
 			*ret_row = rows[i];
 	}
@@ -225,9 +227,10 @@ static int find_row(struct api *api, const struct msgpack_object *params, struct
 	return rc;
 }
 
-/* Another cluster's path may have a former name. The VM is known here by its UUID, or else the caller tells. */
-static int name_foreign(struct api *api, const struct msgpack_object *params, struct backup_source *source,
-			struct err *e)
+/* Gives a @source from another cluster the current name of its VM or volume, because its path may have a former name.
+ * The name comes from a VM in this cluster with the same UUID, or else from the parameter `vm`. */
+static int resolve_foreign_name(struct api *api, const struct msgpack_object *params, struct backup_source *source,
+				struct err *e)
 {
 	char name[NAME_BYTES_MAX] = "";
 	size_t n;
@@ -260,7 +263,7 @@ int backup_read_point(struct api *api, const struct msgpack_object *params, stru
 	if (store_target_is_builtin(ret->source.key.target) && strcmp(ret->source.cluster, api->cluster) != 0)
 		return err_set(e, PROTO_E_INVALID, "the built-in storage has only this cluster's snapshots");
 	backup_source_resolve(api->store, api->cluster, &ret->source);
-	if (name_foreign(api, params, &ret->source, e) < 0)
+	if (resolve_foreign_name(api, params, &ret->source, e) < 0)
 		return e->code;
 	return check_source(api, &ret->source, e) < 0 ? e->code : check_target(api, ret->source.key.target, e);
 }
@@ -277,7 +280,6 @@ static void set_result(const char *id, struct change *c)
 	change_require_level(c, FEATURE_BACKUP);
 }
 
-/* A repeated request finds its job, whatever that has changed meanwhile. */
 int backup_create_job(struct api *api, const struct msgpack_object *params, const char *kind, job_planner plan,
 		      struct change *c, struct err *e)
 {
@@ -286,6 +288,7 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 	char id[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	int rc;
 
+	CHECK(store_job_is_backup(kind)); /* only such jobs are assigned and run by this feature */
 	jobs_derive_id(params, id);
 	set_result(id, c);
 	if (store_job(api->store, id, &repeated))
@@ -308,6 +311,7 @@ int backup_create_job(struct api *api, const struct msgpack_object *params, cons
 	return 0;
 }
 
+/* Fills in @ret for the VM in the parameter `name`. Fails unless the VM exists and has disks that can be backed up. */
 static int read_vm(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	int rc = read_names(api, params, &ret->source, e);
@@ -328,7 +332,7 @@ static int read_vm(struct api *api, const struct msgpack_object *params, struct 
 	return 0;
 }
 
-/* Only VMs have snapshots. Besides VMs, a project has only volumes to back up. */
+/* Reads and authorizes the subject of a backup. Only VMs have snapshots, and projects have only VMs and volumes. */
 static int read_subject(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	struct backup_source *source = &ret->source, found = {0};
@@ -349,11 +353,12 @@ static int read_subject(struct api *api, const struct msgpack_object *params, st
 	memcpy(source->key.uuid, found.key.uuid, sizeof source->key.uuid);
 	if (volume)
 		return scope_check(api, api->caller, VERB_OPERATE, "volume", volume->name, e);
-	if (subject_kind(source->key.uuid) == SUBJECT_CONFIGURATION) /* it holds all secrets */
+	if (subject_kind(source->key.uuid) == SUBJECT_CONFIGURATION) /* the configuration has all secrets */
 		return authorize_or_deny(api->caller, VERB_ADMINISTER, BACKUP_TARGET_KIND, NULL, e);
 	return authorize_or_deny(api->caller, VERB_OPERATE, "vm", NULL, e);
 }
 
+/* Fills in the spec of a backup or snapshot job. A snapshot goes to the built-in storage unless a target is given. */
 static int plan_run(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	char *target = ret->source.key.target;
@@ -447,7 +452,8 @@ static int plan_volume(struct api *api, const struct msgpack_object *params, str
 	return read_encryption(api, params, ret, e);
 }
 
-/* The disks of a VM that no longer exists are known only to the job. An attached volume may be renamed. */
+/* Fails if the name of a copy is taken, or is too long to derive its volumes' names from. An attached volume may get
+ * the shorter name BACKUP_ATTACHED_DISK. If the original VM is gone, only the job can find out its disks' names. */
 static int check_copy_name(struct api *api, const struct backup_job *job, struct err *e)
 {
 	const struct store_vm *vm = node_find_vm(api->node, job->source.vm);
@@ -472,7 +478,8 @@ static int check_copy_name(struct api *api, const struct backup_job *job, struct
 		       job->name, NAME_BYTES_MAX - sizeof "." - longest);
 }
 
-static int check_not_undeletable(struct api *api, const struct backup_source *source, struct err *e)
+/* Fails if `kedge vm undelete` can still bring back the VM of @source. Its disks have newer data than any backup. */
+static int check_cannot_undelete(struct api *api, const struct backup_source *source, struct err *e)
 {
 	struct deleted_vm vm;
 
@@ -527,7 +534,7 @@ static int plan_restore(struct api *api, const struct msgpack_object *params, st
 			       "VM '%s' already exists; restore a copy with --as NAME, or overwrite its disks with "
 			       "`kedge snapshot rollback`",
 			       ret->source.vm);
-	if (!ret->name[0] && check_not_undeletable(api, &ret->source, e) < 0)
+	if (!ret->name[0] && check_cannot_undelete(api, &ret->source, e) < 0)
 		return e->code;
 	return read_encryption(api, params, ret, e);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Creates the volumes that an instant rollback puts in the place of a VM's disks. Each has the name that the former
- * disk will get. */
+ * Creates the volumes that replace a VM's disks in an instant rollback (R11). Each is created as DISK-before-JOB. It
+ * exchanges names with the disk when the VM starts, so that the former disk ends up with that name. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/apply/apply_place.h"
@@ -18,12 +18,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* All of a VM's disks go to the same nodes, and if possible to those that it has. */
+/* The placement of a VM's new disks. They all go to the same nodes, if possible those that hold its current disks. */
 struct placing {
 	struct apply_places places;
 	uint32_t beside[REPLICAS_MAX];
 };
 
+/* Packs the names of the nodes to which @disk is pinned, as the field `nodes`. */
 static void pack_pins(struct api *api, const struct store_volume *disk, struct pack *p)
 {
 	struct store_node node;
@@ -36,7 +37,8 @@ static void pack_pins(struct api *api, const struct store_volume *disk, struct p
 	pack_end(p);
 }
 
-/* What the document says beyond the volume's row describes the former disk, once the names are exchanged. */
+/* Packs the document of the new volume @name, with the size and the settings of @disk. After the exchange of names, the
+ * fields that are not in the volume's row, such as `protect`, apply to the former disk. */
 static void pack_document(struct api *api, const struct store_volume *disk, const char *name, struct pack *p)
 {
 	struct store_node hosts[NODES_MAX];
@@ -44,7 +46,8 @@ static void pack_document(struct api *api, const struct store_volume *disk, cons
 	pack_map(p);
 	pack_kv_str(p, "name", name);
 	pack_kv_u64(p, "size", disk->grow_to ? disk->grow_to : disk->size);
-	if (disk->replicas <= store_hosts(api->store, hosts, NODES_MAX)) /* or else the default, until the exchange */
+	/* With fewer hosts than replicas, the new volume has the default number of replicas until the exchange. */
+	if (disk->replicas <= store_hosts(api->store, hosts, NODES_MAX))
 		pack_kv_u64(p, "replicas", disk->replicas);
 	pack_kv_bool(p, "encrypted", disk->encrypted);
 	pack_kv_str(p, "pool", pool_shown(disk->pool));
@@ -55,6 +58,7 @@ static void pack_document(struct api *api, const struct store_volume *disk, cons
 	pack_end(p);
 }
 
+/* Adds the commands that create the volume @name to @c. It gets the project of @disk, and if possible its nodes. */
 static int add_volume(struct api *api, const struct store_volume *disk, const char *name, struct placing *placing,
 		      struct change *c, struct err *e)
 {
@@ -75,6 +79,7 @@ static int add_volume(struct api *api, const struct store_volume *disk, const ch
 	return rc;
 }
 
+/* Returns a new, empty placement, which the caller frees. */
 static struct placing *begin_placing(struct api *api)
 {
 	struct placing *placing = xcalloc(1, sizeof *placing);
@@ -83,6 +88,7 @@ static struct placing *begin_placing(struct api *api)
 	return placing;
 }
 
+/* Names and creates the volume that replaces the disk replace->original, and adds @replace to @c. */
 static int add_replacement(struct api *api, struct command_restore_replace *replace, struct placing *placing,
 			   struct change *c, struct err *e)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The log entries that nodes request for their backups and restores. */
+ * The internal methods with which nodes ask the leader to log the results of their backups and restores. A node sends
+ * encoded commands, and the leader accepts only the types that type_of() lists. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/apply/apply.h"
@@ -16,6 +17,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Returns the type of the first command in @encoded, or NULL if a node may not report such a command. Sets @ret_level
+ * if reporting it needs a higher feature level than FEATURE_BACKUP. */
 static const struct message_type *type_of(const struct message_bin *encoded, uint32_t *ret_level)
 {
 	static const struct message_type *const later[] = {&command_resource_delete_type, &command_resource_edit_type,
@@ -50,7 +53,8 @@ static const struct message_type *type_of(const struct message_bin *encoded, uin
 											       : NULL;
 }
 
-/* Only a rebuild and a recovery plan store objects. */
+/* Sets the limit of the object's kind in @put, and returns whether a node may store that object at the cluster's
+ * feature level. Only rebuilds and recovery plans store objects in this way. */
 static bool complete_put(struct api *api, struct command_resource_put *put)
 {
 	const struct kind_ops *ops = kind_ops_named(put->key.kind);
@@ -61,7 +65,8 @@ static bool complete_put(struct api *api, struct command_resource_put *put)
 	return ops && !ops->plan && store_level(api->store) >= FEATURE_SITE_BACKUP;
 }
 
-/* Each command is encoded again, because one that nodes cannot decode would stop them. */
+/* Validates a node's encoded @commands, and adds them to @c. Each is decoded and encoded again, because a logged
+ * command that the nodes cannot decode would stop them. */
 static int add_commands(struct api *api, const struct msgpack_object *commands, struct change *c, struct err *e)
 {
 	struct message_bin rest;
@@ -114,7 +119,8 @@ int method_backup_apply(struct api *api, const struct msgpack_object *params, st
 	return apply_documents(api, params, c, e);
 }
 
-/* A standby reuses a leftover, and a rebuild attaches what it has just restored. */
+/* Returns whether the restored VM may use the existing volume @v as its @disk. A standby (a request with `put`) may
+ * reuse a volume that a standby has detached. A rebuild may attach a volume that it has just restored. */
 static bool may_adopt(struct store *store, const struct msgpack_object *params, const struct msgpack_object *disk,
 		      const struct store_volume *v)
 {
@@ -123,6 +129,8 @@ static bool may_adopt(struct store *store, const struct msgpack_object *params, 
 	return unpack_key(disk, "is_restored") && strcmp(v->format, BACKUP_SOURCE_FORMAT) == 0 && !v->filling;
 }
 
+/* Fails if the volume for @disk exists but @vm must not take it over, or if it should have been restored already but is
+ * missing. @remedy ends the error message for an existing volume. */
 static int check_disk(struct api *api, const struct msgpack_object *params, const char *vm,
 		      const struct msgpack_object *disk, const char *remedy, struct err *e)
 {
@@ -147,7 +155,6 @@ static int check_disk(struct api *api, const struct msgpack_object *params, cons
 	return err_set(e, PROTO_E_EXISTS, "volume '%s' already exists, and may have newer data; %s", name, remedy);
 }
 
-/* Applying the document would update an existing VM, and adopt existing volumes. */
 int backup_begin_definition(struct api *api, const struct msgpack_object *params, const char *name, bool is_new,
 			    struct change *c, struct err *e)
 {
@@ -165,6 +172,7 @@ int backup_begin_definition(struct api *api, const struct msgpack_object *params
 	return add_commands(api, unpack_key(params, "commands"), c, e);
 }
 
+/* Returns whether the job @id may define a VM that a policy denies: a drill, or a restore that ignores policies. */
 static bool skips_policies(struct store *store, const char *id)
 {
 	struct backup_job spec;
@@ -174,7 +182,8 @@ static bool skips_policies(struct store *store, const char *id)
 					      (backup_job_load(store, id, &spec) && spec.ignores_policies));
 }
 
-/* The snapshot and the confirmation were those of the lost site. */
+/* Adds the commands that isolate @vm, if the request has a saved `isolation`. The saved status loses its snapshot, job
+ * and confirmation, which belonged to the lost site. */
 static void add_isolation(const struct msgpack_object *params, const char *vm, struct change *c)
 {
 	struct command_resource_put put = {resource_key(ISOLATION_KIND, vm), .project = PROJECT_DEFAULT};
@@ -197,8 +206,6 @@ static void add_isolation(const struct msgpack_object *params, const char *vm, s
 	buf_free(&status);
 }
 
-/* The VM's files, its definition, its isolation and the lock on its disks form one entry, so that it never exists
- * unlocked or connected. */
 int method_backup_define(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	struct store_restoring rows[VM_DISKS_MAX];

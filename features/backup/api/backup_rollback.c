@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The method that starts a rollback, and its checks. */
+ * The method that starts the rollback of a VM's disks to a restore point, and its checks. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/requests/ctl_internal.h"
@@ -20,6 +20,7 @@ const struct param params_backup_rollback[] = {
 	{0},
 };
 
+/* Reads the parameter `instant`, which requires a backup target and excludes `accept_data_loss`. */
 static int read_instant(const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (!backup_wants_instant(params))
@@ -32,6 +33,7 @@ static int read_instant(const struct msgpack_object *params, struct backup_job *
 	return 0;
 }
 
+/* Fills in the spec of a rollback, and checks that its restore point is of an existing VM. The VM may be running. */
 static int read_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	const char *name = ret->source.vm;
@@ -67,7 +69,6 @@ static bool is_dry_run(const struct msgpack_object *params)
 	return dry_run;
 }
 
-/* What this node's state rules out is left to the leader, and so is a repeated request. */
 void method_backup_check_rollback(struct api *api, struct request *r)
 {
 	const struct principal *caller = api->caller;
@@ -101,6 +102,8 @@ static int check_stopped(const struct store_vm *vm, struct err *e)
 	return 0;
 }
 
+/* Fills in the spec of a real rollback, whose VM must be stopped. A request with `dry_run` gets here only if the
+ * contacted node could not answer it, and is refused. */
 static int plan_rollback(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (read_rollback(api, params, ret, e) < 0)
@@ -111,7 +114,6 @@ static int plan_rollback(struct api *api, const struct msgpack_object *params, s
 	return check_stopped(node_find_vm(api->node, ret->source.vm), e);
 }
 
-/* A dry run accepts a running VM, so that it need not be stopped for a rollback that would be refused. */
 int method_backup_rollback(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
 	int rc = backup_create_job(api, params, BACKUP_JOB_ROLLBACK, c->effects ? read_rollback : plan_rollback, c, e);

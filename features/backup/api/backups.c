@@ -20,6 +20,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* An alert is raised after this many failed prunes in a row. */
 #define PRUNE_FAILURES_ALERT 3
 
 const struct param params_backup_points[] = {
@@ -93,6 +94,7 @@ int backup_check_target(struct api *api, const char *name, struct err *e)
 
 /* ---- listings ---- */
 
+/* Reads and validates the parameters of backup.points into @ret. */
 static int read_query(struct api *api, const struct msgpack_object *params, struct backup_query *ret, struct err *e)
 {
 	const struct msgpack_object *at = unpack_key(params, "at");
@@ -121,6 +123,7 @@ void method_backup_points(struct api *api, struct request *r)
 		backups_query(backup_state(api)->backups, r, &query);
 }
 
+/* Packs the time @wall as a string under @key, or nil if @wall is 0. */
 static void pack_time(struct pack *p, const char *key, usec_t wall)
 {
 	char text[32];
@@ -129,6 +132,7 @@ static void pack_time(struct pack *p, const char *key, usec_t wall)
 	pack_kv_str(p, key, wall ? text : NULL);
 }
 
+/* Packs the time and the durations of the last drill that passed, or nil if none has. */
 static void pack_drill(const struct store_drill *drill, const struct backup_rules *rules, struct pack *p)
 {
 	pack_key(p, "drill");
@@ -144,7 +148,8 @@ static void pack_drill(const struct store_drill *drill, const struct backup_rule
 	pack_end(p);
 }
 
-/* Nobody repeats the failed backup of a volume that is a VM's disk again, or is gone. */
+/* Returns the number of consecutive failed backups to report for @row. It is 0 for a volume without a policy that was
+ * deleted or has become a VM's disk again, because no later backup would clear the failure. */
 static uint32_t current_failures(struct api *api, const struct store_repository *row, const struct backup_duty *duty)
 {
 	struct subject subject;
@@ -157,6 +162,7 @@ static uint32_t current_failures(struct api *api, const struct store_repository 
 		       : 0;
 }
 
+/* Packs the entry of backup.list for the repository @row, unless it is outside the caller's projects. */
 static void pack_row(struct api *api, const struct store_repository *row, const struct backup_duty *duty,
 		     struct pack *p)
 {
@@ -208,7 +214,8 @@ static void pack_row(struct api *api, const struct store_repository *row, const 
 	pack_end(p);
 }
 
-/* Rows come from the store, so that the list reflects a job that has just ended. */
+/* Packs the next repositories for up to 3 ms, and returns true after the last one. They are read from the store, not
+ * from the cached plan, so that the list reflects a job that has just ended. */
 static bool list_rows(struct api *api, struct listing *l)
 {
 	const struct backup_plan *plan = backups_plan(backup_state(api)->backups);
@@ -250,7 +257,7 @@ int method_backup_list(struct api *api, const struct msgpack_object *params, str
 	return 0;
 }
 
-/* ---- the key ---- */
+/* ---- exporting a target's key ---- */
 
 int method_backup_key(struct api *api, const struct msgpack_object *params, struct change *c, struct err *e)
 {
@@ -281,6 +288,7 @@ int method_backup_key_applied(struct api *api, const struct msgpack_object *para
 
 /* ---- alerts: at most one of each code for a VM ---- */
 
+/* Adds an alert for each subject whose newest backup is older than its policies allow. */
 static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 {
 	size_t first = l->n;
@@ -302,6 +310,7 @@ static void find_overdue(struct trouble_list *l, const struct backup_plan *plan)
 	}
 }
 
+/* Adds an alert for each scheduled subject whose prunes have failed PRUNE_FAILURES_ALERT times in a row. */
 static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan)
 {
 	size_t first = l->n;
@@ -318,6 +327,7 @@ static void find_unpruned(struct trouble_list *l, const struct backup_plan *plan
 	}
 }
 
+/* Adds an alert for each subject whose older backups are on hold, because a backup looked like ransomware. */
 static void find_unusual(struct trouble_list *l)
 {
 	struct store_repository row;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The dry runs of jobs that delete points. Only the repository shows which points those are, so the node that is asked
- * plans the job from its own state, and then reads the repository. */
+ * The dry runs of jobs that delete restore points. Only the repository shows which points a job would delete. So the
+ * node that receives the request plans the job from its own state, and then reads the repository. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/requests/ctl_internal.h"
@@ -8,7 +8,9 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/backup.h"
 
-static void foresee(struct api *api, struct request *r, method_change create, job_planner plan)
+/* Answers the dry run @r. It first checks that the real method @create would succeed, and then lists the restore points
+ * that the job from @plan would delete. */
+static void answer_dry_run(struct api *api, struct request *r, method_change create, job_planner plan)
 {
 	const struct principal *caller = api->caller;
 	struct backup_job job = {0};
@@ -32,10 +34,10 @@ static void foresee(struct api *api, struct request *r, method_change create, jo
 
 void method_backup_foresee_prune(struct api *api, struct request *r)
 {
-	foresee(api, r, method_backup_prune, backup_plan_maintenance);
+	answer_dry_run(api, r, method_backup_prune, backup_plan_maintenance);
 }
 
 void method_backup_foresee_forget(struct api *api, struct request *r)
 {
-	foresee(api, r, method_backup_forget, backup_plan_forget);
+	answer_dry_run(api, r, method_backup_forget, backup_plan_forget);
 }

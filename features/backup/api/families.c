@@ -106,6 +106,7 @@ const struct metric backup_metrics[] = {
 	{0},
 };
 
+/* Appends the metrics of the repository @row to @out. */
 static void put_repository(struct api *api, struct buf *out, const struct store_repository *row)
 {
 	const char *vm = row->vm, *target = row->key.target;
@@ -141,6 +142,7 @@ static void put_repository(struct api *api, struct buf *out, const struct store_
 		   metric_seconds(backup_drill_goal(&rules)));
 }
 
+/* Appends the times of the last update and the last failover test of @vm, if that VM or volume is a standby. */
 static void put_standby(struct api *api, struct buf *out, const char *vm)
 {
 	struct site_vm row;
@@ -157,6 +159,7 @@ static void put_standby(struct api *api, struct buf *out, const char *vm)
 	metric_put(out, &backup_metrics[M_site_last_test_duration_seconds], vm, "", metric_seconds(row.test.duration));
 }
 
+/* Appends the replication lag of one @member of a recovery plan, and the lag that the plan allows. */
 static void put_lag(struct api *api, struct buf *out, const struct recovery_plan_spec *plan, const char *member)
 {
 	struct site_view v;
@@ -170,6 +173,7 @@ static void put_lag(struct api *api, struct buf *out, const struct recovery_plan
 		metric_put(out, &backup_metrics[M_site_rpo_seconds], member, "", metric_seconds(plan->rpo));
 }
 
+/* Appends the lag of every member of a recovery plan, and the standby metrics of the members that are volumes. */
 static void put_members(struct api *api, struct buf *out)
 {
 	struct site_plans plans = {0};

@@ -90,7 +90,8 @@ static const struct method methods[] = {
 };
 /* clang-format on */
 
-/* Snapshots are scrubbed with the settings of volumes. */
+/* Returns the number in the volume engine's option that begins with @prefix, or @fallback if the option is not set.
+ * Built-in snapshots are scrubbed with the same settings as volumes. */
 static uint64_t engine_option(const struct api *api, const char *prefix, uint64_t fallback)
 {
 	for (size_t i = 0; i < api->config->n_engine_options; i++)
@@ -99,6 +100,7 @@ static uint64_t engine_option(const struct api *api, const char *prefix, uint64_
 	return fallback;
 }
 
+/* Records the @run of a scheduled backup with the metrics feature, after filling in its project and node. */
 static void note_run(struct api *api, const struct repository_key *key, struct run *run)
 {
 	backup_project_of(api, key, run->object, run->project);
@@ -106,6 +108,7 @@ static void note_run(struct api *api, const struct repository_key *key, struct r
 	metrics_note_run(metrics_state(api)->metrics, run);
 }
 
+/* Copies the text of the first current alert with @code to @ret. Leaves @ret unchanged if there is none. */
 static void read_alert(struct api *api, const char *code, char *ret, size_t size)
 {
 	struct trouble *all;
@@ -153,7 +156,7 @@ static void close_feature(struct api *api)
 	backups_close(backup_state(api)->backups);
 }
 
-static void release(struct api *api)
+static void free_feature(struct api *api)
 {
 	(void)backups_free(backup_state(api)->backups);
 }
@@ -164,6 +167,8 @@ static bool prepare(struct api *api)
 	return false;
 }
 
+/* Passes the connection to the built-in snapshot storage if the client asks for that protocol. Returns true if it
+ * did. */
 static bool on_client(struct api *api, const struct feature_client *client)
 {
 	int fd = client->protocol == CLIENT_SNAPSHOT ? fcntl(client->fd, F_DUPFD_CLOEXEC, 0) : -1;
@@ -173,6 +178,7 @@ static bool on_client(struct api *api, const struct feature_client *client)
 	return fd >= 0;
 }
 
+/* Adds the alerts about guests that may still be frozen, from the reports of all reachable nodes. */
 static void find_unthawed(struct trouble_list *l)
 {
 	struct node_peer_status s;
@@ -203,7 +209,7 @@ const struct feature backup_feature[] = {{
 	.standby_checks = backup_checks,
 	.open = open_feature,
 	.close = close_feature,
-	.free = release,
+	.free = free_feature,
 	.prepare = prepare,
 	.on.client = on_client,
 	.nodes.needed_by = snapshots_need_node,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The state and the tables of backups and recovery sites in kedged. [loop] */
+ * Declares the state and the tables with which backups and recovery sites register with kedged. Everything is
+ * [loop]. */
 #ifndef KEDGE_FEATURES_BACKUP_API_FEATURE_H
 #define KEDGE_FEATURES_BACKUP_API_FEATURE_H
 
@@ -10,7 +11,7 @@ struct backup_feature_state {
 	struct backups *backups;
 };
 
-/* Indexes into backup_alerts. */
+/* The indexes of the alert types in backup_alerts[]. */
 enum {
 	ALERT_SNAPSHOTS_DEGRADED,
 	ALERT_SNAPSHOTS_ORPHANED,
@@ -41,16 +42,24 @@ extern const struct alert_type backup_alerts[];
 extern const struct standby_check backup_checks[];
 extern const struct metric backup_metrics[];
 
+/* Appends the metrics of backups, backup targets, instant restores and recovery sites to @out. */
 void backup_collect(struct api *api, struct buf *out);
 
-/* restoring.c */
+/* ---- restoring.c: instant restores ---- */
+/* Adds the alerts about instant restores that are unfinished, stalled, or have found damaged data. */
 void restoring_find_alerts(struct trouble_list *l);
+/* Appends the metric @absent for each volume in an instant restore: the bytes that it has yet to fetch. */
 void restoring_collect(struct api *api, struct buf *out, const struct metric *absent);
 
-/* target_usage.c */
-void target_usage_list(struct api *api, struct buf *ret); /* for planning_watch_targets() */
+/* ---- target_usage.c: the free space of backup targets ---- */
+/* Appends a struct pool_outlook to @ret for each target whose space was measured recently. This is the callback for
+ * planning_watch_targets(), which forecasts when a target will be full. */
+void target_usage_list(struct api *api, struct buf *ret);
+/* Packs the last measured space of @target, and its forecast, into an open map. Packs nothing without a measurement. */
 void target_usage_pack(struct api *api, const char *target, struct pack *p);
+/* Adds the alerts about targets that are filling up, or that have a recycle bin. */
 void target_usage_find_alerts(struct trouble_list *l);
+/* Appends the metrics @total and @available, in bytes, for each target whose space was measured recently. */
 void target_usage_collect(struct api *api, struct buf *out, const struct metric *total, const struct metric *available);
 
 static inline struct backup_feature_state *backup_state(struct api *api)

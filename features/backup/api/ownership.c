@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds the owners of backups by the ID of their subject. */
+ * Finds the owners of backups and their alerts by the ID of the VM or volume, because its name may have been reused. */
 #include "features/backup/api/ownership.h"
 
+#include "base/check.h"
 #include "base/codec.h"
 #include "features/backup/subject.h"
 
@@ -19,7 +20,8 @@ void backup_project_of(struct api *api, const struct repository_key *key, const 
 	memcpy(ret, row.project, NAME_BYTES_MAX);
 }
 
-static void identify(struct api *api, const struct repository_key *key, struct trouble *t)
+/* Sets the kind and the UID of the object that the alert @t concerns. The UID is 0 if the object no longer exists. */
+static void set_alert_object(struct api *api, const struct repository_key *key, struct trouble *t)
 {
 	struct store_resource row = {0};
 	struct subject subject;
@@ -35,7 +37,8 @@ void backup_own_alert(struct trouble_list *l, size_t first, const struct reposit
 	struct trouble *last = &l->v[l->n - 1];
 	char project[NAME_BYTES_MAX];
 
-	identify(l->api, key, last);
+	CHECK(first < l->n); /* the caller has just added an alert */
+	set_alert_object(l->api, key, last);
 	backup_project_of(l->api, key, last->object, project);
 	trouble_set_owner(l, last, fnv64(FNV64_START, key->uuid, strlen(key->uuid)), project);
 	for (const struct trouble *t = l->v + first; t < last; t++)

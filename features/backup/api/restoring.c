@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The alerts and metrics of volumes that are used while they are restored. */
+ * The alerts and metrics of instant restores, whose volumes are in use while their data is still being fetched. */
 #include "agent/api/requests/ctl_internal.h"
 #include "agent/api/alerts/troubles.h"
 #include "features/backup/api/backups.h"
@@ -9,11 +9,14 @@
 #include <stdio.h>
 #include <string.h>
 
+/* A restore whose job reports an error counts as stalled when no block has arrived for this long. */
 #define STALLED_AFTER (20 * USEC_PER_SEC)
 
-/* The sum of the job's volumes. Returns the VM of one of them, or else its name; "": none is being fetched. */
-static const char *gather(struct api *api, const struct store_job *job, struct engine_fetch *ret, bool *ret_is_blocked,
-			  struct store_volume *ret_volume)
+/* Adds up the progress of the volumes that @job is still fetching in @ret, and copies one of them to @ret_volume.
+ * @ret_is_blocked tells whether an incomplete volume reports a problem. Returns the name of that one volume's VM, or
+ * the volume's own name if it has no VM, or "" if no volume is being fetched. */
+static const char *sum_progress(struct api *api, const struct store_job *job, struct engine_fetch *ret,
+				bool *ret_is_blocked, struct store_volume *ret_volume)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
 	struct store_volume v;
@@ -37,13 +40,14 @@ static const char *gather(struct api *api, const struct store_job *job, struct e
 	return name_is_valid(ret_volume->vm) ? ret_volume->vm : ret_volume->name;
 }
 
+/* Adds the alerts of one instant restore. The name of its target is the last word of the job's summary. */
 static void find_alerts_of(struct trouble_list *l, const struct store_job *job)
 {
 	const char *last_word = strrchr(job->summary, ' '), *target = last_word ? last_word + 1 : "";
 	struct engine_fetch sum;
 	struct store_volume v;
 	bool is_blocked;
-	const char *name = gather(l->api, job, &sum, &is_blocked, &v), *noun = name == v.vm ? "vm" : "volume";
+	const char *name = sum_progress(l->api, job, &sum, &is_blocked, &v), *noun = name == v.vm ? "vm" : "volume";
 	char left[80] = "";
 
 	if (!name[0])

@@ -34,6 +34,7 @@ const struct param params_site_rebuild[] = {
 	{0},
 };
 
+/* Copies the parameter `at`, a UTC time, to @ret, which has NAME_BYTES_MAX bytes. The default is BACKUP_LATEST. */
 static int read_time(const struct msgpack_object *params, char *ret, struct err *e)
 {
 	const struct msgpack_object *at = unpack_key(params, "at");
@@ -59,6 +60,7 @@ void method_site_rebuild_plan(struct api *api, struct request *r)
 		backups_plan_rebuild(backup_state(api)->backups, r, &query);
 }
 
+/* Fills in the spec of a rebuild job. Only a permanent admin of the whole cluster may start one. */
 static int plan_job(struct api *api, const struct msgpack_object *params, struct backup_job *ret, struct err *e)
 {
 	if (!authorize_is_permanent(api->caller) || api->caller->project[0])

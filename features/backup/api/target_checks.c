@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The standby check of backup targets: could this host continue the backups of a failed one?
+ * The standby check of backup targets, which tests whether this host could continue the backups of a failed host.
  *
- * A trial looks for an existing repository, which reveals an empty mount point, and then writes a file. A backup runs
- * where the disks have their primary, so each survivor with replicas of an affected VM or volume must pass. */
+ * A trial is one such test. It looks for an existing repository, which reveals an empty mount point, and then writes a
+ * file. A backup runs on the primary of the disks, so every surviving host with replicas of an affected VM or volume
+ * must pass. */
 #include "agent/api/standby/checks.h"
 #include "features/backup/api/feature.h"
 #include "features/backup/internal.h"
@@ -16,10 +17,12 @@
 #include <string.h>
 
 #define TRIAL_TIME_MAX (60 * USEC_PER_SEC)
-#define PATIENCE_SEC   5
+/* A trial retries a failed request to the target for this many seconds. */
+#define PATIENCE_SEC 5
 
-/* The oldest of the target's repositories that has points, or NULL. */
-static const struct store_repository *landmark(const struct store_repository *rows, size_t n, const char *target)
+/* Returns the oldest repository on @target that has restore points, or NULL. A trial expects to find it there. */
+static const struct store_repository *oldest_repository(const struct store_repository *rows, size_t n,
+							const char *target)
 {
 	const struct store_repository *oldest = NULL;
 
@@ -30,6 +33,7 @@ static const struct store_repository *landmark(const struct store_repository *ro
 	return oldest;
 }
 
+/* Returns the revision of the object @name, or 0 if it does not exist. */
 static uint64_t revision_of(struct api *api, const char *kind, const char *name)
 {
 	struct store_resource row;
@@ -37,6 +41,7 @@ static uint64_t revision_of(struct api *api, const char *kind, const char *name)
 	return name[0] && store_resource(api->store, kind, name, &row) ? row.revision : 0;
 }
 
+/* Copies a string @field of an object's stored spec to @ret; "" if the object or the field is missing. */
 static void read_field(struct api *api, const char *kind, const char *name, const char *field, char ret[NAME_BYTES_MAX])
 {
 	struct buf stored = {0};
@@ -49,8 +54,9 @@ static void read_field(struct api *api, const char *kind, const char *name, cons
 	buf_free(&stored);
 }
 
-/* Only the targets of policies get backups without a user's request. The first point makes another trial due. */
-static void list(struct api *api, const char *kind, struct standby_objects *all)
+/* Lists the targets to check: those of backup policies, because only they get backups without a user's request. A new
+ * trial is due when the target or its secret changes, and when the target gets its first restore point. */
+static void list_targets(struct api *api, const char *kind, struct standby_objects *all)
 {
 	char policies[BACKUP_POLICIES_MAX][NAME_BYTES_MAX], target[NAME_BYTES_MAX], secret[NAME_BYTES_MAX];
 	size_t n = store_resource_names(api->store, BACKUP_POLICY_KIND, "", policies, BACKUP_POLICIES_MAX);
@@ -69,8 +75,9 @@ static void list(struct api *api, const char *kind, struct standby_objects *all)
 	}
 }
 
-/* ---- trials ---- */
+/* ---- trials: testing a target from this host ---- */
 
+/* [loop] Reports the result of the task's trial. @arg points to its return code. */
 static int end_cb(struct task *t, void *arg)
 {
 	char cause[sizeof t->error.text + 32];
@@ -81,6 +88,7 @@ static int end_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* [worker] Runs one operation of kedge-backup on @path, or on the task's repository if @path is NULL. */
 static int run_operation(struct task *t, enum repository_operation operation, const char *path)
 {
 	struct operation op = {
@@ -91,6 +99,7 @@ static int run_operation(struct task *t, enum repository_operation operation, co
 	return rc;
 }
 
+/* [worker] Performs a trial: looks for the known repository, if there is one, and then writes a test file. */
 static void trial_run(struct task *t)
 {
 	int rc = t->spec.source.key.uuid[0] ? run_operation(t, REPOSITORY_FIND, NULL) : 0;
@@ -101,13 +110,14 @@ static void trial_run(struct task *t)
 		log_debug("backup-target %s: its check has no result, because kedged is stopping", t->query.target);
 }
 
-static void begin(struct standby_trial *trial)
+/* Starts the task that performs @trial. */
+static void begin_trial(struct standby_trial *trial)
 {
 	struct backups *b = backup_state(trial->api)->backups;
 	struct task *t = trial->work = xcalloc(1, sizeof *t);
 	struct store_repository *rows;
 	size_t n = store_repositories(trial->api->store, &rows);
-	const struct store_repository *row = landmark(rows, n, trial->name);
+	const struct store_repository *row = oldest_repository(rows, n, trial->name);
 
 	t->run = trial_run;
 	t->trial = trial;
@@ -120,14 +130,15 @@ static void begin(struct standby_trial *trial)
 	task_start(b, t);
 }
 
-static void cancel(struct standby_trial *trial)
+static void cancel_trial(struct standby_trial *trial)
 {
 	((struct task *)trial->work)->control.cancel = true;
 }
 
-/* ---- the leader's answer ---- */
+/* ---- on the leader: which hosts must have passed their trial ---- */
 
-/* The configuration and images are backed up by whichever node leads or has them, so all survivors may be needed. */
+/* Returns the hosts that could have to take over the backups of @duty if the hosts q->failed fail. That may be any
+ * survivor for the configuration and for images, which the leader or any node with the image backs up. */
 static node_set_t successors(const struct standby_question *q, const struct backup_duty *duty)
 {
 	struct subject s;
@@ -141,7 +152,8 @@ static node_set_t successors(const struct standby_question *q, const struct back
 	return standby_with_replicas(q, s.disks, s.n_disks);
 }
 
-static void judge(const struct standby_question *q)
+/* Requires a passed trial from every host that could have to take over backups to the target q->name. */
+static void judge_target(const struct standby_question *q)
 {
 	const struct backup_plan *plan = backups_plan(backup_state(q->api)->backups);
 	node_set_t needed = 0;
@@ -156,6 +168,7 @@ static void judge(const struct standby_question *q)
 
 const struct standby_check backup_checks[] = {
 	{BACKUP_TARGET_KIND, .period = 3600 * USEC_PER_SEC, .retry_max = 30 * USEC_PER_SEC, .parallel = 2,
-	 .excuses_broken = true, .list = list, .begin = begin, .cancel = cancel, .judge = judge},
+	 .excuses_broken = true, .list = list_targets, .begin = begin_trial, .cancel = cancel_trial,
+	 .judge = judge_target},
 	{0},
 };

@@ -9,7 +9,7 @@
 
 #include <math.h>
 
-/* NULL unless the space is known, and was measured recently. */
+/* Returns the usage of the target in slot @i, or NULL unless its space is known and was measured recently. */
 static const struct target_usage *recent_at(struct api *api, size_t i)
 {
 	const struct target_usage *usage = backups_usage_at(backup_state(api)->backups, i);
@@ -17,7 +17,8 @@ static const struct target_usage *recent_at(struct api *api, size_t i)
 	return usage && usage->space.total_bytes && clock_boottime() < usage->expires ? usage : NULL;
 }
 
-/* The history belongs to the storage, so a target that moves begins another. */
+/* Returns the key of the history of @target's space. The key derives from the URL or path, so a target that moves to
+ * other storage starts a new history. */
 static uint64_t key_of(struct api *api, const char *target)
 {
 	char location[PATH_BYTES_MAX] = "";
@@ -62,7 +63,7 @@ void target_usage_pack(struct api *api, const char *target, struct pack *p)
 		pack_kv_u64(p, "limit_in_hours", (uint64_t)hours);
 }
 
-/* The texts contain no changing figures, so that they are logged once. */
+/* Adds the alerts of one target. Their texts contain no changing figures, so that each is logged only once. */
 static void find_alerts_of(struct trouble_list *l, const struct target_usage *usage)
 {
 	const struct alert_type *filling = &backup_alerts[ALERT_BACKUP_TARGET_FILLING];

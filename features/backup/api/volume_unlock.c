@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The last resort for a volume whose restore cannot be completed. */
+ * The method that unlocks a volume whose restore cannot be completed. It is a last resort, and may lose data. */
 #include "features/backup/api/backups.h"
 #include "agent/api/objects/effects.h"
 #include "agent/api/requests/ctl_internal.h"

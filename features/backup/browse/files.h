@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the files of kedge-files share. */
+ * The declarations that the source files of kedge-files share. That program reads a guest's files from a backup with
+ * libguestfs, which mounts the disks in a temporary VM, its "appliance". */
 #ifndef KEDGE_FEATURES_BACKUP_BROWSE_FILES_H
 #define KEDGE_FEATURES_BACKUP_BROWSE_FILES_H
 
 #include "features/backup/browse/protocol.h"
 #include "proto/proto.h"
 
-/* ---- guestfs.c: the part of the stable ABI of libguestfs.so.0 that is used; see guestfs(3) ---- */
+/* ---- guestfs.c: the part of the stable ABI of libguestfs.so.0 that Kedge uses; see guestfs(3) ---- */
 
 struct guestfs_h;
 
@@ -20,8 +21,10 @@ struct guestfs_stats {
 	struct guestfs_stat *v;
 };
 
+/* The keys of the optional arguments of guestfs_add_drive_opts(). */
 enum { DRIVE_END = -1, DRIVE_READONLY = 0, DRIVE_FORMAT = 1, DRIVE_PROTOCOL = 5, DRIVE_SERVER = 6 };
 
+/* A libguestfs handle, and the functions that were loaded from the library. */
 struct guestfs {
 	struct guestfs_h *h;
 	struct guestfs_h *(*create)(void);
@@ -44,26 +47,31 @@ struct guestfs {
 	char *(*pread)(struct guestfs_h *h, const char *path, int count, int64_t offset, size_t *ret_n);
 };
 
+/* Loads libguestfs, and creates the handle g->h. -ENOTSUP: the library is not installed. */
 int appliance_load(struct guestfs *g, struct err *e) KEDGE_MUST_CHECK;
 
-/* Boot it with the disks that are served on @socket. Its writes, such as a journal's replay, go to @directory. */
+/* Boots the appliance with this number of @disks, which are served over NBD on @socket. The appliance's writes, such as
+ * the replay of a journal, go to temporary files in @directory. */
 int appliance_start(const struct guestfs *g, const char *directory, const char *socket, unsigned disks,
 		    struct err *e) KEDGE_MUST_CHECK;
 
-/* ---- names.c: a name may be any bytes, so those that are not printable UTF-8 are written as \xHH ---- */
+/* ---- names.c: a file name may have any bytes, so bytes that are not printable UTF-8 are written as \xHH ---- */
 
-/* Replaces the content of @ret, and returns it as a string. */
+/* Replaces the content of @ret by the escaped form of @name, and returns that as a string. */
 const char *names_escape(const char *name, struct buf *ret);
+/* Converts each \xHH in @name back to its byte, in place. */
 void names_unescape(char *name);
 
-/* ---- tree.c ---- */
+/* ---- tree.c: the file systems of all disks as one directory tree ---- */
 
 struct tree {
 	struct guestfs g;
-	char **filesystems; /* a device and its type in turn */
+	char **filesystems; /* from libguestfs: device, type, device, type and so on */
+	/* The entry of @filesystems for the mounted device, or NULL. Only one is mounted at a time. */
 	const char *mounted;
 };
 
+/* Answers @request: packs one page of a directory listing, or one chunk of a file, into the open map @p. */
 int tree_serve(struct tree *t, struct files_request *request, struct pack *p, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

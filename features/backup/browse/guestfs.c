@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Loads libguestfs, which is optional, and starts its appliance. */
+ * Loads libguestfs at run time, because it is optional, and starts its appliance, the VM that mounts the disks. */
 #include "features/backup/browse/files.h"
 
 #include <dlfcn.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge-files: drops its privileges, starts the appliance, and answers requests (protocol.h). */
+ * The main program of kedge-files. It drops its privileges, starts the VM of libguestfs, and answers the requests of
+ * kedged (protocol.h). */
 #include "base/confine.h"
 #include "features/backup/browse/files.h"
 
@@ -19,9 +20,10 @@
 
 #define NICENESS 10
 
-/* In memory, because the disks may be from encrypted volumes. */
+/* The directory for temporary files. It is in memory, because the disks may be from encrypted volumes. */
 static char directory[] = "/dev/shm/" FILES_PROGRAM "-XXXXXX";
 
+/* Makes kvm the only supplementary group, if it exists, so that the VM of libguestfs can use /dev/kvm. */
 static int join_kvm(const struct passwd *user KEDGE_UNUSED)
 {
 	const struct group *kvm = getgrnam("kvm");
@@ -36,7 +38,8 @@ static int remove_cb(const char *path, const struct stat *st KEDGE_UNUSED, int t
 	return 0;
 }
 
-/* The main thread may be waiting for the appliance, which is in the process group that this process leads. */
+/* Waits until kedged closes the socket, removes the temporary files, and kills the process group, which includes the VM
+ * of libguestfs. It is a separate thread, because the main thread may be blocked on that VM. */
 static void *end_with_parent(void *unused KEDGE_UNUSED)
 {
 	while (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLRDHUP}, 1, -1) <= 0)
@@ -46,7 +49,8 @@ static void *end_with_parent(void *unused KEDGE_UNUSED)
 	_exit(0);
 }
 
-/* Takes @fd. */
+/* Sends the status @e to kedged, together with @fd unless that is -1. Closes @fd. Returns whether the reply was
+ * sent. */
 static bool reply(const struct err *e, int fd)
 {
 	int rc = fdpass_send(STDIN_FILENO, &(struct files_reply){*e}, sizeof(struct files_reply), fd);
@@ -56,6 +60,7 @@ static bool reply(const struct err *e, int fd)
 	return rc == 0;
 }
 
+/* Loads libguestfs, sends kedged the listening socket on which to serve the disks, and boots the appliance. */
 static int start(struct guestfs *g, unsigned disks, struct err *e)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -70,6 +75,7 @@ static int start(struct guestfs *g, unsigned disks, struct err *e)
 	return reply(e, fd) ? appliance_start(g, directory, address.sun_path, disks, e) : -EPIPE;
 }
 
+/* Waits for one request, and answers it. Returns false if the connection to kedged has failed or closed. */
 static bool serve(struct tree *tree)
 {
 	struct files_request request;
@@ -105,7 +111,7 @@ int main(int argc, char **argv)
 		log_error(FILES_PROGRAM " is started by kedged; see `kedge backup files --help`");
 		return 2;
 	}
-	(void)umask(022); /* libguestfs requires it for its cache */
+	(void)umask(022); /* libguestfs requires this umask for its cache */
 	confine_resources(CONFINE_OOM_JOB, NICENESS, 0);
 	rc = confine(&confinement, &e);
 	if (rc == 0 && (!mkdtemp(directory) || setenv("XDG_RUNTIME_DIR", directory, 1) < 0))

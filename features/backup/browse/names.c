@@ -6,11 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Returns whether @at begins with \xHH. */
 static bool is_escape(const char *at)
 {
 	return at[0] == '\\' && at[1] == 'x' && isxdigit((unsigned char)at[2]) && isxdigit((unsigned char)at[3]);
 }
 
+/* Returns whether the UTF-8 character at @at is a C0 or C1 control character, or DEL. */
 static bool is_control(const unsigned char *at)
 {
 	return at[0] < ' ' || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads the files inside a point. A task connects kedge-files with an export of the point, and stays for further
- * requests. While it starts or is busy, the answer is `pending`, and the client repeats its request. */
+ * kedged's side of reading a guest's files from a restore point. A session is a task that connects kedge-files to an
+ * NBD export of the point, and stays open for further requests. While the session is starting or busy, a request gets
+ * the answer `pending`, and the client repeats it. */
 #include "base/helper.h"
 #include "features/backup/internal.h"
 #include "base/mask.h"
@@ -11,14 +12,16 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define SESSIONS_MAX_PER_NODE 2 /* each has a VM */
+#define SESSIONS_MAX_PER_NODE 2 /* each session runs a VM of libguestfs */
 #define IDLE_MAX              (120 * USEC_PER_SEC)
-#define IDLE_MIN              (5 * USEC_PER_SEC)   /* before it gives way to another point */
-#define START_WAIT            (900 * USEC_PER_SEC) /* the first start builds the appliance */
-#define REPLY_WAIT            (300 * USEC_PER_SEC)
-#define EXIT_WAIT             (2 * USEC_PER_SEC)
+/* A session must have been idle for this long before it is closed in favour of one for another restore point. */
+#define IDLE_MIN   (5 * USEC_PER_SEC)
+#define START_WAIT (900 * USEC_PER_SEC) /* the first start must build the image of libguestfs's VM */
+#define REPLY_WAIT (300 * USEC_PER_SEC)
+#define EXIT_WAIT  (2 * USEC_PER_SEC)
 
-/* The helper handles what a guest has written, so nothing that it sends is trusted. */
+/* Waits up to @patience for a reply from kedge-files, and converts its error. @ret_fd gets the passed descriptor, or
+ * -1. Nothing in the reply is trusted, because the program parses what a guest has written. */
 static int receive(struct task *t, const struct helper *h, usec_t patience, int *ret_fd)
 {
 	struct files_reply reply;
@@ -45,6 +48,7 @@ static void close_received(int fd)
 		(void)close(fd);
 }
 
+/* Starts kedge-files and the NBD @export of the task's restore point, and waits until libguestfs has booted. */
 static int start(struct task *t, struct operation *export, struct helper *h)
 {
 	char disks[24];
@@ -73,6 +77,7 @@ static int start(struct task *t, struct operation *export, struct helper *h)
 	return rc;
 }
 
+/* Reads the packed result from the memory file @fd into t->answer, and validates it. */
 static int read_result(struct task *t, int fd)
 {
 	ssize_t n = pread(fd, buf_reserve(&t->answer, FILES_RESULT_BYTES_MAX), FILES_RESULT_BYTES_MAX, 0);
@@ -84,6 +89,7 @@ static int read_result(struct task *t, int fd)
 	return is_valid ? 0 : err_set(&t->error, PROTO_E_CONFLICT, FILES_PROGRAM " sent a malformed result");
 }
 
+/* Sends the task's request to kedge-files, and stores the result in t->answer. */
 static int serve(struct task *t, const struct helper *h)
 {
 	int fd = -1, rc = fdpass_send(h->socket, &t->files, sizeof t->files, -1);
@@ -95,7 +101,8 @@ static int serve(struct task *t, const struct helper *h)
 	return rc;
 }
 
-/* Answers the last request, and waits for the next. The task accepts one only while idle_since is set. */
+/* [loop] Answers the last request, and waits for the next one. The session accepts a request only while t->idle_since
+ * is set. Returns -ECANCELED if it was cancelled, or has been idle for IDLE_MAX. */
 static int next_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	if (!t->idle_since) {
@@ -112,7 +119,8 @@ static int next_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return t->request ? 0 : -ECANCELED;
 }
 
-/* A request that is left at the end gets the task's error. That is also how a client learns of a failed start. */
+/* The body of a session's task: starts kedge-files, and serves requests until it fails or stays idle. A request that is
+ * still open at the end gets the task's error. That is also how a client learns of a failed start. */
 static void session_run(struct task *t)
 {
 	struct operation export = {.task = t, .request.operation = REPOSITORY_EXPORT};
@@ -130,7 +138,8 @@ static void session_run(struct task *t)
 	operation_close(&export);
 }
 
-static bool serves(const struct task *t, const struct backup_job *job)
+/* Returns whether the task @t is the session for the restore point of @job. */
+static bool is_session_for(const struct task *t, const struct backup_job *job)
 {
 	const struct backup_source *a = &t->spec.source, *b = &job->source;
 
@@ -138,6 +147,8 @@ static bool serves(const struct task *t, const struct backup_job *job)
 	       strcmp(a->key.target, b->key.target) == 0 && strcmp(a->key.uuid, b->key.uuid) == 0;
 }
 
+/* Starts a session for the restore point of @job. If the node is at its limit, cancels the longest-idle session
+ * instead, so that a repeated request finds a free slot. */
 static void open_session(struct backups *b, const struct backup_job *job)
 {
 	struct task *t, *idlest = NULL;
@@ -167,7 +178,7 @@ void backups_read_files(struct backups *b, struct request *r, const struct backu
 	struct buf pending = {0};
 	struct pack p = {.out = &pending};
 
-	while (t && !serves(t, job))
+	while (t && !is_session_for(t, job))
 		t = t->next;
 	if (t && t->idle_since && !t->request && !t->control.cancel) {
 		t->files = *request;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Shows the file systems of a point as one tree: /sda1/etc, /vg0-home/anna. */
+ * Shows the file systems in a restore point as one tree, with a directory for each device: /sda1/etc,
+ * /vg0-home/anna. */
 #include "features/backup/browse/files.h"
 
 #include <errno.h>
@@ -7,10 +8,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#define PAGE_ENTRIES 400 /* they fit into a result even if every byte of their names is escaped */
+#define PAGE_ENTRIES 400 /* per result; so many fit even if every byte of their names is escaped */
 #define YEAR_10000   253402300800
 
-/* An error without a number may mean that the appliance is gone. */
+/* Copies the last error of libguestfs to @e. Returns -ENOENT or -EINVAL if only the request has failed, and -EIO if the
+ * appliance may be gone, as an error without an errno suggests. */
 static int fail(const struct guestfs *g, struct err *e)
 {
 	int error = g->last_errno(g->h);
@@ -22,7 +24,8 @@ static int fail(const struct guestfs *g, struct err *e)
 		       "%s", g->last_error(g->h));
 }
 
-/* False: it is a subvolume, which its file system contains. */
+/* Derives the directory name of a @device, such as "vg0-home" for /dev/vg0/home. Returns false for a subvolume, which
+ * needs no directory because its file system contains it. */
 static bool name_of(const char *device, char ret[PATH_BYTES_MAX])
 {
 	if (strncmp(device, "/dev/", strlen("/dev/")) != 0)
@@ -33,6 +36,7 @@ static bool name_of(const char *device, char ret[PATH_BYTES_MAX])
 	return true;
 }
 
+/* Opens the map of a directory entry, and packs its escaped @name and its @type. The caller closes the map. */
 static void begin_entry(const char *name, const char *type, struct pack *p)
 {
 	struct buf text = {0};
@@ -43,6 +47,7 @@ static void begin_entry(const char *name, const char *type, struct pack *p)
 	buf_free(&text);
 }
 
+/* Packs the root directory, which has an entry for each file system except swap. */
 static int list_filesystems(const struct tree *t, struct pack *p)
 {
 	char name[PATH_BYTES_MAX];
@@ -60,6 +65,7 @@ static int list_filesystems(const struct tree *t, struct pack *p)
 	return 0;
 }
 
+/* Mounts, read-only, the file system whose directory name is the first @n bytes of @wanted. Unmounts any other. */
 static int mount_named(struct tree *t, const char *wanted, size_t n, struct err *e)
 {
 	const struct guestfs *g = &t->g;
@@ -101,6 +107,7 @@ static void pack_entry(const char *name, const struct guestfs_stat *st, struct p
 	pack_end(p);
 }
 
+/* Packs up to PAGE_ENTRIES entries of the directory @path, from number @offset on, and `next` if more follow. */
 static int list_directory(const struct guestfs *g, const char *path, uint64_t offset, struct pack *p, struct err *e)
 {
 	char **names = g->ls(g->h, path), *page[PAGE_ENTRIES + 1] = {0};
@@ -129,6 +136,7 @@ static int list_directory(const struct guestfs *g, const char *path, uint64_t of
 	return 0;
 }
 
+/* Packs up to FILES_CHUNK_BYTES of the file @path, from @offset on, and `next` if more follows. */
 static int read_chunk(const struct guestfs *g, const char *path, uint64_t size, uint64_t offset, struct pack *p,
 		      struct err *e)
 {
@@ -147,6 +155,7 @@ static int read_chunk(const struct guestfs *g, const char *path, uint64_t size, 
 	return n > 0 ? 0 : err_set(e, -EINVAL, "%s is shorter than its size; the file system is damaged", path);
 }
 
+/* Answers @request for @path in the mounted file system. A listing of anything but a directory has that one entry. */
 static int serve_path(const struct guestfs *g, const char *path, const struct files_request *request, struct pack *p,
 		      struct err *e)
 {

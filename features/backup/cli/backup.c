@@ -14,8 +14,9 @@
 
 #define POLL_EVERY (200 * USEC_PER_MS)
 
-/* ---- jobs ---- */
+/* ---- starting a job and waiting for it ---- */
 
+/* Calls a @method that creates a job, and copies the job's ID to @ret_id. */
 static int submit(const struct args *args, const char *method, const struct arg *params, char ret_id[NAME_BYTES_MAX],
 		  struct err *e)
 {
@@ -27,6 +28,7 @@ static int submit(const struct args *args, const char *method, const struct arg 
 	return rc;
 }
 
+/* Prints the job's @id and any @warnings as JSON. */
 static void print_job(const char *id, struct buf *warnings)
 {
 	struct buf packed = {0};
@@ -45,8 +47,8 @@ static void print_job(const char *id, struct buf *warnings)
 	buf_free(&packed);
 }
 
-/* Start a job and wait for it. @vm and @done describe its success. @warnings are those of the command's earlier jobs.
- */
+/* Starts a command's last job, waits for it unless --detach is given, and prints the outcome: on success, the name @vm
+ * and the text @done. @warnings has the warnings of the command's earlier jobs. */
 static int run_last_job(const struct args *args, const char *method, const struct arg *params, const char *vm,
 			const char *done, struct buf *warnings, struct err *e)
 {
@@ -67,6 +69,7 @@ static int run_last_job(const struct args *args, const char *method, const struc
 	return 0;
 }
 
+/* Calls run_last_job() for a command that has only one job. */
 static int run_job(const struct args *args, const char *method, const struct arg *params, const char *vm,
 		   const char *done, struct err *e)
 {
@@ -83,7 +86,8 @@ static int run_job(const struct args *args, const char *method, const struct arg
 	POINT_ARGS(point), ARG_IF((args)->accept_data_loss, ARG_BOOL("accept_data_loss", true)), \
 		ARG_IF(option_flag(args, "--instant"), ARG_BOOL("instant", true))
 
-static int take(const struct args *args, const char *snapshot, struct err *e)
+/* Backs up the command's VM, or takes a snapshot if the name @snapshot is not NULL. */
+static int take_backup(const struct args *args, const char *snapshot, struct err *e)
 {
 	return run_job(args, "backup.run",
 		       ARGS(VM_ARGS(args), ARG_STR("snapshot", snapshot), ARG_BOOL("freeze", args->freeze)),
@@ -92,12 +96,12 @@ static int take(const struct args *args, const char *snapshot, struct err *e)
 
 int command_backup_run(const struct args *args, struct err *e)
 {
-	return take(args, NULL, e);
+	return take_backup(args, NULL, e);
 }
 
 int command_snapshot_create(const struct args *args, struct err *e)
 {
-	return take(args, args->words[1], e);
+	return take_backup(args, args->words[1], e);
 }
 
 int command_backup_verify(const struct args *args, struct err *e)
@@ -117,8 +121,9 @@ int command_backup_drill(const struct args *args, struct err *e)
 		       args->words[0], "drill passed (kedge backup ls)", e);
 }
 
-/* ---- commands about one point ---- */
+/* ---- the commands that act on one restore point ---- */
 
+/* Asks the cluster for the restore point of @vm that @at selects, and copies its description to @ret. */
 static int ask_point(const struct args *args, const char *vm, const char *at, struct point *ret, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -137,7 +142,8 @@ static int ask_point(const struct args *args, const char *vm, const char *at, st
 	return rc;
 }
 
-/* A snapshot inside the cluster is found first, so that using it never depends on outside targets. */
+/* Finds the restore point of @vm that @at selects. A built-in snapshot with that name is tried first, so that using it
+ * never depends on a backup target. */
 static int find_point(const struct args *args, const char *vm, const char *at, struct point *ret, struct err *e)
 {
 	struct args builtin = *args;
@@ -159,6 +165,7 @@ int backup_find_named_point(const struct args *args, struct point *ret, struct e
 	return find_point(args, vm, at ? at + 1 : "latest", ret, e);
 }
 
+/* Restores the point that the command's first word names: as a copy named @copy, or as the original if that is NULL. */
 static int restore(const struct args *args, const char *copy, struct buf *warnings, struct err *e)
 {
 	struct point point;
@@ -191,6 +198,7 @@ int command_restore(const struct args *args, struct err *e)
 	return rc;
 }
 
+/* Clones a VM through the built-in snapshot storage, without a backup target. */
 static int clone_inside(const struct args *args, struct err *e)
 {
 	char done[300];
@@ -203,7 +211,6 @@ static int clone_inside(const struct args *args, struct err *e)
 		       args->words[1], done, e);
 }
 
-/* With an outside target, the point that was just taken is the newest on it. */
 int command_vm_clone(const struct args *args, struct err *e)
 {
 	char id[NAME_BYTES_MAX], node[NAME_BYTES_MAX];
@@ -239,8 +246,8 @@ int command_snapshot_rm(const struct args *args, struct err *e)
 		       point.snapshot[0] ? "snapshot deleted" : "point deleted", e);
 }
 
-/* The first request proves that the point can be read, which the job would find out. Earlier releases have only that.
- */
+/* Performs the dry run of a rollback, in two requests. The first one checks that the restore point can be read, which
+ * otherwise only the job would find out. The second one lists the effects; earlier releases do not support it. */
 static int check_rollback(const struct args *args, const struct point *point, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -283,8 +290,9 @@ int command_snapshot_rollback(const struct args *args, struct err *e)
 
 /* ---- exports ---- */
 
-/* Ready once the job reports the size. */
-static int look_at_export(struct follow *f, struct err *e)
+/* Polls the export job for cli_follow(). Returns 0 once the job reports its size, which means that the export is
+ * ready. */
+static int poll_export(struct follow *f, struct err *e)
 {
 	const struct msgpack_object *job = unpack_key(f->result, "job");
 	char state[16], node[NAME_BYTES_MAX];
@@ -310,7 +318,7 @@ int command_backup_export(const struct args *args, struct err *e)
 		return rc;
 	rc = submit(args, "backup.export", ARGS(POINT_ARGS(&point), ARG_STR("node", args->node)), id, e);
 	if (rc == 0)
-		rc = cli_follow(&FOLLOW(args, look_at_export, .method = "job.show", .params = ARGS(ARG_STR("name", id)),
+		rc = cli_follow(&FOLLOW(args, poll_export, .method = "job.show", .params = ARGS(ARG_STR("name", id)),
 					.ctx = id, .every = POLL_EVERY),
 				e);
 	if (rc == 0 && point.skipped[0])

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge backup files and kedge backup fetch. */
+ * The commands `kedge backup files` and `kedge backup fetch`, which list and copy a guest's files from a backup. */
 #include "features/backup/cli/backup.h"
 
 #include "cli/client/follow.h"
@@ -14,6 +14,7 @@
 
 #define POLL_EVERY USEC_PER_SEC
 
+/* Consumes one response, which is a page of directory entries or a chunk of a file. */
 typedef int (*page_handler)(const struct msgpack_object *page, void *ctx, struct err *e);
 
 struct pages {
@@ -24,6 +25,8 @@ struct pages {
 	uint64_t offset;
 };
 
+/* Requests the next page, and passes it to the handler. Returns PROTO_E_NOT_YET if more pages follow, or if the node is
+ * still opening the restore point. */
 static int read_page(struct follow *f, struct err *e)
 {
 	struct pages *pages = f->ctx;
@@ -45,6 +48,7 @@ static int read_page(struct follow *f, struct err *e)
 	return rc;
 }
 
+/* Calls @method for the command's restore point and path until the result is complete. Passes each page to @handle. */
 static int read_pages(const struct args *args, const char *method, page_handler handle, void *ctx, struct err *e)
 {
 	struct pages pages = {method, handle, .ctx = ctx};
@@ -58,6 +62,7 @@ static int read_pages(const struct args *args, const char *method, page_handler 
 	return rc;
 }
 
+/* Copies the entries of one @page to the struct pack @ctx. */
 static int gather_cb(const struct msgpack_object *page, void *ctx, struct err *e KEDGE_UNUSED)
 {
 	const struct msgpack_object *entries = unpack_key(page, "entries");
@@ -67,7 +72,7 @@ static int gather_cb(const struct msgpack_object *page, void *ctx, struct err *e
 	return 0;
 }
 
-/* Not a table, whose cells would truncate long names. */
+/* Prints a directory listing. It does not use struct table, whose cells would truncate long names. */
 static void print_entries(const struct msgpack_object *entries)
 {
 	(void)printf("%-11s  %-10s  %-24s  NAME\n", "TYPE", "SIZE", "MODIFIED");
@@ -107,6 +112,7 @@ int command_backup_files(const struct args *args, struct err *e)
 	return rc;
 }
 
+/* Writes the data of one @page to the FILE @ctx. */
 static int write_cb(const struct msgpack_object *page, void *ctx, struct err *e)
 {
 	const uint8_t *data;
@@ -119,6 +125,7 @@ static int write_cb(const struct msgpack_object *page, void *ctx, struct err *e)
 	return 0;
 }
 
+/* Fetches the guest's file into the new local file @path. Never overwrites a file, and removes its own on failure. */
 static int fetch_to(const struct args *args, const char *path, struct err *e)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600), rc;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge backup release. */
+ * The command `kedge backup release`, which lets old backups expire again after an unusual backup. */
 #include "features/backup/cli/backup.h"
 
 #include <stdio.h>

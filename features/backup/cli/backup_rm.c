@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge backup rm. */
+ * The command `kedge backup rm`, which deletes all backups of a deleted VM. */
 #include "cli/objects/job.h"
 #include "features/backup/cli/backup.h"
 

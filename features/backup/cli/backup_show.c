@@ -35,6 +35,7 @@ const char *backup_skipped_text(const struct msgpack_object *map, char ret[CELL_
 	return ret;
 }
 
+/* Adds a cell with at most @width characters of the string @key in @map, or "-" if that is empty. */
 static void add_text(struct table *t, const struct msgpack_object *map, const char *key, int width)
 {
 	char text[CELL_BYTES];
@@ -50,7 +51,7 @@ static void add_size(struct table *t, const struct msgpack_object *map, const ch
 	table_cell(t, "%s", text);
 }
 
-/* ---- the cluster's summary ---- */
+/* ---- the summary of this cluster's backups ---- */
 
 static void add_deleted(struct table *t, const struct msgpack_object *row)
 {
@@ -59,6 +60,7 @@ static void add_deleted(struct table *t, const struct msgpack_object *row)
 	table_cell(t, "%sdeleted", strchr(text_of(row, "vm", name, sizeof name), ':') ? "" : "VM ");
 }
 
+/* Adds the STATE cell if the repository @row has backups on hold, and returns whether it did. */
 static bool add_hold(struct table *t, const struct msgpack_object *row)
 {
 	char text[CELL_BYTES];
@@ -68,6 +70,7 @@ static bool add_hold(struct table *t, const struct msgpack_object *row)
 	return text[0] != '\0';
 }
 
+/* Adds the STATE cell of a repository that has no problem, and names the disks that its backups leave out. */
 static void add_normal_state(struct table *t, const struct msgpack_object *row)
 {
 	const char *state = number_of(row, "points") > 0 ? "ok" : "scheduled";
@@ -78,6 +81,7 @@ static void add_normal_state(struct table *t, const struct msgpack_object *row)
 		   skipped);
 }
 
+/* Adds the STATE cell, which shows the most serious problem of the repository @row. */
 static void add_state(struct table *t, const struct msgpack_object *row)
 {
 	char text[CELL_BYTES];
@@ -100,7 +104,7 @@ static void add_state(struct table *t, const struct msgpack_object *row)
 		add_normal_state(t, row);
 }
 
-/* The age of the data that was verified least recently. */
+/* Adds the VERIFIED cell: the number of days within which all of the repository's data was verified or written. */
 static void add_verified(struct table *t, const struct msgpack_object *row)
 {
 	const usec_t day = 86400 * USEC_PER_SEC, now = clock_wall();
@@ -113,6 +117,7 @@ static void add_verified(struct table *t, const struct msgpack_object *row)
 		table_cell(t, "-");
 }
 
+/* Adds the LAST DRILL cell: the date and the duration of the last drill that passed, and its goal. */
 static void add_drill(struct table *t, const struct msgpack_object *drill)
 {
 	unsigned long long seconds = number_of(drill, "goal_ms") / 1000;
@@ -127,7 +132,8 @@ static void add_drill(struct table *t, const struct msgpack_object *drill)
 		table_cell(t, "-");
 }
 
-/* Snapshots inside the cluster are not backups, and those of a deleted VM do not protect its namesake. */
+/* Returns whether @vm has a backup in @rows. Built-in snapshots do not count, and neither do the backups of a deleted
+ * VM with the same name. */
 static bool has_backup(const struct msgpack_object *rows, const char *vm)
 {
 	for (size_t i = 0; i < unpack_count(rows); i++) {
@@ -142,7 +148,7 @@ static bool has_backup(const struct msgpack_object *rows, const char *vm)
 	return false;
 }
 
-/* Only a VM with disks needs a backup. */
+/* Prints the VMs that have disks but no backup. It finds them through their volumes, since other VMs need no backup. */
 static void print_unprotected(const struct args *args, const struct msgpack_object *rows)
 {
 	struct rpc_answer answer = {0};
@@ -167,6 +173,8 @@ static void print_unprotected(const struct args *args, const struct msgpack_obje
 	rpc_free(&answer);
 }
 
+/* Prints one line for each repository of this cluster. A terminal also gets the free space of the targets, and the VMs
+ * without a backup. */
 static int list_summary(const struct args *args, struct err *e)
 {
 	static const char *const titles[] = {"VM",     "TARGET",   "POINTS",     "NEWEST", "NEXT",
@@ -204,7 +212,7 @@ static int list_summary(const struct args *args, struct err *e)
 	return rc < 0 ? rc : 0;
 }
 
-/* ---- what the targets hold ---- */
+/* ---- the repositories and restore points on the targets ---- */
 
 static bool has_descriptions(const struct msgpack_object *rows)
 {
@@ -231,7 +239,7 @@ static void print_repositories(const struct msgpack_object *rows)
 	table_print(&t, "");
 }
 
-/* Returns whether a freeze has failed. */
+/* Adds the FROZEN cell of @point, and returns whether freezing the guest's file systems had failed. */
 static bool add_frozen(struct table *t, const struct msgpack_object *point)
 {
 	bool has_failed = flag_of(point, "freeze_failed");
@@ -240,7 +248,7 @@ static bool add_frozen(struct table *t, const struct msgpack_object *point)
 	return has_failed;
 }
 
-/* Several VMs may have had the name. */
+/* Adds a cell that tells apart the VMs that have had the same name: "current", or the beginning of the UUID. */
 static void add_identity(struct table *t, const struct msgpack_object *point)
 {
 	if (flag_of(point, "vm_exists"))
@@ -249,7 +257,7 @@ static void add_identity(struct table *t, const struct msgpack_object *point)
 		add_text(t, point, "uuid", 8);
 }
 
-/* One line for each run of points that leave out the same disks. */
+/* Warns of disks that restore points leave out, with one line for consecutive @points that leave out the same disks. */
 static void print_skipped(const struct msgpack_object *points)
 {
 	for (size_t first = 0, end = 1; first < unpack_count(points); first = end++) {
@@ -268,6 +276,7 @@ static void print_skipped(const struct msgpack_object *points)
 	}
 }
 
+/* Prints the table of @points, and then warns of skipped disks, failed freezes and unreadable data. */
 static void print_table(struct table *t, const struct msgpack_object *points, bool has_failed_freeze)
 {
 	table_print(t, "");
@@ -313,7 +322,7 @@ static void print_points(const struct msgpack_object *points, const struct msgpa
 	}
 }
 
-/* A node without a quorum may have missed the first point. */
+/* Fails a listing of @what that is empty on a node without a quorum, which may have missed the first restore point. */
 static int refuse_outdated(const char *what, struct err *e)
 {
 	return err_set(
@@ -322,7 +331,8 @@ static int refuse_outdated(const char *what, struct err *e)
 		what);
 }
 
-/* A name without a repository is a mistake, unless such a VM or volume exists. */
+/* Fetches the restore points of @name. If the name has no repository, fails unless such a VM or volume exists, because
+ * the name is then probably mistyped. */
 static int list_points(const struct args *args, const char *name, struct rpc_answer *ret, struct err *e)
 {
 	int rc = backup_ask_points(args, name, NULL, ret, e);
@@ -374,7 +384,8 @@ int command_backup_ls(const struct args *args, struct err *e)
 	return rc;
 }
 
-/* Returns 1 if the node's state may be out of date. */
+/* Packs the snapshots of @name: its named restore points, and all points in the built-in storage. Returns 1 if the
+ * node's state may be out of date, and otherwise 0 or an error code. */
 static int pack_snapshots_of(const struct args *args, const char *name, struct pack *p, struct err *e)
 {
 	struct rpc_answer answer = {0};
@@ -390,7 +401,7 @@ static int pack_snapshots_of(const struct args *args, const char *name, struct p
 	return rc;
 }
 
-/* Of every VM and volume that has points, deleted ones included. */
+/* Packs the snapshots of every VM and volume that has restore points, including deleted ones. */
 static int pack_all_snapshots(const struct args *args, struct pack *p, struct err *e)
 {
 	const char *wanted = option_value(args, "--target");
@@ -398,7 +409,8 @@ static int pack_all_snapshots(const struct args *args, struct pack *p, struct er
 	struct rpc_answer answer = {0};
 	const struct msgpack_object *row;
 	json_t *listed = json_object();
-	int rc = wanted ? backup_ask_points(args, NULL, NULL, &answer, e) : 0; /* does the target exist? */
+	/* With --target, a first request checks that the target exists. */
+	int rc = wanted ? backup_ask_points(args, NULL, NULL, &answer, e) : 0;
 
 	rpc_free(&answer);
 	if (rc == 0)
@@ -415,6 +427,7 @@ static int pack_all_snapshots(const struct args *args, struct pack *p, struct er
 	return rc;
 }
 
+/* Adds the COPIES cell: the nodes that store a built-in snapshot, and which of them are down. */
 static void add_holders(struct table *t, const struct msgpack_object *holders)
 {
 	struct buf text = {0};
@@ -429,7 +442,8 @@ static void add_holders(struct table *t, const struct msgpack_object *holders)
 	buf_free(&text);
 }
 
-/* A scheduled one has no name. */
+/* Adds the SNAPSHOT cell: the snapshot's name, or the beginning of the ID of a scheduled snapshot, which has no
+ * name. */
 static void add_snapshot(struct table *t, const struct msgpack_object *point)
 {
 	char id[DIGEST_BYTES_MAX];
@@ -440,6 +454,7 @@ static void add_snapshot(struct table *t, const struct msgpack_object *point)
 		table_cell(t, "%.12s", text_of(point, "id", id, sizeof id));
 }
 
+/* Prints the table of snapshots. With @names_vms, its first column has the name of the VM. */
 static void print_snapshots(const struct msgpack_object *points, bool names_vms)
 {
 	const char *const titles[] = {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Tests a target, shows its free space, and prints its key. */
+ * The commands that test a backup target, show its free space, and print its key. */
 #include "features/backup/cli/backup.h"
 
 #include "cli/arguments/size.h"
@@ -18,7 +18,7 @@ void backup_print_warnings(const struct msgpack_object *result)
 		print_warning("%s", text_copy(unpack_at(warnings, i), text, sizeof text));
 }
 
-/* @map is the result of a test, or a target's status. */
+/* Prints the free space of @target, if it is known. @map is the result of a test, or the target's status. */
 static void print_space(const char *target, const struct msgpack_object *map)
 {
 	char available[32], total[32];
@@ -33,7 +33,6 @@ static void print_space(const char *target, const struct msgpack_object *map)
 	(void)putchar('\n');
 }
 
-/* Not every caller may read the targets. */
 void backup_print_spaces(const struct args *args)
 {
 	const struct msgpack_object *target;

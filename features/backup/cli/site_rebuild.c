@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge site rebuild: defines the target, shows the plan, and follows the job. */
+ * The command `kedge site rebuild`. It defines the backup target, shows the plan, and follows the job. */
 #include "features/backup/cli/backup.h"
 
 #include "cli/client/follow.h"
@@ -16,9 +16,10 @@
 #define POLL_EVERY (250 * USEC_PER_MS)
 #define APPLY_WAIT (10 * USEC_PER_SEC)
 
-/* ---- the target ---- */
+/* ---- defining the backup target from a file ---- */
 
-static const struct document *find(const struct document *docs, size_t n, const struct kind *kind, const char *name)
+static const struct document *find_document(const struct document *docs, size_t n, const struct kind *kind,
+					    const char *name)
 {
 	for (size_t i = 0; i < n; i++)
 		if (docs[i].kind == kind && strcmp(document_name(&docs[i]), name) == 0)
@@ -26,6 +27,7 @@ static const struct document *find(const struct document *docs, size_t n, const 
 	return NULL;
 }
 
+/* Reads the target's key from the file @path into @ret. @path may be NULL if the target's document has a key. */
 static int read_key(const char *path, struct backup_target_spec *ret, struct err *e)
 {
 	struct buf key = {0};
@@ -49,10 +51,11 @@ static void pack_document(const struct kind *kind, const void *spec, struct pack
 	pack_end(p);
 }
 
-/* The file may describe the whole site. Only the target and its secret are taken from it. */
+/* Applies the backup target and its secret from @docs. The other documents are ignored, because the file may describe
+ * the whole site. */
 static int apply_target(const struct args *args, const struct document *docs, size_t n, struct err *e)
 {
-	const struct document *doc = find(docs, n, &backup_target_kind, args->words[0]);
+	const struct document *doc = find_document(docs, n, &backup_target_kind, args->words[0]);
 	struct backup_target_spec target;
 	struct rpc_answer answer = {0};
 	struct buf params = {0};
@@ -68,7 +71,7 @@ static int apply_target(const struct args *args, const struct document *docs, si
 	pack_key(&p, "documents");
 	pack_array(&p);
 	pack_document(&backup_target_kind, &target, &p);
-	doc = find(docs, n, &secret_kind, target.secret);
+	doc = find_document(docs, n, &secret_kind, target.secret);
 	if (doc)
 		pack_document(&secret_kind, doc->spec, &p);
 	pack_end(&p);
@@ -77,6 +80,7 @@ static int apply_target(const struct args *args, const struct document *docs, si
 	return rc;
 }
 
+/* Returns the target's revision, or 0 on an error. @is_local asks the contacted node instead of the leader. */
 static uint64_t revision_of_target(const struct args *args, bool is_local)
 {
 	struct rpc_answer answer = {0};
@@ -93,12 +97,15 @@ static uint64_t revision_of_target(const struct args *args, bool is_local)
 	return revision;
 }
 
-/* The contacted node makes the plan, and may lag behind the leader. */
-static int look_for_target(struct follow *f, struct err *e KEDGE_UNUSED)
+/* Returns PROTO_E_NOT_YET until the contacted node has the leader's revision of the target. That node makes the plan,
+ * and may lag behind. */
+static int poll_target(struct follow *f, struct err *e KEDGE_UNUSED)
 {
 	return revision_of_target(f->args, true) < revision_of_target(f->args, false) ? PROTO_E_NOT_YET : 0;
 }
 
+/* Defines the target from the file of -f, if one is given, and waits up to APPLY_WAIT for the contacted node to see
+ * it. */
 static int define_target(const struct args *args, struct err *e)
 {
 	struct document *docs = NULL;
@@ -114,13 +121,12 @@ static int define_target(const struct args *args, struct err *e)
 	free(docs);
 	buf_free(&text);
 	if (rc == 0)
-		(void)cli_follow(
-			&FOLLOW(args, look_for_target, .every = POLL_EVERY, .end = clock_boottime() + APPLY_WAIT),
-			&(struct err){0});
+		(void)cli_follow(&FOLLOW(args, poll_target, .every = POLL_EVERY, .end = clock_boottime() + APPLY_WAIT),
+				 &(struct err){0});
 	return rc;
 }
 
-/* ---- the plan ---- */
+/* ---- requesting and printing the plan ---- */
 
 #define REBUILD_ARGS(args)                                                                                      \
 	ARG_STR("target", (args)->words[0]), ARG_BOOL("restore_access", option_flag(args, "--restore-access")), \
@@ -154,8 +160,9 @@ static void print_plan(const struct msgpack_object *plan)
 		text_of(plan, "not_included", text, sizeof text));
 }
 
-/* ---- the job ---- */
+/* ---- running the job ---- */
 
+/* Asks for confirmation, starts the rebuild of @plan, and waits for the job unless --detach is given. */
 static int rebuild(const struct args *args, const struct msgpack_object *plan, char ret_id[NAME_BYTES_MAX],
 		   struct err *e)
 {

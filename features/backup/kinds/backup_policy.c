@@ -17,6 +17,7 @@ bool backup_policy_includes(const struct backup_policy_spec *p, const char *what
 	return false;
 }
 
+/* Validates the fields of a policy that depend on each other, and parses its window and schedules. */
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct backup_policy_spec *p = spec;

@@ -11,18 +11,21 @@
 #define BACKUP_POLICY_VMS_MAX    64
 #define BACKUP_CONSOLE_BYTES_MAX 128
 
+/* The retention: how many of the newest backups to keep, and for how many hours, days and so on to keep the last backup
+ * of each. */
 struct backup_keep {
 	uint64_t said;
 	uint32_t last, hourly, daily, weekly, monthly, yearly;
 };
 
+/* The settings of drills, which restore a temporary copy of a VM and test that it boots. */
 struct backup_drill {
 	uint64_t said;
-	usec_t interval; /* 0 without a schedule: no drills */
+	usec_t interval; /* between drills; 0 and no schedule: there are no drills */
 	char schedule[CALENDAR_BYTES_MAX];
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	usec_t timeout;
-	usec_t goal; /* 0: none is set */
+	usec_t goal; /* the longest restore and boot that raises no alert; 0: not set */
 };
 
 struct backup_policy_spec {
@@ -48,7 +51,7 @@ struct backup_policy_spec {
 	struct named_text labels[LABELS_MAX];
 };
 
-/* [any] */
+/* [any] Returns whether the policy's `include` lists @what: "configuration", "volumes" or "images". */
 bool backup_policy_includes(const struct backup_policy_spec *p, const char *what);
 
 extern const struct kind backup_policy_kind;

@@ -17,6 +17,7 @@ static int check_directory(const struct backup_target_spec *t, const struct msgp
 	return 0;
 }
 
+/* Returns whether the URL has the scheme of the target's type, and a path. For SMB, the path must name a share. */
 static bool names_a_share(const struct backup_target_spec *t)
 {
 	const char *path = t->url[0] ? strchr(t->url + strlen("nfs://"), '/') : NULL;
@@ -25,6 +26,7 @@ static bool names_a_share(const struct backup_target_spec *t)
 	       (strcmp(t->type, "nfs") == 0 || (path[1] && path[1] != '/'));
 }
 
+/* Validates the fields of an NFS or SMB target. */
 static int check_nas(const struct backup_target_spec *t, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct msgpack_object *type = unpack_key(root, "type"), *url = t->url[0] ? unpack_key(root, "url") : type;
@@ -46,6 +48,7 @@ static int check_nas(const struct backup_target_spec *t, const struct msgpack_ob
 	return 0;
 }
 
+/* Returns whether `as-of` is absent, or is a valid time on an S3 target. */
 static bool has_valid_time(const struct backup_target_spec *t)
 {
 	usec_t time;
@@ -53,6 +56,7 @@ static bool has_valid_time(const struct backup_target_spec *t)
 	return !t->as_of[0] || (strcmp(t->type, "s3") == 0 && date_parse_rfc3339(t->as_of, &time) && time > 0);
 }
 
+/* Validates that a target has the fields that its type requires, and no fields that the type forbids. */
 static int check(const void *spec, const struct msgpack_object *root, struct mistake *m)
 {
 	const struct backup_target_spec *t = spec;
@@ -83,6 +87,7 @@ static int check(const void *spec, const struct msgpack_object *root, struct mis
 	return 0;
 }
 
+/* The cluster feature level that each value of the field `type` requires, in the order of the values. */
 static const uint32_t type_levels[] = {FEATURE_BACKUP, FEATURE_BACKUP, FEATURE_BACKUP, FEATURE_HOST_SETUP,
 				       FEATURE_HOST_SETUP};
 

@@ -6,7 +6,7 @@
 #include "proto/resource/kind.h"
 #include "proto/resource/spec.h"
 
-#define BACKUP_TARGET_BUILTIN "builtin" /* the storage inside the cluster, which is not a resource */
+#define BACKUP_TARGET_BUILTIN "builtin" /* names the snapshot storage inside the cluster; it is not an object */
 #define BACKUP_TARGETS_MAX    16
 #define BACKUP_KEY_BYTES_MAX  256
 

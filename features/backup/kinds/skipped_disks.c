@@ -13,7 +13,8 @@ void skipped_add(struct skipped_disks *skipped, size_t disk, const char *name)
 	(void)snprintf(skipped->names + used, sizeof skipped->names - used, "%s%s", used ? " " : "", name);
 }
 
-/* The names come from a target, so those that are not valid are passed over. */
+/* Copies the next name from the space-separated list *@rest to @ret, and advances *@rest. Returns false at the end.
+ * Invalid names are skipped, because the list may have been read from a backup target. */
 static bool next_name(const char **rest, char ret[NAME_BYTES_MAX])
 {
 	while (**rest) {

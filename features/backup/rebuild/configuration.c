@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Writes the configuration of a cluster into a point (docs/internals/backups.md).
+ * Packs the configuration of this cluster for its backup (docs/internals/backups.md).
  *
- * Objects keep their stored form, so a new kind or field needs no change here. */
+ * Objects are saved in their stored form, so a new kind or field needs no change here. */
 #include "features/backup/rebuild/rebuild.h"
 #include "features/second_site/selection.h"
 #include "store/vms/rename.h"
@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Packs @bytes under @key unless the buffer is empty, and frees the buffer. */
 static void pack_bytes(const char *key, struct buf *bytes, struct pack *p)
 {
 	if (bytes->len > 0) {
@@ -19,6 +20,7 @@ static void pack_bytes(const char *key, struct buf *bytes, struct pack *p)
 	buf_free(bytes);
 }
 
+/* Packs the stored spec, write-only fields or status of the object @key, if the object has that @part. */
 static void pack_part(struct store *store, const struct resource_key *key, enum resource_part part, struct pack *p)
 {
 	static const char *const names[] = {
@@ -29,6 +31,7 @@ static void pack_part(struct store *store, const struct resource_key *key, enum 
 	pack_bytes(names[part], &bytes, p);
 }
 
+/* Opens the map of the object @key, and packs its kind, name and project. The caller closes the map. */
 static void begin_object(struct store *store, const struct resource_key *key, struct pack *p)
 {
 	char project[NAME_BYTES_MAX];
@@ -40,8 +43,8 @@ static void begin_object(struct store *store, const struct resource_key *key, st
 		pack_kv_str(p, "project", project);
 }
 
-/* The former name of a renamed VM or volume, for each target that stores its backups under it. The row of a volume that
- * was renamed below FEATURE_VOLUME_NAMES may still have that name. */
+/* Packs `directories`: for each target that stores the backups of a renamed VM or volume under a former name, that
+ * name. If a volume was renamed below FEATURE_VOLUME_NAMES, its repository's row may still have the former name. */
 static void pack_directories(struct store *store, char (*targets)[NAME_BYTES_MAX], size_t n, const char *name,
 			     const char *uuid, struct pack *p)
 {
@@ -68,7 +71,8 @@ static void pack_directories(struct store *store, char (*targets)[NAME_BYTES_MAX
 		pack_end(p);
 }
 
-/* Where the object's data is, or will be. */
+/* Packs where the backups of a VM, volume or image are: the name and ID of its repositories, and the targets that have
+ * restore points or are scheduled to get them. */
 static void pack_subject(const struct backups *b, const char *name, const char *uuid, struct pack *p)
 {
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
@@ -88,6 +92,7 @@ static void pack_subject(const struct backups *b, const char *name, const char *
 	pack_end(p);
 }
 
+/* Packs all objects of @kind, except the temporary objects of drills. */
 static void pack_kind(struct store *store, const char *kind, struct pack *p)
 {
 	struct resource_key key = resource_key(kind, "");
@@ -112,6 +117,7 @@ static void pack_kind(struct store *store, const char *kind, struct pack *p)
 	}
 }
 
+/* Packs the entry of @vm: its set, its role between sites, where its data or boot files are, and its definition. */
 static void pack_vm(const struct backups *b, const struct store_vm *vm, bool has_second_site, struct pack *p)
 {
 	struct resource_key key = resource_key("vm", vm->spec.name);
@@ -147,6 +153,7 @@ static void pack_vm(const struct backups *b, const struct store_vm *vm, bool has
 	pack_end(p);
 }
 
+/* Packs all VMs, except exports, the copies of drills, and VMs that are being deleted. */
 static void pack_vms(const struct backups *b, struct pack *p)
 {
 	size_t n;
@@ -163,6 +170,7 @@ static void pack_vms(const struct backups *b, struct pack *p)
 	site_plans_free(&plans);
 }
 
+/* Packs the volumes that are backed up on their own, rather than as disks of a VM. */
 static void pack_volumes(const struct backups *b, struct pack *p)
 {
 	size_t n;
@@ -188,6 +196,7 @@ static void pack_volumes(const struct backups *b, struct pack *p)
 	}
 }
 
+/* Opens the map of the image or boot file @key, and packs its @digest and where its backups are. */
 static void begin_file(const struct backups *b, struct resource_key key, const char *digest, struct pack *p)
 {
 	struct backup_source source = subject_of_image(digest);
@@ -197,6 +206,7 @@ static void begin_file(const struct backups *b, struct resource_key key, const c
 	pack_kv_str(p, "digest", digest);
 }
 
+/* Packs all images, and then the shared boot files that are not also images. */
 static void pack_files(const struct backups *b, struct pack *p)
 {
 	struct store_image *images = xcalloc(IMAGES_MAX, sizeof *images);

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds the data of each disk and volume by its ID. Since the points were taken, disks may have been added, detached,
- * or moved to other VMs. */
+ * Finds the restore point ("point") that has the data of each disk and volume.
+ *
+ * The configuration and the points were saved at different times. In between, disks may have been added, detached, or
+ * moved to other VMs, so they are matched by ID. A first pass opens each VM's point, maps the VM's disks to positions
+ * in it, and lists the disks that it has. A second pass looks in that list for each volume, and for each disk that is
+ * missing from its own VM's point. */
 #include "features/backup/rebuild/rebuild.h"
 
 #include <errno.h>
@@ -8,15 +12,18 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* The priority of a VM whose definition sets none. */
 #define PRIORITY_USUAL 100
 
-/* A disk in the point of a VM. */
+/* A disk that was found in a VM's restore point. */
 struct saved_disk {
 	char id[VOLUME_NAME_ID];
+	/* The index of the VM in r->items, and the disk's position in the VM's point. */
 	size_t item, position;
-	bool is_used; /* by that VM */
+	bool is_used; /* that VM is restored with this disk */
 };
 
+/* The state of disks_survey(): all disks that the first pass has found in restore points. */
 struct search {
 	struct rebuild *r;
 	struct saved_disk *saved;
@@ -28,6 +35,7 @@ static const struct msgpack_object *disks_of(const struct msgpack_object *defini
 	return unpack_key(definition_document(definition), "disks");
 }
 
+/* Returns whether @disk has `backup: false`. */
 static bool is_skipped(const struct msgpack_object *disk)
 {
 	bool backup = true;
@@ -35,6 +43,7 @@ static bool is_skipped(const struct msgpack_object *disk)
 	return unpack_bool(unpack_key(disk, "backup"), &backup) && !backup;
 }
 
+/* Appends @note to the reason that the user sees for @item. */
 static void add_note(struct rebuild_item *item, const char *note)
 {
 	size_t used = strlen(item->reason);
@@ -42,13 +51,16 @@ static void add_note(struct rebuild_item *item, const char *note)
 	(void)snprintf(item->reason + used, sizeof item->reason - used, "%s%s", used ? "; " : "", note);
 }
 
-/* ---- VMs ---- */
+/* ---- the first pass: VMs ---- */
 
+/* [loop] Returns CALL_YES if this cluster has the object @key, and 0 if not. */
 static int exists_cb(struct task *t, void *key)
 {
 	return survey_exists(t->backups->config.store, key) ? CALL_YES : 0;
 }
 
+/* Returns whether the object @name of @kind is neither in the saved configuration nor in this cluster. Stores its key
+ * in @ret. The network "lan" always exists. */
 static bool is_missing(const struct rebuild *r, const char *kind, const struct msgpack_object *name,
 		       struct resource_key *ret)
 {
@@ -60,7 +72,8 @@ static bool is_missing(const struct rebuild *r, const char *kind, const struct m
 	return strcmp(text, "lan") != 0 && !survey_find(r, *ret) && task_call(r->task, exists_cb, ret) == 0;
 }
 
-/* What @vm needs, and the rebuilt site would not have. */
+/* Returns whether the document @vm needs a network, secret or project that the rebuilt site would lack, and stores the
+ * first such key in @ret. */
 static bool find_missing(const struct rebuild *r, const struct msgpack_object *vm, struct resource_key *ret)
 {
 	const struct msgpack_object *entry;
@@ -74,7 +87,8 @@ static bool find_missing(const struct rebuild *r, const struct msgpack_object *v
 	return is_missing(r, PROJECT_KIND, unpack_key(vm, "project"), ret);
 }
 
-/* An own disk keeps its name when the VM is renamed. */
+/* Returns what identifies disk @i of a @definition: with @by_id its ID, and otherwise a name. That is the volume's name
+ * for an attached volume, and else the disk's name, which does not change when the VM is renamed. */
 static const struct msgpack_object *identity_of(const struct msgpack_object *definition, size_t i, bool by_id)
 {
 	const struct msgpack_object *disk = unpack_at(disks_of(definition), i);
@@ -86,7 +100,8 @@ static const struct msgpack_object *identity_of(const struct msgpack_object *def
 	return unpack_key(disk, definition_has_text(disk, "name", attached) ? "volume" : "name");
 }
 
-/* Returns whether any disk was found. */
+/* Sets item->disks to the position of each configured disk in @saved, the definition in the restore point, or to
+ * DISK_BLANK if it is not there. Returns whether any disk was found. */
 static bool map_disks(struct rebuild_item *item, const struct msgpack_object *saved, bool by_id)
 {
 	const struct msgpack_object *now = item->definition.root;
@@ -102,7 +117,8 @@ static bool map_disks(struct rebuild_item *item, const struct msgpack_object *sa
 	return has_any;
 }
 
-/* Earlier releases did not record the IDs, and a restore has changed them all. */
+/* Makes the VM @item use the definition from the configuration, and maps its disks to those in @point. Disks are
+ * matched by name instead of ID if an earlier release saved no IDs, or if a restore has since changed all IDs. */
 static void use_configuration(struct rebuild_item *item, const struct opened_point *point)
 {
 	const struct msgpack_object *saved = point->definition.root;
@@ -125,6 +141,7 @@ static void use_configuration(struct rebuild_item *item, const struct opened_poi
 		add_note(item, "has the boot files of its point");
 }
 
+/* Sets the priority of @item from its document @vm, and raises the priority of the VM's CD-ROM images to match. */
 static void set_priority(const struct rebuild *r, struct rebuild_item *item, const struct msgpack_object *vm)
 {
 	uint64_t priority = PRIORITY_USUAL;
@@ -140,8 +157,9 @@ static void set_priority(const struct rebuild *r, struct rebuild_item *item, con
 	}
 }
 
-/* A point from after the configuration has the later definition, if that can be applied. */
-static void read_point(struct search *s, struct rebuild_item *item, const struct opened_point *point)
+/* Chooses the definition of the VM @item, and sets its priority. The definition in @point is used if the configuration
+ * has an older one or none. If it needs a missing object, the configuration's is used instead, or the VM is blocked. */
+static void choose_definition(struct search *s, struct rebuild_item *item, const struct opened_point *point)
 {
 	const struct operation *configuration = &s->r->configuration.show;
 	const struct msgpack_object *saved = point->definition.root;
@@ -159,6 +177,8 @@ static void read_point(struct search *s, struct rebuild_item *item, const struct
 	set_priority(s->r, item, unpack_key(item->disks[0] ? item->definition.root : saved, "vm"));
 }
 
+/* Adds the disks in @point, the restore point of the VM @item, to s->saved. Omits unused disks that hold no data
+ * because of `backup: false`. */
 static void list_disks(struct search *s, const struct rebuild_item *item, const struct opened_point *point)
 {
 	const struct msgpack_object *saved = point->definition.root;
@@ -175,7 +195,8 @@ static void list_disks(struct search *s, const struct rebuild_item *item, const 
 	}
 }
 
-/* A VM that is not restored now may still have another's disk in its point. */
+/* Opens the restore point of the VM @item, chooses its definition, and lists its disks. The disks are listed even if
+ * this VM is not restored, because one of them may belong to another VM now. */
 static int survey_vm(struct search *s, struct rebuild_item *item)
 {
 	struct task *t = s->r->task;
@@ -189,7 +210,7 @@ static int survey_vm(struct search *s, struct rebuild_item *item)
 	memcpy(t->spec.point, item->point.id, sizeof t->spec.point);
 	rc = point_open(t, &point);
 	if (rc == 0 && is_restored)
-		read_point(s, item, &point);
+		choose_definition(s, item, &point);
 	if (rc == 0)
 		list_disks(s, item, &point);
 	else if (is_restored)
@@ -198,8 +219,10 @@ static int survey_vm(struct search *s, struct rebuild_item *item)
 	return rc == -EINVAL ? 0 : rc;
 }
 
-/* ---- volumes ---- */
+/* ---- the second pass: volumes, and disks that their VM's restore point lacks ---- */
 
+/* Takes the data of @volume from the disk @d in the point of @vm. If that VM is restored with the disk, the volume
+ * needs no restore of its own. */
 static void take_from(struct rebuild_item *volume, const struct rebuild_item *vm, const struct saved_disk *d)
 {
 	(void)snprintf(volume->reason, sizeof volume->reason,
@@ -209,7 +232,8 @@ static void take_from(struct rebuild_item *volume, const struct rebuild_item *vm
 	volume->disks[0] = (char)(DISK_FIRST + d->position);
 }
 
-/* The latest point that has the volume @id counts, whoever's it is. */
+/* Chooses the source of the volume @item, whose ID is @id. A VM that is restored with this disk keeps it. Otherwise the
+ * newest restore point with the disk is used, whether it is the volume's own or any VM's. */
 static void survey_volume(const struct search *s, struct rebuild_item *item, const char *id)
 {
 	const struct operation *configuration = &s->r->configuration.show;
@@ -229,7 +253,8 @@ static void survey_volume(const struct search *s, struct rebuild_item *item, con
 		survey_decide(item, REBUILD_RESTORE, "is blank, because of `backup: false`");
 }
 
-/* The disk may have been a volume of its own, or a disk of another VM. */
+/* Creates the volume item @ret for a @disk that is missing from the restore point of @vm, and looks for its data. The
+ * disk may have been backed up as a separate volume, or as a disk of another VM. */
 static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t disk, struct rebuild_item *ret)
 {
 	struct backup_source source = vm->point.source;
@@ -256,7 +281,8 @@ static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t 
 							"has those of deleted VMs"
 						      : t->error.text);
 	survey_volume(s, ret, id);
-	if (ret->action == REBUILD_KEEP) /* the disk has moved again since the configuration */
+	/* REBUILD_KEEP means that the disk has moved to another VM since the configuration was saved. */
+	if (ret->action == REBUILD_KEEP)
 		survey_decide(vm, REBUILD_BLOCKED, "a later point gives its disk to another VM; use kedge restore");
 	if (ret->action != REBUILD_LOST)
 		vm->disks[disk] = DISK_RESTORED;
@@ -266,6 +292,7 @@ static void survey_disk(const struct search *s, struct rebuild_item *vm, size_t 
 		survey_decide(ret, REBUILD_KEEP, "");
 }
 
+/* Adds a volume item for each disk that the restore point of r->items[@vm] lacks, unless it has `backup: false`. */
 static void add_missing_disks(const struct search *s, size_t vm)
 {
 	struct rebuild *r = s->r;
@@ -280,6 +307,8 @@ static void add_missing_disks(const struct search *s, size_t vm)
 	}
 }
 
+/* Returns whether @item is a VM whose restore point the first pass should read: one was chosen, or the VM is not
+ * restored but may have backups. */
 static bool has_point(const struct rebuild_item *item)
 {
 	return survey_is(item, "vm") &&

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Protection and isolation in a rebuild. A point has the definition of its own time and no isolation, so the
- * configuration records both: `guards` is {vm: {NAME: protect}, volume: {NAME: protect}, isolated: {NAME: status}}. */
+ * Saves and restores "guards": the protection of VMs and volumes, and the isolation of VMs. A VM's restore point has
+ * only the `protect` setting of its own time, and no isolation. So the configuration's backup records both, as
+ * `guards`: {vm: {NAME: protect}, volume: {NAME: protect}, isolated: {NAME: status}}. */
 #include "features/backup/rebuild/rebuild.h"
 
 #include <string.h>
 
-/* ---- recording ---- */
+/* ---- recording the guards in the configuration's backup ---- */
 
+/* Packs a map from the name of each object of @kind to its `protect` setting. */
 static void pack_protection(struct store *store, const char *kind, struct pack *p)
 {
 	char name[1][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = "";
@@ -43,7 +45,7 @@ void guards_pack(struct store *store, struct pack *p)
 	pack_end(p);
 }
 
-/* ---- restoring ---- */
+/* ---- applying the guards to restored VMs and volumes ---- */
 
 const struct msgpack_object *guards_find(const struct opened_point *configuration, const char *part, const char *name)
 {
@@ -69,14 +71,15 @@ int guards_open(struct rebuild *r)
 	rc = point_open(t, &r->newest);
 	if (rc == -EAGAIN || rc == -ECANCELED)
 		return rc;
-	/* Its damage may be the reason for choosing an earlier one. */
+	/* Continue without an unreadable newest configuration: its damage may be why the user has chosen an earlier
+	 * one. */
 	r->lacks_newest = rc < 0;
 	r->newest_guards.point = rc < 0 ? NULL : &r->newest;
 	t->error = (struct err){0};
 	return 0;
 }
 
-/* A VM without disks has it only in its definition. */
+/* Copies the UUID of a saved @object to @ret, or "". A VM without disks has its UUID only inside its definition. */
 static void read_uuid(const struct msgpack_object *object, char ret[UUID_BYTES])
 {
 	struct message_bin definition;
@@ -90,7 +93,6 @@ static void read_uuid(const struct msgpack_object *object, char ret[UUID_BYTES])
 	unpack_free(&u);
 }
 
-/* A volume that has been attached since is no object of its own any more. */
 const struct rebuild_guards *guards_choose(const struct rebuild *r, const struct rebuild_item *item)
 {
 	const struct msgpack_object *objects = unpack_key(r->newest.definition.root, "objects");
@@ -109,20 +111,25 @@ const struct rebuild_guards *guards_choose(const struct rebuild *r, const struct
 		read_uuid(object, other);
 		return strcmp(own, other) == 0 ? &r->newest_guards : &r->own_guards;
 	}
+	/* A volume that the newest configuration has guards for, but no entry, has since become a VM's disk. */
 	return strcmp(item->key.kind, "volume") == 0 ? &r->newest_guards : &r->own_guards;
 }
 
+/* Returns when @point was taken, or 0 if that is unknown. */
 static usec_t time_of(const struct opened_point *point)
 {
 	return point->show.n_points > 0 ? point->show.points[0].time : 0;
 }
 
+/* The state of guards_adopt() while it packs the amended definition. */
 struct adoption {
 	const struct opened_point *configuration;
-	bool is_point_newer; /* then its own protection stays too */
+	bool is_point_newer; /* the point is newer than the configuration, so its `protect: true` stays */
 	struct pack p;
 };
 
+/* Packs `protect: true` if the VM or disk @object must be protected. The configuration decides, but cannot remove the
+ * protection that a newer restore point has. @key is the field of @object that has its name. */
 static void pack_protect(struct adoption *a, const struct msgpack_object *object, const char *kind, const char *key)
 {
 	char name[NAME_BYTES_MAX] = "";
@@ -136,6 +143,7 @@ static void pack_protect(struct adoption *a, const struct msgpack_object *object
 		pack_kv_bool(&a->p, "protect", true);
 }
 
+/* Packs a copy of @disks in which each disk has the protection that the configuration records. */
 static void pack_disks(struct adoption *a, const struct msgpack_object *disks)
 {
 	pack_key(&a->p, "disks");
@@ -149,7 +157,8 @@ static void pack_disks(struct adoption *a, const struct msgpack_object *disks)
 	pack_end(&a->p);
 }
 
-/* Booting would change the evidence. */
+/* Packs a copy of the @definition of @name with its protection and isolation. An isolated VM gets `run: false`, because
+ * booting would change the evidence on its disks. */
 static void pack_definition(struct adoption *a, const struct msgpack_object *definition, const char *name)
 {
 	const struct msgpack_object *document = definition_document(definition);
@@ -183,6 +192,7 @@ int guards_adopt(struct task *t, const struct opened_point *configuration, struc
 	return merge_replace(t, &encoded, point);
 }
 
+/* Opens the backup @id of the configuration, on the target that the task's job names. Leaves t->spec unchanged. */
 static int open_configuration(struct task *t, const char *id, struct opened_point *ret)
 {
 	const struct backup_job job = t->spec;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The job that rebuilds a site, stage by stage. Each VM and volume is restored by a job of its own. */
+ * The job that rebuilds a site. It restores the objects in stages: encryption, settings, VMs and volumes with the
+ * images that they need, the other images, and at last the controllers, such as VM sets and policies. Each VM and
+ * volume is restored by a job of its own, in the order of their priorities. */
 #include "features/backup/rebuild/rebuild.h"
 
 #include "features/backup/liveness.h"
@@ -12,6 +14,8 @@
 #define EXPLAIN_EVERY   USEC_PER_SEC
 #define CHOOSE_EVERY    (100 * USEC_PER_MS)
 
+/* Fails with -EINVAL if any item is blocked, unless the user has accepted data loss. -ECANCELED: the job was
+ * cancelled. */
 static int check_blocked(const struct rebuild *r)
 {
 	const struct rebuild_item *first = NULL;
@@ -42,8 +46,9 @@ struct encryption_wait {
 	char cause[140];
 };
 
-/* Every kedged restarts meanwhile, and the job then begins again. */
-static int encrypted_cb(struct task *t, void *arg)
+/* [loop] Waits until the restored encryption policy, if there is one, is active, and shows the cause of the wait. Fails
+ * at the deadline. Every kedged restarts to activate encryption, and this job then starts again. */
+static int await_encryption_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	struct encryption_wait *w = arg;
@@ -72,6 +77,7 @@ static int encrypted_cb(struct task *t, void *arg)
 		       w->cause);
 }
 
+/* Restores the encryption objects, waits until encryption is active, and then restores the other settings. */
 static int restore_settings(struct rebuild *r)
 {
 	struct encryption_wait wait = {.cause = "the nodes are converting their files"};
@@ -83,14 +89,15 @@ static int restore_settings(struct rebuild *r)
 	rc = check_blocked(r);
 	wait.deadline = clock_boottime() + ENCRYPTION_WAIT;
 	if (rc == 0)
-		rc = task_call(r->task, encrypted_cb, &wait);
+		rc = task_call(r->task, await_encryption_cb, &wait);
 	if (rc == 0)
 		restore_stage(r, STAGE_SETTINGS);
 	return rc;
 }
 
-/* A failed restore leaves nothing behind. Its job may have left the list already. */
-static int conclude_cb(struct task *t, void *arg)
+/* [loop] Waits for the restore jobs, and marks each item as kept or blocked by its job's result. If a job is no longer
+ * listed, the existence of its object tells the result, because a failed restore leaves nothing behind. */
+static int collect_results_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
 	const struct rebuild *r = arg;
@@ -114,13 +121,15 @@ static int conclude_cb(struct task *t, void *arg)
 	return 0;
 }
 
-static bool is_due(const struct rebuild_item *item)
+/* Returns whether the restore of @item has yet to start, and it is a VM, a volume, or an image that a VM needs. */
+static bool is_pending(const struct rebuild_item *item)
 {
 	return (item->stage == STAGE_DATA || item->priority > 0) && item->action == REBUILD_RESTORE &&
 	       !item->is_visited;
 }
 
-/* Until its VM can start. */
+/* Returns whether the job of @item is active and its VM cannot start yet. An instant restore no longer counts once its
+ * disks are usable. */
 static bool is_being_restored(struct store *store, const struct rebuild_item *item)
 {
 	struct store_job job;
@@ -129,7 +138,8 @@ static bool is_being_restored(struct store *store, const struct rebuild_item *it
 	       !store_job_is_fetching(store, item->job);
 }
 
-/* A VM starts as its restore ends, and the scheduler makes it wait only for VMs that should run by then. */
+/* Returns whether the VM @item depends on a VM that is not restored yet. A VM starts when its restore ends, and the
+ * scheduler delays that only for dependencies that should already be running. So the rebuild must keep the order. */
 static bool must_wait(const struct rebuild *r, struct store *store, const struct rebuild_item *item)
 {
 	struct dependency d;
@@ -139,18 +149,20 @@ static bool must_wait(const struct rebuild *r, struct store *store, const struct
 	     i++) {
 		const struct rebuild_item *other = survey_find(r, resource_key("vm", d.vm));
 
-		if (other && (is_due(other) || is_being_restored(store, other)))
+		if (other && (is_pending(other) || is_being_restored(store, other)))
 			return true;
 	}
 	return false;
 }
 
+/* The argument and the result of choose_cb(). */
 struct choice {
 	const struct rebuild *rebuild;
-	struct rebuild_item *item; /* NULL: none is left */
+	struct rebuild_item *item; /* the next item to restore; NULL if there is none */
 };
 
-/* The most urgent one that need not wait; of equal ones, the first. */
+/* [loop] Chooses the next item to restore: the first one with the highest priority among those that need not wait.
+ * Returns CALL_YES if all remaining items wait for restores that are still running. */
 static int choose_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -160,16 +172,17 @@ static int choose_cb(struct task *t, void *arg)
 
 	c->item = NULL;
 	for (struct rebuild_item *item = r->items; item < r->items + r->n_items; item++)
-		if (is_due(item) && (!c->item || item->priority > c->item->priority))
+		if (is_pending(item) && (!c->item || item->priority > c->item->priority))
 			*(must_wait(r, store, item) ? &waiting : &c->item) = item;
 	for (size_t i = 0; !c->item && waiting && i < r->n_items; i++)
 		if (is_being_restored(store, &r->items[i]))
 			return CALL_YES;
 	if (!c->item)
-		c->item = waiting; /* in a cycle */
+		c->item = waiting; /* the dependencies form a cycle, or nothing is left */
 	return 0;
 }
 
+/* Starts the restores of all VMs and volumes, and restores the images that they need, by priority and dependencies. */
 static int start_restores(struct rebuild *r)
 {
 	struct choice c = {.rebuild = r};
@@ -184,8 +197,8 @@ static int start_restores(struct rebuild *r)
 	return rc;
 }
 
-/* One failure does not keep the other VMs from running. An image has the priority of the VMs that need it,
- * and precedes them in the configuration. */
+/* Restores the VMs, volumes and images. One failure does not keep the other VMs from being restored. An image is
+ * restored before the VMs that need it, because it has their priority and precedes them in the configuration. */
 static int restore_data(struct rebuild *r)
 {
 	int rc = survey_points(r);
@@ -195,7 +208,7 @@ static int restore_data(struct rebuild *r)
 	if (rc == 0)
 		rc = backup_restores_await_end(r->task);
 	if (rc == 0)
-		rc = task_call(r->task, conclude_cb, r);
+		rc = task_call(r->task, collect_results_cb, r);
 	if (rc == 0)
 		restore_stage(r, STAGE_IMAGES);
 	return rc < 0 ? rc : check_blocked(r);
@@ -204,9 +217,9 @@ static int restore_data(struct rebuild *r)
 int rebuild_run(struct task *t)
 {
 	struct rebuild r = {t, .request = t->spec, .restore = objects_restore_one};
-	int rc = backup_restores_await_use(t); /* those of an earlier attempt */
+	int rc = backup_restores_await_use(t); /* wait for the restores of an earlier attempt */
 
-	t->spec.instant = BACKUP_NOT_INSTANT; /* it is for the jobs that this one starts */
+	t->spec.instant = BACKUP_NOT_INSTANT; /* only the restore jobs that this job starts are instant */
 	if (rc == 0)
 		rc = survey_open(&r);
 	if (r.lacks_newest)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Gives the restore of a rebuild the definition from the configuration, with what only the point can supply. */
+ * Builds the definition for a restore job of a rebuild. The definition comes from the configuration's backup. The
+ * restore point supplies what must match its data: the container image, the boot files and the least size of each
+ * disk. */
 #include "base/derive.h"
 #include "features/backup/rebuild/rebuild.h"
 
@@ -9,7 +11,7 @@
 
 struct merge {
 	const struct backup_job *job;
-	const struct msgpack_object *now, *then; /* the definitions in the configuration and in the point */
+	const struct msgpack_object *now, *then; /* the definitions from the configuration, and from the point */
 	bool has_other_image;
 	struct pack p;
 };
@@ -45,7 +47,8 @@ static const struct msgpack_object *disk_at(const struct msgpack_object *definit
 	return unpack_at(unpack_key(definition_document(definition), "disks"), i);
 }
 
-/* The job's disk number @i. A later point may have a larger one. */
+/* Packs @disk, which is number @i in the job. Its size is raised to the size in the restore point, where a disk may be
+ * larger if the point is newer than the configuration. */
 static void pack_disk(struct merge *m, const struct msgpack_object *disk, size_t i)
 {
 	int position = backup_job_disk(m->job, i);
@@ -62,7 +65,8 @@ static void pack_disk(struct merge *m, const struct msgpack_object *disk, size_t
 	pack_end(&m->p);
 }
 
-static void pack_former_root(struct merge *m)
+/* Packs a container's root disk as the restore point defines it, with a volume name that fits the VM's current name. */
+static void pack_saved_root(struct merge *m)
 {
 	char disk[NAME_BYTES_MAX] = "", volume[NAME_BYTES_MAX];
 
@@ -74,6 +78,8 @@ static void pack_former_root(struct merge *m)
 	pack_end(&m->p);
 }
 
+/* Packs the fields of the VM's document @now, with the boot files and container image of @then if they differ. A VM
+ * whose first disk is blank gets `run: false`. */
 static void pack_document(struct merge *m, const struct msgpack_object *now, const struct msgpack_object *then)
 {
 	static const char *const files[] = {"kernel", "kernel_digest", "initrd", "initrd_digest", "cmdline"};
@@ -96,12 +102,13 @@ static void pack_document(struct merge *m, const struct msgpack_object *now, con
 	pack_key(&m->p, "disks");
 	pack_array(&m->p);
 	if (m->has_other_image)
-		pack_former_root(m);
+		pack_saved_root(m);
 	for (size_t i = m->has_other_image; m->job->disks[i]; i++)
 		pack_disk(m, disk_at(m->now, i), i);
 	pack_end(&m->p);
 }
 
+/* Packs the merged definition of a VM. */
 static void pack_vm(struct merge *m)
 {
 	m->has_other_image = merge_has_other_image(unpack_key(m->now, "vm"), unpack_key(m->then, "vm"));
@@ -123,7 +130,7 @@ static void pack_vm(struct merge *m)
 	pack_end(&m->p);
 }
 
-/* It may be a disk of a VM. */
+/* Packs the definition of the job's volume, if that is among the disks of m->now, which may define a VM or a volume. */
 static void pack_volume_if_present(struct merge *m)
 {
 	char volume[NAME_BYTES_MAX], subject[NAME_BYTES_MAX];
@@ -175,7 +182,8 @@ int merge_definition(struct task *t, const struct opened_point *configuration, s
 			pack_vm(&m);
 		unpack_free(&u);
 	}
-	if (is_volume && point->show.n_points > 0) /* those are other disks */
+	/* The point may be a VM's. Its list of skipped disks would then be about other disks than this volume. */
+	if (is_volume && point->show.n_points > 0)
 		point->show.points[0].skipped.set = 0;
 	return merge_replace(t, &encoded, point);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Restores one object of a configuration. */
+ * Restores one object from the backup of a configuration, after the objects that it depends on. */
 #include "features/backup/rebuild/rebuild.h"
 
 #include <errno.h>
@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+/* Restores the object of @kind with this @name, if the configuration has one. */
 static void restore_named(struct rebuild *r, const char *kind, const struct msgpack_object *name)
 {
 	char text[DIGEST_BYTES_MAX];
@@ -16,7 +17,7 @@ static void restore_named(struct rebuild *r, const char *kind, const struct msgp
 		objects_restore(r, survey_find(r, resource_key(kind, text)));
 }
 
-/* The VM attaches the disks that come from other points than its own. */
+/* Restores, as volumes, the disks of the VM @item that are not in its own restore point. The VM then attaches them. */
 static void restore_disks(struct rebuild *r, const struct rebuild_item *item)
 {
 	const struct msgpack_object *disks = unpack_key(unpack_key(item->definition.root, "vm"), "disks");
@@ -26,8 +27,10 @@ static void restore_disks(struct rebuild *r, const struct rebuild_item *item)
 			restore_named(r, "volume", unpack_key(unpack_at(disks, i), "volume"));
 }
 
-/* A reference to an image need not be valid, and the image may need the project that refers to it. */
-static void restore_needs(struct rebuild *r, const struct rebuild_item *item)
+/* Restores what @item depends on: its project, its boot files, the objects that it refers to, and its separate disks.
+ * Images are left out: a reference to an image need not be valid, and an image may need the project that refers to
+ * it. */
+static void restore_dependencies(struct rebuild *r, const struct rebuild_item *item)
 {
 	struct resource_key key;
 
@@ -41,8 +44,9 @@ static void restore_needs(struct rebuild *r, const struct rebuild_item *item)
 	restore_disks(r, item);
 }
 
-/* ---- definitions ---- */
+/* ---- objects that have only a definition, and no data ---- */
 
+/* Appends the command that sets the @owner and the @status of @item to @ret, unless the status is too large. */
 static void add_status(const struct rebuild_item *item, struct resource_key owner, struct message_bin status,
 		       struct buf *ret)
 {
@@ -51,6 +55,7 @@ static void add_status(const struct rebuild_item *item, struct resource_key owne
 			       ret);
 }
 
+/* Appends the command that sets the status of @item, after its kind's restore_status() has adapted the saved one. */
 static void add_amended_status(const struct kind_ops *ops, const struct rebuild_item *item, struct buf *ret)
 {
 	void *spec = xcalloc(1, ops->kind->size);
@@ -83,7 +88,8 @@ int objects_apply(struct task *t, const struct buf *documents, const char *proje
 				ARG_STR("into", project)));
 }
 
-/* A set gets its members in the entry that creates it. The status of most kinds describes the lost nodes. */
+/* Appends the commands that store the object @item. A VM set gets its members in the same log entry. Most kinds lose
+ * their status, because it describes the lost nodes. */
 static void add_definition(const struct rebuild *r, const struct rebuild_item *item, struct buf *ret)
 {
 	const struct kind_ops *ops = kind_ops_named(item->key.kind);
@@ -105,6 +111,7 @@ static void add_definition(const struct rebuild *r, const struct rebuild_item *i
 			add_status(&r->items[i], item->key, survey_part(&r->items[i], "status"), ret);
 }
 
+/* [loop] Sets the number of hosts and the cluster's feature level in the struct definition_changes @changes. */
 static int read_cluster_cb(struct task *t, void *changes)
 {
 	struct store_node nodes[NODES_MAX];
@@ -114,6 +121,7 @@ static int read_cluster_cb(struct task *t, void *changes)
 	return 0;
 }
 
+/* Creates the volume @item without data, from the definition in @point. */
 static int create_blank(struct task *t, const struct rebuild_item *item, const struct opened_point *point,
 			struct definition_changes *changes)
 {
@@ -136,7 +144,7 @@ static int create_blank(struct task *t, const struct rebuild_item *item, const s
 	return rc;
 }
 
-/* A VM without disks, or a volume that backups leave out. */
+/* Creates an @item that has no data to restore: a VM without disks, or a volume that backups leave out. */
 static int define_without_data(const struct rebuild *r, const struct rebuild_item *item)
 {
 	struct task *t = r->task;
@@ -159,8 +167,9 @@ static int define_without_data(const struct rebuild *r, const struct rebuild_ite
 	return rc;
 }
 
-/* ---- images ---- */
+/* ---- images and boot files ---- */
 
+/* Writes the image in the task's restore point to the file @fd. */
 static int download(struct task *t, int fd)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_RESTORE, .shows_progress = true};
@@ -183,6 +192,7 @@ static int download(struct task *t, int fd)
 	return rc;
 }
 
+/* Appends the commands that register the image @item, with a copy on this node, to @ret. */
 static void add_image(const struct task *t, const struct rebuild_item *item, struct buf *ret)
 {
 	struct command_image_add add = {.node = t->backups->config.self};
@@ -205,6 +215,7 @@ static void add_image(const struct task *t, const struct rebuild_item *item, str
 		message_encode(&command_image_uefi_type, &uefi, ret);
 }
 
+/* Downloads the image or boot file @item to this node, and appends the commands that register it to @ret. */
 static int add_file(struct task *t, const struct rebuild_item *item, struct buf *ret)
 {
 	int fd = open(images_folder(t->backups->config.core->images), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600), rc;
@@ -222,10 +233,12 @@ static int add_file(struct task *t, const struct rebuild_item *item, struct buf 
 	return rc;
 }
 
+/* Creates the job that restores the VM or volume @item, and stores the job's ID in item->job. */
 static int start_restore(struct rebuild *r, struct rebuild_item *item)
 {
 	struct backup_job job = r->task->spec;
 
+	CHECK(!item->job[0]); /* objects_restore() visits an item once, so it gets one job */
 	if (survey_is(item, "vm"))
 		job.instant = r->request.instant;
 	return backup_job_start(r->task, BACKUP_JOB_RESTORE, &job, item->job);
@@ -268,7 +281,7 @@ void objects_restore(struct rebuild *r, struct rebuild_item *item)
 	if (!item || item->action != REBUILD_RESTORE || item->is_visited || r->task->control.cancel)
 		return;
 	item->is_visited = true;
-	restore_needs(r, item);
+	restore_dependencies(r, item);
 	if (r->restore(r, item) < 0)
 		survey_decide(item, REBUILD_BLOCKED, r->task->error.text);
 	else if (!item->job[0])

@@ -1,146 +1,180 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The rebuild of a site from a point of its configuration. It only creates what is missing, so it can be repeated, and
- * each attempt derives what is left from the replicated state. Everything is [worker]. */
+ * Rebuilds a site from a backup of its configuration, which lists all its objects.
+ *
+ * The survey turns each object into an item, decides whether to restore it, and chooses the restore point ("point")
+ * that has its data. The job then restores the items stage by stage. A rebuild only creates what is missing, so it can
+ * be repeated: each attempt derives what is left from the replicated state. "Guards" are the `protect` settings and the
+ * isolations that the configuration records. Functions are [worker] unless they are marked otherwise. */
 #ifndef KEDGE_FEATURES_BACKUP_REBUILD_REBUILD_H
 #define KEDGE_FEATURES_BACKUP_REBUILD_REBUILD_H
 
 #include "agent/api/kinds.h"
 #include "features/backup/internal.h"
 
-#define REBUILD_FILE     "file" /* the kind of a kernel or an initrd, as in references */
+#define REBUILD_FILE     "file" /* the kind that references use for a kernel or an initrd */
 #define REBUILD_BALANCER "load-balancer"
 
+/* What a rebuild does with an object. */
 enum rebuild_action {
 	REBUILD_RESTORE,
-	REBUILD_KEEP, /* it exists */
+	REBUILD_KEEP, /* the object exists in this cluster, and is left as it is */
+	/* The object is left out on purpose: it gives access, or the second site may be running it. */
 	REBUILD_WITHHOLD,
-	REBUILD_LOST, /* it was never backed up */
+	REBUILD_LOST, /* the object's data was never backed up */
+	/* The object cannot be restored. This fails the job, unless the user has accepted data loss. */
 	REBUILD_BLOCKED,
 };
 
-/* A point of the configuration, as the source of protection and isolation. */
+/* The backup of the configuration from which a VM or volume gets its protection and its isolation. */
 struct rebuild_guards {
-	const struct opened_point *point; /* NULL: there is none */
+	const struct opened_point *point; /* NULL if no such backup is open */
 	char id[DIGEST_BYTES_MAX];
 };
 
+/* One object of the saved configuration, and what the rebuild does with it. */
 struct rebuild_item {
-	const struct msgpack_object *object; /* NULL: a disk that the point of its VM lacks */
-	struct unpack definition; /* of a VM or a volume; earlier releases have it only for VMs without disks */
+	const struct msgpack_object *object; /* its saved entry; NULL: a disk that is not in its VM's point */
+	struct unpack definition; /* of a VM or volume; earlier releases saved it only for VMs without disks */
 	struct resource_key key;
 	enum rebuild_stage stage;
 	enum rebuild_action action;
 	char reason[BACKUP_TEXT_BYTES_MAX];
-	struct chosen_point point; /* of its data */
-	char job[NAME_BYTES_MAX];  /* that restores it */
+	struct chosen_point point; /* the restore point that has the object's data */
+	char job[NAME_BYTES_MAX];  /* the ID of the job that restores the object, or "" */
 	const struct rebuild_guards *guards;
-	char disks[VM_DISKS_MAX + 1]; /* as in struct backup_job; "": the point's definition is used */
-	uint64_t priority;            /* ha.priority plus 1; 0: an image that no VM needs */
+	/* Where each disk's data comes from, as in struct backup_job. "": the VM or volume gets the definition in its
+	 * point. */
+	char disks[VM_DISKS_MAX + 1];
+	/* The order of restores, highest first: a VM's ha.priority plus 1. It stays 0 for an image that no VM needs. */
+	uint64_t priority;
 	bool has_no_point, is_visited;
-	bool is_at_home; /* the VM of a stack was deleted here, and not lost with its site */
-	bool has_clash;  /* the subnet of a stack's network is taken */
+	bool is_at_home; /* this cluster deleted the stack's VM itself; it was not lost with a site */
+	bool has_clash;  /* another network has the subnet of this network of a stack */
 };
 
-/* Set the first two members, and call survey_close() in any case. */
+/* The state of one rebuild. Set @task and @request, zero the rest, and always call survey_close() in the end. */
 struct rebuild {
 	struct task *task;
-	struct backup_job request;                 /* the task's own spec follows the point that is being read */
-	struct opened_point configuration, newest; /* the second is open only if it differs */
+	/* The spec of the rebuild. It is a copy, because task->spec changes to each restore point that is being
+	 * read. */
+	struct backup_job request;
+	/* The chosen backup of the configuration, and the newest one. @newest is open only if the two differ. */
+	struct opened_point configuration, newest;
 	struct rebuild_guards own_guards, newest_guards;
-	bool lacks_newest; /* it is unreadable */
+	bool lacks_newest; /* the newest backup of the configuration is unreadable */
 	struct rebuild_item *items;
 	size_t n_items, n_targets;
-	bool restores_guards; /* a configuration has them, and this cluster's level allows it */
+	bool restores_guards; /* the configuration records guards, and the feature level supports them */
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
-	int (*restore)(struct rebuild *r, struct rebuild_item *item); /* for objects_restore() */
+	/* Restores one item, when objects_restore() has restored its dependencies. */
+	int (*restore)(struct rebuild *r, struct rebuild_item *item);
 };
 
-/* ---- survey.c ---- */
+/* ---- survey.c: decides what to do with each object ---- */
 
-/* Read the configuration. */
+/* Opens the backup of the configuration that r->request names, and creates an item for each of its objects. */
 int survey_read(struct rebuild *r) KEDGE_MUST_CHECK;
-/* The same, and compare it with this cluster. */
+/* Calls survey_read(), and then decides the action of each item by comparing it with this cluster. */
 int survey_open(struct rebuild *r) KEDGE_MUST_CHECK;
+/* Closes the backups of the configuration, and frees the items. */
 void survey_close(struct rebuild *r);
 
-/* Choose a point for each missing VM, volume and image, on the targets that are defined now. */
+/* Chooses a restore point for each VM, volume and image to restore, on the targets that this cluster has now. */
 int survey_points(struct rebuild *r) KEDGE_MUST_CHECK;
-/* The same for one item on one target. */
+/* Chooses the restore point of @item on @target, and stores it in item->point. Returns PROTO_E_NOT_FOUND if there is
+ * none. */
 int survey_look_at(const struct rebuild *r, struct rebuild_item *item, const char *target) KEDGE_MUST_CHECK;
 
-/* [loop] */
+/* [loop] Returns whether this cluster has the object or the boot file @key. */
 bool survey_exists(struct store *store, const struct resource_key *key);
-/* [loop] Whether a managed network overlaps that of @item, or with @by_number has its number. */
+/* [loop] Returns whether the subnet of the network @item overlaps a managed network of this cluster. With @by_number,
+ * an equal network number also counts. */
 bool survey_has_clash(struct store *store, const struct rebuild_item *item, bool by_number);
 
-/* [any] NULL: the configuration lacks it. */
+/* [any] Returns the item for the object @key, or NULL if the saved configuration has no such object. */
 struct rebuild_item *survey_find(const struct rebuild *r, struct resource_key key);
+/* [any] Sets the @action of @item, and the @reason that the user sees for it. */
 void survey_decide(struct rebuild_item *item, enum rebuild_action action, const char *reason);
 
-/* [any] A packed map of the object; empty if it is missing or malformed. */
+/* [any] Returns the packed map that @item's saved object has under @key, such as its "spec". The result is empty if the
+ * map is missing or malformed. */
 struct message_bin survey_part(const struct rebuild_item *item, const char *key);
-/* [any] The same, or NULL. The caller frees @u, which begins zeroed. */
+/* [any] Parses the map of survey_part() into @u, and returns its root, or NULL. The caller zeroes and frees @u. */
 const struct msgpack_object *survey_open_part(const struct rebuild_item *item, const char *key, struct unpack *u);
-/* [any] */
+/* [any] Returns whether @item is an object of this @kind. */
 bool survey_is(const struct rebuild_item *item, const char *kind);
-/* [any] The @i-th object that @item refers to; false after the last. */
+/* [any] Copies the key of the @i-th object that @item refers to into @ret. Returns false after the last one. */
 bool survey_reference(const struct rebuild_item *item, size_t i, struct resource_key *ret);
-/* [any] Whether @vm has the match-labels of @spec. */
+/* [any] Returns whether @spec has match-labels, and the VM document @vm has all those labels. */
 bool survey_selects(const struct msgpack_object *spec, const struct msgpack_object *vm);
-/* [any] Whether @item is a set or a load balancer, and has a VM that @counts. */
+/* [any] Returns whether @item is a VM set with a member, or a load balancer with a backend VM, for which the callback
+ * @counts returns true. */
 bool survey_serves(const struct rebuild *r, const struct rebuild_item *item,
 		   bool (*counts)(const struct rebuild *r, const struct rebuild_item *vm));
 
-/* ---- disks.c, merge.c: definitions come from the configuration, and data from points ---- */
+/* ---- disks.c, merge.c: combine definitions from the configuration with data from restore points ---- */
 
-/* After the points are chosen, find each disk in them. It adds items, and so moves them all. */
+/* Finds the restore point that has the data of each disk. Call it after the points are chosen. It may add items, which
+ * invalidates all pointers into r->items. */
 int disks_survey(struct rebuild *r) KEDGE_MUST_CHECK;
-/* Replace the definition in @point by that of the task's subject in @configuration. */
+/* Replaces the definition in @point by the one that @configuration has for the task's VM or volume. */
 int merge_definition(struct task *t, const struct opened_point *configuration,
 		     struct opened_point *point) KEDGE_MUST_CHECK;
-/* [any] Whether two texts are equal. A missing one is empty. */
+/* [any] Returns whether the strings @a and @b are equal. A missing value counts as "". */
 bool merge_is_same(const struct msgpack_object *a, const struct msgpack_object *b);
-/* [any] Of two documents of a VM. Only its point has the image of a container, and the boot files. */
+/* [any] Returns whether two documents of a container differ in their image. @now is from the configuration, and @then
+ * from the restore point. The point's image must then be used, because no other one was backed up. */
 bool merge_has_other_image(const struct msgpack_object *now, const struct msgpack_object *then);
+/* [any] Returns whether two documents of a VM differ in their kernel or initrd. Only the files of @then, the document
+ * from the restore point, were backed up. */
 bool merge_has_other_files(const struct msgpack_object *now, const struct msgpack_object *then);
-/* Takes @encoded. */
+/* Replaces the definition in @point by @encoded, and takes ownership of that buffer. -EINVAL: it is malformed. */
 int merge_replace(struct task *t, struct buf *encoded, struct opened_point *point) KEDGE_MUST_CHECK;
 
-/* ---- stack.c: a rebuild of only the stack r->request.stack ---- */
+/* ---- stack.c: a rebuild that restores only one stack, r->request.stack ---- */
 
-/* Go back from the configuration @chosen to the last one that has the whole stack. */
+/* Searches backwards from the configuration backup @chosen for the last one that has the whole stack, and stores that
+ * in @chosen. Returns PROTO_E_NOT_FOUND if no backup has the stack. */
 int stack_find_configuration(struct rebuild *r, struct chosen_point *chosen) KEDGE_MUST_CHECK;
-/* [any] After survey_read(), drop the items that the stack does not need. */
+/* [any] Drops the items that the stack does not need. Call it after survey_read(). -EINVAL: no item is left. */
 int stack_narrow(struct rebuild *r) KEDGE_MUST_CHECK;
-/* [loop] Whether @item, which is missing, has been decided. */
+/* [loop] Applies the special rules of a stack's restore to @item, which this cluster lacks. Returns true if they have
+ * decided the item's action. */
 bool stack_judge(const struct rebuild *r, struct store *store, struct rebuild_item *item);
-/* Define a network or a load balancer, with the checks of a cluster that is in use. */
+/* Creates the stack's network or load balancer @item. Unlike in the rebuild of a site, the object is validated, because
+ * the cluster is in use. */
 int stack_apply(struct task *t, const struct rebuild_item *item) KEDGE_MUST_CHECK;
 
-/* ---- guards.c ---- */
+/* ---- guards.c: saves and restores protection and isolation ---- */
 
-/* [loop] Pack the key `guards` of a configuration. */
+/* [loop] Packs the protection and the isolations of this cluster, as the key `guards` of its configuration. */
 void guards_pack(struct store *store, struct pack *p);
-/* [any] What @configuration records about @name under @part: "vm", "volume" or "isolated". NULL: nothing. */
+/* [any] Returns what @configuration records about the object @name, or NULL. @part is "vm" or "volume" for its
+ * protection, or "isolated" for its isolation. */
 const struct msgpack_object *guards_find(const struct opened_point *configuration, const char *part, const char *name);
-/* Open the newest configuration, if the rebuild has an earlier one. It overwrites the task's spec and query. */
+/* Opens the newest backup of the configuration for its guards, if the rebuild uses an earlier one. Overwrites the
+ * task's spec and query. */
 int guards_open(struct rebuild *r) KEDGE_MUST_CHECK;
-/* [any] Those of the newest configuration if it still has @item, and not only its name; else the rebuild's own. */
+/* [any] Returns the guards that apply to @item. They come from the newest configuration if that still has the same
+ * object, and not just another one with its name. Otherwise they come from the rebuild's own configuration. */
 const struct rebuild_guards *guards_choose(const struct rebuild *r, const struct rebuild_item *item);
-/* Amend the definition in @point, which is of the task's VM or volume. */
+/* Adds the protection and the isolation from @configuration to the definition in @point, which is a restore point of
+ * the task's VM or volume. */
 int guards_adopt(struct task *t, const struct opened_point *configuration, struct opened_point *point) KEDGE_MUST_CHECK;
-/* The same with the configurations that the task's job names, if any, and after merge_definition(). */
+/* Amends the definition in @point for a restore job that a rebuild has started: calls merge_definition() and then
+ * guards_adopt() with the configurations that the job names. Does nothing if the job names none. */
 int guards_adopt_for_job(struct task *t, struct opened_point *point) KEDGE_MUST_CHECK;
 
-/* ---- objects.c ---- */
+/* ---- objects.c: restores single objects ---- */
 
-/* Restore @item, which may be NULL, after what it needs. It is then kept or blocked, or waits for its job. */
+/* Restores the objects that @item depends on, and then @item, which may be NULL. Afterwards its action is REBUILD_KEEP
+ * or REBUILD_BLOCKED, or still REBUILD_RESTORE if a job was started for it. */
 void objects_restore(struct rebuild *r, struct rebuild_item *item);
-/* A rebuild's own `restore`. */
+/* Restores only @item, without its dependencies. A site rebuild uses this function as r->restore. */
 int objects_restore_one(struct rebuild *r, struct rebuild_item *item) KEDGE_MUST_CHECK;
-/* [any] Append the command that stores @item, with this @spec and these @refs. */
+/* [any] Appends the command that stores the object @item, with this @spec and the references @refs, to @ret. */
 void objects_add_put(const struct rebuild_item *item, struct message_bin spec, const struct buf *refs, struct buf *ret);
-/* Validate and apply @documents, in one entry with @commands. @project may be empty. */
+/* Validates and applies @documents, in one log entry with @commands. New objects go into @project, unless it is "". */
 int objects_apply(struct task *t, const struct buf *documents, const char *project,
 		  const struct buf *commands) KEDGE_MUST_CHECK;
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Restores one stack into a cluster that is in use: its VMs, network and load balancer, and what they refer to. */
+ * Restores one stack into a cluster that is in use: the stack's VMs, network, secrets and load balancer, and the
+ * objects that they refer to. */
 #include "features/backup/rebuild/rebuild.h"
 
 #include "base/container_names.h"
@@ -7,10 +8,14 @@
 #include <errno.h>
 #include <string.h>
 
-#define LOOK_BACK_MAX 500                  /* configurations */
-#define REMOVAL_TIME  (600 * USEC_PER_SEC) /* a removal has steps, and the configuration may be saved between them */
+/* The most backups of the configuration that are searched for a stack. */
+#define LOOK_BACK_MAX 500
+/* The search continues this far back from the newest backup that has the stack. A stack is removed in several steps, so
+ * that backup may have only a part of it. */
+#define REMOVAL_TIME (600 * USEC_PER_SEC)
 
-static bool belongs(const struct rebuild *r, const struct rebuild_item *item)
+/* Returns whether @item is a VM, network, secret or load balancer with the label of the requested stack. */
+static bool is_in_stack(const struct rebuild *r, const struct rebuild_item *item)
 {
 	struct unpack u = {0};
 	const struct msgpack_object *spec =
@@ -24,7 +29,7 @@ static bool belongs(const struct rebuild *r, const struct rebuild_item *item)
 
 /* ---- choosing the configuration ---- */
 
-/* The number of the stack's objects in @point, or 0 if none is a VM. */
+/* Returns the number of the stack's objects in the configuration backup @point, 0 if none is a VM, or an error code. */
 static int count_objects(const struct rebuild *r, const struct chosen_point *point)
 {
 	struct rebuild trial = {r->task, .request = r->request};
@@ -35,7 +40,7 @@ static int count_objects(const struct rebuild *r, const struct chosen_point *poi
 	memcpy(trial.request.point, point->id, sizeof point->id);
 	rc = survey_read(&trial);
 	for (size_t i = 0; rc == 0 && i < trial.n_items; i++)
-		if (belongs(r, &trial.items[i])) {
+		if (is_in_stack(r, &trial.items[i])) {
 			has_vm |= survey_is(&trial.items[i], "vm");
 			n++;
 		}
@@ -43,6 +48,7 @@ static int count_objects(const struct rebuild *r, const struct chosen_point *poi
 	return rc < 0 ? rc : has_vm ? n : 0;
 }
 
+/* Replaces @point by the previous restore point of its repository. Returns PROTO_E_NOT_FOUND if there is none. */
 static int step_back(struct task *t, struct chosen_point *point)
 {
 	const struct backup_source source = point->source;
@@ -84,30 +90,31 @@ int stack_find_configuration(struct rebuild *r, struct chosen_point *chosen)
 
 /* ---- choosing the objects ---- */
 
-static void need_named(struct rebuild *r, const char *kind, const struct msgpack_object *name);
+static void mark_needed_by_name(struct rebuild *r, const char *kind, const struct msgpack_object *name);
 
-/* @is_visited marks what is needed. */
-static void need(struct rebuild *r, struct rebuild_item *item)
+/* Marks @item, which may be NULL, as needed by setting its is_visited. Also marks its project, its boot files, and the
+ * objects that it refers to, except images and VMs. */
+static void mark_needed(struct rebuild *r, struct rebuild_item *item)
 {
 	struct resource_key key;
 
 	if (!item || item->is_visited)
 		return;
 	item->is_visited = true;
-	need_named(r, PROJECT_KIND, unpack_key(item->object, "project"));
-	need_named(r, REBUILD_FILE, unpack_key(item->object, "kernel"));
-	need_named(r, REBUILD_FILE, unpack_key(item->object, "initrd"));
+	mark_needed_by_name(r, PROJECT_KIND, unpack_key(item->object, "project"));
+	mark_needed_by_name(r, REBUILD_FILE, unpack_key(item->object, "kernel"));
+	mark_needed_by_name(r, REBUILD_FILE, unpack_key(item->object, "initrd"));
 	for (size_t i = 0; survey_reference(item, i, &key); i++)
 		if (strcmp(key.kind, "image") != 0 && strcmp(key.kind, "vm") != 0)
-			need(r, survey_find(r, key));
+			mark_needed(r, survey_find(r, key));
 }
 
-static void need_named(struct rebuild *r, const char *kind, const struct msgpack_object *name)
+static void mark_needed_by_name(struct rebuild *r, const char *kind, const struct msgpack_object *name)
 {
 	char text[DIGEST_BYTES_MAX];
 
 	if (unpack_str(name, text, sizeof text))
-		need(r, survey_find(r, resource_key(kind, text)));
+		mark_needed(r, survey_find(r, resource_key(kind, text)));
 }
 
 int stack_narrow(struct rebuild *r)
@@ -115,8 +122,8 @@ int stack_narrow(struct rebuild *r)
 	size_t n = 0;
 
 	for (size_t i = 0; i < r->n_items; i++)
-		if (belongs(r, &r->items[i]))
-			need(r, &r->items[i]);
+		if (is_in_stack(r, &r->items[i]))
+			mark_needed(r, &r->items[i]);
 	for (size_t i = 0; i < r->n_items; i++) {
 		if (!r->items[i].is_visited) {
 			unpack_free(&r->items[i].definition);
@@ -129,6 +136,7 @@ int stack_narrow(struct rebuild *r)
 	return n > 0 ? 0 : err_set(&r->task->error, -EINVAL, "the configuration has no stack '%s'", r->request.stack);
 }
 
+/* Returns whether the volume of any disk of the VM @item still exists in this cluster. */
 static bool has_kept_volume(struct store *store, const struct rebuild_item *item)
 {
 	const struct msgpack_object *disks = unpack_key(definition_document(item->definition.root), "disks");
@@ -141,7 +149,6 @@ static bool has_kept_volume(struct store *store, const struct rebuild_item *item
 	return false;
 }
 
-/* A cluster that deleted its own member of a recovery plan knows that the second site has not taken it over. */
 bool stack_judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)
 {
 	bool is_own = strcmp(r->request.source.cluster, r->task->backups->config.cluster) == 0;
@@ -160,6 +167,7 @@ bool stack_judge(const struct rebuild *r, struct store *store, struct rebuild_it
 			"its volumes still exist, and may have newer data; import the stack again, or delete them");
 		return true;
 	}
+	/* If this cluster deleted the VM itself while it was active here, the second site has not taken it over. */
 	item->is_at_home = is_own && !unpack_key(item->object, "standby");
 	return false;
 }

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Decides what a rebuild does with each object. The dry run and the job share this. */
+ * Decides what a rebuild does with each object of a saved configuration. The dry run and the job share this code.
+ *
+ * survey_open() compares each object with this cluster, and keeps, withholds, blocks or restores it. survey_points()
+ * then looks for the data of the objects to restore, and marks those without a backup as lost. */
 #include "features/backup/rebuild/rebuild.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define ROUTINE_BYTES_MAX (FRAME_BYTES_MAX / 2) /* of a plan; the rest is for what is lost or blocked */
+/* A packed plan lists objects to restore, keep or withhold up to the first size, and lost or blocked ones up to the
+ * second. */
+#define ROUTINE_BYTES_MAX (FRAME_BYTES_MAX / 2)
 #define PLAN_BYTES_MAX    (FRAME_BYTES_MAX - (64u << 10))
 
 #define NO_GUARDS "which VMs were isolated, protection that is newer than their points, "
@@ -15,7 +20,7 @@
 	"the CA and its certificates, logins, the nodes and their kedge.conf, the timing profile, built-in " \
 	"snapshots, events, metrics and the audit trail"
 
-/* Images and files are not registered kinds. */
+/* Returns the stage in which objects of @kind are restored. Images and boot files have no @ops to tell that. */
 static enum rebuild_stage stage_of(const char *kind, const struct kind_ops *ops)
 {
 	if (strcmp(kind, "image") == 0)
@@ -101,7 +106,7 @@ bool survey_serves(const struct rebuild *r, const struct rebuild_item *item,
 	return serves;
 }
 
-/* ---- this cluster ---- */
+/* ---- comparing the saved objects with this cluster ---- */
 
 bool survey_exists(struct store *store, const struct resource_key *key)
 {
@@ -112,8 +117,9 @@ bool survey_exists(struct store *store, const struct resource_key *key)
 	return store_project_of(store, key->kind, key->name, found);
 }
 
-/* Such as a blank VM, if the files were applied first. A restored volume has a new ID. */
-static bool is_namesake(struct store *store, const struct rebuild_item *item)
+/* Returns whether a different VM or volume has the name of @item, such as a blank VM that was applied before the
+ * rebuild. A volume that was restored from a backup does not count as different, although it has a new ID. */
+static bool is_name_taken(struct store *store, const struct rebuild_item *item)
 {
 	struct store_volume v;
 	struct store_vm vm;
@@ -139,6 +145,7 @@ static void read_network(struct message_bin spec, struct network_spec *ret)
 	unpack_free(&u);
 }
 
+/* Sets c->is_found if the stored network @spec conflicts with c->wanted in its subnet or, if requested, its number. */
 static void clash_cb(void *ctx, const struct resource_key *key KEDGE_UNUSED,
 		     const struct store_resource *row KEDGE_UNUSED, struct message_bin spec)
 {
@@ -178,6 +185,7 @@ static bool is_isolated(const struct rebuild_item *item)
 	return is_isolated_in(item->guards, item);
 }
 
+/* Returns the note that the plan shows for an @item that will be restored, or "". */
 static const char *note_of(const struct rebuild *r, const struct rebuild_item *item, const struct kind_ops *ops)
 {
 	bool is_protected = false;
@@ -196,11 +204,12 @@ static const char *note_of(const struct rebuild *r, const struct rebuild_item *i
 	return ops && ops->rebuild_note ? ops->rebuild_note : "";
 }
 
-static void judge(const struct rebuild *r, struct store *store, struct rebuild_item *item)
+/* [loop] Decides the action of @item, and its reason, from the state of this cluster. */
+static void decide_action(const struct rebuild *r, struct store *store, struct rebuild_item *item)
 {
 	const struct kind_ops *ops = kind_ops_named(item->key.kind);
 
-	if (is_namesake(store, item))
+	if (is_name_taken(store, item))
 		survey_decide(
 			item, REBUILD_BLOCKED,
 			"another one has its name, and may have newer data; rename that VM, or use an empty cluster");
@@ -228,20 +237,23 @@ static bool is_withheld(const struct rebuild *r KEDGE_UNUSED, const struct rebui
 	return vm->action == REBUILD_WITHHOLD;
 }
 
-static bool returns(const struct rebuild *r, const struct rebuild_item *vm)
+static bool is_not_withheld(const struct rebuild *r, const struct rebuild_item *vm)
 {
 	return !is_withheld(r, vm);
 }
 
-/* A set would replace its members by blank ones, and a load balancer would claim an address that may be in use. */
+/* Returns whether @item must be withheld because the second site may be running its VMs. That holds for a standby
+ * object, a VM set with a withheld member, and a load balancer whose VMs are all withheld. The set would replace its
+ * members by blank ones, and the load balancer would claim an address that may be in use. */
 static bool is_at_second_site(const struct rebuild *r, const struct rebuild_item *item)
 {
 	return unpack_key(item->object, "standby") ||
 	       (survey_serves(r, item, is_withheld) &&
-		(survey_is(item, BACKUP_SET_KIND) || !survey_serves(r, item, returns)));
+		(survey_is(item, BACKUP_SET_KIND) || !survey_serves(r, item, is_not_withheld)));
 }
 
-static int judge_cb(struct task *t, void *arg)
+/* [loop] Decides the action of every item. Fails if the configuration has a higher feature level than this cluster. */
+static int decide_actions_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
 	struct rebuild *r = arg;
@@ -254,7 +266,7 @@ static int judge_cb(struct task *t, void *arg)
 		unpack_key((r->newest_guards.point ? &r->newest : &r->configuration)->definition.root, "guards") &&
 		store_level(store) >= FEATURE_EVIDENCE;
 	for (size_t i = 0; i < r->n_items; i++)
-		judge(r, store, &r->items[i]);
+		decide_action(r, store, &r->items[i]);
 	for (size_t i = 0; i < r->n_items; i++)
 		if (r->items[i].action == REBUILD_RESTORE && is_at_second_site(r, &r->items[i]))
 			survey_decide(&r->items[i], REBUILD_WITHHOLD,
@@ -299,7 +311,7 @@ int survey_open(struct rebuild *r)
 		rc = guards_open(r);
 	for (size_t i = 0; rc == 0 && i < r->n_items; i++)
 		r->items[i].guards = guards_choose(r, &r->items[i]);
-	return rc < 0 ? rc : task_call(r->task, judge_cb, r);
+	return rc < 0 ? rc : task_call(r->task, decide_actions_cb, r);
 }
 
 void survey_close(struct rebuild *r)
@@ -311,8 +323,9 @@ void survey_close(struct rebuild *r)
 	free(r->items);
 }
 
-/* ---- the targets ---- */
+/* ---- choosing restore points on the targets ---- */
 
+/* [loop] Copies the names of this cluster's backup targets to the struct rebuild @arg. */
 static int targets_cb(struct task *t, void *arg)
 {
 	struct rebuild *r = arg;
@@ -322,6 +335,7 @@ static int targets_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Returns whether this cluster has the backup target @target. */
 static bool is_defined(const struct rebuild *r, const char *target)
 {
 	for (size_t i = 0; i < r->n_targets; i++)
@@ -330,9 +344,10 @@ static bool is_defined(const struct rebuild *r, const char *target)
 	return false;
 }
 
-/* All points of an image are the same. */
-static int look_in(const struct rebuild *r, struct rebuild_item *item, const char *target,
-		   const struct msgpack_object *directory)
+/* Selects the restore point of @item on @target. @directory is the former name in its repository's path, or NULL. An
+ * image ignores the requested time, because all its restore points are the same. */
+static int select_in_directory(const struct rebuild *r, struct rebuild_item *item, const char *target,
+			       const struct msgpack_object *directory)
 {
 	struct backup_source source = r->request.source;
 	struct task *t = r->task;
@@ -350,20 +365,22 @@ static int look_in(const struct rebuild *r, struct rebuild_item *item, const cha
 	return points_select(t, &source, &item->point);
 }
 
-/* A renamed VM's repository may have a former name. The lost cluster may have called the target something else. */
 int survey_look_at(const struct rebuild *r, struct rebuild_item *item, const char *target)
 {
 	const struct msgpack_object *directories = unpack_key(item->object, "directories"), *key, *directory;
-	int rc = look_in(r, item, target, unpack_key(directories, target));
+	int rc = select_in_directory(r, item, target, unpack_key(directories, target));
 
+	/* A renamed VM's repository may have a former name. The lost cluster may have had another name for this target,
+	 * so try the former names that it recorded for all targets. */
 	for (size_t i = 0; rc < 0 && rc != -ECANCELED && !unpack_key(directories, target) &&
 			   unpack_pair(directories, i, &key, &directory);
 	     i++)
-		rc = look_in(r, item, target, directory);
+		rc = select_in_directory(r, item, target, directory);
 	return rc;
 }
 
-/* The target that the administrator has named comes first: the others may have been tampered with. */
+/* Chooses the restore point of @item, or marks the item as lost or blocked. The target that the administrator has named
+ * is searched first, because the others may have been tampered with. */
 static void choose_point(const struct rebuild *r, struct rebuild_item *item)
 {
 	const struct msgpack_object *targets = unpack_key(item->object, "targets");
@@ -388,6 +405,7 @@ static void choose_point(const struct rebuild *r, struct rebuild_item *item)
 		survey_decide(item, rc == -EINPROGRESS ? REBUILD_RESTORE : REBUILD_BLOCKED, r->task->error.text);
 }
 
+/* Returns whether the boot file of the VM @item under @key, "kernel" or "initrd", is lost. */
 static bool lacks_file(const struct rebuild *r, const struct rebuild_item *item, const char *key)
 {
 	const struct rebuild_item *file = NULL;
@@ -398,11 +416,11 @@ static bool lacks_file(const struct rebuild *r, const struct rebuild_item *item,
 	return file && file->action == REBUILD_LOST;
 }
 
-/* Files precede the VMs in the configuration. */
 int survey_points(struct rebuild *r)
 {
 	int rc = task_call(r->task, targets_cb, r);
 
+	/* Boot files precede the VMs in the configuration, so a VM's files are decided before the VM. */
 	for (size_t i = 0; rc == 0 && i < r->n_items; i++) {
 		struct rebuild_item *item = &r->items[i];
 
@@ -427,6 +445,7 @@ static void pack_time(usec_t time, struct pack *p)
 	pack_kv_str(p, "time", time ? text : NULL);
 }
 
+/* Returns the text that tells the user what no backup can restore. */
 static const char *not_included(const struct rebuild *r)
 {
 	if (!r->restores_guards)
@@ -434,6 +453,7 @@ static const char *not_included(const struct rebuild *r)
 	return r->lacks_newest ? NO_NEWEST NOT_INCLUDED : NOT_INCLUDED;
 }
 
+/* Packs the result of site.rebuild_plan. Objects that do not fit into the response are only counted, as `omitted`. */
 static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 {
 	static const char *const actions[] = {"restore", "keep", "withhold", "lost", "blocked"};
@@ -467,6 +487,7 @@ static void pack_plan(const struct rebuild *r, usec_t time, struct pack *p)
 	pack_end(p);
 }
 
+/* The body of the task that answers site.rebuild_plan: chooses a backup of the configuration, and surveys it. */
 static void plan_run(struct task *t)
 {
 	struct rebuild r = {t, .request.with_access = t->query.with_access};

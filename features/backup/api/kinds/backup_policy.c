@@ -4,6 +4,7 @@
 #include "features/backup/api/feature.h"
 #include "features/backup/kinds/backup_policy.h"
 
+/* Sets the cluster feature level that the policy's window or built-in target requires. It refuses nothing itself. */
 static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
 {
 	if (calendar_window_needs_feature(((const struct backup_policy_spec *)plan->spec)->window)) {
@@ -17,7 +18,7 @@ static int validate(struct plan *plan, struct mistake *m KEDGE_UNUSED)
 	return 0;
 }
 
-/* Retention deletes backups, so only administrators may define it. */
+/* The operations of backup policies. Only administrators may write a policy, because its retention deletes backups. */
 const struct kind_ops backup_policy_ops = {
 	.kind = &backup_policy_kind,
 	.rebuild_stage = STAGE_CONTROLLERS,

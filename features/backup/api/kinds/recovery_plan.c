@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-static bool lists(const char (*names)[NAME_BYTES_MAX], size_t n, const char *name)
+static bool contains(const char (*names)[NAME_BYTES_MAX], size_t n, const char *name)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcmp(names[i], name) == 0)
@@ -15,9 +15,10 @@ static bool lists(const char (*names)[NAME_BYTES_MAX], size_t n, const char *nam
 	return false;
 }
 
-/* Whether a plan other than @spec has this volume or VM. */
-static bool is_elsewhere(const struct site_plans *plans, const struct recovery_plan_spec *spec, bool is_volume,
-			 const char *name, char ret_plan[NAME_BYTES_MAX])
+/* Returns whether the volume or VM @name belongs to a recovery plan other than @spec, and copies that plan's name to
+ * @ret_plan. */
+static bool is_in_other_plan(const struct site_plans *plans, const struct recovery_plan_spec *spec, bool is_volume,
+			     const char *name, char ret_plan[NAME_BYTES_MAX])
 {
 	const struct recovery_plan_spec *other;
 	char member[NAME_BYTES_MAX];
@@ -28,7 +29,7 @@ static bool is_elsewhere(const struct site_plans *plans, const struct recovery_p
 	return other && strcmp(other->name, spec->name) != 0;
 }
 
-/* A volume is replicated either with its VM or on its own. */
+/* Refuses a volume that would be replicated twice: by two plans, or both on its own and as a disk of its VM. */
 static int check_volumes(struct api *api, const struct site_plans *plans, const struct recovery_plan_spec *spec,
 			 struct mistake *m)
 {
@@ -37,17 +38,18 @@ static int check_volumes(struct api *api, const struct site_plans *plans, const 
 	char plan[NAME_BYTES_MAX];
 
 	for (size_t i = 0; i < spec->n_volumes; i++)
-		if (is_elsewhere(plans, spec, true, spec->volumes[i], plan))
+		if (is_in_other_plan(plans, spec, true, spec->volumes[i], plan))
 			return mistake_in(m, NULL, "volumes", "volume '%s' is already in recovery plan '%s'",
 					  spec->volumes[i], plan);
 	for (const struct store_volume *v = all; v < all + n; v++) {
-		bool has_vm = lists(spec->vms, spec->n_vms, v->vm),
-		     has_volume = lists(spec->volumes, spec->n_volumes, v->name);
+		bool has_vm = contains(spec->vms, spec->n_vms, v->vm),
+		     has_volume = contains(spec->volumes, spec->n_volumes, v->name);
 
-		if (v->disk == VM_ATTACHED_DISK || v->disk == VM_DETACHING_DISK) /* the VM's points lack it */
+		/* An attached volume is not part of its VM's restore points, so a plan may list it on its own. */
+		if (v->disk == VM_ATTACHED_DISK || v->disk == VM_DETACHING_DISK)
 			continue;
-		if ((has_vm && (has_volume || is_elsewhere(plans, spec, true, v->name, plan))) ||
-		    (has_volume && is_elsewhere(plans, spec, false, v->vm, plan)))
+		if ((has_vm && (has_volume || is_in_other_plan(plans, spec, true, v->name, plan))) ||
+		    (has_volume && is_in_other_plan(plans, spec, false, v->vm, plan)))
 			return mistake_in(
 				m, NULL, has_volume ? "volumes" : "vms",
 				"volume '%s' is replicated with its VM '%s'; remove it from the plan's volumes",
@@ -56,6 +58,7 @@ static int check_volumes(struct api *api, const struct site_plans *plans, const 
 	return 0;
 }
 
+/* Refuses a plan whose peer is this cluster, or whose VMs or volumes are replicated already. */
 static int validate(struct plan *plan, struct mistake *m)
 {
 	const struct recovery_plan_spec *spec = plan->spec;
@@ -68,7 +71,7 @@ static int validate(struct plan *plan, struct mistake *m)
 				  "peer is the ID of this cluster; run kedge site vms at the other site");
 	(void)site_plans_refresh(&plans, plan->api->store);
 	for (size_t i = 0; i < spec->n_vms && rc == 0; i++)
-		if (is_elsewhere(&plans, spec, false, spec->vms[i], other))
+		if (is_in_other_plan(&plans, spec, false, spec->vms[i], other))
 			rc = mistake_in(m, NULL, "vms", "VM '%s' is already in recovery plan '%s'", spec->vms[i],
 					other);
 	if (rc == 0)
@@ -77,7 +80,8 @@ static int validate(struct plan *plan, struct mistake *m)
 	return rc;
 }
 
-/* A plan makes the cluster create VMs from definitions that another cluster has written. */
+/* The operations of recovery plans. Only administrators may write a plan, because it makes this cluster create VMs from
+ * definitions that another cluster has written. */
 const struct kind_ops recovery_plan_ops = {
 	.kind = &recovery_plan_kind,
 	.rebuild_stage = STAGE_CONTROLLERS,
