@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Clones a VM through a hidden point, which the upkeep deletes once the job has ended in any way. */
+ * Clones a VM by taking a hidden snapshot and restoring it. Tidying (upkeep.c) deletes that snapshot once the job has
+ * ended, whether or not it succeeded. */
 #include "features/snapshots/builtin.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-/* No snapshot's name has a colon. */
+/* Only hidden snapshots have a colon in their name; users cannot choose such a name. */
 bool builtin_is_temporary(const struct repository_point *point)
 {
 	return strchr(point->name, ':') != NULL;
@@ -30,8 +31,9 @@ int builtin_find_point(struct task *t, const char *name)
 	return rc;
 }
 
-/* All disks of the copy must come from one point. */
-static int check_unbegun_cb(struct task *t, void *arg KEDGE_UNUSED)
+/* [loop] Fails with -EINVAL if the job has already begun to restore disks. It must not take a new snapshot then,
+ * because all disks of the clone must come from the same snapshot. */
+static int check_not_started_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
 
@@ -48,11 +50,11 @@ int builtin_clone(struct task *t)
 	(void)snprintf(name, sizeof name, "clone:%.40s", t->job.id);
 	rc = builtin_find_point(t, name);
 	if (rc == 0 && !t->spec.point[0]) {
-		rc = task_call(t, check_unbegun_cb, NULL);
+		rc = task_call(t, check_not_started_cb, NULL);
 		if (rc == 0)
 			rc = take_point(t, name);
 		memcpy(t->spec.point, t->taken, sizeof t->spec.point);
-		if (rc == 0 && !t->spec.point[0]) /* it has completed the point of an earlier attempt */
+		if (rc == 0 && !t->spec.point[0]) /* take_point() only completed an earlier attempt's snapshot */
 			rc = builtin_find_point(t, name);
 	}
 	if (rc == 0 && !t->spec.point[0])

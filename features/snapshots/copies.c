@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Decides which nodes hold a repository. Only its owner changes that, and only to copies that it has made equal. */
+ * Chooses the nodes that hold a repository (B14, steps 1 to 3). The owner builds a set of nodes: first the present
+ * holders, then others until there are enough. A node joins the set only if kedge-backup can make all copies in the set
+ * equal. The owner verifies the copies before it gives one up, and commits the set as the new list of holders. */
 #include "features/snapshots/builtin.h"
 
 #include "store/backups/former_copies.h"
@@ -9,13 +11,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PATIENCE    (10 * USEC_PER_SEC) /* for nodes that are starting */
+#define PATIENCE    (10 * USEC_PER_SEC) /* how long to wait for a node that may be restarting */
 #define RETRY_AFTER USEC_PER_SEC
-#define SPARE_BYTES (64ULL << 20) /* more than a pack; a holder with less is full */
+#define SPARE_BYTES (64ULL << 20) /* a node with less free space counts as full; exceeds one pack file */
 
 /* ---- the replicated state ---- */
 
-static void look_at_disks(const struct backups_config *config, struct builtin_view *view)
+static void load_disk_state(const struct backups_config *config, struct builtin_view *view)
 {
 	const struct store_vm *vm = node_find_vm(config->node, view->row.vm);
 	size_t n = 0;
@@ -36,7 +38,7 @@ static void look_at_disks(const struct backups_config *config, struct builtin_vi
 	}
 }
 
-/* Only the leader hears the nodes' reports, but all have its alerts. */
+/* Returns true if the alert @prefix is raised for @node. Only the leader gets node reports, but all get alerts. */
 static bool has_alert(struct store *store, const char *prefix, const struct store_node *node)
 {
 	char key[ALERT_KEY_BYTES_MAX];
@@ -45,7 +47,7 @@ static bool has_alert(struct store *store, const char *prefix, const struct stor
 	return store_has_alert(store, key);
 }
 
-static bool is_gone(const struct backups *b, const struct store_node *node)
+static bool is_known_down(const struct backups *b, const struct store_node *node)
 {
 	usec_t since = b->builtin.down_since[node->node];
 
@@ -53,7 +55,7 @@ static bool is_gone(const struct backups *b, const struct store_node *node)
 	       has_alert(b->config.store, "node-shut-down", node);
 }
 
-/* Copies leave failing disks if enough other nodes can take them. */
+/* Marks the nodes with a failing disk as leaving, if enough other nodes can take their copies. */
 static void avoid_failing_disks(struct store *store, struct builtin_view *view)
 {
 	size_t others = 0;
@@ -84,14 +86,14 @@ void builtin_look(const struct backups *b, const char *uuid, struct builtin_view
 		*node = (struct builtin_node){.row = hosts[i]};
 		node->row.leaving = store_node_is_vacated(&hosts[i]);
 		node->is_up = hosts[i].node == config->self || net_peer_is_up(config->net, hosts[i].node);
-		node->is_gone = !node->is_up && is_gone(b, &hosts[i]);
+		node->is_gone = !node->is_up && is_known_down(b, &hosts[i]);
 		for (size_t k = 0; k < n_copies; k++)
 			if (copies[k].number == hosts[i].number)
 				node->copy = copies[k].id;
 		ret->wanted += !hosts[i].leaving && ret->wanted < SNAPSHOT_COPIES;
 	}
 	avoid_failing_disks(config->store, ret);
-	look_at_disks(config, ret);
+	load_disk_state(config, ret);
 	builtin_look_at_former(config->store, ret);
 }
 
@@ -171,17 +173,17 @@ int builtin_give_up(struct task *t, enum snapshot_action action)
 struct placement {
 	struct task *task;
 	bool is_last_try;
-	node_set_t avoided; /* full holders, which count as leaving */
+	node_set_t avoided; /* the holders that are full, and are treated as leaving the cluster */
 	struct builtin_view view;
 	struct copy_set set;
-	struct err problem; /* why a node was not taken; a lack of space says most */
-	bool is_following;  /* only nodes with reflinks are added */
+	struct err problem; /* why a node could not be used; a lack of space takes precedence */
+	bool is_following;  /* the nodes that are being added must support reflinks */
 	bool is_full;
-	bool may_change;  /* a reason was not a lack of space, so waiting may help */
-	bool has_refusal; /* by a node that is up */
-	bool has_absent;  /* a holder is down */
-	bool has_silent;  /* and may only be restarting */
-	bool has_doubt;   /* a holder that is up has failed, but may still have its copy */
+	bool may_change;  /* a node failed for another reason than space, so a retry may help */
+	bool has_refusal; /* a node that is up could not be used */
+	bool has_absent;  /* a node that holds a copy is down */
+	bool has_silent;  /* a node that holds a copy is down, but may only be restarting */
+	bool has_doubt;   /* a holder that is up could not be used, but may still have its copy */
 };
 
 static size_t count_staying(const struct copy_set *set)
@@ -193,20 +195,20 @@ static size_t count_staying(const struct copy_set *set)
 	return n;
 }
 
-/* The same option of a rollback gives up only the disks' content. */
+/* Returns true if the job may lose snapshots. For a rollback, accept_loss covers only the content of the disks. */
 static bool gives_up_snapshots(const struct task *t)
 {
 	return t->spec.accept_loss && strcmp(t->job.kind, BACKUP_JOB_ROLLBACK) != 0;
 }
 
-/* Whether no holder outside the set could supply what it lacks. */
+/* Returns true if missing files may be given up: no unusable holder could have them, or the job accepts the loss. */
 static bool accepts_loss(const struct placement *p)
 {
 	return !(p->has_absent || p->has_doubt) || gives_up_snapshots(p->task);
 }
 
-/* Adds @node to the set if all of them can be made equal. A link carries a limited amount, so a run that has made
- * progress is continued. */
+/* Adds @node to the set, and returns true, if all copies can then be made equal. A new copy must have space for @growth
+ * more bytes. One connection carries a limited amount of data, so a run that has made progress is repeated. */
 static bool try_node(struct placement *p, const struct builtin_node *node, uint64_t growth)
 {
 	struct task *t = p->task;
@@ -246,12 +248,13 @@ static bool is_in_set(const struct copy_set *set, const struct builtin_node *nod
 	return false;
 }
 
-/* This node is best, then those that can run the VM. */
+/* Returns the rank of @node for a new copy: 0 (best) for this node, 1 for a node with a disk of the VM, else 2. */
 static unsigned rank_of(const struct placement *p, const struct builtin_node *node)
 {
 	return node->row.node == p->task->backups->config.self ? 0 : node->has_disk ? 1 : 2;
 }
 
+/* Adds nodes that have space for @growth more bytes to the set, in the order of rank_of(), until there are enough. */
 static void add_nodes(struct placement *p, uint64_t growth)
 {
 	for (size_t i = 0; i < 3 * p->view.n_nodes; i++) {
@@ -273,7 +276,7 @@ static void add_nodes(struct placement *p, uint64_t growth)
 	}
 }
 
-/* B18: only a holder can share the blocks of its replica, so all replicas become holders if they are enough. */
+/* Adds the nodes with in-sync replicas to the set, if they are enough. Reflinks need a copy on each replica (B18). */
 static void follow_replicas(struct placement *p)
 {
 	struct copy_set replicas = {0};
@@ -296,7 +299,7 @@ bool builtin_is_snapshot(const struct task *t)
 	       (strcmp(t->job.kind, BACKUP_JOB_SNAPSHOT) == 0 || t->run == builtin_take_scheduled);
 }
 
-/* The nodes outside the set that could take a copy after their return, or the repair of their disk. */
+/* Counts the nodes outside the set that could take a copy once they are back, or their disk is repaired. */
 static size_t count_absent(const struct placement *p)
 {
 	size_t n = 0;
@@ -307,8 +310,9 @@ static size_t count_absent(const struct placement *p)
 	return p->view.spares_absent ? n : 0;
 }
 
-/* A new snapshot needs all copies but those of absent nodes. The upkeep is never urgent, and does not reduce the copies
- * that may come back. Other jobs must also work when space is short. */
+/* Returns true if the set is large enough. A new snapshot needs all wanted copies, less one per absent node. Tidying is
+ * never urgent, so it drops no copy that may come back without a replacement. Other jobs need only one copy, because
+ * they must also work when space is short. */
 static bool has_enough_copies(const struct placement *p)
 {
 	if (p->set.n == 0)
@@ -318,7 +322,9 @@ static bool has_enough_copies(const struct placement *p)
 	return !builtin_is_snapshot(p->task) || p->set.n + count_absent(p) >= p->view.wanted;
 }
 
-/* A holder may have failed because another could not take its files, so the others must prove to be complete. */
+/* Adds the usable present holders to the set, and returns false if the repository has no holders. A holder may have
+ * failed only because another could not take its files, so after a failure the set is checked again for
+ * completeness. */
 static bool try_holders(struct placement *p)
 {
 	bool has_copies = false;
@@ -341,12 +347,12 @@ static bool try_holders(struct placement *p)
 	return has_copies;
 }
 
-/* Nodes with space for the VM's whole disks are preferred. */
-static int choose(struct placement *p)
+/* Builds the set of holders, preferring nodes with space for the full size of the VM's disks. -EAGAIN: too few. */
+static int choose_holders(struct placement *p)
 {
 	bool has_copies = try_holders(p);
 
-	/* A holder gets time to recover before its copy is given up. */
+	/* Give a failed or restarting holder time to recover before its copy is given up. */
 	if ((has_copies && p->set.n == 0) || ((p->has_refusal || p->has_silent) && p->may_change && !p->is_last_try))
 		return err_set(&p->task->error, -EAGAIN, "%s", p->problem.text);
 	add_nodes(p, p->view.disk_bytes);
@@ -360,7 +366,7 @@ static int choose(struct placement *p)
 		       p->problem.text);
 }
 
-/* A holder whose copy is not among those @kept. */
+/* Returns a present holder whose copy is not among the @n copies @kept, or NULL. */
 static const struct builtin_node *find_dropped(const struct placement *p, const struct snapshot_copy *kept, size_t n)
 {
 	for (const struct builtin_node *node = p->view.nodes; node < p->view.nodes + p->view.n_nodes; node++) {
@@ -389,8 +395,8 @@ static int verify_set(struct task *t, const struct copy_set *set, bool accept_lo
 	return rc;
 }
 
-/* B14: before a copy is given up, those @kept are read, and repaired from it if it is in the set. Its own disk may be
- * too faulty or full for that, which does not matter if they are intact. */
+/* Reads and repairs the copies @kept before the copy of @dropped (may be NULL) is given up (B14). That copy helps with
+ * repairs if it is in the set. If its disk is too faulty or full for that, intact copies in @kept are enough. */
 static int verify_without(struct placement *p, const struct builtin_node *dropped, const struct copy_set *kept)
 {
 	struct task *t = p->task;
@@ -409,8 +415,8 @@ static int verify_without(struct placement *p, const struct builtin_node *droppe
 		       dropped->row.name);
 }
 
-/* Nodes without a disk of the VM, and then those that are leaving, keep their copies only while too few others have
- * one. */
+/* Commits the new list of holders. Nodes with a disk of the VM come first. Other nodes, and lastly nodes that are
+ * leaving, keep their copies only while there would be too few without them. */
 static int commit_set(struct placement *p)
 {
 	bool keeps = p->view.spares_absent && (p->has_absent || p->has_doubt);
@@ -428,6 +434,7 @@ static int commit_set(struct placement *p)
 		kept.of[kept.n++] = *node;
 		command.copies[n++] = (struct snapshot_copy){node->row.number, node->copy};
 	}
+	CHECK(n > 0); /* B14: a repository keeps at least one holder */
 	p->task->builtin.shortage =
 		count_staying(&p->set) < p->view.wanted && p->has_refusal ? p->problem : (struct err){0};
 	p->task->builtin.lacks_space = p->is_full;
@@ -435,7 +442,7 @@ static int commit_set(struct placement *p)
 	return rc < 0 ? rc : builtin_commit(p->task, &command);
 }
 
-/* No copy is usable. Without points, or if their loss is accepted, the repository starts again. */
+/* Handles a repository without a usable copy: drops it if it has no restore points, or if their loss is accepted. */
 static int start_over(struct placement *p)
 {
 	struct task *t = p->task;
@@ -473,7 +480,7 @@ static int place_once(struct placement *p)
 	for (size_t i = 0; i < p->view.n_nodes; i++)
 		if (p->avoided & node_set_of(p->view.nodes[i].row.node))
 			p->view.nodes[i].row.leaving = true;
-	rc = choose(p);
+	rc = choose_holders(p);
 	if (rc == 0 && t->builtin.wants_shadows)
 		follow_replicas(p);
 	if (t->control.cancel)
@@ -483,6 +490,7 @@ static int place_once(struct placement *p)
 	return p->set.n == 0 && p->may_change ? start_over(p) : rc;
 }
 
+/* Implements builtin_place(), and retries for up to PATIENCE. The nodes in @avoided are treated as leaving. */
 static int place(struct task *t, node_set_t avoided)
 {
 	usec_t deadline = clock_boottime() + PATIENCE;
@@ -532,7 +540,7 @@ void builtin_warn_of_copies(struct task *t)
 
 /* ---- full holders ---- */
 
-static node_set_t find_full(struct task *t, const struct builtin_view *view)
+static node_set_t find_full_holders(struct task *t, const struct builtin_view *view)
 {
 	node_set_t full = 0;
 
@@ -552,8 +560,9 @@ static node_set_t find_full(struct task *t, const struct builtin_view *view)
 	return full;
 }
 
-/* A generation chooses its copies only once, so this claims anew. A new holder must also take the uploads of the failed
- * snapshot. It thus has more space than the one that it replaces, and the copies do not move back and forth. */
+/* Replaces the full holders, and returns true if all were replaced. Holders are chosen once per generation, so this
+ * claims the repository again. A new holder must also take the uploads of the failed snapshot. It thus has more space
+ * than the holder that it replaces, and copies do not move back and forth. */
 static bool replace_full(struct task *t, uint32_t points)
 {
 	struct builtin_view view;
@@ -562,7 +571,7 @@ static bool replace_full(struct task *t, uint32_t points)
 	if (task_call(t, builtin_look_cb, &view) < 0 || view.row.gen != t->gen || view.row.points != points ||
 	    view.n_nodes <= view.wanted)
 		return false;
-	full = find_full(t, &view);
+	full = find_full_holders(t, &view);
 	if (!full || t->control.cancel)
 		return false;
 	t->gen = 0;

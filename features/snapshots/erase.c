@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Compares this node's copies with the store: erases the obsolete ones, and has missing ones replaced. */
+ * The sweep, which compares the snapshot copies on this node's disk with the store (B14, step 5).
+ *
+ * The sweep lists the directories UUID.ID, and asks the store about each. It erases obsolete copies, except those that
+ * another cluster or node may have written (V70). If the store lists a copy that is not on the disk, the sweep claims
+ * the repository, so that tidying replaces the copy. */
 #include "features/snapshots/builtin.h"
 
 #include "store/volumes/absent.h"
@@ -23,12 +27,14 @@
 struct local_copy {
 	struct backup_source source;
 	uint64_t id;
-	bool is_obsolete, is_listed; /* also as a former copy */
+	bool is_obsolete, is_listed; /* is_listed: the store lists the copy, as current or former */
 };
 
 struct sweep {
 	char root[PATH_BYTES_MAX];
-	struct local_copy *found, *listed; /* on the disk; in the store, without an owner */
+	/* found: the copies on this node's disk. listed: the copies that the store lists for this node, of repositories
+	 * that have no owner. */
+	struct local_copy *found, *listed;
 	size_t n_found, n_listed;
 	struct replica_label own;
 };
@@ -39,8 +45,9 @@ static void path_of(const struct sweep *s, const struct local_copy *copy, const 
 		       (unsigned long long)copy->id, file);
 }
 
-/* The files belong to an unprivileged user, so no link is followed. */
-static void erase(const struct task *t, int at, const char *name, unsigned depth)
+/* Deletes the file or directory tree @name below the directory @at. Follows no symbolic links, because the files belong
+ * to an unprivileged user. */
+static void remove_tree(const struct task *t, int at, const char *name, unsigned depth)
 {
 	int fd = depth < DEPTH_MAX ? openat(at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
 	DIR *directory = fd < 0 ? NULL : fdopendir(fd);
@@ -48,7 +55,7 @@ static void erase(const struct task *t, int at, const char *name, unsigned depth
 
 	while (directory && !t->control.cancel && (entry = readdir(directory)) != NULL)
 		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-			erase(t, fd, entry->d_name, depth + 1);
+			remove_tree(t, fd, entry->d_name, depth + 1);
 	if (directory)
 		(void)closedir(directory);
 	else if (fd >= 0)
@@ -56,6 +63,7 @@ static void erase(const struct task *t, int at, const char *name, unsigned depth
 	(void)unlinkat(at, name, fd < 0 ? 0 : AT_REMOVEDIR);
 }
 
+/* Fills s->found with the copies in this node's snapshot directory. Returns false if the directory cannot be read. */
 static bool find_copies(struct sweep *s)
 {
 	DIR *directory = opendir(s->root);
@@ -77,6 +85,7 @@ static bool find_copies(struct sweep *s)
 	return directory && closedir(directory) == 0;
 }
 
+/* Adds to s->listed the copy of the repository @row that the store lists for the node number @self, if there is one. */
 static void add_listed(struct sweep *s, struct store *store, const struct store_repository *row, uint32_t self)
 {
 	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
@@ -93,7 +102,8 @@ static void add_listed(struct sweep *s, struct store *store, const struct store_
 	}
 }
 
-static void judge(struct store *store, uint32_t self, struct local_copy *copy)
+/* Sets is_listed and is_obsolete of @copy from the store. @self is this node's number. */
+static void classify_copy(struct store *store, uint32_t self, struct local_copy *copy)
 {
 	struct snapshot_copy copies[SNAPSHOT_COPIES_MAX];
 	size_t n = store_snapshot_copies(store, copy->source.key.uuid, copies);
@@ -105,7 +115,9 @@ static void judge(struct store *store, uint32_t self, struct local_copy *copy)
 		store_snapshot_copy_is_obsolete(store, copy->source.key.uuid, &(struct snapshot_copy){self, copy->id});
 }
 
-static int judge_cb(struct task *t, void *arg)
+/* [loop] Classifies the copies found on the disk, and collects the copies that the store expects on this node. -EAGAIN:
+ * this node is not in the store yet. */
+static int classify_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct backup_plan *plan = &t->backups->plan;
@@ -115,7 +127,7 @@ static int judge_cb(struct task *t, void *arg)
 	if (!store_node(config->store, config->self, &self))
 		return -EAGAIN;
 	for (size_t i = 0; i < s->n_found; i++)
-		judge(config->store, self.number, &s->found[i]);
+		classify_copy(config->store, self.number, &s->found[i]);
 	s->own = store_replica_label(config->store, NULL, config->self);
 	for (size_t i = 0; i < plan->n_rows; i++)
 		if (store_target_is_builtin(plan->rows[i].key.target) && plan->rows[i].node == 0)
@@ -123,7 +135,8 @@ static int judge_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* A claim makes the repository due for tidying, which finds out what is missing. */
+/* Claims the repository whose @copy is missing on this node, unless the repository has an owner. The claim makes the
+ * repository due for tidying, which replaces the copy. */
 static void report_missing(struct task *t, const struct local_copy *copy)
 {
 	struct store_repository row;
@@ -134,6 +147,8 @@ static void report_missing(struct task *t, const struct local_copy *copy)
 		log_warning("vm %s: this node's copy of its snapshots is missing", copy->source.vm);
 }
 
+/* Creates the file FOREIGN_MARK in @copy, which protects the copy from being erased. Returns false if that fails. A
+ * path that is missing or not a directory needs no mark. */
 static bool mark_as_foreign(const struct sweep *s, const struct local_copy *copy)
 {
 	char path[PATH_BYTES_MAX];
@@ -149,8 +164,9 @@ static bool mark_as_foreign(const struct sweep *s, const struct local_copy *copy
 	return is_marked;
 }
 
-/* V70: the number in a copy's name means something only in the cluster that created it. A node therefore marks all
- * copies that it cannot account for before it names itself as the owner. False: nothing may be erased. */
+/* Writes the cluster's ID and this node's number to OWNER_FILE, unless they are there already (V70). The ID in a copy's
+ * name is meaningful only in the cluster that created the copy, so all copies that the store does not list are first
+ * marked as foreign. Returns false if the sweep must not erase anything. */
 static bool take_ownership(const struct task *t, const struct sweep *s)
 {
 	char path[PATH_BYTES_MAX], owner[NAME_BYTES_MAX];
@@ -163,7 +179,7 @@ static bool take_ownership(const struct task *t, const struct sweep *s)
 	rc = file_read(path, sizeof owner, &found, NULL);
 	is_own = rc == 0 && found.len == n && memcmp(found.data, owner, n) == 0;
 	buf_free(&found);
-	if (!s->own.cluster[0]) /* a new cluster passes through the earlier levels */
+	if (!s->own.cluster[0]) /* the cluster's level is too low for owners, as in a new cluster */
 		return rc == -ENOENT;
 	if (is_own)
 		return true;
@@ -183,11 +199,12 @@ void builtin_open(struct backups *b)
 				  !store_replica_label(b->config.store, NULL, b->config.self).cluster[0];
 }
 
-/* Other nodes send copies to a new member while it is still replaying the log up to its own join. */
-static int judge_as_member(struct task *t, struct sweep *s)
+/* Runs classify_cb(), and retries for up to JOIN_WAIT until this node is in the store. Other nodes send copies to a new
+ * member while that member is still replaying the log up to its own join. */
+static int classify_once_joined(struct task *t, struct sweep *s)
 {
 	for (usec_t end = clock_boottime() + JOIN_WAIT; clock_boottime() < end;) {
-		int rc = task_call(t, judge_cb, s);
+		int rc = task_call(t, classify_cb, s);
 
 		if (rc != -EAGAIN)
 			return rc;
@@ -204,7 +221,7 @@ int builtin_own_empty_directory(struct task *t)
 
 	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
 	if (find_copies(&s) && s.n_found == 0) {
-		rc = judge_as_member(t, &s);
+		rc = classify_once_joined(t, &s);
 		if (rc == 0)
 			(void)take_ownership(t, &s);
 	}
@@ -213,6 +230,7 @@ int builtin_own_empty_directory(struct task *t)
 	return rc;
 }
 
+/* Erases @copy if it is obsolete and not marked as foreign. */
 static void sweep_copy(const struct task *t, const struct sweep *s, const struct local_copy *copy)
 {
 	char path[PATH_BYTES_MAX];
@@ -220,10 +238,10 @@ static void sweep_copy(const struct task *t, const struct sweep *s, const struct
 
 	path_of(s, copy, "", path);
 	fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	if (fd >= 0 && copy->is_listed) /* its disk is back in its own node */
+	if (fd >= 0 && copy->is_listed) /* the disk is back in the node that wrote the copy */
 		(void)unlinkat(fd, FOREIGN_MARK, 0);
 	if (copy->is_obsolete && (fd < 0 || (faccessat(fd, FOREIGN_MARK, F_OK, 0) < 0 && errno == ENOENT)))
-		erase(t, AT_FDCWD, path, 0);
+		remove_tree(t, AT_FDCWD, path, 0);
 	if (fd >= 0)
 		(void)close(fd);
 }
@@ -236,7 +254,7 @@ void builtin_sweep(struct task *t)
 	(void)snprintf(s.root, sizeof s.root, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
 	(void)find_copies(&s);
 	t->backups->builtin.is_unused = s.n_found == 0;
-	if (task_call(t, judge_cb, &s) < 0)
+	if (task_call(t, classify_cb, &s) < 0)
 		s.n_found = s.n_listed = 0;
 	if (s.n_found && !take_ownership(t, &s))
 		s.n_found = 0;

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Decides when the former copy of a node that has returned may be erased (B14), and points to it until then.
+ * Handles former copies: snapshot copies that were left out while their node was down or failing (B14). Error messages
+ * suggest such a copy as a fallback until it is discarded.
  *
- * The owner discards it after it has read every listed copy and found all points intact. Normally the node has a new
- * copy by then. If the two do not fit beside each other, the other holders' verified copies must suffice. */
+ * The owner discards a former copy after it has read every current copy and found all restore points intact. Normally
+ * the returned node has a new copy by then. If the node lacks the space for both copies, the verified copies of the
+ * other holders must suffice. */
 #include "features/snapshots/builtin.h"
 
 #include "store/backups/former_copies.h"
@@ -48,7 +50,9 @@ bool builtin_offer_former(struct task *t, const struct builtin_view *view)
 	return true;
 }
 
-static int verify(struct task *t, const struct builtin_view *view, const struct copy_set *listed)
+/* Reads and repairs every file in the copies @listed. If the damage is beyond repair, the error suggests a former
+ * copy. */
+static int verify_listed(struct task *t, const struct builtin_view *view, const struct copy_set *listed)
 {
 	struct operation op = {
 		.task = t, .request = {.operation = REPOSITORY_MIRROR, .read_percent = 100}, .copies = listed};
@@ -61,7 +65,9 @@ static int verify(struct task *t, const struct builtin_view *view, const struct 
 	return rc;
 }
 
-static int discard(struct task *t, const struct builtin_view *view)
+/* Verifies the current copies, and then discards the former copies of the nodes that are up. Does nothing while there
+ * are fewer current copies than wanted, unless a lack of space is the reason. */
+static int verify_and_discard(struct task *t, const struct builtin_view *view)
 {
 	struct command_snapshot_copies command = {.action = SNAPSHOT_DISCARD};
 	struct copy_set listed = {0};
@@ -77,7 +83,7 @@ static int discard(struct task *t, const struct builtin_view *view)
 	CHECK(listed.n <= SNAPSHOT_COPIES_MAX && n <= FORMER_COPIES_MAX);
 	if (n == 0 || listed.n == 0 || (listed.n < view->wanted && !t->builtin.lacks_space))
 		return 0;
-	rc = verify(t, view, &listed);
+	rc = verify_listed(t, view, &listed);
 	return rc < 0 ? rc : builtin_commit(t, &command);
 }
 
@@ -87,7 +93,7 @@ int builtin_discard_former(struct task *t)
 	int rc = task_call(t, builtin_look_cb, view);
 
 	if (rc == 0)
-		rc = discard(t, view);
+		rc = verify_and_discard(t, view);
 	free(view);
 	return rc;
 }

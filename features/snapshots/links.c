@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Connects kedge-backup to the copies of a repository. kedged does the handshakes, in a task's thread, and passes on
- * the sockets with their session keys. */
+ * Connects kedge-backup to the copies of a repository on other nodes, and accepts such connections ("links"). kedged
+ * does each handshake in a task's thread, and passes the socket and its session keys to kedge-backup, which thus never
+ * sees the node's key. This file also tells kedge-backup how much space it must leave for volumes. */
 #include "features/snapshots/builtin.h"
 #include "proto/proto.h"
 #include "agent/node/pools.h"
@@ -15,36 +16,39 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#define CONNECT_MS    5000
-#define HANDSHAKE_MAX (8 * USEC_PER_SEC) /* kedged waits for it when it stops */
-#define SERVED_MAX    64
-#define SHAKING_MAX   ((size_t)64)   /* incoming links that have proved nothing yet */
-#define MARGIN_BYTES  (512ULL << 20) /* the most that a node withholds from volumes */
+#define CONNECT_MS        5000
+#define HANDSHAKE_TIMEOUT (8 * USEC_PER_SEC) /* short, because a stopping kedged waits for handshakes */
+#define SERVED_MAX        64
+#define HANDSHAKES_MAX    ((size_t)64)   /* incoming connections that are not authenticated yet */
+#define MARGIN_BYTES      (512ULL << 20) /* the largest safety margin that a node withholds from volumes */
 
+/* The connection to one copy, as it is passed to kedge-backup. */
 struct link {
-	int fd; /* -1: the copy is on this node */
+	int fd; /* the socket; -1: the copy is on this node */
 	struct repository_copy copy;
 	struct bulk_handover keys;
 };
 
+/* An accepted connection whose handshake has not ended. */
 struct incoming_link {
 	int fd;
-	struct in6_addr source; /* or an IPv4 address, followed by zeroes */
-	bool is_displaced;      /* its thread is about to end */
+	struct in6_addr source; /* the peer's address; an IPv4 address is padded with zeroes */
+	bool is_displaced;      /* shut down in favor of a newer connection; its thread is about to exit */
 	size_t n_first;
 	uint8_t first[NET_BULK_FIRST_BYTES_MAX];
 };
 
-/* ---- the space of the volumes ---- */
+/* ---- space reserved for volumes ---- */
 
-/* Volumes are sparse. All that they may still take in the default pool is kept for them, with its margin. */
+/* Returns the bytes that snapshots must leave free on this node (B14, step 6). Volumes are sparse, so this is the space
+ * that they may still allocate in the default pool, plus the pool's safety margin. */
 static uint64_t bytes_to_keep(const struct backups_config *config)
 {
 	const struct peer_node_info *info = node_own_info(config->node);
 	struct node_pool pool;
 	uint64_t promised = node_pool(config->node, config->self, "", &pool) ? pool.promised : 0;
 
-	if (info->disk_room == 0) /* what the volumes have taken is not known yet */
+	if (info->disk_room == 0) /* the space that the volumes have allocated is not known yet */
 		return promised + (info->disk_free / 8 < MARGIN_BYTES ? info->disk_free / 8 : MARGIN_BYTES);
 	return info->disk_free + promised > info->disk_room ? info->disk_free + promised - info->disk_room : 0;
 }
@@ -58,6 +62,8 @@ void builtin_update_reserve(struct backups *b)
 		builtin->reserve_bytes = bytes;
 }
 
+/* [loop] Sets the int at @ret_fd to the memory file from which kedge-backup reads the bytes to leave free. Creates the
+ * file on first use. The descriptor is shared, and must not be closed. */
 static int reserve_cb(struct task *t, void *ret_fd)
 {
 	struct builtin *builtin = &t->backups->builtin;
@@ -80,8 +86,9 @@ void builtin_free(struct backups *b)
 		(void)close(b->builtin.reserve);
 }
 
-/* ---- the process ---- */
+/* ---- starting kedge-backup ---- */
 
+/* Starts kedge-backup for @op, and sends it the file with the reserved space and the @n @links. */
 static int start_process(struct operation *op, const struct link *links, size_t n)
 {
 	struct task *t = op->task;
@@ -91,7 +98,7 @@ static int start_process(struct operation *op, const struct link *links, size_t 
 	(void)snprintf(location.url, sizeof location.url, "%.900s/" BUILTIN_DIRECTORY, t->backups->config.dir);
 	memcpy(location.path, t->spec.source.key.uuid, UUID_BYTES);
 	if (links[0].fd < 0 || op->request.operation == REPOSITORY_SERVE) {
-		struct err ignored; /* the process reports it for that copy alone */
+		struct err ignored; /* kedge-backup reports this failure, for the local copy alone */
 
 		if (rc == 0 && file_make_folder(location.url, 0700, &ignored) == 0) {
 			rc = builtin_own_empty_directory(t);
@@ -124,22 +131,24 @@ static void free_links(struct link *links, size_t n)
 	free(links);
 }
 
-static int shake_hands(struct task *t, struct net_bulk_handshake *h, struct bulk_handover *ret)
+/* Authenticates the connection in @h with this node's certificate, and stores the session keys in @ret. */
+static int do_handshake(struct task *t, struct net_bulk_handshake *h, struct bulk_handover *ret)
 {
 	const struct backups_config *config = &t->backups->config;
 	struct net_bulk_identity *id = NULL;
 	int rc = net_bulk_identity_load(config->ca_cert, config->cert, config->key, &id, &t->error);
 
 	h->is_snapshot = true;
-	h->deadline = clock_boottime() + HANDSHAKE_MAX;
+	h->deadline = clock_boottime() + HANDSHAKE_TIMEOUT;
 	if (rc == 0)
 		rc = net_bulk_handshake(id, h, ret, &t->error);
 	(void)net_bulk_identity_free(id);
 	return rc;
 }
 
-/* ---- outgoing ---- */
+/* ---- outgoing links ---- */
 
+/* Connects to @node with the TCP segment size @mss, and does the handshake. Sets the socket and the keys in @ret. */
 static int dial(struct task *t, const struct store_node *node, enum net_mss mss, struct link *ret)
 {
 	struct pollfd connected = {.fd = -1, .events = POLLOUT};
@@ -153,7 +162,7 @@ static int dial(struct task *t, const struct store_node *node, enum net_mss mss,
 		return rc;
 	if (poll(&connected, 1, CONNECT_MS) > 0)
 		(void)getsockopt(h.fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error});
-	rc = error ? err_set(&t->error, -EAGAIN, "%s", strerror(error)) : shake_hands(t, &h, &ret->keys);
+	rc = error ? err_set(&t->error, -EAGAIN, "%s", strerror(error)) : do_handshake(t, &h, &ret->keys);
 	if (rc == 0 && number != node->number)
 		rc = err_set(&t->error, -EAGAIN, "another node has its address");
 	if (rc == 0)
@@ -163,7 +172,8 @@ static int dial(struct task *t, const struct store_node *node, enum net_mss mss,
 	return rc;
 }
 
-/* Smaller segments are tried on a path that drops large packets. */
+/* Prepares @ret for the copy on @node, and connects unless the copy is local. If the network path drops large packets,
+ * retries with smaller TCP segments. */
 static int open_link(struct task *t, const struct builtin_node *node, struct link *ret)
 {
 	static const enum net_mss sizes[] = {NET_MSS_PATH, NET_MSS_TUNNEL, NET_MSS_MIN};
@@ -181,6 +191,7 @@ static int open_link(struct task *t, const struct builtin_node *node, struct lin
 	return rc < 0 ? err_wrap(&t->error, -EAGAIN, "connect to node %s", node->row.name) : 0;
 }
 
+/* Fills @ret with the nodes whose copies the store lists. -EINVAL: there are none. */
 static int listed_copies(struct task *t, struct copy_set *ret)
 {
 	struct builtin_view *view = xcalloc(1, sizeof *view);
@@ -195,7 +206,8 @@ static int listed_copies(struct task *t, struct copy_set *ret)
 	return rc;
 }
 
-static void offer_former(struct task *t)
+/* Appends to the task's error the advice to adopt a former copy, if a node that is up has one. */
+static void suggest_former(struct task *t)
 {
 	struct builtin_view *view = xcalloc(1, sizeof *view);
 	struct err reason = t->error;
@@ -207,7 +219,7 @@ static void offer_former(struct task *t)
 	free(view);
 }
 
-/* The process reads from the first copy, so the one on this node comes first. */
+/* The copy on this node is moved to the front, because kedge-backup prefers to read from the first copy. */
 int builtin_start(struct operation *op, bool needs_all)
 {
 	struct task *t = op->task;
@@ -234,15 +246,16 @@ int builtin_start(struct operation *op, bool needs_all)
 	if (n > 0 && (rc == 0 || !needs_all))
 		rc = start_process(op, links, n);
 	if (n == 0 && rc < 0 && !op->copies)
-		offer_former(t);
+		suggest_former(t);
 	free_links(links, n);
 	return rc;
 }
 
-/* ---- incoming ---- */
+/* ---- incoming links ---- */
 
-/* Ends every handshake, so that the loop forgets its socket before that is closed. The number is 0 after a failure. The
- * peer link proves that the node is admitted, which its certificate alone does not (P8). */
+/* [loop] Decides whether to serve the node whose number is at @arg; the number is 0 if the handshake has failed. The
+ * node must be a connected member, because its certificate alone does not prove that it is still admitted (P8). This
+ * runs after every handshake, so that the loop forgets the socket before the socket is closed. */
 static int admit_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -256,10 +269,13 @@ static int admit_cb(struct task *t, void *arg)
 		return err_set(&t->error, -EAGAIN, "node %u is not a connected member", number);
 	for (const struct task *other = t->backups->tasks; other; other = other->next)
 		served += other->builtin.is_serving;
+	CHECK(served <= SERVED_MAX); /* only this function admits links, so the limit always holds */
 	t->builtin.is_serving = served < SERVED_MAX;
 	return t->builtin.is_serving ? 0 : err_set(&t->error, -EAGAIN, "%d links are served already", SERVED_MAX);
 }
 
+/* Does the handshake of an incoming link, and runs a kedge-backup that serves a local copy until the link closes. This
+ * is the `run` function of a task. */
 static void serve(struct task *t)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_SERVE};
@@ -269,7 +285,7 @@ static void serve(struct task *t)
 	struct net_bulk_handshake h = {.fd = in->fd, .first = in->first, .n_first = in->n_first, .ret_number = &number};
 	int rc;
 
-	if (shake_hands(t, &h, &link->keys) < 0)
+	if (do_handshake(t, &h, &link->keys) < 0)
 		number = 0;
 	rc = task_call(t, admit_cb, &number);
 	link->fd = in->fd;
@@ -280,11 +296,12 @@ static void serve(struct task *t)
 	if (rc == 0)
 		rc = operation_finish(&op);
 	operation_close(&op);
-	t->backups->builtin.was_opened = true; /* the copy may be obsolete by now */
+	t->backups->builtin.was_opened = true; /* request a sweep: the copy may be obsolete by now */
 	if (rc < 0)
 		log_debug("incoming snapshot link: %s", t->error.text);
 }
 
+/* Stores the peer address of the socket @fd in the zeroed @ret. */
 static void read_source(int fd, struct in6_addr *ret)
 {
 	union {
@@ -300,9 +317,9 @@ static void read_source(int fd, struct in6_addr *ret)
 		memcpy(ret, &peer.v4.sin_addr, sizeof peer.v4.sin_addr);
 }
 
-/* The oldest handshake of the address that has the most gives way, so no host can keep another one out. @links has the
- * newest first. */
-static void displace(struct incoming_link *const *links, size_t n)
+/* Aborts the oldest handshake of the address that has the most handshakes, so that no host can lock another host out.
+ * @links is sorted newest first. */
+static void evict_handshake(struct incoming_link *const *links, size_t n)
 {
 	size_t chosen = 0, most = 0;
 
@@ -320,20 +337,21 @@ static void displace(struct incoming_link *const *links, size_t n)
 	(void)shutdown(links[chosen]->fd, SHUT_RDWR);
 }
 
-/* False: too many threads of displaced handshakes have not ended yet. */
+/* Makes room for one more incoming handshake, by aborting another if necessary. Returns false if there is no room,
+ * because the threads of too many aborted handshakes have not exited yet. */
 static bool make_room(const struct backups *b)
 {
-	struct incoming_link *shaking[SHAKING_MAX];
+	struct incoming_link *pending[HANDSHAKES_MAX];
 	size_t n = 0, displaced = 0;
 
 	for (const struct task *t = b->tasks; t; t = t->next)
 		if (t->builtin.link && t->builtin.link->is_displaced)
 			displaced++;
-		else if (t->builtin.link && n < SHAKING_MAX)
-			shaking[n++] = t->builtin.link;
-	if (n == SHAKING_MAX && displaced < SHAKING_MAX)
-		displace(shaking, n);
-	return n < SHAKING_MAX || displaced < SHAKING_MAX;
+		else if (t->builtin.link && n < HANDSHAKES_MAX)
+			pending[n++] = t->builtin.link;
+	if (n == HANDSHAKES_MAX && displaced < HANDSHAKES_MAX)
+		evict_handshake(pending, n);
+	return n < HANDSHAKES_MAX || displaced < HANDSHAKES_MAX;
 }
 
 void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n)

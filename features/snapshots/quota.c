@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A project's quota for snapshots. The size of a snapshot is known only afterwards, so the last one may exceed it. */
+ * Enforces a project's quota for snapshots. A snapshot's size is known only after it was taken, so the last snapshot
+ * may exceed the quota. */
 #include "features/snapshots/builtin.h"
 #include "store/vms/protect.h"
 #include "store/objects/project.h"
@@ -8,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* Returns the snapshot quota of @project in bytes, or 0 if it has none. */
 static uint64_t quota_of(struct store *store, const char *project)
 {
 	struct buf stored = {0};
@@ -21,6 +23,7 @@ static uint64_t quota_of(struct store *store, const char *project)
 	return bytes;
 }
 
+/* Returns the bytes that the built-in snapshots of @project take, counting one copy of each. */
 static uint64_t used_by(struct store *store, const char *project)
 {
 	struct store_repository *rows;
@@ -34,7 +37,8 @@ static uint64_t used_by(struct store *store, const char *project)
 	return bytes;
 }
 
-/* The snapshot of an isolated VM is evidence. */
+/* [loop] Fails with -EINVAL if the project of the task's VM has reached its snapshot quota. An isolated VM is exempt,
+ * because its snapshot is evidence of an incident. */
 static int check_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct store *store = t->backups->config.store;
@@ -44,7 +48,7 @@ static int check_cb(struct task *t, void *arg KEDGE_UNUSED)
 
 	if (quota == 0 || used < quota || store_is_isolated(store, t->spec.source.vm))
 		return 0;
-	t->is_target_full = true; /* so that a policy still applies its retention */
+	t->is_target_full = true; /* a policy then still applies its retention, which frees space */
 	return err_set(
 		&t->error, -EINVAL,
 		"project '%s' has reached its quota for snapshots (%llu of %llu MiB); delete some, or have it raised",

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * B22: scrubs snapshots as often as volumes, and after a bad block in a volume. Tidying repairs what a scrub records.
- */
+ * Schedules the scrubs of snapshots (B22). A repository is scrubbed as often as volumes are, and also after a bad block
+ * was found in a volume on one of its nodes. A scrub only records damage; tidying (upkeep.c) repairs it. */
 #include "features/snapshots/builtin.h"
 
 #include <string.h>
@@ -9,7 +9,8 @@
 #define PAUSE       (2 * USEC_PER_SEC)
 #define RETRY_AFTER (600 * USEC_PER_SEC)
 
-/* Points that the owner deletes while the scrub lists them look lost. */
+/* Returns true if the scrub @op has found real damage, so that a retry is pointless. Restore points that the owner
+ * deletes during the scrub look lost, so a loss counts only if the repository has not changed meanwhile. */
 static bool is_conclusive(struct task *t, const struct operation *op)
 {
 	struct store_repository row;
@@ -35,13 +36,14 @@ void builtin_scrub(struct task *t)
 		return;
 	if (rc < 0)
 		log_warning("vm %s: scrub of its snapshots failed: %s", t->spec.source.vm, t->error.text);
-	/* Before the damage, so that the verification after its repair is the later one. */
+	/* Record the scrub before its damage, so that the verification after the repair has the later time. */
 	repository_note(t, rc == 0 ? BACKUP_SAMPLED : BACKUP_SAMPLE_STARTED, "");
 	repository_note_damage(t, &op);
 }
 
-/* Clones and images share blocks too, so a bad block may be in any snapshot on its node. */
-static void watch_volumes(struct backups *b, size_t n_rows)
+/* Counts the bad blocks of the volumes on each node. If a node's count has risen, all repositories on that node become
+ * due for a scrub. Clones and images share blocks too, so a bad block may be in any snapshot on the node. */
+static void track_bad_blocks(struct backups *b, size_t n_rows)
 {
 	struct scrub_round *round = &b->builtin.scrub;
 	uint64_t bad_blocks[NODES_MAX + 1] = {0};
@@ -64,7 +66,9 @@ static void watch_volumes(struct backups *b, size_t n_rows)
 	memcpy(round->bad_blocks, bad_blocks, sizeof bad_blocks);
 }
 
-static bool is_stale(const struct store_repository *row, usec_t every, usec_t wall)
+/* Returns true if the repository @row was not checked for the interval @every (0: no periodic scrubs), or if a scrub
+ * that could not finish is due for a retry. @wall is the current time. */
+static bool is_overdue(const struct store_repository *row, usec_t every, usec_t wall)
 {
 	if (backup_verification_has_failed(row, wall) && !row->damage[0])
 		return backup_age(row->sample_started, wall) >= RETRY_AFTER;
@@ -72,10 +76,12 @@ static bool is_stale(const struct store_repository *row, usec_t every, usec_t wa
 	       backup_age(row->sampled, wall) >= every && backup_age(row->sample_started, wall) >= every;
 }
 
-/* The first holder that is up does it. A suspicion does not wait for the others: the failure records it. */
+/* Returns true if this node should scrub the repository @row now. The first holder that is up scrubs. A periodic scrub
+ * waits until all holders are up. A scrub because of bad blocks on the nodes @suspects does not wait: if it fails, the
+ * recorded failure causes a retry. */
 static bool is_due(const struct backups *b, const struct store_repository *row, node_set_t suspects)
 {
-	bool is_time = is_stale(row, b->config.scrub_every, clock_cluster());
+	bool is_time = is_overdue(row, b->config.scrub_every, clock_cluster());
 	struct builtin_holders holders;
 	node_set_t nodes = 0;
 	node_id_t first = 0;
@@ -98,7 +104,7 @@ const struct store_repository *builtin_next_scrub(struct backups *b, const struc
 
 	if (n == 0)
 		return NULL;
-	watch_volumes(b, n);
+	track_bad_blocks(b, n);
 	while (next < n && strcmp(rows[next].key.uuid, round->last) <= 0)
 		next++;
 	for (size_t i = 0; i < n && i < BUILTIN_ROWS_PER_STEP; i++) {

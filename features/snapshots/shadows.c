@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * B18: decides whether a snapshot can consist of reflinks, and tells the engines where the holders keep them. */
+ * kedged's part in snapshots that consist of reflinks ("shadows", B18). Decides whether a snapshot can use shadows, and
+ * tells the volume engines in which directories to create or find them. */
 #include "base/codec.h"
 #include "features/snapshots/builtin.h"
 
@@ -9,6 +10,7 @@
 #include <string.h>
 #include <sys/vfs.h>
 
+/* [loop] Returns 0 if the cluster's feature level allows reflinks, and otherwise -ENOTSUP. */
 static int level_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	return store_level(t->backups->config.store) >= FEATURE_REFLINKS ? 0 : -ENOTSUP;
@@ -24,13 +26,15 @@ bool builtin_wants_shadows(struct task *t)
 	       (fs.f_type == XFS_SUPER_MAGIC || fs.f_type == BTRFS_SUPER_MAGIC) && task_call(t, level_cb, NULL) == 0;
 }
 
+/* Where the shadows of a repository are: "NODE:DIRECTORY" for each holder that is up, and the set of those nodes. */
 struct places {
 	char text[ENGINE_PLACES_BYTES];
 	node_set_t nodes;
-	bool has_outsider; /* a holder lacks a disk of the VM, or is not in sync */
+	bool has_outsider; /* a node with a copy is down, or lacks an in-sync replica of a disk */
 	bool has_plain_disk;
 };
 
+/* [loop] Fills the struct places @arg for the task's repository. */
 static int places_cb(struct task *t, void *arg)
 {
 	const struct node *node = t->backups->config.node;
@@ -45,7 +49,7 @@ static int places_cb(struct task *t, void *arg)
 		size_t used = strlen(ret->text);
 
 		ret->has_outsider |= holder->copy && !(holder->is_up && holder->is_in_sync);
-		if (!holder->copy || !holder->is_up) /* its engine may run, but nothing can verify its copy */
+		if (!holder->copy || !holder->is_up) /* a down node's engine may run, but its copy cannot be verified */
 			continue;
 		(void)snprintf(ret->text + used, sizeof ret->text - used,
 			       "%s%u:" BUILTIN_NAME "/%.39s.%llu/" REPOSITORY_SHADOWS, used ? " " : "",
@@ -57,7 +61,8 @@ static int places_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* A repository with a secret password must not get a readable disk. */
+/* A shadow is not encrypted with the repository's password. A repository with a secret password therefore gets shadows
+ * only if all disks are encrypted volumes. */
 void builtin_shadow_places(struct task *t, const struct repository_ready *ready, char ret[ENGINE_PLACES_BYTES])
 {
 	struct places places = {0};
@@ -75,15 +80,17 @@ node_set_t builtin_shadow_nodes(struct task *t, const struct opened_point *point
 	return point->show.disks[0].shadow[0] && task_call(t, places_cb, &places) == 0 ? places.nodes : 0;
 }
 
-struct keying {
+struct key_request {
 	const char *volume;
 	struct repository_disk *disk;
 };
 
+/* [loop] Copies the key of an encrypted volume into the description of its disk. @arg is a struct key_request. -EAGAIN:
+ * the volume was deleted. */
 static int key_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
-	const struct keying *k = arg;
+	const struct key_request *k = arg;
 	uint8_t key[ENGINE_KEY_BYTES];
 	struct store_volume v;
 
@@ -108,7 +115,7 @@ int builtin_await_shadows(struct task *t, const struct mark_result *mark, struct
 		operation_disk_name(i, ret[i].name);
 		ret[i].bytes = mark->disks[i].size;
 		if (rc == 0)
-			rc = task_call(t, key_cb, &(struct keying){mark->disks[i].id, &ret[i]});
+			rc = task_call(t, key_cb, &(struct key_request){mark->disks[i].id, &ret[i]});
 		if (rc < 0)
 			worst = rc;
 	}

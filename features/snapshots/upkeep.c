@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Tidies built-in repositories: restores missing copies, repairs damage, and frees what jobs have left behind.
+ * Tidies built-in repositories: replaces missing copies, repairs damage, and frees what jobs have left behind. Tidying
+ * runs at the end of a job, or later in the background. This file also starts the scrubs and the sweeps.
  *
- * A repository has an owner from a claim until it has been tidied, so no crash can make that be forgotten. */
+ * A claim records an owner in the repository's row, and the owner is cleared only when nothing is left to tidy. A row
+ * with an owner but no active job therefore needs tidying, and no crash can lose that fact. */
 #include "features/snapshots/builtin.h"
 
 #include "base/backoff.h"
@@ -13,13 +15,14 @@
 #define STEP_EVERY         USEC_PER_SEC
 #define SWEEP_EVERY        (60 * USEC_PER_SEC)
 #define BACKOFF_MAX        (300 * USEC_PER_SEC)
-#define DAMAGE_BACKOFF_MAX (3600 * USEC_PER_SEC) /* each attempt reads all snapshots */
+#define DAMAGE_BACKOFF_MAX (3600 * USEC_PER_SEC) /* long, because each repair attempt reads all snapshots */
 #define CLAIM_BACKOFF      (2 * USEC_PER_SEC)
 #define SMALL_REPACK_BYTES (16u << 20)
 
 /* ---- tidying ---- */
 
-/* An empty @point forgets nothing. A disk that is too full for a large batch gets small ones. */
+/* Deletes the restore point @point, unless it is "", and frees the unused space in the repository. If a disk is too
+ * full to repack a large batch, continues with small batches. */
 static int collect(struct task *t, const char *point)
 {
 	uint64_t batch = 0;
@@ -42,7 +45,9 @@ static int collect(struct task *t, const char *point)
 	return rc;
 }
 
-static int is_over_cb(struct task *t, void *id)
+/* [loop] Returns 0 if a temporary snapshot is no longer needed. -EBUSY: the job @id is still active, or the test of a
+ * standby VM needs its snapshot. */
+static int check_abandoned_cb(struct task *t, void *id)
 {
 	struct store_job job;
 
@@ -51,19 +56,21 @@ static int is_over_cb(struct task *t, void *id)
 	return store_job(t->backups->config.store, id, &job) && job.state <= JOB_RUNNING ? -EBUSY : 0;
 }
 
-/* Keeps in @list the points of clones and tests that have ended. */
+/* Reduces @list to the temporary snapshots whose clone or test has ended. */
 static void keep_abandoned(struct task *t, struct operation *list)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->n_points; i++)
-		if (builtin_is_temporary(&list->points[i]) && task_call(t, is_over_cb, list->points[i].note) == 0)
+		if (builtin_is_temporary(&list->points[i]) &&
+		    task_call(t, check_abandoned_cb, list->points[i].note) == 0)
 			list->points[kept++] = list->points[i];
 	list->n_points = kept;
 }
 
-/* 1: nothing in the repository is needed. */
-static int free_space(struct task *t, const struct store_repository *row)
+/* Replaces missing copies, repairs damage, deletes abandoned temporary snapshots, frees unused space, and discards
+ * former copies. Returns 1, without doing so, if the repository has no snapshot that is still needed. */
+static int clean_repository(struct task *t, const struct store_repository *row)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
 	int rc = operation_run(&list);
@@ -87,7 +94,8 @@ static int free_space(struct task *t, const struct store_repository *row)
 	return rc == 0 && unrepaired.code ? err_set(&t->error, -EAGAIN, "%s", unrepaired.text) : rc;
 }
 
-/* It claims anew, which fences whatever this task has started before. */
+/* Tidies the task's repository and releases it, or drops it if no snapshot is left. Claims the repository again first,
+ * which fences any process that this task has started before. */
 static int tidy(struct task *t)
 {
 	struct store_repository row;
@@ -100,7 +108,7 @@ static int tidy(struct task *t)
 	if (rc == 0)
 		rc = repository_row(t, &row);
 	if (rc == 0)
-		rc = row.points == 0 ? 1 : free_space(t, &row);
+		rc = row.points == 0 ? 1 : clean_repository(t, &row);
 	if (rc == 0 && t->builtin.shortage.code)
 		rc = err_set(&t->error, -EAGAIN, "%s", t->builtin.shortage.text);
 	if (rc >= 0)
@@ -110,38 +118,42 @@ static int tidy(struct task *t)
 	return rc;
 }
 
+/* Tidies a repository and logs a failure. This is the `run` function of a background task. */
 static void tidy_in_background(struct task *t)
 {
 	if (tidy(t) == 0 || t->control.cancel)
 		return;
 	log_warning("vm %s: upkeep of its snapshots failed: %s", t->spec.source.vm, t->error.text);
-	if (!t->gen) /* the row cannot record this failure */
+	if (!t->gen) /* without a claim, the row cannot record the failure and delay the retry */
 		(void)task_sleep(t, CLAIM_BACKOFF);
 }
 
 /* ---- deciding ---- */
 
-#define REBOOT_SHARE 6 /* of replace-after: 10 minutes by default */
+/* A reboot is assumed to take at most `replace-after` divided by this number: 10 minutes by default. */
+#define REBOOT_DIVISOR 6
 
-struct census {
-	size_t staying;  /* copies on nodes that are up and not leaving */
-	bool has_down;   /* a holder is down */
-	bool is_waiting; /* and may still come back */
-	bool may_reboot; /* and has been down no longer than a reboot takes */
-	bool has_spare;  /* a node could take a copy */
-	node_id_t first; /* holder that is up */
+/* A summary of the nodes that hold one repository, or could hold it. */
+struct holder_summary {
+	size_t staying;  /* the number of copies on nodes that are up and not leaving */
+	bool has_down;   /* a node that holds a copy is down */
+	bool is_waiting; /* a holder is down, but not yet for `replace-after` */
+	bool may_reboot; /* a holder is down, but no longer than a reboot takes */
+	bool has_spare;  /* a node without a copy could take one */
+	node_id_t first; /* the first holder that is up; 0: none */
 };
 
-static bool is_away(const struct backups *b, node_id_t node, usec_t after)
+/* Returns true if @node has been down for at least @after. If @after is 0, the result is always false. */
+static bool is_down_for(const struct backups *b, node_id_t node, usec_t after)
 {
 	usec_t since = b->builtin.down_since[node];
 
 	return since && after && clock_boottime() - since >= after;
 }
 
-static struct census take_census(const struct backups *b, const struct builtin_view *view)
+static struct holder_summary summarize_holders(const struct backups *b, const struct builtin_view *view)
 {
-	struct census c = {0};
+	struct holder_summary c = {0};
 
 	for (const struct builtin_node *node = view->nodes; node < view->nodes + view->n_nodes; node++) {
 		bool is_usable = node->is_up && !node->row.leaving;
@@ -153,14 +165,16 @@ static struct census take_census(const struct backups *b, const struct builtin_v
 			c.first = c.first ? c.first : node->row.node;
 		} else {
 			c.has_down = true;
-			c.is_waiting |= !is_away(b, node->row.node, b->config.replace_after);
-			c.may_reboot |= !is_away(b, node->row.node, b->config.replace_after / REBOOT_SHARE);
+			c.is_waiting |= !is_down_for(b, node->row.node, b->config.replace_after);
+			c.may_reboot |= !is_down_for(b, node->row.node, b->config.replace_after / REBOOT_DIVISOR);
 		}
 	}
 	return c;
 }
 
-static bool needs_tidying(const struct builtin_view *view, const struct census *c)
+/* Returns true if tidying could achieve something now: drop an empty repository, replace or add a copy, clean up after
+ * an owner, repair damage, or discard a former copy. */
+static bool needs_tidying(const struct builtin_view *view, const struct holder_summary *c)
 {
 	if (view->row.points == 0)
 		return true;
@@ -171,7 +185,8 @@ static bool needs_tidying(const struct builtin_view *view, const struct census *
 	return c->staying < view->wanted ? c->has_spare : builtin_find_former(view) != NULL;
 }
 
-/* The jobs of other nodes count too, because tidying would depose them. */
+/* Returns true if a task or an active job may write to the repository @key. Jobs on other nodes count too, because
+ * tidying would take the ownership away from them. */
 static bool has_writer(const struct backups *b, const struct repository_key *key)
 {
 	size_t n;
@@ -192,16 +207,18 @@ static bool has_writer(const struct backups *b, const struct repository_key *key
 
 /* ---- after a job ---- */
 
+/* [loop] Returns 0 if the task still owns its repository and the repository needs tidying, and otherwise -EBUSY. */
 static int may_tidy_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct builtin_view view;
-	struct census census;
+	struct holder_summary summary;
 
 	builtin_look(t->backups, t->spec.source.key.uuid, &view);
-	census = take_census(t->backups, &view);
-	return view.row.gen == t->gen && needs_tidying(&view, &census) ? 0 : -EBUSY;
+	summary = summarize_holders(t->backups, &view);
+	return view.row.gen == t->gen && needs_tidying(&view, &summary) ? 0 : -EBUSY;
 }
 
+/* Returns true if a listing shows that the task's restore point no longer exists. */
 static bool is_forgotten(struct task *t)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
@@ -213,13 +230,15 @@ static bool is_forgotten(struct task *t)
 	return is_gone;
 }
 
-/* A job that will be retried keeps its uploads. If cleaning up fails, it is repeated in the background. */
-static int conclude(struct task *t, int rc, bool was_tidy)
+/* Releases or tidies the repository after a job that returned @rc, and returns the job's final result. @was_tidy: the
+ * repository had no owner before the job. A job that will be retried keeps its uploads. If tidying fails, it is
+ * repeated in the background. */
+static int finish_job(struct task *t, int rc, bool was_tidy)
 {
 	bool forgets = strcmp(t->job.kind, BACKUP_JOB_FORGET) == 0;
 	struct err outcome = t->error;
 
-	if (forgets && rc == -EINVAL && is_forgotten(t)) /* only the repacking has failed */
+	if (forgets && rc == -EINVAL && is_forgotten(t)) /* the snapshot is deleted; only repacking failed */
 		rc = 0;
 	if (rc == 0 && strcmp(t->job.kind, BUILTIN_JOB_CLONE) == 0)
 		return 0;
@@ -233,6 +252,7 @@ static int conclude(struct task *t, int rc, bool was_tidy)
 	return rc;
 }
 
+/* [loop] Fails with -EINVAL if the task's job must not delete its repository. */
 static int may_destroy_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct store_repository row;
@@ -241,7 +261,8 @@ static int may_destroy_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return backups_check_destroy(t->backups, t->job.id, &row, &t->error) < 0 ? -EINVAL : 0;
 }
 
-/* It needs no holder: each erases its copy when it learns of this. */
+/* Deletes the task's repository from the store. No holder has to be up: each erases its copy when it sees the
+ * change. */
 static int destroy(struct task *t)
 {
 	int rc = repository_claim(t);
@@ -251,7 +272,8 @@ static int destroy(struct task *t)
 	return rc < 0 ? rc : builtin_give_up(t, SNAPSHOT_DROP);
 }
 
-/* A snapshot would first list the points, and be retried for long if no copy is usable. */
+/* Calls @run, the body of a job. For a snapshot job, chooses the holders first. Otherwise the job would begin by
+ * listing the restore points, and be retried for a long time if no copy is usable. */
 static int place_and_run(struct task *t, int (*run)(struct task *t))
 {
 	bool is_snapshot = strcmp(t->job.kind, BACKUP_JOB_SNAPSHOT) == 0;
@@ -280,26 +302,28 @@ int builtin_run_job(struct task *t, int (*run)(struct task *t))
 	rc = strcmp(t->job.kind, BACKUP_JOB_DESTROY) == 0 ? destroy(t) : place_and_run(t, run);
 	if (rc == -ENOENT && t->spec.accept_loss)
 		return 0;
-	return t->gen && !t->control.cancel ? conclude(t, rc, before.node == 0) : rc;
+	return t->gen && !t->control.cancel ? finish_job(t, rc, before.node == 0) : rc;
 }
 
 /* ---- for a policy ---- */
 
-/* A reboot must not move all snapshots to another node. */
+/* [loop] Fails with -EAGAIN if a scheduled snapshot should wait for a holder that may be rebooting. Without that wait,
+ * a reboot would move all snapshots to another node. */
 static int check_holders_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct builtin_view view;
-	struct census census;
+	struct holder_summary summary;
 
 	builtin_look(t->backups, t->spec.source.key.uuid, &view);
-	census = take_census(t->backups, &view);
-	if (census.may_reboot && (census.has_spare || !view.spares_absent))
+	summary = summarize_holders(t->backups, &view);
+	if (summary.may_reboot && (summary.has_spare || !view.spares_absent))
 		return err_set(&t->error, -EAGAIN,
 			       "a node that holds the snapshots is down; start it, or remove it if it is lost");
 	return 0;
 }
 
-/* Retention follows each snapshot, because old ones take space from volumes. A failure stays in the row. */
+/* Retention is applied after every snapshot, because old snapshots take space from volumes. After a failure the
+ * repository is not released, so that its row keeps the error. */
 void builtin_take_scheduled(struct task *t)
 {
 	struct store_repository before, after;
@@ -315,7 +339,7 @@ void builtin_take_scheduled(struct task *t)
 	t->rules.prune_interval = 0;
 	take_scheduled(t);
 	if (t->gen && !t->control.cancel && repository_row(t, &after) == 0 && after.failures == 0)
-		(void)conclude(t, 0, before.node == 0);
+		(void)finish_job(t, 0, before.node == 0);
 }
 
 /* ---- in the background ---- */
@@ -337,6 +361,7 @@ static struct task *background_task(void (*run)(struct task *t))
 	return t;
 }
 
+/* Starts a background task that calls @run for the repository @row. */
 static void start_for(struct backups *b, const struct store_repository *row, void (*run)(struct task *t))
 {
 	struct task *t = background_task(run);
@@ -348,34 +373,38 @@ static void start_for(struct backups *b, const struct store_repository *row, voi
 	task_start(b, t);
 }
 
+/* Returns true while the delay after the last failure of @row lasts. The delay grows with each failure, up to
+ * @longest. */
 static bool is_backing_off(const struct store_repository *row, usec_t longest)
 {
 	return row->failures > 0 &&
 	       backup_age(row->attempted, clock_cluster()) < backoff_delay(USEC_PER_SEC, longest, row->failures);
 }
 
-/* The first holder that is up does it, or else the leader. */
+/* Returns true if this node should tidy the repository @row now. The first holder that is up tidies; if no holder is
+ * up, the leader does. */
 static bool is_due(const struct backups *b, const struct store_repository *row)
 {
 	struct builtin_view view;
-	struct census census;
+	struct holder_summary summary;
 
 	if (is_backing_off(row, BACKOFF_MAX))
 		return false;
 	builtin_look(b, row->key.uuid, &view);
-	census = take_census(b, &view);
-	if ((census.has_down || builtin_find_former(&view)) && row->damage[0] &&
+	summary = summarize_holders(b, &view);
+	if ((summary.has_down || builtin_find_former(&view)) && row->damage[0] &&
 	    is_backing_off(row, DAMAGE_BACKOFF_MAX))
 		return false;
-	if (row->failures > 0 && !census.has_down && census.staying >= (row->points ? view.wanted : 0) &&
+	if (row->failures > 0 && !summary.has_down && summary.staying >= (row->points ? view.wanted : 0) &&
 	    backup_plan_duty(&b->plan, &row->key))
-		return false; /* tidying would forget why the scheduled snapshots fail */
-	return (census.first ? census.first == b->config.self : node_leads(b->config.node)) &&
-	       needs_tidying(&view, &census) && !has_writer(b, &row->key) &&
+		return false; /* tidying would clear the error of the failing scheduled snapshots */
+	return (summary.first ? summary.first == b->config.self : node_leads(b->config.node)) &&
+	       needs_tidying(&view, &summary) && !has_writer(b, &row->key) &&
 	       !sites_need_snapshot(b->config.store, row->vm);
 }
 
-/* One repository at a time, and only so many are looked at in one step. */
+/* Starts tidying the next repository that is due. Only one repository is tidied at a time, and one call examines at
+ * most BUILTIN_ROWS_PER_STEP of the @n @rows. */
 static void start_tidying(struct backups *b, const struct store_repository *rows, size_t n)
 {
 	for (size_t i = 0; i < n && i < BUILTIN_ROWS_PER_STEP && !is_running(b, tidy_in_background); i++) {
@@ -394,6 +423,8 @@ static void start_scrub(struct backups *b, const struct store_repository *rows, 
 		start_for(b, row, builtin_scrub);
 }
 
+/* Starts a sweep for obsolete and missing copies (erase.c) if a repository has changed, a local copy was opened, or
+ * SWEEP_EVERY has passed. The periodic sweep is skipped while there are neither repositories nor local copies. */
 static void start_sweep(struct backups *b, const struct store_repository *rows, size_t n, usec_t now)
 {
 	struct builtin *builtin = &b->builtin;
@@ -412,7 +443,8 @@ static void start_sweep(struct backups *b, const struct store_repository *rows, 
 	task_start(b, background_task(builtin_sweep));
 }
 
-static void watch_nodes(struct backups *b, usec_t now)
+/* Records since when each node has been unreachable. */
+static void track_down_nodes(struct backups *b, usec_t now)
 {
 	for (node_id_t node = 1; node <= NODES_MAX; node++) {
 		usec_t *since = &b->builtin.down_since[node];
@@ -439,7 +471,7 @@ void builtin_step(struct backups *b, usec_t now)
 	while (first + n < b->plan.n_rows && store_target_is_builtin(rows[first + n].key.target))
 		n++;
 	rows = n ? rows + first : NULL;
-	watch_nodes(b, now);
+	track_down_nodes(b, now);
 	start_tidying(b, rows, n);
 	start_scrub(b, rows, n);
 	start_sweep(b, rows, n, now);

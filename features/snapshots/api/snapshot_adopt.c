@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The method that returns a VM's snapshots to an older copy, when the current ones are lost. */
+ * The API method backup.adopt, which replaces a VM's lost snapshots with an older copy that another node has kept. */
 #include "features/backup/api/backups.h"
 
 #include "agent/api/objects/effects.h"
@@ -17,6 +17,8 @@ const struct param params_backup_adopt[] = {
 	{0},
 };
 
+/* Finds the built-in repository that matches @wanted and has a former copy on a node that is up. Fails unless there is
+ * exactly one such repository. */
 static int find_row(struct api *api, const struct backup_source *wanted, struct store_repository *ret,
 		    struct builtin_holders *ret_holders, struct err *e)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The alerts of the built-in snapshot storage, and its part in the removal of a node. */
+ * Raises the alerts of the built-in snapshot storage, and checks whether snapshots still depend on a node that is to be
+ * removed. */
 #include "features/backup/api/backups.h"
 #include "agent/api/alerts/troubles.h"
 #include "features/backup/api/feature.h"
@@ -15,8 +16,9 @@ static bool has_snapshots(const struct store_repository *row)
 	return row->points > 0 && store_target_is_builtin(row->key.target);
 }
 
-static void offer_former(struct trouble *alert, const struct store_repository *row,
-			 const struct builtin_holders *holders)
+/* Sets the remedy of @alert: start the node with the snapshots, or adopt the older copy on another node. */
+static void suggest_former(struct trouble *alert, const struct store_repository *row,
+			   const struct builtin_holders *holders)
 {
 	char since[32], remedy[2 * sizeof alert->remedy];
 
@@ -29,6 +31,8 @@ static void offer_former(struct trouble *alert, const struct store_repository *r
 	text_fit(alert->remedy, sizeof alert->remedy, remedy);
 }
 
+/* Raises an alert if fewer copies of the repository @row are available than wanted. With none, the alert is
+ * critical. */
 static void find_degraded(struct trouble_list *l, size_t first, const struct store_repository *row)
 {
 	struct builtin_holders holders;
@@ -43,11 +47,12 @@ static void find_degraded(struct trouble_list *l, size_t first, const struct sto
 	if (holders.n_available == 0)
 		alert->severity = ALERT_CRITICAL;
 	if (holders.n_available == 0 && holders.former.copy.id)
-		offer_former(alert, row, &holders);
+		suggest_former(alert, row, &holders);
 	backup_own_alert(l, first, &row->key);
 }
 
-/* With a policy, backup_health_find_alerts() reports this. */
+/* Raises `backup-at-risk` if the last scrub could not read all copies of the repository @row. If a backup policy covers
+ * the repository, backup_health_find_alerts() raises the alert instead. */
 static void find_unverified(struct trouble_list *l, const struct backup_plan *plan, const struct store_repository *row)
 {
 	const struct alert_type *type = &backup_alerts[ALERT_BACKUP_AT_RISK];
@@ -60,6 +65,7 @@ static void find_unverified(struct trouble_list *l, const struct backup_plan *pl
 	backup_own_alert(l, 0, &row->key);
 }
 
+/* Returns true if the VM of @row was deleted, and its snapshots are to be erased together with it. */
 static bool awaits_erasure(struct api *api, const struct store_repository *row)
 {
 	struct deleted_vm vm;

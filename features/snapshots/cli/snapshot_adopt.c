@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge snapshot adopt. */
+ * The command `kedge snapshot adopt`, which replaces a VM's lost snapshots with an older copy. */
 #include "features/backup/cli/backup.h"
 
 #include <stdio.h>

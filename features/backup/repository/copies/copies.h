@@ -1,129 +1,150 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The built-in target: equal directories on several nodes (docs/internals/snapshots.md, B14). */
+ * kedge-backup's access to the built-in target, where a repository consists of equal directories ("copies") on several
+ * nodes (docs/internals/snapshots.md, B14). The "owner" is the process that may change the repository (B9); any other
+ * process is a "reader". A "shadow" is a file that holds a disk's snapshot as a reflink (B18). */
 #ifndef KEDGE_REPOSITORY_COPIES_COPIES_H
 #define KEDGE_REPOSITORY_COPIES_COPIES_H
 
 #include "features/backup/repository/internal.h"
 
-/* ---- link.c: frames over a bulk link, each a message and a payload. One thread at a time. ---- */
+/* ---- link.c: an encrypted connection to another node, for one thread at a time ---- */
 
 struct link {
 	int fd;
 	struct record *record;
-	struct buf plain; /* received, and not consumed yet */
+	struct buf plain; /* decrypted bytes that were received, but not consumed yet */
 };
 
-/* Takes @fd. */
+/* Initializes @l with the socket @fd, which it takes over, and the session @keys from kedged's handshake. */
 int link_open(struct link *l, int fd, const struct message_bin *keys, struct err *e) KEDGE_MUST_CHECK;
-/* All errors are -EIO, and leave the link unusable. */
+/* Sends one frame with @message and @payload, which may be NULL. All errors are -EIO, and leave the link unusable. */
 int link_send(struct link *l, const struct message_type *type, const void *message, const struct buf *payload,
 	      struct err *e) KEDGE_MUST_CHECK;
-/* @may_idle: wait as long as the peer lives. Replaces the content of @ret_payload. */
+/* Receives one frame: the message into @ret, and the payload into @ret_payload, whose content is replaced. With
+ * @may_idle, waits for the start of the frame as long as the peer is alive. Errors are as for link_send(). */
 int link_receive(struct link *l, bool may_idle, const struct message_type *type, void *ret, struct buf *ret_payload,
 		 struct err *e) KEDGE_MUST_CHECK;
 
-/* ---- copy.c: one directory, here or on another node ---- */
+/* ---- copy.c: one copy of the repository, on this node or another ---- */
 
-#define COPY_MISSING "its copy of the snapshots is missing" /* with -ENOMEDIUM */
+#define COPY_MISSING "its copy of the snapshots is missing" /* the text of the error -ENOMEDIUM */
 
-/* The numbers are on the wire. */
+/* The requests that a copy performs. The numbers are part of the wire protocol. */
 enum copy_verb {
-	COPY_OPEN = 1, /* always first; `name` is the directory */
+	COPY_OPEN = 1, /* opens the directory `name`; always the first request */
 	COPY_PUT,
 	COPY_GET,
 	COPY_REMOVE,
-	COPY_LIST, /* the answer is an array of struct target_file, with little-endian sizes */
-	COPY_ROOM, /* succeeds if `length` more bytes fit */
-	/* On the shadow `name` (B18). A range is whole sectors within one extent. */
-	COPY_SHADOW_READ,  /* verified by its checksums */
-	COPY_SHADOW_CHECK, /* the same, without sending it; see check_extent() for the payload */
-	COPY_SHADOW_MAP,   /* a bit for each extent that may have data */
-	COPY_SHADOW_USAGE, /* of the directory `name`: 8 bytes, little-endian */
-	/* Only for the owner. */
-	COPY_SHADOW_PREPARE, /* create the directory for the engine; fails without reflinks */
-	COPY_SHADOW_WRITE,   /* at `offset` in the file */
-	COPY_SHADOW_SHARE,   /* take the range from the shadow whose ID is the payload */
-	COPY_SHADOW_SAVE,    /* `offset` of the `length` extents of a transfer are complete */
-	/* For readers too. */
-	COPY_SHADOW_DIGEST, /* of the checksums of `length` extents from number `offset` on (B21) */
-	COPY_HASH,          /* the SHA-256 of the file `name` */
+	COPY_LIST, /* returns an array of struct target_file, with little-endian sizes */
+	COPY_ROOM, /* succeeds if the copy has space for `length` more bytes */
+	/* These requests read the shadow `name` (B18). A range consists of whole sectors within one extent. */
+	COPY_SHADOW_READ,  /* returns a range, after verifying its checksums */
+	COPY_SHADOW_CHECK, /* only verifies a range; see check_extent() for the optional payload */
+	COPY_SHADOW_MAP,   /* returns a bitmap of the extents that may have data */
+	COPY_SHADOW_USAGE, /* returns the bytes that the copy's shadows take: 8 bytes, little-endian */
+	/* These requests change shadows, and are accepted only from the repository's owner. */
+	COPY_SHADOW_PREPARE, /* creates the directory for the engine's shadows; fails without reflinks */
+	COPY_SHADOW_WRITE,   /* writes the payload at `offset` in the shadow file */
+	COPY_SHADOW_SHARE,   /* reflinks the range from the shadow whose ID is the payload */
+	COPY_SHADOW_SAVE,    /* records that `offset` of the `length` extents of a transfer are complete */
+	/* These requests change nothing, so readers may send them too. */
+	COPY_SHADOW_DIGEST, /* hashes the checksums of `length` extents, from extent `offset` (B21) */
+	COPY_HASH,          /* returns the SHA-256 of the file `name` */
 };
 
+/* One request to a copy. */
 struct copy_call {
 	uint32_t verb;
 	char name[sizeof(struct target_name)];
 	uint64_t offset, length;
-	/* COPY_OPEN */
-	uint64_t generation; /* of the owner; 0: a reader, which may write only locks */
+	/* The remaining fields are used only by COPY_OPEN. */
+	uint64_t generation; /* the owner's generation; 0: a reader, which may write only lock files */
 	bool is_new;
-	bool may_use_headroom; /* which new points and new copies must leave */
+	bool may_use_headroom; /* may use the space that is kept for collections; new points and copies may not */
 };
 
+/* One copy of the repository. A remote copy uses @link; a local copy uses the fields after @link. */
 struct copy {
 	pthread_mutex_t mutex;
 	char node[NAME_BYTES_MAX];
 	struct copy_call opening;
-	struct err failure; /* why it cannot be used any more */
+	struct err failure; /* set once the copy is unusable: it could not be opened, or its link broke */
 
-	struct link link; /* without a record if the copy is on this node */
+	struct link link; /* link.record is NULL if the copy is on this node */
 	struct repository_location location;
 	struct target directory;
 	int reserve;
 };
 
-/* [main] As root. Takes @fd. @reserve is the descriptor of the location's `file`. */
+/* [main] Initializes @c for the copy @given; needs root. @fd is the socket to the copy's node, which @c takes over, or
+ * -1 for a local copy below the directory @root. @reserve is the file with the number of bytes that must stay free. If
+ * a local directory cannot be opened, only the later requests fail. */
 int copy_open(struct copy *c, const struct repository_copy *given, int fd, const char *root, int reserve,
 	      struct err *e) KEDGE_MUST_CHECK;
-/* [main] As root: take the link of @given, and open the directory that the other node asks for. */
+/* [main] Prepares to serve a local copy to another node; needs root. Takes over the socket @fd, receives COPY_OPEN, and
+ * opens the requested directory below @root. @reserve is as for copy_open(). */
 int copy_accept(const struct repository_copy *given, int fd, const char *root, int reserve,
 		struct err *e) KEDGE_MUST_CHECK;
-/* [any] @in and @ret may be NULL. */
+/* [any] Performs the request @call on the local or remote copy @c. @in is the request's payload, and @ret receives the
+ * response's payload. Both may be NULL. */
 int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
 	      struct err *e) KEDGE_MUST_CHECK;
-/* On the copy's node. -ENOSPC: volumes may need that space. */
+/* Checks that the local copy @c may grow by @bytes. -ENOSPC: the space is not free, or is reserved for volumes. */
 int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e) KEDGE_MUST_CHECK;
+/* Runs REPOSITORY_SERVE: answers the requests on the link from copy_accept(), until that link closes. */
 int serve_run(struct repository *r, struct err *e);
 
-/* ---- mirror.c: all copies as one target. [main] ---- */
+/* ---- mirror.c: presents all copies as one target. Functions are [main] unless marked otherwise. ---- */
 
-/* As root: receive the copies, and open them. */
+/* Receives the list of copies from the supervisor, opens them, and makes them the target of @r. Needs root. */
 int copies_open(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* Greet the copies. An owner fences them and makes them equal. Does nothing for other targets. */
+/* Sends COPY_OPEN to each copy. For the owner, this fences earlier owners, and then makes the copies equal (B14, steps
+ * 1 and 2). Does nothing for other targets than the built-in one. */
 int copies_prepare(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* The one on this node comes first. Other targets have none. */
+/* Returns the number of copies, which is 0 for other targets than the built-in one. */
 size_t copies_count(void);
+/* Returns copy number @i. A copy on this node, if there is one, is number 0. */
 struct copy *copies_at(size_t i);
+/* Runs REPOSITORY_MIRROR, after copies_prepare(): checks that the copies are complete, and gives each copy the shadows
+ * that it lacks. If the request has a `read_percent`, also verifies and repairs the copies. */
 int mirror_run(struct repository *r, struct err *e);
-/* Replace @config if it is damaged, which only @key can show. That must stay valid. */
+/* Authenticates the repository's file `config` in @config with @key. If it is damaged, reads it again from all copies.
+ * @key is kept for later checks, and must stay valid. */
 int copies_read_config(const struct key *key, struct buf *config, struct err *e) KEDGE_MUST_CHECK;
-/* [any] For the result's `has_damage`. */
+/* [any] Records that a copy is damaged, which the operation's result reports as `has_damage`. */
 void copies_note_damage(void);
+/* [any] Returns true if copies_note_damage() was called. */
 bool copies_have_damage(void);
 
+/* The state of one file across all copies. */
 enum file_health {
-	FILE_INTACT, /* in every copy that responds, or deleted from all */
-	FILE_UNEVEN, /* a copy lacks it */
+	FILE_INTACT, /* intact in every copy that responds, or deleted from all copies */
+	FILE_UNEVEN, /* missing from some copies, and intact in the others */
 	FILE_DAMAGED,
-	FILE_LOST, /* no copy has it intact */
+	FILE_LOST, /* damaged or unreadable, and no copy has an intact version */
 };
 
-/* Read a file in every copy. Returns the health that it had; the owner repairs it. */
+/* Reads the file @name in every copy; the owner also repairs it. Returns the enum file_health that the file had before
+ * the repair, or a negative error. */
 int copies_check_file(const char *name, struct err *e) KEDGE_MUST_CHECK;
 
-/* ---- scrub.c: B22. [main] ---- */
+/* ---- scrub.c: verifies the files in all copies (B22). Functions are [main]. ---- */
 
-/* An owner changes one copy after the other, so a reader looks again before it calls a file missing. */
+/* How long a reader waits before it checks again for a file that seems to be missing. The owner changes one copy after
+ * the other, so the copies differ briefly. */
 #define COPIES_SETTLE (2 * USEC_PER_SEC)
 
-/* Numbers of files. Zero-initialize. */
+/* The numbers of damaged files that a check has found. Zero-initialize. */
 struct copy_damage {
 	int64_t repairable, lost;
 };
 
-/* Check all files but shadows, and of the packs the request's sample. The index must be loaded. */
+/* Checks the repository's files, except shadows, in every copy, and adds the findings to @damage. Only the request's
+ * `read_percent` of the packs are read. The index must be loaded. */
 int copies_check_files(struct repository *r, struct copy_damage *damage, struct err *e) KEDGE_MUST_CHECK;
-/* The same with shadows. */
+/* Like copies_check_files(), but also checks the shadows of all restore points. */
 int copies_check_all(struct repository *r, struct copy_damage *damage, struct err *e) KEDGE_MUST_CHECK;
+/* Runs REPOSITORY_SCRUB: checks every file in every copy, and repairs nothing. -EBADMSG: damage was found. */
 int scrub_run(struct repository *r, struct err *e);
 
 #endif

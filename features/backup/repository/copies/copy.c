@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * One copy of a built-in repository. Its node refuses deposed owners, and keeps the space that volumes may need. */
+ * Performs requests on one copy of a built-in repository, either directly or over a link to the copy's node.
+ *
+ * The copy's node enforces two rules of B14. It stores the highest generation of any owner in the file `generation`,
+ * and refuses changes by earlier owners. It also refuses data that would take space that its volumes may need. */
 #include "features/backup/repository/copies/copies.h"
 #include "features/backup/repository/shadows/shadows.h"
 
@@ -14,10 +17,10 @@
 
 #define GENERATION_FILE "generation"
 #define LOCK_BYTES_MAX  4096
-#define HEADROOM_BYTES  (64u << 20) /* a collection writes before it deletes */
+#define HEADROOM_BYTES  (64u << 20) /* kept free for collections, which must write before they delete */
 
 struct copy_answer {
-	uint32_t error; /* 0, or an errno of Linux */
+	uint32_t error; /* 0 for success, or a positive Linux errno */
 	char text[400];
 };
 
@@ -32,7 +35,7 @@ static const struct message_field answer_fields[] = {MESSAGE_FIELD(struct copy_a
 static const struct message_type answer_type = {2, "copy_answer", sizeof(struct copy_answer), ARRAY_LEN(answer_fields),
 						answer_fields};
 
-/* ---- on the copy's node ---- */
+/* ---- performing requests on a local copy ---- */
 
 int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e)
 {
@@ -51,12 +54,13 @@ int copy_check_room(const struct copy *c, uint64_t bytes, struct err *e)
 		       kept >> 20);
 }
 
-/* Little-endian. Earlier releases read and write only the value. */
+/* The content of the file `generation`, in little-endian. Earlier releases read and write only @value. */
 struct generation {
 	uint64_t value, complement;
 };
 
-/* 0 if it is damaged: a value that is too high would refuse every owner. */
+/* Returns the generation in @content, or 0 if the file is damaged. A damaged value must not be used: if it were too
+ * high, the copy would refuse every owner. */
 static uint64_t decode_generation(const struct buf *content)
 {
 	struct generation g = {0};
@@ -67,8 +71,9 @@ static uint64_t decode_generation(const struct buf *content)
 	return content->len < sizeof g || g.complement == ~g.value ? le64toh(g.value) : 0;
 }
 
-/* A directory that has lost its content must not pass for an empty repository. One that has lost only this file may
- * still have the last intact copy of another. */
+/* Reads the copy's generation into @ret; a missing or damaged file counts as 0. -ENOMEDIUM: the copy is not new, and
+ * lacks `config` too. Such a directory has lost its content, and must not pass for an empty repository. A copy that has
+ * lost only its generation stays usable, because it may have the last intact version of another file. */
 static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 {
 	struct buf content = {0};
@@ -83,7 +88,8 @@ static int read_generation(struct copy *c, uint64_t *ret, struct err *e)
 	return faccessat(c->directory.directory, "config", F_OK, 0) == 0 ? 0 : err_set(e, -ENOMEDIUM, COPY_MISSING);
 }
 
-/* Takes no space. A write within one sector is not torn. */
+/* Overwrites the file `generation` in place, which works on a full disk, and returns true on success. The write is
+ * atomic, because it stays within one sector. */
 static bool overwrite_generation(const struct copy *c, struct generation stored)
 {
 	int fd = openat(c->directory.directory, GENERATION_FILE, O_WRONLY | O_DSYNC | O_NOFOLLOW | O_CLOEXEC);
@@ -94,6 +100,8 @@ static bool overwrite_generation(const struct copy *c, struct generation stored)
 	return is_written;
 }
 
+/* Raises the copy's generation to the generation of this owner, which locks out earlier owners (B14, step 1). -ESTALE:
+ * a later owner has already written its generation. */
 static int fence(struct copy *c, struct err *e)
 {
 	const struct generation own = {htole64(c->opening.generation), ~htole64(c->opening.generation)};
@@ -111,7 +119,8 @@ static int fence(struct copy *c, struct err *e)
 	return rc == -ENOSPC && overwrite_generation(c, own) ? 0 : rc;
 }
 
-static int change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)
+/* Performs a request that changes the copy. The caller has checked that the request is permitted. */
+static int apply_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)
 {
 	int rc = 0;
 
@@ -124,8 +133,9 @@ static int change(struct copy *c, const struct copy_call *call, const struct buf
 	return rc < 0 ? rc : target_put(&c->directory, call->name, in, e);
 }
 
-/* The lock makes the check and the change one step. */
-static int as_owner(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)
+/* Performs a request that only the current owner may send. The directory stays locked from the check of the generation
+ * until the change is done, so no later owner can take over in between. */
+static int perform_as_owner(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e)
 {
 	int rc;
 
@@ -135,12 +145,13 @@ static int as_owner(struct copy *c, const struct copy_call *call, const struct b
 		return err_set(e, -ENOMEDIUM, COPY_MISSING);
 	rc = fence(c, e);
 	if (rc == 0 && call->verb != COPY_OPEN)
-		rc = change(c, call, in, e);
+		rc = apply_change(c, call, in, e);
 	(void)flock(c->directory.directory, LOCK_UN);
 	return rc;
 }
 
-static int list(struct copy *c, const char *directory, struct buf *ret, struct err *e)
+/* Performs COPY_LIST: stores the files of @directory in @ret, with little-endian sizes. */
+static int list_files(struct copy *c, const char *directory, struct buf *ret, struct err *e)
 {
 	int rc = target_list(&c->directory, directory, ret, e);
 
@@ -149,7 +160,8 @@ static int list(struct copy *c, const char *directory, struct buf *ret, struct e
 	return rc;
 }
 
-static int hash(struct copy *c, const char *name, struct buf *ret, struct err *e)
+/* Performs COPY_HASH: replaces @ret by the SHA-256 of the file @name. */
+static int hash_file(struct copy *c, const char *name, struct buf *ret, struct err *e)
 {
 	int rc = target_get(&c->directory, name, 0, 0, ret, e);
 	struct id id;
@@ -162,6 +174,7 @@ static int hash(struct copy *c, const char *name, struct buf *ret, struct err *e
 	return 0;
 }
 
+/* Performs any request on the local copy @c. Readers may write and remove small lock files, but change nothing else. */
 static int perform(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
 {
 	bool is_lock = strncmp(call->name, "locks/", strlen("locks/")) == 0;
@@ -172,27 +185,30 @@ static int perform(struct copy *c, const struct copy_call *call, const struct bu
 		return err_set(e, -EINVAL, "invalid file name");
 	switch (call->verb) {
 	case COPY_OPEN:
-		return c->opening.generation ? as_owner(c, call, in, e) : read_generation(c, &generation, e);
+		return c->opening.generation ? perform_as_owner(c, call, in, e) : read_generation(c, &generation, e);
 	case COPY_PUT:
 	case COPY_REMOVE:
-		return is_lock && in->len <= LOCK_BYTES_MAX ? change(c, call, in, e) : as_owner(c, call, in, e);
+		return is_lock && in->len <= LOCK_BYTES_MAX ? apply_change(c, call, in, e)
+							    : perform_as_owner(c, call, in, e);
 	case COPY_GET:
 		if (call->length > TARGET_FILE_BYTES_MAX)
 			return err_set(e, -EINVAL, "invalid range");
 		return target_get(&c->directory, call->name, call->offset, call->length, ret, e);
 	case COPY_LIST:
-		return list(c, call->name, ret, e);
+		return list_files(c, call->name, ret, e);
 	case COPY_HASH:
-		return hash(c, call->name, ret, e);
+		return hash_file(c, call->name, ret, e);
 	case COPY_ROOM:
 		return copy_check_room(c, call->length, e);
 	case COPY_SHADOW_DIGEST:
 		return holder_read(c, call, in, ret, e);
 	default:
-		return call->verb >= COPY_SHADOW_PREPARE ? as_owner(c, call, in, e) : holder_read(c, call, in, ret, e);
+		return call->verb >= COPY_SHADOW_PREPARE ? perform_as_owner(c, call, in, e)
+							 : holder_read(c, call, in, ret, e);
 	}
 }
 
+/* Opens the local directory c->opening.name below @root, and creates it if the copy is new. */
 static int open_directory(struct copy *c, const char *root, int reserve, struct err *e)
 {
 	c->reserve = reserve;
@@ -204,7 +220,7 @@ static int open_directory(struct copy *c, const char *root, int reserve, struct 
 	return target_open(&c->directory, &c->location, 0, c->opening.is_new, e);
 }
 
-/* ---- for another node ---- */
+/* ---- serving a local copy to another node ---- */
 
 static struct copy served;
 
@@ -249,10 +265,10 @@ int serve_run(struct repository *r, struct err *e)
 	}
 	buf_free(&in);
 	buf_free(&out);
-	return 0; /* the other node reports a broken link */
+	return 0; /* a broken link is not an error here; the requesting node reports it */
 }
 
-/* ---- for this process ---- */
+/* ---- using a local or remote copy from this process ---- */
 
 int copy_open(struct copy *c, const struct repository_copy *given, int fd, const char *root, int reserve, struct err *e)
 {
@@ -268,7 +284,9 @@ int copy_open(struct copy *c, const struct repository_copy *given, int fd, const
 	return 0;
 }
 
-static int ask(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret, struct err *e)
+/* Sends a request to the remote copy @c, and waits for the response. A broken link makes the copy unusable. */
+static int call_remote(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
+		       struct err *e)
 {
 	struct copy_answer answer = {0};
 	int rc = link_send(&c->link, &call_type, call, in, &c->failure);
@@ -291,7 +309,8 @@ int copy_call(struct copy *c, const struct copy_call *call, const struct buf *in
 	if (problem.code)
 		rc = -EIO;
 	else
-		rc = (c->link.record ? ask : perform)(c, call, in ? in : &unused, ret ? ret : &unused, &problem);
+		rc = (c->link.record ? call_remote : perform)(c, call, in ? in : &unused, ret ? ret : &unused,
+							      &problem);
 	if (rc < 0 && call->verb == COPY_OPEN)
 		(void)err_set(&c->failure, rc, "%s", problem.text);
 	(void)pthread_mutex_unlock(&c->mutex);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The frames of kedge-snapshot/1: two big-endian 32-bit lengths, a message and a payload. */
+ * Sends and receives the frames of the protocol kedge-snapshot/1 over an encrypted connection. A frame consists of two
+ * big-endian 32-bit lengths, a message and a payload. */
 #include "proto/proto.h"
 #include "features/backup/repository/copies/copies.h"
 #include "volume/volume.h"
@@ -16,11 +17,11 @@
 
 #define STEP_BYTES        (256u << 10)
 #define MESSAGE_BYTES_MAX 4096
-#define SILENCE_MS        60000
+#define IO_TIMEOUT_MS     60000
 #define PROBE_SEC         5
 #define PROBES            4
 
-/* A node that loses power sends no reset. */
+/* Enables TCP keepalive on @fd, to detect a peer that has lost power and therefore sends no reset. */
 static void keep_alive(int fd)
 {
 	(void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
@@ -29,7 +30,8 @@ static void keep_alive(int fd)
 	(void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &(int){PROBES}, sizeof(int));
 }
 
-static int broke(int error, struct err *e)
+/* Sets @e to a broken connection with the errno @error as its cause, and returns -EIO. */
+static int link_error(int error, struct err *e)
 {
 	return err_set(e, -EIO, "the connection broke: %s", strerror(error));
 }
@@ -44,33 +46,35 @@ int link_open(struct link *l, int fd, const struct message_bin *keys, struct err
 		memcpy(handover, keys->p, keys->n);
 	rc = record_new(handover, &l->record, e);
 	if (rc == 0 && record_open(l->record, handover->early, handover->n_early, &l->plain) < 0)
-		rc = broke(EBADMSG, e);
+		rc = link_error(EBADMSG, e);
 	explicit_bzero(handover, sizeof *handover);
 	free(handover);
 	keep_alive(fd);
 	return rc;
 }
 
-/* After a send() or recv() that has failed. */
-static int await(const struct link *l, short events, int timeout_ms, struct err *e)
+/* Handles a send() or recv() that returned -1. If errno allows a retry, waits up to @timeout_ms for @events and returns
+ * 0. Any other errno and a timeout are -EIO. */
+static int wait_for_socket(const struct link *l, short events, int timeout_ms, struct err *e)
 {
 	if (errno != EAGAIN && errno != EINTR)
-		return broke(errno, e);
-	return poll(&(struct pollfd){.fd = l->fd, .events = events}, 1, timeout_ms) == 0 ? broke(ETIMEDOUT, e) : 0;
+		return link_error(errno, e);
+	return poll(&(struct pollfd){.fd = l->fd, .events = events}, 1, timeout_ms) == 0 ? link_error(ETIMEDOUT, e) : 0;
 }
 
+/* Encrypts the @n bytes at @p, and sends them. */
 static int send_plain(struct link *l, uint8_t *p, size_t n, struct err *e)
 {
 	struct buf sealed = {0};
 	int rc = record_seal(l->record, &(struct iovec){p, n}, 1, &sealed);
 
 	if (rc < 0)
-		rc = broke(-rc, e);
+		rc = link_error(-rc, e);
 	for (size_t done = 0; rc == 0 && done < sealed.len;) {
 		ssize_t sent = send(l->fd, sealed.data + done, sealed.len - done, MSG_DONTWAIT | MSG_NOSIGNAL);
 
 		if (sent < 0)
-			rc = await(l, POLLOUT, SILENCE_MS, e);
+			rc = wait_for_socket(l, POLLOUT, IO_TIMEOUT_MS, e);
 		else
 			done += (size_t)sent;
 	}
@@ -99,7 +103,8 @@ int link_send(struct link *l, const struct message_type *type, const void *messa
 	return rc;
 }
 
-static int fill(struct link *l, size_t wanted, int timeout_ms, struct err *e)
+/* Receives and decrypts data until l->plain has at least @wanted bytes. Fails after @timeout_ms without any data. */
+static int receive_at_least(struct link *l, size_t wanted, int timeout_ms, struct err *e)
 {
 	uint8_t chunk[64u << 10];
 	int rc = 0;
@@ -108,9 +113,9 @@ static int fill(struct link *l, size_t wanted, int timeout_ms, struct err *e)
 		ssize_t n = recv(l->fd, chunk, sizeof chunk, MSG_DONTWAIT);
 
 		if (n < 0)
-			rc = await(l, POLLIN, timeout_ms, e);
+			rc = wait_for_socket(l, POLLIN, timeout_ms, e);
 		else if (n == 0 || record_open(l->record, chunk, (size_t)n, &l->plain) < 0)
-			rc = broke(n == 0 ? ECONNRESET : EBADMSG, e);
+			rc = link_error(n == 0 ? ECONNRESET : EBADMSG, e);
 		progress.activity++;
 	}
 	return rc;
@@ -121,7 +126,7 @@ int link_receive(struct link *l, bool may_idle, const struct message_type *type,
 {
 	uint32_t lengths[2];
 	size_t n_message, n_payload;
-	int rc = fill(l, sizeof lengths, may_idle ? -1 : SILENCE_MS, e);
+	int rc = receive_at_least(l, sizeof lengths, may_idle ? -1 : IO_TIMEOUT_MS, e);
 
 	if (rc < 0)
 		return rc;
@@ -130,12 +135,12 @@ int link_receive(struct link *l, bool may_idle, const struct message_type *type,
 	n_message = be32toh(lengths[0]);
 	n_payload = be32toh(lengths[1]);
 	if (n_message > MESSAGE_BYTES_MAX || n_payload > TARGET_FILE_BYTES_MAX)
-		return broke(EMSGSIZE, e);
-	rc = fill(l, n_message + n_payload, SILENCE_MS, e);
+		return link_error(EMSGSIZE, e);
+	rc = receive_at_least(l, n_message + n_payload, IO_TIMEOUT_MS, e);
 	if (rc < 0)
 		return rc;
 	if (message_decode(type, l->plain.data, n_message, ret, NULL) < 0)
-		return broke(EPROTO, e);
+		return link_error(EPROTO, e);
 	ret_payload->len = 0;
 	buf_append(ret_payload, l->plain.data + n_message, n_payload);
 	buf_consume(&l->plain, n_message + n_payload);

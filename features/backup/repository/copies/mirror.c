@@ -1,5 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Presents the copies of a built-in repository as one target. An owner needs every copy, and a reader any. */
+ * Presents the copies of a built-in repository as one target (B14).
+ *
+ * The owner first gives each copy the files that another copy has. Its writes, deletions and listings then fail unless
+ * they succeed on every copy. A reader needs only one copy. A read tries the copies in turn until a version of the file
+ * matches the hash in its name, and the owner overwrites the damaged versions that it has met. If two versions are
+ * damaged in different places, the file is rebuilt from their intact parts. */
 #include "features/backup/repository/copies/copies.h"
 #include "features/backup/repository/shadows/shadows.h"
 
@@ -8,16 +13,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define DIFFERENCES_MAX 6 /* between two damaged versions of a file; each doubles the work of joining them */
+/* The most places in which two damaged versions of a file may differ and still be merged. Each doubles the work. */
+#define DIFFERENCES_MAX 6
 
-/* What a file refers to comes before it. */
+/* The directories in the order in which they are copied: a file arrives after the files that it refers to. */
 static const char *const directories[] = {"keys", "data", "index", DELETION_LISTS, "snapshots"};
 
 static struct {
 	struct copy copies[REPOSITORY_COPIES_MAX];
 	size_t n;
 	bool is_owner, is_verifying;
-	const struct key *key; /* once it is known */
+	const struct key *key; /* the repository's key; NULL until copies_read_config() */
 	_Atomic bool has_damage;
 } mirror;
 
@@ -49,6 +55,7 @@ static struct copy_call call_of(enum copy_verb verb, const char *name)
 	return call;
 }
 
+/* Sends @call to every copy. For the owner, all copies must succeed (B14, step 4); for a reader, one is enough. */
 static int call_each(const struct copy_call *call, const struct buf *in, struct err *e)
 {
 	bool has_any = false;
@@ -61,14 +68,16 @@ static int call_each(const struct copy_call *call, const struct buf *in, struct 
 	return has_any && !mirror.is_owner ? 0 : rc;
 }
 
-/* The state holds these files before they are written, so the same name may be written again. */
+/* Returns true if the content of the file @name is committed to the store before the file is written (B10). Such a file
+ * may be written again under the same name. */
 static bool is_committed(const char *name)
 {
 	return strcmp(name, "config") == 0 || strncmp(name, "keys/", strlen("keys/")) == 0 ||
 	       strncmp(name, "snapshots/", strlen("snapshots/")) == 0;
 }
 
-/* A new file that one node has no space for is taken back, or the copies could not be made equal again. */
+/* Writes a file to all copies. If one node has no space for a new file, removes the file from the other nodes.
+ * Otherwise the copies could never be made equal again. */
 static int put_file(struct target *t KEDGE_UNUSED, const char *name, const struct buf *content, struct err *e)
 {
 	struct copy_call call = call_of(COPY_PUT, name);
@@ -90,6 +99,7 @@ static int remove_file(struct target *t KEDGE_UNUSED, const char *name, struct e
 
 /* ---- reading ---- */
 
+/* Returns true if @sealed passes authentication with the repository's key. */
 static bool is_authentic(const struct buf *sealed)
 {
 	struct buf plain = {0};
@@ -99,7 +109,8 @@ static bool is_authentic(const struct buf *sealed)
 	return rc == 0;
 }
 
-/* Only a whole file can be checked here. */
+/* Returns true if @content, the response to @call, does not match the hash in the file's name. `config` is checked with
+ * the key instead. Part of a file cannot be checked, and counts as intact. */
 static bool is_damaged(const struct copy_call *call, const struct buf *content)
 {
 	const char *slash = strrchr(call->name, '/');
@@ -113,14 +124,14 @@ static bool is_damaged(const struct copy_call *call, const struct buf *content)
 	return !id_equal(&name, &hash);
 }
 
-/* A failure is more telling than the absence of the file from another copy. */
+/* Stores @e in @kept, unless @kept already has a more informative error. Any error says more than -ENOENT. */
 static void keep_error(struct err *kept, const struct err *e)
 {
 	if (kept->code == 0 || kept->code == -ENOENT)
 		*kept = *e;
 }
 
-static void replace(struct buf *to, struct buf *from)
+static void swap_buffers(struct buf *to, struct buf *from)
 {
 	struct buf old = *to;
 
@@ -128,8 +139,8 @@ static void replace(struct buf *to, struct buf *from)
 	*from = old;
 }
 
-/* @ret becomes @a, but with @b's version of each run of differing sectors whose bit is in @choice. Returns how many
- * runs there are. */
+/* Builds a mix of two versions of a file in @ret, and returns the number of runs of sectors in which they differ. Run
+ * number N is taken from @b if bit N of @choice is set; everything else is from @a, which must not be shorter. */
 static unsigned splice_runs(const struct buf *a, const struct buf *b, unsigned choice, struct buf *ret)
 {
 	unsigned runs = 0;
@@ -149,8 +160,9 @@ static unsigned splice_runs(const struct buf *a, const struct buf *b, unsigned c
 	return runs + differed;
 }
 
-/* Two versions that are damaged in different places still hold the file. It then replaces @content. */
-static bool join(const struct copy_call *call, struct buf *content, const struct buf *other)
+/* Tries to rebuild a file from two damaged versions, @content and @other, by testing the combinations of their
+ * differing parts. Returns true on success; @content is then the intact file. */
+static bool merge_versions(const struct copy_call *call, struct buf *content, const struct buf *other)
 {
 	const struct buf *longer = content->len < other->len ? other : content;
 	const struct buf *shorter = longer == other ? content : other;
@@ -163,32 +175,34 @@ static bool join(const struct copy_call *call, struct buf *content, const struct
 		is_intact = !is_damaged(call, &joined);
 	}
 	if (is_intact)
-		replace(content, &joined);
+		swap_buffers(content, &joined);
 	buf_free(&joined);
 	return is_intact;
 }
 
-/* @copies has a bit for each one that gets the file. */
+/* Writes the file @name to the copies whose bits are set in @copies. */
 static int put_into(unsigned copies, const char *name, const struct buf *content, struct err *e)
 {
 	struct copy_call call = call_of(COPY_PUT, name);
 	int rc = 0;
 
+	CHECK(mirror.is_owner); /* B14: only the owner repairs and equalizes copies */
 	for (size_t i = 0; rc == 0 && i < mirror.n; i++)
 		if (copies & 1u << i)
 			rc = copy_call(&mirror.copies[i], &call, content, NULL, e);
 	return rc;
 }
 
-struct reading {
+/* The results of reading one file from several copies. @broken is the last damaged version that was read. */
+struct read_results {
 	struct buf content, broken;
 	bool is_found;
-	unsigned damaged, unreadable, missing; /* a bit for each copy */
+	unsigned damaged, unreadable, missing; /* bitmaps of copies, by the result of reading the file */
 	struct err error, outage;
 };
 
-/* The first intact content goes to @ret. */
-static void read_copy(size_t i, const struct copy_call *call, struct reading *r, struct buf *ret)
+/* Reads a file from copy number @i, and records the result in @r. The first intact version is stored in @ret. */
+static void read_copy(size_t i, const struct copy_call *call, struct read_results *r, struct buf *ret)
 {
 	struct buf *content = r->is_found ? &r->content : ret;
 	struct err problem;
@@ -202,9 +216,9 @@ static void read_copy(size_t i, const struct copy_call *call, struct reading *r,
 		else
 			r->unreadable |= 1u << i;
 	} else if (is_damaged(call, content)) {
-		r->is_found = r->is_found || (r->damaged && join(call, content, &r->broken));
+		r->is_found = r->is_found || (r->damaged && merge_versions(call, content, &r->broken));
 		if (!r->is_found)
-			replace(&r->broken, content);
+			swap_buffers(&r->broken, content);
 		r->damaged |= 1u << i;
 	} else {
 		r->is_found = true;
@@ -216,20 +230,23 @@ static bool is_lock(const char *name)
 	return strncmp(name, "locks/", strlen("locks/")) == 0;
 }
 
-/* A bad sector outlasts any retry. An owner still takes it for an outage, because it would drop damaged data (B13). */
-static int read_failure(const char *name, const struct reading *r, struct err *e)
+/* Sets and returns the error for a file that no copy could read. A bad sector outlasts any retry, so a verification
+ * reports a read error as damage (-EBADMSG), as does any read of a lock file. Other operations report an outage,
+ * because an owner would delete data that counts as damaged (B13). */
+static int read_failure(const char *name, const struct read_results *r, struct err *e)
 {
 	bool is_damage = r->error.code == -EIO && !r->outage.code && (mirror.is_verifying || is_lock(name));
 
 	return err_set(e, is_damage ? -EBADMSG : r->error.code, "%s", r->error.text);
 }
 
-/* If no copy is intact, the caller gets a damaged one and saves what it can. */
+/* Reads a file from the first copy that has it intact; the owner also repairs the damaged versions that it has met. If
+ * all versions are damaged, returns one of them, so that the caller can salvage its intact parts. */
 static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t offset, size_t length, struct buf *ret,
 		    struct err *e)
 {
 	struct copy_call call = call_of(COPY_GET, name);
-	struct reading r = {0};
+	struct read_results r = {0};
 	struct err problem = {0};
 
 	call.offset = offset;
@@ -241,7 +258,7 @@ static int get_file(struct target *t KEDGE_UNUSED, const char *name, uint64_t of
 	if (r.is_found && mirror.is_owner && put_into(r.damaged, name, ret, &problem) < 0)
 		log_warning("%s stays damaged: %s", name, problem.text);
 	if (r.damaged && !r.is_found)
-		replace(ret, &r.broken);
+		swap_buffers(ret, &r.broken);
 	buf_free(&r.content);
 	buf_free(&r.broken);
 	return r.is_found || r.damaged ? 0 : read_failure(name, &r, e);
@@ -257,7 +274,7 @@ int copies_check_file(const char *name, struct err *e)
 {
 	struct copy_call call = call_of(COPY_GET, name);
 	struct buf intact = {0};
-	struct reading r = {0};
+	struct read_results r = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < mirror.n; i++)
@@ -278,11 +295,13 @@ int copies_check_file(const char *name, struct err *e)
 
 /* ---- listing ---- */
 
-/* The files of each copy, and their union. A file has its greatest size there, because others are truncated. */
+/* The files of one directory in each copy, and their union. The union has the largest size of each file, because
+ * smaller versions are truncated. */
 struct listing {
 	struct buf of[REPOSITORY_COPIES_MAX], all;
 };
 
+/* Orders files by ID, and versions of the same file by descending size. */
 static int compare_files(const void *a, const void *b)
 {
 	const struct target_file *x = a, *y = b;
@@ -291,7 +310,8 @@ static int compare_files(const void *a, const void *b)
 	return order ? order : (x->bytes < y->bytes) - (x->bytes > y->bytes);
 }
 
-static void remove_repeats(struct buf *all)
+/* Sorts the array of struct target_file in @all, and keeps only the largest version of each file. */
+static void remove_duplicates(struct buf *all)
 {
 	struct target_file *files = ITEMS(struct target_file, all);
 	size_t n = COUNT(struct target_file, all), kept = 0;
@@ -304,6 +324,7 @@ static void remove_repeats(struct buf *all)
 	all->len = kept * sizeof *files;
 }
 
+/* Lists @directory in every copy. For the owner, all copies must respond; for a reader, one is enough. */
 static int listing_read(const char *directory, struct listing *ret, struct err *e)
 {
 	struct copy_call call = call_of(COPY_LIST, directory);
@@ -320,7 +341,7 @@ static int listing_read(const char *directory, struct listing *ret, struct err *
 		buf_append(&ret->all, files->data, files->len);
 		has_any |= rc == 0;
 	}
-	remove_repeats(&ret->all);
+	remove_duplicates(&ret->all);
 	return has_any && !mirror.is_owner ? 0 : rc;
 }
 
@@ -348,6 +369,7 @@ static int list_files(struct target *t KEDGE_UNUSED, const char *directory, targ
 
 /* ---- making the copies equal ---- */
 
+/* Returns true if the listing @files lacks @file, or has it with another size. */
 static bool lacks(const struct buf *files, const struct target_file *file)
 {
 	const struct target_file *own = target_find(files, &file->id);
@@ -355,8 +377,8 @@ static bool lacks(const struct buf *files, const struct target_file *file)
 	return !own || own->bytes != file->bytes;
 }
 
-/* @lacking has a bit for each copy. */
-static int spread(const char *name, unsigned lacking, struct err *e)
+/* Copies the file @name to the copies whose bits are set in @lacking. */
+static int distribute_file(const char *name, unsigned lacking, struct err *e)
 {
 	struct buf content = {0};
 	int rc = lacking ? get_file(NULL, name, 0, 0, &content, e) : 0;
@@ -368,7 +390,8 @@ static int spread(const char *name, unsigned lacking, struct err *e)
 	return rc;
 }
 
-static int spread_config(struct err *e)
+/* Copies the file `config` to the copies that lack it. Does nothing if no copy has it. */
+static int distribute_config(struct err *e)
 {
 	struct copy_call call = call_of(COPY_GET, "config");
 	unsigned lacking = 0;
@@ -380,10 +403,11 @@ static int spread_config(struct err *e)
 			return rc;
 		lacking |= (unsigned)(rc < 0) << i;
 	}
-	return lacking == (1u << mirror.n) - 1 ? 0 : spread(call.name, lacking, e);
+	return lacking == (1u << mirror.n) - 1 ? 0 : distribute_file(call.name, lacking, e);
 }
 
-static int spread_directory(const char *directory, const struct listing *l, struct err *e)
+/* Gives each copy the files of @directory that it lacks according to the listing @l. */
+static int distribute_directory(const char *directory, const struct listing *l, struct err *e)
 {
 	int rc = 0;
 
@@ -393,11 +417,13 @@ static int spread_directory(const char *directory, const struct listing *l, stru
 
 		for (size_t i = 0; i < mirror.n; i++)
 			lacking |= (unsigned)lacks(&l->of[i], file) << i;
-		rc = spread(target_name(directory, &file->id).text, lacking, e);
+		rc = distribute_file(target_name(directory, &file->id).text, lacking, e);
 	}
 	return rc;
 }
 
+/* Returns the total size of the files that copy number @copy lacks. @listings has an entry for each of
+ * `directories`. */
 static uint64_t bytes_lacking(const struct listing *listings, size_t copy)
 {
 	uint64_t bytes = 0;
@@ -409,13 +435,15 @@ static uint64_t bytes_lacking(const struct listing *listings, size_t copy)
 	return bytes;
 }
 
-/* Whether a single copy could grow by `quota_bytes`, even if it is not new. */
-static bool asks_for_room(const struct repository *r)
+/* Returns true if the request asks whether its only copy could grow by `quota_bytes`. Otherwise, only new copies are
+ * checked for space. */
+static bool is_space_query(const struct repository *r)
 {
 	return r->request.operation == REPOSITORY_MIRROR && r->location.copies == 1 && r->request.quota_bytes > 0;
 }
 
-/* Nothing is copied to a new node that cannot take all of it, and `quota_bytes` more. */
+/* Gives each copy the files that another copy has, except shadows (B14, step 2). Fails before copying anything if a new
+ * copy lacks the space for all of its files plus the request's `quota_bytes`. */
 static int equalize(const struct repository *r, struct err *e)
 {
 	uint64_t growth = r->request.quota_bytes;
@@ -428,21 +456,22 @@ static int equalize(const struct repository *r, struct err *e)
 		struct copy_call room = {.verb = COPY_ROOM, .length = bytes_lacking(listings, i) + growth};
 
 		progress.total += room.length - growth;
-		if (mirror.copies[i].opening.is_new || asks_for_room(r))
+		if (mirror.copies[i].opening.is_new || is_space_query(r))
 			rc = copy_call(&mirror.copies[i], &room, NULL, NULL, e);
 	}
 	for (size_t d = 0; d < ARRAY_LEN(directories); d++) {
 		if (rc == 0)
-			rc = spread_directory(directories[d], &listings[d], e);
+			rc = distribute_directory(directories[d], &listings[d], e);
 		listing_free(&listings[d]);
 	}
-	return rc < 0 ? rc : spread_config(e);
+	return rc < 0 ? rc : distribute_config(e);
 }
 
-/* ---- as a whole ---- */
+/* ---- opening the copies, and the operation REPOSITORY_MIRROR ---- */
 
 static const struct target_driver driver = {put_file, get_file, remove_file, .list = list_files};
 
+/* Receives the next copy and its socket from the supervisor, and opens the copy. */
 static int receive_copy(const struct repository *r, int reserve, struct err *e)
 {
 	struct copy *c = &mirror.copies[mirror.n++];
@@ -459,7 +488,7 @@ static int receive_copy(const struct repository *r, int reserve, struct err *e)
 	else
 		rc = copy_open(c, &given, fd, r->location.url, reserve, e);
 	c->opening.may_use_headroom =
-		r->request.operation != REPOSITORY_BACKUP && !c->opening.is_new && !asks_for_room(r);
+		r->request.operation != REPOSITORY_BACKUP && !c->opening.is_new && !is_space_query(r);
 	explicit_bzero(message.data, message.len);
 	buf_free(&message);
 	return rc;
@@ -506,7 +535,8 @@ int copies_prepare(struct repository *r, struct err *e)
 	return rc;
 }
 
-/* Copies that have lost files must not replace one that is unreachable. */
+/* Checks that the copies have the files of all restore points, so that copies that have lost files never replace an
+ * unreachable copy. If the request accepts a loss, only fails for copies without any snapshot file. */
 static int check_complete(struct repository *r, struct err *e)
 {
 	struct buf files = {0};
@@ -521,6 +551,8 @@ static int check_complete(struct repository *r, struct err *e)
 	return rc < 0 || r->request.accept_loss ? rc : repository_check_points(r, e);
 }
 
+/* Verifies and repairs the files in all copies. -EBADMSG: a file is intact in no copy, and the request does not accept
+ * the loss. */
 static int repair_copies(struct repository *r, struct err *e)
 {
 	struct copy_damage damage = {0};

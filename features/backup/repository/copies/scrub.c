@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
- * B22: reads every file in every copy. Each is checked by itself, so an owner may delete points meanwhile. */
+ * Scrubs a built-in repository: reads every file in every copy (B22). Each file is checked independently of the others,
+ * so the owner may delete restore points during a scrub. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
 #include <string.h>
 
+/* Reads the file @name from every copy, and counts it in @damage unless it is intact. The first file that only some
+ * copies have is read again after a pause, because the owner may be writing or deleting it. */
 static int check_file(const char *name, struct copy_damage *damage, struct err *e)
 {
 	int health = copies_check_file(name, e);
@@ -18,7 +21,8 @@ static int check_file(const char *name, struct copy_damage *damage, struct err *
 	return health < 0 ? health : 0;
 }
 
-/* A pack without an index entry may still be on its way to a copy. */
+/* Appends a random `read_percent` of the repository's packs to @ret. Skips packs without an index entry, because they
+ * may not have reached every copy yet. */
 static void sample_packs(struct repository *r, struct buf *ret)
 {
 	for (size_t i = 0; i < COUNT(struct target_file, &r->packs); i++) {
@@ -30,7 +34,8 @@ static void sample_packs(struct repository *r, struct buf *ret)
 	}
 }
 
-/* Each holder hashes its own file, because a link carries at most 256 GiB. One from before 0.9.1 refuses that. */
+/* Returns true if the file's hash matches its name in every copy. Each node hashes its own file, because one link can
+ * carry at most 256 GiB. A node older than 0.9.1 refuses the request; the caller then fetches the file. */
 static bool is_intact_everywhere(const char *name, const struct target_file *file)
 {
 	struct copy_call call = {.verb = COPY_HASH};
@@ -41,12 +46,13 @@ static bool is_intact_everywhere(const char *name, const struct target_file *fil
 	for (size_t i = 0; is_intact && i < copies_count(); i++)
 		is_intact = copy_call(copies_at(i), &call, NULL, &hash, &(struct err){0}) == 0 &&
 			    hash.len == sizeof file->id && memcmp(hash.data, &file->id, hash.len) == 0;
-	if (copies_at(0)->link.record) /* no local read has applied the rate */
+	if (copies_at(0)->link.record) /* all copies are remote, so no local read was rate-limited */
 		supervisor_transfer(&progress.received, file->bytes);
 	buf_free(&hash);
 	return is_intact;
 }
 
+/* Checks each file of @listing, which is in @directory, in every copy, and adds the findings to @damage. */
 static int check_listed(const char *directory, const struct buf *listing, struct copy_damage *damage, struct err *e)
 {
 	const struct target_file *files = ITEMS(struct target_file, listing);
@@ -120,7 +126,8 @@ int scrub_run(struct repository *r, struct err *e)
 		copies_note_damage();
 		return err_set(e, -EBADMSG, "a scrub has found damaged snapshots");
 	}
+	/* Repeat COPY_OPEN, which fails for a copy that became unreachable during the scrub. */
 	for (size_t i = 0; rc == 0 && i < copies_count(); i++)
-		rc = copy_call(copies_at(i), &copies_at(i)->opening, NULL, NULL, e); /* it has responded throughout */
+		rc = copy_call(copies_at(i), &copies_at(i)->opening, NULL, NULL, e);
 	return rc;
 }

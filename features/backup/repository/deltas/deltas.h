@@ -1,42 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0
- * kedge-backup's part in deltas: it reads and writes their objects and disks, one step at a time. kedged decides on
- * the steps (features/second_site/deltas.h). Everything is [main]. */
+ * kedge-backup's part in replicating a VM to a second site by deltas (docs/internals/sites.md). A "delta" has the
+ * sectors that were written between two marks, and a "chain" is a sequence of deltas that begins at a backup.
+ *
+ * kedge-backup reads and writes the objects on the target and the disks, one step at a time. kedged decides on the
+ * steps (features/second_site/deltas.h). Everything is [main]. */
 #ifndef KEDGE_REPOSITORY_DELTAS_DELTAS_H
 #define KEDGE_REPOSITORY_DELTAS_DELTAS_H
 
 #include "features/backup/repository/deltas/object.h"
 #include "features/backup/repository/device.h"
 
+/* The state of a process that sends or receives the deltas of one VM. */
 struct stream {
 	struct repository *r;
 	struct repository_disk inputs[REPOSITORY_DISKS_MAX];
-	struct device disks[REPOSITORY_DISKS_MAX]; /* of the next step */
+	struct device disks[REPOSITORY_DISKS_MAX]; /* the disks that kedged has sent for the next step */
 	size_t n_disks;
 	struct buf records, sealed;
 	struct delta_object object;
 
-	int spool; /* the fetched objects; -1: not needed so far */
+	int spool; /* a temporary file with the fetched objects; -1: not created yet */
 	uint64_t spool_bytes;
 
-	uint64_t chain, expired; /* the sender has deleted its deltas up to this number */
-	struct buf large;        /* struct large_delta: the later ones that have further parts */
+	uint64_t chain, expired; /* the chain being sent; its deltas up to number @expired are deleted */
+	struct buf large;        /* struct large_delta: the undeleted deltas with more than one part */
 };
 
+/* Runs REPOSITORY_DELTAS: performs each step that kedged sends, and answers it. Returns only after an error. */
 int deltas_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
+/* Runs REPOSITORY_ANNOUNCE or REPOSITORY_LISTEN: performs each heartbeat step that kedged sends, and answers it.
+ * Returns only after an error. */
 int heartbeats_run(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* Delete the chains before the request's `deltas_before`. A failure is left to the next prune. */
+/* Deletes the deltas of all chains whose number is below the request's `deltas_before`. Errors are ignored, because the
+ * next prune tries again. */
 void deltas_collect(struct repository *r);
 
-/* run.c: into s->sealed and s->object. Returns 1, or 0 if the object is missing or damaged. */
+/* Downloads the object @name into s->sealed, and parses it into s->object. Returns 1 on success, 0 if the object is
+ * missing or damaged, or a negative error. */
 int stream_get(struct stream *s, const struct id *name, struct err *e) KEDGE_MUST_CHECK;
 
-/* send.c */
+/* Uploads the changed sectors of the views in s->disks as the delta @delta, and sets its `bytes` and `parts`. A delta
+ * without changes is stored only with @even_empty. */
 int stream_send(struct stream *s, struct repository_delta *delta, bool even_empty, struct err *e) KEDGE_MUST_CHECK;
-/* Returns whether it has deleted a delta. */
+/* Deletes the oldest remaining delta of the current chain, unless it is newer than @last (D7). Returns 1 if a delta was
+ * deleted, 0 if not, or a negative error. */
 int stream_expire(struct stream *s, const struct repository_delta *last, struct err *e) KEDGE_MUST_CHECK;
 
-/* receive.c: fetching returns as stream_get(). */
+/* Downloads and authenticates the delta with the chain and number in @delta, and a few that follow it (D4). Sets @delta
+ * to the last of them, with the sum of their `bytes`. Returns 1 on success, 0 if the first delta is missing, damaged or
+ * too large for the free space, or a negative error. */
 int stream_fetch(struct stream *s, struct repository_delta *delta, struct err *e) KEDGE_MUST_CHECK;
+/* Writes the deltas from the last stream_fetch() to s->disks, and flushes the disks. */
 int stream_apply(struct stream *s, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Stores and finds the heartbeats of one site for another (docs/internals/sites.md, H1). Their content is kedged's.
+ * Stores and finds the heartbeats that one site writes for another (docs/internals/sites.md, H1). kedged supplies and
+ * interprets their content.
  *
- * A *series* of heartbeats uses a ring of names in turn. That needs almost no deletions, and bounds the versions of
- * each name. */
+ * Heartbeats are numbered. Those of one "series" overwrite a ring of HEARTBEAT_RING file names in turn. That needs
+ * almost no deletions, and starting a new series limits the number of versions that a bucket keeps of each name. */
 #include "features/backup/repository/deltas/deltas.h"
 
 #include <endian.h>
@@ -12,23 +13,24 @@
 
 #define DIRECTORY         "ring"
 #define SALT              "kedge heartbeats"
-#define SERIES            (128ULL * HEARTBEAT_RING)
-#define DELETIONS_AT_ONCE 4 /* the next heartbeat is waiting */
+#define SERIES_LENGTH     (128ULL * HEARTBEAT_RING)
+#define DELETIONS_AT_ONCE 4 /* few, because deletions delay the next heartbeat */
 
 struct ring {
 	struct repository *r;
-	int file; /* of the step */
+	int file; /* carries a heartbeat's content to or from kedged */
 	struct buf plain, sealed, files;
 };
 
+/* Returns the file name of the heartbeat @number, which consists of its series and its position in the ring. */
 static struct target_name name_of(uint64_t number)
 {
-	const struct id id = delta_name(number / SERIES, number % HEARTBEAT_RING, 0);
+	const struct id id = delta_name(number / SERIES_LENGTH, number % HEARTBEAT_RING, 0);
 
 	return target_name(DIRECTORY, &id);
 }
 
-/* The first number of the last series; 0: there is none. */
+/* Sets @ret to the first heartbeat number of the newest series on the target, or to 0 if there is no series. */
 static int find_series(struct ring *g, uint64_t *ret, struct err *e)
 {
 	int rc = target_list(&g->r->target, DIRECTORY, &g->files, e);
@@ -38,19 +40,21 @@ static int find_series(struct ring *g, uint64_t *ret, struct err *e)
 		uint64_t series = delta_name_chain(&ITEMS(struct target_file, &g->files)[i].id);
 
 		if (series <= UINT32_MAX)
-			*ret = series * SERIES;
+			*ret = series * SERIES_LENGTH;
 	}
 	return rc;
 }
 
-static int put(struct ring *g, struct repository_delta *beat, struct err *e)
+/* Encrypts and uploads the heartbeat @beat, whose content is in g->file. If its number is 0, begins a new series, and
+ * sets the number. */
+static int put_heartbeat(struct ring *g, struct repository_delta *beat, struct err *e)
 {
 	if (!beat->number) {
 		int rc = find_series(g, &beat->number, e);
 
 		if (rc < 0)
 			return rc;
-		beat->number += SERIES;
+		beat->number += SERIES_LENGTH;
 	}
 	g->plain.len = g->sealed.len = 0;
 	buf_append(&g->plain, &(uint64_t){htobe64(beat->number)}, sizeof(uint64_t));
@@ -61,8 +65,9 @@ static int put(struct ring *g, struct repository_delta *beat, struct err *e)
 	return target_put(&g->r->target, name_of(beat->number).text, &g->sealed, e);
 }
 
-/* Returns whether the name of @wanted has that heartbeat or a later one. */
-static int get(struct ring *g, uint64_t wanted, struct repository_delta *ret, struct err *e)
+/* Downloads the file of the heartbeat number @wanted. If the file has that heartbeat or a later one, stores the content
+ * in g->file, describes it in @ret, and returns 1. Otherwise returns 0, or a negative error. */
+static int get_heartbeat(struct ring *g, uint64_t wanted, struct repository_delta *ret, struct err *e)
 {
 	int rc = target_get(&g->r->target, name_of(wanted).text, 0, 0, &g->sealed, e);
 	uint64_t number;
@@ -82,31 +87,33 @@ static int get(struct ring *g, uint64_t wanted, struct repository_delta *ret, st
 	return 1;
 }
 
-/* The numbers rise from the ring's first name to the newest heartbeat. */
-static int find(struct ring *g, struct repository_delta *ret, struct err *e)
+/* Downloads the newest heartbeat, and returns as get_heartbeat(). A binary search finds it, because the numbers rise
+ * from the ring's first name up to the newest heartbeat. */
+static int find_newest(struct ring *g, struct repository_delta *ret, struct err *e)
 {
 	uint64_t first;
 	int rc = find_series(g, &first, e);
 
 	if (rc < 0 || !first)
 		return rc;
-	rc = get(g, first, ret, e);
+	rc = get_heartbeat(g, first, ret, e);
 	if (rc == 0)
 		return err_set(e, -EAGAIN, "%s is missing", name_of(first).text);
 	for (uint64_t step = HEARTBEAT_RING / 2; rc >= 0 && step > 0; step /= 2)
-		rc = get(g, ret->number + step, ret, e);
+		rc = get_heartbeat(g, ret->number + step, ret, e);
 	return rc < 0 ? rc : 1;
 }
 
-/* A later series is that of a deposed leader. Returns whether more may be left. */
-static int tidy(struct ring *g, uint64_t number, struct err *e)
+/* Deletes a few files of other series than the series of the heartbeat @number. That includes later series, which a
+ * former leader has written. Returns 1 if more files may be left, and otherwise 0, also after an error. */
+static int delete_other_series(struct ring *g, uint64_t number, struct err *e)
 {
 	int rc = target_list(&g->r->target, DIRECTORY, &g->files, e), deleted = 0;
 
 	for (size_t i = 0; rc == 0 && i < COUNT(struct target_file, &g->files) && deleted < DELETIONS_AT_ONCE; i++) {
 		const struct id *id = &ITEMS(struct target_file, &g->files)[i].id;
 
-		if (delta_name_chain(id) == number / SERIES)
+		if (delta_name_chain(id) == number / SERIES_LENGTH)
 			continue;
 		rc = target_remove(&g->r->target, target_name(DIRECTORY, id).text, e);
 		deleted++;
@@ -114,23 +121,24 @@ static int tidy(struct ring *g, uint64_t number, struct err *e)
 	return rc == 0 && deleted == DELETIONS_AT_ONCE;
 }
 
+/* Performs one heartbeat step. Returns the step's `is_found` as 1 or 0, or a negative error. */
 static int perform(struct ring *g, struct repository_step *step, struct err *e)
 {
 	switch (step->action) {
 	case HEARTBEAT_PUT:
-		return put(g, &step->delta, e);
+		return put_heartbeat(g, &step->delta, e);
 	case HEARTBEAT_GET:
-		return get(g, step->delta.number, &step->delta, e);
+		return get_heartbeat(g, step->delta.number, &step->delta, e);
 	case HEARTBEAT_FIND:
-		return find(g, &step->delta, e);
+		return find_newest(g, &step->delta, e);
 	case HEARTBEAT_TIDY:
-		return tidy(g, step->delta.number, e);
+		return delete_other_series(g, step->delta.number, e);
 	default:
 		return err_set(e, -EINVAL, "invalid step");
 	}
 }
 
-/* An error ends the process, so nothing is freed. */
+/* Nothing is freed, because this function returns only after an error, and the process then exits. */
 int heartbeats_run(struct repository *r, struct err *e)
 {
 	static struct buf message, salt;

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Names, seals and parses the objects of a chain. */
+ * Names, encrypts and parses the objects that replication by deltas stores on the target. */
 #include "features/backup/repository/deltas/object.h"
 
 #include <errno.h>
 #include <string.h>
 
-#define RECORD_BYTES 14 /* disk, whether it is zeroes, offset, length */
+#define RECORD_BYTES 14 /* a record's header: disk (1), is-zero flag (1), offset (8), length (4) */
 #define PLAIN_MAX    (DELTA_PART_BYTES + 2 * DELTA_DATA_BYTES)
 
+/* Stores @value in the @n bytes at @p, in big-endian. */
 static void put_number(uint8_t *p, size_t n, uint64_t value)
 {
 	for (; n > 0; value >>= 8)
 		p[--n] = (uint8_t)value;
 }
 
+/* Returns the big-endian number in the @n bytes at @p. */
 static uint64_t get_number(const uint8_t *p, size_t n)
 {
 	uint64_t value = 0;
@@ -85,7 +87,7 @@ void delta_seal(const struct key *key, struct codec *c, const struct id *name, c
 	struct message_type stored = repository_step_type;
 	struct buf plain = {0};
 
-	stored.n_fields--; /* `error` */
+	stored.n_fields--; /* the last field, `error`, is not stored */
 	buf_append(&plain, name, sizeof *name);
 	message_encode(&stored, &(struct repository_step){.delta = *delta}, &plain);
 	if (records->len > 0)

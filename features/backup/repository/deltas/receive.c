@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Fetches and authenticates whole deltas, and later writes them to disks. They wait in an unnamed file, sealed. */
+ * Receives deltas at the standby site (D4). Complete deltas are first downloaded and authenticated, and a later step
+ * writes them to the disks. In between they wait, still encrypted, in an unnamed file: the "spool". */
 #include "features/backup/repository/deltas/deltas.h"
 
 #include <errno.h>
@@ -8,29 +9,33 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#define FREE_SHARE 4 /* the guests' disks are on the same file system */
-/* A standby that is behind catches up, because several deltas cost it little more than one. */
+/* A delta may take at most a quarter of the free space, because the guests' disks are on the same file system. */
+#define FREE_SPACE_DIVISOR 4
+/* One fetch ends after this many deltas, or once it has this many bytes. Several deltas cost little more to apply than
+ * one, so batches let a lagging standby catch up. */
 #define DELTAS_AT_ONCE 32
 #define BYTES_AT_ONCE  (1u << 20)
 
-/* Precedes an object in the spool. */
-struct spooled {
+/* The header before each object in the spool file. */
+struct spool_header {
 	struct id name;
 	size_t bytes;
 };
 
+/* Returns true if the spool's file system has enough free space for @parts more parts of a delta. */
 static bool has_space(const struct stream *s, uint32_t parts)
 {
 	struct statvfs fs;
 
 	return fstatvfs(s->spool, &fs) == 0 &&
-	       (uint64_t)parts * DELTA_PART_BYTES <= (uint64_t)fs.f_bavail * fs.f_frsize / FREE_SHARE;
+	       (uint64_t)parts * DELTA_PART_BYTES <= (uint64_t)fs.f_bavail * fs.f_frsize / FREE_SPACE_DIVISOR;
 }
 
+/* Downloads and authenticates the object @name, and appends it to the spool. Returns as stream_get(). */
 static int fetch_part(struct stream *s, const struct id *name, struct err *e)
 {
 	int rc = stream_get(s, name, e);
-	const struct spooled entry = {*name, s->sealed.len};
+	const struct spool_header entry = {*name, s->sealed.len};
 	const off_t at = (off_t)s->spool_bytes;
 
 	if (rc != 1)
@@ -43,7 +48,8 @@ static int fetch_part(struct stream *s, const struct id *name, struct err *e)
 	return 1;
 }
 
-/* One that does not fit counts as missing, so the standby continues from a point. */
+/* Appends all parts of one delta to the spool, and stores its header in @ret. Returns as stream_get(). A delta that is
+ * too large for the free space counts as missing, so that the standby continues from a backup instead. */
 static int fetch_delta(struct stream *s, uint64_t chain, uint64_t number, struct repository_delta *ret, struct err *e)
 {
 	const uint64_t before = s->spool_bytes;
@@ -64,6 +70,7 @@ static int fetch_delta(struct stream *s, uint64_t chain, uint64_t number, struct
 	return rc;
 }
 
+/* Empties the spool file, and creates it on first use. */
 static int clear_spool(struct stream *s, struct err *e)
 {
 	if (s->spool < 0)
@@ -74,7 +81,7 @@ static int clear_spool(struct stream *s, struct err *e)
 	return 0;
 }
 
-/* A later attempt gets at least as far, because the limits depend only on the deltas. */
+/* The limits of a batch depend only on the deltas, so a retry after a crash gets at least as far as before (D4). */
 int stream_fetch(struct stream *s, struct repository_delta *delta, struct err *e)
 {
 	const uint64_t chain = delta->chain, first = delta->number;
@@ -90,9 +97,10 @@ int stream_fetch(struct stream *s, struct repository_delta *delta, struct err *e
 	return rc < 0 ? rc : n > 0;
 }
 
+/* Reads the object at offset *@at of the spool into s->object, and advances *@at. Returns false if that fails. */
 static bool open_spooled(struct stream *s, uint64_t *at)
 {
-	struct spooled entry;
+	struct spool_header entry;
 
 	s->sealed.len = 0;
 	if (pread(s->spool, &entry, sizeof entry, (off_t)*at) != sizeof entry || entry.bytes > TARGET_FILE_BYTES_MAX ||
@@ -104,6 +112,7 @@ static bool open_spooled(struct stream *s, uint64_t *at)
 	return delta_open(&s->r->key, &s->r->codec, &entry.name, &s->sealed, &s->object) == 0;
 }
 
+/* Writes the records of s->object to the standby's disks. */
 static int write_records(struct stream *s, struct err *e)
 {
 	struct delta_record record;

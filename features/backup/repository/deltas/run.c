@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Performs the steps that the supervisor sends, and deletes the chains that have ended. */
+ * Performs the delta steps that kedged sends, and deletes the chains of deltas that have ended. */
 #include "features/backup/repository/deltas/deltas.h"
 
 #include <errno.h>
@@ -15,7 +15,8 @@ int stream_get(struct stream *s, const struct id *name, struct err *e)
 	return delta_open(&r->key, &r->codec, name, &s->sealed, &s->object) == 0;
 }
 
-static int get_note(struct stream *s, struct id name, struct repository_delta *ret, struct err *e)
+/* Downloads the head or receipt @name into @ret. Returns as stream_get(). */
+static int get_header_object(struct stream *s, struct id name, struct repository_delta *ret, struct err *e)
 {
 	int rc = stream_get(s, &name, e);
 
@@ -24,7 +25,8 @@ static int get_note(struct stream *s, struct id name, struct repository_delta *r
 	return rc;
 }
 
-static int put_note(struct stream *s, struct id name, const struct repository_delta *note, struct err *e)
+/* Uploads @note as the head or receipt @name. These objects have a header, but no records. */
+static int put_header_object(struct stream *s, struct id name, const struct repository_delta *note, struct err *e)
 {
 	struct repository *r = s->r;
 
@@ -32,18 +34,18 @@ static int put_note(struct stream *s, struct id name, const struct repository_de
 	return target_put(&r->target, target_name(DELTA_DIRECTORY, &name).text, &s->sealed, e);
 }
 
-/* Returns the step's `is_found`, or an error. */
+/* Performs one step of the kind @action. Returns the step's `is_found` as 1 or 0, or a negative error. */
 static int perform(struct stream *s, uint32_t action, struct repository_delta *delta, struct err *e)
 {
 	switch (action) {
 	case DELTA_PUT_HEAD:
-		return put_note(s, delta_name(0, 0, 0), delta, e);
+		return put_header_object(s, delta_name(0, 0, 0), delta, e);
 	case DELTA_GET_HEAD:
-		return get_note(s, delta_name(0, 0, 0), delta, e);
+		return get_header_object(s, delta_name(0, 0, 0), delta, e);
 	case DELTA_PUT_RECEIPT:
-		return put_note(s, delta_receipt_name(delta->reader), delta, e) == 0;
-	case DELTA_GET_RECEIPT: /* an outage must not end the chain */
-		return get_note(s, delta_receipt_name(delta->reader), delta, e) == 1;
+		return put_header_object(s, delta_receipt_name(delta->reader), delta, e) == 0;
+	case DELTA_GET_RECEIPT: /* errors count as "not found": an outage must not end the chain */
+		return get_header_object(s, delta_receipt_name(delta->reader), delta, e) == 1;
 	case DELTA_SEND:
 	case DELTA_SEND_CHANGES:
 		return stream_send(s, delta, action == DELTA_SEND, e);
@@ -58,6 +60,7 @@ static int perform(struct stream *s, uint32_t action, struct repository_delta *d
 	}
 }
 
+/* Opens the disk that kedged has sent in @message and @fd, for use in the next step. */
 static int add_disk(struct stream *s, const struct buf *message, int fd, struct err *e)
 {
 	size_t i = s->n_disks;
@@ -69,7 +72,8 @@ static int add_disk(struct stream *s, const struct buf *message, int fd, struct 
 	return device_open(&s->disks[i], &s->inputs[i], fd, e);
 }
 
-static int answer(struct stream *s, const struct buf *message, struct err *e)
+/* Performs the step in @message, closes the step's disks, and sends the result to kedged. */
+static int handle_step(struct stream *s, const struct buf *message, struct err *e)
 {
 	struct repository_step step;
 	int rc;
@@ -88,7 +92,7 @@ static int answer(struct stream *s, const struct buf *message, struct err *e)
 	return 0;
 }
 
-/* An error ends the process, so nothing is freed. */
+/* Nothing is freed, because this function returns only after an error, and the process then exits. */
 int deltas_run(struct repository *r, struct err *e)
 {
 	static struct stream s = {.spool = -1};
@@ -99,7 +103,7 @@ int deltas_run(struct repository *r, struct err *e)
 	supervisor_send(&repository_ready_type, &(struct repository_ready){0}, -1);
 	while (rc == 0)
 		rc = supervisor_receive(&message, &fd) == REPOSITORY_DISK ? add_disk(&s, &message, fd, e)
-									  : answer(&s, &message, e);
+									  : handle_step(&s, &message, e);
 	return rc;
 }
 

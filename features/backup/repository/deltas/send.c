@@ -1,26 +1,32 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Stores the changed sectors of views as a delta, and deletes old deltas. */
+ * Sends deltas at the active site, and deletes old deltas.
+ *
+ * Each disk is an NBD view as of a mark, whose block status shows the unchanged ranges as holes. The other ranges
+ * become records. Whenever the records reach DELTA_PART_BYTES, they are uploaded as part 1, 2 and so on. The rest is
+ * uploaded last, as part 0, which also has the number of the other parts. */
 #include "features/backup/repository/deltas/deltas.h"
 
 #include <errno.h>
 #include <libnbd.h>
 #include <string.h>
 
-#define STATUS_BYTES (15u << 28) /* nearly the most that NBD allows */
+#define STATUS_BYTES (15u << 28) /* the range of one block status request; nearly NBD's maximum */
 #define OUTAGE_PAUSE USEC_PER_SEC
 
+/* A delta with @parts more objects besides part 0. It is remembered so that all of them can be deleted later. */
 struct large_delta {
 	uint64_t number;
 	uint32_t parts;
 };
 
-/* One answer to a request for block status. */
+/* The response to one NBD block status request, which began at @offset. */
 struct status {
 	uint64_t offset;
-	struct buf entries; /* uint32_t: length, flags */
+	struct buf entries; /* pairs of uint32_t: the length and the flags of a range */
 };
 
-/* D2: the same bytes are offered until the target has them, because a failed upload may have arrived. */
+/* Uploads s->records as one part of @delta, and waits out an outage of the target. Every retry sends the same bytes,
+ * because a failed upload may have arrived, and a name must never have two contents (D2). */
 static int upload(struct stream *s, const struct repository_delta *delta, uint32_t part, struct err *e)
 {
 	const struct id name = delta_name(delta->chain, delta->number, part);
@@ -35,6 +41,7 @@ static int upload(struct stream *s, const struct repository_delta *delta, uint32
 	return rc;
 }
 
+/* Appends records for the changed range @extent, with its data unless @is_zero. Uploads each part that becomes full. */
 static int add_extent(struct stream *s, struct repository_delta *delta, struct delta_record extent, bool is_zero,
 		      struct err *e)
 {
@@ -55,6 +62,7 @@ static int add_extent(struct stream *s, struct repository_delta *delta, struct d
 	return rc;
 }
 
+/* The libnbd callback that collects block status entries in the struct status @ctx. */
 static int status_cb(void *ctx, const char *context, uint64_t offset, uint32_t *entries, size_t n, int *error)
 {
 	struct status *status = ctx;
@@ -65,6 +73,8 @@ static int status_cb(void *ctx, const char *context, uint64_t offset, uint32_t *
 	return 0;
 }
 
+/* Adds all changed ranges of the disk at position @disk to @delta. A hole that is not reported as zeroes is
+ * unchanged. */
 static int add_disk(struct stream *s, struct repository_delta *delta, uint32_t disk, struct err *e)
 {
 	const struct device *d = &s->disks[disk];
@@ -92,6 +102,7 @@ static int add_disk(struct stream *s, struct repository_delta *delta, uint32_t d
 	return rc;
 }
 
+/* Deletes parts 0 to @parts of the delta @number in the current chain. */
 static int remove_parts(struct stream *s, uint64_t number, uint32_t parts, struct err *e)
 {
 	int rc = 0;
@@ -104,8 +115,8 @@ static int remove_parts(struct stream *s, uint64_t number, uint32_t parts, struc
 	return rc;
 }
 
-/* Part 0 is written last, so a delta appears complete or not at all. The views are closed before, so that an outage
- * makes the engine copy nothing for a small delta. */
+/* Part 0 is written last, so a delta appears complete or not at all. The views are closed before that upload. If an
+ * outage delays a small delta, the engine thus need not preserve old data for the views. */
 int stream_send(struct stream *s, struct repository_delta *delta, bool even_empty, struct err *e)
 {
 	int rc = 0;
@@ -122,7 +133,7 @@ int stream_send(struct stream *s, struct repository_delta *delta, bool even_empt
 		buf_append(&s->large, &(struct large_delta){delta->number, delta->parts}, sizeof(struct large_delta));
 	if (rc == 0 && (delta->bytes > 0 || even_empty))
 		rc = upload(s, delta, 0, e);
-	if (rc < 0) /* the next chain may fail in the same way, and points need the space */
+	if (rc < 0) /* free the space for backups, as the next chain may fail in the same way */
 		(void)remove_parts(s, delta->number, delta->parts, &(struct err){0});
 	return rc;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * B21: a point holds the digest of each shadow's checksums, because a file can agree with itself and still be wrong. */
+ * Computes the digest of a shadow's checksums, which the restore point stores (B21). The checksums alone are not
+ * enough: a file can match its own checksums and still have the wrong content. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
@@ -35,7 +36,8 @@ int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct e
 	return rc;
 }
 
-/* Adds the checksums of the data at @offset to @digest, or stores them if that is NULL. */
+/* Computes checksums from the data of the extent at @offset in the copy @c. Appends their hash to @digest, or, if
+ * @digest is NULL, writes the checksums to the copy. */
 static int compute_extent(const struct disk *d, struct copy *c, uint64_t offset, struct buf *digest, struct err *e)
 {
 	struct copy_call call = shadow_call(COPY_GET, d, offset, VOLUME_EXTENT_BYTES);
@@ -54,6 +56,7 @@ static int compute_extent(const struct disk *d, struct copy *c, uint64_t offset,
 	return copy_call(c, &call, &(struct buf){.data = (uint8_t *)sums, .len = sizeof sums}, NULL, e);
 }
 
+/* Calls compute_extent() for each extent of the shadow that may have data. */
 static int compute_all(const struct shadow_reader *s, struct copy *c, struct buf *digest, struct err *e)
 {
 	int rc = 0;
@@ -64,6 +67,7 @@ static int compute_all(const struct shadow_reader *s, struct copy *c, struct buf
 	return rc;
 }
 
+/* Returns true if checksums computed from the data in the copy @c match the restore point's digest. */
 static bool has_intact_data(const struct shadow_reader *s, struct copy *c)
 {
 	struct buf all = {0};
@@ -88,7 +92,8 @@ int shadow_restore_sums(const struct disk *d, struct err *e)
 	return rc;
 }
 
-static int identify(struct disk *d, struct err *e)
+/* Sets the digest of the new shadow @d. -ENODATA: the copies have different digests. */
+static int set_digest(struct disk *d, struct err *e)
 {
 	int rc = shadow_digest(d, copies_at(0), &d->digest, e);
 
@@ -109,7 +114,7 @@ int shadows_identify(struct repository *r, struct manifest *m, struct err *e)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < m->n_disks; i++)
-		rc = m->disks[i].is_shadow ? identify(&m->disks[i], e) : 0;
+		rc = m->disks[i].is_shadow ? set_digest(&m->disks[i], e) : 0;
 	for (size_t i = 0; rc == -ENODATA && i < m->n_disks; i++)
 		if (m->disks[i].is_shadow)
 			(void)target_remove(&r->target, target_name(REPOSITORY_SHADOWS, &m->disks[i].shadow).text,

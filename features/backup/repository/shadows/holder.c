@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads and writes the shadows in a copy on this node. */
+ * Performs the requests COPY_SHADOW_*, which read and write the shadow files in a copy on this node. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
@@ -10,23 +10,25 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define DIRECTORY_MODE 0777 /* see SHADOW_MODE */
+#define DIRECTORY_MODE 0777 /* the engine and kedge-backup run as different users; see SHADOW_MODE */
 
-static int fail(const struct copy_call *call, int rc, struct err *e)
+/* Sets and returns the error of the request @call. Any @rc other than -EBADMSG and -ENOSPC becomes -EIO. */
+static int request_error(const struct copy_call *call, int rc, struct err *e)
 {
 	if (rc == -EBADMSG)
 		return err_set(e, rc, "%s is damaged", call->name);
 	return err_set(e, rc == -ENOSPC ? rc : -EIO, "%s: %s", call->name, strerror(-rc));
 }
 
-static int unknown(const struct copy_call *call, struct err *e)
+static int unknown_request(const struct copy_call *call, struct err *e)
 {
 	return err_set(e, -EINVAL, "unknown request %u: upgrade the node", call->verb);
 }
 
 /* ---- reading ---- */
 
-static int usage(struct copy *c, struct buf *ret, struct err *e)
+/* Performs COPY_SHADOW_USAGE: appends to @ret the allocated bytes of the largest shadow of each volume, summed up. */
+static int measure_usage(struct copy *c, struct buf *ret, struct err *e)
 {
 	struct buf listing = {0};
 	int rc = target_list(&c->directory, REPOSITORY_SHADOWS, &listing, e);
@@ -50,8 +52,9 @@ static int usage(struct copy *c, struct buf *ret, struct err *e)
 	return rc;
 }
 
-/* The page cache is for guests, and must not hide the disk from the next check. */
-static int read_open(const struct shadow *s, const struct copy_call *call, struct buf *ret)
+/* Performs COPY_SHADOW_MAP, COPY_SHADOW_READ or COPY_SHADOW_CHECK on the open shadow @s. Drops the data from the page
+ * cache afterwards: guests need the cache, and the next check must read the disk again. */
+static int read_shadow(const struct shadow *s, const struct copy_call *call, struct buf *ret)
 {
 	size_t n = call->verb == COPY_SHADOW_MAP ? s->extents / 8 + 1 : call->length;
 	int rc;
@@ -67,7 +70,8 @@ static int read_open(const struct shadow *s, const struct copy_call *call, struc
 	return rc;
 }
 
-/* The sectors of an extent that have the same blocks and checksums in the shadow @id. */
+/* Sets @ret[i] if sector i of the extent at @offset has the same disk address and checksum in @s and in the shadow @id.
+ * Leaves @ret unchanged if the shadows cannot be compared. */
 static void find_shared(int at, const struct shadow *s, const struct id *id, uint64_t offset, bool *ret)
 {
 	uint32_t own[SHADOW_EXTENT_SECTORS], other[SHADOW_EXTENT_SECTORS];
@@ -84,7 +88,8 @@ static void find_shared(int at, const struct shadow *s, const struct id *id, uin
 	(void)close(base.fd);
 }
 
-/* Leaves out what is shared with @base, the payload. The answer is the number of bytes read. */
+/* Verifies the extent at @offset, but skips the sectors that it shares with the shadow @base, whose ID is the payload
+ * of COPY_SHADOW_CHECK. Stores the number of bytes read in @ret, as 8 bytes in little-endian. */
 static int check_extent(int at, const struct shadow *s, uint64_t offset, const struct id *base, struct buf *ret)
 {
 	bool is_shared[SHADOW_EXTENT_SECTORS] = {0};
@@ -98,7 +103,7 @@ static int check_extent(int at, const struct shadow *s, uint64_t offset, const s
 
 		for (; end < SHADOW_EXTENT_SECTORS && !is_shared[end]; end++)
 			run.length += VOLUME_SECTOR_BYTES;
-		rc = run.length ? read_open(s, &run, ret) : 0;
+		rc = run.length ? read_shadow(s, &run, ret) : 0;
 		bytes += run.length;
 	}
 	bytes = htole64(bytes);
@@ -106,7 +111,9 @@ static int check_extent(int at, const struct shadow *s, uint64_t offset, const s
 	return rc;
 }
 
-static int digest(const struct shadow *s, const struct copy_call *call, struct buf *ret)
+/* Performs COPY_SHADOW_DIGEST: appends a hash of each requested extent's checksums to @ret, skipping holes in the table
+ * of checksums. */
+static int digest_extents(const struct shadow *s, const struct copy_call *call, struct buf *ret)
 {
 	uint64_t table = shadow_sum_offset(s->extents, 0);
 	uint8_t record[SHADOW_RECORD_BYTES];
@@ -135,21 +142,21 @@ int holder_read(struct copy *c, const struct copy_call *call, const struct buf *
 
 	progress.activity++;
 	if (call->verb < COPY_SHADOW_READ)
-		return unknown(call, e);
+		return unknown_request(call, e);
 	if (call->verb == COPY_SHADOW_USAGE)
-		return usage(c, ret, e);
+		return measure_usage(c, ret, e);
 	rc = shadow_open(c->directory.directory, call->name, &s);
 	if (rc == 0) {
 		if (call->verb == COPY_SHADOW_DIGEST)
-			rc = digest(&s, call, ret);
+			rc = digest_extents(&s, call, ret);
 		else if (call->verb == COPY_SHADOW_CHECK && call->length == VOLUME_EXTENT_BYTES &&
 			 in->len == sizeof(struct id))
 			rc = check_extent(c->directory.directory, &s, call->offset, ITEMS(struct id, in), ret);
 		else
-			rc = read_open(&s, call, ret);
+			rc = read_shadow(&s, call, ret);
 		(void)close(s.fd);
 	}
-	return rc < 0 ? fail(call, rc == -ENOENT || rc == -EIO ? -EBADMSG : rc, e) : 0;
+	return rc < 0 ? request_error(call, rc == -ENOENT || rc == -EIO ? -EBADMSG : rc, e) : 0;
 }
 
 /* ---- changing ---- */
@@ -163,12 +170,13 @@ static int make_directory(int at, const char *name)
 
 static int write_at(int fd, const void *p, size_t n, uint64_t offset)
 {
-	errno = ENOSPC; /* for a short write */
+	errno = ENOSPC; /* a short write sets no errno, and means that the disk is full */
 	return pwrite(fd, p, n, (off_t)offset) == (ssize_t)n ? 0 : -errno;
 }
 
-/* Without reflinks, the kernel copies it. */
-static int share(int at, int fd, const struct copy_call *call, const struct buf *in)
+/* Performs COPY_SHADOW_SHARE: reflinks a range into the file @fd from the shadow whose ID is in @in. On a file system
+ * without reflinks, the kernel copies the data. */
+static int share_range(int at, int fd, const struct copy_call *call, const struct buf *in)
 {
 	off_t from = (off_t)call->offset, to = from;
 	struct shadow base;
@@ -185,6 +193,7 @@ static int share(int at, int fd, const struct copy_call *call, const struct buf 
 	return rc;
 }
 
+/* Moves the completely transferred file @name from PARTIAL_SHADOWS to the directory of shadows, durably. */
 static int publish(int at, const char *name)
 {
 	int rc = make_directory(at, REPOSITORY_SHADOWS);
@@ -197,8 +206,9 @@ static int publish(int at, const char *name)
 	return rc;
 }
 
-/* Until it is complete, the file ends with the number of its durable extents. */
-static int save(int at, int fd, const struct copy_call *call)
+/* Performs COPY_SHADOW_SAVE: syncs a partly transferred shadow, and stores the number of its durable extents after its
+ * regular end. Once all extents are there, removes that number and publishes the file. */
+static int save_progress(int at, int fd, const struct copy_call *call)
 {
 	uint64_t bytes = shadow_bytes((uint32_t)call->length), done = htole64(call->offset);
 
@@ -210,7 +220,8 @@ static int save(int at, int fd, const struct copy_call *call)
 	return publish(at, call->name);
 }
 
-/* Any other file than a partial one is being repaired. */
+/* Opens the shadow file of @call, and performs a write, share or save request on it. A file outside PARTIAL_SHADOWS is
+ * being repaired, so it accepts only writes, and each write is synced. */
 static int change_file(int at, const struct copy_call *call, const struct buf *in)
 {
 	bool is_partial = strncmp(call->name, PARTIAL_SHADOWS "/", strlen(PARTIAL_SHADOWS "/")) == 0;
@@ -229,7 +240,7 @@ static int change_file(int at, const struct copy_call *call, const struct buf *i
 	else if (!is_partial)
 		rc = -EINVAL;
 	else
-		rc = call->verb == COPY_SHADOW_SHARE ? share(at, fd, call, in) : save(at, fd, call);
+		rc = call->verb == COPY_SHADOW_SHARE ? share_range(at, fd, call, in) : save_progress(at, fd, call);
 	(void)close(fd);
 	return rc;
 }
@@ -238,14 +249,15 @@ int holder_change(struct copy *c, const struct copy_call *call, const struct buf
 {
 	int at = c->directory.directory, rc;
 
+	CHECK(c->opening.generation > 0); /* B14: only an owner changes shadows */
 	progress.activity++;
 	if (call->verb > COPY_SHADOW_SAVE)
-		return unknown(call, e);
+		return unknown_request(call, e);
 	if (call->verb == COPY_SHADOW_PREPARE)
 		rc = shadow_is_supported(at) ? make_directory(at, REPOSITORY_SHADOWS) : -EOPNOTSUPP;
 	else if (copy_check_room(c, call->verb == COPY_SHADOW_SHARE ? call->length : in->len, e) < 0)
 		return e->code;
 	else
 		rc = change_file(at, call, in);
-	return rc < 0 ? fail(call, rc, e) : 0;
+	return rc < 0 ? request_error(call, rc, e) : 0;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Which shadows the points need, which copies have them, and the deletion of the others. */
+ * Finds the shadows that restore points need and the copies that have them, and deletes unneeded shadows. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
@@ -52,7 +52,8 @@ int shadows_read_point(struct repository *r, const struct point *p, struct manif
 	return rc;
 }
 
-/* A listing, because an owner's fails if a copy does not respond (B13). */
+/* This uses a listing instead of shadow_holders(). An owner's listing fails if a copy does not respond, so an outage is
+ * not mistaken for a missing file (B13). */
 int shadows_check(struct repository *r, const struct point *p, struct err *e)
 {
 	struct manifest manifest;
@@ -79,7 +80,8 @@ static int compare_shadows(const void *a, const void *b)
 	return memcmp(&((const struct disk *)a)->shadow, &((const struct disk *)b)->shadow, sizeof(struct id));
 }
 
-/* A point that is committed counts before its snapshot file is written (B10). */
+/* The result includes a restore point that is committed to the store, but whose snapshot file is not written yet
+ * (B10). */
 int shadows_of_points(struct repository *r, struct buf *ret, struct err *e)
 {
 	size_t n = COUNT(struct point, &r->points);
@@ -121,7 +123,7 @@ int shadows_remove_others(struct repository *r, const char *directory, const str
 	return rc < 0 ? rc : removed;
 }
 
-/* The last commit records the new size. */
+/* If shadows were deleted, a final commit records the repository's new size in the store. */
 int shadows_collect(struct repository *r, struct err *e)
 {
 	struct buf disks = {0}, kept = {0};

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads a shadow from whichever copy has it intact. */
+ * Reads a shadow from whichever copy has it intact. Only checksums that match the restore point's digest are trusted
+ * (B21). If no copy can supply a range, the range is halved repeatedly, so that each sector may come from another
+ * copy. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <errno.h>
@@ -14,7 +16,8 @@ struct copy_call shadow_call(enum copy_verb verb, const struct disk *d, uint64_t
 	return call;
 }
 
-static int lost(const struct disk *d, struct err *e)
+/* Sets the error for a shadow that no available copy has intact, and returns -EBADMSG. */
+static int shadow_lost_error(const struct disk *d, struct err *e)
 {
 	return err_set(e, -EBADMSG,
 		       "%.20s is missing or damaged on every available node; use another snapshot, and run `kedge "
@@ -22,8 +25,9 @@ static int lost(const struct disk *d, struct err *e)
 		       target_name(REPOSITORY_SHADOWS, &d->shadow).text);
 }
 
-/* The answer has @n bytes. A file that is missing or unreadable is damaged. */
-static int ask(struct copy *c, struct copy_call call, size_t n, void *ret, struct err *e)
+/* Performs @call on the copy @c, and stores the response of exactly @n bytes in @ret. -EBADMSG: the response has
+ * another size, or the file is missing or unreadable. */
+static int call_exact(struct copy *c, struct copy_call call, size_t n, void *ret, struct err *e)
 {
 	struct buf answer = {0};
 	int rc = copy_call(c, &call, NULL, &answer, e);
@@ -42,18 +46,20 @@ int shadow_fetch_sums(const struct disk *d, unsigned copies, uint64_t offset, ui
 	size_t n = length / VOLUME_SECTOR_BYTES * sizeof *ret;
 
 	CHECK(copies != 0);
-	return ask(copies_at((size_t)__builtin_ctz(copies)),
-		   shadow_call(COPY_GET, d, shadow_sum_offset(volume_extents(d->bytes), offset), n), n, ret, e);
+	return call_exact(copies_at((size_t)__builtin_ctz(copies)),
+			  shadow_call(COPY_GET, d, shadow_sum_offset(volume_extents(d->bytes), offset), n), n, ret, e);
 }
 
-/* A file whose checksums are wrong or cut off may still have the data. */
+/* Reads and verifies a range from copy number @i. A copy whose own checksums are wrong or truncated may still have
+ * intact data, so its data is verified with the checksums of a copy that matches the digest. */
 static int read_copy(const struct shadow_reader *s, size_t i, uint64_t offset, uint64_t length, uint8_t *ret,
 		     struct err *e)
 {
 	bool checks_itself = !s->matching || s->matching & 1U << i;
 	uint32_t sums[SHADOW_EXTENT_SECTORS] = {0};
-	int rc = ask(copies_at(i), shadow_call(checks_itself ? COPY_SHADOW_READ : COPY_GET, s->disk, offset, length),
-		     length, ret, e);
+	int rc = call_exact(copies_at(i),
+			    shadow_call(checks_itself ? COPY_SHADOW_READ : COPY_GET, s->disk, offset, length), length,
+			    ret, e);
 
 	if (rc < 0 || checks_itself)
 		return rc;
@@ -64,7 +70,8 @@ static int read_copy(const struct shadow_reader *s, size_t i, uint64_t offset, u
 	return rc;
 }
 
-/* It is damaged only if every copy says so. */
+/* Reads a range from the first copy that has all of it intact. Returns -EBADMSG only if every copy reports damage; any
+ * other error takes precedence. */
 static int read_any(const struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret, struct err *e)
 {
 	int rc = 0;
@@ -80,7 +87,7 @@ static int read_any(const struct shadow_reader *s, uint64_t offset, uint64_t len
 		else if (s->holders & 1U << i)
 			copies_note_damage();
 	}
-	return rc < 0 ? rc : lost(s->disk, e);
+	return rc < 0 ? rc : shadow_lost_error(s->disk, e);
 }
 
 int shadow_fetch(const struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret, struct err *e)
@@ -94,11 +101,12 @@ int shadow_fetch(const struct shadow_reader *s, uint64_t offset, uint64_t length
 	return rc < 0 ? rc : shadow_fetch(s, offset + half, length - half, ret + half, e);
 }
 
-/* The map is that of all copies together, because one may have lost blocks. */
+/* Adds the extents with data in copy number @i to s->map, and marks the copy as matching if its digest is correct. The
+ * map is the union of all copies, because a single copy may have lost blocks. */
 static int add_copy(struct shadow_reader *s, size_t i, struct err *e)
 {
 	uint8_t *map = xcalloc(1, s->map.len);
-	int rc = ask(copies_at(i), shadow_call(COPY_SHADOW_MAP, s->disk, 0, 0), s->map.len, map, e);
+	int rc = call_exact(copies_at(i), shadow_call(COPY_SHADOW_MAP, s->disk, 0, 0), s->map.len, map, e);
 	struct id digest = s->disk->digest;
 
 	for (size_t k = 0; k < s->map.len; k++)
@@ -131,14 +139,14 @@ int shadow_reader_salvage(struct shadow_reader *s, const struct disk *d, struct 
 	}
 	if (s->matching)
 		return 0;
-	return rc < 0 || (s->holders && d->has_digest) ? rc : lost(d, e);
+	return rc < 0 || (s->holders && d->has_digest) ? rc : shadow_lost_error(d, e);
 }
 
 int shadow_reader_open(struct shadow_reader *s, const struct disk *d, struct err *e)
 {
 	int rc = shadow_reader_salvage(s, d, e);
 
-	return rc < 0 || s->matching ? rc : lost(d, e);
+	return rc < 0 || s->matching ? rc : shadow_lost_error(d, e);
 }
 
 void shadow_reader_close(struct shadow_reader *s)

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Restores a shadow by copying, for a volume whose replicas cannot all reflink it. */
+ * Restores a shadow by copying its data. This is the fallback if not all replicas of the volume can reflink the
+ * shadow. */
 #include "features/backup/repository/device.h"
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-struct copying {
+/* The state of a restore. @wanted is the shadow's data for the current piece, and @held is the destination's data. */
+struct restore_state {
 	struct shadow_reader reader;
 	struct device *to;
 	uint8_t wanted[SHADOW_PIECE_BYTES], held[SHADOW_PIECE_BYTES];
@@ -14,7 +16,8 @@ struct copying {
 
 enum need { NEEDS_NOTHING, NEEDS_ZEROES, NEEDS_DATA };
 
-static bool holds_data(const struct copying *c, uint64_t offset, uint64_t length)
+/* Returns true if the destination's allocation map shows data in the range. */
+static bool holds_data(const struct restore_state *c, uint64_t offset, uint64_t length)
 {
 	uint32_t chunk = c->reader.disk->chunk_bytes;
 
@@ -22,7 +25,8 @@ static bool holds_data(const struct copying *c, uint64_t offset, uint64_t length
 	       memchr(c->to->kinds.data + offset / chunk, CHUNK_DATA, (length + chunk - 1) / chunk);
 }
 
-static enum need need_at(const struct copying *c, size_t at, size_t end)
+/* Returns what must be written to the block at offset @at of the current piece, whose length is @end. */
+static enum need need_at(const struct restore_state *c, size_t at, size_t end)
 {
 	size_t n = end - at < VOLUME_BLOCK_BYTES ? end - at : VOLUME_BLOCK_BYTES;
 
@@ -31,7 +35,9 @@ static enum need need_at(const struct copying *c, size_t at, size_t end)
 	return memcmp(c->wanted + at, zeroes(), n) == 0 ? NEEDS_ZEROES : NEEDS_DATA;
 }
 
-static int write_piece(struct copying *c, uint64_t offset, size_t length, struct err *e)
+/* Writes the blocks of c->wanted that differ from the destination at @offset. If the destination is unreadable there,
+ * overwrites the whole piece. */
+static int write_piece(struct restore_state *c, uint64_t offset, size_t length, struct err *e)
 {
 	int rc = 0;
 
@@ -56,7 +62,7 @@ static int write_piece(struct copying *c, uint64_t offset, size_t length, struct
 
 int shadow_restore(const struct disk *d, struct device *to, bool writes, struct err *e)
 {
-	struct copying *c = xcalloc(1, sizeof *c);
+	struct restore_state *c = xcalloc(1, sizeof *c);
 	int rc = shadow_reader_open(&c->reader, d, e);
 
 	c->to = to;

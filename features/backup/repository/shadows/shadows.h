@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Points whose disks are shadows in each copy of a built-in repository (docs/internals/snapshots.md, B18).
+ * kedge-backup's handling of shadows (docs/internals/snapshots.md, B18). A shadow is a file with the content and the
+ * sector checksums of one disk in a snapshot. It is created as a reflink of the volume, and is stored in each copy of a
+ * built-in repository. The restore point records a digest of the checksums (B21).
  *
  * Everything is [main]. -EBADMSG means that a shadow is missing or damaged. */
 #ifndef KEDGE_FEATURES_BACKUP_REPOSITORY_SHADOWS_SHADOWS_H
@@ -8,98 +10,127 @@
 #include "features/backup/repository/copies/copies.h"
 #include "volume/volume.h"
 
-#define PARTIAL_SHADOWS    "partial" /* the directory of unfinished transfers */
+#define PARTIAL_SHADOWS    "partial" /* the directory for shadows whose transfer is unfinished */
 #define SHADOW_PIECE_BYTES (1U << 20)
-#define DIGEST_EXTENTS_MAX 1024 /* in one call */
+#define DIGEST_EXTENTS_MAX 1024 /* the most extents that one COPY_SHADOW_DIGEST request covers */
 
 struct device;
 
-/* holder.c: the verbs COPY_SHADOW_*, on the copy's node */
+/* ---- holder.c: performs the requests COPY_SHADOW_* on a local copy ---- */
+
+/* Performs a request that only reads shadows. @in is the request's payload, and @ret receives the response's
+ * payload. */
 int holder_read(struct copy *c, const struct copy_call *call, const struct buf *in, struct buf *ret,
 		struct err *e) KEDGE_MUST_CHECK;
+/* Performs a request that creates or changes a shadow. The caller has checked that the current owner sent it. */
 int holder_change(struct copy *c, const struct copy_call *call, const struct buf *in, struct err *e) KEDGE_MUST_CHECK;
 
-/* reader.c */
+/* ---- reader.c ---- */
+
+/* Returns the request @verb for a range of the shadow of the disk @d. */
 struct copy_call shadow_call(enum copy_verb verb, const struct disk *d, uint64_t offset, uint64_t length);
 
-/* Zero-initialize, and close it in any case. */
+/* Reads one shadow from all copies. Zero-initialize, and call shadow_reader_close() even if opening has failed. */
 struct shadow_reader {
 	const struct disk *disk;
-	unsigned holders;  /* see shadow_holders() */
-	unsigned matching; /* those whose checksums are the point's (B21); all of them if it has no digest */
+	unsigned holders;  /* a bit for each copy that has the shadow, from shadow_holders() */
+	unsigned matching; /* the holders whose checksums match the point's digest, if it has one (B21) */
 	struct buf map;
 	struct cipher *cipher;
 };
 
+/* Opens the shadow of the disk @d for reading. -EBADMSG: no copy has the shadow with checksums that match its
+ * digest. */
 int shadow_reader_open(struct shadow_reader *s, const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
-/* The same, but it succeeds without a matching copy, for repairs and transfers. */
+/* Like shadow_reader_open(), but also succeeds if no copy's checksums match the digest. For repairs and transfers. */
 int shadow_reader_salvage(struct shadow_reader *s, const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+/* Frees the memory and the cipher of the reader @s. */
 void shadow_reader_close(struct shadow_reader *s);
-/* False: the extent with @offset is zeroes. */
+/* Returns true if the extent that contains @offset may have data, and false if that extent is all zeroes. */
 bool shadow_reader_has_data(const struct shadow_reader *s, uint64_t offset);
-/* The stored bytes of a range within one extent, each sector from a copy that has it intact. If no copy is matching,
- * they may not be the point's. */
+/* Reads a range within one extent into @ret, without decrypting it. Each sector comes from a copy that has it intact.
+ * If no copy matches the digest (s->matching is 0), the data may differ from what the snapshot had. */
 int shadow_fetch(const struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret,
 		 struct err *e) KEDGE_MUST_CHECK;
-/* Their stored checksums, from the first of @copies, which must not be empty. */
+/* Reads the stored checksums of a range of sectors into @ret. Uses the first copy in the bitmap @copies, which must not
+ * be 0. */
 int shadow_fetch_sums(const struct disk *d, unsigned copies, uint64_t offset, uint64_t length, uint32_t *ret,
 		      struct err *e) KEDGE_MUST_CHECK;
-/* The plaintext of any whole sectors. */
+/* Reads any range of whole sectors into @ret, and decrypts it if the disk is encrypted. */
 int shadow_reader_read(struct shadow_reader *s, uint64_t offset, uint64_t length, uint8_t *ret,
 		       struct err *e) KEDGE_MUST_CHECK;
 
-/* digest.c: B21 */
-/* Unless the checksums of @extent are all zero: append its number and their SHA-256. */
+/* ---- digest.c: the digest of a shadow's checksums (B21) ---- */
+
+/* Appends the number @extent and the SHA-256 of the extent's checksums @sums to @ret, which is the input of a digest.
+ * Appends nothing if the checksums are all zero. */
 void shadow_digest_add(uint32_t extent, const void *sums, struct buf *ret);
-/* For the owner: compute the checksums of each copy from its data, and store the first that have the point's digest. */
+/* Rebuilds the checksums of a shadow if no copy matches its digest; only for the owner. Computes checksums from the
+ * data of each copy in turn, and stores them in the first copy whose result matches the digest. */
 int shadow_restore_sums(const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
+/* Computes the digest of the checksums that the copy @c has stored for the shadow of @d. */
 int shadow_digest(const struct disk *d, struct copy *c, struct id *ret, struct err *e) KEDGE_MUST_CHECK;
-/* Give the disks of a new point their digests. -ENODATA: the copies differ, and the shadows were deleted. */
+/* Sets the digest of each shadow in @m, the manifest of a new restore point. -ENODATA: the copies disagree about a
+ * digest, and the new shadows were deleted. */
 int shadows_identify(struct repository *r, struct manifest *m, struct err *e) KEDGE_MUST_CHECK;
 
-/* points.c */
-/* For a MIRROR: open the repository and read its points and index, unless that has been done. */
+/* ---- points.c ---- */
+
+/* Opens the repository and loads its restore points and index, unless it is open already. REPOSITORY_MIRROR needs this,
+ * because that operation starts without opening the repository. */
 int shadows_load_points(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* The manifest of @p, with only the disks that are shadows. */
+/* Reads the manifest of the restore point @p into @ret, and keeps only the disks that are stored as shadows. */
 int shadows_read_point(struct repository *r, const struct point *p, struct manifest *ret,
 		       struct err *e) KEDGE_MUST_CHECK;
+/* Creates the directory for shadows in every copy. Fails if a copy's file system has no reflinks. */
 int shadows_prepare(struct err *e) KEDGE_MUST_CHECK;
-/* A bit for each copy that has the shadow of @d with its full size. */
+/* Returns a bitmap of the copies that have the shadow of the disk @d in its full size. */
 unsigned shadow_holders(const struct disk *d);
-/* Whether any copy has each shadow of @p. */
+/* Checks that each shadow of the restore point @p exists, in its full size, in at least one copy. Reads no disk
+ * data. */
 int shadows_check(struct repository *r, const struct point *p, struct err *e) KEDGE_MUST_CHECK;
-/* Replace @ret by a struct disk for each shadow of a point, in the order of their names. */
+/* Replaces @ret by an array of struct disk, with the shadows of all restore points, sorted by name. A name begins with
+ * the volume's ID, so the shadows of one volume are adjacent. */
 int shadows_of_points(struct repository *r, struct buf *ret, struct err *e) KEDGE_MUST_CHECK;
-/* Delete the files of @directory that are not in the listing @kept. Returns how many there were. */
+/* Deletes the files of @directory that are not in the sorted listing @kept. Returns the number of deleted files, or a
+ * negative error. */
 int shadows_remove_others(struct repository *r, const char *directory, const struct buf *kept,
 			  struct err *e) KEDGE_MUST_CHECK;
-/* Delete those that no point needs. */
+/* Deletes unfinished transfers, and the shadows that no restore point needs. */
 int shadows_collect(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
-/* The data in the largest shadow of each volume: the least that they withhold from volumes. */
+/* Returns the allocated bytes of the largest shadow of each volume, summed up. Shadows share blocks, so this is a lower
+ * bound of the space that they withhold from volumes. Returns 0 after an error. */
 uint64_t shadows_bytes(const struct repository *r);
 
-/* transfer.c: give each copy the shadows of all points. */
+/* ---- transfer.c ---- */
+
+/* Sends each copy the shadows of restore points that it lacks. */
 int shadows_equalize(struct repository *r, struct err *e) KEDGE_MUST_CHECK;
 
-/* restore.c: write the chunks that differ. Without @writes, only check that all of them can be read. */
+/* ---- restore.c ---- */
+
+/* Restores the shadow of the disk @d to the device @to, and writes only the blocks that differ. Without @writes, only
+ * checks that the whole shadow can be read. */
 int shadow_restore(const struct disk *d, struct device *to, bool writes, struct err *e) KEDGE_MUST_CHECK;
 
-/* verify.c */
+/* ---- verify.c ---- */
 
-/* Set @r and zero the rest. Blocks that a shadow shares with the last one of its volume are not read again. */
+/* The state of a verification of several shadows. Blocks that a shadow shares with the previously checked shadow of its
+ * volume are not read again. Set @r, and zero the other fields. */
 struct shadow_checker {
 	struct repository *r;
-	int64_t damaged;                 /* files */
-	struct buf checked, bad_extents; /* private */
+	int64_t damaged;                 /* the number of damaged shadow files, counted per copy */
+	struct buf checked, bad_extents; /* private to verify.c */
 };
 
-/* Treat the shadows of @p as checked. */
+/* Treats the shadows of the restore point @p as verified, so that later checks skip the blocks shared with them. */
 void shadow_checker_skip(struct shadow_checker *k, const struct point *p);
+/* Frees the memory of the checker @k. */
 void shadow_checker_free(struct shadow_checker *k);
-/* Check the digest and the request's sample in every copy. The owner repairs them. -EBADMSG: a part is intact in no
- * copy. */
+/* Verifies the shadow of the disk @d in every copy: its digest, and the request's `read_percent` of its extents. The
+ * owner also repairs the damage. -EBADMSG: part of the shadow is intact in no copy. */
 int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e) KEDGE_MUST_CHECK;
-/* The same for all disks of @p. */
+/* Calls shadow_verify() for each shadow of the restore point @p. */
 int shadows_verify(struct shadow_checker *k, const struct point *p, struct err *e) KEDGE_MUST_CHECK;
 
 #endif

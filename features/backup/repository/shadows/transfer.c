@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Sends shadows to a copy that lacks them. Blocks that are as in the volume's previous shadow are shared with it there.
- */
+ * Sends shadows to the copies that lack them.
+ *
+ * A shadow is sent in pieces of 1 MiB to a file in PARTIAL_SHADOWS. Blocks of zeroes are skipped. Blocks that equal
+ * those of the volume's previous shadow, the "base", are reflinked from the base at the destination. The destination
+ * saves its progress regularly, so an interrupted transfer resumes. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
@@ -8,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SAVE_EVERY 16 /* extents with data */
+#define SAVE_EVERY 16 /* the destination saves its progress after this many extents with data */
 
 enum block_kind { BLOCK_ZEROES, BLOCK_SHARED, BLOCK_DATA };
 
@@ -16,14 +19,15 @@ struct transfer {
 	struct copy *to;
 	const struct disk *disk;
 	struct shadow_reader source, base;
-	bool may_share; /* that copy has the base */
+	bool may_share; /* the destination has the base shadow, with trusted checksums */
 	uint32_t extents;
-	bool accepts_loss; /* no absent holder may have what these copies lack */
-	bool has_base;     /* of this piece */
+	bool accepts_loss; /* continue even if a sector is lost in all available copies */
+	bool has_base;     /* @base_piece holds the base shadow's data for the current piece */
 	uint8_t piece[SHADOW_PIECE_BYTES], base_piece[SHADOW_PIECE_BYTES];
 	uint32_t sums[SHADOW_PIECE_BYTES / VOLUME_SECTOR_BYTES];
 };
 
+/* Returns the request @verb for the destination's unfinished file of the current shadow. */
 static struct copy_call partial_call(const struct transfer *t, enum copy_verb verb, uint64_t offset, uint64_t length)
 {
 	struct copy_call call = {.verb = verb, .offset = offset, .length = length};
@@ -37,12 +41,13 @@ static int send_call(const struct transfer *t, struct copy_call call, const void
 	return copy_call(t->to, &call, &(struct buf){.data = (uint8_t *)p, .len = n}, NULL, e);
 }
 
-/* A sector that is lost in all copies stays unreadable, by a checksum that its zeroes do not have. The point's own
- * keeps the digest valid. */
+/* Reads one sector and its checksum. A sector that is lost in all copies becomes zeroes with a checksum that does not
+ * match, so that it stays unreadable. If possible, that is the original checksum, which keeps the digest valid. */
 static int load_sector(struct transfer *t, uint64_t offset, uint8_t *ret, uint32_t *ret_sum, struct err *e)
 {
 	int rc = shadow_fetch(&t->source, offset, VOLUME_SECTOR_BYTES, ret, e);
 
+	CHECK(t->accepts_loss); /* B14: a sector is given up only if the request accepts the loss */
 	*ret_sum = rc == 0 ? shadow_stored_sum(ret) : htole32(1);
 	if (rc != -EBADMSG)
 		return rc;
@@ -52,6 +57,7 @@ static int load_sector(struct transfer *t, uint64_t offset, uint8_t *ret, uint32
 	return shadow_fetch_sums(t->disk, t->source.matching, offset, VOLUME_SECTOR_BYTES, ret_sum, e);
 }
 
+/* Reads the piece at @offset into t->piece, and computes its checksums in t->sums. */
 static int load_piece(struct transfer *t, uint64_t offset, struct err *e)
 {
 	int rc = shadow_fetch(&t->source, offset, sizeof t->piece, t->piece, e);
@@ -70,6 +76,7 @@ static int load_piece(struct transfer *t, uint64_t offset, struct err *e)
 	return rc;
 }
 
+/* Returns how to transfer the block at offset @at of the current piece. */
 static enum block_kind kind_at(const struct transfer *t, size_t at)
 {
 	if (memcmp(t->piece + at, zeroes(), VOLUME_BLOCK_BYTES) == 0)
@@ -78,7 +85,8 @@ static enum block_kind kind_at(const struct transfer *t, size_t at)
 												 : BLOCK_DATA;
 }
 
-/* The destination shares its own blocks, so it must have them intact itself. */
+/* Reads the base shadow's piece at @offset, and returns true if the new shadow may share its blocks. The destination
+ * reflinks from its own file of the base, so that file is verified first. */
 static bool load_base(struct transfer *t, uint64_t offset)
 {
 	struct err ignored;
@@ -89,6 +97,7 @@ static bool load_base(struct transfer *t, uint64_t offset)
 	       shadow_fetch(&t->base, offset, sizeof t->piece, t->base_piece, &ignored) == 0;
 }
 
+/* Transfers the piece at @offset and its checksums. Consecutive blocks of the same kind take one request. */
 static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 {
 	int rc = load_piece(t, offset, e);
@@ -112,7 +121,7 @@ static int send_piece(struct transfer *t, uint64_t offset, struct err *e)
 			 sizeof t->sums, e);
 }
 
-/* The extents that an earlier run has saved. */
+/* Returns the number of extents that an interrupted transfer has already saved at the destination, or 0. */
 static uint32_t resume_at(const struct transfer *t)
 {
 	struct copy_call call = partial_call(t, COPY_GET, shadow_bytes(t->extents), sizeof(uint64_t));
@@ -126,7 +135,8 @@ static uint32_t resume_at(const struct transfer *t)
 	return le64toh(done) < t->extents ? (uint32_t)le64toh(done) : 0;
 }
 
-/* Only saved extents are progress, because kedged repeats a run as long as it makes any. */
+/* Transfers the current shadow to the copy t->to, resuming an earlier transfer. Only saved extents are reported as
+ * progress, because kedged repeats a failed run as long as the run reports any. */
 static int send_extents(struct transfer *t, const struct shadow_reader *reader, struct err *e)
 {
 	uint32_t saved = resume_at(t), unsaved = 0;
@@ -149,8 +159,9 @@ static int send_extents(struct transfer *t, const struct shadow_reader *reader, 
 	return rc;
 }
 
-/* A shadow that no copy has is left to the verification. */
-static int spread(struct transfer *t, const struct disk *d, struct err *e)
+/* Sends the shadow of the disk @d to each copy that lacks it. If no copy has the shadow, this records the damage, and
+ * fails unless the loss is accepted; a later verification deals with the restore point. */
+static int distribute_shadow(struct transfer *t, const struct disk *d, struct err *e)
 {
 	const struct disk *base = t->disk;
 	struct err ignored;
@@ -177,8 +188,8 @@ static int spread(struct transfer *t, const struct disk *d, struct err *e)
 	return rc == -EBADMSG && t->accepts_loss ? 0 : rc;
 }
 
-/* Returns 1 if the copies list different shadows. */
-static int differ(struct err *e)
+/* Returns 1 if the copies list different shadows, 0 if they list the same, or a negative error. */
+static int listings_differ(struct err *e)
 {
 	const struct copy_call call = {.verb = COPY_LIST, .name = REPOSITORY_SHADOWS};
 	struct buf first = {0}, other = {0};
@@ -195,10 +206,10 @@ static int differ(struct err *e)
 	return rc;
 }
 
-/* Shadows without a point are what a failed snapshot has left, and are not worth their transfer. */
+/* Shadows that belong to no restore point are not transferred, because they are leftovers of a failed snapshot. */
 int shadows_equalize(struct repository *r, struct err *e)
 {
-	int rc = state_count(&r->state) > 0 ? differ(e) : 0;
+	int rc = state_count(&r->state) > 0 ? listings_differ(e) : 0;
 	struct buf disks = {0};
 	struct transfer *t;
 
@@ -211,7 +222,7 @@ int shadows_equalize(struct repository *r, struct err *e)
 	t->accepts_loss = r->request.accept_loss;
 	rc = shadows_of_points(r, &disks, e);
 	for (size_t i = 0; rc == 0 && i < COUNT(struct disk, &disks); i++)
-		rc = spread(t, ITEMS(struct disk, &disks) + i, e);
+		rc = distribute_shadow(t, ITEMS(struct disk, &disks) + i, e);
 	buf_free(&disks);
 	free(t);
 	return rc;

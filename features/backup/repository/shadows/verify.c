@@ -1,34 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Has each copy check its shadows against their checksums, and repairs sectors from another copy. */
+ * Verifies and repairs shadows (B21, B22).
+ *
+ * Each copy's node checks its own shadow against the stored checksums, one extent at a time. It skips the sectors that
+ * are shared with the previously checked shadow of the volume, the "base". A damaged extent is halved repeatedly to
+ * find the bad sectors, which the owner then rewrites from another copy. */
 #include "features/backup/repository/shadows/shadows.h"
 
 #include <endian.h>
 #include <errno.h>
 #include <string.h>
 
-/* It is intact in these copies, except in the checker's bad extents. */
+/* A shadow that was verified: it is intact in the bitmap @copies, except in the checker's `bad_extents`. */
 struct checked {
 	struct id shadow;
 	unsigned copies;
 };
 
+/* The state of the verification of one shadow. @copy is the copy that is being checked. */
 struct check {
 	struct shadow_checker *checker;
 	const struct disk *disk;
 	struct shadow_reader reader;
 	struct checked base;
 	struct copy *copy;
-	unsigned bit, damaged; /* of that copy; of all that have damage */
+	unsigned bit, damaged; /* the bit of @copy; a bitmap of all copies in which damage was found */
 	bool is_scrub, is_lost;
 };
 
-/* ---- what need not be read again ---- */
+/* ---- shadows that are already verified ---- */
 
 static void add_checked(struct shadow_checker *k, const struct disk *d, unsigned copies)
 {
 	buf_append(&k->checked, &(struct checked){d->shadow, copies}, sizeof(struct checked));
 }
 
+/* Returns the most recently verified shadow of the same volume as @d, or all zeroes if there is none. */
 static struct checked find_base(const struct shadow_checker *k, const struct disk *d)
 {
 	for (size_t i = COUNT(struct checked, &k->checked); i-- > 0;)
@@ -53,10 +59,11 @@ void shadow_checker_free(struct shadow_checker *k)
 	buf_free(&k->bad_extents);
 }
 
-/* ---- one copy ---- */
+/* ---- checking one copy ---- */
 
-/* Either the sector or its checksum is wrong. */
-static int repair(struct check *c, uint64_t offset, struct err *e)
+/* Fetches the damaged sector at @offset from another copy, and sets c->is_lost if no copy has it. The owner rewrites
+ * both the sector and its checksum, because either may be wrong. */
+static int repair_sector(struct check *c, uint64_t offset, struct err *e)
 {
 	struct copy_call call = shadow_call(COPY_SHADOW_WRITE, c->disk, offset, 0);
 	uint8_t sector[VOLUME_SECTOR_BYTES];
@@ -73,6 +80,8 @@ static int repair(struct check *c, uint64_t offset, struct err *e)
 		      : copy_call(c->copy, &call, &(struct buf){.data = (uint8_t *)&sum, .len = sizeof sum}, NULL, e);
 }
 
+/* Compares the current copy's checksums of a range with the checksums of a copy that matches the digest. -EBADMSG: they
+ * differ. */
 static int compare_sums(const struct check *c, uint64_t offset, uint64_t length, struct err *e)
 {
 	uint32_t own[SHADOW_EXTENT_SECTORS], wanted[SHADOW_EXTENT_SECTORS];
@@ -83,6 +92,8 @@ static int compare_sums(const struct check *c, uint64_t offset, uint64_t length,
 	return rc == 0 && memcmp(own, wanted, length / VOLUME_SECTOR_BYTES * sizeof *own) != 0 ? -EBADMSG : rc;
 }
 
+/* Has the current copy verify a range. With @has_base, it skips the sectors shared with c->base. If the copy does not
+ * match the digest, its checksums are also compared with a copy that does. -EBADMSG: the range is damaged. */
 static int check_range(struct check *c, uint64_t offset, uint64_t length, bool has_base, struct err *e)
 {
 	struct copy_call call = shadow_call(COPY_SHADOW_CHECK, c->disk, offset, length);
@@ -99,12 +110,13 @@ static int check_range(struct check *c, uint64_t offset, uint64_t length, bool h
 									       : rc;
 }
 
+/* Finds the bad sectors of a damaged range by bisection, and calls repair_sector() for each. */
 static int repair_range(struct check *c, uint64_t offset, uint64_t length, struct err *e)
 {
 	int rc = 0;
 
 	if (length == VOLUME_SECTOR_BYTES)
-		return repair(c, offset, e);
+		return repair_sector(c, offset, e);
 	for (uint64_t at = offset; rc == 0 && at < offset + length; at += length / 2) {
 		rc = check_range(c, at, length / 2, false, e);
 		if (rc == -EBADMSG)
@@ -113,7 +125,8 @@ static int repair_range(struct check *c, uint64_t offset, uint64_t length, struc
 	return rc;
 }
 
-/* A scrub leaves the details to the repair that follows it. */
+/* Verifies the request's `read_percent` of the extents in the current copy, and repairs the damaged extents. A scrub
+ * instead stops at the first damage, because the repair that follows will read everything again. */
 static int check_copy(struct check *c, struct err *e)
 {
 	uint32_t extents = volume_extents(c->disk->bytes);
@@ -139,9 +152,9 @@ static int check_copy(struct check *c, struct err *e)
 	return rc;
 }
 
-/* ---- all copies ---- */
+/* ---- checking all copies ---- */
 
-/* A missing file is replaced when the owner makes the copies equal. */
+/* Verifies the shadow in each copy that has it. A missing file is not repaired here: shadows_equalize() replaces it. */
 static int check_copies(struct check *c, struct err *e)
 {
 	const struct repository *r = c->checker->r;
@@ -165,6 +178,7 @@ static int check_copies(struct check *c, struct err *e)
 	return rc;
 }
 
+/* Waits until a concurrent deletion would have reached all copies, and returns true if no copy has the shadow of @d. */
 static bool was_deleted(const struct disk *d)
 {
 	supervisor_sleep(COPIES_SETTLE);
@@ -179,7 +193,9 @@ int shadow_verify(struct shadow_checker *k, const struct disk *d, struct err *e)
 			  .is_scrub = k->r->request.operation == REPOSITORY_SCRUB};
 	int rc = check_copies(&c, e);
 
-	if (rc == 0 && !c.reader.matching && k->r->is_owner) { /* the repairs or the data may restore a copy's digest */
+	/* No copy matched the digest. The repairs above may have changed that; otherwise rebuild checksums from the
+	 * data. */
+	if (rc == 0 && !c.reader.matching && k->r->is_owner) {
 		rc = shadow_restore_sums(d, e);
 		rc = rc < 0 ? rc : check_copies(&c, e);
 	}
