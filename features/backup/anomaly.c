@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The rule for unusual backups. */
+ * Decides whether a backup is unusual. That is the case if, on any disk, much of the data is new, the new data hardly
+ * compresses, and the change rate is far above the disk's usual rate. Encryption by ransomware has all three signs. */
 #include "features/backup/anomaly.h"
 
 #include <stdio.h>
 
-#define PERCENT        100
-#define NEW_BYTES_MIN  (16U << 20)
-#define SHARE_MIN      (25 * PERCENT)
-#define COMPRESSED_MIN (80 * PERCENT)
-#define JUMP_FACTOR    4
-#define JUMP           (40 * PERCENT) /* for a busy disk, whose rate cannot grow by that factor */
-#define LESSON_MAX     (5 * PERCENT)
-#define FADING         32
+#define PERCENT           100
+#define NEW_BYTES_MIN     (16U << 20)
+#define SHARE_MIN         (25 * PERCENT)
+#define COMPRESSED_MIN    (80 * PERCENT)
+#define JUMP_FACTOR       4
+#define JUMP              (40 * PERCENT) /* an absolute rise that counts too: a busy disk cannot reach the factor */
+#define LEARNING_STEP_MAX (5 * PERCENT)
+#define DECAY_DIVISOR     32
 
 static uint16_t share(uint64_t part, uint64_t all)
 {
@@ -35,14 +36,16 @@ static bool is_unusual(const struct repository_change *d, unsigned usual)
 	       (rate_of(d) >= usual * JUMP_FACTOR || rate_of(d) >= usual + JUMP);
 }
 
-/* No single backup, such as one after an installation, may raise the usual rate so far that it hides an attack. */
-static uint16_t lesson_of(const struct repository_change *d, unsigned usual)
+/* Returns the rate that this backup contributes to the disk's usual rate. It is capped, so that no single backup, such
+ * as the first after an installation, raises the usual rate far enough to hide an attack. */
+static uint16_t learned_rate(const struct repository_change *d, unsigned usual)
 {
-	unsigned limit = (2 * usual) + LESSON_MAX;
+	unsigned limit = (2 * usual) + LEARNING_STEP_MAX;
 
 	return (uint16_t)(rate_of(d) < limit ? rate_of(d) : limit);
 }
 
+/* Writes the explanation for the user to w->finding. @i is the position of the unusual disk @d. */
 static void describe(struct store_watch *w, usec_t wall, size_t i, const struct repository_change *d)
 {
 	char time[32];
@@ -53,8 +56,9 @@ static void describe(struct store_watch *w, usec_t wall, size_t i, const struct 
 		       rate_of(d) / PERCENT, i + 1, w->usual[i] / PERCENT);
 }
 
-/* All data of a disk is new in its first backup, which therefore says nothing. During a hold nothing is learnt, and
- * only another unusual backup is stored, so a concurrent release is not undone without cause. */
+/* A disk's first backup is not judged, because all of its data is new. During a hold, the usual rates stay as they are,
+ * and only another unusual backup makes the caller store @w. A normal backup thus cannot undo a concurrent release of
+ * the hold. */
 bool anomaly_observe(struct store_watch *w, uint64_t number, usec_t wall, const struct repository_change *disks,
 		     size_t n)
 {
@@ -72,9 +76,9 @@ bool anomaly_observe(struct store_watch *w, uint64_t number, usec_t wall, const 
 	if (w->held_before)
 		return w->held_before == number;
 	for (size_t i = 0; i < VM_DISKS_MAX; i++) {
-		uint16_t faded = (uint16_t)(w->usual[i] * (FADING - 1) / FADING);
+		uint16_t faded = (uint16_t)(w->usual[i] * (DECAY_DIVISOR - 1) / DECAY_DIVISOR);
 
-		w->usual[i] = i < known ? higher(faded, lesson_of(&disks[i], w->usual[i])) : 0;
+		w->usual[i] = i < known ? higher(faded, learned_rate(&disks[i], w->usual[i])) : 0;
 	}
 	w->n_disks = (uint32_t)n;
 	return n > 0;

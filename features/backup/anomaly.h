@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  * Recognizes a backup that looks like the work of ransomware. Everything is [any].
  *
- * A disk's rate is the compressed size of its new data, in 1/10000 of all its data. Its usual rate is the highest of
- * the earlier ones, each of which fades with every backup. */
+ * A disk's change rate is the compressed size of its new data, in 1/10000 of all its data. The disk's usual rate is the
+ * highest of its earlier rates, each of which decays with every backup. An unusual backup puts the earlier points on
+ * hold, so that retention does not delete them. */
 #ifndef KEDGE_FEATURES_BACKUP_ANOMALY_H
 #define KEDGE_FEATURES_BACKUP_ANOMALY_H
 
 #include "features/backup/repository/protocol.h"
 #include "store/backups/backup_watch.h"
 
-/* Account for the point @number, which was taken at @wall and has @n disks. True: @w is to be stored. */
+/* Updates @w with the changes on the @n @disks of the point @number, which was taken at @wall. An unusual point starts
+ * or extends a hold. Returns true if the caller must store @w. */
 bool anomaly_observe(struct store_watch *w, uint64_t number, usec_t wall, const struct repository_change *disks,
 		     size_t n);
 
-/* End the hold. If the change @is_expected, its rates become the usual ones. */
+/* Ends the hold in @w. With @is_expected, the unusual change rates count as usual from now on. */
 void anomaly_release(struct store_watch *w, bool is_expected);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Backups inside kedged: follows the policies, runs the backup jobs of this node, and lists points. Each piece of work
- * has its own thread, which supervises kedge-backup. See docs/internals/backups.md. Everything here is [loop]. */
+ * The backup feature inside kedged: follows the backup policies, runs this node's backup jobs, and lists restore
+ * points. Each piece of work has its own thread, which supervises a kedge-backup process. See
+ * docs/internals/backups.md. Functions are [loop] unless they are marked otherwise. */
 #ifndef KEDGE_BACKUP_BACKUP_H
 #define KEDGE_BACKUP_BACKUP_H
 
@@ -12,24 +13,24 @@
 #include "agent/job/job.h"
 
 #define BACKUP_KEY_BYTES_MIN 32
-#define BACKUP_BOOT_TIMEOUT  (600 * USEC_PER_SEC) /* of a drill without a policy */
-#define BACKUP_EXPORT_SOCKET "run/backup-%s.sock" /* in the data directory, with the job's ID */
+#define BACKUP_BOOT_TIMEOUT  (600 * USEC_PER_SEC) /* for a drill of a VM whose policies schedule none */
+#define BACKUP_EXPORT_SOCKET "run/backup-%s.sock" /* relative to the data directory; %s is the job's ID */
 
 struct backups;
 struct marks;
 struct run;
 struct api;
 
-/* All pointers must outlive the backups. */
+/* What backups_open() needs. Everything that the pointers refer to must outlive the struct backups. */
 struct backups_config {
 	struct uv_loop_s *loop;
 	const char *dir, *cluster;
 	node_id_t self;
 	const struct worker_settings *settings;
-	const char *listen, *ca_cert, *cert, *key; /* for links to the built-in storage of other nodes */
-	usec_t replace_after;                      /* 0: never */
-	usec_t scrub_every;                        /* 0: never */
-	uint64_t scrub_bytes_per_sec;              /* 0: unlimited */
+	const char *listen, *ca_cert, *cert, *key; /* for connections to other nodes' snapshot storage */
+	usec_t replace_after;                      /* when a down node's snapshot copies are replaced; 0: never */
+	usec_t scrub_every;                        /* the interval between scrubs of snapshots; 0: never */
+	uint64_t scrub_bytes_per_sec;              /* the read rate of such a scrub; 0: unlimited */
 	struct net *net;
 	struct store *store;
 	struct node *node;
@@ -37,93 +38,109 @@ struct backups_config {
 	struct jobs *jobs;
 	guests_answer answer;
 	struct caller caller;
-	struct caller drill_caller; /* for the console and the agent of a drill's guest */
-	/* Called repeatedly for a scheduled backup; see metrics_note_run(). It fills in the project and the node. */
+	struct caller drill_caller; /* for requests to the console and the guest agent of a drill's VM */
+	/* Reports the progress of a scheduled backup, repeatedly. The callback fills in the project and the node of
+	 * @run; see metrics_note_run(). */
 	void (*note_run)(struct api *api, const struct repository_key *key, struct run *run);
-	/* Copy the text of the first alert with @code, or leave @ret as it is. */
+	/* Copies the text of the first alert with @code to @ret. Without such an alert, @ret is unchanged. */
 	void (*read_alert)(struct api *api, const char *code, char *ret, size_t size);
 	struct api *api;
 };
 
-/* Empty members do not restrict the result. Without @vm, repositories are listed instead of points. */
+/* The parameters of a query, such as a listing. An empty field does not restrict the result. A listing without @vm
+ * returns repositories instead of points. */
 struct backup_query {
 	char vm[NAME_BYTES_MAX], target[NAME_BYTES_MAX], cluster[UUID_BYTES];
-	char at[DIGEST_BYTES_MAX];   /* selects one point: BACKUP_LATEST, a snapshot, an ID or a time */
-	struct project_set projects; /* whose repositories count among this cluster's */
-	bool is_member;              /* the caller sees no others */
-	bool is_viewer;              /* the caller cannot restore, and leaves some listings to those who can */
-	bool is_rebuild;             /* this cluster's own points count only if @cluster names it */
+	char at[DIGEST_BYTES_MAX];   /* selects one point: BACKUP_LATEST, a snapshot name, an ID or a time */
+	struct project_set projects; /* of this cluster's recorded repositories, list those of these projects */
+	bool is_member;              /* the caller sees only the repositories of @projects */
+	bool is_viewer;              /* the caller cannot restore, so it gets a lower limit of queries */
+	bool is_rebuild;             /* ignore this cluster's own points, unless @cluster names it */
 	bool with_access;
-	bool is_scheduled;          /* a test that no user has requested */
-	char stack[NAME_BYTES_MAX]; /* of a rebuild: as in struct backup_job */
-	uint64_t index;             /* of the log entry that a probe waits for */
-	usec_t time_max;            /* 0: the default */
+	bool is_scheduled;          /* a target test that the leader has started, not a user */
+	char stack[NAME_BYTES_MAX]; /* the only stack that a rebuild restores */
+	uint64_t index;             /* the log entry that this node must apply before it checks anything */
+	usec_t time_max;            /* the query's timeout; 0: the default */
 };
 
-/* What this node's last test has measured. Every host takes part in each test. */
+/* The space on a backup target, as this node measured it in its last test. Every host takes part in each test. */
 struct target_usage {
 	char name[NAME_BYTES_MAX];
-	uint64_t revision; /* of the target */
-	usec_t measured;   /* cluster time */
-	usec_t expires;    /* boot time */
+	uint64_t revision; /* the revision of the target's spec that was tested */
+	usec_t measured;   /* when the space was measured, in cluster time */
+	usec_t expires;    /* when the measurement becomes stale, in boot time */
 	struct repository_space space;
 };
 
+/* Creates the state of the backup feature. No work starts before backups_step(). */
 struct backups *backups_open(const struct backups_config *config);
-/* Once per turn, after node_step() and before further entries are applied. */
+/* Serves the running tasks, and starts the work that is due. Call it once per loop iteration, after node_step() and
+ * before further log entries are applied. */
 void backups_step(struct backups *b);
-/* Stop all work. Call it before marks_close(), and backups_free() after ctl_free(); that accepts and returns NULL. */
+/* Cancels all tasks, and fails their requests. Call it before marks_close(). */
 void backups_close(struct backups *b);
+/* Waits for all tasks, frees @b, and returns NULL. @b may be NULL. Call it after ctl_free(). */
 struct backups *backups_free(struct backups *b);
 
-/* From the listener: a socket that asks for kedge-snapshot/1, with what was read from it. Takes @fd. */
+/* Serves an incoming connection that asks for the protocol kedge-snapshot/1. @first has the @n bytes that the listener
+ * has already read. Takes ownership of @fd. */
 void backups_accept(struct backups *b, int fd, const uint8_t *first, size_t n);
 
-/* As of the last step, which may be 200 ms ago. */
+/* Returns the backup plan as of the last step, which may be 200 ms old. */
 const struct backup_plan *backups_plan(const struct backups *b);
 
-/* The method backup.points. @r is answered once, through config.answer. */
+/* Starts the method backup.points, which lists repositories or points. This function and the following ones answer @r
+ * exactly once, through config.answer. */
 void backups_query(struct backups *b, struct request *r, const struct backup_query *query);
 
-/* The methods backup-target.test and backup.probe, which are answered in the same way. For the latter, query.at is the
- * content of the file that this node must see. */
+/* Starts the method backup-target.test, which tests a target from every node. */
 void backups_test_target(struct backups *b, struct request *r, const struct backup_query *query);
+/* Starts the method backup.probe: this node's part in another node's test of a target. query->at is the content of the
+ * test file that this node must find there. */
 void backups_probe(struct backups *b, struct request *r, const struct backup_query *query);
-/* Likewise site.rebuild_plan, and backup.files and backup.fetch for the point of @job. */
+/* Starts the method site.rebuild_plan, which reports what a rebuild would restore. */
 void backups_plan_rebuild(struct backups *b, struct request *r, const struct backup_query *query);
+/* Serves the methods backup.files and backup.fetch, which read single files from the point of @job. */
 void backups_read_files(struct backups *b, struct request *r, const struct backup_job *job,
 			const struct files_request *request);
 
-/* Compare the point of @job with its VM as of the log entry @index. Only a dry run that passes gets a result. */
+/* Checks that the VM of @job, as of the log entry @index, can be rolled back to the job's point. The answer to @r has a
+ * result only for a dry run that passes. */
 void backups_check_rollback(struct backups *b, struct request *r, const struct backup_job *job, uint64_t index,
 			    bool is_dry_run);
 
-/* Answer @r with the points that @job would delete: its point, or without one those that a prune would. */
+/* Answers @r with the points that @job would delete: the job's point or, if it has none, what a prune would delete. */
 void backups_foresee(struct backups *b, struct request *r, const struct backup_job *job);
 
-/* Whether @row is of a deleted VM that is named like a member of the existing set @ret. */
+/* Returns whether @row belongs to a deleted VM that is named like a member of an existing VM set (SET-NUMBER). If so,
+ * @ret is the set's name. */
 bool backups_find_set(const struct backups *b, const struct store_repository *row, char ret[NAME_BYTES_MAX]);
 
-/* Why a target has failed the leader's last test, or NULL. */
+/* Returns the error with which @target has failed the leader's last test, or NULL. */
 const char *backups_target_error(const struct backups *b, const char *target);
-/* Whether a target, as it is defined now, has passed that test. */
+/* Returns whether @target, with its current spec, has passed the leader's last test. */
 bool backups_target_has_passed(const struct backups *b, const char *target);
 
-/* Slot @i of BACKUP_TARGETS_MAX. NULL: it is free, or its target has been changed or deleted. */
+/* Returns the measurement in slot @i, which is below BACKUP_TARGETS_MAX. Returns NULL if the slot is free, or if its
+ * target has since been changed or deleted. */
 const struct target_usage *backups_usage_at(const struct backups *b, size_t i);
+/* Returns this node's measurement of @target with its current spec, or NULL. */
 const struct target_usage *backups_usage_of(const struct backups *b, const char *target);
-/* [any] NaN: the target cannot tell. */
+/* [any] Returns the used fraction of a target's space, from 0 to 1, or NaN if the target does not report its size. */
 float backup_used_share(const struct repository_space *space);
-/* [any] Into an open map. */
+/* [any] Packs the size, the free space and the recycle bin of a target into the open map of @p. */
 void backup_pack_space(const struct repository_space *space, struct pack *p);
-/* [any] Describe the recycle bin, without a remedy. False: none was found. */
+/* [any] Writes a warning about the target's recycle bin to @ret, without a remedy. Returns false if the target has no
+ * recycle bin. */
 bool backup_describe_bin(const struct repository_space *space, char ret[BACKUP_TEXT_BYTES_MAX]);
 
-/* Check that the repository of @row may be deleted by the job @id. */
+/* Checks that the job @id may delete the repository of @row. Returns PROTO_E_CONFLICT if its points are on hold, if it
+ * has points of a VM that still exists, or if another job uses it. */
 int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row,
 			  struct err *e) KEDGE_MUST_CHECK;
 
-/* Append the two commands that start a drill of the newest point of @row. @console may be empty. */
+/* Appends the two commands that create the drill job @id for the newest point of @row, and record its start. @console
+ * is the text that the guest must print; "" uses the policy's text. */
 void backups_begin_drill(const struct backups *b, const char *id, const struct store_repository *row,
 			 const char *console, struct buf *ret);
 

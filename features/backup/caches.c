@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Removes the caches of kedge-backup that are no longer used: DIR/backup/TARGET.CLUSTER.UUID/COPY/FILE. An unprivileged
- * user owns them, so no link is followed. A process holds the file `lock` of its copy, and touches it when it starts.
- * It also holds a shared lock on the whole cache, because it chooses a copy only after it has opened the repository. */
+ * Removes the caches of kedge-backup that are no longer used. Their layout is DIR/backup/TARGET.CLUSTER.UUID/COPY/FILE,
+ * where COPY is a number: concurrent processes use separate copies. An unprivileged user owns the files, so symbolic
+ * links are never followed.
+ *
+ * A process locks the file `lock` in its copy, and touches that file when it starts. It also holds a shared lock on the
+ * whole cache, because it chooses a copy only after it has opened the repository. */
 #include "features/backup/internal.h"
 
 #include <dirent.h>
@@ -22,7 +25,7 @@ struct cache_name {
 	bool is_orphan;
 };
 
-/* A target's name may contain dots. */
+/* Parses a cache's directory name, TARGET.CLUSTER.UUID. It works from the end, because TARGET may contain dots. */
 static bool parse_name(const char *name, struct cache_name *ret)
 {
 	char target[PATH_BYTES_MAX], *parts[2];
@@ -39,7 +42,8 @@ static bool parse_name(const char *name, struct cache_name *ret)
 	return true;
 }
 
-static int judge_cb(struct task *t, void *arg)
+/* Sets is_orphan in a struct cache_name if the cache belongs to a repository that this cluster has deleted. */
+static int check_orphan_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	struct cache_name *name = arg;
@@ -68,8 +72,9 @@ static bool is_expired(int lock, bool is_orphan)
 	       (is_orphan || backup_age((usec_t)st.st_mtime * USEC_PER_SEC, clock_wall()) >= UNUSED_MAX);
 }
 
-/* The lock goes last, so that an interrupted removal is repeated. An interrupted process can leave empty directories.
- */
+/* Removes one copy of a cache if it has expired and is not in use. The file `lock` is removed last, so that the next
+ * sweep finishes an interrupted removal. An empty directory, which an interrupted process can leave, is always
+ * removed. */
 static void sweep_copy(int cache, const char *name, bool is_orphan)
 {
 	DIR *copy = open_directory(cache, name);
@@ -88,6 +93,8 @@ static void sweep_copy(int cache, const char *name, bool is_orphan)
 		(void)closedir(copy);
 }
 
+/* Removes the expired copies of the cache @name, and then its directory if that is empty. Skips a cache that is in
+ * use. */
 static void sweep_cache(int parent, const char *name, bool is_orphan)
 {
 	DIR *cache = open_directory(parent, name);
@@ -104,6 +111,7 @@ static void sweep_cache(int parent, const char *name, bool is_orphan)
 	(void)closedir(cache);
 }
 
+/* The task body: sweeps the cache of every repository. */
 static void sweep(struct task *t)
 {
 	char path[PATH_BYTES_MAX];
@@ -116,7 +124,7 @@ static void sweep(struct task *t)
 	for (const struct dirent *entry; !t->control.cancel && (entry = readdir(parent));) {
 		struct cache_name name;
 
-		if (parse_name(entry->d_name, &name) && task_call(t, judge_cb, &name) == 0)
+		if (parse_name(entry->d_name, &name) && task_call(t, check_orphan_cb, &name) == 0)
 			sweep_cache(dirfd(parent), entry->d_name, name.is_orphan);
 	}
 	(void)closedir(parent);

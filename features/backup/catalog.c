@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Selects a point. Names are reused and clocks can be wrong, so it refuses where it would have to guess. An ID is
- * never refused. */
+ * Selects the restore point that a user means. The selector is tried as a snapshot name, then as the prefix of an ID,
+ * and then as "latest" or a time. VM names are reused and clocks can be wrong, so an ambiguous selector is refused. An
+ * ID is never refused. */
 #include "features/backup/catalog.h"
 
 #include <ctype.h>
@@ -10,7 +11,7 @@
 #define ID_PREFIX_MIN    8
 #define CANDIDATES_SHOWN 3
 
-/* The best match of each repository, newest first. */
+/* The best matching point of each repository, newest first. */
 struct candidates {
 	const struct found_point **v;
 	size_t n;
@@ -40,7 +41,7 @@ static bool is_own(const struct catalog *c, const struct found_point *found)
 	return strcmp(c->sources[found->source].cluster, c->cluster) == 0;
 }
 
-/* The length of @text without its "Z", if it is a date with an optional time; else 0. */
+/* Returns the length of @text without a final "Z" if @text is a date with an optional time, and 0 otherwise. */
 static size_t time_length(const char *text)
 {
 	static const char pattern[] = "0000-00-00T00:00:00.000";
@@ -51,6 +52,7 @@ static size_t time_length(const char *text)
 	return (!text[n] || strcmp(text + n, "Z") == 0) && pattern[n] != '0' && n >= strlen("0000-00-00") ? n : 0;
 }
 
+/* Returns whether the point @found fits the selector @at. A time fits every point up to that time. */
 static bool matches(const struct found_point *found, const char *at, bool by_name)
 {
 	char text[32];
@@ -63,8 +65,9 @@ static bool matches(const struct found_point *found, const char *at, bool by_nam
 	return time_length(at) > 0 && strncmp(text, at, time_length(at)) <= 0 && !catalog_is_discarded(&found->point);
 }
 
-/* The name means the VM that has it now, if that has a match. */
-static void gather(const struct catalog *c, const char *at, bool by_name, struct candidates *ret)
+/* Collects the newest matching point of each repository. If the VM that has the name now has a match, the points of
+ * earlier VMs with that name are ignored. */
+static void find_candidates(const struct catalog *c, const char *at, bool by_name, struct candidates *ret)
 {
 	bool *is_seen = xcalloc(c->n_sources + 1, sizeof *is_seen), has_current = false;
 
@@ -83,8 +86,8 @@ static void gather(const struct catalog *c, const char *at, bool by_name, struct
 	free(is_seen);
 }
 
-/* Why the first candidate may not be the one that is meant, or NULL. */
-static const char *find_doubt(const struct catalog *c, const struct candidates *all)
+/* Returns the reason why the first candidate may not be the point that the user means, or NULL if there is no doubt. */
+static const char *find_ambiguity(const struct catalog *c, const struct candidates *all)
 {
 	const struct found_point *best = all->v[0];
 	const struct backup_source *first = &c->sources[best->source];
@@ -102,7 +105,7 @@ static const char *find_doubt(const struct catalog *c, const struct candidates *
 	return all->n > 1 && best->point.time > c->now + CLOCK_DIFFERS ? "a point is dated in the future" : NULL;
 }
 
-static int refuse(const struct catalog *c, const struct candidates *all, const char *doubt, struct err *e)
+static int report_ambiguity(const struct catalog *c, const struct candidates *all, const char *doubt, struct err *e)
 {
 	struct buf list = {0};
 
@@ -135,9 +138,10 @@ static int not_found(const struct catalog *c, const char *at, struct err *e)
 		       c->vm, at, c->vm);
 }
 
-/* No point is chosen because a better one could not be listed. A cluster that was rebuilt without the old key can
- * read only its own, blank points. */
-static const struct err *find_gap(const struct catalog *c, const struct found_point *best)
+/* Returns the listing error that may hide a better point than @best; its code is 0 if there is none. After such an
+ * error, the caller refuses to choose. A wrong key can count as such an error, because a cluster that was rebuilt
+ * without the old key can read only its own new points, whose disks are blank. */
+static const struct err *find_listing_error(const struct catalog *c, const struct found_point *best)
 {
 	if (!best || !is_own(c, best))
 		return &c->gap;
@@ -146,9 +150,10 @@ static const struct err *find_gap(const struct catalog *c, const struct found_po
 	return c->gap.code ? &c->gap : &c->locked;
 }
 
-static int check(const struct catalog *c, const struct candidates *all, const char *at, struct err *e)
+/* Returns 0 if the first candidate can safely be chosen. Otherwise it explains in @e why no point is chosen. */
+static int check_candidates(const struct catalog *c, const struct candidates *all, const char *at, struct err *e)
 {
-	const struct err *gap = find_gap(c, all->v[0]);
+	const struct err *gap = find_listing_error(c, all->v[0]);
 	const char *doubt;
 
 	if (gap->code)
@@ -158,8 +163,8 @@ static int check(const struct catalog *c, const struct candidates *all, const ch
 			       gap->text);
 	if (!all->v[0])
 		return not_found(c, at, e);
-	doubt = find_doubt(c, all);
-	return doubt ? refuse(c, all, doubt, e) : 0;
+	doubt = find_ambiguity(c, all);
+	return doubt ? report_ambiguity(c, all, doubt, e) : 0;
 }
 
 const struct found_point *catalog_select(const struct catalog *c, const char *at, struct err *e)
@@ -167,13 +172,13 @@ const struct found_point *catalog_select(const struct catalog *c, const char *at
 	struct candidates all = {.v = xcalloc(c->n_sources + 1, sizeof(const struct found_point *))};
 	const struct found_point *chosen = NULL;
 
-	gather(c, at, true, &all);
+	find_candidates(c, at, true, &all);
 	for (size_t i = 0; all.n == 0 && strlen(at) >= ID_PREFIX_MIN && i < c->n_points; i++)
 		if (strncmp(c->points[i].point.id, at, strlen(at)) == 0)
 			chosen = &c->points[i];
 	if (!chosen && all.n == 0)
-		gather(c, at, false, &all);
-	if (!chosen && check(c, &all, at, e) == 0)
+		find_candidates(c, at, false, &all);
+	if (!chosen && check_candidates(c, &all, at, e) == 0)
 		chosen = all.v[0];
 	free(all.v);
 	return chosen;

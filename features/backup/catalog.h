@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The points of all VMs that have had one name, and the choice of the one that a user means. Everything is [any]. */
+ * A catalog lists the restore points of all VMs that have had one name, and selects the point that a user means.
+ * Everything is [any]. */
 #ifndef KEDGE_BACKUP_CATALOG_H
 #define KEDGE_BACKUP_CATALOG_H
 
@@ -11,29 +12,32 @@
 struct found_point {
 	struct repository_point point;
 	size_t source;
-	bool is_latest; /* of its repository, by the order of commits: a clock may have been wrong */
+	bool is_latest; /* the last point that its repository committed; times can be wrong */
 };
 
 struct catalog {
-	const char *vm, *cluster; /* the name, and this cluster */
-	char current[UUID_BYTES]; /* the VM that has the name now; "": none */
+	const char *vm, *cluster; /* the VM name that was searched for, and this cluster's ID */
+	char current[UUID_BYTES]; /* the UUID of the VM that has the name now; "": no VM has it */
 	usec_t now;
 	struct backup_source *sources;
-	struct found_point *points; /* by time */
+	struct found_point *points; /* oldest first */
 	size_t n_sources, n_points;
 
-	/* Why points may be missing; the code is 0 if none are. */
-	struct err gap, current_gap; /* of any VM; this cluster's points of the current VM */
-	struct err locked;           /* a repository has another key */
+	/* Listing errors, because of which points may be missing. Their code is 0 if there was no such error. */
+	struct err gap, current_gap; /* for any VM; for the current VM's repositories in this cluster */
+	struct err locked;           /* a repository could not be read, because it has another key */
 };
 
-/* It holds what a user has chosen to discard, so it is selected only by its name or ID. */
+/* Returns whether @point is the safety snapshot of a rollback. Such a snapshot holds data that a user chose to discard,
+ * so only its name or ID selects it. */
 bool catalog_is_discarded(const struct repository_point *point);
+/* Returns whether @found is a point of the VM that has the name now. */
 bool catalog_is_current(const struct catalog *c, const struct found_point *found);
-/* Whether a VM other than that of @found has points. */
+/* Returns whether the catalog also has points of another VM with the same name as the VM of @found. */
 bool catalog_has_namesake(const struct catalog *c, const struct found_point *found);
 
-/* @at is BACKUP_LATEST, a snapshot, an ID or a time. NULL: PROTO_E_NOT_FOUND or PROTO_E_CONFLICT is in @e. */
+/* Returns the point that @at selects: BACKUP_LATEST, a snapshot name, an ID or a time. On failure, returns NULL with
+ * PROTO_E_NOT_FOUND or PROTO_E_CONFLICT in @e. */
 const struct found_point *catalog_select(const struct catalog *c, const char *at, struct err *e);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds what a restored VM cannot keep: the labels that would send clients to a copy, the addresses that a managed
- * network can no longer give it, and what only an admin may set. */
+ * Finds what a restored VM cannot keep: labels that would send the original's clients to a copy, addresses that a
+ * managed network can no longer give the VM, and NIC settings that only an admin may set. */
 #include "features/backup/conflicts.h"
 
 #include "agent/api/kinds.h"
@@ -13,9 +13,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CATCH_UP USEC_PER_SEC /* for this node to apply what the leader has seen */
+#define CATCH_UP USEC_PER_SEC /* the wait for this node to apply what the leader has seen */
 
-struct inquiry {
+struct conflict_search {
 	const struct msgpack_object *vm;
 	struct definition_changes *changes;
 };
@@ -30,7 +30,8 @@ static void drop_label(struct definition_changes *changes, const char *name)
 		text_fit(list + end, sizeof changes->dropped_labels - end, word);
 }
 
-static void evade(const struct msgpack_object *selector, const struct inquiry *q)
+/* If the VM's labels match all of @selector, drops the selector's labels from the copy. */
+static void drop_matching_labels(const struct msgpack_object *selector, const struct conflict_search *q)
 {
 	const struct msgpack_object *key, *value;
 	char name[NAME_BYTES_MAX], text[NAME_BYTES_MAX];
@@ -44,7 +45,9 @@ static void evade(const struct msgpack_object *selector, const struct inquiry *q
 			drop_label(q->changes, name);
 }
 
-static void evade_all(struct task *t, const struct kind_ops *ops, const struct inquiry *q)
+/* Drops the labels by which any object of the kind @ops would select the copy. Objects of other projects are
+ * ignored. */
+static void drop_labels_for_kind(struct task *t, const struct kind_ops *ops, const struct conflict_search *q)
 {
 	const char *kind = ops->kind->name;
 	char after[NAME_BYTES_MAX] = "", next[1][NAME_BYTES_MAX], project[NAME_BYTES_MAX] = "", other[NAME_BYTES_MAX];
@@ -58,14 +61,14 @@ static void evade_all(struct task *t, const struct kind_ops *ops, const struct i
 		memcpy(after, next[0], sizeof after);
 		if (project[0] && store_project_of(store, kind, after, other) && strcmp(project, other) != 0)
 			continue;
-		evade(kind_vm_selector(ops, definition_open_spec(store, kind, after, &stored, &u)), q);
+		drop_matching_labels(kind_vm_selector(ops, definition_open_spec(store, kind, after, &stored, &u)), q);
 		unpack_free(&u);
 		buf_free(&stored);
 	}
 }
 
-/* A copy must not join the stack or the recovery plan of its original. */
-static void evade_plans(struct store *store, const struct inquiry *q)
+/* Drops the labels that would make the copy a member of its original's stack or recovery plan. */
+static void drop_plan_labels(struct store *store, const struct conflict_search *q)
 {
 	char names[RECOVERY_PLANS_MAX][NAME_BYTES_MAX];
 
@@ -75,23 +78,25 @@ static void evade_plans(struct store *store, const struct inquiry *q)
 		struct buf stored = {0};
 		struct unpack u = {0};
 
-		evade(unpack_key(definition_open_spec(store, SITE_PLAN_KIND, names[i], &stored, &u), "match-labels"),
-		      q);
+		drop_matching_labels(
+			unpack_key(definition_open_spec(store, SITE_PLAN_KIND, names[i], &stored, &u), "match-labels"),
+			q);
 		unpack_free(&u);
 		buf_free(&stored);
 	}
 }
 
+/* Drops all labels that would add the copy to its original's groups, and warns of that. */
 static int labels_cb(struct task *t, void *arg)
 {
-	const struct inquiry *q = arg;
+	const struct conflict_search *q = arg;
 
 	if (unpack_key(unpack_key(q->vm, "labels"), BACKUP_SET_KIND))
 		drop_label(q->changes, BACKUP_SET_KIND);
 	for (size_t i = 0; kind_ops_at(i); i++)
 		if (kind_ops_at(i)->selects_vms)
-			evade_all(t, kind_ops_at(i), q);
-	evade_plans(t->backups->config.store, q);
+			drop_labels_for_kind(t, kind_ops_at(i), q);
+	drop_plan_labels(t->backups->config.store, q);
 	if (q->changes->dropped_labels[0])
 		task_warn(t, "the copy lacks the labels%sso that it gets no clients or patches of its original",
 			  q->changes->dropped_labels);
@@ -141,10 +146,11 @@ bool conflicts_find_user(struct store *store, const char *vm, const char *networ
 	return taken;
 }
 
+/* Marks each NIC whose address is taken or outside its managed network's subnet, so that it gets a new address. */
 static int addresses_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
-	const struct inquiry *q = arg;
+	const struct conflict_search *q = arg;
 	const struct msgpack_object *nics = unpack_key(q->vm, "networks");
 	uint32_t bit = 1;
 
@@ -168,8 +174,9 @@ static int addresses_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* An admin may have withdrawn them since the point was taken. */
-static void find_privileges(struct task *t, const struct inquiry *q)
+/* Drops the NIC settings that need an admin, if the job's caller is not one. An admin may have withdrawn those settings
+ * since the point was taken. */
+static void find_privileges(struct task *t, const struct conflict_search *q)
 {
 	const struct msgpack_object *nics = unpack_key(q->vm, "networks"), *nic;
 	bool has_bridging = false, has_routing = false;
@@ -187,7 +194,7 @@ static void find_privileges(struct task *t, const struct inquiry *q)
 
 int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes)
 {
-	struct inquiry q = {unpack_key(point->definition.root, "vm"), changes};
+	struct conflict_search q = {unpack_key(point->definition.root, "vm"), changes};
 	int rc = hardware_find(t, point, changes);
 
 	if (rc < 0)
@@ -200,7 +207,7 @@ int conflicts_find(struct task *t, struct opened_point *point, struct definition
 
 bool conflicts_find_more(struct task *t, const struct opened_point *point, struct definition_changes *changes)
 {
-	struct inquiry q = {unpack_key(point->definition.root, "vm"), changes};
+	struct conflict_search q = {unpack_key(point->definition.root, "vm"), changes};
 	uint32_t before = changes->taken_addresses;
 
 	if (!strstr(t->error.keys.field, ".address") || task_sleep(t, CATCH_UP) < 0 ||

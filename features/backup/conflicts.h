@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What keeps a NIC from having its address in this cluster. Everything is [loop]. */
+ * Checks whether a restored NIC can keep its address in this cluster. Everything is [loop]. */
 #ifndef KEDGE_BACKUP_CONFLICTS_H
 #define KEDGE_BACKUP_CONFLICTS_H
 
 #include "store/store.h"
 
-/* @ret_is_outside: of the network's subnet. */
+/* Returns whether @network is a managed network. Sets @ret_is_outside if it is, and @address lies outside its
+ * subnet. */
 bool conflicts_is_managed(struct store *store, const char *network, const char *address, bool *ret_is_outside);
-/* A VM other than @vm with a NIC whose @key has this @value, in @network unless that is NULL. */
+/* Returns whether a VM other than @vm has a NIC whose field @key is @value, and writes that VM's name to @ret. From
+ * FEATURE_ROUTER_VMS, a non-NULL @network limits the search to NICs in that network. */
 bool conflicts_find_user(struct store *store, const char *vm, const char *network, const char *key, const char *value,
 			 char ret[NAME_BYTES_MAX]);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The definition of a VM inside a point: {version, uuid, mac, machine, site, disk_names, disk_ids, vm}, where `vm` is a
- * document in the flat shape (docs/internals/wire.md). Points outlive releases, so keys are only ever added. */
+ * Writes the definition of a VM or a volume, which each restore point stores in addition to the disks. For a VM, it is
+ * the map {version, uuid, mac, machine, site, disk_names, disk_ids, vm}, where `vm` is a document in the flat shape
+ * (docs/internals/wire.md). Points outlive releases, so keys may be added, but never changed or removed. */
 #include "features/backup/drill.h"
 #include "store/backups/site_notes.h"
 #include "store/database/unreadable.h"
@@ -13,7 +14,7 @@
 #include <string.h>
 
 #define VERSION_PLAIN     1
-#define VERSION_ENCRYPTED 2 /* has encrypted disks, which earlier releases would restore to plain volumes */
+#define VERSION_ENCRYPTED 2 /* makes older releases refuse the point, not restore it unencrypted */
 
 void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p)
 {
@@ -57,6 +58,7 @@ const struct msgpack_object *definition_open_spec(struct store *store, const cha
 
 /* ---- writing ---- */
 
+/* Packs the fields of an object's stored spec into the open map of @p. */
 static void pack_stored(struct store *store, const char *kind, const char *name, struct pack *p)
 {
 	struct buf spec = {0};
@@ -67,7 +69,8 @@ static void pack_stored(struct store *store, const char *kind, const char *name,
 	buf_free(&spec);
 }
 
-/* Earlier releases refuse later hardware versions, so the document has at most 3. Returns the real version. */
+/* Packs the fields of the VM's stored spec, and returns its real hardware version. The packed version is at most 3,
+ * because earlier releases refuse higher ones. */
 static uint64_t pack_stored_vm(struct store *store, const struct store_vm *vm, struct pack *p)
 {
 	struct buf stored = {0};
@@ -83,6 +86,8 @@ static uint64_t pack_stored_vm(struct store *store, const struct store_vm *vm, s
 	return hardware;
 }
 
+/* Writes the disk name for @volume: DISK if the volume is named VM.DISK, and otherwise "attached-" and the position
+ * @i. */
 static void disk_name(const char *vm, const char *volume, size_t i, char ret[NAME_BYTES_MAX])
 {
 	size_t n = strlen(vm);
@@ -93,6 +98,7 @@ static void disk_name(const char *vm, const char *volume, size_t i, char ret[NAM
 		(void)snprintf(ret, NAME_BYTES_MAX, BACKUP_ATTACHED_DISK, i);
 }
 
+/* Packs the names of the nodes to which the volume @v is pinned, if there are any. */
 static void pack_pins(struct store *store, const struct store_volume *v, struct pack *p)
 {
 	struct store_node node;
@@ -123,7 +129,7 @@ static void pack_disks(const struct backups_config *config, const struct store_v
 		pack_kv_str(p, "image", disks[i].image);
 		if (disks[i].encrypted)
 			pack_kv_bool(p, "encrypted", true);
-		if (disks[i].pool[0]) /* not `pool`, which would move an existing disk, and fail where there is none */
+		if (disks[i].pool[0]) /* the key `pool` would move an existing disk, or fail without that pool */
 			pack_kv_str(p, "preferred_pool", disks[i].pool);
 		pack_pins(config->store, &disks[i], p);
 		pack_stored(config->store, "volume", disks[i].name, p);
@@ -132,6 +138,7 @@ static void pack_disks(const struct backups_config *config, const struct store_v
 	pack_end(p);
 }
 
+/* Packs the cloud-init file @text under @key unless it is empty, and frees @text. */
 static void pack_seed(const char *key, struct buf *text, struct pack *p)
 {
 	if (text->len > 0) {
@@ -141,7 +148,8 @@ static void pack_seed(const char *key, struct buf *text, struct pack *p)
 	buf_free(text);
 }
 
-/* docs/internals/sites.md, S2 and S4. */
+/* Packs the key `site` for a member of a recovery plan: its term, its origin and its final point. The two sites use
+ * those to decide whose data is newer (docs/internals/sites.md, S2 and S4). */
 static void pack_lineage(struct store *store, const char *member, const char *uuid, struct pack *p)
 {
 	struct site_note note;
@@ -163,7 +171,8 @@ static void pack_lineage(struct store *store, const char *member, const char *uu
 	pack_end(p);
 }
 
-/* Outside the document, which earlier releases would pass on. */
+/* Packs the name and the serial number of each disk. They are kept outside the VM's document, because earlier releases
+ * would pass unknown keys of the document on to apply. */
 static void pack_disk_names(struct store *store, const struct store_volume *disks, size_t n, struct pack *p)
 {
 	pack_key(p, "disk_names");
@@ -179,6 +188,7 @@ static void pack_disk_names(struct store *store, const struct store_volume *disk
 	pack_end(p);
 }
 
+/* Packs the ID by which backups know each disk, and whether the first disk was itself restored from a backup. */
 static void pack_disk_ids(struct store *store, const struct store_volume *disks, size_t n, struct pack *p)
 {
 	pack_key(p, "disk_ids");

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Turns the definition inside a point (definition.c) into the document of a restored VM or volume. */
+ * Converts the definition inside a restore point (see definition.c) into the document that creates the restored VM or
+ * volume. */
 #include "features/backup/drill.h"
 
 #include "base/derive.h"
@@ -16,7 +17,8 @@ const struct msgpack_object *definition_document(const struct msgpack_object *de
 	return unpack_key(definition, unpack_key(definition, "volume") ? "volume" : "vm");
 }
 
-/* False: the disk's volume is VM.DISK. */
+/* Returns whether @disk was an attached volume, which means that its volume is not named VM.DISK. If so, @ret is the
+ * volume's name. */
 static bool find_attached(const struct msgpack_object *vm, const struct msgpack_object *disk, char ret[NAME_BYTES_MAX])
 {
 	char owner[NAME_BYTES_MAX] = "", name[NAME_BYTES_MAX] = "", own[NAME_BYTES_MAX];
@@ -27,11 +29,13 @@ static bool find_attached(const struct msgpack_object *vm, const struct msgpack_
 	return unpack_str(unpack_key(disk, "volume"), ret, NAME_BYTES_MAX) && strcmp(ret, own) != 0;
 }
 
-/* The disks as the VM of a point had them. */
+/* The names and serial numbers of a VM's disks, as its point has saved them. */
 struct saved_disks {
 	size_t n;
 	struct disk_name names[VM_DISKS_MAX];
-	char recorded[VM_DISKS_MAX][NAME_BYTES_MAX]; /* or ""; unlike in @names, it can equal the firmware's */
+	/* The name that the point records for each disk, or "". Unlike @names, it can equal the firmware disk's
+	 * name. */
+	char recorded[VM_DISKS_MAX][NAME_BYTES_MAX];
 };
 
 static void read_disk_names(const struct msgpack_object *definition, struct saved_disks *ret)
@@ -62,7 +66,7 @@ static bool has_record_named(const struct saved_disks *saved, const char *name)
 	return false;
 }
 
-/* The last part of a volume's name. */
+/* Returns the part of a volume's name after the last dot, which is the disk's default serial number. */
 static const char *serial_of(const char *volume)
 {
 	const char *dot = strrchr(volume, '.');
@@ -81,12 +85,14 @@ static size_t count_serials(const struct msgpack_object *disks, const char *seri
 	return n;
 }
 
+/* Returns whether the restore creates a copy named @copy, and COPY.DISK is a valid volume name. */
 static bool fits_copy(const char *copy, const char *disk)
 {
 	return copy[0] && name_is_valid(disk) && strlen(copy) + 1 + strlen(disk) < NAME_BYTES_MAX;
 }
 
-/* In a copy, an attached volume without a recorded name is named after its serial number, if possible. */
+/* Chooses a disk name for the attached volume at position @i, which has no usable recorded name. In a copy, the name is
+ * the volume's serial number if that is unique and fits. Otherwise it is an unused "attached-N". */
 static void name_attached(const struct msgpack_object *disks, const struct saved_disks *saved, size_t i,
 			  const char *copy, char ret[NAME_BYTES_MAX])
 {
@@ -103,8 +109,9 @@ static void name_attached(const struct msgpack_object *disks, const struct saved
 		memcpy(ret, d->name, sizeof d->name);
 }
 
-/* An attached volume gets its name back, and in a copy it becomes an ordinary disk. Each disk keeps its serial number.
- * No user chooses the name of a drill's VM, so its disks are shortened to fit. */
+/* Packs the name and the serial number of disk @i; the serial number never changes. An attached volume is recreated
+ * under its own name, except in a copy, where it becomes an ordinary disk. In a drill, the disk's name is shortened to
+ * fit, because no user can choose a shorter name for the VM. */
 static void restore_disk_name(const struct msgpack_object *vm, const struct saved_disks *saved, size_t i,
 			      const struct definition_changes *changes, struct pack *p)
 {
@@ -133,7 +140,8 @@ static void restore_disk_name(const struct msgpack_object *vm, const struct save
 	}
 }
 
-/* The replica count is left to the default where the cluster is too small for it. */
+/* Packs the settings of disk @i into @p, and the name of its original image into @images. If the cluster has too few
+ * nodes for the disk's replica count, the count is left out, so that the default applies. */
 static void restore_disk(const struct msgpack_object *disks, size_t i, const struct definition_changes *changes,
 			 struct pack *p, struct pack *images)
 {
@@ -188,6 +196,7 @@ static void restore_disks(const struct msgpack_object *definition, const struct 
 	pack_end(p);
 }
 
+/* Does the work of definition_restore() for the point of a standalone volume. */
 static int restore_volume(const struct msgpack_object *volume, const struct definition_changes *changes, struct pack *p,
 			  struct command_restore_begin *ret, struct buf *ret_images)
 {
@@ -211,7 +220,8 @@ static int restore_volume(const struct msgpack_object *volume, const struct defi
 	return 0;
 }
 
-/* One NIC, with the names that the original has in its stack's network, which is the last. */
+/* Packs the single NIC of a copy in a stack's drill. The NIC gets the DNS aliases of the original's last NIC, which is
+ * the one in the stack's network. */
 static void restore_drill_nic(const struct msgpack_object *nics, const struct definition_changes *changes,
 			      struct pack *p)
 {
@@ -227,11 +237,12 @@ static void restore_drill_nic(const struct msgpack_object *nics, const struct de
 	pack_end(p);
 }
 
+/* Packs the NICs of the restored VM, without the addresses and privileges that it cannot keep. */
 static void restore_nics(const struct msgpack_object *nics, const struct definition_changes *changes, struct pack *p)
 {
 	bool has_nics = strcmp(changes->network, BACKUP_NO_NETWORK) != 0;
 	bool keeps_addresses = !changes->name[0] && !changes->network[0];
-	bool keeps_grants = keeps_addresses && !changes->drops_privileges; /* they are for one VM in one network */
+	bool keeps_grants = keeps_addresses && !changes->drops_privileges; /* privileges are per VM and network */
 	uint32_t taken = changes->taken_addresses;
 	char skip[128];
 
@@ -251,7 +262,8 @@ static void restore_nics(const struct msgpack_object *nics, const struct definit
 	pack_end(p);
 }
 
-/* A copy must not join the groups of its original. The names of nodes and zones belong to one cluster. */
+/* Packs the placement rules. Nodes and zones come from changes->own, because their names are specific to a cluster. A
+ * copy loses its affinity groups and its start order, so that it does not join its original's groups. */
 static void restore_placement(const struct msgpack_object *placement, const struct definition_changes *changes,
 			      struct pack *p)
 {
@@ -287,8 +299,9 @@ static void restore_labels(const struct msgpack_object *vm, const struct definit
 	pack_end(p);
 }
 
-/* meta-data holds the instance ID, and network-config may hold addresses. A guest without NICs fails health checks.
- */
+/* Packs the VM's remaining fields, except those that the restored VM must not inherit. A copy loses meta-data, which
+ * holds the instance ID. A copy, or a VM in another network, loses network-config, which may hold addresses. A VM
+ * without NICs loses its health check, which would fail. */
 static void restore_fields(const struct msgpack_object *vm, const struct definition_changes *changes, struct pack *p)
 {
 	struct buf skip = {0};
@@ -314,7 +327,8 @@ static void restore_fields(const struct msgpack_object *vm, const struct definit
 	restore_labels(vm, changes, p);
 }
 
-/* A name that @ret already has replaces that of the point, because the VM may have been renamed since. */
+/* Reads the VM's name, run state, UUID, MAC address and machine type into @ret. Returns false if any is missing. A name
+ * that is already in @ret is kept, because the VM may have been renamed since the backup. */
 static bool read_identity(const struct msgpack_object *definition, struct command_restore_begin *ret)
 {
 	const struct msgpack_object *vm = unpack_key(definition, "vm");

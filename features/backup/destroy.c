@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Deletes the repository of a deleted VM, and then its row. */
+ * The destroy job: deletes the repository of a deleted VM from its target, and then the repository's row in the
+ * store. */
 #include "features/backup/internal.h"
 #include "store/backups/backup_watch.h"
 
 #include <errno.h>
 #include <string.h>
 
-/* A deletion that has begun leaves no points, and can be finished even if the VM was restored from another target. */
+/* A repository without points may be deleted even if its VM exists. That lets an interrupted deletion finish after the
+ * VM was restored from another target. */
 int backups_check_destroy(const struct backups *b, const char *id, const struct store_repository *row, struct err *e)
 {
 	size_t n;
@@ -37,6 +39,7 @@ int backups_check_destroy(const struct backups *b, const char *id, const struct 
 	return 0;
 }
 
+/* Loads the repository's row into @arg, and returns -EINVAL if the repository must not be deleted. */
 static int check_cb(struct task *t, void *arg)
 {
 	struct store_repository *row = arg;
@@ -58,7 +61,7 @@ int destroy_run(struct task *t)
 	rc = repository_claim(t);
 	if (rc == 0)
 		rc = task_call(t, check_cb, &row);
-	if (rc == 0 && row.revision > 0) /* otherwise nothing was ever written (B10) */
+	if (rc == 0 && row.revision > 0) /* without a commit, the target has no files (B10) */
 		rc = operation_run(&op);
 	operation_close(&op);
 	if (op.result.outcome == REPOSITORY_NOT_FOUND && t->spec.accept_loss)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Drills: restore a copy without NICs, boot it, and wait for a sign of life. The end of the job removes the copy. */
+ * A drill tests a backup: it restores a copy of the VM without NICs, boots the copy, and waits for a sign of life. The
+ * copy is deleted when the job ends. */
 #include "features/backup/drill.h"
 
 #include <errno.h>
@@ -22,6 +23,7 @@ void backups_begin_drill(const struct backups *b, const char *id, const struct s
 	message_encode(&command_backup_note_type, &note, ret);
 }
 
+/* Reads new console output, and returns whether the job's expected text has appeared so far. */
 static bool console_shows(struct task *t, struct drill *d)
 {
 	const struct msgpack_object *result = NULL;
@@ -51,8 +53,9 @@ static bool agent_responds(struct task *t, const struct drill *d)
 			    &result) == 0;
 }
 
-/* A policy's text is meant for whole systems. It counts for a container only if its kedge-init is too old to respond.
- */
+/* Returns whether the guest must print the job's console text to pass. A container must do so only if it is drilled
+ * alone and the text differs from the policy's. The policy's text is meant for full operating systems, and counts for a
+ * container only if its kedge-init is too old to respond. */
 static bool awaits_text(const struct task *t, const struct drill *d)
 {
 	return t->spec.console[0] &&
@@ -94,7 +97,8 @@ int drill_fail(struct task *t, const struct drill *d)
 		       seconds);
 }
 
-static int await_life(struct task *t, struct drill *d)
+/* Waits until the restored VM works. Fails after the boot timeout, or as soon as a container has stopped. */
+static int await_boot(struct task *t, struct drill *d)
 {
 	for (usec_t end = clock_boottime() + t->spec.boot_timeout;;) {
 		int rc = drill_probe(t, d);
@@ -135,6 +139,7 @@ void drill_pass(struct task *t, const struct repository_key *key, const char *po
 	message_encode(&command_backup_note_type, &note, &t->effect);
 }
 
+/* Drills the task's VM on its own, without a network. */
 static int drill_alone(struct task *t)
 {
 	struct drill d = {0};
@@ -149,7 +154,7 @@ static int drill_alone(struct task *t)
 	restored = clock_boottime();
 	wall = clock_cluster();
 	if (rc == 0)
-		rc = await_life(t, &d);
+		rc = await_boot(t, &d);
 	buf_free(&d.text);
 	if (rc == 0)
 		drill_pass(t, &t->spec.source.key, t->spec.point, wall > t->job.created ? wall - t->job.created : 0,

@@ -1,37 +1,40 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the drill of a VM and that of a stack share. The conventions are those of features/backup/internal.h. */
+ * What the drill of one VM and the drill of a stack share. A drill tests a backup: it restores and boots a temporary
+ * copy. The conventions of features/backup/internal.h apply. */
 #ifndef KEDGE_BACKUP_DRILL_H
 #define KEDGE_BACKUP_DRILL_H
 
 #include "features/backup/liveness.h"
 
-/* Of the copies and the network of a stack's drill. Its value is JOB.ATTEMPT. */
+/* The label on the VMs and the network that a stack's drill creates. Its value is JOB.ATTEMPT. */
 #define DRILL_JOB_LABEL "kedge-drill-job"
 
-/* One copy. Zero-initialize, set life.vm, and free @text in the end. */
+/* The state of one VM that a drill boots. Zero-initialize it, set life.vm, and free @text afterwards. */
 struct drill {
 	struct liveness life;
-	bool has_shown; /* the console has had the wanted text */
-	uint64_t read;  /* of the console */
+	bool has_shown; /* the expected text has appeared on the console */
+	uint64_t read;  /* the position up to which the console has been read */
 	struct buf text;
 };
 
 /* ---- drill.c ---- */
 
+/* Starts the restored VM. The pending commands in t->effect commit in the same log entry. */
 int drill_start_guest(struct task *t, const struct drill *d) KEDGE_MUST_CHECK;
-/* 1: the copy works; 0: not yet. */
+/* Checks the restored VM once. Returns 1 if it works, 0 if it does not work yet, or a negative error. */
 int drill_probe(struct task *t, struct drill *d) KEDGE_MUST_CHECK;
-/* [any] Say why it does not, and return -EINVAL. */
+/* [any] Sets t->error to the reason why the restored VM does not work, and returns -EINVAL. */
 int drill_fail(struct task *t, const struct drill *d);
-/* Add the passed drill of a repository to the task's effect. */
+/* Adds to t->effect the command that records a passed drill of @point in the repository @key. Warns if the drill of the
+ * task's own VM has missed its time goal. */
 void drill_pass(struct task *t, const struct repository_key *key, const char *point, usec_t restore_time,
 		usec_t boot_time);
 
 /* ---- drill_stack.c ---- */
 
-/* 1: the task's VM is in no stack, and nothing was done. */
+/* Drills the whole stack of the task's VM. Returns 1, without doing anything, if the VM is to be drilled alone. */
 int drill_stack(struct task *t) KEDGE_MUST_CHECK;
-/* [loop] Append the next commands that remove what the drills of stacks have left. */
+/* [loop] Appends the next commands that remove the VMs and networks that finished stack drills have left behind. */
 void drills_tidy(struct backups *b, struct buf *ret);
 
 #endif

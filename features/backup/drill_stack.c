@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The drill of a stack: copies of its VMs start in order, in a temporary network that they cannot leave. Each copy is
- * restored by a job of its own. The leader removes whatever belongs to an attempt that is over. */
+ * The drill of a stack: copies of the stack's VMs start in dependency order, in a temporary network that they cannot
+ * leave. A separate job restores each copy. The copies and the network are labelled with the drill's job and attempt,
+ * and the leader removes them once that attempt is over. */
 #include "features/backup/drill.h"
 
 #include "base/container_names.h"
@@ -17,13 +18,13 @@ struct copy {
 	struct backup_job restore;
 	char job[NAME_BYTES_MAX];
 	struct buf stored;
-	struct unpack spec; /* of the original */
+	struct unpack spec; /* the spec of the original VM */
 	struct drill drill;
 	usec_t started;
 	bool is_good;
 };
 
-struct rehearsal {
+struct stack_drill {
 	char stack[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 	char label[NAME_BYTES_MAX], network[NAME_BYTES_MAX];
 	struct copy copies[COPIES_MAX];
@@ -46,7 +47,9 @@ static bool read_label(struct store *store, const char *kind, const char *name, 
 
 /* ---- the members ---- */
 
-static void add_copy(struct task *t, struct rehearsal *r, const struct store_vm *vm)
+/* Adds the stack's member @vm to the drill, with its newest point. A stopped VM is left out, unless it is the job's own
+ * VM. A VM without a point is left out with a warning. */
+static void add_copy(struct task *t, struct stack_drill *r, const struct store_vm *vm)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct repository_key key = repository_key(t->spec.source.key.target, vm->spec.uuid);
@@ -71,7 +74,7 @@ static void add_copy(struct task *t, struct rehearsal *r, const struct store_vm 
 	(void)definition_open_spec(config->store, "vm", vm->spec.name, &c->stored, &c->spec);
 }
 
-static bool is_member(struct store *store, const struct rehearsal *r, const char *vm)
+static bool is_member(struct store *store, const struct stack_drill *r, const char *vm)
 {
 	char stack[NAME_BYTES_MAX], project[NAME_BYTES_MAX];
 
@@ -79,12 +82,14 @@ static bool is_member(struct store *store, const struct rehearsal *r, const char
 	       store_project_of(store, "vm", vm, project) && strcmp(project, r->project) == 0;
 }
 
+/* Fills in the struct stack_drill @arg with the members of the stack of the task's VM. Finds no members if the VM is in
+ * no stack, or if an earlier attempt has begun to drill the VM alone. */
 static int find_members_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct store_vm *subject = node_find_vm(config->node, t->spec.source.vm), *vms;
 	struct store_restoring rows[VM_DISKS_MAX];
-	struct rehearsal *r = arg;
+	struct stack_drill *r = arg;
 	size_t n;
 
 	if (store_level(config->store) < FEATURE_STACK_RECOVERY || !subject ||
@@ -102,8 +107,9 @@ static int find_members_cb(struct task *t, void *arg)
 
 /* ---- restoring ---- */
 
-/* No member is due for a drill of its own afterwards. */
-static int create_network(struct task *t, const struct rehearsal *r)
+/* Creates the drill's network. The same log entry records the start of a drill for every member, so that no member is
+ * due for a separate drill afterwards. */
+static int create_network(struct task *t, const struct stack_drill *r)
 {
 	struct buf documents = {0}, commands = {0};
 	struct pack p = {.out = &documents};
@@ -131,6 +137,7 @@ static int create_network(struct task *t, const struct rehearsal *r)
 	return rc < 0 && rc != -ECANCELED ? err_wrap(&t->error, -EINVAL, "create the drill's network") : rc;
 }
 
+/* Waits until the job that restores the struct copy @arg has ended. Returns -EINVAL if that job did not succeed. */
 static int restored_cb(struct task *t, void *arg)
 {
 	const struct copy *c = arg;
@@ -146,7 +153,8 @@ static int restored_cb(struct task *t, void *arg)
 		       job.error[0] ? job.error : "cancelled");
 }
 
-static int restore_copy(struct task *t, const struct rehearsal *r, struct copy *c)
+/* Creates the job that restores the copy @c, and waits for it to end. */
+static int restore_copy(struct task *t, const struct stack_drill *r, struct copy *c)
 {
 	struct command_project_enter enter = {0};
 	struct buf commands = {0};
@@ -163,7 +171,8 @@ static int restore_copy(struct task *t, const struct rehearsal *r, struct copy *
 
 /* ---- starting ---- */
 
-static bool may_start(const struct rehearsal *r, const struct copy *c)
+/* Returns whether all VMs on which the copy @c depends are up, and healthy where that is required. */
+static bool may_start(const struct stack_drill *r, const struct copy *c)
 {
 	struct dependency d;
 
@@ -175,7 +184,9 @@ static bool may_start(const struct rehearsal *r, const struct copy *c)
 	return true;
 }
 
-static int advance(struct task *t, const struct rehearsal *r, struct copy *c)
+/* Starts the copy @c once its dependencies allow that, and afterwards checks whether it works. Fails after the boot
+ * timeout, or as soon as a container has stopped. */
+static int advance(struct task *t, const struct stack_drill *r, struct copy *c)
 {
 	const struct liveness *life = &c->drill.life;
 	int rc;
@@ -195,8 +206,9 @@ static int advance(struct task *t, const struct rehearsal *r, struct copy *c)
 	return err_wrap(&t->error, drill_fail(t, &c->drill), "VM '%s'", c->restore.source.vm);
 }
 
-/* All must work in the same round, because a service may fail once its clients arrive. */
-static int await_all(struct task *t, struct rehearsal *r)
+/* Starts the copies, and waits until all of them work in the same round of checks. An earlier success does not count,
+ * because a service may fail once its clients arrive. */
+static int await_all(struct task *t, struct stack_drill *r)
 {
 	for (;;) {
 		size_t n_good = 0, n_started = 0;
@@ -215,7 +227,7 @@ static int await_all(struct task *t, struct rehearsal *r)
 	}
 }
 
-static int rehearse(struct task *t, struct rehearsal *r)
+static int run_stack_drill(struct task *t, struct stack_drill *r)
 {
 	int rc = create_network(t, r);
 	usec_t restored, wall;
@@ -234,14 +246,14 @@ static int rehearse(struct task *t, struct rehearsal *r)
 
 int drill_stack(struct task *t)
 {
-	struct rehearsal *r = xcalloc(1, sizeof *r);
+	struct stack_drill *r = xcalloc(1, sizeof *r);
 	int rc;
 
 	(void)snprintf(r->label, sizeof r->label, "%.20s.%u", t->job.id, t->job.attempt);
 	(void)snprintf(r->network, sizeof r->network, BACKUP_DRILL_PREFIX "%.10s-%u", t->job.id, t->job.attempt);
 	rc = task_call(t, find_members_cb, r);
 	if (rc == 0)
-		rc = r->n > 0 && r->n_members > 1 ? rehearse(t, r) : 1;
+		rc = r->n > 0 && r->n_members > 1 ? run_stack_drill(t, r) : 1;
 	for (struct copy *c = r->copies; c < r->copies + r->n; c++) {
 		unpack_free(&c->spec);
 		buf_free(&c->stored);
@@ -253,6 +265,7 @@ int drill_stack(struct task *t)
 
 /* ---- tidying ---- */
 
+/* Returns whether the object @name was created by an attempt of a stack's drill that is no longer running. */
 static bool is_left_over(struct store *store, const char *kind, const char *name)
 {
 	char label[NAME_BYTES_MAX], *attempt = label;
@@ -266,7 +279,8 @@ static bool is_left_over(struct store *store, const char *kind, const char *name
 			   job.attempt != strtoul(attempt, NULL, 10));
 }
 
-/* The job that is restoring a copy ends with it. */
+/* Appends the next commands that remove the copy @vm: first a forced stop, and later the deletion of the VM and its
+ * disks. The deletion also ends a job that is still restoring the copy. */
 static void remove_copy(const struct backups *b, const struct store_vm *vm, struct buf *ret)
 {
 	struct command_vm_want stop = {.hard = true};
@@ -290,6 +304,7 @@ static void remove_copy(const struct backups *b, const struct store_vm *vm, stru
 	}
 }
 
+/* Appends the command that deletes one unused network of a finished drill, unless @ret already has commands. */
 static void remove_network(struct store *store, struct buf *ret)
 {
 	char name[1][NAME_BYTES_MAX], after[NAME_BYTES_MAX] = BACKUP_DRILL_PREFIX;

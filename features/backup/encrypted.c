@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Keeps the data of encrypted volumes out of plain volumes and out of repositories with a public password. */
+ * Keeps the data of encrypted volumes out of unencrypted volumes, and out of repositories whose password is publicly
+ * known. */
 #include "features/backup/internal.h"
 
 #include "base/codec.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Deletes the backups of erased members of VM sets and of removed images, after a policy's keep-erased.
+ * Deletes the repositories of erased VM set members and of removed images, once a policy's keep-erased time has passed.
  *
- * A name only makes a candidate. The newest point must show that the VM was a member, and no snapshot may be lost. */
+ * A VM's name only makes its repository a candidate. The newest point must also show that the VM was a member of the
+ * set. A repository with a named snapshot is never deleted. */
 #include "features/backup/internal.h"
 
 #include <errno.h>
@@ -10,7 +11,7 @@
 #include <string.h>
 
 #define ROUND_EVERY         (3600 * USEC_PER_SEC)
-#define CLOCK_TRUSTED_AFTER (6 * ROUND_EVERY) /* since it was last set, or kedged started */
+#define CLOCK_TRUSTED_AFTER (6 * ROUND_EVERY) /* the time since the clock was last set, or kedged started */
 
 bool backups_find_set(const struct backups *b, const struct store_repository *row, char ret[NAME_BYTES_MAX])
 {
@@ -26,10 +27,12 @@ bool backups_find_set(const struct backups *b, const struct store_repository *ro
 }
 
 struct round {
-	size_t next;              /* a row that moves meanwhile waits for the next round */
-	char set[NAME_BYTES_MAX]; /* "" for an image */
+	size_t next;              /* the next row to check; a row that moves waits for the next round */
+	char set[NAME_BYTES_MAX]; /* the VM set of the current candidate; "" for an image */
 };
 
+/* Returns whether @row may have expired: its subject is gone, and its last backup attempt is older than keep-erased.
+ * Nothing expires soon after the clock was set, because the new time may be wrong. */
 static bool is_candidate(const struct backups *b, const struct store_repository *row, struct round *round)
 {
 	usec_t keep = backup_keeps_erased(&b->plan, row->key.target), steady = clock_boottime() - b->expiry.clock_set;
@@ -42,6 +45,7 @@ static bool is_candidate(const struct backups *b, const struct store_repository 
 	return backups_find_set(b, row, round->set);
 }
 
+/* Sets t->spec to the next candidate that may be deleted. Returns -ENOENT at the end of the round. */
 static int next_cb(struct task *t, void *arg)
 {
 	const struct backups *b = t->backups;
@@ -61,7 +65,7 @@ static int next_cb(struct task *t, void *arg)
 	return -ENOENT;
 }
 
-/* A set may keep the disks of its members. */
+/* Returns -EEXIST if a volume of the point's VM still exists. A VM set may keep the disks of its deleted members. */
 static int check_erased_cb(struct task *t, void *arg)
 {
 	const struct opened_point *point = arg;
@@ -76,6 +80,8 @@ static int check_erased_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Returns whether the candidate repository has no named snapshot and, with a @set, belongs to an erased member of that
+ * set. */
 static bool is_disposable(struct task *t, const char *set)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
@@ -93,6 +99,7 @@ static bool is_disposable(struct task *t, const char *set)
 	return disposable;
 }
 
+/* The task body: creates a destroy job for each expired repository. */
 static void expire(struct task *t)
 {
 	struct round round = {0};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Serves a point over NBD, read-only, until its job is cancelled. */
+ * The export job: serves a restore point over NBD, read-only, until the job is cancelled. */
 #include "features/backup/internal.h"
 
 #include "base/listen.h"
@@ -25,13 +25,14 @@ static int read_size(struct task *t, uint64_t *ret)
 	return rc;
 }
 
-/* The job's progress is complete from the moment that clients can connect. */
+/* Passes a listening socket to kedge-backup, and waits until the export ends. The job's progress becomes complete as
+ * soon as clients can connect. */
 static int serve(struct operation *op, const struct sockaddr_un *address, uint64_t bytes)
 {
 	int fd = listen_unix(address->sun_path, SOCK_STREAM, 0600, BACKLOG, &op->task->error), rc;
 
 	if (fd < 0)
-		return op->task->error.code = -EINVAL; /* not worth a retry */
+		return op->task->error.code = -EINVAL; /* -EINVAL fails the job without a retry */
 	rc = operation_send(op, &repository_start_type, &(struct repository_point){0}, fd);
 	(void)close(fd);
 	op->task->control.done = bytes;

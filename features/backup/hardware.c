@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds which of the images, devices, nodes and zones that a point names are available to its restored VM. */
+ * Adapts a restored VM's hardware to this cluster: chooses its hardware version, and finds which of the images,
+ * devices, nodes and zones that its point names are available. */
 #include "features/backup/internal.h"
 
 #include <string.h>
 
-struct inquiry {
+struct hardware_search {
 	struct task *task;
 	const struct msgpack_object *vm;
 	const struct definition_changes *changes;
@@ -17,7 +18,8 @@ bool hardware_is_local(const struct field *f)
 	return f->type == FIELD_NAMES && f->refers_to;
 }
 
-/* Each release refuses later versions under the keys that it knows. */
+/* A release refuses a version that is too high for it, so each new version goes under a key that earlier releases
+ * ignore. */
 void hardware_pack_version(uint32_t level, uint64_t version, struct pack *p)
 {
 	if (level >= FEATURE_HARDWARE_4)
@@ -33,7 +35,8 @@ uint32_t hardware_writer_level(const struct msgpack_object *definition)
 	return is_earlier ? FEATURE_HARDWARE_5 - 1 : UINT32_MAX;
 }
 
-/* An older cluster drops what it does not know of a VM. A standby then keeps its own settings. */
+/* A point from an older cluster lacks the hardware settings that the older cluster did not support. A standby then
+ * keeps its own values, from changes->own. */
 void hardware_restore_version(const struct msgpack_object *definition, const struct definition_changes *changes,
 			      struct pack *p)
 {
@@ -65,6 +68,8 @@ void hardware_restore_version(const struct msgpack_object *definition, const str
 		pack_kv_bool(p, "dhcp-by-mac", true);
 }
 
+/* Returns whether the cluster has a host with the node name or zone @name, depending on @kind. Hosts that are being
+ * removed do not count. */
 static bool has_host(const struct backups_config *config, const char *kind, const char *name, bool must_be_up)
 {
 	struct store_node hosts[NODES_MAX];
@@ -77,7 +82,8 @@ static bool has_host(const struct backups_config *config, const char *kind, cons
 	return false;
 }
 
-/* A VM that is pinned only to nodes that are down could not be restored or started. */
+/* Returns whether any of the nodes or zones in @names has a host that is up. A VM that is pinned only to hosts that are
+ * down could not be restored or started. */
 static bool is_any_up(const struct backups_config *config, const char *kind, const struct msgpack_object *names)
 {
 	char name[NAME_BYTES_MAX];
@@ -88,7 +94,8 @@ static bool is_any_up(const struct backups_config *config, const char *kind, con
 	return false;
 }
 
-static bool is_taken(const struct inquiry *q, const char *device)
+/* Returns whether the restored VM cannot have @device: another VM has it, or the restored VM is a copy. */
+static bool is_taken(const struct hardware_search *q, const char *device)
 {
 	size_t n;
 	const struct store_device *all = node_devices(q->task->backups->config.node, &n);
@@ -99,7 +106,8 @@ static bool is_taken(const struct inquiry *q, const char *device)
 	return q->changes->name[0] != '\0';
 }
 
-static bool is_available(const struct inquiry *q, const char *kind, const struct msgpack_object *names,
+/* Returns whether the restored VM can use the object @name of @kind. @names is the list that contains @name. */
+static bool is_available(const struct hardware_search *q, const char *kind, const struct msgpack_object *names,
 			 const char *name)
 {
 	const struct backups_config *config = &q->task->backups->config;
@@ -116,8 +124,10 @@ static bool is_available(const struct inquiry *q, const char *kind, const struct
 	       (strcmp(kind, "device") != 0 || !is_taken(q, name));
 }
 
-/* A drive without its image stays, so that the guest's other devices keep their names. */
-static void pack_available(struct inquiry *q, const struct msgpack_object *map, const char *key, const char *kind)
+/* Packs those names in the list @key of @map that are available, and warns of the others. A CD-ROM drive whose image is
+ * missing stays as an empty drive, so that the guest's other devices keep their names. */
+static void pack_available(struct hardware_search *q, const struct msgpack_object *map, const char *key,
+			   const char *kind)
 {
 	const struct msgpack_object *names = unpack_key(map, key);
 	char name[NAME_BYTES_MAX];
@@ -137,7 +147,8 @@ static void pack_available(struct inquiry *q, const struct msgpack_object *map, 
 	pack_end(&q->p);
 }
 
-static void pack_pins(struct inquiry *q)
+/* Packs the available nodes and zones to which the VM and each of its disks are pinned. */
+static void pack_pins(struct hardware_search *q)
 {
 	const struct msgpack_object *disks = unpack_key(q->vm, "disks");
 
@@ -156,9 +167,10 @@ static void pack_pins(struct inquiry *q)
 	pack_end(&q->p);
 }
 
+/* Packs the map that becomes changes->own: all available images, devices, nodes and zones. */
 static int find_cb(struct task *t, void *arg)
 {
-	struct inquiry *q = arg;
+	struct hardware_search *q = arg;
 
 	(void)store_project_of(t->backups->config.store, "job", t->job.id, q->project);
 	if (!q->project[0] && !unpack_str(unpack_key(q->vm, "project"), q->project, sizeof q->project))
@@ -175,7 +187,8 @@ static int find_cb(struct task *t, void *arg)
 
 int hardware_find(struct task *t, struct opened_point *point, struct definition_changes *changes)
 {
-	struct inquiry q = {t, definition_document(point->definition.root), changes, .p.out = &point->available};
+	struct hardware_search q = {t, definition_document(point->definition.root), changes,
+				    .p.out = &point->available};
 	int rc = task_call(t, find_cb, &q);
 
 	if (rc == 0)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The part of a restore in which its volumes are in use (docs/internals/instant-restore.md). On the primary's node it
- * keeps two processes alive, and records the end when the engine reports it. The progress is in the volumes' maps, so
- * an attempt, like a process, can end at any time. */
+ * The phase of an instant restore in which its volumes are already in use (docs/internals/instant-restore.md). On the
+ * volumes' primary, the job keeps two kedge-backup processes running. One fetches the blocks that clients wait for, and
+ * the other copies all remaining blocks. The job ends when the volume engine reports that no block is absent. The
+ * progress is stored in the volumes' maps of absent blocks, so an attempt or a process can end at any time. */
 #include "features/backup/restore_order.h"
 
 #include "store/volumes/fetch.h"
@@ -10,14 +11,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LOOK_EVERY    (40 * USEC_PER_MS)
+#define POLL_EVERY    (40 * USEC_PER_MS)
 #define RESTART_AFTER (500 * USEC_PER_MS)
-#define REPEAT_AFTER  (30 * USEC_PER_SEC)  /* what is left is damaged, and a backup may repair it */
-#define REPORT_AFTER  (30 * USEC_PER_SEC)  /* of failures, which then end the attempt and so become its error */
-#define REPORT_AGAIN  (600 * USEC_PER_SEC) /* if clients are served, which that interrupts */
+#define REPEAT_AFTER  (30 * USEC_PER_SEC)  /* before retrying damaged blocks, which a backup may repair */
+#define REPORT_AFTER  (30 * USEC_PER_SEC)  /* failing for this long ends the attempt, to show the error */
+#define REPORT_AGAIN  (600 * USEC_PER_SEC) /* the same once an error is shown, as it interrupts clients */
 #define EXIT_WAIT     USEC_PER_SEC
 
-/* The disks of which this node is the primary. */
+/* The unfinished disks of the job whose primary is this node. */
 struct disks {
 	size_t n, n_with_data;
 	struct command_restore_fetched fetched[VM_DISKS_MAX];
@@ -29,6 +30,7 @@ struct state {
 	bool has_others, is_complete, may_copy;
 };
 
+/* One of the two kedge-backup processes, with the state of its restarts. */
 struct process {
 	struct operation op;
 	enum repository_operation operation;
@@ -58,6 +60,7 @@ void instant_describe_disk(size_t position, const struct store_volume *v, struct
 	ret->bytes = v->fetch_size;
 }
 
+/* Reads the state of the job's volumes into the struct state @arg, and updates the job's progress. */
 static int state_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -98,7 +101,8 @@ static void stop(struct process *p)
 	p->is_running = p->has_disks = false;
 }
 
-static int drive(struct task *t, struct process *p, const struct disks *own)
+/* Starts the process @p if necessary, handles its messages, and sends it the disks once it is ready. */
+static int poll_process(struct task *t, struct process *p, const struct disks *own)
 {
 	int rc = 0;
 
@@ -119,7 +123,8 @@ static int drive(struct task *t, struct process *p, const struct disks *own)
 	return rc < 0 ? rc : operation_send(&p->op, &repository_start_type, &(struct repository_point){0}, -1);
 }
 
-/* Returns an error once the process has been failing for long. */
+/* Keeps the process @p running, and restarts it with a growing pause after each failure. Returns -EAGAIN once it has
+ * been failing for p->report_after. */
 static int supervise(struct task *t, struct process *p, const struct disks *own)
 {
 	usec_t now = clock_boottime(), pause;
@@ -127,7 +132,7 @@ static int supervise(struct task *t, struct process *p, const struct disks *own)
 
 	if (now < p->start_at || own->n_with_data == 0)
 		return 0;
-	rc = drive(t, p, own);
+	rc = poll_process(t, p, own);
 	if (rc == 0 && !p->op.is_over)
 		return 0;
 	stop(p);
@@ -145,11 +150,11 @@ static int supervise(struct task *t, struct process *p, const struct disks *own)
 	return now >= p->failing_since + p->report_after ? -EAGAIN : 0;
 }
 
-/* It then removes its lock. */
+/* Waits briefly for the process @p to exit by itself, because it then removes its lock from the repository. */
 static void await_exit(struct task *t, struct process *p)
 {
 	for (usec_t end = clock_boottime() + EXIT_WAIT; p->has_disks && !p->op.is_over && clock_boottime() < end;)
-		if (operation_poll(&p->op, &p->heard_at) < 0 || (!p->op.is_over && task_sleep(t, LOOK_EVERY) < 0))
+		if (operation_poll(&p->op, &p->heard_at) < 0 || (!p->op.is_over && task_sleep(t, POLL_EVERY) < 0))
 			return;
 }
 
@@ -162,7 +167,8 @@ static bool are_same(const struct disks *a, const struct disks *b)
 	return a->n == b->n;
 }
 
-/* Until these disks are complete, or no longer those of this node. */
+/* Runs both processes until this node's disks are complete, or until the set of those disks or their primary
+ * changes. */
 static int fetch(struct task *t, struct state *state)
 {
 	struct process wanted = {
@@ -179,12 +185,12 @@ static int fetch(struct task *t, struct state *state)
 			wanted.failing_since = absent.failing_since = 0;
 		done = t->control.done;
 		rc = supervise(t, &wanted, &own);
-		/* The first process gets the cache that the maps were built with. */
+		/* The `wanted` process starts first, so that it gets the warm cache from building the maps. */
 		if (rc == 0 && state->may_copy && !t->control.cancel && (wanted.has_disks || absent.is_running))
 			rc = supervise(t, &absent, &own);
 		t->is_copying = absent.is_running;
 		if (rc == 0)
-			rc = task_sleep(t, LOOK_EVERY);
+			rc = task_sleep(t, POLL_EVERY);
 		if (rc == 0)
 			rc = task_call(t, state_cb, state);
 	}
@@ -201,8 +207,10 @@ int instant_fetch(struct task *t)
 	struct state state;
 	int rc = task_call(t, state_cb, &state);
 
+	CHECK(t->spec.instant); /* restore_send_disk() chooses the engine's socket by it */
 	while (rc == 0 && !state.is_complete)
 		rc = fetch(t, &state);
+	CHECK(rc != -EINVAL); /* R8: once the volumes are in use, the job must not fail */
 	if (rc < 0)
 		return rc;
 	for (size_t i = 0; i < state.own.n; i++)
@@ -210,7 +218,6 @@ int instant_fetch(struct task *t)
 	return state.has_others ? -EREMOTE : 0;
 }
 
-/* R10 */
 int instant_check_pin(const struct backups *b, const struct repository_key *key, struct err *e)
 {
 	size_t n;

@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
- * What the files of backup/ share.
+ * The private interface between the files of the backup feature.
  *
- * A task is a thread that runs sequential, blocking code. It never touches the store or another module: it passes a
- * function to task_call(), and sleeps while the loop runs it. Functions are [worker] unless they are marked otherwise.
- * The error -EINVAL fails a job, -EREMOTE passes it to another node, and any other causes a retry. */
+ * A task is a thread that runs sequential, blocking code. A task never touches the store or another module directly: it
+ * passes a function to task_call(), and sleeps while the event loop runs that function. Functions are [worker] (for a
+ * task's thread) unless they are marked otherwise. They return 0 or a negative code, with the text in t->error. The
+ * code -EINVAL fails a job, -EREMOTE passes the job to another node, and any other code causes a retry.
+ *
+ * A point is a restore point: the result of one backup or snapshot. The task's repository is t->spec.source, and the
+ * task's point is t->spec.point. A repository's row is its record in the store. */
 #ifndef KEDGE_BACKUP_INTERNAL_H
 #define KEDGE_BACKUP_INTERNAL_H
 
@@ -22,7 +26,7 @@
 #define FILE_INITRD     "initrd"
 #define DISK_IMAGE      "image"
 
-#define DEFINITION_VERSION 3 /* the highest, which subjects other than VMs have */
+#define DEFINITION_VERSION 3 /* the highest version; subjects other than VMs always use it */
 
 struct capture;
 struct mark_base;
@@ -31,14 +35,16 @@ struct sites;
 struct standby_trial;
 struct task;
 
-/* What the leader knows of a target. */
+/* The result and the schedule of the leader's tests of one backup target. */
 struct target_health {
-	char name[NAME_BYTES_MAX]; /* "": the slot is free */
+	char name[NAME_BYTES_MAX]; /* the target's name; "" if this slot is free */
 	uint64_t revision;
-	node_set_t nodes; /* that were up for the last test */
+	node_set_t nodes; /* the nodes that were up for the last test */
 	usec_t next;
-	usec_t deadline;       /* of the recorded test, which one that began earlier does not replace */
-	uint64_t passed_index; /* the state that the recorded test has used; 0: it has failed */
+	/* The deadline of the test whose result is recorded here. A test that began earlier cannot replace the
+	 * result. */
+	usec_t deadline;
+	uint64_t passed_index; /* the log index that the test has seen, or 0 if the test failed */
 	char error[BACKUP_TEXT_BYTES_MAX];
 };
 
@@ -47,20 +53,20 @@ struct backups {
 	struct backup_plan plan;
 	struct builtin builtin;
 	struct task *tasks;
-	struct job_gate *gate; /* for the calls of all tasks */
+	struct job_gate *gate; /* passes the task_call()s of all tasks to the loop */
 	_Atomic bool is_closing;
-	uint64_t drills_tidy_at; /* store_changes() when nothing was left of any drill */
+	uint64_t drills_tidy_at; /* store_changes() when no leftovers of drills were last found */
 	usec_t next_step, next_lead, next_tidy, next_sweep, next_probes;
-	size_t swept_rows; /* the number of repositories at the last step */
+	size_t swept_rows; /* the number of repositories at the last caches_step() */
 	bool is_proposing;
-	struct sites *sites; /* NULL until there is a recovery plan */
+	struct sites *sites; /* the state of the second-site feature; NULL until there is a recovery plan */
 	uint64_t plans_checked;
 	struct target_health targets[BACKUP_TARGETS_MAX];
 	struct target_usage usages[BACKUP_TARGETS_MAX];
 	struct {
 		char target[NAME_BYTES_MAX];
 		usec_t until;
-	} outages[BACKUP_TARGETS_MAX]; /* that this node's listings have met */
+	} outages[BACKUP_TARGETS_MAX]; /* targets that recently failed a listing on this node */
 	struct {
 		usec_t began, clock_set;
 		int64_t clock_offset;
@@ -69,10 +75,11 @@ struct backups {
 
 /* ---- task.c ---- */
 
-/* [loop] Returns 0, a negative code with the text in t->error, or CALL_AGAIN to be called again in the next turn. */
+/* [loop] A function that task_call() runs on the loop. Returns 0, a negative code with the text in t->error, or
+ * CALL_AGAIN to be called again in the next loop iteration. */
 typedef int (*task_function)(struct task *t, void *arg);
 
-#define CALL_YES (CALL_AGAIN + 1) /* from one that answers a question */
+#define CALL_YES (CALL_AGAIN + 1) /* a task_function that answers a question returns this for "yes" */
 
 typedef void (*task_run)(struct task *t);
 
@@ -82,32 +89,32 @@ struct task {
 	void (*run)(struct task *t);
 	struct job_control control;
 	struct err error;
-	char warning[JOB_TEXT_BYTES_MAX]; /* reported with a job's success */
+	char warning[JOB_TEXT_BYTES_MAX]; /* the text that is reported when the job succeeds */
 
-	struct store_job job; /* a scheduled backup and a query have no ID */
+	struct store_job job; /* its ID is empty for a scheduled backup and for a query */
 	struct backup_job spec;
 	struct backup_rules rules;
 	struct builtin_task builtin;
 	bool is_target_full;
-	bool is_writer;               /* it may become the repository's owner */
-	_Atomic bool is_streaming;    /* a pass that only waits for deltas, and applies them */
-	_Atomic bool is_copying;      /* an instant restore that also fetches what no client waits for */
-	uint64_t gen;                 /* as the owner; 0 before the claim */
-	struct buf effect;            /* commands that commit together with the job's outcome or handoff */
-	struct capture *capture;      /* while a mark is in progress */
-	_Atomic usec_t point_time;    /* of a mark whose views are being stored */
-	char taken[DIGEST_BYTES_MAX]; /* the ID of the point that this task has taken last */
-	bool skips_lost;              /* the point to take may lack lost sectors (B20), */
-	uint64_t lost_bytes;          /* and lacks this much */
-	uint32_t needed_disks;        /* a bit for each disk that it must have, even with `backup: false` */
+	bool is_writer;               /* the task may claim ownership of its repository */
+	_Atomic bool is_streaming;    /* a standby's task that only waits for deltas and applies them */
+	_Atomic bool is_copying;      /* an instant restore that is also copying in the background */
+	uint64_t gen;                 /* the generation with which it owns the repository; 0: no claim */
+	struct buf effect;            /* commands to commit with the job's outcome or handoff */
+	struct capture *capture;      /* the state of take.c while the disks are being marked */
+	_Atomic usec_t point_time;    /* the time of the point whose data is being stored */
+	char taken[DIGEST_BYTES_MAX]; /* the ID of the last point that this task has taken */
+	bool skips_lost;              /* the next point may omit unreadable sectors (B20) */
+	uint64_t lost_bytes;          /* how much the last point has omitted as unreadable */
+	uint32_t needed_disks;        /* a bit for each disk to include even with `backup: false` */
 	usec_t next_progress;
-	char waiting[JOB_TEXT_BYTES_MAX]; /* [loop] see struct job_progress */
-	bool has_waited;                  /* [loop] so the end of the wait is reported too */
+	char waiting[JOB_TEXT_BYTES_MAX]; /* [loop] what the job is waiting for, for users; "": nothing */
+	bool has_waited;                  /* [loop] @waiting was set, so its clearing is reported too */
 
-	struct request *request; /* of a query */
+	struct request *request; /* the API request that a query answers, or NULL */
 	struct backup_query query;
-	struct files_request files;  /* of the request, if the task reads single files */
-	struct standby_trial *trial; /* that the task performs, or NULL */
+	struct files_request files;  /* what @request asks for, if the task reads single files */
+	struct standby_trial *trial; /* the standby trial that the task performs, or NULL */
 	usec_t idle_since;
 	struct buf answer;
 	usec_t deadline;
@@ -119,44 +126,46 @@ struct task {
 	} thread;
 };
 
-/* [loop] Start the thread of the new @t, and add it to the list. */
+/* [loop] Starts the thread of the new task @t, and adds the task to b->tasks. */
 void task_start(struct backups *b, struct task *t);
-/* [loop] Wait for the thread, and free the task. */
+/* [loop] Waits for the task's thread to exit, and frees the task. */
 void task_free(struct task *t);
 
-/* Run @function on the loop, and return its result. -ECANCELED: kedged is stopping. */
+/* Runs @function on the loop, and returns its result. Returns -ECANCELED if kedged is stopping. */
 int task_call(struct task *t, task_function function, void *arg) KEDGE_MUST_CHECK;
-/* -ECANCELED as soon as the task is cancelled. */
+/* Sleeps for @duration. Returns -ECANCELED as soon as the task is cancelled. */
 int task_sleep(struct task *t, usec_t duration);
-/* [any] Set the error of a cancelled task. */
+/* [any] Sets t->error to "cancelled", and returns -ECANCELED. */
 int task_cancelled(struct task *t);
-/* [any] Add to the warning that is reported with a job's success. */
+/* [any] Appends a message to the warning that is reported when the job succeeds. */
 void task_warn(struct task *t, const char *format, ...) KEDGE_PRINTF(2, 3);
-/* As job_call(). Cancelling the task does not abandon the request. */
+/* Sends an API request and waits for the response; see job_call(). Cancelling the task does not abandon the request. */
 int task_request(struct task *t, struct caller caller, const char *method, const struct arg *args,
 		 const struct msgpack_object **ret_result) KEDGE_MUST_CHECK;
-/* Wait until this node has applied the log entry @index. */
+/* Waits until this node has applied the log entry @index. */
 int task_await_entry(struct task *t, uint64_t index) KEDGE_MUST_CHECK;
-/* Call an internal method. It is repeated in one session until the leader accepts or refuses it, and on success this
- * node has applied it. */
+/* Calls an internal API method that changes the cluster. The request is repeated within one session until the leader
+ * accepts or refuses it. On success, this node has applied the change. */
 int task_change(struct task *t, const char *method, const struct arg *args) KEDGE_MUST_CHECK;
-/* The same for encoded commands, as one log entry. */
+/* Commits the encoded @commands as one log entry, by way of task_change(). */
 int task_commit(struct task *t, const struct buf *commands) KEDGE_MUST_CHECK;
+/* Encodes one @command, and commits it like task_commit(). */
 int task_commit_one(struct task *t, const struct message_type *type, const void *command) KEDGE_MUST_CHECK;
 
 /* ---- operation.c: one run of kedge-backup ---- */
 
-/* Set @task and @request, and call operation_close() in any case. */
+/* One run of the kedge-backup process. Set @task and @request before use, and call operation_close() even after a
+ * failure. */
 struct operation {
 	struct task *task;
 	struct repository_request request;
-	const char *path; /* below the target's prefix; NULL: that of the task's source */
+	const char *path; /* relative to the target's prefix; NULL: the path of the task's repository */
 	bool shows_progress;
-	const struct copy_set *copies; /* of a built-in repository; NULL: those that the store lists */
+	const struct copy_set *copies; /* the copies of a built-in repository to use; NULL: all in the store */
 
-	struct store_repository row; /* as it was when the process started */
-	struct buf tokens;           /* of the base, until the caller replaces them by those of its mark */
-	bool is_full;                /* that mark had no base */
+	struct store_repository row; /* the repository's row when the process started */
+	struct buf tokens;           /* the base point's mark tokens; a backup replaces them with its own */
+	bool is_full;                /* the backup reads all data, because its mark had no base */
 
 	struct repository_ready ready;
 	struct repository_result result;
@@ -169,253 +178,301 @@ struct operation {
 	} files[REPOSITORY_FILES_MAX];
 	size_t n_points, n_entries, n_disks, n_files;
 
-	struct buf state; /* private */
+	struct buf state; /* this and the following fields are private to operation.c */
 	pid_t pid;
 	int socket;
 	bool is_ready, is_over;
-	struct repository_step *step; /* whose answer is awaited */
+	struct repository_step *step; /* where the reply to the pending operation_step() goes, or NULL */
 };
 
+/* Reads the repository's state and location from the store, and starts kedge-backup with them. */
 int operation_open(struct operation *op) KEDGE_MUST_CHECK;
-/* Only start the process, and send the request and @location. */
+/* Starts kedge-backup, and sends it op->request and @location. Unlike operation_open(), this reads nothing from the
+ * store. */
 int operation_start(struct operation *op, const struct repository_location *location) KEDGE_MUST_CHECK;
+/* Handles messages until kedge-backup reports that it is ready. */
 int operation_await_ready(struct operation *op) KEDGE_MUST_CHECK;
-/* @fd stays the caller's, and may be -1. */
+/* Sends a message to kedge-backup, with the descriptor @fd unless that is -1. The caller still owns @fd. */
 int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd) KEDGE_MUST_CHECK;
-/* Send @step, and replace it by the answer. */
+/* Sends @step to kedge-backup, waits for the reply, and overwrites @step with the reply. */
 int operation_step(struct operation *op, struct repository_step *step) KEDGE_MUST_CHECK;
-/* Handle the messages that have arrived. @heard_at is the time of the last one. */
+/* Handles the messages that have arrived, without waiting, and sets @heard_at to the time of the last message. Returns
+ * -EAGAIN if the process has been silent for REPOSITORY_SILENCE. */
 int operation_poll(struct operation *op, usec_t *heard_at) KEDGE_MUST_CHECK;
-/* Wait for the result. */
+/* Handles messages until kedge-backup reports its result. Returns 0 if the operation has succeeded. */
 int operation_finish(struct operation *op) KEDGE_MUST_CHECK;
-/* operation_open(), then operation_finish(). */
+/* Runs the whole operation: operation_open(), then operation_finish(). */
 int operation_run(struct operation *op) KEDGE_MUST_CHECK;
-/* The process has ended when this returns. @row and @result remain valid. */
+/* Stops the process, waits for it to exit, and frees what @op holds. op->row and op->result remain valid. */
 void operation_close(struct operation *op);
-/* A file that the process has sent, or -1. */
+/* Returns the descriptor of the file @name that kedge-backup has sent, or -1. @op keeps owning the descriptor. */
 int operation_file(const struct operation *op, const char *name);
-/* [any] The name of disk number @i in a point. */
+/* [any] Writes the name that disk number @i has inside a point: "vda", "vdb" and so on. */
 void operation_disk_name(size_t i, char ret[NAME_BYTES_MAX]);
 
 /* ---- repository.c: maintenance of the task's repository ---- */
 
-/* Become the owner (B9), unless the task is already. */
+/* Makes the task the owner of its repository (B9), and sets t->gen. Does nothing if t->gen is already set. */
 int repository_claim(struct task *t) KEDGE_MUST_CHECK;
+/* Reads the row of the task's repository. Without a row, @ret is zeroed except for its key. */
 int repository_row(struct task *t, struct store_repository *ret) KEDGE_MUST_CHECK;
-/* Record an event. It leaves t->error as it is, and a failure is ignored. */
+/* Records @event in the repository's row. A failure to do so is ignored, and t->error is preserved. */
 void repository_note(struct task *t, enum backup_event event, const char *text);
-/* Record the damage that @op has found, if any. */
+/* Records in the repository's row the damage that @op has found, if any. */
 void repository_note_damage(struct task *t, const struct operation *op);
-/* Extend the Object Lock of its files. A failure is added to the task's warning. */
+/* Extends the S3 Object Lock on the repository's files. A failure is also added to the task's warning. */
 int repository_protect(struct task *t);
-/* A failure is logged. */
+/* Removes damaged data from the repository's index, so that the next backup sends again what the disks still have of
+ * that data (B13). A failure is also logged. */
 int repository_repair(struct task *t);
+/* Verifies all data of the repository, and records the result in its row. */
 int repository_verify(struct task *t);
-/* The `run` of a scheduled verification. */
+/* The task body of a scheduled verification: verifies the share of the data that the policies ask for. */
 void repository_sample(struct task *t);
+/* Deletes the points that the retention rules do not keep, and frees their space. A job continues until nothing is left
+ * to do. A scheduled prune runs one batch, since it must fit between two backups. */
 int repository_prune(struct task *t);
+/* Deletes the task's point. A missing point is no error, because an earlier attempt may have deleted it. */
 int repository_forget(struct task *t);
-/* The dry run of either, as a query. */
+/* The task body of a dry run: answers with the points that repository_forget() would delete or, if the task has no
+ * point, repository_prune(). */
 void repository_foresee(struct task *t);
 
 /* ---- destroy.c, expiry.c, caches.c ---- */
 
-/* [loop] As the leader, start a task that deletes expired repositories, if that is due. */
+/* [loop] On the leader, periodically starts a task that deletes the repositories whose keep-erased time has expired. */
 void expiry_step(struct backups *b, usec_t now);
 
-/* The body of the job that deletes a repository and its row. */
+/* Runs a destroy job: deletes the task's repository from the target, and then its row. */
 int destroy_run(struct task *t);
-/* [loop] Start a task that removes unused caches, if that is due. */
+/* [loop] Starts a task that removes unused caches of kedge-backup: every hour, and after a repository was deleted. */
 void caches_step(struct backups *b, usec_t now);
 
 /* ---- take.c ---- */
 
-/* [loop] The node that takes the points of @s; 0: none, or a leader that is another node. */
+/* [loop] Returns the node that backs up @s. Returns 0 if no node can, or if the leader has to and is another node. */
 node_id_t take_node(const struct backups_config *config, const struct subject *s);
 
-/* Take a point of the task's VM. A named one is a snapshot, and taking it can be repeated. */
+/* Backs up the task's VM or other subject. A non-empty @name makes the point a named snapshot. If an earlier attempt of
+ * the job has taken that snapshot, the call succeeds without taking another. */
 int take_point(struct task *t, const char *name) KEDGE_MUST_CHECK;
-/* [any] Set the tokens of the VM_DISKS_MAX bases in @ret from those that the store keeps. */
+/* [any] Copies the mark tokens of the base point from their stored form, @tokens, into the VM_DISKS_MAX elements of
+ * @ret. */
 void take_read_tokens(const struct buf *tokens, struct mark_base *ret);
-/* [any] Set the task's warning from a point that an earlier attempt has taken. */
+/* [any] Restores the warning about a failed freeze, for a @point that an earlier attempt of the job has taken. */
 void take_recall_warning(struct task *t, const struct repository_point *point);
-/* The `run` of a scheduled backup. */
+/* The task body of a scheduled backup: takes a point, and then prunes the repository if that is due. */
 void take_scheduled(struct task *t);
 
 /* ---- definition.c and definition_restore.c ---- */
 
-/* [loop] */
+/* [loop] Appends the definition of @vm to @ret: its settings, identity and disks, as a point stores them. */
 void definition_pack(const struct backups_config *config, const struct store_vm *vm, struct buf *ret);
+/* [loop] Appends the definition of the standalone volume @v to @ret. */
 void definition_pack_volume(const struct backups_config *config, const struct store_volume *v, struct buf *ret);
 
-/* [any] The map with the disks of a VM or a volume. */
+/* [any] Returns the part of @definition that describes the VM or the volume. That map has the key `disks`. */
 const struct msgpack_object *definition_document(const struct msgpack_object *definition);
 
-/* [any] Copy the pairs of @map, except those whose key appears in @skip as " KEY ". */
+/* [any] Packs the key-value pairs of @map, except those whose key appears in the string @skip as " KEY ". */
 void definition_copy(const struct msgpack_object *map, const char *skip, struct pack *p);
 
-/* [any] Copy one pair, if @map has it. */
+/* [any] Packs @key and its value in @map, if @map has that key. */
 void definition_copy_key(const struct msgpack_object *map, const char *key, struct pack *p);
-/* [any] */
+/* [any] Returns whether the value of @key in @map is the string @wanted. */
 bool definition_has_text(const struct msgpack_object *map, const char *key, const char *wanted);
-/* [loop] A stored spec, or NULL. The caller frees @stored and @u, which begin zeroed. */
+/* [loop] Loads and unpacks the stored spec of an object. Returns the spec, or NULL if there is none. The caller passes
+ * @stored and @u zeroed, and frees both. */
 const struct msgpack_object *definition_open_spec(struct store *store, const char *kind, const char *name,
 						  struct buf *stored, struct unpack *u);
 
 /* How a restored VM differs from the one in the point. */
 struct definition_changes {
-	const char *name;    /* of a copy, which gets a new identity; "": the original is recreated */
-	const char *network; /* as in struct backup_job */
+	const char *name;    /* the name of a copy, which gets a new identity; "" recreates the original */
+	const char *network; /* replaces the network of every NIC; "": no change; BACKUP_NO_NETWORK: no NICs */
 	bool is_drill;
-	const char *drill;     /* as in struct backup_job, or NULL */
-	bool drops_privileges; /* trunk, any-mac, forwards and extra-addresses */
-	size_t nodes;          /* that can hold a replica */
-	uint32_t level;        /* of the cluster */
+	const char *drill;     /* in a stack's drill, the value of DRILL_JOB_LABEL; otherwise NULL */
+	bool drops_privileges; /* remove trunk, any-mac, forwards and extra-addresses from the NICs */
+	size_t nodes;          /* the number of nodes that can hold a replica */
+	uint32_t level;        /* the cluster feature level */
 	enum backup_encryption encryption;
-	const struct msgpack_object *own; /* what belongs to this site: from hardware_find(), or a standby's spec */
-	char dropped_labels[(LABELS_MAX + 1) * NAME_BYTES_MAX]; /* as definition_copy() skips them */
-	uint32_t taken_addresses;                               /* a bit for each NIC that needs a new one */
+	/* The images, devices, nodes and zones to use in this cluster: the result of hardware_find(), or the spec of a
+	 * standby VM. */
+	const struct msgpack_object *own;
+	char dropped_labels[(LABELS_MAX + 1) * NAME_BYTES_MAX]; /* labels to leave out, as " A B " */
+	uint32_t taken_addresses;                               /* a bit for each NIC that needs a new IP address */
 };
 
-/* [any] Pack the document for apply, and fill in the VM's part of @ret, whose images are stored in @ret_images. A
- * name in @ret->volumes replaces a volume's name in the point. */
+/* [any] Converts a point's @definition into the document that creates the restored VM or volume, and packs the document
+ * into @p. Also fills in the VM's part of the command @ret, whose `images` then points into @ret_images. If @ret
+ * already has a name in `vm` or `volumes`, that name replaces the name in the point. */
 int definition_restore(const struct msgpack_object *definition, const struct definition_changes *changes,
 		       struct pack *p, struct command_restore_begin *ret, struct buf *ret_images,
 		       struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- conflicts.c, hardware.c ---- */
 
-/* [any] Whether this field of a VM lists objects that another cluster may lack. */
+/* [any] Returns whether the VM field @f lists objects, such as images or devices, that another cluster may lack. */
 bool hardware_is_local(const struct field *f);
-/* [any] Pack the real hardware @version into a point's definition. */
+/* [any] Packs the VM's real hardware @version into a point's definition, under the keys that a cluster at feature level
+ * @level writes. */
 void hardware_pack_version(uint32_t level, uint64_t version, struct pack *p);
-/* [any] The writer of @definition knew no fields of disks above this level. */
+/* [any] Returns the highest cluster feature level whose disk fields the writer of @definition may have known. */
 uint32_t hardware_writer_level(const struct msgpack_object *definition);
-/* [any] Pack the hardware version of the restored VM. A copy always gets a DHCP identity of its own. */
+/* [any] Packs the restored VM's hardware version, `nested` and `dhcp-by-mac`. A copy always gets a DHCP identity of its
+ * own. */
 void hardware_restore_version(const struct msgpack_object *definition, const struct definition_changes *changes,
 			      struct pack *p);
 
-/* Set changes->own, which is valid while @point is open, and warn of what is unavailable. */
+/* Finds which of the point's images, devices, nodes and zones are available in this cluster, and warns of the others.
+ * Stores the result in changes->own, which is valid while @point is open. */
 int hardware_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;
 
-/* Add to @changes what the VM of @point must give up in this cluster, and say so in the task's warning. */
+/* Finds the hardware, labels, addresses and privileges that the VM of @point cannot keep in this cluster. Adds them to
+ * @changes and to the task's warning. */
 int conflicts_find(struct task *t, struct opened_point *point, struct definition_changes *changes) KEDGE_MUST_CHECK;
-/* After a refused definition. True: another VM has taken an address since then, and the task's error is cleared. */
+/* Checks the addresses again after the leader has refused the VM's definition. If another VM has taken an address
+ * meanwhile, updates @changes, clears the task's error and returns true: the caller should then retry. */
 bool conflicts_find_more(struct task *t, const struct opened_point *point, struct definition_changes *changes);
 
 /* ---- encrypted.c ---- */
 
-/* [any] Whether a disk in a point's definition was an encrypted volume. */
+/* [any] Returns whether @disk, from a point's definition, was an encrypted volume. */
 bool encrypted_disk(const struct msgpack_object *disk);
-/* [loop] Whether any volume of @vm is encrypted. */
+/* [loop] Returns whether any volume of @vm is encrypted. */
 bool encrypted_vm(const struct node *node, const struct store_vm *vm);
-/* [any] -EINVAL: @definition has an encrypted disk, and encryption is not active. @remedy names the alternative. */
+/* [any] Returns -EINVAL if @definition has an encrypted disk but the cluster's encryption is not active. The error
+ * message offers @remedy as an alternative. */
 int encrypted_check_cluster(const struct msgpack_object *definition, bool is_active, const char *remedy,
 			    struct err *e) KEDGE_MUST_CHECK;
-/* [loop] Set the password in the struct repository_location of the task's built-in repository. */
+/* [loop] Sets the password of the task's built-in repository in @location, a struct repository_location. */
 int encrypted_password_cb(struct task *t, void *location);
-/* [loop] -EINVAL: the repository that has reported @ready must not get a point of @vm. */
+/* [loop] Returns -EINVAL if @vm has encrypted volumes, and @ready reports a repository with a publicly known
+ * password. */
 int encrypted_check_repository(struct task *t, const struct store_vm *vm,
 			       const struct repository_ready *ready) KEDGE_MUST_CHECK;
 
 /* ---- opened_point.c, restore.c, replace.c, drill.c, export.c: the bodies of jobs ---- */
 
-/* The task's point, with its definition. Zero-initialize, and call point_close() in any case. */
+/* The task's point and its unpacked definition. Zero-initialize it, and call point_close() even after a failure. */
 struct opened_point {
 	struct operation show;
 	struct buf encoded, available;
 	struct unpack definition, hardware;
 };
 
+/* Reads the description, the files and the definition of the task's point. */
 int point_open(struct task *t, struct opened_point *ret) KEDGE_MUST_CHECK;
-/* Describe the task's point. One that lacks sectors is refused, unless the task accepts that. Always close @ret. */
+/* Reads the description and the files of the task's point into @ret, which the caller must close even after a failure.
+ * A point with lost sectors is refused with -EINVAL, unless the job accepts data loss. */
 int point_show(struct task *t, struct operation *ret) KEDGE_MUST_CHECK;
+/* [any] Returns the disks that @point leaves out because of `backup: false`. */
 const struct skipped_disks *point_skipped(const struct opened_point *point);
+/* Frees what @point holds. */
 void point_close(struct opened_point *point);
-/* Store its kernel and initrd on this node, and append the commands that say so. Those with the digests @kernel and
- * @initrd are in the cluster already. */
+/* Stores the point's kernel and initrd on this node, and appends to @ret the commands that record them. Skips a file
+ * whose digest is @kernel or @initrd, since the cluster already has that file. */
 int point_import_files(struct task *t, const struct opened_point *point, const char *kernel, const char *initrd,
 		       struct buf *ret) KEDGE_MUST_CHECK;
-/* Store a copy of @fd among this node's images, and append the command that says so. */
+/* Copies the file @fd into this node's image directory, and appends to @ret the command that records the copy. */
 int restore_keep_file(struct task *t, int fd, const char *digest, struct buf *ret) KEDGE_MUST_CHECK;
 
-/* Log the commands @files, the definition and the lock on its disks as one entry. */
+/* Defines the restored VM or volume, and locks its disks until they are filled. Both commit in one log entry, together
+ * with the commands @files. */
 int restore_define(struct task *t, const struct opened_point *point, const struct definition_changes *changes,
 		   const struct buf *files) KEDGE_MUST_CHECK;
 
-/* Connect a restore to a volume of this node's engine. */
+/* Connects to this node's volume engine, and passes the socket to kedge-backup as the destination for @disk. */
 int restore_send_disk(struct operation *op, const struct repository_disk *disk) KEDGE_MUST_CHECK;
 
-/* Create the VM if that has not been done, and fill its disks. The task's effect marks them as filled. */
+/* Creates the VM of the task's point, unless an earlier attempt has done so, and then calls restore_fill(). */
 int restore_vm(struct task *t, const struct definition_changes *changes) KEDGE_MUST_CHECK;
-/* Its second part. @is_resumed: an earlier attempt may have written to the disks. */
+/* Writes the point to the job's disks whose primary is this node, and marks them as filled by way of t->effect. Returns
+ * -EREMOTE if other nodes have disks left to fill. @is_resumed means that an earlier attempt may have written to the
+ * disks. */
 int restore_fill(struct task *t, bool is_resumed) KEDGE_MUST_CHECK;
+/* Runs a restore job: recreates a VM or a volume, or creates a copy of it. */
 int restore_run(struct task *t);
+/* Runs a rollback job: takes a safety snapshot, and overwrites the disks of the existing VM with the point. */
 int restore_roll_back(struct task *t);
-int replace_run(struct task *t); /* a rollback with --instant */
+/* Runs a rollback job with --instant: restores the point to new volumes, which replace the VM's disks (R11). */
+int replace_run(struct task *t);
+/* Runs a drill job: restores a temporary copy of the VM or of its whole stack, and checks that the copy boots. */
 int drill_run(struct task *t);
+/* Runs an export job: serves the point over NBD, read-only, until the job is cancelled. */
 int export_run(struct task *t);
 
 /* ---- instant.c ---- */
 
-/* Fetch the absent blocks of the job's volumes. The task's effect marks them as complete. */
+/* Fetches the blocks that the volumes of an instant restore still lack, and adds the commands that mark the volumes as
+ * complete to t->effect. Returns -EREMOTE if other nodes have volumes left to fetch. */
 int instant_fetch(struct task *t) KEDGE_MUST_CHECK;
-/* [any] @position is the disk's in the point. */
+/* [any] Fills in @ret so that kedge-backup fetches disk number @position of the point into the volume @v. */
 void instant_describe_disk(size_t position, const struct store_volume *v, struct repository_disk *ret);
-/* [loop] -EAGAIN: a VM depends on this repository, so nothing may be deleted from it. */
+/* [loop] Returns -EAGAIN if an instant restore is reading the repository @key. Nothing may then be deleted from the
+ * repository (R10). */
 int instant_check_pin(const struct backups *b, const struct repository_key *key, struct err *e) KEDGE_MUST_CHECK;
 
 /* ---- rollback_check.c ---- */
 
-/* [loop] -EINVAL: the task's VM is gone, or its disks are not those of the point. */
+/* [loop] Checks that the task's VM can be rolled back to @opened_point. Returns -EINVAL if the VM is gone, if its disks
+ * do not match the point's disks, or if the rollback would destroy an isolated VM's data. */
 int rollback_compare_cb(struct task *t, void *opened_point);
-/* The `run` of a query. */
+/* The task body that checks a rollback before its job is created. Only a definite refusal is an error: the job itself
+ * waits out an outage of the target. */
 void rollback_admit(struct task *t);
+/* The task body of a rollback's dry run. Unlike rollback_admit(), it also fails if the point cannot be read. */
 void rollback_dry_run(struct task *t);
 
 /* ---- job.c ---- */
 
-/* The `run` of a job. */
+/* The task body of every backup job: runs one attempt, and commits its outcome. */
 void backup_job_run(struct task *t);
-/* [any] Whether jobs of @kind may become the owner of their repository. */
+/* [any] Returns whether jobs of @kind may claim ownership of their repository. */
 bool backup_job_writes(const char *kind);
 
-/* Wait until no restore is active or being cleaned up, */
+/* Waits until no restore job in the cluster is active or being cleaned up. */
 int backup_restores_await_end(struct task *t) KEDGE_MUST_CHECK;
-/* or only instant ones whose disks can be used. */
+/* Waits like backup_restores_await_end(), but ignores instant restores whose disks are already usable. */
 int backup_restores_await_use(struct task *t) KEDGE_MUST_CHECK;
 
-/* Create another job, once few of its kind are active. */
+/* Waits until only a few jobs of @kind are active, and then creates another one. Writes its ID to @ret_id. */
 int backup_job_start(struct task *t, const char *kind, const struct backup_job *job,
 		     char ret_id[NAME_BYTES_MAX]) KEDGE_MUST_CHECK;
 
 /* ---- rebuild/ ---- */
 
-/* [loop] Into the open map of a definition. */
+/* [loop] Packs the cluster's configuration into @p, which has the map of a point's definition open. */
 void configuration_pack(const struct backups *b, struct pack *p);
 
+/* Runs a rebuild job: recreates a cluster's objects, images and VMs from their backups. */
 int rebuild_run(struct task *t);
 
-/* ---- site/ ---- */
+/* ---- features/second_site/ ---- */
 
-/* [loop] Start and cancel the tasks of recovery plans. Only this decides about those that sites_manage(). */
+/* [loop] Starts and cancels the tasks of recovery plans. */
 void sites_step(struct backups *b);
+/* [any] Returns whether @t is the task of a recovery plan. The runner leaves cancelling such a task to sites_step(). */
 bool sites_manage(const struct task *t);
-/* [loop] Append commands that forget what no plan needs any more. */
+/* [loop] Appends commands that delete the stored records that no recovery plan needs any more. */
 void sites_tidy(struct backups *b, struct buf *ret);
-/* [loop] Whether a test is taking a built-in snapshot of the standby @vm, or may have to return to one. */
+/* [loop] Returns whether a failover test is taking a built-in snapshot of the standby @vm, or may have to roll the
+ * standby back to such a snapshot. */
 bool sites_need_snapshot(struct store *store, const char *vm);
+/* [loop] Frees b->sites. */
 void sites_free(struct backups *b);
+/* Runs the job of a recovery plan, such as a handover, a failover or a test. */
 int site_job_run(struct task *t);
 
 /* ---- runner.c, probe.c, points.c ---- */
 
-/* [loop] Start a task with a deadline, which answers @r unless that is NULL. */
+/* [loop] Starts a query: a task that runs @run with a deadline, and then answers @r unless @r is NULL. If too many such
+ * queries are running, @r gets PROTO_E_TOO_MANY instead. */
 void backups_start_query(struct backups *b, struct request *r, const struct backup_query *query,
 			 void (*run)(struct task *t));
-/* [loop] As the leader, start the tests of targets that are due. */
+/* [loop] On the leader, starts the tests of backup targets that are due. */
 void probes_step(struct backups *b, usec_t now);
-/* The `run` of a query. */
+/* The task body of backup.points: answers with the repositories and points that match t->query. */
 void points_run(struct task *t);
 
 struct chosen_point {
@@ -424,7 +481,8 @@ struct chosen_point {
 	usec_t time;
 };
 
-/* The point that t->query selects, in @source unless that is NULL. It overwrites t->spec.source. */
+/* Finds the one point that t->query selects. If @source is not NULL, that repository is searched instead of the
+ * targets. Overwrites t->spec.source. */
 int points_select(struct task *t, const struct backup_source *source, struct chosen_point *ret) KEDGE_MUST_CHECK;
 
 #endif

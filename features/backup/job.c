@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * One attempt of a backup job: runs its kind, and reports the outcome. */
+ * Runs one attempt of a backup job: calls the function for the job's kind, and commits the outcome. */
 #include "features/snapshots/builtin.h"
 #include "features/backup/internal.h"
 #include "store/volumes/fetch.h"
@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#define BACKLOG_MAX     8  /* so that users can still start jobs */
-#define FETCHING_MAX    48 /* of JOBS_ACTIVE_MAX */
+#define BACKLOG_MAX     8  /* active jobs of a kind above which a task waits, so users can still start jobs */
+#define FETCHING_MAX    48 /* running instant restores that do not count; below JOBS_ACTIVE_MAX */
 #define BACKLOG_POLL    (100 * USEC_PER_MS)
-#define VERIFY_ATTEMPTS 5 /* 30 s of pauses */
+#define VERIFY_ATTEMPTS 5 /* the pauses between that many attempts add up to 30 s */
 
 static int warn_of_skipped_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
@@ -41,7 +41,7 @@ static int check_deleted_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return backups_check_destroy(t->backups, t->job.id, &row, &t->error) < 0 ? -EINVAL : 0;
 }
 
-/* Without a point, it deletes every named snapshot of a deleted VM. */
+/* Runs a forget job: deletes the job's point or, if the job has none, every named snapshot of a deleted VM. */
 static int forget(struct task *t)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
@@ -62,7 +62,8 @@ static int forget(struct task *t)
 	return rc;
 }
 
-/* The later pauses between attempts take minutes, which suits only the outage of an outside target. */
+/* Runs a verify job. On the built-in target, it fails for good after VERIFY_ATTEMPTS. Later retries would be minutes
+ * apart, which makes sense only for the outage of an external target. */
 static int verify(struct task *t)
 {
 	int rc = repository_verify(t);
@@ -112,9 +113,10 @@ bool backup_job_writes(const char *kind)
 
 struct backlog {
 	const char *kind;
-	size_t n, fetching; /* the latter are among the former, and have started their VMs */
+	size_t n, fetching; /* active jobs, and how many of them are instant restores with usable disks */
 };
 
+/* Counts the active jobs for the struct backlog @arg. A restore that is still being cleaned up counts as one job. */
 static int count_cb(struct task *t, void *arg)
 {
 	struct backlog *backlog = arg;
@@ -132,7 +134,8 @@ static int count_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Up to @fetching_max jobs that have started their VMs do not count. */
+/* Waits until at most @left jobs of @kind are active. Up to @fetching_max instant restores whose disks are already
+ * usable do not count. */
 static int await_backlog(struct task *t, const char *kind, size_t left, size_t fetching_max)
 {
 	struct backlog backlog = {.kind = kind};
@@ -177,6 +180,7 @@ static int commit_effect(struct task *t)
 	return rc;
 }
 
+/* Commits t->effect, and releases the job so that the node that must continue it can take it. */
 static int hand_off(struct task *t)
 {
 	struct command_backup_handoff handoff = {.attempt = t->job.attempt};
@@ -186,6 +190,7 @@ static int hand_off(struct task *t)
 	return commit_effect(t);
 }
 
+/* Warns that a backup, snapshot, clone or rollback does not cover the volumes that are only attached to the VM. */
 static void warn_of_attachments(struct task *t)
 {
 	const struct node *node = t->backups->config.node;
@@ -202,6 +207,8 @@ static void warn_of_attachments(struct task *t)
 			  n > 1 ? " and others" : "");
 }
 
+/* Commits the attempt's outcome together with t->effect: success for @rc 0, failure for -EINVAL, and otherwise a
+ * retry. */
 static int report(struct task *t, int rc)
 {
 	struct command_job_update update = {.attempt = t->job.attempt,
@@ -220,7 +227,7 @@ static int report(struct task *t, int rc)
 	return commit_effect(t);
 }
 
-/* An effect is refused if a primary has changed meanwhile. Then the job is retried. */
+/* The store refuses the commands in t->effect if a volume's primary has changed meanwhile. The job is then retried. */
 void backup_job_run(struct task *t)
 {
 	const struct backup_kind *kind = find_kind(t->job.kind);
@@ -233,5 +240,5 @@ void backup_job_run(struct task *t)
 	if (rc == 0 || rc == -EREMOTE)
 		rc = rc == 0 ? report(t, 0) : hand_off(t);
 	if (rc < 0 && !t->control.cancel && report(t, rc) < 0)
-		(void)task_sleep(t, USEC_PER_SEC); /* until this node learns that the attempt is over */
+		(void)task_sleep(t, USEC_PER_SEC); /* lets this node learn that the attempt is over */
 }

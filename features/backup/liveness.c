@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Asks a container's kedge-init how its programs are doing. */
+ * Checks the health of a started VM. For a container, it asks the guest's kedge-init how the programs are doing. */
 #include "features/backup/liveness.h"
 
 #include "agent/node/placement.h"
@@ -10,9 +10,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define STAYS_UP (5 * USEC_PER_SEC) /* a program that cannot read its data usually exits sooner */
+#define STAYS_UP (5 * USEC_PER_SEC) /* a program that cannot read its data usually exits within this time */
 
-static int look_cb(struct task *t, void *arg)
+static int refresh_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
 	struct liveness *v = arg;
@@ -38,11 +38,12 @@ static int look_cb(struct task *t, void *arg)
 
 int liveness_look(struct task *t, struct liveness *v)
 {
-	return task_call(t, look_cb, v);
+	return task_call(t, refresh_cb, v);
 }
 
-/* The whole response, or NULL. */
-static json_t *ask(struct task *t, const struct liveness *v, const char *command)
+/* Sends @command to the guest's kedge-init. Returns the parsed response, which the caller releases, or NULL on
+ * failure. */
+static json_t *ask_init(struct task *t, const struct liveness *v, const char *command)
 {
 	const struct msgpack_object *result = NULL;
 	char request[NAME_BYTES_MAX], answer[32 << 10];
@@ -62,9 +63,10 @@ static const char *text_at(const json_t *object, const char *key)
 	return text ? text : "";
 }
 
+/* Writes to v->problem which of the container's services is unhealthy, and why. */
 static void explain(struct task *t, struct liveness *v, const char *health)
 {
-	json_t *response = ask(t, v, "kedge-services"), *service;
+	json_t *response = ask_init(t, v, "kedge-services"), *service;
 	size_t i;
 
 	(void)snprintf(v->problem, sizeof v->problem, "its health is %.20s", health);
@@ -82,12 +84,13 @@ static void explain(struct task *t, struct liveness *v, const char *health)
 	json_decref(response);
 }
 
-/* Without a check, kedge-health fails, which looks like silence. So the ping follows it. */
+/* kedge-health fails if the container has no health check, which looks like an unresponsive guest. After such a
+ * failure, kedge-ping tells the two cases apart. */
 bool liveness_is_good(struct task *t, struct liveness *v)
 {
 	bool runs = v->owner && v->is_wanted;
-	json_t *verdict = runs ? ask(t, v, "kedge-health") : NULL;
-	json_t *response = verdict || !runs ? verdict : ask(t, v, "kedge-ping");
+	json_t *verdict = runs ? ask_init(t, v, "kedge-health") : NULL;
+	json_t *response = verdict || !runs ? verdict : ask_init(t, v, "kedge-ping");
 	const char *health = text_at(verdict, "return");
 	bool is_healthy = verdict ? strcmp(health, "healthy") == 0 : !v->has_check;
 

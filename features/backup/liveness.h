@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Whether a VM that a drill or a test has started works. The conventions are those of features/backup/internal.h. */
+ * Determines whether a VM works after a drill or a failover test has started it. The conventions of
+ * features/backup/internal.h apply. */
 #ifndef KEDGE_BACKUP_LIVENESS_H
 #define KEDGE_BACKUP_LIVENESS_H
 
@@ -7,30 +8,31 @@
 
 #define LIVENESS_EVERY (250 * USEC_PER_MS)
 
-/* Zero-initialize, and set @vm. */
+/* What is known about the health of one VM. Zero-initialize it, and set @vm. */
 struct liveness {
 	char vm[NAME_BYTES_MAX];
 	bool is_container, is_wanted;
-	bool has_completed; /* its program has exited with the status 0 */
-	bool has_responded; /* its kedge-init, at any time */
+	bool has_completed; /* the container's program has exited with status 0 */
+	bool has_responded; /* the container's kedge-init has responded at least once */
 	bool has_check;
 	node_id_t owner;
 	uint64_t gen;
-	usec_t up_since; /* when its kedge-init began to respond; 0: it does not */
+	usec_t up_since; /* since when kedge-init has been responding; 0: it is not responding */
 	char problem[REASON_BYTES_MAX];
 };
 
-/* Read what the cluster knows. */
+/* Updates @v from the VM's row in the store. Returns -EINVAL if the VM was deleted. */
 int liveness_look(struct task *t, struct liveness *v) KEDGE_MUST_CHECK;
-/* After that, for a container: whether its programs stay up and pass their checks, or have completed. */
+/* Returns whether a container's programs stay up and pass their health checks, or have completed. Call liveness_look()
+ * first. */
 bool liveness_is_good(struct task *t, struct liveness *v);
 
 struct dependency {
 	char vm[NAME_BYTES_MAX];
-	bool needs_health; /* or completion; otherwise it only has to start first */
+	bool needs_health; /* @vm must be healthy or have completed; otherwise it only has to start first */
 };
 
-/* [any] Number @i of those that the VM with @spec starts after; false past the last. */
+/* [any] Reads the @i-th VM that must start before the VM with @spec. Returns false if @i is past the last one. */
 bool liveness_dependency(const struct msgpack_object *spec, size_t i, struct dependency *ret);
 
 #endif

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reads the description and the definition of a task's point. */
+ * Reads the description and the definition of a task's restore point. */
 #include "features/backup/internal.h"
 
 #include <errno.h>
 #include <unistd.h>
 
-#define DEFINITION_BYTES_MAX (256U << 20) /* of the configuration */
+#define DEFINITION_BYTES_MAX (256U << 20) /* this large for the definition of a cluster's configuration */
 
 int point_show(struct task *t, struct operation *ret)
 {

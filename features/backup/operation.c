@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Starts and supervises kedge-backup (features/backup/repository/protocol.h), and performs the commits that it
- * requests. */
+ * Starts and supervises kedge-backup, which runs one operation on one repository. The process has no access to the
+ * store, so this file also commits the repository's state when the process asks for that.
+ * features/backup/repository/protocol.h defines the messages. */
 #include "base/helper.h"
 #include "base/date.h"
 #include "features/backup/anomaly.h"
@@ -24,7 +25,7 @@
 #define EXIT_POLL          (5 * USEC_PER_MS)
 #define EXIT_WAIT          (5 * USEC_PER_SEC)
 #define CA_BYTES_MAX       (40u << 10)
-#define RESULTS_MAX        200000 /* points or entries */
+#define RESULTS_MAX        200000 /* the most points, or directory entries, that one operation may return */
 #define QUERY_PATIENCE_SEC 10
 
 void operation_disk_name(size_t i, char ret[NAME_BYTES_MAX])
@@ -79,6 +80,8 @@ static enum repository_target type_of(const struct backup_target_spec *target)
 	return strcmp(target->type, "azure") == 0 ? REPOSITORY_AZURE : REPOSITORY_DIRECTORY;
 }
 
+/* Fills in the address, the path and the credentials of the operation's repository, from the spec of its target. Does
+ * nothing for the built-in target. */
 static int locate(const struct operation *op, struct repository_location *ret)
 {
 	const struct backups_config *config = &op->task->backups->config;
@@ -96,7 +99,7 @@ static int locate(const struct operation *op, struct repository_location *ret)
 	if (target.as_of[0] && (needs_ownership(op) || !date_parse_rfc3339(target.as_of, &ret->as_of)))
 		return err_set(&op->task->error, -EINVAL, "backup-target '%s' has as-of, and is read-only",
 			       source->key.target);
-	if (op->row.version) /* a repository keeps the name that it was created with */
+	if (op->row.version) /* the path keeps the VM's name from the repository's creation */
 		named = backup_source_of(config->store, config->cluster, &op->row);
 	backup_path_format(&named, own);
 	ret->target = type_of(&target);
@@ -109,7 +112,7 @@ static int locate(const struct operation *op, struct repository_location *ret)
 	memcpy(ret->no_proxy, config->settings->no_proxy, sizeof ret->no_proxy);
 	read_secret(config->store, BACKUP_TARGET_KIND, source->key.target, "key", ret->password, sizeof ret->password);
 	read_secret(config->store, "secret", target.secret, "value", ret->secret, sizeof ret->secret);
-	/* A password may end with a space. */
+	/* Strip trailing whitespace from the secret, but only line breaks for SMB: a password may end with a space. */
 	for (size_t n = strlen(ret->secret);
 	     n > 0 && strchr(ret->target == REPOSITORY_SMB ? "\r\n" : " \t\r\n\v\f", ret->secret[n - 1]); n--)
 		ret->secret[n - 1] = '\0';
@@ -121,7 +124,9 @@ struct preparation {
 	struct repository_location location;
 };
 
-/* A row does not describe a repository that its VM had under a former name, before the target was defined again. */
+/* Loads the store's row for @source, and returns false if there is none. A row with the same key but another path does
+ * not count. @source is then an older repository, which the VM had under a former name before the target was defined
+ * again. */
 static bool load_row(const struct backups_config *config, const struct backup_source *source,
 		     struct store_repository *ret)
 {
@@ -136,7 +141,8 @@ static bool load_row(const struct backups_config *config, const struct backup_so
 	return false;
 }
 
-/* B24. Before any other restore, reading the index shows early that a point is incomplete. */
+/* Returns whether the operation should use lookup files (B24). Reading a point's description does so only for an
+ * instant restore. For other restores it reads the index, which reveals an incomplete point early. */
 static bool wants_lookup(const struct operation *op)
 {
 	const struct task *t = op->task;
@@ -146,6 +152,8 @@ static bool wants_lookup(const struct operation *op)
 	       (op->request.operation != REPOSITORY_SHOW || t->spec.instant);
 }
 
+/* Completes the request and the location in the struct preparation @arg from the store. Returns -EAGAIN if the task has
+ * lost the ownership that it needs (B9), or would delete data that an instant restore reads (R10). */
 static int prepare_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -164,7 +172,7 @@ static int prepare_cb(struct task *t, void *arg)
 	op->request.generation = op->copies ? t->gen : op->row.gen;
 	store_watch_load(config->store, &source->key, &watch);
 	op->request.held_before = watch.held_before;
-	if (store_has_isolated(config->store, source->vm, source->key.uuid)) /* its points are evidence */
+	if (store_has_isolated(config->store, source->vm, source->key.uuid)) /* an isolated VM keeps all points */
 		op->request.keep = (struct repository_keep){0};
 	if (op->request.operation == REPOSITORY_COLLECT)
 		op->request.deltas_before = senders_first_chain(t->backups, source);
@@ -180,7 +188,8 @@ static int prepare_cb(struct task *t, void *arg)
 
 /* ---- the process ---- */
 
-/* The process inherits neither descriptors nor the environment, except for the sign of the service's sandbox. */
+/* Starts the kedge-backup process. It inherits no descriptors, and of the environment only KEDGE_MANAGED, which
+ * indicates the service's sandbox. */
 static int spawn(struct operation *op, struct err *e)
 {
 	const struct helper_spec spec = {.program = REPOSITORY_PROGRAM,
@@ -193,6 +202,7 @@ static int spawn(struct operation *op, struct err *e)
 	return rc;
 }
 
+/* Waits up to EXIT_WAIT for the process to exit, and returns whether it has. */
 static bool await_exit(struct operation *op)
 {
 	for (usec_t end = clock_boottime() + EXIT_WAIT; clock_boottime() < end && !op->task->backups->is_closing;
@@ -202,8 +212,8 @@ static bool await_exit(struct operation *op)
 	return false;
 }
 
-/* Closing the socket lets the process remove its lock. One that survives SIGKILL hangs in the kernel, and will execute
- * nothing more. */
+/* Closing the socket asks the process to remove its repository lock and exit. A process that survives even SIGKILL is
+ * stuck in the kernel. It will execute no more code, so it can be left behind. */
 void operation_close(struct operation *op)
 {
 	if (op->pid > 0) {
@@ -224,7 +234,8 @@ void operation_close(struct operation *op)
 
 /* ---- messages ---- */
 
-/* If the process has exited, the next receive reports its result, which says why. */
+/* Sending to a process that has exited is not an error here: the next receive reads its result, which has the
+ * reason. */
 int operation_send(struct operation *op, const struct message_type *type, const void *message, int fd)
 {
 	struct buf encoded = {0};
@@ -248,8 +259,10 @@ struct entry {
 	struct buf commands;
 };
 
-/* The hold commits together with the point, so no collection can come between. Points from before the check was
- * enabled need it as much as later ones. */
+/* Checks the new point for signs of ransomware, and appends the updated record to the commands in the struct entry
+ * @arg. A hold thus commits together with the point, and no prune can come in between. If the repository has points
+ * from before the check was enabled, the first checked backup is judged too, because those points need the same
+ * protection. */
 static int watch_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -270,6 +283,7 @@ static int watch_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Commits the repository state that kedge-backup has sent (B10), and tells the process whether that succeeded. */
 static int commit(struct operation *op, const struct repository_commit *request)
 {
 	struct task *t = op->task;
@@ -297,17 +311,19 @@ static int commit(struct operation *op, const struct repository_commit *request)
 	return operation_send(op, &repository_answer_type, &answer, -1);
 }
 
-static int conclude(struct operation *op)
+/* Converts the result of kedge-backup to a return code: 0, -EAGAIN if a retry may help, or -EINVAL. */
+static int handle_result(struct operation *op)
 {
 	uint32_t outcome = op->result.outcome;
-	bool may_pass = outcome == REPOSITORY_RETRY || outcome == REPOSITORY_LOCKED || outcome == REPOSITORY_DEPOSED ||
-			outcome == REPOSITORY_NEEDS_FULL || outcome == REPOSITORY_NO_COPY;
+	bool is_transient = outcome == REPOSITORY_RETRY || outcome == REPOSITORY_LOCKED ||
+			    outcome == REPOSITORY_DEPOSED || outcome == REPOSITORY_NEEDS_FULL ||
+			    outcome == REPOSITORY_NO_COPY;
 
 	op->is_over = true;
-	mask_text(op->result.error, ""); /* it may quote an outside server */
+	mask_text(op->result.error, ""); /* the message may quote an external server */
 	if (outcome == REPOSITORY_OK)
 		return 0;
-	return err_set(&op->task->error, may_pass ? -EAGAIN : -EINVAL, "%s", op->result.error);
+	return err_set(&op->task->error, is_transient ? -EAGAIN : -EINVAL, "%s", op->result.error);
 }
 
 union incoming {
@@ -322,8 +338,9 @@ union incoming {
 	struct repository_step step;
 };
 
-/* Takes @fd if it keeps the message. */
-static bool keep(struct operation *op, uint32_t id, const union incoming *m, int *fd)
+/* Stores a received point, entry, disk or file in @op. For a file, it takes ownership of @fd and sets it to -1. Returns
+ * false if the message exceeds a limit, or is a file without a descriptor. */
+static bool store_message(struct operation *op, uint32_t id, const union incoming *m, int *fd)
 {
 	if (id == REPOSITORY_POINT && op->n_points < RESULTS_MAX) {
 		op->points = xrealloc(op->points, (op->n_points + 1) * sizeof *op->points);
@@ -364,9 +381,11 @@ static int handle(struct operation *op, uint32_t id, const union incoming *m, in
 		return commit(op, &m->commit);
 	case REPOSITORY_RESULT:
 		op->result = m->result;
-		return conclude(op);
+		return handle_result(op);
 	default:
-		return keep(op, id, m, fd) ? 0 : err_set(&op->task->error, -EINVAL, "the repository exceeds a limit");
+		return store_message(op, id, m, fd)
+			       ? 0
+			       : err_set(&op->task->error, -EINVAL, "the repository exceeds a limit");
 	}
 }
 
@@ -385,7 +404,8 @@ static int dispatch(struct operation *op, const uint8_t *p, size_t n, int *fd)
 	return err_set(&op->task->error, -EAGAIN, REPOSITORY_PROGRAM " sent a malformed message");
 }
 
-/* An export is silent while it has no client. */
+/* Waits for the next message. Fails if the task is cancelled, or after REPOSITORY_SILENCE. A ready export has no
+ * timeout, because it is silent while it has no client. */
 static int await_message(const struct operation *op)
 {
 	bool may_idle = op->request.operation == REPOSITORY_EXPORT && op->is_ready;
@@ -408,7 +428,7 @@ static int receive(struct operation *op)
 	if (rc < 0)
 		return rc;
 	rc = fdpass_recv_any(op->socket, message, sizeof message, &n, &fd);
-	if (rc == -ECONNRESET) /* reported once, ahead of the result, if the process left messages unread */
+	if (rc == -ECONNRESET) /* comes once, before the result, if the process exited with unread messages */
 		rc = fdpass_recv_any(op->socket, message, sizeof message, &n, &fd);
 	if (rc < 0)
 		return rc == -EAGAIN ? 0
@@ -419,8 +439,9 @@ static int receive(struct operation *op)
 	return rc;
 }
 
-/* ---- as a whole ---- */
+/* ---- running an operation ---- */
 
+/* Creates the parent directory of all caches, and sets the path of this repository's cache in the request. */
 static int make_cache(struct operation *op)
 {
 	const struct backup_source *source = &op->task->spec.source;
@@ -442,7 +463,9 @@ int operation_start(struct operation *op, const struct repository_location *loca
 	return rc < 0 ? rc : operation_send(op, &repository_location_type, location, -1);
 }
 
-static int start_outside(struct operation *op, struct repository_location *location)
+/* Starts kedge-backup for an external target. For S3 and Azure, it adds the node's extra CA certificates to
+ * @location. */
+static int start_external(struct operation *op, struct repository_location *location)
 {
 	const char *ca_file = op->task->backups->config.settings->ca_file;
 	struct buf ca = {0};
@@ -475,7 +498,7 @@ int operation_open(struct operation *op)
 		return rc;
 	return is_builtin ? builtin_start(op, needs_ownership(op) || op->copies ||
 						      op->request.operation == REPOSITORY_SCRUB)
-			  : start_outside(op, &preparation.location);
+			  : start_external(op, &preparation.location);
 }
 
 int operation_await_ready(struct operation *op)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Matches VMs with backup policies, and decides when a backup, a verification or a drill is due. */
+ * Matches VMs and other subjects with backup policies, and decides when a backup, a verification or a drill is due.
+ * Each policy of a duty yields a next time, from its schedule, its window and the repository's row. The earliest
+ * wins. */
 #include "features/backup/plan.h"
 #include "features/second_site/site.h"
 #include "features/backup/skipped.h"
@@ -15,12 +17,12 @@
 #define MINUTE           (60 * USEC_PER_SEC)
 #define DAY              (CALENDAR_DAY_MINUTES * MINUTE)
 #define CLOCK_CHANGE     (60 * MINUTE)
-#define CHANGES_APART    MINUTE             /* points that follow changes of the configuration */
-#define ISOLATIONS_APART (5 * USEC_PER_SEC) /* without that point, a rebuild or a failover would connect the VM */
+#define CHANGES_APART    MINUTE             /* the least time between backups of a changed configuration */
+#define ISOLATIONS_APART (5 * USEC_PER_SEC) /* shorter: until then, a rebuild or failover would reconnect the VM */
 #define BACKOFF_MAX      (5 * MINUTE)
 #define SAMPLE_RETRY     (60 * MINUTE)
 #define DRILL_GOAL       (15 * MINUTE)
-#define CHECK_GRACE      (2 * DAY) /* a verification or drill waits for those of other VMs */
+#define CHECK_GRACE      (2 * DAY) /* a verification or drill may have to queue behind other VMs */
 
 _Static_assert(BACKUP_POLICIES_MAX <= 32, "a duty has a bit for each policy");
 
@@ -34,7 +36,7 @@ static void load_policies(struct backup_plan *plan, struct store *store)
 	plan->n_policies = store_resource_names(store, BACKUP_POLICY_KIND, "", names, BACKUP_POLICIES_MAX);
 	for (size_t i = 0; i < plan->n_policies; i++)
 		if (!store_spec_is_readable(store, BACKUP_POLICY_KIND, names[i]))
-			plan->n_policies = 0; /* the others would prune the points that it keeps */
+			plan->n_policies = 0; /* use none: the others would prune the points that this policy keeps */
 	plan->policies = plan->n_policies ? xcalloc(plan->n_policies, sizeof *plan->policies) : NULL;
 	for (size_t i = 0; i < plan->n_policies; i++) {
 		struct buf spec = {0};
@@ -69,7 +71,8 @@ static bool selects(const struct backup_policy_spec *policy, const char *vm, con
 	return policy->n_match_labels > 0 ? has_labels(policy, labels) : policy->n_vms == 0;
 }
 
-/* The subject's duties begin at @first. */
+/* Adds @policy to the subject's duty for that policy's target, or creates the duty. Its duties begin at index
+ * @first. */
 static void add_duty(struct backup_plan *plan, size_t first, const char *name, const char *uuid, size_t policy)
 {
 	const char *target = plan->policies[policy].target;
@@ -85,7 +88,7 @@ static void add_duty(struct backup_plan *plan, size_t first, const char *name, c
 	plan->duties[i].policies |= 1u << policy;
 }
 
-static bool includes_more(const struct backup_plan *plan)
+static bool includes_non_vms(const struct backup_plan *plan)
 {
 	for (size_t i = 0; i < plan->n_policies; i++)
 		if (plan->policies[i].n_include > 0)
@@ -100,8 +103,9 @@ static void match_included(struct backup_plan *plan, const char *what, struct ba
 			add_duty(plan, first, source.vm, source.key.uuid, i);
 }
 
-/* A volume of a recovery plan stays a subject while it is attached, so that its standby keeps up. */
-static bool is_subject(struct store *store, const struct site_plans *sites, const struct store_volume *v)
+/* Returns whether the volume @v is backed up on its own. A volume in a recovery plan is, even while it is attached to a
+ * VM, so that its standby stays current. */
+static bool volume_is_subject(struct store *store, const struct site_plans *sites, const struct store_volume *v)
 {
 	char member[NAME_BYTES_MAX];
 
@@ -111,7 +115,7 @@ static bool is_subject(struct store *store, const struct site_plans *sites, cons
 	return !v->deleting && site_plan_of(sites, member) && store_site_role(store, member) == SITE_ACTIVE;
 }
 
-static void match_others(struct backup_plan *plan, struct store *store, const struct node *node)
+static void match_non_vms(struct backup_plan *plan, struct store *store, const struct node *node)
 {
 	size_t n;
 	const struct store_volume *volumes = node_volumes(node, &n);
@@ -121,7 +125,7 @@ static void match_others(struct backup_plan *plan, struct store *store, const st
 	(void)site_plans_refresh(&sites, store);
 	match_included(plan, "configuration", subject_of_configuration());
 	for (size_t i = 0; i < n; i++)
-		if (is_subject(store, &sites, &volumes[i]) && !skipped_volume(store, &volumes[i]))
+		if (volume_is_subject(store, &sites, &volumes[i]) && !skipped_volume(store, &volumes[i]))
 			match_included(plan, "volumes", subject_of_volume(store, &volumes[i]));
 	store_shared_files(store, &digests);
 	for (size_t at = 0; at < digests.len; at += DIGEST_BYTES_MAX)
@@ -185,8 +189,8 @@ static void load_duties(struct backup_plan *plan, struct store *store, const str
 		if (n_disks > 0 && !vms[i].is_export)
 			match_vm(plan, store, &vms[i], needs_labels);
 	}
-	if (includes_more(plan))
-		match_others(plan, store, node);
+	if (includes_non_vms(plan))
+		match_non_vms(plan, store, node);
 	note_copies(plan, store, node);
 	is_same = n_before == plan->n_duties;
 	for (size_t i = 0; is_same && i < n_before; i++)
@@ -217,7 +221,7 @@ void backup_plan_refresh(struct backup_plan *plan, struct store *store, const st
 		load_policies(plan, store);
 		load_duties(plan, store, node);
 	}
-	if (includes_more(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
+	if (includes_non_vms(plan) && update_stamp(&plan->configuration_stamp, store_configuration_stamp(store))) {
 		plan->configured = clock_cluster();
 		if (update_stamp(&plan->isolations_stamp, store_isolations_stamp(store)) ||
 		    store_plans_stamp(store).count > 0)
@@ -280,26 +284,27 @@ static uint64_t larger(uint64_t a, uint64_t b)
 	return a > b ? a : b;
 }
 
-/* 0 means unlimited. */
+/* Returns the lower of two limits, where 0 means unlimited. */
 static uint64_t stricter(uint64_t a, uint64_t b)
 {
 	return a && (a < b || !b) ? a : b;
 }
 
-/* Without its time zone, a window does not apply: a backup at the wrong hour is better than none. */
+/* Parses the policy's backup window, and returns false if it has none. A window whose time zone is missing on this node
+ * is ignored: a backup at the wrong hour is better than none. */
 static bool has_window(const struct backup_policy_spec *policy, struct calendar *ret)
 {
 	return policy->window[0] && calendar_parse_window(policy->window, ret, NULL) == 0;
 }
 
-static usec_t closed_for(const struct backup_policy_spec *policy)
+static usec_t longest_window_gap(const struct backup_policy_spec *policy)
 {
 	struct calendar window;
 
 	return has_window(policy, &window) ? calendar_longest_gap(&window) : 0;
 }
 
-/* The longest time between two runs. */
+/* Returns the longest time between two runs of @schedule, or @interval if there is no schedule. */
 static usec_t period_of(const char *schedule, usec_t interval)
 {
 	struct calendar calendar;
@@ -310,8 +315,9 @@ static usec_t period_of(const char *schedule, usec_t interval)
 	return calendar_longest_gap(&calendar);
 }
 
-/* An image never changes. Its further points only repair damage and extend the Object Lock. */
-static usec_t pause_of(const struct backup_duty *duty)
+/* Returns the least time between backups: a day for an image, else 0. An image never changes, so further backups only
+ * repair damage and extend the Object Lock. */
+static usec_t min_interval_of(const struct backup_duty *duty)
 {
 	return subject_kind(duty->key.uuid) == SUBJECT_IMAGE ? DAY : 0;
 }
@@ -320,7 +326,7 @@ static usec_t max_age_of(const struct backup_policy_spec *policy)
 {
 	usec_t period = period_of(policy->schedule, policy->interval);
 
-	return policy->max_age ? policy->max_age : period + larger(period, MINUTE) + closed_for(policy);
+	return policy->max_age ? policy->max_age : period + larger(period, MINUTE) + longest_window_gap(policy);
 }
 
 static void add_drill(struct backup_drill *sum, const struct backup_drill *drill)
@@ -334,7 +340,7 @@ static void add_drill(struct backup_drill *sum, const struct backup_drill *drill
 	sum->goal = goal;
 }
 
-/* False: @keep keeps every point. */
+/* Raises each count in @sum to the count in @keep. Returns false if @keep is all zero, which keeps every point. */
 static bool add_keep(struct backup_keep *sum, const struct backup_keep *keep)
 {
 	sum->last = (uint32_t)larger(sum->last, keep->last);
@@ -369,8 +375,8 @@ struct backup_rules backup_plan_rules(const struct backup_plan *plan, const stru
 		keeps_all |= !add_keep(&rules.keep, &policy->keep);
 		add_zone(&rules, policy);
 		rules.bandwidth = stricter(rules.bandwidth, policy->bandwidth);
-		rules.max_age = stricter(rules.max_age, max_age_of(policy) + pause_of(duty));
-		rules.closed_for = larger(rules.closed_for, closed_for(policy));
+		rules.max_age = stricter(rules.max_age, max_age_of(policy) + min_interval_of(duty));
+		rules.closed_for = larger(rules.closed_for, longest_window_gap(policy));
 		rules.prune_interval = stricter(rules.prune_interval, policy->prune_interval);
 		rules.verify_interval = stricter(rules.verify_interval, policy->verify_interval);
 		if (policy->verify_interval)
@@ -402,12 +408,13 @@ static usec_t next_open(const struct backup_policy_spec *policy, usec_t wall)
 	return has_window(policy, &window) ? calendar_next_open(&window, wall) : wall;
 }
 
-static bool applies(const struct backup_plan *plan, const struct backup_duty *duty, size_t policy, usec_t wall)
+static bool is_in_window(const struct backup_plan *plan, const struct backup_duty *duty, size_t policy, usec_t wall)
 {
 	return duty->policies & 1u << policy && next_open(&plan->policies[policy], wall) == wall;
 }
 
-/* 0 if there was no @last run, or the clock has been set back since. A run that was missed is due once. */
+/* Returns the time of the run that follows the run at @last, so that missed runs are made up only once. Returns 0, for
+ * "due now", if there was no last run or the clock has been set back since. */
 static usec_t run_after(const char *schedule, usec_t interval, usec_t last, usec_t wall)
 {
 	struct calendar calendar;
@@ -421,8 +428,9 @@ static usec_t run_after(const char *schedule, usec_t interval, usec_t last, usec
 	return calendar_next(&calendar, last);
 }
 
-/* A point counts for the window that opened before it, so a late one does not cost the next window its own. */
-static usec_t expiry_of(const struct backup_policy_spec *policy, usec_t newest, usec_t wall)
+/* Returns when @policy wants a successor to the point taken at @newest. With a window, the interval counts from the
+ * opening of the window, so that a late backup does not make the next window go without one. */
+static usec_t next_point_due(const struct backup_policy_spec *policy, usec_t newest, usec_t wall)
 {
 	usec_t expiry = run_after(policy->schedule, policy->interval, newest, wall), end;
 	struct calendar window;
@@ -433,12 +441,13 @@ static usec_t expiry_of(const struct backup_policy_spec *policy, usec_t newest, 
 	return stricter(expiry, calendar_next(&window, larger(end - 1, newest)));
 }
 
-static bool is_superseded(const struct store_repository *row, usec_t change, usec_t wall)
+static bool predates_change(const struct store_repository *row, usec_t change, usec_t wall)
 {
 	return row->newest < change && change <= wall;
 }
 
-/* A restored copy is usually a rehearsal, and is gone before its first scheduled time. */
+/* Returns the earliest time for a subject's first backup. A restored copy waits for the policy's next regular time,
+ * because such a copy is usually a test and is deleted before then. */
 static usec_t first_run(const struct backup_policy_spec *policy, const struct backup_duty *duty, usec_t wall)
 {
 	return run_after(policy->schedule, policy->interval, duty->copied, wall);
@@ -448,10 +457,10 @@ usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty 
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
 	usec_t backoff = backoff_delay(USEC_PER_SEC, BACKOFF_MAX, row->failures), next = 0;
-	usec_t earliest = larger(wall, run_after("", pause_of(duty), row->newest, wall));
-	usec_t apart = is_superseded(row, plan->isolated, wall) ? ISOLATIONS_APART : CHANGES_APART;
+	usec_t earliest = larger(wall, run_after("", min_interval_of(duty), row->newest, wall));
+	usec_t apart = predates_change(row, plan->isolated, wall) ? ISOLATIONS_APART : CHANGES_APART;
 
-	if (subject_kind(duty->key.uuid) == SUBJECT_CONFIGURATION && is_superseded(row, plan->configured, wall))
+	if (subject_kind(duty->key.uuid) == SUBJECT_CONFIGURATION && predates_change(row, plan->configured, wall))
 		next = larger(wall, run_after("", larger(backoff, apart), row->attempted, wall));
 	for (size_t i = 0; i < plan->n_policies; i++) {
 		const struct backup_policy_spec *policy = &plan->policies[i];
@@ -462,8 +471,8 @@ usec_t backup_next_run(const struct backup_plan *plan, const struct backup_duty 
 		due = larger(earliest, run_after("", stricter(backoff, policy->interval), row->attempted, wall));
 		if (!row->newest)
 			due = larger(due, first_run(policy, duty, wall));
-		else if (!is_superseded(row, duty->rolled_back, wall))
-			due = larger(due, expiry_of(policy, row->newest, wall));
+		else if (!predates_change(row, duty->rolled_back, wall))
+			due = larger(due, next_point_due(policy, row->newest, wall));
 		next = stricter(next, next_open(policy, due));
 	}
 	return next;
@@ -474,18 +483,17 @@ bool backup_is_due(const struct backup_plan *plan, const struct backup_duty *dut
 	return backup_next_run(plan, duty, wall) == wall;
 }
 
-/* Known damage stays an alert until a full verification succeeds, so a sample would add nothing. */
 bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
 	usec_t checked = larger(row->created, larger(row->verified, row->sampled));
 
-	if (backup_age(checked, wall) == USEC_INFINITY) /* the clock was set back */
+	if (backup_age(checked, wall) == USEC_INFINITY) /* the clock has been set back */
 		checked = row->sampled;
 	for (size_t i = 0; i < plan->n_policies && row->points > 0 && !row->damage[0]; i++) {
 		usec_t interval = plan->policies[i].verify_interval;
 
-		if (interval && applies(plan, duty, i, wall) &&
+		if (interval && is_in_window(plan, duty, i, wall) &&
 		    (backup_age(checked, wall) >= interval || backup_verification_has_failed(row, wall)) &&
 		    backup_age(row->sample_started, wall) >= stricter(SAMPLE_RETRY, interval))
 			return true;
@@ -493,7 +501,6 @@ bool backup_sample_is_due(const struct backup_plan *plan, const struct backup_du
 	return false;
 }
 
-/* A drill takes the resources of a VM, so even the first one waits for its schedule. */
 usec_t backup_next_drill(const struct backup_plan *plan, const struct backup_duty *duty, usec_t wall)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
@@ -527,7 +534,7 @@ usec_t backup_keeps_erased(const struct backup_plan *plan, const char *target)
 	return longest;
 }
 
-/* A date in the future proves nothing. */
+/* Returns @then, or 0 if it lies in the future: such a date comes from a wrong clock, and proves nothing. */
 static usec_t if_past(usec_t then, usec_t wall)
 {
 	return backup_age(then, wall) == USEC_INFINITY ? 0 : then;
@@ -538,7 +545,7 @@ static usec_t last_verified(const struct store_repository *row, usec_t wall)
 	return larger(if_past(row->verified, wall), if_past(row->sampled, wall));
 }
 
-/* The start of a verification is recorded only once it has failed. */
+/* row->sample_started is recorded only when a verification has failed. */
 bool backup_verification_has_failed(const struct store_repository *row, usec_t wall)
 {
 	return if_past(row->sample_started, wall) > last_verified(row, wall);

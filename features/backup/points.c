@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Lists repositories and points: those that the store records, and those that any cluster has left on the targets. */
+ * Lists repositories and restore points, and selects one point. A search starts with the repositories that the store
+ * records. It then browses the targets for those that any cluster has left there, and lists the points of each
+ * repository with the wanted VM name. An unreadable target or repository becomes a warning. */
 #include "features/snapshots/builtin.h"
 #include "features/backup/internal.h"
 #include "features/backup/kinds/backup_target.h"
@@ -10,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define POINTS_SHOWN_MAX            2000 /* besides snapshots */
+#define POINTS_SHOWN_MAX            2000 /* the newest points; named snapshots are shown in addition */
 #define RESULT_BYTES_MAX            (FRAME_BYTES_MAX - (64u << 10))
 #define OUTAGE_REMEMBERED           (300 * USEC_PER_SEC)
 #define SUSPECT_PATIENCE_SEC        1
@@ -26,16 +28,16 @@ struct description {
 struct search {
 	struct task *task;
 	char targets[BACKUP_TARGETS_MAX][NAME_BYTES_MAX];
-	bool is_suspect[BACKUP_TARGETS_MAX]; /* it has failed recently */
-	bool has_failed[BACKUP_TARGETS_MAX]; /* in this search */
+	bool is_suspect[BACKUP_TARGETS_MAX]; /* the target has failed recently, so its timeout is short */
+	bool has_failed[BACKUP_TARGETS_MAX]; /* the target has failed in this search */
 	struct catalog found;
 	struct err warnings[WARNINGS_MAX];
 	size_t n_targets, n_warnings;
-	struct backup_source *rows; /* all that the store records */
+	struct backup_source *rows; /* all repositories that the store records */
 	size_t n_rows;
-	usec_t naming_time;               /* spent on reading the names of other clusters' VMs */
-	size_t n_recorded;                /* so many sources, the first ones, are from the store */
-	struct description *descriptions; /* by source; only in a listing */
+	usec_t naming_time;               /* the time spent on reading the names of other clusters' VMs */
+	size_t n_recorded;                /* how many of found.sources, at its start, are from the store */
+	struct description *descriptions; /* one for each of found.sources; only in a listing */
 };
 
 /* ---- finding ---- */
@@ -52,7 +54,8 @@ static void add_source(struct search *s, const struct backup_source *source)
 	s->found.sources[s->found.n_sources++] = *source;
 }
 
-/* Many clusters may share a target, each with its own key, so that is reported once. */
+/* Records the failure of @op as a warning, and as a sign that points may be missing. A wrong key is reported only once,
+ * because many clusters may share a target, each with its own key. */
 static void warn(struct search *s, const struct operation *op)
 {
 	struct task *t = s->task;
@@ -75,7 +78,8 @@ static bool is_wanted(const char *wanted, const char *name)
 	return !wanted[0] || strcmp(wanted, name) == 0;
 }
 
-/* A listing of all targets does not wait long for one that is known to fail. The choice of a point does. */
+/* Marks the targets that are known to be failing, so that a listing of all targets does not wait long for them. A query
+ * that names a target or selects a point always waits for the full timeout. */
 static void recall_outages(const struct backups *b, struct search *s)
 {
 	const struct backup_query *q = &s->task->query;
@@ -86,6 +90,7 @@ static void recall_outages(const struct backups *b, struct search *s)
 			(strcmp(b->outages[i].target, s->targets[i]) == 0 && clock_boottime() < b->outages[i].until);
 }
 
+/* Remembers which targets have failed in this search, for the listings that follow. */
 static int note_outages_cb(struct task *t, void *arg)
 {
 	const struct search *s = arg;
@@ -101,6 +106,7 @@ static int note_outages_cb(struct task *t, void *arg)
 	return 0;
 }
 
+/* Runs @op, with a short timeout if its target is known to be failing, and notes whether the target has failed. */
 static int run(struct search *s, struct operation *op)
 {
 	size_t i = 0;
@@ -117,7 +123,9 @@ static int run(struct search *s, struct operation *op)
 	return rc;
 }
 
-static int own_cb(struct task *t, void *arg)
+/* Initializes the struct search @arg from the store: the targets, and the recorded repositories that match the
+ * query. */
+static int init_search_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
 	const struct backup_query *q = &t->query;
@@ -149,7 +157,8 @@ static int own_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* The path of a renamed VM's repository has a former name. */
+/* Updates @source with its VM's current name if the store records one, and returns the name. The path of a renamed VM's
+ * repository still has the former name. */
 static const char *find_name(const struct search *s, struct backup_source *source)
 {
 	for (size_t i = 0; i < s->n_rows && strcmp(source->cluster, s->found.cluster) == 0; i++)
@@ -159,7 +168,8 @@ static const char *find_name(const struct search *s, struct backup_source *sourc
 	return source->vm;
 }
 
-/* Another cluster's VM has the name in its newest point. False: that cluster's names cannot be read. */
+/* Updates @source, a repository of another cluster, with the VM name from its newest point. Returns false if trying
+ * that cluster's other repositories is pointless: the key is wrong, the target fails, or the time is up. */
 static bool read_name(struct search *s, struct backup_source *source)
 {
 	struct operation op = {.task = s->task, .request.operation = REPOSITORY_LIST};
@@ -180,7 +190,8 @@ static bool read_name(struct search *s, struct backup_source *source)
 	return op.result.outcome != REPOSITORY_WRONG_KEY && op.result.outcome != REPOSITORY_RETRY;
 }
 
-/* A volume is renamed only with its VM, from OLD.DISK to NEW.DISK. */
+/* Returns whether the subject of @source could have been renamed to @wanted, or to anything if @wanted is "". Only VMs
+ * and their volumes are renamed, the volumes from OLD.DISK to NEW.DISK. */
 static bool may_be_renamed_to(const struct backup_source *source, const char *wanted)
 {
 	const char *disk = strrchr(source->vm, '.'), *wanted_disk = strrchr(wanted, '.');
@@ -192,8 +203,10 @@ static bool may_be_renamed_to(const struct backup_source *source, const char *wa
 	return disk && (!wanted[0] || (wanted_disk && strcmp(disk, wanted_disk) == 0));
 }
 
-/* The VM that has the name now is known by its UUID, and no other could be meant. A former name stays valid. */
-static void consider(struct search *s, struct backup_source *source, bool *may_read)
+/* Adds the repository @source, found on a target, to the search if its subject has the wanted name. Another cluster may
+ * have renamed the subject. If a VM here has that name, its UUID decides. Otherwise the name is read from the newest
+ * point, as long as @may_read is set. The name in the path is accepted without that check. */
+static void add_if_wanted(struct search *s, struct backup_source *source, bool *may_read)
 {
 	const char *wanted = s->task->query.vm;
 
@@ -220,7 +233,7 @@ static void browse_cluster(struct search *s, const char *target, const char *clu
 
 		(void)snprintf(path, sizeof path, "%.39s/%.255s", cluster, op.entries[i].name);
 		if (backup_path_parse(path, &source))
-			consider(s, &source, &may_read);
+			add_if_wanted(s, &source, &may_read);
 	}
 	operation_close(&op);
 }
@@ -251,8 +264,8 @@ static int read_row_cb(struct task *t, void *row)
 	return 0;
 }
 
-/* A repository can be removed with its last point, while it is being listed. A bucket with versions still lists the
- * path of a deleted one. */
+/* Returns whether the failed listing @op only means that the repository is gone. A repository can be removed with its
+ * last point during the listing, and a versioned bucket still shows the path of a deleted repository. */
 static bool is_empty(const struct search *s, size_t source, const struct operation *op)
 {
 	struct store_repository row;
@@ -262,6 +275,7 @@ static bool is_empty(const struct search *s, size_t source, const struct operati
 	return task_call(s->task, read_row_cb, &row) == 0 && row.points == 0;
 }
 
+/* Adds the points of the repository with the index @source to the catalog. */
 static void list_source(struct search *s, size_t source)
 {
 	struct operation op = {.task = s->task, .request.operation = REPOSITORY_LIST};
@@ -301,6 +315,7 @@ static void sort(struct catalog *found)
 		qsort(found->points, found->n_points, sizeof *found->points, compare_points);
 }
 
+/* Finds all repositories that match the query, and also their points if the query names a VM. */
 static int find(struct search *s)
 {
 	const struct backup_query *q = &s->task->query;
@@ -317,7 +332,8 @@ static int find(struct search *s)
 	return task_call(s->task, note_outages_cb, s);
 }
 
-static int narrow(struct search *s, struct err *e)
+/* Reduces the catalog to the one point that the query's `at` selects. */
+static int select_point(struct search *s, struct err *e)
 {
 	const struct backup_query *q = &s->task->query;
 	const struct found_point *chosen = catalog_select(&s->found, q->at, e);
@@ -341,7 +357,7 @@ int points_select(struct task *t, const struct backup_source *source, struct cho
 	int rc;
 
 	s->task = t;
-	rc = task_call(t, own_cb, s);
+	rc = task_call(t, init_search_cb, s);
 	if (rc == 0 && source) {
 		add_source(s, source);
 		list_source(s, 0);
@@ -352,7 +368,7 @@ int points_select(struct task *t, const struct backup_source *source, struct cho
 	if (rc == 0 && s->n_warnings > 0 && s->found.n_points == 0)
 		rc = err_set(&t->error, PROTO_E_CONFLICT, "%s", s->warnings[0].text);
 	if (rc == 0)
-		rc = narrow(s, &t->error);
+		rc = select_point(s, &t->error);
 	if (rc == 0 && s->found.points) {
 		*ret = (struct chosen_point){.source = s->found.sources[s->found.points->source],
 					     .time = s->found.points->point.time};
@@ -365,7 +381,7 @@ int points_select(struct task *t, const struct backup_source *source, struct cho
 	return rc;
 }
 
-/* ---- descriptions: they identify volumes with generated names, such as those of Kubernetes claims ---- */
+/* ---- volume descriptions, which identify volumes with generated names, such as those of Kubernetes claims ---- */
 
 static void set_description(const struct msgpack_object *spec, struct description *ret)
 {
@@ -374,6 +390,7 @@ static void set_description(const struct msgpack_object *spec, struct descriptio
 	ret->is_settled = true;
 }
 
+/* Reads the description of the task's volume from the store, if the volume exists and the caller may see it. */
 static int describe_existing_cb(struct task *t, void *description)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -392,7 +409,8 @@ static int describe_existing_cb(struct task *t, void *description)
 	return 0;
 }
 
-/* From the newest point. False: the other repositories of that cluster on the target would fail too. */
+/* Reads a volume's description from its newest point. Returns false if the key is wrong or the target fails, so that
+ * the same cluster's other repositories on that target would fail too. */
 static bool read_description(struct search *s, struct description *ret)
 {
 	struct operation op = {.task = s->task, .request.operation = REPOSITORY_SHOW};
@@ -409,11 +427,13 @@ static bool read_description(struct search *s, struct description *ret)
 	return op.result.outcome != REPOSITORY_WRONG_KEY && op.result.outcome != REPOSITORY_RETRY;
 }
 
-static bool are_neighbours(const struct backup_source *a, const struct backup_source *b)
+/* Returns whether @a and @b belong to the same cluster and target. @a may be NULL. */
+static bool share_cluster_and_target(const struct backup_source *a, const struct backup_source *b)
 {
 	return a && strcmp(a->cluster, b->cluster) == 0 && strcmp(a->key.target, b->key.target) == 0;
 }
 
+/* Finds the description of each listed volume. It stops reading points after NAMING_FOR. */
 static void describe_volumes(struct search *s)
 {
 	usec_t until = clock_boottime() + NAMING_FOR;
@@ -427,7 +447,7 @@ static void describe_volumes(struct search *s)
 
 		t->spec.source = *source;
 		if (subject_kind(source->key.uuid) != SUBJECT_VOLUME || task_call(t, describe_existing_cb, d) < 0 ||
-		    d->is_settled || are_neighbours(unreadable, source))
+		    d->is_settled || share_cluster_and_target(unreadable, source))
 			continue;
 		is_late = clock_boottime() > until;
 		if (!is_late && !read_description(s, d))
@@ -518,13 +538,13 @@ void points_run(struct task *t)
 	int rc;
 
 	s->task = t;
-	rc = task_call(t, own_cb, s);
+	rc = task_call(t, init_search_cb, s);
 	if (rc == 0)
 		rc = find(s);
 	if (rc == 0 && s->n_warnings > 0 && s->found.n_points == 0 && (t->query.vm[0] || s->found.n_sources == 0))
 		rc = err_set(&t->error, PROTO_E_CONFLICT, "%s", s->warnings[0].text);
 	if (rc == 0 && t->query.at[0])
-		rc = narrow(s, &t->error);
+		rc = select_point(s, &t->error);
 	s->descriptions = xcalloc(s->found.n_sources + 1, sizeof *s->descriptions);
 	if (rc == 0 && !t->query.at[0])
 		describe_volumes(s);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Tests a target from every node. One node keeps a file there while the others look for it, which reveals a directory
- * that is not shared. It then lists the target as a rebuild would. The leader tests each new or changed target, and
- * repeats that while it has an alert or is in use. */
+ * Tests a backup target from every node. One node keeps a file on the target while the other nodes look for that file,
+ * which reveals a directory that is not shared. The first node then lists the target as a rebuild would. The leader
+ * tests each new or changed target, and repeats the test while the target has an alert or is in use. */
 #include "features/backup/internal.h"
 #include "features/planning/planning.h"
 #include "store/backups/verified.h"
@@ -14,19 +14,19 @@
 #define TEST_EVERY  (3600 * USEC_PER_SEC)
 #define RETRY_AFTER (60 * USEC_PER_SEC)
 #define USAGE_VALID (2 * TEST_EVERY)
-#define OTHERS_FOR  (5 * USEC_PER_SEC) /* to list the directories of other clusters */
+#define OTHERS_FOR  (5 * USEC_PER_SEC) /* the time limit for listing other clusters' directories */
 #define BIN_REMEDY  "turn it off on the NAS, then remove or rename its directory"
 
 struct hosts {
 	struct store_node v[NODES_MAX];
 	size_t n;
 	node_set_t up;
-	bool has_newcomer; /* a node that has just joined, and does not know its own name yet */
+	bool has_newcomer; /* a node has just joined, and does not know its own name yet */
 };
 
 struct findings {
 	struct repository_space space;
-	struct err other_cluster; /* the first whose directory cannot be listed */
+	struct err other_cluster; /* the first error from listing another cluster's directory */
 };
 
 static void load_hosts(const struct backups_config *config, struct hosts *ret)
@@ -39,7 +39,7 @@ static void load_hosts(const struct backups_config *config, struct hosts *ret)
 			ret->up |= node_set_of(ret->v[i].node);
 }
 
-/* BACKUP_TARGETS_MAX: there is none. */
+/* Returns the index of @target in b->targets, or BACKUP_TARGETS_MAX if it is not there. */
 static size_t slot_of(const struct backups *b, const char *target)
 {
 	size_t i = 0;
@@ -49,7 +49,7 @@ static size_t slot_of(const struct backups *b, const char *target)
 	return i;
 }
 
-/* ---- the space ---- */
+/* ---- space on targets ---- */
 
 const struct target_usage *backups_usage_at(const struct backups *b, size_t i)
 {
@@ -94,6 +94,8 @@ void backup_pack_space(const struct repository_space *space, struct pack *p)
 	pack_kv_str(p, "recycle_bin", space->recycle_bin[0] ? space->recycle_bin : NULL);
 }
 
+/* Stores the space that a probe has measured, from the struct repository_result @arg, unless the target has changed
+ * since. */
 static int note_usage_cb(struct task *t, void *arg)
 {
 	const struct target_usage *known = backups_usage_of(t->backups, t->query.target);
@@ -101,7 +103,7 @@ static int note_usage_cb(struct task *t, void *arg)
 	const struct repository_result *result = arg;
 	struct store_resource row;
 
-	if (known && known->expires > t->deadline + USAGE_VALID) /* a test that began later has ended first */
+	if (known && known->expires > t->deadline + USAGE_VALID) /* a later test has already stored its result */
 		return 0;
 	while (!known && i < BACKUP_TARGETS_MAX && backups_usage_at(t->backups, i))
 		i++;
@@ -117,7 +119,7 @@ static int note_usage_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Closes the probe @op, and passes on @rc. */
+/* Closes the probe @op, and stores the space that it has measured. Returns @rc, or -ECANCELED if kedged is stopping. */
 static int end_probe(struct operation *op, int rc)
 {
 	bool has_result = op->is_over;
@@ -128,6 +130,7 @@ static int end_probe(struct operation *op, int rc)
 
 /* ---- one test ---- */
 
+/* The task body of backup.probe: checks that this node can use the target, and sees the testing node's file there. */
 static void probe_run(struct task *t)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_PROBE, .path = ""};
@@ -168,7 +171,8 @@ static int ask_node(struct task *t, const char *node, const char *token)
 			    &result);
 }
 
-/* Nodes of an earlier release leave hosts->up. */
+/* Asks every other host that is up to probe the target, and to find the file with @token there. A host whose release
+ * lacks that method is removed from hosts->up, and so counts as untested. */
 static int ask_others(struct task *t, struct hosts *hosts, const char *token)
 {
 	for (const struct store_node *host = hosts->v; host < hosts->v + hosts->n; host++) {
@@ -199,7 +203,8 @@ static int list_cluster(struct task *t, const char *cluster)
 	return rc;
 }
 
-/* Hundreds of sites may share a target, so only a user's test enters the directories of the others. */
+/* Lists the target as a rebuild would, and checks that this cluster's backups are found. Only a test that a user has
+ * started also lists other clusters' directories, because hundreds of sites may share a target. */
 static int list_as_rebuild(struct task *t, struct findings *found)
 {
 	struct operation op = {
@@ -228,6 +233,7 @@ static int list_as_rebuild(struct task *t, struct findings *found)
 	return rc < 0 ? err_wrap(&t->error, rc, "a rebuild would find no backups") : 0;
 }
 
+/* Runs one complete test: this node's probe, the other nodes' probes, and the listing. */
 static int test(struct task *t, struct hosts *hosts, struct findings *found)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_PROBE, .path = ""};
@@ -261,7 +267,8 @@ struct outcome {
 	const struct hosts *asked;
 };
 
-/* A node that joined or went down during the test says nothing about the target, so the test is repeated. */
+/* Records the struct outcome @arg as the target's health. A failure while a node was joining or going down says nothing
+ * about the target, so the test is then repeated instead. */
 static int record_cb(struct task *t, void *arg)
 {
 	size_t slot = slot_of(t->backups, t->query.target);
@@ -300,6 +307,7 @@ static void pack_findings(const struct findings *found, struct pack *p)
 	pack_end(p);
 }
 
+/* The task body of backup-target.test: tests the target, records its health, and answers with the findings. */
 static void test_run(struct task *t)
 {
 	struct pack p = {.out = &t->answer};
@@ -381,8 +389,9 @@ static bool is_being_tested(const struct backups *b, const char *target)
 	return false;
 }
 
-/* A changed target is tested immediately, and so is a node that joins or returns, perhaps without its mount. */
-static void consider(struct backups *b, const char *target, usec_t now)
+/* Starts a test of @target if one is due. That is immediately the case when the target has changed, or when a node
+ * joins or returns, since that node may lack the target's mount. */
+static void test_if_due(struct backups *b, const char *target, usec_t now)
 {
 	size_t slot = slot_of(b, target) < BACKUP_TARGETS_MAX ? slot_of(b, target) : slot_of(b, "");
 	struct target_health *health = b->targets + slot;
@@ -423,5 +432,5 @@ void probes_step(struct backups *b, usec_t now)
 			*health = (struct target_health){0};
 	n = leads ? store_resource_names(b->config.store, BACKUP_TARGET_KIND, "", names, BACKUP_TARGETS_MAX) : 0;
 	for (size_t i = 0; i < n; i++)
-		consider(b, names[i], now);
+		test_if_due(b, names[i], now);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * A rollback with --instant (docs/internals/instant-restore.md, R11). It creates a volume for each disk of the point,
- * and continues as an instant restore. The entry that starts the VM exchanges the volumes. */
+ * A rollback with --instant (docs/internals/instant-restore.md, R11). The job creates a new volume for each disk of the
+ * point, and then continues as an instant restore. The log entry that starts the VM also exchanges the new volumes for
+ * the VM's disks. */
 #include "features/backup/internal.h"
 
 #include "base/container_names.h"
@@ -11,9 +12,11 @@
 
 struct selection {
 	struct opened_point point;
-	struct buf commands; /* a struct command_restore_replace without a name for each disk */
+	struct buf commands; /* one struct command_restore_replace for each disk, with an empty name */
 };
 
+/* Checks that the VM fits the point, and appends a command for each disk to replace. Disks that the point leaves out,
+ * and the disk with a container's files, are not replaced. */
 static int select_cb(struct task *t, void *arg)
 {
 	const struct node *node = t->backups->config.node;
@@ -36,6 +39,7 @@ static int select_cb(struct task *t, void *arg)
 	return s->commands.len > 0 ? 0 : err_set(&t->error, -EINVAL, "the point leaves out all disks; choose another");
 }
 
+/* Creates the new volumes that will replace the VM's disks. */
 static int create_volumes(struct task *t)
 {
 	struct selection s = {0};
@@ -57,6 +61,7 @@ static int create_volumes(struct task *t)
 
 enum stage { STAGE_NEW, STAGE_CREATED, STAGE_EXCHANGED };
 
+/* Determines from the store how far the job has got, and writes the enum stage to @arg. */
 static int stage_cb(struct task *t, void *arg)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
@@ -71,6 +76,7 @@ int replace_run(struct task *t)
 	enum stage stage = STAGE_NEW;
 	int rc = task_call(t, stage_cb, &stage);
 
+	CHECK(t->spec.instant); /* R11: otherwise restore_fill() would copy all data instead of writing the maps */
 	if (rc == 0 && stage == STAGE_EXCHANGED)
 		return instant_fetch(t);
 	if (rc == 0 && stage == STAGE_NEW)

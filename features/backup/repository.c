@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Ownership, verification, repair and collection of a repository. */
+ * Maintains the repository of a task: claims its ownership, verifies and repairs it, and deletes points from it. A
+ * collection is one run of kedge-backup that deletes points and frees their space. */
 #include "features/backup/internal.h"
 
 #include "store/backups/verified.h"
@@ -8,14 +9,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#define CLAIM_TRIES  3
-#define LOCKED_GRACE (86400 * USEC_PER_SEC) /* for readers that delay a collection */
-#define FORESEEN_MAX 2000                   /* points that a dry run names */
-#define LOCKED_WAIT  (3600 * USEC_PER_SEC)  /* of a job; the lock of a reader that has crashed expires earlier */
-#define LOCKED_PAUSE (3 * USEC_PER_SEC)
-#define NOTE_BACKOFF (500 * USEC_PER_MS)
+#define CLAIM_TRIES        3
+#define LOCKED_GRACE       (86400 * USEC_PER_SEC) /* how long readers may delay a prune before that is an error */
+#define DRY_RUN_POINTS_MAX 2000                   /* the most points that a dry run lists */
+#define LOCKED_WAIT        (3600 * USEC_PER_SEC)  /* a job's wait for readers; a crashed reader's lock expires sooner */
+#define LOCKED_PAUSE       (3 * USEC_PER_SEC)
+#define NOTE_BACKOFF       (500 * USEC_PER_MS)
 
-/* ---- the row ---- */
+/* ---- ownership and the repository's row ---- */
 
 static int row_cb(struct task *t, void *arg)
 {
@@ -28,8 +29,9 @@ int repository_row(struct task *t, struct store_repository *ret)
 	return task_call(t, row_cb, ret);
 }
 
-/* A generation never exceeds the index of the entry that claims it, so this one is above all that the node has seen,
- * also those of a target that was deleted and defined again. */
+/* Builds the claim for the task's repository in @arg. Its generation is the applied log index plus 1. No generation
+ * exceeds the index of the entry that claimed it, so the new one is above all that this node has seen, even those of a
+ * target that was deleted and defined again. */
 static int claim_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -108,8 +110,9 @@ int repository_protect(struct task *t)
 
 _Static_assert(VERIFIED_SLICES == REPOSITORY_SLICES, "the store records the slices that kedge-backup reads");
 
-/* Points that a concurrent collection deletes look lost, so damage that was found beside the owner is confirmed. It
- * reads from slices->first on, and sets slices->count. */
+/* Verifies @percent of the data, beginning at slices->first, and sets slices->count to the number of slices read. If it
+ * fails while the owner has changed the repository, it runs once more: points that a concurrent prune deletes would
+ * otherwise look lost. */
 static int verify(struct task *t, uint32_t percent, uint64_t bandwidth, struct command_backup_slices *slices)
 {
 	for (bool is_first = true;; is_first = false) {
@@ -128,7 +131,8 @@ static int verify(struct task *t, uint32_t percent, uint64_t bandwidth, struct c
 			continue;
 		repository_note_damage(t, &op);
 		if (rc < 0 && op.result.outcome != REPOSITORY_DAMAGED && !t->control.cancel)
-			repository_note(t, BACKUP_SAMPLE_STARTED, ""); /* see backup_verification_has_failed() */
+			/* This event records a failure; see backup_verification_has_failed(). */
+			repository_note(t, BACKUP_SAMPLE_STARTED, "");
 		return rc;
 	}
 }
@@ -142,7 +146,8 @@ int repository_verify(struct task *t)
 	return rc;
 }
 
-/* CALL_YES: the cluster records slices. Below that level, a sample begins at a random one. */
+/* Chooses the slice of the data at which a scheduled verification begins. If the cluster's feature level records
+ * verified slices, that is the next slice in turn, and the result is CALL_YES. Otherwise it is a random slice. */
 static int first_slice_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
@@ -154,6 +159,7 @@ static int first_slice_cb(struct task *t, void *arg)
 	return is_recorded ? CALL_YES : 0;
 }
 
+/* Verifies the share of the data that the policies ask for, and records which slices were read. */
 static int verify_sample(struct task *t)
 {
 	struct command_backup_slices slices = {.key = t->spec.source.key};
@@ -173,10 +179,9 @@ void repository_sample(struct task *t)
 		repository_note(t, BACKUP_SAMPLED, "");
 	else if (!t->control.cancel)
 		log_warning("vm %s: verification of %s failed: %s", source->vm, source->key.target, t->error.text);
-	(void)task_sleep(t, NOTE_BACKOFF); /* until the plan shows the outcome */
+	(void)task_sleep(t, NOTE_BACKOFF); /* lets the plan see the outcome, so that this is not started again */
 }
 
-/* B13: damaged data leaves the index, and the next backup sends what the disks still have of it. */
 int repository_repair(struct task *t)
 {
 	struct operation op = {
@@ -190,14 +195,15 @@ int repository_repair(struct task *t)
 		return rc;
 	}
 	repository_note(t, BACKUP_REPAIRED, "");
-	if (store_target_is_builtin(t->spec.source.key.target)) /* another copy may have had everything */
+	if (store_target_is_builtin(t->spec.source.key.target)) /* another node's copy may have healed all damage */
 		(void)repository_verify(t);
 	return 0;
 }
 
 /* ---- collection ---- */
 
-/* B13: the points of other active jobs. */
+/* Adds the points that other active jobs use to the request @arg, so that the collection keeps them (B13). Returns
+ * -EINVAL if such a job uses the very point to delete, or if there are too many such points. */
 static int spare_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -221,7 +227,8 @@ static int spare_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* A backup may have taken hours, so the policies are read again. */
+/* Reads the retention rules into the struct repository_keep @arg. t->rules may be stale, because the backup before the
+ * prune may have taken hours. */
 static int retention_cb(struct task *t, void *arg)
 {
 	const struct backup_plan *plan = &t->backups->plan;
@@ -236,7 +243,8 @@ static int retention_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* Damage has its own alert, and needs an administrator rather than another attempt. */
+/* Records the outcome of a prune in the repository's row. A prune that stops at damage counts as done: damage has its
+ * own alert, and needs an administrator, not a retry. A reader's lock is an error only after LOCKED_GRACE. */
 static void note_retention(struct task *t, const struct operation *op, int rc)
 {
 	bool may_wait = op->result.outcome == REPOSITORY_LOCKED &&
@@ -248,7 +256,7 @@ static void note_retention(struct task *t, const struct operation *op, int rc)
 		repository_note(t, BACKUP_COLLECT_FAILED, t->error.text);
 }
 
-/* One batch. Without a @point it applies the retention. */
+/* Runs one collection, which deletes @point or, if @point is "", the points that the retention rules do not keep. */
 static int collect_once(struct task *t, const char *point, struct repository_result *ret)
 {
 	struct operation op = {.task = t,
@@ -258,6 +266,7 @@ static int collect_once(struct task *t, const char *point, struct repository_res
 			       .shows_progress = true};
 	int rc = repository_claim(t);
 
+	CHECK(rc < 0 || t->gen > 0); /* B9: only the owner deletes */
 	text_fit(op.request.point, sizeof op.request.point, point);
 	if (rc == 0 && !point[0])
 		rc = task_call(t, retention_cb, &op.request.keep);
@@ -279,7 +288,8 @@ static int stop_writing_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return 0;
 }
 
-/* -EREMOTE: another writer has taken its turn, so the job begins again. */
+/* Makes the task the repository's writer again after a pause. Returns -EREMOTE, which restarts the job, if another
+ * writer has claimed the repository or is running. */
 static int resume_writing_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct store_repository row;
@@ -294,6 +304,7 @@ static int resume_writing_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return is_owner ? 0 : -EREMOTE;
 }
 
+/* Pauses for LOCKED_PAUSE, during which other tasks may write to the repository. */
 static int let_others_write(struct task *t)
 {
 	int rc = task_call(t, stop_writing_cb, NULL);
@@ -303,13 +314,15 @@ static int let_others_write(struct task *t)
 	return rc < 0 ? rc : task_call(t, resume_writing_cb, NULL);
 }
 
-/* B11: a job waits for a long reader. A scheduled collection is repeated after the next backup instead. */
+/* Runs one collection, and sets @ret_more if there is more space to free. If a reader's lock is in the way, a job keeps
+ * trying for LOCKED_WAIT (B11). A scheduled prune gives up, and runs again after the next backup. */
 static int collect(struct task *t, const char *point, bool *ret_more)
 {
 	struct repository_result result;
 	int rc = collect_once(t, point, &result);
 
-	/* The first attempt ends, so that the job's error names the lock while the next one waits. */
+	/* Only a retry waits here. The first attempt fails instead, so that the job's error tells the user about the
+	 * lock. */
 	while (result.outcome == REPOSITORY_LOCKED && t->job.error[0] &&
 	       clock_cluster() < t->job.created + LOCKED_WAIT) {
 		log_info("job %s is waiting: %s", t->job.id, t->error.text);
@@ -322,7 +335,6 @@ static int collect(struct task *t, const char *point, bool *ret_more)
 	return rc;
 }
 
-/* Between scheduled backups there is time for one batch only. */
 int repository_prune(struct task *t)
 {
 	bool more;
@@ -334,7 +346,7 @@ int repository_prune(struct task *t)
 	return rc;
 }
 
-/* 1: the job's point exists, and may be deleted. 0: it does not exist. */
+/* Returns 1 if the job's point exists and the caller may delete it, 0 if it does not exist, or a negative error. */
 static int check_forget(struct task *t)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
@@ -355,7 +367,6 @@ static int check_forget(struct task *t)
 	return 1;
 }
 
-/* An earlier attempt may have removed the point. */
 int repository_forget(struct task *t)
 {
 	int rc = check_forget(t);
@@ -376,6 +387,7 @@ static void pack_loss(const char *kind, const char *name, const char *text, stru
 	pack_end(p);
 }
 
+/* Packs the answer of a dry run: one effect for each point that @op would delete. */
 static void pack_losses(const struct operation *op, struct pack *p)
 {
 	const struct backup_source *source = &op->task->spec.source;
@@ -385,7 +397,7 @@ static void pack_losses(const struct operation *op, struct pack *p)
 	pack_kv_bool(p, "dry_run", true);
 	pack_key(p, "effects");
 	pack_array(p);
-	for (size_t i = 0; i < op->n_points && i < FORESEEN_MAX; i++) {
+	for (size_t i = 0; i < op->n_points && i < DRY_RUN_POINTS_MAX; i++) {
 		const struct repository_point *point = &op->points[i];
 		bool is_snapshot = name_is_valid(point->name);
 
@@ -400,12 +412,12 @@ static void pack_losses(const struct operation *op, struct pack *p)
 		pack_loss("backup", source->vm, text, p);
 	}
 	pack_end(p);
-	if (op->n_points > FORESEEN_MAX)
-		pack_kv_u64(p, "effects_omitted", op->n_points - FORESEEN_MAX);
+	if (op->n_points > DRY_RUN_POINTS_MAX)
+		pack_kv_u64(p, "effects_omitted", op->n_points - DRY_RUN_POINTS_MAX);
 	pack_end(p);
 }
 
-/* PROTO_E_INVALID is the code with which the command reports a failed job. */
+/* An error is answered with PROTO_E_INVALID, because the real command reports a failed job with that code. */
 void repository_foresee(struct task *t)
 {
 	struct operation op = {.task = t,

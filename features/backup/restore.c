@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Restores and rollbacks (docs/internals/backups.md). An attempt learns from the replicated state what is left to do:
- * first the disks are created or locked, then each primary fills its own. */
+ * Restores and rollbacks (docs/internals/backups.md). Each attempt reads from the replicated state what is left to do.
+ * First the job creates or locks the disks. Then it moves to the primary of each disk, and writes the point's data. */
 #include "base/container_names.h"
 #include "features/snapshots/builtin.h"
 #include "features/backup/rebuild/rebuild.h"
@@ -17,14 +17,14 @@
 #define COPY_BYTES (64u << 10)
 #define SERVE_WAIT (60 * USEC_PER_SEC)
 
-/* What the cluster knows of the job. */
+/* The job's progress and the cluster's capabilities, as the store has them at the start of an attempt. */
 struct situation {
 	bool has_begun, is_handed_over, can_encrypt;
 	uint32_t level;
 	size_t nodes;
 };
 
-static int situation_cb(struct task *t, void *arg)
+static int read_situation_cb(struct task *t, void *arg)
 {
 	struct store *store = t->backups->config.store;
 	struct store_restoring rows[VM_DISKS_MAX];
@@ -39,7 +39,8 @@ static int situation_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* A refusal is final, except for a superseded attempt, whose report is ignored anyway. */
+/* Turns any error but -ECANCELED into -EINVAL, so that a change that the leader has refused fails the job. A superseded
+ * attempt is refused too, but its report is ignored anyway. */
 static int as_permanent(int rc)
 {
 	return rc < 0 && rc != -ECANCELED ? -EINVAL : rc;
@@ -143,7 +144,7 @@ int restore_define(struct task *t, const struct opened_point *point, const struc
 	return rc;
 }
 
-/* Warns of everything in which the VM will differ from its original. */
+/* Finds how the restored VM will differ from its original, and adds that to @changes and to the task's warning. */
 static int find_differences(struct task *t, struct opened_point *point, struct definition_changes *changes)
 {
 	if (point_skipped(point)->set)
@@ -176,8 +177,8 @@ static int create_vm(struct task *t, struct definition_changes *changes, bool ca
 	return rc;
 }
 
-/* The attempt that has created the VM took its warnings with it. */
-static int recall_conflicts(struct task *t, struct definition_changes *changes)
+/* Rebuilds the task's warning in a later attempt. The warning of the attempt that created the VM was not stored. */
+static int repeat_warnings(struct task *t, struct definition_changes *changes)
 {
 	struct opened_point point;
 	int rc = point_open(t, &point);
@@ -190,13 +191,13 @@ static int recall_conflicts(struct task *t, struct definition_changes *changes)
 
 /* ---- filling ---- */
 
-/* A point that the disks are known to hold, as long as they keep their primaries. */
+/* A point whose data the disks are known to contain. That holds only while each disk keeps the primary noted here. */
 struct held {
 	char point[DIGEST_BYTES_MAX];
 	uint32_t primary_since[VM_DISKS_MAX];
 };
 
-/* The unfilled disks of which this node is the primary. */
+/* The unfilled disks of the job whose primary is this node. */
 struct fill {
 	usec_t deadline;
 	struct held held;
@@ -204,12 +205,13 @@ struct fill {
 	size_t n;
 	struct repository_disk disks[VM_DISKS_MAX];
 	struct command_restore_filled filled[VM_DISKS_MAX];
-	bool has_data; /* a disk without a name has none in the point */
+	bool has_data; /* the point has data for some disk; the other disks have an empty name */
 	bool has_others;
 	bool may_have_written;
 };
 
-/* Blocks that need no change may stay unread if another replica can repair them (V39). */
+/* Returns whether @v has no known damage, and a second replica in sync that can repair a bad block (V39). A rollback
+ * then need not read the blocks that it does not change. */
 static bool can_repair_itself(const struct store_volume *v)
 {
 	size_t in_sync = 0;
@@ -248,6 +250,7 @@ static void add_disk(const struct task *t, const struct store_restoring *row, co
 		instant_describe_disk((size_t)position, v, disk);
 }
 
+/* Lists this node's unfilled disks in the struct fill @arg, and waits until the volume engine serves them. */
 static int fill_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -305,7 +308,7 @@ int restore_send_disk(struct operation *op, const struct repository_disk *disk)
 	return rc;
 }
 
-/* The process gets the disks that the engine cannot restore by reflinks. */
+/* Restores each disk by reflinks where the engine can do that, and sends the other disks to kedge-backup. */
 static int send_disks(struct operation *op, struct fill *fill)
 {
 	int rc = 0;
@@ -321,7 +324,8 @@ static int send_disks(struct operation *op, struct fill *fill)
 	return rc;
 }
 
-/* B21: reflinks read nothing, so what replaces a disk's content is verified first. */
+/* Sets how much of a snapshot kedge-backup verifies before it is restored. Restoring by reflinks reads no data, so a
+ * snapshot is verified first if it replaces a disk's content, or if the repository has known damage (B21). */
 static void choose_checks(const struct store_repository *row, const struct fill *fill, struct repository_request *ret)
 {
 	ret->reads_changes = !row->damage[0];
@@ -332,7 +336,8 @@ static void choose_checks(const struct store_repository *row, const struct fill 
 	}
 }
 
-/* The engine finds a volume by its name, so the disks are looked up again once the target is ready. */
+/* Writes the point's data, or the maps of an instant restore, to the disks in @fill. The disks are looked up again once
+ * the target is ready, because the engine finds a volume by its name, which may have changed meanwhile. */
 static int write_disks(struct task *t, struct fill *fill)
 {
 	struct operation op = {.task = t, .request.operation = REPOSITORY_RESTORE, .shows_progress = true};
@@ -383,12 +388,12 @@ static int fill_disks(struct task *t, struct fill *fill)
 	return fill->has_others ? -EREMOTE : 0;
 }
 
-static int yield_cb(struct task *t, void *arg KEDGE_UNUSED)
+static int check_turn_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	return !t->spec.instant && restore_must_wait(t->backups, &t->job, t->spec.source.key.target) ? -EREMOTE : 0;
 }
 
-/* With --instant, the entry that records the maps also starts the VM. */
+/* With --instant, filling writes only the maps of absent blocks. Committing that also starts the VM. */
 int restore_fill(struct task *t, bool is_resumed)
 {
 	int rc = fill_disks(t, &(struct fill){.is_resumed = is_resumed});
@@ -404,7 +409,7 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 {
 	struct definition_changes all = *changes;
 	struct situation situation;
-	int rc = task_call(t, situation_cb, &situation);
+	int rc = task_call(t, read_situation_cb, &situation);
 
 	if (rc == 0 && situation.is_handed_over)
 		return instant_fetch(t);
@@ -414,9 +419,9 @@ int restore_vm(struct task *t, const struct definition_changes *changes)
 		all.encryption = t->spec.encryption;
 		rc = create_vm(t, &all, situation.can_encrypt);
 		if (rc == 0 && strcmp(t->job.kind, BACKUP_JOB_RESTORE) == 0)
-			rc = task_call(t, yield_cb, NULL);
+			rc = task_call(t, check_turn_cb, NULL);
 	} else if (rc == 0 && !all.is_drill) {
-		rc = recall_conflicts(t, &all);
+		rc = repeat_warnings(t, &all);
 	}
 	return rc < 0 ? rc : restore_fill(t, situation.has_begun);
 }
@@ -427,10 +432,11 @@ struct comparison {
 	struct opened_point *point;
 	struct command_restore_begin begin;
 	struct held *held;
-	struct buf unlock; /* commands for the disks that the point leaves out */
+	struct buf unlock; /* commands that unlock the disks that the rollback does not write */
 	bool is_incomplete;
 };
 
+/* Checks that the VM is stopped and fits the point, and prepares the commands that lock its disks. */
 static int compare_cb(struct task *t, void *arg)
 {
 	const struct node *node = t->backups->config.node;
@@ -458,7 +464,8 @@ static int compare_cb(struct task *t, void *arg)
 	return 0;
 }
 
-/* B20: a sector is lost only if every replica could have supplied it. */
+/* Sets the bool @arg if the safety snapshot may omit unreadable sectors. That requires all replicas to be reachable and
+ * in sync, because a sector counts as lost only if no replica can supply it (B20). */
 static int check_replicas_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -494,7 +501,8 @@ static int take_skipping_lost(struct task *t, const char *name)
 				 "another replica may have the unreadable sectors; check kedge volume ls");
 }
 
-/* The disks of an isolated VM are evidence, so its snapshot cannot be skipped. */
+/* Adds a remedy to the error of a failed safety snapshot. An isolated VM is evidence, so it cannot skip the
+ * snapshot. */
 static int explain_unsaved_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	if (store_is_isolated(t->backups->config.store, t->spec.source.vm))
@@ -504,8 +512,8 @@ static int explain_unsaved_cb(struct task *t, void *arg KEDGE_UNUSED)
 			t->spec.accept_loss ? "" : " (--accept-data-loss discards it)");
 }
 
-/* The point may come from another cluster; the snapshot goes to this one's repository. A retry finds
- * it by its name, unless the VM has run in between. */
+/* Saves the VM's current disks in this cluster's repository, even if the point is another cluster's. The snapshot's
+ * name has the VM's generation @gen, so a retry reuses the snapshot unless the VM has run in between. */
 static int take_safety_snapshot(struct task *t, uint64_t gen)
 {
 	struct backup_source source = t->spec.source;
@@ -519,7 +527,7 @@ static int take_safety_snapshot(struct task *t, uint64_t gen)
 	return rc == -EINVAL ? task_call(t, explain_unsaved_cb, NULL) : rc;
 }
 
-/* A disk that the point leaves out is unlocked in the same entry, so that no attempt writes to it. */
+/* Locks the VM's disks. The same entry unlocks the disks that the point leaves out, so that no attempt writes them. */
 static int commit_lock(struct task *t, struct comparison *c)
 {
 	struct buf commands = {0};
@@ -534,7 +542,8 @@ static int commit_lock(struct task *t, struct comparison *c)
 	return as_permanent(rc);
 }
 
-/* @ret_were_intact: no earlier rollback has left the disks incomplete. */
+/* Checks the VM, takes the safety snapshot, and locks the disks. Sets @ret_were_intact unless an earlier rollback has
+ * left the disks incomplete. */
 static int lock_disks(struct task *t, struct held *ret_held, bool *ret_were_intact)
 {
 	struct comparison c = {.begin.attempt = t->job.attempt, .held = ret_held};
@@ -548,7 +557,7 @@ static int lock_disks(struct task *t, struct held *ret_held, bool *ret_were_inta
 	if (rc == 0)
 		rc = task_call(t, compare_cb, &c);
 	point_close(&point);
-	/* Accepting the point's lost sectors does not give up the current content. */
+	/* For a point with lost sectors, --accept-data-loss accepts only those: the current content is still saved. */
 	if (rc == 0 && !c.is_incomplete && (!t->spec.accept_loss || lost_bytes))
 		rc = take_safety_snapshot(t, c.begin.gen);
 	if (rc == 0)
@@ -560,19 +569,20 @@ static int lock_disks(struct task *t, struct held *ret_held, bool *ret_were_inta
 		task_warn(t, "not rolled back, because of `backup: false`: %s", skipped_describe(&skipped).text);
 	if (lost_bytes)
 		task_warn(t, "%llu KiB that the snapshot lacks are now zeroes", lost_bytes >> 10);
-	memcpy(ret_held->point, t->taken, sizeof ret_held->point); /* the lock proves that the VM has not run since */
+	memcpy(ret_held->point, t->taken, sizeof ret_held->point); /* the disks still equal the safety snapshot */
 	*ret_were_intact = !c.is_incomplete;
 	return 0;
 }
 
-/* Only the attempt that has locked the disks can know that nothing was written. It unlocks them as it fails. */
+/* A failed rollback unlocks the disks only if this attempt has locked them, and so knows that nothing was written. */
 int restore_roll_back(struct task *t)
 {
 	struct situation situation;
 	bool were_intact = false;
 	struct fill fill = {0};
-	int rc = task_call(t, situation_cb, &situation);
+	int rc = task_call(t, read_situation_cb, &situation);
 
+	CHECK(!t->spec.instant); /* R11: an instant rollback never writes to the VM's own disks */
 	if (rc == 0 && !situation.has_begun)
 		rc = lock_disks(t, &fill.held, &were_intact);
 	if (rc < 0)

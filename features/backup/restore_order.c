@@ -1,18 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Decides which restores run. */
+ * Decides which restores from a target run now, and which wait for more urgent ones. */
 #include "features/backup/restore_order.h"
 
 #include <string.h>
 
-#define UNDEFINED   (-2)
-#define NO_PRIORITY (-1) /* a volume neither waits for VMs nor delays them */
+#define UNDEFINED   (-2) /* the priority of a job that has not defined its VM yet */
+#define NO_PRIORITY (-1) /* the priority of a volume: it neither waits for VMs nor delays them */
 
 static bool is_restore_from(const struct store_job *job, const char *target)
 {
 	return strcmp(job->kind, BACKUP_JOB_RESTORE) == 0 && backup_job_has_target(job, target);
 }
 
-/* @ret_node is the one that fills its next disk. */
+/* Returns the priority of the VM that @job restores, UNDEFINED or NO_PRIORITY. If a disk is still unfilled, sets
+ * @ret_node, which may be NULL, to the node that fills the next disk. */
 static int64_t priority_of(const struct backups *b, const struct store_job *job, node_id_t *ret_node)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
@@ -35,6 +36,7 @@ static bool is_copy(const struct backups *b, const struct store_job *job)
 	return backup_job_load(b->config.store, job->id, &spec) && spec.name[0];
 }
 
+/* Returns whether all blocks that the instant restore @job still lacks are damaged in the backup. */
 static bool has_only_damage_left(const struct backups *b, const struct store_job *job)
 {
 	struct store_restoring rows[VM_DISKS_MAX];
@@ -51,15 +53,16 @@ static bool has_only_damage_left(const struct backups *b, const struct store_job
 	return damaged > 0 && damaged == absent;
 }
 
-/* A copy is not production, and a job that pauses after a failure does not use the link. */
+/* Returns whether @job is allowed to delay the job @waiting. The restore of a copy never delays that of an original. A
+ * job that pauses after a failure, or has only damaged blocks left, does not use the link and delays nothing. */
 static bool may_delay(const struct backups *b, const struct store_job *job, const struct store_job *waiting)
 {
 	return (job->state == JOB_RUNNING || (job->state == JOB_PENDING && !job->error[0])) &&
 	       (!is_copy(b, job) || is_copy(b, waiting)) && !has_only_damage_left(b, job);
 }
 
-/* One that is defining its VM may be more urgent. One whose node is down must not hold up the
- * others. */
+/* Returns whether a restore from @target with a higher @priority than @job can run. A restore that has not defined its
+ * VM yet counts, because it may turn out more urgent. A restore whose node is down does not count. */
 static bool is_outranked(const struct backups *b, const struct store_job *job, int64_t priority, const char *target)
 {
 	size_t n;
@@ -79,7 +82,8 @@ static bool is_outranked(const struct backups *b, const struct store_job *job, i
 	return false;
 }
 
-/* Those of a lower priority take no slot from it, nor do any that fill disks from one that only defines its VM. */
+/* A job waits if JOBS_PER_TARGET rivals run on this node, or if a more urgent restore can run. Its rivals are the
+ * restores of at least its priority. For a job that has not defined its VM yet, they are the other such jobs. */
 bool restore_must_wait(const struct backups *b, const struct store_job *job, const char *target)
 {
 	int64_t own = priority_of(b, job, NULL);

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The restore job: it restores one VM, and warns of what an administrator would not expect of the result. */
+ * The restore job: restores one VM, and warns of anything in the result that an administrator would not expect. */
 #include "features/snapshots/builtin.h"
 
 #include <string.h>
 
-/* A copy keeps the TPM, because its disks may be encrypted with it. */
+/* Warns if the copy is connected although its original is isolated, or if it has its original's TPM keys. A copy keeps
+ * the TPM, because its disks may be encrypted with those keys. */
 static int warn_of_copy_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	struct buf spec = {0};
@@ -26,6 +27,7 @@ static int warn_of_copy_cb(struct task *t, void *arg KEDGE_UNUSED)
 	return 0;
 }
 
+/* Warns if the restored disks begin with fewer replicas than wanted, because a node is unavailable. */
 static int warn_of_replicas_cb(struct task *t, void *arg KEDGE_UNUSED)
 {
 	const struct backups_config *config = &t->backups->config;

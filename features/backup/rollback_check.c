@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Whether a VM's disks can return to a point. It is checked before the job is created, and again by the job. */
+ * Checks whether a VM's disks can be rolled back to a restore point. The check runs before the job is created, and
+ * again in the job. */
 #include "features/backup/internal.h"
 
 #include "base/container_names.h"
@@ -10,8 +11,9 @@
 
 #define OTHERWISE "use kedge restore --as"
 
-/* The volume is the one that the point was taken of, or the one that a restore has created for it. The disk
- * that carries a container's files belongs to its definition, and a rollback leaves it alone. */
+/* Returns whether the volume @v corresponds to @disk of the point: it is the volume that was backed up, or the volume
+ * that a restore has created for that disk. The disk with a container's files matches any earlier version of itself,
+ * because it belongs to the VM's definition and a rollback leaves it alone. */
 static bool is_same_disk(const struct store_volume *v, const struct msgpack_object *disk)
 {
 	char name[NAME_BYTES_MAX] = "", restored[NAME_BYTES_MAX];
@@ -30,7 +32,7 @@ static bool is_in_point(const struct store_volume *v, const struct msgpack_objec
 	return false;
 }
 
-/* @v is the VM's disk number @i, or NULL. */
+/* Checks that @v, the VM's disk number @i, can receive @disk of the point. @v is NULL if the VM has no such disk. */
 static int compare_disk(const struct store_volume *v, const struct msgpack_object *disk, size_t i, struct err *e)
 {
 	char volume[NAME_BYTES_MAX] = "";
@@ -50,7 +52,9 @@ static int compare_disk(const struct store_volume *v, const struct msgpack_objec
 	return 0;
 }
 
-/* A rollback saves the current content first, unless the caller waives that or an earlier one has overwritten it. */
+/* Returns whether the rollback would overwrite the disks of an isolated VM, which are evidence, without a safety
+ * snapshot. That snapshot is skipped if the caller accepts data loss. Disks that an earlier rollback has partly
+ * overwritten are no longer evidence. */
 static bool would_destroy_evidence(const struct task *t, const struct opened_point *point,
 				   const struct store_volume *disks, size_t n)
 {
@@ -61,7 +65,8 @@ static bool would_destroy_evidence(const struct task *t, const struct opened_poi
 	       store_is_isolated(t->backups->config.store, t->spec.source.vm);
 }
 
-/* An earlier rollback has failed, and only a point with the disk's content can complete it. */
+/* Returns -EINVAL if a failed rollback has left a disk incomplete, and the point leaves that disk out. Only a point
+ * with the disk's content can complete it. */
 static int check_skipped(const struct opened_point *point, const struct store_volume *disks, size_t n, struct err *e)
 {
 	for (size_t i = 0; i < n; i++)
@@ -102,6 +107,7 @@ int rollback_compare_cb(struct task *t, void *opened_point)
 	return check_skipped(point, disks, n, &t->error);
 }
 
+/* Reads the point, and compares it with the VM. On failure, t->error has the code and the text for the API's answer. */
 static int check(struct task *t)
 {
 	struct opened_point point = {0};
@@ -121,7 +127,6 @@ static int check(struct task *t)
 	return rc;
 }
 
-/* The job outlasts an outage of the target. */
 void rollback_admit(struct task *t)
 {
 	if (check(t) != -EINVAL)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Reconciles this node's tasks with the replicated state: starts scheduled backups, assigns backup jobs to the node,
- * and cancels what has been superseded. As the leader it also starts drills and removes abandoned restores. */
+ * Reconciles this node's tasks with the replicated state: starts scheduled backups, assigns backup jobs to this node,
+ * and cancels tasks that are no longer wanted. On the leader, it also starts drills and cleans up abandoned
+ * restores. */
 #include "features/snapshots/builtin.h"
 #include "features/backup/drill.h"
 #include "features/backup/restore_order.h"
@@ -15,14 +16,14 @@
 #include <string.h>
 
 #define STEP_EVERY           (200 * USEC_PER_MS)
-#define STEP_SOON            (30 * USEC_PER_MS) /* after a proposal, which may have assigned a job */
+#define STEP_SOON            (30 * USEC_PER_MS) /* the delay after a proposal, which may have assigned a job */
 #define PROGRESS_EVERY       (500 * USEC_PER_MS)
 #define QUERY_TIME_MAX       (120 * USEC_PER_SEC)
-#define DRY_RUN_TIME_MAX     (20 * USEC_PER_SEC) /* of a rollback; less than a client waits */
-#define ADMIT_TIME_MAX       (10 * USEC_PER_SEC) /* after that, only its job checks it */
+#define DRY_RUN_TIME_MAX     (20 * USEC_PER_SEC) /* for a rollback's dry run; less than the client's timeout */
+#define PRECHECK_TIME_MAX    (10 * USEC_PER_SEC) /* for the check before a rollback; the job checks again */
 #define QUERIES_MAX          16
-#define VIEWER_QUERIES_MAX   12 /* a restore needs a listing too */
-#define SCHEDULED_PER_TARGET 3  /* limits are per target, so that one that hangs does not delay the others */
+#define VIEWER_QUERIES_MAX   12 /* lower, to leave slots for the listings that restores need */
+#define SCHEDULED_PER_TARGET 3  /* per target, so that a hanging target does not delay the others */
 
 /* ---- tasks ---- */
 
@@ -31,8 +32,9 @@ static bool is_same_key(const struct repository_key *a, const struct repository_
 	return strcmp(a->target, b->target) == 0 && strcmp(a->uuid, b->uuid) == 0;
 }
 
-/* The source of a query or a rebuild changes in its thread, so the loop must not read it. Exports never end by
- * themselves, and do not count. */
+/* Counts the tasks with the body @run that use @target, or any target if that is NULL. Exports do not count, because
+ * they never end by themselves. Rebuilds do not count, and queries need a NULL @target: their threads change
+ * spec.source, so the loop must not read it. */
 static size_t count_tasks(const struct backups *b, void (*run)(struct task *t), const char *target)
 {
 	size_t n = 0;
@@ -40,7 +42,7 @@ static size_t count_tasks(const struct backups *b, void (*run)(struct task *t), 
 	for (const struct task *t = b->tasks; t; t = t->next)
 		n += t->run == run && strcmp(t->job.kind, BACKUP_JOB_EXPORT) != 0 &&
 		     strcmp(t->job.kind, BACKUP_JOB_REBUILD) != 0 &&
-		     (t->is_writer || !backup_job_writes(t->job.kind)) && /* not while it waits for a reader */
+		     (t->is_writer || !backup_job_writes(t->job.kind)) && /* skips a prune that waits for a reader */
 		     (!target || strcmp(t->spec.source.key.target, target) == 0);
 	return n;
 }
@@ -53,7 +55,8 @@ static bool has_writer(const struct backups *b, const struct repository_key *key
 	return false;
 }
 
-/* Two projects can have backups of the same name. */
+/* Returns whether the jobs @a and @b belong to different projects. Two projects can have backups under the same
+ * name. */
 static bool are_of_two_projects(struct store *store, const struct store_job *a, const struct store_job *b)
 {
 	char first[NAME_BYTES_MAX], second[NAME_BYTES_MAX];
@@ -62,7 +65,8 @@ static bool are_of_two_projects(struct store *store, const struct store_job *a, 
 	       first[0] && second[0] && strcmp(first, second) != 0;
 }
 
-/* This includes a cancelled job whose process may still be writing to the VM's disks. */
+/* Returns whether this node has a task with the same kind, object and project as @job. That includes the task of a
+ * cancelled job, whose process may still be writing to the VM's disks. */
 static bool has_task_like(const struct backups *b, const struct store_job *job)
 {
 	for (const struct task *t = b->tasks; t; t = t->next)
@@ -78,7 +82,8 @@ static void answer(struct backups *b, struct task *t)
 	t->request = NULL;
 }
 
-/* One that is cancelled or passed to another node has no point and no error. */
+/* Reports the progress or the end of a scheduled backup or snapshot, and ignores other tasks. A task that ends with
+ * neither a point nor an error of its own was cancelled or has moved to another node, and is reported as abandoned. */
 static void note_scheduled(const struct backups *b, const struct task *t, bool has_ended)
 {
 	struct run run = {.kind = t->run == take_scheduled ? RUN_BACKUP : RUN_SNAPSHOT,
@@ -99,6 +104,7 @@ static void note_scheduled(const struct backups *b, const struct task *t, bool h
 	b->config.note_run(b->config.api, &t->spec.source.key, &run);
 }
 
+/* Frees the tasks whose threads have ended, after answering their requests. */
 static void reap(struct backups *b)
 {
 	for (struct task **at = &b->tasks, *t; (t = *at);) {
@@ -123,6 +129,8 @@ static void send_progress(const struct backups *b, struct task *t)
 		  NULL, NULL);
 }
 
+/* Returns whether the task @t should keep running: its query has time left, or its duty or job attempt still exists.
+ * Tasks that another module manages are always wanted. */
 static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 {
 	struct store_job job;
@@ -137,6 +145,7 @@ static bool is_wanted(const struct backups *b, const struct task *t, usec_t now)
 	return store_job(b->config.store, t->job.id, &job) && job.state == JOB_RUNNING && job.attempt == t->job.attempt;
 }
 
+/* Cancels the task @t if it is no longer wanted, and otherwise reports its progress. */
 static void watch(const struct backups *b, struct task *t, usec_t now)
 {
 	note_scheduled(b, t, false);
@@ -148,7 +157,7 @@ static void watch(const struct backups *b, struct task *t, usec_t now)
 	}
 }
 
-/* ---- proposals: one at a time; whatever the outcome, a later step decides again ---- */
+/* ---- proposals to the leader: one at a time, and without retries, because the next step decides again ---- */
 
 static void proposed_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
 {
@@ -158,7 +167,7 @@ static void proposed_cb(void *ctx, const struct reply *reply KEDGE_UNUSED)
 	b->next_step = clock_boottime() + STEP_SOON;
 }
 
-/* Frees @commands. */
+/* Sends @commands to the leader as one log entry, and frees them. */
 static void propose(struct backups *b, struct buf *commands)
 {
 	b->is_proposing = true;
@@ -175,7 +184,9 @@ static bool only_deletes(const struct store_job *job)
 	       strcmp(job->kind, BACKUP_JOB_DESTROY) == 0;
 }
 
-/* A job that needs no disk runs beside the disks only so that the repository keeps its owner. */
+/* Returns the node for a @job that writes to the repository of @subject: normally the node that takes its backups. A
+ * job that only deletes needs no disks, and runs there only to avoid a change of owner. If that node is down, the
+ * result for such a job is 0, which means the leader. */
 static node_id_t writer_of(const struct backups *b, const struct store_job *job, const struct subject *subject)
 {
 	node_id_t node = take_node(&b->config, subject);
@@ -183,7 +194,7 @@ static node_id_t writer_of(const struct backups *b, const struct store_job *job,
 	return node && node != b->config.self && only_deletes(job) && !net_peer_is_up(b->config.net, node) ? 0 : node;
 }
 
-/* 0: any node can run it, and the leader does. */
+/* Returns the node that must run @job. Returns 0 if any node could, in which case the leader runs it. */
 static node_id_t node_of(const struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
 	struct subject subject;
@@ -201,7 +212,9 @@ static node_id_t node_of(const struct backups *b, const struct store_job *job, c
 	return spec->node;
 }
 
-/* A guest may be waiting for an instant restore, which therefore has no long pauses, and limits only its copying. */
+/* Returns whether the pending @job must not start yet, because it pauses after a failure or its target is busy. A guest
+ * may be waiting for an instant restore, so such a job has only short pauses and ignores the target's limit. Only its
+ * background copy observes that limit. */
 static bool must_wait(const struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
 	const char *target = spec->source.key.target;
@@ -218,6 +231,7 @@ static bool must_wait(const struct backups *b, const struct store_job *job, cons
 	return count_tasks(b, backup_job_run, target) >= JOBS_PER_TARGET;
 }
 
+/* Proposes to assign the pending @job to this node, if it must run here and may start now. */
 static void assign(struct backups *b, const struct store_job *job, const struct backup_job *spec)
 {
 	struct command_job_update update = {.action = JOB_ASSIGN, .attempt = job->attempt, .node = b->config.self};
@@ -248,7 +262,7 @@ static void start_job(struct backups *b, const struct store_job *job, const stru
 	task_start(b, t);
 }
 
-/* Returns whether a drill is active in the cluster. */
+/* Assigns and starts the backup jobs that this node must run. Returns whether a drill is active in the cluster. */
 static bool run_jobs(struct backups *b)
 {
 	size_t n;
@@ -278,7 +292,8 @@ static bool run_jobs(struct backups *b)
 
 /* ---- policies ---- */
 
-static bool can_mark(const struct backups *b, const struct backup_duty *duty)
+/* Returns whether this node is the one that backs up the subject of @duty, and the subject's disks are complete. */
+static bool can_back_up_here(const struct backups *b, const struct backup_duty *duty)
 {
 	struct subject s;
 
@@ -300,7 +315,7 @@ static bool is_due(const struct backups *b, const struct backup_duty *duty, usec
 	return backup_is_due(&b->plan, duty, wall) || (b->sites && senders_want_point(b, &duty->key));
 }
 
-/* The one that has waited longest. */
+/* Returns the due backup that this node can start and whose last attempt is the oldest, or NULL. */
 static const struct backup_duty *choose_duty(const struct backups *b)
 {
 	const struct backup_plan *plan = &b->plan;
@@ -310,7 +325,7 @@ static const struct backup_duty *choose_duty(const struct backups *b)
 	for (size_t i = 0; i < plan->n_duties; i++) {
 		const struct backup_duty *duty = &plan->duties[i];
 
-		if (!is_due(b, duty, wall) || !can_mark(b, duty) || has_writer(b, &duty->key) ||
+		if (!is_due(b, duty, wall) || !can_back_up_here(b, duty) || has_writer(b, &duty->key) ||
 		    count_tasks(b, run_of(duty), duty->key.target) >= SCHEDULED_PER_TARGET)
 			continue;
 		if (!best ||
@@ -320,15 +335,16 @@ static const struct backup_duty *choose_duty(const struct backups *b)
 	return best;
 }
 
-static usec_t last_sample(const struct backup_plan *plan, const struct backup_duty *duty)
+static usec_t last_verification(const struct backup_plan *plan, const struct backup_duty *duty)
 {
 	const struct store_repository *row = backup_plan_row(plan, &duty->key);
 
 	return row->sampled > row->sample_started ? row->sampled : row->sample_started;
 }
 
-/* One at a time for each target. It is no writer, so backups continue meanwhile. */
-static const struct backup_duty *choose_sample(const struct backups *b)
+/* Returns the due verification that has waited longest, or NULL. Only one runs per target at a time. A verification
+ * only reads, so backups continue meanwhile. */
+static const struct backup_duty *choose_verification(const struct backups *b)
 {
 	const struct backup_plan *plan = &b->plan;
 	const struct backup_duty *best = NULL;
@@ -337,10 +353,10 @@ static const struct backup_duty *choose_sample(const struct backups *b)
 	for (size_t i = 0; i < plan->n_duties; i++) {
 		const struct backup_duty *duty = &plan->duties[i];
 
-		if (!backup_sample_is_due(plan, duty, wall) || !can_mark(b, duty) ||
+		if (!backup_sample_is_due(plan, duty, wall) || !can_back_up_here(b, duty) ||
 		    count_tasks(b, repository_sample, duty->key.target) > 0)
 			continue;
-		if (!best || last_sample(plan, duty) < last_sample(plan, best))
+		if (!best || last_verification(plan, duty) < last_verification(plan, best))
 			best = duty;
 	}
 	return best;
@@ -363,7 +379,8 @@ static void start_duty(struct backups *b, const struct backup_duty *duty, void (
 	task_start(b, t);
 }
 
-/* Drills run one at a time, because each takes the space and memory of a VM. */
+/* Appends the commands that start the due drill that has waited longest, if any. Drills run one at a time, because each
+ * takes the disk space and the memory of a VM. */
 static void begin_drill(struct backups *b, struct buf *ret)
 {
 	const struct backup_plan *plan = &b->plan;
@@ -383,7 +400,9 @@ static void begin_drill(struct backups *b, struct buf *ret)
 	backups_begin_drill(b, id, best, "", ret);
 }
 
-static void lead(struct backups *b, bool has_drill)
+/* Proposes at most one of the leader's changes: cleaning up an abandoned restore, starting a drill, or removing
+ * leftovers. */
+static void leader_step(struct backups *b, bool has_drill)
 {
 	struct command_restore_end end = {0};
 	struct buf commands = {0};
@@ -400,7 +419,7 @@ static void lead(struct backups *b, bool has_drill)
 		propose(b, &commands);
 }
 
-/* ---- as a whole ---- */
+/* ---- the public interface ---- */
 
 void backups_step(struct backups *b)
 {
@@ -419,7 +438,7 @@ void backups_step(struct backups *b)
 	backup_plan_refresh(&b->plan, config->store, config->node);
 	for (struct task *t = b->tasks; t; t = t->next)
 		watch(b, t, now);
-	/* A restarted node catches up first, so that it does not repeat an attempt that is over. */
+	/* A restarted node first catches up with the log, so that it does not repeat a job attempt that is over. */
 	if (!node_lease_valid(config->node) || !node_knows(config->node))
 		return;
 	has_drill = run_jobs(b);
@@ -427,14 +446,14 @@ void backups_step(struct backups *b)
 	carriers_step(b);
 	duty = choose_duty(b);
 	start_duty(b, duty, run_of(duty));
-	start_duty(b, choose_sample(b), repository_sample);
+	start_duty(b, choose_verification(b), repository_sample);
 	caches_step(b, now);
 	probes_step(b, now);
 	expiry_step(b, now);
 	builtin_step(b, now);
 	if (node_leads(config->node) && !b->is_proposing && now >= b->next_lead) {
 		b->next_lead = now + USEC_PER_SEC;
-		lead(b, has_drill);
+		leader_step(b, has_drill);
 	}
 }
 
@@ -467,7 +486,8 @@ void backups_start_query(struct backups *b, struct request *r, const struct back
 void backups_check_rollback(struct backups *b, struct request *r, const struct backup_job *job, uint64_t index,
 			    bool is_dry_run)
 {
-	const struct backup_query query = {.index = index, .time_max = is_dry_run ? DRY_RUN_TIME_MAX : ADMIT_TIME_MAX};
+	const struct backup_query query = {.index = index,
+					   .time_max = is_dry_run ? DRY_RUN_TIME_MAX : PRECHECK_TIME_MAX};
 
 	start_query(b, r, &query, job, is_dry_run ? rollback_dry_run : rollback_admit);
 }

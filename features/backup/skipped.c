@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Finds and names the disks that backups leave out. */
+ * Finds and names the disks that backups leave out because of `backup: false`. */
 #include "features/backup/skipped.h"
 
 #include "features/backup/internal.h"
@@ -8,7 +8,8 @@
 
 #include <string.h>
 
-/* It cannot be blank. Earlier releases gave it the setting of the first data disk. */
+/* Returns whether @v is the root disk of a container. That disk is always backed up, since it cannot be restored blank.
+ * It may still have `backup: false`, which earlier releases copied from the first data disk. */
 static bool is_container_root(struct store *store, const struct store_volume *v)
 {
 	struct buf spec = {0};
@@ -33,6 +34,7 @@ bool skipped_volume(struct store *store, const struct store_volume *v)
 	return !is_included && !is_container_root(store, v);
 }
 
+/* Fills in @ret with the positions and the names of those @disks that are in the bit set @set. */
 static void name_disks(struct store *store, const struct store_volume *disks, size_t n, uint32_t set,
 		       struct skipped_disks *ret)
 {
@@ -58,7 +60,7 @@ void skipped_find(struct store *store, const struct node *node, const struct sto
 	name_disks(store, disks, n, set, ret);
 }
 
-/* All disks of an isolated VM are evidence. */
+/* Snapshots of an isolated VM leave out nothing, because all of its disks are evidence. */
 uint32_t skipped_by_snapshots(struct store *store, const struct node *node, const struct store_vm *vm)
 {
 	size_t n = 0;
@@ -72,6 +74,7 @@ uint32_t skipped_by_snapshots(struct store *store, const struct node *node, cons
 													       : 0;
 }
 
+/* Returns whether the mark @tokens of a point name the volume @v, which means that the point has its data. */
 static bool has_token(struct store *store, const struct buf *tokens, const struct store_volume *v)
 {
 	char origin[VOLUME_NAME_ID];
@@ -81,9 +84,10 @@ static bool has_token(struct store *store, const struct buf *tokens, const struc
 	       memmem(tokens->data, tokens->len, origin, strlen(origin));
 }
 
-/* Add what the base with @tokens lacks. A skipped disk has an empty token, and the others name their volumes. */
-static void find_gap(struct store *store, const struct node *node, const struct store_vm *vm, const struct buf *tokens,
-		     struct skipped_disks *ret)
+/* Finds the disks of @vm that backups leave out now, or that the point with the mark @tokens has left out. A disk that
+ * was left out has an empty token, and every other token contains its volume's ID. */
+static void find_unprotected(struct store *store, const struct node *node, const struct store_vm *vm,
+			     const struct buf *tokens, struct skipped_disks *ret)
 {
 	bool has_gap = tokens->len && (!tokens->data[0] || memmem(tokens->data, tokens->len, "\0", 2));
 	const struct store_volume *disks;
@@ -108,7 +112,7 @@ void skipped_find_gap(struct store *store, const struct node *node, const struct
 
 	if (vm)
 		store_last_tokens(store, vm->spec.uuid, &tokens);
-	find_gap(store, node, vm, &tokens, ret);
+	find_unprotected(store, node, vm, &tokens, ret);
 	buf_free(&tokens);
 }
 
@@ -121,7 +125,7 @@ void skipped_find_in(struct store *store, const struct node *node, const struct 
 
 	if (applies)
 		store_repository_state(store, &row->key, &state, &tokens);
-	find_gap(store, node, applies ? vm : NULL, &tokens, ret);
+	find_unprotected(store, node, applies ? vm : NULL, &tokens, ret);
 	buf_free(&state);
 	buf_free(&tokens);
 }

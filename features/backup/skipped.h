@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Disks with `backup: false`. A point has zeroes in their place, and records which they are. */
+ * Finds the skipped disks of a VM: those with `backup: false`. A restore point has zeroes in their place, and records
+ * which disks they are. */
 #ifndef KEDGE_BACKUP_SKIPPED_H
 #define KEDGE_BACKUP_SKIPPED_H
 
@@ -9,22 +10,25 @@
 
 #define SKIPPED_ALL UINT32_MAX
 
-/* [loop] */
+/* [loop] Returns whether backups leave out the volume @v. They never leave out a container's root disk. */
 bool skipped_volume(struct store *store, const struct store_volume *v);
 
-/* [loop] The disks of @vm that backups leave out, as far as they are in the bit set @among. @vm may be NULL. */
+/* [loop] Finds the disks of @vm that backups leave out. Only the disks in the bit set @among are considered. @vm may be
+ * NULL. */
 void skipped_find(struct store *store, const struct node *node, const struct store_vm *vm, uint32_t among,
 		  struct skipped_disks *ret);
 
-/* [loop] The bit set of those that snapshots inside the cluster leave out too, because they would have to be copied
- * from a named pool to the default one. The first disk is never among them. @vm may be NULL. */
+/* [loop] Returns a bit for each skipped disk that built-in snapshots leave out too, because it would have to be copied
+ * from a named pool to the default pool. The first disk is never among them. @vm may be NULL. */
 uint32_t skipped_by_snapshots(struct store *store, const struct node *node, const struct store_vm *vm);
 
-/* [loop] The disks that backups leave out, and the ones that the newest point has left out. @vm may be NULL. */
+/* [loop] Finds the disks of @vm that have no current backup: those that backups leave out now, and those that the
+ * newest point has left out. @vm may be NULL. */
 void skipped_find_gap(struct store *store, const struct node *node, const struct store_vm *vm,
 		      struct skipped_disks *ret);
 
-/* [loop] The same for the VM and the newest point of a repository, unless its points have all disks. */
+/* [loop] Like skipped_find_gap(), but for the VM and the newest point of the repository @row. The result is empty for a
+ * built-in repository. */
 void skipped_find_in(struct store *store, const struct node *node, const struct store_repository *row,
 		     struct skipped_disks *ret);
 

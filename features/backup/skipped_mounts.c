@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Looks for the empty file system in a container's initial RAM disk, which is an uncompressed archive. */
+ * Detects whether a container can format a blank disk. It can if its initrd, an uncompressed archive, contains the
+ * template of an empty file system. */
 #include "features/backup/skipped_mounts.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#define TEMPLATE          "volume.gz" /* see features/containers/init/blank.c */
+#define TEMPLATE          "volume.gz" /* the template's file name; see features/containers/init/blank.c */
 #define ARCHIVE_BYTES_MAX (32u << 20)
 
-/* @path stays empty unless backups leave out a mount. */
+/* Writes the path of the VM's initrd to @path, but only if the VM is a container that mounts a skipped disk. */
 static int find_initrd_cb(struct task *t, void *path)
 {
 	const struct backups_config *config = &t->backups->config;

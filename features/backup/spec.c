@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The encoding of backup jobs and of repository paths. */
+ * Encodes the parameters of backup jobs, and formats and parses the paths of repositories. */
 #include "features/backup/spec.h"
 #include "features/backup/subject.h"
 #include "store/vms/rename.h"
@@ -40,7 +40,8 @@ static const struct message_field fields[] = {
 };
 const struct message_type backup_job_type = {1, "backup_job", sizeof(struct backup_job), ARRAY_LEN(fields), fields};
 
-/* Nodes reject a spec with fields that they do not know, so the last eleven are sent only if they are used. */
+/* Older nodes reject a spec with fields that they do not know. Of the last eleven fields, those after the last used
+ * field are therefore left out. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret)
 {
 	struct message_type type = backup_job_type;

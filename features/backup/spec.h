@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The kinds and the spec of backup jobs. Functions are [any] unless they are marked otherwise. */
+ * The kinds and the parameters (spec) of backup jobs, and the paths of repositories. Functions are [any] unless they
+ * are marked otherwise. */
 #ifndef KEDGE_BACKUP_SPEC_H
 #define KEDGE_BACKUP_SPEC_H
 
@@ -21,78 +22,91 @@
 #define BACKUP_NO_NETWORK "none"
 #define BACKUP_PATH_BYTES (2 * UUID_BYTES + NAME_BYTES_MAX)
 
-/* A repository, which another cluster may have written. Its path on the target is CLUSTER/VM.UUID. */
+/* Identifies a repository, which another cluster may have written. Its path on the target is CLUSTER/VM.UUID. */
 struct backup_source {
 	struct repository_key key;
 	char cluster[UUID_BYTES];
 	char vm[NAME_BYTES_MAX];
-	char directory[NAME_BYTES_MAX]; /* replaces a renamed VM's name in the path, or "" */
+	char directory[NAME_BYTES_MAX]; /* after a rename, the VM's former name, which the path keeps; else "" */
 };
 
-/* Which of the volumes that a restore creates are encrypted. */
+/* Whether a restore encrypts the volumes that it creates: like the originals, always or never. */
 enum backup_encryption { BACKUP_AS_SOURCE, BACKUP_ENCRYPT, BACKUP_DECRYPT };
 
-/* Whether a VM can run while it is restored. */
+/* Whether the VM runs while its disks are being restored: no, if it was running at the backup, or in any case. */
 enum backup_instant { BACKUP_NOT_INSTANT, BACKUP_INSTANT_IF_IT_RAN, BACKUP_INSTANT_START };
 
+/* The characters in backup_job.disks. DISK_RESTORED is a disk that was already restored as a separate volume, and
+ * DISK_BLANK stays empty. DISK_FIRST + N is restored from disk N of the job's point. */
 enum { DISK_RESTORED = '+', DISK_BLANK = '-', DISK_FIRST = 'a' };
 
-/* It is stored in the log, and holds no credentials. */
+/* The parameters of a backup job. They are stored in the replicated log, so they contain no credentials. */
 struct backup_job {
 	struct backup_source source;
 	char point[DIGEST_BYTES_MAX];
-	char name[NAME_BYTES_MAX];    /* of the snapshot to take, or of the copy to create */
-	char network[NAME_BYTES_MAX]; /* replaces the network of every NIC */
+	char name[NAME_BYTES_MAX];    /* the snapshot to take, the copy to create, or a rebuild's point time */
+	char network[NAME_BYTES_MAX]; /* if set, replaces the network of every restored NIC */
 	bool freeze, accept_loss;
-	bool is_restricted; /* the caller is no admin: it deletes only snapshots, and restores no trunk or any-mac */
-	uint32_t node;      /* of an export */
+	bool is_restricted; /* not an admin's job: it deletes only snapshots, and restores no trunk or any-mac */
+	uint32_t node;      /* the node on which an export job runs */
 	char console[BACKUP_CONSOLE_BYTES_MAX];
 	uint64_t boot_timeout;
-	uint32_t site_action; /* enum site_action; source.vm is then a recovery plan, and @point selects */
+	uint32_t site_action; /* enum site_action; source.vm then names a recovery plan, and @point selects points */
 	bool no_start;
-	uint32_t encryption; /* enum backup_encryption */
-	bool with_access;    /* of a rebuild, whose @name is the time of its points */
+	uint32_t encryption; /* an enum backup_encryption */
+	bool with_access;    /* a rebuild also restores the objects that grant access */
 	bool ignores_policies;
-	/* Of a rebuild's restore: the point that has the protection and the isolation (FEATURE_EVIDENCE). */
+	/* For a restore within a rebuild: the configuration's point and its target. That point records whether the VM
+	 * is protected and isolated (FEATURE_EVIDENCE). */
 	char configuration[DIGEST_BYTES_MAX], configuration_target[NAME_BYTES_MAX];
-	/* Likewise the one whose definition replaces that of @point (FEATURE_SITE_NOTES). Then each of its disks has a
-	 * character in @disks: DISK_FIRST plus its position in @point, or one of the other two. */
+	/* For a restore within a rebuild: the configuration's point whose definition of the VM replaces the definition
+	 * in @point (FEATURE_SITE_NOTES). @disks then has one character for each disk of the new definition: DISK_FIRST
+	 * plus the disk's position in @point, DISK_RESTORED or DISK_BLANK. */
 	char definitions[DIGEST_BYTES_MAX], disks[VM_DISKS_MAX + 1];
-	/* FEATURE_STACK_RECOVERY: the only stack that a rebuild restores; and the drill for which a restore makes a
-	 * copy. */
+	/* @stack is the only stack that a rebuild restores. @drill is JOB.ATTEMPT of the stack's drill for which a
+	 * restore creates a copy. Both need FEATURE_STACK_RECOVERY. */
 	char stack[NAME_BYTES_MAX], drill[NAME_BYTES_MAX];
-	uint32_t instant; /* enum backup_instant (FEATURE_INSTANT_RESTORE) */
+	uint32_t instant; /* an enum backup_instant; needs FEATURE_INSTANT_RESTORE */
 };
 
-extern const struct message_type backup_job_type; /* for decoding */
+extern const struct message_type backup_job_type; /* only for decoding; encode with backup_job_encode() */
+/* Appends the encoded @job to @ret. */
 void backup_job_encode(const struct backup_job *job, struct buf *ret);
-/* [loop] False: a newer release has written it. */
+/* [loop] Reads the parameters of the job @id. Returns false if they are gone, or if a newer release has written
+ * them. */
 bool backup_job_load(struct store *store, const char *id, struct backup_job *ret);
-/* The position in the job's point of the disk to restore, or -1: the job leaves it as it is. */
+/* Returns the position, in the job's point, of the data for the VM's disk number @disk. Returns -1 if the job does not
+ * write to that disk. */
 int backup_job_disk(const struct backup_job *job, size_t disk);
 
+/* Writes the path of the repository @source on its target: CLUSTER/VM.UUID. */
 void backup_path_format(const struct backup_source *source, char ret[BACKUP_PATH_BYTES]);
-/* Fills in all but the target. False: Kedge has not written @path. */
+/* Parses a repository's path into @ret, but leaves ret->key.target unchanged. Returns false if @path is not in Kedge's
+ * format. */
 bool backup_path_parse(const char *path, struct backup_source *ret);
-/* The name in the path. */
+/* Returns the VM part of the repository's path. After a rename, that is the VM's former name. */
 const char *backup_source_directory(const struct backup_source *source);
-/* The name of a renamed subject, without its prefix. "": it was not renamed, or the name may have been shortened. */
+/* Returns the current name of a renamed subject, without a prefix such as "volume:". Returns "" if the subject was not
+ * renamed, or if its name may have been shortened. */
 const char *backup_source_new_name(const struct backup_source *source);
-/* [loop] The repository that @row records for this @cluster. */
+/* [loop] Returns the repository that @row describes. @cluster is this cluster's ID. */
 struct backup_source backup_source_of(struct store *store, const char *cluster, const struct store_repository *row);
-/* Give @source the present name of its VM, and keep its path. */
+/* Sets the VM's name in @source to @vm, without changing the repository's path. */
 void backup_source_rename(struct backup_source *source, const char *vm);
-/* A parsed path may have a former name of its VM. @source gets the present one if it is the repository @recorded. If it
- * has only the same key, it is an earlier repository, and is tied to its own path. */
+/* Reconciles @source, which was parsed from a path and may have a former VM name, with @recorded, the store's
+ * repository with the same key. If their paths match, @source becomes @recorded and so gets the VM's current name.
+ * Otherwise @source is an earlier repository of that VM, and is pinned to its own path. */
 void backup_source_adopt(struct backup_source *source, const struct backup_source *recorded);
-/* [loop] The same with the row of @source, if this @cluster has one. */
+/* [loop] Calls backup_source_adopt() with the store's row for @source, if @source belongs to this @cluster and has a
+ * row. */
 void backup_source_resolve(struct store *store, const char *cluster, struct backup_source *source);
 
-/* Append the command that creates a job. */
+/* Appends the command that creates the job @id with the parameters @job. */
 void backup_job_create(const char *id, const char *kind, const struct backup_job *job, struct buf *ret);
-/* Whether jobs of @kind can be instant restores. */
+/* Returns whether jobs of @kind are restores or rollbacks. Only those can be instant. */
 bool backup_job_restores(const char *kind);
-/* It also works for a job that has ended, whose spec is gone. */
+/* Returns whether @job uses @target. It reads the job's summary, so it also works for a finished job, whose parameters
+ * are gone. */
 bool backup_job_has_target(const struct store_job *job, const char *target);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Names and finds the subjects of repositories. */
+ * Names and finds the subjects of repositories: VMs, standalone volumes, images and the cluster's configuration. */
 #include "features/backup/subject.h"
 
 #include "features/backup/plan.h"
@@ -67,6 +67,8 @@ const char *subject_noun(const char *name)
 	return kind_of_name(name) == SUBJECT_VM ? "vm " : "";
 }
 
+/* Builds the subject name and the ID for a subject of @kind, by adding the kind's prefix to @name and its tag to
+ * @id. */
 static struct backup_source source_of(enum subject_kind kind, const char *name, const char *id)
 {
 	struct backup_source source = {0};
@@ -77,7 +79,8 @@ static struct backup_source source_of(enum subject_kind kind, const char *name, 
 	return source;
 }
 
-/* Earlier releases cut a long name without a hash. It is part of a repository's path, so it stays. */
+/* Earlier releases truncated a long volume name without adding a hash. The name is part of the repository's path, so a
+ * volume that already has a repository keeps the name that is recorded there. */
 struct backup_source subject_of_volume(struct store *store, const struct store_volume *v)
 {
 	struct backup_source source = source_of(SUBJECT_VOLUME, v->name, "");
@@ -142,7 +145,8 @@ static bool has_own_backups(enum volume_condition condition)
 	return false;
 }
 
-/* The disks of a drill and of a set's member outlive their VM for a moment. */
+/* The disks of a drill's VM, and of a VM set's member, outlive their VM for a moment. They are excluded here, so that
+ * they are not backed up as standalone volumes. */
 bool subject_is_volume(struct store *store, const struct store_volume *v)
 {
 	struct store_resource row;
@@ -190,6 +194,7 @@ bool subject_exists(struct store *store, const struct node *node, const struct s
 	return subject_find(store, node, row->vm, row->key.uuid, &subject);
 }
 
+/* Looks up the volume, the image or the configuration with the subject name @name. Returns false if there is none. */
 static bool find_named(struct store *store, const struct node *node, const char *name, struct backup_source *ret)
 {
 	size_t n;

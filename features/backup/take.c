@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
- * Takes a point: marks the VM's disks once the target is known to work, and passes the views to kedge-backup. */
+ * Takes a restore point. The task claims the repository, and starts kedge-backup. Once the target is known to work, it
+ * marks the VM's disks, which fixes their content at one instant. It then passes a read-only view of each disk, and the
+ * VM's definition, to kedge-backup. For a built-in snapshot, reflink copies (shadows) can replace the views. */
 #include "features/snapshots/builtin.h"
 #include "features/second_site/deltas.h"
 #include "features/backup/skipped_mounts.h"
@@ -12,20 +14,20 @@
 #include <unistd.h>
 
 #define DAY              (86400 * USEC_PER_SEC)
-#define READ_FULLY_EVERY (30 * DAY) /* B7 */
+#define READ_FULLY_EVERY (30 * DAY) /* how often a backup reads all data, not only the changes (B7) */
 #define CLAIM_BACKOFF    (2 * USEC_PER_SEC)
 #define FREEZE_FAILED    "the freeze failed, so the point is only crash-consistent"
 
-/* A mark, and the VM as it was then. */
+/* One mark of the disks, with the VM's definition and boot files at that instant. */
 struct capture {
 	struct mark_request request;
 	const struct repository_ready *ready;
 	bool is_begun, is_done;
 	struct mark_result mark;
-	struct repository_disk disks[VM_DISKS_MAX]; /* those without a view: shadows, and blank ones */
+	struct repository_disk disks[VM_DISKS_MAX]; /* the disks that have no view: shadows and skipped disks */
 	struct buf definition;
 	struct skipped_disks skipped;
-	struct repository_step place; /* among the deltas */
+	struct repository_step place; /* the point's position in the chain of deltas to a second site */
 	char kernel[DIGEST_BYTES_MAX], initrd[DIGEST_BYTES_MAX], image[DIGEST_BYTES_MAX];
 };
 
@@ -45,7 +47,8 @@ node_id_t take_node(const struct backups_config *config, const struct subject *s
 	return node_leads(config->node) ? config->self : 0;
 }
 
-/* A recovery plan takes the final point of a handover, and the snapshot before a test. */
+/* Returns the highest site role in which the task may back up its VM. Normally the VM must be active. A recovery plan
+ * also takes the final point of a VM that is leaving, and a built-in snapshot of a standby before a test. */
 static enum site_role role_max(const struct task *t)
 {
 	if (!sites_manage(t))
@@ -53,6 +56,8 @@ static enum site_role role_max(const struct task *t)
 	return store_target_is_builtin(t->spec.source.key.target) ? SITE_STANDBY : SITE_LEAVING;
 }
 
+/* Looks up the task's subject into @arg, and checks that this node can back it up now. Returns -EREMOTE if another node
+ * must do that. */
 static int check_cb(struct task *t, void *arg)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -82,7 +87,8 @@ static void close_views(const struct mark_result *mark)
 			(void)close(mark->views[0][i].fd);
 }
 
-/* When kedged stops, the thread no longer waits, and its capture is gone. */
+/* Stores the result of the mark in the task's capture. If kedged is stopping, the thread no longer waits and its
+ * capture is gone, so the views are only closed. */
 static void marked_cb(void *ctx, const struct mark_result *result)
 {
 	struct task *t = ctx;
@@ -98,8 +104,9 @@ static void marked_cb(void *ctx, const struct mark_result *result)
 	senders_place_point(t, &c->place.delta);
 }
 
-/* The snapshot before a test has all disks. So does a handover while this site could still return to a release that
- * does not keep its own (S11). */
+/* Finds the disks that this point leaves out. The snapshot before a failover test leaves out none. Below
+ * FEATURE_SITE_NOTES, neither does the point of a handover, because this site could still return to a release that does
+ * not keep its own skipped disks (S11). */
 static void find_skipped(struct task *t, const struct store_vm *vm, struct skipped_disks *ret)
 {
 	const struct backups_config *config = &t->backups->config;
@@ -113,6 +120,8 @@ static void find_skipped(struct task *t, const struct store_vm *vm, struct skipp
 	skipped_find(config->store, config->node, vm, among, ret);
 }
 
+/* Requests the mark of the subject's disks, after waiting for a live migration to end. Returns CALL_AGAIN unless the
+ * task is cancelled. */
 static int begin_mark(struct task *t, struct capture *c, const struct subject *s)
 {
 	if (s->vm && migration_is_active(&s->vm->migration) && s->vm->migration.state != MIGRATION_QUEUED)
@@ -132,6 +141,7 @@ static int begin_mark(struct task *t, struct capture *c, const struct subject *s
 	return CALL_AGAIN;
 }
 
+/* Packs the subject's definition after the mark. Returns -EAGAIN if its disks have changed during the mark. */
 static int describe(struct task *t, struct capture *c, const struct subject *s)
 {
 	bool matches;
@@ -154,7 +164,7 @@ static int describe(struct task *t, struct capture *c, const struct subject *s)
 	return 0;
 }
 
-/* An image and the configuration need no mark. */
+/* Packs the definition of an image or of the cluster's configuration. Those have no disks, and so need no mark. */
 static int describe_diskless(struct task *t, struct capture *c, const struct subject *s)
 {
 	struct pack p = {.out = &c->definition};
@@ -171,6 +181,7 @@ static int describe_diskless(struct task *t, struct capture *c, const struct sub
 	return 0;
 }
 
+/* Marks the disks, waits for the mark, and then packs the definition. task_call() repeats it until all that is done. */
 static int mark_cb(struct task *t, void *arg)
 {
 	struct capture *c = arg;
@@ -184,7 +195,7 @@ static int mark_cb(struct task *t, void *arg)
 		return rc;
 	if (!s.disks)
 		return describe_diskless(t, c, &s);
-	/* Also after the mark: a disk may have been attached. */
+	/* This check also runs after the mark, because an encrypted disk may have been attached meanwhile. */
 	if (s.vm && encrypted_check_repository(t, s.vm, c->ready) < 0)
 		return -EINVAL;
 	if (!c->is_begun)
@@ -192,7 +203,8 @@ static int mark_cb(struct task *t, void *arg)
 	return c->mark.rc < 0 ? err_set(&t->error, -EAGAIN, "%s", c->mark.text) : describe(t, c, &s);
 }
 
-/* Another attempt would fail at the same unreadable block. */
+/* If a view of the mark has broken, puts the reason into t->error. Returns -EINVAL if a disk has an unreadable block,
+ * because a retry would fail at the same block, and otherwise -EAGAIN. */
 static int explain_cb(struct task *t, void *arg)
 {
 	const struct mark_result *mark = &((const struct capture *)arg)->mark;
@@ -208,7 +220,7 @@ static int explain_cb(struct task *t, void *arg)
 
 /* ---- in the task's thread ---- */
 
-/* Tokens are stored one after the other, each with its terminator. */
+/* The stored form is the tokens one after the other, each with its terminating NUL. */
 void take_read_tokens(const struct buf *tokens, struct mark_base *ret)
 {
 	for (size_t i = 0, at = 0; i < VM_DISKS_MAX && at < tokens->len; i++) {
@@ -220,7 +232,8 @@ void take_read_tokens(const struct buf *tokens, struct mark_base *ret)
 	}
 }
 
-/* Their views are closed, so that the guest's writes are not copied for them. */
+/* Replaces the view of each skipped disk with a blank disk. The view is closed, so that the engine need not preserve
+ * the old data for it when the guest writes. */
 static void blank_skipped(struct capture *c)
 {
 	for (size_t i = 0; i < c->mark.n_disks; i++) {
@@ -233,6 +246,7 @@ static void blank_skipped(struct capture *c)
 	}
 }
 
+/* Sends the view of each disk to kedge-backup, and replaces op->tokens with the tokens of this mark. */
 static int send_views(struct operation *op, const struct capture *c)
 {
 	const struct mark_result *mark = &c->mark;
@@ -244,8 +258,9 @@ static int send_views(struct operation *op, const struct capture *c)
 		const struct mark_view *view = &mark->views[0][i];
 		struct repository_disk disk = {.is_view = true, .skips_lost = op->task->skips_lost};
 
+		CHECK(c->disks[i].is_blank == skipped_has(&c->skipped, i)); /* B7: no other token is dropped */
 		if (c->disks[i].is_blank) {
-			buf_append(&op->tokens, "", 1); /* without a token, the next view is full (B7) */
+			buf_append(&op->tokens, "", 1); /* an empty token makes its next backup a full one (B7) */
 			rc = operation_send(op, &repository_disk_type, &c->disks[i], -1);
 			continue;
 		}
@@ -266,7 +281,7 @@ static int send_shadows(struct operation *op, const struct capture *c)
 	return rc;
 }
 
-/* Takes @fd. */
+/* Sends @fd to kedge-backup as the point's file @name, and closes @fd. A negative @fd is reported with errno. */
 static int send_file(struct operation *op, const char *name, int fd)
 {
 	struct repository_file file = {0};
@@ -303,7 +318,8 @@ static int send_definition(struct operation *op, const struct capture *c)
 	return rc;
 }
 
-/* A restore checks the digest, so a damaged file would make the point useless. */
+/* Verifies and opens this node's copy of the image or boot file @digest. Returns the descriptor, or -1. A restore
+ * checks the digest too, so a damaged file would make the point useless. */
 static int open_intact(struct task *t, const char *digest)
 {
 	const char *folder = images_folder(t->backups->config.core->images);
@@ -322,7 +338,8 @@ static int send_boot_file(struct operation *op, const char *name, const char *di
 	return digest[0] ? err_set(&op->task->error, -EAGAIN, "this node has no intact copy of the VM's %s", name) : 0;
 }
 
-/* As a disk, because the files of a point must fit into memory. */
+/* Sends the image @digest to kedge-backup as a disk. It cannot be one of the point's files, which must fit in
+ * memory. */
 static int send_image(struct operation *op, const char *digest)
 {
 	int fd = open_intact(op->task, digest), rc;
@@ -334,7 +351,8 @@ static int send_image(struct operation *op, const char *digest)
 	return rc;
 }
 
-/* The leader's alert covers only its own time zones. */
+/* Records the UTC offset of the policy's time zone in @point, and warns if this node lacks that zone. The leader's
+ * alert covers only zones that are missing on the leader. */
 static void add_local_time(struct task *t, struct repository_point *point)
 {
 	int32_t offset = calendar_zone_offset(t->rules.zone, (int64_t)(point->time / USEC_PER_SEC));
@@ -346,7 +364,8 @@ static void add_local_time(struct task *t, struct repository_point *point)
 			     "current name");
 }
 
-/* A stopped VM has nothing to freeze, and its mark has no text. */
+/* Sends the disks, the definition and the boot files to kedge-backup, and starts the backup. Warns if a requested
+ * freeze has failed. That is never the case for a stopped VM, which has nothing to freeze. */
 static int send_point(struct operation *op, struct capture *c, const char *name)
 {
 	struct repository_point start = {.time = c->mark.wall,
@@ -357,6 +376,7 @@ static int send_point(struct operation *op, struct capture *c, const char *name)
 	struct task *t = op->task;
 	int rc = start.has_shadows ? send_shadows(op, c) : send_views(op, c);
 
+	CHECK(c->is_begun == c->is_done); /* the loop no longer writes to the capture */
 	t->warning[0] = '\0';
 	if (start.freeze_failed) {
 		char reason[120];
@@ -380,7 +400,8 @@ static int send_point(struct operation *op, struct capture *c, const char *name)
 	return rc < 0 ? rc : operation_send(op, &repository_start_type, &start, -1);
 }
 
-/* If a shadow fails, the disks are marked again, for views. */
+/* Marks the disks, and waits for their shadows if those were requested. If a shadow fails, marks the disks again to get
+ * views instead. */
 static int mark(struct task *t, struct capture *c)
 {
 	int rc = task_call(t, mark_cb, c);
@@ -407,7 +428,8 @@ void take_recall_warning(struct task *t, const struct repository_point *point)
 		text_fit(t->warning, sizeof t->warning, FREEZE_FAILED);
 }
 
-/* 1: an earlier attempt of this job has taken it. */
+/* Looks for an existing snapshot @name. Returns 0 if there is none, 1 if an earlier attempt of this job has taken it,
+ * and -EINVAL if the name is otherwise in use. */
 static int find_snapshot(struct task *t, const char *name)
 {
 	struct operation list = {.task = t, .request.operation = REPOSITORY_LIST};
@@ -426,8 +448,8 @@ static int find_snapshot(struct task *t, const char *name)
 	return rc;
 }
 
-/* B10: an owner that opens the repository completes an interrupted commit, which no listing has shown until then.
- * 1: that was the snapshot @name. */
+/* Starts kedge-backup, and waits until it is ready. As the owner, it first completes any interrupted commit (B10),
+ * which can add a point that no listing has shown. Returns 1 if that point is this job's snapshot @name. */
 static int open_repository(struct operation *op, const char *name)
 {
 	struct store_repository row;
@@ -442,8 +464,9 @@ static int open_repository(struct operation *op, const char *name)
 	return rc == 0 && row.points > points ? find_snapshot(op->task, name) : rc;
 }
 
-/* -ESTALE: @base or the shadows turned out to be unusable. */
-static int take(struct task *t, const char *name, const char *base, bool may_share)
+/* Runs kedge-backup once to take a point, incrementally from @base unless that is "". @may_share allows shadows.
+ * Returns -ESTALE if @base or the shadows turn out to be unusable. */
+static int take(struct task *t, const char *name, const char *base, bool may_use_shadows)
 {
 	struct operation op = {.task = t,
 			       .request = {.operation = REPOSITORY_BACKUP, .bytes_per_sec = t->rules.bandwidth},
@@ -454,7 +477,7 @@ static int take(struct task *t, const char *name, const char *base, bool may_sha
 
 	text_fit(op.request.point, sizeof op.request.point, base);
 	memcpy(c.request.vm, t->spec.source.vm, sizeof c.request.vm);
-	op.request.wants_shadows = t->builtin.wants_shadows = may_share && builtin_wants_shadows(t);
+	op.request.wants_shadows = t->builtin.wants_shadows = may_use_shadows && builtin_wants_shadows(t);
 	rc = open_repository(&op, name);
 	if (rc > 0) {
 		operation_close(&op);
@@ -484,7 +507,8 @@ static int take(struct task *t, const char *name, const char *base, bool may_sha
 	return op.result.outcome == REPOSITORY_NEEDS_FULL ? -ESTALE : rc;
 }
 
-/* The text of a success says what the point lacks. A handover does not wait for locks, because its VM is down. */
+/* Extends the Object Lock, and records the successful backup with any warning about it. A recovery plan's task skips
+ * the Object Lock, because the VM is down during a handover. */
 static void note_success(struct task *t)
 {
 	bool is_unlocked = !sites_manage(t) && repository_protect(t) < 0, cannot_start = skipped_mounts_warn(t);
@@ -495,11 +519,14 @@ static void note_success(struct task *t)
 												      : "");
 }
 
+/* Repairs the repository if necessary, takes the point, and records the outcome. Falls back to a full backup if the
+ * base is unusable, or after a full node's copy of the snapshots was replaced. */
 static int take_as_owner(struct task *t, const char *name, const struct store_repository *row)
 {
 	bool may_use_base = !row->needs_repair && backup_age(row->read_fully, row->attempted) < READ_FULLY_EVERY;
 	int rc;
 
+	CHECK(t->gen > 0); /* B9: only the owner repairs the repository or adds a point */
 	if (row->needs_repair)
 		(void)repository_repair(t);
 	rc = take(t, name, may_use_base ? row->base : "", true);
@@ -532,7 +559,7 @@ int take_point(struct task *t, const char *name)
 	return take_as_owner(t, name, &row);
 }
 
-/* Retention also follows a failure, because only it can free a full target. */
+/* The prune also runs after a backup that has failed on a full target, because only pruning can free space there. */
 void take_scheduled(struct task *t)
 {
 	const struct backup_source *source = &t->spec.source;
@@ -543,7 +570,7 @@ void take_scheduled(struct task *t)
 		return;
 	if (rc < 0)
 		log_warning("vm %s: backup to %s failed: %s", source->vm, source->key.target, t->error.text);
-	if (!t->gen) { /* the row cannot record this failure */
+	if (!t->gen) { /* without a claim, the row cannot record the failure and delay the retry */
 		(void)task_sleep(t, CLAIM_BACKOFF);
 		return;
 	}

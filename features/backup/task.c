@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0
- * The threads of tasks, and their calls into kedged's loop. */
+ * Runs each task in its own thread, and lets that thread call functions and send requests on kedged's event loop. */
 #include "features/backup/internal.h"
 
 #include <errno.h>
@@ -91,7 +91,8 @@ int task_request(struct task *t, struct caller caller, const char *method, const
 	return job_call(&client, method, args, ret_result, &t->error);
 }
 
-/* A node that is cut off for good must still be able to cancel the task. */
+/* Waits until this node has applied the log index at @arg. The wait can be cancelled, because a node that is cut off
+ * for good would never get the entry. */
 static int applied_cb(struct task *t, void *arg)
 {
 	if (store_applied(t->backups->config.store) >= *(const uint64_t *)arg)
